@@ -184,7 +184,7 @@ simulate-manager:
 
 .PHONY: test-defects
 test-defects: ## Plant one defect after the other in the source, and require a simulation to find it.
-	go test -vet=off -count=1 -timeout=30m -v -run 'NeedsEachRule|FindEachDefect' ./internal/outbox ./test/simulation -plant-defects
+	go test -vet=off -count=1 -timeout=30m -v -run 'Needs?EachRule|FindEachDefect' ./internal/outbox ./test/simulation -plant-defects
 
 .PHONY: fuzz
 fuzz: ## Give each fuzz target FUZZTIME of what agents, card servers and token endpoints may answer.

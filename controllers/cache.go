@@ -38,7 +38,7 @@ const (
 	byTask         = "status.taskId"
 	byContinues    = "spec.continues.name"
 	byRefines      = "spec.refines.name"
-	byContext      = "status.contextId"
+	byContext      = "status.contextId" // it also has the canceled jobs whose question is still open at the agent
 	// These indexes include finished Delegations, whose ids stay in use.
 	byMessageID  = "spec.messageId"
 	byContextID  = "spec.contextId"
@@ -60,7 +60,7 @@ func canSkipReconcile(d *v1alpha1.Delegation) bool {
 }
 
 func hasTimeToLive(d *v1alpha1.Delegation) bool {
-	return d.Status.IsFinished() && outbox.HasTimeToLive(record.Summarize(d))
+	return d.Status.Phase.Finished() && outbox.HasTimeToLive(record.Summarize(d))
 }
 
 // delegationIndexes returns the key function of each index of Delegations.
@@ -73,7 +73,7 @@ func delegationIndexes() map[string]func(*v1alpha1.Delegation) []string {
 		byTask:         skipFinished(func(d object) []string { return listIfSet(d.Status.TaskID) }),
 		byMessageID:    func(d object) []string { return []string{record.MessageID(d)} },
 		byRefines:      skipFinished(listRefined),
-		byContext:      skipFinished(listContextKeys),
+		byContext:      listContextKeys,
 		byDuplicates: func(d object) []string {
 			return listIf(len(d.Status.Delivery.Duplicates) > 0, d.AgentKey().String())
 		},
@@ -119,6 +119,9 @@ func listIf(isIndexed bool, key string) []string {
 }
 
 func listContextKeys(d *v1alpha1.Delegation) []string {
+	if record.IsDone(d) && !record.HasLeftQuestionOpen(d) {
+		return nil
+	}
 	return outbox.ListContextKeys(record.Summarize(d))
 }
 

@@ -131,12 +131,12 @@ var finishedVariants = map[string]func(*v1alpha1.Delegation){
 		d.Status.Phase, d.Status.State = v1alpha1.PhaseFailed, v1alpha1.TaskStateInputRequired
 	},
 	"abandoned by a person": func(d *v1alpha1.Delegation) {
-		d.Status.Phase, d.Status.TaskID, d.Status.State = v1alpha1.PhaseUnknown, "", ""
+		d.Status.Phase, d.Status.TaskID, d.Status.State = v1alpha1.PhaseFailed, "", ""
 		d.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
-		d.Status.Conditions[0].Status = metav1.ConditionUnknown
+		d.Status.Delivery.WaitsFor = v1alpha1.WaitsForForce
 	},
 	"abandoned, with an unreadable journal": func(d *v1alpha1.Delegation) {
-		d.Status.Phase, d.Status.TaskID = v1alpha1.PhaseUnknown, ""
+		d.Status.Phase, d.Status.TaskID = v1alpha1.PhaseFailed, ""
 		d.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
 		d.Annotations[v1alpha1.AttemptAnnotation] = "{"
 	},

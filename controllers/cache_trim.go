@@ -198,7 +198,7 @@ func stripFinished(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	for _, f := range d.Finalizers {
 		out.Finalizers = append(out.Finalizers, intern(f))
 	}
-	if text, ok := d.Annotations[v1alpha1.AttemptAnnotation]; ok && needsJournal(&d.Status) {
+	if text, ok := d.Annotations[v1alpha1.AttemptAnnotation]; ok && d.Status.Delivery.Retry > 0 {
 		out.Annotations = map[string]string{v1alpha1.AttemptAnnotation: text}
 	}
 	out.Spec.AgentRef.Namespace, out.Spec.AgentRef.Name = intern(d.Spec.AgentRef.Namespace), intern(d.Spec.AgentRef.Name)
@@ -211,12 +211,6 @@ func stripFinished(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	out.Status = stripStatus(&d.Status)
 	shareEqualIDs(out)
 	return out
-}
-
-// needsJournal reports whether a stripped copy must keep the journal annotation. That is the case if the job was
-// retried, or if a person has abandoned the message.
-func needsJournal(s *v1alpha1.DelegationStatus) bool {
-	return s.Delivery.Retry > 0 || !s.Phase.Finished()
 }
 
 func stripStatus(s *v1alpha1.DelegationStatus) v1alpha1.DelegationStatus {

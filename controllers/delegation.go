@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
+	utilcache "k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/client-go/tools/events"
 	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -83,6 +84,8 @@ type DelegationReconciler struct {
 	// reservedContexts maps a contextKey to the *delegationMemory of the Delegation that has reserved that A2A context.
 	// See reserveContext.
 	reservedContexts sync.Map
+	// lastStops has, for a stopKey, the time at which an unfinished job was last canceled or deleted.
+	lastStops *utilcache.Expiring
 
 	mu       sync.Mutex
 	memories map[types.NamespacedName]*delegationMemory
@@ -193,7 +196,7 @@ func (r *DelegationReconciler) decide(rc *reconciliation) outbox.Step {
 		return outbox.NextFromSummary(record.Summarize(rc.delegation), r.Clock.Now(), rc.related.HasDependents)
 	}
 	var nextPoll time.Time
-	if hasOpenTask(rc.delegation) {
+	if needsPolls(rc.delegation) {
 		nextPoll = rc.agent.TrackTask(rc.delegation)
 	}
 	return rc.buildBeforeSending(outbox.Next(r.readState(rc, nextPoll)))
@@ -209,11 +212,13 @@ func (r *DelegationReconciler) readState(rc *reconciliation, nextPoll time.Time)
 		Body:  rc.describeBody(), Calls: rc.memory.calls, Place: rc.place,
 		NextPoll: nextPoll, LastTaskUpdate: rc.memory.lastTaskUpdate,
 		Started: r.Started, DeletionSeen: rc.memory.deletionSeen, QueuedSince: rc.memory.queuedSince,
+		LastStop: r.findLastStop(rc.delegation),
 	}
 }
 
-func hasOpenTask(d *v1alpha1.Delegation) bool {
-	return d.Status.TaskID != "" && !d.Status.State.Terminal() && !d.Status.Phase.Finished()
+// needsPolls reports whether d has a task that is open, or whose results aren't stored yet.
+func needsPolls(d *v1alpha1.Delegation) bool {
+	return d.Status.TaskID != "" && !d.Status.Phase.Finished() && (!d.Status.State.Terminal() || record.IsStoring(d))
 }
 
 // finishWithWait performs a Wait step. It updates the poll schedule, frees the memory of a finished Delegation, and
@@ -221,7 +226,7 @@ func hasOpenTask(d *v1alpha1.Delegation) bool {
 func (r *DelegationReconciler) finishWithWait(rc *reconciliation, w outbox.Wait) ctrl.Result {
 	d := rc.delegation
 	isUnusable := rc.agent.Problem != nil && !rc.agent.Problem.IsTransient
-	if isUnusable || record.IsFinished(d) || d.Status.State.Terminal() {
+	if isUnusable || record.IsFinished(d) || (d.Status.State.Terminal() && !needsPolls(d)) {
 		r.Agents.Polls.Forget(d.UID)
 	}
 	if canSkipReconcile(d) {

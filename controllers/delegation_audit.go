@@ -62,7 +62,8 @@ func (r *DelegationReconciler) logUpdate(ctx context.Context, rc *reconciliation
 	if done := is.Delivery.Resolution; u.Journal != nil && done != nil &&
 		!equality.Semantic.DeepEqual(done, was.Delivery.Resolution) {
 		r.logDecision(rc, "resolution", done.Author, done.Time.Time,
-			"action", done.Action, "messageId", is.Delivery.MessageID, "attempt", done.Attempt, "taskId", done.TaskID)
+			"action", done.Action, "messageId", is.Delivery.MessageID, "attempt", done.Attempt, "taskId", done.TaskID,
+			"note", done.Note)
 	}
 	if rc.delegation.Spec.Continues == nil || u.Journal == nil || u.Journal.End == nil || u.Journal.Attempt != nil {
 		return nil

@@ -23,6 +23,9 @@ import (
 
 // This file performs the steps that call an agent.
 
+// duplicateSearchTimeout bounds the search for a duplicate task, during which the agent's response isn't written yet.
+const duplicateSearchTimeout = 5 * time.Second
+
 // choosePriority returns the priority with which a Delegation's call or write is queued. Delivering a message and
 // recording its task are more urgent than polling a task.
 func choosePriority(d *v1alpha1.Delegation, operation wire.Operation) slots.Priority {
@@ -58,7 +61,7 @@ func (r *DelegationReconciler) callWhenAllowed(ctx context.Context, rc *reconcil
 
 // callAgent makes a call, and keeps its result for the next decision.
 func (r *DelegationReconciler) callAgent(rc *reconciliation, c outbox.Call) error {
-	rc.hasRateToken = false
+	rc.hasRateToken = c.Operation == wire.Ping // no wait for the rate limit may come between the ping and the message
 	ctx, cancel := extendContext(rc.managerCtx, CallShutdownTimeout)
 	defer cancel()
 	canLookUp := rc.agent.Lookup != v1alpha1.LookupNone && rc.delegation.Spec.Continues == nil
@@ -132,7 +135,7 @@ func (r *DelegationReconciler) refreshReplier(ctx context.Context, rc *reconcili
 	return err
 }
 
-// callAboutTask looks up, polls or cancels a task. These calls send no message, so they are safe to repeat.
+// callAboutTask pings the agent, or looks up, polls or cancels a task. These calls are safe to repeat.
 func (r *DelegationReconciler) callAboutTask(
 	ctx context.Context, rc *reconciliation, c outbox.Call,
 ) (ex wire.Exchange) {
@@ -141,6 +144,8 @@ func (r *DelegationReconciler) callAboutTask(
 	ctx, end := r.Tracer.Call(ctx, rc.delegation, c.Operation, 0)
 	defer func() { end(ex) }()
 	switch c.Operation {
+	case wire.Ping:
+		return rc.agent.Ping(ctx)
 	case wire.ListTasks:
 		return rc.agent.Client.FindTask(ctx, c.Query)
 	case wire.ListContext:
@@ -153,8 +158,8 @@ func (r *DelegationReconciler) callAboutTask(
 	switch {
 	case c.Operation == wire.GetTask:
 		r.Agents.Polls.Polled(rc.delegation.UID, began, ex)
-	case ex.Outcome != wire.Accepted: // the agent may have given the id to another task
-	case ex.Task.State.Terminal(): // some agents would cancel even this task, and drop its results
+	case ex.Outcome == wire.Absent: // the agent may have given the id to another task
+	case ex.Task != nil && ex.Task.State.Terminal(): // some agents would cancel even this task, and drop its results
 		ex.Outcome, ex.Code = wire.Refused, wire.CodeTaskNotCancelable
 	default:
 		ex = task.Check(rc.agent.Client.CancelTask(ctx, c.TaskID))
@@ -259,8 +264,8 @@ func (r *DelegationReconciler) writeJournal(
 
 // verifyResponse makes further calls if the response to a message isn't enough to decide on, and adds their results. It
 // reads the history of a task that may belong to an earlier Delegation, and the state of a task that has refused a
-// reply. After a resend, it looks for duplicate tasks at an agent that promised to deduplicate. A crash during these
-// calls loses no task that the status has recorded.
+// reply. It also looks once for a duplicate task, which a gateway causes if it repeats the request. An agent that
+// deduplicates can only have made one of a copy. A crash during these calls is like a lost response.
 func (r *DelegationReconciler) verifyResponse(
 	ctx context.Context, rc *reconciliation, c outbox.Call, result *outbox.CallResult,
 ) {
@@ -273,15 +278,13 @@ func (r *DelegationReconciler) verifyResponse(
 			t.UserMessages = polled.UserMessages
 		}
 	}
-	isAcceptedCopy := isCopy && result.Outcome == wire.Accepted && result.Task != nil
+	mayHaveDuplicate := result.Outcome == wire.Accepted && result.Task != nil && (isCopy || !rc.agent.Deduplicates)
 	switch {
 	case result.Outcome == wire.Refused && to.TaskID != "":
 		result.Task = outbox.ReadTaskRecord(rc.delegation, rc.related).Check(rc.agent.Client.GetTask(ctx, to.TaskID)).Task
-	case rc.agent.Deduplicates && isAcceptedCopy && to.TaskID == "" && to.ContextID != "":
-		query := wire.Query{MessageID: to.MessageID, ContextID: to.ContextID}
-		found := rc.agent.Client.FindTask(ctx, query)
-		if found.Task != nil && !found.Task.HasOtherMessages(to.MessageID) {
-			result.Others = append(found.Others, found.Task.ID)
-		}
+	case mayHaveDuplicate && to.TaskID == "" && to.ContextID != "" && rc.agent.Lookup != v1alpha1.LookupNone:
+		ctx, cancel := context.WithTimeout(ctx, duplicateSearchTimeout)
+		defer cancel()
+		result.Others = rc.agent.Client.ListTasksOf(ctx, wire.Query{MessageID: to.MessageID, ContextID: to.ContextID})
 	}
 }

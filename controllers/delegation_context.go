@@ -22,8 +22,7 @@ import (
 // This file is about A2A contexts, which are conversations with an agent. It finds the Delegations that share a
 // context, and lets only one of them begin an attempt at a time.
 
-// findInContext lists the other unfinished Delegations that use d's context at an endpoint. The caller must not modify
-// them.
+// findInContext lists the other Delegations that may block d's context at an endpoint. The caller must not modify them.
 func (r *DelegationReconciler) findInContext(
 	ctx context.Context, d *v1alpha1.Delegation, e record.Envelope, endpoint string,
 ) ([]*record.Summary, error) {
@@ -89,10 +88,10 @@ func (r *DelegationReconciler) releaseContext(m *delegationMemory) {
 
 // listNextInContext returns the Delegations that wait for d's context, and that a change of d may unblock.
 func (r *DelegationReconciler) listNextInContext(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
-	if record.IsDone(d) { // the handler also maps the old version, which was unfinished
+	others, _ := listInContext(ctx, r.Client, d, listContextKeys(d)) // the handler also maps the old version
+	if len(others) == 0 {
 		return nil
 	}
-	others, _ := listInContext(ctx, r.Client, d, listContextKeys(d))
 	var requests []reconcile.Request
 	for _, next := range outbox.ListNextInContext(record.Summarize(d), others) {
 		requests = append(requests, reconcile.Request{NamespacedName: next.Key()})

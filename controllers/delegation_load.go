@@ -80,6 +80,9 @@ func (r *DelegationReconciler) loadRelations(ctx context.Context, rc *reconcilia
 		if rc.agent, err = r.Agents.Connect(ctx, d); err != nil {
 			return err
 		}
+		if err = r.observeExclusion(ctx, rc); err != nil {
+			return err
+		}
 		if rc.related, err = r.readRelated(ctx, d, rc.agent.Endpoint); err != nil {
 			return err
 		}

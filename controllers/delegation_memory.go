@@ -34,6 +34,8 @@ type delegationMemory struct {
 	// isSending is true from just before the journal write of an attempt until its response is written. It is atomic
 	// because the reconcile of a job reads it for the job's reply.
 	isSending atomic.Bool
+	// isExcluded says that the namespace may no longer use the agent. It is atomic because an event handler reads it.
+	isExcluded atomic.Bool
 	// lastTaskUpdate is when this process last wrote a change of the task's state or state message.
 	lastTaskUpdate time.Time
 	// queuedSince is when a Delegation without a status began to wait for a slot; zero once it has one.
@@ -104,12 +106,20 @@ func (r *DelegationReconciler) forgetDelegation(name types.NamespacedName) {
 	}
 }
 
-// isSending reports whether this process is sending the message of a Delegation, or has yet to write the response.
-func (r *DelegationReconciler) isSending(d *record.Summary) bool {
+// findMemory returns the memory of a Delegation; nil if there is none. Only its atomic fields may be read.
+func (r *DelegationReconciler) findMemory(name types.NamespacedName, uid types.UID) *delegationMemory {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	m := r.memories[d.Key()]
-	return m != nil && m.uid == d.UID && m.isSending.Load()
+	if m := r.memories[name]; m != nil && m.uid == uid {
+		return m
+	}
+	return nil
+}
+
+// isSending reports whether this process is sending the message of a Delegation, or has yet to write the response.
+func (r *DelegationReconciler) isSending(d *record.Summary) bool {
+	m := r.findMemory(d.Key(), d.UID)
+	return m != nil && m.isSending.Load()
 }
 
 func (r *DelegationReconciler) setRunningCall(m *delegationMemory, call runningCall) {

@@ -268,8 +268,12 @@ func (in *inputReader) findResult(
 		}
 		in.sources[ref.Delegation] = &v1alpha1.DelegationStatus{Result: source.Status.Result, Results: source.Status.Results}
 	}
-	if found := in.sources[ref.Delegation].FindArtifact(ref.Name); found != nil {
+	source := in.sources[ref.Delegation]
+	if found := source.FindArtifact(ref.Name); found != nil {
 		return *found, nil
+	}
+	if omitted := source.OmittedArtifacts; omitted != nil && len(source.Artifacts) == 0 {
+		return entry, explainMissingResult(in.d.Namespace, ref, omitted.Message)
 	}
 	return entry, newInputError(v1alpha1.ReasonRejected,
 		"Delegation %s has no %s. Create this one again with a name from: kubectl delegation artifacts -n %s %[1]s",
@@ -291,7 +295,7 @@ func (r *DelegationReconciler) findCompletedSource(
 	switch source, err := findDelegation(ctx, r.Client, d.Namespace, name); {
 	case err != nil:
 		return nil, err
-	case source == nil:
+	case source == nil, source.DeletionTimestamp != nil:
 		return nil, newInputError(v1alpha1.ReasonObjectNotFound,
 			"Delegation %q not found in namespace %s: create it, and the message is sent when it completes", name, d.Namespace)
 	case source.UID == d.UID:
@@ -318,19 +322,28 @@ func bucketRecheckInterval(problem *record.Report) time.Duration {
 	return 10 * time.Second
 }
 
-// explainReadError converts an error from reading a result into an inputError, if the error is permanent or comes from
-// the bucket. It returns other errors unchanged.
+// explainReadError converts an error from reading a result into an inputError, unless it is a temporary error of the
+// API server.
 func explainReadError(namespace string, ref *v1alpha1.ArtifactReference, err error) error {
 	if errors.Is(err, results.ErrBucket) || errors.Is(err, results.ErrNoBucket) {
 		return newInputError(v1alpha1.ReasonResultsNotStored,
 			"%s of Delegation %s can't be read: %v. When that is corrected, the message is sent",
 			nameResult(ref), ref.Delegation, err)
 	}
+	if apierrors.IsNotFound(err) { // a restore may bring the ConfigMap later
+		return newInputError(v1alpha1.ReasonObjectNotFound,
+			"%s of Delegation %s: %v. Restore it, and the message is sent", nameResult(ref), ref.Delegation, err)
+	}
 	if errors.Is(err, results.ErrTruncated) || errors.Is(err, results.ErrChanged) || errors.Is(err, results.ErrLink) ||
-		errors.Is(err, results.ErrExpired) || apierrors.IsNotFound(err) {
-		return newInputError(v1alpha1.ReasonRejected,
-			"%s of Delegation %s: %v. To do that work a second time: kubectl delegation create -n %s NAME --from %[2]s",
-			nameResult(ref), ref.Delegation, err, namespace)
+		errors.Is(err, results.ErrExpired) {
+		return explainMissingResult(namespace, ref, err.Error())
 	}
 	return err
+}
+
+// explainMissingResult rejects a message whose input is gone for good.
+func explainMissingResult(namespace string, ref *v1alpha1.ArtifactReference, why string) error {
+	return newInputError(v1alpha1.ReasonRejected,
+		"%s of Delegation %s: %s. To do that work a second time: kubectl delegation create -n %s NAME --from %[2]s",
+		nameResult(ref), ref.Delegation, why, namespace)
 }

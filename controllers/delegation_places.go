@@ -5,7 +5,9 @@ package controllers
 
 import (
 	"context"
+	"time"
 
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/event"
@@ -37,11 +39,16 @@ func (r *DelegationReconciler) countPlaces() handler.Funcs {
 			}
 		},
 		UpdateFunc: func(_ context.Context, e event.UpdateEvent, _ queue) {
-			r.observeActivity(e.ObjectNew.(*v1alpha1.Delegation))
+			old, d := e.ObjectOld.(*v1alpha1.Delegation), e.ObjectNew.(*v1alpha1.Delegation)
+			if d.Spec.Cancel || d.DeletionTimestamp != nil {
+				r.observeStop(old)
+			}
+			r.observeActivity(d)
 		},
 		DeleteFunc: func(_ context.Context, e event.DeleteEvent, _ queue) {
 			// Observe, unlike Forget, compares versions. A new Delegation with the same name may be active already.
 			d := e.Object.(*v1alpha1.Delegation)
+			r.observeStop(d)
 			r.Agents.Places.Observe(describeJob(d), places.Activity{ResourceVersion: d.ResourceVersion})
 		},
 	}
@@ -51,9 +58,44 @@ func describeJob(d *v1alpha1.Delegation) places.Job {
 	return places.Job{Name: client.ObjectKeyFromObject(d), Agent: d.AgentKey(), Created: d.CreationTimestamp.Time}
 }
 
+// stopKey names the jobs of one namespace at one agent.
+type stopKey struct {
+	namespace string
+	agent     types.NamespacedName
+}
+
+// observeStop records that a Delegation has just been canceled or deleted, if it was an unfinished job. old is its
+// version before that.
+func (r *DelegationReconciler) observeStop(old *v1alpha1.Delegation) {
+	if old.Spec.Continues == nil && !old.Spec.Cancel && old.DeletionTimestamp == nil && !record.IsFinished(old) {
+		r.lastStops.Set(stopKey{old.Namespace, old.AgentKey()}, r.Clock.Now(), outbox.StopPause)
+	}
+}
+
+// findLastStop returns the value of outbox.State.LastStop.
+func (r *DelegationReconciler) findLastStop(d *v1alpha1.Delegation) time.Time {
+	if at, ok := r.lastStops.Get(stopKey{d.Namespace, d.AgentKey()}); ok {
+		return at.(time.Time)
+	}
+	return time.Time{}
+}
+
+// observeExclusion frees the place of a job whose namespace may no longer use the agent. Otherwise the agent's owner
+// couldn't take the places away from a tenant.
+func (r *DelegationReconciler) observeExclusion(ctx context.Context, rc *reconciliation) error {
+	isExcluded, err := r.Agents.IsExcluded(ctx, rc.delegation)
+	if err == nil && (rc.memory.isExcluded.Swap(isExcluded) || isExcluded) {
+		r.observeActivity(rc.delegation)
+	}
+	return err
+}
+
 // observeActivity records whether d counts against its agent's maxActiveTasks.
 func (r *DelegationReconciler) observeActivity(d *v1alpha1.Delegation) {
 	isActive, until := outbox.IsActive(record.Summarize(d))
+	if m := r.findMemory(client.ObjectKeyFromObject(d), d.UID); m != nil && m.isExcluded.Load() {
+		isActive, until = false, time.Time{}
+	}
 	activity := places.Activity{ResourceVersion: d.ResourceVersion, IsActive: isActive}
 	if !until.IsZero() {
 		activity.For = until.Sub(r.Clock.Now())

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	utilcache "k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/client-go/util/workqueue"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
@@ -27,6 +28,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
 // This file defines which events trigger a reconcile of which Delegation.
@@ -36,6 +38,7 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	if err := indexDelegations(mgr); err != nil {
 		return err
 	}
+	r.lastStops = utilcache.NewExpiring()
 	queue := newDelayedQueue()
 	r.Agents.Polls.Enqueue = queue.add
 	r.Agents.Places.Wake = func(name types.NamespacedName) { queue.add(name, 0) }
@@ -151,6 +154,9 @@ func (r *DelegationReconciler) mapNamespace(ctx context.Context, o client.Object
 func (r *DelegationReconciler) mapSource(kind string) handler.MapFunc {
 	return func(ctx context.Context, o client.Object) []reconcile.Request {
 		requests := r.listRequests(ctx, o.GetNamespace(), bySource, kind+"/"+o.GetName())
+		if job := results.FindDelegationName(o.GetName()); job != "" {
+			requests = append(requests, r.listRequests(ctx, o.GetNamespace(), bySource, "Delegation/"+job)...)
+		}
 		for _, agent := range listAgentsWithReference(ctx, r.Client, kind, o) {
 			requests = append(requests, r.listRequests(ctx, metav1.NamespaceAll, byAgent, agent.String())...)
 		}

@@ -217,7 +217,7 @@ func (r *DelegationReconciler) removeFinalizer(ctx context.Context, rc *reconcil
 	if err := patchWithLock(ctx, r.Client, d, rc.delegation); err != nil {
 		return err
 	}
-	if hasOpenTask(d) {
+	if needsPolls(d) {
 		rc.agent.DeletePushConfig(ctx, d)
 	}
 	r.emitEvent(d, step.Event)

@@ -1,13 +1,14 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package controllers has the operator's four controllers. Only the controller of a kind writes that kind's status.
+// Package controllers has the operator's five controllers. Only the controller of a kind writes that kind's status.
 //
 //   - DelegationReconciler (delegation*.go) loads the state of a Delegation, asks internal/outbox for the next step,
 //     performs that step, and repeats. Start reading at delegation.go.
 //   - RemoteAgentReconciler (remoteagent*.go) checks an agent's credentials and card, and selects its endpoint.
 //   - ScheduleReconciler (schedule.go) creates the runs of a DelegationSchedule.
 //   - RunOwnerReconciler (runowner.go) makes a run the owner of its replies.
+//   - ResultOwnerReconciler (resultowner.go) makes a Delegation the owner of its restored results.
 //
 // A job is a Delegation that starts a task, and a reply is a Delegation that answers a question of a job's task. The
 // journal is an annotation in which the operator records each attempt to send a message before it makes the attempt.

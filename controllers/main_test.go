@@ -20,6 +20,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	utilcache "k8s.io/apimachinery/pkg/util/cache"
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/events"
@@ -30,6 +31,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/egress"
@@ -110,8 +113,8 @@ func newClusterOf(t *testing.T, mgr ctrl.Manager) *cluster {
 	}
 	c := &cluster{T: t, admin: admin, woken: make(chan types.NamespacedName, 100), beforeWrite: func() error { return nil }, beforeRead: func(string) {}}
 	c.DelegationReconciler = &DelegationReconciler{
-		AuditLog: slog.New(slog.DiscardHandler),
-		Client:   &hookedClient{mgr.GetClient(), c}, Live: mgr.GetAPIReader(), Recorder: events.NewFakeRecorder(100), Clock: clock.RealClock{}, Self: "self",
+		AuditLog: slog.New(slog.DiscardHandler), lastStops: utilcache.NewExpiring(),
+		Client: &hookedClient{mgr.GetClient(), c}, Live: mgr.GetAPIReader(), Recorder: events.NewFakeRecorder(100), Clock: clock.RealClock{}, Self: "self",
 		Agents: newPool(agentpool.Config{
 			Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Egress: allowLoopback(t),
 			Credentials: &auth.Keeper{Live: mgr.GetAPIReader(), Cluster: admin, Clock: clock.RealClock{}},
@@ -285,6 +288,7 @@ func eventually(t *testing.T, isDone func() bool) {
 type agentCall struct {
 	Method string
 	ID     json.RawMessage
+	Params struct{ ID string }
 	// URL and Authorization are those of the HTTP request.
 	URL, Authorization string `json:"-"`
 }
@@ -299,6 +303,9 @@ func readCall(r *http.Request) agentCall {
 	call := agentCall{URL: "http://" + r.Host + r.URL.Path, Authorization: r.Header.Get("Authorization")}
 	if err := json.NewDecoder(r.Body).Decode(&call); err != nil {
 		panic(err)
+	}
+	if call.Params.ID == agent.PingTaskID {
+		call.Method = string(wire.Ping)
 	}
 	return call
 }

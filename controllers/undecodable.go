@@ -39,7 +39,7 @@ func stopIfUndecodable(ctx context.Context, c client.Client, o client.Object, no
 		if released := d.DeepCopy(); controllerutil.RemoveFinalizer(released, v1alpha1.DeliveryFinalizer) {
 			err = patchWithLock(ctx, c, released, d)
 		}
-	case isDelegation && d.Status.IsFinished(): // its conditions hold its outcome, which must not change
+	case isDelegation && d.Status.Phase.Finished(): // its conditions hold its outcome, which must not change
 	default:
 		err = reportUndecodable(ctx, c, o, now)
 	}

@@ -56,7 +56,7 @@ type DelegationStatus struct {
 	// +kubebuilder:validation:MaxLength=1024
 	ContextID string `json:"contextId,omitempty"`
 	// state is the task's A2A state, such as TASK_STATE_WORKING. In a reply, it is the state that the task had when the
-	// agent accepted the reply.
+	// agent accepted the reply. If the results of a task can't be stored, its end shows here before it shows in the phase.
 	// +optional
 	State TaskState `json:"state,omitempty"`
 	// stateTime is the agent's timestamp of the state, if it gives one.
@@ -120,12 +120,6 @@ type DelegationStatus struct {
 
 // Reason returns the reason of the condition Ready; empty if the operator hasn't written that condition yet.
 func (s *DelegationStatus) Reason() Reason { return ReadyReason(s.Conditions) }
-
-// IsFinished reports whether the phase is terminal, or a person has abandoned the message.
-func (s *DelegationStatus) IsFinished() bool {
-	done := s.Delivery.Resolution
-	return s.Phase.Finished() || (s.Phase == PhaseUnknown && done != nil && done.Action == ResolutionAbandon)
-}
 
 // FindArtifact returns the entry of a result, or of the main result if the name is empty; nil if there is none.
 func (s *DelegationStatus) FindArtifact(name string) *ArtifactStatus {
@@ -205,7 +199,7 @@ type DeliveryStatus struct {
 }
 
 // WaitsFor is what a Delegation waits for.
-// +kubebuilder:validation:Enum=Turn;Place;Context;Delegation;Resumption;Agent;AgentSettings;Response;Progress;Poll;OverdueTask;Cancellation;Force
+// +kubebuilder:validation:Enum=Turn;Place;Context;Delegation;Resumption;Agent;AgentSettings;Response;Progress;Poll;OverdueTask;Cancellation;Retry;Force
 type WaitsFor string
 
 // What a message waits for before the agent has accepted it.
@@ -220,7 +214,7 @@ const (
 	WaitsForDelegation WaitsFor = "Delegation"
 	// WaitsForResumption says that the job or its RemoteAgent is suspended.
 	WaitsForResumption WaitsFor = "Resumption"
-	// WaitsForAgent says that the agent can't be reached, or is busy.
+	// WaitsForAgent says that the agent can't be reached or is busy, or that its RemoteAgent isn't ready.
 	WaitsForAgent WaitsFor = "Agent"
 	// WaitsForAgentSettings says that a person has to correct the agent's address or credentials, or the egress policy.
 	WaitsForAgentSettings WaitsFor = "AgentSettings"
@@ -232,13 +226,15 @@ const (
 const (
 	// WaitsForProgress says that the task has shown no change for an hour.
 	WaitsForProgress WaitsFor = "Progress"
-	// WaitsForPoll says that the agent has responded to the polls only with errors for five minutes.
+	// WaitsForPoll says that the agent has responded to the polls or lookups only with errors for five minutes.
 	WaitsForPoll WaitsFor = "Poll"
 	// WaitsForOverdueTask says that the task has passed its deadline, and that the agent can't be reached.
 	WaitsForOverdueTask WaitsFor = "OverdueTask"
 	// WaitsForCancellation says that the agent has refused to cancel the task.
 	WaitsForCancellation WaitsFor = "Cancellation"
-	// WaitsForForce says that the agent may have the message from an earlier Delegation, so that a retry needs force.
+	// WaitsForRetry says that the task has failed, and that a retry is planned or has just begun.
+	WaitsForRetry WaitsFor = "Retry"
+	// WaitsForForce says that the work may have been done although the job has failed, so that a retry needs force.
 	WaitsForForce WaitsFor = "Force"
 )
 
@@ -358,7 +354,7 @@ type ResolutionStatus struct {
 	// action is what the person decided.
 	// +required
 	Action ResolutionAction `json:"action"`
-	// taskId is the task that was adopted.
+	// taskId is the task that was adopted, or the task that the Delegation had when the person ended it.
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	TaskID string `json:"taskId,omitempty"`
@@ -369,6 +365,10 @@ type ResolutionStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=512
 	Author string `json:"author,omitempty"`
+	// note is spec.resolution.note.
+	// +optional
+	// +kubebuilder:validation:MaxLength=1024
+	Note string `json:"note,omitempty"`
 	// attempt is the number of the attempt that was resolved.
 	// +required
 	// +kubebuilder:validation:Minimum=0

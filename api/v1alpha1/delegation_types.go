@@ -29,7 +29,6 @@ import (
 // +kubebuilder:selectablefield:JSONPath=`.spec.agentRef.name`
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.continues) || self.spec.continues.name != self.metadata.name",message="a Delegation can't continue itself: name the Delegation whose task asks the question",fieldPath=".spec.continues"
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.refines) || self.spec.refines.all(r, r.name != self.metadata.name)",message="a Delegation can't refine itself: name the earlier Delegation that this one follows up",fieldPath=".spec.refines"
-// +kubebuilder:validation:XValidation:rule="!has(oldSelf.spec.resolution) || (has(self.spec.resolution) && self.spec.resolution == oldSelf.spec.resolution) || !has(oldSelf.status) || !has(oldSelf.status.delivery) || !has(oldSelf.status.delivery.resolution) || (oldSelf.status.delivery.resolution.action != 'Abandon' && oldSelf.status.phase in ['Unknown', 'Pending'])",message="the resolution was carried out and is on record in status.delivery.resolution; it can't be changed any more",fieldPath=".spec.resolution"
 type Delegation struct {
 	metav1.TypeMeta `json:",inline"`
 	// metadata is the standard metadata of an object.
@@ -115,8 +114,8 @@ type DelegationSpec struct {
 	// +optional
 	Continues *QuestionReference `json:"continues,omitempty"`
 	// cancel stops an unsent message and all further retries, and asks the agent to cancel the task.
-	// If the agent refuses, the operator follows the task to its end. Canceling a reply only withdraws the reply.
-	// It can't be unset.
+	// If the agent doesn't cancel a task that only waits for a reply, the job is Canceled anyway. The operator follows
+	// any other task to its end. Canceling a reply only withdraws the reply. It can't be unset.
 	// +optional
 	Cancel bool `json:"cancel,omitempty"`
 	// notAfter is the latest time for the first attempt. It keeps an old manifest from starting work.
@@ -126,9 +125,8 @@ type DelegationSpec struct {
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	NotAfter *metav1.Time `json:"notAfter,omitempty"`
-	// resolution is a person's decision about a Delegation in the phase Unknown. The action Resend can also be used if
-	// the reason is WrongEndpoint. After the operator has carried out the decision, it can be changed only if the
-	// Delegation is Unknown or Pending again.
+	// resolution is a person's decision about an unfinished Delegation whose message the agent may have.
+	// The command kubectl delegation resolve sets it.
 	// +optional
 	Resolution *Resolution `json:"resolution,omitempty"`
 	// retryRequest is a person's request to run a Failed, Rejected or Undelivered job again.
@@ -174,26 +172,27 @@ type JobSpec struct {
 	AcceptedOutputModes []string `json:"acceptedOutputModes,omitempty"`
 	// refines names earlier jobs that this job follows up. The message waits until they have finished, whether or not
 	// they succeeded. It then starts a new task in the context of the first job in the list, and refers to the tasks of
-	// all of them in referenceTaskIds.
+	// all of them in referenceTaskIds. If one of them is canceled, this job is Rejected.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MinItems=1
 	// +kubebuilder:validation:MaxItems=16
 	// +kubebuilder:validation:XValidation:rule="self.all(a, self.exists_one(b, b.name == a.name))",message="refines names a Delegation twice"
 	Refines []DelegationReference `json:"refines,omitempty"`
-	// suspend keeps the operator from starting the job or a retry. Once the operator has made an attempt to send a
-	// message, suspend no longer affects that message.
+	// suspend keeps the operator from beginning an attempt to send the message. It doesn't stop a task. The operator
+	// also goes on looking for a message that the agent may have.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
 	// activeDeadlineSeconds limits how long each task may run, counted from status.startTime. The operator then cancels
-	// the task. If the task still runs a minute later, the Delegation is Failed.
+	// the task. The Delegation is Failed when the agent has canceled the task, or if it still runs a minute later.
+	// spec.retry doesn't apply to that failure.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=315360000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
-	// ttlSecondsAfterFinished is how long the operator keeps a finished or abandoned Delegation before deleting it. By
-	// default it is kept forever.
+	// ttlSecondsAfterFinished is how long the operator keeps a finished Delegation before deleting it.
+	// By default it is kept forever.
 	// Don't set it in manifests that are kept in Git, because the next sync would create the Delegation again.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
@@ -420,39 +419,55 @@ const (
 	UnknownResend   UnknownPolicy = "Resend"
 )
 
-// ResolutionAction is what a person decides about an Unknown message.
-// +kubebuilder:validation:Enum=Adopt;Resend;Abandon
+// ResolutionAction is what a person decides about a message that the agent may have.
+// +kubebuilder:validation:Enum=Adopt;Resend;Done;Abandon
 type ResolutionAction string
 
 // The resolutions.
 const (
 	ResolutionAdopt   ResolutionAction = "Adopt"
 	ResolutionResend  ResolutionAction = "Resend"
+	ResolutionDone    ResolutionAction = "Done"
 	ResolutionAbandon ResolutionAction = "Abandon"
 )
 
-// Resolution is a person's decision about a Delegation in the phase Unknown.
-// +kubebuilder:validation:XValidation:rule="self.action == 'Adopt' ? has(self.taskId) : !has(self.taskId)",message="taskId goes with action Adopt, and Adopt needs it; for another action set taskId to null"
+// Ends reports whether the action ends the Delegation.
+func (a ResolutionAction) Ends() bool { return a == ResolutionDone || a == ResolutionAbandon }
+
+// Resolution is a person's decision about an unfinished Delegation. It names the attempt and the task that the person
+// has seen. The operator ignores it if the Delegation has moved on since.
+// +kubebuilder:validation:XValidation:rule="self.action != 'Adopt' || has(self.taskId)",message="Adopt needs the id of the agent's task",fieldPath=".taskId"
+// +kubebuilder:validation:XValidation:rule="self.action != 'Resend' || !has(self.taskId)",message="Resend is for a message without a task: set taskId to null",fieldPath=".taskId"
+// +kubebuilder:validation:XValidation:rule="has(self.attempt) || (has(self.taskId) && self.action != 'Adopt')",message="a resolution names the attempt that you have seen: copy status.attempts, or use kubectl delegation resolve",fieldPath=".attempt"
 type Resolution struct {
-	// action is the decision. With Adopt, the operator follows the task in taskId as this Delegation's task.
+	// action is the decision. Adopt and Resend are for the phase Unknown, and Resend also for the reason WrongEndpoint.
+	// With Adopt, the operator follows the task in taskId as this Delegation's task.
 	// With Resend, it sends the message once more, which may create a second task.
-	// With Abandon, it leaves the Delegation Unknown and stops looking for the task.
+	// Done says that the person has checked that the work was done. The Delegation is Completed, without results.
+	// For a reply, Done also marks the question as replied.
+	// Abandon gives up. The Delegation is Failed, and a retry needs force.
+	// Neither Done nor Abandon calls the agent, so a task that is running goes on.
 	// +required
 	Action ResolutionAction `json:"action"`
-	// taskId is the task to adopt. The task's history must contain the messageId.
+	// taskId is status.taskId, if the action is Done or Abandon and the Delegation has a task.
+	// For Adopt it is the task to adopt, whose history must contain the messageId.
 	// A task without a history is accepted only if the RemoteAgent isn't shared with other namespaces.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=1024
 	TaskID string `json:"taskId,omitempty"`
-	// attempt is the number of the attempt that the decision is about, which must be the latest (status.attempts).
-	// To request another Resend, update this number. It is required after a retry, so that a decision about an earlier
-	// message isn't applied again.
+	// attempt is the number of the latest attempt, which status.attempts shows. To request another Resend, update this
+	// number. It is absent only if the operator has found the task without making an attempt.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=2147483647
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	Attempt int32 `json:"attempt,omitempty"`
+	// note says why, for example where the person has checked. It stays on record in status.delivery.resolution.
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=1024
+	Note string `json:"note,omitempty"`
 	// author is the user who decides, as kubectl auth whoami shows the name. An admission policy refuses other names.
 	// +optional
 	// +kubebuilder:validation:MinLength=1

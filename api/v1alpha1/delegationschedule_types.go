@@ -82,7 +82,7 @@ type DelegationScheduleSpec struct {
 	// +kubebuilder:validation:Maximum=1000
 	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	SuccessfulRunsHistoryLimit *int32 `json:"successfulRunsHistoryLimit,omitempty"`
-	// failedRunsHistoryLimit is how many unsuccessful runs are kept. Unknown runs are kept until they are abandoned.
+	// failedRunsHistoryLimit is how many unsuccessful runs are kept.
 	// +optional
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=0

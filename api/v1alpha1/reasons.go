@@ -117,7 +117,7 @@ const (
 	ReasonOutcomeUnknown Reason = "OutcomeUnknown"
 	// ReasonOverdue says that a task has passed spec.activeDeadlineSeconds, and the agent can't be reached to cancel it.
 	ReasonOverdue Reason = "Overdue"
-	// ReasonAgentError says that the agent has responded to the polls of a task with errors for five minutes.
+	// ReasonAgentError says that the agent has responded to polls or lookups with errors for five minutes.
 	ReasonAgentError Reason = "AgentError"
 	// ReasonClockSkew says that a schedule has recorded a time that is ahead of the manager's clock.
 	ReasonClockSkew Reason = "ClockSkew"
@@ -128,8 +128,9 @@ const (
 // Reasons of ClassReady.
 const (
 	// ReasonCompleted says that the task is done, the agent has responded without a task, or it has accepted the reply.
+	// A person may also have said so, with spec.resolution.
 	ReasonCompleted Reason = "Completed"
-	// ReasonCanceled says that spec.cancel has stopped the task or the unsent message.
+	// ReasonCanceled says that spec.cancel has stopped the unsent message, the task, or the wait for a reply.
 	ReasonCanceled Reason = "Canceled"
 	// ReasonAccepted says that the agent has the message.
 	ReasonAccepted Reason = "Accepted"
@@ -166,7 +167,7 @@ const (
 	ReasonQuestionClosed Reason = "QuestionClosed"
 	// ReasonSelfApproval says that the RemoteAgent's spec.preventSelfApproval forbids the reply.
 	ReasonSelfApproval Reason = "SelfApproval"
-	// ReasonAbandoned says that a person has decided to leave the outcome unknown.
+	// ReasonAbandoned says that a person has given the Delegation up, although the agent may have the message.
 	ReasonAbandoned Reason = "Abandoned"
 )
 

@@ -95,7 +95,7 @@ type RemoteAgentSpec struct {
 	// the reply and its job both have a spec.author, and the two differ.
 	// +optional
 	PreventSelfApproval bool `json:"preventSelfApproval,omitempty"`
-	// suspend keeps the operator from starting new tasks at this agent, including retries. It still follows running
+	// suspend keeps the operator from sending jobs to this agent, including retries and copies. It still follows running
 	// tasks and sends replies. The deliveryDeadline of a waiting job keeps running.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
@@ -295,7 +295,8 @@ type Delivery struct {
 	// +kubebuilder:validation:Maximum=1000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	MaxInFlight int32 `json:"maxInFlight,omitempty"`
-	// requestsPerSecond limits the rate of calls. Polls use at most half of it.
+	// requestsPerSecond limits the rate of calls. Polls use at most half of it. A message counts as one call together with
+	// the check before it and the search for a duplicate after it.
 	// +optional
 	// +kubebuilder:default=50
 	// +kubebuilder:validation:Minimum=1

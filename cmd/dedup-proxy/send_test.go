@@ -176,6 +176,8 @@ func TestOnlyProvenAbsencePermitsSecondForward(t *testing.T) {
 		{name: "listing unsupported", status: 501, reason: unknown},
 		{name: "listing forbidden", status: 403, reason: unknown},
 		{name: "listing unavailable", status: 503, reason: later},
+		{name: "too many tasks", status: 200, reason: unknown,
+			listing: `{"nextPageToken":"next","tasks":[` + strings.Repeat(`{`+bare+`},`, 10_000) + `{` + bare + `}]}`},
 		{name: "no history", status: 200, listing: `{` + bare + `,"tasks":[{` + bare + `}]}`, reason: unknown},
 	} {
 		runEachWay(t, test.name, func(t *testing.T, w way) {

@@ -151,11 +151,14 @@ spec:
       && authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
       && !authorizer.group('a2a.delegation.dev').resource('*').check('trust').allowed()
   validations:
+  # A restore drops the owner. The manager may then set the owner again, or delete the ConfigMap.
   - expression: >-
       [object, oldObject].all(o, o == null
       || o.metadata.name.matches('-(artifacts|question-[0-9]+)(-[0-9]+)?$')
-      && o.metadata.?ownerReferences.orValue([]).exists(r,
-      r.kind == 'Delegation' && r.apiVersion.startsWith('a2a.delegation.dev/')))
+      && (o.metadata.?ownerReferences.orValue([]).exists(r,
+      r.kind == 'Delegation' && r.apiVersion.startsWith('a2a.delegation.dev/'))
+      || o != object && !has(o.metadata.ownerReferences)
+      && 'a2a.delegation.dev/stored-for-version' in o.metadata.?annotations.orValue({})))
     reason: Forbidden
     message: >-
       the delegation operator may write only ConfigMaps that a Delegation owns and that are named like its results,

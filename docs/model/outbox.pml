@@ -169,7 +169,7 @@ byte carried;       // the last request that has begun a retry
 #define DENIED       (object.task == 0 && (object.phase == Undelivered || object.phase == Canceled))
 #define DONE         (object.phase == Bound || object.phase == Unknown || object.phase == Undelivered)
 
-// IsRetryPending and StaysFinished, finished.go. They apply to the object and to a copy.
+// IsRetryPending and IsFinished, internal/record. They apply to the object and to a copy.
 #define RETRYABLE(d) ((d.phase == Failed || d.phase == Undelivered) && !d.cancel)
 #define REQUESTED(d) (RETRYABLE(d) && d.request > d.served && d.requestId == d.id)
 #define OVER(d)      (d.phase != Pending && d.phase != Bound && d.phase != Scheduled && !REQUESTED(d) && d.retry == d.retries)
@@ -212,11 +212,11 @@ byte carried;       // the last request that has begun a retry
 #define C cache[r]
 #define M mem[r]
 
-// allAttemptsFailed, outcome.go
+// HaveAttemptsFailed, internal/record
 #define REFUTED(n) ((n) <= C.before || (C.attempts >= (n) && C.delivered == No))
 // The deliveryDeadline of the latest retry is over.
 #define ENDED (ended > C.retry)
-// recordOutcome, outcome.go: saysMore
+// recordOutcome, outcome.go: the outcome says more than the status
 #define UNRECORDED (C.attempts < M.about || (M.outcome != Ambiguous && C.delivered == Maybe))
 // recordOutcome, outcome.go: only for the attempt on record, by its holder
 #ifdef TAKES_OTHERS
@@ -236,7 +236,7 @@ byte carried;       // the last request that has begun a retry
 #else
 #define LOADED (M.step == Idle && !behind[r])
 #endif
-// isJournalAhead, retry.go
+// RetryBegun, internal/record
 #ifdef BELIEVES_STATUS
 #define JOURNAL_AHEAD false // mutant: the status of the earlier retry counts for the latest one
 #else
@@ -305,7 +305,7 @@ inline refuted() {
 
 inline conflict() { skip }
 
-// planAttempt, send.go, and writeJournal, controllers/delegation_calls.go: one patch with the
+// buildSendCall, send.go, and writeJournal, controllers/delegation_calls.go: one patch with the
 // resourceVersion of the copy that was decided on. Decision and write are one step
 // here: a write that comes in between is the same as a copy that was stale already.
 inline journal(which) {
@@ -351,7 +351,7 @@ inline journal(which) {
 	fi
 }
 
-// endRecovery, recovery.go
+// recordUnknown, recovery.go
 inline unknown() {
 	if
 	:: CAS(r) ->
@@ -362,7 +362,7 @@ inline unknown() {
 	fi
 }
 
-// endAtDeadline, send.go
+// endAtDeliveryDeadline, send.go
 inline undelivered() {
 	if
 	:: CAS(r) ->
@@ -442,7 +442,7 @@ proctype Replica(byte r) {
 	:: atomic { IDLE && REQUESTED(C) -> beginRetry(true) }
 #endif
 
-	// ---------------------------------------------------------- bindResponse, outcome.go
+	// ---------------------------------------------------------- recordEvidence, next.go
 	// The response of a send or of a search, of whatever attempt; also where a
 	// person already reads Unknown.
 	:: atomic { IDLE && M.outcome == Accepted && C.task == 0 ->
@@ -475,7 +475,7 @@ proctype Replica(byte r) {
 	// What says nothing about the attempt on record any more.
 	:: atomic { IDLE && (M.outcome == NotSent || M.outcome == Ambiguous) && (C.phase != Pending || (!AHEAD && !HELD)) -> forget() }
 
-	// --------------------------------------- sendFirst and sendAfterFailure, send.go
+	// --------------------------------------- send, gates.go
 	:: atomic { FREE && REFUTED(C.number) && ASKED && !C.cancel && !ENDED -> journal(C.number + 1) }
 	:: atomic { FREE && REFUTED(C.number) && ASKED && !C.cancel && ENDED -> undelivered() }
 	:: atomic { FREE && REFUTED(C.number) && ASKED && C.cancel && CAS(r) -> refuted(); report(Canceled) }
@@ -502,15 +502,15 @@ proctype Replica(byte r) {
 	// The code searches once more; here the search of an Unknown message stands for that.
 	:: atomic { RECOVER && ENDED && over >= C.number -> unknown() }
 #ifdef DEDUP
-	// sendNextAttempt, send.go: the identical message goes once more.
+	// send, gates.go: the identical message goes once more.
 	:: atomic { RECOVER && !ENDED && !WITHDRAWN && !UNDERWAY(C.number) -> journal(C.number + 1) }
 	:: atomic { RECOVER && !ENDED && !WITHDRAWN && UNDERWAY(C.number) && haste < HASTE && CAS(r) ->
 		haste++; journal(C.number + 1) }
-	// endRecoveryAfterDeadline, recovery.go: a canceled job gets no copy, and this agent has no search.
+	// endRecoveryAfterAttempt, recovery.go: a canceled job gets no copy, and this agent has no search.
 	:: atomic { RECOVER && WITHDRAWN && over >= C.number -> unknown() }
 #endif
 #ifdef NONE
-	// endRecoveryAfterDeadline, recovery.go
+	// endRecoveryAfterAttempt, recovery.go
 	:: atomic { RECOVER && over >= C.number -> unknown() }
 #endif
 #ifdef SEARCH

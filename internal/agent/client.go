@@ -165,6 +165,15 @@ func (c *Client) GetTask(ctx context.Context, taskID string) wire.Exchange {
 	return ex
 }
 
+// Ping makes a cheap request that changes nothing, to find out whether the agent is up. See Exchange.HasResponse. It
+// asks for a task that doesn't exist, since every agent has GetTask, and no gateway can respond in its place.
+func (c *Client) Ping(ctx context.Context) wire.Exchange {
+	return markAbsent(c.call(ctx, &a2a.GetTaskRequest{ID: PingTaskID}, acceptAnyResult))
+}
+
+// PingTaskID is the task that Ping asks for. Some agents accept only UUIDs.
+const PingTaskID = "00000000-0000-0000-0000-000000000000"
+
 // CancelTask asks the agent to cancel a task (A2A 1.0, section 3.1.5).
 //   - Accepted comes with the task as it is now, which need not be canceled yet.
 //   - Refused with the code TaskNotCancelable says that it has ended, and comes with the task if the agent shows it.

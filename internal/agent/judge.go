@@ -157,14 +157,14 @@ var protocolErrors = []protocolError{
 	{-32700, "PARSE_ERROR", wire.Refused, "ParseError"},
 	{-32600, "INVALID_REQUEST", wire.Refused, "InvalidRequest"},
 	{-32601, "METHOD_NOT_FOUND", wire.WrongEndpoint, wire.CodeMethodNotFound},
-	{-32602, "INVALID_PARAMS", wire.Refused, codeInvalidParams},
+	{-32602, "INVALID_PARAMS", wire.Refused, wire.CodeInvalidParams},
 	{-32603, "INTERNAL_ERROR", wire.Ambiguous, "InternalError"},
 	{0, "SERVER_ERROR", wire.Ambiguous, wire.CodeServerError},
 	{-32001, "TASK_NOT_FOUND", wire.Refused, wire.CodeTaskNotFound},
 	{-32002, "TASK_NOT_CANCELABLE", wire.Refused, wire.CodeTaskNotCancelable},
 	{-32003, "PUSH_NOTIFICATION_NOT_SUPPORTED", wire.Refused, wire.CodePushNotSupported},
 	{-32004, "UNSUPPORTED_OPERATION", wire.Refused, codeUnsupportedOperation},
-	{-32005, "CONTENT_TYPE_NOT_SUPPORTED", wire.Refused, "ContentTypeNotSupported"},
+	{-32005, "CONTENT_TYPE_NOT_SUPPORTED", wire.Refused, wire.CodeContentTypeNotSupported},
 	// A gateway may say this of the response to a message that the agent took.
 	{-32006, "INVALID_AGENT_RESPONSE", wire.Ambiguous, "InvalidAgentResponse"},
 	{-32007, "EXTENDED_AGENT_CARD_NOT_CONFIGURED", wire.Refused, "ExtendedAgentCardNotConfigured"},
@@ -180,7 +180,6 @@ var protocolErrors = []protocolError{
 }
 
 const (
-	codeInvalidParams        = "InvalidParams"
 	codeUnsupportedOperation = "UnsupportedOperation"
 	codeUnauthenticated      = "Unauthenticated"
 	codePermissionDenied     = "PermissionDenied"

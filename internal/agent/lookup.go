@@ -19,10 +19,11 @@ import (
 )
 
 const (
-	// maxPages bounds one pass over an agent's tasks, and maxPasses how often a changing listing is read.
-	maxPages  = 100
+	// One pass over an agent's tasks ends after enoughTasks, and fails after maxPages.
+	enoughTasks, maxPages = 10_000, 1000
+	// maxPasses bounds how often a changing listing is read.
 	maxPasses = 4
-	// maxTasksListed bounds the memory for a listing. 32 MiB have room for 3 million tasks.
+	// maxTasksListed bounds the memory for one page. 32 MiB have room for 3 million tasks.
 	maxTasksListed = 100_000
 	// maxTasksRead bounds how many tasks are read one by one because the listing shows no history.
 	maxTasksRead = 50
@@ -45,7 +46,7 @@ func (c *Client) askForHistory(call func(length *int) wire.Exchange) wire.Exchan
 		}
 		ex := call(length)
 		isRefused := ex.Outcome == wire.Refused &&
-			(ex.Code == codeInvalidParams || ex.Code == nameStatus(http.StatusBadRequest))
+			(ex.Code == wire.CodeInvalidParams || ex.Code == nameStatus(http.StatusBadRequest))
 		if !isRefused && step > first {
 			c.historyStep.Store(int32(step))
 		}
@@ -61,53 +62,107 @@ func (c *Client) showsAllMessages(t *wire.Task) bool {
 }
 
 // FindTask searches the agent's tasks (A2A 1.0, section 3.1.4) for a message, by its id in their histories. It searches
-// the query's context, or without one the tasks that changed after the query's time.
+// the query's contexts, or without one the tasks that changed after the query's time.
 //   - Accepted comes with the task and its results. Others has the ids of its duplicates.
-//   - Absent says that two passes in a row over all pages saw the same tasks, and none with the message. A listing that
-//     changes while it is read loses entries. The code is HistoryMissing if a task could have the message without
-//     showing it.
+//   - Absent says that no task has the message. The code is HistoryMissing if a task could have the message without
+//     showing it, and ListingIncomplete if there are more than 10,000 tasks.
 //   - Refused with the code LookupUnsupported says that the agent lists no tasks to this caller.
 func (c *Client) FindTask(ctx context.Context, q wire.Query) wire.Exchange {
-	var previous []string
-	for pass := range maxPasses {
-		ids, matches, unclear, ex := c.searchTasks(ctx, q)
+	ex := c.searchListing(ctx, q)
+	for _, q.ContextID = range q.OtherContextIDs {
+		if ex.Outcome != wire.Absent {
+			break
+		}
+		if other := c.searchListing(ctx, q); other.Outcome != wire.Absent || other.IsPartial() {
+			ex = other
+		}
+	}
+	return ex
+}
+
+// searchListing reads a listing until two passes in a row agree, since a listing that changes while it is read loses
+// entries.
+func (c *Client) searchListing(ctx context.Context, q wire.Query) wire.Exchange {
+	var previous *listing
+	for range maxPasses {
+		pass, ex := c.readListing(ctx, q)
 		switch {
-		case len(matches) > 0:
-			return c.readFoundTask(ctx, chooseMatch(matches, q.MessageID))
+		case len(pass.matches) > 0:
+			return c.readFoundTask(ctx, chooseMatch(pass.matches, q.MessageID))
 		case ex.Outcome != wire.Accepted:
 			return ex
-		case pass > 0 && slices.Equal(previous, ids):
-			return c.searchUnclearTasks(ctx, q, unclear, len(ids))
+		case previous != nil && pass.confirms(previous):
+			return c.searchUnclearTasks(ctx, q, sortUnique(pass.unclear), len(pass.times))
 		}
-		previous = ids
+		previous = pass
 	}
 	return ambiguous(wire.CodeListingIncomplete,
 		fmt.Sprintf("the agent's tasks changed during each of %d passes", maxPasses))
 }
 
-// searchTasks makes one pass over all pages. It returns the ids of all tasks, the tasks that have the message, and the
-// ids of those that may have it without showing it. Matches count even if a later page fails.
-func (c *Client) searchTasks(ctx context.Context, q wire.Query) (
-	ids []string, matches []wire.Task, unclear []string, ex wire.Exchange,
-) {
+// listing is what one pass over all pages has shown.
+type listing struct {
+	// times has the timestamp of each task, by its id.
+	times map[string]time.Time
+	// began is when the pass began, and newest the latest timestamp.
+	began, newest time.Time
+	// matches have the message. The unclear tasks may have it without showing it.
+	matches []wire.Task
+	unclear []string
+}
+
+// confirms reports whether a pass has the tasks of the previous pass, and apart from them only newer tasks. Either
+// clock may show that a task is newer, since the agent's clock may be behind.
+func (l *listing) confirms(previous *listing) bool {
+	common := 0
+	for id, at := range l.times {
+		if _, wasListed := previous.times[id]; wasListed {
+			common++
+		} else if !at.After(previous.newest) && at.Before(previous.began.Truncate(time.Second)) {
+			return false
+		}
+	}
+	return common == len(previous.times)
+}
+
+// readListing makes one pass over all pages. Matches count even if a later page fails.
+func (c *Client) readListing(ctx context.Context, q wire.Query) (*listing, wire.Exchange) {
 	params, isInContext := a2a.ListTasksRequest{ContextID: q.ContextID}, matchContext(q.ContextID)
 	if q.ContextID == "" {
 		params.StatusTimestampAfter = truncateToSecond(q.After)
 	}
-	ex = c.listTasks(ctx, params, func(t wire.Task) bool {
-		ids = append(ids, t.ID)
+	l := &listing{times: map[string]time.Time{}, began: c.config.Now()}
+	ex := c.listTasks(ctx, params, func(t wire.Task) bool {
+		if l.times[t.ID] = t.Timestamp; t.Timestamp.After(l.newest) {
+			l.newest = t.Timestamp
+		}
 		// Servers that ignore the filter also show older tasks. One that shows the message counts anyway: clocks differ.
-		isTooOld := q.ContextID == "" && !t.Timestamp.IsZero() && t.Timestamp.Before(q.After)
+		isTooOld := q.ContextID == "" && t.IsBefore(q.After)
 		switch {
 		case q.ContextID != "" && !isInContext(t.ContextID):
 		case slices.Contains(t.History, q.MessageID):
-			matches = append(matches, t)
+			l.matches = append(l.matches, t)
 		case q.OwnsContext, slices.Contains(t.OtherTasksHistory, q.MessageID), !c.showsAllMessages(&t) && !isTooOld:
-			unclear = append(unclear, t.ID)
+			l.unclear = append(l.unclear, t.ID)
 		}
 		return true
 	})
-	return sortUnique(ids), matches, sortUnique(unclear), ex
+	return l, ex
+}
+
+// ListTasksOf returns the ids of the tasks that the agent has made of a message that was just sent. It reads only the
+// first page of the query's context, and returns nil if that fails.
+func (c *Client) ListTasksOf(ctx context.Context, q wire.Query) []string {
+	tasks, _, _ := c.listPage(ctx, a2a.ListTasksRequest{ContextID: q.ContextID})
+	isInContext := matchContext(q.ContextID)
+	tasks = slices.DeleteFunc(tasks, func(t wire.Task) bool {
+		return !isInContext(t.ContextID) || !slices.Contains(t.History, q.MessageID) || t.HasOtherMessages(q.MessageID)
+	})
+	if len(tasks) == 0 {
+		return nil
+	}
+	found := chooseMatch(tasks, q.MessageID)
+	return append(found.Others, found.Task.ID)
 }
 
 // matchContext returns a test for the contextIds of tasks, as decodeTask keeps them. An agent may show another
@@ -255,7 +310,8 @@ func truncateToSecond(t time.Time) *time.Time {
 	return new(t.UTC().Truncate(time.Second))
 }
 
-// listTasks passes each task to visit until that returns false. Accepted says that no page failed.
+// listTasks passes each task to visit until that returns false. Accepted says that no page failed, and Absent
+// that the listing is too long to be read to its end.
 func (c *Client) listTasks(
 	ctx context.Context, params a2a.ListTasksRequest, visit func(wire.Task) bool,
 ) wire.Exchange {
@@ -270,8 +326,9 @@ func (c *Client) listTasks(
 				return ex
 			}
 		}
-		if listed += len(tasks); listed > maxTasksListed {
-			break
+		if listed += len(tasks); listed > maxTasksListed || (listed >= enoughTasks && next != "") {
+			return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeListingIncomplete,
+				Detail: fmt.Sprintf("the agent lists more than %d tasks, and the operator hasn't searched the rest", enoughTasks)}
 		}
 		if next == "" {
 			return ex
@@ -282,7 +339,7 @@ func (c *Client) listTasks(
 		params.PageToken, seen[next] = next, true
 	}
 	return ambiguous(wire.CodeListingIncomplete,
-		fmt.Sprintf("the listing doesn't end within %d pages and %d tasks, or repeats itself", maxPages, maxTasksListed))
+		fmt.Sprintf("the listing doesn't end within %d pages, or repeats itself", maxPages))
 }
 
 // listPage reads one page, with the history unless the params say how much of it.

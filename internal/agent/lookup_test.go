@@ -219,7 +219,15 @@ func TestFindTask(t *testing.T) {
 		{"a task without an id", responding(rpcResult(`{"tasks":[{}]}`)), query, wire.Ambiguous, "InvalidResponse", "", 1, 0},
 		{"pages that repeat themselves", responding(rpcResult(`{"tasks":[],"nextPageToken":"x"}`)), query, wire.Ambiguous,
 			"ListingIncomplete", "", 2, 0},
-		{"pages without an end", &listingAgent{tasks: otherTasks(150)}, query, wire.Ambiguous, "ListingIncomplete", "", 100, 0},
+		{"pages without an end", &listingAgent{tasks: otherTasks(maxPages + 1)}, query, wire.Ambiguous, "ListingIncomplete", "", maxPages, 0},
+		{"unclear: 10,000 tasks are enough", &listingAgent{tasks: otherTasks(10_001), pageSize: 100}, query, wire.Absent, "ListingIncomplete", "", 100, 0},
+		{"found in a further context", &listingAgent{tasks: []listedTask{mine}}, wire.Query{MessageID: "m-1", ContextID: "c-3", OtherContextIDs: []string{"c-2", "c-1"}},
+			wire.Accepted, "", "t-1", 5, 1},
+		{"unclear: a task of a further context shows no history", &listingAgent{tasks: []listedTask{{id: "b", context: "c-2"}}},
+			wire.Query{MessageID: "m-1", ContextID: "c-3", OtherContextIDs: []string{"c-2", "c-1"}}, wire.Absent, "HistoryMissing", "", 6, 1},
+		{"absent: a new task comes with each page", &listingAgent{tasks: otherTasks(3), pageSize: 100, beforePage: func(l *listingAgent, n int) {
+			l.tasks = append(l.tasks, listedTask{id: fmt.Sprint("new-", n), context: "c-1", history: []string{"m-9"}, timestamp: fmt.Sprintf("2020-01-01T00:00:0%dZ", n)})
+		}}, query, wire.Absent, "MessageNotFound", "", 2, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ex := connect(t, c.agent.open(t)).FindTask(t.Context(), c.query)
@@ -351,16 +359,35 @@ func TestHistoryLength(t *testing.T) {
 	}
 }
 
-// A listing of many small tasks must not take much memory, and what is left out must not count as absent.
+// A listing of many small tasks must not take much memory, and what is left out must be reported.
 func TestFindTask_manySmallTasks(t *testing.T) {
 	task := `{"id":"t"},`
 	a := serveBody(t, 200, rpcResult(`{"tasks":[`+strings.Repeat(task, 3*maxTasksListed)+`{"id":"t"}]}`))
 	c := connect(t, a)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	expect(t, c.FindTask(t.Context(), query), wire.Ambiguous, "ListingIncomplete")
+	expect(t, c.FindTask(t.Context(), query), wire.Absent, "ListingIncomplete")
 	runtime.ReadMemStats(&after)
 	if allocated := (after.TotalAlloc - before.TotalAlloc) >> 20; allocated > 500 {
 		t.Errorf("%d MiB were allocated", allocated)
+	}
+}
+
+func TestListTasksOfLeavesOutTasksThatOnlyRepeatTheMessage(t *testing.T) {
+	l := &listingAgent{pageSize: 100, tasks: []listedTask{
+		{id: "t-1", context: "c-1", history: []string{"m-1"}}, {id: "t-2", context: "c-1", history: []string{"m-1"}},
+		{id: "later", context: "c-1", history: []string{"m-1 of t-1", "m-2"}}, {id: "elsewhere", context: "c-9", history: []string{"m-1"}},
+	}}
+	got := connect(t, l.open(t)).ListTasksOf(t.Context(), query)
+	if slices.Sort(got); !slices.Equal(got, []string{"t-1", "t-2"}) || l.lists+l.gets != 1 {
+		t.Errorf("got %v with %d calls, want t-1 and t-2 with one call", got, l.lists+l.gets)
+	}
+}
+
+func TestPingHasAResponseUnlessTheAgentIsDown(t *testing.T) {
+	for status, want := range map[int]bool{200: true, 401: true, 404: true, 429: true, 500: true, 502: false, 503: false, 504: false} {
+		if ex := connect(t, serveBody(t, status, "text")).Ping(t.Context()); ex.HasResponse() != want {
+			t.Errorf("after HTTP %d, HasResponse is %t: %+v", status, !want, ex)
+		}
 	}
 }

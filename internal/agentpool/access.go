@@ -45,6 +45,19 @@ func (p *Pool) find(
 	return ra, nil
 }
 
+// IsExcluded reports whether a Delegation's RemoteAgent limits its tasks, and doesn't allow the Delegation's namespace.
+func (p *Pool) IsExcluded(ctx context.Context, d *v1alpha1.Delegation) (bool, error) {
+	if !d.UsesForeignAgent() {
+		return false, nil
+	}
+	ra, err := p.find(ctx, d.AgentKey(), d.Namespace, true)
+	if ra == nil || ra.Spec.Delivery.MaxActiveTasks == 0 {
+		return false, err
+	}
+	isAllowed, err := p.allows(ctx, ra, d.Namespace)
+	return !isAllowed, err
+}
+
 // UsesEndpoint reports whether the current endpoint of a Delegation's RemoteAgent has the given digest.
 func (p *Pool) UsesEndpoint(ctx context.Context, d *record.Summary, endpoint string) (bool, error) {
 	ra, err := p.find(ctx, d.Agent, d.Namespace, d.TaskID != "")
@@ -97,16 +110,14 @@ func isShared(ra *v1alpha1.RemoteAgent) bool {
 // cases look the same, so that a namespace can't find out which RemoteAgents exist.
 func (p *Pool) explainNotFound(d *v1alpha1.Delegation) Agent {
 	key := d.AgentKey()
-	remedy := fmt.Sprintf("if the name is wrong, create the Delegation again after: kubectl delete delegation -n %s %s",
-		d.Namespace, d.Name)
 	v := Agent{Problem: &record.Report{Reason: v1alpha1.ReasonObjectNotFound}}
 	v.Problem.Message = fmt.Sprintf(
-		"spec.agentRef: RemoteAgent %q is not in namespace %s. Create it, and the message is sent; %s",
-		key.Name, key.Namespace, remedy)
+		"spec.agentRef: RemoteAgent %q is not in namespace %s. Create it, and the Delegation goes on",
+		key.Name, key.Namespace)
 	if d.UsesForeignAgent() {
 		v.Problem.Message = fmt.Sprintf("spec.agentRef: namespace %s has no RemoteAgent %q that namespace %s may use. "+
-			"When it exists and its owner allows %s in its spec.allowedNamespaces, the message is sent; %s",
-			key.Namespace, key.Name, d.Namespace, d.Namespace, remedy)
+			"When it exists and its owner allows %s in its spec.allowedNamespaces, the Delegation goes on",
+			key.Namespace, key.Name, d.Namespace, d.Namespace)
 		if !p.WorksEverywhere() {
 			v.Recheck = UnwatchedRetry
 		}

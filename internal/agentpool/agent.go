@@ -63,12 +63,15 @@ func (p *Pool) Connect(ctx context.Context, d *v1alpha1.Delegation) (Agent, erro
 	var v Agent
 	if ra == nil {
 		v = p.explainNotFound(d)
-	} else if v, err = p.connectTo(ctx, ra, d); v.Problem == nil {
-		v.Problem = findMissingExtension(ra, d)
-	} else if d.UsesForeignAgent() { // the message may name the owner's objects
-		v.Problem.Message = fmt.Sprintf(
+	} else if v, err = p.connectTo(ctx, ra, d); v.Problem != nil && d.UsesForeignAgent() {
+		v.Problem.Message = fmt.Sprintf( // the message may name the owner's objects
 			"RemoteAgent %q in namespace %s can't be used now (%s): ask its owner to check its conditions",
 			ra.Name, ra.Namespace, v.Problem.Reason)
+	}
+	if v.Problem != nil { // all messages to the agent have this problem, so they keep their order
+		v.Problem.WaitsFor = v1alpha1.WaitsForAgent
+	} else {
+		v.Problem = findMissingExtension(ra, d)
 	}
 	v.pool, v.delegation = p, client.ObjectKeyFromObject(d)
 	return v, err
@@ -280,7 +283,7 @@ func findMissingExtension(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) *rec
 		if !slices.Contains(d.Spec.Message.Extensions, uri) {
 			return &record.Report{Reason: v1alpha1.ReasonInvalidSpec, Message: fmt.Sprintf(
 				"the agent requires the protocol extension %s, and spec.message.extensions doesn't list it: "+
-					"kubectl delete delegation -n %s %s, and create it again with the extension", uri, d.Namespace, d.Name)}
+					"create a new Delegation with the extension", uri)}
 		}
 	}
 	return nil

@@ -6,6 +6,9 @@ package agentpool
 import (
 	"errors"
 	"fmt"
+	"net/http"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,11 +18,13 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/clock"
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
+	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
 )
 
 // The Secrets of a namespace that is deleted may go first, and its tasks have to be canceled anyway.
@@ -55,6 +60,40 @@ func TestLastClientCancelsTasksAfterTheSecretIsDeleted(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A ping that began before a caller asked says nothing about the agent now.
+func TestCallersShareOnlyPingsThatBeginAfterTheyAsk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var pings atomic.Int32
+		// The agent takes a second to respond. It is up for the first ping, and down afterward.
+		dial := pipe.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			time.Sleep(time.Second)
+			if pings.Add(1) > 1 {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+		}))
+		endpoint := v1alpha1.AgentInterface{URL: "http://finance.example.com/a2a"}
+		client, err := agent.New(agent.Config{Network: agent.Network{DialContext: dial}, Interface: endpoint})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		pool := New(Config{Clock: clock.RealClock{}})
+		a := &Agent{Client: client, pool: pool, state: pool.ensureState(&v1alpha1.RemoteAgent{})}
+		var callers sync.WaitGroup
+		for n := range 5 {
+			callers.Go(func() {
+				time.Sleep(time.Duration(n) * time.Millisecond)
+				if ex := a.Ping(t.Context()); ex.HasResponse() != (n == 0) {
+					t.Errorf("caller %d got %s, %s; want only caller 0 to find the agent up", n, ex.Outcome, ex.Code)
+				}
+			})
+		}
+		if callers.Wait(); pings.Load() != 2 {
+			t.Errorf("%d pings; want one for the first caller, and one for all others", pings.Load())
+		}
+	})
 }
 
 func TestContractDecidesPushAndLookup(t *testing.T) {

@@ -52,6 +52,29 @@ func (a *Agent) TrackTask(d *v1alpha1.Delegation) time.Time {
 	})
 }
 
+// sharedPing is a ping that all Delegations share which were waiting for one when it began.
+type sharedPing struct {
+	wire.Exchange
+	client *agent.Client
+	began  time.Time
+}
+
+// Ping returns the result of a ping that begins after this call. An agent gets one ping at a time.
+func (a *Agent) Ping(ctx context.Context) wire.Exchange {
+	asked := a.pool.Clock.Now()
+	select {
+	case <-ctx.Done():
+		return wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeTimeout}
+	case ping := <-a.state.pings:
+		if ping.client != a.Client || !ping.began.After(asked) {
+			ping.client, ping.began = a.Client, a.pool.Clock.Now()
+			ping.Exchange = a.Client.Ping(ctx)
+		}
+		a.state.pings <- ping
+		return ping.Exchange
+	}
+}
+
 // SendMessage sends the message of a journalled attempt, with the address for push notifications if there is one. An
 // agent that refuses the address has not acted on the message, so it gets the message without, in the same attempt.
 func (a *Agent) SendMessage(

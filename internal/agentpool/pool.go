@@ -135,7 +135,8 @@ func (p *Pool) ensureState(ra *v1alpha1.RemoteAgent) *agentState {
 	if s != nil {
 		s.closeClient()
 	}
-	s = &agentState{name: name, uid: ra.UID}
+	s = &agentState{name: name, uid: ra.UID, pings: make(chan sharedPing, 1)}
+	s.pings <- sharedPing{}
 	p.agents[name] = s
 	return s
 }
@@ -146,6 +147,8 @@ type agentState struct {
 	uid  types.UID
 	// secrets is kept here and not in the client, because each rotation of a Secret replaces the client.
 	secrets agent.SecretHistory
+	// pings holds the latest ping. Whoever has taken it out may make the next one.
+	pings chan sharedPing
 
 	mu     sync.Mutex
 	client *agentClient

@@ -296,7 +296,7 @@ func (c *call) recoverAbandoned(ctx context.Context) (*response, error) {
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
 		now := time.Now() // a lookup proves something about its beginning only
 		found, challenge := c.lookUpTask(ctx)
-		provesAbsence := c.Lookup == LookupAuthoritative && found.Code != wire.CodeHistoryMissing
+		provesAbsence := c.Lookup == LookupAuthoritative && !found.IsPartial()
 		switch {
 		case found.Outcome == wire.Accepted:
 			c.result = "replay"

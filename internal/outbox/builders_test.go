@@ -180,6 +180,11 @@ func (w *world) contextFree() *world {
 	return w.add(CallKey{Operation: wire.ListContext}, wire.Exchange{Outcome: wire.Absent})
 }
 
+// pinged adds a ping to which the agent has responded.
+func (w *world) pinged() *world {
+	return w.add(CallKey{Operation: wire.Ping}, wire.Exchange{Outcome: wire.Absent})
+}
+
 // notFound adds a lookup that hasn't found the message, in a context that is free.
 func (w *world) notFound() *world {
 	w.contextFree()

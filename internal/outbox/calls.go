@@ -6,6 +6,7 @@ package outbox
 import (
 	"cmp"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -111,8 +112,9 @@ type CallKey struct {
 	TaskID    string
 }
 
+// isLookup reports whether the call asks the agent something before a message has its task.
 func (k CallKey) isLookup() bool {
-	return k.Operation == wire.ListTasks || k.Operation == wire.SearchTask || k.Operation == wire.ListContext
+	return slices.Contains([]wire.Operation{wire.ListTasks, wire.SearchTask, wire.ListContext, wire.Ping}, k.Operation)
 }
 
 // Add stores the result of a call that ended at the given time. It sets the fields that compare r with the previous

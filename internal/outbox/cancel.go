@@ -61,6 +61,32 @@ func (dec jobDecision) hasCancelResponse() bool {
 		dec.status.Delivery.Cancellation == v1alpha1.CancellationRefused
 }
 
+// endCanceledQuestion ends a canceled job whose task only waits for a reply, if the agent doesn't cancel that task. No
+// reply will come, so the task would never end. It returns nil until a poll and a request to cancel have confirmed
+// that.
+func (dec jobDecision) endCanceledQuestion() Step {
+	end, task := dec.canceledQuestionEnd(), dec.status.TaskID
+	poll, cancel := dec.Calls[CallKey{wire.GetTask, task}], dec.Calls[CallKey{wire.CancelTask, task}]
+	if end.IsZero() || poll == nil || poll.Started.Before(end) || (!dec.hasCancelResponse() && cancel.At.Before(end)) {
+		return nil
+	}
+	return dec.reportTask(dec.explain(textQuestionLeftOpen, "task", task), nil)
+}
+
+// canceledQuestionEnd is when the operator stops waiting for the agent to cancel a task that asks; zero if the job is
+// in another situation, or if a reply may still arrive. The agent gets some time, because a task may show its question
+// a moment before it can be canceled.
+func (dec jobDecision) canceledQuestionEnd() time.Time {
+	q, r := dec.status.OpenQuestion(), dec.Calls[CallKey{wire.CancelTask, dec.status.TaskID}]
+	hasResponse := dec.hasCancelResponse() || (r != nil && r.IsErrorResponse())
+	if !dec.spec.Cancel || !hasResponse || q == nil || dec.status.State != v1alpha1.TaskStateInputRequired ||
+		dec.pendingReplyID() != "" {
+		return time.Time{}
+	}
+	r = cmp.Or(r, &CallResult{})
+	return latest(q.Time.Time, cmp.Or(r.FailingSince, r.Since)).Add(cancelInterval)
+}
+
 // nextCancelTime is when a request to cancel is repeated. An agent that keeps failing is asked less often.
 func nextCancelTime(r *CallResult) time.Time {
 	return r.At.Add(max(cancelInterval, lookupInterval(r.At.Sub(cmp.Or(r.FailingSince, r.At)))))

@@ -55,3 +55,21 @@ func TestNoReplyIsSentToACanceledOrDeletedJob(t *testing.T) {
 		)
 	}
 }
+
+func TestACancelEndsAJobThatOnlyWaitsForAReply(t *testing.T) {
+	refuse := func(w *world) *world { return w.add(CallKey{wire.CancelTask, "t-5a"}, agentError("not cancelable")) }
+	refusedTwice := func(w *world) *world {
+		return refuse(refuse(w.withCancel()).advance().at(cancelInterval)).add(CallKey{wire.GetTask, "t-5a"}, agentError("lost"))
+	}
+	replying := askingJob()
+	reply := replyToJob(replying).claimed().journalled(1)
+	replying.Delegation.Status, replying.Related.Replier = reply.Related.Job.Status, reply.Delegation
+	const asking, refused = v1alpha1.PhaseInputRequired, v1alpha1.ReasonCancelRefused
+	runRows(t,
+		resting("the agent gets a second request", refuse(askingJob().withCancel()), asking, refused),
+		resting("then the job is Canceled", refusedTwice(askingJob()), v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceled, names("stays open")),
+		resting("a reply that may have arrived keeps the job open", refusedTwice(replying), asking, refused, names("--abandon")),
+		resting("credentials may come in another way", refusedTwice(newWorld().bound(v1alpha1.TaskStateAuthRequired)), v1alpha1.PhaseAuthRequired, refused),
+		resting("a task that works is followed", refusedTwice(newWorld().bound(v1alpha1.TaskStateWorking)), v1alpha1.PhaseWorking, refused),
+	)
+}

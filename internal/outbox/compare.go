@@ -26,29 +26,38 @@ func (dec *decision) isEarlierTask(t *wire.Task) bool {
 	return dec.own.IsUnsent() || (dec.isPredecessorNotRuledOut() && t.IsBefore(dec.attempt.First.Add(-maxClockSkew)))
 }
 
-// compareWithMessage compares the message with its entry in the task's history. difference says what differs; empty if
-// nothing does. isCompared is false if the history shows too little for a comparison.
-func (dec *decision) compareWithMessage(t *wire.Task) (difference string, isCompared bool) {
-	shown, own := t.FindUserMessage(dec.envelope.MessageID), dec.Body.Content
+// findDifference compares the message with its entry in the task's history. It says what differs; empty if nothing
+// does, or if the history shows too little.
+func (dec *decision) findDifference(t *wire.Task) string {
+	shown, own := t.FindUserMessage(dec.envelope.MessageID).Content, dec.Body.Content
 	hasFailed := t.State.Terminal() && t.State != v1alpha1.TaskStateCompleted // its retry may have read other inputs
 	if dec.hasOtherBody() || hasFailed && dec.hasInputs() {
 		own.Inputs, own.Text = "", ""
 	}
-	switch {
-	case knownToDiffer(shown.Content.Message, own.Message):
-		return "another spec.message", true
-	case knownToDiffer(shown.Content.Inputs, own.Inputs):
-		return "other inputs", true
-	case shown.Content.Message != "":
-		return "", true
-	}
 	// Some agents rewrite the text of a message. So a different text only counts if the task may be older than the first
 	// attempt. This check allows for no clock skew, so in doubt the task isn't bound.
 	mayBeEarlier := dec.own.IsUnsent() || (dec.isPredecessorNotRuledOut() && t.IsBefore(dec.attempt.First))
-	if mayBeEarlier && knownToDiffer(shown.Content.Text, own.Text) {
-		return "another text", true
+	switch {
+	case knownToDiffer(shown.Message, own.Message):
+		return "another spec.message"
+	case knownToDiffer(shown.Inputs, own.Inputs):
+		return "other inputs"
+	case shown.Message == "" && mayBeEarlier && knownToDiffer(shown.Text, own.Text):
+		return "another text"
 	}
-	return "", shown.Content.Text != "" && own.Text != ""
+	return ""
+}
+
+// showsSameMessage reports whether the task's history shows that all of the message is the same. The digests leave out
+// Secrets. Without the digests, only a message that consists of texts can be compared.
+func (dec *decision) showsSameMessage(t *wire.Task) bool {
+	shown, own, m := t.FindUserMessage(dec.envelope.MessageID).Content, dec.Body.Content, dec.spec.Message
+	if shown.Message != "" {
+		isFromSecret := func(p v1alpha1.Part) bool { return p.ValueFrom != nil && p.ValueFrom.SecretKeyRef != nil }
+		return shown.Message == own.Message && shown.Inputs == own.Inputs && !slices.ContainsFunc(m.Parts, isFromSecret)
+	}
+	isNoText := func(p v1alpha1.Part) bool { return p.Text == nil || p.Metadata != nil }
+	return shown.Text != "" && shown.Text == own.Text && m.Metadata == nil && !slices.ContainsFunc(m.Parts, isNoText)
 }
 
 func (dec *decision) hasInputs() bool {
@@ -60,7 +69,7 @@ func (dec *decision) findMismatch(r *CallResult) *record.Report {
 	if r == nil || r.Task == nil {
 		return nil
 	}
-	difference, _ := dec.compareWithMessage(r.Task)
+	difference := dec.findDifference(r.Task)
 	if difference == "" {
 		return nil
 	}
@@ -94,14 +103,16 @@ func (dec *decision) refuseTask(r *CallResult, mismatch *record.Report) Step {
 	return cmp.Or[Step](dec.updateWithOutcome(s), Wait{})
 }
 
-// describeOrigin returns the message of the condition Delivered for an earlier task; empty for any other.
+// describeOrigin returns the message of the condition Delivered if the task, which may be nil, is from an earlier
+// Delegation, or if the lookup may have missed such a task. It is empty otherwise.
 func (dec *decision) describeOrigin(t *wire.Task) string {
-	hasUnreadInputs := t.FindUserMessage(dec.envelope.MessageID).Content.Inputs != "" && dec.Body.Problem != nil
-	switch _, isCompared := dec.compareWithMessage(t); {
-	case !dec.isEarlierTask(t):
-		return ""
-	case isCompared && !hasUnreadInputs:
+	switch lookup := dec.lookupResult(); {
+	case t != nil && dec.isEarlierTask(t) && dec.showsSameMessage(t):
 		return "the agent already had the same message, so this Delegation follows the task that exists"
+	case t != nil && dec.isEarlierTask(t):
+		return record.UncomparedTask
+	case lookup != nil && lookup.Outcome == wire.Absent && lookup.Code == wire.CodeListingIncomplete:
+		return "the agent has the message. It may also have an earlier task with this messageId: " + lookup.Detail
 	}
-	return record.UncomparedTask
+	return ""
 }

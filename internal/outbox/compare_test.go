@@ -23,6 +23,10 @@ func paying() *world {
 	return w
 }
 
+func withParts(parts ...v1alpha1.Part) *world {
+	return paying().withSpec(func(s *v1alpha1.DelegationSpec) { s.Message.Parts = parts })
+}
+
 // shown makes a call the only one that was made. It shows a task that has completed a day ago, with the message.
 func (w *world) shown(operation wire.Operation, content wire.Content, changes ...func(*wire.Task)) *world {
 	task := w.task(operation, "t-5a", v1alpha1.TaskStateCompleted, start.AddDate(0, 0, -1)).Result.Task
@@ -65,7 +69,11 @@ func TestAFoundTaskIsCompared(t *testing.T) {
 		refused("a task with another spec.message is refused", paying().shown(wire.ListTasks, other), "another spec.message"),
 		refused("a task with other inputs is refused", paying().shown(wire.ListTasks, otherInputs), "other inputs"),
 		refused("a task without digests is refused if its text differs", paying().shown(wire.ListTasks, otherText), "another text"),
-		bound("a task without digests is bound if its text is the same", paying().shown(wire.ListTasks, wire.Content{Text: same.Text}), "already had the same message"),
+		bound("a task without digests is bound if its text is the same", withParts(v1alpha1.Part{Text: new("900")}).shown(wire.ListTasks, wire.Content{Text: same.Text}),
+			"already had the same message"),
+		bound("a text doesn't show that the other parts are the same", paying().shown(wire.ListTasks, wire.Content{Text: same.Text}), record.UncomparedTask),
+		bound("the digests don't show that a Secret is the same",
+			withParts(v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{}}}).shown(wire.ListTasks, same), record.UncomparedTask),
 		bound("a task that can't be compared is bound, and the condition says so", paying().shown(wire.ListTasks, wire.Content{}), record.UncomparedTask),
 		refused("the response of a deduplicating agent is compared", sent().shown(wire.SendMessage, other), "another spec.message"),
 		bound("a new task is bound although the agent has rewritten the text", sent().shown(wire.SendMessage, otherText, withTime(time.Second)),

@@ -21,12 +21,15 @@ import (
 // Many agents keep their state per context, and would take any message in it for the reply to an open question. That
 // would let anybody approve. Replies, copies and resends never wait.
 
-// ListContextKeys returns the index keys by which other messages of the same context find an unfinished Delegation. The
-// keys are the normalized contextIds that d uses or will use. An unsent Delegation with spec.refines also has a key for
-// its target, since it doesn't know the target's context yet.
+// ListContextKeys returns the index keys by which other messages of the same context find a job that may block them.
+// The keys are the normalized contextIds that d uses or will use. An unsent Delegation with spec.refines also has a key
+// for its target, since it doesn't know the target's context yet.
 func ListContextKeys(d *record.Summary) []string {
 	r := d.Record
-	if r == nil || r.IsReply() {
+	switch {
+	case d.HasLeftQuestionOpen:
+		return []string{wire.NormalizeContextID(d.ContextID)}
+	case r == nil, r.IsReply():
 		return nil
 	}
 	sent := r.Address(record.Targets{}, false).ContextID
@@ -54,7 +57,11 @@ func (dec jobDecision) awaitContext() Step {
 	if other == nil {
 		return nil
 	}
-	return dec.reportWaitForContext(dec.explain(textContextTaken, "other", other.Name), dec.waitForDeadline())
+	t := textContextTaken
+	if other.HasLeftQuestionOpen {
+		t = textContextHasQuestion
+	}
+	return dec.reportWaitForContext(dec.explain(t, "other", other.Name), dec.waitForDeadline())
 }
 
 func (dec jobDecision) findContextBlocker() *record.Summary {
@@ -65,34 +72,43 @@ func (dec jobDecision) findContextBlocker() *record.Summary {
 }
 
 // FindContextBlocker returns the Delegation that the unsent message of d waits for; nil if there is none. others is
-// Related.InContext. Each waiting message names its direct predecessor, so that only one status changes when the queue
-// moves.
+// Related.InContext. Messages go in the order of their creation, and a job keeps its position from one retry to the
+// next. Each waiting message names its direct predecessor, so that only one status changes when the queue moves.
 func FindContextBlocker(job *record.Record, e record.Envelope, others []*record.Summary) *record.Summary {
 	var before, holder *record.Summary
 	d, isOwn := job.Summarize(), hasOwnContext(job.Delegation, e)
 	for _, other := range others {
-		switch r := other.Record; {
-		case other.UID == d.UID, other.Life.IsFinished(), other.State.Terminal():
-		case other.TaskID != "", !r.IsUnsent(), hasOwnContext(r.Delegation, r.Address(record.Targets{}, false)):
+		switch {
+		case other.UID == d.UID:
+		case other.HasLeftQuestionOpen:
+			return other
+		case other.Life.IsFinished():
+		case holdsContext(other.Record):
 			if holder == nil || other.IsOlderThan(holder) {
 				holder = other
 			}
-		case !isOwn && other.IsOlderThan(d) && isAsReady(r, job) && (before == nil || before.IsOlderThan(other)):
+		case !isOwn && other.IsOlderThan(d) && isAsReady(other.Record, job) && (before == nil || before.IsOlderThan(other)):
 			before = other
 		}
 	}
 	return cmp.Or(before, holder)
 }
 
+// holdsContext reports whether an unfinished job may have an open task, or is about to begin the conversation.
+func holdsContext(r *record.Record) bool {
+	return !r.Status.State.Terminal() &&
+		(r.Status.TaskID != "" || !r.IsUnsent() || hasOwnContext(r.Delegation, r.Address(record.Targets{}, false)))
+}
+
 // isAsReady reports whether an unsent message could be sent as soon as a job that only waits for the context. A message
 // that also waits for something else must not block that job.
 func isAsReady(other, job *record.Record) bool {
-	if other.IsStopped() || (other.Spec.Suspend && other.Delivery == record.Fresh) {
+	if other.IsStopped() || other.Spec.Suspend {
 		return false
 	}
 	switch other.Status.Delivery.WaitsFor {
-	case v1alpha1.WaitsForContext, v1alpha1.WaitsForTurn, v1alpha1.WaitsForAgent, v1alpha1.WaitsForPlace,
-		v1alpha1.WaitsForResumption:
+	case v1alpha1.WaitsForContext, v1alpha1.WaitsForTurn, v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings,
+		v1alpha1.WaitsForPlace, v1alpha1.WaitsForResumption, v1alpha1.WaitsForRetry:
 		return true
 	case v1alpha1.WaitsForDelegation: // its status doesn't show yet that the targets have finished
 		return slices.Equal(other.Spec.Refines, job.Spec.Refines) && !slices.ContainsFunc(other.Spec.Message.Parts,
@@ -131,7 +147,7 @@ func (dec jobDecision) awaitContextAtAgent() Step {
 		Operation: wire.ListContext, Query: wire.Query{MessageID: dec.envelope.MessageID, ContextID: dec.envelope.ContextID},
 		Envelope: dec.envelope, NeedsFreeContext: true, Until: dec.capAtDeadline(time.Time{}),
 	}
-	if r := dec.Calls[call.Key()]; r != nil && !r.isConclusive() && r.Code != wire.CodeLookupUnsupported {
+	if r := dec.Calls[call.Key()]; r != nil && !r.isConclusive() && r.Outcome != wire.Refused {
 		if hasOwnContext(dec.Delegation, dec.envelope) && dec.hasLookupFailedTooLong(r) {
 			return nil
 		}

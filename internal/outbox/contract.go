@@ -70,7 +70,7 @@ func (dec *decision) lastCopyTime() time.Time {
 // contract in the journal and the RemoteAgent's current contract must promise that.
 func (dec *decision) provesAbsence(r *CallResult) bool {
 	promised := dec.attempt.Contract
-	return dec.Agent.Lookup == v1alpha1.LookupAuthoritative && r.Code != wire.CodeHistoryMissing &&
+	return dec.Agent.Lookup == v1alpha1.LookupAuthoritative && !r.IsPartial() &&
 		dec.usedCurrentEndpoint() && promised.Caller == dec.Agent.Caller && dec.own.End == nil &&
 		r.At.Before(promised.ListedUntil) && r.At.Before(promised.Since.Add(dec.Agent.LookupRetention))
 }

@@ -71,7 +71,7 @@ func TestDeletionWaitsFromWhenThisProcessSawIt(t *testing.T) {
 
 func TestDeadlinesLimitAttempts(t *testing.T) {
 	resent := expiring(unknownFor(time.Second), time.Minute).notFound().notFound()
-	resent.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
+	resent.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 1}
 	source := expiring(newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous), time.Hour).at(time.Minute)
 	source.Body.Digest = "sha256:other"
 	queued := edited(expiring(withGeneratedID(), time.Hour), func(d *v1alpha1.Delegation) { d.Spec.NotAfter = &metav1.Time{Time: start.Add(time.Minute)} })

@@ -26,7 +26,7 @@ func (dec *decision) finalizeDeletion() Step {
 		return step
 	case !dec.own.HasFinalizer():
 		return Wait{}
-	case dec.own.Delivery == record.Fresh, dec.own.Delivery == record.NotAccepted, dec.own.Delivery == record.TaskEnded:
+	case dec.own.Delivery == record.Fresh, dec.own.Delivery == record.NotAccepted, dec.status.State.Terminal():
 		return dec.releaseAfterDuplicates()
 	}
 	return dec.kind.finalizeSent()

@@ -14,7 +14,7 @@
 // Package record reads the Delegation and names its state. next.go dispatches on that state, so start there. A message
 // that meets no fault takes this way:
 //
-//	record.Fresh     gates.go     it passes the gates, and the step is a SendMessage call
+//	record.Fresh     gates.go     it passes the gates, and the steps are a ping and a SendMessage call
 //	record.Open      outcome.go   the response is in State.Calls, and is written to the status
 //	record.Accepted  task.go      the task is polled until it ends
 //	record.Done      finished.go  the times to live apply
@@ -35,6 +35,7 @@
 //	contract    what the agent promises: to deduplicate by messageId, or to list all its tasks, and for how long
 //	copy        a further attempt with the identical message, while an earlier attempt is open
 //	lookup      a search for the message among the agent's tasks
+//	ping        a cheap call that shows whether the agent is up
 //	poll        a GetTask call for a task whose id is known
 //	bind        to write the id of the agent's task to the status
 //	retry       a failed job runs again, in the same Delegation and with attempts of its own
@@ -52,15 +53,17 @@
 //	targets.go      whether the targets can be continued or refined
 //	lookup.go       whether the agent already has the message
 //	context.go      the messages of one context take turns
-//	place.go        the queue for maxActiveTasks
+//	place.go        the queue for maxActiveTasks, and the pause after a cancel
+//	ping.go         whether the agent is up
 //
 // After a send:
 //
 //	compare.go      whether a task that was found belongs to this message
-//	resolution.go   what a person decides about an Unknown message
+//	resolution.go   what a person decides about a message that the agent may have
 //	question.go     how a job recognizes and numbers the questions of its task
 //	task_record.go  recognizing another task that has the same id
 //	cancel.go       canceling a task, on request or at the active deadline
+//	store.go        a task has ended, and its results can't be stored
 //	duplicates.go   canceling further tasks of the same message
 //	retry.go        running a failed job again
 //	deletion.go     what has to happen before the finalizer is removed

@@ -25,10 +25,12 @@ const (
 	// spec.onUnknown asks for that.
 	resendAttempt
 
-	// unsentAttempts are those of a message that the agent doesn't have. For a job they would start a task.
+	// unsentAttempts are those of a message that the agent doesn't have.
 	unsentAttempts = firstAttempt | furtherAttempt
-	laterAttempts  = furtherAttempt | copyAttempt | resendAttempt
-	allAttempts    = firstAttempt | laterAttempts
+	// startingAttempts are those that may start a task, if the message is a job.
+	startingAttempts = unsentAttempts | resendAttempt
+	laterAttempts    = furtherAttempt | copyAttempt | resendAttempt
+	allAttempts      = firstAttempt | laterAttempts
 )
 
 // gate is one condition for an attempt.
@@ -52,7 +54,7 @@ func listGates() []gate {
 		{furtherAttempt, (*decision).awaitCorrection},
 		{laterAttempts, (*decision).awaitKnownEncoding},
 		{allAttempts, (*decision).awaitUsableAgent},
-		{firstAttempt, (*decision).awaitResumption},
+		{allAttempts, (*decision).awaitResumption},
 		{firstAttempt, forJobs(jobDecision.queueBeforeLookup)},
 
 		// Does the agent already have it? After a rebuild from Git it may, and then the message needs none of what follows.
@@ -65,19 +67,22 @@ func listGates() []gate {
 		{firstAttempt, forJobs(jobDecision.awaitRefinedJobs)},
 		{unsentAttempts, forReplies(replyDecision.awaitQuestion)},
 		{resendAttempt, forReplies(replyDecision.awaitQuestionForResend)},
+		{allAttempts, forJobs(jobDecision.awaitAgentResumption)},
 		{laterAttempts, (*decision).awaitBackoff},
+		{startingAttempts, forJobs(jobDecision.awaitEndOfOutage)},
 		{allAttempts, (*decision).awaitBody},
 
 		// Is it the message's turn?
 		{copyAttempt, forReplies(replyDecision.yieldToOtherClaim)},
 		{allAttempts, forReplies(replyDecision.verifyQuestion)},
-		{unsentAttempts | resendAttempt, forReplies(replyDecision.claimQuestion)},
+		{startingAttempts, forReplies(replyDecision.claimQuestion)},
 		{allAttempts, (*decision).pauseAfterFailedJournalWrite},
 		{unsentAttempts, forJobs(jobDecision.awaitContext)},
 		{unsentAttempts, (*decision).renewLookups},
 		{unsentAttempts, forJobs(jobDecision.awaitContextAtAgent)},
-		{unsentAttempts, forJobs(jobDecision.awaitAgentResumption)},
-		{unsentAttempts, forJobs(jobDecision.awaitPlace)},
+		{startingAttempts, forJobs(jobDecision.awaitPlace)},
+		{startingAttempts, forJobs(jobDecision.pauseAfterStop)},
+		{startingAttempts, forJobs(jobDecision.requireRecentResponse)},
 	}
 }
 
@@ -127,10 +132,16 @@ func (dec *decision) holdOrEnd(p *record.Report) Step {
 		// waits for this agent.
 		wait.IsQueued = dec.waitsFor(v1alpha1.WaitsForPlace)
 		return wait
-	case dec.own.IsUnsent():
-		return dec.reportNotSent(p, wait)
 	}
-	return dec.reportOpenAttempt(p, wait)
+	return dec.reportHold(p, wait)
+}
+
+// reportHold writes why a gate holds the message back, in the phase that fits what is known about the message.
+func (dec *decision) reportHold(p *record.Report, ifUnchanged Step) Step {
+	if dec.own.IsUnsent() {
+		return dec.reportNotSent(p, ifUnchanged)
+	}
+	return dec.reportOpenAttempt(p, ifUnchanged)
 }
 
 // firstProblem returns the first problem that the checks find; nil if there is none.

@@ -219,7 +219,7 @@ func TestTenantAdopts(t *testing.T) {
 	adoptingAs := func(w *world, outcome wire.Outcome, history ...string) *world {
 		w.journalled(1).at(timeout + settle)
 		w.Delegation.Status.Phase, w.Delegation.Status.Attempts = v1alpha1.PhaseUnknown, 1
-		w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-1"}
+		w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-1", Attempt: 1}
 		w.result(wire.GetTask, outcome)
 		w.about("t-1")
 		if outcome == wire.Accepted {
@@ -341,7 +341,7 @@ func (f forgery) world(results int, deduplicates bool) *world {
 		d.Spec.Refines, w.Related.Refined = []v1alpha1.DelegationReference{{Name: "own"}}, []*v1alpha1.Delegation{nil}
 	}
 	if f.adopt {
-		d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: otherTask}
+		d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: otherTask, Attempt: 1}
 	}
 	if f.resend {
 		d.Spec.OnUnknown = v1alpha1.UnknownResend

@@ -15,7 +15,8 @@ import (
 // agent makes of the message, and retry.go runs the job again.
 type jobDecision struct{ *decision }
 
-func (dec jobDecision) mayHavePredecessor() bool { return !dec.hasIDFromUID() }
+// mayHavePredecessor counts a forced retry too, since it has the messageId of a message that was abandoned.
+func (dec jobDecision) mayHavePredecessor() bool { return !dec.hasIDFromUID() || dec.isForced() }
 
 // listLookups returns nothing for a refinement until its targets have their tasks, since it is looked up in their
 // context.
@@ -69,11 +70,16 @@ func (dec jobDecision) bindTask(s *statusDraft, r *CallResult) Step {
 			Message:  "the results couldn't be stored when the agent showed them, and it hasn't shown them since",
 		}
 	}
-	if r.StoreError != "" { // the state is written together with its results
-		s.report(dec.explainUnstored(r))
-		return dec.updateStatus(s, nil)
+	if r.StoreError != "" {
+		return dec.reportUnstoredTask(s, r, nil)
 	}
 	return dec.applyTask(s, r, dec.envelope.MessageID)
 }
 
 func (dec jobDecision) recordRefusal(s *statusDraft, r *CallResult) { dec.recordFinalRefusal(s, r) }
+
+func (jobDecision) markDone(s *statusDraft) Step {
+	s.Result = v1alpha1.Result{}
+	s.OmittedArtifacts = &v1alpha1.OmittedArtifacts{Message: "a person has marked the job as done, without its results"}
+	return nil
+}

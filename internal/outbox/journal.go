@@ -22,7 +22,7 @@ func (dec *decision) planJournal(s *statusDraft) *record.Journal {
 	if !isSameResolution(done, dec.status.Delivery.Resolution) && !isSameResolution(done, j.Resolution) {
 		j.Resolution = done
 	}
-	if !dec.status.IsFinished() && dec.Delegation.DeletionTimestamp == nil {
+	if !dec.status.Phase.Finished() && dec.Delegation.DeletionTimestamp == nil {
 		dec.addProgress(&j, s)
 	}
 	if j == dec.own.Journal {
@@ -35,15 +35,11 @@ func (dec *decision) planJournal(s *statusDraft) *record.Journal {
 func (dec *decision) addProgress(j *record.Journal, s *statusDraft) {
 	hasOwnTask := s.TaskID != "" && !dec.own.IsReply()
 	switch {
-	case !hasOwnTask && s.CompletionTime != nil && (j.End == nil || j.End.Phase != s.Phase):
+	case (!hasOwnTask || s.isOwnEnd) && s.CompletionTime != nil && (j.End == nil || j.End.Phase != s.Phase):
 		j.End = &record.End{
 			Phase: s.Phase, Time: s.CompletionTime.UTC(), Reason: s.reported.Reason, Message: s.reported.Message,
 			WaitsFor: s.Delivery.WaitsFor, Delivery: s.Delivery.State, Code: s.Delivery.LastError.Code, Task: s.TaskID,
 		}
-	case hasOwnTask && s.IsFinished() && !s.State.Terminal() && j.Attempt != nil && !j.Attempt.Contract.Since.IsZero():
-		attempt := *j.Attempt
-		attempt.Contract = record.Contract{} // the agent may have lost the task, and its promises with it
-		j.Attempt = &attempt
 	case hasOwnTask && dec.status.TaskID == "" && dec.needsEndpointOfFoundTask(s):
 		j.FoundAt = dec.Agent.Endpoint
 	}
@@ -77,7 +73,7 @@ func (dec *decision) restoreEnd() Step {
 	case end.Phase != v1alpha1.PhaseCompleted:
 	case !dec.own.IsReply():
 		s.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
-			Message: "the agent responded without a task, and its response was lost with the status",
+			Message: "the status has no results, and the agent can't show them again",
 		}
 	case isTaskOf(end.Task, dec.Related.Job):
 		s.TaskID = end.Task

@@ -33,7 +33,7 @@ func TestUnknownEncodingIsNeverSent(t *testing.T) {
 	byOwner, byPerson := notFound(newWorld()), notFound(newWorld())
 	byOwner.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 	byPerson.write()
-	byPerson.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
+	byPerson.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 1}
 	held := func(name string, w *world, writes int) row {
 		return row{name: name, world: w, want: Wait{}, writes: writes, phase: sending, reason: reason}
 	}
@@ -127,6 +127,7 @@ func TestRecoveryFollowsTheJournal(t *testing.T) {
 	again := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(timeout)
 	again.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 	again.Agent.Endpoint = "endpoint-2"
+	again.pinged()
 	elsewhere := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
 		if s, ok := a.(Call); ok && !s.Attempt.Elsewhere {
 			t.Error("the journal doesn't show that the first copy went to another endpoint")

@@ -141,8 +141,7 @@ func continuationRows() []row {
 	second := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseCompleted)).marked()
 	gone := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending))
 	gone.Related.Replier = nil
-	abandoned := otherReply(v1alpha1.PhaseUnknown)
-	abandoned.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
+	abandoned := otherReply(v1alpha1.PhaseFailed)
 	envelope := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
 		if s, ok := a.(Call); ok && (s.Envelope.TaskID != "t-5a" || s.Envelope.ContextID != "c-recon-09" || s.Attempt.Task != "t-5a" || s.Attempt.QuestionTime == nil) {
 			t.Errorf("the reply is sent as %+v in attempt %+v", s.Envelope, s.Attempt)
@@ -317,7 +316,7 @@ func rivalRows() []row {
 		d.Status.Phase = v1alpha1.PhaseUndelivered
 		d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse}}
 	}
-	tie := rival(0, func(d *v1alpha1.Delegation) { d.UID = "uid-2" })
+	tie := rival(0, func(d *v1alpha1.Delegation) { d.Name = "second" })
 	taken := newWorld().result(wire.ListTasks, wire.Absent)
 	other := taken.Delegation.DeepCopy()
 	other.UID, other.Namespace, other.CreationTimestamp = "uid-0", "elsewhere", metav1.Time{Time: start.Add(-time.Hour)}
@@ -415,9 +414,9 @@ func endRows() []row {
 			reason: v1alpha1.ReasonCanceledByAgent, check: stalled(true)},
 		{name: "a task past its activeDeadlineSeconds is canceled", world: edit(working(), deadline).at(time.Minute), want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
-		{name: "a task that was canceled past its activeDeadlineSeconds has reason DeadlineExceeded",
+		{name: "a task that was canceled past its activeDeadlineSeconds has failed, and needs force",
 			world: edit(working(), deadline).at(time.Minute).task(wire.CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Minute)), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonDeadlineExceeded},
+			phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonDeadlineExceeded, message: "--force"},
 		{name: "a message after NotSent is Undelivered at the deliveryDeadline", world: edit(created(newWorld().recorded(1, wire.NotSent)), delivery).at(time.Hour),
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		{name: "a messageId from the manifest is looked up at the deliveryDeadline",
@@ -571,7 +570,7 @@ func neverReplied() *world {
 func resolutionRows() []row {
 	decided := func(action v1alpha1.ResolutionAction, task string) *world {
 		w := unknownFor(time.Second)
-		w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: action, TaskID: task}
+		w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: action, TaskID: task, Attempt: 1}
 		return w
 	}
 	adopting := func(history ...string) *world {
@@ -617,10 +616,8 @@ func resolutionRows() []row {
 		{name: "Resend for attempt 2 sends attempt 3", world: another(2).notFound(), want: Call{Operation: wire.SendMessage}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(3)},
 		{name: "Resend for an earlier attempt isn't carried out", world: another(1), want: Call{Operation: wire.ListTasks}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
-		{name: "Resend for an attempt that was never made is refused", world: another(3), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
+		{name: "Resend for an attempt that was never made is refused", world: another(3), want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
-		{name: "Abandon ends an Unknown message", world: decided(v1alpha1.ResolutionAbandon, ""), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonAbandoned},
 		{name: "with onUnknown Resend the message waits for a backoff", world: resending(3 * time.Second), want: Wait{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		{name: "with onUnknown Resend the message is Unknown after 6 attempts", world: spent, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,

@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -33,29 +34,41 @@ func (dec *decision) canLookUp() bool {
 }
 
 // mayHaveArrivedUnrecorded reports whether the agent may have the message although no record says so. That is
-// impossible only if the messageId derives from the UID of an object that was created while this process ran.
+// impossible only if the messageId derives from the UID of an object that was created while this process ran, and
+// if no person has forced a retry: the retry of an abandoned message has the same messageId.
 func (dec *decision) mayHaveArrivedUnrecorded() bool {
-	return !dec.hasIDFromUID() || !dec.Delegation.CreationTimestamp.After(dec.Started)
+	return !dec.hasIDFromUID() || !dec.Delegation.CreationTimestamp.After(dec.Started) || dec.isForced()
+}
+
+// isForced reports whether a person has retried the job although its work may have been done.
+func (dec *decision) isForced() bool {
+	return dec.retry.IsRequested && dec.spec.RetryRequest != nil && dec.spec.RetryRequest.Force
 }
 
 // isPredecessorNotRuledOut reports whether an earlier Delegation with the same messageId may have started a task, and
 // no lookup has ruled that out.
 func (dec *decision) isPredecessorNotRuledOut() bool {
 	r := dec.lookupResult()
-	return dec.kind.mayHavePredecessor() && (r == nil || r.Outcome != wire.Absent || r.Code == wire.CodeHistoryMissing)
+	return dec.kind.mayHavePredecessor() && (r == nil || r.Outcome != wire.Absent || r.IsPartial())
 }
 
 // lookupCall returns the ListTasks call that looks for the message.
 func (dec *decision) lookupCall() Call {
 	call := Call{Operation: wire.ListTasks, Until: dec.capAtDeadline(time.Time{})}
-	to := dec.envelope
+	to, others := dec.envelope, []string(nil)
 	if len(to.References) > 0 {
 		call.TaskID = to.References[0]
-		if dec.own.IsUnsent() && mayHaveOtherTasks(dec.Related.First()) {
-			to.ContextID = "" // the message may have followed another task of that job, in another context
+	}
+	if target := dec.Related.First(); len(to.References) > 0 && target != nil && dec.own.IsUnsent() {
+		// The message may have followed another task of its target, in another context.
+		var areKnown bool
+		if others, areKnown = target.ListOtherContexts(); !areKnown {
+			to.ContextID = ""
 		}
 	}
-	call.Query = dec.buildQuery(to)
+	if call.Query = dec.buildQuery(to); call.Query.ContextID != "" {
+		call.Query.OtherContextIDs = others
+	}
 	return call
 }
 
@@ -65,16 +78,20 @@ func (dec *decision) buildQuery(to record.Envelope) wire.Query {
 	if dec.Agent.ChoosesContextIDs {
 		q.ContextID = "" // the agent may have put the message into any context
 	}
-	if q.ContextID == "" && dec.hasIDFromUID() { // a task with any other id may be older than this Delegation
-		q.After = dec.Delegation.CreationTimestamp.Add(-maxClockSkew)
+	if since := dec.findEarliestSend(); q.ContextID == "" && !since.IsZero() {
+		q.After = since.Add(-maxClockSkew)
 	}
 	q.OwnsContext = q.ContextID != "" && hasOwnContext(dec.Delegation, to)
 	return q
 }
 
-// mayHaveOtherTasks reports whether a job was retried, or may have been retried after the backup that it comes from.
-func mayHaveOtherTasks(job *record.Summary) bool {
-	return job != nil && (job.WasRetried || job.Phase != v1alpha1.PhaseCompleted)
+// findEarliestSend returns a time before which nobody can have sent the messageId; zero if there is no such time.
+func (dec *decision) findEarliestSend() time.Time {
+	if dec.hasIDFromUID() {
+		return dec.Delegation.CreationTimestamp.Time
+	}
+	scheduled, _ := time.Parse(time.RFC3339, dec.Delegation.Annotations[v1alpha1.ScheduledTimeAnnotation])
+	return scheduled
 }
 
 func (dec *decision) lookupResult() *CallResult { return dec.Calls[dec.lookupCall().Key()] }
@@ -146,24 +163,19 @@ func (dec *decision) awaitLookups() Step {
 	return nil
 }
 
-// hasLookupFailedTooLong reports whether a lookup at a reachable agent has failed for lookupFailureLimit, so that the
-// message is sent without it. That is only allowed if the messageId is the UID.
+// hasLookupFailedTooLong reports whether the agent has failed a lookup for lookupFailureLimit, so that the message is
+// sent without it. That is only allowed if the messageId is the UID.
 func (dec *decision) hasLookupFailedTooLong(r *CallResult) bool {
-	return dec.hasIDFromUID() && hasReachedAgent(r) && r.Outcome != wire.Unauthorized &&
+	hasReachedAgent := r.Outcome != wire.NotSent || r.Code == wire.CodeEndpointNotFound
+	return dec.hasIDFromUID() && hasReachedAgent && r.Outcome != wire.Unauthorized &&
 		r.At.Sub(r.Since) >= lookupFailureLimit
-}
-
-// hasReachedAgent reports whether the call may have reached a server, as opposed to failing on the way there.
-func hasReachedAgent(r *CallResult) bool {
-	return r.Outcome != wire.NotSent || r.Code == wire.CodeEndpointNotFound
 }
 
 // showsUnreadableTask reports whether a lookup has seen a task that most likely belongs to the message, although the
 // task's history doesn't show the message. It is false if the agent deduplicates the message or a person forces the
 // retry, since the message may be sent then.
 func (dec *decision) showsUnreadableTask(call Call, r *CallResult) bool {
-	isForced := dec.retry.IsRequested && dec.spec.RetryRequest != nil && dec.spec.RetryRequest.Force
-	return r.Code == wire.CodeHistoryMissing && !dec.Agent.Deduplicates && !isForced && call.Query.OwnsContext
+	return r.Code == wire.CodeHistoryMissing && !dec.Agent.Deduplicates && !dec.isForced() && call.Query.OwnsContext
 }
 
 // renewLookups repeats a lookup of an earlier pass right before an attempt, if the result may have changed. A lookup
@@ -181,7 +193,7 @@ func (dec *decision) renewLookups() Step {
 	})
 }
 
-// repeatLookup writes that a lookup before an attempt has failed, and repeats the lookup after a pause.
+// repeatLookup writes that a lookup or a ping before an attempt has failed, and repeats the call after a pause.
 func (dec *decision) repeatLookup(call Call) Step {
 	if dec.Calls[call.Key()].Credentials != dec.Agent.Credentials {
 		return call
@@ -194,22 +206,41 @@ func (dec *decision) repeatLookup(call Call) Step {
 	if step != nil {
 		return step
 	}
-	t, what := textCantAsk, "whether it already has the message"
-	if call.Operation == wire.ListContext {
-		what = "whether the context has an unfinished task"
+	p, next := dec.explainFailedLookup(r.CallResult), afterFailedLookup(r.CallResult)
+	if !dec.own.IsUnsent() {
+		return dec.reportOpenAttempt(p, r.untilNext)
 	}
-	// Only suggest turning lookups off if that would help. An agent that is down accepts no message either.
-	blocksForEver := call.Operation == wire.ListContext || (call.Operation == wire.ListTasks && !dec.hasIDFromUID())
-	if hasReachedAgent(r.CallResult) && blocksForEver {
-		t = textCanNeverAsk
-	}
-	s, next := dec.newDraft(), afterFailedLookup(r.CallResult)
+	s := dec.newDraft()
 	if dec.own.Delivery == record.Fresh {
 		s.Delivery.LastError = dec.describeError(r.CallResult)
 	}
 	s.Delivery.NextAttemptTime = stampTime(next.Add(time.Second - 1))
-	s.report(dec.explainFailedCall(r.CallResult, dec.explain(t, "what", what, "code", r.Code)))
+	s.report(p)
 	return limitWait(dec.updateStatus(s, dec.waitForDeadline()), next)
+}
+
+// explainFailedLookup says why a message waits after a failed lookup or ping.
+func (dec *decision) explainFailedLookup(r *CallResult) *record.Report {
+	switch {
+	case r.Operation == wire.Ping:
+		return dec.explainFailedCall(r, dec.explain(textNoResponse, "error", dec.quoteCodeAndError(r)))
+	case !dec.keepsFailing(r):
+		return dec.explainFailedCall(r, dec.explain(textCantAsk, "code", r.Code))
+	case r.Operation == wire.SearchTask:
+		return dec.explainLastingFailure(textCanNeverAsk, r)
+	}
+	return dec.explainLastingFailure(textCanNeverList, r)
+}
+
+func (dec *decision) explainLastingFailure(t text, r *CallResult) *record.Report {
+	return dec.keepFirstMessage(dec.explain(t, "error", dec.quoteError(r)))
+}
+
+// keepsFailing reports whether the agent has been up for pollErrorsAfter, and has still failed a lookup each time. It
+// stays true across a restart.
+func (dec *decision) keepsFailing(r *CallResult) bool {
+	isUp := r.IsErrorResponse() || (r.Outcome == wire.Ambiguous && r.Code == wire.CodeTimeout)
+	return isUp && (dec.waitsFor(v1alpha1.WaitsForPoll) || r.At.Sub(cmp.Or(r.FailingSince, r.Since)) >= pollErrorsAfter)
 }
 
 // afterFailedLookup is the pace of a failed lookup. Only a person can correct credentials, so their pauses grow longer.

@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -64,7 +65,7 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 		calling("a person's Resend is looked up first", unknownFor(0).resolved(v1alpha1.ResolutionResend, ""), wire.ListTasks),
 		calling("the lookup comes before the check of the inputs", withoutInput, wire.ListTasks),
 		calling("the lookup comes before the check of notAfter", withGeneratedID().restarted().withNotAfter(0), wire.ListTasks),
-		calling("an agent without lookups holds nothing back", withGeneratedID().lookup(v1alpha1.LookupNone).restarted(), wire.SendMessage),
+		calling("an agent without lookups holds nothing back", withGeneratedID().lookup(v1alpha1.LookupNone).restarted().pinged(), wire.SendMessage),
 		calling("an id from the UID is sent if a reachable agent fails the lookup for a minute", failing(withGeneratedID(), wire.Ambiguous).contextFree(), wire.SendMessage),
 		resting("an id from the UID waits while the agent is down", failing(withGeneratedID(), wire.NotSent), pending, unreachable),
 		resting("an id from the manifest waits although the agent fails the lookup for a minute", failing(newWorld(), wire.Ambiguous), pending, unreachable),
@@ -167,16 +168,41 @@ func TestTaskWithoutHistoryInTheGeneratedContextHoldsTheMessageBack(t *testing.T
 	)
 }
 
-func TestRefinementIsLookedUpInAllContextsIfItsTargetMayHaveOtherTasks(t *testing.T) {
-	for name, target := range map[string]*world{
-		"a failed job":  failedJob(),
-		"a retried job": jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateCompleted),
-	} {
-		w := newWorld()
-		w.Delegation.Spec.ContextID, w.Delegation.Spec.Refines = "", []v1alpha1.DelegationReference{{Name: "draft"}}
-		w.Related.Refined = []*v1alpha1.Delegation{target.Delegation}
-		if call, ok := Next(w.state()).(Call); !ok || call.Operation != wire.ListTasks || call.Query.ContextID != "" {
-			t.Errorf("%s: the next step is %+v, want a lookup without a context", name, Next(w.state()))
+func TestALookupIsBounded(t *testing.T) {
+	asks := func(contextID string, after time.Time, others ...string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+		return func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+			if call, _ := step.(Call); call.Query.ContextID != contextID || !call.Query.After.Equal(after) || !slices.Equal(call.Query.OtherContextIDs, others) {
+				t.Errorf("the query is %+v, want the contexts %q and %q, and tasks after %s", call.Query, contextID, others, after)
+			}
 		}
 	}
+	refining := func(target *world, fixedContext, lastContext string) *world {
+		w := newWorld()
+		w.Delegation.Spec.ContextID, w.Delegation.Spec.Refines = "", []v1alpha1.DelegationReference{{Name: "draft"}}
+		target.Delegation.Spec.ContextID, target.Delegation.Status.ContextID = fixedContext, lastContext
+		w.Related.Refined = []*v1alpha1.Delegation{target.Delegation}
+		return w
+	}
+	retried := func() *world { return jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateCompleted) }
+	first, second := record.GenerateContextID("books", "m-71"), record.GenerateContextID("books", "m-71-retry-1")
+	run := newWorld()
+	run.Agent.ChoosesContextIDs, run.Delegation.Annotations = true, map[string]string{v1alpha1.ScheduledTimeAnnotation: "2026-09-30T11:00:00Z"}
+	tooMany := wire.Exchange{Outcome: wire.Absent, Code: wire.CodeListingIncomplete, Detail: "the agent lists more than 10000 tasks"}
+	listing := CallKey{Operation: wire.ListTasks}
+	accepted := newWorld().journalled(1).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start).add(listing, tooMany)
+	lost := func() *world {
+		return newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(time.Hour)
+	}
+	runRows(t,
+		calling("a refinement looks into the contexts of all tasks of its target", refining(retried(), "", second), wire.ListTasks, asks(second, time.Time{}, first)),
+		calling("a failed target may have had one more retry", refining(failedJob(), "", first), wire.ListTasks, asks(first, time.Time{}, second)),
+		calling("a target with a contextId has only that context", refining(retried(), "c-1", "c-1"), wire.ListTasks, asks("c-1", time.Time{})),
+		calling("all contexts are searched if those of the target aren't known", refining(retried(), "", "c-9"), wire.ListTasks, asks("", time.Time{})),
+		calling("a scheduled run looks back to its time", run, wire.ListTasks, asks("", time.Date(2026, 9, 30, 10, 55, 0, 0, time.UTC))),
+		calling("10,000 tasks are enough before the first attempt", newWorld().add(listing, tooMany), wire.SendMessage),
+		resting("the condition says that there were more", accepted, v1alpha1.PhaseWorking, v1alpha1.ReasonWorking, saysDelivered("more than 10000 tasks")),
+		resting("10,000 tasks prove nothing after an attempt", lost().add(listing, tooMany), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
+		resting("a listing that keeps failing after an attempt names a way out", lost().add(listing, agentError("no")).at(2*time.Hour).add(listing, agentError("no")),
+			v1alpha1.PhaseSending, v1alpha1.ReasonAgentError, names("--done", "--abandon")),
+	)
 }

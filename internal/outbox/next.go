@@ -45,6 +45,8 @@ type kind interface {
 	bindTask(s *statusDraft, r *CallResult) Step
 	// recordRefusal writes to a draft what it proves that the agent has refused the latest attempt.
 	recordRefusal(s *statusDraft, r *CallResult)
+	// markDone writes to a draft that a person has found the work done. It returns a step that has to come first, or nil.
+	markDone(s *statusDraft) Step
 	// finalizeSent returns the step for a deleted Delegation whose message the agent has, or may have.
 	finalizeSent() Step
 }
@@ -95,15 +97,19 @@ func (dec *decision) stepLife() Step {
 	if step := dec.recordEvidence(); step != nil {
 		return step
 	}
-	if dec.Delegation.DeletionTimestamp != nil {
+	switch want := dec.findResolution(); {
+	case dec.own.Delivery == record.Ended:
+		return dec.restoreEnd()
+	case want != nil && want.Action.Ends():
+		return dec.endOnRequest(want)
+	case dec.Delegation.DeletionTimestamp != nil:
 		return dec.finalizeDeletion()
 	}
 	return dec.stepDelivery()
 }
 
-// recordEvidence writes what the status lacks about a message without a task: that a call has shown its task, or that
-// the journal has its end. That comes before a deletion and before any further call. It returns nil if there is
-// nothing.
+// recordEvidence writes that a call has shown the task of a message. That comes before a resolution, before a deletion
+// and before any further call. It returns nil if there is nothing to write.
 func (dec *decision) recordEvidence() Step {
 	if dec.status.TaskID != "" {
 		return nil
@@ -119,9 +125,7 @@ func (dec *decision) recordEvidence() Step {
 	switch step := dec.kind.accept(matching); {
 	case step != nil:
 		return step
-	case dec.own.Delivery == record.Ended:
-		return dec.restoreEnd()
-	case mismatch != nil && dec.isNewMismatch(found):
+	case mismatch != nil && dec.own.Delivery != record.Ended && dec.isNewMismatch(found):
 		return dec.refuseTask(found, mismatch)
 	}
 	return nil
@@ -134,6 +138,8 @@ func (dec *decision) stepDelivery() Step {
 		return dec.reportLongWait(dec.send(firstAttempt))
 	case record.Accepted:
 		return jobDecision{dec}.followTask() // a reply is finished as soon as the agent has accepted it
+	case record.Storing:
+		return jobDecision{dec}.awaitStore()
 	case record.TaskEnded:
 		return jobDecision{dec}.awaitRetry()
 	case record.Unreadable:

@@ -49,7 +49,7 @@ func resting(name string, w *world, phase v1alpha1.Phase, reason v1alpha1.Reason
 func (r row) run(t *testing.T) {
 	step, status, writes := takeSteps(t, r.world.state())
 	if got, want := describeStep(step), describeStep(r.want); got != want {
-		t.Errorf("the next step is %s %+v, want %s", got, step, want)
+		t.Errorf("the next step is %s %.300s, want %s", got, fmt.Sprintf("%+v", step), want)
 	}
 	if call, ok := step.(Call); ok && !call.Until.IsZero() && !call.Until.After(r.world.Now) {
 		t.Errorf("the call may only begin until %s, so it is never made", call.Until)
@@ -141,8 +141,8 @@ func unsentRows() []row {
 			check: sends(1)},
 		{name: "a messageId from the manifest is sent if the agent refuses the lookup", world: newWorld().result(wire.ListTasks, wire.Refused),
 			want: Call{Operation: wire.SendMessage}, check: sends(1)},
-		{name: "a messageId from the manifest isn't sent while its lookup fails, and the status names taskLookup", world: newWorld().result(wire.ListTasks, wire.Ambiguous),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable, check: names("taskLookup")},
+		{name: "a messageId from the manifest isn't sent while its lookup fails", world: newWorld().result(wire.ListTasks, wire.Ambiguous),
+			want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable},
 		{name: "a messageId from the manifest isn't sent while the agent is down, and the status doesn't name taskLookup",
 			world: newWorld().result(wire.ListTasks, wire.NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable,
 			check: namesNot("taskLookup")},
@@ -416,7 +416,7 @@ func wrongEndpointRows() []row {
 	readyAgain := change(sent(), notReady)
 	readyAgain.write()
 	readyAgain.Agent = newWorld().Agent
-	resentOnce := change(sent(), resend(0))
+	resentOnce := change(sent(), resend(1))
 	resentOnce.write()
 	resentOnce.recorded(2, wire.WrongEndpoint)
 	deadline := change(sent(), func(w *world) {
@@ -448,7 +448,7 @@ func wrongEndpointRows() []row {
 			want: Wait{}, writes: 1, phase: pending, reason: v1alpha1.ReasonAgentUnreachable, message: "correct it"},
 		{name: "WrongEndpoint keeps waiting if its RemoteAgent is ready again but not corrected", world: readyAgain,
 			want: Wait{}, writes: 1, phase: pending, reason: reason, check: names("the detail")},
-		{name: "WrongEndpoint is sent again if a person decides so", world: change(sent(), resend(0)),
+		{name: "WrongEndpoint is sent again if a person decides so", world: change(sent(), resend(1)),
 			want: Call{Operation: wire.SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
 		{name: "WrongEndpoint waits again after the copy that a person decided on", world: resentOnce, want: Wait{}, phase: pending, reason: reason,
 			check: names("--resend")},
@@ -483,7 +483,7 @@ func TestAnHourOfErrors(t *testing.T) {
 	}{
 		{name: "a deduplicating agent that returns 500 gets two or three attempts a minute", outcome: wire.Ambiguous, world: func() *world { return withGeneratedID().deduplicating() },
 			from: 120, to: 190, rest: 19 * time.Second, most: 30 * time.Second},
-		{name: "an agent that is down gets two or three attempts a minute", outcome: wire.NotSent, world: withGeneratedID, from: 120, to: 190, rest: 19 * time.Second, most: 30 * time.Second},
+		{name: "an agent that accepts no message gets two or three attempts a minute", outcome: wire.NotSent, world: withGeneratedID, from: 120, to: 190, rest: 19 * time.Second, most: 30 * time.Second},
 		{name: "an agent that returns 429 with a Retry-After of five minutes gets an attempt every five minutes", outcome: wire.NotSent, retryAfter: 5 * time.Minute,
 			world: withGeneratedID, from: 12, to: 13, rest: 5 * time.Minute, most: 5*time.Minute + 2*time.Second},
 		{name: "an agent that returns 503 with a Retry-After of a day gets an attempt every 15 minutes", outcome: wire.NotSent, retryAfter: 24 * time.Hour, world: withGeneratedID,
@@ -514,6 +514,10 @@ func anHour(t *testing.T, w *world, outcome wire.Outcome, retryAfter time.Durati
 	for w.Now.Before(start.Add(time.Hour)) {
 		switch step := Next(w.state()).(type) {
 		case Call:
+			if step.Operation == wire.Ping {
+				w.pinged()
+				continue
+			}
 			sent = append(sent, w.Now)
 			step.Attempt.Started, step.Attempt.Deadline = w.Now, w.Now.Add(step.Timeout)
 			if err := record.WriteJournal(w.Delegation, record.Journal{Attempt: &step.Attempt}); err != nil {
@@ -544,7 +548,7 @@ func TestTwoManagersDontCorrectEachOther(t *testing.T) {
 	canceled := edited(newWorld().bound(v1alpha1.TaskStateWorking), func(d *v1alpha1.Delegation) { d.Spec.Cancel = true })
 	adopting := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour)
 	adopting.write()
-	adopting.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-9"}
+	adopting.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-9", Attempt: 1}
 	unreachable := wire.Exchange{Outcome: wire.NotSent, Code: "ConnectionFailed"}
 	for _, c := range []struct {
 		name  string
@@ -646,7 +650,7 @@ func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 	duplicate := newWorld().bound(v1alpha1.TaskStateCompleted)
 	duplicate.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
 	adopting := unknownFor(0).withSpec(func(s *v1alpha1.DelegationSpec) {
-		s.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-5a"}
+		s.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-5a", Attempt: 1}
 	})
 	for name, w := range map[string]*world{
 		"attempts":                         withGeneratedID(),

@@ -39,9 +39,7 @@ func (dec *decision) draftAcceptance(r *CallResult) *statusDraft {
 	case !dec.own.HaveAttemptsFailed(r.Attempt.Number - 1):
 		s.RecoveredBy = v1alpha1.RecoveredByReplay
 	}
-	if r.Task != nil {
-		s.origin = dec.describeOrigin(r.Task)
-	}
+	s.origin = dec.describeOrigin(r.Task)
 	return s
 }
 
@@ -129,6 +127,8 @@ func (dec *decision) recordFinalRefusal(s *statusDraft, r *CallResult) {
 	case s.Delivery.State == v1alpha1.DeliveryOpen:
 		s.Delivery.LastError.Code = wire.CodeCopyRefused
 		s.report(dec.explain(textCopyRefused, "code", r.Code))
+	case dec.own.IsReply():
+		s.report(dec.explain(textReplyRefused, "detail", r.Detail, "target", dec.spec.Continues.Name))
 	case dec.envelope.ContextID == record.GenerateContextID(dec.Delegation.Namespace, dec.envelope.MessageID):
 		s.report(dec.explain(textRefusedInContext, "detail", r.Detail))
 	default:
@@ -182,18 +182,13 @@ func (dec *decision) describeError(r *CallResult) v1alpha1.DeliveryError {
 	return e
 }
 
-// explainNotReached says why a message didn't reach the agent. Only the RemoteAgent's namespace gets the detail.
+// explainNotReached says why a message didn't reach the agent.
 func (dec *decision) explainNotReached(r *CallResult) *record.Report {
-	t, detail := textNotReached, " ("+r.Code+")"
-	if !dec.Delegation.UsesForeignAgent() {
-		if r.Detail != "" {
-			detail = " (" + r.Code + ": " + r.Detail + ")"
-		}
-		if r.Code == wire.CodeConnectionFailed || r.Code == wire.CodeEndpointNotFound {
-			t = textNotReachedURL
-		}
+	t := textNotReached
+	if !dec.Delegation.UsesForeignAgent() && r.Code == wire.CodeEndpointNotFound {
+		t = textNotReachedURL
 	}
-	p := dec.explain(t, "detail", detail)
+	p := dec.explain(t, "error", dec.quoteCodeAndError(r))
 	switch r.Code {
 	case wire.CodeTooManyRequests, wire.CodeNotAcceptedYet:
 		p.Reason = v1alpha1.ReasonAgentBusy
@@ -262,12 +257,15 @@ func (dec *decision) explainCredentials(code wire.Code) *record.Report {
 	return dec.explain(textNoCredentials, "code", code)
 }
 
-// explainUnstored says that the content of a response couldn't be stored, so the status doesn't show it yet.
-func (dec *decision) explainUnstored(r *CallResult) *record.Report {
-	return dec.keepFirstMessage(dec.explain(textUnstored, "detail", r.StoreError))
-}
-
 // quoteError returns what the agent has said in an error, or only its code if the namespace may not read that.
 func (dec *decision) quoteError(r *CallResult) string {
 	return strings.TrimSuffix(cmp.Or(dec.describeError(r).Message, r.Code), ".")
+}
+
+// quoteCodeAndError is like quoteError, but always begins with the code.
+func (dec *decision) quoteCodeAndError(r *CallResult) string {
+	if quoted := dec.quoteError(r); quoted != r.Code {
+		return r.Code + ": " + quoted
+	}
+	return r.Code
 }

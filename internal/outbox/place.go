@@ -11,9 +11,11 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file enforces spec.delivery.maxActiveTasks and spec.suspend of a RemoteAgent. A place is the right to run one of
-// those tasks. Both fields only block a job that the agent doesn't have. Replies, cancellations, lookups, copies and
-// resends always pass.
+// This file says when a job may start a task beside the other jobs of its agent. A place is the right to run one of the
+// RemoteAgent's spec.delivery.maxActiveTasks tasks. Replies, cancellations, lookups and copies need no place.
+
+// StopPause is how long no job starts a task after another job of its namespace and agent was canceled or deleted.
+const StopPause = 5 * time.Second
 
 // unknownCountsFor is how long an Unknown message counts against maxActiveTasks.
 const unknownCountsFor = time.Hour
@@ -42,11 +44,11 @@ func IsActive(d *record.Summary) (_ bool, until time.Time) {
 	switch r := d.Record; {
 	case r.Life == record.RetryBegun: // the status is about an earlier task
 		return r.CountAttempts() > 0, until
-	case r.Life == record.RetryRequested, r.Delivery == record.TaskEnded:
+	case r.Life == record.RetryRequested, d.State.Terminal(), r.Delivery == record.Ended:
 		return false, until
 	case r.Delivery == record.Accepted:
 		return d.OpenQuestion() == nil, until
-	case r.Delivery == record.Unknown:
+	case r.Delivery == record.Unknown, r.Delivery == record.Resending:
 		return true, r.Attempt.Deadline.Add(unknownCountsFor)
 	default:
 		return !r.IsUnsent(), until
@@ -66,13 +68,6 @@ func KeepsPlace(d *record.Summary) bool {
 	return waitsForAgent && r.CountAttempts() < keepsPlaceForAttempts
 }
 
-func (dec jobDecision) awaitAgentResumption() Step {
-	if !dec.Agent.IsSuspended {
-		return nil
-	}
-	return dec.holdOrEnd(dec.explain(textAgentSuspended))
-}
-
 func (dec jobDecision) awaitPlace() Step {
 	switch {
 	case dec.Agent.MaxActiveTasks == 0, dec.Place == PlaceReserved:
@@ -82,7 +77,16 @@ func (dec jobDecision) awaitPlace() Step {
 	}
 	wait := dec.waitForDeadline()
 	wait.IsQueued = true
-	return dec.reportNotSent(dec.explain(textQueued), wait)
+	return dec.reportHold(dec.explain(textQueued), wait)
+}
+
+// pauseAfterStop keeps a command that stops many jobs from starting some of them. Such a command stops one job after
+// the other, and each of them frees a place or a context. The job keeps its place during the pause.
+func (dec jobDecision) pauseAfterStop() Step {
+	if end := dec.LastStop.Add(StopPause); dec.Now.Before(end) {
+		return Wait{Until: earliest(end, dec.waitForDeadline().Until), IsQueued: true}
+	}
+	return nil
 }
 
 // queueBeforeLookup queues a job for a place before its lookup, so that a long queue doesn't flood the agent with

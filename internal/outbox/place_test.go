@@ -57,3 +57,28 @@ func TestNoTaskIsStartedAtASuspendedAgent(t *testing.T) {
 	w.Agent.IsSuspended = true
 	resting("", w, v1alpha1.PhasePending, v1alpha1.ReasonSuspended).run(t)
 }
+
+func TestSuspensionHoldsEveryAttemptAndNoLookup(t *testing.T) {
+	for who, suspend := range map[string]func(*world){
+		"job":   func(w *world) { w.Delegation.Spec.Suspend = true },
+		"agent": func(w *world) { w.Agent.IsSuspended = true },
+	} {
+		held := func(w *world) *world {
+			suspend(w)
+			return w
+		}
+		open := func() *world { return newWorld().deduplicating().recorded(1, wire.Ambiguous).at(time.Hour) }
+		runRows(t,
+			resting(who+": a further attempt", held(newWorld().recorded(1, wire.NotSent).at(time.Hour)), v1alpha1.PhasePending, v1alpha1.ReasonSuspended),
+			calling(who+": a lookup replaces the copy", held(open()), wire.ListTasks),
+			resting(who+": the copy waits if the lookup finds nothing", held(open().notFound()), v1alpha1.PhaseSending, v1alpha1.ReasonSuspended),
+			resting(who+": a resend", held(unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound()), v1alpha1.PhaseSending, v1alpha1.ReasonSuspended),
+		)
+	}
+}
+
+func TestResendWaitsForAPlace(t *testing.T) {
+	w := unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound()
+	w.Agent.MaxActiveTasks, w.Place = 1, PlaceAwaited
+	resting("", w, v1alpha1.PhaseSending, v1alpha1.ReasonQueued).run(t)
+}

@@ -41,7 +41,7 @@ func (dec *decision) recoverOpenAttempt() Step {
 		return dec.send(copyAttempt)
 	case dec.Agent.Problem != nil:
 		return dec.holdOrEnd(dec.Agent.Problem)
-	case dec.canSendCopy() && dec.checkBody() == nil:
+	case dec.canSendCopy() && dec.checkCopy() == nil:
 		return dec.send(copyAttempt)
 	case dec.envelope.TaskID != "":
 		return dec.pollContinuedTask()
@@ -50,6 +50,11 @@ func (dec *decision) recoverOpenAttempt() Step {
 	default:
 		return dec.lookUpOpenAttempt()
 	}
+}
+
+// checkCopy returns what holds a copy back until a person acts. The operator looks the message up meanwhile.
+func (dec *decision) checkCopy() *record.Report {
+	return firstProblem(dec.checkSuspension, dec.checkEncoding, dec.checkBody)
 }
 
 // lookUpOpenAttempt looks for the message of an open attempt among the agent's tasks.
@@ -103,6 +108,8 @@ func (dec *decision) askUntilSettled(call Call) (*CallResult, Step) {
 		return nil, dec.reportRecovery(step)
 	case step != nil:
 		return nil, step
+	case !r.isConclusive() && dec.keepsFailing(r.CallResult):
+		return nil, dec.reportOpenAttempt(dec.explainLastingFailure(textCanNeverAsk, r.CallResult), r.untilNext)
 	case !r.isConclusive():
 		attempt := fmt.Sprint(dec.attempt.Number)
 		p := dec.explain(textLookupFailed, "attempt", attempt, "how", dec.describeRecovery(), "code", r.Code)
@@ -113,11 +120,11 @@ func (dec *decision) askUntilSettled(call Call) (*CallResult, Step) {
 	return r.CallResult, nil
 }
 
-// beginLookup reports the recovery and returns this process's first lookup. If the status says that credentials or
-// egress rules block the calls, it keeps that reason until the lookup has a result. Otherwise each restart would clear
-// Stalled for a moment.
+// beginLookup reports the recovery and returns this process's first lookup. If the status says that the lookups need a
+// person, it keeps that reason until the lookup has a result. Otherwise each restart would clear Stalled for a moment.
 func (dec *decision) beginLookup(call Call) Step {
-	if dec.waitsFor(v1alpha1.WaitsForAgentSettings) && dec.isAttemptInStatus() {
+	needsPerson := dec.waitsFor(v1alpha1.WaitsForAgentSettings) || dec.waitsFor(v1alpha1.WaitsForPoll)
+	if needsPerson && dec.isAttemptInStatus() {
 		return call
 	}
 	return dec.reportRecovery(call)
@@ -157,8 +164,7 @@ func (dec *decision) attemptEnd() time.Time {
 // because the Delegation's owner accepts the risk of a second task. Otherwise the message becomes Unknown.
 func (dec *decision) resendOrMakeUnknown() Step {
 	isWanted := !dec.kind.isWithdrawn() && !dec.hasPassed(dec.deliveryDeadline())
-	// While the agent deduplicates, wait: a newer manager or restored inputs would make a copy possible again.
-	p := firstProblem(dec.checkEncoding, dec.checkBody)
+	p := dec.checkCopy() // while the agent deduplicates, a person can still make a copy possible
 	if p != nil && isWanted && dec.usedCurrentEndpoint() && dec.Now.Before(dec.lastCopyTime()) {
 		return limitWait(dec.holdOrEnd(p), dec.lastCopyTime())
 	}
@@ -229,8 +235,11 @@ func (dec *decision) describeEvidence() string {
 // latest copy's error.
 func (dec *decision) explainRecovery(code wire.Code) *record.Report {
 	p := dec.explain(textRecovering, "attempt", fmt.Sprint(dec.attempt.Number), "how", dec.describeRecovery())
-	if !dec.canSendCopy() {
+	switch suspension := dec.checkSuspension(); {
+	case !dec.canSendCopy():
 		return p
+	case suspension != nil:
+		return inPhase(suspension, p.Phase)
 	}
 	return dec.explainError(code, p)
 }
@@ -238,7 +247,7 @@ func (dec *decision) explainRecovery(code wire.Code) *record.Report {
 // describeRecovery says how the operator finds out the outcome of an attempt.
 func (dec *decision) describeRecovery() string {
 	switch {
-	case dec.canSendCopy() && dec.checkBody() == nil:
+	case dec.canSendCopy() && dec.checkCopy() == nil:
 		return "the identical message is sent again"
 	case dec.envelope.TaskID != "":
 		return "the operator polls the task that the message continues"

@@ -202,6 +202,8 @@ func (dec replyDecision) awaitReadableTask(r freshResult) Step {
 	switch {
 	case dec.isTaskLost(r.CallResult):
 		return dec.makeReplyUnknown() // a person's Resend has no deadline, and would wait for ever
+	case dec.keepsFailing(r.CallResult):
+		return dec.reportHold(dec.explainLastingFailure(textCanNeverAsk, r.CallResult), r.untilNext)
 	case !dec.own.IsUnsent():
 		return r.untilNext
 	case r.Outcome == wire.Absent:
@@ -303,9 +305,11 @@ func (dec replyDecision) recordRefusal(s *statusDraft, r *CallResult) {
 const maxBusyAttempts = 16
 
 // isRefusedWhileBusy reports whether the agent has refused a reply only because it was still working. A task may show
-// its question a moment before it accepts replies. After maxBusyAttempts, the refusal of a task that asks is final.
+// its question a moment before it accepts replies. The refusal of a task that asks is final if it is about the content
+// of the reply, and after maxBusyAttempts.
 func isRefusedWhileBusy(r *CallResult) bool {
-	return !r.Task.State.Interrupted() || r.Attempt.Number < maxBusyAttempts
+	isAboutContent := r.Code == wire.CodeInvalidParams || r.Code == wire.CodeContentTypeNotSupported
+	return !r.Task.State.Interrupted() || (!isAboutContent && r.Attempt.Number < maxBusyAttempts)
 }
 
 // findAcceptance also counts a poll whose history has the reply.
@@ -337,8 +341,8 @@ func (dec replyDecision) awaitsResponse(polled *wire.Task) bool {
 
 // accept completes the reply if a call or the job's status shows that the agent has accepted it.
 func (dec replyDecision) accept(found *CallResult) Step {
-	switch {
-	case found == nil && dec.isAcceptedInJob():
+	switch want := dec.findResolution(); {
+	case found == nil && dec.isAcceptedInJob() && (want == nil || want.Action != v1alpha1.ResolutionDone):
 		return dec.bindTask(dec.newDraft(), nil)
 	case found == nil:
 		return nil
@@ -401,6 +405,11 @@ func (dec replyDecision) bindTask(s *statusDraft, r *CallResult) Step {
 		return dec.updateWithContent(s, r) // the job has finished or is gone, and the results would be lost
 	}
 	return dec.updateWithOutcome(s)
+}
+
+// markDone marks the question as replied, as an empty response to the reply would.
+func (dec replyDecision) markDone(*statusDraft) Step {
+	return dec.passResponseToJob(&CallResult{Operation: wire.SendMessage})
 }
 
 // passResponseToJob writes a response to the job like the result of a poll, and marks the question as replied. It

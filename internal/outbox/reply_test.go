@@ -111,7 +111,7 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 	}
 	journalled := sentTo("t-5a")
 	abandon := func(other *v1alpha1.Delegation) {
-		other.Status.Phase, other.Status.Delivery.Resolution = v1alpha1.PhaseUnknown, &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
+		other.Status.Phase = v1alpha1.PhaseFailed
 	}
 	for name, c := range map[string]struct {
 		change func(*v1alpha1.Delegation)
@@ -509,6 +509,8 @@ func TestRefusedDeletedOrResentReply(t *testing.T) {
 		w.Result.Task = &wire.Task{ID: "t-5a", State: state}
 		return w.notFound()
 	}
+	invalid := refused(input, 2)
+	invalid.Calls[CallKey{Operation: wire.SendMessage}].Code = wire.CodeContentTypeNotSupported
 	open := replyTo(input).claimed().deduplicating().recorded(1, wire.Ambiguous).journalled(2).result(wire.SendMessage, wire.Refused).attempt(2)
 	open.Result.Task = &wire.Task{ID: "t-5a", State: v1alpha1.TaskStateWorking}
 	open.Agent.Retention = time.Hour
@@ -536,7 +538,9 @@ func TestRefusedDeletedOrResentReply(t *testing.T) {
 		row{name: "a reply that an asking task refuses 15 times waits for the next attempt", world: refused(input, 15), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentBusy, message: "accepts no message now"},
 		row{name: "a reply that an asking task refuses 16 times is rejected", world: refused(input, 16), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonRejected, message: "the agent refused the message"},
+			reason: v1alpha1.ReasonRejected, message: "the agent refused the reply"},
+		row{name: "a reply whose content an asking task refuses is rejected immediately", world: invalid, want: Wait{}, writes: 1,
+			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "the detail"},
 		row{name: "a deleted reply with an open attempt is recovered before it is released", world: under, want: Call{Operation: wire.GetTask}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering},
 		row{name: "a deleted reply with an open attempt is recovered even with policy Orphan", world: orphan, want: Call{Operation: wire.GetTask}, writes: 1, phase: v1alpha1.PhaseSending,

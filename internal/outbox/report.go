@@ -73,7 +73,7 @@ func DescribeSlowResponse(s State) (_ Update, isNeeded bool) {
 	dec := newDecision(s)
 	isInStatus := dec.status.Delivery.State == v1alpha1.DeliveryOpen ||
 		dec.status.Delivery.State == v1alpha1.DeliveryAccepted
-	if dec.attempt == nil || isInStatus || dec.status.IsFinished() || dec.own.Life == record.RetryBegun {
+	if dec.attempt == nil || isInStatus || dec.status.Phase.Finished() || dec.own.Life == record.RetryBegun {
 		return Update{}, false
 	}
 	p := dec.explain(textHeldResponse, "time", dec.attempt.Deadline.UTC().Format(time.RFC3339))

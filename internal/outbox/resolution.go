@@ -14,18 +14,66 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file carries out spec.resolution, with which a person resolves an Unknown message: Adopt binds a task that the
-// person has found, Resend sends the message once more, and Abandon gives it up.
+// This file carries out spec.resolution. Done and Abandon end any Delegation whose message the agent may have. Adopt
+// binds a task that a person has found for an Unknown message, and Resend sends that message once more.
 
 // unknownLookupInterval is the time between lookups of an Unknown message, whose task may show up late.
 const unknownLookupInterval = 10 * time.Minute
 
-// awaitResolution carries out spec.resolution. While there is no new resolution, it looks the message up every
-// unknownLookupInterval.
-func (dec *decision) awaitResolution() Step {
-	if dec.isResolutionNew() {
-		return dec.carryOutResolution(dec.spec.Resolution)
+// findResolution returns spec.resolution if it applies to the Delegation as it is now; nil otherwise. A Resend is
+// carried out only once, even if the message becomes Unknown again without another attempt.
+func (dec *decision) findResolution() *v1alpha1.Resolution {
+	want := dec.spec.Resolution
+	if want == nil || dec.own.ExplainRefusedResolution(*want) != "" ||
+		(want.Action == v1alpha1.ResolutionResend && dec.own.IsResendWanted()) {
+		return nil
 	}
+	return want
+}
+
+// endOnRequest carries out Done or Abandon. It doesn't call the agent, which may be gone.
+func (dec *decision) endOnRequest(want *v1alpha1.Resolution) Step {
+	s, t := dec.newDraft(), textAbandoned
+	if want.Action == v1alpha1.ResolutionDone {
+		if step := dec.kind.markDone(s); step != nil {
+			return step
+		}
+		t = textDone
+	}
+	if s.TaskID == "" {
+		dec.recordAttempt(s)
+		s.Delivery.State = v1alpha1.DeliveryOpen
+	}
+	dec.recordResolution(s, want)
+	s.reportOwnEnd(dec.explainResolution(t, s))
+	return dec.updateWithOutcome(s)
+}
+
+// awaitResolution carries out Adopt or Resend for an Unknown message. While there is no resolution that applies, it
+// looks the message up every unknownLookupInterval.
+func (dec *decision) awaitResolution() Step {
+	switch want := dec.findResolution(); {
+	case want != nil && want.Action == v1alpha1.ResolutionAdopt:
+		return dec.adoptTask(want)
+	case want != nil && dec.kind.isWithdrawn():
+		return dec.refuseResolution("the message, or the job that it replies to, was canceled, so it is never sent again")
+	case want != nil:
+		return dec.recordResend(want)
+	}
+	return cmp.Or(dec.reportOutdatedResolution(), dec.lookUpUnknown())
+}
+
+// reportOutdatedResolution writes why spec.resolution is ignored; nil if the status says so, or if it was carried out.
+func (dec *decision) reportOutdatedResolution() Step {
+	want := dec.spec.Resolution
+	if want == nil || dec.own.IsCarriedOut(*want) {
+		return nil
+	}
+	why := "spec.resolution is ignored: " + dec.own.ExplainRefusedResolution(*want)
+	return dec.reportUnknown(dec.explain(textRefusedDecision, "why", why), nil)
+}
+
+func (dec *decision) lookUpUnknown() Step {
 	calls := dec.listRecoveryCalls()
 	if dec.Agent.Problem != nil || len(calls) == 0 {
 		return Wait{}
@@ -34,16 +82,13 @@ func (dec *decision) awaitResolution() Step {
 	return cmp.Or[Step](step, r.untilNext)
 }
 
-// isResolutionNew reports whether spec.resolution has yet to be carried out. The operator carries out a Resend once,
-// whatever its outcome. To resend again, a person has to name the new attempt.
-func (dec *decision) isResolutionNew() bool {
-	want, done := dec.spec.Resolution, dec.status.Delivery.Resolution
-	// An adoption changes nothing at the agent, so it is repeated if a restore has dropped the task from the status.
-	if want == nil || done == nil || (done.Action == v1alpha1.ResolutionAdopt && done.Attempt == dec.attempt.Number) {
-		return want != nil
-	}
-	isSameAttempt := want.Attempt == 0 || want.Attempt == done.Attempt
-	return done.Action != want.Action || done.TaskID != want.TaskID || !isSameAttempt
+// recordResend writes that a person wants one more attempt. That attempt has the next number, so a further one needs a
+// further resolution.
+func (dec *decision) recordResend(want *v1alpha1.Resolution) Step {
+	s := dec.newDraft()
+	dec.recordResolution(s, want)
+	s.report(dec.explainResolution(textResending, s))
+	return dec.updateStatus(s, Wait{})
 }
 
 // restoreResolution copies the resolution from the journal into the status, after a restore or after a crash between
@@ -55,44 +100,11 @@ func (dec *decision) restoreResolution() Step {
 		s.Delivery.State = v1alpha1.DeliveryOpen
 	}
 	if done := s.Delivery.Resolution; done.Action == v1alpha1.ResolutionResend && done.Attempt == dec.attempt.Number {
-		s.report(dec.explain(textResending, "author", resolutionAuthor(done)))
+		s.report(dec.explainResolution(textResending, s))
 	} else if s.Phase == "" {
 		s.report(dec.explainRecovery(""))
 	}
 	return dec.updateStatus(s, Wait{})
-}
-
-// isAboutLatestAttempt reports whether a resolution applies to the latest attempt. After a retry the resolution has to
-// name the attempt, since the spec may still have a resolution of an earlier message that was never carried out.
-func (dec *decision) isAboutLatestAttempt(r *v1alpha1.Resolution) bool {
-	return r.Attempt == dec.attempt.Number || (r.Attempt == 0 && dec.retry.EarlierAttempts == 0)
-}
-
-// carryOutResolution carries out Abandon, Resend or Adopt, or writes why it refuses the resolution.
-func (dec *decision) carryOutResolution(r *v1alpha1.Resolution) Step {
-	switch {
-	case dec.isAboutLatestAttempt(r):
-	case r.Attempt == 0:
-		return dec.refuseResolution("spec.resolution names no attempt, so it may be about the message before the retry")
-	default:
-		return dec.refuseResolution(
-			fmt.Sprintf("spec.resolution is about attempt %d, and the latest is %d", r.Attempt, dec.attempt.Number))
-	}
-	s := dec.newDraft()
-	switch r.Action {
-	case v1alpha1.ResolutionAbandon:
-		dec.recordResolution(s, r)
-		s.report(dec.explain(textAbandoned, "author", resolutionAuthor(s.Delivery.Resolution)))
-		return dec.updateStatus(s, Wait{})
-	case v1alpha1.ResolutionResend:
-		if dec.kind.isWithdrawn() && !dec.own.IsUnsent() {
-			return dec.refuseResolution("the message, or the job that it replies to, was canceled, so it is never sent again")
-		}
-		dec.recordResolution(s, r)
-		s.report(dec.explain(textResending, "author", resolutionAuthor(s.Delivery.Resolution)))
-		return dec.updateStatus(s, Wait{})
-	}
-	return dec.adoptTask(r)
 }
 
 // adoptTask binds the task that a person has named, if its history has the message or the agent shows no history. At an
@@ -139,8 +151,7 @@ func (dec *decision) mayAdopt(t *wire.Task) bool {
 	if dec.own.IsReply() && t.ID != dec.envelope.TaskID {
 		return false // a reply belongs to the job's task
 	}
-	if difference, _ := dec.compareWithMessage(t); difference != "" &&
-		t.FindUserMessage(dec.envelope.MessageID).Content.Message != "" {
+	if dec.findDifference(t) != "" && t.FindUserMessage(dec.envelope.MessageID).Content.Message != "" {
 		return false // a person may overrule a comparison of the text, but not one of the digests
 	}
 	return slices.Contains(t.History, dec.envelope.MessageID) ||
@@ -161,9 +172,17 @@ func (dec *decision) reportUnknown(p *record.Report, ifUnchanged Step) Step {
 
 func (dec *decision) recordResolution(s *statusDraft, r *v1alpha1.Resolution) {
 	s.Delivery.Resolution = &v1alpha1.ResolutionStatus{
-		Action: r.Action, TaskID: r.TaskID, Attempt: dec.attempt.Number,
-		Time: *stampTime(dec.Now), Author: r.Author,
+		Action: r.Action, TaskID: r.TaskID, Attempt: r.Attempt, Time: *stampTime(dec.Now), Author: r.Author, Note: r.Note,
 	}
+}
+
+// explainResolution fills in the author of the draft's resolution, and adds the note.
+func (dec *decision) explainResolution(t text, s *statusDraft) *record.Report {
+	p := dec.explain(t, "author", resolutionAuthor(s.Delivery.Resolution))
+	if note := s.Delivery.Resolution.Note; note != "" {
+		p.Message += ": " + note
+	}
+	return p
 }
 
 // resolutionAuthor returns the author of a resolution, for use in a sentence.

@@ -22,11 +22,11 @@ func (w *world) restored() *world {
 }
 
 func (w *world) resolved(action v1alpha1.ResolutionAction, task string) *world {
-	w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: action, TaskID: task}
+	w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: action, TaskID: task, Attempt: record.Read(w.Delegation).LatestAttempt()}
 	return w
 }
 
-func TestEndWithoutATaskOutlivesTheStatus(t *testing.T) {
+func TestEndThatTheAgentCannotShowOutlivesTheStatus(t *testing.T) {
 	direct := newWorld().lookup(v1alpha1.LookupNone).sendNext(wire.Accepted)
 	direct.Result.Response = new("paid")
 	for name, w := range map[string]*world{
@@ -35,6 +35,10 @@ func TestEndWithoutATaskOutlivesTheStatus(t *testing.T) {
 		"a message that the agent refused": newWorld().lookup(v1alpha1.LookupNone).sendNext(wire.Refused),
 		"a message whose id is in use":     rival(-time.Hour, nil),
 		"an abandoned message":             unknownFor(0).resolved(v1alpha1.ResolutionAbandon, ""),
+		"a message that is marked as done": unknownFor(0).resolved(v1alpha1.ResolutionDone, ""),
+		"an abandoned task":                newWorld().bound(v1alpha1.TaskStateWorking).resolved(v1alpha1.ResolutionAbandon, "t-5a"),
+		"a task that is marked as done":    newWorld().bound(v1alpha1.TaskStateWorking).resolved(v1alpha1.ResolutionDone, "t-5a"),
+		"a lost task":                      jobWithLostTask(),
 		"a direct response":                direct,
 		"a rejected reply":                 replyTo(v1alpha1.TaskStateCompleted),
 		"a completed reply":                replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateWorking)),
@@ -43,7 +47,7 @@ func TestEndWithoutATaskOutlivesTheStatus(t *testing.T) {
 			before := w.advance().Delegation.Status
 			w.Related = relatedObjects{Job: w.Related.Job}
 			step, after, _ := takeSteps(t, w.at(time.Hour).restored().state())
-			if step != (Wait{}) || !after.IsFinished() || after.Phase != before.Phase || after.Reason() != before.Reason() ||
+			if step != (Wait{}) || !after.Phase.Finished() || after.Phase != before.Phase || after.Reason() != before.Reason() ||
 				after.Delivery.State != before.Delivery.State || !after.CompletionTime.Equal(before.CompletionTime) {
 				t.Errorf("the next step is %+v, and the status is\n%+v\nwant\n%+v", step, after, before)
 			}
@@ -119,13 +123,6 @@ func TestTimeToLiveWaitsForDependents(t *testing.T) {
 func TestFoundTaskIsNotSentAgainAfterARestoreWithoutStatus(t *testing.T) {
 	w := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start).advance().restored().at(time.Hour).notFound()
 	runRows(t, resting("the agent has forgotten the task", w, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown))
-}
-
-func TestJobWhoseTaskWasLostIsNotSentAgainAfterARestoreWithoutStatus(t *testing.T) {
-	poll, lost := CallKey{wire.GetTask, "t-5a"}, wire.Exchange{Outcome: wire.Absent}
-	w := newWorld().deduplicating().bound(v1alpha1.TaskStateWorking).add(poll, lost).at(taskLostAfter).add(poll, lost).advance()
-	runRows(t, resting("the agent had promised to deduplicate", w.restored().at(time.Hour).notFound(),
-		v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown))
 }
 
 func TestRecoveryAfterARestoreOrAChangeOfEndpoint(t *testing.T) {

@@ -46,7 +46,7 @@ func (dec jobDecision) scheduleRetry(s *statusDraft) bool {
 		}
 	}
 	// Only a task that had already ended when a lookup found it can have an unknown retry.
-	if dec.status.State != "" || s.RecoveredBy != v1alpha1.RecoveredByLookup {
+	if (dec.status.State != "" && dec.own.Delivery != record.Storing) || s.RecoveredBy != v1alpha1.RecoveredByLookup {
 		return false
 	}
 	s.report(dec.explain(textFindingRetry, "task", s.TaskID))
@@ -54,7 +54,7 @@ func (dec jobDecision) scheduleRetry(s *statusDraft) bool {
 }
 
 func (dec jobDecision) explainScheduledRetry(s *statusDraft) *record.Report {
-	return dec.explain(textRetryScheduled, "failure", dec.describeTask(s).Message,
+	return dec.explain(textRetryScheduled, "failure", dec.describeEnd(s).Message,
 		"time", cmp.Or(s.Delivery.NextAttemptTime, stampTime(dec.Now)).UTC().Format(time.RFC3339),
 		"number", fmt.Sprint(dec.retry.EarlierTasks+1), "limit", fmt.Sprint(dec.spec.Retry.Limit))
 }
@@ -69,7 +69,7 @@ func (dec jobDecision) awaitRetry() Step {
 	due := latest(dec.Now, cmp.Or(planned, &metav1.Time{}).Time)
 	switch {
 	case planned == nil || !dec.canRetryAutomatically(s.State, due): // spec.notAfter may have passed meanwhile
-		s.report(dec.describeTask(s))
+		s.report(dec.describeEnd(s))
 	case dec.spec.Cancel:
 		s.report(dec.explain(textCanceledRetry, "task", s.TaskID))
 	case dec.Now.Before(due):

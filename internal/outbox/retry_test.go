@@ -32,8 +32,11 @@ func retryingJob(limit int32) *world {
 // sendNext writes the journal of the attempt that is the next step. The attempt has the outcome.
 func (w *world) sendNext(outcome wire.Outcome) *world {
 	call := Next(w.advance().state()).(Call)
-	if call.Operation == wire.GetTask {
+	switch call.Operation {
+	case wire.GetTask:
 		call = Next(w.verified().advance().state()).(Call)
+	case wire.Ping:
+		call = Next(w.pinged().state()).(Call)
 	}
 	call.Attempt.Started, call.Attempt.Deadline = w.Now, w.Now.Add(call.Timeout)
 	mustWriteJournal(w.Delegation, record.Journal{Attempt: &call.Attempt, Retry: call.Retry, Resolution: call.Resolution})
@@ -147,7 +150,7 @@ func TestAutomaticRetry(t *testing.T) {
 			phase: pending, reason: scheduled, message: "begins at", check: all(waits(retryDue), isUnfinished, stalled(false), names("retry 1 of 2", "task t-5a"))},
 		row{name: "the retry begins in the journal after the backoff", world: jobBeforeRetry().at(retryDue), want: BeginRetry{}, phase: pending, reason: scheduled, message: "begins at",
 			check: beginsRetry(record.Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1})},
-		row{name: "the retry has a new messageId, and its attempts count on", world: jobBeforeRetry().at(retryDue).advance(), want: Call{Operation: wire.SendMessage},
+		row{name: "the retry has a new messageId, and its attempts count on", world: jobBeforeRetry().at(retryDue).advance().pinged(), want: Call{Operation: wire.SendMessage},
 			phase: pending, reason: v1alpha1.ReasonRetrying, check: sendsMessage("m-71-retry-1", 2)},
 		row{name: "the retry looks its messageId up first, since a rebuilt cluster may have sent it",
 			world: jobBeforeRetry().lookup(v1alpha1.LookupBestEffort).at(retryDue).advance(), want: Call{Operation: wire.ListTasks}, phase: pending, reason: v1alpha1.ReasonRetrying,
@@ -260,14 +263,14 @@ func TestNotAfterStopsAutomaticRetries(t *testing.T) {
 			writes: 1, phase: undelivered, reason: v1alpha1.ReasonEarlierDeliveryUnknown, message: "spec.notAfter"},
 		row{name: "a retry that the agent may have is recovered after notAfter", world: begun().deduplicating().sendNext(wire.Ambiguous).advance().at(time.Minute),
 			want: Call{Operation: wire.SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sendsMessage("m-71-retry-1", 3)},
-		row{name: "a requested retry is sent after notAfter", world: failedJob().withNotAfter(time.Minute).at(time.Hour).requestRetry().advance(),
+		row{name: "a requested retry is sent after notAfter", world: failedJob().withNotAfter(time.Minute).at(time.Hour).requestRetry().advance().pinged(),
 			want: Call{Operation: wire.SendMessage}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying},
 	)
 }
 
 func TestRequestedRetry(t *testing.T) {
 	retried := func(name string, w *world, id string, attempt int32) row {
-		return row{name: name, world: w.advance(), want: Call{Operation: wire.SendMessage}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying,
+		return row{name: name, world: w.advance().pinged(), want: Call{Operation: wire.SendMessage}, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying,
 			check: all(sendsMessage(id, attempt), isUnfinished)}
 	}
 	manyAttempts := retryingJob(0).recorded(20, wire.Refused)
@@ -381,7 +384,7 @@ func TestJournalAheadOfStatus(t *testing.T) {
 	withoutDeduplication.Agent.Deduplicates = false
 	completed := retryingJob(0).runTask("t-5a", v1alpha1.TaskStateCompleted).Delegation.Status
 	runRows(t,
-		row{name: "the status forgets the earlier task, its questions and its results", world: asked.at(retryDue).beginRetry(), want: Call{Operation: wire.SendMessage},
+		row{name: "the status forgets the earlier task, its questions and its results", world: asked.at(retryDue).beginRetry().pinged(), want: Call{Operation: wire.SendMessage},
 			writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying, check: forgetsTask},
 		resends("a job without a status recovers the message of its latest retry", v1alpha1.DelegationStatus{}),
 		resends("a job with the status of its failed task recovers the message of its latest retry", failedJob().Delegation.Status),
@@ -437,7 +440,7 @@ func TestRetryAndAnotherDelegationWithItsMessageID(t *testing.T) {
 		inUse("a job that ended without a task doesn't take its messageId back, even with force", withRival(undeliveredJob().requestRetry(withForce), younger())),
 		inUse("a messageId is in use while the retry of its job is pending", withRival(younger(), undeliveredJob().requestRetry(withForce))),
 		inUse("a messageId stays in use if a later retry of its job was refused", withRival(younger(), failedJob().requestRetry().sendNext(wire.Refused).advance())),
-		row{name: "a job that had a task keeps its messageId", world: withRival(failedJob().requestRetry(), younger()).advance(), want: Call{Operation: wire.SendMessage},
+		row{name: "a job that had a task keeps its messageId", world: withRival(failedJob().requestRetry(), younger()).advance().pinged(), want: Call{Operation: wire.SendMessage},
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying},
 	)
 }
@@ -506,12 +509,12 @@ func TestRequestsAndResolutionsApplyToOneRetry(t *testing.T) {
 		mustWriteJournal(w.Delegation, record.Journal{Retry: record.Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1, Started: start}})
 		w.journalledBy("other", 2).advance()
 		w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: attempt}
-		return w
+		return w.pinged()
 	}
 	runRows(t,
 		row{name: "a request isn't carried out again if the journal was removed", world: requested(1, 2), want: Wait{}, phase: v1alpha1.PhaseUndelivered},
 		row{name: "a new request is carried out if the journal was removed", world: requested(2, 3), want: BeginRetry{}, phase: v1alpha1.PhaseUndelivered},
-		row{name: "a resolution without an attempt doesn't apply to the message of a retry", world: decided(0), want: Wait{}, writes: 1,
+		row{name: "a resolution of an earlier attempt doesn't apply to the message of a retry", world: decided(1), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
 		row{name: "a resolution that names the attempt applies to the message of a retry", world: decided(2), want: Call{Operation: wire.SendMessage}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more"},

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
@@ -92,11 +91,11 @@ func (dec *decision) explainUndelivered(p *record.Report) *record.Report {
 // awaitCorrection holds a message back that went to a wrong endpoint, until its RemoteAgent was corrected or a person
 // decides to send it anyway. No timer sends it, since the agent would respond the same.
 func (dec *decision) awaitCorrection() Step {
-	switch want := dec.spec.Resolution; {
+	switch want := dec.findResolution(); {
 	case !dec.hasLastError(wire.CodeWrongEndpoint), dec.own.IsResendWanted():
 		return nil
-	case dec.isResolutionNew() && want.Action == v1alpha1.ResolutionResend && dec.isAboutLatestAttempt(want):
-		return dec.carryOutResolution(want)
+	case want != nil:
+		return dec.recordResend(want)
 	case !dec.usedCurrentInterface(), dec.Agent.Problem != nil:
 		return nil
 	}
@@ -122,7 +121,21 @@ func (dec *decision) awaitResumption() Step {
 	if !dec.spec.Suspend {
 		return nil
 	}
-	return dec.holdOrEnd(dec.explain(textSuspended))
+	return dec.holdOrEnd(dec.checkSuspension())
+}
+
+// awaitAgentResumption follows the lookups, so that a job finds its task at a suspended agent too.
+func (dec jobDecision) awaitAgentResumption() Step { return dec.holdOrEnd(dec.checkSuspension()) }
+
+// checkSuspension returns who is suspended: the Delegation, or the RemoteAgent of a job.
+func (dec *decision) checkSuspension() *record.Report {
+	switch {
+	case dec.spec.Suspend:
+		return dec.explain(textSuspended)
+	case dec.Agent.IsSuspended && !dec.own.IsReply():
+		return dec.explain(textAgentSuspended)
+	}
+	return nil
 }
 
 func (dec *decision) awaitBackoff() Step {
@@ -194,9 +207,7 @@ func (dec *decision) pauseAfterFailedJournalWrite() Step {
 	}
 }
 
-func (dec *decision) nextAttemptNumber() int32 {
-	return dec.retry.EarlierAttempts + dec.own.CountAttempts() + 1
-}
+func (dec *decision) nextAttemptNumber() int32 { return dec.own.LatestAttempt() + 1 }
 
 // buildSendCall returns the SendMessage call, with the attempt that the caller writes to the journal before it sends.
 func (dec *decision) buildSendCall() Call {

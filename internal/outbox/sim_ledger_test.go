@@ -171,7 +171,7 @@ func (s *sim) checkEndKept(a *simAttempt, d *v1alpha1.Delegation) {
 		return
 	}
 	saved := &f.backedUp.Status
-	hasEnded := saved.IsFinished() && saved.TaskID == "" && saved.Phase != v1alpha1.PhaseCompleted
+	hasEnded := saved.Phase.Finished() && saved.TaskID == "" && saved.Phase != v1alpha1.PhaseCompleted
 	if hasEnded && a.retry.Number == saved.Delivery.Retry && (!f.hasLostJournal || !s.excuse(exceptLostJournal)) {
 		s.violate(promiseForward, "attempt %d of %s begins, and the backup has it as %s", a.Number, d.Name, tellStatus(f.backedUp))
 	}
@@ -238,7 +238,7 @@ func (s *sim) checkTaskEnd(w *simWrite, old, d *v1alpha1.Delegation) {
 			s.violate(promiseFound, "%s has lost task %s, which its agent has", d.Name, t.id)
 		}
 	case !d.Status.State.Terminal():
-		if s.elapsed-w.by.started < deadlineGrace {
+		if record.Read(old).End == nil && s.elapsed-w.by.started < deadlineGrace { // another process may have decided it
 			s.violate(promiseDeadline, "%s gives up task %s of %s %s after its start", w.by.name, t.id, d.Name, s.elapsed-w.by.started)
 		}
 	case next == nil || !f.isRestored:
@@ -252,7 +252,7 @@ func (s *sim) checkTaskEnd(w *simWrite, old, d *v1alpha1.Delegation) {
 // checkOrphan runs when a Delegation is released. A process that has just started must not give up a task without asking the agent.
 func (s *sim) checkOrphan(w *simWrite, d *v1alpha1.Delegation) {
 	t := s.taskOf(d)
-	if t == nil || d.Spec.Continues != nil || d.Spec.DeletionPolicy == v1alpha1.DeletionOrphan || d.Status.State.Terminal() || d.Status.IsFinished() {
+	if t == nil || d.Spec.Continues != nil || d.Spec.DeletionPolicy == v1alpha1.DeletionOrphan || d.Status.State.Terminal() || d.Status.Phase.Finished() {
 		return
 	}
 	if !slices.Contains(s.facts[w.id].canceled, t.id) && s.elapsed-w.by.started < deletionTimeout-time.Second {

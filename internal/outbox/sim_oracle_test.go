@@ -438,6 +438,7 @@ func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 		t != nil && d.Spec.Continues == nil && t.history[0] != d.Status.Delivery.MessageID:
 		s.violate(promiseTruth, "%s has task %s, which doesn't have message %s", d.Name, t.id, d.Status.Delivery.MessageID)
 	case s.plan.agent.liar, phase == v1alpha1.PhasePending && d.Status.State.Terminal():
+	case s.isForcedRetry(id, d):
 	case cond != nil && cond.Status == metav1.ConditionFalse:
 		s.checkNotTaken(id, d, "Delivered is False")
 	case phase == v1alpha1.PhasePending || phase == v1alpha1.PhaseUndelivered:
@@ -445,6 +446,11 @@ func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 	case cond != nil && cond.Status == metav1.ConditionTrue && s.findCopy(d.Status.Delivery.MessageID) == nil && d.Spec.Resolution == nil:
 		s.violate(promiseTruth, "Delivered of %s is True, and the agent accepted nothing", d.Name)
 	}
+}
+
+// isForcedRetry reports whether a person has sent an abandoned message again. The status is then about the new attempts only.
+func (s *sim) isForcedRetry(id int, d *v1alpha1.Delegation) bool {
+	return d.Status.Delivery.Retry > 0 && slices.Contains(s.facts[id].forced, d.Status.Delivery.MessageID)
 }
 
 func (s *sim) checkNotTaken(id int, d *v1alpha1.Delegation, says string) {
@@ -481,7 +487,7 @@ func (s *sim) checkClass(d *v1alpha1.Delegation) {
 		}
 	}
 	class := d.Status.Reason().Class()
-	if isFinal := class == v1alpha1.ClassReady || class == v1alpha1.ClassFailed; isFinal != d.Status.IsFinished() {
+	if isFinal := class == v1alpha1.ClassReady || class == v1alpha1.ClassFailed; isFinal != d.Status.Phase.Finished() {
 		s.violate(promiseClass, "%s has a reason of class %q; it is %s", d.Name, class, tellStatus(d))
 	}
 }
@@ -493,7 +499,7 @@ func (s *sim) checkSucceeded(d *v1alpha1.Delegation) {
 		return
 	case d.Status.Phase == v1alpha1.PhaseCompleted:
 		want = metav1.ConditionTrue
-	case d.Status.IsFinished():
+	case d.Status.Phase.Finished():
 		want = metav1.ConditionFalse
 	}
 	if !meta.IsStatusConditionPresentAndEqual(d.Status.Conditions, v1alpha1.ConditionSucceeded, want) {
@@ -516,7 +522,7 @@ func (s *sim) checkFinalizer(w *simWrite, d *v1alpha1.Delegation) {
 		return
 	}
 	sent := record.Read(d).SentMessageID()
-	if d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseCompleted && (f.findAccepted(sent) != nil || f.isOpen(sent, nil)) && !s.plan.agent.liar {
+	if d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseCompleted && (f.findAccepted(sent) != nil || f.isOpen(sent, nil)) && !s.plan.agent.liar && !s.isForcedRetry(w.id, d) {
 		s.violate(promiseFinalizer, "%s is released as %s %s without an Event, and its message may have been accepted", d.Name, d.Status.Phase, d.Status.Reason())
 	}
 	if d.Status.TaskID == "" || d.Spec.Continues != nil || d.Spec.DeletionPolicy == v1alpha1.DeletionOrphan || d.Status.State.Terminal() || d.Status.Phase.Finished() {
@@ -691,7 +697,7 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 	p := &s.plan.agent
 	asked, done := d.Spec.Resolution, d.Status.Delivery.Resolution
 	switch {
-	case d.Status.Reason() == v1alpha1.ReasonAbandoned, d.Status.Reason() == v1alpha1.ReasonJournalInvalid && s.hasLostTask(d):
+	case d.Status.Reason() == v1alpha1.ReasonJournalInvalid && s.hasLostTask(d):
 		return ""
 	case asked != nil && done == nil && !isReadyMessage(d, textRefusedDecision):
 		return "a person's resolution isn't carried out"
@@ -724,9 +730,9 @@ func (s *sim) unexplainedSending(id int, d *v1alpha1.Delegation) string {
 		return ""
 	case reason == v1alpha1.ReasonInputChanged && s.body(id, address(d, relatedObjects{}, p.namesContexts)).Digest != a.Body:
 		return ""
-	case s.lacksInput(id, d), reason == v1alpha1.ReasonJournalInvalid && s.hasLostTask(d):
+	case s.lacksInput(id, d), reason == v1alpha1.ReasonJournalInvalid && s.hasLostTask(d), reason == v1alpha1.ReasonSuspended && d.Spec.Suspend:
 		return ""
-	case reason == v1alpha1.ReasonAgentUnreachable && p.listing == listFailing && d.Spec.Continues == nil:
+	case s.hasFailingListing(d):
 		return ""
 	case isReadyMessage(d, textReplied):
 		return s.unexplainedReply(d)
@@ -784,10 +790,9 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 		so = (d.Spec.Continues != nil && s.jobOf(d) == nil) || slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return s.byName(ref.Name) == nil })
 	case s.lacksInput(id, d):
 		so = true
-	case reason == v1alpha1.ReasonAgentUnreachable:
-		// The lookup before the first attempt never succeeds.
-		so = s.plan.agent.listing == listFailing && d.Spec.Continues == nil
-	case isReadyMessage(d, textContextTaken):
+	case s.hasFailingListing(d):
+		so = true
+	case isReadyMessage(d, textContextTaken), isReadyMessage(d, textContextHasQuestion):
 		var others []*v1alpha1.Delegation
 		for other := range s.server.objects {
 			if o := s.server.now(other); o != nil && slices.Contains(ListContextKeys(record.Summarize(o)), wire.NormalizeContextID(d.Status.ContextID)) {
@@ -815,6 +820,12 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 		return "its reason isn't true"
 	}
 	return ""
+}
+
+// hasFailingListing reports whether a job says that the agent fails to list its tasks, and that is so.
+func (s *sim) hasFailingListing(d *v1alpha1.Delegation) bool {
+	isBlamed := d.Status.Reason() == v1alpha1.ReasonAgentError || d.Status.Reason() == v1alpha1.ReasonAgentUnreachable
+	return isBlamed && s.plan.agent.listing == listFailing && d.Spec.Continues == nil
 }
 
 // lacksInput reports whether a Delegation says why its input can't be read, and that is so.

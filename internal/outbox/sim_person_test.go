@@ -377,10 +377,11 @@ func (s *sim) resolve(id int) {
 	if d == nil || d.Status.Phase != v1alpha1.PhaseUnknown || d.DeletionTimestamp != nil {
 		return
 	}
-	res := &v1alpha1.Resolution{Action: pick(s.simDice, v1alpha1.ResolutionAdopt, v1alpha1.ResolutionResend, v1alpha1.ResolutionAbandon)}
-	if d.Status.Delivery.Resolution != nil || d.Status.Delivery.Retry > 0 { // as in the command that the condition shows
-		res.Attempt = d.Status.Attempts
+	action := pick(s.simDice, v1alpha1.ResolutionAdopt, v1alpha1.ResolutionResend, v1alpha1.ResolutionAbandon, v1alpha1.ResolutionDone)
+	if action == v1alpha1.ResolutionDone && s.facts[id].findAccepted(d.Status.Delivery.MessageID) == nil { // the person has checked
+		action = v1alpha1.ResolutionAbandon
 	}
+	res := new(record.Read(d).NextResolution(action))
 	if res.Action == v1alpha1.ResolutionAdopt {
 		res.TaskID = "t-wrong"
 		for _, c := range s.facts[id].accepted {

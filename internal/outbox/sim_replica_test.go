@@ -284,7 +284,7 @@ func (r *simReplica) act(sc *simScope, n int) {
 		Now: s.time(), Self: r.name, Delegation: sc.d, Agent: sc.agent, Related: sc.related.summarize(), Body: sc.body, Calls: desk.calls, LastTaskUpdate: desk.poll.lastNews,
 		Started: start.Add(r.started), DeletionSeen: desk.deletionSeen,
 	}
-	if status := &sc.d.Status; status.TaskID != "" && !status.State.Terminal() && !status.Phase.Finished() {
+	if status := &sc.d.Status; status.TaskID != "" && !status.Phase.Finished() && (!status.State.Terminal() || record.IsStoring(sc.d)) {
 		state.NextPoll = r.nextPoll(sc)
 	}
 	if replier := sc.related.Replier; replier != nil {
@@ -567,11 +567,11 @@ func (r *simReplica) relate(sc *simScope) bool {
 	return isFresh
 }
 
-// listInContext lists the other unfinished Delegations that share a key with d, or that have one of the further keys.
+// listInContext lists the other jobs that share a key with d, or that have one of the further keys.
 func (r *simReplica) listInContext(d *v1alpha1.Delegation, keys ...string) []*v1alpha1.Delegation {
 	var out []*v1alpha1.Delegation
 	for id := range r.s.server.objects {
-		if other := r.read(id); other != nil && other.UID != d.UID && other.Spec.Continues == nil && !record.IsDone(other) {
+		if other := r.read(id); other != nil && other.UID != d.UID && other.Spec.Continues == nil {
 			own := ListContextKeys(record.Summarize(d))
 			for _, key := range keys {
 				own = append(own, wire.NormalizeContextID(key))
@@ -620,7 +620,7 @@ func (r *simReplica) conversation(id, rev int) []int {
 		}
 	}
 	for _, version := range []*v1alpha1.Delegation{o.asOf(rev - 1), o.asOf(rev)} {
-		if version != nil && version.Spec.Continues == nil && !record.IsDone(version) {
+		if version != nil && version.Spec.Continues == nil {
 			for _, next := range ListNextInContext(record.Summarize(version), summarize(r.listInContext(version)...)) {
 				out = append(out, r.s.idOf(next.UID))
 			}
@@ -698,6 +698,8 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 	agent := s.agents[sc.endpoint]
 	s.exchange(r, func() wire.Exchange {
 		switch c.Operation {
+		case wire.Ping:
+			return wire.Exchange{Outcome: wire.Absent}
 		case wire.ListTasks:
 			return agent.find(c.Query)
 		case wire.ListContext:
@@ -955,7 +957,7 @@ func (s *sim) exchange(r *simReplica, ask func() wire.Exchange, done func(wire.E
 	case s.faulty(s.plan.callErrors):
 		ex := pick(s.simDice,
 			wire.Exchange{Outcome: wire.NotSent, Code: "ConnectionRefused"}, wire.Exchange{Outcome: wire.NotSent, Code: "TooManyRequests", RetryAfter: s.between(time.Second, time.Minute)},
-			wire.Exchange{Outcome: wire.Ambiguous, Code: "HTTP502"}, wire.Exchange{Outcome: wire.Unauthorized, Code: "Unauthorized"})
+			wire.Exchange{Outcome: wire.Ambiguous, Code: "BadGateway"}, wire.Exchange{Outcome: wire.Unauthorized, Code: "Unauthorized"})
 		s.after(there, r.guard(func() { done(ex) }))
 	case s.faulty(s.plan.callErrors):
 		// The agent acts, and its response is lost.

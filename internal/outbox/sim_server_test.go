@@ -158,9 +158,6 @@ func admitted(old, next *v1alpha1.Delegation) bool {
 		return false
 	case o.Cancel && !n.Cancel:
 		return false
-	case o.Resolution != nil && old.Status.Delivery.Resolution != nil && !ptr.Equal(o.Resolution, n.Resolution):
-		phase := old.Status.Phase
-		return old.Status.Delivery.Resolution.Action != v1alpha1.ResolutionAbandon && (phase == v1alpha1.PhaseUnknown || phase == v1alpha1.PhasePending)
 	}
 	return old.DeletionTimestamp == nil || len(next.Finalizers) <= len(old.Finalizers)
 }

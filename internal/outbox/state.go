@@ -21,6 +21,8 @@ type State struct {
 	Started time.Time
 	// DeletionSeen is when this process first saw the deletion timestamp; zero without one.
 	DeletionSeen time.Time
+	// LastStop is when an unfinished job of the namespace at the same agent was last canceled or deleted; zero for never.
+	LastStop time.Time
 	// QueuedSince is when a Delegation without a status began to wait for its turn at the agent; zero if it doesn't wait.
 	QueuedSince time.Time
 	// Delegation is the object as the caller has read it, with its whole status. Next doesn't change it. The parts of its
@@ -57,7 +59,7 @@ type Related struct {
 	// SameMessage are the other Delegations to the same endpoint with the same messageId. SameContext are those of other
 	// namespaces with the same contextId.
 	SameMessage, SameContext []*record.Summary
-	// InContext are the other unfinished Delegations of the namespace, to the same endpoint, that share the message's
+	// InContext are the other Delegations of the namespace, to the same endpoint, that share the message's
 	// context. That is, their ListContextKeys contain the message's contextId or one of its keys.
 	InContext []*record.Summary
 	// SameTask are the other Delegations of the namespace with the same task. They are only needed during a deletion.

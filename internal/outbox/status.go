@@ -24,7 +24,9 @@ type statusDraft struct {
 	decision *decision
 	// reported is the argument of the last call of report.
 	reported record.Report
-	// origin is the message of the condition Delivered if the bound task is older than the Delegation; empty otherwise.
+	// isOwnEnd says that the operator or a person ends the Delegation, and not the agent's report of its task.
+	isOwnEnd bool
+	// origin is the message of the condition Delivered if an earlier Delegation has or may have sent the messageId.
 	origin string
 }
 
@@ -35,7 +37,7 @@ func (dec *decision) newDraft() *statusDraft {
 	if dec.attempt == nil && s.TaskID == "" {
 		s.Delivery.State = "" // this Delegation has sent nothing, whatever an earlier Delegation did
 	}
-	if !dec.status.IsFinished() {
+	if !dec.status.Phase.Finished() {
 		s.Delivery.MessageID = dec.envelope.MessageID
 		s.Delivery.Session = cmp.Or(dec.sessionToRecord(), s.Delivery.Session)
 		s.Delivery.Resolution = cmp.Or(dec.own.Resolution, s.Delivery.Resolution)
@@ -60,6 +62,9 @@ var usualWaits = map[v1alpha1.Reason]v1alpha1.WaitsFor{
 	v1alpha1.ReasonAgentError:             v1alpha1.WaitsForPoll,
 	v1alpha1.ReasonOverdue:                v1alpha1.WaitsForOverdueTask,
 	v1alpha1.ReasonCancelRefused:          v1alpha1.WaitsForCancellation,
+	v1alpha1.ReasonRetrying:               v1alpha1.WaitsForRetry,
+	v1alpha1.ReasonAbandoned:              v1alpha1.WaitsForForce,
+	v1alpha1.ReasonDeadlineExceeded:       v1alpha1.WaitsForForce,
 	v1alpha1.ReasonMessageIDInUse:         v1alpha1.WaitsForForce,
 	v1alpha1.ReasonEarlierDeliveryUnknown: v1alpha1.WaitsForForce,
 }
@@ -93,8 +98,11 @@ func (s *statusDraft) report(p *record.Report) {
 	case isFailure && s.Phase.Finished():
 		s.Delivery.WaitsFor = waitsFor
 		message = strings.TrimSuffix(message, ".") + ". " + s.describeRemedy()
-	case isFailure && !s.IsFinished():
+	case isFailure:
 		reason, waitsFor = v1alpha1.ReasonInvalidSpec, "" // a final reason must not end a message that the agent may have
+	}
+	if needsWayOut(reason) && !strings.Contains(message, s.describeWayOut()) {
+		message = strings.TrimSuffix(message, ".") + ". " + s.describeWayOut()
 	}
 	s.Delivery.WaitsFor = waitsFor
 	w := conditions.Writer{Conditions: &s.Conditions, Generation: s.ObservedGeneration, Now: s.decision.Now}
@@ -107,16 +115,37 @@ func (s *statusDraft) report(p *record.Report) {
 	}
 	w.SetIf(s.OpenQuestion() != nil, v1alpha1.ConditionInputRequired, v1alpha1.ReasonInputRequired,
 		"the agent waits for a reply")
-	if s.IsFinished() {
+	if s.Phase.Finished() {
 		s.Delivery.NextAttemptTime, s.CompletionTime = nil, cmp.Or(s.CompletionTime, stampTime(s.decision.Now))
 	}
+}
+
+// reportOwnEnd is report for an end that the agent can't show again, so that the journal has to record it.
+func (s *statusDraft) reportOwnEnd(p *record.Report) {
+	s.isOwnEnd = true
+	s.report(p)
+}
+
+// needsWayOut reports whether a Delegation with a reason may never end by itself.
+func needsWayOut(reason v1alpha1.Reason) bool {
+	return reason.Class() == v1alpha1.ClassNeedsPerson || reason == v1alpha1.ReasonCancelRefused ||
+		reason == v1alpha1.ReasonResultsNotStored
+}
+
+// describeWayOut returns the sentences that tell a user how to end an unfinished Delegation.
+func (s *statusDraft) describeWayOut() string {
+	if s.Delivery.State == v1alpha1.DeliveryOpen || s.Delivery.State == v1alpha1.DeliveryAccepted {
+		return s.decision.fill("If you have checked that the work was done: " + resolveCommand + "--done. " +
+			"To give it up: " + resolveCommand + "--abandon")
+	}
+	return s.decision.fill("To give it up: " + cancelCommand)
 }
 
 func (s *statusDraft) reportSuccess(w conditions.Writer, reason v1alpha1.Reason, message string) {
 	switch {
 	case s.Phase == v1alpha1.PhaseCompleted:
 		w.Set(v1alpha1.ConditionSucceeded, metav1.ConditionTrue, reason, "the Delegation has completed")
-	case s.IsFinished():
+	case s.Phase.Finished():
 		w.Set(v1alpha1.ConditionSucceeded, metav1.ConditionFalse, reason, message)
 	default:
 		w.Set(v1alpha1.ConditionSucceeded, metav1.ConditionUnknown, reason, "the Delegation hasn't ended yet")

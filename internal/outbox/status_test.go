@@ -26,9 +26,6 @@ func statusIn(phase v1alpha1.Phase, reason v1alpha1.Reason, kinds ...string) *v1
 	if slices.Contains(kinds, v1alpha1.ConditionDelivered) {
 		s.Delivery.State = v1alpha1.DeliveryAccepted
 	}
-	if reason == v1alpha1.ReasonAbandoned {
-		s.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
-	}
 	meta.SetStatusCondition(&s.Conditions, metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: string(reason)})
 	for _, c := range kinds {
 		meta.SetStatusCondition(&s.Conditions, metav1.Condition{Type: c, Status: metav1.ConditionTrue, Reason: string(reason)})
@@ -46,7 +43,7 @@ func TestCompare(t *testing.T) {
 	asked := statusIn(v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown)
 	mismatch := statusIn(v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse)
 	mismatch.Delivery.LastError.Code = wire.CodeDigestMismatch
-	abandoned := statusIn(v1alpha1.PhaseUnknown, v1alpha1.ReasonAbandoned)
+	abandoned := statusIn(v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned)
 	for _, c := range []struct {
 		name      string
 		old, next *v1alpha1.DelegationStatus
@@ -174,7 +171,7 @@ var situations = map[v1alpha1.Phase]func() *world{
 
 func TestSucceeded(t *testing.T) {
 	abandoned := unknownFor(0)
-	abandoned.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAbandon}
+	abandoned.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAbandon, Attempt: 1}
 	check := func(name string, w *world, want metav1.ConditionStatus) {
 		t.Run(name, func(t *testing.T) {
 			s := w.Delegation.Status

@@ -78,8 +78,10 @@ func (dec *decision) checkRefined() *record.Report {
 	}
 	for i, ref := range dec.spec.Refines {
 		switch target := dec.Related.Refined[i]; {
-		case target == nil:
+		case target == nil, target.IsDeleted:
 			return dec.explain(textNotFound, "field", "refines", "target", ref.Name, "event", "is finished")
+		case target.Phase == v1alpha1.PhaseCanceled, target.IsStopped && !target.Life.IsFinished():
+			return dec.explain(textRefinesCanceled, "target", ref.Name)
 		case !target.Life.IsFinished():
 			return dec.explain(textNotFinished, "target", ref.Name)
 		case target.Continues != nil:

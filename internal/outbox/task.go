@@ -41,20 +41,22 @@ func (dec jobDecision) followTask() Step {
 	update := dec.findTaskUpdate()
 	awaitsReply := update != nil && (update.Task.State.Terminal() || update.Task.State.Interrupted()) &&
 		dec.isReplyInFlight()
-	if update != nil && !awaitsReply && update.StoreError == "" {
-		if next := dec.LastTaskUpdate.Add(minUpdateInterval); dec.isMinorUpdate(update.Task) && dec.Now.Before(next) {
-			return Wait{Until: next, Poll: true}
-		}
+	switch next := dec.LastTaskUpdate.Add(minUpdateInterval); {
+	case update == nil, awaitsReply:
+	case update.StoreError == "" && dec.isMinorUpdate(update.Task) && dec.Now.Before(next):
+		return Wait{Until: next, Poll: true}
+	case update.StoreError == "":
 		return dec.applyTask(dec.newDraft(), update, dec.envelope.MessageID)
+	case update.Task.State.Terminal():
+		return dec.reportUnstoredTask(dec.newDraft(), update, wait)
 	}
 	if dec.Agent.Problem != nil {
 		return dec.reportAgentProblem(wait)
 	}
-	isUnstored := update != nil && update.Operation == wire.SendMessage // a later poll may not return these results again
-	if step := dec.cancelTask(); step != nil && (!isUnstored || !update.Task.State.Terminal()) {
+	if step := cmp.Or(dec.cancelTask(), dec.endCanceledQuestion()); step != nil {
 		return step
 	}
-	if isUnstored {
+	if update != nil && update.Operation == wire.SendMessage { // a later poll may not return this question again
 		return dec.reportTask(nil, wait)
 	}
 	return dec.pollTask(update, awaitsReply, wait)
@@ -66,7 +68,7 @@ func (dec jobDecision) reportAgentProblem(wait Wait) Step {
 	switch {
 	case p.IsTransient:
 		return wait
-	case p.Reason == v1alpha1.ReasonAgentUnreachable && dec.isOverdue():
+	case p.Reason == v1alpha1.ReasonAgentUnreachable && dec.isOverdue() && dec.own.Delivery == record.Accepted:
 		p = dec.explain(textOverdue, "task", dec.status.TaskID)
 	}
 	return dec.reportTask(&record.Report{Reason: p.Reason, Message: p.Message}, wait)
@@ -87,7 +89,7 @@ func (dec jobDecision) pollTask(update *CallResult, awaitsReply bool, wait Wait)
 	if awaitsReply {
 		due = dec.replyDeadline()
 	}
-	for _, due := range []time.Time{due, dec.overdueGraceEnd()} {
+	for _, due := range []time.Time{due, dec.overdueGraceEnd(), dec.canceledQuestionEnd()} {
 		if due.After(dec.Now) && !due.After(wait.Until) {
 			wait = Wait{Until: due, Poll: true}
 		}
@@ -106,8 +108,8 @@ func (dec jobDecision) reportPolls(ifUnchanged Wait) Step {
 	case r.Outcome == wire.Accepted, dec.isOverdueAndUnreachable(), dec.isPolledElsewhere():
 		return dec.reportTask(nil, ifUnchanged)
 	}
-	switch failing := r.At.Sub(r.Since); {
-	case r.Outcome == wire.Absent && failing >= taskLostAfter && !dec.isReplyInFlight():
+	switch {
+	case dec.isTaskLost(r) && !dec.isReplyInFlight():
 		detail := ""
 		if r.Code == wire.CodeForeignTask {
 			detail = ": " + r.Detail
@@ -115,11 +117,17 @@ func (dec jobDecision) reportPolls(ifUnchanged Wait) Step {
 		return dec.reportTask(dec.explain(textTaskLost, "task", dec.status.TaskID, "detail", detail), ifUnchanged)
 	case dec.hasPollErrors():
 		return dec.reportTask(nil, ifUnchanged)
-	case failing >= taskLostAfter/2 && dec.status.Delivery.Cancellation == "":
+	case r.At.Sub(r.Since) >= taskLostAfter/2 && dec.status.Delivery.Cancellation == "":
 		p := dec.explain(textCantPoll, "task", dec.status.TaskID, "code", r.Code)
 		return dec.reportTask(dec.explainFailedCall(r, p), ifUnchanged)
 	}
 	return ifUnchanged
+}
+
+// isTaskLost reports whether a poll of this pass, which may be nil, shows that the agent has lost the task.
+func (dec jobDecision) isTaskLost(poll *CallResult) bool {
+	return poll != nil && !poll.isFromEarlierPass && poll.Outcome == wire.Absent &&
+		poll.At.Sub(poll.Since) >= taskLostAfter && !dec.hasTaskElsewhere()
 }
 
 // hasPollErrors reports whether the agent has responded to polls only with errors for pollErrorsAfter. It stays true
@@ -160,12 +168,14 @@ func (dec jobDecision) isPolledElsewhere() bool {
 	return poll != nil && poll.Outcome == wire.Absent && dec.hasTaskElsewhere()
 }
 
-// reportTask writes the conditions of an accepted task. They show p, or the task's state if p is nil.
+// reportTask writes the conditions of an accepted task. They show p, or the task's state if p is nil. If p has a
+// terminal phase, the job ends although its task hasn't.
 func (dec jobDecision) reportTask(p *record.Report, ifUnchanged Step) Step {
 	s := dec.newDraft()
 	if p == nil {
 		p = dec.describeTask(s)
 	}
+	s.isOwnEnd = p.Phase.Finished()
 	s.report(inPhase(p, cmp.Or(p.Phase, s.Phase)))
 	return dec.updateStatus(s, ifUnchanged)
 }
@@ -175,7 +185,7 @@ func (dec jobDecision) reportTask(p *record.Report, ifUnchanged Step) Step {
 func (dec jobDecision) findTaskUpdate() *CallResult {
 	var latest *CallResult
 	keys := []CallKey{{wire.GetTask, dec.status.TaskID}, {wire.CancelTask, dec.status.TaskID}}
-	if dec.status.State == "" { // the task was bound without its state, because its results couldn't be stored
+	if dec.status.State == "" || dec.own.Delivery == record.Storing { // its content may still wait to be stored
 		keys = append(keys, CallKey{Operation: wire.SendMessage})
 	}
 	for _, key := range keys {
@@ -196,7 +206,7 @@ func (dec jobDecision) isTaskUpdate(r *CallResult) bool {
 	switch {
 	case t.State.Terminal():
 		return true
-	case dec.isStale(t, seen) && !dec.keepsShowingNewQuestion(r):
+	case dec.status.State.Terminal(), dec.isStale(t, seen) && !dec.keepsShowingNewQuestion(r):
 		return false
 	case t.State.Interrupted():
 		return dec.hasQuestionUpdate(r)
@@ -261,8 +271,10 @@ func (dec jobDecision) recordTask(s *statusDraft, r *CallResult, sentID string) 
 		}
 	}
 	s.State, s.StateMessage = t.State, dec.readStateMessage(t)
-	if !dec.scheduleRetry(s) {
+	if !t.State.Terminal() {
 		s.report(dec.describeTask(s))
+	} else if !dec.scheduleRetry(s) {
+		s.report(dec.describeEnd(s))
 	}
 	return t.State.Terminal() || t.State.Interrupted()
 }
@@ -276,8 +288,8 @@ func (dec jobDecision) readStateMessage(t *wire.Task) string {
 	return t.Message
 }
 
-// describeTask returns the phase, reason and message for a task's state and for what became of a request to cancel it.
-func (dec jobDecision) describeTask(s *statusDraft) *record.Report {
+// describeState returns the phase, the reason and the sentence for the state of the task.
+func describeState(s *statusDraft) *record.Report {
 	p, detail := classifyState(s.State), ""
 	if s.StateMessage != "" {
 		detail = ": " + s.StateMessage
@@ -286,6 +298,26 @@ func (dec jobDecision) describeTask(s *statusDraft) *record.Report {
 	if s.State == "" {
 		p.Message = fmt.Sprintf("the agent has task %s", s.TaskID)
 	}
+	return p
+}
+
+// describeEnd returns how a job ends whose task has ended. A task that was canceled at its deadline is a failure, so
+// that a person can retry the job.
+func (dec jobDecision) describeEnd(s *statusDraft) *record.Report {
+	p := describeState(s)
+	switch {
+	case p.Phase != v1alpha1.PhaseCanceled:
+	case dec.spec.Cancel:
+		p.Reason = v1alpha1.ReasonCanceled
+	case dec.isOverdue():
+		return dec.explain(textCanceledAtDeadline, "state", p.Message)
+	}
+	return p
+}
+
+// describeTask returns the phase, reason and message for an unfinished task, and for a request to cancel it.
+func (dec jobDecision) describeTask(s *statusDraft) *record.Report {
+	p := describeState(s)
 	switch q := s.LatestQuestion(); {
 	case !s.State.Interrupted():
 	case q != nil && q.IsReplied():
@@ -296,30 +328,30 @@ func (dec jobDecision) describeTask(s *statusDraft) *record.Report {
 		p.Message = dec.fill(textQuestion.message, "number", fmt.Sprint(countQuestions(&s.DelegationStatus)),
 			"digest", cmp.Or(q, &v1alpha1.Question{}).Digest, "content", replyContent(s.State))
 	}
-	switch update := dec.findTaskUpdate(); {
-	case update != nil && update.StoreError != "":
-		unstored := dec.explainUnstored(update)
-		p.Reason, p.Message = unstored.Reason, unstored.Message
-	case p.Phase == v1alpha1.PhaseCanceled && dec.spec.Cancel:
-		p.Reason = v1alpha1.ReasonCanceled
-	case p.Phase == v1alpha1.PhaseCanceled && dec.isOverdue():
-		p.Reason = v1alpha1.ReasonDeadlineExceeded
-	case !p.Phase.Finished():
-		obstacle := cmp.Or(dec.findTaskProblem(s, p.Message), p)
-		p.Reason, p.Message = obstacle.Reason, obstacle.Message
+	obstacle := cmp.Or(dec.findPollProblem(), dec.findTaskProblem(s, p.Message), p)
+	if update := dec.findTaskUpdate(); update != nil && update.StoreError != "" {
+		obstacle = dec.explainUnstored(update)
 	}
+	p.Reason, p.Message = obstacle.Reason, obstacle.Message
 	return p
+}
+
+// findPollProblem returns why polls don't show the task; nil if they do, or may soon.
+func (dec jobDecision) findPollProblem() *record.Report {
+	switch task := dec.status.TaskID; {
+	case dec.isPolledElsewhere():
+		return dec.explain(textTaskElsewhere, "task", task)
+	case dec.hasPollErrors():
+		poll := cmp.Or(dec.Calls[CallKey{wire.GetTask, task}], &CallResult{})
+		return dec.keepFirstMessage(dec.explain(textPollErrors, "task", task, "error", dec.quoteError(poll)))
+	}
+	return nil
 }
 
 // findTaskProblem returns a problem of an unfinished task that the conditions show instead of its state; nil if there
 // is none. state is the sentence that describes the state.
 func (dec jobDecision) findTaskProblem(s *statusDraft, state string) *record.Report {
 	switch {
-	case dec.isPolledElsewhere():
-		return dec.explain(textTaskElsewhere, "task", s.TaskID)
-	case dec.hasPollErrors():
-		poll := cmp.Or(dec.Calls[CallKey{wire.GetTask, s.TaskID}], &CallResult{})
-		return dec.keepFirstMessage(dec.explain(textPollErrors, "task", s.TaskID, "error", dec.quoteError(poll)))
 	case dec.isOverdueAndUnreachable():
 		return dec.explain(textOverdue, "task", s.TaskID)
 	case s.Delivery.Cancellation != "":

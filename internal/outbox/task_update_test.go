@@ -50,7 +50,7 @@ func TestTaskWhosePollsGetErrorsForFiveMinutesIsStalledWithTheAgentsText(t *test
 	w.requireReason(t, v1alpha1.ReasonAgentUnreachable)
 
 	w.pollAt(6*time.Minute, agentError("Task not found"))
-	w.requireReason(t, v1alpha1.ReasonAgentError, "Task not found", "kubectl delete delegation")
+	w.requireReason(t, v1alpha1.ReasonAgentError, "Task not found", "--abandon")
 	if !meta.IsStatusConditionTrue(w.Delegation.Status.Conditions, v1alpha1.ConditionStalled) {
 		t.Error("the Delegation isn't Stalled")
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 // text is the template of a condition's message, with its reason and phase. The message says what happened and which
-// command resolves it. For a failed Delegation, describeRemedy appends the command that retries or deletes it.
-// explain fills in the {words} in braces.
+// command resolves it. statusDraft.report appends the command that retries a failed Delegation, or that ends
+// one which needs a person. explain fills in the {words} in braces.
 type text struct {
 	reason  v1alpha1.Reason
 	phase   v1alpha1.Phase
@@ -39,8 +39,13 @@ const (
 	replyCommand     = "kubectl delegation reply -n {namespace} {name} {content} --digest {digest}"
 	retryCommand     = "kubectl delegation retry -n {namespace} {name}"
 	resolveCommand   = "kubectl delegation resolve -n {namespace} {name} "
-	resolveCommands  = resolveCommand + "--adopt TASK; or with " + resolveCommand + "--resend to send it once more; " +
-		"or with " + resolveCommand + "--abandon to leave it"
+	cancelCommand    = "kubectl delegation cancel -n {namespace} {name}"
+	resolveCommands  = "If it has the task: " + resolveCommand + "--adopt TASK. " +
+		"To send the message again, which may do the work twice: " + resolveCommand + "--resend"
+	// withNewID ends the advice for a messageId that the agent or another Delegation has.
+	withNewID = "To run this message as further work, recreate this Delegation with another messageId"
+	// inOtherContext ends the advice for a message whose context may never become free.
+	inOtherContext = "Create a new Delegation in another context, after: " + cancelCommand
 )
 
 // Texts of messages that were never sent, or never accepted.
@@ -65,16 +70,16 @@ var (
 	textRetrying = newText(v1alpha1.ReasonRetrying, v1alpha1.PhasePending,
 		"retry {number} has begun, with messageId {message}")
 	textFindingRetry = newText(v1alpha1.ReasonRecovering, v1alpha1.PhasePending,
-		"the operator has found task {task}, which didn't complete, and looks for a retry that may have followed it")
+		"the operator has found task {task}, which didn't complete, and looks for a retry that may have followed it",
+	).waitingFor(v1alpha1.WaitsForRetry)
 	textOtherMessage = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"task {task} has messageId {message} with {difference}, so its result isn't that of this message: "+
-			"recreate this Delegation with another messageId")
+		"task {task} has messageId {message} with {difference}, so its result isn't that of this message. "+withNewID)
 	textMessageIDInUse = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"{holder} uses messageId {id} at the same endpoint: recreate this Delegation without messageId, or with another")
+		"{holder} uses messageId {id} at the same endpoint. "+withNewID)
 	textContextIDInUse = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"another namespace uses contextId {id}: recreate this Delegation without contextId, or with another")
 	textOtherBody = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"the agent knows messageId {message} with another content: recreate this Delegation with another messageId")
+		"the agent knows messageId {message} with another content. "+withNewID)
 	textMessageIDOfOthers = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"messageId {id} begins like those of another namespace, and the RemoteAgent is open to others: "+
 			"recreate this Delegation with another messageId, or without")
@@ -83,12 +88,17 @@ var (
 			"recreate this Delegation with another contextId, or without")
 	textSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
 		"spec.suspend holds the message back. To send it: "+patchCommand+`'{"spec":{"suspend":false}}'`)
+	textNoResponse = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
+		"the agent doesn't respond ({error}). The message is sent when it does. "+
+			"Is the agent up, and its URL right? kubectl get remoteagent -n {agentNamespace} {agent} -o wide")
 	textCantAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the agent can't be asked {what} ({code}). "+
+		"the agent can't be asked for its tasks ({code}), which may have the message already or hold its context. "+
 			"It is asked again at status.delivery.nextAttemptTime")
-	textCanNeverAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the agent can't be asked {what} ({code}). "+
-			"It is asked again at status.delivery.nextAttemptTime. If it can never be asked, send the message without: "+
+	textCanNeverAsk = newText(v1alpha1.ReasonAgentError, v1alpha1.PhasePending,
+		"for five minutes the agent has failed to show the message's task: {error}. The operator keeps asking")
+	textCanNeverList = newText(v1alpha1.ReasonAgentError, v1alpha1.PhasePending,
+		"for five minutes the agent has failed to list its tasks: {error}. The operator keeps asking. "+
+			"To send messages without a lookup, which repeats the work of any that the agent already has: "+
 			"kubectl patch remoteagent -n {agentNamespace} {agent} --type=merge -p "+
 			`'{"spec":{"contract":{"taskLookup":{"mode":"None"}}}}'`)
 	textCallLimit = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
@@ -97,7 +107,7 @@ var (
 	textQueued = newText(v1alpha1.ReasonQueued, v1alpha1.PhasePending,
 		"the job is queued, because RemoteAgent {agent} has as many running tasks as its spec.delivery.maxActiveTasks allows")
 	textAgentSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
-		"spec.suspend of RemoteAgent {agent} holds new tasks back. To start them: kubectl patch remoteagent "+
+		"spec.suspend of RemoteAgent {agent} holds all jobs back. To send them: kubectl patch remoteagent "+
 			`-n {agentNamespace} {agent} --type=merge -p '{"spec":{"suspend":false}}'`)
 	textJournalFailed = newText(v1alpha1.ReasonWriteRefused, v1alpha1.PhasePending,
 		"the API server did not take the attempt into the journal, and nothing is sent without it: {detail}")
@@ -127,8 +137,10 @@ var (
 	textDependencyFailed = newText(v1alpha1.ReasonDependencyFailed, v1alpha1.PhasePending,
 		"the message waits for a retry of Delegation {name}, which ended as {phase}. {retry}")
 	textNotFound = newText(v1alpha1.ReasonObjectNotFound, v1alpha1.PhasePending,
-		"spec.{field}: Delegation {target} doesn't exist. Create it, and the message is sent when it {event}. "+
-			"If the name is wrong, recreate this Delegation after: "+deleteCommand)
+		"spec.{field}: Delegation {target} doesn't exist, or is being deleted. "+
+			"Create it, and the message is sent when it {event}")
+	textRefinesCanceled = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
+		"spec.refines: Delegation {target} was canceled, so nothing follows it")
 	textNoTask = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"Delegation {target} ended without a task")
 	textLostTask = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
@@ -142,7 +154,10 @@ var (
 			"because an agent could take it for a reply")
 	textContextBusy = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
 		"the agent has the unfinished task {task} in the same context, and could take the message for a reply. "+
-			"The message is sent when that task ends. Or recreate this Delegation in another context after: "+deleteCommand)
+			"The message waits until that task ends, although no Delegation follows it. "+inOtherContext)
+	textContextHasQuestion = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
+		"Delegation {other} was canceled, but its question is still open at the agent, which could take this message "+
+			"for the reply. "+inOtherContext)
 	textOtherAgent = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"spec.agentRef differs from that of Delegation {target}: recreate this Delegation with agentRef: {{agentRef}}")
 	textOtherContext = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
@@ -155,7 +170,7 @@ var (
 		"Delegation {other} is an older reply to the same task and is sent first")
 	textReplied = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"the reply of Delegation {other} is on its way, and this one waits for its outcome. If the other one is stuck: "+
-			"kubectl delete delegation -n {namespace} {other}")
+			"kubectl delegation resolve -n {namespace} {other} --abandon")
 	textLostQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: Delegation {other} has replied to the question")
 	textTaskGone = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
@@ -187,9 +202,9 @@ var (
 // Texts of messages that are being sent, or that the agent may have.
 var (
 	textNotReached = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
-		"the message did not reach the agent{detail}. It is sent again at status.delivery.nextAttemptTime")
+		"the message did not reach the agent ({error}). It is sent again at status.delivery.nextAttemptTime")
 	textNotReachedURL = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
-		"the message did not reach the agent{detail}. It is sent again at status.delivery.nextAttemptTime. "+
+		"the message did not reach the agent ({error}). It is sent again at status.delivery.nextAttemptTime. "+
 			"Is the agent up, and its URL right? kubectl get remoteagent -n {agentNamespace} {agent} -o wide")
 	textWrongSecret = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"the agent doesn't accept the operator's credentials ({code}): "+
@@ -216,6 +231,8 @@ var (
 			"kubectl describe remoteagent -n {agentNamespace} {agent}")
 	textRefused = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"the agent refused the message: {detail}. If the message is wrong, create a new Delegation")
+	textReplyRefused = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
+		"the agent refused the reply: {detail}. To reply again: kubectl delegation reply -n {namespace} {target} TEXT")
 	textRefusedInContext = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"the agent refused the message: {detail}. If the message is wrong, create a new Delegation. If the agent accepts "+
 			"only its own contextIds, set spec.contract.contextId: Server in RemoteAgent {agent}")
@@ -239,37 +256,36 @@ var (
 		"the outcome of attempt {attempt} isn't known: {how}. The last lookup failed: {code}")
 	textSourceChange = newText(v1alpha1.ReasonInputChanged, v1alpha1.PhaseSending,
 		"the content of a part changed after an attempt that may have arrived, and a messageId stands for one content: "+
-			"restore the content with digest {digest}. A Secret that was created again always counts as changed. "+
-			"To give up: "+deleteCommand)
+			"restore the content with digest {digest}. A Secret that was created again always counts as changed")
 	textNewerEncoding = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"a newer manager made the first attempt, with encoding {encoding}, so this one can't send an identical copy. "+
-			"Upgrade the manager again, or give up with: "+deleteCommand)
+			"Upgrade the manager again")
 	textCopyUnresolved = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
 		"the agent never accepted message {message}, and accepts no further copy of it: "+
 			"recreate this Delegation without messageId, or with another")
 	textUnknown = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have message {message}, and the operator can't find out: {evidence}. It doesn't send it again. "+
-			"Look at the agent, and then decide: "+resolveCommands)
+			"Look at the agent, and then decide. "+resolveCommands)
 	textUnknownReply = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have reply {message}. Its question is closed, so it is never sent again. "+
-			"To free the task for the next reply: "+resolveCommand+"--abandon")
+			"No other reply is sent to the task until you decide")
 	textRefusedDecision = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
-		"{why}. Decide again: "+resolveCommands)
-	textResending = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending, "sent once more, as {author} decided")
-	textAbandoned = newText(v1alpha1.ReasonAbandoned, v1alpha1.PhaseUnknown,
-		"left Unknown by {author}. To remove it: "+deleteCommand)
+		"{why}. Decide again. "+resolveCommands)
+	textResending     = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending, "sent once more, as {author} decided")
+	textDone          = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted, "marked as done by {author}")
+	textAbandoned     = newText(v1alpha1.ReasonAbandoned, v1alpha1.PhaseFailed, "abandoned by {author}")
 	textJournalBroken = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"{error}. Restore it. Or remove it, and the message is looked up: "+
 			"kubectl annotate delegation -n {namespace} {name} "+v1alpha1.AttemptAnnotation+"-")
 	textJournalForged = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"the journal names task {task}, which doesn't belong to the Delegation that spec.continues leads to. "+
-			"The operator never writes this, and calls the agent no more for this message. To give it up: "+deleteCommand)
+			"The operator never writes this, and calls the agent no more for this message")
 	textJournalForeign = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"the message may have been sent with a messageId or contextId that belongs to another namespace. "+
-			"The operator calls the agent no more for this message. To give it up: "+deleteCommand)
+			"The operator calls the agent no more for this message")
 	textJournalUnconfirmed = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"the journal names a task of a Delegation that doesn't exist any more. Other namespaces use the agent, "+
-			"so the operator doesn't ask it about such a task. To give the message up: "+deleteCommand)
+			"so the operator doesn't ask it about such a task")
 )
 
 // Texts of accepted messages. The phase follows from the task's state.
@@ -282,25 +298,29 @@ var (
 	textCantPoll   = newText(v1alpha1.ReasonAgentUnreachable, "", "task {task} can't be polled: {code}")
 	textPollErrors = newText(v1alpha1.ReasonAgentError, "",
 		"the agent has responded to the polls of task {task} with errors for five minutes: {error}. "+
-			"The operator keeps polling. Ask the agent's owner what became of the task. To give it up: "+deleteCommand)
+			"The operator keeps polling. Ask the agent's owner what became of the task")
 	textNoProgress = newText(v1alpha1.ReasonNoProgress, "",
 		"the agent has shown no change for an hour, and {state}. "+
-			"If the task is stuck: kubectl delegation cancel -n {namespace} {name}")
+			"If the task is stuck: "+cancelCommand)
 	textCancelFailed = newText(v1alpha1.ReasonCancelRefused, "",
 		"the agent responds to the request to cancel task {task} with an error: {error}. "+
 			"The task may go on, and the request is repeated")
 	textCanceling = newText(v1alpha1.ReasonCanceling, "",
 		"the agent doesn't respond to the request to cancel task {task}. The request is repeated until it does")
-	textCancelAccepted = newText(v1alpha1.ReasonCanceling, "", "the agent was asked to cancel task {task}")
-	textCancelRefused  = newText(v1alpha1.ReasonCancelRefused, "", "the agent will not cancel task {task}")
-	textTooLong        = newText(v1alpha1.ReasonDeadlineExceeded, v1alpha1.PhaseFailed,
+	textCancelAccepted   = newText(v1alpha1.ReasonCanceling, "", "the agent was asked to cancel task {task}")
+	textCancelRefused    = newText(v1alpha1.ReasonCancelRefused, "", "the agent will not cancel task {task}")
+	textQuestionLeftOpen = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,
+		"canceled while task {task} waited for a reply. The agent didn't cancel the task, so its question stays open there")
+	textCanceledAtDeadline = newText(v1alpha1.ReasonDeadlineExceeded, v1alpha1.PhaseFailed,
+		"the task took longer than spec.activeDeadlineSeconds, and {state}")
+	textTooLong = newText(v1alpha1.ReasonDeadlineExceeded, v1alpha1.PhaseFailed,
 		"task {task} took longer than spec.activeDeadlineSeconds and did not stop")
 	textOverdue = newText(v1alpha1.ReasonOverdue, "",
 		"task {task} has passed spec.activeDeadlineSeconds, and the agent can't be reached to cancel it. "+
-			"The task may still run, and the operator keeps calling. To give it up: "+deleteCommand)
+			"The task may still run, and the operator keeps calling")
 	textTaskElsewhere = newText(v1alpha1.ReasonWrongEndpoint, "",
 		"RemoteAgent {agent} names another endpoint now, which doesn't know task {task}. "+
-			"Name the earlier endpoint again: "+editAgentCommand+". Or give the task up: "+deleteCommand)
+			"Name the earlier endpoint again: "+editAgentCommand)
 	textCantCancel = newText(v1alpha1.ReasonAgentUnreachable, "",
 		"task {task} can't be canceled: {code}. The request is repeated until {until}, then the task is left to the agent")
 	textUnstored = newText(v1alpha1.ReasonResultsNotStored, v1alpha1.PhaseWorking,

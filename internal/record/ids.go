@@ -61,7 +61,7 @@ func (r *Record) Address(targets Targets, agentChoosesContextIDs bool) Envelope 
 
 // AddressNextRetry returns the envelope of the retry that would follow the latest task, as far as the spec decides it.
 func (r *Record) AddressNextRetry(agentChoosesContextIDs bool) Envelope {
-	return r.addressNew(nameMessage(r.Delegation, r.Retry.EarlierTasks+1), Targets{}, agentChoosesContextIDs)
+	return r.addressNew(nameMessage(MessageID(r.Delegation), r.Retry.EarlierTasks+1), Targets{}, agentChoosesContextIDs)
 }
 
 func (r *Record) addressNew(messageID string, targets Targets, agentChoosesContextIDs bool) Envelope {
@@ -145,15 +145,17 @@ func MessageID(d *v1alpha1.Delegation) string {
 const retryInfix = "-retry-"
 
 // SentMessageID returns the id under which the message of the latest retry is sent.
-func (r *Record) SentMessageID() string { return nameMessage(r.Delegation, r.Retry.EarlierTasks) }
+func (r *Record) SentMessageID() string {
+	return nameMessage(MessageID(r.Delegation), r.Retry.EarlierTasks)
+}
 
 // nameMessage returns the id under which the message of a retry is sent. It depends only on the number of earlier
 // tasks, so a cluster that is rebuilt from Git computes the same ids.
-func nameMessage(d *v1alpha1.Delegation, earlierTasks int32) string {
+func nameMessage(first string, earlierTasks int32) string {
 	if earlierTasks == 0 {
-		return MessageID(d)
+		return first
 	}
-	return MessageID(d) + retryInfix + strconv.Itoa(int(earlierTasks))
+	return first + retryInfix + strconv.Itoa(int(earlierTasks))
 }
 
 // SplitMessageID splits an id as it was sent into the job's messageId and the number of its earlier tasks.
@@ -181,6 +183,26 @@ func makeContextID(namespace, kind, name string) string {
 // GenerateContextID returns the contextId of a message whose Delegation names none.
 func GenerateContextID(namespace, messageID string) string {
 	return makeContextID(namespace, "message", messageID)
+}
+
+// ListOtherContexts returns the contexts that the job may have used apart from ContextID. Each retry gets a context of
+// its own, and a job that hasn't completed may have had one more retry after the backup that it comes from. areKnown
+// is false if these contexts didn't derive from the job's messageIds.
+func (s *Summary) ListOtherContexts() (others []string, areKnown bool) {
+	_, latest := SplitMessageID(s.SentMessageID)
+	last := latest
+	if s.Phase != v1alpha1.PhaseCompleted {
+		last++
+	}
+	if s.HasFixedContext || last == 0 {
+		return nil, true
+	}
+	for tasks := range last + 1 {
+		if tasks != latest {
+			others = append(others, GenerateContextID(s.Namespace, nameMessage(s.MessageID, tasks)))
+		}
+	}
+	return others, s.ContextID == GenerateContextID(s.Namespace, s.SentMessageID)
 }
 
 // version8 matches the digits of a version 8 UUID, and captures the first half.

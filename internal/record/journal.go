@@ -33,7 +33,7 @@ type Journal struct {
 	Retry Retry
 	// Resolution is the last spec.resolution that the operator carried out; nil if there was none.
 	Resolution *v1alpha1.ResolutionStatus
-	// End says how the latest retry has ended, if it ended without a task of its own; nil otherwise.
+	// End says how the latest retry has ended, if the agent can't show that end; nil otherwise.
 	End *End
 	// FoundAt is the digest of the endpoint at which a lookup found the task, if no attempt went to that endpoint. It also
 	// proves that the work has begun, so that a restore without the status doesn't send the message.
@@ -49,8 +49,9 @@ type journalJSON struct {
 	FoundAt    string                     `json:"foundAt,omitempty"`
 }
 
-// End is the journal's record of a Delegation that has finished without a task of its own. Without this record, a
-// restore that drops the status would send the message. It isn't an attempt.
+// End is the journal's record of an end that the agent can't show: the Delegation has no task of its own, or it has
+// ended without the agent's report. Without this record, a restore that drops the status would send the message, or
+// follow the task again. It isn't an attempt.
 type End struct {
 	Phase v1alpha1.Phase `json:"phase"`
 	Time  time.Time      `json:"time"`
@@ -62,16 +63,15 @@ type End struct {
 	// Delivery and Code are status.delivery.state and the code of its last error.
 	Delivery v1alpha1.DeliveryState `json:"delivery,omitempty"`
 	Code     wire.Code              `json:"code,omitempty"`
-	// Task is the task that has accepted a reply. The job may have another one by the time of a restore.
+	// Task is status.taskId. The job of a reply may have another task by the time of a restore.
 	Task string `json:"task,omitempty"`
 }
 
-// isValid reports whether the operator could have written e. done is the resolution in the same journal, or nil.
-func (e *End) isValid(done *v1alpha1.ResolutionStatus) bool {
-	ended := v1alpha1.DelegationStatus{Phase: e.Phase, Delivery: v1alpha1.DeliveryStatus{Resolution: done}}
+// isValid reports whether the operator could have written e.
+func (e *End) isValid() bool {
 	class := e.Reason.Class()
 	states := []v1alpha1.DeliveryState{"", v1alpha1.DeliveryOpen, v1alpha1.DeliveryNotAccepted, v1alpha1.DeliveryAccepted}
-	return ended.IsFinished() && slices.Contains(states, e.Delivery) &&
+	return e.Phase.Finished() && slices.Contains(states, e.Delivery) &&
 		(e.WaitsFor == "" || e.WaitsFor == v1alpha1.WaitsForForce) &&
 		(class == v1alpha1.ClassReady || class == v1alpha1.ClassFailed)
 }
@@ -175,7 +175,7 @@ func parseJournal(d *v1alpha1.Delegation) (Journal, error) {
 	case err != nil:
 	case reflect.ValueOf(j).IsZero(), a != nil && (a.Number < 1 || a.Deadline.IsZero()):
 		err = errors.New("number or deadline is missing")
-	case j.End != nil && !j.End.isValid(j.Resolution):
+	case j.End != nil && !j.End.isValid():
 		err = errors.New("the end has no final phase and reason")
 	case j.Retry != Retry{} && (j.Retry.Number < 1 || d.Spec.Continues != nil),
 		a != nil && a.Number <= j.Retry.EarlierAttempts:
@@ -202,9 +202,9 @@ func (j journalJSON) fitsStatus() bool {
 	}
 	if done := j.Resolution; done != nil {
 		actions := []v1alpha1.ResolutionAction{
-			v1alpha1.ResolutionAdopt, v1alpha1.ResolutionResend, v1alpha1.ResolutionAbandon,
+			v1alpha1.ResolutionAdopt, v1alpha1.ResolutionResend, v1alpha1.ResolutionDone, v1alpha1.ResolutionAbandon,
 		}
-		if !slices.Contains(actions, done.Action) || done.Attempt < 1 || done.Time.IsZero() ||
+		if !slices.Contains(actions, done.Action) || done.Attempt < 0 || done.Time.IsZero() ||
 			len(done.TaskID) > maxID || len(done.Author) > maxAuthor {
 			return false
 		}

@@ -13,6 +13,7 @@
 //	record.go   the states, and the repair after a restore; start here
 //	journal.go  the journal, and the token that permits a send
 //	ids.go      messageIds, contextIds and sessions, and how they keep namespaces apart
+//	resolve.go  which decision of a person applies
 //	retry.go    whether a job may run again
 //	summary.go  what is known of every Delegation, also of a finished one that the manager's cache has stripped
 //	report.go   what the operator says about a Delegation
@@ -32,7 +33,7 @@ type Life string
 
 // The states of a Delegation's life.
 const (
-	// Active is the state until the phase is terminal, or until a person abandons the message.
+	// Active is the state until the phase is terminal.
 	Active Life = "Active"
 	// RetryRequested says that the job has failed, and that the operator has yet to carry out spec.retryRequest.
 	RetryRequested Life = "RetryRequested"
@@ -64,9 +65,11 @@ const (
 	Resending Delivery = "Resending"
 	// Accepted says that the agent has the message. The task of a job hasn't ended, as far as the status shows.
 	Accepted Delivery = "Accepted"
+	// Storing says that the task has ended, and that its results couldn't be stored yet.
+	Storing Delivery = "Storing"
 	// TaskEnded says that the task has ended. A retry may follow.
 	TaskEnded Delivery = "TaskEnded"
-	// Ended says that the journal records an end without a task.
+	// Ended says that the journal records an end that the agent can't show.
 	Ended Delivery = "Ended"
 	// Unreadable says that the journal can't be read, so that the agent may have the message.
 	Unreadable Delivery = "Unreadable"
@@ -97,7 +100,7 @@ func Read(d *v1alpha1.Delegation) *Record {
 
 // IsFinished returns Read(d).Life.IsFinished(). It reads the journal only of a job that has failed.
 func IsFinished(d *v1alpha1.Delegation) bool {
-	return d.Status.IsFinished() && (!d.Status.Phase.Retryable() || Read(d).Life.IsFinished())
+	return d.Status.Phase.Finished() && (!d.Status.Phase.Retryable() || Read(d).Life.IsFinished())
 }
 
 // IsDone reports whether Read(d).Life is Done. It is as cheap as IsFinished.
@@ -159,10 +162,10 @@ func (r *Record) rebuildAttempt() *Attempt {
 func (r *Record) nameLife() Life {
 	s := &r.Status
 	switch {
-	case s.IsFinished() && !s.Phase.Retryable(): // such an end never changes, whatever a journal says
+	case s.Phase.Finished() && !s.Phase.Retryable(): // such an end never changes, whatever a journal says
 	case r.Retry.Number > s.Delivery.Retry:
 		return RetryBegun
-	case !s.IsFinished():
+	case !s.Phase.Finished():
 		return Active
 	case r.HasNewRetryRequest() && r.ExplainRefusedRetry() == "":
 		return RetryRequested
@@ -180,11 +183,11 @@ func HasUncanceledDuplicates(s *v1alpha1.DelegationStatus) bool {
 
 func (r *Record) nameDelivery() Delivery {
 	s := &r.Status
-	// If the agent responded without a task and the status has lost that response, a copy may return it again.
-	hasLostResponse := r.End != nil && r.End.Phase == v1alpha1.PhaseCompleted && !r.IsReply() && r.Attempt != nil
 	switch {
-	case r.End != nil && s.TaskID == "" && !hasLostResponse:
+	case r.End != nil && (s.TaskID == "" || s.TaskID == r.End.Task) && !r.hasLostResponse():
 		return Ended
+	case IsStoring(r.Delegation):
+		return Storing
 	case s.State.Terminal():
 		return TaskEnded
 	case s.TaskID != "", s.Delivery.State == v1alpha1.DeliveryAccepted:
@@ -201,6 +204,18 @@ func (r *Record) nameDelivery() Delivery {
 		return Resending
 	}
 	return Open
+}
+
+// IsStoring reports whether the operator has seen the task end, and has yet to store its results.
+func IsStoring(d *v1alpha1.Delegation) bool {
+	return d.Status.State.Terminal() && d.Status.Phase == v1alpha1.PhaseWorking
+}
+
+// hasLostResponse reports whether the journal's end says that the agent has responded to a job without a task. If the
+// status has lost that response, a copy may return it again.
+func (r *Record) hasLostResponse() bool {
+	return r.End.Phase == v1alpha1.PhaseCompleted && r.End.Delivery == v1alpha1.DeliveryAccepted && r.End.Task == "" &&
+		!r.IsReply() && r.Attempt != nil
 }
 
 // IsReply reports whether the Delegation replies to the question of another one. Otherwise it is a job.
@@ -225,11 +240,8 @@ func (r *Record) CountAttempts() int32 {
 	return r.Attempt.Number - r.Retry.EarlierAttempts
 }
 
-// IsResendWanted reports whether a person has decided to send the message of the latest attempt once more.
-func (r *Record) IsResendWanted() bool {
-	done := r.Status.Delivery.Resolution
-	return done != nil && done.Action == v1alpha1.ResolutionResend && r.Attempt != nil && done.Attempt == r.Attempt.Number
-}
+// LatestAttempt returns the number of the latest attempt of any retry; 0 if there is none.
+func (r *Record) LatestAttempt() int32 { return r.Retry.EarlierAttempts + r.CountAttempts() }
 
 // HasBegun reports whether the Delegation has an attempt, a retry or a task.
 func (r *Record) HasBegun() bool {
@@ -247,6 +259,11 @@ func (r *Record) IsStopped() bool { return r.Spec.Cancel || r.DeletionTimestamp 
 // HasFinalizer reports whether the operator's finalizer holds the Delegation.
 func (r *Record) HasFinalizer() bool {
 	return slices.Contains(r.Finalizers, v1alpha1.DeliveryFinalizer)
+}
+
+// HasLeftQuestionOpen reports whether a job is Canceled although its task still waits for a reply.
+func HasLeftQuestionOpen(d *v1alpha1.Delegation) bool {
+	return d.Status.Phase == v1alpha1.PhaseCanceled && d.Status.State.Interrupted()
 }
 
 // IsReleased reports whether the Delegation is deleted, and only other finalizers keep it.

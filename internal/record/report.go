@@ -58,7 +58,7 @@ func Compare(old, next *v1alpha1.DelegationStatus) Changes {
 		IsDelivered: next.Delivery.State == v1alpha1.DeliveryAccepted && old.Delivery.State != next.Delivery.State,
 		IsUnknown:   next.Phase == v1alpha1.PhaseUnknown && old.Phase != v1alpha1.PhaseUnknown,
 		HasMismatch: next.Delivery.LastError.Code == wire.CodeDigestMismatch && was != is,
-		IsFinished:  next.IsFinished() && !old.IsFinished(),
+		IsFinished:  next.Phase.Finished() && !old.Phase.Finished(),
 	}
 	if old.RecoveredBy == "" {
 		changes.RecoveredBy = next.RecoveredBy

@@ -24,14 +24,11 @@ func IsRetryPending(d *v1alpha1.Delegation) bool {
 }
 
 // NeedsForce reports whether the work of a failed job may have been done, so that a retry could repeat it. That is so
-// if the agent never reported the end of the task, if a duplicate task has completed, or if the agent may have the
-// message from any Delegation.
+// if the agent never reported the end of the task, if a duplicate task has completed, or if the job's end says so.
 func NeedsForce(d *v1alpha1.Delegation) bool {
 	s := &d.Status
-	if s.TaskID != "" {
-		return !s.State.Terminal() || HasCompletedDuplicate(s)
-	}
-	return s.Delivery.State == v1alpha1.DeliveryOpen || s.Delivery.WaitsFor == v1alpha1.WaitsForForce
+	return s.Delivery.WaitsFor == v1alpha1.WaitsForForce || s.Delivery.State == v1alpha1.DeliveryOpen ||
+		(s.Delivery.State == v1alpha1.DeliveryAccepted && (!s.State.Terminal() || HasCompletedDuplicate(s)))
 }
 
 // HasCompletedDuplicate reports whether a duplicate task has done the work.

@@ -30,6 +30,8 @@ type Summary struct {
 	Store     v1alpha1.OutputStore
 	// IsStopped says that a person has canceled or deleted the Delegation.
 	IsStopped, IsDeleted, HasFinalizer bool
+	// HasFixedContext says that all tasks of the job are in the context that its spec names.
+	HasFixedContext bool
 	// IsSpecObserved says that the status reflects the latest spec.
 	IsSpecObserved bool
 
@@ -45,6 +47,8 @@ type Summary struct {
 	Completed time.Time
 	// IsMessageIDTaken says that the Delegation is Rejected, because its messageId belongs to another message.
 	IsMessageIDTaken bool
+	// HasLeftQuestionOpen says that the job is Canceled although its task still waits for a reply.
+	HasLeftQuestionOpen bool
 	// IsOpen says that the agent may have the message, as far as the status shows.
 	IsOpen            bool
 	TaskID, ContextID string
@@ -52,8 +56,8 @@ type Summary struct {
 	// Tasks are the ids of the earlier tasks and of the latest one.
 	Tasks []string
 	// Claims are the questions of the latest task that a reply has claimed, in their order.
-	Claims                           []Claim
-	WasRetried, CanRetry, NeedsForce bool
+	Claims               []Claim
+	CanRetry, NeedsForce bool
 	// Expiry is when the Delegation's time to live ends, and ResultsExpiry when that of its stored results ends; zero for
 	// never.
 	Expiry, ResultsExpiry time.Time
@@ -97,12 +101,14 @@ func (r *Record) Summarize() *Summary {
 		Created: d.CreationTimestamp.Time, Life: r.Life,
 		Agent: d.AgentKey(), Author: d.Spec.Author, Continues: d.Spec.Continues, Store: d.Spec.Output.Store,
 		IsStopped: r.IsStopped(), IsDeleted: d.DeletionTimestamp != nil, HasFinalizer: r.HasFinalizer(),
-		IsSpecObserved: status.ObservedGeneration == d.Generation,
-		MessageID:      MessageID(d), SentMessageID: r.SentMessageID(), HasIDFromUID: HasIDFromUID(d), IDUse: r.nameIDUse(),
+		IsSpecObserved: status.ObservedGeneration == d.Generation, HasFixedContext: d.Spec.ContextID != "",
+		HasLeftQuestionOpen: HasLeftQuestionOpen(d),
+		MessageID:           MessageID(d), SentMessageID: r.SentMessageID(), HasIDFromUID: HasIDFromUID(d),
+		IDUse:   r.nameIDUse(),
 		Session: r.findRecordedSession(),
 		Phase:   status.Phase, IsOpen: status.Delivery.State == v1alpha1.DeliveryOpen,
 		TaskID: status.TaskID, ContextID: status.ContextID, State: status.State, Tasks: ListTasks(d),
-		WasRetried: status.Delivery.Retry > 0, CanRetry: CanRetry(d), NeedsForce: NeedsForce(d),
+		CanRetry: CanRetry(d), NeedsForce: NeedsForce(d),
 		IsMessageIDTaken: status.Phase == v1alpha1.PhaseRejected && status.Delivery.WaitsFor == v1alpha1.WaitsForForce,
 	}
 	if status.CompletionTime != nil {
@@ -153,9 +159,10 @@ func (s *Summary) Key() types.NamespacedName {
 	return types.NamespacedName{Namespace: s.Namespace, Name: s.Name}
 }
 
-// IsOlderThan reports whether s was created before other. Within a second the UIDs decide, so that all replicas agree.
+// IsOlderThan reports whether s was created before other. Within a second the names decide, so that the numbered steps
+// of one manifest keep their order, and all replicas agree.
 func (s *Summary) IsOlderThan(other *Summary) bool {
-	return cmp.Or(s.Created.Compare(other.Created), cmp.Compare(s.UID, other.UID)) < 0
+	return cmp.Or(s.Created.Compare(other.Created), cmp.Compare(s.Name, other.Name), cmp.Compare(s.UID, other.UID)) < 0
 }
 
 // HasTaskEnded reports whether the job's latest task takes no more replies.

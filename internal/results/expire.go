@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -27,15 +25,13 @@ func (s *Store) DeleteExpired(ctx context.Context, d *v1alpha1.Delegation) error
 			expired = append(expired, *e)
 		}
 	}
-	unused := s.ListUnused(ctx, d, &d.Status, listConfigMaps(all))
-	for _, name := range listConfigMaps(expired) { // the cache may lack a new ConfigMap
-		cm := &metav1.PartialObjectMetadata{}
-		cm.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("ConfigMap"))
-		err := s.Live.Get(ctx, client.ObjectKey{Namespace: d.Namespace, Name: name}, cm)
+	unused := s.ListUnused(ctx, d, &d.Status, listConfigMaps(all...))
+	for _, name := range listConfigMaps(expired...) {
+		cm, err := getMetadata(ctx, s.Live, d, name) // the cache may lack a new ConfigMap
 		if client.IgnoreNotFound(err) != nil {
 			return err
 		}
-		if isOwned(cm, d) {
+		if isOwned(cm, d) || isRestored(cm) {
 			unused = append(unused, cm)
 		}
 	}

@@ -111,7 +111,7 @@ func (s *Store) Save(ctx context.Context, d *v1alpha1.Delegation, r Returned) ([
 	// The parts of many responses add up, to twice the limits of one response at most.
 	space.Status = min(space.Status, 2*space.Status-encodedLen(earlier.Artifacts))
 	space.Entries = min(space.Entries, 2*space.Entries-len(earlier.Artifacts))
-	taken := listConfigMaps(earlier.Artifacts)
+	taken := listConfigMaps(earlier.Artifacts...)
 	space.ConfigMaps = slices.DeleteFunc(space.ConfigMaps, func(name string) bool { return slices.Contains(taken, name) })
 	kept, used, err := s.write(ctx, d, r, space, count, spare)
 	if err != nil {
@@ -245,7 +245,7 @@ func explainOmissions(r v1alpha1.Results, d *v1alpha1.Delegation, returned Retur
 func listQuestionMaps(d *v1alpha1.Delegation) []string {
 	var names []string
 	for _, q := range d.Status.Questions {
-		names = append(names, listConfigMaps(q.Artifacts)...)
+		names = append(names, listConfigMaps(q.Artifacts...)...)
 	}
 	return names
 }
@@ -255,7 +255,7 @@ func truncateQuestions(d *v1alpha1.Delegation, used []string) {
 	isUsed := func(name string) bool { return slices.Contains(used, name) }
 	for i := range d.Status.Questions {
 		q := &d.Status.Questions[i]
-		if !slices.ContainsFunc(listConfigMaps(q.Artifacts), isUsed) {
+		if !slices.ContainsFunc(listConfigMaps(q.Artifacts...), isUsed) {
 			continue
 		}
 		for j := range q.Artifacts {
@@ -271,7 +271,7 @@ func truncateQuestions(d *v1alpha1.Delegation, used []string) {
 }
 
 // listConfigMaps returns the names of the ConfigMaps that entries refer to.
-func listConfigMaps(entries []v1alpha1.ArtifactStatus) []string {
+func listConfigMaps(entries ...v1alpha1.ArtifactStatus) []string {
 	names := sets.New[string]()
 	for _, ref := range listKeys(entries...) {
 		names.Insert(ref.Name)
@@ -377,8 +377,7 @@ pack:
 // create creates a ConfigMap, unless an earlier pass did. An exhausted quota refuses even one that exists.
 func (s *Store) create(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.ConfigMap) error {
 	cm.Namespace = d.Namespace
-	metav1.SetMetaDataAnnotation(&cm.ObjectMeta, versionAnnotation, d.ResourceVersion)
-	cm.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(d, v1alpha1.GroupVersion.WithKind("Delegation"))}
+	setOwner(cm, d)
 	err := s.Backoff.try(d.Namespace, func() (err error) { // the backoff has to hold back the read too
 		if cm.Labels, err = inherit.ReadLabels(ctx, s.Live, d); err != nil && !isUnusable(err) {
 			return err
@@ -391,7 +390,7 @@ func (s *Store) create(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.C
 	switch old, readErr := s.getConfigMap(ctx, d, cm.Name); {
 	case readErr != nil && !isUnusable(readErr):
 		return readErr
-	case isOwned(old, d) && hasSameData(old, cm):
+	case (isOwned(old, d) || isRestored(old)) && hasSameData(old, cm):
 		return s.update(ctx, d, old, cm)
 	case isRefusal(err):
 		return err
@@ -410,7 +409,7 @@ func (s *Store) overwrite(ctx context.Context, d *v1alpha1.Delegation, cm *corev
 
 // update gives a stored ConfigMap the data of cm and d's version, unless another manager has written d meanwhile.
 func (s *Store) update(ctx context.Context, d *v1alpha1.Delegation, old, cm *corev1.ConfigMap) error {
-	if hasSameData(old, cm) && old.Annotations[versionAnnotation] == d.ResourceVersion {
+	if isOwned(old, d) && hasSameData(old, cm) && old.Annotations[versionAnnotation] == d.ResourceVersion {
 		return nil
 	}
 	now, err := s.getUnchanged(ctx, d)
@@ -418,7 +417,7 @@ func (s *Store) update(ctx context.Context, d *v1alpha1.Delegation, old, cm *cor
 		return err
 	}
 	old.Data, old.BinaryData, old.Labels = cm.Data, cm.BinaryData, inherit.Labels(now.Labels, old.Labels)
-	metav1.SetMetaDataAnnotation(&old.ObjectMeta, versionAnnotation, d.ResourceVersion)
+	setOwner(old, d)
 	return logIfInvalid(ctx, old, s.Client.Update(ctx, old, client.DisableReadYourWritesConsistency))
 }
 
@@ -473,11 +472,7 @@ func (s *Store) ListUnused(
 	}
 	used = slices.Concat(used, listQuestionMaps(d))
 	for _, name := range names {
-		cm := &metav1.PartialObjectMetadata{}
-		cm.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("ConfigMap"))
-		key := client.ObjectKey{Namespace: d.Namespace, Name: name}
-		err := s.Client.Get(ctx, key, cm, client.DisableReadYourWritesConsistency)
-		if err == nil && isOwned(cm, d) && !slices.Contains(used, name) {
+		if cm, _ := getMetadata(ctx, s.Client, d, name); isOwned(cm, d) && !slices.Contains(used, name) {
 			unused = append(unused, cm)
 		}
 	}
@@ -518,6 +513,19 @@ func logIfInvalid(ctx context.Context, cm *corev1.ConfigMap, err error) error {
 			"report this as a bug unless an admission policy caused it", "configMap", cm.Name)
 	}
 	return err
+}
+
+// setOwner marks a ConfigMap as stored for this version of d.
+func setOwner(cm *corev1.ConfigMap, d *v1alpha1.Delegation) {
+	metav1.SetMetaDataAnnotation(&cm.ObjectMeta, versionAnnotation, d.ResourceVersion)
+	cm.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(d, v1alpha1.GroupVersion.WithKind("Delegation"))}
+}
+
+// getMetadata reads the metadata of a ConfigMap of d's namespace. With an error it returns an empty object.
+func getMetadata(ctx context.Context, from client.Reader, d *v1alpha1.Delegation, name string) (client.Object, error) {
+	cm, key := &metav1.PartialObjectMetadata{}, client.ObjectKey{Namespace: d.Namespace, Name: name}
+	cm.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("ConfigMap"))
+	return cm, from.Get(ctx, key, cm, client.DisableReadYourWritesConsistency)
 }
 
 func isOwned(o client.Object, d *v1alpha1.Delegation) bool {

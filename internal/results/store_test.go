@@ -611,6 +611,57 @@ func TestPrune_retry(t *testing.T) {
 	}
 }
 
+// A restore drops the owner of a ConfigMap, and gives the Delegation a new UID.
+func TestRestoredConfigMapBelongsToItsDelegation(t *testing.T) {
+	result := returned(v1alpha1.TaskStateCompleted, "a", 200)
+	adopt := func(s *space, _ *v1alpha1.Delegation) {
+		_, err := s.store().Adopt(s.Context(), client.ObjectKey{Namespace: s.namespace, Name: "d-artifacts"})
+		s.must(err)
+	}
+	fetch := func(s *space, d *v1alpha1.Delegation) { s.write(d, &result, setPhase(v1alpha1.PhaseCompleted)) }
+	expire := func(s *space, d *v1alpha1.Delegation) {
+		s.write(d, nil, func(status *v1alpha1.DelegationStatus) { status.Artifacts[0].Expired = true })
+		s.must(s.store().DeleteExpired(s.Context(), d))
+	}
+	for name, c := range map[string]struct {
+		hasStatus, isForeign bool
+		act                  func(*space, *v1alpha1.Delegation)
+		want                 string
+	}{
+		"is adopted if the status names it":                    {true, false, adopt, "owned"},
+		"isn't adopted without the status":                     {false, false, adopt, "untouched"},
+		"is used again if the same results are fetched":        {false, false, fetch, "owned"},
+		"expires before it is adopted":                         {true, false, expire, "deleted"},
+		"isn't adopted if the operator didn't write it":        {true, true, adopt, "untouched"},
+		"isn't used again if the operator didn't write it":     {false, true, fetch, "untouched"},
+		"isn't deleted at expiry if the operator didn't write": {true, true, expire, "untouched"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSpace(t)
+			old := s.delegation("d")
+			fetch(s, old)
+			cm, err := s.store().getConfigMap(t.Context(), old, "d-artifacts")
+			s.must(err)
+			if cm.OwnerReferences = nil; c.isForeign {
+				cm.Annotations = nil
+			}
+			s.must(errors.Join(s.Update(t.Context(), cm), s.Delete(t.Context(), old)))
+			d := s.delegation("d")
+			if c.hasStatus {
+				s.write(d, nil, func(status *v1alpha1.DelegationStatus) { *status = old.Status })
+			}
+
+			c.act(s, d)
+			now, err := s.store().getConfigMap(t.Context(), d, cm.Name)
+			if is := map[string]bool{
+				"owned": isOwned(now, d), "untouched": now.ResourceVersion == cm.ResourceVersion, "deleted": apierrors.IsNotFound(err),
+			}; !is[c.want] {
+				t.Errorf("the ConfigMap is %v; want it %s", is, c.want)
+			}
+		})
+	}
+}
+
 func TestLatePruneKeepsWhatAnotherManagerHasStored(t *testing.T) {
 	for name, letter := range map[string]string{"the same results again": "a", "other results": "b"} {
 		t.Run(name, func(t *testing.T) {

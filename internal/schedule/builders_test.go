@@ -113,7 +113,7 @@ func summarize(runs ...*v1alpha1.Delegation) (summaries []*record.Summary) {
 
 // abandoned is a run that a person gave up.
 func abandoned(d *v1alpha1.Delegation) *v1alpha1.Delegation {
-	d.Status.Phase = v1alpha1.PhaseUnknown
+	d.Status.Phase = v1alpha1.PhaseFailed
 	d.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
 	return d
 }

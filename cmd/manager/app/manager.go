@@ -181,9 +181,11 @@ func register(mgr ctrl.Manager, o *Options, env Environment, wall *serverClock, 
 	remoteAgents := &controllers.RemoteAgentReconciler{Client: cached, Clock: wall, Agents: agents}
 	schedules := &controllers.ScheduleReconciler{Client: cached, Live: live, Recorder: recorder, Clock: wall}
 	runOwners := &controllers.RunOwnerReconciler{Client: cached}
+	resultOwners := &controllers.ResultOwnerReconciler{Client: cached, Live: live}
 	return errors.Join(
 		delegations.SetupWithManager(mgr), remoteAgents.SetupWithManager(mgr), schedules.SetupWithManager(mgr),
-		runOwners.SetupWithManager(mgr), mgr.Add(agents), mgr.Add(gauges), mgr.AddHealthzCheck("ping", healthz.Ping))
+		runOwners.SetupWithManager(mgr), resultOwners.SetupWithManager(mgr),
+		mgr.Add(agents), mgr.Add(gauges), mgr.AddHealthzCheck("ping", healthz.Ping))
 }
 
 // access is the manager's user name and whether it may watch Secrets. A permission that is granted later takes effect

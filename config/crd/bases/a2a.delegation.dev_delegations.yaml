@@ -88,7 +88,8 @@ spec:
               activeDeadlineSeconds:
                 description: |-
                   activeDeadlineSeconds limits how long each task may run, counted from status.startTime. The operator then cancels
-                  the task. If the task still runs a minute later, the Delegation is Failed.
+                  the task. The Delegation is Failed when the agent has canceled the task, or if it still runs a minute later.
+                  spec.retry doesn't apply to that failure.
                 format: int64
                 maximum: 315360000
                 minimum: 1
@@ -133,8 +134,8 @@ spec:
               cancel:
                 description: |-
                   cancel stops an unsent message and all further retries, and asks the agent to cancel the task.
-                  If the agent refuses, the operator follows the task to its end. Canceling a reply only withdraws the reply.
-                  It can't be unset.
+                  If the agent doesn't cancel a task that only waits for a reply, the job is Canceled anyway. The operator follows
+                  any other task to its end. Canceling a reply only withdraws the reply. It can't be unset.
                 type: boolean
               contextId:
                 description: |-
@@ -417,7 +418,7 @@ spec:
                 description: |-
                   refines names earlier jobs that this job follows up. The message waits until they have finished, whether or not
                   they succeeded. It then starts a new task in the context of the first job in the list, and refers to the tasks of
-                  all of them in referenceTaskIds.
+                  all of them in referenceTaskIds. If one of them is canceled, this job is Rejected.
                 items:
                   description: DelegationReference names a Delegation in the same
                     namespace.
@@ -440,25 +441,28 @@ spec:
                   rule: self.all(a, self.exists_one(b, b.name == a.name))
               resolution:
                 description: |-
-                  resolution is a person's decision about a Delegation in the phase Unknown. The action Resend can also be used if
-                  the reason is WrongEndpoint. After the operator has carried out the decision, it can be changed only if the
-                  Delegation is Unknown or Pending again.
+                  resolution is a person's decision about an unfinished Delegation whose message the agent may have.
+                  The command kubectl delegation resolve sets it.
                 properties:
                   action:
                     description: |-
-                      action is the decision. With Adopt, the operator follows the task in taskId as this Delegation's task.
+                      action is the decision. Adopt and Resend are for the phase Unknown, and Resend also for the reason WrongEndpoint.
+                      With Adopt, the operator follows the task in taskId as this Delegation's task.
                       With Resend, it sends the message once more, which may create a second task.
-                      With Abandon, it leaves the Delegation Unknown and stops looking for the task.
+                      Done says that the person has checked that the work was done. The Delegation is Completed, without results.
+                      For a reply, Done also marks the question as replied.
+                      Abandon gives up. The Delegation is Failed, and a retry needs force.
+                      Neither Done nor Abandon calls the agent, so a task that is running goes on.
                     enum:
                     - Adopt
                     - Resend
+                    - Done
                     - Abandon
                     type: string
                   attempt:
                     description: |-
-                      attempt is the number of the attempt that the decision is about, which must be the latest (status.attempts).
-                      To request another Resend, update this number. It is required after a retry, so that a decision about an earlier
-                      message isn't applied again.
+                      attempt is the number of the latest attempt, which status.attempts shows. To request another Resend, update this
+                      number. It is absent only if the operator has found the task without making an attempt.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
@@ -472,9 +476,16 @@ spec:
                     maxLength: 512
                     minLength: 1
                     type: string
+                  note:
+                    description: note says why, for example where the person has checked.
+                      It stays on record in status.delivery.resolution.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
                   taskId:
                     description: |-
-                      taskId is the task to adopt. The task's history must contain the messageId.
+                      taskId is status.taskId, if the action is Done or Abandon and the Delegation has a task.
+                      For Adopt it is the task to adopt, whose history must contain the messageId.
                       A task without a history is accepted only if the RemoteAgent isn't shared with other namespaces.
                     maxLength: 1024
                     minLength: 1
@@ -483,9 +494,17 @@ spec:
                 - action
                 type: object
                 x-kubernetes-validations:
-                - message: taskId goes with action Adopt, and Adopt needs it; for
-                    another action set taskId to null
-                  rule: 'self.action == ''Adopt'' ? has(self.taskId) : !has(self.taskId)'
+                - fieldPath: .taskId
+                  message: Adopt needs the id of the agent's task
+                  rule: self.action != 'Adopt' || has(self.taskId)
+                - fieldPath: .taskId
+                  message: 'Resend is for a message without a task: set taskId to
+                    null'
+                  rule: self.action != 'Resend' || !has(self.taskId)
+                - fieldPath: .attempt
+                  message: 'a resolution names the attempt that you have seen: copy
+                    status.attempts, or use kubectl delegation resolve'
+                  rule: has(self.attempt) || (has(self.taskId) && self.action != 'Adopt')
               retry:
                 description: |-
                   retry runs the job again if the agent reports its task as failed.
@@ -556,13 +575,13 @@ spec:
                 type: object
               suspend:
                 description: |-
-                  suspend keeps the operator from starting the job or a retry. Once the operator has made an attempt to send a
-                  message, suspend no longer affects that message.
+                  suspend keeps the operator from beginning an attempt to send the message. It doesn't stop a task. The operator
+                  also goes on looking for a message that the agent may have.
                 type: boolean
               ttlSecondsAfterFinished:
                 description: |-
-                  ttlSecondsAfterFinished is how long the operator keeps a finished or abandoned Delegation before deleting it. By
-                  default it is kept forever.
+                  ttlSecondsAfterFinished is how long the operator keeps a finished Delegation before deleting it.
+                  By default it is kept forever.
                   Don't set it in manifests that are kept in Git, because the next sync would create the Delegation again.
                 format: int32
                 maximum: 2147483647
@@ -988,6 +1007,7 @@ spec:
                         enum:
                         - Adopt
                         - Resend
+                        - Done
                         - Abandon
                         type: string
                       attempt:
@@ -1001,8 +1021,13 @@ spec:
                         description: author is the user who decided, from spec.resolution.author.
                         maxLength: 512
                         type: string
+                      note:
+                        description: note is spec.resolution.note.
+                        maxLength: 1024
+                        type: string
                       taskId:
-                        description: taskId is the task that was adopted.
+                        description: taskId is the task that was adopted, or the task
+                          that the Delegation had when the person ended it.
                         maxLength: 1024
                         type: string
                       time:
@@ -1053,6 +1078,7 @@ spec:
                     - Poll
                     - OverdueTask
                     - Cancellation
+                    - Retry
                     - Force
                     type: string
                 type: object
@@ -1470,7 +1496,7 @@ spec:
               state:
                 description: |-
                   state is the task's A2A state, such as TASK_STATE_WORKING. In a reply, it is the state that the task had when the
-                  agent accepted the reply.
+                  agent accepted the reply. If the results of a task can't be stored, its end shows here before it shows in the phase.
                 maxLength: 256
                 type: string
               stateMessage:
@@ -1516,13 +1542,6 @@ spec:
           message: 'a Delegation can''t refine itself: name the earlier Delegation
             that this one follows up'
           rule: '!has(self.spec.refines) || self.spec.refines.all(r, r.name != self.metadata.name)'
-        - fieldPath: .spec.resolution
-          message: the resolution was carried out and is on record in status.delivery.resolution;
-            it can't be changed any more
-          rule: '!has(oldSelf.spec.resolution) || (has(self.spec.resolution) && self.spec.resolution
-            == oldSelf.spec.resolution) || !has(oldSelf.status) || !has(oldSelf.status.delivery)
-            || !has(oldSelf.status.delivery.resolution) || (oldSelf.status.delivery.resolution.action
-            != ''Abandon'' && oldSelf.status.phase in [''Unknown'', ''Pending''])'
     selectableFields:
     - jsonPath: .status.phase
     - jsonPath: .spec.agentRef.name

@@ -89,7 +89,7 @@ spec:
               failedRunsHistoryLimit:
                 default: 1
                 description: failedRunsHistoryLimit is how many unsuccessful runs
-                  are kept. Unknown runs are kept until they are abandoned.
+                  are kept.
                 format: int32
                 maximum: 1000
                 minimum: 0
@@ -205,7 +205,8 @@ spec:
                       activeDeadlineSeconds:
                         description: |-
                           activeDeadlineSeconds limits how long each task may run, counted from status.startTime. The operator then cancels
-                          the task. If the task still runs a minute later, the Delegation is Failed.
+                          the task. The Delegation is Failed when the agent has canceled the task, or if it still runs a minute later.
+                          spec.retry doesn't apply to that failure.
                         format: int64
                         maximum: 315360000
                         minimum: 1
@@ -472,7 +473,7 @@ spec:
                         description: |-
                           refines names earlier jobs that this job follows up. The message waits until they have finished, whether or not
                           they succeeded. It then starts a new task in the context of the first job in the list, and refers to the tasks of
-                          all of them in referenceTaskIds.
+                          all of them in referenceTaskIds. If one of them is canceled, this job is Rejected.
                         items:
                           description: DelegationReference names a Delegation in the
                             same namespace.
@@ -526,13 +527,13 @@ spec:
                         type: object
                       suspend:
                         description: |-
-                          suspend keeps the operator from starting the job or a retry. Once the operator has made an attempt to send a
-                          message, suspend no longer affects that message.
+                          suspend keeps the operator from beginning an attempt to send the message. It doesn't stop a task. The operator
+                          also goes on looking for a message that the agent may have.
                         type: boolean
                       ttlSecondsAfterFinished:
                         description: |-
-                          ttlSecondsAfterFinished is how long the operator keeps a finished or abandoned Delegation before deleting it. By
-                          default it is kept forever.
+                          ttlSecondsAfterFinished is how long the operator keeps a finished Delegation before deleting it.
+                          By default it is kept forever.
                           Don't set it in manifests that are kept in Git, because the next sync would create the Delegation again.
                         format: int32
                         maximum: 2147483647

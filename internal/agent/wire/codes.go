@@ -26,14 +26,16 @@ const (
 
 // Codes of a request that the agent refused.
 const (
-	CodeUnauthorized      Code = "Unauthorized"
-	CodeWrongEndpoint     Code = "WrongEndpoint"
-	CodeMethodNotFound    Code = "MethodNotFound"
-	CodeRequestRefused    Code = "RequestRefused"
-	CodeDigestMismatch    Code = "DigestMismatch" // the agent knows the messageId with another body
-	CodePushNotSupported  Code = "PushNotificationNotSupported"
-	CodeTaskNotFound      Code = "TaskNotFound"
-	CodeTaskNotCancelable Code = "TaskNotCancelable"
+	CodeUnauthorized            Code = "Unauthorized"
+	CodeWrongEndpoint           Code = "WrongEndpoint"
+	CodeMethodNotFound          Code = "MethodNotFound"
+	CodeRequestRefused          Code = "RequestRefused"
+	CodeDigestMismatch          Code = "DigestMismatch" // the agent knows the messageId with another body
+	CodePushNotSupported        Code = "PushNotificationNotSupported"
+	CodeInvalidParams           Code = "InvalidParams"
+	CodeContentTypeNotSupported Code = "ContentTypeNotSupported"
+	CodeTaskNotFound            Code = "TaskNotFound"
+	CodeTaskNotCancelable       Code = "TaskNotCancelable"
 )
 
 // Codes of a call without a usable response.
@@ -56,6 +58,6 @@ const (
 	CodeCopyUnresolved    Code = "CopyUnresolved" // the agent received the message before, but lost its outcome
 	CodeMessageNotFound   Code = "MessageNotFound"
 	CodeHistoryMissing    Code = "HistoryMissing"
-	CodeListingIncomplete Code = "ListingIncomplete" // the listing kept changing, or didn't end
+	CodeListingIncomplete Code = "ListingIncomplete" // the listing kept changing, or was too long
 	CodeLookupUnsupported Code = "LookupUnsupported"
 )

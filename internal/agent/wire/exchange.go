@@ -65,10 +65,23 @@ func (e *Exchange) IsUnreachable() bool {
 	}, e.Code)
 }
 
+// HasResponse reports whether a server has responded, with anything but a gateway's report that the agent is down.
+func (e *Exchange) HasResponse() bool {
+	if slices.Contains([]Code{CodeEndpointNotFound, CodeRedirected, CodeTooManyRequests}, e.Code) {
+		return true
+	}
+	return e.Outcome != NotSent && e.Code != CodeCanceled && !e.IsUnreachable()
+}
+
 // IsErrorResponse reports whether the agent itself has responded, with an error or with something unusable.
 func (e *Exchange) IsErrorResponse() bool {
 	return e.Outcome == Refused ||
 		(e.Outcome == Ambiguous && !e.IsUnreachable() && e.Code != CodeCanceled && e.Code != CodeResponseTruncated)
+}
+
+// IsPartial reports whether a lookup that hasn't found a message has left some of the agent's tasks unsearched.
+func (e *Exchange) IsPartial() bool {
+	return e.Code == CodeHistoryMissing || e.Code == CodeListingIncomplete
 }
 
 // Size returns about how many bytes of memory the agent's response takes.
@@ -101,6 +114,8 @@ type Query struct {
 	// ContextID narrows the search to one conversation, After to tasks that changed since; either may be missing.
 	ContextID string
 	After     time.Time
+	// OtherContextIDs are further conversations to search.
+	OtherContextIDs []string
 	// OwnsContext says that the contextId derives from the messageId. Then each task in it may be the message's own,
 	// whatever its history shows: an agent may shorten histories without saying so.
 	OwnsContext bool

@@ -65,4 +65,6 @@ const (
 	// ListContext isn't an operation of A2A. It is a ListTasks whose outcome is Absent unless the Query's context has an
 	// unfinished task. The result's Others has the id of that task.
 	ListContext Operation = "ListContext"
+	// Ping isn't an operation of A2A. It is a GetTask for a task that doesn't exist, and shows whether the agent is up.
+	Ping Operation = "Ping"
 )

@@ -591,8 +591,9 @@ spec:
                       rule: self >= 1
                   requestsPerSecond:
                     default: 50
-                    description: requestsPerSecond limits the rate of calls. Polls
-                      use at most half of it.
+                    description: |-
+                      requestsPerSecond limits the rate of calls. Polls use at most half of it. A message counts as one call together with
+                      the check before it and the search for a duplicate after it.
                     format: int32
                     maximum: 100000
                     minimum: 1
@@ -744,7 +745,7 @@ spec:
                   rule: '!self.lowerAscii().replace(''_'', ''-'').matches(''^(accept|accept-encoding|connection|content-.*|cookie|date|expect|forwarded|grpc-.*|host|http2-settings|(x-)?idempotency-key|keep-alive|proxy-.*|te|traceparent|tracestate|trailer|transfer-encoding|upgrade|user-agent|via|x-forwarded-.*|(x-)?a2a-.*)$'')'
               suspend:
                 description: |-
-                  suspend keeps the operator from starting new tasks at this agent, including retries. It still follows running
+                  suspend keeps the operator from sending jobs to this agent, including retries and copies. It still follows running
                   tasks and sends replies. The deliveryDeadline of a waiting job keeps running.
                 type: boolean
               tls:

@@ -1,0 +1,94 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"os"
+	"regexp"
+	"testing"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+func TestAPersonCanEndEveryDelegationThatTheAgentMayHave(t *testing.T) {
+	const done, abandon = v1alpha1.ResolutionDone, v1alpha1.ResolutionAbandon
+	working := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking) }
+	for name, build := range map[string]func() *world{
+		"an Unknown message":            func() *world { return unknownFor(0) },
+		"an open attempt":               func() *world { return newWorld().deduplicating().recorded(1, wire.Ambiguous) },
+		"an unreadable journal":         func() *world { return spoiled(newWorld().journalled(1)) },
+		"a running task":                working,
+		"a task without a usable agent": func() *world { return working().withAgentProblem() },
+		"a task that asks":              func() *world { return askingJob() },
+		"a task whose results can't be stored": func() *world {
+			w := working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, start)
+			w.Result.StoreError = "the bucket is down"
+			return w.advance()
+		},
+	} {
+		decided := func(action v1alpha1.ResolutionAction) *world {
+			w := build()
+			w.resolved(action, w.Delegation.Status.TaskID).Delegation.Spec.Resolution.Note = "asked the bank"
+			return w
+		}
+		runRows(t,
+			resting("Done completes "+name, decided(done), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, names("asked the bank")),
+			resting("Abandon fails "+name, decided(abandon), v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned, names("asked the bank", "--force")),
+		)
+	}
+	laterAttempt := newWorld().deduplicating().recorded(1, wire.Ambiguous).resolved(done, "").recorded(2, wire.Ambiguous)
+	runRows(t,
+		resting("a resolution from before the task was found is ignored", working().resolved(abandon, ""), v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
+		resting("a resolution of an earlier attempt is ignored", laterAttempt, v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
+		resting("a message that the agent doesn't have isn't done", newWorld().recorded(1, wire.NotSent).resolved(done, ""),
+			v1alpha1.PhaseSending, v1alpha1.ReasonAgentUnreachable),
+		resting("an abandoned job isn't retried without force", unknownFor(0).resolved(abandon, "").advance().requestRetry(), v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned),
+		calling("a forced retry looks the abandoned message up first",
+			withGeneratedID().recorded(1, wire.Ambiguous).resolved(abandon, "").advance().requestRetry(withForce), wire.ListTasks),
+	)
+}
+
+func TestDoneMarksTheQuestionOfAReplyAsReplied(t *testing.T) {
+	for action, want := range map[v1alpha1.ResolutionAction]bool{v1alpha1.ResolutionDone: true, v1alpha1.ResolutionAbandon: false} {
+		w := replyToJob(askingJob()).claimed().recorded(1, wire.Ambiguous).at(time.Second).resolved(action, "").advance()
+		s := &w.Delegation.Status
+		if got := w.Related.Job.Status.LatestQuestion().IsReplied(); got != want || !s.Phase.Finished() || s.Delivery.Resolution == nil {
+			t.Errorf("after %s the question is replied: %t, and the reply is %s with the resolution %v", action, got, s.Phase, s.Delivery.Resolution)
+		}
+	}
+}
+
+// The simulation of the manager runs the real commands, for the reasons that its world can cause.
+func TestEveryReasonThatNeedsAPersonSuggestsACommandThatEndsTheJob(t *testing.T) {
+	table, err := os.ReadFile("../../api/v1alpha1/reasons.go")
+	reasons := regexp.MustCompile(`Reason(\w+): +ClassNeedsPerson`).FindAllStringSubmatch(string(table), -1)
+	if len(reasons) == 0 {
+		t.Fatalf("found no reasons: %v", err)
+	}
+	command := regexp.MustCompile(`kubectl delegation (cancel -n books reconcile|resolve -n books reconcile --abandon)$`)
+	for _, reason := range reasons {
+		for situation, w := range map[string]*world{
+			"without an attempt": newWorld(), "after a failed attempt": newWorld().recorded(1, wire.NotSent),
+			"with an open attempt": newWorld().recorded(1, wire.Ambiguous), "with a task": newWorld().bound(v1alpha1.TaskStateWorking),
+		} {
+			w.Agent.Problem = &record.Report{Reason: v1alpha1.Reason(reason[1]), Message: "correct it"}
+			advice := meta.FindStatusCondition(w.advance().Delegation.Status.Conditions, v1alpha1.ConditionReady).Message
+			switch found := command.FindStringSubmatch(advice); {
+			case found == nil:
+			case found[1][0] == 'c':
+				w.withCancel()
+			default:
+				w.resolved(v1alpha1.ResolutionAbandon, w.Delegation.Status.TaskID)
+			}
+			if s := w.advance().Delegation.Status; !s.Phase.Finished() {
+				t.Errorf("%s %s: the job is %s after the advice %q", reason[1], situation, s.Phase, advice)
+			}
+		}
+	}
+}
