@@ -113,7 +113,7 @@ func (a *artifactsCommand) list(d *v1alpha1.Delegation) []v1alpha1.ArtifactStatu
 		a.note("%s has no artifacts; it is in the phase %q.", d.Name, d.Status.Phase)
 	}
 	if d.Status.OmittedArtifacts != nil {
-		a.note("%s: %s", d.Name, state.DescribeMissingResults(d.Status.Results))
+		a.note("%s: %s", d.Name, state.DescribeMissingJobResults(d))
 	}
 	return entries
 }

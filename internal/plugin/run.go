@@ -148,7 +148,7 @@ const exitCodesHelp = `The exit codes of watch, of --wait and of get --exit-code
 
   0    All jobs completed.
   1    The command failed.
-  2    A task failed, was rejected or was canceled, or its message was not delivered.
+  2    A job failed, was rejected, canceled or abandoned, or its message was not delivered.
   3    An agent waits for a reply or for credentials.
   4    The outcome is Unknown, and a person has to decide.
   5    A job was still in progress at the timeout. A job is also in progress between its retries.

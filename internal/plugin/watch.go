@@ -324,7 +324,7 @@ func (w *watcher) printWarnings(d *v1alpha1.Delegation) {
 		w.note("warning: %s has the task that the agent already had for messageId %s, and the messages can't be "+
 			"compared. A changed message needs a new messageId", d.Name, d.Status.Delivery.MessageID)
 	}
-	if missing := state.DescribeMissingResults(d.Status.Results); missing != "" && record.IsFinished(d) {
+	if missing := state.DescribeMissingJobResults(d); missing != "" && record.IsFinished(d) {
 		w.note("warning: %s: %s", d.Name, missing)
 	}
 }

@@ -137,7 +137,7 @@ func TestPageResolvesUnknownAsTheCommandDoes(t *testing.T) {
 	needFullRun(t)
 	s := newScene(t)
 	s.startFinance()
-	s.loseResponses("adopt", "resend", "abandon")
+	s.loseResponses("adopt", "resend", "done", "abandon")
 	s.browse("resolve", s.pageOf("anna"))
 }
 

@@ -182,16 +182,17 @@ const checks = {
 
   async resolve(address) {
     const page = await open(address);
-    for (const action of ['adopt', 'resend', 'abandon']) {
+    for (const action of ['adopt', 'resend', 'done', 'abandon']) {
       await page.visit(`inbox/${action}`);
       await choose(page, action);
       const task = action === 'adopt' ? ['t-7'] : [];
       if (task.length) await page.getByLabel('Task id').fill('t-7');
+      await page.getByLabel('Note').fill('I have asked');
       kubectl('label', 'delegation', action, 'changed=true');
       await press(page, 'Decide');
       await see(page, 'Nothing was sent: the Delegation has changed');
       assert.equal(getSpec(action).resolution, undefined);
-      const want = JSON.parse(kubectl('delegation', 'resolve', action, `--${action}`, ...task, '--dry-run=server', '-o', 'json'));
+      const want = JSON.parse(kubectl('delegation', 'resolve', action, `--${action}`, ...task, '--note', 'I have asked', '--dry-run=server', '-o', 'json'));
       await choose(page, action);
       await press(page, 'Decide');
       assert.deepEqual(getSpec(action).resolution, { ...want.spec.resolution, author: 'anna' });

@@ -247,6 +247,7 @@ func TestArgoActions(t *testing.T) {
 		{"cancel", "submitted", func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseCanceled }},
 		{"resume", "suspended", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" }},
 		{"abandon", "unknown", func(d *v1alpha1.Delegation) bool { return harness.Ready(d).Reason == "Abandoned" }},
+		{"done", "cancel-refused", func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseCompleted }},
 		{"resend", "unknown", func(d *v1alpha1.Delegation) bool { return d.Status.Attempts == 2 && d.Status.TaskID != "" }},
 	} {
 		t.Run(c.action, func(t *testing.T) {

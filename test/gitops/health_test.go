@@ -4,6 +4,7 @@
 package gitops
 
 import (
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -68,6 +69,25 @@ func ends(in a2a.TaskState) func(*testing.T) string {
 	}
 }
 
+// refusesToCancel starts an agent whose task never ends.
+func refusesToCancel(t *testing.T) string {
+	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
+		task := map[string]any{"id": "t-1", "contextId": "c-1", "status": map[string]any{"state": "TASK_STATE_WORKING"}}
+		switch call.Method {
+		case "CancelTask":
+			return harness.RPCResponse{Error: map[string]any{"code": -32002, "message": "not cancelable"}}
+		case harness.SendMessage:
+			return harness.RPCResponse{Result: map[string]any{"task": task}}
+		}
+		return harness.RPCResponse{Result: task}
+	})
+	card := httptest.NewServer(a2asrv.NewStaticAgentCardHandler(&a2a.AgentCard{
+		Name: "Stubborn agent", SupportedInterfaces: []*a2a.AgentInterface{a2a.NewAgentInterface(url, a2a.TransportProtocolJSONRPC)},
+	}))
+	t.Cleanup(card.Close)
+	return card.URL
+}
+
 func patchSpec(patch string) func(*harness.Space) {
 	return func(s *harness.Space) {
 		s.Kubectl("patch", "delegation", "d", "--type=merge", "-p", `{"spec":`+patch+`}`)
@@ -90,6 +110,8 @@ var states = []state{
 		phase: v1alpha1.PhasePending, argo: progressing, kstatus: status.InProgressStatus, actions: "cancel"},
 	{name: "sending", agent: finance("--reject-first-with=503:1000"), reason: "Recovering",
 		phase: v1alpha1.PhaseSending, argo: progressing, kstatus: status.InProgressStatus, actions: "cancel"},
+	{name: "suspended-while-working", agent: ends(a2a.TaskStateWorking), then: patchSpec(`{"suspend":true}`), reason: "Working",
+		phase: v1alpha1.PhaseWorking, argo: progressing, kstatus: status.InProgressStatus, handedOver: true, actions: "cancel resume"},
 	{name: "submitted", agent: finance("--delay=10m"), reason: "Working",
 		phase: v1alpha1.PhaseSubmitted, argo: progressing, kstatus: status.InProgressStatus, handedOver: true, actions: "cancel"},
 	{name: "working", agent: ends(a2a.TaskStateWorking), reason: "Working",
@@ -117,10 +139,12 @@ var states = []state{
 	{name: "expired", reason: "EarlierDeliveryUnknown", spec: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &past },
 		agent: finance(), phase: v1alpha1.PhaseUndelivered, argo: degraded, kstatus: status.FailedStatus},
 	{name: "unknown", agent: finance("--dedup=false", "--history=false", "--lose-responses=1"), reason: "OutcomeUnknown",
-		phase: v1alpha1.PhaseUnknown, argo: degraded, kstatus: status.FailedStatus, actions: "abandon resend"},
+		phase: v1alpha1.PhaseUnknown, argo: degraded, kstatus: status.FailedStatus, actions: "abandon done resend"},
 	{name: "abandoned", agent: finance("--dedup=false", "--history=false", "--lose-responses=1"), reason: "Abandoned",
-		then:  patchSpec(`{"resolution":{"action":"Abandon"}}`),
-		phase: v1alpha1.PhaseUnknown, argo: degraded, kstatus: status.FailedStatus},
+		then:  patchSpec(`{"resolution":{"action":"Abandon","attempt":1}}`),
+		phase: v1alpha1.PhaseFailed, argo: degraded, kstatus: status.FailedStatus},
+	{name: "cancel-refused", agent: refusesToCancel, then: patchSpec(`{"cancel":true}`), reason: "CancelRefused",
+		phase: v1alpha1.PhaseWorking, argo: progressing, kstatus: status.InProgressStatus, handedOver: true, actions: "abandon done"},
 }
 
 // Argo CD, Flux and kstatus report the expected health for a real object in every phase.

@@ -114,7 +114,7 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 	put(t, s, s.Delegation("done").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted})
 	put(t, s, s.Delegation("working").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking})
 	put(t, s, s.Delegation("asks").Build(), asking())
-	put(t, s, s.Delegation("unknown").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown})
+	put(t, s, s.Delegation("unknown").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1})
 	const stored = "jsonpath={range .items[*]}{.metadata.name} {.metadata.resourceVersion}\n{end}"
 	before := s.Kubectl("get", "dlg", "-o", stored)
 	for _, c := range []struct {
@@ -143,7 +143,9 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		{"reply missing a", []string{"not found", "kubectl get delegations"}},
 		{"resolve done", []string{"--adopt TASK", "--abandon"}},
 		{"resolve done --adopt=", []string{"--adopt TASK"}},
-		{"resolve done --resend", []string{"only Unknown is resolved"}},
+		{"resolve done --resend", []string{"the Delegation is Completed"}},
+		{"resolve asks --resend", []string{"only for the phase Unknown"}},
+		{"resolve unknown asks --adopt t", []string{"one NAME"}},
 		{"get --phase Failed,Broken", []string{"--phase", "Broken", "Undelivered"}},
 		{"retry -l a=b", []string{"--failed"}},
 		{"retry done", []string{"done is Completed", "kubectl delegation create NEW-NAME --from done"}},
@@ -226,10 +228,10 @@ func TestCompletion(t *testing.T) {
 	s.Create(s.RemoteAgent("https://finance.example.com").Build())
 	put(t, s, s.Delegation("done").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted})
 	put(t, s, s.Delegation("asks").Build(), asking())
-	put(t, s, s.Delegation("unknown").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown})
+	put(t, s, s.Delegation("unknown").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1})
 	for _, c := range []struct{ args, want string }{
 		{"tree,", "asks,done,unknown"}, {"tree,d", "done"}, {"tree,done,", ""}, {"watch,done,", "asks,unknown"}, {"reply,", "asks"}, {"cancel,", "asks,unknown"},
-		{"resolve,", "unknown"}, {"create,x,--agent,", "finance"}, {"agent,probe,", "finance"},
+		{"resolve,", "asks,unknown"}, {"create,x,--agent,", "finance"}, {"agent,probe,", "finance"},
 		{"get,--agent,", "finance"}, {"list,a", "asks"}, {"create,--from-artifact,d", "done"}, {"agent,describe,", "finance"},
 	} {
 		ran := s.Plugin("", append([]string{"__complete"}, strings.Split(c.args, ",")...)...)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
@@ -78,13 +80,23 @@ func TestRejectedReplyDoesNotFailACompletedBatch(t *testing.T) {
 func TestResolveAndCancelBySelector(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	putBatch(t, s, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted}, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking},
-		v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1}, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 2})
+	working := v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking, Attempts: 1, TaskID: "t-1"}
+	overdue := working
+	overdue.Conditions = []metav1.Condition{{
+		Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: string(v1alpha1.ReasonOverdue), LastTransitionTime: metav1.Now(),
+	}}
+	putBatch(t, s, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted}, working, overdue,
+		v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 2}, v1alpha1.DelegationStatus{Phase: v1alpha1.PhasePending})
 	put(t, s, s.Delegation("other").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1})
-	expectOutput(t, s, "resolve -l batch=7 --resend", 0)
-	expectOutput(t, s, "cancel -l batch=7", 0)
-	got := s.Kubectl("get", "dlg", "-o", "jsonpath={range .items[*]}{.metadata.name},{.spec.resolution.attempt},{.spec.cancel};{end}")
-	if want := "job-1,,;job-2,,true;job-3,1,true;job-4,2,true;other,,;"; got != want {
+	ran := expectOutput(t, s, "cancel -l batch=7", 0, "kubectl delegation resolve job-4")
+	if !strings.HasPrefix(ran.Stdout, "delegation.a2a.delegation.dev/job-5 ") {
+		t.Errorf("want the waiting job to be canceled first:\n%s", ran.Stdout)
+	}
+	expectOutput(t, s, "resolve -l batch=7 --resend --wait=false", 0, "Skipped 4 of 5")
+	expectOutput(t, s, "resolve -l batch=7 --abandon --wait=false", 0, "Skipped 3 of 5")
+	got := s.Kubectl("get", "dlg", "-o",
+		"jsonpath={range .items[*]}{.metadata.name},{.spec.resolution.attempt},{.spec.resolution.taskId},{.spec.cancel};{end}")
+	if want := "job-1,,,;job-2,,,true;job-3,1,t-1,true;job-4,2,,true;job-5,,,true;other,,,;"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

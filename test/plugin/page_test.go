@@ -183,9 +183,9 @@ func TestReplyInTheFormOfADKIsShownInWords(t *testing.T) {
 func TestResolveNamesItsAuthorAlsoInADryRun(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	put(t, s, s.Delegation("x").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown})
+	put(t, s, s.Delegation("x").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1})
 	for _, dryRun := range []string{"client", "server", "none"} {
-		requireOutput(t, s, "resolve x --abandon -o yaml --dry-run="+dryRun, 0, "author: admin")
+		requireOutput(t, s, "resolve x --abandon --wait=false -o yaml --dry-run="+dryRun, 0, "author: admin")
 	}
 }
 

@@ -26,12 +26,7 @@ func TestResolve(t *testing.T) {
 	s.Await("x", "to be Unknown again", func(d *v1alpha1.Delegation) bool {
 		return d.Status.Phase == v1alpha1.PhaseUnknown && d.Status.Attempts == 2
 	})
-	if ran := s.Plugin("", "resolve", "x", "--adopt", "no-such-task"); ran.Code != 0 {
-		t.Fatalf("%+v", ran)
-	}
-	s.Await("x", "to refuse the task", func(d *v1alpha1.Delegation) bool {
-		return d.Status.Reason() == v1alpha1.ReasonOutcomeUnknown && strings.Contains(harness.Ready(d).Message, "no-such-task")
-	})
+	expectOutput(t, s, "resolve x --adopt no-such-task", 1, "x isn't resolved: the agent doesn't show task no-such-task")
 	task := agent.Record("m-1").TaskIDs[1]
 	if ran := s.Plugin("", "resolve", "x", "--adopt", task); ran.Code != 0 {
 		t.Fatalf("%+v", ran)
@@ -77,4 +72,32 @@ func TestResolveResendsAfterWrongEndpoint(t *testing.T) {
 		t.Fatalf("%+v", ran)
 	}
 	s.AwaitPhase("x", v1alpha1.PhaseCompleted)
+}
+
+func TestJobMarkedAsDoneHasAnAuthorAndANoteInsteadOfResults(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	startScripted(t, s)
+	s.Create(s.Script("x", "hold").Build(), s.Script("y", "hold").Build(), s.Script("z", "hold").Build())
+	for _, name := range []string{"x", "y", "z"} {
+		s.AwaitPhase(name, v1alpha1.PhaseWorking)
+	}
+	expectOutput(t, s, "resolve x --done --note paid", 0, "x resolved", "doesn't cancel task")
+	const missing = "there are no results, because the job was marked as done by admin: paid"
+	for _, command := range []string{"watch x", "artifacts x", "tree x"} {
+		expectOutput(t, s, command, 0, missing)
+	}
+	p := startPage(t, s)
+	p.expect("conversation/x", missing)
+	p.expect("inbox/x", missing)
+
+	expectOutput(t, s, "resolve x y z --abandon", 1, "x isn't resolved: the Delegation is Completed", "y resolved", "z resolved")
+	expectOutput(t, s, "watch y", 2, "Failed Abandoned: abandoned by admin")
+}
+
+func TestResolveFailsIfNoManagerResponds(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	put(t, s, s.Delegation("x").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1})
+	expectOutput(t, s, "resolve x --done --timeout=1ms", 1, "the decision stays in its spec", "kubectl delegation check")
 }

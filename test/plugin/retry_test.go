@@ -241,7 +241,7 @@ func TestCreateFromCopiesMessageAndSettingsButNoOneTimeFields(t *testing.T) {
 	want := source.Spec
 	want.MessageID, want.Author = "", "anna"
 	s.Patch("x", `{"spec":{"attempted":true,"suspend":true,"cancel":true,"notAfter":"2020-01-01T00:00:00Z",
-		"resolution":{"action":"Abandon"},"retryRequest":{"number":1,"messageId":"x"}}}`)
+		"resolution":{"action":"Abandon","attempt":1},"retryRequest":{"number":1,"messageId":"x"}}}`)
 	expectOutput(t, s, "create again --from x --label copy=true --as anna --as-group system:masters", 0, "again created")
 	again := s.Get("again")
 	if diff := cmp.Diff(want, again.Spec); diff != "" || !cmp.Equal(again.Labels, map[string]string{"copy": "true"}) {

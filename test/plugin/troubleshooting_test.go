@@ -31,7 +31,8 @@ func TestTroubleshootingCommandsWork(t *testing.T) {
 	// The page only mentions these, without the object that they need.
 	mentions := []string{
 		"describe", "edit", "wait --for=condition=Succeeded",
-		"delegation refine", "delegation reply", "delegation resolve --abandon", "delegation retry",
+		"delegation refine", "delegation reply", "delegation retry",
+		"delegation resolve", "delegation resolve --abandon", "delegation resolve --done",
 	}
 	// This one needs a manager, which would change the jobs below. Other tests run it.
 	const check = "delegation check"
@@ -46,6 +47,9 @@ func TestTroubleshootingCommandsWork(t *testing.T) {
 		put(t, s, s.Delegation(name).Build(), statusFor(command))
 		command = strings.NewReplacer("ra NAME", "ra finance", "NAMESPACE", s.Namespace, "NAME", name, "AGENT", "finance",
 			"TASK", "t-1", "SECRET/KEY", "login/token").Replace(command)
+		if strings.HasPrefix(command, "delegation resolve ") {
+			command += " --wait=false" // no manager runs
+		}
 		if arguments, isPlugin := strings.CutPrefix(command, "delegation "); isPlugin {
 			expectOutput(t, s, arguments, 0)
 		} else if out, err := s.TryKubectl(strings.Fields(command)...); err != nil {

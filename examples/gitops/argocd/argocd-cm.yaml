@@ -39,17 +39,21 @@ data:
   # Adopt isn't an action, because it needs the task's id. Use the command in the condition.
   resource.customizations.actions.a2a.delegation.dev_Delegation: |
     discovery.lua: |
-      local finished, unknown, attempted = false, false, false
-      if obj.status ~= nil then
-        unknown = obj.status.phase == "Unknown"
-        attempted = obj.status.attempts ~= nil and obj.status.attempts > 0
-        finished = obj.status.completionTime ~= nil
+      local status = obj.status or {}
+      local finished, unknown = status.completionTime ~= nil, status.phase == "Unknown"
+      local delivery = (status.delivery or {}).state
+      local stuck = false
+      for _, condition in ipairs(status.conditions or {}) do
+        stuck = stuck or (condition.type == "Stalled" and condition.status == "True")
+          or condition.reason == "CancelRefused" or condition.reason == "ResultsNotStored"
       end
+      local canEnd = not finished and stuck and (delivery == "Open" or delivery == "Accepted")
       local actions = {}
       actions["cancel"] = { ["disabled"] = finished or unknown or obj.spec.cancel == true }
-      actions["resume"] = { ["disabled"] = finished or attempted or obj.spec.suspend ~= true }
-      actions["resend"] = { ["disabled"] = finished or not unknown }
-      actions["abandon"] = { ["disabled"] = finished or not unknown }
+      actions["resume"] = { ["disabled"] = finished or obj.spec.suspend ~= true }
+      actions["resend"] = { ["disabled"] = not unknown }
+      actions["done"] = { ["disabled"] = not canEnd }
+      actions["abandon"] = { ["disabled"] = not canEnd }
       return actions
     definitions:
     - name: cancel
@@ -65,7 +69,12 @@ data:
       action.lua: |
         obj.spec.resolution = { action = "Resend", attempt = obj.status.attempts }
         return obj
+    # These two end the Delegation as Completed or as Failed. Neither cancels a running task.
+    - name: done
+      action.lua: |
+        obj.spec.resolution = { action = "Done", attempt = obj.status.attempts, taskId = obj.status.taskId }
+        return obj
     - name: abandon
       action.lua: |
-        obj.spec.resolution = { action = "Abandon" }
+        obj.spec.resolution = { action = "Abandon", attempt = obj.status.attempts, taskId = obj.status.taskId }
         return obj

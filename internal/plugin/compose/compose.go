@@ -88,24 +88,6 @@ func NameRefinement(target string, all []*v1alpha1.Delegation) string {
 	}
 }
 
-// actions are the decisions about an Unknown outcome, by the word that people enter.
-var actions = map[string]v1alpha1.ResolutionAction{
-	"adopt": v1alpha1.ResolutionAdopt, "resend": v1alpha1.ResolutionResend, "abandon": v1alpha1.ResolutionAbandon,
-}
-
-// Resolve sets spec.resolution, and returns a patch that fails if d has changed. The decision names the latest
-// attempt, so that a repeated one differs from the first and an outdated one has no effect.
-func Resolve(d *v1alpha1.Delegation, action, task, author string) client.Patch {
-	patch := client.MergeFromWithOptions(d.DeepCopy(), client.MergeFromWithOptimisticLock{})
-	d.Spec.Resolution = &v1alpha1.Resolution{
-		Action: actions[action], TaskID: task, Attempt: d.Status.Attempts, Author: author,
-	}
-	if attempt := record.Read(d).Attempt; attempt != nil {
-		d.Spec.Resolution.Attempt = attempt.Number
-	}
-	return patch
-}
-
 // ReferToConfigMap returns the part for NAME/KEY of a ConfigMap.
 func ReferToConfigMap(text string) (v1alpha1.Part, error) {
 	ref := &v1alpha1.KeyReference{}

@@ -4,6 +4,7 @@
 package compose
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,40 @@ func Cancel(d *v1alpha1.Delegation) client.Patch {
 	before := d.DeepCopy()
 	before.UID, d.Spec.Cancel = "", true
 	return client.MergeFrom(before)
+}
+
+// Decision is what a person enters to resolve a Delegation.
+type Decision struct {
+	Action v1alpha1.ResolutionAction
+	// TaskID is the task to adopt; empty for the other actions.
+	TaskID       string
+	Note, Author string
+}
+
+// buildResolution returns a resolution that names the attempt and the task that d shows.
+func (dec Decision) buildResolution(d *v1alpha1.Delegation) v1alpha1.Resolution {
+	want := record.Read(d).NextResolution(dec.Action)
+	want.TaskID, want.Note, want.Author = cmp.Or(dec.TaskID, want.TaskID), dec.Note, dec.Author
+	return want
+}
+
+// Check returns an error if the operator would ignore the decision.
+func (dec Decision) Check(d *v1alpha1.Delegation) error {
+	if why := record.Read(d).ExplainRefusedResolution(dec.buildResolution(d)); why != "" {
+		return fmt.Errorf("%s isn't resolved: %s", d.Name, why)
+	}
+	return nil
+}
+
+// Apply checks the decision and sets spec.resolution. It returns a patch that fails if d has changed, so that the
+// decisions of two people are never merged.
+func (dec Decision) Apply(d *v1alpha1.Delegation) (client.Patch, error) {
+	if err := dec.Check(d); err != nil {
+		return nil, err
+	}
+	patch := client.MergeFromWithOptions(d.DeepCopy(), client.MergeFromWithOptimisticLock{})
+	d.Spec.Resolution = new(dec.buildResolution(d))
+	return patch, nil
 }
 
 // Why no retry is requested. Each text follows the job's name.

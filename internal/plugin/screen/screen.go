@@ -140,7 +140,7 @@ const resultColumns = 60
 // explainPhase says in words why a Delegation is in its phase.
 func explainPhase(d *v1alpha1.Delegation) string {
 	switch st := &d.Status; {
-	case state.IsBlocked(d):
+	case state.IsBlocked(d), state.IsMarkedDone(d):
 	case record.IsRetryPending(d):
 		return "a retry is requested"
 	case state.FindClaim(d) != nil:

@@ -157,6 +157,9 @@ func listFacts(prompt state.Prompt, n Node) []string {
 	if why := findMessage(d); (isStopped || state.IsBlocked(d)) && why != "" {
 		lines = append(lines, "why       "+agent.CleanLine(why)) // uncut, since it may contain a command
 	}
+	if state.IsMarkedDone(d) {
+		add("missing", state.DescribeMissingJobResults(d))
+	}
 	for _, a := range d.Status.Artifacts {
 		add("artifact", join(", ", a.Name, Size(a.Size), locateContent(a)))
 	}
@@ -298,8 +301,9 @@ func QuoteReply(r *v1alpha1.Reply) string {
 // read the spec, which may have changed since.
 func ListDecisions(d *v1alpha1.Delegation) (lines []string) {
 	if done := d.Status.Delivery.Resolution; done != nil {
-		lines = append(lines, joinLines(fmt.Sprintf("%s chose %s for attempt %d, %s", nameUser(done.Author), done.Action,
-			done.Attempt, join(", task ", formatTime(done.Time.Time), done.TaskID))))
+		text := fmt.Sprintf("%s chose %s for attempt %d, %s", nameUser(done.Author), done.Action, done.Attempt,
+			join(", task ", formatTime(done.Time.Time), done.TaskID))
+		lines = append(lines, joinLines(join(": ", text, done.Note)))
 	}
 	journal := record.Read(d)
 	if journal.Retry.Request > 0 {

@@ -13,6 +13,15 @@ import (
 // maxMissingNames is how many incomplete results a warning names.
 const maxMissingNames = 3
 
+// DescribeMissingJobResults is DescribeMissingResults for the results of a job. If a person has marked the job as done,
+// it names that person and the note.
+func DescribeMissingJobResults(d *v1alpha1.Delegation) string {
+	if IsMarkedDone(d) && d.Spec.Continues == nil {
+		return "there are no results, because the job was " + Ready(d).Message
+	}
+	return DescribeMissingResults(d.Status.Results)
+}
+
 // DescribeMissingResults says which results the cluster lacks, why, and how to get them; empty if it has all.
 func DescribeMissingResults(r v1alpha1.Results) string {
 	var names []string

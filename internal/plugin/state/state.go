@@ -176,24 +176,6 @@ func IsReplyTo(d, job *v1alpha1.Delegation) bool {
 	return to != nil && q != nil && to.Name == job.Name && to.Digest == q.Digest && !HasEndedUnaccepted(d)
 }
 
-// hasPendingResolution reports whether the operator has yet to process spec.resolution.
-func hasPendingResolution(d *v1alpha1.Delegation) bool {
-	want, done := d.Spec.Resolution, d.Status.Delivery.Resolution
-	if want == nil || d.Status.ObservedGeneration == d.Generation || d.Status.IsFinished() {
-		return false
-	}
-	return done == nil || done.Action != want.Action || done.TaskID != want.TaskID ||
-		want.Attempt != 0 && want.Attempt != done.Attempt
-}
-
-// IsAbandoned reports whether a person decided to leave an Unknown message as it is.
-func IsAbandoned(d *v1alpha1.Delegation) bool {
-	return d.Status.Phase == v1alpha1.PhaseUnknown && d.Status.IsFinished()
-}
-
-// NeedsDecision reports whether an Unknown outcome waits for a person.
-func NeedsDecision(d *v1alpha1.Delegation) bool { return ExitCode(d) == Unknown && !IsAbandoned(d) }
-
 // Prompt describes the user's shell, for suggested commands.
 type Prompt struct {
 	// Namespace is that of a command without -n.
@@ -228,7 +210,7 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 	case HasOpenQuestion(d):
 		return p.Command("reply", d) + " TEXT" + question
 	case NeedsDecision(d):
-		return p.Command("resolve", d) + " (--adopt TASK | --resend | --abandon)"
+		return p.Command("resolve", d) + " " + ResolveFlags
 	case NeedsCorrection(d):
 		return p.Command("tree", d) // it shows the whole remedy
 	case record.IsRetryPending(d), d.Status.Reason() == v1alpha1.ReasonRetrying:

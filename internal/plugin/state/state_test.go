@@ -32,7 +32,7 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		{"completed with results", v1alpha1.PhaseCompleted, func(d *v1alpha1.Delegation) { d.Status.Artifacts = make([]v1alpha1.ArtifactStatus, 1) }, Done, "kubectl delegation artifacts x"},
 		{"failed", v1alpha1.PhaseFailed, nil, Unsuccessful, "kubectl delegation retry x"},
 		{"failed while the task may still run", v1alpha1.PhaseFailed, func(d *v1alpha1.Delegation) {
-			d.Status.TaskID, d.Status.State = "t-1", v1alpha1.TaskStateWorking
+			d.Status.TaskID, d.Status.State, d.Status.Delivery.State = "t-1", v1alpha1.TaskStateWorking, v1alpha1.DeliveryAccepted
 		}, Unsuccessful, ""},
 		{"failed with a requested retry", v1alpha1.PhaseFailed, func(d *v1alpha1.Delegation) {
 			d.Spec.MessageID, d.Spec.RetryRequest = "m", &v1alpha1.RetryRequest{Number: 1, MessageID: "m"}
@@ -47,20 +47,18 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		{"has a reply", v1alpha1.PhaseInputRequired, asked(claimed), Timeout, ""},
 		{"asks again", v1alpha1.PhaseInputRequired, asked(claimed, v1alpha1.Question{Number: 2, Digest: "22"}), Waiting, "kubectl delegation reply x TEXT --digest 22"},
 		{"asks, and is to be canceled", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }, Timeout, ""},
-		{"unknown", v1alpha1.PhaseUnknown, nil, Unknown, "kubectl delegation resolve x (--adopt TASK | --resend | --abandon)"},
+		{"unknown", v1alpha1.PhaseUnknown, nil, Unknown, "kubectl delegation resolve x (--adopt TASK | --resend | --done | --abandon)"},
 		{"unknown, decided just now", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) { d.Spec.Resolution, d.Generation = resend, 2 }, Timeout, ""},
 		{"unknown, decision refused", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
 			d.Spec.Resolution, d.Generation, d.Status.ObservedGeneration = resend, 2, 2
-		}, Unknown, "kubectl delegation resolve x (--adopt TASK | --resend | --abandon)"},
+		}, Unknown, "kubectl delegation resolve x (--adopt TASK | --resend | --done | --abandon)"},
 		{"unknown, decided before", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
 			d.Spec.Resolution, d.Generation, d.Status.Delivery.Resolution = resend, 2, &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 2}
-		}, Unknown, "kubectl delegation resolve x (--adopt TASK | --resend | --abandon)"},
-		{"abandoned", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
-			d.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}
-		}, Unknown, ""},
+		}, Unknown, "kubectl delegation resolve x (--adopt TASK | --resend | --done | --abandon)"},
+		{"abandoned", v1alpha1.PhaseFailed, func(d *v1alpha1.Delegation) { d.Status.Delivery.WaitsFor = v1alpha1.WaitsForForce }, Unsuccessful, ""},
 		{"asks in another namespace", v1alpha1.PhaseInputRequired, elsewhere, Waiting, "kubectl delegation reply -n other x TEXT"},
 		{"asks for credentials in another namespace", v1alpha1.PhaseAuthRequired, elsewhere, Waiting, "kubectl delegation reply -n other x --from-secret SECRET/KEY"},
-		{"unknown in another namespace", v1alpha1.PhaseUnknown, elsewhere, Unknown, "kubectl delegation resolve -n other x (--adopt TASK | --resend | --abandon)"},
+		{"unknown in another namespace", v1alpha1.PhaseUnknown, elsewhere, Unknown, "kubectl delegation resolve -n other x (--adopt TASK | --resend | --done | --abandon)"},
 		{"completed with results in another namespace", v1alpha1.PhaseCompleted, func(d *v1alpha1.Delegation) {
 			d.Namespace, d.Status.Artifacts = "other", make([]v1alpha1.ArtifactStatus, 1)
 		}, Done, "kubectl delegation artifacts -n other x"},
@@ -169,6 +167,49 @@ func TestOnlyAnUncomparedTaskGetsAWarning(t *testing.T) {
 		}}
 		if got := HasUncomparedTask(d); got != want {
 			t.Errorf("%q: %t, want %t", message, got, want)
+		}
+	}
+}
+
+func TestCheckResolution(t *testing.T) {
+	done := v1alpha1.Resolution{Action: v1alpha1.ResolutionDone, Attempt: 1}
+	adopt := v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, Attempt: 1, TaskID: "t-1"}
+	observe := func(reason string) func(*v1alpha1.Delegation) {
+		return func(d *v1alpha1.Delegation) {
+			d.Status.ObservedGeneration = d.Generation
+			d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: reason, Message: "no such task"}}
+		}
+	}
+	for _, c := range []struct {
+		name         string
+		want         v1alpha1.Resolution
+		with         func(*v1alpha1.Delegation)
+		isCarriedOut bool
+		refusal      string
+	}{
+		{"not seen yet", adopt, func(*v1alpha1.Delegation) {}, false, ""},
+		{"adoption refused", adopt, observe("OutcomeUnknown"), false, "no such task"},
+		{"adoption waits for the agent", adopt, observe("AgentUnreachable"), false, ""},
+		{"another write came first", done, observe("OutcomeUnknown"), false, ""},
+		{"end only in the journal", done, func(d *v1alpha1.Delegation) {
+			journal := record.Read(d).Journal
+			journal.End = &record.End{Phase: v1alpha1.PhaseCompleted, Reason: v1alpha1.ReasonCompleted, Delivery: v1alpha1.DeliveryOpen}
+			if err := record.WriteJournal(d, journal); err != nil || record.Read(d).Delivery != record.Ended {
+				t.Fatal(err, record.Read(d).JournalError)
+			}
+		}, false, ""},
+		{"carried out", done, func(d *v1alpha1.Delegation) {
+			d.Status.Phase, d.Status.Delivery.Resolution = v1alpha1.PhaseCompleted, &v1alpha1.ResolutionStatus{Action: done.Action, Attempt: 1}
+		}, true, ""},
+		{"task found meanwhile", done, func(d *v1alpha1.Delegation) { d.Status.Phase, d.Status.TaskID = v1alpha1.PhaseWorking, "t-1" },
+			false, "it names task none, and the Delegation has task t-1"},
+		{"replaced", done, func(d *v1alpha1.Delegation) { d.Spec.Resolution = &adopt }, false, "somebody has changed spec.resolution meanwhile"},
+	} {
+		d := &v1alpha1.Delegation{Status: v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1}}
+		d.Generation, d.Spec.Resolution, d.CreationTimestamp = 2, &c.want, metav1.Unix(1e9, 0)
+		c.with(d)
+		if isCarriedOut, refusal := CheckResolution(d, c.want); isCarriedOut != c.isCarriedOut || refusal != c.refusal {
+			t.Errorf("%s: got %t, %q; want %t, %q", c.name, isCarriedOut, refusal, c.isCarriedOut, c.refusal)
 		}
 	}
 }

@@ -99,7 +99,11 @@ func (v *visit) listFiles(ctx context.Context, d *v1alpha1.Delegation, source st
 		return files, nil
 	}
 	stored, reader := findResults(d, source), results.NewReader(v.client, v.bucket, v.Namespace)
-	if missing := state.DescribeMissingResults(stored); missing != "" {
+	missing := state.DescribeMissingResults(stored)
+	if source == finalResults {
+		missing = state.DescribeMissingJobResults(d)
+	}
+	if missing != "" {
 		err = errors.New(missing)
 	}
 	for _, e := range results.List(stored) {

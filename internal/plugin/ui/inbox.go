@@ -151,7 +151,8 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 	}
 	it := &item{Delegation: d, NeedsDecision: state.NeedsDecision(d), NeedsCorrection: state.NeedsCorrection(d)}
 	if it.NeedsDecision {
-		it.Refusal = describeRefusal(resolve(ctx, client.NewDryRunClient(v.client), d.DeepCopy(), "abandon", ""))
+		trial := compose.Decision{Action: v1alpha1.ResolutionAbandon}
+		it.Refusal = describeRefusal(resolve(ctx, client.NewDryRunClient(v.client), d.DeepCopy(), trial))
 	} else if !it.NeedsCorrection {
 		q, err := compose.ReadQuestion(ctx, v.client, v.bucket, v.Namespace, name)
 		if err != nil {
@@ -378,6 +379,13 @@ func createReply(ctx context.Context, c client.Client, q *compose.Question, a fo
 	return q.Create(ctx, c, d)
 }
 
+// decisionActions are the decisions about an Unknown outcome, as the form names them.
+var decisionActions = map[string]v1alpha1.ResolutionAction{
+	"adopt": v1alpha1.ResolutionAdopt, "resend": v1alpha1.ResolutionResend,
+	"done": v1alpha1.ResolutionDone, "abandon": v1alpha1.ResolutionAbandon,
+}
+
+// submitDecision compares the form's resourceVersion, so that the decision names the attempt that the person saw.
 func (v *visit) submitDecision(ctx context.Context, name string, form url.Values) error {
 	d, err := v.getDelegation(ctx, name)
 	if err != nil {
@@ -386,19 +394,22 @@ func (v *visit) submitDecision(ctx context.Context, name string, form url.Values
 	if d.ResourceVersion != form.Get("resourceVersion") || !state.NeedsDecision(d) {
 		return errors.New("the Delegation has changed since you opened it; read it again")
 	}
-	action, task := form.Get("action"), strings.TrimSpace(form.Get("task"))
-	if action != "adopt" {
-		task = ""
-	} else if task == "" {
-		return errors.New("the task id is missing; ask the agent's owner for it")
+	decision := compose.Decision{Action: decisionActions[form.Get("action")], Note: strings.TrimSpace(form.Get("note"))}
+	if decision.Action == v1alpha1.ResolutionAdopt {
+		if decision.TaskID = strings.TrimSpace(form.Get("task")); decision.TaskID == "" {
+			return errors.New("the task id is missing; ask the agent's owner for it")
+		}
 	}
-	return resolve(ctx, v.client, d, action, task)
+	return resolve(ctx, v.client, d, decision)
 }
 
-func resolve(ctx context.Context, c client.Client, d *v1alpha1.Delegation, action, task string) error {
-	author, err := compose.FindAuthor(ctx, c)
+func resolve(ctx context.Context, c client.Client, d *v1alpha1.Delegation, decision compose.Decision) (err error) {
+	if decision.Author, err = compose.FindAuthor(ctx, c); err != nil {
+		return err
+	}
+	patch, err := decision.Apply(d)
 	if err != nil {
 		return err
 	}
-	return c.Patch(ctx, d, compose.Resolve(d, action, task, author))
+	return c.Patch(ctx, d, patch)
 }

@@ -104,6 +104,7 @@ func textMessage(text string) v1alpha1.MessageTemplate {
 func describeLatest(d *v1alpha1.Delegation) string {
 	words := cmp.Or(d.Status.Question, d.Status.Result.Preview, d.Status.StateMessage)
 	switch isCompleted := d.Status.Phase == v1alpha1.PhaseCompleted; {
+	case state.IsMarkedDone(d):
 	case words != "" && !state.NeedsCorrection(d) && !record.IsRetryPending(d):
 		return "“" + previewWords(words) + "”"
 	case isCompleted && d.Status.HasExpired():
@@ -281,7 +282,8 @@ func listTurns(d *v1alpha1.Delegation, isWaiting bool) []turn {
 		turns = append(turns, t)
 	}
 	to := d.Spec.Continues
-	if d.Status.StartTime != nil && !state.IsAsking(d) && (to == nil || len(d.Status.Artifacts) > 0) {
+	hasOutcome := d.Status.StartTime != nil && !state.IsAsking(d) || state.IsMarkedDone(d)
+	if hasOutcome && (to == nil || len(d.Status.Artifacts) > 0) {
 		since := cmp.Or(d.Status.CompletionTime, d.Status.StartTime)
 		turns = append(turns,
 			turn{Delegation: d, Time: *since, Source: finalResults, Preview: d.Status.StateMessage, order: last})
