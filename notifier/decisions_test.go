@@ -97,7 +97,7 @@ question 1: "Pin?"`)
 	agent.Set(harness.Switches{NoList: true, DropResponses: true})
 	s.Create(s.Script("last", "now").Build())
 	s.AwaitPhase("last", v1alpha1.PhaseUnknown)
-	patchAs("finn", "last", `{"spec":{"resolution":{"action":"Abandon","author":"finn"}}}`)
+	patchAs("finn", "last", `{"spec":{"resolution":{"action":"Abandon","attempt":1,"author":"finn"}}}`)
 	expect("last: a person has resolved the message to agent AGENT (Abandon)\nby \"finn\" at TIME\nattempt: 1")
 }
 

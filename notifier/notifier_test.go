@@ -337,7 +337,7 @@ func TestEachStallAndFailureIsSentOnce(t *testing.T) {
 	setStatus(t, s, "suspended", reporting(v1alpha1.PhasePending, v1alpha1.ReasonSuspended))
 	for name, status := range map[string]v1alpha1.DelegationStatus{
 		"completed":   reporting(v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
-		"abandoned":   reporting(v1alpha1.PhaseUnknown, v1alpha1.ReasonAbandoned),
+		"abandoned":   reporting(v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned),
 		"canceled":    reporting(v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceled),
 		"overdue":     reporting(v1alpha1.PhaseCanceled, v1alpha1.ReasonDeadlineExceeded),
 		"rejected":    reporting(v1alpha1.PhaseRejected, v1alpha1.ReasonRejected),

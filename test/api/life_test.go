@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -18,7 +19,6 @@ import (
 func TestDelegationLifecycleSchema(t *testing.T) {
 	spec := func(field string, value any) *unstructured.Unstructured { return delegation(set(value, "spec", field)) }
 	name := part("name", "reconcile-2026-09")
-	resolution := func(pairs ...any) *unstructured.Unstructured { return spec("resolution", part(pairs...)) }
 	run(t, []row{
 		{name: "continues", manifest: spec("continues", question("a"))},
 		{name: "empty author", manifest: spec("author", ""), field: "spec.author"},
@@ -40,7 +40,6 @@ func TestDelegationLifecycleSchema(t *testing.T) {
 		{name: "attempted false without a messageId", manifest: spec("attempted", false)},
 		{name: "ttlSecondsAfterFinished above 32 bits", manifest: spec("ttlSecondsAfterFinished", int64(3_000_000_000)), field: "spec.ttlSecondsAfterFinished"},
 		{name: "output in the status", manifest: spec("output", part("store", "Status")), field: "spec.output.store"},
-		{name: "Adopt of the longest id that the operator keeps", manifest: resolution("action", "Adopt", "taskId", strings.Repeat("t", 1024))},
 		{name: "suspend", manifest: spec("suspend", true)},
 		{name: "suspend as a string", manifest: spec("suspend", "yes"), field: "spec.suspend"},
 		{name: "cancel", manifest: spec("cancel", true)},
@@ -59,13 +58,6 @@ func TestDelegationLifecycleSchema(t *testing.T) {
 		{name: "unknown onUnknown", manifest: spec("onUnknown", "Retry"), field: "spec.onUnknown"},
 		{name: "output", manifest: spec("output", part("store", "None"))},
 		{name: "unknown output", manifest: spec("output", part("store", "Disk")), field: "spec.output.store"},
-		{name: "Adopt", manifest: resolution("action", "Adopt", "taskId", "t-5a")},
-		{name: "Adopt without a task", manifest: resolution("action", "Adopt"), field: "spec.resolution"},
-		{name: "Resend", manifest: resolution("action", "Resend")},
-		{name: "Resend with a task", manifest: resolution("action", "Resend", "taskId", "t-5a"), field: "spec.resolution"},
-		{name: "Abandon", manifest: resolution("action", "Abandon")},
-		{name: "a resolution without an action", manifest: resolution(), field: "spec.resolution.action"},
-		{name: "unknown resolution", manifest: resolution("action", "Ignore"), field: "spec.resolution.action"},
 	})
 }
 
@@ -163,61 +155,42 @@ func TestRemoteAgentContract(t *testing.T) {
 	})
 }
 
-// A resolution can change until the operator carries it out, and again after a resend that didn't deliver or a retry.
-func TestResolutionUpdates(t *testing.T) {
-	adopt := part("action", "Adopt", "taskId", "t-5a")
+func TestResolutionSchema(t *testing.T) {
+	resolution := func(action string, pairs ...any) *unstructured.Unstructured {
+		return delegation(set(part(pairs...), "spec", "resolution"), set(action, "spec", "resolution", "action"))
+	}
+	const first = int64(1)
+	run(t, []row{
+		{name: "Adopt", manifest: resolution("Adopt", "attempt", first, "taskId", "t-5a")},
+		{name: "Adopt of the longest id that the operator keeps", manifest: resolution("Adopt", "attempt", first, "taskId", strings.Repeat("t", 1024))},
+		{name: "Adopt without a task", manifest: resolution("Adopt", "attempt", first), field: "spec.resolution.taskId"},
+		{name: "Adopt without an attempt", manifest: resolution("Adopt", "taskId", "t-5a"), field: "spec.resolution.attempt"},
+		{name: "Resend", manifest: resolution("Resend", "attempt", first)},
+		{name: "Resend with a task", manifest: resolution("Resend", "attempt", first, "taskId", "t-5a"), field: "spec.resolution.taskId"},
+		{name: "Resend without an attempt", manifest: resolution("Resend"), field: "spec.resolution.attempt"},
+		{name: "Done with a task and a note", manifest: resolution("Done", "attempt", first, "taskId", "t-5a", "note", "the bank shows it")},
+		{name: "Done with a task that was found without an attempt", manifest: resolution("Done", "taskId", "t-5a")},
+		{name: "Done with a note that is too long", manifest: resolution("Done", "attempt", first, "note", strings.Repeat("n", 1025)), field: "spec.resolution.note"},
+		{name: "Abandon", manifest: resolution("Abandon", "attempt", first)},
+		{name: "Abandon without an attempt or a task", manifest: resolution("Abandon"), field: "spec.resolution.attempt"},
+		{name: "no action", manifest: delegation(set(part("attempt", first), "spec", "resolution")), field: "spec.resolution.action"},
+		{name: "unknown action", manifest: resolution("Ignore", "attempt", first), field: "spec.resolution.action"},
+	})
+}
+
+// A person who has adopted a task can still end the Delegation.
+func TestResolutionCanChangeAfterItWasCarriedOut(t *testing.T) {
 	s := cluster.Space(t)
-	for _, c := range []struct {
-		name    string
-		carried v1alpha1.ResolutionAction // "" while it was not carried out
-		phase   v1alpha1.Phase
-		update  change
-		field   string
-	}{
-		{name: "changed before it is carried out", phase: v1alpha1.PhaseUnknown, update: set(part("action", "Abandon"), "spec", "resolution")},
-		{name: "removed before it is carried out", phase: v1alpha1.PhaseUnknown, update: unset("spec", "resolution")},
-		{name: "changed after Adopt", carried: v1alpha1.ResolutionAdopt, phase: v1alpha1.PhaseWorking,
-			update: set(part("action", "Resend"), "spec", "resolution"), field: "spec.resolution"},
-		{name: "removed after Adopt", carried: v1alpha1.ResolutionAdopt, phase: v1alpha1.PhaseWorking, update: unset("spec", "resolution"), field: "spec.resolution"},
-		{name: "changed after Abandon", carried: v1alpha1.ResolutionAbandon, phase: v1alpha1.PhaseUnknown,
-			update: set(part("action", "Resend"), "spec", "resolution"), field: "spec.resolution"},
-		{name: "changed during the resend", carried: v1alpha1.ResolutionResend, phase: v1alpha1.PhaseSending,
-			update: set(part("action", "Abandon"), "spec", "resolution"), field: "spec.resolution"},
-		{name: "changed after a resend that ended Unknown", carried: v1alpha1.ResolutionResend, phase: v1alpha1.PhaseUnknown,
-			update: set(part("action", "Abandon"), "spec", "resolution")},
-		{name: "changed after a resend to a wrong endpoint", carried: v1alpha1.ResolutionResend, phase: v1alpha1.PhasePending,
-			update: set(part("action", "Resend", "attempt", int64(2)), "spec", "resolution")},
-		{name: "changed when a retry of the adopted task is Unknown", carried: v1alpha1.ResolutionAdopt, phase: v1alpha1.PhaseUnknown,
-			update: set(part("action", "Resend", "attempt", int64(2)), "spec", "resolution")},
-		{name: "changed when a retry of the adopted task is Pending", carried: v1alpha1.ResolutionAdopt, phase: v1alpha1.PhasePending,
-			update: set(part("action", "Resend", "attempt", int64(2)), "spec", "resolution")},
-		{name: "changed after the adopted task has failed", carried: v1alpha1.ResolutionAdopt, phase: v1alpha1.PhaseFailed,
-			update: set(part("action", "Resend"), "spec", "resolution"), field: "spec.resolution"},
-		{name: "label changed after Adopt", carried: v1alpha1.ResolutionAdopt, phase: v1alpha1.PhaseWorking, update: set("b", "metadata", "labels", "a")},
-	} {
-		t.Run(caseName(c.name, c.field), func(t *testing.T) {
-			d := delegation(set(adopt, "spec", "resolution"))
-			d.SetNamespace(s.Namespace)
-			if err := s.Client.Create(t.Context(), d); err != nil {
-				t.Fatal(err)
-			}
-			set(string(c.phase), "status", "phase")(d)
-			if c.carried != "" {
-				record := part("action", string(c.carried), "time", "2026-10-01T00:00:00Z", "attempt", int64(1))
-				if c.carried == v1alpha1.ResolutionAdopt {
-					record["taskId"] = "t-5a"
-				}
-				set(record, "status", "delivery", "resolution")(d)
-			}
-			if err := s.Client.Status().Update(t.Context(), d); err != nil {
-				t.Fatal(err)
-			}
-			c.update(d)
-			if err := s.Client.Update(t.Context(), d); c.field != "" {
-				requireRefused(t, err, c.field)
-			} else if err != nil {
-				t.Errorf("refused: %v", err)
-			}
-		})
+	d := s.Delegation("d").Build()
+	d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, Attempt: 1, TaskID: "t-5a"}
+	s.Create(d)
+	d.Status.Phase = v1alpha1.PhaseWorking
+	d.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAdopt, Attempt: 1, TaskID: "t-5a", Time: metav1.Now()}
+	if err := s.Client.Status().Update(t.Context(), d); err != nil {
+		t.Fatal(err)
+	}
+	d.Spec.Resolution.Action = v1alpha1.ResolutionDone
+	if err := s.Client.Update(t.Context(), d); err != nil {
+		t.Errorf("refused: %v", err)
 	}
 }

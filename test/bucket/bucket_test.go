@@ -173,7 +173,7 @@ func testConfidentialResults(t *testing.T, s3 *s3Server) {
 	l.Create(l.Reply("go-on", "asks-without-words", "Go on.").Build())
 	l.AwaitPhase("go-on", v1alpha1.PhaseCompleted)
 	for _, read := range histories {
-		for _, version := range read(func(d *v1alpha1.Delegation) bool { return d.Status.IsFinished() }) {
+		for _, version := range read(func(d *v1alpha1.Delegation) bool { return d.Status.Phase.Finished() }) {
 			text, err := json.Marshal(version)
 			check(t, err)
 			seen += string(text) + "\n"
@@ -295,7 +295,7 @@ func testCrashes(t *testing.T, s3 *s3Server) {
 				harness.AwaitClosed(t, reached, "the upload reaches the relay")
 				manager.Kill()
 				close(killed)
-				if d := l.Get("report"); d.Status.IsFinished() || len(d.Status.Artifacts) > 0 {
+				if d := l.Get("report"); d.Status.Phase.Finished() || len(d.Status.Artifacts) > 0 {
 					t.Errorf("the status was written before the uploads ended: %s", harness.Describe(d))
 				}
 

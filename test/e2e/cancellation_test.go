@@ -22,14 +22,16 @@ func TestTaskIsPolledWhileCancelFails(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("d").MessageID("m-1").Build())
 	s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
-	s.Kubectl("patch", "delegation", "d", "--type=merge", "--patch", `{"spec":{"cancel":true}}`)
-	asking := s.Await("d", "to ask while it is canceled", func(d *v1alpha1.Delegation) bool {
+	readVersions := s.WatchVersions("d")
+	s.Patch("d", `{"spec":{"cancel":true}}`)
+	versions := readVersions(func(d *v1alpha1.Delegation) bool {
 		return d.Status.Phase == v1alpha1.PhaseInputRequired && d.Status.Reason() == v1alpha1.ReasonCancelRefused
 	})
+	asking := versions[len(versions)-1]
 	if message := harness.Ready(asking).Message; strings.Contains(message, "To reply") {
 		t.Errorf("a canceled job asks for a reply: %s", message)
 	}
-	s.Create(s.Reply("a", "d", "approve").MessageID("m-2").Build())
+	s.Create(s.ReplyTo("a", "d", asking.Status.Questions[0].Digest, "approve").MessageID("m-2").Build())
 	s.AwaitReason("a", v1alpha1.ReasonQuestionClosed, "canceled")
 	agent.Require("m-2", 0, 0)
 }
@@ -186,12 +188,10 @@ func TestDeletionOfAFinishedDelegation(t *testing.T) {
 // A message that certainly didn't arrive doesn't delay the deletion.
 func TestDeletionOfWhatDidNotArrive(t *testing.T) {
 	t.Parallel()
-	s := cluster.Space(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent("").Endpoint("http://" + harness.FreeAddress(t) + "/a2a").Build())
-	s.AwaitManagerStart()
-	s.Create(s.Reconciliation("d").Build())
-	d := s.AwaitReason("d", v1alpha1.ReasonAgentUnreachable, "did not reach")
+	s, _, _ := startScripted(t, harness.Switches{SendStatus: http.StatusTooManyRequests})
+	s.Create(s.Script("d", "").Build())
+	s.AwaitAttempt("d")
+	d := s.AwaitReason("d", v1alpha1.ReasonAgentBusy)
 	s.Delete(d)
 	s.AwaitGone(d)
 }

@@ -193,8 +193,10 @@ func TestAgentThatHoldsItsResponseNeedsNoSetting(t *testing.T) {
 	s.StartManager()
 	done := make(chan struct{})
 	finish := sync.OnceFunc(func() { close(done) })
-	url := startRPCAgent(t, "0.3", func(string, gjson.Result) string {
-		<-done
+	url := startRPCAgent(t, "0.3", func(method string, _ gjson.Result) string {
+		if method == "message/send" {
+			<-done
+		}
 		return completedTask(artifactOf("1", `{"text":"Slow, but done."}`))
 	})
 	t.Cleanup(finish)

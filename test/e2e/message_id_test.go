@@ -50,12 +50,12 @@ func TestTheMessageIDIsStoredBeforeTheFirstByte(t *testing.T) {
 		j, err := readJournal(t.Context(), s, "d")
 		mu.Lock()
 		defer mu.Unlock()
-		if seen = append(seen, fmt.Sprintf("%+v, error %v", j, err)); len(seen) == 1 {
+		if seen = append(seen, fmt.Sprintf("%+v, error %v", j, err)); len(seen) == 2 {
 			first = j
 		}
 	})
 	s.StartManager()
-	// With an explicit endpoint the operator reads no card, so the first request is the message.
+	// With an explicit endpoint the operator reads no card, so the first request is the ping, and the second the message.
 	s.Create(s.RemoteAgent("").Endpoint(relay.URL + "/a2a").Deduplicates().Build())
 	s.AwaitManagerStart()
 	s.Create(s.Reconciliation("d").Build())
@@ -241,7 +241,7 @@ func TestMessageSourceChanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	requireNamed(t, v1alpha1.ConditionStalled, harness.Condition(d, v1alpha1.ConditionStalled).Message,
-		[]string{"kubectl delete delegation -n " + s.Namespace + " d", attempt.Body})
+		[]string{"kubectl delegation resolve -n " + s.Namespace + " d --abandon", attempt.Body})
 	s.Remains("d", shortSettle, "to stay stopped", func(d *v1alpha1.Delegation) bool {
 		return d.Status.Reason() == v1alpha1.ReasonInputChanged
 	})

@@ -35,7 +35,7 @@ func TestRemedies(t *testing.T) {
 		change func(*v1alpha1.DelegationSpec)
 		// spoil stalls the Delegation after its first attempt.
 		spoil func(s *harness.Space)
-		// isRetry says that the command retries the job. Otherwise it deletes the Delegation.
+		// isRetry says that the command retries the job. Otherwise it deletes a finished Delegation, or abandons it.
 		isRetry bool
 	}{
 		{name: "refused", reason: v1alpha1.ReasonRejected, text: "the agent refused", isRetry: true, flags: []string{"--reject-first-with=400:1"}},
@@ -74,6 +74,11 @@ func TestRemedies(t *testing.T) {
 			stopped := s.AwaitReason("d", c.reason, c.text)
 			if harness.Condition(stopped, v1alpha1.ConditionStalled).Status != metav1.ConditionTrue {
 				t.Errorf("unexpected status: %s", harness.Describe(stopped))
+			}
+			if !stopped.Status.Phase.Finished() {
+				s.RunCommand("d", "Abandon")
+				s.AwaitReason("d", v1alpha1.ReasonAbandoned)
+				return
 			}
 			s.RunRemedy("d")
 			if !c.isRetry {
@@ -126,7 +131,7 @@ func TestAdopt(t *testing.T) {
 	s := cluster.Space(t)
 	agent := unknown(t, s)
 	task := agent.Record("m-1").TaskIDs[0]
-	s.RunCommand("d", "Adopt", "TASK", "no-such-task")
+	s.RunCommand("d", "Adopt", "TASK", "no-such-task --wait=false")
 	s.AwaitReason("d", v1alpha1.ReasonOutcomeUnknown, "Decide again")
 	s.RunCommand("d", "Adopt", "TASK", task)
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
@@ -135,9 +140,6 @@ func TestAdopt(t *testing.T) {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	agent.Require("m-1", 1, 1)
-	if _, err := s.TryKubectl("patch", "delegation", "d", "--type=merge", "--patch", `{"spec":{"resolution":{"action":"Resend","taskId":null}}}`); err == nil {
-		t.Error("a resolution that was carried out could be changed")
-	}
 }
 
 // A person resolves Unknown by risking a second task.

@@ -420,6 +420,27 @@ func TestResultsExpire(t *testing.T) {
 	agent.RequireTasks("source", "m")
 }
 
+// A restore may bring a ConfigMap after its Delegation, and brings it without an owner.
+func TestJobWaitsForResultsThatAreRestoredLate(t *testing.T) {
+	t.Parallel()
+	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, harness.Switches{})
+	s.StartManager()
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.Script("source", "size=5000").Build())
+	source := s.AwaitPhase("source", v1alpha1.PhaseCompleted)
+	cm := s.ConfigMap(source.Status.FindArtifact("").ConfigMapRef.Name, nil)
+	if err := s.Client.Get(t.Context(), client.ObjectKeyFromObject(cm), cm); err != nil {
+		t.Fatal(err)
+	}
+	s.Delete(cm)
+	s.Create(s.Script("sink", "").ResultOf("source").Build())
+	s.AwaitReason("sink", v1alpha1.ReasonWaitingForObjects, cm.Name)
+
+	cm.UID, cm.ResourceVersion, cm.OwnerReferences = "", "", nil
+	s.Create(cm)
+	s.AwaitPhase("sink", v1alpha1.PhaseCompleted)
+	s.Kubectl("wait", "configmap/"+cm.Name, "--for=jsonpath={.metadata.ownerReferences[0].uid}="+string(source.UID))
+}
+
 // breakConfigMaps has the API server call a webhook that is down for each new ConfigMap of a namespace.
 func breakConfigMaps(t *testing.T, s *harness.Space) (repair func()) {
 	hook := &admissionv1.ValidatingWebhookConfiguration{ObjectMeta: metav1.ObjectMeta{Name: s.Namespace}, Webhooks: []admissionv1.ValidatingWebhook{{
@@ -469,7 +490,7 @@ func TestResultsWaitForAWebhookThatIsDown(t *testing.T) {
 	forgetful.Forget()
 	s.Patch("forgotten", `{"spec":{"cancel":true}}`) // the task has ended, and the agent would only deny it
 	s.Kubectl("patch", "remoteagent", "forgetful", "--type=merge", "-p", `{"spec":{"authentication":{"bearer":{"secretRef":{"name":"missing","key":"token"}}}}}`)
-	s.AwaitReason("forgotten", v1alpha1.ReasonWaitingForObjects)
+	s.AwaitAgentReason("forgetful", v1alpha1.ConditionReady, v1alpha1.ReasonWaitingForObjects)
 	repair()
 
 	for _, name := range []string{"polled", "forgotten", "asks", "direct"} {

@@ -17,7 +17,8 @@ import (
 func TestRestartDelaysEachWaitingJobByOneLookup(t *testing.T) {
 	t.Parallel()
 	// A lookup that finds nothing reads the list twice, because a list that changes meanwhile loses entries.
-	const listsPerLookup = 2
+	// One more listing after the send looks for a duplicate.
+	const listsPerJob = 2 + 1
 	count := 20
 	if *full {
 		count = 1000
@@ -54,15 +55,16 @@ func TestRestartDelaysEachWaitingJobByOneLookup(t *testing.T) {
 	}
 	after := agent.Ledger()
 	for _, task := range after.Tasks {
-		if n := after.Lookups[task.ContextID] - before.Lookups[task.ContextID]; n != listsPerLookup {
-			t.Errorf("%s caused %d calls of ListTasks after the restart; want %d", task.Job, n, listsPerLookup)
+		if n := after.Lookups[task.ContextID] - before.Lookups[task.ContextID]; n != listsPerJob {
+			t.Errorf("%s caused %d calls of ListTasks after the restart; want %d", task.Job, n, listsPerJob)
 		}
 	}
-	want := map[string]int{"ListTasks": listsPerLookup * count, harness.SendMessage: count}
+	want := map[string]int{"ListTasks": listsPerJob * count, harness.SendMessage: count}
 	for method, calls := range after.Calls {
 		calls -= before.Calls[method]
 		t.Logf("%d jobs caused %d calls of %s after the restart", count, calls, method)
-		if calls != want[method] {
+		isSharedPing := method == harness.Ping && calls <= count // only a job that waits after its lookup needs one
+		if calls != want[method] && !isSharedPing {
 			t.Errorf("want %d calls of %s", want[method], method)
 		}
 	}

@@ -176,10 +176,14 @@ func agentCall(t testing.TB) func(*http.Request) (string, bool) {
 			return "", false // the manager is gone
 		}
 		r.Body = io.NopCloser(bytes.NewReader(body))
-		var call struct{ Method string }
+		var call struct {
+			Method string
+			Params struct{ ID string }
+		}
 		if len(body) > 0 && json.Unmarshal(body, &call) != nil {
 			t.Errorf("not JSON: %.200s", body)
 		}
-		return agentSite(call.Method), call.Method == harness.SendMessage || strings.HasPrefix(call.Method, "Cancel")
+		name := harness.CallName(call.Method, call.Params.ID)
+		return agentSite(name), name == harness.SendMessage || strings.HasPrefix(name, "Cancel")
 	}
 }

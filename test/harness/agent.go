@@ -249,7 +249,7 @@ type RPCResponse struct {
 }
 
 // StartRPCAgent runs an agent whose responses the test writes, and returns the base URL. Calls may be concurrent.
-// The agent doesn't list its tasks.
+// The agent doesn't list its tasks, and the test doesn't see pings.
 func StartRPCAgent(t testing.TB, respond func(RPCCall) RPCResponse) string {
 	t.Helper()
 	return serveHTTP(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -258,8 +258,13 @@ func StartRPCAgent(t testing.TB, respond func(RPCCall) RPCResponse) string {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		response := RPCResponse{Error: map[string]any{"code": -32601, "message": "no such method"}}
-		if call.Method != "ListTasks" {
+		var response RPCResponse
+		switch CallName(call.Method, call.Params.ID) {
+		case "ListTasks":
+			response.Error = rpcError{-32601, "no such method"}
+		case Ping:
+			response.Error = errNoSuchTask
+		default:
 			response = respond(call)
 		}
 		maps.Copy(w.Header(), response.Header)

@@ -315,32 +315,34 @@ func (s *Space) Shell(commands string) string {
 	return string(out)
 }
 
-// RunRemedy runs the last command in a Delegation's Ready condition. replace has pairs of old and new text.
+// wayOut matches the sentences that end the message of a Delegation which needs a person.
+var wayOut = regexp.MustCompile(`\. (If you have checked that the work was done|To give it up): .*`)
+
+// RunRemedy runs the last command in a Delegation's Ready condition, apart from those that give the Delegation up or
+// mark it as done. replace has pairs of old and new text.
 func (s *Space) RunRemedy(name string, replace ...string) {
 	s.t.Helper()
-	s.runFrom(name, ": kubectl ", replace...)
+	s.runFrom(wayOut.ReplaceAllString(Ready(s.Get(name)).Message, ""), ": kubectl ", replace...)
 }
 
-// RunCommand is RunRemedy for the command that sets the given action.
+// RunCommand runs the command of a Delegation's Ready condition for an action: that of a resolution, or Cancel.
 func (s *Space) RunCommand(name, action string, replace ...string) {
 	s.t.Helper()
-	s.runFrom(name, " --"+strings.ToLower(action), replace...)
+	mark := " --" + strings.ToLower(action)
+	if action == "Cancel" {
+		mark = " cancel "
+	}
+	s.runFrom(Ready(s.Get(name)).Message, mark, replace...)
 }
 
-func (s *Space) runFrom(name, mark string, replace ...string) {
+func (s *Space) runFrom(message, mark string, replace ...string) {
 	s.t.Helper()
-	message := Ready(s.Get(name)).Message
 	at := strings.LastIndex(message, mark)
 	if at < 0 {
-		s.t.Fatalf("the condition of %s names no such command (%s): %s", name, mark, message)
+		s.t.Fatalf("the condition names no such command (%s): %s", mark, message)
 	}
-	begin := strings.LastIndex(message[:at+len(mark)], "kubectl ")
-	command := message[begin:]
-	if decision := regexp.MustCompile(`^.*? --(adopt TASK|resend|abandon)`).FindString(command); decision != "" {
-		command = decision
-	}
-	command = strings.NewReplacer(replace...).Replace(command)
-	s.Shell(command)
+	command, _, _ := strings.Cut(message[strings.LastIndex(message[:at+len(mark)], "kubectl "):], ". ")
+	s.Shell(strings.NewReplacer(replace...).Replace(command))
 }
 
 func (s *Space) newKubectl(args ...string) *exec.Cmd {

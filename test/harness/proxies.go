@@ -58,6 +58,17 @@ func newReverseProxy(t testing.TB, target string) *httputil.ReverseProxy {
 // SendMessage is the JSON-RPC method that carries a message.
 const SendMessage = "SendMessage"
 
+// Ping is the name under which the harness counts the GetTask that shows the operator whether an agent is up.
+const Ping = "Ping"
+
+// CallName returns the JSON-RPC method of a call about a task, or Ping.
+func CallName(method, taskID string) string {
+	if taskID == "00000000-0000-0000-0000-000000000000" {
+		return Ping
+	}
+	return method
+}
+
 // Relay is a proxy between a manager and an agent. It counts calls, and can delay messages and lose responses.
 type Relay struct {
 	// URL is the base URL. The card that it serves names the relay.
@@ -92,10 +103,13 @@ func (r *Relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		return // the manager was killed
 	}
 	req.Body = io.NopCloser(bytes.NewReader(body))
-	var call struct{ Method string }
+	var call struct {
+		Method string
+		Params struct{ ID string }
+	}
 	if json.Unmarshal(body, &call) == nil && call.Method != "" {
 		r.mu.Lock()
-		r.calls[call.Method]++
+		r.calls[CallName(call.Method, call.Params.ID)]++
 		r.mu.Unlock()
 	}
 	if call.Method == SendMessage {
@@ -126,7 +140,7 @@ func (r *Relay) forward(w http.ResponseWriter, req *http.Request) {
 	r.proxy.ServeHTTP(w, req)
 }
 
-// Calls returns how often each JSON-RPC method was called.
+// Calls returns the number of calls by CallName.
 func (r *Relay) Calls() map[string]int {
 	r.mu.Lock()
 	defer r.mu.Unlock()

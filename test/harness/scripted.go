@@ -92,7 +92,7 @@ const UnauthenticatedError = `{"code":-31401,"message":"failed to list tasks: un
 type ScriptLedger struct {
 	Tasks   []StartedTask
 	Replies []AcceptedReply
-	// Calls counts the requests by JSON-RPC method, including those that the agent refused.
+	// Calls counts the requests by CallName, including those that the agent refused.
 	Calls map[string]int
 	// Lookups counts the ListTasks requests by contextId.
 	Lookups map[string]int
@@ -265,7 +265,7 @@ func (a *ScriptedAgent) serveRPC(w http.ResponseWriter, r *http.Request) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.ledger.Calls[call.Method]++
+	a.ledger.Calls[CallName(call.Method, string(call.Params.ID))]++
 	isSend := call.Method == "SendMessage"
 	if isSend && a.switches.SendStatus != 0 {
 		w.WriteHeader(a.switches.SendStatus)

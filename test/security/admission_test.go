@@ -168,7 +168,7 @@ func TestOnlyItsAuthorChangesAReply(t *testing.T) {
 		"ben sets onUnknown":               {change(ben, active, `{"onUnknown":"Resend","cancel":true}`), refusal + "onUnknown"},
 		"ben writes equivalent values":     {change(ben, active, `{"deliveryDeadline":"72h0m0s","cancel":false,"onUnknown":null}`), ""},
 		"ben suspends and cancels":         {change(ben, active, `{"suspend":true,"cancel":true}`), ""},
-		"ben resolves":                     {change(ben, active, `{"resolution":{"action":"Resend","author":"ben"}}`), ""},
+		"ben resolves":                     {change(ben, active, `{"resolution":{"action":"Resend","attempt":1,"author":"ben"}}`), ""},
 		"ben resumes an unsigned reply":    {change(ben, unsigned, `{"suspend":false}`), ""},
 		"ben resumes a job":                {change(ben, job, `{"suspend":false}`), ""},
 		"ben sets a job's first messageId": {change(ben, job, `{"messageId":"m-1"}`), refusal + "messageId"},
@@ -261,8 +261,13 @@ func TestManagerWritesOnlyConfigMapsOfDelegations(t *testing.T) {
 	s.AwaitRefusal(manager, s.ConfigMap("new", nil), refusal)
 	system := s.ConfigMap("coredns", nil)
 	system.Namespace = metav1.NamespaceSystem
-	results, settings, restored := owned("d-artifacts"), s.ConfigMap("settings", nil), s.ConfigMap("old-artifacts", nil)
-	s.Create(results, settings, restored)
+	results, settings, foreign := owned("d-artifacts"), s.ConfigMap("settings", nil), s.ConfigMap("build-artifacts", nil)
+	marked := func(cm *corev1.ConfigMap) *corev1.ConfigMap {
+		cm.Annotations = map[string]string{"a2a.delegation.dev/stored-for-version": "1"}
+		return cm
+	}
+	restored := marked(s.ConfigMap("old-artifacts", nil))
+	s.Create(results, settings, foreign, restored)
 	update := func(cm *corev1.ConfigMap) error { return manager.Update(t.Context(), cm.DeepCopy(), client.DryRunAll) }
 	remove := func(cm *corev1.ConfigMap) error { return manager.Delete(t.Context(), cm, client.DryRunAll) }
 
@@ -280,8 +285,11 @@ func TestManagerWritesOnlyConfigMapsOfDelegations(t *testing.T) {
 		"create with a forged owner":    {tryCreate(t, manager, owned("coredns-custom")), refusal},
 		"update another ConfigMap":      {update(settings), refusal},
 		"delete another ConfigMap":      {remove(settings), refusal},
-		"adopt a ConfigMap":             {update(owned(restored.Name)), refusal},
-		"orphan results":                {update(s.ConfigMap(results.Name, nil)), refusal},
+		"adopt another ConfigMap":       {update(marked(owned(foreign.Name))), refusal},
+		"adopt restored results":        {update(owned(restored.Name)), ""},
+		"delete restored results":       {remove(restored), ""},
+		"create without an owner":       {tryCreate(t, manager, marked(s.ConfigMap("new-artifacts", nil))), refusal},
+		"orphan results":                {update(marked(s.ConfigMap(results.Name, nil))), refusal},
 		"a backup tool creates some":    {tryCreate(t, as(t, s, backupTool), s.ConfigMap("new", nil)), ""},
 		"another operator creates some": {tryCreate(t, as(t, s, other), s.ConfigMap("new", nil)), ""},
 	})

@@ -68,7 +68,7 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 	}
 	retried := s.Reconciliation("retried").With(retriedByAnna).Build()
 	resolved := s.Reconciliation("resolved").With(func(spec *v1alpha1.DelegationSpec) {
-		spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAbandon, Author: "anna"}
+		spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAbandon, Attempt: 1, Author: "anna"}
 	}).Build()
 	anna := as(t, s, "anna")
 	for _, o := range []client.Object{stored, retried, resolved, signed, unsigned} {
@@ -103,8 +103,8 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 		{"change the time of a schedule by anna", patch(signed, `{"schedule":"* * * * *"}`), "anna"},
 		{"add a time zone to a schedule by anna", patch(signed, `{"timeZone":"Asia/Tokyo"}`), "anna"},
 		{"change the time of a schedule without an author", patch(unsigned, `{"schedule":"* * * * *"}`), "all"},
-		{"resolve without an author", patch(stored, `{"resolution":{"action":"Abandon"}}`), "all"},
-		{"resolve by ben", patch(stored, `{"resolution":{"action":"Abandon","author":"ben"}}`), "ben"},
+		{"resolve without an author", patch(stored, `{"resolution":{"action":"Abandon","attempt":1}}`), "all"},
+		{"resolve by ben", patch(stored, `{"resolution":{"action":"Abandon","attempt":1,"author":"ben"}}`), "ben"},
 		{"cancel work with a resolution by anna", patch(resolved, `{"cancel":true}`), "all"},
 		{"change the action of a resolution by anna", patch(resolved, `{"resolution":{"action":"Resend"}}`), "anna"},
 		{"change the text in a template by anna", patch(signed, `{"template":{"spec":{"message":{"parts":[{"text":"Pay"}]}}}}`), "anna"},

@@ -147,7 +147,7 @@ func TestPermissionsOfUserRoles(t *testing.T) {
 			return compose.Create(t.Context(), client.NewDryRunClient(c), s.ReplyTo("answer", "asks", harness.AnyDigest, "approve").Build())
 		}, "anna arno"},
 		{"resend a reply", sends(func(d *v1alpha1.Delegation) {
-			d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
+			d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 1}
 		}), "arno"},
 		{"set onUnknown Resend on a reply", sends(func(d *v1alpha1.Delegation) { d.Spec.OnUnknown = v1alpha1.UnknownResend }), "arno"},
 		{"resume a suspended reply", sends(func(d *v1alpha1.Delegation) { d.Spec.Suspend = false }), "arno"},

@@ -57,6 +57,8 @@ type traits struct {
 	cantCancel bool
 	// reportsLostAsInternal makes the agent respond with an internal error instead of "task not found".
 	reportsLostAsInternal bool
+	// failsPolls makes the agent respond to each GetTask with an internal error.
+	failsPolls bool
 	// hasSessions makes a task visible only to requests with the session header that created it.
 	hasSessions bool
 	limits      v1alpha1.Delivery
@@ -346,7 +348,7 @@ func (a *agent) handle(c call) (result any, code int) {
 		return map[string]any{"task": a.startTask(c, visible).encode()}, 0
 	case !slices.Contains([]string{"SendMessage", "GetTask", "CancelTask"}, c.method):
 		return nil, codeMethodNotFound
-	case index < 0 && a.reportsLostAsInternal:
+	case index < 0 && a.reportsLostAsInternal, c.method == "GetTask" && a.failsPolls:
 		return nil, codeInternal
 	case index < 0:
 		return nil, codeTaskNotFound

@@ -28,3 +28,27 @@ func TestRandomSchedulesFindEachDefect(t *testing.T) {
 		t.Run(d.Name, func(t *testing.T) { binary.RequireFound(t, d, "-test.run=TestRandomSchedules$", "-schedules=1000") })
 	}
 }
+
+// removedRules take out the rules by which every job ends. The table tests of internal/outbox need the other ones.
+var removedRules = []defects.Defect{
+	{Name: "a person can end every job", File: "../../internal/outbox/resolution.go", Function: "findResolution", Statement: "if dec.own.Delivery != record.Unknown { return nil }"},
+	{Name: "a cancel ends a job that asks", File: "../../internal/outbox/cancel.go", Function: "endCanceledQuestion", Statement: "return nil"},
+	{Name: "an open question blocks its context", File: "../../internal/record/record.go", Function: "HasLeftQuestionOpen", Statement: "return false"},
+	{Name: "a timeout is a failure", File: "../../internal/outbox/task.go", Function: "describeEnd", Statement: "if dec.isOverdue() { return describeState(s) }"},
+	{Name: "an end that was seen is recorded", File: "../../internal/outbox/store.go", Function: "reportUnstoredTask", Statement: "s.report(dec.explainUnstored(r)); return dec.updateStatus(s, ifUnchanged)"},
+	{Name: "an excluded namespace holds no place", File: "../../controllers/delegation_places.go", Function: "observeExclusion", Statement: "return nil"},
+	{Name: "suspension holds every attempt", File: "../../internal/outbox/send.go", Function: "checkSuspension", Statement: "if dec.attempt != nil { return nil }"},
+	{Name: "a stop pauses other jobs", File: "../../internal/outbox/place.go", Function: "pauseAfterStop", Statement: "return nil"},
+	{Name: "a job goes to an agent that has responded", File: "../../internal/outbox/ping.go", Function: "requireRecentResponse", Statement: "return nil"},
+	{Name: "a listing looks for a duplicate", File: "../../internal/agent/lookup.go", Function: "ListTasksOf", Statement: "return nil"},
+	{Name: "an invalid reply is rejected", File: "../../internal/outbox/reply.go", Function: "isRefusedWhileBusy", Statement: "return true"},
+	{Name: "a retry keeps its position", File: "../../internal/outbox/context.go", Function: "isAsReady", Statement: "if other.Status.Delivery.WaitsFor == v1alpha1.WaitsForRetry { return false }"},
+	{Name: "names order a context", File: "../../internal/record/summary.go", Function: "IsOlderThan", Statement: "if s.Created.Equal(other.Created) { return s.UID < other.UID }"},
+}
+
+func TestScenariosNeedEachRule(t *testing.T) {
+	binary := defects.Build(t, removedRules)
+	for _, d := range removedRules {
+		t.Run(d.Name, func(t *testing.T) { binary.RequireFound(t, d, "-test.run=TestScenarios$", "-test.failfast") })
+	}
+}

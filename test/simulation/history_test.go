@@ -168,7 +168,7 @@ func (j *job) at(at time.Time) *v1alpha1.Delegation {
 
 // unfinishedAt is at for a Delegation that hadn't finished at that time.
 func (j *job) unfinishedAt(at time.Time) *v1alpha1.Delegation {
-	if d := j.at(at); d != nil && !d.Status.IsFinished() {
+	if d := j.at(at); d != nil && !d.Status.Phase.Finished() {
 		return d
 	}
 	return nil
@@ -229,7 +229,7 @@ func isStopped(d *v1alpha1.Delegation) bool { return d.Spec.Cancel || d.Deletion
 
 // hasEnded reports whether a Delegation is finished, and has nothing left to do about a deletion or a request.
 func hasEnded(d *v1alpha1.Delegation) bool {
-	return d.Status.IsFinished() && d.DeletionTimestamp == nil && d.Status.ObservedGeneration == d.Generation
+	return d.Status.Phase.Finished() && d.DeletionTimestamp == nil && d.Status.ObservedGeneration == d.Generation
 }
 
 // isSuspended reads spec.suspend of an object of any kind.

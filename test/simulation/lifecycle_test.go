@@ -189,7 +189,7 @@ var lifecycleScenarios = map[string]func(*world){
 		time.Sleep(5 * time.Minute)
 		w.run("kubectl delegation resolve -n books pay --abandon")
 		w.mustAwait(books, "pay", v1alpha1.ReasonAbandoned)
-		w.expectMessage(books, "pay", "kubectl delete delegation -n books pay")
+		w.expectMessage(books, "pay", "kubectl delegation retry -n books pay --force")
 		w.run("kubectl delete delegation -n books pay")
 		w.mustAwaitDeletion(books, "pay")
 		a.expectArrivals(1)
@@ -402,6 +402,6 @@ func delayRetryBeyondNotAfter(a *agent, pause, resume func()) {
 	resume()
 	time.Sleep(5 * time.Minute)
 	d := a.w.get(books, "bid")
-	a.w.expect(d.Status.IsFinished() && d.Status.Reason().Class() == v1alpha1.ClassFailed, "after notAfter the job is %s", describe(d))
+	a.w.expect(d.Status.Phase.Finished() && d.Status.Reason().Class() == v1alpha1.ClassFailed, "after notAfter the job is %s", describe(d))
 	a.expectTasks("bid", failed)
 }

@@ -250,9 +250,8 @@ func (w *world) suspendSchedules(isDue bool) (wasRunning bool) {
 	return wasRunning
 }
 
-// advice matches the commands in the message of a condition.
-var advice = regexp.MustCompile(`kubectl (delegation \w+ -n \S+ [\w-]+( TEXT| --adopt TASK| --digest \w+| --[a-z]+)*` +
-	`|patch [^']*'[^']*'|delete delegation -n \S+ [\w-]+)`)
+// advice matches the commands in the message of a condition. Nobody should have to delete a Delegation to end it.
+var advice = regexp.MustCompile(`kubectl (delegation \w+ -n \S+ [\w-]+( TEXT| --adopt TASK| --digest \w+| --[a-z]+)*|patch [^']*'[^']*')`)
 
 // findAdvice returns the commands that a Delegation suggests, if it says that it waits for a person.
 func findAdvice(d *v1alpha1.Delegation) []string {
@@ -263,29 +262,23 @@ func findAdvice(d *v1alpha1.Delegation) []string {
 }
 
 // chooseCommand returns the first suggested command that a careful person would run; empty if there is none. Such a
-// person asks the agent's owner before resolving a message, gives it up if an earlier resolution hasn't helped, and
-// deletes only what was never sent.
+// person asks the agent's owner before resolving a message, and gives it up if an earlier resolution hasn't helped.
 func (w *world) chooseCommand(d *v1alpha1.Delegation, isRepeated bool) string {
-	ready := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady)
-	isSourceMissing := d.Status.Reason() == v1alpha1.ReasonObjectNotFound && !strings.Contains(ready.Message, "RemoteAgent")
-	if isSourceMissing && len(findAdvice(d)) == 0 {
-		// The advice is to create the source, which somebody has deleted on purpose.
-		return fmt.Sprintf("kubectl delegation cancel -n %s %s", d.Namespace, d.Name)
-	}
 	var taskID string
+	var isDone bool
 	w.mu.Lock()
 	agents := w.agents
 	w.mu.Unlock()
 	for _, a := range agents {
 		for _, t := range a.listTasks(func(t *task) bool { return t.hasMessage(d.Status.Delivery.MessageID) }) {
-			taskID = t.id
+			taskID, isDone = t.id, d.Spec.Continues != nil || t.stepAt(time.Now()).state == v1alpha1.TaskStateCompleted
 		}
 	}
 	for _, command := range findAdvice(d) {
 		switch {
 		case strings.HasSuffix(command, "--adopt TASK") && (isRepeated || taskID == ""):
 		case strings.HasSuffix(command, "--resend") && (isRepeated || taskID != ""):
-		case strings.HasPrefix(command, "kubectl delete") && d.Spec.Attempted:
+		case strings.HasSuffix(command, "--done") && !isDone:
 		default:
 			return strings.NewReplacer("TASK", taskID, "TEXT", "'"+replyTo(d.Status.Question)+"'").Replace(command)
 		}

@@ -179,9 +179,10 @@ func (t team) submit(s script, options ...option) {
 	t.agent.submit(t.namespace, s, options...)
 }
 
-// mayInterfere perhaps cancels, deletes or suspends a job a little later.
+// mayInterfere perhaps cancels, deletes, abandons or suspends a job a little later.
 func (t team) mayInterfere(name string) {
-	command := pick(t.dice, "kubectl delegation cancel -n %s %s", "kubectl delete delegation -n %s %s", `kubectl patch delegation -n %s %s -p '{"spec":{"suspend":true}}'`)
+	command := pick(t.dice, "kubectl delegation cancel -n %s %s", "kubectl delete delegation -n %s %s", "kubectl delegation resolve -n %s %s --abandon",
+		`kubectl patch delegation -n %s %s -p '{"spec":{"suspend":true}}'`)
 	if delay := t.between(0, pick(t.dice, 3*time.Second, time.Minute)); t.chance(45) {
 		t.w.after(delay, func() { t.w.run(command, t.namespace, name) })
 	}

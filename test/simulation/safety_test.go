@@ -75,7 +75,8 @@ func (h *history) checkNewTask(t *task, earlier []*task) {
 		if other.contextID == t.contextID {
 			h.violate(promiseContext, "task %s begins at %s while %s is open in the same context", t.id, h.when(t.began()), other.id)
 		}
-		if other.stepAt(t.began()) == other.steps[0] && !slices.Contains(running, owner) { // a reply may resume a task beyond the limit
+		isAllowed := gjson.GetBytes(h.findVersion(t.agent.key, t.began()).text, "spec.allowedNamespaces.from").Str == "All"
+		if isAllowed && other.stepAt(t.began()) == other.steps[0] && !slices.Contains(running, owner) { // a reply may resume a task beyond the limit
 			running = append(running, owner)
 		}
 	}
@@ -141,6 +142,7 @@ func (h *history) checkEnd(j *job) {
 	var lie string
 	switch {
 	case !s.Phase.Finished():
+	case s.Delivery.Resolution != nil && s.Delivery.Resolution.Action.Ends() && s.Delivery.Resolution.Attempt == s.Attempts: // a person has ended it
 	case t == nil && (isAccepted || s.Phase == v1alpha1.PhaseCompleted):
 		lie = fmt.Sprintf("it has no task, and the agent has accepted the message: %t", isAccepted)
 	case t == nil:
@@ -189,7 +191,7 @@ func (h *history) checkChange(j *job, old *v1alpha1.Delegation, v *version) {
 		return seconds != nil && end != nil && !v.at.Before(end.Add(time.Duration(*seconds)*time.Second))
 	}
 	isDeletedByManager := v.by.command == "" && old.DeletionTimestamp == nil && (d.DeletionTimestamp != nil || v.event == watch.Deleted)
-	isOldRun := d.Labels[v1alpha1.ScheduleLabel] != "" && old.Status.IsFinished()
+	isOldRun := d.Labels[v1alpha1.ScheduleLabel] != "" && old.Status.Phase.Finished()
 	if isDeletedByManager && !isOldRun && !isOver(d.Spec.TTLSecondsAfterFinished) {
 		h.violate(promiseResults, "%s is deleted at %s, before its time", j, h.when(v.at))
 	}

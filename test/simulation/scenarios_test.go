@@ -21,6 +21,7 @@ import (
 // only for what the oracle can't know.
 func TestScenarios(t *testing.T) {
 	scenarios := maps.Clone(lifecycleScenarios)
+	maps.Copy(scenarios, endingScenarios)
 	maps.Copy(scenarios, faultScenarios)
 	for _, f := range knownFaults {
 		if scenarios[f.scenario] == nil {
