@@ -141,7 +141,7 @@ func (s *sim) checkSend(a *simAttempt) {
 }
 
 // checkOneBody is P4. A messageId may get another body only if no agent has taken the first one, or if its Delegation is gone.
-// Only the journal has the first body, so the promise ends if a person removes that.
+// Only the journal has the first body, so the promise ends if a person removes that, or forces a retry.
 func (s *sim) checkOneBody(a *simAttempt) {
 	for id, f := range s.facts {
 		for _, other := range f.attempts {
@@ -149,7 +149,7 @@ func (s *sim) checkOneBody(a *simAttempt) {
 				continue
 			}
 			isTaken := other.open() || slices.ContainsFunc(f.accepted, func(c *simCopy) bool { return c.message.sentBy == other })
-			if s.server.now(id) != nil && isTaken && !s.plan.agent.liar && !f.hasLostJournal {
+			if s.server.now(id) != nil && isTaken && !s.plan.agent.liar && !f.hasLostJournal && !slices.Contains(f.forced, a.message.id) {
 				s.violate(promiseOneBody, "%s is sent with body %s and was sent with body %s", a.message.id, a.message.body, other.message.body)
 			}
 		}

@@ -115,7 +115,9 @@ func (f *simFacts) findAccepted(messageID string) *simCopy {
 
 // maySendSameMessage reports whether the owner of a Delegation, or a person, accepts a second copy of a message.
 func (s *sim) mayRepeat(id int, messageID string) bool {
-	return s.server.objects[id].last().Spec.OnUnknown == v1alpha1.UnknownResend || slices.Contains(s.facts[id].resent, messageID)
+	f := s.facts[id]
+	return s.server.objects[id].last().Spec.OnUnknown == v1alpha1.UnknownResend ||
+		slices.Contains(f.resent, messageID) || slices.Contains(f.forced, messageID)
 }
 
 // simHooks are where a test breaks the product on purpose. The zero value breaks nothing.

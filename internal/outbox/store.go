@@ -34,7 +34,7 @@ func (dec jobDecision) awaitStore() Step {
 	case update != nil:
 		return dec.reportUnstoredTask(s, update, wait)
 	case dec.Agent.Problem != nil:
-		return dec.reportAgentProblem(wait)
+		return dec.reportAgentProblem(Wait{}) // the next poll may be overdue, and a change of the agent wakes the job
 	case dec.isTaskLost(poll):
 		return dec.endWithoutResults(s)
 	case !dec.Now.Before(dec.NextPoll):

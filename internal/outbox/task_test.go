@@ -146,3 +146,12 @@ func TestCancelsAndPollsOfABoundTask(t *testing.T) {
 		calling("a deletion cancels the task of a retry that a lookup has found", found.deleted(retryDue), wire.CancelTask),
 	)
 }
+
+func TestUnstoredResultsWaitForAnUnusableAgentWithoutATimer(t *testing.T) {
+	w := newWorld().bound(v1alpha1.TaskStateWorking).task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, start)
+	w.Result.StoreError = "the bucket is down"
+	w.advance().restarted().withAgentProblem().at(time.Minute).NextPoll = start
+	if step, _, _ := takeSteps(t, w.state()); step != (Wait{}) {
+		t.Errorf("the next step is %+v; a poll that is overdue would wake the job again and again", step)
+	}
+}
