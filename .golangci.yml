@@ -95,6 +95,7 @@ linters:
           - k8s.io/apimachinery
           - github.com/delegation-dev/delegation-operator/api
           - github.com/delegation-dev/delegation-operator/internal/agent/wire
+          - github.com/delegation-dev/delegation-operator/internal/backoff
           - github.com/delegation-dev/delegation-operator/internal/kube/conditions
           - github.com/delegation-dev/delegation-operator/internal/record
           deny:

@@ -22,7 +22,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
+	"github.com/delegation-dev/delegation-operator/internal/backoff"
+	"github.com/delegation-dev/delegation-operator/internal/fair"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
@@ -39,13 +40,9 @@ const (
 	// conflictRetry is the requeue delay after a write conflict. Normally the watch event of the newer version triggers
 	// a reconcile sooner.
 	conflictRetry = 2 * time.Second
-	// If the outcome of an attempt can't be written, Reconcile tries again after minWriteRetry, and doubles the delay
-	// each time. After maxWriteTries it returns to free the worker, and a later reconcile writes the outcome.
-	minWriteRetry, maxWriteRetry = 200 * time.Millisecond, 5 * time.Second
-	maxWriteTries                = 5
-	// maxWriteBackoff limits the backoff after a failed reconcile. With the default of 1,000 seconds, Delegations would
-	// keep waiting long after an outage has ended.
-	maxWriteBackoff = 30 * time.Second
+	// maxWriteTries is how often Reconcile tries to write the outcome of an attempt. Then it returns to free the worker,
+	// and a later reconcile writes the outcome.
+	maxWriteTries = 5
 	// CallShutdownTimeout is how long a call to an agent may continue after the manager's shutdown has begun.
 	CallShutdownTimeout = 20 * time.Second
 	// WriteShutdownTimeout is how long after the shutdown has begun the outcome of such a call may still be written.
@@ -53,6 +50,9 @@ const (
 	// callGracePeriod is how long a call may continue after its Delegation was deleted or canceled.
 	callGracePeriod = time.Minute
 )
+
+// writeBackoff paces the attempts to write. Its limit is short, so that no Delegation waits long after an outage.
+var writeBackoff = backoff.Policy{Min: 200 * time.Millisecond, Max: 30 * time.Second}
 
 var (
 	errTooManySteps = fmt.Errorf("stopped after %d steps without a Wait: please report this as a bug", maxSteps)
@@ -80,7 +80,7 @@ type DelegationReconciler struct {
 	// Bucket is nil if none is configured.
 	Bucket *results.Bucket
 
-	storeBackoff results.Backoff
+	storeBreaker results.Breaker
 	// reservedContexts maps a contextKey to the *delegationMemory of the Delegation that has reserved that A2A context.
 	// See reserveContext.
 	reservedContexts sync.Map
@@ -122,7 +122,7 @@ func (r *DelegationReconciler) Reconcile(ctx context.Context, req ctrl.Request) 
 	ctx, cancel := extendContext(ctx, WriteShutdownTimeout)
 	defer cancel()
 
-	for tries, pause := 1, minWriteRetry; ; tries, pause = tries+1, min(2*pause, maxWriteRetry) {
+	for tries := 1; ; tries++ {
 		result, err := r.runSteps(ctx, rc)
 		response, isStopping := rc.memory.findUnwrittenResponse(), rc.managerCtx.Err() != nil
 		switch {
@@ -139,7 +139,7 @@ func (r *DelegationReconciler) Reconcile(ctx context.Context, req ctrl.Request) 
 		rc.memory.calls.DropSnapshots()
 		r.Agents.Polls.PollAt(rc.delegation.UID, r.Clock.Now())
 		select {
-		case <-time.After(pause):
+		case <-time.After(writeBackoff.AfterFailures(min(tries, maxWriteTries))):
 		case <-ctx.Done():
 			return ctrl.Result{}, fmt.Errorf("the outcome of an attempt is recovered after the next start: %w", err)
 		}
@@ -158,7 +158,7 @@ func (r *DelegationReconciler) runSteps(ctx context.Context, rc *reconciliation)
 		case outbox.ReadObject:
 			err = r.readWholeDelegation(ctx, rc)
 		case outbox.BuildMessage:
-			if !rc.acquireSlot(slots.ForMessage, r.estimateMessageBytes(rc.delegation)) {
+			if !rc.acquireSlot(fair.ForMessage, r.estimateMessageBytes(rc.delegation)) {
 				return r.requeueForSlot(rc, step.Until), nil
 			}
 			err = r.buildMessage(ctx, rc)
@@ -246,7 +246,7 @@ func (r *DelegationReconciler) finishWithWait(rc *reconciliation, w outbox.Wait)
 
 // acquireSlot reports whether the Delegation has a slot at the agent now. A wait that is over isn't reported any more,
 // because the status write would give up the slot.
-func (rc *reconciliation) acquireSlot(priority slots.Priority, bytes int) bool {
+func (rc *reconciliation) acquireSlot(priority fair.Priority, bytes int) bool {
 	rc.awaitsSlot = !rc.agent.AcquireSlot(priority, bytes)
 	if !rc.awaitsSlot {
 		rc.memory.queuedSince = time.Time{}
@@ -293,13 +293,13 @@ func (r *DelegationReconciler) requeueWithResponse(ctx context.Context, rc *reco
 		loggerFor(ctx, d).Info("the outcome of an attempt can't be written; it is tried again", "error", cause)
 	}
 	r.Agents.Polls.PollAt(d.UID, now)
-	return r.requeueAt(now.Add(min(max(now.Sub(rc.memory.unwrittenSince), time.Second), maxWriteBackoff)))
+	return r.requeueAt(now.Add(max(writeBackoff.AfterWaiting(now.Sub(rc.memory.unwrittenSince)), time.Second)))
 }
 
 // endReconcile releases what the reconcile has reserved, and drops the agent's responses unless one is still unwritten.
 func (r *DelegationReconciler) endReconcile(rc *reconciliation) {
 	if !rc.awaitsSlot {
-		r.Agents.Slots.Release(rc.name.String())
+		r.Agents.ReleaseSlot(rc.name)
 	}
 	r.Agents.EndWrite(rc.name)
 	r.releasePlace(rc)

@@ -15,7 +15,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
+	"github.com/delegation-dev/delegation-operator/internal/fair"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
@@ -27,15 +27,17 @@ import (
 const duplicateSearchTimeout = 5 * time.Second
 
 // choosePriority returns the priority with which a Delegation's call or write is queued. Delivering a message and
-// recording its task are more urgent than polling a task.
-func choosePriority(d *v1alpha1.Delegation, operation wire.Operation) slots.Priority {
+// recording its task are more urgent than polling a task, and a task that waits for a person comes last.
+func choosePriority(d *v1alpha1.Delegation, operation wire.Operation) fair.Priority {
 	switch {
 	case operation == wire.CancelTask:
-		return slots.ForCancel
+		return fair.ForCancel
+	case d.Status.OpenQuestion() != nil:
+		return fair.ForBackground
 	case d.Status.TaskID != "":
-		return slots.ForPoll
+		return fair.ForPoll
 	}
-	return slots.ForMessage
+	return fair.ForMessage
 }
 
 // callWhenAllowed waits for the rate limits, checks that the call is still wanted, and then makes it. If the state is
@@ -93,7 +95,8 @@ func (r *DelegationReconciler) callAgent(rc *reconciliation, c outbox.Call) erro
 // another write, for the journal. The reconcile keeps both permissions if it has to decide again, so that no wait comes
 // between the last decision and the journal write.
 func (r *DelegationReconciler) waitForRateLimits(rc *reconciliation, c outbox.Call) error {
-	if rc.managerCtx.Err() != nil || !rc.hasRateToken && rc.agent.AwaitRate(rc.managerCtx) != nil {
+	priority := choosePriority(rc.delegation, c.Operation)
+	if rc.managerCtx.Err() != nil || !rc.hasRateToken && rc.agent.AwaitRate(rc.managerCtx, priority) != nil {
 		return errShutdown
 	}
 	rc.hasRateToken = true
@@ -101,7 +104,7 @@ func (r *DelegationReconciler) waitForRateLimits(rc *reconciliation, c outbox.Ca
 		r.Agents.EndWrite(rc.name)
 		return nil
 	}
-	err := r.Agents.AwaitWrite(rc.managerCtx, rc.name, slots.ForMessage)
+	err := r.Agents.AwaitWrite(rc.managerCtx, rc.name, priority)
 	if rc.managerCtx.Err() != nil {
 		return errShutdown
 	}
@@ -183,6 +186,7 @@ func (r *DelegationReconciler) sendMessage(
 	case apierrors.IsConflict(err), apierrors.IsNotFound(err):
 		return err
 	case err != nil: // the API server may have written it, but this process sends nothing
+		r.presumeActivity(rc.delegation, c.Timeout)
 		detail := agent.CleanLine(err.Error())
 		result.Exchange = wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeJournalWriteFailed, Detail: detail}
 		cause, isTooLong := apierrors.StatusCause(err, metav1.CauseTypeTooLong)
@@ -195,8 +199,13 @@ func (r *DelegationReconciler) sendMessage(
 		r.logReply(rc, rc.findUnfinishedJob(), "Sent")
 	}
 	traced, end := r.Tracer.Call(ctx, d, wire.SendMessage, c.Attempt.Number)
+	request := rc.message.request
+	if rc.message.bytes > agentpool.FreeMessageBytes { // an agent that hangs must not hold memory that others need
+		traced = agent.WithDisposal(traced, func() { r.Agents.ShrinkSlot(rc.name, 0) })
+		rc.message.request = nil
+	}
 	stopReport := r.reportSlowResponse(ctx, rc)
-	result.Exchange = rc.agent.SendMessage(traced, d, token, rc.message.request)
+	result.Exchange = rc.agent.SendMessage(traced, d, token, request)
 	stopReport()
 	end(result.Exchange)
 	r.verifyResponse(ctx, rc, c, result)

@@ -36,7 +36,7 @@ type builtMessage struct {
 	uid      types.UID
 	envelope record.Envelope
 	body     outbox.Body
-	// request is nil if the message can't be built, and after its slot was released.
+	// request is nil if the message can't be built, and after its memory was released.
 	request *a2a.SendMessageRequest
 	bytes   int
 }
@@ -81,7 +81,7 @@ func (rc *reconciliation) buildBeforeSending(step outbox.Step) outbox.Step {
 
 // releaseSlot releases the slot at the agent. It also drops a large request, whose memory was reserved with the slot.
 func (r *DelegationReconciler) releaseSlot(rc *reconciliation) {
-	r.Agents.Slots.Release(rc.name.String())
+	r.Agents.ReleaseSlot(rc.name)
 	if rc.message != nil && rc.message.bytes > agentpool.FreeMessageBytes {
 		rc.message.request = nil
 	}
@@ -153,7 +153,7 @@ func (r *DelegationReconciler) buildMessage(ctx context.Context, rc *reconciliat
 	default:
 		return err
 	}
-	r.Agents.Slots.Shrink(rc.name.String(), m.bytes)
+	r.Agents.ShrinkSlot(rc.name, m.bytes)
 	rc.message = m
 	return nil
 }

@@ -104,6 +104,15 @@ func (r *DelegationReconciler) observeActivity(d *v1alpha1.Delegation) {
 	r.Agents.Places.Observe(describeJob(d), activity)
 }
 
+// presumeActivity counts a job as active after a write of its journal that may have succeeded. The next version of the
+// job shows whether it has.
+func (r *DelegationReconciler) presumeActivity(d *v1alpha1.Delegation, limit time.Duration) {
+	activity := places.Activity{ResourceVersion: d.ResourceVersion, IsActive: true, IsPresumed: true, For: limit}
+	if d.Spec.Continues == nil {
+		r.Agents.Places.Observe(describeJob(d), activity)
+	}
+}
+
 // reservePlace reserves one of the agent's maxActiveTasks for the job, or queues the job if the agent is at its
 // limit.
 func (r *DelegationReconciler) reservePlace(rc *reconciliation) {

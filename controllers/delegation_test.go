@@ -7,9 +7,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -29,8 +31,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/fair"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
@@ -222,39 +224,63 @@ func TestMessagesWaitForTheirTurn(t *testing.T) {
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			agent, ns := startAgent(t, nil), c.newNamespace()
-			limits := slots.Limits{InFlight: 100, PerSecond: 1}
-			ra := c.newAgent(ns, agent.URL, func(spec *v1alpha1.RemoteAgentSpec) {
-				spec.Delivery.MaxInFlight, spec.Delivery.RequestsPerSecond = int32(limits.InFlight), int32(limits.PerSecond)
+			c.newAgent(ns, agent.URL, func(spec *v1alpha1.RemoteAgentSpec) {
+				spec.Delivery.MaxInFlight, spec.Delivery.RequestsPerSecond = 100, 1
 			})
 			d := newDelegation(ns, "")
 			d.Spec.NotAfter = &metav1.Time{Time: time.Now().Add(s.until)}
 			c.create(d)
-			// takeTurns returns when other calls have all turns within a time.
-			takeTurns := func(within time.Duration) {
-				ctx, cancel := context.WithTimeout(t.Context(), within)
-				t.Cleanup(cancel)
-				errs := make(chan error, 100)
-				for range cap(errs) {
-					go func() { errs <- c.Agents.Slots.AwaitPace(ctx, ra.UID, limits) }()
-				}
-				for range cap(errs) {
-					if <-errs != nil {
-						return
+			other, turns := c.connectOther(ns), make(chan struct{}, 100)
+			for range 5 { // they always wait, so each turn of the message comes after five seconds
+				go func() {
+					for other.AwaitRate(t.Context(), fair.ForMessage) == nil {
+						turns <- struct{}{}
 					}
-				}
+				}()
 			}
-			takeTurns(4500 * time.Millisecond)
-			reads := 0
-			c.beforeRead = func(string) {
-				if reads++; reads == 2 { // the reconcile reads again after its wait
-					takeTurns(s.until) // a lost turn would come again too late
-				}
-			}
+			<-turns
+			<-turns
 			c.reconcile(d)
 			if n, phase := len(agent.received("SendMessage")), c.read(d).Status.Phase; n != s.sent || (phase == v1alpha1.PhaseUndelivered) != (n == 0) {
 				t.Errorf("%d messages were sent, and the phase is %s; want %d", n, phase, s.sent)
 			}
 		})
+	}
+}
+
+// connectOther returns the agent of a namespace as the Delegation "other" sees it.
+func (c *cluster) connectOther(namespace string) *agentpool.Agent {
+	d := newDelegation(namespace, "")
+	d.Name = "other"
+	other, err := c.Agents.Connect(c.Context(), d)
+	if err != nil {
+		c.Fatal(err)
+	}
+	return &other
+}
+
+func TestWrittenMessageHoldsNoMemoryWhileTheAgentHangs(t *testing.T) {
+	c := newCluster(t)
+	ns := c.newNamespace()
+	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		call := readCall(r)
+		if other := c.connectOther(ns); call.Method == "SendMessage" && !other.AcquireSlot(fair.ForMessage, math.MaxInt) {
+			select {
+			case <-c.woken:
+			case <-time.After(10 * time.Second):
+				t.Error("another message gets no memory before the response")
+			}
+		}
+		call.respond(w, `{"task":{"id":"task-1","contextId":"context-1","status":{"state":"TASK_STATE_COMPLETED"}}}`)
+	}))
+	defer agent.Close()
+	c.newAgent(ns, agent.URL, func(*v1alpha1.RemoteAgentSpec) {})
+	d := newDelegation(ns, "")
+	d.Spec.Message.Parts[0].Text = strings.Repeat("x", 2*agentpool.FreeMessageBytes)
+	c.create(d)
+	c.reconcile(d)
+	if phase := c.read(d).Status.Phase; phase != v1alpha1.PhaseCompleted {
+		t.Errorf("the job is %s, want Completed", phase)
 	}
 }
 
@@ -273,16 +299,16 @@ func TestMessageKeepsItsTurnOnceTheWaitIsOver(t *testing.T) {
 	}))
 	defer agent.Close()
 	ns := c.newNamespace()
-	ra := c.newAgent(ns, agent.URL, func(spec *v1alpha1.RemoteAgentSpec) { spec.Delivery.MaxInFlight = 1 })
+	c.newAgent(ns, agent.URL, func(spec *v1alpha1.RemoteAgentSpec) { spec.Delivery.MaxInFlight = 1 })
 	d := newDelegation(ns, "")
 	d.Spec.MessageID = "needs-a-lookup"
 	c.create(d)
-	other := slots.Request{Holder: "other", Agent: ra.UID, Limits: slots.Limits{InFlight: 1, PerSecond: 100}, Wake: func() {}}
-	c.Agents.Slots.Acquire(other)
+	other := c.connectOther(ns)
+	other.AcquireSlot(fair.ForMessage, 0)
 	c.reconcile(d)
-	c.Agents.Slots.Release("other")
+	c.Agents.ReleaseSlot(client.ObjectKey{Namespace: ns, Name: "other"})
 	<-c.woken
-	c.Agents.Slots.Acquire(other) // it waits behind the message
+	other.AcquireSlot(fair.ForMessage, 0) // it waits behind the message
 
 	c.reconcile(d)
 	if status := c.read(d).Status; status.Phase != v1alpha1.PhaseCompleted {
@@ -334,14 +360,14 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 			})
 			d := newDelegation(own, owner)
 			c.create(d)
-			other := slots.Request{Holder: "other", Agent: ra.UID, Limits: slots.Limits{InFlight: 1, PerSecond: 100}}
-			c.Agents.Slots.Acquire(other)
+			other := c.connectOther(owner)
+			other.AcquireSlot(fair.ForMessage, 0)
 			c.reconcile(d)
 			if n := len(agent.received("SendMessage")); n != 0 {
 				t.Fatal("the message was sent without a slot")
 			}
 			s.change(ra, secret)
-			c.Agents.Slots.Release("other")
+			c.Agents.ReleaseSlot(client.ObjectKey{Namespace: owner, Name: "other"})
 			if name := <-c.woken; name != client.ObjectKeyFromObject(d) {
 				t.Fatalf("%s has the free slot", name)
 			}
@@ -353,10 +379,10 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 			if len(calls) != 1 || calls[0].URL != agent.URL+s.path || calls[0].Authorization != s.token {
 				t.Errorf("sent: %+v; want path %q and token %q", calls, s.path, s.token)
 			}
-			if !c.Agents.Slots.Acquire(other) {
+			if !other.AcquireSlot(fair.ForMessage, 0) {
 				t.Error("the slot wasn't returned")
 			}
-			c.Agents.Slots.Release("other")
+			c.Agents.ReleaseSlot(client.ObjectKey{Namespace: owner, Name: "other"})
 		})
 	}
 }

@@ -50,7 +50,7 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	watchSecrets(b, r.Agents, r.mapSource(auth.KindSecret))
 	options := newFairOptions(delegationWorkers, r)
 	options.RateLimiter = workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](
-		5*time.Millisecond, maxWriteBackoff)
+		5*time.Millisecond, writeBackoff.Max)
 	options.LogConstructor = func(req *reconcile.Request) logr.Logger { // with the keys that the audit log has too
 		log := mgr.GetLogger().WithValues("controller", "delegation")
 		if req == nil {
@@ -90,7 +90,7 @@ func (r *DelegationReconciler) estimateReconcileBytes(name types.NamespacedName)
 // releaseWhilePostponed implements budgetedReconciler. It releases the Delegation's slot at the agent, which
 // Delegations of other namespaces may be waiting for.
 func (r *DelegationReconciler) releaseWhilePostponed(name types.NamespacedName) {
-	r.Agents.Slots.Release(name.String())
+	r.Agents.ReleaseSlot(name)
 }
 
 // onDeleteOrCancel enqueues nothing. It interrupts a reconcile that is blocked in a call to the agent, and so can't see

@@ -205,7 +205,7 @@ func (rc *reconciliation) isConfidential() bool {
 }
 
 func (r *DelegationReconciler) resultStore() *results.Store {
-	return &results.Store{Client: r.Client, Live: r.Live, Backoff: &r.storeBackoff, Bucket: r.Bucket}
+	return &results.Store{Client: r.Client, Live: r.Live, Breaker: &r.storeBreaker, Bucket: r.Bucket}
 }
 
 // removeFinalizer performs a Release step, after which the API server deletes the Delegation.

@@ -4,15 +4,13 @@
 package controllers
 
 import (
-	"math"
-
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/controller"
 	"sigs.k8s.io/controller-runtime/pkg/controller/priorityqueue"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
+	"github.com/delegation-dev/delegation-operator/internal/fair"
 )
 
 const (
@@ -32,7 +30,7 @@ const (
 // whose namespace has used up its share, and adds the request again when the namespace has room.
 type fairQueue struct {
 	priorityqueue.PriorityQueue[reconcile.Request]
-	running    *slots.Pool
+	running    fair.Queue[reconcile.Request]
 	workers    int
 	reconciler budgetedReconciler
 }
@@ -50,10 +48,7 @@ func newFairOptions(workers int, reconciler budgetedReconciler) controller.Optio
 	type queue = workqueue.TypedRateLimitingInterface[reconcile.Request]
 	newQueue := func(name string, backoff workqueue.TypedRateLimiter[reconcile.Request]) queue {
 		inner := priorityqueue.New(name, func(o *priorityqueue.Opts[reconcile.Request]) { o.RateLimiter = backoff })
-		return &fairQueue{PriorityQueue: inner, workers: workers, reconciler: reconciler, running: slots.NewPool(slots.Budget{
-			SlotsPerNamespace: workers / workerShares, BytesPerNamespace: maxReconcileBytesPerNamespace,
-			BytesPerAgent: math.MaxInt, Bytes: math.MaxInt,
-		})}
+		return &fairQueue{PriorityQueue: inner, workers: workers, reconciler: reconciler}
 	}
 	return controller.Options{MaxConcurrentReconciles: workers, NewQueue: newQueue}
 }
@@ -73,21 +68,21 @@ func (q *fairQueue) GetWithPriority() (_ reconcile.Request, priority int, isShut
 }
 
 func (q *fairQueue) acquireWorker(req reconcile.Request, priority int) bool {
-	worker := slots.Request{
-		Holder: req.String(), Namespace: req.Namespace, Limits: slots.Limits{InFlight: q.workers},
-		Wake: func() { q.Add(req) },
+	worker := fair.Request[reconcile.Request]{
+		Holder: req, Namespace: req.Namespace, Wake: func() { q.Add(req) },
+		Limits: []fair.Limit{{Scope: req.Namespace, Leases: q.workers / workerShares, Bytes: maxReconcileBytesPerNamespace}},
 	}
 	if priority < 0 { // an object of the initial list, which is less urgent than a new object
-		worker.Priority = slots.ForPoll
+		worker.Priority = fair.ForBackground
 	}
 	if q.reconciler != nil {
-		worker.Bytes = q.reconciler.estimateReconcileBytes(req.NamespacedName)
+		worker.Bytes = min(q.reconciler.estimateReconcileBytes(req.NamespacedName), maxReconcileBytesPerNamespace)
 	}
-	return q.running.Acquire(worker)
+	return q.running.TryAcquire(worker)
 }
 
 // Done releases the request's part of its namespace's share.
 func (q *fairQueue) Done(req reconcile.Request) {
-	q.running.Release(req.String())
+	q.running.Release(req)
 	q.PriorityQueue.Done(req)
 }

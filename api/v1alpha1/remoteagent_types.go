@@ -295,8 +295,8 @@ type Delivery struct {
 	// +kubebuilder:validation:Maximum=1000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	MaxInFlight int32 `json:"maxInFlight,omitempty"`
-	// requestsPerSecond limits the rate of calls. Polls use at most half of it. A message counts as one call together with
-	// the check before it and the search for a duplicate after it.
+	// requestsPerSecond limits the rate of calls. A message counts as one call together with the check before it and the
+	// search for a duplicate after it. If calls have to wait, the polls of tasks that wait for a person go last.
 	// +optional
 	// +kubebuilder:default=50
 	// +kubebuilder:validation:Minimum=1

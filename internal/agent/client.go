@@ -101,13 +101,22 @@ func (c *Client) Close() {
 }
 
 // SendMessage sends an attempt's message (A2A 1.0, section 3.1.1) and asks the agent to respond immediately. No byte is
-// sent after the attempt's deadline, and the call ends then unless its response waits for a Reservation. The request
-// isn't changed. Accepted comes with a Task or a Response.
+// sent after the attempt's deadline, and the call ends then unless its response waits for a Reservation.
+// Accepted comes with a Task or a Response.
 func (c *Client) SendMessage(ctx context.Context, token record.Token, req *a2a.SendMessageRequest) wire.Exchange {
 	if token.Deadline().IsZero() {
 		return notSent(wire.CodeRequestNotBuilt, errors.New("the attempt is not in the journal"))
 	}
 	return c.SendWithoutJournal(ctx, token.Deadline(), req)
+}
+
+type disposalKey struct{}
+
+// WithDisposal returns a context for a large message, which must not stay in memory while the agent takes its time.
+// SendMessage then takes the parts out of the request, and calls onWritten when it has written and dropped them. So it
+// can't repeat the request with renewed credentials. onWritten may be called late, or never.
+func WithDisposal(ctx context.Context, onWritten func()) context.Context {
+	return context.WithValue(ctx, disposalKey{}, onWritten)
 }
 
 // SendWithoutJournal is SendMessage for the test messages of a probe, which belong to no Delegation.
@@ -125,6 +134,9 @@ func (c *Client) SendWithoutJournal(
 		return judgeEncoding(err)
 	}
 	encoded.deadline, encoded.pushToken = deadline, ptr.Deref(config.PushConfig, a2a.PushConfig{}).Token
+	if encoded.onWritten, _ = ctx.Value(disposalKey{}).(func()); encoded.onWritten != nil {
+		req.Message.Parts = nil
+	}
 	ex := c.send(ctx, encoded, func(result gjson.Result) wire.Exchange {
 		return decodeSendResult(result, req.Message.ID, string(req.Message.TaskID))
 	})
@@ -252,7 +264,7 @@ func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (ex 
 
 	resp := c.exchange(ctx, req, memory)
 	result, ex := judge(req, resp, c.config.Now())
-	if c.renewCredentials(ex, resp.credentials) {
+	if c.renewCredentials(ex, resp.credentials) && req.onWritten == nil {
 		resp = c.exchange(ctx, req, memory)
 		result, ex = judge(req, resp, c.config.Now())
 	}

@@ -48,6 +48,8 @@ type request struct {
 	deadline time.Time
 	// pushToken is the token for push notifications that a message offers; empty for none.
 	pushToken string
+	// onWritten is that of WithDisposal; nil for a request that is kept until its response.
+	onWritten func()
 	// stream receives the events of a subscription; nil for other calls.
 	stream *stream
 }

@@ -116,10 +116,14 @@ func (c *Client) renewCredentials(ex wire.Exchange, rejected http.Header) bool {
 // exchangeHTTP makes an HTTP exchange. Redirects are not followed.
 func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Header, memory *callMemory) response {
 	var connection atomic.Pointer[net.Conn]
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GotConn: func(info httptrace.GotConnInfo) { connection.Store(&info.Conn) },
-	})
-	r, err := http.NewRequestWithContext(ctx, req.method, req.url.String(), bytes.NewReader(req.body))
+	trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) { connection.Store(&info.Conn) }}
+	body := bytes.NewReader(req.body)
+	if req.onWritten != nil {
+		req.body = nil
+		trace.WroteRequest = func(httptrace.WroteRequestInfo) { body.Reset(nil); req.onWritten() }
+	}
+	ctx = httptrace.WithClientTrace(ctx, trace)
+	r, err := http.NewRequestWithContext(ctx, req.method, req.url.String(), body)
 	if err != nil {
 		return response{err: err, code: wire.CodeRequestNotBuilt}
 	}

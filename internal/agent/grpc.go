@@ -92,6 +92,10 @@ func sendAndReceive(call grpc.ClientStream, req *request) error {
 	if err := call.SendMsg(req.message); err != nil {
 		return err
 	}
+	if req.onWritten != nil {
+		req.body, req.message = nil, nil
+		req.onWritten()
+	}
 	if req.stream != nil {
 		return req.stream.receiveGRPC(call)
 	}

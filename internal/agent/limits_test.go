@@ -169,8 +169,8 @@ func TestLargeResponsesNeedAReservation(t *testing.T) {
 	for _, r := range []*Reservation{read("long", "d", "own"), reading, third} {
 		r.Release()
 	}
-	if len(m.gates) != 1 || len(m.gates[allOwners].holders) != 0 {
-		t.Errorf("%v are left", m.gates)
+	if leases, waiting := m.queue.Count(nil); leases+waiting > 0 {
+		t.Errorf("%d reservations are left, and %d wait", leases, waiting)
 	}
 }
 

@@ -7,10 +7,11 @@ import (
 	"context"
 	"io"
 	"math"
-	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/delegation-dev/delegation-operator/internal/fair"
 )
 
 // A response of up to 256 KiB and 1,000 JSON values is read freely. A larger one needs a Reservation, and is cut off
@@ -28,76 +29,30 @@ const (
 
 // ResponseMemory admits three large responses at a time: at most one for each holder, and one from each source. Its
 // zero value is ready for use.
-type ResponseMemory struct {
-	mu sync.Mutex
-	// gates has an entry for each owner that holds a reservation or waits for one.
-	gates map[owner]*gate
-}
+type ResponseMemory struct{ queue fair.Queue[*Reservation] }
 
-// owner identifies a gate. A holder and a source have separate gates, even if they have the same name. Every
-// Reservation enters its holder's gate before its source's gate, so reservations can't deadlock.
-type owner struct{ role, name string }
-
-// allOwners identifies the gate that every reservation passes last.
-var allOwners = owner{}
-
-// gate admits as many holders as its channel has room for, in the order of their arrival.
-type gate struct {
-	holders chan struct{}
-	users   int
-}
+// source is the scope of a source, which may have the same name as a holder.
+type source string
 
 // NewReservation returns a Reservation that takes nothing until a large response arrives. The holder is who keeps the
-// response in memory, and the source is who sends it. The Reservation counts against the holder until it is released.
-// It counts against the source only during a call, so that a slow holder doesn't block the source for other holders.
-func (m *ResponseMemory) NewReservation(holder, source string) *Reservation {
-	return &Reservation{memory: m, holder: owner{"holder", holder}, source: owner{"source", source}}
-}
-
-// enter waits until the owner's gate admits the caller.
-func (m *ResponseMemory) enter(ctx context.Context, o owner) error {
-	g := m.countUser(o, 1)
-	select {
-	case g.holders <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		m.countUser(o, -1)
-		return context.Cause(ctx)
-	}
-}
-
-func (m *ResponseMemory) leave(o owner) {
-	<-m.countUser(o, 0).holders
-	m.countUser(o, -1)
-}
-
-// countUser returns the owner's gate, which exists as long as it has users.
-func (m *ResponseMemory) countUser(o owner, change int) *gate {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.gates == nil {
-		m.gates = map[owner]*gate{allOwners: {holders: make(chan struct{}, maxReservations), users: 1}}
-	}
-	g := m.gates[o]
-	if g == nil {
-		g = &gate{holders: make(chan struct{}, 1)}
-		m.gates[o] = g
-	}
-	if g.users += change; g.users == 0 {
-		delete(m.gates, o)
-	}
-	return g
+// response in memory, and from is who sends it. The Reservation counts against the holder until it is released. It
+// counts against the source only during a call, so that a slow holder doesn't block the source for other holders.
+func (m *ResponseMemory) NewReservation(holder, from string) *Reservation {
+	r := &Reservation{queue: &m.queue}
+	r.request = fair.Request[*Reservation]{Holder: r, Namespace: holder, Limits: []fair.Limit{
+		{Scope: source(from), Leases: 1}, {Scope: holder, Leases: 1}, {Leases: maxReservations},
+	}}
+	return r
 }
 
 // Reservation is the memory for the large responses of one caller. It outlasts the call that took it, because the
 // caller holds the decoded response until it is stored.
 type Reservation struct {
-	memory         *ResponseMemory
-	holder, source owner
+	queue   *fair.Queue[*Reservation]
+	request fair.Request[*Reservation]
 
-	mu sync.Mutex
-	// entered are the owners whose gates have admitted the caller.
-	entered []owner
+	mu      sync.Mutex
+	isTaken bool
 }
 
 type reservationKey struct{}
@@ -109,40 +64,35 @@ func WithReservation(ctx context.Context, r *Reservation) context.Context {
 }
 
 // take waits for the memory, unless the caller has it already.
-func (r *Reservation) take(ctx context.Context) error {
+func (r *Reservation) take(ctx context.Context) (err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if ctx.Err() != nil { // the reader of a connection may outlive its call
 		return context.Cause(ctx)
 	}
-	if slices.Contains(r.entered, allOwners) {
-		return nil
+	if !r.isTaken {
+		err = r.queue.Acquire(ctx, r.request)
 	}
-	for _, o := range []owner{r.holder, r.source, allOwners} {
-		if slices.Contains(r.entered, o) {
-			continue
-		}
-		if err := r.memory.enter(ctx, o); err != nil {
-			return err
-		}
-		r.entered = append(r.entered, o)
+	r.isTaken = err == nil
+	return err
+}
+
+// leaveSource ends the part of the reservation that counts against the source.
+func (r *Reservation) leaveSource() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if held := r.request; r.isTaken {
+		held.Limits = held.Limits[1:]
+		r.queue.Assign(held)
 	}
-	return nil
 }
 
 // Release returns the memory, if it was taken. No call may be in progress. The Reservation can be used again.
-func (r *Reservation) Release() { r.leave(r.holder, r.source, allOwners) }
-
-func (r *Reservation) leave(owners ...owner) {
+func (r *Reservation) Release() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.entered = slices.DeleteFunc(r.entered, func(o owner) bool {
-		isLeft := slices.Contains(owners, o)
-		if isLeft {
-			r.memory.leave(o)
-		}
-		return isLeft
-	})
+	r.isTaken = false
+	r.queue.Release(r)
 }
 
 // callMemory is the memory that one call has for its response, and the time for which it may hold it.
@@ -170,7 +120,7 @@ func newCallMemory(parent context.Context) (context.Context, *callMemory, contex
 	return ctx, m, func() {
 		cancel(nil)
 		if hasReservation {
-			r.leave(r.source)
+			r.leaveSource()
 		}
 	}
 }

@@ -24,7 +24,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
@@ -41,12 +40,12 @@ type Agent struct {
 	// Recheck is how soon to connect again although no change is watched; zero for never.
 	Recheck time.Duration
 
-	pool       *Pool
-	state      *agentState
-	delegation types.NamespacedName
-	generation int64
-	limits     slots.Limits
-	updates    v1alpha1.Updates
+	pool        *Pool
+	state       *agentState
+	delegation  types.NamespacedName
+	generation  int64
+	maxInFlight int
+	updates     v1alpha1.Updates
 	// canStream says that the agent streams the changes of tasks, and canPush that it may push them.
 	canStream, canPush bool
 	// version names the RemoteAgent and its card.
@@ -88,6 +87,7 @@ func (p *Pool) connectTo(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alp
 	}
 	v := readContract(ra)
 	v.state = p.ensureState(ra)
+	v.state.rate.Set(int(ra.Spec.Delivery.RequestsPerSecond))
 	v.canPush = v.canPush && !v.state.hasRefusedPush(v.version)
 	isDeleting := d.DeletionTimestamp != nil || ra.DeletionTimestamp != nil
 	ready := meta.FindStatusCondition(ra.Status.Conditions, v1alpha1.ConditionReady)
@@ -116,7 +116,7 @@ func readContract(ra *v1alpha1.RemoteAgent) Agent {
 	delivery, contract, card := ra.Spec.Delivery, ra.Spec.Contract, ra.Status.Card
 	v := Agent{
 		UID: ra.UID, generation: ra.Generation, updates: ra.Spec.Updates,
-		limits: slots.Limits{InFlight: int(delivery.MaxInFlight), PerSecond: int(delivery.RequestsPerSecond)},
+		maxInFlight: int(delivery.MaxInFlight),
 		Profile: wire.Profile{
 			Lookup: contract.TaskLookup.Mode, Settle: contract.TaskLookup.Settle.Duration,
 			LookupRetention:   contract.TaskLookup.Retention.Duration,

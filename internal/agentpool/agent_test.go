@@ -23,7 +23,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
+	"github.com/delegation-dev/delegation-operator/internal/fair"
 	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
 )
 
@@ -237,7 +237,7 @@ func TestWritesOfANamespaceTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(Config{})
 		await := func(namespace string, n int) error {
-			return p.AwaitWrite(t.Context(), types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(n)}, slots.ForMessage)
+			return p.AwaitWrite(t.Context(), types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(n)}, fair.ForMessage)
 		}
 		for n := range maxWritesPerNamespace {
 			_ = await("books", n)

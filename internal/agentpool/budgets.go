@@ -6,31 +6,27 @@ package agentpool
 import (
 	"context"
 	"errors"
-	"math"
-	"sync"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
+	"github.com/delegation-dev/delegation-operator/internal/fair"
 )
 
 // This file has the budgets. Each has a share for every namespace, so that one namespace can't use it up. The table in
 // docs/operate.md lists them; agent.ResponseMemory has the numbers for large responses.
 
-// FreeMessageBytes is the size of the largest message that doesn't count against callBudget.
+// FreeMessageBytes is the size of the largest message that counts against no budget. Such a message never waits for the
+// large messages of other namespaces.
 const FreeMessageBytes = 32 << 10
 
-// callBudget bounds the calls, and the messages that are built for them. A message takes several times its size while
-// it is encoded.
-var callBudget = slots.Budget{
-	SlotsPerNamespace: 200,
-	FreeBytes:         FreeMessageBytes, BytesPerNamespace: 12 << 20, BytesPerAgent: 16 << 20, Bytes: 32 << 20,
-}
-
 const (
+	// maxCallsPerNamespace keeps agents that never respond from occupying all workers.
+	maxCallsPerNamespace = 200
+	// These bound the messages that are being built or written. A message takes several times its size while it is encoded.
+	maxMessageBytesPerNamespace, maxMessageBytesPerAgent, maxMessageBytes = 12 << 20, 16 << 20, 32 << 20
 	// maxStreamsPerNamespace bounds the buffers for events, and leaves streams for other namespaces.
 	maxStreamsPerNamespace = 100
 	// maxWritesPerNamespace keeps the writes of one namespace from queueing up in the API server, in front of the writes
@@ -40,6 +36,51 @@ const (
 	// These bound the responses that wait in memory until they can be written.
 	maxUnwrittenPerNamespace, maxUnwritten = 16 << 20, 48 << 20
 )
+
+// request is a request for a lease that a Delegation holds.
+type request = fair.Request[types.NamespacedName]
+
+// AcquireSlot reports whether the Delegation may call the agent now, and hold a message of the given size. If not, the
+// Delegation waits in the agent's queue, and is reconciled when it has the slot. ReleaseSlot ends both.
+func (a *Agent) AcquireSlot(priority fair.Priority, bytes int) bool {
+	name, enqueue := a.delegation, a.pool.Polls.Enqueue // the queued callback must not keep the Agent in memory
+	return a.pool.slots.TryAcquire(request{
+		Holder: name, Namespace: name.Namespace, Priority: priority, Bytes: countMessageBytes(bytes),
+		Limits: []fair.Limit{
+			{Scope: a.UID, Leases: a.maxInFlight, Bytes: maxMessageBytesPerAgent},
+			{Scope: name.Namespace, Leases: maxCallsPerNamespace, Bytes: maxMessageBytesPerNamespace},
+			{Leases: fair.Unlimited, Bytes: maxMessageBytes},
+		},
+		Wake: func() { enqueue(name, 0) },
+	})
+}
+
+// countMessageBytes returns how many bytes of a message count. The largest message has to fit into an unused share.
+func countMessageBytes(bytes int) int {
+	if bytes <= FreeMessageBytes {
+		return 0
+	}
+	return min(bytes, maxMessageBytesPerNamespace)
+}
+
+// ShrinkSlot returns the memory of a Delegation's slot beyond the given size of its message.
+func (p *Pool) ShrinkSlot(name types.NamespacedName, bytes int) {
+	p.slots.Shrink(name, countMessageBytes(bytes))
+}
+
+// ReleaseSlot frees a Delegation's slot, or takes the Delegation out of the queue.
+func (p *Pool) ReleaseSlot(name types.NamespacedName) { p.slots.Release(name) }
+
+// CountQueued returns how many calls to an agent wait for a slot.
+func (p *Pool) CountQueued(agent types.UID) int {
+	_, waiting := p.slots.Count(agent)
+	return waiting
+}
+
+// AwaitRate waits until the agent's requestsPerSecond permit another call.
+func (a *Agent) AwaitRate(ctx context.Context, priority fair.Priority) error {
+	return a.state.rate.Wait(ctx, a.delegation.Namespace, priority)
+}
 
 // ReserveResponses returns the memory reservation for the large responses of one reconcile. It counts against the
 // Delegation's namespace, and during a call also against the agent's namespace. So neither a tenant nor a shared agent
@@ -52,77 +93,29 @@ var errNoWriteTurn = errors.New("other writes of the namespace take too long; an
 
 // AwaitWrite waits until the journal or the status of a Delegation may be written. The turn lasts until EndWrite, and a
 // Delegation that has it already doesn't wait.
-func (p *Pool) AwaitWrite(ctx context.Context, name types.NamespacedName, priority slots.Priority) error {
-	granted := make(chan struct{})
-	if p.writes.Acquire(slots.Request{
-		Holder: name.String(), Namespace: name.Namespace, Limits: slots.Limits{InFlight: math.MaxInt32},
-		Priority: priority, Wake: func() { close(granted) },
-	}) {
-		return nil
-	}
+func (p *Pool) AwaitWrite(ctx context.Context, name types.NamespacedName, priority fair.Priority) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, maxWriteWait, errNoWriteTurn)
 	defer cancel()
-	select {
-	case <-granted:
-		return nil
-	case <-ctx.Done():
-		p.EndWrite(name)
-		return context.Cause(ctx)
-	}
+	return p.writes.Acquire(ctx, request{
+		Holder: name, Namespace: name.Namespace, Priority: priority,
+		Limits: []fair.Limit{{Scope: name.Namespace, Leases: maxWritesPerNamespace}},
+	})
 }
 
 // EndWrite ends the turn of AwaitWrite, if the Delegation has one.
-func (p *Pool) EndWrite(name types.NamespacedName) { p.writes.Release(name.String()) }
-
-// unwrittenBudget counts the bytes of the responses that wait in memory.
-type unwrittenBudget struct {
-	mu           sync.Mutex
-	byDelegation map[types.NamespacedName]int
-	byNamespace  map[string]int
-	total        int
-}
+func (p *Pool) EndWrite(name types.NamespacedName) { p.writes.Release(name) }
 
 // ReserveUnwritten reports whether a Delegation's response may stay in memory until it can be written. A response that
 // a poll can fetch again only gets the first half of the budget, which leaves room for those that exist nowhere else.
 func (p *Pool) ReserveUnwritten(name types.NamespacedName, bytes int, canBeFetched bool) bool {
-	b := &p.unwritten
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.byDelegation[name] >= bytes {
-		return true
-	}
-	b.release(name)
 	share, all := maxUnwrittenPerNamespace, maxUnwritten
 	if canBeFetched {
 		share, all = share/2, all/2
 	}
-	if b.byNamespace[name.Namespace]+bytes > share || b.total+bytes > all {
-		return false
-	}
-	if b.byDelegation == nil {
-		b.byDelegation, b.byNamespace = map[types.NamespacedName]int{}, map[string]int{}
-	}
-	b.byDelegation[name] = bytes
-	b.byNamespace[name.Namespace] += bytes
-	b.total += bytes
-	return true
+	return p.unwritten.TryAcquire(request{Holder: name, Namespace: name.Namespace, Bytes: bytes, Limits: []fair.Limit{
+		{Scope: name.Namespace, Leases: fair.Unlimited, Bytes: share}, {Leases: fair.Unlimited, Bytes: all},
+	}})
 }
 
 // ReleaseUnwritten ends the reservation of ReserveUnwritten, if there is one.
-func (p *Pool) ReleaseUnwritten(name types.NamespacedName) {
-	p.unwritten.mu.Lock()
-	defer p.unwritten.mu.Unlock()
-	p.unwritten.release(name)
-}
-
-func (b *unwrittenBudget) release(name types.NamespacedName) {
-	bytes, isReserved := b.byDelegation[name]
-	if !isReserved {
-		return
-	}
-	delete(b.byDelegation, name)
-	b.total -= bytes
-	if b.byNamespace[name.Namespace] -= bytes; b.byNamespace[name.Namespace] == 0 {
-		delete(b.byNamespace, name.Namespace)
-	}
-}
+func (p *Pool) ReleaseUnwritten(name types.NamespacedName) { p.unwritten.Release(name) }

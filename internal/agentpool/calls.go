@@ -15,28 +15,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
+	"github.com/delegation-dev/delegation-operator/internal/fair"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // TaskCallTimeout bounds a call that sends no message, with all its pages.
 const TaskCallTimeout = 30 * time.Second
-
-// AcquireSlot reports whether the Delegation may call the agent now, and hold a message of the given size. If not, the
-// Delegation waits in the agent's queue, and is reconciled when a slot is free. Pool.Slots.Release releases the slot,
-// or removes the Delegation from the queue.
-func (a *Agent) AcquireSlot(priority slots.Priority, bytes int) bool {
-	name, enqueue := a.delegation, a.pool.Polls.Enqueue // the queued callback must not keep the Agent in memory
-	return a.pool.Slots.Acquire(slots.Request{
-		Holder: name.String(), Namespace: name.Namespace, Agent: a.UID, Limits: a.limits, Priority: priority, Bytes: bytes,
-		Wake: func() { enqueue(name, 0) },
-	})
-}
-
-// AwaitRate waits until the agent's requestsPerSecond permit another call.
-func (a *Agent) AwaitRate(ctx context.Context) error {
-	return a.pool.Slots.AwaitPace(ctx, a.UID, a.limits)
-}
 
 // TrackTask schedules polls of a Delegation's open task, and opens a stream for the task if the limits allow it. It
 // returns the time of the next poll, or zero if the agent can't be called.
@@ -46,7 +30,7 @@ func (a *Agent) TrackTask(d *v1alpha1.Delegation) time.Time {
 	}
 	return a.pool.Polls.Track(polls.Task{
 		Name: a.delegation, UID: d.UID, ID: d.Status.TaskID, State: d.Status.State, Message: d.Status.StateMessage,
-		AgentID: a.UID, Client: a.Client, Limits: a.limits, Updates: a.updates,
+		AgentID: a.UID, Client: a.Client, Rate: a.state.rate, MaxStreams: a.maxInFlight, Updates: a.updates,
 		HasStream: a.canStream, RelayedHint: d.Annotations[v1alpha1.HintAnnotation],
 		Session: d.Status.Delivery.Session, IsAwaited: a.pool.Places.IsAwaited(d.AgentKey()),
 	})
@@ -86,6 +70,10 @@ func (a *Agent) SendMessage(
 			return ex
 		}
 		a.recordRefusedPush(ctx)
+		if request.Message.Parts == nil { // see agent.WithDisposal; the next attempt builds the message again
+			ex.Outcome = wire.NotSent
+			return ex
+		}
 	}
 	return a.Client.SendMessage(ctx, token, request)
 }
@@ -114,10 +102,10 @@ func (a *Agent) callAboutPush(
 	if offer == nil || d.Status.TaskID == "" {
 		return
 	}
-	defer a.pool.Slots.Release(a.delegation.String())
+	defer a.pool.ReleaseSlot(a.delegation)
 	ctx, cancel := context.WithTimeout(agent.WithSession(ctx, d.Status.Delivery.Session), TaskCallTimeout)
 	defer cancel()
-	if a.AcquireSlot(slots.ForPoll, 0) && a.AwaitRate(ctx) == nil {
+	if a.AcquireSlot(fair.ForPoll, 0) && a.AwaitRate(ctx, fair.ForPoll) == nil {
 		call(ctx, offer)
 	}
 }

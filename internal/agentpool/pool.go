@@ -23,9 +23,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/places"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
 	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/egress"
+	"github.com/delegation-dev/delegation-operator/internal/fair"
 )
 
 // UnwatchedRetry is how soon to recheck something whose change isn't watched: a Secret that the operator may only
@@ -61,8 +61,7 @@ type Egress interface {
 // Pool owns all that the manager keeps for agents. It is safe for concurrent use.
 type Pool struct {
 	Config
-	// Slots limits the concurrent calls to each agent, and Polls plans when each open task is polled.
-	Slots *slots.Pool
+	// Polls plans when each open task is polled.
 	Polls *polls.Planner
 	// Places enforces each agent's spec.delivery.maxActiveTasks.
 	Places places.Pool
@@ -72,9 +71,8 @@ type Pool struct {
 	// EnqueueAgent enqueues a RemoteAgent after a delay. The RemoteAgent controller sets it.
 	EnqueueAgent func(name types.NamespacedName, after time.Duration)
 
-	responses agent.ResponseMemory
-	unwritten unwrittenBudget
-	writes    *slots.Pool
+	responses                agent.ResponseMemory
+	slots, writes, unwritten fair.Queue[types.NamespacedName]
 
 	mu     sync.Mutex
 	agents map[types.NamespacedName]*agentState
@@ -85,13 +83,9 @@ func New(c Config) *Pool {
 	if c.Egress == nil {
 		c.Egress = (*egress.Policy)(nil)
 	}
-	calls := slots.NewPool(callBudget)
 	return &Pool{
-		Config: c, Slots: calls, agents: map[types.NamespacedName]*agentState{},
-		writes: slots.NewPool(slots.Budget{SlotsPerNamespace: maxWritesPerNamespace}),
-		Polls: &polls.Planner{
-			Clock: c.Clock, Slots: calls, MaxStreams: c.MaxStreams, MaxStreamsPerNamespace: maxStreamsPerNamespace,
-		},
+		Config: c, agents: map[types.NamespacedName]*agentState{},
+		Polls: &polls.Planner{Clock: c.Clock, MaxStreams: c.MaxStreams, MaxStreamsPerNamespace: maxStreamsPerNamespace},
 	}
 }
 
@@ -101,13 +95,12 @@ func (p *Pool) Start(ctx context.Context) error { return p.Polls.Start(ctx) }
 // ForgetDelegation drops all that the pool has for a Delegation that is finished or gone.
 func (p *Pool) ForgetDelegation(name types.NamespacedName, uid types.UID) {
 	p.Polls.Forget(uid)
-	p.Slots.Release(name.String())
+	p.ReleaseSlot(name)
 	p.ReleaseUnwritten(name)
 }
 
 // ForgetAgent drops all that the pool has for a deleted RemoteAgent. The UID is empty if the caller doesn't know it.
 func (p *Pool) ForgetAgent(name types.NamespacedName, uid types.UID) {
-	p.Slots.Forget(uid)
 	p.Credentials.Forget(uid)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -136,6 +129,7 @@ func (p *Pool) ensureState(ra *v1alpha1.RemoteAgent) *agentState {
 		s.closeClient()
 	}
 	s = &agentState{name: name, uid: ra.UID, pings: make(chan sharedPing, 1)}
+	s.rate = fair.NewRate(int(ra.Spec.Delivery.RequestsPerSecond))
 	s.pings <- sharedPing{}
 	p.agents[name] = s
 	return s
@@ -145,6 +139,7 @@ func (p *Pool) ensureState(ra *v1alpha1.RemoteAgent) *agentState {
 type agentState struct {
 	name types.NamespacedName
 	uid  types.UID
+	rate *fair.Rate
 	// secrets is kept here and not in the client, because each rotation of a Secret replaces the client.
 	secrets agent.SecretHistory
 	// pings holds the latest ping. Whoever has taken it out may make the next one.

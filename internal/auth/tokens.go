@@ -25,6 +25,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/backoff"
 )
 
 const (
@@ -32,11 +33,11 @@ const (
 	tokenTimeout = 10 * time.Second
 	// expiryLeeway is the unused end of a token's life: a request takes time to arrive, and clocks differ.
 	expiryLeeway = 10 * time.Second
-	// After a failure the next request waits for minTokenBackoff, then twice as long each time.
-	minTokenBackoff, maxTokenBackoff = time.Second, time.Minute
 	// renewPause protects the issuer from an agent that rejects every token.
 	renewPause = 10 * time.Second
 )
+
+var tokenBackoff = backoff.Policy{Min: time.Second, Max: time.Minute}
 
 // tokenCache keeps the newest token of one issuer. The caches of x/oauth2 and client-go don't fit: they block callers
 // during a request whatever their deadline, and have no backoff. That of client-go also returns expired tokens.
@@ -53,7 +54,7 @@ type tokenCache struct {
 	refreshAt, expireAt time.Time
 	// err is that of the last request. It is returned until retryAt.
 	err       error
-	backoff   time.Duration
+	failures  int
 	retryAt   time.Time
 	renewedAt time.Time
 }
@@ -123,11 +124,11 @@ func (c *tokenCache) refresh() (any, error) {
 		err = errors.New("the token that was issued has expired already: compare the clocks")
 	}
 	if c.err = err; err != nil {
-		c.backoff = min(max(2*c.backoff, minTokenBackoff), maxTokenBackoff)
-		c.retryAt = now.Add(c.backoff)
+		c.failures++
+		c.retryAt = now.Add(tokenBackoff.AfterFailures(c.failures))
 		return "", err
 	}
-	c.token, c.backoff, c.refreshAt, c.expireAt = got.AccessToken, 0, time.Time{}, time.Time{}
+	c.token, c.failures, c.refreshAt, c.expireAt = got.AccessToken, 0, time.Time{}, time.Time{}
 	if !got.Expiry.IsZero() {
 		life := got.Expiry.Sub(now)
 		leeway := min(expiryLeeway, life/2)

@@ -26,14 +26,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/backoff"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
-// Waits for the agent or the table double from minPause to maxPause.
-const (
-	minPause = 100 * time.Millisecond
-	maxPause = 5 * time.Second
-)
+// waitBackoff paces the waits for the agent or the table.
+var waitBackoff = backoff.Policy{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 
 // maxErrorLength is how many characters of an agent's error the table stores.
 const maxErrorLength = 4096
@@ -266,8 +264,8 @@ func (c *call) bind(ctx context.Context, outcome dedup.Outcome) error {
 // retryBind keeps the row for up to five minutes, because only this process knows the outcome.
 func (c *call) retryBind(ctx context.Context, outcome dedup.Outcome) {
 	defer c.ticket.EndLease()
-	for pause, start := minPause, time.Now(); ; pause = min(2*pause, maxPause) {
-		isLast := !c.sleep(pause) || time.Since(start) > 5*time.Minute
+	for failures, start := 1, time.Now(); ; failures++ {
+		isLast := !c.sleep(waitBackoff.AfterFailures(failures)) || time.Since(start) > 5*time.Minute
 		switch err := c.ticket.Bind(ctx, outcome); {
 		case err == nil:
 			return
@@ -293,7 +291,7 @@ func (c *call) recoverAbandoned(ctx context.Context) (*response, error) {
 	if c.Lookup == LookupNone {
 		return nil, c.leaveOpen(errOutcomeUnknown, wire.Exchange{Code: wire.CodeLookupUnsupported})
 	}
-	for pause := minPause; ; pause = min(2*pause, maxPause) {
+	for lookups := 1; ; lookups++ {
 		now := time.Now() // a lookup proves something about its beginning only
 		found, challenge := c.lookUpTask(ctx)
 		provesAbsence := c.Lookup == LookupAuthoritative && !found.IsPartial()
@@ -315,7 +313,8 @@ func (c *call) recoverAbandoned(ctx context.Context) (*response, error) {
 		case !provesAbsence && now.Sub(openSince) >= c.Settle:
 			return nil, c.leaveOpen(errOutcomeUnknown, found)
 		}
-		if c.Lookup != LookupAuthoritative || !c.sleep(min(pause, c.Settle-time.Since(start))) {
+		pause := min(waitBackoff.AfterFailures(lookups), c.Settle-time.Since(start))
+		if c.Lookup != LookupAuthoritative || !c.sleep(pause) {
 			return nil, c.leaveOpen(errInProgress, found)
 		}
 		c.waited = time.Since(start)
@@ -407,7 +406,7 @@ func (c *call) replayStored(ctx context.Context, stored []byte) (*response, erro
 	}
 	if size := int64(len(stored)); size > smallBytes {
 		// The table has loaded the message already, so a long wait would let copies pile up.
-		ctx, cancel := context.WithTimeout(ctx, minPause)
+		ctx, cancel := context.WithTimeout(ctx, waitBackoff.Min)
 		defer cancel()
 		if c.reserveResponse(ctx, size) != nil {
 			return nil, errBusy

@@ -223,7 +223,9 @@ func (dec *decision) inEachPass(r *CallResult) time.Time {
 }
 
 // withGrowingPauses is the pace of a call that is repeated until its outcome changes.
-func withGrowingPauses(r *CallResult) time.Time { return r.At.Add(lookupInterval(r.At.Sub(r.Since))) }
+func withGrowingPauses(r *CallResult) time.Time {
+	return r.At.Add(callBackoff.AfterWaiting(r.At.Sub(r.Since)))
+}
 
 // afterFailure is withGrowingPauses for a failed call. The agent may have asked for a longer pause.
 func afterFailure(r *CallResult) time.Time {

@@ -89,7 +89,7 @@ func (dec jobDecision) canceledQuestionEnd() time.Time {
 
 // nextCancelTime is when a request to cancel is repeated. An agent that keeps failing is asked less often.
 func nextCancelTime(r *CallResult) time.Time {
-	return r.At.Add(max(cancelInterval, lookupInterval(r.At.Sub(cmp.Or(r.FailingSince, r.At)))))
+	return r.At.Add(max(cancelInterval, callBackoff.AfterWaiting(r.At.Sub(cmp.Or(r.FailingSince, r.At)))))
 }
 
 // explainCancellation says what became of the request to cancel the task. state describes the task.

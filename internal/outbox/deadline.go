@@ -10,17 +10,25 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/delegation-dev/delegation-operator/internal/backoff"
 )
 
 // This file computes times: the delivery deadline, the backoff between attempts, and when a Wait ends.
 
+var (
+	// attemptBackoff is for a message that didn't reach the agent. Even with jitter and rounding to seconds, the longest
+	// pause stays below 30 seconds. copyBackoff is for a message that may have reached it.
+	attemptBackoff = backoff.Policy{Min: time.Second, Max: maxBackoff}
+	copyBackoff    = backoff.Policy{Min: 2 * time.Second, Max: maxBackoff}
+	// authBackoff is longer, because a person has to correct rejected credentials. A change of the Secret ends the wait.
+	authBackoff = backoff.Policy{Min: 15 * time.Second, Max: 5 * time.Minute}
+	// callBackoff is for lookups and other calls that are safe to repeat.
+	callBackoff = backoff.Policy{Min: time.Second, Max: maxBackoff}
+)
+
 const (
-	// If a message didn't reach the agent, the operator sends it again after firstBackoff, and doubles the pause each
-	// time. Even with jitter and rounding to seconds, the longest pause stays below 30 seconds.
-	firstBackoff, maxBackoff = time.Second, 24 * time.Second
-	// The backoff after rejected credentials is longer, because a person has to correct them. A change of the Secret ends
-	// the wait immediately.
-	firstAuthBackoff, maxAuthBackoff = 15 * time.Second, 5 * time.Minute
+	maxBackoff = 24 * time.Second
 	// maxRetryAfter bounds what an agent can ask for with Retry-After.
 	maxRetryAfter = 15 * time.Minute
 	// maxClockSkew is how far the agent's clock may be behind the operator's.
@@ -74,18 +82,12 @@ func limitWait(s Step, limit time.Time) Step {
 	return s
 }
 
-// backoff returns first·2^(n-1) for attempt n, at most limit, with a jitter of ±20 % so that messages that failed
-// together aren't sent again together. The jitter is a hash of the messageId and the attempt, which keeps Next
-// deterministic.
-func (dec *decision) backoff(first, limit time.Duration) time.Duration {
-	d := first
-	for i := int32(1); i < dec.own.CountAttempts() && d < limit; i++ {
-		d *= 2
-	}
-	d = min(d, limit)
+// backoff returns the pause after the latest attempt. Its jitter is a hash of the messageId and the attempt, which
+// keeps Next deterministic.
+func (dec *decision) backoff(p backoff.Policy) time.Duration {
 	h := fnv.New32a()
 	_, _ = fmt.Fprintf(h, "%s/%d", dec.envelope.MessageID, dec.attempt.Number)
-	return d*4/5 + d*2/5*time.Duration(h.Sum32()%1024)/1024
+	return backoff.Jitter(p.AfterFailures(int(dec.own.CountAttempts())), float64(h.Sum32()%1024)/1024)
 }
 
 // earliest returns the earliest of the times that aren't zero.

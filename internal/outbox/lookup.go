@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -16,18 +17,9 @@ import (
 // status aren't enough to call a message unsent: they may come from a restored etcd snapshot, and a cluster that no
 // longer exists may have delivered the same manifest from Git.
 
-const (
-	// The pause between two lookups grows from minLookupInterval to maxLookupInterval.
-	minLookupInterval, maxLookupInterval = time.Second, maxBackoff
-	// lookupFailureLimit is how long lookups may fail at a reachable agent before the operator sends the message anyway.
-	// It only applies if the messageId is the Delegation's UID, which no earlier Delegation can have used.
-	lookupFailureLimit = time.Minute
-)
-
-// lookupInterval returns the pause before the next lookup: half the time that has passed, within the bounds.
-func lookupInterval(since time.Duration) time.Duration {
-	return min(max(since/2, minLookupInterval), maxLookupInterval)
-}
+// lookupFailureLimit is how long lookups may fail at a reachable agent before the operator sends the message anyway.
+// It only applies if the messageId is the Delegation's UID, which no earlier Delegation can have used.
+const lookupFailureLimit = time.Minute
 
 func (dec *decision) canLookUp() bool {
 	return dec.Agent.Lookup != v1alpha1.LookupNone && dec.Agent.Lookup != ""
@@ -246,7 +238,7 @@ func (dec *decision) keepsFailing(r *CallResult) bool {
 // afterFailedLookup is the pace of a failed lookup. Only a person can correct credentials, so their pauses grow longer.
 func afterFailedLookup(r *CallResult) time.Time {
 	if r.Outcome == wire.Unauthorized {
-		return r.At.Add(min(max(r.At.Sub(r.Since)/2, minLookupInterval), maxAuthBackoff))
+		return r.At.Add(backoff.Policy{Min: callBackoff.Min, Max: authBackoff.Max}.AfterWaiting(r.At.Sub(r.Since)))
 	}
 	return afterFailure(r)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -97,22 +98,22 @@ func (dec *decision) recordOutcome() Step {
 	case r.Outcome == wire.Refused:
 		dec.kind.recordRefusal(s, r)
 	case r.Outcome == wire.InProgress:
-		dec.planNextAttempt(s, r, firstBackoff, maxBackoff)
+		dec.planNextAttempt(s, r, attemptBackoff)
 		s.report(dec.explain(textInProgress))
 	case r.Outcome == wire.Unresolved:
 		s.report(dec.explain(textCopyLost))
 	case earlierFailed && r.Outcome == wire.Unauthorized:
-		dec.planNextAttempt(s, r, firstAuthBackoff, maxAuthBackoff)
+		dec.planNextAttempt(s, r, authBackoff)
 		s.report(dec.explainCredentials(r.Code))
 	case earlierFailed && r.Outcome == wire.WrongEndpoint:
 		s.report(dec.explainCorrection(r.Detail))
 	case earlierFailed && r.Outcome == wire.NotSent:
-		dec.planNextAttempt(s, r, firstBackoff, maxBackoff)
+		dec.planNextAttempt(s, r, attemptBackoff)
 		s.report(dec.explainNotReached(r))
 	default:
 		s.Delivery.State = v1alpha1.DeliveryOpen
 		if dec.canSendCopy() {
-			dec.planNextAttempt(s, r, firstBackoff, maxBackoff)
+			dec.planNextAttempt(s, r, attemptBackoff)
 		}
 		s.report(dec.explainRecovery(s.Delivery.LastError.Code))
 	}
@@ -152,8 +153,8 @@ func (dec *decision) recordNotFound(why string) Step {
 }
 
 // planNextAttempt sets the time of the next attempt, which is at least what the agent asked for.
-func (dec *decision) planNextAttempt(s *statusDraft, r *CallResult, first, limit time.Duration) {
-	wait := max(dec.backoff(first, limit), min(r.RetryAfter, maxRetryAfter))
+func (dec *decision) planNextAttempt(s *statusDraft, r *CallResult, p backoff.Policy) {
+	wait := max(dec.backoff(p), min(r.RetryAfter, maxRetryAfter))
 	s.Delivery.NextAttemptTime = stampTime(r.At.Add(wait + time.Second - 1))
 }
 

@@ -93,7 +93,7 @@ func (dec *decision) askUntilSettled(call Call) (*CallResult, Step) {
 	}
 	settled := dec.attempt.Deadline.Add(dec.Agent.Settle)
 	r, step := dec.ask(call, func(r *CallResult) time.Time {
-		switch next := r.At.Add(lookupInterval(r.At.Sub(dec.attempt.Started))); {
+		switch next := r.At.Add(callBackoff.AfterWaiting(r.At.Sub(dec.attempt.Started))); {
 		case !r.isConclusive():
 			return next
 		case r.Started.Before(settled):
@@ -172,7 +172,7 @@ func (dec *decision) resendOrMakeUnknown() Step {
 		return dec.restoreEnd()
 	}
 	if isWanted && dec.resendsUnknown() && dec.own.CountAttempts() <= maxResends {
-		if due := dec.attempt.Started.Add(dec.backoff(2*firstBackoff, maxBackoff)); dec.Now.Before(due) {
+		if due := dec.attempt.Started.Add(dec.backoff(copyBackoff)); dec.Now.Before(due) {
 			return dec.reportRecovery(Wait{Until: dec.capAtDeadline(due)})
 		}
 		return dec.send(resendAttempt)

@@ -289,7 +289,7 @@ func (dec replyDecision) recordRefusal(s *statusDraft, r *CallResult) {
 		target := dec.spec.Continues.Name
 		s.report(dec.explain(textTaskEnded, "task", dec.envelope.TaskID, "state", string(t.State), "target", target))
 	case t != nil && isRefusedWhileBusy(r):
-		dec.planNextAttempt(s, r, firstBackoff, maxBackoff)
+		dec.planNextAttempt(s, r, attemptBackoff)
 		p := dec.explain(textTaskBusy, "task", dec.envelope.TaskID, "code", r.Code)
 		if s.Delivery.State == v1alpha1.DeliveryOpen {
 			p.Phase = v1alpha1.PhaseSending

@@ -161,7 +161,7 @@ func (dec *decision) nextAttemptTime() time.Time {
 	case dec.isAttemptInStatus() && planned != nil:
 		return planned.Time
 	}
-	return earliest(dec.attempt.Started.Add(dec.backoff(2*firstBackoff, maxBackoff)), dec.attempt.Deadline)
+	return earliest(dec.attempt.Started.Add(dec.backoff(copyBackoff)), dec.attempt.Deadline)
 }
 
 // isAttemptInStatus reports whether the status describes the latest attempt of the journal.

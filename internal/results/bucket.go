@@ -14,7 +14,6 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -51,10 +50,7 @@ type Bucket struct {
 	remedy string
 	// unusable says why there is no client.
 	unusable error
-
-	mu sync.Mutex
-	// outage is nil while the server responds.
-	outage *failure
+	breaker  Breaker
 }
 
 // locatePrefix returns how the locations of a Delegation's contents begin; empty without a bucket.
@@ -125,7 +121,7 @@ func (b *Bucket) request(
 	if b.unusable != nil {
 		return nil, b.unusable
 	}
-	canSend, lastErr := b.begin()
+	canSend, lastErr := b.breaker.begin(b.name)
 	if !canSend {
 		return nil, lastErr
 	}
@@ -153,33 +149,16 @@ func (b *Bucket) request(
 	}
 }
 
-// begin reports whether a request may be sent, and returns the error of the outage if there is one.
-func (b *Bucket) begin() (canSend bool, lastErr error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	f := b.outage
-	if f == nil {
-		return true, nil
-	}
-	canSend = !f.isProbing && time.Since(f.at) >= probeInterval
-	f.isProbing = f.isProbing || canSend
-	return canSend, f.err
-}
-
-// end records the outcome of a request, and returns the error for people. A refusal isn't an outage, since it may
-// apply to one namespace only.
+// end records the outcome of a request, and returns the error for people.
 func (b *Bucket) end(bucket string, err error) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.outage = nil
-	if err == nil || errors.Is(err, ErrChanged) {
-		return err
+	isOutage := false
+	if err != nil && !errors.Is(err, ErrChanged) {
+		status := minio.ToErrorResponse(err).StatusCode
+		isOutage = status == 0 || status >= http.StatusInternalServerError
+		err = fmt.Errorf("%w %s %s%s", ErrBucket, bucket, describeFailure(err), b.remedy)
 	}
-	described := fmt.Errorf("%w %s %s%s", ErrBucket, bucket, describeFailure(err), b.remedy)
-	if status := minio.ToErrorResponse(err).StatusCode; status == 0 || status >= http.StatusInternalServerError {
-		b.outage = &failure{err: described, at: time.Now()}
-	}
-	return described
+	b.breaker.end(b.name, err, isOutage)
+	return err
 }
 
 // describeFailure leaves out ports and request ids. They differ each time, and each difference would be a status write.

@@ -81,8 +81,9 @@ type Store struct {
 	// Client writes, and reads from the cache.
 	Client client.Client
 	// Live reads from the API server.
-	Live    client.Reader
-	Backoff *Backoff
+	Live client.Reader
+	// Breaker outlasts the Store. It protects the API server from a namespace whose ConfigMaps can't be created.
+	Breaker *Breaker
 	// Bucket is nil if none is configured.
 	Bucket *Bucket
 }
@@ -378,12 +379,14 @@ pack:
 func (s *Store) create(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.ConfigMap) error {
 	cm.Namespace = d.Namespace
 	setOwner(cm, d)
-	err := s.Backoff.try(d.Namespace, func() (err error) { // the backoff has to hold back the read too
-		if cm.Labels, err = inherit.ReadLabels(ctx, s.Live, d); err != nil && !isUnusable(err) {
-			return err
-		}
-		return logIfInvalid(ctx, cm, s.Client.Create(ctx, cm, client.DisableReadYourWritesConsistency))
-	})
+	canSend, err := s.Breaker.begin(d.Namespace)
+	if !canSend {
+		return err
+	}
+	if cm.Labels, err = inherit.ReadLabels(ctx, s.Live, d); err == nil || isUnusable(err) {
+		err = logIfInvalid(ctx, cm, s.Client.Create(ctx, cm, client.DisableReadYourWritesConsistency))
+	}
+	s.Breaker.end(d.Namespace, err, err != nil && !isRefusal(err) && !apierrors.IsAlreadyExists(err))
 	if !apierrors.IsAlreadyExists(err) && !isRefusal(err) {
 		return err
 	}

@@ -80,7 +80,7 @@ func (s *space) delegation(name string) *v1alpha1.Delegation {
 	return d
 }
 
-func (s *space) store() *Store { return &Store{Client: s.Client, Live: s.Client} }
+func (s *space) store() *Store { return &Store{Client: s.Client, Live: s.Client, Breaker: &Breaker{}} }
 
 // limitConfigMaps sets a quota. No controller counts here: the API server admits by the status.
 func (s *space) limitConfigMaps(count string) {
@@ -168,7 +168,7 @@ func TestSave_afterCrash(t *testing.T) {
 			for writes := range 4 {
 				s := newSpace(t)
 				d := s.delegation("d")
-				crashing := &Store{Client: &failing{Client: s.Client, writes: writes, err: errEnded}, Live: s.Client}
+				crashing := &Store{Client: &failing{Client: s.Client, writes: writes, err: errEnded}, Live: s.Client, Breaker: &Breaker{}}
 				if _, err := crashing.Save(t.Context(), d.DeepCopy(), returned(v1alpha1.TaskStateCompleted, "a", 2000, 500)); err != nil && !errors.Is(err, errEnded) {
 					t.Fatal(err)
 				}
@@ -196,7 +196,7 @@ func TestSave_temporaryError(t *testing.T) {
 	} {
 		d := &v1alpha1.Delegation{}
 		d.Namespace, d.Name, d.UID = s.namespace, "d", "uid"
-		store := &Store{Client: &failing{Client: s.Client, err: err}, Live: s.Client}
+		store := &Store{Client: &failing{Client: s.Client, err: err}, Live: s.Client, Breaker: &Breaker{}}
 		if _, got := store.Save(t.Context(), d, returned(v1alpha1.TaskStateCompleted, "a", 500)); !errors.Is(got, err) || d.Status.Artifacts != nil {
 			t.Errorf("%v: got %v and %d entries", err, got, len(d.Status.Artifacts))
 		}
@@ -445,7 +445,7 @@ func TestSave_refusedConfigMap(t *testing.T) {
 			s.must(err)
 			d, logged := s.delegation("d"), 0
 			ctx := log.IntoContext(t.Context(), funcr.New(func(_, line string) { logged += strings.Count(line, `"error"=`) }, funcr.Options{}))
-			_, err = (&Store{Client: refused, Live: refused}).Save(ctx, d, returned(v1alpha1.TaskStateCompleted, "a", 1, 500))
+			_, err = (&Store{Client: refused, Live: refused, Breaker: &Breaker{}}).Save(ctx, d, returned(v1alpha1.TaskStateCompleted, "a", 1, 500))
 			s.must(err)
 			s.must(s.Status().Update(ctx, d))
 			if marked := s.checkResults(d.Status.Results); marked != 1 || logged != c.logged || !strings.Contains(d.Status.OmittedArtifacts.Message, c.message) {
@@ -723,7 +723,7 @@ func TestSaveMakesNoRequestWhileAnotherProbesTheNamespace(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t)
 	c, d := &brokenWebhook{Client: s.Client}, s.delegation("d")
-	store := &Store{Client: c, Live: c, Backoff: &Backoff{}}
+	store := &Store{Client: c, Live: c, Breaker: &Breaker{}}
 	save := func() {
 		if _, err := store.Save(t.Context(), d, returned(v1alpha1.TaskStateCompleted, "a", 200)); !apierrors.IsInternalError(err) {
 			t.Errorf("Save returns %v; want the webhook's error", err)

@@ -118,8 +118,8 @@ func ForgetAgent(agent types.NamespacedName) {
 // Collector computes gauges from the stores of the cache. A client's List would copy the struct of every finished
 // Delegation at each scrape, even without deep copies.
 type Collector struct {
-	// CountQueued returns the calls that wait for each RemoteAgent, by its UID.
-	CountQueued func() map[types.UID]int
+	// CountQueued returns the number of calls that wait for a RemoteAgent.
+	CountQueued func(types.UID) int
 
 	mu                  sync.Mutex
 	agents, delegations []toolscache.Store // one for each watched namespace
@@ -162,7 +162,6 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	values := gauges{}
-	waiting := c.CountQueued()
 	existing := map[types.NamespacedName]types.NamespacedName{} // the zero name for any other agent
 	for _, store := range c.agents {
 		for _, object := range store.List() {
@@ -173,7 +172,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 			}
 			existing[name] = name
 			values[series{desc: ready, agent: name}] = isReady
-			values[series{desc: queued, agent: name}] = int64(waiting[ra.UID])
+			values[series{desc: queued, agent: name}] = int64(c.CountQueued(ra.UID))
 		}
 	}
 	for _, store := range c.delegations {

@@ -18,8 +18,9 @@
 //	liveness_test.go      the oracle for what must happen in time
 //	scenarios_test.go     the test of short schedules that are written by hand
 //	lifecycle_test.go     scenarios that follow jobs from their creation to their deletion
+//	ending_test.go        scenarios in which a job could get stuck
+//	fairness_test.go      scenarios in which jobs compete for the limits of an agent
 //	random_test.go        schedules that the seed invents
-//	known_faults_test.go  the promises that the operator doesn't keep yet, each with a scenario
 //	defects_test.go       defects that the simulation has to find
 //
 // The world has no push notifications, streams, agent cards or restores, and the limits of an agent never change.

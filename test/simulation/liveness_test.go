@@ -5,7 +5,6 @@ package simulation
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -107,40 +106,34 @@ func (h *history) checkDelays(t *task) {
 			continue
 		}
 		due := s.at.Add(min(s.at.Sub(t.began()), maxPollInterval) + showsWithin + 2*h.maxWatchLag)
-		own, foreign := h.countNeighbors(j, t.steps[i-1].at.Add(-maxPollInterval), due)
+		own := h.countNeighbors(j, t.steps[i-1].at.Add(-maxPollInterval), due)
 		due = due.Add(time.Duration(own*len(namespaces)) * t.agent.timePerPoll())
 		switch d := j.unfinishedAt(due); {
 		case d == nil, !isFollowing(d, t), d.DeletionTimestamp != nil, t.isForgottenAt(due), due.After(h.end), t.stepAt(due) != s:
 		case d.Status.State == s.state && (s.state.Terminal() || len(d.Status.Questions) > i/2):
 		case isUnstored(d) && s.at.Before(h.storeDownUntil.Add(recoversWithin)):
 		default:
-			cause := ""
-			if time.Duration(foreign)*t.agent.timePerPoll() >= showsWithin {
-				cause = fmt.Sprintf(", while %d jobs of other namespaces use up the agent's rate", foreign)
-			}
-			h.violate(promisePrompt, "task %s is %s at %s, and %s is still %s at %s%s", t.id, s.state, h.when(s.at), j, describe(d), h.when(due), cause)
+			h.violate(promisePrompt, "task %s is %s at %s, and %s is still %s at %s", t.id, s.state, h.when(s.at), j, describe(d), h.when(due))
 		}
 	}
 }
 
-// timePerPoll is the time that one poll takes of the agent's rate. Polls get half of the rate, which is 50 by default.
+// timePerPoll is the time that one poll takes of the agent's rate, which is 50 by default. Messages may take half of it.
 func (a *agent) timePerPoll() time.Duration {
 	return 2 * time.Second / time.Duration(cmp.Or(a.limits.RequestsPerSecond, 50))
 }
 
-// countNeighbors counts the jobs at the agent of j that were unfinished during an interval, in its namespace and in others.
-func (h *history) countNeighbors(j *job, from, to time.Time) (own, foreign int) {
+// countNeighbors counts the jobs of j's namespace and agent that were unfinished during an interval.
+func (h *history) countNeighbors(j *job, from, to time.Time) (count int) {
 	for _, other := range h.jobs {
 		switch {
-		case other.agentKey() != j.agentKey(), other.created().After(to):
+		case other.agentKey() != j.agentKey(), other.key.namespace != j.key.namespace, other.created().After(to):
 		case other.created().Before(from) && other.unfinishedAt(from) == nil:
-		case other.key.namespace == j.key.namespace:
-			own++
 		default:
-			foreign++
+			count++
 		}
 	}
-	return own, foreign
+	return count
 }
 
 // checkDuplicateIsReported checks that a job shows the second task that a gateway has caused, if the agent lists it.

@@ -7,7 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"net/http"
-	"slices"
 	"testing"
 	"time"
 
@@ -19,24 +18,16 @@ var (
 	durationFlag  = flag.Duration("duration", 0, "how long TestRandomSchedules plays, instead of -schedules")
 )
 
-// TestRandomSchedules plays the schedules of consecutive seeds, until one breaks a promise that no known fault explains.
+// TestRandomSchedules plays the schedules of consecutive seeds, until one breaks a promise.
 func TestRandomSchedules(t *testing.T) {
 	count := *schedulesFlag
 	if testing.Short() {
 		count = max(count/10, 1)
 	}
-	began, played, firstSeen := time.Now(), 0, map[string]int{}
+	began, played := time.Now(), 0
 	for ; !t.Failed() && (time.Since(began) < *durationFlag || (*durationFlag == 0 && played < count)); played++ {
 		seed := *seedFlag + uint64(played)
-		o := play(t, seed, inventSchedule)
-		for _, f := range knownFaults {
-			if firstSeen[f.scenario] == 0 && slices.ContainsFunc(o.violations, f.explains) {
-				firstSeen[f.scenario] = played + 1
-				t.Logf("schedule %d shows a known fault: %s", played+1, f.scenario)
-			}
-		}
-		o.violations = dropKnown(o.violations)
-		o.failIfBroken(t, seed)
+		play(t, seed, inventSchedule).failIfBroken(t, seed)
 	}
 	t.Logf("%d schedules, %.1f per second", played, float64(played)/time.Since(began).Seconds())
 }

@@ -81,16 +81,8 @@ func (h *history) checkNewTask(t *task, earlier []*task) {
 		}
 	}
 	if limit := int(t.agent.limits.MaxActiveTasks); limit > 0 && len(running) >= limit {
-		cause := ""
-		if slices.ContainsFunc(append(running, h.findSender(t.messageID)), hasLostJournalResponse) {
-			cause = ", after the response to a journal write was lost"
-		}
-		h.violate(promiseLimit, "task %s begins at %s beside %v with a limit of %d%s", t.id, h.when(t.began()), running, limit, cause)
+		h.violate(promiseLimit, "task %s begins at %s beside %v with a limit of %d", t.id, h.when(t.began()), running, limit)
 	}
-}
-
-func hasLostJournalResponse(j *job) bool {
-	return slices.ContainsFunc(j.listAttempts(), func(v *version) bool { return v.by.losesResponse })
 }
 
 func (h *history) checkReplies(t *task) {

@@ -14,34 +14,16 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// TestScenarios plays the situations that are written by hand. Each has to keep all promises, except those that
-// knownFaults lists for it.
+// TestScenarios plays the situations that are written by hand. Each has to keep all promises.
 //
 // When a scenario returns, a person is on call, and the oracle checks all promises. So a scenario needs an expectation
 // only for what the oracle can't know.
 func TestScenarios(t *testing.T) {
 	scenarios := maps.Clone(lifecycleScenarios)
 	maps.Copy(scenarios, endingScenarios)
-	maps.Copy(scenarios, faultScenarios)
-	for _, f := range knownFaults {
-		if scenarios[f.scenario] == nil {
-			t.Errorf("knownFaults names the scenario %q, which doesn't exist", f.scenario)
-		}
-	}
+	maps.Copy(scenarios, fairnessScenarios)
 	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
-		t.Run(name, func(t *testing.T) {
-			o := play(t, *seedFlag, scenarios[name])
-			own := slices.DeleteFunc(slices.Clone(knownFaults), func(f knownFault) bool { return f.scenario != name })
-			for _, f := range own {
-				if !slices.ContainsFunc(o.violations, f.explains) {
-					t.Errorf("the scenario doesn't show the fault of issue %d any more: remove its entry from knownFaults", f.issue)
-				}
-			}
-			if len(own) > 0 {
-				o.violations = dropKnown(o.violations)
-			}
-			o.failIfBroken(t, *seedFlag)
-		})
+		t.Run(name, func(t *testing.T) { play(t, *seedFlag, scenarios[name]).failIfBroken(t, *seedFlag) })
 	}
 }
 

@@ -167,7 +167,7 @@ func register(mgr ctrl.Manager, o *Options, env Environment, wall *serverClock, 
 			Live: live, Cluster: direct, Clock: wall, DialContext: env.Network.DialContext, Operator: own.user,
 		},
 	})
-	gauges.CountQueued = agents.Slots.CountQueued
+	gauges.CountQueued = agents.CountQueued
 	if agents.Push, err = o.addPushServer(ctx, mgr, direct, agents.Polls); err != nil {
 		return err
 	}

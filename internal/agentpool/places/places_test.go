@@ -48,8 +48,8 @@ func TestNamespacesTakeTurnsAndTheOldestJobGoesFirst(t *testing.T) {
 	if got := takeTurns(p, "books/running"); !slices.Equal(got, want) {
 		t.Errorf("the order is %q; want %q", got, want)
 	}
-	if len(p.jobs)+len(p.agents) > 0 {
-		t.Errorf("the pool still has %v and %v", p.jobs, p.agents)
+	if len(p.jobs) > 0 {
+		t.Errorf("the pool still has %v", p.jobs)
 	}
 }
 

@@ -23,7 +23,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/slots"
+	"github.com/delegation-dev/delegation-operator/internal/fair"
 	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
 )
 
@@ -33,7 +33,7 @@ const minPoll, maxPoll = 2 * time.Second, 30 * time.Second
 func polledTask(name, taskID string) Task {
 	return Task{
 		Name: types.NamespacedName{Namespace: "books", Name: name}, UID: types.UID(name), ID: taskID, State: v1alpha1.TaskStateWorking,
-		AgentID: "finance", Limits: slots.Limits{InFlight: 1000, PerSecond: 1000},
+		AgentID: "finance", Rate: fair.NewRate(1000), MaxStreams: 1000,
 		Updates: v1alpha1.Updates{PollInterval: metav1.Duration{Duration: minPoll}, MaxPollInterval: metav1.Duration{Duration: maxPoll}},
 	}
 }
@@ -51,13 +51,13 @@ func TestPollIntervals(t *testing.T) {
 		polls   []wire.Exchange
 		seconds []float64
 	}{
-		{"while nothing changes the interval grows by half up to the maximum",
-			slices.Repeat([]wire.Exchange{working}, 9), []float64{2, 3, 4.5, 6.75, 10.1, 15.2, 22.8, 30, 30, 30}},
-		{"a new state makes polls frequent again", []wire.Exchange{working, working, asking, asking}, []float64{2, 3, 4.5, 2, 3}},
-		{"a new message makes polls frequent again", []wire.Exchange{working, working, halfDone, halfDone}, []float64{2, 3, 4.5, 2, 3}},
-		{"a new timestamp alone doesn't make polls frequent", []wire.Exchange{working, working, later, later}, []float64{2, 3, 4.5, 6.75, 10.1}},
-		{"a poll that fails makes polls rarer", []wire.Exchange{failed, failed, failed}, []float64{2, 3, 4.5, 6.75}},
-		{"an agent gets the time that it asks for", []wire.Exchange{busy, working}, []float64{2, 300, 4.5}},
+		{"while nothing changes the interval is half of that time, up to the maximum",
+			slices.Repeat([]wire.Exchange{working}, 11), []float64{2, 2, 2, 3, 4.5, 6.75, 10.1, 15.2, 22.8, 30, 30, 30}},
+		{"a new state makes polls frequent again", []wire.Exchange{working, working, working, asking}, []float64{2, 2, 2, 3, 2}},
+		{"a new message makes polls frequent again", []wire.Exchange{working, working, working, halfDone}, []float64{2, 2, 2, 3, 2}},
+		{"a new timestamp alone doesn't make polls frequent", []wire.Exchange{working, working, working, later}, []float64{2, 2, 2, 3, 4.5}},
+		{"a poll that fails makes polls rarer", []wire.Exchange{failed, failed, failed, failed}, []float64{2, 2, 2, 3, 4.5}},
+		{"an agent gets the time that it asks for", []wire.Exchange{busy}, []float64{2, 300}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			now := clocktesting.NewFakePassiveClock(time.Unix(0, 0))
@@ -68,8 +68,8 @@ func TestPollIntervals(t *testing.T) {
 				if got := next.Sub(now.Now()).Seconds(); got < want*0.89 || got > want*1.11 {
 					t.Errorf("poll %d is planned after %.1f s, want %.1f s", i+1, got, want)
 				}
-				if now.SetTime(next); i < len(c.polls) {
-					p.Polled(task.UID, next, c.polls[i])
+				if now.SetTime(now.Now().Add(time.Duration(want * float64(time.Second)))); i < len(c.polls) {
+					p.Polled(task.UID, now.Now(), c.polls[i])
 				}
 			}
 		})
@@ -116,7 +116,7 @@ func inPollLoop(t *testing.T, tasks int, change func(*taskAgent, *Task), test fu
 			T: t, agent: newTaskAgent(tasks), pending: map[types.NamespacedName]*pendingPass{}, tasks: map[types.NamespacedName]*Task{},
 		}
 		l.client = l.connect()
-		l.Planner = &Planner{Clock: clock.RealClock{}, Slots: slots.NewPool(slots.Budget{}), MaxStreams: 100, MaxStreamsPerNamespace: 100, Enqueue: l.enqueue}
+		l.Planner = &Planner{Clock: clock.RealClock{}, MaxStreams: 100, MaxStreamsPerNamespace: 100, Enqueue: l.enqueue}
 		go func() { _ = l.Start(t.Context()) }()
 		synctest.Wait()
 		for i := range tasks {
@@ -214,22 +214,6 @@ func (l *pollLoop) latency(task string) time.Duration {
 		}
 	}
 	return time.Since(began)
-}
-
-func TestPollsTakeTurns(t *testing.T) {
-	const perSecond = 50
-	inPollLoop(t, 1000, func(_ *taskAgent, task *Task) { task.Limits.PerSecond = perSecond }, func(l *pollLoop) {
-		l.wait(time.Minute)
-		polls := l.count(time.Minute)
-		if n := polls["GetTask"]; n < 60*perSecond*4/10 || n > 60*perSecond/2+perSecond {
-			t.Errorf("%d polls in a minute, want half of the %d calls that the agent allows", n, 60*perSecond)
-		}
-		for i := range 1000 {
-			if n := polls[fmt.Sprint("GetTask t-", i)]; n < 1 || n > 3 {
-				t.Errorf("task %d was polled %d times in a minute", i, n)
-			}
-		}
-	})
 }
 
 func TestPollHints(t *testing.T) {
@@ -344,7 +328,7 @@ func TestPollsWithStreams(t *testing.T) {
 		})
 	})
 	t.Run("an agent has at most as many streams as maxInFlight", func(t *testing.T) {
-		inPollLoop(t, 5, func(_ *taskAgent, task *Task) { task.HasStream, task.Limits.InFlight = true, 2 }, func(l *pollLoop) {
+		inPollLoop(t, 5, func(_ *taskAgent, task *Task) { task.HasStream, task.MaxStreams = true, 2 }, func(l *pollLoop) {
 			l.wait(time.Second)
 			l.wantStreams(2)
 			l.agent.mu.Lock()
