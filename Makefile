@@ -206,12 +206,16 @@ bench: control-plane build ## Measure throughput, latency, and the writes and Re
 	go run ./test/bench $(BENCH_FLAGS) throughput
 
 .PHONY: bench-crowd
-bench-crowd: control-plane build ## Measure the latency of a new message while another namespace keeps the manager busy.
+bench-crowd: control-plane build ## Measure the delays of messages and results while another namespace keeps the manager busy.
 	go run ./test/bench $(BENCH_FLAGS) crowd
 
 .PHONY: bench-scale
 bench-scale: control-plane build ## Measure time and memory of a start with 100,000 finished Delegations.
 	go run ./test/bench $(BENCH_FLAGS) scale
+
+.PHONY: bench-steady
+bench-steady: control-plane build ## Measure heap, goroutines and cache during 30 minutes of jobs with a time to live.
+	go run ./test/bench $(BENCH_FLAGS) steady
 
 .PHONY: bench-limit
 bench-limit: control-plane build ## Measure how busy the places of maxActiveTasks are kept.

@@ -276,7 +276,7 @@ func TestWrittenMessageHoldsNoMemoryWhileTheAgentHangs(t *testing.T) {
 	defer agent.Close()
 	c.newAgent(ns, agent.URL, func(*v1alpha1.RemoteAgentSpec) {})
 	d := newDelegation(ns, "")
-	d.Spec.Message.Parts[0].Text = strings.Repeat("x", 2*agentpool.FreeMessageBytes)
+	d.Spec.Message.Parts[0].Text = new(strings.Repeat("x", 2*agentpool.FreeMessageBytes))
 	c.create(d)
 	c.reconcile(d)
 	if phase := c.read(d).Status.Phase; phase != v1alpha1.PhaseCompleted {
@@ -531,7 +531,7 @@ func TestCallsEndInAShutdown(t *testing.T) {
 			<-r.Context().Done()
 		})
 		ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "agent", UID: "uid-1"}, Spec: specOf("http://finance.example.com")}
-		ra.Status.Endpoint = &ra.Spec.Interfaces[0]
+		ra.Spec.Delivery.RequestsPerSecond, ra.Status.Endpoint = 1, &ra.Spec.Interfaces[0]
 		ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue}}
 		silentClient, err := agent.New(agent.Config{Network: agent.Network{DialContext: pipe.Serve(t, silent)}, Interface: *ra.Status.Endpoint})
 		if err != nil {
@@ -649,7 +649,7 @@ func TestReplyReadsItsJobFromTheAPIServerBeforeItsAttempt(t *testing.T) {
 	job := newDelegation(c.newNamespace(), "")
 	c.create(job)
 	p := &reconciliation{managerCtx: t.Context(), hasRateToken: true}
-	p.related.Job = record.Summarize(job.DeepCopy())
+	p.delegation, p.related.Job = newDelegation(job.Namespace, ""), record.Summarize(job.DeepCopy())
 	if hasChanged, err := c.refreshJob(t.Context(), p, send); hasChanged || err != nil {
 		t.Fatalf("an unchanged job holds the reply back: %t, %v", hasChanged, err)
 	}

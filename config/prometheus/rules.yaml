@@ -114,6 +114,16 @@ spec:
         summary: 'The results in namespace {{ $labels.client }} take {{ $value | humanize1024 }}B of etcd'
         description: A full etcd stops the whole cluster.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-resultsfilletcd
+    - alert: DelegationsPileUp
+      # Half of what a manager with the default 512 MiB holds. Raise it together with the manager's memory.
+      expr: sum by (job) (a2a_delegation_delegations) > 50000
+      for: 15m
+      labels:
+        severity: warning
+      annotations:
+        summary: 'A manager keeps {{ $value | humanize }} Delegations, and with 512 MiB it runs out of memory at about 100,000'
+        description: They fill etcd too. Set spec.ttlSecondsAfterFinished, delete finished Delegations, or give the manager more memory.
+        runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-delegationspileup
     - alert: OperatorDown
       expr: absent(controller_runtime_max_concurrent_reconciles{controller="delegation"})
       for: 5m

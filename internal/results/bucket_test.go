@@ -156,14 +156,14 @@ func TestOneRequestProbesABucketThatHasFailed(t *testing.T) {
 		return bucket.upload(t.Context(), []v1alpha1.ArtifactStatus{{Location: "s3://results/books/job/sum"}}, []Part{{}})
 	}
 	fake.status.Store(http.StatusForbidden)
-	if err := upload(); !errors.Is(err, ErrBucket) || bucket.outage != nil {
-		t.Fatalf("a refusal, which may concern one namespace, gave %v and the outage %v", err, bucket.outage)
+	if err := upload(); !errors.Is(err, ErrBucket) || len(bucket.breaker.outages) > 0 {
+		t.Fatalf("a refusal, which may concern one namespace, gave %v and the outage %v", err, bucket.breaker.outages)
 	}
 	fake.status.Store(http.StatusServiceUnavailable)
 	_ = upload()
 
 	fake.hang.Lock()
-	bucket.outage.at = time.Time{} // the next probe is due
+	bucket.breaker.outages[bucket.name].at = time.Time{} // the next probe is due
 	for range 10 {
 		if err := upload(); err == nil || !strings.Contains(err.Error(), "the bucket results responds with HTTP 503") {
 			t.Errorf("during the probe an upload returned %v; want the last error", err)

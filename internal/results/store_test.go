@@ -730,7 +730,7 @@ func TestSaveMakesNoRequestWhileAnotherProbesTheNamespace(t *testing.T) {
 		}
 	}
 	save()
-	store.Backoff.failures[s.namespace].isProbing, c.requests = true, 0
+	store.Breaker.outages[s.namespace].isProbing, c.requests = true, 0
 	if save(); c.requests > 0 {
 		t.Errorf("Save has made %d requests; want none", c.requests)
 	}

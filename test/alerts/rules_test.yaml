@@ -143,6 +143,22 @@ tests:
     exp_alerts:
     - exp_labels: {client: team, severity: warning}
   - {alertname: ResultsFillEtcd, eval_time: 25m, exp_alerts: []}
+- name: Delegations pile up in two namespaces of one manager, and are then deleted
+  interval: 1m
+  input_series:
+  - series: a2a_delegation_delegations{job="first",client="books",phase="Completed"}
+    values: 30000x20 0x10
+  - series: a2a_delegation_delegations{job="first",client="travel",phase="Failed"}
+    values: 30000x30
+  - series: a2a_delegation_delegations{job="second",client="legal",phase="Completed"}
+    values: 30000x30
+  alert_rule_test:
+  - {alertname: DelegationsPileUp, eval_time: 10m, exp_alerts: []}
+  - alertname: DelegationsPileUp
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {job: first, severity: warning}
+  - {alertname: DelegationsPileUp, eval_time: 25m, exp_alerts: []}
 - name: the manager goes away
   interval: 1m
   input_series:

@@ -28,16 +28,22 @@ const (
 	endless behavior = "endless" // a task that works forever
 	large   behavior = "large"   // a completed task of 15 MiB
 	silent  behavior = "silent"  // no response
+	mixed   behavior = "mixed"   // a task whose course depends on the beginning of the job's name; see createMixedTask
 )
+
+// mixedWork is how long a task of the mixed agent works.
+const mixedWork = 200 * time.Millisecond
 
 // agent speaks the JSON-RPC binding of A2A 1.0. It uses no SDK, whose server would take CPU from the manager.
 type agent struct {
-	// onMessage receives the first word of each message.
+	// onMessage receives the first word of each message, except of a retry.
 	onMessage func(name string)
 
 	mu sync.Mutex
 	// tasks are the polled ones, oldest first.
 	tasks []task
+	// failed has the names of the jobs that have failed once, and replied the ids of the tasks that have got a reply.
+	failed, replied sync.Map
 }
 
 type object = map[string]any
@@ -58,8 +64,8 @@ type taskStatus struct {
 // params has the parameters of SendMessage, GetTask and ListTasks.
 type params struct {
 	Message struct {
-		ContextID string
-		Parts     [1]struct{ Text string }
+		ContextID, TaskID string
+		Parts             [1]struct{ Text string }
 	}
 	ID, ContextID, PageToken string
 	StatusTimestampAfter     time.Time
@@ -72,7 +78,8 @@ func (a *agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		Params params
 	}
 	_ = json.NewDecoder(r.Body).Decode(&call) // a request for the card has no body
-	if name, _, isMessage := strings.Cut(call.Params.Message.Parts[0].Text, " "); isMessage {
+	name, _, isMessage := strings.Cut(call.Params.Message.Parts[0].Text, " ")
+	if _, isRetry := a.failed.Load(name); isMessage && !isRetry {
 		a.onMessage(name)
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -84,6 +91,11 @@ func (a *agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case b == large && call.Method != "ListTasks":
 		_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,"result":{"task":%s}}`, call.ID, largeTask())
 		return
+	case call.Params.Message.TaskID != "":
+		a.replied.Store(call.Params.Message.TaskID, true)
+		response["result"] = object{"task": a.getTask(call.Params.Message.TaskID)}
+	case call.Method == "SendMessage" && b == mixed:
+		response["result"] = object{"task": a.createMixedTask(name, call.Params.Message.ContextID)}
 	case call.Method == "SendMessage":
 		response["result"] = object{"task": a.createTask(b, call.Params.Message.ContextID)}
 	case call.Method == "GetTask":
@@ -118,6 +130,22 @@ func (a *agent) createTask(b behavior, contextID string) task {
 	return t
 }
 
+// createMixedTask returns a task that asks a question for the job "ask-…", fails for "fail-…", fails the first time for
+// "retry-…", and otherwise works for mixedWork.
+func (a *agent) createMixedTask(name, contextID string) task {
+	t := a.createTask(behavior(mixedWork.String()), contextID)
+	switch kind, _, _ := strings.Cut(name, "-"); kind {
+	case "ask":
+		t = a.getTask(uuid.NewString() + "@ask")
+	case "fail", "retry":
+		if _, hasFailed := a.failed.Swap(name, true); !hasFailed || kind == "fail" {
+			t.Status.State = v1alpha1.TaskStateFailed
+		}
+	}
+	t.ContextID = contextID
+	return t
+}
+
 // getTask reports an unknown task as working, since cloned Delegations name tasks that the agent never created.
 func (a *agent) getTask(id string) task {
 	a.mu.Lock()
@@ -126,8 +154,13 @@ func (a *agent) getTask(id string) task {
 		return a.tasks[i]
 	}
 	_, end, _ := strings.Cut(id, "@")
-	if at, err := time.Parse(time.RFC3339Nano, end); err == nil && time.Now().After(at) {
+	_, isReplied := a.replied.Load(id)
+	switch at, err := time.Parse(time.RFC3339Nano, end); {
+	case isReplied, err == nil && time.Now().After(at):
 		return task{ID: id, Status: taskStatus{State: v1alpha1.TaskStateCompleted}}
+	case end == "ask":
+		question := object{"messageId": "q-1", "role": "ROLE_AGENT", "parts": []object{{"text": "Pay 1,200 EUR?"}}}
+		return task{ID: id, Status: taskStatus{State: v1alpha1.TaskStateInputRequired, Message: question}}
 	}
 	return task{ID: id, Status: taskStatus{State: v1alpha1.TaskStateWorking}}
 }

@@ -21,7 +21,14 @@ var (
 	fastAgent = v1alpha1.RemoteAgentSpec{Delivery: v1alpha1.Delivery{MaxInFlight: 64, RequestsPerSecond: 10_000}}
 	// slowAgent has the default limits, and attempts that outlast the run.
 	slowAgent = v1alpha1.RemoteAgentSpec{Delivery: v1alpha1.Delivery{AttemptTimeout: metav1.Duration{Duration: time.Hour}}}
+	// sharedAgent has the default settings, and serves all namespaces.
+	sharedAgent = v1alpha1.RemoteAgentSpec{
+		AllowedNamespaces: v1alpha1.AllowedNamespaces{From: v1alpha1.NamespacesFromAll},
+	}
 )
+
+// probeInterval is the time between two jobs of the quiet tenant.
+const probeInterval = 150 * time.Millisecond
 
 // crowd is a manager with two tenants. One creates load, and the other measures how long its messages take.
 type crowd struct {
@@ -35,10 +42,12 @@ func (l *lab) measureCrowd() {
 	l.startControlPlane(withoutFsync)
 	c := &crowd{lab: l}
 	c.noisy = l.newTenant("noisy", slowAgent, large, endless)
+	l.must(l.client.Create(l.ctx, c.noisy.newAgent(string(mixed), mixed, sharedAgent)))
 	c.quiet = l.newTenant("quiet", fastAgent, instant)
 	c.quiet.startWatch()
 	for _, measure := range []func(){
 		c.measureReplyChain, c.measureSilentCards, c.measureLargeResponses, c.measureSilentAgents, c.measureOpenTasks,
+		c.measureQuestions,
 	} {
 		_, err := l.etcd.Delete(l.ctx, c.noisy.etcdKey(""), clientv3.WithPrefix())
 		l.must(err)
@@ -109,13 +118,43 @@ func (c *crowd) measureSilentAgents() {
 
 func (c *crowd) measureOpenTasks() {
 	n := c.scale(10_000)
-	c.noisy.clone(c.noisy.createTemplate(endless, v1alpha1.PhaseWorking), makeNames("open", n))
+	c.noisy.clone(c.noisy.createTemplate("bench-template", endless, v1alpha1.PhaseWorking), makeNames("open", n))
 	// A watch keeps the order, so the manager has seen all copies when it sends this message.
 	c.quiet.delegate(instant, received, "after-copies")
 	c.probe(fmt.Sprint(n, " open tasks"), nil)
 	c.stopManager()
 	took := c.start()
 	c.probe(fmt.Sprintf("%d open tasks, right after a restart that took %.1f s", n, took.Seconds()), nil)
+}
+
+// measureQuestions times the results of an agent, first without and then with the questions of another namespace.
+func (c *crowd) measureQuestions() {
+	n := c.scale(10_000)
+	c.probeResults("an idle manager", "idle")
+	c.noisy.clone(c.noisy.createTemplate("ask-template", mixed, v1alpha1.PhaseInputRequired), makeNames("ask", n))
+	c.quiet.delegate(instant, received, "after-questions")
+	time.Sleep(c.scaleTime(10 * time.Second)) // the first poll of each question is due by then
+	c.probeResults(fmt.Sprint(n, " waiting questions at the same agent"), "crowded")
+}
+
+// probeResults adds a row with the times from the end of the quiet tenant's tasks to their results in the status.
+func (c *crowd) probeResults(row, prefix string) {
+	names := makeNames(prefix, c.scale(60))
+	for _, name := range names {
+		d := c.quiet.newDelegation(name, mixed)
+		d.Spec.AgentRef.Namespace = c.noisy.namespace
+		c.must(c.client.Create(c.ctx, d))
+		time.Sleep(probeInterval)
+	}
+	c.quiet.awaitEvent(completed, names)
+	began, shown := c.noisy.getTimes(received), c.quiet.getTimes(completed)
+	var delays []float64
+	for _, name := range names {
+		delays = append(delays, toMillis(shown[name].Sub(began[name])-mixedWork))
+	}
+	c.results.add(row, "result shown after its task's end, median, ms", quantile(delays, 0.5))
+	c.results.add(row, "longest, ms", slices.Max(delays))
+	c.results.add(row, "peak memory, MiB", c.readUsage().peakMiB)
 }
 
 func (c *crowd) createAll(n int, build func(i int) client.Object) {
@@ -129,7 +168,7 @@ func (c *crowd) probe(row string, load func()) {
 	names := makeNames(fmt.Sprint("probe-", c.starts), c.scale(60))
 	for i, name := range names {
 		probes.Go(func() error {
-			time.Sleep(time.Duration(i) * 150 * time.Millisecond)
+			time.Sleep(time.Duration(i) * probeInterval)
 			return c.quiet.create(instant, name)
 		})
 	}

@@ -13,6 +13,8 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -147,20 +149,29 @@ func (l *lab) stopManager() {
 type usage struct{ passes, cpuSeconds, peakMiB float64 }
 
 func (l *lab) readUsage() usage {
-	peak := l.manager.PeakMemory()
-	metrics, err := l.fetch(http.MethodGet, l.manager.metricsURL, "")
-	l.must(err)
-	read := func(name string) (value float64) {
-		_, rest, _ := strings.Cut(metrics, "\n"+name)
-		if _, err := fmt.Sscan(rest, &value); err != nil {
-			l.t.Fatalf("reading the manager's %s: %v", name, err)
-		}
-		return value
-	}
+	peak, read := l.manager.PeakMemory(), l.readMetrics()
 	return usage{
 		passes:     read(`controller_runtime_reconcile_time_seconds_count{controller="delegation"}`),
 		cpuSeconds: read("process_cpu_seconds_total"),
 		peakMiB:    float64(peak) / (1 << 20),
+	}
+}
+
+// readMetrics returns a function that adds up the manager's series that begin with a text, which must exist.
+func (l *lab) readMetrics() func(prefix string) float64 {
+	metrics, err := l.fetch(http.MethodGet, l.manager.metricsURL, "")
+	l.must(err)
+	return func(prefix string) (sum float64) {
+		series := regexp.MustCompile(`(?m)^`+regexp.QuoteMeta(prefix)+`.* (\S+)$`).FindAllStringSubmatch(metrics, -1)
+		if series == nil {
+			l.t.Fatalf("the manager has no metric %s", prefix)
+		}
+		for _, s := range series {
+			value, err := strconv.ParseFloat(s[1], 64)
+			l.must(err)
+			sum += value
+		}
+		return sum
 	}
 }
 

@@ -20,6 +20,7 @@ var benchmarks = map[string]func(*lab){
 	"throughput": (*lab).measureThroughput,
 	"crowd":      (*lab).measureCrowd,
 	"scale":      (*lab).measureScale,
+	"steady":     (*lab).measureSteady,
 	"limit":      (*lab).measureLimit,
 	"proxy":      (*lab).measureProxy,
 }
@@ -44,7 +45,7 @@ func main() {
 	flag.Parse()
 	measure := benchmarks[flag.Arg(0)]
 	if measure == nil || flag.NArg() > 1 || o.size <= 0 || o.rounds <= 0 {
-		log.Fatal("usage: bench [FLAGS] throughput|crowd|scale|limit|proxy; -size and -rounds must be greater than 0")
+		log.Fatal("usage: bench [FLAGS] throughput|crowd|scale|steady|limit|proxy; -size and -rounds must be above 0")
 	}
 	// A benchmark runs as a test, so that the tests' harness starts its programs and cleans up after a failure.
 	testing.Main(nil, []testing.InternalTest{{Name: flag.Arg(0), F: func(t *testing.T) {

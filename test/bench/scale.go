@@ -21,7 +21,7 @@ func (l *lab) measureScale() {
 	archive := l.newTenant("bench-finished", fastAgent, instant)
 	active := l.newTenant("bench-active", fastAgent, instant)
 	l.startManager(testenv.Binary(l.t, "manager"))
-	template := archive.createTemplate(instant, v1alpha1.PhaseCompleted)
+	template := archive.createTemplate("bench-template", instant, v1alpha1.PhaseCompleted)
 	l.stopManager()
 	finished, unsent := makeNames("finished", l.scale(100_000)), makeNames("unsent", l.scale(1000))
 	active.delegate(instant, created, unsent...)
@@ -41,6 +41,7 @@ func (l *lab) measureScale() {
 	l.results.add("all completed after, s", column, last.Sub(l.manager.started).Seconds())
 	l.results.add("manager's CPU, s", column, used.cpuSeconds)
 	l.results.add("peak memory, MiB", column, used.peakMiB)
+	l.results.add("size in etcd, MiB", column, archive.measureStoredSize()*float64(len(finished))/1024)
 }
 
 // timePlainList returns how long the API server needs to send all Delegations from its cache, without compression.

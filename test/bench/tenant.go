@@ -202,9 +202,20 @@ func (t *tenant) awaitLastWrite() int64 {
 	}
 }
 
+// measureStoredSize returns the average size of the Delegations in etcd, in KiB.
+func (t *tenant) measureStoredSize() float64 {
+	response, err := t.etcd.Get(t.ctx, t.etcdKey(""), clientv3.WithPrefix(), clientv3.WithLimit(1000))
+	t.must(err)
+	bytes := 0
+	for _, kv := range response.Kvs {
+		bytes += len(kv.Key) + len(kv.Value)
+	}
+	return float64(bytes) / 1024 / float64(max(len(response.Kvs), 1))
+}
+
 // createTemplate creates a Delegation for clone, and waits until a manager has brought it into a phase.
-func (t *tenant) createTemplate(b behavior, phase v1alpha1.Phase) *v1alpha1.Delegation {
-	d := t.newDelegation("bench-template", b)
+func (t *tenant) createTemplate(name string, b behavior, phase v1alpha1.Phase) *v1alpha1.Delegation {
+	d := t.newDelegation(name, b)
 	t.must(t.client.Create(t.ctx, d))
 	t.await("the template is "+string(phase), func() bool {
 		t.must(t.client.Get(t.ctx, client.ObjectKeyFromObject(d), d))
@@ -218,6 +229,7 @@ func (t *tenant) createTemplate(b behavior, phase v1alpha1.Phase) *v1alpha1.Dele
 func (t *tenant) clone(d *v1alpha1.Delegation, names []string) {
 	stored, err := t.etcd.Get(t.ctx, t.etcdKey(d.Name))
 	t.must(err)
+	taskID, _, _ := strings.Cut(d.Status.TaskID, "@") // the rest tells the agent what the task does
 	cached := &metav1.ListOptions{ResourceVersionMatch: metav1.ResourceVersionMatchNotOlderThan}
 	for chunk := range slices.Chunk(names, 100) { // etcd allows 128 operations in a transaction
 		var puts []clientv3.Op
@@ -225,7 +237,7 @@ func (t *tenant) clone(d *v1alpha1.Delegation, names []string) {
 			value := strings.ReplaceAll(string(stored.Kvs[0].Value), d.Name, name)
 			value = strings.ReplaceAll(value, string(d.UID), uuid.NewString()) // also in messageId
 			value = strings.ReplaceAll(value, d.Status.ContextID, uuid.NewString())
-			value = strings.ReplaceAll(value, d.Status.TaskID, uuid.NewString())
+			value = strings.ReplaceAll(value, taskID, uuid.NewString())
 			puts = append(puts, clientv3.OpPut(t.etcdKey(name), value))
 		}
 		response, err := t.etcd.Txn(t.ctx).Then(puts...).Commit()

@@ -70,7 +70,7 @@ func plant(t *testing.T, sources map[string][]byte, d Defect) {
 		sources[filepath.Join(filepath.Dir(d.File), "planted_defect.go")] = fmt.Appendf(nil,
 			`%s; import "os"; var plantedDefect = os.Getenv("PLANTED_DEFECT")`, clause)
 	}
-	head := regexp.MustCompile(`(?m)^func (\(\w+ \*?\w+\) )?` + d.Function + `\([^{]*\{`)
+	head := regexp.MustCompile(`(?m)^func (\([^)]+\) )?` + d.Function + `\([^{]*\{`)
 	if len(head.FindAll(sources[d.File], -1)) != 1 {
 		t.Fatalf("%s doesn't have exactly one function %s: say again how to plant the defect %q", d.File, d.Function, d.Name)
 	}
