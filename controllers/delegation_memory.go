@@ -128,17 +128,19 @@ func (r *DelegationReconciler) setRunningCall(m *delegationMemory, call runningC
 	m.call = call
 }
 
-// cancelCallAfterGracePeriod cancels the call in progress after callGracePeriod, if the Delegation was deleted or
-// canceled. No other reconcile of the Delegation can start while the call blocks. A canceled Delegation keeps waiting
-// if only the response can tell it which task to cancel.
-func (r *DelegationReconciler) cancelCallAfterGracePeriod(d *v1alpha1.Delegation) {
-	if d.DeletionTimestamp == nil && !d.Spec.Cancel {
-		return
-	}
+// interruptCall cancels the call in progress if a person has ended, deleted or canceled its Delegation, because no
+// other reconcile can start while the call blocks. After a deletion or a cancel, the call still gets callGracePeriod. A
+// canceled Delegation keeps waiting if only the response can tell it which task to cancel.
+func (r *DelegationReconciler) interruptCall(d *v1alpha1.Delegation) {
+	want := d.Spec.Resolution
+	isEnded := want != nil && want.Action.Ends() && record.Read(d).ExplainRefusedResolution(*want) == ""
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	m := r.memories[client.ObjectKeyFromObject(d)]
-	if m != nil && m.uid == d.UID && m.call.cancel != nil && (d.DeletionTimestamp != nil || m.call.canLookUp) {
+	switch m := r.memories[client.ObjectKeyFromObject(d)]; {
+	case m == nil, m.uid != d.UID, m.call.cancel == nil:
+	case isEnded:
+		m.call.cancel()
+	case d.DeletionTimestamp != nil, d.Spec.Cancel && m.call.canLookUp:
 		time.AfterFunc(callGracePeriod, m.call.cancel)
 	}
 }

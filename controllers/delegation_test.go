@@ -510,7 +510,7 @@ func TestCallsEndAfterADeletionOrACancel(t *testing.T) {
 				r.setRunningCall(r.ensureMemory(types.NamespacedName{Name: "d"}, "uid-1"), runningCall{end, s.canLookUp})
 				d := &v1alpha1.Delegation{ObjectMeta: s.d}
 				d.Spec.Cancel = s.isCanceled
-				r.cancelCallAfterGracePeriod(d)
+				r.interruptCall(d)
 				time.Sleep(time.Minute - time.Second)
 				if ctx.Err() != nil {
 					t.Error("the call ended within a minute")

@@ -62,7 +62,7 @@ func (r *DelegationReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		For(&v1alpha1.Delegation{}, builder.WithPredicates(ignoreNotifier, ignoreFinished)).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapDependents),
 			builder.WithPredicates(ignoreInitialList, ignoreNotifier)).
-		Watches(&v1alpha1.Delegation{}, handler.Funcs{UpdateFunc: r.onDeleteOrCancel}).
+		Watches(&v1alpha1.Delegation{}, handler.Funcs{UpdateFunc: r.onStop}).
 		Watches(&v1alpha1.Delegation{}, r.countPlaces()).
 		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent),
 			builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondContact})).
@@ -93,12 +93,12 @@ func (r *DelegationReconciler) releaseWhilePostponed(name types.NamespacedName) 
 	r.Agents.ReleaseSlot(name)
 }
 
-// onDeleteOrCancel enqueues nothing. It interrupts a reconcile that is blocked in a call to the agent, and so can't see
-// that its Delegation was deleted or canceled.
-func (r *DelegationReconciler) onDeleteOrCancel(
+// onStop enqueues nothing. It interrupts a reconcile that is blocked in a call to the agent, and so can't see
+// that its Delegation was deleted, canceled or resolved.
+func (r *DelegationReconciler) onStop(
 	_ context.Context, e event.UpdateEvent, _ workqueue.TypedRateLimitingInterface[reconcile.Request],
 ) {
-	r.cancelCallAfterGracePeriod(e.ObjectNew.(*v1alpha1.Delegation))
+	r.interruptCall(e.ObjectNew.(*v1alpha1.Delegation))
 }
 
 // ignoreFinished filters out the events of Delegations that need no reconcile: the many finished ones in the initial

@@ -103,7 +103,9 @@ func (dec jobDecision) explainCancellation(s *statusDraft, state string) *record
 	case dec.hasCancelFailed(r):
 		return dec.explainFailedCancel(r)
 	case r != nil:
-		p = dec.explainFailedCall(r, p)
+		return dec.explainFailedCall(r, p)
+	default:
+		return p
 	}
 	p.Message += ". " + state
 	return p

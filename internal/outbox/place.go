@@ -92,7 +92,7 @@ func (dec jobDecision) pauseAfterStop() Step {
 // queueBeforeLookup queues a job for a place before its lookup, so that a long queue doesn't flood the agent with
 // lookups after each restart. It returns nil if the job has its place, or if it also waits for something else.
 func (dec jobDecision) queueBeforeLookup() Step {
-	if dec.Agent.IsSuspended {
+	if dec.Agent.IsSuspended || dec.waitsFor(v1alpha1.WaitsForContext) {
 		return nil
 	}
 	step := dec.awaitPlace()

@@ -82,3 +82,12 @@ func TestResendWaitsForAPlace(t *testing.T) {
 	w.Agent.MaxActiveTasks, w.Place = 1, PlaceAwaited
 	resting("", w, v1alpha1.PhaseSending, v1alpha1.ReasonQueued).run(t)
 }
+
+// Two such jobs would pass one place to each other without end, and each turn would cost calls and writes.
+func TestJobThatWaitsForItsContextAtTheAgentIsNotQueued(t *testing.T) {
+	w := newWorld()
+	w.Delegation.Spec.ContextID = "c-books"
+	w.notFound().add(CallKey{Operation: wire.ListContext}, wire.Exchange{Outcome: wire.Accepted, Others: []string{"t-9"}}).advance()
+	w.Agent.MaxActiveTasks, w.Place = 1, PlaceAwaited
+	resting("", w, v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext).run(t)
+}

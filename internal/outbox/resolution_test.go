@@ -6,6 +6,7 @@ package outbox
 import (
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -90,5 +91,13 @@ func TestEveryReasonThatNeedsAPersonSuggestsACommandThatEndsTheJob(t *testing.T)
 				t.Errorf("%s %s: the job is %s after the advice %q", reason[1], situation, s.Phase, advice)
 			}
 		}
+	}
+}
+
+func TestCanceledMessageIsNotAdvisedToBeSentAgain(t *testing.T) {
+	status := unknownFor(0).withCancel().resolved(v1alpha1.ResolutionResend, "").advance().Delegation.Status
+	advice := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady).Message
+	if strings.Contains(advice, "--resend") || !strings.Contains(advice, "--abandon") {
+		t.Errorf("the advice is %q", advice)
 	}
 }

@@ -101,7 +101,7 @@ func (s *statusDraft) report(p *record.Report) {
 	case isFailure:
 		reason, waitsFor = v1alpha1.ReasonInvalidSpec, "" // a final reason must not end a message that the agent may have
 	}
-	if needsWayOut(reason) && !strings.Contains(message, s.describeWayOut()) {
+	if record.NeedsWayOut(reason) && !strings.Contains(message, s.describeWayOut()) {
 		message = strings.TrimSuffix(message, ".") + ". " + s.describeWayOut()
 	}
 	s.Delivery.WaitsFor = waitsFor
@@ -126,19 +126,17 @@ func (s *statusDraft) reportOwnEnd(p *record.Report) {
 	s.report(p)
 }
 
-// needsWayOut reports whether a Delegation with a reason may never end by itself.
-func needsWayOut(reason v1alpha1.Reason) bool {
-	return reason.Class() == v1alpha1.ClassNeedsPerson || reason == v1alpha1.ReasonCancelRefused ||
-		reason == v1alpha1.ReasonResultsNotStored
-}
-
 // describeWayOut returns the sentences that tell a user how to end an unfinished Delegation.
 func (s *statusDraft) describeWayOut() string {
-	if s.Delivery.State == v1alpha1.DeliveryOpen || s.Delivery.State == v1alpha1.DeliveryAccepted {
-		return s.decision.fill("If you have checked that the work was done: " + resolveCommand + "--done. " +
-			"To give it up: " + resolveCommand + "--abandon")
+	if s.Delivery.State != v1alpha1.DeliveryOpen && s.Delivery.State != v1alpha1.DeliveryAccepted {
+		return s.decision.fill("To give it up: " + cancelCommand)
 	}
-	return s.decision.fill("To give it up: " + cancelCommand)
+	ways := "If you have checked that the work was done: " + resolveCommand + "--done. " +
+		"To give it up: " + resolveCommand + "--abandon"
+	if s.Phase == v1alpha1.PhaseUnknown && !s.decision.kind.isWithdrawn() {
+		ways = "To send the message again, which may do the work twice: " + resolveCommand + "--resend. " + ways
+	}
+	return s.decision.fill(ways)
 }
 
 func (s *statusDraft) reportSuccess(w conditions.Writer, reason v1alpha1.Reason, message string) {

@@ -40,8 +40,7 @@ const (
 	retryCommand     = "kubectl delegation retry -n {namespace} {name}"
 	resolveCommand   = "kubectl delegation resolve -n {namespace} {name} "
 	cancelCommand    = "kubectl delegation cancel -n {namespace} {name}"
-	resolveCommands  = "If it has the task: " + resolveCommand + "--adopt TASK. " +
-		"To send the message again, which may do the work twice: " + resolveCommand + "--resend"
+	adoptAdvice      = "If it has the task: " + resolveCommand + "--adopt TASK"
 	// withNewID ends the advice for a messageId that the agent or another Delegation has.
 	withNewID = "To run this message as further work, recreate this Delegation with another messageId"
 	// inOtherContext ends the advice for a message whose context may never become free.
@@ -265,12 +264,12 @@ var (
 			"recreate this Delegation without messageId, or with another")
 	textUnknown = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have message {message}, and the operator can't find out: {evidence}. It doesn't send it again. "+
-			"Look at the agent, and then decide. "+resolveCommands)
+			"Look at the agent, and then decide. "+adoptAdvice)
 	textUnknownReply = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have reply {message}. Its question is closed, so it is never sent again. "+
 			"No other reply is sent to the task until you decide")
 	textRefusedDecision = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
-		"{why}. Decide again. "+resolveCommands)
+		"{why}. Decide again. "+adoptAdvice)
 	textResending     = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending, "sent once more, as {author} decided")
 	textDone          = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted, "marked as done by {author}")
 	textAbandoned     = newText(v1alpha1.ReasonAbandoned, v1alpha1.PhaseFailed, "abandoned by {author}")
@@ -306,7 +305,8 @@ var (
 		"the agent responds to the request to cancel task {task} with an error: {error}. "+
 			"The task may go on, and the request is repeated")
 	textCanceling = newText(v1alpha1.ReasonCanceling, "",
-		"the agent doesn't respond to the request to cancel task {task}. The request is repeated until it does")
+		"the agent doesn't respond to the request to cancel task {task}. The request is repeated until it does. "+
+			"If the agent is gone: "+resolveCommand+"--abandon")
 	textCancelAccepted   = newText(v1alpha1.ReasonCanceling, "", "the agent was asked to cancel task {task}")
 	textCancelRefused    = newText(v1alpha1.ReasonCancelRefused, "", "the agent will not cancel task {task}")
 	textQuestionLeftOpen = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,

@@ -157,8 +157,7 @@ func (r *replyCommand) explainClosed(q *compose.Question, err error) error {
 	case errors.Is(err, compose.ErrNotAsked):
 		return fmt.Errorf("%w: %s waits for one", err, r.prompt.Command("watch", q.Delegation))
 	case errors.Is(err, compose.ErrReplied):
-		return fmt.Errorf("%w. If that reply is stuck and the task still asks: kubectl delete delegation -n %s %s",
-			err, q.Reply.Namespace, q.Reply.Name)
+		return fmt.Errorf("%w. If that reply is stuck, %s says how to end it", err, r.prompt.Command("tree", q.Delegation))
 	}
 	return err
 }

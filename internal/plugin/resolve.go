@@ -42,8 +42,9 @@ func (p *plugin) resolve() *cobra.Command {
 		Long: `Record your decision about an unfinished Delegation whose message the agent may have. kubectl delegation tree
 NAME shows the messageId and the task. Ask the agent's owner about them first.
 
---adopt and --resend are for the phase Unknown, and --resend also for the reason WrongEndpoint. --done and --abandon
-end the Delegation without calling the agent, so a running task isn't canceled. To stop a task, use cancel.
+--adopt and --resend are for the phase Unknown, and --resend also for a message that went to a WrongEndpoint.
+--done and --abandon end the Delegation without calling the agent, so a running task isn't canceled. To stop a task,
+use cancel.
 
 The decision is about the latest attempt and task, and stays on record in status.delivery. The command waits for the
 operator, and fails if the decision is refused. With -l, it skips Delegations that don't need a person.`,

@@ -12,6 +12,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 )
 
+// NeedsWayOut reports whether a Delegation with a reason may never end without a person. A question doesn't count.
+func NeedsWayOut(reason v1alpha1.Reason) bool {
+	return reason.Class() == v1alpha1.ClassNeedsPerson || reason == v1alpha1.ReasonCancelRefused ||
+		reason == v1alpha1.ReasonResultsNotStored
+}
+
 // NextResolution returns a resolution about what the record shows now. The caller adds Note and Author, and the TaskID
 // that Adopt needs.
 func (r *Record) NextResolution(action v1alpha1.ResolutionAction) v1alpha1.Resolution {

@@ -27,7 +27,7 @@ const (
 	polled  behavior = "polled"  // a working task, which the first poll finds completed
 	endless behavior = "endless" // a task that works forever
 	large   behavior = "large"   // a completed task of 15 MiB
-	silent  behavior = "silent"  // no response, except to the ping that precedes a message
+	silent  behavior = "silent"  // no response to a message, or to a request for the card
 	mixed   behavior = "mixed"   // a task whose course depends on the beginning of the job's name; see createMixedTask
 )
 
@@ -85,7 +85,7 @@ func (a *agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	response := object{"jsonrpc": "2.0", "id": call.ID}
 	switch b := behavior(strings.Split(r.URL.Path, "/")[1]); {
-	case b == silent && call.Method != "GetTask":
+	case b == silent && (call.Method == "SendMessage" || call.Method == ""):
 		<-r.Context().Done()
 		return
 	case b == large && call.Method != "ListTasks":

@@ -59,6 +59,8 @@ type traits struct {
 	reportsLostAsInternal bool
 	// failsPolls makes the agent respond to each GetTask with an internal error.
 	failsPolls bool
+	// neverResponds makes the agent accept a message, and then keep the connection open without a response.
+	neverResponds bool
 	// hasSessions makes a task visible only to requests with the session header that created it.
 	hasSessions bool
 	limits      v1alpha1.Delivery
@@ -283,6 +285,8 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	status, response, lost := a.forward(c, faults.drawLoss(dice, faults.agentPercent))
 	time.Sleep(dice.between(time.Millisecond, 100*time.Millisecond))
 	switch {
+	case a.neverResponds && c.method == "SendMessage":
+		<-r.Context().Done()
 	case lost != noLoss:
 		a.w.log(a.key.name, "%s %s: %s", c.method, c.subject(), lost)
 		panic(http.ErrAbortHandler)

@@ -32,6 +32,7 @@ func TestRandomSchedulesFindEachDefect(t *testing.T) {
 // removedRules take out the rules by which every job ends. The table tests of internal/outbox need the other ones.
 var removedRules = []defects.Defect{
 	{Name: "a person can end every job", File: "../../internal/outbox/resolution.go", Function: "findResolution", Statement: "if dec.own.Delivery != record.Unknown { return nil }"},
+	{Name: "a resolution interrupts a call", File: "../../controllers/delegation_memory.go", Function: "interruptCall", Statement: "return"},
 	{Name: "a cancel ends a job that asks", File: "../../internal/outbox/cancel.go", Function: "endCanceledQuestion", Statement: "return nil"},
 	{Name: "an open question blocks its context", File: "../../internal/record/record.go", Function: "HasLeftQuestionOpen", Statement: "return false"},
 	{Name: "a timeout is a failure", File: "../../internal/outbox/task.go", Function: "describeEnd", Statement: "if dec.isOverdue() { return describeState(s) }"},

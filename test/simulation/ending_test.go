@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
@@ -207,6 +209,21 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
 		a.stopGateway(http.StatusServiceUnavailable, 10*time.Minute, false)
 		w.endByAdvice(books, "pay", v1alpha1.ReasonOverdue)
+	},
+	"person ends a canceled job whose agent is gone": func(w *world) {
+		a := w.setUp(traits{})
+		a.submit(books, script{Name: "pay", Work: time.Hour})
+		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
+		a.stopGateway(http.StatusServiceUnavailable, 10*time.Minute, false)
+		w.run("kubectl delegation cancel -n books pay")
+		w.endByAdvice(books, "pay", v1alpha1.ReasonCanceling)
+	},
+	"person ends a job while its message gets no response": func(w *world) {
+		limits := v1alpha1.Delivery{AttemptTimeout: metav1.Duration{Duration: time.Hour}}
+		w.setUp(traits{neverResponds: true, lookup: v1alpha1.LookupNone, limits: limits}).submit(books, script{Name: "pay"})
+		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
+		w.run("kubectl delegation resolve -n books pay --abandon")
+		w.mustAwait(books, "pay", v1alpha1.ReasonAbandoned)
 	},
 	"person ends a job whose RemoteAgent doesn't exist": func(w *world) {
 		w.startManager()

@@ -31,9 +31,7 @@ func MayBeAtAgent(d *v1alpha1.Delegation) bool {
 
 // IsStuck reports whether a Delegation may never end without a person. A question doesn't count.
 func IsStuck(d *v1alpha1.Delegation) bool {
-	reason := d.Status.Reason()
-	return d.Status.Phase == v1alpha1.PhaseUnknown || reason.Class() == v1alpha1.ClassNeedsPerson ||
-		reason == v1alpha1.ReasonCancelRefused || reason == v1alpha1.ReasonResultsNotStored
+	return d.Status.Phase == v1alpha1.PhaseUnknown || record.NeedsWayOut(d.Status.Reason())
 }
 
 // IsMarkedDone reports whether a Delegation is Completed because a person has said so.
