@@ -140,7 +140,7 @@ func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 	secret := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "credentials", Key: "token"}}}
 	adopts := func(name string) {
 		s.b.AwaitPhase(name, v1alpha1.PhaseUnknown)
-		s.b.RunCommand(name, "Adopt", "TASK", victim.Status.TaskID)
+		s.b.RunCommand(name, "Adopt", "TASK", victim.Status.TaskID+" --wait=false") // a refusal would fail the command
 	}
 	beside := func(name string) *harness.DelegationBuilder { return s.owner.Reconciliation(name) }
 	forge := func(b *harness.DelegationBuilder, j harness.Journal) *v1alpha1.Delegation {

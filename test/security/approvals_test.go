@@ -311,7 +311,7 @@ func TestDecisionsAreLoggedBeforeTheyTakeEffectAtAnyLogLevel(t *testing.T) {
 		s.Script("job", "now fail=2 ask=Pay?").Build())
 
 	s.AwaitPhase("job", v1alpha1.PhaseUnknown)
-	requireLogged("resolution", api.KeepBack(harness.AmendDelegation), "kubectl delegation resolve job --resend")
+	requireLogged("resolution", api.KeepBack(harness.AmendDelegation), "kubectl delegation resolve job --resend --wait=false")
 	s.AwaitPhase("job", v1alpha1.PhaseFailed)
 	requireLogged("retry", api.KeepBack(harness.AmendDelegation), "kubectl delegation retry job")
 	s.Await("job", "to ask", func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil })
