@@ -592,8 +592,8 @@ spec:
                   requestsPerSecond:
                     default: 50
                     description: |-
-                      requestsPerSecond limits the rate of calls. Polls use at most half of it. A message counts as one call together with
-                      the check before it and the search for a duplicate after it.
+                      requestsPerSecond limits the rate of calls. A message counts as one call together with the check before it and the
+                      search for a duplicate after it. If calls have to wait, the polls of tasks that wait for a person go last.
                     format: int32
                     maximum: 100000
                     minimum: 1
