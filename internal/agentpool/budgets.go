@@ -25,7 +25,7 @@ const FreeMessageBytes = 32 << 10
 const (
 	// maxCallsPerNamespace keeps agents that never respond from occupying all workers.
 	maxCallsPerNamespace = 200
-	// These bound the messages that are being built or written. A message takes several times its size while it is encoded.
+	// These bound the messages that are being built or written. Encoding takes several times the size of a message.
 	maxMessageBytesPerNamespace, maxMessageBytesPerAgent, maxMessageBytes = 12 << 20, 16 << 20, 32 << 20
 	// maxStreamsPerNamespace bounds the buffers for events, and leaves streams for other namespaces.
 	maxStreamsPerNamespace = 100
