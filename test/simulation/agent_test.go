@@ -204,7 +204,7 @@ func (w *world) startAgent(namespace, name string, traits traits) *agent {
 func (a *agent) register() *agent {
 	spec := v1alpha1.RemoteAgentSpec{Interfaces: []v1alpha1.AgentInterface{{URL: "http://" + a.address + "/a2a"}}, Delivery: a.limits}
 	spec.AllowedNamespaces.From, spec.Contract.TaskLookup.Mode = v1alpha1.NamespacesFromAll, a.lookup
-	spec.Delivery.AttemptTimeout.Duration = 30 * time.Second
+	spec.Delivery.AttemptTimeout.Duration = cmp.Or(a.limits.AttemptTimeout.Duration, 30*time.Second)
 	if a.deduplicates {
 		spec.Contract.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationMessageID}
 	}

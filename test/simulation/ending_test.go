@@ -216,11 +216,15 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
 		a.stopGateway(http.StatusServiceUnavailable, 10*time.Minute, false)
 		w.run("kubectl delegation cancel -n books pay")
-		w.endByAdvice(books, "pay", v1alpha1.ReasonCanceling)
+		w.mustAwait(books, "pay", v1alpha1.ReasonCanceling)
+		const advice = "kubectl delegation resolve -n books pay --abandon"
+		w.expectMessage(books, "pay", advice)
+		w.run(advice)
+		w.mustAwait(books, "pay", v1alpha1.ReasonAbandoned)
 	},
 	"person ends a job while its message gets no response": func(w *world) {
 		limits := v1alpha1.Delivery{AttemptTimeout: metav1.Duration{Duration: time.Hour}}
-		w.setUp(traits{neverResponds: true, lookup: v1alpha1.LookupNone, limits: limits}).submit(books, script{Name: "pay"})
+		w.setUp(traits{neverResponds: true, lookup: v1alpha1.LookupNone, limits: limits}).submit(books, script{Name: "pay", Work: time.Hour})
 		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
 		w.run("kubectl delegation resolve -n books pay --abandon")
 		w.mustAwait(books, "pay", v1alpha1.ReasonAbandoned)
