@@ -90,11 +90,11 @@ func TestReplyWorksAgainAfterTheFirstReplyIsDeleted(t *testing.T) {
 	first := s.Delegation("first").With(func(spec *v1alpha1.DelegationSpec) { spec.MessageID = "first" }).Build()
 	put(t, s, first, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseSending})
 	put(t, s, s.Delegation("asks").Build(), claimedBy("first", first.UID))
-	remedy := "kubectl delete delegation -n " + s.Namespace + " first"
+	const remedy = "tree asks"
 	if ran := s.Plugin("", "reply", "asks", "Yes"); ran.Code != 1 || !strings.Contains(ran.Stderr, remedy) {
 		t.Errorf("exit code %d, want 1 and %q\n%s", ran.Code, remedy, ran.Output)
 	}
-	s.Kubectl(strings.Fields(remedy)[1:]...)
+	s.Kubectl("delete", "delegation", "first")
 	for command, want := range map[string]string{
 		"get asks": "reply asks TEXT", "tree asks": "reply asks TEXT", "watch asks": "asks: Pay?",
 	} {
