@@ -84,6 +84,9 @@ You can list it with -n if its owner has given you the role delegation-operator-
 const setAgentExample = `  kubectl delegation agent set reviewer --max-active-tasks 5
   kubectl delegation agent set reviewer --suspend          # and later --suspend=false
 
+  # The agent's owner promises that copies of a message or a reply do the work once, for three days
+  kubectl delegation agent set reviewer --deduplicates-for 3d
+
   # Let two teams send it work, and see its skills
   kubectl delegation agent set reviewer --share-with sales,payroll
   kubectl create rolebinding users --clusterrole delegation-operator-agent-viewer --group sales --group payroll`
@@ -92,15 +95,21 @@ func (p *plugin) setAgent() *cobra.Command {
 	var isSuspended bool
 	var maxActiveTasks int32
 	var teams []string
+	var retention time.Duration
 	c := &cobra.Command{
-		Use: "set REMOTEAGENT", Short: "Limit an agent's tasks, suspend it, or share it with other namespaces",
+		Use: "set REMOTEAGENT", Short: "Limit, suspend or share an agent, or record that it deduplicates",
 		Example: setAgentExample, ValidArgsFunction: p.completeAgents(1),
 	}
 	f := c.Flags()
 	f.Int32Var(&maxActiveTasks, "max-active-tasks", 0, "how many tasks may run concurrently; 0 for no limit")
 	f.BoolVar(&isSuspended, "suspend", false, "start no new task; running tasks go on")
 	f.StringSliceVar(&teams, "share-with", nil, "all other `NAMESPACES` that may use the agent; empty for none")
-	c.MarkFlagsOneRequired("max-active-tasks", "suspend", "share-with")
+	f.Func("deduplicates-for", "the `DURATION` for which the agent remembers a messageId; the operator then sends "+
+		"again after a lost response, so a false promise repeats work", func(text string) (err error) {
+		retention, err = parseAge(text)
+		return err
+	})
+	c.MarkFlagsOneRequired("max-active-tasks", "suspend", "share-with", "deduplicates-for")
 	p.bindWrite(c)
 	c.RunE = p.action(1, 1, func(ctx context.Context, args []string) error {
 		ra, err := p.getAgent(ctx, trimKind(args[0]))
@@ -113,6 +122,11 @@ func (p *plugin) setAgent() *cobra.Command {
 		}
 		if f.Changed("suspend") {
 			ra.Spec.Suspend = isSuspended
+		}
+		if f.Changed("deduplicates-for") {
+			ra.Spec.Contract.Deduplication = &v1alpha1.Deduplication{
+				Mode: v1alpha1.DeduplicationMessageID, Retention: metav1.Duration{Duration: retention},
+			}
 		}
 		if f.Changed("share-with") {
 			before := screen.DescribeSharing(ra)

@@ -15,36 +15,32 @@ import (
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/spf13/cobra"
-	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
-	"k8s.io/utils/clock"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agent"
 	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/egress"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 
-// defaultProbeTimeout is how long the probe waits for each response or question.
-const defaultProbeTimeout = 30 * time.Second
+const (
+	// defaultProbeTimeout is how long the probe waits for each response or question.
+	defaultProbeTimeout = 30 * time.Second
+	// cautiousRetention is proposed if nobody has said how long the agent remembers a messageId.
+	cautiousRetention = 10 * time.Minute
+)
 
 // probeCommand is kubectl delegation agent probe. Its findings are evidence, not a promise by the agent's owner.
 type probeCommand struct {
 	*plugin
 	apply bool
 	// questionText is a message that makes the agent ask a question; empty for none.
-	questionText           string
-	callTimeout, retention time.Duration
-	// card is what the agent's card says; zero if none is read. isPromised says that the card or the spec promises
-	// deduplication.
-	card       v1alpha1.CardStatus
-	isPromised bool
+	questionText string
+	callTimeout  time.Duration
 }
 
 func (p *plugin) probeAgent() *cobra.Command {
@@ -64,48 +60,26 @@ func (p *plugin) probeAgent() *cobra.Command {
 		"a harmless message that makes the agent ask a question, to test replies; it is sent once")
 	bindChoice(c, &p.format, "output", "o", "print only the patch, and the report to standard error", "yaml", "json")
 	c.Flags().DurationVar(&t.callTimeout, "timeout", defaultProbeTimeout, "how long to wait for each response or question")
-	c.Flags().DurationVar(&t.retention, "retention", 0,
-		"how long the agent remembers a messageId; by default from the contract or the card, else 10m")
 	return c
 }
 
 func (t *probeCommand) run(ctx context.Context, args []string) error {
-	if t.callTimeout <= 0 || t.retention != 0 && t.retention < time.Second {
-		return errors.New("--timeout must be positive, and --retention at least 1s")
+	if t.callTimeout <= 0 {
+		return errors.New("--timeout must be positive")
 	}
 	ra, err := t.getAgent(ctx, trimKind(args[0]))
 	if err != nil {
 		return err
 	}
-	if d := ra.Spec.Contract.Deduplication; d != nil && d.Mode == v1alpha1.DeduplicationMessageID {
-		t.notePromise(d.Retention.Duration)
-	}
-	// The client is the operator's, but with the user's permissions.
-	creds, err := (&auth.Keeper{Live: t.client, Cluster: t.client, Clock: clock.RealClock{}}).For(ctx, ra)
-	if err == nil {
-		err = creds.Check(ctx)
-	}
-	if err != nil {
-		return fmt.Errorf("credentials of RemoteAgent %s: %w", ra.Name, err)
-	}
-	network := agent.Network{TLS: creds.TLS}
-	endpoint, err := t.findEndpoint(ctx, network, ra, creds)
-	if err != nil {
-		return err
-	}
-	c, err := agent.New(agent.Config{
-		Network: network, Interface: endpoint, Authorize: creds.Authorize, Renew: creds.Renew, Secrets: creds.Secrets,
-		Extensions: t.card.ActiveExtensions, Header: creds.Header, SessionHeader: string(ra.Spec.SessionHeader),
-		Deduplicates: true, // sends the idempotency key, for a proxy in front of the agent
-	})
+	c, err := t.connectToAgent(ctx, ra, t.callTimeout)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 
-	trial := newTrial(c, ra.Namespace, t.callTimeout)
-	trial.canList = agent.CanListTasks(endpoint)
-	t.announce(ra, endpoint, creds, trial.evidence)
+	trial := newTrial(c.Client, ra.Namespace, t.callTimeout)
+	trial.canList = agent.CanListTasks(c.endpoint)
+	t.announce(ra, c, trial.evidence)
 	if err := t.askConfirmation(ctx, "Send it?", "nothing was sent"); err != nil {
 		return err
 	}
@@ -119,15 +93,13 @@ func (t *probeCommand) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	return t.report(ctx, ra, endpoint, trial.evidence)
+	return t.report(ctx, ra, c, trial.evidence)
 }
 
 // announce says what the probe will send.
-func (t *probeCommand) announce(
-	ra *v1alpha1.RemoteAgent, endpoint v1alpha1.AgentInterface, creds auth.Credentials, e evidence,
-) {
-	credentials := "without credentials"
-	if creds.Authorize != nil || ra.Spec.TLS != nil && ra.Spec.TLS.ClientCertSecretRef != nil {
+func (t *probeCommand) announce(ra *v1alpha1.RemoteAgent, c *connection, e evidence) {
+	endpoint, credentials := c.endpoint, "without credentials"
+	if c.credentials.Authorize != nil || ra.Spec.TLS != nil && ra.Spec.TLS.ClientCertSecretRef != nil {
 		credentials = "with the credentials that it names"
 	}
 	t.note("This sends one message twice to the agent of RemoteAgent %s, from this machine, %s:", ra.Name, credentials)
@@ -143,45 +115,8 @@ func (t *probeCommand) announce(
 	t.note("The agent may start a few tasks. The probe tries to cancel them afterwards.")
 }
 
-// notePromise notes a promise to deduplicate, whose retention becomes the default. A retention of 0 is no promise.
-func (t *probeCommand) notePromise(retention time.Duration) {
-	t.retention, t.isPromised = cmp.Or(t.retention, retention), t.isPromised || retention > 0
-}
-
-// findEndpoint returns where the operator would send the credentials. If the card must be signed, that is the endpoint
-// which the operator verified: a card read here could be forged.
-func (t *probeCommand) findEndpoint(
-	ctx context.Context, network agent.Network, ra *v1alpha1.RemoteAgent, creds auth.Credentials,
-) (none v1alpha1.AgentInterface, _ error) {
-	switch {
-	case len(ra.Spec.Interfaces) > 0:
-		return ra.Spec.Interfaces[0], nil
-	case ra.Spec.Verification == nil:
-		ctx, cancel := context.WithTimeout(ctx, t.callTimeout)
-		defer cancel()
-		card, err := agent.FetchCard(ctx, network, ra, creds, nil, nil)
-		if err != nil {
-			return none, fmt.Errorf("spec.cardURL of RemoteAgent %s, as seen from this machine: %w", ra.Name, err)
-		}
-		t.card = card.Status
-		t.notePromise(card.Retention)
-		return agent.SelectInterface(card, ra)
-	case ra.Status.Endpoint == nil, ra.Status.ObservedGeneration != ra.Generation,
-		!meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReady):
-		return none, fmt.Errorf("spec.verification: the operator hasn't verified a card for this spec; "+
-			"run kubectl wait --for=condition=Ready -n %s remoteagent/%s", ra.Namespace, ra.Name)
-	}
-	if d := ra.Status.Deduplication; d != nil && d.Source == v1alpha1.DeduplicationAgentCard && d.Retention != nil {
-		t.notePromise(d.Retention.Duration)
-	}
-	t.card = ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{})
-	return *ra.Status.Endpoint, nil
-}
-
 // report prints the findings, the contract that follows from them, and what to do next.
-func (t *probeCommand) report(
-	ctx context.Context, ra *v1alpha1.RemoteAgent, endpoint v1alpha1.AgentInterface, e evidence,
-) error {
+func (t *probeCommand) report(ctx context.Context, ra *v1alpha1.RemoteAgent, c *connection, e evidence) error {
 	out := t.Out
 	if t.format != "" {
 		out = t.ErrOut
@@ -192,12 +127,16 @@ func (t *probeCommand) report(
 		row("keeps the history", judgeHistory(e)), row("takes the client's contextId", judgeContext(e)),
 		row("lists the message", judgeLookup(e)), row("responds before it is done", judgeResponse(e)),
 	}))
-	contract := deriveContract(e, ra.Spec.Contract, t.isPromised, cmp.Or(t.retention, 10*time.Minute))
+	promised := c.cardRetention
+	if d := ra.Spec.Contract.Deduplication; d != nil && d.Mode == v1alpha1.DeduplicationMessageID {
+		promised = d.Retention.Duration
+	}
+	contract := deriveContract(e, ra.Spec.Contract, promised > 0, cmp.Or(promised, cautiousRetention))
 	if err := t.proposeContract(ctx, ra, contract); err != nil {
 		return err
 	}
-	lines := slices.Concat(t.explainLostResponse(ra, endpoint, e, contract), adviseSettings(ra, e))
-	if !t.apply && contract != (v1alpha1.Contract{}) && !proposesMessageID(contract) { // that has its own command
+	lines := slices.Concat(t.explainLostResponse(ra, c.endpoint, e, contract), adviseSettings(ra, e))
+	if !t.apply && contract != (v1alpha1.Contract{}) {
 		lines = append(lines, "Record the findings: "+t.repeatCommand(ra)+" --apply")
 	}
 	_, err := fmt.Fprintf(out, "\n%s\n", strings.Join(lines, "\n"))
@@ -280,8 +219,8 @@ func (t *probeCommand) explainLostResponse(
 		remedy = "add the library pkg/idempotency to the agent. dedup-proxy doesn't speak gRPC."
 	}
 	const safe = "The agent deduplicated in this trial, so the operator can send again after a lost response."
-	askRetention := "Next: ask the agent's owner how long it remembers a messageId, and record that: " +
-		t.repeatCommand(ra) + " --apply --retention DURATION"
+	recordPromise := t.prompt.Command("agent set", ra) + " --deduplicates-for DURATION"
+	askRetention := "Next: ask the agent's owner how long it remembers a messageId, and record that: " + recordPromise
 	switch first := judgeDeduplication(e).answer; {
 	case first == no:
 		return []string{"The agent doesn't deduplicate: a second copy of a message runs again. " + recovery,
@@ -300,9 +239,8 @@ func (t *probeCommand) explainLostResponse(
 	lines := []string{
 		"The agent deduplicates first messages. This trial doesn't show that for replies, so it doesn't propose MessageID.",
 		recovery,
-		"Next: if the agent never asks, or its owner promises to deduplicate replies too, let the operator send again: " +
-			fmt.Sprintf(`kubectl patch remoteagent -n %s %s --type=merge -p `, ra.Namespace, ra.Name) +
-			`'{"spec":{"contract":{"deduplication":{"mode":"MessageID","retention":"10m"}}}}'`,
+		"Next: if the agent never asks, or its owner promises to deduplicate replies too, record how long it remembers " +
+			"a messageId: " + recordPromise,
 	}
 	if t.questionText == "" {
 		lines = append(lines, "Or test replies, with a harmless message that makes the agent ask twice in plain text: "+

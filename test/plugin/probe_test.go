@@ -230,9 +230,10 @@ func TestProbeAsksFirst(t *testing.T) {
 	if out := s.Kubectl("get", "ra", "finance", "-o", "jsonpath={.spec.contract.deduplication}"); out != "" {
 		t.Errorf("it was applied unasked: %s", out)
 	}
-	if ran := s.Plugin("", "agent", "probe", "finance", "--yes", "--apply", "--retention=24h"); ran.Code != 0 {
+	if ran := s.Plugin("", "agent", "probe", "finance", "--yes", "--apply"); ran.Code != 0 {
 		t.Fatalf("%+v", ran)
 	}
+	expectOutput(t, s, "agent set finance --deduplicates-for 1d", 0, "configured")
 	if out := s.Kubectl("get", "ra", "finance", "-o", "jsonpath={.spec.contract.deduplication.mode} {.spec.contract.deduplication.retention} {.spec.contract.taskLookup.settle}"); out != "MessageID 24h0m0s 1m0s" {
 		t.Errorf("the contract is %s", out)
 	}
