@@ -194,9 +194,6 @@ func (r *DelegationReconciler) storeResults(
 	returned := results.Returned{
 		Exchange: &from.Exchange, IsContentLost: from.IsContentLost, IsConfidential: rc.isConfidential(),
 	}
-	if rc.agent.Client != nil && from.Task != nil && !d.UsesForeignAgent() { // only its owner may see the URL
-		returned.Fetch = rc.agent.Client.DescribeGetTask(from.Task.ID)
-	}
 	return r.resultStore().Save(ctx, d, returned)
 }
 

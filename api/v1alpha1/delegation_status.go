@@ -456,7 +456,8 @@ type Results struct {
 	OmittedArtifacts *OmittedArtifacts `json:"omittedArtifacts,omitempty"`
 }
 
-// OmittedArtifacts says which results the cluster lacks, and how to get them from the agent.
+// OmittedArtifacts says which results the cluster lacks, and why. To get them from the agent, run
+// kubectl delegation artifacts with --from-agent.
 type OmittedArtifacts struct {
 	// truncated is how many entries are marked truncated.
 	// +optional
@@ -472,12 +473,6 @@ type OmittedArtifacts struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=8192
 	Message string `json:"message,omitempty"`
-	// fetch is an HTTP request that gets the complete task from the agent. It has the method, the URL and the body.
-	// Add credentials and, for A2A 1.0, the header A2A-Version: 1.0.
-	// It is absent if there is no task, or if the RemoteAgent is in another namespace.
-	// +optional
-	// +kubebuilder:validation:MaxLength=16384
-	Fetch string `json:"fetch,omitempty"`
 }
 
 // ArtifactStatus describes one part of the results. Its content is in text, configMapRef, chunks or location.

@@ -274,25 +274,6 @@ func TestConfiguredHeadersAreSentOverEachBinding(t *testing.T) {
 	}
 }
 
-func TestDescribeGetTask(t *testing.T) {
-	for name, c := range map[string]struct {
-		adapt func(*Config)
-		want  string
-	}{
-		"JSONRPC": {func(*Config) {},
-			`POST https://x.example.com/a2a {"jsonrpc":"2.0","method":"GetTask","params":{"id":"t-1"},"id":"1"}`},
-		"0.3": {withLegacy,
-			`POST https://x.example.com/a2a {"jsonrpc":"2.0","method":"tasks/get","params":{"id":"t-1"},"id":"1"}`},
-		"HTTP+JSON": {withREST, `GET https://x.example.com/a2a/tasks/t-1`},
-		"GRPC":      {withGRPC, `POST https://x.example.com/lf.a2a.v1.A2AService/GetTask {"id":"t-1"}`},
-	} {
-		if got := connect(t, &testAgent{url: "https://x.example.com/a2a",
-			configure: c.adapt}).DescribeGetTask("t-1"); got != c.want {
-			t.Errorf("%s: got %s, want %s", name, got, c.want)
-		}
-	}
-}
-
 func TestNew_refusesUnusableEndpoints(t *testing.T) {
 	for _, i := range []v1alpha1.AgentInterface{
 		{URL: "/relative"}, {URL: "ftp://x.example.com"}, {URL: "https://me:pw@x.example.com"}, {URL: "grpc.x.example.com:443",

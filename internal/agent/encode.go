@@ -291,20 +291,3 @@ func (c *Client) makeHeader(ctx context.Context, params any) http.Header {
 func isHeaderValue(value string) bool {
 	return !strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r > '~' })
 }
-
-// DescribeGetTask returns method, URL and body of a GetTask request, without credentials; "" if over 8 KiB.
-func (c *Client) DescribeGetTask(taskID string) string {
-	req, err := c.encode(context.Background(), &a2a.GetTaskRequest{ID: a2a.TaskID(taskID)})
-	if err != nil {
-		return ""
-	}
-	text := req.method + " " + req.url.String()
-	if len(req.body) > 0 {
-		// The same request has the same text: the JSON-RPC id is random, and so are the spaces of protojson.
-		text += " " + strings.Replace(string(compactJSON(string(req.body))), `"`+req.id+`"`, `"1"`, 1)
-	}
-	if len(text) > 8<<10 {
-		return ""
-	}
-	return text
-}

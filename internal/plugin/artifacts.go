@@ -12,21 +12,27 @@ import (
 	"os"
 	"path"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
+// fetchTimeout bounds each call of --from-agent.
+const fetchTimeout = 2 * time.Minute
+
 // artifactsCommand is kubectl delegation artifacts.
 type artifactsCommand struct {
 	*plugin
-	dir, show string
-	overwrite bool
+	dir, show            string
+	overwrite, fromAgent bool
 }
 
 func (p *plugin) artifacts() *cobra.Command {
@@ -36,7 +42,10 @@ func (p *plugin) artifacts() *cobra.Command {
 		Long: `List the results of the latest task, and what the agent sent with its questions. --save checks their digests
 and writes them into a directory. Links are never fetched. If a result can't be saved the exit code is 1, and the
 others are saved. With -l, results are named DELEGATION/NAME. Results in a bucket are read with your own AWS_*
-variables or AWS profile; AWS_ENDPOINT_URL names a server other than AWS.`,
+variables or AWS profile; AWS_ENDPOINT_URL names a server other than AWS.
+
+--from-agent saves a result that was too large for the cluster. It connects to the agent from this machine, and reads
+the RemoteAgent's credentials with your permissions.`,
 		Example: "  kubectl delegation artifacts reconcile-2026-09 --show report.md",
 		// Without this check, a script with an empty variable would save nothing and succeed.
 		PreRunE: func(c *cobra.Command, _ []string) error {
@@ -46,12 +55,16 @@ variables or AWS profile; AWS_ENDPOINT_URL names a server other than AWS.`,
 			if a.show != "" && p.selector != "" {
 				return errors.New("--show prints one result of one job; give its NAME, or use --save with the selector")
 			}
+			if a.fromAgent && (a.dir == "" || p.selector != "") {
+				return errors.New("--from-agent saves the results of one job; give its NAME, and a directory to --save")
+			}
 			return nil
 		},
 		RunE: p.action(0, 1, a.run), ValidArgsFunction: p.completeDelegations(1, nil),
 	}
 	c.Flags().StringVar(&a.dir, "save", "", "directory to save the results in; created if missing")
 	c.Flags().BoolVar(&a.overwrite, "overwrite", false, "replace existing files")
+	c.Flags().BoolVar(&a.fromAgent, "from-agent", false, "read the results at the agent instead of in the cluster")
 	c.Flags().StringVar(&a.show, "show", "", "print the content of the result with this name")
 	bindChoice(c, &p.format, "output", "o", "print the list for a program", "json", "yaml", "name")
 	p.bindSelector(c)
@@ -64,6 +77,9 @@ func (a *artifactsCommand) run(ctx context.Context, names []string) error {
 	if err != nil {
 		return err
 	}
+	if a.fromAgent {
+		return a.saveFromAgent(ctx, targets[0])
+	}
 	all := []v1alpha1.ArtifactStatus{}
 	for _, d := range targets {
 		for _, e := range a.list(d) {
@@ -75,7 +91,7 @@ func (a *artifactsCommand) run(ctx context.Context, names []string) error {
 	}
 	switch {
 	case a.dir != "":
-		return cmp.Or(a.save(ctx, all), checkAllListed(targets))
+		return cmp.Or(a.saveStored(ctx, all), checkAllListed(targets))
 	case a.show != "":
 		return a.printOne(ctx, targets[0], all)
 	case a.format == "name":
@@ -141,18 +157,70 @@ func (a *artifactsCommand) printOne(ctx context.Context, d *v1alpha1.Delegation,
 	return a.printContent(string(content), "")
 }
 
-// save writes every content that the cluster or the bucket has.
-func (a *artifactsCommand) save(ctx context.Context, entries []v1alpha1.ArtifactStatus) error {
+// saveStored writes every content that the cluster or the bucket has.
+func (a *artifactsCommand) saveStored(ctx context.Context, entries []v1alpha1.ArtifactStatus) error {
+	bucket := results.OpenUserBucket()
+	var reader *results.Reader
+	return a.save(entries, func(i int) ([]byte, error) {
+		if i == 0 || path.Dir(entries[i].Name) != path.Dir(entries[i-1].Name) {
+			reader = results.NewReader(a.client, bucket, a.namespace) // it caches ConfigMaps, so each Delegation gets its own
+		}
+		return reader.Read(ctx, entries[i])
+	})
+}
+
+// saveFromAgent writes the results that the job's task has at the agent.
+func (a *artifactsCommand) saveFromAgent(ctx context.Context, d *v1alpha1.Delegation) error {
+	ex, err := a.getTask(ctx, d)
+	if err != nil {
+		return fmt.Errorf("--from-agent: %w", err)
+	}
+	parts := results.Collect(&ex)
+	err = a.save(results.Describe(parts), func(i int) ([]byte, error) {
+		if parts[i].URL != "" {
+			return nil, results.ErrLink
+		}
+		return parts[i].Content, nil
+	})
+	if ex.Task.CountUnread() > 0 {
+		return fmt.Errorf("the agent's response is too large to be read completely: ask the agent's owner for task %s",
+			screen.Line(d.Status.TaskID, 200))
+	}
+	return err
+}
+
+// getTask reads a job's task at its agent. The exchange has a task unless there is an error.
+func (a *artifactsCommand) getTask(ctx context.Context, d *v1alpha1.Delegation) (none wire.Exchange, _ error) {
+	if d.Status.TaskID == "" {
+		return none, fmt.Errorf("%s has no task", d.Name)
+	}
+	askOwner := "ask the agent's owner for task " + screen.Line(d.Status.TaskID, 200)
+	ra, err := a.getAgent(ctx, d.AgentKey().String())
+	if err != nil {
+		return none, fmt.Errorf("%w; %s", err, askOwner)
+	}
+	c, err := a.connectToAgent(ctx, ra, fetchTimeout)
+	if err != nil {
+		return none, fmt.Errorf("%w; %s", err, askOwner)
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(agent.WithSession(ctx, d.Status.Delivery.Session), fetchTimeout)
+	defer cancel()
+	ex := c.GetTask(ctx, d.Status.TaskID)
+	if ex.Task == nil {
+		return none, fmt.Errorf("the agent didn't return the task to this machine (%s); %s", describeExchange(ex), askOwner)
+	}
+	return ex, nil
+}
+
+// save writes the entries' contents. It calls read with the index of each entry, in order.
+func (a *artifactsCommand) save(entries []v1alpha1.ArtifactStatus, read func(int) ([]byte, error)) error {
 	if len(entries) == 0 {
 		return errors.New("nothing was saved")
 	}
-	missing, bucket := 0, results.OpenUserBucket()
-	var reader *results.Reader
+	missing := 0
 	for i, e := range entries {
-		if i == 0 || path.Dir(e.Name) != path.Dir(entries[i-1].Name) {
-			reader = results.NewReader(a.client, bucket, a.namespace) // it caches ConfigMaps, so each Delegation gets its own
-		}
-		content, err := reader.Read(ctx, e)
+		content, err := read(i)
 		if err == nil {
 			err = a.writeFile(e.Name, content)
 		}

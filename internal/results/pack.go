@@ -175,6 +175,11 @@ func placeOutside(e *v1alpha1.ArtifactStatus, space Space) {
 	}
 }
 
+// Describe returns an entry without content for each part, with the name that Pack would give it.
+func Describe(parts []Part) []v1alpha1.ArtifactStatus {
+	return describeParts(parts, Space{OmitContent: true})
+}
+
 // describeParts returns an entry for each part, with the small texts and the locations of confidential contents.
 func describeParts(parts []Part, space Space) []v1alpha1.ArtifactStatus {
 	var entries []v1alpha1.ArtifactStatus

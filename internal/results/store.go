@@ -68,8 +68,6 @@ var errUnusable = errors.New("the object can't be used")
 // Returned is what an agent returned with a question, with the end of a task, or in its response to a reply.
 type Returned struct {
 	*wire.Exchange
-	// Fetch is the request that the agent answers with the task; empty if there is none.
-	Fetch string
 	// IsContentLost says that the Exchange lacks its results, because they couldn't be kept until they were stored.
 	IsContentLost bool
 	// IsConfidential says that the Delegation, or the job that it replies to, has spec.output.store Bucket.
@@ -199,16 +197,11 @@ func spaceFor(d *v1alpha1.Delegation, purpose string, status int) Space {
 	return space
 }
 
-// explainOmissions adds to the results why something is missing, and how to get it.
+// explainOmissions adds to the results why something is missing.
 func explainOmissions(r v1alpha1.Results, d *v1alpha1.Delegation, returned Returned, refusal error) v1alpha1.Results {
 	unread := 0
 	if returned.Task != nil {
-		unread = returned.Task.MoreArtifacts
-		for _, a := range returned.Task.Artifacts {
-			if a.Incomplete {
-				unread++
-			}
-		}
+		unread = returned.Task.CountUnread()
 	}
 	if returned.IsContentLost {
 		unread = max(unread, 1)
@@ -218,7 +211,6 @@ func explainOmissions(r v1alpha1.Results, d *v1alpha1.Delegation, returned Retur
 	}
 	omitted := ptr.Deref(r.OmittedArtifacts, v1alpha1.OmittedArtifacts{})
 	omitted.Unlisted += int64(unread)
-	omitted.Fetch = returned.Fetch
 	switch {
 	case returned.IsContentLost:
 		omitted.Message = "it couldn't be stored when it arrived, and too many responses were waiting in memory to keep it"
@@ -232,11 +224,8 @@ func explainOmissions(r v1alpha1.Results, d *v1alpha1.Delegation, returned Retur
 		omitted.Message = "it is too large to be kept in the cluster; a bucket for results would keep it"
 	}
 	omitted.Message = strings.ToValidUTF8(omitted.Message[:min(len(omitted.Message), 1024)], "")
-	switch {
-	case returned.Task == nil:
+	if returned.Task == nil {
 		omitted.Message += "; there is no task to fetch the rest from, since the agent responded without one"
-	case returned.Fetch == "":
-		omitted.Message += "; the owner of the RemoteAgent can fetch task " + returned.Task.ID
 	}
 	r.OmittedArtifacts = &omitted
 	return r
@@ -265,7 +254,7 @@ func truncateQuestions(d *v1alpha1.Delegation, used []string) {
 			}
 		}
 		omitted := ptr.Deref(q.OmittedArtifacts, v1alpha1.OmittedArtifacts{})
-		omitted.Message, omitted.Fetch = "the quota of ConfigMaps was needed for the final results", ""
+		omitted.Message = "the quota of ConfigMaps was needed for the final results"
 		omitted.Truncated = countTruncated(q.Artifacts)
 		q.OmittedArtifacts = &omitted
 	}

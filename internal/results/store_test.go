@@ -131,7 +131,7 @@ func returned(state v1alpha1.TaskState, letter string, sizes ...int) Returned {
 	for i, kib := range sizes {
 		task.Artifacts = append(task.Artifacts, artifact(fmt.Sprint(letter, i), fmt.Sprint(letter, i), text(strings.Repeat(letter, kib<<10))))
 	}
-	return Returned{Exchange: &wire.Exchange{Outcome: wire.Accepted, Task: task}, Fetch: "POST https://agent.example.com"}
+	return Returned{Exchange: &wire.Exchange{Outcome: wire.Accepted, Task: task}}
 }
 
 // failing is a client of a process that ends after so many writes, or whose writes fail with an error.
@@ -246,7 +246,7 @@ func TestSave_quota(t *testing.T) {
 				t.Errorf("%d entries are marked, want %d", marked, c.truncated)
 			}
 			omitted := d.Status.OmittedArtifacts
-			if c.truncated > 0 && (omitted == nil || !strings.Contains(omitted.Message, "exceeded quota") || omitted.Fetch == "") {
+			if c.truncated > 0 && (omitted == nil || !strings.Contains(omitted.Message, "exceeded quota")) {
 				t.Errorf("what is missing is described as %+v", omitted)
 			}
 		})

@@ -172,8 +172,12 @@ func TestResults(t *testing.T) {
 			if len(files) != c.complete || int(omitted.Truncated)+int(omitted.Unlisted) != c.missing || !strings.Contains(omitted.Message, c.message) {
 				t.Errorf("%d files are saved, want %d; omitted: %+v, want %d\n%.2000s", len(files), c.complete, omitted, c.missing, saved.Stderr)
 			}
-			if c.missing > 0 && !strings.Contains(omitted.Fetch, `"GetTask"`) {
-				t.Errorf("the rest is fetched by %q", omitted.Fetch)
+			if c.missing == 0 {
+				return
+			}
+			fetched := s.Plugin("", "artifacts", "d", "--from-agent", "--save", dir, "--overwrite")
+			if files, _ = os.ReadDir(dir); fetched.Code != 0 || len(files) != c.complete+c.missing {
+				t.Errorf("%d files came from the agent, want %d: %+v", len(files), c.complete+c.missing, fetched)
 			}
 		})
 	}

@@ -164,14 +164,14 @@ func TestLargeFileLeavesNothingIfTheUserMayNotCreateConfigMaps(t *testing.T) {
 func TestWatchAndPageWarnOfAMissingResult(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	const cause, fetch = "it is too large to be kept in the cluster", "curl --url 'https://agent.example.com/tasks/t'"
+	const cause, fetch = "it is too large to be kept in the cluster", "truncated --from-agent --save truncated"
 	complete := func(name string, entry v1alpha1.ArtifactStatus, omitted *v1alpha1.OmittedArtifacts) {
 		put(t, s, s.Delegation(name).Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, TaskID: "t", StartTime: new(metav1.Now()),
 			Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{entry}, OmittedArtifacts: omitted}})
 	}
 	small := v1alpha1.ArtifactStatus{Name: "a.txt", Text: "a", Size: 1, Digest: digest("a")}
 	complete("truncated", v1alpha1.ArtifactStatus{Name: "report.pdf", Size: 5 << 20, Truncated: true},
-		&v1alpha1.OmittedArtifacts{Truncated: 1, Message: cause, Fetch: "GET https://agent.example.com/tasks/t"})
+		&v1alpha1.OmittedArtifacts{Truncated: 1, Message: cause})
 	complete("unlisted", small, &v1alpha1.OmittedArtifacts{Unlisted: 1, Message: cause})
 	complete("stored", small, nil)
 

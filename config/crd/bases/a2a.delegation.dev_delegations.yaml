@@ -1094,13 +1094,6 @@ spec:
                 description: omittedArtifacts describes missing results. It is absent
                   if they are complete.
                 properties:
-                  fetch:
-                    description: |-
-                      fetch is an HTTP request that gets the complete task from the agent. It has the method, the URL and the body.
-                      Add credentials and, for A2A 1.0, the header A2A-Version: 1.0.
-                      It is absent if there is no task, or if the RemoteAgent is in another namespace.
-                    maxLength: 16384
-                    type: string
                   message:
                     description: message gives the cause.
                     maxLength: 8192
@@ -1341,13 +1334,6 @@ spec:
                       description: omittedArtifacts describes missing results. It
                         is absent if they are complete.
                       properties:
-                        fetch:
-                          description: |-
-                            fetch is an HTTP request that gets the complete task from the agent. It has the method, the URL and the body.
-                            Add credentials and, for A2A 1.0, the header A2A-Version: 1.0.
-                            It is absent if there is no task, or if the RemoteAgent is in another namespace.
-                          maxLength: 16384
-                          type: string
                         message:
                           description: message gives the cause.
                           maxLength: 8192

@@ -44,6 +44,17 @@ type Task struct {
 	IsCutOff bool
 }
 
+// CountUnread returns the least number of artifacts that weren't read completely.
+func (t *Task) CountUnread() int {
+	unread := t.MoreArtifacts
+	for _, a := range t.Artifacts {
+		if a.Incomplete {
+			unread++
+		}
+	}
+	return unread
+}
+
 // FindUserMessage returns a message of the task's history; the zero value if the history doesn't show it.
 func (t *Task) FindUserMessage(id string) UserMessage {
 	if i := t.IndexOfUserMessage(id); i >= 0 {
