@@ -70,7 +70,7 @@ func (dec jobDecision) endCanceledQuestion() Step {
 	if end.IsZero() || poll == nil || poll.Started.Before(end) || (!dec.hasCancelResponse() && cancel.At.Before(end)) {
 		return nil
 	}
-	return dec.reportTask(dec.explain(textQuestionLeftOpen, "task", task), nil)
+	return dec.reportTask(dec.explain(textQuestionLeftOpen), nil)
 }
 
 // canceledQuestionEnd is when the operator stops waiting for the agent to cancel a task that asks; zero if the job is
@@ -94,12 +94,12 @@ func nextCancelTime(r *CallResult) time.Time {
 
 // explainCancellation says what became of the request to cancel the task. state describes the task.
 func (dec jobDecision) explainCancellation(s *statusDraft, state string) *record.Report {
-	r, p := dec.Calls[CallKey{wire.CancelTask, s.TaskID}], dec.explain(textCanceling, "task", s.TaskID)
+	r, p := dec.Calls[CallKey{wire.CancelTask, s.TaskID}], dec.explain(textCanceling)
 	switch {
 	case s.Delivery.Cancellation == v1alpha1.CancellationAccepted:
-		p = dec.explain(textCancelAccepted, "task", s.TaskID)
+		p = dec.explain(textCancelAccepted)
 	case s.Delivery.Cancellation == v1alpha1.CancellationRefused:
-		p = dec.explain(textCancelRefused, "task", s.TaskID)
+		p = dec.explain(textCancelRefused)
 	case dec.hasCancelFailed(r):
 		return dec.explainFailedCancel(r)
 	case r != nil:

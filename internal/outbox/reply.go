@@ -237,7 +237,7 @@ func (dec replyDecision) explainOtherState(t *wire.Task) *record.Report {
 	case t.State.Interrupted():
 		return dec.explain(textOtherQuestion, "question", quoteQuestion(t, job.Store), "target", job.Name)
 	case t.State.Terminal():
-		return dec.explain(textTaskEnded, "task", t.ID, "state", spellState(t.State), "target", job.Name)
+		return dec.explain(textTaskEnded, "state", spellState(t.State), "target", job.Name)
 	}
 	return dec.explain(textNoQuestion, "state", spellState(t.State))
 }
@@ -287,10 +287,10 @@ func (dec replyDecision) recordRefusal(s *statusDraft, r *CallResult) {
 	switch t := r.Task; {
 	case t != nil && t.State.Terminal():
 		target := dec.spec.Continues.Name
-		s.report(dec.explain(textTaskEnded, "task", dec.envelope.TaskID, "state", spellState(t.State), "target", target))
+		s.report(dec.explain(textTaskEnded, "state", spellState(t.State), "target", target))
 	case t != nil && isRefusedWhileBusy(r):
 		dec.planNextAttempt(s, r, attemptBackoff)
-		p := dec.explain(textTaskBusy, "task", dec.envelope.TaskID, "code", r.Code)
+		p := dec.explain(textTaskBusy, "code", r.Code)
 		if s.Delivery.State == v1alpha1.DeliveryOpen {
 			p.Phase = v1alpha1.PhaseSending
 		}

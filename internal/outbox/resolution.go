@@ -142,7 +142,7 @@ func (dec *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
 	case r.Outcome == wire.Absent || r.Outcome == wire.Refused:
 		return dec.refuseResolution(fmt.Sprintf("the agent doesn't show task %s (%s)", resolution.TaskID, r.Code))
 	}
-	p := dec.explain(textCantPoll, "task", resolution.TaskID, "code", r.Code)
+	p := dec.explain(textCantPoll, "code", r.Code)
 	return dec.reportUnknown(dec.explainFailedCall(r, p), fresh.untilNext)
 }
 

@@ -71,7 +71,7 @@ func (dec jobDecision) awaitRetry() Step {
 	case planned == nil || !dec.canRetryAutomatically(s.State, due): // spec.notAfter may have passed meanwhile
 		s.report(dec.describeEnd(s))
 	case dec.spec.Cancel:
-		s.report(dec.explain(textCanceledRetry, "task", s.TaskID))
+		s.report(dec.explain(textCanceledRetry))
 	case dec.Now.Before(due):
 		s.report(dec.explainScheduledRetry(s))
 	default:

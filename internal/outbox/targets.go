@@ -53,7 +53,7 @@ func (dec *decision) explainNoOpenTask(job *record.Summary) *record.Report {
 	case !job.Life.IsFinished() && (len(job.Tasks) == 0 || (job.Record.HasMissedTaskStart() && !hasSeenQuestion)):
 		return dec.explain(textNotBound, "target", job.Name)
 	case job.Phase == v1alpha1.PhaseCompleted && job.TaskID != "":
-		return dec.explain(textTaskEnded, "task", job.TaskID, "state", spellState(job.State), "target", job.Name)
+		return dec.explain(textTaskEnded, "state", spellState(job.State), "target", job.Name)
 	}
 	return dec.explain(textTaskGone, "target", job.Name)
 }

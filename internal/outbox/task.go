@@ -69,7 +69,7 @@ func (dec jobDecision) reportAgentProblem(wait Wait) Step {
 	case p.IsTransient:
 		return wait
 	case p.Reason == v1alpha1.ReasonAgentUnreachable && dec.isOverdue() && dec.own.Delivery == record.Accepted:
-		p = dec.explain(textOverdue, "task", dec.status.TaskID)
+		p = dec.explain(textOverdue)
 	}
 	return dec.reportTask(&record.Report{Reason: p.Reason, Message: p.Message}, wait)
 }
@@ -79,7 +79,7 @@ func (dec jobDecision) reportAgentProblem(wait Wait) Step {
 func (dec jobDecision) pollTask(update *CallResult, awaitsReply bool, wait Wait) Step {
 	poll := dec.Calls[CallKey{wire.GetTask, dec.status.TaskID}]
 	if dec.isAfterOverdueGrace(poll) && poll.Task != nil && update == nil {
-		return dec.reportTask(dec.explain(textTooLong, "task", dec.status.TaskID), Wait{})
+		return dec.reportTask(dec.explain(textTooLong), Wait{})
 	}
 	if !dec.Now.Before(dec.NextPoll) {
 		return Call{Operation: wire.GetTask, TaskID: dec.status.TaskID, Until: dec.nextDeadline()}
@@ -118,7 +118,7 @@ func (dec jobDecision) reportPolls(ifUnchanged Wait) Step {
 	case dec.hasPollErrors():
 		return dec.reportTask(nil, ifUnchanged)
 	case r.At.Sub(r.Since) >= taskLostAfter/2 && dec.status.Delivery.Cancellation == "":
-		p := dec.explain(textCantPoll, "task", dec.status.TaskID, "code", r.Code)
+		p := dec.explain(textCantPoll, "code", r.Code)
 		return dec.reportTask(dec.explainFailedCall(r, p), ifUnchanged)
 	}
 	return ifUnchanged
@@ -374,7 +374,7 @@ func (dec jobDecision) findPollProblem() *record.Report {
 func (dec jobDecision) findTaskProblem(s *statusDraft, state string) *record.Report {
 	switch {
 	case dec.isOverdueAndUnreachable():
-		return dec.explain(textOverdue, "task", s.TaskID)
+		return dec.explain(textOverdue)
 	case s.Delivery.Cancellation != "":
 		return dec.explainCancellation(s, state)
 	case dec.showsNoProgress(s):
