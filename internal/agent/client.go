@@ -105,7 +105,7 @@ func (c *Client) Close() {
 // Accepted comes with a Task or a Response.
 func (c *Client) SendMessage(ctx context.Context, token record.Token, req *a2a.SendMessageRequest) wire.Exchange {
 	if token.Deadline().IsZero() {
-		return notSent(wire.CodeRequestNotBuilt, errors.New("the attempt is not in the journal"))
+		return notBuilt(errors.New("the attempt is not in the journal"))
 	}
 	return c.SendWithoutJournal(ctx, token.Deadline(), req)
 }
@@ -124,7 +124,7 @@ func (c *Client) SendWithoutJournal(
 	ctx context.Context, deadline time.Time, req *a2a.SendMessageRequest,
 ) wire.Exchange {
 	if req == nil || req.Message == nil {
-		return notSent(wire.CodeRequestNotBuilt, errors.New("the request holds no message"))
+		return notBuilt(errors.New("the request holds no message"))
 	}
 	out, config := *req, ptr.Deref(req.Config, a2a.SendMessageConfig{})
 	config.ReturnImmediately = true

@@ -135,12 +135,12 @@ func judgeEncoding(err error) wire.Exchange {
 	if errors.Is(err, errNoLegacyMethod) {
 		return wire.Exchange{Outcome: wire.Refused, Code: wire.CodeMethodNotFound, Detail: err.Error()}
 	}
-	return notSent(wire.CodeRequestNotBuilt, err)
+	return notBuilt(err)
 }
 
-// notSent is the outcome of a call that failed before there was a connection.
-func notSent(code wire.Code, err error) wire.Exchange {
-	return wire.Exchange{Outcome: wire.NotSent, Code: code, Detail: redactError(err, nil)}
+// notBuilt is the outcome of a call whose request couldn't be built, so that there was no connection.
+func notBuilt(err error) wire.Exchange {
+	return wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeRequestNotBuilt, Detail: redactError(err, nil)}
 }
 
 // protocolError is an error of A2A or JSON-RPC and what it proves. The code is its name in CamelCase.

@@ -6,14 +6,12 @@
 package auth
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"maps"
@@ -232,23 +230,6 @@ func (c *Credentials) setBasic(values [][]byte) error {
 
 func isHeaderValue(s string) bool {
 	return s != "" && !strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c > '~' })
-}
-
-// parsePEM parses all blocks. It returns nil if one has another label, doesn't parse, or is cut off at the end. The
-// parsers of crypto/x509 and client-go skip such blocks without notice.
-func parsePEM[T any](text []byte, label string, parse func(der []byte) (T, error)) []T {
-	var all []T
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		parsed, err := parse(block.Bytes)
-		if err != nil || block.Type != label {
-			return nil
-		}
-		all, text = append(all, parsed), rest
-	}
-	if bytes.Contains(text, []byte("-----BEGIN")) {
-		return nil
-	}
-	return all
 }
 
 // The kinds of objects that credentials come from.

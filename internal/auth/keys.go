@@ -13,6 +13,7 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"net/url"
@@ -113,12 +114,27 @@ func parsePublishedKeys(text []byte) (Keys, error) {
 	return slices.DeleteFunc(keys, isUnusable), err
 }
 
+// parsePEMKeys parses all blocks as public keys. It returns nil if one has another label, doesn't parse, or is cut off
+// at the end. The parsers of crypto/x509 and client-go skip such blocks without notice.
+func parsePEMKeys(text []byte) Keys {
+	var keys Keys
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		public, err := x509.ParsePKIXPublicKey(block.Bytes)
+		if err != nil || block.Type != "PUBLIC KEY" {
+			return nil
+		}
+		keys, text = append(keys, jose.JSONWebKey{Key: public}), rest
+	}
+	if bytes.Contains(text, []byte("-----BEGIN")) {
+		return nil
+	}
+	return keys
+}
+
 // parseSecretKeys reads JWKs or PEM. An unusable key is an error, since somebody put it there to be used.
 func parseSecretKeys(text []byte) (keys Keys, err error) {
 	if text = bytes.TrimSpace(text); !bytes.HasPrefix(text, []byte("{")) {
-		for _, public := range parsePEM(text, "PUBLIC KEY", x509.ParsePKIXPublicKey) {
-			keys = append(keys, jose.JSONWebKey{Key: public})
-		}
+		keys = parsePEMKeys(text)
 	} else if keys, err = parseJWKs(text); err != nil {
 		return nil, err
 	}

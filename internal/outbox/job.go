@@ -73,7 +73,7 @@ func (dec jobDecision) bindTask(s *statusDraft, r *CallResult) Step {
 	if r.StoreError != "" {
 		return dec.reportUnstoredTask(s, r, nil)
 	}
-	return dec.applyTask(s, r, dec.envelope.MessageID)
+	return dec.applyTask(s, r)
 }
 
 func (dec jobDecision) recordRefusal(s *statusDraft, r *CallResult) { dec.recordFinalRefusal(s, r) }

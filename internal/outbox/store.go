@@ -30,7 +30,7 @@ func (dec jobDecision) awaitStore() Step {
 	poll := dec.Calls[CallKey{wire.GetTask, s.TaskID}]
 	switch update := dec.findTaskUpdate(); {
 	case update != nil && update.StoreError == "":
-		return dec.applyTask(s, update, dec.envelope.MessageID)
+		return dec.applyTask(s, update)
 	case update != nil:
 		return dec.reportUnstoredTask(s, update, wait)
 	case dec.Agent.Problem != nil:

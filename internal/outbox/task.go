@@ -46,7 +46,7 @@ func (dec jobDecision) followTask() Step {
 	case update.StoreError == "" && dec.isMinorUpdate(update.Task) && dec.Now.Before(next):
 		return Wait{Until: next, Poll: true}
 	case update.StoreError == "":
-		return dec.applyTask(dec.newDraft(), update, dec.envelope.MessageID)
+		return dec.applyTask(dec.newDraft(), update)
 	case update.Task.State.Terminal():
 		return dec.reportUnstoredTask(dec.newDraft(), update, wait)
 	}
@@ -252,8 +252,8 @@ func (dec jobDecision) isMinorUpdate(t *wire.Task) bool {
 }
 
 // applyTask returns the Update that writes the task in a response to the status.
-func (dec jobDecision) applyTask(s *statusDraft, r *CallResult, sentID string) Step {
-	if dec.recordTask(s, r, sentID) {
+func (dec jobDecision) applyTask(s *statusDraft, r *CallResult) Step {
+	if dec.recordTask(s, r, dec.envelope.MessageID) {
 		return dec.updateWithContent(s, r)
 	}
 	return dec.updateWithOutcome(s)
