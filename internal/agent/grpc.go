@@ -49,7 +49,7 @@ func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Hea
 	var dialError atomic.Pointer[error] // grpc-go keeps only its text
 	codec := boundedCodec{encoding.GetCodecV2("proto"), fields, memory}
 	conn, err := c.newGRPCClient(codec, func(ctx context.Context, _ string) (net.Conn, error) {
-		conn, err := network.Dial(ctx, "tcp", net.JoinHostPort(c.url.Hostname(), portOf(c.url)))
+		conn, err := network.Dial(ctx, "tcp", net.JoinHostPort(c.url.Hostname(), egress.FindPort(c.url)))
 		if err != nil {
 			dialError.Store(&err)
 			return nil, err

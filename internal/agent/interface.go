@@ -195,9 +195,6 @@ func isLoopback(u *url.URL) bool {
 
 // isSameOrigin compares scheme, host and port (RFC 6454).
 func isSameOrigin(a, b *url.URL) bool {
-	return a.Scheme == b.Scheme && strings.EqualFold(a.Hostname(), b.Hostname()) && portOf(a) == portOf(b)
-}
-
-func portOf(u *url.URL) string {
-	return cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
+	return a.Scheme == b.Scheme && strings.EqualFold(a.Hostname(), b.Hostname()) &&
+		egress.FindPort(a) == egress.FindPort(b)
 }

@@ -126,7 +126,7 @@ func readContract(ra *v1alpha1.RemoteAgent) Agent {
 			MaxActiveTasks:    delivery.MaxActiveTasks, IsSuspended: ra.Spec.Suspend,
 			HasSessions:          ra.Spec.SessionHeader != "",
 			PreventsSelfApproval: ra.Spec.PreventSelfApproval,
-			IsShared:             isShared(ra), Identity: wire.Identity(auth.Identify(ra)),
+			IsShared:             isShared(ra), Identity: auth.Identify(ra),
 		},
 	}
 	if e := ra.Status.Endpoint; e != nil && !agent.CanListTasks(*e) {

@@ -31,6 +31,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
 	"github.com/delegation-dev/delegation-operator/internal/egress"
 )
 
@@ -297,25 +298,18 @@ func References(ra *v1alpha1.RemoteAgent) []*Reference {
 	return slices.DeleteFunc(all, func(r *Reference) bool { return r == nil })
 }
 
-// Identity says what to correct if an agent rejects the credentials: a Secret's Correction, a ServiceAccount, or the
-// token request.
-type Identity struct {
-	SecretCommand, ServiceAccount, Audience string
-	IsFederated                             bool
-}
-
 // Identify returns the Identity of spec.authentication, or else that of the first secret header, or else that of the
-// client certificate.
-func Identify(ra *v1alpha1.RemoteAgent) Identity {
+// client certificate. It says what to correct if an agent rejects the credentials.
+func Identify(ra *v1alpha1.RemoteAgent) wire.Identity {
 	if a := findAccount(ra); a != nil {
 		isFederated := ra.Spec.Authentication.OAuth2 != nil
-		return Identity{ServiceAccount: a.ServiceAccountName, Audience: a.Audience, IsFederated: isFederated}
+		return wire.Identity{ServiceAccount: a.ServiceAccountName, Audience: a.Audience, IsFederated: isFederated}
 	}
 	s := findSources(ra)
 	if ref := cmp.Or(s.secret, cmp.Or(s.headers...), s.certificate); ref != nil {
-		return Identity{SecretCommand: ref.Correction(ra.Namespace)}
+		return wire.Identity{SecretCommand: ref.Correction(ra.Namespace)}
 	}
-	return Identity{}
+	return wire.Identity{}
 }
 
 // load passes the values of a reference to use, unless the reference is nil. It reads only in the RemoteAgent's own

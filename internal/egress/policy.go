@@ -176,7 +176,7 @@ func (p *Policy) DialTrusted(ctx context.Context, network, address string) (net.
 func (p *Policy) Check(ctx context.Context, u *url.URL) error {
 	p = cmp.Or(p, defaultPolicy)
 	host := u.Hostname()
-	if p.proxy.isUsedFor(host, findPort(u)) {
+	if p.proxy.isUsedFor(host, FindPort(u)) {
 		return p.checkProxiedHost(ctx, host)
 	}
 	err := p.checkHost(host)

@@ -65,7 +65,7 @@ func newProxy(c ProxyConfig) (*proxy, error) {
 	// The library makes exceptions for localhost and loopback addresses. Names below localhost are the same (RFC 6761).
 	rules := httpproxy.Config{HTTPSProxy: c.URL, NoProxy: ".localhost," + strings.Join(c.Exceptions, ",")}
 	p := &proxy{
-		address: net.JoinHostPort(u.Hostname(), findPort(u)), dial: new(net.Dialer).DialContext,
+		address: net.JoinHostPort(u.Hostname(), FindPort(u)), dial: new(net.Dialer).DialContext,
 		credentialsDir: c.CredentialsDir, choose: rules.ProxyFunc(),
 	}
 	if u.Scheme == "https" {
@@ -79,7 +79,8 @@ func newProxy(c ProxyConfig) (*proxy, error) {
 
 var defaultPorts = map[string]string{"http": "80", "https": "443"}
 
-func findPort(u *url.URL) string { return cmp.Or(u.Port(), defaultPorts[u.Scheme]) }
+// FindPort returns the port of a URL, or else the default port of its scheme.
+func FindPort(u *url.URL) string { return cmp.Or(u.Port(), defaultPorts[u.Scheme]) }
 
 // isUsedFor reports whether connections to a host go through the proxy. It is false for a nil proxy.
 func (p *proxy) isUsedFor(host, port string) bool {
