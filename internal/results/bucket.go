@@ -99,7 +99,8 @@ func (b *Bucket) upload(ctx context.Context, entries []v1alpha1.ArtifactStatus, 
 	return nil
 }
 
-// readContent implements contentStore. The entry may be forged, so its location has to be below the namespace's prefix.
+// readContent returns the unchecked content of an entry. The entry may be forged, so its location has to be below the
+// namespace's prefix.
 func (b *Bucket) readContent(ctx context.Context, namespace string, e v1alpha1.ArtifactStatus) ([]byte, error) {
 	if b == nil {
 		return nil, ErrNoBucket

@@ -25,22 +25,17 @@ var (
 	ErrChanged = errors.New("the stored content isn't what the status describes")
 )
 
-// contentStore is a place that has contents: the cluster, or a bucket.
-type contentStore interface {
-	// readContent returns the unchecked content of an entry. It reads nothing that belongs to another namespace.
-	readContent(ctx context.Context, namespace string, e v1alpha1.ArtifactStatus) ([]byte, error)
-}
-
 // Reader reads the results of Delegations of one namespace. It reads each ConfigMap once.
 type Reader struct {
-	namespace       string
-	cluster, bucket contentStore
+	namespace string
+	client    client.Reader
+	bucket    *Bucket
+	maps      map[string]*corev1.ConfigMap
 }
 
 // NewReader returns a Reader. The bucket may be nil.
 func NewReader(c client.Reader, bucket *Bucket, namespace string) *Reader {
-	cluster := &clusterStore{client: c, maps: map[string]*corev1.ConfigMap{}}
-	return &Reader{namespace: namespace, cluster: cluster, bucket: bucket}
+	return &Reader{namespace: namespace, client: c, bucket: bucket, maps: map[string]*corev1.ConfigMap{}}
 }
 
 // List returns the entries of results. Their names are safe as file names, even if the status is forged.
@@ -62,11 +57,7 @@ func (r *Reader) Read(ctx context.Context, e v1alpha1.ArtifactStatus) ([]byte, e
 	case e.Truncated:
 		return nil, ErrTruncated
 	}
-	store := r.cluster
-	if e.Location != "" {
-		store = r.bucket
-	}
-	content, err := store.readContent(ctx, r.namespace, e)
+	content, err := r.readContent(ctx, e)
 	if err != nil {
 		return nil, err
 	}
@@ -77,20 +68,18 @@ func (r *Reader) Read(ctx context.Context, e v1alpha1.ArtifactStatus) ([]byte, e
 	return content, nil
 }
 
-// clusterStore reads contents from the status and from ConfigMaps.
-type clusterStore struct {
-	client client.Reader
-	maps   map[string]*corev1.ConfigMap
-}
-
-// readContent implements contentStore.
-func (r *clusterStore) readContent(ctx context.Context, namespace string, e v1alpha1.ArtifactStatus) ([]byte, error) {
+// readContent returns the unchecked content of an entry, from the bucket or from the status and ConfigMaps. It reads
+// nothing that belongs to another namespace.
+func (r *Reader) readContent(ctx context.Context, e v1alpha1.ArtifactStatus) ([]byte, error) {
+	if e.Location != "" {
+		return r.bucket.readContent(ctx, r.namespace, e)
+	}
 	all := []byte(e.Text)
 	for _, ref := range listKeys(e) {
 		cm := r.maps[ref.Name]
 		if cm == nil {
 			cm = &corev1.ConfigMap{}
-			if err := r.client.Get(ctx, client.ObjectKey{Namespace: namespace, Name: ref.Name}, cm); err != nil {
+			if err := r.client.Get(ctx, client.ObjectKey{Namespace: r.namespace, Name: ref.Name}, cm); err != nil {
 				return nil, err
 			}
 			r.maps[ref.Name] = cm
