@@ -334,8 +334,7 @@ func explainReadError(namespace string, ref *v1alpha1.ArtifactReference, err err
 		return newInputError(v1alpha1.ReasonObjectNotFound,
 			"%s of Delegation %s: %v. Restore it, and the message is sent", nameResult(ref), ref.Delegation, err)
 	}
-	if errors.Is(err, results.ErrTruncated) || errors.Is(err, results.ErrChanged) || errors.Is(err, results.ErrLink) ||
-		errors.Is(err, results.ErrExpired) {
+	if errors.Is(err, results.ErrChanged) || errors.Is(err, results.ErrExpired) {
 		return explainMissingResult(namespace, ref, err.Error())
 	}
 	return err

@@ -151,13 +151,9 @@ func addOwnMetadata(m *a2a.Message, content wire.Content) error {
 			return fmt.Errorf("spec.message.metadata: %w: remove %.100q, which only the operator sets", ErrInvalid, key)
 		}
 	}
-	for _, member := range [][2]string{
-		{v1alpha1.MessageDigestMetadataKey, content.Message},
-		{v1alpha1.InputsDigestMetadataKey, content.Inputs},
-	} {
-		if key, value := member[0], member[1]; value != "" {
-			m.SetMeta(key, value)
-		}
+	m.SetMeta(v1alpha1.MessageDigestMetadataKey, content.Message)
+	if content.Inputs != "" {
+		m.SetMeta(v1alpha1.InputsDigestMetadataKey, content.Inputs)
 	}
 	return nil
 }

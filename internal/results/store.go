@@ -495,7 +495,7 @@ func isRefusal(err error) bool {
 
 // isUnusable reports whether an object is gone, forbidden or unsuitable, so that Save has to do without it.
 func isUnusable(err error) bool {
-	return errors.Is(err, errUnusable) || errors.Is(err, ErrChanged) || isRefusal(err)
+	return errors.Is(err, errUnusable) || isRefusal(err)
 }
 
 // logIfInvalid logs a 400 or 422, which may be the operator's own mistake, and returns err.
