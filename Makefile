@@ -317,10 +317,6 @@ docker-build: ## Build the image IMG.
 docker-push: ## Push the image IMG.
 	$(CONTAINER_TOOL) push $(REQUIRED_IMG)
 
-.PHONY: chart
-chart: manifests $(HELM) ## Write the chart as a package into dist.
-	$(HELM) package $(CHART) --destination dist
-
 .PHONY: build-installer
 build-installer: manifests $(KUSTOMIZE) ## Write dist/install.yaml, with the manager's image IMG.
 	@mkdir -p dist
@@ -375,10 +371,7 @@ demo-ui: ## Print a new address of the demo's web page.
 demo-down: ## Stop what the demo started.
 	@go run ./hack/demo down
 
-##@ Tools
-
-.PHONY: tools
-tools: $(CONTROLLER_GEN) $(CRD_REF_DOCS) $(GOLANGCI_LINT) $(HELM) $(KUSTOMIZE) ## Build all tools into bin/tools.
+# Tools
 
 # Each tool has one pin: either a module in hack/tools, or a version below.
 
