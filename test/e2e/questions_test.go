@@ -172,7 +172,6 @@ func TestOneReplyPerQuestion(t *testing.T) {
 	t.Parallel()
 	type scene struct {
 		*harness.Space
-		agent *askingAgent
 		reply func(name string) *v1alpha1.Delegation
 	}
 	requireClosed := func(t *testing.T, s scene, name, open string) {
@@ -244,7 +243,7 @@ func TestOneReplyPerQuestion(t *testing.T) {
 				c.prepare(agent)
 				agent.mu.Unlock()
 			}
-			c.play(t, scene{s, agent, func(name string) *v1alpha1.Delegation {
+			c.play(t, scene{s, func(name string) *v1alpha1.Delegation {
 				return s.ReplyTo(name, "d", read.Digest, "approve").Build()
 			}})
 			agent.mu.Lock()

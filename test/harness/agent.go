@@ -236,7 +236,6 @@ type RPCCall struct {
 		Message struct {
 			MessageID, ContextID, TaskID string
 			Parts                        []struct{ Text string }
-			Metadata                     map[string]any
 		}
 	}
 }

@@ -98,8 +98,6 @@ type caller struct {
 	name string
 	// command is the command line of a person; empty for a manager.
 	command string
-	// losesResponse says that the caller won't learn the outcome of the request.
-	losesResponse bool
 }
 
 // version is one change of an object. It is never modified.

@@ -118,7 +118,7 @@ func (p *process) RoundTrip(r *http.Request) (*http.Response, error) {
 		response = request.refuse(apierrors.NewInternalError(errors.New("a webhook is down")))
 	default:
 		drawLag := func() time.Duration { return dice.between(faults.maxWatchLag/2, faults.maxWatchLag) }
-		response = w.api.serve(caller{name: p.name, losesResponse: lost == responseLost}, request, drawLag)
+		response = w.api.serve(caller{name: p.name}, request, drawLag)
 	}
 	time.Sleep(dice.between(time.Millisecond, 20*time.Millisecond))
 	if lost != noLoss {
