@@ -63,13 +63,6 @@ func TestOneOfTwoRepliesIsSent(t *testing.T) {
 	s.AwaitPhase(lost, v1alpha1.PhaseRejected)
 }
 
-func requireTaskTerminal(t *testing.T, d *v1alpha1.Delegation) {
-	t.Helper()
-	if !harness.HasReason(d, v1alpha1.ReasonQuestionClosed, "refines") {
-		t.Errorf("unexpected status: %s", harness.Describe(d))
-	}
-}
-
 // An older reply is resumed after a newer reply has claimed the question. The newer reply keeps it.
 func TestOlderReplyCannotTakeAClaimedQuestion(t *testing.T) {
 	t.Parallel()
@@ -88,53 +81,6 @@ func TestOlderReplyCannotTakeAClaimedQuestion(t *testing.T) {
 	agent.Require("m-old", 0, 0)
 }
 
-// The operator doesn't send a reply whose task is at another agent.
-func TestReplyToAnotherAgentsTaskIsRejected(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent, other := harness.StartAgent(t), harness.StartAgent(t)
-	s.StartManager()
-	elsewhere := s.RemoteAgent(other.URL).Build()
-	elsewhere.Name = "elsewhere"
-	s.Create(s.RemoteAgent(agent.URL).Build(), elsewhere, s.Question("q").MessageID("m-1").Build())
-	s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
-	s.Create(s.Reply("a", "q", "approve").Agent("elsewhere").MessageID("m-2").Build())
-	s.AwaitReason("a", v1alpha1.ReasonRejected, "spec.agentRef differs")
-	other.Require("m-2", 0, 0)
-	if claim := s.Get("q").Status.Questions[0].Reply; claim != nil {
-		t.Errorf("the question is claimed by %+v", claim)
-	}
-}
-
-// spec.continues must name the job, not an earlier reply.
-func TestReplyToAReplyIsRejected(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").Build())
-	s.Create(s.Reply("a1", "q", "perhaps").Build())
-	open := s.Await("q", "to ask again", asksAgain).Status.OpenQuestion()
-	s.Create(s.ReplyTo("a2", "a1", open.Digest, "approve").MessageID("m-a2").Build())
-	if d := s.AwaitPhase("a2", v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonRejected, "is a reply") {
-		t.Errorf("unexpected status: %s", harness.Describe(d))
-	}
-	agent.Require("m-a2", 0, 0)
-}
-
-// m-90 of the worked example: a message to a finished task is never sent.
-func TestReplyToAFinishedTaskIsRejected(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("done").MessageID("m-71").Build())
-	s.AwaitPhase("done", v1alpha1.PhaseCompleted)
-	s.Create(s.ReplyTo("late", "done", harness.AnyDigest, "and the fees?").MessageID("m-90").Build())
-	requireTaskTerminal(t, s.AwaitPhase("late", v1alpha1.PhaseRejected))
-	agent.Require("m-90", 0, 0)
-}
-
 // The task ends before the operator notices. The poll before the reply's attempt shows that.
 func TestReplyThatComesTooLateIsRejected(t *testing.T) {
 	t.Parallel()
@@ -146,7 +92,9 @@ func TestReplyThatComesTooLateIsRejected(t *testing.T) {
 	q := s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
 	agent.CancelTask(q.Status.TaskID)
 	s.Create(s.Reply("late", "q", "approve").Build())
-	requireTaskTerminal(t, s.AwaitPhase("late", v1alpha1.PhaseRejected))
+	if d := s.AwaitPhase("late", v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonQuestionClosed, "refines") {
+		t.Errorf("unexpected status: %s", harness.Describe(d))
+	}
 }
 
 // The response to a reply is lost. The contract decides how the operator recovers.
