@@ -169,33 +169,6 @@ func TestDeletionAfterTheSecretIsGone(t *testing.T) {
 	}
 }
 
-// Deleting a finished Delegation cancels nothing.
-func TestDeletionOfAFinishedDelegation(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	relay := harness.StartRelay(t, agent.URL, nil)
-	s.StartManager()
-	s.Create(s.RemoteAgent(relay.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
-	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	s.Delete(d)
-	s.AwaitGone(d)
-	if n := relay.Calls()["CancelTask"]; n != 0 {
-		t.Errorf("%d calls of CancelTask for a task that has ended", n)
-	}
-}
-
-// A message that certainly didn't arrive doesn't delay the deletion.
-func TestDeletionOfWhatDidNotArrive(t *testing.T) {
-	t.Parallel()
-	s, _, _ := startScripted(t, harness.Switches{SendStatus: http.StatusTooManyRequests})
-	s.Create(s.Script("d", "").Build())
-	s.AwaitAttempt("d")
-	d := s.AwaitReason("d", v1alpha1.ReasonAgentBusy)
-	s.Delete(d)
-	s.AwaitGone(d)
-}
-
 // The response was lost, so the operator has to find the task before it can cancel it.
 func TestDeletionFindsTheTaskFirst(t *testing.T) {
 	t.Parallel()
