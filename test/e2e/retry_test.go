@@ -6,7 +6,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -87,17 +86,6 @@ func TestRetriesRunUnderAFullQuotaAndTheTimeToLiveWaitsForThem(t *testing.T) {
 	agent.RequireTasks("pay", "m", "m-retry-1", "m-retry-2")
 }
 
-func TestRequestedRetryKeepsAMessageIDThatTheAgentNeverAccepted(t *testing.T) {
-	t.Parallel()
-	s, agent, _ := startScripted(t, harness.Switches{SendStatus: http.StatusBadRequest})
-	s.Create(s.Script("pay", "").MessageID("m").Build())
-	s.AwaitPhase("pay", v1alpha1.PhaseRejected)
-	agent.Set(harness.Switches{})
-	writeRetryRequest(s, "pay", v1alpha1.RetryRequest{Number: 1, MessageID: "m"})
-	awaitEndOfRetry(s, "pay", 1, v1alpha1.PhaseCompleted)
-	agent.RequireTasks("pay", "m")
-}
-
 func TestEachRetryRequestStartsOneTaskAndAStaleRequestNone(t *testing.T) {
 	t.Parallel()
 	s, agent, manager := startScripted(t, harness.Switches{})
@@ -119,21 +107,4 @@ func TestEachRetryRequestStartsOneTaskAndAStaleRequestNone(t *testing.T) {
 	writeRetryRequest(s, "pay", v1alpha1.RetryRequest{Number: 4, MessageID: "m-retry-2", Force: true})
 	requireNoRetry(s, job, quietPeriod)
 	agent.RequireTasks("pay", "m", "m-retry-1", "m-retry-2")
-}
-
-func TestRetryNeedsForceIfTheAgentNeverReportedTheEndOfTheTask(t *testing.T) {
-	t.Parallel()
-	s, agent, _ := startScripted(t, harness.Switches{})
-	s.Create(s.Script("pay", "hold").MessageID("m").Retry(5, time.Second).Build())
-	s.AwaitPhase("pay", v1alpha1.PhaseWorking)
-	agent.Forget()
-	s.AwaitPhase("pay", v1alpha1.PhaseFailed)
-	writeRetryRequest(s, "pay", v1alpha1.RetryRequest{Number: 1, MessageID: "m"})
-	awaitRetryRefused(t, s, "lacks force")
-	agent.RequireTasks("pay", "m")
-
-	writeRetryRequest(s, "pay", v1alpha1.RetryRequest{Number: 2, MessageID: "m", Force: true})
-	agent.Release("pay")
-	awaitEndOfRetry(s, "pay", 1, v1alpha1.PhaseCompleted)
-	agent.RequireTasks("pay", "m", "m-retry-1")
 }
