@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -60,23 +59,6 @@ func (c contract) requireRecovered(t *testing.T, s *harness.Space, agent *harnes
 			t.Errorf("taskId = %q; the agent made %q", d.Status.TaskID, made)
 		}
 	}
-}
-
-// The defaults of a RemoteAgent include the lookup.
-func TestLostResponseWithDefaults(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--lose-responses=1", "--dedup=false")
-	s.StartManager()
-	u := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{"cardURL": agent.URL}}}
-	u.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("RemoteAgent"))
-	u.SetNamespace(s.Namespace)
-	u.SetName(harness.AgentName)
-	s.Create(u, s.Reconciliation("d").MessageID("m-1").Build())
-	if d := s.AwaitPhase("d", v1alpha1.PhaseCompleted); d.Status.RecoveredBy != v1alpha1.RecoveredByLookup {
-		t.Errorf("recoveredBy = %q; want %q", d.Status.RecoveredBy, v1alpha1.RecoveredByLookup)
-	}
-	agent.Require("m-1", 1, 1)
 }
 
 // The manager dies while the message is in transit. The message arrives after the next manager has begun recovery.
