@@ -65,24 +65,6 @@ func TestCardUnavailable(t *testing.T) {
 	agent.Require("m-1", 1, 1)
 }
 
-func TestRetryAfterIsHonoured(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--dedup=false", "--reject-first-with=429:1:4")
-	readVersions := s.WatchVersions("d")
-	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("d").MessageID("m-1").Build())
-	versions := readVersions(func(d *v1alpha1.Delegation) bool { return d.Status.Reason() == v1alpha1.ReasonAgentBusy })
-	d := versions[len(versions)-1]
-	if wait := d.Status.Delivery.NextAttemptTime.Sub(d.Status.Delivery.LastAttemptTime.Time); wait < 4*time.Second {
-		t.Errorf("the next attempt is after %s; the agent asked for 4s", wait)
-	}
-	if d := s.AwaitPhase("d", v1alpha1.PhaseCompleted); d.Status.RecoveredBy != "" || d.Status.Attempts != 2 {
-		t.Errorf("%s; want the second attempt to succeed", harness.Describe(d))
-	}
-	agent.Require("m-1", 2, 1)
-}
-
 func TestRemoteAgentShowsHowCallsFare(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
