@@ -3,6 +3,8 @@
 
 package v1alpha1
 
+import "slices"
+
 // ListAllArtifacts returns the entries of the results and those of the questions. They point into the status.
 func (s *DelegationStatus) ListAllArtifacts() []*ArtifactStatus {
 	var entries []*ArtifactStatus
@@ -40,10 +42,5 @@ func (e *ArtifactStatus) HasConfigMaps() bool { return e.ConfigMapRef != nil || 
 
 // HasExpired reports whether the content of any entry has expired.
 func (r *Results) HasExpired() bool {
-	for i := range r.Artifacts {
-		if r.Artifacts[i].Expired {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.Artifacts, func(e ArtifactStatus) bool { return e.Expired })
 }

@@ -4,6 +4,7 @@
 package v1alpha1
 
 import (
+	"cmp"
 	"time"
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
@@ -65,11 +66,7 @@ type Delegation struct {
 
 // AgentKey names the RemoteAgent that the message goes to.
 func (d *Delegation) AgentKey() types.NamespacedName {
-	key := types.NamespacedName{Namespace: d.Namespace, Name: d.Spec.AgentRef.Name}
-	if ns := d.Spec.AgentRef.Namespace; ns != "" {
-		key.Namespace = ns
-	}
-	return key
+	return types.NamespacedName{Namespace: cmp.Or(d.Spec.AgentRef.Namespace, d.Namespace), Name: d.Spec.AgentRef.Name}
 }
 
 // UsesForeignAgent reports whether the RemoteAgent is in another namespace, whose owner has to allow it.

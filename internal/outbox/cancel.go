@@ -134,8 +134,7 @@ func (dec jobDecision) activeDeadline() time.Time {
 
 // isOverdue reports whether the active deadline has passed.
 func (dec jobDecision) isOverdue() bool {
-	end := dec.activeDeadline()
-	return !end.IsZero() && !dec.Now.Before(end)
+	return dec.hasPassed(dec.activeDeadline())
 }
 
 // overdueGraceEnd is when the grace period of an overdue task ends; zero if that period hasn't begun. It doesn't begin

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -155,10 +156,7 @@ func WriteJournal(d *v1alpha1.Delegation, j Journal) error {
 	if err != nil {
 		return fmt.Errorf("journal of %s/%s: %w", d.Namespace, d.Name, err)
 	}
-	if d.Annotations == nil {
-		d.Annotations = map[string]string{}
-	}
-	d.Annotations[v1alpha1.AttemptAnnotation] = string(text)
+	metav1.SetMetaDataAnnotation(&d.ObjectMeta, v1alpha1.AttemptAnnotation, string(text))
 	return nil
 }
 
