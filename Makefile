@@ -127,7 +127,7 @@ test: control-plane build $(if $(filter true,$(CI)),interop-deps $(BROWSER_MODUL
 	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=30m $(TEST_SCOPE) $(TEST_FLAGS) $(TEST_PACKAGES)
 
 .PHONY: test-all
-test-all: interop-deps $(if $(shell command -v micromamba),$(TOOLS)/argocd) $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run all tests, as CI does: also crashes, installation, GitOps, the page, the proxy and other SDKs.
+test-all: interop-deps $(if $(shell command -v micromamba),$(TOOLS)/argocd) $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run all tests: also crashes, installation, GitOps, the page, the proxy and other SDKs.
 	@$(MAKE) --no-print-directory test test-notifier test-library TEST_PACKAGES=./... TEST_SCOPE=
 
 .PHONY: test-library
