@@ -2,7 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package plugin implements kubectl delegation. It reads and writes objects and leaves the sending to the operator.
-// Only agent probe calls an agent.
 //
 // In its subpackages, state derives exit codes, screen formats output, compose builds replies and decisions,
 // and ui is the web page.

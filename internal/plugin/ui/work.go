@@ -123,13 +123,11 @@ func textMessage(text string) v1alpha1.MessageTemplate {
 // describeLatest returns the agent's last words in quotation marks, or else the operator's.
 func describeLatest(d *v1alpha1.Delegation) string {
 	words := cmp.Or(d.Status.Question, d.Status.Result.Preview, d.Status.StateMessage)
-	switch isCompleted := d.Status.Phase == v1alpha1.PhaseCompleted; {
+	switch {
 	case state.IsMarkedDone(d):
 	case state.Label(d) != state.Phase(d), state.HasStartedTask(d): // the agent's words would hide the problem
 	case words != "" && !record.IsRetryPending(d):
 		return "“" + previewWords(words) + "”"
-	case isCompleted && d.Status.HasExpired():
-		return "The results have expired."
 	case state.NeedsDecision(d):
 		return "The message may have arrived, or not."
 	}
