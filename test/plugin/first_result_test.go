@@ -4,6 +4,7 @@
 package plugin
 
 import (
+	"context"
 	"regexp"
 	"strings"
 	"testing"
@@ -145,6 +146,21 @@ func TestCheckAndWaitNoticeAMissingManager(t *testing.T) {
 	if left := s.Kubectl("get", "delegationschedules", "-o", "name"); left != "" {
 		t.Errorf("check left %s", left)
 	}
+}
+
+// The author policy exempts a trusted user, so that user's dry run shows nothing about the policy.
+func TestCheckDoesNotBlameThePolicyForATrustedUser(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager()
+	user := "trusted-" + s.Namespace
+	s.Kubectl("create", "clusterrole", user, "--verb=*", "--resource=delegations,delegationschedules")
+	s.Kubectl("create", "clusterrolebinding", user, "--clusterrole="+user, "--user="+user)
+	harness.Eventually(t, harness.Patience, "the role to be in force", func(context.Context) (bool, string) {
+		out, err := s.TryKubectl("auth", "can-i", "create", "delegationschedules", "--as="+user)
+		return err == nil, out
+	})
+	expectOutput(t, s, "check --timeout 1m --as "+user, 0, "Admission policies unclear", "Manager yes")
 }
 
 func TestGetSelectsWhatKubectlDeletes(t *testing.T) {
