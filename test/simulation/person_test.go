@@ -264,7 +264,7 @@ func findAdvice(d *v1alpha1.Delegation) []string {
 }
 
 // chooseCommand returns the first suggested command that a careful person would run; empty if there is none. Such a
-// person asks the agent's owner before resolving a message, and gives it up if an earlier resolution hasn't helped.
+// person asks the agent's owner before resolving a message, and gives up if a resolution or a retry hasn't helped.
 func (w *world) chooseCommand(d *v1alpha1.Delegation, isRepeated bool) string {
 	var taskID string
 	var isDone bool
@@ -281,6 +281,7 @@ func (w *world) chooseCommand(d *v1alpha1.Delegation, isRepeated bool) string {
 		case strings.HasSuffix(command, "--adopt TASK") && (isRepeated || taskID == ""):
 		case strings.HasSuffix(command, "--resend") && (isRepeated || taskID != ""):
 		case strings.HasSuffix(command, "--done") && !isDone:
+		case strings.HasPrefix(command, "kubectl delegation retry") && isRepeated:
 		default:
 			return strings.NewReplacer("TASK", taskID, "TEXT", "'"+replyTo(d.Status.Question)+"'").Replace(command)
 		}
