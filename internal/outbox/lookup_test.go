@@ -139,14 +139,17 @@ func TestLookupOfAReply(t *testing.T) {
 	rebuilt := func() *world {
 		return replyToJob(jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateInputRequired)).restarted().verified()
 	}
+	toOtherQuestion := func() *world {
+		return rebuilt().withSpec(func(s *v1alpha1.DelegationSpec) { s.Continues.Digest = "cccccccccccccccc" })
+	}
 	first, second, absent := CallKey{wire.SearchTask, "t-5a"}, CallKey{wire.SearchTask, "t-5b"}, wire.Exchange{Outcome: wire.Absent}
 	misaddressed := rebuilt()
 	misaddressed.Related.Job.Spec.AgentRef.Name = "decoy"
 	runRows(t,
-		calling("a reply is looked up in the job's earlier task", rebuilt().add(second, absent), wire.SearchTask),
+		calling("a reply to another question is looked up in the job's earlier task", toOtherQuestion().add(second, absent), wire.SearchTask),
 		calling("a reply is looked up in the job's latest task", rebuilt().add(first, absent), wire.SearchTask),
-		calling("a reply that no task has is sent", rebuilt().add(first, absent).add(second, absent), wire.SendMessage),
-		resting("a reply that an earlier task has is Completed", rebuilt().add(first, wire.Exchange{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateFailed)}),
+		calling("a reply that the asking task doesn't have is sent", rebuilt().add(second, absent), wire.SendMessage),
+		resting("a reply that an earlier task has is Completed", toOtherQuestion().add(first, wire.Exchange{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateFailed)}),
 			v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, hasTaskID("t-5a")),
 		resting("a reply isn't looked up in the tasks of another agent's job", misaddressed, v1alpha1.PhaseRejected, v1alpha1.ReasonRejected),
 	)

@@ -21,13 +21,18 @@ type replyDecision struct{ *decision }
 
 func (replyDecision) mayHavePredecessor() bool { return false } // a reply starts no task
 
-// listLookups looks the reply up in each task of its job.
+// listLookups looks the reply up in the task that has asked its question, since a digest belongs to one task. If the
+// latest task doesn't show the question, that may be any task of the job.
 func (dec replyDecision) listLookups() (calls []Call) {
 	job := dec.Related.Job
 	if !isJob(job) || dec.hasOtherAgent(job) {
 		return nil
 	}
-	for _, task := range job.Tasks {
+	tasks := job.Tasks
+	if dec.findQuestion() != nil {
+		tasks = []string{job.TaskID}
+	}
+	for _, task := range tasks {
 		calls = append(calls, Call{
 			Operation: wire.SearchTask, TaskID: task, Query: wire.Query{MessageID: dec.envelope.MessageID},
 			Until: dec.capAtDeadline(time.Time{}),

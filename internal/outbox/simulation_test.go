@@ -133,7 +133,7 @@ var simBreaks = []struct {
 	{"a canceled job is retried", promiseStopped, 782, simHooks{next: misreads(ignoreCancelAfterTask)}},
 	{"an automatic retry is sent after notAfter", promiseInTime, 110, simHooks{next: misreads(ignoreNotAfterOfRetry)}},
 	{"a reply goes to any task and question", promiseQuestion, 208, simHooks{next: takesAnyQuestion}},
-	{"a job finishes while a reply is being sent", promiseResult, 44477, simHooks{next: finishesDuringReply}},
+	{"a job finishes while a reply is being sent", promiseResult, 6006, simHooks{next: finishesDuringReply}},
 	{"an accepted reply polls the task", promiseOnePoller, 99, simHooks{next: pollsAfterReply}},
 }
 

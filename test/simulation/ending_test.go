@@ -38,6 +38,18 @@ var endingScenarios = map[string]func(*world){
 		a.forgetTasks()
 		w.run("kubectl delegation reply -n books pay '%s'", replyTo(w.get(books, "pay").Status.Question))
 	},
+	"reply reaches the retry of a job whose task the agent has lost": func(w *world) {
+		a := w.setUp(traits{reportsLostAsInternal: true})
+		a.submit(books, script{Name: "pay", Work: time.Second, Questions: 1})
+		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+		a.forgetTasks()
+		w.run("kubectl delegation resolve -n books pay --abandon")
+		w.mustAwait(books, "pay", v1alpha1.ReasonAbandoned)
+		w.run("kubectl delegation retry -n books pay --force")
+		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+		w.run("kubectl delegation reply -n books pay '%s'", replyTo(w.get(books, "pay").Status.Question))
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+	},
 	"reply in doubt ends if its job is deleted": func(w *world) {
 		a := w.setUp(traits{})
 		a.submit(books, script{Name: "pay", Work: time.Second, Questions: 1})
