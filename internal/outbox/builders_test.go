@@ -221,8 +221,11 @@ func (w *world) write() {
 	applyUpdate(w.Delegation, update)
 }
 
-// applyUpdate writes the journal of an Update, and its status.
+// applyUpdate writes the finalizer and the journal of an Update, and its status.
 func applyUpdate(d *v1alpha1.Delegation, update Update) {
+	if update.AddsFinalizer {
+		d.Finalizers = append(d.Finalizers, v1alpha1.DeliveryFinalizer)
+	}
 	if update.Journal != nil {
 		mustWriteJournal(d, *update.Journal)
 		if _, err := readJournal(d); err != nil {

@@ -125,6 +125,25 @@ func TestFoundTaskIsNotSentAgainAfterARestoreWithoutStatus(t *testing.T) {
 	runRows(t, resting("the agent has forgotten the task", w, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown))
 }
 
+func TestFoundTaskCountsAsNoAttempt(t *testing.T) {
+	found := func(state v1alpha1.TaskState) *world {
+		return newWorld().task(wire.ListTasks, "t-5a", state, start.Add(time.Second)).advance()
+	}
+	canceled := found(v1alpha1.TaskStateCanceled).lookup(v1alpha1.LookupNone)
+	abandoned := found(v1alpha1.TaskStateWorking)
+	abandoned.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAbandon, TaskID: "t-5a"}
+	foundAgain := found(v1alpha1.TaskStateWorking).restored().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
+	foundAgain.Delegation.Spec.Resolution = &v1alpha1.Resolution{
+		Action: v1alpha1.ResolutionAbandon, TaskID: "t-5a", Attempt: foundAgain.Delegation.Status.Attempts,
+	}
+	runRows(t,
+		resting("a task that is found canceled needs no person, whatever the agent's clock says", canceled, v1alpha1.PhaseCanceled,
+			v1alpha1.ReasonCanceled, names("before this Delegation found it")),
+		resting("a resolution without an attempt applies", abandoned, v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned),
+		resting("a resolution that copies status.attempts applies after the status was lost", foundAgain, v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned),
+	)
+}
+
 func TestRecoveryAfterARestoreOrAChangeOfEndpoint(t *testing.T) {
 	restored := func(edit func(*record.Journal)) *world {
 		w := newWorld().journalledBy("other", 1).at(time.Hour)

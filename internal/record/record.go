@@ -113,7 +113,8 @@ func (r *Record) repairJournal() {
 		isLost, r.Journal = true, Journal{Retry: r.rebuildRetry()}
 	}
 	// These are written together with the first attempt, so dropping the annotation doesn't make a message new.
-	wasAttempted := r.Spec.Attempted || r.HasFinalizer() || r.Status.Attempts > 0
+	// The finalizer is also written for a task that a lookup has found, and then it shows no attempt.
+	wasAttempted := r.Spec.Attempted || r.Status.Attempts > 0 || (r.HasFinalizer() && r.FoundAt == "")
 	hasLostTask := r.Attempt == nil && r.FoundAt != "" && r.Status.TaskID == ""
 	if hasLostTask || (isLost && (wasAttempted || r.JournalError != nil)) {
 		r.Attempt, r.IsRebuilt = r.rebuildAttempt(), true
