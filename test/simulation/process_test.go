@@ -15,6 +15,7 @@ import (
 	"net/url"
 	"os"
 	"runtime/debug"
+	"sync"
 	"time"
 
 	"github.com/tidwall/gjson"
@@ -40,13 +41,15 @@ type process struct {
 	name string
 	// alive is canceled by kill. A goroutine can't be killed, so the manager then shuts down, without any more I/O.
 	alive context.Context
-	kill  context.CancelFunc
+	end   context.CancelFunc
+	// started is closed when the manager has filled its caches, or has ended.
+	started chan struct{}
 }
 
 // startManager starts a manager with the default flags and a bucket.
 func (w *world) startManager() *process {
-	p := &process{w: w}
-	p.alive, p.kill = context.WithCancel(context.Background())
+	p := &process{w: w, started: make(chan struct{})}
+	p.alive, p.end = context.WithCancel(context.Background())
 	w.mu.Lock()
 	w.processes = append(w.processes, p)
 	p.name = fmt.Sprint("manager-", len(w.processes))
@@ -57,8 +60,17 @@ func (w *world) startManager() *process {
 	must(flags.Parse([]string{"--health-probe-bind-address=0", "--bucket-name=results", "--bucket-region=any", "--bucket-endpoint=http://" + bucketAddress}))
 	w.log(p.name, "starts")
 	w.managers.Go(func() {
+		markStarted := sync.OnceFunc(func() { close(p.started) })
+		defer markStarted()
 		mgr, err := app.NewManager(options, app.Environment{Cluster: newRESTConfig(p), Network: p, AuditLog: io.Discard})
 		if err == nil {
+			go func() {
+				select {
+				case <-mgr.Elected():
+					markStarted()
+				case <-p.alive.Done():
+				}
+			}()
 			err = mgr.Start(p.alive)
 		}
 		w.expect(p.alive.Err() != nil, "%s has ended: %v", p.name, err)
@@ -68,6 +80,13 @@ func (w *world) startManager() *process {
 
 func newRESTConfig(transport http.RoundTripper) *rest.Config {
 	return &rest.Config{Host: "http://kubernetes", Transport: transport, ContentConfig: rest.ContentConfig{ContentType: "application/json"}}
+}
+
+// kill ends the process once it has started. Before that the manager only reads, and if its context ended,
+// controller-runtime would wait for the caches in a busy loop, which stops the simulated clock.
+func (p *process) kill() {
+	<-p.started
+	p.end()
 }
 
 // crash is kill -9. Requests that have left the process still arrive.

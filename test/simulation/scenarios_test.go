@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
@@ -26,6 +27,16 @@ func TestScenarios(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
 		t.Run(name, func(t *testing.T) { play(t, *seedFlag, scenarios[name]).failIfBroken(t, *seedFlag) })
 	}
+}
+
+func TestCrashDuringTheStartDoesNotStopTheClock(t *testing.T) {
+	play(t, *seedFlag, func(w *world) {
+		for age := time.Duration(0); age < 200*time.Millisecond; age += 40 * time.Millisecond {
+			p := w.startManager()
+			time.Sleep(age)
+			p.crash()
+		}
+	}).failIfBroken(t, *seedFlag)
 }
 
 // failIfBroken prints the trace of this run, because a second run with the same seed may differ.
