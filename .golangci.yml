@@ -94,8 +94,8 @@ linters:
           - $gostd
           - k8s.io/apimachinery
           - github.com/delegation-dev/delegation-operator/api
-          - github.com/delegation-dev/delegation-operator/internal/agent/wire
-          - github.com/delegation-dev/delegation-operator/internal/backoff
+          - github.com/delegation-dev/delegation-operator/internal/a2a/wire
+          - github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff
           - github.com/delegation-dev/delegation-operator/internal/kube/conditions
           - github.com/delegation-dev/delegation-operator/internal/record
           deny:
@@ -122,16 +122,16 @@ linters:
         client-knows-no-pool:
           list-mode: lax
           files:
-          - "**/internal/agent/*.go"
-          - "**/internal/auth/*.go"
+          - "**/internal/a2a/agentclient/*.go"
+          - "**/internal/a2a/auth/*.go"
           - "!$test"
           deny:
           - {pkg: github.com/delegation-dev/delegation-operator/internal/agentpool, desc: the pool imports the client and not the reverse}
         leaves-import-only-the-api:
           list-mode: lax
           files:
-          - "**/internal/agent/wire/*.go"
-          - "**/internal/egress/*.go"
+          - "**/internal/a2a/wire/*.go"
+          - "**/internal/a2a/egress/*.go"
           - "!$test"
           deny:
           - {pkg: github.com/delegation-dev/delegation-operator/internal, desc: wire and egress import only the API}

@@ -140,7 +140,7 @@ test-notifier: control-plane build $(HELM) ## Run the tests of the notifier, whi
 
 # RACE_PACKAGES have goroutines or locks. Packages that need database drivers or kubectl are left out: they compile slowly.
 # So is TestEndlessResponses: the race detector slows its compression down until the call times out.
-RACE_PACKAGES ?= ./controllers ./cmd/manager/app ./internal/{agent,agentpool/...,auth,dedupproxy,fair,server/inbound,plugin/ui,telemetry} \
+RACE_PACKAGES ?= ./controllers ./cmd/manager/app ./internal/{a2a/agentclient,a2a/auth,agentpool/...,dedupproxy,flowcontrol/...,server/inbound,plugin/ui,telemetry} \
 	$(LIBRARY){,/dedup,/steps}
 
 .PHONY: test-race

@@ -22,9 +22,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 )
 
@@ -121,7 +121,7 @@ func TestWorkersShareAClient(t *testing.T) {
 	c := newCluster(t)
 	ns := c.newNamespace()
 	c.newAgent(ns, "http://127.0.0.1:1", nil)
-	clients := make([]*agent.Client, 16)
+	clients := make([]*agentclient.Client, 16)
 	var workers sync.WaitGroup
 	for i := range clients {
 		workers.Go(func() {

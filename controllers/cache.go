@@ -20,7 +20,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/kube/streamlist"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"

@@ -20,10 +20,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
-	"github.com/delegation-dev/delegation-operator/internal/backoff"
-	"github.com/delegation-dev/delegation-operator/internal/fair"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
@@ -110,7 +110,7 @@ type reconciliation struct {
 	// message is nil until outbox.Next returns BuildMessage.
 	message *builtMessage
 	// responses reserves memory for large responses. It is nil before the first call.
-	responses *agent.Reservation
+	responses *agentclient.Reservation
 }
 
 // Reconcile advances a Delegation until it has to wait. If the agent has responded to a message and writing the

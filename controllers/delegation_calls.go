@@ -12,10 +12,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
-	"github.com/delegation-dev/delegation-operator/internal/fair"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
@@ -72,9 +72,9 @@ func (r *DelegationReconciler) callAgent(rc *reconciliation, c outbox.Call) erro
 	if rc.responses == nil {
 		rc.responses = r.Agents.ReserveResponses(rc.delegation)
 	}
-	ctx = agent.WithReservation(ctx, rc.responses)
+	ctx = agentclient.WithReservation(ctx, rc.responses)
 	if rc.agent.HasSessions {
-		ctx = agent.WithSession(ctx, record.Read(rc.delegation).Session(rc.related.Targets))
+		ctx = agentclient.WithSession(ctx, record.Read(rc.delegation).Session(rc.related.Targets))
 	}
 	result := &outbox.CallResult{Started: r.Clock.Now(), Endpoint: rc.agent.Endpoint, Credentials: rc.agent.Credentials}
 	if c.Operation != wire.SendMessage {
@@ -166,7 +166,7 @@ func (r *DelegationReconciler) callAboutTask(
 }
 
 // cancelTask polls a task, and then cancels it. The poll gets half of the time, so that it can't prevent the request.
-func cancelTask(ctx context.Context, c *agent.Client, task outbox.TaskRecord, id string) wire.Exchange {
+func cancelTask(ctx context.Context, c *agentclient.Client, task outbox.TaskRecord, id string) wire.Exchange {
 	forPoll, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout/2)
 	defer cancel()
 	ex := task.Check(c.GetTask(forPoll, id))
@@ -197,7 +197,7 @@ func (r *DelegationReconciler) sendMessage(
 		return err
 	case err != nil: // the API server may have written it, but this process sends nothing
 		r.presumeActivity(rc.delegation, c.Timeout)
-		detail := agent.CleanLine(err.Error())
+		detail := agentclient.CleanLine(err.Error())
 		result.Exchange = wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeJournalWriteFailed, Detail: detail}
 		cause, isTooLong := apierrors.StatusCause(err, metav1.CauseTypeTooLong)
 		result.AreAnnotationsFull = isTooLong && cause.Field == "metadata.annotations"
@@ -211,7 +211,7 @@ func (r *DelegationReconciler) sendMessage(
 	traced, end := r.Tracer.Call(ctx, d, wire.SendMessage, c.Attempt.Number)
 	request := rc.message.request
 	if rc.message.bytes > agentpool.FreeMessageBytes { // an agent that hangs must not hold memory that others need
-		traced = agent.WithDisposal(traced, func() { r.Agents.ShrinkSlot(rc.name, 0) })
+		traced = agentclient.WithDisposal(traced, func() { r.Agents.ShrinkSlot(rc.name, 0) })
 		rc.message.request = nil
 	}
 	stopReport := r.reportSlowResponse(ctx, rc)

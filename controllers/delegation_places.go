@@ -15,13 +15,13 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/places"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/admission"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file enforces a RemoteAgent's spec.delivery.maxActiveTasks, which works like a semaphore. The agent has that
-// many places, and a job must take one before it starts a task. internal/agentpool/places counts them.
+// many places, and a job must take one before it starts a task. internal/flowcontrol/admission counts them.
 
 // countPlaces returns an event handler that enqueues nothing, and only keeps the count of active tasks current. At
 // startup it also rebuilds the queue of waiting jobs. The workers start only after the handler has seen all
@@ -49,13 +49,13 @@ func (r *DelegationReconciler) countPlaces() handler.Funcs {
 			// Observe, unlike Forget, compares versions. A new Delegation with the same name may be active already.
 			d := e.Object.(*v1alpha1.Delegation)
 			r.observeStop(d)
-			r.Agents.Places.Observe(describeJob(d), places.Activity{ResourceVersion: d.ResourceVersion})
+			r.Agents.Places.Observe(describeJob(d), admission.Activity{ResourceVersion: d.ResourceVersion})
 		},
 	}
 }
 
-func describeJob(d *v1alpha1.Delegation) places.Job {
-	return places.Job{Name: client.ObjectKeyFromObject(d), Agent: d.AgentKey(), Created: d.CreationTimestamp.Time}
+func describeJob(d *v1alpha1.Delegation) admission.Job {
+	return admission.Job{Name: client.ObjectKeyFromObject(d), Agent: d.AgentKey(), Created: d.CreationTimestamp.Time}
 }
 
 // stopKey names the jobs of one namespace at one agent.
@@ -96,7 +96,7 @@ func (r *DelegationReconciler) observeActivity(d *v1alpha1.Delegation) {
 	if m := r.findMemory(client.ObjectKeyFromObject(d), d.UID); m != nil && m.isExcluded.Load() {
 		isActive, until = false, time.Time{}
 	}
-	activity := places.Activity{ResourceVersion: d.ResourceVersion, IsActive: isActive}
+	activity := admission.Activity{ResourceVersion: d.ResourceVersion, IsActive: isActive}
 	if !until.IsZero() {
 		activity.For = until.Sub(r.Clock.Now())
 		activity.IsActive = activity.For > 0
@@ -107,7 +107,7 @@ func (r *DelegationReconciler) observeActivity(d *v1alpha1.Delegation) {
 // presumeActivity counts a job as active after a write of its journal that may have succeeded. The next version of the
 // job shows whether it has.
 func (r *DelegationReconciler) presumeActivity(d *v1alpha1.Delegation, limit time.Duration) {
-	activity := places.Activity{ResourceVersion: d.ResourceVersion, IsActive: true, IsPresumed: true, For: limit}
+	activity := admission.Activity{ResourceVersion: d.ResourceVersion, IsActive: true, IsPresumed: true, For: limit}
 	if d.Spec.Continues == nil {
 		r.Agents.Places.Observe(describeJob(d), activity)
 	}

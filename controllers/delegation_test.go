@@ -28,11 +28,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
-	"github.com/delegation-dev/delegation-operator/internal/fair"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
@@ -533,7 +533,7 @@ func TestCallsEndInAShutdown(t *testing.T) {
 		ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "agent", UID: "uid-1"}, Spec: specOf("http://finance.example.com")}
 		ra.Spec.Delivery.RequestsPerSecond, ra.Status.Endpoint = 1, &ra.Spec.Interfaces[0]
 		ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue}}
-		silentClient, err := agent.New(agent.Config{Network: agent.Network{DialContext: pipe.Serve(t, silent)}, Interface: *ra.Status.Endpoint})
+		silentClient, err := agentclient.New(agentclient.Config{Network: agentclient.Network{DialContext: pipe.Serve(t, silent)}, Interface: *ra.Status.Endpoint})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,8 +11,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
@@ -112,7 +112,7 @@ func (r *DelegationReconciler) applyUpdate(
 		case apierrors.IsConflict(err), err != nil && u.Returned.StoreError != "":
 			return nil, err
 		case err != nil:
-			u.Returned.StoreError = agent.CleanLine(err.Error())
+			u.Returned.StoreError = agentclient.CleanLine(err.Error())
 			return nil, nil
 		}
 	}

@@ -31,11 +31,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
-	"github.com/delegation-dev/delegation-operator/internal/egress"
 	"github.com/delegation-dev/delegation-operator/test/testenv"
 )
 
@@ -304,7 +304,7 @@ func readCall(r *http.Request) agentCall {
 	if err := json.NewDecoder(r.Body).Decode(&call); err != nil {
 		panic(err)
 	}
-	if call.Params.ID == agent.PingTaskID {
+	if call.Params.ID == agentclient.PingTaskID {
 		call.Method = string(wire.Ping)
 	}
 	return call

@@ -16,8 +16,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -28,10 +28,10 @@ var errKeyWithdrawn = errors.New("the key that signed the last card isn't truste
 // readCard reads an agent's card, and verifies its signature if the RemoteAgent has spec.verification.
 func (r *RemoteAgentReconciler) readCard(
 	ctx context.Context, ra *v1alpha1.RemoteAgent, creds auth.Credentials,
-) (*agent.Card, error) {
+) (*agentclient.Card, error) {
 	n := r.Agents.Network(creds.TLS)
 	if ra.Spec.Verification == nil {
-		return agent.FetchCard(ctx, n, ra, creds, r.Agents.SecretHistory(ra), nil)
+		return agentclient.FetchCard(ctx, n, ra, creds, r.Agents.SecretHistory(ra), nil)
 	}
 	keys, err := r.Agents.Credentials.PublicKeys(ctx, ra, creds)
 	if err != nil {
@@ -39,17 +39,17 @@ func (r *RemoteAgentReconciler) readCard(
 	}
 	var signed auth.SignedCard
 	history := r.Agents.SecretHistory(ra)
-	card, err := agent.FetchCard(ctx, n, ra, creds, history, func(document []byte) (_ []byte, err error) {
+	card, err := agentclient.FetchCard(ctx, n, ra, creds, history, func(document []byte) (_ []byte, err error) {
 		signed, err = r.Agents.Credentials.VerifyCard(ctx, ra, creds, keys, document)
 		return signed.Payload, err
 	})
-	if errors.Is(err, agent.ErrCardUnavailable) && !keys.HasSigned(ra.Status.Card) {
+	if errors.Is(err, agentclient.ErrCardUnavailable) && !keys.HasSigned(ra.Status.Card) {
 		err = fmt.Errorf("%w; %w", err, errKeyWithdrawn)
 	}
 	if err != nil {
 		return nil, err
 	}
-	signed.KeyID = agent.CleanLine(signed.KeyID)
+	signed.KeyID = agentclient.CleanLine(signed.KeyID)
 	card.Status.Signature = signed.DeepCopy()
 	return card, nil
 }
@@ -64,16 +64,16 @@ func (r *RemoteAgentReconciler) classifyCardError(ra *v1alpha1.RemoteAgent, err 
 	switch {
 	case errors.Is(err, auth.ErrKeysUnavailable):
 		p.Message += ". Correct spec.verification.jwksURL, or give the keys in a Secret by spec.verification.secretRef"
-	case !errors.Is(err, agent.ErrCardUnavailable) && !errors.Is(err, agent.ErrCardInvalid):
+	case !errors.Is(err, agentclient.ErrCardUnavailable) && !errors.Is(err, agentclient.ErrCardInvalid):
 		return checkResult{}, err
-	case errors.Is(err, agent.ErrCardRefused):
+	case errors.Is(err, agentclient.ErrCardRefused):
 		if errors.Is(err, errKeyWithdrawn) {
 			return checkResult{needsRetry: true, problem: p}, nil
 		}
 	case ra.Spec.Verification == nil:
 		p.Message += ". Check the scheme, the port and the path of the URL. " +
 			"If the agent has no card, give its endpoint in spec.interfaces"
-	case errors.Is(err, agent.ErrCardInvalid), errors.Is(err, errKeyWithdrawn): // no valid signature is left
+	case errors.Is(err, agentclient.ErrCardInvalid), errors.Is(err, errKeyWithdrawn): // no valid signature is left
 		p.Reason = v1alpha1.ReasonCardUntrusted
 		return checkResult{needsRetry: true, problem: p}, nil
 	}
@@ -91,18 +91,18 @@ func wasReady(ra *v1alpha1.RemoteAgent) bool {
 
 // explainCardError converts an error of readCard into the reason and message of a condition.
 func explainCardError(ra *v1alpha1.RemoteAgent, err error) *record.Report {
-	if errors.Is(err, agent.ErrCardRefused) { // its text ends with the remedy
+	if errors.Is(err, agentclient.ErrCardRefused) { // its text ends with the remedy
 		message := strings.TrimSuffix(err.Error(), "; "+errKeyWithdrawn.Error())
 		return &record.Report{Reason: v1alpha1.ReasonAuthenticationFailed, Message: message}
 	}
 	p := &record.Report{
-		Reason: v1alpha1.ReasonAgentUnreachable, Message: agent.CleanLine(err.Error()) + "; it is tried again",
+		Reason: v1alpha1.ReasonAgentUnreachable, Message: agentclient.CleanLine(err.Error()) + "; it is tried again",
 	}
 	if name, ok := errors.AsType[*net.DNSError](err); ok && !strings.Contains(name.Name, ".") {
 		p.Message += fmt.Sprintf(". The manager resolves %s in its own namespace: for a Service of this namespace, "+
 			"write %[1]s.%s.svc", name.Name, ra.Namespace)
 	}
-	if errors.Is(err, agent.ErrCardInvalid) {
+	if errors.Is(err, agentclient.ErrCardInvalid) {
 		p.Reason = v1alpha1.ReasonWrongEndpoint
 	}
 	return p
@@ -141,7 +141,7 @@ func listLimitations(
 			"and has what the extension asks for. "+
 			"If the agent accepts messages without it, give the endpoint in spec.interfaces")
 	}
-	if !agent.CanListTasks(endpoint) {
+	if !agentclient.CanListTasks(endpoint) {
 		add(v1alpha1.LimitationNoTaskListing, "the agent speaks A2A 0.3, which can't list tasks. If a response is "+
 			"lost and the agent doesn't deduplicate, the Delegation becomes Unknown. If the agent also speaks A2A 1.0, "+
 			"name that interface in its card or in spec.interfaces")

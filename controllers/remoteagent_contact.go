@@ -14,7 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
@@ -51,7 +51,7 @@ func removeContact(s *v1alpha1.RemoteAgentStatus) {
 // nil if this process has made no lookup. The earlier status then stays valid, unless the spec or the endpoint has
 // changed.
 func applyListingLimitation(s, earlier *v1alpha1.RemoteAgentStatus, listsTasks *bool) {
-	if s.Endpoint == nil || !agent.CanListTasks(*s.Endpoint) {
+	if s.Endpoint == nil || !agentclient.CanListTasks(*s.Endpoint) {
 		return
 	}
 	isSame := earlier.ObservedGeneration == s.ObservedGeneration && ptr.Equal(earlier.Endpoint, s.Endpoint)

@@ -17,9 +17,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
@@ -188,7 +188,7 @@ func (r *RemoteAgentReconciler) resolveEndpoint(
 		return result, err
 	}
 	s.Card, s.Deduplication = &card.Status, readDeduplication(ra, card.Retention)
-	endpoint, err := agent.SelectInterface(card, ra)
+	endpoint, err := agentclient.SelectInterface(card, ra)
 	if err != nil {
 		s.Endpoint, s.Limitations = nil, nil
 		problem := &record.Report{Reason: v1alpha1.ReasonWrongEndpoint, Message: err.Error()}
@@ -217,7 +217,7 @@ func (r *RemoteAgentReconciler) classifyAuthError(err error) checkResult {
 	case e == nil:
 		return checkResult{}
 	case e.Kind == "": // denied egress or a bad signature: the message may quote the card
-		return checkResult{needsRetry: true, problem: &record.Report{Reason: e.Reason, Message: agent.CleanLine(e.Message)}}
+		return checkResult{needsRetry: true, problem: &record.Report{Reason: e.Reason, Message: agentclient.CleanLine(e.Message)}}
 	}
 	isWatched := e.Kind == auth.KindConfigMap ||
 		e.Kind == auth.KindSecret && !r.Agents.UnwatchedSecrets && !errors.Is(e, auth.ErrUnreadable)

@@ -26,7 +26,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 )
@@ -223,7 +223,7 @@ func (r *ScheduleReconciler) createRun(ctx context.Context, in *schedule.Input, 
 	case apierrors.IsConflict(err):
 		return err
 	default:
-		in.Refused = &schedule.Refusal{Message: agent.CleanLine(err.Error()), Final: apierrors.IsInvalid(err)}
+		in.Refused = &schedule.Refusal{Message: agentclient.CleanLine(err.Error()), Final: apierrors.IsInvalid(err)}
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // The API server refuses a status that exceeds a bound, and the Delegation would stop. So each bound in this file is at
-// or above the limit at which internal/agent, internal/outbox or internal/results cuts the value.
+// or above the limit at which internal/a2a/agentclient, internal/outbox or internal/results cuts the value.
 
 // DelegationStatus is the observed state of the message and its task. After a retry, it describes the latest
 // message and task.

@@ -17,9 +17,9 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // The agent's endpoint speaks A2A 0.3 for these methods.
@@ -212,15 +212,15 @@ func TestOperatorRecoversAbandonedLegacyCall(t *testing.T) {
 			x.respond(200, x.execute()+strings.Repeat(" ", 100_000))
 		}
 	})
-	newClient := func(proxy string) *agent.Client {
-		client, err := agent.New(agent.Config{Interface: v1alpha1.AgentInterface{URL: proxy + "/a2a", ProtocolVersion: "0.3"}})
+	newClient := func(proxy string) *agentclient.Client {
+		client, err := agentclient.New(agentclient.Config{Interface: v1alpha1.AgentInterface{URL: proxy + "/a2a", ProtocolVersion: "0.3"}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(client.Close)
 		return client
 	}
-	send := func(ctx context.Context, client *agent.Client, text string) wire.Exchange {
+	send := func(ctx context.Context, client *agentclient.Client, text string) wire.Exchange {
 		message := a2a.NewMessage(a2a.MessageRoleUser, a2a.NewTextPart(text))
 		message.ID = "m-1"
 		return client.SendWithoutJournal(ctx, time.Now().Add(patience), &a2a.SendMessageRequest{Message: message})
@@ -303,7 +303,7 @@ func TestCardAtAnyPathLeadsOnlyToProxy(t *testing.T) {
 					t.Errorf("got %v, want a card with only the proxy's address", r)
 				}
 			}
-			card, err := agent.FetchCard(t.Context(), agent.Network{}, &v1alpha1.RemoteAgent{Spec: v1alpha1.RemoteAgentSpec{CardURL: proxy + test.path}}, auth.Credentials{}, nil, nil)
+			card, err := agentclient.FetchCard(t.Context(), agentclient.Network{}, &v1alpha1.RemoteAgent{Spec: v1alpha1.RemoteAgentSpec{CardURL: proxy + test.path}}, auth.Credentials{}, nil, nil)
 			if err != nil || card.Retention != 72*time.Hour || card.Interfaces[0].URL != proxy+test.want {
 				t.Errorf("the operator reads %+v, %v; want the extension and the path %q", card, err, test.want)
 			}

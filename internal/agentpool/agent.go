@@ -22,9 +22,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -36,7 +36,7 @@ type Agent struct {
 	// UID is empty if there is no RemoteAgent that the Delegation may use.
 	UID types.UID
 	// Client is nil if the agent can't be called. Problem then says why.
-	Client *agent.Client
+	Client *agentclient.Client
 	// Recheck is how soon to connect again although no change is watched; zero for never.
 	Recheck time.Duration
 
@@ -129,7 +129,7 @@ func readContract(ra *v1alpha1.RemoteAgent) Agent {
 			IsShared:             isShared(ra), Identity: auth.Identify(ra),
 		},
 	}
-	if e := ra.Status.Endpoint; e != nil && !agent.CanListTasks(*e) {
+	if e := ra.Status.Endpoint; e != nil && !agentclient.CanListTasks(*e) {
 		v.Lookup = v1alpha1.LookupNone
 	}
 	if d := ra.Status.Deduplication; d != nil && d.Mode == v1alpha1.DeduplicationMessageID && d.Retention != nil {
@@ -164,13 +164,13 @@ func (p *Pool) attachClient(ctx context.Context, ra *v1alpha1.RemoteAgent, v *Ag
 	if err != nil {
 		return err
 	}
-	made, err := agent.New(agent.Config{
+	made, err := agentclient.New(agentclient.Config{
 		Network: p.Network(creds.TLS), Interface: *ra.Status.Endpoint, Authorize: creds.Authorize, Renew: creds.Renew,
 		Deduplicates: v.Deduplicates, Now: p.Clock.Now, Extensions: extensions, SessionHeader: string(ra.Spec.SessionHeader),
 		Header: creds.Header, Secrets: creds.Secrets, History: &v.state.secrets,
 	})
 	if err != nil {
-		return &auth.Error{Reason: v1alpha1.ReasonWrongEndpoint, Message: agent.CleanLine(err.Error())}
+		return &auth.Error{Reason: v1alpha1.ReasonWrongEndpoint, Message: agentclient.CleanLine(err.Error())}
 	}
 	v.Client = v.state.keepClient(&agentClient{Client: made, version: version, endpoint: v.Endpoint})
 	return nil
@@ -190,8 +190,8 @@ func useLastClient(ra *v1alpha1.RemoteAgent, v *Agent) bool {
 }
 
 // Network makes connections only where the egress policy allows them.
-func (p *Pool) Network(trust *tls.Config) agent.Network {
-	return agent.Network{DialContext: p.Egress.DialContext, TLS: trust}
+func (p *Pool) Network(trust *tls.Config) agentclient.Network {
+	return agentclient.Network{DialContext: p.Egress.DialContext, TLS: trust}
 }
 
 // ReadWatchedVersions returns a text that changes whenever a watched object with the agent's credentials does. It reads

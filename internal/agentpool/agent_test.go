@@ -22,8 +22,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/fair"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
 )
 
@@ -50,7 +50,7 @@ func TestLastClientCancelsTasksAfterTheSecretIsDeleted(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			a := New(Config{})
 			ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{UID: "uid-1", DeletionTimestamp: s.deleted, Finalizers: []string{"f"}}}
-			a.ensureState(ra).keepClient(&agentClient{Client: &agent.Client{}, endpoint: digestEndpoint(last)})
+			a.ensureState(ra).keepClient(&agentClient{Client: &agentclient.Client{}, endpoint: digestEndpoint(last)})
 			ra.Spec.Verification, ra.Status.Endpoint = s.verification, s.endpoint
 			meta.SetStatusCondition(&ra.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "ObjectNotFound"})
 			d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{DeletionTimestamp: &now, Finalizers: []string{v1alpha1.DeliveryFinalizer}}}
@@ -74,7 +74,7 @@ func TestCallersShareOnlyPingsThatBeginAfterTheyAsk(t *testing.T) {
 			}
 		}))
 		endpoint := v1alpha1.AgentInterface{URL: "http://finance.example.com/a2a"}
-		client, err := agent.New(agent.Config{Network: agent.Network{DialContext: dial}, Interface: endpoint})
+		client, err := agentclient.New(agentclient.Config{Network: agentclient.Network{DialContext: dial}, Interface: endpoint})
 		if err != nil {
 			t.Fatal(err)
 		}

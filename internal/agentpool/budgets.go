@@ -11,12 +11,12 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/fair"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 )
 
 // This file has the budgets. Each has a share for every namespace, so that one namespace can't use it up. The table in
-// docs/contributing/limits.md lists them; agent.ResponseMemory has the numbers for large responses.
+// docs/contributing/limits.md lists them; agentclient.ResponseMemory has the numbers for large responses.
 
 // FreeMessageBytes is the size of the largest message that counts against no budget. Such a message never waits for the
 // large messages of other namespaces.
@@ -85,7 +85,7 @@ func (a *Agent) AwaitRate(ctx context.Context, priority fair.Priority) error {
 // ReserveResponses returns the memory reservation for the large responses of one reconcile. It counts against the
 // Delegation's namespace, and during a call also against the agent's namespace. So neither a tenant nor a shared agent
 // can take all reservations.
-func (p *Pool) ReserveResponses(d *v1alpha1.Delegation) *agent.Reservation {
+func (p *Pool) ReserveResponses(d *v1alpha1.Delegation) *agentclient.Reservation {
 	return p.responses.NewReservation(d.Namespace, d.AgentKey().Namespace)
 }
 

@@ -12,10 +12,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
-	"github.com/delegation-dev/delegation-operator/internal/fair"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -39,7 +39,7 @@ func (a *Agent) TrackTask(d *v1alpha1.Delegation) time.Time {
 // sharedPing is a ping that all Delegations share which were waiting for one when it began.
 type sharedPing struct {
 	wire.Exchange
-	client *agent.Client
+	client *agentclient.Client
 	began  time.Time
 }
 
@@ -70,7 +70,7 @@ func (a *Agent) SendMessage(
 			return ex
 		}
 		a.recordRefusedPush(ctx)
-		if request.Message.Parts == nil { // see agent.WithDisposal; the next attempt builds the message again
+		if request.Message.Parts == nil { // see agentclient.WithDisposal; the next attempt builds the message again
 			ex.Outcome = wire.NotSent
 			return ex
 		}
@@ -103,7 +103,7 @@ func (a *Agent) callAboutPush(
 		return
 	}
 	defer a.pool.ReleaseSlot(a.delegation)
-	ctx, cancel := context.WithTimeout(agent.WithSession(ctx, d.Status.Delivery.Session), TaskCallTimeout)
+	ctx, cancel := context.WithTimeout(agentclient.WithSession(ctx, d.Status.Delivery.Session), TaskCallTimeout)
 	defer cancel()
 	if a.AcquireSlot(fair.ForPoll, 0) && a.AwaitRate(ctx, fair.ForPoll) == nil {
 		call(ctx, offer)

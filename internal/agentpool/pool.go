@@ -19,13 +19,13 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agentpool/places"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
-	"github.com/delegation-dev/delegation-operator/internal/egress"
-	"github.com/delegation-dev/delegation-operator/internal/fair"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/admission"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 )
 
 // UnwatchedRetry is how soon to recheck something whose change isn't watched: a Secret that the operator may only
@@ -64,14 +64,14 @@ type Pool struct {
 	// Polls plans when each open task is polled.
 	Polls *polls.Planner
 	// Places enforces each agent's spec.delivery.maxActiveTasks.
-	Places places.Pool
+	Places admission.Pool
 	// Push returns the address to which an agent may push the changes of a task. It is nil if push notifications are
 	// off.
 	Push push.Offer
 	// EnqueueAgent enqueues a RemoteAgent after a delay. The RemoteAgent controller sets it.
 	EnqueueAgent func(name types.NamespacedName, after time.Duration)
 
-	responses                agent.ResponseMemory
+	responses                agentclient.ResponseMemory
 	slots, writes, unwritten fair.Queue[types.NamespacedName]
 
 	mu     sync.Mutex
@@ -111,7 +111,7 @@ func (p *Pool) ForgetAgent(name types.NamespacedName, uid types.UID) {
 }
 
 // SecretHistory returns the credentials that an agent has seen lately. Its card may quote them, like its responses.
-func (p *Pool) SecretHistory(ra *v1alpha1.RemoteAgent) *agent.SecretHistory {
+func (p *Pool) SecretHistory(ra *v1alpha1.RemoteAgent) *agentclient.SecretHistory {
 	return &p.ensureState(ra).secrets
 }
 
@@ -141,7 +141,7 @@ type agentState struct {
 	uid  types.UID
 	rate *fair.Rate
 	// secrets is kept here and not in the client, because each rotation of a Secret replaces the client.
-	secrets agent.SecretHistory
+	secrets agentclient.SecretHistory
 	// pings holds the latest ping. Whoever has taken it out may make the next one.
 	pings chan sharedPing
 
@@ -154,7 +154,7 @@ type agentState struct {
 
 // agentClient is kept for its connections. It is made again if its RemoteAgent, Secret or ConfigMap has changed.
 type agentClient struct {
-	*agent.Client
+	*agentclient.Client
 	// version identifies the inputs that the client was made from, and endpoint is the digest of its endpoint.
 	version, endpoint string
 }
@@ -166,7 +166,7 @@ func (s *agentState) getClient() *agentClient {
 }
 
 // keepClient returns the client that all workers use. If several make the same version concurrently, the first stays.
-func (s *agentState) keepClient(made *agentClient) *agent.Client {
+func (s *agentState) keepClient(made *agentClient) *agentclient.Client {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch held := s.client; {

@@ -27,7 +27,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/utils/lru"
 
-	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
@@ -82,7 +82,7 @@ type Proxy struct {
 	cardPaths atomic.Pointer[interfacePaths]
 	// loggedOmissions is what the last card lost, so that the log shows it once.
 	loggedOmissions atomic.Value
-	lookupMemory    agent.ResponseMemory
+	lookupMemory    agentclient.ResponseMemory
 }
 
 // New returns a proxy. The end of ctx ends its streams and waits; forwarded messages still get their responses.

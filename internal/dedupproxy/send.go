@@ -24,9 +24,9 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/backoff"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
@@ -221,10 +221,10 @@ func (c *call) outlastClient(ctx context.Context, cancel context.CancelCauseFunc
 }
 
 func (c *call) judge(status int, body string) judgement {
-	ex, reply := agent.JudgeForwarded(c.rpcID, c.isLegacy, status, body)
+	ex, reply := agentclient.JudgeForwarded(c.rpcID, c.isLegacy, status, body)
 	// A 401, 403 or 429 usually comes from a gateway. With an InternalError it may come from an agent that began to work.
 	if ex.Outcome == wire.Unauthorized || ex.Outcome == wire.NotSent {
-		if inBody, _ := agent.JudgeForwarded(c.rpcID, c.isLegacy, http.StatusOK, body); inBody.Code == "InternalError" {
+		if inBody, _ := agentclient.JudgeForwarded(c.rpcID, c.isLegacy, http.StatusOK, body); inBody.Code == "InternalError" {
 			ex = inBody
 		}
 	}
@@ -349,14 +349,14 @@ func (c *call) lookUpTask(ctx context.Context) (found wire.Exchange, challenge *
 		}
 		return resp.toHTTP(), nil
 	})
-	client, err := agent.New(agent.Config{Interface: endpoint, Transport: asClient})
+	client, err := agentclient.New(agentclient.Config{Interface: endpoint, Transport: asClient})
 	if err != nil {
 		return wire.Exchange{Outcome: wire.Refused, Code: err.Error()}, nil
 	}
 	defer client.Close()
 	reservation := c.lookupMemory.NewReservation(c.key.Principal, c.key.Principal)
 	defer reservation.Release()
-	ctx = agent.WithReservation(ctx, reservation)
+	ctx = agentclient.WithReservation(ctx, reservation)
 	defer c.observeAgent("lookup", time.Now())
 	if c.taskID != "" {
 		found = client.FindInTask(ctx, c.taskID, c.messageID)

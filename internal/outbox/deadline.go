@@ -11,7 +11,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/delegation-dev/delegation-operator/internal/backoff"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 )
 
 // This file computes times: the delivery deadline, the backoff between attempts, and when a Wait ends.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/backoff"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 

@@ -4,7 +4,7 @@
 package outbox
 
 import (
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // This file lets a job go only to an agent that has just responded. Behind a gateway, an agent that is down responds

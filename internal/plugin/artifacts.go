@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -204,7 +204,7 @@ func (a *artifactsCommand) getTask(ctx context.Context, d *v1alpha1.Delegation) 
 		return none, fmt.Errorf("%w; %s", err, askOwner)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(agent.WithSession(ctx, d.Status.Delivery.Session), fetchTimeout)
+	ctx, cancel := context.WithTimeout(agentclient.WithSession(ctx, d.Status.Delivery.Session), fetchTimeout)
 	defer cancel()
 	ex := c.GetTask(ctx, d.Status.TaskID)
 	if ex.Task == nil {

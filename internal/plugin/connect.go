@@ -13,14 +13,14 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 )
 
 // connection leads from the user's machine to an agent. Its client is the operator's, but it reads the credentials
 // with the user's permissions.
 type connection struct {
-	*agent.Client
+	*agentclient.Client
 	endpoint    v1alpha1.AgentInterface
 	credentials auth.Credentials
 	// card is what the agent's card says; zero if none is read.
@@ -40,13 +40,13 @@ func (p *plugin) connectToAgent(
 	if err != nil {
 		return nil, fmt.Errorf("credentials of RemoteAgent %s: %w", ra.Name, err)
 	}
-	c, network := &connection{credentials: creds}, agent.Network{TLS: creds.TLS}
+	c, network := &connection{credentials: creds}, agentclient.Network{TLS: creds.TLS}
 	ctx, cancel := context.WithTimeout(ctx, cardTimeout)
 	defer cancel()
 	if c.endpoint, err = c.findEndpoint(ctx, network, ra); err != nil {
 		return nil, err
 	}
-	c.Client, err = agent.New(agent.Config{
+	c.Client, err = agentclient.New(agentclient.Config{
 		Network: network, Interface: c.endpoint, Authorize: creds.Authorize, Renew: creds.Renew, Secrets: creds.Secrets,
 		Extensions: c.card.ActiveExtensions, Header: creds.Header, SessionHeader: string(ra.Spec.SessionHeader),
 		Deduplicates: true, // a message gets the idempotency key, for a proxy in front of the agent
@@ -57,18 +57,18 @@ func (p *plugin) connectToAgent(
 // findEndpoint returns where the operator would send the credentials. If the card must be signed, that is the endpoint
 // which the operator verified: a card read here could be forged.
 func (c *connection) findEndpoint(
-	ctx context.Context, network agent.Network, ra *v1alpha1.RemoteAgent,
+	ctx context.Context, network agentclient.Network, ra *v1alpha1.RemoteAgent,
 ) (none v1alpha1.AgentInterface, _ error) {
 	switch {
 	case len(ra.Spec.Interfaces) > 0:
 		return ra.Spec.Interfaces[0], nil
 	case ra.Spec.Verification == nil:
-		card, err := agent.FetchCard(ctx, network, ra, c.credentials, nil, nil)
+		card, err := agentclient.FetchCard(ctx, network, ra, c.credentials, nil, nil)
 		if err != nil {
 			return none, fmt.Errorf("spec.cardURL of RemoteAgent %s, as seen from this machine: %w", ra.Name, err)
 		}
 		c.card, c.cardRetention = card.Status, card.Retention
-		return agent.SelectInterface(card, ra)
+		return agentclient.SelectInterface(card, ra)
 	case ra.Status.Endpoint == nil, ra.Status.ObservedGeneration != ra.Generation,
 		!meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReady):
 		return none, fmt.Errorf("spec.verification: the operator hasn't verified a card for this spec; "+

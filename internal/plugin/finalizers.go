@@ -17,7 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
@@ -133,7 +133,7 @@ func describeOpenWork(d *v1alpha1.Delegation) string {
 			work = append(work, fmt.Sprintf("duplicate task %s stays at agent %s", task.TaskID, d.AgentKey()))
 		}
 	}
-	return agent.CleanLine(strings.Join(work, "; "))
+	return agentclient.CleanLine(strings.Join(work, "; "))
 }
 
 // plan decides whether an object loses its finalizer, and prints the decision. Only objects of the selected namespaces

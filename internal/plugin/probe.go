@@ -20,9 +20,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/egress"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
@@ -78,7 +78,7 @@ func (t *probeCommand) run(ctx context.Context, args []string) error {
 	defer c.Close()
 
 	trial := newTrial(c.Client, ra.Namespace, t.callTimeout)
-	trial.canList = agent.CanListTasks(c.endpoint)
+	trial.canList = agentclient.CanListTasks(c.endpoint)
 	t.announce(ra, c, trial.evidence)
 	if err := t.askConfirmation(ctx, "Send it?", "nothing was sent"); err != nil {
 		return err

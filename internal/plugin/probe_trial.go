@@ -16,8 +16,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
@@ -38,7 +38,7 @@ var probeBackoff = wait.Backoff{Steps: 5, Duration: time.Second}
 // trial makes the calls of a probe, and collects the evidence.
 type trial struct {
 	evidence
-	client    *agent.Client
+	client    *agentclient.Client
 	namespace string
 	// session is that of all calls, if the RemoteAgent has a sessionHeader.
 	session string
@@ -48,7 +48,7 @@ type trial struct {
 }
 
 // newTrial chooses ids of the same form as the operator's, because some agents accept no others.
-func newTrial(c *agent.Client, namespace string, timeout time.Duration) *trial {
+func newTrial(c *agentclient.Client, namespace string, timeout time.Duration) *trial {
 	t := &trial{client: c, namespace: namespace, timeout: timeout, tasks: sets.New[string]()}
 	t.messageID = uuid.NewString()
 	t.contextID = record.GenerateContextID(namespace, t.messageID)
@@ -91,7 +91,7 @@ func (t *trial) run(ctx context.Context, questionText string) error {
 
 // call makes one call within the timeout, and notes the tasks that it shows.
 func (t *trial) call(ctx context.Context, f func(context.Context) wire.Exchange) wire.Exchange {
-	ctx, cancel := context.WithTimeout(agent.WithSession(ctx, t.session), t.timeout)
+	ctx, cancel := context.WithTimeout(agentclient.WithSession(ctx, t.session), t.timeout)
 	defer cancel()
 	ex := f(ctx)
 	t.tasks.Insert(ex.Others...).Insert(ptr.Deref(ex.Task, wire.Task{}).ID).Delete("")
@@ -196,7 +196,7 @@ func (t *trial) replyTwice(ctx context.Context, asking *wire.Task) finding {
 
 // cancelTask describes its outcome.
 func (t *trial) cancelTask(ctx context.Context, id string) string {
-	ctx, cancel := context.WithTimeout(agent.WithSession(ctx, t.session), t.timeout)
+	ctx, cancel := context.WithTimeout(agentclient.WithSession(ctx, t.session), t.timeout)
 	defer cancel()
 	var ex wire.Exchange
 	hasEnded := func() bool { return ex.Task != nil && ex.Task.State.Terminal() }

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"

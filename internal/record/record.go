@@ -25,7 +25,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // Life says whether a Delegation is finished.

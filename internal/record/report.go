@@ -5,7 +5,7 @@ package record
 
 import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // Report is what the status of a Delegation is about to say: why it waits, how its task fares, or how it has ended.

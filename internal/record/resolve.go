@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // NeedsWayOut reports whether a Delegation with a reason may never end without a person. A question doesn't count.

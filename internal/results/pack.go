@@ -16,7 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 const (

@@ -21,7 +21,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // Part is one part of what an agent returned: content or a link.

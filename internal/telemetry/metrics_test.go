@@ -18,7 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 var finance = types.NamespacedName{Namespace: "books", Name: "finance"}

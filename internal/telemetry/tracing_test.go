@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 func TestNewReadsTheEnvironment(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 

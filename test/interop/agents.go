@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 	"github.com/delegation-dev/delegation-operator/test/testenv/need"
 )
@@ -67,7 +67,7 @@ func StartProxy(t testing.TB, agentURL string) string {
 func (a *Agent) Interface(binding string) v1alpha1.AgentInterface {
 	a.t.Helper()
 	ra := &v1alpha1.RemoteAgent{Spec: v1alpha1.RemoteAgentSpec{CardURL: a.URL}}
-	card, err := agent.FetchCard(a.t.Context(), agent.Network{}, ra, auth.Credentials{}, nil, nil)
+	card, err := agentclient.FetchCard(a.t.Context(), agentclient.Network{}, ra, auth.Credentials{}, nil, nil)
 	if err != nil {
 		a.t.Fatal(err)
 	}

@@ -22,7 +22,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )

@@ -16,9 +16,9 @@ var plantedDefects = []defects.Defect{
 	{Name: "a place isn't released", File: "../../controllers/delegation_places.go", Function: "releasePlace", Statement: "return"},
 	{Name: "a running task takes no place", File: "../../controllers/delegation_places.go", Function: "observeActivity", Statement: "return"},
 	{Name: "a time to live ignores dependents", File: "../../controllers/delegation_load.go", Function: "hasDependents", Statement: "return false, nil"},
-	{Name: "a call's slot wakes nobody", File: "../../internal/fair/queue.go", Function: "TryAcquire", Statement: "if len(r.Limits) == 3 && r.Wake != nil { r.Wake = func() {} }"},
+	{Name: "a call's slot wakes nobody", File: "../../internal/flowcontrol/fair/queue.go", Function: "TryAcquire", Statement: "if len(r.Limits) == 3 && r.Wake != nil { r.Wake = func() {} }"},
 	{Name: "polls begin at the longest interval", File: "../../internal/agentpool/polls/polls.go", Function: "minInterval", Statement: "return t.Updates.MaxPollInterval.Duration"},
-	{Name: "a free place is given to nobody", File: "../../internal/fair/queue.go", Function: "grant", Statement: "if q.Compare != nil && own == nil { return }"},
+	{Name: "a free place is given to nobody", File: "../../internal/flowcontrol/fair/queue.go", Function: "grant", Statement: "if q.Compare != nil && own == nil { return }"},
 }
 
 // TestRandomSchedulesFindEachDefect plays no scenario, so nothing tells the simulation where to look.
@@ -41,7 +41,7 @@ var removedRules = []defects.Defect{
 	{Name: "suspension holds every attempt", File: "../../internal/outbox/send.go", Function: "checkSuspension", Statement: "if dec.attempt != nil { return nil }"},
 	{Name: "a stop pauses other jobs", File: "../../internal/outbox/place.go", Function: "pauseAfterStop", Statement: "return nil"},
 	{Name: "a job goes to an agent that has responded", File: "../../internal/outbox/ping.go", Function: "requireRecentResponse", Statement: "return nil"},
-	{Name: "a listing looks for a duplicate", File: "../../internal/agent/lookup.go", Function: "ListTasksOf", Statement: "return nil"},
+	{Name: "a listing looks for a duplicate", File: "../../internal/a2a/agentclient/lookup.go", Function: "ListTasksOf", Statement: "return nil"},
 	{Name: "an invalid reply is rejected", File: "../../internal/outbox/reply.go", Function: "isRefusedWhileBusy", Statement: "return true"},
 	{Name: "a retry keeps its position", File: "../../internal/outbox/context.go", Function: "isAsReady", Statement: "if other.Status.Delivery.WaitsFor == v1alpha1.WaitsForRetry { return false }"},
 	{Name: "names order a context", File: "../../internal/record/summary.go", Function: "IsOlderThan", Statement: "if s.Created.Equal(other.Created) { return s.UID < other.UID }"},

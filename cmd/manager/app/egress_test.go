@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/internal/egress"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 )
 
 // parse reads a command line.
@@ -25,7 +25,7 @@ func parse(t *testing.T, args string) *Options {
 	return o
 }
 
-// What entries mean is internal/auth's to test.
+// What entries mean is internal/a2a/auth's to test.
 func TestEgressFlags(t *testing.T) {
 	for _, c := range []struct {
 		name, args  string

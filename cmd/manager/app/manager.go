@@ -35,9 +35,9 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
-	"github.com/delegation-dev/delegation-operator/internal/auth"
-	"github.com/delegation-dev/delegation-operator/internal/egress"
 	"github.com/delegation-dev/delegation-operator/internal/kube/streamlist"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )

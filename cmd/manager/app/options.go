@@ -22,9 +22,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/delegation-dev/delegation-operator/controllers"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
-	"github.com/delegation-dev/delegation-operator/internal/egress"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )

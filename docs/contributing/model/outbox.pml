@@ -540,7 +540,7 @@ proctype Replica(byte r) {
 	:: atomic { IDLE && C.phase == Unknown && M.outcome == Nothing && !looked[r] ->
 		looked[r] = true; M.step = Looking; M.id = C.id; M.since = settled;
 		printf("replica %d searches for the Unknown message again\n", r) }
-	// FindTask, internal/agent/lookup.go. What a search has to show is one instant here.
+	// FindTask, internal/a2a/agentclient/lookup.go. What a search has to show is one instant here.
 	:: atomic { M.step == Looking && tasks[M.id] > 0 ->
 		M.task = M.id + 1;
 		printf("replica %d finds task %d\n", r, M.task);
@@ -558,7 +558,7 @@ proctype Replica(byte r) {
 		holds(Absent, 0) }
 #endif
 
-	// ------------------------------------------ SendMessage, internal/agent/client.go
+	// ------------------------------------------ SendMessage, internal/a2a/agentclient/client.go
 	// expiringConn, exchange.go: the last check of the deadline.
 	:: atomic { M.step == Fenced && over >= M.number ->
 		printf("replica %d does not send attempt %d: its deadline is over\n", r, M.number);

@@ -19,10 +19,10 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/backoff"
-	"github.com/delegation-dev/delegation-operator/internal/fair"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 )
 
 const (
@@ -65,7 +65,7 @@ type Task struct {
 	State     v1alpha1.TaskState
 	Message   string
 	AgentID   types.UID
-	Client    *agent.Client
+	Client    *agentclient.Client
 	Rate      *fair.Rate
 	Updates   v1alpha1.Updates
 	HasStream bool
@@ -277,7 +277,7 @@ func (p *Planner) stream(ctx context.Context, t *openTask, to Task) {
 	var opened time.Time
 	ex := wire.Exchange{Outcome: wire.NotSent}
 	if to.Rate.Wait(ctx, to.Name.Namespace, fair.ForPoll) == nil {
-		ex = to.Client.Subscribe(agent.WithSession(ctx, to.Session), to.ID, func() {
+		ex = to.Client.Subscribe(agentclient.WithSession(ctx, to.Session), to.ID, func() {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			if opened.IsZero() {

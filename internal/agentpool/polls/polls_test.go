@@ -21,9 +21,9 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent"
-	"github.com/delegation-dev/delegation-operator/internal/agent/wire"
-	"github.com/delegation-dev/delegation-operator/internal/fair"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
 )
 
@@ -96,7 +96,7 @@ type pollLoop struct {
 	*testing.T
 	*Planner
 	agent  *taskAgent
-	client *agent.Client
+	client *agentclient.Client
 
 	mu      sync.Mutex
 	pending map[types.NamespacedName]*pendingPass
@@ -131,10 +131,10 @@ func inPollLoop(t *testing.T, tasks int, change func(*taskAgent, *Task), test fu
 }
 
 // connect returns a new client of the agent.
-func (l *pollLoop) connect() *agent.Client {
+func (l *pollLoop) connect() *agentclient.Client {
 	l.Helper()
 	endpoint := v1alpha1.AgentInterface{URL: "http://finance.example.com/a2a", ProtocolBinding: "JSONRPC", ProtocolVersion: "1.0"}
-	c, err := agent.New(agent.Config{Network: agent.Network{DialContext: pipe.Serve(l.T, l.agent)}, Interface: endpoint})
+	c, err := agentclient.New(agentclient.Config{Network: agentclient.Network{DialContext: pipe.Serve(l.T, l.agent)}, Interface: endpoint})
 	if err != nil {
 		l.Fatal(err)
 	}

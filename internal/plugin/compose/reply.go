@@ -15,7 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 	"github.com/delegation-dev/delegation-operator/internal/record"

@@ -16,7 +16,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/egress"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"
 )
 

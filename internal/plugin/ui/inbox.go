@@ -21,7 +21,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/agent/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
 	"github.com/delegation-dev/delegation-operator/internal/plugin/state"

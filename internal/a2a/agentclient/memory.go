@@ -1,0 +1,171 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package agentclient
+
+import (
+	"context"
+	"io"
+	"math"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
+)
+
+// A response of up to 256 KiB and 1,000 JSON values is read freely. A larger one needs a Reservation, and is cut off
+// at 32 MiB or a million values. Values count too, since each takes far more memory than its text.
+const (
+	maxFreeBytes, maxFreeValues         = 256 << 10, 1000
+	maxResponseBytes, maxResponseValues = 32 << 20, 1_000_000
+	maxReservations                     = 3
+	// maxWaitingTime replaces the deadline of an attempt whose response waits for a Reservation. That wait isn't the
+	// agent's fault, and a timeout would lose the response.
+	maxWaitingTime = 5 * time.Minute
+	// maxReadingTime keeps a slow agent from holding up the others.
+	maxReadingTime = time.Minute
+)
+
+// ResponseMemory admits three large responses at a time: at most one for each holder, and one from each source. Its
+// zero value is ready for use.
+type ResponseMemory struct{ queue fair.Queue[*Reservation] }
+
+// source is the scope of a source, which may have the same name as a holder.
+type source string
+
+// NewReservation returns a Reservation that takes nothing until a large response arrives. The holder is who keeps the
+// response in memory, and from is who sends it. The Reservation counts against the holder until it is released. It
+// counts against the source only during a call, so that a slow holder doesn't block the source for other holders.
+func (m *ResponseMemory) NewReservation(holder, from string) *Reservation {
+	r := &Reservation{queue: &m.queue}
+	r.request = fair.Request[*Reservation]{Holder: r, Namespace: holder, Limits: []fair.Limit{
+		{Scope: source(from), Leases: 1}, {Scope: holder, Leases: 1}, {Leases: maxReservations},
+	}}
+	return r
+}
+
+// Reservation is the memory for the large responses of one caller. It outlasts the call that took it, because the
+// caller holds the decoded response until it is stored.
+type Reservation struct {
+	queue   *fair.Queue[*Reservation]
+	request fair.Request[*Reservation]
+
+	mu      sync.Mutex
+	isTaken bool
+}
+
+type reservationKey struct{}
+
+// WithReservation returns a context for calls that take the Reservation before they read a large response. Without
+// one, only the size of each response is limited.
+func WithReservation(ctx context.Context, r *Reservation) context.Context {
+	return context.WithValue(ctx, reservationKey{}, r)
+}
+
+// take waits for the memory, unless the caller has it already.
+func (r *Reservation) take(ctx context.Context) (err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if ctx.Err() != nil { // the reader of a connection may outlive its call
+		return context.Cause(ctx)
+	}
+	if !r.isTaken {
+		err = r.queue.Acquire(ctx, r.request)
+	}
+	r.isTaken = err == nil
+	return err
+}
+
+// leaveSource ends the part of the reservation that counts against the source.
+func (r *Reservation) leaveSource() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if held := r.request; r.isTaken {
+		held.Limits = held.Limits[1:]
+		r.queue.Assign(held)
+	}
+}
+
+// Release returns the memory, if it was taken. No call may be in progress. The Reservation can be used again.
+func (r *Reservation) Release() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.isTaken = false
+	r.queue.Release(r)
+}
+
+// callMemory is the memory that one call has for its response, and the time for which it may hold it.
+type callMemory struct {
+	// reserve waits for the Reservation in the call's context. From then on the call has maxReadingTime.
+	reserve func() error
+	// timeout ends the call.
+	timeout *time.Timer
+}
+
+// newCallMemory returns the memory of a call, and the context for that call. The caller cancels it at the call's end.
+func newCallMemory(parent context.Context) (context.Context, *callMemory, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(parent)
+	m := &callMemory{timeout: time.AfterFunc(math.MaxInt64, func() { cancel(context.DeadlineExceeded) })}
+	context.AfterFunc(ctx, func() { m.timeout.Stop() })
+	r, hasReservation := ctx.Value(reservationKey{}).(*Reservation)
+	m.reserve = sync.OnceValue(func() error {
+		if !hasReservation {
+			return nil
+		}
+		m.limitTime(maxWaitingTime)
+		defer m.limitTime(maxReadingTime)
+		return r.take(ctx)
+	})
+	return ctx, m, func() {
+		cancel(nil)
+		if hasReservation {
+			r.leaveSource()
+		}
+	}
+}
+
+// limitTime ends the call after a time from now, instead of at the earlier limit.
+func (m *callMemory) limitTime(d time.Duration) { m.timeout.Reset(d) }
+
+// reader counts what is read, and reserves memory before it reads more than is free.
+func (m *callMemory) reader(from io.Reader) io.Reader {
+	free := maxFreeBytes
+	return readerFunc(func(b []byte) (int, error) {
+		if free > 0 {
+			b = b[:min(len(b), free)]
+		} else if err := m.reserve(); err != nil {
+			return 0, err
+		}
+		n, err := from.Read(b)
+		free -= n
+		return n, err
+	})
+}
+
+type readerFunc func([]byte) (int, error)
+
+// Read implements io.Reader.
+func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
+
+// cutAfterValues returns the beginning of a text with at most a number of JSON values, and how many that has. It parses
+// nothing: each comma and each opening bracket outside of a string begins a value. A string with a line break isn't
+// JSON, and parsers disagree on where it ends. So from there on they count in strings too.
+func cutAfterValues(text string, limit int) (cut string, values int) {
+	isInString, isBroken := false, false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case isInString && c == '\n':
+			isInString, isBroken = false, true
+		case isInString && c == '\\' && !strings.HasPrefix(text[i+1:], "\n"):
+			i++
+		case c == '"':
+			isInString = !isInString && !isBroken
+		case !isInString && (c == ',' || c == '[' || c == '{'):
+			if values++; values > limit {
+				return text[:i], limit
+			}
+		}
+	}
+	return text, values
+}
