@@ -27,7 +27,7 @@ COPY LICENSE /LICENSE
 USER 65532:65532
 
 FROM source AS build-finance-agent
-RUN --mount=type=cache,target=/root/.cache go build -ldflags="$LDFLAGS" -o /out/ ./cmd/finance-agent
+RUN --mount=type=cache,target=/root/.cache go build -ldflags="$LDFLAGS" -o /out/ ./examples/finance/cmd/finance-agent
 FROM base AS finance-agent
 COPY --from=build-finance-agent /out/finance-agent /
 ENTRYPOINT ["/finance-agent"]
@@ -46,7 +46,7 @@ COPY --from=build-dedup-proxy /out/dedup-proxy /
 ENTRYPOINT ["/dedup-proxy"]
 
 FROM source AS build-notifier
-RUN --mount=type=cache,target=/root/.cache go -C notifier build -ldflags="$LDFLAGS" -o /out/ .
+RUN --mount=type=cache,target=/root/.cache go -C cmd/notifier build -ldflags="$LDFLAGS" -o /out/ .
 FROM base AS notifier
 COPY --from=build-notifier /out/notifier /
 ENTRYPOINT ["/notifier"]

@@ -102,7 +102,7 @@ NOTIFIER_LINTERS := copyloopvar,cyclop,errcheck,errorlint,ineffassign,lll,misspe
 lint: $(GOLANGCI_LINT) ## Run the linters.
 	$(GOLANGCI_LINT) run
 	cd pkg/idempotency && $(abspath $(GOLANGCI_LINT)) run
-	cd notifier && $(abspath $(GOLANGCI_LINT)) run --enable-only=$(NOTIFIER_LINTERS)
+	cd cmd/notifier && $(abspath $(GOLANGCI_LINT)) run --enable-only=$(NOTIFIER_LINTERS)
 
 .PHONY: lint-workflows
 lint-workflows: $(TOOLS)/actionlint $(TOOLS)/shellcheck ## Check the GitHub workflows and the scripts that they run.
@@ -115,7 +115,7 @@ verify: generate manifests docs-api ## Check that generated files, go.mod and fo
 		if [[ -n "$$unformatted" ]]; then echo "not formatted, run make fmt:"; echo "$$unformatted"; exit 1; fi
 	@go mod tidy -diff || { echo "go.mod is not tidy: run go mod tidy"; exit 1; }
 	@go -C pkg/idempotency mod tidy -diff || { echo "the library's go.mod is not tidy: run go -C pkg/idempotency mod tidy"; exit 1; }
-	@go -C notifier mod tidy -diff || { echo "notifier/go.mod is not tidy: run go -C notifier mod tidy"; exit 1; }
+	@go -C cmd/notifier mod tidy -diff || { echo "cmd/notifier/go.mod is not tidy: run go -C cmd/notifier mod tidy"; exit 1; }
 	@if [[ -n "$$(git status --porcelain -- $(GENERATED))" ]]; then \
 		git --no-pager diff HEAD -- $(GENERATED); git status --short -- $(GENERATED); \
 		echo "generated files are not up to date: commit the changes above"; exit 1; fi
@@ -136,11 +136,11 @@ test-library: ## Run the tests of pkg/idempotency with the oldest dependencies t
 
 .PHONY: test-notifier
 test-notifier: control-plane build $(HELM) ## Run the tests of the notifier, which is a module of its own.
-	go -C notifier test -vet=off -count=1 $(TEST_FLAGS) .
+	go -C cmd/notifier test -vet=off -count=1 $(TEST_FLAGS) .
 
 # RACE_PACKAGES have goroutines or locks. Packages that need database drivers or kubectl are left out: they compile slowly.
 # So is TestEndlessResponses: the race detector slows its compression down until the call times out.
-RACE_PACKAGES ?= ./controllers ./cmd/manager/app ./internal/{a2a/agentclient,a2a/auth,agentpool/...,dedupproxy,flowcontrol/...,server/inbound,plugin/ui,telemetry} \
+RACE_PACKAGES ?= ./controllers ./cmd/manager/app ./internal/{a2a/agentclient,a2a/auth,agentpool/...,dedupproxy,flowcontrol/...,server/inbound,web,telemetry} \
 	$(LIBRARY){,/dedup,/steps}
 
 .PHONY: test-race
@@ -166,7 +166,7 @@ test-argocd: control-plane build $(HELM) $(TOOLS)/argocd $(TOOLS)/redis-server #
 
 .PHONY: test-release
 test-release: control-plane build $(RELEASE_TOOLS) $(TOOLS)/kubectl-krew ## Release to a local registry, install from it and run the image. Needs root, buildah and docker-registry.
-	go mod download && go -C notifier mod download
+	go mod download && go -C cmd/notifier mod download
 	go -C test/install test -vet=off -count=1 -timeout=60m -v -run TestRelease -release=$(RELEASE_GO) $(TEST_FLAGS)
 
 .PHONY: test-browser
@@ -291,12 +291,12 @@ interop-frameworks: examples control-plane build $(HELM) $(PYTHON_DIR)/bin/pytho
 ##@ Build
 
 .PHONY: build
-build: ## Build all programs of cmd/ into bin/.
-	$(FEWER_COLLECTIONS) go build -o $(BIN)/ ./cmd/...
+build: ## Build the programs of cmd/ and the demo's agent into bin/.
+	$(FEWER_COLLECTIONS) go build -o $(BIN)/ ./cmd/... ./examples/finance/cmd/...
 
 .PHONY: build-notifier
 build-notifier: ## Build bin/notifier.
-	go -C notifier build -o $(abspath $(BIN))/ .
+	go -C cmd/notifier build -o $(abspath $(BIN))/ .
 
 .PHONY: cross-compile
 cross-compile: ## Check that the plugin compiles for macOS and Windows.
@@ -360,7 +360,7 @@ cluster-down: ## Stop the local control plane and remove its data.
 
 .PHONY: demo
 demo: control-plane ## Run the demo on a local control plane.
-	$(FEWER_COLLECTIONS) go build -o $(BIN)/ ./cmd/manager ./cmd/finance-agent ./cmd/kubectl-delegation
+	$(FEWER_COLLECTIONS) go build -o $(BIN)/ ./cmd/manager ./examples/finance/cmd/finance-agent ./cmd/kubectl-delegation
 	@go run ./hack/demo up
 
 .PHONY: demo-ui

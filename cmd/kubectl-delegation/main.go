@@ -17,7 +17,7 @@ import (
 	_ "k8s.io/client-go/plugin/pkg/client/auth" // clusters that want their vendor's tokens
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
-	"github.com/delegation-dev/delegation-operator/internal/plugin"
+	"github.com/delegation-dev/delegation-operator/internal/cli"
 )
 
 func main() { os.Exit(run()) }
@@ -29,5 +29,5 @@ func run() int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	streams := genericiooptions.IOStreams{In: os.Stdin, Out: os.Stdout, ErrOut: os.Stderr}
-	return plugin.Run(ctx, os.Args[1:], genericclioptions.NewConfigFlags(true), streams)
+	return cli.Run(ctx, os.Args[1:], genericclioptions.NewConfigFlags(true), streams)
 }

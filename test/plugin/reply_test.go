@@ -23,7 +23,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
-	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
+	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 

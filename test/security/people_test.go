@@ -17,7 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/plugin/compose"
+	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 	"github.com/delegation-dev/delegation-operator/test/harness"
 )
 

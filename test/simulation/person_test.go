@@ -20,7 +20,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/plugin"
+	"github.com/delegation-dev/delegation-operator/internal/cli"
 )
 
 // This file has what people do. They apply manifests, run kubectl, and run the real plugin.
@@ -147,7 +147,7 @@ func (w *world) run(format string, values ...any) {
 func (t terminal) runPlugin(args []string) string {
 	flags := genericclioptions.NewConfigFlags(false).WithWrapConfigFn(func(*rest.Config) *rest.Config { return newRESTConfig(t) })
 	streams, _, _, stderr := genericiooptions.NewTestIOStreams()
-	if plugin.Run(t.w.t.Context(), append(args, "--server=http://kubernetes", "--kubeconfig="+os.DevNull), flags, streams) == 0 {
+	if cli.Run(t.w.t.Context(), append(args, "--server=http://kubernetes", "--kubeconfig="+os.DevNull), flags, streams) == 0 {
 		return ""
 	}
 	return strings.Join(strings.Fields(stderr.String()), " ")

@@ -20,7 +20,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/hack/cluster/controlplane"
-	"github.com/delegation-dev/delegation-operator/internal/plugin/screen"
+	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 )
 
 // The programs of the demo.

@@ -1,0 +1,253 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package cli
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
+	"github.com/delegation-dev/delegation-operator/internal/message"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+)
+
+// A file that is too large for the manifest goes into a ConfigMap. The plugin creates the Delegation first, and then
+// the ConfigMap with its owner. So a crash in between leaves no orphan, and the operator waits for the missing input.
+
+const (
+	// maxFileBytes is what a ConfigMap holds.
+	maxFileBytes = corev1.MaxSecretSize
+	// maxInlineFileBytes is the schema's limit for a text.
+	maxInlineFileBytes = 256 << 10
+	// maxInlineFilesBytes limits all files in a manifest, as JSON. It leaves room for the other parts.
+	maxInlineFilesBytes = message.MaxInlineBytes / 2
+	// fileKey is the only key of a file's ConfigMap. A filename may have characters that a key can't have.
+	fileKey = "content"
+	// urlAdvice is the way to send what the cluster can't hold.
+	urlAdvice = "put it into object storage, and give --url with a link that the agent can read"
+)
+
+// fileDigestSuffix matches the end of a name from nameFileConfigMap.
+var fileDigestSuffix = regexp.MustCompile(`-file-[0-9a-f]{24}$`)
+
+// largeFile is a file that needs a ConfigMap.
+type largeFile struct {
+	content []byte
+	// ref is in the message's part. nameFiles sets its name.
+	ref *v1alpha1.KeyReference
+}
+
+// nameFileConfigMap returns DELEGATION-file-DIGEST. Because of the digest, a changed file is a changed spec.message.
+// The operator's ConfigMaps never have such a name.
+func nameFileConfigMap(delegation string, content []byte) string {
+	digest := sha256.Sum256(slices.Concat([]byte(delegation+"/"), content)) // shortened names may be equal
+	return fmt.Sprintf("%s-file-%x", strings.TrimRight(delegation[:min(len(delegation), 200)], ".-"), digest[:12])
+}
+
+// addFile appends a file to the message as a text or binary part, by the operator's rule for ConfigMaps.
+func (d *draft) addFile(ctx context.Context, location string) error {
+	name, content, err := d.readFile(ctx, location)
+	if err != nil {
+		return err
+	}
+	part := v1alpha1.Part{Filename: name, MediaType: compose.GuessMediaType(name), Raw: content}
+	if wire.IsText(part.MediaType, name, content) {
+		part.Text, part.Raw = new(string(content)), nil
+	}
+	d.Spec.Message.Parts = compose.AppendPart(d.Spec.Message.Parts, part)
+	encoded, _ := json.Marshal(part) // it has only strings and bytes
+	if len(content) <= maxInlineFileBytes && d.inlineFilesBytes+len(encoded) <= maxInlineFilesBytes {
+		d.inlineFilesBytes += len(encoded)
+		return nil
+	}
+	file := largeFile{content, &v1alpha1.KeyReference{Key: fileKey}}
+	added := &d.Spec.Message.Parts[len(d.Spec.Message.Parts)-1]
+	added.Text, added.Raw, added.ValueFrom = nil, nil, &v1alpha1.ValueSource{ConfigMapKeyRef: file.ref}
+	d.files = append(d.files, file)
+	return nil
+}
+
+// readFile returns the name and the content of a file. Standard input has no name.
+func (p *plugin) readFile(ctx context.Context, location string) (name string, content []byte, err error) {
+	if location == stdinArgument {
+		content, err = p.readStdin(ctx)
+		return "", content, err
+	}
+	file, err := os.Open(location)
+	if err != nil {
+		return "", nil, err
+	}
+	defer func() { _ = file.Close() }()
+	content, err = readLimited(file, "the file")
+	return filepath.Base(location), content, err
+}
+
+// readLimited reads content that has to fit into a ConfigMap. Its errors call the reader subject.
+func readLimited(reader io.Reader, subject string) ([]byte, error) {
+	switch content, err := io.ReadAll(io.LimitReader(reader, maxFileBytes+1)); {
+	case err != nil:
+		return nil, err
+	case len(content) == 0:
+		return nil, errors.New(subject + " is empty")
+	case len(content) > maxFileBytes:
+		return nil, errors.New(subject + " has more than 1 MiB; " + urlAdvice)
+	default:
+		return content, nil
+	}
+}
+
+// parseURL returns the part for a link. The last segment of its path is the filename.
+func parseURL(text string) (v1alpha1.Part, error) {
+	link, err := url.Parse(text)
+	if err != nil || link.Scheme == "" || link.Host == "" {
+		return v1alpha1.Part{}, errors.New(
+			"write a link that the agent can read, such as https://example.com/ledger.csv; send a local file with --file")
+	}
+	_, name := path.Split(link.Path)
+	return v1alpha1.Part{URL: &text, Filename: name, MediaType: compose.GuessMediaType(name)}, nil
+}
+
+// copyFiles reads the large files of a Delegation, so that its copy has its own ConfigMaps and outlives it. nameFiles
+// then changes the references in source.
+func (d *draft) copyFiles(ctx context.Context, source *v1alpha1.Delegation) error {
+	for _, part := range source.Spec.Message.Parts {
+		ref := ptr.Deref(part.ValueFrom, v1alpha1.ValueSource{}).ConfigMapKeyRef
+		if ref == nil || ref.Key != fileKey || !fileDigestSuffix.MatchString(ref.Name) {
+			continue
+		}
+		stored := &corev1.ConfigMap{}
+		if err := d.client.Get(ctx, client.ObjectKey{Namespace: d.namespace, Name: ref.Name}, stored); err != nil {
+			return fmt.Errorf("read the file %s: %w", part.Filename, err)
+		}
+		d.files = append(d.files, largeFile{readFileContent(stored), ref})
+	}
+	return nil
+}
+
+// readFileContent also reads a text, which kubectl create configmap stores in data.
+func readFileContent(cm *corev1.ConfigMap) []byte {
+	return slices.Concat(cm.BinaryData[fileKey], []byte(cm.Data[fileKey]))
+}
+
+// nameFiles completes the message's references to its large files.
+func (d *draft) nameFiles(delegation string) {
+	for _, file := range d.files {
+		file.ref.Name = nameFileConfigMap(delegation, file.content)
+	}
+}
+
+// buildConfigMaps returns the ConfigMaps of the large files, without an owner. Texts are in binaryData too, because
+// their escapes in JSON could exceed the API server's limit for a request.
+func (d *draft) buildConfigMaps(object *v1alpha1.Delegation) (list []*corev1.ConfigMap) {
+	for _, file := range d.files {
+		if slices.ContainsFunc(list, func(cm *corev1.ConfigMap) bool { return cm.Name == file.ref.Name }) {
+			continue
+		}
+		cm := &corev1.ConfigMap{Immutable: new(true), BinaryData: map[string][]byte{fileKey: file.content}}
+		cm.Namespace, cm.Name, cm.Labels = object.Namespace, file.ref.Name, inherit.Labels(object.Labels, nil)
+		list = append(list, cm)
+	}
+	return list
+}
+
+// checkFiles finds out whether the large files can be stored and sent, before the Delegation is created. An approver
+// couldn't even delete a reply that waits for its file.
+func (d *draft) checkFiles(ctx context.Context, object *v1alpha1.Delegation) error {
+	if len(d.files) == 0 {
+		return nil
+	}
+	if _, err := message.Build(object, record.Envelope{}, d.readLargeFile); err != nil || d.dryRun == "client" {
+		return err
+	}
+	for _, cm := range d.buildConfigMaps(object) {
+		stored, err := d.findConfigMap(ctx, cm)
+		if stored == nil && err == nil {
+			err = client.IgnoreAlreadyExists(d.client.Create(ctx, cm, client.DryRunAll))
+		}
+		if err != nil {
+			return fmt.Errorf("nothing was created, because a large file needs a ConfigMap. To do without one, %s. "+
+				"The cause: %w", urlAdvice, err)
+		}
+	}
+	return nil
+}
+
+// readLargeFile is a message.Source that knows only the large files.
+func (d *draft) readLargeFile(from v1alpha1.ValueSource) (message.Value, error) {
+	for _, file := range d.files {
+		if ptr.Equal(file.ref, from.ConfigMapKeyRef) {
+			return message.Value{Content: file.content}, nil
+		}
+	}
+	return message.Value{}, nil
+}
+
+// findConfigMap returns the stored ConfigMap of a file; nil if there is none. It refuses one with other content.
+func (d *draft) findConfigMap(ctx context.Context, wanted *corev1.ConfigMap) (*corev1.ConfigMap, error) {
+	stored := &corev1.ConfigMap{}
+	if err := d.client.Get(ctx, client.ObjectKeyFromObject(wanted), stored); err != nil {
+		return nil, client.IgnoreNotFound(err)
+	}
+	if !bytes.Equal(readFileContent(stored), readFileContent(wanted)) {
+		return nil, fmt.Errorf("the ConfigMap exists with other content: kubectl delete configmap -n %s %s",
+			stored.Namespace, stored.Name)
+	}
+	return stored, nil
+}
+
+// storeFiles creates the ConfigMaps that a stored Delegation lacks.
+func (d *draft) storeFiles(ctx context.Context, owner *v1alpha1.Delegation) error {
+	for _, cm := range d.buildConfigMaps(owner) {
+		// Without blockOwnerDeletion, for which some clusters demand the right to update the owner's finalizers.
+		cm.OwnerReferences = []metav1.OwnerReference{
+			{APIVersion: v1alpha1.GroupVersion.String(), Kind: "Delegation", Name: owner.Name, UID: owner.UID},
+		}
+		if err := d.storeFile(ctx, cm); err != nil {
+			return fmt.Errorf("%s exists, but isn't sent without its ConfigMap %s. Run kubectl delete delegation "+
+				"-n %s %[1]s, and then this command again. The cause: %[4]w", owner.Name, cm.Name, owner.Namespace, err)
+		}
+	}
+	return nil
+}
+
+// storeFile creates a ConfigMap. It replaces that of an earlier Delegation of the same name, which the garbage
+// collector is about to delete. It keeps one without an owner, which comes from a manifest.
+func (d *draft) storeFile(ctx context.Context, cm *corev1.ConfigMap) error {
+	stored, err := d.findConfigMap(ctx, cm)
+	if stored != nil {
+		isOwner := func(ref metav1.OwnerReference) bool { return ref.UID == cm.OwnerReferences[0].UID }
+		if len(stored.OwnerReferences) == 0 || slices.ContainsFunc(stored.OwnerReferences, isOwner) {
+			return nil
+		}
+		err = d.client.Delete(ctx, stored, client.Preconditions{UID: &stored.UID})
+	}
+	if client.IgnoreNotFound(err) != nil && !apierrors.IsConflict(err) {
+		return err
+	}
+	if err = d.client.Create(ctx, cm); apierrors.IsAlreadyExists(err) { // the same command runs concurrently
+		_, err = d.findConfigMap(ctx, cm)
+	}
+	return err
+}

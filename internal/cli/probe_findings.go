@@ -1,0 +1,184 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package cli
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+)
+
+// evidence has the agent's responses to a probe.
+type evidence struct {
+	// messageID and contextID were sent. contextID is empty if the agent didn't take it.
+	messageID, contextID string
+	// contextRefusal is the response to an earlier message whose contextId the agent refused or replaced.
+	contextRefusal *wire.Exchange
+	// first and second are the responses to the two copies, poll that to GetTask; zero if the call wasn't made.
+	first, second, poll, lookup wire.Exchange
+	secondTook                  time.Duration
+	// shownOnce is how often the task's history had the message before the second copy. VoltAgent stores it twice.
+	shownOnce int
+	// canList says that the protocol has ListTasks.
+	canList bool
+	// replies says whether the agent deduplicates replies.
+	replies finding
+}
+
+// hasOtherContext reports whether a task shows another contextId than was sent. Another spelling is the same one.
+func (e evidence) hasOtherContext(task *wire.Task) bool {
+	return task != nil && task.ContextID != "" &&
+		wire.NormalizeContextID(task.ContextID) != wire.NormalizeContextID(e.contextID)
+}
+
+// isListingRefused also counts a 401, since the agent has taken a message with the same credentials.
+func (e evidence) isListingRefused() bool {
+	return e.lookup.Outcome == wire.Refused || e.lookup.Outcome == wire.Unauthorized
+}
+
+// finding is the answer to one question about the agent, with its reason.
+type finding struct{ answer, why string }
+
+const yes, no, unclear = "yes", "no", "unclear"
+
+func judgeDeduplication(e evidence) finding {
+	one, two := e.first.Task, e.second.Task
+	switch {
+	case one != nil && two != nil && one.ID != two.ID:
+		return finding{no, "the second copy made another task"}
+	case len(e.lookup.Others) > 0:
+		return finding{no, "the agent lists several tasks that have the message"}
+	case countInHistory(e.poll.Task, e.messageID) > max(e.shownOnce, 1):
+		return finding{no, "the one task added the second copy to its history"}
+	case one != nil && two != nil && countInHistory(e.poll.Task, e.messageID) == 0:
+		return finding{unclear,
+			"both copies returned the same task, and it shows no messageId: the second may have become part of it"}
+	case one != nil && two != nil && hasStartedOver(one, two):
+		return finding{no, "the task had ended, and the second copy started it again"}
+	case one != nil && two != nil:
+		return finding{yes, "both copies returned the same task, one after the other; concurrent copies were not tried"}
+	case e.first.Response != nil || e.second.Response != nil:
+		return finding{unclear, "the agent responds without a task, so there are no task ids to compare"}
+	case one == nil && two != nil:
+		return finding{unclear, "there was no usable response to the first copy: " + describeExchange(e.first)}
+	}
+	return finding{unclear, "the second copy returned no task: " + describeExchange(e.second)}
+}
+
+// hasStartedOver reports whether a task that had ended is running again, or has another history of the same length.
+func hasStartedOver(before, after *wire.Task) bool {
+	hasOtherHistory := len(before.History) == len(after.History) && !slices.Equal(before.History, after.History)
+	return before.State.Terminal() && (after.State != before.State || hasOtherHistory)
+}
+
+// countInHistory returns how often the task shows the message.
+func countInHistory(task *wire.Task, messageID string) int {
+	n := 0
+	for _, id := range ptr.Deref(task, wire.Task{}).History {
+		if id == messageID {
+			n++
+		}
+	}
+	return n
+}
+
+func judgeHistory(e evidence) finding {
+	switch {
+	case e.poll.Task == nil:
+		return finding{unclear, "there was no task to read"}
+	case countInHistory(e.poll.Task, e.messageID) > 0:
+		return finding{yes, "the task's history has the messageId"}
+	case len(e.poll.Task.History) == 0:
+		return finding{no, "the task shows no history"}
+	}
+	return finding{no, "the task's history has other messageIds only"}
+}
+
+func judgeContext(e evidence) finding {
+	task := cmp.Or(e.first.Task, e.second.Task)
+	switch refusal := e.contextRefusal; {
+	case refusal != nil && refusal.Outcome == wire.Accepted, refusal == nil && e.hasOtherContext(task):
+		return finding{no, "the agent replaced the contextId with its own"}
+	case refusal != nil && (e.first.Outcome == wire.Accepted || task != nil):
+		return finding{no, "the agent took the message only without a contextId: " + describeExchange(*refusal)}
+	case task == nil || task.ContextID == "":
+		return finding{unclear, "no task shows a contextId"}
+	}
+	return finding{yes, "the task has the contextId that was sent"}
+}
+
+func judgeLookup(e evidence) finding {
+	switch {
+	case !e.canList:
+		return finding{no, "the protocol of the endpoint has no ListTasks"}
+	case e.lookup.Outcome == wire.Accepted:
+		return finding{yes, "ListTasks shows the message"}
+	case e.isListingRefused():
+		return finding{no, "the agent lists no tasks to this caller: " + describeExchange(e.lookup)}
+	case e.lookup.Outcome != wire.Absent:
+		return finding{unclear, "the tasks could not be listed: " + describeExchange(e.lookup)}
+	case e.first.Task == nil && e.second.Task == nil:
+		return finding{unclear, "there was no task to look for"}
+	case e.lookup.Code == wire.CodeHistoryMissing:
+		return finding{no, "the agent lists tasks, but not the messageId in their history"}
+	}
+	return finding{no, "the task exists, and ListTasks didn't show it within a few seconds"}
+}
+
+// queuedResponse is how long a response takes at least that counts as having waited for another task.
+const queuedResponse = 2 * time.Second
+
+// judgeResponse says whether the agent follows the request to respond immediately.
+func judgeResponse(e evidence) finding {
+	one, two := ptr.Deref(e.first.Task, wire.Task{}), ptr.Deref(e.second.Task, wire.Task{})
+	hasWaited := two.ID != one.ID && e.secondTook >= queuedResponse && isDone(ptr.Deref(e.poll.Task, wire.Task{}).State)
+	switch {
+	case e.first.Code == wire.CodeTimeout, e.second.Code == wire.CodeTimeout:
+		return finding{no, "a response didn't come within --timeout"}
+	case e.first.Response != nil, isDone(one.State):
+		return finding{no, "the response had the outcome already: the agent holds its response, or was done immediately"}
+	case one.ID == "", one.State.Terminal():
+		return finding{unclear, "no response showed the agent at work"}
+	case hasWaited:
+		return finding{no, "the response to the second copy came only when the first task was done"}
+	}
+	return finding{yes, "the response showed a task in progress"}
+}
+
+// isDone reports whether a task has done its work, up to a question or the result.
+func isDone(state v1alpha1.TaskState) bool {
+	return state == v1alpha1.TaskStateCompleted || state.Interrupted()
+}
+
+// judgeReplyCopy compares a task before and after the copy of a reply. The history alone proves nothing: some SDKs
+// store a messageId once, and run it twice. After is nil if the task went on working.
+func judgeReplyCopy(messageID string, before *wire.Task, again wire.Exchange, after *wire.Task) finding {
+	shown := countInHistory(after, messageID)
+	switch {
+	case again.Outcome == wire.Refused:
+		return finding{no, "the agent refused the copy of a reply instead of recognizing it: " + describeExchange(again)}
+	case again.Outcome != wire.Accepted:
+		return finding{unclear, "there was no usable response to the copy of a reply: " + describeExchange(again)}
+	case after == nil:
+		return finding{unclear, "the task couldn't be compared after the copy of a reply"}
+	case shown > max(countInHistory(before, messageID), 1), after.State != before.State, after.Message != before.Message:
+		return finding{no, "the task took the copy for another reply"}
+	case shown == 0, after.MessageID != before.MessageID:
+		return finding{unclear, "the task doesn't show whether it took the copy for another reply"}
+	}
+	return finding{yes, "the copy of a reply was accepted and changed nothing"}
+}
+
+func describeExchange(ex wire.Exchange) string {
+	if ex.Detail == "" {
+		return cmp.Or(ex.Code, string(ex.Outcome))
+	}
+	return ex.Code + ", " + agentclient.CleanLine(ex.Detail)
+}

@@ -1,0 +1,186 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/internal/view/screen"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
+)
+
+// resolutionPollInterval is how often resolve reads a Delegation while it waits for the operator.
+const resolutionPollInterval = 200 * time.Millisecond
+
+// resolveCommand is kubectl delegation resolve.
+type resolveCommand struct {
+	*plugin
+	decision              compose.Decision
+	resend, done, abandon bool
+	// shouldWait and maxWait are --wait and --timeout. Their defaults differ from those of the other commands.
+	shouldWait bool
+	maxWait    time.Duration
+}
+
+func (p *plugin) resolve() *cobra.Command {
+	r := &resolveCommand{plugin: p}
+	c := &cobra.Command{
+		Use:   "resolve (NAME... | -l SELECTOR) " + state.ResolveFlags,
+		Short: "Decide about Delegations that are stuck, or whose outcome is unknown",
+		Long: `Record your decision about an unfinished Delegation whose message the agent may have. kubectl delegation tree
+NAME shows the messageId and the task. Ask the agent's owner about them first.
+
+--adopt and --resend are for the phase Unknown, and --resend also for a message that went to a WrongEndpoint.
+--done and --abandon end the Delegation without calling the agent, so a running task isn't canceled. To stop a task,
+use cancel.
+
+The decision is about the latest attempt and task, and stays on record in status.delivery. The command waits for the
+operator, and fails if the decision is refused. With -l, it skips Delegations that don't need a person.`,
+		Example: "  kubectl delegation resolve refund-4711 --done --note 'The bank statement shows the refund'",
+		RunE:    p.action(0, -1, r.run),
+		ValidArgsFunction: p.completeDelegations(0, func(d *v1alpha1.Delegation) bool {
+			return state.MayBeAtAgent(d) || compose.Decision{Action: v1alpha1.ResolutionResend}.Check(d) == nil
+		}),
+	}
+	flags := c.Flags()
+	flags.StringVar(&r.decision.TaskID, "adopt", "", "follow the `TASK` that the agent has for the message, by its id")
+	flags.BoolVar(&r.resend, "resend", false, "send the message again; if the agent has it, the work may be done twice")
+	flags.BoolVar(&r.done, "done", false, "you have checked that the work was done; ends as Completed, without results")
+	flags.BoolVar(&r.abandon, "abandon", false, "give up; ends as Failed, and a retry needs --force")
+	flags.StringVar(&r.decision.Note, "note", "", "a `TEXT` for the record, such as where you have checked")
+	flags.BoolVar(&r.shouldWait, "wait", true, "wait until the operator has carried out the decision")
+	flags.DurationVar(&r.maxWait, "timeout", time.Minute, "how long to wait at most for the operator")
+	c.MarkFlagsMutuallyExclusive("adopt", "resend", "done", "abandon")
+	p.bindSelector(c)
+	p.bindWrite(c)
+	return c
+}
+
+func (r *resolveCommand) chooseAction(names []string) (v1alpha1.ResolutionAction, error) {
+	switch {
+	case r.resend:
+		return v1alpha1.ResolutionResend, nil
+	case r.done:
+		return v1alpha1.ResolutionDone, nil
+	case r.abandon:
+		return v1alpha1.ResolutionAbandon, nil
+	case r.decision.TaskID == "":
+		return "", errors.New("the decision is missing; give one of " + state.ResolveFlags + ", which --help explains")
+	case len(names) != 1:
+		return "", errors.New("--adopt: a task belongs to one Delegation; give one NAME, and no --selector")
+	}
+	return v1alpha1.ResolutionAdopt, nil
+}
+
+func (r *resolveCommand) run(ctx context.Context, names []string) (err error) {
+	if r.decision.Action, err = r.chooseAction(names); err != nil {
+		return err
+	}
+	list, err := r.findTargets(ctx, names)
+	if err == nil {
+		r.decision.Author, err = compose.FindAuthor(ctx, r.client)
+	}
+	if err != nil {
+		return err
+	}
+	if len(names) == 0 {
+		list = r.keepStuck(list)
+	}
+	var written []*v1alpha1.Delegation
+	for _, d := range list {
+		if refusal := r.write(ctx, d); refusal != nil {
+			err = errors.Join(err, refusal)
+		} else {
+			written = append(written, d)
+		}
+	}
+	deadline := time.Now().Add(r.maxWait)
+	for _, d := range written {
+		err = errors.Join(err, r.reportOutcome(ctx, d, deadline))
+	}
+	return err
+}
+
+// keepStuck returns the Delegations that need a person, and that the decision applies to. A selector must not end the
+// healthy jobs of a batch.
+func (r *resolveCommand) keepStuck(list []*v1alpha1.Delegation) []*v1alpha1.Delegation {
+	selected := len(list)
+	list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool {
+		return !state.IsStuck(d) || r.decision.Check(d) != nil
+	})
+	if skipped := selected - len(list); skipped > 0 {
+		r.note("Skipped %d of %s, which don't wait for this decision.", skipped, screen.Count(selected, "Delegation"))
+	}
+	return list
+}
+
+func (r *resolveCommand) write(ctx context.Context, d *v1alpha1.Delegation) error {
+	patch, err := r.decision.Apply(d)
+	switch {
+	case err != nil && !record.IsFinished(d) && !state.MayBeAtAgent(d):
+		return fmt.Errorf("%w: %s", err, r.prompt.Command("cancel", d))
+	case err != nil || r.dryRun == "client":
+		return err
+	}
+	return r.writer.Patch(ctx, d, patch)
+}
+
+// reportOutcome prints a Delegation as soon as the operator has carried out its resolution.
+func (r *resolveCommand) reportOutcome(ctx context.Context, d *v1alpha1.Delegation, deadline time.Time) error {
+	if r.decision.Action.Ends() && d.Status.TaskID != "" && !d.Status.State.Terminal() {
+		r.note("warning: this doesn't cancel task %s of %s, which may go on at the agent", d.Status.TaskID, d.Name)
+	}
+	if !r.shouldWait || r.isDryRun() {
+		return r.printObject(d, "resolving")
+	}
+	d, err := r.awaitOperator(ctx, d, deadline)
+	if err != nil {
+		return err
+	}
+	return r.printObject(d, "resolved")
+}
+
+// awaitOperator returns the Delegation after the operator has carried out its resolution. It reads the Delegation at
+// least once, because the wait for another Delegation may have used up the time.
+func (r *resolveCommand) awaitOperator(
+	ctx context.Context, written *v1alpha1.Delegation, deadline time.Time,
+) (*v1alpha1.Delegation, error) {
+	latest := written
+	err := wait.PollUntilContextCancel(ctx, resolutionPollInterval, true, func(ctx context.Context) (bool, error) {
+		d, err := compose.Find(ctx, r.client, written.Namespace, written.Name)
+		if err == nil && (d == nil || d.UID != written.UID) {
+			r.note("%s was deleted", written.Name) // its end releases a deletion, and starts its time to live
+			return true, nil
+		}
+		latest = cmp.Or(d, latest)
+		isCarriedOut, refusal := state.CheckResolution(latest, *written.Spec.Resolution)
+		switch {
+		case refusal != "":
+			return false, fmt.Errorf("%s isn't resolved: %s", latest.Name, refusal)
+		case isCarriedOut || time.Now().Before(deadline):
+			return isCarriedOut, ignoreOutage(err)
+		}
+		return false, cmp.Or(err, r.explainTimeout(latest))
+	})
+	return latest, err
+}
+
+func (r *resolveCommand) explainTimeout(d *v1alpha1.Delegation) error {
+	cause := state.Ready(d).Message
+	if d.Status.ObservedGeneration != d.Generation {
+		cause = "no manager has responded. To find the cause: " + r.suggestCheck()
+	}
+	return fmt.Errorf("%s isn't resolved after %s, and the decision stays in its spec: %s", d.Name, r.maxWait, cause)
+}

@@ -1,0 +1,141 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Package compose builds and writes what people enter on the command line or the web page: Delegations, replies,
+// decisions, cancellations and retry requests.
+//
+// To reply, call ReadQuestion, show the question and its warnings, then call its Check, Build and Create. All texts of
+// a question are the agent's. Clean or escape them before you show them.
+package compose
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"mime"
+	"path/filepath"
+	"strings"
+
+	"github.com/google/uuid"
+	authenticationv1 "k8s.io/api/authentication/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/message"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
+)
+
+// Complete checks a draft's message and returns its manifest. That includes the messageId, so that a manifest in Git
+// means the same message wherever and whenever it is applied.
+func Complete(d v1alpha1.Delegation, namespace string) (*v1alpha1.Delegation, error) {
+	d.Namespace = namespace
+	if !d.UsesForeignAgent() {
+		d.Spec.AgentRef.Namespace = ""
+	}
+	d.Spec.MessageID = cmp.Or(d.Spec.MessageID, uuid.NewString())
+	// The operator checks this too, but only when the message is immutable and the API server has rounded its numbers.
+	skipContent := func(v1alpha1.ValueSource) (message.Value, error) { return message.Value{}, nil }
+	var onlyMessage v1alpha1.Delegation
+	onlyMessage.Spec.Message = d.Spec.Message
+	_, err := message.Build(&onlyMessage, record.Envelope{}, skipContent)
+	return &d, err
+}
+
+// Create creates a Delegation with the client's user as its author.
+func Create(ctx context.Context, c client.Writer, d *v1alpha1.Delegation) (err error) {
+	if d.Spec.Author, err = FindAuthor(ctx, c); err != nil {
+		return err
+	}
+	return c.Create(ctx, d)
+}
+
+// FindAuthor returns the client's user name, for spec.author. The client's mapper has to know SelfSubjectReview.
+func FindAuthor(ctx context.Context, c client.Writer) (string, error) {
+	review := &authenticationv1.SelfSubjectReview{}
+	if err := c.Create(ctx, review); err != nil {
+		return "", fmt.Errorf("find your user name for spec.author: %w", err)
+	}
+	return review.Status.UserInfo.Username, nil
+}
+
+// Find returns a Delegation; nil if it doesn't exist.
+func Find(ctx context.Context, c client.Reader, namespace, name string) (*v1alpha1.Delegation, error) {
+	d := &v1alpha1.Delegation{}
+	if err := c.Get(ctx, client.ObjectKey{Namespace: namespace, Name: name}, d); err != nil {
+		return nil, client.IgnoreNotFound(err)
+	}
+	return d, nil
+}
+
+// Refine makes d a refinement of target: it goes to the same agent, and its results are confidential if the target's
+// are.
+func Refine(d, target *v1alpha1.Delegation) {
+	d.Spec.AgentRef, d.Spec.Refines = target.Spec.AgentRef, []v1alpha1.DelegationReference{{Name: target.Name}}
+	if target.Spec.Output.Store == v1alpha1.OutputBucket {
+		d.Spec.Output.Store = v1alpha1.OutputBucket
+	}
+}
+
+// NameRefinement returns TARGET-refine-N with the first N that is free.
+func NameRefinement(target string, all []*v1alpha1.Delegation) string {
+	for n, taken := 1, state.MapByName(all); ; n++ {
+		if name := fmt.Sprintf("%s-refine-%d", target, n); taken[name] == nil {
+			return name
+		}
+	}
+}
+
+// ReferToConfigMap returns the part for NAME/KEY of a ConfigMap.
+func ReferToConfigMap(text string) (v1alpha1.Part, error) {
+	ref := &v1alpha1.KeyReference{}
+	part := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ConfigMapKeyRef: ref}}
+	if ref.Name, ref.Key, _ = strings.Cut(text, "/"); ref.Name == "" || ref.Key == "" {
+		return part, errors.New("the name or the key is missing; give NAME/KEY, such as september/ledger.csv")
+	}
+	if part.MediaType = GuessMediaType(ref.Key); part.MediaType != "" {
+		part.Filename = ref.Key
+	}
+	return part, nil
+}
+
+// ReferToSecret returns the part for NAME/KEY of a Secret.
+func ReferToSecret(text string) (v1alpha1.Part, error) {
+	part, err := ReferToConfigMap(text)
+	part.ValueFrom = &v1alpha1.ValueSource{SecretKeyRef: part.ValueFrom.ConfigMapKeyRef}
+	return part, err
+}
+
+// NameFile returns the text that goes in front of a text file; empty for any other part. Most frameworks pass a text
+// to the model without its filename.
+func NameFile(p v1alpha1.Part) string {
+	name := p.Filename
+	if p.ValueFrom != nil && p.ValueFrom.ArtifactRef != nil {
+		name = p.ValueFrom.ArtifactRef.Name
+	}
+	if name == "" || p.Raw != nil || !wire.IsText(cmp.Or(p.MediaType, GuessMediaType(name)), name, nil) {
+		return ""
+	}
+	return "File " + name + ":"
+}
+
+// AppendPart appends a part, and in front of a text file a text with its name.
+func AppendPart(parts []v1alpha1.Part, p v1alpha1.Part) []v1alpha1.Part {
+	if text := NameFile(p); text != "" {
+		parts = append(parts, v1alpha1.Part{Text: &text})
+	}
+	return append(parts, p)
+}
+
+// mediaTypes has the most common media types. Others come from the operating system.
+var mediaTypes = map[string]string{".csv": "text/csv", ".md": "text/markdown", ".txt": "text/plain",
+	".json": "application/json", ".yaml": "application/yaml", ".pdf": "application/pdf"}
+
+// GuessMediaType returns the media type for a file's name; empty if it isn't known.
+func GuessMediaType(name string) string {
+	extension := strings.ToLower(filepath.Ext(name))
+	system, _, _ := strings.Cut(mime.TypeByExtension(extension), ";")
+	return cmp.Or(mediaTypes[extension], system)
+}

@@ -1,0 +1,140 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package compose
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
+)
+
+// CanCancel reports whether spec.cancel has an effect. It stops an unfinished Delegation, and a failed job's retries.
+func CanCancel(d *v1alpha1.Delegation) bool { return !d.Status.Phase.Finished() || record.CanRetry(d) }
+
+// Cancel sets spec.cancel, and returns the patch. The patch has the UID and no resourceVersion: a task's progress must
+// not prevent its cancellation.
+func Cancel(d *v1alpha1.Delegation) client.Patch {
+	before := d.DeepCopy()
+	before.UID, d.Spec.Cancel = "", true
+	return client.MergeFrom(before)
+}
+
+// Decision is what a person enters to resolve a Delegation.
+type Decision struct {
+	Action v1alpha1.ResolutionAction
+	// TaskID is the task to adopt; empty for the other actions.
+	TaskID       string
+	Note, Author string
+}
+
+// buildResolution returns a resolution that names the attempt and the task that d shows.
+func (dec Decision) buildResolution(d *v1alpha1.Delegation) v1alpha1.Resolution {
+	want := record.Read(d).NextResolution(dec.Action)
+	want.TaskID, want.Note, want.Author = cmp.Or(dec.TaskID, want.TaskID), dec.Note, dec.Author
+	return want
+}
+
+// Check returns an error if the operator would ignore the decision.
+func (dec Decision) Check(d *v1alpha1.Delegation) error {
+	if why := record.Read(d).ExplainRefusedResolution(dec.buildResolution(d)); why != "" {
+		return fmt.Errorf("%s isn't resolved: %s", d.Name, why)
+	}
+	return nil
+}
+
+// Apply checks the decision and sets spec.resolution. It returns a patch that fails if d has changed, so that the
+// decisions of two people are never merged.
+func (dec Decision) Apply(d *v1alpha1.Delegation) (client.Patch, error) {
+	if err := dec.Check(d); err != nil {
+		return nil, err
+	}
+	patch := client.MergeFromWithOptions(d.DeepCopy(), client.MergeFromWithOptimisticLock{})
+	d.Spec.Resolution = new(dec.buildResolution(d))
+	return patch, nil
+}
+
+// Why no retry is requested. Each text follows the job's name.
+var (
+	// ErrInProgress means that the job runs, or that a retry is about to begin.
+	ErrInProgress = errors.New("is in progress and isn't retried")
+	// ErrRetried means that the failure that the person saw isn't the job's latest state.
+	ErrRetried = errors.New("was retried or replaced meanwhile, and isn't retried again")
+	// ErrNeedsForce means that the person has to accept that the work may be done twice.
+	ErrNeedsForce = errors.New("isn't retried, because its work may have been done")
+)
+
+// IdentifyFailure returns a text that changes if the job gets a retry, or if another job takes its name.
+func IdentifyFailure(d *v1alpha1.Delegation) string {
+	next := record.Read(d).NextRetryRequest()
+	return fmt.Sprintf("%s/%d/%s", d.UID, next.Number, next.MessageID)
+}
+
+// Retry is a person's request to run a failed job again.
+type Retry struct {
+	// Failure is what IdentifyFailure returned for the job that the person saw.
+	Failure string
+	// Force accepts that the work may be done twice.
+	Force  bool
+	Author string
+	// Prompt is for the commands that errors suggest.
+	Prompt state.Prompt
+}
+
+// Request sets spec.retryRequest, and calls write with the job and the patch. If somebody else's request comes first,
+// it requests no retry, even if that retry has failed again by now.
+func (r Retry) Request(
+	ctx context.Context, c client.Reader, d *v1alpha1.Delegation, write func(*v1alpha1.Delegation, client.Patch) error,
+) error {
+	for key := client.ObjectKeyFromObject(d); IdentifyFailure(d) == r.Failure; {
+		if err := r.checkRetryable(d); err != nil {
+			return err
+		}
+		patch := client.MergeFromWithOptions(d.DeepCopy(), client.MergeFromWithOptimisticLock{})
+		d.Spec.RetryRequest = new(record.Read(d).NextRetryRequest())
+		d.Spec.RetryRequest.Force, d.Spec.RetryRequest.Author = r.Force, r.Author
+		if err := write(d, patch); !apierrors.IsConflict(err) {
+			return err
+		}
+		d = &v1alpha1.Delegation{}
+		if err := c.Get(ctx, key, d); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("%s %w", d.Name, ErrRetried)
+}
+
+// checkRetryable says why a Delegation gets no retry, and what to do instead.
+func (r Retry) checkRetryable(d *v1alpha1.Delegation) error {
+	newJob := &metav1.ObjectMeta{Namespace: d.Namespace, Name: "NEW-NAME"}
+	create := r.Prompt.Command("create", newJob) + " --from " + d.Name
+	switch {
+	case d.Spec.Continues != nil:
+		return fmt.Errorf("%s is a reply to one question: reply again, or retry its job %s", d.Name, d.Spec.Continues.Name)
+	case d.DeletionTimestamp != nil:
+		return fmt.Errorf("%s is being deleted: create a new Delegation", d.Name)
+	case state.NeedsDecision(d):
+		return fmt.Errorf("%s is Unknown, so its task may be running. Decide first: %s", d.Name,
+			state.SuggestCommand(r.Prompt, d))
+	case !record.IsFinished(d):
+		return fmt.Errorf("%s %w", d.Name, ErrInProgress)
+	case !d.Status.Phase.Retryable():
+		return fmt.Errorf("%s is %s, and only a failed job is retried. To do the work once more as a new job: %s", d.Name,
+			d.Status.Phase, create)
+	case d.Spec.Cancel:
+		return fmt.Errorf("%s was canceled, which is final. To do the work once more as a new job: %s", d.Name, create)
+	case record.NeedsForce(d) && !r.Force:
+		return fmt.Errorf("%s %w (%s). To run it again, perhaps for the second time: %s --force", d.Name, ErrNeedsForce,
+			state.Ready(d).Reason, r.Prompt.Command("retry", d))
+	}
+	return nil
+}

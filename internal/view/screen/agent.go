@@ -1,0 +1,140 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package screen
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
+	"k8s.io/utils/ptr"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
+)
+
+// Agents is the table of RemoteAgents. It names each as --agent does in the given namespace.
+func Agents(list []v1alpha1.RemoteAgent, namespace string) string {
+	rows := [][]string{{"NAME", "STATUS", "SHARED", "SKILLS"}}
+	for i := range list {
+		ra := &list[i]
+		var skills []string
+		for _, skill := range ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{}).Skills {
+			skills = append(skills, cmp.Or(skill.Name, skill.ID))
+		}
+		rows = append(rows, []string{
+			nameRemoteAgent(ra, namespace), state.AgentHealth(ra).Label, DescribeSharing(ra),
+			Line(strings.Join(skills, ", "), maxReason),
+		})
+	}
+	return Table(rows)
+}
+
+// DescribeSharing says with which other namespaces an agent is shared.
+func DescribeSharing(ra *v1alpha1.RemoteAgent) string {
+	switch ra.Spec.AllowedNamespaces.From {
+	case v1alpha1.NamespacesFromAll:
+		return "with all namespaces"
+	case v1alpha1.NamespacesFromSelector:
+		selector := metav1.FormatLabelSelector(ra.Spec.AllowedNamespaces.Selector)
+		return "with " + strings.TrimPrefix(selector, corev1.LabelMetadataName+" in ")
+	}
+	return "with nobody"
+}
+
+func nameRemoteAgent(ra *v1alpha1.RemoteAgent, namespace string) string {
+	return strings.TrimPrefix(ra.Namespace+"/"+ra.Name, namespace+"/")
+}
+
+// Agent describes a RemoteAgent from its status. jobs are the Delegations of the namespace that the examples use.
+func Agent(
+	prompt state.Prompt, ra *v1alpha1.RemoteAgent, jobs []*v1alpha1.Delegation, namespace string, now time.Time,
+) string {
+	var rows [][]string
+	add := func(label string, texts ...string) {
+		if text := join(", ", texts...); text != "" {
+			rows = append(rows, []string{label, text})
+		}
+	}
+	card := ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{})
+	add("Agent:", cmp.Or(card.Name, ra.Name), card.Version)
+	if e := ra.Status.Endpoint; e != nil {
+		add("Endpoint:", egress.PublicURL(e.URL), e.ProtocolBinding+" "+e.ProtocolVersion)
+	}
+	health := state.AgentHealth(ra)
+	add("Status:", join(": ", health.Label, health.Detail))
+	if last := ra.Status.LastContactTime; !last.IsZero() {
+		add("Last response:", duration.HumanDuration(max(0, now.Sub(last.Time)))+" ago")
+	}
+	add("After a lost response:", DescribeLostResponse(ra))
+	add("Jobs:", describeLoad(ra, jobs, namespace))
+	for _, limitation := range ra.Status.Limitations {
+		add("Limitation:", limitation.Message)
+	}
+
+	create := prompt.Command("create", &metav1.ObjectMeta{Namespace: namespace, Name: "my-task"}) + " --agent " +
+		nameRemoteAgent(ra, namespace) + " --wait"
+	for _, uri := range card.RequiredExtensions {
+		create += " --extension " + state.QuoteForShell(uri)
+	}
+	if len(card.Skills) == 0 {
+		add("Example:", create+" --text TEXT")
+	}
+	for _, skill := range card.Skills {
+		rows = append(rows, nil)
+		add("Skill:", cmp.Or(skill.Name, skill.ID))
+		add("", skill.Description)
+		add("Accepts:", skill.InputModes...)
+		add("Returns:", skill.OutputModes...)
+		add("Example:", create+" --text "+state.QuoteForShell(cmp.Or(cmp.Or(skill.Examples...), "TEXT")))
+	}
+	return Table(rows)
+}
+
+// DescribeLostResponse says what the operator does if the response to a message is lost.
+func DescribeLostResponse(ra *v1alpha1.RemoteAgent) string {
+	d, lookup := ra.Status.Deduplication, ra.Spec.Contract.TaskLookup.Mode
+	switch {
+	case d == nil || ra.Status.Endpoint == nil:
+		return ""
+	case meta.IsStatusConditionFalse(ra.Status.Conditions, v1alpha1.ConditionContractHonored):
+		return "the operator sends the message again, although the agent has done the work of some messages twice"
+	case d.Mode == v1alpha1.DeduplicationMessageID && d.Retention != nil:
+		return "the operator sends the message again, and the agent recognizes it for " +
+			duration.HumanDuration(d.Retention.Duration)
+	case lookup == v1alpha1.LookupNone, ra.Status.HasLimitation(v1alpha1.LimitationNoTaskListing):
+		return "the operator asks you: the job becomes Unknown"
+	case lookup == v1alpha1.LookupAuthoritative:
+		return "the operator looks the task up, and sends the message again if there is none"
+	}
+	return "the operator tries to look the task up, and asks you if that fails"
+}
+
+// describeLoad counts the agent's running and queued jobs among those of one namespace.
+func describeLoad(ra *v1alpha1.RemoteAgent, jobs []*v1alpha1.Delegation, namespace string) string {
+	limit := ""
+	if most := ra.Spec.Delivery.MaxActiveTasks; most > 0 {
+		limit = fmt.Sprintf("the agent runs at most %d", most)
+	}
+	running, queued := 0, 0
+	for _, d := range jobs {
+		switch phase := d.Status.Phase; {
+		case d.Spec.Continues != nil, d.AgentKey().Namespace != ra.Namespace, d.AgentKey().Name != ra.Name:
+		case phase == v1alpha1.PhaseSending, phase == v1alpha1.PhaseSubmitted, phase == v1alpha1.PhaseWorking:
+			running++
+		case d.Status.Reason() == v1alpha1.ReasonQueued:
+			queued++
+		}
+	}
+	if running+queued == 0 {
+		return limit
+	}
+	return join("; ", fmt.Sprintf("%d running and %d queued in namespace %s", running, queued, namespace), limit)
+}
