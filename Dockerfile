@@ -34,7 +34,7 @@ ENTRYPOINT ["/finance-agent"]
 
 # Only make test-cluster uses this image. It isn't released.
 FROM source AS build-test-agent
-RUN --mount=type=cache,target=/root/.cache go build -ldflags="$LDFLAGS" -o /out/test-agent ./test/cluster/agent
+RUN --mount=type=cache,target=/root/.cache go build -ldflags="$LDFLAGS" -o /out/test-agent ./test/e2e/agent
 FROM base AS test-agent
 COPY --from=build-test-agent /out/test-agent /
 ENTRYPOINT ["/test-agent"]

@@ -35,7 +35,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
-	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
+	"github.com/delegation-dev/delegation-operator/test/util/pipe"
 )
 
 // touch changes a Delegation as somebody else does, so that a write that was decided on before conflicts.

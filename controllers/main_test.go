@@ -36,7 +36,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
-	"github.com/delegation-dev/delegation-operator/test/testenv"
+	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
 var config *rest.Config

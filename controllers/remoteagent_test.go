@@ -31,8 +31,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
-	"github.com/delegation-dev/delegation-operator/test/testenv/cardtest"
-	"github.com/delegation-dev/delegation-operator/test/testenv/nameserver"
+	"github.com/delegation-dev/delegation-operator/test/util/cardtest"
+	"github.com/delegation-dev/delegation-operator/test/util/nameserver"
 )
 
 // cardServer serves a card, and keys at /jwks.json, over HTTPS. An empty document is HTTP 503.

@@ -77,7 +77,7 @@ func TestCitedTestsExist(t *testing.T) {
 
 // A user can do nothing with the name of a test, except where it is the evidence for a promise.
 func TestOnlyPagesWithPromisesNameTests(t *testing.T) {
-	allowed := []string{"docs/contributing/promises.md", "docs/contributing/development.md", "test/security/README.md"}
+	allowed := []string{"docs/contributing/promises.md", "docs/contributing/development.md", "test/integration/security/README.md"}
 	for name, text := range readTextFiles(t) {
 		if path.Ext(name) != ".md" || slices.Contains(allowed, name) || strings.Contains(name, "/testdata/") {
 			continue

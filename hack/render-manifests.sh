@@ -33,14 +33,14 @@ render config/prometheus/rules.yaml --show-only templates/prometheusrule.yaml --
 all_ports=metrics.enabled=true,push.enabled=true,push.url=https://push.example.com/a2a
 render config/network-policy/manager.yaml --show-only templates/networkpolicy.yaml \
 	--set $all_ports,networkPolicy.enabled=true
-render test/harness/install/push.yaml --show-only templates/push_rbac.yaml --set $all_ports
+render test/util/harness/install/push.yaml --show-only templates/push_rbac.yaml --set $all_ports
 
 all_secrets=credentials.secrets=All
-for dir in hack/demo/install test/harness/install; do
+for dir in hack/demo/install test/util/harness/install; do
 	render $dir/credentials.yaml --show-only templates/credentials_rbac.yaml --set $all_secrets
 done
 
 only_manager=crds.install=false,sharedRoles.create=false
-render test/security/testdata/namespaced/manifests.yaml --set "$only_manager,namespaces={books},$all_secrets"
-render test/security/testdata/everything/manifests.yaml --values $chart/values-ha.yaml \
+render test/integration/security/testdata/namespaced/manifests.yaml --set "$only_manager,namespaces={books},$all_secrets"
+render test/integration/security/testdata/everything/manifests.yaml --values $chart/values-ha.yaml \
 	--set $only_manager,$all_secrets,$all_ports

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Usage: test-kubernetes.sh SUITE...
-# Runs suites of test/ on the control plane in bin/k8s, and writes each result into the table of docs/contributing/development.md.
+# Runs suites of test/integration on the control plane in bin/k8s, and writes each result into the table of docs/contributing/development.md.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -15,7 +15,7 @@ status=0
 for suite; do
 	result=passed
 	# With CI=true a test that lacks a program fails instead of being skipped.
-	CI=true go test -vet=off -count=1 -timeout=30m "./test/$suite" || { result=failed; status=1; }
+	CI=true go test -vet=off -count=1 -timeout=30m "./test/integration/$suite" || { result=failed; status=1; }
 	text=$(awk -F '|' -v OFS='|' -v row="| $version |" -v suite=" $suite " -v result=" $result " '
 		$2 == " Kubernetes " { for (i = 3; i < NF; i++) if ($i == suite) column = i }
 		column && index($0, row) == 1 { $column = result }

@@ -10,7 +10,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-faults, test-bucket, test-library, test-argocd, test-simulation, test-defects, model, fuzz, interop-frameworks INTEROP_FLAGS=, test-kubernetes K8S=1.30 SUITES=e2e]
+        target: [test-faults, test-bucket, test-library, test-argocd, test-simulation, test-defects, model, fuzz, interop-frameworks INTEROP_FLAGS=, test-kubernetes K8S=1.30 SUITES=manager]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:

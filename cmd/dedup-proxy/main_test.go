@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/test/testenv/child"
-	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
+	"github.com/delegation-dev/delegation-operator/test/util/child"
+	"github.com/delegation-dev/delegation-operator/test/util/pki"
 )
 
 func TestFlagErrorsNameTheFlag(t *testing.T) {

@@ -31,8 +31,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/test/harness"
-	"github.com/delegation-dev/delegation-operator/test/testenv"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
 var cluster *harness.Cluster

@@ -25,7 +25,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
-	"github.com/delegation-dev/delegation-operator/test/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
 // A queue keeps the order of one namespace. So tests end with a failure named "last": a surplus notification precedes it.

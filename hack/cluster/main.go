@@ -9,7 +9,7 @@ import (
 	"log"
 	"os"
 
-	"github.com/delegation-dev/delegation-operator/hack/cluster/controlplane"
+	"github.com/delegation-dev/delegation-operator/test/util/controlplane"
 )
 
 func main() {

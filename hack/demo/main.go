@@ -10,8 +10,8 @@ import (
 	"log"
 	"os"
 
-	"github.com/delegation-dev/delegation-operator/hack/cluster/controlplane"
 	"github.com/delegation-dev/delegation-operator/hack/demo/play"
+	"github.com/delegation-dev/delegation-operator/test/util/controlplane"
 )
 
 func main() {

@@ -24,7 +24,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
-	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
+	"github.com/delegation-dev/delegation-operator/test/util/pipe"
 )
 
 // The Secrets of a namespace that is deleted may go first, and its tasks have to be canceled anyway.

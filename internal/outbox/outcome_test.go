@@ -66,7 +66,7 @@ func unreachable() *world {
 	return w
 }
 
-// TestOutcomeOnAStaleDelegation has decisions on an object that doesn't show this process's own writes. In docs/contributing/model that is STALE_OWN.
+// TestOutcomeOnAStaleDelegation has decisions on an object that doesn't show this process's own writes. In test/model that is STALE_OWN.
 func TestOutcomeOnAStaleDelegation(t *testing.T) {
 	replaced := newWorld().lookup(v1alpha1.LookupNone).journalled(1).result(wire.SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
 	replaced.Result.Attempt.Started = start.Add(time.Second)

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/test/testenv/defects"
+	"github.com/delegation-dev/delegation-operator/test/util/defects"
 )
 
 // simRules says how to take each rule out of the decision: a statement at the beginning of one function. The seed is where

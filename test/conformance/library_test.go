@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/test/testenv/postgres"
+	"github.com/delegation-dev/delegation-operator/test/util/postgres"
 )
 
 // A new module has an agent on a2a-go. It then imports the library, and finally becomes the library's example.

@@ -16,8 +16,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
-	"github.com/delegation-dev/delegation-operator/test/harness"
-	"github.com/delegation-dev/delegation-operator/test/testenv/need"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/need"
 )
 
 // Kind is an SDK. Its value is the agent's program, relative to the root of the repository.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/test/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
 // TestFastA2A checks what docs/frameworks.md says about agents on A2A 0.3, with a Python server.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/test/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
 var withFrameworks = flag.Bool("frameworks", false, "run the agents of examples/, which make examples installs")

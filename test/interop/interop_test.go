@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/test/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
 // flow is one thing that a user does. play returns the outcome.

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/test/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
 // lostMark matches the messageIds whose first response is lost, in JSON and in protobuf.

@@ -10,8 +10,8 @@ import (
 
 	"k8s.io/client-go/rest"
 
-	"github.com/delegation-dev/delegation-operator/test/harness"
-	"github.com/delegation-dev/delegation-operator/test/testenv"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
 var cluster *harness.Cluster

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/test/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
 var update = flag.Bool("update", false, "write the tables in docs/contributing from what the tests see")

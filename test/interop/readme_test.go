@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/test/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
 // runReadmeCommands runs the README's two commands against an agent. The scripted model looks for words in the diff, so

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/test/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
 // The scenarios of TestFrameworks. Each returns the outcome for its cell. examples/README.md has the model's script.

@@ -12,9 +12,9 @@ import (
 
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/delegation-dev/delegation-operator/hack/cluster/controlplane"
-	"github.com/delegation-dev/delegation-operator/test/harness"
-	"github.com/delegation-dev/delegation-operator/test/testenv"
+	"github.com/delegation-dev/delegation-operator/test/util/controlplane"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
 // TestFirstAgent follows docs/first-agent.md, and docs/python.md before the tutorial cleans up. The cluster has no

@@ -17,7 +17,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
+	"github.com/delegation-dev/delegation-operator/test/util/pipe"
 )
 
 // This file is an agent that speaks A2A 1.0 over JSON-RPC, behind a gateway. Its ledger has what it really did.

@@ -14,7 +14,7 @@ import (
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/envtest"
 
-	"github.com/delegation-dev/delegation-operator/test/testenv"
+	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
 // imitatedRequests go to the imitation and to a real API server. In a body, CURRENT stands for the object as the server

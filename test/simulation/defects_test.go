@@ -6,7 +6,7 @@ package simulation
 import (
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/test/testenv/defects"
+	"github.com/delegation-dev/delegation-operator/test/util/defects"
 )
 
 // plantedDefects lie in the parts of the manager that the simulation of the decision leaves out.

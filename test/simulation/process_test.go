@@ -24,7 +24,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/cmd/manager/app"
-	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
+	"github.com/delegation-dev/delegation-operator/test/util/pipe"
 )
 
 // This file runs a manager, and is all that the manager can reach: the API server, the agents and the bucket.

@@ -19,8 +19,8 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/hack/cluster/controlplane"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
+	"github.com/delegation-dev/delegation-operator/test/util/controlplane"
 )
 
 // The programs of the demo.

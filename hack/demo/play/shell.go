@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/hack/cluster/controlplane"
+	"github.com/delegation-dev/delegation-operator/test/util/controlplane"
 )
 
 // demo runs commands like a shell with set -e: the first error cancels ctx, and later steps run and print nothing.

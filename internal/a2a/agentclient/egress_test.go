@@ -16,7 +16,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/test/testenv/nameserver"
+	"github.com/delegation-dev/delegation-operator/test/util/nameserver"
 )
 
 var allBindings = map[string]func(*Config){"JSONRPC": func(*Config) {}, "0.3": withLegacy, "HTTP+JSON": withREST,

@@ -23,7 +23,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
-	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
+	"github.com/delegation-dev/delegation-operator/test/util/pki"
 )
 
 const working = `{"id":"t-1","contextId":"c-1","status":{"state":"TASK_STATE_WORKING"}}`

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
+	"github.com/delegation-dev/delegation-operator/test/util/pki"
 )
 
 // negateSerial returns a certificate with a negative serial number, which OpenSSL reads and Go refuses.

@@ -18,7 +18,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2acrypto"
 	"github.com/go-jose/go-jose/v4"
 
-	"github.com/delegation-dev/delegation-operator/test/testenv/cardtest"
+	"github.com/delegation-dev/delegation-operator/test/util/cardtest"
 )
 
 // plain is a card that all canonical forms leave as it is.

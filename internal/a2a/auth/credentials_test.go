@@ -22,7 +22,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
+	"github.com/delegation-dev/delegation-operator/test/util/pki"
 )
 
 // agentWith returns a RemoteAgent with one way to authenticate.

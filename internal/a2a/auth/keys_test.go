@@ -30,7 +30,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
-	"github.com/delegation-dev/delegation-operator/test/testenv/cardtest"
+	"github.com/delegation-dev/delegation-operator/test/util/cardtest"
 )
 
 func jwkText(t *testing.T, k jose.JSONWebKey) string {

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/test/testenv/nameserver"
+	"github.com/delegation-dev/delegation-operator/test/util/nameserver"
 )
 
 func policy(t *testing.T, c PolicyConfig) *Policy {

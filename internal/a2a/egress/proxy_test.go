@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/test/testenv/nameserver"
+	"github.com/delegation-dev/delegation-operator/test/util/nameserver"
 )
 
 // startProxy runs a proxy that reads a request, calls respond and closes the connection. It returns the URL.

@@ -24,7 +24,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
-	"github.com/delegation-dev/delegation-operator/test/testenv/pipe"
+	"github.com/delegation-dev/delegation-operator/test/util/pipe"
 )
 
 const minPoll, maxPoll = 2 * time.Second, 30 * time.Second

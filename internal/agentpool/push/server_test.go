@@ -19,8 +19,8 @@ import (
 	"github.com/go-logr/logr"
 
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
-	"github.com/delegation-dev/delegation-operator/test/testenv/child"
-	"github.com/delegation-dev/delegation-operator/test/testenv/pki"
+	"github.com/delegation-dev/delegation-operator/test/util/child"
+	"github.com/delegation-dev/delegation-operator/test/util/pki"
 )
 
 const patience = 30 * time.Second

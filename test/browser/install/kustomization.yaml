@@ -1,4 +1,0 @@
-resources:
-- ../../harness/install
-- ../../../config/policy
-- roles.yaml

@@ -1,0 +1,290 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/config"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/e2e/agent/ledger"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+)
+
+var (
+	repository = flag.String("repository", "", "the images are REPOSITORY/TARGET:TAG, for each target of the Dockerfile")
+	tag        = flag.String("tag", "test", "the tag of the images")
+)
+
+const (
+	release = "delegation-operator"
+	chart   = "../../charts/delegation-operator"
+	manager = release + "-controller-manager"
+
+	// responseDelay is how long the finance agents hold back a response. The tests stop pods during that time.
+	responseDelay = 10 * time.Second
+	// patience limits each wait. It covers pulling images and the work of a crowded manager.
+	patience = 4 * time.Minute
+)
+
+var crds = []string{"delegations.a2a.delegation.dev", "remoteagents.a2a.delegation.dev", "delegationschedules.a2a.delegation.dev"}
+
+// installation is the chart and its agents in the cluster.
+type installation struct {
+	t       *testing.T
+	cluster *harness.Cluster
+	api     kubernetes.Interface
+	// system has the release. agents has the Services finance, honest and hostile. books has the honest tenant's
+	// Delegations, and the sidecar sample.
+	system, agents string
+	books          *harness.Space
+}
+
+// connect refuses a cluster with the operator's CRDs, because the cleanup deletes them with all Delegations.
+func connect(t *testing.T) *installation {
+	if *repository == "" {
+		t.Skip("needs a cluster with nodes: run make test-cluster")
+	}
+	if os.Getenv("KUBECONFIG") == "" {
+		t.Fatal("KUBECONFIG is empty: set it to a cluster that the tests may overload")
+	}
+	restConfig, err := config.GetConfig()
+	must(t, err)
+	in := &installation{t: t, cluster: harness.NewClusterWith(restConfig, harness.Nothing), api: kubernetes.NewForConfigOrDie(restConfig)}
+	if found := in.kubectl(append([]string{"get", "crd", "--ignore-not-found", "--output=name"}, crds...)...); found != "" {
+		t.Fatalf("the cluster already has the operator's CRDs, so use another cluster:\n%s", found)
+	}
+	return in
+}
+
+// during returns the same installation for a subtest.
+func (in *installation) during(t *testing.T) *installation {
+	out := *in
+	out.t, out.books = t, in.books.In(t)
+	return &out
+}
+
+// createNamespace creates a namespace that enforces the Pod Security level restricted, until the test ends.
+func (in *installation) createNamespace() *harness.Space {
+	s := in.cluster.Space(in.t)
+	in.t.Cleanup(func() {
+		in.cleanUp("kubectl", "delete", "namespace", s.Namespace, "--ignore-not-found", "--timeout=10m")
+	})
+	in.kubectl("label", "namespace", s.Namespace, "pod-security.kubernetes.io/enforce=restricted")
+	return s
+}
+
+func (in *installation) install() {
+	in.system, in.agents, in.books = in.createNamespace().Namespace, in.createNamespace().Namespace, in.createNamespace()
+	in.t.Cleanup(in.removeOperator)
+	in.deployAgent("finance", "finance-agent", "--listen=:8090, --dedup=false, --delay-response="+responseDelay.String())
+	in.deployAgent("honest", "test-agent", "")
+	in.deploySidecarSample()
+	in.helm("install", release, chart, "--values", chart+"/values-ha.yaml", "--values", in.render("values.yaml", nil))
+	in.awaitRollouts(in.system, in.agents, in.books.Namespace)
+
+	books, sidecarURL := in.books, "http://finance."+in.books.Namespace+".svc"
+	in.kubectl("create", "serviceaccount", "sender", "--namespace", books.Namespace)
+	in.kubectl("create", "rolebinding", "tokens", "--namespace", books.Namespace,
+		"--clusterrole", release+"-serviceaccount-token-role", "--serviceaccount", in.system+":"+manager)
+	books.Create(
+		books.RemoteAgent(in.agentURL("finance")).AttemptTimeout(2*responseDelay).Build(),
+		books.RemoteAgent(sidecarURL).Named("sidecar").AttemptTimeout(2*responseDelay).ServiceAccountToken("sender", sidecarURL).Build(),
+		books.RemoteAgent("").Named("honest").Endpoint(in.agentURL("honest")+"/honest").Build())
+	for _, name := range []string{"finance", "sidecar", "honest"} {
+		books.AwaitAgentReady(name)
+	}
+}
+
+func (in *installation) deployAgent(name, target, args string) {
+	variables := map[string]string{"NAME": name, "IMAGE": *repository + "/" + target + ":" + *tag, "ARGS": args}
+	in.kubectl("apply", "--namespace", in.agents, "--filename", in.render("agent.yaml", variables))
+}
+
+func (in *installation) agentURL(name string) string {
+	return "http://" + name + "." + in.agents + ".svc"
+}
+
+func (in *installation) deploySidecarSample() {
+	dir := in.t.TempDir()
+	must(in.t, os.CopyFS(filepath.Join(dir, "samples"), os.DirFS("../../examples/dedup-proxy")))
+	overlay := in.render("sidecar.yaml", map[string]string{"SAMPLE": "samples/example", "DELAY": responseDelay.String()})
+	must(in.t, os.Rename(overlay, filepath.Join(dir, "kustomization.yaml")))
+	in.kubectl("apply", "--namespace", in.books.Namespace, "--kustomize", dir)
+}
+
+// removeOperator removes what a failed test has left. Without a manager, finalizers would block the deletion.
+func (in *installation) removeOperator() {
+	in.cleanUp("helm", "uninstall", release, "--namespace", in.system, "--ignore-not-found")
+	in.cleanUp("kubectl", append([]string{"delete", "crd", "--ignore-not-found", "--wait=false"}, crds...)...)
+	for _, kind := range []string{"Delegation", "RemoteAgent"} {
+		list := &metav1.PartialObjectMetadataList{}
+		list.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind(kind + "List"))
+		_ = in.books.Client.List(context.Background(), list) // the CRD may be gone
+		for _, o := range list.Items {
+			// If this fails, the deletion of the namespace reports it.
+			_ = in.books.Client.Patch(context.Background(), &o, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"finalizers":null}}`)))
+		}
+	}
+}
+
+// render replaces the variables in a file of testdata, and returns the path of the result.
+func (in *installation) render(name string, more map[string]string) string {
+	variables := map[string]string{"REPOSITORY": *repository, "TAG": *tag, "SYSTEM": in.system, "AGENTS": in.agents}
+	maps.Copy(variables, more)
+	text, err := os.ReadFile(filepath.Join("testdata", name))
+	must(in.t, err)
+	path := filepath.Join(in.t.TempDir(), name)
+	must(in.t, os.WriteFile(path, []byte(os.Expand(string(text), func(key string) string { return variables[key] })), 0o600))
+	return path
+}
+
+func (in *installation) kubectl(args ...string) string {
+	in.t.Helper()
+	out, err := run("kubectl", args...)
+	must(in.t, err)
+	return out
+}
+
+func (in *installation) helm(args ...string) {
+	in.t.Helper()
+	_, err := run("helm", append(args, "--namespace", in.system)...)
+	must(in.t, err)
+}
+
+// cleanUp runs a command whose failure doesn't stop the rest of a cleanup.
+func (in *installation) cleanUp(program string, args ...string) {
+	if _, err := run(program, args...); err != nil {
+		in.t.Error(err)
+	}
+}
+
+func run(program string, args ...string) (string, error) {
+	var stderr bytes.Buffer
+	cmd := exec.Command(program, args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w: %s", cmd, err, &stderr)
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+// await is harness.Eventually for checks that are too expensive to repeat more than once a second.
+func (in *installation) await(what string, check func() (ok bool, saw string)) {
+	in.t.Helper()
+	for end := time.Now().Add(patience); ; time.Sleep(time.Second) {
+		if ok, saw := check(); ok {
+			return
+		} else if time.Now().After(end) {
+			in.t.Fatalf("waited %s for %s; last seen: %s", patience, what, saw)
+		}
+	}
+}
+
+// awaitRollouts waits until the Deployments in the namespaces are ready and their old pods are gone.
+func (in *installation) awaitRollouts(namespaces ...string) {
+	in.t.Helper()
+	for _, namespace := range namespaces {
+		in.kubectl("rollout", "status", "deployment", "--namespace", namespace, "--timeout="+patience.String())
+		in.await("the old pods to stop", func() (bool, string) {
+			return !slices.ContainsFunc(in.listPods(namespace), func(p corev1.Pod) bool { return p.DeletionTimestamp != nil }), "a terminating pod"
+		})
+	}
+}
+
+func (in *installation) listPods(namespace string) []corev1.Pod {
+	in.t.Helper()
+	pods, err := in.api.CoreV1().Pods(namespace).List(in.t.Context(), metav1.ListOptions{})
+	must(in.t, err)
+	return pods.Items
+}
+
+func (in *installation) findLeader() (pod *corev1.Pod) {
+	in.t.Helper()
+	in.await("a leader", func() (bool, string) {
+		holder := in.kubectl("get", "lease", release+".a2a.delegation.dev", "--namespace", in.system, "--output=jsonpath={.spec.holderIdentity}")
+		name, _, _ := strings.Cut(holder, "_")
+		var err error
+		pod, err = in.api.CoreV1().Pods(in.system).Get(in.t.Context(), name, metav1.GetOptions{})
+		return err == nil && pod.DeletionTimestamp == nil, "the holder " + holder
+	})
+	return pod
+}
+
+// killPod gives a pod too little time to wait for the responses of the finance agents.
+func (in *installation) killPod(pod *corev1.Pod) {
+	in.t.Helper()
+	in.kubectl("delete", "pod", pod.Name, "--namespace", pod.Namespace, "--grace-period=1")
+}
+
+// requireNoRestarts fails if a container of the chart or of the sidecar sample has crashed or run out of memory.
+func (in *installation) requireNoRestarts() {
+	in.t.Helper()
+	for _, pod := range append(in.listPods(in.system), in.listPods(in.books.Namespace)...) {
+		for _, c := range append(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses...) {
+			if c.RestartCount > 0 {
+				in.t.Errorf("%s of %s has restarted %d times: %v", c.Name, pod.Name, c.RestartCount, c.LastTerminationState.Terminated)
+			}
+		}
+	}
+}
+
+func (in *installation) logPodsIfFailed() {
+	if !in.t.Failed() {
+		return
+	}
+	for _, namespace := range []string{in.system, in.books.Namespace} {
+		pods, _ := run("kubectl", "get", "pods", "--namespace", namespace)
+		warnings, _ := run("kubectl", "events", "--namespace", namespace, "--types=Warning")
+		logs, _ := run("kubectl", "logs", "--namespace", namespace, "--selector=app.kubernetes.io/name", "--all-containers", "--prefix", "--tail=20")
+		in.t.Logf("%s\n%.5000s\n%.20000s", pods, warnings, logs)
+	}
+}
+
+// callService begins a request to a Service. It goes through the API server, since tests may have no route to pods.
+func (in *installation) callService(verb, namespace, name, path string) *rest.Request {
+	return in.api.CoreV1().RESTClient().Verb(verb).Namespace(namespace).Resource("services").Name(name + ":http").SubResource("proxy").Suffix(path)
+}
+
+func (in *installation) readJSON(request *rest.Request, into any) {
+	in.t.Helper()
+	in.await("a response from "+request.URL().Path, func() (bool, string) {
+		body, err := request.DoRaw(in.t.Context())
+		return err == nil && json.Unmarshal(body, into) == nil, fmt.Sprint(err, string(body))
+	})
+}
+
+// readLedger returns the ledger of the agent honest or hostile.
+func (in *installation) readLedger(agent string) (l ledger.Ledger) {
+	in.t.Helper()
+	in.readJSON(in.callService("GET", in.agents, agent, "ledger"), &l)
+	return l
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,189 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package faults
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/tidwall/gjson"
+	"k8s.io/apimachinery/pkg/labels"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/testenv"
+)
+
+// Each event is delivered twice concurrently, and again after it has finished. Before that, every tenth Delegation is
+// deleted, so only its messageId can prevent a second task.
+func TestRedeliveredEventsMakeOneTaskEachDespiteCrashes(t *testing.T) {
+	t.Parallel()
+	events, kills := 30, 2
+	if *full {
+		events, kills = 1000, 10
+	}
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t)
+	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(attemptTimeout).Build())
+	name := func(i int) string { return fmt.Sprintf("event-%d", i) }
+	deliver := func(i int) {
+		d := s.Reconciliation(name(i)).MessageID(name(i)).Build()
+		if err := client.IgnoreAlreadyExists(s.Client.Create(t.Context(), d)); err != nil {
+			t.Errorf("deliver %s: %v", d.Name, err)
+		}
+	}
+
+	var deliveries sync.WaitGroup
+	defer deliveries.Wait()
+	batch := events / kills
+	for first := 0; first < events; first += batch {
+		manager := s.StartManager()
+		for i := first; i < first+batch; i++ {
+			deliveries.Go(func() { deliver(i) })
+			deliveries.Go(func() { deliver(i) })
+		}
+		agent.AwaitReceived(name(first), 1)
+		manager.Kill()
+		deliveries.Wait()
+	}
+	s.StartManager()
+	for i := range events {
+		if d := s.AwaitPhase(name(i), v1alpha1.PhaseCompleted); i%10 == 0 {
+			s.Delete(d)
+		}
+	}
+	for i := range events {
+		if i%10 == 0 {
+			s.AwaitGone(s.Delegation(name(i)).Build())
+		}
+		deliver(i)
+	}
+
+	bound := map[string]string{}
+	for i := range events {
+		bound[name(i)] = s.AwaitPhase(name(i), v1alpha1.PhaseCompleted).Status.TaskID
+	}
+	tasks, requests := 0, 0
+	for id, r := range agent.Ledger() {
+		tasks, requests = tasks+r.Accepted, requests+r.Received
+		if len(r.TaskIDs) != 1 || r.TaskIDs[0] != bound[id] {
+			t.Errorf("%s; want only the Delegation's task %q", r, bound[id])
+		}
+	}
+	if tasks != events {
+		t.Errorf("%d tasks; want %d", tasks, events)
+	}
+	t.Logf("%d events, %d kills: %d requests, %d tasks", events, kills, requests, tasks)
+}
+
+func TestEventRecipesMakeOneTaskEvenAfterDeletion(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t, "--dedup=false")
+	s.Create(s.RemoteAgent(agent.URL).Build())
+	s.StartManager()
+	runRecipes(t, s, agent, readRecipes(t), "")
+}
+
+// A tenant only names the agent's namespace. Its ids stay as the page has them.
+func TestEventRecipesWorkAtASharedAgent(t *testing.T) {
+	t.Parallel()
+	owner, tenant := cluster.Space(t), cluster.Space(t)
+	agent := harness.StartAgent(t, "--dedup=false")
+	owner.Create(owner.RemoteAgent(agent.URL).OpenTo(nil).Build())
+	owner.StartManager("--namespaces", owner.Namespace+","+tenant.Namespace)
+	page := strings.NewReplacer(
+		"--agent finance", "--agent "+owner.Namespace+"/finance",
+		"agentRef: {name: finance}", "agentRef: {name: finance, namespace: "+owner.Namespace+"}",
+	).Replace(readRecipes(t))
+	runRecipes(t, tenant, agent, page, tenant.Namespace+"/")
+}
+
+func readRecipes(t *testing.T) string {
+	t.Helper()
+	page, err := os.ReadFile("../../../docs/events.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(page)
+}
+
+// runRecipes runs each recipe of the page three times, and deletes its Delegation before the last time. The agent must
+// receive each message once, with the prefix in front of its id.
+func runRecipes(t *testing.T, s *harness.Space, agent *harness.Agent, page, prefix string) {
+	const text = "$(false)\"\nsuspend: true"
+	signature := hmac.New(sha256.New, []byte("key"))
+	signature.Write([]byte(text))
+	env := fmt.Sprintf(`export KUBECONFIG=%q PATH="$(dirname %q):%s:$PATH"
+		SECRET=key SIGNATURE=sha256=%x GITHUB_REPOSITORY_ID=1 GITHUB_RUN_ID=2 TEXT='%s'; printf %%s "$TEXT" >event.json; `,
+		s.Kubeconfig(), testenv.Binary(t, "kubectl-delegation"), testenv.Assets(t), signature.Sum(nil), text)
+	blocks := regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(page, -1)
+	query := func(block int, path string) gjson.Result {
+		content, err := yaml.YAMLToJSONStrict([]byte(blocks[block][1]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return gjson.GetBytes(content, path)
+	}
+	webhook, step := blocks[0][1], query(3, "spec.templates.0.resource")
+	for _, forgery := range []string{"echo >>event.json", "SIGNATURE=", "SIGNATURE=sha256=; openssl() { false; }"} {
+		if out := s.Shell(env + forgery + "; ! (" + webhook + ")"); !strings.Contains(out, "invalid signature") {
+			t.Errorf("after %s the webhook printed %s", forgery, out)
+		}
+	}
+	event := fmt.Sprintf(`{"body": {"issue": {"id": 3456789012, "title": %q}}}`, text)
+	manifest := strings.NewReplacer("{{workflow.uid}}", "0a-1b", "{{=toJson(workflow.parameters.text)}}", strconv.Quote(text)).
+		Replace(step.Get("manifest").Str)
+	for _, recipe := range []string{
+		webhook, query(1, "0.run").Str, renderTrigger(query(2, "spec.triggers.0.template.k8s"), event),
+		"kubectl " + step.Get("action").Str + " -f - <<'EOF'\n" + manifest + "EOF",
+	} {
+		_, name, _ := strings.Cut(strings.Fields(s.Shell(env + recipe))[0], "/")
+		redeliver := func() *v1alpha1.Delegation {
+			s.Shell(env + recipe)
+			return s.Await(name, "a task", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
+		}
+		if got := s.Shell("kubectl get delegation " + name + " -o jsonpath={.spec.message.parts[-1].text}"); got != text {
+			t.Errorf("text = %q; want %q", got, text)
+		}
+		d := redeliver()
+		s.Delete(d)
+		s.AwaitGone(d)
+		redeliver()
+		agent.Require(prefix+name, 1, 1)
+	}
+	if n := len(agent.Ledger()); n != len(blocks) {
+		t.Errorf("%d messages; want one for each of %d recipes", n, len(blocks))
+	}
+	// Argo reads the conditions as label selectors.
+	for condition, want := range map[string]v1alpha1.Phase{"successCondition": v1alpha1.PhaseCompleted, "failureCondition": v1alpha1.PhaseRejected} {
+		selector, err := labels.Parse(step.Get(condition).Str)
+		if err != nil || !selector.Matches(labels.Set{"status.phase": string(want)}) || selector.Matches(labels.Set{"status.phase": "Working"}) {
+			t.Errorf("%s is %v (%v); want it to match %s and not Working", condition, selector, err, want)
+		}
+	}
+}
+
+// renderTrigger returns commands that do what a Kubernetes trigger of Argo Events does with an event.
+func renderTrigger(trigger gjson.Result, event string) string {
+	object := trigger.Get("source.resource").Raw
+	for _, parameter := range trigger.Get("parameters").Array() {
+		old, value := gjson.Get(object, parameter.Get("dest").Str), gjson.Get(event, parameter.Get("src.dataKey").Str).String()
+		if parameter.Get("operation").Str == "append" {
+			value = old.Str + value
+		}
+		object = object[:old.Index] + strconv.Quote(value) + object[old.Index+len(old.Raw):]
+	}
+	return "cat >o.json <<'EOF'\n" + object + "\nEOF\nif kubectl get -f o.json &>/dev/null; then kubectl " +
+		trigger.Get("operation").Str + " -f o.json --type merge --patch-file o.json; else kubectl create -f o.json; fi"
+}

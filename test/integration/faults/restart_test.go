@@ -1,0 +1,74 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package faults
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+)
+
+// A new process looks up each waiting message before it sends it. That costs one lookup, however many jobs wait.
+func TestRestartDelaysEachWaitingJobByOneLookup(t *testing.T) {
+	t.Parallel()
+	// A lookup that finds nothing reads the list twice, because a list that changes meanwhile loses entries.
+	// One more listing after the send looks for a duplicate.
+	const listsPerJob = 2 + 1
+	count := 20
+	if *full {
+		count = 1000
+	}
+	s := cluster.Space(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{SendStatus: http.StatusTooManyRequests})
+	s.Create(s.RemoteAgent(agent.URL).Build())
+	name := func(n int) string { return fmt.Sprint("job-", n) }
+	create := func(from, to int) {
+		for n := from; n < to; n++ {
+			job := s.Script(name(n), "now")
+			if n%2 == 0 {
+				job.MessageID(name(n))
+			}
+			s.Create(job.Build())
+		}
+	}
+	// The agent has refused one half of the jobs. The other half arrives while no manager runs.
+	manager := s.StartManager()
+	create(0, count/2)
+	for n := range count / 2 {
+		s.AwaitAttempt(name(n))
+	}
+	manager.Stop()
+	create(count/2, count)
+	agent.Set(harness.Switches{})
+	before := agent.Ledger()
+
+	s.StartManager()
+	for n := range count {
+		s.AwaitWithin(5*time.Minute, name(n), "to complete", func(d *v1alpha1.Delegation) bool {
+			return d.Status.Phase == v1alpha1.PhaseCompleted
+		})
+	}
+	after := agent.Ledger()
+	for _, task := range after.Tasks {
+		if n := after.Lookups[task.ContextID] - before.Lookups[task.ContextID]; n != listsPerJob {
+			t.Errorf("%s caused %d calls of ListTasks after the restart; want %d", task.Job, n, listsPerJob)
+		}
+	}
+	want := map[string]int{"ListTasks": listsPerJob * count, harness.SendMessage: count}
+	for method, calls := range after.Calls {
+		calls -= before.Calls[method]
+		t.Logf("%d jobs caused %d calls of %s after the restart", count, calls, method)
+		isSharedPing := method == harness.Ping && calls <= count // only a job that waits after its lookup needs one
+		if calls != want[method] && !isSharedPing {
+			t.Errorf("want %d calls of %s", want[method], method)
+		}
+	}
+	if len(after.Tasks) != count {
+		t.Errorf("the agent started %d tasks; want %d", len(after.Tasks), count)
+	}
+}

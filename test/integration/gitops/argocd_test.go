@@ -1,0 +1,271 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package gitops
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/need"
+)
+
+const argoSettings = "examples/gitops/argocd/argocd-cm.yaml"
+
+var runsArgoCD = flag.Bool("argocd", false, "run Argo CD's servers, which need a network namespace of their own")
+
+// TestArgoCD plays what teams do with examples/gitops/argocd.
+func TestArgoCD(t *testing.T) {
+	if !*runsArgoCD {
+		t.Skip("make test-argocd runs this test")
+	}
+	c := newOwnedCluster(t)
+	stop := startArgoCD(t, c.Space(t))
+	t.Run("situations", func(t *testing.T) {
+		for name, situation := range map[string]func(*team){
+			"blocked": mergeWhileAnAgentIsDown, "rename": renameAndFollowAdvice, "rename with Orphan first": renameWithOrphanFirst,
+			"ttl": refuseTimeToLive, "day": workForADay, "actions": runActions,
+		} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				situation(newArgoTeam(t, c.Space(t)))
+			})
+		}
+	})
+	parent := t
+	t.Run("rebuild", func(t *testing.T) {
+		rebuildFromGit(newArgoTeam(t, c.Space(t)), func() *harness.Space {
+			stop()
+			c.rebuild()
+			startArgoCD(parent, c.Space(parent))
+			return c.Space(t)
+		})
+	})
+	t.Run("uninstall", func(t *testing.T) {
+		tm := newArgoTeam(t, c.Space(t))
+		applyExample(t, tm.Space, "argocd/operator.yaml", "https://github.com/delegation-dev/delegation-operator", "file://"+harness.Root(t))
+		must(t, awaitSync(t, tm.Space, "delegation-operator", harness.Root(t)))
+		tm.requireJobsOutlive(func() { tm.Kubectl("delete", "application", "delegation-operator", "--namespace=argocd") })
+	})
+}
+
+// mergeWhileAnAgentIsDown has the jobs in a later sync wave than the RemoteAgents, as many teams do.
+func mergeWhileAnAgentIsDown(tm *team) {
+	long, next := tm.newJob("long", "hold"), tm.newJob("next", "")
+	tm.merge(long)
+	tm.AwaitPhase("long", v1alpha1.PhaseWorking)
+	tm.agents.commit(tm.RemoteAgent("http://127.0.0.1:9").Named("down").Build())
+	waiting := tm.Script("waiting", "").Agent("down").Build()
+	for _, d := range []*v1alpha1.Delegation{long, next, waiting} {
+		d.Annotations = map[string]string{"argocd.argoproj.io/sync-wave": "1"}
+	}
+	tm.merge(long, waiting)
+	tm.AwaitReason("waiting", v1alpha1.ReasonAgentUnreachable)
+	long.Spec.Cancel = true
+	tm.merge(long, next)
+	tm.AwaitPhase("long", v1alpha1.PhaseCanceled)
+	tm.AwaitPhase("next", v1alpha1.PhaseCompleted)
+	tm.requireOneTask("long", a2a.TaskStateCanceled)
+	tm.requireOneTask("next", a2a.TaskStateCompleted)
+}
+
+// workForADay replies by commit, decides with the plugin, prunes, reverts, and edits a message by mistake.
+func workForADay(tm *team) {
+	quick, long := tm.newJob("quick", ""), tm.newJob("long", "hold")
+	tm.merge(quick, long, tm.newJob("canceled", "hold"), tm.newJob("fails", "fail=1"), tm.newJob("asks", "ask=Pay?"))
+	tm.cancelAndRetry("canceled", "fails")
+	tm.mergeReply("asks")
+
+	tm.AwaitPhase("quick", v1alpha1.PhaseCompleted)
+	tm.AwaitPhase("long", v1alpha1.PhaseWorking)
+	tm.jobs.remove(quick, long)
+	tm.merge()
+	tm.Kubectl("wait", "--for=delete", "delegation/quick", "delegation/long")
+	tm.merge(quick, long)
+	tm.AwaitPhase("quick", v1alpha1.PhaseCompleted)
+	tm.AwaitPhase("long", v1alpha1.PhaseCanceled)
+
+	tm.jobs.commit(tm.newJob("quick", "changed"))
+	if err := tm.sync(); !strings.Contains(fmt.Sprint(err), "message is immutable") {
+		tm.t.Errorf("the sync of a changed message ended with %v", err)
+	}
+	tm.merge(quick, tm.newJob("next", ""))
+	tm.AwaitPhase("next", v1alpha1.PhaseCompleted)
+	tm.Kubectl("wait", "--for=jsonpath={.status.health.status}=Healthy", "--namespace=argocd", "application/"+tm.Namespace)
+
+	for job, state := range map[string]a2a.TaskState{
+		"quick": a2a.TaskStateCompleted, "long": a2a.TaskStateCanceled, "canceled": a2a.TaskStateCanceled,
+		"asks": a2a.TaskStateCompleted, "next": a2a.TaskStateCompleted,
+	} {
+		tm.requireOneTask(job, state)
+	}
+	tm.agent.RequireTasks("fails", "m-fails", "m-fails-retry-1")
+	tm.agent.RequireReplies("Pay? yes")
+}
+
+// cancelAndRetry makes two decisions with the plugin, which Git doesn't show.
+func (tm *team) cancelAndRetry(running, failing string) {
+	tm.AwaitPhase(running, v1alpha1.PhaseWorking)
+	tm.AwaitPhase(failing, v1alpha1.PhaseFailed)
+	tm.Kubectl("delegation", "cancel", running)
+	tm.Kubectl("delegation", "retry", failing)
+	tm.AwaitPhase(running, v1alpha1.PhaseCanceled)
+	tm.AwaitReason(failing, v1alpha1.ReasonCompleted)
+}
+
+// runActions runs each action on a job of the same name.
+func runActions(tm *team) {
+	lossy := harness.StartScriptedAgent(tm.t, harness.Switches{DropResponses: true})
+	tm.agents.commit(tm.RemoteAgent(lossy.URL).Named("lossy").AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupNone, shortSettle).Build())
+	tm.agent.Down()
+	tm.merge(tm.newJob("cancel", "hold"), tm.newJob("resume", ""), tm.Script("resend", "").Agent("lossy").Build(),
+		tm.Script("done", "").Agent("lossy").Build(), tm.Script("abandon", "").Agent("lossy").Build())
+	tm.Patch("resume", `{"spec":{"suspend":true}}`) // not in Git, or self-healing would undo the action
+	tm.agent.Up()
+	actions := map[string]struct{ before, after v1alpha1.Reason }{
+		"cancel":  {v1alpha1.ReasonWorking, v1alpha1.ReasonCanceled},
+		"resume":  {v1alpha1.ReasonSuspended, v1alpha1.ReasonCompleted},
+		"resend":  {v1alpha1.ReasonOutcomeUnknown, v1alpha1.ReasonCompleted},
+		"done":    {v1alpha1.ReasonOutcomeUnknown, v1alpha1.ReasonCompleted},
+		"abandon": {v1alpha1.ReasonOutcomeUnknown, v1alpha1.ReasonAbandoned},
+	}
+	for name, reasons := range actions {
+		tm.AwaitReason(name, reasons.before)
+	}
+	lossy.Set(harness.Switches{})
+	for name, reasons := range actions {
+		tm.Shell(fmt.Sprintf("HOME=$PWD %s --server=127.0.0.1:8080 --plaintext app actions run %s %s --kind=Delegation --resource-name=%[3]s",
+			findTool(tm.t, "argocd"), tm.Namespace, name))
+		tm.AwaitReason(name, reasons.after)
+	}
+	tm.merge()
+	lossy.RequireTasks("done", tm.Get("done").Spec.MessageID)
+}
+
+// rebuildFromGit loses the cluster of a team. replaceCluster returns a space in an empty one.
+func rebuildFromGit(tm *team, replaceCluster func() *harness.Space) {
+	first, second := tm.newJob("first", ""), tm.newJob("second", "")
+	second.Spec.Refines = []v1alpha1.DelegationReference{{Name: "first"}}
+	tm.merge(first, second, tm.newJob("done", ""), tm.newJob("long", "hold"), tm.newJob("asks", "ask=Pay?"), tm.newJob("open", "ask=Pay?"),
+		tm.newJob("fails", "fail=1"), tm.newJob("canceled", "hold"))
+	tm.cancelAndRetry("canceled", "fails")
+	tm.AwaitPhase("second", v1alpha1.PhaseCompleted)
+	tm.jobs.remove(first)
+	tm.mergeReply("asks")
+	want := map[string]v1alpha1.Reason{
+		"done": v1alpha1.ReasonCompleted, "long": v1alpha1.ReasonWorking, "asks": v1alpha1.ReasonCompleted, "asks-reply-1": v1alpha1.ReasonCompleted,
+		"open": v1alpha1.ReasonInputRequired, "fails": v1alpha1.ReasonCompleted, "canceled": v1alpha1.ReasonCanceled,
+	}
+	for name, reason := range want {
+		tm.AwaitReason(name, reason)
+	}
+	sends := tm.agent.Ledger().Calls[harness.SendMessage]
+
+	namespace := tm.Namespace
+	tm.Space = replaceCluster()
+	tm.Namespace = namespace
+	tm.merge()
+	tm.StartManager()
+	for name, reason := range want {
+		tm.AwaitReason(name, reason)
+	}
+	tm.AwaitReason("second", v1alpha1.ReasonWaitingForObjects, "the work may have been done")
+	if now := tm.agent.Ledger().Calls[harness.SendMessage]; now != sends {
+		tm.t.Errorf("the agent got %d messages from the new cluster", now-sends)
+	}
+}
+
+func newArgoTeam(t *testing.T, s *harness.Space) *team {
+	tm := newTeam(t, s, "delegations")
+	tm.Shell("git init --quiet --initial-branch=main " + tm.root)
+	tm.sync = func() error {
+		tm.Shell("cd " + tm.root + " && git add . && git -c user.name=test -c user.email=test@example.com commit --allow-empty --message=change")
+		applyExample(t, tm.Space, "argocd/application.yaml", "https://git.example.com/finance.git", "file://"+tm.root, "finance", tm.Namespace)
+		return awaitSync(t, tm.Space, tm.Namespace, tm.root)
+	}
+	return tm
+}
+
+// awaitSync waits until an Application has applied the HEAD of its repository, and returns the error of a failed sync.
+func awaitSync(t *testing.T, s *harness.Space, application, repository string) (failure error) {
+	t.Helper()
+	head := strings.TrimSpace(s.Shell("git -C " + repository + " rev-parse HEAD"))
+	s.Kubectl("annotate", "--overwrite", "--namespace=argocd", "application/"+application, "argocd.argoproj.io/refresh=normal")
+	harness.Eventually(t, 2*time.Minute, "Argo CD to apply "+head, func(context.Context) (bool, string) {
+		var status struct {
+			Sync           struct{ Revision, Status string }
+			Conditions     []struct{ Message string }
+			OperationState struct {
+				Phase, Message string
+				SyncResult     struct{ Revision string }
+			}
+		}
+		_ = json.Unmarshal([]byte(s.Kubectl("get", "--namespace=argocd", "application/"+application, "-o=jsonpath={.status}")), &status) // it may be empty
+		if operation := status.OperationState; operation.SyncResult.Revision == head && strings.Contains(operation.Message, "Retrying") {
+			failure = errors.New(operation.Message)
+		}
+		return failure != nil || (status.Sync.Revision == head && status.Sync.Status == "Synced"), fmt.Sprintf("%+v", status)
+	})
+	return failure
+}
+
+// startArgoCD runs the processes of Argo CD against a cluster, until the test ends or stop is called.
+func startArgoCD(t *testing.T, s *harness.Space) (stop func()) {
+	interfaces, err := net.Interfaces()
+	must(t, err)
+	if slices.ContainsFunc(interfaces, func(i net.Interface) bool { return i.Flags&net.FlagUp != 0 && i.Flags&net.FlagLoopback == 0 }) {
+		t.Fatal("Argo CD opens ports on all addresses, so it may only run in a network namespace that has nothing but loopback")
+	}
+	defineKinds(s, "argocd", "argoproj.io/v1alpha1/Application/applications", "argoproj.io/v1alpha1/AppProject/appprojects",
+		"argoproj.io/v1alpha1/ApplicationSet/applicationsets")
+	s.Namespace = "argocd"
+	s.Kubectl("apply", "-f", "testdata/argocd.yaml")
+	s.Kubectl("patch", "configmap", "argocd-cm", "--patch-file", filepath.Join(harness.Root(t), argoSettings))
+
+	home := t.TempDir()
+	env := []string{
+		"KUBECONFIG=" + s.Kubeconfig(), "HOME=" + home, "TMPDIR=" + home, "PATH=" + filepath.Dir(findTool(t, "helm")) + ":" + os.Getenv("PATH"),
+		"ARGOCD_FAKE_IN_CLUSTER=true", "ARGOCD_GPG_ENABLED=false", "ARGOCD_SSH_DATA_PATH=" + home, "ARGOCD_TLS_DATA_PATH=" + home,
+		"ARGOCD_PLUGINSOCKFILEPATH=" + home, "ARGOCD_ASK_PASS_SOCK=" + filepath.Join(home, "ask.sock"),
+	}
+	processes := []*harness.Process{harness.StartProcess(t, findTool(t, "redis-server"), "--save", "")}
+	const repoServer = " --repo-server=127.0.0.1:8081 --repo-server-plaintext"
+	for name, flags := range map[string]string{
+		"repo-server": "--disable-tls", "application-controller": repoServer, "server": "--insecure --disable-auth" + repoServer,
+	} {
+		command := []string{"ARGOCD_BINARY_NAME=argocd-" + name, findTool(t, "argocd"), "--redis=127.0.0.1:6379", "--loglevel=warn"}
+		processes = append(processes, harness.StartProcess(t, "env", slices.Concat(env, command, strings.Fields(flags))...))
+	}
+	harness.Eventually(t, harness.Patience, "the repository server", func(ctx context.Context) (bool, string) {
+		connection, err := new(net.Dialer).DialContext(ctx, "tcp", "127.0.0.1:8081")
+		return err == nil && connection.Close() == nil, fmt.Sprint(err)
+	})
+	return func() {
+		for _, p := range processes {
+			p.Kill()
+		}
+	}
+}
+
+// findTool returns the path of a program that make test-argocd installs.
+func findTool(t *testing.T, name string) string {
+	t.Helper()
+	path := filepath.Join(harness.Root(t), "bin", "tools", name)
+	_, err := os.Stat(path)
+	need.Installed(t, err)
+	return path
+}

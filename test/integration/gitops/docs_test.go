@@ -1,0 +1,72 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package gitops
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+)
+
+func TestAPIServerAcceptsDocumentedManifests(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	for _, page := range []string{"README.md", "docs/gitops.md", "docs/security.md"} {
+		objects := documents(t, strings.Join(blocks(readFile(t, page), "yaml"), "---\n"))
+		if len(objects) == 0 {
+			t.Errorf("%s has no manifest", page)
+		}
+		for _, o := range objects {
+			o.SetNamespace(s.Namespace)
+			if err := s.Client.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(o), client.FieldOwner("docs"), client.DryRunAll); err != nil {
+				t.Errorf("%s: %s %s: %v", page, o.GetKind(), o.GetName(), err)
+			}
+		}
+	}
+}
+
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(harness.Root(t), filepath.FromSlash(path)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// blocks are the code blocks of a page in a language.
+func blocks(page, language string) []string {
+	var out []string
+	for _, rest := range strings.Split(page, "```"+language+"\n")[1:] {
+		block, _, _ := strings.Cut(rest, "```")
+		out = append(out, block)
+	}
+	return out
+}
+
+// documents are the objects of a YAML text.
+func documents(t *testing.T, text string) []*unstructured.Unstructured {
+	t.Helper()
+	var out []*unstructured.Unstructured
+	decoder := utilyaml.NewYAMLOrJSONDecoder(bytes.NewReader([]byte(text)), 4096)
+	for {
+		o := &unstructured.Unstructured{}
+		if err := decoder.Decode(&o.Object); errors.Is(err, io.EOF) {
+			return out
+		} else if err != nil {
+			t.Fatalf("%v in\n%s", err, text)
+		}
+		out = append(out, o)
+	}
+}

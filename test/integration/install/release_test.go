@@ -1,0 +1,239 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package install
+
+import (
+	"cmp"
+	"context"
+	"debug/buildinfo"
+	"encoding/json"
+	"encoding/pem"
+	"flag"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	"k8s.io/client-go/tools/clientcmd"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+)
+
+const (
+	publicRegistry = "ghcr.io/delegation-dev"
+	repository     = "https://github.com/delegation-dev/delegation-operator"
+	releases       = repository + "/releases"
+	imageUser      = "65532:65532"
+)
+
+var releaseGo = flag.String("release", "", "the Go version of TestRelease, which needs root, buildah and docker-registry")
+
+// rehearsal is a release to a local registry, signed with a local key.
+type rehearsal struct {
+	t                      *testing.T
+	dir, registry, version string
+}
+
+// TestRelease runs make release, installs the result as the release notes say, and completes a Delegation with the image.
+// It builds the manager for this machine, unless the variables IMAGES and ARCHITECTURES name more.
+func TestRelease(t *testing.T) {
+	if *releaseGo == "" {
+		t.Skip("run make test-release")
+	}
+	t.Setenv("IMAGES", cmp.Or(os.Getenv("IMAGES"), "manager"))
+	t.Setenv("ARCHITECTURES", cmp.Or(os.Getenv("ARCHITECTURES"), runtime.GOARCH))
+	t.Setenv("ROOT", harness.Root(t))
+	r := &rehearsal{t: t, dir: t.TempDir(), registry: startRegistry(t)}
+	r.version = runShell(t, chart(t), "yq .version Chart.yaml")
+	t.Setenv("REGISTRY", r.registry)
+	t.Setenv("VERSION", r.version)
+
+	r.publish()
+	r.checkFiles()
+	for name := range strings.FieldsSeq(os.Getenv("IMAGES")) {
+		for architecture := range strings.FieldsSeq(os.Getenv("ARCHITECTURES")) {
+			r.checkImage(name, architecture)
+		}
+	}
+	r.createKrewIndex()
+	p := start(t)
+	s, agent := p.Space(t), harness.StartAgent(t)
+	t.Setenv("KUBECONFIG", p.kubeconfig)
+
+	began := time.Now()
+	r.run(readCommands(t, "dist/notes.md", "Install")[0])
+	r.startPod(s, p.kubeconfig)
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("first").MessageID("m-1").Build())
+	s.AwaitPhase("first", v1alpha1.PhaseCompleted)
+	elapsed := time.Since(began).Round(time.Second)
+	t.Logf("from helm install to a completed Delegation: %s", elapsed)
+	if elapsed >= 2*time.Minute {
+		t.Error("the installation took 2 minutes or more")
+	}
+	agent.Require("m-1", 1, 1)
+	r.expect(`PATH=$KREW_ROOT/bin:$PATH kubectl delegation --version`, "v"+r.version)
+	r.expect(`go version "$KREW_ROOT/bin/kubectl-delegation" | cut -d ' ' -f 2`, *releaseGo)
+}
+
+// run runs a script, with the local registry in place of the public one.
+func (r *rehearsal) run(script string) string {
+	r.t.Helper()
+	return runShell(r.t, r.dir, strings.ReplaceAll(script, publicRegistry, r.registry))
+}
+
+func (r *rehearsal) expect(script, want string) {
+	r.t.Helper()
+	if got := r.run(script); got != want {
+		r.t.Errorf("%s printed %q; want %q", script, got, want)
+	}
+}
+
+// startRegistry serves an OCI registry and the files of dist/release over HTTPS, and returns the address.
+func startRegistry(t *testing.T) string {
+	backend := &url.URL{Scheme: "http", Host: harness.FreeAddress(t)}
+	harness.StartProcess(t, "docker-registry", "serve", write(t, "registry.yaml", fmt.Sprintf(`version: 0.1
+log: {level: error, accesslog: {disabled: true}}
+storage: {filesystem: {rootdirectory: %q}}
+http: {addr: %q, relativeurls: true}`, t.TempDir(), backend.Host)))
+	harness.Eventually(t, harness.Patience, "the registry to listen", func(context.Context) (bool, string) {
+		response, err := http.Get(backend.String())
+		if err != nil {
+			return false, err.Error()
+		}
+		return response.Body.Close() == nil, ""
+	})
+	mux := http.NewServeMux()
+	mux.Handle("/v2/", httputil.NewSingleHostReverseProxy(backend))
+	mux.Handle("/", http.FileServer(http.Dir(filepath.Join(harness.Root(t), "dist", "release"))))
+	server := httptest.NewTLSServer(mux)
+	t.Cleanup(server.Close)
+	t.Setenv("SSL_CERT_FILE", write(t, "ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))))
+	return server.Listener.Addr().String()
+}
+
+// publish pulls no base image. The builder image is empty, and mounts this machine's shell, caches and releaseGo.
+func (r *rehearsal) publish() {
+	r.t.Setenv("CONTAINERS_STORAGE_CONF", write(r.t, "storage.conf",
+		fmt.Sprintf("[storage]\ndriver = 'vfs'\ngraphroot = %q\nrunroot = %q\n", r.t.TempDir(), r.t.TempDir())))
+	r.run(`
+		goroot=$(GOTOOLCHAIN=` + *releaseGo + ` go env GOROOT) modules=$(go env GOMODCACHE)
+		builder=$(buildah from scratch)
+		mkdir "$(buildah mount "$builder")/tmp"
+		buildah config --env PATH="$goroot/bin" --env GOMODCACHE="$modules" --env GOCACHE=/cache --env GOPROXY=off "$builder"
+		buildah commit "$builder" localhost/builder
+		export BUILDAH_FLAGS="--isolation chroot --build-arg BUILDER_IMAGE=localhost/builder --build-arg BASE_IMAGE=scratch"
+		BUILDAH_FLAGS+=" -v $(go env GOCACHE):/cache"
+		for dir in /bin /lib* "$goroot" "$modules"; do BUILDAH_FLAGS+=" -v $dir:$dir:ro"; done
+
+		export COSIGN_PASSWORD= COSIGN_FLAGS="--key $PWD/cosign.key --tlog-upload=false"
+		cosign generate-key-pair
+
+		export GORELEASER_CONFIG=$PWD/goreleaser.yaml
+		yq ".builds[0].targets = [\"linux_$(go env GOARCH)\"]" "$ROOT/.goreleaser.yaml" >"$GORELEASER_CONFIG"
+
+		TAG=v$VERSION make -C "$ROOT" release
+		cp "$ROOT"/dist/release/* .`)
+}
+
+func (r *rehearsal) checkFiles() {
+	r.run(`SIGNER=(--key cosign.pub --insecure-ignore-tlog) IMAGE=$REGISTRY/delegation-operator/manager:$VERSION
+		` + readCommands(r.t, "SECURITY.md", "Verify a release")[1])
+	r.expect(`yq -oy .properties.spec.properties.messageId.type delegation_v1alpha1.json`, "string")
+	r.expect(`yq 'select(.kind == "Deployment").spec.template.spec.containers[0].image' install.yaml`,
+		publicRegistry+"/delegation-operator/manager:"+r.version)
+}
+
+func (r *rehearsal) checkImage(name, architecture string) {
+	t := r.t
+	container := r.run("buildah from --pull-always --arch " + architecture + " $REGISTRY/delegation-operator/" + name + ":$VERSION")
+	var image struct {
+		OCIv1 struct {
+			Config struct {
+				User       string
+				Entrypoint []string
+				Labels     map[string]string
+			}
+		}
+	}
+	if err := json.Unmarshal([]byte(r.run("buildah inspect "+container)), &image); err != nil {
+		t.Fatal(err)
+	}
+	config, entrypoint := image.OCIv1.Config, []string{"/" + name}
+	if name == "ui" {
+		entrypoint = []string{"/kubectl-delegation", "ui"}
+	}
+	if config.User != imageUser || !slices.Equal(config.Entrypoint, entrypoint) {
+		t.Errorf("%s runs %q as user %q", name, config.Entrypoint, config.User)
+	}
+	for label, want := range map[string]string{
+		"source": repository, "licenses": "Apache-2.0", "version": "v" + r.version, "revision": r.run(`git -C "$ROOT" rev-parse HEAD`),
+	} {
+		if got := config.Labels["org.opencontainers.image."+label]; got != want {
+			t.Errorf("%s has the label %s=%q; want %q", name, label, got, want)
+		}
+	}
+	root := r.run("buildah mount " + container)
+	if info, err := buildinfo.ReadFile(root + entrypoint[0]); err != nil || !slices.Contains(info.Settings, debug.BuildSetting{Key: "GOARCH", Value: architecture}) {
+		t.Errorf("%s isn't built for %s: %v\n%v", name, architecture, err, info)
+	}
+	if architecture == runtime.GOARCH {
+		r.expect("chroot --userspec "+imageUser+" "+root+" "+entrypoint[0]+" --version", "v"+r.version)
+	}
+	r.run("grep -q pkg:golang/stdlib " + name + "_linux_" + architecture + ".spdx.json")
+}
+
+// createKrewIndex gives krew an index with the release's manifest.
+func (r *rehearsal) createKrewIndex() {
+	r.t.Setenv("KREW_ROOT", r.t.TempDir())
+	r.t.Setenv("KREW_DEFAULT_INDEX_URI", filepath.Join(r.dir, "index"))
+	r.t.Setenv("KREW_NO_UPGRADE_CHECK", "1")
+	r.run(`
+		mkdir -p index/plugins && cd index
+		sed "s|` + releases + `/download/v$VERSION|https://$REGISTRY|" ../delegation.yaml >plugins/delegation.yaml
+		git init && git add . && git -c user.name=test -c user.email=test@example.com commit -m 'Add delegation'`)
+}
+
+// startPod does the kubelet's work: it pulls the Deployment's image and runs it with the ServiceAccount's token.
+func (r *rehearsal) startPod(s *harness.Space, kubeconfig string) {
+	t := r.t
+	d := &appsv1.Deployment{}
+	if err := s.Client.Get(t.Context(), client.ObjectKey{Namespace: harness.OperatorNamespace, Name: deployment}, d); err != nil {
+		t.Fatal(err)
+	}
+	cluster, err := clientcmd.BuildConfigFromFlags("", kubeconfig)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server, err := url.Parse(cluster.Host)
+	if err != nil {
+		t.Fatal(err)
+	}
+	container := d.Spec.Template.Spec.Containers[0]
+	root := r.run(`buildah mount "$(buildah from --pull-always ` + container.Image + `)"`)
+	runShell(t, root, `
+		umask 022
+		mkdir -p etc && echo 127.0.0.1 localhost >etc/hosts
+		mkdir -p var/run/secrets/kubernetes.io/serviceaccount && cd "$_"
+		printf %s "$NAMESPACE" >namespace
+		printf %s "$CA" >ca.crt
+		kubectl create token -n "$NAMESPACE" "$ACCOUNT" >token`,
+		"NAMESPACE="+d.Namespace, "ACCOUNT="+d.Spec.Template.Spec.ServiceAccountName, "CA="+string(cluster.CAData))
+	harness.StartProcess(t, "env", slices.Concat(
+		[]string{"-u", "KUBECONFIG", "KUBERNETES_SERVICE_HOST=" + server.Hostname(), "KUBERNETES_SERVICE_PORT=" + server.Port()},
+		[]string{"chroot", "--userspec", imageUser, root}, container.Command, container.Args,
+		// The process shares this machine's network with the agent and with other tests.
+		[]string{"--egress-allow=127.0.0.0/8", "--health-probe-bind-address=" + harness.FreeAddress(t)})...)
+}

@@ -1,0 +1,90 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package manager
+
+import (
+	"fmt"
+	"maps"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+)
+
+var (
+	teamLabels = labels.Set{"team": "books", "tier": "owner"}
+	// syncedLabels are those of an object that GitOps tools have applied.
+	syncedLabels = labels.Merge(teamLabels, labels.Set{
+		"app.kubernetes.io/instance": "books", "kustomize.toolkit.fluxcd.io/name": "books", "applyset.kubernetes.io/part-of": "books",
+	})
+)
+
+// startStrictSpace returns a namespace in which every Delegation and ConfigMap needs the label team.
+func startStrictSpace(t *testing.T) *harness.Space {
+	t.Helper()
+	s := cluster.Space(t)
+	enforcePolicy(t, s, "has(object.metadata.labels) && 'team' in object.metadata.labels", "configmaps", "delegations")
+	s.StartManager()
+	return s
+}
+
+func requireLabels(t *testing.T, o client.Object, want labels.Set) {
+	t.Helper()
+	if !maps.Equal(o.GetLabels(), want) {
+		t.Errorf("%s has the labels %v; want %v", o.GetName(), o.GetLabels(), want)
+	}
+}
+
+func TestRunAndItsResultsInheritTheLabelsOfTheSchedule(t *testing.T) {
+	t.Parallel()
+	s := startStrictSpace(t)
+	url := harness.StartRPCAgent(t, func(harness.RPCCall) harness.RPCResponse {
+		task := map[string]any{"id": "t", "contextId": "c", "status": map[string]any{"state": v1alpha1.TaskStateCompleted},
+			"artifacts": []any{map[string]any{"artifactId": "a", "parts": []any{map[string]any{"text": fmt.Sprintf("%01000000d", 0)}}}}}
+		return harness.RPCResponse{Result: map[string]any{"task": task}}
+	})
+	cron, at := harness.OnceSoon()
+	schedule := s.Schedule(cron, s.Script("s", "").Build())
+	schedule.Labels, schedule.Spec.Template.Metadata.Labels = syncedLabels, labels.Set{"tier": "template"}
+	s.Create(s.RemoteAgent(url).Endpoint(url).Build(), schedule)
+	s.AwaitSchedule("s", "to have had its run", begun(at))
+
+	name, _ := runOf(schedule, at)
+	run := s.AwaitPhase(name, v1alpha1.PhaseCompleted)
+	requireLabels(t, run, labels.Set{"team": "books", "tier": "template", v1alpha1.ScheduleLabel: "s"})
+	if omitted := run.Status.OmittedArtifacts; omitted != nil {
+		t.Fatalf("results are missing: %s", omitted.Message)
+	}
+	for _, suffix := range []string{"-artifacts", "-artifacts-2"} {
+		results := &corev1.ConfigMap{}
+		if err := s.Client.Get(t.Context(), client.ObjectKey{Namespace: s.Namespace, Name: name + suffix}, results); err != nil {
+			t.Fatal(err)
+		}
+		requireLabels(t, results, labels.Set{"team": "books", "tier": "template"})
+	}
+}
+
+func TestReplyAndRefinementInheritTheLabelsOfTheJob(t *testing.T) {
+	t.Parallel()
+	s := startStrictSpace(t)
+	url := harness.StartRPCAgent(t, (&askingAgent{amount: 100}).respond)
+	s.Create(s.RemoteAgent(url).Endpoint(url).Build())
+	run := func(args ...string) {
+		t.Helper()
+		if ran := s.Plugin("", args...); ran.Code != 0 {
+			t.Fatal(ran.Output)
+		}
+	}
+	run("create", "d", "--agent", harness.AgentName, "--text", "Pay", "--label", syncedLabels.String())
+	s.AwaitQuestion("d", 1)
+	run("reply", "d", "approve")
+	s.Await("d", "to ask again", asksAgain)
+	requireLabels(t, s.Get("d-reply-1"), teamLabels)
+	run("refine", "d", "Again", "--label", "tier=flag")
+	requireLabels(t, s.Get("d-refine-1"), labels.Set{"team": "books", "tier": "flag"})
+}

@@ -1,0 +1,353 @@
+// The browser's side of browser_test.go: node checks.js CHECK ADDRESS...
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import axe from 'axe-core';
+import { chromium } from 'playwright-core';
+
+const browser = await chromium.launch({ executablePath: process.env.CHROMIUM });
+// Any of these fails any check: a dialog, a script error, a CSP violation, a request to another origin.
+const incidents = [];
+
+const kubectl = (...args) => execFileSync('kubectl', args, { encoding: 'utf8', stdio: 'pipe' });
+const getSpec = (name) => JSON.parse(kubectl('get', 'delegation', name, '-o', 'json')).spec;
+const delegate = (name) => kubectl('delegation', 'create', name, '--agent=finance', '--text=Reconcile September 2026',
+  '--from-configmap=september/ledger.csv', '--from-configmap=september/bank.csv');
+const see = (scope, text) => scope.getByText(text).filter({ visible: true }).first().waitFor();
+const press = (page, name) => Promise.all([page.waitForEvent('load'), page.getByRole('button', { name }).click()]);
+const choose = (page, name) => page.getByRole('radio', { name }).check();
+const scrollsSideways = (page) => page.evaluate(() => document.documentElement.scrollWidth > innerWidth);
+
+async function measure(what, action) {
+  const start = Date.now();
+  await action();
+  console.log(`${what}: ${Date.now() - start} ms`);
+}
+
+// open returns a page with visit('inbox/NAME'), which adds the root and the namespace.
+async function open(address, options) {
+  const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, locale: 'en-GB', ...options });
+  page.setDefaultTimeout(60_000);
+  page.on('dialog', (dialog) => incidents.push('dialog') && dialog.dismiss());
+  page.on('pageerror', (error) => incidents.push(error.stack));
+  page.on('console', (line) => /Content.Security.Policy/i.test(line.text()) && incidents.push(line.text()));
+  page.on('request', (r) => new URL(r.url()).origin !== new URL(address).origin && incidents.push(r.url()));
+  await measure('first page', () => page.goto(address));
+  const root = page.url().split('inbox/')[0];
+  page.visit = (path) => page.goto(root + path.replace(/^\w+/, `$&/${process.env.NAMESPACE}`));
+  return page;
+}
+
+async function findViolations(page) {
+  await page.evaluate(axe.source);
+  const { violations } = await page.evaluate(() => axe.run());
+  return violations.map((v) => `${v.id}: ${v.nodes[0].html}`);
+}
+
+async function tabTo(page, target) {
+  for (let i = 0; i < 50; i++) {
+    await page.keyboard.press('Tab');
+    if (await target.and(page.locator(':focus')).count()) return;
+  }
+  assert.fail(`Tab doesn't reach ${target}`);
+}
+
+const checks = {
+  async approve(address) {
+    const page = await open(address);
+    await see(page, 'Nothing is waiting');
+    await see(page, 'Live');
+    delegate('mine');
+    await measure('from creation to the question', () => see(page, 'found in ledger.csv'));
+    assert.equal(await page.title(), '(1) Waiting for you');
+    assert.equal(await page.getByRole('button', { name: 'approve' }).count(), 0, 'approving takes two steps');
+    await page.getByRole('radio', { name: 'Approve' }).press('Enter');
+    await page.getByRole('button', { name: 'Send “approve”' }).and(page.locator(':focus')).waitFor();
+    await Promise.all([page.waitForEvent('load'), page.keyboard.press('Enter')]);
+    await see(page.locator('#receipt'), /^Completed$/);
+    await see(page.getByRole('region', { name: 'Replied' }), 'ben replied “approve”');
+    await page.getByRole('heading', { name: 'Reconciliation of 2026-09' }).waitFor();
+    assert.equal(await page.title(), 'Waiting for you');
+  },
+
+  async cancelAndRetry(editor, approver) {
+    const [page, reader] = await Promise.all([open(editor), open(approver, { javaScriptEnabled: false })]);
+    for (const [name, verb, before, after] of [['running', 'Cancel', 'Working', 'Canceled'], ['failed', 'Retry', 'Failed', 'Completed']]) {
+      await reader.visit(`conversation/${name}`);
+      await see(reader, before);
+      assert.equal(await reader.locator('form').count(), 0);
+
+      await page.visit(`conversation/${name}`);
+      assert.doesNotMatch(await page.innerText('main'), /TASK_STATE|Somebody/);
+      assert.equal(await page.getByRole('button').count(), 0, `${verb} takes two steps`);
+      await page.getByText(`${verb} this job`).press('Enter');
+      assert.deepEqual(await findViolations(page), []);
+      await press(page, `${verb} the job`);
+      await see(page.locator('.speaker'), after);
+    }
+  },
+
+  async forceRetry(address) {
+    const page = await open(address, { javaScriptEnabled: false });
+    await page.visit('conversation/mine');
+    await page.getByText('Retry this job').click();
+    await see(page, 'the work may be done twice');
+    assert.equal(await page.locator('[name=force]:invalid').count(), 1);
+    await page.getByRole('checkbox').check();
+    await press(page, 'Retry the job');
+    await see(page, 'A retry is requested');
+    assert.equal(getSpec('mine').retryRequest.force, true);
+  },
+
+  async fillSchema(address) {
+    const page = await open(address);
+    await see(page.locator('.sheet strong'), 'Three open items');
+    assert.equal(await page.locator('.sheet a[rel="noopener noreferrer"]').getAttribute('href'), 'https://rates.example.com/2026-09');
+    await choose(page, 'CHF');
+    await choose(page, 'No');
+    await page.getByRole('spinbutton', { name: 'Closing rate' }).fill('1.07');
+    await press(page, 'Send');
+    assert.deepEqual(getSpec('mine-reply-1').message.parts, [{ data: { currency: 'CHF', final: false, rate: 1.07 } }]);
+  },
+
+  async replyTwice(...addresses) {
+    const pages = await Promise.all(addresses.map((address) => open(address)));
+    const prepare = (name) => Promise.all(pages.map((page) => page.visit(`inbox/${name}`).then(() => choose(page, 'Approve'))));
+    await prepare('mine');
+    await Promise.all(pages.map((page) => press(page, 'Send')));
+    const { author } = getSpec('mine-reply-1');
+    const loser = pages[author === 'anna' ? 1 : 0];
+    await see(loser, 'Nothing was sent');
+    await see(loser.locator('#receipt'), `${author} replied`);
+
+    const [current, stale] = pages;
+    await prepare('pay');
+    const reader = await open(stale.url());
+    await reader.route('**/events/*', (route) => route.abort());
+    await reader.reload();
+    await press(current, 'Send');
+    await see(stale.locator('.queue'), 'Pay 9999?');
+    await see(stale.locator('.sheet'), 'Pay 10?');
+    await press(stale, 'Send');
+    await see(stale, 'Nothing was sent: the question has changed');
+    await see(stale.locator('.sheet'), 'Pay 9999?');
+    assert.equal(await stale.locator(':checked:not([value=""])').count(), 0);
+
+    // A page that was offline meanwhile doesn't swap the question, although its form is untouched.
+    await reader.unrouteAll();
+    await see(reader, 'This has changed');
+    await see(reader.locator('.sheet'), 'Pay 10?');
+  },
+
+  async typeDuringUpdate(address) {
+    const page = await open(address, { viewport: { width: 1280, height: 400 } });
+    const text = page.getByRole('textbox');
+    await text.click();
+    await text.pressSequentially('Let me ');
+    const position = await text.boundingBox();
+    assert.ok(await page.evaluate(() => scrollY) > 0);
+    delegate('another');
+    kubectl('delegation', 'reply', 'mine', 'reject');
+    await see(page, 'This has changed');
+    await page.locator('[id$="/another"]').waitFor();
+    assert.deepEqual(await text.boundingBox(), position);
+    await page.keyboard.type('check');
+    assert.equal(await text.inputValue(), 'Let me check');
+    await page.keyboard.press('Control+Enter');
+    await see(page, /Nothing was sent.*You wrote: Let me check/);
+    await page.route('**', (route) => route.abort());
+    delegate('unseen');
+    await see(page, 'Offline. Last update');
+  },
+
+  async lackRights(withoutApprove, withoutConfigMaps) {
+    let page = await open(withoutApprove);
+    await page.visit('inbox/mine');
+    await see(page.locator('.sheet'), 'unusual adjustment');
+    await see(page, 'kubectl create rolebinding');
+    assert.equal(await page.locator('form').count(), 0);
+
+    page = await open(withoutConfigMaps);
+    await page.visit('inbox/mine');
+    await see(page, /ledger.csv.*may not get configmaps/);
+    await page.visit('inbox/draft');
+    await see(page, "draft.txt can't be read");
+    await page.getByRole('textbox').fill('Yes');
+    await page.locator('form').evaluate((form) => { form.noValidate = true; });
+    await press(page, 'Send');
+    await see(page, 'Nothing was sent: the question is incomplete');
+    await page.getByRole('checkbox').check();
+    await press(page, 'Send');
+    await see(page, 'dora replied “Yes”');
+  },
+
+  async resolve(address) {
+    const page = await open(address);
+    for (const action of ['adopt', 'resend', 'done', 'abandon']) {
+      await page.visit(`inbox/${action}`);
+      await choose(page, action);
+      const task = action === 'adopt' ? ['t-7'] : [];
+      if (task.length) await page.getByLabel('Task id').fill('t-7');
+      await page.getByLabel('Note').fill('I have asked');
+      kubectl('label', 'delegation', action, 'changed=true');
+      await press(page, 'Decide');
+      await see(page, 'Nothing was sent: the Delegation has changed');
+      assert.equal(getSpec(action).resolution, undefined);
+      const want = JSON.parse(kubectl('delegation', 'resolve', action, `--${action}`, ...task, '--note', 'I have asked', '--dry-run=server', '-o', 'json'));
+      await choose(page, action);
+      await press(page, 'Decide');
+      assert.deepEqual(getSpec(action).resolution, { ...want.spec.resolution, author: 'anna' });
+    }
+  },
+
+  async fillForms(address) {
+    const page = await open(address);
+    const send = async (name) => {
+      assert.deepEqual(await findViolations(page), []);
+      await press(page, 'Send');
+      return getSpec(name).message;
+    };
+    const findPayload = (message) => message.metadata[message.extensions[0]];
+    await page.getByRole('row', { name: 'name "web-0"' }).waitFor();
+    assert.doesNotMatch(await page.innerText('main'), /\.json/);
+    await page.getByLabel('Comment').fill('Not today');
+    await choose(page, 'Reject');
+    assert.deepEqual(findPayload(await send('mine-reply-1')).approvals, [{ id: 'call-7', approved: false, rejection_reason: 'Not today' }]);
+    await choose(page, 'west');
+    await page.getByRole('textbox', { name: 'How many?' }).fill('0');
+    assert.deepEqual(findPayload(await send('mine-reply-2')).answers, [{ answer: ['west'] }, { answer: ['0'] }]);
+    await page.getByLabel('Secret').fill('login');
+    await page.getByLabel('Key').fill('token');
+    assert.deepEqual((await send('mine-reply-3')).parts[0].valueFrom.secretKeyRef, { name: 'login', key: 'token' });
+    await see(page.locator('#receipt'), /^Completed$/);
+    await page.visit('conversation/mine');
+    const speakers = await page.locator('.speaker b').allInnerTexts();
+    assert.deepEqual(speakers, ['finance', 'anna', 'finance', 'anna', 'finance', 'anna', 'finance']);
+  },
+
+  async withstandAgent(address) {
+    const page = await open(address);
+    const inspect = async () => {
+      await page.locator('details').evaluateAll((all) => all.forEach((details) => { details.open = true; }));
+      assert.equal(await page.locator('main :is(script, style, link, base, meta, iframe, [style], [onerror], [onclick])').count(), 0);
+      assert.equal(await page.locator('.sheet :is(form, input, button, svg, h1, h2, [id], img:not([src$="wide.png"]))').count(), 0);
+      assert.equal(await page.locator('a:not([href^="./"], [href^="?"], [href^="#"], :is([href^="https://evil.example/"], [href^="http://127.0.0.1:"])[rel~=noreferrer][rel~=noopener])').count(), 0);
+      assert.doesNotMatch(await page.content(), /[\u202a-\u202e\u2066-\u2069]/);
+      assert.equal(await scrollsSideways(page), false);
+      // A trial click fails if another element covers its target.
+      for (const control of await page.locator('header nav a, button:visible, .choices input').all()) await control.click({ trial: true });
+    };
+    await inspect();
+    assert.equal(await page.locator('.sheet h3').count(), 10000);
+    assert.match(await page.locator('.markdown').first().textContent(), /your bank \(https:\/\/evil.example\//);
+    await page.locator('.sheet img').scrollIntoViewIfNeeded();
+    await page.locator('.sheet img').evaluate((image) => image.decode());
+    const names = [];
+    for (const link of await page.locator('a[download]').evaluateAll((all) => all.map((a) => a.href))) {
+      const headers = (await page.request.get(link)).headers();
+      assert.equal(headers['content-type'], link.endsWith('wide.png') ? 'image/png' : 'application/octet-stream');
+      assert.match(headers['content-security-policy'], /sandbox/);
+      names.push(headers['content-disposition'].replace('attachment; filename=', ''));
+    }
+    assert.deepEqual(names, ['report.md', 'references.md', 'page.html', 'logo.svg', 'fake.png', 'wide.png', 'table.csv']);
+    await page.locator('textarea').fill('No');
+    await press(page, 'Send');
+    await see(page.locator('#receipt'), /^Completed$/);
+    for (const path of ['inbox/mine', 'conversation/mine', 'work']) await page.visit(path).then(inspect);
+  },
+
+  async takeScreenshots(address) {
+    const page = await open(address);
+    for (const [name, path, height] of [['inbox', 'inbox/reconcile-final', 740], ['conversation', 'conversation/reconcile', 900]]) {
+      await page.setViewportSize({ width: 1280, height });
+      await page.visit(path);
+      await see(page, 'Live');
+      await page.screenshot({ path: `../../../docs/images/${name}.png` });
+    }
+  },
+
+  async checkAccessibility(address) {
+    const page = await open(address);
+    const paths = ['inbox', 'inbox/reconcile-final', 'inbox/trial-balance', 'inbox/reconcile', 'inbox/revalue', 'inbox/missing', 'work',
+      'conversation/reconcile', 'conversation/reconcile-final', 'conversation/export', 'schedules', 'agents', '?namespace='];
+    for (const path of paths) {
+      assert.equal((await page.visit(path)).status(), path === 'inbox/missing' ? 404 : 200, path);
+      await page.locator('.action').evaluateAll((all) => all.forEach((details) => { details.open = true; }));
+      for (const colorScheme of ['light', 'dark']) {
+        for (const width of [1280, 390, 320]) {
+          await page.emulateMedia({ colorScheme });
+          await page.setViewportSize({ width, height: 800 });
+          const found = await findViolations(page);
+          if (await scrollsSideways(page)) found.push('scrolls sideways');
+          incidents.push(...found.map((text) => `${path}, ${colorScheme}, ${width}px: ${text}`));
+        }
+      }
+    }
+  },
+
+  async useKeyboardWithoutJavaScript(address) {
+    const page = await open(address, { javaScriptEnabled: false });
+    const type = async (role, name, keys) => {
+      await tabTo(page, page.getByRole(role, { name }));
+      await page.keyboard.type(keys);
+    };
+    const enter = (role, name) => Promise.all([page.waitForEvent('load'), type(role, name, '\n')]);
+    await enter('link', 'The posting');
+    await type('radio', 'Only text', ' ');
+    await page.keyboard.press('ArrowLeft');
+    await enter('button', 'Send “reject”');
+    await see(page.locator('#receipt'), 'anna replied “reject”');
+    await enter('link', 'may have arrived');
+    await type('radio', 'adopt', ' ');
+    await page.keyboard.press('ArrowUp');
+    await enter('button', 'Decide');
+    await see(page, 'Decided: Abandon');
+    await enter('link', 'Agents');
+    await see(page, /Not ready|Unreachable/);
+    await enter('link', 'Schedules');
+    await enter('link', 'remind');
+    await tabTo(page, page.getByText('Cancel this job'));
+    await page.keyboard.press('Enter');
+    await enter('button', 'Cancel the job');
+    assert.equal(getSpec('remind').cancel, true);
+    await enter('link', /^Jobs$/);
+    await type('searchbox', 'Label', 'batch=september');
+    await enter('button', 'Search');
+    assert.equal(await page.locator('td a').count(), 2, 'two jobs, without the reply');
+    await enter('link', /^Jobs$/);
+    await type('searchbox', 'Title', 'september');
+    await enter('button', 'Search');
+    assert.equal(await page.locator('td a').count(), 2);
+    await enter('link', /^Reconcile September 2026$/);
+    await type('textbox', 'What should change?', 'Leave out bank fees');
+    await enter('button', 'Ask for a revision');
+    await see(page, 'anna asked for a revision');
+    assert.deepEqual(getSpec('reconcile-refine-1').refines, [{ name: 'reconcile' }]);
+  },
+
+  async listMany(address) {
+    const page = await open(address);
+    await measure('Work', () => page.visit('work'));
+    await see(page, /All\s5000/);
+    await see(page, 'Live');
+    delegate('new');
+    await measure('a change', () => page.locator('#row-new').waitFor());
+    assert.equal(await page.locator('td a').count(), 100);
+    await page.visit('work?page=50');
+    await Promise.all([page.waitForEvent('load'), page.getByText('Next page').click()]);
+    assert.equal(await page.locator('td a').count(), 1);
+    await measure('a conversation', () => page.visit('conversation/run-7'));
+  },
+};
+
+try {
+  await checks[process.argv[2]](...process.argv.slice(3));
+  assert.deepEqual(incidents, []);
+} catch (error) {
+  for (const page of browser.contexts().flatMap((context) => context.pages())) {
+    console.log(`${page.url()} shows:\n${(await page.innerText('body')).slice(0, 2000)}`);
+  }
+  console.log(incidents);
+  throw error;
+} finally {
+  await browser.close();
+}

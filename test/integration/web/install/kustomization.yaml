@@ -1,0 +1,4 @@
+resources:
+- ../../../util/harness/install
+- ../../../../config/policy
+- roles.yaml

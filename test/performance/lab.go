@@ -1,0 +1,195 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/go-logr/logr"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/rest"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/envtest"
+	"sigs.k8s.io/controller-runtime/pkg/log"
+
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/testenv"
+)
+
+// lab owns the processes and results of one run.
+type lab struct {
+	options
+	t       testing.TB
+	results *table
+	// ctx ends with the run. Other goroutines call abort to end it with an error.
+	ctx   context.Context
+	abort context.CancelCauseFunc
+
+	// startControlPlane sets these.
+	config     *rest.Config
+	client     client.WithWatch
+	etcd       *clientv3.Client
+	kubeconfig string
+	// manager is nil while no manager should run.
+	manager *manager
+}
+
+func newLab(t testing.TB, o options) *lab {
+	log.SetLogger(logr.Discard())
+	l := &lab{options: o, t: t, results: &table{values: map[cell][]float64{}}}
+	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
+	t.Cleanup(stop)
+	l.ctx, l.abort = context.WithCancelCause(ctx)
+	return l
+}
+
+// must ends the run if err isn't nil or the run was aborted. Only the run's own goroutine may call it.
+func (l *lab) must(err error) {
+	l.t.Helper()
+	if err := cmp.Or(context.Cause(l.ctx), err); err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// await polls a condition. No result depends on the interval, since events are timed where they happen.
+func (l *lab) await(what string, isDone func() bool) {
+	err := wait.PollUntilContextTimeout(l.ctx, 50*time.Millisecond, 10*time.Minute, true,
+		func(context.Context) (bool, error) {
+			if l.manager != nil && !l.manager.Running() {
+				return false, errors.New("the manager has ended")
+			}
+			return isDone(), nil
+		})
+	if err != nil {
+		l.must(fmt.Errorf("waiting until %s: %w", what, err))
+	}
+}
+
+// forEach calls do concurrently for 0 to n-1, until a call fails.
+func (l *lab) forEach(workers, n int, do func(i int) error) error {
+	group, running := errgroup.WithContext(l.ctx)
+	group.SetLimit(workers)
+	for i := 0; i < n && running.Err() == nil; i++ {
+		group.Go(func() error { return do(i) })
+	}
+	return group.Wait()
+}
+
+// durability says whether etcd syncs each write to the disk, as it does in a cluster.
+type durability bool
+
+const withFsync, withoutFsync durability = true, false
+
+// startControlPlane starts etcd and an API server with the CRDs. Those in the directories otherCRDs replace them.
+func (l *lab) startControlPlane(d durability, otherCRDs ...string) {
+	etcd := &envtest.Etcd{}
+	if d == withFsync {
+		etcd.Configure().Disable("unsafe-no-fsync")
+	}
+	env, err := testenv.Start(etcd)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	l.t.Cleanup(func() { _ = env.Stop() })
+	env.Config.QPS = -1
+	l.config = env.Config
+	_, err = envtest.InstallCRDs(env.Config, envtest.CRDInstallOptions{Paths: otherCRDs, ErrorIfPathMissing: true})
+	l.must(err)
+	l.client, err = client.NewWithWatch(env.Config, client.Options{Scheme: harness.Scheme})
+	l.must(err)
+	l.etcd, err = clientv3.NewFromURL(etcd.URL.String())
+	l.must(err)
+	l.t.Cleanup(func() { _ = l.etcd.Close() })
+	l.kubeconfig = filepath.Join(l.t.TempDir(), "kubeconfig")
+	l.must(os.WriteFile(l.kubeconfig, env.KubeConfig, 0o600))
+}
+
+// manager is a running operator.
+type manager struct {
+	*harness.Process
+	metricsURL string
+	started    time.Time
+}
+
+// startManager runs a manager as an administrator, and waits until it serves its metrics.
+func (l *lab) startManager(path string, flags ...string) {
+	address := harness.FreeAddress(l.t)
+	process := harness.StartProcess(l.t, path, append(flags, "--metrics-bind-address="+address, "--metrics-secure=false",
+		"--kubeconfig="+l.kubeconfig, "--health-probe-bind-address=0", "--egress-allow=127.0.0.0/8")...)
+	l.manager = &manager{Process: process, metricsURL: "http://" + address + "/metrics", started: time.Now()}
+	l.await(path+" listens", func() bool {
+		_, err := l.fetch(http.MethodGet, "http://"+address, "")
+		return err == nil
+	})
+}
+
+func (l *lab) stopManager() {
+	l.manager.Kill()
+	l.manager = nil
+}
+
+// usage is what the manager has used since its start.
+type usage struct{ passes, cpuSeconds, peakMiB float64 }
+
+func (l *lab) readUsage() usage {
+	peak, read := l.manager.PeakMemory(), l.readMetrics()
+	return usage{
+		passes:     read(`controller_runtime_reconcile_time_seconds_count{controller="delegation"}`),
+		cpuSeconds: read("process_cpu_seconds_total"),
+		peakMiB:    float64(peak) / (1 << 20),
+	}
+}
+
+// readMetrics returns a function that adds up the manager's series that begin with a text, which must exist.
+func (l *lab) readMetrics() func(prefix string) float64 {
+	metrics, err := l.fetch(http.MethodGet, l.manager.metricsURL, "")
+	l.must(err)
+	return func(prefix string) (sum float64) {
+		series := regexp.MustCompile(`(?m)^`+regexp.QuoteMeta(prefix)+`.* (\S+)$`).FindAllStringSubmatch(metrics, -1)
+		if series == nil {
+			l.t.Fatalf("the manager has no metric %s", prefix)
+		}
+		for _, s := range series {
+			value, err := strconv.ParseFloat(s[1], 64)
+			l.must(err)
+			sum += value
+		}
+		return sum
+	}
+}
+
+var httpClient = &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: writers}}
+
+// fetch returns the body of a response, whatever its status.
+func (l *lab) fetch(method, url, body string) (string, error) {
+	request, err := http.NewRequestWithContext(l.ctx, method, url, strings.NewReader(body))
+	if err != nil {
+		return "", err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	request.Header.Set("A2A-Version", "1.0")
+	response, err := httpClient.Do(request)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = response.Body.Close() }()
+	text, err := io.ReadAll(response.Body)
+	return string(text), err
+}

@@ -1,0 +1,198 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package harness
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/test/util/child"
+)
+
+// DailyWork is the page of everyday jobs.
+const DailyWork = "docs/daily-work.md"
+
+// These jobs of DailyWork need more than the demo has. The bucket's and the notifier's suites run them.
+const (
+	LargeResultJob  = "Send a large document and get a large result"
+	ConfidentialJob = "Keep a prompt and its result confidential"
+	ChannelJob      = "Post the nightly report to a channel"
+)
+
+var (
+	codeBlock    = regexp.MustCompile("(?ms)^```(\\w+)\n(.*?)^```\n(?:```text\n(.*?)^```\n)?")
+	standInPort  = regexp.MustCompile(`127\.0\.0\.1:81\d\d\b`)
+	standInStart = regexp.MustCompile(`(?m)^finance-agent --listen (\S+) .*\n`)
+)
+
+// Block is a code block of a page.
+type Block struct {
+	Language, Code string
+	// Output is the text block that follows immediately, if there is one.
+	Output string
+}
+
+// Section is the part of a page below a heading of the second level.
+type Section struct {
+	Title  string
+	Blocks []Block
+}
+
+// ReadSections returns the sections that have code. The page's path is relative to the root of the repository.
+func ReadSections(t testing.TB, page string) (sections []Section) {
+	t.Helper()
+	content, err := os.ReadFile(filepath.Join(Root(t), page))
+	must(t, err)
+	for _, text := range strings.Split(string(content), "\n## ")[1:] {
+		section := Section{}
+		section.Title, _, _ = strings.Cut(text, "\n")
+		for _, m := range codeBlock.FindAllStringSubmatch(text, -1) {
+			section.Blocks = append(section.Blocks, Block{Language: m[1], Code: m[2], Output: m[3]})
+		}
+		if len(section.Blocks) > 0 {
+			sections = append(sections, section)
+		}
+	}
+	return sections
+}
+
+// ReadJob returns the section of DailyWork with a title.
+func ReadJob(t testing.TB, title string) Section {
+	t.Helper()
+	for _, section := range ReadSections(t, DailyWork) {
+		if section.Title == title {
+			return section
+		}
+	}
+	t.Fatalf("%s has no section %q with code", DailyWork, title)
+	return Section{}
+}
+
+// Terminal is the Bash of a person who follows a page. It has its own directory, namespace and ports.
+type Terminal struct {
+	// Namespace replaces the page's namespace daily. The section Prepare creates it.
+	Namespace string
+
+	t         testing.TB
+	replacer  *strings.Replacer
+	addresses map[string]string
+	stdin     io.Writer
+	output    *bufio.Scanner
+}
+
+// OpenTerminal starts Bash in a directory that looks like the repository after make demo. replace has pairs of a text
+// of the page and the text to use instead.
+func (s *Space) OpenTerminal(replace ...string) *Terminal {
+	s.t.Helper()
+	term := &Terminal{Namespace: s.Namespace + "-daily", t: s.t, addresses: map[string]string{}}
+	term.replacer = strings.NewReplacer(append([]string{"daily", term.Namespace}, replace...)...)
+
+	ctx, cancel := context.WithTimeout(s.t.Context(), 8*time.Minute)
+	s.t.Cleanup(cancel)
+	shell := exec.CommandContext(ctx, "bash", "-euo", "pipefail")
+	shell.Dir = s.t.TempDir()
+	shell.Env = append(os.Environ(), "TMPDIR="+shell.Dir, "KUBECACHEDIR="+filepath.Join(shell.Dir, "cache"))
+	shell.Env = append(shell.Env, "GOGC=800") // a short kubectl command spends much of its time collecting garbage
+	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	child.SignalWhenOrphaned(shell.SysProcAttr, syscall.SIGKILL)
+	shell.Cancel = func() error { return syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }
+	stdin, err := shell.StdinPipe()
+	must(s.t, err)
+	stdout, err := shell.StdoutPipe()
+	must(s.t, err)
+	shell.Stderr = shell.Stdout
+	must(s.t, shell.Start())
+	s.t.Cleanup(func() { _, _ = shell.Cancel(), shell.Wait() })
+	term.stdin, term.output = stdin, bufio.NewScanner(stdout)
+	term.Paste(fmt.Sprintf("ln -s %q/{bin,config,hack} .; mkdir .local; cp %q .local/kubeconfig",
+		Root(s.t), s.Kubeconfig()))
+	return term
+}
+
+// Localize returns a text of a page with the terminal's namespace, ports and replacements.
+func (term *Terminal) Localize(text string) string {
+	return term.replacer.Replace(standInPort.ReplaceAllStringFunc(text, func(address string) string {
+		if term.addresses[address] == "" {
+			term.addresses[address] = FreeAddress(term.t)
+		}
+		return term.addresses[address]
+	}))
+}
+
+// RunJobs runs the sections of DailyWork with these titles.
+func (term *Terminal) RunJobs(titles ...string) {
+	term.t.Helper()
+	for _, title := range titles {
+		term.Run(ReadJob(term.t, title).Blocks...)
+	}
+}
+
+// Run pastes blocks of commands, and requires the output that the page shows below each.
+func (term *Terminal) Run(blocks ...Block) {
+	term.t.Helper()
+	for _, block := range blocks {
+		if block.Language != "sh" {
+			term.t.Fatalf("this %s block is neither a command nor its output:\n%s", block.Language, block.Code)
+		}
+		code, output := term.Localize(block.Code), ""
+		// On a busy machine, the next command could otherwise run before a stand-in agent listens.
+		for at := standInStart.FindStringSubmatchIndex(code); at != nil; at = standInStart.FindStringSubmatchIndex(code) {
+			output += term.Paste(code[:at[1]])
+			awaitListener(term.t, code[at[2]:at[3]])
+			code = code[at[1]:]
+		}
+		term.RequireLines(output+term.Paste(code), block.Output)
+	}
+}
+
+func awaitListener(t testing.TB, address string) {
+	t.Helper()
+	Eventually(t, Patience, "an agent to listen on "+address, func(ctx context.Context) (bool, string) {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		return err == nil && conn.Close() == nil, fmt.Sprint(err)
+	})
+}
+
+// RequireLines requires that each line that a page shows begins a line of the output. The number of spaces doesn't
+// matter, … matches any text, and 15:04:05 matches any time.
+func (term *Terminal) RequireLines(output, shown string) {
+	term.t.Helper()
+	wildcards := strings.NewReplacer("…", ".*", "15:04:05", `\d\d:\d\d:\d\d`)
+	for line := range strings.Lines(term.Localize(shown)) {
+		pattern := wildcards.Replace(strings.Join(strings.Fields(regexp.QuoteMeta(line)), " +"))
+		if !regexp.MustCompile(`(?m)^ *` + pattern).MatchString(output) {
+			term.t.Errorf("the output lacks %q", line)
+		}
+	}
+}
+
+// Paste runs commands and returns their stdout and stderr. A failed command ends the test.
+func (term *Terminal) Paste(commands string) string {
+	term.t.Helper()
+	const end = "end-of-block"
+	// Bash reads its commands from stdin, so no command may read from there.
+	_, _ = fmt.Fprintf(term.stdin, "{ :\n%s\n} </dev/null\necho %s\n", commands, end)
+	var output strings.Builder
+	for start := time.Now(); term.output.Scan(); {
+		rest, isEnd := strings.CutSuffix(term.output.Text(), end)
+		if output.WriteString(rest); isEnd {
+			term.t.Logf("%s\nprinted in %s:\n%s", commands, time.Since(start), &output)
+			return output.String()
+		}
+		output.WriteString("\n")
+	}
+	term.t.Fatalf("%s\nfailed:\n%s", commands, &output)
+	return ""
+}
