@@ -14,13 +14,13 @@
 // Package record reads the Delegation and names its state. next.go dispatches on that state, so start there. A message
 // that meets no fault takes this way:
 //
-//	record.Fresh     gates.go     it passes the gates, and the steps are a ping and a SendMessage call
-//	record.Open      outcome.go   the response is in State.Calls, and is written to the status
+//	record.Fresh     send_gates.go     it passes the gates, and the steps are a ping and a SendMessage call
+//	record.Open      send_outcome.go   the response is in State.Calls, and is written to the status
 //	record.Accepted  task.go      the task is polled until it ends
-//	record.Done      finished.go  the times to live apply
+//	record.Done      lifecycle_finished.go  the times to live apply
 //
-// If the response is lost, the delivery stays Open, and recovery.go finds out whether the agent has the message. How it
-// does that depends on the agent's contract; see contract.go.
+// If the response is lost, the delivery stays Open, and recover.go finds out whether the agent has the message. How it
+// does that depends on the agent's contract; see recover_contract.go.
 //
 // Jobs and replies share that delivery. job.go and reply.go have what differs between them.
 //
@@ -49,24 +49,24 @@
 // Before a send:
 //
 //	send.go         the gates that jobs and replies share, and the attempt
-//	ids.go          whether another Delegation or namespace has the message's ids
-//	targets.go      whether the targets can be continued or refined
-//	lookup.go       whether the agent already has the message
-//	context.go      the messages of one context take turns
-//	place.go        the queue for maxActiveTasks, and the pause after a cancel
-//	ping.go         whether the agent is up
+//	send_ids.go          whether another Delegation or namespace has the message's ids
+//	send_targets.go      whether the targets can be continued or refined
+//	send_lookup.go       whether the agent already has the message
+//	send_context.go      the messages of one context take turns
+//	send_admission.go        the queue for maxActiveTasks, and the pause after a cancel
+//	send_ping.go         whether the agent is up
 //
 // After a send:
 //
-//	compare.go      whether a task that was found belongs to this message
-//	resolution.go   what a person decides about a message that the agent may have
-//	question.go     how a job recognizes and numbers the questions of its task
+//	recover_compare.go      whether a task that was found belongs to this message
+//	recover_resolution.go   what a person decides about a message that the agent may have
+//	task_question.go     how a job recognizes and numbers the questions of its task
 //	task_record.go  recognizing another task that has the same id
-//	cancel.go       canceling a task, on request or at the active deadline
-//	store.go        a task has ended, and its results can't be stored
-//	duplicates.go   canceling further tasks of the same message
-//	retry.go        running a failed job again
-//	deletion.go     what has to happen before the finalizer is removed
+//	task_cancel.go       canceling a task, on request or at the active deadline
+//	task_store.go        a task has ended, and its results can't be stored
+//	task_duplicates.go   canceling further tasks of the same message
+//	lifecycle_retry.go        running a failed job again
+//	lifecycle_deletion.go     what has to happen before the finalizer is removed
 //
 // For all states:
 //
@@ -74,9 +74,9 @@
 //	calls.go        the results of this process's calls to the agent, and when a call is repeated
 //	deadline.go     delivery deadlines, backoff and helpers for times
 //	status.go       building a status, its conditions and its Events
-//	report.go       the status of a message that waits
-//	journal.go      what the journal has to record besides attempts
-//	texts.go        the messages that users read
+//	status_report.go       the status of a message that waits
+//	status_journal.go      what the journal has to record besides attempts
+//	status_messages.go        the messages that users read
 //
 // # Conventions
 //

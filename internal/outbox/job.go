@@ -12,7 +12,7 @@ import (
 )
 
 // jobDecision is the decision about a job. This file has its part of the delivery. task.go follows the task that the
-// agent makes of the message, and retry.go runs the job again.
+// agent makes of the message, and lifecycle_retry.go runs the job again.
 type jobDecision struct{ *decision }
 
 // mayHavePredecessor counts a forced retry too, since it has the messageId of a message that was abandoned.

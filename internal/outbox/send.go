@@ -13,7 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file has the gates that jobs and replies share, in the order of gates.go, and builds the call that follows them.
+// This file has the gates that jobs and replies share, in the order of send_gates.go, and builds the call that follows them.
 
 // journalWritePause is the pause after a journal write that the API server didn't confirm.
 const journalWritePause = 2 * time.Second

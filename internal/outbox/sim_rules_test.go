@@ -17,22 +17,22 @@ var simRules = []struct {
 	seed                                     uint64
 }{
 	{"1 no copy after a cancel", "job.go", "isWithdrawn", "return false", promiseStopped, 109},
-	{"2 a deletion waits from when it is seen", "deletion.go", "releaseTime", "dec.DeletionSeen = time.Time{}", promiseDeadline, 184},
-	{"3 a message is looked up before it is sent", "lookup.go", "awaitLookups", "return nil", promiseOneTask, 73},
+	{"2 a deletion waits from when it is seen", "lifecycle_deletion.go", "releaseTime", "dec.DeletionSeen = time.Time{}", promiseDeadline, 184},
+	{"3 a message is looked up before it is sent", "send_lookup.go", "awaitLookups", "return nil", promiseOneTask, 73},
 	{"3 a message is looked up before it is Undelivered", "send.go", "endAfterLookup", "return dec.reportNotSent(p, Wait{})", promiseFound, 313},
-	{"3 the next retry is looked up", "retry.go", "findNextRetry", "return nil", promiseFound, 1369},
+	{"3 the next retry is looked up", "lifecycle_retry.go", "findNextRetry", "return nil", promiseFound, 1369},
 	{"4 Undelivered admits an earlier delivery", "send.go", "explainUndelivered", "return p", promiseTruth, 592},
-	{"5 the journal records an end", "journal.go", "planJournal", "return nil", promiseForward, 343},
-	{"5 a restored attempt is not resent", "recovery.go", "resendsUnknown", "return dec.spec.OnUnknown == v1alpha1.UnknownResend", promiseOneTask, 213},
-	{"6 a found task is compared", "compare.go", "findMismatch", "return nil", promiseOwnResult, 70},
-	{"7 an attempt keeps its endpoint", "contract.go", "usedCurrentEndpoint", "return true", promiseOneTask, 681},
-	{"7 an attempt keeps its contract", "recovery.go", "recoverOpenAttempt", "dec.attempt.Contract = dec.readContract()", promiseOneTask, 3048},
+	{"5 the journal records an end", "status_journal.go", "planJournal", "return nil", promiseForward, 343},
+	{"5 a restored attempt is not resent", "recover.go", "resendsUnknown", "return dec.spec.OnUnknown == v1alpha1.UnknownResend", promiseOneTask, 213},
+	{"6 a found task is compared", "recover_compare.go", "findMismatch", "return nil", promiseOwnResult, 70},
+	{"7 an attempt keeps its endpoint", "recover_contract.go", "usedCurrentEndpoint", "return true", promiseOneTask, 681},
+	{"7 an attempt keeps its contract", "recover.go", "recoverOpenAttempt", "dec.attempt.Contract = dec.readContract()", promiseOneTask, 3048},
 	{"7 a task at another endpoint is not lost", "task.go", "hasTaskElsewhere", "return false", promiseFound, 11},
-	{"8 a question has a position", "question.go", "numberQuestion",
+	{"8 a question has a position", "task_question.go", "numberQuestion",
 		"return v1alpha1.Question{Number: countQuestions(dec.status) + 1, Time: *stampTime(r.At)}", promiseQuestion, 2581},
 	{"9 the body is fixed once it may have arrived", "send.go", "hasOtherBody", "return false", promiseOneBody, 464},
-	{"a message waits for the tasks of its context", "context.go", "needsFreeContext", "return false", promiseContext, 284},
-	{"the agent is asked for the tasks of a context", "context.go", "awaitContextAtAgent", "return nil", promiseContext, 14536},
+	{"a message waits for the tasks of its context", "send_context.go", "needsFreeContext", "return false", promiseContext, 284},
+	{"the agent is asked for the tasks of a context", "send_context.go", "awaitContextAtAgent", "return nil", promiseContext, 14536},
 }
 
 // TestSimulationNeedsEachRule takes one rule after the other out of the source, and checks that the simulation fails.

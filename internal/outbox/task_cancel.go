@@ -13,7 +13,7 @@ import (
 )
 
 // This file cancels tasks: because of spec.cancel, or because spec.activeDeadlineSeconds has passed.
-// deletion.go cancels the task of a deleted job, and duplicates.go the tasks that the agent shouldn't have made.
+// lifecycle_deletion.go cancels the task of a deleted job, and task_duplicates.go the tasks that the agent shouldn't have made.
 
 const (
 	// cancelInterval is the time between two requests to cancel a task.
