@@ -98,6 +98,7 @@ linters:
           - github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff
           - github.com/delegation-dev/delegation-operator/internal/kube/conditions
           - github.com/delegation-dev/delegation-operator/internal/record
+          - github.com/delegation-dev/delegation-operator/internal/textutil
           deny:
           - {pkg: net/http, desc: the decision does no I/O}
           - {pkg: os, desc: the decision does no I/O}

@@ -19,6 +19,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // This file performs the steps that call an agent.
@@ -197,7 +198,7 @@ func (r *DelegationReconciler) sendMessage(
 		return err
 	case err != nil: // the API server may have written it, but this process sends nothing
 		r.presumeActivity(rc.delegation, c.Timeout)
-		detail := agentclient.CleanLine(err.Error())
+		detail := textutil.CleanLine(err.Error())
 		result.Exchange = wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeJournalWriteFailed, Detail: detail}
 		cause, isTooLong := apierrors.StatusCause(err, metav1.CauseTypeTooLong)
 		result.AreAnnotationsFull = isTooLong && cause.Field == "metadata.annotations"

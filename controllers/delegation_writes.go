@@ -11,11 +11,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // This file performs the steps that write a Delegation.
@@ -112,7 +112,7 @@ func (r *DelegationReconciler) applyUpdate(
 		case apierrors.IsConflict(err), err != nil && u.Returned.StoreError != "":
 			return nil, err
 		case err != nil:
-			u.Returned.StoreError = agentclient.CleanLine(err.Error())
+			u.Returned.StoreError = textutil.CleanLine(err.Error())
 			return nil, nil
 		}
 	}
@@ -177,7 +177,7 @@ func (r *DelegationReconciler) writeStatus(ctx context.Context, d *v1alpha1.Dele
 		return err
 	}
 	loggerFor(ctx, d).Error(err, "the API server refuses the status; it is written without results")
-	why := "the API server refused the status: " + truncate(err.Error(), maxLogged)
+	why := "the API server refused the status: " + textutil.Truncate(err.Error(), maxLogged)
 	d.Status.Results = v1alpha1.Results{OmittedArtifacts: &v1alpha1.OmittedArtifacts{Message: why}}
 	d.Status.TaskMetadata, d.Status.Result, d.Status.StoredBytes = nil, v1alpha1.Result{}, 0
 	for i := range d.Status.Questions {

@@ -6,7 +6,6 @@ package controllers
 import (
 	"cmp"
 	"context"
-	"strings"
 
 	"github.com/go-logr/logr"
 	"golang.org/x/time/rate"
@@ -18,10 +17,10 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 const (
@@ -83,7 +82,7 @@ func logCall(ctx context.Context, d *v1alpha1.Delegation, r *outbox.CallResult) 
 	}
 	if ctrl.LoggerFrom(ctx).V(verbosity).Enabled() {
 		loggerFor(ctx, d).V(verbosity).Info("called", "call", r.Operation, "attempt", r.Attempt.Number,
-			"outcome", r.Outcome, "code", r.Code, "detail", truncate(r.Detail, maxLogged))
+			"outcome", r.Outcome, "code", r.Code, "detail", textutil.Truncate(r.Detail, maxLogged))
 	}
 }
 
@@ -99,11 +98,8 @@ func emitEvent(to events.EventRecorder, about, related runtime.Object, action st
 	if e.IsWarning {
 		kind = corev1.EventTypeWarning
 	}
-	to.Eventf(about, related, kind, e.Reason, action, "%s", conditions.CleanMessage(e.Message, maxNote))
+	to.Eventf(about, related, kind, e.Reason, action, "%s", textutil.CleanMessage(e.Message, maxNote))
 }
-
-// truncate cuts a text to n bytes without breaking a character.
-func truncate(s string, n int) string { return strings.ToValidUTF8(s[:min(len(s), n)], "") }
 
 // limitedRecorder drops the Events that exceed a rate limit. When thousands of Delegations change together, their
 // Events would delay the status updates, which have the same information. Warnings have a separate limit.

@@ -20,10 +20,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 const (
@@ -113,7 +113,7 @@ func (r *RemoteAgentReconciler) writeStatus(
 	}
 	ra.Status = v1alpha1.RemoteAgentStatus{ObservedGeneration: ra.Generation, Conditions: before}
 	r.newConditionWriter(&ra.Status).Report(v1alpha1.ReasonWrongEndpoint,
-		"the API server refuses what the agent's card says: "+agentclient.CleanLine(err.Error())+
+		"the API server refuses what the agent's card says: "+textutil.CleanLine(err.Error())+
 			". Give the endpoint in spec.interfaces")
 	return r.Client.Status().Update(ctx, ra)
 }

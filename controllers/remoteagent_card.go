@@ -19,6 +19,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // This file reads an agent's card, and derives from it what the agent can do.
@@ -49,7 +50,7 @@ func (r *RemoteAgentReconciler) readCard(
 	if err != nil {
 		return nil, err
 	}
-	signed.KeyID = agentclient.CleanLine(signed.KeyID)
+	signed.KeyID = textutil.CleanLine(signed.KeyID)
 	card.Status.Signature = signed.DeepCopy()
 	return card, nil
 }
@@ -96,7 +97,7 @@ func explainCardError(ra *v1alpha1.RemoteAgent, err error) *record.Report {
 		return &record.Report{Reason: v1alpha1.ReasonAuthenticationFailed, Message: message}
 	}
 	p := &record.Report{
-		Reason: v1alpha1.ReasonAgentUnreachable, Message: agentclient.CleanLine(err.Error()) + "; it is tried again",
+		Reason: v1alpha1.ReasonAgentUnreachable, Message: textutil.CleanLine(err.Error()) + "; it is tried again",
 	}
 	if name, ok := errors.AsType[*net.DNSError](err); ok && !strings.Contains(name.Name, ".") {
 		p.Message += fmt.Sprintf(". The manager resolves %s in its own namespace: for a Service of this namespace, "+

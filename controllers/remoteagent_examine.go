@@ -23,6 +23,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // This file examines a RemoteAgent: it checks the credentials, selects the endpoint, and plans the next examination.
@@ -217,7 +218,7 @@ func (r *RemoteAgentReconciler) classifyAuthError(err error) checkResult {
 	case e == nil:
 		return checkResult{}
 	case e.Kind == "": // denied egress or a bad signature: the message may quote the card
-		return checkResult{needsRetry: true, problem: &record.Report{Reason: e.Reason, Message: agentclient.CleanLine(e.Message)}}
+		return checkResult{needsRetry: true, problem: &record.Report{Reason: e.Reason, Message: textutil.CleanLine(e.Message)}}
 	}
 	isWatched := e.Kind == auth.KindConfigMap ||
 		e.Kind == auth.KindSecret && !r.Agents.UnwatchedSecrets && !errors.Is(e, auth.ErrUnreadable)

@@ -26,9 +26,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // bySchedule indexes Delegations by the name of the DelegationSchedule that they are a run of.
@@ -223,7 +223,7 @@ func (r *ScheduleReconciler) createRun(ctx context.Context, in *schedule.Input, 
 	case apierrors.IsConflict(err):
 		return err
 	default:
-		in.Refused = &schedule.Refusal{Message: agentclient.CleanLine(err.Error()), Final: apierrors.IsInvalid(err)}
+		in.Refused = &schedule.Refusal{Message: textutil.CleanLine(err.Error()), Final: apierrors.IsInvalid(err)}
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 const (
@@ -153,7 +154,7 @@ func describeContent(d *v1alpha1.Delegation) string {
 	}
 	text := strings.Join(parts, " ")
 	if len(text) > maxReplyBytes {
-		return strings.ToValidUTF8(text[:maxReplyBytes], "") + "…"
+		return textutil.Truncate(text, maxReplyBytes) + "…"
 	}
 	return text
 }

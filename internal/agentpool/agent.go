@@ -26,6 +26,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // Agent is a RemoteAgent as one Delegation sees it in one reconcile.
@@ -170,7 +171,7 @@ func (p *Pool) attachClient(ctx context.Context, ra *v1alpha1.RemoteAgent, v *Ag
 		Header: creds.Header, Secrets: creds.Secrets, History: &v.state.secrets,
 	})
 	if err != nil {
-		return &auth.Error{Reason: v1alpha1.ReasonWrongEndpoint, Message: agentclient.CleanLine(err.Error())}
+		return &auth.Error{Reason: v1alpha1.ReasonWrongEndpoint, Message: textutil.CleanLine(err.Error())}
 	}
 	v.Client = v.state.keepClient(&agentClient{Client: made, version: version, endpoint: v.Endpoint})
 	return nil

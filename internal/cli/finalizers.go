@@ -17,8 +17,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 )
 
@@ -133,7 +133,7 @@ func describeOpenWork(d *v1alpha1.Delegation) string {
 			work = append(work, fmt.Sprintf("duplicate task %s stays at agent %s", task.TaskID, d.AgentKey()))
 		}
 	}
-	return agentclient.CleanLine(strings.Join(work, "; "))
+	return textutil.CleanLine(strings.Join(work, "; "))
 }
 
 // plan decides whether an object loses its finalizer, and prints the decision. Only objects of the selected namespaces

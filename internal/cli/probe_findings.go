@@ -11,8 +11,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // evidence has the agent's responses to a probe.
@@ -180,5 +180,5 @@ func describeExchange(ex wire.Exchange) string {
 	if ex.Detail == "" {
 		return cmp.Or(ex.Code, string(ex.Outcome))
 	}
-	return ex.Code + ", " + agentclient.CleanLine(ex.Detail)
+	return ex.Code + ", " + textutil.CleanLine(ex.Detail)
 }

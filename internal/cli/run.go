@@ -39,7 +39,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 	"github.com/delegation-dev/delegation-operator/internal/version"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
@@ -84,7 +84,7 @@ func Run(
 	if ctx.Err() != nil {
 		return int(state.Interrupted)
 	}
-	root.PrintErrln("error:", agentclient.CleanText(explain(err).Error())) // it may quote an agent
+	root.PrintErrln("error:", textutil.Clean(explain(err).Error())) // it may quote an agent
 	return int(state.Error)
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // statusDraft is a copy of the status that a decision edits. decision.updateStatus turns it into an Update.
@@ -200,7 +201,7 @@ func NoteMissingResults(d *v1alpha1.Delegation) {
 }
 
 // shorten returns the first 256 bytes of a text, for a list in the status. It breaks no character.
-func shorten(text string) string { return strings.ToValidUTF8(text[:min(len(text), 256)], "") }
+func shorten(text string) string { return textutil.Truncate(text, 256) }
 
 // updateStatus returns the Update that writes the draft, or ifUnchanged if the draft equals the current status.
 func (dec *decision) updateStatus(s *statusDraft, ifUnchanged Step) Step {

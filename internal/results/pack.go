@@ -17,6 +17,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 const (
@@ -300,7 +301,7 @@ func truncateText(content []byte, limit int) string {
 	limit = max(limit, 0)
 	text := strings.ToValidUTF8(string(content[:min(len(content), limit)]), "")
 	for size := encodedLen(text) - 2; size > limit; size = encodedLen(text) - 2 {
-		text = strings.ToValidUTF8(text[:min(len(text)*limit/size, len(text)-1)], "")
+		text = textutil.Truncate(text, min(len(text)*limit/size, len(text)-1))
 	}
 	return text
 }

@@ -30,6 +30,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 const (
@@ -223,7 +224,7 @@ func explainOmissions(r v1alpha1.Results, d *v1alpha1.Delegation, returned Retur
 	default:
 		omitted.Message = "it is too large to be kept in the cluster; a bucket for results would keep it"
 	}
-	omitted.Message = strings.ToValidUTF8(omitted.Message[:min(len(omitted.Message), 1024)], "")
+	omitted.Message = textutil.Truncate(omitted.Message, 1024)
 	if returned.Task == nil {
 		omitted.Message += "; there is no task to fetch the rest from, since the agent responded without one"
 	}

@@ -10,13 +10,13 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/server/inbound"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 const (
@@ -98,21 +98,13 @@ func limitLabels(labels map[string]string) map[string]string {
 
 func summarizeStatus(s *v1alpha1.DelegationStatus) {
 	s.Results, s.TaskMetadata = v1alpha1.Results{}, nil
-	s.Question, s.StateMessage, s.Result.Preview = shorten(s.Question), shorten(s.StateMessage), shorten(s.Result.Preview)
+	s.Question, s.StateMessage, s.Result.Preview = textutil.Abbreviate(s.Question, maxSummaryText), textutil.Abbreviate(s.StateMessage, maxSummaryText), textutil.Abbreviate(s.Result.Preview, maxSummaryText)
 	for i := range s.Questions {
 		s.Questions[i].Results, s.Questions[i].Preview = v1alpha1.Results{}, ""
 	}
 	for i := range s.RetryHistory {
 		s.RetryHistory[i].Message = ""
 	}
-}
-
-// shorten returns a copy of a text's beginning, and marks a cut. A substring would keep the whole text in memory.
-func shorten(text string) string {
-	if len(text) <= maxSummaryText {
-		return text
-	}
-	return strings.ToValidUTF8(text[:maxSummaryText-len("…")], "") + "…"
 }
 
 // estimateBytes returns about how much memory an object takes.

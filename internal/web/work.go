@@ -21,6 +21,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
@@ -106,11 +107,11 @@ func listWaiting(all []*v1alpha1.Delegation) []*v1alpha1.Delegation {
 // findTitle returns the beginning of the message's first text or of its decision, or else the Delegation's name.
 func findTitle(d *v1alpha1.Delegation) string {
 	if decision := screen.DescribeConfirmation(d); decision != "" {
-		return screen.Line(shorten(decision), 100)
+		return screen.Line(textutil.Abbreviate(decision, maxSummaryText), 100)
 	}
 	for _, p := range d.Spec.Message.Parts {
 		if screen.IsPlainText(p) {
-			return cmp.Or(screen.Line(shorten(strings.TrimSpace(*p.Text)), 100), d.Name)
+			return cmp.Or(screen.Line(textutil.Abbreviate(strings.TrimSpace(*p.Text), maxSummaryText), 100), d.Name)
 		}
 	}
 	return d.Name

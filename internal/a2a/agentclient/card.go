@@ -25,6 +25,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 const (
@@ -224,7 +225,7 @@ func (r *cardReader) cleanError(err error) error {
 	if e, ok := errors.AsType[*auth.Error](err); ok && e.Reason == v1alpha1.ReasonCardUntrusted {
 		e.Message = redact(e.Message) // it quotes the card
 	}
-	return &cleanError{err, CleanLine(redact(err.Error()))}
+	return &cleanError{err, textutil.CleanLine(redact(err.Error()))}
 }
 
 type cleanError struct {
@@ -257,7 +258,7 @@ func decodeCard(document []byte) (*Card, error) {
 	}
 	capabilities.forEach("extensions", func(element gjson.Result) bool {
 		extension := readObject(element)
-		switch uri := CleanLine(extension.text("uri")); {
+		switch uri := textutil.CleanLine(extension.text("uri")); {
 		case uri == v1alpha1.DeduplicationExtensionURI:
 			out.Retention = readRetention(extension.object("params"))
 		case slices.Contains(out.Status.ActiveExtensions, uri):
@@ -323,7 +324,7 @@ func readSkills(card object) []v1alpha1.Skill {
 		s := readObject(element)
 		skill := v1alpha1.Skill{
 			ID: cmp.Or(readName(s.get("id")), readName(s.get("name"))), Name: readName(s.get("name")),
-			Description: truncate(CleanLine(s.text("description")), maxDescription),
+			Description: textutil.Truncate(textutil.CleanLine(s.text("description")), maxDescription),
 			Tags:        readNames(s, "tags"), Examples: readNames(s, "examples"),
 			InputModes: readNames(s, "inputModes"), OutputModes: readNames(s, "outputModes"),
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // judge decides what a response proves, in the order of precedence. Accepted comes with a result that is still to be
@@ -419,7 +420,7 @@ func describe(req *request, resp response, b body, outcome wire.Outcome) string 
 	case outcome == wire.WrongEndpoint:
 		text += "; set spec.interfaces[] to a binding and a version that the agent supports"
 	}
-	return CleanLine(text)
+	return textutil.CleanLine(text)
 }
 
 // findNewURL returns the endpoint that a redirect leads to. HTTP+JSON adds a path for each operation, which is removed.

@@ -27,6 +27,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // Network is how connections are made.
@@ -291,5 +292,5 @@ func recoverDecoding(ctx context.Context, ex *wire.Exchange) {
 
 // ambiguous is the outcome of a call that proved nothing.
 func ambiguous(code, detail string) wire.Exchange {
-	return wire.Exchange{Outcome: wire.Ambiguous, Code: code, Detail: CleanLine(detail)}
+	return wire.Exchange{Outcome: wire.Ambiguous, Code: code, Detail: textutil.CleanLine(detail)}
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // The limits of what is kept. Content is never cut.
@@ -101,7 +102,7 @@ func decodeTaskResult(result gjson.Result, taskID string) wire.Exchange {
 
 func rejectTask(named, returned string) wire.Exchange {
 	return ambiguous(wire.CodeForeignTask,
-		"the request named task "+truncate(named, maxName)+" and the response is about task "+truncate(returned, maxName))
+		"the request named task "+textutil.Truncate(named, maxName)+" and the response is about task "+textutil.Truncate(returned, maxName))
 }
 
 // rejectResult says what is wrong with a result that holds neither a task nor a message.
@@ -396,8 +397,8 @@ func decodePart(value gjson.Result) []wire.ArtifactPart {
 	if len(filled) > 0 {
 		parts = filled
 	}
-	mediaType := CleanLine(cmp.Or(content.text("mediaType"), content.text("mimeType")))
-	mediaType = strings.Clone(truncate(mediaType, maxMediaType))
+	mediaType := textutil.CleanLine(cmp.Or(content.text("mediaType"), content.text("mimeType")))
+	mediaType = strings.Clone(textutil.Truncate(mediaType, maxMediaType))
 	for i := range parts {
 		part := &parts[i]
 		if part.Text && len(parts) > 1 {
@@ -443,13 +444,13 @@ func readPreview(message object, limit int) string {
 		}
 		return len(lines) < maxParts
 	})
-	return strings.Clone(shorten(strings.Join(lines, "\n"), limit))
+	return strings.Clone(textutil.Excerpt(strings.Join(lines, "\n"), limit))
 }
 
 // decodeState reads a state in any spelling: completed, CANCELLED, input-required, TASK_STATE_WORKING, or the number of
 // the protobuf enum. An unknown state is kept unchanged. It is "" if there is none.
 func decodeState(value gjson.Result) v1alpha1.TaskState {
-	text := truncate(readName(value), maxState)
+	text := textutil.Truncate(readName(value), maxState)
 	if value.Type == gjson.Number {
 		text = cmp.Or(a2apb.TaskState_name[int32(value.Int())], text)
 	}
@@ -487,11 +488,13 @@ func decodeTime(text string) time.Time {
 
 // keepID returns an agent's id if it can be kept unchanged, or "".
 func keepID(id string) string {
-	if len(id) > maxID || id != CleanLine(id) {
+	if len(id) > maxID || id != textutil.CleanLine(id) {
 		return ""
 	}
 	return strings.Clone(id)
 }
 
 // cleanName copies a name, so that it doesn't keep the whole response in memory.
-func cleanName(s string) string { return strings.Clone(truncate(CleanLine(s), maxName)) }
+func cleanName(s string) string {
+	return strings.Clone(textutil.Truncate(textutil.CleanLine(s), maxName))
+}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 func TestDecodeState(t *testing.T) {
@@ -149,7 +150,7 @@ func TestGetTask_results(t *testing.T) {
 	}
 	want := &wire.Task{
 		ID: "t-1", ContextID: "c-1", State: v1alpha1.TaskStateCompleted, Timestamp: time.Date(2026, 11, 3, 14, 5, 6, 0, time.UTC),
-		Message: shorten(long+"\n"+`{"id":"call-5"}`, maxPreview), Metadata: []byte(`{"tokens":512}`), History: []string{"m-1", "m-2"}, OtherTasksHistory: []string{"m-0"},
+		Message: textutil.Excerpt(long+"\n"+`{"id":"call-5"}`, maxPreview), Metadata: []byte(`{"tokens":512}`), History: []string{"m-1", "m-2"}, OtherTasksHistory: []string{"m-0"},
 		MessageID: "s", MessageParts: []wire.ArtifactPart{text(long), {MediaType: "application/json", Text: true, Content: []byte(`{"id":"call-5"}`)}},
 		Artifacts: []wire.Artifact{
 			{ID: "r", Name: "report", Parts: []wire.ArtifactPart{text("a"), text("c")}}, {ID: "artifact-2",

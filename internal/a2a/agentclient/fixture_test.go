@@ -23,6 +23,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 	"github.com/delegation-dev/delegation-operator/test/util/pipe"
 )
 
@@ -205,7 +206,7 @@ func expect(t testing.TB, ex wire.Exchange, outcome wire.Outcome, code string) {
 		t.Errorf("got %s %q (%s), want %s %q", ex.Outcome, ex.Code, ex.Detail, outcome, code)
 	}
 	if strings.Contains(ex.Detail, secret) || strings.Contains(ex.Detail, "invoice") || strings.ContainsAny(ex.Detail,
-		"\n\x1b") || len(ex.Detail) > maxDetail {
+		"\n\x1b") || len(ex.Detail) > textutil.MaxLineBytes {
 		t.Errorf("detail %q isn't fit to be shown", ex.Detail)
 	}
 	if outcome != wire.Accepted && ex.Detail == "" {

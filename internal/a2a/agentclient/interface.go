@@ -16,6 +16,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 const (
@@ -65,7 +66,7 @@ func SelectInterface(card *Card, ra *v1alpha1.RemoteAgent) (v1alpha1.AgentInterf
 	return v1alpha1.AgentInterface{}, fmt.Errorf("the agent card offers no usable interface: %s; correct the card, "+
 		"or set spec.interfaces, which wins over it, such as "+
 		`[{url: https://finance.example.com/a2a, protocolBinding: JSONRPC, protocolVersion: "1.0"}]`,
-		truncate(cmp.Or(strings.Join(problems, "; "), "it lists none"), maxDetail/2))
+		textutil.Truncate(cmp.Or(strings.Join(problems, "; "), "it lists none"), textutil.MaxLineBytes/2))
 }
 
 // describeInterface names an interface in an error, without secrets that its URL may have.
@@ -74,7 +75,7 @@ func describeInterface(i v1alpha1.AgentInterface) string {
 	if strings.ContainsAny(address, "@?#") {
 		address = egress.PublicURL(address)
 	}
-	return CleanLine(fmt.Sprintf("%.32s %.32s at %.256s", i.ProtocolBinding, i.ProtocolVersion, address))
+	return textutil.CleanLine(fmt.Sprintf("%.32s %.32s at %.256s", i.ProtocolBinding, i.ProtocolVersion, address))
 }
 
 // normalizeEndpoint returns an interface of a RemoteAgent with the names that the API uses, and its URL.

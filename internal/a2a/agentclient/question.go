@@ -14,6 +14,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // maxSorted is the size of the largest JSON value whose members are sorted, and of the largest request that a preview
@@ -36,12 +37,12 @@ func decodeQuestion(o object, task *wire.Task) {
 	}
 	switch {
 	case form != nil:
-		text := shorten(describeParts(task.MessageParts, "\n"), 2*maxPreview) // the form searches it for each note
-		task.Message = strings.Clone(shorten(describeRequest(form, request, text), maxPreview))
+		text := textutil.Excerpt(describeParts(task.MessageParts, "\n"), 2*maxPreview) // the form searches it for each note
+		task.Message = strings.Clone(textutil.Excerpt(describeRequest(form, request, text), maxPreview))
 		part := wire.ArtifactPart{Filename: form.Filename(), MediaType: "application/json", Text: true, Content: request}
 		task.MessageParts = slices.Insert(task.MessageParts, 0, part)
 	case task.Message == "":
-		task.Message = strings.Clone(shorten(describeParts(findLastResult(task.Artifacts), ""), maxPreview))
+		task.Message = strings.Clone(textutil.Excerpt(describeParts(findLastResult(task.Artifacts), ""), maxPreview))
 		task.IsMessageFromResult = task.Message != ""
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // Agents repeat the credentials that they were sent, and people who may not read those credentials read the responses.
@@ -253,7 +254,7 @@ func (f *secretFinder) decode(text string, at, size int) {
 		if text[at] == '\\' {
 			var r rune
 			r, n = decodeEscape(text[at:])
-			if r == 0 || r >= ' ' && r <= '~' || CleanText(string(r)) != "" { // cleaning would join what the others separate
+			if r == 0 || r >= ' ' && r <= '~' || textutil.Clean(string(r)) != "" { // cleaning would join what the others separate
 				f.window = utf8.AppendRune(f.window, r)
 			}
 		} else {

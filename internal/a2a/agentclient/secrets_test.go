@@ -17,6 +17,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2apb/v1"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 func TestRedactJSON(t *testing.T) {
@@ -171,7 +172,7 @@ func TestCredentialIsNotPutTogetherAfterItsRemoval(t *testing.T) {
 			for _, part := range c.GetTask(t.Context(), "t-1").Task.Artifacts[0].Parts {
 				joined += string(part.Content)
 			}
-			if strings.Contains(CleanText(joined), key[3:12]) {
+			if strings.Contains(textutil.Clean(joined), key[3:12]) {
 				t.Errorf("the result is %q", joined)
 			}
 		})

@@ -5,14 +5,13 @@
 package conditions
 
 import (
-	"strings"
 	"time"
-	"unicode"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // MissingGrace is how long an object or a permission may be missing before that needs a person. Tools apply a folder
@@ -69,26 +68,11 @@ func GraceEnd(conditions []metav1.Condition) time.Time {
 
 // Set sets one condition. Its time is cut to seconds, as the API server does. Its message passes CleanMessage.
 func (w Writer) Set(kind string, status metav1.ConditionStatus, reason v1alpha1.Reason, message string) {
-	message = CleanMessage(message, maxMessage)
+	message = textutil.CleanMessage(message, maxMessage)
 	meta.SetStatusCondition(w.Conditions, metav1.Condition{
 		Type: kind, Status: status, Reason: string(reason), Message: message,
 		ObservedGeneration: w.Generation, LastTransitionTime: metav1.NewTime(w.Now.Truncate(time.Second)),
 	})
-}
-
-// CleanMessage returns the message of a condition or an Event as one line of at most limit bytes. Messages quote agents
-// and users, and kubectl prints them as they are. So line breaks and tabs become spaces, and the other characters that
-// control a terminal or the direction of writing are left out.
-func CleanMessage(message string, limit int) string {
-	return strings.Map(func(r rune) rune {
-		switch isControl := unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp); {
-		case isControl && unicode.IsSpace(r):
-			return ' '
-		case isControl:
-			return -1
-		}
-		return r
-	}, strings.ToValidUTF8(message[:min(len(message), limit)], ""))
 }
 
 // SetIf sets a condition to True, or removes it.

@@ -18,8 +18,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
@@ -113,7 +113,7 @@ func NameAgent(d *v1alpha1.Delegation) string {
 // Progress returns one line about a Delegation. It has no time, so that callers can skip equal lines.
 func Progress(d *v1alpha1.Delegation, namespaces bool) string {
 	return strings.TrimSpace(fmt.Sprintf("%-24s  %-13s  %s", formatName(d, namespaces), state.Label(d),
-		agentclient.CleanLine(describeProgress(d))))
+		textutil.CleanLine(describeProgress(d))))
 }
 
 // Time formats the time of a change in the user's time zone. It includes the date unless that is today's.
@@ -271,7 +271,7 @@ func Table(rows [][]string) string {
 	widths := map[int]int{}
 	for _, row := range rows {
 		for i := range row {
-			row[i] = agentclient.CleanLine(row[i])
+			row[i] = textutil.CleanLine(row[i])
 			widths[i] = max(widths[i], countColumns(row[i]))
 		}
 	}

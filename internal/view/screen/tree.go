@@ -16,10 +16,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
@@ -152,7 +152,7 @@ func listFacts(prompt state.Prompt, n Node, now time.Time) []string {
 	add("response", findResponse(d))
 	add("says", d.Status.StateMessage)
 	if why := explainStop(d); why != "" {
-		lines = append(lines, "why       "+agentclient.CleanLine(why)) // uncut, since it may contain a command
+		lines = append(lines, "why       "+textutil.CleanLine(why)) // uncut, since it may contain a command
 	}
 	for _, fact := range ListMetadata(d) {
 		add("metadata", fact.Name+": "+fact.Value)

@@ -14,9 +14,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // Code is an exit code. Scripts depend on the numbers.
@@ -205,7 +205,7 @@ func (p Prompt) Command(verb string, o metav1.Object) string {
 
 // QuoteForShell makes one word of an agent's text, so that pasting an example into a POSIX shell runs nothing else.
 func QuoteForShell(text string) string {
-	return "'" + strings.ReplaceAll(agentclient.CleanLine(text), "'", `'\''`) + "'"
+	return "'" + strings.ReplaceAll(textutil.CleanLine(text), "'", `'\''`) + "'"
 }
 
 // hasForm reports whether the latest question has the request of a form, which is its first part.
