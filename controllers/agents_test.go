@@ -155,7 +155,7 @@ func TestServiceAccountTokens(t *testing.T) {
 		}
 		return ra, account
 	}
-	check := func(t *testing.T, keeper *auth.Keeper, ra *v1alpha1.RemoteAgent) (auth.Credentials, error) {
+	check := func(t *testing.T, keeper *auth.Provider, ra *v1alpha1.RemoteAgent) (auth.Credentials, error) {
 		creds, err := keeper.For(t.Context(), ra)
 		if err != nil {
 			t.Fatal(err)
@@ -202,7 +202,7 @@ func TestServiceAccountTokens(t *testing.T) {
 		as.Impersonate.UserName = "system:serviceaccount:" + ra.Namespace + ":stranger"
 		weak, err := client.New(as, client.Options{Scheme: c.admin.Scheme()})
 		c.must(err)
-		_, err = check(t, &auth.Keeper{Live: c.admin, Cluster: weak, Clock: clock.RealClock{}}, ra)
+		_, err = check(t, &auth.Provider{APIReader: c.admin, Cluster: weak, Clock: clock.RealClock{}}, ra)
 		if p := agentpool.ExplainAuth(err); !errors.Is(err, auth.ErrForbidden) || p == nil || !strings.Contains(p.Message, "serviceaccounts/token") {
 			t.Errorf("%v, explained %+v", err, p)
 		}

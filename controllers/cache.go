@@ -60,7 +60,7 @@ func canSkipReconcile(d *v1alpha1.Delegation) bool {
 }
 
 func hasTimeToLive(d *v1alpha1.Delegation) bool {
-	return d.Status.Phase.Finished() && outbox.HasTimeToLive(record.Summarize(d))
+	return d.Status.Phase.Finished() && outbox.HasTTL(record.Summarize(d))
 }
 
 // delegationIndexes returns the key function of each index of Delegations.
@@ -68,7 +68,7 @@ func delegationIndexes() map[string]func(*v1alpha1.Delegation) []string {
 	type object = *v1alpha1.Delegation
 	return map[string]func(object) []string{
 		byAgent:        skipFinished(func(d object) []string { return listIfSet(d.AgentKey().String()) }),
-		byForeignAgent: skipFinished(func(d object) []string { return listIf(d.UsesForeignAgent(), foreign) }),
+		byForeignAgent: skipFinished(func(d object) []string { return listIf(d.UsesCrossNamespaceAgent(), foreign) }),
 		bySource:       skipFinished(listSources),
 		byTask:         skipFinished(func(d object) []string { return listIfSet(d.Status.TaskID) }),
 		byMessageID:    func(d object) []string { return []string{record.MessageID(d)} },

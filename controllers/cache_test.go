@@ -299,9 +299,9 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 		}, func(want *v1alpha1.Delegation) { want.Finalizers = []string{"example.com/kept"} }},
 		{"when another task of the message is found", func(d *v1alpha1.Delegation) {
 			c.newAgent(d.Namespace, startAgent(t, nil).URL, nil)
-			late := wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: "task-1"}}
+			late := wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "task-1"}}
 			key := outbox.CallKey{Operation: wire.SendMessage}
-			c.ensureMemory(client.ObjectKeyFromObject(d), d.UID).calls.Add(key, &outbox.CallResult{Attempt: record.Attempt{Number: 1}, Exchange: late}, time.Now())
+			c.ensureMemory(client.ObjectKeyFromObject(d), d.UID).calls.Add(key, &outbox.CallResult{Attempt: record.Attempt{Number: 1}, Result: late}, time.Now())
 			c.reconcile(d)
 		}, func(want *v1alpha1.Delegation) {
 			want.Status.Delivery.Duplicates = append(want.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{TaskID: "task-1", Cancellation: v1alpha1.CancellationAccepted, State: v1alpha1.TaskStateWorking})
@@ -333,16 +333,16 @@ func TestFinishedDelegationsInTheCache(t *testing.T) {
 	t.Run("a write that was decided on an older version conflicts", func(t *testing.T) {
 		old := c.cached(d)
 		c.touch(d)
-		if _, err := getComplete(t.Context(), c.Live, old); !apierrors.IsConflict(err) {
+		if _, err := getComplete(t.Context(), c.APIReader, old); !apierrors.IsConflict(err) {
 			t.Errorf("error %v, want a conflict", err)
 		}
 	})
 	t.Run("one that needs nothing costs no call and no memory", func(t *testing.T) {
 		c.ensureMemory(client.ObjectKeyFromObject(d), d.UID)
-		live := c.Live
-		c.Live = nil // a call would panic
+		live := c.APIReader
+		c.APIReader = nil // a call would panic
 		c.reconcile(d)
-		c.Live = live
+		c.APIReader = live
 		if len(c.memories) > 0 {
 			t.Errorf("remembered: %v", c.memories)
 		}

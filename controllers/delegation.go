@@ -63,10 +63,10 @@ var (
 type DelegationReconciler struct {
 	// Client reads from the cache, and waits until the cache shows this process's own writes.
 	Client client.Client
-	// Live reads from the API server: Secrets and ConfigMaps aren't cached.
-	Live     client.Reader
-	Recorder events.EventRecorder
-	Clock    clock.PassiveClock
+	// APIReader reads from the API server: Secrets and ConfigMaps aren't cached.
+	APIReader client.Reader
+	Recorder  events.EventRecorder
+	Clock     clock.PassiveClock
 	// Self identifies this process in the journal. It is different after each restart.
 	Self string
 	// Started is when this process started, by Clock.
@@ -80,14 +80,14 @@ type DelegationReconciler struct {
 	Bucket *results.Bucket
 
 	storeBreaker results.Breaker
-	// reservedContexts maps a contextKey to the *delegationMemory of the Delegation that has reserved that A2A context.
+	// reservedContexts maps a contextKey to the *delegationState of the Delegation that has reserved that A2A context.
 	// See reserveContext.
 	reservedContexts sync.Map
 	// lastStops has, for a stopKey, the time at which an unfinished job was last canceled or deleted.
 	lastStops *utilcache.Expiring
 
 	mu       sync.Mutex
-	memories map[types.NamespacedName]*delegationMemory
+	memories map[types.NamespacedName]*delegationState
 }
 
 // reconciliation is the state of one call of Reconcile.
@@ -105,7 +105,7 @@ type reconciliation struct {
 	awaitsSlot bool
 	// place says whether one of the agent's maxActiveTasks is reserved for the job. awaitsPlace is true if the reconcile
 	// ends because the agent is at that limit.
-	place       outbox.Place
+	place       outbox.Admission
 	awaitsPlace bool
 	// message is nil until outbox.Next returns BuildMessage.
 	message *builtMessage
@@ -161,7 +161,7 @@ func (r *DelegationReconciler) runSteps(ctx context.Context, rc *reconciliation)
 				return r.requeueForSlot(rc, step.Until), nil
 			}
 			err = r.buildMessage(ctx, rc)
-		case outbox.AskForPlace:
+		case outbox.RequestAdmission:
 			r.reservePlace(rc)
 		case outbox.Call:
 			if !rc.acquireSlot(choosePriority(rc.delegation, step.Operation), 0) {
@@ -174,7 +174,7 @@ func (r *DelegationReconciler) runSteps(ctx context.Context, rc *reconciliation)
 			err = r.updateJob(ctx, rc, step)
 		case outbox.BeginRetry:
 			err = r.beginRetry(ctx, rc, step)
-		case outbox.Release:
+		case outbox.RemoveFinalizer:
 			return ctrl.Result{}, r.removeFinalizer(ctx, rc, step)
 		case outbox.Delete:
 			return ctrl.Result{}, deleteUnchanged(ctx, r.Client, record.Summarize(rc.delegation))
@@ -208,7 +208,7 @@ func (r *DelegationReconciler) readState(rc *reconciliation, nextPoll time.Time)
 	return outbox.State{
 		Now: r.Clock.Now(), Self: r.Self, Delegation: rc.delegation, Related: related,
 		Agent: outbox.Agent{Profile: rc.agent.Profile, Problem: rc.agent.Problem},
-		Body:  rc.describeBody(), Calls: rc.memory.calls, Place: rc.place,
+		Body:  rc.describeBody(), Calls: rc.memory.calls, Admission: rc.place,
 		NextPoll: nextPoll, LastTaskUpdate: rc.memory.lastTaskUpdate,
 		Started: r.Started, DeletionSeen: rc.memory.deletionSeen, QueuedSince: rc.memory.queuedSince,
 		LastStop: r.findLastStop(rc.delegation),

@@ -75,7 +75,7 @@ func (r *DelegationReconciler) logUpdate(ctx context.Context, rc *reconciliation
 // the cache drops the text of a finished job's questions. So it reads such a job from the API server. A job may be
 // large, so that read counts as one of the namespace's concurrent writes.
 func (r *DelegationReconciler) logUnsentReply(ctx context.Context, rc *reconciliation, reason v1alpha1.Reason) error {
-	reply, err := getComplete(ctx, r.Live, rc.delegation)
+	reply, err := getComplete(ctx, r.APIReader, rc.delegation)
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (r *DelegationReconciler) logUnsentReply(ctx context.Context, rc *reconcili
 			return err
 		}
 		defer r.Agents.EndWrite(rc.name)
-		if job, err = findDelegation(ctx, r.Live, reply.Namespace, reply.Spec.Continues.Name); err != nil {
+		if job, err = findDelegation(ctx, r.APIReader, reply.Namespace, reply.Spec.Continues.Name); err != nil {
 			return err
 		}
 	}

@@ -79,7 +79,7 @@ func (r *DelegationReconciler) callAgent(rc *reconciliation, c outbox.Call) erro
 	}
 	result := &outbox.CallResult{Started: r.Clock.Now(), Endpoint: rc.agent.Endpoint, Credentials: rc.agent.Credentials}
 	if c.Operation != wire.SendMessage {
-		result.Exchange = r.callAboutTask(ctx, rc, c)
+		result.Result = r.callAboutTask(ctx, rc, c)
 	} else if err := r.sendMessage(ctx, rc, c, result); err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func (r *DelegationReconciler) callAgent(rc *reconciliation, c outbox.Call) erro
 	if !rc.memory.calls.HasPayload() { // the response was only searched, so nothing of it is left to store
 		rc.responses.Release()
 	}
-	rc.agent.RecordContact(c.Operation, result.Exchange)
+	rc.agent.RecordHealth(c.Operation, result.Result)
 	logCall(ctx, rc.delegation, result)
 	return r.refreshReplier(ctx, rc)
 }
@@ -121,12 +121,12 @@ func (r *DelegationReconciler) refreshJob(
 	if c.Operation != wire.SendMessage || read == nil {
 		return false, nil
 	}
-	job, err := findSummary(ctx, r.Live, read.Namespace, read.Name)
+	job, err := findSummary(ctx, r.APIReader, read.Namespace, read.Name)
 	if err != nil || (job != nil && job.ResourceVersion == read.ResourceVersion) {
 		return false, err
 	}
 	rc.related.Job = job
-	rc.related.Replier, err = findReplier(ctx, r.Live, job)
+	rc.related.Replier, err = findReplier(ctx, r.APIReader, job)
 	return true, err
 }
 
@@ -134,7 +134,7 @@ func (r *DelegationReconciler) refreshJob(
 // has just made may have seen the effect of that reply, although the cache doesn't show the reply's attempt yet.
 func (r *DelegationReconciler) refreshReplier(ctx context.Context, rc *reconciliation) (err error) {
 	if rc.related.Replier != nil && rc.delegation.Spec.Continues == nil {
-		rc.related.Replier, err = findReplier(ctx, r.Live, record.Summarize(rc.delegation))
+		rc.related.Replier, err = findReplier(ctx, r.APIReader, record.Summarize(rc.delegation))
 	}
 	return err
 }
@@ -142,7 +142,7 @@ func (r *DelegationReconciler) refreshReplier(ctx context.Context, rc *reconcili
 // callAboutTask pings the agent, or looks up, polls or cancels a task. These calls are safe to repeat.
 func (r *DelegationReconciler) callAboutTask(
 	ctx context.Context, rc *reconciliation, c outbox.Call,
-) (ex wire.Exchange) {
+) (ex wire.Result) {
 	ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
 	defer cancel()
 	ctx, end := r.Tracer.Call(ctx, rc.delegation, c.Operation, 0)
@@ -167,7 +167,7 @@ func (r *DelegationReconciler) callAboutTask(
 }
 
 // cancelTask polls a task, and then cancels it. The poll gets half of the time, so that it can't prevent the request.
-func cancelTask(ctx context.Context, c *agentclient.Client, task outbox.TaskRecord, id string) wire.Exchange {
+func cancelTask(ctx context.Context, c *agentclient.Client, task outbox.TaskRecord, id string) wire.Result {
 	forPoll, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout/2)
 	defer cancel()
 	ex := task.Check(c.GetTask(forPoll, id))
@@ -199,7 +199,7 @@ func (r *DelegationReconciler) sendMessage(
 	case err != nil: // the API server may have written it, but this process sends nothing
 		r.presumeActivity(rc.delegation, c.Timeout)
 		detail := textutil.CleanLine(err.Error())
-		result.Exchange = wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeJournalWriteFailed, Detail: detail}
+		result.Result = wire.Result{Outcome: wire.NotSent, Code: wire.CodeJournalWriteFailed, Detail: detail}
 		cause, isTooLong := apierrors.StatusCause(err, metav1.CauseTypeTooLong)
 		result.AreAnnotationsFull = isTooLong && cause.Field == "metadata.annotations"
 		return nil
@@ -216,9 +216,9 @@ func (r *DelegationReconciler) sendMessage(
 		rc.message.request = nil
 	}
 	stopReport := r.reportSlowResponse(ctx, rc)
-	result.Exchange = rc.agent.SendMessage(traced, d, token, request)
+	result.Result = rc.agent.SendMessage(traced, d, token, request)
 	stopReport()
-	end(result.Exchange)
+	end(result.Result)
 	r.verifyResponse(ctx, rc, c, result)
 	telemetry.CountAttempt(d.AgentKey(), result.Outcome)
 	return nil
@@ -245,7 +245,7 @@ func (r *DelegationReconciler) reportSlowResponse(ctx context.Context, rc *recon
 // writeSlowResponseStatus reports in the status that the agent hasn't responded yet. It reads the Delegation again,
 // because a person may have edited it during the call.
 func (r *DelegationReconciler) writeSlowResponseStatus(ctx context.Context, rc *reconciliation) {
-	old, err := findDelegation(ctx, r.Live, rc.name.Namespace, rc.name.Name)
+	old, err := findDelegation(ctx, r.APIReader, rc.name.Namespace, rc.name.Name)
 	const journal = v1alpha1.AttemptAnnotation
 	if err != nil || old == nil || old.Annotations[journal] != rc.delegation.Annotations[journal] {
 		return
@@ -278,7 +278,7 @@ func (r *DelegationReconciler) writeJournal(
 		return nil, record.Token{}, err
 	}
 	root.End()
-	token, err := record.Fence(d, read.ResourceVersion, *journal.Attempt)
+	token, err := record.ConfirmWrite(d, read.ResourceVersion, *journal.Attempt)
 	return d, token, err
 }
 

@@ -82,7 +82,7 @@ func (r *DelegationReconciler) reserveContext(ctx context.Context, rc *reconcili
 }
 
 // releaseContext releases the context that a Delegation has reserved, if any.
-func (r *DelegationReconciler) releaseContext(m *delegationMemory) {
+func (r *DelegationReconciler) releaseContext(m *delegationState) {
 	r.reservedContexts.CompareAndDelete(m.reservedContext, m)
 }
 

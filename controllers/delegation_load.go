@@ -28,7 +28,7 @@ type loadedState struct {
 	isStripped bool
 	agent      agentpool.Agent
 	related    outbox.Related
-	memory     *delegationMemory
+	memory     *delegationState
 }
 
 // refreshState loads the Delegation and all that it depends on, and brings the Delegation's memory up to date. If the
@@ -65,7 +65,7 @@ func (r *DelegationReconciler) refreshState(ctx context.Context, rc *reconciliat
 
 // readWholeDelegation replaces the stripped copy by the whole object.
 func (r *DelegationReconciler) readWholeDelegation(ctx context.Context, rc *reconciliation) error {
-	d, err := getComplete(ctx, r.Live, rc.delegation)
+	d, err := getComplete(ctx, r.APIReader, rc.delegation)
 	if err == nil {
 		rc.delegation, rc.isStripped = d, false
 	}
@@ -155,7 +155,7 @@ func (r *DelegationReconciler) readRelated(
 	if out.SameMessage, err = r.findSameMessage(ctx, d, endpoint); err != nil {
 		return out, err
 	}
-	if d.Spec.ContextID != "" && !d.UsesForeignAgent() { // all other contextIds derive from the namespace
+	if d.Spec.ContextID != "" && !d.UsesCrossNamespaceAgent() { // all other contextIds derive from the namespace
 		out.SameContext, err = r.findSameContext(ctx, d, endpoint)
 	}
 	return out, err
@@ -202,7 +202,7 @@ func (r *DelegationReconciler) findSameContext(
 	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
 ) ([]*record.Summary, error) {
 	return r.findAtEndpoint(ctx, endpoint, byContextID, d.Spec.ContextID, func(other *v1alpha1.Delegation) bool {
-		return other.Namespace != d.Namespace && !other.UsesForeignAgent() && other.Spec.ContextID == d.Spec.ContextID
+		return other.Namespace != d.Namespace && !other.UsesCrossNamespaceAgent() && other.Spec.ContextID == d.Spec.ContextID
 	})
 }
 

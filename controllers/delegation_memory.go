@@ -18,9 +18,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// delegationMemory is what this process keeps in memory about a Delegation between reconciles. It is lost at a restart,
+// delegationState is what this process keeps in memory about a Delegation between reconciles. It is lost at a restart,
 // after which the operator recovers from the journal.
-type delegationMemory struct {
+type delegationState struct {
 	uid types.UID
 	// calls has the results of the calls to the agent. They belong to the retry whose number is in retry.
 	calls outbox.Calls
@@ -57,7 +57,7 @@ type runningCall struct {
 }
 
 // findUnwrittenResponse returns the result of the last attempt if it isn't in the status yet, and otherwise nil.
-func (m *delegationMemory) findUnwrittenResponse() *outbox.CallResult {
+func (m *delegationState) findUnwrittenResponse() *outbox.CallResult {
 	if m == nil || m.sentBody == nil {
 		return nil
 	}
@@ -68,7 +68,7 @@ func (m *delegationMemory) findUnwrittenResponse() *outbox.CallResult {
 }
 
 // forgetEarlierRetry drops the results of calls if a new retry has begun, because they are about the previous message.
-func (m *delegationMemory) forgetEarlierRetry(d *v1alpha1.Delegation) {
+func (m *delegationState) forgetEarlierRetry(d *v1alpha1.Delegation) {
 	if retry := record.Read(d).Retry.Number; retry != m.retry {
 		m.calls, m.retry = outbox.Calls{}, retry
 	}
@@ -76,7 +76,7 @@ func (m *delegationMemory) forgetEarlierRetry(d *v1alpha1.Delegation) {
 
 // ensureMemory returns the memory of a Delegation, and creates it if needed. It replaces the memory of a deleted
 // Delegation that had the same name.
-func (r *DelegationReconciler) ensureMemory(name types.NamespacedName, uid types.UID) *delegationMemory {
+func (r *DelegationReconciler) ensureMemory(name types.NamespacedName, uid types.UID) *delegationState {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	m := r.memories[name]
@@ -88,9 +88,9 @@ func (r *DelegationReconciler) ensureMemory(name types.NamespacedName, uid types
 		r.releaseContext(m)
 	}
 	if r.memories == nil {
-		r.memories = map[types.NamespacedName]*delegationMemory{}
+		r.memories = map[types.NamespacedName]*delegationState{}
 	}
-	m = &delegationMemory{uid: uid, calls: outbox.Calls{}}
+	m = &delegationState{uid: uid, calls: outbox.Calls{}}
 	r.memories[name] = m
 	return m
 }
@@ -107,7 +107,7 @@ func (r *DelegationReconciler) forgetDelegation(name types.NamespacedName) {
 }
 
 // findMemory returns the memory of a Delegation; nil if there is none. Only its atomic fields may be read.
-func (r *DelegationReconciler) findMemory(name types.NamespacedName, uid types.UID) *delegationMemory {
+func (r *DelegationReconciler) findMemory(name types.NamespacedName, uid types.UID) *delegationState {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if m := r.memories[name]; m != nil && m.uid == uid {
@@ -122,7 +122,7 @@ func (r *DelegationReconciler) isSending(d *record.Summary) bool {
 	return m != nil && m.isSending.Load()
 }
 
-func (r *DelegationReconciler) setRunningCall(m *delegationMemory, call runningCall) {
+func (r *DelegationReconciler) setRunningCall(m *delegationState, call runningCall) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	m.call = call

@@ -123,7 +123,7 @@ func newInputError(reason v1alpha1.Reason, format string, args ...any) error {
 // buildMessage builds the message from its current inputs, or records in the message's body why it can't be built. The
 // caller must hold a slot for estimateMessageBytes. buildMessage releases the bytes that the message doesn't need.
 func (r *DelegationReconciler) buildMessage(ctx context.Context, rc *reconciliation) error {
-	d, err := getComplete(ctx, r.Live, rc.delegation)
+	d, err := getComplete(ctx, r.APIReader, rc.delegation)
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (r *DelegationReconciler) buildMessage(ctx context.Context, rc *reconciliat
 	m := &builtMessage{uid: d.UID, envelope: rc.address()}
 	m.body.Content.Message = message.DigestSpec(d)
 	inputs := inputReader{
-		r: r, d: d, results: results.NewReader(r.Live, r.Bucket, d.Namespace),
+		r: r, d: d, results: results.NewReader(r.APIReader, r.Bucket, d.Namespace),
 		keys: map[string]auth.Object{}, sources: map[string]*v1alpha1.DelegationStatus{},
 	}
 	built, err := message.Build(d, m.envelope, func(from v1alpha1.ValueSource) (message.Value, error) {
@@ -261,7 +261,7 @@ func (in *inputReader) findResult(
 	if in.sources[ref.Delegation] == nil {
 		source, err := in.r.findCompletedSource(ctx, in.d, ref.Delegation)
 		if err == nil {
-			source, err = getComplete(ctx, in.r.Live, source)
+			source, err = getComplete(ctx, in.r.APIReader, source)
 		}
 		if err != nil {
 			return entry, err

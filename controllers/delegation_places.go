@@ -116,9 +116,9 @@ func (r *DelegationReconciler) presumeActivity(d *v1alpha1.Delegation, limit tim
 // reservePlace reserves one of the agent's maxActiveTasks for the job, or queues the job if the agent is at its
 // limit.
 func (r *DelegationReconciler) reservePlace(rc *reconciliation) {
-	rc.place = outbox.PlaceAwaited
+	rc.place = outbox.AdmissionQueued
 	if r.Agents.Places.Acquire(describeJob(rc.delegation), int(rc.agent.MaxActiveTasks)) {
-		rc.place = outbox.PlaceReserved
+		rc.place = outbox.Admitted
 	}
 }
 
@@ -129,7 +129,7 @@ func (r *DelegationReconciler) releasePlace(rc *reconciliation) {
 	case rc.delegation == nil:
 		r.Agents.Places.Release(rc.name)
 	case rc.awaitsPlace:
-	case rc.awaitsSlot, rc.agent.Problem == nil && outbox.KeepsPlace(record.Summarize(rc.delegation)):
+	case rc.awaitsSlot, rc.agent.Problem == nil && outbox.KeepsAdmission(record.Summarize(rc.delegation)):
 		r.Agents.Places.LeaveQueue(rc.name)
 	default:
 		r.Agents.Places.Release(rc.name)

@@ -124,7 +124,7 @@ func TestOutcomesAreWritten(t *testing.T) {
 				}
 				return nil
 			}
-			c.Live = brokenReader{c.Live, c.beforeWrite}
+			c.APIReader = brokenReader{c.APIReader, c.beforeWrite}
 		}, false},
 		{"during a shutdown", func(_ *v1alpha1.Delegation, stop context.CancelFunc) { stop() }, false},
 		{"without results if the API server refuses them", failing(1, func(d *v1alpha1.Delegation) error {
@@ -479,7 +479,7 @@ func TestSecondClaimOfAQuestionConflicts(t *testing.T) {
 }
 
 func TestCallsOfAnEarlierRetryAreForgotten(t *testing.T) {
-	d, m := done(), &delegationMemory{calls: outbox.Calls{{Operation: wire.ListTasks}: {}}}
+	d, m := done(), &delegationState{calls: outbox.Calls{{Operation: wire.ListTasks}: {}}}
 	if m.forgetEarlierRetry(d); len(m.calls) != 1 {
 		t.Error("the lookup was forgotten without a retry")
 	}
@@ -539,8 +539,8 @@ func TestCallsEndInAShutdown(t *testing.T) {
 		}
 		defer silentClient.Close()
 		c := fake.NewClientBuilder().WithScheme(newScheme()).WithObjects(ra).Build()
-		r := &DelegationReconciler{Clock: clock.RealClock{}, Agents: newPool(agentpool.Config{Client: c, Credentials: &auth.Keeper{}})}
-		p := &reconciliation{loadedState: loadedState{delegation: newDelegation("books", ""), memory: &delegationMemory{calls: outbox.Calls{}}}}
+		r := &DelegationReconciler{Clock: clock.RealClock{}, Agents: newPool(agentpool.Config{Client: c, Credentials: &auth.Provider{}})}
+		p := &reconciliation{loadedState: loadedState{delegation: newDelegation("books", ""), memory: &delegationState{calls: outbox.Calls{}}}}
 		if p.agent, err = r.Agents.Connect(t.Context(), p.delegation); err != nil {
 			t.Fatal(err)
 		}

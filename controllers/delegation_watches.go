@@ -199,7 +199,7 @@ func (r *DelegationReconciler) listExpiringSources(ctx context.Context, d *v1alp
 	var requests []reconcile.Request
 	for _, name := range names {
 		source, _ := findSummary(ctx, r.Client, d.Namespace, name, client.DisableReadYourWritesConsistency)
-		if source != nil && source.Life == record.Done && outbox.HasTimeToLive(source) {
+		if source != nil && source.Lifecycle == record.Done && outbox.HasTTL(source) {
 			requests = append(requests, reconcile.Request{NamespacedName: source.Key()})
 		}
 	}

@@ -192,7 +192,7 @@ func (r *DelegationReconciler) storeResults(
 	ctx context.Context, rc *reconciliation, d *v1alpha1.Delegation, from *outbox.CallResult,
 ) ([]string, error) {
 	returned := results.Returned{
-		Exchange: &from.Exchange, IsContentLost: from.IsContentLost, IsConfidential: rc.isConfidential(),
+		Result: &from.Result, IsContentLost: from.IsContentLost, IsConfidential: rc.isConfidential(),
 	}
 	return r.resultStore().Save(ctx, d, returned)
 }
@@ -204,11 +204,11 @@ func (rc *reconciliation) isConfidential() bool {
 }
 
 func (r *DelegationReconciler) resultStore() *results.Store {
-	return &results.Store{Client: r.Client, Live: r.Live, Breaker: &r.storeBreaker, Bucket: r.Bucket}
+	return &results.Store{Client: r.Client, APIReader: r.APIReader, Breaker: &r.storeBreaker, Bucket: r.Bucket}
 }
 
 // removeFinalizer performs a Release step, after which the API server deletes the Delegation.
-func (r *DelegationReconciler) removeFinalizer(ctx context.Context, rc *reconciliation, step outbox.Release) error {
+func (r *DelegationReconciler) removeFinalizer(ctx context.Context, rc *reconciliation, step outbox.RemoveFinalizer) error {
 	d := rc.delegation.DeepCopy()
 	if !controllerutil.RemoveFinalizer(d, v1alpha1.DeliveryFinalizer) {
 		return nil

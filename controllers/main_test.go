@@ -114,10 +114,10 @@ func newClusterOf(t *testing.T, mgr ctrl.Manager) *cluster {
 	c := &cluster{T: t, admin: admin, woken: make(chan types.NamespacedName, 100), beforeWrite: func() error { return nil }, beforeRead: func(string) {}}
 	c.DelegationReconciler = &DelegationReconciler{
 		AuditLog: slog.New(slog.DiscardHandler), lastStops: utilcache.NewExpiring(),
-		Client: &hookedClient{mgr.GetClient(), c}, Live: mgr.GetAPIReader(), Recorder: events.NewFakeRecorder(100), Clock: clock.RealClock{}, Self: "self",
+		Client: &hookedClient{mgr.GetClient(), c}, APIReader: mgr.GetAPIReader(), Recorder: events.NewFakeRecorder(100), Clock: clock.RealClock{}, Self: "self",
 		Agents: newPool(agentpool.Config{
-			Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Egress: allowLoopback(t),
-			Credentials: &auth.Keeper{Live: mgr.GetAPIReader(), Cluster: admin, Clock: clock.RealClock{}},
+			Client: mgr.GetClient(), APIReader: mgr.GetAPIReader(), Egress: allowLoopback(t),
+			Credentials: &auth.Provider{APIReader: mgr.GetAPIReader(), Cluster: admin, Clock: clock.RealClock{}},
 		}),
 	}
 	c.Agents.Polls.Enqueue = func(name types.NamespacedName, _ time.Duration) { c.woken <- name }

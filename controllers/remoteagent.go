@@ -78,7 +78,7 @@ func (r *RemoteAgentReconciler) Reconcile(ctx context.Context, req ctrl.Request)
 		r.newConditionWriter(status).Set(v1alpha1.ConditionReconciling, metav1.ConditionTrue,
 			v1alpha1.ReasonWaitingForDelegation, describeBlockedDeletion(blocking))
 	}
-	contact := r.Agents.LastContact(ra)
+	contact := r.Agents.Health(ra)
 	applyContact(status, contact)
 	applyListingLimitation(status, &ra.Status, contact.ListsTasks)
 	if err := r.setContractCondition(ctx, ra, status); err != nil {
@@ -92,7 +92,7 @@ func (r *RemoteAgentReconciler) Reconcile(ctx context.Context, req ctrl.Request)
 	if last, _ := r.examinations.Swap(req.NamespacedName, latest); last != latest && !isInContact(status) {
 		ctx, cancel := context.WithTimeout(ctx, cardTimeout)
 		defer cancel()
-		r.Agents.CheckContact(ctx, ra)
+		r.Agents.CheckHealth(ctx, ra)
 	}
 	if latest.next.IsZero() {
 		return ctrl.Result{}, nil

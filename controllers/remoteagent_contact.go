@@ -23,7 +23,7 @@ import (
 
 // applyContact sets the conditions Reachable and Authenticated from the recent calls to the agent. To save writes, it
 // changes lastContactTime only together with a condition, or after lastContactInterval.
-func applyContact(s *v1alpha1.RemoteAgentStatus, c agentpool.Contact) {
+func applyContact(s *v1alpha1.RemoteAgentStatus, c agentpool.Health) {
 	hasChanged := false
 	for _, condition := range c.Conditions {
 		if !meta.IsStatusConditionPresentAndEqual(s.Conditions, condition.Type, condition.Status) {

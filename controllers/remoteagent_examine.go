@@ -68,7 +68,7 @@ func (r *RemoteAgentReconciler) examineIfDue(
 	last := r.findExamination(client.ObjectKeyFromObject(ra))
 	inputs := fmt.Sprint(ra.Generation, ra.DeletionTimestamp != nil, r.Agents.ReadWatchedVersions(ctx, ra))
 	isDue := !last.next.IsZero() && !r.Clock.Now().Before(last.next)
-	isDenied := r.Agents.LastContact(ra).LastDenial.After(last.began) // the endpoint's name has another address now
+	isDenied := r.Agents.Health(ra).LastDenial.After(last.began) // the endpoint's name has another address now
 	if last.inputs == inputs && ra.Status.ObservedGeneration == ra.Generation && !isDue && !isDenied {
 		return ra.Status.DeepCopy(), last, nil
 	}

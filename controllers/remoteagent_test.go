@@ -106,7 +106,7 @@ func newExaminer(t *testing.T, w *cardServer, keys string, arePublished bool) *e
 	e.keys = &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "finance-keys"}, Data: map[string][]byte{"keys": []byte(keys)}}
 	c := fake.NewClientBuilder().WithObjects(e.keys,
 		&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "ca"}, Data: map[string][]byte{"ca.crt": ca}}).Build()
-	e.r = &RemoteAgentReconciler{Client: c, Clock: e.clock, retries: newCardRetries(), Agents: newPool(agentpool.Config{Egress: allowLoopback(t), Credentials: &auth.Keeper{Live: c, Clock: e.clock}})}
+	e.r = &RemoteAgentReconciler{Client: c, Clock: e.clock, retries: newCardRetries(), Agents: newPool(agentpool.Config{Egress: allowLoopback(t), Credentials: &auth.Provider{APIReader: c, Clock: e.clock}})}
 	return e
 }
 
@@ -597,19 +597,19 @@ func TestCardIsReadOnlyWhenItIsDue(t *testing.T) {
 			t.Fatalf("after %s the card was read %d times, want %d", after, got, want)
 		}
 	}
-	call := func(ex wire.Exchange) {
+	call := func(ex wire.Result) {
 		v, err := c.Agents.Connect(t.Context(), newDelegation(ra.Namespace, ""))
 		c.must(err)
 		now.Step(time.Second)
-		v.RecordContact(wire.GetTask, ex)
+		v.RecordHealth(wire.GetTask, ex)
 	}
 	reconcile("the finalizer", 0)
 	reconcile("the first examination", 1)
-	call(wire.Exchange{Outcome: wire.Accepted})
+	call(wire.Result{Outcome: wire.Accepted})
 	if reconcile("a call", 1); !meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReachable) {
 		t.Errorf("the call isn't in the status: %+v", ra.Status.Conditions)
 	}
-	call(wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeEgressDenied})
+	call(wire.Result{Outcome: wire.NotSent, Code: wire.CodeEgressDenied})
 	reconcile("a denied connection", 2)
 	reconcile("no further call", 2)
 	now.Step(cardRefresh)

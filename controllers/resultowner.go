@@ -18,8 +18,8 @@ import (
 // ResultOwnerReconciler makes a Delegation the owner of its restored ConfigMaps again, so that they are deleted with
 // it. DelegationReconciler can't do that, because it skips finished Delegations.
 type ResultOwnerReconciler struct {
-	Client client.Client
-	Live   client.Reader
+	Client    client.Client
+	APIReader client.Reader
 }
 
 // SetupWithManager registers the controller.
@@ -35,7 +35,7 @@ func (r *ResultOwnerReconciler) SetupWithManager(mgr ctrl.Manager) error {
 
 // Reconcile sets the owner reference of one ConfigMap.
 func (r *ResultOwnerReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
-	delay, err := (&results.Store{Client: r.Client, Live: r.Live}).Adopt(ctx, req.NamespacedName)
+	delay, err := (&results.Store{Client: r.Client, APIReader: r.APIReader}).Adopt(ctx, req.NamespacedName)
 	if err != nil {
 		return requeueIfStale(err)
 	}

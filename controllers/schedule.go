@@ -44,10 +44,10 @@ const scheduleAction = "Schedule"
 // schedule has created. internal/schedule decides what to do.
 type ScheduleReconciler struct {
 	Client client.Client
-	// Live reads from the API server.
-	Live     client.Reader
-	Recorder events.EventRecorder
-	Clock    clock.PassiveClock
+	// APIReader reads from the API server.
+	APIReader client.Reader
+	Recorder  events.EventRecorder
+	Clock     clock.PassiveClock
 }
 
 // SetupWithManager registers the controller and its watches. It needs the index bySchedule, which DelegationReconciler
@@ -92,7 +92,7 @@ func (r *ScheduleReconciler) Reconcile(ctx context.Context, req ctrl.Request) (c
 	}
 	if countDroppedBytes(s) > 0 { // the cache lacks a part of the template
 		s = &v1alpha1.DelegationSchedule{}
-		if err := r.Live.Get(ctx, req.NamespacedName, s); err != nil {
+		if err := r.APIReader.Get(ctx, req.NamespacedName, s); err != nil {
 			return ctrl.Result{}, client.IgnoreNotFound(err)
 		}
 	}
@@ -159,7 +159,7 @@ func (r *ScheduleReconciler) adoptRun(
 	ctx context.Context, s *v1alpha1.DelegationSchedule, run *v1alpha1.Delegation,
 ) error {
 	now := &v1alpha1.DelegationSchedule{}
-	if err := r.Live.Get(ctx, client.ObjectKeyFromObject(s), now); err != nil {
+	if err := r.APIReader.Get(ctx, client.ObjectKeyFromObject(s), now); err != nil {
 		return err
 	}
 	if now.UID != s.UID || now.DeletionTimestamp != nil {
@@ -239,7 +239,7 @@ func (r *ScheduleReconciler) addUncachedRuns(ctx context.Context, in *schedule.I
 	for next := ""; ; { // in pages and without content, since a tenant can give the label to many large Delegations
 		page := &metav1.PartialObjectMetadataList{}
 		page.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("DelegationList"))
-		if err := r.Live.List(ctx, page, client.InNamespace(s.Namespace), client.Limit(runsPerPage),
+		if err := r.APIReader.List(ctx, page, client.InNamespace(s.Namespace), client.Limit(runsPerPage),
 			client.MatchingLabels{v1alpha1.ScheduleLabel: s.Name}, client.Continue(next)); err != nil {
 			return false, err
 		}
@@ -248,7 +248,7 @@ func (r *ScheduleReconciler) addUncachedRuns(ctx context.Context, in *schedule.I
 			if isCached || !metav1.IsControlledBy(&listed, s) {
 				continue
 			}
-			switch run, err := findDelegation(ctx, r.Live, s.Namespace, listed.Name); {
+			switch run, err := findDelegation(ctx, r.APIReader, s.Namespace, listed.Name); {
 			case err != nil:
 				return false, err
 			case run != nil:
@@ -264,7 +264,7 @@ func (r *ScheduleReconciler) addUncachedRuns(ctx context.Context, in *schedule.I
 // addExistingRun adds the Delegation that already has a run's name to the input.
 func (r *ScheduleReconciler) addExistingRun(ctx context.Context, in *schedule.Input, run *v1alpha1.Delegation) error {
 	other := &v1alpha1.Delegation{}
-	if err := r.Live.Get(ctx, client.ObjectKeyFromObject(run), other); err != nil {
+	if err := r.APIReader.Get(ctx, client.ObjectKeyFromObject(run), other); err != nil {
 		return client.IgnoreNotFound(err) // deleted meanwhile: plan again
 	}
 	if schedule.IsRunOf(in.Schedule, other) {

@@ -50,7 +50,7 @@ func newScheduling(c *cluster, change func(*v1alpha1.DelegationScheduleSpec)) *s
 	now := clocktesting.NewFakePassiveClock(due.Add(time.Second))
 	created := &sync.Map{}
 	return &scheduling{cluster: c, clock: now, s: s, due: due, r: &ScheduleReconciler{
-		Client: &datingClient{c.Client, now, created}, Live: &datingClient{c.admin, now, created},
+		Client: &datingClient{c.Client, now, created}, APIReader: &datingClient{c.admin, now, created},
 		Recorder: events.NewFakeRecorder(100), Clock: now,
 	}}
 }

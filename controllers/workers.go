@@ -70,7 +70,7 @@ func (q *fairQueue) GetWithPriority() (_ reconcile.Request, priority int, isShut
 func (q *fairQueue) acquireWorker(req reconcile.Request, priority int) bool {
 	worker := fair.Request[reconcile.Request]{
 		Holder: req, Namespace: req.Namespace, Wake: func() { q.Add(req) },
-		Limits: []fair.Limit{{Scope: req.Namespace, Leases: q.workers / workerShares, Bytes: maxReconcileBytesPerNamespace}},
+		Limits: []fair.Limit{{Scope: req.Namespace, Permits: q.workers / workerShares, Bytes: maxReconcileBytesPerNamespace}},
 	}
 	if priority < 0 { // an object of the initial list, which is less urgent than a new object
 		worker.Priority = fair.ForBackground

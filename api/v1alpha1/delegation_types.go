@@ -69,8 +69,8 @@ func (d *Delegation) AgentKey() types.NamespacedName {
 	return types.NamespacedName{Namespace: cmp.Or(d.Spec.AgentRef.Namespace, d.Namespace), Name: d.Spec.AgentRef.Name}
 }
 
-// UsesForeignAgent reports whether the RemoteAgent is in another namespace, whose owner has to allow it.
-func (d *Delegation) UsesForeignAgent() bool { return d.AgentKey().Namespace != d.Namespace }
+// UsesCrossNamespaceAgent reports whether the RemoteAgent is in another namespace, whose owner has to allow it.
+func (d *Delegation) UsesCrossNamespaceAgent() bool { return d.AgentKey().Namespace != d.Namespace }
 
 // AskedAt returns when the agent asked its latest question, or the creation time if it asked none.
 func (d *Delegation) AskedAt() time.Time {

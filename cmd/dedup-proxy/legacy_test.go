@@ -220,7 +220,7 @@ func TestOperatorRecoversAbandonedLegacyCall(t *testing.T) {
 		t.Cleanup(client.Close)
 		return client
 	}
-	send := func(ctx context.Context, client *agentclient.Client, text string) wire.Exchange {
+	send := func(ctx context.Context, client *agentclient.Client, text string) wire.Result {
 		message := a2a.NewMessage(a2a.MessageRoleUser, a2a.NewTextPart(text))
 		message.ID = "m-1"
 		return client.SendWithoutJournal(ctx, time.Now().Add(patience), &a2a.SendMessageRequest{Message: message})
@@ -231,7 +231,7 @@ func TestOperatorRecoversAbandonedLegacyCall(t *testing.T) {
 		t.Errorf("during the call: %+v", ex)
 	}
 	release()
-	ex := wire.Exchange{Outcome: wire.InProgress}
+	ex := wire.Result{Outcome: wire.InProgress}
 	for start := time.Now(); ex.Outcome == wire.InProgress && time.Since(start) < patience; time.Sleep(10 * time.Millisecond) {
 		ex = send(t.Context(), client, "hello")
 	}

@@ -47,7 +47,7 @@ func (p *Pool) find(
 
 // IsExcluded reports whether a Delegation's RemoteAgent limits its tasks, and doesn't allow the Delegation's namespace.
 func (p *Pool) IsExcluded(ctx context.Context, d *v1alpha1.Delegation) (bool, error) {
-	if !d.UsesForeignAgent() {
+	if !d.UsesCrossNamespaceAgent() {
 		return false, nil
 	}
 	ra, err := p.find(ctx, d.AgentKey(), d.Namespace, true)
@@ -97,7 +97,7 @@ func (p *Pool) getMetadata(
 	if isWatched {
 		return object, p.Client.Get(ctx, name, object)
 	}
-	return object, p.Live.Get(ctx, name, object)
+	return object, p.APIReader.Get(ctx, name, object)
 }
 
 // isShared reports whether other namespaces may use a RemoteAgent.
@@ -114,7 +114,7 @@ func (p *Pool) explainNotFound(d *v1alpha1.Delegation) Agent {
 	v.Problem.Message = fmt.Sprintf(
 		"spec.agentRef: RemoteAgent %q is not in namespace %s. Create it, and the Delegation goes on",
 		key.Name, key.Namespace)
-	if d.UsesForeignAgent() {
+	if d.UsesCrossNamespaceAgent() {
 		v.Problem.Message = fmt.Sprintf("spec.agentRef: namespace %s has no RemoteAgent %q that namespace %s may use. "+
 			"When it exists and its owner allows %s in its spec.allowedNamespaces, the Delegation goes on",
 			key.Namespace, key.Name, d.Namespace, d.Namespace)

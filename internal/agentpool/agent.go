@@ -63,7 +63,7 @@ func (p *Pool) Connect(ctx context.Context, d *v1alpha1.Delegation) (Agent, erro
 	var v Agent
 	if ra == nil {
 		v = p.explainNotFound(d)
-	} else if v, err = p.connectTo(ctx, ra, d); v.Problem != nil && d.UsesForeignAgent() {
+	} else if v, err = p.connectTo(ctx, ra, d); v.Problem != nil && d.UsesCrossNamespaceAgent() {
 		v.Problem.Message = fmt.Sprintf( // the message may name the owner's objects
 			"RemoteAgent %q in namespace %s can't be used now (%s): ask its owner to check its conditions",
 			ra.Name, ra.Namespace, v.Problem.Reason)
@@ -119,7 +119,7 @@ func readContract(ra *v1alpha1.RemoteAgent) Agent {
 		UID: ra.UID, generation: ra.Generation, updates: ra.Spec.Updates,
 		maxInFlight: int(delivery.MaxInFlight),
 		Profile: wire.Profile{
-			Lookup: contract.TaskLookup.Mode, Settle: contract.TaskLookup.Settle.Duration,
+			Lookup: contract.TaskLookup.Mode, ConsistencyDelay: contract.TaskLookup.Settle.Duration,
 			LookupRetention:   contract.TaskLookup.Retention.Duration,
 			AttemptTimeout:    delivery.AttemptTimeout.Duration,
 			Caller:            digestCaller(ra),

@@ -85,7 +85,7 @@ func TestCallersShareOnlyPingsThatBeginAfterTheyAsk(t *testing.T) {
 		for n := range 5 {
 			callers.Go(func() {
 				time.Sleep(time.Duration(n) * time.Millisecond)
-				if ex := a.Ping(t.Context()); ex.HasResponse() != (n == 0) {
+				if ex := a.Ping(t.Context()); ex.ServerResponded() != (n == 0) {
 					t.Errorf("caller %d got %s, %s; want only caller 0 to find the agent up", n, ex.Outcome, ex.Code)
 				}
 			})
@@ -168,7 +168,7 @@ func TestAllowedNamespaces(t *testing.T) {
 			for _, ns := range s.want {
 				want[ns] = true
 			}
-			ofSome := New(Config{Live: api, Namespaces: []string{"owner", books, travel, bare}})
+			ofSome := New(Config{APIReader: api, Namespaces: []string{"owner", books, travel, bare}})
 			for ns, isAllowed := range want {
 				for _, a := range []*Pool{New(Config{Client: api}), ofSome} {
 					if got, err := a.allows(t.Context(), ra, ns); err != nil || got != isAllowed {

@@ -47,9 +47,9 @@ func (a *Agent) AcquireSlot(priority fair.Priority, bytes int) bool {
 	return a.pool.slots.TryAcquire(request{
 		Holder: name, Namespace: name.Namespace, Priority: priority, Bytes: countMessageBytes(bytes),
 		Limits: []fair.Limit{
-			{Scope: a.UID, Leases: a.maxInFlight, Bytes: maxMessageBytesPerAgent},
-			{Scope: name.Namespace, Leases: maxCallsPerNamespace, Bytes: maxMessageBytesPerNamespace},
-			{Leases: fair.Unlimited, Bytes: maxMessageBytes},
+			{Scope: a.UID, Permits: a.maxInFlight, Bytes: maxMessageBytesPerAgent},
+			{Scope: name.Namespace, Permits: maxCallsPerNamespace, Bytes: maxMessageBytesPerNamespace},
+			{Permits: fair.Unlimited, Bytes: maxMessageBytes},
 		},
 		Wake: func() { enqueue(name, 0) },
 	})
@@ -98,7 +98,7 @@ func (p *Pool) AwaitWrite(ctx context.Context, name types.NamespacedName, priori
 	defer cancel()
 	return p.writes.Acquire(ctx, request{
 		Holder: name, Namespace: name.Namespace, Priority: priority,
-		Limits: []fair.Limit{{Scope: name.Namespace, Leases: maxWritesPerNamespace}},
+		Limits: []fair.Limit{{Scope: name.Namespace, Permits: maxWritesPerNamespace}},
 	})
 }
 
@@ -113,7 +113,7 @@ func (p *Pool) ReserveUnwritten(name types.NamespacedName, bytes int, canBeFetch
 		share, all = share/2, all/2
 	}
 	return p.unwritten.TryAcquire(request{Holder: name, Namespace: name.Namespace, Bytes: bytes, Limits: []fair.Limit{
-		{Scope: name.Namespace, Leases: fair.Unlimited, Bytes: share}, {Leases: fair.Unlimited, Bytes: all},
+		{Scope: name.Namespace, Permits: fair.Unlimited, Bytes: share}, {Permits: fair.Unlimited, Bytes: all},
 	}})
 }
 

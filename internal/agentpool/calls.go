@@ -38,24 +38,24 @@ func (a *Agent) TrackTask(d *v1alpha1.Delegation) time.Time {
 
 // sharedPing is a ping that all Delegations share which were waiting for one when it began.
 type sharedPing struct {
-	wire.Exchange
+	wire.Result
 	client *agentclient.Client
 	began  time.Time
 }
 
 // Ping returns the result of a ping that begins after this call. An agent gets one ping at a time.
-func (a *Agent) Ping(ctx context.Context) wire.Exchange {
+func (a *Agent) Ping(ctx context.Context) wire.Result {
 	asked := a.pool.Clock.Now()
 	select {
 	case <-ctx.Done():
-		return wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeTimeout}
+		return wire.Result{Outcome: wire.NotSent, Code: wire.CodeTimeout}
 	case ping := <-a.state.pings:
 		if ping.client != a.Client || !ping.began.After(asked) {
 			ping.client, ping.began = a.Client, a.pool.Clock.Now()
-			ping.Exchange = a.Client.Ping(ctx)
+			ping.Result = a.Client.Ping(ctx)
 		}
 		a.state.pings <- ping
-		return ping.Exchange
+		return ping.Result
 	}
 }
 
@@ -63,7 +63,7 @@ func (a *Agent) Ping(ctx context.Context) wire.Exchange {
 // agent that refuses the address has not acted on the message, so it gets the message without, in the same attempt.
 func (a *Agent) SendMessage(
 	ctx context.Context, d *v1alpha1.Delegation, token record.Token, request *a2a.SendMessageRequest,
-) wire.Exchange {
+) wire.Result {
 	if offer := a.findPushOffer(d); offer != nil {
 		ex := a.Client.SendMessage(ctx, token, withPush(request, offer))
 		if ex.Outcome != wire.Refused || ex.Code != wire.CodePushNotSupported {

@@ -21,8 +21,8 @@ import (
 // few writes.
 const contactDelay = 2 * time.Second
 
-// Contact is what this process's calls have shown of one generation of a RemoteAgent.
-type Contact struct {
+// Health is what this process's calls have shown of one generation of a RemoteAgent.
+type Health struct {
 	// Conditions are Reachable and Authenticated, as far as a call has shown them.
 	Conditions []metav1.Condition
 	// LastResponse is when the agent last responded, and LastDenial when the egress policy last denied a connection.
@@ -33,43 +33,43 @@ type Contact struct {
 	generation int64
 }
 
-// LastContact returns what calls have shown of the RemoteAgent's present spec; the zero Contact if there were none.
-func (p *Pool) LastContact(ra *v1alpha1.RemoteAgent) Contact {
+// Health returns what calls have shown of the RemoteAgent's present spec; the zero Contact if there were none.
+func (p *Pool) Health(ra *v1alpha1.RemoteAgent) Health {
 	p.mu.Lock()
 	s := p.agents[client.ObjectKeyFromObject(ra)]
 	p.mu.Unlock()
 	if s == nil || s.uid != ra.UID {
-		return Contact{}
+		return Health{}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.contact.generation != ra.Generation {
-		return Contact{}
+		return Health{}
 	}
 	c := s.contact
 	c.Conditions = slices.Clone(c.Conditions)
 	return c
 }
 
-// CheckContact pings an agent that is configured, and records whether it responds and accepts the credentials. It
+// CheckHealth pings an agent that is configured, and records whether it responds and accepts the credentials. It
 // leaves out an agent with sessions, because a call would start a session.
-func (p *Pool) CheckContact(ctx context.Context, ra *v1alpha1.RemoteAgent) {
+func (p *Pool) CheckHealth(ctx context.Context, ra *v1alpha1.RemoteAgent) {
 	a, err := p.connectTo(ctx, ra, &v1alpha1.Delegation{})
 	if err != nil || a.Problem != nil || a.HasSessions {
 		return
 	}
 	a.pool = p
-	a.RecordContact(wire.Ping, a.Client.Ping(ctx))
+	a.RecordHealth(wire.Ping, a.Client.Ping(ctx))
 }
 
-// RecordContact records whether a call reached the agent and was authenticated, and enqueues the RemoteAgent.
-func (a *Agent) RecordContact(operation wire.Operation, result wire.Exchange) {
+// RecordHealth records whether a call reached the agent and was authenticated, and enqueues the RemoteAgent.
+func (a *Agent) RecordHealth(operation wire.Operation, result wire.Result) {
 	defer a.pool.EnqueueAgent(a.state.name, contactDelay)
 	a.state.mu.Lock()
 	defer a.state.mu.Unlock()
 	c := &a.state.contact
 	if c.generation < a.generation {
-		*c = Contact{generation: a.generation}
+		*c = Health{generation: a.generation}
 	}
 	w := conditions.Writer{Conditions: &c.Conditions, Generation: c.generation, Now: a.pool.Clock.Now()}
 	switch {
@@ -98,7 +98,7 @@ func (a *Agent) RecordContact(operation wire.Operation, result wire.Exchange) {
 	}
 }
 
-func (c *Contact) recordListing(operation wire.Operation, result wire.Exchange) {
+func (c *Health) recordListing(operation wire.Operation, result wire.Result) {
 	switch {
 	case operation != wire.ListTasks && operation != wire.ListContext:
 	case result.Code == wire.CodeLookupUnsupported:
@@ -108,7 +108,7 @@ func (c *Contact) recordListing(operation wire.Operation, result wire.Exchange) 
 	}
 }
 
-func (c *Contact) recordResponse(w conditions.Writer) {
+func (c *Health) recordResponse(w conditions.Writer) {
 	c.LastResponse = w.Now
 	w.Set(v1alpha1.ConditionReachable, metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "")
 }

@@ -35,10 +35,10 @@ const UnwatchedRetry = time.Minute
 // Config is what a Pool works with.
 type Config struct {
 	// Client reads from the cache. Live reads Namespaces and Secrets that the cache may not list from the API server.
-	Client client.Reader
-	Live   client.Reader
+	Client    client.Reader
+	APIReader client.Reader
 	// Credentials reads Secrets, and keeps issued tokens and published keys.
-	Credentials *auth.Keeper
+	Credentials *auth.Provider
 	// UnwatchedSecrets says that the operator may get single Secrets but not watch them.
 	UnwatchedSecrets bool
 	// Egress is nil for the default policy.
@@ -149,7 +149,7 @@ type agentState struct {
 	client *agentClient
 	// noPushVersion is the Agent.version at which the agent has refused push notifications.
 	noPushVersion string
-	contact       Contact
+	contact       Health
 }
 
 // agentClient is kept for its connections. It is made again if its RemoteAgent, Secret or ConfigMap has changed.

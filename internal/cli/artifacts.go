@@ -190,7 +190,7 @@ func (a *artifactsCommand) saveFromAgent(ctx context.Context, d *v1alpha1.Delega
 }
 
 // getTask reads a job's task at its agent. The exchange has a task unless there is an error.
-func (a *artifactsCommand) getTask(ctx context.Context, d *v1alpha1.Delegation) (none wire.Exchange, _ error) {
+func (a *artifactsCommand) getTask(ctx context.Context, d *v1alpha1.Delegation) (none wire.Result, _ error) {
 	if d.Status.TaskID == "" {
 		return none, fmt.Errorf("%s has no task", d.Name)
 	}

@@ -33,7 +33,7 @@ type connection struct {
 func (p *plugin) connectToAgent(
 	ctx context.Context, ra *v1alpha1.RemoteAgent, cardTimeout time.Duration,
 ) (*connection, error) {
-	creds, err := (&auth.Keeper{Live: p.client, Cluster: p.client, Clock: clock.RealClock{}}).For(ctx, ra)
+	creds, err := (&auth.Provider{APIReader: p.client, Cluster: p.client, Clock: clock.RealClock{}}).For(ctx, ra)
 	if err == nil {
 		err = creds.Check(ctx)
 	}

@@ -20,9 +20,9 @@ type evidence struct {
 	// messageID and contextID were sent. contextID is empty if the agent didn't take it.
 	messageID, contextID string
 	// contextRefusal is the response to an earlier message whose contextId the agent refused or replaced.
-	contextRefusal *wire.Exchange
+	contextRefusal *wire.Result
 	// first and second are the responses to the two copies, poll that to GetTask; zero if the call wasn't made.
-	first, second, poll, lookup wire.Exchange
+	first, second, poll, lookup wire.Result
 	secondTook                  time.Duration
 	// shownOnce is how often the task's history had the message before the second copy. VoltAgent stores it twice.
 	shownOnce int
@@ -64,7 +64,7 @@ func judgeDeduplication(e evidence) finding {
 		return finding{no, "the task had ended, and the second copy started it again"}
 	case one != nil && two != nil:
 		return finding{yes, "both copies returned the same task, one after the other; concurrent copies were not tried"}
-	case e.first.Response != nil || e.second.Response != nil:
+	case e.first.DirectMessage != nil || e.second.DirectMessage != nil:
 		return finding{unclear, "the agent responds without a task, so there are no task ids to compare"}
 	case one == nil && two != nil:
 		return finding{unclear, "there was no usable response to the first copy: " + describeExchange(e.first)}
@@ -142,7 +142,7 @@ func judgeResponse(e evidence) finding {
 	switch {
 	case e.first.Code == wire.CodeTimeout, e.second.Code == wire.CodeTimeout:
 		return finding{no, "a response didn't come within --timeout"}
-	case e.first.Response != nil, isDone(one.State):
+	case e.first.DirectMessage != nil, isDone(one.State):
 		return finding{no, "the response had the outcome already: the agent holds its response, or was done immediately"}
 	case one.ID == "", one.State.Terminal():
 		return finding{unclear, "no response showed the agent at work"}
@@ -159,7 +159,7 @@ func isDone(state v1alpha1.TaskState) bool {
 
 // judgeReplyCopy compares a task before and after the copy of a reply. The history alone proves nothing: some SDKs
 // store a messageId once, and run it twice. After is nil if the task went on working.
-func judgeReplyCopy(messageID string, before *wire.Task, again wire.Exchange, after *wire.Task) finding {
+func judgeReplyCopy(messageID string, before *wire.Task, again wire.Result, after *wire.Task) finding {
 	shown := countInHistory(after, messageID)
 	switch {
 	case again.Outcome == wire.Refused:
@@ -176,7 +176,7 @@ func judgeReplyCopy(messageID string, before *wire.Task, again wire.Exchange, af
 	return finding{yes, "the copy of a reply was accepted and changed nothing"}
 }
 
-func describeExchange(ex wire.Exchange) string {
+func describeExchange(ex wire.Result) string {
 	if ex.Detail == "" {
 		return cmp.Or(ex.Code, string(ex.Outcome))
 	}

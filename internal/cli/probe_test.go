@@ -13,16 +13,16 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-func answered(id, contextID string, history ...string) wire.Exchange {
-	return wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: id, ContextID: contextID, History: history}}
+func answered(id, contextID string, history ...string) wire.Result {
+	return wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: id, ContextID: contextID, History: history}}
 }
 
 func TestProbeDerivesFindingsAndContract(t *testing.T) {
 	reply := "42"
-	replied, lost := wire.Exchange{Outcome: wire.Accepted, Response: &reply}, wire.Exchange{Outcome: wire.Ambiguous, Code: "ResponseLost"}
+	replied, lost := wire.Result{Outcome: wire.Accepted, DirectMessage: &reply}, wire.Result{Outcome: wire.Ambiguous, Code: "ResponseLost"}
 	several := answered("t", "c", "m")
 	several.Others = []string{"u"}
-	refused := wire.Exchange{Outcome: wire.Refused, Code: "InvalidParams"}
+	refused := wire.Result{Outcome: wire.Refused, Code: "InvalidParams"}
 	for _, c := range []struct {
 		name                            string
 		e                               evidence
@@ -50,7 +50,7 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 		{"replies", evidence{first: replied, second: replied, canList: true}, unclear, unclear, unclear, unclear, `{}`},
 		{"the first answer is lost", evidence{first: lost, second: answered("t", "c"), poll: answered("t", "c", "m"), lookup: answered("t", "c"), canList: true},
 			unclear, yes, yes, yes, `{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`},
-		{"the second is refused", evidence{first: answered("t", "c"), second: refused, poll: answered("t", "c", "m"), lookup: wire.Exchange{Outcome: wire.Absent}, canList: true},
+		{"the second is refused", evidence{first: answered("t", "c"), second: refused, poll: answered("t", "c", "m"), lookup: wire.Result{Outcome: wire.Absent}, canList: true},
 			unclear, yes, yes, no, `{"contextId":"Client"}`},
 	} {
 		c.e.messageID, c.e.contextID, c.e.replies.answer = "m", "c", yes
@@ -70,8 +70,8 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 }
 
 func TestProbeSeesAResponseThatWaitsForAnotherTask(t *testing.T) {
-	inState := func(id string, state v1alpha1.TaskState) wire.Exchange {
-		return wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: id, State: state}}
+	inState := func(id string, state v1alpha1.TaskState) wire.Result {
+		return wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: id, State: state}}
 	}
 	e := evidence{
 		first: inState("t", v1alpha1.TaskStateSubmitted), second: inState("u", v1alpha1.TaskStateSubmitted),

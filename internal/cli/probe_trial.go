@@ -59,7 +59,7 @@ func newTrial(c *agentclient.Client, namespace string, timeout time.Duration) *t
 // run sends the harmless message twice, looks it up, and tests replies. If the agent doesn't take the contextId, the
 // trial begins again without one.
 func (t *trial) run(ctx context.Context, questionText string) error {
-	send := func() wire.Exchange {
+	send := func() wire.Result {
 		return t.send(ctx, record.Envelope{MessageID: t.messageID, ContextID: t.contextID}, probeText)
 	}
 	if t.first = send(); t.first.Outcome == wire.Refused || t.hasOtherContext(t.first.Task) {
@@ -90,7 +90,7 @@ func (t *trial) run(ctx context.Context, questionText string) error {
 }
 
 // call makes one call within the timeout, and notes the tasks that it shows.
-func (t *trial) call(ctx context.Context, f func(context.Context) wire.Exchange) wire.Exchange {
+func (t *trial) call(ctx context.Context, f func(context.Context) wire.Result) wire.Result {
 	ctx, cancel := context.WithTimeout(agentclient.WithSession(ctx, t.session), t.timeout)
 	defer cancel()
 	ex := f(ctx)
@@ -99,20 +99,20 @@ func (t *trial) call(ctx context.Context, f func(context.Context) wire.Exchange)
 }
 
 // send sends a text as the operator would send it for a Delegation.
-func (t *trial) send(ctx context.Context, to record.Envelope, text string) wire.Exchange {
+func (t *trial) send(ctx context.Context, to record.Envelope, text string) wire.Result {
 	d := &v1alpha1.Delegation{}
 	d.Spec.Message.Parts, to.Encoding = []v1alpha1.Part{{Text: &text}}, record.LatestEncoding
 	m, err := message.Build(d, to, nil)
 	if err != nil {
-		return wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeRequestNotBuilt, Detail: err.Error()}
+		return wire.Result{Outcome: wire.NotSent, Code: wire.CodeRequestNotBuilt, Detail: err.Error()}
 	}
-	return t.call(ctx, func(ctx context.Context) wire.Exchange {
+	return t.call(ctx, func(ctx context.Context) wire.Result {
 		return t.client.SendWithoutJournal(ctx, time.Now().Add(t.timeout), m.Request)
 	})
 }
 
-func (t *trial) getTask(ctx context.Context, id string) wire.Exchange {
-	return t.call(ctx, func(ctx context.Context) wire.Exchange { return t.client.GetTask(ctx, id) })
+func (t *trial) getTask(ctx context.Context, id string) wire.Result {
+	return t.call(ctx, func(ctx context.Context) wire.Result { return t.client.GetTask(ctx, id) })
 }
 
 // lookUp searches as the operator would after a lost response: in the contextId that was sent, or else by time.
@@ -122,7 +122,7 @@ func (t *trial) lookUp(ctx context.Context) {
 		query.After = time.Now().Add(-2*t.timeout - probeClockSkew)
 	}
 	_ = wait.ExponentialBackoffWithContext(ctx, probeBackoff, func(context.Context) (bool, error) {
-		t.lookup = t.call(ctx, func(ctx context.Context) wire.Exchange { return t.client.FindTask(ctx, query) })
+		t.lookup = t.call(ctx, func(ctx context.Context) wire.Result { return t.client.FindTask(ctx, query) })
 		return t.lookup.Outcome != wire.Absent || t.tasks.Len() == 0, nil
 	})
 }
@@ -198,7 +198,7 @@ func (t *trial) replyTwice(ctx context.Context, asking *wire.Task) finding {
 func (t *trial) cancelTask(ctx context.Context, id string) string {
 	ctx, cancel := context.WithTimeout(agentclient.WithSession(ctx, t.session), t.timeout)
 	defer cancel()
-	var ex wire.Exchange
+	var ex wire.Result
 	hasEnded := func() bool { return ex.Task != nil && ex.Task.State.Terminal() }
 	_ = wait.ExponentialBackoffWithContext(ctx, probeBackoff, func(ctx context.Context) (bool, error) {
 		if ex = t.client.CancelTask(ctx, id); ex.Task == nil { // some agents report an error for a task that has ended

@@ -176,7 +176,7 @@ func (r *replyCommand) explainClosed(q *compose.Question, err error) error {
 // the further lines of the agent's texts, so that these can't imitate a call or a warning.
 func (r *replyCommand) describeQuestion(q *compose.Question) string {
 	lines := []string{fmt.Sprintf("%s asks: %s", q.Delegation.Name, q.Text)}
-	if q.Delegation.UsesForeignAgent() {
+	if q.Delegation.UsesCrossNamespaceAgent() {
 		lines = append(lines, "  agent  "+screen.NameAgent(q.Delegation))
 	}
 	for _, call := range q.Calls {

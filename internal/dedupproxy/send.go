@@ -129,7 +129,7 @@ func (c *call) forward(ctx context.Context) (*response, error) {
 	c.result = "open"
 	c.log().Warn("The outcome of a message is open", "reason", got.Code, "error", err)
 	c.openSince.Add(c.key, time.Now())
-	found := wire.Exchange{Code: wire.CodeLookupUnsupported}
+	found := wire.Result{Code: wire.CodeLookupUnsupported}
 	if c.Lookup != LookupNone {
 		found, _ = c.lookUpTask(ctx)
 	}
@@ -148,7 +148,7 @@ func (c *call) forward(ctx context.Context) (*response, error) {
 
 // judgement is what a response proves about the message.
 type judgement struct {
-	wire.Exchange
+	wire.Result
 	binding dedup.Outcome
 	// failure is the agent's error as the table stores it: a list of code and text, which no message looks like.
 	failure []byte
@@ -175,7 +175,7 @@ func (c *call) exchange(ctx context.Context) (*response, judgement, error) {
 	raw, err := c.Transport.RoundTrip(req)
 	switch {
 	case err != nil && !isConnected.Load():
-		return nil, judgement{Exchange: wire.Exchange{Outcome: wire.NotSent}}, err
+		return nil, judgement{Result: wire.Result{Outcome: wire.NotSent}}, err
 	case err != nil:
 		return nil, judgement{}, err
 	case raw.StatusCode != http.StatusOK, !strings.HasPrefix(strings.ToLower(raw.Header.Get("Content-Type")), typeStream):
@@ -232,7 +232,7 @@ func (c *call) judge(status int, body string) judgement {
 	if c.isLegacy && ex.Code == "ParseError" && gjson.Get(body, "id").Type != gjson.Null {
 		ex.Outcome = wire.Ambiguous
 	}
-	got := judgement{Exchange: ex, binding: dedup.Outcome{Message: []byte(reply)}}
+	got := judgement{Result: ex, binding: dedup.Outcome{Message: []byte(reply)}}
 	if ex.Task != nil {
 		got.binding = dedup.Outcome{TaskID: a2a.TaskID(ex.Task.ID)}
 	}
@@ -289,7 +289,7 @@ func (c *call) recoverAbandoned(ctx context.Context) (*response, error) {
 		c.openSince.Add(c.key, start)
 	}
 	if c.Lookup == LookupNone {
-		return nil, c.leaveOpen(errOutcomeUnknown, wire.Exchange{Code: wire.CodeLookupUnsupported})
+		return nil, c.leaveOpen(errOutcomeUnknown, wire.Result{Code: wire.CodeLookupUnsupported})
 	}
 	for lookups := 1; ; lookups++ {
 		now := time.Now() // a lookup proves something about its beginning only
@@ -322,7 +322,7 @@ func (c *call) recoverAbandoned(ctx context.Context) (*response, error) {
 }
 
 // leaveOpen logs and counts a recovery without a result, and returns err.
-func (c *call) leaveOpen(err *proxyError, lookup wire.Exchange) error {
+func (c *call) leaveOpen(err *proxyError, lookup wire.Result) error {
 	c.log().Warn("The outcome of a message stays open", "response", err.reason, "lookup", lookup.Code)
 	result := "later"
 	if err.reason == dedup.ReasonOutcomeUnknown {
@@ -333,7 +333,7 @@ func (c *call) leaveOpen(err *proxyError, lookup wire.Exchange) error {
 }
 
 // lookUpTask searches the agent for the message's task. challenge is a response that asks for other credentials.
-func (c *call) lookUpTask(ctx context.Context) (found wire.Exchange, challenge *response) {
+func (c *call) lookUpTask(ctx context.Context) (found wire.Result, challenge *response) {
 	endpoint := v1alpha1.AgentInterface{URL: c.out.URL.String(), Tenant: c.tenant, ProtocolVersion: c.version()}
 	if !c.isRPC {
 		endpoint = v1alpha1.AgentInterface{URL: c.makeRESTURL("", nil), ProtocolBinding: "HTTP+JSON"}
@@ -351,7 +351,7 @@ func (c *call) lookUpTask(ctx context.Context) (found wire.Exchange, challenge *
 	})
 	client, err := agentclient.New(agentclient.Config{Interface: endpoint, Transport: asClient})
 	if err != nil {
-		return wire.Exchange{Outcome: wire.Refused, Code: err.Error()}, nil
+		return wire.Result{Outcome: wire.Refused, Code: err.Error()}, nil
 	}
 	defer client.Close()
 	reservation := c.lookupMemory.NewReservation(c.key.Principal, c.key.Principal)
@@ -364,7 +364,7 @@ func (c *call) lookUpTask(ctx context.Context) (found wire.Exchange, challenge *
 		found = client.FindTask(ctx, wire.Query{MessageID: c.messageID, ContextID: c.contextID})
 	}
 	if len(found.Others) > 0 { // the agent may list other senders' tasks, and nothing shows which task is this sender's
-		return wire.Exchange{Outcome: wire.Refused, Code: "SeveralTasksHaveMessage"}, nil
+		return wire.Result{Outcome: wire.Refused, Code: "SeveralTasksHaveMessage"}, nil
 	}
 	return found, challenge
 }

@@ -81,7 +81,7 @@ func TestResponseBeyondTheBudgetKeepsItsTask(t *testing.T) {
 		"the response to a reply keeps the task's end": {true, v1alpha1.TaskStateCompleted},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := CallResult{Exchange: wire.Exchange{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateCompleted)}}
+			r := CallResult{Result: wire.Result{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateCompleted)}}
 			r.Task.Artifacts = []wire.Artifact{{Parts: []wire.ArtifactPart{{Content: make([]byte, 1<<20)}}}}
 			r.DropContent(c.isReply)
 			if r.Task.ID == "" || r.Task.State != c.state || !r.IsContentLost || r.Size() > 4096 {

@@ -75,7 +75,7 @@ func address(d *v1alpha1.Delegation, related relatedObjects, agentChoosesContext
 // readJournal returns the journal without an attempt that the record has rebuilt.
 func readJournal(d *v1alpha1.Delegation) (record.Journal, error) {
 	r := record.Read(d)
-	if r.IsRebuilt {
+	if r.JournalInferred {
 		r.Attempt = nil
 	}
 	return r.Journal, r.JournalError
@@ -90,7 +90,7 @@ func newWorld() *world {
 	w := &world{ownState: State{
 		Now: start, Self: self, Started: start.Add(-2 * time.Hour), Delegation: d, Body: Body{Digest: digest}, NextPoll: start.AddDate(1, 0, 0),
 		Agent: Agent{Profile: wire.Profile{
-			Endpoint: "endpoint-1", Lookup: v1alpha1.LookupBestEffort, Settle: settle, AttemptTimeout: timeout,
+			Endpoint: "endpoint-1", Lookup: v1alpha1.LookupBestEffort, ConsistencyDelay: settle, AttemptTimeout: timeout,
 			LookupRetention: retention,
 		}},
 	}}
@@ -166,35 +166,35 @@ func (w *world) recorded(n int32, outcome wire.Outcome) *world {
 }
 
 // add adds a call that was made just now to the others.
-func (w *world) add(key CallKey, ex wire.Exchange) *world {
+func (w *world) add(key CallKey, ex wire.Result) *world {
 	if w.Calls == nil {
 		w.Calls = Calls{}
 	}
-	w.Result = &CallResult{Exchange: ex, Started: w.Now, Endpoint: w.Agent.Endpoint}
+	w.Result = &CallResult{Result: ex, Started: w.Now, Endpoint: w.Agent.Endpoint}
 	w.Calls.Add(key, w.Result, w.Now)
 	return w
 }
 
 // contextFree adds a listing that shows no unfinished task in the context.
 func (w *world) contextFree() *world {
-	return w.add(CallKey{Operation: wire.ListContext}, wire.Exchange{Outcome: wire.Absent})
+	return w.add(CallKey{Operation: wire.ListContext}, wire.Result{Outcome: wire.Absent})
 }
 
 // pinged adds a ping to which the agent has responded.
 func (w *world) pinged() *world {
-	return w.add(CallKey{Operation: wire.Ping}, wire.Exchange{Outcome: wire.Absent})
+	return w.add(CallKey{Operation: wire.Ping}, wire.Result{Outcome: wire.Absent})
 }
 
 // notFound adds a lookup that hasn't found the message, in a context that is free.
 func (w *world) notFound() *world {
 	w.contextFree()
-	return w.add(CallKey{Operation: wire.ListTasks}, wire.Exchange{Outcome: wire.Absent})
+	return w.add(CallKey{Operation: wire.ListTasks}, wire.Result{Outcome: wire.Absent})
 }
 
 // verified adds the poll that a reply makes before an attempt. It shows nothing that the job's status lacks.
 func (w *world) verified() *world {
 	task := &wire.Task{ID: address(w.Delegation, w.Related, false).TaskID, State: v1alpha1.TaskStateInputRequired}
-	return w.add(CallKey{wire.GetTask, task.ID}, wire.Exchange{Outcome: wire.Accepted, Task: task})
+	return w.add(CallKey{wire.GetTask, task.ID}, wire.Result{Outcome: wire.Accepted, Task: task})
 }
 
 // restarted is the world of a process that has just started.
@@ -258,7 +258,7 @@ func (w *world) advance() *world {
 
 // result makes a call the only one that was made. CancelTask and GetTask are about task t-5a.
 func (w *world) result(operation wire.Operation, outcome wire.Outcome) *world {
-	r := &CallResult{Operation: operation, Started: w.Now, At: w.Now, Since: w.Now, Exchange: wire.Exchange{Outcome: outcome}}
+	r := &CallResult{Operation: operation, Started: w.Now, At: w.Now, Since: w.Now, Result: wire.Result{Outcome: outcome}}
 	if outcome != wire.Accepted {
 		r.Code, r.Detail = string(outcome)+"Reason", "the detail"
 	}

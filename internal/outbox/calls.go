@@ -17,7 +17,7 @@ import (
 // CallResult is the outcome of a call that this process made for a Delegation.
 type CallResult struct {
 	Operation wire.Operation
-	wire.Exchange
+	wire.Result
 	// Attempt is the journal's record of a SendMessage call. It is also set if writing that record failed.
 	Attempt record.Attempt
 	// Endpoint is the digest of the endpoint that was called, and Credentials the version of the call's credentials.
@@ -67,7 +67,7 @@ func summarizeTask(t *wire.Task) taskSummary {
 // has ended, that state is kept too.
 func (r *CallResult) DropContent(isReply bool) {
 	t := r.Task
-	r.ResponseParts, r.IsContentLost = nil, r.hasResults()
+	r.DirectMessageParts, r.IsContentLost = nil, r.hasResults()
 	if t == nil {
 		return
 	}
@@ -82,7 +82,7 @@ func (r *CallResult) DropContent(isReply bool) {
 
 // hasResults reports whether the response has, or had, results that don't belong to a question.
 func (r *CallResult) hasResults() bool {
-	return r.IsContentLost || r.Response != nil ||
+	return r.IsContentLost || r.DirectMessage != nil ||
 		(r.Task != nil && len(r.Task.Artifacts) > 0 && !r.Task.State.Interrupted())
 }
 
@@ -95,7 +95,7 @@ func (r *CallResult) isConclusive() bool {
 // response with somebody else's task under the same id is only definite after taskLostAfter, as in polls, because each
 // replica of an agent may have its own task with that id.
 func (r *CallResult) isDefiniteResponse() bool {
-	if r.Code == wire.CodeForeignTask && r.At.Sub(r.Since) < taskLostAfter {
+	if r.Code == wire.CodeTaskMismatch && r.At.Sub(r.Since) < taskLostAfter {
 		return false
 	}
 	return r.isConclusive() || r.Outcome == wire.Refused
@@ -158,7 +158,7 @@ func (c Calls) DropPayload() { c.dropPayloadExcept("") }
 // HasPayload reports whether a result holds a task or a response.
 func (c Calls) HasPayload() bool {
 	for _, r := range c {
-		if r.Task != nil || r.Response != nil {
+		if r.Task != nil || r.DirectMessage != nil {
 			return true
 		}
 	}
@@ -180,7 +180,7 @@ func (c Calls) dropPayloadExcept(operation wire.Operation) {
 			continue
 		}
 		kept := *r
-		kept.Task, kept.Response, kept.ResponseParts, kept.Others, kept.isFromEarlierPass = nil, nil, nil, nil, true
+		kept.Task, kept.DirectMessage, kept.DirectMessageParts, kept.Others, kept.isFromEarlierPass = nil, nil, nil, nil, true
 		kept.StoreError = ""
 		c[key] = &kept
 	}
@@ -196,9 +196,9 @@ type freshResult struct {
 	untilNext Wait
 }
 
-// ask returns a fresh result of a call, or else the step that gets one: the call, or the wait for it. A result that has
+// planCall returns a fresh result of a call, or else the step that gets one: the call, or the wait for it. A result that has
 // to be repeated is only returned in the pass that made the call, so it is written to the status only once.
-func (dec *decision) ask(call Call, again pace) (freshResult, Step) {
+func (dec *decision) planCall(call Call, again pace) (freshResult, Step) {
 	r := dec.Calls[call.Key()]
 	if r == nil {
 		return freshResult{}, call

@@ -40,7 +40,7 @@ func (dec *decision) deliveryDeadline() time.Time {
 	if dec.spec.DeliveryDeadline.Duration <= 0 {
 		return time.Time{}
 	}
-	return dec.own.DeliveryStart().Add(dec.spec.DeliveryDeadline.Duration)
+	return dec.record.DeliveryStart().Add(dec.spec.DeliveryDeadline.Duration)
 }
 
 // hasPassed reports whether a time is now or earlier. The zero time never passes.
@@ -87,7 +87,7 @@ func limitWait(s Step, limit time.Time) Step {
 func (dec *decision) backoff(p backoff.Policy) time.Duration {
 	h := fnv.New32a()
 	_, _ = fmt.Fprintf(h, "%s/%d", dec.envelope.MessageID, dec.attempt.Number)
-	return backoff.Jitter(p.AfterFailures(int(dec.own.CountAttempts())), float64(h.Sum32()%1024)/1024)
+	return backoff.Jitter(p.AfterFailures(int(dec.record.CountAttempts())), float64(h.Sum32()%1024)/1024)
 }
 
 // earliest returns the earliest of the times that aren't zero.

@@ -22,17 +22,17 @@ func overdueJob() *world {
 }
 
 // contacted adds a request to cancel and a poll, a time after the start of the process, and makes the writes.
-func (w *world) contacted(after time.Duration, cancel wire.Outcome, poll wire.Exchange) *world {
+func (w *world) contacted(after time.Duration, cancel wire.Outcome, poll wire.Result) *world {
 	w.Now = w.Started.Add(after)
-	return w.add(CallKey{wire.CancelTask, "t-5a"}, wire.Exchange{Outcome: cancel}).add(CallKey{wire.GetTask, "t-5a"}, poll).advance()
+	return w.add(CallKey{wire.CancelTask, "t-5a"}, wire.Result{Outcome: cancel}).add(CallKey{wire.GetTask, "t-5a"}, poll).advance()
 }
 
 func TestADeadlineAloneEndsNoTask(t *testing.T) {
 	const working = v1alpha1.PhaseWorking
-	shows := func(state v1alpha1.TaskState) wire.Exchange {
-		return wire.Exchange{Outcome: wire.Accepted, Task: taskIn(state)}
+	shows := func(state v1alpha1.TaskState) wire.Result {
+		return wire.Result{Outcome: wire.Accepted, Task: taskIn(state)}
 	}
-	works, down := shows(v1alpha1.TaskStateWorking), wire.Exchange{Outcome: wire.NotSent}
+	works, down := shows(v1alpha1.TaskStateWorking), wire.Result{Outcome: wire.NotSent}
 	asked := func() *world { return overdueJob().contacted(0, wire.Accepted, works) }
 	unreachable := func() *world {
 		return overdueJob().contacted(0, wire.NotSent, down).contacted(deadlineGrace, wire.NotSent, down)
@@ -65,7 +65,7 @@ func TestDeletionWaitsFromWhenThisProcessSawIt(t *testing.T) {
 	}
 	runRows(t,
 		calling("a task is canceled although the deletion is a day old", deleted(0), wire.CancelTask),
-		row{name: "the Delegation is released five minutes later", world: deleted(deletionTimeout), want: Release{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonWorking},
+		row{name: "the Delegation is released five minutes later", world: deleted(deletionTimeout), want: RemoveFinalizer{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonWorking},
 	)
 }
 

@@ -15,7 +15,7 @@
 // that meets no fault takes this way:
 //
 //	record.Fresh     send_gates.go     it passes the gates, and the steps are a ping and a SendMessage call
-//	record.Open      send_outcome.go   the response is in State.Calls, and is written to the status
+//	record.InDoubt      send_outcome.go   the response is in State.Calls, and is written to the status
 //	record.Accepted  task.go      the task is polled until it ends
 //	record.Done      lifecycle_finished.go  the times to live apply
 //
@@ -90,7 +90,7 @@
 //
 // The promises of this package depend on its caller, who has these duties:
 //
-//  1. Before sending, write the attempt to the journal. Pass the API server's response to [record.Fence], which
+//  1. Before sending, write the attempt to the journal. Pass the API server's response to [record.ConfirmWrite], which
 //     returns the token that the client needs to send the message. After a conflict, send nothing.
 //  2. Keep the response to SendMessage in State.Calls until an Update with WritesOutcome is written, whatever fails.
 //  3. Send every write with the resourceVersion that was decided on. After a conflict, read and decide again.

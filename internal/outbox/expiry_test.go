@@ -58,8 +58,8 @@ func TestResultsAreMarkedBeforeTheirConfigMapsAreForgotten(t *testing.T) {
 	if diff := cmp.Diff(want, mustExpire(t, state)); diff != "" {
 		t.Errorf("second write: %s", diff)
 	}
-	if step := Next(state); step != (Wait{}) || HasTimeToLive(record.Summarize(state.Delegation)) {
-		t.Errorf("the next step is %+v, and more passes are wanted: %t", step, HasTimeToLive(record.Summarize(state.Delegation)))
+	if step := Next(state); step != (Wait{}) || HasTTL(record.Summarize(state.Delegation)) {
+		t.Errorf("the next step is %+v, and more passes are wanted: %t", step, HasTTL(record.Summarize(state.Delegation)))
 	}
 }
 
@@ -107,7 +107,7 @@ func TestExpiredMessageIsNotLeftInACondition(t *testing.T) {
 func TestResultsExpireWhileTheAgentFailsToCancelADuplicate(t *testing.T) {
 	state := jobWithResults(time.Minute)
 	state.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-copy"}}
-	failed := &CallResult{Operation: wire.CancelTask, At: state.Now, Exchange: wire.Exchange{Outcome: wire.Ambiguous}}
+	failed := &CallResult{Operation: wire.CancelTask, At: state.Now, Result: wire.Result{Outcome: wire.Ambiguous}}
 	state.Calls = Calls{CallKey{wire.CancelTask, "t-copy"}: failed}
 	mustExpire(t, state)
 	mustExpire(t, state)

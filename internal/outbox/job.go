@@ -21,15 +21,15 @@ func (dec jobDecision) mayHavePredecessor() bool { return !dec.hasIDFromUID() ||
 // listLookups returns nothing for a refinement until its targets have their tasks, since it is looked up in their
 // context.
 func (dec jobDecision) listLookups() []Call {
-	if dec.own.Delivery == record.Fresh && dec.checkRefined() != nil {
+	if dec.record.Delivery == record.Fresh && dec.checkRefined() != nil {
 		return nil
 	}
 	return dec.listRecoveryCalls()
 }
 
-func (dec jobDecision) awaitRefinedJobs() Step { return dec.holdOrEnd(dec.checkRefined()) }
+func (dec jobDecision) requireRefinedJobs() Step { return dec.holdOrEnd(dec.checkRefined()) }
 
-func (dec jobDecision) isWithdrawn() bool { return dec.own.IsStopped() }
+func (dec jobDecision) isWithdrawn() bool { return dec.record.IsStopped() }
 
 func (jobDecision) isOutdated() bool { return false }
 
@@ -50,7 +50,7 @@ func (dec jobDecision) accept(found *CallResult) Step {
 	dec.recordAcceptance(s)
 	s.ContextID = dec.envelope.ContextID
 	s.report(dec.noteMissingResult(s, found, dec.explain(textRespondedWithoutTask)))
-	return dec.updateWithContent(s, found)
+	return dec.planUpdateWithContent(s, found)
 }
 
 // bindTask writes the task's id to the status, where it stays until a retry. If the agent has made further tasks of the

@@ -19,14 +19,14 @@ import (
 // deletionTimeout is how long the finalizer holds a deleted Delegation while the operator waits for the agent.
 const deletionTimeout = 5 * time.Minute
 
-// finalizeDeletion returns the step for an unfinished Delegation that is being deleted.
-func (dec *decision) finalizeDeletion() Step {
-	switch step := dec.recordOutcome(); {
+// planDeletion returns the step for an unfinished Delegation that is being deleted.
+func (dec *decision) planDeletion() Step {
+	switch step := dec.planFailedAttempt(); {
 	case step != nil:
 		return step
-	case !dec.own.HasFinalizer():
+	case !dec.record.HasFinalizer():
 		return Wait{}
-	case dec.own.Delivery == record.Fresh, dec.own.Delivery == record.NotAccepted, dec.status.State.Terminal():
+	case dec.record.Delivery == record.Fresh, dec.record.Delivery == record.NotAccepted, dec.status.State.Terminal():
 		return dec.releaseAfterDuplicates()
 	}
 	return dec.kind.finalizeSent()
@@ -35,7 +35,7 @@ func (dec *decision) finalizeDeletion() Step {
 // finalizeSent finds and cancels the task of a deleted job, and then removes the finalizer. After deletionTimeout it
 // removes the finalizer anyway.
 func (dec jobDecision) finalizeSent() Step {
-	limit, hasTask := dec.releaseTime(), dec.own.Delivery == record.Accepted
+	limit, hasTask := dec.releaseTime(), dec.record.Delivery == record.Accepted
 	switch why := dec.explainKeptTask(); {
 	case why != "":
 		// Wait until the attempt has ended. Otherwise a new Delegation with the same messageId and another body could reach
@@ -82,7 +82,7 @@ func (dec *decision) recoverBeforeRelease() Step {
 	if dec.status.Phase == v1alpha1.PhaseUnknown {
 		return dec.releaseAsOrphan("its outcome isn't known")
 	}
-	return limitWait(dec.recoverOpenAttempt(), dec.releaseTime())
+	return limitWait(dec.planRecovery(), dec.releaseTime())
 }
 
 // releaseTime is when a deletion stops waiting for the agent; zero if the Delegation isn't being deleted. The time
@@ -98,8 +98,8 @@ func (dec *decision) releaseTime() time.Time {
 // message to the task that is running in its context. Only the deletion of that first Delegation cancels the task.
 func (dec jobDecision) sharesTaskWithEarlier() bool {
 	return slices.ContainsFunc(dec.Related.SameTask, func(other *record.Summary) bool {
-		return !other.Life.IsFinished() && !other.IsDeleted &&
-			!dec.own.FirstAttemptTime().Before(other.Record.FirstAttemptTime())
+		return !other.Lifecycle.IsFinished() && !other.IsDeleted &&
+			!dec.record.FirstAttemptTime().Before(other.Record.FirstAttemptTime())
 	})
 }
 
@@ -114,7 +114,7 @@ func (dec jobDecision) cancelTaskOfDeleted(limit time.Time) Step {
 		return dec.reportTask(p, Wait{Until: limit})
 	}
 	call := Call{Operation: wire.CancelTask, TaskID: dec.status.TaskID, Until: limit}
-	r, step := dec.ask(call, func(r *CallResult) time.Time {
+	r, step := dec.planCall(call, func(r *CallResult) time.Time {
 		if r.isDefiniteResponse() {
 			return time.Time{}
 		}
@@ -137,7 +137,7 @@ func (dec jobDecision) cancelTaskOfDeleted(limit time.Time) Step {
 // releaseAfterDuplicates removes the finalizer, unless a request to cancel a duplicate task still has to be repeated.
 func (dec *decision) releaseAfterDuplicates() Step {
 	if dec.nextDuplicateCancel().IsZero() {
-		return Release{}
+		return RemoveFinalizer{}
 	}
 	return Wait{Until: earliest(dec.nextDuplicateCancel(), dec.releaseTime())}
 }
@@ -154,5 +154,5 @@ func releaseAsOrphan(messageID, taskID, why string) Step {
 		what = fmt.Sprintf("task %s of message %s", taskID, messageID)
 	}
 	message := what + " may live on at the agent: " + why
-	return Release{Event: &record.Event{IsWarning: true, Reason: "Orphaned", Message: message}}
+	return RemoveFinalizer{Event: &record.Event{IsWarning: true, Reason: "Orphaned", Message: message}}
 }

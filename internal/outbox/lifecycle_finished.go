@@ -29,7 +29,7 @@ func NextFromSummary(d *record.Summary, now time.Time, hasDependents bool) Step 
 	case d.IsDeleted && d.IsOpen:
 		return releaseAsOrphan(d.SentMessageID, d.TaskID, "its outcome isn't known")
 	case d.IsDeleted:
-		return Release{}
+		return RemoveFinalizer{}
 	case hasPassed(expiry, now):
 		return Delete{}
 	case hasPassed(resultsExpiry, now), !d.IsSpecObserved:
@@ -38,14 +38,14 @@ func NextFromSummary(d *record.Summary, now time.Time, hasDependents bool) Step 
 	return Wait{Until: earliest(expiry, resultsExpiry)}
 }
 
-// HasTimeToLive reports whether a finished Delegation, or content that it has stored, is going to be deleted.
-func HasTimeToLive(d *record.Summary) bool { return !d.Expiry.IsZero() || !d.ResultsExpiry.IsZero() }
+// HasTTL reports whether a finished Delegation, or content that it has stored, is going to be deleted.
+func HasTTL(d *record.Summary) bool { return !d.Expiry.IsZero() || !d.ResultsExpiry.IsZero() }
 
-// cleanUpFinished is NextFromSummary with the whole object.
-func (dec *decision) cleanUpFinished() Step {
-	summary := dec.own.Summarize()
+// planCleanup is NextFromSummary with the whole object.
+func (dec *decision) planCleanup() Step {
+	summary := dec.record.Summarize()
 	switch step := NextFromSummary(summary, dec.Now, dec.Related.HasDependents); {
-	case step == Release{}:
+	case step == RemoveFinalizer{}:
 		return dec.releaseAfterDuplicates()
 	case summary.IsDeleted, step == Delete{}:
 		return step
@@ -65,10 +65,10 @@ func (dec *decision) cleanUpFinished() Step {
 // describeRefusedRequest returns the Event for a retry request that a finished Delegation ignores; nil if there is
 // none.
 func (dec *decision) describeRefusedRequest() *record.Event {
-	if !dec.own.HasNewRetryRequest() {
+	if !dec.record.HasNewRetryRequest() {
 		return nil
 	}
-	message := "spec.retryRequest is ignored: " + dec.own.ExplainRefusedRetry()
+	message := "spec.retryRequest is ignored: " + dec.record.ExplainRefusedRetry()
 	return &record.Event{IsWarning: true, Reason: "RetryRefused", Message: message}
 }
 

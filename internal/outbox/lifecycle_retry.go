@@ -46,7 +46,7 @@ func (dec jobDecision) scheduleRetry(s *statusDraft) bool {
 		}
 	}
 	// Only a task that had already ended when a lookup found it can have an unknown retry.
-	if (dec.status.State != "" && dec.own.Delivery != record.Storing) || s.RecoveredBy != v1alpha1.RecoveredByLookup {
+	if (dec.status.State != "" && dec.record.Delivery != record.Storing) || s.RecoveredBy != v1alpha1.RecoveredByLookup {
 		return false
 	}
 	s.report(dec.explain(textFindingRetry, "task", s.TaskID))
@@ -59,9 +59,9 @@ func (dec jobDecision) explainScheduledRetry(s *statusDraft) *record.Report {
 		"number", fmt.Sprint(dec.retry.EarlierTasks+1), "limit", fmt.Sprint(dec.spec.Retry.Limit))
 }
 
-// awaitRetry returns the step for a job that scheduleRetry has kept Pending. It begins the retry when that is due, or
+// planRetry returns the step for a job that scheduleRetry has kept Pending. It begins the retry when that is due, or
 // ends the job if no retry follows.
-func (dec jobDecision) awaitRetry() Step {
+func (dec jobDecision) planRetry() Step {
 	if step := dec.findNextRetry(); step != nil {
 		return step
 	}
@@ -75,20 +75,20 @@ func (dec jobDecision) awaitRetry() Step {
 	case dec.Now.Before(due):
 		s.report(dec.explainScheduledRetry(s))
 	default:
-		return dec.beginRetry(nil)
+		return dec.planBeginRetry(nil)
 	}
-	return dec.updateStatus(s, Wait{Until: earliest(due, dec.nextDuplicateCancel())})
+	return dec.planUpdate(s, Wait{Until: earliest(due, dec.nextDuplicateCancel())})
 }
 
-// beginRetry writes the next retry into the journal. The request is nil for an automatic retry.
-func (dec jobDecision) beginRetry(request *v1alpha1.RetryRequest) Step {
+// planBeginRetry writes the next retry into the journal. The request is nil for an automatic retry.
+func (dec jobDecision) planBeginRetry(request *v1alpha1.RetryRequest) Step {
 	if record.HasUncanceledDuplicates(dec.status) { // such a task may still do the work
 		return Wait{Until: dec.nextDuplicateCancel()}
 	}
 	next := dec.retry
 	next.Number++
 	next.Started, next.IsRequested = dec.Now.UTC(), request != nil
-	next.EarlierAttempts = max(next.EarlierAttempts+dec.own.CountAttempts(), dec.status.Attempts)
+	next.EarlierAttempts = max(next.EarlierAttempts+dec.record.CountAttempts(), dec.status.Attempts)
 	if dec.status.TaskID != "" { // a message that the agent never accepted keeps its messageId
 		next.EarlierTasks++
 	}
@@ -127,7 +127,7 @@ func (dec jobDecision) resetStatus() Step {
 		s.Delivery.State, p.Phase = v1alpha1.DeliveryOpen, v1alpha1.PhaseSending
 	}
 	s.report(p)
-	return dec.updateStatus(s, Wait{})
+	return dec.planUpdate(s, Wait{})
 }
 
 // findNextRetry looks for a retry that may have followed a task which a lookup has found. It does so even without
@@ -137,10 +137,10 @@ func (dec jobDecision) findNextRetry() Step {
 	if dec.status.RecoveredBy != v1alpha1.RecoveredByLookup || !dec.canLookUp() || dec.retry.Number >= record.MaxRetries {
 		return nil
 	}
-	query := dec.buildQuery(dec.own.AddressNextRetry(dec.Agent.ChoosesContextIDs))
+	query := dec.buildQuery(dec.record.AddressNextRetry(dec.Agent.ChoosesContextIDs))
 	call := Call{Operation: wire.ListTasks, TaskID: dec.status.TaskID, Query: query}
 	if r := dec.Calls[call.Key()]; r != nil && r.Task != nil {
-		return dec.beginRetry(nil)
+		return dec.planBeginRetry(nil)
 	}
 	return dec.lookUpOnce([]Call{call})
 }

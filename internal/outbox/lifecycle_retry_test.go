@@ -64,8 +64,8 @@ func (w *world) requestRetry(changes ...func(*v1alpha1.RetryRequest)) *world {
 
 func withForce(r *v1alpha1.RetryRequest) { r.Force = true }
 
-// beginRetry writes the retry that is the next step into the journal, and leaves the status as it is.
-func (w *world) beginRetry() *world {
+// planBeginRetry writes the retry that is the next step into the journal, and leaves the status as it is.
+func (w *world) planBeginRetry() *world {
 	mustWriteJournal(w.Delegation, Next(w.state()).(BeginRetry).Journal)
 	w.Calls = nil
 	return w
@@ -231,20 +231,20 @@ func TestCancelAndDeletionStopRetries(t *testing.T) {
 	runRows(t,
 		row{name: "a job that is canceled between two retries is Canceled", world: jobBeforeRetry().withCancel().at(retryDue), want: Wait{}, writes: 1,
 			phase: canceled, reason: unsent, message: "canceled before", check: stalled(false)},
-		row{name: "a job that is canceled after the journal write of its retry sends nothing", world: jobBeforeRetry().at(retryDue).beginRetry().withCancel(),
+		row{name: "a job that is canceled after the journal write of its retry sends nothing", world: jobBeforeRetry().at(retryDue).planBeginRetry().withCancel(),
 			want: Wait{}, writes: 2, phase: canceled, reason: unsent, message: "canceled before"},
 		row{name: "a job that is canceled during a retry cancels the task of that retry", world: retryWorks().withCancel(), want: Call{Operation: wire.CancelTask},
 			phase: v1alpha1.PhaseWorking, reason: "Working", check: cancelsRetry},
 		row{name: "a task that fails after a cancel isn't retried", want: Wait{}, writes: 2, phase: canceled, reason: unsent,
 			world: retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).withCancel().task(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed, start),
 			check: namesNot("kubectl delegation retry")},
-		row{name: "a job that is deleted between two retries is released", world: jobBeforeRetry().deleted(0).at(retryDue), want: Release{},
+		row{name: "a job that is deleted between two retries is released", world: jobBeforeRetry().deleted(0).at(retryDue), want: RemoveFinalizer{},
 			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying, message: "begins at"},
-		row{name: "a job that is deleted after the journal write of its retry is released", world: jobBeforeRetry().at(retryDue).beginRetry().deleted(retryDue),
-			want: Release{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying},
+		row{name: "a job that is deleted after the journal write of its retry is released", world: jobBeforeRetry().at(retryDue).planBeginRetry().deleted(retryDue),
+			want: RemoveFinalizer{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying},
 		row{name: "a job that is deleted during a retry cancels the task of that retry", world: retryWorks().deleted(retryDue), want: Call{Operation: wire.CancelTask},
 			phase: v1alpha1.PhaseWorking, reason: "Working", check: cancelsRetry},
-		row{name: "a deleted job ignores a request for a retry", world: failedJob().requestRetry().deleted(0), want: Release{}, phase: v1alpha1.PhaseFailed,
+		row{name: "a deleted job ignores a request for a retry", world: failedJob().requestRetry().deleted(0), want: RemoveFinalizer{}, phase: v1alpha1.PhaseFailed,
 			reason: "Failed"},
 	)
 }
@@ -353,8 +353,8 @@ func TestRequestAfterARefusedOneHasTheNextNumber(t *testing.T) {
 func TestJobIsUnfinishedWhileItsRetryIsPending(t *testing.T) {
 	for name, w := range map[string]*world{
 		"after the request":       failedJob().requestRetry(),
-		"after the journal write": failedJob().requestRetry().beginRetry(),
-		"after the journal write, although the request was removed": failedJob().requestRetry().beginRetry().
+		"after the journal write": failedJob().requestRetry().planBeginRetry(),
+		"after the journal write, although the request was removed": failedJob().requestRetry().planBeginRetry().
 			withSpec(func(s *v1alpha1.DelegationSpec) { s.RetryRequest = nil }),
 	} {
 		if d := w.Delegation; d.Status.Phase != v1alpha1.PhaseFailed || !record.IsRetryPending(d) || record.IsFinished(d) || record.IsDone(d) {
@@ -384,7 +384,7 @@ func TestJournalAheadOfStatus(t *testing.T) {
 	withoutDeduplication.Agent.Deduplicates = false
 	completed := retryingJob(0).runTask("t-5a", v1alpha1.TaskStateCompleted).Delegation.Status
 	runRows(t,
-		row{name: "the status forgets the earlier task, its questions and its results", world: asked.at(retryDue).beginRetry().pinged(), want: Call{Operation: wire.SendMessage},
+		row{name: "the status forgets the earlier task, its questions and its results", world: asked.at(retryDue).planBeginRetry().pinged(), want: Call{Operation: wire.SendMessage},
 			writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonRetrying, check: forgetsTask},
 		resends("a job without a status recovers the message of its latest retry", v1alpha1.DelegationStatus{}),
 		resends("a job with the status of its failed task recovers the message of its latest retry", failedJob().Delegation.Status),

@@ -217,7 +217,7 @@ func replyRows() []row {
 	moved := asksStill(lost(), "m-70")
 	moved.Agent.Endpoint = "endpoint-2"
 	elsewhere := sent().result(wire.SendMessage, wire.Ambiguous)
-	elsewhere.Result.Code = wire.CodeForeignTask
+	elsewhere.Result.Code = wire.CodeTaskMismatch
 	elsewhere.write()
 	cited := asksStill(lost(), "m-70")
 	cited.Result.Task.OtherTasksHistory = []string{"uid-1"}
@@ -453,7 +453,7 @@ func endRows() []row {
 			want: Delete{}, phase: v1alpha1.PhaseCompleted, reason: "Completed"},
 		{name: "a deleted Delegation with policy Orphan is kept until the deadline of its open attempt", world: flying, want: Wait{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering, check: waits(timeout)},
-		{name: "a deleted Delegation with policy Orphan is released, and its task isn't canceled", world: orphan, want: Release{}, phase: v1alpha1.PhaseWorking,
+		{name: "a deleted Delegation with policy Orphan is released, and its task isn't canceled", world: orphan, want: RemoveFinalizer{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 	}
 }
@@ -469,7 +469,7 @@ func stalled(want bool) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 func deletionRows() []row {
 	gone := newWorld().deleted(0)
 	released := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
-		if r, ok := a.(Release); ok && r.Event == nil {
+		if r, ok := a.(RemoveFinalizer); ok && r.Event == nil {
 			t.Error("no Event names what may still run at the agent")
 		}
 	}
@@ -490,21 +490,21 @@ func deletionRows() []row {
 		return row{name: name, world: w, want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking, reason: "Working"}
 	}
 	return []row{
-		{name: "a deleted Delegation doesn't cancel a task that another Delegation made", world: joined(-time.Second, asIs), want: Release{},
+		{name: "a deleted Delegation doesn't cancel a task that another Delegation made", world: joined(-time.Second, asIs), want: RemoveFinalizer{},
 			phase: v1alpha1.PhaseWorking, reason: "Working"},
 		cancels("a deleted Delegation cancels its task even if another Delegation joined it later", joined(time.Second, asIs)),
 		cancels("a deleted Delegation cancels a task that another Delegation made if that one is being deleted too", joined(-time.Second, going)),
 		cancels("a deleted Delegation cancels a task that another Delegation made if that one has finished", joined(-time.Second, done)),
 		{name: "a deleted Delegation without a finalizer needs no step", world: gone, want: Wait{}},
-		{name: "a deleted Delegation is released after NotSent", world: newWorld().recorded(1, wire.NotSent).deleted(0), want: Release{}, phase: v1alpha1.PhaseSending,
+		{name: "a deleted Delegation is released after NotSent", world: newWorld().recorded(1, wire.NotSent).deleted(0), want: RemoveFinalizer{}, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason"},
 		{name: "a deleted Delegation cancels its working task", world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0), want: Call{Operation: wire.CancelTask},
 			phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a deleted Delegation is released after the agent accepted the request to cancel",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Accepted), want: Release{}, phase: v1alpha1.PhaseWorking,
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Accepted), want: RemoveFinalizer{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
 		{name: "a deleted Delegation is released after the agent refused to cancel",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Refused), want: Release{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Refused), want: RemoveFinalizer{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a deleted Delegation repeats a request to cancel without a response",
 			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Ambiguous).at(cancelInterval), want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking,
 			reason: "Working"},
@@ -513,27 +513,27 @@ func deletionRows() []row {
 			phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonAgentUnreachable},
 		{name: "a deleted Delegation is released if the agent shows another task under the taskId for a minute",
 			world: withForeignTask(deleted(), wire.CancelTask, time.Minute),
-			want:  Release{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
+			want:  RemoveFinalizer{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a deleted Delegation is released with an Event after five minutes",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(deletionTimeout + time.Second), want: Release{}, phase: v1alpha1.PhaseWorking,
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(deletionTimeout + time.Second), want: RemoveFinalizer{}, phase: v1alpha1.PhaseWorking,
 			reason: "Working", check: released},
 		{name: "a deleted Delegation with an open attempt is recovered first", world: newWorld().journalledBy("other", 1).deleted(0), want: Call{Operation: wire.ListTasks}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
-		{name: "a deleted Unknown Delegation is released with an Event", world: unknownFor(time.Second).deleted(0), want: Release{}, phase: v1alpha1.PhaseUnknown,
+		{name: "a deleted Unknown Delegation is released with an Event", world: unknownFor(time.Second).deleted(0), want: RemoveFinalizer{}, phase: v1alpha1.PhaseUnknown,
 			reason: v1alpha1.ReasonOutcomeUnknown, check: released},
 		{name: "a deleted Delegation with an unreadable journal is looked up",
 			world: deletedWith("x", v1alpha1.LookupBestEffort), want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
 		{name: "a deleted Delegation with an unreadable journal is released with an Event if the agent has no taskLookup",
-			world: deletedWith(`{"number":"1"}`, v1alpha1.LookupNone), want: Release{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown,
+			world: deletedWith(`{"number":"1"}`, v1alpha1.LookupNone), want: RemoveFinalizer{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown,
 			check: released},
 		{name: "a deleted Delegation with an unreadable journal is released with an Event if the agent is down for five minutes",
 			world: deletedWith(`{}`, v1alpha1.LookupBestEffort).at(deletionTimeout).result(wire.ListTasks, wire.NotSent),
-			want:  Release{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalInvalid, message: "Restore it", check: released},
+			want:  RemoveFinalizer{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalInvalid, message: "Restore it", check: released},
 		{name: "a deleted Delegation with an unreadable journal cancels its known task",
 			world: spoiled(newWorld().bound(v1alpha1.TaskStateWorking)).deleted(0), want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking, reason: "Working"},
 		{name: "a deleted reply with an unreadable journal is recovered before it is released",
 			world: deletedReply(), want: Call{Operation: wire.GetTask}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
-		{name: "a deleted finished Delegation is released", world: newWorld().bound(v1alpha1.TaskStateCompleted).deleted(0), want: Release{},
+		{name: "a deleted finished Delegation is released", world: newWorld().bound(v1alpha1.TaskStateCompleted).deleted(0), want: RemoveFinalizer{},
 			phase: v1alpha1.PhaseCompleted, reason: "Completed"},
 	}
 }

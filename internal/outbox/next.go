@@ -12,8 +12,8 @@ import (
 // decision holds the input of one call of Next, and the values that newDecision derives from it.
 type decision struct {
 	State
-	// own is the record of the Delegation. The next four fields are shortcuts into it.
-	own     *record.Record
+	// record is the record of the Delegation. The next four fields are shortcuts into it.
+	record  *record.Record
 	spec    *v1alpha1.DelegationSpec
 	status  *v1alpha1.DelegationStatus
 	retry   record.Retry
@@ -21,9 +21,9 @@ type decision struct {
 
 	kind     kind
 	envelope record.Envelope
-	// hasForeignIDs says that the message may have been sent, and that its ids or its journal point to another namespace.
+	// crossNamespaceIDs says that the message may have been sent, and that its ids or its journal point to another namespace.
 	// Agent.Problem is then set too, which stops all calls to the agent.
-	hasForeignIDs bool
+	crossNamespaceIDs bool
 }
 
 // kind is the part of a delivery that differs between a job and a reply. jobDecision and replyDecision implement it.
@@ -55,62 +55,62 @@ func newDecision(s State) *decision {
 	s.Calls = s.Calls.withoutOutdatedLookups(&s.Agent)
 	own := record.Read(s.Delegation)
 	dec := &decision{
-		State: s, own: own, spec: &own.Spec, status: &own.Status, retry: own.Retry, attempt: own.Attempt,
+		State: s, record: own, spec: &own.Spec, status: &own.Status, retry: own.Retry, attempt: own.Attempt,
 		envelope: own.Address(s.Related.Targets, s.Agent.ChoosesContextIDs),
 	}
 	dec.kind = jobDecision{dec}
 	if own.IsReply() {
 		dec.kind = replyDecision{dec}
 	}
-	if own.IsRebuilt {
+	if own.JournalInferred {
 		own.Attempt.SetEnvelope(dec.envelope)
 	}
-	dec.distrustForeignIDs()
+	dec.distrustCrossNamespaceIDs()
 	return dec
 }
 
 // Next returns the next step for a Delegation. If a condition is in its grace period, a wait ends with that period, so
 // that the condition is updated in time.
 func Next(s State) Step {
-	step := newDecision(s).stepLife()
+	step := newDecision(s).planLifecycle()
 	if end := conditions.GraceEnd(s.Delegation.Status.Conditions); end.After(s.Now) {
 		return limitWait(step, end)
 	}
 	return step
 }
 
-// stepLife dispatches on whether the Delegation is finished. Duplicate tasks are canceled in every state whose status
+// planLifecycle dispatches on whether the Delegation is finished. Duplicate tasks are canceled in every state whose status
 // is current, because they may be doing the work a second time.
-func (dec *decision) stepLife() Step {
-	if dec.own.Life == record.RetryBegun {
+func (dec *decision) planLifecycle() Step {
+	if dec.record.Lifecycle == record.RetryBegun {
 		return jobDecision{dec}.resetStatus()
 	}
-	if step := dec.cancelDuplicates(); step != nil {
+	if step := dec.planDuplicateCancel(); step != nil {
 		return step
 	}
-	switch dec.own.Life {
+	switch dec.record.Lifecycle {
 	case record.RetryRequested:
-		return jobDecision{dec}.beginRetry(dec.spec.RetryRequest)
+		return jobDecision{dec}.planBeginRetry(dec.spec.RetryRequest)
 	case record.CancelingDuplicates, record.Done:
-		return limitWait(dec.cleanUpFinished(), dec.nextDuplicateCancel())
+		return limitWait(dec.planCleanup(), dec.nextDuplicateCancel())
 	}
-	if step := dec.recordEvidence(); step != nil {
+	if step := dec.planAcceptance(); step != nil {
 		return step
 	}
 	switch want := dec.findResolution(); {
-	case dec.own.Delivery == record.Ended:
+	case dec.record.Delivery == record.EndedLocally:
 		return dec.restoreEnd()
 	case want != nil && want.Action.Ends():
 		return dec.endOnRequest(want)
 	case dec.Delegation.DeletionTimestamp != nil:
-		return dec.finalizeDeletion()
+		return dec.planDeletion()
 	}
-	return dec.stepDelivery()
+	return dec.planDelivery()
 }
 
-// recordEvidence writes that a call has shown the task of a message. That comes before a resolution, before a deletion
+// planAcceptance writes that a call has shown the task of a message. That comes before a resolution, before a deletion
 // and before any further call. It returns nil if there is nothing to write.
-func (dec *decision) recordEvidence() Step {
+func (dec *decision) planAcceptance() Step {
 	if dec.status.TaskID != "" {
 		return nil
 	}
@@ -125,52 +125,52 @@ func (dec *decision) recordEvidence() Step {
 	switch step := dec.kind.accept(matching); {
 	case step != nil:
 		return step
-	case mismatch != nil && dec.own.Delivery != record.Ended && dec.isNewMismatch(found):
+	case mismatch != nil && dec.record.Delivery != record.EndedLocally && dec.isNewMismatch(found):
 		return dec.refuseTask(found, mismatch)
 	}
 	return nil
 }
 
-// stepDelivery dispatches on what is known about the message.
-func (dec *decision) stepDelivery() Step {
-	switch dec.own.Delivery {
+// planDelivery dispatches on what is known about the message.
+func (dec *decision) planDelivery() Step {
+	switch dec.record.Delivery {
 	case record.Fresh:
-		return dec.reportLongWait(dec.send(firstAttempt))
+		return dec.reportLongWait(dec.planSend(firstAttempt))
 	case record.Accepted:
-		return jobDecision{dec}.followTask() // a reply is finished as soon as the agent has accepted it
+		return jobDecision{dec}.planTask() // a reply is finished as soon as the agent has accepted it
 	case record.Storing:
-		return jobDecision{dec}.awaitStore()
+		return jobDecision{dec}.planStorage()
 	case record.TaskEnded:
-		return jobDecision{dec}.awaitRetry()
+		return jobDecision{dec}.planRetry()
 	case record.Unreadable:
-		return dec.reportOpenAttempt(dec.explain(textJournalBroken, "error", dec.own.JournalError.Error()), Wait{})
+		return dec.reportInDoubt(dec.explain(textJournalBroken, "error", dec.record.JournalError.Error()), Wait{})
 	}
 	// The other states have an attempt, whose outcome the status may still lack.
 	if step := dec.catchUpWithAttempt(); step != nil {
 		return step
 	}
-	switch dec.own.Delivery {
+	switch dec.record.Delivery {
 	case record.NotAccepted:
-		return dec.send(furtherAttempt)
+		return dec.planSend(reattempt)
 	case record.Unknown:
-		return dec.awaitResolution()
+		return dec.planResolution()
 	case record.Resending:
-		return dec.resendOnRequest()
-	default: // record.Open
-		return dec.recoverOpenAttempt()
+		return dec.planResend()
+	default: // record.InDoubt
+		return dec.planRecovery()
 	}
 }
 
 // catchUpWithAttempt writes the outcome of this process's attempt, or a resolution that only the journal has. It
 // returns nil if the status is up to date.
 func (dec *decision) catchUpWithAttempt() Step {
-	if dec.Body.IsMissing && dec.mayNeedCopy() {
-		return dec.buildMessage() // the way to recover depends on whether the body is still the same
+	if dec.Body.IsMissing && dec.mayNeedReplay() {
+		return dec.planBuildMessage() // the way to recover depends on whether the body is still the same
 	}
-	if step := dec.recordOutcome(); step != nil {
+	if step := dec.planFailedAttempt(); step != nil {
 		return step
 	}
-	if done := dec.own.Resolution; done != nil && !isSameResolution(done, dec.status.Delivery.Resolution) {
+	if done := dec.record.Resolution; done != nil && !isSameResolution(done, dec.status.Delivery.Resolution) {
 		return dec.restoreResolution()
 	}
 	return nil

@@ -163,7 +163,7 @@ func sendRows() []row {
 	out := func(o wire.Outcome) *world { return withGeneratedID().journalled(1).result(wire.SendMessage, o) }
 	reply := out(wire.Accepted)
 	text := "done"
-	reply.Result.Response, reply.Result.ResponseParts = &text, []wire.ArtifactPart{{Content: []byte(text)}}
+	reply.Result.DirectMessage, reply.Result.DirectMessageParts = &text, []wire.ArtifactPart{{Content: []byte(text)}}
 	earlier := newWorld().deduplicating().journalled(2).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
 	return []row{
 		{name: "a task in the response is bound", world: out(wire.Accepted).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateSubmitted, start), want: Wait{}, writes: 1,
@@ -313,7 +313,7 @@ func unknownFor(d time.Duration) *world {
 
 // withForeignTask has an agent that has shown another task under the Delegation's taskId for some time.
 func withForeignTask(w *world, call wire.Operation, since time.Duration) *world {
-	w.result(call, wire.Absent).code(wire.CodeForeignTask)
+	w.result(call, wire.Absent).code(wire.CodeTaskMismatch)
 	w.Result.Detail, w.Result.Since = "the agent shows another task", w.Now.Add(-since)
 	return w
 }
@@ -457,7 +457,7 @@ func wrongEndpointRows() []row {
 		{name: "WrongEndpoint ends at the delivery deadline", world: deadline,
 			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
 		{name: "WrongEndpoint is released when it's deleted", world: sent().deleted(time.Hour),
-			want: Release{}, phase: pending, reason: reason},
+			want: RemoveFinalizer{}, phase: pending, reason: reason},
 		{name: "WrongEndpoint of a copy leaves the message open if an earlier attempt is open", world: open, want: Call{Operation: wire.ListTasks}, writes: 1,
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
 	}
@@ -549,28 +549,28 @@ func TestTwoManagersDontCorrectEachOther(t *testing.T) {
 	adopting := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour)
 	adopting.write()
 	adopting.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-9", Attempt: 1}
-	unreachable := wire.Exchange{Outcome: wire.NotSent, Code: "ConnectionFailed"}
+	unreachable := wire.Result{Outcome: wire.NotSent, Code: "ConnectionFailed"}
 	for _, c := range []struct {
 		name  string
 		world *world
 		key   CallKey
 		// first and second are what the managers' calls showed.
-		first, second wire.Exchange
+		first, second wire.Result
 	}{
 		{"two managers write at most twice if only one can poll the task", newWorld().bound(v1alpha1.TaskStateWorking), CallKey{wire.GetTask, "t-5a"},
-			wire.Exchange{Outcome: wire.Accepted}, unreachable},
+			wire.Result{Outcome: wire.Accepted}, unreachable},
 		{"two managers write at most twice if their requests to cancel fail in different ways", canceled, CallKey{wire.CancelTask, "t-5a"},
-			wire.Exchange{Outcome: wire.Unauthorized, Code: "HTTP401"}, unreachable},
+			wire.Result{Outcome: wire.Unauthorized, Code: "HTTP401"}, unreachable},
 		{"two managers write at most twice if only one sees that a task can't be adopted", adopting, CallKey{wire.GetTask, "t-9"},
-			wire.Exchange{Outcome: wire.Absent, Code: "TaskNotFound"}, unreachable},
+			wire.Result{Outcome: wire.Absent, Code: "TaskNotFound"}, unreachable},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.world.at(2 * time.Hour)
 			managers := []State{c.world.state(), c.world.state()}
-			for i, ex := range []wire.Exchange{c.first, c.second} {
+			for i, ex := range []wire.Result{c.first, c.second} {
 				managers[i].Calls = Calls{}
-				managers[i].Calls.Add(c.key, &CallResult{Exchange: ex}, c.world.Now.Add(-time.Hour))
-				managers[i].Calls.Add(c.key, &CallResult{Exchange: ex}, c.world.Now)
+				managers[i].Calls.Add(c.key, &CallResult{Result: ex}, c.world.Now.Add(-time.Hour))
+				managers[i].Calls.Add(c.key, &CallResult{Result: ex}, c.world.Now)
 			}
 			writes, d := 0, c.world.Delegation
 			for pass := range 100 {
@@ -619,12 +619,12 @@ func TestDeletionWaitsForDuplicateTasks(t *testing.T) {
 	w.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-duplicate"}}
 	w.deleted(0).at(time.Second)
 	w.Calls = Calls{}
-	w.Calls.Add(CallKey{wire.CancelTask, "t-duplicate"}, &CallResult{Exchange: wire.Exchange{Outcome: wire.Ambiguous, Code: "Timeout"}}, w.Now)
+	w.Calls.Add(CallKey{wire.CancelTask, "t-duplicate"}, &CallResult{Result: wire.Result{Outcome: wire.Ambiguous, Code: "Timeout"}}, w.Now)
 	if _, ok := Next(w.state()).(Wait); !ok {
 		t.Errorf("the next step is %+v, want a Wait, since the duplicate task may still run", Next(w.state()))
 	}
 	w.at(deletionTimeout)
-	if _, ok := Next(w.state()).(Release); !ok {
+	if _, ok := Next(w.state()).(RemoveFinalizer); !ok {
 		t.Errorf("after %s the next step is %+v, want a Release", deletionTimeout, Next(w.state()))
 	}
 }
@@ -674,7 +674,7 @@ func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 					if step.Operation == wire.SendMessage {
 						w.sendNext(wire.NotSent)
 					} else {
-						w.Calls.Add(step.Key(), &CallResult{Started: w.Now, Exchange: wire.Exchange{Outcome: wire.NotSent, Code: "ConnectionFailed"}}, w.Now)
+						w.Calls.Add(step.Key(), &CallResult{Started: w.Now, Result: wire.Result{Outcome: wire.NotSent, Code: "ConnectionFailed"}}, w.Now)
 					}
 				case Wait:
 					if !step.Until.After(w.Now) || step.Until.Sub(last) > 30*time.Second {

@@ -30,35 +30,35 @@ import (
 // maxResends is the number of attempts after which onUnknown: Resend stops. Each resend may start another task.
 const maxResends = 5
 
-// recoverOpenAttempt finds out whether the agent has the message. It sends a copy if the agent deduplicates it, polls
+// planRecovery finds out whether the agent has the message. It sends a copy if the agent deduplicates it, polls
 // the task if the message is a reply, and otherwise looks the message up. If none of these is possible, the message
 // becomes Unknown.
-func (dec *decision) recoverOpenAttempt() Step {
+func (dec *decision) planRecovery() Step {
 	switch {
 	case dec.hasPassed(dec.deliveryDeadline()) && !dec.Now.Before(dec.attempt.Deadline):
 		return cmp.Or(dec.lookUpOnce(dec.listRecoveryCalls()), dec.resendOrMakeUnknown())
-	case dec.hasAgentAskedForCopy() && dec.checkBody() == nil:
-		return dec.send(copyAttempt)
+	case dec.agentRequestedReplay() && dec.checkBody() == nil:
+		return dec.planSend(replayAttempt)
 	case dec.Agent.Problem != nil:
 		return dec.holdOrEnd(dec.Agent.Problem)
-	case dec.canSendCopy() && dec.checkCopy() == nil:
-		return dec.send(copyAttempt)
+	case dec.canReplay() && dec.checkReplay() == nil:
+		return dec.planSend(replayAttempt)
 	case dec.envelope.TaskID != "":
 		return dec.pollContinuedTask()
 	case !dec.canLookUp():
 		return dec.endRecoveryAfterAttempt()
 	default:
-		return dec.lookUpOpenAttempt()
+		return dec.planRecoveryLookup()
 	}
 }
 
-// checkCopy returns what holds a copy back until a person acts. The operator looks the message up meanwhile.
-func (dec *decision) checkCopy() *record.Report {
+// checkReplay returns what holds a copy back until a person acts. The operator looks the message up meanwhile.
+func (dec *decision) checkReplay() *record.Report {
 	return firstProblem(dec.checkSuspension, dec.checkEncoding, dec.checkBody)
 }
 
-// lookUpOpenAttempt looks for the message of an open attempt among the agent's tasks.
-func (dec *decision) lookUpOpenAttempt() Step {
+// planRecoveryLookup looks for the message of an open attempt among the agent's tasks.
+func (dec *decision) planRecoveryLookup() Step {
 	if r := dec.lookupResult(); r != nil && r.Outcome == wire.Refused { // the agent doesn't list tasks
 		return dec.endRecoveryAfterAttempt()
 	}
@@ -77,7 +77,7 @@ func (dec *decision) pollContinuedTask() Step {
 	switch r, step := dec.askUntilSettled(dec.listRecoveryCalls()[0]); {
 	case step != nil:
 		return step
-	case r.Task != nil && dec.provesAbsence(r) && !dec.hasLastError(wire.CodeForeignTask) && dec.lacksMessage(r.Task):
+	case r.Task != nil && dec.provesAbsence(r) && !dec.hasLastError(wire.CodeTaskMismatch) && dec.lacksMessage(r.Task):
 		return dec.recordNotFound(
 			"the task still asks the question that it asked before the attempt, and its history doesn't have the message")
 	}
@@ -91,8 +91,8 @@ func (dec *decision) askUntilSettled(call Call) (*CallResult, Step) {
 	if dec.Calls[call.Key()] == nil {
 		return nil, dec.beginLookup(call)
 	}
-	settled := dec.attempt.Deadline.Add(dec.Agent.Settle)
-	r, step := dec.ask(call, func(r *CallResult) time.Time {
+	settled := dec.attempt.Deadline.Add(dec.Agent.ConsistencyDelay)
+	r, step := dec.planCall(call, func(r *CallResult) time.Time {
 		switch next := r.At.Add(callBackoff.AfterWaiting(r.At.Sub(dec.attempt.Started))); {
 		case !r.isConclusive():
 			return next
@@ -109,11 +109,11 @@ func (dec *decision) askUntilSettled(call Call) (*CallResult, Step) {
 	case step != nil:
 		return nil, step
 	case !r.isConclusive() && dec.keepsFailing(r.CallResult):
-		return nil, dec.reportOpenAttempt(dec.explainLastingFailure(textCanNeverAsk, r.CallResult), r.untilNext)
+		return nil, dec.reportInDoubt(dec.explainLastingFailure(textCanNeverAsk, r.CallResult), r.untilNext)
 	case !r.isConclusive():
 		attempt := fmt.Sprint(dec.attempt.Number)
 		p := dec.explain(textLookupFailed, "attempt", attempt, "how", dec.describeRecovery(), "code", r.Code)
-		return nil, dec.reportOpenAttempt(dec.explainFailedCall(r.CallResult, p), r.untilNext)
+		return nil, dec.reportInDoubt(dec.explainFailedCall(r.CallResult, p), r.untilNext)
 	case r.Started.Before(settled):
 		return nil, dec.reportRecovery(r.untilNext)
 	}
@@ -164,18 +164,18 @@ func (dec *decision) attemptEnd() time.Time {
 // because the Delegation's owner accepts the risk of a second task. Otherwise the message becomes Unknown.
 func (dec *decision) resendOrMakeUnknown() Step {
 	isWanted := !dec.kind.isWithdrawn() && !dec.hasPassed(dec.deliveryDeadline())
-	p := dec.checkCopy() // while the agent deduplicates, a person can still make a copy possible
-	if p != nil && isWanted && dec.usedCurrentEndpoint() && dec.Now.Before(dec.lastCopyTime()) {
-		return limitWait(dec.holdOrEnd(p), dec.lastCopyTime())
+	p := dec.checkReplay() // while the agent deduplicates, a person can still make a copy possible
+	if p != nil && isWanted && dec.usedCurrentEndpoint() && dec.Now.Before(dec.lastReplayTime()) {
+		return limitWait(dec.holdOrEnd(p), dec.lastReplayTime())
 	}
-	if dec.own.End != nil {
+	if dec.record.End != nil {
 		return dec.restoreEnd()
 	}
-	if isWanted && dec.resendsUnknown() && dec.own.CountAttempts() <= maxResends {
+	if isWanted && dec.resendsUnknown() && dec.record.CountAttempts() <= maxResends {
 		if due := dec.attempt.Started.Add(dec.backoff(copyBackoff)); dec.Now.Before(due) {
 			return dec.reportRecovery(Wait{Until: dec.capAtDeadline(due)})
 		}
-		return dec.send(resendAttempt)
+		return dec.planSend(resendAttempt)
 	}
 	return dec.recordUnknown(textUnknown)
 }
@@ -184,8 +184,8 @@ func (dec *decision) resendOrMakeUnknown() Step {
 // backup, which has most likely arrived after the backup was taken. Nor does it apply to a message whose task was once
 // found, which has certainly arrived.
 func (dec *decision) resendsUnknown() bool {
-	return dec.spec.OnUnknown == v1alpha1.UnknownResend && !dec.own.IsFromBackup() &&
-		dec.own.FoundAt == ""
+	return dec.spec.OnUnknown == v1alpha1.UnknownResend && !dec.record.IsFromBackup() &&
+		dec.record.FoundAt == ""
 }
 
 // recordUnknown writes the phase Unknown, with the evidence that a person needs to resolve the message.
@@ -194,7 +194,7 @@ func (dec *decision) recordUnknown(t text) Step {
 	dec.recordAttempt(s)
 	s.Delivery.State = v1alpha1.DeliveryOpen
 	s.report(dec.explain(t, "message", dec.envelope.MessageID, "evidence", dec.describeEvidence()+dec.describeLastError()))
-	return dec.updateStatus(s, Wait{})
+	return dec.planUpdate(s, Wait{})
 }
 
 // describeLastError returns a sentence about the error of the latest attempt; empty if the status has no error. Some
@@ -236,7 +236,7 @@ func (dec *decision) describeEvidence() string {
 func (dec *decision) explainRecovery(code wire.Code) *record.Report {
 	p := dec.explain(textRecovering, "attempt", fmt.Sprint(dec.attempt.Number), "how", dec.describeRecovery())
 	switch suspension := dec.checkSuspension(); {
-	case !dec.canSendCopy():
+	case !dec.canReplay():
 		return p
 	case suspension != nil:
 		return inPhase(suspension, p.Phase)
@@ -247,7 +247,7 @@ func (dec *decision) explainRecovery(code wire.Code) *record.Report {
 // describeRecovery says how the operator finds out the outcome of an attempt.
 func (dec *decision) describeRecovery() string {
 	switch {
-	case dec.canSendCopy() && dec.checkCopy() == nil:
+	case dec.canReplay() && dec.checkReplay() == nil:
 		return "the identical message is sent again"
 	case dec.envelope.TaskID != "":
 		return "the operator polls the task that the message continues"
@@ -258,5 +258,5 @@ func (dec *decision) describeRecovery() string {
 			dec.attempt.Deadline.UTC().Format(time.RFC3339) + " unless the response comes"
 	}
 	return "the operator looks the message up among the agent's tasks. The message may still arrive until " +
-		dec.attempt.Deadline.Add(dec.Agent.Settle).UTC().Format(time.RFC3339)
+		dec.attempt.Deadline.Add(dec.Agent.ConsistencyDelay).UTC().Format(time.RFC3339)
 }

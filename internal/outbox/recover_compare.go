@@ -23,7 +23,7 @@ func (dec *decision) mayGetEarlierTask() bool {
 
 // isEarlierTask reports whether a task is certainly older than every attempt of this Delegation that may have arrived.
 func (dec *decision) isEarlierTask(t *wire.Task) bool {
-	return dec.own.IsUnsent() || (dec.isPredecessorNotRuledOut() && t.IsBefore(dec.attempt.First.Add(-maxClockSkew)))
+	return dec.record.IsUnsent() || (dec.isPredecessorNotRuledOut() && t.IsBefore(dec.attempt.First.Add(-maxClockSkew)))
 }
 
 // findDifference compares the message with its entry in the task's history. It says what differs; empty if nothing
@@ -36,7 +36,7 @@ func (dec *decision) findDifference(t *wire.Task) string {
 	}
 	// Some agents rewrite the text of a message. So a different text only counts if the task may be older than the first
 	// attempt. This check allows for no clock skew, so in doubt the task isn't bound.
-	mayBeEarlier := dec.own.IsUnsent() || (dec.isPredecessorNotRuledOut() && t.IsBefore(dec.attempt.First))
+	mayBeEarlier := dec.record.IsUnsent() || (dec.isPredecessorNotRuledOut() && t.IsBefore(dec.attempt.First))
 	switch {
 	case knownToDiffer(shown.Message, own.Message):
 		return "another spec.message"
@@ -79,15 +79,15 @@ func (dec *decision) findMismatch(r *CallResult) *record.Report {
 // isNewMismatch reports whether a mismatch still has to be written. It is false if a lookup only shows the mismatch
 // again that has made the message Unknown, since a person resolves that message.
 func (dec *decision) isNewMismatch(r *CallResult) bool {
-	return r.Operation == wire.SendMessage || (dec.own.Delivery != record.Unknown && dec.own.Delivery != record.Resending)
+	return r.Operation == wire.SendMessage || (dec.record.Delivery != record.Unknown && dec.record.Delivery != record.Resending)
 }
 
 // refuseTask ends the message without binding the task of another message. If an attempt may have started a further
 // task, the message becomes Unknown instead.
 func (dec *decision) refuseTask(r *CallResult, mismatch *record.Report) Step {
-	s, isUnsent := dec.newDraft(), dec.own.IsUnsent()
+	s, isUnsent := dec.newDraft(), dec.record.IsUnsent()
 	if r.Operation == wire.SendMessage && !isUnsent { // the agent has responded with the other task, and made no new one
-		isUnsent = r.Attempt.Number == dec.attempt.Number && dec.own.HaveAttemptsFailed(r.Attempt.Number-1)
+		isUnsent = r.Attempt.Number == dec.attempt.Number && dec.record.HaveAttemptsFailed(r.Attempt.Number-1)
 	}
 	dec.recordAttempt(s)
 	s.Delivery.LastError = v1alpha1.DeliveryError{Code: wire.CodeDigestMismatch}
@@ -100,7 +100,7 @@ func (dec *decision) refuseTask(r *CallResult, mismatch *record.Report) Step {
 		s.Delivery.State = v1alpha1.DeliveryNotAccepted
 	}
 	s.report(mismatch)
-	return cmp.Or[Step](dec.updateWithOutcome(s), Wait{})
+	return cmp.Or[Step](dec.planUpdateWithOutcome(s), Wait{})
 }
 
 // describeOrigin returns the message of the condition Delivered if the task, which may be nil, is from an earlier

@@ -26,24 +26,24 @@ func (dec *decision) readContract() record.Contract {
 	return contract
 }
 
-// mayNeedCopy reports whether the recovery may send a copy, if the body is still the same.
-func (dec *decision) mayNeedCopy() bool {
-	return !dec.own.IsUnsent() && !dec.kind.isWithdrawn() &&
-		(dec.Now.Before(dec.lastCopyTime()) || dec.hasAgentAskedForCopy())
+// mayNeedReplay reports whether the recovery may send a copy, if the body is still the same.
+func (dec *decision) mayNeedReplay() bool {
+	return !dec.record.IsUnsent() && !dec.kind.isWithdrawn() &&
+		(dec.Now.Before(dec.lastReplayTime()) || dec.agentRequestedReplay())
 }
 
-// canSendCopy reports whether the agent is certain to deduplicate a copy that is sent now. It is false for a withdrawn
+// canReplay reports whether the agent is certain to deduplicate a copy that is sent now. It is false for a withdrawn
 // message, and if the agent has refused a copy or lost track of the message. The operator then uses a lookup.
-func (dec *decision) canSendCopy() bool {
+func (dec *decision) canReplay() bool {
 	if dec.hasLastError(wire.CodeCopyRefused) || dec.hasLastError(wire.CodeCopyUnresolved) {
 		return false
 	}
-	return dec.maySendSameMessage() && dec.Now.Before(dec.lastCopyTime())
+	return dec.maySendSameMessage() && dec.Now.Before(dec.lastReplayTime())
 }
 
-// hasAgentAskedForCopy reports whether an agent without a promise to deduplicate has recently responded with
+// agentRequestedReplay reports whether an agent without a promise to deduplicate has recently responded with
 // InProgress. That response asks the client to send the same message again.
-func (dec *decision) hasAgentAskedForCopy() bool {
+func (dec *decision) agentRequestedReplay() bool {
 	return dec.hasLastError(wire.CodeInProgress) && dec.maySendSameMessage() &&
 		dec.attempt.Contract.DeduplicatedUntil.IsZero() &&
 		dec.Now.Before(dec.attempt.Deadline.Add(maxRetryAfter+time.Minute))
@@ -55,10 +55,10 @@ func (dec *decision) maySendSameMessage() bool {
 	return !dec.kind.isWithdrawn() && !dec.kind.isOutdated() && dec.canEncode() && dec.usedCurrentEndpoint()
 }
 
-// lastCopyTime is the latest time at which a copy may start, so that it ends while the agent still deduplicates the
+// lastReplayTime is the latest time at which a copy may start, so that it ends while the agent still deduplicates the
 // message. Both the contract in the journal and the RemoteAgent's current contract must allow the copy. It is zero if
 // no copy is safe.
-func (dec *decision) lastCopyTime() time.Time {
+func (dec *decision) lastReplayTime() time.Time {
 	promised := dec.attempt.Contract
 	if promised.DeduplicatedUntil.IsZero() || !dec.Agent.Deduplicates || promised.Caller != dec.Agent.Caller {
 		return time.Time{}
@@ -71,7 +71,7 @@ func (dec *decision) lastCopyTime() time.Time {
 func (dec *decision) provesAbsence(r *CallResult) bool {
 	promised := dec.attempt.Contract
 	return dec.Agent.Lookup == v1alpha1.LookupAuthoritative && !r.IsPartial() &&
-		dec.usedCurrentEndpoint() && promised.Caller == dec.Agent.Caller && dec.own.End == nil &&
+		dec.usedCurrentEndpoint() && promised.Caller == dec.Agent.Caller && dec.record.End == nil &&
 		r.At.Before(promised.ListedUntil) && r.At.Before(promised.Since.Add(dec.Agent.LookupRetention))
 }
 

@@ -51,7 +51,7 @@ func TestAnAttemptKeepsItsEndpointAndContract(t *testing.T) {
 }
 
 func TestACallSaysNothingAboutAnotherEndpoint(t *testing.T) {
-	poll, absent := CallKey{wire.GetTask, "t-5a"}, wire.Exchange{Outcome: wire.Absent}
+	poll, absent := CallKey{wire.GetTask, "t-5a"}, wire.Result{Outcome: wire.Absent}
 	denied := newWorld().bound(v1alpha1.TaskStateWorking).pointedAt("endpoint-2").add(poll, absent).advance().at(time.Hour).pointedAt("endpoint-1")
 	open := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(time.Hour)
 	runRows(t,
@@ -123,7 +123,7 @@ func TestAbsenceIsProofOnlyIfNothingSuggestsAnArrival(t *testing.T) {
 	const authoritative, settled = v1alpha1.LookupAuthoritative, timeout + settle
 	lost := newWorld().lookup(authoritative).recorded(1, wire.Ambiguous).at(settled)
 	responded := newWorld().lookup(authoritative).journalled(1).result(wire.SendMessage, wire.Accepted)
-	responded.Result.Response = new("paid")
+	responded.Result.DirectMessage = new("paid")
 	lostReply := func(changes ...func(*wire.Task)) *world {
 		return replyToJob(askingJob(changes...)).lookup(authoritative).sendNext(wire.Ambiguous).advance().at(settled)
 	}

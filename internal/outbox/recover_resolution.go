@@ -24,8 +24,8 @@ const unknownLookupInterval = 10 * time.Minute
 // carried out only once, even if the message becomes Unknown again without another attempt.
 func (dec *decision) findResolution() *v1alpha1.Resolution {
 	want := dec.spec.Resolution
-	if want == nil || dec.own.ExplainRefusedResolution(*want) != "" ||
-		(want.Action == v1alpha1.ResolutionResend && dec.own.IsResendWanted()) {
+	if want == nil || dec.record.ExplainRefusedResolution(*want) != "" ||
+		(want.Action == v1alpha1.ResolutionResend && dec.record.IsResendWanted()) {
 		return nil
 	}
 	return want
@@ -46,12 +46,12 @@ func (dec *decision) endOnRequest(want *v1alpha1.Resolution) Step {
 	}
 	dec.recordResolution(s, want)
 	s.reportOwnEnd(dec.explainResolution(t, s))
-	return dec.updateWithOutcome(s)
+	return dec.planUpdateWithOutcome(s)
 }
 
-// awaitResolution carries out Adopt or Resend for an Unknown message. While there is no resolution that applies, it
+// planResolution carries out Adopt or Resend for an Unknown message. While there is no resolution that applies, it
 // looks the message up every unknownLookupInterval.
-func (dec *decision) awaitResolution() Step {
+func (dec *decision) planResolution() Step {
 	switch want := dec.findResolution(); {
 	case want != nil && want.Action == v1alpha1.ResolutionAdopt:
 		return dec.adoptTask(want)
@@ -66,10 +66,10 @@ func (dec *decision) awaitResolution() Step {
 // reportOutdatedResolution writes why spec.resolution is ignored; nil if the status says so, or if it was carried out.
 func (dec *decision) reportOutdatedResolution() Step {
 	want := dec.spec.Resolution
-	if want == nil || dec.own.IsCarriedOut(*want) {
+	if want == nil || dec.record.IsCarriedOut(*want) {
 		return nil
 	}
-	why := "spec.resolution is ignored: " + dec.own.ExplainRefusedResolution(*want)
+	why := "spec.resolution is ignored: " + dec.record.ExplainRefusedResolution(*want)
 	return dec.reportUnknown(dec.explain(textRefusedDecision, "why", why), nil)
 }
 
@@ -78,7 +78,7 @@ func (dec *decision) lookUpUnknown() Step {
 	if dec.Agent.Problem != nil || len(calls) == 0 {
 		return Wait{}
 	}
-	r, step := dec.ask(calls[0], func(r *CallResult) time.Time { return r.At.Add(unknownLookupInterval) })
+	r, step := dec.planCall(calls[0], func(r *CallResult) time.Time { return r.At.Add(unknownLookupInterval) })
 	return cmp.Or[Step](step, r.untilNext)
 }
 
@@ -88,7 +88,7 @@ func (dec *decision) recordResend(want *v1alpha1.Resolution) Step {
 	s := dec.newDraft()
 	dec.recordResolution(s, want)
 	s.report(dec.explainResolution(textResending, s))
-	return dec.updateStatus(s, Wait{})
+	return dec.planUpdate(s, Wait{})
 }
 
 // restoreResolution copies the resolution from the journal into the status, after a restore or after a crash between
@@ -104,7 +104,7 @@ func (dec *decision) restoreResolution() Step {
 	} else if s.Phase == "" {
 		s.report(dec.explainRecovery(""))
 	}
-	return dec.updateStatus(s, Wait{})
+	return dec.planUpdate(s, Wait{})
 }
 
 // adoptTask binds the task that a person has named, if its history has the message or the agent shows no history. At an
@@ -114,7 +114,7 @@ func (dec *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
 	if p := dec.Agent.Problem; p != nil {
 		return dec.reportUnknown(p, Wait{})
 	}
-	fresh, step := dec.ask(Call{Operation: wire.GetTask, TaskID: resolution.TaskID}, func(r *CallResult) time.Time {
+	fresh, step := dec.planCall(Call{Operation: wire.GetTask, TaskID: resolution.TaskID}, func(r *CallResult) time.Time {
 		switch isNewSpec := dec.status.ObservedGeneration != dec.Delegation.Generation; {
 		case r.Outcome == wire.Accepted, isNewSpec && r.isFromEarlierPass:
 			return dec.inEachPass(r)
@@ -148,7 +148,7 @@ func (dec *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
 
 // mayAdopt reports whether the task that a person has named can belong to the message.
 func (dec *decision) mayAdopt(t *wire.Task) bool {
-	if dec.own.IsReply() && t.ID != dec.envelope.TaskID {
+	if dec.record.IsReply() && t.ID != dec.envelope.TaskID {
 		return false // a reply belongs to the job's task
 	}
 	if dec.findDifference(t) != "" && t.FindUserMessage(dec.envelope.MessageID).Content.Message != "" {
@@ -167,7 +167,7 @@ func (dec *decision) refuseResolution(why string) Step {
 func (dec *decision) reportUnknown(p *record.Report, ifUnchanged Step) Step {
 	s := dec.newDraft()
 	s.report(inPhase(p, v1alpha1.PhaseUnknown))
-	return dec.updateStatus(s, ifUnchanged)
+	return dec.planUpdate(s, ifUnchanged)
 }
 
 func (dec *decision) recordResolution(s *statusDraft, r *v1alpha1.Resolution) {
@@ -190,10 +190,10 @@ func resolutionAuthor(done *v1alpha1.ResolutionStatus) string {
 	return cmp.Or(done.Author, "an unnamed user")
 }
 
-// resendOnRequest carries out a person's Resend. If the message was withdrawn since, it is only looked up.
-func (dec *decision) resendOnRequest() Step {
+// planResend carries out a person's Resend. If the message was withdrawn since, it is only looked up.
+func (dec *decision) planResend() Step {
 	if dec.kind.isWithdrawn() {
-		return dec.recoverOpenAttempt()
+		return dec.planRecovery()
 	}
-	return dec.send(resendAttempt)
+	return dec.planSend(resendAttempt)
 }

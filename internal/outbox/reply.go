@@ -42,7 +42,7 @@ func (dec replyDecision) listLookups() (calls []Call) {
 }
 
 func (dec replyDecision) isWithdrawn() bool {
-	return dec.own.IsStopped() || dec.Related.Job == nil || dec.Related.Job.IsStopped
+	return dec.record.IsStopped() || dec.Related.Job == nil || dec.Related.Job.IsStopped
 }
 
 // isOutdated reports whether the task has moved on to another question since the reply was attempted. If the first
@@ -68,13 +68,13 @@ func (dec replyDecision) hasOpenQuestionClaim() bool {
 	return claim != nil && claim.UID == dec.Delegation.UID
 }
 
-func (dec replyDecision) awaitQuestion() Step {
+func (dec replyDecision) requireOpenQuestion() Step {
 	return dec.holdOrEnd(firstProblem(dec.checkJob, dec.checkQuestion))
 }
 
-// awaitQuestionForResend requires that the question is still open, because the agent may take a second copy for a
+// requireQuestionForResend requires that the question is still open, because the agent may take a second copy for a
 // further reply. A task that has ended can take no reply.
-func (dec replyDecision) awaitQuestionForResend() Step {
+func (dec replyDecision) requireQuestionForResend() Step {
 	switch {
 	case dec.Related.Job.HasTaskEnded():
 		return nil
@@ -128,7 +128,7 @@ func (dec replyDecision) checkSelfApproval() *record.Report {
 // checkClaim blocks the reply while another reply has a claim and may still arrive, even for an earlier question.
 func (dec replyDecision) checkClaim() *record.Report {
 	claim, replier := dec.Related.Job.LatestClaim(), dec.Related.Replier
-	isPending := claim != nil && claim.Time == nil && replier != nil && !replier.Life.IsFinished()
+	isPending := claim != nil && claim.Time == nil && replier != nil && !replier.Lifecycle.IsFinished()
 	if !isPending || claim.UID == dec.Delegation.UID {
 		return nil
 	}
@@ -139,10 +139,10 @@ func (dec replyDecision) checkClaim() *record.Report {
 // else the oldest waiting reply to the same question. A sent reply has no claim if the job was restored without its
 // status.
 func (dec replyDecision) checkEarlierReplies() *record.Report {
-	oldest := dec.own.Summarize()
+	oldest := dec.record.Summarize()
 	for _, other := range dec.Related.Replies {
 		switch {
-		case other.UID == dec.Delegation.UID, other.Life.IsFinished():
+		case other.UID == dec.Delegation.UID, other.Lifecycle.IsFinished():
 		case hasOpenAttempt(other, dec.Related.Job.TaskID):
 			return dec.explain(textReplied, "other", other.Name)
 		case other.Record.IsWaiting() && other.IsOlderThan(oldest) && other.Continues.Digest == dec.spec.Continues.Digest:
@@ -168,15 +168,15 @@ func (dec replyDecision) yieldToOtherClaim() Step {
 // enough, since it is as old as the job's last poll, or as a restored backup.
 func (dec replyDecision) verifyQuestion() Step {
 	call := Call{Operation: wire.GetTask, TaskID: dec.envelope.TaskID, Until: dec.capAtDeadline(time.Time{})}
-	r, step := dec.ask(call, dec.beforeEachAttempt)
+	r, step := dec.planCall(call, dec.beforeEachAttempt)
 	switch {
 	case step != nil:
 		return step
 	case r.Task == nil || r.Task.IsCutOff:
-		return dec.awaitReadableTask(r)
+		return dec.requireReadableTask(r)
 	case dec.asksQuestion(r.Task):
 		return nil
-	case dec.own.IsUnsent():
+	case dec.record.IsUnsent():
 		return dec.holdOrEnd(dec.explainOtherState(r.Task))
 	case r.Task.State.Interrupted(), !r.Task.State.Terminal() && len(r.Task.History) > 0:
 		return dec.makeReplyUnknown() // if the first copy never arrived, this one would reply to another question
@@ -199,17 +199,17 @@ func (dec replyDecision) beforeEachAttempt(r *CallResult) time.Time {
 
 // isTaskLost reports whether the agent has denied for a while that it has the task to which the reply may have gone.
 func (dec replyDecision) isTaskLost(r *CallResult) bool {
-	return r.Outcome == wire.Absent && !dec.own.IsUnsent() && r.At.Sub(r.Since) >= taskLostAfter
+	return r.Outcome == wire.Absent && !dec.record.IsUnsent() && r.At.Sub(r.Since) >= taskLostAfter
 }
 
-// awaitReadableTask holds the reply back after a poll that can't confirm its question.
-func (dec replyDecision) awaitReadableTask(r freshResult) Step {
+// requireReadableTask holds the reply back after a poll that can't confirm its question.
+func (dec replyDecision) requireReadableTask(r freshResult) Step {
 	switch {
 	case dec.isTaskLost(r.CallResult):
 		return dec.makeReplyUnknown() // a person's Resend has no deadline, and would wait for ever
 	case dec.keepsFailing(r.CallResult):
 		return dec.reportHold(dec.explainLastingFailure(textCanNeverAsk, r.CallResult), r.untilNext)
-	case !dec.own.IsUnsent():
+	case !dec.record.IsUnsent():
 		return r.untilNext
 	case r.Outcome == wire.Absent:
 		return dec.reportNotSent(dec.explain(textTaskNotShown, "target", dec.spec.Continues.Name), r.untilNext)
@@ -319,7 +319,7 @@ func isRefusedWhileBusy(r *CallResult) bool {
 
 // findAcceptance also counts a poll whose history has the reply.
 func (dec replyDecision) findAcceptance() *CallResult {
-	if found := dec.findAcceptedOrListed(); found != nil || dec.hasForeignIDs || dec.envelope.TaskID == "" {
+	if found := dec.findAcceptedOrListed(); found != nil || dec.crossNamespaceIDs || dec.envelope.TaskID == "" {
 		return found
 	}
 	r := dec.Calls[CallKey{wire.GetTask, dec.envelope.TaskID}]
@@ -361,7 +361,7 @@ func (dec replyDecision) accept(found *CallResult) Step {
 	}
 	if found.Operation != wire.SendMessage && dec.status.RecoveredBy == "" && dec.mayMissConcurrentAttempt() {
 		// Write the reply first: unlike a write of the job, this conflicts if the cached reply is stale.
-		return dec.updateStatus(s, nil)
+		return dec.planUpdate(s, nil)
 	}
 	return dec.bindTask(s, found)
 }
@@ -384,7 +384,7 @@ func (dec replyDecision) isAcceptedInJob() bool {
 // shows the reply anyway, most likely another process is making an attempt that this version of the object doesn't show
 // yet.
 func (dec replyDecision) mayMissConcurrentAttempt() bool {
-	return dec.findOwnClaim() != nil && !dec.isAcceptedInJob() && dec.own.IsUnsent()
+	return dec.findOwnClaim() != nil && !dec.isAcceptedInJob() && dec.record.IsUnsent()
 }
 
 // bindTask finishes a reply that the agent has accepted. r is nil if only the job's status shows the acceptance.
@@ -403,17 +403,17 @@ func (dec replyDecision) bindTask(s *statusDraft, r *CallResult) Step {
 		s.State = job.State
 	}
 	t, task := textReplyAccepted, s.TaskID
-	if r != nil && r.Response != nil && len(r.Others) > 0 {
+	if r != nil && r.DirectMessage != nil && len(r.Others) > 0 {
 		t, task = textReplyStartedTask, r.Others[0]
 	}
 	s.report(dec.explain(t, "task", task, "target", dec.spec.Continues.Name))
 	switch {
-	case r != nil && r.Response != nil:
-		return dec.updateWithContent(s, r) // the job has the response too, until its task shows artifacts
+	case r != nil && r.DirectMessage != nil:
+		return dec.planUpdateWithContent(s, r) // the job has the response too, until its task shows artifacts
 	case r != nil && r.Operation == wire.SendMessage && len(r.Task.Artifacts) > 0 && !dec.isAcceptedInJob():
-		return dec.updateWithContent(s, r) // the job has finished or is gone, and the results would be lost
+		return dec.planUpdateWithContent(s, r) // the job has finished or is gone, and the results would be lost
 	}
-	return dec.updateWithOutcome(s)
+	return dec.planUpdateWithOutcome(s)
 }
 
 // markDone marks the question as replied, as an empty response to the reply would.
@@ -425,7 +425,7 @@ func (dec replyDecision) markDone(*statusDraft) Step {
 // returns nil if the job has both already, or doesn't follow that task any more.
 func (dec replyDecision) passResponseToJob(r *CallResult) Step {
 	job := dec.Related.Job
-	if job == nil || job.Life.IsFinished() || job.TaskID != dec.envelope.TaskID || job.HasTaskEnded() ||
+	if job == nil || job.Lifecycle.IsFinished() || job.TaskID != dec.envelope.TaskID || job.HasTaskEnded() ||
 		dec.isAcceptedInJob() {
 		return nil
 	}

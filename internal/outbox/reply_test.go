@@ -249,7 +249,7 @@ func TestResponseThatTheJobCannotTake(t *testing.T) {
 	late := replyToJob(job).respondedWith(result)
 	job.polled(taskIn(v1alpha1.TaskStateCompleted)).advance()
 	direct := replyToJob(askingJob()).respondedWith(nil)
-	direct.Result.Response = new("noted")
+	direct.Result.DirectMessage = new("noted")
 	direct.Related.Job.Status = Next(direct.state()).(UpdateJob).Update.Status
 	for name, w := range map[string]*world{
 		"the reply keeps the results if the job is gone":      orphan,
@@ -288,7 +288,7 @@ func TestReplyCompletesFromTheMark(t *testing.T) {
 		completes("a reply completes without a call after a crash", crashed(v1alpha1.TaskStateWorking), Wait{}),
 		completes("a reply completes although the job has finished", crashed(v1alpha1.TaskStateCompleted), Wait{}),
 		completes("a canceled reply completes, and doesn't cancel the task", crashed(v1alpha1.TaskStateWorking).withCancel(), Wait{}),
-		completes("a deleted reply is released, and doesn't cancel the task", crashed(v1alpha1.TaskStateWorking).deleted(0), Release{}),
+		completes("a deleted reply is released, and doesn't cancel the task", crashed(v1alpha1.TaskStateWorking).deleted(0), RemoveFinalizer{}),
 	)
 }
 
@@ -388,7 +388,7 @@ func TestNoCopyOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
 func TestEachAttemptOfAReplyNeedsItsOwnPoll(t *testing.T) {
 	job := askingJob()
 	w := replyToJob(job).deduplicating()
-	key, poll := CallKey{wire.GetTask, "t-5a"}, &CallResult{Started: w.Now, Exchange: wire.Exchange{Outcome: wire.Accepted, Task: askingTask(firstQuestion)}}
+	key, poll := CallKey{wire.GetTask, "t-5a"}, &CallResult{Started: w.Now, Result: wire.Result{Outcome: wire.Accepted, Task: askingTask(firstQuestion)}}
 	w.Calls = Calls{}
 	w.Calls.Add(key, poll, w.Now)
 	w.at(time.Second).sendNext(wire.Ambiguous).advance().at(time.Minute)
@@ -406,7 +406,7 @@ func TestAttemptFromAClockThatIsAheadCausesNoEndlessPolls(t *testing.T) {
 
 func TestResponseWithoutATaskIsStoredAtTheJob(t *testing.T) {
 	w := replyToJob(askingJob()).respondedWith(nil)
-	w.Result.Response = new("invoice 4711 is paid")
+	w.Result.DirectMessage = new("invoice 4711 is paid")
 	if mark, _ := Next(w.state()).(UpdateJob); mark.Update.Returned == nil {
 		t.Errorf("the next step is %+v, want the job's write with the response", Next(w.state()))
 	}

@@ -28,7 +28,7 @@ func (w *world) resolved(action v1alpha1.ResolutionAction, task string) *world {
 
 func TestEndThatTheAgentCannotShowOutlivesTheStatus(t *testing.T) {
 	direct := newWorld().lookup(v1alpha1.LookupNone).sendNext(wire.Accepted)
-	direct.Result.Response = new("paid")
+	direct.Result.DirectMessage = new("paid")
 	for name, w := range map[string]*world{
 		"a canceled message":               withGeneratedID().withCancel(),
 		"an undelivered message":           expiring(newWorld(), time.Second).at(time.Second).notFound(),
@@ -107,7 +107,7 @@ func TestEditedJournalDoesNotBlockADeletion(t *testing.T) {
 			edit(&journal)
 			mustWriteJournal(w.Delegation, journal)
 			step, _, _ := takeSteps(t, w.advance().deleted(0).state())
-			if _, ok := step.(Release); !ok {
+			if _, ok := step.(RemoveFinalizer); !ok {
 				t.Errorf("the next step is %+v, want a Release", step)
 			}
 		})
@@ -188,7 +188,7 @@ func TestRecoveryAfterARestoreOrAChangeOfEndpoint(t *testing.T) {
 		}
 	}
 	canceled := newWorld().bound(v1alpha1.TaskStateWorking).result(wire.CancelTask, wire.Ambiguous)
-	canceled.Calls.Add(CallKey{wire.GetTask, "t-5a"}, &CallResult{Exchange: wire.Exchange{Outcome: wire.Absent}}, start)
+	canceled.Calls.Add(CallKey{wire.GetTask, "t-5a"}, &CallResult{Result: wire.Result{Outcome: wire.Absent}}, start)
 	canceled.Agent.Endpoint, canceled.Delegation.Spec.Cancel = "endpoint-2", true
 	runRows(t,
 		row{name: "a restored retry with an attempt is never shown as undelivered", world: retried, want: Call{Operation: wire.ListTasks}, writes: 2, phase: v1alpha1.PhaseSending,

@@ -22,7 +22,7 @@ func (dec *decision) endIfCanceled() Step {
 	switch {
 	case !dec.spec.Cancel:
 		return nil
-	case dec.own.Delivery == record.Fresh && dec.isPredecessorNotRuledOut():
+	case dec.record.Delivery == record.Fresh && dec.isPredecessorNotRuledOut():
 		return dec.endAfterLookup(dec.explain(textCanceledUnclear))
 	}
 	return dec.endAfterLookup(dec.explain(textCanceled))
@@ -32,9 +32,9 @@ func (dec *decision) endIfCanceled() Step {
 // stop a person's Resend of an open attempt.
 func (dec *decision) endAtDeliveryDeadline() Step {
 	switch {
-	case !dec.hasPassed(dec.deliveryDeadline()), dec.own.Delivery == record.Resending:
+	case !dec.hasPassed(dec.deliveryDeadline()), dec.record.Delivery == record.Resending:
 		return nil
-	case dec.own.IsUnsent():
+	case dec.record.IsUnsent():
 		p := dec.explain(textDeadline, "deadline", dec.spec.DeliveryDeadline.Duration.String())
 		return dec.endAfterLookup(dec.explainUndelivered(p))
 	}
@@ -47,9 +47,9 @@ func (dec *decision) endAtNotAfter() Step {
 		return nil
 	}
 	p := dec.explainUndelivered(dec.explain(textExpired))
-	if dec.own.Delivery == record.Fresh && dec.mayHaveArrivedUnrecorded() {
+	if dec.record.Delivery == record.Fresh && dec.mayHaveArrivedUnrecorded() {
 		// A cluster that no longer exists has probably sent this manifest. So wait until the lookup can tell.
-		return cmp.Or(dec.awaitUsableAgent(), dec.awaitLookups(), dec.holdOrEnd(dec.checkTargets()), dec.holdOrEnd(p))
+		return cmp.Or(dec.requireUsableAgent(), dec.requireLookups(), dec.holdOrEnd(dec.checkTargets()), dec.holdOrEnd(p))
 	}
 	return dec.endAfterLookup(p)
 }
@@ -57,7 +57,7 @@ func (dec *decision) endAtNotAfter() Step {
 // notAfter is when spec.notAfter stops the message; zero for never. It stops the job's first attempt, and an automatic
 // retry as long as the agent certainly doesn't have it. It doesn't stop a retry that a person has requested.
 func (dec *decision) notAfter() time.Time {
-	isAffected := dec.own.Delivery == record.Fresh || (dec.own.Delivery == record.NotAccepted && dec.retry.IsAutomatic())
+	isAffected := dec.record.Delivery == record.Fresh || (dec.record.Delivery == record.NotAccepted && dec.retry.IsAutomatic())
 	if dec.spec.NotAfter == nil || dec.retry.IsRequested || !isAffected {
 		return time.Time{}
 	}
@@ -77,7 +77,7 @@ func (dec *decision) explainUndelivered(p *record.Report) *record.Report {
 	// and forgotten the task.
 	isOldManifest := dec.spec.NotAfter != nil && dec.spec.NotAfter.Before(&dec.Delegation.CreationTimestamp) &&
 		dec.kind.mayHavePredecessor() && !dec.retry.IsRequested
-	r, isFresh := dec.lookupResult(), dec.own.Delivery == record.Fresh
+	r, isFresh := dec.lookupResult(), dec.record.Delivery == record.Fresh
 	canTell := dec.canLookUp() && (r == nil || (r.Outcome != wire.Refused && r.Outcome != wire.Absent))
 	switch {
 	case isFresh && isOldManifest, dec.isPredecessorNotRuledOut() && !canTell:
@@ -88,11 +88,11 @@ func (dec *decision) explainUndelivered(p *record.Report) *record.Report {
 	return p
 }
 
-// awaitCorrection holds a message back that went to a wrong endpoint, until its RemoteAgent was corrected or a person
+// requireCorrection holds a message back that went to a wrong endpoint, until its RemoteAgent was corrected or a person
 // decides to send it anyway. No timer sends it, since the agent would respond the same.
-func (dec *decision) awaitCorrection() Step {
+func (dec *decision) requireCorrection() Step {
 	switch want := dec.findResolution(); {
-	case !dec.hasLastError(wire.CodeWrongEndpoint), dec.own.IsResendWanted():
+	case !dec.hasLastError(wire.CodeWrongEndpoint), dec.record.IsResendWanted():
 		return nil
 	case want != nil:
 		return dec.recordResend(want)
@@ -102,9 +102,9 @@ func (dec *decision) awaitCorrection() Step {
 	return dec.holdOrEnd(dec.explainCorrection(dec.status.Delivery.LastError.Message))
 }
 
-// awaitKnownEncoding holds a message back whose first attempt a newer version of the manager has made. This version
+// requireKnownEncoding holds a message back whose first attempt a newer version of the manager has made. This version
 // might encode a copy differently.
-func (dec *decision) awaitKnownEncoding() Step { return dec.holdOrEnd(dec.checkEncoding()) }
+func (dec *decision) requireKnownEncoding() Step { return dec.holdOrEnd(dec.checkEncoding()) }
 
 func (dec *decision) checkEncoding() *record.Report {
 	if dec.canEncode() {
@@ -115,35 +115,35 @@ func (dec *decision) checkEncoding() *record.Report {
 
 func (dec *decision) canEncode() bool { return dec.envelope.Encoding <= record.LatestEncoding }
 
-func (dec *decision) awaitUsableAgent() Step { return dec.holdOrEnd(dec.Agent.Problem) }
+func (dec *decision) requireUsableAgent() Step { return dec.holdOrEnd(dec.Agent.Problem) }
 
-func (dec *decision) awaitResumption() Step {
+func (dec *decision) requireNotSuspended() Step {
 	if !dec.spec.Suspend {
 		return nil
 	}
 	return dec.holdOrEnd(dec.checkSuspension())
 }
 
-// awaitAgentResumption follows the lookups, so that a job finds its task at a suspended agent too.
-func (dec jobDecision) awaitAgentResumption() Step { return dec.holdOrEnd(dec.checkSuspension()) }
+// requireAgentNotSuspended follows the lookups, so that a job finds its task at a suspended agent too.
+func (dec jobDecision) requireAgentNotSuspended() Step { return dec.holdOrEnd(dec.checkSuspension()) }
 
 // checkSuspension returns who is suspended: the Delegation, or the RemoteAgent of a job.
 func (dec *decision) checkSuspension() *record.Report {
 	switch {
 	case dec.spec.Suspend:
 		return dec.explain(textSuspended)
-	case dec.Agent.IsSuspended && !dec.own.IsReply():
+	case dec.Agent.IsSuspended && !dec.record.IsReply():
 		return dec.explain(textAgentSuspended)
 	}
 	return nil
 }
 
-func (dec *decision) awaitBackoff() Step {
+func (dec *decision) requireBackoffElapsed() Step {
 	due := dec.nextAttemptTime()
 	switch wait := (Wait{Until: dec.capAtDeadline(due)}); {
 	case !dec.Now.Before(due):
 		return nil
-	case dec.own.IsUnsent(), dec.hasLastError(wire.CodeInProgress): // the status says why the message is sent again
+	case dec.record.IsUnsent(), dec.hasLastError(wire.CodeInProgress): // the status says why the message is sent again
 		return wait
 	default:
 		return dec.reportRecovery(wait)
@@ -154,7 +154,7 @@ func (dec *decision) awaitBackoff() Step {
 // process has made it or has crashed. The backoff applies then too, so that replicas don't react to each other's
 // attempts with more attempts.
 func (dec *decision) nextAttemptTime() time.Time {
-	isCorrected := dec.Agent.Credentials != dec.attempt.Credentials || (!dec.usedCurrentInterface() && dec.own.IsUnsent())
+	isCorrected := dec.Agent.Credentials != dec.attempt.Credentials || (!dec.usedCurrentInterface() && dec.record.IsUnsent())
 	switch planned := dec.status.Delivery.NextAttemptTime; {
 	case dec.isAttemptInStatus() && isCorrected:
 		return dec.Now
@@ -167,15 +167,15 @@ func (dec *decision) nextAttemptTime() time.Time {
 // isAttemptInStatus reports whether the status describes the latest attempt of the journal.
 func (dec *decision) isAttemptInStatus() bool { return dec.status.Attempts >= dec.attempt.Number }
 
-// awaitBody has the caller build the message, and holds it back if that fails or gives another body than before.
-func (dec *decision) awaitBody() Step {
+// requireBody has the caller build the message, and holds it back if that fails or gives another body than before.
+func (dec *decision) requireBody() Step {
 	if dec.Body.IsMissing {
-		return dec.buildMessage()
+		return dec.planBuildMessage()
 	}
 	return dec.holdOrEnd(dec.checkBody())
 }
 
-func (dec *decision) buildMessage() Step { return BuildMessage{Until: dec.waitForDeadline().Until} }
+func (dec *decision) planBuildMessage() Step { return BuildMessage{Until: dec.waitForDeadline().Until} }
 
 // checkBody returns why the message can't be sent as it is now. Its body is fixed once an attempt may have arrived.
 func (dec *decision) checkBody() *record.Report {
@@ -187,7 +187,7 @@ func (dec *decision) checkBody() *record.Report {
 
 // hasOtherBody reports whether the message as it would be built now differs from an attempt that may have arrived.
 func (dec *decision) hasOtherBody() bool {
-	return !dec.own.IsUnsent() && dec.attempt.Body != "" && dec.Body.Digest != dec.attempt.Body
+	return !dec.record.IsUnsent() && dec.attempt.Body != "" && dec.Body.Digest != dec.attempt.Body
 }
 
 func (dec *decision) pauseAfterFailedJournalWrite() Step {
@@ -207,7 +207,7 @@ func (dec *decision) pauseAfterFailedJournalWrite() Step {
 	}
 }
 
-func (dec *decision) nextAttemptNumber() int32 { return dec.own.LatestAttempt() + 1 }
+func (dec *decision) nextAttemptNumber() int32 { return dec.record.LatestAttempt() + 1 }
 
 // buildSendCall returns the SendMessage call, with the attempt that the caller writes to the journal before it sends.
 func (dec *decision) buildSendCall() Call {
@@ -222,8 +222,8 @@ func (dec *decision) buildSendCall() Call {
 	} else {
 		a.QuestionTime = dec.findQuestionTime()
 	}
-	if last := dec.attempt; !dec.own.IsUnsent() {
-		a.Contract, a.Elsewhere = last.Contract, !dec.usedCurrentEndpoint() || dec.hasLastError(wire.CodeForeignTask)
+	if last := dec.attempt; !dec.record.IsUnsent() {
+		a.Contract, a.Elsewhere = last.Contract, !dec.usedCurrentEndpoint() || dec.hasLastError(wire.CodeTaskMismatch)
 		if !maps.Equal(a.Inputs, last.Inputs) {
 			a.Inputs = nil
 		}
@@ -251,7 +251,7 @@ func (dec *decision) sessionToRecord() string {
 	if !dec.Agent.HasSessions {
 		return ""
 	}
-	return dec.own.Session(dec.Related.Targets)
+	return dec.record.Session(dec.Related.Targets)
 }
 
 // sendUntil is the latest time at which the next attempt may start. It is zero if there is no limit, as for a Resend
@@ -261,8 +261,8 @@ func (dec *decision) sendUntil() time.Time {
 	switch {
 	case dec.hasPassed(end):
 		return time.Time{}
-	case dec.own.IsUnsent() || !dec.canSendCopy():
+	case dec.record.IsUnsent() || !dec.canReplay():
 		return earliest(end, dec.notAfter())
 	}
-	return earliest(end, dec.lastCopyTime())
+	return earliest(end, dec.lastReplayTime())
 }

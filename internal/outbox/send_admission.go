@@ -24,27 +24,27 @@ const unknownCountsFor = time.Hour
 // refusing only this message, which must not block the queue.
 const keepsPlaceForAttempts = 5
 
-// Place says whether a job may start a task at an agent that limits its tasks.
-type Place int
+// Admission says whether a job may start a task at an agent that limits its tasks.
+type Admission int
 
 // The states of a place.
 const (
-	// PlaceUnknown says that the caller hasn't asked. Next returns AskForPlace before it depends on the answer.
-	PlaceUnknown Place = iota
-	PlaceReserved
-	PlaceAwaited
+	// PlaceUnknown says that the caller hasn't asked. Next returns RequestAdmission before it depends on the answer.
+	PlaceUnknown Admission = iota
+	Admitted
+	AdmissionQueued
 )
 
 // IsActive reports whether a Delegation counts against the RemoteAgent's maxActiveTasks. If until isn't zero, it only
 // counts until then. A task that waits for a person doesn't count.
 func IsActive(d *record.Summary) (_ bool, until time.Time) {
-	if d.Continues != nil || d.Life.IsFinished() || d.Record.IsReleased() {
+	if d.Continues != nil || d.Lifecycle.IsFinished() || d.Record.IsReleased() {
 		return false, until
 	}
 	switch r := d.Record; {
-	case r.Life == record.RetryBegun: // the status is about an earlier task
+	case r.Lifecycle == record.RetryBegun: // the status is about an earlier task
 		return r.CountAttempts() > 0, until
-	case r.Life == record.RetryRequested, d.State.Terminal(), r.Delivery == record.Ended:
+	case r.Lifecycle == record.RetryRequested, d.State.Terminal(), r.Delivery == record.EndedLocally:
 		return false, until
 	case r.Delivery == record.Accepted:
 		return d.OpenQuestion() == nil, until
@@ -55,9 +55,9 @@ func IsActive(d *record.Summary) (_ bool, until time.Time) {
 	}
 }
 
-// KeepsPlace reports whether a job keeps its place after a failed attempt, because it only waits for the agent to work
+// KeepsAdmission reports whether a job keeps its place after a failed attempt, because it only waits for the agent to work
 // again. If such jobs gave up their places, the whole queue would call an agent that is down.
-func KeepsPlace(d *record.Summary) bool {
+func KeepsAdmission(d *record.Summary) bool {
 	r := d.Record
 	if r == nil || d.TaskID != "" || d.IsOpen || d.IsStopped || r.Spec.Suspend {
 		return false
@@ -68,12 +68,12 @@ func KeepsPlace(d *record.Summary) bool {
 	return waitsForAgent && r.CountAttempts() < keepsPlaceForAttempts
 }
 
-func (dec jobDecision) awaitPlace() Step {
+func (dec jobDecision) requireAdmission() Step {
 	switch {
-	case dec.Agent.MaxActiveTasks == 0, dec.Place == PlaceReserved:
+	case dec.Agent.MaxActiveTasks == 0, dec.Admission == Admitted:
 		return nil
-	case dec.Place == PlaceUnknown:
-		return AskForPlace{}
+	case dec.Admission == PlaceUnknown:
+		return RequestAdmission{}
 	}
 	wait := dec.waitForDeadline()
 	wait.IsQueued = true
@@ -95,15 +95,15 @@ func (dec jobDecision) queueBeforeLookup() Step {
 	if dec.Agent.IsSuspended || dec.waitsFor(v1alpha1.WaitsForContext) {
 		return nil
 	}
-	step := dec.awaitPlace()
-	if step == nil || dec.Place == PlaceUnknown || dec.waitsFor(v1alpha1.WaitsForPlace) {
+	step := dec.requireAdmission()
+	if step == nil || dec.Admission == PlaceUnknown || dec.waitsFor(v1alpha1.WaitsForPlace) {
 		return step
 	}
 	switch {
 	case dec.checkRefined() != nil:
 		return nil
 	case dec.hasInputs() && dec.Body.IsMissing:
-		return dec.buildMessage()
+		return dec.planBuildMessage()
 	case dec.hasInputs() && dec.Body.Problem != nil, dec.findContextBlocker() != nil:
 		return nil
 	}

@@ -44,10 +44,10 @@ func TestWhichWaitingJobKeepsItsPlace(t *testing.T) {
 	for attempt := range int32(5) {
 		refusedOften.recorded(attempt+1, wire.NotSent)
 	}
-	if d := unreachable(); !KeepsPlace(record.Summarize(d)) {
+	if d := unreachable(); !KeepsAdmission(record.Summarize(d)) {
 		t.Errorf("a job with the reason %q gives up its place after one attempt", d.Status.Reason())
 	}
-	if KeepsPlace(record.Summarize(suspended)) || KeepsPlace(record.Summarize(refusedOften.Delegation)) {
+	if KeepsAdmission(record.Summarize(suspended)) || KeepsAdmission(record.Summarize(refusedOften.Delegation)) {
 		t.Error("a job keeps its place although it is suspended, or the agent has refused it five times")
 	}
 }
@@ -79,7 +79,7 @@ func TestSuspensionHoldsEveryAttemptAndNoLookup(t *testing.T) {
 
 func TestResendWaitsForAPlace(t *testing.T) {
 	w := unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound()
-	w.Agent.MaxActiveTasks, w.Place = 1, PlaceAwaited
+	w.Agent.MaxActiveTasks, w.Admission = 1, AdmissionQueued
 	resting("", w, v1alpha1.PhaseSending, v1alpha1.ReasonQueued).run(t)
 }
 
@@ -87,7 +87,7 @@ func TestResendWaitsForAPlace(t *testing.T) {
 func TestJobThatWaitsForItsContextAtTheAgentIsNotQueued(t *testing.T) {
 	w := newWorld()
 	w.Delegation.Spec.ContextID = "c-books"
-	w.notFound().add(CallKey{Operation: wire.ListContext}, wire.Exchange{Outcome: wire.Accepted, Others: []string{"t-9"}}).advance()
-	w.Agent.MaxActiveTasks, w.Place = 1, PlaceAwaited
+	w.notFound().add(CallKey{Operation: wire.ListContext}, wire.Result{Outcome: wire.Accepted, Others: []string{"t-9"}}).advance()
+	w.Agent.MaxActiveTasks, w.Admission = 1, AdmissionQueued
 	resting("", w, v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext).run(t)
 }

@@ -34,7 +34,7 @@ func ListContextKeys(d *record.Summary) []string {
 	}
 	sent := r.Address(record.Targets{}, false).ContextID
 	keys := []string{wire.NormalizeContextID(d.ContextID), wire.NormalizeContextID(sent)}
-	if len(r.Spec.Refines) > 0 && (r.Attempt == nil || r.IsRebuilt) {
+	if len(r.Spec.Refines) > 0 && (r.Attempt == nil || r.JournalInferred) {
 		keys = append(keys, "refines "+r.Spec.Refines[0].Name)
 	}
 	return slices.DeleteFunc(slices.Compact(keys), func(key string) bool { return key == "" })
@@ -48,11 +48,11 @@ func hasOwnContext(d *v1alpha1.Delegation, e record.Envelope) bool {
 
 // needsFreeContext reports whether the next attempt would start a task in a context that others can name.
 func (dec *decision) needsFreeContext() bool {
-	return !dec.own.IsReply() && dec.own.IsUnsent() && dec.envelope.ContextID != ""
+	return !dec.record.IsReply() && dec.record.IsUnsent() && dec.envelope.ContextID != ""
 }
 
-// awaitContext holds a message back until no other Delegation of its context goes first.
-func (dec jobDecision) awaitContext() Step {
+// requireFreeContext holds a message back until no other Delegation of its context goes first.
+func (dec jobDecision) requireFreeContext() Step {
 	other := dec.findContextBlocker()
 	if other == nil {
 		return nil
@@ -68,7 +68,7 @@ func (dec jobDecision) findContextBlocker() *record.Summary {
 	if !dec.needsFreeContext() || len(dec.Related.InContext) == 0 {
 		return nil
 	}
-	return FindContextBlocker(dec.own, dec.envelope, dec.Related.InContext)
+	return FindContextBlocker(dec.record, dec.envelope, dec.Related.InContext)
 }
 
 // FindContextBlocker returns the Delegation that the unsent message of d waits for; nil if there is none. others is
@@ -82,7 +82,7 @@ func FindContextBlocker(job *record.Record, e record.Envelope, others []*record.
 		case other.UID == d.UID:
 		case other.HasLeftQuestionOpen:
 			return other
-		case other.Life.IsFinished():
+		case other.Lifecycle.IsFinished():
 		case holdsContext(other.Record):
 			if holder == nil || other.IsOlderThan(holder) {
 				holder = other
@@ -138,8 +138,8 @@ func ListNextInContext(d *record.Summary, others []*record.Summary) []*record.Su
 	return slices.SortedFunc(maps.Values(oldest), func(a, b *record.Summary) int { return cmp.Compare(a.UID, b.UID) })
 }
 
-// awaitContextAtAgent asks the agent for unfinished tasks that no Delegation shows, such as the task of a deleted one.
-func (dec jobDecision) awaitContextAtAgent() Step {
+// requireFreeContextAtAgent asks the agent for unfinished tasks that no Delegation shows, such as the task of a deleted one.
+func (dec jobDecision) requireFreeContextAtAgent() Step {
 	if !dec.needsFreeContext() || !dec.canLookUp() || !dec.mayShareContext() {
 		return nil
 	}
@@ -153,7 +153,7 @@ func (dec jobDecision) awaitContextAtAgent() Step {
 		}
 		return dec.repeatLookup(call)
 	}
-	r, step := dec.ask(call, func(r *CallResult) time.Time {
+	r, step := dec.planCall(call, func(r *CallResult) time.Time {
 		if r.Outcome == wire.Accepted && dec.waitsFor(v1alpha1.WaitsForContext) {
 			return withGrowingPauses(r)
 		}
@@ -186,7 +186,7 @@ func (dec jobDecision) mayShareContext() bool {
 	// is from an earlier pass, since another message may have arrived since then.
 	r := dec.lookupResult()
 	return r != nil && r.Outcome == wire.Absent &&
-		(r.Code == wire.CodeHistoryMissing || (r.isFromEarlierPass && dec.own.Delivery == record.Fresh))
+		(r.Code == wire.CodeHistoryMissing || (r.isFromEarlierPass && dec.record.Delivery == record.Fresh))
 }
 
 // reportWaitForContext writes that the message waits for its context. It also writes status.contextId, by which the
@@ -195,5 +195,5 @@ func (dec jobDecision) reportWaitForContext(p *record.Report, ifUnchanged Step) 
 	s := dec.newDraft()
 	s.ContextID, s.Delivery.NextAttemptTime = dec.envelope.ContextID, nil
 	s.report(p)
-	return dec.updateStatus(s, ifUnchanged)
+	return dec.planUpdate(s, ifUnchanged)
 }

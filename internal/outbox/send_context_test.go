@@ -76,11 +76,11 @@ func TestContextIsListedAtTheAgent(t *testing.T) {
 		delete(w.Calls, CallKey{Operation: wire.ListContext})
 		return w
 	}
-	listed := func(w *world, ex wire.Exchange) *world { return w.add(CallKey{Operation: wire.ListContext}, ex) }
+	listed := func(w *world, ex wire.Result) *world { return w.add(CallKey{Operation: wire.ListContext}, ex) }
 	generated := func(w *world) *world { return unlisted(w.inOwnContext()) }
-	open := wire.Exchange{Outcome: wire.Accepted, Others: []string{"t-orphan"}}
-	unreadable := wire.Exchange{Outcome: wire.Accepted, Others: []string{"t-orphan"}, Code: wire.CodeHistoryMissing}
-	failed := wire.Exchange{Outcome: wire.Ambiguous, Code: "HTTP500"}
+	open := wire.Result{Outcome: wire.Accepted, Others: []string{"t-orphan"}}
+	unreadable := wire.Result{Outcome: wire.Accepted, Others: []string{"t-orphan"}, Code: wire.CodeHistoryMissing}
+	failed := wire.Result{Outcome: wire.Ambiguous, Code: "HTTP500"}
 	earlierPass, lookedUpEarlier := withGeneratedID(), newWorld().notFound()
 	lookedUpEarlier.Calls.DropPayload()
 	earlierPass.Calls.DropPayload()
@@ -99,12 +99,12 @@ func TestContextIsListedAtTheAgent(t *testing.T) {
 		calling("that context is listed again", waited.at(time.Minute), wire.ListContext),
 		resting("a listing that keeps failing stalls the message", listed(listed(withGeneratedID(), failed).at(time.Hour), failed),
 			pending, v1alpha1.ReasonAgentError, stalled(true), names("taskLookup", "repeats the work")),
-		calling("an agent that lists no tasks holds nothing back", listed(withGeneratedID(), wire.Exchange{Outcome: wire.Refused, Code: wire.CodeLookupUnsupported}), wire.SendMessage),
-		calling("nor does an agent that refuses the listing otherwise", listed(withGeneratedID(), wire.Exchange{Outcome: wire.Refused, Code: "InvalidParams"}), wire.SendMessage),
+		calling("an agent that lists no tasks holds nothing back", listed(withGeneratedID(), wire.Result{Outcome: wire.Refused, Code: wire.CodeLookupUnsupported}), wire.SendMessage),
+		calling("nor does an agent that refuses the listing otherwise", listed(withGeneratedID(), wire.Result{Outcome: wire.Refused, Code: "InvalidParams"}), wire.SendMessage),
 		calling("an agent without lookups isn't asked", unlisted(withGeneratedID().lookup(v1alpha1.LookupNone)), wire.Ping),
 		calling("a context that derives from the UID isn't listed", generated(withGeneratedID()), wire.Ping),
 		calling("that context is listed for a retry, since others may have used it after the end",
-			unlisted(withGeneratedID().inOwnContext().withNotAfter(0).advance().requestRetry().beginRetry().contextFree()), wire.ListContext),
+			unlisted(withGeneratedID().inOwnContext().withNotAfter(0).advance().requestRetry().planBeginRetry().contextFree()), wire.ListContext),
 		calling("that context is listed if the spec names it", unlisted(withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) {
 			s.ContextID = record.GenerateContextID("books", "uid-1")
 		})), wire.ListContext),
@@ -129,7 +129,7 @@ func TestOnlyTheNextMessagesOfAQueueAreWoken(t *testing.T) {
 func TestMessageWaitsForAnyUnfinishedTaskInItsContext(t *testing.T) {
 	found := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance().named("younger", time.Minute)
 	listed := func(w *world, code wire.Code) *world {
-		return w.notFound().add(CallKey{Operation: wire.ListContext}, wire.Exchange{Outcome: wire.Accepted, Code: code, Others: []string{"t-other"}})
+		return w.notFound().add(CallKey{Operation: wire.ListContext}, wire.Result{Outcome: wire.Accepted, Code: code, Others: []string{"t-other"}})
 	}
 	waiting := func(name string, w *world) row {
 		return resting(name, w, v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext)

@@ -17,32 +17,32 @@ type attempts int
 const (
 	// firstAttempt is the first one of a message or of a retry.
 	firstAttempt attempts = 1 << iota
-	// furtherAttempt follows attempts that the agent has certainly not accepted.
-	furtherAttempt
-	// copyAttempt repeats an open attempt at an agent that deduplicates it.
-	copyAttempt
+	// reattempt follows attempts that the agent has certainly not accepted.
+	reattempt
+	// replayAttempt repeats an open attempt at an agent that deduplicates it.
+	replayAttempt
 	// resendAttempt repeats an open attempt although that may repeat the work, because spec.resolution or
 	// spec.onUnknown asks for that.
 	resendAttempt
 
 	// unsentAttempts are those of a message that the agent doesn't have.
-	unsentAttempts = firstAttempt | furtherAttempt
+	unsentAttempts = firstAttempt | reattempt
 	// startingAttempts are those that may start a task, if the message is a job.
 	startingAttempts = unsentAttempts | resendAttempt
-	laterAttempts    = furtherAttempt | copyAttempt | resendAttempt
+	laterAttempts    = reattempt | replayAttempt | resendAttempt
 	allAttempts      = firstAttempt | laterAttempts
 )
 
 // gate is one condition for an attempt.
 type gate struct {
 	appliesTo attempts
-	// pass returns nil if the condition holds. Otherwise it returns the step that waits, asks the agent or ends the
+	// check returns nil if the condition holds. Otherwise it returns the step that waits, asks the agent or ends the
 	// message.
-	pass func(*decision) Step
+	check func(*decision) Step
 }
 
-// listGates returns the gates in their order.
-func listGates() []gate {
+// gates returns the gates in their order.
+func gates() []gate {
 	return []gate{
 		// May the message be sent at all?
 		{firstAttempt, (*decision).requireOwnIDs},
@@ -51,49 +51,49 @@ func listGates() []gate {
 		{unsentAttempts, (*decision).endAtNotAfter},
 
 		// May it be sent now?
-		{furtherAttempt, (*decision).awaitCorrection},
-		{laterAttempts, (*decision).awaitKnownEncoding},
-		{allAttempts, (*decision).awaitUsableAgent},
-		{allAttempts, (*decision).awaitResumption},
+		{reattempt, (*decision).requireCorrection},
+		{laterAttempts, (*decision).requireKnownEncoding},
+		{allAttempts, (*decision).requireUsableAgent},
+		{allAttempts, (*decision).requireNotSuspended},
 		{firstAttempt, forJobs(jobDecision.queueBeforeLookup)},
 
 		// Does the agent already have it? After a rebuild from Git it may, and then the message needs none of what follows.
 		// So a gate that rejects a message because of its targets or its inputs belongs below these two.
-		{unsentAttempts, (*decision).awaitLookups},
+		{unsentAttempts, (*decision).requireLookups},
 		{resendAttempt, (*decision).lookUpBeforeResend},
 
-		// Is the message ready? From here on a reply has a job: awaitQuestion requires one, and without one a reply counts
+		// Is the message ready? From here on a reply has a job: requireOpenQuestion requires one, and without one a reply counts
 		// as withdrawn, and gets no copy and no resend.
-		{firstAttempt, forJobs(jobDecision.awaitRefinedJobs)},
-		{unsentAttempts, forReplies(replyDecision.awaitQuestion)},
-		{resendAttempt, forReplies(replyDecision.awaitQuestionForResend)},
-		{allAttempts, forJobs(jobDecision.awaitAgentResumption)},
-		{laterAttempts, (*decision).awaitBackoff},
-		{startingAttempts, forJobs(jobDecision.awaitEndOfOutage)},
-		{allAttempts, (*decision).awaitBody},
+		{firstAttempt, forJobs(jobDecision.requireRefinedJobs)},
+		{unsentAttempts, forReplies(replyDecision.requireOpenQuestion)},
+		{resendAttempt, forReplies(replyDecision.requireQuestionForResend)},
+		{allAttempts, forJobs(jobDecision.requireAgentNotSuspended)},
+		{laterAttempts, (*decision).requireBackoffElapsed},
+		{startingAttempts, forJobs(jobDecision.requireNoOutage)},
+		{allAttempts, (*decision).requireBody},
 
 		// Is it the message's turn?
-		{copyAttempt, forReplies(replyDecision.yieldToOtherClaim)},
+		{replayAttempt, forReplies(replyDecision.yieldToOtherClaim)},
 		{allAttempts, forReplies(replyDecision.verifyQuestion)},
 		{startingAttempts, forReplies(replyDecision.claimQuestion)},
 		{allAttempts, (*decision).pauseAfterFailedJournalWrite},
-		{unsentAttempts, forJobs(jobDecision.awaitContext)},
+		{unsentAttempts, forJobs(jobDecision.requireFreeContext)},
 		{unsentAttempts, (*decision).renewLookups},
-		{unsentAttempts, forJobs(jobDecision.awaitContextAtAgent)},
-		{startingAttempts, forJobs(jobDecision.awaitPlace)},
+		{unsentAttempts, forJobs(jobDecision.requireFreeContextAtAgent)},
+		{startingAttempts, forJobs(jobDecision.requireAdmission)},
 		{startingAttempts, forJobs(jobDecision.pauseAfterStop)},
 		{startingAttempts, forJobs(jobDecision.requireRecentResponse)},
 	}
 }
 
-// send returns the SendMessage call if the message passes all gates, or else the step of the first gate that it
+// planSend returns the SendMessage call if the message passes all gates, or else the step of the first gate that it
 // doesn't.
-func (dec *decision) send(attempt attempts) Step {
-	for _, g := range listGates() {
+func (dec *decision) planSend(attempt attempts) Step {
+	for _, g := range gates() {
 		if g.appliesTo&attempt == 0 {
 			continue
 		}
-		if step := g.pass(dec); step != nil {
+		if step := g.check(dec); step != nil {
 			return step
 		}
 	}
@@ -127,7 +127,7 @@ func (dec *decision) holdOrEnd(p *record.Report) Step {
 	switch {
 	case p == nil:
 		return nil
-	case p.IsTransient && (dec.status.Phase != "" || dec.own.Delivery != record.Fresh):
+	case p.IsTransient && (dec.status.Phase != "" || dec.record.Delivery != record.Fresh):
 		// Keep the status. Otherwise each edit of the RemoteAgent would clear Stalled, and cause a write to every job that
 		// waits for this agent.
 		wait.IsQueued = dec.waitsFor(v1alpha1.WaitsForPlace)
@@ -138,10 +138,10 @@ func (dec *decision) holdOrEnd(p *record.Report) Step {
 
 // reportHold writes why a gate holds the message back, in the phase that fits what is known about the message.
 func (dec *decision) reportHold(p *record.Report, ifUnchanged Step) Step {
-	if dec.own.IsUnsent() {
+	if dec.record.IsUnsent() {
 		return dec.reportNotSent(p, ifUnchanged)
 	}
-	return dec.reportOpenAttempt(p, ifUnchanged)
+	return dec.reportInDoubt(p, ifUnchanged)
 }
 
 // firstProblem returns the first problem that the checks find; nil if there is none.

@@ -83,7 +83,7 @@ func (dec *decision) listRivals(others []*record.Summary, id string) []*record.S
 // older Delegation of another namespace gets twice as long, so that it sends first.
 func (dec *decision) findTieBreakEnd() (end time.Time) {
 	for _, other := range dec.listMessageIDRivals() {
-		switch own := dec.own.Summarize(); {
+		switch own := dec.record.Summarize(); {
 		case other.IsOlderThan(own):
 			return own.Created.Add(2 * tieBreakWait)
 		case other.Created.Equal(own.Created):
@@ -114,13 +114,15 @@ func (dec *decision) mustYieldTo(other *record.Summary) bool {
 		return false
 	}
 	return other.IDUse == record.IDAttempted || other.HasIDFromUID ||
-		(other.IsOlderThan(dec.own.Summarize()) && !dec.hasIDFromUID())
+		(other.IsOlderThan(dec.record.Summarize()) && !dec.hasIDFromUID())
 }
 
 func (dec *decision) hasIDFromUID() bool { return record.HasIDFromUID(dec.Delegation) }
 
 // isShared reports whether Delegations of several namespaces use the agent.
-func (dec *decision) isShared() bool { return dec.Agent.IsShared || dec.Delegation.UsesForeignAgent() }
+func (dec *decision) isShared() bool {
+	return dec.Agent.IsShared || dec.Delegation.UsesCrossNamespaceAgent()
+}
 
 // checkNamespace returns why the message, or its journal, may reach beyond the namespace. The journal isn't trusted
 // here, because without the admission policies users can write it.
@@ -145,9 +147,9 @@ func (dec *decision) checkNamespace() *record.Report {
 	return nil
 }
 
-// distrustForeignIDs stops all calls for an attempted message that fails checkNamespace. It also keeps its ids out of
+// distrustCrossNamespaceIDs stops all calls for an attempted message that fails checkNamespace. It also keeps its ids out of
 // the status, which the checks of other messages trust. Only the ids that this process has sent itself remain.
-func (dec *decision) distrustForeignIDs() {
+func (dec *decision) distrustCrossNamespaceIDs() {
 	if dec.attempt == nil || dec.status.TaskID != "" {
 		return
 	}
@@ -158,7 +160,7 @@ func (dec *decision) distrustForeignIDs() {
 	if p.Phase.Finished() { // a message that may have been sent isn't rejected
 		p = dec.explain(textJournalForeign)
 	}
-	dec.Agent.Problem, dec.hasForeignIDs = p, true
+	dec.Agent.Problem, dec.crossNamespaceIDs = p, true
 	dec.envelope.TaskID, dec.envelope.ContextID, dec.envelope.References = "", "", nil
 	if sent := dec.Calls[CallKey{Operation: wire.SendMessage}]; sent != nil && sent.Attempt.Context != nil {
 		dec.envelope.TaskID, dec.envelope.ContextID = sent.Attempt.Task, *sent.Attempt.Context
@@ -175,7 +177,7 @@ func (dec *decision) hasOtherAgent(target *record.Summary) bool {
 // Before the first attempt checkTargets compares them.
 func (dec *decision) usesTargetContext() bool {
 	if dec.attempt == nil {
-		return dec.own.HasTargets()
+		return dec.record.HasTargets()
 	}
 	target := dec.Related.First()
 	return isJob(target) && target.ContextID == dec.envelope.ContextID
@@ -185,7 +187,7 @@ func (dec *decision) usesTargetContext() bool {
 // writes such a journal. It would let somebody reply to a question who may write Delegations but not replies.
 func (dec *decision) namesForeignTask() bool {
 	task, job := dec.envelope.TaskID, dec.Related.Job
-	return task != "" && (!dec.own.IsReply() || (job != nil && !isTaskOf(task, job)))
+	return task != "" && (!dec.record.IsReply() || (job != nil && !isTaskOf(task, job)))
 }
 
 // namesTargetTasks reports whether the tasks in the journal are those of the Delegations that the spec names.

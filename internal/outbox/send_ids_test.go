@@ -426,7 +426,7 @@ func reaches(f forgery, step Step) string {
 func TestJournalThatIsEditedDuringACallPutsNoForeignIDIntoTheStatus(t *testing.T) {
 	own, victims := contextOf("tenant", "c-1"), contextOf("victim", "c-1")
 	w := tenant("m-1", "c-1").journalled(1).result(wire.SendMessage, wire.Accepted)
-	w.Result.Response, w.Result.Attempt.Context = new("done"), &own
+	w.Result.DirectMessage, w.Result.Attempt.Context = new("done"), &own
 	editAttempt(w.Delegation, func(a *record.Attempt) { a.Context = &victims })
 	if _, status, _ := takeSteps(t, w.state()); status.Phase != v1alpha1.PhaseCompleted || status.ContextID != own {
 		t.Errorf("the Delegation is %s in context %s, want Completed in %s", status.Phase, status.ContextID, own)

@@ -51,7 +51,7 @@ func (dec *decision) lookupCall() Call {
 	if len(to.References) > 0 {
 		call.TaskID = to.References[0]
 	}
-	if target := dec.Related.First(); len(to.References) > 0 && target != nil && dec.own.IsUnsent() {
+	if target := dec.Related.First(); len(to.References) > 0 && target != nil && dec.record.IsUnsent() {
 		// The message may have followed another task of its target, in another context.
 		var areKnown bool
 		if others, areKnown = target.ListOtherContexts(); !areKnown {
@@ -118,7 +118,7 @@ func (dec *decision) lookUpOnce(calls []Call) Step {
 		return nil
 	}
 	return dec.askEach(calls, func(r *CallResult) time.Time {
-		if !dec.own.IsUnsent() && r.Started.Before(dec.attempt.Started) {
+		if !dec.record.IsUnsent() && r.Started.Before(dec.attempt.Started) {
 			return dec.inEachPass(r)
 		}
 		return time.Time{}
@@ -128,7 +128,7 @@ func (dec *decision) lookUpOnce(calls []Call) Step {
 // askEach returns the step that gets the first missing result of some calls; nil if all have a fresh result.
 func (dec *decision) askEach(calls []Call, again pace) Step {
 	for _, call := range calls {
-		if _, step := dec.ask(call, again); step != nil {
+		if _, step := dec.planCall(call, again); step != nil {
 			return step
 		}
 	}
@@ -137,8 +137,8 @@ func (dec *decision) askEach(calls []Call, again pace) Step {
 
 func (dec *decision) lookUpBeforeResend() Step { return dec.lookUpOnce(dec.listRecoveryCalls()) }
 
-// awaitLookups holds a message back until the agent has shown that it doesn't have it, or that it can't tell.
-func (dec *decision) awaitLookups() Step {
+// requireLookups holds a message back until the agent has shown that it doesn't have it, or that it can't tell.
+func (dec *decision) requireLookups() Step {
 	for _, call := range dec.listNeededLookups() {
 		r := dec.Calls[call.Key()]
 		if r == nil {
@@ -176,7 +176,7 @@ func (dec *decision) showsUnreadableTask(call Call, r *CallResult) bool {
 // make that queue longer.
 func (dec *decision) renewLookups() Step {
 	wasHeld := dec.status.Phase != "" && !dec.waitsFor(v1alpha1.WaitsForTurn)
-	mayBeTaken := wasHeld && dec.own.Delivery == record.Fresh && !dec.hasIDFromUID()
+	mayBeTaken := wasHeld && dec.record.Delivery == record.Fresh && !dec.hasIDFromUID()
 	return dec.askEach(dec.listNeededLookups(), func(r *CallResult) time.Time {
 		if r.isConclusive() && !mayBeTaken {
 			return time.Time{}
@@ -194,21 +194,21 @@ func (dec *decision) repeatLookup(call Call) Step {
 	if planned := dec.status.Delivery.NextAttemptTime; planned != nil && planned.After(dec.Now) {
 		return Wait{Until: dec.capAtDeadline(planned.Time)}
 	}
-	r, step := dec.ask(call, afterFailedLookup)
+	r, step := dec.planCall(call, afterFailedLookup)
 	if step != nil {
 		return step
 	}
 	p, next := dec.explainFailedLookup(r.CallResult), afterFailedLookup(r.CallResult)
-	if !dec.own.IsUnsent() {
-		return dec.reportOpenAttempt(p, r.untilNext)
+	if !dec.record.IsUnsent() {
+		return dec.reportInDoubt(p, r.untilNext)
 	}
 	s := dec.newDraft()
-	if dec.own.Delivery == record.Fresh {
+	if dec.record.Delivery == record.Fresh {
 		s.Delivery.LastError = dec.describeError(r.CallResult)
 	}
 	s.Delivery.NextAttemptTime = stampTime(next.Add(time.Second - 1))
 	s.report(p)
-	return limitWait(dec.updateStatus(s, dec.waitForDeadline()), next)
+	return limitWait(dec.planUpdate(s, dec.waitForDeadline()), next)
 }
 
 // explainFailedLookup says why a message waits after a failed lookup or ping.

@@ -36,7 +36,7 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 	}
 	failing := func(w *world, outcome wire.Outcome) *world {
 		lookup := CallKey{Operation: wire.ListTasks}
-		return w.restarted().add(lookup, wire.Exchange{Outcome: outcome}).at(lookupFailureLimit).add(lookup, wire.Exchange{Outcome: outcome})
+		return w.restarted().add(lookup, wire.Result{Outcome: outcome}).at(lookupFailureLimit).add(lookup, wire.Result{Outcome: outcome})
 	}
 	withoutInput := newWorld()
 	withoutInput.Body.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
@@ -118,7 +118,7 @@ func TestLookupOfTheNextRetry(t *testing.T) {
 		return newWorld().task(wire.ListTasks, "t-5a", state, start).advance()
 	}
 	retried := func() *world {
-		return found(v1alpha1.TaskStateFailed).add(next, wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-5b", State: v1alpha1.TaskStateCompleted}}).advance()
+		return found(v1alpha1.TaskStateFailed).add(next, wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-5b", State: v1alpha1.TaskStateCompleted}}).advance()
 	}
 	unstored := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateFailed, start)
 	unstored.Result.StoreError = "the webhook is down"
@@ -128,7 +128,7 @@ func TestLookupOfTheNextRetry(t *testing.T) {
 		calling("a failed task is followed by a lookup of the next id, even without spec.retry", found(v1alpha1.TaskStateFailed), wire.ListTasks,
 			looksFor("m-71-retry-1"), isUnfinished),
 		calling("a rejected task is followed by a lookup of the next id", found(v1alpha1.TaskStateRejected), wire.ListTasks, looksFor("m-71-retry-1")),
-		resting("the job fails if the agent has no further task", found(v1alpha1.TaskStateFailed).add(next, wire.Exchange{Outcome: wire.Absent}), v1alpha1.PhaseFailed, v1alpha1.ReasonFailed),
+		resting("the job fails if the agent has no further task", found(v1alpha1.TaskStateFailed).add(next, wire.Result{Outcome: wire.Absent}), v1alpha1.PhaseFailed, v1alpha1.ReasonFailed),
 		resting("the job follows the task of the retry", retried().task(wire.ListTasks, "t-5b", v1alpha1.TaskStateCompleted, start), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted,
 			hasTaskID("t-5b")),
 	)
@@ -142,14 +142,14 @@ func TestLookupOfAReply(t *testing.T) {
 	toOtherQuestion := func() *world {
 		return rebuilt().withSpec(func(s *v1alpha1.DelegationSpec) { s.Continues.Digest = "cccccccccccccccc" })
 	}
-	first, second, absent := CallKey{wire.SearchTask, "t-5a"}, CallKey{wire.SearchTask, "t-5b"}, wire.Exchange{Outcome: wire.Absent}
+	first, second, absent := CallKey{wire.SearchTask, "t-5a"}, CallKey{wire.SearchTask, "t-5b"}, wire.Result{Outcome: wire.Absent}
 	misaddressed := rebuilt()
 	misaddressed.Related.Job.Spec.AgentRef.Name = "decoy"
 	runRows(t,
 		calling("a reply to another question is looked up in the job's earlier task", toOtherQuestion().add(second, absent), wire.SearchTask),
 		calling("a reply is looked up in the job's latest task", rebuilt().add(first, absent), wire.SearchTask),
 		calling("a reply that the asking task doesn't have is sent", rebuilt().add(second, absent), wire.SendMessage),
-		resting("a reply that an earlier task has is Completed", toOtherQuestion().add(first, wire.Exchange{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateFailed)}),
+		resting("a reply that an earlier task has is Completed", toOtherQuestion().add(first, wire.Result{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateFailed)}),
 			v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, hasTaskID("t-5a")),
 		resting("a reply isn't looked up in the tasks of another agent's job", misaddressed, v1alpha1.PhaseRejected, v1alpha1.ReasonRejected),
 	)
@@ -190,7 +190,7 @@ func TestALookupIsBounded(t *testing.T) {
 	first, second := record.GenerateContextID("books", "m-71"), record.GenerateContextID("books", "m-71-retry-1")
 	run := newWorld()
 	run.Agent.ChoosesContextIDs, run.Delegation.Annotations = true, map[string]string{v1alpha1.ScheduledTimeAnnotation: "2026-09-30T11:00:00Z"}
-	tooMany := wire.Exchange{Outcome: wire.Absent, Code: wire.CodeListingIncomplete, Detail: "the agent lists more than 10000 tasks"}
+	tooMany := wire.Result{Outcome: wire.Absent, Code: wire.CodeListingIncomplete, Detail: "the agent lists more than 10000 tasks"}
 	listing := CallKey{Operation: wire.ListTasks}
 	accepted := newWorld().journalled(1).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start).add(listing, tooMany)
 	lost := func() *world {

@@ -16,15 +16,15 @@ import (
 )
 
 // This file writes to the status what a call has proved about the delivery of a message. A new wire.Outcome needs a
-// case in recordOutcome.
+// case in planFailedAttempt.
 
 // findAcceptedOrListed returns the response to the message if the agent has accepted it, or else a lookup that has
 // found it; nil if there is neither.
 func (dec *decision) findAcceptedOrListed() *CallResult {
 	switch sent := dec.Calls[CallKey{Operation: wire.SendMessage}]; {
-	case sent != nil && (sent.Task != nil || sent.Response != nil) && sent.Outcome == wire.Accepted:
+	case sent != nil && (sent.Task != nil || sent.DirectMessage != nil) && sent.Outcome == wire.Accepted:
 		return sent
-	case dec.hasForeignIDs:
+	case dec.crossNamespaceIDs:
 		return nil // what was found may belong to another namespace
 	}
 	return dec.findLookupMatch()
@@ -38,7 +38,7 @@ func (dec *decision) draftAcceptance(r *CallResult) *statusDraft {
 		s.RecoveredBy = v1alpha1.RecoveredByLookup
 	case dec.status.Delivery.Resolution != nil && dec.status.Delivery.Resolution.Attempt > dec.retry.EarlierAttempts:
 		s.RecoveredBy = v1alpha1.RecoveredByResolution
-	case !dec.own.HaveAttemptsFailed(r.Attempt.Number - 1):
+	case !dec.record.HaveAttemptsFailed(r.Attempt.Number - 1):
 		s.RecoveredBy = v1alpha1.RecoveredByReplay
 	}
 	s.origin = dec.describeOrigin(r.Task)
@@ -52,7 +52,7 @@ func (dec *decision) reportUnstoredResponse(r *CallResult) Step {
 	if dec.attempt == nil || (dec.status.Attempts >= r.Attempt.Number && !dec.waitsFor(v1alpha1.WaitsForResponse)) {
 		return Wait{}
 	}
-	return dec.reportOpenAttempt(dec.explainUnstored(r), Wait{})
+	return dec.reportInDoubt(dec.explainUnstored(r), Wait{})
 }
 
 // recordAcceptance records in a draft that the agent has the message.
@@ -60,7 +60,7 @@ func (dec *decision) recordAcceptance(s *statusDraft) {
 	dec.recordAttempt(s)
 	s.StartTime, s.Delivery.State = stampTime(dec.Now), v1alpha1.DeliveryAccepted
 	s.Delivery.LastError, s.Delivery.NextAttemptTime = v1alpha1.DeliveryError{}, nil
-	if dec.own.IsFromBackup() && !dec.own.IsUnsent() { // a restore extends no deadline
+	if dec.record.IsFromBackup() && !dec.record.IsUnsent() { // a restore extends no deadline
 		s.StartTime = stampTime(cmp.Or(dec.attempt.Contract.Since, dec.attempt.Started))
 	}
 }
@@ -70,13 +70,13 @@ func (dec *decision) hasLastError(code wire.Code) bool {
 	return dec.status.Delivery.LastError.Code == code
 }
 
-// recordOutcome writes the outcome of this process's SendMessage. It returns nil if the agent has accepted the message,
+// planFailedAttempt writes the outcome of this process's SendMessage. It returns nil if the agent has accepted the message,
 // which kind.accept writes, or if the status already has the outcome.
 //
 // An outcome only proves something about its own attempt. If two processes try to journal an attempt with the same
 // number, one write fails, and that failure says nothing about the attempt of the other process. While an earlier
 // attempt is open, the delivery stays open.
-func (dec *decision) recordOutcome() Step {
+func (dec *decision) planFailedAttempt() Step {
 	r := dec.Calls[CallKey{Operation: wire.SendMessage}]
 	if r == nil || dec.attempt == nil || dec.status.TaskID != "" || dec.attempt.Holder != dec.Self ||
 		r.Attempt.Number != dec.attempt.Number || !r.Attempt.Started.Equal(dec.attempt.Started) {
@@ -84,12 +84,12 @@ func (dec *decision) recordOutcome() Step {
 	}
 	// Another manager may have written that this attempt is open, since it can't see the response. A definite outcome
 	// replaces that. But an Unknown message stays as it is, since a person may have acted on it.
-	isDefinite := r.Outcome != wire.Ambiguous || r.Code == wire.CodeForeignTask || dec.waitsFor(v1alpha1.WaitsForResponse)
+	isDefinite := r.Outcome != wire.Ambiguous || r.Code == wire.CodeTaskMismatch || dec.waitsFor(v1alpha1.WaitsForResponse)
 	isOpen := dec.status.Delivery.State == v1alpha1.DeliveryOpen && dec.status.Phase != v1alpha1.PhaseUnknown
 	if dec.status.Attempts >= r.Attempt.Number && (!isOpen || !isDefinite) {
 		return nil
 	}
-	s, earlierFailed := dec.newDraft(), dec.own.HaveAttemptsFailed(r.Attempt.Number-1)
+	s, earlierFailed := dec.newDraft(), dec.record.HaveAttemptsFailed(r.Attempt.Number-1)
 	dec.recordAttempt(s)
 	s.Delivery.LastError, s.Delivery.State = dec.describeError(r), v1alpha1.DeliveryOpen
 	if earlierFailed && r.Outcome != wire.Ambiguous && r.Outcome != wire.InProgress && r.Outcome != wire.Unresolved {
@@ -113,12 +113,12 @@ func (dec *decision) recordOutcome() Step {
 		s.report(dec.explainNotReached(r))
 	default:
 		s.Delivery.State = v1alpha1.DeliveryOpen
-		if dec.canSendCopy() {
+		if dec.canReplay() {
 			dec.planNextAttempt(s, r, attemptBackoff)
 		}
 		s.report(dec.explainRecovery(s.Delivery.LastError.Code))
 	}
-	return dec.updateWithOutcome(s)
+	return dec.planUpdateWithOutcome(s)
 }
 
 // contextWords matches a refusal that may be about the contextId. It only decides which advice the condition gives.
@@ -133,7 +133,7 @@ func (dec *decision) recordFinalRefusal(s *statusDraft, r *CallResult) {
 	case s.Delivery.State == v1alpha1.DeliveryOpen:
 		s.Delivery.LastError.Code = wire.CodeCopyRefused
 		s.report(dec.explain(textCopyRefused, "code", r.Code))
-	case dec.own.IsReply():
+	case dec.record.IsReply():
 		s.report(dec.explain(textReplyRefused, "detail", r.Detail, "target", dec.spec.Continues.Name))
 	case hasOwnContext(dec.Delegation, dec.envelope) && contextWords.MatchString(r.Detail):
 		s.report(dec.explain(textRefusedInContext, "detail", r.Detail))
@@ -150,11 +150,11 @@ func (dec *decision) recordNotFound(why string) Step {
 	s.Delivery.State = v1alpha1.DeliveryNotAccepted
 	if dec.hasLastError(wire.CodeCopyUnresolved) {
 		s.report(dec.explain(textCopyUnresolved, "message", dec.envelope.MessageID))
-		return dec.updateStatus(s, Wait{})
+		return dec.planUpdate(s, Wait{})
 	}
 	s.Delivery.LastError = v1alpha1.DeliveryError{Code: wire.CodeMessageNotFound, Message: why}
 	s.report(dec.explain(textNeverArrived))
-	return dec.updateStatus(s, Wait{})
+	return dec.planUpdate(s, Wait{})
 }
 
 // planNextAttempt sets the time of the next attempt, which is at least what the agent asked for.
@@ -182,7 +182,7 @@ func (dec *decision) describeError(r *CallResult) v1alpha1.DeliveryError {
 		e.Message = "no response within spec.delivery.attemptTimeout of the RemoteAgent"
 		return e
 	}
-	if r.Outcome != wire.Refused && dec.Delegation.UsesForeignAgent() {
+	if r.Outcome != wire.Refused && dec.Delegation.UsesCrossNamespaceAgent() {
 		e.Message = ""
 	}
 	return e
@@ -191,7 +191,7 @@ func (dec *decision) describeError(r *CallResult) v1alpha1.DeliveryError {
 // explainNotReached says why a message didn't reach the agent.
 func (dec *decision) explainNotReached(r *CallResult) *record.Report {
 	t := textNotReached
-	if !dec.Delegation.UsesForeignAgent() && r.Code == wire.CodeEndpointNotFound {
+	if !dec.Delegation.UsesCrossNamespaceAgent() && r.Code == wire.CodeEndpointNotFound {
 		t = textNotReachedURL
 	}
 	p := dec.explain(t, "error", dec.quoteCodeAndError(r))
@@ -239,7 +239,7 @@ func (dec *decision) recordAttempt(s *statusDraft) {
 
 // explainCorrection says what to correct in the RemoteAgent. The detail is the agent's, and names a URL or version.
 func (dec *decision) explainCorrection(detail string) *record.Report {
-	if dec.Delegation.UsesForeignAgent() {
+	if dec.Delegation.UsesCrossNamespaceAgent() {
 		return dec.explain(textWrongForeignEndpoint)
 	}
 	return dec.explain(textWrongEndpoint, "detail", detail)
@@ -249,7 +249,7 @@ func (dec *decision) explainCorrection(detail string) *record.Report {
 func (dec *decision) explainCredentials(code wire.Code) *record.Report {
 	id := dec.Agent.Identity
 	switch {
-	case dec.Delegation.UsesForeignAgent():
+	case dec.Delegation.UsesCrossNamespaceAgent():
 		return dec.explain(textForeignCredentials, "code", code)
 	case code == wire.CodeCredentialsRefused:
 		return dec.explain(textTokenRefused)

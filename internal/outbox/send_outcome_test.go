@@ -27,12 +27,12 @@ func TestOutcomeOfAnAttempt(t *testing.T) {
 	refused := newWorld().deduplicating().recorded(1, wire.Ambiguous).journalled(2).result(wire.SendMessage, wire.Refused).code(wire.CodeDigestMismatch).attempt(2)
 	refused.write()
 	named := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
-		if r, ok := a.(Release); ok && r.Event == nil {
+		if r, ok := a.(RemoveFinalizer); ok && r.Event == nil {
 			t.Error("no Event names what may still run at the agent")
 		}
 	}
 	direct := newWorld().journalled(1).result(wire.SendMessage, wire.Accepted)
-	direct.Result.Response, direct.Result.StoreError = new("paid"), "the webhook is down"
+	direct.Result.DirectMessage, direct.Result.StoreError = new("paid"), "the webhook is down"
 	toReply := replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateCompleted, withDraft("report")))
 	toReply.Result.StoreError = direct.Result.StoreError
 	runRows(t,
@@ -46,7 +46,7 @@ func TestOutcomeOfAnAttempt(t *testing.T) {
 			reason: v1alpha1.ReasonWaitingForObjects, message: "create it", check: delivered(metav1.ConditionUnknown)},
 		row{name: "an open attempt isn't shown as undelivered if its source changed", world: changed, want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonInputChanged, check: delivered(metav1.ConditionUnknown)},
-		row{name: "a deleted Delegation whose copy was refused is released with an Event if an earlier attempt is open", world: refused.deleted(0), want: Release{},
+		row{name: "a deleted Delegation whose copy was refused is released with an Event if an earlier attempt is open", world: refused.deleted(0), want: RemoveFinalizer{},
 			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonMessageIDInUse, message: "another content", check: named},
 		row{name: "a lookup that fails in another way isn't written again", world: unreachable().result(wire.ListTasks, wire.Ambiguous).code("HTTP502"), want: Wait{},
 			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable},
@@ -86,7 +86,7 @@ func TestDropSnapshotsKeepsOnlyTheResponseToTheMessage(t *testing.T) {
 	sent, polled := CallKey{Operation: wire.SendMessage}, CallKey{wire.GetTask, "t-5a"}
 	calls := Calls{}
 	for _, key := range []CallKey{sent, polled} {
-		calls.Add(key, &CallResult{Exchange: wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-5a"}}}, start)
+		calls.Add(key, &CallResult{Result: wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-5a"}}}, start)
 	}
 	calls.DropSnapshots()
 	if calls[sent].Task == nil || calls[polled].Task != nil {
@@ -109,7 +109,7 @@ func TestConditionSaysWhatTheAgentReturned(t *testing.T) {
 		return w
 	}
 	newTask := replyToJob(askingJob()).sendNext(wire.Accepted)
-	newTask.Result.Task, newTask.Result.Response, newTask.Result.Others = nil, new("booked"), []string{"t-new"}
+	newTask.Result.Task, newTask.Result.DirectMessage, newTask.Result.Others = nil, new("booked"), []string{"t-new"}
 	newTask.Related.Job.Status.Questions[0].Reply.Time = stampTime(start) // the job has the response already
 	for name, c := range map[string]struct {
 		world *world

@@ -17,17 +17,17 @@ func (dec jobDecision) pingCall() Call {
 // requireRecentResponse pings the agent, unless it has responded to a ping or a lookup in this pass.
 func (dec jobDecision) requireRecentResponse() Step {
 	for key, r := range dec.Calls {
-		if key.isLookup() && !r.isFromEarlierPass && r.HasResponse() {
+		if key.isLookup() && !r.isFromEarlierPass && r.ServerResponded() {
 			return nil
 		}
 	}
 	return dec.pingCall()
 }
 
-// awaitEndOfOutage repeats a ping that has failed. It is a gate of its own, so that no message is built meanwhile.
-func (dec jobDecision) awaitEndOfOutage() Step {
+// requireNoOutage repeats a ping that has failed. It is a gate of its own, so that no message is built meanwhile.
+func (dec jobDecision) requireNoOutage() Step {
 	call := dec.pingCall()
-	if r := dec.Calls[call.Key()]; r == nil || r.HasResponse() {
+	if r := dec.Calls[call.Key()]; r == nil || r.ServerResponded() {
 		return nil
 	}
 	return dec.repeatLookup(call)

@@ -18,7 +18,7 @@ func TestAJobGoesOnlyToAnAgentThatHasJustResponded(t *testing.T) {
 		return w
 	}
 	down := func(w *world) *world {
-		return w.add(CallKey{Operation: wire.Ping}, wire.Exchange{Outcome: wire.Ambiguous, Code: "ServiceUnavailable"})
+		return w.add(CallKey{Operation: wire.Ping}, wire.Result{Outcome: wire.Ambiguous, Code: "ServiceUnavailable"})
 	}
 	inNextPass := func(w *world) *world {
 		w.advance().Calls.DropPayload()

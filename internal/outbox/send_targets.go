@@ -19,7 +19,7 @@ func (dec *decision) checkTargets() *record.Report {
 // passes, because its history may show the reply, as after a rebuild from Git.
 func (dec *decision) checkJob() *record.Report {
 	switch job := dec.Related.Job; {
-	case !dec.own.IsReply():
+	case !dec.record.IsReply():
 		return nil
 	case job == nil:
 		return dec.explainMissingTarget("continues", dec.spec.Continues.Name, "asks")
@@ -48,9 +48,9 @@ func (dec *decision) explainMissingTarget(field, target, event string) *record.R
 // explainNoOpenTask says why a job has no task that takes the reply. The reply only waits if the job may still find the
 // task that asked, after a restore or a rebuild.
 func (dec *decision) explainNoOpenTask(job *record.Summary) *record.Report {
-	hasSeenQuestion := dec.own.HasBegun() || dec.findQuestionPosition().TaskID != ""
+	hasSeenQuestion := dec.record.HasBegun() || dec.findQuestionPosition().TaskID != ""
 	switch {
-	case !job.Life.IsFinished() && (len(job.Tasks) == 0 || (job.Record.HasMissedTaskStart() && !hasSeenQuestion)):
+	case !job.Lifecycle.IsFinished() && (len(job.Tasks) == 0 || (job.Record.HasMissedTaskStart() && !hasSeenQuestion)):
 		return dec.explain(textNotBound, "target", job.Name)
 	case job.Phase == v1alpha1.PhaseCompleted && job.TaskID != "":
 		return dec.explain(textTaskEnded, "state", spellState(job.State), "target", job.Name)
@@ -89,9 +89,9 @@ func (dec *decision) checkRefined() *record.Report {
 		switch target := dec.Related.Refined[i]; {
 		case target == nil, target.IsDeleted:
 			return dec.explainMissingTarget("refines", ref.Name, "is finished")
-		case target.Phase == v1alpha1.PhaseCanceled, target.IsStopped && !target.Life.IsFinished():
+		case target.Phase == v1alpha1.PhaseCanceled, target.IsStopped && !target.Lifecycle.IsFinished():
 			return dec.explain(textRefinesCanceled, "target", ref.Name)
-		case !target.Life.IsFinished():
+		case !target.Lifecycle.IsFinished():
 			return dec.explain(textNotFinished, "target", ref.Name)
 		case target.Continues != nil:
 			return dec.explain(textRefinesReply, "target", ref.Name, "job", target.Continues.Name)

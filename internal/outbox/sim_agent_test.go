@@ -90,7 +90,7 @@ func (p *simAgentPlan) contract(view simView) Agent {
 	a := Agent{
 		Problem: view.problem, Profile: wire.Profile{
 			Endpoint: "endpoint-" + strconv.Itoa(view.endpoint), Credentials: "secret-" + strconv.Itoa(view.credentials),
-			Lookup: p.lookup, Settle: p.settle, LookupRetention: p.lookupRetention, AttemptTimeout: p.timeout, ChoosesContextIDs: p.namesContexts,
+			Lookup: p.lookup, ConsistencyDelay: p.settle, LookupRetention: p.lookupRetention, AttemptTimeout: p.timeout, ChoosesContextIDs: p.namesContexts,
 		},
 	}
 	if p.promisesDeduplication && !view.promisesNothing {
@@ -146,7 +146,7 @@ func (c *simCopy) isListed() bool {
 }
 
 // receive takes a message and returns the response, and how long the agent takes to send it.
-func (a *simAgent) receive(m simMessage) (wire.Exchange, time.Duration) {
+func (a *simAgent) receive(m simMessage) (wire.Result, time.Duration) {
 	s := a.s
 	fault := -1
 	if s.faulty(a.p.faults) {
@@ -157,10 +157,10 @@ func (a *simAgent) receive(m simMessage) (wire.Exchange, time.Duration) {
 	}
 	if c := a.remembers(m); c != nil {
 		if a.p.comparesBodies && c.message.body != m.body {
-			return wire.Exchange{Outcome: wire.Refused, Code: wire.CodeDigestMismatch}, 0
+			return wire.Result{Outcome: wire.Refused, Code: wire.CodeDigestMismatch}, 0
 		}
 		if s.elapsed < c.busy {
-			return wire.Exchange{Outcome: wire.InProgress, Code: "Conflict", RetryAfter: s.between(time.Second, 20*time.Second)}, 0
+			return wire.Result{Outcome: wire.InProgress, Code: "Conflict", RetryAfter: s.between(time.Second, 20*time.Second)}, 0
 		}
 		return a.lose(fault, a.respond(c)), 0
 	}
@@ -191,36 +191,36 @@ func (a *simAgent) receive(m simMessage) (wire.Exchange, time.Duration) {
 }
 
 // turnsAway is a response that doesn't depend on the message, or one of a gateway.
-func (a *simAgent) turnsAway(m simMessage, fault int) (wire.Exchange, bool) {
+func (a *simAgent) turnsAway(m simMessage, fault int) (wire.Result, bool) {
 	switch {
 	case m.credentials < a.secret:
-		return wire.Exchange{Outcome: wire.Unauthorized, Code: "Unauthorized", Detail: "401"}, true
+		return wire.Result{Outcome: wire.Unauthorized, Code: "Unauthorized", Detail: "401"}, true
 	case a.s.facts[m.object].rejects:
-		return wire.Exchange{Outcome: wire.Refused, Code: "InvalidParams", Detail: "no such skill"}, true
+		return wire.Result{Outcome: wire.Refused, Code: "InvalidParams", Detail: "no such skill"}, true
 	}
 	switch fault {
 	case 0:
-		return wire.Exchange{Outcome: wire.NotSent, Code: "ConnectionRefused", Detail: "dial"}, true
+		return wire.Result{Outcome: wire.NotSent, Code: "ConnectionRefused", Detail: "dial"}, true
 	case 1:
-		return wire.Exchange{Outcome: wire.NotSent, Code: "TooManyRequests", Detail: "429", RetryAfter: a.s.between(time.Second, 20*time.Minute)}, true
+		return wire.Result{Outcome: wire.NotSent, Code: "TooManyRequests", Detail: "429", RetryAfter: a.s.between(time.Second, 20*time.Minute)}, true
 	case 2:
-		return wire.Exchange{Outcome: wire.Ambiguous, Code: "HTTP503", Detail: "503"}, true
+		return wire.Result{Outcome: wire.Ambiguous, Code: "HTTP503", Detail: "503"}, true
 	case 3:
 		// One of ten is a gateway that refuses for a moment.
 		if a.s.chance(10) {
-			return wire.Exchange{Outcome: wire.Refused, Code: "HTTP413", Detail: "413"}, true
+			return wire.Result{Outcome: wire.Refused, Code: "HTTP413", Detail: "413"}, true
 		}
 	}
-	return wire.Exchange{}, false
+	return wire.Result{}, false
 }
 
 // lose drops a response, or turns it into an error.
-func (a *simAgent) lose(fault int, ex wire.Exchange) wire.Exchange {
+func (a *simAgent) lose(fault int, ex wire.Result) wire.Result {
 	switch fault {
 	case 4, 5:
-		return wire.Exchange{Outcome: wire.Ambiguous, Code: "ConnectionReset", Detail: "EOF"}
+		return wire.Result{Outcome: wire.Ambiguous, Code: "ConnectionReset", Detail: "EOF"}
 	case 6:
-		return wire.Exchange{Outcome: wire.Ambiguous, Code: "HTTP500", Detail: "500"}
+		return wire.Result{Outcome: wire.Ambiguous, Code: "HTTP500", Detail: "500"}
 	}
 	return ex
 }
@@ -239,23 +239,23 @@ func (a *simAgent) remembers(m simMessage) *simCopy {
 }
 
 // refuses is the response to a message that its task doesn't accept now.
-func (a *simAgent) refuses(m simMessage) (wire.Exchange, bool) {
+func (a *simAgent) refuses(m simMessage) (wire.Result, bool) {
 	t := a.task(m.task)
 	switch {
 	case t == nil || t.gone:
-		return wire.Exchange{Outcome: wire.Refused, Code: "TaskNotFound", Detail: "no such task"}, true
+		return wire.Result{Outcome: wire.Refused, Code: "TaskNotFound", Detail: "no such task"}, true
 	case t.now().state.Terminal():
-		return wire.Exchange{Outcome: wire.Refused, Code: "UnsupportedOperation", Detail: "the task has ended"}, true
+		return wire.Result{Outcome: wire.Refused, Code: "UnsupportedOperation", Detail: "the task has ended"}, true
 	case t.now().state.Interrupted() || a.p.takesAnything:
-		return wire.Exchange{}, false
+		return wire.Result{}, false
 	}
-	return wire.Exchange{Outcome: wire.Refused, Code: "InternalError", Detail: "the task is busy"}, true
+	return wire.Result{Outcome: wire.Refused, Code: "InternalError", Detail: "the task is busy"}, true
 }
 
-func (a *simAgent) respond(c *simCopy) wire.Exchange {
+func (a *simAgent) respond(c *simCopy) wire.Result {
 	if c.task == nil {
 		text := "done"
-		return wire.Exchange{Outcome: wire.Accepted, Response: &text}
+		return wire.Result{Outcome: wire.Accepted, DirectMessage: &text}
 	}
 	task := c.task.shown(a.s.elapsed)
 	if a.p.respondsWithoutHistory {
@@ -264,7 +264,7 @@ func (a *simAgent) respond(c *simCopy) wire.Exchange {
 	if c.result != "" {
 		task.Artifacts = []wire.Artifact{{ID: c.result, Parts: []wire.ArtifactPart{{Content: []byte("done")}}}}
 	}
-	return wire.Exchange{Outcome: wire.Accepted, Task: task}
+	return wire.Result{Outcome: wire.Accepted, Task: task}
 }
 
 func (a *simAgent) task(id string) *simTask {
@@ -277,12 +277,12 @@ func (a *simAgent) task(id string) *simTask {
 }
 
 // find looks a message up in the list of tasks.
-func (a *simAgent) find(q wire.Query) wire.Exchange {
+func (a *simAgent) find(q wire.Query) wire.Result {
 	switch a.p.listing {
 	case listUnsupported:
-		return wire.Exchange{Outcome: wire.Refused, Code: "LookupUnsupported"}
+		return wire.Result{Outcome: wire.Refused, Code: "LookupUnsupported"}
 	case listFailing:
-		return wire.Exchange{Outcome: wire.Ambiguous, Code: "HTTP500"}
+		return wire.Result{Outcome: wire.Ambiguous, Code: "HTTP500"}
 	}
 	code := wire.CodeMessageNotFound
 	for _, c := range a.copies {
@@ -293,68 +293,68 @@ func (a *simAgent) find(q wire.Query) wire.Exchange {
 		case !a.p.history:
 			code = wire.CodeHistoryMissing
 		case c.message.id == q.MessageID && c.isListed():
-			return wire.Exchange{Outcome: wire.Accepted, Task: t.shown(a.s.elapsed)}
+			return wire.Result{Outcome: wire.Accepted, Task: t.shown(a.s.elapsed)}
 		}
 	}
-	return wire.Exchange{Outcome: wire.Absent, Code: code}
+	return wire.Result{Outcome: wire.Absent, Code: code}
 }
 
 // findOpen lists a context for an unfinished task of another message.
-func (a *simAgent) findOpen(q wire.Query) wire.Exchange {
+func (a *simAgent) findOpen(q wire.Query) wire.Result {
 	if ex := a.find(q); ex.Outcome == wire.Refused || ex.Outcome == wire.Ambiguous {
 		return ex
 	}
-	ex := wire.Exchange{Outcome: wire.Absent}
+	ex := wire.Result{Outcome: wire.Absent}
 	for _, t := range a.tasks {
 		switch {
 		case t.context != q.ContextID || !t.isOpen() || a.s.elapsed < t.listed:
 		case a.p.history && t.first.id != q.MessageID:
-			return wire.Exchange{Outcome: wire.Accepted, Others: []string{t.id}}
+			return wire.Result{Outcome: wire.Accepted, Others: []string{t.id}}
 		default:
-			ex = wire.Exchange{Outcome: wire.Accepted, Code: wire.CodeHistoryMissing, Others: []string{t.id}}
+			ex = wire.Result{Outcome: wire.Accepted, Code: wire.CodeHistoryMissing, Others: []string{t.id}}
 		}
 	}
 	return ex
 }
 
 // search looks a message up in the history of one task.
-func (a *simAgent) search(task string, q wire.Query) wire.Exchange {
+func (a *simAgent) search(task string, q wire.Query) wire.Result {
 	ex := a.get(task)
 	switch {
 	case ex.Task == nil, slices.Contains(ex.Task.History, q.MessageID):
 		return ex
 	case !a.p.history:
-		return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeHistoryMissing}
+		return wire.Result{Outcome: wire.Absent, Code: wire.CodeHistoryMissing}
 	}
-	return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeMessageNotFound}
+	return wire.Result{Outcome: wire.Absent, Code: wire.CodeMessageNotFound}
 }
 
 // get shows a task, perhaps as it was a moment ago: snapshots come late and out of order.
-func (a *simAgent) get(id string) wire.Exchange {
+func (a *simAgent) get(id string) wire.Result {
 	t := a.task(id)
 	if t == nil || t.gone {
-		return wire.Exchange{Outcome: wire.Absent, Code: "TaskNotFound"}
+		return wire.Result{Outcome: wire.Absent, Code: "TaskNotFound"}
 	}
 	as := a.s.elapsed
 	if a.p.lag > 0 && a.p.stamps && a.s.chance(30) {
 		as -= a.s.between(time.Millisecond, a.p.lag)
 	}
-	return wire.Exchange{Outcome: wire.Accepted, Task: t.shown(as)}
+	return wire.Result{Outcome: wire.Accepted, Task: t.shown(as)}
 }
 
-func (a *simAgent) cancel(id string) wire.Exchange {
+func (a *simAgent) cancel(id string) wire.Result {
 	t := a.task(id)
 	switch {
 	case t == nil || t.gone:
-		return wire.Exchange{Outcome: wire.Absent, Code: "TaskNotFound"}
+		return wire.Result{Outcome: wire.Absent, Code: "TaskNotFound"}
 	case t.now().state.Terminal() || a.p.cancels == cancelRefused:
-		return wire.Exchange{Outcome: wire.Refused, Code: "TaskNotCancelable"}
+		return wire.Result{Outcome: wire.Refused, Code: "TaskNotCancelable"}
 	case a.p.cancels == cancelImmediately:
 		t.set(v1alpha1.TaskStateCanceled)
 	case a.p.cancels == cancelSlowly:
 		a.s.after(a.s.between(time.Second, 30*time.Second), func() { t.set(v1alpha1.TaskStateCanceled) })
 	}
-	return wire.Exchange{Outcome: wire.Accepted, Task: t.shown(a.s.elapsed)}
+	return wire.Result{Outcome: wire.Accepted, Task: t.shown(a.s.elapsed)}
 }
 
 // begin makes a task of a message.

@@ -518,7 +518,7 @@ func isReadyMessage(d *v1alpha1.Delegation, t text) bool {
 // checkFinalizer runs when a Delegation is released. An Event has to name what may still run at the agent.
 func (s *sim) checkFinalizer(w *simWrite, d *v1alpha1.Delegation) {
 	f := s.facts[w.id]
-	release, _ := w.step.(Release)
+	release, _ := w.step.(RemoveFinalizer)
 	if release.Event != nil {
 		return
 	}

@@ -372,7 +372,7 @@ func (r *simReplica) write(sc *simScope, step Step, n int) {
 			r.forgetEarlierRetry(sc.id, d)
 			r.act(sc, n+1)
 		}
-	case Release:
+	case RemoveFinalizer:
 		d := sc.d.DeepCopy()
 		d.Finalizers = slices.DeleteFunc(d.Finalizers, func(f string) bool { return f == v1alpha1.DeliveryFinalizer })
 		w.verb, w.d = verbRelease, d
@@ -689,17 +689,17 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 				done(nil)
 				return
 			}
-			r.send(sc, c, done)
+			r.planSend(sc, c, done)
 		})
 		return
 	}
 	s.checkCall(r, sc.id, sc.d, c.Operation)
 	s.checkCaller(sc.d, c)
 	agent := s.agents[sc.endpoint]
-	s.exchange(r, func() wire.Exchange {
+	s.exchange(r, func() wire.Result {
 		switch c.Operation {
 		case wire.Ping:
-			return wire.Exchange{Outcome: wire.Absent}
+			return wire.Result{Outcome: wire.Absent}
 		case wire.ListTasks:
 			return agent.find(c.Query)
 		case wire.ListContext:
@@ -712,11 +712,11 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 		default:
 			return agent.get(c.TaskID)
 		}
-	}, func(ex wire.Exchange) {
+	}, func(ex wire.Result) {
 		if isLookup := c.Operation == wire.ListTasks || c.Operation == wire.SearchTask; isLookup && ex.Outcome != wire.Accepted && ex.Outcome != wire.Absent {
 			s.facts[sc.id].hasFailedLookup = true
 		}
-		done(&CallResult{Exchange: ex})
+		done(&CallResult{Result: ex})
 	})
 }
 
@@ -794,8 +794,8 @@ func (a *simAttempt) open() bool {
 	return a.state == attemptWritten || (a.state == attemptFenced && a.r.up && a.r.life == a.life && a.r.s.time().Before(a.Deadline))
 }
 
-// send writes the journal, and then sends what it permits.
-func (r *simReplica) send(sc *simScope, c Call, done func(*CallResult)) {
+// planSend writes the journal, and then sends what it permits.
+func (r *simReplica) planSend(sc *simScope, c Call, done func(*CallResult)) {
 	s := r.s
 	a := &simAttempt{
 		r: r, life: r.life, id: sc.id, retry: c.Retry, decidedOn: sc.d, promised: sc.agent.Deduplicates, endpoint: sc.endpoint, done: done,
@@ -863,7 +863,7 @@ func (r *simReplica) reportHeldResponse(sc *simScope, a *simAttempt) {
 func (r *simReplica) journalled(a *simAttempt, written *v1alpha1.Delegation, err error) {
 	if err == nil {
 		r.ownWrite(a.id, written)
-		_, err = record.Fence(written, "", a.Attempt)
+		_, err = record.ConfirmWrite(written, "", a.Attempt)
 	}
 	switch {
 	case errors.Is(err, errSimConflict), errors.Is(err, errSimGone):
@@ -872,14 +872,14 @@ func (r *simReplica) journalled(a *simAttempt, written *v1alpha1.Delegation, err
 		}
 		a.end(nil)
 	case err != nil:
-		a.end(&wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeJournalWriteFailed, Detail: err.Error()})
+		a.end(&wire.Result{Outcome: wire.NotSent, Code: wire.CodeJournalWriteFailed, Detail: err.Error()})
 	default:
 		r.s.after(r.s.pause(), r.guard(func() { r.transmit(a) }))
 	}
 }
 
 // end ends the attempt with what it proved; nil for nothing at all.
-func (a *simAttempt) end(ex *wire.Exchange) {
+func (a *simAttempt) end(ex *wire.Result) {
 	if a.state != attemptWritten {
 		a.state = attemptOver
 	}
@@ -892,7 +892,7 @@ func (a *simAttempt) end(ex *wire.Exchange) {
 		done(nil)
 		return
 	}
-	done(&CallResult{Attempt: a.Attempt, Exchange: *ex})
+	done(&CallResult{Attempt: a.Attempt, Result: *ex})
 }
 
 // transmit writes the message to the wire, unless the attempt's deadline is over. Nothing comes between this check and the write.
@@ -900,14 +900,14 @@ func (r *simReplica) transmit(a *simAttempt) {
 	s := r.s
 	left := a.Deadline.Sub(s.time())
 	if left <= 0 {
-		a.end(&wire.Exchange{Outcome: wire.NotSent, Code: "AttemptExpired", Detail: "the deadline is over"})
+		a.end(&wire.Result{Outcome: wire.NotSent, Code: "AttemptExpired", Detail: "the deadline is over"})
 		return
 	}
 	s.checkSend(a)
 	a.state, a.left = attemptWritten, true
 	s.mayCrash(r)
 	agent := s.agents[a.endpoint]
-	var ex wire.Exchange
+	var ex wire.Result
 	receive := r.guard(func() { r.handleResponse(a, agent, ex) })
 	s.after(min(s.wireDelay(), left-1), func() {
 		var late time.Duration
@@ -918,17 +918,17 @@ func (r *simReplica) transmit(a *simAttempt) {
 		}
 		s.after(late+s.wireDelay(), receive)
 	})
-	s.after(left, r.guard(func() { a.end(&wire.Exchange{Outcome: wire.Ambiguous, Code: "Timeout", Detail: "no response"}) }))
+	s.after(left, r.guard(func() { a.end(&wire.Result{Outcome: wire.Ambiguous, Code: "Timeout", Detail: "no response"}) }))
 }
 
 // handleResponse takes the agent's response. As in the product, a second call may add the task's history, its state or duplicate tasks.
-func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, ex wire.Exchange) {
+func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, ex wire.Result) {
 	r.s.mayCrash(r)
 	if a.done == nil || !r.up {
 		return
 	}
 	if ex.Task != nil && knownToDiffer(ex.Task.ID, a.message.task) { // as package agent decodes it
-		ex = wire.Exchange{Outcome: wire.Ambiguous, Code: wire.CodeForeignTask}
+		ex = wire.Result{Outcome: wire.Ambiguous, Code: wire.CodeTaskMismatch}
 	}
 	if t := ex.Task; a.needsHistory && t != nil && len(t.UserMessages) == 0 {
 		if polled := agent.get(t.ID).Task; polled != nil && polled.State == t.State && !r.s.faulty(r.s.plan.callErrors) {
@@ -951,20 +951,20 @@ func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, ex wire.Exch
 }
 
 // exchange makes a call to the agent. The call or its response may get lost.
-func (s *sim) exchange(r *simReplica, ask func() wire.Exchange, done func(wire.Exchange)) {
+func (s *sim) exchange(r *simReplica, ask func() wire.Result, done func(wire.Result)) {
 	there, back := s.wireDelay(), s.wireDelay()
 	switch {
 	case s.faulty(s.plan.callErrors):
 		ex := pick(s.simDice,
-			wire.Exchange{Outcome: wire.NotSent, Code: "ConnectionRefused"}, wire.Exchange{Outcome: wire.NotSent, Code: "TooManyRequests", RetryAfter: s.between(time.Second, time.Minute)},
-			wire.Exchange{Outcome: wire.Ambiguous, Code: "BadGateway"}, wire.Exchange{Outcome: wire.Unauthorized, Code: "Unauthorized"})
+			wire.Result{Outcome: wire.NotSent, Code: "ConnectionRefused"}, wire.Result{Outcome: wire.NotSent, Code: "TooManyRequests", RetryAfter: s.between(time.Second, time.Minute)},
+			wire.Result{Outcome: wire.Ambiguous, Code: "BadGateway"}, wire.Result{Outcome: wire.Unauthorized, Code: "Unauthorized"})
 		s.after(there, r.guard(func() { done(ex) }))
 	case s.faulty(s.plan.callErrors):
 		// The agent acts, and its response is lost.
 		s.after(there, func() { ask() })
-		s.after(simAskTimeout, r.guard(func() { done(wire.Exchange{Outcome: wire.Ambiguous, Code: "Timeout"}) }))
+		s.after(simAskTimeout, r.guard(func() { done(wire.Result{Outcome: wire.Ambiguous, Code: "Timeout"}) }))
 	default:
-		var ex wire.Exchange
+		var ex wire.Result
 		receive := r.guard(func() {
 			if s.mayCrash(r); r.up {
 				done(ex)

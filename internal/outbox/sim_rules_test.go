@@ -18,7 +18,7 @@ var simRules = []struct {
 }{
 	{"1 no copy after a cancel", "job.go", "isWithdrawn", "return false", promiseStopped, 109},
 	{"2 a deletion waits from when it is seen", "lifecycle_deletion.go", "releaseTime", "dec.DeletionSeen = time.Time{}", promiseDeadline, 184},
-	{"3 a message is looked up before it is sent", "send_lookup.go", "awaitLookups", "return nil", promiseOneTask, 73},
+	{"3 a message is looked up before it is sent", "send_lookup.go", "requireLookups", "return nil", promiseOneTask, 73},
 	{"3 a message is looked up before it is Undelivered", "send.go", "endAfterLookup", "return dec.reportNotSent(p, Wait{})", promiseFound, 313},
 	{"3 the next retry is looked up", "lifecycle_retry.go", "findNextRetry", "return nil", promiseFound, 1369},
 	{"4 Undelivered admits an earlier delivery", "send.go", "explainUndelivered", "return p", promiseTruth, 592},
@@ -26,13 +26,13 @@ var simRules = []struct {
 	{"5 a restored attempt is not resent", "recover.go", "resendsUnknown", "return dec.spec.OnUnknown == v1alpha1.UnknownResend", promiseOneTask, 213},
 	{"6 a found task is compared", "recover_compare.go", "findMismatch", "return nil", promiseOwnResult, 70},
 	{"7 an attempt keeps its endpoint", "recover_contract.go", "usedCurrentEndpoint", "return true", promiseOneTask, 681},
-	{"7 an attempt keeps its contract", "recover.go", "recoverOpenAttempt", "dec.attempt.Contract = dec.readContract()", promiseOneTask, 3048},
+	{"7 an attempt keeps its contract", "recover.go", "planRecovery", "dec.attempt.Contract = dec.readContract()", promiseOneTask, 3048},
 	{"7 a task at another endpoint is not lost", "task.go", "hasTaskElsewhere", "return false", promiseFound, 11},
 	{"8 a question has a position", "task_question.go", "numberQuestion",
 		"return v1alpha1.Question{Number: countQuestions(dec.status) + 1, Time: *stampTime(r.At)}", promiseQuestion, 2581},
 	{"9 the body is fixed once it may have arrived", "send.go", "hasOtherBody", "return false", promiseOneBody, 464},
 	{"a message waits for the tasks of its context", "send_context.go", "needsFreeContext", "return false", promiseContext, 284},
-	{"the agent is asked for the tasks of a context", "send_context.go", "awaitContextAtAgent", "return nil", promiseContext, 14536},
+	{"the agent is asked for the tasks of a context", "send_context.go", "requireFreeContextAtAgent", "return nil", promiseContext, 14536},
 }
 
 // TestSimulationNeedsEachRule takes one rule after the other out of the source, and checks that the simulation fails.

@@ -464,7 +464,7 @@ func tellStep(step Step) string {
 		return fmt.Sprintf("BeginRetry %d after %d tasks, request %d", a.Journal.Retry.Number, a.Journal.Retry.EarlierTasks, a.Journal.Retry.Request)
 	case Wait:
 		return "Wait" + tellUntil(a.Until.Sub(start).Seconds(), a.Until.IsZero())
-	case Release:
+	case RemoveFinalizer:
 		if a.Event != nil {
 			return "Release: " + a.Event.Message
 		}
@@ -516,14 +516,14 @@ func tellStatus(d *v1alpha1.Delegation) string {
 }
 
 func tellResult(r *CallResult) string {
-	text := fmt.Sprintf("%s %s", r.Operation, tellExchange(r.Exchange))
+	text := fmt.Sprintf("%s %s", r.Operation, tellExchange(r.Result))
 	if r.Operation == wire.SendMessage {
 		text += fmt.Sprintf(" for attempt %d", r.Attempt.Number)
 	}
 	return text
 }
 
-func tellExchange(ex wire.Exchange) string {
+func tellExchange(ex wire.Result) string {
 	text := strings.TrimSpace(string(ex.Outcome) + " " + ex.Code)
 	if ex.Task != nil {
 		text += fmt.Sprintf(" (task %s %s %q, %d artifacts)", ex.Task.ID, ex.Task.State, ex.Task.Message, len(ex.Task.Artifacts))

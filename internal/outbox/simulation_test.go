@@ -309,7 +309,7 @@ func pollsAfterReply(s State) Step {
 func releasesImmediately(s State) Step {
 	d := s.Delegation
 	if d.DeletionTimestamp != nil && slices.Contains(d.Finalizers, v1alpha1.DeliveryFinalizer) {
-		return Release{}
+		return RemoveFinalizer{}
 	}
 	return Next(s)
 }

@@ -32,7 +32,7 @@ type State struct {
 	Related    Related
 	Body       Body
 	Calls      Calls
-	Place      Place
+	Admission  Admission
 	// NextPoll is when to poll an accepted task. LastTaskUpdate is when this process last wrote a change of that task to
 	// the status.
 	NextPoll, LastTaskUpdate time.Time
@@ -92,9 +92,9 @@ type BuildMessage struct {
 	Until time.Time
 }
 
-// AskForPlace asks the caller to reserve one of the agent's maxActiveTasks places or to join the queue for them, and to
+// RequestAdmission asks the caller to reserve one of the agent's maxActiveTasks places or to join the queue for them, and to
 // call Next again with State.Place.
-type AskForPlace struct{}
+type RequestAdmission struct{}
 
 // Call asks the caller to call the agent. SendMessage needs a journal write first. The other operations are safe to
 // repeat.
@@ -155,8 +155,8 @@ type UpdateJob struct {
 // BeginRetry replaces the journal by one that has the next retry and no attempt.
 type BeginRetry struct{ Journal record.Journal }
 
-// Release removes the finalizer, so that the API server deletes the Delegation.
-type Release struct{ Event *record.Event }
+// RemoveFinalizer removes the finalizer, so that the API server deletes the Delegation.
+type RemoveFinalizer struct{ Event *record.Event }
 
 // ReadObject asks the caller to read the whole Delegation, and to call Next. Only NextFromSummary returns it.
 type ReadObject struct{}
@@ -173,13 +173,13 @@ type Wait struct {
 	IsQueued bool
 }
 
-func (BuildMessage) isStep() {}
-func (AskForPlace) isStep()  {}
-func (Call) isStep()         {}
-func (Update) isStep()       {}
-func (UpdateJob) isStep()    {}
-func (BeginRetry) isStep()   {}
-func (Release) isStep()      {}
-func (ReadObject) isStep()   {}
-func (Delete) isStep()       {}
-func (Wait) isStep()         {}
+func (BuildMessage) isStep()     {}
+func (RequestAdmission) isStep() {}
+func (Call) isStep()             {}
+func (Update) isStep()           {}
+func (UpdateJob) isStep()        {}
+func (BeginRetry) isStep()       {}
+func (RemoveFinalizer) isStep()  {}
+func (ReadObject) isStep()       {}
+func (Delete) isStep()           {}
+func (Wait) isStep()             {}

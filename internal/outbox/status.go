@@ -19,7 +19,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
-// statusDraft is a copy of the status that a decision edits. decision.updateStatus turns it into an Update.
+// statusDraft is a copy of the status that a decision edits. decision.planUpdate turns it into an Update.
 type statusDraft struct {
 	v1alpha1.DelegationStatus
 	decision *decision
@@ -41,7 +41,7 @@ func (dec *decision) newDraft() *statusDraft {
 	if !dec.status.Phase.Finished() {
 		s.Delivery.MessageID = dec.envelope.MessageID
 		s.Delivery.Session = cmp.Or(dec.sessionToRecord(), s.Delivery.Session)
-		s.Delivery.Resolution = cmp.Or(dec.own.Resolution, s.Delivery.Resolution)
+		s.Delivery.Resolution = cmp.Or(dec.record.Resolution, s.Delivery.Resolution)
 		s.Delivery.RepliesTo = dec.findQuestionPosition()
 	}
 	return s
@@ -203,22 +203,22 @@ func NoteMissingResults(d *v1alpha1.Delegation) {
 // shorten returns the first 256 bytes of a text, for a list in the status. It breaks no character.
 func shorten(text string) string { return textutil.Truncate(text, 256) }
 
-// updateStatus returns the Update that writes the draft, or ifUnchanged if the draft equals the current status.
-func (dec *decision) updateStatus(s *statusDraft, ifUnchanged Step) Step {
+// planUpdate returns the Update that writes the draft, or ifUnchanged if the draft equals the current status.
+func (dec *decision) planUpdate(s *statusDraft, ifUnchanged Step) Step {
 	if equality.Semantic.DeepEqual(*dec.status, s.DelegationStatus) {
 		return ifUnchanged
 	}
 	needsFinalizer := s.TaskID != "" && !s.Phase.Finished() && dec.Delegation.DeletionTimestamp == nil
 	return Update{
 		Status: s.DelegationStatus, Event: describeChange(dec.status, &s.DelegationStatus), Journal: dec.planJournal(s),
-		AddsFinalizer: needsFinalizer && !dec.own.HasFinalizer(),
+		AddsFinalizer: needsFinalizer && !dec.record.HasFinalizer(),
 	}
 }
 
-// updateWithOutcome returns the Update that writes a draft with the outcome of the last SendMessage; nil if nothing has
+// planUpdateWithOutcome returns the Update that writes a draft with the outcome of the last SendMessage; nil if nothing has
 // changed.
-func (dec *decision) updateWithOutcome(s *statusDraft) Step {
-	u, ok := dec.updateStatus(s, nil).(Update)
+func (dec *decision) planUpdateWithOutcome(s *statusDraft) Step {
+	u, ok := dec.planUpdate(s, nil).(Update)
 	if !ok {
 		return nil
 	}
@@ -226,9 +226,9 @@ func (dec *decision) updateWithOutcome(s *statusDraft) Step {
 	return u
 }
 
-// updateWithContent is like updateWithOutcome, and also has the caller store the results or the question in r.
-func (dec *decision) updateWithContent(s *statusDraft, r *CallResult) Step {
-	u, ok := dec.updateWithOutcome(s).(Update)
+// planUpdateWithContent is like planUpdateWithOutcome, and also has the caller store the results or the question in r.
+func (dec *decision) planUpdateWithContent(s *statusDraft, r *CallResult) Step {
+	u, ok := dec.planUpdateWithOutcome(s).(Update)
 	if !ok {
 		return nil
 	}

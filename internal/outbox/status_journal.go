@@ -17,7 +17,7 @@ import (
 
 // planJournal returns the journal that has to be written before the status s; nil if the journal needn't change.
 func (dec *decision) planJournal(s *statusDraft) *record.Journal {
-	j := dec.own.Journal
+	j := dec.record.Journal
 	done := s.Delivery.Resolution
 	if !isSameResolution(done, dec.status.Delivery.Resolution) && !isSameResolution(done, j.Resolution) {
 		j.Resolution = done
@@ -25,7 +25,7 @@ func (dec *decision) planJournal(s *statusDraft) *record.Journal {
 	if !dec.status.Phase.Finished() && dec.Delegation.DeletionTimestamp == nil {
 		dec.addProgress(&j, s)
 	}
-	if j == dec.own.Journal {
+	if j == dec.record.Journal {
 		return nil
 	}
 	return &j
@@ -33,7 +33,7 @@ func (dec *decision) planJournal(s *statusDraft) *record.Journal {
 
 // addProgress adds to a journal what a restore without the status needs to know of the status s.
 func (dec *decision) addProgress(j *record.Journal, s *statusDraft) {
-	hasOwnTask := s.TaskID != "" && !dec.own.IsReply()
+	hasOwnTask := s.TaskID != "" && !dec.record.IsReply()
 	switch {
 	case (!hasOwnTask || s.isOwnEnd) && s.CompletionTime != nil && (j.End == nil || j.End.Phase != s.Phase):
 		j.End = &record.End{
@@ -57,21 +57,21 @@ func isSameResolution(a, b *v1alpha1.ResolutionStatus) bool { return equality.Se
 
 // taskEndpoint returns the digest of the endpoint that has the task; empty if the journal doesn't say.
 func (dec *decision) taskEndpoint() string {
-	if dec.own.FoundAt != "" || dec.attempt == nil {
-		return dec.own.FoundAt
+	if dec.record.FoundAt != "" || dec.attempt == nil {
+		return dec.record.FoundAt
 	}
 	return dec.attempt.Endpoint
 }
 
 // restoreEnd writes the status that the journal's end describes, after a crash between the two writes or a restore.
 func (dec *decision) restoreEnd() Step {
-	s, end := dec.newDraft(), dec.own.End
+	s, end := dec.newDraft(), dec.record.End
 	dec.recordAttempt(s)
 	s.Delivery.State, s.Delivery.LastError = end.Delivery, v1alpha1.DeliveryError{Code: shorten(end.Code)}
 	s.CompletionTime = stampTime(end.Time)
 	switch {
 	case end.Phase != v1alpha1.PhaseCompleted:
-	case !dec.own.IsReply():
+	case !dec.record.IsReply():
 		s.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
 			Message: "the status has no results, and the agent can't show them again",
 		}
@@ -79,5 +79,5 @@ func (dec *decision) restoreEnd() Step {
 		s.TaskID = end.Task
 	}
 	s.report(&record.Report{Phase: end.Phase, Reason: end.Reason, Message: end.Message, WaitsFor: end.WaitsFor})
-	return cmp.Or[Step](dec.updateWithOutcome(s), Wait{})
+	return cmp.Or[Step](dec.planUpdateWithOutcome(s), Wait{})
 }

@@ -18,7 +18,7 @@ import (
 // TestUnreadableJournalReleasesDeletion checks that a replaced journal doesn't block the deletion of the Delegation and its namespace.
 func TestUnreadableJournalReleasesDeletion(t *testing.T) {
 	step, _, _ := takeSteps(t, deletedWith("attempt 2", v1alpha1.LookupBestEffort).at(deletionTimeout).state())
-	if r, ok := step.(Release); !ok || r.Event == nil {
+	if r, ok := step.(RemoveFinalizer); !ok || r.Event == nil {
 		t.Errorf("after %s the next step is %T %+v, want a Release with an Event", deletionTimeout, step, step)
 	}
 }
@@ -147,7 +147,7 @@ func TestRecoveryFollowsTheJournal(t *testing.T) {
 	// Another replica has written that the attempt is open before the response came.
 	misdirected := replyToJob(askingJob()).deduplicating().sendNext(wire.Ambiguous)
 	response := misdirected.Result
-	misdirected.advance().code(wire.CodeForeignTask).Calls[CallKey{Operation: wire.SendMessage}] = response
+	misdirected.advance().code(wire.CodeTaskMismatch).Calls[CallKey{Operation: wire.SendMessage}] = response
 	misdirected.advance()
 	forged := replyToJob(askingJob())
 	mustWriteJournal(forged.Delegation, record.Journal{End: &record.End{Phase: v1alpha1.PhaseCompleted, Reason: v1alpha1.ReasonCompleted, Time: start, Task: "t-foreign"}})

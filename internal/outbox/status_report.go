@@ -17,24 +17,24 @@ import (
 // Pending, unless p has a phase. A terminal phase ends the Delegation.
 func (dec *decision) reportNotSent(p *record.Report, ifUnchanged Step) Step {
 	s := dec.newDraft()
-	if dec.own.Delivery == record.Fresh {
+	if dec.record.Delivery == record.Fresh {
 		s.Delivery.NextAttemptTime = nil
 	}
 	s.report(inPhase(p, cmp.Or(p.Phase, v1alpha1.PhasePending)))
-	return dec.updateStatus(s, ifUnchanged)
+	return dec.planUpdate(s, ifUnchanged)
 }
 
 // reportRecovery writes that the operator is finding out the outcome of the latest attempt, and how.
 func (dec *decision) reportRecovery(ifUnchanged Step) Step {
-	return dec.reportOpenAttempt(dec.explainRecovery(dec.status.Delivery.LastError.Code), ifUnchanged)
+	return dec.reportInDoubt(dec.explainRecovery(dec.status.Delivery.LastError.Code), ifUnchanged)
 }
 
-// reportOpenAttempt writes the phase Sending with the reason and message of p. It records the latest attempt as open,
+// reportInDoubt writes the phase Sending with the reason and message of p. It records the latest attempt as open,
 // unless the status shows that all attempts have failed.
-func (dec *decision) reportOpenAttempt(p *record.Report, ifUnchanged Step) Step {
+func (dec *decision) reportInDoubt(p *record.Report, ifUnchanged Step) Step {
 	s := dec.newDraft()
 	planned, hasRecord := s.Delivery.NextAttemptTime, s.Attempts >= dec.attempt.Number
-	isOpen := dec.status.Delivery.State == v1alpha1.DeliveryOpen || dec.own.IsUnsent()
+	isOpen := dec.status.Delivery.State == v1alpha1.DeliveryOpen || dec.record.IsUnsent()
 	dec.recordAttempt(s)
 	if hasRecord {
 		s.Delivery.NextAttemptTime = planned
@@ -43,7 +43,7 @@ func (dec *decision) reportOpenAttempt(p *record.Report, ifUnchanged Step) Step 
 		s.Delivery.State, s.Delivery.LastError = v1alpha1.DeliveryOpen, v1alpha1.DeliveryError{}
 	}
 	s.report(inPhase(p, v1alpha1.PhaseSending))
-	return dec.updateStatus(s, ifUnchanged)
+	return dec.planUpdate(s, ifUnchanged)
 }
 
 // ReportWaitAfter is how long a message may wait for its turn, or for its response, without a status that says so.
@@ -73,10 +73,10 @@ func DescribeSlowResponse(s State) (_ Update, isNeeded bool) {
 	dec := newDecision(s)
 	isInStatus := dec.status.Delivery.State == v1alpha1.DeliveryOpen ||
 		dec.status.Delivery.State == v1alpha1.DeliveryAccepted
-	if dec.attempt == nil || isInStatus || dec.status.Phase.Finished() || dec.own.Life == record.RetryBegun {
+	if dec.attempt == nil || isInStatus || dec.status.Phase.Finished() || dec.record.Lifecycle == record.RetryBegun {
 		return Update{}, false
 	}
 	p := dec.explain(textHeldResponse, "time", dec.attempt.Deadline.UTC().Format(time.RFC3339))
-	u, isNeeded := dec.reportOpenAttempt(p, nil).(Update)
+	u, isNeeded := dec.reportInDoubt(p, nil).(Update)
 	return u, isNeeded
 }

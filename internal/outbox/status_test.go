@@ -321,7 +321,7 @@ func rejectCalls(t *testing.T, w *world, until time.Duration) (calls []wire.Oper
 				w.Calls = withoutSend(w.Calls)
 			}
 		case Call:
-			r := &CallResult{Started: w.Now, Exchange: wire.Exchange{Outcome: wire.Unauthorized, Code: wire.CodeUnauthorized, Detail: "401"}}
+			r := &CallResult{Started: w.Now, Result: wire.Result{Outcome: wire.Unauthorized, Code: wire.CodeUnauthorized, Detail: "401"}}
 			if step.Operation == wire.SendMessage {
 				r.Attempt = step.Attempt
 				r.Attempt.Started, r.Attempt.Deadline = w.Now, w.Now.Add(step.Timeout)

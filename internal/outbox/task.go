@@ -35,8 +35,8 @@ const (
 	taskLostAfter = time.Minute
 )
 
-// followTask polls an accepted task until it ends, and cancels it if the spec says so.
-func (dec jobDecision) followTask() Step {
+// planTask polls an accepted task until it ends, and cancels it if the spec says so.
+func (dec jobDecision) planTask() Step {
 	wait := Wait{Until: dec.nextDeadline()}
 	update := dec.findTaskUpdate()
 	awaitsReply := update != nil && (update.Task.State.Terminal() || update.Task.State.Interrupted()) &&
@@ -53,13 +53,13 @@ func (dec jobDecision) followTask() Step {
 	if dec.Agent.Problem != nil {
 		return dec.reportAgentProblem(wait)
 	}
-	if step := cmp.Or(dec.cancelTask(), dec.endCanceledQuestion()); step != nil {
+	if step := cmp.Or(dec.planCancel(), dec.endCanceledQuestion()); step != nil {
 		return step
 	}
 	if update != nil && update.Operation == wire.SendMessage { // a later poll may not return this question again
 		return dec.reportTask(nil, wait)
 	}
-	return dec.pollTask(update, awaitsReply, wait)
+	return dec.planPoll(update, awaitsReply, wait)
 }
 
 // reportAgentProblem writes why an accepted task can't be polled.
@@ -68,15 +68,15 @@ func (dec jobDecision) reportAgentProblem(wait Wait) Step {
 	switch {
 	case p.IsTransient:
 		return wait
-	case p.Reason == v1alpha1.ReasonAgentUnreachable && dec.isOverdue() && dec.own.Delivery == record.Accepted:
+	case p.Reason == v1alpha1.ReasonAgentUnreachable && dec.isOverdue() && dec.record.Delivery == record.Accepted:
 		p = dec.explain(textOverdue)
 	}
 	return dec.reportTask(&record.Report{Reason: p.Reason, Message: p.Message}, wait)
 }
 
-// pollTask polls the task when the next poll is due. update is an update of the task that can't be written yet, or nil.
+// planPoll polls the task when the next poll is due. update is an update of the task that can't be written yet, or nil.
 // awaitsReply says that the update waits for the response to a reply.
-func (dec jobDecision) pollTask(update *CallResult, awaitsReply bool, wait Wait) Step {
+func (dec jobDecision) planPoll(update *CallResult, awaitsReply bool, wait Wait) Step {
 	poll := dec.Calls[CallKey{wire.GetTask, dec.status.TaskID}]
 	if dec.isAfterOverdueGrace(poll) && poll.Task != nil && update == nil {
 		return dec.reportTask(dec.explain(textTooLong), Wait{})
@@ -111,7 +111,7 @@ func (dec jobDecision) reportPolls(ifUnchanged Wait) Step {
 	switch {
 	case dec.isTaskLost(r) && !dec.isReplyInFlight():
 		detail := ""
-		if r.Code == wire.CodeForeignTask {
+		if r.Code == wire.CodeTaskMismatch {
 			detail = ": " + r.Detail
 		}
 		return dec.reportTask(dec.explain(textTaskLost, "task", dec.status.TaskID, "detail", detail), ifUnchanged)
@@ -177,7 +177,7 @@ func (dec jobDecision) reportTask(p *record.Report, ifUnchanged Step) Step {
 	}
 	s.isOwnEnd = p.Phase.Finished()
 	s.report(inPhase(p, cmp.Or(p.Phase, s.Phase)))
-	return dec.updateStatus(s, ifUnchanged)
+	return dec.planUpdate(s, ifUnchanged)
 }
 
 // findTaskUpdate returns the latest response that shows a change of the task which the status lacks; nil if there is
@@ -185,7 +185,7 @@ func (dec jobDecision) reportTask(p *record.Report, ifUnchanged Step) Step {
 func (dec jobDecision) findTaskUpdate() *CallResult {
 	var latest *CallResult
 	keys := []CallKey{{wire.GetTask, dec.status.TaskID}, {wire.CancelTask, dec.status.TaskID}}
-	if dec.status.State == "" || dec.own.Delivery == record.Storing { // its content may still wait to be stored
+	if dec.status.State == "" || dec.record.Delivery == record.Storing { // its content may still wait to be stored
 		keys = append(keys, CallKey{Operation: wire.SendMessage})
 	}
 	for _, key := range keys {
@@ -254,9 +254,9 @@ func (dec jobDecision) isMinorUpdate(t *wire.Task) bool {
 // applyTask returns the Update that writes the task in a response to the status.
 func (dec jobDecision) applyTask(s *statusDraft, r *CallResult) Step {
 	if dec.recordTask(s, r, dec.envelope.MessageID) {
-		return dec.updateWithContent(s, r)
+		return dec.planUpdateWithContent(s, r)
 	}
-	return dec.updateWithOutcome(s)
+	return dec.planUpdateWithOutcome(s)
 }
 
 // recordTask copies the task in a response into a draft. It reports whether the response has content to store.
@@ -327,9 +327,9 @@ func (dec jobDecision) describeEnd(s *statusDraft) *record.Report {
 // wasCanceledEarlier reports whether the task is that of an earlier Delegation, and was canceled before this one found
 // it. Most likely a person has canceled it, and Git doesn't show that.
 func (dec jobDecision) wasCanceledEarlier(s *statusDraft) bool {
-	hasSeenItRun := dec.own.Delivery == record.Accepted
+	hasSeenItRun := dec.record.Delivery == record.Accepted
 	return !hasSeenItRun && dec.mayHavePredecessor() &&
-		(dec.own.IsUnsent() || (s.StateTime != nil && s.StateTime.Time.Before(dec.attempt.First)))
+		(dec.record.IsUnsent() || (s.StateTime != nil && s.StateTime.Time.Before(dec.attempt.First)))
 }
 
 // describeTask returns the phase, reason and message for an unfinished task, and for a request to cancel it.
@@ -341,7 +341,7 @@ func (dec jobDecision) describeTask(s *statusDraft) *record.Report {
 		p.Phase, p.Reason = v1alpha1.PhaseWorking, v1alpha1.ReasonWorking
 		p.Message = "the agent has accepted the reply " + q.Reply.Name
 	// A reply to a canceled job would be rejected, so the message doesn't ask for one.
-	case !dec.own.IsStopped():
+	case !dec.record.IsStopped():
 		t := textQuestion
 		if q != nil && q.Repeated {
 			t = textRepeatedQuestion

@@ -22,9 +22,9 @@ const (
 	deadlineGrace = time.Minute
 )
 
-// cancelTask asks the agent to cancel the task if the spec or the deadline says so, until it responds. It returns nil
+// planCancel asks the agent to cancel the task if the spec or the deadline says so, until it responds. It returns nil
 // if nothing is to be done now.
-func (dec jobDecision) cancelTask() Step {
+func (dec jobDecision) planCancel() Step {
 	if (!dec.spec.Cancel && !dec.isOverdue()) || dec.hasCancelResponse() {
 		return nil
 	}
@@ -53,7 +53,7 @@ func (dec jobDecision) cancelTask() Step {
 		s.Delivery.Cancellation = v1alpha1.CancellationRequested
 	}
 	s.report(dec.describeTask(s))
-	return dec.updateStatus(s, nil)
+	return dec.planUpdate(s, nil)
 }
 
 func (dec jobDecision) hasCancelResponse() bool {

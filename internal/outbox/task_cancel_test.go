@@ -27,7 +27,7 @@ func TestNothingIsSentAfterACancelOrDeletion(t *testing.T) {
 			open(v1alpha1.LookupBestEffort).withCancel().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), wire.CancelTask),
 		resting("a message that certainly never arrived is Canceled", open(v1alpha1.LookupAuthoritative).withCancel().notFound(), v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceled),
 		resting("an open attempt is Unknown if no lookup can tell", open(v1alpha1.LookupNone).withCancel(), unknown, reason),
-		row{name: "a deleted Delegation is released if no lookup can tell", world: open(v1alpha1.LookupNone).deleted(time.Minute), want: Release{}, writes: 1,
+		row{name: "a deleted Delegation is released if no lookup can tell", world: open(v1alpha1.LookupNone).deleted(time.Minute), want: RemoveFinalizer{}, writes: 1,
 			phase: unknown, reason: reason},
 		calling("an agent that asks for the message again gets no copy", newWorld().recorded(1, wire.InProgress).at(time.Minute).withCancel(), wire.ListTasks),
 		resting("onUnknown Resend sends no copy", byOwner.withCancel(), unknown, reason),

@@ -13,15 +13,15 @@ import (
 
 // This file cancels the further tasks that an agent has made of one message.
 
-// cancelDuplicates cancels further tasks that the agent made of the same message. The task that was bound first stays.
+// planDuplicateCancel cancels further tasks that the agent made of the same message. The task that was bound first stays.
 // It returns nil if nothing is to be done now.
-func (dec *decision) cancelDuplicates() Step {
+func (dec *decision) planDuplicateCancel() Step {
 	sent := dec.Calls[CallKey{Operation: wire.SendMessage}]
-	hasBoundTask := !dec.own.IsReply() && dec.status.TaskID != ""
+	hasBoundTask := !dec.record.IsReply() && dec.status.TaskID != ""
 	if hasBoundTask && sent != nil && sent.Task != nil && sent.Task.ID != dec.status.TaskID {
 		s := dec.newDraft()
 		s.addDuplicate(sent.Task.ID) // the response to an earlier attempt was late
-		if step := dec.updateWithOutcome(s); step != nil {
+		if step := dec.planUpdateWithOutcome(s); step != nil {
 			return step
 		}
 	}
@@ -38,7 +38,7 @@ func (dec *decision) cancelDuplicates() Step {
 		case r.isDefiniteResponse():
 			s := dec.newDraft()
 			s.Delivery.Duplicates[i] = describeDuplicate(duplicate.TaskID, r)
-			return dec.updateStatus(s, nil)
+			return dec.planUpdate(s, nil)
 		case !dec.Now.Before(r.At.Add(maxBackoff)):
 			return call
 		}

@@ -80,12 +80,12 @@ func isClaimOf(q *v1alpha1.Question, reply *record.Summary) bool {
 // hasOpenAttempt reports whether a reply may have reached a task, and the operator is still finding out.
 func hasOpenAttempt(reply *record.Summary, task string) bool {
 	r := reply.Record
-	return !reply.Life.IsFinished() && !r.IsReleased() && !r.IsUnsent() && (r.IsRebuilt || r.Attempt.Task == task)
+	return !reply.Lifecycle.IsFinished() && !r.IsReleased() && !r.IsUnsent() && (r.JournalInferred || r.Attempt.Task == task)
 }
 
 // pendingReplyID returns the messageId of the reply that has the claim and will still mark the question; empty if none.
 func (dec jobDecision) pendingReplyID() string {
-	if replier := dec.Related.Replier; replier != nil && !replier.Life.IsFinished() {
+	if replier := dec.Related.Replier; replier != nil && !replier.Lifecycle.IsFinished() {
 		return replier.MessageID
 	}
 	return ""
@@ -157,7 +157,7 @@ func quoteQuestion(t *wire.Task, store v1alpha1.OutputStore) string {
 // If the task's history shows the job's own message, the count of user messages after it gives the number. Otherwise
 // the number is certain only if the operator has seen the task begin, and has sent the reply to each earlier question.
 func (dec jobDecision) numberQuestion(previous *v1alpha1.Question, r *CallResult, sentID string) v1alpha1.Question {
-	q := v1alpha1.Question{Number: 1, Time: *stampTime(r.At), NumberUncertain: dec.own.HasMissedTaskStart()}
+	q := v1alpha1.Question{Number: 1, Time: *stampTime(r.At), NumberUncertain: dec.record.HasMissedTaskStart()}
 	if previous != nil {
 		q.Number, q.NumberUncertain = previous.Number+1, previous.NumberUncertain || !dec.mayHaveReply(previous)
 	}
@@ -205,7 +205,7 @@ func (dec jobDecision) isReplyInFlight() bool {
 // replyDeadline is when the open attempt of the reply that has the claim ends; zero if there is none.
 func (dec jobDecision) replyDeadline() time.Time {
 	replier := dec.Related.Replier
-	if replier == nil || replier.Life.IsFinished() {
+	if replier == nil || replier.Lifecycle.IsFinished() {
 		return time.Time{}
 	}
 	switch a := replier.Record.Attempt; {

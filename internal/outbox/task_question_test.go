@@ -158,7 +158,7 @@ func TestQuestionAfterAReply(t *testing.T) {
 
 // An agent may forget a task when it ends, and return the result only in its response to the reply.
 func TestTaskIsNotLostWhileTheResponseToAReplyMayCome(t *testing.T) {
-	absent := wire.Exchange{Outcome: wire.Absent}
+	absent := wire.Result{Outcome: wire.Absent}
 	job := askingJob().add(CallKey{wire.GetTask, "t-5a"}, absent).at(taskLostAfter).add(CallKey{wire.GetTask, "t-5a"}, absent)
 	job.Related.IsReplySending = true
 	if phase := job.advance().Delegation.Status.Phase; phase.Finished() {
@@ -239,7 +239,7 @@ func withHistory(replies ...string) func(*wire.Task) {
 func rebuiltJob(changes ...func(*wire.Task)) *world {
 	w := newWorld()
 	w.Delegation.Name, w.Delegation.UID = "job", "uid-job"
-	return w.add(CallKey{Operation: wire.ListTasks}, wire.Exchange{Outcome: wire.Accepted, Task: askingTask(firstQuestion, changes...)}).advance()
+	return w.add(CallKey{Operation: wire.ListTasks}, wire.Result{Outcome: wire.Accepted, Task: askingTask(firstQuestion, changes...)}).advance()
 }
 
 func TestAQuestionHasAPosition(t *testing.T) {
@@ -280,7 +280,7 @@ func TestDigestOfAQuestionCoversItsPosition(t *testing.T) {
 	if digestOf(askingJob()) == digestOf(rebuiltJob()) {
 		t.Error("a question without a position has the digest of the first one")
 	}
-	later := newWorld().at(time.Hour).add(CallKey{Operation: wire.ListTasks}, wire.Exchange{Outcome: wire.Accepted, Task: askingTask(firstQuestion)})
+	later := newWorld().at(time.Hour).add(CallKey{Operation: wire.ListTasks}, wire.Result{Outcome: wire.Accepted, Task: askingTask(firstQuestion)})
 	if digestOf(rebuiltJob()) == digestOf(later.advance()) {
 		t.Error("a question without a position has the same digest after each rebuild")
 	}

@@ -38,11 +38,11 @@ func ReadTaskRecord(d *v1alpha1.Delegation, related Related) TaskRecord {
 
 // Check returns ex unchanged, unless it shows another task under the same id. Then the agent doesn't have the
 // Delegation's task: the outcome is Absent with the code ForeignTask, and nothing of the other task is passed on.
-func (r TaskRecord) Check(ex wire.Exchange) wire.Exchange {
+func (r TaskRecord) Check(ex wire.Result) wire.Result {
 	if ex.Task == nil || !r.isAnother(ex.Task) {
 		return ex
 	}
-	return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeForeignTask, Detail: fmt.Sprintf(
+	return wire.Result{Outcome: wire.Absent, Code: wire.CodeTaskMismatch, Detail: fmt.Sprintf(
 		"the agent shows another task under the id %s: its contextId is not %q, and its history does not have message %s",
 		ex.Task.ID, r.ContextID, r.MessageIDs[0])}
 }

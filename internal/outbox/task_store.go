@@ -21,11 +21,11 @@ func (dec jobDecision) reportUnstoredTask(s *statusDraft, r *CallResult, ifUncha
 		s.State, s.StateMessage = r.Task.State, dec.readStateMessage(r.Task)
 	}
 	s.report(dec.explainUnstored(r))
-	return dec.updateStatus(s, ifUnchanged)
+	return dec.planUpdate(s, ifUnchanged)
 }
 
-// awaitStore polls a task that has ended until its results are stored, or until the agent has lost it.
-func (dec jobDecision) awaitStore() Step {
+// planStorage polls a task that has ended until its results are stored, or until the agent has lost it.
+func (dec jobDecision) planStorage() Step {
 	s, wait := dec.newDraft(), Wait{Until: earliest(dec.NextPoll, dec.nextDuplicateCancel())}
 	poll := dec.Calls[CallKey{wire.GetTask, s.TaskID}]
 	switch update := dec.findTaskUpdate(); {
@@ -52,7 +52,7 @@ func (dec jobDecision) endWithoutResults(s *statusDraft) Step {
 	if !dec.scheduleRetry(s) {
 		s.reportOwnEnd(dec.describeEnd(s))
 	}
-	return dec.updateStatus(s, Wait{})
+	return dec.planUpdate(s, Wait{})
 }
 
 // explainUnstored says that the content of a response couldn't be stored, so the status doesn't show it yet.

@@ -36,20 +36,20 @@ func TestTaskRecordCheck(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.task.ID, c.task.Message = "1", "salaries"
-			got := c.record.Check(wire.Exchange{Outcome: wire.Accepted, Task: &c.task})
+			got := c.record.Check(wire.Result{Outcome: wire.Accepted, Task: &c.task})
 			if !c.another {
 				if got.Outcome != wire.Accepted || got.Task != &c.task {
 					t.Errorf("the exchange is %+v, want it unchanged", got)
 				}
 				return
 			}
-			absent := got.Outcome == wire.Absent && got.Code == wire.CodeForeignTask
+			absent := got.Outcome == wire.Absent && got.Code == wire.CodeTaskMismatch
 			if !absent || got.Task != nil || strings.Contains(got.Detail, "payroll") {
 				t.Errorf("the exchange is %+v, want Absent without data of the other task", got)
 			}
 		})
 	}
-	if failed := (wire.Exchange{Outcome: wire.Ambiguous, Code: wire.CodeTimeout}); record.Check(failed).Code != failed.Code {
+	if failed := (wire.Result{Outcome: wire.Ambiguous, Code: wire.CodeTimeout}); record.Check(failed).Code != failed.Code {
 		t.Error("a response without a task was changed")
 	}
 }
@@ -101,7 +101,7 @@ func TestDuplicateTaskIsReportedWithItsState(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld().bound(v1alpha1.TaskStateCompleted)
 			c.want.TaskID, w.Delegation.Status.Delivery.Duplicates = "t-5b", []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
-			w.add(CallKey{wire.CancelTask, "t-5b"}, wire.Exchange{Outcome: c.outcome, Task: &wire.Task{ID: "t-5b", State: c.want.State}}).advance()
+			w.add(CallKey{wire.CancelTask, "t-5b"}, wire.Result{Outcome: c.outcome, Task: &wire.Task{ID: "t-5b", State: c.want.State}}).advance()
 			if got := w.Delegation.Status.Delivery.Duplicates[0]; got != c.want {
 				t.Errorf("the duplicate is %+v, want %+v", got, c.want)
 			}

@@ -17,18 +17,18 @@ import (
 )
 
 // pollAt adds a poll of the task at a time after the start, and writes what follows from it.
-func (w *world) pollAt(after time.Duration, ex wire.Exchange) *world {
+func (w *world) pollAt(after time.Duration, ex wire.Result) *world {
 	w.Calls.DropPayload()
 	return w.at(after).add(CallKey{wire.GetTask, "t-5a"}, ex).advance()
 }
 
-func showing(task wire.Task) wire.Exchange {
+func showing(task wire.Task) wire.Result {
 	task.ID = "t-5a"
-	return wire.Exchange{Outcome: wire.Accepted, Task: &task}
+	return wire.Result{Outcome: wire.Accepted, Task: &task}
 }
 
-func agentError(text string) wire.Exchange {
-	return wire.Exchange{Outcome: wire.Ambiguous, Code: "InternalError", Detail: "HTTP 200, JSON-RPC error -32603: " + text}
+func agentError(text string) wire.Result {
+	return wire.Result{Outcome: wire.Ambiguous, Code: "InternalError", Detail: "HTTP 200, JSON-RPC error -32603: " + text}
 }
 
 func (w *world) requireReason(t *testing.T, reason v1alpha1.Reason, texts ...string) {
@@ -57,7 +57,7 @@ func TestTaskWhosePollsGetErrorsForFiveMinutesIsStalledWithTheAgentsText(t *test
 
 	// Other words, an outage and a restart cause no write.
 	w.pollAt(7*time.Minute, agentError("request 81 has failed"))
-	w.pollAt(8*time.Minute, wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeConnectionFailed})
+	w.pollAt(8*time.Minute, wire.Result{Outcome: wire.NotSent, Code: wire.CodeConnectionFailed})
 	w.restarted().contextFree().pollAt(9*time.Minute, agentError("request 82 has failed"))
 	w.requireReason(t, v1alpha1.ReasonAgentError, "Task not found")
 
@@ -68,7 +68,7 @@ func TestTaskWhosePollsGetErrorsForFiveMinutesIsStalledWithTheAgentsText(t *test
 func TestPollsThatFailInSeveralWaysAlsoStallTheTask(t *testing.T) {
 	w := newWorld().bound(v1alpha1.TaskStateWorking).contextFree()
 	for after := time.Minute; after <= 7*time.Minute; after += 20 * time.Second {
-		w.pollAt(after, agentError("replica 2 has no database")).pollAt(after+10*time.Second, wire.Exchange{Outcome: wire.Absent})
+		w.pollAt(after, agentError("replica 2 has no database")).pollAt(after+10*time.Second, wire.Result{Outcome: wire.Absent})
 	}
 	w.requireReason(t, v1alpha1.ReasonAgentError, "no database")
 }
@@ -84,14 +84,14 @@ func TestFoundTaskOfAnotherDelegationIsNoDuplicate(t *testing.T) {
 
 func TestOutageOfAnAgentNeedsNoPerson(t *testing.T) {
 	for _, code := range []wire.Code{wire.CodeTimeout, "BadGateway", "ServiceUnavailable"} {
-		w, outage := newWorld().bound(v1alpha1.TaskStateWorking).contextFree(), wire.Exchange{Outcome: wire.Ambiguous, Code: code}
+		w, outage := newWorld().bound(v1alpha1.TaskStateWorking).contextFree(), wire.Result{Outcome: wire.Ambiguous, Code: code}
 		w.pollAt(time.Minute, outage).pollAt(time.Hour, outage).pollAt(time.Hour+time.Second, agentError("starting"))
 		w.requireReason(t, v1alpha1.ReasonAgentUnreachable)
 	}
 }
 
 func TestTaskWithoutNewsForAnHourGetsAWarning(t *testing.T) {
-	working := func(after time.Duration, words int) wire.Exchange {
+	working := func(after time.Duration, words int) wire.Result {
 		text := wire.Artifact{Parts: []wire.ArtifactPart{{Content: []byte(strings.Repeat("word ", words))}}}
 		// Some agents put the current time on each response. That isn't news.
 		return showing(wire.Task{State: v1alpha1.TaskStateWorking, Timestamp: start.Add(after), Artifacts: []wire.Artifact{text}})
@@ -113,7 +113,7 @@ func TestTaskWithoutNewsForAnHourGetsAWarning(t *testing.T) {
 	w.requireReason(t, v1alpha1.ReasonWorking)
 }
 
-func askingAt(text string, at time.Time, history ...string) wire.Exchange {
+func askingAt(text string, at time.Time, history ...string) wire.Result {
 	task := wire.Task{
 		State: v1alpha1.TaskStateInputRequired, Timestamp: at, Message: text, History: history,
 		MessageParts: []wire.ArtifactPart{{Text: true, Content: []byte(text)}},

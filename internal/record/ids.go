@@ -50,7 +50,7 @@ func (t Targets) First() *Summary {
 // Before that, it comes from the spec, from the targets, and from the object's UID. Nothing in it is random, so all
 // replicas compute the same envelope.
 func (r *Record) Address(targets Targets, agentChoosesContextIDs bool) Envelope {
-	if a := r.Attempt; a != nil && !r.IsRebuilt {
+	if a := r.Attempt; a != nil && !r.JournalInferred {
 		return Envelope{
 			MessageID: r.SentMessageID(), ContextID: *cmp.Or(a.Context, new(MapContextID(r.Delegation))),
 			TaskID: a.Task, References: a.References, Encoding: max(a.Encoding, 1),
@@ -135,7 +135,7 @@ func HasIDFromUID(d *v1alpha1.Delegation) bool { return SpecMessageID(d) == stri
 
 // MessageID returns the id under which the message of d's first task is sent.
 func MessageID(d *v1alpha1.Delegation) string {
-	if d.UsesForeignAgent() {
+	if d.UsesCrossNamespaceAgent() {
 		return d.Namespace + "/" + SpecMessageID(d)
 	}
 	return SpecMessageID(d)
@@ -227,7 +227,7 @@ func isContextOf(namespace, id string) bool {
 // status. MayUseContextID checks which namespace owns it.
 func MapContextID(d *v1alpha1.Delegation) string {
 	id := d.Spec.ContextID
-	if id == "" || !d.UsesForeignAgent() || readContextOwner(id) != "" {
+	if id == "" || !d.UsesCrossNamespaceAgent() || readContextOwner(id) != "" {
 		return id
 	}
 	return makeContextID(d.Namespace, "context", id)
@@ -236,7 +236,7 @@ func MapContextID(d *v1alpha1.Delegation) string {
 // MayUseContextID reports whether d may send a contextId. Each namespace has its own version 8 UUIDs, and all other ids
 // belong to the RemoteAgent's namespace.
 func MayUseContextID(d *v1alpha1.Delegation, id string) bool {
-	return id == "" || isContextOf(d.Namespace, id) || (!d.UsesForeignAgent() && readContextOwner(id) == "")
+	return id == "" || isContextOf(d.Namespace, id) || (!d.UsesCrossNamespaceAgent() && readContextOwner(id) == "")
 }
 
 // MayUseMessageID reports whether d may send a messageId to a shared agent. The RemoteAgent's own namespace may use all

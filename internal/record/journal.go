@@ -219,9 +219,9 @@ type Token struct {
 	attempt Attempt
 }
 
-// Fence returns the token for an attempt. written has to be the API server's response to the journal write, and before
+// ConfirmWrite returns the token for an attempt. written has to be the API server's response to the journal write, and before
 // is the resourceVersion that this write replaced. The error is ErrNotInJournal, or says why the journal is unreadable.
-func Fence(written *v1alpha1.Delegation, before string, a Attempt) (Token, error) {
+func ConfirmWrite(written *v1alpha1.Delegation, before string, a Attempt) (Token, error) {
 	journal, err := parseJournal(written)
 	if err != nil {
 		return Token{}, err

@@ -195,7 +195,7 @@ func TestUnreadableJournal(t *testing.T) {
 			if got, err := parseJournal(journal(text)); !reflect.DeepEqual(got, Journal{}) || err == nil {
 				t.Errorf("read %+v, want an error", got)
 			}
-			token, err := Fence(journal(text), "6", fullAttempt())
+			token, err := ConfirmWrite(journal(text), "6", fullAttempt())
 			if err == nil || !reflect.DeepEqual(token, Token{}) {
 				t.Errorf("token for %+v, want an error", token.attempt)
 			}
@@ -234,7 +234,7 @@ func TestFence(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			token, err := Fence(c.written, "6", fullAttempt())
+			token, err := ConfirmWrite(c.written, "6", fullAttempt())
 			if !errors.Is(err, c.err) {
 				t.Fatalf("error %v, want %v", err, c.err)
 			}
@@ -253,7 +253,7 @@ func TestFence(t *testing.T) {
 func TestTokenHoldsWhatWasWritten(t *testing.T) {
 	asked := fullAttempt()
 	asked.Deadline = asked.Deadline.Add(time.Hour)
-	token, err := Fence(written(t, fullAttempt()), "6", asked)
+	token, err := ConfirmWrite(written(t, fullAttempt()), "6", asked)
 	if err != nil || !reflect.DeepEqual(token.attempt, fullAttempt()) {
 		t.Errorf("the token is for %+v with error %v, want %+v", token.attempt, err, fullAttempt())
 	}

@@ -28,25 +28,25 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// Life says whether a Delegation is finished.
-type Life string
+// Lifecycle says whether a Delegation is finished.
+type Lifecycle string
 
 // The states of a Delegation's life.
 const (
 	// Active is the state until the phase is terminal.
-	Active Life = "Active"
+	Active Lifecycle = "Active"
 	// RetryRequested says that the job has failed, and that the operator has yet to carry out spec.retryRequest.
-	RetryRequested Life = "RetryRequested"
+	RetryRequested Lifecycle = "RetryRequested"
 	// RetryBegun says that the journal has a retry which the status doesn't show yet.
-	RetryBegun Life = "RetryBegun"
+	RetryBegun Lifecycle = "RetryBegun"
 	// CancelingDuplicates says that the Delegation is finished, but that the agent has a duplicate task to cancel.
-	CancelingDuplicates Life = "CancelingDuplicates"
+	CancelingDuplicates Lifecycle = "CancelingDuplicates"
 	// Done says that the operator has no reason to call the agent, unless a person requests a retry.
-	Done Life = "Done"
+	Done Lifecycle = "Done"
 )
 
 // IsFinished reports whether the work has ended, and no retry is about to begin.
-func (l Life) IsFinished() bool { return l == CancelingDuplicates || l == Done }
+func (l Lifecycle) IsFinished() bool { return l == CancelingDuplicates || l == Done }
 
 // Delivery says what is known about the message of a Delegation's latest retry.
 type Delivery string
@@ -55,8 +55,8 @@ type Delivery string
 const (
 	// Fresh says that there is no attempt yet.
 	Fresh Delivery = "Fresh"
-	// Open says that the agent may have the message, and that the operator is finding out.
-	Open Delivery = "Open"
+	// InDoubt says that the agent may have the message, and that the operator is finding out.
+	InDoubt Delivery = "InDoubt"
 	// NotAccepted says that the agent has certainly accepted none of the attempts.
 	NotAccepted Delivery = "NotAccepted"
 	// Unknown says that the agent may have the message, and that the operator can't find out.
@@ -69,8 +69,8 @@ const (
 	Storing Delivery = "Storing"
 	// TaskEnded says that the task has ended. A retry may follow.
 	TaskEnded Delivery = "TaskEnded"
-	// Ended says that the journal records an end that the agent can't show.
-	Ended Delivery = "Ended"
+	// EndedLocally says that the journal records an end that the agent can't show.
+	EndedLocally Delivery = "EndedLocally"
 	// Unreadable says that the journal can't be read, so that the agent may have the message.
 	Unreadable Delivery = "Unreadable"
 )
@@ -80,12 +80,12 @@ type Record struct {
 	*v1alpha1.Delegation
 	// Journal is repaired: if the annotation was lost or is unreadable, it is rebuilt from the rest of the object.
 	Journal
-	Life     Life
-	Delivery Delivery
+	Lifecycle Lifecycle
+	Delivery  Delivery
 	// JournalError says why the annotation can't be read; nil if it can, or if there is none.
 	JournalError error
-	// IsRebuilt says that Attempt doesn't come from the annotation, and so doesn't know where the message went.
-	IsRebuilt bool
+	// JournalInferred says that Attempt doesn't come from the annotation, and so doesn't know where the message went.
+	JournalInferred bool
 }
 
 // Read returns the record of a Delegation. If the journal is missing or unreadable but other fields show an attempt,
@@ -94,13 +94,13 @@ func Read(d *v1alpha1.Delegation) *Record {
 	r := &Record{Delegation: d}
 	r.Journal, r.JournalError = parseJournal(d)
 	r.repairJournal()
-	r.Life, r.Delivery = r.nameLife(), r.nameDelivery()
+	r.Lifecycle, r.Delivery = r.nameLife(), r.nameDelivery()
 	return r
 }
 
 // IsFinished returns Read(d).Life.IsFinished(). It reads the journal only of a job that has failed.
 func IsFinished(d *v1alpha1.Delegation) bool {
-	return d.Status.Phase.Finished() && (!d.Status.Phase.Retryable() || Read(d).Life.IsFinished())
+	return d.Status.Phase.Finished() && (!d.Status.Phase.Retryable() || Read(d).Lifecycle.IsFinished())
 }
 
 // IsDone reports whether Read(d).Life is Done. It is as cheap as IsFinished.
@@ -117,7 +117,7 @@ func (r *Record) repairJournal() {
 	wasAttempted := r.Spec.Attempted || r.Status.Attempts > 0 || (r.HasFinalizer() && r.FoundAt == "")
 	hasLostTask := r.Attempt == nil && r.FoundAt != "" && r.Status.TaskID == ""
 	if hasLostTask || (isLost && (wasAttempted || r.JournalError != nil)) {
-		r.Attempt, r.IsRebuilt = r.rebuildAttempt(), true
+		r.Attempt, r.JournalInferred = r.rebuildAttempt(), true
 	}
 }
 
@@ -160,7 +160,7 @@ func (r *Record) rebuildAttempt() *Attempt {
 	return a
 }
 
-func (r *Record) nameLife() Life {
+func (r *Record) nameLife() Lifecycle {
 	s := &r.Status
 	switch {
 	case s.Phase.Finished() && !s.Phase.Retryable(): // such an end never changes, whatever a journal says
@@ -186,7 +186,7 @@ func (r *Record) nameDelivery() Delivery {
 	s := &r.Status
 	switch {
 	case r.End != nil && (s.TaskID == "" || s.TaskID == r.End.Task) && !r.hasLostResponse():
-		return Ended
+		return EndedLocally
 	case IsStoring(r.Delegation):
 		return Storing
 	case s.State.Terminal():
@@ -204,7 +204,7 @@ func (r *Record) nameDelivery() Delivery {
 	case r.IsResendWanted():
 		return Resending
 	}
-	return Open
+	return InDoubt
 }
 
 // IsStoring reports whether the operator has seen the task end, and has yet to store its results.
@@ -251,7 +251,7 @@ func (r *Record) HasBegun() bool {
 
 // IsWaiting reports whether the Delegation waits for its first attempt, and is neither suspended nor being deleted.
 func (r *Record) IsWaiting() bool {
-	return r.Life == Active && !r.HasBegun() && r.DeletionTimestamp == nil && !r.Spec.Suspend
+	return r.Lifecycle == Active && !r.HasBegun() && r.DeletionTimestamp == nil && !r.Spec.Suspend
 }
 
 // IsStopped reports whether a person has canceled or deleted the Delegation.
@@ -277,7 +277,7 @@ func (r *Record) IsFromBackup() bool {
 
 // HasMissedTaskStart reports whether a job finds its task after a restore or a rebuild, and didn't see it begin.
 func (r *Record) HasMissedTaskStart() bool {
-	return r.Attempt == nil || r.IsRebuilt || r.IsFromBackup()
+	return r.Attempt == nil || r.JournalInferred || r.IsFromBackup()
 }
 
 // FirstAttemptTime returns when the first attempt of the latest retry began, or else the creation time.

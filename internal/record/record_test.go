@@ -41,21 +41,21 @@ func TestReadNamesTheState(t *testing.T) {
 		journal  string
 		spec     spec
 		status   status
-		life     Life
+		life     Lifecycle
 		delivery Delivery
 	}{
 		{"a new Delegation", none, spec{}, status{}, Active, Fresh},
-		{"an attempt without an outcome", attempt1, spec{}, status{}, Active, Open},
+		{"an attempt without an outcome", attempt1, spec{}, status{}, Active, InDoubt},
 		{"a refused attempt", attempt1, spec{}, refused, Active, NotAccepted},
-		{"an attempt after a refused one", attempt2, spec{}, refused, Active, Open},
-		{"a restore has dropped the journal and the status", none, spec{Attempted: true}, status{}, Active, Open},
-		{"a restore has dropped the journal after a refusal", none, spec{}, refused, Active, Open},
-		{"a restore has dropped the task that a lookup found", `{"foundAt":"e"}`, spec{}, status{}, Active, Open},
-		{"a restore has dropped an end", ended, spec{}, status{}, Active, Ended},
+		{"an attempt after a refused one", attempt2, spec{}, refused, Active, InDoubt},
+		{"a restore has dropped the journal and the status", none, spec{Attempted: true}, status{}, Active, InDoubt},
+		{"a restore has dropped the journal after a refusal", none, spec{}, refused, Active, InDoubt},
+		{"a restore has dropped the task that a lookup found", `{"foundAt":"e"}`, spec{}, status{}, Active, InDoubt},
+		{"a restore has dropped an end", ended, spec{}, status{}, Active, EndedLocally},
 		{"a damaged journal", "{", spec{}, status{}, Active, Unreadable},
 		{"a recovery has failed", attempt1, spec{}, status{Phase: v1alpha1.PhaseUnknown, Attempts: 1}, Active, Unknown},
 		{"a person has decided to resend", attempt1, spec{}, resent, Active, Resending},
-		{"the resend has begun", attempt2, spec{}, resent, Active, Open},
+		{"the resend has begun", attempt2, spec{}, resent, Active, InDoubt},
 		{"a running task", attempt1, spec{}, status{Phase: v1alpha1.PhaseWorking, TaskID: "t-1"}, Active, Accepted},
 		{"a failed job", attempt1, spec{}, failed, Done, TaskEnded},
 		{"a failed job with a second task", attempt1, spec{}, duplicated, CancelingDuplicates, TaskEnded},
@@ -68,8 +68,8 @@ func TestReadNamesTheState(t *testing.T) {
 			if c.journal != none {
 				d.Annotations = map[string]string{v1alpha1.AttemptAnnotation: c.journal}
 			}
-			if r := Read(d); r.Life != c.life || r.Delivery != c.delivery {
-				t.Errorf("the state is %s and %s; want %s and %s", r.Life, r.Delivery, c.life, c.delivery)
+			if r := Read(d); r.Lifecycle != c.life || r.Delivery != c.delivery {
+				t.Errorf("the state is %s and %s; want %s and %s", r.Lifecycle, r.Delivery, c.life, c.delivery)
 			}
 			if IsFinished(d) != c.life.IsFinished() || IsDone(d) != (c.life == Done) {
 				t.Errorf("IsFinished is %t and IsDone %t for the life %s", IsFinished(d), IsDone(d), c.life)
@@ -92,7 +92,7 @@ func TestDesignDrawsTheStatesOfTheCode(t *testing.T) {
 		}
 		return string(text)
 	}
-	for _, typeName := range []string{"Life", "Delivery"} {
+	for _, typeName := range []string{"Lifecycle", "Delivery"} {
 		declared := sets.New(findAll(`(\w+) `+typeName+` = "`, read("record.go"))...)
 		drawn := sets.New[string]()
 		for _, diagram := range findAll("%% record."+typeName+"\n([^`]*)", read("../../docs/contributing/design.md")) {

@@ -27,10 +27,10 @@ func (r *Record) NextResolution(action v1alpha1.ResolutionAction) v1alpha1.Resol
 // ExplainRefusedResolution says why the operator ignores a resolution; empty if it applies. Whether a task can be
 // adopted depends on the agent too.
 func (r *Record) ExplainRefusedResolution(want v1alpha1.Resolution) string {
-	isAtAgent := slices.Contains([]Delivery{Open, Unknown, Resending, Unreadable, Accepted, Storing}, r.Delivery)
+	isAtAgent := slices.Contains([]Delivery{InDoubt, Unknown, Resending, Unreadable, Accepted, Storing}, r.Delivery)
 	hasWrongEndpoint := r.Delivery == NotAccepted && r.Status.Delivery.LastError.Code == wire.CodeWrongEndpoint
 	switch {
-	case r.Life != Active:
+	case r.Lifecycle != Active:
 		return fmt.Sprintf("the Delegation is %s", r.Status.Phase)
 	case !isAtAgent && (!hasWrongEndpoint || want.Action != v1alpha1.ResolutionResend):
 		return "the agent has neither the message nor an open task, so a cancel ends the Delegation"

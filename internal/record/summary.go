@@ -20,7 +20,7 @@ type Summary struct {
 	UID             types.UID
 	ResourceVersion string
 	Created         time.Time
-	Life            Life
+	Lifecycle       Lifecycle
 	// Record has everything else. It is nil if the Delegation is Done.
 	Record *Record
 
@@ -99,7 +99,7 @@ func (r *Record) Summarize() *Summary {
 	d, status := r.Delegation, &r.Status
 	s := &Summary{
 		Namespace: d.Namespace, Name: d.Name, UID: d.UID, ResourceVersion: d.ResourceVersion,
-		Created: d.CreationTimestamp.Time, Life: r.Life,
+		Created: d.CreationTimestamp.Time, Lifecycle: r.Lifecycle,
 		Agent: d.AgentKey(), Author: d.Spec.Author, Continues: d.Spec.Continues, Store: d.Spec.Output.Store,
 		IsStopped: r.IsStopped(), IsDeleted: d.DeletionTimestamp != nil, HasFinalizer: r.HasFinalizer(),
 		IsSpecObserved: status.ObservedGeneration == d.Generation, HasFixedContext: d.Spec.ContextID != "",
@@ -116,7 +116,7 @@ func (r *Record) Summarize() *Summary {
 		s.Completed = status.CompletionTime.Time
 	}
 	s.Expiry = s.findExpiry(d.Spec.TTLSecondsAfterFinished)
-	if r.Life != Done {
+	if r.Lifecycle != Done {
 		s.Record = r
 	}
 	if status.StoredBytes > 0 {
@@ -138,7 +138,7 @@ func (s *Summary) findExpiry(seconds *int32) time.Time {
 }
 
 func (r *Record) nameIDUse() IDUse {
-	hasEnded, state := r.Status.Phase.Finished() && r.Life.IsFinished(), r.Status.Delivery.State
+	hasEnded, state := r.Status.Phase.Finished() && r.Lifecycle.IsFinished(), r.Status.Delivery.State
 	if r.End != nil && r.Status.Phase == "" { // restored without its status
 		hasEnded, state = true, r.End.Delivery
 	}

@@ -82,7 +82,7 @@ func returnTexts(state v1alpha1.TaskState, message string, texts ...string) Retu
 		parts := []wire.ArtifactPart{{Text: true, Content: []byte(text), Filename: fmt.Sprint(i)}}
 		task.Artifacts = append(task.Artifacts, wire.Artifact{ID: fmt.Sprint(i), Parts: parts})
 	}
-	return Returned{Exchange: &wire.Exchange{Task: task}}
+	return Returned{Result: &wire.Result{Task: task}}
 }
 
 func TestOnlyWhatIsTooLargeGoesToTheBucket(t *testing.T) {

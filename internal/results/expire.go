@@ -27,7 +27,7 @@ func (s *Store) DeleteExpired(ctx context.Context, d *v1alpha1.Delegation) error
 	}
 	unused := s.ListUnused(ctx, d, &d.Status, listConfigMaps(all...))
 	for _, name := range listConfigMaps(expired...) {
-		cm, err := getMetadata(ctx, s.Live, d, name) // the cache may lack a new ConfigMap
+		cm, err := getMetadata(ctx, s.APIReader, d, name) // the cache may lack a new ConfigMap
 		if client.IgnoreNotFound(err) != nil {
 			return err
 		}

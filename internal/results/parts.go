@@ -46,9 +46,9 @@ const maxMediaType = 128
 // Collect returns the parts of a task's artifacts, message and result metadata, or those of a direct response. It
 // leaves out a message that repeats an artifact, and marks the main result. The model's steps come after its output, so
 // that the output gets the plain names, and the room if there isn't enough for both.
-func Collect(ex *wire.Exchange) []Part {
+func Collect(ex *wire.Result) []Part {
 	if ex.Task == nil {
-		output, steps := separateSteps(readParts("", "response", ex.ResponseParts))
+		output, steps := separateSteps(readParts("", "response", ex.DirectMessageParts))
 		markMain(output)
 		return slices.Concat(output, steps)
 	}

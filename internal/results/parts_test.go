@@ -90,7 +90,7 @@ func TestCollect(t *testing.T) {
 			[]string{"message.txt: Send it?", `message.json: {"callId":"c-81","choices":["yes","no"]}`, "draft.txt: Dear Ms Lee"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			ex := &wire.Exchange{Task: &wire.Task{State: c.state, Artifacts: c.artifacts, MessageParts: c.message}}
+			ex := &wire.Result{Task: &wire.Task{State: c.state, Artifacts: c.artifacts, MessageParts: c.message}}
 			packed := pack(Collect(ex), Space{Status: 1 << 20, Entries: maxEntries})
 			if diff := cmp.Diff(c.want, summarize(packed.Artifacts)); diff != "" {
 				t.Error(diff)
@@ -98,7 +98,7 @@ func TestCollect(t *testing.T) {
 		})
 	}
 	t.Run("a direct response", func(t *testing.T) {
-		packed := pack(Collect(&wire.Exchange{ResponseParts: messageOf(text("It is"), text(" open."))}), Space{Status: 1 << 20, Entries: maxEntries})
+		packed := pack(Collect(&wire.Result{DirectMessageParts: messageOf(text("It is"), text(" open."))}), Space{Status: 1 << 20, Entries: maxEntries})
 		if got := summarize(packed.Artifacts); !slices.Equal(got, []string{"response.txt: It is open."}) {
 			t.Errorf("got %q", got)
 		}

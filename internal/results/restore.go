@@ -30,11 +30,11 @@ func FindDelegationName(configMap string) string {
 // restored later, so Adopt may return a delay after which to call it again. The delay grows with the ConfigMap's age.
 func (s *Store) Adopt(ctx context.Context, key client.ObjectKey) (time.Duration, error) {
 	d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: FindDelegationName(key.Name)}}
-	seen, err := getMetadata(ctx, s.Live, d, key.Name)
+	seen, err := getMetadata(ctx, s.APIReader, d, key.Name)
 	if !isRestored(seen) {
 		return 0, client.IgnoreNotFound(err)
 	}
-	err = s.Live.Get(ctx, client.ObjectKeyFromObject(d), d)
+	err = s.APIReader.Get(ctx, client.ObjectKeyFromObject(d), d)
 	isNamed := slices.ContainsFunc(d.Status.ListAllArtifacts(), func(e *v1alpha1.ArtifactStatus) bool {
 		return slices.Contains(listConfigMaps(*e), key.Name)
 	})

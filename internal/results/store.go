@@ -68,7 +68,7 @@ var errUnusable = errors.New("the object can't be used")
 
 // Returned is what an agent returned with a question, with the end of a task, or in its response to a reply.
 type Returned struct {
-	*wire.Exchange
+	*wire.Result
 	// IsContentLost says that the Exchange lacks its results, because they couldn't be kept until they were stored.
 	IsContentLost bool
 	// IsConfidential says that the Delegation, or the job that it replies to, has spec.output.store Bucket.
@@ -79,8 +79,8 @@ type Returned struct {
 type Store struct {
 	// Client writes, and reads from the cache.
 	Client client.Client
-	// Live reads from the API server.
-	Live client.Reader
+	// APIReader reads from the API server.
+	APIReader client.Reader
 	// Breaker outlasts the Store. It protects the API server from a namespace whose ConfigMaps can't be created.
 	Breaker *Breaker
 	// Bucket is nil if none is configured.
@@ -131,7 +131,7 @@ func chooseResult(d *v1alpha1.Delegation, ex Returned, kept v1alpha1.Results) v1
 	if ex.Task != nil && ex.Task.State.Terminal() && ex.Task.State != v1alpha1.TaskStateCompleted {
 		return v1alpha1.Result{}
 	}
-	parts := Collect(ex.Exchange)
+	parts := Collect(ex.Result)
 	main := slices.IndexFunc(parts, func(p Part) bool { return p.IsMain })
 	first := len(d.Status.Artifacts) - len(kept.Artifacts)
 	earlier, added := d.Status.Artifacts[:first], d.Status.Artifacts[first:]
@@ -316,7 +316,7 @@ func (s *Store) write(
 	if !space.OmitContent {
 		space.BucketPrefix, space.IsConfidential = s.Bucket.locatePrefix(d), r.IsConfidential
 	}
-	parts := Collect(r.Exchange)
+	parts := Collect(r.Result)
 	for i, p := range parts {
 		if p.URL != "" && r.IsConfidential && !p.isQuestion { // a signed link is as good as the content
 			parts[i].ArtifactPart = turnLinkIntoText(p.ArtifactPart)
@@ -373,7 +373,7 @@ func (s *Store) create(ctx context.Context, d *v1alpha1.Delegation, cm *corev1.C
 	if !canSend {
 		return err
 	}
-	if cm.Labels, err = inherit.ReadLabels(ctx, s.Live, d); err == nil || isUnusable(err) {
+	if cm.Labels, err = inherit.ReadLabels(ctx, s.APIReader, d); err == nil || isUnusable(err) {
 		err = logIfInvalid(ctx, cm, s.Client.Create(ctx, cm, client.DisableReadYourWritesConsistency))
 	}
 	s.Breaker.end(d.Namespace, err, err != nil && !isRefusal(err) && !apierrors.IsAlreadyExists(err))
@@ -417,7 +417,7 @@ func (s *Store) update(ctx context.Context, d *v1alpha1.Delegation, old, cm *cor
 // getUnchanged reads d from the API server. The error is a conflict if somebody has written d meanwhile.
 func (s *Store) getUnchanged(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
 	now := &v1alpha1.Delegation{}
-	if err := s.Live.Get(ctx, client.ObjectKeyFromObject(d), now); err != nil {
+	if err := s.APIReader.Get(ctx, client.ObjectKeyFromObject(d), now); err != nil {
 		return nil, err
 	}
 	if now.UID != d.UID || now.ResourceVersion != d.ResourceVersion {
@@ -443,7 +443,7 @@ func (s *Store) listOwned(ctx context.Context, d *v1alpha1.Delegation, names []s
 // getConfigMap reads a ConfigMap of d's namespace from the API server. With an error it returns an empty one.
 func (s *Store) getConfigMap(ctx context.Context, d *v1alpha1.Delegation, name string) (*corev1.ConfigMap, error) {
 	cm := &corev1.ConfigMap{}
-	return cm, s.Live.Get(ctx, client.ObjectKey{Namespace: d.Namespace, Name: name}, cm)
+	return cm, s.APIReader.Get(ctx, client.ObjectKey{Namespace: d.Namespace, Name: name}, cm)
 }
 
 // ListUnused returns d's ConfigMaps that its status no longer refers to: those of earlier tasks, earlier passes and

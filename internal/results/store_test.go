@@ -80,7 +80,9 @@ func (s *space) delegation(name string) *v1alpha1.Delegation {
 	return d
 }
 
-func (s *space) store() *Store { return &Store{Client: s.Client, Live: s.Client, Breaker: &Breaker{}} }
+func (s *space) store() *Store {
+	return &Store{Client: s.Client, APIReader: s.Client, Breaker: &Breaker{}}
+}
 
 // limitConfigMaps sets a quota. No controller counts here: the API server admits by the status.
 func (s *space) limitConfigMaps(count string) {
@@ -131,7 +133,7 @@ func returned(state v1alpha1.TaskState, letter string, sizes ...int) Returned {
 	for i, kib := range sizes {
 		task.Artifacts = append(task.Artifacts, artifact(fmt.Sprint(letter, i), fmt.Sprint(letter, i), text(strings.Repeat(letter, kib<<10))))
 	}
-	return Returned{Exchange: &wire.Exchange{Outcome: wire.Accepted, Task: task}}
+	return Returned{Result: &wire.Result{Outcome: wire.Accepted, Task: task}}
 }
 
 // failing is a client of a process that ends after so many writes, or whose writes fail with an error.
@@ -168,7 +170,7 @@ func TestSave_afterCrash(t *testing.T) {
 			for writes := range 4 {
 				s := newSpace(t)
 				d := s.delegation("d")
-				crashing := &Store{Client: &failing{Client: s.Client, writes: writes, err: errEnded}, Live: s.Client, Breaker: &Breaker{}}
+				crashing := &Store{Client: &failing{Client: s.Client, writes: writes, err: errEnded}, APIReader: s.Client, Breaker: &Breaker{}}
 				if _, err := crashing.Save(t.Context(), d.DeepCopy(), returned(v1alpha1.TaskStateCompleted, "a", 2000, 500)); err != nil && !errors.Is(err, errEnded) {
 					t.Fatal(err)
 				}
@@ -196,7 +198,7 @@ func TestSave_temporaryError(t *testing.T) {
 	} {
 		d := &v1alpha1.Delegation{}
 		d.Namespace, d.Name, d.UID = s.namespace, "d", "uid"
-		store := &Store{Client: &failing{Client: s.Client, err: err}, Live: s.Client, Breaker: &Breaker{}}
+		store := &Store{Client: &failing{Client: s.Client, err: err}, APIReader: s.Client, Breaker: &Breaker{}}
 		if _, got := store.Save(t.Context(), d, returned(v1alpha1.TaskStateCompleted, "a", 500)); !errors.Is(got, err) || d.Status.Artifacts != nil {
 			t.Errorf("%v: got %v and %d entries", err, got, len(d.Status.Artifacts))
 		}
@@ -258,7 +260,7 @@ func TestSave_responseUnderQuota(t *testing.T) {
 	s := newSpace(t)
 	s.limitConfigMaps("0")
 	d := s.delegation("d")
-	r := Returned{Exchange: &wire.Exchange{ResponseParts: messageOf(text(strings.Repeat("words ", 100<<10)))}}
+	r := Returned{Result: &wire.Result{DirectMessageParts: messageOf(text(strings.Repeat("words ", 100<<10)))}}
 	_, err := s.store().Save(t.Context(), d, r)
 	s.must(err)
 	if e := d.Status.Artifacts[0]; len(e.Text) < 100<<10 || !e.Truncated || !strings.Contains(d.Status.OmittedArtifacts.Message, "no task to fetch the rest from") {
@@ -340,9 +342,9 @@ func TestSave_manyResponsesStayWithinTheLimits(t *testing.T) {
 
 func TestSave_choosesTheResult(t *testing.T) {
 	const completed, working = v1alpha1.TaskStateCompleted, v1alpha1.TaskStateWorking
-	type exchanges = []*wire.Exchange
-	task := func(state v1alpha1.TaskState, message string, artifacts ...wire.Artifact) *wire.Exchange {
-		return &wire.Exchange{Task: &wire.Task{
+	type exchanges = []*wire.Result
+	task := func(state v1alpha1.TaskState, message string, artifacts ...wire.Artifact) *wire.Result {
+		return &wire.Result{Task: &wire.Task{
 			ID: "t-1", State: state, MessageParts: messageOf(text(message)), Artifacts: artifacts,
 			ResultMetadata: messageOf(file(metadataName, "application/json", "[]")),
 		}}
@@ -360,7 +362,7 @@ func TestSave_choosesTheResult(t *testing.T) {
 		{"the message if no artifact is a text", exchanges{task(completed, "Done.", chart)}, "message.txt", "Done."},
 		{"none without a text", exchanges{task(completed, "", chart, artifact("d", "minutes", link("https://example.com")))}, "", ""},
 		{"a direct response and not its metadata",
-			exchanges{{ResponseParts: messageOf(text("It is open."), file(metadataName, "application/json", "[]"))}}, "response.txt", "It is open."},
+			exchanges{{DirectMessageParts: messageOf(text("It is open."), file(metadataName, "application/json", "[]"))}}, "response.txt", "It is open."},
 		{"the preview ends between characters",
 			exchanges{task(completed, strings.Repeat("€", maxPreview))}, "message.txt", strings.Repeat("€", maxPreview/3)},
 		{"a truncated text", exchanges{task(completed, "", huge)}, "report.txt", strings.Repeat("x", maxPreview)},
@@ -375,7 +377,7 @@ func TestSave_choosesTheResult(t *testing.T) {
 			s := newSpace(t)
 			d := s.delegation("d")
 			for _, ex := range c.responses {
-				_, err := s.store().Save(t.Context(), d, Returned{Exchange: ex})
+				_, err := s.store().Save(t.Context(), d, Returned{Result: ex})
 				s.must(err)
 				s.must(s.Status().Update(t.Context(), d))
 			}
@@ -445,7 +447,7 @@ func TestSave_refusedConfigMap(t *testing.T) {
 			s.must(err)
 			d, logged := s.delegation("d"), 0
 			ctx := log.IntoContext(t.Context(), funcr.New(func(_, line string) { logged += strings.Count(line, `"error"=`) }, funcr.Options{}))
-			_, err = (&Store{Client: refused, Live: refused, Breaker: &Breaker{}}).Save(ctx, d, returned(v1alpha1.TaskStateCompleted, "a", 1, 500))
+			_, err = (&Store{Client: refused, APIReader: refused, Breaker: &Breaker{}}).Save(ctx, d, returned(v1alpha1.TaskStateCompleted, "a", 1, 500))
 			s.must(err)
 			s.must(s.Status().Update(ctx, d))
 			if marked := s.checkResults(d.Status.Results); marked != 1 || logged != c.logged || !strings.Contains(d.Status.OmittedArtifacts.Message, c.message) {
@@ -723,7 +725,7 @@ func TestSaveMakesNoRequestWhileAnotherProbesTheNamespace(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t)
 	c, d := &brokenWebhook{Client: s.Client}, s.delegation("d")
-	store := &Store{Client: c, Live: c, Breaker: &Breaker{}}
+	store := &Store{Client: c, APIReader: c, Breaker: &Breaker{}}
 	save := func() {
 		if _, err := store.Save(t.Context(), d, returned(v1alpha1.TaskStateCompleted, "a", 200)); !apierrors.IsInternalError(err) {
 			t.Errorf("Save returns %v; want the webhook's error", err)

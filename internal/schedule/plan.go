@@ -117,11 +117,11 @@ func (p *planner) recordRun(run *record.Summary) {
 		p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, run.Completed)
 	}
 	switch {
-	case !run.Life.IsFinished():
+	case !run.Lifecycle.IsFinished():
 		p.active = append(p.active, run)
 		active := append(p.Status.Active, v1alpha1.ActiveRun{Name: run.Name, UID: run.UID})
 		p.Status.Active = active[:min(len(active), maxActive)]
-	case run.IsDeleted, run.Life == record.CancelingDuplicates, p.Needed[run.UID]:
+	case run.IsDeleted, run.Lifecycle == record.CancelingDuplicates, p.Needed[run.UID]:
 	case run.Phase == v1alpha1.PhaseCompleted:
 		p.succeeded = append(p.succeeded, run)
 	default:

@@ -87,9 +87,9 @@ func (t *Tracer) StartTrace(ctx context.Context, d *v1alpha1.Delegation) trace.S
 // Attempt is 0 if the call sends no message.
 func (t *Tracer) Call(
 	ctx context.Context, d *v1alpha1.Delegation, operation wire.Operation, attempt int32,
-) (context.Context, func(wire.Exchange)) {
+) (context.Context, func(wire.Result)) {
 	ctx, span := t.startChild(ctx, d, string(operation), trace.WithSpanKind(trace.SpanKindClient))
-	return ctx, func(ex wire.Exchange) {
+	return ctx, func(ex wire.Result) {
 		span.SetAttributes(attribute.Int("a2a.attempt", int(attempt)),
 			attribute.String("a2a.outcome", string(ex.Outcome)), attribute.String("a2a.reason", ex.Code))
 		if ex.Outcome != wire.Accepted && ex.Outcome != wire.Absent {

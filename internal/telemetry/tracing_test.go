@@ -60,7 +60,7 @@ func TestSampledSpansAreExportedOverHTTP(t *testing.T) {
 			d.Annotations = map[string]string{v1alpha1.TraceparentAnnotation: c.annotation}
 			tracer.StartTrace(t.Context(), d).End()
 			_, end := tracer.Call(t.Context(), d, wire.SendMessage, 1)
-			end(wire.Exchange{Outcome: wire.Refused, Detail: "the agent's words"})
+			end(wire.Result{Outcome: wire.Refused, Detail: "the agent's words"})
 			if err := tracer.Shutdown(t.Context()); err != nil {
 				t.Error(err)
 			}

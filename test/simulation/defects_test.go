@@ -31,12 +31,12 @@ func TestRandomSchedulesFindEachDefect(t *testing.T) {
 
 // removedRules take out the rules by which every job ends. The table tests of internal/outbox need the other ones.
 var removedRules = []defects.Defect{
-	{Name: "a person can end every job", File: "../../internal/outbox/recover_resolution.go", Function: "findResolution", Statement: "if dec.own.Delivery != record.Unknown { return nil }"},
+	{Name: "a person can end every job", File: "../../internal/outbox/recover_resolution.go", Function: "findResolution", Statement: "if dec.record.Delivery != record.Unknown { return nil }"},
 	{Name: "a resolution interrupts a call", File: "../../controllers/delegation_memory.go", Function: "interruptCall", Statement: "return"},
 	{Name: "a cancel ends a job that asks", File: "../../internal/outbox/task_cancel.go", Function: "endCanceledQuestion", Statement: "return nil"},
 	{Name: "an open question blocks its context", File: "../../internal/record/record.go", Function: "HasLeftQuestionOpen", Statement: "return false"},
 	{Name: "a timeout is a failure", File: "../../internal/outbox/task.go", Function: "describeEnd", Statement: "if dec.isOverdue() { return describeState(s) }"},
-	{Name: "an end that was seen is recorded", File: "../../internal/outbox/task_store.go", Function: "reportUnstoredTask", Statement: "s.report(dec.explainUnstored(r)); return dec.updateStatus(s, ifUnchanged)"},
+	{Name: "an end that was seen is recorded", File: "../../internal/outbox/task_store.go", Function: "reportUnstoredTask", Statement: "s.report(dec.explainUnstored(r)); return dec.planUpdate(s, ifUnchanged)"},
 	{Name: "an excluded namespace holds no place", File: "../../controllers/delegation_places.go", Function: "observeExclusion", Statement: "return nil"},
 	{Name: "suspension holds every attempt", File: "../../internal/outbox/send.go", Function: "checkSuspension", Statement: "if dec.attempt != nil { return nil }"},
 	{Name: "a stop pauses other jobs", File: "../../internal/outbox/send_admission.go", Function: "pauseAfterStop", Statement: "return nil"},

@@ -161,10 +161,10 @@ func register(mgr ctrl.Manager, o *Options, env Environment, wall *serverClock, 
 			"it reads those that it waits for once a minute", "user", own.user)
 	}
 	agents := agentpool.New(agentpool.Config{
-		Client: cached, Live: live, Egress: env.Network, Clock: wall, MaxStreams: o.maxStreams,
+		Client: cached, APIReader: live, Egress: env.Network, Clock: wall, MaxStreams: o.maxStreams,
 		Namespaces: o.namespaceList(), UnwatchedSecrets: !own.canWatchSecrets,
-		Credentials: &auth.Keeper{
-			Live: live, Cluster: direct, Clock: wall, DialContext: env.Network.DialContext, Operator: own.user,
+		Credentials: &auth.Provider{
+			APIReader: live, Cluster: direct, Clock: wall, DialContext: env.Network.DialContext, Operator: own.user,
 		},
 	})
 	gauges.CountQueued = agents.CountQueued
@@ -174,14 +174,14 @@ func register(mgr ctrl.Manager, o *Options, env Environment, wall *serverClock, 
 	recorder := controllers.LimitEvents(mgr.GetEventRecorder("delegation-operator"), o.eventQPS)
 	host, _ := os.Hostname() // only for readers of the journal; the UUID identifies the process
 	delegations := &controllers.DelegationReconciler{
-		Client: cached, Live: live, Recorder: recorder, Clock: wall, Self: host + "_" + uuid.NewString(),
+		Client: cached, APIReader: live, Recorder: recorder, Clock: wall, Self: host + "_" + uuid.NewString(),
 		Started: wall.Now(), Agents: agents, Tracer: env.Tracer, Bucket: bucket,
 		AuditLog: slog.New(slog.NewJSONHandler(env.AuditLog, nil)),
 	}
 	remoteAgents := &controllers.RemoteAgentReconciler{Client: cached, Clock: wall, Agents: agents}
-	schedules := &controllers.ScheduleReconciler{Client: cached, Live: live, Recorder: recorder, Clock: wall}
+	schedules := &controllers.ScheduleReconciler{Client: cached, APIReader: live, Recorder: recorder, Clock: wall}
 	runOwners := &controllers.RunOwnerReconciler{Client: cached}
-	resultOwners := &controllers.ResultOwnerReconciler{Client: cached, Live: live}
+	resultOwners := &controllers.ResultOwnerReconciler{Client: cached, APIReader: live}
 	return errors.Join(
 		delegations.SetupWithManager(mgr), remoteAgents.SetupWithManager(mgr), schedules.SetupWithManager(mgr),
 		runOwners.SetupWithManager(mgr), resultOwners.SetupWithManager(mgr),

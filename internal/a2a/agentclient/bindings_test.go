@@ -148,7 +148,7 @@ func TestSDKAgents(t *testing.T) {
 
 func awaitState(t *testing.T, c *Client, id string, state v1alpha1.TaskState) *wire.Task {
 	t.Helper()
-	var last wire.Exchange
+	var last wire.Result
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		if last = c.GetTask(t.Context(), id); last.Task != nil && last.Task.State == state {
 			return last.Task
@@ -159,9 +159,9 @@ func awaitState(t *testing.T, c *Client, id string, state v1alpha1.TaskState) *w
 }
 
 // awaitCancel repeats a cancellation until the agent is no longer busy with the task.
-func awaitCancel(t *testing.T, c *Client, id string) wire.Exchange {
+func awaitCancel(t *testing.T, c *Client, id string) wire.Result {
 	t.Helper()
-	var last wire.Exchange
+	var last wire.Result
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		if last = c.CancelTask(t.Context(), id); last.Outcome != wire.Ambiguous {
 			return last

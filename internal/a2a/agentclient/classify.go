@@ -20,15 +20,15 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
-// judge decides what a response proves, in the order of precedence. Accepted comes with a result that is still to be
+// classifyResponse decides what a response proves, in the order of precedence. Accepted comes with a result that is still to be
 // decoded. The text of an error decides nothing. Whatever proves nothing is Ambiguous.
-func judge(req *request, resp response, now time.Time) (gjson.Result, wire.Exchange) {
+func classifyResponse(req *request, resp response, now time.Time) (gjson.Result, wire.Result) {
 	body := readBody(req, resp)
 	if resp.tooLarge && !body.result.Exists() {
 		body.code = wire.CodeResponseTooLarge
 	}
 	protocol, status := body.err, resp.status
-	outcome := func(o wire.Outcome, code wire.Code) (gjson.Result, wire.Exchange) {
+	outcome := func(o wire.Outcome, code wire.Code) (gjson.Result, wire.Result) {
 		if o == wire.Ambiguous && !resp.sent {
 			o = wire.NotSent
 		}
@@ -38,7 +38,7 @@ func judge(req *request, resp response, now time.Time) (gjson.Result, wire.Excha
 				o = wire.Refused
 			}
 		}
-		return body.result, wire.Exchange{
+		return body.result, wire.Result{
 			Outcome: o, Code: code, Detail: describe(req, resp, body, o),
 			RetryAfter: max(readRetryAfter(resp.header, now), body.retryDelay),
 		}
@@ -70,7 +70,7 @@ func judge(req *request, resp response, now time.Time) (gjson.Result, wire.Excha
 		return outcome(wire.Ambiguous, protocol.code)
 
 	case body.result.Exists():
-		return body.result, wire.Exchange{Outcome: wire.Accepted}
+		return body.result, wire.Result{Outcome: wire.Accepted}
 	case status == http.StatusOK:
 		return outcome(wire.Ambiguous, body.code)
 	case status < 300:
@@ -92,13 +92,13 @@ func judge(req *request, resp response, now time.Time) (gjson.Result, wire.Excha
 // JudgeForwarded decides what a response, or one event of a stream, proves about a message that a proxy forwarded.
 // rpcID is the request's JSON-RPC id, if any. Accepted comes with a Task that has only its id, or the message's JSON.
 // isLegacy says that the request was one of A2A 0.3.
-func JudgeForwarded(rpcID gjson.Result, isLegacy bool, status int, body string) (ex wire.Exchange, message string) {
+func JudgeForwarded(rpcID gjson.Result, isLegacy bool, status int, body string) (ex wire.Result, message string) {
 	if id := gjson.Get(body, "id"); id.Type == gjson.Number && rpcID.Type == gjson.Number && id.Num == rpcID.Num {
 		rpcID = id // agents round large numbers
 	}
 	now := time.Now()
 	req := &request{id: rpcID.String(), url: &url.URL{}, deadline: now, isLegacy: isLegacy, isForwarded: true}
-	result, ex := judge(req, response{sent: true, status: status, body: body}, now)
+	result, ex := classifyResponse(req, response{sent: true, status: status, body: body}, now)
 	// Other clients than the operator also get 402, 406 or 431, and can correct their request. 499 is nginx's.
 	isClientError := status >= 400 && status < 499 && status != http.StatusRequestTimeout
 	if ex.Outcome == wire.Ambiguous && ex.Code == nameStatus(status) && isClientError {
@@ -131,17 +131,17 @@ func saysRefused(status int) bool {
 		status == http.StatusUnsupportedMediaType || status == http.StatusUnprocessableEntity
 }
 
-// judgeEncoding judges a call that can't be encoded. ListTasks in A2A 0.3 is refused, as by an agent without it.
-func judgeEncoding(err error) wire.Exchange {
+// classifyEncodingError judges a call that can't be encoded. ListTasks in A2A 0.3 is refused, as by an agent without it.
+func classifyEncodingError(err error) wire.Result {
 	if errors.Is(err, errNoLegacyMethod) {
-		return wire.Exchange{Outcome: wire.Refused, Code: wire.CodeMethodNotFound, Detail: err.Error()}
+		return wire.Result{Outcome: wire.Refused, Code: wire.CodeMethodNotFound, Detail: err.Error()}
 	}
 	return notBuilt(err)
 }
 
 // notBuilt is the outcome of a call whose request couldn't be built, so that there was no connection.
-func notBuilt(err error) wire.Exchange {
-	return wire.Exchange{Outcome: wire.NotSent, Code: wire.CodeRequestNotBuilt, Detail: redactError(err, nil)}
+func notBuilt(err error) wire.Result {
+	return wire.Result{Outcome: wire.NotSent, Code: wire.CodeRequestNotBuilt, Detail: redactError(err, nil)}
 }
 
 // protocolError is an error of A2A or JSON-RPC and what it proves. The code is its name in CamelCase.

@@ -104,7 +104,7 @@ func (c *Client) Close() {
 // SendMessage sends an attempt's message (A2A 1.0, section 3.1.1) and asks the agent to respond immediately. No byte is
 // sent after the attempt's deadline, and the call ends then unless its response waits for a Reservation.
 // Accepted comes with a Task or a Response.
-func (c *Client) SendMessage(ctx context.Context, token record.Token, req *a2a.SendMessageRequest) wire.Exchange {
+func (c *Client) SendMessage(ctx context.Context, token record.Token, req *a2a.SendMessageRequest) wire.Result {
 	if token.Deadline().IsZero() {
 		return notBuilt(errors.New("the attempt is not in the journal"))
 	}
@@ -123,7 +123,7 @@ func WithDisposal(ctx context.Context, onWritten func()) context.Context {
 // SendWithoutJournal is SendMessage for the test messages of a probe, which belong to no Delegation.
 func (c *Client) SendWithoutJournal(
 	ctx context.Context, deadline time.Time, req *a2a.SendMessageRequest,
-) wire.Exchange {
+) wire.Result {
 	if req == nil || req.Message == nil {
 		return notBuilt(errors.New("the request holds no message"))
 	}
@@ -132,16 +132,16 @@ func (c *Client) SendWithoutJournal(
 	out.Config = &config
 	encoded, err := c.encode(ctx, &out)
 	if err != nil {
-		return judgeEncoding(err)
+		return classifyEncodingError(err)
 	}
 	encoded.deadline, encoded.pushToken = deadline, ptr.Deref(config.PushConfig, a2a.PushConfig{}).Token
 	if encoded.onWritten, _ = ctx.Value(disposalKey{}).(func()); encoded.onWritten != nil {
 		req.Message.Parts = nil
 	}
-	ex := c.send(ctx, encoded, func(result gjson.Result) wire.Exchange {
+	ex := c.send(ctx, encoded, func(result gjson.Result) wire.Result {
 		return decodeSendResult(result, req.Message)
 	})
-	if ex.Response != nil && ex.Task != nil {
+	if ex.DirectMessage != nil && ex.Task != nil {
 		return c.chooseTaskOrMessage(ctx, ex)
 	}
 	return ex
@@ -149,7 +149,7 @@ func (c *Client) SendWithoutJournal(
 
 // chooseTaskOrMessage returns either the task or the message of a response that has both. If the task exists, its
 // result is still to come. But some SDKs put an id into each message, and keep no task: then the message is the result.
-func (c *Client) chooseTaskOrMessage(ctx context.Context, ex wire.Exchange) wire.Exchange {
+func (c *Client) chooseTaskOrMessage(ctx context.Context, ex wire.Result) wire.Result {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	now := c.GetTask(ctx, ex.Task.ID)
@@ -162,14 +162,14 @@ func (c *Client) chooseTaskOrMessage(ctx context.Context, ex wire.Exchange) wire
 	case now.Outcome == wire.Accepted:
 		return now
 	}
-	ex.Response, ex.ResponseParts = nil, nil // the task will be polled
+	ex.DirectMessage, ex.DirectMessageParts = nil, nil // the task will be polled
 	return ex
 }
 
 // GetTask reads a task with its history and artifacts (A2A 1.0, section 3.1.3). Absent says that the agent doesn't have
 // it. If the response is too large to be read, the task comes without results, as the agent lists it.
-func (c *Client) GetTask(ctx context.Context, taskID string) wire.Exchange {
-	ex := c.askForHistory(func(length *int) wire.Exchange {
+func (c *Client) GetTask(ctx context.Context, taskID string) wire.Result {
+	ex := c.askForHistory(func(length *int) wire.Result {
 		return c.callTask(ctx, taskID, &a2a.GetTaskRequest{ID: a2a.TaskID(taskID), HistoryLength: length})
 	})
 	if ex.Code == wire.CodeResponseTooLarge {
@@ -178,9 +178,9 @@ func (c *Client) GetTask(ctx context.Context, taskID string) wire.Exchange {
 	return ex
 }
 
-// Ping makes a cheap request that changes nothing, to find out whether the agent is up. See Exchange.HasResponse. It
+// Ping makes a cheap request that changes nothing, to find out whether the agent is up. See Exchange.ServerResponded. It
 // asks for a task that doesn't exist, since every agent has GetTask, and no gateway can respond in its place.
-func (c *Client) Ping(ctx context.Context) wire.Exchange {
+func (c *Client) Ping(ctx context.Context) wire.Result {
 	return markAbsent(c.call(ctx, &a2a.GetTaskRequest{ID: PingTaskID}, acceptAnyResult))
 }
 
@@ -192,7 +192,7 @@ const PingTaskID = "00000000-0000-0000-0000-000000000000"
 //   - Refused with the code TaskNotCancelable says that it has ended, and comes with the task if the agent shows it.
 //   - Absent says that the agent doesn't have it.
 //   - Ambiguous with the code TaskNotCancelable says that the task goes on: ask again.
-func (c *Client) CancelTask(ctx context.Context, taskID string) wire.Exchange {
+func (c *Client) CancelTask(ctx context.Context, taskID string) wire.Result {
 	ex := c.callTask(ctx, taskID, &a2a.CancelTaskRequest{ID: a2a.TaskID(taskID)})
 	if ex.Outcome != wire.Refused || ex.Code != wire.CodeTaskNotCancelable {
 		return ex
@@ -214,13 +214,13 @@ func (c *Client) CancelTask(ctx context.Context, taskID string) wire.Exchange {
 }
 
 // callTask makes a call about one task that returns this task.
-func (c *Client) callTask(ctx context.Context, taskID string, params any) wire.Exchange {
-	decode := func(result gjson.Result) wire.Exchange { return decodeTaskResult(result, taskID) }
+func (c *Client) callTask(ctx context.Context, taskID string, params any) wire.Result {
+	decode := func(result gjson.Result) wire.Result { return decodeTaskResult(result, taskID) }
 	return markAbsent(c.call(ctx, params, decode))
 }
 
 // markAbsent turns "task not found" into Absent. Only a call about one task may: in a listing it proves nothing.
-func markAbsent(ex wire.Exchange) wire.Exchange {
+func markAbsent(ex wire.Result) wire.Result {
 	if ex.Outcome == wire.Refused && ex.Code == wire.CodeTaskNotFound {
 		ex.Outcome = wire.Absent
 	}
@@ -229,45 +229,45 @@ func markAbsent(ex wire.Exchange) wire.Exchange {
 
 // CreatePushConfig asks the agent to push the changes of a task (A2A 1.0, section 3.1.7). It replaces a configuration
 // of the same id. Refused with the code PushNotificationNotSupported says that the agent never pushes.
-func (c *Client) CreatePushConfig(ctx context.Context, taskID string, config *a2a.PushConfig) wire.Exchange {
+func (c *Client) CreatePushConfig(ctx context.Context, taskID string, config *a2a.PushConfig) wire.Result {
 	params := *config
 	params.TaskID = a2a.TaskID(taskID)
 	return c.call(ctx, &params, acceptAnyResult)
 }
 
 // DeletePushConfig removes a push configuration (A2A 1.0, section 3.1.10). Any result counts as Accepted.
-func (c *Client) DeletePushConfig(ctx context.Context, taskID, id string) wire.Exchange {
+func (c *Client) DeletePushConfig(ctx context.Context, taskID, id string) wire.Result {
 	return c.call(ctx, &a2a.DeleteTaskPushConfigRequest{TaskID: a2a.TaskID(taskID), ID: id}, acceptAnyResult)
 }
 
-func acceptAnyResult(gjson.Result) wire.Exchange { return wire.Exchange{Outcome: wire.Accepted} }
+func acceptAnyResult(gjson.Result) wire.Result { return wire.Result{Outcome: wire.Accepted} }
 
 // decodeFunc decodes the result of a response.
-type decodeFunc func(result gjson.Result) wire.Exchange
+type decodeFunc func(result gjson.Result) wire.Result
 
 // call makes a call that may be repeated. The params are one of the SDK's request types.
-func (c *Client) call(ctx context.Context, params any, decode decodeFunc) wire.Exchange {
+func (c *Client) call(ctx context.Context, params any, decode decodeFunc) wire.Result {
 	req, err := c.encode(ctx, params)
 	if err != nil {
-		return judgeEncoding(err)
+		return classifyEncodingError(err)
 	}
 	return c.send(ctx, req, decode)
 }
 
 // send sends a request, judges the response and decodes the result if there is one. All calls go through here.
-func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (ex wire.Exchange) {
+func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (ex wire.Result) {
 	defer recoverDecoding(ctx, &ex)
-	ctx, memory, cancel := newCallMemory(ctx)
+	ctx, memory, cancel := newResponseBudget(ctx)
 	defer cancel()
 	if req.isMessage() {
 		memory.limitTime(req.deadline.Sub(c.config.Now()))
 	}
 
 	resp := c.exchange(ctx, req, memory)
-	result, ex := judge(req, resp, c.config.Now())
+	result, ex := classifyResponse(req, resp, c.config.Now())
 	if c.renewCredentials(ex, resp.credentials) && req.onWritten == nil {
 		resp = c.exchange(ctx, req, memory)
-		result, ex = judge(req, resp, c.config.Now())
+		result, ex = classifyResponse(req, resp, c.config.Now())
 	}
 	if ex.Outcome != wire.Accepted {
 		return ex
@@ -283,7 +283,7 @@ func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (ex 
 }
 
 // recoverDecoding turns a panic into an outcome, so that one agent's response can't end the calls to other agents.
-func recoverDecoding(ctx context.Context, ex *wire.Exchange) {
+func recoverDecoding(ctx context.Context, ex *wire.Result) {
 	if p := recover(); p != nil {
 		log.FromContext(ctx).Error(fmt.Errorf("panic: %T", p), "A response can't be decoded", "stack", string(debug.Stack()))
 		*ex = ambiguous(wire.CodeInvalidResponse, "the response can't be decoded")
@@ -291,6 +291,6 @@ func recoverDecoding(ctx context.Context, ex *wire.Exchange) {
 }
 
 // ambiguous is the outcome of a call that proved nothing.
-func ambiguous(code, detail string) wire.Exchange {
-	return wire.Exchange{Outcome: wire.Ambiguous, Code: code, Detail: textutil.CleanLine(detail)}
+func ambiguous(code, detail string) wire.Result {
+	return wire.Result{Outcome: wire.Ambiguous, Code: code, Detail: textutil.CleanLine(detail)}
 }

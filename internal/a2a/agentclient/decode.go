@@ -35,12 +35,12 @@ const (
 
 // decodeSendResult decodes the response to a message. A task wins over a direct response, so that the id of begun work
 // isn't lost. A direct response that names a new task yields both.
-func decodeSendResult(result gjson.Result, sent *a2a.Message) wire.Exchange {
+func decodeSendResult(result gjson.Result, sent *a2a.Message) wire.Result {
 	ex, replied := decodeResponse(result, sent.ID), string(sent.TaskID)
 	switch t := ex.Task; {
 	case t == nil, replied == "":
 		return ex
-	case t.ID == replied && ex.Response != nil:
+	case t.ID == replied && ex.DirectMessage != nil:
 		ex.Task = nil // the response only names the task, and doesn't show its state
 		return ex
 	case t.ID == replied:
@@ -57,12 +57,12 @@ func decodeSendResult(result gjson.Result, sent *a2a.Message) wire.Exchange {
 	if len(parts) == 0 {
 		parts = ex.Task.MessageParts
 	}
-	return wire.Exchange{
-		Outcome: wire.Accepted, Response: &ex.Task.Message, ResponseParts: parts, Others: []string{ex.Task.ID},
+	return wire.Result{
+		Outcome: wire.Accepted, DirectMessage: &ex.Task.Message, DirectMessageParts: parts, Others: []string{ex.Task.ID},
 	}
 }
 
-func decodeResponse(result gjson.Result, messageID string) wire.Exchange {
+func decodeResponse(result gjson.Result, messageID string) wire.Result {
 	if task := findObject(result, isTask); task != nil {
 		return decodeTaskResult(result, "")
 	}
@@ -75,7 +75,7 @@ func decodeResponse(result gjson.Result, messageID string) wire.Exchange {
 	about.add(direct, "")
 	parts = append(parts, about.encode()...)
 	preview := readPreview(direct, maxDirectResponse)
-	ex := wire.Exchange{Outcome: wire.Accepted, Response: &preview, ResponseParts: parts}
+	ex := wire.Result{Outcome: wire.Accepted, DirectMessage: &preview, DirectMessageParts: parts}
 	if id := keepID(direct.text("taskId")); id != "" {
 		ex.Task = &wire.Task{ID: id, ContextID: keepID(direct.text("contextId")), State: v1alpha1.TaskStateSubmitted,
 			Message: readPreview(direct, maxPreview), MessageParts: parts}
@@ -84,7 +84,7 @@ func decodeResponse(result gjson.Result, messageID string) wire.Exchange {
 }
 
 // decodeTaskResult returns the Exchange for a result that is a task, which must be the named one if a name is given.
-func decodeTaskResult(result gjson.Result, taskID string) wire.Exchange {
+func decodeTaskResult(result gjson.Result, taskID string) wire.Result {
 	o := findObject(result, isTask)
 	if o == nil {
 		return rejectResult(result)
@@ -97,16 +97,16 @@ func decodeTaskResult(result gjson.Result, taskID string) wire.Exchange {
 	if task.State.Interrupted() {
 		decodeQuestion(o, &task)
 	}
-	return wire.Exchange{Outcome: wire.Accepted, Task: &task}
+	return wire.Result{Outcome: wire.Accepted, Task: &task}
 }
 
-func rejectTask(named, returned string) wire.Exchange {
-	return ambiguous(wire.CodeForeignTask,
+func rejectTask(named, returned string) wire.Result {
+	return ambiguous(wire.CodeTaskMismatch,
 		"the request named task "+textutil.Truncate(named, maxName)+" and the response is about task "+textutil.Truncate(returned, maxName))
 }
 
 // rejectResult says what is wrong with a result that holds neither a task nor a message.
-func rejectResult(result gjson.Result) wire.Exchange {
+func rejectResult(result gjson.Result) wire.Result {
 	has := func(name string) bool { return findObject(result, func(o object) bool { return o.has(name) }) != nil }
 	switch {
 	case has("task"), has("status"):
@@ -323,7 +323,7 @@ func findReport(task object, taskID string) object {
 
 // dropPartialResults removes what may be cut off from a response that is too large. The state and the ids at its
 // beginning are right. An unfinished history would prove the absence of messages.
-func dropPartialResults(ex wire.Exchange) wire.Exchange {
+func dropPartialResults(ex wire.Result) wire.Result {
 	if ex.Outcome != wire.Accepted || ex.Task == nil {
 		return ambiguous(wire.CodeResponseTooLarge, "the response has more than 32 MiB or a million JSON values")
 	}

@@ -178,7 +178,7 @@ func TestResultMetadata(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ex := decodeSendResult(gjson.Parse(c.result), newMessage("").Message)
-			parts := ex.ResponseParts
+			parts := ex.DirectMessageParts
 			if ex.Task != nil {
 				parts = ex.Task.ResultMetadata
 			}
@@ -318,12 +318,12 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string, tooLarge bool, status int) {
 		req := &request{id: "1", url: &url.URL{}}
 		resp := response{sent: true, status: status, body: text, tooLarge: tooLarge, header: http.Header{}}
-		result, ex := judge(req, resp, time.Now())
+		result, ex := classifyResponse(req, resp, time.Now())
 		if ex.Outcome != wire.Accepted {
 			return
 		}
-		for _, ex := range []wire.Exchange{decodeSendResult(result, newMessage("").Message), decodeTaskResult(result, "")} {
-			if ex.Outcome == wire.Accepted && ex.Response == nil && (ex.Task == nil || ex.Task.ID == "" || ex.Task.State == "") {
+		for _, ex := range []wire.Result{decodeSendResult(result, newMessage("").Message), decodeTaskResult(result, "")} {
+			if ex.Outcome == wire.Accepted && ex.DirectMessage == nil && (ex.Task == nil || ex.Task.ID == "" || ex.Task.State == "") {
 				t.Errorf("accepted %+v", ex)
 			}
 		}

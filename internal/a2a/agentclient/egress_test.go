@@ -38,9 +38,9 @@ func withLoopbackOnly(t *testing.T, names *nameserver.Server, host string) func(
 	}
 }
 
-func makeEachCall(t *testing.T, c *Client) map[string]wire.Exchange {
+func makeEachCall(t *testing.T, c *Client) map[string]wire.Result {
 	t.Helper()
-	return map[string]wire.Exchange{
+	return map[string]wire.Result{
 		"SendMessage": send(t, c), "GetTask": c.GetTask(t.Context(), "t-1"), "CancelTask": c.CancelTask(t.Context(), "t-1"),
 		"Subscribe": c.Subscribe(t.Context(), "t-1", func() {}),
 	}

@@ -47,7 +47,7 @@ type response struct {
 }
 
 // exchange sends a request and reads the response. No response leaves it with credentials in its body.
-func (c *Client) exchange(ctx context.Context, req *request, memory *callMemory) response {
+func (c *Client) exchange(ctx context.Context, req *request, memory *responseBudget) response {
 	if req.isMessage() && !c.config.Now().Before(req.deadline) {
 		return response{err: errAttemptExpired, code: wire.CodeAttemptExpired}
 	}
@@ -107,14 +107,14 @@ func (c *Client) addCredentials(ctx context.Context, header http.Header) (all, c
 }
 
 // renewCredentials reports whether new credentials replace the rejected ones. They don't help after a 403.
-func (c *Client) renewCredentials(ex wire.Exchange, rejected http.Header) bool {
+func (c *Client) renewCredentials(ex wire.Result, rejected http.Header) bool {
 	isUnauthenticated := ex.Outcome == wire.Unauthorized &&
 		(ex.Code == nameStatus(http.StatusUnauthorized) || ex.Code == codeUnauthenticated)
 	return isUnauthenticated && rejected != nil && c.config.Renew != nil && c.config.Renew(rejected)
 }
 
 // exchangeHTTP makes an HTTP exchange. Redirects are not followed.
-func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Header, memory *callMemory) response {
+func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Header, memory *responseBudget) response {
 	var connection atomic.Pointer[net.Conn]
 	trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) { connection.Store(&info.Conn) }}
 	body := bytes.NewReader(req.body)
@@ -161,7 +161,7 @@ func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Hea
 }
 
 // read reads the body, up to 32 MiB after decompression and a million values.
-func (r *response) read(ctx context.Context, from io.Reader, memory *callMemory) {
+func (r *response) read(ctx context.Context, from io.Reader, memory *responseBudget) {
 	if r.status == http.StatusSwitchingProtocols {
 		return // the body is the connection, which has no end
 	}

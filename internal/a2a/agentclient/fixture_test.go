@@ -180,7 +180,7 @@ func tokenUntil(t testing.TB, deadline time.Time) record.Token {
 	if err := record.WriteJournal(d, record.Journal{Attempt: &attempt}); err != nil {
 		t.Fatal(err)
 	}
-	token, err := record.Fence(d, "", attempt)
+	token, err := record.ConfirmWrite(d, "", attempt)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -194,13 +194,13 @@ func newMessage(taskID string) *a2a.SendMessageRequest {
 	}}
 }
 
-func send(t testing.TB, c *Client) wire.Exchange {
+func send(t testing.TB, c *Client) wire.Result {
 	t.Helper()
 	return c.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), newMessage(""))
 }
 
 // expect checks an outcome, and that its detail is fit to be shown.
-func expect(t testing.TB, ex wire.Exchange, outcome wire.Outcome, code string) {
+func expect(t testing.TB, ex wire.Result, outcome wire.Outcome, code string) {
 	t.Helper()
 	if ex.Outcome != outcome || ex.Code != code {
 		t.Errorf("got %s %q (%s), want %s %q", ex.Outcome, ex.Code, ex.Detail, outcome, code)

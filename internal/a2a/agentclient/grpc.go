@@ -39,7 +39,7 @@ import (
 )
 
 // exchangeGRPC makes a gRPC call on a connection of its own. A kept one would also keep its last error for later calls.
-func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Header, memory *callMemory) response {
+func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Header, memory *responseBudget) response {
 	network, reader, maxBytes, fields := c.config.Network, memory.reader, maxResponseBytes, maxFields
 	if req.isMessage() {
 		network = c.dialUntil(req.deadline)
@@ -215,7 +215,7 @@ type boundedCodec struct {
 	encoding.CodecV2
 	// limit is how many fields a message may have.
 	limit  int
-	memory *callMemory
+	memory *responseBudget
 }
 
 // Unmarshal implements encoding.CodecV2.

@@ -37,7 +37,7 @@ var (
 )
 
 // askForHistory calls with the largest historyLength that the agent accepts. Some agents show no history by default.
-func (c *Client) askForHistory(call func(length *int) wire.Exchange) wire.Exchange {
+func (c *Client) askForHistory(call func(length *int) wire.Result) wire.Result {
 	first := int(c.historyStep.Load())
 	for step := first; ; step++ {
 		var length *int
@@ -67,7 +67,7 @@ func (c *Client) showsAllMessages(t *wire.Task) bool {
 //   - Absent says that no task has the message. The code is HistoryMissing if a task could have the message without
 //     showing it, and ListingIncomplete if there are more than 10,000 tasks.
 //   - Refused with the code LookupUnsupported says that the agent lists no tasks to this caller.
-func (c *Client) FindTask(ctx context.Context, q wire.Query) wire.Exchange {
+func (c *Client) FindTask(ctx context.Context, q wire.Query) wire.Result {
 	ex := c.searchListing(ctx, q)
 	for _, q.ContextID = range q.OtherContextIDs {
 		if ex.Outcome != wire.Absent {
@@ -82,7 +82,7 @@ func (c *Client) FindTask(ctx context.Context, q wire.Query) wire.Exchange {
 
 // searchListing reads a listing until two passes in a row agree, since a listing that changes while it is read loses
 // entries.
-func (c *Client) searchListing(ctx context.Context, q wire.Query) wire.Exchange {
+func (c *Client) searchListing(ctx context.Context, q wire.Query) wire.Result {
 	var previous *listing
 	for range maxPasses {
 		pass, ex := c.readListing(ctx, q)
@@ -126,7 +126,7 @@ func (l *listing) confirms(previous *listing) bool {
 }
 
 // readListing makes one pass over all pages. Matches count even if a later page fails.
-func (c *Client) readListing(ctx context.Context, q wire.Query) (*listing, wire.Exchange) {
+func (c *Client) readListing(ctx context.Context, q wire.Query) (*listing, wire.Result) {
 	params, isInContext := a2a.ListTasksRequest{ContextID: q.ContextID}, matchContext(q.ContextID)
 	if q.ContextID == "" {
 		params.StatusTimestampAfter = truncateToSecond(q.After)
@@ -179,7 +179,7 @@ func sortUnique(list []string) []string {
 
 // readFoundTask returns a match as GetTask shows it: a listing has no artifacts. A finished task is not
 // reported without them unless the agent refuses to show it. Then they count as unread.
-func (c *Client) readFoundTask(ctx context.Context, found wire.Exchange) wire.Exchange {
+func (c *Client) readFoundTask(ctx context.Context, found wire.Result) wire.Result {
 	listed := found.Task
 	ex := c.GetTask(ctx, listed.ID)
 	switch {
@@ -201,13 +201,13 @@ func (c *Client) readFoundTask(ctx context.Context, found wire.Exchange) wire.Ex
 // chooseMatch returns the task that came from a message, and its duplicates. Some agents repeat the earlier messages of
 // a context in each later task. So the message's own task is the one with the fewest messages after it, and a duplicate
 // has neither other user messages nor that task's responses. Of equal tasks, the oldest is chosen.
-func chooseMatch(matches []wire.Task, messageID string) wire.Exchange {
+func chooseMatch(matches []wire.Task, messageID string) wire.Result {
 	slices.SortStableFunc(matches, func(a, b wire.Task) int {
 		return cmp.Or(a.CountMessagesAfter(messageID)-b.CountMessagesAfter(messageID),
 			a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.ID, b.ID))
 	})
 	matches = slices.CompactFunc(matches, func(a, b wire.Task) bool { return a.ID == b.ID })
-	ex := wire.Exchange{Outcome: wire.Accepted, Task: &matches[0]}
+	ex := wire.Result{Outcome: wire.Accepted, Task: &matches[0]}
 	isInChosen := map[string]bool{}
 	for _, id := range ex.Task.History {
 		isInChosen[id] = true
@@ -225,22 +225,22 @@ func chooseMatch(matches []wire.Task, messageID string) wire.Exchange {
 }
 
 // FindInTask searches one task's history for a message that was sent to this task. The outcomes are FindTask's.
-func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) wire.Exchange {
+func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) wire.Result {
 	ex := c.GetTask(ctx, taskID)
 	switch {
 	case ex.Outcome != wire.Accepted, slices.Contains(ex.Task.History, messageID):
 		return ex
 	case slices.Contains(ex.Task.OtherTasksHistory, messageID), !c.showsAllMessages(ex.Task):
-		return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeHistoryMissing}
+		return wire.Result{Outcome: wire.Absent, Code: wire.CodeHistoryMissing}
 	}
-	return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeMessageNotFound}
+	return wire.Result{Outcome: wire.Absent, Code: wire.CodeMessageNotFound}
 }
 
 // FindOpenTask searches the query's context for an unfinished task that isn't made of the query's message.
 //   - Accepted comes with its id in Others. The code is HistoryMissing if each such task could have the message.
 //   - Absent says that there is none.
 //   - Refused with the code LookupUnsupported says that the agent lists no tasks to this caller.
-func (c *Client) FindOpenTask(ctx context.Context, q wire.Query) wire.Exchange {
+func (c *Client) FindOpenTask(ctx context.Context, q wire.Query) wire.Result {
 	var open []string
 	isInContext := matchContext(q.ContextID)
 	ex := c.listTasks(ctx, a2a.ListTasksRequest{ContextID: q.ContextID, HistoryLength: new(0)}, func(t wire.Task) bool {
@@ -251,22 +251,22 @@ func (c *Client) FindOpenTask(ctx context.Context, q wire.Query) wire.Exchange {
 	})
 	switch {
 	case len(open) == 0 && ex.Outcome == wire.Accepted:
-		return wire.Exchange{Outcome: wire.Absent}
+		return wire.Result{Outcome: wire.Absent}
 	case len(open) == 0:
 		return ex
 	}
 	for _, id := range sortUnique(open) {
 		ex := c.FindInTask(ctx, id, q.MessageID)
 		if ex.Outcome != wire.Accepted && ex.Code != wire.CodeHistoryMissing {
-			return wire.Exchange{Outcome: wire.Accepted, Others: []string{id}}
+			return wire.Result{Outcome: wire.Accepted, Others: []string{id}}
 		}
 	}
-	return wire.Exchange{Outcome: wire.Accepted, Code: wire.CodeHistoryMissing, Others: open[:1]}
+	return wire.Result{Outcome: wire.Accepted, Code: wire.CodeHistoryMissing, Others: open[:1]}
 }
 
 // searchUnclearTasks reads the tasks that may have the message without showing it in the listing. Nothing is absent as
 // long as one of them may have it. With one match the others may fail.
-func (c *Client) searchUnclearTasks(ctx context.Context, q wire.Query, unclear []string, listed int) wire.Exchange {
+func (c *Client) searchUnclearTasks(ctx context.Context, q wire.Query, unclear []string, listed int) wire.Result {
 	isMissing := len(unclear) > maxTasksRead || (q.OwnsContext && len(unclear) > 0)
 	var matches []wire.Task
 	for _, id := range unclear[:min(len(unclear), maxTasksRead)] {
@@ -283,19 +283,19 @@ func (c *Client) searchUnclearTasks(ctx context.Context, q wire.Query, unclear [
 	case matches != nil:
 		return chooseMatch(matches, q.MessageID)
 	case isMissing:
-		return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeHistoryMissing,
+		return wire.Result{Outcome: wire.Absent, Code: wire.CodeHistoryMissing,
 			Detail: "the message is in no task's history, but the agent hides the history of some tasks"}
 	}
-	return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeMessageNotFound,
+	return wire.Result{Outcome: wire.Absent, Code: wire.CodeMessageNotFound,
 		Detail: fmt.Sprintf("none of the %d tasks that the agent lists has the message", listed)}
 }
 
 // getListedTask returns a task from the agent's listing, which has no results, or ex if it isn't listed.
-func (c *Client) getListedTask(ctx context.Context, taskID string, ex wire.Exchange) wire.Exchange {
+func (c *Client) getListedTask(ctx context.Context, taskID string, ex wire.Result) wire.Result {
 	c.listTasks(ctx, a2a.ListTasksRequest{HistoryLength: new(0)}, func(t wire.Task) bool {
 		if t.ID == taskID && t.State != "" {
 			t.MoreArtifacts = 1
-			ex = wire.Exchange{Outcome: wire.Accepted, Task: &t}
+			ex = wire.Result{Outcome: wire.Accepted, Task: &t}
 		}
 		return ex.Task == nil
 	})
@@ -314,7 +314,7 @@ func truncateToSecond(t time.Time) *time.Time {
 // that the listing is too long to be read to its end.
 func (c *Client) listTasks(
 	ctx context.Context, params a2a.ListTasksRequest, visit func(wire.Task) bool,
-) wire.Exchange {
+) wire.Result {
 	seen, listed := map[string]bool{}, 0
 	for range maxPages {
 		tasks, next, ex := c.listPage(ctx, params)
@@ -327,7 +327,7 @@ func (c *Client) listTasks(
 			}
 		}
 		if listed += len(tasks); listed > maxTasksListed || (listed >= enoughTasks && next != "") {
-			return wire.Exchange{Outcome: wire.Absent, Code: wire.CodeListingIncomplete,
+			return wire.Result{Outcome: wire.Absent, Code: wire.CodeListingIncomplete,
 				Detail: fmt.Sprintf("the agent lists more than %d tasks, and the operator hasn't searched the rest", enoughTasks)}
 		}
 		if next == "" {
@@ -344,11 +344,11 @@ func (c *Client) listTasks(
 
 // listPage reads one page, with the history unless the params say how much of it.
 func (c *Client) listPage(ctx context.Context, params a2a.ListTasksRequest) (
-	tasks []wire.Task, next string, ex wire.Exchange,
+	tasks []wire.Task, next string, ex wire.Result,
 ) {
-	call := func(length *int) wire.Exchange {
+	call := func(length *int) wire.Result {
 		params.HistoryLength = length
-		return c.call(ctx, &params, func(result gjson.Result) (ex wire.Exchange) {
+		return c.call(ctx, &params, func(result gjson.Result) (ex wire.Result) {
 			tasks, next, ex = decodePage(result)
 			return ex
 		})
@@ -368,7 +368,7 @@ func (c *Client) listPage(ctx context.Context, params a2a.ListTasksRequest) (
 }
 
 // decodePage reads a page (A2A 1.0, section 3.1.4). It is strict, since an empty page proves that a message is absent.
-func decodePage(result gjson.Result) (tasks []wire.Task, next string, ex wire.Exchange) {
+func decodePage(result gjson.Result) (tasks []wire.Task, next string, ex wire.Result) {
 	page := findObject(result, func(o object) bool { return o.get("tasks").IsArray() })
 	if page == nil {
 		page = readObject(result)
@@ -381,7 +381,7 @@ func decodePage(result gjson.Result) (tasks []wire.Task, next string, ex wire.Ex
 	if page == nil || page.has("tasks") && !page.get("tasks").IsArray() {
 		return nil, "", ambiguous(wire.CodeInvalidResponse, "the response is not a list of tasks")
 	}
-	ex = wire.Exchange{Outcome: wire.Accepted}
+	ex = wire.Result{Outcome: wire.Accepted}
 	page.forEach("tasks", func(value gjson.Result) bool {
 		task := decodeTask(readObject(value))
 		if task.ID == "" {
@@ -396,7 +396,7 @@ func decodePage(result gjson.Result) (tasks []wire.Task, next string, ex wire.Ex
 // explainRefusedListing names the ways in which agents say that they list no tasks. The Go SDK returns
 // Unauthenticated to an anonymous caller, even if the agent needs no credentials. A bare 401 isn't among them: it says
 // that the credentials are wrong for every call.
-func explainRefusedListing(ex wire.Exchange) wire.Exchange {
+func explainRefusedListing(ex wire.Result) wire.Result {
 	switch ex.Code {
 	case wire.CodeMethodNotFound, codeUnsupportedOperation, nameStatus(http.StatusNotImplemented),
 		codeUnauthenticated, codePermissionDenied, nameStatus(http.StatusForbidden):

@@ -137,7 +137,7 @@ func TestFindOpenTask(t *testing.T) {
 }
 
 func TestFoundTaskNeverSeemsToHaveNoResults(t *testing.T) {
-	find := func(getTaskError string) wire.Exchange {
+	find := func(getTaskError string) wire.Result {
 		l := &listingAgent{
 			tasks:     []listedTask{{id: "t-1", context: "c-1", state: "completed", history: []string{"m-1"}}},
 			responses: map[string]string{"GetTask": rpcError(getTaskError)},
@@ -386,7 +386,7 @@ func TestListTasksOfLeavesOutTasksThatOnlyRepeatTheMessage(t *testing.T) {
 
 func TestPingHasAResponseUnlessTheAgentIsDown(t *testing.T) {
 	for status, want := range map[int]bool{200: true, 401: true, 404: true, 429: true, 500: true, 502: false, 503: false, 504: false} {
-		if ex := connect(t, serveBody(t, status, "text")).Ping(t.Context()); ex.HasResponse() != want {
+		if ex := connect(t, serveBody(t, status, "text")).Ping(t.Context()); ex.ServerResponded() != want {
 			t.Errorf("after HTTP %d, HasResponse is %t: %+v", status, !want, ex)
 		}
 	}

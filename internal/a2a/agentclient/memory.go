@@ -40,7 +40,7 @@ type source string
 func (m *ResponseMemory) NewReservation(holder, from string) *Reservation {
 	r := &Reservation{queue: &m.queue}
 	r.request = fair.Request[*Reservation]{Holder: r, Namespace: holder, Limits: []fair.Limit{
-		{Scope: source(from), Leases: 1}, {Scope: holder, Leases: 1}, {Leases: maxReservations},
+		{Scope: source(from), Permits: 1}, {Scope: holder, Permits: 1}, {Permits: maxReservations},
 	}}
 	return r
 }
@@ -95,18 +95,18 @@ func (r *Reservation) Release() {
 	r.queue.Release(r)
 }
 
-// callMemory is the memory that one call has for its response, and the time for which it may hold it.
-type callMemory struct {
+// responseBudget is the memory that one call has for its response, and the time for which it may hold it.
+type responseBudget struct {
 	// reserve waits for the Reservation in the call's context. From then on the call has maxReadingTime.
 	reserve func() error
 	// timeout ends the call.
 	timeout *time.Timer
 }
 
-// newCallMemory returns the memory of a call, and the context for that call. The caller cancels it at the call's end.
-func newCallMemory(parent context.Context) (context.Context, *callMemory, context.CancelFunc) {
+// newResponseBudget returns the memory of a call, and the context for that call. The caller cancels it at the call's end.
+func newResponseBudget(parent context.Context) (context.Context, *responseBudget, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
-	m := &callMemory{timeout: time.AfterFunc(math.MaxInt64, func() { cancel(context.DeadlineExceeded) })}
+	m := &responseBudget{timeout: time.AfterFunc(math.MaxInt64, func() { cancel(context.DeadlineExceeded) })}
 	context.AfterFunc(ctx, func() { m.timeout.Stop() })
 	r, hasReservation := ctx.Value(reservationKey{}).(*Reservation)
 	m.reserve = sync.OnceValue(func() error {
@@ -126,10 +126,10 @@ func newCallMemory(parent context.Context) (context.Context, *callMemory, contex
 }
 
 // limitTime ends the call after a time from now, instead of at the earlier limit.
-func (m *callMemory) limitTime(d time.Duration) { m.timeout.Reset(d) }
+func (m *responseBudget) limitTime(d time.Duration) { m.timeout.Reset(d) }
 
 // reader counts what is read, and reserves memory before it reads more than is free.
-func (m *callMemory) reader(from io.Reader) io.Reader {
+func (m *responseBudget) reader(from io.Reader) io.Reader {
 	free := maxFreeBytes
 	return readerFunc(func(b []byte) (int, error) {
 		if free > 0 {

@@ -107,7 +107,7 @@ var protocolMembers = []string{"id", "taskid", "contextid", "messageid", "nextpa
 
 // maskAcrossParts overwrites the secrets that are spread over several texts, as when a model quotes one word by word.
 // These texts are joined later.
-func maskAcrossParts(ex *wire.Exchange, secrets []string) {
+func maskAcrossParts(ex *wire.Result, secrets []string) {
 	pieces := map[wire.PartKind][][]byte{}
 	add := func(parts []wire.ArtifactPart) {
 		for _, p := range parts {
@@ -116,7 +116,7 @@ func maskAcrossParts(ex *wire.Exchange, secrets []string) {
 			}
 		}
 	}
-	add(ex.ResponseParts)
+	add(ex.DirectMessageParts)
 	if t := ex.Task; t != nil {
 		add(t.MessageParts)
 		for _, artifact := range t.Artifacts {

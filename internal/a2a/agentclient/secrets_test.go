@@ -67,7 +67,7 @@ func failedTask(text string) string {
 		`"artifacts":[{"parts":[{"data":{"said":%[1]q}}]}],"metadata":{"said":%[1]q}}`, text)
 }
 
-func requireTaskText(t *testing.T, ex wire.Exchange, want string) {
+func requireTaskText(t *testing.T, ex wire.Result, want string) {
 	t.Helper()
 	expect(t, ex, wire.Accepted, "")
 	asJSON, _ := json.Marshal(map[string]string{"said": want})

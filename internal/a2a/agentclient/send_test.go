@@ -143,8 +143,8 @@ func TestSendMessage_reply(t *testing.T) {
 				return
 			}
 			expect(t, ex, wire.Accepted, "")
-			if ex.Response == nil || *ex.Response != c.text {
-				t.Errorf("got reply %v, want %q", ex.Response, c.text)
+			if ex.DirectMessage == nil || *ex.DirectMessage != c.text {
+				t.Errorf("got reply %v, want %q", ex.DirectMessage, c.text)
 			}
 		})
 	}
@@ -177,8 +177,8 @@ func TestSendMessage_replyNamesTask(t *testing.T) {
 			ex := send(t, connect(t, a))
 			expect(t, ex, wire.Accepted, "")
 			switch {
-			case (ex.Task == nil) == (ex.Response == nil):
-				t.Errorf("got task %+v and reply %v, want one of them", ex.Task, ex.Response)
+			case (ex.Task == nil) == (ex.DirectMessage == nil):
+				t.Errorf("got task %+v and reply %v, want one of them", ex.Task, ex.DirectMessage)
 			case c.state == "" && ex.Task != nil:
 				t.Errorf("got task %+v, want the reply", ex.Task)
 			case c.state != "" && (ex.Task == nil || ex.Task.ID != "t-1" || ex.Task.ContextID != "c-1" || ex.Task.State != c.state):
@@ -242,7 +242,7 @@ func TestNewTaskOfAReplyIsItsResponse(t *testing.T) {
 		reply := newMessage("t-1")
 		reply.Message.ContextID = "c-1"
 		ex := connect(t, serveBody(t, 200, rpcResult(task))).SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), reply)
-		if ex.Outcome != wire.Accepted || ex.Task != nil || fmt.Sprint(ex.Others) != "[t-2]" || string(ex.ResponseParts[0].Content) != "Booked on 4711" {
+		if ex.Outcome != wire.Accepted || ex.Task != nil || fmt.Sprint(ex.Others) != "[t-2]" || string(ex.DirectMessageParts[0].Content) != "Booked on 4711" {
 			t.Errorf("%s: got %+v", name, ex)
 		}
 	}

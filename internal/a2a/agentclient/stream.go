@@ -35,10 +35,10 @@ const (
 //
 // Accepted says that a stream was open and ended; without a code if it ended cleanly. Other outcomes are the agent's
 // error, before or on the stream. Agents also say Absent of tasks that exist but aren't running.
-func (c *Client) Subscribe(ctx context.Context, taskID string, notify func()) wire.Exchange {
+func (c *Client) Subscribe(ctx context.Context, taskID string, notify func()) wire.Result {
 	req, err := c.encode(ctx, &a2a.SubscribeToTaskRequest{ID: a2a.TaskID(taskID)})
 	if err != nil {
-		return judgeEncoding(err)
+		return classifyEncodingError(err)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -56,7 +56,7 @@ func (c *Client) Subscribe(ctx context.Context, taskID string, notify func()) wi
 		ex = c.send(ctx, req, acceptAnyResult)
 	}
 	if req.stream.wasOpen && ex.Outcome == wire.Ambiguous {
-		ex = wire.Exchange{Outcome: wire.Accepted, Code: wire.CodeResponseTruncated}
+		ex = wire.Result{Outcome: wire.Accepted, Code: wire.CodeResponseTruncated}
 	}
 	if ctx.Err() != nil {
 		ex.Code = nameCancellation(ctx)

@@ -46,7 +46,7 @@ type SignedCard struct {
 }
 
 // VerifyCard verifies a card with the keys from PublicKeys, and if necessary with newer ones. An error is an *Error.
-func (k *Keeper) VerifyCard(
+func (k *Provider) VerifyCard(
 	ctx context.Context, ra *v1alpha1.RemoteAgent, c Credentials, keys Keys, document []byte,
 ) (SignedCard, error) {
 	card, err := verifyCard(document, keys)

@@ -68,10 +68,10 @@ func FindError(err error) *Error {
 	return nil
 }
 
-// Keeper reads credentials and the keys for cards, and caches tokens and published keys. It is safe for concurrent use.
-type Keeper struct {
-	// Live reads Secrets and ConfigMaps from the API server.
-	Live client.Reader
+// Provider reads credentials and the keys for cards, and caches tokens and published keys. It is safe for concurrent use.
+type Provider struct {
+	// APIReader reads Secrets and ConfigMaps from the API server.
+	APIReader client.Reader
 	// Cluster issues and reviews the tokens of ServiceAccounts.
 	Cluster client.Client
 	// Operator is the operator's user name, for the commands in messages; empty for that of config/default.
@@ -145,7 +145,7 @@ var (
 )
 
 // For reads the credentials of a RemoteAgent.
-func (k *Keeper) For(ctx context.Context, ra *v1alpha1.RemoteAgent) (Credentials, error) {
+func (k *Provider) For(ctx context.Context, ra *v1alpha1.RemoteAgent) (Credentials, error) {
 	var c Credentials
 	if ra.Spec.TLS != nil {
 		c.TLS = &tls.Config{MinVersion: tls.VersionTLS12, ServerName: ra.Spec.TLS.ServerName}
@@ -174,7 +174,7 @@ func (c *Credentials) setTokens(tokens *tokenCache) {
 	c.tokens, c.Authorize, c.Renew = tokens, tokens.authorize, tokens.renew
 }
 
-func (k *Keeper) setAccount(c *Credentials, ra *v1alpha1.RemoteAgent, account *account) {
+func (k *Provider) setAccount(c *Credentials, ra *v1alpha1.RemoteAgent, account *account) {
 	if ra.Spec.Authentication.OAuth2 != nil {
 		c.setTokens(k.cacheOAuth2Tokens(ra, "", c.Authorities))
 		c.check = func(ctx context.Context) error { _, err := k.requestToken(ctx, account); return err }
@@ -194,7 +194,7 @@ func (c *Credentials) setCertificate(values [][]byte) error {
 	return nil
 }
 
-func (k *Keeper) setSecret(c *Credentials, ra *v1alpha1.RemoteAgent, values [][]byte) error {
+func (k *Provider) setSecret(c *Credentials, ra *v1alpha1.RemoteAgent, values [][]byte) error {
 	secret := strings.TrimSpace(string(values[0])) // files often end in a line break
 	switch a := ra.Spec.Authentication; {
 	case a.Basic != nil:
@@ -314,7 +314,7 @@ func Identify(ra *v1alpha1.RemoteAgent) wire.Identity {
 
 // load passes the values of a reference to use, unless the reference is nil. It reads only in the RemoteAgent's own
 // namespace: the right to write a RemoteAgent must not open the Secrets of other namespaces.
-func (k *Keeper) load(
+func (k *Provider) load(
 	ctx context.Context, ra *v1alpha1.RemoteAgent, ref *Reference, maxBytes int, use func([][]byte) error,
 ) error {
 	if ref == nil {
@@ -336,13 +336,13 @@ func (k *Keeper) load(
 }
 
 // ReadAll returns all keys of a Secret or ConfigMap. An error is ErrNotFound, ErrUnreadable, or temporary.
-func (k *Keeper) ReadAll(ctx context.Context, namespace, kind, name string) (Object, error) {
+func (k *Provider) ReadAll(ctx context.Context, namespace, kind, name string) (Object, error) {
 	secret, configMap := &corev1.Secret{}, &corev1.ConfigMap{}
 	object := client.Object(secret)
 	if kind == KindConfigMap {
 		object = configMap
 	}
-	switch err := k.Live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: name}, object); {
+	switch err := k.APIReader.Get(ctx, types.NamespacedName{Namespace: namespace, Name: name}, object); {
 	case apierrors.IsNotFound(err):
 		return Object{}, ErrNotFound
 	case apierrors.IsForbidden(err) && kind == KindSecret:
@@ -361,7 +361,7 @@ func (k *Keeper) ReadAll(ctx context.Context, namespace, kind, name string) (Obj
 
 // Read returns the values of the keys, in their order. An error is ErrKeyNotFound, ErrServiceAccountToken, or
 // that of ReadAll.
-func (k *Keeper) Read(ctx context.Context, namespace string, ref Reference) ([][]byte, error) {
+func (k *Provider) Read(ctx context.Context, namespace string, ref Reference) ([][]byte, error) {
 	all, err := k.ReadAll(ctx, namespace, ref.Kind, ref.Name)
 	if err != nil {
 		return nil, err
@@ -381,7 +381,7 @@ func (k *Keeper) Read(ctx context.Context, namespace string, ref Reference) ([][
 }
 
 // Explain returns the *Error for a Secret or ConfigMap that a RemoteAgent can't use; nil if the cause is nil.
-func (k *Keeper) Explain(ra *v1alpha1.RemoteAgent, ref *Reference, cause error) error {
+func (k *Provider) Explain(ra *v1alpha1.RemoteAgent, ref *Reference, cause error) error {
 	var keys []string
 	for _, key := range ref.Keys {
 		keys = append(keys, fmt.Sprintf("key %q", key))
@@ -438,13 +438,13 @@ const (
 )
 
 // Grant returns the command that binds a ClusterRole to the operator in a namespace.
-func (k *Keeper) Grant(role, namespace string) string {
+func (k *Provider) Grant(role, namespace string) string {
 	return fmt.Sprintf("kubectl create rolebinding -n %s %s --clusterrole=%s --user=%s",
 		namespace, role, role, cmp.Or(k.Operator, defaultOperator))
 }
 
 // Forget drops the tokens and keys of a RemoteAgent that was deleted.
-func (k *Keeper) Forget(uid types.UID) {
+func (k *Provider) Forget(uid types.UID) {
 	k.tokens.entries.Delete(uid)
 	k.keySets.entries.Delete(uid)
 }
@@ -474,7 +474,7 @@ func (p *perAgent[T]) get(uid types.UID, empty *T, inputs ...any) *T {
 
 // newFetcher returns the Fetcher for keys and tokens. It trusts the system's authorities and the RemoteAgent's. It has
 // no client certificate, which is for the agent only.
-func (k *Keeper) newFetcher(authorities []byte) egress.Fetcher {
+func (k *Provider) newFetcher(authorities []byte) egress.Fetcher {
 	pool, err := x509.SystemCertPool()
 	if err != nil {
 		pool = x509.NewCertPool()

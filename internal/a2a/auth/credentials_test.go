@@ -63,8 +63,8 @@ func holding(token string) *corev1.Secret {
 }
 
 // keeper reads these objects.
-func keeper(objects ...client.Object) *Keeper {
-	return &Keeper{Live: fake.NewClientBuilder().WithObjects(objects...).Build(), Clock: clock.RealClock{}}
+func keeper(objects ...client.Object) *Provider {
+	return &Provider{APIReader: fake.NewClientBuilder().WithObjects(objects...).Build(), Clock: clock.RealClock{}}
 }
 
 // explained returns the *Error in an error; nil for none.
@@ -184,7 +184,7 @@ func TestNoAuthentication(t *testing.T) {
 			ra := bearer()
 			ra.Spec.Authentication = auth
 			// A reader that must not be asked.
-			creds, err := (&Keeper{}).For(t.Context(), ra)
+			creds, err := (&Provider{}).For(t.Context(), ra)
 			if creds.Authorize != nil || creds.Renew != nil || creds.TLS != nil || err != nil || len(References(ra)) > 0 {
 				t.Errorf("%+v, error %v, references %v; want no credentials", creds, err, References(ra))
 			}
@@ -220,7 +220,7 @@ func TestAPIServerErrorIsTemporary(t *testing.T) {
 			return failure
 		},
 	})
-	creds, err := (&Keeper{Live: broken}).For(t.Context(), bearer())
+	creds, err := (&Provider{APIReader: broken}).For(t.Context(), bearer())
 	if creds.Authorize != nil || !errors.Is(err, failure) {
 		t.Errorf("error %v, want %v", err, failure)
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // setHeaders adds spec.headers to the credentials of spec.authentication.
-func (k *Keeper) setHeaders(ctx context.Context, c *Credentials, ra *v1alpha1.RemoteAgent) error {
+func (k *Provider) setHeaders(ctx context.Context, c *Credentials, ra *v1alpha1.RemoteAgent) error {
 	if err := checkHeaderNames(ra); err != nil {
 		return err
 	}

@@ -68,11 +68,11 @@ type keyCache struct {
 }
 
 // PublicKeys returns the keys of spec.verification. It reads a Secret each time, and caches published keys.
-func (k *Keeper) PublicKeys(ctx context.Context, ra *v1alpha1.RemoteAgent, c Credentials) (Keys, error) {
+func (k *Provider) PublicKeys(ctx context.Context, ra *v1alpha1.RemoteAgent, c Credentials) (Keys, error) {
 	return k.loadKeys(ctx, ra, c.Authorities, maxKeyAge)
 }
 
-func (k *Keeper) loadKeys(
+func (k *Provider) loadKeys(
 	ctx context.Context, ra *v1alpha1.RemoteAgent, authorities []byte, maxAge time.Duration,
 ) (keys Keys, err error) {
 	if ref := findSources(ra).cardKeys; ref != nil {

@@ -243,7 +243,7 @@ func TestPublishedKeys(t *testing.T) {
 	p := publish(t, oldText)
 	start := time.Date(2026, 9, 1, 0, 0, 0, 0, time.UTC)
 	clock := clocktesting.NewFakePassiveClock(start)
-	k := &Keeper{Clock: clock}
+	k := &Provider{Clock: clock}
 	for _, c := range []struct {
 		name  string
 		after time.Duration
@@ -286,7 +286,7 @@ func TestPublishedKeys(t *testing.T) {
 func TestKeySetsAreNotShared(t *testing.T) {
 	text, _ := keySet(t)
 	p := publish(t, text)
-	k := &Keeper{Clock: clock.RealClock{}}
+	k := &Provider{Clock: clock.RealClock{}}
 	get := func(uid types.UID, path string, authorities []byte, want int32) {
 		t.Helper()
 		ra := p.remoteAgent()
@@ -329,7 +329,7 @@ func TestUnavailableKeySets(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := publish(t, "")
 			p.set(answer)
-			if keys, err := (&Keeper{Clock: clock.RealClock{}}).PublicKeys(t.Context(), p.remoteAgent(), Credentials{Authorities: p.authority()}); keys != nil || !errors.Is(err, ErrKeysUnavailable) {
+			if keys, err := (&Provider{Clock: clock.RealClock{}}).PublicKeys(t.Context(), p.remoteAgent(), Credentials{Authorities: p.authority()}); keys != nil || !errors.Is(err, ErrKeysUnavailable) {
 				t.Errorf("%v, %v", keys, err)
 			}
 			if p.asked.Load() != 1 {
@@ -349,7 +349,7 @@ func TestDeniedKeySets(t *testing.T) {
 	get := func(url string, authorities []byte, dial egress.DialFunc) error {
 		ra := p.remoteAgent()
 		ra.Spec.Verification.JWKSURL = url
-		_, err := (&Keeper{Clock: clock.RealClock{}, DialContext: dial}).PublicKeys(t.Context(), ra, Credentials{Authorities: authorities})
+		_, err := (&Provider{Clock: clock.RealClock{}, DialContext: dial}).PublicKeys(t.Context(), ra, Credentials{Authorities: authorities})
 		return err
 	}
 	err := get(p.URL, p.authority(), (*egress.Policy)(nil).DialContext)

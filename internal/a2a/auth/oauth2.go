@@ -41,7 +41,7 @@ var (
 
 // cacheOAuth2Tokens returns the tokens of spec.authentication.oauth2. The secret is empty if a ServiceAccount's token
 // takes its place. Each request has a new token of the ServiceAccount, since a server may refuse one that it has seen.
-func (k *Keeper) cacheOAuth2Tokens(ra *v1alpha1.RemoteAgent, secret string, authorities []byte) *tokenCache {
+func (k *Provider) cacheOAuth2Tokens(ra *v1alpha1.RemoteAgent, secret string, authorities []byte) *tokenCache {
 	o, account := ra.Spec.Authentication.OAuth2.DeepCopy(), findAccount(ra)
 	cache := &tokenCache{clock: k.Clock}
 	cache.fetch = func(ctx context.Context) (*oauth2.Token, error) {

@@ -168,14 +168,14 @@ func findAccount(ra *v1alpha1.RemoteAgent) *account {
 	return nil
 }
 
-func (k *Keeper) cacheServiceAccountTokens(a *account) *tokenCache {
+func (k *Provider) cacheServiceAccountTokens(a *account) *tokenCache {
 	fetch := func(ctx context.Context) (*oauth2.Token, error) { return k.requestToken(ctx, a) }
 	return k.tokens.get(a.ra.UID, &tokenCache{clock: k.Clock, fetch: fetch}, a.ra.Namespace,
 		a.ServiceAccountTokenAuthentication)
 }
 
 // requestToken is the only source of the tokens of ServiceAccounts.
-func (k *Keeper) requestToken(ctx context.Context, a *account) (*oauth2.Token, error) {
+func (k *Provider) requestToken(ctx context.Context, a *account) (*oauth2.Token, error) {
 	object := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: a.ra.Namespace, Name: a.ServiceAccountName}}
 	request := &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{
 		Audiences: []string{a.Audience}, ExpirationSeconds: ptr.To(int64(a.Expiration.Seconds())),
@@ -191,7 +191,7 @@ func (k *Keeper) requestToken(ctx context.Context, a *account) (*oauth2.Token, e
 	return &oauth2.Token{AccessToken: request.Status.Token, Expiry: request.Status.ExpirationTimestamp.Time}, nil
 }
 
-func (k *Keeper) explainServiceAccount(a *account, err error) error {
+func (k *Provider) explainServiceAccount(a *account, err error) error {
 	ra, field, ref := a.ra, a.field, Reference{Kind: KindServiceAccount, Name: a.ServiceAccountName}
 	switch {
 	case errors.Is(err, ErrAudience):

@@ -113,13 +113,13 @@ func (i *issuer) client(change func(*v1alpha1.OAuth2Authentication)) *v1alpha1.R
 }
 
 // clocked returns a keeper with the client secret and a clock of its own.
-func clocked(password string) (*Keeper, *clocktesting.FakePassiveClock) {
+func clocked(password string) (*Provider, *clocktesting.FakePassiveClock) {
 	k, clock := keeper(holding(password)), clocktesting.NewFakePassiveClock(time.Now())
 	k.Clock = clock
 	return k, clock
 }
 
-func read(t *testing.T, k *Keeper, ra *v1alpha1.RemoteAgent) Credentials {
+func read(t *testing.T, k *Provider, ra *v1alpha1.RemoteAgent) Credentials {
 	t.Helper()
 	creds, err := k.For(t.Context(), ra)
 	if err != nil {
@@ -222,7 +222,7 @@ func TestChangedOAuth2SettingsGetANewToken(t *testing.T) {
 	k, _ := clocked(clientSecret)
 	requireToken(t, read(t, k, i.client(nil)), "t-1")
 	requireToken(t, read(t, k, i.client(func(o *v1alpha1.OAuth2Authentication) { o.Scopes = []string{"more"} })), "t-2")
-	k.Live = keeper(holding("another")).Live
+	k.APIReader = keeper(holding("another")).APIReader
 	if err := read(t, k, i.client(nil)).Authorize(request(t)); !errors.Is(err, errTokenEndpoint) {
 		t.Errorf("with another secret: %v; want %v", err, errTokenEndpoint)
 	}
@@ -444,7 +444,7 @@ func FuzzToken(f *testing.F) {
 			StatusCode: status, ProtoMajor: 1, ProtoMinor: 1, Header: http.Header{"Content-Type": {contentType}},
 			ContentLength: int64(len(body)), Body: io.NopCloser(bytes.NewReader(body)), Close: true,
 		}
-		k := &Keeper{
+		k := &Provider{
 			Clock: clock.RealClock{},
 			DialContext: func(context.Context, string, string) (net.Conn, error) {
 				ours, theirs := net.Pipe()

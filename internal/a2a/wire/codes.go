@@ -47,7 +47,7 @@ const (
 	CodeResponseTooLarge  Code = "ResponseTooLarge"
 	CodeRedirected        Code = "Redirected"
 	CodeInvalidResponse   Code = "InvalidResponse" // it isn't an A2A response to this request
-	CodeForeignTask       Code = "ForeignTask"     // it has another task than the requested one
+	CodeTaskMismatch      Code = "ForeignTask"     // it has another task than the requested one
 	CodeServerError       Code = "ServerError"
 )
 

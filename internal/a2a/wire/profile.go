@@ -18,8 +18,8 @@ type Profile struct {
 	Retention    time.Duration
 	// Lookup says what it proves if ListTasks doesn't show a message. The promise holds from Settle after the attempt's
 	// deadline until LookupRetention after the first attempt.
-	Lookup                  v1alpha1.LookupMode
-	Settle, LookupRetention time.Duration
+	Lookup                            v1alpha1.LookupMode
+	ConsistencyDelay, LookupRetention time.Duration
 	// AttemptTimeout bounds one attempt.
 	AttemptTimeout time.Duration
 	// Credentials is the version of the credentials in use; empty without any. Identity says where they come from.

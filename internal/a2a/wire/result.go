@@ -38,8 +38,8 @@ const (
 	Absent Outcome = "Absent"
 )
 
-// Exchange is the result of one request to an agent, or of one lookup made of several.
-type Exchange struct {
+// Result is the result of one request to an agent, or of one lookup made of several.
+type Result struct {
 	// Outcome is what it proved.
 	Outcome Outcome
 	// Code names the cause; empty when Accepted.
@@ -53,21 +53,21 @@ type Exchange struct {
 	Task *Task
 	// Others are further tasks that the agent made of the same message, or the new task that it made of a reply.
 	Others []string
-	// Response is the text of the agent's direct Message, if it made no task. ResponseParts are all parts of it.
-	Response      *string
-	ResponseParts []ArtifactPart
+	// DirectMessage is the text of the agent's direct Message, if it made no task. DirectMessageParts are all parts of it.
+	DirectMessage      *string
+	DirectMessageParts []ArtifactPart
 }
 
 // IsUnreachable reports whether no agent has responded, though a gateway in front of it may have.
-func (e *Exchange) IsUnreachable() bool {
+func (e *Result) IsUnreachable() bool {
 	return slices.Contains([]Code{
 		CodeConnectionFailed, CodeProxyFailed, CodeTLSFailed, CodeTimeout, CodeHTTP2Unavailable, CodeEgressDenied,
 		CodeResponseLost, CodeEndpointNotFound, CodeRedirected, "BadGateway", "ServiceUnavailable", "GatewayTimeout",
 	}, e.Code)
 }
 
-// HasResponse reports whether a server has responded, with anything but a gateway's report that the agent is down.
-func (e *Exchange) HasResponse() bool {
+// ServerResponded reports whether a server has responded, with anything but a gateway's report that the agent is down.
+func (e *Result) ServerResponded() bool {
 	if slices.Contains([]Code{CodeEndpointNotFound, CodeRedirected, CodeTooManyRequests}, e.Code) {
 		return true
 	}
@@ -75,19 +75,19 @@ func (e *Exchange) HasResponse() bool {
 }
 
 // IsErrorResponse reports whether the agent itself has responded, with an error or with something unusable.
-func (e *Exchange) IsErrorResponse() bool {
+func (e *Result) IsErrorResponse() bool {
 	return e.Outcome == Refused ||
 		(e.Outcome == Ambiguous && !e.IsUnreachable() && e.Code != CodeCanceled && e.Code != CodeResponseTruncated)
 }
 
 // IsPartial reports whether a lookup that hasn't found a message has left some of the agent's tasks unsearched.
-func (e *Exchange) IsPartial() bool {
+func (e *Result) IsPartial() bool {
 	return e.Code == CodeHistoryMissing || e.Code == CodeListingIncomplete
 }
 
 // IsEmpty reports whether the agent's task or direct response has nothing but blanks.
-func (e *Exchange) IsEmpty() bool {
-	parts := e.ResponseParts
+func (e *Result) IsEmpty() bool {
+	parts := e.DirectMessageParts
 	if t := e.Task; t != nil {
 		if t.IsCutOff || t.MoreArtifacts > 0 {
 			return false
@@ -103,7 +103,7 @@ func (e *Exchange) IsEmpty() bool {
 }
 
 // Size returns about how many bytes of memory the agent's response takes.
-func (e *Exchange) Size() int {
+func (e *Result) Size() int {
 	const perEntry = 256 // of a part, an artifact or a message, without its content
 	size := perEntry
 	add := func(parts []ArtifactPart) {
@@ -111,7 +111,7 @@ func (e *Exchange) Size() int {
 			size += perEntry + len(p.Content) + len(p.URL)
 		}
 	}
-	add(e.ResponseParts)
+	add(e.DirectMessageParts)
 	if t := e.Task; t != nil {
 		size += len(t.Metadata) + len(t.Message) + perEntry*(len(t.Artifacts)+len(t.UserMessages))
 		for _, id := range slices.Concat(t.History, t.OtherTasksHistory) {

@@ -164,7 +164,7 @@ func maxTime(times ...time.Time) time.Time { return slices.MaxFunc(times, time.T
 func addJitter(d time.Duration) time.Duration { return backoff.Jitter(d, rand.Float64()) }
 
 // Polled plans the next poll after one that began at a time.
-func (p *Planner) Polled(uid types.UID, began time.Time, ex wire.Exchange) {
+func (p *Planner) Polled(uid types.UID, began time.Time, ex wire.Result) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t := p.tasks[uid]
@@ -264,8 +264,8 @@ func (p *Planner) openStream(t *openTask) {
 		return
 	}
 	if p.streams.TryAcquire(fair.Request[*openTask]{Holder: t, Limits: []fair.Limit{
-		{Scope: t.AgentID, Leases: t.MaxStreams}, {Scope: t.Name.Namespace, Leases: p.MaxStreamsPerNamespace},
-		{Leases: p.MaxStreams},
+		{Scope: t.AgentID, Permits: t.MaxStreams}, {Scope: t.Name.Namespace, Permits: p.MaxStreamsPerNamespace},
+		{Permits: p.MaxStreams},
 	}}) {
 		ctx, cancel := context.WithCancel(p.ctx)
 		t.endStream = cancel
@@ -275,7 +275,7 @@ func (p *Planner) openStream(t *openTask) {
 
 func (p *Planner) stream(ctx context.Context, t *openTask, to Task) {
 	var opened time.Time
-	ex := wire.Exchange{Outcome: wire.NotSent}
+	ex := wire.Result{Outcome: wire.NotSent}
 	if to.Rate.Wait(ctx, to.Name.Namespace, fair.ForPoll) == nil {
 		ex = to.Client.Subscribe(agentclient.WithSession(ctx, to.Session), to.ID, func() {
 			p.mu.Lock()
@@ -308,7 +308,7 @@ func (p *Planner) stream(ctx context.Context, t *openTask, to Task) {
 }
 
 // planStream decides when to reopen a stream.
-func (p *Planner) planStream(t *openTask, ex wire.Exchange) {
+func (p *Planner) planStream(t *openTask, ex wire.Result) {
 	switch {
 	case ex.Code == wire.CodeEndpointNotFound, ex.Code == wire.CodeMethodNotFound:
 		p.pauseStreams(t.AgentID, noStreamPause)

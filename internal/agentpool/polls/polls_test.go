@@ -39,25 +39,25 @@ func polledTask(name, taskID string) Task {
 }
 
 func TestPollIntervals(t *testing.T) {
-	working := wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{State: v1alpha1.TaskStateWorking}}
-	asking := wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{State: v1alpha1.TaskStateInputRequired}}
-	later := wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{State: v1alpha1.TaskStateWorking, Timestamp: time.Unix(1, 0)}}
-	halfDone := wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{State: v1alpha1.TaskStateWorking, Message: "50 %"}}
-	failed := wire.Exchange{Outcome: wire.Ambiguous}
-	busy := wire.Exchange{Outcome: wire.NotSent, RetryAfter: 5 * time.Minute}
+	working := wire.Result{Outcome: wire.Accepted, Task: &wire.Task{State: v1alpha1.TaskStateWorking}}
+	asking := wire.Result{Outcome: wire.Accepted, Task: &wire.Task{State: v1alpha1.TaskStateInputRequired}}
+	later := wire.Result{Outcome: wire.Accepted, Task: &wire.Task{State: v1alpha1.TaskStateWorking, Timestamp: time.Unix(1, 0)}}
+	halfDone := wire.Result{Outcome: wire.Accepted, Task: &wire.Task{State: v1alpha1.TaskStateWorking, Message: "50 %"}}
+	failed := wire.Result{Outcome: wire.Ambiguous}
+	busy := wire.Result{Outcome: wire.NotSent, RetryAfter: 5 * time.Minute}
 	for _, c := range []struct {
 		name string
 		// polls are the responses in turn, and seconds the pauses before each, give or take 10 %. The last pause follows the last poll.
-		polls   []wire.Exchange
+		polls   []wire.Result
 		seconds []float64
 	}{
 		{"while nothing changes the interval is half of that time, up to the maximum",
-			slices.Repeat([]wire.Exchange{working}, 11), []float64{2, 2, 2, 3, 4.5, 6.75, 10.1, 15.2, 22.8, 30, 30, 30}},
-		{"a new state makes polls frequent again", []wire.Exchange{working, working, working, asking}, []float64{2, 2, 2, 3, 2}},
-		{"a new message makes polls frequent again", []wire.Exchange{working, working, working, halfDone}, []float64{2, 2, 2, 3, 2}},
-		{"a new timestamp alone doesn't make polls frequent", []wire.Exchange{working, working, working, later}, []float64{2, 2, 2, 3, 4.5}},
-		{"a poll that fails makes polls rarer", []wire.Exchange{failed, failed, failed, failed}, []float64{2, 2, 2, 3, 4.5}},
-		{"an agent gets the time that it asks for", []wire.Exchange{busy}, []float64{2, 300}},
+			slices.Repeat([]wire.Result{working}, 11), []float64{2, 2, 2, 3, 4.5, 6.75, 10.1, 15.2, 22.8, 30, 30, 30}},
+		{"a new state makes polls frequent again", []wire.Result{working, working, working, asking}, []float64{2, 2, 2, 3, 2}},
+		{"a new message makes polls frequent again", []wire.Result{working, working, working, halfDone}, []float64{2, 2, 2, 3, 2}},
+		{"a new timestamp alone doesn't make polls frequent", []wire.Result{working, working, working, later}, []float64{2, 2, 2, 3, 4.5}},
+		{"a poll that fails makes polls rarer", []wire.Result{failed, failed, failed, failed}, []float64{2, 2, 2, 3, 4.5}},
+		{"an agent gets the time that it asks for", []wire.Result{busy}, []float64{2, 300}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			now := clocktesting.NewFakePassiveClock(time.Unix(0, 0))
@@ -82,7 +82,7 @@ func TestNoPauseAfterAFailedPollExceeds30Seconds(t *testing.T) {
 	task.Updates.PollInterval.Duration, task.Updates.MaxPollInterval.Duration = time.Minute, time.Hour
 	now.SetTime(p.Track(task))
 	for range 100 {
-		p.Polled(task.UID, now.Now(), wire.Exchange{Outcome: wire.NotSent})
+		p.Polled(task.UID, now.Now(), wire.Result{Outcome: wire.NotSent})
 		next := p.Track(task)
 		if pause := next.Sub(now.Now()); pause > 30*time.Second {
 			t.Fatalf("the next poll is after %s", pause)
@@ -265,7 +265,7 @@ func TestPollHints(t *testing.T) {
 		p.Track(task)
 		now.SetTime(now.Now().Add(time.Second))
 		p.Hint(task.UID)
-		p.Polled(task.UID, time.Unix(0, 0), wire.Exchange{Outcome: wire.Accepted})
+		p.Polled(task.UID, time.Unix(0, 0), wire.Result{Outcome: wire.Accepted})
 		if after := p.Track(task).Sub(now.Now()); after != hintInterval {
 			t.Errorf("the next poll is after %s, want %s", after, hintInterval)
 		}
@@ -280,7 +280,7 @@ func TestPollsWithStreams(t *testing.T) {
 			l.agent.takeCalls()
 			task := polledTask("d-0", "t-0")
 			task.Client, task.HasStream, task.State = l.client, true, v1alpha1.TaskStateWorking
-			l.Polled(task.UID, time.Now(), wire.Exchange{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-0", State: v1alpha1.TaskStateCompleted}})
+			l.Polled(task.UID, time.Now(), wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-0", State: v1alpha1.TaskStateCompleted}})
 			synctest.Wait()
 			l.Track(task)
 			synctest.Wait()

@@ -169,7 +169,7 @@ func (p *Pool) settle(e *entry) {
 
 func (p *Pool) newRequest(e *entry, limit int) fair.Request[Job] {
 	return fair.Request[Job]{
-		Holder: e.Job, Namespace: e.Name.Namespace, Limits: []fair.Limit{{Scope: e.Agent, Leases: limit}},
+		Holder: e.Job, Namespace: e.Name.Namespace, Limits: []fair.Limit{{Scope: e.Agent, Permits: limit}},
 		Wake: func() { // every call of the queue that can grant a place holds p.mu
 			e.isWaiting, e.isReserved = false, true
 			p.Wake(e.Name)

@@ -39,8 +39,8 @@ const Unlimited = math.MaxInt
 type Limit struct {
 	// Scope is a comparable value that names what is limited, such as a namespace or an agent; nil for the whole Queue.
 	Scope any
-	// Leases is the number of leases, and Bytes the sum of their Request.Bytes.
-	Leases, Bytes int
+	// Permits is the number of leases, and Bytes the sum of their Request.Bytes.
+	Permits, Bytes int
 }
 
 // Request asks for a lease, which counts against all of its limits.
@@ -274,7 +274,7 @@ func (q *Queue[H]) chooseNext() (next *entry[H]) {
 
 // fits reports whether a waiting request is within all of its limits.
 func (e *entry[H]) fits() bool {
-	return !slices.ContainsFunc(e.scopes, func(s *scope) bool { return s.leases >= s.limit.Leases }) &&
+	return !slices.ContainsFunc(e.scopes, func(s *scope) bool { return s.leases >= s.limit.Permits }) &&
 		e.hasRoomFor(e.Bytes)
 }
 

@@ -29,7 +29,7 @@ func (r *Rate) Set(perSecond int) {
 
 // Wait returns nil when a call may begin, or an error if ctx ends before that.
 func (r *Rate) Wait(ctx context.Context, namespace string, priority Priority) error {
-	turn := Request[*int]{Holder: new(int), Namespace: namespace, Priority: priority, Limits: []Limit{{Leases: 1}}}
+	turn := Request[*int]{Holder: new(int), Namespace: namespace, Priority: priority, Limits: []Limit{{Permits: 1}}}
 	if err := r.turns.Acquire(ctx, turn); err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ import (
 // means the same message wherever and whenever it is applied.
 func Complete(d v1alpha1.Delegation, namespace string) (*v1alpha1.Delegation, error) {
 	d.Namespace = namespace
-	if !d.UsesForeignAgent() {
+	if !d.UsesCrossNamespaceAgent() {
 		d.Spec.AgentRef.Namespace = ""
 	}
 	d.Spec.MessageID = cmp.Or(d.Spec.MessageID, uuid.NewString())

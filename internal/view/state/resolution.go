@@ -46,7 +46,7 @@ func CheckResolution(d *v1alpha1.Delegation, want v1alpha1.Resolution) (isCarrie
 	switch r := record.Read(d); {
 	case r.IsCarriedOut(want):
 		return true, ""
-	case r.Life == record.Active && r.Delivery == record.Ended:
+	case r.Lifecycle == record.Active && r.Delivery == record.EndedLocally:
 		return false, "" // the operator writes an end to the journal before the status
 	case !ptr.Equal(d.Spec.Resolution, &want):
 		return false, "somebody has changed spec.resolution meanwhile"
