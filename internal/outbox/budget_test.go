@@ -39,6 +39,30 @@ func TestMessageIsBuiltOnlyWhenNothingElseHoldsItBack(t *testing.T) {
 	}
 }
 
+func TestReleasedMessageIsRebuiltAfterAllGates(t *testing.T) {
+	released := func(w *world) *world {
+		w.Body.Released = true
+		return w
+	}
+	endsAtDeadline := func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
+		if build, _ := step.(BuildMessage); !build.Until.Equal(start.Add(time.Hour)) {
+			t.Errorf("Until is %s, want the delivery deadline", build.Until)
+		}
+	}
+	unpinged := withGeneratedID().lookup(v1alpha1.LookupNone)
+	unpinged.Calls = nil
+
+	runRows(t,
+		row{
+			name:  "BuildMessage replaces the SendMessage call",
+			world: released(expiring(withGeneratedID(), time.Hour)),
+			want:  BuildMessage{},
+			check: endsAtDeadline,
+		},
+		calling("the last gate still comes first", released(unpinged), wire.Ping),
+	)
+}
+
 func TestLongWaitForASlotIsReportedOnce(t *testing.T) {
 	queued := func(wait time.Duration) *world {
 		w := withGeneratedID().at(wait)

@@ -97,6 +97,12 @@ func (dec *decision) planSend(attempt attempts) Step {
 			return step
 		}
 	}
+
+	if dec.Body.Released {
+		// The digests were enough for the gates, but the call needs the encoded request.
+		return BuildMessage{Until: dec.sendUntil()}
+	}
+
 	return dec.buildSendCall()
 }
 

@@ -72,6 +72,9 @@ type Related struct {
 type Body struct {
 	// IsMissing says that the caller hasn't built the message. Next returns BuildMessage if it needs the other fields.
 	IsMissing bool
+	// Released is true if the caller still has the digests, but has dropped the encoded request to free its memory.
+	// Next then returns BuildMessage instead of a SendMessage call.
+	Released bool
 	// Problem is why it can't be built; nil if it can.
 	Problem *record.Report
 	// Digest is the SHA-256 of the canonical body.
