@@ -70,7 +70,7 @@ func Start(etcd *envtest.Etcd, flags ...string) (*envtest.Environment, error) {
 		ControlPlane:             envtest.ControlPlane{Etcd: etcd},
 		UseExistingCluster:       new(false),
 		BinaryAssetsDirectory:    assets,
-		CRDDirectoryPaths:        []string{filepath.Join(assets, "../../../config/crd/bases")},
+		CRDDirectoryPaths:        []string{filepath.Join(assets, "../../config/crd/bases")},
 		CRDInstallOptions:        envtest.CRDInstallOptions{MaxTime: time.Minute},
 		ErrorIfCRDPathMissing:    true,
 		ControlPlaneStartTimeout: time.Minute,
