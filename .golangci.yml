@@ -110,13 +110,14 @@ linters:
           list-mode: lax
           files:
           - $all
-          - "!**/controllers/*.go"
+          - "!**/controllers/delegation/*.go"
           deny:
           - {pkg: github.com/delegation-dev/delegation-operator/internal/outbox, desc: other packages use internal/record}
         internal-below-controllers:
           list-mode: lax
           files:
           - "**/internal/**"
+          - "!**/controllers/internal/**"
           deny:
           - {pkg: github.com/delegation-dev/delegation-operator/controllers, desc: controllers import internal packages and not the reverse}
           - {pkg: github.com/delegation-dev/delegation-operator/cmd, desc: programs import internal packages and not the reverse}

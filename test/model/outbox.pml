@@ -305,7 +305,7 @@ inline refuted() {
 
 inline conflict() { skip }
 
-// buildSendCall, send.go, and writeJournal, controllers/delegation_calls.go: one patch with the
+// buildSendCall, send.go, and writeJournal, controllers/delegation/calls.go: one patch with the
 // resourceVersion of the copy that was decided on. Decision and write are one step
 // here: a write that comes in between is the same as a copy that was stale already.
 inline journal(which) {
@@ -379,7 +379,7 @@ inline report(what) {
 	object.phase = what; wrote(); LOOK_FOR
 }
 
-// beginRetry, retry.go and controllers/delegation_writes.go: one patch of the journal, which drops the attempt.
+// beginRetry, retry.go and controllers/delegation/writes.go: one patch of the journal, which drops the attempt.
 inline beginRetry(isRequested) {
 	if
 #ifdef BLIND_RETRY
@@ -413,7 +413,7 @@ inline beginRetry(isRequested) {
 proctype Replica(byte r) {
 	do
 #ifdef RETRIES
-	// -------------------------------- forgetEarlierRetry, controllers/delegation_memory.go
+	// -------------------------------- forgetEarlierRetry, controllers/delegation/state.go
 	:: atomic { LOADED && M.retry != C.retry ->
 #ifndef KEEPS_RESULTS
 		forget(); // the mutant keeps the results of the earlier retry's calls

@@ -11,11 +11,11 @@ import (
 
 // plantedDefects lie in the parts of the manager that the simulation of the decision leaves out.
 var plantedDefects = []defects.Defect{
-	{Name: "a change of a RemoteAgent wakes no job", File: "../../controllers/delegation_watches.go", Function: "mapAgent", Statement: "return nil"},
-	{Name: "the end of a job wakes no dependent", File: "../../controllers/delegation_watches.go", Function: "mapDependents", Statement: "return nil"},
-	{Name: "a place isn't released", File: "../../controllers/delegation_places.go", Function: "releasePlace", Statement: "return"},
-	{Name: "a running task takes no place", File: "../../controllers/delegation_places.go", Function: "observeActivity", Statement: "return"},
-	{Name: "a time to live ignores dependents", File: "../../controllers/delegation_load.go", Function: "hasDependents", Statement: "return false, nil"},
+	{Name: "a change of a RemoteAgent wakes no job", File: "../../controllers/delegation/watches.go", Function: "mapAgent", Statement: "return nil"},
+	{Name: "the end of a job wakes no dependent", File: "../../controllers/delegation/watches.go", Function: "mapDependents", Statement: "return nil"},
+	{Name: "a place isn't released", File: "../../controllers/delegation/admission.go", Function: "releasePlace", Statement: "return"},
+	{Name: "a running task takes no place", File: "../../controllers/delegation/admission.go", Function: "observeActivity", Statement: "return"},
+	{Name: "a time to live ignores dependents", File: "../../internal/kube/cache/cache.go", Function: "HasDependents", Statement: "return false, nil"},
 	{Name: "a call's slot wakes nobody", File: "../../internal/flowcontrol/fair/queue.go", Function: "TryAcquire", Statement: "if len(r.Limits) == 3 && r.Wake != nil { r.Wake = func() {} }"},
 	{Name: "polls begin at the longest interval", File: "../../internal/agentpool/polls/polls.go", Function: "minInterval", Statement: "return t.Updates.MaxPollInterval.Duration"},
 	{Name: "a free place is given to nobody", File: "../../internal/flowcontrol/fair/queue.go", Function: "grant", Statement: "if q.Compare != nil && own == nil { return }"},
@@ -32,12 +32,12 @@ func TestRandomSchedulesFindEachDefect(t *testing.T) {
 // removedRules take out the rules by which every job ends. The table tests of internal/outbox need the other ones.
 var removedRules = []defects.Defect{
 	{Name: "a person can end every job", File: "../../internal/outbox/recover_resolution.go", Function: "findResolution", Statement: "if dec.record.Delivery != record.Unknown { return nil }"},
-	{Name: "a resolution interrupts a call", File: "../../controllers/delegation_memory.go", Function: "interruptCall", Statement: "return"},
+	{Name: "a resolution interrupts a call", File: "../../controllers/delegation/state.go", Function: "interruptCall", Statement: "return"},
 	{Name: "a cancel ends a job that asks", File: "../../internal/outbox/task_cancel.go", Function: "endCanceledQuestion", Statement: "return nil"},
 	{Name: "an open question blocks its context", File: "../../internal/record/record.go", Function: "HasLeftQuestionOpen", Statement: "return false"},
 	{Name: "a timeout is a failure", File: "../../internal/outbox/task.go", Function: "describeEnd", Statement: "if dec.isOverdue() { return describeState(s) }"},
 	{Name: "an end that was seen is recorded", File: "../../internal/outbox/task_store.go", Function: "reportUnstoredTask", Statement: "s.report(dec.explainUnstored(r)); return dec.planUpdate(s, ifUnchanged)"},
-	{Name: "an excluded namespace holds no place", File: "../../controllers/delegation_places.go", Function: "observeExclusion", Statement: "return nil"},
+	{Name: "an excluded namespace holds no place", File: "../../controllers/delegation/admission.go", Function: "observeExclusion", Statement: "return nil"},
 	{Name: "suspension holds every attempt", File: "../../internal/outbox/send.go", Function: "checkSuspension", Statement: "if dec.attempt != nil { return nil }"},
 	{Name: "a stop pauses other jobs", File: "../../internal/outbox/send_admission.go", Function: "pauseAfterStop", Statement: "return nil"},
 	{Name: "a job goes to an agent that has responded", File: "../../internal/outbox/send_ping.go", Function: "requireRecentResponse", Statement: "return nil"},
@@ -48,8 +48,8 @@ var removedRules = []defects.Defect{
 	{Name: "a rename cancels no task", File: "../../internal/outbox/lifecycle_deletion.go", Function: "explainKeptTask", Statement: "dec.Related.SameMessage = nil"},
 	{Name: "an orphan hands its messageId over", File: "../../internal/outbox/send_ids.go", Function: "mayTakeOver", Statement: "return false"},
 	{Name: "an earlier cancellation is no failure", File: "../../internal/outbox/task.go", Function: "wasCanceledEarlier", Statement: "return false"},
-	{Name: "questions are polled last", File: "../../controllers/delegation_calls.go", Function: "choosePriority", Statement: "if operation == wire.GetTask { return fair.ForPoll }"},
-	{Name: "an unconfirmed attempt holds its place", File: "../../controllers/delegation_places.go", Function: "presumeActivity", Statement: "return"},
+	{Name: "questions are polled last", File: "../../controllers/delegation/calls.go", Function: "choosePriority", Statement: "if operation == wire.GetTask { return fair.ForPoll }"},
+	{Name: "an unconfirmed attempt holds its place", File: "../../controllers/delegation/admission.go", Function: "presumeActivity", Statement: "return"},
 }
 
 func TestScenariosNeedEachRule(t *testing.T) {

@@ -16,7 +16,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
 	"go.opentelemetry.io/otel"
 	"golang.org/x/net/http/httpproxy"
 	authenticationv1 "k8s.io/api/authentication/v1"
@@ -35,9 +34,11 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers"
+	"github.com/delegation-dev/delegation-operator/controllers/delegation"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
+	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/kube/streamlist"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
@@ -110,11 +111,11 @@ func NewManager(o *Options, env Environment) (ctrl.Manager, error) {
 		return nil, err
 	}
 	gauges := &telemetry.Collector{}
-	namespaces := &controllers.NamespaceAccess{}
+	namespaces := &cache.NamespaceAccess{}
 	readOwnWrites := &client.CacheOptions{EnableReadYourWritesConsistency: new(true)}
 	mgr, err := ctrl.NewManager(cfg, ctrl.Options{
 		MapperProvider:                newCachingMapper,
-		Cache:                         gauges.WrapCache(controllers.CacheOptions(o.namespaceList())),
+		Cache:                         gauges.WrapCache(cache.Options(o.namespaceList())),
 		NewCache:                      namespaces.NewCache,
 		Client:                        client.Options{Cache: readOwnWrites},
 		Controller:                    config.Controller{SkipNameValidation: new(true)}, // a process may start several
@@ -125,7 +126,7 @@ func NewManager(o *Options, env Environment) (ctrl.Manager, error) {
 		LeaderElectionID:              v1alpha1.LeaseName,
 		LeaderElectionNamespace:       o.leaderElectNamespace,
 		LeaderElectionReleaseOnCancel: true,
-		GracefulShutdownTimeout:       new(controllers.WriteShutdownTimeout + 2*time.Second),
+		GracefulShutdownTimeout:       new(delegation.WriteShutdownTimeout + 2*time.Second),
 	})
 	if err != nil {
 		return nil, err
@@ -171,21 +172,15 @@ func register(mgr ctrl.Manager, o *Options, env Environment, wall *serverClock, 
 	if agents.Push, err = o.addPushServer(ctx, mgr, direct, agents.Polls); err != nil {
 		return err
 	}
-	recorder := controllers.LimitEvents(mgr.GetEventRecorder("delegation-operator"), o.eventQPS)
-	host, _ := os.Hostname() // only for readers of the journal; the UUID identifies the process
-	delegations := &controllers.DelegationReconciler{
-		Client: cached, APIReader: live, Recorder: recorder, Clock: wall, Self: host + "_" + uuid.NewString(),
-		Started: wall.Now(), Agents: agents, Tracer: env.Tracer, Bucket: bucket,
+	err = controllers.Setup(mgr, controllers.Options{
+		Clock:    wall,
+		Agents:   agents,
+		Bucket:   bucket,
+		Tracer:   env.Tracer,
 		AuditLog: slog.New(slog.NewJSONHandler(env.AuditLog, nil)),
-	}
-	remoteAgents := &controllers.RemoteAgentReconciler{Client: cached, Clock: wall, Agents: agents}
-	schedules := &controllers.ScheduleReconciler{Client: cached, APIReader: live, Recorder: recorder, Clock: wall}
-	runOwners := &controllers.RunOwnerReconciler{Client: cached}
-	resultOwners := &controllers.ResultOwnerReconciler{Client: cached, APIReader: live}
-	return errors.Join(
-		delegations.SetupWithManager(mgr), remoteAgents.SetupWithManager(mgr), schedules.SetupWithManager(mgr),
-		runOwners.SetupWithManager(mgr), resultOwners.SetupWithManager(mgr),
-		mgr.Add(agents), mgr.Add(gauges), mgr.AddHealthzCheck("ping", healthz.Ping))
+		EventQPS: o.eventQPS,
+	})
+	return errors.Join(err, mgr.Add(agents), mgr.Add(gauges), mgr.AddHealthzCheck("ping", healthz.Ping))
 }
 
 // access is the manager's user name and whether it may watch Secrets. A permission that is granted later takes effect

@@ -21,7 +21,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics/filters"
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
-	"github.com/delegation-dev/delegation-operator/controllers"
+	"github.com/delegation-dev/delegation-operator/controllers/delegation"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
@@ -66,7 +66,7 @@ func (o *Options) Bind(f *flag.FlagSet) {
 	f.StringVar(&o.push.certDir, "push-cert-dir", "",
 		"Directory with tls.crt and tls.key for --push-bind-address, reloaded when they change; plain HTTP if empty.")
 	f.StringVar(&o.push.keyFile, "push-key-file", "", "File with the key of the push tokens: at least 32 bytes, the same "+
-		"for all replicas. If empty, the manager reads or creates the Secret "+controllers.PushKeySecret+".")
+		"for all replicas. If empty, the manager reads or creates the Secret "+delegation.PushKeySecret+".")
 	f.StringVar(&o.push.keyNamespace, "push-key-namespace", "",
 		"Namespace of the Secret with the push key. If empty, --leader-election-namespace, or else the pod's.")
 	f.Func("egress-allow", "CIDR, IP address, host name or wildcard such as *.example.com that agents may be at: "+
@@ -147,7 +147,7 @@ func (o *Options) addPushServer(
 	if err != nil {
 		return nil, fmt.Errorf("--push-url: %w", err)
 	}
-	pushes := &controllers.Pushes{Client: mgr.GetClient(), Polls: planner, Elected: mgr.Elected()}
+	pushes := &delegation.Pushes{Client: mgr.GetClient(), Polls: planner, Elected: mgr.Elected()}
 	return offer, mgr.Add(&push.Server{
 		Address: o.push.address, CertDir: o.push.certDir, Log: ctrl.Log.WithName("push"),
 		Handler: promhttp.InstrumentHandlerCounter(telemetry.Pushes, push.NewReceiver(tokens, pushes.Trigger)),
@@ -163,5 +163,5 @@ func (o *Options) readPushKey(ctx context.Context, c client.Client) ([]byte, err
 	if namespace == "" {
 		return nil, errors.New("the manager runs outside a pod: set --push-key-namespace or --push-key-file")
 	}
-	return controllers.EnsurePushKey(ctx, c, namespace)
+	return delegation.EnsurePushKey(ctx, c, namespace)
 }

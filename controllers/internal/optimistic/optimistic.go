@@ -1,0 +1,47 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package optimistic
+
+import (
+	"context"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+const (
+	// ConflictDelay is the requeue delay after a write conflict. Normally the watch event of the newer version triggers
+	// a reconcile sooner.
+	ConflictDelay = 2 * time.Second
+)
+
+// Patch writes the differences between an object and the version that was read, except the status. It conflicts
+// if somebody else has written the object since.
+//
+// An Update would rewrite every field in this program's format, such as 24h0m0s for a user's 24h. That would take the
+// ownership of those fields from the field manager that applied the manifest.
+func Patch(ctx context.Context, c client.Client, object, read client.Object) error {
+	return c.Patch(ctx, object, client.MergeFromWithOptions(read, client.MergeFromWithOptimisticLock{}))
+}
+
+// Delete deletes a Delegation. It conflicts if somebody has written the object since it was read.
+func Delete(ctx context.Context, c client.Client, d *record.Summary) error {
+	object := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: d.Namespace, Name: d.Name}}
+	return c.Delete(ctx, object, client.Preconditions{UID: &d.UID, ResourceVersion: &d.ResourceVersion})
+}
+
+// RequeueIfStale returns the result of a reconcile whose last write returned err. A conflict or NotFound only means
+// that the cache is behind, so it requeues the object without reporting an error.
+func RequeueIfStale(err error) (ctrl.Result, error) {
+	if apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
+		return ctrl.Result{RequeueAfter: ConflictDelay, Priority: new(0)}, nil
+	}
+	return ctrl.Result{}, err
+}

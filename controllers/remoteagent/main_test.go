@@ -1,0 +1,13 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package remoteagent
+
+import (
+	"os"
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/test/util/controllertest"
+)
+
+func TestMain(m *testing.M) { os.Exit(controllertest.Run(m)) }
