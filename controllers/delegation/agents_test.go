@@ -46,10 +46,12 @@ func TestConnectExplainsWhyAnAgentIsUnusable(t *testing.T) {
 			ra.Status.Card, d.Spec.Message.Extensions = &v1alpha1.CardStatus{RequiredExtensions: []string{extension}}, []string{"other"}
 		}, v1alpha1.ReasonInvalidSpec, extension, ""},
 		{"a message with the extension is sent", func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
-			ra.Status.Card, d.Spec.Message.Extensions = &v1alpha1.CardStatus{RequiredExtensions: []string{extension}}, []string{extension}
+			ra.Status.Card = &v1alpha1.CardStatus{RequiredExtensions: []string{extension}}
+			d.Spec.Message.Extensions = []string{extension}
 		}, "", "", ""},
-		{"the task of a message that may have been sent is found without the extension", func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
-			ra.Status.Card, d.Finalizers = &v1alpha1.CardStatus{RequiredExtensions: []string{extension}}, []string{v1alpha1.DeliveryFinalizer}
+		{"the task of a message in doubt is found without the extension", func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
+			ra.Status.Card = &v1alpha1.CardStatus{RequiredExtensions: []string{extension}}
+			d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 		}, "", "", ""},
 	} {
 		t.Run(s.name, func(t *testing.T) {
@@ -66,7 +68,8 @@ func TestConnectExplainsWhyAnAgentIsUnusable(t *testing.T) {
 			switch {
 			case err != nil:
 				t.Fatal(err)
-			case (v.Problem == nil) != (s.reason == "") || (v.Client == nil) != (s.reason != "" && s.reason != v1alpha1.ReasonInvalidSpec):
+			case (v.Problem == nil) != (s.reason == "") ||
+				(v.Client == nil) != (s.reason != "" && s.reason != v1alpha1.ReasonInvalidSpec):
 				t.Fatalf("problem %+v, client %p; want %q", v.Problem, v.Client, s.reason)
 			case v.Problem == nil && !v.IsShared && ra.Spec.AllowedNamespaces.From == v1alpha1.NamespacesFromAll:
 				t.Error("the agent isn't known to be shared")

@@ -74,10 +74,15 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 			c.NewAgent(d.Namespace, startAgent(t, nil).URL, nil)
 			late := wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "task-1"}}
 			key := outbox.CallKey{Operation: wire.SendMessage}
-			c.ensureMemory(client.ObjectKeyFromObject(d), d.UID).calls.Add(key, &outbox.CallResult{Attempt: record.Attempt{Number: 1}, Result: late}, time.Now())
+			result := &outbox.CallResult{Attempt: record.Attempt{Number: 1}, Result: late}
+			c.ensureMemory(client.ObjectKeyFromObject(d), d.UID).calls.Add(key, result, time.Now())
 			c.reconcile(d)
 		}, func(want *v1alpha1.Delegation) {
-			want.Status.Delivery.Duplicates = append(want.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{TaskID: "task-1", Cancellation: v1alpha1.CancellationAccepted, State: v1alpha1.TaskStateWorking})
+			want.Status.Delivery.Duplicates = append(want.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{
+				TaskID:       "task-1",
+				Cancellation: v1alpha1.CancellationAccepted,
+				State:        v1alpha1.TaskStateWorking,
+			})
 		}},
 		{"when nothing is to be written", func(d *v1alpha1.Delegation) { c.reconcile(d) }, func(*v1alpha1.Delegation) {}},
 	} {
@@ -86,7 +91,8 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 			s.write(want.DeepCopy())
 			is := c.Read(want)
 			s.change(want)
-			ignored := cmpopts.IgnoreFields(metav1.ObjectMeta{}, "ResourceVersion", "ManagedFields", "DeletionTimestamp", "DeletionGracePeriodSeconds")
+			ignored := cmpopts.IgnoreFields(metav1.ObjectMeta{},
+				"ResourceVersion", "ManagedFields", "DeletionTimestamp", "DeletionGracePeriodSeconds")
 			if is.DeletionTimestamp != nil {
 				want.Generation = is.Generation
 			}
@@ -110,12 +116,12 @@ func TestFinishedDelegationsInTheCache(t *testing.T) {
 			t.Errorf("error %v, want a conflict", err)
 		}
 	})
-	t.Run("one that needs nothing costs no call and no memory", func(t *testing.T) {
+	t.Run("one that needs nothing costs no call and no state", func(t *testing.T) {
 		c.ensureMemory(client.ObjectKeyFromObject(d), d.UID)
-		live := c.APIReader
+		apiReader := c.APIReader
 		c.APIReader = nil // a call would panic
 		c.reconcile(d)
-		c.APIReader = live
+		c.APIReader = apiReader
 		if len(c.memories) > 0 {
 			t.Errorf("remembered: %v", c.memories)
 		}
@@ -129,7 +135,7 @@ func TestFinishedDelegationsInTheCache(t *testing.T) {
 			t.Errorf("its reconcile counts with %d bytes, so that a namespace may hold hundreds concurrently", bytes)
 		}
 	})
-	t.Run("one that a person reopens is whole again", func(t *testing.T) {
+	t.Run("one that a user reopens is whole again", func(t *testing.T) {
 		d = c.Read(d)
 		for phase, isWhole := range map[v1alpha1.Phase]bool{v1alpha1.PhaseWorking: true, v1alpha1.PhaseCompleted: false} {
 			d.Status.Phase = phase
@@ -206,5 +212,21 @@ func TestReplyToAFinishedJobIsLoggedWithItsQuestion(t *testing.T) {
 
 	if !strings.Contains(log.String(), `"question":"Which account?"`) {
 		t.Errorf("the reply is %s, and the log has: %s", c.Read(reply).Status.Phase, log)
+	}
+}
+
+func TestStrippingKeepsTheContextKeys(t *testing.T) {
+	for name, change := range fixtures.FinishedVariants {
+		t.Run(name, func(t *testing.T) {
+			d := fixtures.Completed()
+			change(d)
+			stripped, err := cache.TrimDelegation(d.DeepCopy())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if diff := cmp.Diff(listContextKeys(d), listContextKeys(stripped.(*v1alpha1.Delegation))); diff != "" {
+				t.Errorf("-whole +stripped: %s", diff)
+			}
+		})
 	}
 }

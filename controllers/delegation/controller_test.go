@@ -103,10 +103,13 @@ func TestOutcomesAreWritten(t *testing.T) {
 		name string
 		// meanwhile happens while the agent has the message.
 		meanwhile func(*v1alpha1.Delegation, context.CancelFunc)
-		// isCut says that the results are missing.
+		// isCut is true if the results are missing.
 		isCut bool
 	}{
-		{"after others wrote the Delegation, time and again", failing(3, func(d *v1alpha1.Delegation) error { c.touch(d); return nil }), false},
+		{"after others wrote the Delegation, time and again", failing(3, func(d *v1alpha1.Delegation) error {
+			c.touch(d)
+			return nil
+		}), false},
 		{"after the API server failed for 2 s, in which it was asked 5 times at most", func(*v1alpha1.Delegation, context.CancelFunc) {
 			end, attempts := time.Now().Add(2*time.Second), 0
 			c.beforeWrite = func() error {
@@ -146,8 +149,13 @@ func TestOutcomesAreWritten(t *testing.T) {
 				}
 			})
 			c.NewAgent(ns, agent.URL, nil)
-			c.Create(&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "text"}, Data: map[string]string{"key": "reconcile"}})
-			d.Spec.Message.Parts = []v1alpha1.Part{{ValueFrom: &v1alpha1.ValueSource{ConfigMapKeyRef: &v1alpha1.KeyReference{Name: "text", Key: "key"}}}}
+			c.Create(&corev1.ConfigMap{
+				ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "text"},
+				Data:       map[string]string{"key": "reconcile"},
+			})
+			d.Spec.Message.Parts = []v1alpha1.Part{{
+				ValueFrom: &v1alpha1.ValueSource{ConfigMapKeyRef: &v1alpha1.KeyReference{Name: "text", Key: "key"}},
+			}}
 			c.Create(d)
 			_, err := c.Reconcile(ctx, ctrl.Request{NamespacedName: client.ObjectKeyFromObject(d)})
 			c.beforeWrite = func() error { return nil }
@@ -186,8 +194,13 @@ func TestMessagesAreNotSent(t *testing.T) {
 		before func(*v1alpha1.Delegation) error
 		again  time.Duration
 	}{
-		{"if the Delegation changed after it was read", t.Context(), func(d *v1alpha1.Delegation) error { c.touch(d); return nil }, optimistic.ConflictDelay},
-		{"if the journal can't be written", t.Context(), func(*v1alpha1.Delegation) error { return errors.New("no leader") }, 2 * time.Second},
+		{"if the Delegation changed after it was read", t.Context(), func(d *v1alpha1.Delegation) error {
+			c.touch(d)
+			return nil
+		}, optimistic.ConflictDelay},
+		{"if the journal can't be written", t.Context(), func(*v1alpha1.Delegation) error {
+			return errors.New("no leader")
+		}, 2 * time.Second},
 		{"after a shutdown began", stopped, func(*v1alpha1.Delegation) error { return nil }, 0},
 	} {
 		t.Run(s.name, func(t *testing.T) {
@@ -208,22 +221,23 @@ func TestMessagesAreNotSent(t *testing.T) {
 			if err != nil || result.RequeueAfter > s.again || result.RequeueAfter < s.again*9/10 {
 				t.Errorf("the next reconcile is after %s, error %v; want %s", result.RequeueAfter, err, s.again)
 			}
-			if n, journal := len(agent.received("SendMessage")), c.Read(d).Annotations[v1alpha1.AttemptAnnotation]; n != 0 || journal != "" {
-				t.Errorf("%d messages were sent, and the journal has %q", n, fixtures.Journal)
+			n, journal := len(agent.received("SendMessage")), c.Read(d).Annotations[v1alpha1.AttemptAnnotation]
+			if n != 0 || journal != "" {
+				t.Errorf("%d messages were sent, and the journal has %q", n, journal)
 			}
 		})
 	}
 }
 
 // A message may also wait for requestsPerSecond, with a slot.
-func TestMessagesWaitForTheirTurn(t *testing.T) {
+func TestMessagesWaitForTheRateLimit(t *testing.T) {
 	c := newCluster(t)
 	for _, s := range []struct {
 		name  string
 		until time.Duration
 		sent  int
 	}{
-		{"a message is sent when its turn comes, also if others wait behind it", time.Minute, 1},
+		{"a message is sent when the rate limit allows it, also if others wait behind it", time.Minute, 1},
 		{"a message isn't sent if its time ended during the wait", 3 * time.Second, 0},
 	} {
 		t.Run(s.name, func(t *testing.T) {
@@ -234,18 +248,19 @@ func TestMessagesWaitForTheirTurn(t *testing.T) {
 			d := fixtures.Delegation(ns, "")
 			d.Spec.NotAfter = &metav1.Time{Time: time.Now().Add(s.until)}
 			c.Create(d)
-			other, turns := c.connectOther(ns), make(chan struct{}, 100)
-			for range 5 { // they always wait, so each turn of the message comes after five seconds
+			other, tokens := c.connectOther(ns), make(chan struct{}, 100)
+			for range 5 { // they always wait, so the message gets each token after five seconds
 				go func() {
 					for other.AwaitRate(t.Context(), fair.ForMessage) == nil {
-						turns <- struct{}{}
+						tokens <- struct{}{}
 					}
 				}()
 			}
-			<-turns
-			<-turns
+			<-tokens
+			<-tokens
 			c.reconcile(d)
-			if n, phase := len(agent.received("SendMessage")), c.Read(d).Status.Phase; n != s.sent || (phase == v1alpha1.PhaseUndelivered) != (n == 0) {
+			n, phase := len(agent.received("SendMessage")), c.Read(d).Status.Phase
+			if n != s.sent || (phase == v1alpha1.PhaseUndelivered) != (n == 0) {
 				t.Errorf("%d messages were sent, and the phase is %s; want %d", n, phase, s.sent)
 			}
 		})
@@ -289,7 +304,7 @@ func TestWrittenMessageHoldsNoMemoryWhileTheAgentHangs(t *testing.T) {
 }
 
 // A status write gives up the slot, so a late report of the wait would put the message at the end of the queue again.
-func TestMessageKeepsItsTurnOnceTheWaitIsOver(t *testing.T) {
+func TestMessageKeepsItsSlotOnceTheWaitIsOver(t *testing.T) {
 	c, clock := newCluster(t), clocktesting.NewFakePassiveClock(time.Now())
 	c.Clock = clock
 	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -356,11 +371,16 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			agent, owner, own := startAgent(t, nil), c.NewNamespace(), c.NewNamespace()
-			secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: owner, Name: "token"}, StringData: map[string]string{"token": "first"}}
+			secret := &corev1.Secret{
+				ObjectMeta: metav1.ObjectMeta{Namespace: owner, Name: "token"},
+				StringData: map[string]string{"token": "first"},
+			}
 			c.Create(secret)
 			c.waitForSecret(secret)
 			ra := c.NewAgent(owner, agent.URL+"/a2a", func(spec *v1alpha1.RemoteAgentSpec) {
-				spec.AllowedNamespaces.From, spec.Delivery.MaxInFlight, spec.Authentication = v1alpha1.NamespacesFromAll, 1, fixtures.BearerFrom("token", "token")
+				spec.AllowedNamespaces.From = v1alpha1.NamespacesFromAll
+				spec.Delivery.MaxInFlight = 1
+				spec.Authentication = fixtures.BearerFrom("token", "token")
 			})
 			d := fixtures.Delegation(own, owner)
 			c.Create(d)
@@ -397,11 +417,12 @@ func (c *cluster) waitForSecret(secret *corev1.Secret) {
 	controllertest.Eventually(c.T, func() bool {
 		cached := &metav1.PartialObjectMetadata{}
 		cached.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("Secret"))
-		return c.Agents.Client.Get(c.Context(), client.ObjectKeyFromObject(secret), cached) == nil && cached.ResourceVersion == secret.ResourceVersion
+		return c.Agents.Client.Get(c.Context(), client.ObjectKeyFromObject(secret), cached) == nil &&
+			cached.ResourceVersion == secret.ResourceVersion
 	})
 }
 
-// A replica that doesn't lead passes pushes on by an annotation.
+// A standby replica relays pushes through an annotation.
 func TestHintsOfOtherReplicas(t *testing.T) {
 	c := newCluster(t)
 	agent, ns := startAgent(t, nil), c.NewNamespace()
@@ -467,7 +488,8 @@ func TestSecondClaimOfAQuestionConflicts(t *testing.T) {
 	claim := func(name string) error {
 		question := v1alpha1.Question{Number: 1, Time: metav1.Now(), Reply: &v1alpha1.Reply{Name: name, UID: types.UID(name)}}
 		status := v1alpha1.DelegationStatus{Questions: []v1alpha1.Question{question}}
-		return c.updateJob(t.Context(), &reconciliation{loadedState: loadedState{delegation: fixtures.Delegation(job.Namespace, "")}}, outbox.UpdateJob{Job: job, Update: outbox.Update{Status: status}})
+		rc := &reconciliation{loadedState: loadedState{delegation: fixtures.Delegation(job.Namespace, "")}}
+		return c.updateJob(t.Context(), rc, outbox.UpdateJob{Job: job, Update: outbox.Update{Status: status}})
 	}
 	c.Must(claim("first"))
 	if err := claim("second"); !apierrors.IsConflict(err) {
@@ -496,11 +518,26 @@ func TestCallsEndAfterADeletionOrACancel(t *testing.T) {
 		d                           metav1.ObjectMeta
 		isCanceled, canLookUp, ends bool
 	}{
-		{"a call ends a minute after a cancel if a lookup can find the task", metav1.ObjectMeta{Name: "d", UID: "uid-1"}, true, true, true},
-		{"a call goes on after a cancel if only its response can name the task", metav1.ObjectMeta{Name: "d", UID: "uid-1"}, true, false, false},
-		{"a call ends a minute after its Delegation was deleted", metav1.ObjectMeta{Name: "d", UID: "uid-1", DeletionTimestamp: deleted}, false, false, true},
-		{"a call goes on while its Delegation exists", metav1.ObjectMeta{Name: "d", UID: "uid-1"}, false, true, false},
-		{"a call goes on after another Delegation of the same name was deleted", metav1.ObjectMeta{Name: "d", UID: "uid-0", DeletionTimestamp: deleted}, false, true, false},
+		{
+			"a call ends a minute after a cancel if a lookup can find the task",
+			metav1.ObjectMeta{Name: "d", UID: "uid-1"}, true, true, true,
+		},
+		{
+			"a call continues after a cancel if only its response can name the task",
+			metav1.ObjectMeta{Name: "d", UID: "uid-1"}, true, false, false,
+		},
+		{
+			"a call ends a minute after its Delegation was deleted",
+			metav1.ObjectMeta{Name: "d", UID: "uid-1", DeletionTimestamp: deleted}, false, false, true,
+		},
+		{
+			"a call continues while its Delegation exists",
+			metav1.ObjectMeta{Name: "d", UID: "uid-1"}, false, true, false,
+		},
+		{
+			"a call continues after another Delegation of the same name was deleted",
+			metav1.ObjectMeta{Name: "d", UID: "uid-0", DeletionTimestamp: deleted}, false, true, false,
+		},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -530,17 +567,29 @@ func TestCallsEndInAShutdown(t *testing.T) {
 			readCall(r)
 			<-r.Context().Done()
 		})
-		ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "agent", UID: "uid-1"}, Spec: fixtures.AgentSpec("http://finance.example.com")}
+		ra := &v1alpha1.RemoteAgent{
+			ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "agent", UID: "uid-1"},
+			Spec:       fixtures.AgentSpec("http://finance.example.com"),
+		}
 		ra.Spec.Delivery.RequestsPerSecond, ra.Status.Endpoint = 1, &ra.Spec.Interfaces[0]
 		ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue}}
-		silentClient, err := agentclient.New(agentclient.Config{Network: agentclient.Network{DialContext: pipe.Serve(t, silent)}, Interface: *ra.Status.Endpoint})
+		silentClient, err := agentclient.New(agentclient.Config{
+			Network:   agentclient.Network{DialContext: pipe.Serve(t, silent)},
+			Interface: *ra.Status.Endpoint,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer silentClient.Close()
 		c := fake.NewClientBuilder().WithScheme(controllertest.NewScheme()).WithObjects(ra).Build()
-		r := &Reconciler{Clock: clock.RealClock{}, Agents: controllertest.NewPool(agentpool.Config{Client: c, Credentials: &auth.Provider{}})}
-		p := &reconciliation{loadedState: loadedState{delegation: fixtures.Delegation("books", ""), memory: &delegationState{calls: outbox.Calls{}}}}
+		r := &Reconciler{
+			Clock:  clock.RealClock{},
+			Agents: controllertest.NewPool(agentpool.Config{Client: c, Credentials: &auth.Provider{}}),
+		}
+		p := &reconciliation{loadedState: loadedState{
+			delegation: fixtures.Delegation("books", ""),
+			memory:     &delegationState{calls: outbox.Calls{}},
+		}}
 		if p.agent, err = r.Agents.Connect(t.Context(), p.delegation); err != nil {
 			t.Fatal(err)
 		}
@@ -560,11 +609,11 @@ func TestReconcilesAtStartup(t *testing.T) {
 	setup := newCluster(t)
 	ns := setup.NewNamespace()
 	states := map[string]func(*v1alpha1.Delegation){
-		"finished":                     func(*v1alpha1.Delegation) {},
-		"finished-with-a-time-to-live": func(d *v1alpha1.Delegation) { d.Spec.TTLSecondsAfterFinished = new(int32(1e9)) },
-		"finished-with-a-duplicate":    func(d *v1alpha1.Delegation) { d.Status.Delivery.Duplicates[0].Cancellation = "" },
-		"finished-and-edited-later":    func(d *v1alpha1.Delegation) { d.Status.ObservedGeneration = 0 },
-		"in-progress":                  func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseWorking },
+		"finished":                  func(*v1alpha1.Delegation) {},
+		"finished-with-a-ttl":       func(d *v1alpha1.Delegation) { d.Spec.TTLSecondsAfterFinished = new(int32(1e9)) },
+		"finished-with-a-duplicate": func(d *v1alpha1.Delegation) { d.Status.Delivery.Duplicates[0].Cancellation = "" },
+		"finished-and-edited-later": func(d *v1alpha1.Delegation) { d.Status.ObservedGeneration = 0 },
+		"in-progress":               func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseWorking },
 	}
 	for name, change := range states {
 		d := fixtures.Delegation(ns, "")
@@ -584,24 +633,24 @@ func TestReconcilesAtStartup(t *testing.T) {
 	c.beforeRead = func(name string) { reads.Store(name, true) }
 	c.Must(c.SetupWithManager(mgr))
 	controllertest.Start(t, mgr)
-	hasPass := func(name string) bool {
+	wasReconciled := func(name string) bool {
 		_, ok := reads.Load(name)
 		return ok
 	}
 	for name := range states {
 		if name != "finished" {
-			controllertest.Eventually(t, func() bool { return hasPass(name) })
+			controllertest.Eventually(t, func() bool { return wasReconciled(name) })
 		}
 	}
 	later := fixtures.Delegation(ns, "")
 	c.Create(later)
 	controllertest.Eventually(t, func() bool { return c.Read(later).Status.Phase == v1alpha1.PhasePending })
-	if hasPass("finished") {
+	if wasReconciled("finished") {
 		t.Error("a finished Delegation caused a reconcile")
 	}
 }
 
-func TestTimeToLiveWaitsForDependents(t *testing.T) {
+func TestTTLWaitsForDependents(t *testing.T) {
 	c := newCluster(t)
 	complete := func(d *v1alpha1.Delegation) {
 		d.Status = v1alpha1.DelegationStatus{
@@ -633,7 +682,8 @@ func TestTimeToLiveWaitsForDependents(t *testing.T) {
 			if !isKept() {
 				t.Fatal("the source was deleted while a Delegation needs it")
 			}
-			if !slices.Contains(c.mapDependents(t.Context(), dependent), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(source)}) {
+			request := ctrl.Request{NamespacedName: client.ObjectKeyFromObject(source)}
+			if !slices.Contains(c.mapDependents(t.Context(), dependent), request) {
 				t.Error("the end of the dependent starts no reconcile of the source")
 			}
 			complete(dependent)

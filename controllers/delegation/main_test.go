@@ -56,11 +56,21 @@ func newCluster(t *testing.T) *cluster {
 // newClusterOf returns a cluster whose manager isn't started.
 func newClusterOf(t *testing.T, mgr ctrl.Manager) *cluster {
 	t.Helper()
-	c := &cluster{Cluster: controllertest.NewCluster(t, mgr), woken: make(chan types.NamespacedName, 100), beforeWrite: func() error { return nil }, beforeRead: func(string) {}}
+	c := &cluster{
+		Cluster:     controllertest.NewCluster(t, mgr),
+		woken:       make(chan types.NamespacedName, 100),
+		beforeWrite: func() error { return nil },
+		beforeRead:  func(string) {},
+	}
 	c.Reconciler = &Reconciler{
-		AuditLog: slog.New(slog.DiscardHandler), lastStops: utilcache.NewExpiring(),
-		Client: &hookedClient{mgr.GetClient(), c}, APIReader: mgr.GetAPIReader(), Recorder: events.NewFakeRecorder(100), Clock: clock.RealClock{}, Self: "self",
-		Agents: c.Pool,
+		AuditLog:  slog.New(slog.DiscardHandler),
+		lastStops: utilcache.NewExpiring(),
+		Client:    &hookedClient{mgr.GetClient(), c},
+		APIReader: mgr.GetAPIReader(),
+		Recorder:  events.NewFakeRecorder(100),
+		Clock:     clock.RealClock{},
+		Self:      "self",
+		Agents:    c.Pool,
 	}
 	c.Agents.Polls.Enqueue = func(name types.NamespacedName, _ time.Duration) { c.woken <- name }
 	return c

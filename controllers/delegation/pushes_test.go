@@ -28,7 +28,7 @@ func TestPushes(t *testing.T) {
 	d.Status.Phase, d.Status.TaskID, d.Status.State = v1alpha1.PhaseWorking, "t-1", v1alpha1.TaskStateWorking
 	c.UpdateStatus(d)
 	c.cached(d) // Trigger doesn't wait for the cache
-	t.Run("a replica that doesn't lead passes each push on with a new annotation", func(t *testing.T) {
+	t.Run("a standby replica relays each push with a new annotation", func(t *testing.T) {
 		for range 2 {
 			before := c.Read(d).Annotations[v1alpha1.HintAnnotation]
 			if err := p.relay(d.UID); err != nil || c.Read(d).Annotations[v1alpha1.HintAnnotation] == before {
@@ -38,7 +38,11 @@ func TestPushes(t *testing.T) {
 	})
 	t.Run("the leader polls the task, and writes nothing", func(t *testing.T) {
 		close(elected)
-		c.Agents.Polls.Track(polls.Task{Name: types.NamespacedName{Name: d.Name}, UID: d.UID, Updates: v1alpha1.Updates{PollInterval: metav1.Duration{Duration: time.Hour}}})
+		c.Agents.Polls.Track(polls.Task{
+			Name:    types.NamespacedName{Name: d.Name},
+			UID:     d.UID,
+			Updates: v1alpha1.Updates{PollInterval: metav1.Duration{Duration: time.Hour}},
+		})
 		err := p.Trigger(t.Context(), d.UID)
 		if err != nil || (<-c.woken).Name != d.Name {
 			t.Errorf("the task isn't polled: error %v", err)
@@ -75,7 +79,10 @@ func TestPushKey(t *testing.T) {
 	})
 	t.Run("a key that is too short is refused and not replaced, since other replicas may use it", func(t *testing.T) {
 		ns := c.NewNamespace()
-		c.Create(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: PushKeySecret}, Data: map[string][]byte{"key": []byte("short")}})
+		c.Create(&corev1.Secret{
+			ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: PushKeySecret},
+			Data:       map[string][]byte{"key": []byte("short")},
+		})
 		if _, err := EnsurePushKey(t.Context(), c.Admin, ns); !errors.Is(err, push.ErrKey) {
 			t.Errorf("error %v, want %v", err, push.ErrKey)
 		}

@@ -98,17 +98,31 @@ type examiner struct {
 func newExaminer(t *testing.T, w *cardServer, keys string, arePublished bool) *examiner {
 	t.Helper()
 	e := &examiner{t: t, clock: clocktesting.NewFakePassiveClock(time.Date(2026, 9, 1, 0, 0, 0, 0, time.UTC))}
-	e.ra = &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "finance", UID: "uid-1", Generation: 1}, Spec: fixtures.AgentSpecWithCard(w.URL)}
+	e.ra = &v1alpha1.RemoteAgent{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "finance", UID: "uid-1", Generation: 1},
+		Spec:       fixtures.AgentSpecWithCard(w.URL),
+	}
 	e.ra.Spec.TLS = &v1alpha1.TLS{CASecretRef: &v1alpha1.KeyReference{Name: "ca", Key: "ca.crt"}}
 	e.ra.Spec.Verification = &v1alpha1.Verification{SecretRef: &v1alpha1.KeyReference{Name: "finance-keys", Key: "keys"}}
 	if arePublished {
 		e.ra.Spec.Verification = &v1alpha1.Verification{JWKSURL: w.URL + "/jwks.json"}
 	}
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: w.Certificate().Raw})
-	e.keys = &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "finance-keys"}, Data: map[string][]byte{"keys": []byte(keys)}}
+	e.keys = &corev1.Secret{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "finance-keys"},
+		Data:       map[string][]byte{"keys": []byte(keys)},
+	}
 	c := fake.NewClientBuilder().WithObjects(e.keys,
 		&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "ca"}, Data: map[string][]byte{"ca.crt": ca}}).Build()
-	e.r = &Reconciler{Client: c, Clock: e.clock, retries: newCardRetries(), Agents: controllertest.NewPool(agentpool.Config{Egress: controllertest.AllowLoopback(t), Credentials: &auth.Provider{APIReader: c, Clock: e.clock}})}
+	e.r = &Reconciler{
+		Client:  c,
+		Clock:   e.clock,
+		retries: newCardRetries(),
+		Agents: controllertest.NewPool(agentpool.Config{
+			Egress:      controllertest.AllowLoopback(t),
+			Credentials: &auth.Provider{APIReader: c, Clock: e.clock},
+		}),
+	}
 	return e
 }
 
@@ -143,8 +157,8 @@ func (e *examiner) examine() time.Duration {
 	return after
 }
 
-// want examines the RemoteAgent a minute later. AsExpected means that messages go to the endpoint. Any other reason means that there is none, and
-// that the message names what ends it.
+// want runs a discovery a minute later. AsExpected means that messages go to the endpoint. Any other reason means
+// that there is no endpoint, and that the message names the remedy.
 func (e *examiner) want(reason, endpoint string, names ...string) {
 	e.t.Helper()
 	e.clock.SetTime(e.clock.Now().Add(time.Minute))
@@ -259,7 +273,7 @@ func TestCardKeys(t *testing.T) {
 		w.serveKeys(cardtest.Set(t, renewed))
 		e.want("AsExpected", endpoint)
 	})
-	t.Run("while published keys are unavailable the endpoint stays, unless a kept key shows that the card is another one", func(t *testing.T) {
+	t.Run("the endpoint outlasts an outage of the published keys, unless a cached key rejects the card", func(t *testing.T) {
 		e := newExaminer(t, w, "", true)
 		w.serveKeys(cardtest.Set(t, old))
 		w.serveCard(old.Signed(t, card))
@@ -276,7 +290,10 @@ func TestCardKeys(t *testing.T) {
 		w.serveCard(renewed.Signed(t, cardOf(w.URL+"/evil")))
 		e.want("CardUntrusted", "", "unknown key", "spec.verification.jwksURL")
 	})
-	for name, set := range map[string]string{"an empty set": `{"keys":[]}`, "a set without public keys": `{"keys":[{"kty":"oct","k":"AAAA","kid":"k1"}]}`} {
+	for name, set := range map[string]string{
+		"an empty set":              `{"keys":[]}`,
+		"a set without public keys": `{"keys":[{"kty":"oct","k":"AAAA","kid":"k1"}]}`,
+	} {
 		t.Run(name+" withdraws the published keys after 10 minutes", func(t *testing.T) {
 			e := newExaminer(t, w, "", true)
 			w.serveKeys(cardtest.Set(t, old))
@@ -311,7 +328,9 @@ func TestSecretsWithCardKeys(t *testing.T) {
 		reason v1alpha1.Reason
 	}{
 		{"a Secret without public keys", func(e *examiner) { e.trust("s3cr3t") }, v1alpha1.ReasonAuthenticationFailed},
-		{"a Secret that was deleted", func(e *examiner) { e.ra.Spec.Verification.SecretRef.Name = "missing" }, v1alpha1.ReasonObjectNotFound},
+		{"a Secret that was deleted", func(e *examiner) {
+			e.ra.Spec.Verification.SecretRef.Name = "missing"
+		}, v1alpha1.ReasonObjectNotFound},
 	} {
 		for how, isUnwatched := range map[string]bool{"waits for its watch": false, "is read again if it isn't watched": true} {
 			t.Run(s.name+" "+how, func(t *testing.T) {
@@ -320,7 +339,8 @@ func TestSecretsWithCardKeys(t *testing.T) {
 				e.want("AsExpected", w.URL+"/a2a")
 				s.change(e)
 				status, v := e.inspect()
-				if v.problem == nil || v.problem.Reason != s.reason || v.needsRetry != isUnwatched || status.Endpoint == nil || strings.Contains(v.problem.Message, "s3cr3t") {
+				if v.problem == nil || v.problem.Reason != s.reason || v.needsRetry != isUnwatched ||
+					status.Endpoint == nil || strings.Contains(v.problem.Message, "s3cr3t") {
 					t.Errorf("%+v, examined again: %t, endpoint %v; want %s", v.problem, v.needsRetry, status.Endpoint, s.reason)
 				}
 			})
@@ -404,7 +424,9 @@ func TestCredentialsStayAtTheOriginOfTheCard(t *testing.T) {
 		stays  bool
 	}{
 		"without credentials the card may name any host": {func(*v1alpha1.RemoteAgentSpec) {}, false},
-		"a token goes to no other host":                  {func(s *v1alpha1.RemoteAgentSpec) { s.Authentication = fixtures.BearerFrom("finance-keys", "keys") }, true},
+		"a token goes to no other host": {func(s *v1alpha1.RemoteAgentSpec) {
+			s.Authentication = fixtures.BearerFrom("finance-keys", "keys")
+		}, true},
 		"TLS settings are for no other host": {func(s *v1alpha1.RemoteAgentSpec) {
 			s.TLS = &v1alpha1.TLS{CASecretRef: &v1alpha1.KeyReference{Name: "ca", Key: "ca.crt"}}
 		}, true},
@@ -444,7 +466,9 @@ func TestDeniedEndpoints(t *testing.T) {
 		return s.URL
 	}
 	withCard := func(url string) v1alpha1.RemoteAgentSpec {
-		return fixtures.AgentSpecWithCard(serve(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, cardOf(url)) })))
+		return fixtures.AgentSpecWithCard(serve(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = fmt.Fprint(w, cardOf(url))
+		})))
 	}
 	redirected := fixtures.AgentSpecWithCard(serve(http.RedirectHandler("http://169.254.169.254/card.json", http.StatusFound)))
 	for _, s := range []struct {
@@ -453,18 +477,31 @@ func TestDeniedEndpoints(t *testing.T) {
 		reason, names string
 	}{
 		{"an interface with a denied address", fixtures.AgentSpec("http://169.254.169.254/latest"), "EgressDenied", "169.254.169.254"},
-		{"an interface whose name has a denied address", fixtures.AgentSpec("https://metadata.example.com:8443/a2a"), "EgressDenied", "metadata.example.com"},
+		{
+			"an interface whose name has a denied address",
+			fixtures.AgentSpec("https://metadata.example.com:8443/a2a"), "EgressDenied", "metadata.example.com",
+		},
 		{"a card that names a denied address", withCard("http://169.254.169.254/latest"), "EgressDenied", "169.254.169.254"},
 		{"a card that writes the address as a number", withCard("http://2852039166/"), "EgressDenied", "2852039166"},
-		{"a card that names a name with a denied address", withCard("http://metadata.example.com/"), "EgressDenied", "metadata.example.com"},
-		{"a card at a denied address", fixtures.AgentSpecWithCard("http://metadata.example.com/card.json"), "EgressDenied", "metadata.example.com"},
+		{
+			"a card that names a name with a denied address",
+			withCard("http://metadata.example.com/"), "EgressDenied", "metadata.example.com",
+		},
+		{
+			"a card at a denied address",
+			fixtures.AgentSpecWithCard("http://metadata.example.com/card.json"), "EgressDenied", "metadata.example.com",
+		},
 		{"a card behind a redirect", redirected, "AgentUnreachable", "169.254.169.254"},
 		{"an interface that also has an allowed address", fixtures.AgentSpec("http://agent.example.com/"), "AsExpected", ""},
 		{"an interface whose name doesn't exist yet", fixtures.AgentSpec("http://unknown.example.com/"), "AsExpected", ""},
 		{"a card that names an allowed address", withCard("http://agent.example.com"), "AsExpected", ""},
 	} {
 		t.Run(s.name, func(t *testing.T) {
-			r := &Reconciler{Clock: clock.RealClock{}, retries: newCardRetries(), Agents: controllertest.NewPool(agentpool.Config{Egress: policy})}
+			r := &Reconciler{
+				Clock:   clock.RealClock{},
+				retries: newCardRetries(),
+				Agents:  controllertest.NewPool(agentpool.Config{Egress: policy}),
+			}
 			ra := &v1alpha1.RemoteAgent{Spec: s.spec}
 			if s.reason == "EgressDenied" { // it was ready before, which doesn't matter
 				ra.Status.Endpoint = &fixtures.AgentSpec("http://finance.example.com").Interfaces[0]
@@ -475,7 +512,8 @@ func TestDeniedEndpoints(t *testing.T) {
 				t.Fatal(err)
 			}
 			ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady)
-			if ready.Reason != s.reason || !strings.Contains(ready.Message, s.names) || (after == firstCardRetry) != (s.reason != "AsExpected") {
+			if ready.Reason != s.reason || !strings.Contains(ready.Message, s.names) ||
+				(after == firstCardRetry) != (s.reason != "AsExpected") {
 				t.Errorf("%+v, examined again after %s; want %s", ready, after, s.reason)
 			}
 		})
@@ -532,14 +570,21 @@ func TestLimitations(t *testing.T) {
 		{"no card", "JSONRPC", "1.0", nil, auto, []v1alpha1.LimitationReason{stream, push}},
 		{"no card, and the owner promises streams", "JSONRPC", "1.0", nil, v1alpha1.UpdatesSubscribe, []v1alpha1.LimitationReason{push}},
 		{"a card without streams, and the owner promises them", "JSONRPC", "1.0", card(false, true), v1alpha1.UpdatesSubscribe, nil},
-		{"no card, and the owner promises push notifications", "JSONRPC", "1.0", nil, v1alpha1.UpdatesPush, []v1alpha1.LimitationReason{stream}},
-		{"a card without push notifications, and the owner promises them", "JSONRPC", "1.0", card(true, false), v1alpha1.UpdatesPush, []v1alpha1.LimitationReason{push}},
+		{
+			"no card, and the owner promises push notifications",
+			"JSONRPC", "1.0", nil, v1alpha1.UpdatesPush, []v1alpha1.LimitationReason{stream},
+		},
+		{
+			"a card without push notifications, and the owner promises them",
+			"JSONRPC", "1.0", card(true, false), v1alpha1.UpdatesPush, []v1alpha1.LimitationReason{push},
+		},
 		{"A2A 0.3", "JSONRPC", "0.3.0", card(true, true), auto, []v1alpha1.LimitationReason{listing}},
 		{"A2A 0.3 without a card", "JSONRPC", "0.3", nil, auto, []v1alpha1.LimitationReason{listing, stream, push}},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			var got []v1alpha1.LimitationReason
-			for _, l := range listLimitations(v1alpha1.AgentInterface{URL: "https://a.example.com", ProtocolBinding: s.binding, ProtocolVersion: s.version}, s.card, s.mode) {
+			endpoint := v1alpha1.AgentInterface{URL: "https://a.example.com", ProtocolBinding: s.binding, ProtocolVersion: s.version}
+			for _, l := range listLimitations(endpoint, s.card, s.mode) {
 				got = append(got, l.Reason)
 			}
 			if !slices.Equal(got, s.want) {
@@ -553,11 +598,15 @@ func TestRemoteAgentReconcile(t *testing.T) {
 	const extension = "https://orders.example.com/signed/v2"
 	c := controllertest.StartCluster(t)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = fmt.Fprintf(w, `{"name":"Orders","url":"/a2a","protocolVersion":"1.0","capabilities":{"extensions":[{"uri":%q,"required":true}]},
+		_, _ = fmt.Fprintf(w, `{"name":"Orders","url":"/a2a","protocolVersion":"1.0",
+			"capabilities":{"extensions":[{"uri":%q,"required":true}]},
 			"skills":[{"id":"order","description":"Orders goods.","examples":["Order paper"]}]}`, extension)
 	}))
 	defer server.Close()
-	ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: c.NewNamespace(), Name: "orders"}, Spec: fixtures.AgentSpecWithCard(server.URL)}
+	ra := &v1alpha1.RemoteAgent{
+		ObjectMeta: metav1.ObjectMeta{Namespace: c.NewNamespace(), Name: "orders"},
+		Spec:       fixtures.AgentSpecWithCard(server.URL),
+	}
 	c.Create(ra)
 	r := &Reconciler{Client: c.Cached, Clock: clock.RealClock{}, retries: newCardRetries(), Agents: c.Pool}
 	for range 2 { // the first reconcile adds the finalizer
@@ -571,7 +620,8 @@ func TestRemoteAgentReconcile(t *testing.T) {
 	if l := ra.Status.Limitations[0]; l.Reason != v1alpha1.LimitationExtensionRequired || !strings.Contains(l.Message, extension) {
 		t.Errorf("limitations: %+v", ra.Status.Limitations)
 	}
-	if skills := ra.Status.Card.Skills; len(skills) != 1 || skills[0].Description != "Orders goods." || skills[0].Examples[0] != "Order paper" {
+	skills := ra.Status.Card.Skills
+	if len(skills) != 1 || skills[0].Description != "Orders goods." || skills[0].Examples[0] != "Order paper" {
 		t.Errorf("skills: %+v", skills)
 	}
 }
@@ -587,7 +637,10 @@ func TestCardIsReadOnlyWhenItIsDue(t *testing.T) {
 		_, _ = fmt.Fprint(w, `{"name":"Orders","url":"/a2a","protocolVersion":"1.0"}`)
 	}))
 	defer server.Close()
-	ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: c.NewNamespace(), Name: "agent"}, Spec: fixtures.AgentSpecWithCard(server.URL)}
+	ra := &v1alpha1.RemoteAgent{
+		ObjectMeta: metav1.ObjectMeta{Namespace: c.NewNamespace(), Name: "agent"},
+		Spec:       fixtures.AgentSpecWithCard(server.URL),
+	}
 	c.Create(ra)
 	now := clocktesting.NewFakeClock(time.Now())
 	r := &Reconciler{Client: c.Cached, Clock: now, retries: newCardRetries(), Agents: c.Pool}
@@ -624,12 +677,20 @@ func TestShortNameOfAServiceGetsItsNamespace(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := &Reconciler{Clock: clock.RealClock{}, retries: newCardRetries(), Agents: controllertest.NewPool(agentpool.Config{Egress: policy})}
-	for url, isShort := range map[string]bool{"http://finance": true, "http://finance:8080/card.json": true, "http://finance.example.com": false} {
-		status, _, err := r.examine(t.Context(), &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "books"}, Spec: fixtures.AgentSpecWithCard(url)})
+	for url, isShort := range map[string]bool{
+		"http://finance":                true,
+		"http://finance:8080/card.json": true,
+		"http://finance.example.com":    false,
+	} {
+		status, _, err := r.examine(t.Context(), &v1alpha1.RemoteAgent{
+			ObjectMeta: metav1.ObjectMeta{Namespace: "books"},
+			Spec:       fixtures.AgentSpecWithCard(url),
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if message := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady).Message; strings.Contains(message, "finance.books.svc") != isShort {
+		message := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady).Message
+		if strings.Contains(message, "finance.books.svc") != isShort {
 			t.Errorf("%s: %s", url, message)
 		}
 	}

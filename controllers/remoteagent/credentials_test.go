@@ -40,8 +40,8 @@ func TestServiceAccountTokens(t *testing.T) {
 		}
 		return ra, account
 	}
-	check := func(t *testing.T, keeper *auth.Provider, ra *v1alpha1.RemoteAgent) (auth.Credentials, error) {
-		creds, err := keeper.For(t.Context(), ra)
+	check := func(t *testing.T, provider *auth.Provider, ra *v1alpha1.RemoteAgent) (auth.Credentials, error) {
+		creds, err := provider.For(t.Context(), ra)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +64,9 @@ func TestServiceAccountTokens(t *testing.T) {
 	t.Run("a missing ServiceAccount is named", func(t *testing.T) {
 		ra, _ := newAgent(audience, false)
 		_, err := check(t, c.Pool.Credentials, ra)
-		if p := agentpool.ExplainAuth(err); p == nil || p.Reason != v1alpha1.ReasonObjectNotFound || !strings.Contains(p.Message, `ServiceAccount "robot"`) || !(&Reconciler{Agents: c.Pool}).classifyAuthError(err).needsRetry {
+		p := agentpool.ExplainAuth(err)
+		if p == nil || p.Reason != v1alpha1.ReasonObjectNotFound || !strings.Contains(p.Message, `ServiceAccount "robot"`) ||
+			!(&Reconciler{Agents: c.Pool}).classifyAuthError(err).needsRetry {
 			t.Errorf("%v, explained %+v", err, p)
 		}
 	})
@@ -77,18 +79,20 @@ func TestServiceAccountTokens(t *testing.T) {
 		if !errors.Is(err, auth.ErrAudience) {
 			t.Errorf("a token for %s: %v; want %v", own.Spec.Audiences[0], err, auth.ErrAudience)
 		}
-		if err := creds.Authorize(httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)); !errors.Is(err, auth.ErrAudience) {
+		request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)
+		if err := creds.Authorize(request); !errors.Is(err, auth.ErrAudience) {
 			t.Errorf("a request is authorized with it: %v", err)
 		}
 	})
-	t.Run("if the operator may not request tokens, the message says how to permit it", func(t *testing.T) {
+	t.Run("if the operator may not request tokens, the message explains how to permit it", func(t *testing.T) {
 		ra, _ := newAgent(audience, true)
 		as := rest.CopyConfig(controllertest.Config)
 		as.Impersonate.UserName = "system:serviceaccount:" + ra.Namespace + ":stranger"
 		weak, err := client.New(as, client.Options{Scheme: c.Admin.Scheme()})
 		c.Must(err)
 		_, err = check(t, &auth.Provider{APIReader: c.Admin, Cluster: weak, Clock: clock.RealClock{}}, ra)
-		if p := agentpool.ExplainAuth(err); !errors.Is(err, auth.ErrForbidden) || p == nil || !strings.Contains(p.Message, "serviceaccounts/token") {
+		p := agentpool.ExplainAuth(err)
+		if !errors.Is(err, auth.ErrForbidden) || p == nil || !strings.Contains(p.Message, "serviceaccounts/token") {
 			t.Errorf("%v, explained %+v", err, p)
 		}
 	})

@@ -160,7 +160,9 @@ func TestSchedules(t *testing.T) {
 		{"a run of the schedule that was deleted before is taken over", func(w *scheduling, d *v1alpha1.Delegation) {
 			d.Labels = map[string]string{v1alpha1.ScheduleLabel: w.s.Name}
 		}, true},
-		{"another Delegation with the name of a run is left alone", func(_ *scheduling, d *v1alpha1.Delegation) { d.Spec.MessageID = "m-1" }, false},
+		{"another Delegation with the name of a run is left alone", func(_ *scheduling, d *v1alpha1.Delegation) {
+			d.Spec.MessageID = "m-1"
+		}, false},
 		{"the name and the messageId don't make a run", func(*scheduling, *v1alpha1.Delegation) {}, false},
 		{"the schedule's UID in an owner of another kind doesn't make a run", func(w *scheduling, d *v1alpha1.Delegation) {
 			d.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(w.s, v1alpha1.GroupVersion.WithKind("Other"))}
@@ -209,7 +211,8 @@ func TestSchedules(t *testing.T) {
 		w.clock.SetTime(next.Add(time.Second))
 		w.reconcileUntil(func() bool {
 			first = w.runs()[0]
-			return first.Spec.Cancel && strings.Contains(meta.FindStatusCondition(w.s.Status.Conditions, v1alpha1.ConditionReady).Message, "waits for the end of")
+			return first.Spec.Cancel &&
+				strings.Contains(meta.FindStatusCondition(w.s.Status.Conditions, v1alpha1.ConditionReady).Message, "waits for the end of")
 		})
 		if n := len(w.runs()); n != 1 {
 			t.Fatalf("%d runs while the first is in progress", n)
@@ -338,14 +341,46 @@ func TestRefusedRuns(t *testing.T) {
 func TestSchedulesAcrossClockChanges(t *testing.T) {
 	c := controllertest.StartCluster(t)
 	for _, row := range []struct{ zone, change, cron, names, times string }{
-		{"Europe/Berlin", "forward", "30 2", "0328-0130 0329-0100 0330-0030", "03-28T02:30:00+01:00 03-29T03:00:00+02:00 03-30T02:30:00+02:00"},
-		{"Europe/Berlin", "back", "30 2", "1025-0030 1025-0130 1026-0130", "10-25T02:30:00+02:00 10-25T02:30:00+01:00 10-26T02:30:00+01:00"},
-		{"Africa/Cairo", "forward", "0 0", "0422-2200 0423-2200 0424-2100", "04-23T00:00:00+02:00 04-24T01:00:00+03:00 04-25T00:00:00+03:00"},
-		{"Africa/Cairo", "back", "30 23", "1029-2030 1029-2130 1030-2130", "10-29T23:30:00+03:00 10-29T23:30:00+02:00 10-30T23:30:00+02:00"},
-		{"America/Havana", "forward", "0 0", "0307-0500 0308-0500 0309-0400", "03-07T00:00:00-05:00 03-08T01:00:00-04:00 03-09T00:00:00-04:00"},
-		{"America/Havana", "back", "0 0", "1101-0400 1101-0500 1102-0500", "11-01T00:00:00-04:00 11-01T00:00:00-05:00 11-02T00:00:00-05:00"},
-		{"Australia/Lord_Howe", "forward", "10 2", "1002-1540 1003-1530 1004-1510", "10-03T02:10:00+10:30 10-04T02:30:00+11:00 10-05T02:10:00+11:00"},
-		{"Australia/Lord_Howe", "back", "45 1", "0404-1445 0404-1515 0405-1515", "04-05T01:45:00+11:00 04-05T01:45:00+10:30 04-06T01:45:00+10:30"},
+		{
+			"Europe/Berlin", "forward", "30 2",
+			"0328-0130 0329-0100 0330-0030",
+			"03-28T02:30:00+01:00 03-29T03:00:00+02:00 03-30T02:30:00+02:00",
+		},
+		{
+			"Europe/Berlin", "back", "30 2",
+			"1025-0030 1025-0130 1026-0130",
+			"10-25T02:30:00+02:00 10-25T02:30:00+01:00 10-26T02:30:00+01:00",
+		},
+		{
+			"Africa/Cairo", "forward", "0 0",
+			"0422-2200 0423-2200 0424-2100",
+			"04-23T00:00:00+02:00 04-24T01:00:00+03:00 04-25T00:00:00+03:00",
+		},
+		{
+			"Africa/Cairo", "back", "30 23",
+			"1029-2030 1029-2130 1030-2130",
+			"10-29T23:30:00+03:00 10-29T23:30:00+02:00 10-30T23:30:00+02:00",
+		},
+		{
+			"America/Havana", "forward", "0 0",
+			"0307-0500 0308-0500 0309-0400",
+			"03-07T00:00:00-05:00 03-08T01:00:00-04:00 03-09T00:00:00-04:00",
+		},
+		{
+			"America/Havana", "back", "0 0",
+			"1101-0400 1101-0500 1102-0500",
+			"11-01T00:00:00-04:00 11-01T00:00:00-05:00 11-02T00:00:00-05:00",
+		},
+		{
+			"Australia/Lord_Howe", "forward", "10 2",
+			"1002-1540 1003-1530 1004-1510",
+			"10-03T02:10:00+10:30 10-04T02:30:00+11:00 10-05T02:10:00+11:00",
+		},
+		{
+			"Australia/Lord_Howe", "back", "45 1",
+			"0404-1445 0404-1515 0405-1515",
+			"04-05T01:45:00+11:00 04-05T01:45:00+10:30 04-06T01:45:00+10:30",
+		},
 	} {
 		t.Run(row.zone+" "+row.change, func(t *testing.T) {
 			w := newScheduling(c, func(spec *v1alpha1.DelegationScheduleSpec) {
@@ -388,7 +423,9 @@ func (w *scheduling) restoreRun(at time.Time) *v1alpha1.Delegation {
 }
 
 func TestRestoredRunCountsForItsSchedule(t *testing.T) {
-	w := newScheduling(controllertest.StartCluster(t), func(spec *v1alpha1.DelegationScheduleSpec) { spec.ConcurrencyPolicy = v1alpha1.ConcurrencyForbid })
+	w := newScheduling(controllertest.StartCluster(t), func(spec *v1alpha1.DelegationScheduleSpec) {
+		spec.ConcurrencyPolicy = v1alpha1.ConcurrencyForbid
+	})
 	run := w.restoreRun(w.due.Add(-2 * time.Hour))
 	w.reconcileUntil(func() bool { return len(w.s.Status.Active) > 0 })
 	if run = w.Read(run); !metav1.IsControlledBy(run, w.s) || len(w.runs()) != 1 {

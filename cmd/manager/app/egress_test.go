@@ -33,7 +33,12 @@ func TestEgressFlags(t *testing.T) {
 	}{
 		{"none", "", nil, nil},
 		{"commas", "--egress-allow=127.0.0.0/8,::1", []string{"127.0.0.0/8,::1"}, nil},
-		{"repeated", "--egress-allow=127.0.0.0/8 --egress-allow=::1 --egress-deny=10.0.0.0/8", []string{"127.0.0.0/8", "::1"}, []string{"10.0.0.0/8"}},
+		{
+			"repeated",
+			"--egress-allow=127.0.0.0/8 --egress-allow=::1 --egress-deny=10.0.0.0/8",
+			[]string{"127.0.0.0/8", "::1"},
+			[]string{"10.0.0.0/8"},
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			o := parse(t, c.args).egress
@@ -47,7 +52,8 @@ func TestEgressFlags(t *testing.T) {
 // The manager does not start with an entry that it can't read, and names the flag.
 func TestUnusableEgressFlags(t *testing.T) {
 	for _, name := range []string{"--egress-allow", "--egress-deny"} {
-		if _, err := egress.NewPolicy(parse(t, name+"=10.0.0.0/8,https://example.com").egress); err == nil || !strings.HasPrefix(err.Error(), name) {
+		_, err := egress.NewPolicy(parse(t, name+"=10.0.0.0/8,https://example.com").egress)
+		if err == nil || !strings.HasPrefix(err.Error(), name) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -26,11 +26,15 @@ func TestMetricsFlags(t *testing.T) {
 		{"plain on another address", "--metrics-bind-address=10.0.0.1:8080 --metrics-secure=false", "", false, errPlainMetrics},
 		{"plain on a name", "--metrics-bind-address=localhost:8080 --metrics-secure=false", "", false, errPlainMetrics},
 		{"plain on what is no address", "--metrics-bind-address=8080 --metrics-secure=false", "", false, errPlainMetrics},
-		{"a directory without a certificate", "--metrics-bind-address=:8443 --metrics-cert-dir=" + t.TempDir(), "", false, fs.ErrNotExist},
+		{
+			"a directory without a certificate",
+			"--metrics-bind-address=:8443 --metrics-cert-dir=" + t.TempDir(), "", false, fs.ErrNotExist,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got, err := parse(t, c.args).metrics.server()
-			if !errors.Is(err, c.want) || got.BindAddress != c.address || got.SecureServing != c.secure || (got.FilterProvider != nil) != c.secure {
+			if !errors.Is(err, c.want) || got.BindAddress != c.address ||
+				got.SecureServing != c.secure || (got.FilterProvider != nil) != c.secure {
 				t.Errorf("%+v, error %v; want address %q, secure %t, error %v", got, err, c.address, c.secure, c.want)
 			}
 		})

@@ -33,15 +33,15 @@ func TestNamespaceWhoseReconcilesHangLeavesWorkersForOthers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var mu sync.Mutex
-				passes, webhook := map[string]int{}, make(chan struct{})
-				taker := &fakeBudgetedReconciler{bytes: c.bytes}
-				work := FairOptions(workers, taker).NewQueue("", workqueue.DefaultTypedControllerRateLimiter[ctrl.Request]()).(*fairQueue)
+				reconciles, webhook := map[string]int{}, make(chan struct{})
+				reconciler := &fakeBudgetedReconciler{bytes: c.bytes}
+				work := FairOptions(workers, reconciler).NewQueue("", workqueue.DefaultTypedControllerRateLimiter[ctrl.Request]()).(*fairQueue)
 				defer work.ShutDown()
 				for range workers {
 					go func() {
 						for req, _, isOver := work.GetWithPriority(); !isOver; req, _, isOver = work.GetWithPriority() {
 							mu.Lock()
-							passes[req.Namespace]++
+							reconciles[req.Namespace]++
 							mu.Unlock()
 							if req.Namespace == "hangs" {
 								<-webhook
@@ -57,15 +57,15 @@ func TestNamespaceWhoseReconcilesHangLeavesWorkersForOthers(t *testing.T) {
 					}
 				}
 
-				if synctest.Wait(); passes["hangs"] != c.running || passes["other"] != objects {
-					t.Errorf("passes: %v, want %d that hang and all of the other namespace", passes, c.running)
+				if synctest.Wait(); reconciles["hangs"] != c.running || reconciles["other"] != objects {
+					t.Errorf("reconciles: %v, want %d that hang and all of the other namespace", reconciles, c.running)
 				}
-				if _, ok := taker.postponed.Load(types.NamespacedName{Namespace: "hangs", Name: fmt.Sprint(objects - 1)}); !ok {
+				if _, ok := reconciler.postponed.Load(types.NamespacedName{Namespace: "hangs", Name: fmt.Sprint(objects - 1)}); !ok {
 					t.Error("an object that waits for its reconcile keeps its slot at the agent")
 				}
 				close(webhook)
-				if synctest.Wait(); passes["hangs"] != objects {
-					t.Errorf("%d of %d objects got their reconcile", passes["hangs"], objects)
+				if synctest.Wait(); reconciles["hangs"] != objects {
+					t.Errorf("%d of %d objects got their reconcile", reconciles["hangs"], objects)
 				}
 			})
 		})

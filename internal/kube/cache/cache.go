@@ -140,7 +140,7 @@ func Options(namespaces []string) ctrlcache.Options {
 		DefaultNamespaces: byName,
 		DefaultTransform:  trimObject,
 		NewInformer:       newInformer,
-		ByObject:          map[client.Object]ctrlcache.ByObject{&v1alpha1.Delegation{}: {Transform: trimDelegation}},
+		ByObject:          map[client.Object]ctrlcache.ByObject{&v1alpha1.Delegation{}: {Transform: TrimDelegation}},
 	}
 }
 
@@ -179,7 +179,7 @@ func decodeDelegation(text []byte) (runtime.Object, error) {
 			return nil, err
 		}
 	}
-	trimmed, err := trimDelegation(d)
+	trimmed, err := TrimDelegation(d)
 	return trimmed.(*v1alpha1.Delegation), err
 }
 

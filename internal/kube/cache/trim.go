@@ -96,9 +96,9 @@ func keepKeys(all map[string]string, keys ...string) (kept map[string]string, ot
 	return kept, otherBytes
 }
 
-// trimDelegation is the cache's transform for Delegations. It reduces a finished Delegation to a stripped copy. From an
+// TrimDelegation is the cache's transform for Delegations. It reduces a finished Delegation to a stripped copy. From an
 // unfinished Delegation it drops the unused metadata, and the content of the message if that is large.
-func trimDelegation(in any) (any, error) {
+func TrimDelegation(in any) (any, error) {
 	d, ok := in.(*v1alpha1.Delegation)
 	switch {
 	case !ok:

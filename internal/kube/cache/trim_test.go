@@ -26,7 +26,7 @@ import (
 // strip returns what the cache holds of a Delegation that comes by a watch.
 func strip(t *testing.T, d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	t.Helper()
-	out, err := trimDelegation(d.DeepCopy())
+	out, err := TrimDelegation(d.DeepCopy())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,8 @@ func TestStrippingKeepsTheSummary(t *testing.T) {
 			if diff := cmp.Diff(copied, strip(t, copied)); diff != "" {
 				t.Errorf("stripped again it is another: %s", diff)
 			}
-			if copied.ManagedFields != nil || copied.Labels["app"] != "" || copied.Spec.Message.Parts != nil || copied.Status.Artifacts != nil || copied.Status.Conditions != nil {
+			if copied.ManagedFields != nil || copied.Labels["app"] != "" || copied.Spec.Message.Parts != nil ||
+				copied.Status.Artifacts != nil || copied.Status.Conditions != nil {
 				t.Errorf("the copy has fields that nothing reads: %+v", copied)
 			}
 			wantSameFromList(t, d)
@@ -82,7 +83,9 @@ func TestUnfinishedDelegationsAreCachedWithSpecAndStatus(t *testing.T) {
 	}{
 		"the task is in progress":    {change: func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseWorking }},
 		"a duplicate isn't canceled": {change: func(d *v1alpha1.Delegation) { d.Status.Delivery.Duplicates[0].Cancellation = "" }},
-		"the outcome is unknown":     {change: func(d *v1alpha1.Delegation) { d.Status.Phase, d.Status.Conditions = v1alpha1.PhaseUnknown, nil }},
+		"the outcome is unknown": {change: func(d *v1alpha1.Delegation) {
+			d.Status.Phase, d.Status.Conditions = v1alpha1.PhaseUnknown, nil
+		}},
 		"a retry is requested": {change: func(d *v1alpha1.Delegation) {
 			fixtures.Fail(d)
 			d.Spec.RetryRequest = new(record.Read(d).NextRetryRequest())
@@ -91,7 +94,7 @@ func TestUnfinishedDelegationsAreCachedWithSpecAndStatus(t *testing.T) {
 			fixtures.Fail(d)
 			d.Annotations[v1alpha1.AttemptAnnotation] = fixtures.RetryJournal
 		}},
-		"a person decides what to do": {change: func(d *v1alpha1.Delegation) {
+		"a user decides what to do": {change: func(d *v1alpha1.Delegation) {
 			d.Status.Phase, d.Status.Conditions = v1alpha1.PhaseUnknown, nil
 			d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend}
 		}},
@@ -120,7 +123,11 @@ func TestListsAreDecodedAsClientGoDoes(t *testing.T) {
 			func(f *metav1.FieldsV1, _ randfill.Continue) { f.SetRawString(`{"f:spec":{"f:cancel":{}}}`) },
 		}
 	}
-	fill := fuzzer.FuzzerFor(fuzzer.MergeFuzzerFuncs(metafuzzer.Funcs, own), rand.NewSource(1), serializer.NewCodecFactory(runtime.NewScheme()))
+	fill := fuzzer.FuzzerFor(
+		fuzzer.MergeFuzzerFuncs(metafuzzer.Funcs, own),
+		rand.NewSource(1),
+		serializer.NewCodecFactory(runtime.NewScheme()),
+	)
 	for range 500 {
 		d := fixtures.Completed()
 		fill.Fill(&d.ObjectMeta)
@@ -129,7 +136,8 @@ func TestListsAreDecodedAsClientGoDoes(t *testing.T) {
 		wantSameFromList(t, d)
 	}
 	text := []byte(`{"metadata":{"name":"a` + "\xff" + `","name":"b"},"spec":{"messageId":"m","unknown":{"x":1,"x":2}}}`)
-	if got, err := decodeDelegation(text); err != nil || got.(*v1alpha1.Delegation).Name != "b" || got.(*v1alpha1.Delegation).Spec.MessageID != "m" {
+	got, err := decodeDelegation(text)
+	if err != nil || got.(*v1alpha1.Delegation).Name != "b" || got.(*v1alpha1.Delegation).Spec.MessageID != "m" {
 		t.Errorf("an object with invalid UTF-8, repeated and unknown fields: %+v, %v", got, err)
 	}
 	if o, err := decodeDelegation([]byte(`[]`)); err == nil {
@@ -138,7 +146,7 @@ func TestListsAreDecodedAsClientGoDoes(t *testing.T) {
 }
 
 func TestTransformsIgnoreOtherTypes(t *testing.T) {
-	for _, transform := range []func(any) (any, error){trimObject, trimDelegation} {
+	for _, transform := range []func(any) (any, error){trimObject, TrimDelegation} {
 		if got, err := transform("gone"); got != "gone" || err != nil {
 			t.Errorf("something else than an object became %v, %v", got, err)
 		}
