@@ -75,14 +75,14 @@ func (r *Reconciler) callAgent(rc *reconciliation, c outbox.Call) error {
 	if rc.responses == nil {
 		rc.responses = r.Agents.ReserveResponses(rc.delegation)
 	}
-	ctx = agentclient.WithReservation(ctx, rc.responses)
+	options := agentclient.CallOptions{Reservation: rc.responses}
 	if rc.agent.HasSessions {
-		ctx = agentclient.WithSession(ctx, record.Read(rc.delegation).Session(rc.related.Targets))
+		options.Session = record.Read(rc.delegation).Session(rc.related.Targets)
 	}
 	result := &outbox.CallResult{Started: r.Clock.Now(), Endpoint: rc.agent.Endpoint, Credentials: rc.agent.Credentials}
 	if c.Operation != wire.SendMessage {
-		result.Result = r.callAboutTask(ctx, rc, c)
-	} else if err := r.sendMessage(ctx, rc, c, result); err != nil {
+		result.Result = r.callAboutTask(ctx, rc, c, options)
+	} else if err := r.sendMessage(ctx, rc, c, options, result); err != nil {
 		return err
 	}
 	rc.memory.calls.Add(c.Key(), result, r.Clock.Now())
@@ -143,27 +143,28 @@ func (r *Reconciler) refreshReplier(ctx context.Context, rc *reconciliation) (er
 
 // callAboutTask pings the agent, or looks up, polls or cancels a task. These calls are safe to repeat.
 func (r *Reconciler) callAboutTask(
-	ctx context.Context, rc *reconciliation, c outbox.Call,
+	ctx context.Context, rc *reconciliation, c outbox.Call, options agentclient.CallOptions,
 ) (ex wire.Result) {
 	ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
 	defer cancel()
 	ctx, end := r.Tracer.Call(ctx, rc.delegation, c.Operation, 0)
 	defer func() { end(ex) }()
+	agent := rc.agent.Client.With(options)
 	switch c.Operation {
 	case wire.Ping:
-		return rc.agent.Ping(ctx)
+		return rc.agent.Ping(ctx, options)
 	case wire.ListTasks:
-		return rc.agent.Client.FindTask(ctx, c.Query)
+		return agent.FindTask(ctx, c.Query)
 	case wire.ListContext:
-		return rc.agent.Client.FindOpenTask(ctx, c.Query)
+		return agent.FindOpenTask(ctx, c.Query)
 	case wire.SearchTask:
-		return rc.agent.Client.FindInTask(ctx, c.TaskID, c.Query.MessageID)
+		return agent.FindInTask(ctx, c.TaskID, c.Query.MessageID)
 	}
 	task, began := outbox.ReadTaskRecord(rc.delegation, rc.related), r.Clock.Now()
 	if c.Operation == wire.CancelTask {
-		return cancelTask(ctx, rc.agent.Client, task, c.TaskID)
+		return cancelTask(ctx, agent, task, c.TaskID)
 	}
-	ex = task.Check(rc.agent.Client.GetTask(ctx, c.TaskID))
+	ex = task.Check(agent.GetTask(ctx, c.TaskID))
 	r.Agents.Polls.Polled(rc.delegation.UID, began, ex)
 	return ex
 }
@@ -185,7 +186,7 @@ func cancelTask(ctx context.Context, c *agentclient.Client, task outbox.TaskReco
 
 // sendMessage writes an attempt into the journal and then sends the message. If the write fails, it sends nothing.
 func (r *Reconciler) sendMessage(
-	ctx context.Context, rc *reconciliation, c outbox.Call, result *outbox.CallResult,
+	ctx context.Context, rc *reconciliation, c outbox.Call, options agentclient.CallOptions, result *outbox.CallResult,
 ) error {
 	rc.hasAttempted, result.Attempt = true, c.Attempt
 	result.Attempt.Started = r.Clock.Now().UTC()
@@ -213,15 +214,16 @@ func (r *Reconciler) sendMessage(
 	}
 	traced, end := r.Tracer.Call(ctx, d, wire.SendMessage, c.Attempt.Number)
 	request := rc.message.request
+	var sendOptions agentclient.SendOptions
 	if rc.message.bytes > agentpool.FreeMessageBytes { // an agent that hangs must not hold memory that others need
-		traced = agentclient.WithDisposal(traced, func() { r.Agents.ShrinkSlot(rc.name, 0) })
+		sendOptions.OnWritten = func() { r.Agents.ShrinkSlot(rc.name, 0) }
 		rc.message.request = nil
 	}
 	stopReport := r.reportSlowResponse(ctx, rc)
-	result.Result = rc.agent.SendMessage(traced, d, token, request)
+	result.Result = rc.agent.SendMessage(traced, d, token, request, options, sendOptions)
 	stopReport()
 	end(result.Result)
-	r.verifyResponse(ctx, rc, c, result)
+	r.verifyResponse(ctx, rc, c, options, result)
 	telemetry.CountAttempt(d.AgentKey(), result.Outcome)
 	return nil
 }
@@ -289,24 +291,25 @@ func (r *Reconciler) writeJournal(
 // reply. It also looks once for a duplicate task, which a gateway causes if it repeats the request. An agent that
 // deduplicates can only have made one of a copy. A crash during these calls is like a lost response.
 func (r *Reconciler) verifyResponse(
-	ctx context.Context, rc *reconciliation, c outbox.Call, result *outbox.CallResult,
+	ctx context.Context, rc *reconciliation, c outbox.Call, options agentclient.CallOptions, result *outbox.CallResult,
 ) {
 	ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
 	defer cancel()
+	agent := rc.agent.Client.With(options)
 	to := c.Envelope
 	isCopy := c.Attempt.Number > c.Retry.EarlierAttempts+1
 	if t := result.Task; c.NeedsHistory && t != nil && len(t.UserMessages) == 0 {
-		if polled := rc.agent.Client.GetTask(ctx, t.ID).Task; polled != nil && polled.State == t.State {
+		if polled := agent.GetTask(ctx, t.ID).Task; polled != nil && polled.State == t.State {
 			t.UserMessages = polled.UserMessages
 		}
 	}
 	mayHaveDuplicate := result.Outcome == wire.Accepted && result.Task != nil && (isCopy || !rc.agent.Deduplicates)
 	switch {
 	case result.Outcome == wire.Refused && to.TaskID != "":
-		result.Task = outbox.ReadTaskRecord(rc.delegation, rc.related).Check(rc.agent.Client.GetTask(ctx, to.TaskID)).Task
+		result.Task = outbox.ReadTaskRecord(rc.delegation, rc.related).Check(agent.GetTask(ctx, to.TaskID)).Task
 	case mayHaveDuplicate && to.TaskID == "" && to.ContextID != "" && rc.agent.Lookup != v1alpha1.LookupNone:
 		ctx, cancel := context.WithTimeout(ctx, duplicateSearchTimeout)
 		defer cancel()
-		result.Others = rc.agent.Client.ListTasksOf(ctx, wire.Query{MessageID: to.MessageID, ContextID: to.ContextID})
+		result.Others = agent.ListTasksOf(ctx, wire.Query{MessageID: to.MessageID, ContextID: to.ContextID})
 	}
 }

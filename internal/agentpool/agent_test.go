@@ -85,7 +85,7 @@ func TestCallersShareOnlyPingsThatBeginAfterTheyAsk(t *testing.T) {
 		for n := range 5 {
 			callers.Go(func() {
 				time.Sleep(time.Duration(n) * time.Millisecond)
-				if ex := a.Ping(t.Context()); ex.ServerResponded() != (n == 0) {
+				if ex := a.Ping(t.Context(), agentclient.CallOptions{}); ex.ServerResponded() != (n == 0) {
 					t.Errorf("caller %d got %s, %s; want only caller 0 to find the agent up", n, ex.Outcome, ex.Code)
 				}
 			})

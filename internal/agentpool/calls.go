@@ -44,7 +44,7 @@ type sharedPing struct {
 }
 
 // Ping returns the result of a ping that begins after this call. An agent gets one ping at a time.
-func (a *Agent) Ping(ctx context.Context) wire.Result {
+func (a *Agent) Ping(ctx context.Context, options agentclient.CallOptions) wire.Result {
 	asked := a.pool.Clock.Now()
 	select {
 	case <-ctx.Done():
@@ -52,7 +52,7 @@ func (a *Agent) Ping(ctx context.Context) wire.Result {
 	case ping := <-a.state.pings:
 		if ping.client != a.Client || !ping.began.After(asked) {
 			ping.client, ping.began = a.Client, a.pool.Clock.Now()
-			ping.Result = a.Client.Ping(ctx)
+			ping.Result = a.Client.With(options).Ping(ctx)
 		}
 		a.state.pings <- ping
 		return ping.Result
@@ -61,27 +61,44 @@ func (a *Agent) Ping(ctx context.Context) wire.Result {
 
 // SendMessage sends the message of a journalled attempt, with the address for push notifications if there is one. An
 // agent that refuses the address has not acted on the message, so it gets the message without, in the same attempt.
+// With sendOptions.OnWritten the message isn't kept for that, and the outcome is NotSent.
 func (a *Agent) SendMessage(
 	ctx context.Context, d *v1alpha1.Delegation, token record.Token, request *a2a.SendMessageRequest,
+	callOptions agentclient.CallOptions, sendOptions agentclient.SendOptions,
 ) wire.Result {
-	if offer := a.findPushOffer(d); offer != nil {
-		ex := a.Client.SendMessage(ctx, token, withPush(request, offer))
-		if ex.Outcome != wire.Refused || ex.Code != wire.CodePushNotSupported {
-			return ex
-		}
-		a.recordRefusedPush(ctx)
-		if request.Message.Parts == nil { // see agentclient.WithDisposal; the next attempt builds the message again
-			ex.Outcome = wire.NotSent
-			return ex
-		}
+	client := a.Client.With(callOptions)
+	offer := a.findPushOffer(d)
+	if offer == nil {
+		return client.SendMessage(ctx, token, request, sendOptions)
 	}
-	return a.Client.SendMessage(ctx, token, request)
+
+	if sendOptions.OnWritten != nil {
+		// This needs a call of its own. The one below keeps request in memory until the agent responds.
+		result := client.SendMessage(ctx, token, withPush(request, offer), sendOptions)
+		if isPushRefusal(result) {
+			a.recordRefusedPush(ctx)
+			result.Outcome = wire.NotSent // the next attempt builds the message again
+		}
+		return result
+	}
+
+	result := client.SendMessage(ctx, token, withPush(request, offer), sendOptions)
+	if !isPushRefusal(result) {
+		return result
+	}
+
+	a.recordRefusedPush(ctx)
+	return client.SendMessage(ctx, token, request, sendOptions)
+}
+
+func isPushRefusal(result wire.Result) bool {
+	return result.Outcome == wire.Refused && result.Code == wire.CodePushNotSupported
 }
 
 // CreatePushConfig asks for push notifications of a task that was found by a lookup. Nothing depends on the outcome.
 func (a *Agent) CreatePushConfig(ctx context.Context, d *v1alpha1.Delegation) {
-	a.callAboutPush(ctx, d, func(ctx context.Context, offer *a2a.PushConfig) {
-		if ex := a.Client.CreatePushConfig(ctx, d.Status.TaskID, offer); ex.Code == wire.CodePushNotSupported {
+	a.callAboutPush(ctx, d, func(ctx context.Context, client *agentclient.Client, offer *a2a.PushConfig) {
+		if ex := client.CreatePushConfig(ctx, d.Status.TaskID, offer); ex.Code == wire.CodePushNotSupported {
 			a.recordRefusedPush(ctx)
 		}
 	})
@@ -89,24 +106,24 @@ func (a *Agent) CreatePushConfig(ctx context.Context, d *v1alpha1.Delegation) {
 
 // DeletePushConfig cancels the push notifications of a task that the operator no longer follows.
 func (a *Agent) DeletePushConfig(ctx context.Context, d *v1alpha1.Delegation) {
-	a.callAboutPush(ctx, d, func(ctx context.Context, offer *a2a.PushConfig) {
-		_ = a.Client.DeletePushConfig(ctx, d.Status.TaskID, offer.ID) // further pushes do no harm
+	a.callAboutPush(ctx, d, func(ctx context.Context, client *agentclient.Client, offer *a2a.PushConfig) {
+		_ = client.DeletePushConfig(ctx, d.Status.TaskID, offer.ID) // further pushes do no harm
 	})
 }
 
 // callAboutPush makes a call if there is a task, an offer and a free slot.
 func (a *Agent) callAboutPush(
-	ctx context.Context, d *v1alpha1.Delegation, call func(context.Context, *a2a.PushConfig),
+	ctx context.Context, d *v1alpha1.Delegation, call func(context.Context, *agentclient.Client, *a2a.PushConfig),
 ) {
 	offer := a.findPushOffer(d)
 	if offer == nil || d.Status.TaskID == "" {
 		return
 	}
 	defer a.pool.ReleaseSlot(a.delegation)
-	ctx, cancel := context.WithTimeout(agentclient.WithSession(ctx, d.Status.Delivery.Session), TaskCallTimeout)
+	ctx, cancel := context.WithTimeout(ctx, TaskCallTimeout)
 	defer cancel()
 	if a.AcquireSlot(fair.ForPoll, 0) && a.AwaitRate(ctx, fair.ForPoll) == nil {
-		call(ctx, offer)
+		call(ctx, a.Client.With(agentclient.CallOptions{Session: d.Status.Delivery.Session}), offer)
 	}
 }
 

@@ -204,9 +204,9 @@ func (a *artifactsCommand) getTask(ctx context.Context, d *v1alpha1.Delegation) 
 		return none, fmt.Errorf("%w; %s", err, askOwner)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(agentclient.WithSession(ctx, d.Status.Delivery.Session), fetchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	ex := c.GetTask(ctx, d.Status.TaskID)
+	ex := c.With(agentclient.CallOptions{Session: d.Status.Delivery.Session}).GetTask(ctx, d.Status.TaskID)
 	if ex.Task == nil {
 		return none, fmt.Errorf("the agent didn't return the task to this machine (%s); %s", describeExchange(ex), askOwner)
 	}

@@ -40,19 +40,17 @@ type trial struct {
 	evidence
 	client    *agentclient.Client
 	namespace string
-	// session is that of all calls, if the RemoteAgent has a sessionHeader.
-	session string
-	timeout time.Duration
+	timeout   time.Duration
 	// tasks has the ids of all tasks that the probe has made.
 	tasks sets.Set[string]
 }
 
 // newTrial chooses ids of the same form as the operator's, because some agents accept no others.
 func newTrial(c *agentclient.Client, namespace string, timeout time.Duration) *trial {
-	t := &trial{client: c, namespace: namespace, timeout: timeout, tasks: sets.New[string]()}
+	t := &trial{namespace: namespace, timeout: timeout, tasks: sets.New[string]()}
 	t.messageID = uuid.NewString()
 	t.contextID = record.GenerateContextID(namespace, t.messageID)
-	t.session = record.GenerateSession(namespace, t.contextID)
+	t.client = c.With(agentclient.CallOptions{Session: record.GenerateSession(namespace, t.contextID)})
 	return t
 }
 
@@ -91,7 +89,7 @@ func (t *trial) run(ctx context.Context, questionText string) error {
 
 // call makes one call within the timeout, and notes the tasks that it shows.
 func (t *trial) call(ctx context.Context, f func(context.Context) wire.Result) wire.Result {
-	ctx, cancel := context.WithTimeout(agentclient.WithSession(ctx, t.session), t.timeout)
+	ctx, cancel := context.WithTimeout(ctx, t.timeout)
 	defer cancel()
 	ex := f(ctx)
 	t.tasks.Insert(ex.Others...).Insert(ptr.Deref(ex.Task, wire.Task{}).ID).Delete("")
@@ -196,7 +194,7 @@ func (t *trial) replyTwice(ctx context.Context, asking *wire.Task) finding {
 
 // cancelTask describes its outcome.
 func (t *trial) cancelTask(ctx context.Context, id string) string {
-	ctx, cancel := context.WithTimeout(agentclient.WithSession(ctx, t.session), t.timeout)
+	ctx, cancel := context.WithTimeout(ctx, t.timeout)
 	defer cancel()
 	var ex wire.Result
 	hasEnded := func() bool { return ex.Task != nil && ex.Task.State.Terminal() }

@@ -356,7 +356,7 @@ func (c *call) lookUpTask(ctx context.Context) (found wire.Result, challenge *re
 	defer client.Close()
 	reservation := c.lookupMemory.NewReservation(c.key.Principal, c.key.Principal)
 	defer reservation.Release()
-	ctx = agentclient.WithReservation(ctx, reservation)
+	client = client.With(agentclient.CallOptions{Reservation: reservation})
 	defer c.observeAgent("lookup", time.Now())
 	if c.taskID != "" {
 		found = client.FindInTask(ctx, c.taskID, c.messageID)

@@ -112,7 +112,7 @@ func TestSDKAgents(t *testing.T) {
 			first := newMessage("")
 			first.Message.Parts = append(first.Message.Parts, a2a.NewDataPart(map[string]any{"sum": 1.5}),
 				a2a.NewRawPart([]byte{0, 255}))
-			finished := c.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), first)
+			finished := c.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), first, SendOptions{})
 			expect(t, finished, wire.Accepted, "")
 			done := awaitState(t, c, finished.Task.ID, v1alpha1.TaskStateCompleted)
 			if parts := done.Artifacts[0].Parts; string(parts[0].Content) != content ||
@@ -122,7 +122,7 @@ func TestSDKAgents(t *testing.T) {
 
 			second := newMessage("")
 			second.Message.ID, second.Message.Parts = "m-2", a2a.ContentParts{a2a.NewTextPart("wait")}
-			waiting := c.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), second)
+			waiting := c.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), second, SendOptions{})
 			expect(t, waiting, wire.Accepted, "")
 			awaitState(t, c, waiting.Task.ID, v1alpha1.TaskStateInputRequired)
 			expect(t, c.GetTask(t.Context(), "t-none"), wire.Absent, "TaskNotFound")
@@ -246,7 +246,7 @@ func TestHeaders(t *testing.T) {
 			"Authorization": "Bearer " + secret}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			expect(t, connect(t, a, c.adapt).SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), req),
+			expect(t, connect(t, a, c.adapt).SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), req, SendOptions{}),
 				wire.Accepted, "")
 			for name, want := range c.want {
 				if got := a.requests[len(a.requests)-1].Header[name]; strings.Join(got, "|") != want {

@@ -186,7 +186,7 @@ func TestDetailsHideWhatWasSent(t *testing.T) {
 			req := newMessage("")
 			req.Message.Parts = append(req.Message.Parts, a2a.NewDataPart(map[string]any{"p": []any{"hunter2-hunter2"}}))
 			client := connect(t, serveBody(t, 200, rpcError(`{"code":-32602,"message":`+string(said)+`}`)))
-			ex := client.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), req)
+			ex := client.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), req, SendOptions{})
 			if want := "HTTP 200, JSON-RPC error -32602 (InvalidParams)" + c.want; ex.Detail != want {
 				t.Errorf("got %q, want %q", ex.Detail, want)
 			}

@@ -51,7 +51,7 @@ type Config struct {
 	History *SecretHistory
 	// Deduplicates says that the agent promised to. Then the messageId is sent as Idempotency-Key too, for proxies.
 	Deduplicates bool
-	// SessionHeader is the header that carries the session of WithSession; empty for none.
+	// SessionHeader is the header that carries CallOptions.Session; empty for none.
 	SessionHeader string
 	// Extensions are the URIs of the protocol extensions that every request activates.
 	Extensions []string
@@ -71,7 +71,25 @@ type Client struct {
 	closed context.Context
 	close  context.CancelFunc
 	// historyStep and pageStep say how much of a history and of a listing the agent returns: see lookup.go.
-	historyStep, pageStep atomic.Int32
+	historyStep, pageStep *atomic.Int32
+	// options apply to every call. See With.
+	options CallOptions
+}
+
+// CallOptions are the settings that differ between the callers of a shared Client.
+type CallOptions struct {
+	// Session is sent in Config.SessionHeader, unless either is empty.
+	Session string
+	// Reservation is acquired before a large response is read. If nil, only the size of each response is limited.
+	Reservation *Reservation
+}
+
+// With returns a view of c whose calls use the given options instead of c's. The view is cheap: it shares its
+// connections, and the limits learned from the agent, with c. Closing either closes both.
+func (c *Client) With(options CallOptions) *Client {
+	view := *c
+	view.options = options
+	return &view
 }
 
 // New returns a client for one endpoint. It makes no connection. An error says why the endpoint can't be called.
@@ -90,7 +108,7 @@ func New(c Config) (*Client, error) {
 	if c.History == nil {
 		c.History = &SecretHistory{}
 	}
-	client := &Client{config: c, url: u, calls: c.NewTransport()}
+	client := &Client{config: c, url: u, calls: c.NewTransport(), historyStep: &atomic.Int32{}, pageStep: &atomic.Int32{}}
 	client.closed, client.close = context.WithCancel(context.Background())
 	return client, nil
 }
@@ -104,25 +122,32 @@ func (c *Client) Close() {
 // SendMessage sends an attempt's message (A2A 1.0, section 3.1.1) and asks the agent to respond immediately. No byte is
 // sent after the attempt's deadline, and the call ends then unless its response waits for a Reservation.
 // Accepted comes with a Task or a Response.
-func (c *Client) SendMessage(ctx context.Context, token record.Token, req *a2a.SendMessageRequest) wire.Result {
+func (c *Client) SendMessage(
+	ctx context.Context, token record.Token, req *a2a.SendMessageRequest, options SendOptions,
+) wire.Result {
 	if token.Deadline().IsZero() {
 		return notBuilt(errors.New("the attempt is not in the journal"))
 	}
-	return c.SendWithoutJournal(ctx, token.Deadline(), req)
+	return c.sendMessage(ctx, token.Deadline(), req, options)
 }
 
-type disposalKey struct{}
-
-// WithDisposal returns a context for a large message, which must not stay in memory while the agent takes its time.
-// SendMessage then takes the parts out of the request, and calls onWritten when it has written and dropped them. So it
-// can't repeat the request with renewed credentials. onWritten may be called late, or never.
-func WithDisposal(ctx context.Context, onWritten func()) context.Context {
-	return context.WithValue(ctx, disposalKey{}, onWritten)
+// SendOptions are the settings of one SendMessage call.
+type SendOptions struct {
+	// OnWritten is for large messages, which must not stay in memory while the agent works. If it is set, the client
+	// drops its references to the parts and the encoded body once the request is written, and then calls OnWritten.
+	// The caller must drop its own references too. Such a request can't be repeated with renewed credentials.
+	//
+	// OnWritten may be called on another goroutine, after SendMessage has returned, or never.
+	OnWritten func()
 }
 
 // SendWithoutJournal is SendMessage for the test messages of a probe, which belong to no Delegation.
-func (c *Client) SendWithoutJournal(
-	ctx context.Context, deadline time.Time, req *a2a.SendMessageRequest,
+func (c *Client) SendWithoutJournal(ctx context.Context, deadline time.Time, req *a2a.SendMessageRequest) wire.Result {
+	return c.sendMessage(ctx, deadline, req, SendOptions{})
+}
+
+func (c *Client) sendMessage(
+	ctx context.Context, deadline time.Time, req *a2a.SendMessageRequest, options SendOptions,
 ) wire.Result {
 	if req == nil || req.Message == nil {
 		return notBuilt(errors.New("the request holds no message"))
@@ -135,11 +160,12 @@ func (c *Client) SendWithoutJournal(
 		return classifyEncodingError(err)
 	}
 	encoded.deadline, encoded.pushToken = deadline, ptr.Deref(config.PushConfig, a2a.PushConfig{}).Token
-	if encoded.onWritten, _ = ctx.Value(disposalKey{}).(func()); encoded.onWritten != nil {
-		req.Message.Parts = nil
-	}
+	encoded.onWritten = options.OnWritten
+
+	// Any use of req below this point would keep its parts in memory until the agent responds.
+	sent := &a2a.Message{ID: req.Message.ID, TaskID: req.Message.TaskID, ContextID: req.Message.ContextID}
 	ex := c.send(ctx, encoded, func(result gjson.Result) wire.Result {
-		return decodeSendResult(result, req.Message)
+		return decodeSendResult(result, sent)
 	})
 	if ex.DirectMessage != nil && ex.Task != nil {
 		return c.chooseTaskOrMessage(ctx, ex)
@@ -257,7 +283,7 @@ func (c *Client) call(ctx context.Context, params any, decode decodeFunc) wire.R
 // send sends a request, judges the response and decodes the result if there is one. All calls go through here.
 func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (ex wire.Result) {
 	defer recoverDecoding(ctx, &ex)
-	ctx, memory, cancel := newResponseBudget(ctx)
+	ctx, memory, cancel := newResponseBudget(ctx, c.options.Reservation)
 	defer cancel()
 	if req.isMessage() {
 		memory.limitTime(req.deadline.Sub(c.config.Now()))

@@ -48,7 +48,7 @@ type request struct {
 	deadline time.Time
 	// pushToken is the token for push notifications that a message offers; empty for none.
 	pushToken string
-	// onWritten is that of WithDisposal; nil for a request that is kept until its response.
+	// onWritten is that of SendOptions; nil for a request that is kept until its response.
 	onWritten func()
 	// stream receives the events of a subscription; nil for other calls.
 	stream *stream
@@ -253,13 +253,6 @@ func inlineTextFiles(message *a2a.Message) *a2a.Message {
 	return &out
 }
 
-type sessionKey struct{}
-
-// WithSession returns a context whose calls carry a session in Config.SessionHeader.
-func WithSession(ctx context.Context, session string) context.Context {
-	return context.WithValue(ctx, sessionKey{}, session)
-}
-
 // makeHeader returns the header of a request, without credentials.
 func (c *Client) makeHeader(ctx context.Context, params any) http.Header {
 	header := http.Header{"User-Agent": {"delegation-operator"}, "Accept": {"application/json"}}
@@ -280,7 +273,7 @@ func (c *Client) makeHeader(ctx context.Context, params any) http.Header {
 	if len(uris) > 0 {
 		header[extensions] = []string{strings.Join(slices.Compact(slices.Sorted(slices.Values(uris))), ",")}
 	}
-	if session, _ := ctx.Value(sessionKey{}).(string); session != "" && c.config.SessionHeader != "" {
+	if session := c.options.Session; session != "" && c.config.SessionHeader != "" {
 		header.Set(c.config.SessionHeader, session)
 	}
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(header))

@@ -196,7 +196,7 @@ func newMessage(taskID string) *a2a.SendMessageRequest {
 
 func send(t testing.TB, c *Client) wire.Result {
 	t.Helper()
-	return c.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), newMessage(""))
+	return c.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), newMessage(""), SendOptions{})
 }
 
 // expect checks an outcome, and that its detail is fit to be shown.

@@ -139,7 +139,7 @@ func TestLargeResponsesNeedAReservation(t *testing.T) {
 	read := func(task, holder, source string) *Reservation {
 		t.Helper()
 		r := m.NewReservation(holder, source)
-		expect(t, client.GetTask(WithReservation(t.Context(), r), task), wire.Accepted, "")
+		expect(t, client.With(CallOptions{Reservation: r}).GetTask(t.Context(), task), wire.Accepted, "")
 		return r
 	}
 	wait := func(task, holder, source string) {
@@ -148,7 +148,7 @@ func TestLargeResponsesNeedAReservation(t *testing.T) {
 		defer cancel()
 		r := m.NewReservation(holder, source)
 		defer r.Release()
-		if ex := client.GetTask(WithReservation(ctx, r), task); ex.Code != wire.CodeTimeout {
+		if ex := client.With(CallOptions{Reservation: r}).GetTask(ctx, task); ex.Code != wire.CodeTimeout {
 			t.Errorf("the %s response of %s was read without a reservation", task, holder)
 		}
 	}
@@ -188,7 +188,7 @@ func TestResponseThatWaitsForMemoryOutlastsTheAttemptsDeadline(t *testing.T) {
 		}
 		defer client.Close()
 		time.AfterFunc(time.Minute, other.Release)
-		ctx := WithReservation(t.Context(), m.NewReservation("books", "finance"))
-		expect(t, client.SendMessage(ctx, tokenUntil(t, time.Now().Add(time.Second)), newMessage("")), wire.Accepted, "")
+		client = client.With(CallOptions{Reservation: m.NewReservation("books", "finance")})
+		expect(t, client.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(time.Second)), newMessage(""), SendOptions{}), wire.Accepted, "")
 	})
 }

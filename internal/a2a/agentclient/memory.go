@@ -55,14 +55,6 @@ type Reservation struct {
 	isTaken bool
 }
 
-type reservationKey struct{}
-
-// WithReservation returns a context for calls that take the Reservation before they read a large response. Without
-// one, only the size of each response is limited.
-func WithReservation(ctx context.Context, r *Reservation) context.Context {
-	return context.WithValue(ctx, reservationKey{}, r)
-}
-
 // take waits for the memory, unless the caller has it already.
 func (r *Reservation) take(ctx context.Context) (err error) {
 	r.mu.Lock()
@@ -104,11 +96,11 @@ type responseBudget struct {
 }
 
 // newResponseBudget returns the memory of a call, and the context for that call. The caller cancels it at the call's end.
-func newResponseBudget(parent context.Context) (context.Context, *responseBudget, context.CancelFunc) {
+func newResponseBudget(parent context.Context, r *Reservation) (context.Context, *responseBudget, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	m := &responseBudget{timeout: time.AfterFunc(math.MaxInt64, func() { cancel(context.DeadlineExceeded) })}
 	context.AfterFunc(ctx, func() { m.timeout.Stop() })
-	r, hasReservation := ctx.Value(reservationKey{}).(*Reservation)
+	hasReservation := r != nil
 	m.reserve = sync.OnceValue(func() error {
 		if !hasReservation {
 			return nil

@@ -227,7 +227,7 @@ func TestSendMessage_unusableResults(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			client := connect(t, serveBody(t, 200, c.body))
-			ex := client.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), newMessage(c.taskID))
+			ex := client.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), newMessage(c.taskID), SendOptions{})
 			expect(t, ex, wire.Ambiguous, c.code)
 		})
 	}
@@ -241,7 +241,7 @@ func TestNewTaskOfAReplyIsItsResponse(t *testing.T) {
 	} {
 		reply := newMessage("t-1")
 		reply.Message.ContextID = "c-1"
-		ex := connect(t, serveBody(t, 200, rpcResult(task))).SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), reply)
+		ex := connect(t, serveBody(t, 200, rpcResult(task))).SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), reply, SendOptions{})
 		if ex.Outcome != wire.Accepted || ex.Task != nil || fmt.Sprint(ex.Others) != "[t-2]" || string(ex.DirectMessageParts[0].Content) != "Booked on 4711" {
 			t.Errorf("%s: got %+v", name, ex)
 		}
@@ -398,7 +398,7 @@ func TestSendMessage_deadline(t *testing.T) {
 	soon := func() time.Time { return time.Now().Add(200 * time.Millisecond) }
 	t.Run("NotSent: it is over before the call", func(t *testing.T) {
 		a := serveBody(t, 200, rpcResult(working))
-		expect(t, connect(t, a).SendMessage(t.Context(), tokenUntil(t, time.Now()), newMessage("")), wire.NotSent,
+		expect(t, connect(t, a).SendMessage(t.Context(), tokenUntil(t, time.Now()), newMessage(""), SendOptions{}), wire.NotSent,
 			"AttemptExpired")
 		if a.count() != 0 {
 			t.Error("the agent received the message")
@@ -411,10 +411,10 @@ func TestSendMessage_deadline(t *testing.T) {
 				return nil, ctx.Err()
 			}
 		})
-		expect(t, c.SendMessage(t.Context(), tokenUntil(t, soon()), newMessage("")), wire.NotSent, "AttemptExpired")
+		expect(t, c.SendMessage(t.Context(), tokenUntil(t, soon()), newMessage(""), SendOptions{}), wire.NotSent, "AttemptExpired")
 	})
 	runInBubble(t, "Ambiguous: it ends without a response", neverRespond, func(t *testing.T, a *testAgent) {
-		expect(t, connect(t, a).SendMessage(t.Context(), tokenUntil(t, soon()), newMessage("")), wire.Ambiguous, "Timeout")
+		expect(t, connect(t, a).SendMessage(t.Context(), tokenUntil(t, soon()), newMessage(""), SendOptions{}), wire.Ambiguous, "Timeout")
 	})
 	t.Run("a process that was stopped meanwhile writes nothing", func(t *testing.T) {
 		a := serveBody(t, 200, rpcResult(working))
@@ -433,7 +433,7 @@ func TestSendMessage_deadline(t *testing.T) {
 		}
 	})
 	t.Run("NotSent: there is no token", func(t *testing.T) {
-		expect(t, connect(t, silent).SendMessage(t.Context(), record.Token{}, newMessage("")), wire.NotSent, "RequestNotBuilt")
+		expect(t, connect(t, silent).SendMessage(t.Context(), record.Token{}, newMessage(""), SendOptions{}), wire.NotSent, "RequestNotBuilt")
 	})
 }
 

@@ -277,7 +277,7 @@ func (p *Planner) stream(ctx context.Context, t *openTask, to Task) {
 	var opened time.Time
 	ex := wire.Result{Outcome: wire.NotSent}
 	if to.Rate.Wait(ctx, to.Name.Namespace, fair.ForPoll) == nil {
-		ex = to.Client.Subscribe(agentclient.WithSession(ctx, to.Session), to.ID, func() {
+		ex = to.Client.With(agentclient.CallOptions{Session: to.Session}).Subscribe(ctx, to.ID, func() {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			if opened.IsZero() {
