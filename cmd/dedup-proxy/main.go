@@ -29,7 +29,7 @@ import (
 	sqlitedriver "modernc.org/sqlite"
 
 	"github.com/delegation-dev/delegation-operator/internal/dedupproxy"
-	"github.com/delegation-dev/delegation-operator/internal/server/announce"
+	"github.com/delegation-dev/delegation-operator/internal/httpserver"
 	"github.com/delegation-dev/delegation-operator/internal/server/inbound"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/postgres"
@@ -121,7 +121,7 @@ func (o *options) serve(ctx context.Context, admin map[string]*http.ServeMux, st
 		return fmt.Errorf("--listen: %w", err)
 	}
 	defer func() { _ = server.Close() }()
-	if err := announce.URL(url, o.addressFile, stderr); err != nil {
+	if err := httpserver.Announce(url, o.addressFile, stderr); err != nil {
 		return err
 	}
 	select {

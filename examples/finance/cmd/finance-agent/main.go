@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/examples/finance/server"
-	"github.com/delegation-dev/delegation-operator/internal/server/announce"
+	"github.com/delegation-dev/delegation-operator/internal/httpserver"
 	"github.com/delegation-dev/delegation-operator/internal/version"
 )
 
@@ -55,7 +55,7 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := announce.URL("http://"+listener.Addr().String(), *addressFile, os.Stderr); err != nil {
+	if err := httpserver.Announce("http://"+listener.Addr().String(), *addressFile, os.Stderr); err != nil {
 		return err
 	}
 	httpServer := &http.Server{Handler: agent, ReadHeaderTimeout: 10 * time.Second}

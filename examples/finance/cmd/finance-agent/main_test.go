@@ -27,7 +27,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
 
 	"github.com/delegation-dev/delegation-operator/examples/finance/server"
-	"github.com/delegation-dev/delegation-operator/internal/server/announce"
+	"github.com/delegation-dev/delegation-operator/internal/httpserver"
 )
 
 // TestMain lets the test binary run as the agent, so that every test talks to a real process.
@@ -349,7 +349,7 @@ func startAgent(t *testing.T, flags ...string) *agent {
 	for found := false; !found; {
 		line, err := output.ReadString('\n')
 		check(t, err)
-		a.url, found = strings.CutPrefix(strings.TrimSpace(line), announce.Prefix)
+		a.url, found = strings.CutPrefix(strings.TrimSpace(line), httpserver.AnnouncePrefix)
 	}
 	logging.Go(func() { _, _ = io.Copy(io.Discard, output) })
 	a.Client, err = a2aclient.NewFromEndpoints(ctx, []*a2a.AgentInterface{a2a.NewAgentInterface(a.url+server.JSONRPCPath, a2a.TransportProtocolJSONRPC)})

@@ -1,8 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package announce says where a program listens, which only it knows when it was told to take any port.
-package announce
+package httpserver
 
 import (
 	"fmt"
@@ -11,12 +10,12 @@ import (
 	"path/filepath"
 )
 
-// Prefix begins the line by which a program says where it listens; the base URL follows.
-const Prefix = "listening on "
+// AnnouncePrefix begins the line by which a program says where it listens; the base URL follows.
+const AnnouncePrefix = "listening on "
 
-// URL writes the line to w and, where file is not empty, the URL to file. The file appears complete or not at all, so
+// Announce writes the line to w and, where file is not empty, the URL to file. The file appears complete or not at all, so
 // that a waiting process never reads half an address. It returns the errors of the file system and of w.
-func URL(url, file string, w io.Writer) error {
+func Announce(url, file string, w io.Writer) error {
 	if file != "" {
 		half := filepath.Join(filepath.Dir(file), "."+filepath.Base(file)+".new")
 		if err := os.WriteFile(half, []byte(url+"\n"), 0o644); err != nil {
@@ -26,6 +25,6 @@ func URL(url, file string, w io.Writer) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintln(w, Prefix+url)
+	_, err := fmt.Fprintln(w, AnnouncePrefix+url)
 	return err
 }

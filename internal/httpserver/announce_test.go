@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package announce_test
+package httpserver_test
 
 import (
 	"bytes"
@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/internal/server/announce"
+	"github.com/delegation-dev/delegation-operator/internal/httpserver"
 )
 
 const url = "http://127.0.0.1:41234"
@@ -31,10 +31,10 @@ func TestURLIsPrintedAndWritten(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out bytes.Buffer
-			if err := announce.URL(url, c.file, &out); !errors.Is(err, c.err) {
+			if err := httpserver.Announce(url, c.file, &out); !errors.Is(err, c.err) {
 				t.Fatalf("error %v, want %v", err, c.err)
 			}
-			if want := announce.Prefix + url + "\n"; c.err == nil && out.String() != want {
+			if want := httpserver.AnnouncePrefix + url + "\n"; c.err == nil && out.String() != want {
 				t.Errorf("said %q, want %q", out.String(), want)
 			}
 			if !c.written {
