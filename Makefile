@@ -140,7 +140,7 @@ test-notifier: control-plane build $(HELM) ## Run the tests of the notifier, whi
 
 # RACE_PACKAGES have goroutines or locks. Packages that need database drivers or kubectl are left out: they compile slowly.
 # So is TestEndlessResponses: the race detector slows its compression down until the call times out.
-RACE_PACKAGES ?= ./controllers/... ./cmd/manager/app ./internal/{a2a/agentclient,a2a/auth,agentpool/...,dedupproxy,flowcontrol/...,server/inbound,web,telemetry} \
+RACE_PACKAGES ?= ./controllers/... ./cmd/manager/app ./internal/{a2a/agentclient,a2a/auth,agentpool/...,dedupproxy,flowcontrol/...,httpserver,web,telemetry} \
 	$(LIBRARY){,/dedup,/steps}
 
 .PHONY: test-race

@@ -30,14 +30,23 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/dedupproxy"
 	"github.com/delegation-dev/delegation-operator/internal/httpserver"
-	"github.com/delegation-dev/delegation-operator/internal/server/inbound"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/postgres"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/sqlite"
 )
 
-// The connections of clients, and those of probes and scrapes, take this much memory at most.
-const clientBytes, adminBytes = 96 << 20, 8 << 20
+// None of these timeouts includes the time spent waiting for the agent, so blocking sends and streams are unaffected.
+const (
+	readHeaderTimeout = 10 * time.Second
+	// readTimeout covers a whole request, including the time that a large body waits for memory.
+	readTimeout = time.Minute
+	// writeTimeout applies to each write, and disconnects a client that has stopped reading.
+	writeTimeout = 30 * time.Second
+	idleTimeout  = 2 * time.Minute
+)
+
+// clientLimits keeps worst-case headers to about half of the 512 MiB that the sample manifests allow.
+var clientLimits = httpserver.Limits{Connections: 512, HeaderBytes: 16 << 10}
 
 func main() {
 	// This ballast takes no physical memory. Without it the heap is so small that Go collects garbage every few
@@ -105,7 +114,7 @@ func run(ctx context.Context, args []string, stderr io.Writer) error {
 func (o *options) serve(ctx context.Context, admin map[string]*http.ServeMux, stderr io.Writer) error {
 	failed := make(chan error, len(admin)+1)
 	for address, mux := range admin {
-		server, _, err := startServer(ctx, address, mux, nil, adminBytes, failed)
+		server, _, err := startServer(ctx, address, mux, nil, httpserver.ProbeLimits, failed)
 		if err != nil {
 			return fmt.Errorf("--metrics-bind-address, --health-probe-bind-address: %w", err)
 		}
@@ -116,7 +125,7 @@ func (o *options) serve(ctx context.Context, admin map[string]*http.ServeMux, st
 		return err
 	}
 	proxy := dedupproxy.New(ctx, o.Config)
-	server, url, err := startServer(ctx, o.listen, proxy, config, clientBytes, failed)
+	server, url, err := startServer(ctx, o.listen, proxy, config, clientLimits, failed)
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
 	}
@@ -140,15 +149,24 @@ func (o *options) serve(ctx context.Context, admin map[string]*http.ServeMux, st
 
 // startServer returns a running server and its URL.
 func startServer(
-	ctx context.Context, address string, handler http.Handler, config *tls.Config, bytes int64, failed chan<- error,
+	ctx context.Context, address string, handler http.Handler, config *tls.Config, limits httpserver.Limits,
+	failed chan<- error,
 ) (*http.Server, string, error) {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
 		return nil, "", err
 	}
-	server := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		ErrorLog: slog.NewLogLogger(slog.Default().Handler(), slog.LevelDebug)}
-	listener = inbound.Limit(server, listener, bytes)
+
+	server := &http.Server{
+		Handler:           handler,
+		ReadHeaderTimeout: readHeaderTimeout,
+		ReadTimeout:       readTimeout,
+		IdleTimeout:       idleTimeout,
+		ErrorLog:          slog.NewLogLogger(slog.Default().Handler(), slog.LevelDebug),
+	}
+	listener = httpserver.Limit(server, listener, limits)
+	listener = httpserver.WithWriteTimeout(listener, writeTimeout)
+
 	scheme := "http://"
 	if config != nil {
 		scheme, listener = "https://", tls.NewListener(listener, config)

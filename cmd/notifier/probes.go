@@ -10,10 +10,10 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/server/inbound"
+	"github.com/delegation-dev/delegation-operator/internal/httpserver"
 )
 
-const probeConnectionBytes = 8 << 20
+const probeTimeout = 10 * time.Second
 
 // serveProbes serves /healthz and /readyz until the process ends. It does nothing if the address is "0".
 func serveProbes(ctx context.Context, address string, isReady func() bool) error {
@@ -31,8 +31,8 @@ func serveProbes(ctx context.Context, address string, isReady func() bool) error
 			http.Error(w, "the notifier hasn't listed the Delegations yet", http.StatusServiceUnavailable)
 		}
 	})
-	server := &http.Server{Handler: mux, ReadTimeout: 10 * time.Second}
-	listener = inbound.Limit(server, listener, probeConnectionBytes)
+	server := &http.Server{Handler: mux, ReadTimeout: probeTimeout, WriteTimeout: probeTimeout}
+	listener = httpserver.Limit(server, listener, httpserver.ProbeLimits)
 	go func() { _ = server.Serve(listener) }() // after an error the liveness probe fails
 	return nil
 }

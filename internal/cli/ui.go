@@ -16,13 +16,13 @@ import (
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/delegation-dev/delegation-operator/internal/httpserver"
 	"github.com/delegation-dev/delegation-operator/internal/results"
-	"github.com/delegation-dev/delegation-operator/internal/server/inbound"
 	"github.com/delegation-dev/delegation-operator/internal/web"
 )
 
-// pageConnectionBytes is the memory for the connections of browsers.
-const pageConnectionBytes = 64 << 20
+// uiLimits allows large headers, because a login proxy forwards its session cookies along with the ID token.
+var uiLimits = httpserver.Limits{Connections: 256, HeaderBytes: 32 << 10}
 
 func (p *plugin) ui() *cobra.Command {
 	var shared string
@@ -54,7 +54,7 @@ or decide about Unknown, you need the role edit.`,
 				return errors.Join(err, listener.Close())
 			}
 			defer context.AfterFunc(c.Context(), func() { _ = server.Close() })()
-			if err := server.Serve(inbound.Limit(server, listener, pageConnectionBytes)); !errors.Is(err, http.ErrServerClosed) {
+			if err := server.Serve(httpserver.Limit(server, listener, uiLimits)); !errors.Is(err, http.ErrServerClosed) {
 				return err
 			}
 			return nil

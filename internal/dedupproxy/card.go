@@ -384,7 +384,9 @@ func (p *Proxy) loadPaths(ctx context.Context) (paths interfacePaths, _ error) {
 		return *paths, nil
 	}
 	own := &http.Request{Host: p.Upstream.Host, Header: http.Header{"Accept": {typeA2A + ", " + typeJSON}}}
-	c := &call{Proxy: p, in: own, out: own}
+	c := p.newCall(own)
+	defer c.releaseMemory()
+	c.out = own
 	resp, err := c.callAgent(ctx, http.MethodGet, p.Upstream.String()+cardPath, "")
 	if err != nil {
 		return paths, err

@@ -40,8 +40,8 @@ func FuzzCall(f *testing.F) {
 			return
 		}
 		config := Config{MaxRequest: 1 << 20, Principal: func(*http.Request) (string, error) { return "anonymous", nil }}
-		q := &call{Proxy: &Proxy{Config: config, memory: newMemory(config)}}
-		q.in = &http.Request{Method: http.MethodPost, URL: u, Body: io.NopCloser(bytes.NewReader(body))}
+		proxy := &Proxy{Config: config, memory: newMemory(config)}
+		q := proxy.newCall(&http.Request{Method: http.MethodPost, URL: u, Body: io.NopCloser(bytes.NewReader(body))})
 		err = q.read(httptest.NewRecorder())
 		if id := readMessageID(u, body); err == nil && id != "" && (q.messageID == "" || q.content == "") {
 			t.Errorf("message %q passes unread", id)

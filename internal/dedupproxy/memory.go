@@ -11,7 +11,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/server/inbound"
+	"golang.org/x/sync/semaphore"
 )
 
 const (
@@ -27,17 +27,61 @@ const (
 // memory has the budgets of a proxy. They grow with the largest request and response that the flags allow.
 type memory struct {
 	// Requests and responses are separate, because a call keeps its request while it waits for memory for its response.
-	requests, responses *inbound.Budget
+	requests, responses *budget
 	// Parsing takes several times the size of the JSON. These semaphores limit how many calls parse concurrently.
 	smallParsers, largeParsers chan struct{}
 }
 
 func newMemory(config Config) *memory {
 	return &memory{
-		requests:     inbound.NewBudget(3 * config.MaxRequest),
-		responses:    inbound.NewBudget(config.MaxResponse + config.MaxResponse/4),
+		requests:     newBudget(3 * config.MaxRequest),
+		responses:    newBudget(config.MaxResponse + config.MaxResponse/4),
 		smallParsers: make(chan struct{}, 8), largeParsers: make(chan struct{}, 1),
 	}
+}
+
+// budget is an amount of memory that calls share. Waiting calls are served in FIFO order.
+type budget struct {
+	capacity int64
+	bytes    *semaphore.Weighted
+}
+
+func newBudget(capacity int64) *budget {
+	return &budget{capacity: capacity, bytes: semaphore.NewWeighted(capacity)}
+}
+
+// reservation is the part of a budget that one call holds. It is not safe for concurrent use.
+type reservation struct {
+	budget *budget
+	held   int64
+}
+
+// growTo blocks until the reservation holds at least the given size, or ctx is done. The size is capped at the budget's
+// capacity, since more could never be acquired.
+func (r *reservation) growTo(ctx context.Context, bytes int64) error {
+	missing := min(bytes, r.budget.capacity) - r.held
+	if missing <= 0 {
+		return nil
+	}
+
+	if err := r.budget.bytes.Acquire(ctx, missing); err != nil {
+		return context.Cause(ctx)
+	}
+	r.held += missing
+	return nil
+}
+
+// shrinkTo releases whatever the reservation holds above the given size.
+func (r *reservation) shrinkTo(bytes int64) {
+	if r.held > bytes {
+		r.budget.bytes.Release(r.held - bytes)
+		r.held = bytes
+	}
+}
+
+func (c *call) releaseMemory() {
+	c.requestMemory.shrinkTo(0)
+	c.responseMemory.shrinkTo(0)
 }
 
 // startParsing waits for the turn to parse JSON of a size. Call finish without waiting for anything else.
@@ -88,40 +132,34 @@ func readAll(body io.Reader, reserve func() error) (string, error) {
 
 // readRequestBody reads a POST. Only a verified sender gets memory for a large body.
 func (c *call) readRequestBody(w http.ResponseWriter) (string, error) {
-	control := http.NewResponseController(w)
-	_ = control.SetReadDeadline(time.Now().Add(time.Minute)) // every server of net/http supports deadlines
 	body, err := readAll(http.MaxBytesReader(w, c.in.Body, c.MaxRequest), func() error {
 		if _, err := c.identifySender(); err != nil {
 			return err
 		}
 		ctx, cancel := context.WithTimeout(c.in.Context(), maxQueueTime)
 		defer cancel()
-		if c.memory.requests.Reserve(ctx, expectBytes(c.in.ContentLength, c.MaxRequest)) != nil {
+		if c.requestMemory.growTo(ctx, expectBytes(c.in.ContentLength, c.MaxRequest)) != nil {
 			return errBusy
 		}
 		return nil
 	})
 	if _, isTooLarge := errors.AsType[*http.MaxBytesError](err); isTooLarge {
 		err = fmt.Errorf("%w: send at most %d bytes", errTooLarge, c.MaxRequest)
-	} else if err == nil {
-		_ = control.SetReadDeadline(time.Time{})
-		if len(body) > smallBytes {
-			err = c.memory.requests.Reserve(c.in.Context(), int64(len(body))) // less, if it declared no length
-		}
 	}
+	c.requestMemory.shrinkTo(int64(len(body))) // a body without a declared length reserved the maximum
 	return body, err
 }
 
 // reserveResponse waits for memory for a response. A call holds enough for its largest response.
 func (c *call) reserveResponse(ctx context.Context, bytes int64) error {
-	return c.memory.responses.Reserve(ctx, max(c.responseBytes, bytes))
+	return c.responseMemory.growTo(ctx, bytes)
 }
 
 // keepResponse returns the memory that a response turned out not to need.
-func (c *call) keepResponse(ctx context.Context, bytes int) {
+func (c *call) keepResponse(bytes int) {
 	if bytes > smallBytes {
 		c.responseBytes = max(c.responseBytes, int64(bytes))
-		_ = c.memory.responses.Reserve(ctx, c.responseBytes) // a smaller reservation doesn't wait
+		c.responseMemory.shrinkTo(c.responseBytes)
 	}
 }
 
@@ -137,7 +175,7 @@ func (c *call) readResponse(ctx context.Context, resp *http.Response) (*response
 	if err != nil {
 		return nil, err
 	}
-	c.keepResponse(ctx, len(body))
+	c.keepResponse(len(body))
 	return &response{status: resp.StatusCode, header: resp.Header, body: body}, nil
 }
 

@@ -67,7 +67,8 @@ func (c *Config) IsTrusted(r *http.Request) bool {
 	return slices.ContainsFunc(c.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(peer.Addr().Unmap()) })
 }
 
-// Proxy is an http.Handler in front of one server. Its memory is bounded only behind inbound.Limit.
+// Proxy is an http.Handler in front of one server. It bounds the memory for large bodies, and relies on the
+// http.Server to limit connections and to time out slow clients.
 type Proxy struct {
 	Config
 	metrics *metrics
@@ -107,16 +108,31 @@ type call struct {
 	ticket *dedup.Ticket
 	// isBindPending says that retryBind has taken over the ticket.
 	isBindPending bool
-	// responseBytes is the memory that the call holds for responses of the agent.
+	// requestMemory and responseMemory are held until releaseMemory is called.
+	requestMemory  reservation
+	responseMemory reservation
+	// responseBytes is the size of the largest response that the call has buffered.
 	responseBytes int64
 	// result and waited, the time spent on the agent, are for the metrics.
 	result string
 	waited time.Duration
 }
 
+// newCall returns the call for a request. The caller must call releaseMemory when it is done.
+func (p *Proxy) newCall(in *http.Request) *call {
+	return &call{
+		Proxy:          p,
+		in:             in,
+		requestMemory:  reservation{budget: p.memory.requests},
+		responseMemory: reservation{budget: p.memory.responses},
+	}
+}
+
 // ServeHTTP implements http.Handler.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	c := &call{Proxy: p, in: r}
+	c := p.newCall(r)
+	defer c.releaseMemory()
+
 	if err := c.read(w); err != nil {
 		c.writeError(w, r, err)
 		return

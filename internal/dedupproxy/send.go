@@ -194,7 +194,7 @@ func (c *call) exchange(ctx context.Context) (*response, judgement, error) {
 			return nil, judgement{}, errors.Join(err, raw.Body.Close())
 		}
 		if got := c.judge(raw.StatusCode, event); got.Outcome != wire.Ambiguous || gjson.Get(event, "error").IsObject() {
-			c.keepResponse(ctx, head.Len())
+			c.keepResponse(head.Len())
 			rest := c.outlastClient(ctx, cancel, raw.Body)
 			isStreaming = true
 			return &response{status: raw.StatusCode, header: raw.Header, body: head.String(), rest: rest}, got, nil

@@ -10,21 +10,27 @@ import (
 	"path/filepath"
 )
 
-// AnnouncePrefix begins the line by which a program says where it listens; the base URL follows.
+// AnnouncePrefix precedes the base URL in the line that Announce prints.
 const AnnouncePrefix = "listening on "
 
-// Announce writes the line to w and, where file is not empty, the URL to file. The file appears complete or not at all, so
-// that a waiting process never reads half an address. It returns the errors of the file system and of w.
+// Announce publishes a server's base URL, which other processes can't predict if the server listens on port 0.
+// It prints the URL to w and, unless file is empty, writes it to that file. It returns any error from either write.
 func Announce(url, file string, w io.Writer) error {
 	if file != "" {
-		half := filepath.Join(filepath.Dir(file), "."+filepath.Base(file)+".new")
-		if err := os.WriteFile(half, []byte(url+"\n"), 0o644); err != nil {
-			return err
-		}
-		if err := os.Rename(half, file); err != nil {
+		if err := writeAtomically(file, url+"\n"); err != nil {
 			return err
 		}
 	}
+
 	_, err := fmt.Fprintln(w, AnnouncePrefix+url)
 	return err
+}
+
+// writeAtomically ensures that a process waiting for the file never reads partial content.
+func writeAtomically(file, content string) error {
+	temporary := filepath.Join(filepath.Dir(file), "."+filepath.Base(file)+".new")
+	if err := os.WriteFile(temporary, []byte(content), 0o644); err != nil {
+		return err
+	}
+	return os.Rename(temporary, file)
 }

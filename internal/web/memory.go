@@ -11,11 +11,11 @@ import (
 	"reflect"
 	"slices"
 
+	"golang.org/x/sync/semaphore"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/server/inbound"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
@@ -41,19 +41,36 @@ const (
 var errIndexTooLarge = errors.New("this namespace needs more memory than the shared page has left; " +
 	"run kubectl delegation ui on your own machine, or delete finished Delegations with kubectl delete")
 
-// reserveRender waits until the request may load content.
+// reserveRender waits until the request may load content. Call releaseRender afterwards, even if it fails.
 func (v *visit) reserveRender(ctx context.Context) error {
-	v.sharesMu.Lock()
-	share, ok := v.shares.Get(v.Namespace)
-	if !ok {
-		share = inbound.NewBudget(maxRendersPerNamespace)
-		v.shares.Add(v.Namespace, share)
+	for _, limit := range []*semaphore.Weighted{v.namespaceShare(v.Namespace), v.renders} {
+		if err := limit.Acquire(ctx, 1); err != nil {
+			return err
+		}
+		v.permits = append(v.permits, limit)
 	}
-	v.sharesMu.Unlock()
-	if err := share.(*inbound.Budget).Reserve(ctx, 1); err != nil {
-		return err
+	return nil
+}
+
+// releaseRender releases the permits that reserveRender acquired, if any.
+func (v *visit) releaseRender() {
+	for _, limit := range v.permits {
+		limit.Release(1)
 	}
-	return v.renders.Reserve(ctx, 1)
+}
+
+// namespaceShare returns the semaphore that limits the concurrent renders of a namespace.
+func (s *server) namespaceShare(namespace string) *semaphore.Weighted {
+	s.sharesMu.Lock()
+	defer s.sharesMu.Unlock()
+
+	if share, ok := s.shares.Get(namespace); ok {
+		return share.(*semaphore.Weighted)
+	}
+
+	share := semaphore.NewWeighted(maxRendersPerNamespace)
+	s.shares.Add(namespace, share)
+	return share
 }
 
 // summarize removes what no list shows from an object.

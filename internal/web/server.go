@@ -26,6 +26,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
@@ -36,7 +37,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
-	"github.com/delegation-dev/delegation-operator/internal/server/inbound"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
@@ -61,8 +61,8 @@ type server struct {
 	namespaces []string
 	indexes    indexes
 	// renders counts requests instead of bytes, because each page has its own limits.
-	renders *inbound.Budget
-	// shares maps a namespace to its *inbound.Budget within renders.
+	renders *semaphore.Weighted
+	// shares maps a namespace to its *semaphore.Weighted within renders.
 	shares    *lru.Cache
 	sharesMu  sync.Mutex
 	templates *template.Template
@@ -165,7 +165,7 @@ func (s *server) routes() http.Handler {
 		"confirmation":    screen.DescribeConfirmation,
 		"prose":           func(text string) prose { return renderProse(text, nil) },
 	}).ParseFS(assets, "templates/*.html"))
-	s.renders, s.shares = inbound.NewBudget(maxRenders), lru.New(maxShares)
+	s.renders, s.shares = semaphore.NewWeighted(maxRenders), lru.New(maxShares)
 	mux := http.NewServeMux()
 	mux.Handle("GET /static/{file}", http.FileServerFS(assets))
 	// A form posts to its own page, which can then show an error beside the user's input.
@@ -187,6 +187,7 @@ func (s *server) routes() http.Handler {
 			defer cancel()
 			v := &visit{server: s, w: w, Request: r, Namespace: r.PathValue("namespace"), status: http.StatusOK,
 				Root: "./" + strings.Repeat("../", strings.Count(r.URL.EscapedPath(), "/")-1)}
+			defer v.releaseRender()
 			err := v.authorize(ctx)
 			if err == nil && v.index != nil && !strings.HasPrefix(pattern, "GET /file/") {
 				v.readOtherNamespaces(ctx)
@@ -212,6 +213,8 @@ type visit struct {
 	client client.WithWatch
 	index  *index
 	status int
+	// permits are the semaphores that reserveRender has acquired.
+	permits []*semaphore.Weighted
 	// previewBytes counts the content that was read for this page.
 	previewBytes int64
 	// waitingElsewhere and otherChanges are from the indexes of the user's other namespaces.

@@ -28,7 +28,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/certwatcher"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
-	"github.com/delegation-dev/delegation-operator/internal/server/inbound"
+	"github.com/delegation-dev/delegation-operator/internal/httpserver"
 )
 
 const (
@@ -36,9 +36,10 @@ const (
 	KeyBytes = sha256.Size
 	// maxDiscardedBytes is how much of a body the receiver reads before it closes the connection.
 	maxDiscardedBytes = 32 << 20
-	// connectionBytes is the memory for all connections.
-	connectionBytes = 24 << 20
 )
+
+// serverLimits can be low, because a push is a short request with a small header.
+var serverLimits = httpserver.Limits{Connections: 128, HeaderBytes: 8 << 10}
 
 // The errors that callers can test for.
 var (
@@ -138,7 +139,7 @@ func (s *Server) Start(ctx context.Context) error {
 		WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute,
 		ErrorLog: slog.NewLogLogger(logr.ToSlogHandler(s.Log), slog.LevelDebug), // strangers can cause these errors
 	}
-	listener = inbound.Limit(httpServer, listener, connectionBytes)
+	listener = httpserver.Limit(httpServer, listener, serverLimits)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if s.CertDir != "" {

@@ -201,7 +201,7 @@ func TestPushToTheReplicaThatDoesNotLead(t *testing.T) {
 }
 
 // An agent still has the tokens of deleted Delegations, and holds many pushes open.
-func TestUnfinishedPushesCostLittleAndKeepNobodyOut(t *testing.T) {
+func TestUnfinishedPushesCostLittleAndTheReceiverRecovers(t *testing.T) {
 	t.Parallel()
 	s, at := cluster.Space(t), newReceiver(t)
 	agent := harness.StartAgent(t, "--push", "--delay=1s")
@@ -214,7 +214,8 @@ func TestUnfinishedPushesCostLittleAndKeepNobodyOut(t *testing.T) {
 		uid := types.UID(fmt.Sprint("deleted-", i))
 		headers[i] = fmt.Sprintf("POST /%s HTTP/1.1\r\nHost: a\r\nA2A-Notification-Token: %s\r\nContent-Length: 1048576\r\n\r\n", uid, tokenOf(t, uid))
 	}
-	harness.Flood(t, at.address, len(headers), func(i int) []string { return []string{headers[i], body} })
+	disconnect := harness.Flood(t, at.address, len(headers), func(i int) []string { return []string{headers[i], body} })
+	disconnect()
 
 	s.Create(s.Reconciliation("d").MessageID("m-1").Build())
 	s.Await("d", "to be completed", func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseCompleted })
