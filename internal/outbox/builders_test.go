@@ -132,7 +132,7 @@ func (w *world) journalledBy(holder string, n int32) *world {
 
 // promise returns what the agent promises about an attempt that begins at start.
 func (w *world) promise() record.Contract {
-	return (&decision{State: State{Now: start, Agent: w.Agent}}).readContract()
+	return (&decision{State: State{Now: start, Agent: w.Agent}}).currentContract()
 }
 
 func mustWriteJournal(d *v1alpha1.Delegation, j record.Journal) {

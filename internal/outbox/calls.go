@@ -6,7 +6,6 @@ package outbox
 import (
 	"cmp"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -14,76 +13,108 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// CallResult is the outcome of a call that this process made for a Delegation.
+// Calls holds the latest result of each call that this process has made for a Delegation.
+//
+// A result includes the agent's task only during the reconcile that made the call. Calls is empty after a restart,
+// which costs an extra call.
+type Calls map[CallKey]*CallResult
+
+// CallKey identifies a Call.
+type CallKey struct {
+	// Operation is the Call's Operation.
+	Operation wire.Operation
+	// TaskID is the Call's TaskID, which may be empty.
+	TaskID string
+}
+
+// isLookup reports whether the call queries the agent before the message has a task.
+func (k CallKey) isLookup() bool {
+	switch k.Operation {
+	case wire.ListTasks, wire.SearchTask, wire.ListContext, wire.Ping:
+		return true
+	default:
+		return false
+	}
+}
+
+// CallResult is the result of a call that this process has made for a Delegation.
 type CallResult struct {
+	// Operation is the call that was made.
 	Operation wire.Operation
 	wire.Result
-	// Attempt is the journal's record of a SendMessage call. It is also set if writing that record failed.
+
+	// Attempt is the journal entry of a SendMessage call. It is set even if the journal write failed.
 	Attempt record.Attempt
-	// Endpoint is the digest of the endpoint that was called, and Credentials the version of the call's credentials.
-	Endpoint, Credentials string
-	// Started and At are when the call began and ended.
-	Started, At time.Time
-	// Since is the start of the unbroken series of calls that have ended with this outcome.
+	// Endpoint is the digest of the endpoint that was called.
+	Endpoint string
+	// Credentials is the version of the credentials that were used.
+	Credentials string
+
+	// Started is when the call started.
+	Started time.Time
+	// At is when the call ended.
+	At time.Time
+	// Since is when the first of the consecutive calls with this outcome ended.
 	Since time.Time
-	// FailingSince is when the agent first responded with an error since the call last succeeded; zero if it hasn't.
+	// FailingSince is the time of the first error response since the call last succeeded, or zero if there was none.
 	FailingSince time.Time
-	// shown summarizes the task in the latest response that had a task, and shownSince is when that summary first
-	// appeared. hasChanged says that this response has changed the summary.
-	shown      taskSummary
+
+	// shown summarizes the task in the latest response that included one.
+	shown taskSummary
+	// shownSince is when that summary first appeared.
 	shownSince time.Time
+	// hasChanged is true if this response changed the summary.
 	hasChanged bool
-	// AreAnnotationsFull says that the journal write has failed because the other annotations leave no room.
+
+	// AreAnnotationsFull is true if the journal write failed because the other annotations leave no room for it.
 	AreAnnotationsFull bool
-	// StoreError says why the content of the response couldn't be stored in this pass; empty if nothing has failed.
+	// StoreError explains why the content of the response couldn't be stored in this reconcile. It is empty otherwise.
 	StoreError string
-	// IsContentLost says that DropContent has dropped results, which a poll may not show again.
+	// IsContentLost is true if DropContent has dropped results, which a poll might not return again.
 	IsContentLost bool
-	// isFromEarlierPass says that an earlier pass made the call. Such a result still times the next call, but isn't
-	// written to the status. Another process may have a newer result, and the two would keep overwriting each other.
+	// isFromEarlierPass is true if an earlier reconcile made the call. Such a result still schedules the next call,
+	// but never reaches the status: another process may have a newer one, and they would keep overwriting each other.
 	isFromEarlierPass bool
 }
 
-// taskSummary is enough of a task to tell whether it has changed. It has no time, since some agents put the current
-// time on each response.
-type taskSummary struct {
-	state                v1alpha1.TaskState
-	message              string
-	messages, resultSize int
-}
-
-func summarizeTask(t *wire.Task) taskSummary {
-	summary := taskSummary{state: t.State, message: t.Message, messages: len(t.History)}
-	for _, artifact := range t.Artifacts {
-		for _, part := range artifact.Parts {
-			summary.resultSize += 1 + len(part.Content)
-		}
-	}
-	return summary
-}
-
 // DropContent frees the memory of a response that the caller can't keep until it is stored. It keeps the ids that prove
-// the acceptance. Later polls fetch the task's state and results again. If the response to a reply shows that the task
-// has ended, that state is kept too.
+// the acceptance, and later polls fetch the task's state and results again. If the response to a reply has a terminal
+// state, that state is kept too.
 func (r *CallResult) DropContent(isReply bool) {
-	t := r.Task
-	r.DirectMessageParts, r.IsContentLost = nil, r.hasResults()
-	if t == nil {
+	r.IsContentLost = r.hasResults()
+	r.DirectMessageParts = nil
+
+	task := r.Task
+	if task == nil {
 		return
 	}
-	r.Task = &wire.Task{ID: t.ID, ContextID: t.ContextID, State: v1alpha1.TaskStateSubmitted}
-	if len(t.UserMessages) > 0 && !isReply { // the task is compared by its first message
-		r.Task.UserMessages, r.Task.Timestamp = []wire.UserMessage{t.UserMessages[0]}, t.Timestamp
+	r.Task = &wire.Task{ID: task.ID, ContextID: task.ContextID, State: v1alpha1.TaskStateSubmitted}
+
+	// A job is compared with the first message of its task before the task is bound.
+	if !isReply && len(task.UserMessages) > 0 {
+		r.Task.UserMessages = []wire.UserMessage{task.UserMessages[0]}
+		r.Task.Timestamp = task.Timestamp
 	}
-	if isReply && t.State.Terminal() {
-		r.Task.State, r.Task.Timestamp, r.Task.Message, r.IsContentLost = t.State, t.Timestamp, t.Message, true
+
+	if isReply && task.State.Terminal() {
+		r.Task.State = task.State
+		r.Task.Timestamp = task.Timestamp
+		r.Task.Message = task.Message
+		r.IsContentLost = true
 	}
+}
+
+// hasPayload reports whether the result holds a task or a direct message.
+func (r *CallResult) hasPayload() bool {
+	return r.Task != nil || r.DirectMessage != nil
 }
 
 // hasResults reports whether the response has, or had, results that don't belong to a question.
 func (r *CallResult) hasResults() bool {
-	return r.IsContentLost || r.DirectMessage != nil ||
-		(r.Task != nil && len(r.Task.Artifacts) > 0 && !r.Task.State.Interrupted())
+	if r.IsContentLost || r.DirectMessage != nil {
+		return true
+	}
+	return r.Task != nil && len(r.Task.Artifacts) > 0 && !r.Task.State.Interrupted()
 }
 
 // isConclusive reports whether a lookup or a poll showed what the agent has.
@@ -91,60 +122,87 @@ func (r *CallResult) isConclusive() bool {
 	return r.Outcome == wire.Accepted || r.Outcome == wire.Absent
 }
 
-// isDefiniteResponse reports whether the agent has given a definite response, so that the call needn't be repeated. A
-// response with somebody else's task under the same id is only definite after taskLostAfter, as in polls, because each
-// replica of an agent may have its own task with that id.
-func (r *CallResult) isDefiniteResponse() bool {
-	if r.Code == wire.CodeTaskMismatch && r.At.Sub(r.Since) < taskLostAfter {
-		return false
-	}
+// isConclusiveOrRefused reports whether the agent has either answered a query or refused to.
+func (r *CallResult) isConclusiveOrRefused() bool {
 	return r.isConclusive() || r.Outcome == wire.Refused
 }
 
-// Calls has the latest result of each call that this process made for a Delegation.
-//
-// A result shows the agent's task only in the pass that made the call. It is empty after a restart, which costs a call.
-type Calls map[CallKey]*CallResult
-
-// CallKey identifies a call by the Operation and the TaskID of its Call.
-type CallKey struct {
-	Operation wire.Operation
-	TaskID    string
+// isDefiniteResponse reports whether there is no point in repeating the call.
+func (r *CallResult) isDefiniteResponse() bool {
+	// Each replica of an agent may have its own task with the same id. As with polls, a task mismatch is therefore
+	// only definite once it has lasted for taskLostAfter.
+	if r.Code == wire.CodeTaskMismatch && r.At.Sub(r.Since) < taskLostAfter {
+		return false
+	}
+	return r.isConclusiveOrRefused()
 }
 
-// isLookup reports whether the call asks the agent something before a message has its task.
-func (k CallKey) isLookup() bool {
-	return slices.Contains([]wire.Operation{wire.ListTasks, wire.SearchTask, wire.ListContext, wire.Ping}, k.Operation)
+// taskSummary is enough of a task to detect a change. It omits the timestamp, because an agent may put the current time
+// on each response; see TestTimestampsCauseFewPollsAndDoNotHideARepeatedQuestion.
+type taskSummary struct {
+	state         v1alpha1.TaskState
+	message       string
+	historyLength int
+	resultSize    int
 }
 
-// Add stores the result of a call that ended at the given time. It sets the fields that compare r with the previous
+func summarizeTask(task *wire.Task) taskSummary {
+	summary := taskSummary{state: task.State, message: task.Message, historyLength: len(task.History)}
+	for _, artifact := range task.Artifacts {
+		for _, part := range artifact.Parts {
+			summary.resultSize += 1 + len(part.Content) // an empty part counts too
+		}
+	}
+	return summary
+}
+
+// Add stores the result of a call that ended at the given time. It fills in the fields that depend on the previous
 // result of the same call.
-func (c Calls) Add(key CallKey, r *CallResult, at time.Time) {
-	r.Operation, r.At, r.Since = key.Operation, at, at
-	last := c[key]
-	if last == nil || last.Endpoint != r.Endpoint {
-		last = &CallResult{}
+func (c Calls) Add(key CallKey, result *CallResult, at time.Time) {
+	previous := c[key]
+	if previous == nil || previous.Endpoint != result.Endpoint {
+		previous = &CallResult{}
 	}
-	if last.Outcome == r.Outcome {
-		r.Since = last.Since
+
+	result.Operation = key.Operation
+	result.At = at
+	result.Since = at
+	if previous.Outcome == result.Outcome {
+		result.Since = previous.Since
 	}
-	if r.IsErrorResponse() {
-		r.FailingSince = cmp.Or(last.FailingSince, at)
-	} else if r.Outcome != wire.Accepted {
-		r.FailingSince = last.FailingSince
+
+	if result.IsErrorResponse() {
+		result.FailingSince = cmp.Or(previous.FailingSince, at)
+	} else if result.Outcome != wire.Accepted {
+		result.FailingSince = previous.FailingSince
 	}
-	r.shown, r.shownSince = last.shown, last.shownSince
-	if r.Task != nil && summarizeTask(r.Task) != last.shown {
-		r.shown, r.shownSince, r.hasChanged = summarizeTask(r.Task), at, !last.shownSince.IsZero()
+
+	result.shown = previous.shown
+	result.shownSince = previous.shownSince
+	if result.Task != nil && summarizeTask(result.Task) != previous.shown {
+		result.hasChanged = !previous.shownSince.IsZero()
+		result.shown = summarizeTask(result.Task)
+		result.shownSince = at
 	}
-	c[key] = r
+
+	c[key] = result
 }
 
-// withoutOutdatedLookups leaves out lookups at other endpoints or with other credentials, which may show other tasks.
+// lastSend returns the result of the latest SendMessage call, or nil.
+func (c Calls) lastSend() *CallResult {
+	return c[CallKey{Operation: wire.SendMessage}]
+}
+
+// withoutOutdatedLookups filters out the lookups that used another endpoint or other credentials, because they may have
+// seen different tasks. It doesn't modify c.
 func (c Calls) withoutOutdatedLookups(agent *Agent) Calls {
 	kept := c
-	for key, r := range c {
-		if key.isLookup() && (knownToDiffer(r.Endpoint, agent.Endpoint) || knownToDiffer(r.Credentials, agent.Credentials)) {
+	for key, result := range c {
+		if !key.isLookup() {
+			continue
+		}
+
+		if knownToDiffer(result.Endpoint, agent.Endpoint) || knownToDiffer(result.Credentials, agent.Credentials) {
 			kept = maps.Clone(kept)
 			delete(kept, key)
 		}
@@ -152,82 +210,110 @@ func (c Calls) withoutOutdatedLookups(agent *Agent) Calls {
 	return kept
 }
 
-// DropPayload forgets what agents returned, which may take much memory, and keeps the outcomes.
-func (c Calls) DropPayload() { c.dropPayloadExcept("") }
-
-// HasPayload reports whether a result holds a task or a response.
+// HasPayload reports whether any result holds a task or a direct message.
 func (c Calls) HasPayload() bool {
-	for _, r := range c {
-		if r.Task != nil || r.DirectMessage != nil {
+	for _, result := range c {
+		if result.hasPayload() {
 			return true
 		}
 	}
 	return false
 }
 
+// DropPayload discards what the agent returned, which can use a lot of memory, and keeps the outcomes.
+func (c Calls) DropPayload() {
+	c.dropPayloadExcept("")
+}
+
 // DropSnapshots is like DropPayload, but keeps the response to SendMessage. Call it before deciding again after a
-// failed write: a poll may be older than the newer version of the Delegation, and must not overwrite it.
-func (c Calls) DropSnapshots() { c.dropPayloadExcept(wire.SendMessage) }
+// failed write: a poll may predate the newer version of the Delegation, and must not overwrite it.
+func (c Calls) DropSnapshots() {
+	c.dropPayloadExcept(wire.SendMessage)
+}
 
 func (c Calls) dropPayloadExcept(operation wire.Operation) {
-	for key, r := range c {
+	for key, result := range c {
 		if key.Operation == operation {
-			r.StoreError = "" // the next decision tries again
+			// Let the next decision try to store the content again.
+			result.StoreError = ""
 			continue
 		}
-		if key.isLookup() && r.Task != nil {
-			delete(c, key) // the status doesn't have the found task, so the next pass has to find it again
+
+		if key.isLookup() && result.Task != nil {
+			// The task isn't in the status yet, so the next reconcile has to find it again.
+			delete(c, key)
 			continue
 		}
-		kept := *r
-		kept.Task, kept.DirectMessage, kept.DirectMessageParts, kept.Others, kept.isFromEarlierPass = nil, nil, nil, nil, true
+
+		kept := *result
+		kept.Task = nil
+		kept.DirectMessage = nil
+		kept.DirectMessageParts = nil
+		kept.Others = nil
 		kept.StoreError = ""
+		kept.isFromEarlierPass = true
 		c[key] = &kept
 	}
 }
 
-// pace returns when a call has to be made again after a result; zero if the result stays good.
+// pace returns when a cached result expires and its call has to be repeated. Zero means never.
 type pace func(*CallResult) time.Time
 
-// freshResult is a result that is recent enough for the question that was asked.
+// freshResult is a result that hasn't expired.
 type freshResult struct {
 	*CallResult
-	// untilNext is the wait for the next call.
+	// untilNext waits until the call is due again.
 	untilNext Wait
 }
 
-// planCall returns a fresh result of a call, or else the step that gets one: the call, or the wait for it. A result that has
-// to be repeated is only returned in the pass that made the call, so it is written to the status only once.
-func (dec *decision) planCall(call Call, again pace) (freshResult, Step) {
-	r := dec.Calls[call.Key()]
-	if r == nil {
+// planCall returns either a fresh result of the call, or the step that gets one: the call itself, or a Wait until it is
+// due. A result that will expire is only returned in the reconcile that made the call, so that it reaches the status
+// only once.
+func (dec *decision) planCall(call Call, expiry pace) (freshResult, Step) {
+	result := dec.Calls[call.Key()]
+	if result == nil {
 		return freshResult{}, call
 	}
-	due := again(r)
-	wait := Wait{Until: earliest(due, call.Until)}
-	switch {
-	case dec.hasPassed(due):
+
+	due := expiry(result)
+	if dec.hasPassed(due) {
 		return freshResult{}, call
-	case !due.IsZero() && r.isFromEarlierPass:
+	}
+
+	wait := Wait{Until: earliest(due, call.Until)}
+	if !due.IsZero() && result.isFromEarlierPass {
 		return freshResult{}, wait
 	}
-	return freshResult{r, wait}, nil
+
+	return freshResult{CallResult: result, untilNext: wait}, nil
 }
 
-// inEachPass is the pace of a call whose result is only good in the pass that made it.
-func (dec *decision) inEachPass(r *CallResult) time.Time {
-	if r.isFromEarlierPass {
+// planEachCall returns the step for the first call that lacks a fresh result, or nil if they all have one.
+func (dec *decision) planEachCall(calls []Call, expiry pace) Step {
+	for _, call := range calls {
+		if _, step := dec.planCall(call, expiry); step != nil {
+			return step
+		}
+	}
+	return nil
+}
+
+// inEachPass expires a result at the end of the reconcile that made the call.
+func (dec *decision) inEachPass(result *CallResult) time.Time {
+	if result.isFromEarlierPass {
 		return dec.Now
 	}
 	return time.Time{}
 }
 
-// withGrowingPauses is the pace of a call that is repeated until its outcome changes.
-func withGrowingPauses(r *CallResult) time.Time {
-	return r.At.Add(callBackoff.AfterWaiting(r.At.Sub(r.Since)))
+// withGrowingPauses expires a result after a backoff that grows for as long as the outcome stays the same.
+func withGrowingPauses(result *CallResult) time.Time {
+	unchangedFor := result.At.Sub(result.Since)
+	return result.At.Add(callBackoff.AfterWaiting(unchangedFor))
 }
 
-// afterFailure is withGrowingPauses for a failed call. The agent may have asked for a longer pause.
-func afterFailure(r *CallResult) time.Time {
-	return latest(withGrowingPauses(r), r.At.Add(min(r.RetryAfter, maxRetryAfter)))
+// afterFailure is like withGrowingPauses, but also honors the agent's Retry-After.
+func afterFailure(result *CallResult) time.Time {
+	retryAfter := min(result.RetryAfter, maxRetryAfter)
+	return latest(withGrowingPauses(result), result.At.Add(retryAfter))
 }

@@ -14,28 +14,32 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 )
 
-// This file computes times: the delivery deadline, the backoff between attempts, and when a Wait ends.
-
-var (
-	// attemptBackoff is for a message that didn't reach the agent. Even with jitter and rounding to seconds, the longest
-	// pause stays below 30 seconds. copyBackoff is for a message that may have reached it.
-	attemptBackoff = backoff.Policy{Min: time.Second, Max: maxBackoff}
-	copyBackoff    = backoff.Policy{Min: 2 * time.Second, Max: maxBackoff}
-	// authBackoff is longer, because a person has to correct rejected credentials. A change of the Secret ends the wait.
-	authBackoff = backoff.Policy{Min: 15 * time.Second, Max: 5 * time.Minute}
-	// callBackoff is for lookups and other calls that are safe to repeat.
-	callBackoff = backoff.Policy{Min: time.Second, Max: maxBackoff}
-)
+// This file computes times: the delivery deadline, the backoff between attempts, and the end of a Wait. Throughout the
+// package, the zero time means never.
 
 const (
+	// maxBackoff keeps the longest delay below 30 seconds, even with jitter and rounding to seconds.
 	maxBackoff = 24 * time.Second
-	// maxRetryAfter bounds what an agent can ask for with Retry-After.
+	// maxRetryAfter caps the delay that an agent can request with Retry-After.
 	maxRetryAfter = 15 * time.Minute
 	// maxClockSkew is how far the agent's clock may be behind the operator's.
 	maxClockSkew = 5 * time.Minute
+	// jitterSteps is the number of distinct jitter values.
+	jitterSteps = 1024
 )
 
-// deliveryDeadline is when the operator stops trying to deliver the message; zero for never.
+var (
+	// attemptBackoff applies to a message that didn't reach the agent.
+	attemptBackoff = backoff.Policy{Min: time.Second, Max: maxBackoff}
+	// inDoubtBackoff applies to a message that may have reached the agent.
+	inDoubtBackoff = backoff.Policy{Min: 2 * time.Second, Max: maxBackoff}
+	// authBackoff is longer, because only the user can fix rejected credentials. Updating the Secret ends it early.
+	authBackoff = backoff.Policy{Min: 15 * time.Second, Max: 5 * time.Minute}
+	// callBackoff applies to lookups and other calls that are safe to repeat.
+	callBackoff = backoff.Policy{Min: time.Second, Max: maxBackoff}
+)
+
+// deliveryDeadline returns when the operator stops trying to deliver the message, or zero if there is no deadline.
 func (dec *decision) deliveryDeadline() time.Time {
 	if dec.spec.DeliveryDeadline.Duration <= 0 {
 		return time.Time{}
@@ -43,32 +47,36 @@ func (dec *decision) deliveryDeadline() time.Time {
 	return dec.record.DeliveryStart().Add(dec.spec.DeliveryDeadline.Duration)
 }
 
-// hasPassed reports whether a time is now or earlier. The zero time never passes.
-func (dec *decision) hasPassed(t time.Time) bool { return hasPassed(t, dec.Now) }
-
-func hasPassed(t, now time.Time) bool { return !t.IsZero() && !now.Before(t) }
+// upcomingDeliveryDeadline returns the delivery deadline, or zero if there is none or it has passed.
+func (dec *decision) upcomingDeliveryDeadline() time.Time {
+	deadline := dec.deliveryDeadline()
+	if dec.hasPassed(deadline) {
+		return time.Time{}
+	}
+	return deadline
+}
 
 // capAtDeadline returns the earlier of t and the delivery deadline. It ignores a zero t and a deadline that has passed.
 func (dec *decision) capAtDeadline(t time.Time) time.Time {
-	if end := dec.deliveryDeadline(); !dec.hasPassed(end) {
-		return earliest(t, end)
-	}
-	return t
+	return earliest(t, dec.upcomingDeliveryDeadline())
 }
 
-// waitForDeadline returns a Wait that ends at the delivery deadline or at spec.notAfter, whichever comes first. A
-// blocked message needs a pass then, to become Undelivered.
-func (dec *decision) waitForDeadline() Wait {
-	end := dec.capAtDeadline(time.Time{})
-	if notAfter := dec.notAfter(); notAfter.After(dec.Now) {
-		end = earliest(end, notAfter)
+// untilDeadline returns a Wait that ends at the delivery deadline or at spec.notAfter, whichever comes first. A blocked
+// message must be reconciled at that time to become Undelivered.
+func (dec *decision) untilDeadline() Wait {
+	until := dec.upcomingDeliveryDeadline()
+
+	notAfter := dec.notAfter()
+	if notAfter.After(dec.Now) {
+		until = earliest(until, notAfter)
 	}
-	return Wait{Until: end}
+
+	return Wait{Until: until}
 }
 
 // limitWait returns the step with an Until that is no later than limit. Steps that don't wait are returned unchanged.
-func limitWait(s Step, limit time.Time) Step {
-	switch step := s.(type) {
+func limitWait(step Step, limit time.Time) Step {
+	switch step := step.(type) {
 	case Wait:
 		step.Until = earliest(step.Until, limit)
 		return step
@@ -78,19 +86,33 @@ func limitWait(s Step, limit time.Time) Step {
 	case BuildMessage:
 		step.Until = earliest(step.Until, limit)
 		return step
+	default:
+		return step
 	}
-	return s
 }
 
-// backoff returns the pause after the latest attempt. Its jitter is a hash of the messageId and the attempt, which
-// keeps Next deterministic.
-func (dec *decision) backoff(p backoff.Policy) time.Duration {
-	h := fnv.New32a()
-	_, _ = fmt.Fprintf(h, "%s/%d", dec.envelope.MessageID, dec.attempt.Number)
-	return backoff.Jitter(p.AfterFailures(int(dec.record.CountAttempts())), float64(h.Sum32()%1024)/1024)
+// backoff returns the delay after the latest attempt.
+func (dec *decision) backoff(policy backoff.Policy) time.Duration {
+	delay := policy.AfterFailures(int(dec.record.CountAttempts()))
+
+	// Deriving the jitter from a hash keeps Next deterministic.
+	hash := fnv.New32a()
+	_, _ = fmt.Fprintf(hash, "%s/%d", dec.envelope.MessageID, dec.attempt.Number)
+	fraction := float64(hash.Sum32()%jitterSteps) / jitterSteps
+
+	return backoff.Jitter(delay, fraction)
 }
 
-// earliest returns the earliest of the times that aren't zero.
+// hasPassed reports whether t is now or earlier. The zero time never passes.
+func (dec *decision) hasPassed(t time.Time) bool {
+	return hasPassed(t, dec.Now)
+}
+
+func hasPassed(t, now time.Time) bool {
+	return !t.IsZero() && !now.Before(t)
+}
+
+// earliest returns the earliest non-zero time, or zero if there is none.
 func earliest(times ...time.Time) time.Time {
 	var first time.Time
 	for _, t := range times {
@@ -101,12 +123,20 @@ func earliest(times ...time.Time) time.Time {
 	return first
 }
 
-func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+func latest(times ...time.Time) time.Time {
+	return slices.MaxFunc(times, time.Time.Compare)
+}
 
-// stampTime cuts t to seconds, as the API server does. With a finer time each pass would see a change and write.
+// stampTime truncates t to seconds, as the API server does. With more precision, every reconcile would see a difference
+// and update the status. It returns nil for the zero time.
 func stampTime(t time.Time) *metav1.Time {
 	if t.IsZero() {
 		return nil
 	}
 	return &metav1.Time{Time: t.Truncate(time.Second)}
+}
+
+// stampTimeRoundedUp is like stampTime, but rounds up, so that a delay is never cut short.
+func stampTimeRoundedUp(t time.Time) *metav1.Time {
+	return stampTime(t.Add(time.Second - time.Nanosecond))
 }

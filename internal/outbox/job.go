@@ -11,75 +11,104 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// jobDecision is the decision about a job. This file has its part of the delivery. task.go follows the task that the
-// agent makes of the message, and lifecycle_retry.go runs the job again.
+// jobDecision is the decision for a job. This file implements the kind interface for it. task.go follows the task that
+// the agent creates for the message, and lifecycle_retry.go runs a failed job again.
 type jobDecision struct{ *decision }
 
-// mayHavePredecessor counts a forced retry too, since it has the messageId of a message that was abandoned.
-func (dec jobDecision) mayHavePredecessor() bool { return !dec.hasIDFromUID() || dec.isForced() }
+// mayHavePredecessor is also true for a forced retry, which reuses the messageId of an abandoned message.
+func (dec jobDecision) mayHavePredecessor() bool {
+	return !dec.hasIDFromUID() || dec.isForced()
+}
 
-// listLookups returns nothing for a refinement until its targets have their tasks, since it is looked up in their
-// context.
 func (dec jobDecision) listLookups() []Call {
+	// A refinement is looked up in the context of its targets, so it has to wait until they have their tasks.
 	if dec.record.Delivery == record.Fresh && dec.checkRefined() != nil {
 		return nil
 	}
 	return dec.listRecoveryCalls()
 }
 
-func (dec jobDecision) requireRefinedJobs() Step { return dec.holdOrEnd(dec.checkRefined()) }
-
-func (dec jobDecision) isWithdrawn() bool { return dec.record.IsStopped() }
-
-func (jobDecision) isOutdated() bool { return false }
-
-func (dec jobDecision) findAcceptance() *CallResult { return dec.findAcceptedOrListed() }
-
-// accept writes the agent's task, or its direct response without a task, to the status. If the task has already ended,
-// this is the job's last write.
-func (dec jobDecision) accept(found *CallResult) Step {
-	switch {
-	case found == nil:
-		return nil
-	case found.Task != nil:
-		return dec.bindTask(dec.draftAcceptance(found), found)
-	case found.StoreError != "":
-		return dec.reportUnstoredResponse(found)
-	}
-	s := dec.draftAcceptance(found)
-	dec.recordAcceptance(s)
-	s.ContextID = dec.envelope.ContextID
-	s.report(dec.noteMissingResult(s, found, dec.explain(textRespondedWithoutTask)))
-	return dec.planUpdateWithContent(s, found)
+func (dec jobDecision) isWithdrawn() bool {
+	return dec.record.IsStopped()
 }
 
-// bindTask writes the task's id to the status, where it stays until a retry. If the agent has made further tasks of the
-// same message, they are listed as duplicates and later canceled, unless they belong to other Delegations.
-func (dec jobDecision) bindTask(s *statusDraft, r *CallResult) Step {
-	dec.recordAcceptance(s)
-	s.TaskID, s.ContextID = r.Task.ID, cmp.Or(r.Task.ContextID, dec.envelope.ContextID)
-	for _, other := range r.Others {
-		if !slices.ContainsFunc(dec.Related.InContext, func(d *record.Summary) bool { return d.TaskID == other }) {
-			s.addDuplicate(other)
+func (jobDecision) isOutdated() bool {
+	return false
+}
+
+func (dec jobDecision) findAcceptance() *CallResult {
+	return dec.findAcceptedOrListed()
+}
+
+// accept returns the Update that binds the agent's task. If the task has already ended, it is the job's last Update.
+func (dec jobDecision) accept(found *CallResult) Step {
+	if found == nil {
+		return nil
+	}
+	if found.Task == nil {
+		return dec.planDirectMessage(found)
+	}
+
+	return dec.bindTask(dec.draftAcceptance(found), found)
+}
+
+// bindTask sets status.taskId, which then doesn't change until a retry.
+func (dec jobDecision) bindTask(draft *statusDraft, result *CallResult) Step {
+	dec.recordAcceptance(draft)
+	draft.TaskID = result.Task.ID
+	draft.ContextID = cmp.Or(result.Task.ContextID, dec.envelope.ContextID)
+
+	// Any other tasks that the agent created for the message are duplicates, and will be canceled.
+	for _, taskID := range result.Others {
+		if !dec.belongsToOtherDelegation(taskID) {
+			draft.addDuplicate(taskID)
 		}
 	}
-	// This note stays until a response has the results again.
-	if (r.StoreError != "" || r.IsContentLost) && r.hasResults() {
-		s.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
-			Unlisted: int64(max(len(r.Task.Artifacts), 1)),
+
+	// This note stays in the status until the agent returns the results again.
+	unstored := result.StoreError != "" || result.IsContentLost
+	if unstored && result.hasResults() {
+		draft.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
+			Unlisted: int64(max(len(result.Task.Artifacts), 1)),
 			Message:  "the results couldn't be stored when the agent showed them, and it hasn't shown them since",
 		}
 	}
-	if r.StoreError != "" {
-		return dec.reportUnstoredTask(s, r, nil)
+	if result.StoreError != "" {
+		return dec.reportUnstoredTask(draft, result, nil)
 	}
-	return dec.applyTask(s, r)
+
+	return dec.applyTask(draft, result)
 }
 
-func (dec jobDecision) recordRefusal(s *statusDraft, r *CallResult) { dec.recordFinalRefusal(s, r) }
+// belongsToOtherDelegation reports whether another Delegation in the same context has bound the task.
+func (dec jobDecision) belongsToOtherDelegation(taskID string) bool {
+	return slices.ContainsFunc(dec.Related.InContext, func(other *record.Summary) bool {
+		return other.TaskID == taskID
+	})
+}
 
-func (jobDecision) markDone(s *statusDraft) Step {
-	s.Result = v1alpha1.Result{}
-	s.OmittedArtifacts = &v1alpha1.OmittedArtifacts{Message: "a person has marked the job as done, without its results"}
+// planDirectMessage completes a job that the agent has answered with a message instead of a task.
+func (dec jobDecision) planDirectMessage(result *CallResult) Step {
+	if result.StoreError != "" {
+		return dec.reportUnstoredResponse(result)
+	}
+
+	draft := dec.draftAcceptance(result)
+	dec.recordAcceptance(draft)
+	draft.ContextID = dec.envelope.ContextID
+	draft.report(dec.noteMissingResult(draft, result, dec.explain(textRespondedWithoutTask)))
+
+	return dec.planUpdateWithContent(draft, result)
+}
+
+func (dec jobDecision) recordRefusal(draft *statusDraft, result *CallResult) {
+	dec.recordFinalRefusal(draft, result)
+}
+
+func (jobDecision) markDone(draft *statusDraft) Step {
+	draft.Result = v1alpha1.Result{}
+	draft.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
+		Message: "a person has marked the job as done, without its results",
+	}
 	return nil
 }

@@ -15,237 +15,331 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file recovers an open attempt: the response was lost, so the agent may or may not have the message. Recovery
-// ends when the task is found, when the message has provably not arrived, or with the phase Unknown.
+// This file recovers an attempt in doubt: the response was lost, so the agent may or may not have the message. Recovery
+// ends when the task is found, when the message provably didn't arrive, or in the Unknown phase.
 //
-//	the agent             what the operator does            if the message isn't found when the attempt has settled
-//	deduplicates          sends a copy
-//	lists all its tasks   looks the message up              NotAccepted, and a further attempt follows
-//	lists some tasks      looks the message up              Unknown
-//	lists no tasks        waits for the end of the attempt  Unknown
+//	the agent            the operator                  if the message isn't found after the consistency delay
+//	deduplicates         replays the message
+//	lists all its tasks  looks up the message          NotAccepted, followed by a reattempt
+//	lists some tasks     looks up the message          Unknown
+//	lists no tasks       waits for the attempt to end  Unknown
 //
-// A reply knows its task, so it polls that task instead of a lookup, also at an agent that lists no tasks. At the
-// delivery deadline, a message that the last lookup doesn't find becomes Unknown at every agent.
+// A reply knows its task, so it polls that task instead, even at an agent that lists no tasks. At the delivery
+// deadline, a message that the last lookup doesn't find becomes Unknown regardless of the agent.
 
-// maxResends is the number of attempts after which onUnknown: Resend stops. Each resend may start another task.
-const maxResends = 5
+const (
+	// maxResends is the number of attempts after which onUnknown: Resend gives up. Each resend may start another task.
+	maxResends = 5
 
-// planRecovery finds out whether the agent has the message. It sends a copy if the agent deduplicates it, polls
-// the task if the message is a reply, and otherwise looks the message up. If none of these is possible, the message
-// becomes Unknown.
+	// ownAttemptWait is the longest that a process waits, from the start of its own attempt, to end the recovery.
+	ownAttemptWait = 30 * time.Second
+)
+
+// planRecovery chooses how to find out whether the agent has the message.
 func (dec *decision) planRecovery() Step {
-	switch {
-	case dec.hasPassed(dec.deliveryDeadline()) && !dec.Now.Before(dec.attempt.Deadline):
-		return cmp.Or(dec.lookUpOnce(dec.listRecoveryCalls()), dec.resendOrMakeUnknown())
-	case dec.agentRequestedReplay() && dec.checkBody() == nil:
+	if dec.hasPassed(dec.deliveryDeadline()) && !dec.Now.Before(dec.attempt.Deadline) {
+		return dec.planLastLookup()
+	}
+
+	if dec.agentRequestedReplay() && dec.checkBody() == nil {
 		return dec.planSend(replayAttempt)
-	case dec.Agent.Problem != nil:
-		return dec.holdOrEnd(dec.Agent.Problem)
+	}
+
+	if step := dec.requireUsableAgent(); step != nil {
+		return step
+	}
+
+	switch {
 	case dec.canReplay() && dec.checkReplay() == nil:
 		return dec.planSend(replayAttempt)
 	case dec.envelope.TaskID != "":
-		return dec.pollContinuedTask()
-	case !dec.canLookUp():
-		return dec.endRecoveryAfterAttempt()
-	default:
+		return dec.planRecoveryPoll()
+	case dec.canLookUp():
 		return dec.planRecoveryLookup()
+	default:
+		return dec.planRecoveryEnd()
 	}
 }
 
-// checkReplay returns what holds a copy back until a person acts. The operator looks the message up meanwhile.
+// checkReplay returns a problem that blocks a replay until the user acts, or nil. In the meantime, the operator falls
+// back to lookups.
 func (dec *decision) checkReplay() *record.Report {
 	return firstProblem(dec.checkSuspension, dec.checkEncoding, dec.checkBody)
 }
 
-// planRecoveryLookup looks for the message of an open attempt among the agent's tasks.
+// planRecoveryLookup recovers a job by searching the agent's tasks for its message. If a lookup finds the message,
+// planAcceptance takes over.
 func (dec *decision) planRecoveryLookup() Step {
-	if r := dec.lookupResult(); r != nil && r.Outcome == wire.Refused { // the agent doesn't list tasks
-		return dec.endRecoveryAfterAttempt()
+	previous := dec.lookupResult()
+	if previous != nil && previous.Outcome == wire.Refused {
+		// The agent doesn't list its tasks after all.
+		return dec.planRecoveryEnd()
 	}
-	switch r, step := dec.askUntilSettled(dec.lookupCall()); {
-	case step != nil:
+
+	lookup, step := dec.planConsistentRead(dec.lookupCall())
+	if step != nil {
 		return step
-	case r.Outcome == wire.Absent && dec.provesAbsence(r):
-		return dec.recordNotFound("the agent's tasks don't show the message, and its owner promised that they would")
 	}
-	return dec.resendOrMakeUnknown()
+
+	if lookup.Outcome == wire.Absent && dec.provesAbsence(lookup) {
+		return dec.planNotAccepted("the agent's tasks don't show the message, and its owner promised that they would")
+	}
+
+	return dec.planResendOrUnknown()
 }
 
-// pollContinuedTask looks for a reply in the history of the task that it continues. It replaces the lookup for replies,
+// planRecoveryPoll recovers a reply by searching the history of the task that it continues. No listing is needed,
 // because the id of that task is known.
-func (dec *decision) pollContinuedTask() Step {
-	switch r, step := dec.askUntilSettled(dec.listRecoveryCalls()[0]); {
-	case step != nil:
+func (dec *decision) planRecoveryPoll() Step {
+	poll, step := dec.planConsistentRead(dec.continuedTaskCall())
+	if step != nil {
 		return step
-	case r.Task != nil && dec.provesAbsence(r) && !dec.hasLastError(wire.CodeTaskMismatch) && dec.lacksMessage(r.Task):
-		return dec.recordNotFound(
-			"the task still asks the question that it asked before the attempt, and its history doesn't have the message")
 	}
-	return dec.resendOrMakeUnknown()
+
+	authoritative := poll.Task != nil && dec.provesAbsence(poll) && !dec.hasLastError(wire.CodeTaskMismatch)
+	if authoritative && dec.lacksMessage(poll.Task) {
+		return dec.planNotAccepted("the task still asks the question that it asked before the attempt, " +
+			"and its history doesn't have the message")
+	}
+
+	return dec.planResendOrUnknown()
 }
 
-// askUntilSettled repeats a call with growing pauses, until it has a conclusive result that began after the attempt's
-// deadline plus the agent's settle time. Before that time the message may still arrive, so not finding it means
-// nothing.
-func (dec *decision) askUntilSettled(call Call) (*CallResult, Step) {
+// lacksMessage reports whether the task still asks the same question, and its history doesn't contain the reply. That
+// proves nothing without the agent's contract, because an agent may work on a reply for a long time before it updates
+// the task.
+func (dec *decision) lacksMessage(task *wire.Task) bool {
+	asked := dec.attempt.QuestionTime
+	sameQuestion := asked != nil && task.Timestamp.Truncate(time.Microsecond).Equal(*asked)
+	if !task.State.Interrupted() || !sameQuestion || len(task.History) == 0 {
+		return false
+	}
+
+	messageID := dec.envelope.MessageID
+	return !slices.Contains(task.History, messageID) && !slices.Contains(task.OtherTasksHistory, messageID)
+}
+
+// consistencyTime returns the attempt's deadline plus the agent's consistency delay. Until then the message may still
+// arrive, so not finding it means nothing.
+func (dec *decision) consistencyTime() time.Time {
+	return dec.attempt.Deadline.Add(dec.Agent.ConsistencyDelay)
+}
+
+// planConsistentRead returns either a conclusive result of a call that started at consistencyTime or later, or the next
+// step towards one. The call is repeated with backoff.
+func (dec *decision) planConsistentRead(call Call) (*CallResult, Step) {
 	if dec.Calls[call.Key()] == nil {
-		return nil, dec.beginLookup(call)
+		return nil, dec.planFirstRecoveryCall(call)
 	}
-	settled := dec.attempt.Deadline.Add(dec.Agent.ConsistencyDelay)
-	r, step := dec.planCall(call, func(r *CallResult) time.Time {
-		switch next := r.At.Add(callBackoff.AfterWaiting(r.At.Sub(dec.attempt.Started))); {
-		case !r.isConclusive():
-			return next
-		case r.Started.Before(settled):
-			return earliest(next, settled)
-		case r.Outcome == wire.Accepted: // the task itself is needed
-			return dec.inEachPass(r)
-		}
-		return time.Time{}
-	})
-	switch _, isWait := step.(Wait); {
-	case isWait && !dec.isAttemptInStatus():
+
+	result, step := dec.planCall(call, dec.recoveryCallExpiry)
+	if _, waiting := step.(Wait); waiting && !dec.isAttemptInStatus() {
 		return nil, dec.reportRecovery(step)
-	case step != nil:
-		return nil, step
-	case !r.isConclusive() && dec.keepsFailing(r.CallResult):
-		return nil, dec.reportInDoubt(dec.explainLastingFailure(textCanNeverAsk, r.CallResult), r.untilNext)
-	case !r.isConclusive():
-		attempt := fmt.Sprint(dec.attempt.Number)
-		p := dec.explain(textLookupFailed, "attempt", attempt, "how", dec.describeRecovery(), "code", r.Code)
-		return nil, dec.reportInDoubt(dec.explainFailedCall(r.CallResult, p), r.untilNext)
-	case r.Started.Before(settled):
-		return nil, dec.reportRecovery(r.untilNext)
 	}
-	return r.CallResult, nil
+	if step != nil {
+		return nil, step
+	}
+
+	if !result.isConclusive() {
+		return nil, dec.reportInDoubt(dec.explainFailedRecoveryCall(result.CallResult), result.untilNext)
+	}
+	if result.Started.Before(dec.consistencyTime()) {
+		return nil, dec.reportRecovery(result.untilNext)
+	}
+
+	return result.CallResult, nil
 }
 
-// beginLookup reports the recovery and returns this process's first lookup. If the status says that the lookups need a
-// person, it keeps that reason until the lookup has a result. Otherwise each restart would clear Stalled for a moment.
-func (dec *decision) beginLookup(call Call) Step {
-	needsPerson := dec.waitsFor(v1alpha1.WaitsForAgentSettings) || dec.waitsFor(v1alpha1.WaitsForPoll)
-	if needsPerson && dec.isAttemptInStatus() {
+// planFirstRecoveryCall returns this process's first lookup or poll, once the status reports the recovery.
+func (dec *decision) planFirstRecoveryCall(call Call) Step {
+	// If the status shows that the user has to act, keep that reason until the call has a result. Otherwise each
+	// restart would briefly clear Stalled.
+	needsUser := dec.waitsFor(v1alpha1.WaitsForAgentSettings) || dec.waitsFor(v1alpha1.WaitsForPoll)
+	if needsUser && dec.isAttemptInStatus() {
 		return call
 	}
+
 	return dec.reportRecovery(call)
 }
 
-// lacksMessage reports whether the task still asks the same question and its history doesn't have the reply. That
-// proves nothing without the agent's contract, since an agent may work on a reply for a long time before it changes the
-// task.
-func (dec *decision) lacksMessage(t *wire.Task) bool {
-	asked := dec.attempt.QuestionTime
-	isSameQuestion := asked != nil && t.Timestamp.Truncate(time.Microsecond).Equal(*asked)
-	return t.State.Interrupted() && isSameQuestion && len(t.History) > 0 &&
-		!slices.Contains(t.History, dec.envelope.MessageID) && !slices.Contains(t.OtherTasksHistory, dec.envelope.MessageID)
-}
+// recoveryCallExpiry returns when to repeat a lookup or poll for an attempt in doubt.
+func (dec *decision) recoveryCallExpiry(result *CallResult) time.Time {
+	inDoubtFor := result.At.Sub(dec.attempt.Started)
+	backoffEnd := result.At.Add(callBackoff.AfterWaiting(inDoubtFor))
 
-// endRecoveryAfterAttempt ends the recovery when no process can be sending the attempt any more.
-func (dec *decision) endRecoveryAfterAttempt() Step {
-	if end := dec.attemptEnd(); dec.Now.Before(end) {
-		return dec.reportRecovery(Wait{Until: end})
+	switch {
+	case !result.isConclusive():
+		return backoffEnd
+	case result.Started.Before(dec.consistencyTime()):
+		return earliest(backoffEnd, dec.consistencyTime())
+	case result.Outcome == wire.Accepted:
+		// The decision needs the task itself, which isn't kept between reconciles.
+		return dec.inEachPass(result)
+	default:
+		return time.Time{}
 	}
-	return dec.resendOrMakeUnknown()
 }
 
-// ownAttemptWait is how long after the start of its own attempt a process waits at most before it ends the recovery.
-const ownAttemptWait = 30 * time.Second
+// planNotAccepted returns the Update for a message that provably didn't arrive, and so may be sent again.
+func (dec *decision) planNotAccepted(evidence string) Step {
+	draft := dec.newDraft()
+	dec.recordAttempt(draft)
+	draft.Delivery.State = v1alpha1.DeliveryNotAccepted
 
-// attemptEnd is when the latest attempt can no longer be in flight. For an attempt of another process, that is its
-// deadline. A process decides only after its own call has returned, so it needn't wait out a long attemptTimeout.
+	if dec.hasLastError(wire.CodeCopyUnresolved) {
+		// A deduplicating agent that has lost track of a message won't accept it again, so the Delegation ends.
+		draft.report(dec.explain(textCopyUnresolved, "message", dec.envelope.MessageID))
+		return dec.planUpdate(draft, Wait{})
+	}
+
+	draft.Delivery.LastError = v1alpha1.DeliveryError{Code: wire.CodeMessageNotFound, Message: evidence}
+	draft.report(dec.explain(textNeverArrived))
+	return dec.planUpdate(draft, Wait{})
+}
+
+// planLastLookup ends the recovery at the delivery deadline, after one more lookup.
+func (dec *decision) planLastLookup() Step {
+	if step := dec.lookUpOnce(dec.listRecoveryCalls()); step != nil {
+		return step
+	}
+	return dec.planResendOrUnknown()
+}
+
+// planRecoveryEnd ends the recovery as soon as the attempt can no longer be in flight.
+func (dec *decision) planRecoveryEnd() Step {
+	attemptEnd := dec.attemptEnd()
+	if dec.Now.Before(attemptEnd) {
+		return dec.reportRecovery(Wait{Until: attemptEnd})
+	}
+	return dec.planResendOrUnknown()
+}
+
+// attemptEnd returns when the latest attempt can no longer be in flight.
 func (dec *decision) attemptEnd() time.Time {
-	if dec.attempt.Holder == dec.Self {
-		return earliest(dec.attempt.Deadline, dec.attempt.Started.Add(ownAttemptWait))
+	if dec.attempt.Holder != dec.Self {
+		return dec.attempt.Deadline
 	}
-	return dec.attempt.Deadline
+
+	// A process only decides after its own call has returned, so it doesn't have to wait out a long attemptTimeout.
+	return earliest(dec.attempt.Deadline, dec.attempt.Started.Add(ownAttemptWait))
 }
 
-// resendOrMakeUnknown ends a recovery that can't find out more. With onUnknown: Resend it sends the message again,
-// because the Delegation's owner accepts the risk of a second task. Otherwise the message becomes Unknown.
-func (dec *decision) resendOrMakeUnknown() Step {
-	isWanted := !dec.kind.isWithdrawn() && !dec.hasPassed(dec.deliveryDeadline())
-	p := dec.checkReplay() // while the agent deduplicates, a person can still make a copy possible
-	if p != nil && isWanted && dec.usedCurrentEndpoint() && dec.Now.Before(dec.lastReplayTime()) {
-		return limitWait(dec.holdOrEnd(p), dec.lastReplayTime())
+// planResendOrUnknown concludes a recovery that can't learn anything more. The message becomes Unknown, unless its
+// owner has accepted the risk of a second task by setting onUnknown: Resend.
+func (dec *decision) planResendOrUnknown() Step {
+	stillWanted := !dec.kind.isWithdrawn() && !dec.hasPassed(dec.deliveryDeadline())
+
+	// For as long as the agent deduplicates the message, the user can still unblock a replay.
+	stillDeduplicated := dec.usedCurrentEndpoint() && dec.Now.Before(dec.lastReplayTime())
+	if stillWanted && stillDeduplicated {
+		if problem := dec.checkReplay(); problem != nil {
+			return limitWait(dec.holdOrEnd(problem), dec.lastReplayTime())
+		}
 	}
+
 	if dec.record.End != nil {
 		return dec.restoreEnd()
 	}
-	if isWanted && dec.resendsUnknown() && dec.record.CountAttempts() <= maxResends {
-		if due := dec.attempt.Started.Add(dec.backoff(copyBackoff)); dec.Now.Before(due) {
-			return dec.reportRecovery(Wait{Until: dec.capAtDeadline(due)})
-		}
-		return dec.planSend(resendAttempt)
+	if stillWanted && dec.resendsUnknown() && dec.record.CountAttempts() <= maxResends {
+		return dec.planAutomaticResend()
 	}
+
 	return dec.recordUnknown(textUnknown)
 }
 
 // resendsUnknown reports whether onUnknown: Resend applies. It doesn't apply to an attempt that was restored from a
-// backup, which has most likely arrived after the backup was taken. Nor does it apply to a message whose task was once
-// found, which has certainly arrived.
+// backup, which most likely arrived after the backup was taken. Nor does it apply to a message whose task was once
+// found, which certainly arrived.
 func (dec *decision) resendsUnknown() bool {
-	return dec.spec.OnUnknown == v1alpha1.UnknownResend && !dec.record.IsFromBackup() &&
-		dec.record.FoundAt == ""
+	return dec.spec.OnUnknown == v1alpha1.UnknownResend && !dec.record.IsFromBackup() && dec.record.FoundAt == ""
 }
 
-// recordUnknown writes the phase Unknown, with the evidence that a person needs to resolve the message.
-func (dec *decision) recordUnknown(t text) Step {
-	s := dec.newDraft()
-	dec.recordAttempt(s)
-	s.Delivery.State = v1alpha1.DeliveryOpen
-	s.report(dec.explain(t, "message", dec.envelope.MessageID, "evidence", dec.describeEvidence()+dec.describeLastError()))
-	return dec.planUpdate(s, Wait{})
-}
-
-// describeLastError returns a sentence about the error of the latest attempt; empty if the status has no error. Some
-// agents report a failure of their model only as such an error.
-func (dec *decision) describeLastError() string {
-	switch last := dec.status.Delivery.LastError; {
-	case last.Code == wire.CodeTimeout:
-		return dec.fill(". The agent didn't respond within spec.delivery.attemptTimeout. " +
-			"If it responds only when its work is done, raise that for later messages: " + editAgentCommand)
-	case last.Message != "":
-		return ". The last attempt ended with: " + strings.TrimSuffix(last.Message, ".")
+func (dec *decision) planAutomaticResend() Step {
+	due := dec.attempt.Started.Add(dec.backoff(inDoubtBackoff))
+	if dec.Now.Before(due) {
+		return dec.reportRecovery(Wait{Until: dec.capAtDeadline(due)})
 	}
-	return ""
+	return dec.planSend(resendAttempt)
 }
 
-// describeEvidence says why the lookup or the poll couldn't show whether the agent has the message.
-func (dec *decision) describeEvidence() string {
-	r := cmp.Or(dec.lookupResult(), dec.Calls[CallKey{wire.GetTask, dec.envelope.TaskID}])
+// recordUnknown returns the Update that makes the message Unknown, with the evidence that the user needs to resolve it.
+func (dec *decision) recordUnknown(template text) Step {
+	evidence := dec.lookupEvidence() + dec.lastErrorEvidence()
+
+	draft := dec.newDraft()
+	dec.recordAttempt(draft)
+	draft.Delivery.State = v1alpha1.DeliveryOpen
+	draft.report(dec.explain(template, "message", dec.envelope.MessageID, "evidence", evidence))
+
+	return dec.planUpdate(draft, Wait{})
+}
+
+// lookupEvidence describes why the lookup or the poll couldn't show whether the agent has the message.
+func (dec *decision) lookupEvidence() string {
+	poll := dec.Calls[CallKey{Operation: wire.GetTask, TaskID: dec.envelope.TaskID}]
+	result := cmp.Or(dec.lookupResult(), poll)
+
 	switch {
 	case knownToDiffer(dec.attempt.Endpoint, dec.Agent.Endpoint):
 		return "the attempt went to another endpoint than the RemoteAgent names now"
-	case r == nil && !dec.canLookUp():
+	case result == nil && !dec.canLookUp():
 		return "its contract has no task lookup"
-	case r == nil:
+	case result == nil:
 		return "its tasks weren't searched"
-	case r.Code == wire.CodeLookupUnsupported:
+	case result.Code == wire.CodeLookupUnsupported:
 		return "it refuses to list its tasks (if it lists them only to known callers, " +
 			"set spec.authentication of the RemoteAgent; otherwise dedup-proxy prevents this for later messages)"
-	case r.Operation == wire.ListTasks && r.Outcome == wire.Absent:
-		return r.Detail
-	case r.Outcome == wire.Accepted:
+	case result.Operation == wire.ListTasks && result.Outcome == wire.Absent:
+		return result.Detail
+	case result.Outcome == wire.Accepted:
 		return "the task's history doesn't show the message"
+	default:
+		return "the last search failed with " + result.Code
 	}
-	return "the last search failed with " + r.Code
 }
 
-// explainRecovery says how the operator goes on after an attempt whose outcome isn't known. The code is that of the
-// latest copy's error.
+// lastErrorEvidence returns a sentence about the error of the latest attempt, or "" if there was none. That error may
+// be the only sign of a model failure: VoltAgent (@voltagent/a2a-server 2.0.3) returns an internal error instead of a
+// failed task. See docs/contributing/frameworks.md.
+func (dec *decision) lastErrorEvidence() string {
+	lastError := dec.status.Delivery.LastError
+	if lastError.Code == wire.CodeTimeout {
+		return dec.fill(". The agent didn't respond within spec.delivery.attemptTimeout. " +
+			"If it responds only when its work is done, raise that for later messages: " + editAgentCommand)
+	}
+	if lastError.Message == "" {
+		return ""
+	}
+
+	return ". The last attempt ended with: " + strings.TrimSuffix(lastError.Message, ".")
+}
+
+// explainRecovery returns the report for an attempt in doubt. code is the error code of the latest replay.
 func (dec *decision) explainRecovery(code wire.Code) *record.Report {
-	p := dec.explain(textRecovering, "attempt", fmt.Sprint(dec.attempt.Number), "how", dec.describeRecovery())
-	switch suspension := dec.checkSuspension(); {
-	case !dec.canReplay():
-		return p
-	case suspension != nil:
-		return inPhase(suspension, p.Phase)
+	report := dec.explain(textRecovering, "attempt", fmt.Sprint(dec.attempt.Number), "how", dec.recoveryMethod())
+	if !dec.canReplay() {
+		return report
 	}
-	return dec.explainError(code, p)
+
+	if suspension := dec.checkSuspension(); suspension != nil {
+		return inPhase(suspension, report.Phase)
+	}
+
+	return dec.explainError(code, report)
 }
 
-// describeRecovery says how the operator finds out the outcome of an attempt.
-func (dec *decision) describeRecovery() string {
+func (dec *decision) explainFailedRecoveryCall(result *CallResult) *record.Report {
+	if dec.keepsFailing(result) {
+		return dec.explainLastingFailure(textCanNeverAsk, result)
+	}
+
+	attempt := fmt.Sprint(dec.attempt.Number)
+	report := dec.explain(textLookupFailed, "attempt", attempt, "how", dec.recoveryMethod(), "code", result.Code)
+	return dec.explainFailedCall(result, report)
+}
+
+// recoveryMethod describes how the operator finds out the outcome of the attempt.
+func (dec *decision) recoveryMethod() string {
 	switch {
 	case dec.canReplay() && dec.checkReplay() == nil:
 		return "the identical message is sent again"
@@ -253,10 +347,16 @@ func (dec *decision) describeRecovery() string {
 		return "the operator polls the task that the message continues"
 	case !dec.canLookUp() && !dec.canEncode():
 		return "the agent can't be asked, and only a newer manager can send the message again"
-	case !dec.canLookUp(), dec.lookupResult() != nil && dec.lookupResult().Code == wire.CodeLookupUnsupported:
+	case !dec.canLookUp() || dec.wasLookupUnsupported():
 		return "the agent can't be asked, and the message is never sent again automatically. It becomes Unknown by " +
 			dec.attempt.Deadline.UTC().Format(time.RFC3339) + " unless the response comes"
+	default:
+		return "the operator looks the message up among the agent's tasks. The message may still arrive until " +
+			dec.consistencyTime().UTC().Format(time.RFC3339)
 	}
-	return "the operator looks the message up among the agent's tasks. The message may still arrive until " +
-		dec.attempt.Deadline.Add(dec.Agent.ConsistencyDelay).UTC().Format(time.RFC3339)
+}
+
+func (dec *decision) wasLookupUnsupported() bool {
+	lookup := dec.lookupResult()
+	return lookup != nil && lookup.Code == wire.CodeLookupUnsupported
 }

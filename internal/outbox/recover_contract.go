@@ -11,29 +11,29 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file says what the agent's contract allows for an open attempt: whether a copy is safe, and whether a lookup
-// that finds nothing is proof.
+// This file determines what the agent's contract allows for an attempt in doubt: whether a replay is safe, and whether
+// an empty lookup proves that the message didn't arrive.
 
-// readContract returns what the agent promises about an attempt that begins now.
-func (dec *decision) readContract() record.Contract {
+// requestedReplayWindow is how long after the attempt's deadline an InProgress response permits a replay. It outlasts
+// the longest Retry-After.
+const requestedReplayWindow = maxRetryAfter + time.Minute
+
+// currentContract returns what the agent guarantees for an attempt that starts now.
+func (dec *decision) currentContract() record.Contract {
 	contract := record.Contract{Since: dec.Now.UTC(), Caller: dec.Agent.Caller}
+
 	if dec.Agent.Deduplicates {
 		contract.DeduplicatedUntil = contract.Since.Add(dec.Agent.Retention)
 	}
 	if dec.Agent.Lookup == v1alpha1.LookupAuthoritative {
 		contract.ListedUntil = contract.Since.Add(dec.Agent.LookupRetention)
 	}
+
 	return contract
 }
 
-// mayNeedReplay reports whether the recovery may send a copy, if the body is still the same.
-func (dec *decision) mayNeedReplay() bool {
-	return !dec.record.IsUnsent() && !dec.kind.isWithdrawn() &&
-		(dec.Now.Before(dec.lastReplayTime()) || dec.agentRequestedReplay())
-}
-
-// canReplay reports whether the agent is certain to deduplicate a copy that is sent now. It is false for a withdrawn
-// message, and if the agent has refused a copy or lost track of the message. The operator then uses a lookup.
+// canReplay reports whether the agent is certain to deduplicate the message if it is sent again now. It is false if the
+// message was withdrawn, or if the agent has refused a replay or lost track of the message. Recovery then uses lookups.
 func (dec *decision) canReplay() bool {
 	if dec.hasLastError(wire.CodeCopyRefused) || dec.hasLastError(wire.CodeCopyUnresolved) {
 		return false
@@ -41,48 +41,71 @@ func (dec *decision) canReplay() bool {
 	return dec.maySendSameMessage() && dec.Now.Before(dec.lastReplayTime())
 }
 
-// agentRequestedReplay reports whether an agent without a promise to deduplicate has recently responded with
+// mayNeedReplay reports whether recovery might replay the message, provided that its body is still the same.
+func (dec *decision) mayNeedReplay() bool {
+	if dec.record.IsUnsent() || dec.kind.isWithdrawn() {
+		return false
+	}
+	return dec.Now.Before(dec.lastReplayTime()) || dec.agentRequestedReplay()
+}
+
+// agentRequestedReplay reports whether an agent that doesn't guarantee deduplication has recently responded with
 // InProgress. That response asks the client to send the same message again.
 func (dec *decision) agentRequestedReplay() bool {
-	return dec.hasLastError(wire.CodeInProgress) && dec.maySendSameMessage() &&
-		dec.attempt.Contract.DeduplicatedUntil.IsZero() &&
-		dec.Now.Before(dec.attempt.Deadline.Add(maxRetryAfter+time.Minute))
+	if !dec.hasLastError(wire.CodeInProgress) || !dec.maySendSameMessage() {
+		return false
+	}
+
+	recent := dec.Now.Before(dec.attempt.Deadline.Add(requestedReplayWindow))
+	return recent && dec.attempt.Contract.DeduplicatedUntil.IsZero()
 }
 
-// maySendSameMessage reports whether a copy is still wanted, has the same meaning and encoding as the earlier attempts,
-// and goes to the same endpoint.
+// maySendSameMessage reports whether a replay is still wanted, and would have the same meaning, encoding and endpoint
+// as the earlier attempts.
 func (dec *decision) maySendSameMessage() bool {
-	return !dec.kind.isWithdrawn() && !dec.kind.isOutdated() && dec.canEncode() && dec.usedCurrentEndpoint()
+	if dec.kind.isWithdrawn() || dec.kind.isOutdated() {
+		return false
+	}
+	return dec.canEncode() && dec.usedCurrentEndpoint()
 }
 
-// lastReplayTime is the latest time at which a copy may start, so that it ends while the agent still deduplicates the
-// message. Both the contract in the journal and the RemoteAgent's current contract must allow the copy. It is zero if
-// no copy is safe.
+// lastReplayTime returns the latest time at which a replay may start, or zero if no replay is safe. Both the contract
+// in the journal and the RemoteAgent's current contract must allow it.
 func (dec *decision) lastReplayTime() time.Time {
-	promised := dec.attempt.Contract
-	if promised.DeduplicatedUntil.IsZero() || !dec.Agent.Deduplicates || promised.Caller != dec.Agent.Caller {
+	journaled := dec.attempt.Contract
+	if journaled.DeduplicatedUntil.IsZero() || !dec.Agent.Deduplicates || journaled.Caller != dec.Agent.Caller {
 		return time.Time{}
 	}
-	return earliest(promised.DeduplicatedUntil, promised.Since.Add(dec.Agent.Retention)).Add(-dec.Agent.AttemptTimeout)
+
+	// The replay has to end while the agent still deduplicates the message.
+	retentionEnd := earliest(journaled.DeduplicatedUntil, journaled.Since.Add(dec.Agent.Retention))
+	return retentionEnd.Add(-dec.Agent.AttemptTimeout)
 }
 
-// provesAbsence reports whether a lookup that didn't find the message proves that no attempt has arrived. Both the
-// contract in the journal and the RemoteAgent's current contract must promise that.
-func (dec *decision) provesAbsence(r *CallResult) bool {
-	promised := dec.attempt.Contract
-	return dec.Agent.Lookup == v1alpha1.LookupAuthoritative && !r.IsPartial() &&
-		dec.usedCurrentEndpoint() && promised.Caller == dec.Agent.Caller && dec.record.End == nil &&
-		r.At.Before(promised.ListedUntil) && r.At.Before(promised.Since.Add(dec.Agent.LookupRetention))
+// provesAbsence reports whether a lookup that didn't find the message proves that no attempt arrived. Both the contract
+// in the journal and the RemoteAgent's current contract must guarantee that.
+func (dec *decision) provesAbsence(lookup *CallResult) bool {
+	if dec.Agent.Lookup != v1alpha1.LookupAuthoritative || lookup.IsPartial() || dec.record.End != nil {
+		return false
+	}
+
+	// Another endpoint or another caller may see different tasks.
+	journaled := dec.attempt.Contract
+	if !dec.usedCurrentEndpoint() || journaled.Caller != dec.Agent.Caller {
+		return false
+	}
+
+	retentionEnd := journaled.Since.Add(dec.Agent.LookupRetention)
+	return lookup.At.Before(journaled.ListedUntil) && lookup.At.Before(retentionEnd)
 }
 
-// usedCurrentInterface reports whether the latest attempt used the URL, binding and version that the RemoteAgent names
-// now.
+// usedCurrentInterface reports whether the latest attempt used the RemoteAgent's current URL, binding and version.
 func (dec *decision) usedCurrentInterface() bool {
 	return dec.attempt.Endpoint == dec.Agent.Endpoint && dec.attempt.Version == dec.Agent.Version
 }
 
 // usedCurrentEndpoint reports whether all attempts that may have arrived went to the RemoteAgent's current endpoint.
-// Another endpoint can neither deduplicate nor list them.
+// Any other endpoint can neither deduplicate nor list them.
 func (dec *decision) usedCurrentEndpoint() bool {
 	return dec.attempt.Endpoint == dec.Agent.Endpoint && !dec.attempt.Elsewhere
 }

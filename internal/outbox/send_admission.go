@@ -4,108 +4,138 @@
 package outbox
 
 import (
-	"slices"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file says when a job may start a task beside the other jobs of its agent. A place is the right to run one of the
-// RemoteAgent's spec.delivery.maxActiveTasks tasks. Replies, cancellations, lookups and copies need no place.
+// This file decides when a job may start a task alongside the agent's other jobs. An admitted job may run one of the
+// RemoteAgent's spec.delivery.maxActiveTasks tasks. Replies, cancellations, lookups and replays need no admission.
 
-// StopPause is how long no job starts a task after another job of its namespace and agent was canceled or deleted.
-const StopPause = 5 * time.Second
+const (
+	// StopPause is how long jobs are held back after a job with the same namespace and agent is canceled or deleted.
+	StopPause = 5 * time.Second
 
-// unknownCountsFor is how long an Unknown message counts against maxActiveTasks.
-const unknownCountsFor = time.Hour
+	// unknownCountsFor is how long an Unknown message counts against maxActiveTasks.
+	unknownCountsFor = time.Hour
 
-// keepsPlaceForAttempts is the number of failed attempts after which a job gives up its place. The agent may be
-// refusing only this message, which must not block the queue.
-const keepsPlaceForAttempts = 5
+	// maxAttemptsPerAdmission is the number of failed attempts after which a job loses its admission. The agent may be
+	// refusing only this message, and that must not block the queue.
+	maxAttemptsPerAdmission = 5
+)
 
-// Admission says whether a job may start a task at an agent that limits its tasks.
+// Admission specifies whether a job may start a task at an agent that has a task limit.
 type Admission int
 
-// The states of a place.
 const (
-	// PlaceUnknown says that the caller hasn't asked. Next returns RequestAdmission before it depends on the answer.
-	PlaceUnknown Admission = iota
+	// AdmissionUnknown means that admission hasn't been requested. Next returns RequestAdmission when it needs to know.
+	AdmissionUnknown Admission = iota
+	// Admitted means that the job may start a task.
 	Admitted
+	// AdmissionQueued means that the job is waiting in the agent's queue.
 	AdmissionQueued
 )
 
-// IsActive reports whether a Delegation counts against the RemoteAgent's maxActiveTasks. If until isn't zero, it only
-// counts until then. A task that waits for a person doesn't count.
-func IsActive(d *record.Summary) (_ bool, until time.Time) {
-	if d.Continues != nil || d.Lifecycle.IsFinished() || d.Record.IsReleased() {
-		return false, until
-	}
-	switch r := d.Record; {
-	case r.Lifecycle == record.RetryBegun: // the status is about an earlier task
-		return r.CountAttempts() > 0, until
-	case r.Lifecycle == record.RetryRequested, d.State.Terminal(), r.Delivery == record.EndedLocally:
-		return false, until
-	case r.Delivery == record.Accepted:
-		return d.OpenQuestion() == nil, until
-	case r.Delivery == record.Unknown, r.Delivery == record.Resending:
-		return true, r.Attempt.Deadline.Add(unknownCountsFor)
-	default:
-		return !r.IsUnsent(), until
-	}
-}
-
-// KeepsAdmission reports whether a job keeps its place after a failed attempt, because it only waits for the agent to work
-// again. If such jobs gave up their places, the whole queue would call an agent that is down.
-func KeepsAdmission(d *record.Summary) bool {
-	r := d.Record
-	if r == nil || d.TaskID != "" || d.IsOpen || d.IsStopped || r.Spec.Suspend {
-		return false
-	}
-	waitsForAgent := slices.Contains([]v1alpha1.WaitsFor{
-		v1alpha1.WaitsForTurn, v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings,
-	}, r.Status.Delivery.WaitsFor)
-	return waitsForAgent && r.CountAttempts() < keepsPlaceForAttempts
-}
-
+// requireAdmission holds a job back until it fits within the agent's task limit.
 func (dec jobDecision) requireAdmission() Step {
-	switch {
-	case dec.Agent.MaxActiveTasks == 0, dec.Admission == Admitted:
+	if dec.Agent.MaxActiveTasks == 0 || dec.Admission == Admitted {
 		return nil
-	case dec.Admission == PlaceUnknown:
+	}
+	if dec.Admission == AdmissionUnknown {
 		return RequestAdmission{}
 	}
-	wait := dec.waitForDeadline()
+
+	wait := dec.untilDeadline()
 	wait.IsQueued = true
 	return dec.reportHold(dec.explain(textQueued), wait)
 }
 
-// pauseAfterStop keeps a command that stops many jobs from starting some of them. Such a command stops one job after
-// the other, and each of them frees a place or a context. The job keeps its place during the pause.
-func (dec jobDecision) pauseAfterStop() Step {
-	if end := dec.LastStop.Add(StopPause); dec.Now.Before(end) {
-		return Wait{Until: earliest(end, dec.waitForDeadline().Until), IsQueued: true}
-	}
-	return nil
-}
-
-// queueBeforeLookup queues a job for a place before its lookup, so that a long queue doesn't flood the agent with
-// lookups after each restart. It returns nil if the job has its place, or if it also waits for something else.
-func (dec jobDecision) queueBeforeLookup() Step {
+// requireAdmissionBeforeLookup queues a job ahead of its lookup, so that a long queue doesn't flood the agent with
+// lookups after each restart. A job that is also waiting for something else passes, and stops at a later gate.
+func (dec jobDecision) requireAdmissionBeforeLookup() Step {
 	if dec.Agent.IsSuspended || dec.waitsFor(v1alpha1.WaitsForContext) {
 		return nil
 	}
+
 	step := dec.requireAdmission()
-	if step == nil || dec.Admission == PlaceUnknown || dec.waitsFor(v1alpha1.WaitsForPlace) {
+	if step == nil || dec.Admission == AdmissionUnknown || dec.waitsFor(v1alpha1.WaitsForPlace) {
 		return step
 	}
-	switch {
-	case dec.checkRefined() != nil:
-		return nil
-	case dec.hasInputs() && dec.Body.IsMissing:
-		return dec.planBuildMessage()
-	case dec.hasInputs() && dec.Body.Problem != nil, dec.findContextBlocker() != nil:
+
+	// The job is about to be reported as queued, so check that nothing else blocks it.
+	if dec.checkRefined() != nil {
 		return nil
 	}
+	if dec.hasInputs() {
+		if dec.Body.IsMissing {
+			return dec.planBuildMessage()
+		}
+		if dec.Body.Problem != nil {
+			return nil
+		}
+	}
+	if dec.contextBlocker() != nil {
+		return nil
+	}
+
 	return step
+}
+
+// requireStopPauseElapsed prevents a bulk cancel or delete from starting some of the jobs that it is about to stop.
+// Such a command stops the jobs one at a time, and each of them frees capacity or a context for the next. The job stays
+// admitted during the pause.
+func (dec jobDecision) requireStopPauseElapsed() Step {
+	pauseEnd := dec.LastStop.Add(StopPause)
+	if !dec.Now.Before(pauseEnd) {
+		return nil
+	}
+	return Wait{Until: earliest(pauseEnd, dec.untilDeadline().Until), IsQueued: true}
+}
+
+// IsActive reports whether a Delegation counts against the RemoteAgent's maxActiveTasks. If until is non-zero, it stops
+// counting at that time. A task that is waiting for a reply doesn't count.
+func IsActive(summary *record.Summary) (active bool, until time.Time) {
+	rec := summary.Record
+	if summary.Continues != nil || summary.Lifecycle.IsFinished() || rec.IsReleased() {
+		return false, time.Time{}
+	}
+
+	if rec.Lifecycle == record.RetryBegun {
+		// The status still describes the previous task.
+		return rec.CountAttempts() > 0, time.Time{}
+	}
+	if rec.Lifecycle == record.RetryRequested || summary.State.Terminal() {
+		return false, time.Time{}
+	}
+
+	switch rec.Delivery {
+	case record.Accepted:
+		return summary.OpenQuestion() == nil, time.Time{}
+	case record.Unknown, record.Resending:
+		return true, rec.Attempt.Deadline.Add(unknownCountsFor)
+	case record.EndedLocally:
+		return false, time.Time{}
+	default:
+		return !rec.IsUnsent(), time.Time{}
+	}
+}
+
+// KeepsAdmission reports whether a job stays admitted after a failed attempt, because it is only waiting for the agent
+// to recover. If such jobs lost their admission, the whole queue would call an agent that is down.
+func KeepsAdmission(summary *record.Summary) bool {
+	rec := summary.Record
+	if rec == nil || summary.TaskID != "" || summary.IsOpen {
+		return false
+	}
+	if summary.IsStopped || rec.Spec.Suspend {
+		return false
+	}
+
+	switch rec.Status.Delivery.WaitsFor {
+	case v1alpha1.WaitsForTurn, v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings:
+		return rec.CountAttempts() < maxAttemptsPerAdmission
+	default:
+		return false
+	}
 }

@@ -17,183 +17,252 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file makes the messages of one context take turns: each waits until the earlier tasks in its context have ended.
-// Many agents keep their state per context, and would take any message in it for the reply to an open question. That
-// would let anybody approve. Replies, copies and resends never wait.
+// This file serializes the messages of a context: each one waits until the earlier tasks in its context have ended. An
+// agent that keeps its state per context treats any message in it as the reply to an open question, which would let
+// anyone approve (see docs/security.md). Replies, replays and resends never wait.
 
-// ListContextKeys returns the index keys by which other messages of the same context find a job that may block them.
-// The keys are the normalized contextIds that d uses or will use. An unsent Delegation with spec.refines also has a key
-// for its target, since it doesn't know the target's context yet.
-func ListContextKeys(d *record.Summary) []string {
-	r := d.Record
-	switch {
-	case d.HasLeftQuestionOpen:
-		return []string{wire.NormalizeContextID(d.ContextID)}
-	case r == nil, r.IsReply():
+// requireFreeContext holds a job back while another Delegation in its context has to go first.
+func (dec jobDecision) requireFreeContext() Step {
+	blocker := dec.contextBlocker()
+	if blocker == nil {
 		return nil
 	}
-	sent := r.Address(record.Targets{}, false).ContextID
-	keys := []string{wire.NormalizeContextID(d.ContextID), wire.NormalizeContextID(sent)}
-	if len(r.Spec.Refines) > 0 && (r.Attempt == nil || r.JournalInferred) {
-		keys = append(keys, "refines "+r.Spec.Refines[0].Name)
+
+	template := textContextTaken
+	if blocker.HasLeftQuestionOpen {
+		template = textContextHasQuestion
 	}
-	return slices.DeleteFunc(slices.Compact(keys), func(key string) bool { return key == "" })
+
+	return dec.planWaitForContext(dec.explain(template, "other", blocker.Name), dec.untilDeadline())
 }
 
-// hasOwnContext reports whether the context of an envelope was generated for its message.
-func hasOwnContext(d *v1alpha1.Delegation, e record.Envelope) bool {
-	isGenerated := d.Spec.ContextID == "" && len(d.Spec.Refines) == 0
-	return isGenerated && e.ContextID == record.GenerateContextID(d.Namespace, e.MessageID)
-}
-
-// needsFreeContext reports whether the next attempt would start a task in a context that others can name.
+// needsFreeContext reports whether the next attempt would start a task in a context that others can refer to.
 func (dec *decision) needsFreeContext() bool {
 	return !dec.record.IsReply() && dec.record.IsUnsent() && dec.envelope.ContextID != ""
 }
 
-// requireFreeContext holds a message back until no other Delegation of its context goes first.
-func (dec jobDecision) requireFreeContext() Step {
-	other := dec.findContextBlocker()
-	if other == nil {
-		return nil
-	}
-	t := textContextTaken
-	if other.HasLeftQuestionOpen {
-		t = textContextHasQuestion
-	}
-	return dec.reportWaitForContext(dec.explain(t, "other", other.Name), dec.waitForDeadline())
-}
-
-func (dec jobDecision) findContextBlocker() *record.Summary {
+func (dec jobDecision) contextBlocker() *record.Summary {
 	if !dec.needsFreeContext() || len(dec.Related.InContext) == 0 {
 		return nil
 	}
 	return FindContextBlocker(dec.record, dec.envelope, dec.Related.InContext)
 }
 
-// FindContextBlocker returns the Delegation that the unsent message of d waits for; nil if there is none. others is
-// Related.InContext. Messages go in the order of their creation, and a job keeps its position from one retry to the
-// next. Each waiting message names its direct predecessor, so that only one status changes when the queue moves.
-func FindContextBlocker(job *record.Record, e record.Envelope, others []*record.Summary) *record.Summary {
-	var before, holder *record.Summary
-	d, isOwn := job.Summarize(), hasOwnContext(job.Delegation, e)
+// FindContextBlocker returns the Delegation that an unsent job has to wait for, or nil. others is Related.InContext.
+//
+// Messages are sent in creation order, and a job keeps its position across retries. Each waiting message reports the
+// one directly ahead of it, so that only one status changes when the queue advances.
+func FindContextBlocker(job *record.Record, envelope record.Envelope, others []*record.Summary) *record.Summary {
+	own := job.Summarize()
+	ownsContext := hasOwnContext(job.Delegation, envelope)
+
+	var oldestHolder, directlyAhead *record.Summary
 	for _, other := range others {
-		switch {
-		case other.UID == d.UID:
-		case other.HasLeftQuestionOpen:
+		if other.UID == own.UID {
+			continue
+		}
+		if other.HasLeftQuestionOpen {
 			return other
-		case other.Lifecycle.IsFinished():
-		case holdsContext(other.Record):
-			if holder == nil || other.IsOlderThan(holder) {
-				holder = other
+		}
+		if other.Lifecycle.IsFinished() {
+			continue
+		}
+
+		if holdsContext(other.Record) {
+			if oldestHolder == nil || other.IsOlderThan(oldestHolder) {
+				oldestHolder = other
 			}
-		case !isOwn && other.IsOlderThan(d) && isAsReady(other.Record, job) && (before == nil || before.IsOlderThan(other)):
-			before = other
+			continue
+		}
+
+		ahead := !ownsContext && other.IsOlderThan(own) && isAsReady(other.Record, job)
+		if ahead && (directlyAhead == nil || directlyAhead.IsOlderThan(other)) {
+			directlyAhead = other
 		}
 	}
-	return cmp.Or(before, holder)
+
+	return cmp.Or(directlyAhead, oldestHolder)
 }
 
-// holdsContext reports whether an unfinished job may have an open task, or is about to begin the conversation.
-func holdsContext(r *record.Record) bool {
-	return !r.Status.State.Terminal() &&
-		(r.Status.TaskID != "" || !r.IsUnsent() || hasOwnContext(r.Delegation, r.Address(record.Targets{}, false)))
+// hasOwnContext reports whether the envelope's context was generated for this message.
+func hasOwnContext(delegation *v1alpha1.Delegation, envelope record.Envelope) bool {
+	if delegation.Spec.ContextID != "" || len(delegation.Spec.Refines) > 0 {
+		return false
+	}
+	return envelope.ContextID == record.GenerateContextID(delegation.Namespace, envelope.MessageID)
 }
 
-// isAsReady reports whether an unsent message could be sent as soon as a job that only waits for the context. A message
-// that also waits for something else must not block that job.
+// holdsContext reports whether an unfinished job may have a running task, or is about to start the conversation.
+func holdsContext(job *record.Record) bool {
+	if job.Status.State.Terminal() {
+		return false
+	}
+
+	mayHaveTask := job.Status.TaskID != "" || !job.IsUnsent()
+	return mayHaveTask || hasOwnContext(job.Delegation, job.Address(record.Targets{}, false))
+}
+
+// isAsReady reports whether another unsent message could be sent as soon as job, which is only waiting for the context.
+// A message that is also waiting for something else must not block the job.
 func isAsReady(other, job *record.Record) bool {
 	if other.IsStopped() || other.Spec.Suspend {
 		return false
 	}
+
 	switch other.Status.Delivery.WaitsFor {
 	case v1alpha1.WaitsForContext, v1alpha1.WaitsForTurn, v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings,
 		v1alpha1.WaitsForPlace, v1alpha1.WaitsForResumption, v1alpha1.WaitsForRetry:
 		return true
-	case v1alpha1.WaitsForDelegation: // its status doesn't show yet that the targets have finished
-		return slices.Equal(other.Spec.Refines, job.Spec.Refines) && !slices.ContainsFunc(other.Spec.Message.Parts,
-			func(p v1alpha1.Part) bool { return p.ValueFrom != nil && p.ValueFrom.ArtifactRef != nil })
+	case v1alpha1.WaitsForDelegation:
+		// If it only depends on the job's own targets, they have finished, and its status hasn't caught up yet.
+		sameTargets := slices.Equal(other.Spec.Refines, job.Spec.Refines)
+		return sameTargets && !slices.ContainsFunc(other.Spec.Message.Parts, isFromArtifact)
+	default:
+		return other.Status.Phase == ""
 	}
-	return other.Status.Phase == ""
 }
 
-// ListNextInContext returns the waiting Delegations of a context that a change of d may unblock. For each agent these
-// are the first waiting message, the message after d, and the message that the context was generated for.
-func ListNextInContext(d *record.Summary, others []*record.Summary) []*record.Summary {
-	type position struct {
-		agent            types.NamespacedName
-		isAfter, isOwner bool
-	}
-	oldest := map[position]*record.Summary{}
-	for _, other := range others {
-		r := other.Record
-		if other.UID == d.UID || r == nil || r.Status.Delivery.WaitsFor != v1alpha1.WaitsForContext {
-			continue
-		}
-		at := position{other.Agent, d.IsOlderThan(other), r.Spec.ContextID == "" && r.Spec.Refines == nil}
-		if oldest[at] == nil || other.IsOlderThan(oldest[at]) {
-			oldest[at] = other
-		}
-	}
-	return slices.SortedFunc(maps.Values(oldest), func(a, b *record.Summary) int { return cmp.Compare(a.UID, b.UID) })
+func isFromArtifact(part v1alpha1.Part) bool {
+	return part.ValueFrom != nil && part.ValueFrom.ArtifactRef != nil
 }
 
-// requireFreeContextAtAgent asks the agent for unfinished tasks that no Delegation shows, such as the task of a deleted one.
+// requireFreeContextAtAgent holds a job back while the agent lists an unfinished task in its context. That catches the
+// tasks that no Delegation accounts for, such as the task of a deleted one.
 func (dec jobDecision) requireFreeContextAtAgent() Step {
 	if !dec.needsFreeContext() || !dec.canLookUp() || !dec.mayShareContext() {
 		return nil
 	}
+
 	call := Call{
-		Operation: wire.ListContext, Query: wire.Query{MessageID: dec.envelope.MessageID, ContextID: dec.envelope.ContextID},
-		Envelope: dec.envelope, NeedsFreeContext: true, Until: dec.capAtDeadline(time.Time{}),
+		Operation:        wire.ListContext,
+		Query:            wire.Query{MessageID: dec.envelope.MessageID, ContextID: dec.envelope.ContextID},
+		Envelope:         dec.envelope,
+		NeedsFreeContext: true,
+		Until:            dec.upcomingDeliveryDeadline(),
 	}
-	if r := dec.Calls[call.Key()]; r != nil && !r.isConclusive() && r.Outcome != wire.Refused {
-		if hasOwnContext(dec.Delegation, dec.envelope) && dec.hasLookupFailedTooLong(r) {
+
+	previous := dec.Calls[call.Key()]
+	if previous != nil && !previous.isConclusiveOrRefused() {
+		if hasOwnContext(dec.Delegation, dec.envelope) && dec.hasLookupFailedTooLong(previous) {
 			return nil
 		}
-		return dec.repeatLookup(call)
+		return dec.planFailedLookup(call)
 	}
-	r, step := dec.planCall(call, func(r *CallResult) time.Time {
-		if r.Outcome == wire.Accepted && dec.waitsFor(v1alpha1.WaitsForContext) {
-			return withGrowingPauses(r)
-		}
-		return dec.inEachPass(r)
-	})
-	switch {
-	case step != nil:
-		return limitWait(step, dec.waitForDeadline().Until)
-	case r.Outcome != wire.Accepted,
-		// A task without a history may belong to this message. Sending is safe, since the agent deduplicates, and it is the
-		// only way to find out.
-		r.Code == wire.CodeHistoryMissing && dec.Agent.Deduplicates && dec.mayHaveArrivedUnrecorded():
+
+	listing, step := dec.planCall(call, dec.contextListingExpiry)
+	if step != nil {
+		return limitWait(step, dec.untilDeadline().Until)
+	}
+	if listing.Outcome != wire.Accepted {
 		return nil
 	}
-	wait := limitWait(dec.waitForDeadline(), withGrowingPauses(r.CallResult))
-	return dec.reportWaitForContext(dec.explain(textContextBusy, "task", strings.Join(r.Others, ", ")), wait)
+
+	// A task without a history may belong to this very message. Sending is the only way to find out, and it is safe if
+	// the agent deduplicates.
+	if listing.Code == wire.CodeHistoryMissing && dec.Agent.Deduplicates && dec.mayHaveArrivedUnrecorded() {
+		return nil
+	}
+
+	report := dec.explain(textContextBusy, "task", strings.Join(listing.Others, ", "))
+	wait := limitWait(dec.untilDeadline(), withGrowingPauses(listing.CallResult))
+	return dec.planWaitForContext(report, wait)
 }
 
-// mayShareContext reports whether the agent may have the task of another message in the context. Anybody who knows a
-// messageId can compute its generated contextId. A messageId that is the UID is safe for the first task: nobody knows
-// it in advance, and other messages wait until this Delegation ends.
+// contextListingExpiry backs off while the context stays busy. Any other listing is only valid for one reconcile.
+func (dec jobDecision) contextListingExpiry(listing *CallResult) time.Time {
+	if listing.Outcome == wire.Accepted && dec.waitsFor(v1alpha1.WaitsForContext) {
+		return withGrowingPauses(listing)
+	}
+	return dec.inEachPass(listing)
+}
+
+// mayShareContext reports whether the agent may have another message's task in the context. That is possible even in a
+// generated context, because anyone who knows the messageId can compute the contextId.
 func (dec jobDecision) mayShareContext() bool {
-	switch {
-	case !hasOwnContext(dec.Delegation, dec.envelope):
+	if !hasOwnContext(dec.Delegation, dec.envelope) {
 		return true
-	case dec.hasIDFromUID():
+	}
+
+	// A UID is safe for the first task: nobody knows it in advance, and other messages wait until this Delegation ends.
+	if dec.hasIDFromUID() {
 		return dec.retry.Number > 0
 	}
-	// The lookup has already listed the context. List it again only if the lookup saw a task without a history, or if it
-	// is from an earlier pass, since another message may have arrived since then.
-	r := dec.lookupResult()
-	return r != nil && r.Outcome == wire.Absent &&
-		(r.Code == wire.CodeHistoryMissing || (r.isFromEarlierPass && dec.record.Delivery == record.Fresh))
+
+	lookup := dec.lookupResult()
+	if lookup == nil || lookup.Outcome != wire.Absent {
+		return false
+	}
+
+	// The lookup has already listed the context. List it again only if the lookup saw a task without a history, or if
+	// another message may have arrived since.
+	stale := lookup.isFromEarlierPass && dec.record.Delivery == record.Fresh
+	return lookup.Code == wire.CodeHistoryMissing || stale
 }
 
-// reportWaitForContext writes that the message waits for its context. It also writes status.contextId, by which the
-// other messages of the context find a Delegation with spec.refines.
-func (dec jobDecision) reportWaitForContext(p *record.Report, ifUnchanged Step) Step {
-	s := dec.newDraft()
-	s.ContextID, s.Delivery.NextAttemptTime = dec.envelope.ContextID, nil
-	s.report(p)
-	return dec.planUpdate(s, ifUnchanged)
+// planWaitForContext returns the Update that reports the wait. It also sets status.contextId, which is how the other
+// messages in the context find a Delegation with spec.refines.
+func (dec jobDecision) planWaitForContext(report *record.Report, ifUnchanged Step) Step {
+	draft := dec.newDraft()
+	draft.ContextID = dec.envelope.ContextID
+	draft.Delivery.NextAttemptTime = nil
+	draft.report(report)
+
+	return dec.planUpdate(draft, ifUnchanged)
+}
+
+// ListContextKeys returns the index keys under which the other messages in a context find a job that may block them.
+// The keys are the normalized contextIds that the job uses or will use. An unsent job with spec.refines also has a key
+// for its target, because it doesn't know the target's context yet.
+func ListContextKeys(summary *record.Summary) []string {
+	if summary.HasLeftQuestionOpen {
+		return []string{wire.NormalizeContextID(summary.ContextID)}
+	}
+
+	rec := summary.Record
+	if rec == nil || rec.IsReply() {
+		return nil
+	}
+
+	envelope := rec.Address(record.Targets{}, false)
+	keys := []string{wire.NormalizeContextID(summary.ContextID), wire.NormalizeContextID(envelope.ContextID)}
+
+	contextInJournal := rec.Attempt != nil && !rec.JournalInferred
+	if len(rec.Spec.Refines) > 0 && !contextInJournal {
+		keys = append(keys, "refines "+rec.Spec.Refines[0].Name)
+	}
+
+	return slices.DeleteFunc(slices.Compact(keys), func(key string) bool { return key == "" })
+}
+
+// ListNextInContext returns the waiting Delegations that a change to another one in their context may unblock, sorted
+// by UID. For each agent, these are the head of the queue, the message behind the changed one, and the message that the
+// context was generated for.
+func ListNextInContext(changed *record.Summary, others []*record.Summary) []*record.Summary {
+	type group struct {
+		agent         types.NamespacedName
+		behindChanged bool
+		ownsContext   bool
+	}
+
+	oldest := map[group]*record.Summary{}
+	for _, other := range others {
+		rec := other.Record
+		waiting := rec != nil && rec.Status.Delivery.WaitsFor == v1alpha1.WaitsForContext
+		if !waiting || other.UID == changed.UID {
+			continue
+		}
+
+		key := group{
+			agent:         other.Agent,
+			behindChanged: changed.IsOlderThan(other),
+			ownsContext:   rec.Spec.ContextID == "" && rec.Spec.Refines == nil,
+		}
+		if oldest[key] == nil || other.IsOlderThan(oldest[key]) {
+			oldest[key] = other
+		}
+	}
+
+	return slices.SortedFunc(maps.Values(oldest), func(a, b *record.Summary) int {
+		return cmp.Compare(a.UID, b.UID)
+	})
 }

@@ -8,62 +8,85 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file is the only way to a SendMessage call. A message has to pass a list of gates, and each of them may hold it
+// This file is the only path to a SendMessage call. A message has to pass a list of gates, each of which can hold it
 // back or end it. To add a check before sending, write a gate and add it to the list.
 
-// attempts is a set of the kinds of attempts.
-type attempts int
+// attemptKind is a bit set of the kinds of attempts.
+type attemptKind int
 
 const (
-	// firstAttempt is the first one of a message or of a retry.
-	firstAttempt attempts = 1 << iota
-	// reattempt follows attempts that the agent has certainly not accepted.
+	// firstAttempt is the first attempt of a message or of a retry.
+	firstAttempt attemptKind = 1 << iota
+	// reattempt follows attempts that the agent certainly didn't accept.
 	reattempt
-	// replayAttempt repeats an open attempt at an agent that deduplicates it.
+	// replayAttempt repeats an attempt in doubt at an agent that deduplicates it.
 	replayAttempt
-	// resendAttempt repeats an open attempt although that may repeat the work, because spec.resolution or
+	// resendAttempt repeats an attempt in doubt at the risk of duplicate work, because spec.resolution or
 	// spec.onUnknown asks for that.
 	resendAttempt
 
-	// unsentAttempts are those of a message that the agent doesn't have.
+	// unsentAttempts send a message that the agent doesn't have.
 	unsentAttempts = firstAttempt | reattempt
-	// startingAttempts are those that may start a task, if the message is a job.
+	// startingAttempts may start a task, if the message is a job.
 	startingAttempts = unsentAttempts | resendAttempt
-	laterAttempts    = reattempt | replayAttempt | resendAttempt
-	allAttempts      = firstAttempt | laterAttempts
+	// laterAttempts follow an earlier attempt.
+	laterAttempts = reattempt | replayAttempt | resendAttempt
+
+	allAttempts = firstAttempt | laterAttempts
 )
 
-// gate is one condition for an attempt.
+// gate is one precondition for an attempt.
 type gate struct {
-	appliesTo attempts
-	// check returns nil if the condition holds. Otherwise it returns the step that waits, asks the agent or ends the
+	// appliesTo selects the attempts that have to pass the gate.
+	appliesTo attemptKind
+	// check returns nil if the precondition holds. Otherwise it returns a step that waits, calls the agent or ends the
 	// message.
 	check func(*decision) Step
 }
 
-// gates returns the gates in their order.
+// planSend returns the SendMessage call if the message passes all gates. Otherwise it returns the step of the first
+// gate that stops the message.
+func (dec *decision) planSend(attempt attemptKind) Step {
+	for _, gate := range gates() {
+		if gate.appliesTo&attempt == 0 {
+			continue
+		}
+		if step := gate.check(dec); step != nil {
+			return step
+		}
+	}
+
+	if dec.Body.Released {
+		// The digests were enough for the gates, but the call needs the encoded request.
+		return BuildMessage{Until: dec.latestSendTime()}
+	}
+
+	return dec.sendCall()
+}
+
+// gates returns the gates in the order in which they are checked.
 func gates() []gate {
 	return []gate{
 		// May the message be sent at all?
 		{firstAttempt, (*decision).requireOwnIDs},
 		{unsentAttempts, (*decision).endIfCanceled},
-		{allAttempts, (*decision).endAtDeliveryDeadline},
-		{unsentAttempts, (*decision).endAtNotAfter},
+		{allAttempts, (*decision).endIfPastDeliveryDeadline},
+		{unsentAttempts, (*decision).endIfPastNotAfter},
 
 		// May it be sent now?
 		{reattempt, (*decision).requireCorrection},
 		{laterAttempts, (*decision).requireKnownEncoding},
 		{allAttempts, (*decision).requireUsableAgent},
 		{allAttempts, (*decision).requireNotSuspended},
-		{firstAttempt, forJobs(jobDecision.queueBeforeLookup)},
+		{firstAttempt, forJobs(jobDecision.requireAdmissionBeforeLookup)},
 
-		// Does the agent already have it? After a rebuild from Git it may, and then the message needs none of what follows.
-		// So a gate that rejects a message because of its targets or its inputs belongs below these two.
+		// Does the agent already have it? It may after a rebuild from Git, and then none of the remaining gates matter.
+		// A gate that rejects a message because of its targets or its inputs therefore belongs below these two.
 		{unsentAttempts, (*decision).requireLookups},
-		{resendAttempt, (*decision).lookUpBeforeResend},
+		{resendAttempt, (*decision).requireLookupBeforeResend},
 
-		// Is the message ready? From here on a reply has a job: requireOpenQuestion requires one, and without one a reply counts
-		// as withdrawn, and gets no copy and no resend.
+		// Is the message ready? From here on, a reply always has a job: requireOpenQuestion checks that, and a reply
+		// without a job counts as withdrawn, so it is neither replayed nor resent.
 		{firstAttempt, forJobs(jobDecision.requireRefinedJobs)},
 		{unsentAttempts, forReplies(replyDecision.requireOpenQuestion)},
 		{resendAttempt, forReplies(replyDecision.requireQuestionForResend)},
@@ -72,89 +95,73 @@ func gates() []gate {
 		{startingAttempts, forJobs(jobDecision.requireNoOutage)},
 		{allAttempts, (*decision).requireBody},
 
-		// Is it the message's turn?
+		// Does anything else have to go first?
 		{replayAttempt, forReplies(replyDecision.yieldToOtherClaim)},
 		{allAttempts, forReplies(replyDecision.verifyQuestion)},
 		{startingAttempts, forReplies(replyDecision.claimQuestion)},
-		{allAttempts, (*decision).pauseAfterFailedJournalWrite},
+		{allAttempts, (*decision).requireJournalPauseElapsed},
 		{unsentAttempts, forJobs(jobDecision.requireFreeContext)},
-		{unsentAttempts, (*decision).renewLookups},
+		{unsentAttempts, (*decision).requireFreshLookups},
 		{unsentAttempts, forJobs(jobDecision.requireFreeContextAtAgent)},
 		{startingAttempts, forJobs(jobDecision.requireAdmission)},
-		{startingAttempts, forJobs(jobDecision.pauseAfterStop)},
+		{startingAttempts, forJobs(jobDecision.requireStopPauseElapsed)},
 		{startingAttempts, forJobs(jobDecision.requireRecentResponse)},
 	}
 }
 
-// planSend returns the SendMessage call if the message passes all gates, or else the step of the first gate that it
-// doesn't.
-func (dec *decision) planSend(attempt attempts) Step {
-	for _, g := range gates() {
-		if g.appliesTo&attempt == 0 {
-			continue
-		}
-		if step := g.check(dec); step != nil {
-			return step
-		}
-	}
-
-	if dec.Body.Released {
-		// The digests were enough for the gates, but the call needs the encoded request.
-		return BuildMessage{Until: dec.sendUntil()}
-	}
-
-	return dec.buildSendCall()
-}
-
-// forJobs returns a gate that every reply passes.
-func forJobs(pass func(jobDecision) Step) func(*decision) Step {
+// forJobs restricts a check to jobs. Replies always pass it.
+func forJobs(check func(jobDecision) Step) func(*decision) Step {
 	return func(dec *decision) Step {
 		if job, ok := dec.kind.(jobDecision); ok {
-			return pass(job)
+			return check(job)
 		}
 		return nil
 	}
 }
 
-// forReplies returns a gate that every job passes.
-func forReplies(pass func(replyDecision) Step) func(*decision) Step {
+// forReplies restricts a check to replies. Jobs always pass it.
+func forReplies(check func(replyDecision) Step) func(*decision) Step {
 	return func(dec *decision) Step {
 		if reply, ok := dec.kind.(replyDecision); ok {
-			return pass(reply)
+			return check(reply)
 		}
 		return nil
 	}
 }
 
-// holdOrEnd writes why a gate holds the message back, and waits. If the report has a terminal phase, it ends a message
-// that the agent doesn't have. It returns nil for a nil report.
-func (dec *decision) holdOrEnd(p *record.Report) Step {
-	wait := dec.waitForDeadline()
-	switch {
-	case p == nil:
+// holdOrEnd converts the result of a check into the step of a gate. A nil problem lets the message pass. A problem with
+// a terminal phase ends an unsent message. Any other problem is reported in the status, and the message waits.
+func (dec *decision) holdOrEnd(problem *record.Report) Step {
+	if problem == nil {
 		return nil
-	case p.IsTransient && (dec.status.Phase != "" || dec.record.Delivery != record.Fresh):
-		// Keep the status. Otherwise each edit of the RemoteAgent would clear Stalled, and cause a write to every job that
-		// waits for this agent.
+	}
+
+	wait := dec.untilDeadline()
+	isNew := dec.status.Phase == "" && dec.record.Delivery == record.Fresh
+	if problem.IsTransient && !isNew {
+		// Leave the status alone. Otherwise each edit of the RemoteAgent would clear Stalled, and cause a write to
+		// every job that is waiting for this agent.
 		wait.IsQueued = dec.waitsFor(v1alpha1.WaitsForPlace)
 		return wait
 	}
-	return dec.reportHold(p, wait)
+
+	return dec.reportHold(problem, wait)
 }
 
-// reportHold writes why a gate holds the message back, in the phase that fits what is known about the message.
-func (dec *decision) reportHold(p *record.Report, ifUnchanged Step) Step {
+// reportHold returns the Update that reports why the message is held back. The phase depends on whether the agent may
+// have the message.
+func (dec *decision) reportHold(problem *record.Report, ifUnchanged Step) Step {
 	if dec.record.IsUnsent() {
-		return dec.reportNotSent(p, ifUnchanged)
+		return dec.reportNotSent(problem, ifUnchanged)
 	}
-	return dec.reportInDoubt(p, ifUnchanged)
+	return dec.reportInDoubt(problem, ifUnchanged)
 }
 
-// firstProblem returns the first problem that the checks find; nil if there is none.
+// firstProblem runs the checks in order, and returns the first problem that they find, or nil.
 func firstProblem(checks ...func() *record.Report) *record.Report {
 	for _, check := range checks {
-		if p := check(); p != nil {
-			return p
+		if problem := check(); problem != nil {
+			return problem
 		}
 	}
 	return nil

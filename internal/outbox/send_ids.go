@@ -9,196 +9,265 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file keeps a message from using the ids of another Delegation or of another namespace. record/ids.go says how
-// the ids are made.
+// This file prevents a message from using the ids of another Delegation or another namespace. See package record for
+// how the ids are generated.
 
 const (
-	// tieBreakWait is how long two Delegations with the same messageId and the same creation second wait before they
-	// send. In that time each of them can see the other in the cache.
+	// tieBreakWait is how long two Delegations with the same messageId wait before sending if they were created in the
+	// same second. It gives each of them time to see the other in the cache.
 	tieBreakWait = 2 * time.Second
-	// handoverWait is how long a new Delegation waits for the deletion of one that has its messageId and the
-	// deletionPolicy Orphan. If a manifest is renamed, a GitOps tool may create the new object before it deletes the old.
+
+	// handoverWait is how long a new Delegation waits for the deletion of one with the same messageId and the Orphan
+	// deletionPolicy. When a manifest is renamed, a GitOps tool may create the new object before deleting the old one.
 	handoverWait = 20 * time.Second
 )
 
-// requireOwnIDs rejects a message whose messageId or contextId belongs to somebody else.
+// requireOwnIDs rejects a message whose messageId or contextId belongs to someone else.
 func (dec *decision) requireOwnIDs() Step {
-	if end := dec.Delegation.CreationTimestamp.Add(handoverWait); dec.Now.Before(end) && dec.mayTakeOver() {
-		return Wait{Until: end}
+	handoverEnd := dec.Delegation.CreationTimestamp.Add(handoverWait)
+	if dec.Now.Before(handoverEnd) && dec.mayTakeOver() {
+		return Wait{Until: handoverEnd}
 	}
-	if p := firstProblem(dec.checkNamespace, dec.checkMessageID); p != nil {
-		return dec.holdOrEnd(p)
+
+	if problem := firstProblem(dec.checkNamespace, dec.checkMessageID); problem != nil {
+		return dec.holdOrEnd(problem)
 	}
-	if end := dec.findTieBreakEnd(); dec.Now.Before(end) {
-		return Wait{Until: end}
+
+	tieBreakEnd := dec.tieBreakEnd()
+	if dec.Now.Before(tieBreakEnd) {
+		return Wait{Until: tieBreakEnd}
 	}
+
 	return dec.holdOrEnd(dec.checkContextID())
 }
 
-// mayTakeOver reports whether the messageId belongs to a Delegation of the namespace whose deletion leaves its task.
+// mayTakeOver reports whether the messageId belongs to a Delegation in the same namespace that will orphan its task
+// when it is deleted.
 func (dec *decision) mayTakeOver() bool {
-	return slices.ContainsFunc(dec.listMessageIDRivals(), func(other *record.Summary) bool {
+	return slices.ContainsFunc(dec.messageIDRivals(), func(other *record.Summary) bool {
 		return other.Namespace == dec.Delegation.Namespace && other.DeletionPolicy == v1alpha1.DeletionOrphan
 	})
 }
 
-// checkMessageID refuses a messageId that another Delegation to the same endpoint uses.
+// checkMessageID rejects a messageId that another Delegation uses at the same endpoint.
 func (dec *decision) checkMessageID() *record.Report {
-	for _, other := range dec.listMessageIDRivals() {
-		// If a job has ended without a task, another Delegation of the namespace may have taken its messageId. A retry
-		// of the job is then refused.
-		switch isSameNamespace := other.Namespace == dec.Delegation.Namespace; {
-		case isSameNamespace && (dec.mustYieldTo(other) || dec.retry.Number > 0):
+	// If a job ended without a task, another Delegation in the namespace may have taken its messageId since. A retry of
+	// the job therefore always yields.
+	isRetry := dec.retry.Number > 0
+
+	for _, other := range dec.messageIDRivals() {
+		sameNamespace := other.Namespace == dec.Delegation.Namespace
+		mustYield := dec.mustYieldTo(other)
+
+		if sameNamespace && (mustYield || isRetry) {
 			return dec.explain(textMessageIDInUse, "holder", other.Name, "id", dec.envelope.MessageID)
-		case dec.mustYieldTo(other):
+		}
+		if mustYield {
 			return dec.explain(textMessageIDInUseElsewhere, "id", dec.envelope.MessageID)
 		}
 	}
+
 	return nil
 }
 
-// listMessageIDRivals returns the other Delegations that use the messageId, or want to.
-func (dec *decision) listMessageIDRivals() []*record.Summary {
-	if dec.retry.EarlierTasks > 0 { // a job that has had a task owns the ids of its retries
-		return nil
-	}
-	return dec.listRivals(dec.Related.SameMessage, dec.envelope.MessageID)
-}
-
-// listRivals leaves out the Delegations that have never delivered a message with an id, and never will.
-func (dec *decision) listRivals(others []*record.Summary, id string) []*record.Summary {
-	d := dec.Delegation
-	return slices.DeleteFunc(slices.Clone(others), func(other *record.Summary) bool {
-		hasOwnPrefix := other.Namespace != d.Namespace && strings.HasPrefix(id, d.Namespace+"/") // the other can't send it
-		return other.UID == d.UID || hasOwnPrefix || other.IDUse == record.IDUnused
-	})
-}
-
-// findTieBreakEnd returns how long to wait for a possible attempt of other unsent Delegations with the same messageId;
-// zero if they are younger and have to yield. Two Delegations of the same second may not have seen each other yet. An
-// older Delegation of another namespace gets twice as long, so that it sends first.
-func (dec *decision) findTieBreakEnd() (end time.Time) {
-	for _, other := range dec.listMessageIDRivals() {
-		switch own := dec.record.Summarize(); {
-		case other.IsOlderThan(own):
-			return own.Created.Add(2 * tieBreakWait)
-		case other.Created.Equal(own.Created):
-			end = own.Created.Add(tieBreakWait)
-		}
-	}
-	return end
-}
-
-// checkContextID refuses a contextId of another namespace. Namespaces that share the operator's identity at the agent
-// must not reach each other's tasks with a copied id.
+// checkContextID rejects a contextId that another namespace uses. Namespaces that share the operator's identity at the
+// agent must not be able to reach each other's tasks by copying an id.
 func (dec *decision) checkContextID() *record.Report {
-	if slices.ContainsFunc(dec.listRivals(dec.Related.SameContext, dec.envelope.ContextID), dec.mustYieldTo) {
+	rivals := dec.rivals(dec.Related.SameContext, dec.envelope.ContextID)
+	if slices.ContainsFunc(rivals, dec.mustYieldTo) {
 		return dec.explain(textContextIDInUse, "id", dec.envelope.ContextID)
 	}
 	return nil
 }
 
-// mustYieldTo reports whether another Delegation with the same id has priority. The other has priority whenever the
-// agent may have its message.
-// Within a namespace it is also enough that the other was attempted, is older, or has the id as its UID.
-// Across namespaces these rules would let a stranger block any id without ever reaching the agent.
-func (dec *decision) mustYieldTo(other *record.Summary) bool {
-	switch {
-	case other.IDUse == record.IDDelivered:
-		return true
-	case other.Namespace != dec.Delegation.Namespace:
-		return false
+// messageIDRivals returns the other Delegations that use the messageId, or intend to.
+func (dec *decision) messageIDRivals() []*record.Summary {
+	// A job that has had a task owns the ids of its retries.
+	if dec.retry.EarlierTasks > 0 {
+		return nil
 	}
-	return other.IDUse == record.IDAttempted || other.HasIDFromUID ||
-		(other.IsOlderThan(dec.record.Summarize()) && !dec.hasIDFromUID())
+	return dec.rivals(dec.Related.SameMessage, dec.envelope.MessageID)
 }
 
-func (dec *decision) hasIDFromUID() bool { return record.HasIDFromUID(dec.Delegation) }
+// rivals returns the candidates that have delivered a message with the given id, or still might.
+func (dec *decision) rivals(candidates []*record.Summary, id string) []*record.Summary {
+	own := dec.Delegation
 
-// isShared reports whether Delegations of several namespaces use the agent.
+	return slices.DeleteFunc(slices.Clone(candidates), func(other *record.Summary) bool {
+		if other.UID == own.UID || other.IDUse == record.IDUnused {
+			return true
+		}
+
+		// No other namespace can send an id that has this namespace as its prefix.
+		return other.Namespace != own.Namespace && strings.HasPrefix(id, own.Namespace+"/")
+	})
+}
+
+// tieBreakEnd returns until when to wait for an attempt by another unsent Delegation with the same messageId. It
+// returns zero if all rivals are newer, and therefore have to yield.
+func (dec *decision) tieBreakEnd() time.Time {
+	var end time.Time
+	for _, other := range dec.messageIDRivals() {
+		own := dec.record.Summarize()
+
+		// Wait twice as long for an older rival in another namespace, so that it sends first.
+		if other.IsOlderThan(own) {
+			return own.Created.Add(2 * tieBreakWait)
+		}
+
+		// Two Delegations from the same second may not have seen each other yet.
+		if other.Created.Equal(own.Created) {
+			end = own.Created.Add(tieBreakWait)
+		}
+	}
+
+	return end
+}
+
+// mustYieldTo reports whether another Delegation with the same id has priority. It always does if the agent may have
+// its message.
+func (dec *decision) mustYieldTo(other *record.Summary) bool {
+	if other.IDUse == record.IDDelivered {
+		return true
+	}
+
+	// Across namespaces, the remaining rules would let a tenant block any id without ever reaching the agent.
+	if other.Namespace != dec.Delegation.Namespace {
+		return false
+	}
+
+	if other.IDUse == record.IDAttempted || other.HasIDFromUID {
+		return true
+	}
+	return other.IsOlderThan(dec.record.Summarize()) && !dec.hasIDFromUID()
+}
+
+func (dec *decision) hasIDFromUID() bool {
+	return record.HasIDFromUID(dec.Delegation)
+}
+
+// isShared reports whether the agent is used from more than one namespace.
 func (dec *decision) isShared() bool {
 	return dec.Agent.IsShared || dec.Delegation.UsesCrossNamespaceAgent()
 }
 
-// checkNamespace returns why the message, or its journal, may reach beyond the namespace. The journal isn't trusted
-// here, because without the admission policies users can write it.
+// checkNamespace returns a problem if the message or its journal may reach into another namespace. It doesn't trust the
+// journal, because users can edit it in a cluster without the admission policies.
 func (dec *decision) checkNamespace() *record.Report {
-	isJournalled := dec.attempt != nil
-	switch {
-	case isJournalled && dec.namesForeignTask():
+	journaled := dec.attempt != nil
+	shared := dec.isShared()
+
+	if journaled && dec.namesUnrelatedTask() {
 		return dec.explain(textJournalForged, "task", dec.envelope.TaskID)
-	case (dec.isShared() || !isJournalled) &&
-		!record.MayUseContextID(dec.Delegation, dec.envelope.ContextID) && !dec.usesTargetContext():
+	}
+	if (shared || !journaled) && !dec.mayUseContext() {
 		return dec.explain(textContextIDOfOthers, "id", dec.envelope.ContextID)
-	case !dec.isShared():
+	}
+
+	if !shared {
 		return nil
-	case isJournalled && dec.hasOtherAgent(dec.Related.Job),
-		isJournalled && slices.ContainsFunc(dec.Related.Refined, dec.hasOtherAgent):
+	}
+
+	if journaled && dec.hasTargetAtOtherAgent() {
 		return dec.explain(textJournalForged, "task", dec.envelope.TaskID)
-	case !record.MayUseMessageID(dec.Delegation, dec.envelope.MessageID):
+	}
+	if !record.MayUseMessageID(dec.Delegation, dec.envelope.MessageID) {
 		return dec.explain(textMessageIDOfOthers, "id", dec.envelope.MessageID)
-	case isJournalled && !dec.namesTargetTasks():
+	}
+	if journaled && !dec.namesTargetTasks() {
 		return dec.explain(textJournalUnconfirmed)
 	}
+
 	return nil
 }
 
-// distrustCrossNamespaceIDs stops all calls for an attempted message that fails checkNamespace. It also keeps its ids out of
-// the status, which the checks of other messages trust. Only the ids that this process has sent itself remain.
+// distrustCrossNamespaceIDs stops all calls for an attempted message that fails checkNamespace. It also keeps the
+// message's ids out of the status, which the checks for other messages trust.
 func (dec *decision) distrustCrossNamespaceIDs() {
 	if dec.attempt == nil || dec.status.TaskID != "" {
 		return
 	}
-	p := dec.checkNamespace()
-	if p == nil {
+
+	problem := dec.checkNamespace()
+	if problem == nil {
 		return
 	}
-	if p.Phase.Finished() { // a message that may have been sent isn't rejected
-		p = dec.explain(textJournalForeign)
+	if problem.Phase.Finished() {
+		// A message that may have been sent can't be rejected.
+		problem = dec.explain(textJournalForeign)
 	}
-	dec.Agent.Problem, dec.crossNamespaceIDs = p, true
-	dec.envelope.TaskID, dec.envelope.ContextID, dec.envelope.References = "", "", nil
-	if sent := dec.Calls[CallKey{Operation: wire.SendMessage}]; sent != nil && sent.Attempt.Context != nil {
-		dec.envelope.TaskID, dec.envelope.ContextID = sent.Attempt.Task, *sent.Attempt.Context
+
+	dec.Agent.Problem = problem
+	dec.crossNamespaceIDs = true
+	dec.envelope.TaskID = ""
+	dec.envelope.ContextID = ""
+	dec.envelope.References = nil
+
+	// The ids that this process has sent itself can still be trusted.
+	sent := dec.Calls.lastSend()
+	if sent != nil && sent.Attempt.Context != nil {
+		dec.envelope.TaskID = sent.Attempt.Task
+		dec.envelope.ContextID = *sent.Attempt.Context
 	}
 }
 
-// hasOtherAgent reports whether a target was sent to another agent. The ids of such a target can't be trusted, since a
-// tenant's own agent can give its tasks any ids.
+func (dec *decision) hasTargetAtOtherAgent() bool {
+	return dec.hasOtherAgent(dec.Related.Job) || slices.ContainsFunc(dec.Related.Refined, dec.hasOtherAgent)
+}
+
+// hasOtherAgent reports whether a target was sent to a different agent. The ids of such a target can't be trusted,
+// because a tenant's own agent can assign arbitrary ids to its tasks.
 func (dec *decision) hasOtherAgent(target *record.Summary) bool {
 	return target != nil && target.Agent != dec.Delegation.AgentKey()
 }
 
-// usesTargetContext reports whether the message's context is that of the Delegation that it continues or refines.
-// Before the first attempt checkTargets compares them.
-func (dec *decision) usesTargetContext() bool {
+// mayUseContext reports whether the message's context is allowed in its namespace, or is that of its target.
+func (dec *decision) mayUseContext() bool {
+	if record.MayUseContextID(dec.Delegation, dec.envelope.ContextID) {
+		return true
+	}
+
+	// Before the first attempt, comparing the contexts is left to checkTargets.
 	if dec.attempt == nil {
 		return dec.record.HasTargets()
 	}
+
 	target := dec.Related.First()
 	return isJob(target) && target.ContextID == dec.envelope.ContextID
 }
 
-// namesForeignTask reports whether the journal names a task that spec.continues doesn't lead to. The operator never
-// writes such a journal. It would let somebody reply to a question who may write Delegations but not replies.
-func (dec *decision) namesForeignTask() bool {
-	task, job := dec.envelope.TaskID, dec.Related.Job
-	return task != "" && (!dec.record.IsReply() || (job != nil && !isTaskOf(task, job)))
+// namesUnrelatedTask reports whether the journal names a task that spec.continues doesn't lead to. The operator never
+// produces such a journal. It would let a user who may create jobs, but not replies, answer a question.
+func (dec *decision) namesUnrelatedTask() bool {
+	if dec.envelope.TaskID == "" {
+		return false
+	}
+	if !dec.record.IsReply() {
+		return true
+	}
+
+	job := dec.Related.Job
+	return job != nil && !isTaskOf(dec.envelope.TaskID, job)
 }
 
-// namesTargetTasks reports whether the tasks in the journal are those of the Delegations that the spec names.
+// namesTargetTasks reports whether all tasks in the journal belong to the targets in the spec.
 func (dec *decision) namesTargetTasks() bool {
-	return (dec.envelope.TaskID == "" || isTaskOf(dec.envelope.TaskID, dec.Related.Job)) &&
-		(len(dec.envelope.References) == 0 || slices.EqualFunc(dec.envelope.References, dec.Related.Refined, isTaskOf))
+	if dec.envelope.TaskID != "" && !isTaskOf(dec.envelope.TaskID, dec.Related.Job) {
+		return false
+	}
+
+	references := dec.envelope.References
+	return len(references) == 0 || slices.EqualFunc(references, dec.Related.Refined, isTaskOf)
 }
 
-// isTaskOf reports whether a task is the latest or an earlier task of a job.
-func isTaskOf(task string, job *record.Summary) bool {
-	return isJob(job) && slices.Contains(job.Tasks, task)
+// isTaskOf reports whether the task is the job's current task or one of its earlier ones.
+func isTaskOf(taskID string, job *record.Summary) bool {
+	return isJob(job) && slices.Contains(job.Tasks, taskID)
 }
 
-func isJob(d *record.Summary) bool { return d != nil && d.Continues == nil }
+func isJob(summary *record.Summary) bool {
+	return summary != nil && summary.Continues == nil
+}

@@ -13,242 +13,317 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file looks a message up at the agent before the operator sends it or ends it as unsent. The journal and the
-// status aren't enough to call a message unsent: they may come from a restored etcd snapshot, and a cluster that no
+// This file looks up a message at the agent before the operator sends it or ends it as unsent. The journal and the
+// status don't prove that a message is unsent: they may come from a restored etcd snapshot, and a cluster that no
 // longer exists may have delivered the same manifest from Git.
 
 // lookupFailureLimit is how long lookups may fail at a reachable agent before the operator sends the message anyway.
 // It only applies if the messageId is the Delegation's UID, which no earlier Delegation can have used.
 const lookupFailureLimit = time.Minute
 
-func (dec *decision) canLookUp() bool {
-	return dec.Agent.Lookup != v1alpha1.LookupNone && dec.Agent.Lookup != ""
-}
+// requireLookups holds a message back until the agent has shown that it doesn't have it, or that it can't tell.
+func (dec *decision) requireLookups() Step {
+	for _, call := range dec.neededLookups() {
+		result := dec.Calls[call.Key()]
+		if result == nil {
+			return call
+		}
 
-// mayHaveArrivedUnrecorded reports whether the agent may have the message although no record says so. That is
-// impossible only if the messageId derives from the UID of an object that was created while this process ran, and
-// if no person has forced a retry: the retry of an abandoned message has the same messageId.
-func (dec *decision) mayHaveArrivedUnrecorded() bool {
-	return !dec.hasIDFromUID() || !dec.Delegation.CreationTimestamp.After(dec.Started) || dec.isForced()
-}
+		if !result.isConclusiveOrRefused() && !dec.hasLookupFailedTooLong(result) {
+			return dec.planFailedLookup(call)
+		}
 
-// isForced reports whether a person has retried the job although its work may have been done.
-func (dec *decision) isForced() bool {
-	return dec.retry.IsRequested && dec.spec.RetryRequest != nil && dec.spec.RetryRequest.Force
-}
-
-// isPredecessorNotRuledOut reports whether an earlier Delegation with the same messageId may have started a task, and
-// no lookup has ruled that out.
-func (dec *decision) isPredecessorNotRuledOut() bool {
-	r := dec.lookupResult()
-	return dec.kind.mayHavePredecessor() && (r == nil || r.Outcome != wire.Absent || r.IsPartial())
-}
-
-// lookupCall returns the ListTasks call that looks for the message.
-func (dec *decision) lookupCall() Call {
-	call := Call{Operation: wire.ListTasks, Until: dec.capAtDeadline(time.Time{})}
-	to, others := dec.envelope, []string(nil)
-	if len(to.References) > 0 {
-		call.TaskID = to.References[0]
-	}
-	if target := dec.Related.First(); len(to.References) > 0 && target != nil && dec.record.IsUnsent() {
-		// The message may have followed another task of its target, in another context.
-		var areKnown bool
-		if others, areKnown = target.ListOtherContexts(); !areKnown {
-			to.ContextID = ""
+		if dec.isBlockedByUnreadableTask(call, result) {
+			const why = "the agent lists a task in the context that derives from this messageId, " +
+				"and doesn't show its message"
+			return dec.holdOrEnd(dec.explain(textEarlierDeliveryUnknown, "why", why))
 		}
 	}
-	if call.Query = dec.buildQuery(to); call.Query.ContextID != "" {
-		call.Query.OtherContextIDs = others
-	}
-	return call
+
+	return nil
 }
 
-// buildQuery returns the narrowest query that is certain to find a message.
-func (dec *decision) buildQuery(to record.Envelope) wire.Query {
-	q := wire.Query{MessageID: to.MessageID, ContextID: to.ContextID}
-	if dec.Agent.ChoosesContextIDs {
-		q.ContextID = "" // the agent may have put the message into any context
+// isBlockedByUnreadableTask reports whether a lookup saw a task that most likely belongs to the message, although its
+// history doesn't confirm that. Such a task doesn't block the message if the agent deduplicates, or if the user has
+// forced the retry.
+func (dec *decision) isBlockedByUnreadableTask(call Call, result *CallResult) bool {
+	if dec.Agent.Deduplicates || dec.isForced() {
+		return false
 	}
-	if since := dec.findEarliestSend(); q.ContextID == "" && !since.IsZero() {
-		q.After = since.Add(-maxClockSkew)
-	}
-	q.OwnsContext = q.ContextID != "" && hasOwnContext(dec.Delegation, to)
-	return q
+	return result.Code == wire.CodeHistoryMissing && call.Query.OwnsContext
 }
 
-// findEarliestSend returns a time before which nobody can have sent the messageId; zero if there is no such time.
-func (dec *decision) findEarliestSend() time.Time {
-	if dec.hasIDFromUID() {
-		return dec.Delegation.CreationTimestamp.Time
-	}
-	scheduled, _ := time.Parse(time.RFC3339, dec.Delegation.Annotations[v1alpha1.ScheduledTimeAnnotation])
-	return scheduled
+// requireFreshLookups repeats the lookups of earlier reconciles right before an attempt, if their results may have
+// changed. For example, a lookup that failed because of wrong credentials may work now.
+func (dec *decision) requireFreshLookups() Step {
+	// While a message without attempts was blocked, another Delegation may have used its messageId. Waiting for a call
+	// slot doesn't count as blocked, because more lookups would only make that queue longer.
+	wasBlocked := dec.status.Phase != "" && !dec.waitsFor(v1alpha1.WaitsForTurn)
+	idMayBeTaken := wasBlocked && dec.record.Delivery == record.Fresh && !dec.hasIDFromUID()
+
+	return dec.planEachCall(dec.neededLookups(), func(result *CallResult) time.Time {
+		if result.isConclusive() && !idMayBeTaken {
+			return time.Time{}
+		}
+		return dec.inEachPass(result)
+	})
 }
 
-func (dec *decision) lookupResult() *CallResult { return dec.Calls[dec.lookupCall().Key()] }
+func (dec *decision) requireLookupBeforeResend() Step {
+	return dec.lookUpOnce(dec.listRecoveryCalls())
+}
 
-// listNeededLookups returns the lookups that have to precede an attempt; none if the record can't be outdated.
-func (dec *decision) listNeededLookups() []Call {
+// lookUpOnce returns the first of the calls that this process hasn't made since the latest attempt. A failed call
+// counts as made. It returns nil once all calls have been made, or if the agent can't be used.
+func (dec *decision) lookUpOnce(calls []Call) Step {
+	if problem := dec.Agent.Problem; problem != nil {
+		mayNeedLookup := len(calls) > 0 || dec.mayHaveArrivedUnrecorded()
+		if problem.IsTransient && mayNeedLookup {
+			return Wait{}
+		}
+		return nil
+	}
+
+	return dec.planEachCall(calls, func(result *CallResult) time.Time {
+		if !dec.record.IsUnsent() && result.Started.Before(dec.attempt.Started) {
+			return dec.inEachPass(result)
+		}
+		return time.Time{}
+	})
+}
+
+// neededLookups returns the lookups that must precede an attempt. There are none if the record can't be outdated.
+func (dec *decision) neededLookups() []Call {
 	if !dec.mayHaveArrivedUnrecorded() {
 		return nil
 	}
 	return dec.kind.listLookups()
 }
 
-// listRecoveryCalls returns the call that looks for an open attempt: a poll if the message went to a task, and
-// otherwise a listing. It returns nil if the agent supports no such call.
+// mayHaveArrivedUnrecorded reports whether the agent may have the message although there is no record of that. It can
+// only be ruled out if the messageId derives from the UID of an object that was created while this process was running.
+// Even then, a forced retry reuses the messageId of an abandoned message.
+func (dec *decision) mayHaveArrivedUnrecorded() bool {
+	createdSinceStart := dec.Delegation.CreationTimestamp.After(dec.Started)
+	return !dec.hasIDFromUID() || !createdSinceStart || dec.isForced()
+}
+
+// isForced reports whether the user has retried the job although its work may already have been done.
+func (dec *decision) isForced() bool {
+	return dec.retry.IsRequested && dec.spec.RetryRequest != nil && dec.spec.RetryRequest.Force
+}
+
+func (dec *decision) canLookUp() bool {
+	return dec.Agent.Lookup != v1alpha1.LookupNone && dec.Agent.Lookup != ""
+}
+
+// listRecoveryCalls returns the call that searches for an attempt in doubt: GetTask if the message was sent to a task,
+// and ListTasks otherwise. It returns nil if the agent doesn't support that call.
 func (dec *decision) listRecoveryCalls() []Call {
-	switch {
-	case dec.envelope.TaskID != "":
-		return []Call{{Operation: wire.GetTask, TaskID: dec.envelope.TaskID, Until: dec.capAtDeadline(time.Time{})}}
-	case dec.canLookUp():
+	if dec.envelope.TaskID != "" {
+		return []Call{dec.continuedTaskCall()}
+	}
+	if dec.canLookUp() {
 		return []Call{dec.lookupCall()}
 	}
 	return nil
 }
 
-// lookUpOnce returns the first of the calls that this process hasn't made since the latest attempt. A failed call
-// counts as made. It returns nil if all calls were made, or if the agent can't be used.
-func (dec *decision) lookUpOnce(calls []Call) Step {
-	if p := dec.Agent.Problem; p != nil {
-		if p.IsTransient && (len(calls) > 0 || dec.mayHaveArrivedUnrecorded()) {
-			return Wait{}
-		}
-		return nil
+// continuedTaskCall returns the GetTask call for the task that a reply continues.
+func (dec *decision) continuedTaskCall() Call {
+	return Call{Operation: wire.GetTask, TaskID: dec.envelope.TaskID, Until: dec.upcomingDeliveryDeadline()}
+}
+
+// lookupCall returns the ListTasks call that searches for the message.
+func (dec *decision) lookupCall() Call {
+	call := Call{Operation: wire.ListTasks, Until: dec.upcomingDeliveryDeadline()}
+
+	if len(dec.envelope.References) > 0 {
+		call.TaskID = dec.envelope.References[0]
+		call.Query = dec.refinementQuery()
+	} else {
+		call.Query = dec.buildQuery(dec.envelope)
 	}
-	return dec.askEach(calls, func(r *CallResult) time.Time {
-		if !dec.record.IsUnsent() && r.Started.Before(dec.attempt.Started) {
-			return dec.inEachPass(r)
-		}
+
+	return call
+}
+
+// buildQuery returns the narrowest query that is certain to find a message.
+func (dec *decision) buildQuery(envelope record.Envelope) wire.Query {
+	query := wire.Query{MessageID: envelope.MessageID}
+
+	if envelope.ContextID != "" && !dec.Agent.ChoosesContextIDs {
+		query.ContextID = envelope.ContextID
+		query.OwnsContext = hasOwnContext(dec.Delegation, envelope)
+		return query
+	}
+
+	// The message may be in any context, so only the time can narrow the search.
+	since := dec.earliestSendTime()
+	if !since.IsZero() {
+		query.After = since.Add(-maxClockSkew)
+	}
+
+	return query
+}
+
+// refinementQuery returns the query for a message with spec.refines. An unrecorded attempt may have followed another
+// task of the target, in another context, so the query covers those contexts too.
+func (dec *decision) refinementQuery() wire.Query {
+	envelope := dec.envelope
+
+	target := dec.Related.First()
+	if target == nil || !dec.record.IsUnsent() {
+		return dec.buildQuery(envelope)
+	}
+
+	otherContexts, known := target.ListOtherContexts()
+	if !known {
+		envelope.ContextID = ""
+	}
+
+	query := dec.buildQuery(envelope)
+	if query.ContextID != "" {
+		query.OtherContextIDs = otherContexts
+	}
+
+	return query
+}
+
+// earliestSendTime returns a time before which nobody can have sent the messageId, or zero if there is no such time.
+func (dec *decision) earliestSendTime() time.Time {
+	if dec.hasIDFromUID() {
+		return dec.Delegation.CreationTimestamp.Time
+	}
+
+	scheduled, err := time.Parse(time.RFC3339, dec.Delegation.Annotations[v1alpha1.ScheduledTimeAnnotation])
+	if err != nil {
+		// Only the runs of a schedule have the annotation.
 		return time.Time{}
-	})
+	}
+
+	return scheduled
 }
 
-// askEach returns the step that gets the first missing result of some calls; nil if all have a fresh result.
-func (dec *decision) askEach(calls []Call, again pace) Step {
-	for _, call := range calls {
-		if _, step := dec.planCall(call, again); step != nil {
-			return step
+// lookupResult returns the latest result of lookupCall, or nil.
+func (dec *decision) lookupResult() *CallResult {
+	return dec.Calls[dec.lookupCall().Key()]
+}
+
+// lookupMatch returns the result of a lookup that found the message, or nil.
+func (dec *decision) lookupMatch() *CallResult {
+	for _, call := range append(dec.neededLookups(), dec.lookupCall()) {
+		result := dec.Calls[call.Key()]
+		if result != nil && result.Task != nil {
+			return result
 		}
 	}
 	return nil
 }
 
-func (dec *decision) lookUpBeforeResend() Step { return dec.lookUpOnce(dec.listRecoveryCalls()) }
-
-// requireLookups holds a message back until the agent has shown that it doesn't have it, or that it can't tell.
-func (dec *decision) requireLookups() Step {
-	for _, call := range dec.listNeededLookups() {
-		r := dec.Calls[call.Key()]
-		if r == nil {
-			return call
-		}
-		if !r.isConclusive() && r.Outcome != wire.Refused && !dec.hasLookupFailedTooLong(r) {
-			return dec.repeatLookup(call)
-		}
-		if dec.showsUnreadableTask(call, r) {
-			return dec.holdOrEnd(dec.explain(textEarlierDeliveryUnknown, "why",
-				"the agent lists a task in the context that derives from this messageId, and doesn't show its message"))
-		}
+// isPredecessorNotRuledOut reports whether an earlier Delegation with the same messageId may have started a task, and
+// no lookup has ruled that out.
+func (dec *decision) isPredecessorNotRuledOut() bool {
+	if !dec.kind.mayHavePredecessor() {
+		return false
 	}
-	return nil
+
+	lookup := dec.lookupResult()
+	return lookup == nil || lookup.Outcome != wire.Absent || lookup.IsPartial()
 }
 
-// hasLookupFailedTooLong reports whether the agent has failed a lookup for lookupFailureLimit, so that the message is
-// sent without it. That is only allowed if the messageId is the UID.
-func (dec *decision) hasLookupFailedTooLong(r *CallResult) bool {
-	hasReachedAgent := r.Outcome != wire.NotSent || r.Code == wire.CodeEndpointNotFound
-	return dec.hasIDFromUID() && hasReachedAgent && r.Outcome != wire.Unauthorized &&
-		r.At.Sub(r.Since) >= lookupFailureLimit
+// mayLearnFromLookup reports whether another lookup could reveal more than is already known.
+func (dec *decision) mayLearnFromLookup() bool {
+	if !dec.canLookUp() {
+		return false
+	}
+
+	lookup := dec.lookupResult()
+	return lookup == nil || (lookup.Outcome != wire.Refused && lookup.Outcome != wire.Absent)
 }
 
-// showsUnreadableTask reports whether a lookup has seen a task that most likely belongs to the message, although the
-// task's history doesn't show the message. It is false if the agent deduplicates the message or a person forces the
-// retry, since the message may be sent then.
-func (dec *decision) showsUnreadableTask(call Call, r *CallResult) bool {
-	return r.Code == wire.CodeHistoryMissing && !dec.Agent.Deduplicates && !dec.isForced() && call.Query.OwnsContext
-}
-
-// renewLookups repeats a lookup of an earlier pass right before an attempt, if the result may have changed. A lookup
-// that failed because of wrong credentials may work now. And while a message without an attempt was blocked, another
-// Delegation may have used its messageId. Waiting for a turn to call doesn't count as blocked, since more lookups would
-// make that queue longer.
-func (dec *decision) renewLookups() Step {
-	wasHeld := dec.status.Phase != "" && !dec.waitsFor(v1alpha1.WaitsForTurn)
-	mayBeTaken := wasHeld && dec.record.Delivery == record.Fresh && !dec.hasIDFromUID()
-	return dec.askEach(dec.listNeededLookups(), func(r *CallResult) time.Time {
-		if r.isConclusive() && !mayBeTaken {
-			return time.Time{}
-		}
-		return dec.inEachPass(r)
-	})
-}
-
-// repeatLookup writes that a lookup or a ping before an attempt has failed, and repeats the call after a pause.
-func (dec *decision) repeatLookup(call Call) Step {
+// planFailedLookup handles a lookup or ping that failed before an attempt. The failure is reported in the status, and
+// the call is repeated after a backoff, or as soon as the credentials change.
+func (dec *decision) planFailedLookup(call Call) Step {
 	if dec.Calls[call.Key()].Credentials != dec.Agent.Credentials {
 		return call
 	}
-	// All replicas use the time in the status. If each wrote its own time, they would keep overwriting each other.
-	if planned := dec.status.Delivery.NextAttemptTime; planned != nil && planned.After(dec.Now) {
+
+	// All replicas use the time in the status. If each had its own, they would keep overwriting each other.
+	planned := dec.status.Delivery.NextAttemptTime
+	if planned != nil && planned.After(dec.Now) {
 		return Wait{Until: dec.capAtDeadline(planned.Time)}
 	}
-	r, step := dec.planCall(call, afterFailedLookup)
+
+	failure, step := dec.planCall(call, failedLookupExpiry)
 	if step != nil {
 		return step
 	}
-	p, next := dec.explainFailedLookup(r.CallResult), afterFailedLookup(r.CallResult)
+
+	report := dec.explainFailedLookup(failure.CallResult)
 	if !dec.record.IsUnsent() {
-		return dec.reportInDoubt(p, r.untilNext)
+		return dec.reportInDoubt(report, failure.untilNext)
 	}
-	s := dec.newDraft()
+
+	due := failedLookupExpiry(failure.CallResult)
+	draft := dec.newDraft()
 	if dec.record.Delivery == record.Fresh {
-		s.Delivery.LastError = dec.describeError(r.CallResult)
+		draft.Delivery.LastError = dec.deliveryError(failure.CallResult)
 	}
-	s.Delivery.NextAttemptTime = stampTime(next.Add(time.Second - 1))
-	s.report(p)
-	return limitWait(dec.planUpdate(s, dec.waitForDeadline()), next)
+	draft.Delivery.NextAttemptTime = stampTimeRoundedUp(due)
+	draft.report(report)
+
+	return limitWait(dec.planUpdate(draft, dec.untilDeadline()), due)
 }
 
-// explainFailedLookup says why a message waits after a failed lookup or ping.
-func (dec *decision) explainFailedLookup(r *CallResult) *record.Report {
+// failedLookupExpiry returns when to repeat a failed lookup.
+func failedLookupExpiry(result *CallResult) time.Time {
+	if result.Outcome == wire.Unauthorized {
+		// Only the user can fix credentials, so let the backoff grow further.
+		policy := backoff.Policy{Min: callBackoff.Min, Max: authBackoff.Max}
+		return result.At.Add(policy.AfterWaiting(result.At.Sub(result.Since)))
+	}
+
+	return afterFailure(result)
+}
+
+// hasLookupFailedTooLong reports whether the message should be sent without its lookup. See lookupFailureLimit.
+func (dec *decision) hasLookupFailedTooLong(result *CallResult) bool {
+	if !dec.hasIDFromUID() || result.Outcome == wire.Unauthorized {
+		return false
+	}
+
+	reachedAgent := result.Outcome != wire.NotSent || result.Code == wire.CodeEndpointNotFound
+	return reachedAgent && result.At.Sub(result.Since) >= lookupFailureLimit
+}
+
+// keepsFailing reports whether the agent has been up for pollErrorsAfter, and yet has failed every lookup. Once the
+// status shows that, it stays true across a restart.
+func (dec *decision) keepsFailing(result *CallResult) bool {
+	timedOut := result.Outcome == wire.Ambiguous && result.Code == wire.CodeTimeout
+	agentIsUp := result.IsErrorResponse() || timedOut
+	if !agentIsUp {
+		return false
+	}
+
+	failingFor := result.At.Sub(cmp.Or(result.FailingSince, result.Since))
+	return failingFor >= pollErrorsAfter || dec.waitsFor(v1alpha1.WaitsForPoll)
+}
+
+// explainFailedLookup returns the report for a message that is waiting after a failed lookup or ping.
+func (dec *decision) explainFailedLookup(result *CallResult) *record.Report {
 	switch {
-	case r.Operation == wire.Ping:
-		return dec.explainFailedCall(r, dec.explain(textNoResponse, "error", dec.quoteCodeAndError(r)))
-	case !dec.keepsFailing(r):
-		return dec.explainFailedCall(r, dec.explain(textCantAsk, "code", r.Code))
-	case r.Operation == wire.SearchTask:
-		return dec.explainLastingFailure(textCanNeverAsk, r)
+	case result.Operation == wire.Ping:
+		return dec.explainFailedCall(result, dec.explain(textNoResponse, "error", dec.quoteCodeAndError(result)))
+	case !dec.keepsFailing(result):
+		return dec.explainFailedCall(result, dec.explain(textCantAsk, "code", result.Code))
+	case result.Operation == wire.SearchTask:
+		return dec.explainLastingFailure(textCanNeverAsk, result)
+	default:
+		return dec.explainLastingFailure(textCanNeverList, result)
 	}
-	return dec.explainLastingFailure(textCanNeverList, r)
 }
 
-func (dec *decision) explainLastingFailure(t text, r *CallResult) *record.Report {
-	return dec.keepFirstMessage(dec.explain(t, "error", dec.quoteError(r)))
-}
-
-// keepsFailing reports whether the agent has been up for pollErrorsAfter, and has still failed a lookup each time. It
-// stays true across a restart.
-func (dec *decision) keepsFailing(r *CallResult) bool {
-	isUp := r.IsErrorResponse() || (r.Outcome == wire.Ambiguous && r.Code == wire.CodeTimeout)
-	return isUp && (dec.waitsFor(v1alpha1.WaitsForPoll) || r.At.Sub(cmp.Or(r.FailingSince, r.Since)) >= pollErrorsAfter)
-}
-
-// afterFailedLookup is the pace of a failed lookup. Only a person can correct credentials, so their pauses grow longer.
-func afterFailedLookup(r *CallResult) time.Time {
-	if r.Outcome == wire.Unauthorized {
-		return r.At.Add(backoff.Policy{Min: callBackoff.Min, Max: authBackoff.Max}.AfterWaiting(r.At.Sub(r.Since)))
-	}
-	return afterFailure(r)
-}
-
-// findLookupMatch returns the lookup that has found the message; nil if none has.
-func (dec *decision) findLookupMatch() *CallResult {
-	for _, call := range append(dec.listNeededLookups(), dec.lookupCall()) {
-		if r := dec.Calls[call.Key()]; r != nil && r.Task != nil {
-			return r
-		}
-	}
-	return nil
+func (dec *decision) explainLastingFailure(template text, result *CallResult) *record.Report {
+	return dec.keepFirstMessage(dec.explain(template, "error", dec.quoteError(result)))
 }

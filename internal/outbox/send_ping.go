@@ -7,28 +7,34 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// This file lets a job go only to an agent that has just responded. Behind a gateway, an agent that is down responds
-// with 503, which doesn't prove that a message hasn't arrived. So each short outage would make new jobs Unknown.
+// This file ensures that a job is only sent to an agent that has just responded. When an agent behind a gateway is
+// down, the gateway returns 503, which doesn't prove that the message didn't arrive. Without the ping, every short
+// outage would make new jobs Unknown.
 
-func (dec jobDecision) pingCall() Call {
-	return Call{Operation: wire.Ping, Until: dec.waitForDeadline().Until}
-}
-
-// requireRecentResponse pings the agent, unless it has responded to a ping or a lookup in this pass.
+// requireRecentResponse asks for a ping, unless the agent has responded to a ping or a lookup in this reconcile.
 func (dec jobDecision) requireRecentResponse() Step {
-	for key, r := range dec.Calls {
-		if key.isLookup() && !r.isFromEarlierPass && r.ServerResponded() {
+	for key, result := range dec.Calls {
+		if key.isLookup() && !result.isFromEarlierPass && result.ServerResponded() {
 			return nil
 		}
 	}
+
 	return dec.pingCall()
 }
 
-// requireNoOutage repeats a ping that has failed. It is a gate of its own, so that no message is built meanwhile.
+// requireNoOutage holds a job back until a failed ping succeeds. It is a separate, earlier gate so that the message
+// isn't built during the outage.
 func (dec jobDecision) requireNoOutage() Step {
 	call := dec.pingCall()
-	if r := dec.Calls[call.Key()]; r == nil || r.ServerResponded() {
+
+	result := dec.Calls[call.Key()]
+	if result == nil || result.ServerResponded() {
 		return nil
 	}
-	return dec.repeatLookup(call)
+
+	return dec.planFailedLookup(call)
+}
+
+func (dec jobDecision) pingCall() Call {
+	return Call{Operation: wire.Ping, Until: dec.untilDeadline().Until}
 }

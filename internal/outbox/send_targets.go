@@ -15,123 +15,174 @@ func (dec *decision) checkTargets() *record.Report {
 	return firstProblem(dec.checkJob, dec.checkRefined)
 }
 
-// checkJob checks that the job of spec.continues exists, and has a task or may still get one. A task that has ended
-// passes, because its history may show the reply, as after a rebuild from Git.
+// checkJob checks that the job in spec.continues exists, and has a task or may still get one.
 func (dec *decision) checkJob() *record.Report {
-	switch job := dec.Related.Job; {
-	case !dec.record.IsReply():
+	if !dec.record.IsReply() {
 		return nil
-	case job == nil:
+	}
+
+	job := dec.Related.Job
+	if job == nil {
 		return dec.explainMissingTarget("continues", dec.spec.Continues.Name, "asks")
-	case job.Continues != nil:
+	}
+	if job.Continues != nil {
 		return dec.explain(textTargetIsReply, "target", job.Name, "job", job.Continues.Name)
-	case dec.hasOtherAgent(job):
-		return dec.checkSameAgent(job)
-	case job.TaskID == "":
+	}
+	if problem := dec.checkSameAgent(job); problem != nil {
+		return problem
+	}
+
+	if job.TaskID == "" {
 		return dec.explainNoOpenTask(job)
-	case job.HasTaskEnded():
+	}
+	if job.HasTaskEnded() {
+		// The task's history may already contain the reply, for example after a rebuild from Git.
 		return nil
-	default:
-		return dec.checkSameContext(job)
 	}
+
+	return dec.checkSameContext(job)
 }
 
-// explainMissingTarget says that a message waits for its target. Without the target it can't be looked up.
+// explainMissingTarget returns the report for a message that is waiting for its target. Without the target, the message
+// can't be looked up.
 func (dec *decision) explainMissingTarget(field, target, event string) *record.Report {
-	t := textNotFoundPerhapsSent
+	template := textNotFoundPerhapsSent
 	if dec.hasIDFromUID() {
-		t = textNotFound
+		template = textNotFound
 	}
-	return dec.explain(t, "field", field, "target", target, "event", event)
+	return dec.explain(template, "field", field, "target", target, "event", event)
 }
 
-// explainNoOpenTask says why a job has no task that takes the reply. The reply only waits if the job may still find the
-// task that asked, after a restore or a rebuild.
+// explainNoOpenTask returns the report for a reply whose job has no task that could accept it.
 func (dec *decision) explainNoOpenTask(job *record.Summary) *record.Report {
-	hasSeenQuestion := dec.record.HasBegun() || dec.findQuestionPosition().TaskID != ""
-	switch {
-	case !job.Lifecycle.IsFinished() && (len(job.Tasks) == 0 || (job.Record.HasMissedTaskStart() && !hasSeenQuestion)):
+	if dec.mayStillFindTask(job) {
 		return dec.explain(textNotBound, "target", job.Name)
-	case job.Phase == v1alpha1.PhaseCompleted && job.TaskID != "":
+	}
+	if job.Phase == v1alpha1.PhaseCompleted && job.TaskID != "" {
 		return dec.explain(textTaskEnded, "state", spellState(job.State), "target", job.Name)
 	}
 	return dec.explain(textTaskGone, "target", job.Name)
 }
 
-// findQuestionPosition returns the value of status.delivery.repliesTo. It keeps the position if the job no longer shows
-// the question, and is zero if the job has never shown it.
-func (dec *decision) findQuestionPosition() v1alpha1.QuestionPosition {
-	if job := dec.Related.Job; job != nil {
-		if claim := job.FindClaimOf(dec.Delegation.UID); claim != nil {
-			return v1alpha1.QuestionPosition{Number: claim.Question, TaskID: job.TaskID}
-		}
-		if q := dec.findQuestion(); q != nil {
-			return v1alpha1.QuestionPosition{Number: q.Number, TaskID: job.TaskID}
-		}
+// mayStillFindTask reports whether the job may yet find the task that asked the question, as it does after a restore or
+// a rebuild. Only then does the reply wait.
+func (dec *decision) mayStillFindTask(job *record.Summary) bool {
+	if job.Lifecycle.IsFinished() {
+		return false
 	}
+	if len(job.Tasks) == 0 {
+		return true
+	}
+
+	sawQuestion := dec.record.HasBegun() || dec.findQuestionPosition().TaskID != ""
+	return job.Record.HasMissedTaskStart() && !sawQuestion
+}
+
+// findQuestionPosition returns the value of status.delivery.repliesTo. It keeps the previous value if the job no longer
+// shows the question, and is zero if the job has never shown it.
+func (dec *decision) findQuestionPosition() v1alpha1.QuestionPosition {
+	job := dec.Related.Job
+	if job == nil {
+		return dec.status.Delivery.RepliesTo
+	}
+
+	if claim := job.FindClaimOf(dec.Delegation.UID); claim != nil {
+		return v1alpha1.QuestionPosition{Number: claim.Question, TaskID: job.TaskID}
+	}
+	if question := dec.findQuestion(); question != nil {
+		return v1alpha1.QuestionPosition{Number: question.Number, TaskID: job.TaskID}
+	}
+
 	return dec.status.Delivery.RepliesTo
 }
 
-// findQuestion returns the question that a reply is for; nil if the job is missing or Done, or doesn't show it.
+// findQuestion returns the question that a reply answers. It returns nil if the job is missing or Done, or doesn't show
+// that question.
 func (dec *decision) findQuestion() *v1alpha1.Question {
-	if job := dec.Related.Job; job != nil && job.Record != nil {
-		return record.FindQuestionOf(dec.Delegation, job.Record.Delegation)
+	job := dec.Related.Job
+	if job == nil || job.Record == nil {
+		return nil
 	}
-	return nil
+	return record.FindQuestionOf(dec.Delegation, job.Record.Delegation)
 }
 
-// checkRefined checks that every job of spec.refines has finished, including its retries.
+func (dec jobDecision) requireRefinedJobs() Step {
+	return dec.holdOrEnd(dec.checkRefined())
+}
+
+// checkRefined checks that the message can follow up on every job in spec.refines.
 func (dec *decision) checkRefined() *record.Report {
 	if len(dec.spec.Refines) == 0 {
 		return nil
 	}
+
 	for i, ref := range dec.spec.Refines {
-		switch target := dec.Related.Refined[i]; {
-		case target == nil, target.IsDeleted:
-			return dec.explainMissingTarget("refines", ref.Name, "is finished")
-		case target.Phase == v1alpha1.PhaseCanceled, target.IsStopped && !target.Lifecycle.IsFinished():
-			return dec.explain(textRefinesCanceled, "target", ref.Name)
-		case !target.Lifecycle.IsFinished():
-			return dec.explain(textNotFinished, "target", ref.Name)
-		case target.Continues != nil:
-			return dec.explain(textRefinesReply, "target", ref.Name, "job", target.Continues.Name)
-		case target.State.Terminal():
-		case target.CanRetry:
-			return ExplainFailedDependency(target)
-		case target.TaskID == "":
-			return dec.explain(textNoTask, "target", ref.Name)
-		default:
-			return dec.explain(textLostTask, "target", ref.Name, "task", target.TaskID)
+		if problem := dec.checkRefinable(ref.Name, dec.Related.Refined[i]); problem != nil {
+			return problem
 		}
 	}
+
 	for _, target := range dec.Related.Refined {
-		if p := dec.checkSameAgent(target); p != nil {
-			return p
+		if problem := dec.checkSameAgent(target); problem != nil {
+			return problem
 		}
 	}
+
 	return dec.checkSameContext(dec.Related.First())
 }
 
-// ExplainFailedDependency returns why a message waits for a job that has failed: a person may still retry that job.
-func ExplainFailedDependency(job *record.Summary) *record.Report {
-	words := []string{"namespace", job.Namespace, "name", job.Name, "phase", string(job.Phase)}
-	return textDependencyFailed.report(append(words, "retry", fill(describeRetryCommand(job.NeedsForce), words))...)
+// checkRefinable checks that a target is a job that has finished, including its retries, and whose task has ended.
+func (dec *decision) checkRefinable(name string, target *record.Summary) *record.Report {
+	if target == nil || target.IsDeleted {
+		return dec.explainMissingTarget("refines", name, "is finished")
+	}
+
+	finished := target.Lifecycle.IsFinished()
+	canceled := target.Phase == v1alpha1.PhaseCanceled || (target.IsStopped && !finished)
+
+	switch {
+	case canceled:
+		return dec.explain(textRefinesCanceled, "target", name)
+	case !finished:
+		return dec.explain(textNotFinished, "target", name)
+	case target.Continues != nil:
+		return dec.explain(textRefinesReply, "target", name, "job", target.Continues.Name)
+	case target.State.Terminal():
+		return nil
+	case target.CanRetry:
+		return ExplainFailedDependency(target)
+	case target.TaskID == "":
+		return dec.explain(textNoTask, "target", name)
+	default:
+		return dec.explain(textLostTask, "target", name, "task", target.TaskID)
+	}
 }
 
-// checkSameAgent refuses a target that was sent to another agent. An agent doesn't know the tasks of another agent, and
+// ExplainFailedDependency returns the report for a message that depends on a failed job. The message keeps waiting,
+// because the user may still retry that job.
+func ExplainFailedDependency(job *record.Summary) *record.Report {
+	words := []string{"namespace", job.Namespace, "name", job.Name, "phase", string(job.Phase)}
+	advice := fill(describeRetryCommand(job.NeedsForce), words)
+
+	return textDependencyFailed.report(append(words, "retry", advice)...)
+}
+
+// checkSameAgent rejects a target that was sent to a different agent. An agent doesn't know another agent's tasks, and
 // must not learn their ids.
 func (dec *decision) checkSameAgent(target *record.Summary) *record.Report {
 	if !dec.hasOtherAgent(target) {
 		return nil
 	}
-	ref := "name: " + target.Agent.Name
+
+	agentRef := "name: " + target.Agent.Name
 	if target.Agent.Namespace != target.Namespace {
-		ref += ", namespace: " + target.Agent.Namespace
+		agentRef += ", namespace: " + target.Agent.Namespace
 	}
-	return dec.explain(textOtherAgent, "target", target.Name, "agentRef", ref)
+
+	return dec.explain(textOtherAgent, "target", target.Name, "agentRef", agentRef)
 }
 
-// checkSameContext refuses a contextId that differs from the target's, as agents must (A2A 1.0, section 3.4.3).
+// checkSameContext rejects a contextId that differs from the target's, as agents must (A2A 1.0, section 3.4.3).
 func (dec *decision) checkSameContext(target *record.Summary) *record.Report {
 	given := dec.spec.ContextID
 	if given == "" || given == target.ContextID || record.MapContextID(dec.Delegation) == target.ContextID {

@@ -48,7 +48,7 @@ func TestConversationHasOneSession(t *testing.T) {
 	second := refinementInSession(found, "m-3")
 	restored := second.Delegation.DeepCopy()
 	c := newDecision(second.state())
-	attempt := c.buildSendCall().Attempt
+	attempt := c.sendCall().Attempt
 	attempt.Deadline = start
 	mustWriteJournal(restored, record.Journal{Attempt: &attempt})
 

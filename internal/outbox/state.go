@@ -15,164 +15,198 @@ import (
 type State struct {
 	// Now is the time of the decision.
 	Now time.Time
-	// Self names this process. Every start of a process has its own name.
+	// Self identifies this process. It changes with every restart.
 	Self string
-	// Started is when this process started. An object that is older may come from a restored etcd snapshot.
+	// Started is when this process started. An older object may come from a restored etcd snapshot.
 	Started time.Time
-	// DeletionSeen is when this process first saw the deletion timestamp; zero without one.
+
+	// DeletionSeen is when this process first saw the deletion timestamp, or zero if there is none.
 	DeletionSeen time.Time
-	// LastStop is when an unfinished job of the namespace at the same agent was last canceled or deleted; zero for never.
+	// LastStop is when an unfinished job with the same namespace and agent was last canceled or deleted. It is zero if
+	// that hasn't happened.
 	LastStop time.Time
-	// QueuedSince is when a Delegation without a status began to wait for its turn at the agent; zero if it doesn't wait.
+	// QueuedSince is when a Delegation without a status started waiting for a call slot, or zero if it isn't waiting.
 	QueuedSince time.Time
-	// Delegation is the object as the caller has read it, with its whole status. Next doesn't change it. The parts of its
-	// message may lack their content while Body is missing.
+
+	// Delegation is the object as the caller read it, with its full status. Next doesn't modify it. Until the Body is
+	// built, the message parts may lack their content.
 	Delegation *v1alpha1.Delegation
-	Agent      Agent
-	Related    Related
-	Body       Body
-	Calls      Calls
-	Admission  Admission
-	// NextPoll is when to poll an accepted task. LastTaskUpdate is when this process last wrote a change of that task to
-	// the status.
-	NextPoll, LastTaskUpdate time.Time
+	// Agent describes the RemoteAgent that the Delegation refers to.
+	Agent Agent
+	// Related holds the other Delegations that the decision depends on.
+	Related Related
+	// Body describes the message. The caller fills it in after a BuildMessage step.
+	Body Body
+	// Calls holds the results of earlier Call steps.
+	Calls Calls
+	// Admission is the result of a RequestAdmission step.
+	Admission Admission
+
+	// NextPoll is when the next poll of an accepted task is due.
+	NextPoll time.Time
+	// LastTaskUpdate is when this process last wrote a change of the task to the status.
+	LastTaskUpdate time.Time
 }
 
-// Agent is what a decision needs to know of a RemoteAgent.
+// Agent is what a decision needs to know about a RemoteAgent.
 type Agent struct {
 	wire.Profile
-	// Problem is why the agent can't be used now; nil if it can.
+	// Problem explains why the agent can't be used right now. It is nil if the agent is usable.
 	Problem *record.Report
 }
 
-// Related are the other Delegations that a decision depends on.
+// Related holds the other Delegations that a decision depends on.
 type Related struct {
 	record.Targets
-	// Replier is the reply that has the latest claim on a question of the job; nil if there is none.
-	// After a poll of the job, the caller has to read it from the API server, so that it shows every attempt that
-	// the poll may have seen.
+
+	// Replier is the reply with the latest claim on one of the job's questions, if any. After polling the job, the
+	// caller must read it from the API server, so that it reflects every attempt that the poll may have seen.
 	Replier *record.Summary
-	// IsReplySending says that this process is sending Replier's message, or hasn't written the response yet.
+	// IsReplySending is true if this process is sending Replier's message, or hasn't written the response yet.
 	IsReplySending bool
 	// Replies are the unfinished Delegations that continue Job.
 	Replies []*record.Summary
-	// SameMessage are the other Delegations to the same endpoint with the same messageId. SameContext are those of other
-	// namespaces with the same contextId.
-	SameMessage, SameContext []*record.Summary
-	// InContext are the other Delegations of the namespace, to the same endpoint, that share the message's
-	// context. That is, their ListContextKeys contain the message's contextId or one of its keys.
+
+	// SameMessage are the other Delegations with the same endpoint and messageId.
+	SameMessage []*record.Summary
+	// SameContext are the Delegations in other namespaces with the same endpoint and contextId.
+	SameContext []*record.Summary
+	// InContext are the other Delegations with the same namespace and endpoint that share the message's context. That
+	// is, their ListContextKeys contain the message's contextId or one of its keys.
 	InContext []*record.Summary
-	// SameTask are the other Delegations of the namespace with the same task. They are only needed during a deletion.
+	// SameTask are the other Delegations in the namespace with the same task. They are only needed during deletion.
 	SameTask []*record.Summary
-	// HasDependents says that an unfinished Delegation refines this finished one, or takes its results.
+
+	// HasDependents is true if an unfinished Delegation refines this finished one, or uses its results.
 	HasDependents bool
 }
 
-// Body is the message as it would be sent now.
+// Body describes the message as it would be sent now.
 type Body struct {
-	// IsMissing says that the caller hasn't built the message. Next returns BuildMessage if it needs the other fields.
+	// IsMissing is true if the caller hasn't built the message. Next returns BuildMessage when it needs the other
+	// fields.
 	IsMissing bool
 	// Released is true if the caller still has the digests, but has dropped the encoded request to free its memory.
 	// Next then returns BuildMessage instead of a SendMessage call.
 	Released bool
-	// Problem is why it can't be built; nil if it can.
+	// Problem explains why the message can't be built. It is nil if the build succeeded.
 	Problem *record.Report
+
 	// Digest is the SHA-256 of the canonical body.
 	Digest string
-	// Inputs has the digest of each part that comes from a ConfigMap or a result, by the part's index.
+	// Inputs holds the digest of each part that comes from a ConfigMap or a result, keyed by the part's index.
 	Inputs map[int]string
-	// Content is what a found task is compared with. Content.Message is known even if the message can't be built.
+	// Content is what a task is compared with before it is bound. Content.Message is set even if the build failed.
 	Content wire.Content
 }
 
-// Step is what to do next: one of the types below.
+// Step tells the caller what to do next. It is one of the types below.
 type Step interface{ isStep() }
 
 // BuildMessage asks the caller to read the inputs of the message, and to call Next again with State.Body. Next asks as
-// late as possible, since a message may take much memory.
+// late as possible, because a message can use a lot of memory.
 type BuildMessage struct {
-	// Until is when to stop waiting for a turn to build, and call Next again; zero for no limit.
+	// Until is when to stop waiting for a slot and call Next again. Zero means no limit.
 	Until time.Time
 }
 
-// RequestAdmission asks the caller to reserve one of the agent's maxActiveTasks places or to join the queue for them, and to
-// call Next again with State.Place.
+// RequestAdmission asks the caller to admit the job under the agent's maxActiveTasks limit or to queue it, and to call
+// Next again with State.Admission.
 type RequestAdmission struct{}
 
-// Call asks the caller to call the agent. SendMessage needs a journal write first. The other operations are safe to
-// repeat.
+// Call asks the caller to call the agent. SendMessage must be preceded by a journal write. All other operations are
+// safe to repeat.
 type Call struct {
+	// Operation is the call to make.
 	Operation wire.Operation
-	// TaskID is the task that the call is about. For ListTasks it is the task that the message follows, if any.
+	// TaskID is the task that the call refers to. For ListTasks, it is the task that the message follows, if any.
 	TaskID string
-	// Query is what ListTasks, SearchTask and ListContext look for.
+	// Query is what ListTasks, SearchTask and ListContext search for.
 	Query wire.Query
-	// Attempt, Retry, Resolution, Envelope and Timeout are for SendMessage. The caller sets Attempt.Started to the current
-	// time and Attempt.Deadline to Timeout after that. It then writes Attempt, Retry and Resolution as the journal.
-	// ListContext has the Envelope too.
-	Attempt    record.Attempt
-	Retry      record.Retry
+
+	// Attempt is the attempt to write to the journal before SendMessage. The caller first sets its Started to the
+	// current time, and its Deadline to Started plus Timeout.
+	Attempt record.Attempt
+	// Retry is written to the journal together with Attempt.
+	Retry record.Retry
+	// Resolution is written to the journal together with Attempt.
 	Resolution *v1alpha1.ResolutionStatus
-	Envelope   record.Envelope
-	Timeout    time.Duration
-	// NeedsHistory says that the response to SendMessage may be the task of an earlier Delegation. If it has no history,
-	// the caller adds the one that GetTask shows.
+	// Envelope holds the ids of the message. It is set for SendMessage and ListContext.
+	Envelope record.Envelope
+	// Timeout limits the duration of SendMessage.
+	Timeout time.Duration
+
+	// NeedsHistory is true if SendMessage may return the task of an earlier Delegation. If the returned task has no
+	// history, the caller fetches it with GetTask.
 	NeedsHistory bool
-	// NeedsFreeContext says that no other message may enter the context between this call and the journal write.
+	// NeedsFreeContext is true if no other message may enter the context between this call and the journal write.
 	NeedsFreeContext bool
-	// Until is when to stop waiting for a turn to call, and call Next again; zero for no limit.
+	// Until is when to stop waiting for a call slot and call Next again. Zero means no limit.
 	Until time.Time
 }
 
-// Key returns the key that the result has in Calls.
-func (c Call) Key() CallKey { return CallKey{c.Operation, c.TaskID} }
+// Key returns the key of the call's result in Calls.
+func (c Call) Key() CallKey {
+	return CallKey{Operation: c.Operation, TaskID: c.TaskID}
+}
 
-// Update writes the status once, and then emits the event.
+// Update asks the caller to write the status, and then to emit the Event.
 type Update struct {
+	// Status is the complete new status.
 	Status v1alpha1.DelegationStatus
-	// Event is nil if the change needs no Event.
+	// Event is nil if the change doesn't warrant an Event.
 	Event *record.Event
-	// Returned is the response that showed a question, a result or the end of the task. Its content is stored before the
-	// status is written. It is nil if there is nothing to store.
+	// Returned is the response with a question, a result or the task's terminal state. The caller stores its content
+	// before writing the status. It is nil if there is nothing to store.
 	Returned *CallResult
-	// Journal replaces the journal before the status is written; nil if it stays as it is.
+	// Journal, if set, replaces the journal before the status is written.
 	Journal *record.Journal
-	// AddsFinalizer says that the finalizer has to be written first. Otherwise a deletion would leave the task behind.
+
+	// AddsFinalizer is true if the finalizer must be added first. Otherwise a deletion would orphan the task.
 	AddsFinalizer bool
-	// WritesOutcome says that Status has the outcome of the last SendMessage. The caller may forget that result after the
-	// write.
+	// WritesOutcome is true if Status includes the outcome of the last SendMessage. The caller may discard that result
+	// after the write.
 	WritesOutcome bool
-	// DeletesExpired says that the caller first has to delete the ConfigMaps of the results that the current status marks
-	// as expired.
+	// DeletesExpired is true if the caller must first delete the ConfigMaps of the results that the current status
+	// marks as expired.
 	DeletesExpired bool
 }
 
-// UpdateJob is a reply's write to the status of its job, with the job's resourceVersion. It claims a question, or it
-// records the agent's response. If two replies claim concurrently, one of the writes conflicts. The write of a poll
-// that began before the response was recorded conflicts too.
+// UpdateJob asks the caller to write the status of a reply's job, either to claim a question or to record the agent's
+// response. The write uses the job's resourceVersion, so one of two concurrent claims gets a conflict. So does the
+// write of a poll that started before the response was recorded.
 type UpdateJob struct {
-	Job    *v1alpha1.Delegation
+	// Job is the version of the job that the decision saw.
+	Job *v1alpha1.Delegation
+	// Update is the change to the job.
 	Update Update
 }
 
-// BeginRetry replaces the journal by one that has the next retry and no attempt.
-type BeginRetry struct{ Journal record.Journal }
+// BeginRetry asks the caller to replace the journal, which starts the next retry.
+type BeginRetry struct {
+	// Journal has the next retry and no attempt.
+	Journal record.Journal
+}
 
-// RemoveFinalizer removes the finalizer, so that the API server deletes the Delegation.
-type RemoveFinalizer struct{ Event *record.Event }
+// RemoveFinalizer asks the caller to remove the finalizer, so that the API server deletes the Delegation.
+type RemoveFinalizer struct {
+	// Event is nil if there is nothing to report.
+	Event *record.Event
+}
 
-// ReadObject asks the caller to read the whole Delegation, and to call Next. Only NextFromSummary returns it.
+// ReadObject asks the caller to read the full Delegation and to call Next. Only NextFromSummary returns it.
 type ReadObject struct{}
 
-// Delete deletes a Delegation whose time to live is over.
+// Delete asks the caller to delete a Delegation whose TTL has expired.
 type Delete struct{}
 
-// Wait ends the pass. Next has to be called again when something changes, and at Until unless that is zero.
+// Wait ends the reconcile. The caller must call Next again when the state changes.
 type Wait struct {
+	// Until is when to call Next again even if nothing has changed. Zero means never.
 	Until time.Time
-	// Poll says that the task has to be polled at Until, regardless of its poll interval.
+	// Poll is true if the task must be polled at Until, regardless of its poll interval.
 	Poll bool
-	// IsQueued says that the job stays in the agent's queue, and needs a pass when it has its place.
+	// IsQueued is true if the job stays in the agent's admission queue, and must be reconciled once it is admitted.
 	IsQueued bool
 }
 

@@ -39,7 +39,7 @@ var removedRules = []defects.Defect{
 	{Name: "an end that was seen is recorded", File: "../../internal/outbox/task_store.go", Function: "reportUnstoredTask", Statement: "s.report(dec.explainUnstored(r)); return dec.planUpdate(s, ifUnchanged)"},
 	{Name: "an excluded namespace holds no place", File: "../../controllers/delegation/admission.go", Function: "observeExclusion", Statement: "return nil"},
 	{Name: "suspension holds every attempt", File: "../../internal/outbox/send.go", Function: "checkSuspension", Statement: "if dec.attempt != nil { return nil }"},
-	{Name: "a stop pauses other jobs", File: "../../internal/outbox/send_admission.go", Function: "pauseAfterStop", Statement: "return nil"},
+	{Name: "a stop pauses other jobs", File: "../../internal/outbox/send_admission.go", Function: "requireStopPauseElapsed", Statement: "return nil"},
 	{Name: "a job goes to an agent that has responded", File: "../../internal/outbox/send_ping.go", Function: "requireRecentResponse", Statement: "return nil"},
 	{Name: "a listing looks for a duplicate", File: "../../internal/a2a/agentclient/lookup.go", Function: "ListTasksOf", Statement: "return nil"},
 	{Name: "an invalid reply is rejected", File: "../../internal/outbox/reply.go", Function: "isRefusedWhileBusy", Statement: "return true"},

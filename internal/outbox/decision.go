@@ -1,0 +1,98 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// decision holds the input of one call to Next, and the values derived from it. Its methods are named by what they
+// return:
+//
+//   - plan… returns a Step. If it has an ifUnchanged parameter, it returns that when the status needs no Update.
+//   - require… and endIf… are gates. They return nil if the message may proceed.
+//   - check… returns a report of what blocks the message, or nil. explain… builds such a report.
+//   - set…, apply… and mark… modify a status draft.
+type decision struct {
+	State
+
+	// record is the Delegation with its parsed journal. The next four fields are shortcuts into it.
+	record  *record.Record
+	spec    *v1alpha1.DelegationSpec
+	status  *v1alpha1.DelegationStatus
+	retry   record.Retry
+	attempt *record.Attempt
+
+	// kind provides the behavior that is specific to a job or a reply.
+	kind kind
+	// envelope holds the ids that the message is sent with.
+	envelope record.Envelope
+	// crossNamespaceIDs is true if the message may have been sent, and its ids or its journal point to another
+	// namespace. Agent.Problem is then set too, which stops all calls to the agent.
+	crossNamespaceIDs bool
+}
+
+// kind is the part of a delivery that differs between jobs and replies. jobDecision and replyDecision implement it.
+type kind interface {
+	// mayHavePredecessor reports whether an earlier Delegation may have started a task with the same messageId.
+	mayHavePredecessor() bool
+
+	// listLookups returns the calls that show whether the agent has a message that is recorded as unsent.
+	listLookups() []Call
+
+	// isWithdrawn reports whether the user has stopped the message, or has stopped or deleted a reply's job. Such a
+	// message is never replayed, because that would deliver it if the first attempt didn't arrive.
+	isWithdrawn() bool
+
+	// isOutdated reports whether a replay would have a different meaning than the first attempt had.
+	isOutdated() bool
+
+	// findAcceptance returns a call result that proves that the agent has the message, or nil.
+	findAcceptance() *CallResult
+
+	// accept returns the step that records the acceptance of the message, or nil if there is no evidence of it. found
+	// comes from findAcceptance, and may be nil.
+	accept(found *CallResult) Step
+
+	// bindTask applies the task in result to the draft, and returns the step that persists it.
+	bindTask(draft *statusDraft, result *CallResult) Step
+
+	// recordRefusal updates the draft after the agent has refused the latest attempt.
+	recordRefusal(draft *statusDraft, result *CallResult)
+
+	// markDone updates the draft after the user has declared the work done. It returns a step that must be executed
+	// first, or nil.
+	markDone(draft *statusDraft) Step
+
+	// finalizeSent returns the next step for a deleted Delegation whose message the agent has, or may have.
+	finalizeSent() Step
+}
+
+func newDecision(state State) *decision {
+	state.Calls = state.Calls.withoutOutdatedLookups(&state.Agent)
+	rec := record.Read(state.Delegation)
+
+	dec := &decision{
+		State:    state,
+		record:   rec,
+		spec:     &rec.Spec,
+		status:   &rec.Status,
+		retry:    rec.Retry,
+		attempt:  rec.Attempt,
+		envelope: rec.Address(state.Related.Targets, state.Agent.ChoosesContextIDs),
+	}
+
+	dec.kind = jobDecision{dec}
+	if rec.IsReply() {
+		dec.kind = replyDecision{dec}
+	}
+
+	if rec.JournalInferred {
+		rec.Attempt.SetEnvelope(dec.envelope)
+	}
+	dec.distrustCrossNamespaceIDs()
+
+	return dec
+}

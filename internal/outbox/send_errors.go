@@ -1,0 +1,144 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file describes a failed call to the user, without revealing details of a RemoteAgent in another namespace.
+
+// deliveryError returns the value of status.delivery.lastError for a failed call.
+func (dec *decision) deliveryError(result *CallResult) v1alpha1.DeliveryError {
+	return v1alpha1.DeliveryError{Code: errorCode(result), Message: dec.errorMessage(result)}
+}
+
+// errorCode returns the code of a failed call. The outcomes that later decisions depend on have fixed codes.
+func errorCode(result *CallResult) wire.Code {
+	switch result.Outcome {
+	case wire.Unauthorized:
+		return wire.CodeUnauthorized
+	case wire.WrongEndpoint:
+		return wire.CodeWrongEndpoint
+	case wire.InProgress:
+		return wire.CodeInProgress
+	case wire.Unresolved:
+		return wire.CodeCopyUnresolved
+	default:
+		return result.Code
+	}
+}
+
+// errorMessage returns the detail of a failed call, or "" if the Delegation's namespace must not see it.
+func (dec *decision) errorMessage(result *CallResult) string {
+	timedOut := result.Outcome == wire.Ambiguous && result.Code == wire.CodeTimeout
+	if result.Operation == wire.SendMessage && timedOut {
+		return "no response within spec.delivery.attemptTimeout of the RemoteAgent"
+	}
+
+	// Errors other than refusals mention addresses and objects that belong to the agent's owner.
+	if result.Outcome != wire.Refused && dec.Delegation.UsesCrossNamespaceAgent() {
+		return ""
+	}
+
+	return result.Detail
+}
+
+// hasLastError reports whether status.delivery.lastError has the given code.
+func (dec *decision) hasLastError(code wire.Code) bool {
+	return dec.status.Delivery.LastError.Code == code
+}
+
+// quoteError returns the error message for use in a sentence. It falls back to the code if there is no message that the
+// namespace may see.
+func (dec *decision) quoteError(result *CallResult) string {
+	return strings.TrimSuffix(cmp.Or(dec.errorMessage(result), result.Code), ".")
+}
+
+// quoteCodeAndError is like quoteError, but always starts with the code.
+func (dec *decision) quoteCodeAndError(result *CallResult) string {
+	quoted := dec.quoteError(result)
+	if quoted == result.Code {
+		return result.Code
+	}
+	return result.Code + ": " + quoted
+}
+
+// explainNotReached returns the report for an attempt that didn't reach the agent.
+func (dec *decision) explainNotReached(result *CallResult) *record.Report {
+	template := textNotReached
+	if result.Code == wire.CodeEndpointNotFound && !dec.Delegation.UsesCrossNamespaceAgent() {
+		template = textNotReachedURL
+	}
+
+	report := dec.explain(template, "error", dec.quoteCodeAndError(result))
+	switch result.Code {
+	case wire.CodeTooManyRequests, wire.CodeNotAcceptedYet:
+		report.Reason = v1alpha1.ReasonAgentBusy
+	case wire.CodeJournalWriteFailed:
+		report.Reason = v1alpha1.ReasonWriteRefused
+	}
+
+	return dec.explainFailedCall(result, report)
+}
+
+// explainFailedCall refines the report for a failed call that the operator will repeat. If the call can't succeed
+// without the user, it returns a report of what to fix instead.
+func (dec *decision) explainFailedCall(result *CallResult, report *record.Report) *record.Report {
+	failure := dec.deliveryError(result)
+
+	// The proxy's error includes the HTTP status and the remedy.
+	if failure.Code == wire.CodeProxyFailed && !strings.Contains(report.Message, failure.Message) {
+		report.Message += ". The cause: " + failure.Message
+	}
+
+	return dec.explainError(failure.Code, report)
+}
+
+// explainError replaces the report's reason and message if credentials or egress rules block the call.
+func (dec *decision) explainError(code wire.Code, report *record.Report) *record.Report {
+	switch code {
+	case wire.CodeUnauthorized, wire.CodeCredentialsRefused:
+		return inPhase(dec.explainCredentials(code), report.Phase)
+	case wire.CodeEgressDenied:
+		return inPhase(dec.explain(textEgressDenied), report.Phase)
+	default:
+		return report
+	}
+}
+
+// explainCorrection tells the user what to fix in the RemoteAgent. The detail comes from the agent, and mentions a URL
+// or a version.
+func (dec *decision) explainCorrection(detail string) *record.Report {
+	if dec.Delegation.UsesCrossNamespaceAgent() {
+		return dec.explain(textWrongForeignEndpoint)
+	}
+	return dec.explain(textWrongEndpoint, "detail", detail)
+}
+
+// explainCredentials tells the user how to fix rejected credentials. It doesn't name those of another namespace.
+func (dec *decision) explainCredentials(code wire.Code) *record.Report {
+	identity := dec.Agent.Identity
+
+	switch {
+	case dec.Delegation.UsesCrossNamespaceAgent():
+		return dec.explain(textForeignCredentials, "code", code)
+	case code == wire.CodeCredentialsRefused:
+		return dec.explain(textTokenRefused)
+	case identity.SecretCommand != "":
+		return dec.explain(textWrongSecret, "code", code, "command", identity.SecretCommand)
+	case identity.IsFederated:
+		return dec.explain(textWrongAccessToken, "code", code)
+	case identity.ServiceAccount != "":
+		return dec.explain(textWrongToken,
+			"code", code, "account", identity.ServiceAccount, "audience", identity.Audience)
+	default:
+		return dec.explain(textNoCredentials, "code", code)
+	}
+}
