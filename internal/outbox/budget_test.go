@@ -19,8 +19,10 @@ func TestMessageIsBuiltOnlyWhenNothingElseHoldsItBack(t *testing.T) {
 		world   *world
 		isBuilt bool
 	}{
-		"a message that can be sent":           {withGeneratedID(), true},
-		"a suspended message":                  {withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) { s.Suspend = true }), false},
+		"a message that can be sent": {withGeneratedID(), true},
+		"a suspended message": {
+			withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) { s.Suspend = true }), false,
+		},
 		"a canceled message":                   {withGeneratedID().withCancel(), false},
 		"a message to an unusable agent":       {unusable, false},
 		"a message before its lookup":          {newWorld(), false},
@@ -89,8 +91,16 @@ func TestResultsThatCannotBeStored(t *testing.T) {
 	completed(overdue).at(2 * time.Hour).NextPoll = start.Add(3 * time.Hour)
 	const phase, reason = v1alpha1.PhaseWorking, v1alpha1.ReasonResultsNotStored
 	runRows(t,
-		resting("the job doesn't finish without its results", unstored(completed(working()), "the webhook is down"), phase, reason, names("the webhook is down")),
-		row{name: "another wording of the error is no write", world: unstored(completed(waiting()), "port 4711"), want: Wait{}, phase: phase, reason: reason, message: "webhook"},
+		resting("the job doesn't finish without its results",
+			unstored(completed(working()), "the webhook is down"), phase, reason, names("the webhook is down")),
+		row{
+			name:    "another wording of the error is no write",
+			world:   unstored(completed(waiting()), "port 4711"),
+			want:    Wait{},
+			phase:   phase,
+			reason:  reason,
+			message: "webhook",
+		},
 		resting("a completed task doesn't fail at its deadline", unstored(completed(overdue), "the webhook is down"), phase, reason),
 		resting("a later poll completes the job", completed(waiting()), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
 	)

@@ -84,11 +84,22 @@ func readJournal(d *v1alpha1.Delegation) (record.Journal, error) {
 // newWorld has a job with a messageId from the manifest, which was created while this process ran.
 func newWorld() *world {
 	d := &v1alpha1.Delegation{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "reconcile", UID: "uid-1", Generation: 1, CreationTimestamp: *stampTime(start.Add(-time.Hour))},
-		Spec:       v1alpha1.DelegationSpec{MessageID: "m-71", JobSpec: v1alpha1.JobSpec{ContextID: "c-recon-09"}},
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace:         "books",
+			Name:              "reconcile",
+			UID:               "uid-1",
+			Generation:        1,
+			CreationTimestamp: *stampTime(start.Add(-time.Hour)),
+		},
+		Spec: v1alpha1.DelegationSpec{MessageID: "m-71", JobSpec: v1alpha1.JobSpec{ContextID: "c-recon-09"}},
 	}
 	w := &world{ownState: State{
-		Now: start, Self: self, Started: start.Add(-2 * time.Hour), Delegation: d, Body: Body{Digest: digest}, NextPoll: start.AddDate(1, 0, 0),
+		Now:        start,
+		Self:       self,
+		Started:    start.Add(-2 * time.Hour),
+		Delegation: d,
+		Body:       Body{Digest: digest},
+		NextPoll:   start.AddDate(1, 0, 0),
 		Agent: Agent{Profile: wire.Profile{
 			Endpoint: "endpoint-1", Lookup: v1alpha1.LookupBestEffort, ConsistencyDelay: settle, AttemptTimeout: timeout,
 			LookupRetention: retention,
@@ -166,11 +177,11 @@ func (w *world) recorded(n int32, outcome wire.Outcome) *world {
 }
 
 // add adds a call that was made just now to the others.
-func (w *world) add(key CallKey, ex wire.Result) *world {
+func (w *world) add(key CallKey, result wire.Result) *world {
 	if w.Calls == nil {
 		w.Calls = Calls{}
 	}
-	w.Result = &CallResult{Result: ex, Started: w.Now, Endpoint: w.Agent.Endpoint}
+	w.Result = &CallResult{Result: result, Started: w.Now, Endpoint: w.Agent.Endpoint}
 	w.Calls.Add(key, w.Result, w.Now)
 	return w
 }
@@ -275,13 +286,13 @@ func (w *world) result(operation wire.Operation, outcome wire.Outcome) *world {
 	return w
 }
 
-// attempt says which attempt the latest SendMessage made.
+// attempt sets which attempt the latest SendMessage made.
 func (w *world) attempt(n int32) *world {
 	w.Result.Attempt.Number = n
 	return w
 }
 
-// about says which task the latest call was about.
+// about sets which task the latest call was about.
 func (w *world) about(task string) *world {
 	w.Calls = Calls{CallKey{w.Result.Operation, task}: w.Result}
 	return w
@@ -298,8 +309,8 @@ func (w *world) deleted(after time.Duration) *world {
 	return w
 }
 
-// takeSteps takes steps until one isn't an Update. Each status goes through JSON, as in the API server. It returns that step, the status and
-// the number of writes.
+// takeSteps takes steps until one isn't an Update. Each status goes through JSON, as in the API server. It returns that
+// step, the status and the number of writes.
 func takeSteps(t *testing.T, s State) (Step, v1alpha1.DelegationStatus, int) {
 	t.Helper()
 	s.Delegation = s.Delegation.DeepCopy()
@@ -364,7 +375,7 @@ func (w *world) withAgentProblem() *world {
 	return w
 }
 
-// begunAt says when the latest call began.
+// begunAt sets when the latest call began.
 func (w *world) begunAt(after time.Duration) *world {
 	w.Result.Started = start.Add(after)
 	return w

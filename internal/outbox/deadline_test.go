@@ -41,18 +41,28 @@ func TestADeadlineAloneEndsNoTask(t *testing.T) {
 	unready.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentUnreachable, Message: "no card"}
 	runRows(t,
 		calling("the agent is called before the task counts as overdue", overdueJob(), wire.CancelTask),
-		resting("a task that has completed meanwhile is Completed", overdueJob().contacted(0, wire.Refused, shows(v1alpha1.TaskStateCompleted)), v1alpha1.PhaseCompleted,
+		resting("a task that has completed meanwhile is Completed",
+			overdueJob().contacted(0, wire.Refused, shows(v1alpha1.TaskStateCompleted)), v1alpha1.PhaseCompleted,
 			v1alpha1.ReasonCompleted),
-		resting("the grace period starts with the first call", asked(), working, v1alpha1.ReasonCanceling, waits(24*time.Hour+deadlineGrace)),
-		resting("a poll from within the grace period doesn't fail the job", asked().at(25*time.Hour), working, v1alpha1.ReasonCanceling),
-		resting("a task that still works after the grace period fails", asked().contacted(deadlineGrace, wire.Accepted, works), v1alpha1.PhaseFailed,
+		resting("the grace period starts with the first call",
+			asked(), working, v1alpha1.ReasonCanceling, waits(24*time.Hour+deadlineGrace)),
+		resting("a poll from within the grace period doesn't fail the job",
+			asked().at(25*time.Hour), working, v1alpha1.ReasonCanceling),
+		resting("a task that still works after the grace period fails",
+			asked().contacted(deadlineGrace, wire.Accepted, works), v1alpha1.PhaseFailed,
 			v1alpha1.ReasonDeadlineExceeded),
-		resting("a task at an unreachable agent is Stalled and not Failed", unreachable(), working, v1alpha1.ReasonOverdue, stalled(true)),
-		resting("a task at an agent that isn't ready is Stalled and not Failed", unready, working, v1alpha1.ReasonOverdue, stalled(true)),
-		resting("a restart doesn't clear Stalled", unreachable().restarted().contacted(0, wire.NotSent, down), working, v1alpha1.ReasonOverdue),
-		resting("another kind of failure doesn't clear Stalled", unreachable().contacted(time.Hour, wire.Ambiguous, down), working, v1alpha1.ReasonOverdue),
-		resting("a poll that reaches the agent clears Stalled", unreachable().contacted(time.Hour, wire.Accepted, works), working, v1alpha1.ReasonCanceling),
-		resting("an overdue task completes when its agent is back", unreachable().contacted(time.Hour, wire.Refused, shows(v1alpha1.TaskStateCompleted)),
+		resting("a task at an unreachable agent is Stalled and not Failed",
+			unreachable(), working, v1alpha1.ReasonOverdue, stalled(true)),
+		resting("a task at an agent that isn't ready is Stalled and not Failed",
+			unready, working, v1alpha1.ReasonOverdue, stalled(true)),
+		resting("a restart doesn't clear Stalled",
+			unreachable().restarted().contacted(0, wire.NotSent, down), working, v1alpha1.ReasonOverdue),
+		resting("another kind of failure doesn't clear Stalled",
+			unreachable().contacted(time.Hour, wire.Ambiguous, down), working, v1alpha1.ReasonOverdue),
+		resting("a poll that reaches the agent clears Stalled",
+			unreachable().contacted(time.Hour, wire.Accepted, works), working, v1alpha1.ReasonCanceling),
+		resting("an overdue task completes when its agent is back",
+			unreachable().contacted(time.Hour, wire.Refused, shows(v1alpha1.TaskStateCompleted)),
 			v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
 	)
 }
@@ -65,7 +75,13 @@ func TestDeletionWaitsFromWhenThisProcessSawIt(t *testing.T) {
 	}
 	runRows(t,
 		calling("a task is canceled although the deletion is a day old", deleted(0), wire.CancelTask),
-		row{name: "the Delegation is released five minutes later", world: deleted(deletionTimeout), want: RemoveFinalizer{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonWorking},
+		row{
+			name:   "the Delegation loses its finalizer five minutes later",
+			world:  deleted(deletionTimeout),
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonWorking,
+		},
 	)
 }
 
@@ -74,7 +90,9 @@ func TestDeadlinesLimitAttempts(t *testing.T) {
 	resent.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 1}
 	source := expiring(newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous), time.Hour).at(time.Minute)
 	source.Body.Digest = "sha256:other"
-	queued := edited(expiring(withGeneratedID(), time.Hour), func(d *v1alpha1.Delegation) { d.Spec.NotAfter = &metav1.Time{Time: start.Add(time.Minute)} })
+	queued := edited(expiring(withGeneratedID(), time.Hour), func(d *v1alpha1.Delegation) {
+		d.Spec.NotAfter = &metav1.Time{Time: start.Add(time.Minute)}
+	})
 	forgotten := expiring(newWorld().deduplicating().recorded(1, wire.Ambiguous), time.Hour).at(3 * time.Second)
 	forgotten.Agent.Retention = 10 * time.Minute
 	progress := newWorld().deduplicating().recorded(1, wire.InProgress).at(time.Hour)
@@ -89,21 +107,65 @@ func TestDeadlinesLimitAttempts(t *testing.T) {
 	overdue := expiring(newWorld().lookup(v1alpha1.LookupNone), time.Hour).recorded(1, wire.Ambiguous).at(time.Hour)
 	overdue.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 	runRows(t,
-		row{name: "a person's Resend is sent even after the deliveryDeadline", world: resent, want: Call{Operation: wire.SendMessage}, writes: 1,
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
-		row{name: "an identical message isn't sent again after the deliveryDeadline",
-			world: expiring(newWorld().deduplicating().recorded(1, wire.Ambiguous), 5*time.Second).at(10 * time.Second), want: Wait{}, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering, check: waits(timeout)},
-		row{name: "a lookup past the deliveryDeadline waits for its interval",
-			world: expiring(newWorld().recorded(1, wire.Ambiguous), 5*time.Second).at(6*time.Second).result(wire.ListTasks, wire.Absent), want: Wait{}, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering, check: waits(9 * time.Second)},
-		row{name: "a message whose source changed waits until the deliveryDeadline", world: source, want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonInputChanged, check: waits(time.Hour)},
-		row{name: "a first attempt that waits for a slot has to begin before notAfter", world: queued, want: Call{Operation: wire.SendMessage}, check: begins(time.Minute)},
-		row{name: "an identical message that waits for a slot has to begin within the agent's retention", world: forgotten, want: Call{Operation: wire.SendMessage},
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: begins(10*time.Minute - timeout)},
-		row{name: "InProgress isn't sent again after the agent's retention", world: progress, want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering},
-		resting("onUnknown Resend sends no copy after the deliveryDeadline", overdue, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
+		row{
+			name:    "the user's Resend is sent even after the deliveryDeadline",
+			world:   resent,
+			want:    Call{Operation: wire.SendMessage},
+			writes:  1,
+			phase:   v1alpha1.PhaseSending,
+			reason:  v1alpha1.ReasonRecovering,
+			message: "sent once more",
+			check:   sends(2),
+		},
+		row{
+			name:   "an identical message isn't sent again after the deliveryDeadline",
+			world:  expiring(newWorld().deduplicating().recorded(1, wire.Ambiguous), 5*time.Second).at(10 * time.Second),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  waits(timeout),
+		},
+		row{
+			name: "a lookup past the deliveryDeadline waits for its interval",
+			world: expiring(newWorld().recorded(1, wire.Ambiguous), 5*time.Second).at(6*time.Second).
+				result(wire.ListTasks, wire.Absent),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  waits(9 * time.Second),
+		},
+		row{
+			name:   "a message whose source changed waits until the deliveryDeadline",
+			world:  source,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonInputChanged,
+			check:  waits(time.Hour),
+		},
+		row{
+			name:  "a first attempt that waits for a slot has to begin before notAfter",
+			world: queued,
+			want:  Call{Operation: wire.SendMessage},
+			check: begins(time.Minute),
+		},
+		row{
+			name:   "an identical message that waits for a slot has to begin within the agent's retention",
+			world:  forgotten,
+			want:   Call{Operation: wire.SendMessage},
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  begins(10*time.Minute - timeout),
+		},
+		row{
+			name:   "InProgress isn't sent again after the agent's retention",
+			world:  progress,
+			want:   Call{Operation: wire.ListTasks},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		resting("onUnknown Resend sends nothing after the deliveryDeadline",
+			overdue, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
 	)
 }

@@ -12,15 +12,15 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-func TestJournalNamesInputsOnlyIfEveryOpenAttemptHadThem(t *testing.T) {
+func TestJournalNamesInputsOnlyIfEveryAttemptInDoubtHadThem(t *testing.T) {
 	current, other := map[int]string{1: "sha256:current"}, map[int]string{1: "sha256:other"}
 	for name, c := range map[string]struct {
 		outcome       wire.Outcome
 		earlier, want map[int]string
 	}{
-		"the earlier attempt certainly failed":   {wire.NotSent, other, current},
-		"the open attempt had the same inputs":   {wire.Ambiguous, current, current},
-		"the open attempt's inputs aren't known": {wire.Ambiguous, nil, nil},
+		"the earlier attempt certainly failed":            {wire.NotSent, other, current},
+		"the attempt in doubt had the same inputs":        {wire.Ambiguous, current, current},
+		"the inputs of the attempt in doubt aren't known": {wire.Ambiguous, nil, nil},
 	} {
 		w := newWorld().deduplicating().recorded(1, c.outcome).at(time.Hour)
 		editAttempt(w.Delegation, func(a *record.Attempt) { a.Inputs = c.earlier })

@@ -28,7 +28,7 @@ type row struct {
 	writes int
 	phase  v1alpha1.Phase
 	reason v1alpha1.Reason
-	// ignoresStatus says that phase and reason aren't compared.
+	// ignoresStatus is true if phase and reason aren't compared.
 	ignoresStatus bool
 	// message is a part of the message of Ready. It tells situations with the same reason apart.
 	message string
@@ -36,13 +36,25 @@ type row struct {
 	check func(*testing.T, Step, *v1alpha1.DelegationStatus)
 }
 
-// calling returns a row that applies all pending writes to the Delegation, and then expects a Call. It expects no particular phase or reason.
-func calling(name string, w *world, operation wire.Operation, checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus)) row {
+// calling returns a row that applies all pending writes to the Delegation, and then expects a Call. It expects no
+// particular phase or reason.
+func calling(
+	name string,
+	w *world,
+	operation wire.Operation,
+	checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus),
+) row {
 	return row{name: name, world: w.advance(), want: Call{Operation: operation}, ignoresStatus: true, check: all(checks...)}
 }
 
 // resting returns a row that applies all pending writes to the Delegation, and then expects a Wait.
-func resting(name string, w *world, phase v1alpha1.Phase, reason v1alpha1.Reason, checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus)) row {
+func resting(
+	name string,
+	w *world,
+	phase v1alpha1.Phase,
+	reason v1alpha1.Reason,
+	checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus),
+) row {
 	return row{name: name, world: w.advance(), want: Wait{}, phase: phase, reason: reason, check: all(checks...)}
 }
 
@@ -135,27 +147,87 @@ func unsentRows() []row {
 	noAgent.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	noBody.Body.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	return []row{
-		{name: "a new message is sent without a status write", world: withGeneratedID(), want: Call{Operation: wire.SendMessage}, check: sends(1)},
-		{name: "a messageId from the manifest is looked up before it is sent", world: newWorld(), want: Call{Operation: wire.ListTasks}},
-		{name: "a messageId from the manifest is sent if the lookup doesn't find it", world: newWorld().result(wire.ListTasks, wire.Absent), want: Call{Operation: wire.SendMessage},
-			check: sends(1)},
-		{name: "a messageId from the manifest is sent if the agent refuses the lookup", world: newWorld().result(wire.ListTasks, wire.Refused),
-			want: Call{Operation: wire.SendMessage}, check: sends(1)},
-		{name: "a messageId from the manifest isn't sent while its lookup fails", world: newWorld().result(wire.ListTasks, wire.Ambiguous),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable},
-		{name: "a messageId from the manifest isn't sent while the agent is down, and the status doesn't name taskLookup",
-			world: newWorld().result(wire.ListTasks, wire.NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable,
-			check: namesNot("taskLookup")},
-		{name: "a task that the lookup before the first attempt finds is bound, and nothing is sent",
-			world: newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working",
-			check: recovered(v1alpha1.RecoveredByLookup)},
-		{name: "a message waits while its RemoteAgent doesn't exist", world: noAgent, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonWaitingForObjects, message: "create it",
-			check: delivered(metav1.ConditionFalse)},
-		{name: "a message waits while the source of its content doesn't exist", world: noBody, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
-			reason: v1alpha1.ReasonWaitingForObjects, message: "create it"},
-		{name: "after one journal write that failed nothing is written, since the Delegation may have changed", world: unconfirmed, want: Wait{}},
-		{name: "a message whose journal write failed twice isn't sent, and waits for the next attempt", world: failed, want: Wait{}, writes: 1,
-			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonWriteRefused},
+		{
+			name:  "a new message is sent without a status write",
+			world: withGeneratedID(),
+			want:  Call{Operation: wire.SendMessage},
+			check: sends(1),
+		},
+		{
+			name:  "a messageId from the manifest is looked up before it is sent",
+			world: newWorld(),
+			want:  Call{Operation: wire.ListTasks},
+		},
+		{
+			name:  "a messageId from the manifest is sent if the lookup doesn't find it",
+			world: newWorld().result(wire.ListTasks, wire.Absent),
+			want:  Call{Operation: wire.SendMessage},
+			check: sends(1),
+		},
+		{
+			name:  "a messageId from the manifest is sent if the agent refuses the lookup",
+			world: newWorld().result(wire.ListTasks, wire.Refused),
+			want:  Call{Operation: wire.SendMessage},
+			check: sends(1),
+		},
+		{
+			name:   "a messageId from the manifest isn't sent while its lookup fails",
+			world:  newWorld().result(wire.ListTasks, wire.Ambiguous),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhasePending,
+			reason: v1alpha1.ReasonAgentUnreachable,
+		},
+		{
+			name:   "a messageId from the manifest isn't sent while the agent is down, and the status doesn't name taskLookup",
+			world:  newWorld().result(wire.ListTasks, wire.NotSent),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhasePending,
+			reason: v1alpha1.ReasonAgentUnreachable,
+			check:  namesNot("taskLookup"),
+		},
+		{
+			name:   "a task that the lookup before the first attempt finds is bound, and nothing is sent",
+			world:  newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+			check:  recovered(v1alpha1.RecoveredByLookup),
+		},
+		{
+			name:    "a message waits while its RemoteAgent doesn't exist",
+			world:   noAgent,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhasePending,
+			reason:  v1alpha1.ReasonWaitingForObjects,
+			message: "create it",
+			check:   delivered(metav1.ConditionFalse),
+		},
+		{
+			name:    "a message waits while the source of its content doesn't exist",
+			world:   noBody,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhasePending,
+			reason:  v1alpha1.ReasonWaitingForObjects,
+			message: "create it",
+		},
+		{
+			name:  "after one journal write that failed nothing is written, since the Delegation may have changed",
+			world: unconfirmed,
+			want:  Wait{},
+		},
+		{
+			name:   "a message whose journal write failed twice isn't sent, and waits for the next attempt",
+			world:  failed,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhasePending,
+			reason: v1alpha1.ReasonWriteRefused,
+		},
 	}
 }
 
@@ -166,34 +238,130 @@ func sendRows() []row {
 	reply.Result.DirectMessage, reply.Result.DirectMessageParts = &text, []wire.ArtifactPart{{Content: []byte(text)}}
 	earlier := newWorld().deduplicating().journalled(2).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
 	return []row{
-		{name: "a task in the response is bound", world: out(wire.Accepted).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateSubmitted, start), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseSubmitted, reason: "Working", check: recovered("")},
-		{name: "a finished task in the response finishes the Delegation in one write",
-			world: out(wire.Accepted).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
-			reason: "Completed", check: delivered(metav1.ConditionTrue)},
-		{name: "a direct response finishes the Delegation", world: reply, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonCompleted, message: "without a task"},
-		{name: "a task in a late response to an earlier attempt is bound", world: earlier, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "NotSent waits for a backoff", world: out(wire.NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason",
-			check: delivered(metav1.ConditionFalse)},
-		{name: "NotSent is sent again after the backoff", world: newWorld().recorded(1, wire.NotSent).at(3 * time.Second), want: Call{Operation: wire.SendMessage},
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason", check: sends(2)},
-		{name: "Refused ends the Delegation as Rejected", world: out(wire.Refused), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "the agent refused the message",
-			check: delivered(metav1.ConditionFalse)},
-		{name: "Unauthorized waits for new credentials", world: out(wire.Unauthorized), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
-			reason: v1alpha1.ReasonAuthenticationFailed, check: delivered(metav1.ConditionFalse)},
-		{name: "NotSent is sent immediately to a corrected URL", world: moved(wire.NotSent).contextFree(), want: Call{Operation: wire.SendMessage}, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason"},
-		{name: "InProgress is looked up and not sent to another URL", world: moved(wire.InProgress), want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering},
-		{name: "Unauthorized is sent again immediately with new credentials", world: newCredentials(), want: Call{Operation: wire.SendMessage},
-			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAuthenticationFailed},
-		{name: "InProgress waits for a backoff", world: out(wire.InProgress), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentBusy, message: "first copy",
-			check: delivered(metav1.ConditionUnknown)},
-		{name: "InProgress is sent again after the backoff, even if the agent doesn't promise to deduplicate",
-			world: newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.InProgress).at(3 * time.Second), want: Call{Operation: wire.SendMessage}, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonAgentBusy, message: "first copy", check: sends(2)},
-		{name: "Unresolved is looked up and not sent again", world: out(wire.Unresolved), want: Call{Operation: wire.ListTasks}, writes: 2, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
+		{
+			name:   "a task in the response is bound",
+			world:  out(wire.Accepted).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateSubmitted, start),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseSubmitted,
+			reason: "Working",
+			check:  recovered(""),
+		},
+		{
+			name:   "a finished task in the response finishes the Delegation in one write",
+			world:  out(wire.Accepted).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseCompleted,
+			reason: "Completed",
+			check:  delivered(metav1.ConditionTrue),
+		},
+		{
+			name:    "a direct response finishes the Delegation",
+			world:   reply,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseCompleted,
+			reason:  v1alpha1.ReasonCompleted,
+			message: "without a task",
+		},
+		{
+			name:   "a task in a late response to an earlier attempt is bound",
+			world:  earlier,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:    "NotSent waits for a backoff",
+			world:   out(wire.NotSent),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseSending,
+			reason:  v1alpha1.ReasonAgentUnreachable,
+			message: "NotSentReason",
+			check:   delivered(metav1.ConditionFalse),
+		},
+		{
+			name:    "NotSent is sent again after the backoff",
+			world:   newWorld().recorded(1, wire.NotSent).at(3 * time.Second),
+			want:    Call{Operation: wire.SendMessage},
+			phase:   v1alpha1.PhaseSending,
+			reason:  v1alpha1.ReasonAgentUnreachable,
+			message: "NotSentReason",
+			check:   sends(2),
+		},
+		{
+			name:    "Refused ends the Delegation as Rejected",
+			world:   out(wire.Refused),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseRejected,
+			reason:  v1alpha1.ReasonRejected,
+			message: "the agent refused the message",
+			check:   delivered(metav1.ConditionFalse),
+		},
+		{
+			name:   "Unauthorized waits for new credentials",
+			world:  out(wire.Unauthorized),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhasePending,
+			reason: v1alpha1.ReasonAuthenticationFailed,
+			check:  delivered(metav1.ConditionFalse),
+		},
+		{
+			name:    "NotSent is sent immediately to a corrected URL",
+			world:   moved(wire.NotSent).contextFree(),
+			want:    Call{Operation: wire.SendMessage},
+			phase:   v1alpha1.PhaseSending,
+			reason:  v1alpha1.ReasonAgentUnreachable,
+			message: "NotSentReason",
+		},
+		{
+			name:   "InProgress is looked up and not sent to another URL",
+			world:  moved(wire.InProgress),
+			want:   Call{Operation: wire.ListTasks},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:   "Unauthorized is sent again immediately with new credentials",
+			world:  newCredentials(),
+			want:   Call{Operation: wire.SendMessage},
+			phase:  v1alpha1.PhasePending,
+			reason: v1alpha1.ReasonAuthenticationFailed,
+		},
+		{
+			name:    "InProgress waits for a backoff",
+			world:   out(wire.InProgress),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseSending,
+			reason:  v1alpha1.ReasonAgentBusy,
+			message: "first copy",
+			check:   delivered(metav1.ConditionUnknown),
+		},
+		{
+			name:    "InProgress is sent again after the backoff, even if the agent doesn't promise to deduplicate",
+			world:   newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.InProgress).at(3 * time.Second),
+			want:    Call{Operation: wire.SendMessage},
+			phase:   v1alpha1.PhaseSending,
+			reason:  v1alpha1.ReasonAgentBusy,
+			message: "first copy",
+			check:   sends(2),
+		},
+		{
+			name:   "Unresolved is looked up and not sent again",
+			world:  out(wire.Unresolved),
+			want:   Call{Operation: wire.ListTasks},
+			writes: 2,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  delivered(metav1.ConditionUnknown),
+		},
 	}
 }
 
@@ -221,67 +389,237 @@ func recoveryRows() []row {
 	unreadable.Delegation.Annotations = map[string]string{v1alpha1.AttemptAnnotation: "{"}
 	unknown := func() *world { return newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous) }
 	return []row{
-		{name: "a deduplicating agent gets the identical message again after a lost response", world: ambiguous(newWorld().deduplicating()).at(3 * time.Second),
-			want: Call{Operation: wire.SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
-		{name: "the identical message waits for a backoff after a lost response", world: ambiguous(newWorld().deduplicating()), want: Wait{},
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
-		{name: "a message that a deduplicating agent lost track of is looked up", world: newWorld().deduplicating().recorded(1, wire.Unresolved).at(3 * time.Second),
-			want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
-		{name: "a message that a deduplicating agent lost track of is Unknown if a BestEffort lookup doesn't find it",
-			world: newWorld().deduplicating().recorded(1, wire.Unresolved).at(timeout+settle).result(wire.ListTasks, wire.Absent), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: delivered(metav1.ConditionUnknown)},
-		{name: "a message that a deduplicating agent lost track of is Undelivered if an Authoritative lookup doesn't find it",
-			world: newWorld().deduplicating().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Unresolved).at(timeout+settle).result(wire.ListTasks, wire.Absent), want: Wait{},
-			writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "no further copy", check: names("without messageId")},
-		{name: "an open attempt is looked up and not sent again after the agent's retention", world: ambiguous(newWorld().deduplicating()).at(72 * time.Hour),
-			want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
-		{name: "a task in the response to an identical copy is bound as recovered by replay",
-			world: ambiguous(newWorld().deduplicating()).journalled(2).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start).attempt(2), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseWorking, reason: "Working", check: recovered(v1alpha1.RecoveredByReplay)},
-		{name: "an open attempt is looked up if the agent doesn't deduplicate", world: ambiguous(newWorld()), want: Call{Operation: wire.ListTasks}, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering},
-		{name: "a task that the lookup of an open attempt finds is bound", world: ambiguous(newWorld()).task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working", check: recovered(v1alpha1.RecoveredByLookup)},
-		{name: "a message that isn't found before the settle time is looked up again", world: ambiguous(newWorld()).at(time.Second).result(wire.ListTasks, wire.Absent),
-			want: Wait{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: waits(2 * time.Second)},
-		{name: "a message that isn't found after the settle time is Unknown", world: ambiguous(newWorld()).at(timeout+settle).result(wire.ListTasks, wire.Absent), want: Wait{},
-			writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, check: delivered(metav1.ConditionUnknown)},
-		{name: "a message that an Authoritative lookup doesn't find is sent again",
-			world: ambiguous(newWorld().lookup(v1alpha1.LookupAuthoritative)).at(timeout+settle).result(wire.ListTasks, wire.Absent), want: Call{Operation: wire.SendMessage},
-			writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
-		{name: "a message that an Authoritative lookup doesn't find is Unknown if the endpoint has changed", world: moved, want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a lookup that fails is repeated, even after an hour", world: ambiguous(newWorld()).at(time.Hour).result(wire.ListTasks, wire.NotSent), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonAgentUnreachable},
-		{name: "an open attempt is Unknown after its deadline if the agent can't list tasks", world: ambiguous(newWorld()).at(timeout).result(wire.ListTasks, wire.Refused),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "an open attempt is Unknown after its deadline if the agent neither deduplicates nor has a taskLookup", world: unknown().at(timeout), want: Wait{},
-			writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "an open attempt of another process isn't Unknown before its deadline", world: newWorld().lookup(v1alpha1.LookupNone).journalledBy("other", 1),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: waits(timeout)},
-		{name: "an attempt of a process that crashed is looked up", world: newWorld().journalledBy("other", 1), want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering},
-		{name: "an attempt of a process that crashed is sent again after a pause if the agent deduplicates",
-			world: newWorld().deduplicating().journalledBy("other", 1).at(3 * time.Second), want: Call{Operation: wire.SendMessage}, check: sends(2)},
-		{name: "NotSent doesn't end the recovery of an earlier attempt whose response was lost",
-			world: ambiguous(newWorld().deduplicating()).journalled(2).result(wire.SendMessage, wire.NotSent).attempt(2), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
-		{name: "an unknown message is looked up again after 10 minutes", world: unknownFor(11 * time.Minute), want: Call{Operation: wire.ListTasks}, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "an unknown message is looked up after a restart", world: unknownFor(9 * time.Minute), want: Call{Operation: wire.ListTasks}, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a message whose journal was removed isn't sent as if it were new", world: lost, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a message that an Authoritative lookup doesn't find is Unknown if the tasks have no history", world: historyMissing(), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a message is looked up after its unreadable journal was removed", world: removedJournal(), want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering},
-		{name: "a finished Delegation ignores an unreadable journal", world: spoiled(newWorld().bound(v1alpha1.TaskStateCompleted)), want: Wait{},
-			phase: v1alpha1.PhaseCompleted, reason: "Completed"},
-		{name: "a Delegation with a task ignores an unreadable journal", world: spoiled(newWorld().bound(v1alpha1.TaskStateWorking)), want: Wait{},
-			phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a message with an unreadable journal isn't sent", world: unreadable, want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonJournalInvalid, message: "Restore it"},
+		{
+			name:   "a deduplicating agent gets the identical message again after a lost response",
+			world:  ambiguous(newWorld().deduplicating()).at(3 * time.Second),
+			want:   Call{Operation: wire.SendMessage},
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  sends(2),
+		},
+		{
+			name:   "the identical message waits for a backoff after a lost response",
+			world:  ambiguous(newWorld().deduplicating()),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  delivered(metav1.ConditionUnknown),
+		},
+		{
+			name:   "a message that a deduplicating agent lost track of is looked up",
+			world:  newWorld().deduplicating().recorded(1, wire.Unresolved).at(3 * time.Second),
+			want:   Call{Operation: wire.ListTasks},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name: "a message that a deduplicating agent lost track of is Unknown if a BestEffort lookup doesn't find it",
+			world: newWorld().deduplicating().recorded(1, wire.Unresolved).at(timeout+settle).
+				result(wire.ListTasks, wire.Absent),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+			check:  delivered(metav1.ConditionUnknown),
+		},
+		{
+			name: "a message that a deduplicating agent lost track of is Undelivered if an Authoritative lookup doesn't find it",
+			world: newWorld().deduplicating().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Unresolved).
+				at(timeout+settle).result(wire.ListTasks, wire.Absent),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseUndelivered,
+			reason:  v1alpha1.ReasonUndelivered,
+			message: "no further copy",
+			check:   names("without messageId"),
+		},
+		{
+			name:   "an attempt in doubt is looked up and not sent again after the agent's retention",
+			world:  ambiguous(newWorld().deduplicating()).at(72 * time.Hour),
+			want:   Call{Operation: wire.ListTasks},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name: "a task in the response to a replay is bound as recovered by replay",
+			world: ambiguous(newWorld().deduplicating()).journalled(2).
+				task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start).attempt(2),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+			check:  recovered(v1alpha1.RecoveredByReplay),
+		},
+		{
+			name:   "an attempt in doubt is looked up if the agent doesn't deduplicate",
+			world:  ambiguous(newWorld()),
+			want:   Call{Operation: wire.ListTasks},
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:   "a task that the lookup of an attempt in doubt finds is bound",
+			world:  ambiguous(newWorld()).task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+			check:  recovered(v1alpha1.RecoveredByLookup),
+		},
+		{
+			name:   "a message that isn't found before the consistency delay is looked up again",
+			world:  ambiguous(newWorld()).at(time.Second).result(wire.ListTasks, wire.Absent),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  waits(2 * time.Second),
+		},
+		{
+			name:   "a message that isn't found after the consistency delay is Unknown",
+			world:  ambiguous(newWorld()).at(timeout+settle).result(wire.ListTasks, wire.Absent),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+			check:  delivered(metav1.ConditionUnknown),
+		},
+		{
+			name: "a message that an Authoritative lookup doesn't find is sent again",
+			world: ambiguous(newWorld().lookup(v1alpha1.LookupAuthoritative)).at(timeout+settle).
+				result(wire.ListTasks, wire.Absent),
+			want:   Call{Operation: wire.SendMessage},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  sends(2),
+		},
+		{
+			name:   "a message that an Authoritative lookup doesn't find is Unknown if the endpoint has changed",
+			world:  moved,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:   "a lookup that fails is repeated, even after an hour",
+			world:  ambiguous(newWorld()).at(time.Hour).result(wire.ListTasks, wire.NotSent),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonAgentUnreachable,
+		},
+		{
+			name:   "an attempt in doubt is Unknown after its deadline if the agent can't list tasks",
+			world:  ambiguous(newWorld()).at(timeout).result(wire.ListTasks, wire.Refused),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:   "an attempt in doubt is Unknown after its deadline if the agent neither deduplicates nor has a taskLookup",
+			world:  unknown().at(timeout),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:   "an attempt in doubt of another process isn't Unknown before its deadline",
+			world:  newWorld().lookup(v1alpha1.LookupNone).journalledBy("other", 1),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  waits(timeout),
+		},
+		{
+			name:   "an attempt of a process that crashed is looked up",
+			world:  newWorld().journalledBy("other", 1),
+			want:   Call{Operation: wire.ListTasks},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:  "an attempt of a process that crashed is sent again after a pause if the agent deduplicates",
+			world: newWorld().deduplicating().journalledBy("other", 1).at(3 * time.Second),
+			want:  Call{Operation: wire.SendMessage},
+			check: sends(2),
+		},
+		{
+			name:   "NotSent doesn't end the recovery of an earlier attempt whose response was lost",
+			world:  ambiguous(newWorld().deduplicating()).journalled(2).result(wire.SendMessage, wire.NotSent).attempt(2),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  delivered(metav1.ConditionUnknown),
+		},
+		{
+			name:   "an unknown message is looked up again after 10 minutes",
+			world:  unknownFor(11 * time.Minute),
+			want:   Call{Operation: wire.ListTasks},
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:   "an unknown message is looked up after a restart",
+			world:  unknownFor(9 * time.Minute),
+			want:   Call{Operation: wire.ListTasks},
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:   "a message whose journal was removed isn't sent as if it were new",
+			world:  lost,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:   "a message that an Authoritative lookup doesn't find is Unknown if the tasks have no history",
+			world:  historyMissing(),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:   "a message is looked up after its unreadable journal was removed",
+			world:  removedJournal(),
+			want:   Call{Operation: wire.ListTasks},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:   "a finished Delegation ignores an unreadable journal",
+			world:  spoiled(newWorld().bound(v1alpha1.TaskStateCompleted)),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseCompleted,
+			reason: "Completed",
+		},
+		{
+			name:   "a Delegation with a task ignores an unreadable journal",
+			world:  spoiled(newWorld().bound(v1alpha1.TaskStateWorking)),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:    "a message with an unreadable journal isn't sent",
+			world:   unreadable,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseSending,
+			reason:  v1alpha1.ReasonJournalInvalid,
+			message: "Restore it",
+		},
 	}
 }
 
@@ -291,12 +629,13 @@ func spoiled(w *world) *world {
 }
 
 func historyMissing() *world {
-	w := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(timeout+settle).result(wire.ListTasks, wire.Absent)
+	w := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(timeout+settle).
+		result(wire.ListTasks, wire.Absent)
 	w.Result.Code = wire.CodeHistoryMissing
 	return w
 }
 
-// removedJournal had an unreadable journal, which a person removed as the status advises.
+// removedJournal had an unreadable journal, which the user removed as the status advises.
 func removedJournal() *world {
 	w := spoiled(newWorld().journalled(1))
 	w.write()
@@ -333,68 +672,223 @@ func boundRows() []row {
 	}
 	away := working()
 	away.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
-	examined := working()
-	examined.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", IsTransient: true}
+	refreshing := working()
+	refreshing.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", IsTransient: true}
 	done := newWorld().bound(v1alpha1.TaskStateCompleted).at(time.Hour)
 	edited := newWorld().bound(v1alpha1.TaskStateCompleted)
 	edited.Delegation.Generation = 2
 	return []row{
-		{name: "a working task waits for its next poll", world: working(), want: Wait{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a poll without news isn't written", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, later), want: Wait{},
-			phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a question is written with the command that replies to it", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateInputRequired, later),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseInputRequired, reason: "InputRequired", check: names("kubectl delegation reply -n books reconcile TEXT --digest ")},
-		{name: "a request for credentials is written with the command that replies from a Secret",
-			world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateAuthRequired, later), want: Wait{}, writes: 1, phase: v1alpha1.PhaseAuthRequired,
-			reason: "InputRequired", check: names("kubectl delegation reply -n books reconcile --from-secret SECRET/KEY")},
-		{name: "a task that works again after its question is Working",
-			world: newWorld().bound(v1alpha1.TaskStateInputRequired).task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, later), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a poll with an older timestamp isn't written", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateInputRequired, start.Add(-time.Second)),
-			want: Wait{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a poll is written if only the timestamp on record is far in the future", world: ahead(), want: Wait{}, writes: 1, phase: v1alpha1.PhaseInputRequired,
-			reason: "InputRequired"},
-		{name: "a poll with an older timestamp isn't written if both timestamps are far in the future",
-			world: ahead().task(wire.GetTask, "t-5a", v1alpha1.TaskStateInputRequired, start.AddDate(0, 6, 0)), want: Wait{}, phase: v1alpha1.PhaseWorking,
-			reason: "Working"},
-		{name: "a poll without a timestamp that goes back to Submitted isn't written",
-			world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateSubmitted, time.Time{}), want: Wait{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a poll that shows another taskId isn't written", world: working().task(wire.GetTask, "t-other", v1alpha1.TaskStateCompleted, later), want: Wait{},
-			phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "an unknown task state counts as Working", world: working().task(wire.GetTask, "t-5a", "completed", later), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a completed task ends the Delegation as Completed", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, later), want: Wait{},
-			writes: 1, phase: v1alpha1.PhaseCompleted, reason: "Completed"},
-		{name: "a failed task ends the Delegation as Failed", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed, later), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseFailed, reason: "Failed"},
-		{name: "a rejected task ends the Delegation as Rejected", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateRejected, later), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseRejected, reason: "Rejected"},
-		{name: "a canceled task ends the Delegation as Canceled", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateCanceled, later), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceledByAgent},
-		{name: "a completed task ends the Delegation even if its timestamp is older",
-			world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, start.Add(-time.Hour)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
-			reason: "Completed"},
-		{name: "a failed task ends the Delegation even if it has no timestamp", world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed, time.Time{}),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseFailed, reason: "Failed"},
-		{name: "a poll that fails for a second isn't written", world: failing(wire.Ambiguous, time.Second), want: Wait{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "polls that fail for a minute are written as AgentUnreachable", world: failing(wire.NotSent, time.Minute), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonAgentUnreachable},
-		{name: "a task that the agent denies for a second doesn't fail", world: failing(wire.Absent, time.Second), want: Wait{}, phase: v1alpha1.PhaseWorking,
-			reason: "Working"},
-		{name: "a task that the agent denies for a minute fails as TaskNotFound", world: failing(wire.Absent, time.Minute), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonTaskNotFound},
-		{name: "a Delegation fails if the agent shows another task under the taskId for a minute", world: withForeignTask(working(), wire.GetTask, time.Minute),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonTaskNotFound, check: names("shows another task")},
-		{name: "a working Delegation shows that its RemoteAgent doesn't exist", world: away, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonWaitingForObjects, message: "create it"},
-		{name: "a working Delegation doesn't show that its RemoteAgent is being examined", world: examined, want: Wait{}, phase: v1alpha1.PhaseWorking,
-			reason: "Working"},
-		{name: "a finished Delegation causes no call and no write", world: done, want: Wait{}, phase: v1alpha1.PhaseCompleted, reason: "Completed"},
-		{name: "a finished Delegation ignores a later poll",
-			world: newWorld().bound(v1alpha1.TaskStateCompleted).task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, later), want: Wait{}, phase: v1alpha1.PhaseCompleted,
-			reason: "Completed"},
-		{name: "a finished Delegation notes the generation of an edited spec", world: edited, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
-			reason: "Completed"},
+		{
+			name:   "a working task waits for its next poll",
+			world:  working(),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a poll without news isn't written",
+			world:  working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, later),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a question is written with the command that replies to it",
+			world:  working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateInputRequired, later),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseInputRequired,
+			reason: "InputRequired",
+			check:  names("kubectl delegation reply -n books reconcile TEXT --digest "),
+		},
+		{
+			name:   "a request for credentials is written with the command that replies from a Secret",
+			world:  working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateAuthRequired, later),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseAuthRequired,
+			reason: "InputRequired",
+			check:  names("kubectl delegation reply -n books reconcile --from-secret SECRET/KEY"),
+		},
+		{
+			name: "a task that works again after its question is Working",
+			world: newWorld().bound(v1alpha1.TaskStateInputRequired).
+				task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, later),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a poll with an older timestamp isn't written",
+			world:  working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateInputRequired, start.Add(-time.Second)),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a poll is written if only the timestamp on record is far in the future",
+			world:  ahead(),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseInputRequired,
+			reason: "InputRequired",
+		},
+		{
+			name:   "a poll with an older timestamp isn't written if both timestamps are far in the future",
+			world:  ahead().task(wire.GetTask, "t-5a", v1alpha1.TaskStateInputRequired, start.AddDate(0, 6, 0)),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a poll without a timestamp that goes back to Submitted isn't written",
+			world:  working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateSubmitted, time.Time{}),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a poll that shows another taskId isn't written",
+			world:  working().task(wire.GetTask, "t-other", v1alpha1.TaskStateCompleted, later),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "an unknown task state counts as Working",
+			world:  working().task(wire.GetTask, "t-5a", "completed", later),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a completed task ends the Delegation as Completed",
+			world:  working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, later),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseCompleted,
+			reason: "Completed",
+		},
+		{
+			name:   "a failed task ends the Delegation as Failed",
+			world:  working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed, later),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseFailed,
+			reason: "Failed",
+		},
+		{
+			name:   "a rejected task ends the Delegation as Rejected",
+			world:  working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateRejected, later),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseRejected,
+			reason: "Rejected",
+		},
+		{
+			name:   "a canceled task ends the Delegation as Canceled",
+			world:  working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateCanceled, later),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseCanceled,
+			reason: v1alpha1.ReasonCanceledByAgent,
+		},
+		{
+			name:   "a completed task ends the Delegation even if its timestamp is older",
+			world:  working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, start.Add(-time.Hour)),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseCompleted,
+			reason: "Completed",
+		},
+		{
+			name:   "a failed task ends the Delegation even if it has no timestamp",
+			world:  working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed, time.Time{}),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseFailed,
+			reason: "Failed",
+		},
+		{
+			name:   "a poll that fails for a second isn't written",
+			world:  failing(wire.Ambiguous, time.Second),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "polls that fail for a minute are written as AgentUnreachable",
+			world:  failing(wire.NotSent, time.Minute),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonAgentUnreachable,
+		},
+		{
+			name:   "a task that the agent denies for a second doesn't fail",
+			world:  failing(wire.Absent, time.Second),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a task that the agent denies for a minute fails as TaskNotFound",
+			world:  failing(wire.Absent, time.Minute),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseFailed,
+			reason: v1alpha1.ReasonTaskNotFound,
+		},
+		{
+			name:   "a Delegation fails if the agent shows another task under the taskId for a minute",
+			world:  withForeignTask(working(), wire.GetTask, time.Minute),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseFailed,
+			reason: v1alpha1.ReasonTaskNotFound,
+			check:  names("shows another task"),
+		},
+		{
+			name:    "a working Delegation shows that its RemoteAgent doesn't exist",
+			world:   away,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseWorking,
+			reason:  v1alpha1.ReasonWaitingForObjects,
+			message: "create it",
+		},
+		{
+			name:   "a working Delegation doesn't show that its RemoteAgent is being refreshed",
+			world:  refreshing,
+			want:   Wait{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a finished Delegation causes no call and no write",
+			world:  done,
+			want:   Wait{},
+			phase:  v1alpha1.PhaseCompleted,
+			reason: "Completed",
+		},
+		{
+			name: "a finished Delegation ignores a later poll",
+			world: newWorld().bound(v1alpha1.TaskStateCompleted).
+				task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, later),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseCompleted,
+			reason: "Completed",
+		},
+		{
+			name:   "a finished Delegation notes the generation of an edited spec",
+			world:  edited,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseCompleted,
+			reason: "Completed",
+		},
 	}
 }
 
@@ -423,9 +917,9 @@ func wrongEndpointRows() []row {
 		w.Delegation.CreationTimestamp, w.Delegation.Spec.DeliveryDeadline.Duration = metav1.Time{Time: start}, time.Hour
 	})
 	open := newWorld().recorded(1, wire.Ambiguous).journalled(2).result(wire.SendMessage, wire.WrongEndpoint).attempt(2)
-	foreign := newWorld()
-	foreign.Delegation.Spec.AgentRef = v1alpha1.AgentReference{Name: "finance", Namespace: "agents"}
-	foreign.journalled(1).result(wire.SendMessage, wire.WrongEndpoint)
+	crossNamespace := newWorld()
+	crossNamespace.Delegation.Spec.AgentRef = v1alpha1.AgentReference{Name: "finance", Namespace: "agents"}
+	crossNamespace.journalled(1).result(wire.SendMessage, wire.WrongEndpoint)
 	responded := func() *world { return newWorld().journalled(1).result(wire.SendMessage, wire.WrongEndpoint) }
 
 	const pending, reason = v1alpha1.PhasePending, v1alpha1.ReasonWrongEndpoint
@@ -435,31 +929,79 @@ func wrongEndpointRows() []row {
 		{name: "WrongEndpoint shows the agent's response and the commands", world: responded(),
 			want: Wait{}, writes: 1, phase: pending, reason: reason,
 			check: names("the detail", "kubectl edit remoteagent -n books", "--resend")},
-		{name: "WrongEndpoint doesn't show the response of another namespace's agent", world: foreign,
+		{name: "WrongEndpoint doesn't show the response of another namespace's agent", world: crossNamespace,
 			want: Wait{}, writes: 1, phase: pending, reason: reason, check: namesNot("the detail")},
 		{name: "WrongEndpoint isn't sent again by a timer", world: sent(), want: Wait{}, phase: pending, reason: reason},
 		{name: "WrongEndpoint isn't sent again with new credentials", want: Wait{}, phase: pending, reason: reason,
 			world: change(sent(), func(w *world) { w.Agent.Credentials = "secret-2" })},
-		{name: "WrongEndpoint is sent again to a corrected URL", want: Call{Operation: wire.SendMessage}, phase: pending, reason: reason, check: sends(2),
-			world: change(sent(), func(w *world) { w.Agent.Endpoint = "endpoint-2" }).contextFree()},
-		{name: "WrongEndpoint is sent again in a corrected version", want: Call{Operation: wire.SendMessage}, phase: pending, reason: reason, check: sends(2),
-			world: change(sent(), func(w *world) { w.Agent.Version = "0.3" })},
+		{
+			name:   "WrongEndpoint is sent again to a corrected URL",
+			want:   Call{Operation: wire.SendMessage},
+			phase:  pending,
+			reason: reason,
+			check:  sends(2),
+			world:  change(sent(), func(w *world) { w.Agent.Endpoint = "endpoint-2" }).contextFree(),
+		},
+		{
+			name:   "WrongEndpoint is sent again in a corrected version",
+			want:   Call{Operation: wire.SendMessage},
+			phase:  pending,
+			reason: reason,
+			check:  sends(2),
+			world:  change(sent(), func(w *world) { w.Agent.Version = "0.3" }),
+		},
 		{name: "WrongEndpoint says why its RemoteAgent isn't ready", world: change(sent(), notReady),
 			want: Wait{}, writes: 1, phase: pending, reason: v1alpha1.ReasonAgentUnreachable, message: "correct it"},
 		{name: "WrongEndpoint keeps waiting if its RemoteAgent is ready again but not corrected", world: readyAgain,
 			want: Wait{}, writes: 1, phase: pending, reason: reason, check: names("the detail")},
-		{name: "WrongEndpoint is sent again if a person decides so", world: change(sent(), resend(1)),
-			want: Call{Operation: wire.SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
-		{name: "WrongEndpoint waits again after the copy that a person decided on", world: resentOnce, want: Wait{}, phase: pending, reason: reason,
-			check: names("--resend")},
-		{name: "WrongEndpoint is sent a third time if a person decides so again", world: change(resentOnce.copy(), resend(2)),
-			want: Call{Operation: wire.SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(3)},
-		{name: "WrongEndpoint ends at the delivery deadline", world: deadline,
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
-		{name: "WrongEndpoint is released when it's deleted", world: sent().deleted(time.Hour),
+		{
+			name:    "WrongEndpoint is sent again if the user decides so",
+			world:   change(sent(), resend(1)),
+			want:    Call{Operation: wire.SendMessage},
+			writes:  1,
+			phase:   v1alpha1.PhaseSending,
+			reason:  v1alpha1.ReasonRecovering,
+			message: "sent once more",
+			check:   sends(2),
+		},
+		{
+			name:   "WrongEndpoint waits again after the resend that the user requested",
+			world:  resentOnce,
+			want:   Wait{},
+			phase:  pending,
+			reason: reason,
+			check:  names("--resend"),
+		},
+		{
+			name:    "WrongEndpoint is sent a third time if the user decides so again",
+			world:   change(resentOnce.copy(), resend(2)),
+			want:    Call{Operation: wire.SendMessage},
+			writes:  1,
+			phase:   v1alpha1.PhaseSending,
+			reason:  v1alpha1.ReasonRecovering,
+			message: "sent once more",
+			check:   sends(3),
+		},
+		{
+			name:    "WrongEndpoint ends at the delivery deadline",
+			world:   deadline,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseUndelivered,
+			reason:  v1alpha1.ReasonUndelivered,
+			message: "did not accept the message within",
+		},
+		{name: "WrongEndpoint loses its finalizer when it's deleted", world: sent().deleted(time.Hour),
 			want: RemoveFinalizer{}, phase: pending, reason: reason},
-		{name: "WrongEndpoint of a copy leaves the message open if an earlier attempt is open", world: open, want: Call{Operation: wire.ListTasks}, writes: 1,
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
+		{
+			name:   "WrongEndpoint of a replay leaves the message in doubt if an earlier attempt is in doubt",
+			world:  open,
+			want:   Call{Operation: wire.ListTasks},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  delivered(metav1.ConditionUnknown),
+		},
 	}
 }
 
@@ -481,15 +1023,53 @@ func TestAnHourOfErrors(t *testing.T) {
 		// rest is the least time between the last two, and most the greatest.
 		rest, most time.Duration
 	}{
-		{name: "a deduplicating agent that returns 500 gets two or three attempts a minute", outcome: wire.Ambiguous, world: func() *world { return withGeneratedID().deduplicating() },
-			from: 120, to: 190, rest: 19 * time.Second, most: 30 * time.Second},
-		{name: "an agent that accepts no message gets two or three attempts a minute", outcome: wire.NotSent, world: withGeneratedID, from: 120, to: 190, rest: 19 * time.Second, most: 30 * time.Second},
-		{name: "an agent that returns 429 with a Retry-After of five minutes gets an attempt every five minutes", outcome: wire.NotSent, retryAfter: 5 * time.Minute,
-			world: withGeneratedID, from: 12, to: 13, rest: 5 * time.Minute, most: 5*time.Minute + 2*time.Second},
-		{name: "an agent that returns 503 with a Retry-After of a day gets an attempt every 15 minutes", outcome: wire.NotSent, retryAfter: 24 * time.Hour, world: withGeneratedID,
-			from: 4, to: 5, rest: 15 * time.Minute, most: 15*time.Minute + 2*time.Second},
-		{name: "an agent that rejects the credentials gets an attempt every five minutes", outcome: wire.Unauthorized, world: withGeneratedID, from: 13, to: 22,
-			rest: 4 * time.Minute, most: 6*time.Minute + 2*time.Second},
+		{
+			name:    "a deduplicating agent that returns 500 gets two or three attempts a minute",
+			outcome: wire.Ambiguous,
+			world:   func() *world { return withGeneratedID().deduplicating() },
+			from:    120,
+			to:      190,
+			rest:    19 * time.Second,
+			most:    30 * time.Second,
+		},
+		{
+			name:    "an agent that accepts no message gets two or three attempts a minute",
+			outcome: wire.NotSent,
+			world:   withGeneratedID,
+			from:    120,
+			to:      190,
+			rest:    19 * time.Second,
+			most:    30 * time.Second,
+		},
+		{
+			name:       "an agent that returns 429 with a Retry-After of five minutes gets an attempt every five minutes",
+			outcome:    wire.NotSent,
+			retryAfter: 5 * time.Minute,
+			world:      withGeneratedID,
+			from:       12,
+			to:         13,
+			rest:       5 * time.Minute,
+			most:       5*time.Minute + 2*time.Second,
+		},
+		{
+			name:       "an agent that returns 503 with a Retry-After of a day gets an attempt every 15 minutes",
+			outcome:    wire.NotSent,
+			retryAfter: 24 * time.Hour,
+			world:      withGeneratedID,
+			from:       4,
+			to:         5,
+			rest:       15 * time.Minute,
+			most:       15*time.Minute + 2*time.Second,
+		},
+		{
+			name:    "an agent that rejects the credentials gets an attempt every five minutes",
+			outcome: wire.Unauthorized,
+			world:   withGeneratedID,
+			from:    13,
+			to:      22,
+			rest:    4 * time.Minute,
+			most:    6*time.Minute + 2*time.Second,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			sent := anHour(t, c.world().inOwnContext(), c.outcome, c.retryAfter)
@@ -557,9 +1137,11 @@ func TestTwoManagersDontCorrectEachOther(t *testing.T) {
 		// first and second are what the managers' calls showed.
 		first, second wire.Result
 	}{
-		{"two managers write at most twice if only one can poll the task", newWorld().bound(v1alpha1.TaskStateWorking), CallKey{wire.GetTask, "t-5a"},
+		{"two managers write at most twice if only one can poll the task",
+			newWorld().bound(v1alpha1.TaskStateWorking), CallKey{wire.GetTask, "t-5a"},
 			wire.Result{Outcome: wire.Accepted}, unreachable},
-		{"two managers write at most twice if their requests to cancel fail in different ways", canceled, CallKey{wire.CancelTask, "t-5a"},
+		{"two managers write at most twice if their requests to cancel fail in different ways",
+			canceled, CallKey{wire.CancelTask, "t-5a"},
 			wire.Result{Outcome: wire.Unauthorized, Code: "HTTP401"}, unreachable},
 		{"two managers write at most twice if only one sees that a task can't be adopted", adopting, CallKey{wire.GetTask, "t-9"},
 			wire.Result{Outcome: wire.Absent, Code: "TaskNotFound"}, unreachable},
@@ -567,15 +1149,15 @@ func TestTwoManagersDontCorrectEachOther(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			c.world.at(2 * time.Hour)
 			managers := []State{c.world.state(), c.world.state()}
-			for i, ex := range []wire.Result{c.first, c.second} {
+			for i, result := range []wire.Result{c.first, c.second} {
 				managers[i].Calls = Calls{}
-				managers[i].Calls.Add(c.key, &CallResult{Result: ex}, c.world.Now.Add(-time.Hour))
-				managers[i].Calls.Add(c.key, &CallResult{Result: ex}, c.world.Now)
+				managers[i].Calls.Add(c.key, &CallResult{Result: result}, c.world.Now.Add(-time.Hour))
+				managers[i].Calls.Add(c.key, &CallResult{Result: result}, c.world.Now)
 			}
 			writes, d := 0, c.world.Delegation
-			for pass := range 100 {
-				s := managers[pass%2]
-				s.Now = s.Now.Add(time.Duration(pass) * 10 * time.Millisecond)
+			for round := range 100 {
+				s := managers[round%2]
+				s.Now = s.Now.Add(time.Duration(round) * 10 * time.Millisecond)
 				for s.Delegation = d; ; {
 					update, ok := Next(s).(Update)
 					if !ok {
@@ -595,7 +1177,8 @@ func TestTwoManagersDontCorrectEachOther(t *testing.T) {
 	}
 }
 
-// TestFoundTaskIsNeverForgotten checks that a task is looked up again, and the message isn't sent, if the write that binds the task conflicts.
+// TestFoundTaskIsNeverForgotten checks that a task is looked up again, and the message isn't sent, if the write
+// that binds the task conflicts.
 func TestFoundTaskIsNeverForgotten(t *testing.T) {
 	for _, isCanceled := range []bool{false, true} {
 		w := newWorld().at(time.Second)
@@ -607,7 +1190,7 @@ func TestFoundTaskIsNeverForgotten(t *testing.T) {
 		if update, ok := Next(w.state()).(Update); !ok || update.Status.TaskID != "t-old" {
 			t.Fatalf("the found task isn't bound: %+v", Next(w.state()))
 		}
-		w.Calls.DropPayload() // the pass ends with the conflict
+		w.Calls.DropPayload() // the reconcile ends with the conflict
 		if call, ok := Next(w.at(2 * time.Second).state()).(Call); !ok || call.Operation != wire.ListTasks {
 			t.Errorf("canceled %t: the step after the conflict is %+v, want ListTasks", isCanceled, Next(w.state()))
 		}
@@ -619,13 +1202,17 @@ func TestDeletionWaitsForDuplicateTasks(t *testing.T) {
 	w.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-duplicate"}}
 	w.deleted(0).at(time.Second)
 	w.Calls = Calls{}
-	w.Calls.Add(CallKey{wire.CancelTask, "t-duplicate"}, &CallResult{Result: wire.Result{Outcome: wire.Ambiguous, Code: "Timeout"}}, w.Now)
+	w.Calls.Add(
+		CallKey{wire.CancelTask, "t-duplicate"},
+		&CallResult{Result: wire.Result{Outcome: wire.Ambiguous, Code: "Timeout"}},
+		w.Now,
+	)
 	if _, ok := Next(w.state()).(Wait); !ok {
 		t.Errorf("the next step is %+v, want a Wait, since the duplicate task may still run", Next(w.state()))
 	}
 	w.at(deletionTimeout)
 	if _, ok := Next(w.state()).(RemoveFinalizer); !ok {
-		t.Errorf("after %s the next step is %+v, want a Release", deletionTimeout, Next(w.state()))
+		t.Errorf("after %s the next step is %+v, want RemoveFinalizer", deletionTimeout, Next(w.state()))
 	}
 }
 
@@ -654,7 +1241,7 @@ func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 	})
 	for name, w := range map[string]*world{
 		"attempts":                         withGeneratedID(),
-		"copies after a lost response":     withGeneratedID().deduplicating().recorded(1, wire.Ambiguous),
+		"replays after a lost response":    withGeneratedID().deduplicating().recorded(1, wire.Ambiguous),
 		"lookups before the first attempt": newWorld(),
 		"lookups after a lost response":    newWorld().recorded(1, wire.Ambiguous),
 		"polls that look for a reply":      replyToJob(askingJob()).sendNext(wire.Ambiguous).advance(),
@@ -674,11 +1261,18 @@ func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 					if step.Operation == wire.SendMessage {
 						w.sendNext(wire.NotSent)
 					} else {
-						w.Calls.Add(step.Key(), &CallResult{Started: w.Now, Result: wire.Result{Outcome: wire.NotSent, Code: "ConnectionFailed"}}, w.Now)
+						w.Calls.Add(
+							step.Key(),
+							&CallResult{
+								Started: w.Now,
+								Result:  wire.Result{Outcome: wire.NotSent, Code: "ConnectionFailed"},
+							},
+							w.Now,
+						)
 					}
 				case Wait:
 					if !step.Until.After(w.Now) || step.Until.Sub(last) > 30*time.Second {
-						t.Fatalf("after the call at %s the next pass is at %s", last, step.Until)
+						t.Fatalf("after the call at %s the next reconcile is at %s", last, step.Until)
 					}
 					w.Calls.DropPayload()
 					w.Now = step.Until

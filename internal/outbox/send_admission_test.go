@@ -21,14 +21,17 @@ func TestWhatCountsAsARunningTask(t *testing.T) {
 		isActive bool
 		until    time.Time
 	}{
-		"an unsent message":                        {world: newWorld()},
-		"an attempt without an outcome":            {world: newWorld().journalled(1), isActive: true},
-		"an attempt that didn't reach the agent":   {world: newWorld().recorded(1, wire.NotSent)},
-		"an Unknown message":                       {unknown, true, start.Add(timeout + time.Hour)},
-		"a working task":                           {world: newWorld().bound(v1alpha1.TaskStateWorking), isActive: true},
-		"a task that waits for a person":           {world: newWorld().bound(v1alpha1.TaskStateInputRequired)},
-		"a completed task":                         {world: newWorld().bound(v1alpha1.TaskStateCompleted)},
-		"a deleted job whose task isn't canceled":  {world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(time.Minute), isActive: true},
+		"an unsent message":                      {world: newWorld()},
+		"an attempt without an outcome":          {world: newWorld().journalled(1), isActive: true},
+		"an attempt that didn't reach the agent": {world: newWorld().recorded(1, wire.NotSent)},
+		"an Unknown message":                     {unknown, true, start.Add(timeout + time.Hour)},
+		"a working task":                         {world: newWorld().bound(v1alpha1.TaskStateWorking), isActive: true},
+		"a task that waits for a reply":          {world: newWorld().bound(v1alpha1.TaskStateInputRequired)},
+		"a completed task":                       {world: newWorld().bound(v1alpha1.TaskStateCompleted)},
+		"a deleted job whose task isn't canceled": {
+			world:    newWorld().bound(v1alpha1.TaskStateWorking).deleted(time.Minute),
+			isActive: true,
+		},
 		"a deleted job that another finalizer has": {world: released},
 	} {
 		if isActive, until := IsActive(record.Summarize(c.world.Delegation)); isActive != c.isActive || !until.Equal(c.until) {
@@ -37,7 +40,7 @@ func TestWhatCountsAsARunningTask(t *testing.T) {
 	}
 }
 
-func TestWhichWaitingJobKeepsItsPlace(t *testing.T) {
+func TestWhichWaitingJobKeepsItsAdmission(t *testing.T) {
 	unreachable := func() *v1alpha1.Delegation { return newWorld().recorded(1, wire.NotSent).advance().Delegation }
 	suspended, refusedOften := unreachable(), newWorld()
 	suspended.Spec.Suspend = true
@@ -45,10 +48,10 @@ func TestWhichWaitingJobKeepsItsPlace(t *testing.T) {
 		refusedOften.recorded(attempt+1, wire.NotSent)
 	}
 	if d := unreachable(); !KeepsAdmission(record.Summarize(d)) {
-		t.Errorf("a job with the reason %q gives up its place after one attempt", d.Status.Reason())
+		t.Errorf("a job with the reason %q gives up its admission after one attempt", d.Status.Reason())
 	}
 	if KeepsAdmission(record.Summarize(suspended)) || KeepsAdmission(record.Summarize(refusedOften.Delegation)) {
-		t.Error("a job keeps its place although it is suspended, or the agent has refused it five times")
+		t.Error("a job keeps its admission although it is suspended, or the agent has refused it five times")
 	}
 }
 
@@ -69,21 +72,26 @@ func TestSuspensionHoldsEveryAttemptAndNoLookup(t *testing.T) {
 		}
 		open := func() *world { return newWorld().deduplicating().recorded(1, wire.Ambiguous).at(time.Hour) }
 		runRows(t,
-			resting(who+": a further attempt", held(newWorld().recorded(1, wire.NotSent).at(time.Hour)), v1alpha1.PhasePending, v1alpha1.ReasonSuspended),
-			calling(who+": a lookup replaces the copy", held(open()), wire.ListTasks),
-			resting(who+": the copy waits if the lookup finds nothing", held(open().notFound()), v1alpha1.PhaseSending, v1alpha1.ReasonSuspended),
-			resting(who+": a resend", held(unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound()), v1alpha1.PhaseSending, v1alpha1.ReasonSuspended),
+			resting(who+": a reattempt",
+				held(newWorld().recorded(1, wire.NotSent).at(time.Hour)),
+				v1alpha1.PhasePending, v1alpha1.ReasonSuspended),
+			calling(who+": a lookup replaces the replay", held(open()), wire.ListTasks),
+			resting(who+": the replay waits if the lookup finds nothing",
+				held(open().notFound()), v1alpha1.PhaseSending, v1alpha1.ReasonSuspended),
+			resting(who+": a resend",
+				held(unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound()),
+				v1alpha1.PhaseSending, v1alpha1.ReasonSuspended),
 		)
 	}
 }
 
-func TestResendWaitsForAPlace(t *testing.T) {
+func TestResendWaitsForAdmission(t *testing.T) {
 	w := unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound()
 	w.Agent.MaxActiveTasks, w.Admission = 1, AdmissionQueued
 	resting("", w, v1alpha1.PhaseSending, v1alpha1.ReasonQueued).run(t)
 }
 
-// Two such jobs would pass one place to each other without end, and each turn would cost calls and writes.
+// Two such jobs would hand one admission back and forth forever, and each round would cost calls and writes.
 func TestJobThatWaitsForItsContextAtTheAgentIsNotQueued(t *testing.T) {
 	w := newWorld()
 	w.Delegation.Spec.ContextID = "c-books"

@@ -52,16 +52,23 @@ func TestTenantIDs(t *testing.T) {
 	const version4 = "01a22a8f-6c94-464a-8466-f4f6f8eeaf80"
 	for _, r := range []row{
 		sent("a tenant's messageId gets its namespace, and its contextId is mapped", tenant("m-1", "c-1"), "tenant/m-1", mapped),
-		sent("a tenant's generated ids derive from its namespace and the UID", tenant("", ""), "tenant/uid-1", record.GenerateContextID("tenant", "tenant/uid-1")),
+		sent("a tenant's generated ids derive from its namespace and the UID",
+			tenant("", ""), "tenant/uid-1", record.GenerateContextID("tenant", "tenant/uid-1")),
 		sent("a tenant's generated contextId derives from the messageId that is sent", tenant("m-1", ""), "tenant/m-1", generated),
-		sent("a tenant's messageId that names another namespace stays behind its own", tenant("other/m-1", "c-1"), "tenant/other/m-1", mapped),
-		sent("a tenant's messageId that names its own namespace gets it once more", tenant("tenant/m-1", "c-1"), "tenant/tenant/m-1", mapped),
-		sent("a tenant's contextId is mapped if it is a UUID of another version", tenant("m-1", version4), "tenant/m-1", contextOf("tenant", version4)),
-		sent("a tenant's contextId isn't mapped again if it is copied from a status", tenant("m-2", generated), "tenant/m-2", generated),
+		sent("a tenant's messageId that names another namespace stays behind its own",
+			tenant("other/m-1", "c-1"), "tenant/other/m-1", mapped),
+		sent("a tenant's messageId that names its own namespace gets it once more",
+			tenant("tenant/m-1", "c-1"), "tenant/tenant/m-1", mapped),
+		sent("a tenant's contextId is mapped if it is a UUID of another version",
+			tenant("m-1", version4), "tenant/m-1", contextOf("tenant", version4)),
+		sent("a tenant's contextId isn't mapped again if it is copied from a status",
+			tenant("m-2", generated), "tenant/m-2", generated),
 		sent("the owner's ids are sent as they are", owner("m-1", "c-1"), "m-1", "c-1"),
 		sent("the owner's generated messageId is the UID", owner("", ""), "uid-1", record.GenerateContextID("books", "uid-1")),
-		sent("the owner's ids are sent with slashes and with its own namespace", owner("books/m-1", "Batch/9.1"), "books/m-1", "Batch/9.1"),
-		sent("the owner's contextId may be a UUID of its own namespace", owner("m-1", contextOf("books", "c-1")), "m-1", contextOf("books", "c-1")),
+		sent("the owner's ids are sent with slashes and with its own namespace",
+			owner("books/m-1", "Batch/9.1"), "books/m-1", "Batch/9.1"),
+		sent("the owner's contextId may be a UUID of its own namespace",
+			owner("m-1", contextOf("books", "c-1")), "m-1", contextOf("books", "c-1")),
 		sent("the owner's messageId may name another namespace if the RemoteAgent isn't shared", alone, "tenant/m-1", "c-1"),
 		{name: "the owner's messageId with a tenant's namespace is rejected", world: owner("tenant/m-1", ""), want: Wait{}, writes: 1,
 			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "begins like those of another namespace"},
@@ -79,7 +86,10 @@ func TestTenantSeesTheMessageIDThatIsSent(t *testing.T) {
 
 // TestGeneratedContextIDNeverChanges protects rebuilt clusters: they look for their old tasks under the contextId that they compute.
 func TestGeneratedContextIDNeverChanges(t *testing.T) {
-	for id, w := range map[string]*world{"e9da86d3-51cf-8a76-9f05-2ce406d94a4f": tenant("m-1", ""), "e9da86d3-51cf-8a76-ad8e-a7b97684e905": tenant("m-1", "c-1")} {
+	for id, w := range map[string]*world{
+		"e9da86d3-51cf-8a76-9f05-2ce406d94a4f": tenant("m-1", ""),
+		"e9da86d3-51cf-8a76-ad8e-a7b97684e905": tenant("m-1", "c-1"),
+	} {
 		if got := address(w.Delegation, relatedObjects{}, false).ContextID; got != id {
 			t.Errorf("the contextId is %s, want %s", got, id)
 		}
@@ -96,9 +106,14 @@ func TestContextOfAnotherNamespaceIsNeverUsed(t *testing.T) {
 		return w
 	}
 	for _, spelling := range []string{
-		id, strings.ToUpper(id), strings.ReplaceAll(id, "-", ""), "{" + id + "}", "x" + id + "x", "urn:uuid:" + id, "URN:UUID:" + id, " " + id + "\n",
+		id, strings.ToUpper(id), strings.ReplaceAll(id, "-", ""), "{" + id + "}", "x" + id + "x", "urn:uuid:" + id,
+		"URN:UUID:" + id, " " + id + "\n",
 	} {
-		for who, user := range map[string]func(string, string) *world{"a tenant": tenant, "the owner": owner, "the owner of an unshared agent": alone} {
+		for who, user := range map[string]func(string, string) *world{
+			"a tenant":                       tenant,
+			"the owner":                      owner,
+			"the owner of an unshared agent": alone,
+		} {
 			t.Run(fmt.Sprintf("%s is rejected with %q in the spec", who, spelling), row{
 				world: user("m-1", spelling), want: Wait{}, writes: 1,
 				phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "is a version 8 UUID",
@@ -116,8 +131,8 @@ func TestContextOfAnotherNamespaceIsNeverUsed(t *testing.T) {
 	}
 }
 
-// TestTenantGoesOnInAMappedContext checks that a reply and a refinement may repeat the spec.contextId of their job.
-func TestTenantGoesOnInAMappedContext(t *testing.T) {
+// TestTenantContinuesInAMappedContext checks that a reply and a refinement may repeat the spec.contextId of their job.
+func TestTenantContinuesInAMappedContext(t *testing.T) {
 	mapped := contextOf("tenant", "c-1")
 	job := func(state v1alpha1.TaskState) *v1alpha1.Delegation {
 		w := tenant("m-1", "c-1")
@@ -136,12 +151,19 @@ func TestTenantGoesOnInAMappedContext(t *testing.T) {
 			return w
 		},
 	} {
-		for given, contextID := range map[string]string{"no contextId": "", "the contextId of the job's spec": "c-1", "the contextId of the job's status": mapped} {
+		for given, contextID := range map[string]string{
+			"no contextId":                      "",
+			"the contextId of the job's spec":   "c-1",
+			"the contextId of the job's status": mapped,
+		} {
 			t.Run(kind+" is sent with "+given, row{
 				world: follow(tenant("", contextID)), want: Call{Operation: wire.SendMessage}, check: mints("tenant/uid-1", mapped),
 			}.run)
 		}
-		for given, contextID := range map[string]string{"another contextId": "c-2", "a contextId of another namespace": contextOf("other", "c-1")} {
+		for given, contextID := range map[string]string{
+			"another contextId":                "c-2",
+			"a contextId of another namespace": contextOf("other", "c-1"),
+		} {
 			t.Run(kind+" is rejected with "+given, row{
 				world: follow(tenant("", contextID)), want: Wait{}, writes: 1,
 				phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "spec.contextId is",
@@ -176,13 +198,23 @@ func TestTenantRivals(t *testing.T) {
 	for _, r := range []row{
 		{name: "a tenant's message is sent even if another namespace uses its ids", world: against(tenant("m-1", "c-1"), nil),
 			want: Call{Operation: wire.SendMessage}},
-		{name: "a tenant's message is sent even if another namespace forged a journal for its ids", world: against(tenant("m-1", "c-1"), journals),
-			want: Call{Operation: wire.SendMessage}},
+		{
+			name:  "a tenant's message is sent even if another namespace forged a journal for its ids",
+			world: against(tenant("m-1", "c-1"), journals),
+			want:  Call{Operation: wire.SendMessage},
+		},
 		{name: "the owner's message with its own namespace is sent even if another RemoteAgent at the endpoint uses its ids",
 			world: against(owner("books/m-1", "books/c-1"), nil), want: Call{Operation: wire.SendMessage}},
-		{name: "a message gives an older one of another namespace a head start", world: against(owner("m-1", "c-1"), nil), want: Wait{}},
-		{name: "a message is sent if another namespace has never sent its id", world: against(owner("m-1", "c-1"), nil).at(2 * tieBreakWait),
-			want: Call{Operation: wire.SendMessage}},
+		{
+			name:  "a message gives an older one of another namespace a head start",
+			world: against(owner("m-1", "c-1"), nil),
+			want:  Wait{},
+		},
+		{
+			name:  "a message is sent if another namespace has never sent its id",
+			world: against(owner("m-1", "c-1"), nil).at(2 * tieBreakWait),
+			want:  Call{Operation: wire.SendMessage},
+		},
 		{name: "a message is sent if the agent has refused the other namespace's credentials", want: Call{Operation: wire.SendMessage},
 			world: against(owner("m-1", "c-1"), func(d *v1alpha1.Delegation) {
 				refused := newWorld().recorded(1, wire.Unauthorized).Delegation
@@ -198,7 +230,8 @@ func TestTenantRivals(t *testing.T) {
 	}
 }
 
-// TestRivalsOfOtherNamespacesAreNotNamed checks that the status doesn't name the Delegation of another namespace that has the messageId.
+// TestRivalsOfOtherNamespacesAreNotNamed checks that the status doesn't name the Delegation of another namespace
+// that has the messageId.
 func TestRivalsOfOtherNamespacesAreNotNamed(t *testing.T) {
 	w := newWorld()
 	other := w.Delegation.DeepCopy()
@@ -233,19 +266,40 @@ func TestTenantAdopts(t *testing.T) {
 	alone := adoptingAs(owner("m-1", "c-1"), wire.Accepted)
 	alone.Agent.IsShared = false
 	refused := func(name string, w *world) row {
-		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again",
-			check: names("shows no task t-1 that has message " + record.MessageID(w.Delegation))}
+		return row{
+			name:    name,
+			world:   w,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseUnknown,
+			reason:  v1alpha1.ReasonOutcomeUnknown,
+			message: "Decide again",
+			check:   names("shows no task t-1 that has message " + record.MessageID(w.Delegation)),
+		}
 	}
 	for _, r := range []row{
-		{name: "a tenant adopts a task whose history has its message", world: adopting(wire.Accepted, "tenant/m-1"), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
-			reason: "Working"},
+		{
+			name:   "a tenant adopts a task whose history has its message",
+			world:  adopting(wire.Accepted, "tenant/m-1"),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
 		refused("a tenant can't adopt a task with another tenant's message", adopting(wire.Accepted, "other/m-1")),
 		refused("a tenant can't adopt a task without a history", adopting(wire.Accepted)),
-		refused("the owner of a shared RemoteAgent can't adopt a task without a history", adoptingAs(owner("m-1", "c-1"), wire.Accepted)),
+		refused("the owner of a shared RemoteAgent can't adopt a task without a history",
+			adoptingAs(owner("m-1", "c-1"), wire.Accepted)),
 		refused("a tenant sees the same message for a missing task as for another tenant's", adopting(wire.Absent)),
 		refused("a tenant sees the same message for a task that the agent refuses to show", adopting(wire.Refused)),
-		{name: "the owner of a RemoteAgent that isn't shared adopts a task without a history", world: alone, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
-			reason: "Working"},
+		{
+			name:   "the owner of a RemoteAgent that isn't shared adopts a task without a history",
+			world:  alone,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
 	} {
 		t.Run(r.name, r.run)
 	}
@@ -259,7 +313,10 @@ func TestTargetsAreAtTheSameAgent(t *testing.T) {
 		want v1alpha1.Phase
 	}{
 		{"a task at the same RemoteAgent can be refined", v1alpha1.AgentReference{Name: "finance", Namespace: "books"}, ""},
-		{"a task at a RemoteAgent of the same name in another namespace can't be refined", v1alpha1.AgentReference{Name: "finance"}, v1alpha1.PhaseRejected},
+		{
+			"a task at a RemoteAgent of the same name in another namespace can't be refined",
+			v1alpha1.AgentReference{Name: "finance"}, v1alpha1.PhaseRejected,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := tenant("m-2", "")
@@ -294,15 +351,26 @@ const (
 
 func forgeries() []forgery {
 	var all []forgery
-	journals := []*record.Attempt{nil, {}, {Task: otherTask}, {References: []string{otherTask}}, {References: []string{ownTask, otherTask}}, {Task: ownTask},
-		{Context: ptr.To(contextOf("other", "c-1"))}, {Context: ptr.To("c-1")}, {Context: ptr.To(ownContext)}}
+	journals := []*record.Attempt{
+		nil,
+		{},
+		{Task: otherTask},
+		{References: []string{otherTask}},
+		{References: []string{ownTask, otherTask}},
+		{Task: ownTask},
+		{Context: ptr.To(contextOf("other", "c-1"))},
+		{Context: ptr.To("c-1")},
+		{Context: ptr.To(ownContext)},
+	}
 	for _, messageID := range []string{"", "m-1", "other/m-1"} {
 		for _, contextID := range []string{"", "c-1", contextOf("tenant", "c-1"), contextOf("other", "c-1"), ownContext} {
 			for _, journal := range journals {
 				for _, target := range []string{"", "continues", "continues nothing", "refines", "refines nothing"} {
 					for flags := range 4 {
 						// A finalizer without a journal means that the journal was removed.
-						all = append(all, forgery{messageID, contextID, journal, journal == nil && flags%2 > 0, target, flags%2 > 0, flags/2 > 0})
+						all = append(all, forgery{
+							messageID, contextID, journal, journal == nil && flags%2 > 0, target, flags%2 > 0, flags/2 > 0,
+						})
 					}
 				}
 			}
@@ -325,7 +393,12 @@ func (f forgery) world(results int, deduplicates bool) *world {
 	}
 	own := &v1alpha1.Delegation{}
 	own.Namespace, own.Name, own.UID, own.Spec.AgentRef = d.Namespace, "own", "uid-own", d.Spec.AgentRef
-	own.Status = v1alpha1.DelegationStatus{TaskID: ownTask, ContextID: ownContext, State: v1alpha1.TaskStateInputRequired, Phase: v1alpha1.PhaseInputRequired}
+	own.Status = v1alpha1.DelegationStatus{
+		TaskID:    ownTask,
+		ContextID: ownContext,
+		State:     v1alpha1.TaskStateInputRequired,
+		Phase:     v1alpha1.PhaseInputRequired,
+	}
 	own.Status.Questions = []v1alpha1.Question{{Number: 1}}
 	switch f.target {
 	case "continues", "continues nothing":
@@ -360,8 +433,8 @@ func (f forgery) world(results int, deduplicates bool) *world {
 	return w
 }
 
-// TestNothingThatATenantWritesReachesAnother checks each forgery: nothing is sent to a task or context of another namespace, none of its ids
-// is looked up, and none of its tasks is bound or canceled.
+// TestNothingThatATenantWritesReachesAnother checks each forgery: nothing is sent to a task or context of another
+// namespace, none of its ids is looked up, and none of its tasks is bound or canceled.
 func TestNothingThatATenantWritesReachesAnother(t *testing.T) {
 	cases := 0
 	for _, f := range forgeries() {
@@ -372,7 +445,8 @@ func TestNothingThatATenantWritesReachesAnother(t *testing.T) {
 				for n := range 6 {
 					step := Next(w.state())
 					if why := reaches(f, step); why != "" {
-						t.Fatalf("%+v, journal %+v, results %d: step %d is %T, which %s: %+v", f, f.journal, results, n, step, why, step)
+						t.Fatalf("%+v, journal %+v, results %d: step %d is %T, which %s: %+v",
+							f, f.journal, results, n, step, why, step)
 					}
 					update, ok := step.(Update)
 					if !ok {
@@ -396,22 +470,23 @@ func reachesByCall(f forgery, a Call, own, conversation func(string) bool) strin
 	return ""
 }
 
-// reaches says how a step reaches another namespace, or returns "" if it doesn't.
+// reaches describes how a step reaches another namespace, or returns "" if it doesn't.
 func reaches(f forgery, step Step) string {
 	own := func(id string) bool { return strings.HasPrefix(id, "tenant/") }
 	conversation := func(id string) bool {
-		return id == "" || strings.HasPrefix(id, contextOf("tenant", "c")[:18]) || (id == ownContext && (f.target == "continues" || f.target == "refines"))
+		isTargetContext := id == ownContext && (f.target == "continues" || f.target == "refines")
+		return id == "" || strings.HasPrefix(id, contextOf("tenant", "c")[:18]) || isTargetContext
 	}
 	switch a := step.(type) {
 	case Call:
 		if a.Operation != wire.SendMessage {
 			return reachesByCall(f, a, own, conversation)
 		}
-		foreign := func(task string) bool { return task != ownTask }
+		isOtherTask := func(task string) bool { return task != ownTask }
 		switch {
 		case !own(a.Envelope.MessageID), !conversation(a.Envelope.ContextID):
 			return "sends an id of another namespace"
-		case a.Envelope.TaskID != "" && foreign(a.Envelope.TaskID), slices.ContainsFunc(a.Envelope.References, foreign):
+		case a.Envelope.TaskID != "" && isOtherTask(a.Envelope.TaskID), slices.ContainsFunc(a.Envelope.References, isOtherTask):
 			return "sends to a task of another namespace, or refers to it"
 		}
 	case Update:
@@ -423,7 +498,7 @@ func reaches(f forgery, step Step) string {
 }
 
 // The checks of a reply and of a refinement trust the status of their target.
-func TestJournalThatIsEditedDuringACallPutsNoForeignIDIntoTheStatus(t *testing.T) {
+func TestJournalThatIsEditedDuringACallPutsNoCrossNamespaceIDIntoTheStatus(t *testing.T) {
 	own, victims := contextOf("tenant", "c-1"), contextOf("victim", "c-1")
 	w := tenant("m-1", "c-1").journalled(1).result(wire.SendMessage, wire.Accepted)
 	w.Result.DirectMessage, w.Result.Attempt.Context = new("done"), &own
@@ -438,9 +513,11 @@ func TestMessageIDStaysWithTheDelegationThatHasUsedIt(t *testing.T) {
 		return resting(name, rival(time.Hour, change), v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse)
 	}
 	runRows(t,
-		refused("a younger Delegation that has completed", func(d *v1alpha1.Delegation) { d.Status = jobIn(v1alpha1.TaskStateCompleted).Status }),
+		refused("a younger Delegation that has completed",
+			func(d *v1alpha1.Delegation) { d.Status = jobIn(v1alpha1.TaskStateCompleted).Status }),
 		refused("a younger Delegation that has found its task", func(d *v1alpha1.Delegation) { d.Status.TaskID = "t-5a" }),
-		refused("a younger Delegation that has begun a retry", func(d *v1alpha1.Delegation) { mustWriteJournal(d, record.Journal{Retry: record.Retry{Number: 1}}) }),
+		refused("a younger Delegation that has begun a retry",
+			func(d *v1alpha1.Delegation) { mustWriteJournal(d, record.Journal{Retry: record.Retry{Number: 1}}) }),
 		refused("a Delegation of another namespace that had a task before its retry", func(d *v1alpha1.Delegation) {
 			d.Namespace = "other"
 			mustWriteJournal(d, record.Journal{Retry: record.Retry{Number: 1, EarlierTasks: 1}})
@@ -448,8 +525,8 @@ func TestMessageIDStaysWithTheDelegationThatHasUsedIt(t *testing.T) {
 	)
 }
 
-func TestJournalWithForeignIDsStopsAllCalls(t *testing.T) {
-	// refining has an open attempt that refers to a task, and refines a job with the task t-5a.
+func TestJournalWithCrossNamespaceIDsStopsAllCalls(t *testing.T) {
+	// refining has an attempt in doubt that refers to a task, and refines a job with the task t-5a.
 	refining := func(task string, change func(target *v1alpha1.Delegation)) *world {
 		w, target := owner("m-1", "").journalled(1), jobIn(v1alpha1.TaskStateCompleted)
 		target.Spec.AgentRef = w.Delegation.Spec.AgentRef
@@ -471,7 +548,8 @@ func TestJournalWithForeignIDsStopsAllCalls(t *testing.T) {
 	runRows(t,
 		calling("a refinement of its target's task is looked up", refining("t-5a", keep), wire.ListTasks),
 		stopped("a refinement of another task", refining("t-other", keep)),
-		stopped("a refinement of another agent's task", refining("t-5a", func(d *v1alpha1.Delegation) { d.Spec.AgentRef.Name = "decoy" })),
+		stopped("a refinement of another agent's task",
+			refining("t-5a", func(d *v1alpha1.Delegation) { d.Spec.AgentRef.Name = "decoy" })),
 		stopped("a refinement of a reply", refining("t-5a", makeReply)),
 		stopped("a reply to a reply", toReply),
 		stopped("another namespace's context at a RemoteAgent that is no longer shared", unshared),

@@ -20,7 +20,7 @@ func TestAJobGoesOnlyToAnAgentThatHasJustResponded(t *testing.T) {
 	down := func(w *world) *world {
 		return w.add(CallKey{Operation: wire.Ping}, wire.Result{Outcome: wire.Ambiguous, Code: "ServiceUnavailable"})
 	}
-	inNextPass := func(w *world) *world {
+	inNextReconcile := func(w *world) *world {
 		w.advance().Calls.DropPayload()
 		w.Body = Body{IsMissing: true}
 		return w.at(time.Hour)
@@ -32,13 +32,15 @@ func TestAJobGoesOnlyToAnAgentThatHasJustResponded(t *testing.T) {
 	}
 	runRows(t,
 		calling("a ping precedes the first attempt", ready(), wire.Ping),
-		calling("any response to it is enough", ready().add(CallKey{Operation: wire.Ping}, agentError("no such task")), wire.SendMessage),
-		calling("a ping of an earlier pass isn't", earlier, wire.Ping),
+		calling("any response to it is enough",
+			ready().add(CallKey{Operation: wire.Ping}, agentError("no such task")), wire.SendMessage),
+		calling("a ping of an earlier reconcile isn't", earlier, wire.Ping),
 		calling("a lookup replaces the ping", newWorld().notFound(), wire.SendMessage),
-		resting("a job waits without an attempt", down(ready()), v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable, names("ServiceUnavailable")),
-		calling("its message isn't built meanwhile", inNextPass(down(ready())), wire.Ping),
-		calling("a ping precedes a further attempt", ready().recorded(1, wire.NotSent).restarted().at(time.Minute), wire.Ping),
+		resting("a job waits without an attempt",
+			down(ready()), v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable, names("ServiceUnavailable")),
+		calling("its message isn't built meanwhile", inNextReconcile(down(ready())), wire.Ping),
+		calling("a ping precedes a reattempt", ready().recorded(1, wire.NotSent).restarted().at(time.Minute), wire.Ping),
 		resting("a resend waits too", down(resending()), v1alpha1.PhaseSending, v1alpha1.ReasonAgentUnreachable),
-		calling("a copy needs no ping", ready().deduplicating().recorded(1, wire.Ambiguous).at(time.Minute), wire.SendMessage),
+		calling("a replay needs no ping", ready().deduplicating().recorded(1, wire.Ambiguous).at(time.Minute), wire.SendMessage),
 	)
 }

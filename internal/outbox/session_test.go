@@ -44,7 +44,8 @@ func TestConversationHasOneSession(t *testing.T) {
 	mustWriteJournal(retried, record.Journal{Retry: record.Retry{Number: 1, EarlierTasks: 1}})
 
 	// A refinement that a lookup has found has no attempt, and one that was restored has no status.
-	found := refinementInSession(job, "m-2").task(wire.ListTasks, "t-5b", v1alpha1.TaskStateCompleted, start).about(job.Status.TaskID).advance().Delegation
+	found := refinementInSession(job, "m-2").task(wire.ListTasks, "t-5b", v1alpha1.TaskStateCompleted, start).
+		about(job.Status.TaskID).advance().Delegation
 	second := refinementInSession(found, "m-3")
 	restored := second.Delegation.DeepCopy()
 	c := newDecision(second.state())
@@ -76,7 +77,8 @@ func TestSessionsKeepConversationsAndNamespacesApart(t *testing.T) {
 	if books != session("books", "m-2", "c-1") {
 		t.Error("two jobs of one context have different sessions")
 	}
-	if books == session("books", "m-1", "c-2") || books == session("payroll", "m-1", "c-1") || session("books", "m-1", "") == session("books", "m-2", "") {
+	if books == session("books", "m-1", "c-2") || books == session("payroll", "m-1", "c-1") ||
+		session("books", "m-1", "") == session("books", "m-2", "") {
 		t.Error("different conversations share a session")
 	}
 
