@@ -57,8 +57,11 @@ func TestFailedUpExplainsWhyAndLeavesNoProcess(t *testing.T) {
 	if err := Up(t.Context(), o); err == nil || !strings.Contains(err.Error(), "make control-plane") {
 		t.Errorf("Up without kube-apiserver = %v; want the command that installs it", err)
 	}
-	must(t, os.Symlink(realEtcd, filepath.Join(o.Assets, apiServer)))
-	if err := Up(t.Context(), o); err == nil || !strings.Contains(err.Error(), "flag provided but not defined") {
+
+	const failure = "flag provided but not defined"
+	script := "#!/bin/sh\necho '" + failure + "' >&2\nexit 2\n"
+	must(t, os.WriteFile(filepath.Join(o.Assets, apiServer), []byte(script), 0o700))
+	if err := Up(t.Context(), o); err == nil || !strings.Contains(err.Error(), failure) {
 		t.Errorf("Up with a wrong kube-apiserver = %v; want the end of its log", err)
 	}
 	if o.PID(etcd) != 0 {

@@ -13,8 +13,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// WithLooseSchemas runs store while the CRDs have no patterns, maximums and rules, as older CRDs may. That affects the
-// whole cluster, so the test must not be parallel.
+// WithLooseSchemas runs store while the CRDs have no patterns, maximums or rules, and accept any number in an integer
+// field. It lets a test store what an older CRD or API server accepted. That affects the whole cluster, so the test
+// must not be parallel.
 func (s *Space) WithLooseSchemas(store func()) {
 	s.t.Helper()
 	// Only a loose schema accepts these objects.
@@ -51,6 +52,13 @@ func removeLimits(schema any) {
 		for _, name := range []string{"pattern", "maximum", "x-kubernetes-validations"} {
 			delete(v, name)
 		}
+
+		// Kubernetes 1.34 accepts 3000000000 and 100.00000001 as an int32, but 1.37 rejects both.
+		if v["format"] == "int32" || v["format"] == "int64" {
+			v["type"] = "number"
+			delete(v, "format")
+		}
+
 		for _, field := range v {
 			removeLimits(field)
 		}
