@@ -5,7 +5,6 @@ package gitops
 
 import (
 	"bytes"
-	"net/http/httptest"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -73,21 +72,7 @@ func ends(in a2a.TaskState) func(*testing.T) string {
 
 // refusesToCancel starts an agent whose task never ends.
 func refusesToCancel(t *testing.T) string {
-	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
-		task := map[string]any{"id": "t-1", "contextId": "c-1", "status": map[string]any{"state": "TASK_STATE_WORKING"}}
-		switch call.Method {
-		case "CancelTask":
-			return harness.RPCResponse{Error: map[string]any{"code": -32002, "message": "not cancelable"}}
-		case harness.SendMessage:
-			return harness.RPCResponse{Result: map[string]any{"task": task}}
-		}
-		return harness.RPCResponse{Result: task}
-	})
-	card := httptest.NewServer(a2asrv.NewStaticAgentCardHandler(&a2a.AgentCard{
-		Name: "Stubborn agent", SupportedInterfaces: []*a2a.AgentInterface{a2a.NewAgentInterface(url, a2a.TransportProtocolJSONRPC)},
-	}))
-	t.Cleanup(card.Close)
-	return card.URL
+	return harness.StartScriptedAgent(t, harness.Switches{Script: "hold", RefuseCancel: true, NoList: true}).URL
 }
 
 func patchSpec(patch string) func(*harness.Space) {

@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/a2aproject/a2a-go/v2/a2a"
-	"github.com/a2aproject/a2a-go/v2/a2asrv"
 	"sigs.k8s.io/cli-utils/pkg/kstatus/status"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -23,11 +21,7 @@ func TestKstatus(t *testing.T) {
 		return func(t *testing.T, _ *harness.Space) string { return harness.StartAgent(t, flags...).URL }
 	}
 	working := func(t *testing.T, _ *harness.Space) string {
-		return harness.StartInstantAgent(t, func(call *a2asrv.ExecutorContext) a2a.Event {
-			task := a2a.NewSubmittedTask(call, call.Message)
-			task.Status.State = a2a.TaskStateWorking
-			return task
-		})
+		return harness.StartScriptedAgent(t, harness.Switches{Script: "hold"}).URL
 	}
 	for _, c := range []struct {
 		name  string

@@ -4,7 +4,6 @@
 package manager
 
 import (
-	"fmt"
 	"maps"
 	"testing"
 
@@ -43,13 +42,9 @@ func requireLabels(t *testing.T, o client.Object, want labels.Set) {
 func TestRunAndItsResultsInheritTheLabelsOfTheSchedule(t *testing.T) {
 	t.Parallel()
 	s := startStrictSpace(t)
-	url := harness.StartRPCAgent(t, func(harness.RPCCall) harness.RPCResponse {
-		task := map[string]any{"id": "t", "contextId": "c", "status": map[string]any{"state": v1alpha1.TaskStateCompleted},
-			"artifacts": []any{map[string]any{"artifactId": "a", "parts": []any{map[string]any{"text": fmt.Sprintf("%01000000d", 0)}}}}}
-		return harness.RPCResponse{Result: map[string]any{"task": task}}
-	})
+	url := harness.StartScriptedAgent(t, harness.Switches{NoList: true}).URL
 	cron, at := harness.OnceSoon()
-	schedule := s.Schedule(cron, s.Script("s", "").Build())
+	schedule := s.Schedule(cron, s.Script("s", "now size=1000000").Build())
 	schedule.Labels, schedule.Spec.Template.Metadata.Labels = syncedLabels, labels.Set{"tier": "template"}
 	s.Create(s.RemoteAgent(url).Endpoint(url).Build(), schedule)
 	s.AwaitSchedule("s", "to have had its run", begun(at))
@@ -72,7 +67,7 @@ func TestRunAndItsResultsInheritTheLabelsOfTheSchedule(t *testing.T) {
 func TestReplyAndRefinementInheritTheLabelsOfTheJob(t *testing.T) {
 	t.Parallel()
 	s := startStrictSpace(t)
-	url := harness.StartRPCAgent(t, (&askingAgent{amount: 100}).respond)
+	url := harness.StartScriptedAgent(t, harness.Switches{Script: "now ask=100?|200?", NoList: true}).URL
 	s.Create(s.RemoteAgent(url).Endpoint(url).Build())
 	run := func(args ...string) {
 		t.Helper()

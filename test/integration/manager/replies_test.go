@@ -4,7 +4,6 @@
 package manager
 
 import (
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -130,16 +129,7 @@ func TestLostResponseToAReplyIsRecovered(t *testing.T) {
 func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	var hasReply atomic.Bool
-	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
-		if call.Params.Message.TaskID != "" {
-			hasReply.Store(true)
-		}
-		if hasReply.Load() {
-			return respondWithTask(call, "t-1", v1alpha1.TaskStateCompleted)
-		}
-		return respondWithTask(call, "t-1", v1alpha1.TaskStateInputRequired)
-	})
+	url := harness.StartScriptedAgent(t, harness.Switches{Script: "now ask=Pay?", NoList: true}).URL
 	s.StartManager()
 	s.Create(s.RemoteAgent(url).Endpoint(url).Poll(10*time.Minute, 10*time.Minute).Build(), s.Delegation("d").Build())
 	s.AwaitPhase("d", v1alpha1.PhaseInputRequired)

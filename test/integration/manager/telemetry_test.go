@@ -161,20 +161,15 @@ func requireEvents(t *testing.T, s *harness.Space) {
 func TestEventsThatNeedAPersonAreWarnings(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
-		switch call.Path {
-		case "/asks":
-			return respondWithTask(call, "t-1", v1alpha1.TaskStateInputRequired)
-		case "/works":
-			return respondWithTask(call, "t-2", v1alpha1.TaskStateWorking)
-		case "/refuses":
-			return harness.RPCResponse{Status: http.StatusUnauthorized}
-		}
-		return harness.RPCResponse{Status: http.StatusInternalServerError}
-	})
 	s.StartManager()
-	for _, name := range []string{"asks", "works", "refuses", "fails"} {
-		agent := s.RemoteAgent("").Named(name).Endpoint(url+"/"+name).Lookup(v1alpha1.LookupNone, shortSettle)
+	for name, switches := range map[string]harness.Switches{
+		"asks":    {Script: "now ask=Pay?"},
+		"works":   {Script: "hold"},
+		"refuses": {SendStatus: http.StatusUnauthorized},
+		"fails":   {SendStatus: http.StatusInternalServerError},
+	} {
+		url := harness.StartScriptedAgent(t, switches).URL
+		agent := s.RemoteAgent("").Named(name).Endpoint(url).Lookup(v1alpha1.LookupNone, shortSettle)
 		s.Create(agent.Build(), s.Delegation(name).Agent(name).Build())
 	}
 	s.Create(s.Delegation("no-agent").Agent("missing").Build())

@@ -44,11 +44,11 @@ func putBatch(t *testing.T, s *harness.Space, statuses ...v1alpha1.DelegationSta
 func TestFindFailuresOfABatch(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	url := harness.StartRPCAgent(t, func(harness.RPCCall) harness.RPCResponse {
-		message := map[string]any{"messageId": "m", "role": "ROLE_AGENT", "parts": []any{map[string]any{"text": "The ledger is locked."}}}
-		task := map[string]any{"id": "t-1", "contextId": "c-1", "status": map[string]any{"state": "TASK_STATE_FAILED", "message": message}}
-		return harness.RPCResponse{Result: map[string]any{"task": task}}
-	})
+	url := harness.StartScriptedAgent(t, harness.Switches{
+		Script:      "now fail=1",
+		FailureText: "The ledger is locked.",
+		NoList:      true,
+	}).URL
 	s.StartManager()
 	s.Create(s.RemoteAgent(url).Endpoint(url).Build(), s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Named("audit").Build(),
 		s.Delegation("job-1").Agent("audit").Build(), s.Delegation("job-2").Build())

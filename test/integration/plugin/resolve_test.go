@@ -5,7 +5,6 @@ package plugin
 
 import (
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -53,18 +52,11 @@ func TestResolve(t *testing.T) {
 func TestResolveResendsAfterWrongEndpoint(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	var isCorrected atomic.Bool
-	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
-		if call.Method != harness.SendMessage || !isCorrected.Load() {
-			return harness.RPCResponse{Error: map[string]any{"code": -32601, "message": "no such method"}}
-		}
-		task := map[string]any{"id": "t-1", "contextId": "c-1", "status": map[string]any{"state": "TASK_STATE_COMPLETED"}}
-		return harness.RPCResponse{Result: map[string]any{"task": task}}
-	})
+	agent := harness.StartScriptedAgent(t, harness.Switches{NoSend: true, NoList: true})
 	s.StartManager()
-	s.Create(s.RemoteAgent(url).Endpoint(url).Build(), s.Delegation("x").Build())
+	s.Create(s.RemoteAgent(agent.URL).Endpoint(agent.URL).Build(), s.Delegation("x").Build())
 	s.AwaitReason("x", v1alpha1.ReasonWrongEndpoint)
-	isCorrected.Store(true)
+	agent.Set(harness.Switches{Script: "now", NoList: true})
 	if ran := s.Plugin("", "resolve", "x", "--abandon"); ran.Code != 1 || !strings.Contains(ran.Stderr, "kubectl delegation cancel x") {
 		t.Errorf("%+v", ran)
 	}

@@ -249,6 +249,7 @@ type RPCResponse struct {
 
 // StartRPCAgent runs an agent whose responses the test writes, and returns the base URL. Calls may be concurrent.
 // The agent doesn't list its tasks, and the test doesn't see pings.
+// Prefer StartScriptedAgent, unless the test is about the exact shape or timing of a response.
 func StartRPCAgent(t testing.TB, respond func(RPCCall) RPCResponse) string {
 	t.Helper()
 	return serveHTTP(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

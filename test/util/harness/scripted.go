@@ -75,6 +75,12 @@ type Switches struct {
 	Stamp bool
 	// SendStatus is an HTTP status, such as 429, with which the agent refuses each message.
 	SendStatus int
+	// NoSend makes SendMessage an unknown method.
+	NoSend bool
+	// RefuseCancel refuses CancelTask, even for a task that is still running.
+	RefuseCancel bool
+	// FailureText is the status message of a failed task. By default there is none.
+	FailureText string
 	// DropResponses accepts each message and closes the connection without a response.
 	DropResponses bool
 	// ResultOnlyInResponse puts the artifact into the response to a reply, even if the task still works, and nowhere else.
@@ -293,7 +299,7 @@ func (a *ScriptedAgent) serveRPC(w http.ResponseWriter, r *http.Request) {
 
 func (a *ScriptedAgent) call(method string, params scriptedParams) (any, *rpcError) {
 	switch {
-	case method == "SendMessage":
+	case method == "SendMessage" && !a.switches.NoSend:
 		task, failure := a.accept(params.Message)
 		if failure != nil {
 			return nil, failure
@@ -320,6 +326,9 @@ func (a *ScriptedAgent) call(method string, params scriptedParams) (any, *rpcErr
 	if method == "CancelTask" {
 		if task.status.State.Terminal() {
 			return nil, &rpcError{-32002, "the task has ended"}
+		}
+		if a.switches.RefuseCancel {
+			return nil, &rpcError{-32002, "not cancelable"}
 		}
 		a.setState(task, a2a.TaskStateCanceled)
 	}
@@ -427,16 +436,23 @@ func (a *ScriptedAgent) finishWork(task *scriptedTask) {
 	switch {
 	case task.status.State != a2a.TaskStateWorking: // canceled meanwhile
 	case task.number <= task.count("fail"):
-		a.setState(task, a2a.TaskStateFailed)
+		a.fail(task)
 	case len(task.questions) > 0:
 		a.setState(task, a2a.TaskStateInputRequired)
 		// All questions have the same id, so only their text tells them apart.
 		task.status.Message = a2a.NewMessage(a2a.MessageRoleAgent, a2a.NewTextPart(task.questions[0]))
 		task.status.Message.ID = "question"
 	case task.number <= task.count("failLate"):
-		a.setState(task, a2a.TaskStateFailed)
+		a.fail(task)
 	default:
 		a.setState(task, a2a.TaskStateCompleted)
+	}
+}
+
+func (a *ScriptedAgent) fail(task *scriptedTask) {
+	a.setState(task, a2a.TaskStateFailed)
+	if a.switches.FailureText != "" {
+		task.status.Message = a2a.NewMessage(a2a.MessageRoleAgent, a2a.NewTextPart(a.switches.FailureText))
 	}
 }
 
