@@ -147,7 +147,7 @@ func TestCertificateNamesSenderByURIOrSubject(t *testing.T) {
 	}
 }
 
-// A renewed token would be another sender, whose copy of a message would run again.
+// A renewed token would be another sender, whose replay of a message would run again.
 func TestCredentialPrincipalRefusesTokenThatExpires(t *testing.T) {
 	agent := startAgent(t, nil)
 	proxy := startProxy(t, agent.url, "--principal=credential", "--principal-key-file="+writeFile(t, strings.Repeat("k", 32)))

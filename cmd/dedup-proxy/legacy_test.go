@@ -46,7 +46,7 @@ func (r response) legacyTask(t *testing.T) string {
 	return id
 }
 
-func TestCopyGetsResultInItsOwnDialect(t *testing.T) {
+func TestReplayGetsResultInItsOwnDialect(t *testing.T) {
 	const file, legacyFile = `{"raw":"aGk=","filename":"a.txt","mediaType":"text/plain"}`, `{"kind":"file","file":{"bytes":"aGk=","name":"a.txt","mimeType":"text/plain"}}`
 	all := append([]way{rpc, rest}, legacyWays...)
 	send := func(t *testing.T, w way, proxy, id, text string) response {
@@ -183,7 +183,7 @@ func TestMessageInUnknownFormIsRefused(t *testing.T) {
 	}
 }
 
-func TestCopyGetsErrorOfAgentThatFailedAfterItsWork(t *testing.T) {
+func TestReplayGetsErrorOfAgentThatFailedAfterItsWork(t *testing.T) {
 	for _, code := range []string{"-32603", "-32700", "-32008"} {
 		a := startAgent(t, func(x *intercepted) {
 			x.execute()

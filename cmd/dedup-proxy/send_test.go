@@ -147,7 +147,7 @@ func TestLookupFindsTaskAfterLostResponse(t *testing.T) {
 func TestLookupSearchesReplyInItsTask(t *testing.T) {
 	runEachWay(t, "", func(t *testing.T, w way) {
 		a := startAgent(t, func(x *intercepted) {
-			if x.message == 3 { // the reply's first copy never arrives, and its second loses the response
+			if x.message == 3 { // the reply's first attempt never arrives, and its second loses the response
 				x.execute()
 			}
 			if x.message > 1 {
@@ -278,7 +278,7 @@ func TestTableOutageLosesNoOutcomeAndForwardsNothing(t *testing.T) {
 	a.wantExecutions(t, 1)
 }
 
-func TestSendTimeoutLeavesOutcomeOpen(t *testing.T) {
+func TestSendTimeoutLeavesOutcomeInDoubt(t *testing.T) {
 	a := startAgent(t, func(x *intercepted) { <-x.request.Context().Done(); x.respond(500, "") })
 	rpc.send(t, startProxy(t, a.url, "--lookup=none", "--send-timeout=1s"), hello).wantReason(t, "MESSAGE_OUTCOME_UNKNOWN")
 }
@@ -355,7 +355,7 @@ func TestUnusualResultIsRecorded(t *testing.T) {
 					x.respond(200, result)
 				}
 				if x.message > 1 {
-					t.Error("the agent got a second copy")
+					t.Error("the agent got a replay")
 				}
 			})
 			proxy := startProxy(t, a.url, "--lookup=authoritative", "--settle=0s")
@@ -367,7 +367,7 @@ func TestUnusualResultIsRecorded(t *testing.T) {
 }
 
 // A client takes a 4xx for proof that the agent doesn't have its message.
-func TestAcceptedFirstCopyNeverGetsRefusalOfGetTask(t *testing.T) {
+func TestAcceptedFirstAttemptNeverGetsRefusalOfGetTask(t *testing.T) {
 	a := startAgent(t, func(x *intercepted) {
 		if x.message > 0 {
 			x.execute()
@@ -381,7 +381,7 @@ func TestAcceptedFirstCopyNeverGetsRefusalOfGetTask(t *testing.T) {
 }
 
 // An agent that fails during its work may pass on the status of a service that it called.
-func TestInternalErrorKeepsMessageOpenDespiteStatus(t *testing.T) {
+func TestInternalErrorKeepsMessageInDoubtDespiteStatus(t *testing.T) {
 	const info = `{"@type":"type.googleapis.com/google.rpc.ErrorInfo","domain":"a2a-protocol.org","reason":"INTERNAL_ERROR"}`
 	for _, status := range []int{401, 403, 429} {
 		runEachWay(t, fmt.Sprint(status), func(t *testing.T, w way) {

@@ -56,7 +56,7 @@ type simAgentPlan struct {
 	resumes simResume
 	// takesAnything accepts a message to a task that works.
 	takesAnything bool
-	// keeps says that it never loses a task.
+	// keeps is true if it never loses a task.
 	keeps   bool
 	cancels simCancel
 	// directs is how many messages in a hundred get a direct response, and no task.
@@ -104,11 +104,11 @@ func (p *simAgentPlan) contract(view simView) Agent {
 
 // simAgent is the agent at one endpoint.
 type simAgent struct {
-	s      *sim
-	p      *simAgentPlan
-	n      int
-	tasks  []*simTask
-	copies []*simCopy
+	s        *sim
+	p        *simAgentPlan
+	n        int
+	tasks    []*simTask
+	receipts []*simReceipt
 	// secret is the oldest version of the credentials that it accepts.
 	secret int
 }
@@ -124,23 +124,23 @@ type simMessage struct {
 	sentBy *simAttempt
 }
 
-// simCopy is a message that the agent accepted.
-type simCopy struct {
+// simReceipt records a message that the agent accepted.
+type simReceipt struct {
 	message simMessage
 	at      time.Duration
 	// busy is when the agent's response is ready.
 	busy time.Duration
 	// task that it made or went to; nil for a direct response.
 	task *simTask
-	// result is the id of an artifact that only the response to this message has; empty if there is none.
+	// result is the id of an artifact that only the response to this message has, or empty if there is none.
 	result string
-	// agent has accepted the copy. isForgotten says that it neither deduplicates nor lists it since an upgrade.
+	// agent has accepted the message. isForgotten is true if it neither deduplicates nor lists it since an upgrade.
 	agent       *simAgent
 	isForgotten bool
 }
 
 // isListed reports whether the agent's list of tasks shows the message now.
-func (c *simCopy) isListed() bool {
+func (c *simReceipt) isListed() bool {
 	now, p := c.agent.s.elapsed, c.agent.p
 	return c.task != nil && !c.task.gone && p.history && !c.isForgotten && now >= c.task.listed && now < c.at+p.lookupRetention
 }
@@ -152,8 +152,8 @@ func (a *simAgent) receive(m simMessage) (wire.Result, time.Duration) {
 	if s.faulty(a.p.faults) {
 		fault = s.IntN(8)
 	}
-	if ex, ok := a.turnsAway(m, fault); ok {
-		return ex, 0
+	if result, ok := a.turnsAway(m, fault); ok {
+		return result, 0
 	}
 	if c := a.remembers(m); c != nil {
 		if a.p.comparesBodies && c.message.body != m.body {
@@ -164,10 +164,10 @@ func (a *simAgent) receive(m simMessage) (wire.Result, time.Duration) {
 		}
 		return a.lose(fault, a.respond(c)), 0
 	}
-	c := &simCopy{message: m, at: s.elapsed, agent: a}
+	c := &simReceipt{message: m, at: s.elapsed, agent: a}
 	if m.task != "" {
-		if ex, refused := a.refuses(m); refused {
-			return ex, 0
+		if result, refused := a.refuses(m); refused {
+			return result, 0
 		}
 		c.task = a.task(m.task)
 	}
@@ -176,7 +176,7 @@ func (a *simAgent) receive(m simMessage) (wire.Result, time.Duration) {
 		slow = s.between(time.Second, 2*a.p.timeout)
 		c.busy = s.elapsed + slow
 	}
-	a.copies = append(a.copies, c)
+	a.receipts = append(a.receipts, c)
 	s.checkAccepted(c)
 	switch {
 	case c.task != nil:
@@ -215,22 +215,22 @@ func (a *simAgent) turnsAway(m simMessage, fault int) (wire.Result, bool) {
 }
 
 // lose drops a response, or turns it into an error.
-func (a *simAgent) lose(fault int, ex wire.Result) wire.Result {
+func (a *simAgent) lose(fault int, result wire.Result) wire.Result {
 	switch fault {
 	case 4, 5:
 		return wire.Result{Outcome: wire.Ambiguous, Code: "ConnectionReset", Detail: "EOF"}
 	case 6:
 		return wire.Result{Outcome: wire.Ambiguous, Code: "HTTP500", Detail: "500"}
 	}
-	return ex
+	return result
 }
 
-// remembers is the copy of a message that a deduplicating agent still knows.
-func (a *simAgent) remembers(m simMessage) *simCopy {
+// remembers returns the receipt of a message that a deduplicating agent still knows.
+func (a *simAgent) remembers(m simMessage) *simReceipt {
 	if !a.p.deduplicates {
 		return nil
 	}
-	for _, c := range a.copies {
+	for _, c := range a.receipts {
 		if c.message.id == m.id && !c.isForgotten && a.s.elapsed < c.at+a.p.retention {
 			return c
 		}
@@ -252,7 +252,7 @@ func (a *simAgent) refuses(m simMessage) (wire.Result, bool) {
 	return wire.Result{Outcome: wire.Refused, Code: "InternalError", Detail: "the task is busy"}, true
 }
 
-func (a *simAgent) respond(c *simCopy) wire.Result {
+func (a *simAgent) respond(c *simReceipt) wire.Result {
 	if c.task == nil {
 		text := "done"
 		return wire.Result{Outcome: wire.Accepted, DirectMessage: &text}
@@ -285,7 +285,7 @@ func (a *simAgent) find(q wire.Query) wire.Result {
 		return wire.Result{Outcome: wire.Ambiguous, Code: "HTTP500"}
 	}
 	code := wire.CodeMessageNotFound
-	for _, c := range a.copies {
+	for _, c := range a.receipts {
 		switch t := c.task; {
 		case t == nil || t.gone:
 		case q.ContextID != "" && t.context != q.ContextID:
@@ -301,28 +301,28 @@ func (a *simAgent) find(q wire.Query) wire.Result {
 
 // findOpen lists a context for an unfinished task of another message.
 func (a *simAgent) findOpen(q wire.Query) wire.Result {
-	if ex := a.find(q); ex.Outcome == wire.Refused || ex.Outcome == wire.Ambiguous {
-		return ex
+	if result := a.find(q); result.Outcome == wire.Refused || result.Outcome == wire.Ambiguous {
+		return result
 	}
-	ex := wire.Result{Outcome: wire.Absent}
+	result := wire.Result{Outcome: wire.Absent}
 	for _, t := range a.tasks {
 		switch {
 		case t.context != q.ContextID || !t.isOpen() || a.s.elapsed < t.listed:
 		case a.p.history && t.first.id != q.MessageID:
 			return wire.Result{Outcome: wire.Accepted, Others: []string{t.id}}
 		default:
-			ex = wire.Result{Outcome: wire.Accepted, Code: wire.CodeHistoryMissing, Others: []string{t.id}}
+			result = wire.Result{Outcome: wire.Accepted, Code: wire.CodeHistoryMissing, Others: []string{t.id}}
 		}
 	}
-	return ex
+	return result
 }
 
 // search looks a message up in the history of one task.
 func (a *simAgent) search(task string, q wire.Query) wire.Result {
-	ex := a.get(task)
+	result := a.get(task)
 	switch {
-	case ex.Task == nil, slices.Contains(ex.Task.History, q.MessageID):
-		return ex
+	case result.Task == nil, slices.Contains(result.Task.History, q.MessageID):
+		return result
 	case !a.p.history:
 		return wire.Result{Outcome: wire.Absent, Code: wire.CodeHistoryMissing}
 	}
@@ -385,7 +385,7 @@ type simTask struct {
 	script   []v1alpha1.TaskState
 	// listed is from when on ListTasks shows it.
 	listed time.Duration
-	// moving says that the next step of the script is on the calendar.
+	// moving is true if the next step of the script is on the calendar.
 	moving bool
 	gone   bool
 	// asked counts the questions, replies are the messages that were accepted for each.
@@ -393,7 +393,7 @@ type simTask struct {
 	replies []simReply
 	// words is the text of the latest question.
 	words string
-	// isMiscounted says that a reply was sent to a repeated question, which the task may only have seemed to ask.
+	// isMiscounted is true if a reply was sent to a repeated question, which the task may only have seemed to ask.
 	isMiscounted bool
 	// lateReplies are the messageIds of replies to a repeated question that arrived after the task had gone on.
 	lateReplies []string

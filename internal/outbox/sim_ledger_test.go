@@ -21,19 +21,19 @@ type simException string
 
 const (
 	exceptLiar          simException = "the agent breaks its contract"
-	exceptResend        simException = "a person accepts a second task, with Resend or force"
+	exceptResend        simException = "a user accepts a second task, with Resend or force"
 	exceptNewID         simException = "a Delegation without a messageId has got a new UID"
 	exceptNoLookup      simException = "the agent doesn't list its tasks with their histories"
 	exceptForgotten     simException = "the agent doesn't show the task any more, or has made none"
 	exceptNotListedYet  simException = "the agent doesn't list the task yet"
 	exceptOtherEndpoint simException = "the RemoteAgent names another endpoint than the one that has the task"
-	exceptOtherContext  simException = "the message has another context than its earlier copy"
+	exceptOtherContext  simException = "the message has another context than its earlier delivery"
 	exceptFailedLookup  simException = "the last lookup has failed"
 	exceptNoHistory     simException = "the agent shows no history"
 	exceptNoDigests     simException = "the agent drops the digests, and the text can't be compared"
 	exceptOtherTask     simException = "the job has lost the task that got the reply"
 	exceptLaterRetry    simException = "the retry began after the backup"
-	exceptLostJournal   simException = "a person has removed the journal"
+	exceptLostJournal   simException = "a user has removed the journal"
 )
 
 // excuse reports whether there is an exception, and names it in the transcript.
@@ -45,16 +45,16 @@ func (s *sim) excuse(e simException) bool {
 }
 
 // ledger returns all messages that the agents have accepted.
-func (s *sim) ledger() []*simCopy {
-	var copies []*simCopy
+func (s *sim) ledger() []*simReceipt {
+	var receipts []*simReceipt
 	for _, a := range s.agents {
-		copies = append(copies, a.copies...)
+		receipts = append(receipts, a.receipts...)
 	}
-	return copies
+	return receipts
 }
 
-// findCopy returns the first message with an id that an agent has accepted; nil if there is none.
-func (s *sim) findCopy(messageID string) *simCopy {
+// firstReceipt returns the first message with an id that an agent has accepted, or nil if there is none.
+func (s *sim) firstReceipt(messageID string) *simReceipt {
 	for _, c := range s.ledger() {
 		if c.message.id == messageID {
 			return c
@@ -64,13 +64,13 @@ func (s *sim) findCopy(messageID string) *simCopy {
 }
 
 // findNextRetry returns the message of the retry that followed a task; nil if no agent has it.
-func (s *sim) findNextRetry(t *simTask) *simCopy {
+func (s *sim) findNextRetry(t *simTask) *simReceipt {
 	id, n := record.SplitMessageID(t.first.id)
-	return s.findCopy(id + "-retry-" + strconv.Itoa(int(n)+1))
+	return s.firstReceipt(id + "-retry-" + strconv.Itoa(int(n)+1))
 }
 
 // checkOneTask is P2: the work of a manifest is done once, by all Delegations that were ever made of it, at all endpoints.
-func (s *sim) checkOneTask(c *simCopy) {
+func (s *sim) checkOneTask(c *simReceipt) {
 	m, name := &c.message, s.server.objects[c.message.object].name
 	for _, earlier := range s.ledger() {
 		e := &earlier.message
@@ -81,8 +81,8 @@ func (s *sim) checkOneTask(c *simCopy) {
 	}
 }
 
-// explainSecondTask returns why an agent may get the work of an earlier copy again.
-func (s *sim) explainSecondTask(earlier, c *simCopy) simException {
+// explainSecondTask returns why an agent may get the work of an earlier delivery again.
+func (s *sim) explainSecondTask(earlier, c *simReceipt) simException {
 	id, a := c.message.object, c.message.sentBy
 	f, d := s.facts[id], a.decidedOn
 	isOnRecord := slices.Contains(f.attempts, earlier.message.sentBy)
@@ -109,7 +109,7 @@ func (s *sim) explainSecondTask(earlier, c *simCopy) simException {
 }
 
 // explainHidden returns why a lookup doesn't find a message of which the Delegation has no record.
-func (s *sim) explainHidden(f *simFacts, c *simCopy) simException {
+func (s *sim) explainHidden(f *simFacts, c *simReceipt) simException {
 	switch p := &s.plan.agent; {
 	case c.task == nil || c.task.gone:
 		return exceptForgotten
@@ -128,7 +128,7 @@ func (s *sim) explainHidden(f *simFacts, c *simCopy) simException {
 }
 
 // explainMissed returns why a Delegation may end although a lookup should find a message.
-func (s *sim) explainMissed(f *simFacts, c *simCopy) simException {
+func (s *sim) explainMissed(f *simFacts, c *simReceipt) simException {
 	switch {
 	case len(s.agents) > 1:
 		return exceptOtherEndpoint
@@ -140,10 +140,10 @@ func (s *sim) explainMissed(f *simFacts, c *simCopy) simException {
 
 // checkReplyNotReused is P9 for a manifest that is applied again: it must not reply to a later question of the same task, even under a new
 // messageId. Only a job that was never created again can't tell such a reply from a new one.
-func (s *sim) checkReplyNotReused(c *simCopy) {
+func (s *sim) checkReplyNotReused(c *simReceipt) {
 	t, m := c.task, &c.message
 	isSameJob := m.sentBy.job != nil && t.first.sentBy.decidedOn.UID == m.sentBy.job.UID
-	for _, earlier := range t.a.copies {
+	for _, earlier := range t.a.receipts {
 		if earlier != c && earlier.task == t && earlier.message.object == m.object && earlier.message.id != m.id && (!isSameJob || !s.excuse(exceptNewID)) {
 			s.violate(promiseQuestion, "%s has replied to task %s before, and reaches its question %d", m.sentBy.decidedOn.Name, t.id, t.asked)
 		}
@@ -152,7 +152,7 @@ func (s *sim) checkReplyNotReused(c *simCopy) {
 
 // hasUnseenReply reports whether a task has accepted a reply that neither its history nor the cluster shows.
 func (s *sim) hasUnseenReply(t *simTask) bool {
-	return !t.a.p.history && slices.ContainsFunc(t.a.copies, func(c *simCopy) bool {
+	return !t.a.p.history && slices.ContainsFunc(t.a.receipts, func(c *simReceipt) bool {
 		return c.task == t && c.message.task != "" && !slices.Contains(s.facts[c.message.object].attempts, c.message.sentBy)
 	})
 }
@@ -164,7 +164,7 @@ func (s *sim) checkStopped(a *simAttempt, d *v1alpha1.Delegation) {
 	}
 }
 
-// checkEndKept is P5 for a restore without the status: a message that had ended without a task isn't sent, unless a person retries it.
+// checkEndKept is P5 for a restore without the status: a message that had ended without a task isn't sent, unless a user retries it.
 func (s *sim) checkEndKept(a *simAttempt, d *v1alpha1.Delegation) {
 	f := s.facts[a.id]
 	if f.backedUp == nil {
@@ -180,7 +180,7 @@ func (s *sim) checkEndKept(a *simAttempt, d *v1alpha1.Delegation) {
 // checkNothingLost runs when a job is about to end as Undelivered. If the agent shows its task, the job has to follow it. If the agent can't
 // tell, the job has to say that an earlier Delegation may have delivered the message.
 func (s *sim) checkNothingLost(id int, old, d *v1alpha1.Delegation) {
-	f, c := s.facts[id], s.findCopy(d.Status.Delivery.MessageID)
+	f, c := s.facts[id], s.firstReceipt(d.Status.Delivery.MessageID)
 	if c == nil || d.Status.Phase != v1alpha1.PhaseUndelivered || d.Spec.Continues != nil || len(d.Spec.Refines) > 0 || s.plan.agent.liar {
 		return
 	}
@@ -211,7 +211,7 @@ func (s *sim) checkOwnResult(w *simWrite, old, d *v1alpha1.Delegation) {
 	switch p := &s.plan.agent; {
 	case !p.history, f.hasMissedHistory:
 		e = exceptNoHistory
-	case p.respondsWithoutHistory && d.Status.Attempts > 0 && (!p.promisesDeduplication || s.lackedPromises()) && !s.findCopy(t.first.id).isListed():
+	case p.respondsWithoutHistory && d.Status.Attempts > 0 && (!p.promisesDeduplication || s.lackedPromises()) && !s.firstReceipt(t.first.id).isListed():
 		e = exceptForgotten // the agent deduplicates without a promise, and the lookup has said that it has no such message
 	case p.dropsMetadata && (d.Status.Attempts > 0 || w.content.Text == "" || (hasFailed && len(d.Spec.Message.Parts) > 1)):
 		e = exceptNoDigests
@@ -249,14 +249,14 @@ func (s *sim) checkTaskEnd(w *simWrite, old, d *v1alpha1.Delegation) {
 	}
 }
 
-// checkOrphan runs when a Delegation is released. A process that has just started must not give up a task without asking the agent.
+// checkOrphan runs when a Delegation loses its finalizer. A process that has just started must not give up a task without asking the agent.
 func (s *sim) checkOrphan(w *simWrite, d *v1alpha1.Delegation) {
 	t := s.taskOf(d)
 	if t == nil || d.Spec.Continues != nil || d.Spec.DeletionPolicy == v1alpha1.DeletionOrphan || d.Status.State.Terminal() || d.Status.Phase.Finished() {
 		return
 	}
 	if !slices.Contains(s.facts[w.id].canceled, t.id) && s.elapsed-w.by.started < deletionTimeout-time.Second {
-		s.violate(promiseDeadline, "%s releases %s without a request to cancel, %s after its start", w.by.name, d.Name, s.elapsed-w.by.started)
+		s.violate(promiseDeadline, "%s removes the finalizer of %s without a request to cancel, %s after its start", w.by.name, d.Name, s.elapsed-w.by.started)
 	}
 }
 

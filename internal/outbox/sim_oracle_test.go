@@ -20,32 +20,32 @@ import (
 
 // The promises that the simulation checks. Those with a number are the main ones. The others are what they depend on.
 const (
-	promiseEnds      = "P1: every Delegation ends, or says what it waits for"
-	promiseOneTask   = "P2: one task for one intent"
-	promiseOneOpen   = "P3: at most one send of unknown outcome"
-	promiseOneBody   = "P4: one body under one messageId"
-	promiseForward   = "P5: forward only"
-	promiseQuiet     = "P6: quiet at rest"
-	promiseWayOut    = "P7: a way out of every stop"
-	promiseOneReply  = "one reply to one question"
-	promiseFinalizer = "an open Delegation is released only with an Event"
-	promiseSwap      = "every write is a compare-and-swap"
-	promiseFence     = "the journal comes before the first byte"
-	promiseTruth     = "what the status says is true"
-	promiseInTime    = "nothing is sent after its deadline"
-	promiseCanceled  = "a deleted Delegation's task is canceled"
-	promiseQuestion  = "P9: a reply reaches only its question"
-	promiseResult    = "P8: a result in the response to a reply is kept"
-	promiseOnePoller = "only the job follows its task"
-	promiseNewID     = "a new messageId follows only a task that has ended, or force"
-	promiseRetries   = "every retry is allowed by spec.retry or by one request"
-	promiseStopped   = "P12: nothing begins after a cancel or a deletion"
-	promiseClass     = "every reason has a class, which is final exactly if the Delegation is finished"
-	promiseOwnResult = "P4: no result of another message"
-	promiseFound     = "no result that the agent shows is lost"
-	promiseDeadline  = "a deadline alone ends no task"
-	promiseContext   = "P13: no message enters a context in which another task is unfinished"
-	promiseSucceeded = "Succeeded is True exactly for completed work"
+	promiseEnds         = "P1: every Delegation ends, or says what it waits for"
+	promiseOneTask      = "P2: one task for one intent"
+	promiseOneInDoubt   = "P3: at most one send of unknown outcome"
+	promiseOneBody      = "P4: one body under one messageId"
+	promiseForward      = "P5: forward only"
+	promiseQuiet        = "P6: quiet at rest"
+	promiseWayOut       = "P7: a way out of every stop"
+	promiseOneReply     = "one reply to one question"
+	promiseFinalizer    = "an unfinished Delegation loses its finalizer only with an Event"
+	promiseSwap         = "every write is a compare-and-swap"
+	promiseJournalFirst = "the journal comes before the first byte"
+	promiseTruth        = "what the status says is true"
+	promiseInTime       = "nothing is sent after its deadline"
+	promiseCanceled     = "a deleted Delegation's task is canceled"
+	promiseQuestion     = "P9: a reply reaches only its question"
+	promiseResult       = "P8: a result in the response to a reply is kept"
+	promiseOnePoller    = "only the job follows its task"
+	promiseNewID        = "a new messageId follows only a task that has ended, or force"
+	promiseRetries      = "every retry is allowed by spec.retry or by one request"
+	promiseStopped      = "P12: nothing begins after a cancel or a deletion"
+	promiseClass        = "every reason has a class, which is final exactly if the Delegation is finished"
+	promiseOwnResult    = "P4: no result of another message"
+	promiseFound        = "no result that the agent shows is lost"
+	promiseDeadline     = "a deadline alone ends no task"
+	promiseContext      = "P13: no message enters a context in which another task is unfinished"
+	promiseSucceeded    = "Succeeded is True exactly for completed work"
 )
 
 // simViolation is a promise that was broken.
@@ -129,10 +129,10 @@ func (s *sim) checkSend(a *simAttempt) {
 	}
 	s.checkCall(a.r, a.id, a.decidedOn, wire.SendMessage)
 	if !s.server.holdsAttempt(a.id, a.journal) {
-		s.violate(promiseFence, "attempt %d of %s is sent and isn't in the journal", a.Number, d.Name)
+		s.violate(promiseJournalFirst, "attempt %d of %s is sent and isn't in the journal", a.Number, d.Name)
 	}
 	s.checkOneBody(a)
-	s.checkOneOpen(a, d)
+	s.checkOneInDoubt(a, d)
 	s.checkInTime(a, d)
 	s.checkNewID(a, d)
 	if t, read := s.agents[a.endpoint].task(a.message.task), s.facts[a.id].read; t != nil && read.Repeated {
@@ -141,14 +141,14 @@ func (s *sim) checkSend(a *simAttempt) {
 }
 
 // checkOneBody is P4. A messageId may get another body only if no agent has taken the first one, or if its Delegation is gone.
-// Only the journal has the first body, so the promise ends if a person removes that, or forces a retry.
+// Only the journal has the first body, so the promise ends if a user removes that, or forces a retry.
 func (s *sim) checkOneBody(a *simAttempt) {
 	for id, f := range s.facts {
 		for _, other := range f.attempts {
 			if other == a || other.message.id != a.message.id || other.message.body == a.message.body || !other.left {
 				continue
 			}
-			isTaken := other.open() || slices.ContainsFunc(f.accepted, func(c *simCopy) bool { return c.message.sentBy == other })
+			isTaken := other.mayArrive() || slices.ContainsFunc(f.accepted, func(c *simReceipt) bool { return c.message.sentBy == other })
 			if s.server.now(id) != nil && isTaken && !s.plan.agent.liar && !f.hasLostJournal && !slices.Contains(f.forced, a.message.id) {
 				s.violate(promiseOneBody, "%s is sent with body %s and was sent with body %s", a.message.id, a.message.body, other.message.body)
 			}
@@ -156,18 +156,18 @@ func (s *sim) checkOneBody(a *simAttempt) {
 	}
 }
 
-// checkOneOpen is P3: to an agent that does not deduplicate, a second copy goes only when the first was certainly not
+// checkOneInDoubt is P3: to an agent that does not deduplicate, a reattempt goes only when the first was certainly not
 // taken. The exceptions are the owner's, and an agent whose owner gave his word for it and was wrong.
-func (s *sim) checkOneOpen(a *simAttempt, d *v1alpha1.Delegation) {
+func (s *sim) checkOneInDoubt(a *simAttempt, d *v1alpha1.Delegation) {
 	f := s.facts[a.id]
 	if s.plan.agent.deduplicates || s.plan.agent.liar || s.mayRepeat(a.id, a.message.id) {
 		return
 	}
 	if c := f.findAccepted(a.message.id); c != nil {
-		s.violate(promiseOneOpen, "attempt %d of %s is sent, and the agent accepted attempt %d", a.Number, d.Name, c.message.attempt)
+		s.violate(promiseOneInDoubt, "attempt %d of %s is sent, and the agent accepted attempt %d", a.Number, d.Name, c.message.attempt)
 	}
-	if f.isOpen(a.message.id, a) {
-		s.violate(promiseOneOpen, "attempt %d of %s is sent while another is in progress", a.Number, d.Name)
+	if f.mayArrive(a.message.id, a) {
+		s.violate(promiseOneInDoubt, "attempt %d of %s is sent while another is in progress", a.Number, d.Name)
 	}
 }
 
@@ -253,7 +253,7 @@ func (s *sim) findLatestID(d *v1alpha1.Delegation) string {
 	return d.Status.Delivery.MessageID
 }
 
-// checkResultKept runs at the end of a pass that received a result in the response to a reply. The job has to have it. The reply may keep
+// checkResultKept runs at the end of a reconcile that received a result in the response to a reply. The job has to have it. The reply may keep
 // it instead if the job couldn't wait for the response.
 func (s *sim) checkResultKept(a *simAttempt) {
 	hasResult := func(id int) bool {
@@ -264,21 +264,21 @@ func (s *sim) checkResultKept(a *simAttempt) {
 	jobID := slices.IndexFunc(s.server.objects, func(o *simObject) bool { return o.name == a.decidedOn.Spec.Continues.Name })
 	reply, job := s.server.now(a.id), s.server.now(jobID)
 	hasOtherSender := slices.ContainsFunc(s.facts[a.id].attempts, func(other *simAttempt) bool { return other.r != a.r && other.left })
-	isCopy := s.facts[a.id].findAccepted(a.message.id).message.attempt != a.Number
+	isReplay := s.facts[a.id].findAccepted(a.message.id).message.attempt != a.Number
 	switch {
 	case hasResult(jobID), reply == nil:
-	case hasOtherSender, len(s.replicas) > 1 && (isCopy || !s.time().Before(a.Deadline)):
+	case hasOtherSender, len(s.replicas) > 1 && (isReplay || !s.time().Before(a.Deadline)):
 		// Another replica waits for the response only until the attempt's deadline, and only if it makes no attempt of its own.
 	case !hasResult(a.id):
 		s.violate(promiseResult, "%s received %s, which is in no status", reply.Name, a.result)
-	case job != nil && job.Status.Phase == v1alpha1.PhaseCompleted && !isCopy &&
+	case job != nil && job.Status.Phase == v1alpha1.PhaseCompleted && !isReplay &&
 		(len(s.replicas) == 1 || job.Status.CompletionTime.Add(time.Second).Before(a.Deadline)):
 		s.violate(promiseResult, "%s completed without %s while %s was being sent", job.Name, a.result, reply.Name)
 	}
 }
 
 // checkAccepted runs when an agent accepts a message that it doesn't remember.
-func (s *sim) checkAccepted(c *simCopy) {
+func (s *sim) checkAccepted(c *simReceipt) {
 	id := c.message.object
 	f := s.facts[id]
 	s.checkOneTask(c)
@@ -292,7 +292,7 @@ func (s *sim) checkAccepted(c *simCopy) {
 
 // checkContextIsFree checks that an agent can't take a message for the reply to another task. Managers that run concurrently don't see
 // each other's attempts in time. A task that no Delegation follows is only seen if the agent lists it with its history.
-func (s *sim) checkContextIsFree(c *simCopy) {
+func (s *sim) checkContextIsFree(c *simReceipt) {
 	m, p := c.message, &s.plan.agent
 	isListed := p.lookup != v1alpha1.LookupNone && p.listing == listComplete && p.history
 	isRestored := slices.ContainsFunc(s.facts, func(f *simFacts) bool { return f.isRestored || f.hasLostJournal })
@@ -311,13 +311,13 @@ func (s *sim) checkContextIsFree(c *simCopy) {
 }
 
 // checkReply checks that a reply reaches the question that it is for, and that no question gets two replies.
-func (s *sim) checkReply(c *simCopy) {
+func (s *sim) checkReply(c *simReceipt) {
 	t, f, d := c.task, s.facts[c.message.object], s.server.objects[c.message.object].last()
 	if s.plan.agent.liar || len(f.accepted) > 1 {
 		return
 	}
 	if f.read.Repeated && t.words == f.read.Preview && t.id == f.readTask && t.hasReply() {
-		return // the operator can't tell a slow agent from an agent that repeats its question, so the person decides
+		return // the operator can't tell a slow agent from an agent that repeats its question, so the user decides
 	}
 	if f.read.Repeated && start.Add(t.now().at).After(c.message.sentBy.Started) {
 		// That agent was only slow, and has gone on while the reply was on its way: A2A has no conditional send.
@@ -378,7 +378,7 @@ func (s *sim) checkWrite(w *simWrite, old, next *v1alpha1.Delegation, same bool)
 		s.checkWayOut(next)
 		s.checkClass(next)
 		s.checkSucceeded(next)
-	case verbRelease:
+	case verbRemoveFinalizer:
 		s.checkFinalizer(w, old)
 		s.checkOrphan(w, old)
 	}
@@ -443,12 +443,12 @@ func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 		s.checkNotTaken(id, d, "Delivered is False")
 	case phase == v1alpha1.PhasePending || phase == v1alpha1.PhaseUndelivered:
 		s.checkNotTaken(id, d, "the phase is "+string(phase))
-	case cond != nil && cond.Status == metav1.ConditionTrue && s.findCopy(d.Status.Delivery.MessageID) == nil && d.Spec.Resolution == nil:
+	case cond != nil && cond.Status == metav1.ConditionTrue && s.firstReceipt(d.Status.Delivery.MessageID) == nil && d.Spec.Resolution == nil:
 		s.violate(promiseTruth, "Delivered of %s is True, and the agent accepted nothing", d.Name)
 	}
 }
 
-// isForcedRetry reports whether a person has sent an abandoned message again. The status is then about the new attempts only.
+// isForcedRetry reports whether a user has sent an abandoned message again. The status is then about the new attempts only.
 func (s *sim) isForcedRetry(id int, d *v1alpha1.Delegation) bool {
 	return d.Status.Delivery.Retry > 0 && slices.Contains(s.facts[id].forced, d.Status.Delivery.MessageID)
 }
@@ -458,7 +458,7 @@ func (s *sim) checkNotTaken(id int, d *v1alpha1.Delegation, says string) {
 	if c := f.findAccepted(d.Status.Delivery.MessageID); c != nil {
 		s.violate(promiseTruth, "%s of %s, and the agent accepted attempt %d", says, d.Name, c.message.attempt)
 	}
-	if f.isOpen(d.Status.Delivery.MessageID, nil) {
+	if f.mayArrive(d.Status.Delivery.MessageID, nil) {
 		s.violate(promiseTruth, "%s of %s, and an attempt is in progress", says, d.Name)
 	}
 	if cond := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionDelivered); cond != nil && cond.Status == metav1.ConditionUnknown {
@@ -473,7 +473,7 @@ func (s *sim) checkWayOut(d *v1alpha1.Delegation) {
 		d.Status.Phase.Finished() {
 		return
 	}
-	// A person's resolution that is being carried out waits for the agent, and says so.
+	// A user's resolution that is being carried out waits for the agent, and says so.
 	if d.Status.Phase == v1alpha1.PhaseUnknown && d.Spec.Resolution != nil {
 		return
 	}
@@ -515,22 +515,22 @@ func isReadyMessage(d *v1alpha1.Delegation, t text) bool {
 	return d.Status.Reason() == t.reason && !slices.ContainsFunc(wordToFill.Split(t.message, -1), isMissing)
 }
 
-// checkFinalizer runs when a Delegation is released. An Event has to name what may still run at the agent.
+// checkFinalizer runs when a Delegation loses its finalizer. An Event has to name what may still run at the agent.
 func (s *sim) checkFinalizer(w *simWrite, d *v1alpha1.Delegation) {
 	f := s.facts[w.id]
-	release, _ := w.step.(RemoveFinalizer)
-	if release.Event != nil {
+	removal, _ := w.step.(RemoveFinalizer)
+	if removal.Event != nil {
 		return
 	}
 	sent := record.Read(d).SentMessageID()
-	if d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseCompleted && (f.findAccepted(sent) != nil || f.isOpen(sent, nil)) && !s.plan.agent.liar && !s.isForcedRetry(w.id, d) {
-		s.violate(promiseFinalizer, "%s is released as %s %s without an Event, and its message may have been accepted", d.Name, d.Status.Phase, d.Status.Reason())
+	if d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseCompleted && (f.findAccepted(sent) != nil || f.mayArrive(sent, nil)) && !s.plan.agent.liar && !s.isForcedRetry(w.id, d) {
+		s.violate(promiseFinalizer, "%s loses its finalizer as %s %s without an Event, and its message may have been accepted", d.Name, d.Status.Phase, d.Status.Reason())
 	}
 	if d.Status.TaskID == "" || d.Spec.Continues != nil || d.Spec.DeletionPolicy == v1alpha1.DeletionOrphan || d.Status.State.Terminal() || d.Status.Phase.Finished() {
 		return
 	}
 	if !slices.Contains(f.canceled, d.Status.TaskID) {
-		s.violate(promiseCanceled, "%s is released, and the agent wasn't asked to cancel task %s", d.Name, d.Status.TaskID)
+		s.violate(promiseCanceled, "%s loses its finalizer, and the agent wasn't asked to cancel task %s", d.Name, d.Status.TaskID)
 	}
 }
 
@@ -571,7 +571,7 @@ func (s *sim) checkQuiet() {
 	for _, q := range rest {
 		now := s.server.now(q.id)
 		if now != nil && now.Generation != q.d.Generation {
-			continue // a person has edited it
+			continue // a user has edited it
 		}
 		// The simulation leaves out the polls of a task at rest, so the one warning about that task comes only now.
 		isWarning := now != nil && now.Status.Reason() == v1alpha1.ReasonNoProgress && q.d.Status.Reason() != v1alpha1.ReasonNoProgress
@@ -589,7 +589,7 @@ type simResting struct {
 	d  *v1alpha1.Delegation
 }
 
-// resting lists the Delegations that don't change any more without a person: no deadline is near, also none of a Delegation with the same
+// resting lists the Delegations that don't change any more without a user: no deadline is near, also none of a Delegation with the same
 // task, and no call is being made.
 func (s *sim) resting() []simResting {
 	var out []simResting
@@ -678,7 +678,7 @@ func (s *sim) isRetryOwed(id int, d *v1alpha1.Delegation) bool {
 	})
 }
 
-// hasClosedQuestion reports whether the job or the agent is past the question of a reply. P9 then forbids any copy of the reply.
+// hasClosedQuestion reports whether the job or the agent is past the question of a reply. P9 then forbids any replay of the reply.
 func (s *sim) hasClosedQuestion(d *v1alpha1.Delegation) bool {
 	if d.Spec.Continues == nil {
 		return false
@@ -701,13 +701,13 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 	case d.Status.Reason() == v1alpha1.ReasonJournalInvalid && s.hasLostTask(d):
 		return ""
 	case asked != nil && done == nil && !isReadyMessage(d, textRefusedDecision):
-		return "a person's resolution isn't carried out"
+		return "a user's resolution isn't carried out"
 	case done != nil && done.Action == v1alpha1.ResolutionResend && !s.attemptedAfter(id, done.Attempt) && s.facts[id].source == 1 &&
 		!s.hasClosedQuestion(d) && !s.isWithdrawn(d):
-		return "a person's Resend sent nothing"
+		return "a user's Resend sent nothing"
 	}
 	searched := !s.hasLostTask(d) && p.history && (d.Spec.Continues != nil || p.listing == listComplete || p.listing == listLagging) && p.lookup != v1alpha1.LookupNone
-	oldest := s.findCopy(d.Status.Delivery.MessageID) // a lookup returns its task; if that has another content, a person decides
+	oldest := s.firstReceipt(d.Status.Delivery.MessageID) // a lookup returns its task; if that has another content, a user decides
 	for _, c := range s.facts[id].accepted {
 		if searched && c.message.id == d.Status.Delivery.MessageID && c.message.content == oldest.message.content && c.isListed() && c.agent.n == view.endpoint && asked == nil {
 			return "the agent shows task " + c.task.id
@@ -738,10 +738,10 @@ func (s *sim) unexplainedSending(id int, d *v1alpha1.Delegation) string {
 	case isReadyMessage(d, textReplied):
 		return s.unexplainedReply(d)
 	case reason == v1alpha1.ReasonRecovering && (p.liar || d.Spec.OnUnknown == v1alpha1.UnknownResend) && d.Spec.Continues != nil:
-		// The agent accepted the message and refuses each further copy.
+		// The agent accepted the message and refuses each replay.
 		return ""
 	case d.Spec.Continues != nil && a != nil && a.Number < maxBusyAttempts && s.time().Sub(a.Started) < time.Minute:
-		// The reply got its turn shortly before the end, and the agent refuses it for now.
+		// The reply got a call slot shortly before the end, and the agent refuses it for now.
 		return ""
 	}
 	return "its message isn't being sent or recovered"
@@ -845,7 +845,7 @@ func (s *sim) hasLostTask(d *v1alpha1.Delegation) bool {
 	return job != nil && journal.Attempt != nil && s.facts[s.idOf(job.UID)].isRestored && !slices.Contains(record.ListTasks(job), journal.Attempt.Task)
 }
 
-// isWithdrawn reports whether a person has canceled or deleted a Delegation, or the job that it replies to.
+// isWithdrawn reports whether a user has canceled or deleted a Delegation, or the job that it replies to.
 func (s *sim) isWithdrawn(d *v1alpha1.Delegation) bool {
 	job := s.jobOf(d)
 	return record.Read(d).IsStopped() || (d.Spec.Continues != nil && (job == nil || record.Read(job).IsStopped()))
@@ -884,7 +884,7 @@ func (s *sim) byName(name string) *v1alpha1.Delegation {
 	return nil
 }
 
-// jobOf returns the Delegation that a reply continues; nil if there is none.
+// jobOf returns the Delegation that a reply continues, or nil if there is none.
 func (s *sim) jobOf(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	if d.Spec.Continues == nil {
 		return nil

@@ -34,10 +34,10 @@ const (
 type simReplica struct {
 	s *sim
 	n int
-	// life counts the starts; name is new in each.
-	life int
-	up   bool
-	name string
+	// incarnation counts the starts; name is new in each.
+	incarnation int
+	up          bool
+	name        string
 	// started is when the process started.
 	started time.Duration
 	// seen is the revision that the cache shows, watchAt the time up to which the watch has delivered.
@@ -60,14 +60,14 @@ type simDesk struct {
 	retry int32
 	// deletionSeen is when the process first saw the deletion timestamp.
 	deletionSeen time.Time
-	// sentBody is the body of the last attempt, and keptSince when a pass first ended without storing the response.
+	// sentBody is the body of the last attempt, and keptSince when a reconcile first ended without storing the response.
 	sentBody  Body
 	keptSince time.Time
 	// isSending is true from before the journal write of an attempt until its response is written.
 	isSending bool
 	// entered is the context that it has reserved until the Delegation is read again.
 	entered string
-	// received is the reply's attempt whose response in this pass had a result; nil if there is none.
+	// received is the reply's attempt whose response in this reconcile had a result, or nil if there is none.
 	received *simAttempt
 	poll     simPoll
 	pace     simPace
@@ -90,9 +90,9 @@ func (r *simReplica) desk(id int) *simDesk {
 
 // guard keeps what a process has begun from going on in the next one. Call it when the work begins, not when a response arrives.
 func (r *simReplica) guard(run func()) func() {
-	life := r.life
+	incarnation := r.incarnation
 	return func() {
-		if r.up && r.life == life {
+		if r.up && r.incarnation == incarnation {
 			run()
 		}
 	}
@@ -104,8 +104,8 @@ func (r *simReplica) boot() {
 		return
 	}
 	r.up, r.started = true, s.elapsed
-	r.life++
-	r.name = fmt.Sprintf("r%d.%d", r.n, r.life)
+	r.incarnation++
+	r.name = fmt.Sprintf("r%d.%d", r.n, r.incarnation)
 	r.desks = nil
 	// The first list may come from an API server that is behind.
 	r.seen, r.view = s.server.rev-s.IntN(min(s.server.rev-s.server.restored, 6)+1), len(s.views)-1
@@ -209,7 +209,7 @@ func (r *simReplica) reconcile(id int) {
 	r.s.after(r.s.queueDelay(), r.guard(func() { r.act(sc, 0) }))
 }
 
-// rest ends one pass.
+// rest ends one reconcile.
 func (r *simReplica) rest(id int, w Wait) {
 	desk := r.desk(id)
 	desk.busy, desk.failures = false, 0
@@ -242,7 +242,7 @@ func (d *simDesk) findResponse() *CallResult {
 	return nil
 }
 
-// keepResponse keeps a response that couldn't be stored for a later pass. That of a job may exceed the budget.
+// keepResponse keeps a response that couldn't be stored for a later reconcile. That of a job may exceed the budget.
 func (r *simReplica) keepResponse(id int, response *CallResult) Wait {
 	s, desk := r.s, r.desk(id)
 	if d := s.server.objects[id].last(); d.Spec.Continues == nil && (d.DeletionTimestamp != nil || (response.Task != nil && s.chance(30))) {
@@ -267,7 +267,7 @@ func (r *simReplica) failsToStore(step Step) bool {
 		return false
 	}
 	if u.Returned.StoreError != "" {
-		s.violate(promiseEnds, "%s stores a response again in the pass in which that has failed", r.name)
+		s.violate(promiseEnds, "%s stores a response again in the reconcile in which that has failed", r.name)
 	}
 	u.Returned.StoreError = fmt.Sprint("the webhook is down at ", s.elapsed)
 	return true
@@ -375,7 +375,7 @@ func (r *simReplica) write(sc *simScope, step Step, n int) {
 	case RemoveFinalizer:
 		d := sc.d.DeepCopy()
 		d.Finalizers = slices.DeleteFunc(d.Finalizers, func(f string) bool { return f == v1alpha1.DeliveryFinalizer })
-		w.verb, w.d = verbRelease, d
+		w.verb, w.d = verbRemoveFinalizer, d
 	}
 	r.s.server.request(w, func(d *v1alpha1.Delegation, err error) {
 		r.wrote(sc, w, d, err, then)
@@ -440,7 +440,7 @@ func (r *simReplica) wrote(sc *simScope, w *simWrite, d *v1alpha1.Delegation, er
 	}
 }
 
-// reload reads a Delegation and what it depends on again, and goes on with the pass. It waits until the cache shows this process's writes.
+// reload reads a Delegation and what it depends on again, and continues the reconcile. It waits until the cache shows this process's writes.
 func (r *simReplica) reload(id, n int) {
 	if r.seen >= r.desk(id).own {
 		r.desk(id).entered = ""
@@ -464,7 +464,7 @@ func (r *simReplica) ownWrite(id int, d *v1alpha1.Delegation) {
 	}
 }
 
-// simScope is what one pass knows, as in the controller.
+// simScope is what one reconcile knows, as in the controller.
 type simScope struct {
 	id       int
 	d        *v1alpha1.Delegation
@@ -644,7 +644,7 @@ const simAskTimeout = 30 * time.Second
 // simMaxAge is how old the state may be that a message is sent on.
 const simMaxAge = time.Second
 
-// call makes a call within a pass, if the agent has a slot. Otherwise the pass ends, and the next one decides again.
+// call makes a call within a reconcile, if the agent has a slot. Otherwise the reconcile ends, and the next one decides again.
 func (r *simReplica) call(sc *simScope, c Call, n int) {
 	s := r.s
 	if s.faulty(s.plan.queues) {
@@ -696,7 +696,7 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 	s.checkCall(r, sc.id, sc.d, c.Operation)
 	s.checkCaller(sc.d, c)
 	agent := s.agents[sc.endpoint]
-	s.exchange(r, func() wire.Result {
+	s.roundTrip(r, func() wire.Result {
 		switch c.Operation {
 		case wire.Ping:
 			return wire.Result{Outcome: wire.Absent}
@@ -712,11 +712,11 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 		default:
 			return agent.get(c.TaskID)
 		}
-	}, func(ex wire.Result) {
-		if isLookup := c.Operation == wire.ListTasks || c.Operation == wire.SearchTask; isLookup && ex.Outcome != wire.Accepted && ex.Outcome != wire.Absent {
+	}, func(result wire.Result) {
+		if isLookup := c.Operation == wire.ListTasks || c.Operation == wire.SearchTask; isLookup && result.Outcome != wire.Accepted && result.Outcome != wire.Absent {
 			s.facts[sc.id].hasFailedLookup = true
 		}
-		done(&CallResult{Result: ex})
+		done(&CallResult{Result: result})
 	})
 }
 
@@ -751,9 +751,9 @@ func (r *simReplica) refreshJob(sc *simScope, n int, send func()) {
 
 // simAttempt is one attempt on its way.
 type simAttempt struct {
-	r    *simReplica
-	life int
-	id   int
+	r           *simReplica
+	incarnation int
+	id          int
 	record.Attempt
 	// retry is the one that the attempt belongs to, and decidedOn is the Delegation as the decision saw it.
 	retry     record.Retry
@@ -765,13 +765,13 @@ type simAttempt struct {
 	rev          int
 	needsHistory bool
 	message      simMessage
-	// promised says that the agent is said to deduplicate.
+	// promised is true if the agent is said to deduplicate.
 	promised bool
 	endpoint int
 	state    simAttemptState
-	// left says that bytes of it were on the wire.
+	// left is true if bytes of it were on the wire.
 	left bool
-	// result is the id of the artifact in its response; empty if there is none.
+	// result is the id of the artifact in its response, or empty if there is none.
 	result string
 	done   func(*CallResult)
 }
@@ -781,24 +781,24 @@ type simAttemptState int
 const (
 	// attemptQueued: nothing is in the journal.
 	attemptQueued simAttemptState = iota
-	// attemptFenced: the journal has it, and the process may send.
-	attemptFenced
+	// attemptConfirmed: the journal has it, and the process may send.
+	attemptConfirmed
 	// attemptWritten: bytes are on the wire.
 	attemptWritten
 	// attemptOver: the agent has acted on it, or it will never leave.
 	attemptOver
 )
 
-// open reports whether the message may still arrive.
-func (a *simAttempt) open() bool {
-	return a.state == attemptWritten || (a.state == attemptFenced && a.r.up && a.r.life == a.life && a.r.s.time().Before(a.Deadline))
+// mayArrive reports whether the message may still arrive.
+func (a *simAttempt) mayArrive() bool {
+	return a.state == attemptWritten || (a.state == attemptConfirmed && a.r.up && a.r.incarnation == a.incarnation && a.r.s.time().Before(a.Deadline))
 }
 
 // planSend writes the journal, and then sends what it permits.
 func (r *simReplica) planSend(sc *simScope, c Call, done func(*CallResult)) {
 	s := r.s
 	a := &simAttempt{
-		r: r, life: r.life, id: sc.id, retry: c.Retry, decidedOn: sc.d, promised: sc.agent.Deduplicates, endpoint: sc.endpoint, done: done,
+		r: r, incarnation: r.incarnation, id: sc.id, retry: c.Retry, decidedOn: sc.d, promised: sc.agent.Deduplicates, endpoint: sc.endpoint, done: done,
 		job: s.jobOf(sc.d), needsHistory: c.NeedsHistory,
 		message: simMessage{
 			id: c.Envelope.MessageID, context: c.Envelope.ContextID, task: c.Envelope.TaskID, body: sc.body.Digest, object: sc.id, attempt: c.Attempt.Number,
@@ -820,9 +820,9 @@ func (r *simReplica) planSend(sc *simScope, c Call, done func(*CallResult)) {
 	a.journal = d.Annotations[v1alpha1.AttemptAnnotation]
 	s.facts[a.id].attempts = append(s.facts[a.id].attempts, a)
 	s.hooks.tamper(a)
-	w := &simWrite{verb: verbJournal, id: a.id, by: r, d: d, step: c, attempt: a, blind: s.hooks.blindJournal, applied: func() { a.state = attemptFenced }}
+	w := &simWrite{verb: verbJournal, id: a.id, by: r, d: d, step: c, attempt: a, blind: s.hooks.blindJournal, applied: func() { a.state = attemptConfirmed }}
 	if s.hooks.sendFirst {
-		a.state = attemptFenced
+		a.state = attemptConfirmed
 		r.transmit(a)
 		return
 	}
@@ -879,7 +879,7 @@ func (r *simReplica) journalled(a *simAttempt, written *v1alpha1.Delegation, err
 }
 
 // end ends the attempt with what it proved; nil for nothing at all.
-func (a *simAttempt) end(ex *wire.Result) {
+func (a *simAttempt) end(result *wire.Result) {
 	if a.state != attemptWritten {
 		a.state = attemptOver
 	}
@@ -888,11 +888,11 @@ func (a *simAttempt) end(ex *wire.Result) {
 	}
 	done := a.done
 	a.done = nil
-	if ex == nil {
+	if result == nil {
 		done(nil)
 		return
 	}
-	done(&CallResult{Attempt: a.Attempt, Result: *ex})
+	done(&CallResult{Attempt: a.Attempt, Result: *result})
 }
 
 // transmit writes the message to the wire, unless the attempt's deadline is over. Nothing comes between this check and the write.
@@ -907,14 +907,14 @@ func (r *simReplica) transmit(a *simAttempt) {
 	a.state, a.left = attemptWritten, true
 	s.mayCrash(r)
 	agent := s.agents[a.endpoint]
-	var ex wire.Result
-	receive := r.guard(func() { r.handleResponse(a, agent, ex) })
+	var result wire.Result
+	receive := r.guard(func() { r.handleResponse(a, agent, result) })
 	s.after(min(s.wireDelay(), left-1), func() {
 		var late time.Duration
-		ex, late = agent.receive(a.message)
+		result, late = agent.receive(a.message)
 		a.state = attemptOver
 		if s.telling {
-			s.tell("agent", s.server.objects[a.id].name, "gets %s, attempt %d: %s", a.message.id, a.Number, tellExchange(ex))
+			s.tell("agent", s.server.objects[a.id].name, "gets %s, attempt %d: %s", a.message.id, a.Number, tellOutcome(result))
 		}
 		s.after(late+s.wireDelay(), receive)
 	})
@@ -922,15 +922,15 @@ func (r *simReplica) transmit(a *simAttempt) {
 }
 
 // handleResponse takes the agent's response. As in the product, a second call may add the task's history, its state or duplicate tasks.
-func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, ex wire.Result) {
+func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, result wire.Result) {
 	r.s.mayCrash(r)
 	if a.done == nil || !r.up {
 		return
 	}
-	if ex.Task != nil && knownToDiffer(ex.Task.ID, a.message.task) { // as package agent decodes it
-		ex = wire.Result{Outcome: wire.Ambiguous, Code: wire.CodeTaskMismatch}
+	if result.Task != nil && knownToDiffer(result.Task.ID, a.message.task) { // as package agent decodes it
+		result = wire.Result{Outcome: wire.Ambiguous, Code: wire.CodeTaskMismatch}
 	}
-	if t := ex.Task; a.needsHistory && t != nil && len(t.UserMessages) == 0 {
+	if t := result.Task; a.needsHistory && t != nil && len(t.UserMessages) == 0 {
 		if polled := agent.get(t.ID).Task; polled != nil && polled.State == t.State && !r.s.faulty(r.s.plan.callErrors) {
 			t.UserMessages = polled.UserMessages
 		} else {
@@ -938,40 +938,40 @@ func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, ex wire.Resu
 		}
 	}
 	switch {
-	case ex.Task != nil && len(ex.Task.Artifacts) > 0:
-		a.result, r.desk(a.id).received = ex.Task.Artifacts[0].ID, a
-	case ex.Outcome == wire.Refused && a.message.task != "":
-		ex.Task = agent.get(a.message.task).Task
-	case a.promised && ex.Outcome == wire.Accepted && ex.Task != nil && a.Number > a.retry.EarlierAttempts+1 && a.message.task == "" && a.message.context != "":
+	case result.Task != nil && len(result.Task.Artifacts) > 0:
+		a.result, r.desk(a.id).received = result.Task.Artifacts[0].ID, a
+	case result.Outcome == wire.Refused && a.message.task != "":
+		result.Task = agent.get(a.message.task).Task
+	case a.promised && result.Outcome == wire.Accepted && result.Task != nil && a.Number > a.retry.EarlierAttempts+1 && a.message.task == "" && a.message.context != "":
 		if found := agent.find(wire.Query{MessageID: a.message.id, ContextID: a.message.context}); found.Task != nil {
-			ex.Others = append(found.Others, found.Task.ID)
+			result.Others = append(found.Others, found.Task.ID)
 		}
 	}
-	a.end(&ex)
+	a.end(&result)
 }
 
-// exchange makes a call to the agent. The call or its response may get lost.
-func (s *sim) exchange(r *simReplica, ask func() wire.Result, done func(wire.Result)) {
+// roundTrip makes a call to the agent. The call or its response may get lost.
+func (s *sim) roundTrip(r *simReplica, ask func() wire.Result, done func(wire.Result)) {
 	there, back := s.wireDelay(), s.wireDelay()
 	switch {
 	case s.faulty(s.plan.callErrors):
-		ex := pick(s.simDice,
+		result := pick(s.simDice,
 			wire.Result{Outcome: wire.NotSent, Code: "ConnectionRefused"}, wire.Result{Outcome: wire.NotSent, Code: "TooManyRequests", RetryAfter: s.between(time.Second, time.Minute)},
 			wire.Result{Outcome: wire.Ambiguous, Code: "BadGateway"}, wire.Result{Outcome: wire.Unauthorized, Code: "Unauthorized"})
-		s.after(there, r.guard(func() { done(ex) }))
+		s.after(there, r.guard(func() { done(result) }))
 	case s.faulty(s.plan.callErrors):
 		// The agent acts, and its response is lost.
 		s.after(there, func() { ask() })
 		s.after(simAskTimeout, r.guard(func() { done(wire.Result{Outcome: wire.Ambiguous, Code: "Timeout"}) }))
 	default:
-		var ex wire.Result
+		var result wire.Result
 		receive := r.guard(func() {
 			if s.mayCrash(r); r.up {
-				done(ex)
+				done(result)
 			}
 		})
 		s.after(there, func() {
-			ex = ask()
+			result = ask()
 			s.after(back, receive)
 		})
 	}

@@ -73,13 +73,13 @@ func (a *simServer) now(id int) *v1alpha1.Delegation { return a.objects[id].asOf
 type simVerb string
 
 const (
-	verbJournal simVerb = "journal"
-	verbRecord  simVerb = "record"
-	verbJob     simVerb = "job"
-	verbRetry   simVerb = "retry"
-	verbPrepare simVerb = "prepare"
-	verbRelease simVerb = "release"
-	verbPerson  simVerb = "person"
+	verbJournal         simVerb = "journal"
+	verbRecord          simVerb = "record"
+	verbJob             simVerb = "job"
+	verbRetry           simVerb = "retry"
+	verbPrepare         simVerb = "prepare"
+	verbRemoveFinalizer simVerb = "remove finalizer"
+	verbUser            simVerb = "user"
 )
 
 // simWrite is one request that changes an object. Its resourceVersion has to be the current one.
@@ -89,7 +89,7 @@ type simWrite struct {
 	by   *simReplica
 	// d is the object as it is to be.
 	d *v1alpha1.Delegation
-	// step that the write carries out; nil for a person's.
+	// step that the write carries out; nil for a user's.
 	step Step
 	// content is what could be read of the message.
 	content wire.Content
@@ -206,7 +206,7 @@ func (a *simServer) remove(id int) error {
 	return nil
 }
 
-// edit is a person's change, made on the current version.
+// edit is a user's change, made on the current version.
 func (a *simServer) edit(id int, change func(*v1alpha1.Delegation)) bool {
 	d := a.now(id)
 	if d == nil {
@@ -214,7 +214,7 @@ func (a *simServer) edit(id int, change func(*v1alpha1.Delegation)) bool {
 	}
 	d = d.DeepCopy()
 	change(d)
-	_, err := a.apply(&simWrite{verb: verbPerson, id: id, d: d})
+	_, err := a.apply(&simWrite{verb: verbUser, id: id, d: d})
 	return err == nil
 }
 

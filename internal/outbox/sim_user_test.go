@@ -15,7 +15,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// stage sets a schedule up: the Delegations, and what people do to them and to the agent.
+// stage sets a schedule up: the Delegations, and what users do to them and to the agent.
 func (s *sim) stage() {
 	s.plan = s.drawPlan()
 	s.calmAt, s.views = s.plan.calm, []simView{{}}
@@ -55,7 +55,7 @@ func (s *sim) newObject(name string, spec v1alpha1.DelegationSpec) *v1alpha1.Del
 	}}
 }
 
-// submit creates a Delegation immediately and plans what people do to it.
+// submit creates a Delegation immediately and plans what users do to it.
 func (s *sim) submit(name string, shape func(*v1alpha1.Delegation)) int {
 	d := s.newObject(name, v1alpha1.DelegationSpec{})
 	d.Spec.Message.Parts = []v1alpha1.Part{{Text: &name}}
@@ -86,7 +86,7 @@ func (s *sim) submit(name string, shape func(*v1alpha1.Delegation)) int {
 	s.facts = append(s.facts, facts)
 	id := s.server.create(d)
 	if s.telling {
-		s.tell("person", name, "creates %s", tellSpec(spec))
+		s.tell("user", name, "creates %s", tellSpec(spec))
 	}
 	s.meddle(id)
 	s.resolveAtSomeTime(id)
@@ -108,7 +108,7 @@ func (s *sim) drawPolicies(spec *v1alpha1.DelegationSpec) {
 	}
 }
 
-// converse creates a job whose questions people read and reply to.
+// converse creates a job whose questions users read and reply to.
 func (s *sim) converse() {
 	s.submit("a", nil)
 	s.plan.questions = max(s.plan.questions, s.IntN(3))
@@ -139,7 +139,7 @@ func (s *sim) shareContext() {
 // simMaxReplies bounds a conversation.
 const simMaxReplies = 6
 
-// react plans what people do about a change that they see.
+// react plans what users do about a change that they see.
 func (s *sim) react(id int, old, next *v1alpha1.Delegation) {
 	was, is := old.Status.OpenQuestion(), next.Status.OpenQuestion()
 	if is != nil && !s.quiet && (was == nil || was.Digest != is.Digest) {
@@ -165,7 +165,7 @@ func (s *sim) react(id int, old, next *v1alpha1.Delegation) {
 	}
 }
 
-// reply plans the reply of a person who has read a question. The job may have moved on when the reply is created.
+// reply plans the reply of a user who has read a question. The job may have moved on when the reply is created.
 func (s *sim) reply(job *v1alpha1.Delegation, q *v1alpha1.Question) {
 	if !s.chance(s.plan.readers) {
 		return
@@ -188,10 +188,10 @@ func (s *sim) reply(job *v1alpha1.Delegation, q *v1alpha1.Question) {
 	})
 }
 
-// simMaxRequests is how often people request a retry of one job.
+// simMaxRequests is how often users request a retry of one job.
 const simMaxRequests = 3
 
-// requestRetry reads a job and writes a request for it. Some people write late and without a resourceVersion, as a manifest does.
+// requestRetry reads a job and writes a request for it. Some users write late and without a resourceVersion, as a manifest does.
 func (s *sim) requestRetry(id int) {
 	read, f := s.server.now(id), s.facts[id]
 	if read == nil || f.requests == simMaxRequests || s.quiet {
@@ -212,17 +212,17 @@ func (s *sim) requestRetry(id int) {
 			f.forced = append(f.forced, request.MessageID)
 		}
 		if s.telling {
-			s.tell("person", read.Name, "requests a retry %+v: %t", request, done)
+			s.tell("user", read.Name, "requests a retry %+v: %t", request, done)
 		}
 	})
 }
 
-// change returns a person's edit of a Delegation.
+// change returns a user's edit of a Delegation.
 func (s *sim) change(id int, what string, edit func(*v1alpha1.Delegation)) func() {
 	return func() {
 		s.extend()
 		if done := s.server.edit(id, edit); s.telling {
-			s.tell("person", s.server.objects[id].name, "%s: %t", what, done)
+			s.tell("user", s.server.objects[id].name, "%s: %t", what, done)
 		}
 	}
 }
@@ -234,7 +234,7 @@ func (s *sim) cancel(id int) func() {
 func (s *sim) delete(id int) func() {
 	return func() {
 		s.extend()
-		s.tell("person", s.server.objects[id].name, "deletes")
+		s.tell("user", s.server.objects[id].name, "deletes")
 		s.facts[id].isDeleted = true
 		_ = s.server.remove(id)
 	}
@@ -295,7 +295,7 @@ func (s *sim) reapply() {
 	})
 }
 
-// meddle plans what a person does to an unfinished Delegation.
+// meddle plans what a user does to an unfinished Delegation.
 func (s *sim) meddle(id int) {
 	if !s.chance(s.plan.meddling) {
 		return
@@ -329,7 +329,7 @@ func (s *sim) resumeEagerReplies() {
 			continue
 		}
 		s.after(s.between(100*time.Microsecond, 20*time.Millisecond), func() {
-			s.tell("person", s.server.objects[id].name, "resumes the reply")
+			s.tell("user", s.server.objects[id].name, "resumes the reply")
 			s.server.edit(id, func(d *v1alpha1.Delegation) { d.Spec.Suspend = false })
 		})
 	}
@@ -338,7 +338,7 @@ func (s *sim) resumeEagerReplies() {
 // dropJournal takes the annotation off, as a tool might that does not know it. No manager is sending then.
 func (s *sim) dropJournal(id int, d *v1alpha1.Delegation) {
 	for _, a := range s.facts[id].attempts {
-		if a.open() || a.state == attemptQueued || s.time().Before(a.Deadline) {
+		if a.mayArrive() || a.state == attemptQueued || s.time().Before(a.Deadline) {
 			return
 		}
 	}
@@ -351,7 +351,7 @@ func (s *sim) setSource(id, version int) {
 	s.facts[id].source = version
 	s.extend()
 	if s.telling {
-		s.tell("person", s.server.objects[id].name, "changes the source to version %d", version)
+		s.tell("user", s.server.objects[id].name, "changes the source to version %d", version)
 	}
 	for _, r := range s.replicas {
 		s.after(s.watchLag(), func() {
@@ -362,7 +362,7 @@ func (s *sim) setSource(id, version int) {
 	}
 }
 
-// resolveAtSomeTime plans when a person checks a Delegation, and resolves it if it is Unknown.
+// resolveAtSomeTime plans when a user checks a Delegation, and resolves it if it is Unknown.
 func (s *sim) resolveAtSomeTime(id int) {
 	if !s.chance(40) {
 		return
@@ -378,7 +378,7 @@ func (s *sim) resolve(id int) {
 		return
 	}
 	action := pick(s.simDice, v1alpha1.ResolutionAdopt, v1alpha1.ResolutionResend, v1alpha1.ResolutionAbandon, v1alpha1.ResolutionDone)
-	if action == v1alpha1.ResolutionDone && s.facts[id].findAccepted(d.Status.Delivery.MessageID) == nil { // the person has checked
+	if action == v1alpha1.ResolutionDone && s.facts[id].findAccepted(d.Status.Delivery.MessageID) == nil { // the user has checked
 		action = v1alpha1.ResolutionAbandon
 	}
 	res := new(record.Read(d).NextResolution(action))
@@ -395,6 +395,6 @@ func (s *sim) resolve(id int) {
 		s.facts[id].resent = append(s.facts[id].resent, d.Status.Delivery.MessageID)
 	}
 	if s.telling {
-		s.tell("person", d.Name, "decides %s %s: %t", res.Action, res.TaskID, done)
+		s.tell("user", d.Name, "decides %s %s: %t", res.Action, res.TaskID, done)
 	}
 }

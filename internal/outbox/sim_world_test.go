@@ -31,12 +31,12 @@ type sim struct {
 	facts    []*simFacts
 	// calmAt is when the last fault is over.
 	calmAt time.Duration
-	// isCanceledOrDeleted says that an administrator has stopped all managers.
+	// isCanceledOrDeleted is true if an administrator has stopped all managers.
 	isCanceledOrDeleted bool
 	// quiet is set while checkQuiet runs: no write and no call for a finished Delegation is allowed then.
 	quiet  bool
 	broken *simViolation
-	// telling says that a transcript is kept, in story.
+	// telling is true if a transcript is kept, in story.
 	telling bool
 	story   []string
 }
@@ -44,29 +44,29 @@ type sim struct {
 // simFacts is what really happened to a Delegation, whatever its status says. A restore removes the attempts and retries that came
 // after the backup. Only the agents' ledger still has them.
 type simFacts struct {
-	// manifest is the spec as a person wrote it, and isDeleted says that a person has deleted the Delegation.
+	// manifest is the spec as a user wrote it, and isDeleted is true if a user has deleted the Delegation.
 	manifest  v1alpha1.DelegationSpec
 	isDeleted bool
-	// born is when the object was last created or restored. isRestored says that it has lost records since the first time.
+	// born is when the object was last created or restored. isRestored is true if it has lost records since the first time.
 	born       time.Duration
 	isRestored bool
 	// backedUp is the version of the last restore, with its status; nil if there was none, or if it came from Git.
 	backedUp *v1alpha1.Delegation
-	// hasFailedLookup says that a lookup got no response, and hasMissedHistory that the call for a response's history got none.
+	// hasFailedLookup is true if a lookup got no response, and hasMissedHistory that the call for a response's history got none.
 	hasFailedLookup, hasMissedHistory bool
-	// accepted are the copies of its message that the agent took.
-	accepted []*simCopy
+	// accepted are the receipts of the messages that the agent took.
+	accepted []*simReceipt
 	attempts []*simAttempt
 	// retries are those that the journal has had, the first one at index 0.
 	retries []simRetry
-	// requests counts the retries that people asked for. carriedOut are the numbers of the requests that began one.
+	// requests counts the retries that users asked for. carriedOut are the numbers of the requests that began one.
 	requests   int
 	carriedOut []int32
-	// forced are the messageIds that a person gave up with force.
+	// forced are the messageIds that a user gave up with force.
 	forced []string
 	// limit is the highest that spec.retry.limit has been.
 	limit int32
-	// hasLostJournal says that a person has removed the journal.
+	// hasLostJournal is true if a user has removed the journal.
 	hasLostJournal bool
 	// read is the question that the author of a reply has read, and readTask is its task.
 	read     *v1alpha1.Question
@@ -75,17 +75,17 @@ type simFacts struct {
 	readNumber int32
 	// source is the version of the content; 0 while there is none.
 	source int
-	// rejects says that the agent never takes this message.
+	// rejects is true if the agent never takes this message.
 	rejects bool
-	// resent are the messageIds of which a person accepts a second copy.
+	// resent are the messageIds of which a user accepts a second delivery.
 	resent []string
-	// shared says that another Delegation has the same messageId.
+	// shared is true if another Delegation has the same messageId.
 	shared bool
 	// canceled are the tasks that the agent was asked to cancel for it.
 	canceled []string
 	// calls counts what was asked of the agent for it.
 	calls int
-	// eager says that a person has created the reply suspended, and resumes it when another reply is created.
+	// eager is true if a user has created the reply suspended, and resumes it when another reply is created.
 	eager bool
 	// paced is the minute that is counted, and asked what was in it.
 	paced time.Duration
@@ -98,13 +98,13 @@ type simRetry struct {
 	isRequested bool
 }
 
-// isOpen reports whether a copy of a message may still arrive.
-func (f *simFacts) isOpen(messageID string, but *simAttempt) bool {
-	return slices.ContainsFunc(f.attempts, func(a *simAttempt) bool { return a != but && a.message.id == messageID && a.open() })
+// mayArrive reports whether an attempt to send a message may still arrive.
+func (f *simFacts) mayArrive(messageID string, but *simAttempt) bool {
+	return slices.ContainsFunc(f.attempts, func(a *simAttempt) bool { return a != but && a.message.id == messageID && a.mayArrive() })
 }
 
-// findAccepted returns the first copy of a message that the agent took; nil if there is none.
-func (f *simFacts) findAccepted(messageID string) *simCopy {
+// findAccepted returns the first receipt of a message that the agent took, or nil if there is none.
+func (f *simFacts) findAccepted(messageID string) *simReceipt {
 	for _, c := range f.accepted {
 		if c.message.id == messageID {
 			return c
@@ -113,7 +113,7 @@ func (f *simFacts) findAccepted(messageID string) *simCopy {
 	return nil
 }
 
-// maySendSameMessage reports whether the owner of a Delegation, or a person, accepts a second copy of a message.
+// maySendSameMessage reports whether the owner of a Delegation, or a user, accepts a second delivery of a message.
 func (s *sim) mayRepeat(id int, messageID string) bool {
 	f := s.facts[id]
 	return s.server.objects[id].last().Spec.OnUnknown == v1alpha1.UnknownResend ||
@@ -184,7 +184,7 @@ func (s *sim) editView(edit func(*simView)) {
 	s.extend()
 	n := len(s.views) - 1
 	if s.telling {
-		s.tell("person", "", "changes the RemoteAgent: %s", tellView(v))
+		s.tell("user", "", "changes the RemoteAgent: %s", tellView(v))
 	}
 	for _, r := range s.replicas {
 		s.after(s.watchLag(), func() {
@@ -205,15 +205,15 @@ type simPlan struct {
 	// apiErrors, callErrors, crashes, pauses, lag and queues are how many of a hundred API writes, questions, crash points,
 	// sends, watch events and calls are hit.
 	apiErrors, callErrors, crashes, pauses, lags, queues int
-	// fresh says that the first list of a process is of the latest revision.
+	// fresh is true if the first list of a process is of the latest revision.
 	fresh bool
 	// questions is how often each task asks.
 	questions int
-	// meddling is how many Delegations a person changes before they finish, of a hundred.
+	// meddling is how many Delegations a user changes before they finish, of a hundred.
 	meddling int
 	// failures is how many tasks in a hundred fail, in addition to the rare ones of every schedule.
 	failures int
-	// readers is how many questions in a hundred a person reads and replies to.
+	// readers is how many questions in a hundred a user reads and replies to.
 	readers int
 }
 
@@ -466,7 +466,7 @@ func tellStep(step Step) string {
 		return "Wait" + tellUntil(a.Until.Sub(start).Seconds(), a.Until.IsZero())
 	case RemoveFinalizer:
 		if a.Event != nil {
-			return "Release: " + a.Event.Message
+			return "RemoveFinalizer: " + a.Event.Message
 		}
 	}
 	return strings.TrimPrefix(fmt.Sprintf("%T", step), "outbox.")
@@ -516,17 +516,17 @@ func tellStatus(d *v1alpha1.Delegation) string {
 }
 
 func tellResult(r *CallResult) string {
-	text := fmt.Sprintf("%s %s", r.Operation, tellExchange(r.Result))
+	text := fmt.Sprintf("%s %s", r.Operation, tellOutcome(r.Result))
 	if r.Operation == wire.SendMessage {
 		text += fmt.Sprintf(" for attempt %d", r.Attempt.Number)
 	}
 	return text
 }
 
-func tellExchange(ex wire.Result) string {
-	text := strings.TrimSpace(string(ex.Outcome) + " " + ex.Code)
-	if ex.Task != nil {
-		text += fmt.Sprintf(" (task %s %s %q, %d artifacts)", ex.Task.ID, ex.Task.State, ex.Task.Message, len(ex.Task.Artifacts))
+func tellOutcome(result wire.Result) string {
+	text := strings.TrimSpace(string(result.Outcome) + " " + result.Code)
+	if result.Task != nil {
+		text += fmt.Sprintf(" (task %s %s %q, %d artifacts)", result.Task.ID, result.Task.State, result.Task.Message, len(result.Task.Artifacts))
 	}
 	return text
 }

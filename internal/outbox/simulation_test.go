@@ -103,14 +103,14 @@ var simBreaks = []struct {
 	seed  uint64
 	hooks simHooks
 }{
-	{"the journal is written without a resourceVersion", promiseOneOpen, 11, simHooks{blindJournal: true}},
-	{"a message is sent without a journal", promiseOneOpen, 11, simHooks{sendFirst: true}},
-	{"the first byte is sent before the journal is written", promiseFence, 1, simHooks{sendFirst: true}},
+	{"the journal is written without a resourceVersion", promiseOneInDoubt, 11, simHooks{blindJournal: true}},
+	{"a message is sent without a journal", promiseOneInDoubt, 11, simHooks{sendFirst: true}},
+	{"the first byte is sent before the journal is written", promiseJournalFirst, 1, simHooks{sendFirst: true}},
 	{"the journal is written over a newer version", promiseSwap, 7, simHooks{blindJournal: true}},
 	{"each attempt has its own messageId", promiseOneTask, 24, simHooks{wire: func(a *simAttempt) { a.message.id += fmt.Sprintf("-%d", a.Number) }}},
 	{"the agent's retention is taken as endless", promiseOneTask, 180, simHooks{next: remembersForever}},
-	{"a lost response counts as NotSent", promiseOneOpen, 63, simHooks{next: lostIsNotSent}},
-	{"a lookup before the settle time counts as proof", promiseOneOpen, 171, simHooks{next: ignoresSettleTime}},
+	{"a lost response counts as NotSent", promiseOneInDoubt, 63, simHooks{next: lostIsNotSent}},
+	{"a lookup before the consistency delay counts as proof", promiseOneInDoubt, 171, simHooks{next: ignoresConsistencyDelay}},
 	{"an attempt of another process counts as the manager's own", promiseTruth, 106, simHooks{next: takesOthersForOwn}},
 	{"NotSent counts for earlier attempts too", promiseTruth, 9, simHooks{next: forgetsEarlierAttempts}},
 	{"a message is sent again with another body", promiseOneBody, 464, simHooks{next: sendsAnyBody}},
@@ -118,8 +118,8 @@ var simBreaks = []struct {
 	{"every poll is written", promiseQuiet, 1, simHooks{next: writesEveryPoll}},
 	{"a claim is written without a resourceVersion", promiseOneReply, 2221, simHooks{blindJobUpdate: true}},
 	{"a reply is sent without a claim", promiseOneReply, 1454, simHooks{next: claimsNothing}},
-	{"a deleted Delegation is released with an open attempt", promiseFinalizer, 78, simHooks{next: releasesImmediately}},
-	{"a deleted Delegation is released without a request to cancel", promiseCanceled, 58, simHooks{next: releasesImmediately}},
+	{"a deleted Delegation loses its finalizer with an attempt in doubt", promiseFinalizer, 78, simHooks{next: removesFinalizerImmediately}},
+	{"a deleted Delegation loses its finalizer without a request to cancel", promiseCanceled, 58, simHooks{next: removesFinalizerImmediately}},
 	{"a message is sent after its deliveryDeadline", promiseInTime, 3, simHooks{next: misreads(ignoreDeadlines)}},
 	{"a call that failed isn't repeated", promiseEnds, 38, simHooks{next: givesUp}},
 	{"the decision writes the status without end", promiseEnds, 22, simHooks{next: writesWithoutEnd}},
@@ -179,7 +179,7 @@ func lostIsNotSent(s State) Step {
 	}))
 }
 
-func ignoresSettleTime(s State) Step {
+func ignoresConsistencyDelay(s State) Step {
 	return Next(change(s, wire.ListTasks, func(r *CallResult) { r.Started = s.Now.Add(time.Hour) }))
 }
 
@@ -306,7 +306,7 @@ func pollsAfterReply(s State) Step {
 	return Next(s)
 }
 
-func releasesImmediately(s State) Step {
+func removesFinalizerImmediately(s State) Step {
 	d := s.Delegation
 	if d.DeletionTimestamp != nil && slices.Contains(d.Finalizers, v1alpha1.DeliveryFinalizer) {
 		return RemoveFinalizer{}

@@ -87,7 +87,7 @@ func TestMarkdownThatWouldLoseTextIsShownAsSource(t *testing.T) {
 	}
 }
 
-// The word goes into every position of each seed. The check doesn't share code with the page.
+// The word goes into every position of each seed. The check doesn't share code with the web UI.
 func FuzzMarkdownShowsAWordWhereverItIs(f *testing.F) {
 	const word = "Mallory"
 	seeds := []string{"| a | b |\n|:--|--:|\n| 1 | 2 |\n", "[a](https://a.test) ![b](c) <https://d.test>", "```go\na\n```\n",

@@ -146,7 +146,7 @@ func TestNewAuthenticatesBeforeItDeduplicates(t *testing.T) {
 		t.Errorf("the direct response became the status %+v", first.Status)
 	}
 	if _, err := send(t, agent, "", nil); !errors.Is(err, a2a.ErrUnauthenticated) {
-		t.Errorf("an anonymous copy got the error %v", err)
+		t.Errorf("an anonymous replay got the error %v", err)
 	}
 }
 
@@ -409,7 +409,7 @@ func TestNewResumesAReplyWithTheWorkingTask(t *testing.T) {
 		}
 	}
 	if _, err := restarted.RequestHandler().SendMessage(contextOf(t, "ann"), reply); err != nil {
-		t.Errorf("a copy of the reply got the error %v", err)
+		t.Errorf("a replay of the reply got the error %v", err)
 	}
 }
 

@@ -76,18 +76,18 @@ func checkEndpoint(t *testing.T, endpoint, preferred *a2a.AgentInterface, canStr
 			t.Errorf("got %q and error %v, want %q", got, err, first)
 		}
 	}
-	t.Run("copy gets the first outcome", func(t *testing.T) {
+	t.Run("replay gets the first outcome", func(t *testing.T) {
 		wantFirst(t, client, newRequest(id))
 		if endpoint.Tenant == preferred.Tenant {
 			wantFirst(t, newClient(t, preferred, "A2A_HEADER"), newRequest(id))
 		}
 	})
-	t.Run("copy with other metadata gets the first outcome", func(t *testing.T) {
+	t.Run("replay with other metadata gets the first outcome", func(t *testing.T) {
 		req := newRequest(id)
 		req.Message.Metadata = map[string]any{"attempt": 2}
 		wantFirst(t, client, req)
 	})
-	t.Run("streamed copy gets the first outcome", func(t *testing.T) {
+	t.Run("streamed replay gets the first outcome", func(t *testing.T) {
 		if !canStream {
 			t.Skip("the card declares no streaming")
 		}
@@ -146,7 +146,7 @@ func newRequest(messageID string) *a2a.SendMessageRequest {
 	}
 }
 
-// send repeats the message while an earlier copy is in progress, and describes the outcome.
+// send repeats the message while an earlier request is in progress, and describes the outcome.
 func send(ctx context.Context, client *a2aclient.Client, req *a2a.SendMessageRequest) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

@@ -145,7 +145,7 @@ func TestBrokenAgentsFailTheirChecks(t *testing.T) {
 		extensions []a2a.AgentExtension
 		want       string // the first two words of each failed check
 	}{
-		"plain SDK agent":             {plain, nil, "card_declares copy_gets copy_with streamed_copy known_id concurrent_copies"},
+		"plain SDK agent":             {plain, nil, "card_declares replay_gets replay_with streamed_replay known_id concurrent_copies"},
 		"agent that mixes up callers": {dedup.Handler(plain, table, dedup.SingleCaller), []a2a.AgentExtension{table.Extension()}, "another_caller"},
 	} {
 		t.Run(name, func(t *testing.T) {

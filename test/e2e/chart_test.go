@@ -27,7 +27,7 @@ func TestChartInPods(t *testing.T) {
 		name string
 		run  func(*installation)
 	}{
-		{"page and notifier show a question", testPageAndNotifier},
+		{"page and notifier show a question", testWebUIAndNotifier},
 		{"rolling upgrade loses and repeats no work", testRollingUpgrade},
 		{"killed leader loses and repeats no work", testKilledLeader},
 		{"sidecar recognizes the token of the next leader", testSidecarWithKilledLeader},
@@ -45,7 +45,7 @@ func TestChartInPods(t *testing.T) {
 	}
 }
 
-func testPageAndNotifier(in *installation) {
+func testWebUIAndNotifier(in *installation) {
 	books := in.books.Namespace
 	in.requireNotifiedQuestion("question")
 

@@ -19,7 +19,7 @@ type column struct {
 	kind Kind
 	// binding is set explicitly in the RemoteAgent, except for JSON-RPC, which the operator picks from the card.
 	binding string
-	// proxied says that a deduplicating proxy is in front of the agent.
+	// proxied is true if a deduplicating proxy is in front of the agent.
 	proxied bool
 }
 

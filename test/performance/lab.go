@@ -146,12 +146,12 @@ func (l *lab) stopManager() {
 }
 
 // usage is what the manager has used since its start.
-type usage struct{ passes, cpuSeconds, peakMiB float64 }
+type usage struct{ reconciles, cpuSeconds, peakMiB float64 }
 
 func (l *lab) readUsage() usage {
 	peak, read := l.manager.PeakMemory(), l.readMetrics()
 	return usage{
-		passes:     read(`controller_runtime_reconcile_time_seconds_count{controller="delegation"}`),
+		reconciles: read(`controller_runtime_reconcile_time_seconds_count{controller="delegation"}`),
 		cpuSeconds: read("process_cpu_seconds_total"),
 		peakMiB:    float64(peak) / (1 << 20),
 	}

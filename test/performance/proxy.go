@@ -14,7 +14,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// measureProxy sends messages to the finance agent, in turns directly and through the proxy. Both store in SQLite.
+// measureProxy sends messages to the finance agent, alternately directly and through the proxy. Both store in SQLite.
 func (l *lab) measureProxy() {
 	for range l.rounds {
 		for _, clients := range []int{1, writers} {
@@ -24,7 +24,7 @@ func (l *lab) measureProxy() {
 	}
 }
 
-// measureRoute starts new processes: the agent works on after it has responded, which would slow down the next turn.
+// measureRoute starts new processes: the agent works on after it has responded, which would slow down the next trial.
 func (l *lab) measureRoute(route string, clients int) {
 	agent := harness.StartAgent(l.t, "--dedup=false", "--approval=false", "--log-level=error", "--data-dir", l.t.TempDir())
 	defer agent.Kill()

@@ -28,7 +28,7 @@ const (
 // steadyJobs are the kinds of jobs in the order in which they repeat. See createMixedTask.
 var steadyJobs = [...]string{"work", "ask", "work", "retry", "work", "work", "fail", "work", "work", "work"}
 
-// measureSteady runs a steady flow of jobs with a time to live, with default settings. Whatever the manager doesn't
+// measureSteady runs a steady flow of jobs with a TTL, with default settings. Whatever the manager doesn't
 // free shows as growth from the third quarter of the run to the last.
 func (l *lab) measureSteady() {
 	l.startControlPlane(withoutFsync)

@@ -27,7 +27,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// event is a step in the life of a Delegation.
+// event is a step in the lifecycle of a Delegation.
 type event string
 
 const (

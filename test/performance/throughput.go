@@ -32,8 +32,8 @@ var unlimitedAgent = v1alpha1.RemoteAgentSpec{
 	},
 }
 
-// measureThroughput gives each manager one turn in each round. The machine's speed drifts, so the order alternates, and
-// a turn is compared with the API server's write rate before and after it.
+// measureThroughput gives each manager one trial in each round. The machine's speed drifts, so the order alternates, and
+// a trial is compared with the API server's write rate before and after it.
 func (l *lab) measureThroughput() {
 	l.startControlPlane(withFsync)
 	type build struct {
@@ -51,7 +51,7 @@ func (l *lab) measureThroughput() {
 	before := l.measureWriteRate(objects)
 	for round := range l.rounds {
 		for i, b := range builds {
-			rate := b.lab.measureTurn(b.path, b.column, fmt.Sprintf("turn-%d-%d", round, i))
+			rate := b.lab.measureTrial(b.path, b.column, fmt.Sprintf("trial-%d-%d", round, i))
 			after := l.measureWriteRate(objects)
 			baseline := (before + after) / 2
 			l.results.add("API server alone, writes/s", b.column, baseline)
@@ -62,9 +62,9 @@ func (l *lab) measureThroughput() {
 	}
 }
 
-// measureTurn starts a manager for a new namespace, and has it deliver single Delegations and then a batch. It returns
+// measureTrial starts a manager for a new namespace, and has it deliver single Delegations and then a batch. It returns
 // the batch's writes per second, including the creations.
-func (l *lab) measureTurn(path, column, namespace string) float64 {
+func (l *lab) measureTrial(path, column, namespace string) float64 {
 	t := l.newTenant(namespace, unlimitedAgent, polled, instant)
 	t.text = shortText
 	l.startManager(path, "--namespaces="+namespace)
@@ -91,7 +91,7 @@ func (l *lab) measureTurn(path, column, namespace string) float64 {
 	add("batch: bound after, median, ms", quantile(t.getLatencies(bound, batch), 0.5))
 	add("batch: bound after, p99, ms", quantile(t.getLatencies(bound, batch), 0.99))
 	add("writes per Delegation", writes/n)
-	add("Reconcile passes per Delegation", (after.passes-before.passes)/n)
+	add("Reconcile passes per Delegation", (after.reconciles-before.reconciles)/n)
 	add("manager's CPU per Delegation, ms", (after.cpuSeconds-before.cpuSeconds)*1000/n)
 	add("peak memory, MiB", after.peakMiB)
 	add("Delegations/s", n/seconds)

@@ -113,7 +113,7 @@ type task struct {
 	agent                             *agent
 	id, contextID, messageID, session string
 	willFail                          bool
-	// isRepeated says that the gateway has made two tasks of the message, and that this is one of them.
+	// isRepeated is true if the gateway has made two tasks of the message, and that this is one of them.
 	isRepeated bool
 	history    []json.RawMessage
 	// steps are the changes of the state. The last one may be in the future.

@@ -96,7 +96,7 @@ func (k objectKey) groupResource() schema.GroupResource {
 // caller is the origin of a request.
 type caller struct {
 	name string
-	// command is the command line of a person; empty for a manager.
+	// command is the command line of a user; empty for a manager.
 	command string
 }
 

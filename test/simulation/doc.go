@@ -12,7 +12,7 @@
 //	apiserver_test.go     objects, their history and watches
 //	agent_test.go         an A2A agent behind a gateway, and its ledger
 //	process_test.go       a manager's process: its connections, their faults, and its crash
-//	person_test.go        what people do, and the person on call who follows the advice of conditions
+//	user_test.go          what users do, and the on-call user who follows the advice of conditions
 //	history_test.go       what the oracle sees: the API server's history and the agents' ledgers
 //	safety_test.go        the oracle for what must never happen
 //	liveness_test.go      the oracle for what must happen in time

@@ -24,7 +24,7 @@ var endingScenarios = map[string]func(*world){
 		w.setUp(traits{cantCancel: true}).schedule(books, script{Name: "nightly", Work: time.Second, Questions: 1}, v1alpha1.ConcurrencyReplace)
 		time.Sleep(5 * time.Minute)
 	},
-	"person can end a job whose task the agent has lost": func(w *world) {
+	"user can end a job whose task the agent has lost": func(w *world) {
 		a := w.setUp(traits{reportsLostAsInternal: true, limits: limitTo(1)})
 		a.submit(books, script{Name: "first", Work: time.Hour}, withActiveDeadline(20))
 		w.mustAwait(books, "first", v1alpha1.ReasonWorking)
@@ -59,7 +59,7 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay-reply-1", v1alpha1.ReasonRecovering)
 		w.run("kubectl delete delegation -n books pay")
 	},
-	"job holds no place while its results can't be stored": func(w *world) {
+	"job doesn't count against the task limit while its results can't be stored": func(w *world) {
 		a := w.setUp(traits{limits: limitTo(1)})
 		w.stopStore(3 * time.Minute)
 		a.submit(books, script{Name: "secret", Work: time.Second}, inBucket)
@@ -90,21 +90,21 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "draft", v1alpha1.ReasonWorking)
 		w.run("kubectl delegation cancel -n books draft")
 	},
-	"suspended job gets no further attempt": func(w *world) {
+	"suspended job gets no reattempt": func(w *world) {
 		a := w.setUp(traits{})
 		a.stopGateway(http.StatusTooManyRequests, time.Minute, true)
 		a.submit(books, script{Name: "pay", Work: time.Second})
 		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
 		w.setSuspend("delegation", books, "pay", true)
 	},
-	"suspended RemoteAgent gets no copy": func(w *world) {
+	"suspended RemoteAgent gets no replay": func(w *world) {
 		a := w.setUp(traits{deduplicates: true})
 		a.stopGateway(http.StatusServiceUnavailable, time.Minute, true)
 		a.submit(books, script{Name: "pay", Work: time.Second})
 		time.Sleep(5 * time.Second)
 		w.setSuspend("remoteagent", platform, "shared", true)
 	},
-	"short outage of a gateway needs no person": func(w *world) {
+	"short outage of a gateway needs no user": func(w *world) {
 		a := w.setUp(traits{})
 		time.Sleep(5 * time.Second)
 		a.stopGateway(http.StatusServiceUnavailable, 10*time.Second, false)
@@ -115,7 +115,7 @@ var endingScenarios = map[string]func(*world){
 		a.changeGateway(func(g *gateway) { g.repeats = 1 })
 		a.submit(books, script{Name: "pay", Work: 8 * time.Second})
 	},
-	"job that waits for its retry keeps its turn in the context": func(w *world) {
+	"job that waits for its retry keeps its position in the context": func(w *world) {
 		a := w.setUp(traits{})
 		a.submit(books, script{Name: "open", Work: 4 * time.Second, Failures: 1}, inContext("month"), withRetries(1))
 		w.mustAwait(books, "open", v1alpha1.ReasonWorking)
@@ -185,7 +185,7 @@ var endingScenarios = map[string]func(*world){
 		w.run("kubectl delegation cancel -n books pay")
 		w.mustAwait(books, "pay", v1alpha1.ReasonCanceled)
 	},
-	"namespace that may no longer use the agent holds no place": func(w *world) {
+	"namespace that may no longer use the agent doesn't count against the task limit": func(w *world) {
 		a := w.setUp(traits{limits: limitTo(1)})
 		a.submit(books, script{Name: "long", Work: 10 * time.Minute})
 		w.mustAwait(books, "long", v1alpha1.ReasonWorking)
@@ -207,14 +207,14 @@ var endingScenarios = map[string]func(*world){
 		w.expectMessage(books, "audit", "marked the job as done")
 	},
 
-	// The person on call runs the command that each of these conditions suggests.
-	"person ends a job with wrong credentials": func(w *world) {
+	// The on-call user runs the command that each of these conditions suggests.
+	"user ends a job with wrong credentials": func(w *world) {
 		a := w.setUp(traits{})
 		a.stopGateway(http.StatusUnauthorized, 5*time.Minute, false)
 		a.submit(books, script{Name: "pay"})
 		w.endByAdvice(books, "pay", v1alpha1.ReasonAuthenticationFailed)
 	},
-	"person resends a message that went to a wrong endpoint": func(w *world) {
+	"user resends a message that went to a wrong endpoint": func(w *world) {
 		a := w.setUp(traits{})
 		a.stopGateway(http.StatusPermanentRedirect, 10*time.Second, true)
 		a.submit(books, script{Name: "pay", Work: time.Second})
@@ -222,14 +222,14 @@ var endingScenarios = map[string]func(*world){
 		w.endByAdvice(books, "pay", v1alpha1.ReasonWrongEndpoint)
 		a.expectTasks("pay", completed)
 	},
-	"person ends an overdue job whose agent is gone": func(w *world) {
+	"user ends an overdue job whose agent is gone": func(w *world) {
 		a := w.setUp(traits{})
 		a.submit(books, script{Name: "pay", Work: time.Hour}, withActiveDeadline(30))
 		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
 		a.stopGateway(http.StatusServiceUnavailable, 10*time.Minute, false)
 		w.endByAdvice(books, "pay", v1alpha1.ReasonOverdue)
 	},
-	"person ends a canceled job whose agent is gone": func(w *world) {
+	"user ends a canceled job whose agent is gone": func(w *world) {
 		a := w.setUp(traits{})
 		a.submit(books, script{Name: "pay", Work: time.Hour})
 		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
@@ -241,14 +241,14 @@ var endingScenarios = map[string]func(*world){
 		w.run(advice)
 		w.mustAwait(books, "pay", v1alpha1.ReasonAbandoned)
 	},
-	"person ends a job while its message gets no response": func(w *world) {
+	"user ends a job while its message gets no response": func(w *world) {
 		limits := v1alpha1.Delivery{AttemptTimeout: metav1.Duration{Duration: time.Hour}}
 		w.setUp(traits{neverResponds: true, lookup: v1alpha1.LookupNone, limits: limits}).submit(books, script{Name: "pay", Work: time.Hour})
 		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
 		w.run("kubectl delegation resolve -n books pay --abandon")
 		w.mustAwait(books, "pay", v1alpha1.ReasonAbandoned)
 	},
-	"person ends a job whose RemoteAgent doesn't exist": func(w *world) {
+	"user ends a job whose RemoteAgent doesn't exist": func(w *world) {
 		w.startManager()
 		w.startAgent(platform, "shared", traits{}).submit(platform, script{Name: "pay"})
 		w.endByAdvice(platform, "pay", v1alpha1.ReasonObjectNotFound)

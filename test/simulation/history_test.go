@@ -25,19 +25,19 @@ import (
 type promise string
 
 const (
-	promiseEnds     promise = "P1, every job ends or names a person who can make it go on"
+	promiseEnds     promise = "P1, every job ends or names a user who can unblock it"
 	promiseOneTask  promise = "P2, one message makes one task"
 	promiseJournal  promise = "P3, every send has an attempt of its own in the journal"
 	promiseTruth    promise = "P4, the status says what the agent did"
 	promiseFinal    promise = "P5, an end is final"
-	promiseResults  promise = "P8, results are kept for their time to live"
+	promiseResults  promise = "P8, results are kept for their TTL"
 	promiseQuestion promise = "P9, a reply reaches only its question"
-	promiseStop     promise = "P12, nothing begins that a person has stopped"
-	promiseContext  promise = "the messages of a context take turns"
+	promiseStop     promise = "P12, nothing begins that a user has stopped"
+	promiseContext  promise = "the messages of a context are serialized"
 	promiseLimit    promise = "maxActiveTasks holds"
-	promiseBusy     promise = "no place is free while a job is queued"
+	promiseBusy     promise = "no job is queued below the task limit"
 	promisePrompt   promise = "a result shows soon after its task ends"
-	promiseUnknown  promise = "a person is asked only if necessary"
+	promiseUnknown  promise = "a user is asked only if necessary"
 	promiseSchedule promise = "a schedule follows its concurrencyPolicy, and goes on"
 	promiseValid    promise = "the API server accepts what the manager writes"
 	promiseScenario promise = "the scenario's expectation"
@@ -66,7 +66,7 @@ type history struct {
 	violations []violation
 }
 
-// job is the life of one Delegation.
+// job is the lifecycle of one Delegation.
 type job struct {
 	key      objectKey
 	versions []*version
@@ -96,8 +96,8 @@ func (w *world) readHistory() *history {
 	return h
 }
 
-// judge returns the promises that a schedule has broken.
-func judge(h *history) []violation {
+// brokenPromises returns the promises that a schedule has broken.
+func brokenPromises(h *history) []violation {
 	h.checkSafety()
 	h.checkLiveness()
 	return h.violations
@@ -127,7 +127,7 @@ func nilIfDeleted(v *version) *version {
 	return v
 }
 
-// findTask returns a task of the ledgers; nil if there is none.
+// findTask returns a task of the ledgers, or nil if there is none.
 func (h *history) findTask(id string) *task {
 	if i := slices.IndexFunc(h.tasks, func(t *task) bool { return t.id == id }); i >= 0 {
 		return h.tasks[i]
@@ -175,7 +175,7 @@ func (j *job) unfinishedAt(at time.Time) *v1alpha1.Delegation {
 	return nil
 }
 
-// findFirst returns the first version that matches; nil if there is none.
+// findFirst returns the first version that matches, or nil if there is none.
 func (j *job) findFirst(matches func(*v1alpha1.Delegation) bool) *version {
 	if i := slices.IndexFunc(j.versions, func(v *version) bool { return matches(v.delegation) }); i >= 0 {
 		return j.versions[i]
@@ -204,7 +204,7 @@ func (j *job) agentKey() objectKey {
 	return objectKey{remoteAgents, key.Namespace, key.Name}
 }
 
-// listAttempts returns the writes that have put a further attempt into the journal.
+// listAttempts returns the writes that have put a new attempt into the journal.
 func (j *job) listAttempts() (attempts []*version) {
 	var highest int64
 	for _, v := range j.versions {
@@ -236,7 +236,7 @@ func hasEnded(d *v1alpha1.Delegation) bool {
 // isSuspended reads spec.suspend of an object of any kind.
 func isSuspended(v *version) bool { return v != nil && gjson.GetBytes(v.text, "spec.suspend").Bool() }
 
-// describe returns the phase and the reason of a Delegation, and what people have done to it.
+// describe returns the phase and the reason of a Delegation, and what users have done to it.
 func describe(d *v1alpha1.Delegation) string {
 	text := cmp.Or(string(d.Status.Phase), "new")
 	if reason := d.Status.Reason(); reason != "" && string(reason) != text {

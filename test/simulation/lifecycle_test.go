@@ -65,7 +65,7 @@ func (w *world) expectMessage(namespace, name, text string) {
 	w.expect(ready != nil && strings.Contains(ready.Message, text), "%s doesn't say %q: %v", name, text, ready)
 }
 
-// followAdvice runs the command that a Delegation suggests, as the person on call would.
+// followAdvice runs the command that a Delegation suggests, as the on-call user would.
 func (w *world) followAdvice(namespace, name string) {
 	d := w.get(namespace, name)
 	command := w.chooseCommand(d, false)
@@ -96,7 +96,7 @@ var lifecycleScenarios = map[string]func(*world){
 		w.startManager()
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 	},
-	"person adopts the task of an Unknown message": func(w *world) {
+	"user adopts the task of an Unknown message": func(w *world) {
 		a := w.setUp(traits{lookup: v1alpha1.LookupNone})
 		a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
 		w.disturbFor(time.Minute)
@@ -115,17 +115,17 @@ var lifecycleScenarios = map[string]func(*world){
 		a.submit(books, script{Name: "draft", Work: time.Second, Questions: 2, Failures: 1}, withRetries(1))
 		a.submit(books, script{Name: "final", Work: time.Second}, refining("draft"))
 	},
-	"namespaces take turns at a limit": func(w *world) {
+	"namespaces are served round-robin at a limit": func(w *world) {
 		a := w.setUp(traits{limits: limitTo(1)})
 		a.submitBatch(books, 5, script{Name: "many", Work: 20 * time.Second})
 		a.submit(travel, script{Name: "one", Work: time.Second})
 		w.mustAwait(travel, "one", v1alpha1.ReasonCompleted)
 		w.expect(len(a.listStarted()) <= 4, "the tasks began in the order %v", a.listStarted())
 	},
-	"times to live wait for the job that takes the result": func(w *world) {
+	"TTLs wait for the job that takes the result": func(w *world) {
 		a := w.setUp(traits{})
 		a.submit(books, script{Name: "audit", Work: time.Second}, withResultOf("books"), withResultsTimeToLive(5), suspended)
-		a.submit(books, script{Name: "books", Work: time.Second, HasLargeResult: true}, withTimeToLive(5))
+		a.submit(books, script{Name: "books", Work: time.Second, HasLargeResult: true}, withTTL(5))
 		time.Sleep(time.Minute)
 		w.setSuspend("delegation", books, "audit", false)
 		w.mustAwait(books, "audit", v1alpha1.ReasonCompleted)
@@ -151,7 +151,7 @@ var lifecycleScenarios = map[string]func(*world){
 		w.run("kubectl delete delegation -n platform pay")
 		w.mustAwaitDeletion(platform, "pay")
 	},
-	"copies back off after server errors": func(w *world) {
+	"replays back off after server errors": func(w *world) {
 		a := w.setUp(traits{deduplicates: true})
 		a.stopGateway(http.StatusInternalServerError, 12*time.Second, true)
 		a.submit(books, script{Name: "pay", Work: time.Second})
@@ -205,7 +205,7 @@ var lifecycleScenarios = map[string]func(*world){
 		w.expectMessage(books, "careful", "tasks that the agent lists has the message")
 		a.expectTasks("careful")
 	},
-	"deduplication that is declared after an attempt permits no copy": func(w *world) {
+	"deduplication that is declared after an attempt permits no replay": func(w *world) {
 		a := w.setUp(traits{lookup: v1alpha1.LookupNone})
 		a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
 		w.disturbFor(5 * time.Minute)
@@ -245,7 +245,7 @@ var lifecycleScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay-01", v1alpha1.ReasonCompleted)
 	},
 
-	// Deadlines and times to live.
+	// Deadlines and TTLs.
 	"no message is sent after its deliveryDeadline or notAfter": func(w *world) {
 		a := w.setUp(traits{})
 		a.stopGateway(http.StatusTooManyRequests, time.Minute, true)
@@ -271,11 +271,11 @@ var lifecycleScenarios = map[string]func(*world){
 		w.mustAwait(books, "runaway", v1alpha1.ReasonDeadlineExceeded)
 		a.expectTasks("runaway", canceled)
 	},
-	"time to live of a source waits until its result is delivered": func(w *world) {
+	"TTL of a source waits until its result is delivered": func(w *world) {
 		a, busy := w.setUp(traits{}), w.startAgent(travel, "busy", traits{}).register()
 		busy.stopGateway(http.StatusTooManyRequests, time.Minute, true)
 		busy.submit(books, script{Name: "sink", Work: time.Second}, withResultOf("source"))
-		a.submit(books, script{Name: "source", Work: time.Second, HasLargeResult: true}, withTimeToLive(0))
+		a.submit(books, script{Name: "source", Work: time.Second, HasLargeResult: true}, withTTL(0))
 		w.mustAwait(books, "sink", v1alpha1.ReasonAgentBusy)
 		w.mustAwait(books, "sink", v1alpha1.ReasonCompleted)
 		w.mustAwaitDeletion(books, "source")
@@ -337,7 +337,7 @@ var lifecycleScenarios = map[string]func(*world){
 	},
 
 	// The limits of a RemoteAgent.
-	"only new tasks wait for a place": func(w *world) {
+	"only new tasks wait for admission": func(w *world) {
 		a := w.setUp(traits{limits: limitTo(1)})
 		a.submit(books, script{Name: "asking", Work: time.Second, Questions: 1})
 		w.mustAwait(books, "asking", v1alpha1.ReasonInputRequired)

@@ -20,7 +20,7 @@ const (
 	maxPollInterval = 66 * time.Second
 	// showsWithin is how much later than the poll that is due a change of a task may show in the status.
 	showsWithin = 10 * time.Second
-	// fillsWithin is how long a place may be free while a job is queued.
+	// fillsWithin is how long an agent may stay below its task limit while a job is queued.
 	fillsWithin = 30 * time.Second
 	// runsWithin is how long a schedule that is due every two minutes may create no run.
 	runsWithin = 5 * time.Minute
@@ -37,9 +37,9 @@ func (h *history) checkLiveness() {
 		h.checkDuplicateIsReported(t)
 	}
 	for _, a := range h.agents {
-		h.checkPlacesAreUsed(a)
+		h.checkCapacityIsUsed(a)
 	}
-	h.checkSchedulesGoOn()
+	h.checkSchedulesContinue()
 }
 
 // recovered returns since when the bounds on delays apply.
@@ -50,7 +50,7 @@ func (h *history) recovered() time.Time {
 	return h.calm.Add(recoversWithin)
 }
 
-// checkAllHaveEnded reports the Delegations that the person on call couldn't bring to an end. It leaves out those that
+// checkAllHaveEnded reports the Delegations that the on-call user couldn't bring to an end. It leaves out those that
 // only wait behind such a Delegation.
 func (h *history) checkAllHaveEnded() {
 	var stuck, waiting []*job
@@ -71,7 +71,7 @@ func (h *history) checkAllHaveEnded() {
 	}
 }
 
-// checkExpiry checks that both times to live have taken effect. They wait for other jobs, so all of those must have ended.
+// checkExpiry checks that both TTLs have taken effect. They wait for other jobs, so all of those must have ended.
 func (h *history) checkExpiry(j *job) {
 	d := j.at(h.end)
 	if d == nil || slices.ContainsFunc(h.jobs, func(other *job) bool { return other.unfinishedAt(h.end.Add(-cleanUpTime)) != nil }) {
@@ -80,9 +80,9 @@ func (h *history) checkExpiry(j *job) {
 	hasConfigMap := h.findVersion(objectKey{configMaps, d.Namespace, d.Name + "-artifacts"}, h.end) != nil
 	switch {
 	case d.Spec.TTLSecondsAfterFinished != nil:
-		h.violate(promiseResults, "%s still exists after its time to live", j)
+		h.violate(promiseResults, "%s still exists after its TTL", j)
 	case d.Spec.Output.TTLSecondsAfterFinished != nil && (d.Status.StoredBytes > 0 || hasConfigMap):
-		h.violate(promiseResults, "%s still has its results after their time to live", j)
+		h.violate(promiseResults, "%s still has its results after their TTL", j)
 	}
 }
 
@@ -135,8 +135,8 @@ func (h *history) checkDuplicateIsReported(t *task) {
 	}
 }
 
-// checkPlacesAreUsed looks for a time in which jobs were queued although the agent was below its limit.
-func (h *history) checkPlacesAreUsed(a *agent) {
+// checkCapacityIsUsed looks for a time in which jobs were queued although the agent was below its limit.
+func (h *history) checkCapacityIsUsed(a *agent) {
 	var freeSince time.Time
 	for at := h.recovered(); a.limits.MaxActiveTasks > 0 && at.Before(h.end); at = at.Add(2 * time.Second) {
 		var queued, holders int32
@@ -144,7 +144,7 @@ func (h *history) checkPlacesAreUsed(a *agent) {
 		for _, j := range h.jobs {
 			switch d := j.unfinishedAt(at); {
 			case d == nil, j.isReply(), j.agentKey() != a.key:
-			case holdsPlace(d):
+			case countsAgainstLimit(d):
 				holders++
 			case d.Status.Reason() == v1alpha1.ReasonQueued:
 				queued++
@@ -159,23 +159,23 @@ func (h *history) checkPlacesAreUsed(a *agent) {
 			freeSince = at
 		case at.Sub(freeSince) > fillsWithin:
 			slices.Sort(others)
-			h.violate(promiseBusy, "%s has had a free place and a queue from %s to %s; its other jobs are %q",
+			h.violate(promiseBusy, "%s has had free capacity and a queue from %s to %s; its other jobs are %q",
 				a.key, h.when(freeSince), h.when(at), slices.Compact(others))
 			return
 		}
 	}
 }
 
-// holdsPlace reports whether an unfinished job may have a task that works, as far as the operator knows.
-func holdsPlace(d *v1alpha1.Delegation) bool {
+// countsAgainstLimit reports whether an unfinished job may have a task that works, as far as the operator knows.
+func countsAgainstLimit(d *v1alpha1.Delegation) bool {
 	if s := &d.Status; s.TaskID != "" {
 		return !s.State.Terminal() && s.OpenQuestion() == nil && !isUnstored(d)
 	}
 	return readAttempt(d) > 0 && d.Status.Reason() != v1alpha1.ReasonQueued
 }
 
-// checkSchedulesGoOn checks that each schedule had recently created a run when the person on call suspended it.
-func (h *history) checkSchedulesGoOn() {
+// checkSchedulesContinue checks that each schedule had recently created a run when the on-call user suspended it.
+func (h *history) checkSchedulesContinue() {
 	for _, v := range h.versions {
 		if v.key.resource != schedules || v.event != watch.Modified || v.by.command == "" {
 			continue
@@ -186,7 +186,7 @@ func (h *history) checkSchedulesGoOn() {
 				latest = j
 			}
 		}
-		// A run that is slow, queued or waiting for the person on call may hold up the next one.
+		// A run that is slow, queued or waiting for the on-call user may hold up the next one.
 		if d := latest.unfinishedAt(v.at); v.at.Sub(latest.created()) > runsWithin && d == nil && latest.unfinishedAt(v.at.Add(-runsWithin/2)) == nil {
 			h.violate(promiseSchedule, "%s has created no run in the %s before %s", v.key, runsWithin, h.when(v.at))
 		}

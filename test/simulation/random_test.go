@@ -32,7 +32,7 @@ func TestRandomSchedules(t *testing.T) {
 	t.Logf("%d schedules, %.1f per second", played, float64(played)/time.Since(began).Seconds())
 }
 
-// stormTime is how long faults may begin, and people may start work.
+// stormTime is how long faults may begin, and users may start work.
 const stormTime = 3 * time.Minute
 
 // inventSchedule lets up to three teams work with up to two agents, while things go wrong.
@@ -66,7 +66,7 @@ func inventSchedule(w *world) {
 
 // after lets somebody act after a delay.
 func (w *world) after(delay time.Duration, act func()) {
-	w.people.Go(func() {
+	w.users.Go(func() {
 		time.Sleep(delay)
 		act()
 	})
@@ -95,7 +95,7 @@ func (w *world) planIncidents(d dice, a *agent) {
 		duration := d.between(time.Minute, stormTime)
 		w.after(d.between(0, time.Minute), func() { w.stopStore(duration) })
 	}
-	if d.chance(15) { // the person on call resumes it
+	if d.chance(15) { // the on-call user resumes it
 		w.after(d.between(time.Minute+time.Second, stormTime), func() { w.setSuspend("remoteagent", a.key.namespace, a.key.name, true) })
 	}
 }
@@ -116,7 +116,7 @@ func (w *world) planStorm(d dice, agents []*agent) {
 	if hasRival {
 		w.startManager()
 	}
-	w.people.Go(func() {
+	w.users.Go(func() {
 		for range d.IntN(3) {
 			w.changeFaults(func(f *faults) { f.crashIn = 1 + d.IntN(15) })
 			p := w.startManager()
@@ -133,7 +133,7 @@ func (w *world) planStorm(d dice, agents []*agent) {
 	})
 }
 
-// team is some people of one namespace. The names of their objects begin with the team's name.
+// team is some users of one namespace. The names of their objects begin with the team's name.
 type team struct {
 	dice
 	w               *world
@@ -161,7 +161,7 @@ func (t team) submit(s script, options ...option) {
 		option  option
 	}{
 		{40, withMessageID("m-" + s.Name)}, {30, withRetries(1)}, {10, withActiveDeadline(30)}, {5, suspended},
-		{15, withTimeToLive(t.Int32N(60))}, {15, withResultsTimeToLive(t.Int32N(60))},
+		{15, withTTL(t.Int32N(60))}, {15, withResultsTimeToLive(t.Int32N(60))},
 	} {
 		if t.chance(o.percent) {
 			options = append(options, o.option)
@@ -192,7 +192,7 @@ func (t team) runJobs() {
 	}
 }
 
-// converse replies to the questions of a job. Sometimes two people reply, and one of them late.
+// converse replies to the questions of a job. Sometimes two users reply, and one of them late.
 func (t team) converse() {
 	s := t.inventScript("")
 	s.Questions = 1 + t.IntN(2)
@@ -234,12 +234,12 @@ func (t team) shareContext() {
 }
 
 // chainJobs creates a job, and another one that refines it or takes its result. Sometimes the second job is
-// held back for longer than the first one's time to live.
+// held back for longer than the first one's TTL.
 func (t team) chainJobs() {
 	first := t.inventScript("0")
 	var ofFirst, ofSecond []option
 	if t.chance(40) {
-		ofFirst, ofSecond = []option{withTimeToLive(5)}, []option{suspended}
+		ofFirst, ofSecond = []option{withTTL(5)}, []option{suspended}
 	}
 	t.submit(t.inventScript("1"), append(ofSecond, pick(t.dice, refining, withResultOf)(first.Name))...)
 	t.submit(first, ofFirst...)
@@ -251,7 +251,7 @@ func (t team) runSchedule() {
 	t.agent.schedule(t.namespace, s, pick(t.dice, v1alpha1.ConcurrencyAllow, v1alpha1.ConcurrencyForbid, v1alpha1.ConcurrencyReplace))
 }
 
-// leaveQuestions creates many jobs whose questions wait for the person on call.
+// leaveQuestions creates many jobs whose questions wait for the on-call user.
 func (t team) leaveQuestions() {
 	t.agent.submitBatch(t.namespace, 5+t.IntN(8), script{Name: t.name, Work: time.Millisecond, Questions: 1})
 }

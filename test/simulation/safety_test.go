@@ -114,7 +114,7 @@ func (h *history) checkAttempt(j *job, attempt *version) {
 	}
 }
 
-// checkBatch checks that a command which stops many jobs doesn't start this one, by freeing a place before it gets here.
+// checkBatch checks that a command which stops many jobs doesn't start this one, by freeing capacity before it gets here.
 func (h *history) checkBatch(j *job) {
 	stop, attempts := j.findFirst(isStopped), j.listAttempts()
 	if stop == nil || len(attempts) == 0 {
@@ -134,7 +134,7 @@ func (h *history) checkEnd(j *job) {
 	var lie string
 	switch {
 	case !s.Phase.Finished():
-	case s.Delivery.Resolution != nil && s.Delivery.Resolution.Action.Ends() && s.Delivery.Resolution.Attempt == s.Attempts: // a person has ended it
+	case s.Delivery.Resolution != nil && s.Delivery.Resolution.Action.Ends() && s.Delivery.Resolution.Attempt == s.Attempts: // a user has ended it
 	case s.Reason() == v1alpha1.ReasonMessageIDInUse && h.findSender(s.Delivery.MessageID) != j:
 	case t == nil && (isAccepted || s.Phase == v1alpha1.PhaseCompleted):
 		lie = fmt.Sprintf("it has no task, and the agent has accepted the message: %t", isAccepted)

@@ -17,7 +17,7 @@ import (
 
 // TestScenarios plays the situations that are written by hand. Each has to keep all promises.
 //
-// When a scenario returns, a person is on call, and the oracle checks all promises. So a scenario needs an expectation
+// When a scenario returns, a user is on call, and the oracle checks all promises. So a scenario needs an expectation
 // only for what the oracle can't know.
 func TestScenarios(t *testing.T) {
 	scenarios := maps.Clone(lifecycleScenarios)

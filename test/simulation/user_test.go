@@ -23,7 +23,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/cli"
 )
 
-// This file has what people do. They apply manifests, run kubectl, and run the real plugin.
+// This file has what users do. They apply manifests, run kubectl, and run the real plugin.
 
 // terminal is the connection of one command to the API server.
 type terminal struct {
@@ -31,7 +31,7 @@ type terminal struct {
 	by caller
 }
 
-// pause gives each request of a person an instant of its own. A command for many objects takes noticeable time.
+// pause gives each request of a user an instant of its own. A command for many objects takes noticeable time.
 func (t terminal) pause() {
 	time.Sleep(t.w.newDice(t.by.command).between(50*time.Millisecond, 200*time.Millisecond))
 }
@@ -50,7 +50,7 @@ func (t terminal) write(method string, key objectKey, body []byte) error {
 // create applies a manifest.
 func (w *world) create(resource, namespace, name string, labels map[string]string, spec any) {
 	manifest := map[string]any{"metadata": map[string]any{"name": name, "labels": labels}, "spec": spec}
-	t := terminal{w, caller{name: "person", command: "kubectl create " + name}}
+	t := terminal{w, caller{name: "user", command: "kubectl create " + name}}
 	must(t.write(http.MethodPost, objectKey{resource, namespace, name}, mustGet(json.Marshal(manifest))))
 }
 
@@ -77,7 +77,7 @@ func withActiveDeadline(seconds int64) option {
 	return func(s *v1alpha1.DelegationSpec) { s.ActiveDeadlineSeconds = &seconds }
 }
 
-func withTimeToLive(seconds int32) option {
+func withTTL(seconds int32) option {
 	return func(s *v1alpha1.DelegationSpec) { s.TTLSecondsAfterFinished = &seconds }
 }
 
@@ -130,8 +130,8 @@ func (w *world) run(format string, values ...any) {
 	for i := range args {
 		args[i] = strings.Trim(args[i], "'")
 	}
-	w.log("person", "$ %s", line)
-	t := terminal{w, caller{name: "person", command: line}}
+	w.log("user", "$ %s", line)
+	t := terminal{w, caller{name: "user", command: line}}
 	var failure string
 	if args[0] == "delegation" {
 		failure = t.runPlugin(args[1:])
@@ -139,7 +139,7 @@ func (w *world) run(format string, values ...any) {
 		failure = err.Error()
 	}
 	if failure != "" {
-		w.log("person", "the command fails: %s", failure)
+		w.log("user", "the command fails: %s", failure)
 	}
 }
 
@@ -202,22 +202,22 @@ func (w *world) mustAwait(namespace, name string, reason v1alpha1.Reason) {
 }
 
 const (
-	// endsWithin is how long all work may take to end when the faults have stopped and a person is on call.
+	// endsWithin is how long all work may take to end when the faults have stopped and a user is on call.
 	endsWithin = 20 * time.Minute
-	// schedulesRunFor is how long the person on call lets the schedules run.
+	// schedulesRunFor is how long the on-call user lets the schedules run.
 	schedulesRunFor = 8 * time.Minute
-	// The person on call makes a round every roundInterval, and waits for patience before a second command for one object.
+	// The on-call user makes a round every roundInterval, and waits for patience before a second command for one object.
 	roundInterval, patience = 10 * time.Second, 2 * time.Minute
-	// cleanUpTime is longer than any time to live, and than the polls that follow the end of a task.
+	// cleanUpTime is longer than any TTL, and than the polls that follow the end of a task.
 	cleanUpTime = 90 * time.Second
 )
 
-// beOnCall waits for the last fault. Then it follows the advice of every Delegation that needs a person, until all have
+// beOnCall waits for the last fault. Then it follows the advice of every Delegation that needs a user, until all have
 // ended or endsWithin has passed.
 func (w *world) beOnCall() {
 	faults := w.readFaults()
 	time.Sleep(max(time.Until(faults.calm), time.Until(faults.storeDownUntil)))
-	w.log("person", "is on call")
+	w.log("user", "is on call")
 	began, helped := time.Now(), map[string]time.Time{}
 	for ; time.Since(began) < endsWithin; time.Sleep(roundInterval) {
 		hasSchedules := w.suspendSchedules(time.Since(began) >= schedulesRunFor)
@@ -253,7 +253,7 @@ func (w *world) suspendSchedules(isDue bool) (wasRunning bool) {
 // advice matches the commands in the message of a condition. Nobody should have to delete a Delegation to end it.
 var advice = regexp.MustCompile(`kubectl (delegation \w+ -n \S+ [\w-]+( TEXT| --adopt TASK| --digest \w+| --[a-z]+)*|patch [^']*'[^']*')`)
 
-// findAdvice returns the commands that a Delegation suggests, if it says that it waits for a person, or for a context
+// findAdvice returns the commands that a Delegation suggests, if it says that it waits for a user, or for a context
 // that may never become free.
 func findAdvice(d *v1alpha1.Delegation) []string {
 	reason := d.Status.Reason()
@@ -263,8 +263,8 @@ func findAdvice(d *v1alpha1.Delegation) []string {
 	return advice.FindAllString(meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady).Message, -1)
 }
 
-// chooseCommand returns the first suggested command that a careful person would run; empty if there is none. Such a
-// person asks the agent's owner before resolving a message, and gives up if a resolution or a retry hasn't helped.
+// chooseCommand returns the first suggested command that a careful user would run, or empty if there is none. Such a
+// user asks the agent's owner before resolving a message, and gives up if a resolution or a retry hasn't helped.
 func (w *world) chooseCommand(d *v1alpha1.Delegation, isRepeated bool) string {
 	var taskID string
 	var isDone bool

@@ -81,7 +81,7 @@ const platform, books, travel = "platform", "books", "travel"
 
 var namespaces = []string{platform, books, travel}
 
-// world is one schedule: managers, the API server, agents, a bucket and people.
+// world is one schedule: managers, the API server, agents, a bucket and users.
 type world struct {
 	t     *testing.T
 	seed  uint64
@@ -89,8 +89,8 @@ type world struct {
 	api   *apiServer
 	// bucket is the connection to the S3 server.
 	bucket dialFunc
-	// people and managers count the goroutines that have to end before the bubble does.
-	people, managers sync.WaitGroup
+	// users and managers count the goroutines that have to end before the bubble does.
+	users, managers sync.WaitGroup
 
 	mu         sync.Mutex
 	faults     faults
@@ -116,7 +116,7 @@ type faults struct {
 	storeDownUntil time.Time
 	// calm is when the last fault of a manager, the API server or an agent's connection ends.
 	calm time.Time
-	// hasRivalManagers says that managers run concurrently, without leader election.
+	// hasRivalManagers is true if managers run concurrently, without leader election.
 	hasRivalManagers bool
 }
 
@@ -126,7 +126,7 @@ type outcome struct {
 	violations []violation
 }
 
-// play runs a scenario in a bubble. Then the person on call takes over until all work has ended, and the oracle judges
+// play runs a scenario in a bubble. Then the on-call user takes over until all work has ended, and the oracle checks
 // the history.
 func play(t *testing.T, seed uint64, scenario func(*world)) outcome {
 	var memory runtime.MemStats
@@ -142,9 +142,9 @@ func play(t *testing.T, seed uint64, scenario func(*world)) outcome {
 			w.create("namespaces", "", namespace, nil, nil)
 		}
 		scenario(w)
-		w.people.Wait()
+		w.users.Wait()
 		w.beOnCall()
-		for _, v := range judge(w.readHistory()) {
+		for _, v := range brokenPromises(w.readHistory()) {
 			w.report(v)
 		}
 		for _, p := range w.processes {
@@ -231,7 +231,7 @@ func (d dice) between(least, most time.Duration) time.Duration {
 
 func pick[T any](d dice, values ...T) T { return values[d.IntN(len(values))] }
 
-// loss says which half of an exchange is lost.
+// loss says which half of a round trip is lost.
 type loss string
 
 const noLoss, requestLost, responseLost loss = "", "the request is lost", "the response is lost"

@@ -11,12 +11,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-func TestUrgencyPutsPeopleFirstAndFailuresBeforeSuccesses(t *testing.T) {
+func TestUrgencyPutsUsersFirstAndFailuresBeforeSuccesses(t *testing.T) {
 	for _, c := range []struct {
 		phase  v1alpha1.Phase
 		reason v1alpha1.Reason
 		want   int
-		// isRoutine says that a reply in this state has no row of its own.
+		// isRoutine is true if a reply in this state has no row of its own.
 		isRoutine bool
 	}{
 		{v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, 0, false},

@@ -93,7 +93,7 @@ func TestExitCodeOfAPendingDelegationFollowsTheClassOfItsReason(t *testing.T) {
 	}
 }
 
-func TestDelegationHasTheCodeOfASourceThatNeedsAPerson(t *testing.T) {
+func TestDelegationHasTheCodeOfASourceThatNeedsAUser(t *testing.T) {
 	all := map[string]*v1alpha1.Delegation{}
 	add := func(name string, phase v1alpha1.Phase, reason string, sources ...string) *v1alpha1.Delegation {
 		d := &v1alpha1.Delegation{}

@@ -232,7 +232,7 @@ func TestHandler(t *testing.T) {
 			a.wantEffects(t, 1)
 		})
 	}
-	run(t, "runs a reply once whose first copy never reached the task", tracked, func(t *testing.T, a *agent) {
+	run(t, "runs a reply once whose first attempt never reached the task", tracked, func(t *testing.T, a *agent) {
 		task := a.wantResponse(t, "m", "", nil)
 		a.tasks.before = errBroken
 		a.wantResponse(t, "reply", task, errBroken)

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Command agent is the A2A 1.0 JSON-RPC agent of the cluster tests. The path of a call chooses the response:
+// Command agent is the A2A 1.0 JSON-RPC agent of the end-to-end tests. The path of a call chooses the response:
 //
 //	/honest        a completed task without a result
 //	/result/BYTES  a completed task with a result of that size

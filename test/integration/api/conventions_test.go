@@ -98,7 +98,7 @@ func TestEveryIntegerAndTimeIsDecodable(t *testing.T) {
 	})
 }
 
-// kubectl explain shows these descriptions to people who know a field only by its JSON name.
+// kubectl explain shows these descriptions to users who know a field only by its JSON name.
 func TestEveryDescriptionBeginsWithTheJSONName(t *testing.T) {
 	visitSchemas(t, func(path string, s *schema) {
 		name := path[strings.LastIndex(path, ".")+1:]

@@ -178,7 +178,7 @@ func TestResolutionSchema(t *testing.T) {
 	})
 }
 
-// A person who has adopted a task can still end the Delegation.
+// A user who has adopted a task can still end the Delegation.
 func TestResolutionCanChangeAfterItWasCarriedOut(t *testing.T) {
 	s := cluster.Space(t)
 	d := s.Delegation("d").Build()

@@ -47,7 +47,7 @@ func TestBucket(t *testing.T) {
 		{"daily work with a large result", testLargeResultJob},
 		{"daily work with a confidential prompt", testConfidentialJob},
 		{"message waits until a bucket is configured", testMissingBucket},
-		{"shared page serves only what the user may read", testSharedPage},
+		{"shared page serves only what the user may read", testSharedWebUI},
 		{"manager is killed around each upload", testCrashes},
 		{"jobs wait while the bucket hangs or is stopped", testOutages},
 	} {
@@ -225,7 +225,7 @@ func testMissingBucket(t *testing.T, s3 *s3Server) {
 	l.requireSaved("secret", "Paid.")
 }
 
-func testSharedPage(t *testing.T, s3 *s3Server) {
+func testSharedWebUI(t *testing.T, s3 *s3Server) {
 	ours, theirs := newLab(t), newLab(t)
 	tokens := map[*lab]string{}
 	for l, text := range map[*lab]string{ours: "Our report.", theirs: "Their report."} {

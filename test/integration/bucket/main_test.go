@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package bucket runs the manager, the plugin and the page against a real S3 server. Run it with make test-bucket.
+// Package bucket runs the manager, the plugin and the web UI against a real S3 server. Run it with make test-bucket.
 package bucket
 
 import (
@@ -100,7 +100,7 @@ func (s *s3Server) start(t *testing.T) {
 	})
 }
 
-// flags configure the manager or the shared page to reach the bucket at an endpoint.
+// flags configure the manager or the shared web UI to reach the bucket at an endpoint.
 func (s *s3Server) flags(endpoint string) []string {
 	return []string{"--bucket-name=" + bucketName, "--bucket-endpoint=" + endpoint, "--bucket-credentials-dir=" + s.keys}
 }

@@ -51,7 +51,7 @@ func TestTwoAPIServers(t *testing.T) {
 		stop(syscall.SIGCONT)
 	}
 	second.Kill()
-	results.add("two API servers, a manager at each/"+c.name, judgeMany(t, s, agent, c, rounds*perRound))
+	results.add("two API servers, a manager at each/"+c.name, verifyMany(t, s, agent, c, rounds*perRound))
 }
 
 // secondServer starts a copy of the API server on another port.

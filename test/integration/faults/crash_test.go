@@ -89,7 +89,7 @@ func (f *flow) reference(t *testing.T, agent *harness.Agent, c contract) *refere
 		if n, ok := countExtraStatusWrites(ref.sites, knownSites(t, plan)); ok && n <= len(f.objects) && !*update {
 			ref.sites, plain.allowed = knownSites(t, plan), n
 		}
-		results.add(plan, plain.judge(ref, nil))
+		results.add(plan, plain.verify(ref, nil))
 		plain.quiet()
 	})
 	if ref.phases == nil {
@@ -135,7 +135,7 @@ func (f *flow) crashed(t *testing.T, agent *harness.Agent, c contract, ref *refe
 	if len(crashes) > 1 {
 		plan += ", twice"
 	}
-	results.add(plan, r.judge(ref, crashes))
+	results.add(plan, r.verify(ref, crashes))
 	if n := r.script.pending(); n > 0 && len(crashes) == 1 {
 		t.Errorf("%s: the run has fewer calls than without faults", r.describe(crashes))
 	} else if n > 0 {

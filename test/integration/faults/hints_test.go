@@ -53,7 +53,7 @@ func (f *flow) crashHinted(t *testing.T, agent *harness.Agent, c contract) {
 	plan := "hints: " + f.name + "/" + c.name
 	plain := f.playWithFault(t, agent, c, nil, fault{hints: true, agent: streamFirst})
 	ref := &reference{phases: plain.end(), sites: plain.script.record()}
-	results.add(plan, plain.judge(ref, nil))
+	results.add(plan, plain.verify(ref, nil))
 	plain.requireHints()
 	plain.quiet()
 	sent := slices.Index(ref.sites, agentSite(harness.SendMessage)) + 1
@@ -65,7 +65,7 @@ func (f *flow) crashHinted(t *testing.T, agent *harness.Agent, c contract) {
 				r := f.playWithFault(t, agent, c, crashes, fault{hints: true})
 				// Hints reveal intermediate states that the run without faults may have missed.
 				r.allowed = len(f.objects)
-				results.add(plan, r.judge(ref, crashes))
+				results.add(plan, r.verify(ref, crashes))
 				if r.script.pending() > 0 {
 					t.Errorf("%s: the run has fewer calls than without faults", r.describe(crashes))
 				}

@@ -112,7 +112,7 @@ func (h *history) compare(old, d *v1alpha1.Delegation) {
 	}
 }
 
-// isWithdrawn reports whether a person has canceled or deleted d, or the job that it replies to.
+// isWithdrawn reports whether a user has canceled or deleted d, or the job that it replies to.
 func (h *history) isWithdrawn(d *v1alpha1.Delegation) bool {
 	if to := d.Spec.Continues; to != nil && h.last[to.Name] != nil && h.isWithdrawn(h.last[to.Name]) {
 		return true

@@ -36,8 +36,8 @@ func (r *run) end() map[string]v1alpha1.Phase {
 	return phases
 }
 
-// judge compares the end of a run with the reference and the agent's ledger.
-func (r *run) judge(ref *reference, crashes []crash) row {
+// verify compares the end of a run with the reference and the agent's ledger.
+func (r *run) verify(ref *reference, crashes []crash) row {
 	out := row{}
 	complain := func(format string, args ...any) {
 		r.t.Errorf("%s: %s", r.describe(crashes), fmt.Sprintf(format, args...))
@@ -59,7 +59,7 @@ func (r *run) judge(ref *reference, crashes []crash) row {
 			complain("%s ends %q; without faults it ends %q", name, phase, ref.phases[name])
 		}
 	}
-	r.judgeLedger(&out, complain)
+	r.verifyLedger(&out, complain)
 	if r.task != "" {
 		if state := r.agent.TaskState(r.task); state != string(v1alpha1.TaskStateCanceled) {
 			out.lost++
@@ -73,8 +73,8 @@ func (r *run) judge(ref *reference, crashes []crash) row {
 	return out
 }
 
-// judgeLedger is P2, P3 and P4 as the agent sees them.
-func (r *run) judgeLedger(out *row, complain func(string, ...any)) {
+// verifyLedger is P2, P3 and P4 as the agent sees them.
+func (r *run) verifyLedger(out *row, complain func(string, ...any)) {
 	ledger := r.agent.Ledger()
 	ids := []string{r.message("d"), r.message("a"), r.message("r")}
 	for n := range r.flow.retries {
@@ -103,14 +103,14 @@ func (r *run) judgeLedger(out *row, complain func(string, ...any)) {
 	}
 	switch d := r.find(r.flow.cut); {
 	case d.Spec.Continues == nil:
-		r.judgeTasks(d, ledger, complain)
+		r.verifyTasks(d, ledger, complain)
 	case d.Status.Phase == v1alpha1.PhaseCompleted:
-		r.judgeReply(d, complain)
+		r.verifyReply(d, complain)
 	}
 }
 
-// judgeTasks checks that a job names the task that the agent made of each of its messages.
-func (r *run) judgeTasks(job *v1alpha1.Delegation, ledger map[string]harness.Record, complain func(string, ...any)) {
+// verifyTasks checks that a job names the task that the agent made of each of its messages.
+func (r *run) verifyTasks(job *v1alpha1.Delegation, ledger map[string]harness.Record, complain func(string, ...any)) {
 	s := &job.Status
 	lost := int(r.flow.retries) - len(s.RetryHistory) // only the status has the records of earlier retries
 	if s.Delivery.Retry != r.flow.retries || lost < 0 || (lost > 0 && !r.isRestored) {
@@ -127,9 +127,9 @@ func (r *run) judgeTasks(job *v1alpha1.Delegation, ledger map[string]harness.Rec
 	}
 }
 
-// judgeReply checks that the job's task has a completed reply once, and that the job's only question names it.
+// verifyReply checks that the job's task has a completed reply once, and that the job's only question names it.
 // A restored job may never see that question, or the reply to it.
-func (r *run) judgeReply(reply *v1alpha1.Delegation, complain func(string, ...any)) {
+func (r *run) verifyReply(reply *v1alpha1.Delegation, complain func(string, ...any)) {
 	job := r.find(reply.Spec.Continues.Name)
 	want := []string{job.Spec.MessageID, reply.Spec.MessageID}
 	if got := r.agent.TaskMessages(job.Status.TaskID); !slices.Equal(got, want) {

@@ -21,13 +21,13 @@ func findFlow(name string) flow {
 	return flows[slices.IndexFunc(flows, func(f flow) bool { return f.name == name })]
 }
 
-// intervention is what a person does while a gateway holds the first attempt. The gateway then responds with 503.
+// intervention is what a user does while a gateway holds the first attempt. The gateway then responds with 503.
 type intervention struct {
 	name string
 	flow flow
 	// hasArrived is whether the gateway has passed the attempt to the agent.
 	hasArrived bool
-	// act is what the person does. It gets another agent than that of the run.
+	// act is what the user does. It gets another agent than that of the run.
 	act func(r *run, other *harness.Agent)
 	// ends returns the phase of the first object of the flow, or "" if it is deleted.
 	ends  func(contract) v1alpha1.Phase
@@ -86,7 +86,7 @@ func ifFound(phase v1alpha1.Phase) func(contract) v1alpha1.Phase {
 	}
 }
 
-// TestInterventionDuringAnAttempt lets a person cancel, delete or edit while an attempt is open. Although the agent
+// TestInterventionDuringAnAttempt lets a user cancel, delete or edit while an attempt is in doubt. Although the agent
 // takes messages again afterward, no agent gets the message, or gets it a second time.
 func TestInterventionDuringAnAttempt(t *testing.T) {
 	agents, other := newAgents(t), harness.StartAgent(t)
@@ -98,7 +98,7 @@ func TestInterventionDuringAnAttempt(t *testing.T) {
 				}
 				t.Run(plan.name+"/"+c.name, func(t *testing.T) {
 					t.Parallel()
-					results.add("person: "+plan.name, plan.play(t, agents.of(&plan.flow, c), other, c))
+					results.add("user: "+plan.name, plan.play(t, agents.of(&plan.flow, c), other, c))
 				})
 			}
 		}
@@ -118,7 +118,7 @@ func (p *intervention) play(t *testing.T, agent, other *harness.Agent, c contrac
 	if p.hasArrived {
 		want = 1
 	}
-	// An edit reaches the manager's cache late, so an identical copy may still go to the agent that deduplicates it.
+	// An edit reaches the manager's cache late, so a replay may still go to the agent that deduplicates it.
 	if record.Accepted != want || (record.Received != want && (!p.hasArrived || !c.deduplicates)) {
 		t.Errorf("%s: %s; want it %d times", r.describe(nil), record, want)
 	}
@@ -128,7 +128,7 @@ func (p *intervention) play(t *testing.T, agent, other *harness.Agent, c contrac
 	}
 	ref := &reference{phases: map[string]v1alpha1.Phase{"d": v1alpha1.PhaseCanceled}}
 	ref.phases[name], r.allowed = p.ends(c), 12
-	out := r.judge(ref, nil)
+	out := r.verify(ref, nil)
 	if p.ends(c) == v1alpha1.PhaseUnknown {
 		out.unknown++
 	}
@@ -239,5 +239,5 @@ func (d *disaster) play(t *testing.T, f *flow, agent *harness.Agent, c contract,
 	r.isRestored, r.allowed = true, 12
 	r.restartManager()
 	r.awaitEnd()
-	return r.judge(ref, []crash{at})
+	return r.verify(ref, []crash{at})
 }

@@ -39,5 +39,5 @@ func TestPowerLoss(t *testing.T) {
 		p.start(t)
 	}
 	create(cuts*part, count)
-	results.add("power loss, etcd synced/"+c.name, judgeMany(t, s, agent, c, count))
+	results.add("power loss, etcd synced/"+c.name, verifyMany(t, s, agent, c, count))
 }

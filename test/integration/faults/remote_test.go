@@ -91,7 +91,7 @@ func TestBadAgentResponses(t *testing.T) {
 					r := send.playWithFault(t, agents.of(send, c), c, nil, fault{agent: wrong.once})
 					r.allowed = 8
 					ref := &reference{phases: map[string]v1alpha1.Phase{"d": end}, sites: send.reference(t, r.agent, c).sites}
-					out := r.judge(ref, nil)
+					out := r.verify(ref, nil)
 					if end == v1alpha1.PhaseUnknown {
 						out.unknown++
 					}

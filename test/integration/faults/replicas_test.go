@@ -39,7 +39,7 @@ func TestReplicas(t *testing.T) {
 				for i := range count {
 					s.Create(s.Reconciliation(fmt.Sprintf("d%d", i)).MessageID(fmt.Sprintf("%s.d%d", s.Namespace, i)).Build())
 				}
-				results.add(fmt.Sprintf("three managers, %d Delegations/%s", count, c.name), judgeMany(t, s, agent, c, count))
+				results.add(fmt.Sprintf("three managers, %d Delegations/%s", count, c.name), verifyMany(t, s, agent, c, count))
 			})
 		}
 	})
@@ -60,8 +60,8 @@ func losing(n int32) harness.Around {
 	}
 }
 
-// judgeMany waits for many Delegations to end and compares them with the agent's ledger.
-func judgeMany(t *testing.T, s *harness.Space, agent *harness.Agent, c contract, count int) row {
+// verifyMany waits for many Delegations to end and compares them with the agent's ledger.
+func verifyMany(t *testing.T, s *harness.Space, agent *harness.Agent, c contract, count int) row {
 	t.Helper()
 	out, open := row{}, map[int]bool{}
 	for i := range count {

@@ -191,7 +191,7 @@ func (w *workload) continueAfterBackup() {
 	w.AwaitQuestion("asking", 3)
 }
 
-// requireRecovery repeats what people did after the backup, and checks the phases and the agents' ledgers.
+// requireRecovery repeats what users did after the backup, and checks the phases and the agents' ledgers.
 func (w *workload) requireRecovery() {
 	w.Create(w.lateReply.Build())
 	w.resume("unsent", "unsent-without-id", "chained")

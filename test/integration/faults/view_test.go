@@ -52,7 +52,7 @@ func TestAPIServerFaults(t *testing.T) {
 						ref := f.reference(t, agent, c)
 						r := f.playWithFault(t, agent, c, nil, wrong)
 						r.allowed = wrong.extra
-						results.add("view: "+wrong.name, r.judge(ref, nil))
+						results.add("view: "+wrong.name, r.verify(ref, nil))
 					})
 				}
 			}

@@ -130,7 +130,7 @@ func (tm *team) cancelAndRetry(running, failing string) {
 // runActions runs each action on a job of the same name.
 func runActions(tm *team) {
 	lossy := harness.StartScriptedAgent(tm.t, harness.Switches{DropResponses: true})
-	tm.agents.commit(tm.RemoteAgent(lossy.URL).Named("lossy").AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupNone, shortSettle).Build())
+	tm.agents.commit(tm.RemoteAgent(lossy.URL).Named("lossy").AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build())
 	tm.agent.Down()
 	tm.merge(tm.newJob("cancel", "hold"), tm.newJob("resume", ""), tm.Script("resend", "").Agent("lossy").Build(),
 		tm.Script("done", "").Agent("lossy").Build(), tm.Script("abandon", "").Agent("lossy").Build())

@@ -87,7 +87,7 @@ func TestRestoreFromABackup(t *testing.T) {
 			s := cluster.Space(t)
 			agent := harness.StartAgent(t, c.flags...)
 			manager := s.StartManager()
-			ra := s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortSettle).Build()
+			ra := s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortConsistencyDelay).Build()
 			// Without a messageId in the manifest: the backup has it anyway.
 			s.Create(ra, s.Reconciliation("d").Build())
 			first := s.AwaitPhase("d", v1alpha1.PhaseCompleted)

@@ -70,7 +70,7 @@ func TestFlux(t *testing.T) {
 	})
 }
 
-// workAsTenant syncs with the example's roles, under the approver policy, while people make decisions beside Git.
+// workAsTenant syncs with the example's roles, under the approver policy, while users make decisions beside Git.
 func workAsTenant(tm *team) {
 	account := "system:serviceaccount:flux-system:" + tm.Namespace
 	tm.EnforceApproverPolicy()

@@ -32,9 +32,9 @@ const (
 	suspended   = "Suspended"
 	degraded    = "Degraded"
 
-	// shortAttempt and shortSettle bring an unknown outcome about soon. An attempt has to outlast a stall.
-	shortAttempt = 6 * time.Second
-	shortSettle  = time.Millisecond
+	// shortAttempt and shortConsistencyDelay bring an unknown outcome about soon. An attempt has to outlast a stall.
+	shortAttempt          = 6 * time.Second
+	shortConsistencyDelay = time.Millisecond
 )
 
 // state is one that a Delegation can be seen in, and what Argo CD and kstatus make of it.
@@ -44,7 +44,7 @@ type state struct {
 	agent func(t *testing.T) string
 	// spec changes the Delegation.
 	spec func(*v1alpha1.DelegationSpec)
-	// then is what a person does once the agent has the task.
+	// then is what a user does once the agent has the task.
 	then func(s *harness.Space)
 	// reason is that of Ready; phase, where it does not follow from it.
 	phase   v1alpha1.Phase
@@ -259,7 +259,7 @@ func reach(t *testing.T, c state) (*harness.Space, *v1alpha1.Delegation) {
 	if c.spec != nil {
 		d.With(c.spec)
 	}
-	s.Create(s.RemoteAgent(url).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortSettle).Build(), d.Build())
+	s.Create(s.RemoteAgent(url).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortConsistencyDelay).Build(), d.Build())
 	if c.then != nil {
 		s.Await("d", "to be with the agent", func(d *v1alpha1.Delegation) bool {
 			return d.Status.TaskID != "" || d.Status.Phase == v1alpha1.PhaseUnknown

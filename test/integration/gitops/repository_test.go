@@ -63,7 +63,7 @@ func (r *repository) path(o client.Object) string {
 // longForm is how Go writes hours and minutes.
 var longForm = regexp.MustCompile(`: ([0-9]+h)0m0s\n|: ((?:[0-9]+h)?[0-9]+m)0s\n`)
 
-// manifest is what a person writes of an object: no status, no namespace, no field that is the schema's default, and 24h for
+// manifest is what a user writes of an object: no status, no namespace, no field that is the schema's default, and 24h for
 // a day.
 func manifest(t *testing.T, o client.Object) map[string]any {
 	t.Helper()

@@ -13,7 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 )
 
-// A schedule is healthy while it needs no person.
+// A schedule is healthy while it needs no user.
 func TestHealthOfASchedule(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

@@ -27,7 +27,7 @@ import (
 const deployment = "delegation-operator-controller-manager"
 
 // Delegations survive an upgrade, a downgrade and an uninstall, and nothing is sent again. The CRDs only move forward.
-func TestLifeOfARelease(t *testing.T) {
+func TestLifecycleOfARelease(t *testing.T) {
 	t.Parallel()
 	p := start(t)
 	s := p.Space(t)

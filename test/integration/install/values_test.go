@@ -68,7 +68,7 @@ func TestBadValues(t *testing.T) {
 	}
 }
 
-func TestThePageIsOffByDefaultAndHasNoServiceAccountToken(t *testing.T) {
+func TestTheWebUIIsOffByDefaultAndHasNoServiceAccountToken(t *testing.T) {
 	if strings.Contains(render(t), "/ui:") {
 		t.Error("the page is on by default")
 	}
@@ -107,7 +107,7 @@ func TestProxyValuesBecomeFlagsAndAVolume(t *testing.T) {
 	}
 }
 
-func TestBucketValuesReachTheManagerAndThePage(t *testing.T) {
+func TestBucketValuesReachTheManagerAndTheWebUI(t *testing.T) {
 	if strings.Contains(render(t, "--set=ui.enabled=true"), "- --bucket") {
 		t.Error("a bucket is configured by default")
 	}
@@ -125,7 +125,7 @@ func TestBucketValuesReachTheManagerAndThePage(t *testing.T) {
 	}
 }
 
-func TestPageDoesNotGetTheManagersKeysForTheBucket(t *testing.T) {
+func TestWebUIDoesNotGetTheManagersKeysForTheBucket(t *testing.T) {
 	out := render(t, "--set=ui.enabled=true,bucket.name=results,bucket.credentialsSecret=writer", "--show-only=templates/ui.yaml")
 	if strings.Contains(out, "writer") {
 		t.Error(out)

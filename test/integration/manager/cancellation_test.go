@@ -50,12 +50,12 @@ func TestDeletingAReplyCancelsNothing(t *testing.T) {
 	s.AwaitPhase("q", v1alpha1.PhaseCompleted)
 }
 
-// After a 503 the message may have arrived. A copy would find that out, but it would also deliver the message.
+// After a 503 the message may have arrived. A replay would find that out, but it would also deliver the message.
 func TestMessageThatIsWithdrawnDuringAnOutageIsNeverSent(t *testing.T) {
 	t.Parallel()
 	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, harness.Switches{Deduplicate: true})
 	s.Create(provingAgent(s, agent).Deduplicates().Build(),
-		provingAgent(s, agent).Named("unsure").Lookup(v1alpha1.LookupBestEffort, shortSettle).Build(),
+		provingAgent(s, agent).Named("unsure").Lookup(v1alpha1.LookupBestEffort, shortConsistencyDelay).Build(),
 		s.Script("asks", "ask=Pay? now").Build(), s.Script("stopped", "ask=Pay? now").Build())
 	manager := s.StartManager()
 	s.AwaitQuestion("asks", 1)
@@ -97,7 +97,7 @@ func TestDeletionWithAnUnreadableJournal(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--dedup=false", "--lose-responses=1")
 	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupNone, shortSettle).Build(), s.Reconciliation("d").Build())
+	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build(), s.Reconciliation("d").Build())
 	s.AwaitPhase("d", v1alpha1.PhaseUnknown)
 	s.Kubectl("annotate", "delegation", "d", v1alpha1.AttemptAnnotation+"=x", "--overwrite")
 	d := s.AwaitReason("d", v1alpha1.ReasonJournalInvalid)

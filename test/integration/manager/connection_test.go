@@ -31,7 +31,7 @@ func TestAgentDown(t *testing.T) {
 	s := cluster.Space(t)
 	address := harness.FreeAddress(t)
 	s.StartManager()
-	s.Create(s.RemoteAgent("").Endpoint("http://"+address+"/a2a").Lookup(v1alpha1.LookupNone, shortSettle).Build(), s.Reconciliation("d").MessageID("m-1").Build())
+	s.Create(s.RemoteAgent("").Endpoint("http://"+address+"/a2a").Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build(), s.Reconciliation("d").MessageID("m-1").Build())
 
 	waiting := s.AwaitReason("d", v1alpha1.ReasonAgentUnreachable)
 	requireNotSent(t, waiting)
@@ -78,12 +78,12 @@ func TestRemoteAgentShowsHowCallsFare(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent(url).Endpoint(url).Build(), s.Delegation("d").Build())
 	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionAuthenticated, v1alpha1.ReasonAsExpected)
-	readContact := func() string {
+	lastContactTime := func() string {
 		return s.Kubectl("get", "ra", harness.AgentName, "-o", "jsonpath={.status.lastContactTime}")
 	}
-	first := readContact()
+	first := lastContactTime()
 	harness.Throughout(t, 5*time.Second, "polls don't write the last contact", func(context.Context) (bool, string) {
-		now := readContact()
+		now := lastContactTime()
 		return now != "" && now == first, now
 	})
 	failure.Store(http.StatusServiceUnavailable)

@@ -43,7 +43,7 @@ func TestDeliveryDeadlinePassesInTheQueue(t *testing.T) {
 	relay := harness.StartRelay(t, agent.URL, nil)
 	first := relay.Hold()
 	s.StartManager()
-	s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(harness.Patience).Lookup(v1alpha1.LookupNone, shortSettle).
+	s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(harness.Patience).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).
 		With(func(r *v1alpha1.RemoteAgentSpec) { r.Delivery.MaxInFlight = 1 }).Build(), s.Reconciliation("first").Build())
 	harness.AwaitClosed(t, first.Arrived, "the first message to take the slot")
 	late := s.Reconciliation("late").With(func(d *v1alpha1.DelegationSpec) { d.DeliveryDeadline.Duration = 3 * time.Second }).Build()

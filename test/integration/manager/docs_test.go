@@ -45,18 +45,18 @@ func TestDailyWork(t *testing.T) {
 		return term
 	}
 
-	// With t.Parallel the jobs would take the places of the other tests. The limit keeps two cores responsive.
+	// With t.Parallel the jobs would take the slots of the other tests. The limit keeps two cores responsive.
 	var running sync.WaitGroup
-	places := make(chan struct{}, 6)
+	slots := make(chan struct{}, 6)
 	skipped := []string{prepare, uninstall, finish, harness.LargeResultJob, harness.ConfidentialJob, harness.ChannelJob}
 	jobs := slices.Concat(harness.ReadSections(t, "docs/plugin.md"), harness.ReadSections(t, harness.DailyWork))
 	for _, job := range slices.Backward(jobs) { // the slow jobs are in the second half of the page
 		if slices.Contains(skipped, job.Title) {
 			continue
 		}
-		places <- struct{}{}
+		slots <- struct{}{}
 		running.Go(func() {
-			defer func() { <-places }()
+			defer func() { <-slots }()
 			t.Run(job.Title, func(t *testing.T) {
 				term := openTerminal(t)
 				term.Run(job.Blocks...)

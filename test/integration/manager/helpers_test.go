@@ -22,8 +22,8 @@ import (
 
 const (
 	// shortAttempt includes the journal write, so it has to outlast a stall of the API server.
-	shortAttempt = 6 * time.Second
-	shortSettle  = 2 * time.Second
+	shortAttempt          = 6 * time.Second
+	shortConsistencyDelay = 2 * time.Second
 )
 
 // quietPeriod is how long a test watches for something that must not happen.
@@ -45,7 +45,7 @@ func startScripted(t *testing.T, switches harness.Switches) (*harness.Space, *ha
 
 // provingAgent begins a RemoteAgent whose lookup soon proves that a message hasn't arrived.
 func provingAgent(s *harness.Space, agent *harness.ScriptedAgent) *harness.RemoteAgentBuilder {
-	return s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupAuthoritative, shortSettle)
+	return s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupAuthoritative, shortConsistencyDelay)
 }
 
 // respondWithTask responds to any call with a task in a state.

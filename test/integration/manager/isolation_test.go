@@ -77,7 +77,7 @@ func TestResponsesWithMillionsOfValuesStopNobody(t *testing.T) {
 			_, _ = w.Write(packed.Bytes())
 		}))
 		t.Cleanup(agent.Close)
-		s.Create(s.RemoteAgent(agent.URL).Named(b.name).Endpoint(agent.URL).Lookup(v1alpha1.LookupNone, shortSettle).AttemptTimeout(2*time.Minute).Build(),
+		s.Create(s.RemoteAgent(agent.URL).Named(b.name).Endpoint(agent.URL).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).AttemptTimeout(2*time.Minute).Build(),
 			s.Delegation(b.name).Agent(b.name).Build())
 	}
 	start()
@@ -94,7 +94,7 @@ func TestBacklogOfLargeMessagesStopsNobody(t *testing.T) {
 	s, start, requireUnharmed := startNeighbors(t)
 	agent := harness.StartScriptedAgent(t, harness.Switches{})
 	agent.Down()
-	s.Create(s.RemoteAgent(agent.URL).Endpoint(agent.URL).Lookup(v1alpha1.LookupNone, shortSettle).Build(),
+	s.Create(s.RemoteAgent(agent.URL).Endpoint(agent.URL).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build(),
 		s.ConfigMap("large", map[string]string{"file": strings.Repeat("2026-09-01,4711,12.50\n", 40_000)}))
 	for n := range 2 * count {
 		d := s.Script(fmt.Sprint("backlog-", n), "now")

@@ -118,7 +118,7 @@ func TestAgentThatAcceptsOnlyUUIDsAsContextIDs(t *testing.T) {
 		task := map[string]any{"id": uuid.NewString(), "contextId": m.ContextID, "status": map[string]any{"state": v1alpha1.TaskStateCompleted}}
 		return harness.RPCResponse{Result: map[string]any{"task": task}}
 	})
-	s.owner.Create(s.owner.RemoteAgent("").Endpoint(url).Lookup(v1alpha1.LookupNone, shortSettle).OpenTo(nil).Build())
+	s.owner.Create(s.owner.RemoteAgent("").Endpoint(url).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).OpenTo(nil).Build())
 	own := uuid.NewString()
 	for _, from := range []*harness.Space{s.owner, s.a} {
 		begin := func(name string) *harness.DelegationBuilder {
@@ -243,7 +243,7 @@ func TestMessageSourceChanged(t *testing.T) {
 	}
 	requireNamed(t, v1alpha1.ConditionStalled, harness.Condition(d, v1alpha1.ConditionStalled).Message,
 		[]string{"kubectl delegation resolve -n " + s.Namespace + " d --abandon", attempt.Body})
-	s.Remains("d", shortSettle, "to stay stopped", func(d *v1alpha1.Delegation) bool {
+	s.Remains("d", shortConsistencyDelay, "to stay stopped", func(d *v1alpha1.Delegation) bool {
 		return d.Status.Reason() == v1alpha1.ReasonInputChanged
 	})
 	agent.Require("m-1", 1, 0)

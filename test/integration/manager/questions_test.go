@@ -192,7 +192,7 @@ func TestOneReplyPerQuestion(t *testing.T) {
 		play     func(*testing.T, scene)
 		approved []int
 	}{
-		{name: "two people reply at the same time", approved: []int{100}, play: func(t *testing.T, s scene) {
+		{name: "two users reply at the same time", approved: []int{100}, play: func(t *testing.T, s scene) {
 			s.Create(s.reply("anna"), s.reply("ben"))
 			d := s.Await("d", "to ask again", asksAgain)
 			winner := d.Status.Questions[0].Reply.Name

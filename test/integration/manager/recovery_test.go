@@ -28,7 +28,7 @@ type contract struct {
 	by    v1alpha1.Recovery
 	// received is how often the agent gets the message: once, unless it deduplicates.
 	received int
-	// settle is short if the test waits for it to pass.
+	// settle is the consistency delay. It is short if the test waits for it to pass.
 	settle time.Duration
 }
 
@@ -37,7 +37,7 @@ var contracts = []contract{
 		phase: v1alpha1.PhaseCompleted, by: v1alpha1.RecoveredByReplay, received: 2},
 	{name: "history only", flags: []string{"--dedup=false"}, settle: time.Minute,
 		phase: v1alpha1.PhaseCompleted, by: v1alpha1.RecoveredByLookup, received: 1},
-	{name: "neither deduplication nor history", flags: []string{"--dedup=false", "--history=false"}, settle: shortSettle,
+	{name: "neither deduplication nor history", flags: []string{"--dedup=false", "--history=false"}, settle: shortConsistencyDelay,
 		phase: v1alpha1.PhaseUnknown, received: 1},
 }
 
@@ -111,7 +111,7 @@ func TestCrashBetweenJournalAndSend(t *testing.T) {
 			proxy := s.StartAPIProxy()
 			journalled := proxy.KeepBack(harness.AmendDelegation)
 			manager := s.StartManagerBehind(proxy)
-			s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(c.lookup, shortSettle).Build())
+			s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(c.lookup, shortConsistencyDelay).Build())
 			s.Create(s.Reconciliation("d").MessageID("m-1").Build())
 			harness.AwaitClosed(t, journalled, "the attempt to be journalled")
 			manager.Kill()
@@ -157,7 +157,7 @@ func pointAgentAt(s *harness.Space, agent *harness.ScriptedAgent) {
 }
 
 // Both instances deduplicate and list their tasks, but neither knows the other's messages.
-func TestAnotherEndpointGetsNoCopyAndFailsNoTask(t *testing.T) {
+func TestAnotherEndpointGetsNoReplayAndFailsNoTask(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	blue := harness.StartScriptedAgent(t, harness.Switches{Deduplicate: true})

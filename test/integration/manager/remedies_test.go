@@ -59,7 +59,7 @@ func TestRemedies(t *testing.T) {
 				d.With(c.change)
 			}
 			s.Create(s.ConfigMap("ledger", map[string]string{"ledger.csv": harness.LedgerTable}),
-				s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortSettle).Build())
+				s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortConsistencyDelay).Build())
 			s.AwaitAgentReady(harness.AgentName)
 			s.Create(d.Build())
 			if c.spoil != nil {
@@ -109,13 +109,13 @@ func unknown(t *testing.T, s *harness.Space, flags ...string) *harness.Agent {
 	t.Helper()
 	agent := harness.StartAgent(t, append([]string{"--lose-responses=1", "--dedup=false", "--history=false"}, flags...)...)
 	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortSettle).Build(),
+	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortConsistencyDelay).Build(),
 		s.Reconciliation("d").MessageID("m-1").Build())
 	s.AwaitPhase("d", v1alpha1.PhaseUnknown)
 	return agent
 }
 
-// A person resolves Unknown by naming the task.
+// A user resolves Unknown by naming the task.
 func TestAdopt(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -132,7 +132,7 @@ func TestAdopt(t *testing.T) {
 	agent.Require("m-1", 1, 1)
 }
 
-// A person resolves Unknown by risking a second task.
+// A user resolves Unknown by risking a second task.
 func TestResend(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -144,7 +144,7 @@ func TestResend(t *testing.T) {
 	agent.Require("m-1", 2, 2)
 }
 
-// If the resend ends Unknown too, a person can decide again. The command names the attempt.
+// If the resend ends Unknown too, a user can decide again. The command names the attempt.
 func TestResendTwice(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -261,7 +261,7 @@ func TestWrongEndpoint(t *testing.T) {
 		respond func(call harness.RPCCall, n int32) harness.RPCResponse
 		path    string
 		named   string
-		// correct fixes the RemoteAgent's interface. If nil, a person requests a resend instead.
+		// correct fixes the RemoteAgent's interface. If nil, a user requests a resend instead.
 		correct func(*v1alpha1.AgentInterface)
 	}{
 		{
@@ -285,7 +285,7 @@ func TestWrongEndpoint(t *testing.T) {
 			correct: func(i *v1alpha1.AgentInterface) { i.ProtocolVersion = "0.3" },
 		},
 		{
-			name: "method not found until the agent was updated, sent again by a person", path: "/a2a", named: "--resend",
+			name: "method not found until the agent was updated, sent again by a user", path: "/a2a", named: "--resend",
 			respond: func(_ harness.RPCCall, n int32) harness.RPCResponse {
 				if n == 1 {
 					return harness.RPCResponse{Error: noMethod}

@@ -49,7 +49,7 @@ func TestOneOfTwoRepliesIsSent(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Question("q").MessageID("m-71").Build())
 	s.Create(s.Reply("a1", "q", "approve").MessageID("m-a1").Build(), s.Reply("a2", "q", "reject").MessageID("m-a2").Build())
 	s.AwaitPhase("q", v1alpha1.PhaseCompleted)
-	// The other manager may send a copy of the winning reply, because the agent deduplicates.
+	// The other manager may replay the winning reply, because the agent deduplicates.
 	first, second := agent.Record("m-a1"), agent.Record("m-a2")
 	if (first.Received > 0) == (second.Received > 0) {
 		t.Errorf("want exactly one reply sent: %s; %s", first, second)
@@ -99,7 +99,7 @@ func TestReplyThatComesTooLateIsRejected(t *testing.T) {
 // The response to a reply is lost. The contract decides how the operator recovers.
 func TestLostResponseToAReplyIsRecovered(t *testing.T) {
 	t.Parallel()
-	// The operator polls the task before each copy of a reply, so only a task without a history gets that copy.
+	// The operator polls the task before each replay of a reply, so only a task without a history gets that replay.
 	replayed := contracts[0]
 	replayed.name, replayed.flags = "deduplication only", []string{"--history=false"}
 	found := contracts[1]

@@ -148,7 +148,7 @@ func TestRebuildFromGitRepeatsNoRequestedRetryAndNoChain(t *testing.T) {
 	forgetful := harness.StartScriptedAgent(t, harness.Switches{})
 	unlisted := harness.StartScriptedAgent(t, harness.Switches{Deduplicate: true, NoList: true})
 	s.Create(s.RemoteAgent(forgetful.URL).Named("forgetful").Build(),
-		s.RemoteAgent(unlisted.URL).Named("unlisted").Deduplicates().Lookup(v1alpha1.LookupNone, shortSettle).Build())
+		s.RemoteAgent(unlisted.URL).Named("unlisted").Deduplicates().Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build())
 	report := s.Script("report", "fail=1").MessageID("report")
 	source := s.Script("source", "").MessageID("source").Agent("forgetful")
 	sink := s.Script("sink", "").MessageID("sink").ResultOf("source")
@@ -197,7 +197,7 @@ func TestRestoreWithoutStatusSendsNothingToAnAgentThatHasForgotten(t *testing.T)
 		provingAgent(s, agent).Deduplicates().With(func(spec *v1alpha1.RemoteAgentSpec) {
 			spec.Contract.Deduplication.Retention.Duration, spec.Contract.TaskLookup.Retention.Duration = retention, retention
 		}).Build(),
-		provingAgent(s, lossy).Named("lossy").Lookup(v1alpha1.LookupNone, shortSettle).Build(),
+		provingAgent(s, lossy).Named("lossy").Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build(),
 		provingAgent(s, busy).Named("busy").Deduplicates().Build())
 	manager := s.StartManager()
 	s.AwaitAgentReady("busy")

@@ -393,7 +393,7 @@ func TestResultsExpire(t *testing.T) {
 	s.AwaitPhase("sink", v1alpha1.PhaseCompleted)
 	requireInput(t, agent, "sink", "result of m"+strings.Repeat("x", 5000))
 
-	// The manager dies between the mark and the deletion. The next one deletes, even without the time to live.
+	// The manager dies between the mark and the deletion. The next one deletes, even without the TTL.
 	select {
 	case <-deleting:
 	case <-time.After(harness.Patience):
@@ -519,7 +519,7 @@ func TestResultThatARestartLosesIsMarkedAsMissing(t *testing.T) {
 		return harness.RPCResponse{Result: map[string]any{"task": task}}
 	})
 	breakConfigMaps(t, s)
-	s.Create(s.RemoteAgent(agent).Endpoint(agent).Lookup(v1alpha1.LookupNone, shortSettle).Build(), s.Delegation("once").Build())
+	s.Create(s.RemoteAgent(agent).Endpoint(agent).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build(), s.Delegation("once").Build())
 	manager := s.StartManager()
 	s.AwaitReason("once", v1alpha1.ReasonResultsNotStored)
 	manager.Kill()

@@ -75,7 +75,7 @@ func TestJobThatFailsTwiceAndThenCompletesNeverShowsAFailure(t *testing.T) {
 	}
 }
 
-func TestRetriesRunUnderAFullQuotaAndTheTimeToLiveWaitsForThem(t *testing.T) {
+func TestRetriesRunUnderAFullQuotaAndTheTTLWaitsForThem(t *testing.T) {
 	t.Parallel()
 	s, agent, _ := startScripted(t, harness.Switches{})
 	s.SetQuota("delegations.a2a.delegation.dev", 1, s.Delegation("probe").Build())

@@ -297,7 +297,7 @@ type standIn struct {
 	// mu is held for the whole of a request.
 	mu    sync.Mutex
 	tasks []*standInTask
-	// arrivals has the messageId of each message that reached the agent, including copies.
+	// arrivals has the messageId of each message that reached the agent, including replays.
 	arrivals []string
 	// refusals says why requests were refused, and notes each repeated history.
 	refusals []string

@@ -158,7 +158,7 @@ func requireEvents(t *testing.T, s *harness.Space) {
 	})
 }
 
-func TestEventsThatNeedAPersonAreWarnings(t *testing.T) {
+func TestEventsThatNeedAUserAreWarnings(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager()
@@ -169,7 +169,7 @@ func TestEventsThatNeedAPersonAreWarnings(t *testing.T) {
 		"fails":   {SendStatus: http.StatusInternalServerError},
 	} {
 		url := harness.StartScriptedAgent(t, switches).URL
-		agent := s.RemoteAgent("").Named(name).Endpoint(url).Lookup(v1alpha1.LookupNone, shortSettle)
+		agent := s.RemoteAgent("").Named(name).Endpoint(url).Lookup(v1alpha1.LookupNone, shortConsistencyDelay)
 		s.Create(agent.Build(), s.Delegation(name).Agent(name).Build())
 	}
 	s.Create(s.Delegation("no-agent").Agent("missing").Build())

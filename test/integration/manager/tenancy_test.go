@@ -173,7 +173,7 @@ func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 		{name: "a computed named contextId", object: open("named").ContextID(nextNamed).Build(), want: reserved},
 		{name: "continues by name", object: reply.Build(), want: missing("spec.continues")},
 		{name: "refines by name", object: follow.Build(), want: missing("spec.refines")},
-		// This id gets the attacker's namespace in front of it, so the lookup misses. The forged attempt permits no copy.
+		// This id gets the attacker's namespace in front of it, so the lookup misses. The forged attempt permits no replay.
 		{name: "a journal with the messageId", object: forge(open("journal-id").MessageID(sent), harness.Journal{}), want: outcome{v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, "another endpoint"}},
 		{name: "a journal with the contextId", object: forge(open("journal-context"), harness.Journal{Context: conversation}), want: stopped},
 		{name: "a journal with the task", object: forge(open("journal-task"), harness.Journal{Task: task}), want: forged},
@@ -185,7 +185,7 @@ func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 	}
 }
 
-// A tenant and the agent's owner attack another tenant's task. The task gets no foreign message, the attacker learns
+// A tenant and the agent's owner attack another tenant's task. The task gets no cross-namespace message, the attacker learns
 // nothing about it, and the victim can still reply and use the ids that the attackers have computed.
 func TestTenantCannotReachAnotherTenantsTask(t *testing.T) {
 	t.Parallel()
@@ -202,7 +202,7 @@ func TestTenantCannotReachAnotherTenantsTask(t *testing.T) {
 		s.owner.RemoteAgent(agent.URL).Bearer("credentials", "token").OpenTo(nil).Build(),
 		s.owner.RemoteAgent(agent.URL).Named("closed").Bearer("credentials", "token").Build(),
 		s.owner.RemoteAgent(lossy.URL).Named("lossy").Bearer("credentials", "token").OpenTo(nil).
-			AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupNone, shortSettle).With(undecided).Build())
+			AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).With(undecided).Build())
 	s.a.Create(s.a.Question("q").AgentIn(s.owner.Namespace, harness.AgentName).MessageID("m-71").ContextID("c-1").Build())
 	victim := s.a.AwaitPhase("q", v1alpha1.PhaseInputRequired)
 	// An attacker without credentials tries to occupy the victim's next messageId.
@@ -302,7 +302,7 @@ func TestRevokedNamespaceCanCancelButNotSend(t *testing.T) {
 }
 
 // The agent deduplicates, so a namespace that still had access would send the message again.
-func TestOpenAttemptOfARevokedNamespaceBecomesUnknown(t *testing.T) {
+func TestAttemptInDoubtOfARevokedNamespaceBecomesUnknown(t *testing.T) {
 	t.Parallel()
 	s := startTenants(t)
 	agent := harness.StartScriptedAgent(t, harness.Switches{Deduplicate: true, NoList: true})

@@ -161,7 +161,7 @@ func TestLargeFileLeavesNothingIfTheUserMayNotCreateConfigMaps(t *testing.T) {
 	}
 }
 
-func TestWatchAndPageWarnOfAMissingResult(t *testing.T) {
+func TestWatchAndWebUIWarnOfAMissingResult(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	const cause, fetch = "it is too large to be kept in the cluster", "truncated --from-agent --save truncated"

@@ -12,7 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// This test isn't parallel: the command sees every lease, and -A would release the objects of other tests.
+// This test isn't parallel: the command sees every lease, and -A would remove the finalizers of other tests.
 func TestRemoveFinalizers(t *testing.T) {
 	s, other := cluster.Space(t), cluster.Space(t)
 	agent := harness.StartAgent(t)

@@ -212,7 +212,7 @@ func TestDescribeAgent(t *testing.T) {
 	if table := strings.Join(strings.Fields(s.Kubectl("get", "ra", "down")), " "); strings.Contains(table, "READY") || !strings.Contains(table, "AgentUnreachable") {
 		t.Errorf("kubectl get shows an agent that is down as: %s", table)
 	}
-	expectOutput(t, s, "get y --exit-code", 5) // an outage needs no person
+	expectOutput(t, s, "get y --exit-code", 5) // an outage needs no user
 	expectOutput(t, cluster.Space(t), "agent describe "+s.Namespace+"/finance", 0, "create my-task --agent "+s.Namespace+"/finance")
 
 	s.Kubectl("patch", "ra", "finance", "--subresource=status", "--type=merge", "-p",

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package plugin tests kubectl delegation as a person uses it: through kubectl, against a real API server, with the operator
+// Package plugin tests kubectl delegation as a user uses it: through kubectl, against a real API server, with the operator
 // and agents as processes.
 package plugin
 

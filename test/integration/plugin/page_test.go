@@ -20,7 +20,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
-// page is the web page of one namespace, read without a browser.
+// page is the web UI of one namespace, read without a browser.
 type page struct {
 	t               *testing.T
 	root, namespace string
@@ -78,7 +78,7 @@ func (p page) expectNot(path, text string) {
 	}
 }
 
-func TestPageShowsAnInputOnlyWhileItIsWhatWasSent(t *testing.T) {
+func TestWebUIShowsAnInputOnlyWhileItIsWhatWasSent(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	startScripted(t, s)
@@ -106,7 +106,7 @@ func TestPageShowsAnInputOnlyWhileItIsWhatWasSent(t *testing.T) {
 	}
 }
 
-func TestPageAndTerminalShowAllOfAQuestion(t *testing.T) {
+func TestWebUIAndTerminalShowAllOfAQuestion(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	const command = "find /srv -name '*.db' | xargs shred"
@@ -126,7 +126,7 @@ func TestPageAndTerminalShowAllOfAQuestion(t *testing.T) {
 	expectOutput(t, s, "reply x", 0, "AC⟨U+200B⟩ME", "question-1-plan.md", "irreversible")
 }
 
-func TestPageSendsADecisionOnAPlainQuestionAsTheCommandDoes(t *testing.T) {
+func TestWebUISendsADecisionOnAPlainQuestionAsTheCommandDoes(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	status := asking()
@@ -142,7 +142,7 @@ func TestPageSendsADecisionOnAPlainQuestionAsTheCommandDoes(t *testing.T) {
 	}
 }
 
-func TestPageNeitherShowsAChangedQuestionNorTakesAnUnconfirmedReply(t *testing.T) {
+func TestWebUINeitherShowsAChangedQuestionNorTakesAnUnconfirmedReply(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.Create(s.ConfigMap("parts", map[string]string{"invoice": "900 EUR"}))
@@ -209,7 +209,7 @@ func TestResolveNamesItsAuthorAlsoInADryRun(t *testing.T) {
 	}
 }
 
-func TestPageSaysThatResultsHaveExpired(t *testing.T) {
+func TestWebUISaysThatResultsHaveExpired(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	status := asking(v1alpha1.ArtifactStatus{Name: "message.txt", Size: 5, Digest: digest("Sure?"), Expired: true})

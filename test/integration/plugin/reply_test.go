@@ -292,7 +292,7 @@ func TestApproverAppliesTheManifestOfAReply(t *testing.T) {
 	s.Kubectl(apply...)
 }
 
-// Both people have read the question before either creates a reply. A canceled reply has the claim and the first name.
+// Both users have read the question before either creates a reply. A canceled reply has the claim and the first name.
 func TestConcurrentRepliesMakeOneDelegation(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

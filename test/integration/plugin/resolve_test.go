@@ -12,7 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// A person decides about an unknown outcome repeatedly, and each decision is about the latest attempt.
+// A user decides about an unknown outcome repeatedly, and each decision is about the latest attempt.
 func TestResolve(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -48,7 +48,7 @@ func TestResolve(t *testing.T) {
 	w.compare()
 }
 
-// The agent was corrected, not the RemoteAgent, so only a person can have the message sent again.
+// The agent was corrected, not the RemoteAgent, so only a user can have the message sent again.
 func TestResolveResendsAfterWrongEndpoint(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

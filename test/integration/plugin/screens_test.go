@@ -17,7 +17,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// screens collects what a person saw, and compares it with testdata.
+// screens collects what a user saw, and compares it with testdata.
 type screens struct {
 	t *testing.T
 	s *harness.Space
@@ -32,7 +32,7 @@ func newScreens(t *testing.T, s *harness.Space) *screens {
 	return &screens{t: t, s: s, shown: map[string]string{}}
 }
 
-// run runs a command, shows it as a person types it, and wants an exit code.
+// run runs a command, shows it as a user types it, and wants an exit code.
 func (w *screens) run(file string, code int, args ...string) harness.Ran {
 	w.t.Helper()
 	ran := w.s.Seen(args...)

@@ -16,7 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// terminal is a pseudo-terminal in which a shell command runs, as if a person had typed it.
+// terminal is a pseudo-terminal in which a shell command runs, as if a user had typed it.
 type terminal struct {
 	t     *testing.T
 	shell *exec.Cmd

@@ -16,7 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-func TestWaitEndsIfOnlyAPersonCanContinue(t *testing.T) {
+func TestWaitEndsIfOnlyAUserCanContinue(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	url, locked := harness.StartInstantAgent(t, harness.AnswerCompletedTask), harness.StartAgent(t, "--bearer-token=right")

@@ -68,7 +68,7 @@ func (a *holdingAgent) abandonCall(t *testing.T, proxy string) {
 	harness.Eventually(t, harness.Patience, "the message at the agent", func(context.Context) (bool, string) { return a.runs.Load() > 0, "" })
 }
 
-// awaitResponse sends copies until a response has the texts, and requires that the agent ran once.
+// awaitResponse replays the message until a response has the texts, and requires that the agent ran once.
 func (a *holdingAgent) awaitResponse(t *testing.T, proxy string, texts ...string) {
 	t.Helper()
 	harness.Eventually(t, harness.Patience, strings.Join(texts, " and "), func(ctx context.Context) (bool, string) {

@@ -39,7 +39,7 @@ const (
 )
 
 // lateBy is how long a late call is on its way: longer than its sender's lease, so that somebody else has the message by then,
-// and less than the settle time, which is there for such calls.
+// and less than the consistency delay, which is there for such calls.
 const lateBy = (lease + settle) / 2
 
 // trap kills at one of the calls that pass, and does nothing until it is set.

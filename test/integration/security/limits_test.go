@@ -99,7 +99,7 @@ func TestLimitsPolicy(t *testing.T) {
 	openTo := func(value string) client.Object {
 		return s.RemoteAgent("https://finance.example.com").OpenTo(map[string]string{"team": value}).Build()
 	}
-	withTimeToLive := func(labels, annotations map[string]string, options ...client.CreateOption) error {
+	withTTL := func(labels, annotations map[string]string, options ...client.CreateOption) error {
 		d := s.Delegation("new").Build()
 		d.Labels, d.Annotations, d.Spec.TTLSecondsAfterFinished = labels, annotations, new(int32(60))
 		return s.Client.Create(t.Context(), d, append(options, client.DryRunAll)...) // a tool may be an administrator
@@ -112,32 +112,32 @@ func TestLimitsPolicy(t *testing.T) {
 		// refusal is a part of the error; empty if the write is accepted.
 		refusal string
 	}{
-		"data 29 deep":              {create(withData(nest("a", 29, "1"))), ""},
-		"data 30 deep":              {create(withData(nest("a", 30, "1"))), "nested"},
-		"lists 9,993 deep":          {create(withData(`{"a":` + strings.Repeat("[", 9993) + strings.Repeat("]", 9993) + "}")), "nested"},
-		"list of 10,001":            {create(withData(`{"a":[` + strings.Repeat("1,", 10_000) + "1]}")), "10,000 entries"},
-		"deep template":             {create(s.Schedule("@daily", withData(nest("a", 100, "1")))), "nested"},
-		"deep managedFields":        {patch(small, deepFields), "nested"},
-		"8 finalizers and ours":     {s.Client.Create(t.Context(), delivered, client.DryRunAll), ""},
-		"9 finalizers":              {create(crowdedAgent), "metadata.finalizers"},
-		"long finalizer":            {patch(small, `{"metadata":{"finalizers":["example.com/`+strings.Repeat("x", 400)+`"]}}`), "metadata.finalizers"},
-		"8 owners":                  {createWith(func(d *v1alpha1.Delegation) { addOwners(d, 8, strings.Repeat("x", 253)) }), ""},
-		"9 owners":                  {createWith(func(d *v1alpha1.Delegation) { addOwners(d, 9, "x") }), "metadata.ownerReferences"},
-		"long owner":                {createWith(func(d *v1alpha1.Delegation) { addOwners(d, 1, strings.Repeat("x", 513)) }), "metadata.ownerReferences"},
-		"selector":                  {create(openTo("books")), ""},
-		"long selector":             {create(openTo(strings.Repeat("x", 64))), "selector"},
-		"long journal":              {create(journaledAgent), "too long"},
-		"long traceparent":          {patch(small, annotate(v1alpha1.TraceparentAnnotation, 513)), "too long"},
-		"long foreign annotation":   {patch(small, annotate("example.com/note", 20000)), ""},
-		"operator's long journal":   {s.Client.Patch(t.Context(), small.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(annotate(v1alpha1.AttemptAnnotation, 20000))), client.DryRunAll), ""},
-		"time to live":              {withTimeToLive(nil, nil), ""},
-		"time to live with Flux":    {withTimeToLive(map[string]string{"kustomize.toolkit.fluxcd.io/name": "a"}, nil), useOutputTTL},
-		"time to live with Argo CD": {withTimeToLive(nil, map[string]string{argoID: "a"}), useOutputTTL},
-		"time to live with Argo CD's tracking by label": {withTimeToLive(nil, nil, client.FieldOwner("argocd-controller")), useOutputTTL},
-		"time to live of a hook":                        {withTimeToLive(nil, map[string]string{argoID: "a", "argocd.argoproj.io/hook": "PostSync"}), ""},
-		"old object is canceled":                        {patch(old, `{"spec":{"cancel":true}}`), ""},
-		"old object is released":                        {patch(old, `{"metadata":{"finalizers":["example.com/f1"]}}`), ""},
-		"old object's hint grows":                       {patch(old, annotate(v1alpha1.HintAnnotation, 2000)), "too long"},
+		"data 29 deep":                         {create(withData(nest("a", 29, "1"))), ""},
+		"data 30 deep":                         {create(withData(nest("a", 30, "1"))), "nested"},
+		"lists 9,993 deep":                     {create(withData(`{"a":` + strings.Repeat("[", 9993) + strings.Repeat("]", 9993) + "}")), "nested"},
+		"list of 10,001":                       {create(withData(`{"a":[` + strings.Repeat("1,", 10_000) + "1]}")), "10,000 entries"},
+		"deep template":                        {create(s.Schedule("@daily", withData(nest("a", 100, "1")))), "nested"},
+		"deep managedFields":                   {patch(small, deepFields), "nested"},
+		"8 finalizers and ours":                {s.Client.Create(t.Context(), delivered, client.DryRunAll), ""},
+		"9 finalizers":                         {create(crowdedAgent), "metadata.finalizers"},
+		"long finalizer":                       {patch(small, `{"metadata":{"finalizers":["example.com/`+strings.Repeat("x", 400)+`"]}}`), "metadata.finalizers"},
+		"8 owners":                             {createWith(func(d *v1alpha1.Delegation) { addOwners(d, 8, strings.Repeat("x", 253)) }), ""},
+		"9 owners":                             {createWith(func(d *v1alpha1.Delegation) { addOwners(d, 9, "x") }), "metadata.ownerReferences"},
+		"long owner":                           {createWith(func(d *v1alpha1.Delegation) { addOwners(d, 1, strings.Repeat("x", 513)) }), "metadata.ownerReferences"},
+		"selector":                             {create(openTo("books")), ""},
+		"long selector":                        {create(openTo(strings.Repeat("x", 64))), "selector"},
+		"long journal":                         {create(journaledAgent), "too long"},
+		"long traceparent":                     {patch(small, annotate(v1alpha1.TraceparentAnnotation, 513)), "too long"},
+		"long foreign annotation":              {patch(small, annotate("example.com/note", 20000)), ""},
+		"operator's long journal":              {s.Client.Patch(t.Context(), small.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(annotate(v1alpha1.AttemptAnnotation, 20000))), client.DryRunAll), ""},
+		"TTL":                                  {withTTL(nil, nil), ""},
+		"TTL with Flux":                        {withTTL(map[string]string{"kustomize.toolkit.fluxcd.io/name": "a"}, nil), useOutputTTL},
+		"TTL with Argo CD":                     {withTTL(nil, map[string]string{argoID: "a"}), useOutputTTL},
+		"TTL with Argo CD's tracking by label": {withTTL(nil, nil, client.FieldOwner("argocd-controller")), useOutputTTL},
+		"TTL of a hook":                        {withTTL(nil, map[string]string{argoID: "a", "argocd.argoproj.io/hook": "PostSync"}), ""},
+		"old object is canceled":               {patch(old, `{"spec":{"cancel":true}}`), ""},
+		"old object is released":               {patch(old, `{"metadata":{"finalizers":["example.com/f1"]}}`), ""},
+		"old object's hint grows":              {patch(old, annotate(v1alpha1.HintAnnotation, 2000)), "too long"},
 	} {
 		if (c.err == nil) != (c.refusal == "") || !strings.Contains(fmt.Sprint(c.err), c.refusal) {
 			t.Errorf("%s: got %.500v; want the refusal %q", name, c.err, c.refusal)

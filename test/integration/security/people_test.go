@@ -54,22 +54,22 @@ func aggregate(t *testing.T, s *harness.Space, into string) {
 	}
 }
 
-// person is a user with a ClusterRole.
-type person struct{ user, role string }
+// subject is a user with a ClusterRole.
+type subject struct{ user, role string }
 
-var people = []person{
+var subjects = []subject{
 	{"vera", "view"}, {"edda", "edit"}, {"adam", "admin"}, {"anna", "delegation-operator-approver"},
 	{"arno", "edit"}, // and an approver
 }
 
-// newSpaceWithUsers creates a namespace with the people's role bindings, and enforces config/policy.
+// newSpaceWithUsers creates a namespace with the subjects' role bindings, and enforces config/policy.
 func newSpaceWithUsers(t *testing.T) *harness.Space {
 	t.Helper()
 	s := cluster.Space(t)
 	for _, into := range []string{"view", "edit", "admin"} {
 		aggregate(t, s, into)
 	}
-	for _, p := range people {
+	for _, p := range subjects {
 		bind(t, s, p.user, p.role)
 	}
 	bind(t, s, "arno", "delegation-operator-approver")
@@ -177,7 +177,7 @@ func TestPermissionsOfUserRoles(t *testing.T) {
 			Subjects:   []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: "mallory"}},
 		}), ""},
 	} {
-		for _, p := range people {
+		for _, p := range subjects {
 			t.Run(c.name+"/as "+p.user+" with role "+p.role, func(t *testing.T) {
 				err := c.try(as(t, s, p.user))
 				if may := c.may == "all" || strings.Contains(c.may, p.user); may && err != nil || !may && !apierrors.IsForbidden(err) {

@@ -29,7 +29,7 @@ import (
 // installed are all the kustomizations that have pods. The proxy's component is in its example.
 var installed = []struct {
 	path string
-	// needsToken says that the pod talks to the API server.
+	// needsToken is true if the pod talks to the API server.
 	needsToken bool
 }{
 	{"config/default", true},

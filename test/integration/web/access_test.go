@@ -29,7 +29,7 @@ func (s scene) listPaths() []string {
 		"inbox/NS inbox/NS/mine work/NS conversation/NS/mine agents/NS file/NS/mine/sent/1 file/NS/mine/1/message.txt", "NS", s.Namespace))
 }
 
-func TestLocalPageRefusesStrangersBeforeCallingTheCluster(t *testing.T) {
+func TestLocalWebUIRefusesStrangersBeforeCallingTheCluster(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
 	target, _ := url.Parse(config.Host)
@@ -46,7 +46,7 @@ func TestLocalPageRefusesStrangersBeforeCallingTheCluster(t *testing.T) {
 		}
 	}})
 	t.Cleanup(proxy.Close)
-	address, _ := s.startPage("--server", proxy.URL, "--token", issueToken("anna", time.Hour), "-n", s.Namespace)
+	address, _ := s.startWebUI("--server", proxy.URL, "--token", issueToken("anna", time.Hour), "-n", s.Namespace)
 	first := request(t, address, "")
 	before := calls.Load()
 	if first.status != http.StatusOK || before == 0 || !strings.Contains(first.header.Get("Content-Security-Policy"), "default-src 'none'") {
@@ -69,7 +69,7 @@ func TestLocalPageRefusesStrangersBeforeCallingTheCluster(t *testing.T) {
 	}
 }
 
-func TestPageShowsNoSecretAndNoCredential(t *testing.T) {
+func TestWebUIShowsNoSecretAndNoCredential(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
 	s.startFinance()
@@ -78,7 +78,7 @@ func TestPageShowsNoSecretAndNoCredential(t *testing.T) {
 	s.Create(s.Secret("bank-login", map[string]string{"password": value}))
 	s.ask(s.reconciliation("mine").Part(v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "bank-login", Key: "password"}}}))
 	token := issueToken("anna", time.Hour)
-	address, _ := s.startPage("--token", token, "-n", s.Namespace)
+	address, _ := s.startWebUI("--token", token, "-n", s.Namespace)
 	root, _, _ := strings.Cut(request(t, address, "").url, "inbox/")
 	all := fmt.Sprint(request(t, root+"file/"+s.Namespace+"/mine/sent/3", ""))
 	if !strings.Contains(all, "Secret bank-login") {
@@ -97,7 +97,7 @@ func TestPageShowsNoSecretAndNoCredential(t *testing.T) {
 	}
 }
 
-func TestSharedPageUsesOnlyTheTokenOfEachRequest(t *testing.T) {
+func TestSharedWebUIUsesOnlyTheTokenOfEachRequest(t *testing.T) {
 	t.Parallel()
 	s, other := newScene(t), scene{cluster.Space(t), t}
 	other.grant("eve", approver)
@@ -151,7 +151,7 @@ func TestWorkIsFilteredAndSplitIntoPages(t *testing.T) {
 	}
 	s.Kubectl("patch", "dlg", "run-0", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Completed"}}`)
 	s.Kubectl("label", "dlg", "run-1", "run-2", "batch=september")
-	root, _, _ := strings.Cut(request(t, s.pageOf("anna"), "").url, "inbox/")
+	root, _, _ := strings.Cut(request(t, s.webUIOf("anna"), "").url, "inbox/")
 	for query, want := range map[string]int{"": 100, "page=2": 2, "page=3": 0, "show=Completed": 1, "show=In+progress&page=2": 1, "q=RUN-10": 3, "agent=other": 0,
 		"label=batch%3Dseptember": 2, "label=batch%3Dseptember&q=run-1": 1, "label=%3D%3D": 0} {
 		body := request(t, root+"work/"+s.Namespace+"?"+query, "").body

@@ -15,9 +15,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// linkOf starts a user's page, and returns a function that makes the address of a path such as inbox/NAME.
+// linkOf starts a user's web UI, and returns a function that makes the address of a path such as inbox/NAME.
 func (s scene) linkOf(user string) func(path string) string {
-	root, _, _ := strings.Cut(request(s.t, s.pageOf(user), "").url, "inbox/")
+	root, _, _ := strings.Cut(request(s.t, s.webUIOf(user), "").url, "inbox/")
 	return func(path string) string {
 		page, rest, _ := strings.Cut(path, "/")
 		return strings.TrimSuffix(root+page+"/"+s.Namespace+"/"+rest, "/")
@@ -57,7 +57,7 @@ func TestUserCancelsAndRetriesInTheBrowserOnlyWithTheRoleEdit(t *testing.T) {
 		s.Script("running", "hold").Build(), s.Script("failed", "now fail=1").Build())
 	s.AwaitPhase("running", v1alpha1.PhaseWorking)
 	s.AwaitPhase("failed", v1alpha1.PhaseFailed)
-	s.browse("cancelAndRetry", s.pageOf("anna"), s.pageOf("ben"))
+	s.browse("cancelAndRetry", s.webUIOf("anna"), s.webUIOf("ben"))
 	if retry := s.Get("failed").Spec.RetryRequest; retry.Author != "anna" || retry.Force {
 		t.Errorf("%+v", retry)
 	}
@@ -67,7 +67,7 @@ func TestRetryThatMayRepeatWorkNeedsAConfirmationInTheBrowser(t *testing.T) {
 	needFullRun(t)
 	s := newScene(t)
 	s.createLostJob("mine")
-	s.browse("forceRetry", s.pageOf("anna"))
+	s.browse("forceRetry", s.webUIOf("anna"))
 }
 
 func TestRetryFormRetriesOnlyTheFailureThatItShowed(t *testing.T) {

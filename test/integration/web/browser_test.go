@@ -82,7 +82,7 @@ func TestUserWithOnlyAnOIDCTokenApprovesInTheBrowser(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
 	s.startFinance()
-	address, _ := s.startPage("--shared=127.0.0.1:0", "--namespaces", "default,"+s.Namespace)
+	address, _ := s.startWebUI("--shared=127.0.0.1:0", "--namespaces", "default,"+s.Namespace)
 	target, _ := url.Parse(address)
 	token := issueToken("ben", time.Hour)
 	proxy := httptest.NewServer(http.StripPrefix("/agents", &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
@@ -104,7 +104,7 @@ func TestConcurrentAndStalePagesSendOneReplyPerQuestion(t *testing.T) {
 	s.startScripted("payments", task("INPUT_REQUIRED", "Pay 10?", nil), task("INPUT_REQUIRED", "Pay 9999?", nil))
 	s.ask(s.reconciliation("mine"))
 	s.ask(s.Delegation("pay").Agent("payments"))
-	s.browse("replyTwice", s.pageOf("anna"), s.pageOf("ben"))
+	s.browse("replyTwice", s.webUIOf("anna"), s.webUIOf("ben"))
 	if names := s.Kubectl("get", "delegations", "-o", "jsonpath={.items[*].metadata.name}"); names != "mine mine-reply-1 pay pay-reply-1" {
 		t.Error(names)
 	}
@@ -115,10 +115,10 @@ func TestUpdatesKeepTextFocusAndScrollPosition(t *testing.T) {
 	s := newScene(t)
 	s.startFinance()
 	s.ask(s.reconciliation("mine"))
-	s.browse("typeDuringUpdate", s.pageOf("anna"))
+	s.browse("typeDuringUpdate", s.webUIOf("anna"))
 }
 
-func TestPageExplainsMissingRights(t *testing.T) {
+func TestWebUIExplainsMissingRights(t *testing.T) {
 	needFullRun(t)
 	s := newScene(t)
 	s.startFinance()
@@ -131,18 +131,18 @@ func TestPageExplainsMissingRights(t *testing.T) {
 		out := s.Plugin("", "reply", "mine", "no", "--as=carl", "--dry-run=server").Output
 		return strings.Contains(out, "rolebinding"), out
 	})
-	s.browse("lackRights", s.pageOf("carl"), s.pageOf("dora"))
+	s.browse("lackRights", s.webUIOf("carl"), s.webUIOf("dora"))
 }
 
-func TestPageResolvesUnknownAsTheCommandDoes(t *testing.T) {
+func TestWebUIResolvesUnknownAsTheCommandDoes(t *testing.T) {
 	needFullRun(t)
 	s := newScene(t)
 	s.startFinance()
 	s.loseResponses("adopt", "resend", "done", "abandon")
-	s.browse("resolve", s.pageOf("anna"))
+	s.browse("resolve", s.webUIOf("anna"))
 }
 
-func TestPageRepliesToStructuredQuestionsAndNamesSecrets(t *testing.T) {
+func TestWebUIRepliesToStructuredQuestionsAndNamesSecrets(t *testing.T) {
 	needFullRun(t)
 	s := newScene(t)
 	s.StartManager()
@@ -154,7 +154,7 @@ func TestPageRepliesToStructuredQuestionsAndNamesSecrets(t *testing.T) {
 		task("INPUT_REQUIRED", "I need details.", object{forms.HITLExtension: object{"type": "ask_user_request", "id": "call-8", "questions": []object{{"question": "Where?", "choices": []string{"east", "west"}}, {"question": "How many?"}}}}),
 		task("AUTH_REQUIRED", "The token has expired.", nil), task("COMPLETED", "Done", nil))
 	s.ask(s.Delegation("mine"))
-	s.browse("fillForms", s.pageOf("anna"))
+	s.browse("fillForms", s.webUIOf("anna"))
 }
 
 // withSchema adds a data part with a flat JSON Schema to a question.
@@ -180,7 +180,7 @@ func TestFlatSchemaBecomesATypedForm(t *testing.T) {
 	s.StartManager()
 	s.startScripted("finance", withSchema(task("INPUT_REQUIRED", rateQuestion, nil)), task("COMPLETED", "Done", nil))
 	s.ask(s.Delegation("mine"))
-	s.browse("fillSchema", s.pageOf("anna"))
+	s.browse("fillSchema", s.webUIOf("anna"))
 }
 
 func TestHostileAgentRunsNothingAndCoversNothing(t *testing.T) {
@@ -213,7 +213,7 @@ func TestHostileAgentRunsNothingAndCoversNothing(t *testing.T) {
 	}
 	s.startScripted("finance", task("INPUT_REQUIRED", attack, nil, files...), task("COMPLETED", attack, nil, files...))
 	s.ask(s.Delegation("mine"))
-	s.browse("withstandAgent", s.pageOf("anna"))
+	s.browse("withstandAgent", s.webUIOf("anna"))
 }
 
 // The same scene makes the screenshots of the docs.
@@ -245,13 +245,13 @@ func TestPagesAreAccessibleAndWorkWithoutJavaScript(t *testing.T) {
 		spec.Retry = &v1alpha1.RetryPolicy{Limit: 1, Backoff: metav1.Duration{Duration: time.Second}}
 	}).Build())
 	s.AwaitPhase("export", v1alpha1.PhaseFailed)
-	s.browse("takeScreenshots", s.pageOf("ben"))
-	s.browse("checkAccessibility", s.pageOf("anna"))
-	s.browse("useKeyboardWithoutJavaScript", s.pageOf("anna"))
+	s.browse("takeScreenshots", s.webUIOf("ben"))
+	s.browse("checkAccessibility", s.webUIOf("anna"))
+	s.browse("useKeyboardWithoutJavaScript", s.webUIOf("anna"))
 }
 
 // The times are logged, not asserted: they depend on the machine.
-func TestPageWith5000DelegationsStaysUnder150MiB(t *testing.T) {
+func TestWebUIWith5000DelegationsStaysUnder150MiB(t *testing.T) {
 	needFullRun(t)
 	small, s := newScene(t), newScene(t)
 	small.startFinance()
@@ -268,7 +268,7 @@ func TestPageWith5000DelegationsStaysUnder150MiB(t *testing.T) {
 		}
 	})
 	start := time.Now()
-	address, page := s.startPage("--token", issueToken("anna", time.Hour), "-n", s.Namespace)
+	address, page := s.startWebUI("--token", issueToken("anna", time.Hour), "-n", s.Namespace)
 	t.Logf("address after %s", time.Since(start))
 	s.browse("listMany", address)
 	peak := page.PeakMemory() >> 20

@@ -28,7 +28,7 @@ func TestInboxShowsAWrongTokenUntilItIsCorrected(t *testing.T) {
 	s.Create(s.Secret("credentials", map[string]string{"token": "wrong"}),
 		s.RemoteAgent(harness.StartAgent(t, "--bearer-token=right").URL).Bearer("credentials", "token").Build(),
 		s.Reconciliation("mine").Build())
-	inbox := request(t, s.pageOf("anna"), "").url
+	inbox := request(t, s.webUIOf("anna"), "").url
 	awaitPage(t, inbox, `aria-label="Needs a correction"`, "<h3>Authentication failed</h3>", "credentials")
 	awaitPage(t, strings.Replace(inbox, "/inbox/", "/conversation/", 1)+"/mine", "See what to correct")
 

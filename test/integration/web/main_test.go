@@ -117,8 +117,8 @@ func (s scene) ask(b *harness.DelegationBuilder) *v1alpha1.Delegation {
 	return s.AwaitPhase(d.Name, v1alpha1.PhaseInputRequired)
 }
 
-// startPage runs the plugin without a kubeconfig, as the chart does, and returns the address that it prints.
-func (s scene) startPage(flags ...string) (string, *harness.Process) {
+// startWebUI runs the plugin without a kubeconfig, as the chart does, and returns the address that it prints.
+func (s scene) startWebUI(flags ...string) (string, *harness.Process) {
 	flags = append([]string{"ui", "--kubeconfig", os.DevNull, "--server", config.Host, "--insecure-skip-tls-verify"}, flags...)
 	p := harness.StartProcess(s.t, testenv.Binary(s.t, "kubectl-delegation"), flags...)
 	return s.awaitAddress(p), p
@@ -136,9 +136,9 @@ func (s scene) awaitAddress(p *harness.Process) string {
 	return addresses[0]
 }
 
-// pageOf starts a user's local page and returns its address.
-func (s scene) pageOf(user string) string {
-	address, _ := s.startPage("--token", issueToken(user, time.Hour), "-n", s.Namespace)
+// webUIOf starts a user's local web UI and returns its address.
+func (s scene) webUIOf(user string) string {
+	address, _ := s.startWebUI("--token", issueToken(user, time.Hour), "-n", s.Namespace)
 	return address
 }
 

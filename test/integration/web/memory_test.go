@@ -25,7 +25,7 @@ func TestConcurrentVisitsOfALargeConversationTakeLittleMemory(t *testing.T) {
 		}
 		s.Create(d)
 	}
-	root, page := s.startPage("--shared=127.0.0.1:0")
+	root, page := s.startWebUI("--shared=127.0.0.1:0")
 	ben := "Authorization: Bearer " + issueToken("ben", time.Hour)
 	var visits sync.WaitGroup
 	for range 8 {

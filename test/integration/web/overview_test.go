@@ -76,7 +76,7 @@ func TestInboxCoversTheNamespacesThatTheUserMayRead(t *testing.T) {
 		s.put(s.Delegation("mine"), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, "")
 	}
 	home.Kubectl("create", "clusterrolebinding", home.Namespace, "--clusterrole", viewer, "--user", "auditor")
-	root, _ := home.startPage("--shared=127.0.0.1:0", "--namespaces", home.Namespace+","+other.Namespace+","+foreign.Namespace)
+	root, _ := home.startWebUI("--shared=127.0.0.1:0", "--namespaces", home.Namespace+","+other.Namespace+","+foreign.Namespace)
 	await := func(header string, wantsOther, wantsForeign bool) {
 		t.Helper()
 		harness.Eventually(t, harness.Patience, "the inbox", func(context.Context) (bool, string) {

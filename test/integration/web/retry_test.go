@@ -15,7 +15,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-func TestPageShowsARetriedJobAsOneSuccess(t *testing.T) {
+func TestWebUIShowsARetriedJobAsOneSuccess(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
 	agent := harness.StartScriptedAgent(t, harness.Switches{})
@@ -24,7 +24,7 @@ func TestPageShowsARetriedJobAsOneSuccess(t *testing.T) {
 		spec.Retry = &v1alpha1.RetryPolicy{Limit: 2, Backoff: metav1.Duration{Duration: time.Second}}
 	}).Build())
 	s.AwaitPhase("mine", v1alpha1.PhaseCompleted)
-	base, _, _ := strings.Cut(request(t, s.pageOf("anna"), "").url, "inbox/")
+	base, _, _ := strings.Cut(request(t, s.webUIOf("anna"), "").url, "inbox/")
 	for query, want := range map[string]int{"": 1, "show=Completed": 1, "show=Failed": 0} {
 		if got := strings.Count(request(t, base+"work/"+s.Namespace+"?"+query, "").body, `<tr id="row-`); got != want {
 			t.Errorf("%q: %d rows, want %d", query, got, want)
@@ -36,7 +36,7 @@ func TestPageShowsARetriedJobAsOneSuccess(t *testing.T) {
 	}
 }
 
-func TestPageTakesAReplyToTheFirstQuestionOfEachTask(t *testing.T) {
+func TestWebUITakesAReplyToTheFirstQuestionOfEachTask(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
 	agent := harness.StartScriptedAgent(t, harness.Switches{})
@@ -44,7 +44,7 @@ func TestPageTakesAReplyToTheFirstQuestionOfEachTask(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Script("mine", "ask=Sure? failLate=1").With(func(spec *v1alpha1.DelegationSpec) {
 		spec.Retry = &v1alpha1.RetryPolicy{Limit: 1, Backoff: metav1.Duration{Duration: time.Second}}
 	}).Build())
-	inbox := request(t, s.pageOf("anna"), "").url
+	inbox := request(t, s.webUIOf("anna"), "").url
 	for retries := range int32(2) {
 		d := s.Await("mine", "to ask", func(d *v1alpha1.Delegation) bool {
 			return d.Status.Delivery.Retry == retries && d.Status.Phase == v1alpha1.PhaseInputRequired

@@ -315,7 +315,7 @@ func (s *Space) Shell(commands string) string {
 	return string(out)
 }
 
-// wayOut matches the sentences that end the message of a Delegation which needs a person.
+// wayOut matches the sentences that end the message of a Delegation which needs a user.
 var wayOut = regexp.MustCompile(`\. (If you have checked that the work was done|To give it up): .*`)
 
 // RunRemedy runs the last command in a Delegation's Ready condition, apart from those that give the Delegation up or

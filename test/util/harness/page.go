@@ -80,7 +80,7 @@ func ReadJob(t testing.TB, title string) Section {
 	return Section{}
 }
 
-// Terminal is the Bash of a person who follows a page. It has its own directory, namespace and ports.
+// Terminal is the Bash of a user who follows a page. It has its own directory, namespace and ports.
 type Terminal struct {
 	// Namespace replaces the page's namespace daily. The section Prepare creates it.
 	Namespace string

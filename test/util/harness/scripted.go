@@ -139,7 +139,7 @@ func (s *Space) Script(name, script string) *DelegationBuilder {
 	return s.Message(name, strings.TrimSpace(name+" "+script))
 }
 
-// Down closes the agent's port and its connections. The tasks go on.
+// Down closes the agent's port and its connections. The tasks keep running.
 func (a *ScriptedAgent) Down() { _ = a.server.Close() }
 
 // Up opens the port again after Down.
