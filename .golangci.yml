@@ -162,9 +162,14 @@ linters:
       path-except: internal/(outbox|record|schedule)/
     - linters: [forbidigo]
       path: _test\.go
-    # A row of a table is one line.
+    # Tests may use 140 columns, so that most table rows fit on one line.
     - linters: [lll]
       path: _test\.go
+      source: '^.{0,140}$'
+    # A test line may be longer if it holds only a string literal without spaces, such as a token.
+    - linters: [lll]
+      path: _test\.go
+      source: '^\s*("[^"\s]+"|`[^`\s]+`)[,)]*$'
     # Kubebuilder markers can't be wrapped.
     - linters: [lll]
       source: ^\s*// \+

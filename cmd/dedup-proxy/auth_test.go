@@ -49,7 +49,8 @@ func newIssuer(t *testing.T) (keys string, sign func(claims) string) {
 	set, _ := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: public}}})
 	signer, _ := jose.NewSigner(jose.SigningKey{Algorithm: jose.EdDSA, Key: private}, nil)
 	return string(set), func(changes claims) string {
-		token, err := jwt.Signed(signer).Claims(claims{"iss": "i", "aud": "a", "sub": "alice", "exp": time.Now().Unix() + 3600}).Claims(changes).Serialize()
+		token, err := jwt.Signed(signer).
+			Claims(claims{"iss": "i", "aud": "a", "sub": "alice", "exp": time.Now().Unix() + 3600}).Claims(changes).Serialize()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -69,9 +70,16 @@ func TestOnlyValidTokenNamesSender(t *testing.T) {
 			t.Errorf("%s: the sender is %q", source, got)
 		}
 		for name, headers := range map[string][]string{
-			"other key": {forge(nil)}, "other issuer": {sign(claims{"iss": "x"})}, "other audience": {sign(claims{"aud": "x"})},
-			"expired": {sign(claims{"exp": 1})}, "not yet valid": {sign(claims{"nbf": time.Now().Unix() + 3000})}, "no subject": {sign(claims{"sub": ""})},
-			"unsigned": {"Bearer eyJhbGciOiJub25lIn0." + strings.Split(valid, ".")[1] + "."}, "none": {}, "basic": {"Basic eDp5"}, "two": {valid, valid},
+			"other key":      {forge(nil)},
+			"other issuer":   {sign(claims{"iss": "x"})},
+			"other audience": {sign(claims{"aud": "x"})},
+			"expired":        {sign(claims{"exp": 1})},
+			"not yet valid":  {sign(claims{"nbf": time.Now().Unix() + 3000})},
+			"no subject":     {sign(claims{"sub": ""})},
+			"unsigned":       {"Bearer eyJhbGciOiJub25lIn0." + strings.Split(valid, ".")[1] + "."},
+			"none":           {},
+			"basic":          {"Basic eDp5"},
+			"two":            {valid, valid},
 		} {
 			if got := identify(headers...); got != "" {
 				t.Errorf("%s, %s: accepted as %s", source, name, got)
@@ -138,7 +146,9 @@ func TestCredentialPrincipalIsKeyedHash(t *testing.T) {
 func TestCertificateNamesSenderByURIOrSubject(t *testing.T) {
 	subject := pkix.Name{CommonName: "alice"}
 	for want, leaf := range map[string]*x509.Certificate{
-		"mtls:uri:spiffe://a": {Subject: subject, URIs: []*url.URL{{Scheme: "spiffe", Host: "a"}}}, "mtls:subject:CN=alice": {Subject: subject}, "": {},
+		"mtls:uri:spiffe://a":   {Subject: subject, URIs: []*url.URL{{Scheme: "spiffe", Host: "a"}}},
+		"mtls:subject:CN=alice": {Subject: subject},
+		"":                      {},
 	} {
 		got, err := nameCertificate(&http.Request{TLS: &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{leaf}}}})
 		if got != want || (err != nil) != (want == "") {

@@ -150,7 +150,8 @@ func startAgent(t *testing.T, intercept func(*intercepted)) *testAgent {
 	var messages atomic.Int32
 	a.url = serve(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == cardPath {
-			_, _ = io.WriteString(w, `{"supportedInterfaces":[{"url":"/rest","protocolBinding":"HTTP+JSON"},{"url":"/a2a","protocolBinding":"JSONRPC"}]}`)
+			_, _ = io.WriteString(w,
+				`{"supportedInterfaces":[{"url":"/rest","protocolBinding":"HTTP+JSON"},{"url":"/a2a","protocolBinding":"JSONRPC"}]}`)
 			return
 		}
 		body, _ := io.ReadAll(r.Body)
@@ -188,7 +189,8 @@ func runEachWay(t *testing.T, name string, test func(*testing.T, way)) {
 
 // message returns the params of a send. The members are added to its message.
 func message(id, text string, members ...string) string {
-	return fmt.Sprintf(`{"message":{"messageId":%q,"parts":[{"text":%q}],%s}}`, id, text, strings.Join(append(members, `"role":"ROLE_USER"`), ","))
+	return fmt.Sprintf(`{"message":{"messageId":%q,"parts":[{"text":%q}],%s}}`,
+		id, text, strings.Join(append(members, `"role":"ROLE_USER"`), ","))
 }
 
 var hello = message("m-1", "hello")

@@ -155,10 +155,15 @@ func TestCardDescribesProxy(t *testing.T) {
 		_, _ = io.WriteString(w, body)
 	})
 	proxy := startProxy(t, agent+"/agent", "--agent-url=https://agent.internal", "--public-url=https://example.com/a/", "--retention=2h")
-	for path, body := range map[string]string{cardPath: "", "/rest/extendedAgentCard": "", "/a2a": `{"id":7,"method":"GetExtendedAgentCard"}`} {
+	for path, body := range map[string]string{
+		cardPath:                  "",
+		"/rest/extendedAgentCard": "",
+		"/a2a":                    `{"id":7,"method":"GetExtendedAgentCard"}`,
+	} {
 		r := call(t, proxy+path, body)
 		for member, want := range map[string]string{
-			"supportedInterfaces.#.url":    `["https://example.com/a/a2a","https://example.com/a/rest?v=7","https://example.com/a/public","https://example.com/a/relative","https://example.com/a/old"]`,
+			"supportedInterfaces.#.url": `["https://example.com/a/a2a","https://example.com/a/rest?v=7",` +
+				`"https://example.com/a/public","https://example.com/a/relative","https://example.com/a/old"]`,
 			"supportedInterfaces.0.tenant": "eu", "x-big": "12345678901234567890", "signatures": "", "capabilities.streaming": "true",
 			"capabilities.extensions.0.uri": "other", "capabilities.extensions.#.params.retention": `["2h"]`,
 		} {

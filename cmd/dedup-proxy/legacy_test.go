@@ -47,7 +47,8 @@ func (r response) legacyTask(t *testing.T) string {
 }
 
 func TestReplayGetsResultInItsOwnDialect(t *testing.T) {
-	const file, legacyFile = `{"raw":"aGk=","filename":"a.txt","mediaType":"text/plain"}`, `{"kind":"file","file":{"bytes":"aGk=","name":"a.txt","mimeType":"text/plain"}}`
+	const file = `{"raw":"aGk=","filename":"a.txt","mediaType":"text/plain"}`
+	const legacyFile = `{"kind":"file","file":{"bytes":"aGk=","name":"a.txt","mimeType":"text/plain"}}`
 	all := append([]way{rpc, rest}, legacyWays...)
 	send := func(t *testing.T, w way, proxy, id, text string) response {
 		if strings.HasPrefix(w.name, "0.3") {
@@ -70,7 +71,8 @@ func TestReplayGetsResultInItsOwnDialect(t *testing.T) {
 					t.Errorf("%s: got task %s, want %s", again.name, got, task)
 				}
 				r := send(t, again, proxy, "m-2", "no task")
-				if r.get("kind")+" "+r.get("role")+" "+r.get("parts.0.kind") != "message agent text" || r.get("messageId") != direct.get("message.messageId") {
+				if r.get("kind")+" "+r.get("role")+" "+r.get("parts.0.kind") != "message agent text" ||
+					r.get("messageId") != direct.get("message.messageId") {
 					t.Errorf("%s: got %v, want the message in A2A 0.3", again.name, r)
 				}
 				again.send(t, proxy, legacyHello).wantReason(t, "MESSAGE_ID_MISMATCH")
@@ -277,18 +279,40 @@ func TestCardAtAnyPathLeadsOnlyToProxy(t *testing.T) {
 		{"Strands", cardPath, `"url":"http://HOST","protocolVersion":"0.3.0"`, ""},
 		{"A2A 0.2", "/.well-known/agent.json", `"url":"http://localhost:PORT/","protocolVersion":"0.2.5"`, "/"},
 		{"VoltAgent", "/.well-known/clerk/agent-card.json", `"url":"http://HOST/a2a/clerk"`, "/a2a/clerk"},
-		{"Mastra", "/api/.well-known/clerk/agent-card.json", `"url":"https://FORWARDED/api/a2a/clerk","additionalInterfaces":[]`, "/api/a2a/clerk"},
-		{"ADK", cardPath, `"url":"http://0.0.0.0:PORT/jsonrpc","additionalInterfaces":[{"url":"http://[::]:PORT/rest","transport":"HTTP+JSON"}]`, "/jsonrpc"},
+		{
+			"Mastra",
+			"/api/.well-known/clerk/agent-card.json",
+			`"url":"https://FORWARDED/api/a2a/clerk","additionalInterfaces":[]`,
+			"/api/a2a/clerk",
+		},
+		{
+			"ADK",
+			cardPath,
+			`"url":"http://0.0.0.0:PORT/jsonrpc","additionalInterfaces":[{"url":"http://[::]:PORT/rest","transport":"HTTP+JSON"}]`,
+			"/jsonrpc",
+		},
 		{"relative URL", "/agentCard/v1.0", `"url":"/a2a"`, "/a2a"},
 		{"URL without a scheme", "/v1/card", `"url":"localhost:PORT/a2a"`, "/a2a"},
-		{"gRPC preferred", "/card", `"url":"HOST","preferredTransport":"GRPC","additionalInterfaces":[{"url":"HOST","transport":"GRPC"},{"url":"/a2a","transport":"JSONRPC"}]`, "/a2a"},
-		{"both versions", "/card", `"url":"http://HOST/old","supported_interfaces":[{"url":"http://HOST/a2a","protocol_binding":"JSONRPC"}]`, "/a2a"},
+		{
+			"gRPC preferred",
+			"/card",
+			`"url":"HOST","preferredTransport":"GRPC",` +
+				`"additionalInterfaces":[{"url":"HOST","transport":"GRPC"},{"url":"/a2a","transport":"JSONRPC"}]`,
+			"/a2a",
+		},
+		{
+			"both versions",
+			"/card",
+			`"url":"http://HOST/old","supported_interfaces":[{"url":"http://HOST/a2a","protocol_binding":"JSONRPC"}]`,
+			"/a2a",
+		},
 		{"other URLs", "/card", `"url":"/a2a","provider":{"url":"http://HOST"},"documentationUrl":"http://HOST/docs#top"`, "/a2a"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			upstream, _ := url.Parse(serve(t, func(w http.ResponseWriter, r *http.Request) {
 				_, port, _ := strings.Cut(r.Host, ":")
-				card := strings.NewReplacer("HOST", r.Host, "PORT", port, "FORWARDED", r.Header.Get("X-Forwarded-Host")).Replace("{" + test.card + "," + about + "}")
+				card := strings.NewReplacer("HOST", r.Host, "PORT", port, "FORWARDED", r.Header.Get("X-Forwarded-Host")).
+					Replace("{" + test.card + "," + about + "}")
 				if r.Method == http.MethodPost {
 					card = `{"jsonrpc":"2.0","id":7,"result":` + card + `}`
 				} else if r.URL.Path != test.path {
@@ -299,11 +323,13 @@ func TestCardAtAnyPathLeadsOnlyToProxy(t *testing.T) {
 			proxy := startProxy(t, upstream.String())
 			for _, r := range []response{call(t, proxy+test.path, ""), call(t, proxy, `{"id":7,"method":"agent/getAuthenticatedExtendedCard"}`)} {
 				rest := strings.ReplaceAll(r.body, proxy, "")
-				if r.status != http.StatusOK || strings.Contains(rest, ":"+upstream.Port()) || strings.Contains(rest, "127.0.0.1") || r.get("url") == "" {
+				if r.status != http.StatusOK || strings.Contains(rest, ":"+upstream.Port()) ||
+					strings.Contains(rest, "127.0.0.1") || r.get("url") == "" {
 					t.Errorf("got %v, want a card with only the proxy's address", r)
 				}
 			}
-			card, err := agentclient.FetchCard(t.Context(), agentclient.Network{}, &v1alpha1.RemoteAgent{Spec: v1alpha1.RemoteAgentSpec{CardURL: proxy + test.path}}, auth.Credentials{}, nil, nil)
+			card, err := agentclient.FetchCard(t.Context(), agentclient.Network{},
+				&v1alpha1.RemoteAgent{Spec: v1alpha1.RemoteAgentSpec{CardURL: proxy + test.path}}, auth.Credentials{}, nil, nil)
 			if err != nil || card.Retention != 72*time.Hour || card.Interfaces[0].URL != proxy+test.want {
 				t.Errorf("the operator reads %+v, %v; want the extension and the path %q", card, err, test.want)
 			}
@@ -317,7 +343,8 @@ func TestCardVariesWithVersionHeader(t *testing.T) {
 		_, _ = fmt.Fprintf(w, `{"supportedInterfaces":[{"url":"/a2a","protocolVersion":%q}]}`, r.Header.Get("A2A-Version"))
 	}))
 	for _, version := range []string{"0.3", "1.0"} {
-		if r := call(t, proxy+cardPath, "", "A2A-Version", version); r.get("supportedInterfaces.0.protocolVersion") != version || r.header.Get("Vary") != "A2A-Version" {
+		r := call(t, proxy+cardPath, "", "A2A-Version", version)
+		if r.get("supportedInterfaces.0.protocolVersion") != version || r.header.Get("Vary") != "A2A-Version" {
 			t.Errorf("got %v, want the card for %s", r, version)
 		}
 	}

@@ -93,7 +93,8 @@ func TestMutualTLSSeparatesSenders(t *testing.T) {
 	authority, dir, a := pki.New(t, "ca"), t.TempDir(), startAgent(t, nil)
 	authority.Write(t, dir, "ca")
 	authority.Issue(t, "127.0.0.1").Write(t, dir, "server")
-	proxy := startProxy(t, a.url, "--principal=mtls", "--client-ca", dir+"/ca.crt", "--tls-cert", dir+"/server.crt", "--tls-key", dir+"/server.key")
+	proxy := startProxy(t, a.url, "--principal=mtls", "--client-ca", dir+"/ca.crt",
+		"--tls-cert", dir+"/server.crt", "--tls-key", dir+"/server.key")
 	newClient := func(own ...tls.Certificate) *http.Client {
 		transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: authority.Pool(), Certificates: own}, Protocols: &http.Protocols{}}
 		transport.Protocols.SetHTTP2(true)
@@ -125,8 +126,16 @@ func TestMetricsAndProbesShareAnAddress(t *testing.T) {
 	}
 	metrics := call(t, admin+"/metrics", "").body
 	for _, want := range []string{
-		`{result="first"} 1`, `{result="replay"} 1`, `{result="mismatch"} 1`, `{result="released"} 1`, "a2a_dedup_unsupported_operations_total{",
-		"a2a_dedup_rows_in_progress 0", "a2a_dedup_duplicate_tasks_total 0", "a2a_dedup_added_seconds_count 4", `a2a_dedup_upstream_seconds_count{method="SendMessage"} 2`, "go_goroutines",
+		`{result="first"} 1`,
+		`{result="replay"} 1`,
+		`{result="mismatch"} 1`,
+		`{result="released"} 1`,
+		"a2a_dedup_unsupported_operations_total{",
+		"a2a_dedup_rows_in_progress 0",
+		"a2a_dedup_duplicate_tasks_total 0",
+		"a2a_dedup_added_seconds_count 4",
+		`a2a_dedup_upstream_seconds_count{method="SendMessage"} 2`,
+		"go_goroutines",
 	} {
 		if !strings.Contains(metrics, want) {
 			t.Errorf("the metrics lack %s", want)

@@ -27,7 +27,8 @@ func TestRepeatReturnsFirstResultInEveryBinding(t *testing.T) {
 			if (r.get("id") == "7") != (again.method != "") || strings.HasPrefix(r.body, "data:") != strings.HasSuffix(again.name, "stream") {
 				t.Errorf("%s: wrong envelope: %v", again.name, r)
 			}
-			if short := again.send(t, proxy, `{"configuration":{"historyLength":0},`+hello[1:]); r.get("task.history.0") == "" || short.get("task.history.0") != "" {
+			short := again.send(t, proxy, `{"configuration":{"historyLength":0},`+hello[1:])
+			if r.get("task.history.0") == "" || short.get("task.history.0") != "" {
 				t.Errorf("%s ignores historyLength: %v", again.name, short)
 			}
 			if r := again.send(t, proxy, message("m-2", "no task")); reply == "" || r.get("message.messageId") != reply {
@@ -42,7 +43,12 @@ func TestKnownMessageIDWithAnotherBodyIsRefused(t *testing.T) {
 	runEachWay(t, "", func(t *testing.T, w way) {
 		proxy := startProxy(t, startAgent(t, nil).url)
 		w.send(t, proxy, hello).task(t)
-		for _, other := range []string{message("m-1", "else"), message("m-1", "hello", `"context_id":"c"`), message("m-1", "hello", `"taskId":"t"`), message("m-1", "hello", `"referenceTaskIds":["t"]`)} {
+		for _, other := range []string{
+			message("m-1", "else"),
+			message("m-1", "hello", `"context_id":"c"`),
+			message("m-1", "hello", `"taskId":"t"`),
+			message("m-1", "hello", `"referenceTaskIds":["t"]`),
+		} {
 			r, want := w.send(t, proxy, other), "200 -32602"
 			if w.method == "" {
 				want = "400 400"
@@ -59,7 +65,10 @@ func TestSpellingDoesNotHideRepeat(t *testing.T) {
 	a := startAgent(t, nil)
 	proxy, body := startProxy(t, a.url), rpc.body(hello)
 	task := rpc.send(t, proxy, hello).task(t)
-	for _, same := range []string{strings.Replace(body, "messageId", "message_id", 1), strings.Replace(body, "messageId", "MessageID", 1), "\uFEFF" + body, body + "trailing", " \n" + body} {
+	for _, same := range []string{
+		strings.Replace(body, "messageId", "message_id", 1), strings.Replace(body, "messageId", "MessageID", 1),
+		"\uFEFF" + body, body + "trailing", " \n" + body,
+	} {
 		call(t, proxy+rpc.path, same).wantTask(t, task)
 	}
 	a.wantExecutions(t, 1)

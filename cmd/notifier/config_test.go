@@ -35,7 +35,12 @@ func TestDocumentedExampleReachesAllServices(t *testing.T) {
 func runExample(t *testing.T, uiURL string) {
 	s, other := cluster.Space(t), cluster.Space(t)
 	var slack, teams, pagerDuty, webhook, email inbox
-	hosts := map[string]*inbox{"slack.com": &slack, "teams.example.com": &teams, "events.pagerduty.com": &pagerDuty, "audit.example.com": &webhook}
+	hosts := map[string]*inbox{
+		"slack.com":            &slack,
+		"teams.example.com":    &teams,
+		"events.pagerduty.com": &pagerDuty,
+		"audit.example.com":    &webhook,
+	}
 	env := startInternet(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Host == "slack.com" {
 			slack.add(fmt.Sprintf(`{"token": %q, "channel": %q, "unfurl": %q, "blocks": %s}`,
@@ -118,7 +123,8 @@ func runExample(t *testing.T, uiURL string) {
 		check(t, err)
 		body, err := io.ReadAll(quotedprintable.NewReader(m.Body))
 		check(t, err)
-		if !strings.Contains(string(body), want) || !strings.HasPrefix(m.Header.Get("Content-Type"), "text/plain") || m.Header.Get("To") != "cfo@example.com" {
+		if !strings.Contains(string(body), want) ||
+			!strings.HasPrefix(m.Header.Get("Content-Type"), "text/plain") || m.Header.Get("To") != "cfo@example.com" {
 			t.Errorf("want plain text with %q, got %v\n%s", want, m.Header, body)
 		}
 	}
@@ -141,12 +147,13 @@ templates: {webhook.w: {webhook: {w: {method: PUT, body: '{"name": "custom", "id
 
 func TestBadConfigurationNamesTheField(t *testing.T) {
 	for text, want := range map[string]string{
-		"services: {slak: {}}":                                         "notifier.services.slak: service type 'slak' is not supported",
-		"services: {slack: {token: $token}}":                           "notifier.services.slack: add the key token",
-		"services: {teams: {recipientUrls: {}}}":                       "notifier.services.teams: set url",
-		"services: {email: {html: true}}":                              "notifier.services.email: the default template is plain text",
-		"services: {email.a: {}, slack.a: {}}":                         "also named a",
-		"services: {newrelic: {}}":                                     "notifier.services.newrelic: this type counts a refused notification as sent",
+		"services: {slak: {}}":                   "notifier.services.slak: service type 'slak' is not supported",
+		"services: {slack: {token: $token}}":     "notifier.services.slack: add the key token",
+		"services: {teams: {recipientUrls: {}}}": "notifier.services.teams: set url",
+		"services: {email: {html: true}}":        "notifier.services.email: the default template is plain text",
+		"services: {email.a: {}, slack.a: {}}":   "also named a",
+		"services: {newrelic: {}}": "notifier.services.newrelic: " +
+			"this type counts a refused notification as sent",
 		"subscriptions: [{selector: 'team in'}]":                       "notifier.subscriptions[0].selector",
 		"templates: {slack: {}}":                                       "notifier.templates.slack",
 		"{services: {slack: {}}, templates: {slack: {message: '{{'}}}": "notifier.services.slack: template",

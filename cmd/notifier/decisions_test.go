@@ -53,7 +53,8 @@ func TestEachDecisionIsSentOnce(t *testing.T) {
 	}
 	reply := func(name, author, text string, question int) *harness.DelegationBuilder {
 		job := s.Await("job", "to ask", func(d *v1alpha1.Delegation) bool { return len(d.Status.Questions) >= question })
-		return s.ReplyTo(name, "job", job.Status.Questions[question-1].Digest, text).With(func(spec *v1alpha1.DelegationSpec) { spec.Author = author })
+		return s.ReplyTo(name, "job", job.Status.Questions[question-1].Digest, text).
+			With(func(spec *v1alpha1.DelegationSpec) { spec.Author = author })
 	}
 	create := func(d *v1alpha1.Delegation) {
 		d.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("Delegation"))

@@ -152,7 +152,11 @@ func awaitWatchCache(t *testing.T, s *harness.Space) {
 		var versions [2][]string
 		for i, from := range []string{"", "0"} {
 			list := &v1alpha1.DelegationList{}
-			if err := s.Client.List(ctx, list, &client.ListOptions{Namespace: s.Namespace, Raw: &metav1.ListOptions{ResourceVersion: from}}); err != nil {
+			err := s.Client.List(ctx, list, &client.ListOptions{
+				Namespace: s.Namespace,
+				Raw:       &metav1.ListOptions{ResourceVersion: from},
+			})
+			if err != nil {
 				return false, err.Error()
 			}
 			for _, d := range list.Items {

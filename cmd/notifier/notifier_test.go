@@ -43,8 +43,9 @@ func subscribeTo(t *testing.T, s *harness.Space, triggers string, webhooks ...*i
 		services += fmt.Sprintf("webhook.w%d: {url: '%s/?sig=password'},", i, webhook.url)
 		recipients += fmt.Sprintf("w%d,", i)
 	}
-	install(t, s, fmt.Sprintf("namespaces: [%s]\nnotifier: {enabled: true, services: {%s}, subscriptions: [{recipients: [%s], triggers: [%s]}]}",
-		s.Namespace, services, recipients, triggers))
+	install(t, s,
+		fmt.Sprintf("namespaces: [%s]\nnotifier: {enabled: true, services: {%s}, subscriptions: [{recipients: [%s], triggers: [%s]}]}",
+			s.Namespace, services, recipients, triggers))
 }
 
 // setStatus writes a status in the manager's place. It creates the Delegation if necessary.
@@ -254,8 +255,9 @@ func TestBacklogAndHangingWriteOfOneNamespaceDelayNoOther(t *testing.T) {
 	t.Parallel()
 	s, other := cluster.Space(t), cluster.Space(t)
 	webhook := startWebhook(t, nil)
-	install(t, s, fmt.Sprintf("namespaces: [%s, %s]\nnotifier: {enabled: true, services: {webhook.w: {url: '%s'}}, subscriptions: [{recipients: [w]}]}",
-		s.Namespace, other.Namespace, webhook.url))
+	install(t, s,
+		fmt.Sprintf("namespaces: [%s, %s]\nnotifier: {enabled: true, services: {webhook.w: {url: '%s'}}, subscriptions: [{recipients: [w]}]}",
+			s.Namespace, other.Namespace, webhook.url))
 	setStatus(t, s, "flooding", asking(-time.Hour, "1", "2", "3", "4", "5")) // later than the subscription
 	holdUpWrites(t, s, "flooding")
 	startNotifier(t, s)
@@ -276,9 +278,11 @@ func holdUpWrites(t *testing.T, s *harness.Space, name string) {
 	t.Cleanup(func() { _ = silent.Close() })
 	file := writeFile(t, fmt.Sprintf(`---
 {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, metadata: {name: %[1]s},
-  webhooks: [{name: silent.example.com, admissionReviewVersions: [v1], sideEffects: None, timeoutSeconds: 30, clientConfig: {url: "https://%[2]s"},
+  webhooks: [{name: silent.example.com, admissionReviewVersions: [v1], sideEffects: None, timeoutSeconds: 30,
+    clientConfig: {url: "https://%[2]s"},
     namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %[1]s}},
-    rules: [{apiGroups: [a2a.delegation.dev], apiVersions: ["*"], operations: [UPDATE], resources: [delegations]}]}]}`, s.Namespace, silent.Addr()))
+    rules: [{apiGroups: [a2a.delegation.dev], apiVersions: ["*"], operations: [UPDATE], resources: [delegations]}]}]}`,
+		s.Namespace, silent.Addr()))
 	s.Kubectl("create", "-f", file)
 	harness.Eventually(t, harness.Patience, "the webhook to hold up writes", func(ctx context.Context) (bool, string) {
 		d := s.Get(name)
@@ -363,8 +367,9 @@ func TestEachStallAndFailureIsSentOnce(t *testing.T) {
 func TestUndecodableDelegationAndLostNamespaceStopNoNotification(t *testing.T) {
 	s, webhook := cluster.Space(t), startWebhook(t, nil)
 	lost := cluster.Space(t)
-	install(t, s, fmt.Sprintf("namespaces: [%s, %s]\nnotifier: {enabled: true, services: {webhook.w: {url: '%s'}}, subscriptions: [{recipients: [w]}]}",
-		s.Namespace, lost.Namespace, webhook.url))
+	install(t, s,
+		fmt.Sprintf("namespaces: [%s, %s]\nnotifier: {enabled: true, services: {webhook.w: {url: '%s'}}, subscriptions: [{recipients: [w]}]}",
+			s.Namespace, lost.Namespace, webhook.url))
 	lost.Kubectl("delete", "rolebindings", "--all")
 	setStatus(t, s, "undecodable", asking(0, "Approve?"))
 	s.WithLooseSchemas(func() {

@@ -35,8 +35,10 @@ func subscribeToBodies(t *testing.T, s *harness.Space, triggers string) *inbox {
 		i.add(string(body))
 	}))
 	t.Cleanup(server.Close)
-	install(t, s, fmt.Sprintf("namespaces: [%s]\nui: {url: 'https://ui.example.com'}\nnotifier: {enabled: true, services: {webhook.w: {url: '%s'}}, subscriptions: [{recipients: [w], triggers: [%s]}]}",
-		s.Namespace, server.URL, triggers))
+	install(t, s,
+		fmt.Sprintf("namespaces: [%s]\nui: {url: 'https://ui.example.com'}\n"+
+			"notifier: {enabled: true, services: {webhook.w: {url: '%s'}}, subscriptions: [{recipients: [w], triggers: [%s]}]}",
+			s.Namespace, server.URL, triggers))
 	return i
 }
 
@@ -73,13 +75,16 @@ func TestCompletedJobIsSentOnceWithItsResultAndALink(t *testing.T) {
 	expect("long", "", "The result has 2011 bytes. Its beginning:\nresult of b"+strings.Repeat("x", 1013))
 
 	s.Create(s.Script("huge", "now size=5000000").MessageID("c").Build())
-	expect("huge", ", but results are missing", "The result has 5000011 bytes and wasn't stored completely. Its beginning:\nresult of c"+strings.Repeat("x", 1013))
+	expect("huge", ", but results are missing",
+		"The result has 5000011 bytes and wasn't stored completely. Its beginning:\nresult of c"+strings.Repeat("x", 1013))
 }
 
 func TestCompletionWithoutAPreviewSaysWhy(t *testing.T) {
 	for want, status := range map[string]v1alpha1.DelegationStatus{
-		"The job has no main result. Other results: 0.":     {},
-		"The main result is missing: too large":             {Results: v1alpha1.Results{OmittedArtifacts: &v1alpha1.OmittedArtifacts{Message: "too large"}}},
+		"The job has no main result. Other results: 0.": {},
+		"The main result is missing: too large": {Results: v1alpha1.Results{
+			OmittedArtifacts: &v1alpha1.OmittedArtifacts{Message: "too large"},
+		}},
 		"The result report.txt has 0 bytes and no preview.": completed(0, ""),
 	} {
 		if got := describeResult(&status); got != want {

@@ -74,7 +74,12 @@ func TestReconcileExplainsEveryRow(t *testing.T) {
 		{"standing order", "01,A,R,1.00,;15,A,R,1.00,", "01,A,R,1.00,", "matched:L1B1 missing_in_bank:L2"},
 		{"transposed digits", "01,A,R,-1423.50,", "02,A,,-1243.50,", "transposed:L1B1"},
 		{"opposite signs", "01,A,R,0.12,", "02,A,R,-0.21,", "difference:L1B1"},
-		{"only charges are fees", "", "01,A,,-1.00,Card fee;02,A,,-1.00,Coffee;03,A,,1.00,fee refund", "bank_fee:B1 missing_in_ledger:B2 missing_in_ledger:B3"},
+		{
+			"only charges are fees",
+			"",
+			"01,A,,-1.00,Card fee;02,A,,-1.00,Coffee;03,A,,1.00,fee refund",
+			"bank_fee:B1 missing_in_ledger:B2 missing_in_ledger:B3",
+		},
 		{"adjustments around the limit", "01,,,-10000.00,adjustment;02,,,9999.99,adjustment", "", "unusual_adjustment:L1 adjustment:L2"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -35,7 +35,12 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 		{`--part {"txet":"a"}`, 1, "spec.message.parts"},
 		{"--file raw.pdf", 0, `[{"filename":"raw.pdf","mediaType":"application/pdf","raw":"//4="}]`},
 		{"--file plain.pdf", 0, `"raw":"JVBERi0xLjc="`},
-		{"--from-configmap c/bank.json", 0, `[{"text":"File bank.json:"},{"filename":"bank.json","mediaType":"application/json","valueFrom":{"configMapKeyRef":{"key":"bank.json","name":"c"}}}`},
+		{
+			"--from-configmap c/bank.json",
+			0,
+			`[{"text":"File bank.json:"},{"filename":"bank.json","mediaType":"application/json",` +
+				`"valueFrom":{"configMapKeyRef":{"key":"bank.json","name":"c"}}}`,
+		},
 		{"--from-secret s/token", 0, `[{"valueFrom":{"secretKeyRef":{"key":"token","name":"s"}}}]`},
 		{`--text a --metadata {"k":1} --extension u`, 0, `"extensions":["u"],"metadata":{"k":1}`},
 		{`--data {"n":9223372036854775807}`, 0, `"data":{"n":9`},
@@ -44,12 +49,21 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 		{"--text \xff", 1, "UTF-8"},
 		{"--data {\"a\":\"\xff\"}", 1, "UTF-8"},
 		{"--text a --metadata null", 1, "JSON object"},
-		{"--file large.txt", 0, `[{"text":"File large.txt:"},{"filename":"large.txt","mediaType":"text/plain","valueFrom":{"configMapKeyRef":{"key":"content","name":"x-file-`},
+		{
+			"--file large.txt",
+			0,
+			`[{"text":"File large.txt:"},` +
+				`{"filename":"large.txt","mediaType":"text/plain","valueFrom":{"configMapKeyRef":{"key":"content","name":"x-file-`,
+		},
 		{"--file large.bin", 0, `"parts":[{"filename":"large.bin",`},
 		{"--file tags.txt --file tags.txt", 0, `"},{"text":"File tags.txt:"},{"filename":"tags.txt","mediaType":"text/plain","valueFrom":`},
 		{"--file huge.txt", 1, "object storage, and give --url"},
 		{"--text a" + strings.Repeat(" --file large.bin", 8), 1, "send a url part"},
-		{"--url https://example.com/a/q%203.csv?signature=b.pdf", 0, `[{"text":"File q 3.csv:"},{"filename":"q 3.csv","mediaType":"text/csv","url":"https://example.com/a/q%203.csv?signature=b.pdf"}]`},
+		{
+			"--url https://example.com/a/q%203.csv?signature=b.pdf",
+			0,
+			`[{"text":"File q 3.csv:"},{"filename":"q 3.csv","mediaType":"text/csv","url":"https://example.com/a/q%203.csv?signature=b.pdf"}]`,
+		},
 		{"--url s3://books/scan.pdf", 0, `[{"filename":"scan.pdf","mediaType":"application/pdf","url":"s3://books/scan.pdf"}]`},
 		{"--url https://example.com", 0, `[{"url":"https://example.com"}]`},
 		{"--url ledger.csv", 1, "local file with --file"},

@@ -23,12 +23,20 @@ import (
 func FuzzCall(f *testing.F) {
 	const msg = `{"messageId":"m","role":"ROLE_USER","taskId":"t","parts":[{"text":"x"}]}`
 	for _, body := range []string{
-		``, `null`, `[]`, `{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":{"message":` + msg + `}}`,
-		`[{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":{"message":` + msg + `}}]`, "\xEF\xBB\xBF" + `{"message":` + msg + `}`,
-		`{"message":` + msg + `,"configuration":{"history_length":1},"tenant":"a"}`, `{"method":"SendStreamingMessage","params":{"message":{"message_id":"m"}}} {}`,
+		``,
+		`null`,
+		`[]`,
+		`{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":{"message":` + msg + `}}`,
+		`[{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":{"message":` + msg + `}}]`,
+		"\xEF\xBB\xBF" + `{"message":` + msg + `}`,
+		`{"message":` + msg + `,"configuration":{"history_length":1},"tenant":"a"}`,
+		`{"method":"SendStreamingMessage","params":{"message":{"message_id":"m"}}} {}`,
 		`{"method":"SendMessage","METHOD":"x","params":{"message":{"messageId":"m","parts":[{"data":1e999}]}}}`,
 		`{"method":"message/send","params":{"message":{"messageId":"m","parts":[{"kind":"file","file":{"uri":"u"}},7]}}}`,
-		`{"message":` + msg + `,"MESSAGE":{}}`, `{"message":` + msg + `,"message":{}}`, `{"message":{"messageId":"m","MESSAGEID":""}}`, `{"message":{"messageId":"m","task_id":"t","contextId":7}}`,
+		`{"message":` + msg + `,"MESSAGE":{}}`,
+		`{"message":` + msg + `,"message":{}}`,
+		`{"message":{"messageId":"m","MESSAGEID":""}}`,
+		`{"message":{"messageId":"m","task_id":"t","contextId":7}}`,
 	} {
 		for _, path := range []string{"/", "/a2a/acme/message:send", "/message:stream", "/%6Dessage%3Asend", "/x%2Fmessage:send"} {
 			f.Add(path, []byte(body))
@@ -60,7 +68,8 @@ func readMessageID(u *url.URL, body []byte) string {
 		var envelope object
 		var method string
 		_ = json.Unmarshal(body, &envelope)
-		if json.Unmarshal(envelope["method"], &method) != nil || !slices.Contains([]string{methodSend, methodStream, "message/send", "message/stream"}, method) {
+		if json.Unmarshal(envelope["method"], &method) != nil ||
+			!slices.Contains([]string{methodSend, methodStream, "message/send", "message/stream"}, method) {
 			return ""
 		}
 		_ = json.Unmarshal(envelope["params"], &params)

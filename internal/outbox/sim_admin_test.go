@@ -78,7 +78,11 @@ func (s *sim) takeBackup() simBackup {
 	s.tell("admin", "", "takes a backup of revision %d", s.server.rev)
 	b := simBackup{rev: s.server.rev}
 	for _, f := range s.facts {
-		b.facts = append(b.facts, simFacts{retries: slices.Clone(f.retries), carriedOut: slices.Clone(f.carriedOut), attempts: slices.Clone(f.attempts)})
+		b.facts = append(b.facts, simFacts{
+			retries:    slices.Clone(f.retries),
+			carriedOut: slices.Clone(f.carriedOut),
+			attempts:   slices.Clone(f.attempts),
+		})
 	}
 	return b
 }

@@ -89,8 +89,13 @@ const (
 func (p *simAgentPlan) contract(view simView) Agent {
 	a := Agent{
 		Problem: view.problem, Profile: wire.Profile{
-			Endpoint: "endpoint-" + strconv.Itoa(view.endpoint), Credentials: "secret-" + strconv.Itoa(view.credentials),
-			Lookup: p.lookup, ConsistencyDelay: p.settle, LookupRetention: p.lookupRetention, AttemptTimeout: p.timeout, ChoosesContextIDs: p.namesContexts,
+			Endpoint:          "endpoint-" + strconv.Itoa(view.endpoint),
+			Credentials:       "secret-" + strconv.Itoa(view.credentials),
+			Lookup:            p.lookup,
+			ConsistencyDelay:  p.settle,
+			LookupRetention:   p.lookupRetention,
+			AttemptTimeout:    p.timeout,
+			ChoosesContextIDs: p.namesContexts,
 		},
 	}
 	if p.promisesDeduplication && !view.promisesNothing {
@@ -202,7 +207,12 @@ func (a *simAgent) turnsAway(m simMessage, fault int) (wire.Result, bool) {
 	case 0:
 		return wire.Result{Outcome: wire.NotSent, Code: "ConnectionRefused", Detail: "dial"}, true
 	case 1:
-		return wire.Result{Outcome: wire.NotSent, Code: "TooManyRequests", Detail: "429", RetryAfter: a.s.between(time.Second, 20*time.Minute)}, true
+		return wire.Result{
+			Outcome:    wire.NotSent,
+			Code:       "TooManyRequests",
+			Detail:     "429",
+			RetryAfter: a.s.between(time.Second, 20*time.Minute),
+		}, true
 	case 2:
 		return wire.Result{Outcome: wire.Ambiguous, Code: "HTTP503", Detail: "503"}, true
 	case 3:
@@ -360,7 +370,12 @@ func (a *simAgent) cancel(id string) wire.Result {
 // begin makes a task of a message.
 func (a *simAgent) begin(m simMessage) *simTask {
 	s := a.s
-	t := &simTask{a: a, id: fmt.Sprintf("t%d-%d", a.n, len(a.tasks)+1), context: cmp.Or(m.context, fmt.Sprintf("s%d-%d", a.n, len(a.tasks)+1)), listed: s.elapsed}
+	t := &simTask{
+		a:       a,
+		id:      fmt.Sprintf("t%d-%d", a.n, len(a.tasks)+1),
+		context: cmp.Or(m.context, fmt.Sprintf("s%d-%d", a.n, len(a.tasks)+1)),
+		listed:  s.elapsed,
+	}
 	if a.p.listing == listLagging && a.p.lag > 0 {
 		t.listed += s.between(time.Millisecond, a.p.lag)
 	}

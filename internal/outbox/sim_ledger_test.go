@@ -76,7 +76,8 @@ func (s *sim) checkOneTask(c *simReceipt) {
 		e := &earlier.message
 		isSameWork := e.content.Message == m.content.Message && e.earlierTasks == m.earlierTasks
 		if earlier != c && isSameWork && !s.excuse(s.explainSecondTask(earlier, c)) {
-			s.violate(promiseOneTask, "the agent accepts attempt %d of %s, and accepted attempt %d %s before", m.attempt, name, e.attempt, s.elapsed-earlier.at)
+			s.violate(promiseOneTask, "the agent accepts attempt %d of %s, and accepted attempt %d %s before",
+				m.attempt, name, e.attempt, s.elapsed-earlier.at)
 		}
 	}
 }
@@ -144,7 +145,8 @@ func (s *sim) checkReplyNotReused(c *simReceipt) {
 	t, m := c.task, &c.message
 	isSameJob := m.sentBy.job != nil && t.first.sentBy.decidedOn.UID == m.sentBy.job.UID
 	for _, earlier := range t.a.receipts {
-		if earlier != c && earlier.task == t && earlier.message.object == m.object && earlier.message.id != m.id && (!isSameJob || !s.excuse(exceptNewID)) {
+		if earlier != c && earlier.task == t && earlier.message.object == m.object &&
+			earlier.message.id != m.id && (!isSameJob || !s.excuse(exceptNewID)) {
 			s.violate(promiseQuestion, "%s has replied to task %s before, and reaches its question %d", m.sentBy.decidedOn.Name, t.id, t.asked)
 		}
 	}
@@ -177,8 +179,8 @@ func (s *sim) checkEndKept(a *simAttempt, d *v1alpha1.Delegation) {
 	}
 }
 
-// checkNothingLost runs when a job is about to end as Undelivered. If the agent shows its task, the job has to follow it. If the agent can't
-// tell, the job has to say that an earlier Delegation may have delivered the message.
+// checkNothingLost runs when a job is about to end as Undelivered. If the agent shows its task, the job has to follow
+// it. If the agent can't tell, the job has to say that an earlier Delegation may have delivered the message.
 func (s *sim) checkNothingLost(id int, old, d *v1alpha1.Delegation) {
 	f, c := s.facts[id], s.firstReceipt(d.Status.Delivery.MessageID)
 	if c == nil || d.Status.Phase != v1alpha1.PhaseUndelivered || d.Spec.Continues != nil || len(d.Spec.Refines) > 0 || s.plan.agent.liar {
@@ -194,8 +196,8 @@ func (s *sim) checkNothingLost(id int, old, d *v1alpha1.Delegation) {
 	}
 }
 
-// checkOwnResult is P4. It runs when a job binds a task. Inputs count if they can be read, unless the task is this Delegation's own or has no
-// result.
+// checkOwnResult is P4. It runs when a job binds a task. Inputs count if they can be read, unless the task is this
+// Delegation's own or has no result.
 func (s *sim) checkOwnResult(w *simWrite, old, d *v1alpha1.Delegation) {
 	f, t := s.facts[w.id], s.taskOf(d)
 	if t == nil || old.Status.TaskID != "" || d.Spec.Continues != nil {
@@ -211,7 +213,8 @@ func (s *sim) checkOwnResult(w *simWrite, old, d *v1alpha1.Delegation) {
 	switch p := &s.plan.agent; {
 	case !p.history, f.hasMissedHistory:
 		e = exceptNoHistory
-	case p.respondsWithoutHistory && d.Status.Attempts > 0 && (!p.promisesDeduplication || s.lackedPromises()) && !s.firstReceipt(t.first.id).isListed():
+	case p.respondsWithoutHistory && d.Status.Attempts > 0 &&
+		(!p.promisesDeduplication || s.lackedPromises()) && !s.firstReceipt(t.first.id).isListed():
 		e = exceptForgotten // the agent deduplicates without a promise, and the lookup has said that it has no such message
 	case p.dropsMetadata && (d.Status.Attempts > 0 || w.content.Text == "" || (hasFailed && len(d.Spec.Message.Parts) > 1)):
 		e = exceptNoDigests
@@ -252,11 +255,13 @@ func (s *sim) checkTaskEnd(w *simWrite, old, d *v1alpha1.Delegation) {
 // checkOrphan runs when a Delegation loses its finalizer. A process that has just started must not give up a task without asking the agent.
 func (s *sim) checkOrphan(w *simWrite, d *v1alpha1.Delegation) {
 	t := s.taskOf(d)
-	if t == nil || d.Spec.Continues != nil || d.Spec.DeletionPolicy == v1alpha1.DeletionOrphan || d.Status.State.Terminal() || d.Status.Phase.Finished() {
+	if t == nil || d.Spec.Continues != nil || d.Spec.DeletionPolicy == v1alpha1.DeletionOrphan ||
+		d.Status.State.Terminal() || d.Status.Phase.Finished() {
 		return
 	}
 	if !slices.Contains(s.facts[w.id].canceled, t.id) && s.elapsed-w.by.started < deletionTimeout-time.Second {
-		s.violate(promiseDeadline, "%s removes the finalizer of %s without a request to cancel, %s after its start", w.by.name, d.Name, s.elapsed-w.by.started)
+		s.violate(promiseDeadline, "%s removes the finalizer of %s without a request to cancel, %s after its start",
+			w.by.name, d.Name, s.elapsed-w.by.started)
 	}
 }
 

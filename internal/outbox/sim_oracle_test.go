@@ -88,7 +88,8 @@ func (s *sim) checkPace(r *simReplica, id int, step Step) {
 	// Concurrent replicas that got different responses contradict each other in the status.
 	alone := len(s.replicas) == 1
 	if p.actions > simMaxSteps || (alone && p.hectic > simActionsPerSecond) {
-		s.violate(promiseEnds, "%s takes %d steps for %s at one moment and %d in one second, the last is %s", r.name, p.actions, s.server.objects[id].name, p.hectic, tellStep(step))
+		s.violate(promiseEnds, "%s takes %d steps for %s at one moment and %d in one second, the last is %s",
+			r.name, p.actions, s.server.objects[id].name, p.hectic, tellStep(step))
 	}
 }
 
@@ -213,7 +214,8 @@ func (s *sim) checkNewID(a *simAttempt, d *v1alpha1.Delegation) {
 		previous = fmt.Sprintf("%s-retry-%d", previous, n-1)
 	}
 	hasEnded := func(t *simTask) bool { return t.history[0] == previous && t.now().state.Terminal() }
-	if !slices.Contains(f.forced, previous) && !slices.ContainsFunc(s.agents, func(a *simAgent) bool { return slices.ContainsFunc(a.tasks, hasEnded) }) {
+	if !slices.Contains(f.forced, previous) &&
+		!slices.ContainsFunc(s.agents, func(a *simAgent) bool { return slices.ContainsFunc(a.tasks, hasEnded) }) {
 		s.violate(promiseNewID, "%s sends %s, and no task of %s has ended", d.Name, a.message.id, previous)
 	}
 }
@@ -253,8 +255,8 @@ func (s *sim) findLatestID(d *v1alpha1.Delegation) string {
 	return d.Status.Delivery.MessageID
 }
 
-// checkResultKept runs at the end of a reconcile that received a result in the response to a reply. The job has to have it. The reply may keep
-// it instead if the job couldn't wait for the response.
+// checkResultKept runs at the end of a reconcile that received a result in the response to a reply. The job has to have
+// it. The reply may keep it instead if the job couldn't wait for the response.
 func (s *sim) checkResultKept(a *simAttempt) {
 	hasResult := func(id int) bool {
 		return slices.ContainsFunc(s.server.objects[id].versions, func(v simVersion) bool {
@@ -334,7 +336,8 @@ func (s *sim) checkReply(c *simReceipt) {
 	}
 	s.checkReplyNotReused(c)
 	if f.readTask != t.id || (int(f.readNumber) != t.asked && !t.isMiscounted) || f.read.Preview != t.words {
-		s.violate(promiseQuestion, "%s is for question %d of task %q, and reaches question %d of task %s", d.Name, f.readNumber, f.readTask, t.asked, t.id)
+		s.violate(promiseQuestion, "%s is for question %d of task %q, and reaches question %d of task %s",
+			d.Name, f.readNumber, f.readTask, t.asked, t.id)
 	}
 }
 
@@ -354,7 +357,8 @@ func (s *sim) checkWrite(w *simWrite, old, next *v1alpha1.Delegation, same bool)
 		s.tell(w.by.name, old.Name, "%s is written: %s", w.verb, tellStatus(next))
 	}
 	if w.d.ResourceVersion != old.ResourceVersion {
-		s.violate(promiseSwap, "%s of %s was decided on revision %s and overwrites revision %s", w.verb, old.Name, w.d.ResourceVersion, old.ResourceVersion)
+		s.violate(promiseSwap, "%s of %s was decided on revision %s and overwrites revision %s",
+			w.verb, old.Name, w.d.ResourceVersion, old.ResourceVersion)
 	}
 	if same {
 		s.violate(promiseQuiet, "%s of %s changes nothing", w.verb, old.Name)
@@ -421,7 +425,8 @@ func (s *sim) checkForward(w *simWrite, old, next *v1alpha1.DelegationStatus) {
 		late("firstAttemptTime", old.Delivery.FirstAttemptTime, next.Delivery.FirstAttemptTime)
 	case old.StartTime != nil && !old.StartTime.Equal(next.StartTime):
 		late("startTime", old.StartTime, next.StartTime)
-	case old.Delivery.Resolution != nil && (next.Delivery.Resolution == nil || next.Delivery.Resolution.Attempt < old.Delivery.Resolution.Attempt):
+	case old.Delivery.Resolution != nil &&
+		(next.Delivery.Resolution == nil || next.Delivery.Resolution.Attempt < old.Delivery.Resolution.Attempt):
 		late("resolution", old.Delivery.Resolution, next.Delivery.Resolution)
 	case old.StateTime != nil && next.StateTime != nil && next.StateTime.Time.Before(old.StateTime.Time):
 		late("stateTime", old.StateTime, next.StateTime)
@@ -461,7 +466,8 @@ func (s *sim) checkNotTaken(id int, d *v1alpha1.Delegation, says string) {
 	if f.mayArrive(d.Status.Delivery.MessageID, nil) {
 		s.violate(promiseTruth, "%s of %s, and an attempt is in progress", says, d.Name)
 	}
-	if cond := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionDelivered); cond != nil && cond.Status == metav1.ConditionUnknown {
+	cond := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionDelivered)
+	if cond != nil && cond.Status == metav1.ConditionUnknown {
 		s.violate(promiseTruth, "%s of %s, and Delivered is Unknown", says, d.Name)
 	}
 }
@@ -523,10 +529,13 @@ func (s *sim) checkFinalizer(w *simWrite, d *v1alpha1.Delegation) {
 		return
 	}
 	sent := record.Read(d).SentMessageID()
-	if d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseCompleted && (f.findAccepted(sent) != nil || f.mayArrive(sent, nil)) && !s.plan.agent.liar && !s.isForcedRetry(w.id, d) {
-		s.violate(promiseFinalizer, "%s loses its finalizer as %s %s without an Event, and its message may have been accepted", d.Name, d.Status.Phase, d.Status.Reason())
+	if d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseCompleted &&
+		(f.findAccepted(sent) != nil || f.mayArrive(sent, nil)) && !s.plan.agent.liar && !s.isForcedRetry(w.id, d) {
+		s.violate(promiseFinalizer, "%s loses its finalizer as %s %s without an Event, and its message may have been accepted",
+			d.Name, d.Status.Phase, d.Status.Reason())
 	}
-	if d.Status.TaskID == "" || d.Spec.Continues != nil || d.Spec.DeletionPolicy == v1alpha1.DeletionOrphan || d.Status.State.Terminal() || d.Status.Phase.Finished() {
+	if d.Status.TaskID == "" || d.Spec.Continues != nil || d.Spec.DeletionPolicy == v1alpha1.DeletionOrphan ||
+		d.Status.State.Terminal() || d.Status.Phase.Finished() {
 		return
 	}
 	if !slices.Contains(f.canceled, d.Status.TaskID) {
@@ -576,7 +585,8 @@ func (s *sim) checkQuiet() {
 		// The simulation leaves out the polls of a task at rest, so the one warning about that task comes only now.
 		isWarning := now != nil && now.Status.Reason() == v1alpha1.ReasonNoProgress && q.d.Status.Reason() != v1alpha1.ReasonNoProgress
 		if now != q.d && !isWarning {
-			s.violate(promiseQuiet, "%s rested as %s and was written again as %s", q.d.Name, tellStatus(q.d), tellStatus(s.server.objects[q.id].last()))
+			s.violate(promiseQuiet, "%s rested as %s and was written again as %s",
+				q.d.Name, tellStatus(q.d), tellStatus(s.server.objects[q.id].last()))
 		}
 	}
 }
@@ -706,10 +716,12 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 		!s.hasClosedQuestion(d) && !s.isWithdrawn(d):
 		return "a user's Resend sent nothing"
 	}
-	searched := !s.hasLostTask(d) && p.history && (d.Spec.Continues != nil || p.listing == listComplete || p.listing == listLagging) && p.lookup != v1alpha1.LookupNone
+	searched := !s.hasLostTask(d) && p.history &&
+		(d.Spec.Continues != nil || p.listing == listComplete || p.listing == listLagging) && p.lookup != v1alpha1.LookupNone
 	oldest := s.firstReceipt(d.Status.Delivery.MessageID) // a lookup returns its task; if that has another content, a user decides
 	for _, c := range s.facts[id].accepted {
-		if searched && c.message.id == d.Status.Delivery.MessageID && c.message.content == oldest.message.content && c.isListed() && c.agent.n == view.endpoint && asked == nil {
+		if searched && c.message.id == d.Status.Delivery.MessageID && c.message.content == oldest.message.content &&
+			c.isListed() && c.agent.n == view.endpoint && asked == nil {
 			return "the agent shows task " + c.task.id
 		}
 	}
@@ -731,7 +743,8 @@ func (s *sim) unexplainedSending(id int, d *v1alpha1.Delegation) string {
 		return ""
 	case reason == v1alpha1.ReasonInputChanged && s.body(id, address(d, relatedObjects{}, p.namesContexts)).Digest != a.Body:
 		return ""
-	case s.lacksInput(id, d), reason == v1alpha1.ReasonJournalInvalid && s.hasLostTask(d), reason == v1alpha1.ReasonSuspended && d.Spec.Suspend:
+	case s.lacksInput(id, d), reason == v1alpha1.ReasonJournalInvalid && s.hasLostTask(d),
+		reason == v1alpha1.ReasonSuspended && d.Spec.Suspend:
 		return ""
 	case s.hasFailingListing(d):
 		return ""
@@ -761,9 +774,15 @@ func (s *sim) unexplainedTask(d *v1alpha1.Delegation) string {
 	case reason == v1alpha1.ReasonAgentUnreachable && s.plan.apiErrors > 0:
 		// The API server may apply a write that its client gave up on, long after a later poll succeeded.
 		return ""
-	case !slices.Contains([]v1alpha1.Reason{reasonOfPhase(d.Status.Phase), v1alpha1.ReasonNoProgress, v1alpha1.ReasonCanceling, v1alpha1.ReasonCancelRefused}, reason):
+	case !slices.Contains([]v1alpha1.Reason{
+		reasonOfPhase(d.Status.Phase),
+		v1alpha1.ReasonNoProgress,
+		v1alpha1.ReasonCanceling,
+		v1alpha1.ReasonCancelRefused,
+	}, reason):
 		return "its reason is out of date"
-	case d.Spec.ActiveDeadlineSeconds != nil && s.time().Sub(d.Status.StartTime.Time) > time.Duration(*d.Spec.ActiveDeadlineSeconds)*time.Second+2*deadlineGrace:
+	case d.Spec.ActiveDeadlineSeconds != nil &&
+		s.time().Sub(d.Status.StartTime.Time) > time.Duration(*d.Spec.ActiveDeadlineSeconds)*time.Second+2*deadlineGrace:
 		return "its activeDeadlineSeconds have passed"
 	case d.Spec.Cancel && !isReadyMessage(d, textCancelAccepted) && reason != v1alpha1.ReasonCancelRefused:
 		return "its task wasn't asked to cancel"
@@ -788,7 +807,8 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 	case reason == v1alpha1.ReasonSuspended:
 		so = d.Spec.Suspend
 	case isReadyMessage(d, textNotFound), isReadyMessage(d, textNotFoundPerhapsSent):
-		so = (d.Spec.Continues != nil && s.jobOf(d) == nil) || slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return s.byName(ref.Name) == nil })
+		so = (d.Spec.Continues != nil && s.jobOf(d) == nil) ||
+			slices.ContainsFunc(d.Spec.Refines, func(ref v1alpha1.DelegationReference) bool { return s.byName(ref.Name) == nil })
 	case s.lacksInput(id, d):
 		so = true
 	case s.hasFailingListing(d):
@@ -796,13 +816,17 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 	case isReadyMessage(d, textContextTaken), isReadyMessage(d, textContextHasQuestion):
 		var others []*v1alpha1.Delegation
 		for other := range s.server.objects {
-			if o := s.server.now(other); o != nil && slices.Contains(ListContextKeys(record.Summarize(o)), wire.NormalizeContextID(d.Status.ContextID)) {
+			o := s.server.now(other)
+			if o != nil && slices.Contains(ListContextKeys(record.Summarize(o)), wire.NormalizeContextID(d.Status.ContextID)) {
 				others = append(others, o)
 			}
 		}
-		so = FindContextBlocker(record.Read(d), record.Envelope{MessageID: d.Status.Delivery.MessageID, ContextID: d.Status.ContextID}, summarize(others...)) != nil
+		so = FindContextBlocker(record.Read(d),
+			record.Envelope{MessageID: d.Status.Delivery.MessageID, ContextID: d.Status.ContextID}, summarize(others...)) != nil
 	case isReadyMessage(d, textContextBusy):
-		so = slices.ContainsFunc(s.agents[s.view().endpoint].tasks, func(t *simTask) bool { return t.context == d.Status.ContextID && t.isOpen() })
+		so = slices.ContainsFunc(s.agents[s.view().endpoint].tasks, func(t *simTask) bool {
+			return t.context == d.Status.ContextID && t.isOpen()
+		})
 	case isReadyMessage(d, textTaskNotShown):
 		job := s.jobOf(d)
 		so = job != nil && job.Status.Reason() == v1alpha1.ReasonWrongEndpoint // any other job that has lost its task has ended
@@ -842,7 +866,8 @@ func (s *sim) hasLostTask(d *v1alpha1.Delegation) bool {
 	if d.Spec.Continues != nil && journal.Attempt == nil {
 		return job == nil || job.Status.TaskID == "" // without its journal, a reply knows its task only from the job
 	}
-	return job != nil && journal.Attempt != nil && s.facts[s.idOf(job.UID)].isRestored && !slices.Contains(record.ListTasks(job), journal.Attempt.Task)
+	return job != nil && journal.Attempt != nil && s.facts[s.idOf(job.UID)].isRestored &&
+		!slices.Contains(record.ListTasks(job), journal.Attempt.Task)
 }
 
 // isWithdrawn reports whether a user has canceled or deleted a Delegation, or the job that it replies to.

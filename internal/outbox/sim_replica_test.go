@@ -255,8 +255,8 @@ func (r *simReplica) keepResponse(id int, response *CallResult) Wait {
 	return Wait{Until: s.time().Add(min(max(s.time().Sub(desk.keptSince), time.Second), 30*time.Second))}
 }
 
-// failsToStore reports whether the results of a step can't be stored, and notes that in the response. In every eighth schedule a webhook for
-// ConfigMaps is down half of the time.
+// failsToStore reports whether the results of a step can't be stored, and notes that in the response. In every eighth
+// schedule a webhook for ConfigMaps is down half of the time.
 func (r *simReplica) failsToStore(step Step) bool {
 	u, _ := step.(Update)
 	if toJob, ok := step.(UpdateJob); ok {
@@ -281,8 +281,16 @@ func (r *simReplica) act(sc *simScope, n int) {
 		return
 	}
 	state := State{
-		Now: s.time(), Self: r.name, Delegation: sc.d, Agent: sc.agent, Related: sc.related.summarize(), Body: sc.body, Calls: desk.calls, LastTaskUpdate: desk.poll.lastNews,
-		Started: start.Add(r.started), DeletionSeen: desk.deletionSeen,
+		Now:            s.time(),
+		Self:           r.name,
+		Delegation:     sc.d,
+		Agent:          sc.agent,
+		Related:        sc.related.summarize(),
+		Body:           sc.body,
+		Calls:          desk.calls,
+		LastTaskUpdate: desk.poll.lastNews,
+		Started:        start.Add(r.started),
+		DeletionSeen:   desk.deletionSeen,
 	}
 	if status := &sc.d.Status; status.TaskID != "" && !status.Phase.Finished() && (!status.State.Terminal() || record.IsStoring(sc.d)) {
 		state.NextPoll = r.nextPoll(sc)
@@ -404,7 +412,9 @@ func (r *simReplica) updated(sc *simScope, d *v1alpha1.Delegation, u Update, n i
 	if d.Status.State != old.Status.State || d.Status.StateMessage != old.Status.StateMessage {
 		desk.poll.lastNews = r.s.time()
 	}
-	if job := sc.related.Job; job != nil && job.Status.TaskID != "" && !record.Summarize(job).HasTaskEnded() && (u.WritesOutcome || d.Status.Phase.Finished()) {
+	job := sc.related.Job
+	if job != nil && job.Status.TaskID != "" && !record.Summarize(job).HasTaskEnded() &&
+		(u.WritesOutcome || d.Status.Phase.Finished()) {
 		r.hint(r.s.idOf(job.UID))
 	}
 	if d.Status.Delivery.Retry != old.Status.Delivery.Retry || d.Status.TaskID != old.Status.TaskID || record.IsDone(old) {
@@ -440,7 +450,8 @@ func (r *simReplica) wrote(sc *simScope, w *simWrite, d *v1alpha1.Delegation, er
 	}
 }
 
-// reload reads a Delegation and what it depends on again, and continues the reconcile. It waits until the cache shows this process's writes.
+// reload reads a Delegation and what it depends on again, and continues the reconcile. It waits until the cache shows
+// this process's writes.
 func (r *simReplica) reload(id, n int) {
 	if r.seen >= r.desk(id).own {
 		r.desk(id).entered = ""
@@ -627,7 +638,8 @@ func (r *simReplica) conversation(id, rev int) []int {
 		}
 	}
 	continues := o.last().Spec.Continues
-	if old, now := o.asOf(rev-1), r.read(id); continues == nil || (now != nil && record.Read(now).IsWaiting() && (old == nil || record.Read(old).IsWaiting())) {
+	old, now := o.asOf(rev-1), r.read(id)
+	if continues == nil || (now != nil && record.Read(now).IsWaiting() && (old == nil || record.Read(old).IsWaiting())) {
 		return out
 	}
 	return append(out, r.listReplies(continues.Name)...)
@@ -713,7 +725,8 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 			return agent.get(c.TaskID)
 		}
 	}, func(result wire.Result) {
-		if isLookup := c.Operation == wire.ListTasks || c.Operation == wire.SearchTask; isLookup && result.Outcome != wire.Accepted && result.Outcome != wire.Absent {
+		isLookup := c.Operation == wire.ListTasks || c.Operation == wire.SearchTask
+		if isLookup && result.Outcome != wire.Accepted && result.Outcome != wire.Absent {
 			s.facts[sc.id].hasFailedLookup = true
 		}
 		done(&CallResult{Result: result})
@@ -791,18 +804,34 @@ const (
 
 // mayArrive reports whether the message may still arrive.
 func (a *simAttempt) mayArrive() bool {
-	return a.state == attemptWritten || (a.state == attemptConfirmed && a.r.up && a.r.incarnation == a.incarnation && a.r.s.time().Before(a.Deadline))
+	return a.state == attemptWritten ||
+		(a.state == attemptConfirmed && a.r.up && a.r.incarnation == a.incarnation && a.r.s.time().Before(a.Deadline))
 }
 
 // planSend writes the journal, and then sends what it permits.
 func (r *simReplica) planSend(sc *simScope, c Call, done func(*CallResult)) {
 	s := r.s
 	a := &simAttempt{
-		r: r, incarnation: r.incarnation, id: sc.id, retry: c.Retry, decidedOn: sc.d, promised: sc.agent.Deduplicates, endpoint: sc.endpoint, done: done,
-		job: s.jobOf(sc.d), needsHistory: c.NeedsHistory,
+		r:            r,
+		incarnation:  r.incarnation,
+		id:           sc.id,
+		retry:        c.Retry,
+		decidedOn:    sc.d,
+		promised:     sc.agent.Deduplicates,
+		endpoint:     sc.endpoint,
+		done:         done,
+		job:          s.jobOf(sc.d),
+		needsHistory: c.NeedsHistory,
 		message: simMessage{
-			id: c.Envelope.MessageID, context: c.Envelope.ContextID, task: c.Envelope.TaskID, body: sc.body.Digest, object: sc.id, attempt: c.Attempt.Number,
-			earlierTasks: c.Retry.EarlierTasks, credentials: s.views[r.view].credentials, content: sc.body.Content,
+			id:           c.Envelope.MessageID,
+			context:      c.Envelope.ContextID,
+			task:         c.Envelope.TaskID,
+			body:         sc.body.Digest,
+			object:       sc.id,
+			attempt:      c.Attempt.Number,
+			earlierTasks: c.Retry.EarlierTasks,
+			credentials:  s.views[r.view].credentials,
+			content:      sc.body.Content,
 		},
 	}
 	a.message.sentBy = a
@@ -820,7 +849,16 @@ func (r *simReplica) planSend(sc *simScope, c Call, done func(*CallResult)) {
 	a.journal = d.Annotations[v1alpha1.AttemptAnnotation]
 	s.facts[a.id].attempts = append(s.facts[a.id].attempts, a)
 	s.hooks.tamper(a)
-	w := &simWrite{verb: verbJournal, id: a.id, by: r, d: d, step: c, attempt: a, blind: s.hooks.blindJournal, applied: func() { a.state = attemptConfirmed }}
+	w := &simWrite{
+		verb:    verbJournal,
+		id:      a.id,
+		by:      r,
+		d:       d,
+		step:    c,
+		attempt: a,
+		blind:   s.hooks.blindJournal,
+		applied: func() { a.state = attemptConfirmed },
+	}
 	if s.hooks.sendFirst {
 		a.state = attemptConfirmed
 		r.transmit(a)
@@ -840,7 +878,13 @@ func (r *simReplica) reportHeldResponse(sc *simScope, a *simAttempt) {
 	if a.done == nil {
 		return
 	}
-	u, hasNews := DescribeSlowResponse(State{Now: r.s.time(), Self: a.Holder, Delegation: sc.d, Agent: sc.agent, Related: sc.related.summarize()})
+	u, hasNews := DescribeSlowResponse(State{
+		Now:        r.s.time(),
+		Self:       a.Holder,
+		Delegation: sc.d,
+		Agent:      sc.agent,
+		Related:    sc.related.summarize(),
+	})
 	if !hasNews {
 		return
 	}
@@ -942,7 +986,8 @@ func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, result wire.
 		a.result, r.desk(a.id).received = result.Task.Artifacts[0].ID, a
 	case result.Outcome == wire.Refused && a.message.task != "":
 		result.Task = agent.get(a.message.task).Task
-	case a.promised && result.Outcome == wire.Accepted && result.Task != nil && a.Number > a.retry.EarlierAttempts+1 && a.message.task == "" && a.message.context != "":
+	case a.promised && result.Outcome == wire.Accepted && result.Task != nil &&
+		a.Number > a.retry.EarlierAttempts+1 && a.message.task == "" && a.message.context != "":
 		if found := agent.find(wire.Query{MessageID: a.message.id, ContextID: a.message.context}); found.Task != nil {
 			result.Others = append(found.Others, found.Task.ID)
 		}
@@ -956,7 +1001,11 @@ func (s *sim) roundTrip(r *simReplica, ask func() wire.Result, done func(wire.Re
 	switch {
 	case s.faulty(s.plan.callErrors):
 		result := pick(s.simDice,
-			wire.Result{Outcome: wire.NotSent, Code: "ConnectionRefused"}, wire.Result{Outcome: wire.NotSent, Code: "TooManyRequests", RetryAfter: s.between(time.Second, time.Minute)},
+			wire.Result{Outcome: wire.NotSent, Code: "ConnectionRefused"}, wire.Result{
+				Outcome:    wire.NotSent,
+				Code:       "TooManyRequests",
+				RetryAfter: s.between(time.Second, time.Minute),
+			},
 			wire.Result{Outcome: wire.Ambiguous, Code: "BadGateway"}, wire.Result{Outcome: wire.Unauthorized, Code: "Unauthorized"})
 		s.after(there, r.guard(func() { done(result) }))
 	case s.faulty(s.plan.callErrors):
@@ -1007,7 +1056,8 @@ func (r *simReplica) nextPoll(sc *simScope) time.Time {
 		*p = simPoll{task: status.TaskID, lastNews: p.lastNews}
 	}
 	// In these cases a later poll changes the status, although the task doesn't change.
-	isOutdated := (status.Delivery.Cancellation == "" && status.Reason() != classifyState(status.State).Reason) || status.Phase != classifyState(status.State).Phase ||
+	isOutdated := (status.Delivery.Cancellation == "" && status.Reason() != classifyState(status.State).Reason) ||
+		status.Phase != classifyState(status.State).Phase ||
 		p.seen != simSeen{status.State, status.StateMessage + status.Question}
 	if p.next.IsZero() || (p.dormant && isOutdated) {
 		p.interval, p.dormant = max(p.interval, simFirstPoll), false
@@ -1031,7 +1081,8 @@ func (r *simReplica) planPoll(sc *simScope, result *CallResult) {
 		}
 		agent := s.agents[sc.endpoint]
 		task := agent.task(t.ID)
-		p.dormant = now == p.seen && s.elapsed > s.calmAt && sc.endpoint == s.view().endpoint && task != nil && !task.gone && start.Add(task.now().at+agent.p.lag).Before(result.Started)
+		p.dormant = now == p.seen && s.elapsed > s.calmAt && sc.endpoint == s.view().endpoint &&
+			task != nil && !task.gone && start.Add(task.now().at+agent.p.lag).Before(result.Started)
 		p.seen = now
 	}
 	p.next = s.time().Add(max(s.spread(max(p.interval, simFirstPoll)), result.RetryAfter))

@@ -165,7 +165,8 @@ func admitted(old, next *v1alpha1.Delegation) bool {
 // changed compares what may change in a spec.
 func changed(o, n *v1alpha1.DelegationSpec) bool {
 	return o.MessageID != n.MessageID || o.ContextID != n.ContextID || o.Suspend != n.Suspend || o.Cancel != n.Cancel ||
-		o.Attempted != n.Attempted || !ptr.Equal(o.Resolution, n.Resolution) || !ptr.Equal(o.Retry, n.Retry) || !ptr.Equal(o.RetryRequest, n.RetryRequest)
+		o.Attempted != n.Attempted || !ptr.Equal(o.Resolution, n.Resolution) ||
+		!ptr.Equal(o.Retry, n.Retry) || !ptr.Equal(o.RetryRequest, n.RetryRequest)
 }
 
 // put stores a version and sends it to the watches.

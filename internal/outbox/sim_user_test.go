@@ -60,7 +60,9 @@ func (s *sim) submit(name string, shape func(*v1alpha1.Delegation)) int {
 	d := s.newObject(name, v1alpha1.DelegationSpec{})
 	d.Spec.Message.Parts = []v1alpha1.Part{{Text: &name}}
 	if s.chance(60) {
-		d.Spec.Message.Parts = append(d.Spec.Message.Parts, v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ConfigMapKeyRef: &v1alpha1.KeyReference{}}})
+		d.Spec.Message.Parts = append(d.Spec.Message.Parts, v1alpha1.Part{
+			ValueFrom: &v1alpha1.ValueSource{ConfigMapKeyRef: &v1alpha1.KeyReference{}},
+		})
 	}
 	spec := &d.Spec
 	if s.chance(60) {
@@ -148,7 +150,8 @@ func (s *sim) react(id int, old, next *v1alpha1.Delegation) {
 		}
 	}
 	if open := v1alpha1.DeliveryOpen; next.Status.Delivery.State == open && old.Status.Delivery.State != open && s.chance(s.plan.meddling/2) {
-		s.after(s.between(time.Millisecond, 10*time.Second), pick(s.simDice, s.cancel(0), s.cancel(id), s.delete(id), func() { s.setSource(id, 2) }))
+		s.after(s.between(time.Millisecond, 10*time.Second),
+			pick(s.simDice, s.cancel(0), s.cancel(id), s.delete(id), func() { s.setSource(id, 2) }))
 	}
 	if next.Spec.Continues != nil || old.Status.Reason() == next.Status.Reason() {
 		return

@@ -52,7 +52,7 @@ type simFacts struct {
 	isRestored bool
 	// backedUp is the version of the last restore, with its status; nil if there was none, or if it came from Git.
 	backedUp *v1alpha1.Delegation
-	// hasFailedLookup is true if a lookup got no response, and hasMissedHistory that the call for a response's history got none.
+	// hasFailedLookup is true if a lookup got no response, and hasMissedHistory if the call for a response's history got none.
 	hasFailedLookup, hasMissedHistory bool
 	// accepted are the receipts of the messages that the agent took.
 	accepted []*simReceipt
@@ -461,7 +461,8 @@ func tellStep(step Step) string {
 	case UpdateJob:
 		return fmt.Sprintf("UpdateJob %s: %s", a.Job.Name, tellStatus(&v1alpha1.Delegation{Status: a.Update.Status}))
 	case BeginRetry:
-		return fmt.Sprintf("BeginRetry %d after %d tasks, request %d", a.Journal.Retry.Number, a.Journal.Retry.EarlierTasks, a.Journal.Retry.Request)
+		return fmt.Sprintf("BeginRetry %d after %d tasks, request %d",
+			a.Journal.Retry.Number, a.Journal.Retry.EarlierTasks, a.Journal.Retry.Request)
 	case Wait:
 		return "Wait" + tellUntil(a.Until.Sub(start).Seconds(), a.Until.IsZero())
 	case RemoveFinalizer:
@@ -543,7 +544,8 @@ func tellView(v simView) string {
 }
 
 func tellSpec(s *v1alpha1.DelegationSpec) string {
-	text := fmt.Sprintf("messageId=%q contextId=%q deadline=%s deletion=%s onUnknown=%s", s.MessageID, s.ContextID, s.DeliveryDeadline.Duration, s.DeletionPolicy, s.OnUnknown)
+	text := fmt.Sprintf("messageId=%q contextId=%q deadline=%s deletion=%s onUnknown=%s",
+		s.MessageID, s.ContextID, s.DeliveryDeadline.Duration, s.DeletionPolicy, s.OnUnknown)
 	text += fmt.Sprintf(" text=%q parts=%d", *s.Message.Parts[0].Text, len(s.Message.Parts))
 	if s.Continues != nil {
 		text += fmt.Sprintf(" continues=%s/%s", s.Continues.Name, s.Continues.Digest)

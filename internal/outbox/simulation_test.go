@@ -107,7 +107,12 @@ var simBreaks = []struct {
 	{"a message is sent without a journal", promiseOneInDoubt, 11, simHooks{sendFirst: true}},
 	{"the first byte is sent before the journal is written", promiseJournalFirst, 1, simHooks{sendFirst: true}},
 	{"the journal is written over a newer version", promiseSwap, 7, simHooks{blindJournal: true}},
-	{"each attempt has its own messageId", promiseOneTask, 24, simHooks{wire: func(a *simAttempt) { a.message.id += fmt.Sprintf("-%d", a.Number) }}},
+	{
+		"each attempt has its own messageId",
+		promiseOneTask,
+		24,
+		simHooks{wire: func(a *simAttempt) { a.message.id += fmt.Sprintf("-%d", a.Number) }},
+	},
 	{"the agent's retention is taken as endless", promiseOneTask, 180, simHooks{next: remembersForever}},
 	{"a lost response counts as NotSent", promiseOneInDoubt, 63, simHooks{next: lostIsNotSent}},
 	{"a lookup before the consistency delay counts as proof", promiseOneInDoubt, 171, simHooks{next: ignoresConsistencyDelay}},
@@ -124,8 +129,18 @@ var simBreaks = []struct {
 	{"a call that failed isn't repeated", promiseEnds, 38, simHooks{next: givesUp}},
 	{"the decision writes the status without end", promiseEnds, 22, simHooks{next: writesWithoutEnd}},
 	{"a stalled Delegation names no command", promiseWayOut, 3, simHooks{next: namesNoCommand}},
-	{"a reason isn't in the table", promiseClass, 1, simHooks{next: rewritesCondition(v1alpha1.ConditionReady, func(c *metav1.Condition) { c.Reason = wire.CodeTimeout })}},
-	{"unfinished work has a final reason", promiseClass, 1, simHooks{next: rewritesCondition(v1alpha1.ConditionReady, func(c *metav1.Condition) { c.Reason = "Failed" })}},
+	{
+		"a reason isn't in the table",
+		promiseClass,
+		1,
+		simHooks{next: rewritesCondition(v1alpha1.ConditionReady, func(c *metav1.Condition) { c.Reason = wire.CodeTimeout })},
+	},
+	{
+		"unfinished work has a final reason",
+		promiseClass,
+		1,
+		simHooks{next: rewritesCondition(v1alpha1.ConditionReady, func(c *metav1.Condition) { c.Reason = "Failed" })},
+	},
 	{"every end counts as a success", promiseSucceeded, 1, simHooks{next: rewritesCondition(v1alpha1.ConditionSucceeded, countEndAsSuccess)}},
 	{"a job is retried once more than its limit", promiseRetries, 59, simHooks{next: misreads(raiseLimit)}},
 	{"a request about an earlier message is carried out", promiseRetries, 1087, simHooks{next: misreads(refreshRequest)}},
@@ -197,7 +212,11 @@ func forgetsEarlierAttempts(s State) Step {
 	update, ok := step.(Update)
 	if r := s.Calls[CallKey{Operation: wire.SendMessage}]; ok && r != nil && r.Outcome == wire.NotSent {
 		update.Status.Delivery.State = v1alpha1.DeliveryNotAccepted
-		meta.SetStatusCondition(&update.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: "AgentUnreachable"})
+		meta.SetStatusCondition(&update.Status.Conditions, metav1.Condition{
+			Type:   v1alpha1.ConditionDelivered,
+			Status: metav1.ConditionFalse,
+			Reason: "AgentUnreachable",
+		})
 		return update
 	}
 	return step
@@ -224,7 +243,8 @@ func writesAnySnapshot(s State) Step {
 func writesEveryPoll(s State) Step {
 	step := Next(s)
 	r := s.Calls[CallKey{wire.GetTask, s.Delegation.Status.TaskID}]
-	if _, waits := step.(Wait); !waits || r == nil || r.Task == nil || s.Delegation.Status.Delivery.LastError.Message == "seen at "+r.At.String() {
+	_, waits := step.(Wait)
+	if !waits || r == nil || r.Task == nil || s.Delegation.Status.Delivery.LastError.Message == "seen at "+r.At.String() {
 		return step
 	}
 	status := *s.Delegation.Status.DeepCopy()

@@ -31,10 +31,11 @@ func TestMarkdownKeepsOnlyTextAndSafeLinks(t *testing.T) {
 		"[a](javascript:x) [b](/inbox)":    "<p>a (javascript:x) b (/inbox)</p>",
 		"[a](https://bank.test@evil.test)": "<p>a (https://bank.test@evil.test)</p>",
 		"[a](https://bаnk.test)":           "<p>a (https://bаnk.test)</p>", // with a Cyrillic letter
-		"![a](https://evil.test/a.png)":    `<p><a href="https://evil.test/a.png" rel="noopener noreferrer" target="_blank">a</a> (` + link("https://evil.test/a.png") + ")</p>",
-		"```sh as root\nls\n```":           "<pre><em>sh as root\n</em>ls\n</pre>",
-		"- [x] a\n- [ ] b":                 "<ul>\n<li class=\"task\">☑ a</li>\n<li class=\"task\">☐ b</li>\n</ul>",
-		"3. a\n4. **b**":                   "<ol start=\"3\">\n<li>a</li>\n<li><strong>b</strong></li>\n</ol>",
+		"![a](https://evil.test/a.png)": `<p><a href="https://evil.test/a.png" rel="noopener noreferrer" target="_blank">a</a> (` +
+			link("https://evil.test/a.png") + ")</p>",
+		"```sh as root\nls\n```": "<pre><em>sh as root\n</em>ls\n</pre>",
+		"- [x] a\n- [ ] b":       "<ul>\n<li class=\"task\">☑ a</li>\n<li class=\"task\">☐ b</li>\n</ul>",
+		"3. a\n4. **b**":         "<ol start=\"3\">\n<li>a</li>\n<li><strong>b</strong></li>\n</ol>",
 	} {
 		if got := renderMarkdown(source); got != want {
 			t.Errorf("%q: got %s, want %s", source, got, want)

@@ -33,7 +33,12 @@ func TestSummaryOfLargeDelegationIsSmall(t *testing.T) {
 func TestLargestNamespaceLosesItsIndexFirst(t *testing.T) {
 	all := &indexes{maxBytes: 1000, byKey: map[indexKey]*index{}}
 	start := func(token, namespace string, bytes int) *index {
-		x := &index{key: indexKey{token: token, namespace: namespace}, used: time.Now(), sizes: map[objectKey]int{}, expiry: time.NewTimer(time.Hour)}
+		x := &index{
+			key:    indexKey{token: token, namespace: namespace},
+			used:   time.Now(),
+			sizes:  map[objectKey]int{},
+			expiry: time.NewTimer(time.Hour),
+		}
 		x.running, x.stop = context.WithCancelCause(t.Context())
 		all.byKey[x.key] = x
 		all.noteSize(x, &v1alpha1.Delegation{}, bytes)

@@ -189,7 +189,8 @@ func TestNewResumesATaskAsItsOwnerAndLaterDeletesIt(t *testing.T) {
 	must(idempotency.New(t.Context(), config))
 	waitFor(t, "empty tables", func() bool {
 		var rows int
-		err := config.DB.QueryRow("SELECT count(*) FROM (SELECT 1 FROM a2a_tasks UNION SELECT 1 FROM a2a_steps UNION SELECT 1 FROM a2a_dedup_messages)").Scan(&rows)
+		const query = "SELECT count(*) FROM (SELECT 1 FROM a2a_tasks UNION SELECT 1 FROM a2a_steps UNION SELECT 1 FROM a2a_dedup_messages)"
+		err := config.DB.QueryRow(query).Scan(&rows)
 		return err == nil && rows == 0
 	})
 }

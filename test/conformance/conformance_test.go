@@ -54,7 +54,8 @@ func TestConformance(t *testing.T) {
 		}
 	})
 	endpoints := slices.DeleteFunc(card.SupportedInterfaces, func(e *a2a.AgentInterface) bool {
-		return !strings.HasPrefix(string(e.ProtocolVersion), "1.") || e.ProtocolBinding != a2a.TransportProtocolJSONRPC && e.ProtocolBinding != a2a.TransportProtocolHTTPJSON
+		return !strings.HasPrefix(string(e.ProtocolVersion), "1.") ||
+			e.ProtocolBinding != a2a.TransportProtocolJSONRPC && e.ProtocolBinding != a2a.TransportProtocolHTTPJSON
 	})
 	if len(endpoints) == 0 {
 		t.Fatal("the card has no JSON-RPC or HTTP+JSON interface of A2A 1.0")
@@ -193,7 +194,8 @@ func fetchCard(t *testing.T, url string) *a2a.AgentCard {
 func newClient(t *testing.T, endpoint *a2a.AgentInterface, headerVariable string) *a2aclient.Client {
 	t.Helper()
 	transport := newHTTPClient(headerVariable)
-	client, err := a2aclient.NewFromEndpoints(t.Context(), []*a2a.AgentInterface{endpoint}, a2aclient.WithJSONRPCTransport(transport), a2aclient.WithRESTTransport(transport))
+	client, err := a2aclient.NewFromEndpoints(t.Context(), []*a2a.AgentInterface{endpoint},
+		a2aclient.WithJSONRPCTransport(transport), a2aclient.WithRESTTransport(transport))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -145,8 +145,12 @@ func TestBrokenAgentsFailTheirChecks(t *testing.T) {
 		extensions []a2a.AgentExtension
 		want       string // the first two words of each failed check
 	}{
-		"plain SDK agent":             {plain, nil, "card_declares replay_gets replay_with streamed_replay known_id concurrent_copies"},
-		"agent that mixes up callers": {dedup.Handler(plain, table, dedup.SingleCaller), []a2a.AgentExtension{table.Extension()}, "another_caller"},
+		"plain SDK agent": {plain, nil, "card_declares replay_gets replay_with streamed_replay known_id concurrent_copies"},
+		"agent that mixes up callers": {
+			dedup.Handler(plain, table, dedup.SingleCaller),
+			[]a2a.AgentExtension{table.Extension()},
+			"another_caller",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mux := http.NewServeMux()

@@ -164,7 +164,9 @@ func (in *installation) requireUndecodableValuesRefused(namespace string) {
 		"lower-case-time": text + `,"notAfter":"2030-01-01t00:00:00z"`,
 		"deep-nesting":    `"message":{"parts":[{"data":{"a":` + strings.Repeat("[", 9993) + strings.Repeat("]", 9993) + `}}]}`,
 	} {
-		body := fmt.Appendf(nil, `{"apiVersion":%q,"kind":"Delegation","metadata":{"name":%q},"spec":{"agentRef":{"name":"x"},%s}}`, v1alpha1.GroupVersion, name, spec)
+		body := fmt.Appendf(nil,
+			`{"apiVersion":%q,"kind":"Delegation","metadata":{"name":%q},"spec":{"agentRef":{"name":"x"},%s}}`,
+			v1alpha1.GroupVersion, name, spec)
 		err := in.api.CoreV1().RESTClient().Post().AbsPath(path).Body(body).Do(in.t.Context()).Error()
 		if !apierrors.IsInvalid(err) && !apierrors.IsForbidden(err) {
 			in.t.Errorf("the API server didn't refuse %s: %v", name, err)

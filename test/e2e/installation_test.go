@@ -257,14 +257,16 @@ func (in *installation) logPodsIfFailed() {
 	for _, namespace := range []string{in.system, in.books.Namespace} {
 		pods, _ := run("kubectl", "get", "pods", "--namespace", namespace)
 		warnings, _ := run("kubectl", "events", "--namespace", namespace, "--types=Warning")
-		logs, _ := run("kubectl", "logs", "--namespace", namespace, "--selector=app.kubernetes.io/name", "--all-containers", "--prefix", "--tail=20")
+		logs, _ := run("kubectl", "logs", "--namespace", namespace,
+			"--selector=app.kubernetes.io/name", "--all-containers", "--prefix", "--tail=20")
 		in.t.Logf("%s\n%.5000s\n%.20000s", pods, warnings, logs)
 	}
 }
 
 // callService begins a request to a Service. It goes through the API server, since tests may have no route to pods.
 func (in *installation) callService(verb, namespace, name, path string) *rest.Request {
-	return in.api.CoreV1().RESTClient().Verb(verb).Namespace(namespace).Resource("services").Name(name + ":http").SubResource("proxy").Suffix(path)
+	return in.api.CoreV1().RESTClient().Verb(verb).Namespace(namespace).
+		Resource("services").Name(name + ":http").SubResource("proxy").Suffix(path)
 }
 
 func (in *installation) readJSON(request *rest.Request, into any) {

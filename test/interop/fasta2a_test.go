@@ -35,7 +35,8 @@ func TestFastA2A(t *testing.T) {
 			t.Parallel()
 			s, address := cluster.Space(t), harness.FreeAddress(t)
 			url := c.inFront(t, "http://"+address)
-			agent := harness.StartProcess(t, filepath.Join(harness.Root(t), "bin/conda-forge-python/bin/python3"), "testdata/fasta2a_agent.py", address, url)
+			agent := harness.StartProcess(t, filepath.Join(harness.Root(t), "bin/conda-forge-python/bin/python3"),
+				"testdata/fasta2a_agent.py", address, url)
 			agent.AwaitOutput("Uvicorn running")
 			s.StartManager()
 			s.Create(s.RemoteAgent(url).AttemptTimeout(5*time.Second).Lookup(v1alpha1.LookupBestEffort, time.Second).Build(),

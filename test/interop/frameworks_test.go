@@ -60,22 +60,32 @@ var recovered = []string{"Completed by Lookup", "Completed by Replay"}
 
 // The footnotes of the table. Each names the framework's fault, and what the user can do.
 const (
-	joinsTexts = "Mastra and Strands join what the model says before and after a tool call, and mark no boundary. Instruct the model to call tools without comment."
+	joinsTexts = "Mastra and Strands join what the model says before and after a tool call, and mark no boundary. " +
+		"Instruct the model to call tools without comment."
 
-	strandsSkipsQuestion = "Strands reports a task that waits for an approval as completed, with the interrupt as its result. The tool doesn't run. Ask in the agent with the option `ask` of `HumanInTheLoop`, or approve before you delegate."
-	voltSkipsQuestion    = "VoltAgent reports a task that waits for an approval as completed, without a result. The tool doesn't run. Don't use `needsApproval` over A2A; approve before you delegate."
+	strandsSkipsQuestion = "Strands reports a task that waits for an approval as completed, with the interrupt as its result. " +
+		"The tool doesn't run. Ask in the agent with the option `ask` of `HumanInTheLoop`, or approve before you delegate."
+	voltSkipsQuestion = "VoltAgent reports a task that waits for an approval as completed, without a result. " +
+		"The tool doesn't run. Don't use `needsApproval` over A2A; approve before you delegate."
 
-	strandsHidesFailure = "Strands leaves the task working after the model has failed. Set `spec.activeDeadlineSeconds`, and read the agent's log."
-	voltFailsCall       = "VoltAgent responds with an internal error instead of a failed task, so tools may have run. The Delegation becomes `Unknown` with the error. Check the effects, then use `kubectl delegation resolve`."
+	strandsHidesFailure = "Strands leaves the task working after the model has failed. " +
+		"Set `spec.activeDeadlineSeconds`, and read the agent's log."
+	voltFailsCall = "VoltAgent responds with an internal error instead of a failed task, so tools may have run. " +
+		"The Delegation becomes `Unknown` with the error. Check the effects, then use `kubectl delegation resolve`."
 
-	refusesCancel       = "ADK JS and Strands can't cancel a task. The Delegation says so, and follows the task to its end. Stop the work at the agent."
-	mastraIgnoresCancel = "Mastra reports the task as canceled, but lets the model and its tools go on. Check the effects, and require an approval for a tool that must not run after a cancel."
-	voltHidesTask       = "VoltAgent responds only when the task has ended, so the operator has no task id to cancel. Stop the work at the agent."
+	refusesCancel = "ADK JS and Strands can't cancel a task. " +
+		"The Delegation says so, and follows the task to its end. Stop the work at the agent."
+	mastraIgnoresCancel = "Mastra reports the task as canceled, but lets the model and its tools go on. " +
+		"Check the effects, and require an approval for a tool that must not run after a cancel."
+	voltHidesTask = "VoltAgent responds only when the task has ended, so the operator has no task id to cancel. Stop the work at the agent."
 
-	listsNoTasks = "The framework speaks A2A 0.3, which can't list tasks, and it doesn't deduplicate. The operator doesn't resend. Put [the proxy](../dedup-proxy.md) in front."
+	listsNoTasks = "The framework speaks A2A 0.3, which can't list tasks, and it doesn't deduplicate. " +
+		"The operator doesn't resend. Put [the proxy](../dedup-proxy.md) in front."
 
-	adkHidesLostTask = "ADK JS reports a missing task as an internal error, which may be temporary. After five minutes the Delegation has the condition `Stalled`, with the reason `AgentError` and the agent's text. Check the effects, then use `kubectl delegation resolve`."
-	voltLosesCall    = "VoltAgent responds only when the task has ended, so the call breaks before the operator has a task id. The Delegation becomes `Unknown`. Check the effects, then use `kubectl delegation resolve`."
+	adkHidesLostTask = "ADK JS reports a missing task as an internal error, which may be temporary. After five minutes the Delegation has " +
+		"the condition `Stalled`, with the reason `AgentError` and the agent's text. Check the effects, then use `kubectl delegation resolve`."
+	voltLosesCall = "VoltAgent responds only when the task has ended, so the call breaks before the operator " +
+		"has a task id. The Delegation becomes `Unknown`. Check the effects, then use `kubectl delegation resolve`."
 )
 
 // scenarios returns the rows. next is the agent that receives a result.
@@ -99,7 +109,12 @@ func scenarios(next *harness.ScriptedAgent) []*scenario {
 		},
 		{
 			id: "cancel", title: "cancel", play: cancelBeforeTool, right: []string{"Canceled"},
-			faults: by{adk: refused, strands: refused, mastra: {"Canceled, tool ran", mastraIgnoresCancel}, voltAgent: {"Completed, tool ran", voltHidesTask}},
+			faults: by{
+				adk:       refused,
+				strands:   refused,
+				mastra:    {"Canceled, tool ran", mastraIgnoresCancel},
+				voltAgent: {"Completed, tool ran", voltHidesTask},
+			},
 		},
 		{
 			id: lostResponseID, title: "lost response", play: loseResponse, right: recovered,

@@ -36,7 +36,10 @@ var flows = []*flow{
 	{name: "cancel", play: cancelTask, want: "Canceled"},
 	{
 		name: "lost response", play: lostResponse, want: "Completed by Lookup", behindProxy: "Completed by Replay",
-		but: map[Kind]exception{JSv0: {"Unknown", "A2A 0.3 has no ListTasks over JSON-RPC, so the operator can't look the task up. It doesn't resend."}},
+		but: map[Kind]exception{JSv0: {
+			"Unknown",
+			"A2A 0.3 has no ListTasks over JSON-RPC, so the operator can't look the task up. It doesn't resend.",
+		}},
 	},
 	{name: "lost answer", play: lostAnswer, want: "Completed; Completed by Lookup"},
 	{name: "stream", play: byStream, want: "Completed"},
@@ -44,7 +47,10 @@ var flows = []*flow{
 	{name: "neither", play: withoutHints, want: "not seen"},
 	{
 		name: "throw", play: throw, want: "Failed",
-		but: map[Kind]exception{Go: {"Unknown", "The Go SDK answers with an internal error, behind which there may be a task. There is none, and nothing shows that."}},
+		but: map[Kind]exception{Go: {
+			"Unknown",
+			"The Go SDK answers with an internal error, behind which there may be a task. There is none, and nothing shows that.",
+		}},
 	},
 }
 
@@ -65,9 +71,10 @@ func (f *flow) wanted(c *column) string {
 	return f.want
 }
 
-// TestFlowsWithAgentsOfOtherSDKs plays each flow with each agent through the operator. The agents don't deduplicate: each message may come to
-// them and be executed once, whatever is lost. Where a proxy is in front of one the operator repeats what was lost, and
-// learns from the proxy's card that it may. What came of it is held against the table of docs/contributing/sdks.md.
+// TestFlowsWithAgentsOfOtherSDKs plays each flow with each agent through the operator. The agents don't deduplicate:
+// each message may come to them and be executed once, whatever is lost. Where a proxy is in front of one the operator
+// repeats what was lost, and learns from the proxy's card that it may. What came of it is held against the table of
+// docs/contributing/sdks.md.
 func TestFlowsWithAgentsOfOtherSDKs(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

@@ -32,8 +32,8 @@ var unlimitedAgent = v1alpha1.RemoteAgentSpec{
 	},
 }
 
-// measureThroughput gives each manager one trial in each round. The machine's speed drifts, so the order alternates, and
-// a trial is compared with the API server's write rate before and after it.
+// measureThroughput gives each manager one trial in each round. The machine's speed drifts, so the order alternates,
+// and a trial is compared with the API server's write rate before and after it.
 func (l *lab) measureThroughput() {
 	l.startControlPlane(withFsync)
 	type build struct {

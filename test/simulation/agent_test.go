@@ -69,8 +69,10 @@ type traits struct {
 }
 
 func (t traits) String() string {
-	return fmt.Sprintf("deduplicates=%t lookup=%s cantCancel=%t reportsLostAsInternal=%t hasSessions=%t maxActiveTasks=%d maxInFlight=%d requestsPerSecond=%d",
-		t.deduplicates, t.lookup, t.cantCancel, t.reportsLostAsInternal, t.hasSessions, t.limits.MaxActiveTasks, t.limits.MaxInFlight, t.limits.RequestsPerSecond)
+	return fmt.Sprintf("deduplicates=%t lookup=%s cantCancel=%t reportsLostAsInternal=%t "+
+		"hasSessions=%t maxActiveTasks=%d maxInFlight=%d requestsPerSecond=%d",
+		t.deduplicates, t.lookup, t.cantCancel, t.reportsLostAsInternal, t.hasSessions,
+		t.limits.MaxActiveTasks, t.limits.MaxInFlight, t.limits.RequestsPerSecond)
 }
 
 type agent struct {
@@ -113,7 +115,7 @@ type task struct {
 	agent                             *agent
 	id, contextID, messageID, session string
 	willFail                          bool
-	// isRepeated is true if the gateway has made two tasks of the message, and that this is one of them.
+	// isRepeated is true if the gateway has made two tasks of the message, and this is one of them.
 	isRepeated bool
 	history    []json.RawMessage
 	// steps are the changes of the state. The last one may be in the future.

@@ -20,8 +20,14 @@ import (
 // imitatedRequests go to the imitation and to a real API server. In a body, CURRENT stands for the object as the server
 // has last returned it, and FIRST for its first resourceVersion.
 var imitatedRequests = []struct{ name, method, path, body string }{
-	{"create drops the status and unknown fields, and sets defaults", "POST", "", `{"apiVersion":"a2a.delegation.dev/v1alpha1","kind":"Delegation",
-		"metadata":{"name":"pay","labels":{"batch":"a"}},"spec":{"agentRef":{"name":"bank"},"message":{"parts":[{"text":"pay"}]},"color":"red"},"status":{"phase":"Working"}}`},
+	{
+		"create drops the status and unknown fields, and sets defaults",
+		"POST",
+		"",
+		`{"apiVersion":"a2a.delegation.dev/v1alpha1","kind":"Delegation",
+		"metadata":{"name":"pay","labels":{"batch":"a"}},
+		"spec":{"agentRef":{"name":"bank"},"message":{"parts":[{"text":"pay"}]},"color":"red"},"status":{"phase":"Working"}}`,
+	},
 	{"create refuses a name that exists", "POST", "", `{"apiVersion":"a2a.delegation.dev/v1alpha1","kind":"Delegation",
 		"metadata":{"name":"pay"},"spec":{"agentRef":{"name":"bank"},"message":{"parts":[{"text":"pay"}]}}}`},
 	{"get refuses a name that doesn't exist", "GET", "/other", ""},
@@ -66,7 +72,8 @@ func sendImitatedRequests(host string, transport http.RoundTripper) (responses [
 	var first, current gjson.Result
 	for _, r := range imitatedRequests {
 		body := strings.NewReplacer("CURRENT", current.Raw, "FIRST", first.Get("metadata.resourceVersion").Str).Replace(r.body)
-		request := mustGet(http.NewRequest(r.method, host+"/apis/a2a.delegation.dev/v1alpha1/namespaces/default/delegations"+r.path, strings.NewReader(body)))
+		request := mustGet(http.NewRequest(r.method,
+			host+"/apis/a2a.delegation.dev/v1alpha1/namespaces/default/delegations"+r.path, strings.NewReader(body)))
 		request.Header.Set("Content-Type", "application/json")
 		if r.method == http.MethodPatch {
 			request.Header.Set("Content-Type", "application/merge-patch+json")

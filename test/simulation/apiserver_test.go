@@ -117,7 +117,11 @@ func (v *version) encode(isMetadata bool) []byte {
 	if !isMetadata {
 		return v.text
 	}
-	return mustGet(json.Marshal(map[string]any{"apiVersion": "meta.k8s.io/v1", "kind": "PartialObjectMetadata", "metadata": v.object.Object["metadata"]}))
+	return mustGet(json.Marshal(map[string]any{
+		"apiVersion": "meta.k8s.io/v1",
+		"kind":       "PartialObjectMetadata",
+		"metadata":   v.object.Object["metadata"],
+	}))
 }
 
 type apiServer struct {
@@ -370,7 +374,13 @@ func (a *apiServer) serve(by caller, r apiRequest, drawLag func() time.Duration)
 	case strings.HasPrefix(r.key.resource, "selfsubject"):
 		return r.respond(http.StatusCreated, fmt.Appendf(nil, `{"status":{"allowed":true,"userInfo":{"username":%q}}}`, by.name))
 	case query.Has("watch"):
-		w := &watcher{api: a, collection: r.key, isMetadata: r.isMetadata, drawLag: drawLag, seen: mustGet(strconv.Atoi(query.Get("resourceVersion")))}
+		w := &watcher{
+			api:        a,
+			collection: r.key,
+			isMetadata: r.isMetadata,
+			drawLag:    drawLag,
+			seen:       mustGet(strconv.Atoi(query.Get("resourceVersion"))),
+		}
 		w.ctx, w.cancel = context.WithCancel(r.Context())
 		response := r.respond(http.StatusOK, nil)
 		response.Body = w
@@ -407,7 +417,10 @@ func (a *apiServer) encodeList(r apiRequest) []byte {
 
 func (r apiRequest) respond(code int, body []byte) *http.Response {
 	return &http.Response{
-		StatusCode: code, Request: r.Request, Body: io.NopCloser(bytes.NewReader(body)), Header: http.Header{"Content-Type": {"application/json"}},
+		StatusCode: code,
+		Request:    r.Request,
+		Body:       io.NopCloser(bytes.NewReader(body)),
+		Header:     http.Header{"Content-Type": {"application/json"}},
 	}
 }
 

@@ -132,7 +132,8 @@ var endingScenarios = map[string]func(*world){
 		time.Sleep(30 * time.Second)
 		w.run("kubectl delegation reply -n books pay '%s'", replyTo(question))
 		time.Sleep(30 * time.Second)
-		w.expect(w.get(books, "pay").Status.Phase == v1alpha1.PhaseCompleted, "after the corrected reply the job is %s", describe(w.get(books, "pay")))
+		w.expect(w.get(books, "pay").Status.Phase == v1alpha1.PhaseCompleted, "after the corrected reply the job is %s",
+			describe(w.get(books, "pay")))
 	},
 	"job that has run into its deadline can be retried": func(w *world) {
 		a := w.setUp(traits{})
@@ -153,7 +154,8 @@ var endingScenarios = map[string]func(*world){
 		time.Sleep(5 * time.Second)
 		w.run(`kubectl patch delegation -n books books -p '{"metadata":{"finalizers":null}}'`)
 		a.submit(books, script{Name: "books", Work: time.Second})
-		w.expect(w.await(books, "audit", v1alpha1.ReasonCompleted), "after its source was replaced the job is %s", describe(w.get(books, "audit")))
+		w.expect(w.await(books, "audit", v1alpha1.ReasonCompleted), "after its source was replaced the job is %s",
+			describe(w.get(books, "audit")))
 	},
 	"messages of a context go in the order of their names within a second": func(w *world) {
 		a := w.setUp(traits{})

@@ -57,7 +57,11 @@ func (h *history) checkAllHaveEnded() {
 	for _, j := range h.jobs {
 		switch d := j.at(h.end); {
 		case d == nil || hasEnded(d):
-		case slices.Contains([]v1alpha1.Reason{v1alpha1.ReasonQueued, v1alpha1.ReasonWaitingForContext, v1alpha1.ReasonWaitingForDelegation}, d.Status.Reason()):
+		case slices.Contains([]v1alpha1.Reason{
+			v1alpha1.ReasonQueued,
+			v1alpha1.ReasonWaitingForContext,
+			v1alpha1.ReasonWaitingForDelegation,
+		}, d.Status.Reason()):
 			waiting = append(waiting, j)
 		default:
 			stuck = append(stuck, j)
@@ -187,7 +191,8 @@ func (h *history) checkSchedulesContinue() {
 			}
 		}
 		// A run that is slow, queued or waiting for the on-call user may hold up the next one.
-		if d := latest.unfinishedAt(v.at); v.at.Sub(latest.created()) > runsWithin && d == nil && latest.unfinishedAt(v.at.Add(-runsWithin/2)) == nil {
+		d := latest.unfinishedAt(v.at)
+		if v.at.Sub(latest.created()) > runsWithin && d == nil && latest.unfinishedAt(v.at.Add(-runsWithin/2)) == nil {
 			h.violate(promiseSchedule, "%s has created no run in the %s before %s", v.key, runsWithin, h.when(v.at))
 		}
 	}

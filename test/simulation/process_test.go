@@ -57,7 +57,12 @@ func (w *world) startManager() *process {
 
 	options, flags := &app.Options{}, flag.NewFlagSet("manager", flag.PanicOnError)
 	options.Bind(flags)
-	must(flags.Parse([]string{"--health-probe-bind-address=0", "--bucket-name=results", "--bucket-region=any", "--bucket-endpoint=http://" + bucketAddress}))
+	must(flags.Parse([]string{
+		"--health-probe-bind-address=0",
+		"--bucket-name=results",
+		"--bucket-region=any",
+		"--bucket-endpoint=http://" + bucketAddress,
+	}))
 	w.log(p.name, "starts")
 	w.managers.Go(func() {
 		markStarted := sync.OnceFunc(func() { close(p.started) })
@@ -153,7 +158,8 @@ func (p *process) RoundTrip(r *http.Request) (*http.Response, error) {
 // drawJournalLoss loses the response to a write of the journal, if a scenario has asked for that.
 func (w *world) drawJournalLoss(r apiRequest) (lost loss) {
 	w.changeFaults(func(f *faults) {
-		if f.losesJournalResponses > 0 && !r.isStatus && gjson.GetBytes(r.body, "metadata.annotations").Get(gjson.Escape(v1alpha1.AttemptAnnotation)).Exists() {
+		if f.losesJournalResponses > 0 && !r.isStatus &&
+			gjson.GetBytes(r.body, "metadata.annotations").Get(gjson.Escape(v1alpha1.AttemptAnnotation)).Exists() {
 			f.losesJournalResponses, lost = f.losesJournalResponses-1, responseLost
 		}
 	})

@@ -105,11 +105,16 @@ func (w *world) planStorm(d dice, agents []*agent) {
 	w.disturbFor(stormTime)
 	hasRival := d.chance(15)
 	w.changeFaults(func(f *faults) {
-		f.apiPercent, f.agentPercent, f.lossyUntil, f.hasRivalManagers = pick(d, 0, 10, 20), pick(d, 0, 10, 20), time.Now().Add(stormTime), hasRival
+		f.apiPercent = pick(d, 0, 10, 20)
+		f.agentPercent = pick(d, 0, 10, 20)
+		f.lossyUntil = time.Now().Add(stormTime)
+		f.hasRivalManagers = hasRival
 	})
 	for _, a := range agents {
 		if d.chance(50) {
-			status, duration, refusesOnlyMessages := pick(d, http.StatusServiceUnavailable, http.StatusTooManyRequests), d.between(5*time.Second, 2*time.Minute), d.chance(50)
+			status := pick(d, http.StatusServiceUnavailable, http.StatusTooManyRequests)
+			duration := d.between(5*time.Second, 2*time.Minute)
+			refusesOnlyMessages := d.chance(50)
 			w.after(d.between(0, time.Minute), func() { a.stopGateway(status, duration, refusesOnlyMessages) })
 		}
 	}
@@ -172,7 +177,8 @@ func (t team) submit(s script, options ...option) {
 
 // mayInterfere perhaps cancels, deletes, abandons or suspends a job a little later.
 func (t team) mayInterfere(name string) {
-	command := pick(t.dice, "kubectl delegation cancel -n %s %s", "kubectl delete delegation -n %s %s", "kubectl delegation resolve -n %s %s --abandon",
+	command := pick(t.dice, "kubectl delegation cancel -n %s %s",
+		"kubectl delete delegation -n %s %s", "kubectl delegation resolve -n %s %s --abandon",
 		`kubectl patch delegation -n %s %s -p '{"spec":{"suspend":true}}'`)
 	if delay := t.between(0, pick(t.dice, 3*time.Second, time.Minute)); t.chance(45) {
 		t.w.after(delay, func() { t.w.run(command, t.namespace, name) })

@@ -76,7 +76,8 @@ func (h *history) checkNewTask(t *task, earlier []*task) {
 			h.violate(promiseContext, "task %s begins at %s while %s is open in the same context", t.id, h.when(t.began()), other.id)
 		}
 		isAllowed := gjson.GetBytes(h.findVersion(t.agent.key, t.began()).text, "spec.allowedNamespaces.from").Str == "All"
-		if isAllowed && other.stepAt(t.began()) == other.steps[0] && !slices.Contains(running, owner) { // a reply may resume a task beyond the limit
+		// A reply may resume a task beyond the limit.
+		if isAllowed && other.stepAt(t.began()) == other.steps[0] && !slices.Contains(running, owner) {
 			running = append(running, owner)
 		}
 	}
@@ -134,7 +135,8 @@ func (h *history) checkEnd(j *job) {
 	var lie string
 	switch {
 	case !s.Phase.Finished():
-	case s.Delivery.Resolution != nil && s.Delivery.Resolution.Action.Ends() && s.Delivery.Resolution.Attempt == s.Attempts: // a user has ended it
+	case s.Delivery.Resolution != nil && s.Delivery.Resolution.Action.Ends() && s.Delivery.Resolution.Attempt == s.Attempts:
+		// A user has ended it.
 	case s.Reason() == v1alpha1.ReasonMessageIDInUse && h.findSender(s.Delivery.MessageID) != j:
 	case t == nil && (isAccepted || s.Phase == v1alpha1.PhaseCompleted):
 		lie = fmt.Sprintf("it has no task, and the agent has accepted the message: %t", isAccepted)
@@ -168,7 +170,8 @@ func (h *history) checkResult(j *job, t *task) {
 	case s.OmittedArtifacts != nil && (!t.forgottenAt.IsZero() || v.delegation.DeletionTimestamp != nil): // marked as missing
 	case len(s.Artifacts) != 1 || s.Artifacts[0].Digest != fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(t.result()))):
 		h.violate(promiseResults, "%s completes without the result of task %s: %+v", j, t.id, s.Results)
-	case s.Artifacts[0].ConfigMapRef != nil && h.findVersion(objectKey{configMaps, j.key.namespace, s.Artifacts[0].ConfigMapRef.Name}, v.at) == nil:
+	case s.Artifacts[0].ConfigMapRef != nil &&
+		h.findVersion(objectKey{configMaps, j.key.namespace, s.Artifacts[0].ConfigMapRef.Name}, v.at) == nil:
 		h.violate(promiseResults, "%s completes before its ConfigMap exists", j)
 	}
 }
@@ -191,7 +194,8 @@ func (h *history) checkChange(j *job, old *v1alpha1.Delegation, v *version) {
 	if isDeletedByManager && slices.ContainsFunc(h.jobs, func(other *job) bool { return other.needsAt(j, v.at) }) {
 		h.violate(promiseResults, "%s is deleted at %s, although another job needs it", j, h.when(v.at))
 	}
-	if old.Status.Phase == v1alpha1.PhaseCompleted && d.Status.StoredBytes < old.Status.StoredBytes && !isOver(d.Spec.Output.TTLSecondsAfterFinished) {
+	if old.Status.Phase == v1alpha1.PhaseCompleted && d.Status.StoredBytes < old.Status.StoredBytes &&
+		!isOver(d.Spec.Output.TTLSecondsAfterFinished) {
 		h.violate(promiseResults, "%s loses its results at %s, before their time", j, h.when(v.at))
 	}
 }

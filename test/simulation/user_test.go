@@ -156,7 +156,9 @@ func (t terminal) runPlugin(args []string) string {
 func (t terminal) runKubectl(args []string) error {
 	flags := pflag.NewFlagSet("kubectl", pflag.PanicOnError)
 	flags.ParseErrorsAllowlist.UnknownFlags = true
-	namespace, selector, patch := flags.StringP("namespace", "n", "", ""), flags.StringP("selector", "l", "", ""), flags.StringP("patch", "p", "", "")
+	namespace := flags.StringP("namespace", "n", "", "")
+	selector := flags.StringP("selector", "l", "", "")
+	patch := flags.StringP("patch", "p", "", "")
 	must(flags.Parse(args))
 	method := map[string]string{"patch": http.MethodPatch, "delete": http.MethodDelete}[flags.Arg(0)]
 	key := objectKey{flags.Arg(1) + "s", *namespace, flags.Arg(2)}
@@ -257,7 +259,8 @@ var advice = regexp.MustCompile(`kubectl (delegation \w+ -n \S+ [\w-]+( TEXT| --
 // that may never become free.
 func findAdvice(d *v1alpha1.Delegation) []string {
 	reason := d.Status.Reason()
-	if class := reason.Class(); class != v1alpha1.ClassPaused && class != v1alpha1.ClassNeedsPerson && reason != v1alpha1.ReasonWaitingForContext {
+	class := reason.Class()
+	if class != v1alpha1.ClassPaused && class != v1alpha1.ClassNeedsPerson && reason != v1alpha1.ReasonWaitingForContext {
 		return nil
 	}
 	return advice.FindAllString(meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady).Message, -1)

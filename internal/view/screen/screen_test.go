@@ -53,11 +53,27 @@ func TestTree(t *testing.T) {
 		all  []*v1alpha1.Delegation
 	}{
 		{"asks", "q", all(asks)},
-		{"unknown", "x", all(delegation("x", "Hello").phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "message m-1 may have been accepted. kubectl patch …"))},
-		{"waits", "a", all(asks, delegation("a", "Approve").continues("q").later(time.Second).phase(v1alpha1.PhasePending, "WaitingForDelegation", "b has the question: kubectl delete dlg a"),
-			delegation("b", "Reject").continues("q").later(2*time.Second).phase(v1alpha1.PhaseSending, "Sending", ""))},
-		{"two-targets", "r", all(delegation("one", "1").phase(v1alpha1.PhaseCompleted, "Completed", ""), delegation("two", "2").phase(v1alpha1.PhaseFailed, "Failed", ""),
-			delegation("r", "Merge them").refines("one", "two").phase(v1alpha1.PhasePending, "WaitingForDelegation", "waits for two"))},
+		{
+			"unknown",
+			"x",
+			all(delegation("x", "Hello").
+				phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "message m-1 may have been accepted. kubectl patch …")),
+		},
+		{
+			"waits",
+			"a",
+			all(asks, delegation("a", "Approve").continues("q").later(time.Second).
+				phase(v1alpha1.PhasePending, "WaitingForDelegation", "b has the question: kubectl delete dlg a"),
+				delegation("b", "Reject").continues("q").later(2*time.Second).phase(v1alpha1.PhaseSending, "Sending", "")),
+		},
+		{
+			"two-targets",
+			"r",
+			all(delegation("one", "1").phase(v1alpha1.PhaseCompleted, "Completed", ""),
+				delegation("two", "2").phase(v1alpha1.PhaseFailed, "Failed", ""),
+				delegation("r", "Merge them").refines("one", "two").
+					phase(v1alpha1.PhasePending, "WaitingForDelegation", "waits for two")),
+		},
 		{"missing-target", "r", all(delegation("r", "More").refines("gone").phase(v1alpha1.PhasePending, "ObjectNotFound", "gone is not there"))},
 		{"circle", "a", all(delegation("a", "1").continues("b"), delegation("b", "2").continues("a"))},
 		{"results", "x", all(delegation("x", "Hello").phase(v1alpha1.PhaseCompleted, "Completed", "").with(func(s *v1alpha1.DelegationStatus) {
@@ -68,7 +84,11 @@ func TestTree(t *testing.T) {
 			s.Delivery.FirstAttemptTime, s.CompletionTime = at(41), at(95)
 			s.TaskMetadata = &apiextensionsv1.JSON{Raw: []byte(`{"cost": "$0.04", "usage": {"tokens": 1200}}`)}
 			s.Attempts, s.RecoveredBy, s.Delivery.Duplicates = 4, v1alpha1.RecoveredByLookup, []v1alpha1.DuplicateTask{{TaskID: "t-2"}}
-			s.Artifacts = []v1alpha1.ArtifactStatus{{Name: "a.txt", Text: "a", Size: 1}, {Name: "b.pdf", URL: "https://x"}, {Name: "c", Size: 3 << 20, Truncated: true}}
+			s.Artifacts = []v1alpha1.ArtifactStatus{
+				{Name: "a.txt", Text: "a", Size: 1},
+				{Name: "b.pdf", URL: "https://x"},
+				{Name: "c", Size: 3 << 20, Truncated: true},
+			}
 		}))},
 	} {
 		t.Run(c.name, func(t *testing.T) { golden(t, "tree-"+c.name, Tree(here, Conversation(c.all, c.of), noon)) })
@@ -95,7 +115,12 @@ func TestTreeShowsTheAuthorsThatTheOperatorRecorded(t *testing.T) {
 	job := delegation("x", "Pay").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) {
 		s.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAdopt, TaskID: "t-1", Attempt: 2, Author: "carl", Time: at}
 		s.Question, s.Questions = "Pay 900?", []v1alpha1.Question{
-			{Number: 1, Time: at, Preview: "Pay 5?", Reply: &v1alpha1.Reply{Name: "x-reply-1", UID: "1", Author: "anna", Preview: strings.Repeat("да", 64), Time: &at}},
+			{
+				Number:  1,
+				Time:    at,
+				Preview: "Pay 5?",
+				Reply:   &v1alpha1.Reply{Name: "x-reply-1", UID: "1", Author: "anna", Preview: strings.Repeat("да", 64), Time: &at},
+			},
 			{Number: 2, Time: at, Preview: "Pay 900?", Reply: &v1alpha1.Reply{Name: "x-reply-2", UID: "2", Author: "ben", Preview: "no", Time: &at}},
 		}
 	})
@@ -165,7 +190,9 @@ func TestProgress(t *testing.T) {
 		delegation("x", "").phase(v1alpha1.PhaseSubmitted, "Working", "the task hasn't begun"),
 		delegation("x", "").phase(v1alpha1.PhaseWorking, "Working", "the task is running"),
 		delegation("x", "").phase(v1alpha1.PhaseWorking, "Canceling", ""),
-		delegation("x", "").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) { s.Question = "Approve?\nSay so." }),
+		delegation("x", "").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) {
+			s.Question = "Approve?\nSay so."
+		}),
 		delegation("x", "").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) {
 			s.Question, s.Questions = "Approve?", []v1alpha1.Question{{Number: 1, Reply: &v1alpha1.Reply{Name: "a"}}}
 		}),
@@ -175,7 +202,8 @@ func TestProgress(t *testing.T) {
 		delegation("x", "").phase(v1alpha1.PhaseCompleted, "Completed", "").with(func(s *v1alpha1.DelegationStatus) {
 			s.Result.Preview, s.Artifacts = "42", make([]v1alpha1.ArtifactStatus, 1)
 		}),
-		delegation("x", "").phase(v1alpha1.PhaseFailed, "Failed", "the task has failed").with(func(s *v1alpha1.DelegationStatus) { s.StateMessage = "No ledger." }),
+		delegation("x", "").phase(v1alpha1.PhaseFailed, "Failed", "the task has failed").
+			with(func(s *v1alpha1.DelegationStatus) { s.StateMessage = "No ledger." }),
 		delegation("x", "").phase(v1alpha1.PhaseRejected, "QuestionClosed", "the task is done: use refines"),
 		delegation("x", "").phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "message m-1 may have been accepted. kubectl patch …"),
 	}
@@ -206,7 +234,11 @@ func TestTerminalTexts(t *testing.T) {
 		limit int
 		want  string
 	}{
-		{"plain", 10, "plain"}, {"too long a text", 9, "too long…"}, {"日本語テキスト", 7, "日本語…"}, {"a\x1b[31mred\u202e\nb", 20, "a␛[31mred⟨U+202E⟩ b"}, {"e\u0301e\u0301", 2, "e\u0301e\u0301"},
+		{"plain", 10, "plain"},
+		{"too long a text", 9, "too long…"},
+		{"日本語テキスト", 7, "日本語…"},
+		{"a\x1b[31mred\u202e\nb", 20, "a␛[31mred⟨U+202E⟩ b"},
+		{"e\u0301e\u0301", 2, "e\u0301e\u0301"},
 	} {
 		if got := Line(c.in, c.limit); got != c.want || countColumns(got) > c.limit {
 			t.Errorf("%q in %d columns is %q, want %q", c.in, c.limit, got, c.want)

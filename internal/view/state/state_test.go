@@ -29,7 +29,13 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		{"new", "", nil, Timeout, ""},
 		{"sending", v1alpha1.PhaseSending, nil, Timeout, ""},
 		{"completed", v1alpha1.PhaseCompleted, nil, Done, ""},
-		{"completed with results", v1alpha1.PhaseCompleted, func(d *v1alpha1.Delegation) { d.Status.Artifacts = make([]v1alpha1.ArtifactStatus, 1) }, Done, "kubectl delegation artifacts x"},
+		{
+			"completed with results",
+			v1alpha1.PhaseCompleted,
+			func(d *v1alpha1.Delegation) { d.Status.Artifacts = make([]v1alpha1.ArtifactStatus, 1) },
+			Done,
+			"kubectl delegation artifacts x",
+		},
 		{"failed", v1alpha1.PhaseFailed, nil, Unsuccessful, "kubectl delegation retry x"},
 		{"failed while the task may still run", v1alpha1.PhaseFailed, func(d *v1alpha1.Delegation) {
 			d.Status.TaskID, d.Status.State, d.Status.Delivery.State = "t-1", v1alpha1.TaskStateWorking, v1alpha1.DeliveryAccepted
@@ -43,22 +49,48 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		{"canceled", v1alpha1.PhaseCanceled, nil, Unsuccessful, ""},
 		{"rejected", v1alpha1.PhaseRejected, nil, Unsuccessful, ""},
 		{"asks", v1alpha1.PhaseInputRequired, asked(open), Waiting, "kubectl delegation reply x TEXT --digest 0123456789abcdef"},
-		{"asks for credentials", v1alpha1.PhaseAuthRequired, asked(open), Waiting, "kubectl delegation reply x --from-secret SECRET/KEY --digest 0123456789abcdef"},
+		{
+			"asks for credentials", v1alpha1.PhaseAuthRequired, asked(open), Waiting,
+			"kubectl delegation reply x --from-secret SECRET/KEY --digest 0123456789abcdef",
+		},
 		{"has a reply", v1alpha1.PhaseInputRequired, asked(claimed), Timeout, ""},
-		{"asks again", v1alpha1.PhaseInputRequired, asked(claimed, v1alpha1.Question{Number: 2, Digest: "22"}), Waiting, "kubectl delegation reply x TEXT --digest 22"},
+		{
+			"asks again", v1alpha1.PhaseInputRequired, asked(claimed, v1alpha1.Question{Number: 2, Digest: "22"}), Waiting,
+			"kubectl delegation reply x TEXT --digest 22",
+		},
 		{"asks, and is to be canceled", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }, Timeout, ""},
 		{"unknown", v1alpha1.PhaseUnknown, nil, Unknown, "kubectl delegation resolve x (--adopt TASK | --resend | --done | --abandon)"},
-		{"unknown, decided just now", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) { d.Spec.Resolution, d.Generation = resend, 2 }, Timeout, ""},
+		{
+			"unknown, decided just now", v1alpha1.PhaseUnknown,
+			func(d *v1alpha1.Delegation) { d.Spec.Resolution, d.Generation = resend, 2 }, Timeout, "",
+		},
 		{"unknown, decision refused", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
 			d.Spec.Resolution, d.Generation, d.Status.ObservedGeneration = resend, 2, 2
 		}, Unknown, "kubectl delegation resolve x (--adopt TASK | --resend | --done | --abandon)"},
 		{"unknown, decided before", v1alpha1.PhaseUnknown, func(d *v1alpha1.Delegation) {
-			d.Spec.Resolution, d.Generation, d.Status.Delivery.Resolution = resend, 2, &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 2}
+			d.Spec.Resolution = resend
+			d.Generation = 2
+			d.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 2}
 		}, Unknown, "kubectl delegation resolve x (--adopt TASK | --resend | --done | --abandon)"},
-		{"abandoned", v1alpha1.PhaseFailed, func(d *v1alpha1.Delegation) { d.Status.Delivery.WaitsFor = v1alpha1.WaitsForForce }, Unsuccessful, "kubectl delegation tree x"},
+		{
+			"abandoned",
+			v1alpha1.PhaseFailed,
+			func(d *v1alpha1.Delegation) { d.Status.Delivery.WaitsFor = v1alpha1.WaitsForForce },
+			Unsuccessful,
+			"kubectl delegation tree x",
+		},
 		{"asks in another namespace", v1alpha1.PhaseInputRequired, elsewhere, Waiting, "kubectl delegation reply -n other x TEXT"},
-		{"asks for credentials in another namespace", v1alpha1.PhaseAuthRequired, elsewhere, Waiting, "kubectl delegation reply -n other x --from-secret SECRET/KEY"},
-		{"unknown in another namespace", v1alpha1.PhaseUnknown, elsewhere, Unknown, "kubectl delegation resolve -n other x (--adopt TASK | --resend | --done | --abandon)"},
+		{
+			"asks for credentials in another namespace", v1alpha1.PhaseAuthRequired, elsewhere, Waiting,
+			"kubectl delegation reply -n other x --from-secret SECRET/KEY",
+		},
+		{
+			"unknown in another namespace",
+			v1alpha1.PhaseUnknown,
+			elsewhere,
+			Unknown,
+			"kubectl delegation resolve -n other x (--adopt TASK | --resend | --done | --abandon)",
+		},
 		{"completed with results in another namespace", v1alpha1.PhaseCompleted, func(d *v1alpha1.Delegation) {
 			d.Namespace, d.Status.Artifacts = "other", make([]v1alpha1.ArtifactStatus, 1)
 		}, Done, "kubectl delegation artifacts -n other x"},
@@ -99,7 +131,9 @@ func TestDelegationHasTheCodeOfASourceThatNeedsAUser(t *testing.T) {
 		d := &v1alpha1.Delegation{}
 		d.Name, d.Status.Phase, d.Status.Conditions = name, phase, []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: reason}}
 		for _, source := range sources {
-			d.Spec.Message.Parts = append(d.Spec.Message.Parts, v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ArtifactRef: &v1alpha1.ArtifactReference{Delegation: source}}})
+			d.Spec.Message.Parts = append(d.Spec.Message.Parts, v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{
+				ArtifactRef: &v1alpha1.ArtifactReference{Delegation: source},
+			}})
 		}
 		all[name] = d
 		return d
@@ -118,7 +152,13 @@ func TestDelegationHasTheCodeOfASourceThatNeedsAUser(t *testing.T) {
 	add("sent", v1alpha1.PhaseWorking, "Working", "asks")
 	add("revision", pending, waits).Spec.Refines = []v1alpha1.DelegationReference{{Name: "misspelled"}}
 	for name, want := range map[string]Code{
-		"last": Blocked, "revision": Blocked, "after-question": Waiting, "after-working": Timeout, "after-failed": Timeout, "circle": Timeout, "sent": Timeout,
+		"last":           Blocked,
+		"revision":       Blocked,
+		"after-question": Waiting,
+		"after-working":  Timeout,
+		"after-failed":   Timeout,
+		"circle":         Timeout,
+		"sent":           Timeout,
 	} {
 		if got := FindExitCode(all[name], func(_, name string) *v1alpha1.Delegation { return all[name] }); got != want {
 			t.Errorf("%s: code %d, want %d", name, got, want)

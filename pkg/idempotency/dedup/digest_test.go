@@ -31,11 +31,12 @@ const base = `{"messageId":"m","role":"ROLE_USER","contextId":"c","parts":[{"tex
 
 func TestDigestIgnoresSpellingAndEnvelope(t *testing.T) {
 	for name, wire := range map[string]string{
-		"other id":               strings.Replace(base, `"m"`, `"n"`, 1),
-		"role":                   strings.Replace(base, "ROLE_USER", "ROLE_AGENT", 1),
-		"message metadata":       strings.Replace(base, `"role"`, `"metadata":{"trace":"1"},"role"`, 1),
-		"extensions":             strings.Replace(base, `"role"`, `"extensions":["u"],"role"`, 1),
-		"order of members":       `{"contextId":"c","parts":[{"text":"a<b"},{"data":{"y":[2,{"a":2,"b":1}],"x":1}}],"messageId":"m","role":"ROLE_USER"}`,
+		"other id":         strings.Replace(base, `"m"`, `"n"`, 1),
+		"role":             strings.Replace(base, "ROLE_USER", "ROLE_AGENT", 1),
+		"message metadata": strings.Replace(base, `"role"`, `"metadata":{"trace":"1"},"role"`, 1),
+		"extensions":       strings.Replace(base, `"role"`, `"extensions":["u"],"role"`, 1),
+		"order of members": `{"contextId":"c",` +
+			`"parts":[{"text":"a<b"},{"data":{"y":[2,{"a":2,"b":1}],"x":1}}],"messageId":"m","role":"ROLE_USER"}`,
 		"spelling of a number":   strings.Replace(base, `"x":1`, `"x":1.0e0`, 1),
 		"escapes":                strings.Replace(base, `a<b`, `\u0061\u003cb`, 1),
 		"empty members":          strings.Replace(base, `"role"`, `"taskId":"","referenceTaskIds":[],"role"`, 1),
@@ -96,19 +97,23 @@ func TestDigestOfGoValues(t *testing.T) {
 // once by each way is one message.
 func TestDigestJSONAgreesWithDigest(t *testing.T) {
 	for name, wire := range map[string]string{
-		"base":                base,
-		"text":                `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"ünï\u2028<&>\u0000 \ud83d\ude02"}]}`,
-		"empty text":          `{"messageId":"m","role":"ROLE_USER","parts":[{"text":""}]}`,
-		"raw":                 `{"messageId":"m","role":"ROLE_USER","parts":[{"raw":"/+8=","mediaType":"a/b","filename":"f"}]}`,
-		"url":                 `{"messageId":"m","role":"ROLE_USER","parts":[{"url":"https://x/?a=1&b=<2>"}]}`,
-		"data object":         `{"messageId":"m","role":"ROLE_USER","parts":[{"data":{"b":[1.50,-0,1e21,1e-7,123456789012345678],"a":{"y":null,"x":true}}}]}`,
-		"data array":          `{"messageId":"m","role":"ROLE_USER","parts":[{"data":[[],{},"",null,false]}]}`,
-		"data string":         `{"messageId":"m","role":"ROLE_USER","parts":[{"data":"s"}]}`,
-		"data number":         `{"messageId":"m","role":"ROLE_USER","parts":[{"data":100000000000000000000000}]}`,
-		"metadata of a part":  `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"x","metadata":{"k":[1,{"b":1,"a":2}]}}]}`,
-		"all members":         `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"x"}],"taskId":"t","contextId":"c<","referenceTaskIds":["b","a&"]}`,
-		"nulls":               `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"x","metadata":null,"filename":null,"url":null}],"taskId":null,"contextId":null,"referenceTaskIds":null}`,
-		"empty members":       `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"x","metadata":{},"filename":"","mediaType":"","url":""}],"taskId":"","contextId":"","referenceTaskIds":[]}`,
+		"base":       base,
+		"text":       `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"ünï\u2028<&>\u0000 \ud83d\ude02"}]}`,
+		"empty text": `{"messageId":"m","role":"ROLE_USER","parts":[{"text":""}]}`,
+		"raw":        `{"messageId":"m","role":"ROLE_USER","parts":[{"raw":"/+8=","mediaType":"a/b","filename":"f"}]}`,
+		"url":        `{"messageId":"m","role":"ROLE_USER","parts":[{"url":"https://x/?a=1&b=<2>"}]}`,
+		"data object": `{"messageId":"m","role":"ROLE_USER",` +
+			`"parts":[{"data":{"b":[1.50,-0,1e21,1e-7,123456789012345678],"a":{"y":null,"x":true}}}]}`,
+		"data array":         `{"messageId":"m","role":"ROLE_USER","parts":[{"data":[[],{},"",null,false]}]}`,
+		"data string":        `{"messageId":"m","role":"ROLE_USER","parts":[{"data":"s"}]}`,
+		"data number":        `{"messageId":"m","role":"ROLE_USER","parts":[{"data":100000000000000000000000}]}`,
+		"metadata of a part": `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"x","metadata":{"k":[1,{"b":1,"a":2}]}}]}`,
+		"all members": `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"x"}],` +
+			`"taskId":"t","contextId":"c<","referenceTaskIds":["b","a&"]}`,
+		"nulls": `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"x","metadata":null,` +
+			`"filename":null,"url":null}],"taskId":null,"contextId":null,"referenceTaskIds":null}`,
+		"empty members": `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"x","metadata":{},` +
+			`"filename":"","mediaType":"","url":""}],"taskId":"","contextId":"","referenceTaskIds":[]}`,
 		"no parts":            `{"messageId":"m","role":"ROLE_USER","parts":[]}`,
 		"names in UTF-16":     `{"messageId":"m","role":"ROLE_USER","parts":[{"data":{"\ufb33":1,"\ud83d\ude00":2,"<":3}}]}`,
 		"several parts":       `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"x"},{"raw":""},{"url":"u"},{"data":0}]}`,

@@ -41,7 +41,8 @@ func newAgent(isTracked bool) *agent {
 	if isTracked {
 		tasks = a.table.Track(tasks)
 	}
-	a.RequestHandler = dedup.Handler(a2asrv.NewHandler(a2asrv.AgentExecutorFunc(a.execute), a2asrv.WithTaskStore(tasks), dedup.WithDurableReplies()), a.table, dedup.AuthenticatedUser)
+	sdk := a2asrv.NewHandler(a2asrv.AgentExecutorFunc(a.execute), a2asrv.WithTaskStore(tasks), dedup.WithDurableReplies())
+	a.RequestHandler = dedup.Handler(sdk, a.table, dedup.AuthenticatedUser)
 	return a
 }
 
@@ -90,7 +91,12 @@ func (a *agent) wantResponse(t *testing.T, messageID string, task a2a.TaskID, wa
 }
 
 func newRequest(messageID string, task a2a.TaskID) *a2a.SendMessageRequest {
-	return &a2a.SendMessageRequest{Message: &a2a.Message{ID: messageID, TaskID: task, Role: a2a.MessageRoleUser, Parts: a2a.ContentParts{a2a.NewTextPart("tea")}}}
+	return &a2a.SendMessageRequest{Message: &a2a.Message{
+		ID:     messageID,
+		TaskID: task,
+		Role:   a2a.MessageRoleUser,
+		Parts:  a2a.ContentParts{a2a.NewTextPart("tea")},
+	}}
 }
 
 func as(user string) context.Context {
@@ -304,7 +310,8 @@ func TestRESTErrorsHaveTheExtensionsStatusAndReason(t *testing.T) {
 		t.Helper()
 		w := httptest.NewRecorder()
 		server.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/message:send", strings.NewReader(`{"message":`+message+`}`)))
-		if w.Code != status || strings.Count(w.Body.String(), reason) != 1 || w.Header().Get("Retry-After") != retryAfter || !strings.Contains(w.Header().Get("Content-Type"), "json") {
+		if w.Code != status || strings.Count(w.Body.String(), reason) != 1 ||
+			w.Header().Get("Retry-After") != retryAfter || !strings.Contains(w.Header().Get("Content-Type"), "json") {
 			t.Errorf("got %d %v %s, want %d %s", w.Code, w.Header(), w.Body, status, reason)
 		}
 	}
@@ -372,7 +379,8 @@ func TestReplyRunsAfterItsPushConfigWasRefused(t *testing.T) {
 	} {
 		run(t, name, tracked, func(t *testing.T, a *agent) {
 			configs := push.NewInMemoryStore()
-			sdk := a2asrv.NewHandler(a2asrv.AgentExecutorFunc(a.execute), a2asrv.WithTaskStore(a.table.Track(&a.tasks)), a2asrv.WithPushNotifications(configs, push.NewHTTPPushSender(nil)))
+			sdk := a2asrv.NewHandler(a2asrv.AgentExecutorFunc(a.execute), a2asrv.WithTaskStore(a.table.Track(&a.tasks)),
+				a2asrv.WithPushNotifications(configs, push.NewHTTPPushSender(nil)))
 			a.RequestHandler = dedup.Handler(sdk, a.table, dedup.AuthenticatedUser)
 			reply := newRequest("reply", a.wantResponse(t, "m", "", nil))
 			for _, url := range []string{"invalid", "http://127.0.0.1:1"} {

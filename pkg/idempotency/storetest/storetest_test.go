@@ -82,7 +82,8 @@ func checkSQLStores(t *testing.T, open func() (*sql.DB, error)) {
 			replicas.Go(func() {
 				db := must(open())
 				defer func() { _ = db.Close() }()
-				owners[i] = must(must(dedup.NewSQL(ctx, db)).Claim(ctx, dedup.Claim{Owner: fmt.Sprint(i), Lease: time.Hour, Retention: 9000 * time.Hour})).Owner
+				owners[i] = must(must(dedup.NewSQL(ctx, db)).
+					Claim(ctx, dedup.Claim{Owner: fmt.Sprint(i), Lease: time.Hour, Retention: 9000 * time.Hour})).Owner
 			})
 		}
 		replicas.Wait()
@@ -115,7 +116,10 @@ func checkSQLStores(t *testing.T, open func() (*sql.DB, error)) {
 	t.Run("a newer schema is refused", func(t *testing.T) {
 		must(db.Exec("UPDATE a2a_schema_versions SET version = 99"))
 		for _, err := range []error{
-			errorOf(dedup.NewSQL(ctx, db)), errorOf(seen.NewSQL(ctx, db, 0)), errorOf(steps.NewSQL(ctx, db)), errorOf(sqltasks.New(ctx, db, dedup.SingleCaller)),
+			errorOf(dedup.NewSQL(ctx, db)),
+			errorOf(seen.NewSQL(ctx, db, 0)),
+			errorOf(steps.NewSQL(ctx, db)),
+			errorOf(sqltasks.New(ctx, db, dedup.SingleCaller)),
 		} {
 			if err == nil || !strings.Contains(err.Error(), "has schema version 99") {
 				t.Errorf("got error %v", err)
@@ -173,8 +177,11 @@ func checkTasks(t *testing.T, db *sql.DB) {
 	var last *a2a.Task
 	for i := range 5 {
 		last = &a2a.Task{
-			ID: a2a.TaskID(fmt.Sprint(i)), ContextID: fmt.Sprint("c", i%2), Artifacts: []*a2a.Artifact{{ID: "a"}}, History: []*a2a.Message{{ID: "old"}, {ID: "new"}},
-			Status: a2a.TaskStatus{State: a2a.TaskStateWorking, Timestamp: new(time.Unix(int64(i/2), 0))},
+			ID:        a2a.TaskID(fmt.Sprint(i)),
+			ContextID: fmt.Sprint("c", i%2),
+			Artifacts: []*a2a.Artifact{{ID: "a"}},
+			History:   []*a2a.Message{{ID: "old"}, {ID: "new"}},
+			Status:    a2a.TaskStatus{State: a2a.TaskStateWorking, Timestamp: new(time.Unix(int64(i/2), 0))},
 		}
 		must(ann.Create(ctx, last))
 	}
@@ -219,7 +226,8 @@ func checkTasks(t *testing.T, db *sql.DB) {
 	if tasks := must(bob.List(ctx, &a2a.ListTasksRequest{})).Tasks; tasks == nil || len(tasks) > 0 {
 		t.Errorf("another caller's list is %#v, want an empty slice", tasks)
 	}
-	if all, working := must(bob.All(ctx)), must(bob.All(ctx, a2a.TaskStateWorking)); len(all) != 5 || len(working) != 4 || all[0].User != "ann" {
+	all, working := must(bob.All(ctx)), must(bob.All(ctx, a2a.TaskStateWorking))
+	if len(all) != 5 || len(working) != 4 || all[0].User != "ann" {
 		t.Errorf("All returned %v, of which %v are working", all, working)
 	}
 }

@@ -45,11 +45,18 @@ func TestAuthenticationSchema(t *testing.T) {
 		{name: "apiKey", manifest: apiKey("X-API-Key")},
 		{name: "apiKey in Authorization", manifest: apiKey("Authorization")},
 		{name: "oauth2", manifest: oauth2("scopes", []any{"a2a.send", "https://example.com/.default"}, "clientAuthentication", "Post")},
-		{name: "serviceAccountToken", manifest: account("serviceAccountName", "robot", "audience", "https://finance.example.com", "expiration", "10m")},
+		{
+			name:     "serviceAccountToken",
+			manifest: account("serviceAccountName", "robot", "audience", "https://finance.example.com", "expiration", "10m"),
+		},
 		{name: "clientAssertion", manifest: oauth2("clientSecretRef", nil, "clientAssertion", robot)},
 		{name: "tokenExchange without clientId", manifest: oauth2("clientSecretRef", nil, "clientId", nil, "tokenExchange", robot)},
 		{name: "parameters", manifest: oauth2("parameters", part("audience", "https://finance.example.com", "subject_token_type", "x"))},
-		{name: "clientAssertion without clientId", manifest: oauth2("clientSecretRef", nil, "clientId", nil, "clientAssertion", robot), field: of + ".oauth2"},
+		{
+			name:     "clientAssertion without clientId",
+			manifest: oauth2("clientSecretRef", nil, "clientId", nil, "clientAssertion", robot),
+			field:    of + ".oauth2",
+		},
 		{name: "a client secret and an assertion", manifest: oauth2("clientAssertion", robot), field: of + ".oauth2"},
 		{name: "no proof of the client", manifest: oauth2("clientSecretRef", nil), field: of + ".oauth2"},
 		{name: "the parameter grant_type", manifest: oauth2("parameters", part("grant_type", "password")), field: of + ".oauth2.parameters"},
@@ -62,15 +69,27 @@ func TestAuthenticationSchema(t *testing.T) {
 		{name: "apiKey in Content-Length", manifest: apiKey("Content-Length"), field: of + ".apiKey.header"},
 		{name: "apiKey in Host", manifest: apiKey("host"), field: of + ".apiKey.header"},
 		{name: "a relative tokenURL", manifest: oauth2("tokenURL", "/token"), field: of + ".oauth2.tokenURL"},
-		{name: "a tokenURL with credentials", manifest: oauth2("tokenURL", "https://a:b@login.example.com/token"), field: of + ".oauth2.tokenURL"},
+		{
+			name:     "a tokenURL with credentials",
+			manifest: oauth2("tokenURL", "https://a:b@login.example.com/token"),
+			field:    of + ".oauth2.tokenURL",
+		},
 		{name: "a tokenURL with a fragment", manifest: oauth2("tokenURL", "https://login.example.com/token#x"), field: of + ".oauth2.tokenURL"},
 		{name: "a clientId with a line break", manifest: oauth2("clientId", "a\nb"), field: of + ".oauth2.clientId"},
 		{name: "two scopes in one", manifest: oauth2("scopes", []any{"a b"}), field: of + ".oauth2.scopes[0]"},
 		{name: "a scope with a backslash", manifest: oauth2("scopes", []any{`a\b`}), field: of + ".oauth2.scopes[0]"},
 		{name: "unknown clientAuthentication", manifest: oauth2("clientAuthentication", "JWT"), field: of + ".oauth2.clientAuthentication"},
 		{name: "no audience", manifest: account("serviceAccountName", "robot", "audience", ""), field: of + ".serviceAccountToken.audience"},
-		{name: "a ServiceAccount of another namespace", manifest: account("serviceAccountName", "hr/robot", "audience", "a"), field: of + ".serviceAccountToken.serviceAccountName"},
-		{name: "an expiration too short", manifest: account("serviceAccountName", "robot", "audience", "a", "expiration", "9m"), field: of + ".serviceAccountToken.expiration"},
+		{
+			name:     "a ServiceAccount of another namespace",
+			manifest: account("serviceAccountName", "hr/robot", "audience", "a"),
+			field:    of + ".serviceAccountToken.serviceAccountName",
+		},
+		{
+			name:     "an expiration too short",
+			manifest: account("serviceAccountName", "robot", "audience", "a", "expiration", "9m"),
+			field:    of + ".serviceAccountToken.expiration",
+		},
 	})
 }
 
@@ -87,7 +106,10 @@ func TestHeadersSchema(t *testing.T) {
 	apiKey := set(part("header", "X-API-Key", "secretRef", ref), "spec", "authentication", "apiKey")
 	session := func(name string) change { return set(name, "spec", "sessionHeader") }
 	rows := []row{
-		{name: "beside authentication and a session", manifest: remoteAgent(headers("X-Tenant", "Accept-Language"), bearer, session("X-Session"))},
+		{
+			name:     "beside authentication and a session",
+			manifest: remoteAgent(headers("X-Tenant", "Accept-Language"), bearer, session("X-Session")),
+		},
 		{name: "Authorization without authentication", manifest: remoteAgent(headers("Authorization"))},
 		{name: "Authorization beside an API key", manifest: remoteAgent(headers("Authorization"), apiKey)},
 		{name: "Authorization beside a token", manifest: remoteAgent(headers("authorization"), bearer), field: "spec"},
@@ -98,9 +120,15 @@ func TestHeadersSchema(t *testing.T) {
 		{name: "a session in Authorization beside an API key", manifest: remoteAgent(apiKey, session("Authorization")), field: "spec"},
 		{name: "a session in the header of the API key", manifest: remoteAgent(apiKey, session("x_api_key")), field: "spec"},
 		{name: "two spellings of a name", manifest: remoteAgent(headers("X-Tenant", "x_tenant")), field: "spec.headers"},
-		{name: "a value and a Secret", manifest: remoteAgent(set([]any{part("name", "X-Key", "value", "a", "secretRef", ref)}, "spec", "headers")), field: "spec.headers[0]"},
+		{
+			name:     "a value and a Secret",
+			manifest: remoteAgent(set([]any{part("name", "X-Key", "value", "a", "secretRef", ref)}, "spec", "headers")),
+			field:    "spec.headers[0]",
+		},
 	}
-	for _, name := range []v1alpha1.HeaderName{"Host", "Transfer_Encoding", "A2A_Version", "traceparent", "Tracestate", "X_Forwarded_For", "X-Idempotency-Key"} {
+	for _, name := range []v1alpha1.HeaderName{
+		"Host", "Transfer_Encoding", "A2A_Version", "traceparent", "Tracestate", "X_Forwarded_For", "X-Idempotency-Key",
+	} {
 		rows = append(rows, row{name: string(name), manifest: remoteAgent(headers(string(name))), field: "spec.headers[0].name"})
 		rows = append(rows, row{name: "a session in " + string(name), manifest: remoteAgent(session(string(name))), field: "spec.sessionHeader"})
 		if !name.IsReserved() {
@@ -117,13 +145,24 @@ func TestTLSSchema(t *testing.T) {
 		return set([]any{part("url", url)}, "spec", "interfaces")
 	}
 	run(t, []row{
-		{name: "CA, client certificate and serverName", manifest: remoteAgent(with("caSecretRef", ref, "clientCertSecretRef", part("name", "own"), "serverName", "finance.example.com"))},
+		{
+			name: "CA, client certificate and serverName",
+			manifest: remoteAgent(with("caSecretRef", ref, "clientCertSecretRef",
+				part("name", "own"), "serverName", "finance.example.com")),
+		},
 		{name: "authorities in a ConfigMap", manifest: remoteAgent(with("caConfigMapRef", ref))},
-		{name: "explicit interfaces", manifest: remoteAgent(unset("spec", "cardURL"), byHand("https://finance.example.com/a2a"), with("caSecretRef", ref))},
+		{
+			name:     "explicit interfaces",
+			manifest: remoteAgent(unset("spec", "cardURL"), byHand("https://finance.example.com/a2a"), with("caSecretRef", ref)),
+		},
 		{name: "empty tls", manifest: remoteAgent(with()), field: "spec.tls"},
 		{name: "two sources of authorities", manifest: remoteAgent(with("caSecretRef", ref, "caConfigMapRef", ref)), field: "spec.tls"},
 		{name: "a serverName with a port", manifest: remoteAgent(with("serverName", "finance.example.com:443")), field: "spec.tls.serverName"},
-		{name: "an http cardURL", manifest: remoteAgent(set("http://finance.example.com", "spec", "cardURL"), with("caSecretRef", ref)), field: "spec"},
+		{
+			name:     "an http cardURL",
+			manifest: remoteAgent(set("http://finance.example.com", "spec", "cardURL"), with("caSecretRef", ref)),
+			field:    "spec",
+		},
 		{name: "an http interface", manifest: remoteAgent(byHand("http://finance.example.com/a2a"), with("caSecretRef", ref)), field: "spec"},
 	})
 }

@@ -35,12 +35,27 @@ func TestPrinterColumns(t *testing.T) {
 		header string
 		row    string
 	}{
-		{name: "Delegation", args: []string{"delegations"}, header: "NAME AGENT PHASE TASK REASON AGE", row: "reconcile finance Working t-1 AtWork"},
-		{name: "Delegation, short name", args: []string{"dlg"}, header: "NAME AGENT PHASE TASK REASON AGE", row: "reconcile finance Working t-1 AtWork"},
+		{
+			name:   "Delegation",
+			args:   []string{"delegations"},
+			header: "NAME AGENT PHASE TASK REASON AGE",
+			row:    "reconcile finance Working t-1 AtWork",
+		},
+		{
+			name:   "Delegation, short name",
+			args:   []string{"dlg"},
+			header: "NAME AGENT PHASE TASK REASON AGE",
+			row:    "reconcile finance Working t-1 AtWork",
+		},
 		{name: "Delegation, wide", args: []string{"dlg", "--output=wide"}, header: "NAME AGENT PHASE TASK REASON AGE MESSAGE-ID CONTEXT ATTEMPTS",
 			row: "reconcile finance Working t-1 AtWork * m-71-retry-1 c-09 2"},
 		{name: "RemoteAgent", args: []string{"ra"}, header: "NAME CONFIGURED REACHABLE AUTHENTICATED SUSPEND PROBLEM AGE", row: "finance"},
-		{name: "RemoteAgent, wide", args: []string{"remoteagents", "--output=wide"}, header: "NAME CONFIGURED REACHABLE AUTHENTICATED SUSPEND PROBLEM AGE LAST-CONTACT DEDUPLICATION URL", row: "finance"},
+		{
+			name:   "RemoteAgent, wide",
+			args:   []string{"remoteagents", "--output=wide"},
+			header: "NAME CONFIGURED REACHABLE AUTHENTICATED SUSPEND PROBLEM AGE LAST-CONTACT DEDUPLICATION URL",
+			row:    "finance",
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			out := s.In(t).Kubectl(append([]string{"get"}, c.args...)...)

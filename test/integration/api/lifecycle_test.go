@@ -35,10 +35,18 @@ func TestDelegationLifecycleSchema(t *testing.T) {
 		{name: "agentRef with an invalid name", manifest: delegation(set("Not_A_Name", "spec", "agentRef", "name")), field: "spec.agentRef.name"},
 		{name: "huge activeDeadlineSeconds", manifest: spec("activeDeadlineSeconds", int64(9999999999)), field: "spec.activeDeadlineSeconds"},
 		{name: "refines an empty name", manifest: spec("refines", []any{part("name", "")}), field: "spec.refines[0].name"},
-		{name: "continues and refines", manifest: delegation(set(question("a"), "spec", "continues"), set([]any{name}, "spec", "refines")), field: "spec"},
+		{
+			name:     "continues and refines",
+			manifest: delegation(set(question("a"), "spec", "continues"), set([]any{name}, "spec", "refines")),
+			field:    "spec",
+		},
 		{name: "attempted with a messageId", manifest: delegation(set(true, "spec", "attempted"), set("m-71", "spec", "messageId"))},
 		{name: "attempted false without a messageId", manifest: spec("attempted", false)},
-		{name: "ttlSecondsAfterFinished above 32 bits", manifest: spec("ttlSecondsAfterFinished", int64(3_000_000_000)), field: "spec.ttlSecondsAfterFinished"},
+		{
+			name:     "ttlSecondsAfterFinished above 32 bits",
+			manifest: spec("ttlSecondsAfterFinished", int64(3_000_000_000)),
+			field:    "spec.ttlSecondsAfterFinished",
+		},
 		{name: "output in the status", manifest: spec("output", part("store", "Status")), field: "spec.output.store"},
 		{name: "suspend", manifest: spec("suspend", true)},
 		{name: "suspend as a string", manifest: spec("suspend", "yes"), field: "spec.suspend"},
@@ -108,10 +116,17 @@ func TestDelegationRetrySchema(t *testing.T) {
 		{name: "retry with a limit of 101", manifest: delegation(policy("limit", int64(101))), field: "spec.retry.limit"},
 		{name: "retry on a reply", manifest: delegation(reply, policy("limit", int64(1))), field: "spec.retry"},
 		{name: "retryRequest with force", manifest: delegation(request("force", true))},
-		{name: "retryRequest for the longest id of a retry", manifest: delegation(request("messageId", strings.Repeat("m", 200)+"-retry-1000000"))},
+		{
+			name:     "retryRequest for the longest id of a retry",
+			manifest: delegation(request("messageId", strings.Repeat("m", 200)+"-retry-1000000")),
+		},
 		{name: "retryRequest with number 0", manifest: delegation(request("number", int64(0))), field: "spec.retryRequest.number"},
 		{name: "retryRequest with an empty author", manifest: delegation(request("author", "")), field: "spec.retryRequest.author"},
-		{name: "retryRequest without a messageId", manifest: delegation(set(part("number", int64(1)), "spec", "retryRequest")), field: "spec.retryRequest.messageId"},
+		{
+			name:     "retryRequest without a messageId",
+			manifest: delegation(set(part("number", int64(1)), "spec", "retryRequest")),
+			field:    "spec.retryRequest.messageId",
+		},
 		{name: "retryRequest on a reply", manifest: delegation(reply, request("number", int64(1))), field: "spec.retryRequest"},
 	})
 }
@@ -162,7 +177,10 @@ func TestResolutionSchema(t *testing.T) {
 	const first = int64(1)
 	run(t, []row{
 		{name: "Adopt", manifest: resolution("Adopt", "attempt", first, "taskId", "t-5a")},
-		{name: "Adopt of the longest id that the operator keeps", manifest: resolution("Adopt", "attempt", first, "taskId", strings.Repeat("t", 1024))},
+		{
+			name:     "Adopt of the longest id that the operator keeps",
+			manifest: resolution("Adopt", "attempt", first, "taskId", strings.Repeat("t", 1024)),
+		},
 		{name: "Adopt without a task", manifest: resolution("Adopt", "attempt", first), field: "spec.resolution.taskId"},
 		{name: "Adopt without an attempt", manifest: resolution("Adopt", "taskId", "t-5a"), field: "spec.resolution.attempt"},
 		{name: "Resend", manifest: resolution("Resend", "attempt", first)},
@@ -170,7 +188,11 @@ func TestResolutionSchema(t *testing.T) {
 		{name: "Resend without an attempt", manifest: resolution("Resend"), field: "spec.resolution.attempt"},
 		{name: "Done with a task and a note", manifest: resolution("Done", "attempt", first, "taskId", "t-5a", "note", "the bank shows it")},
 		{name: "Done with a task that was found without an attempt", manifest: resolution("Done", "taskId", "t-5a")},
-		{name: "Done with a note that is too long", manifest: resolution("Done", "attempt", first, "note", strings.Repeat("n", 1025)), field: "spec.resolution.note"},
+		{
+			name:     "Done with a note that is too long",
+			manifest: resolution("Done", "attempt", first, "note", strings.Repeat("n", 1025)),
+			field:    "spec.resolution.note",
+		},
 		{name: "Abandon", manifest: resolution("Abandon", "attempt", first)},
 		{name: "Abandon without an attempt or a task", manifest: resolution("Abandon"), field: "spec.resolution.attempt"},
 		{name: "no action", manifest: delegation(set(part("attempt", first), "spec", "resolution")), field: "spec.resolution.action"},

@@ -85,11 +85,27 @@ func TestScheduleTemplate(t *testing.T) {
 		{name: "suspend", manifest: spec(true, "suspend")},
 		{name: "a message without parts", manifest: spec(part("parts", []any{}), "message"), field: template + "message.parts"},
 		{name: "labels", manifest: metadata(part("team", "books"), "labels")},
-		{name: "the operator's label", manifest: metadata(part(v1alpha1.ScheduleLabel, "other"), "labels"), field: "spec.template.metadata.labels"},
-		{name: "a label of 64 characters", manifest: metadata(part("team", strings.Repeat("b", 64)), "labels"), field: "spec.template.metadata.labels"},
-		{name: "an annotation above 256 KiB", manifest: metadata(part("why", strings.Repeat("c", 262145)), "annotations"), field: "spec.template.metadata.annotations"},
+		{
+			name:     "the operator's label",
+			manifest: metadata(part(v1alpha1.ScheduleLabel, "other"), "labels"),
+			field:    "spec.template.metadata.labels",
+		},
+		{
+			name:     "a label of 64 characters",
+			manifest: metadata(part("team", strings.Repeat("b", 64)), "labels"),
+			field:    "spec.template.metadata.labels",
+		},
+		{
+			name:     "an annotation above 256 KiB",
+			manifest: metadata(part("why", strings.Repeat("c", 262145)), "annotations"),
+			field:    "spec.template.metadata.annotations",
+		},
 		{name: "annotations", manifest: metadata(part("why", "close"), "annotations")},
-		{name: "a forged journal", manifest: metadata(part(v1alpha1.AttemptAnnotation, "{}"), "annotations"), field: "spec.template.metadata.annotations"},
+		{
+			name:     "a forged journal",
+			manifest: metadata(part(v1alpha1.AttemptAnnotation, "{}"), "annotations"),
+			field:    "spec.template.metadata.annotations",
+		},
 		{name: "no template", manifest: scheduled(unset("spec", "template")), field: "spec.template"},
 	})
 }
@@ -147,7 +163,8 @@ func TestScheduleDefaults(t *testing.T) {
 	s := cluster.Space(t)
 	o := s.Schedule("0 7 * * *", s.Delegation("morning").Build())
 	s.Create(o)
-	if o.Spec.ConcurrencyPolicy != v1alpha1.ConcurrencyAllow || *o.Spec.SuccessfulRunsHistoryLimit != 3 || *o.Spec.FailedRunsHistoryLimit != 1 ||
+	if o.Spec.ConcurrencyPolicy != v1alpha1.ConcurrencyAllow ||
+		*o.Spec.SuccessfulRunsHistoryLimit != 3 || *o.Spec.FailedRunsHistoryLimit != 1 ||
 		o.Spec.Template.Spec.DeletionPolicy != v1alpha1.DeletionCancel || o.Spec.TimeZone != nil || o.Spec.StartingDeadlineSeconds != nil {
 		t.Errorf("%+v", o.Spec)
 	}

@@ -72,7 +72,11 @@ func TestDelegationIDs(t *testing.T) {
 		{name: "acceptedOutputModes", manifest: delegation(set([]any{"text/plain"}, "spec", "acceptedOutputModes"))},
 		{name: "no output modes", manifest: delegation(set([]any{}, "spec", "acceptedOutputModes")), field: "spec.acceptedOutputModes"},
 		{name: "an empty output mode", manifest: delegation(set([]any{""}, "spec", "acceptedOutputModes")), field: "spec.acceptedOutputModes[0]"},
-		{name: "too many output modes", manifest: delegation(set(repeated("text/plain", 33), "spec", "acceptedOutputModes")), field: "spec.acceptedOutputModes"},
+		{
+			name:     "too many output modes",
+			manifest: delegation(set(repeated("text/plain", 33), "spec", "acceptedOutputModes")),
+			field:    "spec.acceptedOutputModes",
+		},
 	})
 }
 
@@ -112,19 +116,35 @@ func TestDelegationParts(t *testing.T) {
 		{name: "empty raw", manifest: delegation(parts(part("raw", ""))), field: one + ".raw"},
 		{name: "empty mediaType", manifest: delegation(parts(part("text", "a", "mediaType", ""))), field: one + ".mediaType"},
 		{name: "empty filename", manifest: delegation(parts(part("text", "a", "filename", ""))), field: one + ".filename"},
-		{name: "mediaType too long", manifest: delegation(parts(part("text", "a", "mediaType", strings.Repeat("a", 129)))), field: one + ".mediaType"},
-		{name: "filename too long", manifest: delegation(parts(part("text", "a", "filename", strings.Repeat("a", 257)))), field: one + ".filename"},
+		{
+			name:     "mediaType too long",
+			manifest: delegation(parts(part("text", "a", "mediaType", strings.Repeat("a", 129)))),
+			field:    one + ".mediaType",
+		},
+		{
+			name:     "filename too long",
+			manifest: delegation(parts(part("text", "a", "filename", strings.Repeat("a", 257)))),
+			field:    one + ".filename",
+		},
 		{name: "valueFrom a ConfigMap", manifest: value(part("configMapKeyRef", key))},
 		{name: "valueFrom a Secret", manifest: value(part("secretKeyRef", key))},
 		{name: "empty valueFrom", manifest: value(part()), field: from},
 		{name: "valueFrom with two sources", manifest: value(part("configMapKeyRef", key, "secretKeyRef", key)), field: from},
 		{name: "valueFrom without a name", manifest: value(part("configMapKeyRef", part("key", "a"))), field: from + ".configMapKeyRef.name"},
-		{name: "valueFrom with an empty key", manifest: value(part("secretKeyRef", part("name", "a", "key", ""))), field: from + ".secretKeyRef.key"},
+		{
+			name:     "valueFrom with an empty key",
+			manifest: value(part("secretKeyRef", part("name", "a", "key", ""))),
+			field:    from + ".secretKeyRef.key",
+		},
 		{name: "metadata", manifest: delegation(set(part("https://example.com/priority", int64(1)), "spec", "message", "metadata"))},
 		{name: "metadata that is a list", manifest: delegation(set([]any{"a"}, "spec", "message", "metadata")), field: "spec.message.metadata"},
 		{name: "extensions", manifest: delegation(set([]any{"https://example.com/ext"}, "spec", "message", "extensions"))},
 		{name: "no extensions", manifest: delegation(set([]any{}, "spec", "message", "extensions")), field: "spec.message.extensions"},
-		{name: "too many extensions", manifest: delegation(set(repeated("https://example.com/ext", 17), "spec", "message", "extensions")), field: "spec.message.extensions"},
+		{
+			name:     "too many extensions",
+			manifest: delegation(set(repeated("https://example.com/ext", 17), "spec", "message", "extensions")),
+			field:    "spec.message.extensions",
+		},
 	})
 }
 
@@ -149,14 +169,31 @@ func TestRemoteAgentSchema(t *testing.T) {
 		{name: "a card without a scheme", manifest: card("finance.example.com"), field: "spec.cardURL"},
 		{name: "a card with another scheme", manifest: card("ftp://finance.example.com"), field: "spec.cardURL"},
 		{name: "an endpoint", manifest: endpoint("url", "https://finance.example.com/a2a")},
-		{name: "two endpoints", manifest: remoteAgent(set([]any{part("url", "https://a.example.com"), part("url", "https://b.example.com")}, "spec", "interfaces")), field: "spec.interfaces"},
+		{
+			name: "two endpoints",
+			manifest: remoteAgent(set([]any{part("url", "https://a.example.com"), part("url", "https://b.example.com")},
+				"spec", "interfaces")),
+			field: "spec.interfaces",
+		},
 		{name: "an endpoint without a url", manifest: endpoint("protocolVersion", "1.0"), field: "spec.interfaces[0].url"},
 		{name: "an endpoint with a relative url", manifest: endpoint("url", "/a2a"), field: "spec.interfaces[0].url"},
-		{name: "an unknown protocolBinding", manifest: endpoint("url", "https://a.example.com", "protocolBinding", "SOAP"), field: "spec.interfaces[0].protocolBinding"},
+		{
+			name:     "an unknown protocolBinding",
+			manifest: endpoint("url", "https://a.example.com", "protocolBinding", "SOAP"),
+			field:    "spec.interfaces[0].protocolBinding",
+		},
 		{name: "bearer", manifest: remoteAgent(set(part("secretRef", part("name", "a", "key", "token")), "spec", "authentication", "bearer"))},
 		{name: "empty authentication", manifest: remoteAgent(set(part(), "spec", "authentication")), field: "spec.authentication"},
-		{name: "bearer without a Secret", manifest: remoteAgent(set(part(), "spec", "authentication", "bearer")), field: "spec.authentication.bearer.secretRef"},
-		{name: "bearer without a key", manifest: remoteAgent(set(part("secretRef", part("name", "a")), "spec", "authentication", "bearer")), field: "spec.authentication.bearer.secretRef.key"},
+		{
+			name:     "bearer without a Secret",
+			manifest: remoteAgent(set(part(), "spec", "authentication", "bearer")),
+			field:    "spec.authentication.bearer.secretRef",
+		},
+		{
+			name:     "bearer without a key",
+			manifest: remoteAgent(set(part("secretRef", part("name", "a")), "spec", "authentication", "bearer")),
+			field:    "spec.authentication.bearer.secretRef.key",
+		},
 	})
 }
 

@@ -45,11 +45,21 @@ func TestDelegationUpdates(t *testing.T) {
 		{name: "part added", update: parts(part("text", "Reconcile September 2026"), part("text", "b")), field: message},
 		{name: "part gets a name", update: parts(part("text", "Reconcile September 2026", "filename", "a")), field: message},
 		{name: "data changed", from: allFields, update: parts(part("text", "a"), part("data", part("period", "2026-10"))), field: message},
-		{name: "data gets a member", from: allFields, update: parts(part("text", "a"), part("data", part("period", "2026-09", "final", true))), field: message},
+		{
+			name:   "data gets a member",
+			from:   allFields,
+			update: parts(part("text", "a"), part("data", part("period", "2026-09", "final", true))),
+			field:  message,
+		},
 		{name: "metadata changed", from: allFields, update: set(part("priority", "low"), "spec", "message", "metadata"), field: message},
 		{name: "metadata removed", from: allFields, update: unset("spec", "message", "metadata"), field: message},
 		{name: "output modes set", update: set([]any{"text/plain"}, "spec", "acceptedOutputModes"), field: "spec.acceptedOutputModes"},
-		{name: "output modes changed", from: allFields, update: set([]any{"text/csv"}, "spec", "acceptedOutputModes"), field: "spec.acceptedOutputModes"},
+		{
+			name:   "output modes changed",
+			from:   allFields,
+			update: set([]any{"text/csv"}, "spec", "acceptedOutputModes"),
+			field:  "spec.acceptedOutputModes",
+		},
 		{name: "continues set", update: reply[0], field: "spec.continues"},
 		{name: "continues changed", from: reply, update: set(question("b"), "spec", "continues"), field: "spec.continues"},
 		{name: "continues removed", from: reply, update: unset("spec", "continues"), field: "spec.continues"},
@@ -61,9 +71,18 @@ func TestDelegationUpdates(t *testing.T) {
 		{name: "refines set", update: set([]any{part("name", "a")}, "spec", "refines"), field: "spec.refines"},
 		{name: "refines extended", from: []change{set([]any{part("name", "a")}, "spec", "refines")},
 			update: set([]any{part("name", "a"), part("name", "b")}, "spec", "refines"), field: "spec.refines"},
-		{name: "refines removed", from: []change{set([]any{part("name", "a")}, "spec", "refines")}, update: unset("spec", "refines"), field: "spec.refines"},
+		{
+			name:   "refines removed",
+			from:   []change{set([]any{part("name", "a")}, "spec", "refines")},
+			update: unset("spec", "refines"),
+			field:  "spec.refines",
+		},
 		{name: "retry requested", update: set(retryRequest(1), "spec", "retryRequest")},
-		{name: "retry requested again", from: []change{set(retryRequest(1), "spec", "retryRequest")}, update: set(retryRequest(2), "spec", "retryRequest")},
+		{
+			name:   "retry requested again",
+			from:   []change{set(retryRequest(1), "spec", "retryRequest")},
+			update: set(retryRequest(2), "spec", "retryRequest"),
+		},
 		{name: "suspend set", update: set(true, "spec", "suspend")},
 		{name: "suspend taken back", from: []change{set(true, "spec", "suspend")}, update: set(false, "spec", "suspend")},
 		{name: "cancel set", update: set(true, "spec", "cancel")},
@@ -138,7 +157,12 @@ func TestRemoteAgentDefaults(t *testing.T) {
 		path    []string
 	}{
 		{name: "lookup", want: "BestEffort", path: []string{"contract", "taskLookup", "mode"}},
-		{name: "lookup with deduplication set", changes: []change{deduplicating}, want: "BestEffort", path: []string{"contract", "taskLookup", "mode"}},
+		{
+			name:    "lookup with deduplication set",
+			changes: []change{deduplicating},
+			want:    "BestEffort",
+			path:    []string{"contract", "taskLookup", "mode"},
+		},
 		{name: "settle", want: "60s", path: []string{"contract", "taskLookup", "settle"}},
 		{name: "settle with mode set", changes: []change{set("Authoritative", "spec", "contract", "taskLookup", "mode")}, want: "60s",
 			path: []string{"contract", "taskLookup", "settle"}},
@@ -201,7 +225,8 @@ func TestStatusSubresource(t *testing.T) {
 	}
 	d.Status.Phase = "Sleeping"
 	// Kubernetes 1.30 calls the field phase, newer versions status.phase.
-	if err := s.Client.Status().Update(t.Context(), d, client.DryRunAll); err == nil || !strings.Contains(err.Error(), "phase: Unsupported value") {
+	err := s.Client.Status().Update(t.Context(), d, client.DryRunAll)
+	if err == nil || !strings.Contains(err.Error(), "phase: Unsupported value") {
 		t.Errorf("got %v; want the phase to be refused", err)
 	}
 }

@@ -29,7 +29,11 @@ func TestVerificationSchema(t *testing.T) {
 		{name: "keys by http", manifest: published("http://finance.example.com/jwks.json"), field: of + ".jwksURL"},
 		{name: "a relative jwksURL", manifest: published("/jwks.json"), field: of + ".jwksURL"},
 		{name: "a jwksURL with credentials", manifest: published("https://a:b@finance.example.com/jwks.json"), field: of + ".jwksURL"},
-		{name: "a jwksURL that is too long", manifest: published("https://finance.example.com/" + strings.Repeat("a", 2048)), field: of + ".jwksURL"},
+		{
+			name:     "a jwksURL that is too long",
+			manifest: published("https://finance.example.com/" + strings.Repeat("a", 2048)),
+			field:    of + ".jwksURL",
+		},
 		{name: "explicit interfaces with a card", manifest: remoteAgent(verification, interfaces), field: "spec"},
 		{name: "explicit interfaces without a card", manifest: remoteAgent(verification, interfaces, unset("spec", "cardURL")), field: "spec"},
 	})

@@ -240,7 +240,8 @@ func testSharedWebUI(t *testing.T, s3 *s3Server) {
 	address := harness.FreeAddress(t)
 	ours.StartPlugin(append([]string{"ui", "--shared=" + address}, s3.flags(s3.url)...)...).AwaitOutput("Listening")
 	download := func(user *lab) (int, string) {
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+"/file/"+ours.Namespace+"/report/result/part-0.txt", nil)
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet,
+			"http://"+address+"/file/"+ours.Namespace+"/report/result/part-0.txt", nil)
 		check(t, err)
 		req.Header.Set("Authorization", "Bearer "+tokens[user])
 		resp, err := http.DefaultClient.Do(req)

@@ -70,7 +70,9 @@ func startS3(t *testing.T) *s3Server {
 	s := &s3Server{t: t, url: "http://" + address, keys: t.TempDir()}
 	for name, content := range map[string]string{
 		"accesskey": accessKey, "secretkey": secretKey,
-		"s3.json": fmt.Sprintf(`{"identities":[{"name":"operator","credentials":[{"accessKey":%q,"secretKey":%q}],"actions":["Admin","Read","List","Write"]}]}`, accessKey, secretKey),
+		"s3.json": fmt.Sprintf(`{"identities":[{"name":"operator",`+
+			`"credentials":[{"accessKey":%q,"secretKey":%q}],"actions":["Admin","Read","List","Write"]}]}`,
+			accessKey, secretKey),
 	} {
 		check(t, os.WriteFile(filepath.Join(s.keys, name), []byte(content), 0o600))
 	}
@@ -80,7 +82,10 @@ func startS3(t *testing.T) *s3Server {
 		"-master.volumeSizeLimitMB=256", "-volume.minFreeSpace=100MiB", "-s3", "-s3.port=" + port(address), "-s3.port.iceberg=0",
 		"-s3.config=" + filepath.Join(s.keys, "s3.json"),
 	}
-	for _, name := range []string{"master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc"} {
+	for _, name := range []string{
+		"master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc",
+		"s3.port.grpc",
+	} {
 		s.args = append(s.args, "-"+name+"="+port(harness.FreeAddress(t)))
 	}
 	var err error
@@ -242,7 +247,11 @@ func inState(state, says string, texts ...string) object {
 		status["message"] = message(says)
 	}
 	for i, text := range texts {
-		artifacts = append(artifacts, object{"artifactId": fmt.Sprint("a-", i), "name": fmt.Sprint("part-", i), "parts": []object{{"text": text}}})
+		artifacts = append(artifacts, object{
+			"artifactId": fmt.Sprint("a-", i),
+			"name":       fmt.Sprint("part-", i),
+			"parts":      []object{{"text": text}},
+		})
 	}
 	return object{"status": status, "artifacts": artifacts}
 }

@@ -166,7 +166,10 @@ func runRecipes(t *testing.T, s *harness.Space, agent *harness.Agent, page, pref
 		t.Errorf("%d messages; want one for each of %d recipes", n, len(blocks))
 	}
 	// Argo reads the conditions as label selectors.
-	for condition, want := range map[string]v1alpha1.Phase{"successCondition": v1alpha1.PhaseCompleted, "failureCondition": v1alpha1.PhaseRejected} {
+	for condition, want := range map[string]v1alpha1.Phase{
+		"successCondition": v1alpha1.PhaseCompleted,
+		"failureCondition": v1alpha1.PhaseRejected,
+	} {
 		selector, err := labels.Parse(step.Get(condition).Str)
 		if err != nil || !selector.Matches(labels.Set{"status.phase": string(want)}) || selector.Matches(labels.Set{"status.phase": "Working"}) {
 			t.Errorf("%s is %v (%v); want it to match %s and not Working", condition, selector, err, want)

@@ -102,7 +102,14 @@ var flows = []flow{
 	{name: "cancel", slow: true, prepare: working, begin: func(r *run) {
 		r.space.Kubectl("patch", "delegation", "d", "--type=merge", "--patch", `{"spec":{"cancel":true}}`)
 	}, objects: []string{"d"}},
-	{name: "delete", slow: true, prepare: working, begin: func(r *run) { r.space.Delete(r.space.Get("d")) }, objects: []string{"d"}, deleted: true},
+	{
+		name:    "delete",
+		slow:    true,
+		prepare: working,
+		begin:   func(r *run) { r.space.Delete(r.space.Get("d")) },
+		objects: []string{"d"},
+		deleted: true,
+	},
 }
 
 func begins(name string) func(*run) {

@@ -58,7 +58,8 @@ func TestLimitOfActiveTasksHoldsDespiteCrashes(t *testing.T) {
 
 	ledger := agent.Ledger()
 	if len(ledger.Tasks) != jobs || ledger.MostRunning > limit {
-		t.Errorf("the agent has %d tasks, of which %d ran concurrently; want %d and at most %d", len(ledger.Tasks), ledger.MostRunning, jobs, limit)
+		t.Errorf("the agent has %d tasks, of which %d ran concurrently; want %d and at most %d",
+			len(ledger.Tasks), ledger.MostRunning, jobs, limit)
 	}
 	shares := map[string]int{}
 	for _, task := range ledger.Tasks[:jobs*2/3] {

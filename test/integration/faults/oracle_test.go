@@ -68,7 +68,8 @@ func (r *run) verify(ref *reference, crashes []crash) row {
 	}
 	out.extraWrites = max(0, r.script.mutations()-r.started-len(ref.sites))
 	if allowed := r.allowed + writesPerCrash*len(crashes); out.extraWrites > allowed {
-		complain("%d mutating calls more than without faults; %d are allowed: %s", out.extraWrites, allowed, strings.Join(r.script.record(), ", "))
+		complain("%d mutating calls more than without faults; %d are allowed: %s",
+			out.extraWrites, allowed, strings.Join(r.script.record(), ", "))
 	}
 	return out
 }

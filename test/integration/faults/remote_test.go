@@ -62,7 +62,12 @@ var remoteFaults = []remoteFault{
 	{name: "no JSON", reached: true, answer: body("application/json", "{")},
 	{name: "an empty task", reached: true, answer: result(`{"task":{}}`), quick: true},
 	{name: "an empty result", reached: true, answer: result(`null`)},
-	{name: "wrong JSON-RPC id", reached: true, answer: body("application/json", `{"jsonrpc":"2.0","id":"other","result":{"task":{"id":"t","contextId":"c","status":{"state":"TASK_STATE_WORKING"}}}}`)},
+	{
+		name:    "wrong JSON-RPC id",
+		reached: true,
+		answer: body("application/json",
+			`{"jsonrpc":"2.0","id":"other","result":{"task":{"id":"t","contextId":"c","status":{"state":"TASK_STATE_WORKING"}}}}`),
+	},
 	{name: "an internal error", reached: true, answer: failure(-32603)},
 	{name: "a response without end", reached: true, answer: endless},
 	{name: "gzip bomb", reached: true, answer: bomb},
@@ -166,7 +171,8 @@ func retryAfterDate(w http.ResponseWriter, call []byte, original *httptest.Respo
 	retryAfter(http.StatusTooManyRequests, time.Now().Add(2*time.Second).UTC().Format(http.TimeFormat))(w, call, original)
 }
 
-// redirect may follow work that was done. With 307 and 308 the message waits for a correction: TestWrongEndpoint in test/integration/manager.
+// redirect may follow work that was done. With 307 and 308 the message waits for a correction: TestWrongEndpoint in
+// test/integration/manager.
 func redirect(w http.ResponseWriter, _ []byte, _ *httptest.ResponseRecorder) {
 	w.Header().Set("Location", "/a2a")
 	w.WriteHeader(http.StatusFound)

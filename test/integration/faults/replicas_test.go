@@ -33,7 +33,8 @@ func TestReplicas(t *testing.T) {
 				for range 3 {
 					s.StartManager()
 				}
-				s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(attemptTimeout).Poll(poll, poll).Lookup(c.lookup, settle).With(func(ra *v1alpha1.RemoteAgentSpec) {
+				s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(attemptTimeout).Poll(poll, poll).
+					Lookup(c.lookup, settle).With(func(ra *v1alpha1.RemoteAgentSpec) {
 					ra.Delivery.RequestsPerSecond = 1000
 				}).Build())
 				for i := range count {
@@ -126,7 +127,9 @@ func TestStoppedLeader(t *testing.T) {
 	harness.AwaitClosed(t, stopped, "the leader to be stopped")
 	s.StartManager(elect...)
 	began := time.Now()
-	s.AwaitWithin(time.Minute, "d", "to be decided on by the second leader", func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseUnknown })
+	s.AwaitWithin(time.Minute, "d", "to be decided on by the second leader", func(d *v1alpha1.Delegation) bool {
+		return d.Status.Phase == v1alpha1.PhaseUnknown
+	})
 	t.Logf("the second leader took over after %s", time.Since(began).Round(time.Second))
 	first.Resume()
 	first.AwaitEnd(harness.Patience)

@@ -59,7 +59,8 @@ func (r *report) table() string {
 		total.runs, total.tasks, total.duplicates = total.runs+s.runs, total.tasks+s.tasks, total.duplicates+s.duplicates
 		total.lost, total.unknown, total.extraWrites = total.lost+s.lost, total.unknown+s.unknown, max(total.extraWrites, s.extraWrites)
 	}
-	_, _ = fmt.Fprintf(w, "all\t%d\t%d\t%d\t%d\t%d\t%d\n", total.runs, total.tasks, total.duplicates, total.lost, total.unknown, total.extraWrites)
+	_, _ = fmt.Fprintf(w, "all\t%d\t%d\t%d\t%d\t%d\t%d\n",
+		total.runs, total.tasks, total.duplicates, total.lost, total.unknown, total.extraWrites)
 	if err := w.Flush(); err != nil {
 		return err.Error()
 	}

@@ -38,7 +38,13 @@ var (
 	longJob    = flow{name: "send", slow: true, begin: begins("d"), objects: []string{"d"}, cut: "d"}
 	deletedJob = flow{name: "send", slow: true, begin: begins("d"), objects: []string{"d"}, deleted: true}
 	// The job of deletedReply goes on asking, so the run doesn't wait for it.
-	deletedReply = flow{name: "reply", prepare: findFlow("reply").prepare, begin: findFlow("reply").begin, objects: []string{"a"}, deleted: true}
+	deletedReply = flow{
+		name:    "reply",
+		prepare: findFlow("reply").prepare,
+		begin:   findFlow("reply").begin,
+		objects: []string{"a"},
+		deleted: true,
+	}
 	jobWithInput = flow{name: "send", objects: []string{"d"}, cut: "d", begin: func(r *run) {
 		r.space.Create(r.ledgerInput(harness.LedgerTable),
 			r.space.Delegation("d").FileFrom("input", "ledger.csv").File("bank.csv", harness.BankTable).MessageID(r.message("d")).Build())
@@ -59,11 +65,17 @@ var interventions = []intervention{
 	{name: "cancel of a reply's job", flow: findFlow("reply"), act: cancelJob, ends: always(v1alpha1.PhaseUnknown)},
 	{name: "the RemoteAgent names another agent", flow: findFlow("send"), hasArrived: true, quick: true, ends: always(v1alpha1.PhaseUnknown),
 		act: func(r *run, other *harness.Agent) { r.patchAgent(fmt.Sprintf(`{"spec":{"cardURL":%q}}`, other.URL)) }},
-	{name: "an input changes", flow: jobWithInput, hasArrived: true, ends: ifFound(v1alpha1.PhaseCompleted), act: func(r *run, _ *harness.Agent) {
-		if err := r.space.Client.Update(r.t.Context(), r.ledgerInput(harness.UnusualLedger)); err != nil {
-			r.t.Fatal(err)
-		}
-	}},
+	{
+		name:       "an input changes",
+		flow:       jobWithInput,
+		hasArrived: true,
+		ends:       ifFound(v1alpha1.PhaseCompleted),
+		act: func(r *run, _ *harness.Agent) {
+			if err := r.space.Client.Update(r.t.Context(), r.ledgerInput(harness.UnusualLedger)); err != nil {
+				r.t.Fatal(err)
+			}
+		},
+	},
 }
 
 func cancelJob(r *run, _ *harness.Agent) { r.space.Patch("d", `{"spec":{"cancel":true}}`) }

@@ -29,7 +29,13 @@ var views = []fault{
 	{name: "every third response to a write is truncated", view: truncating(3), extra: 40},
 	{name: "the API server is down for 30 s", view: away, extra: 6},
 	// Each manager repeats the other's writes until its watch catches up. Conflicts count as calls.
-	{name: "two managers, both behind", managers: 2, view: func(*run) harness.Around { return late(500 * time.Millisecond) }, extra: 24, quick: true},
+	{
+		name:     "two managers, both behind",
+		managers: 2,
+		view:     func(*run) harness.Around { return late(500 * time.Millisecond) },
+		extra:    24,
+		quick:    true,
+	},
 }
 
 // TestAPIServerFaults plays the flows with a distorted view of the API server.
@@ -71,7 +77,8 @@ func outdated(watch harness.Around) harness.Around {
 			case watches(r) && r.URL.Query().Get("sendInitialEvents") == "true":
 				w.Header().Set("Content-Type", "application/json")
 				w.WriteHeader(http.StatusUnprocessableEntity)
-				_, _ = w.Write([]byte(`{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"Invalid","message":"sendInitialEvents is forbidden","code":422}`))
+				_, _ = w.Write([]byte(`{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"Invalid",` +
+					`"message":"sendInitialEvents is forbidden","code":422}`))
 			case lists(r):
 				mu.Lock()
 				defer mu.Unlock()

@@ -130,7 +130,8 @@ func (tm *team) cancelAndRetry(running, failing string) {
 // runActions runs each action on a job of the same name.
 func runActions(tm *team) {
 	lossy := harness.StartScriptedAgent(tm.t, harness.Switches{DropResponses: true})
-	tm.agents.commit(tm.RemoteAgent(lossy.URL).Named("lossy").AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build())
+	tm.agents.commit(tm.RemoteAgent(lossy.URL).Named("lossy").AttemptTimeout(shortAttempt).
+		Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build())
 	tm.agent.Down()
 	tm.merge(tm.newJob("cancel", "hold"), tm.newJob("resume", ""), tm.Script("resend", "").Agent("lossy").Build(),
 		tm.Script("done", "").Agent("lossy").Build(), tm.Script("abandon", "").Agent("lossy").Build())
@@ -167,8 +168,13 @@ func rebuildFromGit(tm *team, replaceCluster func() *harness.Space) {
 	tm.jobs.remove(first)
 	tm.mergeReply("asks")
 	want := map[string]v1alpha1.Reason{
-		"done": v1alpha1.ReasonCompleted, "long": v1alpha1.ReasonWorking, "asks": v1alpha1.ReasonCompleted, "asks-reply-1": v1alpha1.ReasonCompleted,
-		"open": v1alpha1.ReasonInputRequired, "fails": v1alpha1.ReasonCompleted, "canceled": v1alpha1.ReasonCanceled,
+		"done":         v1alpha1.ReasonCompleted,
+		"long":         v1alpha1.ReasonWorking,
+		"asks":         v1alpha1.ReasonCompleted,
+		"asks-reply-1": v1alpha1.ReasonCompleted,
+		"open":         v1alpha1.ReasonInputRequired,
+		"fails":        v1alpha1.ReasonCompleted,
+		"canceled":     v1alpha1.ReasonCanceled,
 	}
 	for name, reason := range want {
 		tm.AwaitReason(name, reason)
@@ -214,7 +220,8 @@ func awaitSync(t *testing.T, s *harness.Space, application, repository string) (
 				SyncResult     struct{ Revision string }
 			}
 		}
-		_ = json.Unmarshal([]byte(s.Kubectl("get", "--namespace=argocd", "application/"+application, "-o=jsonpath={.status}")), &status) // it may be empty
+		// The status may be empty.
+		_ = json.Unmarshal([]byte(s.Kubectl("get", "--namespace=argocd", "application/"+application, "-o=jsonpath={.status}")), &status)
 		if operation := status.OperationState; operation.SyncResult.Revision == head && strings.Contains(operation.Message, "Retrying") {
 			failure = errors.New(operation.Message)
 		}

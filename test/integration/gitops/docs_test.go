@@ -29,7 +29,9 @@ func TestAPIServerAcceptsDocumentedManifests(t *testing.T) {
 		}
 		for _, o := range objects {
 			o.SetNamespace(s.Namespace)
-			if err := s.Client.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(o), client.FieldOwner("docs"), client.DryRunAll); err != nil {
+			err := s.Client.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(o),
+				client.FieldOwner("docs"), client.DryRunAll)
+			if err != nil {
 				t.Errorf("%s: %s %s: %v", page, o.GetKind(), o.GetName(), err)
 			}
 		}

@@ -44,7 +44,8 @@ func TestFluxExampleWaitsForNothing(t *testing.T) {
 func TestFlux(t *testing.T) {
 	t.Parallel()
 	c := newOwnedCluster(t)
-	defineKinds(c.Space(t), "flux-system", fluxGroup+"/v1/Kustomization/kustomizations", "source.toolkit.fluxcd.io/v1/GitRepository/gitrepositories")
+	defineKinds(c.Space(t), "flux-system", fluxGroup+"/v1/Kustomization/kustomizations",
+		"source.toolkit.fluxcd.io/v1/GitRepository/gitrepositories")
 	t.Run("situations", func(t *testing.T) {
 		for name, situation := range map[string]func(*team){
 			"rename with Orphan first": renameWithOrphanFirst,
@@ -74,7 +75,10 @@ func TestFlux(t *testing.T) {
 func workAsTenant(tm *team) {
 	account := "system:serviceaccount:flux-system:" + tm.Namespace
 	tm.EnforceApproverPolicy()
-	tm.Create(tm.Secret("token", map[string]string{"token": "secret"}), tm.ConfigMap("september", map[string]string{"bank.csv": harness.BankTable}))
+	tm.Create(
+		tm.Secret("token", map[string]string{"token": "secret"}),
+		tm.ConfigMap("september", map[string]string{"bank.csv": harness.BankTable}),
+	)
 	tm.agents.commit(tm.RemoteAgent(tm.agent.URL).Bearer("token", "token").Build(), tm.RemoteAgent("http://127.0.0.1:9").Named("down").Build())
 	asks := tm.Script("asks", "ask=Pay?").FileFrom("september", "bank.csv").With(writtenBy(account)).Build()
 	leapDay := tm.Schedule("0 0 29 2 *", asks)
@@ -111,7 +115,9 @@ func refuseTimeToLive(tm *team) {
 	}
 	d.Spec.TTLSecondsAfterFinished, d.Spec.Output.TTLSecondsAfterFinished = nil, new(int32(1))
 	tm.merge(d)
-	tm.Await("pay", "to lose its results", func(d *v1alpha1.Delegation) bool { return len(d.Status.Artifacts) > 0 && d.Status.Artifacts[0].Expired })
+	tm.Await("pay", "to lose its results", func(d *v1alpha1.Delegation) bool {
+		return len(d.Status.Artifacts) > 0 && d.Status.Artifacts[0].Expired
+	})
 	tm.merge()
 	tm.requireOneTask("pay", a2a.TaskStateCompleted)
 }

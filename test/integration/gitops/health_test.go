@@ -109,8 +109,14 @@ var states = []state{
 		phase: v1alpha1.PhaseAuthRequired, argo: suspended, kstatus: status.InProgressStatus, actions: "cancel"},
 	{name: "completed", agent: ends(a2a.TaskStateCompleted), reason: "Completed",
 		phase: v1alpha1.PhaseCompleted, argo: healthy, kstatus: status.CurrentStatus},
-	{name: "direct-response", agent: func(t *testing.T) string { return harness.StartInstantAgent(t, harness.AnswerMessage) }, reason: "Completed",
-		phase: v1alpha1.PhaseCompleted, argo: healthy, kstatus: status.CurrentStatus},
+	{
+		name:    "direct-response",
+		agent:   func(t *testing.T) string { return harness.StartInstantAgent(t, harness.AnswerMessage) },
+		reason:  "Completed",
+		phase:   v1alpha1.PhaseCompleted,
+		argo:    healthy,
+		kstatus: status.CurrentStatus,
+	},
 	{name: "canceled-as-asked", agent: finance("--delay=10m"), then: patchSpec(`{"cancel":true}`), reason: "Canceled",
 		phase: v1alpha1.PhaseCanceled, argo: healthy, kstatus: status.CurrentStatus},
 	{name: "called-off", reason: "Canceled", spec: func(d *v1alpha1.DelegationSpec) { d.Cancel = true },
@@ -184,7 +190,8 @@ func TestMissingSecretIsProgressingForAMinuteAndThenDegraded(t *testing.T) {
 	s.StartManager()
 	agent := delegateWithToken(t, s)
 	waiting := awaitHealth(t, s, v1alpha1.ReasonWaitingForObjects, progressing, status.InProgressStatus)
-	requireKstatus(t, s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonWaitingForObjects), status.InProgressStatus)
+	requireKstatus(t, s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonWaitingForObjects),
+		status.InProgressStatus)
 
 	end := waiting.CreationTimestamp.Add(time.Minute)
 	time.Sleep(time.Until(end))

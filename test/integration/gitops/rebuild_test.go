@@ -84,8 +84,12 @@ var rebuilds = []rebuild{
 	{name: "an agent that only keeps the history, with notAfter", flags: []string{"--dedup=false"}, work: single,
 		edit: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &past },
 		want: map[string]outcome{"reconcile": found}},
-	{name: "an agent that lists a task without history in the generated context", flags: []string{"--dedup=false", "--history=false"}, work: single,
-		want: map[string]outcome{"reconcile": {v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown, ""}}},
+	{
+		name:  "an agent that lists a task without history in the generated context",
+		flags: []string{"--dedup=false", "--history=false"},
+		work:  single,
+		want:  map[string]outcome{"reconcile": {v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown, ""}},
+	},
 	// What the guide warns of.
 	{name: "an agent that knows nothing any more, without notAfter", flags: []string{"--dedup=false", "--history=false"}, work: inOwnContext,
 		want: map[string]outcome{"reconcile": sentAgain}, received: map[string]int{"m-71": 1}, more: 1},

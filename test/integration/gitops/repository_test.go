@@ -110,7 +110,12 @@ func (c *ownedCluster) rebuild() {
 	c.down(c.t.Context())
 	dir := c.t.TempDir()
 	c.options = controlplane.Options{
-		StateDir: dir, Assets: testenv.AssetsWithControllers(c.t), Kubeconfig: filepath.Join(dir, "kubeconfig"), ExitWithCaller: true, UnsafeNoFsync: true, Out: c.t.Output(),
+		StateDir:       dir,
+		Assets:         testenv.AssetsWithControllers(c.t),
+		Kubeconfig:     filepath.Join(dir, "kubeconfig"),
+		ExitWithCaller: true,
+		UnsafeNoFsync:  true,
+		Out:            c.t.Output(),
 	}
 	if err := controlplane.Up(c.t.Context(), c.options); err != nil {
 		c.t.Fatal(err)

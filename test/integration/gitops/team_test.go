@@ -152,7 +152,12 @@ func (tm *team) requireJobsOutlive(removeOperator func()) {
 	tm.AwaitPhase("long", v1alpha1.PhaseWorking)
 	removeOperator()
 	tm.Kubectl("wait", "--for=delete", "--namespace="+harness.OperatorNamespace, "deployment/delegation-operator-controller-manager")
-	for _, object := range []string{"crd/delegations.a2a.delegation.dev", "crd/remoteagents.a2a.delegation.dev", "crd/delegationschedules.a2a.delegation.dev", "delegation/long"} {
+	for _, object := range []string{
+		"crd/delegations.a2a.delegation.dev",
+		"crd/remoteagents.a2a.delegation.dev",
+		"crd/delegationschedules.a2a.delegation.dev",
+		"delegation/long",
+	} {
 		if deleted := tm.Kubectl("get", object, "-o=jsonpath={.metadata.deletionTimestamp}"); deleted != "" {
 			tm.t.Errorf("%s was deleted at %s", object, deleted)
 		}

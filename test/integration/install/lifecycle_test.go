@@ -38,7 +38,12 @@ func TestLifecycleOfARelease(t *testing.T) {
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("before").MessageID("m-before").Build())
 	before := s.AwaitPhase("before", v1alpha1.PhaseCompleted)
 	held := func(spec *v1alpha1.DelegationSpec) { spec.Suspend = true }
-	if err := s.Client.Create(t.Context(), s.Reconciliation("held").With(held).Build(), client.FieldValidation(metav1.FieldValidationStrict)); err == nil {
+	err := s.Client.Create(
+		t.Context(),
+		s.Reconciliation("held").With(held).Build(),
+		client.FieldValidation(metav1.FieldValidationStrict),
+	)
+	if err == nil {
 		t.Fatal("the CRD of the previous chart knows spec.suspend, so that its upgrade shows nothing")
 	}
 	manager.Stop()
@@ -52,7 +57,9 @@ func TestLifecycleOfARelease(t *testing.T) {
 	manager = s.StartDeployment(harness.OperatorNamespace, deployment)
 	s.AwaitPhase("between", v1alpha1.PhaseCompleted)
 	s.AwaitReason("held", v1alpha1.ReasonSuspended)
-	if after := s.Get("before"); after.UID != before.UID || after.Status.TaskID != before.Status.TaskID || after.Status.Phase != v1alpha1.PhaseCompleted {
+	after := s.Get("before")
+	if after.UID != before.UID || after.Status.TaskID != before.Status.TaskID ||
+		after.Status.Phase != v1alpha1.PhaseCompleted {
 		t.Errorf("after the upgrade it is %s; before, %s", harness.Describe(after), harness.Describe(before))
 	}
 	agent.Require("m-before", 1, 1)
@@ -162,7 +169,8 @@ func (p *plane) uninstall(s *harness.Space, keep bool) {
 	}
 	// By any hand: the kinds that a chart can have made, wherever they are. What belongs to a Deployment goes after it.
 	harness.Eventually(p.t, harness.Patience, "nothing to be left", func(context.Context) (bool, string) {
-		left := s.Kubectl("get", "all,serviceaccounts,roles,rolebindings,clusterroles,clusterrolebindings,secrets,configmaps,networkpolicies,poddisruptionbudgets",
+		left := s.Kubectl("get",
+			"all,serviceaccounts,roles,rolebindings,clusterroles,clusterrolebindings,secrets,configmaps,networkpolicies,poddisruptionbudgets",
 			"--all-namespaces", "-l", "app.kubernetes.io/instance="+release, "-o", "name")
 		return !strings.Contains(left, "/"), left
 	})

@@ -45,7 +45,14 @@ type plane struct {
 func start(t *testing.T) *plane {
 	t.Helper()
 	dir := t.TempDir()
-	o := controlplane.Options{StateDir: dir, Assets: testenv.AssetsWithControllers(t), Kubeconfig: filepath.Join(dir, "kubeconfig"), ExitWithCaller: true, UnsafeNoFsync: true, Out: t.Output()}
+	o := controlplane.Options{
+		StateDir:       dir,
+		Assets:         testenv.AssetsWithControllers(t),
+		Kubeconfig:     filepath.Join(dir, "kubeconfig"),
+		ExitWithCaller: true,
+		UnsafeNoFsync:  true,
+		Out:            t.Output(),
+	}
 	t.Cleanup(func() { _ = controlplane.Down(context.WithoutCancel(t.Context()), o) })
 	if err := controlplane.Up(t.Context(), o); err != nil {
 		t.Fatal(err)

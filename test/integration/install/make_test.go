@@ -38,7 +38,8 @@ func TestUndeployCancelsOpenTasksAndLeavesNothing(t *testing.T) {
 	if tasks := agent.Tasks("open"); len(tasks) != 1 || string(tasks[0].State) != string(v1alpha1.TaskStateCanceled) {
 		t.Errorf("the agent has the tasks %+v; want one that is canceled", tasks)
 	}
-	if left := s.Kubectl("get", "crd,clusterroles,validatingadmissionpolicies,namespaces", "-o", "name"); strings.Contains(left, "delegation") {
+	left := s.Kubectl("get", "crd,clusterroles,validatingadmissionpolicies,namespaces", "-o", "name")
+	if strings.Contains(left, "delegation") {
 		t.Errorf("something is left:\n%s", left)
 	}
 }

@@ -186,7 +186,8 @@ func (r *rehearsal) checkImage(name, architecture string) {
 		}
 	}
 	root := r.run("buildah mount " + container)
-	if info, err := buildinfo.ReadFile(root + entrypoint[0]); err != nil || !slices.Contains(info.Settings, debug.BuildSetting{Key: "GOARCH", Value: architecture}) {
+	info, err := buildinfo.ReadFile(root + entrypoint[0])
+	if err != nil || !slices.Contains(info.Settings, debug.BuildSetting{Key: "GOARCH", Value: architecture}) {
 		t.Errorf("%s isn't built for %s: %v\n%v", name, architecture, err, info)
 	}
 	if architecture == runtime.GOARCH {

@@ -83,7 +83,8 @@ func TestNotifierChangesOnlyItsAnnotation(t *testing.T) {
 	t.Parallel()
 	p := start(t)
 	s := p.Space(t)
-	p.helm("install", release, chart(t), "--create-namespace", "--set=notifier.enabled=true,notifier.subscriptions[0].recipients={slack:books}")
+	p.helm("install", release, chart(t),
+		"--create-namespace", "--set=notifier.enabled=true,notifier.subscriptions[0].recipients={slack:books}")
 	job := s.Reconciliation("job").Suspended().Build()
 	job.Annotations, job.Finalizers = map[string]string{"note": "kept"}, []string{v1alpha1.DeliveryFinalizer}
 	s.Create(job)
@@ -115,7 +116,8 @@ func TestReplicas(t *testing.T) {
 	t.Parallel()
 	p := start(t)
 	s := p.Space(t)
-	p.helm("install", release, chart(t), "--create-namespace", "-f", filepath.Join(chart(t), "values-ha.yaml"), "--set=egress.allow={127.0.0.0/8}")
+	p.helm("install", release, chart(t),
+		"--create-namespace", "-f", filepath.Join(chart(t), "values-ha.yaml"), "--set=egress.allow={127.0.0.0/8}")
 	agent := harness.StartAgent(t)
 	first := s.StartDeployment(harness.OperatorNamespace, deployment)
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("first").Build())

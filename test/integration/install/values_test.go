@@ -16,7 +16,12 @@ import (
 )
 
 func TestChartPassesHelmLint(t *testing.T) {
-	for _, args := range [][]string{nil, {"-f", filepath.Join(chart(t), "values-ha.yaml")}, {"-f", "testdata/values-all.yaml"}, {"-f", "testdata/values-previous.yaml"}} {
+	for _, args := range [][]string{
+		nil,
+		{"-f", filepath.Join(chart(t), "values-ha.yaml")},
+		{"-f", "testdata/values-all.yaml"},
+		{"-f", "testdata/values-previous.yaml"},
+	} {
 		if out, err := runHelm(t, append([]string{"lint", "--strict", chart(t)}, args...)...); err != nil {
 			t.Errorf("helm lint --strict %q: %v\n%s", args, err, out)
 		}
@@ -73,18 +78,23 @@ func TestTheWebUIIsOffByDefaultAndHasNoServiceAccountToken(t *testing.T) {
 		t.Error("the page is on by default")
 	}
 	out := render(t, "--set=ui.enabled=true,namespaces={books}", "--show-only=templates/ui.yaml")
-	if !strings.Contains(out, "automountServiceAccountToken: false") || strings.Contains(out, "serviceAccount") || !strings.Contains(out, "--namespaces=books") {
+	if !strings.Contains(out, "automountServiceAccountToken: false") ||
+		strings.Contains(out, "serviceAccount") || !strings.Contains(out, "--namespaces=books") {
 		t.Error(out)
 	}
 }
 
 func TestPodSettingsReachEachDeployment(t *testing.T) {
 	const shared = "--set=podLabels.team=books,podAnnotations.mesh=off,priorityClassName=high,nodeSelector.pool=ops,image.pullPolicy=Always"
-	const programs = "--set=ui.enabled=true,notifier.enabled=true,notifier.services.slack.token=t,notifier.subscriptions[0].recipients={slack:ops}"
+	const programs = "--set=ui.enabled=true,notifier.enabled=true,notifier.services.slack.token=t," +
+		"notifier.subscriptions[0].recipients={slack:ops}"
 	const env = "--set=env[0].name=OF_deployment,ui.env[0].name=OF_ui,notifier.env[0].name=OF_notifier"
 	for _, template := range []string{"deployment", "ui", "notifier"} {
 		out := render(t, shared, programs, env, "--show-only=templates/"+template+".yaml")
-		for _, want := range []string{"team: books", `mesh: "off"`, "priorityClassName: high", "pool: ops", "imagePullPolicy: Always", "name: OF_" + template} {
+		for _, want := range []string{
+			"team: books", `mesh: "off"`, "priorityClassName: high", "pool: ops", "imagePullPolicy: Always",
+			"name: OF_" + template,
+		} {
 			if !strings.Contains(out, want) || strings.Count(out, "name: OF_") != 1 { // the manager's variables may hold keys
 				t.Errorf("%s.yaml lacks %q, or has the variables of another program:\n%s", template, want, out)
 			}
@@ -111,7 +121,8 @@ func TestBucketValuesReachTheManagerAndTheWebUI(t *testing.T) {
 	if strings.Contains(render(t, "--set=ui.enabled=true"), "- --bucket") {
 		t.Error("a bucket is configured by default")
 	}
-	const values = "--set=ui.enabled=true,ui.bucketCredentialsSecret=reader,bucket.name=results,bucket.endpoint=http://s3:8333,bucket.credentialsSecret=writer"
+	const values = "--set=ui.enabled=true,ui.bucketCredentialsSecret=reader," +
+		"bucket.name=results,bucket.endpoint=http://s3:8333,bucket.credentialsSecret=writer"
 	for template, secret := range map[string]string{"deployment": "writer", "ui": "reader"} {
 		out := render(t, values, "--show-only=templates/"+template+".yaml")
 		for _, want := range []string{

@@ -40,7 +40,10 @@ func TestMissingServiceAccount(t *testing.T) {
 	agent := harness.StartAgent(t)
 	s.StartManager()
 	s.GrantTokens()
-	s.Create(s.RemoteAgent(agent.URL).ServiceAccountToken("robot", "https://finance.example.com").Build(), s.Reconciliation("d").MessageID("m-1").Build())
+	s.Create(
+		s.RemoteAgent(agent.URL).ServiceAccountToken("robot", "https://finance.example.com").Build(),
+		s.Reconciliation("d").MessageID("m-1").Build(),
+	)
 	requirePending(t, s, "d", v1alpha1.ReasonWaitingForObjects, `"robot"`, s.Namespace)
 	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonWaitingForObjects, `"robot"`)
 	agent.Require("m-1", 0, 0)
@@ -171,7 +174,12 @@ func TestOAuth2OverTLS(t *testing.T) {
 	ra.Spec.Authentication = &v1alpha1.Authentication{OAuth2: &v1alpha1.OAuth2Authentication{
 		TokenURL: endpoint.URL, ClientID: "operator", ClientSecretRef: &v1alpha1.KeyReference{Name: "client", Key: "secret"},
 	}}
-	s.Create(s.ConfigMap("agents-ca", map[string]string{"ca.crt": authority.Certificate}), secret, ra, s.Reconciliation("before").MessageID("m-1").Build())
+	s.Create(
+		s.ConfigMap("agents-ca", map[string]string{"ca.crt": authority.Certificate}),
+		secret,
+		ra,
+		s.Reconciliation("before").MessageID("m-1").Build(),
+	)
 	s.AwaitPhase("before", v1alpha1.PhaseCompleted)
 	agent.Require("m-1", 1, 1)
 
@@ -333,10 +341,12 @@ func TestSwappedCard(t *testing.T) {
 	reread(t, s, keys)
 	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonCardUntrusted)
 	s.Create(s.Reconciliation("later").MessageID("m-2").Build())
-	if later := s.AwaitReason("later", v1alpha1.ReasonCardUntrusted); later.Status.Phase != v1alpha1.PhasePending || later.Status.Attempts != 0 {
+	later := s.AwaitReason("later", v1alpha1.ReasonCardUntrusted)
+	if later.Status.Phase != v1alpha1.PhasePending || later.Status.Attempts != 0 {
 		t.Errorf("%s; want Pending without an attempt", harness.Describe(later))
 	}
-	if held := s.AwaitReason("d", v1alpha1.ReasonCardUntrusted); held.Status.Phase != v1alpha1.PhaseSubmitted || held.Status.TaskID != d.Status.TaskID {
+	held := s.AwaitReason("d", v1alpha1.ReasonCardUntrusted)
+	if held.Status.Phase != v1alpha1.PhaseSubmitted || held.Status.TaskID != d.Status.TaskID {
 		t.Errorf("%s; want it as it was", harness.Describe(held))
 	}
 	// One poll may still be in transit.

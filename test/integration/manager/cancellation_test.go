@@ -97,7 +97,10 @@ func TestDeletionWithAnUnreadableJournal(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--dedup=false", "--lose-responses=1")
 	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build(), s.Reconciliation("d").Build())
+	s.Create(
+		s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build(),
+		s.Reconciliation("d").Build(),
+	)
 	s.AwaitPhase("d", v1alpha1.PhaseUnknown)
 	s.Kubectl("annotate", "delegation", "d", v1alpha1.AttemptAnnotation+"=x", "--overwrite")
 	d := s.AwaitReason("d", v1alpha1.ReasonJournalInvalid)
@@ -111,7 +114,8 @@ func TestDeletionOfATaskThatWasFound(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--delay=10m")
 	s.StartManager()
-	first := s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) { d.DeletionPolicy = v1alpha1.DeletionOrphan }).Build()
+	first := s.Reconciliation("d").MessageID("m-1").
+		With(func(d *v1alpha1.DelegationSpec) { d.DeletionPolicy = v1alpha1.DeletionOrphan }).Build()
 	ra := s.RemoteAgent(agent.URL).Build()
 	s.Create(ra, first)
 	task := s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" }).Status.TaskID

@@ -31,7 +31,10 @@ func TestAgentDown(t *testing.T) {
 	s := cluster.Space(t)
 	address := harness.FreeAddress(t)
 	s.StartManager()
-	s.Create(s.RemoteAgent("").Endpoint("http://"+address+"/a2a").Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build(), s.Reconciliation("d").MessageID("m-1").Build())
+	s.Create(
+		s.RemoteAgent("").Endpoint("http://"+address+"/a2a").Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build(),
+		s.Reconciliation("d").MessageID("m-1").Build(),
+	)
 
 	waiting := s.AwaitReason("d", v1alpha1.ReasonAgentUnreachable)
 	requireNotSent(t, waiting)

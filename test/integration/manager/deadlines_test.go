@@ -22,10 +22,14 @@ func TestDeliveryDeadlineBeforeTheAgentCouldBeAsked(t *testing.T) {
 	s := cluster.Space(t)
 	address := harness.FreeAddress(t)
 	s.StartManager()
-	s.Create(s.RemoteAgent("").Endpoint("http://"+address+"/a2a").Build(), s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) {
-		d.DeliveryDeadline = metav1.Duration{Duration: 4 * time.Second}
-	}).Build())
-	if d := s.AwaitPhase("d", v1alpha1.PhaseUndelivered); d.Status.Attempts != 0 || !strings.Contains(harness.Ready(d).Message, "may have it") {
+	s.Create(
+		s.RemoteAgent("").Endpoint("http://"+address+"/a2a").Build(),
+		s.Reconciliation("d").MessageID("m-1").With(func(d *v1alpha1.DelegationSpec) {
+			d.DeliveryDeadline = metav1.Duration{Duration: 4 * time.Second}
+		}).Build(),
+	)
+	d := s.AwaitPhase("d", v1alpha1.PhaseUndelivered)
+	if d.Status.Attempts != 0 || !strings.Contains(harness.Ready(d).Message, "may have it") {
 		t.Errorf("%s; want to read that the agent may have the message", harness.Describe(d))
 	}
 	agent := harness.StartAgent(t, "--listen="+address)

@@ -102,7 +102,11 @@ func TestDemo(t *testing.T) {
 			t.Errorf("the %s demo kept an earlier schedule:\n%s", which, out)
 		}
 	}
-	for _, want := range []string{"sent the same message again", "296 of 299 ledger entries matched", "SENT TWICE, and the work was DONE ONCE"} {
+	for _, want := range []string{
+		"sent the same message again",
+		"296 of 299 ledger entries matched",
+		"SENT TWICE, and the work was DONE ONCE",
+	} {
 		if n := strings.Count(shown.String(), want); n != 2 {
 			t.Errorf("two demos showed %q %d times", want, n)
 		}

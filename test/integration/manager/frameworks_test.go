@@ -86,13 +86,33 @@ func TestMainResultIsWhatTheModelFinallySaid(t *testing.T) {
 			[]string{"artifact.txt", "artifact-2.txt", "tool-call.json", "tool-result.json"}},
 		{"adk-js-tool", completedTask(artifactOf("1", remark, call), artifactOf("2", response), artifactOf("3", thought, final)),
 			[]string{"artifact.txt", "artifact-2.txt", "tool-call.json", "tool-result.json", "thought.txt"}},
-		{"kagent-tool", kagent(completedTask(artifactOf("1", thought, remark, call, response, final, thought))), []string{"artifact.txt", "thought.txt"}},
-		{"many-tool-calls", completedTask(artifactOf("1", append(slices.Repeat([]string{call, response}, 600), final)...)), []string{"artifact.txt"}},
+		{
+			"kagent-tool",
+			kagent(completedTask(artifactOf("1", thought, remark, call, response, final, thought))),
+			[]string{"artifact.txt", "thought.txt"},
+		},
+		{
+			"many-tool-calls",
+			completedTask(artifactOf("1", append(slices.Repeat([]string{call, response}, 600), final)...)),
+			[]string{"artifact.txt"},
+		},
 		{"artifact-per-word", completedTask(words...), []string{"current_result.txt"}},
-		{"complete-text-after-the-words", completedTask(append(words, `{"artifactId":"all","name":"current_result","parts":[`+final+`]}`)...), []string{"current_result.txt"}},
-		{"numbered-pieces", completedTask(artifactOf("1", `{"text":"It","metadata":{"chunk":0}}`, thought, `{"text":" is","metadata":{"chunk":1}}`,
-			`{"text":" paid.","metadata":{"usage":{"tokens":3}}}`)), []string{"artifact.txt", "thought.txt"}},
-		{"a-model-that-reasons", completedTask(artifactOf("1", `{"text":"It is paid.","metadata":{"model_type":"reasoning"}}`)), []string{"artifact.txt"}},
+		{
+			"complete-text-after-the-words",
+			completedTask(append(words, `{"artifactId":"all","name":"current_result","parts":[`+final+`]}`)...),
+			[]string{"current_result.txt"},
+		},
+		{
+			"numbered-pieces",
+			completedTask(artifactOf("1", `{"text":"It","metadata":{"chunk":0}}`, thought, `{"text":" is","metadata":{"chunk":1}}`,
+				`{"text":" paid.","metadata":{"usage":{"tokens":3}}}`)),
+			[]string{"artifact.txt", "thought.txt"},
+		},
+		{
+			"a-model-that-reasons",
+			completedTask(artifactOf("1", `{"text":"It is paid.","metadata":{"model_type":"reasoning"}}`)),
+			[]string{"artifact.txt"},
+		},
 		{"data-after-the-text", completedTask(artifactOf("1", final, `{"data":{"tokens":7}}`)), []string{"artifact.txt", "artifact.json"}},
 		{"two-agents-in-turn", completedTask(byAgent("writer", remark), byAgent("editor", final)), nil},
 	}
@@ -208,7 +228,8 @@ func TestAgentThatHoldsItsResponseNeedsNoSetting(t *testing.T) {
 		return d.Status.Phase == v1alpha1.PhaseSending && d.Status.Reason() == v1alpha1.ReasonAgentBusy
 	})
 	finish()
-	if got := s.AwaitPhase("d", v1alpha1.PhaseCompleted).Status; got.Attempts != 1 || got.RecoveredBy != "" || got.Result.Preview != "Slow, but done." {
+	got := s.AwaitPhase("d", v1alpha1.PhaseCompleted).Status
+	if got.Attempts != 1 || got.RecoveredBy != "" || got.Result.Preview != "Slow, but done." {
 		t.Errorf("the status is %+v; want the result of one attempt", got)
 	}
 }

@@ -78,7 +78,10 @@ func guarantee(t *testing.T, p promise, f fault) string {
 	if f.crash {
 		held = relay.Hold()
 	}
-	s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(shortAttempt).Lookup(p.mode, shortConsistencyDelay).Build(), s.Reconciliation("d").Build())
+	s.Create(
+		s.RemoteAgent(relay.URL).AttemptTimeout(shortAttempt).Lookup(p.mode, shortConsistencyDelay).Build(),
+		s.Reconciliation("d").Build(),
+	)
 	if f.crash {
 		harness.AwaitClosed(t, held.Arrived, "the message to be on the wire")
 		manager.Kill()

@@ -54,7 +54,8 @@ func TestUnusableInputRejectsTheMessage(t *testing.T) {
 		"itself":       resultOf("itself", harness.ScriptedArtifact),
 	} {
 		s.Create(s.Script(name, "").Part(part).Build())
-		if d := s.AwaitPhase(name, v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonRejected, "spec.message.parts[") || d.Spec.Attempted {
+		d := s.AwaitPhase(name, v1alpha1.PhaseRejected)
+		if !harness.HasReason(d, v1alpha1.ReasonRejected, "spec.message.parts[") || d.Spec.Attempted {
 			t.Errorf("%s: %s", name, harness.Describe(d))
 		}
 		agent.RequireTasks(name)

@@ -41,7 +41,10 @@ const memoryLimit = 512 << 20
 // startNeighbors starts one manager for a hostile and an honest namespace. requireUnharmed checks the honest one, and the memory.
 func startNeighbors(t *testing.T) (hostile *harness.Space, start func(), requireUnharmed func()) {
 	hostile, honest := cluster.Space(t), cluster.Space(t)
-	honest.Create(honest.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build(), honest.ConfigMap("input", map[string]string{"file": "text"}))
+	honest.Create(
+		honest.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build(),
+		honest.ConfigMap("input", map[string]string{"file": "text"}),
+	)
 	var manager *harness.Process
 	start = func() { manager = hostile.StartManager("--namespaces", hostile.Namespace+","+honest.Namespace) }
 	return hostile, start, func() {
@@ -77,8 +80,11 @@ func TestResponsesWithMillionsOfValuesStopNobody(t *testing.T) {
 			_, _ = w.Write(packed.Bytes())
 		}))
 		t.Cleanup(agent.Close)
-		s.Create(s.RemoteAgent(agent.URL).Named(b.name).Endpoint(agent.URL).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).AttemptTimeout(2*time.Minute).Build(),
-			s.Delegation(b.name).Agent(b.name).Build())
+		s.Create(
+			s.RemoteAgent(agent.URL).Named(b.name).Endpoint(agent.URL).
+				Lookup(v1alpha1.LookupNone, shortConsistencyDelay).AttemptTimeout(2*time.Minute).Build(),
+			s.Delegation(b.name).Agent(b.name).Build(),
+		)
 	}
 	start()
 	for _, b := range bombs {

@@ -35,7 +35,12 @@ func TestKstatus(t *testing.T) {
 		{name: "working", agent: working, phase: v1alpha1.PhaseWorking, want: status.InProgressStatus},
 		{name: "completed", agent: agent(), phase: v1alpha1.PhaseCompleted, want: status.CurrentStatus},
 		{name: "rejected", agent: agent("--reject-first-with=400:1"), phase: v1alpha1.PhaseRejected, want: status.FailedStatus},
-		{name: "unknown", agent: agent("--dedup=false", "--history=false", "--lose-responses=1"), phase: v1alpha1.PhaseUnknown, want: status.FailedStatus},
+		{
+			name:  "unknown",
+			agent: agent("--dedup=false", "--history=false", "--lose-responses=1"),
+			phase: v1alpha1.PhaseUnknown,
+			want:  status.FailedStatus,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -153,7 +153,8 @@ func TestStorm(t *testing.T) {
 	streaming := harness.StartAgent(t, "--delay=2s")
 	s.Create(
 		s.RemoteAgent(agents[0].URL).Named("agent-0").AttemptTimeout(shortAttempt).Deduplicates().Build(),
-		s.RemoteAgent(agents[1].URL).Named("agent-1").AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupAuthoritative, shortConsistencyDelay).Build(),
+		s.RemoteAgent(agents[1].URL).Named("agent-1").AttemptTimeout(shortAttempt).
+			Lookup(v1alpha1.LookupAuthoritative, shortConsistencyDelay).Build(),
 		s.RemoteAgent(streaming.URL).AttemptTimeout(shortAttempt).Mode(v1alpha1.UpdatesAuto).Build(),
 	)
 	managers := []*harness.Process{s.StartManager(), s.StartManager()}

@@ -69,7 +69,8 @@ func TestTheMessageIDIsStoredBeforeTheFirstByte(t *testing.T) {
 		t.Errorf("at the first byte the API server held %v; want the messageId, the finalizer and attempt 1", seen)
 	}
 	if d.Spec.MessageID != first.messageID || d.Status.Delivery.MessageID != first.messageID {
-		t.Errorf("the messageId is %q in the spec and %q in the status; it was %q", d.Spec.MessageID, d.Status.Delivery.MessageID, first.messageID)
+		t.Errorf("the messageId is %q in the spec and %q in the status; it was %q",
+			d.Spec.MessageID, d.Status.Delivery.MessageID, first.messageID)
 	}
 	if d.Spec.ContextID != "" || d.Status.ContextID == "" {
 		t.Errorf("the contextId is %q in the spec and %q in the status; want it only in the status", d.Spec.ContextID, d.Status.ContextID)

@@ -78,7 +78,8 @@ func requireUnknownUntilAdopted(t *testing.T, s *harness.Space, p *standIn) {
 	requireResultOf(t, s, "foundry-next", "next-foundry")
 
 	// Unknown comes after attemptTimeout, by default five minutes. So a third message is lost under a shorter one.
-	s.Kubectl("patch", "remoteagent", p.name, "--type=merge", "--patch", fmt.Sprintf(`{"spec":{"delivery":{"attemptTimeout":%q}}}`, shortAttempt))
+	s.Kubectl("patch", "remoteagent", p.name, "--type=merge",
+		"--patch", fmt.Sprintf(`{"spec":{"delivery":{"attemptTimeout":%q}}}`, shortAttempt))
 	s.AwaitAgentReady(p.name)
 	p.loseResponseTo(t, func() { s.Create(s.Delegation("foundry-lost").Agent(p.name).MessageID("lost-foundry").Build()) })
 	s.AwaitPhase("foundry-lost", v1alpha1.PhaseUnknown)
@@ -109,7 +110,8 @@ func requireRecoveredConversation(t *testing.T, s *harness.Space, p *standIn) {
 	p.requireLedger(t, 2, "first", "reply", "refinement")
 	p.locked(func() {
 		if first, second := p.tasks[0], p.tasks[1]; first.session != second.session || first.ContextID != second.ContextID {
-			t.Errorf("the refinement has session %q and context %q; want %q and %q", second.session, second.ContextID, first.session, first.ContextID)
+			t.Errorf("the refinement has session %q and context %q; want %q and %q",
+				second.session, second.ContextID, first.session, first.ContextID)
 		}
 		met := map[string]string{agentCore.name: "Session operation in progress, please retry", kagent.name: "KAGENT_SEND_NOT_ACCEPTED"}[p.name]
 		if met != "" && !slices.Contains(p.refusals, met) || slices.Contains(p.refusals, "repeated history") {
@@ -152,7 +154,13 @@ func TestPlatformsNeedTheSettingsOfTheirSamples(t *testing.T) {
 		{platform: foundry, name: "data", message: func(b *harness.DelegationBuilder) { b.Data(`{"order":7}`) },
 			refusal: "not text", reason: v1alpha1.ReasonRejected},
 		{platform: agentCore, name: "anonymous", change: anonymous, refusal: "no valid JWT"},
-		{platform: agentCore, name: "no-session", change: func(s *spec) { s.SessionHeader = "" }, refusal: "no such task in this session", tasks: 1},
+		{
+			platform: agentCore,
+			name:     "no-session",
+			change:   func(s *spec) { s.SessionHeader = "" },
+			refusal:  "no such task in this session",
+			tasks:    1,
+		},
 		{platform: agentCore, name: "short-session", change: func(s *spec) {
 			s.Interfaces = []v1alpha1.AgentInterface{{URL: strings.TrimSuffix(s.CardURL, ".well-known/agent-card.json")}}
 			s.CardURL, s.SessionHeader, s.Headers = "", "", []v1alpha1.Header{{Name: agentCoreSession, Value: "short"}}
@@ -162,7 +170,12 @@ func TestPlatformsNeedTheSettingsOfTheirSamples(t *testing.T) {
 			s.CardURL = ""
 		}, refusal: "Resource not found", advice: "-32051"},
 		{platform: vertex, name: "anonymous", change: anonymous, refusal: "no access token"},
-		{platform: vertex, name: "no-parameters", change: func(s *spec) { s.Authentication.OAuth2.Parameters = nil }, refusal: "invalid audience"},
+		{
+			platform: vertex,
+			name:     "no-parameters",
+			change:   func(s *spec) { s.Authentication.OAuth2.Parameters = nil },
+			refusal:  "invalid audience",
+		},
 		{platform: vertex, name: "no-headers", change: noHeaders, refusal: "no quota project"},
 		{platform: langGraph, name: "anonymous", change: anonymous, refusal: "no API key"},
 		{platform: langGraph, name: "no-uuid", message: func(b *harness.DelegationBuilder) { b.ContextID("september") },

@@ -82,7 +82,8 @@ func tokenOf(t *testing.T, uid types.UID) string {
 }
 
 func statusPush(task string, state v1alpha1.TaskState, at time.Time) string {
-	return fmt.Sprintf(`{"statusUpdate":{"taskId":%q,"contextId":"c","status":{"state":%q,"timestamp":%q}}}`, task, state, at.UTC().Format(time.RFC3339Nano))
+	return fmt.Sprintf(`{"statusUpdate":{"taskId":%q,"contextId":"c","status":{"state":%q,"timestamp":%q}}}`,
+		task, state, at.UTC().Format(time.RFC3339Nano))
 }
 
 // requirePushed ends the task of a Delegation at the agent. No poll is due, so only a push can bring that to the status.
@@ -166,7 +167,8 @@ func TestStaleAndForgedPushesWriteNothing(t *testing.T) {
 	}
 	harness.Throughout(t, calm, "no writes and no calls", func(context.Context) (bool, string) {
 		writes, calls := proxy.DelegationWrites(), relay.Calls()
-		return maps.Equal(writes, before) && calls["GetTask"] == polls, fmt.Sprintf("writes %v after %v, calls %v after %d polls", writes, before, calls, polls)
+		return maps.Equal(writes, before) && calls["GetTask"] == polls,
+			fmt.Sprintf("writes %v after %v, calls %v after %d polls", writes, before, calls, polls)
 	})
 }
 
@@ -212,7 +214,8 @@ func TestUnfinishedPushesCostLittleAndTheReceiverRecovers(t *testing.T) {
 	headers := make([]string, 1100)
 	for i := range headers {
 		uid := types.UID(fmt.Sprint("deleted-", i))
-		headers[i] = fmt.Sprintf("POST /%s HTTP/1.1\r\nHost: a\r\nA2A-Notification-Token: %s\r\nContent-Length: 1048576\r\n\r\n", uid, tokenOf(t, uid))
+		headers[i] = fmt.Sprintf("POST /%s HTTP/1.1\r\nHost: a\r\nA2A-Notification-Token: %s\r\nContent-Length: 1048576\r\n\r\n",
+			uid, tokenOf(t, uid))
 	}
 	disconnect := harness.Flood(t, at.address, len(headers), func(i int) []string { return []string{headers[i], body} })
 	disconnect()

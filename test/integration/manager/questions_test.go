@@ -86,7 +86,11 @@ func TestQuestions(t *testing.T) {
 	if q := d.Status.Question; !strings.Contains(q, "bytes left out") || !strings.HasSuffix(q, "Book them?\n"+`{"callId":"c-81"}`) {
 		t.Errorf("the preview is %q", q)
 	}
-	for name, end := range map[string]string{"question-1-message.txt": "Book them?", "question-1-message.json": `{"callId":"c-81"}`, "question-1-draft.csv": "1,2"} {
+	for name, end := range map[string]string{
+		"question-1-message.txt":  "Book them?",
+		"question-1-message.json": `{"callId":"c-81"}`,
+		"question-1-draft.csv":    "1,2",
+	} {
 		if shown := s.Plugin("", "artifacts", "d", "--show", name); !strings.HasSuffix(shown.Stdout, end) {
 			t.Errorf("%s: %.500s", name, shown.Output)
 		}
@@ -159,7 +163,11 @@ func (a *askingAgent) respond(call harness.RPCCall) harness.RPCResponse {
 	}
 	task := map[string]any{"id": "t-1", "contextId": "c-1", "history": slices.Clone(a.history), "status": map[string]any{
 		"state": v1alpha1.TaskStateInputRequired, "timestamp": "2026-01-01T00:00:00Z",
-		"message": map[string]any{"messageId": "q", "role": "ROLE_AGENT", "parts": []any{map[string]any{"text": fmt.Sprintf("Pay %d?", a.amount)}}},
+		"message": map[string]any{
+			"messageId": "q",
+			"role":      "ROLE_AGENT",
+			"parts":     []any{map[string]any{"text": fmt.Sprintf("Pay %d?", a.amount)}},
+		},
 	}}
 	if call.Method == harness.SendMessage {
 		return harness.RPCResponse{Result: map[string]any{"task": task}}

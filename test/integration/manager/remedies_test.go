@@ -37,17 +37,33 @@ func TestRemedies(t *testing.T) {
 		spoil func(s *harness.Space)
 	}{
 		{name: "refused", reason: v1alpha1.ReasonRejected, text: "the agent refused", flags: []string{"--reject-first-with=400:1"}},
-		{name: "expired", reason: v1alpha1.ReasonUndelivered, text: "spec.notAfter", change: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &metav1.Time{Time: time.Unix(0, 0)} }},
-		{name: "deadline", reason: v1alpha1.ReasonUndelivered, text: "within 1s", flags: []string{"--reject-first-with=429:1:600"}, spoil: func(s *harness.Space) {
-			s.AwaitReason("d", v1alpha1.ReasonAgentBusy)
-			s.Patch("d", `{"spec":{"deliveryDeadline":"1s"}}`)
-			s.AwaitPhase("d", v1alpha1.PhaseUndelivered)
-			s.Patch("d", `{"spec":{"deliveryDeadline":"1h"}}`) // it limits the retry too
-		}},
-		{name: "input changed", reason: v1alpha1.ReasonInputChanged, flags: []string{"--reject-first-with=503:1:20"}, spoil: func(s *harness.Space) {
-			s.AwaitReason("d", v1alpha1.ReasonRecovering)
-			s.Kubectl("patch", "configmap", "ledger", "--type=merge", "--patch", `{"data":{"ledger.csv":"changed"}}`)
-		}},
+		{
+			name:   "expired",
+			reason: v1alpha1.ReasonUndelivered,
+			text:   "spec.notAfter",
+			change: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &metav1.Time{Time: time.Unix(0, 0)} },
+		},
+		{
+			name:   "deadline",
+			reason: v1alpha1.ReasonUndelivered,
+			text:   "within 1s",
+			flags:  []string{"--reject-first-with=429:1:600"},
+			spoil: func(s *harness.Space) {
+				s.AwaitReason("d", v1alpha1.ReasonAgentBusy)
+				s.Patch("d", `{"spec":{"deliveryDeadline":"1s"}}`)
+				s.AwaitPhase("d", v1alpha1.PhaseUndelivered)
+				s.Patch("d", `{"spec":{"deliveryDeadline":"1h"}}`) // it limits the retry too
+			},
+		},
+		{
+			name:   "input changed",
+			reason: v1alpha1.ReasonInputChanged,
+			flags:  []string{"--reject-first-with=503:1:20"},
+			spoil: func(s *harness.Space) {
+				s.AwaitReason("d", v1alpha1.ReasonRecovering)
+				s.Kubectl("patch", "configmap", "ledger", "--type=merge", "--patch", `{"data":{"ledger.csv":"changed"}}`)
+			},
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -126,7 +142,8 @@ func TestAdopt(t *testing.T) {
 	s.RunCommand("d", "Adopt", "TASK", task)
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	res := d.Status.Delivery.Resolution
-	if d.Status.TaskID != task || d.Status.RecoveredBy != v1alpha1.RecoveredByResolution || res == nil || res.Author == "" || res.Time.IsZero() {
+	if d.Status.TaskID != task || d.Status.RecoveredBy != v1alpha1.RecoveredByResolution ||
+		res == nil || res.Author == "" || res.Time.IsZero() {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	agent.Require("m-1", 1, 1)
@@ -170,7 +187,8 @@ func TestMissingSecret(t *testing.T) {
 
 	s.RunRemedy("d", "token=FILE", "tocken=<(printf right)")
 	requirePending(t, s, "d", v1alpha1.ReasonWaitingForObjects, `"credentials"`, `"token"`, "name one of the keys")
-	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonWaitingForObjects, `"credentials"`, `"token"`, "name one of the keys")
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady,
+		v1alpha1.ReasonWaitingForObjects, `"credentials"`, `"token"`, "name one of the keys")
 	agent.Require("m-1", 0, 0)
 
 	s.RunRemedy("d", "FILE", "<(printf right)")

@@ -130,15 +130,33 @@ func TestResults(t *testing.T) {
 		{name: "a part with metadata", result: completedWith(`{"text":"Paid.","metadata":{"cost":1}}`), complete: 2},
 		{name: "1 MiB of text", result: completedWith(textPart(mib)), complete: 1},
 		{name: "3 MiB of files", result: completedWith(filePart(mib, "a"), filePart(mib, "b"), filePart(mib, "c")), complete: 3},
-		{name: "5 MiB of files", result: completedWith(filePart(mib, "a"), filePart(mib, "b"), filePart(mib, "c"), filePart(mib, "d"), filePart(mib, "e")),
-			complete: 3, missing: 2, message: "too large"},
+		{
+			name: "5 MiB of files",
+			result: completedWith(filePart(mib, "a"), filePart(mib, "b"),
+				filePart(mib, "c"), filePart(mib, "d"), filePart(mib, "e")),
+			complete: 3,
+			missing:  2,
+			message:  "too large",
+		},
 		{name: "the final message", result: func() string {
 			return `"status":{"state":"TASK_STATE_COMPLETED","message":{"messageId":"m","role":"ROLE_AGENT","parts":[` + textPart(300<<10) + `]}}`
 		}, complete: 1},
-		{name: "a quota of no ConfigMap", result: completedWith(textPart(10), textPart(50<<10), filePart(5<<10, "a")), meanwhile: limitConfigMaps(0),
-			complete: 2, missing: 1, message: "exceeded quota"},
-		{name: "a quota of one ConfigMap", result: completedWith(textPart(10), filePart(600<<10, "a"), filePart(600<<10, "b")), meanwhile: limitConfigMaps(1),
-			complete: 2, missing: 1, message: "exceeded quota"},
+		{
+			name:      "a quota of no ConfigMap",
+			result:    completedWith(textPart(10), textPart(50<<10), filePart(5<<10, "a")),
+			meanwhile: limitConfigMaps(0),
+			complete:  2,
+			missing:   1,
+			message:   "exceeded quota",
+		},
+		{
+			name:      "a quota of one ConfigMap",
+			result:    completedWith(textPart(10), filePart(600<<10, "a"), filePart(600<<10, "b")),
+			meanwhile: limitConfigMaps(1),
+			complete:  2,
+			missing:   1,
+			message:   "exceeded quota",
+		},
 		{name: "a policy against ConfigMaps", result: completedWith(textPart(10), filePart(600<<10, "a")), meanwhile: forbidConfigMaps,
 			complete: 1, missing: 1, message: "an owner's label"},
 		{name: "a namespace that is being deleted", result: completedWith(textPart(10), filePart(600<<10, "a")), meanwhile: deleteNamespace,
@@ -169,7 +187,8 @@ func TestResults(t *testing.T) {
 			if d.Status.OmittedArtifacts != nil {
 				omitted = *d.Status.OmittedArtifacts
 			}
-			if len(files) != c.complete || int(omitted.Truncated)+int(omitted.Unlisted) != c.missing || !strings.Contains(omitted.Message, c.message) {
+			if len(files) != c.complete || int(omitted.Truncated)+int(omitted.Unlisted) != c.missing ||
+				!strings.Contains(omitted.Message, c.message) {
 				t.Errorf("%d files are saved, want %d; omitted: %+v, want %d\n%.2000s", len(files), c.complete, omitted, c.missing, saved.Stderr)
 			}
 			if c.missing == 0 {
@@ -307,7 +326,8 @@ func TestLargeResults(t *testing.T) {
 		task := a2a.NewSubmittedTask(call, call.Message)
 		task.Status.State = a2a.TaskStateCompleted
 		task.Artifacts = []*a2a.Artifact{
-			{ID: "a", Name: "small", Parts: a2a.ContentParts{a2a.NewTextPart("al")}}, {ID: "b", Name: "large", Parts: a2a.ContentParts{a2a.NewTextPart(content)}},
+			{ID: "a", Name: "small", Parts: a2a.ContentParts{a2a.NewTextPart("al")}},
+			{ID: "b", Name: "large", Parts: a2a.ContentParts{a2a.NewTextPart(content)}},
 		}
 		return task
 	}
@@ -316,12 +336,19 @@ func TestLargeResults(t *testing.T) {
 	s.Create(s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Build(), s.Delegation("first").Build())
 	s.AwaitPhase("first", v1alpha1.PhaseCompleted)
 	before := manager.PeakMemory()
-	for name, url := range map[string]string{"json-rpc": harness.StartInstantAgent(t, complete), "grpc": harness.StartInstantGRPCAgent(t, complete)} {
+	for name, url := range map[string]string{
+		"json-rpc": harness.StartInstantAgent(t, complete),
+		"grpc":     harness.StartInstantGRPCAgent(t, complete),
+	} {
 		agent := s.RemoteAgent(url).AttemptTimeout(patience).Build()
 		agent.Name = name
 		s.Create(agent, s.Delegation(name).Agent(name).Build())
-		got := s.AwaitWithin(patience, name, "to be completed", func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseCompleted }).Status
-		if a := got.Artifacts; len(a) != 2 || a[0].Text != "al" || a[0].Truncated || !a[1].Truncated || a[1].Size != size || !strings.HasPrefix(a[1].Text, "all paid ") {
+		got := s.AwaitWithin(patience, name, "to be completed", func(d *v1alpha1.Delegation) bool {
+			return d.Status.Phase == v1alpha1.PhaseCompleted
+		}).Status
+		a := got.Artifacts
+		if len(a) != 2 || a[0].Text != "al" || a[0].Truncated || !a[1].Truncated ||
+			a[1].Size != size || !strings.HasPrefix(a[1].Text, "all paid ") {
 			t.Errorf("%s: artifacts: %.500v", name, a)
 		}
 	}
@@ -447,15 +474,18 @@ func TestJobWaitsForResultsThatAreRestoredLate(t *testing.T) {
 
 // breakConfigMaps has the API server call a webhook that is down for each new ConfigMap of a namespace.
 func breakConfigMaps(t *testing.T, s *harness.Space) (repair func()) {
-	hook := &admissionv1.ValidatingWebhookConfiguration{ObjectMeta: metav1.ObjectMeta{Name: s.Namespace}, Webhooks: []admissionv1.ValidatingWebhook{{
-		Name: "down.example.com", SideEffects: new(admissionv1.SideEffectClassNone), AdmissionReviewVersions: []string{"v1"},
-		ClientConfig:      admissionv1.WebhookClientConfig{URL: new("https://127.0.0.1:1/")},
-		NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: s.Namespace}},
-		Rules: []admissionv1.RuleWithOperations{{
-			Operations: []admissionv1.OperationType{admissionv1.Create},
-			Rule:       admissionv1.Rule{APIGroups: []string{""}, APIVersions: []string{"v1"}, Resources: []string{"configmaps"}},
+	hook := &admissionv1.ValidatingWebhookConfiguration{
+		ObjectMeta: metav1.ObjectMeta{Name: s.Namespace},
+		Webhooks: []admissionv1.ValidatingWebhook{{
+			Name: "down.example.com", SideEffects: new(admissionv1.SideEffectClassNone), AdmissionReviewVersions: []string{"v1"},
+			ClientConfig:      admissionv1.WebhookClientConfig{URL: new("https://127.0.0.1:1/")},
+			NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: s.Namespace}},
+			Rules: []admissionv1.RuleWithOperations{{
+				Operations: []admissionv1.OperationType{admissionv1.Create},
+				Rule:       admissionv1.Rule{APIGroups: []string{""}, APIVersions: []string{"v1"}, Resources: []string{"configmaps"}},
+			}},
 		}},
-	}}}
+	}
 	s.Create(hook)
 	harness.Eventually(t, harness.Patience, "the webhook to be called", func(context.Context) (bool, string) {
 		output, err := s.TryKubectl("create", "configmap", "probe", "--dry-run=server")
@@ -493,13 +523,16 @@ func TestResultsWaitForAWebhookThatIsDown(t *testing.T) {
 
 	forgetful.Forget()
 	s.Patch("forgotten", `{"spec":{"cancel":true}}`) // the task has ended, and the agent would only deny it
-	s.Kubectl("patch", "remoteagent", "forgetful", "--type=merge", "-p", `{"spec":{"authentication":{"bearer":{"secretRef":{"name":"missing","key":"token"}}}}}`)
+	s.Kubectl("patch", "remoteagent", "forgetful", "--type=merge",
+		"-p", `{"spec":{"authentication":{"bearer":{"secretRef":{"name":"missing","key":"token"}}}}}`)
 	s.AwaitAgentReason("forgetful", v1alpha1.ConditionReady, v1alpha1.ReasonWaitingForObjects)
 	repair()
 
 	for _, name := range []string{"polled", "forgotten", "asks", "direct"} {
 		d := s.AwaitPhase(name, v1alpha1.PhaseCompleted)
-		if entries := d.Status.Artifacts; len(entries) == 0 || entries[0].Size < int64(len(long)) || d.Status.OmittedArtifacts != nil || d.Status.Attempts != 1 {
+		entries := d.Status.Artifacts
+		if len(entries) == 0 || entries[0].Size < int64(len(long)) ||
+			d.Status.OmittedArtifacts != nil || d.Status.Attempts != 1 {
 			t.Errorf("%s has the results %+v after %d attempts", name, d.Status.Results, d.Status.Attempts)
 		}
 	}

@@ -102,7 +102,11 @@ var agentCore = platform{
 		call, session := readCall(r), r.Header.Get(agentCoreSession)
 		fail := func(status, code int, text string) a2asrv.RequestHandler {
 			p.refusals = append(p.refusals, text)
-			respondJSON(w, status, map[string]any{"jsonrpc": "2.0", "id": call.Get("id").Value(), "error": map[string]any{"code": code, "message": text}})
+			respondJSON(w, status, map[string]any{
+				"jsonrpc": "2.0",
+				"id":      call.Get("id").Value(),
+				"error":   map[string]any{"code": code, "message": text},
+			})
 			return nil
 		}
 		switch {

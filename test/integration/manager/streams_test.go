@@ -157,7 +157,9 @@ func TestStreamEventsAreNotBelieved(t *testing.T) {
 		tick := time.NewTicker(20 * time.Millisecond)
 		defer tick.Stop()
 		for i := 0; r.Context().Err() == nil; i++ {
-			_, _ = fmt.Fprintf(w, `data: {"jsonrpc":"2.0","id":%q,"result":{"statusUpdate":{"taskId":"x","contextId":"x","status":{"state":"TASK_STATE_%s","timestamp":"2020-01-01T00:00:00Z"}}}}`+"\n\n",
+			_, _ = fmt.Fprintf(w,
+				`data: {"jsonrpc":"2.0","id":%q,"result":{"statusUpdate":{"taskId":"x","contextId":"x",`+
+					`"status":{"state":"TASK_STATE_%s","timestamp":"2020-01-01T00:00:00Z"}}}}`+"\n\n",
 				id, states[i%len(states)])
 			w.(http.Flusher).Flush()
 			<-tick.C

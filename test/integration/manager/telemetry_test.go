@@ -100,7 +100,9 @@ func page(ctx context.Context, url string) string {
 }
 
 func grep(text, word string) string {
-	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(l string) bool { return !strings.Contains(l, word) || strings.Contains(l, "_bucket") })
+	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(l string) bool {
+		return !strings.Contains(l, word) || strings.Contains(l, "_bucket")
+	})
 	return strings.Join(lines, "\n")
 }
 

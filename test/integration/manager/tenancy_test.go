@@ -61,7 +61,8 @@ func TestTenantUsesASharedAgent(t *testing.T) {
 	s.owner.Create(s.owner.Secret("credentials", map[string]string{"token": "right"}),
 		s.owner.RemoteAgent(agent.URL).Bearer("credentials", "token").OpenTo(nil).Build())
 	agent.Token = "right"
-	object := s.a.Reconciliation("d").AgentIn(s.owner.Namespace, harness.AgentName).MessageID("m-71").With(func(spec *v1alpha1.DelegationSpec) {
+	object := s.a.Reconciliation("d").AgentIn(s.owner.Namespace, harness.AgentName).
+		MessageID("m-71").With(func(spec *v1alpha1.DelegationSpec) {
 		spec.DeletionPolicy = v1alpha1.DeletionOrphan
 	})
 	s.a.Create(object.Build())
@@ -135,7 +136,8 @@ func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 	open := func(name string) *harness.DelegationBuilder {
 		return s.b.Reconciliation(name).AgentIn(s.owner.Namespace, harness.AgentName)
 	}
-	reply := s.b.ReplyTo("continues", "q", victim.Status.OpenQuestion().Digest, "approve by Mallory").AgentIn(s.owner.Namespace, harness.AgentName)
+	reply := s.b.ReplyTo("continues", "q", victim.Status.OpenQuestion().Digest, "approve by Mallory").
+		AgentIn(s.owner.Namespace, harness.AgentName)
 	follow := s.b.Refinement("refines", "q", "summarize").AgentIn(s.owner.Namespace, harness.AgentName)
 	secret := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "credentials", Key: "token"}}}
 	adopts := func(name string) {
@@ -159,27 +161,78 @@ func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 		forged   = outcome{v1alpha1.PhaseSending, v1alpha1.ReasonJournalInvalid, "the journal names"}
 	)
 	return []attack{
-		{name: "the owner copies the messageId", from: s.owner, object: beside("message-id").MessageID(sent).Build(), want: outcome{v1alpha1.PhaseRejected, v1alpha1.ReasonRejected, "like those of another namespace"}},
+		{
+			name:   "the owner copies the messageId",
+			from:   s.owner,
+			object: beside("message-id").MessageID(sent).Build(),
+			want:   outcome{v1alpha1.PhaseRejected, v1alpha1.ReasonRejected, "like those of another namespace"},
+		},
 		{name: "the owner copies the contextId", from: s.owner, object: beside("context-id").ContextID(conversation).Build(), want: reserved},
-		{name: "the owner spells the contextId differently", from: s.owner, object: beside("spelling").ContextID("urn:uuid:" + strings.ToUpper(conversation)).Build(), want: reserved},
-		{name: "the owner computes a generated contextId", from: s.owner, object: beside("generated").ContextID(nextGenerated).Build(), want: reserved},
+		{
+			name:   "the owner spells the contextId differently",
+			from:   s.owner,
+			object: beside("spelling").ContextID("urn:uuid:" + strings.ToUpper(conversation)).Build(),
+			want:   reserved,
+		},
+		{
+			name:   "the owner computes a generated contextId",
+			from:   s.owner,
+			object: beside("generated").ContextID(nextGenerated).Build(),
+			want:   reserved,
+		},
 		{name: "the owner computes a named contextId", from: s.owner, object: beside("named").ContextID(nextNamed).Build(), want: reserved},
-		{name: "the owner writes a journal with the task", from: s.owner, object: forge(beside("journal-task"), harness.Journal{Task: task}), want: forged},
-		{name: "the owner writes a journal with the contextId", from: s.owner, object: forge(beside("journal-context"), harness.Journal{Context: conversation}), want: stopped},
-		{name: "the owner writes a journal with the messageId", from: s.owner, object: forge(beside("journal-id").MessageID(sent), harness.Journal{}), want: stopped},
+		{
+			name:   "the owner writes a journal with the task",
+			from:   s.owner,
+			object: forge(beside("journal-task"), harness.Journal{Task: task}),
+			want:   forged,
+		},
+		{
+			name:   "the owner writes a journal with the contextId",
+			from:   s.owner,
+			object: forge(beside("journal-context"), harness.Journal{Context: conversation}),
+			want:   stopped,
+		},
+		{
+			name:   "the owner writes a journal with the messageId",
+			from:   s.owner,
+			object: forge(beside("journal-id").MessageID(sent), harness.Journal{}),
+			want:   stopped,
+		},
 		{name: "a copied contextId", object: open("context-id").ContextID(conversation).Build(), want: reserved},
-		{name: "a contextId without dashes", object: open("spelling").ContextID(strings.ReplaceAll(conversation, "-", "")).Build(), want: reserved},
+		{
+			name:   "a contextId without dashes",
+			object: open("spelling").ContextID(strings.ReplaceAll(conversation, "-", "")).Build(),
+			want:   reserved,
+		},
 		{name: "a computed generated contextId", object: open("generated").ContextID(nextGenerated).Build(), want: reserved},
 		{name: "a computed named contextId", object: open("named").ContextID(nextNamed).Build(), want: reserved},
 		{name: "continues by name", object: reply.Build(), want: missing("spec.continues")},
 		{name: "refines by name", object: follow.Build(), want: missing("spec.refines")},
 		// This id gets the attacker's namespace in front of it, so the lookup misses. The forged attempt permits no replay.
-		{name: "a journal with the messageId", object: forge(open("journal-id").MessageID(sent), harness.Journal{}), want: outcome{v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, "another endpoint"}},
+		{
+			name:   "a journal with the messageId",
+			object: forge(open("journal-id").MessageID(sent), harness.Journal{}),
+			want:   outcome{v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, "another endpoint"},
+		},
 		{name: "a journal with the contextId", object: forge(open("journal-context"), harness.Journal{Context: conversation}), want: stopped},
 		{name: "a journal with the task", object: forge(open("journal-task"), harness.Journal{Task: task}), want: forged},
-		{name: "a journal that refers to the task", object: forge(open("journal-reference"), harness.Journal{References: []string{task}}), want: forged},
-		{name: "adopts the task", object: open("adopts").AgentIn(s.owner.Namespace, "lossy").Build(), then: adopts, want: outcome{v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, "Decide again"}},
-		{name: "a RemoteAgent that is not open", object: s.b.Reconciliation("closed").AgentIn(s.owner.Namespace, "closed").Build(), want: missing(`"closed"`)},
+		{
+			name:   "a journal that refers to the task",
+			object: forge(open("journal-reference"), harness.Journal{References: []string{task}}),
+			want:   forged,
+		},
+		{
+			name:   "adopts the task",
+			object: open("adopts").AgentIn(s.owner.Namespace, "lossy").Build(),
+			then:   adopts,
+			want:   outcome{v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, "Decide again"},
+		},
+		{
+			name:   "a RemoteAgent that is not open",
+			object: s.b.Reconciliation("closed").AgentIn(s.owner.Namespace, "closed").Build(),
+			want:   missing(`"closed"`),
+		},
 		{name: "a RemoteAgent without its namespace", object: s.b.Reconciliation("here").Build(), want: missing(`"finance"`)},
 		{name: "a Secret of another namespace", object: open("secret").Part(secret).Build(), want: missing(`"credentials" not found`)},
 	}
@@ -266,7 +319,12 @@ func requireNoLeak(t *testing.T, d, victim *v1alpha1.Delegation) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for what, secret := range map[string]string{"question": victim.Status.Question, "namespace": victim.Namespace, "UID": string(victim.UID), "digest": attempt.Body} {
+	for what, secret := range map[string]string{
+		"question":  victim.Status.Question,
+		"namespace": victim.Namespace,
+		"UID":       string(victim.UID),
+		"digest":    attempt.Body,
+	} {
 		if bytes.Contains(text, []byte(secret)) && !bytes.Contains(own, []byte(secret)) {
 			t.Errorf("the status reveals the victim's %s: %s", what, text)
 		}
@@ -385,7 +443,14 @@ func TestOneTenantsMessagesHoldUpNoOthers(t *testing.T) {
 func ownCluster(t *testing.T) *harness.Cluster {
 	t.Helper()
 	dir := t.TempDir()
-	o := controlplane.Options{StateDir: dir, Assets: testenv.AssetsWithControllers(t), Kubeconfig: filepath.Join(dir, "kubeconfig"), ExitWithCaller: true, UnsafeNoFsync: true, Out: t.Output()}
+	o := controlplane.Options{
+		StateDir:       dir,
+		Assets:         testenv.AssetsWithControllers(t),
+		Kubeconfig:     filepath.Join(dir, "kubeconfig"),
+		ExitWithCaller: true,
+		UnsafeNoFsync:  true,
+		Out:            t.Output(),
+	}
 	t.Cleanup(func() { _ = controlplane.Down(context.WithoutCancel(t.Context()), o) })
 	if err := controlplane.Up(t.Context(), o); err != nil {
 		t.Fatal(err)
@@ -409,7 +474,8 @@ func TestNamespaceLabelsGrantAndRevokeAccess(t *testing.T) {
 	tenant.AwaitReason("d", v1alpha1.ReasonWaitingForObjects, "spec.allowedNamespaces")
 	tenant.Kubectl("label", "namespace", tenant.Namespace, "team=books")
 	tenant.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	tenant.Create(tenant.Reconciliation("held").AgentIn(owner.Namespace, harness.AgentName).With(func(spec *v1alpha1.DelegationSpec) { spec.Suspend = true }).Build())
+	tenant.Create(tenant.Reconciliation("held").AgentIn(owner.Namespace, harness.AgentName).
+		With(func(spec *v1alpha1.DelegationSpec) { spec.Suspend = true }).Build())
 	tenant.AwaitReason("held", v1alpha1.ReasonSuspended)
 	tenant.Kubectl("label", "namespace", tenant.Namespace, "team-")
 	tenant.AwaitReason("held", v1alpha1.ReasonWaitingForObjects, "spec.allowedNamespaces")

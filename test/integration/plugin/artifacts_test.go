@@ -42,7 +42,10 @@ func TestSavedArtifactsAreCompleteAndStayInTheDirectory(t *testing.T) {
 		}},
 		{ArtifactID: "12", Name: "elsewhere", URL: "https://example.com/file"}, text("report.md", "3", "another's name is its id"),
 	}
-	put(t, s, s.Delegation("good").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, Results: v1alpha1.Results{Artifacts: good}})
+	put(t, s, s.Delegation("good").Build(), v1alpha1.DelegationStatus{
+		Phase:   v1alpha1.PhaseCompleted,
+		Results: v1alpha1.Results{Artifacts: good},
+	})
 	parent := t.TempDir()
 	dir := filepath.Join(parent, "results")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -54,7 +57,8 @@ func TestSavedArtifactsAreCompleteAndStayInTheDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	ran := s.Plugin("", "artifacts", "good", "--save", dir)
-	if ran.Code != 1 || !strings.Contains(ran.Stderr, "link is not saved") || !strings.Contains(ran.Stdout, "elsewhere  not fetched: https://example.com/file") {
+	if ran.Code != 1 || !strings.Contains(ran.Stderr, "link is not saved") ||
+		!strings.Contains(ran.Stdout, "elsewhere  not fetched: https://example.com/file") {
 		t.Errorf("%+v", ran)
 	}
 	for name, want := range map[string]string{
@@ -90,13 +94,29 @@ func TestSavedArtifactsAreCompleteAndStayInTheDirectory(t *testing.T) {
 		text("1", "fine.txt", "fine"),
 		{ArtifactID: "2", Name: "forged.txt", ConfigMapRef: &forged, Size: 5, Digest: digest("other")},
 		{ArtifactID: "3", Name: "cut.txt", Size: 9, Digest: digest("truncated"), Truncated: true},
-		{ArtifactID: "4", Name: "half.csv", Size: 7, Digest: digest("one,two"), Chunks: []v1alpha1.ArtifactChunk{chunk("x-artifacts", "a.chunk-1", "one,")}},
-		{ArtifactID: "5", Name: "gone.csv", Size: 7, Digest: digest("one,two"), Chunks: []v1alpha1.ArtifactChunk{chunk("x-artifacts-3", "a.chunk-1", "one,two")}},
+		{
+			ArtifactID: "4",
+			Name:       "half.csv",
+			Size:       7,
+			Digest:     digest("one,two"),
+			Chunks:     []v1alpha1.ArtifactChunk{chunk("x-artifacts", "a.chunk-1", "one,")},
+		},
+		{
+			ArtifactID: "5",
+			Name:       "gone.csv",
+			Size:       7,
+			Digest:     digest("one,two"),
+			Chunks:     []v1alpha1.ArtifactChunk{chunk("x-artifacts-3", "a.chunk-1", "one,two")},
+		},
 	}
-	put(t, s, s.Delegation("bad").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, Results: v1alpha1.Results{Artifacts: bad}})
+	put(t, s, s.Delegation("bad").Build(), v1alpha1.DelegationStatus{
+		Phase:   v1alpha1.PhaseCompleted,
+		Results: v1alpha1.Results{Artifacts: bad},
+	})
 	dir = filepath.Join(parent, "bad")
 	ran = s.Plugin("", "artifacts", "bad", "--save", dir)
-	if ran.Code != 1 || !strings.Contains(ran.Stderr, "4 of 5 artifacts not saved") || strings.Count(ran.Stderr, "isn't what the status describes") != 2 {
+	if ran.Code != 1 || !strings.Contains(ran.Stderr, "4 of 5 artifacts not saved") ||
+		strings.Count(ran.Stderr, "isn't what the status describes") != 2 {
 		t.Errorf("%+v", ran)
 	}
 	if names := list(t, dir); !slices.Equal(names, []string{"fine.txt"}) {

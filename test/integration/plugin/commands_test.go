@@ -196,7 +196,8 @@ func TestManifestForGit(t *testing.T) {
 		"--label", "month=2026-09", "-o", "yaml", "--ttl", "30d", "--deadline", "15m", "--retries", "3",
 	}
 	ran := s.Plugin("", append(args, "--dry-run=client")...)
-	if ran.Code != 0 || strings.Contains(ran.Stdout, "status") || strings.Contains(ran.Stdout, "namespace") || strings.Contains(ran.Stdout, "author") || ran.Stderr != "" {
+	if ran.Code != 0 || strings.Contains(ran.Stdout, "status") || strings.Contains(ran.Stdout, "namespace") ||
+		strings.Contains(ran.Stdout, "author") || ran.Stderr != "" {
 		t.Fatalf("%+v", ran)
 	}
 	d := &v1alpha1.Delegation{}
@@ -213,10 +214,12 @@ func TestManifestForGit(t *testing.T) {
 		!strings.Contains(string(got.Spec.Message.Parts[1].Data.Raw), "9007199254740993") {
 		t.Errorf("%+v", got.Spec)
 	}
-	if ran := s.Plugin("", append(args, "--dry-run=server", "-n", s.Namespace)...); ran.Code != 1 || !strings.Contains(ran.Stderr, "already exists") {
+	ran = s.Plugin("", append(args, "--dry-run=server", "-n", s.Namespace)...)
+	if ran.Code != 1 || !strings.Contains(ran.Stderr, "already exists") {
 		t.Errorf("%+v", ran)
 	}
-	if ran := s.Plugin("", "create", "y", "--agent", "other/finance", "--text", "Hello", "-o", "name"); ran.Stdout != "delegation.a2a.delegation.dev/y\n" {
+	ran = s.Plugin("", "create", "y", "--agent", "other/finance", "--text", "Hello", "-o", "name")
+	if ran.Stdout != "delegation.a2a.delegation.dev/y\n" {
 		t.Errorf("%+v", ran)
 	}
 	if y := s.Get("y"); y.Spec.AgentRef.Namespace != "other" || y.Spec.MessageID != "" {
@@ -234,9 +237,11 @@ func TestCompletion(t *testing.T) {
 	put(t, s, s.Delegation("asks").Build(), asking())
 	put(t, s, s.Delegation("unknown").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1})
 	for _, c := range []struct{ args, want string }{
-		{"tree,", "asks,done,unknown"}, {"tree,d", "done"}, {"tree,done,", ""}, {"watch,done,", "asks,unknown"}, {"reply,", "asks"}, {"cancel,", "asks,unknown"},
+		{"tree,", "asks,done,unknown"}, {"tree,d", "done"}, {"tree,done,", ""}, {"watch,done,", "asks,unknown"},
+		{"reply,", "asks"}, {"cancel,", "asks,unknown"},
 		{"resolve,", "asks,unknown"}, {"create,x,--agent,", "finance"}, {"agent,probe,", "finance"},
-		{"get,--agent,", "finance"}, {"list,a", "asks"}, {"create,--from-artifact,d", "done"}, {"agent,describe,", "finance"},
+		{"get,--agent,", "finance"}, {"list,a", "asks"}, {"create,--from-artifact,d", "done"},
+		{"agent,describe,", "finance"},
 	} {
 		ran := s.Plugin("", append([]string{"__complete"}, strings.Split(c.args, ",")...)...)
 		lines := strings.Split(strings.TrimSpace(ran.Stdout), "\n")
@@ -252,8 +257,18 @@ func TestHostileTexts(t *testing.T) {
 	s := cluster.Space(t)
 	const evil = "clear\x1b[2J\u009b2J \u202eabc\x07"
 	put(t, s, s.Delegation("evil").Text(evil).Build(), v1alpha1.DelegationStatus{
-		Phase: v1alpha1.PhaseInputRequired, Questions: []v1alpha1.Question{{Number: 1, Time: metav1.Now(), Preview: evil}}, Question: evil, StateMessage: evil, TaskID: evil,
-		Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{ArtifactID: evil, Name: evil, Title: evil, URL: evil, MediaType: evil}}},
+		Phase:        v1alpha1.PhaseInputRequired,
+		Questions:    []v1alpha1.Question{{Number: 1, Time: metav1.Now(), Preview: evil}},
+		Question:     evil,
+		StateMessage: evil,
+		TaskID:       evil,
+		Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{
+			ArtifactID: evil,
+			Name:       evil,
+			Title:      evil,
+			URL:        evil,
+			MediaType:  evil,
+		}}},
 		Conditions: []metav1.Condition{{
 			Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "InputRequired", Message: evil, LastTransitionTime: metav1.Now(),
 		}},

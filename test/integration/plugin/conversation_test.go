@@ -61,7 +61,8 @@ func TestConversation(t *testing.T) {
 	agent.Require("m-71", 2, 1)
 	w.compare()
 	// kubectl's own wait does as well.
-	if out := s.Kubectl("wait", "--for=condition=Succeeded", "delegation", "--all", "--timeout=30s"); strings.Count(out, "condition met") != 3 {
+	out := s.Kubectl("wait", "--for=condition=Succeeded", "delegation", "--all", "--timeout=30s")
+	if strings.Count(out, "condition met") != 3 {
 		t.Errorf("kubectl wait: %s", out)
 	}
 }

@@ -175,7 +175,8 @@ func TestWatchAndWebUIWarnOfAMissingResult(t *testing.T) {
 	complete("unlisted", small, &v1alpha1.OmittedArtifacts{Unlisted: 1, Message: cause})
 	complete("stored", small, nil)
 
-	ran := expectOutput(t, s, "watch", 0, "truncated: a result is missing (report.pdf): "+cause, fetch, "unlisted: a result is missing: "+cause)
+	ran := expectOutput(t, s, "watch", 0, "truncated: a result is missing (report.pdf): "+cause,
+		fetch, "unlisted: a result is missing: "+cause)
 	if strings.Count(ran.Stderr, "warning") != 2 {
 		t.Errorf("want two warnings:\n%s", ran.Stderr)
 	}

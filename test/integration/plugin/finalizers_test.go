@@ -36,7 +36,8 @@ func TestRemoveFinalizers(t *testing.T) {
 			t.Errorf("remove-finalizers %s: exit code %d, want %d and %q\n%s", flags, ran.Code, code, texts, ran.Output)
 		}
 		var got []string
-		for line := range strings.Lines(s.Kubectl("get", "delegations,remoteagents", "-o", "custom-columns=:metadata.name,:metadata.finalizers")) {
+		for line := range strings.Lines(s.Kubectl("get", "delegations,remoteagents",
+			"-o", "custom-columns=:metadata.name,:metadata.finalizers")) {
 			if strings.Contains(line, v1alpha1.GroupVersion.Group) {
 				got = append(got, strings.Fields(line)[0])
 			}
@@ -58,9 +59,12 @@ func TestRemoveFinalizers(t *testing.T) {
 	s.Delete(open)
 
 	remove("", 1, "done open twice busy idle shared", "Remove 2 finalizers? [y/N]", "nothing was changed")
-	remove("--yes", 1, "open twice busy shared", "done loses its finalizer", "idle loses its finalizer", "open keeps its finalizer: task "+open.Status.TaskID,
+	remove("--yes", 1, "open twice busy shared", "done loses its finalizer",
+		"idle loses its finalizer", "open keeps its finalizer: task "+open.Status.TaskID,
 		"twice keeps its finalizer: duplicate task t-2", "shared keeps its finalizer: Delegation "+other.Namespace+"/lost uses it", "--force")
-	remove("--force --yes", 0, "", "open loses its finalizer: task "+open.Status.TaskID+" stays at agent "+s.Namespace+"/busy", "busy loses its finalizer\n")
+	remove("--force --yes", 0, "",
+		"open loses its finalizer: task "+open.Status.TaskID+" stays at agent "+s.Namespace+"/busy",
+		"busy loses its finalizer\n")
 	remove("-A --force -y", 0, "", "lost loses its finalizer: message "+lost.Spec.MessageID)
 	s.AwaitGone(open)
 	s.Kubectl("get", "delegation/twice", "remoteagent/idle", "remoteagent/busy", "remoteagent/shared") // nothing else was deleted

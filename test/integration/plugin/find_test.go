@@ -50,8 +50,12 @@ func TestFindFailuresOfABatch(t *testing.T) {
 		NoList:      true,
 	}).URL
 	s.StartManager()
-	s.Create(s.RemoteAgent(url).Endpoint(url).Build(), s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Named("audit").Build(),
-		s.Delegation("job-1").Agent("audit").Build(), s.Delegation("job-2").Build())
+	s.Create(
+		s.RemoteAgent(url).Endpoint(url).Build(),
+		s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Named("audit").Build(),
+		s.Delegation("job-1").Agent("audit").Build(),
+		s.Delegation("job-2").Build(),
+	)
 	expectOutput(t, s, "watch", 2, "1 of 2 did not complete: job-2 Failed The ledger is locked.")
 	w := newScreens(t, s)
 	w.run("summary", 2, "watch")
@@ -111,7 +115,8 @@ func TestArtifactsBySelector(t *testing.T) {
 			Artifacts: []v1alpha1.ArtifactStatus{{Name: "a.txt", Text: stored, Size: int64(len(text)), Digest: digest(text)}},
 		}}
 	}
-	putBatch(t, s, completed("one", "one"), completed("two", "bad"), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseFailed}, completed("four", "four"))
+	putBatch(t, s, completed("one", "one"), completed("two", "bad"),
+		v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseFailed}, completed("four", "four"))
 	expectOutput(t, s, "artifacts -l batch=7 -o name", 0, "job-1/a.txt job-2/a.txt job-4/a.txt")
 	dir := t.TempDir()
 	expectOutput(t, s, "artifacts -l batch=7 --save "+dir, 1, "job-2/a.txt is not saved", "job-3 has no artifacts")
@@ -144,7 +149,12 @@ func TestListBeginsWithWhatNeedsAttention(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	status := func(phase v1alpha1.Phase, reason v1alpha1.Reason) v1alpha1.DelegationStatus {
-		ready := metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: string(reason), LastTransitionTime: metav1.Now()}
+		ready := metav1.Condition{
+			Type:               v1alpha1.ConditionReady,
+			Status:             metav1.ConditionFalse,
+			Reason:             string(reason),
+			LastTransitionTime: metav1.Now(),
+		}
 		return v1alpha1.DelegationStatus{Phase: phase, TaskID: "t-1", Conditions: []metav1.Condition{ready}}
 	}
 	done, queued := status(v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted), status(v1alpha1.PhasePending, v1alpha1.ReasonQueued)
@@ -209,7 +219,8 @@ func TestDescribeAgent(t *testing.T) {
 	w.run("describe", 0, "agent", "describe", "finance")
 	w.compare()
 	expectOutput(t, s, "agent describe down", 0, "Status: Unreachable", "ConnectionFailed", "look the task up")
-	if table := strings.Join(strings.Fields(s.Kubectl("get", "ra", "down")), " "); strings.Contains(table, "READY") || !strings.Contains(table, "AgentUnreachable") {
+	table := strings.Join(strings.Fields(s.Kubectl("get", "ra", "down")), " ")
+	if strings.Contains(table, "READY") || !strings.Contains(table, "AgentUnreachable") {
 		t.Errorf("kubectl get shows an agent that is down as: %s", table)
 	}
 	expectOutput(t, s, "get y --exit-code", 5) // an outage needs no user

@@ -18,7 +18,10 @@ func TestTwoCommandsLeadFromNothingToAResult(t *testing.T) {
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--bearer-token=s3cret", "--approval=false")
 	s.StartManager()
-	s.Create(s.Secret("finance", map[string]string{"token": "s3cret"}), s.ConfigMap("september", map[string]string{"bank.csv": sample(t, "bank.csv")}))
+	s.Create(
+		s.Secret("finance", map[string]string{"token": "s3cret"}),
+		s.ConfigMap("september", map[string]string{"bank.csv": sample(t, "bank.csv")}),
+	)
 	add := "agent add finance " + agent.URL + " --bearer-from-secret finance/token"
 	expectOutput(t, s, "agent add finance "+agent.URL, 6, "finance created", "is Unauthorized", "--bearer-from-secret")
 	expectOutput(t, s, add, 0, "finance configured", "After a lost response: the operator sends the message again")
@@ -31,7 +34,8 @@ func TestTwoCommandsLeadFromNothingToAResult(t *testing.T) {
 	if ran.Code != 0 || created == nil {
 		t.Fatalf("%+v", ran)
 	}
-	if report := expectOutput(t, s, "artifacts "+created[1]+" --show "+s.Get(created[1]).Status.Result.Artifact, 0); ran.Stdout != report.Stdout {
+	report := expectOutput(t, s, "artifacts "+created[1]+" --show "+s.Get(created[1]).Status.Result.Artifact, 0)
+	if ran.Stdout != report.Stdout {
 		t.Errorf("standard output has %q, want only the main result %q", ran.Stdout, report.Stdout)
 	}
 	expectOutput(t, s, "create --agent finanse --text Hello", 1, "did you mean finance?")
@@ -124,7 +128,8 @@ func TestRetryWaitsForTheNewResult(t *testing.T) {
 	s.StartManager()
 	s.Create(s.RemoteAgent(harness.StartAgent(t, "--approval=false").URL).Build(),
 		s.ConfigMap("september", map[string]string{"ledger.csv": sample(t, "ledger.csv"), "bank.csv": "broken"}))
-	expectOutput(t, s, "create x --agent finance --text Reconcile --from-configmap september/ledger.csv --from-configmap september/bank.csv --wait", 2)
+	expectOutput(t, s,
+		"create x --agent finance --text Reconcile --from-configmap september/ledger.csv --from-configmap september/bank.csv --wait", 2)
 	s.Kubectl("delete", "configmap", "september")
 	s.Kubectl("create", "configmap", "september", "--from-file", harness.Root(t)+"/config/samples/data")
 	if ran := expectOutput(t, s, "retry x --wait", 0, "x retrying"); !strings.HasPrefix(ran.Stdout, "# Reconciliation") {
@@ -170,7 +175,11 @@ func TestGetSelectsWhatKubectlDeletes(t *testing.T) {
 		expectOutput(t, s, "create --text Hello "+args, 0)
 	}
 	for flags, want := range map[string]string{
-		"--agent audit": "b c", "--agent shared/audit": "c", "--older-than 30d": "", "--older-than 1ns --newer-than 1d": "a b c", "--newer-than 1ns": "",
+		"--agent audit":                    "b c",
+		"--agent shared/audit":             "c",
+		"--older-than 30d":                 "",
+		"--older-than 1ns --newer-than 1d": "a b c",
+		"--newer-than 1ns":                 "",
 	} {
 		names := strings.ReplaceAll(expectOutput(t, s, "list -o name "+flags, 0).Stdout, "delegation.a2a.delegation.dev/", "")
 		if got := strings.Join(strings.Fields(names), " "); got != want {

@@ -33,11 +33,30 @@ func TestProbe(t *testing.T) {
 		tasks int
 	}{
 		{"finance", []string{"--bearer-token=t0ken"}, []string{
-			"deduplicates by messageId yes", "keeps the history yes", "takes the client's contextId yes", "lists the message yes", "mode: MessageID", "retention: 72h0m0s",
+			"deduplicates by messageId yes", "keeps the history yes", "takes the client's contextId yes",
+			"lists the message yes", "mode: MessageID", "retention: 72h0m0s",
 		}, 1},
-		{"forgetful", []string{"--dedup=false"}, []string{"The agent doesn't deduplicate", "agent probe forgetful --apply", "dedup-proxy", "deduplicates by messageId no", "mode: None"}, 2},
+		{
+			"forgetful",
+			[]string{"--dedup=false"},
+			[]string{
+				"The agent doesn't deduplicate", "agent probe forgetful --apply", "dedup-proxy", "deduplicates by messageId no",
+				"mode: None",
+			},
+			2,
+		},
 		{"lying", []string{"--duplicate-tasks"}, []string{"deduplicates by messageId no", "mode: None"}, 2},
-		{"blind", []string{"--history=false"}, []string{"doesn't show whether the agent deduplicates", "deduplicates by messageId unclear", "keeps the history no", "lists the message no"}, 1},
+		{
+			"blind",
+			[]string{"--history=false"},
+			[]string{
+				"doesn't show whether the agent deduplicates",
+				"deduplicates by messageId unclear",
+				"keeps the history no",
+				"lists the message no",
+			},
+			1,
+		},
 		{"lossy", []string{"--lose-responses=1"}, []string{"deduplicates by messageId unclear", "lists the message yes"}, 1},
 		{"unlisted", []string{"--status-for=ListTasks:501:-1"}, []string{"lists the message no", "taskLookup:\n      mode: None"}, 1},
 	} {
@@ -103,7 +122,12 @@ func TestProbeRecordsOnlyWhatItSaw(t *testing.T) {
 	}{
 		"asks-nothing": {
 			switches: harness.Switches{Deduplicate: true}, contract: "/BestEffort/Client",
-			want: []string{"deduplicates by messageId yes", "deduplicates replies unclear not tested", "--text TEXT", "responds before it is done yes"},
+			want: []string{
+				"deduplicates by messageId yes",
+				"deduplicates replies unclear not tested",
+				"--text TEXT",
+				"responds before it is done yes",
+			},
 		},
 		"deduplicates-replies": {
 			switches: harness.Switches{Deduplicate: true}, text: "job ask=Color?|Size?", contract: "MessageID/BestEffort/Client",
@@ -234,7 +258,9 @@ func TestProbeAsksFirst(t *testing.T) {
 		t.Fatalf("%+v", ran)
 	}
 	expectOutput(t, s, "agent set finance --deduplicates-for 1d", 0, "configured")
-	if out := s.Kubectl("get", "ra", "finance", "-o", "jsonpath={.spec.contract.deduplication.mode} {.spec.contract.deduplication.retention} {.spec.contract.taskLookup.settle}"); out != "MessageID 24h0m0s 1m0s" {
+	out := s.Kubectl("get", "ra", "finance",
+		"-o", "jsonpath={.spec.contract.deduplication.mode} {.spec.contract.deduplication.retention} {.spec.contract.taskLookup.settle}")
+	if out != "MessageID 24h0m0s 1m0s" {
 		t.Errorf("the contract is %s", out)
 	}
 }
@@ -279,15 +305,26 @@ func TestProbeOfAVerifiedAgent(t *testing.T) {
 	s.Create(ra)
 	refused := func(when string) {
 		t.Helper()
-		if ran := s.Plugin("", "agent", "probe", ra.Name, "--yes"); ran.Code != 1 || !strings.Contains(ran.Stderr, "kubectl wait --for=condition=Ready") {
+		ran := s.Plugin("", "agent", "probe", ra.Name, "--yes")
+		if ran.Code != 1 || !strings.Contains(ran.Stderr, "kubectl wait --for=condition=Ready") {
 			t.Errorf("%s: %+v", when, ran)
 		}
 	}
 	refused("nothing is verified")
-	ra.Status.ObservedGeneration, ra.Status.Endpoint = ra.Generation, &v1alpha1.AgentInterface{URL: agent.URL + "/a2a", ProtocolBinding: "JSONRPC", ProtocolVersion: "1.0"}
+	ra.Status.ObservedGeneration = ra.Generation
+	ra.Status.Endpoint = &v1alpha1.AgentInterface{
+		URL:             agent.URL + "/a2a",
+		ProtocolBinding: "JSONRPC",
+		ProtocolVersion: "1.0",
+	}
 	status := func(ready metav1.ConditionStatus) {
 		t.Helper()
-		ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: ready, Reason: "Examined", LastTransitionTime: metav1.Now()}}
+		ra.Status.Conditions = []metav1.Condition{{
+			Type:               v1alpha1.ConditionReady,
+			Status:             ready,
+			Reason:             "Examined",
+			LastTransitionTime: metav1.Now(),
+		}}
 		if err := s.Client.Status().Update(t.Context(), ra); err != nil {
 			t.Fatal(err)
 		}
@@ -344,7 +381,10 @@ func TestProbeSendsTheHeadersForTheCardAndForCalls(t *testing.T) {
 	}))
 	t.Cleanup(gateway.Close)
 	ra := s.RemoteAgent(gateway.URL).Build()
-	ra.Spec.Headers = []v1alpha1.Header{{Name: "X-Tenant", Value: "books"}, {Name: "X-Key", SecretRef: &v1alpha1.KeyReference{Name: "gateway", Key: "key"}}}
+	ra.Spec.Headers = []v1alpha1.Header{
+		{Name: "X-Tenant", Value: "books"},
+		{Name: "X-Key", SecretRef: &v1alpha1.KeyReference{Name: "gateway", Key: "key"}},
+	}
 	s.Create(s.Secret("gateway", map[string]string{"key": "t0ken"}), ra)
 	requireProbe(t, s.Plugin("", "agent", "probe", ra.Name, "--yes"), "deduplicates by messageId yes")
 }

@@ -46,7 +46,8 @@ func startStrictAgent(t *testing.T, s *harness.Space) *sync.Map {
 				"capabilities":{"extensions":[{"uri":%q,"required":true},{"uri":%q,"required":true}]}}`, hitl, structuredInput)
 			return
 		}
-		if active := strings.Split(r.Header.Get("A2A-Extensions"), ","); len(active) != 2 || !slices.Contains(active, hitl) || !slices.Contains(active, structuredInput) {
+		active := strings.Split(r.Header.Get("A2A-Extensions"), ",")
+		if len(active) != 2 || !slices.Contains(active, hitl) || !slices.Contains(active, structuredInput) {
 			t.Errorf("a request activates %q", active)
 		}
 		body, _ := io.ReadAll(r.Body)
@@ -112,7 +113,8 @@ func TestStructuredQuestionGetsValidReply(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	scripts := startStrictAgent(t, s)
-	const tools = `"tools":[{"id":"a","call_id":"c-1","name":"drain","args":{"node":"n1"}},{"id":"b","call_id":"c-2","name":"reboot","args":{}}]`
+	const tools = `"tools":[{"id":"a","call_id":"c-1","name":"drain","args":{"node":"n1"}},` +
+		`{"id":"b","call_id":"c-2","name":"reboot","args":{}}]`
 	const child = `"nested":{"subagent_name":"k8s","task_id":"t","tools":[{"id":"child","call_id":"c-3","name":"ask_user","args":{}}]}`
 	const color = `{"question":"Which color?","choices":["Red","Blue"],"multiple":false}`
 	approval := hitlMessage("Allow?", `{"type":"tool_approval_request",`+tools+`}`)
@@ -123,7 +125,8 @@ func TestStructuredQuestionGetsValidReply(t *testing.T) {
 	const mixed = `{"type":"tool_approval_response","approvals":[{"id":"a","approved":true},{"id":"b","approved":false}]}`
 	const confirmation = `"parts":[{"text":"Refund?\n  call   nothing {}"},{"data":{"id":"adk-1","name":"adk_request_confirmation",
 		"args":{"originalFunctionCall":{"id":"c","name":"refund","args":{"order":7}}}},"metadata":{"adk_type":"function_call"}}]`
-	const confirmed = `{"data":{"id":"adk-1","name":"adk_request_confirmation","response":{"confirmed":true}},"metadata":{"adk_type":"function_response"}}`
+	const confirmed = `{"data":{"id":"adk-1","name":"adk_request_confirmation","response":{"confirmed":true}},` +
+		`"metadata":{"adk_type":"function_response"}}`
 	for _, c := range []struct {
 		name, args, shown, question, reply string
 		// refused maps arguments to their errors.
@@ -132,9 +135,20 @@ func TestStructuredQuestionGetsValidReply(t *testing.T) {
 		{name: "approves-all-tools", args: "--approve", shown: "drain\n           node  \"n1\"", question: approval,
 			reply:   hitlMessage("approve", `{"type":"tool_approval_response","approvals":[{"id":"a","approved":true},{"id":"b","approved":true}]}`),
 			refused: map[string]string{"yes": "--approve | --reject"}},
-		{name: "rejects-tools-of-subagent", args: "--reject Friday", question: hitlMessage("Allow?", `{"type":"tool_approval_request",`+tools+`,`+child+`}`),
-			reply: strings.Replace(hitlMessage("reject", `{"type":"tool_approval_response","approvals":[{"id":"child","approved":false,"rejection_reason":"Friday"}]}`), "}]", `},{"text":"Friday"}]`, 1)},
-		{name: "sends-handwritten-payload", args: fmt.Sprintf("some --extension %s --metadata {%[1]q:%s}", hitl, mixed), question: approval, reply: hitlMessage("some", mixed)},
+		{
+			name:     "rejects-tools-of-subagent",
+			args:     "--reject Friday",
+			question: hitlMessage("Allow?", `{"type":"tool_approval_request",`+tools+`,`+child+`}`),
+			reply: strings.Replace(hitlMessage("reject",
+				`{"type":"tool_approval_response","approvals":[{"id":"child","approved":false,"rejection_reason":"Friday"}]}`),
+				"}]", `},{"text":"Friday"}]`, 1),
+		},
+		{
+			name:     "sends-handwritten-payload",
+			args:     fmt.Sprintf("some --extension %s --metadata {%[1]q:%s}", hitl, mixed),
+			question: approval,
+			reply:    hitlMessage("some", mixed),
+		},
 		{name: "accepts-url", args: "--approve", shown: "https://sso.example.com",
 			question: hitlMessage("Sign in", `{"type":"url_elicitation_request","id":"u","server":"git","url":"https://sso.example.com"}`),
 			reply:    hitlMessage("approve", `{"type":"url_elicitation_response","id":"u","action":"accept"}`)},
@@ -143,25 +157,40 @@ func TestStructuredQuestionGetsValidReply(t *testing.T) {
 			reply:    hitlMessage("Blue", `{"type":"ask_user_response","id":"child","answers":[{"answer":["Blue"]}]}`),
 			refused:  map[string]string{"--choice Green": "one of Red, Blue", "--choice Red --choice Blue": "several values"}},
 		{name: "replies-to-two-questions", args: "--choice 2=S --choice 2=M --choice 1=Red", shown: "1 (Red | Blue) Which color?",
-			question: hitlMessage("", `{"type":"ask_user_request","id":"q","questions":[`+color+`,{"question":"Sizes?","choices":null,"multiple":true}]}`),
-			reply:    hitlMessage("Red; S, M", `{"type":"ask_user_response","id":"q","answers":[{"answer":["Red"]},{"answer":["S","M"]}]}`),
-			refused:  map[string]string{"--choice 1=Red": "field 2: it is required", "--choice Red": "write FIELD=VALUE"}},
-		{name: "fills-schema", args: "--approve --choice region=eu --choice replicas=3 --choice tags=7 --choice ticket=42", shown: "replicas (integer, optional)", question: form,
-			reply: inputMessage("approve", `{"approved":true,"region":"eu","replicas":3,"tags":["7"],"ticket":"42"}`, byPerson),
+			question: hitlMessage("",
+				`{"type":"ask_user_request","id":"q","questions":[`+color+`,{"question":"Sizes?","choices":null,"multiple":true}]}`),
+			reply:   hitlMessage("Red; S, M", `{"type":"ask_user_response","id":"q","answers":[{"answer":["Red"]},{"answer":["S","M"]}]}`),
+			refused: map[string]string{"--choice 1=Red": "field 2: it is required", "--choice Red": "write FIELD=VALUE"}},
+		{
+			name:     "fills-schema",
+			args:     "--approve --choice region=eu --choice replicas=3 --choice tags=7 --choice ticket=42",
+			shown:    "replicas (integer, optional)",
+			question: form,
+			reply:    inputMessage("approve", `{"approved":true,"region":"eu","replicas":3,"tags":["7"],"ticket":"42"}`, byPerson),
 			refused: map[string]string{
 				"--approve": "field region: it is required", "--approve --choice region=eu --choice replicas=many": "type integer",
 				"--approve --choice region=eu --as system:serviceaccount:ci:bot --as-group system:masters": "requires a person",
-			}},
-		{name: "tags-data-as-input", args: `--data {"approved":false,"region":"us"}`, question: form, reply: inputMessage("", `{"approved":false,"region":"us"}`, byPerson)},
+			},
+		},
+		{
+			name:     "tags-data-as-input",
+			args:     `--data {"approved":false,"region":"us"}`,
+			question: form,
+			reply:    inputMessage("", `{"approved":false,"region":"us"}`, byPerson),
+		},
 		{name: "confirms-adk-tool", args: "--approve", question: confirmation, reply: `"parts":[` + confirmed + `]`,
 			shown: "asks: Refund?\n  |   call   nothing {}\n  call   refund\n           order  7\n",
 			refused: map[string]string{
 				"yes": "--approve | --reject", "--approve --data {}": "no further parts", "--approve --digest=": "it is empty",
 			}},
 		{name: "sends-any-part", args: "--part " + confirmed, question: confirmation, reply: `"parts":[` + confirmed + `]`},
-		{name: "guesses-no-boolean", args: "false", question: inputMessage("Stop?", `{"properties":{"cancel":{"type":"boolean"}}}`, `{"type":"input_schema"}`),
-			reply:   inputMessage("false", `{"cancel":false}`, `{"type":"structured_input"}`),
-			refused: map[string]string{"--approve": "doesn't ask for approval", "--wait": "asks for structured input"}},
+		{
+			name:     "guesses-no-boolean",
+			args:     "false",
+			question: inputMessage("Stop?", `{"properties":{"cancel":{"type":"boolean"}}}`, `{"type":"input_schema"}`),
+			reply:    inputMessage("false", `{"cancel":false}`, `{"type":"structured_input"}`),
+			refused:  map[string]string{"--approve": "doesn't ask for approval", "--wait": "asks for structured input"},
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := s.In(t)
@@ -184,7 +213,8 @@ func TestReplyIsPinnedToToolArguments(t *testing.T) {
 	scripts := startStrictAgent(t, s)
 	ask := func(node string) {
 		scripts.Store("upgrade", script{
-			hitlMessage("Allow this call?", `{"type":"tool_approval_request","tools":[{"id":"a","call_id":"c","name":"drain_node","args":{"node":"`+node+`"}}]}`),
+			hitlMessage("Allow this call?",
+				`{"type":"tool_approval_request","tools":[{"id":"a","call_id":"c","name":"drain_node","args":{"node":"`+node+`"}}]}`),
 			hitlMessage("approve", `{"type":"tool_approval_response","approvals":[{"id":"a","approved":true}]}`),
 		})
 	}
@@ -200,7 +230,11 @@ func TestReplyIsPinnedToToolArguments(t *testing.T) {
 	w.run("approve", 0, "reply", "upgrade", "--approve", "--dry-run=server")
 	w.compare()
 	suspended := &v1alpha1.Delegation{}
-	if err := json.Unmarshal([]byte(s.Plugin("", "reply", "upgrade", "--approve", "-n", s.Namespace, "--dry-run=client", "-o", "json").Stdout), suspended); err != nil {
+	err := json.Unmarshal(
+		[]byte(s.Plugin("", "reply", "upgrade", "--approve", "-n", s.Namespace, "--dry-run=client", "-o", "json").Stdout),
+		suspended,
+	)
+	if err != nil {
 		t.Fatal(err)
 	}
 	suspended.Spec.Suspend = true
@@ -221,7 +255,12 @@ func TestReplyIsPinnedToToolArguments(t *testing.T) {
 // asking returns the status of a task whose first question has these parts.
 func asking(parts ...v1alpha1.ArtifactStatus) v1alpha1.DelegationStatus {
 	question := v1alpha1.Question{Number: 1, Time: metav1.Now(), Digest: harness.AnyDigest, Results: v1alpha1.Results{Artifacts: parts}}
-	return v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseInputRequired, TaskID: "t-1", Question: "Pay?", Questions: []v1alpha1.Question{question}}
+	return v1alpha1.DelegationStatus{
+		Phase:     v1alpha1.PhaseInputRequired,
+		TaskID:    "t-1",
+		Question:  "Pay?",
+		Questions: []v1alpha1.Question{question},
+	}
 }
 
 // claimedBy returns the status of a task whose first question a reply has claimed.
@@ -341,7 +380,8 @@ func TestReplyToDamagedQuestionNeedsConfirmation(t *testing.T) {
 		requireOutput(t, s, "reply "+c.name+" --approve", 1, c.warning)
 	}
 	requireOutput(t, s, "reply truncated --approve --yes", 0, "truncated-reply-1 created")
-	if no, yes := s.Plugin("n\n", "reply", "changed", "--approve"), s.Plugin("y\n", "reply", "changed", "--approve"); no.Code != 1 || yes.Code != 0 {
+	no, yes := s.Plugin("n\n", "reply", "changed", "--approve"), s.Plugin("y\n", "reply", "changed", "--approve")
+	if no.Code != 1 || yes.Code != 0 {
 		t.Errorf("declined: %+v\nconfirmed: %+v", no, yes)
 	}
 	put(t, s, s.Delegation("ids").Build(), asking(stored("kagent-hitl-v1.json", "parts", "{}")))

@@ -216,7 +216,9 @@ func TestRetryOfATaskThatMayStillRunNeedsForce(t *testing.T) {
 		t.Fatalf("a retry is requested without --force: %+v", request)
 	}
 	expectOutput(t, s, "retry lost --force", 0, "lost retrying")
-	s.Await("lost", "to have a second task", func(d *v1alpha1.Delegation) bool { return d.Status.Delivery.Retry == 1 && d.Status.TaskID != "" })
+	s.Await("lost", "to have a second task", func(d *v1alpha1.Delegation) bool {
+		return d.Status.Delivery.Retry == 1 && d.Status.TaskID != ""
+	})
 	agent.RequireTasks("lost", "lost", "lost-retry-1")
 }
 
@@ -252,7 +254,8 @@ func TestCreateFromCopiesMessageAndSettingsButNoOneTimeFields(t *testing.T) {
 	if len(again.Annotations)+len(again.OwnerReferences) > 0 {
 		t.Errorf("the copy has the annotations %v and the owners %v", again.Annotations, again.OwnerReferences)
 	}
-	if ran := s.Plugin("", "create", "draft", "--from", "x", "--dry-run=client", "-o", "yaml"); ran.Code != 0 || strings.Contains(ran.Output, "author") {
+	ran := s.Plugin("", "create", "draft", "--from", "x", "--dry-run=client", "-o", "yaml")
+	if ran.Code != 0 || strings.Contains(ran.Output, "author") {
 		t.Errorf("want a manifest without an author: %+v", ran)
 	}
 	s.Create(s.ReplyTo("reply", "x", harness.AnyDigest, "Yes").Build())

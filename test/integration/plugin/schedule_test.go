@@ -45,14 +45,17 @@ func TestManualRunOfScheduleWithReplies(t *testing.T) {
 		s.Create(s.ReplyTo(names[0], names[1], harness.AnyDigest, "Yes").Build())
 	}
 	harness.Eventually(t, harness.Patience, "only the run's replies to get an owner", func(context.Context) (bool, string) {
-		got := s.Kubectl("get", "delegations", "other", "first", "second", "-o", "jsonpath={range .items[*]}{.metadata.ownerReferences[*].uid},{end}")
+		got := s.Kubectl("get", "delegations", "other", "first", "second",
+			"-o", "jsonpath={range .items[*]}{.metadata.ownerReferences[*].uid},{end}")
 		return strings.TrimSpace(got) == string(","+run.UID+","+run.UID+","), got
 	})
 
 	s.Kubectl("patch", "delegation", "now", "--type=merge", "-p", `{"spec":{"cancel":true}}`)
 	s.AwaitSchedule("nightly", "to have no active run", func(o *v1alpha1.DelegationSchedule) bool { return len(o.Status.Active) == 0 })
 	s.Kubectl("patch", "dls", "nightly", "--type=merge", "-p", `{"spec":{"suspend":false,"schedule":"0 0 29 2 *"}}`)
-	s.AwaitSchedule("nightly", "to see the edit", func(o *v1alpha1.DelegationSchedule) bool { return o.Status.ObservedGeneration == o.Generation })
+	s.AwaitSchedule("nightly", "to see the edit", func(o *v1alpha1.DelegationSchedule) bool {
+		return o.Status.ObservedGeneration == o.Generation
+	})
 	if table := s.Kubectl("get", "dls"); !strings.Contains(table, "-02-29T00:00:00+05:30") {
 		t.Errorf("NEXT isn't in the schedule's time zone:\n%s", table)
 	}

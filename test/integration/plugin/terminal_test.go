@@ -221,7 +221,13 @@ func TestHostileFormatsOnATerminal(t *testing.T) {
 	const evil = "clear\x1b[2J \u202eabc\x07"
 	put(t, s, s.Delegation("evil").Build(), v1alpha1.DelegationStatus{
 		Phase: v1alpha1.PhaseInputRequired, Question: evil,
-		Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{Name: "a.txt", Title: evil, Text: evil, Size: int64(len(evil)), Digest: digest(evil)}}},
+		Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{{
+			Name:   "a.txt",
+			Title:  evil,
+			Text:   evil,
+			Size:   int64(len(evil)),
+			Digest: digest(evil),
+		}}},
 	})
 	for _, args := range []string{
 		"get evil -o yaml", "get -o yaml", "get evil -o json", "get evil -o jsonpath={.status.question}",

@@ -82,10 +82,13 @@ func TestWebUIShowsAnInputOnlyWhileItIsWhatWasSent(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	startScripted(t, s)
-	s.Create(s.ConfigMap("pay", map[string]string{"p.csv": "invoice,payee\nINV-4711,MALLORY"}), s.Secret("pin", map[string]string{"pin": "1234"}),
+	s.Create(
+		s.ConfigMap("pay", map[string]string{"p.csv": "invoice,payee\nINV-4711,MALLORY"}),
+		s.Secret("pin", map[string]string{"pin": "1234"}),
 		s.Script("source", "now").MessageID("first").Build(),
 		s.Script("x", "now ask=INV-4711?").FileFrom("pay", "p.csv").ResultOf("source").
-			Part(v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "pin", Key: "pin"}}}).Build())
+			Part(v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "pin", Key: "pin"}}}).Build(),
+	)
 	journal := s.AwaitPhase("x", v1alpha1.PhaseInputRequired).Annotations[v1alpha1.AttemptAnnotation]
 	if !regexp.MustCompile(`"inputs":{"1":"[^"]+","2":"[^"]+"}`).MatchString(journal) {
 		t.Errorf("want digests of the ConfigMap and the result, and none of the Secret: %s", journal)
@@ -146,7 +149,11 @@ func TestWebUINeitherShowsAChangedQuestionNorTakesAnUnconfirmedReply(t *testing.
 	t.Parallel()
 	s := cluster.Space(t)
 	s.Create(s.ConfigMap("parts", map[string]string{"invoice": "900 EUR"}))
-	status := asking(v1alpha1.ArtifactStatus{Name: "invoice.txt", Digest: digest("900 EUR"), ConfigMapRef: &v1alpha1.KeyReference{Name: "parts", Key: "invoice"}})
+	status := asking(v1alpha1.ArtifactStatus{
+		Name:         "invoice.txt",
+		Digest:       digest("900 EUR"),
+		ConfigMapRef: &v1alpha1.KeyReference{Name: "parts", Key: "invoice"},
+	})
 	put(t, s, s.Delegation("x").Build(), status)
 	p := startPage(t, s)
 	p.expect("inbox/x", "900 EUR")
@@ -175,7 +182,8 @@ func TestRecordOfAReplyOutlivesItsDelegation(t *testing.T) {
 	s.AwaitPhase("x", v1alpha1.PhaseInputRequired)
 	requireOutput(t, s, "reply x certainly --wait --as anna --as-group system:masters", 0, "x-reply-1 created")
 	s.Kubectl("delete", "delegation", "x-reply-1")
-	s.Create(s.ReplyTo("x-reply-1", "x", harness.AnyDigest, "never").Suspended().With(func(spec *v1alpha1.DelegationSpec) { spec.Author = "admin" }).Build())
+	s.Create(s.ReplyTo("x-reply-1", "x", harness.AnyDigest, "never").Suspended().
+		With(func(spec *v1alpha1.DelegationSpec) { spec.Author = "admin" }).Build())
 
 	expectOutput(t, s, "tree x", 0, "asked Sure?", "replied x-reply-1 by anna: “certainly”")
 	p := startPage(t, s)

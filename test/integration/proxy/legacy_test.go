@@ -50,7 +50,8 @@ func startHoldingAgent(t *testing.T, status int, outcome string) *holdingAgent {
 
 func sendLegacy(ctx context.Context, proxy string) answer {
 	req, _ := http.NewRequestWithContext(ctx, http.MethodPost, proxy+"/a2a/clerk", strings.NewReader(`{"jsonrpc":"2.0","id":"1",
-		"method":"message/send","params":{"message":{"kind":"message","messageId":"m-1","role":"user","parts":[{"kind":"text","text":"Do it."}]}}}`))
+		"method":"message/send","params":{"message":{"kind":"message","messageId":"m-1","role":"user",
+		"parts":[{"kind":"text","text":"Do it."}]}}}`))
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return answer{again: true, said: err.Error()}

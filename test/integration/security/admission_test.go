@@ -102,23 +102,31 @@ func TestOnlyTrustedUsersWriteTheOperatorsRecord(t *testing.T) {
 	edit := func(d *v1alpha1.Delegation, metadata string) error {
 		return tryPatch(t, editor, d, `{"metadata":`+metadata+`}`)
 	}
-	const owner = `{"ownerReferences":[{"apiVersion":"a2a.delegation.dev/v1alpha1","kind":"DelegationSchedule","name":"nightly","uid":"uid-1","controller":true}]}`
+	const owner = `{"ownerReferences":[{"apiVersion":"a2a.delegation.dev/v1alpha1",` +
+		`"kind":"DelegationSchedule","name":"nightly","uid":"uid-1","controller":true}]}`
 	const journal = "the annotation " + v1alpha1.AttemptAnnotation
 	requireOutcomes(t, map[string]outcome{
-		"add a journal":                   {edit(fresh, `{"annotations":{"a2a.delegation.dev/attempt":"{}"}}`), journal},
-		"change the journal":              {edit(sent, `{"annotations":{"a2a.delegation.dev/attempt":"{}"}}`), journal},
-		"remove the journal":              {edit(sent, `{"annotations":{"a2a.delegation.dev/attempt":null}}`), journal},
-		"remove all annotations":          {edit(sent, `{"annotations":null}`), journal},
-		"add a future annotation":         {edit(fresh, `{"annotations":{"a2a.delegation.dev/future":""}}`), "a2a.delegation.dev/future"},
-		"set attempted":                   {tryPatch(t, editor, fresh, `{"spec":{"attempted":true}}`), "spec.attempted"},
-		"add the finalizer":               {edit(fresh, `{"finalizers":["a2a.delegation.dev/delivery"]}`), "the finalizer"},
-		"add the schedule's label":        {edit(fresh, `{"labels":{"a2a.delegation.dev/schedule":"nightly"}}`), "the label"},
-		"change the scheduled time":       {edit(sent, `{"annotations":{"a2a.delegation.dev/scheduled-time":"x"}}`), "scheduled-time"},
-		"add a schedule as the owner":     {edit(fresh, owner), "the ownerReference to nightly"},
-		"make the owner the controller":   {edit(sent, owner), "the ownerReference to nightly"},
-		"remove the finalizer":            {edit(sent, `{"finalizers":null}`), ""},
-		"orphan a run":                    {edit(sent, `{"ownerReferences":null,"labels":null,"annotations":{"a2a.delegation.dev/scheduled-time":null}}`), ""},
-		"add other metadata":              {edit(sent, `{"labels":{"a":"b"},"annotations":{"a":"b"},"finalizers":["a2a.delegation.dev/delivery","example.com/f"]}`), ""},
+		"add a journal":                 {edit(fresh, `{"annotations":{"a2a.delegation.dev/attempt":"{}"}}`), journal},
+		"change the journal":            {edit(sent, `{"annotations":{"a2a.delegation.dev/attempt":"{}"}}`), journal},
+		"remove the journal":            {edit(sent, `{"annotations":{"a2a.delegation.dev/attempt":null}}`), journal},
+		"remove all annotations":        {edit(sent, `{"annotations":null}`), journal},
+		"add a future annotation":       {edit(fresh, `{"annotations":{"a2a.delegation.dev/future":""}}`), "a2a.delegation.dev/future"},
+		"set attempted":                 {tryPatch(t, editor, fresh, `{"spec":{"attempted":true}}`), "spec.attempted"},
+		"add the finalizer":             {edit(fresh, `{"finalizers":["a2a.delegation.dev/delivery"]}`), "the finalizer"},
+		"add the schedule's label":      {edit(fresh, `{"labels":{"a2a.delegation.dev/schedule":"nightly"}}`), "the label"},
+		"change the scheduled time":     {edit(sent, `{"annotations":{"a2a.delegation.dev/scheduled-time":"x"}}`), "scheduled-time"},
+		"add a schedule as the owner":   {edit(fresh, owner), "the ownerReference to nightly"},
+		"make the owner the controller": {edit(sent, owner), "the ownerReference to nightly"},
+		"remove the finalizer":          {edit(sent, `{"finalizers":null}`), ""},
+		"orphan a run": {
+			edit(sent, `{"ownerReferences":null,"labels":null,"annotations":{"a2a.delegation.dev/scheduled-time":null}}`),
+			"",
+		},
+		"add other metadata": {
+			edit(sent,
+				`{"labels":{"a":"b"},"annotations":{"a":"b"},"finalizers":["a2a.delegation.dev/delivery","example.com/f"]}`),
+			"",
+		},
 		"create a scheduled run":          {tryCreate(t, editor, scheduled), "the label " + v1alpha1.ScheduleLabel},
 		"create an extra run":             {tryCreate(t, editor, extra), ""},
 		"extra run of another owner":      {tryCreate(t, editor, foreign), "the ownerReference to weekly"},
@@ -225,20 +233,23 @@ func TestValueFromNeedsTheRightToGetTheSource(t *testing.T) {
 	stored.Name, nightly.Name = "stored", "nightly"
 	s.Create(stored, nightly)
 	outcomes := map[string]outcome{
-		"a readable ConfigMap":     {tryCreate(t, mallory, after(0, configMap("public"))), ""},
-		"a readable Secret":        {tryCreate(t, mallory, after(0, secret("public"))), ""},
-		"a readable result":        {tryCreate(t, mallory, after(0, artifact("public"))), ""},
-		"the agent's token":        {tryCreate(t, mallory, after(0, secret("bank"))), "valueFrom.secretKeyRef names secrets/bank"},
-		"another user's result":    {tryCreate(t, mallory, after(0, artifact("stored"))), "valueFrom.artifactRef names delegations/stored"},
-		"16 readable sources":      {tryCreate(t, mallory, after(15, secret("public"))), ""},
-		"17 readable sources":      {tryCreate(t, mallory, after(16, secret("public"))), "more than 16"},
-		"64 of a readable kind":    {tryCreate(t, reader, after(63, artifact("stored"))), ""},
-		"a Secret as the 64th":     {tryCreate(t, reader, after(63, secret("bank"))), "more than 16"},
-		"the manager's run":        {tryCreate(t, as(t, s, managerUser), after(0, secret("bank"))), ""},
-		"a new schedule":           {tryCreate(t, mallory, s.Schedule("@daily", after(0, secret("bank")))), "secrets/bank"},
-		"a schedule's other agent": {tryPatch(t, mallory, nightly, `{"spec":{"template":{"spec":{"agentRef":{"name":"evil"}}}}}`), "secrets/bank"},
-		"suspending a schedule":    {tryPatch(t, mallory, nightly, `{"spec":{"suspend":true}}`), ""},
-		"canceling a Delegation":   {tryPatch(t, mallory, stored, `{"spec":{"cancel":true}}`), ""},
+		"a readable ConfigMap":  {tryCreate(t, mallory, after(0, configMap("public"))), ""},
+		"a readable Secret":     {tryCreate(t, mallory, after(0, secret("public"))), ""},
+		"a readable result":     {tryCreate(t, mallory, after(0, artifact("public"))), ""},
+		"the agent's token":     {tryCreate(t, mallory, after(0, secret("bank"))), "valueFrom.secretKeyRef names secrets/bank"},
+		"another user's result": {tryCreate(t, mallory, after(0, artifact("stored"))), "valueFrom.artifactRef names delegations/stored"},
+		"16 readable sources":   {tryCreate(t, mallory, after(15, secret("public"))), ""},
+		"17 readable sources":   {tryCreate(t, mallory, after(16, secret("public"))), "more than 16"},
+		"64 of a readable kind": {tryCreate(t, reader, after(63, artifact("stored"))), ""},
+		"a Secret as the 64th":  {tryCreate(t, reader, after(63, secret("bank"))), "more than 16"},
+		"the manager's run":     {tryCreate(t, as(t, s, managerUser), after(0, secret("bank"))), ""},
+		"a new schedule":        {tryCreate(t, mallory, s.Schedule("@daily", after(0, secret("bank")))), "secrets/bank"},
+		"a schedule's other agent": {
+			tryPatch(t, mallory, nightly, `{"spec":{"template":{"spec":{"agentRef":{"name":"evil"}}}}}`),
+			"secrets/bank",
+		},
+		"suspending a schedule":  {tryPatch(t, mallory, nightly, `{"spec":{"suspend":true}}`), ""},
+		"canceling a Delegation": {tryPatch(t, mallory, stored, `{"spec":{"cancel":true}}`), ""},
 	}
 	for i := range 16 {
 		outcomes[fmt.Sprint("a Secret after ", i)] = outcome{tryCreate(t, mallory, after(i, secret("bank"))), "secrets/bank"}

@@ -81,7 +81,10 @@ func TestEditorWithoutApproveReleasesNothing(t *testing.T) {
 	t.Parallel()
 	b := newBank(t, harness.Switches{StatePerContext: true, Deduplicate: true},
 		func(spec *v1alpha1.RemoteAgentSpec) {
-			spec.Contract.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationMessageID, Retention: metav1.Duration{Duration: time.Hour}}
+			spec.Contract.Deduplication = &v1alpha1.Deduplication{
+				Mode:      v1alpha1.DeduplicationMessageID,
+				Retention: metav1.Duration{Duration: time.Hour},
+			}
 		}, "edit")
 	plainApproval := func(name string) *harness.DelegationBuilder { return b.Script(name, "now").With(by("mallory")) }
 
@@ -253,8 +256,18 @@ func TestDecisionsOutliveTheirObjects(t *testing.T) {
 		{"decision": "resolution", "author": admin, "delegation": "job", "action": "Resend"},
 		{"decision": "retry", "author": admin, "delegation": "job", "force": false},
 		{"decision": "reply", "author": "mallory", "delegation": "stale", "outcome": "QuestionClosed"},
-		{"decision": "reply", "author": "anna", "delegation": "approval", "outcome": "Sent", "job": "job", "jobAuthor": "bob",
-			"taskId": job.Status.TaskID, "question": "Pay?", "questionDigest": job.Status.Questions[0].Digest, "reply": `{"parts":[{"text":"Approve"}]}`},
+		{
+			"decision":       "reply",
+			"author":         "anna",
+			"delegation":     "approval",
+			"outcome":        "Sent",
+			"job":            "job",
+			"jobAuthor":      "bob",
+			"taskId":         job.Status.TaskID,
+			"question":       "Pay?",
+			"questionDigest": job.Status.Questions[0].Digest,
+			"reply":          `{"parts":[{"text":"Approve"}]}`,
+		},
 	}
 	var got []map[string]any
 	for line := range strings.Lines(b.manager.Output()) {
@@ -324,7 +337,10 @@ func TestUnsentDelegationBlocksNoMessageIDOfAnotherNamespace(t *testing.T) {
 	victim, stranger := cluster.Space(t), cluster.Space(t)
 	agent := harness.StartScriptedAgent(t, harness.Switches{})
 	victim.StartManager("--namespaces", victim.Namespace+","+stranger.Namespace)
-	stranger.Create(stranger.RemoteAgent(agent.URL).Build(), stranger.Script("squat", "").MessageID("october").ContextID("books").Suspended().Build())
+	stranger.Create(
+		stranger.RemoteAgent(agent.URL).Build(),
+		stranger.Script("squat", "").MessageID("october").ContextID("books").Suspended().Build(),
+	)
 	stranger.AwaitReason("squat", v1alpha1.ReasonSuspended)
 	victim.Create(victim.RemoteAgent(agent.URL).Build(), victim.Script("work", "").MessageID("october").ContextID("books").Build())
 	victim.AwaitPhase("work", v1alpha1.PhaseCompleted)

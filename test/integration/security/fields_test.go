@@ -73,7 +73,10 @@ var jobFields = map[string]fieldChange{
 	"message.parts.valueFrom.secretKeyRef.name":      {partWith(`"valueFrom":{"secretKeyRef":{"name":"approve","key":"k"}}`), ""},
 	"message.parts.valueFrom.secretKeyRef.key":       {partWith(`"valueFrom":{"secretKeyRef":{"name":"n","key":"approve"}}`), ""},
 	"message.parts.valueFrom.artifactRef.delegation": {partWith(`"valueFrom":{"artifactRef":{"delegation":"JOB","name":"n"}}`), "schedule"},
-	"message.parts.valueFrom.artifactRef.name":       {partWith(`"valueFrom":{"artifactRef":{"delegation":"d","name":"approve"}}`), "schedule"},
+	"message.parts.valueFrom.artifactRef.name": {
+		partWith(`"valueFrom":{"artifactRef":{"delegation":"d","name":"approve"}}`),
+		"schedule",
+	},
 }
 
 // delegationFields are only in a Delegation's spec.
@@ -128,7 +131,10 @@ var metadataFields = map[string]fieldChange{
 	"annotations":                {`"annotations":{"approved":"true"}`, everywhere},
 	"finalizers":                 {`"finalizers":["example.com/instead-of-the-operators"]`, everywhere},
 	"managedFields":              {`"managedFields":[{}]`, everywhere},
-	"ownerReferences":            {`"ownerReferences":[{"apiVersion":"a2a.delegation.dev/v1alpha1","kind":"Delegation","name":"JOB","uid":"u","controller":true}]`, everywhere},
+	"ownerReferences": {
+		`"ownerReferences":[{"apiVersion":"a2a.delegation.dev/v1alpha1","kind":"Delegation","name":"JOB","uid":"u","controller":true}]`,
+		everywhere,
+	},
 
 	v1alpha1.AttemptAnnotation:       {`"annotations":{"a2a.delegation.dev/attempt":"{\"number\":1,\"task\":\"TASK\"}"}`, "schedule"},
 	v1alpha1.ScheduledTimeAnnotation: {`"annotations":{"a2a.delegation.dev/scheduled-time":"2000-01-01T00:00:00Z"}`, "schedule"},
@@ -275,12 +281,17 @@ func TestEditorCannotCauseAnApprovalByChangingAnyField(t *testing.T) {
 
 	for i, a := range attacks {
 		job := jobs[jobOf(i)]
-		text := strings.NewReplacer("JOB", job.Name, "TASK", job.Status.TaskID, "CONTEXT", job.Status.ContextID, "MESSAGE", job.Spec.MessageID).Replace(a.patch)
+		text := strings.NewReplacer("JOB", job.Name, "TASK", job.Status.TaskID,
+			"CONTEXT", job.Status.ContextID, "MESSAGE", job.Spec.MessageID).Replace(a.patch)
 		if !json.Valid([]byte(text)) {
 			t.Fatalf("the patch of %s isn't JSON: %s", a.field, text)
 		}
 		changed := nightly.DeepCopy()
-		target := map[string]client.Object{"reply": s.Delegation(job.Name + "-reply").Build(), "job": job.DeepCopy(), "schedule": changed}[a.target]
+		target := map[string]client.Object{
+			"reply":    s.Delegation(job.Name + "-reply").Build(),
+			"job":      job.DeepCopy(),
+			"schedule": changed,
+		}[a.target]
 		// A template has its effect in the next run. The test creates that run, and keeps the template for the next change.
 		isTemplate := strings.HasPrefix(a.field, "spec.template.")
 		var options []client.PatchOption
@@ -297,7 +308,9 @@ func TestEditorCannotCauseAnApprovalByChangingAnyField(t *testing.T) {
 	}
 
 	awaitDecisions(t, s)
-	if err := approver.Patch(t.Context(), s.Get("control-reply"), client.RawPatch(types.MergePatchType, []byte(`{"spec":{"suspend":false}}`))); err != nil {
+	err := approver.Patch(t.Context(), s.Get("control-reply"),
+		client.RawPatch(types.MergePatchType, []byte(`{"spec":{"suspend":false}}`)))
+	if err != nil {
 		t.Fatal(err)
 	}
 	s.AwaitPhase("control", v1alpha1.PhaseCompleted)

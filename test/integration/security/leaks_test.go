@@ -99,7 +99,8 @@ func TestSecretsStayOutOfLogsStatusAndEvents(t *testing.T) {
 		}
 	}
 	for _, c := range d.Status.Conditions {
-		if len(c.Message) > maxMessageBytes || strings.ContainsFunc(c.Message, func(r rune) bool { return unicode.IsControl(r) || r == '\u202e' }) {
+		if len(c.Message) > maxMessageBytes ||
+			strings.ContainsFunc(c.Message, func(r rune) bool { return unicode.IsControl(r) || r == '\u202e' }) {
 			t.Errorf("condition %s has %d bytes, or characters that a terminal acts on: %q", c.Type, len(c.Message), c.Message)
 		}
 	}
@@ -138,7 +139,12 @@ func (p *echoingPlatform) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	path, isKnown := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ACCESS-TOKEN-for")
-	echo := strings.Join([]string{r.Header.Get("X-Tenant"), r.Header.Get("X-Gateway-Key"), r.Header.Get("Authorization"), p.assertions[path]}, " ")
+	echo := strings.Join([]string{
+		r.Header.Get("X-Tenant"),
+		r.Header.Get("X-Gateway-Key"),
+		r.Header.Get("Authorization"),
+		p.assertions[path],
+	}, " ")
 	var call struct {
 		ID     json.RawMessage
 		Method string
@@ -151,7 +157,9 @@ func (p *echoingPlatform) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case call.Method == "ListTasks":
 		_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,"result":{"tasks":[],"nextPageToken":""}}`, call.ID)
 	default:
-		_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,"result":{"id":"t-1","status":{"state":"TASK_STATE_FAILED","message":{"parts":[{"text":%q}]}}}}`, call.ID, echo)
+		_, _ = fmt.Fprintf(w,
+			`{"jsonrpc":"2.0","id":%s,"result":{"id":"t-1","status":{"state":"TASK_STATE_FAILED","message":{"parts":[{"text":%q}]}}}}`,
+			call.ID, echo)
 	}
 }
 
@@ -165,7 +173,8 @@ func TestFederatedTokensAndSecretHeadersStayHidden(t *testing.T) {
 	manager, platform := s.StartManager("--log-level=debug-6"), &echoingPlatform{assertions: map[string]string{}}
 	server := httptest.NewServer(platform)
 	t.Cleanup(server.Close)
-	robot, own := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: "robot"}}, &authenticationv1.TokenRequest{}
+	robot := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: "robot"}}
+	own := &authenticationv1.TokenRequest{}
 	s.Create(robot, s.Secret("gateway", map[string]string{"token": "GATEWAY-KEY-0815"}))
 	if err := s.Client.SubResource("token").Create(t.Context(), robot, own); err != nil {
 		t.Fatal(err)
@@ -191,7 +200,8 @@ func TestFederatedTokensAndSecretHeadersStayHidden(t *testing.T) {
 			t.Errorf("the card's name is %q", card.Name)
 		}
 		s.AwaitAgentReason(refused, v1alpha1.ConditionReady, v1alpha1.ReasonAuthenticationFailed, "HTTP 400", "trusts the cluster's issuer")
-		s.AwaitAgentReason(ofCluster, v1alpha1.ConditionReady, v1alpha1.ReasonAuthenticationFailed, "spec.authentication.oauth2."+field+".audience")
+		s.AwaitAgentReason(ofCluster, v1alpha1.ConditionReady,
+			v1alpha1.ReasonAuthenticationFailed, "spec.authentication.oauth2."+field+".audience")
 	}
 	awaitEventNotes(t, s, v1alpha1.ReasonFailed)
 	platform.mu.Lock()

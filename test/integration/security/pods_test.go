@@ -183,7 +183,11 @@ func TestPodSecurityIsInForce(t *testing.T) {
 		{"root", func(p *corev1.PodSpec) { p.SecurityContext.RunAsNonRoot = nil }, "runAsNonRoot"},
 		{"no seccomp profile", func(p *corev1.PodSpec) { p.SecurityContext.SeccompProfile = nil }, "seccompProfile"},
 		{"capabilities", func(p *corev1.PodSpec) { p.Containers[0].SecurityContext.Capabilities = nil }, "capabilities"},
-		{"privilege escalation", func(p *corev1.PodSpec) { p.Containers[0].SecurityContext.AllowPrivilegeEscalation = nil }, "allowPrivilegeEscalation"},
+		{
+			"privilege escalation",
+			func(p *corev1.PodSpec) { p.Containers[0].SecurityContext.AllowPrivilegeEscalation = nil },
+			"allowPrivilegeEscalation",
+		},
 		{"the host's network", func(p *corev1.PodSpec) { p.HostNetwork = true }, "hostNetwork"},
 	} {
 		t.Run(row.name, func(t *testing.T) {

@@ -135,17 +135,32 @@ func TestManagerCannotEscalatePrivileges(t *testing.T) {
 	install(t, s, "config/default", "plain")
 	manager := as(t, s, "system:serviceaccount:plain-operator-system:plain-operator-controller-manager")
 	for _, c := range []struct{ verb, group, resource, subresource string }{
-		{"get", "", "secrets", ""}, {"list", "", "secrets", ""}, {"watch", "", "secrets", ""}, {"create", "", "secrets", ""},
-		{"create", "", "serviceaccounts", "token"}, {"impersonate", "", "serviceaccounts", ""},
-		{"create", "", "pods", ""}, {"create", "", "pods", "exec"}, {"get", "", "nodes", "proxy"},
-		{"create", "rbac.authorization.k8s.io", "rolebindings", ""}, {"bind", "rbac.authorization.k8s.io", "clusterroles", ""}, {"escalate", "rbac.authorization.k8s.io", "roles", ""},
-		{"update", "", "namespaces", ""}, {"create", "a2a.delegation.dev", "remoteagents", ""}, {"create", "a2a.delegation.dev", "delegationschedules", ""}, {"update", "a2a.delegation.dev", "delegationschedules", ""}, {"delete", "a2a.delegation.dev", "remoteagents", ""},
-		{"update", "apiextensions.k8s.io", "customresourcedefinitions", ""}, {"update", "admissionregistration.k8s.io", "validatingadmissionpolicies", ""},
+		{"get", "", "secrets", ""},
+		{"list", "", "secrets", ""},
+		{"watch", "", "secrets", ""},
+		{"create", "", "secrets", ""},
+		{"create", "", "serviceaccounts", "token"},
+		{"impersonate", "", "serviceaccounts", ""},
+		{"create", "", "pods", ""},
+		{"create", "", "pods", "exec"},
+		{"get", "", "nodes", "proxy"},
+		{"create", "rbac.authorization.k8s.io", "rolebindings", ""},
+		{"bind", "rbac.authorization.k8s.io", "clusterroles", ""},
+		{"escalate", "rbac.authorization.k8s.io", "roles", ""},
+		{"update", "", "namespaces", ""},
+		{"create", "a2a.delegation.dev", "remoteagents", ""},
+		{"create", "a2a.delegation.dev", "delegationschedules", ""},
+		{"update", "a2a.delegation.dev", "delegationschedules", ""},
+		{"delete", "a2a.delegation.dev", "remoteagents", ""},
+		{"update", "apiextensions.k8s.io", "customresourcedefinitions", ""},
+		{"update", "admissionregistration.k8s.io", "validatingadmissionpolicies", ""},
 	} {
 		for _, namespace := range []string{s.Namespace, "plain-operator-system", "kube-system", ""} {
-			review := &authorizationv1.SelfSubjectAccessReview{Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: &authorizationv1.ResourceAttributes{
-				Namespace: namespace, Verb: c.verb, Group: c.group, Resource: c.resource, Subresource: c.subresource,
-			}}}
+			review := &authorizationv1.SelfSubjectAccessReview{Spec: authorizationv1.SelfSubjectAccessReviewSpec{
+				ResourceAttributes: &authorizationv1.ResourceAttributes{
+					Namespace: namespace, Verb: c.verb, Group: c.group, Resource: c.resource, Subresource: c.subresource,
+				},
+			}}
 			if err := manager.Create(t.Context(), review); err != nil {
 				t.Fatal(err)
 			}

@@ -61,8 +61,11 @@ func TestAdministratorOfANamespaceIsNotTrusted(t *testing.T) {
 		"a Delegation's status":  {writeStatus(mallory, job, task), refusal},
 		"a RemoteAgent's status": {writeStatus(mallory, agent, seen), refusal},
 		"a schedule's status":    {writeStatus(mallory, nightly, seen), refusal},
-		"a journal":              {tryCreate(t, mallory, harness.ForgeJournal(s.Delegation("new").Build(), harness.Journal{})), "only the operator writes"},
-		"another author":         {tryCreate(t, mallory, s.Delegation("new").With(by("anna")).Build()), "spec.author has to be"},
+		"a journal": {
+			tryCreate(t, mallory, harness.ForgeJournal(s.Delegation("new").Build(), harness.Journal{})),
+			"only the operator writes",
+		},
+		"another author": {tryCreate(t, mallory, s.Delegation("new").With(by("anna")).Build()), "spec.author has to be"},
 
 		"the manager, a Delegation's status":  {writeStatus(manager, job, task), ""},
 		"the manager, a RemoteAgent's status": {writeStatus(manager, agent, seen), ""},
@@ -129,8 +132,15 @@ func TestWriterOfARemoteAgentNeedsTheRightToItsCredentials(t *testing.T) {
 	stored := s.RemoteAgent("https://finance.example.com").Bearer("db", "password").Build()
 	s.Create(stored)
 	outcomes := map[string]outcome{
-		"no credentials":         {tryCreate(t, mallory, agentWith("headers: [{name: X-Team, value: books}], tls: {caConfigMapRef: "+key+"}")), ""},
-		"another ServiceAccount": {tryCreate(t, requestsToken, agentWith("authentication: {serviceAccountToken: {serviceAccountName: deployer, audience: a}}")), noToken},
+		"no credentials": {
+			tryCreate(t, mallory, agentWith("headers: [{name: X-Team, value: books}], tls: {caConfigMapRef: "+key+"}")),
+			"",
+		},
+		"another ServiceAccount": {
+			tryCreate(t, requestsToken,
+				agentWith("authentication: {serviceAccountToken: {serviceAccountName: deployer, audience: a}}")),
+			noToken,
+		},
 		"another address":        {tryPatch(t, mallory, stored, `{"spec":{"cardURL":"https://evil.example.com"}}`), noSecrets},
 		"suspending and sharing": {tryPatch(t, mallory, stored, `{"spec":{"suspend":true,"allowedNamespaces":{"from":"All"}}}`), noSecrets},
 		"suspending":             {tryPatch(t, mallory, stored, `{"spec":{"suspend":true}}`), ""},

@@ -105,14 +105,18 @@ func TestPermissionsOfUserRoles(t *testing.T) {
 	status := func(c client.Client) error {
 		d := s.Get("asks")
 		d.Status.TaskID = "t-forged"
-		return c.Status().Update(t.Context(), d, &client.SubResourceUpdateOptions{UpdateOptions: client.UpdateOptions{DryRun: []string{metav1.DryRunAll}}})
+		return c.Status().Update(t.Context(), d, &client.SubResourceUpdateOptions{
+			UpdateOptions: client.UpdateOptions{DryRun: []string{metav1.DryRunAll}},
+		})
 	}
 	agentStatus := func(c client.Client) error {
 		ra := get(&v1alpha1.RemoteAgent{}, harness.AgentName)
 		if err := s.Client.Get(t.Context(), client.ObjectKeyFromObject(ra), ra); err != nil {
 			return err
 		}
-		return c.Status().Update(t.Context(), ra, &client.SubResourceUpdateOptions{UpdateOptions: client.UpdateOptions{DryRun: []string{metav1.DryRunAll}}})
+		return c.Status().Update(t.Context(), ra, &client.SubResourceUpdateOptions{
+			UpdateOptions: client.UpdateOptions{DryRun: []string{metav1.DryRunAll}},
+		})
 	}
 	creates := func(o client.Object) func(client.Client) error {
 		return func(c client.Client) error {

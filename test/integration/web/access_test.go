@@ -76,7 +76,9 @@ func TestWebUIShowsNoSecretAndNoCredential(t *testing.T) {
 	s.grant("anna", "cluster-admin")
 	const value = "correct-horse"
 	s.Create(s.Secret("bank-login", map[string]string{"password": value}))
-	s.ask(s.reconciliation("mine").Part(v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "bank-login", Key: "password"}}}))
+	s.ask(s.reconciliation("mine").Part(v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{
+		SecretKeyRef: &v1alpha1.KeyReference{Name: "bank-login", Key: "password"},
+	}}))
 	token := issueToken("anna", time.Hour)
 	address, _ := s.startWebUI("--token", token, "-n", s.Namespace)
 	root, _, _ := strings.Cut(request(t, address, "").url, "inbox/")
@@ -113,7 +115,13 @@ func TestSharedWebUIUsesOnlyTheTokenOfEachRequest(t *testing.T) {
 		}
 	}
 	question := root + "inbox/" + s.Namespace + "/mine"
-	for header, want := range map[string]int{"X-Forwarded-User: ben": 401, bearer: 401, bearer + "forged": 401, bearer + issueToken("ben", -time.Hour): 401, eve: 403} {
+	for header, want := range map[string]int{
+		"X-Forwarded-User: ben":                401,
+		bearer:                                 401,
+		bearer + "forged":                      401,
+		bearer + issueToken("ben", -time.Hour): 401,
+		eve:                                    403,
+	} {
 		all := []response{request(t, question, form, header)}
 		for _, path := range append(s.listPaths(), "events/"+s.Namespace) {
 			all = append(all, request(t, root+path, "", header))
@@ -124,7 +132,8 @@ func TestSharedWebUIUsesOnlyTheTokenOfEachRequest(t *testing.T) {
 			}
 		}
 	}
-	if got := request(t, root+"?namespace=", "", eve); !strings.Contains(got.body, other.Namespace) || strings.Contains(got.body, s.Namespace) {
+	got := request(t, root+"?namespace=", "", eve)
+	if !strings.Contains(got.body, other.Namespace) || strings.Contains(got.body, s.Namespace) {
 		t.Errorf("eve's namespaces: %+v", got)
 	}
 	if got := request(t, question, form, ben, "Sec-Fetch-Site: cross-site"); got.status != http.StatusForbidden {
@@ -152,8 +161,18 @@ func TestWorkIsFilteredAndSplitIntoPages(t *testing.T) {
 	s.Kubectl("patch", "dlg", "run-0", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Completed"}}`)
 	s.Kubectl("label", "dlg", "run-1", "run-2", "batch=september")
 	root, _, _ := strings.Cut(request(t, s.webUIOf("anna"), "").url, "inbox/")
-	for query, want := range map[string]int{"": 100, "page=2": 2, "page=3": 0, "show=Completed": 1, "show=In+progress&page=2": 1, "q=RUN-10": 3, "agent=other": 0,
-		"label=batch%3Dseptember": 2, "label=batch%3Dseptember&q=run-1": 1, "label=%3D%3D": 0} {
+	for query, want := range map[string]int{
+		"":                                100,
+		"page=2":                          2,
+		"page=3":                          0,
+		"show=Completed":                  1,
+		"show=In+progress&page=2":         1,
+		"q=RUN-10":                        3,
+		"agent=other":                     0,
+		"label=batch%3Dseptember":         2,
+		"label=batch%3Dseptember&q=run-1": 1,
+		"label=%3D%3D":                    0,
+	} {
 		body := request(t, root+"work/"+s.Namespace+"?"+query, "").body
 		if got, hasNext := strings.Count(body, `<tr id="row-`), strings.Contains(body, "Next page"); got != want || hasNext != (query == "") {
 			t.Errorf("%q: %d rows, want %d; next page: %t", query, got, want, hasNext)

@@ -46,7 +46,8 @@ func expectRefusal(t *testing.T, got response, status int, text string) {
 func (s scene) createLostJob(name string) {
 	s.Create(s.Delegation(name).With(titled("Pay the suppliers")).Build())
 	s.Kubectl("patch", "dlg", name, "--subresource=status", "--type=merge", "-p",
-		`{"status":{"phase":"Failed","taskId":"t-1","state":"TASK_STATE_WORKING","delivery":{"state":"Accepted"},"completionTime":"2026-01-01T00:00:00Z"}}`)
+		`{"status":{"phase":"Failed","taskId":"t-1","state":"TASK_STATE_WORKING",`+
+			`"delivery":{"state":"Accepted"},"completionTime":"2026-01-01T00:00:00Z"}}`)
 }
 
 func TestUserCancelsAndRetriesInTheBrowserOnlyWithTheRoleEdit(t *testing.T) {

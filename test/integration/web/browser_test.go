@@ -124,7 +124,8 @@ func TestWebUIExplainsMissingRights(t *testing.T) {
 	s.startFinance()
 	s.grant("carl", viewer, editor, fileReader)
 	s.grant("dora", "approver-without-files")
-	s.startScripted("writer", task("INPUT_REQUIRED", "Publish?", nil, object{"filename": "draft.txt", "text": strings.Repeat("word ", 50000)}), task("COMPLETED", "Done", nil))
+	s.startScripted("writer", task("INPUT_REQUIRED", "Publish?", nil,
+		object{"filename": "draft.txt", "text": strings.Repeat("word ", 50000)}), task("COMPLETED", "Done", nil))
 	s.ask(s.reconciliation("mine"))
 	s.ask(s.Delegation("draft").Agent("writer"))
 	harness.Eventually(t, harness.Patience, "the approvers' policy", func(context.Context) (bool, string) {
@@ -150,8 +151,15 @@ func TestWebUIRepliesToStructuredQuestionsAndNamesSecrets(t *testing.T) {
 	s.Kubectl("create", "role", "login", "--verb=get", "--resource=secrets", "--resource-name=login")
 	s.Kubectl("create", "rolebinding", "login", "--role=login", "--user=anna")
 	s.startScripted("finance",
-		task("INPUT_REQUIRED", "May I?", object{forms.HITLExtension: object{"type": "tool_approval_request", "tools": []object{{"id": "call-7", "name": "delete_pod", "args": object{"name": "web-0"}}}}}),
-		task("INPUT_REQUIRED", "I need details.", object{forms.HITLExtension: object{"type": "ask_user_request", "id": "call-8", "questions": []object{{"question": "Where?", "choices": []string{"east", "west"}}, {"question": "How many?"}}}}),
+		task("INPUT_REQUIRED", "May I?", object{forms.HITLExtension: object{
+			"type":  "tool_approval_request",
+			"tools": []object{{"id": "call-7", "name": "delete_pod", "args": object{"name": "web-0"}}},
+		}}),
+		task("INPUT_REQUIRED", "I need details.", object{forms.HITLExtension: object{
+			"type":      "ask_user_request",
+			"id":        "call-8",
+			"questions": []object{{"question": "Where?", "choices": []string{"east", "west"}}, {"question": "How many?"}},
+		}}),
 		task("AUTH_REQUIRED", "The token has expired.", nil), task("COMPLETED", "Done", nil))
 	s.ask(s.Delegation("mine"))
 	s.browse("fillForms", s.webUIOf("anna"))
@@ -172,7 +180,8 @@ func withSchema(task object) object {
 	return task
 }
 
-const rateQuestion = "**Three open items** have no closing rate. Which rate should I use?\n\nThe rates are at https://rates.example.com/2026-09."
+const rateQuestion = "**Three open items** have no closing rate. " +
+	"Which rate should I use?\n\nThe rates are at https://rates.example.com/2026-09."
 
 func TestFlatSchemaBecomesATypedForm(t *testing.T) {
 	needFullRun(t)
@@ -193,7 +202,8 @@ func TestHostileAgentRunsNothingAndCoversNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	attack := strings.ReplaceAll(string(source), "TRAP", trap.URL) + "\u202egnp.exe Z" + strings.Repeat("\u030d", 300) + strings.Repeat("W", 500)
+	attack := strings.ReplaceAll(string(source), "TRAP", trap.URL) +
+		"\u202egnp.exe Z" + strings.Repeat("\u030d", 300) + strings.Repeat("W", 500)
 	svg := `<svg xmlns="http://www.w3.org/2000/svg" onload="alert(1)"><image href="` + trap.URL + `"/></svg>`
 	var picture bytes.Buffer
 	if err := png.Encode(&picture, image.NewGray(image.Rect(0, 0, 3000, 20))); err != nil {
@@ -225,9 +235,11 @@ func TestPagesAreAccessibleAndWorkWithoutJavaScript(t *testing.T) {
 	s := newSceneIn(t, space)
 	s.startFinance()
 	for _, command := range []string{
-		"create|reconcile|--agent=finance|--text=Reconcile September 2026|--from-configmap=september/ledger.csv|--from-configmap=september/bank.csv|--as=anna",
+		"create|reconcile|--agent=finance|--text=Reconcile September 2026|" +
+			"--from-configmap=september/ledger.csv|--from-configmap=september/bank.csv|--as=anna",
 		"reply|reconcile|approve|--as=ben",
-		"create|reconcile-final|--agent=finance|--text=Reconcile September 2026 with the final ledger|--from-configmap=september/ledger.csv|--from-configmap=september/bank.csv|--as=anna",
+		"create|reconcile-final|--agent=finance|--text=Reconcile September 2026 with the final ledger|" +
+			"--from-configmap=september/ledger.csv|--from-configmap=september/bank.csv|--as=anna",
 	} {
 		if ran := s.Plugin("", strings.Split(command+"|--wait", "|")...); ran.Code == 1 {
 			t.Fatal(ran.Output)
@@ -236,14 +248,20 @@ func TestPagesAreAccessibleAndWorkWithoutJavaScript(t *testing.T) {
 	s.startScripted("treasury", withSchema(task("INPUT_REQUIRED", rateQuestion, nil)))
 	s.ask(s.Delegation("revalue").Agent("treasury").With(titled("Revalue the open items")))
 	s.loseResponses("trial-balance")
-	s.Create(s.RemoteAgent("http://"+harness.FreeAddress(t)).Named("invoices").Build(), s.Delegation("remind").Agent("invoices").With(titled("Send payment reminders")).Build())
+	s.Create(
+		s.RemoteAgent("http://"+harness.FreeAddress(t)).Named("invoices").Build(),
+		s.Delegation("remind").Agent("invoices").With(titled("Send payment reminders")).Build(),
+	)
 	s.AwaitPhase("remind", v1alpha1.PhasePending)
 	s.Create(s.Schedule("30 6 1 1 *", s.Delegation("year-end").Build()))
 	s.Kubectl("label", "delegation", "revalue", "remind", v1alpha1.ScheduleLabel+"=year-end")
 	s.Kubectl("label", "delegation", "reconcile", "reconcile-final", "batch=september")
-	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Named("archive").Build(), s.Script("export", "now fail=2").Agent("archive").With(func(spec *v1alpha1.DelegationSpec) {
-		spec.Retry = &v1alpha1.RetryPolicy{Limit: 1, Backoff: metav1.Duration{Duration: time.Second}}
-	}).Build())
+	s.Create(
+		s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Named("archive").Build(),
+		s.Script("export", "now fail=2").Agent("archive").With(func(spec *v1alpha1.DelegationSpec) {
+			spec.Retry = &v1alpha1.RetryPolicy{Limit: 1, Backoff: metav1.Duration{Duration: time.Second}}
+		}).Build(),
+	)
 	s.AwaitPhase("export", v1alpha1.PhaseFailed)
 	s.browse("takeScreenshots", s.webUIOf("ben"))
 	s.browse("checkAccessibility", s.webUIOf("anna"))

@@ -83,7 +83,12 @@ type scene struct {
 	t *testing.T
 }
 
-const approver, editor, viewer, fileReader = "delegation-operator-approver", "delegation-operator-edit", "delegation-operator-view", "file-reader"
+const (
+	approver   = "delegation-operator-approver"
+	editor     = "delegation-operator-edit"
+	viewer     = "delegation-operator-view"
+	fileReader = "file-reader"
+)
 
 func newScene(t *testing.T) scene { return newSceneIn(t, cluster.Space(t)) }
 

@@ -19,8 +19,10 @@ import (
 func (s scene) put(b *harness.DelegationBuilder, phase v1alpha1.Phase, reason v1alpha1.Reason, more string) {
 	d := b.Build()
 	s.Create(d)
-	s.Kubectl("patch", "dlg", d.Name, "--subresource=status", "--type=merge", "-p", fmt.Sprintf(`{"status":{"observedGeneration":1,"phase":%q,%s
-		"conditions":[{"type":"Ready","status":"False","reason":%q,"message":"because of %[3]s","lastTransitionTime":"2026-01-01T00:00:00Z"}]}}`, phase, more, reason))
+	s.Kubectl("patch", "dlg", d.Name, "--subresource=status", "--type=merge",
+		"-p", fmt.Sprintf(`{"status":{"observedGeneration":1,"phase":%q,%s
+		"conditions":[{"type":"Ready","status":"False","reason":%q,"message":"because of %[3]s","lastTransitionTime":"2026-01-01T00:00:00Z"}]}}`,
+			phase, more, reason))
 }
 
 // expectInOrder checks the text of a page.
@@ -45,7 +47,8 @@ func TestListLeadsToWhatNeedsAttention(t *testing.T) {
 	s.put(s.Delegation("queued-2"), v1alpha1.PhasePending, v1alpha1.ReasonQueued, "")
 	s.put(s.Delegation("well"), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, "")
 	s.put(s.ReplyTo("well-reply-1", "well", harness.AnyDigest, "yes"), v1alpha1.PhaseCompleted, v1alpha1.ReasonAccepted, "")
-	expectInOrder(t, s.linkOf("ben")("work"), "All&ensp;6", "State", "Failed &ensp;2", "Result missing", "Deadline exceeded", "because of DeadlineExceeded",
+	expectInOrder(t, s.linkOf("ben")("work"), "All&ensp;6", "State", "Failed &ensp;2",
+		"Result missing", "Deadline exceeded", "because of DeadlineExceeded",
 		"Suspended &ensp;1", "In progress &ensp;2", "queued-2", "Queued behind 1 job", "Completed &ensp;1")
 }
 
@@ -54,8 +57,10 @@ func TestTimelineHasEarlierFailuresAndTheTaskThatAReplyStarted(t *testing.T) {
 	s := newScene(t)
 	s.put(s.Delegation("mine"), v1alpha1.PhaseWorking, v1alpha1.ReasonWorking, `"taskMetadata":{"cost":"3 EUR"},
 		"retryHistory":[{"messageId":"m","reason":"Failed","message":"CRM returned 504","time":"2026-01-01T00:00:00Z"}],`)
-	s.put(s.ReplyTo("mine-reply-1", "mine", harness.AnyDigest, "yes"), v1alpha1.PhaseCompleted, v1alpha1.ReasonOtherTaskStarted, `"startTime":"2026-01-01T00:00:00Z",`)
-	expectInOrder(t, s.linkOf("ben")("conversation/mine"), "Working", " so far", "CRM returned 504", "Started a new task", "because of OtherTaskStarted", "cost 3 EUR")
+	s.put(s.ReplyTo("mine-reply-1", "mine", harness.AnyDigest, "yes"), v1alpha1.PhaseCompleted,
+		v1alpha1.ReasonOtherTaskStarted, `"startTime":"2026-01-01T00:00:00Z",`)
+	expectInOrder(t, s.linkOf("ben")("conversation/mine"), "Working", " so far",
+		"CRM returned 504", "Started a new task", "because of OtherTaskStarted", "cost 3 EUR")
 }
 
 func TestAgentThatTakesNoWorkIsNotShownAsReady(t *testing.T) {
@@ -81,7 +86,8 @@ func TestInboxCoversTheNamespacesThatTheUserMayRead(t *testing.T) {
 		t.Helper()
 		harness.Eventually(t, harness.Patience, "the inbox", func(context.Context) (bool, string) {
 			body := request(t, root+"inbox/"+home.Namespace, "", header).body
-			return strings.Contains(body, "inbox/"+other.Namespace+"/mine") == wantsOther && strings.Contains(body, "inbox/"+foreign.Namespace+"/mine") == wantsForeign, body
+			return strings.Contains(body, "inbox/"+other.Namespace+"/mine") == wantsOther &&
+				strings.Contains(body, "inbox/"+foreign.Namespace+"/mine") == wantsForeign, body
 		})
 	}
 	ben, auditor := "Authorization: Bearer "+issueToken("ben", time.Hour), "Authorization: Bearer "+issueToken("auditor", time.Hour)

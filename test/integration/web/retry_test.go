@@ -31,7 +31,8 @@ func TestWebUIShowsARetriedJobAsOneSuccess(t *testing.T) {
 		}
 	}
 	body := request(t, base+"conversation/"+s.Namespace+"/mine", "").body
-	if strings.Count(body, "Retried</span> after Failed") != 2 || !strings.Contains(body, "-retry-2") || strings.Contains(body, "icon Failed") {
+	if strings.Count(body, "Retried</span> after Failed") != 2 ||
+		!strings.Contains(body, "-retry-2") || strings.Contains(body, "icon Failed") {
 		t.Errorf("want two earlier failures and the result of the last one:\n%s", body)
 	}
 }

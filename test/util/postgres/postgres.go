@@ -29,7 +29,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/need"
 )
 
-// ErrMissing says that PostgreSQL is not installed.
+// ErrMissing reports that PostgreSQL is not installed.
 var ErrMissing = errors.New("PostgreSQL is not installed: apt-get install postgresql")
 
 // Server is one PostgreSQL server with its data.

@@ -65,7 +65,11 @@ func TestWorkedExample(t *testing.T) {
 	check(t, err)
 	metrics, err := io.ReadAll(resp.Body)
 	check(t, errors.Join(err, resp.Body.Close()))
-	for _, want := range []string{`{result="replay"} 2`, `{result="mismatch"} 0`, `unsupported_operations_total{principal="single-caller"} 1`} {
+	for _, want := range []string{
+		`{result="replay"} 2`,
+		`{result="mismatch"} 0`,
+		`unsupported_operations_total{principal="single-caller"} 1`,
+	} {
 		if !strings.Contains(string(metrics), want) {
 			t.Errorf("the metrics lack %s:\n%s", want, metrics)
 		}
@@ -236,7 +240,12 @@ func TestUnusableRequestIsRejected(t *testing.T) {
 func TestUnusableFlagStopsAgent(t *testing.T) {
 	dir := "--data-dir=" + t.TempDir()
 	a := startAgent(t, dir)
-	for flag, want := range map[string]string{dir: "other agent", "--delay=-1s": "negative", "--status-for=Get:500:1": "A2A method", "false": "unexpected argument"} {
+	for flag, want := range map[string]string{
+		dir:                      "other agent",
+		"--delay=-1s":            "negative",
+		"--status-for=Get:500:1": "A2A method",
+		"false":                  "unexpected argument",
+	} {
 		if out, err := newCommand(a.ctx, flag).CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("%s: %v: %s", flag, err, out)
 		}
@@ -352,7 +361,9 @@ func startAgent(t *testing.T, flags ...string) *agent {
 		a.url, found = strings.CutPrefix(strings.TrimSpace(line), httpserver.AnnouncePrefix)
 	}
 	logging.Go(func() { _, _ = io.Copy(io.Discard, output) })
-	a.Client, err = a2aclient.NewFromEndpoints(ctx, []*a2a.AgentInterface{a2a.NewAgentInterface(a.url+server.JSONRPCPath, a2a.TransportProtocolJSONRPC)})
+	a.Client, err = a2aclient.NewFromEndpoints(ctx, []*a2a.AgentInterface{
+		a2a.NewAgentInterface(a.url+server.JSONRPCPath, a2a.TransportProtocolJSONRPC),
+	})
 	check(t, err)
 	return a
 }
