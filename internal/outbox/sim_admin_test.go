@@ -120,7 +120,7 @@ func (s *sim) planOutage() {
 
 func (s *sim) stopManagers() {
 	s.tell("admin", "", "stops all managers")
-	s.isCanceledOrDeleted = true
+	s.managersStopped = true
 	for _, r := range s.replicas {
 		r.up = false
 	}
@@ -128,7 +128,7 @@ func (s *sim) stopManagers() {
 
 // startManagers ends an outage. The faults may go on for a while, and another outage may follow.
 func (s *sim) startManagers() {
-	s.isCanceledOrDeleted, s.server.restored = false, s.server.rev
+	s.managersStopped, s.server.restored = false, s.server.rev
 	if s.chance(50) {
 		s.calmAt = max(s.calmAt, s.elapsed+s.between(time.Second, 5*time.Minute))
 	}

@@ -100,7 +100,7 @@ func (r *simReplica) guard(run func()) func() {
 
 func (r *simReplica) boot() {
 	s := r.s
-	if r.up || s.isCanceledOrDeleted {
+	if r.up || s.managersStopped {
 		return
 	}
 	r.up, r.started = true, s.elapsed
@@ -701,7 +701,7 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 				done(nil)
 				return
 			}
-			r.planSend(sc, c, done)
+			r.send(sc, c, done)
 		})
 		return
 	}
@@ -808,8 +808,8 @@ func (a *simAttempt) mayArrive() bool {
 		(a.state == attemptConfirmed && a.r.up && a.r.incarnation == a.incarnation && a.r.s.time().Before(a.Deadline))
 }
 
-// planSend writes the journal, and then sends what it permits.
-func (r *simReplica) planSend(sc *simScope, c Call, done func(*CallResult)) {
+// send writes the journal, and then sends what it permits.
+func (r *simReplica) send(sc *simScope, c Call, done func(*CallResult)) {
 	s := r.s
 	a := &simAttempt{
 		r:            r,

@@ -31,8 +31,8 @@ type sim struct {
 	facts    []*simFacts
 	// calmAt is when the last fault is over.
 	calmAt time.Duration
-	// isCanceledOrDeleted is true if an administrator has stopped all managers.
-	isCanceledOrDeleted bool
+	// managersStopped is true if an administrator has stopped all managers.
+	managersStopped bool
 	// quiet is set while checkQuiet runs: no write and no call for a finished Delegation is allowed then.
 	quiet  bool
 	broken *simViolation
