@@ -13,53 +13,130 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file handles a Delegation that is being deleted. The finalizer holds the object until the operator has asked the
+// This file handles a Delegation that is being deleted. The finalizer keeps the object until the operator has asked the
 // agent to cancel its task.
 
-// deletionTimeout is how long the finalizer holds a deleted Delegation while the operator waits for the agent.
+// deletionTimeout is how long the finalizer may block a deletion while the operator waits for the agent.
 const deletionTimeout = 5 * time.Minute
 
 // planDeletion returns the step for an unfinished Delegation that is being deleted.
 func (dec *decision) planDeletion() Step {
-	switch step := dec.planFailedAttempt(); {
-	case step != nil:
+	if step := dec.planFailedAttempt(); step != nil {
 		return step
-	case !dec.record.HasFinalizer():
-		return Wait{}
-	case dec.record.Delivery == record.Fresh, dec.record.Delivery == record.NotAccepted, dec.status.State.Terminal():
-		return dec.releaseAfterDuplicates()
 	}
+	if !dec.record.HasFinalizer() {
+		return Wait{}
+	}
+
+	neverAccepted := dec.record.Delivery == record.Fresh || dec.record.Delivery == record.NotAccepted
+	if neverAccepted || dec.status.State.Terminal() {
+		return dec.planFinalizerRemoval()
+	}
+
 	return dec.kind.finalizeSent()
 }
 
-// finalizeSent finds and cancels the task of a deleted job, and then removes the finalizer. After deletionTimeout it
-// removes the finalizer anyway.
+// finalizeSent plans to find and cancel the task of a deleted job, and then to remove the finalizer. After
+// deletionTimeout, the finalizer is removed regardless.
 func (dec jobDecision) finalizeSent() Step {
-	limit, hasTask := dec.releaseTime(), dec.record.Delivery == record.Accepted
-	switch why := dec.explainKeptTask(); {
-	case why != "":
-		// Wait until the attempt has ended. Otherwise a new Delegation with the same messageId and another body could reach
-		// the agent first.
-		if !hasTask && dec.Now.Before(earliest(dec.attempt.Deadline, limit)) {
-			return Wait{Until: earliest(dec.attempt.Deadline, limit)}
-		}
-		return dec.releaseAsOrphan(why)
-	case dec.sharesTaskWithEarlier():
-		return dec.releaseAfterDuplicates()
-	case dec.hasPassed(limit):
-		return dec.releaseAsOrphan(fmt.Sprintf("the agent couldn't be asked to cancel it within %s", deletionTimeout))
-	case hasTask:
-		return dec.cancelTaskOfDeleted(limit)
+	if why := dec.reasonToKeepTask(); why != "" {
+		return dec.planKeepTask(why)
 	}
-	return dec.recoverBeforeRelease()
+	if dec.sharesTaskWithEarlier() {
+		return dec.planFinalizerRemoval()
+	}
+
+	deadline := dec.releaseTime()
+	if dec.hasPassed(deadline) {
+		return dec.planOrphan(fmt.Sprintf("the agent couldn't be asked to cancel it within %s", deletionTimeout))
+	}
+
+	if dec.record.Delivery != record.Accepted {
+		return dec.planRecoveryForDeletion()
+	}
+	return dec.planCancelForDeletion(deadline)
 }
 
-// explainKeptTask says why the deletion of a job leaves its task running; empty if it cancels the task. A renamed
-// manifest has the same messageId, and nobody wants to stop its work.
-func (dec jobDecision) explainKeptTask() string {
+// finalizeSent keeps the finalizer of a deleted reply until its outcome is known. The reply's claim ends with the
+// object, after which another reply could be sent to the same question. Nothing is canceled, since the task belongs to
+// the job.
+func (dec replyDecision) finalizeSent() Step {
+	if dec.hasPassed(dec.releaseTime()) {
+		return dec.planOrphan(fmt.Sprintf("its outcome wasn't found out within %s", deletionTimeout))
+	}
+	return dec.planRecoveryForDeletion()
+}
+
+// releaseTime returns when a deletion stops waiting for the agent, or the zero time if the Delegation isn't being
+// deleted. The timeout starts when this process first saw the deletion, so that operator downtime doesn't use it up.
+func (dec *decision) releaseTime() time.Time {
+	if dec.Delegation.DeletionTimestamp == nil {
+		return time.Time{}
+	}
+	return latest(dec.Delegation.DeletionTimestamp.Time, dec.DeletionSeen).Add(deletionTimeout)
+}
+
+// planCancelForDeletion plans requests to cancel the task of a deleted job until the agent gives a definite response.
+func (dec jobDecision) planCancelForDeletion(deadline time.Time) Step {
+	if problem := dec.Agent.Problem; problem != nil {
+		if problem.IsTransient {
+			return Wait{Until: deadline}
+		}
+
+		report := &record.Report{Reason: problem.Reason, Message: "the task can't be canceled: " + problem.Message}
+		return dec.planTaskReport(report, Wait{Until: deadline})
+	}
+
+	call := Call{Operation: wire.CancelTask, TaskID: dec.status.TaskID, Until: deadline}
+	cancel, step := dec.planCall(call, func(last *CallResult) time.Time {
+		if last.isDefiniteResponse() {
+			return time.Time{}
+		}
+		return nextCancelTime(last)
+	})
+	if step != nil {
+		return step
+	}
+
+	if cancel.Outcome == wire.Absent && dec.hasTaskElsewhere() {
+		return dec.planOrphan("the RemoteAgent names another endpoint now")
+	}
+	if !cancel.isDefiniteResponse() {
+		return dec.planTaskReport(dec.explainBlockedDeletion(cancel.CallResult, deadline), cancel.untilNext)
+	}
+
+	return dec.planFinalizerRemoval()
+}
+
+// explainBlockedDeletion describes the failed cancel request that is holding up a deletion.
+func (dec jobDecision) explainBlockedDeletion(cancel *CallResult, deadline time.Time) *record.Report {
+	if cancel.IsErrorResponse() {
+		return dec.explainFailedCancel(cancel)
+	}
+
+	report := dec.explain(textCantCancel,
+		"task", dec.status.TaskID,
+		"code", cancel.Code,
+		"until", deadline.UTC().Format(time.RFC3339),
+	)
+	return dec.explainFailedCall(cancel, report)
+}
+
+// planRecoveryForDeletion tries to determine the outcome of a deleted Delegation's attempt in doubt.
+func (dec *decision) planRecoveryForDeletion() Step {
+	if dec.status.Phase == v1alpha1.PhaseUnknown {
+		return dec.planOrphan("its outcome isn't known")
+	}
+	return limitWait(dec.planRecovery(), dec.releaseTime())
+}
+
+// reasonToKeepTask returns why the task of a deleted job should keep running, or "" if it should be canceled.
+func (dec jobDecision) reasonToKeepTask() string {
 	if dec.spec.DeletionPolicy == v1alpha1.DeletionOrphan {
 		return "spec.deletionPolicy is Orphan"
 	}
+
+	// Renaming a manifest creates a Delegation with the same messageId, and isn't meant to stop the work.
 	for _, other := range dec.Related.SameMessage {
 		if other.Namespace == dec.Delegation.Namespace && !other.IsStopped {
 			return "Delegation " + other.Name + " has the same messageId"
@@ -68,91 +145,57 @@ func (dec jobDecision) explainKeptTask() string {
 	return ""
 }
 
-// finalizeSent keeps the finalizer of a deleted reply until its outcome is known. The reply's claim ends with the
-// object, and then another reply could go to the same question. It cancels nothing, since the task belongs to the job.
-func (dec replyDecision) finalizeSent() Step {
-	if dec.hasPassed(dec.releaseTime()) {
-		return dec.releaseAsOrphan(fmt.Sprintf("its outcome wasn't found out within %s", deletionTimeout))
+// planKeepTask plans to remove the finalizer without canceling the task.
+func (dec jobDecision) planKeepTask(why string) Step {
+	// Wait out an attempt in doubt. Otherwise a new Delegation with the same messageId and a different body could reach
+	// the agent first.
+	if dec.record.Delivery != record.Accepted {
+		end := earliest(dec.attempt.Deadline, dec.releaseTime())
+		if dec.Now.Before(end) {
+			return Wait{Until: end}
+		}
 	}
-	return dec.recoverBeforeRelease()
+
+	return dec.planOrphan(why)
 }
 
-// recoverBeforeRelease finds out the outcome of a deleted Delegation's open attempt, if that is possible.
-func (dec *decision) recoverBeforeRelease() Step {
-	if dec.status.Phase == v1alpha1.PhaseUnknown {
-		return dec.releaseAsOrphan("its outcome isn't known")
-	}
-	return limitWait(dec.planRecovery(), dec.releaseTime())
-}
-
-// releaseTime is when a deletion stops waiting for the agent; zero if the Delegation isn't being deleted. The time
-// counts from when this process first saw the deletion, so that an outage of the operator doesn't use it up.
-func (dec *decision) releaseTime() time.Time {
-	if dec.Delegation.DeletionTimestamp == nil {
-		return time.Time{}
-	}
-	return latest(dec.Delegation.DeletionTimestamp.Time, dec.DeletionSeen).Add(deletionTimeout)
-}
-
-// sharesTaskWithEarlier reports whether another Delegation has the same task and was sent first. Some agents add a
-// message to the task that is running in its context. Only the deletion of that first Delegation cancels the task.
+// sharesTaskWithEarlier reports whether another Delegation has the same task and was sent first. That happens if the
+// agent adds a message to the task that is already running in its context. Only deleting the first Delegation cancels
+// the task; see TestDelegationsWithTheSameTask.
 func (dec jobDecision) sharesTaskWithEarlier() bool {
 	return slices.ContainsFunc(dec.Related.SameTask, func(other *record.Summary) bool {
-		return !other.Lifecycle.IsFinished() && !other.IsDeleted &&
-			!dec.record.FirstAttemptTime().Before(other.Record.FirstAttemptTime())
-	})
-}
-
-// cancelTaskOfDeleted asks the agent to cancel the task of a deleted Delegation, and repeats the request until the
-// agent responds.
-func (dec jobDecision) cancelTaskOfDeleted(limit time.Time) Step {
-	switch p := dec.Agent.Problem; {
-	case p != nil && p.IsTransient:
-		return Wait{Until: limit}
-	case p != nil:
-		p = &record.Report{Reason: p.Reason, Message: "the task can't be canceled: " + p.Message}
-		return dec.reportTask(p, Wait{Until: limit})
-	}
-	call := Call{Operation: wire.CancelTask, TaskID: dec.status.TaskID, Until: limit}
-	r, step := dec.planCall(call, func(r *CallResult) time.Time {
-		if r.isDefiniteResponse() {
-			return time.Time{}
+		if other.Lifecycle.IsFinished() || other.IsDeleted {
+			return false
 		}
-		return nextCancelTime(r)
+		return !dec.record.FirstAttemptTime().Before(other.Record.FirstAttemptTime())
 	})
-	switch {
-	case step != nil:
-		return step
-	case r.Outcome == wire.Absent && dec.hasTaskElsewhere():
-		return dec.releaseAsOrphan("the RemoteAgent names another endpoint now")
-	case r.isDefiniteResponse():
-		return dec.releaseAfterDuplicates()
-	case r.IsErrorResponse():
-		return dec.reportTask(dec.explainFailedCancel(r.CallResult), r.untilNext)
+}
+
+// planFinalizerRemoval returns RemoveFinalizer, or a Wait if a request to cancel a duplicate task has to be repeated
+// first.
+func (dec *decision) planFinalizerRemoval() Step {
+	nextCancel := dec.nextDuplicateCancel()
+	if !nextCancel.IsZero() {
+		return Wait{Until: earliest(nextCancel, dec.releaseTime())}
 	}
-	p := dec.explain(textCantCancel, "task", dec.status.TaskID, "code", r.Code, "until", limit.UTC().Format(time.RFC3339))
-	return dec.reportTask(dec.explainFailedCall(r.CallResult, p), r.untilNext)
+	return RemoveFinalizer{}
 }
 
-// releaseAfterDuplicates removes the finalizer, unless a request to cancel a duplicate task still has to be repeated.
-func (dec *decision) releaseAfterDuplicates() Step {
-	if dec.nextDuplicateCancel().IsZero() {
-		return RemoveFinalizer{}
-	}
-	return Wait{Until: earliest(dec.nextDuplicateCancel(), dec.releaseTime())}
+// planOrphan returns RemoveFinalizer, with a warning that the agent may still have the message or its task.
+func (dec *decision) planOrphan(why string) Step {
+	return RemoveFinalizer{Event: orphanedEvent(dec.envelope.MessageID, dec.status.TaskID, why)}
 }
 
-// releaseAsOrphan removes the finalizer although the message or its task may still be at the agent. A warning Event
-// names them.
-func (dec *decision) releaseAsOrphan(why string) Step {
-	return releaseAsOrphan(dec.envelope.MessageID, dec.status.TaskID, why)
-}
-
-func releaseAsOrphan(messageID, taskID, why string) Step {
-	what := "message " + messageID
+// orphanedEvent returns the warning that identifies what a deletion leaves behind at the agent. taskID may be empty.
+func orphanedEvent(messageID, taskID, why string) *record.Event {
+	orphan := "message " + messageID
 	if taskID != "" {
-		what = fmt.Sprintf("task %s of message %s", taskID, messageID)
+		orphan = fmt.Sprintf("task %s of message %s", taskID, messageID)
 	}
-	message := what + " may live on at the agent: " + why
-	return RemoveFinalizer{Event: &record.Event{IsWarning: true, Reason: "Orphaned", Message: message}}
+
+	return &record.Event{
+		IsWarning: true,
+		Reason:    "Orphaned",
+		Message:   orphan + " may live on at the agent: " + why,
+	}
 }

@@ -12,105 +12,148 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file cleans up after a finished Delegation: it removes the finalizer after a deletion, applies the times to
-// live, and keeps observedGeneration current.
+// This file cleans up after a finished Delegation: it applies the TTLs, removes the finalizer on deletion, and keeps
+// observedGeneration current.
 
-// NextFromSummary returns the next step for a Delegation that is Done. Most of these need no write, so the caller
-// needn't have the whole object. If the status has to change, the step is ReadObject. hasDependents is
-// Related.HasDependents.
-func NextFromSummary(d *record.Summary, now time.Time, hasDependents bool) Step {
-	expiry, resultsExpiry := d.Expiry, d.ResultsExpiry
-	if hasDependents {
-		expiry, resultsExpiry = time.Time{}, time.Time{}
+// NextFromSummary returns the next step for a Delegation whose lifecycle is [record.Done]. Most of these need no status
+// update, so a summary is enough. If the status does have to change, the step is [ReadObject]. hasDependents has the
+// same meaning as in [Related], and suspends the TTLs.
+func NextFromSummary(summary *record.Summary, now time.Time, hasDependents bool) Step {
+	if summary.IsDeleted {
+		return planFinishedDeletion(summary)
 	}
-	switch {
-	case d.IsDeleted && !d.HasFinalizer:
-		return Wait{}
-	case d.IsDeleted && d.IsOpen:
-		return releaseAsOrphan(d.SentMessageID, d.TaskID, "its outcome isn't known")
-	case d.IsDeleted:
-		return RemoveFinalizer{}
-	case hasPassed(expiry, now):
+
+	expiry := summary.Expiry
+	resultsExpiry := summary.ResultsExpiry
+	if hasDependents {
+		expiry = time.Time{}
+		resultsExpiry = time.Time{}
+	}
+
+	if hasPassed(expiry, now) {
 		return Delete{}
-	case hasPassed(resultsExpiry, now), !d.IsSpecObserved:
+	}
+	if hasPassed(resultsExpiry, now) || !summary.IsSpecObserved {
 		return ReadObject{}
 	}
 	return Wait{Until: earliest(expiry, resultsExpiry)}
 }
 
-// HasTTL reports whether a finished Delegation, or content that it has stored, is going to be deleted.
-func HasTTL(d *record.Summary) bool { return !d.Expiry.IsZero() || !d.ResultsExpiry.IsZero() }
-
-// planCleanup is NextFromSummary with the whole object.
-func (dec *decision) planCleanup() Step {
-	summary := dec.record.Summarize()
-	switch step := NextFromSummary(summary, dec.Now, dec.Related.HasDependents); {
-	case step == RemoveFinalizer{}:
-		return dec.releaseAfterDuplicates()
-	case summary.IsDeleted, step == Delete{}:
-		return step
-	case dec.hasExpiryBegun(), dec.hasPassed(summary.ResultsExpiry) && !dec.Related.HasDependents:
-		return dec.expireResults()
-	case summary.IsSpecObserved:
-		return step
+// planFinishedDeletion returns the step for a finished Delegation that is being deleted.
+func planFinishedDeletion(summary *record.Summary) Step {
+	if !summary.HasFinalizer {
+		return Wait{}
 	}
-	s := dec.newDraft()
-	s.ObservedGeneration = dec.Delegation.Generation
-	for i := range s.Conditions { // kubectl wait ignores a condition of an earlier generation
-		s.Conditions[i].ObservedGeneration = s.ObservedGeneration
+	if summary.IsOpen {
+		return RemoveFinalizer{Event: orphanedEvent(summary.SentMessageID, summary.TaskID, "its outcome isn't known")}
 	}
-	return Update{Status: s.DelegationStatus, Event: dec.describeRefusedRequest()}
+	return RemoveFinalizer{}
 }
 
-// describeRefusedRequest returns the Event for a retry request that a finished Delegation ignores; nil if there is
-// none.
-func (dec *decision) describeRefusedRequest() *record.Event {
+// HasTTL reports whether a finished Delegation or its stored results are set to expire.
+func HasTTL(summary *record.Summary) bool {
+	return !summary.Expiry.IsZero() || !summary.ResultsExpiry.IsZero()
+}
+
+// planCleanup extends NextFromSummary with the steps that need the whole object.
+func (dec *decision) planCleanup() Step {
+	summary := dec.record.Summarize()
+	step := NextFromSummary(summary, dec.Now, dec.Related.HasDependents)
+
+	if step == (RemoveFinalizer{}) {
+		return dec.planFinalizerRemoval()
+	}
+	if summary.IsDeleted || step == (Delete{}) {
+		return step
+	}
+
+	resultsExpired := dec.hasPassed(summary.ResultsExpiry) && !dec.Related.HasDependents
+	if resultsExpired || dec.hasExpiryBegun() {
+		return dec.planResultsExpiry()
+	}
+
+	if !summary.IsSpecObserved {
+		return dec.planObservedGeneration()
+	}
+	return step
+}
+
+// planObservedGeneration returns the update that acknowledges a spec change of a finished Delegation.
+func (dec *decision) planObservedGeneration() Step {
+	draft := dec.newDraft()
+	draft.ObservedGeneration = dec.Delegation.Generation
+
+	// kubectl wait ignores conditions from an earlier generation.
+	for i := range draft.Conditions {
+		draft.Conditions[i].ObservedGeneration = draft.ObservedGeneration
+	}
+
+	return Update{Status: draft.DelegationStatus, Event: dec.retryRefusedEvent()}
+}
+
+// retryRefusedEvent returns the Event for a retry request that a finished Delegation ignores, or nil if there is none.
+func (dec *decision) retryRefusedEvent() *record.Event {
 	if !dec.record.HasNewRetryRequest() {
 		return nil
 	}
-	message := "spec.retryRequest is ignored: " + dec.record.ExplainRefusedRetry()
-	return &record.Event{IsWarning: true, Reason: "RetryRefused", Message: message}
+
+	return &record.Event{
+		IsWarning: true,
+		Reason:    "RetryRefused",
+		Message:   "spec.retryRequest is ignored: " + dec.record.ExplainRefusedRetry(),
+	}
 }
 
-// hasExpiryBegun reports whether the first write of expireResults has been made. Such an expiry is completed even if
-// the time to live has changed.
+// planResultsExpiry returns the next of the two updates that expire the results. The first marks the entries as expired
+// and keeps their ConfigMap references. The second drops the references, after the ConfigMaps are deleted. This way a
+// reader never finds an unmarked entry without content, and after a crash the status still lists what to delete.
+func (dec *decision) planResultsExpiry() Step {
+	status := dec.status.DeepCopy()
+
+	for _, artifact := range status.ListAllArtifacts() {
+		if artifact.Expired {
+			artifact.ConfigMapRef = nil
+			artifact.Chunks = nil
+		} else {
+			artifact.Expired = artifact.Text != "" || artifact.HasConfigMaps()
+		}
+		artifact.Text = ""
+	}
+
+	dropPreviews(status)
+	status.StoredBytes = status.CountStoredBytes()
+
+	return Update{Status: *status, DeletesExpired: true}
+}
+
+// hasExpiryBegun reports whether the status is between the two updates of planResultsExpiry. Such an expiry is
+// completed even if the TTL has changed since.
 func (dec *decision) hasExpiryBegun() bool {
-	return slices.ContainsFunc(dec.status.ListAllArtifacts(), func(e *v1alpha1.ArtifactStatus) bool {
-		return e.Expired && e.HasConfigMaps()
+	return slices.ContainsFunc(dec.status.ListAllArtifacts(), func(artifact *v1alpha1.ArtifactStatus) bool {
+		return artifact.Expired && artifact.HasConfigMaps()
 	})
 }
 
-// expireResults returns the next of the two writes that expire the results. The first marks the entries as expired, and
-// keeps their references to ConfigMaps. The second drops the references, after the ConfigMaps are deleted. So a reader
-// never finds an unmarked entry without its content, and after a crash the status still says what is left to delete.
-func (dec *decision) expireResults() Step {
-	s := dec.status.DeepCopy()
-	for _, e := range s.ListAllArtifacts() {
-		if e.Expired {
-			e.ConfigMapRef, e.Chunks = nil, nil
-		}
-		e.Expired, e.Text = e.Expired || e.Text != "" || e.HasConfigMaps(), ""
-	}
-	dropPreviews(s)
-	s.StoredBytes = s.CountStoredBytes()
-	return Update{Status: *s, DeletesExpired: true}
-}
+// dropPreviews removes all excerpts of expired content from a status. The agent's explanation of a failure is kept.
+func dropPreviews(status *v1alpha1.DelegationStatus) {
+	status.Result.Preview = ""
 
-// dropPreviews removes the copies of expired content. What the agent said about a failure stays.
-func dropPreviews(s *v1alpha1.DelegationStatus) {
-	s.Result.Preview = ""
-	if s.Phase == v1alpha1.PhaseCompleted && s.StateMessage != "" {
-		sentence := "the task " + spellState(s.State)
-		for i := range s.Conditions {
-			if strings.HasPrefix(s.Conditions[i].Message, sentence) { // it goes on to quote the state's message
-				s.Conditions[i].Message = sentence
+	if status.Phase == v1alpha1.PhaseCompleted && status.StateMessage != "" {
+		status.StateMessage = ""
+
+		// Conditions quote the state message after this sentence.
+		sentence := "the task " + spellState(status.State)
+		for i := range status.Conditions {
+			if strings.HasPrefix(status.Conditions[i].Message, sentence) {
+				status.Conditions[i].Message = sentence
 			}
 		}
-		s.StateMessage = ""
 	}
-	for i := range s.Questions {
-		if q := &s.Questions[i]; q.HasExpired() {
-			q.Preview = ""
+
+	for i := range status.Questions {
+		question := &status.Questions[i]
+		if question.HasExpired() {
+			question.Preview = ""
 		}
 	}
 }

@@ -14,186 +14,257 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file carries out spec.resolution. Done and Abandon end any Delegation whose message the agent may have. Adopt
-// binds a task that a person has found for an Unknown message, and Resend sends that message once more.
+// This file carries out spec.resolution, the user's verdict on a message that the agent may have. Done and Abandon end
+// the Delegation. For an Unknown message, Adopt binds a task that the user has found, and Resend allows one more
+// attempt.
 
-// unknownLookupInterval is the time between lookups of an Unknown message, whose task may show up late.
+// unknownLookupInterval is the time between lookups of an Unknown message, whose task may still turn up.
 const unknownLookupInterval = 10 * time.Minute
 
-// findResolution returns spec.resolution if it applies to the Delegation as it is now; nil otherwise. A Resend is
-// carried out only once, even if the message becomes Unknown again without another attempt.
+// findResolution returns spec.resolution if it applies to the Delegation in its current state, and nil otherwise.
 func (dec *decision) findResolution() *v1alpha1.Resolution {
-	want := dec.spec.Resolution
-	if want == nil || dec.record.ExplainRefusedResolution(*want) != "" ||
-		(want.Action == v1alpha1.ResolutionResend && dec.record.IsResendWanted()) {
+	resolution := dec.spec.Resolution
+	if resolution == nil || dec.record.ExplainRefusedResolution(*resolution) != "" {
 		return nil
 	}
-	return want
+
+	// A Resend is carried out only once, even if the message becomes Unknown again without another attempt.
+	if resolution.Action == v1alpha1.ResolutionResend && dec.record.IsResendWanted() {
+		return nil
+	}
+	return resolution
 }
 
-// endOnRequest carries out Done or Abandon. It doesn't call the agent, which may be gone.
-func (dec *decision) endOnRequest(want *v1alpha1.Resolution) Step {
-	s, t := dec.newDraft(), textAbandoned
-	if want.Action == v1alpha1.ResolutionDone {
-		if step := dec.kind.markDone(s); step != nil {
+// endOnRequest carries out Done or Abandon. It plans no call, because the agent may be gone.
+func (dec *decision) endOnRequest(resolution *v1alpha1.Resolution) Step {
+	draft := dec.newDraft()
+
+	template := textAbandoned
+	if resolution.Action == v1alpha1.ResolutionDone {
+		template = textDone
+		step := dec.kind.markDone(draft)
+		if step != nil {
 			return step
 		}
-		t = textDone
 	}
-	if s.TaskID == "" {
-		dec.recordAttempt(s)
-		s.Delivery.State = v1alpha1.DeliveryOpen
+
+	if draft.TaskID == "" {
+		dec.recordAttempt(draft)
+		draft.Delivery.State = v1alpha1.DeliveryOpen
 	}
-	dec.recordResolution(s, want)
-	s.reportOwnEnd(dec.explainResolution(t, s))
-	return dec.planUpdateWithOutcome(s)
+
+	dec.setResolution(draft, resolution)
+	draft.markEndedLocally(dec.explainResolution(template, draft))
+	return dec.planUpdateWithOutcome(draft)
 }
 
-// planResolution carries out Adopt or Resend for an Unknown message. While there is no resolution that applies, it
-// looks the message up every unknownLookupInterval.
+// planResolution returns the step for an Unknown message. It carries out Adopt or Resend, and keeps looking the message
+// up as long as no resolution applies.
 func (dec *decision) planResolution() Step {
-	switch want := dec.findResolution(); {
-	case want != nil && want.Action == v1alpha1.ResolutionAdopt:
-		return dec.adoptTask(want)
-	case want != nil && dec.kind.isWithdrawn():
-		return dec.refuseResolution("the message, or the job that it replies to, was canceled, so it is never sent again")
-	case want != nil:
-		return dec.recordResend(want)
+	resolution := dec.findResolution()
+	if resolution == nil {
+		return cmp.Or(dec.planIgnoredResolution(), dec.planUnknownLookup())
 	}
-	return cmp.Or(dec.reportOutdatedResolution(), dec.lookUpUnknown())
+
+	if resolution.Action == v1alpha1.ResolutionAdopt {
+		return dec.planAdoption(resolution)
+	}
+
+	if dec.kind.isWithdrawn() {
+		why := "the message, or the job that it replies to, was canceled, so it is never sent again"
+		return dec.planRefusedResolution(why)
+	}
+	return dec.recordResend(resolution)
 }
 
-// reportOutdatedResolution writes why spec.resolution is ignored; nil if the status says so, or if it was carried out.
-func (dec *decision) reportOutdatedResolution() Step {
-	want := dec.spec.Resolution
-	if want == nil || dec.record.IsCarriedOut(*want) {
+// planIgnoredResolution returns the update that explains why spec.resolution is ignored. It returns nil if the status
+// already explains that, or if the resolution was carried out.
+func (dec *decision) planIgnoredResolution() Step {
+	resolution := dec.spec.Resolution
+	if resolution == nil || dec.record.IsCarriedOut(*resolution) {
 		return nil
 	}
-	why := "spec.resolution is ignored: " + dec.record.ExplainRefusedResolution(*want)
-	return dec.reportUnknown(dec.explain(textRefusedDecision, "why", why), nil)
+
+	why := "spec.resolution is ignored: " + dec.record.ExplainRefusedResolution(*resolution)
+	return dec.planStillUnknown(dec.explain(textRefusedDecision, "why", why), nil)
 }
 
-func (dec *decision) lookUpUnknown() Step {
+// planUnknownLookup plans a lookup of an Unknown message every unknownLookupInterval.
+func (dec *decision) planUnknownLookup() Step {
 	calls := dec.listRecoveryCalls()
 	if dec.Agent.Problem != nil || len(calls) == 0 {
 		return Wait{}
 	}
-	r, step := dec.planCall(calls[0], func(r *CallResult) time.Time { return r.At.Add(unknownLookupInterval) })
-	return cmp.Or[Step](step, r.untilNext)
-}
 
-// recordResend writes that a person wants one more attempt. That attempt has the next number, so a further one needs a
-// further resolution.
-func (dec *decision) recordResend(want *v1alpha1.Resolution) Step {
-	s := dec.newDraft()
-	dec.recordResolution(s, want)
-	s.report(dec.explainResolution(textResending, s))
-	return dec.planUpdate(s, Wait{})
-}
-
-// restoreResolution copies the resolution from the journal into the status, after a restore or after a crash between
-// the two writes. Without it, a Resend would be carried out twice.
-func (dec *decision) restoreResolution() Step {
-	s := dec.newDraft()
-	if s.Phase == "" { // the outcome of the attempt was lost with the status
-		dec.recordAttempt(s)
-		s.Delivery.State = v1alpha1.DeliveryOpen
-	}
-	if done := s.Delivery.Resolution; done.Action == v1alpha1.ResolutionResend && done.Attempt == dec.attempt.Number {
-		s.report(dec.explainResolution(textResending, s))
-	} else if s.Phase == "" {
-		s.report(dec.explainRecovery(""))
-	}
-	return dec.planUpdate(s, Wait{})
-}
-
-// adoptTask binds the task that a person has named, if its history has the message or the agent shows no history. At an
-// agent that several namespaces share, the history must have the message, and a refusal doesn't reveal whether the task
-// exists.
-func (dec *decision) adoptTask(resolution *v1alpha1.Resolution) Step {
-	if p := dec.Agent.Problem; p != nil {
-		return dec.reportUnknown(p, Wait{})
-	}
-	fresh, step := dec.planCall(Call{Operation: wire.GetTask, TaskID: resolution.TaskID}, func(r *CallResult) time.Time {
-		switch isNewSpec := dec.status.ObservedGeneration != dec.Delegation.Generation; {
-		case r.Outcome == wire.Accepted, isNewSpec && r.isFromEarlierPass:
-			return dec.inEachPass(r)
-		case r.isDefiniteResponse():
-			return r.At.Add(unknownLookupInterval)
-		}
-		return withGrowingPauses(r)
+	lookup, step := dec.planCall(calls[0], func(last *CallResult) time.Time {
+		return last.At.Add(unknownLookupInterval)
 	})
-	r := fresh.CallResult
-	switch {
-	case step != nil:
+	if step != nil {
 		return step
-	case r.Outcome == wire.Accepted && dec.Body.IsMissing:
-		return BuildMessage{} // the task has to be compared with the message
-	case r.Outcome == wire.Accepted && dec.mayAdopt(r.Task):
-		s := dec.newDraft()
-		dec.recordResolution(s, resolution)
-		s.RecoveredBy = v1alpha1.RecoveredByResolution
-		return dec.kind.bindTask(s, r)
-	case dec.isShared() && r.isDefiniteResponse():
-		return dec.refuseResolution(
-			fmt.Sprintf("the agent shows no task %s that has message %s", resolution.TaskID, dec.envelope.MessageID))
-	case r.Outcome == wire.Accepted:
-		return dec.refuseResolution(fmt.Sprintf("task %s doesn't have message %s", resolution.TaskID, dec.envelope.MessageID))
-	case r.Outcome == wire.Absent || r.Outcome == wire.Refused:
-		return dec.refuseResolution(fmt.Sprintf("the agent doesn't show task %s (%s)", resolution.TaskID, r.Code))
 	}
-	p := dec.explain(textCantPoll, "code", r.Code)
-	return dec.reportUnknown(dec.explainFailedCall(r, p), fresh.untilNext)
+	return lookup.untilNext
 }
 
-// mayAdopt reports whether the task that a person has named can belong to the message.
-func (dec *decision) mayAdopt(t *wire.Task) bool {
-	if dec.record.IsReply() && t.ID != dec.envelope.TaskID {
-		return false // a reply belongs to the job's task
-	}
-	if dec.findDifference(t) != "" && t.FindUserMessage(dec.envelope.MessageID).Content.Message != "" {
-		return false // a person may overrule a comparison of the text, but not one of the digests
-	}
-	return slices.Contains(t.History, dec.envelope.MessageID) ||
-		(len(t.History)+len(t.OtherTasksHistory) == 0 && !dec.isShared())
+// recordResend returns the update that acknowledges a Resend. The resulting attempt gets the next number, so any
+// attempt after it needs a new resolution.
+func (dec *decision) recordResend(resolution *v1alpha1.Resolution) Step {
+	draft := dec.newDraft()
+	dec.setResolution(draft, resolution)
+	draft.report(dec.explainResolution(textResending, draft))
+
+	return dec.planUpdate(draft, Wait{})
 }
 
-// refuseResolution writes why spec.resolution isn't carried out. The message stays Unknown, and the person may correct
-// the resolution.
-func (dec *decision) refuseResolution(why string) Step {
-	return dec.reportUnknown(dec.explain(textRefusedDecision, "why", why), Wait{})
-}
-
-func (dec *decision) reportUnknown(p *record.Report, ifUnchanged Step) Step {
-	s := dec.newDraft()
-	s.report(inPhase(p, v1alpha1.PhaseUnknown))
-	return dec.planUpdate(s, ifUnchanged)
-}
-
-func (dec *decision) recordResolution(s *statusDraft, r *v1alpha1.Resolution) {
-	s.Delivery.Resolution = &v1alpha1.ResolutionStatus{
-		Action: r.Action, TaskID: r.TaskID, Attempt: r.Attempt, Time: *stampTime(dec.Now), Author: r.Author, Note: r.Note,
-	}
-}
-
-// explainResolution fills in the author of the draft's resolution, and adds the note.
-func (dec *decision) explainResolution(t text, s *statusDraft) *record.Report {
-	p := dec.explain(t, "author", resolutionAuthor(s.Delivery.Resolution))
-	if note := s.Delivery.Resolution.Note; note != "" {
-		p.Message += ": " + note
-	}
-	return p
-}
-
-// resolutionAuthor returns the author of a resolution, for use in a sentence.
-func resolutionAuthor(done *v1alpha1.ResolutionStatus) string {
-	return cmp.Or(done.Author, "an unnamed user")
-}
-
-// planResend carries out a person's Resend. If the message was withdrawn since, it is only looked up.
+// planResend plans the attempt for an acknowledged Resend. A message that was withdrawn since then is only looked up.
 func (dec *decision) planResend() Step {
 	if dec.kind.isWithdrawn() {
 		return dec.planRecovery()
 	}
 	return dec.planSend(resendAttempt)
+}
+
+// restoreResolution returns the update that copies the journal's resolution to the status, after a restore or a crash
+// between the two writes. Without it, a Resend would be carried out twice.
+func (dec *decision) restoreResolution() Step {
+	draft := dec.newDraft()
+
+	statusLost := draft.Phase == ""
+	if statusLost {
+		// The outcome of the attempt was lost along with the status.
+		dec.recordAttempt(draft)
+		draft.Delivery.State = v1alpha1.DeliveryOpen
+	}
+
+	resolution := draft.Delivery.Resolution
+	resendPending := resolution.Action == v1alpha1.ResolutionResend && resolution.Attempt == dec.attempt.Number
+	if resendPending {
+		draft.report(dec.explainResolution(textResending, draft))
+	} else if statusLost {
+		draft.report(dec.explainRecovery(""))
+	}
+
+	return dec.planUpdate(draft, Wait{})
+}
+
+// planAdoption plans a poll of the task that the user has named, and binds the task if it can belong to the message.
+func (dec *decision) planAdoption(resolution *v1alpha1.Resolution) Step {
+	if dec.Agent.Problem != nil {
+		return dec.planStillUnknown(dec.Agent.Problem, Wait{})
+	}
+
+	poll, step := dec.planCall(Call{Operation: wire.GetTask, TaskID: resolution.TaskID}, dec.nextAdoptionPoll)
+	if step != nil {
+		return step
+	}
+
+	found := poll.Outcome == wire.Accepted
+	if found && dec.Body.IsMissing {
+		// The task has to be compared with the message.
+		return BuildMessage{}
+	}
+	if !found || !dec.mayAdopt(poll.Task) {
+		return dec.planFailedAdoption(resolution.TaskID, poll)
+	}
+
+	draft := dec.newDraft()
+	dec.setResolution(draft, resolution)
+	draft.RecoveredBy = v1alpha1.RecoveredByResolution
+	return dec.kind.bindTask(draft, poll.CallResult)
+}
+
+// nextAdoptionPoll returns when the task to adopt has to be polled again.
+func (dec *decision) nextAdoptionPoll(last *CallResult) time.Time {
+	specChangedSince := last.isFromEarlierPass && dec.status.ObservedGeneration != dec.Delegation.Generation
+	if last.Outcome == wire.Accepted || specChangedSince {
+		return dec.inEachPass(last)
+	}
+
+	if last.isDefiniteResponse() {
+		return last.At.Add(unknownLookupInterval)
+	}
+	return withGrowingPauses(last)
+}
+
+// mayAdopt reports whether the task that the user has named can belong to the message.
+func (dec *decision) mayAdopt(task *wire.Task) bool {
+	// A reply can only belong to its job's task.
+	if dec.record.IsReply() && task.ID != dec.envelope.TaskID {
+		return false
+	}
+
+	// The user may overrule a text mismatch, but not a digest mismatch.
+	messageID := dec.envelope.MessageID
+	if dec.findDifference(task) != "" && task.FindUserMessage(messageID).Content.Message != "" {
+		return false
+	}
+
+	if slices.Contains(task.History, messageID) {
+		return true
+	}
+
+	// If the agent returns no history, take the user's word for it, unless the task could be another namespace's.
+	hasHistory := len(task.History) > 0 || len(task.OtherTasksHistory) > 0
+	return !hasHistory && !dec.isShared()
+}
+
+// planFailedAdoption returns the update that explains why a task wasn't adopted.
+func (dec *decision) planFailedAdoption(taskID string, poll freshResult) Step {
+	messageID := dec.envelope.MessageID
+
+	// If several namespaces share the agent, don't reveal whether the task exists.
+	if dec.isShared() && poll.isDefiniteResponse() {
+		why := fmt.Sprintf("the agent shows no task %s that has message %s", taskID, messageID)
+		return dec.planRefusedResolution(why)
+	}
+
+	switch poll.Outcome {
+	case wire.Accepted:
+		return dec.planRefusedResolution(fmt.Sprintf("task %s doesn't have message %s", taskID, messageID))
+	case wire.Absent, wire.Refused:
+		return dec.planRefusedResolution(fmt.Sprintf("the agent doesn't show task %s (%s)", taskID, poll.Code))
+	default:
+		report := dec.explain(textCantPoll, "code", poll.Code)
+		return dec.planStillUnknown(dec.explainFailedCall(poll.CallResult, report), poll.untilNext)
+	}
+}
+
+// planRefusedResolution returns the update that explains why spec.resolution can't be carried out. The message stays
+// Unknown, so the user can correct the resolution.
+func (dec *decision) planRefusedResolution(why string) Step {
+	return dec.planStillUnknown(dec.explain(textRefusedDecision, "why", why), Wait{})
+}
+
+// planStillUnknown returns the update that publishes a report and keeps the Unknown phase.
+func (dec *decision) planStillUnknown(report *record.Report, ifUnchanged Step) Step {
+	draft := dec.newDraft()
+	draft.report(inPhase(report, v1alpha1.PhaseUnknown))
+	return dec.planUpdate(draft, ifUnchanged)
+}
+
+// setResolution sets status.delivery.resolution, which marks the resolution as carried out.
+func (dec *decision) setResolution(draft *statusDraft, resolution *v1alpha1.Resolution) {
+	draft.Delivery.Resolution = &v1alpha1.ResolutionStatus{
+		Action:  resolution.Action,
+		TaskID:  resolution.TaskID,
+		Attempt: resolution.Attempt,
+		Time:    *stampTime(dec.Now),
+		Author:  resolution.Author,
+		Note:    resolution.Note,
+	}
+}
+
+// explainResolution builds a report that includes the author and the note of the draft's resolution.
+func (dec *decision) explainResolution(template text, draft *statusDraft) *record.Report {
+	resolution := draft.Delivery.Resolution
+
+	report := dec.explain(template, "author", resolutionAuthor(resolution))
+	if resolution.Note != "" {
+		report.Message += ": " + resolution.Note
+	}
+	return report
+}
+
+// resolutionAuthor returns the author of a resolution, for use in a sentence.
+func resolutionAuthor(resolution *v1alpha1.ResolutionStatus) string {
+	return cmp.Or(resolution.Author, "an unnamed user")
 }

@@ -4,8 +4,6 @@
 package outbox
 
 import (
-	"cmp"
-
 	"k8s.io/apimachinery/pkg/api/equality"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -13,49 +11,81 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file keeps the journal able to stand in for the status, which a restore may drop.
+// A restore from a backup may drop the status. This file mirrors in the journal whatever couldn't be recovered from the
+// agent in that case: resolutions, local terminal outcomes, and the endpoint of a task that was found by a lookup.
 
-// planJournal returns the journal that has to be written before the status s; nil if the journal needn't change.
-func (dec *decision) planJournal(s *statusDraft) *record.Journal {
-	j := dec.record.Journal
-	done := s.Delivery.Resolution
-	if !isSameResolution(done, dec.status.Delivery.Resolution) && !isSameResolution(done, j.Resolution) {
-		j.Resolution = done
+// journalFor returns the journal that must be persisted before the draft, or nil if the current one is sufficient.
+func (dec *decision) journalFor(draft *statusDraft) *record.Journal {
+	journal := dec.record.Journal
+
+	resolution := draft.Delivery.Resolution
+	resolutionChanged := !isSameResolution(resolution, dec.status.Delivery.Resolution)
+	if resolutionChanged && !isSameResolution(resolution, journal.Resolution) {
+		journal.Resolution = resolution
 	}
+
 	if !dec.status.Phase.Finished() && dec.Delegation.DeletionTimestamp == nil {
-		dec.addProgress(&j, s)
+		if dec.needsJournaledEnd(draft) {
+			journal.End = draft.journalEnd()
+		} else if dec.needsJournaledEndpoint(draft) {
+			journal.FoundAt = dec.Agent.Endpoint
+		}
 	}
-	if j == dec.record.Journal {
+
+	if journal == dec.record.Journal {
 		return nil
 	}
-	return &j
+	return &journal
 }
 
-// addProgress adds to a journal what a restore without the status needs to know of the status s.
-func (dec *decision) addProgress(j *record.Journal, s *statusDraft) {
-	hasOwnTask := s.TaskID != "" && !dec.record.IsReply()
-	switch {
-	case (!hasOwnTask || s.isOwnEnd) && s.CompletionTime != nil && (j.End == nil || j.End.Phase != s.Phase):
-		j.End = &record.End{
-			Phase: s.Phase, Time: s.CompletionTime.UTC(), Reason: s.reported.Reason, Message: s.reported.Message,
-			WaitsFor: s.Delivery.WaitsFor, Delivery: s.Delivery.State, Code: s.Delivery.LastError.Code, Task: s.TaskID,
-		}
-	case hasOwnTask && dec.status.TaskID == "" && dec.needsEndpointOfFoundTask(s):
-		j.FoundAt = dec.Agent.Endpoint
+// needsJournaledEnd reports whether the draft has a terminal outcome that neither the agent nor the journal knows.
+func (dec *decision) needsJournaledEnd(draft *statusDraft) bool {
+	recoverableFromTask := dec.ownsTask(draft) && !draft.endedLocally
+	if draft.CompletionTime == nil || recoverableFromTask {
+		return false
+	}
+
+	return dec.record.End == nil || dec.record.End.Phase != draft.Phase
+}
+
+// journalEnd returns the journal entry for the draft's terminal outcome.
+func (s *statusDraft) journalEnd() *record.End {
+	return &record.End{
+		Phase:    s.Phase,
+		Time:     s.CompletionTime.UTC(),
+		Reason:   s.lastReport.Reason,
+		Message:  s.lastReport.Message,
+		WaitsFor: s.Delivery.WaitsFor,
+		Delivery: s.Delivery.State,
+		Code:     s.Delivery.LastError.Code,
+		Task:     s.TaskID,
 	}
 }
 
-// needsEndpointOfFoundTask reports whether the journal has to say where the task is that a draft binds. An attempt says
-// that, unless a lookup has found the task at another endpoint. That endpoint doesn't matter if the task has ended.
-func (dec *decision) needsEndpointOfFoundTask(s *statusDraft) bool {
+// needsJournaledEndpoint reports whether the draft binds a task whose endpoint has to be added to the journal. The
+// attempt normally has that endpoint, unless a lookup found the task elsewhere.
+func (dec *decision) needsJournaledEndpoint(draft *statusDraft) bool {
+	bindsTask := dec.ownsTask(draft) && dec.status.TaskID == ""
+	if !bindsTask {
+		return false
+	}
+
 	sent := dec.Calls[CallKey{Operation: wire.SendMessage}]
-	isFromResponse := sent != nil && sent.Task != nil
-	return !isFromResponse && dec.taskEndpoint() != dec.Agent.Endpoint && (dec.attempt == nil || !s.State.Terminal())
+	fromResponse := sent != nil && sent.Task != nil
+	if fromResponse || dec.taskEndpoint() == dec.Agent.Endpoint {
+		return false
+	}
+
+	// It no longer matters that the attempt went elsewhere once the task has ended.
+	return dec.attempt == nil || !draft.State.Terminal()
 }
 
-func isSameResolution(a, b *v1alpha1.ResolutionStatus) bool { return equality.Semantic.DeepEqual(a, b) }
+// ownsTask reports whether the draft has a task of its own. The task of a reply belongs to its job.
+func (dec *decision) ownsTask(draft *statusDraft) bool {
+	return draft.TaskID != "" && !dec.record.IsReply()
+}
 
-// taskEndpoint returns the digest of the endpoint that has the task; empty if the journal doesn't say.
+// taskEndpoint returns the digest of the endpoint that has the task, or "" if the journal doesn't record it.
 func (dec *decision) taskEndpoint() string {
 	if dec.record.FoundAt != "" || dec.attempt == nil {
 		return dec.record.FoundAt
@@ -63,21 +93,41 @@ func (dec *decision) taskEndpoint() string {
 	return dec.attempt.Endpoint
 }
 
-// restoreEnd writes the status that the journal's end describes, after a crash between the two writes or a restore.
+// restoreEnd returns the update that rebuilds the status from the journal's terminal outcome, after a restore or a
+// crash between the two writes.
 func (dec *decision) restoreEnd() Step {
-	s, end := dec.newDraft(), dec.record.End
-	dec.recordAttempt(s)
-	s.Delivery.State, s.Delivery.LastError = end.Delivery, v1alpha1.DeliveryError{Code: shorten(end.Code)}
-	s.CompletionTime = stampTime(end.Time)
-	switch {
-	case end.Phase != v1alpha1.PhaseCompleted:
-	case !dec.record.IsReply():
-		s.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
-			Message: "the status has no results, and the agent can't show them again",
+	end := dec.record.End
+
+	draft := dec.newDraft()
+	dec.recordAttempt(draft)
+	draft.Delivery.State = end.Delivery
+	draft.Delivery.LastError = v1alpha1.DeliveryError{Code: shorten(end.Code)}
+	draft.CompletionTime = stampTime(end.Time)
+
+	if end.Phase == v1alpha1.PhaseCompleted {
+		if !dec.record.IsReply() {
+			draft.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
+				Message: "the status has no results, and the agent can't show them again",
+			}
+		} else if isTaskOf(end.Task, dec.Related.Job) {
+			draft.TaskID = end.Task
 		}
-	case isTaskOf(end.Task, dec.Related.Job):
-		s.TaskID = end.Task
 	}
-	s.report(&record.Report{Phase: end.Phase, Reason: end.Reason, Message: end.Message, WaitsFor: end.WaitsFor})
-	return cmp.Or[Step](dec.planUpdateWithOutcome(s), Wait{})
+
+	draft.report(&record.Report{
+		Phase:    end.Phase,
+		Reason:   end.Reason,
+		Message:  end.Message,
+		WaitsFor: end.WaitsFor,
+	})
+
+	if step := dec.planUpdateWithOutcome(draft); step != nil {
+		return step
+	}
+	return Wait{}
+}
+
+// isSameResolution reports whether two resolutions, either of which may be nil, are equal.
+func isSameResolution(a, b *v1alpha1.ResolutionStatus) bool {
+	return equality.Semantic.DeepEqual(a, b)
 }

@@ -5,33 +5,14 @@ package outbox
 
 import (
 	"cmp"
-	"slices"
-	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// text is the template of a condition's message, with its reason and phase. The message says what happened and which
-// command resolves it. statusDraft.report appends the command that retries a failed Delegation, or that ends
-// one which needs a person. explain fills in the {words} in braces.
-type text struct {
-	reason  v1alpha1.Reason
-	phase   v1alpha1.Phase
-	message string
-	// waitsFor is empty if the Delegation waits for what usualWaits says of the reason.
-	waitsFor v1alpha1.WaitsFor
-}
+// This file is the catalog of condition messages. Each one states what happened and which command resolves it. Leave
+// out the commands that retry a failed Delegation or end a stuck one, because status_advice.go appends those.
 
-func newText(reason v1alpha1.Reason, phase v1alpha1.Phase, message string) text {
-	return text{reason: reason, phase: phase, message: message}
-}
-
-func (t text) waitingFor(what v1alpha1.WaitsFor) text {
-	t.waitsFor = what
-	return t
-}
-
+// Commands and advice that several messages share.
 const (
 	patchCommand = "kubectl patch delegation -n {namespace} {name} --field-manager=" + v1alpha1.FieldManager +
 		" --type=merge -p "
@@ -41,346 +22,427 @@ const (
 	resolveCommand   = "kubectl delegation resolve -n {namespace} {name} "
 	cancelCommand    = "kubectl delegation cancel -n {namespace} {name}"
 	adoptAdvice      = "If it has the task: " + resolveCommand + "--adopt TASK"
-	// withNewID ends the advice for a messageId that the agent or another Delegation has.
+
+	// withNewID is the advice for a messageId that the agent or another Delegation already has.
 	withNewID = "To run this message as further work, recreate this Delegation with another messageId"
-	// inOtherContext ends the advice for a message whose context may never become free.
+
+	// inOtherContext is the advice for a message whose context may never become free.
 	inOtherContext = "Create a new Delegation in another context, after: " + cancelCommand
 )
 
-// Texts of messages that were never sent, or never accepted.
+// Templates for messages that were never sent, or never accepted.
 var (
 	textCanceled = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,
 		"canceled before the agent accepted the message")
+
 	textCanceledUnclear = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,
 		"canceled before this Delegation sent the message. "+
 			"The agent may have it from an earlier one: look there before you create it again")
+
 	textCanceledRetry = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,
 		"canceled before the retry of its failed task")
+
 	textDeadline = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
 		"the agent did not accept the message within {deadline}")
+
 	textExpired = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
 		"spec.notAfter has passed before the agent accepted the message")
+
 	textUndeliveredUnasked = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
 		"{why}. The agent may have it from an earlier Delegation, so a retry looks it up first")
+
 	textEarlierDeliveryUnknown = newText(v1alpha1.ReasonEarlierDeliveryUnknown, v1alpha1.PhaseUndelivered,
 		"{why}. An earlier Delegation with this messageId may have sent it, and the agent can't tell")
+
 	textRetryScheduled = newText(v1alpha1.ReasonRetrying, v1alpha1.PhasePending,
 		"retry {number} of {limit} begins at {time}, because {failure}")
+
 	textRetrying = newText(v1alpha1.ReasonRetrying, v1alpha1.PhasePending,
 		"retry {number} has begun, with messageId {message}")
+
 	textFindingRetry = newText(v1alpha1.ReasonRecovering, v1alpha1.PhasePending,
 		"the operator has found task {task}, which didn't complete, and looks for a retry that may have followed it",
 	).waitingFor(v1alpha1.WaitsForRetry)
+
 	textOtherMessage = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"task {task} has messageId {message} with {difference}, so its result isn't that of this message. "+withNewID)
+
 	textMessageIDInUse = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"Delegation {holder} uses messageId {id}, and deleting it no longer cancels its task. "+
 			"If this Delegation replaces it, as after a rename, recreate this one "+
 			"with the same messageId when the other is gone. That repeats the work only if the agent can't show its task. "+
 			withNewID+". Either way, first run: kubectl delete delegation -n {namespace} {name}")
+
 	textMessageIDInUseElsewhere = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"a Delegation of another namespace uses messageId {id} at the same endpoint. "+withNewID)
+
 	textContextIDInUse = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"another namespace uses contextId {id}: recreate this Delegation without contextId, or with another")
+
 	textOtherBody = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"the agent knows messageId {message} with another content. "+withNewID)
+
 	textMessageIDOfOthers = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"messageId {id} begins like those of another namespace, and the RemoteAgent is open to others: "+
 			"recreate this Delegation with another messageId, or without")
+
 	textContextIDOfOthers = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"contextId {id} is a version 8 UUID, which the operator reserves for the namespace that it derives from: "+
 			"recreate this Delegation with another contextId, or without")
+
 	textSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
 		"spec.suspend holds the message back. To send it: "+patchCommand+`'{"spec":{"suspend":false}}'`)
+
 	textNoResponse = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
 		"the agent doesn't respond ({error}). The message is sent when it does. "+
 			"Is the agent up, and its URL right? kubectl get remoteagent -n {agentNamespace} {agent} -o wide")
+
 	textCantAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
 		"the agent can't be asked for its tasks ({code}), which may have the message already or hold its context. "+
 			"The operator keeps asking")
+
 	textCanNeverAsk = newText(v1alpha1.ReasonAgentError, v1alpha1.PhasePending,
 		"for five minutes the agent has failed to show the message's task: {error}. The operator keeps asking")
+
 	textCanNeverList = newText(v1alpha1.ReasonAgentError, v1alpha1.PhasePending,
 		"for five minutes the agent has failed to list its tasks: {error}. The operator keeps asking. "+
 			"To send messages without a lookup, which repeats the work of any that the agent already has: "+
 			"kubectl patch remoteagent -n {agentNamespace} {agent} --type=merge -p "+
 			`'{"spec":{"contract":{"taskLookup":{"mode":"None"}}}}'`)
+
 	textCallLimit = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
 		"the message waits for its turn, because the calls to the agent or the large messages of this namespace "+
 			"are at their limit").waitingFor(v1alpha1.WaitsForTurn)
+
 	textQueued = newText(v1alpha1.ReasonQueued, v1alpha1.PhasePending,
 		"the job is queued, because RemoteAgent {agent} has as many running tasks as its spec.delivery.maxActiveTasks allows")
+
 	textAgentSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
 		"spec.suspend of RemoteAgent {agent} holds all jobs back. To send them: kubectl patch remoteagent "+
 			`-n {agentNamespace} {agent} --type=merge -p '{"spec":{"suspend":false}}'`)
+
 	textJournalFailed = newText(v1alpha1.ReasonWriteRefused, v1alpha1.PhasePending,
 		"the API server did not take the attempt into the journal, and nothing is sent without it: {detail}")
+
 	textAnnotationsFull = newText(v1alpha1.ReasonInvalidSpec, v1alpha1.PhasePending,
 		"the annotations leave no room for the journal, and nothing is sent without it. kubectl apply keeps a copy of "+
 			"the manifest there: apply large manifests with --server-side, or take the text from a ConfigMap. "+
 			"To send this one: kubectl annotate delegation -n {namespace} {name} "+
 			"kubectl.kubernetes.io/last-applied-configuration-")
+
 	textWrongEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
 		"the agent did not act on the message ({detail}). "+
 			"Set the right url or protocolVersion in spec.interfaces of the RemoteAgent, and the message is sent again: "+
 			editAgentCommand+". To send it again without a change: "+resolveCommand+"--resend")
+
 	textWrongForeignEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
 		"the agent did not act on the message: RemoteAgent {agent} names a wrong URL or protocol version. "+
 			"The message is sent again when its owner in namespace {agentNamespace} has corrected that. "+
 			"To send it again without a change: "+resolveCommand+"--resend")
 )
 
-// Texts of messages that depend on other Delegations.
+// Templates for messages that depend on other Delegations.
 var (
 	textTargetIsReply = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"spec.continues: Delegation {target} is a reply, and only a job asks questions: "+
 			"recreate this Delegation with continues: {name: {job}}")
+
 	textRefinesReply = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"spec.refines: Delegation {target} is a reply, and only a job has results: "+
 			"recreate this Delegation with refines: [{name: {job}}]")
+
 	textDependencyFailed = newText(v1alpha1.ReasonDependencyFailed, v1alpha1.PhasePending,
 		"the message waits for a retry of Delegation {name}, which ended as {phase}. {retry}")
+
 	textNotFound = newText(v1alpha1.ReasonObjectNotFound, v1alpha1.PhasePending,
 		"spec.{field}: Delegation {target} doesn't exist, or is being deleted. "+
 			"Create it, and the message is sent when it {event}")
+
 	textNotFoundPerhapsSent = newText(v1alpha1.ReasonObjectNotFound, v1alpha1.PhasePending,
 		"spec.{field}: Delegation {target} doesn't exist, or is being deleted. If an earlier Delegation had this "+
 			"messageId, as before a rebuild, the work may have been done. Create {target}, and the operator looks for "+
 			"the message first, and otherwise sends it when {target} {event}")
+
 	textRefinesCanceled = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"spec.refines: Delegation {target} was canceled, so nothing follows it")
+
 	textNoTask = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"Delegation {target} ended without a task")
+
 	textLostTask = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"Delegation {target} ended, and the result of its task {task} isn't known")
+
 	textNotBound = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"the reply waits until Delegation {target} has found its task")
+
 	textNotFinished = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"Delegation {target} isn't finished yet")
+
 	textContextTaken = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
 		"Delegation {other} goes first in the same context. The message is sent when no other task there is unfinished, "+
 			"because an agent could take it for a reply")
+
 	textContextBusy = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
 		"the agent has the unfinished task {task} in the same context, and could take the message for a reply. "+
 			"The message waits until that task ends, although no Delegation follows it. "+inOtherContext)
+
 	textContextHasQuestion = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
 		"Delegation {other} was canceled, but its question is still open at the agent, which could take this message "+
 			"for the reply. "+inOtherContext)
+
 	textOtherAgent = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"spec.agentRef differs from that of Delegation {target}: recreate this Delegation with agentRef: {{agentRef}}")
+
 	textOtherContext = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"spec.contextId is {given}, and the task of Delegation {target} is in {context}: "+
 			"recreate this Delegation without contextId")
+
 	textTaskEnded = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"the task {state}, and accepts no more messages: "+
 			"create a Delegation with refines: [{name: {target}}] instead of continues")
+
 	textOlderReply = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"Delegation {other} is an older reply to the same task and is sent first")
+
 	textReplied = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"the reply of Delegation {other} is on its way, and this one waits for its outcome. If the other one is stuck: "+
 			"kubectl delegation resolve -n {namespace} {other} --abandon")
+
 	textLostQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: Delegation {other} has replied to the question")
+
 	textTaskGone = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: the task of Delegation {target} that the reply is for has ended")
+
 	textReplyAccepted = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted,
 		"the agent has accepted the reply. Delegation {target} shows how the work goes on")
+
 	textReplyStartedTask = newText(v1alpha1.ReasonOtherTaskStarted, v1alpha1.PhaseCompleted,
 		"the agent has started another task for the reply, {task}, which the operator doesn't follow. "+
 			"This Delegation has the response as its result, and {target} may go on showing its question. "+
 			"If the work is done: kubectl delegation resolve -n {namespace} {target} --done")
+
 	textOtherQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: the agent asks something else now: {question}. "+
 			"To reply to that: kubectl delegation reply -n {namespace} {target} TEXT")
+
 	textJobCanceled = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: Delegation {target} was canceled or deleted")
+
 	textNoQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: the task {state}, and doesn't ask the question any more")
+
 	textTaskNotShown = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"the agent doesn't show the task of Delegation {target}. The reply is sent when the task shows its question again")
+
 	textCantVerify = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
 		"the task can't be read ({code}). The reply is sent when the agent shows that it still asks the question")
+
 	textSelfApproval = newText(v1alpha1.ReasonSelfApproval, v1alpha1.PhaseRejected,
 		"nothing was sent: RemoteAgent {agent} has spec.preventSelfApproval, so the reply needs a spec.author other than "+
 			"{author}, who created the job. Ask a colleague to run: kubectl delegation reply -n {namespace} {target} TEXT")
+
 	textJobWithoutAuthor = newText(v1alpha1.ReasonSelfApproval, v1alpha1.PhaseRejected,
 		"nothing was sent: RemoteAgent {agent} has spec.preventSelfApproval, and Delegation {target} has no spec.author. "+
 			"Create a new job with an author. It repeats the work so far, so first run: "+
 			"kubectl delegation cancel -n {namespace} {target}")
+
 	textTaskBusy = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
 		"the task accepts no message now ({code}). It is sent again")
 )
 
-// Texts of messages that are being sent, or that the agent may have.
+// Templates for messages that are being sent, or that the agent may have.
 var (
 	textNotReached = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
 		"the message did not reach the agent ({error}). It is sent again after a pause")
+
 	textNotReachedURL = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
 		"the message did not reach the agent ({error}). It is sent again after a pause. "+
 			"Is the agent up, and its URL right? kubectl get remoteagent -n {agentNamespace} {agent} -o wide")
+
 	textWrongSecret = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"the agent doesn't accept the operator's credentials ({code}): "+
 			"correct the Secret that the RemoteAgent names, and it is used immediately{command}")
+
 	textWrongToken = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"the agent doesn't accept the operator's credentials ({code}): "+
 			"configure it to accept tokens of ServiceAccount {account} for audience {audience}, "+
 			"or name another ServiceAccount or audience: "+editAgentCommand)
+
 	textWrongAccessToken = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"the agent doesn't accept the token from the token endpoint, or misses one of spec.headers ({code}). "+
 			"Give the client access to the agent, "+
 			"or correct the scopes and parameters of spec.authentication.oauth2: "+editAgentCommand)
+
 	textNoCredentials = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"the agent doesn't accept the operator's credentials ({code}): the RemoteAgent names none. "+
 			"Set spec.authentication: "+editAgentCommand)
+
 	textForeignCredentials = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"the agent doesn't accept the operator's credentials ({code}): "+
 			"the owner of RemoteAgent {agent} in namespace {agentNamespace} has to correct them")
+
 	textTokenRefused = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"the token endpoint doesn't accept the operator's client. "+
 			"Correct spec.authentication.oauth2 or its Secret: "+editAgentCommand)
+
 	textEgressDenied = newText(v1alpha1.ReasonEgressDenied, v1alpha1.PhasePending,
 		"the manager's egress policy forbids the connection to the agent. The RemoteAgent's condition has the remedy: "+
 			"kubectl describe remoteagent -n {agentNamespace} {agent}")
+
 	textRefused = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"the agent refused the message: {detail}. If the message is wrong, create a new Delegation")
+
 	textReplyRefused = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"the agent refused the reply: {detail}. To reply again: kubectl delegation reply -n {namespace} {target} TEXT")
+
 	textRefusedInContext = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"the agent refused the message: {detail}. If the message is wrong, create a new Delegation. If the agent accepts "+
 			"only its own contextIds, set spec.contract.contextId: Server in RemoteAgent {agent}")
+
 	textInProgress = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhaseSending,
 		"the agent is working on the first copy of the message. It is sent again after a pause")
+
 	textHeldResponse = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhaseSending,
 		"the agent hasn't responded yet; some agents respond only when the work is done. "+
 			"The operator waits until {time}, as spec.delivery.attemptTimeout of RemoteAgent {agent} says",
 	).waitingFor(v1alpha1.WaitsForResponse)
+
 	textRecovering = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"the outcome of attempt {attempt} isn't known: {how}")
+
 	textCopyLost = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"the agent had the message and doesn't know what became of it. "+
 			"The operator looks it up if it can, and doesn't send it again")
+
 	textCopyRefused = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"the agent refused a copy of the message ({code}) and may have accepted an earlier one. "+
 			"The operator looks it up if it can")
+
 	textNeverArrived = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"the agent never accepted the message. It is sent again")
+
 	textLookupFailed = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
 		"the outcome of attempt {attempt} isn't known: {how}. The last lookup failed: {code}")
+
 	textSourceChange = newText(v1alpha1.ReasonInputChanged, v1alpha1.PhaseSending,
 		"the content of a part changed after an attempt that may have arrived, and a messageId stands for one content: "+
 			"restore the content with digest {digest}. A Secret that was created again always counts as changed")
+
 	textNewerEncoding = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"a newer manager made the first attempt, with encoding {encoding}, so this one can't send an identical copy. "+
 			"Upgrade the manager again")
+
 	textCopyUnresolved = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
 		"the agent never accepted message {message}, and accepts no further copy of it: "+
 			"recreate this Delegation without messageId, or with another")
+
 	textUnknown = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have message {message}, and the operator can't find out: {evidence}. It doesn't send it again. "+
 			"Look at the agent, and then decide. "+adoptAdvice)
+
 	textUnknownReply = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have reply {message}. Its question is closed, so it is never sent again. "+
 			"No other reply is sent to the task until you decide")
+
 	textRefusedDecision = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"{why}. Decide again. "+adoptAdvice)
-	textResending     = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending, "sent once more, as {author} decided")
-	textDone          = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted, "marked as done by {author}")
-	textAbandoned     = newText(v1alpha1.ReasonAbandoned, v1alpha1.PhaseFailed, "abandoned by {author}")
+
+	textResending = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending, "sent once more, as {author} decided")
+
+	textDone = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted, "marked as done by {author}")
+
+	textAbandoned = newText(v1alpha1.ReasonAbandoned, v1alpha1.PhaseFailed, "abandoned by {author}")
+
 	textJournalBroken = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"{error}. Restore it. Or remove it, and the message is looked up: "+
 			"kubectl annotate delegation -n {namespace} {name} "+v1alpha1.AttemptAnnotation+"-")
+
 	textJournalForged = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"the journal names task {task}, which doesn't belong to the Delegation that spec.continues leads to. "+
 			"The operator never writes this, and calls the agent no more for this message")
+
 	textJournalForeign = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"the message may have been sent with a messageId or contextId that belongs to another namespace. "+
 			"The operator calls the agent no more for this message")
+
 	textJournalUnconfirmed = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"the journal names a task of a Delegation that doesn't exist any more. Other namespaces use the agent, "+
 			"so the operator doesn't ask it about such a task")
 )
 
-// Texts of accepted messages. The phase follows from the task's state.
+// Templates for accepted messages. The phase follows from the task's state.
 var (
 	textRespondedWithoutTask = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted,
 		"the agent responded without a task")
+
 	textNoResult = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted,
 		"the agent reports success, but returned no result. Check that the work was done: "+
 			"some agents end a task in this way when a tool needs an approval")
+
 	textTaskLost = newText(v1alpha1.ReasonTaskNotFound, v1alpha1.PhaseFailed,
 		"the agent doesn't have task {task} any more{detail}. Only its owner can tell what became of it. "+
 			"If the agent's platform routes calls by session, the RemoteAgent needs spec.sessionHeader")
-	textCantPoll   = newText(v1alpha1.ReasonAgentUnreachable, "", "the task can't be polled: {code}")
+
+	textCantPoll = newText(v1alpha1.ReasonAgentUnreachable, "", "the task can't be polled: {code}")
+
 	textPollErrors = newText(v1alpha1.ReasonAgentError, "",
 		"the agent has responded to the polls of task {task} with errors for five minutes: {error}. "+
 			"The operator keeps polling. Ask the agent's owner what became of the task")
+
 	textNoProgress = newText(v1alpha1.ReasonNoProgress, "",
 		"the agent has shown no change for an hour, and {state}. "+
 			"If the task is stuck: "+cancelCommand)
+
 	textCancelFailed = newText(v1alpha1.ReasonCancelRefused, "",
 		"the agent responds to the request to cancel task {task} with an error: {error}. "+
 			"The task may go on, and the request is repeated")
+
 	textCanceling = newText(v1alpha1.ReasonCanceling, "",
 		"the agent doesn't respond to the request to cancel the task. The request is repeated until it does. "+
 			"If the agent is gone: "+resolveCommand+"--abandon")
-	textCancelAccepted   = newText(v1alpha1.ReasonCanceling, "", "the agent was asked to cancel the task")
-	textCancelRefused    = newText(v1alpha1.ReasonCancelRefused, "", "the agent will not cancel the task")
+
+	textCancelAccepted = newText(v1alpha1.ReasonCanceling, "", "the agent was asked to cancel the task")
+
+	textCancelRefused = newText(v1alpha1.ReasonCancelRefused, "", "the agent will not cancel the task")
+
 	textQuestionLeftOpen = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,
 		"canceled while the task waited for a reply. The agent didn't cancel it, so its question stays open there")
+
 	textCanceledEarlier = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,
 		"task {task} was canceled before this Delegation found it. "+withNewID)
+
 	textCanceledAtDeadline = newText(v1alpha1.ReasonDeadlineExceeded, v1alpha1.PhaseFailed,
 		"the job has passed its deadline, and {state}")
+
 	textTooLong = newText(v1alpha1.ReasonDeadlineExceeded, v1alpha1.PhaseFailed,
 		"the job has passed its deadline, and its task didn't stop")
+
 	textOverdue = newText(v1alpha1.ReasonOverdue, "",
 		"the job has passed its deadline, and the agent can't be reached to cancel its task. "+
 			"The task may still run, and the operator keeps calling")
+
 	textTaskElsewhere = newText(v1alpha1.ReasonWrongEndpoint, "",
 		"RemoteAgent {agent} names another endpoint now, which doesn't know task {task}. "+
 			"Name the earlier endpoint again: "+editAgentCommand)
+
 	textCantCancel = newText(v1alpha1.ReasonAgentUnreachable, "",
 		"task {task} can't be canceled: {code}. The request is repeated until {until}, then the task is left to the agent")
+
 	textUnstored = newText(v1alpha1.ReasonResultsNotStored, v1alpha1.PhaseWorking,
 		"the results can't be stored: {detail}. When that is corrected, the Delegation continues")
+
 	textQuestion = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
 		"the agent asks question {number}. "+
 			"To reply, create a Delegation with continues: {name: {name}, digest: {digest}}, or: "+replyCommand)
+
 	textRepeatedQuestion = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
 		"the agent still shows a question to which it has accepted a reply. It may be slow, or have started another task, "+
 			"so a further reply may do the work twice. Check first: kubectl delegation tree -n {namespace} {name}. "+
 			"To reply again: "+replyCommand)
 )
 
-// explain returns the report for a text. pairs alternates between a word and its value. The words namespace and name
-// always stand for the Delegation, and agentNamespace and agent for the RemoteAgent.
-func (dec *decision) explain(t text, pairs ...string) *record.Report {
-	return t.report(append(dec.listOwnWords(), pairs...)...)
-}
-
-func (dec *decision) fill(message string, pairs ...string) string {
-	return fill(message, append(dec.listOwnWords(), pairs...))
-}
-
-func (dec *decision) listOwnWords() []string {
-	d, agent := dec.Delegation, dec.Delegation.AgentKey()
-	return []string{"namespace", d.Namespace, "name", d.Name, "agentNamespace", agent.Namespace, "agent", agent.Name}
-}
-
-func (t text) report(pairs ...string) *record.Report {
-	return &record.Report{Reason: t.reason, Phase: t.phase, WaitsFor: t.waitsFor, Message: fill(t.message, pairs)}
-}
-
-// fill replaces the {words} of a message. pairs alternates between a word and its value.
-func fill(message string, pairs []string) string {
-	replacements := slices.Clone(pairs)
-	for i := 0; i < len(pairs); i += 2 {
-		replacements[i] = "{" + pairs[i] + "}"
-	}
-	return strings.NewReplacer(replacements...).Replace(message)
-}
-
-// stateWords continue a sentence that begins with "the task".
+// stateWords has a phrase for each known task state.
 var stateWords = map[v1alpha1.TaskState]string{
 	"":                              "is at the agent",
 	v1alpha1.TaskStateSubmitted:     "hasn't begun",
@@ -393,6 +455,7 @@ var stateWords = map[v1alpha1.TaskState]string{
 	v1alpha1.TaskStateRejected:      "was rejected",
 }
 
+// spellState returns the phrase that completes the sentence "the task ..." for a state.
 func spellState(state v1alpha1.TaskState) string {
 	return cmp.Or(stateWords[state], "is in the unknown state "+string(state))
 }

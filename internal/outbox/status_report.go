@@ -11,72 +11,88 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file writes the status of a message that has no task yet: why it isn't sent, or that the agent may have it.
+// This file plans the status of a message that has no task yet, because it is either unsent or in doubt.
 
-// reportNotSent writes why the operator doesn't send a message that the agent certainly doesn't have. The phase is
-// Pending, unless p has a phase. A terminal phase ends the Delegation.
-func (dec *decision) reportNotSent(p *record.Report, ifUnchanged Step) Step {
-	s := dec.newDraft()
+// ReportWaitAfter is how long a message may wait for a call slot or for its response before the status reports the
+// wait. Reporting shorter waits would add a status update to every Delegation in a batch.
+const ReportWaitAfter = 30 * time.Second
+
+// reportNotSent returns the update that explains why a message that the agent certainly doesn't have isn't being sent.
+// The phase defaults to Pending. A report with a terminal phase ends the Delegation.
+func (dec *decision) reportNotSent(report *record.Report, ifUnchanged Step) Step {
+	draft := dec.newDraft()
 	if dec.record.Delivery == record.Fresh {
-		s.Delivery.NextAttemptTime = nil
+		draft.Delivery.NextAttemptTime = nil
 	}
-	s.report(inPhase(p, cmp.Or(p.Phase, v1alpha1.PhasePending)))
-	return dec.planUpdate(s, ifUnchanged)
+
+	draft.report(inPhase(report, cmp.Or(report.Phase, v1alpha1.PhasePending)))
+	return dec.planUpdate(draft, ifUnchanged)
 }
 
-// reportRecovery writes that the operator is finding out the outcome of the latest attempt, and how.
+// reportRecovery returns the update that explains how the operator is determining the outcome of the latest attempt.
 func (dec *decision) reportRecovery(ifUnchanged Step) Step {
 	return dec.reportInDoubt(dec.explainRecovery(dec.status.Delivery.LastError.Code), ifUnchanged)
 }
 
-// reportInDoubt writes the phase Sending with the reason and message of p. It records the latest attempt as open,
-// unless the status shows that all attempts have failed.
-func (dec *decision) reportInDoubt(p *record.Report, ifUnchanged Step) Step {
-	s := dec.newDraft()
-	planned, hasRecord := s.Delivery.NextAttemptTime, s.Attempts >= dec.attempt.Number
-	isOpen := dec.status.Delivery.State == v1alpha1.DeliveryOpen || dec.record.IsUnsent()
-	dec.recordAttempt(s)
-	if hasRecord {
-		s.Delivery.NextAttemptTime = planned
+// reportInDoubt returns the update that publishes a report in the Sending phase. It marks the latest attempt as in
+// doubt, unless the status records that all attempts have failed.
+func (dec *decision) reportInDoubt(report *record.Report, ifUnchanged Step) Step {
+	draft := dec.newDraft()
+
+	// Copying the attempt clears the backoff, which must be kept if it was computed for this very attempt.
+	nextAttemptTime := draft.Delivery.NextAttemptTime
+	dec.recordAttempt(draft)
+	if dec.status.Attempts >= dec.attempt.Number {
+		draft.Delivery.NextAttemptTime = nextAttemptTime
 	}
-	if !isOpen {
-		s.Delivery.State, s.Delivery.LastError = v1alpha1.DeliveryOpen, v1alpha1.DeliveryError{}
+
+	newlyInDoubt := dec.status.Delivery.State != v1alpha1.DeliveryOpen && !dec.record.IsUnsent()
+	if newlyInDoubt {
+		draft.Delivery.State = v1alpha1.DeliveryOpen
+		draft.Delivery.LastError = v1alpha1.DeliveryError{}
 	}
-	s.report(inPhase(p, v1alpha1.PhaseSending))
-	return dec.planUpdate(s, ifUnchanged)
+
+	draft.report(inPhase(report, v1alpha1.PhaseSending))
+	return dec.planUpdate(draft, ifUnchanged)
 }
 
-// ReportWaitAfter is how long a message may wait for its turn, or for its response, without a status that says so.
-// Reporting each short wait would add a write to every Delegation of a batch.
-const ReportWaitAfter = 30 * time.Second
-
-// reportLongWait writes the first status of a Delegation that has waited ReportWaitAfter for its turn to call the agent
-// or to build its message. Otherwise it returns step.
+// reportLongWait returns the first status update of a Delegation that has been queued for ReportWaitAfter to call the
+// agent or to build its message. Otherwise it returns the given step.
 func (dec *decision) reportLongWait(step Step) Step {
+	if dec.QueuedSince.IsZero() || dec.status.Phase != "" {
+		return step
+	}
+
 	_, isCall := step.(Call)
 	_, isBuild := step.(BuildMessage)
-	due := dec.QueuedSince.Add(ReportWaitAfter)
-	switch {
-	case dec.QueuedSince.IsZero() || dec.status.Phase != "" || (!isCall && !isBuild):
+	if !isCall && !isBuild {
 		return step
-	case dec.Now.Before(due):
+	}
+
+	due := dec.QueuedSince.Add(ReportWaitAfter)
+	if dec.Now.Before(due) {
 		return limitWait(step, due)
 	}
 	return dec.reportNotSent(dec.explain(textCallLimit), step)
 }
 
-// DescribeSlowResponse returns the status update that tells users that the message was sent and the agent hasn't
-// responded yet. The caller uses it instead of Next while its own SendMessage call has been running for
-// ReportWaitAfter. The update records the attempt as open, as any other replica would on seeing the journal. isNeeded
-// is false if there is nothing to write, for example because the status already shows the attempt.
-func DescribeSlowResponse(s State) (_ Update, isNeeded bool) {
-	dec := newDecision(s)
-	isInStatus := dec.status.Delivery.State == v1alpha1.DeliveryOpen ||
-		dec.status.Delivery.State == v1alpha1.DeliveryAccepted
-	if dec.attempt == nil || isInStatus || dec.status.Phase.Finished() || dec.record.Lifecycle == record.RetryBegun {
+// DescribeSlowResponse returns the status update for a message that was sent and is still waiting for the agent's
+// response. The caller uses it instead of [Next] once its SendMessage call has been running for [ReportWaitAfter]. The
+// update marks the attempt as in doubt, as any other replica would on seeing the journal.
+//
+// needed is false if the status doesn't have to change, for example because it already includes the attempt.
+func DescribeSlowResponse(state State) (update Update, needed bool) {
+	dec := newDecision(state)
+	if dec.attempt == nil || dec.status.Phase.Finished() || dec.record.Lifecycle == record.RetryBegun {
 		return Update{}, false
 	}
-	p := dec.explain(textHeldResponse, "time", dec.attempt.Deadline.UTC().Format(time.RFC3339))
-	u, isNeeded := dec.reportInDoubt(p, nil).(Update)
-	return u, isNeeded
+
+	delivery := dec.status.Delivery.State
+	if delivery == v1alpha1.DeliveryOpen || delivery == v1alpha1.DeliveryAccepted {
+		return Update{}, false
+	}
+
+	report := dec.explain(textHeldResponse, "time", dec.attempt.Deadline.UTC().Format(time.RFC3339))
+	update, needed = dec.reportInDoubt(report, nil).(Update)
+	return update, needed
 }

@@ -12,168 +12,180 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file cancels tasks: because of spec.cancel, or because spec.activeDeadlineSeconds has passed.
-// lifecycle_deletion.go cancels the task of a deleted job, and task_duplicates.go the tasks that the agent shouldn't have made.
+// This file cancels a task because spec.cancel is set or the active deadline has passed (task_deadline.go). For the
+// other reasons to cancel one, see lifecycle_deletion.go and task_duplicates.go.
 
-const (
-	// cancelInterval is the time between two requests to cancel a task.
-	cancelInterval = 5 * time.Second
-	// deadlineGrace is how long a task may take to stop after its active deadline.
-	deadlineGrace = time.Minute
-)
+// cancelInterval is the minimum time between two requests to cancel a task.
+const cancelInterval = 5 * time.Second
 
-// planCancel asks the agent to cancel the task if the spec or the deadline says so, until it responds. It returns nil
-// if nothing is to be done now.
+// planCancel plans cancel requests until the agent accepts or refuses one. It returns nil if there is nothing to do
+// right now.
 func (dec jobDecision) planCancel() Step {
-	if (!dec.spec.Cancel && !dec.isOverdue()) || dec.hasCancelResponse() {
+	wanted := dec.spec.Cancel || dec.isOverdue()
+	if !wanted || dec.hasCancelResponse() {
 		return nil
 	}
+
+	if dec.isMissingAtAgent() {
+		// Leave it to the polls to find out whether the task is lost.
+		return nil
+	}
+
 	call := Call{Operation: wire.CancelTask, TaskID: dec.status.TaskID, Until: dec.nextDeadline()}
-	r, poll := dec.Calls[call.Key()], dec.Calls[CallKey{wire.GetTask, dec.status.TaskID}]
-	s := dec.newDraft()
-	switch {
-	case r == nil && poll != nil && poll.Outcome == wire.Absent:
-		return nil // polls find out whether the task is lost
-	case r == nil:
+	last := dec.lastCancel()
+	if last == nil {
 		return call
-	case r.Outcome == wire.Absent:
-		if poll == nil || poll.Outcome != wire.Accepted || poll.At.Before(r.At) {
-			return nil
-		}
-		return call
-	case r.Outcome == wire.Accepted:
-		s.Delivery.Cancellation = v1alpha1.CancellationAccepted
-	case r.Outcome == wire.Refused:
-		s.Delivery.Cancellation = v1alpha1.CancellationRefused
-	case !dec.Now.Before(nextCancelTime(r)):
-		return call
-	case r.isFromEarlierPass && dec.status.Delivery.Cancellation == v1alpha1.CancellationRequested:
-		return nil // another process may have written a newer error
-	default:
-		s.Delivery.Cancellation = v1alpha1.CancellationRequested
 	}
-	s.report(dec.describeTask(s))
-	return dec.planUpdate(s, nil)
+
+	switch last.Outcome {
+	case wire.Accepted:
+		return dec.planCancellationStatus(v1alpha1.CancellationAccepted)
+	case wire.Refused:
+		return dec.planCancellationStatus(v1alpha1.CancellationRefused)
+	case wire.Absent:
+		// A poll has found the task since then.
+		return call
+	default:
+		return dec.planFailedCancel(call, last)
+	}
 }
 
-func (dec jobDecision) hasCancelResponse() bool {
-	return dec.status.Delivery.Cancellation == v1alpha1.CancellationAccepted ||
-		dec.status.Delivery.Cancellation == v1alpha1.CancellationRefused
+// isMissingAtAgent reports whether a cancel request is pointless for now, because the agent couldn't find the task.
+func (dec jobDecision) isMissingAtAgent() bool {
+	poll := dec.lastPoll()
+	cancel := dec.lastCancel()
+	if cancel == nil {
+		return poll != nil && poll.Outcome == wire.Absent
+	}
+
+	foundSince := poll != nil && poll.Outcome == wire.Accepted && !poll.At.Before(cancel.At)
+	return cancel.Outcome == wire.Absent && !foundSince
 }
 
-// endCanceledQuestion ends a canceled job whose task only waits for a reply, if the agent doesn't cancel that task. No
-// reply will come, so the task would never end. It returns nil until a poll and a request to cancel have confirmed
-// that.
-func (dec jobDecision) endCanceledQuestion() Step {
-	end, task := dec.canceledQuestionEnd(), dec.status.TaskID
-	poll, cancel := dec.Calls[CallKey{wire.GetTask, task}], dec.Calls[CallKey{wire.CancelTask, task}]
-	if end.IsZero() || poll == nil || poll.Started.Before(end) || (!dec.hasCancelResponse() && cancel.At.Before(end)) {
+// planFailedCancel repeats a failed cancel request when it is due, and reports the failure in the meantime.
+func (dec jobDecision) planFailedCancel(call Call, last *CallResult) Step {
+	if !dec.Now.Before(nextCancelTime(last)) {
+		return call
+	}
+
+	if last.isFromEarlierPass && dec.status.Delivery.Cancellation == v1alpha1.CancellationRequested {
+		// The status may have a more recent error from another process.
 		return nil
 	}
-	return dec.reportTask(dec.explain(textQuestionLeftOpen), nil)
+	return dec.planCancellationStatus(v1alpha1.CancellationRequested)
 }
 
-// canceledQuestionEnd is when the operator stops waiting for the agent to cancel a task that asks; zero if the job is
-// in another situation, or if a reply may still arrive. The agent gets some time, because a task may show its question
-// a moment before it can be canceled.
+// planCancellationStatus returns the update that sets status.delivery.cancellation, or nil if the status is current.
+func (dec jobDecision) planCancellationStatus(cancellation v1alpha1.Cancellation) Step {
+	draft := dec.newDraft()
+	draft.Delivery.Cancellation = cancellation
+	draft.report(dec.explainTask(draft))
+
+	return dec.planUpdate(draft, nil)
+}
+
+// lastCancel returns the result of this process's latest request to cancel the bound task, or nil if there is none.
+func (dec jobDecision) lastCancel() *CallResult {
+	return dec.Calls[CallKey{wire.CancelTask, dec.status.TaskID}]
+}
+
+// hasCancelResponse reports whether the status records that the agent has accepted or refused the cancellation.
+func (dec jobDecision) hasCancelResponse() bool {
+	cancellation := dec.status.Delivery.Cancellation
+	return cancellation == v1alpha1.CancellationAccepted || cancellation == v1alpha1.CancellationRefused
+}
+
+// nextCancelTime returns when to repeat a cancel request. It backs off while the agent keeps returning errors.
+func nextCancelTime(last *CallResult) time.Time {
+	failingFor := last.At.Sub(cmp.Or(last.FailingSince, last.At))
+	return last.At.Add(max(cancelInterval, callBackoff.AfterWaiting(failingFor)))
+}
+
+// planQuestionLeftOpen ends a canceled job whose task is waiting for a reply and which the agent doesn't cancel. No
+// reply will come, so the task would never end. It returns nil until both a poll and a cancel request have confirmed
+// the situation.
+func (dec jobDecision) planQuestionLeftOpen() Step {
+	end := dec.canceledQuestionEnd()
+	if end.IsZero() {
+		return nil
+	}
+
+	poll := dec.lastPoll()
+	if poll == nil || poll.Started.Before(end) {
+		return nil
+	}
+	if !dec.hasCancelResponse() && dec.lastCancel().At.Before(end) {
+		return nil
+	}
+
+	return dec.planTaskReport(dec.explain(textQuestionLeftOpen), nil)
+}
+
+// canceledQuestionEnd returns when to stop waiting for the agent to cancel a task that has an open question. It returns
+// the zero time if the job isn't in that situation, or if a reply may still arrive.
 func (dec jobDecision) canceledQuestionEnd() time.Time {
-	q, r := dec.status.OpenQuestion(), dec.Calls[CallKey{wire.CancelTask, dec.status.TaskID}]
-	hasResponse := dec.hasCancelResponse() || (r != nil && r.IsErrorResponse())
-	if !dec.spec.Cancel || !hasResponse || q == nil || dec.status.State != v1alpha1.TaskStateInputRequired ||
-		dec.pendingReplyID() != "" {
+	question := dec.status.OpenQuestion()
+	needsInput := question != nil && dec.status.State == v1alpha1.TaskStateInputRequired
+	if !dec.spec.Cancel || !needsInput || dec.pendingReplyID() != "" {
 		return time.Time{}
 	}
-	r = cmp.Or(r, &CallResult{})
-	return latest(q.Time.Time, cmp.Or(r.FailingSince, r.Since)).Add(cancelInterval)
+
+	cancel := dec.lastCancel()
+	gotError := cancel != nil && cancel.IsErrorResponse()
+	if !dec.hasCancelResponse() && !gotError {
+		return time.Time{}
+	}
+
+	// Give the agent some time, because a task may publish its question a moment before it can be canceled.
+	var firstResponse time.Time
+	if cancel != nil {
+		firstResponse = cmp.Or(cancel.FailingSince, cancel.Since)
+	}
+	return latest(question.Time.Time, firstResponse).Add(cancelInterval)
 }
 
-// nextCancelTime is when a request to cancel is repeated. An agent that keeps failing is asked less often.
-func nextCancelTime(r *CallResult) time.Time {
-	return r.At.Add(max(cancelInterval, callBackoff.AfterWaiting(r.At.Sub(cmp.Or(r.FailingSince, r.At)))))
-}
-
-// explainCancellation says what became of the request to cancel the task. state describes the task.
-func (dec jobDecision) explainCancellation(s *statusDraft, state string) *record.Report {
-	r, p := dec.Calls[CallKey{wire.CancelTask, s.TaskID}], dec.explain(textCanceling)
-	switch {
-	case s.Delivery.Cancellation == v1alpha1.CancellationAccepted:
-		p = dec.explain(textCancelAccepted)
-	case s.Delivery.Cancellation == v1alpha1.CancellationRefused:
-		p = dec.explain(textCancelRefused)
-	case dec.hasCancelFailed(r):
-		return dec.explainFailedCancel(r)
-	case r != nil:
-		return dec.explainFailedCall(r, p)
+// explainCancellation describes the progress of a cancellation. state is the sentence that describes the task's state.
+func (dec jobDecision) explainCancellation(draft *statusDraft, state string) *record.Report {
+	var report *record.Report
+	switch draft.Delivery.Cancellation {
+	case v1alpha1.CancellationAccepted:
+		report = dec.explain(textCancelAccepted)
+	case v1alpha1.CancellationRefused:
+		report = dec.explain(textCancelRefused)
 	default:
-		return p
+		return dec.explainPendingCancel(dec.Calls[CallKey{wire.CancelTask, draft.TaskID}])
 	}
-	p.Message += ". " + state
-	return p
+
+	report.Message += ". " + state
+	return report
 }
 
-// hasCancelFailed reports whether the agent has responded to a request to cancel with an error that may be temporary.
-// Many frameworks say "not supported" in this way. r is the latest request of this process, or nil.
-func (dec jobDecision) hasCancelFailed(r *CallResult) bool {
-	isInStatus := dec.waitsFor(v1alpha1.WaitsForCancellation)
-	return (r == nil && isInStatus) || (r != nil && r.IsErrorResponse())
-}
-
-func (dec jobDecision) explainFailedCancel(r *CallResult) *record.Report {
-	r = cmp.Or(r, &CallResult{})
-	return dec.keepFirstMessage(dec.explain(textCancelFailed, "task", dec.status.TaskID, "error", dec.quoteError(r)))
-}
-
-// activeDeadline is when spec.activeDeadlineSeconds ends and the operator cancels the task; zero for never. After that
-// time the task is overdue.
-func (dec jobDecision) activeDeadline() time.Time {
-	if dec.spec.ActiveDeadlineSeconds == nil || dec.status.StartTime == nil {
-		return time.Time{}
+// explainPendingCancel describes a cancellation that the agent has neither accepted nor refused. last is this process's
+// latest request, or nil.
+func (dec jobDecision) explainPendingCancel(last *CallResult) *record.Report {
+	if dec.hasCancelFailed(last) {
+		return dec.explainFailedCancel(last)
 	}
-	return dec.status.StartTime.Add(time.Duration(*dec.spec.ActiveDeadlineSeconds) * time.Second)
-}
 
-// isOverdue reports whether the active deadline has passed.
-func (dec jobDecision) isOverdue() bool {
-	return dec.hasPassed(dec.activeDeadline())
-}
-
-// overdueGraceEnd is when the grace period of an overdue task ends; zero if that period hasn't begun. It doesn't begin
-// before this process has polled the task, since the task may have ended in time while no manager was running.
-func (dec jobDecision) overdueGraceEnd() time.Time {
-	task := dec.status.TaskID
-	poll, cancel := dec.Calls[CallKey{wire.GetTask, task}], dec.Calls[CallKey{wire.CancelTask, task}]
-	if !dec.isOverdue() || poll == nil {
-		return time.Time{}
+	report := dec.explain(textCanceling)
+	if last == nil {
+		return report
 	}
-	return latest(dec.activeDeadline(), poll.Since, cmp.Or(cancel, poll).Since).Add(deadlineGrace)
+	return dec.explainFailedCall(last, report)
 }
 
-// isAfterOverdueGrace reports whether a poll began after the grace period of an overdue task.
-func (dec jobDecision) isAfterOverdueGrace(poll *CallResult) bool {
-	end := dec.overdueGraceEnd()
-	return !end.IsZero() && !poll.Started.Before(end)
+// hasCancelFailed reports whether the agent has responded to the cancel request with an error that may be temporary.
+// Frameworks without cancellation often respond that way; see TestAgentThatRespondsToACancelWithAnErrorIsQuoted. If
+// this process has made no request, last is nil and the status decides.
+func (dec jobDecision) hasCancelFailed(last *CallResult) bool {
+	if last == nil {
+		return dec.waitsFor(v1alpha1.WaitsForCancellation)
+	}
+	return last.IsErrorResponse()
 }
 
-// isOverdueAndUnreachable reports whether the polls of an overdue task have failed for the whole grace period. It stays
-// true until a poll reaches the agent, even across a restart or if the error changes.
-func (dec jobDecision) isOverdueAndUnreachable() bool {
-	poll := dec.Calls[CallKey{wire.GetTask, dec.status.TaskID}]
-	if poll != nil && (poll.isConclusive() || poll.Outcome == wire.Unauthorized) {
-		return false
-	}
-	return dec.isAfterOverdueGrace(poll) || (dec.isOverdue() && dec.waitsFor(v1alpha1.WaitsForOverdueTask))
-}
-
-// nextDeadline is when the operator has to act even if the task doesn't change: at the active deadline, or to repeat a
-// request to cancel. It is zero for never.
-func (dec jobDecision) nextDeadline() time.Time {
-	end := dec.activeDeadline()
-	if dec.isOverdue() {
-		end = time.Time{}
-	}
-	r := dec.Calls[CallKey{wire.CancelTask, dec.status.TaskID}]
-	if r != nil && dec.status.Delivery.Cancellation == v1alpha1.CancellationRequested && nextCancelTime(r).After(dec.Now) {
-		end = earliest(end, nextCancelTime(r))
-	}
-	return earliest(end, dec.nextDuplicateCancel())
+// explainFailedCancel quotes the agent's error response to a cancel request. last may be nil.
+func (dec jobDecision) explainFailedCancel(last *CallResult) *record.Report {
+	agentError := dec.quoteError(cmp.Or(last, &CallResult{}))
+	return dec.keepFirstMessage(dec.explain(textCancelFailed, "task", dec.status.TaskID, "error", agentError))
 }

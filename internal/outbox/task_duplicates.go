@@ -11,74 +11,115 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// This file cancels the further tasks that an agent has made of one message.
+// This file cancels the extra tasks that an agent has created for a single message. The task that was bound first is
+// the one that stays.
 
-// planDuplicateCancel cancels further tasks that the agent made of the same message. The task that was bound first stays.
-// It returns nil if nothing is to be done now.
+// maxDuplicates is the maximum length of status.delivery.duplicates.
+const maxDuplicates = 100
+
+// planDuplicateCancel returns the next step toward canceling all duplicate tasks, or nil if there is nothing to do
+// right now.
 func (dec *decision) planDuplicateCancel() Step {
-	sent := dec.Calls[CallKey{Operation: wire.SendMessage}]
-	hasBoundTask := !dec.record.IsReply() && dec.status.TaskID != ""
-	if hasBoundTask && sent != nil && sent.Task != nil && sent.Task.ID != dec.status.TaskID {
-		s := dec.newDraft()
-		s.addDuplicate(sent.Task.ID) // the response to an earlier attempt was late
-		if step := dec.planUpdateWithOutcome(s); step != nil {
-			return step
-		}
+	if step := dec.planLateDuplicate(); step != nil {
+		return step
 	}
-	if dec.Agent.Problem != nil || dec.hasPassed(dec.releaseTime()) {
+	if !dec.canCancelDuplicates() {
 		return nil
 	}
+
 	for i, duplicate := range dec.status.Delivery.Duplicates {
+		if duplicate.Cancellation != "" {
+			continue
+		}
+
 		call := Call{Operation: wire.CancelTask, TaskID: duplicate.TaskID, Until: dec.releaseTime()}
-		r := dec.Calls[call.Key()]
-		switch {
-		case duplicate.Cancellation != "":
-		case r == nil, r.isFromEarlierPass && r.isDefiniteResponse(): // only a new response shows the state
+		last := dec.Calls[call.Key()]
+		if dec.isDuplicateCancelDue(last) {
 			return call
-		case r.isDefiniteResponse():
-			s := dec.newDraft()
-			s.Delivery.Duplicates[i] = describeDuplicate(duplicate.TaskID, r)
-			return dec.planUpdate(s, nil)
-		case !dec.Now.Before(r.At.Add(maxBackoff)):
-			return call
+		}
+
+		if last.isDefiniteResponse() {
+			draft := dec.newDraft()
+			draft.Delivery.Duplicates[i] = duplicateAfterCancel(duplicate.TaskID, last)
+			return dec.planUpdate(draft, nil)
 		}
 	}
 	return nil
 }
 
-// nextDuplicateCancel is when the agent is asked again to cancel a duplicate task; zero for never.
-func (dec *decision) nextDuplicateCancel() (next time.Time) {
-	if dec.Agent.Problem != nil || dec.hasPassed(dec.releaseTime()) {
-		return next
+// planLateDuplicate returns the update that lists a duplicate if the late response to an earlier attempt has a
+// different task than the bound one. Otherwise it returns nil.
+func (dec *decision) planLateDuplicate() Step {
+	if dec.record.IsReply() || dec.status.TaskID == "" {
+		return nil
 	}
+
+	sent := dec.Calls[CallKey{Operation: wire.SendMessage}]
+	if sent == nil || sent.Task == nil || sent.Task.ID == dec.status.TaskID {
+		return nil
+	}
+
+	draft := dec.newDraft()
+	draft.addDuplicate(sent.Task.ID)
+	return dec.planUpdateWithOutcome(draft)
+}
+
+// canCancelDuplicates reports whether the agent is usable and a deletion, if any, hasn't timed out.
+func (dec *decision) canCancelDuplicates() bool {
+	return dec.Agent.Problem == nil && !dec.hasPassed(dec.releaseTime())
+}
+
+// isDuplicateCancelDue reports whether a duplicate needs a cancel request now. last is the previous request, or nil.
+func (dec *decision) isDuplicateCancelDue(last *CallResult) bool {
+	if last == nil {
+		return true
+	}
+
+	if last.isDefiniteResponse() {
+		// Only a result from the current reconcile still has the task's state.
+		return last.isFromEarlierPass
+	}
+	return !dec.Now.Before(last.At.Add(maxBackoff))
+}
+
+// nextDuplicateCancel returns when to repeat a request to cancel a duplicate, or the zero time if none is pending.
+func (dec *decision) nextDuplicateCancel() time.Time {
+	if !dec.canCancelDuplicates() {
+		return time.Time{}
+	}
+
+	var next time.Time
 	for _, duplicate := range dec.status.Delivery.Duplicates {
-		if r := dec.Calls[CallKey{wire.CancelTask, duplicate.TaskID}]; r != nil && duplicate.Cancellation == "" {
-			next = earliest(next, r.At.Add(maxBackoff))
+		last := dec.Calls[CallKey{wire.CancelTask, duplicate.TaskID}]
+		if last != nil && duplicate.Cancellation == "" {
+			next = earliest(next, last.At.Add(maxBackoff))
 		}
 	}
 	return next
 }
 
-// describeDuplicate says what the agent's response to a cancellation shows of a duplicate task.
-func describeDuplicate(task string, r *CallResult) v1alpha1.DuplicateTask {
-	d := v1alpha1.DuplicateTask{TaskID: task, Cancellation: v1alpha1.CancellationRefused}
-	if r.Task != nil {
-		d.State = r.Task.State
+// duplicateAfterCancel returns the status entry for a duplicate, given the agent's response to the cancel request.
+func duplicateAfterCancel(taskID string, result *CallResult) v1alpha1.DuplicateTask {
+	duplicate := v1alpha1.DuplicateTask{TaskID: taskID, Cancellation: v1alpha1.CancellationRefused}
+	if result.Task != nil {
+		duplicate.State = result.Task.State
 	}
-	if r.Outcome == wire.Accepted && (!d.State.Terminal() || d.State == v1alpha1.TaskStateCanceled) {
-		d.Cancellation = v1alpha1.CancellationAccepted
+
+	tooLate := duplicate.State.Terminal() && duplicate.State != v1alpha1.TaskStateCanceled
+	if result.Outcome == wire.Accepted && !tooLate {
+		duplicate.Cancellation = v1alpha1.CancellationAccepted
 	}
-	return d
+	return duplicate
 }
 
-// maxDuplicates is how many entries status.delivery.duplicates keeps.
-const maxDuplicates = 100
-
-// addDuplicate adds a task that the agent shouldn't have made. A task beyond maxDuplicates isn't canceled.
-func (s *statusDraft) addDuplicate(task string) {
-	isListed := slices.ContainsFunc(s.Delivery.Duplicates, func(d v1alpha1.DuplicateTask) bool { return d.TaskID == task })
-	if task == s.TaskID || isListed || len(s.Delivery.Duplicates) >= maxDuplicates {
+// addDuplicate lists a task that the agent shouldn't have created. Tasks beyond maxDuplicates aren't canceled.
+func (s *statusDraft) addDuplicate(taskID string) {
+	listed := slices.ContainsFunc(s.Delivery.Duplicates, func(d v1alpha1.DuplicateTask) bool {
+		return d.TaskID == taskID
+	})
+	if taskID == s.TaskID || listed || len(s.Delivery.Duplicates) >= maxDuplicates {
 		return
 	}
-	s.Delivery.Duplicates = append(s.Delivery.Duplicates, v1alpha1.DuplicateTask{TaskID: task})
+
+	s.Delivery.Duplicates = append(s.Delivery.Duplicates, v1alpha1.DuplicateTask{TaskID: taskID})
 }

@@ -5,267 +5,230 @@ package outbox
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
-	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file is the job's side of a conversation: it distinguishes the questions of a task, and numbers them. reply.go
-// has the side of the replies.
+// This file is the job's side of a conversation: it tells the questions of a task apart, and numbers them in
+// status.questions. See reply.go for the other side.
 
 const (
-	// maxQuestions is how many entries status.questions keeps.
+	// maxQuestions is the maximum length of status.questions. The oldest entries are dropped first.
 	maxQuestions = 20
-	// repeatAfter is how long a task may still show a question after the agent has accepted the reply.
+
+	// repeatAfter is how long a task may keep returning a question after the agent has accepted the reply, before the
+	// question counts as repeated.
 	repeatAfter = 30 * time.Second
 )
 
-// questionKind says how the question that a task shows relates to the latest one in the status.
+// questionKind describes how the question in a response relates to the latest one in the status.
 type questionKind int
 
 const (
-	// sameQuestion is the latest question, perhaps in other words.
+	// sameQuestion is the latest question, possibly reworded.
 	sameQuestion questionKind = iota
 	// newQuestion is the next question.
 	newQuestion
-	// repeatedQuestion is the latest question, long after its reply. The agent asks again, or it is slow.
+	// repeatedQuestion is the latest question, long after its reply. The agent is either asking again or slow.
 	repeatedQuestion
 )
 
 // classifyQuestion compares the question in a response with the latest one in the status. A newer timestamp alone
-// proves nothing, since some agents put the current time on each response.
-func (dec jobDecision) classifyQuestion(r *CallResult) questionKind {
-	t, latest := r.Task, dec.status.LatestQuestion()
-	if latest == nil {
+// proves nothing, because an agent may stamp each response with the current time. See
+// TestTimestampsCauseFewPollsAndDoNotHideARepeatedQuestion.
+func (dec jobDecision) classifyQuestion(result *CallResult) questionKind {
+	previous := dec.status.LatestQuestion()
+	if previous == nil {
 		return newQuestion
 	}
-	shown := fingerprintQuestion(t)
-	hasOtherContent := knownToDiffer(shown.Message, latest.Fingerprint.Message) ||
-		(dec.status.State.Interrupted() && t.State != dec.status.State)
-	// An agent may add an artifact while it still shows the old question. So a change of the artifacts only counts if the
-	// question has no message.
-	hasChanged := hasOtherContent || knownToDiffer(shown.MessageID, latest.Fingerprint.MessageID) ||
-		(shown.Message == "" && knownToDiffer(shown.Artifacts, latest.Fingerprint.Artifacts))
-	replier := dec.Related.Replier
-	isReplied := latest.IsReplied() ||
-		(isClaimOf(latest, replier) && slices.Contains(t.History, replier.MessageID))
-	// The history may have a reply that the status lacks: from another client, or from this cluster before it was restored
-	// from an older snapshot.
-	hasUnseenReply := !latest.IsReplied() && t.HasMessageAfter(latest.Fingerprint.LastUserMessageID, dec.pendingReplyID())
-	switch {
-	case (isReplied || hasUnseenReply || latest.Repeated) && hasChanged,
-		hasOtherContent && (isNewer(t, dec.status.StateTime) || dec.mayHaveReply(latest)):
+
+	task := result.Task
+	contentChanged, anythingChanged := dec.compareQuestion(task, previous.Fingerprint)
+	hasUnseenReply := dec.hasUnseenReply(task, previous)
+
+	// Once a question has been answered, any change makes it a new one.
+	answered := dec.hasKnownReply(task, previous) || hasUnseenReply || previous.Repeated
+	if answered && anythingChanged {
 		return newQuestion
-	case !dec.status.State.Interrupted() && (r.Operation != wire.SendMessage || hasChanged):
-		// The task has worked in between. The response to a reply doesn't prove that: it may be older than the last poll.
+	}
+
+	// Until then, different content may be a mere rewording, so it takes more evidence.
+	if contentChanged && (dec.isNewer(task) || dec.mayHaveReply(previous)) {
 		return newQuestion
-	case hasUnseenReply, latest.IsReplied() && !r.Started.Before(latest.Reply.Time.Add(repeatAfter)):
+	}
+
+	// The question is also new if the task was working in between. An unchanged question in the response to a reply
+	// doesn't prove that, because the response may be older than the last poll.
+	mayPredateLastPoll := result.Operation == wire.SendMessage && !anythingChanged
+	if !dec.status.State.Interrupted() && !mayPredateLastPoll {
+		return newQuestion
+	}
+
+	repliedLongAgo := previous.IsReplied() && !result.Started.Before(previous.Reply.Time.Add(repeatAfter))
+	if hasUnseenReply || repliedLongAgo {
 		return repeatedQuestion
 	}
 	return sameQuestion
 }
 
-// isClaimOf reports whether a reply, which may be nil, has claimed the question.
-func isClaimOf(q *v1alpha1.Question, reply *record.Summary) bool {
-	return reply != nil && q.Reply != nil && q.Reply.UID == reply.UID
+// compareQuestion compares a task's question with a recorded one. contentChanged covers the message and the kind of
+// input that is required. anythingChanged also covers the message ID and the artifacts.
+func (dec jobDecision) compareQuestion(
+	task *wire.Task,
+	recorded v1alpha1.QuestionFingerprint,
+) (contentChanged, anythingChanged bool) {
+	observed := fingerprintQuestion(task)
+
+	stateChanged := dec.status.State.Interrupted() && task.State != dec.status.State
+	contentChanged = stateChanged || knownToDiffer(observed.Message, recorded.Message)
+
+	// An agent may add an artifact while it is still returning the old question, so artifacts count only for a question
+	// without a message.
+	artifactsChanged := observed.Message == "" && knownToDiffer(observed.Artifacts, recorded.Artifacts)
+	anythingChanged = contentChanged || artifactsChanged || knownToDiffer(observed.MessageID, recorded.MessageID)
+
+	return contentChanged, anythingChanged
 }
 
-// hasOpenAttempt reports whether a reply may have reached a task, and the operator is still finding out.
-func hasOpenAttempt(reply *record.Summary, task string) bool {
-	r := reply.Record
-	return !reply.Lifecycle.IsFinished() && !r.IsReleased() && !r.IsUnsent() && (r.JournalInferred || r.Attempt.Task == task)
-}
-
-// pendingReplyID returns the messageId of the reply that has the claim and will still mark the question; empty if none.
-func (dec jobDecision) pendingReplyID() string {
-	if replier := dec.Related.Replier; replier != nil && !replier.Lifecycle.IsFinished() {
-		return replier.MessageID
-	}
-	return ""
-}
-
-// knownToDiffer reports whether a and b are both set and not equal. An empty value is unknown, as when a response
-// leaves it out.
-func knownToDiffer(a, b string) bool { return a != "" && b != "" && a != b }
-
-// hasQuestionUpdate reports whether a task that asks shows something that status.questions lacks.
-func (dec jobDecision) hasQuestionUpdate(r *CallResult) bool {
-	if dec.classifyQuestion(r) != sameQuestion {
+// hasQuestionUpdate reports whether an interrupted task has anything that status.questions doesn't reflect yet.
+func (dec jobDecision) hasQuestionUpdate(result *CallResult) bool {
+	if dec.classifyQuestion(result) != sameQuestion {
 		return true
 	}
-	latest, shown := dec.status.LatestQuestion(), fingerprintQuestion(r.Task)
-	return !latest.IsReplied() && (r.Task.State != dec.status.State ||
-		(shown.Message != "" && shown.Message != latest.Fingerprint.Message) ||
-		(shown.Artifacts != "" && shown.Artifacts != latest.Fingerprint.Artifacts))
-}
 
-// recordQuestion brings status.questions up to date with a response. It reports whether the task asks a further
-// question.
-func (dec jobDecision) recordQuestion(s *statusDraft, r *CallResult, sentID string) bool {
-	t, kind := r.Task, newQuestion
-	if t.State.Interrupted() {
-		kind = dec.classifyQuestion(r)
-	}
-	// If the task moves on from a repeated question without a reply, the agent was only slow. The agent never asked
-	// that question, so its entry is dropped.
-	if q := s.LatestQuestion(); q != nil && q.Repeated && kind == newQuestion && !dec.mayHaveReply(q) {
-		s.Questions = s.Questions[:len(s.Questions)-1]
-	}
-	if !t.State.Interrupted() {
+	question := dec.status.LatestQuestion()
+	if question.IsReplied() {
 		return false
 	}
-	if kind != sameQuestion {
-		next := dec.numberQuestion(s.LatestQuestion(), r, sentID)
-		if kind == repeatedQuestion {
-			latest := s.LatestQuestion().DeepCopy()
-			next.Repeated = true
-			if len(t.MessageParts) > 0 { // without a message, the task may be asking something else
-				next.Results = latest.Results
-			}
-			latest.Fingerprint.LastUserMessageID = next.Fingerprint.LastUserMessageID
-			next.Fingerprint = latest.Fingerprint
-		}
-		s.Questions = append(s.Questions[max(0, len(s.Questions)+1-maxQuestions):], next)
-	}
-	q := s.LatestQuestion()
-	if len(t.MessageParts) > 0 || q.Fingerprint.Message == "" { // the text of an artifact doesn't replace a message
-		q.Preview = cmp.Or(quoteQuestion(t, dec.spec.Output.Store), q.Preview)
-	}
-	q.Fingerprint = mergeFingerprints(fingerprintQuestion(t), q.Fingerprint)
-	q.Digest = digestQuestion(t.ID, q)
-	return kind != sameQuestion
+
+	observed := fingerprintQuestion(result.Task)
+	messageChanged := observed.Message != "" && observed.Message != question.Fingerprint.Message
+	artifactsChanged := observed.Artifacts != "" && observed.Artifacts != question.Fingerprint.Artifacts
+	return messageChanged || artifactsChanged || result.Task.State != dec.status.State
 }
 
-// quoteQuestion returns the text of a task's question. It is empty if the text comes from a result and results go to a
-// bucket, since such results must not be stored in the cluster.
-func quoteQuestion(t *wire.Task, store v1alpha1.OutputStore) string {
-	if t.IsMessageFromResult && store == v1alpha1.OutputBucket {
+// setQuestions brings the draft's status.questions up to date with a response, and reports whether it added a question.
+func (dec jobDecision) setQuestions(draft *statusDraft, result *CallResult, sentID string) bool {
+	task := result.Task
+	if !task.State.Interrupted() {
+		dec.dropFalseRepeat(draft)
+		return false
+	}
+
+	relation := dec.classifyQuestion(result)
+	switch relation {
+	case newQuestion:
+		dec.dropFalseRepeat(draft)
+		draft.addQuestion(dec.numberQuestion(draft.LatestQuestion(), result, sentID))
+	case repeatedQuestion:
+		draft.addQuestion(dec.repetitionOf(draft.LatestQuestion(), result, sentID))
+	}
+
+	// Text that was taken from an artifact never replaces the text of a message.
+	question := draft.LatestQuestion()
+	if len(task.MessageParts) > 0 || question.Fingerprint.Message == "" {
+		question.Preview = cmp.Or(questionPreview(task, dec.spec.Output.Store), question.Preview)
+	}
+	question.Fingerprint = mergeFingerprints(fingerprintQuestion(task), question.Fingerprint)
+	question.Digest = digestQuestion(task.ID, question)
+
+	return relation != sameQuestion
+}
+
+// addQuestion appends to status.questions, dropping the oldest entries to stay within maxQuestions.
+func (s *statusDraft) addQuestion(question v1alpha1.Question) {
+	excess := max(0, len(s.Questions)+1-maxQuestions)
+	s.Questions = append(s.Questions[excess:], question)
+}
+
+// dropFalseRepeat removes a repeated question that the task has moved on from without a reply. In that case the agent
+// was only slow, and never asked a second time.
+func (dec jobDecision) dropFalseRepeat(draft *statusDraft) {
+	question := draft.LatestQuestion()
+	if question != nil && question.Repeated && !dec.mayHaveReply(question) {
+		draft.Questions = draft.Questions[:len(draft.Questions)-1]
+	}
+}
+
+// numberQuestion returns the numbered entry for a new question. previous is nil for the first question.
+//
+// If the task's history contains the job's own message, the number follows from the count of user messages since then.
+// Otherwise it is certain only if the operator saw the task start and sent the reply to every earlier question.
+func (dec jobDecision) numberQuestion(
+	previous *v1alpha1.Question,
+	result *CallResult,
+	sentID string,
+) v1alpha1.Question {
+	question := v1alpha1.Question{
+		Number:          1,
+		Time:            *stampTime(result.At),
+		NumberUncertain: dec.record.HasMissedTaskStart(),
+	}
+	if previous != nil {
+		question.Number = previous.Number + 1
+		question.NumberUncertain = previous.NumberUncertain || !dec.mayHaveReply(previous)
+	}
+
+	task := result.Task
+	jobIndex := task.IndexOfUserMessage(dec.envelope.MessageID)
+
+	// SendMessage responses often omit the history.
+	if result.Operation == wire.SendMessage && (jobIndex < 0 || task.IndexOfUserMessage(sentID) < 0) {
+		question.Fingerprint.LastUserMessageID = sentID
+		return question
+	}
+
+	if jobIndex >= 0 {
+		messages := task.UserMessages
+		question.Number = max(question.Number, int32(len(messages)-jobIndex))
+		question.NumberUncertain = false
+		question.Fingerprint.LastUserMessageID = messages[len(messages)-1].ID
+	}
+	return question
+}
+
+// repetitionOf returns the entry for a question that repeats the previous one at a later position in the history.
+func (dec jobDecision) repetitionOf(previous *v1alpha1.Question, result *CallResult, sentID string) v1alpha1.Question {
+	question := dec.numberQuestion(previous, result, sentID)
+	question.Repeated = true
+
+	inherited := previous.DeepCopy()
+	inherited.Fingerprint.LastUserMessageID = question.Fingerprint.LastUserMessageID
+	question.Fingerprint = inherited.Fingerprint
+
+	// Without a message, the task may be asking something else.
+	if len(result.Task.MessageParts) > 0 {
+		question.Results = inherited.Results
+	}
+	return question
+}
+
+// questionPreview returns the text of a task's question. It is empty if the text comes from a result and results go to
+// a bucket, since such results must not be stored in the cluster.
+func questionPreview(task *wire.Task, store v1alpha1.OutputStore) string {
+	if task.IsMessageFromResult && store == v1alpha1.OutputBucket {
 		return ""
 	}
-	return t.Message
-}
-
-// numberQuestion returns the entry for a new question, with its number. previous is nil for the first question.
-//
-// If the task's history shows the job's own message, the count of user messages after it gives the number. Otherwise
-// the number is certain only if the operator has seen the task begin, and has sent the reply to each earlier question.
-func (dec jobDecision) numberQuestion(previous *v1alpha1.Question, r *CallResult, sentID string) v1alpha1.Question {
-	q := v1alpha1.Question{Number: 1, Time: *stampTime(r.At), NumberUncertain: dec.record.HasMissedTaskStart()}
-	if previous != nil {
-		q.Number, q.NumberUncertain = previous.Number+1, previous.NumberUncertain || !dec.mayHaveReply(previous)
-	}
-	messages := r.Task.UserMessages
-	switch own := r.Task.IndexOfUserMessage(dec.envelope.MessageID); {
-	case r.Operation == wire.SendMessage && (own < 0 || r.Task.IndexOfUserMessage(sentID) < 0):
-		// Such responses often lack the history.
-		q.Fingerprint.LastUserMessageID = sentID
-	case own >= 0:
-		q.Number, q.NumberUncertain = max(q.Number, int32(len(messages)-own)), false
-		q.Fingerprint.LastUserMessageID = messages[len(messages)-1].ID
-	}
-	return q
-}
-
-// mayHaveReply reports whether the agent may have accepted a reply to the latest question. A claim alone isn't enough.
-func (dec jobDecision) mayHaveReply(q *v1alpha1.Question) bool {
-	replier := dec.Related.Replier
-	return q.IsReplied() || (isClaimOf(q, replier) && hasOpenAttempt(replier, dec.status.TaskID))
+	return task.Message
 }
 
 // countQuestions returns how many questions the task has asked.
-func countQuestions(s *v1alpha1.DelegationStatus) int32 {
-	if q := s.LatestQuestion(); q != nil {
-		return q.Number
+func countQuestions(status *v1alpha1.DelegationStatus) int32 {
+	question := status.LatestQuestion()
+	if question == nil {
+		return 0
 	}
-	return 0
+	return question.Number
 }
 
-// questionRepeatTime is when to poll in order to see whether the task still shows a question that has its reply; zero
-// if the task isn't in that situation.
+// questionRepeatTime returns when an answered question counts as repeated if a poll still returns it. It returns the
+// zero time unless the task is interrupted and its latest question has been answered.
 func (dec jobDecision) questionRepeatTime() time.Time {
-	if q := dec.status.LatestQuestion(); q != nil && q.IsReplied() && dec.status.State.Interrupted() {
-		return q.Reply.Time.Add(repeatAfter)
-	}
-	return time.Time{}
-}
-
-// isReplyInFlight reports whether the response to a reply may still be written to the job. Until then the job records
-// neither an end nor a question, since some agents show the result or the question only in that response.
-func (dec jobDecision) isReplyInFlight() bool {
-	return dec.Related.IsReplySending || dec.Now.Before(dec.replyDeadline())
-}
-
-// replyDeadline is when the open attempt of the reply that has the claim ends; zero if there is none.
-func (dec jobDecision) replyDeadline() time.Time {
-	replier := dec.Related.Replier
-	if replier == nil || replier.Lifecycle.IsFinished() {
+	question := dec.status.LatestQuestion()
+	if question == nil || !question.IsReplied() || !dec.status.State.Interrupted() {
 		return time.Time{}
 	}
-	switch a := replier.Record.Attempt; {
-	case a == nil:
-		return time.Time{}
-	case replier.Record.Status.Attempts < a.Number:
-		return a.Deadline
-	case replier.IsOpen:
-		// A copy may still bring the response. Counting from the first attempt keeps endless copies from holding the job.
-		return a.First.Add(a.Deadline.Sub(a.Started))
-	}
-	return time.Time{}
-}
-
-// fingerprintQuestion identifies the question that a task asks.
-func fingerprintQuestion(t *wire.Task) v1alpha1.QuestionFingerprint {
-	var parts []wire.ArtifactPart
-	for _, artifact := range t.Artifacts {
-		parts = append(parts, artifact.Parts...)
-	}
-	return v1alpha1.QuestionFingerprint{
-		MessageID: t.MessageID, Message: digestParts(t.MessageParts), Artifacts: digestParts(parts),
-	}
-}
-
-// mergeFingerprints fills the fields that a response has left out from the recorded fingerprint.
-func mergeFingerprints(shown, recorded v1alpha1.QuestionFingerprint) v1alpha1.QuestionFingerprint {
-	return v1alpha1.QuestionFingerprint{
-		MessageID: cmp.Or(shown.MessageID, recorded.MessageID),
-		Message:   cmp.Or(shown.Message, recorded.Message),
-		Artifacts: cmp.Or(shown.Artifacts, recorded.Artifacts),
-		// The position in the history stays as first recorded, since any later user message is a reply to the question.
-		LastUserMessageID: recorded.LastUserMessageID,
-	}
-}
-
-// digestQuestion returns what a reply names in spec.continues.digest. It leaves out the id of the agent's message,
-// since some agents make a new one for each response. A question with an uncertain number may look exactly like one
-// from before a restore, so its time counts too.
-func digestQuestion(task string, q *v1alpha1.Question) string {
-	f := q.Fingerprint
-	text := fmt.Appendf(nil, "%q %d %q %q %q", task, q.Number, f.Message, f.Artifacts, f.LastUserMessageID)
-	if q.NumberUncertain {
-		text = fmt.Appendf(text, " %d", q.Time.Unix())
-	}
-	hash := sha256.Sum256(text)
-	hash[0] |= 0xc0 // the first digit becomes a letter, so that YAML never reads a digest as a number
-	return hex.EncodeToString(hash[:8])
-}
-
-// digestParts returns "" for no parts. It leaves out the query of a URL, since signed URLs differ in each response.
-func digestParts(parts []wire.ArtifactPart) string {
-	if len(parts) == 0 {
-		return ""
-	}
-	hash := sha256.New()
-	for _, part := range parts {
-		url, _, _ := strings.Cut(part.URL, "?")
-		_, _ = fmt.Fprintf(hash, "%q %q %q %d\n", part.MediaType, part.Filename, url, len(part.Content))
-		hash.Write(part.Content)
-	}
-	return hex.EncodeToString(hash.Sum(nil))
+	return question.Reply.Time.Add(repeatAfter)
 }

@@ -13,44 +13,64 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// TaskRecord distinguishes a Delegation's task from another task with the same id. Some agents number their tasks, and
-// start again at 1 after a restart. A poll or a cancellation would then reach somebody else's task.
+// TaskRecord distinguishes a Delegation's task from another task with the same ID. An agent that numbers its tasks may
+// start again at 1 after a restart, and a poll or a cancel request would then reach someone else's task. See
+// TestRecycledTaskID.
 type TaskRecord struct {
-	// ContextID is the contextId in the status; empty if there is none.
+	// ContextID is the task's contextId as recorded in the status. It is empty if none is known.
 	ContextID string
-	// MessageIDs are the ids of the messages that the operator has sent to the task.
+
+	// MessageIDs are the IDs of the messages that the operator has sent to the task, starting with the Delegation's own.
 	MessageIDs []string
 }
 
-// ReadTaskRecord returns the TaskRecord of the task that d has started or continues.
-func ReadTaskRecord(d *v1alpha1.Delegation, related Related) TaskRecord {
-	own := record.Read(d)
-	r := TaskRecord{ContextID: d.Status.ContextID, MessageIDs: []string{own.SentMessageID()}}
-	if job := related.Job; job != nil && job.TaskID == own.Address(related.Targets, false).TaskID {
-		r.ContextID = cmp.Or(r.ContextID, job.ContextID)
-		r.MessageIDs = append(r.MessageIDs, job.SentMessageID)
+// ReadTaskRecord returns the TaskRecord of the task that a Delegation has started or continues.
+func ReadTaskRecord(delegation *v1alpha1.Delegation, related Related) TaskRecord {
+	own := record.Read(delegation)
+	taskRecord := TaskRecord{
+		ContextID:  delegation.Status.ContextID,
+		MessageIDs: []string{own.SentMessageID()},
 	}
+
+	job := related.Job
+	if job != nil && job.TaskID == own.Address(related.Targets, false).TaskID {
+		taskRecord.ContextID = cmp.Or(taskRecord.ContextID, job.ContextID)
+		taskRecord.MessageIDs = append(taskRecord.MessageIDs, job.SentMessageID)
+	}
+
 	if related.Replier != nil {
-		r.MessageIDs = append(r.MessageIDs, related.Replier.MessageID)
+		taskRecord.MessageIDs = append(taskRecord.MessageIDs, related.Replier.MessageID)
 	}
-	return r
+	return taskRecord
 }
 
-// Check returns ex unchanged, unless it shows another task under the same id. Then the agent doesn't have the
-// Delegation's task: the outcome is Absent with the code ForeignTask, and nothing of the other task is passed on.
-func (r TaskRecord) Check(ex wire.Result) wire.Result {
-	if ex.Task == nil || !r.isAnother(ex.Task) {
-		return ex
+// Check returns the result unchanged, unless it contains a different task under the same ID. In that case the agent no
+// longer has the Delegation's task, so Check returns [wire.Absent] with [wire.CodeTaskMismatch] and none of the other
+// task's data.
+func (r TaskRecord) Check(result wire.Result) wire.Result {
+	if result.Task == nil || !r.isMismatch(result.Task) {
+		return result
 	}
-	return wire.Result{Outcome: wire.Absent, Code: wire.CodeTaskMismatch, Detail: fmt.Sprintf(
-		"the agent shows another task under the id %s: its contextId is not %q, and its history does not have message %s",
-		ex.Task.ID, r.ContextID, r.MessageIDs[0])}
+
+	return wire.Result{
+		Outcome: wire.Absent,
+		Code:    wire.CodeTaskMismatch,
+		Detail: fmt.Sprintf("the agent shows another task under the id %s: "+
+			"its contextId is not %q, and its history does not have message %s",
+			result.Task.ID, r.ContextID, r.MessageIDs[0]),
+	}
 }
 
-// isAnother reports whether a task has another contextId and a history without any of the messages. A missing contextId
-// or history proves nothing.
-func (r TaskRecord) isAnother(t *wire.Task) bool {
-	shown := slices.Concat(t.History, t.OtherTasksHistory)
-	return r.ContextID != "" && t.ContextID != "" && t.ContextID != r.ContextID && len(shown) > 0 &&
-		!slices.ContainsFunc(r.MessageIDs, func(id string) bool { return slices.Contains(shown, id) })
+// isMismatch reports whether a task has both a different contextId and a history without any of the messages. A missing
+// contextId or history proves nothing.
+func (r TaskRecord) isMismatch(task *wire.Task) bool {
+	if !knownToDiffer(r.ContextID, task.ContextID) {
+		return false
+	}
+
+	history := slices.Concat(task.History, task.OtherTasksHistory)
+	hasOwnMessage := slices.ContainsFunc(r.MessageIDs, func(id string) bool {
+		return slices.Contains(history, id)
+	})
+	return len(history) > 0 && !hasOwnMessage
 }

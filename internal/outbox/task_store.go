@@ -4,58 +4,73 @@
 package outbox
 
 import (
-	"cmp"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file handles a task whose results can't be stored. Normally the end of a task and its results are one write. If
-// storing fails, status.state records the end first, so that the end isn't forgotten if the agent loses the task. The
-// job stays Working until a later poll shows the results again, and they are stored.
+// This file handles a task whose results can't be stored. Normally a single status update records both the end of a
+// task and its results. If storing fails, status.state records the end first, so that it isn't forgotten if the agent
+// loses the task. The job stays Working until a later poll returns the results again and they are stored.
 
-// reportUnstoredTask writes that the content of a response couldn't be stored, and the end of the task if it shows one.
-func (dec jobDecision) reportUnstoredTask(s *statusDraft, r *CallResult, ifUnchanged Step) Step {
-	if r.Task.State.Terminal() {
-		s.State, s.StateMessage = r.Task.State, dec.readStateMessage(r.Task)
+// reportUnstoredTask returns the update for a response whose content couldn't be stored. If the task has ended, the
+// update records its final state.
+func (dec jobDecision) reportUnstoredTask(draft *statusDraft, result *CallResult, ifUnchanged Step) Step {
+	if result.Task.State.Terminal() {
+		draft.State = result.Task.State
+		draft.StateMessage = dec.stateMessage(result.Task)
 	}
-	s.report(dec.explainUnstored(r))
-	return dec.planUpdate(s, ifUnchanged)
+
+	draft.report(dec.explainUnstored(result))
+	return dec.planUpdate(draft, ifUnchanged)
 }
 
-// planStorage polls a task that has ended until its results are stored, or until the agent has lost it.
+// planStorage plans polls of a task that has ended, until its results are stored or the agent has lost it.
 func (dec jobDecision) planStorage() Step {
-	s, wait := dec.newDraft(), Wait{Until: earliest(dec.NextPoll, dec.nextDuplicateCancel())}
-	poll := dec.Calls[CallKey{wire.GetTask, s.TaskID}]
-	switch update := dec.findTaskUpdate(); {
-	case update != nil && update.StoreError == "":
-		return dec.applyTask(s, update)
-	case update != nil:
-		return dec.reportUnstoredTask(s, update, wait)
-	case dec.Agent.Problem != nil:
-		return dec.reportAgentProblem(Wait{}) // the next poll may be overdue, and a change of the agent wakes the job
-	case dec.isTaskLost(poll):
-		return dec.endWithoutResults(s)
-	case !dec.Now.Before(dec.NextPoll):
-		return Call{Operation: wire.GetTask, TaskID: s.TaskID}
+	wait := Wait{Until: earliest(dec.NextPoll, dec.nextDuplicateCancel())}
+
+	if update := dec.pendingTaskUpdate(); update != nil {
+		if update.StoreError != "" {
+			return dec.reportUnstoredTask(dec.newDraft(), update, wait)
+		}
+		return dec.applyTask(dec.newDraft(), update)
 	}
-	unstored := dec.explainUnstored(&CallResult{StoreError: "the agent hasn't shown them again"})
-	return dec.reportTask(inPhase(cmp.Or(dec.findPollProblem(), unstored), v1alpha1.PhaseWorking), wait)
+
+	if dec.Agent.Problem != nil {
+		// Set no timer, because NextPoll may be in the past. A change of the RemoteAgent triggers a reconcile.
+		return dec.planUnusableAgent(Wait{})
+	}
+	if dec.isTaskLost(dec.lastPoll()) {
+		return dec.planEndWithoutResults()
+	}
+	if !dec.Now.Before(dec.NextPoll) {
+		return Call{Operation: wire.GetTask, TaskID: dec.status.TaskID}
+	}
+
+	report := dec.checkPolls()
+	if report == nil {
+		report = dec.explainUnstored(&CallResult{StoreError: "the agent hasn't shown them again"})
+	}
+	return dec.planTaskReport(inPhase(report, v1alpha1.PhaseWorking), wait)
 }
 
-// endWithoutResults ends the job in the state that the status has recorded.
-func (dec jobDecision) endWithoutResults(s *statusDraft) Step {
-	s.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
-		Unlisted: 1, Message: "the results couldn't be stored when the task ended, and the agent has lost the task since",
+// planEndWithoutResults gives up on the results, and ends the job according to the recorded status.state.
+func (dec jobDecision) planEndWithoutResults() Step {
+	draft := dec.newDraft()
+	draft.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
+		Unlisted: 1,
+		Message:  "the results couldn't be stored when the task ended, and the agent has lost the task since",
 	}
-	if !dec.scheduleRetry(s) {
-		s.reportOwnEnd(dec.describeEnd(s))
+
+	retryPending := dec.applyRetryPolicy(draft)
+	if !retryPending {
+		draft.markEndedLocally(dec.explainEnd(draft))
 	}
-	return dec.planUpdate(s, Wait{})
+
+	return dec.planUpdate(draft, Wait{})
 }
 
-// explainUnstored says that the content of a response couldn't be stored, so the status doesn't show it yet.
-func (dec *decision) explainUnstored(r *CallResult) *record.Report {
-	return dec.keepFirstMessage(dec.explain(textUnstored, "detail", r.StoreError))
+// explainUnstored builds the report for a response that isn't in the status yet because its content couldn't be stored.
+func (dec *decision) explainUnstored(result *CallResult) *record.Report {
+	return dec.keepFirstMessage(dec.explain(textUnstored, "detail", result.StoreError))
 }

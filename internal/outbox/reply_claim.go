@@ -1,0 +1,122 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"strings"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file ensures that each question gets only one reply. Before it is sent, a reply claims the question in the job's
+// status. If two replies try that concurrently, one of the updates fails with a conflict.
+
+// claimQuestion returns the job update that reserves the open question for this reply, or nil if there is nothing left
+// to claim.
+func (dec replyDecision) claimQuestion() Step {
+	if !dec.isQuestionOpen() || dec.hasOpenQuestionClaim() {
+		return nil
+	}
+
+	job := dec.Related.Job.Record.Delegation
+	status := job.Status.DeepCopy()
+	status.LatestQuestion().Reply = dec.newClaim()
+
+	return UpdateJob{Job: job, Update: Update{Status: *status}}
+}
+
+// newClaim returns the reply's entry for the job's status.questions. HasMore is set if the preview omits metadata or
+// parts, since an agent may read an approval from those.
+func (dec replyDecision) newClaim() *v1alpha1.Reply {
+	var previews []string
+	hasMore := dec.spec.Message.Metadata != nil
+
+	for _, part := range dec.spec.Message.Parts {
+		switch {
+		case part.Text != nil:
+			previews = append(previews, shorten(*part.Text))
+		case part.Data != nil:
+			previews = append(previews, shorten(string(part.Data.Raw)))
+		default:
+			hasMore = true
+		}
+
+		if part.Metadata != nil {
+			hasMore = true
+		}
+	}
+
+	return &v1alpha1.Reply{
+		Name:    dec.Delegation.Name,
+		UID:     dec.Delegation.UID,
+		Author:  dec.spec.Author,
+		Preview: shorten(strings.Join(previews, " ")),
+		HasMore: hasMore,
+	}
+}
+
+// ownClaim returns this reply's claim on any of the job's questions, or nil if it has none.
+func (dec replyDecision) ownClaim() *record.Claim {
+	if dec.Related.Job == nil {
+		return nil
+	}
+	return dec.Related.Job.FindClaimOf(dec.Delegation.UID)
+}
+
+// hasOpenQuestionClaim reports whether this reply has claimed the job's open question, which must exist.
+func (dec replyDecision) hasOpenQuestionClaim() bool {
+	claim := dec.Related.Job.OpenQuestion().Reply
+	return claim != nil && claim.UID == dec.Delegation.UID
+}
+
+// checkClaim blocks the reply while another reply holds a claim and may still arrive, even if that claim is on an
+// earlier question.
+func (dec replyDecision) checkClaim() *record.Report {
+	claim := dec.Related.Job.LatestClaim()
+	if claim == nil || claim.UID == dec.Delegation.UID {
+		return nil
+	}
+
+	replier := dec.Related.Replier
+	mayStillArrive := claim.Time == nil && replier != nil && !replier.Lifecycle.IsFinished()
+	if !mayStillArrive {
+		return nil
+	}
+	return dec.explain(textReplied, "other", claim.Name)
+}
+
+// checkEarlierReplies blocks the reply if another one takes precedence without holding a claim: a reply that may have
+// been sent, or else the oldest one waiting for the same question. A sent reply has no claim if the job was restored
+// without its status.
+func (dec replyDecision) checkEarlierReplies() *record.Report {
+	oldest := dec.record.Summarize()
+	for _, other := range dec.Related.Replies {
+		if other.UID == dec.Delegation.UID || other.Lifecycle.IsFinished() {
+			continue
+		}
+		if hasAttemptInDoubt(other, dec.Related.Job.TaskID) {
+			return dec.explain(textReplied, "other", other.Name)
+		}
+
+		hasWaitedLonger := other.Record.IsWaiting() && other.IsOlderThan(oldest)
+		if hasWaitedLonger && other.Continues.Digest == dec.spec.Continues.Digest {
+			oldest = other
+		}
+	}
+
+	if oldest.UID == dec.Delegation.UID {
+		return nil
+	}
+	return dec.explain(textOlderReply, "other", oldest.Name)
+}
+
+// yieldToOtherClaim prevents a replay if another reply holds the claim. That can happen after a restore without the
+// status has dropped this reply's claim.
+func (dec replyDecision) yieldToOtherClaim() Step {
+	if dec.Related.Job.OpenQuestion() != nil && dec.checkClaim() != nil {
+		return dec.planUnknownReply()
+	}
+	return nil
+}

@@ -1,0 +1,140 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file confirms, right before each attempt of a reply, that the agent is still asking the reply's question. The
+// job's status isn't enough for that, since it is only as recent as the job's last poll or a restored backup.
+
+// verifyQuestion requires a fresh poll of the task, and compares the question in it with the reply's.
+func (dec replyDecision) verifyQuestion() Step {
+	call := Call{
+		Operation: wire.GetTask,
+		TaskID:    dec.envelope.TaskID,
+		Until:     dec.capAtDeadline(time.Time{}),
+	}
+	poll, step := dec.planCall(call, dec.beforeEachAttempt)
+	if step != nil {
+		return step
+	}
+
+	if poll.Task == nil || poll.Task.IsCutOff {
+		return dec.planUnreadableTask(poll)
+	}
+	if !dec.asksQuestion(poll.Task) {
+		return dec.planQuestionGone(poll.Task)
+	}
+	return nil
+}
+
+// beforeEachAttempt returns when the verifying poll has to be repeated. Each attempt needs a poll of its own.
+func (dec replyDecision) beforeEachAttempt(poll *CallResult) time.Time {
+	if dec.isTaskLost(poll) {
+		return time.Time{}
+	}
+
+	truncated := poll.Task != nil && poll.Task.IsCutOff
+	if poll.Outcome != wire.Accepted || truncated {
+		return afterFailure(poll)
+	}
+
+	// Ignore an attempt whose start time is in the future, because no poll could be newer than that.
+	attemptStarted := dec.attempt != nil && dec.hasPassed(dec.attempt.Started)
+	if attemptStarted && poll.Started.Before(dec.attempt.Started) {
+		return dec.Now
+	}
+
+	return dec.inEachPass(poll)
+}
+
+// asksQuestion reports whether a polled task is still asking exactly the reply's question.
+func (dec replyDecision) asksQuestion(task *wire.Task) bool {
+	if !dec.isQuestionOpen() || !task.State.Interrupted() {
+		return false
+	}
+
+	job := dec.Related.Job
+	question := *job.OpenQuestion()
+	if task.HasMessageAfter(question.Fingerprint.LastUserMessageID, dec.envelope.MessageID) {
+		return false
+	}
+
+	observed := fingerprintQuestion(task)
+	movedOn := knownToDiffer(observed.MessageID, question.Fingerprint.MessageID) || task.State != job.State
+	if question.Repeated && movedOn {
+		// The agent wasn't repeating the question after all. It was only slow.
+		return false
+	}
+
+	question.Fingerprint = mergeFingerprints(observed, question.Fingerprint)
+	return digestQuestion(task.ID, &question) == dec.spec.Continues.Digest
+}
+
+// planQuestionGone handles a polled task that no longer asks the reply's question. It returns nil if a reply that is in
+// doubt may be sent again regardless.
+func (dec replyDecision) planQuestionGone(task *wire.Task) Step {
+	if dec.record.IsUnsent() {
+		return dec.holdOrEnd(dec.explainOtherState(task))
+	}
+
+	// If the first attempt never arrived, this one would answer a different question.
+	runningWithHistory := !task.State.Terminal() && len(task.History) > 0
+	if task.State.Interrupted() || runningWithHistory {
+		return dec.planUnknownReply()
+	}
+	return nil
+}
+
+// explainOtherState describes what a polled task is doing instead of asking the reply's question.
+func (dec replyDecision) explainOtherState(task *wire.Task) *record.Report {
+	job := dec.Related.Job
+
+	switch {
+	case task.State.Interrupted():
+		return dec.explain(textOtherQuestion, "question", questionPreview(task, job.Store), "target", job.Name)
+	case task.State.Terminal():
+		return dec.explain(textTaskEnded, "state", spellState(task.State), "target", job.Name)
+	default:
+		return dec.explain(textNoQuestion, "state", spellState(task.State))
+	}
+}
+
+// planUnreadableTask holds the reply back after a poll that failed or returned a truncated task.
+func (dec replyDecision) planUnreadableTask(poll freshResult) Step {
+	if dec.isTaskLost(poll.CallResult) {
+		// A Resend resolution has no deadline, so it would otherwise wait forever.
+		return dec.planUnknownReply()
+	}
+	if dec.keepsFailing(poll.CallResult) {
+		return dec.reportHold(dec.explainLastingFailure(textCanNeverAsk, poll.CallResult), poll.untilNext)
+	}
+	if !dec.record.IsUnsent() {
+		return poll.untilNext
+	}
+
+	return dec.reportNotSent(dec.explainUnreadableTask(poll.CallResult), poll.untilNext)
+}
+
+// explainUnreadableTask describes why a poll couldn't confirm the question.
+func (dec replyDecision) explainUnreadableTask(poll *CallResult) *record.Report {
+	switch {
+	case poll.Outcome == wire.Absent:
+		return dec.explain(textTaskNotShown, "target", dec.spec.Continues.Name)
+	case poll.Task != nil:
+		return dec.explain(textCantVerify, "code", wire.CodeResponseTooLarge)
+	default:
+		return dec.explainFailedCall(poll, dec.explain(textCantVerify, "code", poll.Code))
+	}
+}
+
+// isTaskLost reports whether the reply may have been sent to a task that has now been missing for taskLostAfter.
+func (dec replyDecision) isTaskLost(poll *CallResult) bool {
+	return poll.Outcome == wire.Absent && !dec.record.IsUnsent() && poll.At.Sub(poll.Since) >= taskLostAfter
+}

@@ -1,0 +1,201 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"cmp"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file derives the phase, the conditions and status.delivery.waitsFor from a report.
+
+// usualWaits maps a reason to the default for status.delivery.waitsFor, which a report can override. Reasons are meant
+// for users, so later decisions read only waitsFor. A reason needs an entry here if a decision depends on it.
+var usualWaits = map[v1alpha1.Reason]v1alpha1.WaitsFor{
+	v1alpha1.ReasonQueued:                 v1alpha1.WaitsForPlace,
+	v1alpha1.ReasonWaitingForContext:      v1alpha1.WaitsForContext,
+	v1alpha1.ReasonWaitingForDelegation:   v1alpha1.WaitsForDelegation,
+	v1alpha1.ReasonSuspended:              v1alpha1.WaitsForResumption,
+	v1alpha1.ReasonAgentUnreachable:       v1alpha1.WaitsForAgent,
+	v1alpha1.ReasonAgentBusy:              v1alpha1.WaitsForAgent,
+	v1alpha1.ReasonAuthenticationFailed:   v1alpha1.WaitsForAgentSettings,
+	v1alpha1.ReasonEgressDenied:           v1alpha1.WaitsForAgentSettings,
+	v1alpha1.ReasonWrongEndpoint:          v1alpha1.WaitsForAgentSettings,
+	v1alpha1.ReasonNoProgress:             v1alpha1.WaitsForProgress,
+	v1alpha1.ReasonAgentError:             v1alpha1.WaitsForPoll,
+	v1alpha1.ReasonOverdue:                v1alpha1.WaitsForOverdueTask,
+	v1alpha1.ReasonCancelRefused:          v1alpha1.WaitsForCancellation,
+	v1alpha1.ReasonRetrying:               v1alpha1.WaitsForRetry,
+	v1alpha1.ReasonAbandoned:              v1alpha1.WaitsForForce,
+	v1alpha1.ReasonDeadlineExceeded:       v1alpha1.WaitsForForce,
+	v1alpha1.ReasonMessageIDInUse:         v1alpha1.WaitsForForce,
+	v1alpha1.ReasonEarlierDeliveryUnknown: v1alpha1.WaitsForForce,
+}
+
+// waitsFor reports whether status.delivery.waitsFor has the given value.
+func (dec *decision) waitsFor(what v1alpha1.WaitsFor) bool {
+	return dec.status.Delivery.WaitsFor == what
+}
+
+// report sets the draft's phase and all of its conditions. They also depend on the delivery state and the questions, so
+// set those first.
+func (s *statusDraft) report(report *record.Report) {
+	s.lastReport = *report
+	s.Phase = report.Phase
+	s.ObservedGeneration = s.decision.Delegation.Generation
+
+	effective := s.effectiveReport(*report)
+	s.Delivery.WaitsFor = effective.WaitsFor
+	message := s.messageWithAdvice(effective)
+
+	writer := conditions.Writer{
+		Conditions: &s.Conditions,
+		Generation: s.ObservedGeneration,
+		Now:        s.decision.Now,
+	}
+	reason := writer.Report(effective.Reason, message)
+	s.setSucceeded(writer, reason, message)
+	s.setDelivered(writer, reason)
+	s.setInputRequired(writer)
+
+	if s.Phase.Finished() {
+		s.Delivery.NextAttemptTime = nil
+		s.CompletionTime = cmp.Or(s.CompletionTime, stampTime(s.decision.Now))
+	}
+}
+
+// markEndedLocally applies the report of a terminal outcome that can't be recovered from the agent, such as Abandon.
+// The journal has to record such an outcome.
+func (s *statusDraft) markEndedLocally(report *record.Report) {
+	s.endedLocally = true
+	s.report(report)
+}
+
+// effectiveReport returns the report with the reason, message and waitsFor value that the status should get.
+func (s *statusDraft) effectiveReport(report record.Report) record.Report {
+	if s.isStillUnreachable(report.Reason) {
+		// Keep the first message. The exact network error varies between calls and between replicas, and each change
+		// would cost a status update.
+		old := s.decision.status
+		report.Reason = old.Reason()
+		report.Message = meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionReady).Message
+		report.WaitsFor = old.Delivery.WaitsFor
+		return report
+	}
+
+	if report.Reason.Class() == v1alpha1.ClassFailed && !s.Phase.Finished() {
+		// A terminal reason must not end a message that the agent may have.
+		report.Reason = v1alpha1.ReasonInvalidSpec
+		report.WaitsFor = ""
+		return report
+	}
+
+	report.WaitsFor = cmp.Or(report.WaitsFor, usualWaits[report.Reason])
+	return report
+}
+
+// isStillUnreachable reports whether the status already has the agent as unreachable for the same attempt, and the new
+// reason adds nothing to that.
+func (s *statusDraft) isStillUnreachable(reason v1alpha1.Reason) bool {
+	old := s.decision.status
+
+	sameAttempt := s.Phase == old.Phase && s.Attempts == old.Attempts && s.Delivery.State == old.Delivery.State
+	if !sameAttempt || s.Phase == v1alpha1.PhasePending || old.Reason() != v1alpha1.ReasonAgentUnreachable {
+		return false
+	}
+
+	return reason == v1alpha1.ReasonAgentUnreachable || reason == v1alpha1.ReasonRecovering
+}
+
+// setSucceeded sets the Succeeded condition, which is Unknown until the Delegation has finished.
+func (s *statusDraft) setSucceeded(writer conditions.Writer, reason v1alpha1.Reason, message string) {
+	switch {
+	case s.Phase == v1alpha1.PhaseCompleted:
+		writer.Set(v1alpha1.ConditionSucceeded, metav1.ConditionTrue, reason, "the Delegation has completed")
+	case s.Phase.Finished():
+		writer.Set(v1alpha1.ConditionSucceeded, metav1.ConditionFalse, reason, message)
+	default:
+		writer.Set(v1alpha1.ConditionSucceeded, metav1.ConditionUnknown, reason, "the Delegation hasn't ended yet")
+	}
+}
+
+// setDelivered sets the Delivered condition, which is Unknown while an attempt is in doubt.
+func (s *statusDraft) setDelivered(writer conditions.Writer, reason v1alpha1.Reason) {
+	switch s.Delivery.State {
+	case v1alpha1.DeliveryAccepted:
+		writer.Set(v1alpha1.ConditionDelivered, metav1.ConditionTrue, v1alpha1.ReasonAccepted, s.deliveredMessage())
+	case v1alpha1.DeliveryOpen:
+		writer.Set(v1alpha1.ConditionDelivered, metav1.ConditionUnknown, reason, "the agent may have the message")
+	default:
+		writer.Set(v1alpha1.ConditionDelivered, metav1.ConditionFalse, reason, "the agent has not accepted the message")
+	}
+}
+
+// deliveredMessage returns the message for a true Delivered condition. It never changes once it is set, because the
+// origin of a task is known only when the task is bound.
+func (s *statusDraft) deliveredMessage() string {
+	delivered := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionDelivered)
+	if delivered != nil && delivered.Status == metav1.ConditionTrue {
+		return delivered.Message
+	}
+	return cmp.Or(s.origin, "the agent has the message")
+}
+
+// setInputRequired sets status.question and the InputRequired condition according to the open question, if any.
+func (s *statusDraft) setInputRequired(writer conditions.Writer) {
+	open := s.OpenQuestion()
+
+	s.Question = ""
+	if open != nil {
+		s.Question = open.Preview
+	}
+
+	writer.SetIf(open != nil, v1alpha1.ConditionInputRequired, v1alpha1.ReasonInputRequired,
+		"the agent waits for a reply")
+}
+
+// NoteMissingResults changes the reason of a Completed Delegation to ResultMissing if some of its results couldn't be
+// stored. It modifies the Delegation in place. [Next] can't do this, because results are stored after it has returned.
+func NoteMissingResults(delegation *v1alpha1.Delegation) {
+	status := &delegation.Status
+	if status.Reason() != v1alpha1.ReasonCompleted || status.OmittedArtifacts == nil {
+		return
+	}
+
+	// In these cases the user doesn't expect any results.
+	resolution := status.Delivery.Resolution
+	markedDone := resolution != nil && resolution.Action == v1alpha1.ResolutionDone
+	if markedDone || delegation.Spec.Output.Store == v1alpha1.OutputNone {
+		return
+	}
+
+	for _, conditionType := range []string{v1alpha1.ConditionReady, v1alpha1.ConditionSucceeded} {
+		if condition := meta.FindStatusCondition(status.Conditions, conditionType); condition != nil {
+			condition.Reason = string(v1alpha1.ReasonResultMissing)
+			condition.Message = "the work is done, but a result is missing: " + status.OmittedArtifacts.Message
+		}
+	}
+}
+
+// inPhase returns a copy of the report with the given phase.
+func inPhase(report *record.Report, phase v1alpha1.Phase) *record.Report {
+	changed := *report
+	changed.Phase = phase
+	return &changed
+}
+
+// keepFirstMessage replaces the report's message with the one in the status if both have the same reason. An error text
+// may be different each time, and each change would cost a status update.
+func (dec *decision) keepFirstMessage(report *record.Report) *record.Report {
+	if dec.status.Reason() == report.Reason {
+		report.Message = meta.FindStatusCondition(dec.status.Conditions, v1alpha1.ConditionReady).Message
+	}
+	return report
+}

@@ -1,0 +1,98 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"fmt"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// warningReasons are the reasons that get a Warning Event even if the Delegation isn't Stalled.
+var warningReasons = []v1alpha1.Reason{
+	v1alpha1.ReasonAgentUnreachable,
+	v1alpha1.ReasonWriteRefused,
+	v1alpha1.ReasonResultsNotStored,
+	v1alpha1.ReasonNoProgress,
+	v1alpha1.ReasonCancelRefused,
+}
+
+// statusEvent returns the Event for a status update, or nil if the update doesn't need one.
+func statusEvent(oldStatus, newStatus *v1alpha1.DelegationStatus) *record.Event {
+	resolution := newStatus.Delivery.Resolution
+	if resolution != nil && !isSameResolution(oldStatus.Delivery.Resolution, resolution) {
+		return resolvedEvent(newStatus)
+	}
+	if len(newStatus.Delivery.Duplicates) > len(oldStatus.Delivery.Duplicates) {
+		return duplicateTaskEvent(newStatus)
+	}
+
+	return transitionEvent(oldStatus, newStatus)
+}
+
+// transitionEvent returns the Event for a new phase, reason or question, or nil if none of them has changed.
+func transitionEvent(oldStatus, newStatus *v1alpha1.DelegationStatus) *record.Event {
+	ready := meta.FindStatusCondition(newStatus.Conditions, v1alpha1.ConditionReady)
+	if ready == nil {
+		return nil
+	}
+
+	oldReady := meta.FindStatusCondition(oldStatus.Conditions, v1alpha1.ConditionReady)
+	sameState := oldReady != nil && oldReady.Reason == ready.Reason && oldStatus.Phase == newStatus.Phase
+	if sameState && countQuestions(oldStatus) == countQuestions(newStatus) {
+		return nil
+	}
+
+	// An Event for Queued would cost an extra API request for each job in a batch.
+	if newStatus.Reason() == v1alpha1.ReasonQueued {
+		return nil
+	}
+
+	event := &record.Event{
+		IsWarning: deservesWarning(newStatus),
+		Reason:    ready.Reason,
+		Message:   ready.Message,
+	}
+	if newStatus.Question != "" {
+		// The condition's message doesn't include the question.
+		event.Message += ". The question: " + newStatus.Question
+		event.IsWarning = true
+	}
+	return event
+}
+
+// deservesWarning reports whether the user should take a look at a Delegation with the given status.
+func deservesWarning(status *v1alpha1.DelegationStatus) bool {
+	return meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionStalled) ||
+		slices.Contains(warningReasons, status.Reason()) ||
+		status.OpenQuestion() != nil
+}
+
+// resolvedEvent returns the Event for a resolution that has just been carried out.
+func resolvedEvent(status *v1alpha1.DelegationStatus) *record.Event {
+	resolution := status.Delivery.Resolution
+	ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady)
+
+	return &record.Event{
+		Reason:  "Resolved",
+		Message: fmt.Sprintf("%s, as %s decided: %s", resolution.Action, resolutionAuthor(resolution), ready.Message),
+	}
+}
+
+// duplicateTaskEvent returns the Event for the most recently listed duplicate task.
+func duplicateTaskEvent(status *v1alpha1.DelegationStatus) *record.Event {
+	duplicates := status.Delivery.Duplicates
+
+	return &record.Event{
+		IsWarning: true,
+		Reason:    "DuplicateTask",
+		Message: fmt.Sprintf(
+			"the agent also made task %s of the message, which has task %s; the operator asks the agent to cancel it",
+			duplicates[len(duplicates)-1].TaskID, status.TaskID),
+	}
+}

@@ -1,0 +1,82 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file turns the templates in status_messages.go into reports.
+
+// text is the template for a report.
+type text struct {
+	// reason is the reason of the conditions.
+	reason v1alpha1.Reason
+
+	// phase is the phase of the Delegation. It is empty if the phase follows the state of the task.
+	phase v1alpha1.Phase
+
+	// message is the message of the conditions, with {placeholders} in braces.
+	message string
+
+	// waitsFor, if set, overrides the reason's entry in usualWaits.
+	waitsFor v1alpha1.WaitsFor
+}
+
+func newText(reason v1alpha1.Reason, phase v1alpha1.Phase, message string) text {
+	return text{reason: reason, phase: phase, message: message}
+}
+
+// waitingFor returns a copy of the template with an explicit value for status.delivery.waitsFor.
+func (t text) waitingFor(what v1alpha1.WaitsFor) text {
+	t.waitsFor = what
+	return t
+}
+
+// report builds a report from the template, using only the given placeholder names and values.
+func (t text) report(keysAndValues ...string) *record.Report {
+	return &record.Report{
+		Reason:   t.reason,
+		Phase:    t.phase,
+		WaitsFor: t.waitsFor,
+		Message:  fill(t.message, keysAndValues),
+	}
+}
+
+// explain builds a report from a template. keysAndValues alternates between placeholder names and their values, and
+// comes in addition to commonPlaceholders.
+func (dec *decision) explain(template text, keysAndValues ...string) *record.Report {
+	return template.report(append(dec.commonPlaceholders(), keysAndValues...)...)
+}
+
+// fill is like explain, but for a plain message.
+func (dec *decision) fill(message string, keysAndValues ...string) string {
+	return fill(message, append(dec.commonPlaceholders(), keysAndValues...))
+}
+
+// commonPlaceholders returns the placeholders that identify the Delegation and its RemoteAgent in every message.
+func (dec *decision) commonPlaceholders() []string {
+	agent := dec.Delegation.AgentKey()
+
+	return []string{
+		"namespace", dec.Delegation.Namespace,
+		"name", dec.Delegation.Name,
+		"agentNamespace", agent.Namespace,
+		"agent", agent.Name,
+	}
+}
+
+// fill replaces the {placeholders} in a message. keysAndValues alternates between placeholder names and their values.
+func fill(message string, keysAndValues []string) string {
+	replacements := slices.Clone(keysAndValues)
+	for i := 0; i < len(replacements); i += 2 {
+		replacements[i] = "{" + replacements[i] + "}"
+	}
+
+	return strings.NewReplacer(replacements...).Replace(message)
+}

@@ -1,0 +1,81 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+)
+
+// This file implements spec.activeDeadlineSeconds. A task that is past that deadline is overdue: the operator requests
+// its cancellation, and fails the job if the task is still running after a grace period.
+
+// deadlineGrace is how long an overdue task may take to stop.
+const deadlineGrace = time.Minute
+
+// activeDeadline returns when the task becomes overdue, or the zero time if it never does.
+func (dec jobDecision) activeDeadline() time.Time {
+	if dec.spec.ActiveDeadlineSeconds == nil || dec.status.StartTime == nil {
+		return time.Time{}
+	}
+	return dec.status.StartTime.Add(time.Duration(*dec.spec.ActiveDeadlineSeconds) * time.Second)
+}
+
+// isOverdue reports whether the active deadline has passed.
+func (dec jobDecision) isOverdue() bool {
+	return dec.hasPassed(dec.activeDeadline())
+}
+
+// overdueGraceEnd returns when the grace period of an overdue task ends, or the zero time if it hasn't begun. It begins
+// only after this process has polled the task, which may have ended in time while no manager was running.
+func (dec jobDecision) overdueGraceEnd() time.Time {
+	poll := dec.lastPoll()
+	if !dec.isOverdue() || poll == nil {
+		return time.Time{}
+	}
+
+	graceStart := latest(dec.activeDeadline(), poll.Since)
+	if cancel := dec.lastCancel(); cancel != nil {
+		graceStart = latest(graceStart, cancel.Since)
+	}
+	return graceStart.Add(deadlineGrace)
+}
+
+// isAfterOverdueGrace reports whether the last poll started after the grace period. It is false if there was no poll.
+func (dec jobDecision) isAfterOverdueGrace(lastPoll *CallResult) bool {
+	end := dec.overdueGraceEnd()
+	return !end.IsZero() && !lastPoll.Started.Before(end)
+}
+
+// isOverdueAndUnreachable reports whether the polls of an overdue task have failed for the whole grace period. It stays
+// true until a poll reaches the agent, even across a restart or if the error changes.
+func (dec jobDecision) isOverdueAndUnreachable() bool {
+	poll := dec.lastPoll()
+	reachable := poll != nil && (poll.isConclusive() || poll.Outcome == wire.Unauthorized)
+	if reachable {
+		return false
+	}
+
+	alreadyReported := dec.isOverdue() && dec.waitsFor(v1alpha1.WaitsForOverdueTask)
+	return alreadyReported || dec.isAfterOverdueGrace(poll)
+}
+
+// nextDeadline returns when the operator has to act even if the task doesn't change: at the active deadline, or to
+// repeat a cancel request. It returns the zero time if neither is ahead.
+func (dec jobDecision) nextDeadline() time.Time {
+	var next time.Time
+	if !dec.isOverdue() {
+		next = dec.activeDeadline()
+	}
+
+	cancel := dec.lastCancel()
+	cancelPending := cancel != nil && dec.status.Delivery.Cancellation == v1alpha1.CancellationRequested
+	if cancelPending && nextCancelTime(cancel).After(dec.Now) {
+		next = earliest(next, nextCancelTime(cancel))
+	}
+
+	return earliest(next, dec.nextDuplicateCancel())
+}

@@ -1,0 +1,189 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file translates the state of a task into the job's phase, reason and message.
+
+// planTaskConditions returns the update that refreshes the conditions from what is known about the task.
+func (dec jobDecision) planTaskConditions(ifUnchanged Step) Step {
+	draft := dec.newDraft()
+	draft.applyTaskReport(dec.explainTask(draft))
+	return dec.planUpdate(draft, ifUnchanged)
+}
+
+// planTaskReport returns the update that publishes the given report instead of the task's state.
+func (dec jobDecision) planTaskReport(report *record.Report, ifUnchanged Step) Step {
+	draft := dec.newDraft()
+	draft.applyTaskReport(report)
+	return dec.planUpdate(draft, ifUnchanged)
+}
+
+// applyTaskReport applies a report about a bound task. A report without a phase keeps the current one. A terminal phase
+// ends the job even though its task hasn't ended.
+func (s *statusDraft) applyTaskReport(report *record.Report) {
+	s.endedLocally = report.Phase.Finished()
+	s.report(inPhase(report, cmp.Or(report.Phase, s.Phase)))
+}
+
+// explainTask builds the report for an unfinished task. The phase follows the task's state. So do the reason and the
+// message, unless there is a problem or a cancellation to report.
+func (dec jobDecision) explainTask(draft *statusDraft) *record.Report {
+	report := explainState(draft)
+
+	if draft.State.Interrupted() {
+		question := draft.LatestQuestion()
+		if question != nil && question.IsReplied() {
+			report.Phase = v1alpha1.PhaseWorking
+			report.Reason = v1alpha1.ReasonWorking
+			report.Message = "the agent has accepted the reply " + question.Reply.Name
+		} else if !dec.record.IsStopped() {
+			// Don't invite a reply to a canceled job, because it would be rejected.
+			report.Message = dec.replyPrompt(draft)
+		}
+	}
+
+	if problem := dec.checkTask(draft, report.Message); problem != nil {
+		report.Reason = problem.Reason
+		report.Message = problem.Message
+	}
+	return report
+}
+
+// checkTask returns the most important problem of an unfinished task, or nil. state is the sentence that describes the
+// task's state.
+func (dec jobDecision) checkTask(draft *statusDraft, state string) *record.Report {
+	update := dec.pendingTaskUpdate()
+	if update != nil && update.StoreError != "" {
+		return dec.explainUnstored(update)
+	}
+
+	if problem := dec.checkPolls(); problem != nil {
+		return problem
+	}
+
+	switch {
+	case dec.isOverdueAndUnreachable():
+		return dec.explain(textOverdue)
+	case draft.Delivery.Cancellation != "":
+		return dec.explainCancellation(draft, state)
+	case dec.makesNoProgress(draft):
+		return dec.explain(textNoProgress, "state", state)
+	default:
+		return nil
+	}
+}
+
+// replyPrompt returns the message that tells the user how to reply to the latest question.
+func (dec jobDecision) replyPrompt(draft *statusDraft) string {
+	question := cmp.Or(draft.LatestQuestion(), &v1alpha1.Question{})
+
+	template := textQuestion
+	if question.Repeated {
+		template = textRepeatedQuestion
+	}
+
+	// Credentials must come from a Secret, since anyone who can read a Delegation can read its text.
+	content := "TEXT"
+	if draft.State == v1alpha1.TaskStateAuthRequired {
+		content = "--from-secret SECRET/KEY"
+	}
+
+	return dec.fill(template.message,
+		"number", fmt.Sprint(question.Number),
+		"digest", question.Digest,
+		"content", content,
+	)
+}
+
+// explainEnd builds the final report for a job whose task has ended.
+func (dec jobDecision) explainEnd(draft *statusDraft) *record.Report {
+	report := explainState(draft)
+	if report.Phase != v1alpha1.PhaseCanceled {
+		return report
+	}
+
+	// The outcome of a canceled task depends on who canceled it.
+	switch {
+	case dec.spec.Cancel:
+		report.Reason = v1alpha1.ReasonCanceled
+		return report
+	case dec.isOverdue():
+		// This counts as a failure, so that the user can retry the job.
+		return dec.explain(textCanceledAtDeadline, "state", report.Message)
+	case dec.wasCanceledEarlier(draft):
+		return dec.explain(textCanceledEarlier, "task", draft.TaskID)
+	default:
+		return report
+	}
+}
+
+// wasCanceledEarlier reports whether the task was started by an earlier Delegation and canceled before this one found
+// it. Most likely a user canceled it, which the manifest in Git doesn't reflect.
+func (dec jobDecision) wasCanceledEarlier(draft *statusDraft) bool {
+	sawTaskRunning := dec.record.Delivery == record.Accepted
+	if sawTaskRunning || !dec.mayHavePredecessor() {
+		return false
+	}
+
+	if dec.record.IsUnsent() {
+		return true
+	}
+	return draft.StateTime != nil && draft.StateTime.Time.Before(dec.attempt.First)
+}
+
+// noteMissingResult returns the final report, or a warning instead if the job completes without the agent having
+// returned anything. VoltAgent 2.10 completes a task that way when a tool needs approval; see
+// docs/contributing/frameworks.md.
+func (dec jobDecision) noteMissingResult(draft *statusDraft, result *CallResult, final *record.Report) *record.Report {
+	if final.Phase != v1alpha1.PhaseCompleted {
+		return final
+	}
+
+	hasEarlierResults := len(draft.Artifacts) > 0 || draft.OmittedArtifacts != nil
+	if hasEarlierResults || result.IsContentLost || !result.IsEmpty() {
+		return final
+	}
+	return dec.explain(textNoResult)
+}
+
+// explainState builds the report that only restates the task's state and the agent's message about it.
+func explainState(draft *statusDraft) *record.Report {
+	report := classifyState(draft.State)
+
+	report.Message = "the task " + spellState(draft.State)
+	if draft.StateMessage != "" {
+		report.Message += ": " + draft.StateMessage
+	}
+	return report
+}
+
+// classifyState maps a task state to a phase and a reason, assuming that no cancellation was requested. A state that
+// A2A doesn't define is treated as still working, never as an end or a success.
+func classifyState(state v1alpha1.TaskState) *record.Report {
+	switch state {
+	case v1alpha1.TaskStateSubmitted:
+		return &record.Report{Phase: v1alpha1.PhaseSubmitted, Reason: v1alpha1.ReasonWorking}
+	case v1alpha1.TaskStateInputRequired:
+		return &record.Report{Phase: v1alpha1.PhaseInputRequired, Reason: v1alpha1.ReasonInputRequired}
+	case v1alpha1.TaskStateAuthRequired:
+		return &record.Report{Phase: v1alpha1.PhaseAuthRequired, Reason: v1alpha1.ReasonInputRequired}
+	case v1alpha1.TaskStateCompleted:
+		return &record.Report{Phase: v1alpha1.PhaseCompleted, Reason: v1alpha1.ReasonCompleted}
+	case v1alpha1.TaskStateCanceled:
+		return &record.Report{Phase: v1alpha1.PhaseCanceled, Reason: v1alpha1.ReasonCanceledByAgent}
+	case v1alpha1.TaskStateFailed:
+		return &record.Report{Phase: v1alpha1.PhaseFailed, Reason: v1alpha1.ReasonFailed}
+	case v1alpha1.TaskStateRejected:
+		return &record.Report{Phase: v1alpha1.PhaseRejected, Reason: v1alpha1.ReasonRejected}
+	}
+	return &record.Report{Phase: v1alpha1.PhaseWorking, Reason: v1alpha1.ReasonWorking}
+}
