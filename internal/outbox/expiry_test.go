@@ -27,9 +27,15 @@ func jobWithResults(elapsed time.Duration) State {
 		{Name: "link", URL: "https://example.com"},
 		{Name: "never-stored", Size: 1 << 30, Truncated: true},
 	}
-	s.Questions = []v1alpha1.Question{{Number: 1, Preview: "Pay?", Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{
-		{Name: "split", Size: 300, Chunks: []v1alpha1.ArtifactChunk{{ConfigMapRef: v1alpha1.KeyReference{Name: "d-question-1"}, Size: 300}}},
-	}}}}
+	s.Questions = []v1alpha1.Question{
+		{Number: 1, Preview: "Pay?", Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{
+			{
+				Name:   "split",
+				Size:   300,
+				Chunks: []v1alpha1.ArtifactChunk{{ConfigMapRef: v1alpha1.KeyReference{Name: "d-question-1"}, Size: 300}},
+			},
+		}}},
+	}
 	s.StoredBytes, state.Now = s.CountStoredBytes(), s.CompletionTime.Add(elapsed)
 	state.Delegation.Spec.Output.TTLSecondsAfterFinished = new(int32(60))
 	return state
@@ -82,9 +88,9 @@ func TestResultsAreKept(t *testing.T) {
 		state State
 		want  Step
 	}{
-		"until their time to live ends":       {early, Wait{Until: early.Now.Add(time.Second)}},
+		"until their TTL ends":                {early, Wait{Until: early.Now.Add(time.Second)}},
 		"while another Delegation needs them": {needed, Wait{}},
-		"for ever without a time to live":     {unlimited, Wait{}},
+		"forever without a TTL":               {unlimited, Wait{}},
 	} {
 		if diff := cmp.Diff(c.want, Next(c.state)); diff != "" {
 			t.Errorf("%s: %s", name, diff)

@@ -19,8 +19,18 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-func TestLife(t *testing.T) {
-	for _, rows := range [][]row{continuationRows(), replyRows(), refinementRows(), rivalRows(), endRows(), resolutionRows(), duplicateRows(), foundRows(), refusedCopyRows()} {
+func TestLifecycle(t *testing.T) {
+	for _, rows := range [][]row{
+		continuationRows(),
+		replyRows(),
+		refinementRows(),
+		rivalRows(),
+		endRows(),
+		resolutionRows(),
+		duplicateRows(),
+		foundRows(),
+		refusedReplayRows(),
+	} {
 		for _, r := range rows {
 			t.Run(r.name, r.run)
 		}
@@ -35,7 +45,8 @@ func jobIn(state v1alpha1.TaskState) *v1alpha1.Delegation {
 	return w.Delegation
 }
 
-// replyTo is a Delegation that continues a task in a state. It has no messageId, so it isn't looked up first, and it has polled the task.
+// replyTo is a Delegation that continues a task in a state. It has no messageId, so it isn't looked up first, and it
+// has polled the task.
 func replyTo(state v1alpha1.TaskState) *world {
 	w := withGeneratedID()
 	w.Delegation.Spec.ContextID = ""
@@ -44,7 +55,7 @@ func replyTo(state v1alpha1.TaskState) *world {
 	return w.verified()
 }
 
-// nameLatestQuestion returns what a person writes into spec.continues who has read the job's latest question.
+// nameLatestQuestion returns the spec.continues of a user who has read the job's latest question.
 func nameLatestQuestion(job *v1alpha1.Delegation) *v1alpha1.QuestionReference {
 	if q := job.Status.LatestQuestion(); q != nil {
 		return &v1alpha1.QuestionReference{Name: job.Name, Digest: q.Digest}
@@ -118,7 +129,8 @@ func all(checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus)) func(*tes
 
 func namesNot(part string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
-		if ready := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady); ready == nil || strings.Contains(ready.Message, part) {
+		if ready := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady); ready == nil ||
+			strings.Contains(ready.Message, part) {
 			t.Errorf("the Ready condition contains %q: %+v", part, ready)
 		}
 	}
@@ -134,8 +146,8 @@ func continuationRows() []row {
 	mine := replyTo(input).claimed().besideReply(otherReply(v1alpha1.PhasePending))
 	chain := replyTo(input)
 	chain.Related.Job.Spec.Continues = &v1alpha1.QuestionReference{Name: "first"}
-	foreign := replyTo(input)
-	foreign.Related.Job.Spec.AgentRef.Name = "elsewhere"
+	otherAgent := replyTo(input)
+	otherAgent.Related.Job.Spec.AgentRef.Name = "elsewhere"
 	asksAgain := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending)).marked().askedAgain().readAgain()
 	unknown := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseUnknown)).askedAgain().readAgain()
 	second := replyTo(input).claimedBy(otherReply(v1alpha1.PhaseCompleted)).marked()
@@ -143,7 +155,9 @@ func continuationRows() []row {
 	gone.Related.Replier = nil
 	abandoned := otherReply(v1alpha1.PhaseFailed)
 	envelope := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
-		if s, ok := a.(Call); ok && (s.Envelope.TaskID != "t-5a" || s.Envelope.ContextID != "c-recon-09" || s.Attempt.Task != "t-5a" || s.Attempt.QuestionTime == nil) {
+		if s, ok := a.(Call); ok &&
+			(s.Envelope.TaskID != "t-5a" || s.Envelope.ContextID != "c-recon-09" || s.Attempt.Task != "t-5a" ||
+				s.Attempt.QuestionTime == nil) {
 			t.Errorf("the reply is sent as %+v in attempt %+v", s.Envelope, s.Attempt)
 		}
 	}
@@ -155,34 +169,114 @@ func continuationRows() []row {
 		}
 	}
 	pending := func(name string, w *world, reason v1alpha1.Reason, message string) row {
-		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: reason, message: message}
+		return row{
+			name:    name,
+			world:   w,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhasePending,
+			reason:  reason,
+			message: message,
+		}
 	}
 	return []row{
 		{name: "a reply claims its question before it is sent", world: replyTo(input), want: UpdateJob{}},
-		{name: "a reply that has the claim is sent with the task's id and contextId", world: replyTo(input).claimed(), want: Call{Operation: wire.SendMessage},
-			check: envelope},
-		{name: "a question's timestamp in whole seconds isn't journaled as proof", world: coarse, want: Call{Operation: wire.SendMessage}, check: noProof},
-		{name: "a reply claims a request for credentials before it is sent", world: replyTo(v1alpha1.TaskStateAuthRequired), want: UpdateJob{}},
-		pending("a reply waits while the Delegation that it continues doesn't exist", missing, v1alpha1.ReasonWaitingForObjects, "doesn't exist"),
-		resting("a reply to a task that doesn't ask is rejected", replyTo(v1alpha1.TaskStateWorking), v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed),
-		pending("a reply waits for an older reply to the same task", ahead, v1alpha1.ReasonWaitingForDelegation, "an older reply"),
-		pending("a reply waits while another reply has the claim", replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending)), v1alpha1.ReasonWaitingForDelegation, "is on its way"),
-		pending("a reply waits while the reply with the claim is Unknown, even if the agent asks again", unknown, v1alpha1.ReasonWaitingForDelegation, "is on its way"),
+		{
+			name:  "a reply that has the claim is sent with the task's id and contextId",
+			world: replyTo(input).claimed(),
+			want:  Call{Operation: wire.SendMessage},
+			check: envelope,
+		},
+		{
+			name:  "a question's timestamp in whole seconds isn't journaled as proof",
+			world: coarse,
+			want:  Call{Operation: wire.SendMessage},
+			check: noProof,
+		},
+		{
+			name:  "a reply claims a request for credentials before it is sent",
+			world: replyTo(v1alpha1.TaskStateAuthRequired),
+			want:  UpdateJob{},
+		},
+		pending("a reply waits while the Delegation that it continues doesn't exist",
+			missing, v1alpha1.ReasonWaitingForObjects, "doesn't exist"),
+		resting("a reply to a task that doesn't ask is rejected",
+			replyTo(v1alpha1.TaskStateWorking), v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed),
+		pending("a reply waits for an older reply to the same task",
+			ahead, v1alpha1.ReasonWaitingForDelegation, "an older reply"),
+		pending("a reply waits while another reply has the claim",
+			replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending)), v1alpha1.ReasonWaitingForDelegation, "is on its way"),
+		pending("a reply waits while the reply with the claim is Unknown, even if the agent asks again",
+			unknown, v1alpha1.ReasonWaitingForDelegation, "is on its way"),
 		{name: "a reply takes over the claim of a deleted reply", world: gone, want: UpdateJob{}},
-		{name: "a reply takes over the claim of a rejected reply", world: replyTo(input).claimedBy(otherReply(v1alpha1.PhaseRejected)), want: UpdateJob{}},
-		{name: "a reply takes over the claim of an abandoned reply", world: replyTo(input).claimedBy(abandoned), want: UpdateJob{}},
-		{name: "a reply is rejected once the agent accepted another one to its question",
-			world: second, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: "QuestionClosed", check: names("Delegation other has replied")},
-		{name: "a reply claims the next question once the reply to the last one was accepted", world: asksAgain, want: UpdateJob{}},
-		{name: "a reply to a finished task is rejected and not sent", world: replyTo(v1alpha1.TaskStateCompleted), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonQuestionClosed, message: "accepts no more messages", check: all(names("refines"), namesNot("kubectl"))},
-		{name: "a reply that has the claim is sent even if another reply is older", world: mine, want: Call{Operation: wire.SendMessage}},
-		{name: "a reply to a reply is rejected, and the status names the job", world: chain, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonRejected, message: "is a reply", check: names("continues: {name: first}")},
-		{name: "a reply to a task at another RemoteAgent is rejected", world: foreign, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonRejected, message: "spec.agentRef differs", check: names("spec.agentRef", "agentRef: {name: elsewhere}")},
-		{name: "a reply with another contextId than its task is rejected", world: other, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonRejected, message: "spec.contextId is"},
+		{
+			name:  "a reply takes over the claim of a rejected reply",
+			world: replyTo(input).claimedBy(otherReply(v1alpha1.PhaseRejected)),
+			want:  UpdateJob{},
+		},
+		{
+			name:  "a reply takes over the claim of an abandoned reply",
+			world: replyTo(input).claimedBy(abandoned),
+			want:  UpdateJob{},
+		},
+		{
+			name:   "a reply is rejected once the agent accepted another one to its question",
+			world:  second,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseRejected,
+			reason: "QuestionClosed",
+			check:  names("Delegation other has replied"),
+		},
+		{
+			name:  "a reply claims the next question once the reply to the last one was accepted",
+			world: asksAgain,
+			want:  UpdateJob{},
+		},
+		{
+			name:    "a reply to a finished task is rejected and not sent",
+			world:   replyTo(v1alpha1.TaskStateCompleted),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseRejected,
+			reason:  v1alpha1.ReasonQuestionClosed,
+			message: "accepts no more messages",
+			check:   all(names("refines"), namesNot("kubectl")),
+		},
+		{
+			name:  "a reply that has the claim is sent even if another reply is older",
+			world: mine,
+			want:  Call{Operation: wire.SendMessage},
+		},
+		{
+			name:    "a reply to a reply is rejected, and the status names the job",
+			world:   chain,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseRejected,
+			reason:  v1alpha1.ReasonRejected,
+			message: "is a reply",
+			check:   names("continues: {name: first}"),
+		},
+		{
+			name:    "a reply to a task at another RemoteAgent is rejected",
+			world:   otherAgent,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseRejected,
+			reason:  v1alpha1.ReasonRejected,
+			message: "spec.agentRef differs",
+			check:   names("spec.agentRef", "agentRef: {name: elsewhere}"),
+		},
+		{
+			name:    "a reply with another contextId than its task is rejected",
+			world:   other,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseRejected,
+			reason:  v1alpha1.ReasonRejected,
+			message: "spec.contextId is",
+		},
 	}
 }
 
@@ -222,34 +316,115 @@ func replyRows() []row {
 	cited := asksStill(lost(), "m-70")
 	cited.Result.Task.OtherTasksHistory = []string{"uid-1"}
 	return []row{
-		{name: "a reply whose response was lost is recovered by a poll of its task", world: lost(), want: Call{Operation: wire.GetTask}, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering},
-		{name: "a reply that the task's history shows was accepted", world: taken.advance(), want: Wait{}, phase: v1alpha1.PhaseCompleted,
-			reason: v1alpha1.ReasonCompleted, message: "has accepted the reply",
-			check: recovered(v1alpha1.RecoveredByLookup)},
-		{name: "a reply is sent again if the task still asks the same question and its history lacks the reply", world: asksStill(lost(), "m-70"),
-			want: Call{Operation: wire.SendMessage}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
-		{name: "a reply is Unknown if the history lacks it and the agent hasn't promised to show it", world: asksStill(lost().lookup(v1alpha1.LookupBestEffort), "m-70"),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a reply is Unknown if the task still asks and shows no history", world: asksStill(lost()), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a reply is Unknown if the task still asks and its history cites the reply from another task", world: cited, want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a reply is Unknown if the task still asks and the response was another task", world: asksStill(elsewhere, "m-70"), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a reply is Unknown if the task still asks and the endpoint has changed", world: moved, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a reply that a deduplicating agent lost track of is Undelivered if the task's history lacks it", world: asksStill(forgotten, "m-70"), want: Wait{},
-			writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "no further copy", check: names("without messageId")},
-		{name: "a reply is recovered further if the task still asks before the settle time", world: lost().at(time.Second).task(wire.GetTask, "t-5a", input, start),
-			want: Wait{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
-		{name: "a reply is Unknown if the task works again and shows no history",
-			world: lost().at(late).task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, start.Add(time.Minute)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a reply that a finished task refuses is rejected", world: refused(v1alpha1.TaskStateCompleted), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonQuestionClosed, message: "accepts no more messages", check: names("refines")},
-		{name: "a reply that a working task refuses waits for the next attempt", world: refused(v1alpha1.TaskStateWorking), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentBusy, message: "accepts no message now"},
+		{
+			name:   "a reply whose response was lost is recovered by a poll of its task",
+			world:  lost(),
+			want:   Call{Operation: wire.GetTask},
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:    "a reply that the task's history shows was accepted",
+			world:   taken.advance(),
+			want:    Wait{},
+			phase:   v1alpha1.PhaseCompleted,
+			reason:  v1alpha1.ReasonCompleted,
+			message: "has accepted the reply",
+			check:   recovered(v1alpha1.RecoveredByLookup),
+		},
+		{
+			name:   "a reply is sent again if the task still asks the same question and its history lacks the reply",
+			world:  asksStill(lost(), "m-70"),
+			want:   Call{Operation: wire.SendMessage},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  sends(2),
+		},
+		{
+			name:   "a reply is Unknown if the history lacks it and the agent hasn't promised to show it",
+			world:  asksStill(lost().lookup(v1alpha1.LookupBestEffort), "m-70"),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:   "a reply is Unknown if the task still asks and shows no history",
+			world:  asksStill(lost()),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:   "a reply is Unknown if the task still asks and its history cites the reply from another task",
+			world:  cited,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:   "a reply is Unknown if the task still asks and the response was another task",
+			world:  asksStill(elsewhere, "m-70"),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:   "a reply is Unknown if the task still asks and the endpoint has changed",
+			world:  moved,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:    "a reply that a deduplicating agent lost track of is Undelivered if the task's history lacks it",
+			world:   asksStill(forgotten, "m-70"),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseUndelivered,
+			reason:  v1alpha1.ReasonUndelivered,
+			message: "no further copy",
+			check:   names("without messageId"),
+		},
+		{
+			name:   "a reply is recovered further if the task still asks before the end of the consistency delay",
+			world:  lost().at(time.Second).task(wire.GetTask, "t-5a", input, start),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:   "a reply is Unknown if the task works again and shows no history",
+			world:  lost().at(late).task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, start.Add(time.Minute)),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:    "a reply that a finished task refuses is rejected",
+			world:   refused(v1alpha1.TaskStateCompleted),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseRejected,
+			reason:  v1alpha1.ReasonQuestionClosed,
+			message: "accepts no more messages",
+			check:   names("refines"),
+		},
+		{
+			name:    "a reply that a working task refuses waits for the next attempt",
+			world:   refused(v1alpha1.TaskStateWorking),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhasePending,
+			reason:  v1alpha1.ReasonAgentBusy,
+			message: "accepts no message now",
+		},
 	}
 }
 
@@ -265,8 +440,8 @@ func refinementRows() []row {
 	}
 	missing := refining(v1alpha1.TaskStateCompleted)
 	missing.Delegation.Spec.MessageID = "from-git"
-	foreign := refining(v1alpha1.TaskStateCompleted, v1alpha1.TaskStateCompleted)
-	foreign.Related.Refined[1].Spec.AgentRef.Name = "elsewhere"
+	otherAgent := refining(v1alpha1.TaskStateCompleted, v1alpha1.TaskStateCompleted)
+	otherAgent.Related.Refined[1].Spec.AgentRef.Name = "elsewhere"
 	lost := refining(v1alpha1.TaskStateWorking)
 	lost.Related.Refined[0].Status.Phase = v1alpha1.PhaseFailed
 	canceled := refining(v1alpha1.TaskStateWorking)
@@ -275,25 +450,74 @@ func refinementRows() []row {
 	ofReply.Related.Refined[0].Spec.Continues = &v1alpha1.QuestionReference{Name: "first"}
 	missing.Related.Refined[0] = nil
 	envelope := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
-		if s, ok := a.(Call); ok && (s.Envelope.TaskID != "" || s.Envelope.ContextID != "c-recon-09" || !slices.Equal(s.Attempt.References, []string{"t-5a", "t-5a"})) {
+		if s, ok := a.(Call); ok &&
+			(s.Envelope.TaskID != "" || s.Envelope.ContextID != "c-recon-09" ||
+				!slices.Equal(s.Attempt.References, []string{"t-5a", "t-5a"})) {
 			t.Errorf("the refinement is sent as %+v in attempt %+v", s.Envelope, s.Attempt)
 		}
 	}
 	return []row{
-		{name: "a refinement is sent with references to the finished tasks", world: refining(v1alpha1.TaskStateCompleted, v1alpha1.TaskStateFailed),
-			want: Call{Operation: wire.SendMessage}, check: envelope},
-		{name: "a refinement waits until all its tasks have finished", world: refining(v1alpha1.TaskStateCompleted, v1alpha1.TaskStateWorking), want: Wait{},
-			writes: 1, phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonWaitingForDelegation, message: "isn't finished yet"},
-		{name: "a refinement of a task that the agent lost waits for a retry", world: lost, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
-			reason: v1alpha1.ReasonDependencyFailed, check: all(stalled(true), names("kubectl delegation retry -n books job --force"))},
-		{name: "a refinement of a lost task is rejected if that job was canceled", world: canceled, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonRejected, message: "isn't known"},
-		{name: "a refinement of a reply is rejected, and the status names the job", world: ofReply, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonRejected, message: "is a reply", check: names("refines: [{name: first}]")},
-		{name: "a refinement of a task at another RemoteAgent is rejected", world: foreign, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonRejected, message: "spec.agentRef differs"},
-		{name: "a refinement waits while a Delegation that it refines doesn't exist", world: missing, want: Wait{}, writes: 1, phase: v1alpha1.PhasePending,
-			reason: v1alpha1.ReasonWaitingForObjects, message: "the work may have been done"},
+		{
+			name:  "a refinement is sent with references to the finished tasks",
+			world: refining(v1alpha1.TaskStateCompleted, v1alpha1.TaskStateFailed),
+			want:  Call{Operation: wire.SendMessage},
+			check: envelope,
+		},
+		{
+			name:    "a refinement waits until all its tasks have finished",
+			world:   refining(v1alpha1.TaskStateCompleted, v1alpha1.TaskStateWorking),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhasePending,
+			reason:  v1alpha1.ReasonWaitingForDelegation,
+			message: "isn't finished yet",
+		},
+		{
+			name:   "a refinement of a task that the agent lost waits for a retry",
+			world:  lost,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhasePending,
+			reason: v1alpha1.ReasonDependencyFailed,
+			check:  all(stalled(true), names("kubectl delegation retry -n books job --force")),
+		},
+		{
+			name:    "a refinement of a lost task is rejected if that job was canceled",
+			world:   canceled,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseRejected,
+			reason:  v1alpha1.ReasonRejected,
+			message: "isn't known",
+		},
+		{
+			name:    "a refinement of a reply is rejected, and the status names the job",
+			world:   ofReply,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseRejected,
+			reason:  v1alpha1.ReasonRejected,
+			message: "is a reply",
+			check:   names("refines: [{name: first}]"),
+		},
+		{
+			name:    "a refinement of a task at another RemoteAgent is rejected",
+			world:   otherAgent,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseRejected,
+			reason:  v1alpha1.ReasonRejected,
+			message: "spec.agentRef differs",
+		},
+		{
+			name:    "a refinement waits while a Delegation that it refines doesn't exist",
+			world:   missing,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhasePending,
+			reason:  v1alpha1.ReasonWaitingForObjects,
+			message: "the work may have been done",
+		},
 	}
 }
 
@@ -325,15 +549,34 @@ func rivalRows() []row {
 	taken.Delegation.CreationTimestamp = metav1.Time{Time: start}
 	taken.Related.SameContext = []*v1alpha1.Delegation{other}
 	inUse := func(name string, w *world, reason v1alpha1.Reason, message string) row {
-		return row{name: name, world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected, reason: reason, message: message}
+		return row{
+			name:    name,
+			world:   w,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseRejected,
+			reason:  reason,
+			message: message,
+		}
 	}
 	return []row{
-		inUse("a messageId that an older Delegation has is rejected", rival(-time.Hour, nil), v1alpha1.ReasonMessageIDInUse, "uses messageId"),
-		inUse("a messageId that a younger Delegation has sent is rejected", rival(time.Hour, sent), v1alpha1.ReasonMessageIDInUse, "uses messageId"),
-		{name: "the older of two Delegations with one messageId is sent", world: rival(time.Hour, nil), want: Call{Operation: wire.SendMessage}},
-		{name: "a messageId is sent if the older Delegation that has it ended as Undelivered", world: rival(-time.Hour, never), want: Call{Operation: wire.SendMessage}},
+		inUse("a messageId that an older Delegation has is rejected",
+			rival(-time.Hour, nil), v1alpha1.ReasonMessageIDInUse, "uses messageId"),
+		inUse("a messageId that a younger Delegation has sent is rejected",
+			rival(time.Hour, sent), v1alpha1.ReasonMessageIDInUse, "uses messageId"),
+		{
+			name:  "the older of two Delegations with one messageId is sent",
+			world: rival(time.Hour, nil),
+			want:  Call{Operation: wire.SendMessage},
+		},
+		{
+			name:  "a messageId is sent if the older Delegation that has it ended as Undelivered",
+			world: rival(-time.Hour, never),
+			want:  Call{Operation: wire.SendMessage},
+		},
 		inUse("a messageId that is the UID of a younger Delegation is rejected",
-			rival(time.Hour, func(d *v1alpha1.Delegation) { d.UID, d.Spec.MessageID = "m-71", "" }), v1alpha1.ReasonMessageIDInUse, "uses messageId"),
+			rival(time.Hour, func(d *v1alpha1.Delegation) { d.UID, d.Spec.MessageID = "m-71", "" }),
+			v1alpha1.ReasonMessageIDInUse, "uses messageId"),
 		{name: "a Delegation waits if another one of the same second has its messageId", world: tie, want: Wait{}},
 		inUse("a contextId that another namespace uses is rejected", taken, v1alpha1.ReasonRejected, "uses contextId"),
 	}
@@ -366,7 +609,9 @@ func endRows() []row {
 	accepted.write()
 	accepted.Calls = nil
 	orphan := edit(working().deleted(0), func(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan })
-	flying := edit(newWorld().recorded(1, wire.Ambiguous).deleted(0), func(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan })
+	flying := edit(newWorld().recorded(1, wire.Ambiguous).deleted(0), func(s *v1alpha1.DelegationSpec) {
+		s.DeletionPolicy = v1alpha1.DeletionOrphan
+	})
 	anyContext := newWorld()
 	anyContext.Delegation.Spec.ContextID, anyContext.Agent.ChoosesContextIDs = "", true
 	nowhere := withGeneratedID()
@@ -374,87 +619,311 @@ func endRows() []row {
 	withoutSource := newWorld().deduplicating().recorded(1, wire.Ambiguous).deleted(0)
 	withoutSource.Body.Digest = "sha256:other"
 	return []row{
-		{name: "a deleted Delegation with an open attempt is looked up if its source changed", world: withoutSource, want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering},
-		{name: "a working Delegation notes the generation of an edited spec", world: edited(working(), func(d *v1alpha1.Delegation) { d.Generation++ }), want: Wait{},
-			writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a suspended message waits, and the status names the command that resumes it",
-			world: edit(withGeneratedID(), func(s *v1alpha1.DelegationSpec) { s.Suspend = true }), want: Wait{}, writes: 1, phase: v1alpha1.PhasePending, reason: "Suspended",
-			check: names(`kubectl patch delegation -n books reconcile --field-manager=delegation-cli --type=merge -p '{"spec":{"suspend":false}}'`)},
-		{name: "a message that is canceled before its first attempt is Canceled", world: edit(withGeneratedID(), cancel), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
-		{name: "a message that is canceled after NotSent is Canceled", world: edit(newWorld().recorded(1, wire.NotSent), cancel), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
-		{name: "a message that is canceled with an open attempt is recovered first", world: edit(newWorld().recorded(1, wire.Ambiguous), cancel), want: Call{Operation: wire.ListTasks},
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
-		{name: "a working Delegation that is canceled cancels its task", world: edit(working(), cancel), want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking,
-			reason: "Working"},
-		{name: "a request to cancel that the agent accepts is shown", world: asked, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonCanceling, message: "was asked to cancel"},
-		{name: "a request to cancel that the agent accepted isn't repeated", world: accepted, want: Wait{}, phase: v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonCanceling, message: "was asked to cancel"},
-		{name: "a request to cancel without a response is shown", world: unanswered, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonCanceling, check: names("doesn't respond")},
-		{name: "a request to cancel without a response is repeated after 5 seconds", world: canceling().at(cancelInterval), want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonCanceling},
-		{name: "a request to cancel without a response isn't repeated immediately", world: canceling().at(time.Second), want: Wait{}, phase: v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonCanceling, check: waits(cancelInterval)},
-		{name: "a task that completes after a request to cancel is Completed", world: ended, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted,
-			reason: "Completed"},
-		{name: "another task under the taskId isn't canceled but polled", world: withForeignTask(canceling(), wire.CancelTask, 0),
-			want: Wait{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCanceling, message: "doesn't respond"},
-		{name: "another task that a poll shows under the taskId isn't canceled", world: withForeignTask(canceling(), wire.GetTask, time.Second),
-			want: Wait{}, phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCanceling, message: "doesn't respond"},
-		{name: "a request to cancel that the agent refuses is shown", world: edit(working(), cancel).result(wire.CancelTask, wire.Refused), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonCancelRefused},
-		{name: "a task that was canceled on request isn't Stalled",
-			world: edit(working(), cancel).task(wire.CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Second)), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseCanceled, reason: "Canceled", check: stalled(false)},
-		{name: "a task that the agent canceled without a request is Stalled",
-			world: working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Second)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCanceled,
-			reason: v1alpha1.ReasonCanceledByAgent, check: stalled(true)},
-		{name: "a task past its activeDeadlineSeconds is canceled", world: edit(working(), deadline).at(time.Minute), want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking,
-			reason: "Working"},
-		{name: "a task that was canceled past its activeDeadlineSeconds has failed, and needs force",
-			world: edit(working(), deadline).at(time.Minute).task(wire.CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Minute)), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonDeadlineExceeded, message: "--force"},
-		{name: "a message after NotSent is Undelivered at the deliveryDeadline", world: edit(created(newWorld().recorded(1, wire.NotSent)), delivery).at(time.Hour),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
-		{name: "a messageId from the manifest is looked up at the deliveryDeadline",
-			world: edit(created(newWorld()), delivery).at(time.Hour), want: Call{Operation: wire.ListTasks}},
-		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent is down, and a retry needs no force",
-			world: edit(created(newWorld()), delivery).at(time.Hour).result(wire.ListTasks, wire.NotSent),
-			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within",
-			check: all(names("a retry looks it up first", "kubectl delegation retry"), namesNot("--force"))},
-		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent has no taskLookup, and a retry needs force",
-			world: edit(created(newWorld().lookup(v1alpha1.LookupNone)), delivery).at(time.Hour),
-			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonEarlierDeliveryUnknown, check: names("--force")},
-		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent refuses lookups, and a retry needs force",
-			world: edit(created(newWorld()), delivery).at(time.Hour).result(wire.ListTasks, wire.Refused),
-			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonEarlierDeliveryUnknown, check: names("--force")},
-		{name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent doesn't have it",
-			world: edit(created(newWorld()), delivery).at(time.Hour).result(wire.ListTasks, wire.Absent),
-			want:  Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within", check: namesNot("earlier")},
-		{name: "the lookup before the first attempt searches tasks of all times", world: anyContext, want: Call{Operation: wire.ListTasks}, check: searchesAllTime},
-		{name: "a reply without an attempt is Undelivered at the deliveryDeadline", world: edit(neverReplied(), delivery).at(time.Hour).result(wire.SearchTask, wire.Absent).about("t-5a"),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "did not accept the message within"},
-		{name: "a message with an open attempt is Unknown at the deliveryDeadline", world: edit(created(newWorld().recorded(1, wire.Ambiguous)), delivery).at(time.Hour).notFound(),
-			want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "a message past notAfter isn't sent", world: edit(withGeneratedID(), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "spec.notAfter"},
-		{name: "a message past notAfter is Undelivered even if its RemoteAgent doesn't exist", world: edit(nowhere, notAfter), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseUndelivered, reason: v1alpha1.ReasonUndelivered, message: "spec.notAfter"},
-		{name: "a messageId from the manifest past notAfter needs force for a retry if the agent has no taskLookup",
-			world: edit(newWorld().lookup(v1alpha1.LookupNone), notAfter), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUndelivered,
-			reason: v1alpha1.ReasonEarlierDeliveryUnknown, check: names("spec.notAfter", "--force")},
-		{name: "a messageId from the manifest is looked up even past notAfter", world: edit(newWorld(), notAfter), want: Call{Operation: wire.ListTasks}},
-		{name: "a finished Delegation is kept for ttlSecondsAfterFinished", world: edit(newWorld().bound(v1alpha1.TaskStateCompleted), ttl), want: Wait{},
-			phase: v1alpha1.PhaseCompleted, reason: "Completed"},
-		{name: "a finished Delegation is deleted after ttlSecondsAfterFinished", world: edit(newWorld().bound(v1alpha1.TaskStateCompleted), ttl).at(time.Minute),
-			want: Delete{}, phase: v1alpha1.PhaseCompleted, reason: "Completed"},
-		{name: "a deleted Delegation with policy Orphan is kept until the deadline of its open attempt", world: flying, want: Wait{}, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering, check: waits(timeout)},
-		{name: "a deleted Delegation with policy Orphan is released, and its task isn't canceled", world: orphan, want: RemoveFinalizer{}, phase: v1alpha1.PhaseWorking,
-			reason: "Working"},
+		{
+			name:   "a deleted Delegation with an attempt in doubt is looked up if its source changed",
+			world:  withoutSource,
+			want:   Call{Operation: wire.ListTasks},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:   "a working Delegation notes the generation of an edited spec",
+			world:  edited(working(), func(d *v1alpha1.Delegation) { d.Generation++ }),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a suspended message waits, and the status names the command that resumes it",
+			world:  edit(withGeneratedID(), func(s *v1alpha1.DelegationSpec) { s.Suspend = true }),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhasePending,
+			reason: "Suspended",
+			check: names(`kubectl patch delegation -n books reconcile --field-manager=delegation-cli --type=merge -p ` +
+				`'{"spec":{"suspend":false}}'`),
+		},
+		{
+			name:    "a message that is canceled before its first attempt is Canceled",
+			world:   edit(withGeneratedID(), cancel),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseCanceled,
+			reason:  v1alpha1.ReasonCanceled,
+			message: "canceled before",
+		},
+		{
+			name:    "a message that is canceled after NotSent is Canceled",
+			world:   edit(newWorld().recorded(1, wire.NotSent), cancel),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseCanceled,
+			reason:  v1alpha1.ReasonCanceled,
+			message: "canceled before",
+		},
+		{
+			name:   "a message that is canceled with an attempt in doubt is recovered first",
+			world:  edit(newWorld().recorded(1, wire.Ambiguous), cancel),
+			want:   Call{Operation: wire.ListTasks},
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:   "a working Delegation that is canceled cancels its task",
+			world:  edit(working(), cancel),
+			want:   Call{Operation: wire.CancelTask},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:    "a request to cancel that the agent accepts is shown",
+			world:   asked,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseWorking,
+			reason:  v1alpha1.ReasonCanceling,
+			message: "was asked to cancel",
+		},
+		{
+			name:    "a request to cancel that the agent accepted isn't repeated",
+			world:   accepted,
+			want:    Wait{},
+			phase:   v1alpha1.PhaseWorking,
+			reason:  v1alpha1.ReasonCanceling,
+			message: "was asked to cancel",
+		},
+		{
+			name:   "a request to cancel without a response is shown",
+			world:  unanswered,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonCanceling,
+			check:  names("doesn't respond"),
+		},
+		{
+			name:   "a request to cancel without a response is repeated after 5 seconds",
+			world:  canceling().at(cancelInterval),
+			want:   Call{Operation: wire.CancelTask},
+			phase:  v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonCanceling,
+		},
+		{
+			name:   "a request to cancel without a response isn't repeated immediately",
+			world:  canceling().at(time.Second),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonCanceling,
+			check:  waits(cancelInterval),
+		},
+		{
+			name:   "a task that completes after a request to cancel is Completed",
+			world:  ended,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseCompleted,
+			reason: "Completed",
+		},
+		{
+			name:    "another task under the taskId isn't canceled but polled",
+			world:   withForeignTask(canceling(), wire.CancelTask, 0),
+			want:    Wait{},
+			phase:   v1alpha1.PhaseWorking,
+			reason:  v1alpha1.ReasonCanceling,
+			message: "doesn't respond",
+		},
+		{
+			name:    "another task that a poll shows under the taskId isn't canceled",
+			world:   withForeignTask(canceling(), wire.GetTask, time.Second),
+			want:    Wait{},
+			phase:   v1alpha1.PhaseWorking,
+			reason:  v1alpha1.ReasonCanceling,
+			message: "doesn't respond",
+		},
+		{
+			name:   "a request to cancel that the agent refuses is shown",
+			world:  edit(working(), cancel).result(wire.CancelTask, wire.Refused),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonCancelRefused,
+		},
+		{
+			name:   "a task that was canceled on request isn't Stalled",
+			world:  edit(working(), cancel).task(wire.CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Second)),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseCanceled,
+			reason: "Canceled",
+			check:  stalled(false),
+		},
+		{
+			name:   "a task that the agent canceled without a request is Stalled",
+			world:  working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Second)),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseCanceled,
+			reason: v1alpha1.ReasonCanceledByAgent,
+			check:  stalled(true),
+		},
+		{
+			name:   "a task past its activeDeadlineSeconds is canceled",
+			world:  edit(working(), deadline).at(time.Minute),
+			want:   Call{Operation: wire.CancelTask},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name: "a task that was canceled past its activeDeadlineSeconds has failed, and needs force",
+			world: edit(working(), deadline).at(time.Minute).
+				task(wire.CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Minute)),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseFailed,
+			reason:  v1alpha1.ReasonDeadlineExceeded,
+			message: "--force",
+		},
+		{
+			name:    "a message after NotSent is Undelivered at the deliveryDeadline",
+			world:   edit(created(newWorld().recorded(1, wire.NotSent)), delivery).at(time.Hour),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseUndelivered,
+			reason:  v1alpha1.ReasonUndelivered,
+			message: "did not accept the message within",
+		},
+		{
+			name:  "a messageId from the manifest is looked up at the deliveryDeadline",
+			world: edit(created(newWorld()), delivery).at(time.Hour),
+			want:  Call{Operation: wire.ListTasks},
+		},
+		{
+			name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent is down, " +
+				"and a retry needs no force",
+			world:   edit(created(newWorld()), delivery).at(time.Hour).result(wire.ListTasks, wire.NotSent),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseUndelivered,
+			reason:  v1alpha1.ReasonUndelivered,
+			message: "did not accept the message within",
+			check:   all(names("a retry looks it up first", "kubectl delegation retry"), namesNot("--force")),
+		},
+		{
+			name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent has no taskLookup, " +
+				"and a retry needs force",
+			world:  edit(created(newWorld().lookup(v1alpha1.LookupNone)), delivery).at(time.Hour),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUndelivered,
+			reason: v1alpha1.ReasonEarlierDeliveryUnknown,
+			check:  names("--force"),
+		},
+		{
+			name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent refuses lookups, " +
+				"and a retry needs force",
+			world:  edit(created(newWorld()), delivery).at(time.Hour).result(wire.ListTasks, wire.Refused),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUndelivered,
+			reason: v1alpha1.ReasonEarlierDeliveryUnknown,
+			check:  names("--force"),
+		},
+		{
+			name:    "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent doesn't have it",
+			world:   edit(created(newWorld()), delivery).at(time.Hour).result(wire.ListTasks, wire.Absent),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseUndelivered,
+			reason:  v1alpha1.ReasonUndelivered,
+			message: "did not accept the message within",
+			check:   namesNot("earlier"),
+		},
+		{
+			name:  "the lookup before the first attempt searches tasks of all times",
+			world: anyContext,
+			want:  Call{Operation: wire.ListTasks},
+			check: searchesAllTime,
+		},
+		{
+			name:    "a reply without an attempt is Undelivered at the deliveryDeadline",
+			world:   edit(neverReplied(), delivery).at(time.Hour).result(wire.SearchTask, wire.Absent).about("t-5a"),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseUndelivered,
+			reason:  v1alpha1.ReasonUndelivered,
+			message: "did not accept the message within",
+		},
+		{
+			name:   "a message with an attempt in doubt is Unknown at the deliveryDeadline",
+			world:  edit(created(newWorld().recorded(1, wire.Ambiguous)), delivery).at(time.Hour).notFound(),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:    "a message past notAfter isn't sent",
+			world:   edit(withGeneratedID(), notAfter),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseUndelivered,
+			reason:  v1alpha1.ReasonUndelivered,
+			message: "spec.notAfter",
+		},
+		{
+			name:    "a message past notAfter is Undelivered even if its RemoteAgent doesn't exist",
+			world:   edit(nowhere, notAfter),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseUndelivered,
+			reason:  v1alpha1.ReasonUndelivered,
+			message: "spec.notAfter",
+		},
+		{
+			name:   "a messageId from the manifest past notAfter needs force for a retry if the agent has no taskLookup",
+			world:  edit(newWorld().lookup(v1alpha1.LookupNone), notAfter),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUndelivered,
+			reason: v1alpha1.ReasonEarlierDeliveryUnknown,
+			check:  names("spec.notAfter", "--force"),
+		},
+		{
+			name:  "a messageId from the manifest is looked up even past notAfter",
+			world: edit(newWorld(), notAfter),
+			want:  Call{Operation: wire.ListTasks},
+		},
+		{
+			name:   "a finished Delegation is kept for ttlSecondsAfterFinished",
+			world:  edit(newWorld().bound(v1alpha1.TaskStateCompleted), ttl),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseCompleted,
+			reason: "Completed",
+		},
+		{
+			name:   "a finished Delegation is deleted after ttlSecondsAfterFinished",
+			world:  edit(newWorld().bound(v1alpha1.TaskStateCompleted), ttl).at(time.Minute),
+			want:   Delete{},
+			phase:  v1alpha1.PhaseCompleted,
+			reason: "Completed",
+		},
+		{
+			name:   "a deleted Delegation with policy Orphan is kept until the deadline of its attempt in doubt",
+			world:  flying,
+			want:   Wait{},
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  waits(timeout),
+		},
+		{
+			name:   "a deleted Delegation with policy Orphan loses its finalizer, and its task isn't canceled",
+			world:  orphan,
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
 	}
 }
 
@@ -468,7 +937,7 @@ func stalled(want bool) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 
 func deletionRows() []row {
 	gone := newWorld().deleted(0)
-	released := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
+	orphaned := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
 		if r, ok := a.(RemoveFinalizer); ok && r.Event == nil {
 			t.Error("no Event names what may still run at the agent")
 		}
@@ -487,54 +956,153 @@ func deletionRows() []row {
 	going := func(d *v1alpha1.Delegation) { d.DeletionTimestamp = &metav1.Time{Time: start} }
 	done := func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseFailed }
 	cancels := func(name string, w *world) row {
-		return row{name: name, world: w, want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking, reason: "Working"}
+		return row{
+			name:   name,
+			world:  w,
+			want:   Call{Operation: wire.CancelTask},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		}
 	}
 	return []row{
-		{name: "a deleted Delegation doesn't cancel a task that another Delegation made", world: joined(-time.Second, asIs), want: RemoveFinalizer{},
-			phase: v1alpha1.PhaseWorking, reason: "Working"},
+		{
+			name:   "a deleted Delegation doesn't cancel a task that another Delegation made",
+			world:  joined(-time.Second, asIs),
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
 		cancels("a deleted Delegation cancels its task even if another Delegation joined it later", joined(time.Second, asIs)),
-		cancels("a deleted Delegation cancels a task that another Delegation made if that one is being deleted too", joined(-time.Second, going)),
-		cancels("a deleted Delegation cancels a task that another Delegation made if that one has finished", joined(-time.Second, done)),
+		cancels("a deleted Delegation cancels a task that another Delegation made if that one is being deleted too",
+			joined(-time.Second, going)),
+		cancels("a deleted Delegation cancels a task that another Delegation made if that one has finished",
+			joined(-time.Second, done)),
 		{name: "a deleted Delegation without a finalizer needs no step", world: gone, want: Wait{}},
-		{name: "a deleted Delegation is released after NotSent", world: newWorld().recorded(1, wire.NotSent).deleted(0), want: RemoveFinalizer{}, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonAgentUnreachable, message: "NotSentReason"},
-		{name: "a deleted Delegation cancels its working task", world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0), want: Call{Operation: wire.CancelTask},
-			phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a deleted Delegation is released after the agent accepted the request to cancel",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Accepted), want: RemoveFinalizer{}, phase: v1alpha1.PhaseWorking,
-			reason: "Working"},
-		{name: "a deleted Delegation is released after the agent refused to cancel",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Refused), want: RemoveFinalizer{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a deleted Delegation repeats a request to cancel without a response",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Ambiguous).at(cancelInterval), want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking,
-			reason: "Working"},
-		{name: "a deleted Delegation waits while the agent shows another task under the taskId",
-			world: withForeignTask(deleted(), wire.CancelTask, 10*time.Second), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseWorking, reason: v1alpha1.ReasonAgentUnreachable},
-		{name: "a deleted Delegation is released if the agent shows another task under the taskId for a minute",
-			world: withForeignTask(deleted(), wire.CancelTask, time.Minute),
-			want:  RemoveFinalizer{}, phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a deleted Delegation is released with an Event after five minutes",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(deletionTimeout + time.Second), want: RemoveFinalizer{}, phase: v1alpha1.PhaseWorking,
-			reason: "Working", check: released},
-		{name: "a deleted Delegation with an open attempt is recovered first", world: newWorld().journalledBy("other", 1).deleted(0), want: Call{Operation: wire.ListTasks}, writes: 1,
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
-		{name: "a deleted Unknown Delegation is released with an Event", world: unknownFor(time.Second).deleted(0), want: RemoveFinalizer{}, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown, check: released},
-		{name: "a deleted Delegation with an unreadable journal is looked up",
-			world: deletedWith("x", v1alpha1.LookupBestEffort), want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
-		{name: "a deleted Delegation with an unreadable journal is released with an Event if the agent has no taskLookup",
-			world: deletedWith(`{"number":"1"}`, v1alpha1.LookupNone), want: RemoveFinalizer{}, writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown,
-			check: released},
-		{name: "a deleted Delegation with an unreadable journal is released with an Event if the agent is down for five minutes",
-			world: deletedWith(`{}`, v1alpha1.LookupBestEffort).at(deletionTimeout).result(wire.ListTasks, wire.NotSent),
-			want:  RemoveFinalizer{}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonJournalInvalid, message: "Restore it", check: released},
-		{name: "a deleted Delegation with an unreadable journal cancels its known task",
-			world: spoiled(newWorld().bound(v1alpha1.TaskStateWorking)).deleted(0), want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "a deleted reply with an unreadable journal is recovered before it is released",
-			world: deletedReply(), want: Call{Operation: wire.GetTask}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
-		{name: "a deleted finished Delegation is released", world: newWorld().bound(v1alpha1.TaskStateCompleted).deleted(0), want: RemoveFinalizer{},
-			phase: v1alpha1.PhaseCompleted, reason: "Completed"},
+		{
+			name:    "a deleted Delegation loses its finalizer after NotSent",
+			world:   newWorld().recorded(1, wire.NotSent).deleted(0),
+			want:    RemoveFinalizer{},
+			phase:   v1alpha1.PhaseSending,
+			reason:  v1alpha1.ReasonAgentUnreachable,
+			message: "NotSentReason",
+		},
+		{
+			name:   "a deleted Delegation cancels its working task",
+			world:  newWorld().bound(v1alpha1.TaskStateWorking).deleted(0),
+			want:   Call{Operation: wire.CancelTask},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a deleted Delegation loses its finalizer after the agent accepted the request to cancel",
+			world:  newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Accepted),
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a deleted Delegation loses its finalizer after the agent refused to cancel",
+			world:  newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Refused),
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name: "a deleted Delegation repeats a request to cancel without a response",
+			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Ambiguous).
+				at(cancelInterval),
+			want:   Call{Operation: wire.CancelTask},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a deleted Delegation waits while the agent shows another task under the taskId",
+			world:  withForeignTask(deleted(), wire.CancelTask, 10*time.Second),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonAgentUnreachable,
+		},
+		{
+			name:   "a deleted Delegation loses its finalizer if the agent shows another task under the taskId for a minute",
+			world:  withForeignTask(deleted(), wire.CancelTask, time.Minute),
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a deleted Delegation loses its finalizer with an Event after five minutes",
+			world:  newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(deletionTimeout + time.Second),
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+			check:  orphaned,
+		},
+		{
+			name:   "a deleted Delegation with an attempt in doubt is recovered first",
+			world:  newWorld().journalledBy("other", 1).deleted(0),
+			want:   Call{Operation: wire.ListTasks},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:   "a deleted Unknown Delegation loses its finalizer with an Event",
+			world:  unknownFor(time.Second).deleted(0),
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+			check:  orphaned,
+		},
+		{
+			name:   "a deleted Delegation with an unreadable journal is looked up",
+			world:  deletedWith("x", v1alpha1.LookupBestEffort),
+			want:   Call{Operation: wire.ListTasks},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:   "a deleted Delegation with an unreadable journal loses its finalizer with an Event if the agent has no taskLookup",
+			world:  deletedWith(`{"number":"1"}`, v1alpha1.LookupNone),
+			want:   RemoveFinalizer{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+			check:  orphaned,
+		},
+		{
+			name: "a deleted Delegation with an unreadable journal loses its finalizer with an Event " +
+				"if the agent is down for five minutes",
+			world:   deletedWith(`{}`, v1alpha1.LookupBestEffort).at(deletionTimeout).result(wire.ListTasks, wire.NotSent),
+			want:    RemoveFinalizer{},
+			phase:   v1alpha1.PhaseSending,
+			reason:  v1alpha1.ReasonJournalInvalid,
+			message: "Restore it",
+			check:   orphaned,
+		},
+		{
+			name:   "a deleted Delegation with an unreadable journal cancels its known task",
+			world:  spoiled(newWorld().bound(v1alpha1.TaskStateWorking)).deleted(0),
+			want:   Call{Operation: wire.CancelTask},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a deleted reply with an unreadable journal is recovered before it loses its finalizer",
+			world:  deletedReply(),
+			want:   Call{Operation: wire.GetTask},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:   "a deleted finished Delegation loses its finalizer",
+			world:  newWorld().bound(v1alpha1.TaskStateCompleted).deleted(0),
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseCompleted,
+			reason: "Completed",
+		},
 	}
 }
 
@@ -602,29 +1170,117 @@ func resolutionRows() []row {
 	spent := newWorld().lookup(v1alpha1.LookupNone).recorded(6, wire.Ambiguous).at(time.Hour)
 	spent.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 	return []row{
-		{name: "Adopt binds a task whose history has the message", world: adopting("m-71"), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working",
-			check: recovered(v1alpha1.RecoveredByResolution)},
-		{name: "Adopt binds a task that shows no history", world: adopting(), want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working"},
-		{name: "Adopt is refused if the task's history has only other messages", world: adopting("m-1"), want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again", check: names("--resend", "--abandon")},
-		{name: "Adopt is refused if the task cites the message from another task", world: cited, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
-		{name: "Adopt polls the task first", world: decided(v1alpha1.ResolutionAdopt, "t-5a"), want: Call{Operation: wire.GetTask}, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "Resend sends the message once more", world: decided(v1alpha1.ResolutionResend, "").notFound(), want: Call{Operation: wire.SendMessage}, writes: 1,
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(2)},
-		{name: "Resend is carried out only once", world: again, want: Call{Operation: wire.ListTasks}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
-		{name: "Resend for attempt 2 sends attempt 3", world: another(2).notFound(), want: Call{Operation: wire.SendMessage}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering, message: "sent once more", check: sends(3)},
-		{name: "Resend for an earlier attempt isn't carried out", world: another(1), want: Call{Operation: wire.ListTasks}, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonRecovering, message: "sent once more"},
-		{name: "Resend for an attempt that was never made is refused", world: another(3), want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown, message: "Decide again"},
-		{name: "with onUnknown Resend the message waits for a backoff", world: resending(3 * time.Second), want: Wait{}, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering},
-		{name: "with onUnknown Resend the message is Unknown after 6 attempts", world: spent, want: Wait{}, writes: 1, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown},
-		{name: "with onUnknown Resend the message is sent again automatically", world: resending(time.Hour), want: Call{Operation: wire.SendMessage},
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: sends(2)},
+		{
+			name:   "Adopt binds a task whose history has the message",
+			world:  adopting("m-71"),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+			check:  recovered(v1alpha1.RecoveredByResolution),
+		},
+		{
+			name:   "Adopt binds a task that shows no history",
+			world:  adopting(),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:    "Adopt is refused if the task's history has only other messages",
+			world:   adopting("m-1"),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseUnknown,
+			reason:  v1alpha1.ReasonOutcomeUnknown,
+			message: "Decide again",
+			check:   names("--resend", "--abandon"),
+		},
+		{
+			name:    "Adopt is refused if the task cites the message from another task",
+			world:   cited,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseUnknown,
+			reason:  v1alpha1.ReasonOutcomeUnknown,
+			message: "Decide again",
+		},
+		{
+			name:   "Adopt polls the task first",
+			world:  decided(v1alpha1.ResolutionAdopt, "t-5a"),
+			want:   Call{Operation: wire.GetTask},
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:    "Resend sends the message once more",
+			world:   decided(v1alpha1.ResolutionResend, "").notFound(),
+			want:    Call{Operation: wire.SendMessage},
+			writes:  1,
+			phase:   v1alpha1.PhaseSending,
+			reason:  v1alpha1.ReasonRecovering,
+			message: "sent once more",
+			check:   sends(2),
+		},
+		{
+			name:    "Resend is carried out only once",
+			world:   again,
+			want:    Call{Operation: wire.ListTasks},
+			phase:   v1alpha1.PhaseUnknown,
+			reason:  v1alpha1.ReasonRecovering,
+			message: "sent once more",
+		},
+		{
+			name:    "Resend for attempt 2 sends attempt 3",
+			world:   another(2).notFound(),
+			want:    Call{Operation: wire.SendMessage},
+			writes:  1,
+			phase:   v1alpha1.PhaseSending,
+			reason:  v1alpha1.ReasonRecovering,
+			message: "sent once more",
+			check:   sends(3),
+		},
+		{
+			name:    "Resend for an earlier attempt isn't carried out",
+			world:   another(1),
+			want:    Call{Operation: wire.ListTasks},
+			phase:   v1alpha1.PhaseUnknown,
+			reason:  v1alpha1.ReasonRecovering,
+			message: "sent once more",
+		},
+		{
+			name:    "Resend for an attempt that was never made is refused",
+			world:   another(3),
+			want:    Call{Operation: wire.ListTasks},
+			writes:  1,
+			phase:   v1alpha1.PhaseUnknown,
+			reason:  v1alpha1.ReasonOutcomeUnknown,
+			message: "Decide again",
+		},
+		{
+			name:   "with onUnknown Resend the message waits for a backoff",
+			world:  resending(3 * time.Second),
+			want:   Wait{},
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:   "with onUnknown Resend the message is Unknown after 6 attempts",
+			world:  spent,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		{
+			name:   "with onUnknown Resend the message is sent again automatically",
+			world:  resending(time.Hour),
+			want:   Call{Operation: wire.SendMessage},
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  sends(2),
+		},
 	}
 }
 
@@ -655,31 +1311,77 @@ func duplicateRows() []row {
 		}
 	}
 	return []row{
-		{name: "a second task of the message is canceled, and the first stays bound", world: two, want: Call{Operation: wire.CancelTask}, writes: 1, phase: v1alpha1.PhaseWorking,
-			reason: "Working", check: asks},
-		{name: "a second task in a late response is canceled", world: late, want: Call{Operation: wire.CancelTask}, writes: 1, phase: v1alpha1.PhaseWorking, reason: "Working", check: asks},
-		{name: "a second task that can't be canceled doesn't delay the polls of the first", world: stubborn, want: Wait{}, phase: v1alpha1.PhaseWorking,
-			reason: "Working"},
-		{name: "a second task that was canceled isn't canceled again", world: canceled, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: "Completed"},
+		{
+			name:   "a second task of the message is canceled, and the first stays bound",
+			world:  two,
+			want:   Call{Operation: wire.CancelTask},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+			check:  asks,
+		},
+		{
+			name:   "a second task in a late response is canceled",
+			world:  late,
+			want:   Call{Operation: wire.CancelTask},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+			check:  asks,
+		},
+		{
+			name:   "a second task that can't be canceled doesn't delay the polls of the first",
+			world:  stubborn,
+			want:   Wait{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a second task that was canceled isn't canceled again",
+			world:  canceled,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseCompleted,
+			reason: "Completed",
+		},
 	}
 }
 
-// refusedCopyRows are copies that an agent refused although it may have taken the first.
-func refusedCopyRows() []row {
+// refusedReplayRows are replays that an agent refused although it may have taken the first.
+func refusedReplayRows() []row {
 	refused := func(lookup v1alpha1.LookupMode, reason string) *world {
-		w := newWorld().lookup(lookup).deduplicating().recorded(1, wire.Ambiguous).journalled(2).result(wire.SendMessage, wire.Refused).attempt(2)
+		w := newWorld().lookup(lookup).deduplicating().recorded(1, wire.Ambiguous).journalled(2).
+			result(wire.SendMessage, wire.Refused).attempt(2)
 		w.Result.Code = reason
 		return w
 	}
 	return []row{
-		{name: "a refused copy of a message with an open attempt is looked up", world: refused(v1alpha1.LookupBestEffort, "BadRequest"), want: Call{Operation: wire.ListTasks}, writes: 2,
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
-		{name: "a refused copy of a message with an open attempt is Unknown if the agent has no taskLookup",
-			world: refused(v1alpha1.LookupNone, "BadRequest").at(time.Hour), want: Wait{}, writes: 2, phase: v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown, check: delivered(metav1.ConditionUnknown)},
-		{name: "a refused copy is rejected if the agent has another body under the messageId",
-			world: refused(v1alpha1.LookupBestEffort, wire.CodeDigestMismatch), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonMessageIDInUse, message: "another content"},
+		{
+			name:   "a refused replay of a message with an attempt in doubt is looked up",
+			world:  refused(v1alpha1.LookupBestEffort, "BadRequest"),
+			want:   Call{Operation: wire.ListTasks},
+			writes: 2,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:   "a refused replay of a message with an attempt in doubt is Unknown if the agent has no taskLookup",
+			world:  refused(v1alpha1.LookupNone, "BadRequest").at(time.Hour),
+			want:   Wait{},
+			writes: 2,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+			check:  delivered(metav1.ConditionUnknown),
+		},
+		{
+			name:    "a refused replay is rejected if the agent has another body under the messageId",
+			world:   refused(v1alpha1.LookupBestEffort, wire.CodeDigestMismatch),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseRejected,
+			reason:  v1alpha1.ReasonMessageIDInUse,
+			message: "another content",
+		},
 	}
 }
 
@@ -695,9 +1397,23 @@ func foundRows() []row {
 		}
 	}
 	return []row{
-		{name: "a working task that the lookup before the first attempt finds gets a finalizer", world: found(v1alpha1.TaskStateWorking), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseWorking, reason: "Working", check: protects(true)},
-		{name: "a completed task that the lookup before the first attempt finds gets no finalizer", world: found(v1alpha1.TaskStateCompleted), want: Wait{},
-			writes: 1, phase: v1alpha1.PhaseCompleted, reason: "Completed", check: protects(false)},
+		{
+			name:   "a working task that the lookup before the first attempt finds gets a finalizer",
+			world:  found(v1alpha1.TaskStateWorking),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+			check:  protects(true),
+		},
+		{
+			name:   "a completed task that the lookup before the first attempt finds gets no finalizer",
+			world:  found(v1alpha1.TaskStateCompleted),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseCompleted,
+			reason: "Completed",
+			check:  protects(false),
+		},
 	}
 }

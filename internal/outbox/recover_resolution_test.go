@@ -22,7 +22,7 @@ func TestAPersonCanEndEveryDelegationThatTheAgentMayHave(t *testing.T) {
 	working := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking) }
 	for name, build := range map[string]func() *world{
 		"an Unknown message":            func() *world { return unknownFor(0) },
-		"an open attempt":               func() *world { return newWorld().deduplicating().recorded(1, wire.Ambiguous) },
+		"an attempt in doubt":           func() *world { return newWorld().deduplicating().recorded(1, wire.Ambiguous) },
 		"an unreadable journal":         func() *world { return spoiled(newWorld().journalled(1)) },
 		"a running task":                working,
 		"a task without a usable agent": func() *world { return working().withAgentProblem() },
@@ -39,28 +39,39 @@ func TestAPersonCanEndEveryDelegationThatTheAgentMayHave(t *testing.T) {
 			return w
 		}
 		runRows(t,
-			resting("Done completes "+name, decided(done), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, names("asked the bank")),
-			resting("Abandon fails "+name, decided(abandon), v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned, names("asked the bank", "--force")),
+			resting("Done completes "+name, decided(done), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted,
+				names("asked the bank")),
+			resting("Abandon fails "+name, decided(abandon), v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned,
+				names("asked the bank", "--force")),
 		)
 	}
 	laterAttempt := newWorld().deduplicating().recorded(1, wire.Ambiguous).resolved(done, "").recorded(2, wire.Ambiguous)
 	runRows(t,
-		resting("a resolution from before the task was found is ignored", working().resolved(abandon, ""), v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
-		resting("a resolution of an earlier attempt is ignored", laterAttempt, v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
+		resting("a resolution from before the task was found is ignored",
+			working().resolved(abandon, ""), v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
+		resting("a resolution of an earlier attempt is ignored",
+			laterAttempt, v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
 		resting("a message that the agent doesn't have isn't done", newWorld().recorded(1, wire.NotSent).resolved(done, ""),
 			v1alpha1.PhaseSending, v1alpha1.ReasonAgentUnreachable),
-		resting("an abandoned job isn't retried without force", unknownFor(0).resolved(abandon, "").advance().requestRetry(), v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned),
+		resting("an abandoned job isn't retried without force",
+			unknownFor(0).resolved(abandon, "").advance().requestRetry(), v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned),
 		calling("a forced retry looks the abandoned message up first",
-			withGeneratedID().recorded(1, wire.Ambiguous).resolved(abandon, "").advance().requestRetry(withForce), wire.ListTasks),
+			withGeneratedID().recorded(1, wire.Ambiguous).resolved(abandon, "").advance().requestRetry(withForce),
+			wire.ListTasks),
 	)
 }
 
 func TestDoneMarksTheQuestionOfAReplyAsReplied(t *testing.T) {
-	for action, want := range map[v1alpha1.ResolutionAction]bool{v1alpha1.ResolutionDone: true, v1alpha1.ResolutionAbandon: false} {
+	for action, want := range map[v1alpha1.ResolutionAction]bool{
+		v1alpha1.ResolutionDone:    true,
+		v1alpha1.ResolutionAbandon: false,
+	} {
 		w := replyToJob(askingJob()).claimed().recorded(1, wire.Ambiguous).at(time.Second).resolved(action, "").advance()
 		s := &w.Delegation.Status
-		if got := w.Related.Job.Status.LatestQuestion().IsReplied(); got != want || !s.Phase.Finished() || s.Delivery.Resolution == nil {
-			t.Errorf("after %s the question is replied: %t, and the reply is %s with the resolution %v", action, got, s.Phase, s.Delivery.Resolution)
+		if got := w.Related.Job.Status.LatestQuestion().IsReplied(); got != want || !s.Phase.Finished() ||
+			s.Delivery.Resolution == nil {
+			t.Errorf("after %s the question is replied: %t, and the reply is %s with the resolution %v",
+				action, got, s.Phase, s.Delivery.Resolution)
 		}
 	}
 }
@@ -75,8 +86,10 @@ func TestEveryReasonThatNeedsAPersonSuggestsACommandThatEndsTheJob(t *testing.T)
 	command := regexp.MustCompile(`kubectl delegation (cancel -n books reconcile|resolve -n books reconcile --abandon)$`)
 	for _, reason := range reasons {
 		for situation, w := range map[string]*world{
-			"without an attempt": newWorld(), "after a failed attempt": newWorld().recorded(1, wire.NotSent),
-			"with an open attempt": newWorld().recorded(1, wire.Ambiguous), "with a task": newWorld().bound(v1alpha1.TaskStateWorking),
+			"without an attempt":       newWorld(),
+			"after a failed attempt":   newWorld().recorded(1, wire.NotSent),
+			"with an attempt in doubt": newWorld().recorded(1, wire.Ambiguous),
+			"with a task":              newWorld().bound(v1alpha1.TaskStateWorking),
 		} {
 			w.Agent.Problem = &record.Report{Reason: v1alpha1.Reason(reason[1]), Message: "correct it"}
 			advice := meta.FindStatusCondition(w.advance().Delegation.Status.Conditions, v1alpha1.ConditionReady).Message

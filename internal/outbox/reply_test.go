@@ -31,22 +31,34 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 	}
 	for _, r := range []row{
 		{name: "a reply reads the task first", world: read(), want: Call{Operation: wire.GetTask}},
-		{name: "a reply claims the unchanged question", world: read().task(wire.GetTask, "t-5a", input, start), want: UpdateJob{}},
-		{name: "a reply waits while the task can't be read", world: read().result(wire.GetTask, wire.NotSent), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentUnreachable},
+		{
+			name:  "a reply claims the unchanged question",
+			world: read().task(wire.GetTask, "t-5a", input, start),
+			want:  UpdateJob{},
+		},
+		{
+			name:   "a reply waits while the task can't be read",
+			world:  read().result(wire.GetTask, wire.NotSent),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhasePending,
+			reason: v1alpha1.ReasonAgentUnreachable,
+		},
 		rejected("a reply with another digest leaves the open question alone", reply(func(w *world, _ *v1alpha1.Delegation) {
 			w.Delegation.Spec.Continues.Digest = "cccccccccccccccc"
 		}), closed),
 		rejected("a changed file closes the question", otherDraft, closed),
-		rejected("a task that went on closes the question", read().task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, start), closed),
+		rejected("a task that went on closes the question",
+			read().task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, start), closed),
 		rejected("a reply that waited isn't sent to the next question", reply(func(w *world, _ *v1alpha1.Delegation) {
 			w.Delegation.Spec.Suspend = true
 			w.write()
 			w.askedAgain().Delegation.Spec.Suspend = false
 		}), closed),
-		rejected("a reply that claimed before a crash isn't sent to the next question", reply(func(w *world, _ *v1alpha1.Delegation) {
-			w.claimed().askedAgain()
-		}), closed),
+		rejected("a reply that claimed before a crash isn't sent to the next question",
+			reply(func(w *world, _ *v1alpha1.Delegation) {
+				w.claimed().askedAgain()
+			}), closed),
 	} {
 		t.Run(r.name, r.run)
 	}
@@ -69,7 +81,7 @@ func TestPreventSelfApproval(t *testing.T) {
 	)
 }
 
-func TestCopyOfAReplyIsWithheld(t *testing.T) {
+func TestReplayOfAReplyIsWithheld(t *testing.T) {
 	const input = v1alpha1.TaskStateInputRequired
 	read := func(w *world, state v1alpha1.TaskState) {
 		w.task(wire.GetTask, "t-5a", state, start).Result.Task.History = []string{"m-71"}
@@ -83,10 +95,13 @@ func TestCopyOfAReplyIsWithheld(t *testing.T) {
 			w.Related.Job.Status = askingJob().Delegation.Status
 			w.readAgain().polled(askingTask(nextQuestion))
 		}, false},
-		"if the job has seen the task work since": {func(w *world) { read(w, input); w.Related.Job.Status.State = v1alpha1.TaskStateWorking }, false},
-		"if another reply has the claim":          {func(w *world) { w.claimedBy(otherReply(v1alpha1.PhaseSending)) }, false},
-		"if the task went on without it":          {func(w *world) { read(w, v1alpha1.TaskStateWorking) }, false},
-		"if the same words are a new question":    {func(w *world) { read(w, input); w.askedAgain() }, false},
+		"if the job has seen the task work since": {
+			func(w *world) { read(w, input); w.Related.Job.Status.State = v1alpha1.TaskStateWorking },
+			false,
+		},
+		"if another reply has the claim":       {func(w *world) { w.claimedBy(otherReply(v1alpha1.PhaseSending)) }, false},
+		"if the task went on without it":       {func(w *world) { read(w, v1alpha1.TaskStateWorking) }, false},
+		"if the same words are a new question": {func(w *world) { read(w, input); w.askedAgain() }, false},
 		"if the task's ids are from the tenant's own agent": {func(w *world) {
 			w.Agent.IsShared, w.Related.Job.Spec.AgentRef.Name = true, "decoy"
 		}, false},
@@ -106,7 +121,9 @@ func TestCopyOfAReplyIsWithheld(t *testing.T) {
 func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 	sentTo := func(task string) func(*v1alpha1.Delegation) {
 		return func(other *v1alpha1.Delegation) {
-			mustWriteJournal(other, record.Journal{Attempt: &record.Attempt{Number: 1, Body: digest, Deadline: start, Task: task}})
+			mustWriteJournal(other, record.Journal{
+				Attempt: &record.Attempt{Number: 1, Body: digest, Deadline: start, Task: task},
+			})
 		}
 	}
 	journalled := sentTo("t-5a")
@@ -125,7 +142,7 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 			journalled(other)
 			other.Status.Attempts, other.Status.Delivery.State = 1, v1alpha1.DeliveryOpen
 		}, true},
-		"it waits for a reply with a further attempt after a failed one": {func(other *v1alpha1.Delegation) {
+		"it waits for a reply with a reattempt after a failed one": {func(other *v1alpha1.Delegation) {
 			journalled(other)
 			editAttempt(other, func(a *record.Attempt) { a.Number = 2 })
 			other.Status.Attempts, other.Status.Delivery.State = 1, v1alpha1.DeliveryNotAccepted
@@ -205,13 +222,19 @@ func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 		name     string
 		response *wire.Task
 		phase    v1alpha1.Phase
-		// isStored says that the response has content for the job, and questions is how many the job has afterwards.
+		// isStored is true if the response has content for the job, and questions is how many the job has afterwards.
 		isStored  bool
 		questions int32
 	}{
 		{"a working task makes the job Working", taskIn(working), v1alpha1.PhaseWorking, false, 1},
 		{"the artifacts of a working task are stored", taskIn(working, withDraft("report")), v1alpha1.PhaseWorking, true, 1},
-		{"a completed task completes the job with its results", taskIn(completed, withDraft("report")), v1alpha1.PhaseCompleted, true, 1},
+		{
+			"a completed task completes the job with its results",
+			taskIn(completed, withDraft("report")),
+			v1alpha1.PhaseCompleted,
+			true,
+			1,
+		},
 		{"a failed task schedules the job's retry", taskIn(v1alpha1.TaskStateFailed), v1alpha1.PhasePending, true, 1},
 		{"the same question makes the job Working", askingTask(firstQuestion), v1alpha1.PhaseWorking, false, 1},
 		{"another question is the job's next one", askingTask(nextQuestion), v1alpha1.PhaseInputRequired, true, 2},
@@ -226,7 +249,8 @@ func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 				t.Fatalf("the step after the response is %+v, want an UpdateJob", Next(w.state()))
 			}
 			job := &mark.Update.Status
-			if isStored := mark.Update.Returned != nil; job.Phase != c.phase || isStored != c.isStored || countQuestions(job) != c.questions ||
+			if isStored := mark.Update.Returned != nil; job.Phase != c.phase || isStored != c.isStored ||
+				countQuestions(job) != c.questions ||
 				!job.Questions[0].IsReplied() {
 				t.Errorf("the job is %s with the questions %+v; the response is stored: %t", job.Phase, job.Questions, isStored)
 			}
@@ -282,13 +306,23 @@ func TestReplyCompletesFromTheMark(t *testing.T) {
 		return w
 	}
 	completes := func(name string, w *world, want Step) row {
-		return row{name: name, world: w, want: want, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonCompleted, message: "has accepted the reply"}
+		return row{
+			name:    name,
+			world:   w,
+			want:    want,
+			writes:  1,
+			phase:   v1alpha1.PhaseCompleted,
+			reason:  v1alpha1.ReasonCompleted,
+			message: "has accepted the reply",
+		}
 	}
 	runRows(t,
 		completes("a reply completes without a call after a crash", crashed(v1alpha1.TaskStateWorking), Wait{}),
 		completes("a reply completes although the job has finished", crashed(v1alpha1.TaskStateCompleted), Wait{}),
-		completes("a canceled reply completes, and doesn't cancel the task", crashed(v1alpha1.TaskStateWorking).withCancel(), Wait{}),
-		completes("a deleted reply is released, and doesn't cancel the task", crashed(v1alpha1.TaskStateWorking).deleted(0), RemoveFinalizer{}),
+		completes("a canceled reply completes, and doesn't cancel the task",
+			crashed(v1alpha1.TaskStateWorking).withCancel(), Wait{}),
+		completes("a deleted reply loses its finalizer, and doesn't cancel the task",
+			crashed(v1alpha1.TaskStateWorking).deleted(0), RemoveFinalizer{}),
 	)
 }
 
@@ -297,12 +331,32 @@ func TestCancelWithdrawsAReply(t *testing.T) {
 		return replyToJob(askingJob()).deduplicating().sendNext(outcome).advance().at(time.Minute).withCancel()
 	}
 	runRows(t,
-		row{name: "a reply that has only claimed its question is Canceled", world: replyToJob(askingJob()).advance().withCancel(), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseCanceled, reason: v1alpha1.ReasonCanceled, message: "canceled before"},
-		row{name: "a reply that didn't reach the agent is Canceled", world: after(wire.NotSent), want: Wait{}, writes: 1, phase: v1alpha1.PhaseCanceled,
-			reason: v1alpha1.ReasonCanceled, message: "canceled before"},
-		row{name: "a reply that the agent may have is looked up, and no copy is sent", world: after(wire.Ambiguous), want: Call{Operation: wire.GetTask}, writes: 1,
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
+		row{
+			name:    "a reply that has only claimed its question is Canceled",
+			world:   replyToJob(askingJob()).advance().withCancel(),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseCanceled,
+			reason:  v1alpha1.ReasonCanceled,
+			message: "canceled before",
+		},
+		row{
+			name:    "a reply that didn't reach the agent is Canceled",
+			world:   after(wire.NotSent),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseCanceled,
+			reason:  v1alpha1.ReasonCanceled,
+			message: "canceled before",
+		},
+		row{
+			name:   "a reply that the agent may have is looked up, and no replay is sent",
+			world:  after(wire.Ambiguous),
+			want:   Call{Operation: wire.GetTask},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
 	)
 }
 
@@ -315,10 +369,17 @@ func TestReplyToARepeatedQuestion(t *testing.T) {
 	}
 	runRows(t,
 		row{name: "a reply with the new digest claims the repeated question", world: withDigestOf(1), want: UpdateJob{}},
-		row{name: "a reply with the first digest is rejected", world: withDigestOf(0), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonQuestionClosed},
+		row{
+			name:   "a reply with the first digest is rejected",
+			world:  withDigestOf(0),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseRejected,
+			reason: v1alpha1.ReasonQuestionClosed,
+		},
 		resting("a reply with the new digest is rejected if the agent has moved on to a question in the same words",
-			withDigestOf(1).polled(askingTask(firstQuestion, withOtherID)), v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed),
+			withDigestOf(1).polled(askingTask(firstQuestion, withOtherID)), v1alpha1.PhaseRejected,
+			v1alpha1.ReasonQuestionClosed),
 	)
 }
 
@@ -352,11 +413,19 @@ func TestRepliesAndRetries(t *testing.T) {
 		}
 	}
 	runRows(t,
-		rejected("a reply that saw its question is rejected when that task fails", play(askingJob(), suspended, func(job *world) { fail(job) })),
+		rejected("a reply that saw its question is rejected when that task fails",
+			play(askingJob(), suspended, func(job *world) { fail(job) })),
 		rejected("a reply that saw its question isn't sent to the next task", play(askingJob(), suspended, askAgain)),
-		rejected("a reply that didn't reach the agent isn't sent to the next task", play(askingJob(), attempted(wire.NotSent), askAgain)),
-		row{name: "a copy of a reply is sent to the task of its first attempt", world: play(askingJob(), attempted(wire.Ambiguous), askAgain).polled(taskIn(v1alpha1.TaskStateFailed)),
-			want: Call{Operation: wire.SendMessage}, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: reaches("t-5a")},
+		rejected("a reply that didn't reach the agent isn't sent to the next task",
+			play(askingJob(), attempted(wire.NotSent), askAgain)),
+		row{
+			name:   "a replay of a reply is sent to the task of its first attempt",
+			world:  play(askingJob(), attempted(wire.Ambiguous), askAgain).polled(taskIn(v1alpha1.TaskStateFailed)),
+			want:   Call{Operation: wire.SendMessage},
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  reaches("t-5a"),
+		},
 	)
 }
 
@@ -364,10 +433,17 @@ func TestResponseOfAnEarlierTaskIsNotWrittenToTheJob(t *testing.T) {
 	job := askingJob()
 	w := replyToJob(job).respondedWith(taskIn(v1alpha1.TaskStateFailed))
 	job.polled(taskIn(v1alpha1.TaskStateFailed)).advance().at(retryDue).runTask("t-5b", v1alpha1.TaskStateInputRequired)
-	row{world: w, want: Wait{}, writes: 1, phase: v1alpha1.PhaseCompleted, reason: v1alpha1.ReasonCompleted, message: "has accepted the reply"}.run(t)
+	row{
+		world:   w,
+		want:    Wait{},
+		writes:  1,
+		phase:   v1alpha1.PhaseCompleted,
+		reason:  v1alpha1.ReasonCompleted,
+		message: "has accepted the reply",
+	}.run(t)
 }
 
-func TestNoCopyOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
+func TestNoReplayOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
 	// lost is a reply that may not have arrived.
 	lost := func(job *world) *world {
 		return replyToJob(job).deduplicating().sendNext(wire.Ambiguous).advance().at(time.Minute)
@@ -378,17 +454,22 @@ func TestNoCopyOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
 	restored := lost(askingJob())
 	restored.Related.Job = askingJob().polled(askingTask(nextQuestion)).advance().Delegation
 	runRows(t,
-		calling("a copy is sent while the job shows the same question", lost(askingJob()).verified(), wire.SendMessage),
-		resting("no copy is sent if the job shows the next question", next.verified(), v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
-		resting("no copy is sent if the number has another question's text", restored.verified(), v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
+		calling("a replay is sent while the job shows the same question", lost(askingJob()).verified(), wire.SendMessage),
+		resting("no replay is sent if the job shows the next question",
+			next.verified(), v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
+		resting("no replay is sent if the number has another question's text",
+			restored.verified(), v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
 	)
 }
 
-// If writes are slow, the backoff of an attempt ends within the pass that has polled the task before that attempt.
+// If writes are slow, the backoff of an attempt ends within the reconcile that has polled the task before that attempt.
 func TestEachAttemptOfAReplyNeedsItsOwnPoll(t *testing.T) {
 	job := askingJob()
 	w := replyToJob(job).deduplicating()
-	key, poll := CallKey{wire.GetTask, "t-5a"}, &CallResult{Started: w.Now, Result: wire.Result{Outcome: wire.Accepted, Task: askingTask(firstQuestion)}}
+	key, poll := CallKey{wire.GetTask, "t-5a"}, &CallResult{
+		Started: w.Now,
+		Result:  wire.Result{Outcome: wire.Accepted, Task: askingTask(firstQuestion)},
+	}
 	w.Calls = Calls{}
 	w.Calls.Add(key, poll, w.Now)
 	w.at(time.Second).sendNext(wire.Ambiguous).advance().at(time.Minute)
@@ -412,7 +493,7 @@ func TestResponseWithoutATaskIsStoredAtTheJob(t *testing.T) {
 	}
 }
 
-// A restore without the status drops the claim of a reply, which then recovers by a copy.
+// A restore without the status drops the claim of a reply, which then recovers by a replay.
 func TestReplyThatLostItsClaim(t *testing.T) {
 	for name, c := range map[string]struct {
 		asked    string
@@ -426,7 +507,8 @@ func TestReplyThatLostItsClaim(t *testing.T) {
 			w.respondedWith(askingTask(c.asked))
 			w.Related.Job = askingJob().polled(askingTask(c.asked)).advance().Delegation
 			w.advance()
-			if q := w.Related.Job.Status.LatestQuestion(); q.IsReplied() != c.isMarked || w.Delegation.Status.Phase != v1alpha1.PhaseCompleted {
+			if q := w.Related.Job.Status.LatestQuestion(); q.IsReplied() != c.isMarked ||
+				w.Delegation.Status.Phase != v1alpha1.PhaseCompleted {
 				t.Errorf("the reply is %s, and the question has the reply %+v", w.Delegation.Status.Phase, q.Reply)
 			}
 		})
@@ -438,19 +520,26 @@ func TestReplyToAJobWithoutATask(t *testing.T) {
 		return row{name: name, world: w, want: Wait{}, writes: 1, phase: phase, reason: reason, message: message}
 	}
 	runRows(t,
-		ends("a reply waits while a restored job may find its task", replyToJob(retryingJob(0)), v1alpha1.PhasePending, v1alpha1.ReasonWaitingForDelegation, "has found its task"),
-		ends("a reply waits while a rebuilt job may find the task of its retry", replyToJob(jobBeforeRetry().at(retryDue).advance()),
+		ends("a reply waits while a restored job may find its task",
+			replyToJob(retryingJob(0)), v1alpha1.PhasePending, v1alpha1.ReasonWaitingForDelegation, "has found its task"),
+		ends("a reply waits while a rebuilt job may find the task of its retry",
+			replyToJob(jobBeforeRetry().at(retryDue).advance()),
 			v1alpha1.PhasePending, v1alpha1.ReasonWaitingForDelegation, "has found its task"),
-		ends("a reply is rejected if the job has attempted its retry", replyToJob(jobBeforeRetry().at(retryDue).sendNext(wire.NotSent).advance()), v1alpha1.PhaseRejected,
+		ends("a reply is rejected if the job has attempted its retry",
+			replyToJob(jobBeforeRetry().at(retryDue).sendNext(wire.NotSent).advance()), v1alpha1.PhaseRejected,
 			v1alpha1.ReasonQuestionClosed, ""),
-		ends("a reply is rejected if the job was canceled before its first attempt", replyToJob(retryingJob(0).withCancel().advance()), v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, "has ended"),
+		ends("a reply is rejected if the job was canceled before its first attempt",
+			replyToJob(retryingJob(0).withCancel().advance()), v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed,
+			"has ended"),
 	)
 }
 
 func TestClaimHasAPreviewOfTheReply(t *testing.T) {
 	text := func(s string) v1alpha1.Part { return v1alpha1.Part{Text: &s} }
 	data := v1alpha1.Part{Data: &apiextensionsv1.JSON{Raw: []byte(`{"approved":true}`)}}
-	secret := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "login", Key: "password"}}}
+	secret := v1alpha1.Part{
+		ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "login", Key: "password"}},
+	}
 	for _, c := range []struct {
 		name  string
 		parts []v1alpha1.Part
@@ -458,7 +547,11 @@ func TestClaimHasAPreviewOfTheReply(t *testing.T) {
 	}{
 		{"texts and data are joined", []v1alpha1.Part{text("yes"), data}, `yes {"approved":true}`},
 		{"a valueFrom isn't shown", []v1alpha1.Part{secret, text("use this")}, "use this"},
-		{"all parts together have at most 256 bytes", []v1alpha1.Part{text(strings.Repeat("a", 255)), text("bc")}, strings.Repeat("a", 255) + " "},
+		{
+			"all parts together have at most 256 bytes",
+			[]v1alpha1.Part{text(strings.Repeat("a", 255)), text("bc")},
+			strings.Repeat("a", 255) + " ",
+		},
 		{"no character is broken", []v1alpha1.Part{text(strings.Repeat("€", 100))}, strings.Repeat("€", 85)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -480,24 +573,31 @@ func TestReplyAfterARestoreOrRebuild(t *testing.T) {
 		return resting(name, w, v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, names(why))
 	}
 	fromGit := func(job *world) *world {
-		return replyToJob(job).withSpec(func(s *v1alpha1.DelegationSpec) { s.Continues = nameLatestQuestion(askingJob().Delegation) })
+		return replyToJob(job).
+			withSpec(func(s *v1alpha1.DelegationSpec) { s.Continues = nameLatestQuestion(askingJob().Delegation) })
 	}
 	overtaken := askingTask(firstQuestion, withHistory("r-1"))
 	lost := replyToJob(askingJob()).deduplicating().sendNext(wire.Ambiguous).advance().at(time.Minute)
 	repeating := askingJob().polled(askingTask(firstQuestion, withHistory("r-1"))).advance()
 	askedAgain := askingTask(firstQuestion, withHistory("r-1"), func(t *wire.Task) { t.State = v1alpha1.TaskStateAuthRequired })
 	runRows(t,
-		calling("an earlier reply is sent if the history shows that its question is still open", fromGit(rebuiltJob(withHistory())), wire.SendMessage),
-		rejected("an earlier reply is rejected if the history shows that the same words are a later question", fromGit(rebuiltJob(withHistory("r-1"))),
+		calling("an earlier reply is sent if the history shows that its question is still open",
+			fromGit(rebuiltJob(withHistory())), wire.SendMessage),
+		rejected("an earlier reply is rejected if the history shows that the same words are a later question",
+			fromGit(rebuiltJob(withHistory("r-1"))),
 			"asks something else"),
-		rejected("an earlier reply is rejected if the position of the question is uncertain", fromGit(rebuiltJob()), "asks something else"),
+		rejected("an earlier reply is rejected if the position of the question is uncertain",
+			fromGit(rebuiltJob()), "asks something else"),
 		calling("a new reply is sent although the position is uncertain", replyToJob(rebuiltJob()), wire.SendMessage),
-		rejected("a reply is rejected if the poll shows a reply that the job's status lacks", replyToJob(askingJob()).polled(overtaken), "asks something else"),
-		rejected("a reply to a repeated question is rejected if the task has gone on", replyToJob(repeating).polled(askedAgain), "asks something else"),
+		rejected("a reply is rejected if the poll shows a reply that the job's status lacks",
+			replyToJob(askingJob()).polled(overtaken), "asks something else"),
+		rejected("a reply to a repeated question is rejected if the task has gone on",
+			replyToJob(repeating).polled(askedAgain), "asks something else"),
 		resting("a reply waits while the task is too large to show its question",
 			replyToJob(askingJob()).polled(askingTask("", withoutMessage, func(t *wire.Task) { t.IsCutOff = true })),
 			v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable, names(wire.CodeResponseTooLarge)),
-		resting("no copy is sent if the poll shows another reply", lost.polled(overtaken), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
+		resting("no replay is sent if the poll shows another reply",
+			lost.polled(overtaken), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
 	)
 }
 
@@ -511,15 +611,19 @@ func TestRefusedDeletedOrResentReply(t *testing.T) {
 	}
 	invalid := refused(input, 2)
 	invalid.Calls[CallKey{Operation: wire.SendMessage}].Code = wire.CodeContentTypeNotSupported
-	open := replyTo(input).claimed().deduplicating().recorded(1, wire.Ambiguous).journalled(2).result(wire.SendMessage, wire.Refused).attempt(2)
+	open := replyTo(input).claimed().deduplicating().recorded(1, wire.Ambiguous).journalled(2).
+		result(wire.SendMessage, wire.Refused).attempt(2)
 	open.Result.Task = &wire.Task{ID: "t-5a", State: v1alpha1.TaskStateWorking}
 	open.Agent.Retention = time.Hour
 	under := replyTo(input).claimed().journalledBy("other", 1).deleted(0)
-	orphan := edited(replyTo(input).claimed().journalledBy("other", 1).deleted(0), func(d *v1alpha1.Delegation) { d.Spec.DeletionPolicy = v1alpha1.DeletionOrphan })
+	orphan := edited(replyTo(input).claimed().journalledBy("other", 1).deleted(0), func(d *v1alpha1.Delegation) {
+		d.Spec.DeletionPolicy = v1alpha1.DeletionOrphan
+	})
 	again := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous)
 	again.Delegation.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 1}
 	again.askedAgain().result(wire.GetTask, wire.Accepted)
-	lost := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour).result(wire.GetTask, wire.Absent)
+	lost := replyTo(input).claimed().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour).
+		result(wire.GetTask, wire.Absent)
 	lost.Delegation.Spec.Continues.Digest, lost.Result.Since = lost.Related.Job.Status.OpenQuestion().Digest, lost.Now.Add(-taskLostAfter)
 	lost.Delegation.Status.Delivery.Resolution = again.Delegation.Status.Delivery.Resolution
 	unknown := func() *world {
@@ -531,59 +635,138 @@ func TestRefusedDeletedOrResentReply(t *testing.T) {
 		w.Related.Job.Status.LatestQuestion().Reply = nil
 		return w
 	}
-	adopting := unknown().resolved(v1alpha1.ResolutionAdopt, "t-other").polled(&wire.Task{ID: "t-other", State: v1alpha1.TaskStateWorking})
+	adopting := unknown().resolved(v1alpha1.ResolutionAdopt, "t-other").
+		polled(&wire.Task{ID: "t-other", State: v1alpha1.TaskStateWorking})
 	runRows(t,
-		row{name: "a reply that a working task refuses isn't shown as unsent if an earlier attempt is open", world: open, want: Wait{}, writes: 2,
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: delivered(metav1.ConditionUnknown)},
-		row{name: "a reply that an asking task refuses 15 times waits for the next attempt", world: refused(input, 15), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentBusy, message: "accepts no message now"},
-		row{name: "a reply that an asking task refuses 16 times is rejected", world: refused(input, 16), want: Wait{}, writes: 1, phase: v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonRejected, message: "the agent refused the reply"},
-		row{name: "a reply whose content an asking task refuses is rejected immediately", world: invalid, want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "the detail"},
-		row{name: "a deleted reply with an open attempt is recovered before it is released", world: under, want: Call{Operation: wire.GetTask}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering},
-		row{name: "a deleted reply with an open attempt is recovered even with policy Orphan", world: orphan, want: Call{Operation: wire.GetTask}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering},
-		row{name: "a person's Resend of a reply ends as Unknown if the agent denies the task for a minute", world: lost, want: Wait{},
-			writes: 1, phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		row{name: "a reply is not sent again to a later question", world: again, want: Wait{}, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering},
-		row{name: "a person's Resend of a reply claims the question again", world: unclaimed(), want: UpdateJob{}, ignoresStatus: true},
-		resting("a person's Resend of a reply doesn't take the claim of another reply", unclaimed().claimedBy(otherReply(v1alpha1.PhaseSending)),
+		row{
+			name:   "a reply that a working task refuses isn't shown as unsent if an earlier attempt is open",
+			world:  open,
+			want:   Wait{},
+			writes: 2,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  delivered(metav1.ConditionUnknown),
+		},
+		row{
+			name:    "a reply that an asking task refuses 15 times waits for the next attempt",
+			world:   refused(input, 15),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhasePending,
+			reason:  v1alpha1.ReasonAgentBusy,
+			message: "accepts no message now",
+		},
+		row{
+			name:    "a reply that an asking task refuses 16 times is rejected",
+			world:   refused(input, 16),
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseRejected,
+			reason:  v1alpha1.ReasonRejected,
+			message: "the agent refused the reply",
+		},
+		row{
+			name:    "a reply whose content an asking task refuses is rejected immediately",
+			world:   invalid,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseRejected,
+			reason:  v1alpha1.ReasonRejected,
+			message: "the detail",
+		},
+		row{
+			name:   "a deleted reply with an attempt in doubt is recovered before it loses its finalizer",
+			world:  under,
+			want:   Call{Operation: wire.GetTask},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		row{
+			name:   "a deleted reply with an attempt in doubt is recovered even with policy Orphan",
+			world:  orphan,
+			want:   Call{Operation: wire.GetTask},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		row{
+			name:   "a user's Resend of a reply ends as Unknown if the agent denies the task for a minute",
+			world:  lost,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		row{
+			name:   "a reply is not sent again to a later question",
+			world:  again,
+			want:   Wait{},
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		row{
+			name:          "a user's Resend of a reply claims the question again",
+			world:         unclaimed(),
+			want:          UpdateJob{},
+			ignoresStatus: true,
+		},
+		resting("a user's Resend of a reply doesn't take the claim of another reply",
+			unclaimed().claimedBy(otherReply(v1alpha1.PhaseSending)),
 			v1alpha1.PhaseSending, v1alpha1.ReasonWaitingForDelegation),
-		resting("a reply can't adopt another task than that of its job", adopting, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
+		resting("a reply can't adopt another task than that of its job",
+			adopting, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
 	)
 }
 
 // TestPollWhileAnotherProcessSendsTheReply is about a reply that one process sends while another one polls the task.
 func TestPollWhileAnotherProcessSendsTheReply(t *testing.T) {
 	polled := func(w *world) *world {
-		w.task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, start).Result.Task.History = []string{record.MessageID(w.Delegation)}
+		w.task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, start).Result.Task.History = []string{
+			record.MessageID(w.Delegation),
+		}
 		return w
 	}
 	reply := func() *world { return replyTo(v1alpha1.TaskStateInputRequired).claimed() }
 	withResult := polled(reply().journalledBy("other", 1))
 	withResult.Result.Task.Artifacts = []wire.Artifact{{ID: "report"}}
 	runRows(t,
-		row{name: "a poll without a result doesn't finish the job while another process waits for the response to the reply",
-			world: polled(reply().journalledBy("other", 1)), want: Wait{}, writes: 1, phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering},
-		row{name: "a poll without a result finishes the job after the deadline of the reply's attempt",
-			world: polled(reply().journalledBy("other", 1).at(timeout)), want: UpdateJob{}},
-		row{name: "a poll with a result finishes the job during the attempt of another process", world: withResult, want: UpdateJob{}},
-		row{name: "a reply that is found without an attempt writes its own status before that of the job", world: polled(reply()), want: UpdateJob{},
-			writes: 1},
+		row{
+			name:   "a poll without a result doesn't finish the job while another process waits for the response to the reply",
+			world:  polled(reply().journalledBy("other", 1)),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		row{
+			name:  "a poll without a result finishes the job after the deadline of the reply's attempt",
+			world: polled(reply().journalledBy("other", 1).at(timeout)),
+			want:  UpdateJob{},
+		},
+		row{
+			name:  "a poll with a result finishes the job during the attempt of another process",
+			world: withResult,
+			want:  UpdateJob{},
+		},
+		row{
+			name:   "a reply that is found without an attempt writes its own status before that of the job",
+			world:  polled(reply()),
+			want:   UpdateJob{},
+			writes: 1,
+		},
 	)
 }
 
 func TestResponseDoesNotReplaceTheClaimOfAnotherReply(t *testing.T) {
-	w := replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateWorking)).claimedBy(otherReply(v1alpha1.PhaseSending)).advance()
+	w := replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateWorking)).
+		claimedBy(otherReply(v1alpha1.PhaseSending)).advance()
 	if claim := record.Summarize(w.Related.Job).LatestClaim(); claim.Name != "other" {
 		t.Errorf("the claim is %+v, want that of the other reply", claim)
 	}
 }
 
-func TestClaimSaysIfThePreviewOmitsAPartOfTheReply(t *testing.T) {
+func TestClaimReportsWhetherThePreviewOmitsAPartOfTheReply(t *testing.T) {
 	text := v1alpha1.Part{Text: new("no")}
 	annotated, approval := text, &apiextensionsv1.JSON{Raw: []byte(`{"approved":true}`)}
 	annotated.Metadata = approval

@@ -22,7 +22,11 @@ func (w *world) restored() *world {
 }
 
 func (w *world) resolved(action v1alpha1.ResolutionAction, task string) *world {
-	w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: action, TaskID: task, Attempt: record.Read(w.Delegation).LatestAttempt()}
+	w.Delegation.Spec.Resolution = &v1alpha1.Resolution{
+		Action:  action,
+		TaskID:  task,
+		Attempt: record.Read(w.Delegation).LatestAttempt(),
+	}
 	return w
 }
 
@@ -36,18 +40,21 @@ func TestEndThatTheAgentCannotShowOutlivesTheStatus(t *testing.T) {
 		"a message whose id is in use":     rival(-time.Hour, nil),
 		"an abandoned message":             unknownFor(0).resolved(v1alpha1.ResolutionAbandon, ""),
 		"a message that is marked as done": unknownFor(0).resolved(v1alpha1.ResolutionDone, ""),
-		"an abandoned task":                newWorld().bound(v1alpha1.TaskStateWorking).resolved(v1alpha1.ResolutionAbandon, "t-5a"),
-		"a task that is marked as done":    newWorld().bound(v1alpha1.TaskStateWorking).resolved(v1alpha1.ResolutionDone, "t-5a"),
-		"a lost task":                      jobWithLostTask(),
-		"a direct response":                direct,
-		"a rejected reply":                 replyTo(v1alpha1.TaskStateCompleted),
-		"a completed reply":                replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateWorking)),
+		"an abandoned task": newWorld().bound(v1alpha1.TaskStateWorking).
+			resolved(v1alpha1.ResolutionAbandon, "t-5a"),
+		"a task that is marked as done": newWorld().bound(v1alpha1.TaskStateWorking).
+			resolved(v1alpha1.ResolutionDone, "t-5a"),
+		"a lost task":       jobWithLostTask(),
+		"a direct response": direct,
+		"a rejected reply":  replyTo(v1alpha1.TaskStateCompleted),
+		"a completed reply": replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateWorking)),
 	} {
 		t.Run(name+" ends as before, without a call", func(t *testing.T) {
 			before := w.advance().Delegation.Status
 			w.Related = relatedObjects{Job: w.Related.Job}
 			step, after, _ := takeSteps(t, w.at(time.Hour).restored().state())
-			if step != (Wait{}) || !after.Phase.Finished() || after.Phase != before.Phase || after.Reason() != before.Reason() ||
+			if step != (Wait{}) || !after.Phase.Finished() || after.Phase != before.Phase ||
+				after.Reason() != before.Reason() ||
 				after.Delivery.State != before.Delivery.State || !after.CompletionTime.Equal(before.CompletionTime) {
 				t.Errorf("the next step is %+v, and the status is\n%+v\nwant\n%+v", step, after, before)
 			}
@@ -81,7 +88,8 @@ func TestRestoreWithoutTheStatus(t *testing.T) {
 	resent := open().advance().resolved(v1alpha1.ResolutionResend, "").sendNext(wire.Ambiguous).advance().at(2 * time.Hour)
 	adopted := open().advance().resolved(v1alpha1.ResolutionAdopt, "t-5a").polled(taskIn(v1alpha1.TaskStateWorking)).advance()
 	byOwner := open().withSpec(func(s *v1alpha1.DelegationSpec) { s.OnUnknown = v1alpha1.UnknownResend })
-	expired := expiring(newWorld().deduplicating().lookup(v1alpha1.LookupNone), time.Hour).recorded(1, wire.Ambiguous).at(time.Hour)
+	expired := expiring(newWorld().deduplicating().lookup(v1alpha1.LookupNone), time.Hour).recorded(1, wire.Ambiguous).
+		at(time.Hour)
 	working := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour)
 	working.Delegation.Spec.ActiveDeadlineSeconds = new(int64(60))
 	runRows(t,
@@ -89,7 +97,8 @@ func TestRestoreWithoutTheStatus(t *testing.T) {
 		calling("an adopted task is polled again", adopted.restored(), wire.GetTask),
 		resting("onUnknown Resend doesn't apply to an attempt from before the restore", byOwner.restored(), unknown, reason),
 		resting("the deliveryDeadline counts from the first attempt", expired.restored(), unknown, reason),
-		calling("activeDeadlineSeconds counts from the attempt", working.restored().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), wire.CancelTask),
+		calling("activeDeadlineSeconds counts from the attempt",
+			working.restored().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), wire.CancelTask),
 	)
 }
 
@@ -121,7 +130,8 @@ func TestTimeToLiveWaitsForDependents(t *testing.T) {
 }
 
 func TestFoundTaskIsNotSentAgainAfterARestoreWithoutStatus(t *testing.T) {
-	w := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start).advance().restored().at(time.Hour).notFound()
+	w := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start).advance().restored().at(time.Hour).
+		notFound()
 	runRows(t, resting("the agent has forgotten the task", w, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown))
 }
 
@@ -132,15 +142,18 @@ func TestFoundTaskCountsAsNoAttempt(t *testing.T) {
 	canceled := found(v1alpha1.TaskStateCanceled).lookup(v1alpha1.LookupNone)
 	abandoned := found(v1alpha1.TaskStateWorking)
 	abandoned.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAbandon, TaskID: "t-5a"}
-	foundAgain := found(v1alpha1.TaskStateWorking).restored().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
+	foundAgain := found(v1alpha1.TaskStateWorking).restored().
+		task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
 	foundAgain.Delegation.Spec.Resolution = &v1alpha1.Resolution{
 		Action: v1alpha1.ResolutionAbandon, TaskID: "t-5a", Attempt: foundAgain.Delegation.Status.Attempts,
 	}
 	runRows(t,
-		resting("a task that is found canceled needs no person, whatever the agent's clock says", canceled, v1alpha1.PhaseCanceled,
+		resting("a task that is found canceled needs no user action, whatever the agent's clock says",
+			canceled, v1alpha1.PhaseCanceled,
 			v1alpha1.ReasonCanceled, names("before this Delegation found it")),
 		resting("a resolution without an attempt applies", abandoned, v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned),
-		resting("a resolution that copies status.attempts applies after the status was lost", foundAgain, v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned),
+		resting("a resolution that copies status.attempts applies after the status was lost",
+			foundAgain, v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned),
 	)
 }
 
@@ -160,7 +173,12 @@ func TestRecoveryAfterARestoreOrAChangeOfEndpoint(t *testing.T) {
 	}
 	retried := restored(func(j *record.Journal) { j.Retry = record.Retry{Number: 1, Started: start} })
 	adopted := restored(func(j *record.Journal) {
-		j.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAdopt, TaskID: "t-5a", Attempt: 1, Time: *stampTime(start)}
+		j.Resolution = &v1alpha1.ResolutionStatus{
+			Action:  v1alpha1.ResolutionAdopt,
+			TaskID:  "t-5a",
+			Attempt: 1,
+			Time:    *stampTime(start),
+		}
 	})
 	found := func() *world {
 		w := restored(func(j *record.Journal) { *j = record.Journal{FoundAt: "endpoint-1"} })
@@ -191,20 +209,68 @@ func TestRecoveryAfterARestoreOrAChangeOfEndpoint(t *testing.T) {
 	canceled.Calls.Add(CallKey{wire.GetTask, "t-5a"}, &CallResult{Result: wire.Result{Outcome: wire.Absent}}, start)
 	canceled.Agent.Endpoint, canceled.Delegation.Spec.Cancel = "endpoint-2", true
 	runRows(t,
-		row{name: "a restored retry with an attempt is never shown as undelivered", world: retried, want: Call{Operation: wire.ListTasks}, writes: 2, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering, check: isOpenInFirstWrite(retried)},
-		row{name: "a restored adoption is never shown as undelivered", world: adopted, want: Call{Operation: wire.ListTasks}, writes: 1, phase: v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering, check: isOpenInFirstWrite(adopted)},
-		row{name: "a task that was found before a restore is looked up among tasks of any age", world: found(), want: Call{Operation: wire.ListTasks}, writes: 1,
-			phase: v1alpha1.PhaseSending, reason: v1alpha1.ReasonRecovering, check: searchesAllTasks},
-		row{name: "onUnknown Resend doesn't apply to a task that was found before a restore", world: found().result(wire.ListTasks, wire.Absent), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseUnknown, reason: v1alpha1.ReasonOutcomeUnknown},
-		row{name: "a message is looked up again when the RemoteAgent names another endpoint", world: corrected, want: Call{Operation: wire.ListTasks}},
-		row{name: "the response of an agent that may deduplicate without saying so needs its history", world: newWorld().lookup(v1alpha1.LookupNone),
-			want: Call{Operation: wire.SendMessage}, check: needsHistory},
-		row{name: "the task of a response stays with the endpoint of the attempt", world: moved, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonWorking, check: keepsJournal},
-		row{name: "a failed cancellation at another endpoint is written once", world: canceled, want: Wait{}, writes: 1, phase: v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonWrongEndpoint},
+		row{
+			name:   "a restored retry with an attempt is never shown as undelivered",
+			world:  retried,
+			want:   Call{Operation: wire.ListTasks},
+			writes: 2,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  isOpenInFirstWrite(retried),
+		},
+		row{
+			name:   "a restored adoption is never shown as undelivered",
+			world:  adopted,
+			want:   Call{Operation: wire.ListTasks},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  isOpenInFirstWrite(adopted),
+		},
+		row{
+			name:   "a task that was found before a restore is looked up among tasks of any age",
+			world:  found(),
+			want:   Call{Operation: wire.ListTasks},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+			check:  searchesAllTasks,
+		},
+		row{
+			name:   "onUnknown Resend doesn't apply to a task that was found before a restore",
+			world:  found().result(wire.ListTasks, wire.Absent),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		row{
+			name:  "a message is looked up again when the RemoteAgent names another endpoint",
+			world: corrected,
+			want:  Call{Operation: wire.ListTasks},
+		},
+		row{
+			name:  "the response of an agent that may deduplicate without saying so needs its history",
+			world: newWorld().lookup(v1alpha1.LookupNone),
+			want:  Call{Operation: wire.SendMessage},
+			check: needsHistory,
+		},
+		row{
+			name:   "the task of a response stays with the endpoint of the attempt",
+			world:  moved,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonWorking,
+			check:  keepsJournal,
+		},
+		row{
+			name:   "a failed cancellation at another endpoint is written once",
+			world:  canceled,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonWrongEndpoint,
+		},
 	)
 }

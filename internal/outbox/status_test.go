@@ -26,7 +26,11 @@ func statusIn(phase v1alpha1.Phase, reason v1alpha1.Reason, kinds ...string) *v1
 	if slices.Contains(kinds, v1alpha1.ConditionDelivered) {
 		s.Delivery.State = v1alpha1.DeliveryAccepted
 	}
-	meta.SetStatusCondition(&s.Conditions, metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: string(reason)})
+	meta.SetStatusCondition(&s.Conditions, metav1.Condition{
+		Type:   v1alpha1.ConditionReady,
+		Status: metav1.ConditionFalse,
+		Reason: string(reason),
+	})
 	for _, c := range kinds {
 		meta.SetStatusCondition(&s.Conditions, metav1.Condition{Type: c, Status: metav1.ConditionTrue, Reason: string(reason)})
 	}
@@ -57,15 +61,28 @@ func TestCompare(t *testing.T) {
 			record.Changes{HasMoved: true, IsDelivered: true, RecoveredBy: v1alpha1.RecoveredByLookup}},
 		{"a task that was found earlier has no change", found, found, record.Changes{}},
 		{"a message that becomes Unknown counts as unknown", sending, asked, record.Changes{HasMoved: true, IsUnknown: true}},
-		{"a message that a person abandons counts as finished", asked, abandoned, record.Changes{HasMoved: true, IsFinished: true}},
+		{
+			"a message that a user abandons counts as finished",
+			asked,
+			abandoned,
+			record.Changes{HasMoved: true, IsFinished: true},
+		},
 		{"an Unknown message whose task is found counts as delivered and recovered", asked, found,
 			record.Changes{HasMoved: true, IsDelivered: true, RecoveredBy: v1alpha1.RecoveredByLookup}},
 		{"another body under the messageId counts as a mismatch", sending, mismatch,
 			record.Changes{HasMoved: true, HasMismatch: true, IsFinished: true}},
-		{"a messageId of another Delegation isn't a mismatch", none, statusIn(v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse),
-			record.Changes{HasMoved: true, IsFinished: true}},
-		{"a message that the first response completes counts as delivered and finished", none, statusIn(v1alpha1.PhaseCompleted, "Completed", delivered),
-			record.Changes{HasMoved: true, IsDelivered: true, IsFinished: true}},
+		{
+			"a messageId of another Delegation isn't a mismatch",
+			none,
+			statusIn(v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse),
+			record.Changes{HasMoved: true, IsFinished: true},
+		},
+		{
+			"a message that the first response completes counts as delivered and finished",
+			none,
+			statusIn(v1alpha1.PhaseCompleted, "Completed", delivered),
+			record.Changes{HasMoved: true, IsDelivered: true, IsFinished: true},
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if got := record.Compare(c.old, c.next); got != c.want {
@@ -81,7 +98,8 @@ func TestRecoveredEvent(t *testing.T) {
 		"":                             "",
 		v1alpha1.RecoveredByResolution: "",
 		v1alpha1.RecoveredByLookup:     "the message was found among the agent's tasks: task t-5a",
-		v1alpha1.RecoveredByReplay:     "the identical message was sent again, and the agent responded with what it made of the first copy: task t-5a",
+		v1alpha1.RecoveredByReplay: "the identical message was sent again, " +
+			"and the agent responded with what it made of the first copy: task t-5a",
 	} {
 		got := ""
 		if e := (record.Changes{RecoveredBy: by}).RecoveredEvent(s); e != nil {
@@ -100,13 +118,34 @@ func TestWrongCredentials(t *testing.T) {
 		identity        wire.Identity
 		says, keeps     string
 	}{
-		{"rejected credentials from a Secret name the command that replaces them", "", wire.Identity{SecretCommand: ": kubectl patch secret -n books finance-token"},
-			"immediately: kubectl patch secret -n books finance-token", ""},
-		{"a rejected ServiceAccount is named with its audience", "", wire.Identity{ServiceAccount: "robot", Audience: "https://finance.example.com"},
-			`robot for audience https://finance.example.com`, "Secret"},
-		{"missing credentials name the command that edits the RemoteAgent", "", wire.Identity{}, "kubectl edit remoteagent -n books finance", "Secret"},
-		{"rejected credentials of another namespace name only the owner", "agents", wire.Identity{SecretCommand: ": kubectl patch secret -n books finance-token"},
-			`the owner of RemoteAgent finance in namespace agents`, "finance-token"},
+		{
+			"rejected credentials from a Secret name the command that replaces them",
+			"",
+			wire.Identity{SecretCommand: ": kubectl patch secret -n books finance-token"},
+			"immediately: kubectl patch secret -n books finance-token",
+			"",
+		},
+		{
+			"a rejected ServiceAccount is named with its audience",
+			"",
+			wire.Identity{ServiceAccount: "robot", Audience: "https://finance.example.com"},
+			`robot for audience https://finance.example.com`,
+			"Secret",
+		},
+		{
+			"missing credentials name the command that edits the RemoteAgent",
+			"",
+			wire.Identity{},
+			"kubectl edit remoteagent -n books finance",
+			"Secret",
+		},
+		{
+			"rejected credentials of another namespace name only the owner",
+			"agents",
+			wire.Identity{SecretCommand: ": kubectl patch secret -n books finance-token"},
+			`the owner of RemoteAgent finance in namespace agents`,
+			"finance-token",
+		},
 	} {
 		w := newWorld()
 		w.Delegation.Spec.AgentRef.Name, w.Delegation.Spec.AgentRef.Namespace = "finance", c.namespace
@@ -129,9 +168,21 @@ func TestLastErrorHidesDetailsOfAnotherNamespace(t *testing.T) {
 	}{
 		{"the owner sees the detail", sent(), "books", unavailable, detail},
 		{"a tenant sees only the code after an attempt", sent(), "agents", unavailable, ""},
-		{"a tenant sees only the code after a lookup", newWorld().result(wire.ListTasks, wire.NotSent), "agents", unavailable, ""},
+		{
+			"a tenant sees only the code after a lookup",
+			newWorld().result(wire.ListTasks, wire.NotSent),
+			"agents",
+			unavailable,
+			"",
+		},
 		{"a tenant doesn't see the address that failed", sent(), "agents", wire.CodeConnectionFailed, ""},
-		{"a tenant sees why the agent refused its message", sent().result(wire.SendMessage, wire.Refused), "agents", "InvalidParams", detail},
+		{
+			"a tenant sees why the agent refused its message",
+			sent().result(wire.SendMessage, wire.Refused),
+			"agents",
+			"InvalidParams",
+			detail,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.world.Delegation.Spec.AgentRef.Namespace = c.agentNamespace
@@ -175,7 +226,8 @@ func TestSucceeded(t *testing.T) {
 	check := func(name string, w *world, want metav1.ConditionStatus) {
 		t.Run(name, func(t *testing.T) {
 			s := w.Delegation.Status
-			if c := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionSucceeded); c == nil || c.Status != want || c.Reason != string(s.Reason()) {
+			if c := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionSucceeded); c == nil || c.Status != want ||
+				c.Reason != string(s.Reason()) {
 				t.Errorf("Succeeded is %+v, want %s with reason %s", c, want, s.Reason())
 			}
 		})
@@ -193,10 +245,11 @@ func TestSucceeded(t *testing.T) {
 	check("False after spec.cancel, although Ready is True", withGeneratedID().withCancel().advance(), metav1.ConditionFalse)
 	check("False for an abandoned message", abandoned.advance(), metav1.ConditionFalse)
 	check("Unknown between two tasks", jobBeforeRetry(), metav1.ConditionUnknown)
-	check("Unknown again after a person's retry", failedJob().requestRetry().advance(), metav1.ConditionUnknown)
+	check("Unknown again after a user's retry", failedJob().requestRetry().advance(), metav1.ConditionUnknown)
 }
 
-// TestConditionsFollowAnEditOfAFinishedDelegation is for kubectl wait, which ignores the conditions of an earlier generation.
+// TestConditionsFollowAnEditOfAFinishedDelegation is for kubectl wait, which ignores the conditions of an earlier
+// generation.
 func TestConditionsFollowAnEditOfAFinishedDelegation(t *testing.T) {
 	for _, state := range []v1alpha1.TaskState{v1alpha1.TaskStateCompleted, v1alpha1.TaskStateFailed} {
 		w := newWorld().bound(state).at(time.Hour)
@@ -227,12 +280,26 @@ func TestMissingObjectStallsAfterTheGracePeriod(t *testing.T) {
 		phase  v1alpha1.Phase
 		reason v1alpha1.Reason
 	}{
-		{"the RemoteAgent of an unsent message", withoutAgent(withGeneratedID(), v1alpha1.ReasonObjectNotFound), v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound},
+		{
+			"the RemoteAgent of an unsent message",
+			withoutAgent(withGeneratedID(), v1alpha1.ReasonObjectNotFound),
+			v1alpha1.PhasePending,
+			v1alpha1.ReasonObjectNotFound,
+		},
 		{"the input of an unsent message", noInput, v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound},
 		{"the job of a reply", noJob, v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound},
-		{"a permission during a recovery", withoutAgent(newWorld().recorded(1, wire.Ambiguous), v1alpha1.ReasonAccessDenied), v1alpha1.PhaseSending, v1alpha1.ReasonAccessDenied},
-		{"the Secret for a working task", withoutAgent(newWorld().bound(v1alpha1.TaskStateWorking), v1alpha1.ReasonObjectNotFound), v1alpha1.PhaseWorking,
-			v1alpha1.ReasonObjectNotFound},
+		{
+			"a permission during a recovery",
+			withoutAgent(newWorld().recorded(1, wire.Ambiguous), v1alpha1.ReasonAccessDenied),
+			v1alpha1.PhaseSending,
+			v1alpha1.ReasonAccessDenied,
+		},
+		{
+			"the Secret for a working task",
+			withoutAgent(newWorld().bound(v1alpha1.TaskStateWorking), v1alpha1.ReasonObjectNotFound),
+			v1alpha1.PhaseWorking,
+			v1alpha1.ReasonObjectNotFound,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			// The period begins with the write, not with the Delegation. The API server keeps whole seconds.
@@ -262,9 +329,10 @@ func TestMessageIsSentWhenItsMissingObjectAppears(t *testing.T) {
 	}
 }
 
-// TestWrongTokenNeedsPerson plays an agent that rejects the token of every call. Wherever the Delegation is, it becomes Stalled and stays
-// so, also across a restart of the manager. Only attempts and the times of lookups before the first attempt are written then.
-func TestWrongTokenNeedsPerson(t *testing.T) {
+// TestWrongTokenNeedsUserAction plays an agent that rejects the token of every call. Wherever the Delegation is, it
+// becomes Stalled and stays so, also across a restart of the manager. Only attempts and the times of lookups before the
+// first attempt are written then.
+func TestWrongTokenNeedsUserAction(t *testing.T) {
 	working := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking) }
 	withDigest := replyTo(v1alpha1.TaskStateInputRequired).claimed()
 	for _, c := range []struct {
@@ -278,12 +346,36 @@ func TestWrongTokenNeedsPerson(t *testing.T) {
 		{"the lookup before the first attempt", newWorld(), wire.ListTasks, v1alpha1.PhasePending, false},
 		{"the listing of a context", withGeneratedID(), wire.ListContext, v1alpha1.PhasePending, false},
 		{"the poll before a reply", withDigest, wire.GetTask, v1alpha1.PhasePending, true},
-		{"a copy after a lost response", newWorld().deduplicating().recorded(1, wire.Ambiguous), wire.SendMessage, v1alpha1.PhaseSending, false},
-		{"the lookup after a lost response", newWorld().recorded(1, wire.Ambiguous), wire.ListTasks, v1alpha1.PhaseSending, true},
-		{"the poll after a reply's lost response", replyTo(v1alpha1.TaskStateInputRequired).claimed().recorded(1, wire.Ambiguous), wire.GetTask, v1alpha1.PhaseSending, true},
+		{
+			"a replay after a lost response",
+			newWorld().deduplicating().recorded(1, wire.Ambiguous),
+			wire.SendMessage,
+			v1alpha1.PhaseSending,
+			false,
+		},
+		{
+			"the lookup after a lost response",
+			newWorld().recorded(1, wire.Ambiguous),
+			wire.ListTasks,
+			v1alpha1.PhaseSending,
+			true,
+		},
+		{
+			"the poll after a reply's lost response",
+			replyTo(v1alpha1.TaskStateInputRequired).claimed().recorded(1, wire.Ambiguous),
+			wire.GetTask,
+			v1alpha1.PhaseSending,
+			true,
+		},
 		{"the poll of a task", working(), wire.GetTask, v1alpha1.PhaseWorking, true},
 		{"the request to cancel a task", working().withCancel(), wire.CancelTask, v1alpha1.PhaseWorking, true},
-		{"the request to cancel the task of a deleted Delegation", working().deleted(0), wire.CancelTask, v1alpha1.PhaseWorking, true},
+		{
+			"the request to cancel the task of a deleted Delegation",
+			working().deleted(0),
+			wire.CancelTask,
+			v1alpha1.PhaseWorking,
+			true,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := c.world
@@ -321,7 +413,10 @@ func rejectCalls(t *testing.T, w *world, until time.Duration) (calls []wire.Oper
 				w.Calls = withoutSend(w.Calls)
 			}
 		case Call:
-			r := &CallResult{Started: w.Now, Result: wire.Result{Outcome: wire.Unauthorized, Code: wire.CodeUnauthorized, Detail: "401"}}
+			r := &CallResult{
+				Started: w.Now,
+				Result:  wire.Result{Outcome: wire.Unauthorized, Code: wire.CodeUnauthorized, Detail: "401"},
+			}
 			if step.Operation == wire.SendMessage {
 				r.Attempt = step.Attempt
 				r.Attempt.Started, r.Attempt.Deadline = w.Now, w.Now.Add(step.Timeout)
@@ -349,7 +444,11 @@ func TestEditOfTheRemoteAgentDoesNotClearStalled(t *testing.T) {
 	w := newWorld()
 	w.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonCardUntrusted, Message: "the card isn't signed"}
 	w.advance()
-	w.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: "it is being examined", IsTransient: true}
+	w.Agent.Problem = &record.Report{
+		Reason:      v1alpha1.ReasonWaitingForObjects,
+		Message:     "it is being examined",
+		IsTransient: true,
+	}
 	if _, status, writes := takeSteps(t, w.state()); writes > 0 {
 		t.Errorf("the reason became %s while the RemoteAgent was examined", status.Reason())
 	}

@@ -78,7 +78,8 @@ func repeatingJob() *world {
 func showsQuestion(number int32, preview string, isRepeated bool) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
 		if q := s.LatestQuestion(); q.Number != number || s.Question != preview || q.Repeated != isRepeated {
-			t.Errorf("question %d is %q, repeated: %t; want %d, %q, %t", q.Number, s.Question, q.Repeated, number, preview, isRepeated)
+			t.Errorf("question %d is %q, repeated: %t; want %d, %q, %t",
+				q.Number, s.Question, q.Repeated, number, preview, isRepeated)
 		}
 		ready := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady)
 		if hasWarning := strings.Contains(ready.Message, "may do the work twice"); hasWarning != isRepeated {
@@ -88,7 +89,13 @@ func showsQuestion(number int32, preview string, isRepeated bool) func(*testing.
 }
 
 // jobRow is a job that waits after so many writes, and whose reason is its phase.
-func jobRow(name string, w *world, writes int, phase v1alpha1.Phase, check func(*testing.T, Step, *v1alpha1.DelegationStatus)) row {
+func jobRow(
+	name string,
+	w *world,
+	writes int,
+	phase v1alpha1.Phase,
+	check func(*testing.T, Step, *v1alpha1.DelegationStatus),
+) row {
 	return row{name: name, world: w, want: Wait{}, writes: writes, phase: phase, reason: reasonOfPhase(phase), check: check}
 }
 
@@ -103,19 +110,29 @@ func TestQuestionWithoutAReply(t *testing.T) {
 	}
 	runRows(t,
 		jobRow("the same question isn't written again", askingJob().polled(askingTask(firstQuestion)), 0, asks, first),
-		jobRow("a newer timestamp isn't written", askingJob(withTime(0)).polled(askingTask(firstQuestion, withTime(time.Second))), 0, asks, first),
-		jobRow("another id of the message isn't written", askingJob().polled(askingTask(firstQuestion, withOtherID)), 0, asks, first),
-		jobRow("another query of a link isn't written", askingJob(link("signature=1")).polled(askingTask(firstQuestion, link("signature=2"))), 0, asks, first),
-		jobRow("a poll that lacks the artifacts isn't written", askingJob(withDraft("one")).polled(askingTask(firstQuestion)), 0, asks, first),
-		jobRow("a poll that lacks the message isn't written", askingJob().polled(askingTask("", withoutMessage)), 0, asks, first),
-		jobRow("a change beyond the preview is written to the same question", askingJob().polled(askingTask(firstQuestion, longer)), 1, asks, first),
-		jobRow("other artifacts are written to the same question", askingJob(withDraft("one")).polled(askingTask(firstQuestion, withDraft("two"))), 1, asks, first),
-		jobRow("another text without a timestamp is the same question in other words", askingJob().polled(askingTask(nextQuestion)), 1, asks,
+		jobRow("a newer timestamp isn't written",
+			askingJob(withTime(0)).polled(askingTask(firstQuestion, withTime(time.Second))), 0, asks, first),
+		jobRow("another id of the message isn't written",
+			askingJob().polled(askingTask(firstQuestion, withOtherID)), 0, asks, first),
+		jobRow("another query of a link isn't written",
+			askingJob(link("signature=1")).polled(askingTask(firstQuestion, link("signature=2"))), 0, asks, first),
+		jobRow("a poll that lacks the artifacts isn't written",
+			askingJob(withDraft("one")).polled(askingTask(firstQuestion)), 0, asks, first),
+		jobRow("a poll that lacks the message isn't written",
+			askingJob().polled(askingTask("", withoutMessage)), 0, asks, first),
+		jobRow("a change beyond the preview is written to the same question",
+			askingJob().polled(askingTask(firstQuestion, longer)), 1, asks, first),
+		jobRow("other artifacts are written to the same question",
+			askingJob(withDraft("one")).polled(askingTask(firstQuestion, withDraft("two"))), 1, asks, first),
+		jobRow("another text without a timestamp is the same question in other words",
+			askingJob().polled(askingTask(nextQuestion)), 1, asks,
 			showsQuestion(1, nextQuestion, false)),
-		jobRow("another text with a newer timestamp is the next question", askingJob(withTime(0)).polled(askingTask(nextQuestion, withTime(time.Second))), 1, asks,
+		jobRow("another text with a newer timestamp is the next question",
+			askingJob(withTime(0)).polled(askingTask(nextQuestion, withTime(time.Second))), 1, asks,
 			showsQuestion(2, nextQuestion, false)),
 		jobRow("the same text after the task has worked is the next question",
-			askingJob().polled(taskIn(v1alpha1.TaskStateWorking)).advance().polled(askingTask(firstQuestion)), 1, asks, showsQuestion(2, firstQuestion, false)),
+			askingJob().polled(taskIn(v1alpha1.TaskStateWorking)).advance().polled(askingTask(firstQuestion)), 1, asks,
+			showsQuestion(2, firstQuestion, false)),
 	)
 }
 
@@ -132,26 +149,38 @@ func TestQuestionAfterAReply(t *testing.T) {
 	slowPoll.Result.Started = start.Add(time.Second)
 	wantsCredentials := func(t *wire.Task) { t.State = v1alpha1.TaskStateAuthRequired }
 	runRows(t,
-		jobRow("the job is Working while the task still shows the question", repliedJob().at(due-time.Second).polled(askingTask(firstQuestion)), 0, works,
+		jobRow("the job is Working while the task still shows the question",
+			repliedJob().at(due-time.Second).polled(askingTask(firstQuestion)), 0, works,
 			all(closed, pollsAtRepeat)),
-		jobRow("a newer timestamp isn't a new question", repliedJob(withTime(0)).polled(askingTask(firstQuestion, withTime(time.Second))), 0, works, closed),
-		jobRow("a further artifact isn't a new question", repliedJob(withDraft("one")).polled(askingTask(firstQuestion, withDraft("two"))), 0, works, closed),
-		jobRow("another text is a new question", repliedJob().polled(askingTask(nextQuestion)), 1, asks, showsQuestion(2, nextQuestion, false)),
-		jobRow("another id of the message is a new question", repliedJob().polled(askingTask(firstQuestion, withOtherID)), 1, asks,
+		jobRow("a newer timestamp isn't a new question",
+			repliedJob(withTime(0)).polled(askingTask(firstQuestion, withTime(time.Second))), 0, works, closed),
+		jobRow("a further artifact isn't a new question",
+			repliedJob(withDraft("one")).polled(askingTask(firstQuestion, withDraft("two"))), 0, works, closed),
+		jobRow("another text is a new question",
+			repliedJob().polled(askingTask(nextQuestion)), 1, asks, showsQuestion(2, nextQuestion, false)),
+		jobRow("another id of the message is a new question",
+			repliedJob().polled(askingTask(firstQuestion, withOtherID)), 1, asks,
 			showsQuestion(2, firstQuestion, false)),
 		jobRow("other artifacts are a new question if the task asks without a message",
-			repliedJob(withoutMessage, withDraft("one")).polled(askingTask("", withoutMessage, withDraft("two"))), 1, asks, showsQuestion(2, "", false)),
-		jobRow("a request for credentials is a new question", repliedJob().polled(askingTask(firstQuestion, wantsCredentials)), 1, v1alpha1.PhaseAuthRequired,
+			repliedJob(withoutMessage, withDraft("one")).polled(askingTask("", withoutMessage, withDraft("two"))), 1,
+			asks, showsQuestion(2, "", false)),
+		jobRow("a request for credentials is a new question",
+			repliedJob().polled(askingTask(firstQuestion, wantsCredentials)), 1, v1alpha1.PhaseAuthRequired,
 			showsQuestion(2, firstQuestion, false)),
-		jobRow("the same question is repeated after 30 seconds", repliedJob().at(due).polled(askingTask(firstQuestion)), 1, asks,
+		jobRow("the same question is repeated after 30 seconds",
+			repliedJob().at(due).polled(askingTask(firstQuestion)), 1, asks,
 			showsQuestion(2, firstQuestion, true)),
-		jobRow("a repeated question has no text that the poll lacks", repliedJob().at(due).polled(askingTask("", withoutMessage)), 1, asks,
+		jobRow("a repeated question has no text that the poll lacks",
+			repliedJob().at(due).polled(askingTask("", withoutMessage)), 1, asks,
 			showsQuestion(2, "", true)),
 		jobRow("a poll that began before the 30 seconds doesn't repeat the question", slowPoll, 0, works, closed),
-		jobRow("a repeated question isn't repeated again without a reply", repeatingJob().at(time.Hour).polled(askingTask(firstQuestion)), 0, asks,
+		jobRow("a repeated question isn't repeated again without a reply",
+			repeatingJob().at(time.Hour).polled(askingTask(firstQuestion)), 0, asks,
 			showsQuestion(2, firstQuestion, true)),
-		jobRow("a repeated question is dropped when the task works", repeatingJob().polled(taskIn(v1alpha1.TaskStateWorking)), 1, works, closed),
-		jobRow("a slow agent's next question replaces the repeated one", repeatingJob().polled(askingTask(nextQuestion, withOtherID)), 1, asks,
+		jobRow("a repeated question is dropped when the task works",
+			repeatingJob().polled(taskIn(v1alpha1.TaskStateWorking)), 1, works, closed),
+		jobRow("a slow agent's next question replaces the repeated one",
+			repeatingJob().polled(askingTask(nextQuestion, withOtherID)), 1, asks,
 			showsQuestion(2, nextQuestion, false)),
 	)
 }
@@ -201,7 +230,7 @@ func TestJobWaitsForTheResponseToAReply(t *testing.T) {
 	after := func(outcome wire.Outcome) *world {
 		return during(func(reply *world) { reply.sendNext(outcome).advance() })
 	}
-	copies := during(func(reply *world) {
+	replays := during(func(reply *world) {
 		reply.sendNext(wire.Ambiguous).advance().at(20 * time.Second).sendNext(wire.Ambiguous).advance()
 	})
 	unwritten := inFlight().at(time.Minute)
@@ -209,19 +238,31 @@ func TestJobWaitsForTheResponseToAReply(t *testing.T) {
 	done, first := taskIn(v1alpha1.TaskStateCompleted), showsQuestion(1, firstQuestion, false)
 	withReply := func(t *wire.Task) { t.History = []string{"m-71", "uid-1"} }
 	runRows(t,
-		jobRow("the job doesn't finish during the reply's attempt, and polls again at its deadline", inFlight().polled(done), 0, asks, waits(timeout)),
-		jobRow("the job records no question during the reply's attempt", inFlight().polled(askingTask(nextQuestion, withReply)), 0, asks, first),
-		jobRow("the job records that the task works during the reply's attempt", inFlight().polled(taskIn(v1alpha1.TaskStateWorking)), 1, v1alpha1.PhaseWorking, nil),
+		jobRow("the job doesn't finish during the reply's attempt, and polls again at its deadline",
+			inFlight().polled(done), 0, asks, waits(timeout)),
+		jobRow("the job records no question during the reply's attempt",
+			inFlight().polled(askingTask(nextQuestion, withReply)), 0, asks, first),
+		jobRow("the job records that the task works during the reply's attempt",
+			inFlight().polled(taskIn(v1alpha1.TaskStateWorking)), 1, v1alpha1.PhaseWorking, nil),
 		jobRow("the job doesn't finish while this process has to write the response", unwritten.polled(done), 0, asks, nil),
-		jobRow("the job doesn't finish while a copy may bring the lost response", after(wire.Ambiguous).polled(done), 0, asks, nil),
-		jobRow("the job finishes after the deadline of the reply's attempt", inFlight().at(timeout).polled(done), 1, completed, nil),
-		jobRow("further copies don't delay the end of the job", copies.at(timeout).polled(done), 1, completed, nil),
-		jobRow("the job finishes if the reply has only claimed the question", during(func(*world) {}).polled(done), 1, completed, nil),
+		jobRow("the job doesn't finish while a replay may bring the lost response",
+			after(wire.Ambiguous).polled(done), 0, asks, nil),
+		jobRow("the job finishes after the deadline of the reply's attempt",
+			inFlight().at(timeout).polled(done), 1, completed, nil),
+		jobRow("further replays don't delay the end of the job", replays.at(timeout).polled(done), 1, completed, nil),
+		jobRow("the job finishes if the reply has only claimed the question",
+			during(func(*world) {}).polled(done), 1, completed, nil),
 		jobRow("the job finishes if the reply didn't reach the agent", after(wire.NotSent).polled(done), 1, completed, nil),
-		jobRow("another text is the next question if the history shows the reply", inFlight().at(timeout).polled(askingTask(nextQuestion, withReply)), 1, asks,
+		jobRow("another text is the next question if the history shows the reply",
+			inFlight().at(timeout).polled(askingTask(nextQuestion, withReply)), 1, asks,
 			showsQuestion(2, nextQuestion, false)),
-		row{name: "the reply's attempt doesn't delay a request to cancel", world: inFlight().withCancel().polled(askingTask(nextQuestion)), want: Call{Operation: wire.CancelTask},
-			phase: asks, reason: v1alpha1.ReasonInputRequired},
+		row{
+			name:   "the reply's attempt doesn't delay a request to cancel",
+			world:  inFlight().withCancel().polled(askingTask(nextQuestion)),
+			want:   Call{Operation: wire.CancelTask},
+			phase:  asks,
+			reason: v1alpha1.ReasonInputRequired,
+		},
 	)
 }
 
@@ -239,7 +280,10 @@ func withHistory(replies ...string) func(*wire.Task) {
 func rebuiltJob(changes ...func(*wire.Task)) *world {
 	w := newWorld()
 	w.Delegation.Name, w.Delegation.UID = "job", "uid-job"
-	return w.add(CallKey{Operation: wire.ListTasks}, wire.Result{Outcome: wire.Accepted, Task: askingTask(firstQuestion, changes...)}).advance()
+	return w.add(CallKey{Operation: wire.ListTasks}, wire.Result{
+		Outcome: wire.Accepted,
+		Task:    askingTask(firstQuestion, changes...),
+	}).advance()
 }
 
 func TestAQuestionHasAPosition(t *testing.T) {
@@ -255,17 +299,25 @@ func TestAQuestionHasAPosition(t *testing.T) {
 	replied := rebuiltJob()
 	replyToJob(replied).respondedWith(taskIn(v1alpha1.TaskStateWorking)).advance()
 	runRows(t,
-		jobRow("the replies in the history give the number", rebuiltJob(withHistory("r-1", "r-2")), 0, asks, all(showsQuestion(3, firstQuestion, false), isUncertain(false))),
+		jobRow("the replies in the history give the number",
+			rebuiltJob(withHistory("r-1", "r-2")), 0, asks, all(showsQuestion(3, firstQuestion, false), isUncertain(false))),
 		jobRow("the number of a found task without a history is uncertain", rebuiltJob(), 0, asks, isUncertain(true)),
 		jobRow("the first number of a task that the job has made is certain", askingJob(), 0, asks, isUncertain(false)),
-		jobRow("the number is uncertain if the last question had no reply of this cluster", worked().polled(askingTask(nextQuestion)), 1, asks, isUncertain(true)),
-		jobRow("the number never falls below the recorded one", worked().polled(askingTask(nextQuestion, withHistory())), 1, asks, showsQuestion(2, nextQuestion, false)),
-		jobRow("another text after another client's reply is the next question", askingJob().polled(askingTask(nextQuestion, withHistory("r-1"))), 1, asks,
+		jobRow("the number is uncertain if the last question had no reply of this cluster",
+			worked().polled(askingTask(nextQuestion)), 1, asks, isUncertain(true)),
+		jobRow("the number never falls below the recorded one",
+			worked().polled(askingTask(nextQuestion, withHistory())), 1, asks, showsQuestion(2, nextQuestion, false)),
+		jobRow("another text after another client's reply is the next question",
+			askingJob().polled(askingTask(nextQuestion, withHistory("r-1"))), 1, asks,
 			showsQuestion(2, nextQuestion, false)),
-		jobRow("the same text after another client's reply is a repeated question", askingJob().polled(askingTask(firstQuestion, withHistory("r-1"))), 1, asks,
+		jobRow("the same text after another client's reply is a repeated question",
+			askingJob().polled(askingTask(firstQuestion, withHistory("r-1"))), 1, asks,
 			showsQuestion(2, firstQuestion, true)),
-		jobRow("the number of a restored job's task is uncertain", askingJob().restored().task(wire.SendMessage, "t-5a", v1alpha1.TaskStateInputRequired, start).advance(), 0, asks, isUncertain(true)),
-		jobRow("the number after an uncertain one is uncertain", replied.polled(askingTask(nextQuestion)), 1, asks, isUncertain(true)),
+		jobRow("the number of a restored job's task is uncertain",
+			askingJob().restored().task(wire.SendMessage, "t-5a", v1alpha1.TaskStateInputRequired, start).advance(), 0,
+			asks, isUncertain(true)),
+		jobRow("the number after an uncertain one is uncertain",
+			replied.polled(askingTask(nextQuestion)), 1, asks, isUncertain(true)),
 	)
 }
 
@@ -280,7 +332,8 @@ func TestDigestOfAQuestionCoversItsPosition(t *testing.T) {
 	if digestOf(askingJob()) == digestOf(rebuiltJob()) {
 		t.Error("a question without a position has the digest of the first one")
 	}
-	later := newWorld().at(time.Hour).add(CallKey{Operation: wire.ListTasks}, wire.Result{Outcome: wire.Accepted, Task: askingTask(firstQuestion)})
+	later := newWorld().at(time.Hour).
+		add(CallKey{Operation: wire.ListTasks}, wire.Result{Outcome: wire.Accepted, Task: askingTask(firstQuestion)})
 	if digestOf(rebuiltJob()) == digestOf(later.advance()) {
 		t.Error("a question without a position has the same digest after each rebuild")
 	}
@@ -296,7 +349,8 @@ func TestConditionSuggestsAReplyWithTheQuestionsDigest(t *testing.T) {
 
 func TestDigestOfAQuestionIsNeverANumberInYAML(t *testing.T) {
 	for number := range int32(100) {
-		if digest := digestQuestion("t-5a", &v1alpha1.Question{Number: number}); !regexp.MustCompile(`^[a-f][0-9a-f]{15}$`).MatchString(digest) {
+		digest := digestQuestion("t-5a", &v1alpha1.Question{Number: number})
+		if !regexp.MustCompile(`^[a-f][0-9a-f]{15}$`).MatchString(digest) {
 			t.Errorf("the digest is %s, want 16 hexadecimal digits that begin with a letter", digest)
 		}
 	}
@@ -334,7 +388,9 @@ func TestQuestionsWithoutTimestamps(t *testing.T) {
 		}, 2},
 		"other words are the next question if a reply may have arrived, even without timestamps": {func(w *world) {
 			claim(w)
-			mustWriteJournal(w.Related.Replier, record.Journal{Attempt: &record.Attempt{Number: 1, Body: digest, Deadline: start, Task: "t-5a"}})
+			mustWriteJournal(w.Related.Replier, record.Journal{
+				Attempt: &record.Attempt{Number: 1, Body: digest, Deadline: start, Task: "t-5a"},
+			})
 			poll(w.at(time.Minute), input, "q1", "ship?")
 		}, 2},
 	} {

@@ -21,31 +21,62 @@ func TestTaskRecordCheck(t *testing.T) {
 		task    wire.Task
 		another bool
 	}{
-		{"a task with another contextId and only other messages is another task", record, wire.Task{ContextID: "c-payroll", History: []string{"m-9"}}, true},
-		{"a task with another contextId is the right one if its history has the message", record, wire.Task{ContextID: "c-payroll", History: []string{"m-9", "m-71"}},
-			false},
-		{"a task with another contextId is the right one if its history has the reply", record, wire.Task{ContextID: "c-payroll", History: []string{"m-reply"}}, false},
-		{"a task with another contextId is the right one if it cites the message from another task", record, wire.Task{ContextID: "c-payroll", OtherTasksHistory: []string{"m-71"}},
-			false},
-		{"a task with the same contextId is the right one if its history has only other messages", record, wire.Task{ContextID: "c-books", History: []string{"m-9"}},
-			false},
-		{"a task with another contextId is the right one if it has no history", record, wire.Task{ContextID: "c-payroll"}, false},
+		{
+			"a task with another contextId and only other messages is another task",
+			record,
+			wire.Task{ContextID: "c-payroll", History: []string{"m-9"}},
+			true,
+		},
+		{
+			"a task with another contextId is the right one if its history has the message",
+			record,
+			wire.Task{ContextID: "c-payroll", History: []string{"m-9", "m-71"}},
+			false,
+		},
+		{
+			"a task with another contextId is the right one if its history has the reply",
+			record,
+			wire.Task{ContextID: "c-payroll", History: []string{"m-reply"}},
+			false,
+		},
+		{
+			"a task with another contextId is the right one if it cites the message from another task",
+			record,
+			wire.Task{ContextID: "c-payroll", OtherTasksHistory: []string{"m-71"}},
+			false,
+		},
+		{
+			"a task with the same contextId is the right one if its history has only other messages",
+			record,
+			wire.Task{ContextID: "c-books", History: []string{"m-9"}},
+			false,
+		},
+		{
+			"a task with another contextId is the right one if it has no history",
+			record,
+			wire.Task{ContextID: "c-payroll"},
+			false,
+		},
 		{"a task without a contextId is the right one", record, wire.Task{History: []string{"m-9"}}, false},
-		{"a task is the right one if no contextId is on record", TaskRecord{MessageIDs: []string{"m"}}, wire.Task{ContextID: "c-payroll", History: []string{"m-9"}},
-			false},
+		{
+			"a task is the right one if no contextId is on record",
+			TaskRecord{MessageIDs: []string{"m"}},
+			wire.Task{ContextID: "c-payroll", History: []string{"m-9"}},
+			false,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.task.ID, c.task.Message = "1", "salaries"
 			got := c.record.Check(wire.Result{Outcome: wire.Accepted, Task: &c.task})
 			if !c.another {
 				if got.Outcome != wire.Accepted || got.Task != &c.task {
-					t.Errorf("the exchange is %+v, want it unchanged", got)
+					t.Errorf("the result is %+v, want it unchanged", got)
 				}
 				return
 			}
 			absent := got.Outcome == wire.Absent && got.Code == wire.CodeTaskMismatch
 			if !absent || got.Task != nil || strings.Contains(got.Detail, "payroll") {
-				t.Errorf("the exchange is %+v, want Absent without data of the other task", got)
+				t.Errorf("the result is %+v, want Absent without data of the other task", got)
 			}
 		})
 	}
@@ -65,7 +96,12 @@ func TestRecordTask(t *testing.T) {
 		world         *world
 		messages      string
 	}{
-		{"the contextId that the agent returned is on record", "c-recon-09", newWorld().bound(v1alpha1.TaskStateWorking), "m-71"},
+		{
+			"the contextId that the agent returned is on record",
+			"c-recon-09",
+			newWorld().bound(v1alpha1.TaskStateWorking),
+			"m-71",
+		},
 		{"the contextId that was sent is on record if the agent returned none", "c-recon-09", unnamed, "m-71"},
 		{"a reply has the contextId of its task on record", "c-recon-09", reply, "uid-1 m-71"},
 	} {
@@ -93,15 +129,30 @@ func TestDuplicateTaskIsReportedWithItsState(t *testing.T) {
 		outcome wire.Outcome
 		want    v1alpha1.DuplicateTask
 	}{
-		"a duplicate that was canceled":                          {wire.Accepted, v1alpha1.DuplicateTask{Cancellation: accepted, State: v1alpha1.TaskStateCanceled}},
-		"a duplicate that hasn't stopped yet":                    {wire.Accepted, v1alpha1.DuplicateTask{Cancellation: accepted, State: v1alpha1.TaskStateWorking}},
-		"a duplicate that has completed":                         {wire.Refused, v1alpha1.DuplicateTask{Cancellation: refused, State: v1alpha1.TaskStateCompleted}},
-		"a completed duplicate in a response without any errors": {wire.Accepted, v1alpha1.DuplicateTask{Cancellation: refused, State: v1alpha1.TaskStateCompleted}},
+		"a duplicate that was canceled": {
+			wire.Accepted,
+			v1alpha1.DuplicateTask{Cancellation: accepted, State: v1alpha1.TaskStateCanceled},
+		},
+		"a duplicate that hasn't stopped yet": {
+			wire.Accepted,
+			v1alpha1.DuplicateTask{Cancellation: accepted, State: v1alpha1.TaskStateWorking},
+		},
+		"a duplicate that has completed": {
+			wire.Refused,
+			v1alpha1.DuplicateTask{Cancellation: refused, State: v1alpha1.TaskStateCompleted},
+		},
+		"a completed duplicate in a response without any errors": {
+			wire.Accepted,
+			v1alpha1.DuplicateTask{Cancellation: refused, State: v1alpha1.TaskStateCompleted},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld().bound(v1alpha1.TaskStateCompleted)
 			c.want.TaskID, w.Delegation.Status.Delivery.Duplicates = "t-5b", []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
-			w.add(CallKey{wire.CancelTask, "t-5b"}, wire.Result{Outcome: c.outcome, Task: &wire.Task{ID: "t-5b", State: c.want.State}}).advance()
+			w.add(CallKey{wire.CancelTask, "t-5b"}, wire.Result{
+				Outcome: c.outcome,
+				Task:    &wire.Task{ID: "t-5b", State: c.want.State},
+			}).advance()
 			if got := w.Delegation.Status.Delivery.Duplicates[0]; got != c.want {
 				t.Errorf("the duplicate is %+v, want %+v", got, c.want)
 			}
@@ -132,17 +183,45 @@ func TestCancelsAndPollsOfABoundTask(t *testing.T) {
 	listedTwice.Result.Others = []string{"t-5a"}
 	found := jobBeforeRetry().at(retryDue).advance().task(wire.ListTasks, "t-5b", v1alpha1.TaskStateWorking, start).advance()
 	runRows(t,
-		row{name: "a canceled duplicate doesn't count as a request to cancel the first task", world: other, want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking,
-			reason: "Working"},
-		row{name: "a canceled duplicate doesn't release a deleted Delegation with a working task", world: gone, want: Call{Operation: wire.CancelTask}, phase: v1alpha1.PhaseWorking,
-			reason: "Working"},
-		row{name: "a task that can't be canceled fails as TaskNotFound if the agent denies it for a minute", world: lost, want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseFailed, reason: v1alpha1.ReasonTaskNotFound},
-		row{name: "a working Delegation no longer shows ObjectNotFound when its RemoteAgent exists again", world: back, want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseWorking, reason: "Working"},
-		row{name: "a poll that fails in another way isn't written again", world: failing, want: Wait{}, phase: v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonAgentUnreachable},
-		resting("a task that a lookup lists twice isn't canceled as its own duplicate", listedTwice, v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
+		row{
+			name:   "a canceled duplicate doesn't count as a request to cancel the first task",
+			world:  other,
+			want:   Call{Operation: wire.CancelTask},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		row{
+			name:   "a canceled duplicate doesn't remove the finalizer of a deleted Delegation with a working task",
+			world:  gone,
+			want:   Call{Operation: wire.CancelTask},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		row{
+			name:   "a task that can't be canceled fails as TaskNotFound if the agent denies it for a minute",
+			world:  lost,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseFailed,
+			reason: v1alpha1.ReasonTaskNotFound,
+		},
+		row{
+			name:   "a working Delegation no longer shows ObjectNotFound when its RemoteAgent exists again",
+			world:  back,
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		row{
+			name:   "a poll that fails in another way isn't written again",
+			world:  failing,
+			want:   Wait{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonAgentUnreachable,
+		},
+		resting("a task that a lookup lists twice isn't canceled as its own duplicate",
+			listedTwice, v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
 		calling("a deletion cancels the task of a retry that a lookup has found", found.deleted(retryDue), wire.CancelTask),
 	)
 }

@@ -82,7 +82,7 @@ func TestFoundTaskOfAnotherDelegationIsNoDuplicate(t *testing.T) {
 	}
 }
 
-func TestOutageOfAnAgentNeedsNoPerson(t *testing.T) {
+func TestOutageOfAnAgentNeedsNoUserAction(t *testing.T) {
 	for _, code := range []wire.Code{wire.CodeTimeout, "BadGateway", "ServiceUnavailable"} {
 		w, outage := newWorld().bound(v1alpha1.TaskStateWorking).contextFree(), wire.Result{Outcome: wire.Ambiguous, Code: code}
 		w.pollAt(time.Minute, outage).pollAt(time.Hour, outage).pollAt(time.Hour+time.Second, agentError("starting"))
@@ -94,10 +94,15 @@ func TestTaskWithoutNewsForAnHourGetsAWarning(t *testing.T) {
 	working := func(after time.Duration, words int) wire.Result {
 		text := wire.Artifact{Parts: []wire.ArtifactPart{{Content: []byte(strings.Repeat("word ", words))}}}
 		// Some agents put the current time on each response. That isn't news.
-		return showing(wire.Task{State: v1alpha1.TaskStateWorking, Timestamp: start.Add(after), Artifacts: []wire.Artifact{text}})
+		return showing(wire.Task{
+			State:     v1alpha1.TaskStateWorking,
+			Timestamp: start.Add(after),
+			Artifacts: []wire.Artifact{text},
+		})
 	}
 	w := newWorld().bound(v1alpha1.TaskStateWorking).contextFree()
-	w.pollAt(time.Minute, working(time.Minute, 1)).pollAt(time.Hour, working(time.Hour, 2)).pollAt(119*time.Minute, working(119*time.Minute, 2))
+	w.pollAt(time.Minute, working(time.Minute, 1)).pollAt(time.Hour, working(time.Hour, 2)).
+		pollAt(119*time.Minute, working(119*time.Minute, 2))
 	w.requireReason(t, v1alpha1.ReasonWorking)
 
 	w.at(2*time.Hour).add(CallKey{wire.GetTask, "t-5a"}, working(2*time.Hour, 2))
@@ -124,19 +129,21 @@ func askingAt(text string, at time.Time, history ...string) wire.Result {
 	return showing(task)
 }
 
-func TestQuestionThatWaitsForAPersonGetsNoWarning(t *testing.T) {
+func TestQuestionThatWaitsForTheUserGetsNoWarning(t *testing.T) {
 	w, question := newWorld().bound(v1alpha1.TaskStateWorking).contextFree(), askingAt("Which account?", start.Add(time.Minute))
 	w.pollAt(time.Minute, question).pollAt(48*time.Hour, question).requireReason(t, v1alpha1.ReasonInputRequired)
 }
 
 func TestQuestionWithATimeBeforeTheLastStateIsShownIfPollsKeepShowingIt(t *testing.T) {
-	w, question := newWorld().bound(v1alpha1.TaskStateWorking).contextFree(), askingAt("Which account?", start.Add(-9*time.Hour), "m-71")
+	w, question := newWorld().bound(v1alpha1.TaskStateWorking).contextFree(), askingAt("Which account?",
+		start.Add(-9*time.Hour), "m-71")
 	w.pollAt(time.Minute, question).requireReason(t, v1alpha1.ReasonWorking)
 	w.pollAt(time.Minute+oldQuestionAfter, question).requireReason(t, v1alpha1.ReasonInputRequired)
 }
 
 func TestEarlierQuestionOfALaggingReplicaIsNotAskedAgain(t *testing.T) {
-	w, question := newWorld().bound(v1alpha1.TaskStateWorking).contextFree(), askingAt("Pay 4711?", start.Add(time.Minute), "m-71")
+	w, question := newWorld().bound(v1alpha1.TaskStateWorking).contextFree(), askingAt("Pay 4711?",
+		start.Add(time.Minute), "m-71")
 	w.pollAt(time.Minute, question)
 	w.pollAt(2*time.Minute, showing(wire.Task{State: v1alpha1.TaskStateWorking, Timestamp: start.Add(2 * time.Minute)}))
 	w.pollAt(3*time.Minute, question).pollAt(30*time.Minute, question).requireReason(t, v1alpha1.ReasonWorking)
@@ -158,7 +165,8 @@ func TestAgentThatRespondsToACancelWithAnErrorIsQuoted(t *testing.T) {
 				if call, _ := Next(w.state()).(Call); call.Operation != wire.CancelTask {
 					t.Fatalf("the next step is %+v; want a request to cancel", Next(w.state()))
 				}
-				w.add(CallKey{wire.CancelTask, "t-5a"}, agentError(fmt.Sprintf("Cancellation is not supported (request %d)", i))).advance()
+				w.add(CallKey{wire.CancelTask, "t-5a"},
+					agentError(fmt.Sprintf("Cancellation is not supported (request %d)", i))).advance()
 				w.requireReason(t, v1alpha1.ReasonCancelRefused, "Cancellation is not supported (request 0)")
 			}
 		})
