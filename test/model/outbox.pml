@@ -427,7 +427,7 @@ proctype Replica(byte r) {
 		object.retries = C.retry; object.attempts = C.before;
 		object.phase = Pending; object.delivered = Maybe; object.task = 0;
 		wrote() }
-	// A poll finds the task failed, and scheduleRetry decides on the phase.
+	// A poll finds the task failed, and applyRetryPolicy decides on the phase.
 	:: atomic { IDLE && C.phase == Bound && CAS(r) ->
 		printf("agent: task %d fails\n", C.task);
 		failures = C.task;
