@@ -22,35 +22,62 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/version"
 )
 
-// lowestLevel limits --log-level. Below it, client-go logs the bodies of responses, which include Secrets.
-const lowestLevel = slog.Level(-7)
+const (
+	// lowestLevel limits --log-level. Below it, client-go logs response bodies, which include Secrets.
+	lowestLevel = slog.Level(-7)
+	// defaultGCPercent applies unless GOGC is set. The heap is mostly cached objects, so more frequent collections cost
+	// less than more memory.
+	defaultGCPercent = 50
+)
 
 func main() {
-	_, _ = memlimit.Set() // it fails outside a container
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(50) // the heap is mostly cached objects: more collections cost less than more memory
-	}
-	o := &app.Options{}
-	o.Bind(flag.CommandLine)
+	setupGC()
+
+	opts := &app.Options{}
+	opts.Bind(flag.CommandLine)
 	var level slog.Level
 	flag.TextVar(&level, "log-level", slog.LevelInfo, "Lowest level to log: debug, info, warn or error.")
 	version.AddFlag(flag.CommandLine)
 	flag.Parse()
-	log := logr.FromSlogHandler(slog.NewJSONHandler(os.Stderr, &slog.HandlerOptions{Level: max(level, lowestLevel)}))
-	ctrl.SetLogger(log)
-	klog.SetLogger(log) // client-go's lines too
-	stdlog.SetFlags(0)
-	stdlog.SetOutput(unquotedWriter{log})
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Info("tracing failed", "error", err.Error()) }))
-	if err := app.Run(ctrl.SetupSignalHandler(), o); err != nil {
+
+	log := setupLogging(level)
+
+	if err := app.Run(ctrl.SetupSignalHandler(), opts); err != nil {
 		log.Error(err, "the manager has stopped")
 		os.Exit(1)
 	}
 }
 
+func setupGC() {
+	// This fails outside a container, where there is no memory limit to apply.
+	_, _ = memlimit.Set()
+
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(defaultGCPercent)
+	}
+}
+
+// setupLogging routes the logs of controller-runtime, client-go, the standard library and OpenTelemetry to one JSON
+// logger, and returns it.
+func setupLogging(level slog.Level) logr.Logger {
+	log := logr.FromSlogHandler(slog.NewJSONHandler(os.Stderr, &slog.HandlerOptions{Level: max(level, lowestLevel)}))
+
+	ctrl.SetLogger(log)
+	klog.SetLogger(log)
+	stdlog.SetFlags(0)
+	stdlog.SetOutput(unquotedWriter{log: log})
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
+		log.Info("tracing failed", "error", err.Error())
+	}))
+
+	return log
+}
+
 // unquotedWriter logs the lines of the standard library up to their first quotation mark. net/http quotes what a server
 // has sent, which may be a credential.
-type unquotedWriter struct{ log logr.Logger }
+type unquotedWriter struct {
+	log logr.Logger
+}
 
 // Write implements io.Writer.
 func (w unquotedWriter) Write(line []byte) (int, error) {

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package version gives all programs the same --version.
+// Package version provides the --version flag that all programs share.
 package version
 
 import (
@@ -16,10 +16,15 @@ var release string
 
 // String returns the release, such as v1.2.3. For other builds it returns the module version that Go recorded.
 func String() string {
-	if info, ok := debug.ReadBuildInfo(); ok && release == "" {
-		return info.Main.Version
+	if release != "" {
+		return release
 	}
-	return release
+
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return ""
+	}
+	return info.Main.Version
 }
 
 // AddFlag adds --version, which prints the version and exits.
