@@ -1,20 +1,18 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package controllers has the operator's five controllers. Only the controller of a kind writes that kind's status.
+// Package controllers registers the operator's controllers with a manager, and declares their RBAC rules. Each kind has
+// a package, whose Reconciler is the only writer of that kind's status:
 //
-//   - DelegationReconciler (delegation*.go) loads the state of a Delegation, asks internal/outbox for the next step,
-//     performs that step, and repeats. Start reading at delegation.go.
-//   - RemoteAgentReconciler (remoteagent*.go) checks an agent's credentials and card, and selects its endpoint.
-//   - ScheduleReconciler (schedule.go) creates the runs of a DelegationSchedule.
-//   - RunOwnerReconciler (runowner.go) makes a run the owner of its replies.
-//   - ResultOwnerReconciler (resultowner.go) makes a Delegation the owner of its restored results.
+//   - delegation loads the state of a Delegation, asks internal/outbox for the next step, performs that step, and
+//     repeats. Start reading there. A second controller restores the owner references of results.
+//   - remoteagent checks an agent's credentials and card, selects its endpoint, and reports its health.
+//   - schedule creates the runs of a DelegationSchedule. A second controller makes each run the owner of its replies.
 //
-// A job is a Delegation that starts a task, and a reply is a Delegation that answers a question of a job's task. The
+// A job is a Delegation that starts a task, and a reply is a Delegation that answers a question from a job's task. The
 // journal is an annotation in which the operator records each attempt to send a message before it makes the attempt.
 //
-// The cache drops most fields of finished Delegations, and large messages; see cache_trim.go. So read other
-// Delegations with findSummary or listSummaries, which return only what is always there.
+// The controllers read trimmed objects; see internal/kube/cache.
 package controllers
 
 // +kubebuilder:rbac:groups=a2a.delegation.dev,resources=delegations,verbs=get;list;watch;create;patch;delete

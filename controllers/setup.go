@@ -43,6 +43,9 @@ func Setup(mgr ctrl.Manager, opts Options) error {
 	if err := cache.IndexDelegations(mgr); err != nil {
 		return err
 	}
+	if err := cache.IndexRemoteAgents(mgr); err != nil {
+		return err
+	}
 
 	eventRecorder := recorder.WithRateLimit(mgr.GetEventRecorder("delegation-operator"), opts.EventQPS)
 

@@ -17,31 +17,38 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
-// ResultOwnerReconciler makes a Delegation the owner of its restored ConfigMaps again, so that they are deleted with
-// it. Reconciler can't do that, because it skips finished Delegations.
-type ResultOwnerReconciler struct {
-	Client    client.Client
-	APIReader client.Reader
-}
+// resultOwnerWorkers is the number of concurrent reconciles of the ResultOwnerReconciler.
+const resultOwnerWorkers = 8
 
-// SetupWithManager registers the controller.
-func (r *ResultOwnerReconciler) SetupWithManager(mgr ctrl.Manager) error {
-	isUnownedResult := predicate.NewPredicateFuncs(func(o client.Object) bool {
-		return len(o.GetOwnerReferences()) == 0 && results.FindDelegationName(o.GetName()) != ""
-	})
-	return ctrl.NewControllerManagedBy(mgr).Named("resultowner").
-		For(&corev1.ConfigMap{}, builder.OnlyMetadata, builder.WithPredicates(isUnownedResult)).
-		WithOptions(workers.FairOptions(resultOwnerWorkers, nil)).
-		Complete(r)
+// ResultOwnerReconciler restores the owner references of result ConfigMaps that come back from a backup, so that they
+// are deleted with their Delegation. Reconciler can't do that, because it skips finished Delegations.
+type ResultOwnerReconciler struct {
+	// Client reads from the cache.
+	Client client.Client
+	// APIReader reads from the API server.
+	APIReader client.Reader
 }
 
 // Reconcile sets the owner reference of one ConfigMap.
 func (r *ResultOwnerReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
-	delay, err := (&results.Store{Client: r.Client, APIReader: r.APIReader}).Adopt(ctx, req.NamespacedName)
+	store := &results.Store{Client: r.Client, APIReader: r.APIReader}
+	delay, err := store.Adopt(ctx, req.NamespacedName)
 	if err != nil {
 		return optimistic.RequeueIfStale(err)
 	}
+
 	return ctrl.Result{RequeueAfter: delay}, nil
 }
 
-const resultOwnerWorkers = 8
+// SetupWithManager registers the controller.
+func (r *ResultOwnerReconciler) SetupWithManager(mgr ctrl.Manager) error {
+	return ctrl.NewControllerManagedBy(mgr).
+		Named("resultowner").
+		For(&corev1.ConfigMap{}, builder.OnlyMetadata, builder.WithPredicates(predicate.NewPredicateFuncs(isUnownedResult))).
+		WithOptions(workers.FairOptions(resultOwnerWorkers, nil)).
+		Complete(r)
+}
+
+func isUnownedResult(obj client.Object) bool {
+	return len(obj.GetOwnerReferences()) == 0 && results.FindDelegationName(obj.GetName()) != ""
+}

@@ -9,11 +9,8 @@ import (
 	"fmt"
 	"net"
 	"strings"
-	"time"
 
-	"github.com/a2aproject/a2a-go/v2/a2a"
 	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
@@ -22,146 +19,149 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
-// This file reads an agent's card, and derives from it what the agent can do.
-
 var errKeyWithdrawn = errors.New("the key that signed the last card isn't trusted any more")
 
-// readCard reads an agent's card, and verifies its signature if the RemoteAgent has spec.verification.
-func (r *Reconciler) readCard(
-	ctx context.Context, ra *v1alpha1.RemoteAgent, creds auth.Credentials,
+// resolveFromCard is resolveEndpoint for an agent that has a card.
+func (r *Reconciler) resolveFromCard(
+	ctx context.Context, agent *v1alpha1.RemoteAgent, creds auth.Credentials, status *v1alpha1.RemoteAgentStatus,
+) (checkResult, error) {
+	ctx, cancel := context.WithTimeout(ctx, cardTimeout)
+	defer cancel()
+
+	card, err := r.fetchCard(ctx, agent, creds)
+	if err != nil {
+		return r.handleCardError(agent, status, err)
+	}
+	status.Card = &card.Status
+	status.Deduplication = deduplication(agent, card.Retention)
+
+	endpoint, err := agentclient.SelectInterface(card, agent)
+	if err != nil {
+		status.Endpoint = nil
+		status.Limitations = nil
+		problem := &record.Report{Reason: v1alpha1.ReasonWrongEndpoint, Message: err.Error()}
+		return checkResult{problem: problem, needsRetry: true}, nil
+	}
+	status.Endpoint = &endpoint
+	status.Limitations = limitations(endpoint, status.Card, agent.Spec.Updates.Mode)
+
+	return r.checkEgress(ctx, status.Endpoint), nil
+}
+
+// fetchCard fetches an agent's card, and verifies its signature if the RemoteAgent has spec.verification.
+func (r *Reconciler) fetchCard(
+	ctx context.Context, agent *v1alpha1.RemoteAgent, creds auth.Credentials,
 ) (*agentclient.Card, error) {
-	n := r.Agents.Network(creds.TLS)
-	if ra.Spec.Verification == nil {
-		return agentclient.FetchCard(ctx, n, ra, creds, r.Agents.SecretHistory(ra), nil)
+	network := r.Agents.Network(creds.TLS)
+	if agent.Spec.Verification == nil {
+		return agentclient.FetchCard(ctx, network, agent, creds, r.Agents.SecretHistory(agent), nil)
 	}
-	keys, err := r.Agents.Credentials.PublicKeys(ctx, ra, creds)
+
+	keys, err := r.Agents.Credentials.PublicKeys(ctx, agent, creds)
 	if err != nil {
 		return nil, err
 	}
+
 	var signed auth.SignedCard
-	history := r.Agents.SecretHistory(ra)
-	card, err := agentclient.FetchCard(ctx, n, ra, creds, history, func(document []byte) (_ []byte, err error) {
-		signed, err = r.Agents.Credentials.VerifyCard(ctx, ra, creds, keys, document)
+	verify := func(document []byte) ([]byte, error) {
+		var err error
+		signed, err = r.Agents.Credentials.VerifyCard(ctx, agent, creds, keys, document)
 		return signed.Payload, err
-	})
-	if errors.Is(err, agentclient.ErrCardUnavailable) && !keys.HasSigned(ra.Status.Card) {
-		err = fmt.Errorf("%w; %w", err, errKeyWithdrawn)
+	}
+	card, err := agentclient.FetchCard(ctx, network, agent, creds, r.Agents.SecretHistory(agent), verify)
+	if errors.Is(err, agentclient.ErrCardUnavailable) && !keys.HasSigned(agent.Status.Card) {
+		return nil, fmt.Errorf("%w; %w", err, errKeyWithdrawn)
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	signed.KeyID = textutil.CleanLine(signed.KeyID)
 	card.Status.Signature = signed.DeepCopy()
 	return card, nil
 }
 
-// classifyCardError returns the checkResult for an error of readCard, or an error if the reconcile should just be
-// retried. A RemoteAgent that was ready with its current spec stays ready while the card or its keys are unavailable.
-func (r *Reconciler) classifyCardError(ra *v1alpha1.RemoteAgent, err error) (checkResult, error) {
+// handleCardError classifies an error from fetchCard, and clears the endpoint if no valid signature covers it anymore.
+func (r *Reconciler) handleCardError(
+	agent *v1alpha1.RemoteAgent, status *v1alpha1.RemoteAgentStatus, cause error,
+) (checkResult, error) {
+	result, err := r.classifyCardError(agent, cause)
+	if err != nil {
+		return checkResult{}, err
+	}
+
+	// A missing key Secret doesn't count: a terminating namespace loses its Secrets before its tasks are canceled.
+	unverified := agent.Spec.Verification != nil && result.problem != nil && !result.credentialProblem
+	if unverified {
+		status.Endpoint = nil
+		status.Card = nil
+		status.Limitations = nil
+	}
+	return result, nil
+}
+
+// classifyCardError returns the checkResult for an error from fetchCard, or the error itself if the reconcile should
+// simply be retried.
+func (r *Reconciler) classifyCardError(agent *v1alpha1.RemoteAgent, err error) (checkResult, error) {
 	if result := r.classifyAuthError(err); result.problem != nil {
 		return result, nil
 	}
-	p := explainCardError(ra, err)
-	switch {
-	case errors.Is(err, auth.ErrKeysUnavailable):
-		p.Message += ". Correct spec.verification.jwksURL, or give the keys in a Secret by spec.verification.secretRef"
-	case !errors.Is(err, agentclient.ErrCardUnavailable) && !errors.Is(err, agentclient.ErrCardInvalid):
+
+	keysUnavailable := errors.Is(err, auth.ErrKeysUnavailable)
+	cardInvalid := errors.Is(err, agentclient.ErrCardInvalid)
+	expected := keysUnavailable || cardInvalid || errors.Is(err, agentclient.ErrCardUnavailable)
+	if !expected {
 		return checkResult{}, err
-	case errors.Is(err, agentclient.ErrCardRefused):
-		if errors.Is(err, errKeyWithdrawn) {
-			return checkResult{needsRetry: true, problem: p}, nil
-		}
-	case ra.Spec.Verification == nil:
-		p.Message += ". Check the scheme, the port and the path of the URL. " +
-			"If the agent has no card, give its endpoint in spec.interfaces"
-	case errors.Is(err, agentclient.ErrCardInvalid), errors.Is(err, errKeyWithdrawn): // no valid signature is left
-		p.Reason = v1alpha1.ReasonCardUntrusted
-		return checkResult{needsRetry: true, problem: p}, nil
 	}
-	if wasReady(ra) {
+
+	problem := cardProblem(agent, err)
+	untrusted := false
+	switch {
+	case keysUnavailable:
+		problem.Message += ". Correct spec.verification.jwksURL, or give the keys in a Secret by spec.verification.secretRef"
+	case errors.Is(err, agentclient.ErrCardRefused):
+		untrusted = errors.Is(err, errKeyWithdrawn)
+	case agent.Spec.Verification == nil:
+		problem.Message += ". Check the scheme, the port and the path of the URL. " +
+			"If the agent has no card, give its endpoint in spec.interfaces"
+	case cardInvalid, errors.Is(err, errKeyWithdrawn):
+		problem.Reason = v1alpha1.ReasonCardUntrusted
+		untrusted = true
+	}
+
+	// A ready agent stays ready while its card or keys are unavailable, unless no valid signature is left.
+	if wasReady(agent) && !untrusted {
 		return checkResult{needsRetry: true}, nil
 	}
-	return checkResult{needsRetry: true, problem: p}, nil
+	return checkResult{problem: problem, needsRetry: true}, nil
 }
 
-// wasReady reports whether a RemoteAgent has an endpoint for its current spec.
-func wasReady(ra *v1alpha1.RemoteAgent) bool {
-	return ra.Status.ObservedGeneration == ra.Generation && ra.Status.Endpoint != nil &&
-		meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReady)
+// wasReady reports whether a RemoteAgent is ready and has an endpoint for its current spec.
+func wasReady(agent *v1alpha1.RemoteAgent) bool {
+	return agent.Status.ObservedGeneration == agent.Generation &&
+		agent.Status.Endpoint != nil &&
+		meta.IsStatusConditionTrue(agent.Status.Conditions, v1alpha1.ConditionReady)
 }
 
-// explainCardError converts an error of readCard into the reason and message of a condition.
-func explainCardError(ra *v1alpha1.RemoteAgent, err error) *record.Report {
-	if errors.Is(err, agentclient.ErrCardRefused) { // its text ends with the remedy
+// cardProblem converts an error from fetchCard into the reason and message of a condition.
+func cardProblem(agent *v1alpha1.RemoteAgent, err error) *record.Report {
+	if errors.Is(err, agentclient.ErrCardRefused) {
+		// The text of this error ends with the remedy, which should stay last.
 		message := strings.TrimSuffix(err.Error(), "; "+errKeyWithdrawn.Error())
 		return &record.Report{Reason: v1alpha1.ReasonAuthenticationFailed, Message: message}
 	}
-	p := &record.Report{
-		Reason: v1alpha1.ReasonAgentUnreachable, Message: textutil.CleanLine(err.Error()) + "; it is tried again",
-	}
-	if name, ok := errors.AsType[*net.DNSError](err); ok && !strings.Contains(name.Name, ".") {
-		p.Message += fmt.Sprintf(". The manager resolves %s in its own namespace: for a Service of this namespace, "+
-			"write %[1]s.%s.svc", name.Name, ra.Namespace)
+
+	problem := &record.Report{
+		Reason:  v1alpha1.ReasonAgentUnreachable,
+		Message: textutil.CleanLine(err.Error()) + "; it is tried again",
 	}
 	if errors.Is(err, agentclient.ErrCardInvalid) {
-		p.Reason = v1alpha1.ReasonWrongEndpoint
+		problem.Reason = v1alpha1.ReasonWrongEndpoint
 	}
-	return p
-}
 
-// readDeduplication returns the deduplication that the spec declares, or else the one that the card promises. retention
-// comes from the card, and is 0 if the card promises nothing.
-func readDeduplication(ra *v1alpha1.RemoteAgent, retention time.Duration) *v1alpha1.DeduplicationStatus {
-	if d := ra.Spec.Contract.Deduplication; d != nil {
-		out := &v1alpha1.DeduplicationStatus{Mode: d.Mode, Source: v1alpha1.DeduplicationDeclared}
-		if d.Mode == v1alpha1.DeduplicationMessageID {
-			out.Retention = &metav1.Duration{Duration: d.Retention.Duration}
-		}
-		return out
+	if dnsErr, ok := errors.AsType[*net.DNSError](err); ok && !strings.Contains(dnsErr.Name, ".") {
+		problem.Message += fmt.Sprintf(". The manager resolves %s in its own namespace: for a Service of this namespace, "+
+			"write %[1]s.%s.svc", dnsErr.Name, agent.Namespace)
 	}
-	out := &v1alpha1.DeduplicationStatus{Mode: v1alpha1.DeduplicationNone, Source: v1alpha1.DeduplicationAgentCard}
-	if retention > 0 {
-		out.Mode, out.Retention = v1alpha1.DeduplicationMessageID, &metav1.Duration{Duration: retention}
-	}
-	return out
-}
-
-// listLimitations lists the features that the agent lacks, for status.limitations. card is nil if the endpoint comes
-// from spec.interfaces.
-func listLimitations(
-	endpoint v1alpha1.AgentInterface, card *v1alpha1.CardStatus, mode v1alpha1.UpdateMode,
-) []v1alpha1.Limitation {
-	var list []v1alpha1.Limitation
-	add := func(reason v1alpha1.LimitationReason, message string) {
-		list = append(list, v1alpha1.Limitation{Reason: reason, Message: message})
-	}
-	if card != nil && len(card.RequiredExtensions) > 0 {
-		uris := strings.Join(card.RequiredExtensions, ", ")
-		add(v1alpha1.LimitationExtensionRequired, "the agent's card requires the protocol extension "+uris+". "+
-			"A message is sent only if its Delegation lists it in spec.message.extensions, "+
-			"and has what the extension asks for. "+
-			"If the agent accepts messages without it, give the endpoint in spec.interfaces")
-	}
-	if !agentclient.CanListTasks(endpoint) {
-		add(v1alpha1.LimitationNoTaskListing, "the agent speaks A2A 0.3, which can't list tasks. If a response is "+
-			"lost and the agent doesn't deduplicate, the Delegation becomes Unknown. If the agent also speaks A2A 1.0, "+
-			"name that interface in its card or in spec.interfaces")
-	}
-	if mode != v1alpha1.UpdatesSubscribe && (card == nil || !card.Streaming) {
-		add(v1alpha1.LimitationNoStreaming, "no card declares capabilities.streaming, so the operator polls tasks. "+
-			"If the agent can stream, set spec.updates.mode to Subscribe")
-	}
-	switch {
-	case card == nil && mode != v1alpha1.UpdatesPush:
-		add(v1alpha1.LimitationNoPushNotifications, "with spec.interfaces the operator reads no card. "+
-			"If the agent sends push notifications, set spec.updates.mode to Push")
-	case card != nil && !card.PushNotifications:
-		add(v1alpha1.LimitationNoPushNotifications,
-			"the card doesn't declare capabilities.pushNotifications, so the operator uses streams or polls")
-	}
-	if endpoint.ProtocolBinding == string(a2a.TransportProtocolGRPC) {
-		add(v1alpha1.LimitationRoundedNumbers, "protocol buffers round numbers in data that no 64-bit float holds, "+
-			"such as long account numbers: write these as strings")
-	}
-	return list
+	return problem
 }

@@ -1,11 +1,15 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
+// Package remoteagent has the RemoteAgent controller. The status that it writes has two sources:
+//
+//   - Discovery checks the credentials, fetches the agent's card and selects the endpoint. It runs when its inputs
+//     change, and periodically.
+//   - Health is the outcome of recent calls to the agent, as reported by the agent pool.
 package remoteagent
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"time"
 
@@ -17,176 +21,140 @@ import (
 	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/optimistic"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/undecodable"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
-	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
-const (
-	// cardRefresh is how often an agent's card is read again, and cardTimeout limits one read.
-	cardRefresh, cardTimeout = 10 * time.Minute, 10 * time.Second
-	// A card that can't be read is read again after firstCardRetry, then twice as long each time.
-	firstCardRetry, maxCardRetry = 2 * time.Second, 30 * time.Second
-	// egressCheckTimeout limits checkEgress, which resolves the endpoint's host name.
-	egressCheckTimeout = 5 * time.Second
-	// lastContactInterval is how old status.lastContactTime must be before it is updated for its own sake.
-	lastContactInterval = time.Minute
-)
-
-// Reconciler writes the status of RemoteAgents. The status has two sources. An examination checks the
-// credentials, reads the agent's card and selects the endpoint. The agent pool reports how the recent calls to
-// the agent went. If none has succeeded, a ping follows each examination, so that a wrong token shows before any job.
+// Reconciler maintains the status and the finalizer of RemoteAgents.
 type Reconciler struct {
+	// Client reads from the cache.
 	Client client.Client
-	Clock  clock.PassiveClock
+	// Clock determines when a discovery is due.
+	Clock clock.PassiveClock
+	// Agents provides the credentials, connections and health of each agent.
 	Agents *agentpool.Pool
 
-	// retries is the backoff for examinations that have failed, for example because the card couldn't be read.
-	retries workqueue.TypedRateLimiter[types.NamespacedName]
-	// examinations maps the name of a RemoteAgent to its latest examination.
-	examinations sync.Map
+	// backoff delays the next discovery after one has failed, for example because the card was unavailable.
+	backoff workqueue.TypedRateLimiter[types.NamespacedName]
+	// discoveries maps the name of a RemoteAgent to its latest discovery.
+	discoveries sync.Map
 }
 
-// Reconcile brings the status of one RemoteAgent up to date.
+// Reconcile brings one RemoteAgent up to date.
 func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
-	ra := &v1alpha1.RemoteAgent{}
-	if err := r.Client.Get(ctx, req.NamespacedName, ra); err != nil {
+	agent := &v1alpha1.RemoteAgent{}
+	if err := r.Client.Get(ctx, req.NamespacedName, agent); err != nil {
 		if apierrors.IsNotFound(err) {
 			r.forget(req.NamespacedName)
 		}
 		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}
-	if last := r.findExamination(req.NamespacedName); last.uid != "" && last.uid != ra.UID {
+	if r.wasRecreated(agent) {
 		r.forget(req.NamespacedName)
 	}
-	blocking, hasWritten, err := r.syncFinalizer(ctx, ra)
-	if hasWritten || err != nil {
+
+	blocking, patched, err := r.syncFinalizer(ctx, agent)
+	if err != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}
-	if err := undecodable.Reject(ctx, r.Client, ra, r.Clock.Now()); err != nil {
+	if patched {
+		// The watch event triggers another reconcile.
+		return ctrl.Result{}, nil
+	}
+
+	if err := undecodable.Reject(ctx, r.Client, agent, r.Clock.Now()); err != nil {
 		return optimistic.RequeueIfStale(err)
 	}
-	status, latest, err := r.examineIfDue(ctx, ra)
+
+	return r.syncStatus(ctx, agent, blocking)
+}
+
+// syncStatus computes and writes the status, and requeues the agent for its next discovery. blocking lists the
+// Delegations that block the agent's deletion.
+func (r *Reconciler) syncStatus(
+	ctx context.Context, agent *v1alpha1.RemoteAgent, blocking []v1alpha1.Delegation,
+) (ctrl.Result, error) {
+	status, latest, err := r.discoverIfDue(ctx, agent)
 	if err != nil {
 		return ctrl.Result{}, err
 	}
 	if len(blocking) > 0 {
-		r.newConditionWriter(status).Set(v1alpha1.ConditionReconciling, metav1.ConditionTrue,
-			v1alpha1.ReasonWaitingForDelegation, describeBlockedDeletion(blocking))
+		r.conditionWriter(status).Set(v1alpha1.ConditionReconciling, metav1.ConditionTrue,
+			v1alpha1.ReasonWaitingForDelegation, blockedDeletionMessage(blocking))
 	}
-	contact := r.Agents.Health(ra)
-	applyContact(status, contact)
-	applyListingLimitation(status, &ra.Status, contact.ListsTasks)
-	if err := r.setContractCondition(ctx, ra, status); err != nil {
+
+	health := r.Agents.Health(agent)
+	setHealth(status, health)
+	setListingLimitation(status, &agent.Status, health.ListsTasks)
+	if err := r.setContractCondition(ctx, agent, status); err != nil {
 		return ctrl.Result{}, err
 	}
-	if !equality.Semantic.DeepEqual(ra.Status, *status) {
-		if err := r.writeStatus(ctx, ra, status); err != nil {
-			return optimistic.RequeueIfStale(err)
-		}
+
+	if err := r.updateStatusIfChanged(ctx, agent, status); err != nil {
+		return optimistic.RequeueIfStale(err)
 	}
-	if last, _ := r.examinations.Swap(req.NamespacedName, latest); last != latest && !isInContact(status) {
-		ctx, cancel := context.WithTimeout(ctx, cardTimeout)
-		defer cancel()
-		r.Agents.CheckHealth(ctx, ra)
+
+	// Unless calls are succeeding, ping the agent after each discovery, so that a wrong token shows up before any job.
+	previous, _ := r.discoveries.Swap(client.ObjectKeyFromObject(agent), latest)
+	if previous != latest && !isHealthy(status) {
+		r.ping(ctx, agent)
 	}
+
 	if latest.next.IsZero() {
 		return ctrl.Result{}, nil
 	}
 	return ctrl.Result{RequeueAfter: max(latest.next.Sub(r.Clock.Now()), time.Millisecond)}, nil
 }
 
-// writeStatus updates the status. If the API server refuses values from the agent's card, it writes a status that
-// reports this instead. Without any status, the agent's Delegations would wait forever.
-func (r *Reconciler) writeStatus(
-	ctx context.Context, ra *v1alpha1.RemoteAgent, status *v1alpha1.RemoteAgentStatus,
+func (r *Reconciler) updateStatusIfChanged(
+	ctx context.Context, agent *v1alpha1.RemoteAgent, status *v1alpha1.RemoteAgentStatus,
 ) error {
-	before := ra.Status.Conditions
-	ra.Status = *status
-	err := r.Client.Status().Update(ctx, ra)
-	if !apierrors.IsInvalid(err) {
-		return err
+	if equality.Semantic.DeepEqual(agent.Status, *status) {
+		return nil
 	}
-	ra.Status = v1alpha1.RemoteAgentStatus{ObservedGeneration: ra.Generation, Conditions: before}
-	r.newConditionWriter(&ra.Status).Report(v1alpha1.ReasonWrongEndpoint,
-		"the API server refuses what the agent's card says: "+textutil.CleanLine(err.Error())+
-			". Give the endpoint in spec.interfaces")
-	return r.Client.Status().Update(ctx, ra)
+
+	oldConditions := agent.Status.Conditions
+	agent.Status = *status
+	err := r.Client.Status().Update(ctx, agent)
+	if apierrors.IsInvalid(err) {
+		return r.reportInvalidCard(ctx, agent, oldConditions, err)
+	}
+	return err
 }
 
-// syncFinalizer adds the finalizer, and removes it from a deleted RemoteAgent when no Delegation needs the agent any
-// more to cancel its task. It returns the Delegations that block the deletion. If hasWritten is true, the caller should
-// return, since the patch triggers another reconcile.
-func (r *Reconciler) syncFinalizer(
-	ctx context.Context, ra *v1alpha1.RemoteAgent,
-) (blocking []v1alpha1.Delegation, hasWritten bool, err error) {
-	change := controllerutil.AddFinalizer
-	if ra.DeletionTimestamp != nil {
-		if blocking, err = r.listBlockingDelegations(ctx, ra); err != nil || len(blocking) > 0 {
-			return blocking, false, err
-		}
-		change = controllerutil.RemoveFinalizer
-	}
-	changed := ra.DeepCopy()
-	if !change(changed, v1alpha1.InUseFinalizer) {
-		return nil, false, nil
-	}
-	err = optimistic.Patch(ctx, r.Client, changed, ra)
-	if apierrors.IsConflict(err) {
-		err = nil
-	}
-	return nil, true, err
+// reportInvalidCard writes a minimal status after the API server has rejected values from the agent's card. Without any
+// status, the agent's Delegations would wait forever.
+func (r *Reconciler) reportInvalidCard(
+	ctx context.Context, agent *v1alpha1.RemoteAgent, oldConditions []metav1.Condition, cause error,
+) error {
+	message := "the API server refuses what the agent's card says: " + textutil.CleanLine(cause.Error()) +
+		". Give the endpoint in spec.interfaces"
+
+	agent.Status = v1alpha1.RemoteAgentStatus{ObservedGeneration: agent.Generation, Conditions: oldConditions}
+	r.conditionWriter(&agent.Status).Report(v1alpha1.ReasonWrongEndpoint, message)
+	return r.Client.Status().Update(ctx, agent)
 }
 
-// listBlockingDelegations lists the unfinished Delegations that may have sent a message to a RemoteAgent. It skips
-// those that aren't allowed to use the agent, because any user can add the finalizer to a Delegation.
-func (r *Reconciler) listBlockingDelegations(
-	ctx context.Context, ra *v1alpha1.RemoteAgent,
-) ([]v1alpha1.Delegation, error) {
-	list, name := &v1alpha1.DelegationList{}, client.ObjectKeyFromObject(ra)
-	if err := r.Client.List(ctx, list, client.MatchingFields{cache.ByAgent: name.String()}); err != nil {
-		return nil, err
-	}
-	var blocking []v1alpha1.Delegation
-	for i := range list.Items {
-		d := &list.Items[i]
-		if !controllerutil.ContainsFinalizer(d, v1alpha1.DeliveryFinalizer) {
-			continue
-		}
-		switch allowed, err := r.Agents.Find(ctx, d); {
-		case err != nil:
-			return nil, err
-		case allowed != nil:
-			blocking = append(blocking, *d)
-		}
-	}
-	return blocking, nil
+func (r *Reconciler) conditionWriter(status *v1alpha1.RemoteAgentStatus) conditions.Writer {
+	return conditions.Writer{Conditions: &status.Conditions, Generation: status.ObservedGeneration, Now: r.Clock.Now()}
 }
 
-func (r *Reconciler) newConditionWriter(s *v1alpha1.RemoteAgentStatus) conditions.Writer {
-	return conditions.Writer{Conditions: &s.Conditions, Generation: s.ObservedGeneration, Now: r.Clock.Now()}
+// wasRecreated reports whether this process holds state for an earlier RemoteAgent of the same name.
+func (r *Reconciler) wasRecreated(agent *v1alpha1.RemoteAgent) bool {
+	last := r.lastDiscovery(client.ObjectKeyFromObject(agent))
+	return last.uid != "" && last.uid != agent.UID
 }
 
-// describeBlockedDeletion returns the message that says which Delegations the deletion of a RemoteAgent waits for.
-func describeBlockedDeletion(blocking []v1alpha1.Delegation) string {
-	d := &blocking[0]
-	return fmt.Sprintf("the deletion waits for %d Delegations that are in progress, such as %s in namespace %s; "+
-		"to end that one: kubectl delete delegation -n %s %s", len(blocking), d.Name, d.Namespace, d.Namespace, d.Name)
-}
-
-// forget drops what this process holds for a deleted RemoteAgent.
+// forget drops the in-memory state of a deleted RemoteAgent.
 func (r *Reconciler) forget(name types.NamespacedName) {
-	r.Agents.ForgetAgent(name, r.findExamination(name).uid)
-	r.examinations.Delete(name)
-	r.retries.Forget(name)
+	r.Agents.ForgetAgent(name, r.lastDiscovery(name).uid)
+	r.discoveries.Delete(name)
+	r.backoff.Forget(name)
 	telemetry.ForgetAgent(name)
 }
-
-const workerCount = 80

@@ -85,8 +85,8 @@ func cardOf(url string) string {
 	return fmt.Sprintf(`{"name":"finance","supportedInterfaces":[{"url":%q,"protocolBinding":"JSONRPC","protocolVersion":"1.0"}]}`, url)
 }
 
-// examiner examines a RemoteAgent repeatedly, each time with the status of before.
-type examiner struct {
+// discoverer refreshes a RemoteAgent repeatedly, each time with the status of before.
+type discoverer struct {
 	t     *testing.T
 	r     *Reconciler
 	clock *clocktesting.FakePassiveClock
@@ -94,10 +94,10 @@ type examiner struct {
 	keys  *corev1.Secret
 }
 
-// newExaminer returns an examiner of a RemoteAgent whose card has to be signed. The keys are in a Secret, or published by the server.
-func newExaminer(t *testing.T, w *cardServer, keys string, arePublished bool) *examiner {
+// newDiscoverer returns a discoverer of a RemoteAgent whose card has to be signed. The keys are in a Secret, or published by the server.
+func newDiscoverer(t *testing.T, w *cardServer, keys string, arePublished bool) *discoverer {
 	t.Helper()
-	e := &examiner{t: t, clock: clocktesting.NewFakePassiveClock(time.Date(2026, 9, 1, 0, 0, 0, 0, time.UTC))}
+	e := &discoverer{t: t, clock: clocktesting.NewFakePassiveClock(time.Date(2026, 9, 1, 0, 0, 0, 0, time.UTC))}
 	e.ra = &v1alpha1.RemoteAgent{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "finance", UID: "uid-1", Generation: 1},
 		Spec:       fixtures.AgentSpecWithCard(w.URL),
@@ -117,7 +117,7 @@ func newExaminer(t *testing.T, w *cardServer, keys string, arePublished bool) *e
 	e.r = &Reconciler{
 		Client:  c,
 		Clock:   e.clock,
-		retries: newCardRetries(),
+		backoff: newBackoff(),
 		Agents: controllertest.NewPool(agentpool.Config{
 			Egress:      controllertest.AllowLoopback(t),
 			Credentials: &auth.Provider{APIReader: c, Clock: e.clock},
@@ -127,7 +127,7 @@ func newExaminer(t *testing.T, w *cardServer, keys string, arePublished bool) *e
 }
 
 // trust replaces the keys in the Secret.
-func (e *examiner) trust(keys string) {
+func (e *discoverer) trust(keys string) {
 	e.t.Helper()
 	e.keys.Data["keys"] = []byte(keys)
 	if err := e.r.Client.Update(e.t.Context(), e.keys); err != nil {
@@ -135,7 +135,7 @@ func (e *examiner) trust(keys string) {
 	}
 }
 
-func (e *examiner) inspect() (*v1alpha1.RemoteAgentStatus, checkResult) {
+func (e *discoverer) inspect() (*v1alpha1.RemoteAgentStatus, checkResult) {
 	e.t.Helper()
 	s := e.ra.Status.DeepCopy()
 	s.ObservedGeneration = e.ra.Generation
@@ -146,10 +146,10 @@ func (e *examiner) inspect() (*v1alpha1.RemoteAgentStatus, checkResult) {
 	return s, v
 }
 
-// examine gives the RemoteAgent its next status, and returns when the reconciler examines it again.
-func (e *examiner) examine() time.Duration {
+// discover gives the RemoteAgent its next status, and returns when the reconciler refreshes it.
+func (e *discoverer) discover() time.Duration {
 	e.t.Helper()
-	s, after, err := e.r.examine(e.t.Context(), e.ra)
+	s, after, err := e.r.discover(e.t.Context(), e.ra)
 	if err != nil {
 		e.t.Fatal(err)
 	}
@@ -159,10 +159,10 @@ func (e *examiner) examine() time.Duration {
 
 // want runs a discovery a minute later. AsExpected means that messages go to the endpoint. Any other reason means
 // that there is no endpoint, and that the message names the remedy.
-func (e *examiner) want(reason, endpoint string, names ...string) {
+func (e *discoverer) want(reason, endpoint string, names ...string) {
 	e.t.Helper()
 	e.clock.SetTime(e.clock.Now().Add(time.Minute))
-	after := e.examine()
+	after := e.discover()
 	s := &e.ra.Status
 	ready, got := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady), ""
 	if s.Endpoint != nil {
@@ -177,8 +177,8 @@ func (e *examiner) want(reason, endpoint string, names ...string) {
 			e.t.Errorf("%q does not name %s", ready.Message, name)
 		}
 	}
-	if hasCard := isReady || reason == "WrongEndpoint"; !isReady && (after == 0 || after > maxCardRetry) || hasCard != (s.Card != nil) {
-		e.t.Errorf("it is examined again after %s, card %+v", after, s.Card)
+	if hasCard := isReady || reason == "WrongEndpoint"; !isReady && (after == 0 || after > maxBackoff) || hasCard != (s.Card != nil) {
+		e.t.Errorf("it is refreshed after %s, card %+v", after, s.Card)
 	}
 	if isReady && (s.Card.Signature == nil || s.Card.Signature.Thumbprint == "") {
 		e.t.Errorf("the status doesn't name the key of the signature: %+v", s.Card)
@@ -204,7 +204,7 @@ func TestInvalidSignatures(t *testing.T) {
 	} {
 		for format, keys := range map[string]string{"JWK set": cardtest.Set(t, owner), "PEM": owner.PEM(t)} {
 			t.Run(s.name+", with keys as "+format, func(t *testing.T) {
-				e := newExaminer(t, w, keys, false)
+				e := newDiscoverer(t, w, keys, false)
 				for range 2 { // before and after a valid one
 					w.serveCard(s.card)
 					e.want("CardUntrusted", "", s.says)
@@ -215,7 +215,7 @@ func TestInvalidSignatures(t *testing.T) {
 		}
 	}
 	t.Run("a field that the signature doesn't cover isn't used", func(t *testing.T) {
-		e := newExaminer(t, w, cardtest.Set(t, owner), false)
+		e := newDiscoverer(t, w, cardtest.Set(t, owner), false)
 		// The SDKs sign a card without the fields that they don't know, such as the url of an older card.
 		w.serveCard(cardtest.With(t, `{"name":"finance","url":"`+w.URL+`/evil"}`, owner.Entry(t, `{"name":"finance"}`, nil)))
 		e.want("WrongEndpoint", "")
@@ -227,7 +227,7 @@ func TestSignedCardBehindALogin(t *testing.T) {
 	endpoint := w.URL + "/a2a"
 	w.token = "the-token"
 	w.serveCard(owner.Signed(t, cardOf(endpoint)))
-	e := newExaminer(t, w, cardtest.Set(t, owner), false)
+	e := newDiscoverer(t, w, cardtest.Set(t, owner), false)
 	logIn := func(token, keys string) {
 		e.keys.Data["token"] = []byte(token)
 		e.trust(keys)
@@ -248,7 +248,7 @@ func TestCardKeys(t *testing.T) {
 	endpoint := w.URL + "/a2a"
 	card := cardOf(endpoint)
 	t.Run("a key is replaced by adding the new one first", func(t *testing.T) {
-		e := newExaminer(t, w, cardtest.Set(t, old), false)
+		e := newDiscoverer(t, w, cardtest.Set(t, old), false)
 		w.serveCard(old.Signed(t, card))
 		e.want("AsExpected", endpoint)
 		w.serveCard(renewed.Signed(t, card))
@@ -263,7 +263,7 @@ func TestCardKeys(t *testing.T) {
 		e.want("CardUntrusted", "", "isn't trusted any more")
 	})
 	t.Run("published keys that were replaced are found immediately", func(t *testing.T) {
-		e := newExaminer(t, w, "", true)
+		e := newDiscoverer(t, w, "", true)
 		w.serveKeys("")
 		w.serveCard(old.Signed(t, card))
 		e.want("AgentUnreachable", "", "spec.verification.jwksURL")
@@ -274,7 +274,7 @@ func TestCardKeys(t *testing.T) {
 		e.want("AsExpected", endpoint)
 	})
 	t.Run("the endpoint outlasts an outage of the published keys, unless a cached key rejects the card", func(t *testing.T) {
-		e := newExaminer(t, w, "", true)
+		e := newDiscoverer(t, w, "", true)
 		w.serveKeys(cardtest.Set(t, old))
 		w.serveCard(old.Signed(t, card))
 		e.want("AsExpected", endpoint)
@@ -295,7 +295,7 @@ func TestCardKeys(t *testing.T) {
 		"a set without public keys": `{"keys":[{"kty":"oct","k":"AAAA","kid":"k1"}]}`,
 	} {
 		t.Run(name+" withdraws the published keys after 10 minutes", func(t *testing.T) {
-			e := newExaminer(t, w, "", true)
+			e := newDiscoverer(t, w, "", true)
 			w.serveKeys(cardtest.Set(t, old))
 			w.serveCard(old.Signed(t, card))
 			e.want("AsExpected", endpoint)
@@ -309,7 +309,7 @@ func TestCardKeys(t *testing.T) {
 	t.Run("keys aren't fetched from where the card says", func(t *testing.T) {
 		evil := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the card's jku was followed") }))
 		defer evil.Close()
-		e, header := newExaminer(t, w, "", true), map[jose.HeaderKey]any{"jku": evil.URL + "/jwks.json"}
+		e, header := newDiscoverer(t, w, "", true), map[jose.HeaderKey]any{"jku": evil.URL + "/jwks.json"}
 		w.serveKeys(cardtest.Set(t, old))
 		w.serveCard(cardtest.With(t, card, renewed.Entry(t, card, header)))
 		e.want("CardUntrusted", "", "unknown key")
@@ -324,24 +324,24 @@ func TestSecretsWithCardKeys(t *testing.T) {
 	w.serveCard(owner.Signed(t, cardOf(w.URL+"/a2a")))
 	for _, s := range []struct {
 		name   string
-		change func(*examiner)
+		change func(*discoverer)
 		reason v1alpha1.Reason
 	}{
-		{"a Secret without public keys", func(e *examiner) { e.trust("s3cr3t") }, v1alpha1.ReasonAuthenticationFailed},
-		{"a Secret that was deleted", func(e *examiner) {
+		{"a Secret without public keys", func(e *discoverer) { e.trust("s3cr3t") }, v1alpha1.ReasonAuthenticationFailed},
+		{"a Secret that was deleted", func(e *discoverer) {
 			e.ra.Spec.Verification.SecretRef.Name = "missing"
 		}, v1alpha1.ReasonObjectNotFound},
 	} {
 		for how, isUnwatched := range map[string]bool{"waits for its watch": false, "is read again if it isn't watched": true} {
 			t.Run(s.name+" "+how, func(t *testing.T) {
-				e := newExaminer(t, w, cardtest.Set(t, owner), false)
+				e := newDiscoverer(t, w, cardtest.Set(t, owner), false)
 				e.r.Agents.UnwatchedSecrets = isUnwatched
 				e.want("AsExpected", w.URL+"/a2a")
 				s.change(e)
 				status, v := e.inspect()
 				if v.problem == nil || v.problem.Reason != s.reason || v.needsRetry != isUnwatched ||
 					status.Endpoint == nil || strings.Contains(v.problem.Message, "s3cr3t") {
-					t.Errorf("%+v, examined again: %t, endpoint %v; want %s", v.problem, v.needsRetry, status.Endpoint, s.reason)
+					t.Errorf("%+v, refreshed: %t, endpoint %v; want %s", v.problem, v.needsRetry, status.Endpoint, s.reason)
 				}
 			})
 		}
@@ -356,7 +356,7 @@ func TestSecretsWithCardKeys(t *testing.T) {
 		{"published keys are read with the card", true, true, cardRefresh},
 	} {
 		t.Run(s.name, func(t *testing.T) {
-			e := newExaminer(t, w, cardtest.Set(t, owner), s.arePublished)
+			e := newDiscoverer(t, w, cardtest.Set(t, owner), s.arePublished)
 			e.r.Agents.UnwatchedSecrets = s.isUnwatched
 			if got := e.r.refreshInterval(e.ra); got != s.want {
 				t.Errorf("every %s, want %s", got, s.want)
@@ -366,23 +366,23 @@ func TestSecretsWithCardKeys(t *testing.T) {
 }
 
 func TestMissingSecretStallsARemoteAgentAfterAMinute(t *testing.T) {
-	begin := func(t *testing.T) *examiner {
-		e := newExaminer(t, newCardServer(t), "t0ken", false)
+	begin := func(t *testing.T) *discoverer {
+		e := newDiscoverer(t, newCardServer(t), "t0ken", false)
 		e.ra.Spec = fixtures.AgentSpec("https://127.0.0.1:1")
 		e.ra.Spec.Authentication = fixtures.BearerFrom("token", "token")
 		return e
 	}
-	// step examines the RemoteAgent after a pause, and checks when the next examination is planned.
-	step := func(e *examiner, pause time.Duration, reason v1alpha1.Reason, next time.Duration) {
+	// step refreshes the RemoteAgent after a pause, and checks when the next discovery is planned.
+	step := func(e *discoverer, pause time.Duration, reason v1alpha1.Reason, next time.Duration) {
 		e.t.Helper()
 		e.clock.SetTime(e.clock.Now().Add(pause))
-		after, all := e.examine(), e.ra.Status.Conditions
+		after, all := e.discover(), e.ra.Status.Conditions
 		isStalled := meta.IsStatusConditionTrue(all, v1alpha1.ConditionStalled)
 		if v1alpha1.ReadyReason(all) != reason || isStalled != (reason == v1alpha1.ReasonObjectNotFound) || after != next {
-			e.t.Fatalf("%+v, examined again after %s; want %s and %s", all, after, reason, next)
+			e.t.Fatalf("%+v, refreshed after %s; want %s and %s", all, after, reason, next)
 		}
 	}
-	t.Run("a watched Secret causes one examination at the end of the minute", func(t *testing.T) {
+	t.Run("a watched Secret causes one discovery at the end of the minute", func(t *testing.T) {
 		e := begin(t)
 		step(e, 0, v1alpha1.ReasonWaitingForObjects, time.Minute)
 		step(e, 45*time.Second, v1alpha1.ReasonWaitingForObjects, 15*time.Second)
@@ -393,11 +393,11 @@ func TestMissingSecretStallsARemoteAgentAfterAMinute(t *testing.T) {
 	t.Run("the backoff for a Secret that isn't watched doesn't skip the end of the minute", func(t *testing.T) {
 		e := begin(t)
 		e.r.Agents.UnwatchedSecrets = true
-		step(e, 0, v1alpha1.ReasonWaitingForObjects, firstCardRetry)
+		step(e, 0, v1alpha1.ReasonWaitingForObjects, initialBackoff)
 		step(e, 59*time.Second, v1alpha1.ReasonWaitingForObjects, time.Second)
-		step(e, time.Second, v1alpha1.ReasonObjectNotFound, 4*firstCardRetry)
+		step(e, time.Second, v1alpha1.ReasonObjectNotFound, 4*initialBackoff)
 	})
-	t.Run("a RemoteAgent that is being deleted keeps its status and isn't examined every second", func(t *testing.T) {
+	t.Run("a RemoteAgent that is being deleted keeps its status and isn't refreshed every second", func(t *testing.T) {
 		e := begin(t)
 		step(e, 0, v1alpha1.ReasonWaitingForObjects, time.Minute)
 		e.ra.DeletionTimestamp = &metav1.Time{Time: e.clock.Now()}
@@ -405,7 +405,7 @@ func TestMissingSecretStallsARemoteAgentAfterAMinute(t *testing.T) {
 	})
 }
 
-func TestProblemsWithoutAWatchAreExaminedAgain(t *testing.T) {
+func TestProblemsWithoutAWatchAreRetried(t *testing.T) {
 	for problem, want := range map[auth.Error]bool{
 		{Kind: auth.KindSecret, Cause: auth.ErrNotFound}:         false,
 		{Kind: auth.KindConfigMap, Cause: auth.ErrNotFound}:      false,
@@ -413,7 +413,7 @@ func TestProblemsWithoutAWatchAreExaminedAgain(t *testing.T) {
 		{Kind: auth.KindServiceAccount, Cause: auth.ErrNotFound}: true,
 	} {
 		if got := (&Reconciler{Agents: controllertest.NewPool(agentpool.Config{})}).classifyAuthError(&problem).needsRetry; got != want {
-			t.Errorf("%s, %v: examined again: %t", problem.Kind, problem.Cause, got)
+			t.Errorf("%s, %v: refreshed: %t", problem.Kind, problem.Cause, got)
 		}
 	}
 }
@@ -433,7 +433,7 @@ func TestCredentialsStayAtTheOriginOfTheCard(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newCardServer(t)
-			e := newExaminer(t, w, "t0ken", false)
+			e := newDiscoverer(t, w, "t0ken", false)
 			plain := httptest.NewServer(w.Config.Handler)
 			t.Cleanup(plain.Close)
 			e.ra.Spec = fixtures.AgentSpecWithCard(plain.URL)
@@ -499,7 +499,7 @@ func TestDeniedEndpoints(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			r := &Reconciler{
 				Clock:   clock.RealClock{},
-				retries: newCardRetries(),
+				backoff: newBackoff(),
 				Agents:  controllertest.NewPool(agentpool.Config{Egress: policy}),
 			}
 			ra := &v1alpha1.RemoteAgent{Spec: s.spec}
@@ -507,14 +507,14 @@ func TestDeniedEndpoints(t *testing.T) {
 				ra.Status.Endpoint = &fixtures.AgentSpec("http://finance.example.com").Interfaces[0]
 				ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue}}
 			}
-			status, after, err := r.examine(t.Context(), ra)
+			status, after, err := r.discover(t.Context(), ra)
 			if err != nil {
 				t.Fatal(err)
 			}
 			ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady)
 			if ready.Reason != s.reason || !strings.Contains(ready.Message, s.names) ||
-				(after == firstCardRetry) != (s.reason != "AsExpected") {
-				t.Errorf("%+v, examined again after %s; want %s", ready, after, s.reason)
+				(after == initialBackoff) != (s.reason != "AsExpected") {
+				t.Errorf("%+v, refreshed after %s; want %s", ready, after, s.reason)
 			}
 		})
 	}
@@ -584,7 +584,7 @@ func TestLimitations(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			var got []v1alpha1.LimitationReason
 			endpoint := v1alpha1.AgentInterface{URL: "https://a.example.com", ProtocolBinding: s.binding, ProtocolVersion: s.version}
-			for _, l := range listLimitations(endpoint, s.card, s.mode) {
+			for _, l := range limitations(endpoint, s.card, s.mode) {
 				got = append(got, l.Reason)
 			}
 			if !slices.Equal(got, s.want) {
@@ -608,7 +608,7 @@ func TestRemoteAgentReconcile(t *testing.T) {
 		Spec:       fixtures.AgentSpecWithCard(server.URL),
 	}
 	c.Create(ra)
-	r := &Reconciler{Client: c.Cached, Clock: clock.RealClock{}, retries: newCardRetries(), Agents: c.Pool}
+	r := &Reconciler{Client: c.Cached, Clock: clock.RealClock{}, backoff: newBackoff(), Agents: c.Pool}
 	for range 2 { // the first reconcile adds the finalizer
 		_, err := r.Reconcile(t.Context(), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(ra)})
 		c.Must(err)
@@ -643,7 +643,7 @@ func TestCardIsReadOnlyWhenItIsDue(t *testing.T) {
 	}
 	c.Create(ra)
 	now := clocktesting.NewFakeClock(time.Now())
-	r := &Reconciler{Client: c.Cached, Clock: now, retries: newCardRetries(), Agents: c.Pool}
+	r := &Reconciler{Client: c.Cached, Clock: now, backoff: newBackoff(), Agents: c.Pool}
 	reconcile := func(after string, want int32) {
 		t.Helper()
 		_, err := r.Reconcile(t.Context(), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(ra)})
@@ -659,7 +659,7 @@ func TestCardIsReadOnlyWhenItIsDue(t *testing.T) {
 		v.RecordHealth(wire.GetTask, ex)
 	}
 	reconcile("the finalizer", 0)
-	reconcile("the first examination", 1)
+	reconcile("the first discovery", 1)
 	call(wire.Result{Outcome: wire.Accepted})
 	if reconcile("a call", 1); !meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReachable) {
 		t.Errorf("the call isn't in the status: %+v", ra.Status.Conditions)
@@ -676,13 +676,13 @@ func TestShortNameOfAServiceGetsItsNamespace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &Reconciler{Clock: clock.RealClock{}, retries: newCardRetries(), Agents: controllertest.NewPool(agentpool.Config{Egress: policy})}
+	r := &Reconciler{Clock: clock.RealClock{}, backoff: newBackoff(), Agents: controllertest.NewPool(agentpool.Config{Egress: policy})}
 	for url, isShort := range map[string]bool{
 		"http://finance":                true,
 		"http://finance:8080/card.json": true,
 		"http://finance.example.com":    false,
 	} {
-		status, _, err := r.examine(t.Context(), &v1alpha1.RemoteAgent{
+		status, _, err := r.discover(t.Context(), &v1alpha1.RemoteAgent{
 			ObjectMeta: metav1.ObjectMeta{Namespace: "books"},
 			Spec:       fixtures.AgentSpecWithCard(url),
 		})
@@ -697,7 +697,7 @@ func TestShortNameOfAServiceGetsItsNamespace(t *testing.T) {
 }
 
 func TestNoPauseForAnUnreadableCardExceeds30Seconds(t *testing.T) {
-	retries := newCardRetries()
+	retries := newBackoff()
 	for range 100 {
 		if pause := retries.When(client.ObjectKey{Name: "finance"}); pause > 30*time.Second {
 			t.Fatalf("the card is read again after %s", pause)

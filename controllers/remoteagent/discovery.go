@@ -4,7 +4,6 @@
 package remoteagent
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +16,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
@@ -26,201 +24,266 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
-// This file examines a RemoteAgent: it checks the credentials, selects the endpoint, and plans the next examination.
+const (
+	// cardRefresh is the interval between fetches of an agent's card.
+	cardRefresh = 10 * time.Minute
+	// cardTimeout limits one fetch.
+	cardTimeout = 10 * time.Second
+	// egressCheckTimeout limits checkEgress, which resolves the endpoint's host name.
+	egressCheckTimeout = 5 * time.Second
 
-// examination records when a RemoteAgent was examined. Each call to the agent triggers a reconcile, and these
-// reconciles must not read the card every time.
-type examination struct {
+	// initialBackoff is the delay after the first failed discovery. It doubles with each failure.
+	initialBackoff = 2 * time.Second
+	// maxBackoff caps that delay.
+	maxBackoff = 30 * time.Second
+)
+
+// discovery records when discovery ran for a RemoteAgent. Each call to the agent triggers a reconcile, and these
+// reconciles must not fetch the card every time.
+type discovery struct {
+	// uid identifies the RemoteAgent.
 	uid types.UID
-	// inputs changes with the spec, the deletion, and the watched objects that hold the credentials.
+	// inputs is a fingerprint of the spec, the deletion, and the watched objects that hold the credentials.
 	inputs string
-	// began is when the examination began, and next when the next one is due; zero for never.
-	began, next time.Time
+	// started is when this discovery started.
+	started time.Time
+	// next is when the next discovery is due. It is zero if none is scheduled.
+	next time.Time
 }
 
-// checkResult is the result of an examination, or of one of its checks. The zero value means success.
+// checkResult is the result of a discovery, or of one of its checks. The zero value means success.
 type checkResult struct {
+	// problem is the reason why the agent isn't ready, if any.
 	problem *record.Report
-	// needsRetry is true if the problem may go away without a change of the RemoteAgent or of a watched Secret.
+	// needsRetry is true if the problem may go away without a change to the RemoteAgent or a watched Secret.
 	needsRetry bool
-	// isAboutCredentials is true if the problem is with a Secret, a token or a key.
-	isAboutCredentials bool
-	// warning is added to the message of Ready, with or without a problem; empty for none.
+	// credentialProblem is true if the problem is with a Secret, a token or a key.
+	credentialProblem bool
+	// warning is appended to the message of the Ready condition, whether or not there is a problem.
 	warning string
 }
 
-func newCardRetries() workqueue.TypedRateLimiter[types.NamespacedName] {
-	return workqueue.NewTypedItemExponentialFailureRateLimiter[types.NamespacedName](firstCardRetry, maxCardRetry)
+func newBackoff() workqueue.TypedRateLimiter[types.NamespacedName] {
+	return workqueue.NewTypedItemExponentialFailureRateLimiter[types.NamespacedName](initialBackoff, maxBackoff)
 }
 
-// findExamination returns the latest examination whose result was written to the status, or the zero value.
-func (r *Reconciler) findExamination(name types.NamespacedName) examination {
-	stored, _ := r.examinations.Load(name)
-	last, _ := stored.(examination)
+// lastDiscovery returns the latest discovery whose result was written to the status, or the zero value.
+func (r *Reconciler) lastDiscovery(name types.NamespacedName) discovery {
+	stored, _ := r.discoveries.Load(name)
+	last, _ := stored.(discovery)
 	return last
 }
 
-// examineIfDue examines the RemoteAgent if its inputs have changed or an examination is due. It returns the resulting
-// status, or else a copy of the current status, and the record of the latest examination.
-func (r *Reconciler) examineIfDue(
-	ctx context.Context, ra *v1alpha1.RemoteAgent,
-) (*v1alpha1.RemoteAgentStatus, examination, error) {
-	last := r.findExamination(client.ObjectKeyFromObject(ra))
-	inputs := fmt.Sprint(ra.Generation, ra.DeletionTimestamp != nil, r.Agents.ReadWatchedVersions(ctx, ra))
-	isDue := !last.next.IsZero() && !r.Clock.Now().Before(last.next)
-	isDenied := r.Agents.Health(ra).LastDenial.After(last.began) // the endpoint's name has another address now
-	if last.inputs == inputs && ra.Status.ObservedGeneration == ra.Generation && !isDue && !isDenied {
-		return ra.Status.DeepCopy(), last, nil
+// discoverIfDue runs discovery if the previous result is out of date. It returns the resulting status, or else a copy
+// of the current status, together with the latest discovery.
+func (r *Reconciler) discoverIfDue(
+	ctx context.Context, agent *v1alpha1.RemoteAgent,
+) (*v1alpha1.RemoteAgentStatus, discovery, error) {
+	last := r.lastDiscovery(client.ObjectKeyFromObject(agent))
+	inputs := fmt.Sprint(agent.Generation, agent.DeletionTimestamp != nil, r.Agents.ReadWatchedVersions(ctx, agent))
+
+	changed := last.inputs != inputs || agent.Status.ObservedGeneration != agent.Generation
+	expired := !last.next.IsZero() && !r.Clock.Now().Before(last.next)
+	// A denied connection means that the endpoint's host name now resolves to a different address.
+	denied := r.Agents.Health(agent).LastDenial.After(last.started)
+	due := changed || expired || denied
+	if !due {
+		return agent.Status.DeepCopy(), last, nil
 	}
-	latest := examination{uid: ra.UID, inputs: inputs, began: r.Clock.Now()}
-	status, after, err := r.examine(ctx, ra)
-	if after > 0 {
-		latest.next = r.Clock.Now().Add(after)
+
+	latest := discovery{uid: agent.UID, inputs: inputs, started: r.Clock.Now()}
+	status, delay, err := r.discover(ctx, agent)
+	if err != nil {
+		return nil, discovery{}, err
 	}
-	return status, latest, err
+
+	if delay > 0 {
+		latest.next = r.Clock.Now().Add(delay)
+	}
+	return status, latest, nil
 }
 
-// examine returns the status that a RemoteAgent should have, and how soon to examine it again. A RemoteAgent that is
-// being deleted keeps its last status if there is a problem, because its Secret may just have been deleted first.
-func (r *Reconciler) examine(
-	ctx context.Context, ra *v1alpha1.RemoteAgent,
+// discover returns the status that a RemoteAgent should have, and the delay until the next discovery.
+func (r *Reconciler) discover(
+	ctx context.Context, agent *v1alpha1.RemoteAgent,
 ) (*v1alpha1.RemoteAgentStatus, time.Duration, error) {
-	s := ra.Status.DeepCopy()
-	s.ObservedGeneration = ra.Generation
-	result, err := r.runChecks(ctx, ra, s)
-	switch {
-	case err != nil:
+	status := agent.Status.DeepCopy()
+	status.ObservedGeneration = agent.Generation
+
+	result, err := r.runChecks(ctx, agent, status)
+	if err != nil {
 		return nil, 0, err
-	case ra.DeletionTimestamp != nil && result.problem != nil:
-		s = ra.Status.DeepCopy()
-		s.ObservedGeneration = ra.Generation
-	case result.problem != nil:
-		r.newConditionWriter(s).Report(result.problem.Reason, result.problem.Message+result.warning)
-	default:
-		r.newConditionWriter(s).Report(v1alpha1.ReasonAsExpected,
-			"configured for "+s.Endpoint.URL+"; see Reachable and Authenticated for calls"+result.warning)
 	}
-	if ra.Status.ObservedGeneration != ra.Generation {
-		conditions.RemoveHealth(s) // the calls may have gone to another address, or with other credentials
-	}
-	return s, r.planExamination(ra, s, result), nil
-}
 
-// planExamination advances or resets the backoff, and returns how soon to examine the RemoteAgent again if nothing
-// changes. Zero means never.
-func (r *Reconciler) planExamination(
-	ra *v1alpha1.RemoteAgent, s *v1alpha1.RemoteAgentStatus, result checkResult,
-) (after time.Duration) {
-	switch name := client.ObjectKeyFromObject(ra); {
-	case result.needsRetry:
-		after = r.retries.When(name)
+	switch {
 	case result.problem == nil:
-		r.retries.Forget(name)
-		after = r.refreshInterval(ra)
+		message := "configured for " + status.Endpoint.URL + "; see Reachable and Authenticated for calls"
+		r.conditionWriter(status).Report(v1alpha1.ReasonAsExpected, message+result.warning)
+	case agent.DeletionTimestamp != nil:
+		// Keep the last status, because the agent's Secret may simply have been deleted first.
+		status = agent.Status.DeepCopy()
+		status.ObservedGeneration = agent.Generation
+	default:
+		r.conditionWriter(status).Report(result.problem.Reason, result.problem.Message+result.warning)
 	}
-	if end := conditions.GraceEnd(s.Conditions); !end.IsZero() && ra.DeletionTimestamp == nil {
-		grace := max(end.Sub(r.Clock.Now()), time.Second)
-		return min(cmp.Or(after, grace), grace)
+
+	if agent.Status.ObservedGeneration != agent.Generation {
+		// Earlier calls may have used a different address or different credentials.
+		conditions.RemoveHealth(status)
 	}
-	return after
+
+	return status, r.scheduleNext(agent, status, result), nil
 }
 
-// refreshInterval returns how often to examine a RemoteAgent that has no problem, or zero for never. If Secrets aren't
-// watched, only an examination notices that one has changed. The interval is short if the Secret has the keys for the
-// card's signature, because removing a key must take effect soon.
-func (r *Reconciler) refreshInterval(ra *v1alpha1.RemoteAgent) time.Duration {
-	isUnwatched := r.Agents.UnwatchedSecrets
-	if v := ra.Spec.Verification; isUnwatched && v != nil && v.SecretRef != nil {
-		return agentpool.UnwatchedRetry
+// scheduleNext advances or resets the backoff, and returns the delay until the next discovery. Zero means that only a
+// change triggers one.
+func (r *Reconciler) scheduleNext(
+	agent *v1alpha1.RemoteAgent, status *v1alpha1.RemoteAgentStatus, result checkResult,
+) time.Duration {
+	name := client.ObjectKeyFromObject(agent)
+
+	var delay time.Duration
+	if result.needsRetry {
+		delay = r.backoff.When(name)
+	} else if result.problem == nil {
+		r.backoff.Forget(name)
+		delay = r.refreshInterval(agent)
 	}
-	if len(ra.Spec.Interfaces) == 0 || isUnwatched && len(auth.References(ra)) > 0 {
-		return cardRefresh
+
+	graceEnd := conditions.GraceEnd(status.Conditions)
+	if graceEnd.IsZero() || agent.DeletionTimestamp != nil {
+		return delay
 	}
-	return 0
+
+	// The conditions change when the grace period for a missing object ends, so don't wait longer than that.
+	remaining := max(graceEnd.Sub(r.Clock.Now()), time.Second)
+	if delay == 0 {
+		return remaining
+	}
+	return min(delay, remaining)
+}
+
+// refreshInterval returns the discovery interval of a RemoteAgent that has no problem, or zero if it needs no refresh.
+func (r *Reconciler) refreshInterval(agent *v1alpha1.RemoteAgent) time.Duration {
+	// Without a watch, only discovery notices that a Secret has changed.
+	if r.Agents.UnwatchedSecrets {
+		verification := agent.Spec.Verification
+		if verification != nil && verification.SecretRef != nil {
+			// The removal of a card signing key must take effect quickly.
+			return agentpool.UnwatchedRetry
+		}
+		if len(auth.References(agent)) > 0 {
+			return cardRefresh
+		}
+	}
+
+	if len(agent.Spec.Interfaces) > 0 {
+		return 0
+	}
+	return cardRefresh
 }
 
 // runChecks checks the spec and the credentials, and then resolves the endpoint.
 func (r *Reconciler) runChecks(
-	ctx context.Context, ra *v1alpha1.RemoteAgent, s *v1alpha1.RemoteAgentStatus,
+	ctx context.Context, agent *v1alpha1.RemoteAgent, status *v1alpha1.RemoteAgentStatus,
 ) (checkResult, error) {
-	// The schema doesn't check the selector's operators.
-	if _, err := metav1.LabelSelectorAsSelector(ra.Spec.AllowedNamespaces.Selector); err != nil {
+	// The CRD schema doesn't validate the selector's operators.
+	if _, err := metav1.LabelSelectorAsSelector(agent.Spec.AllowedNamespaces.Selector); err != nil {
 		message := fmt.Sprintf("spec.allowedNamespaces.selector can't be used, correct it: %v", err)
 		return checkResult{problem: &record.Report{Reason: v1alpha1.ReasonInvalidSpec, Message: message}}, nil
 	}
-	creds, err := r.Agents.Credentials.For(ctx, ra)
-	if err == nil {
-		err = creds.Check(ctx)
+
+	creds, err := r.loadCredentials(ctx, agent)
+	if err != nil {
+		if result := r.classifyAuthError(err); result.problem != nil {
+			return result, nil
+		}
+		return checkResult{}, err
 	}
-	if result := r.classifyAuthError(err); result.problem != nil {
-		return result, nil
-	}
+	telemetry.ClientCertificate(client.ObjectKeyFromObject(agent), creds.Expires())
+
+	result, err := r.resolveEndpoint(ctx, agent, creds, status)
 	if err != nil {
 		return checkResult{}, err
 	}
-	telemetry.ClientCertificate(client.ObjectKeyFromObject(ra), creds.Expires())
-	result, err := r.resolveEndpoint(ctx, ra, creds, s)
+
 	if creds.Warning != "" {
 		result.warning = ". " + creds.Warning
 	}
-	return result, err
+	return result, nil
 }
 
-// resolveEndpoint takes the endpoint from spec.interfaces or from the agent's card. It sets the endpoint, the card, the
-// deduplication and the limitations in s.
+// loadCredentials returns the agent's credentials after checking that they are usable.
+func (r *Reconciler) loadCredentials(ctx context.Context, agent *v1alpha1.RemoteAgent) (auth.Credentials, error) {
+	creds, err := r.Agents.Credentials.For(ctx, agent)
+	if err != nil {
+		return auth.Credentials{}, err
+	}
+	if err := creds.Check(ctx); err != nil {
+		return auth.Credentials{}, err
+	}
+	return creds, nil
+}
+
+// resolveEndpoint takes the endpoint from spec.interfaces or from the agent's card. It sets the endpoint, card,
+// deduplication and limitations in status.
 func (r *Reconciler) resolveEndpoint(
-	ctx context.Context, ra *v1alpha1.RemoteAgent, creds auth.Credentials, s *v1alpha1.RemoteAgentStatus,
+	ctx context.Context, agent *v1alpha1.RemoteAgent, creds auth.Credentials, status *v1alpha1.RemoteAgentStatus,
 ) (checkResult, error) {
-	if len(ra.Spec.Interfaces) > 0 {
-		s.Endpoint, s.Card, s.Deduplication = ra.Spec.Interfaces[0].DeepCopy(), nil, readDeduplication(ra, 0)
-		s.Limitations = listLimitations(*s.Endpoint, nil, ra.Spec.Updates.Mode)
-		return r.checkEgress(ctx, s.Endpoint), nil
+	if len(agent.Spec.Interfaces) == 0 {
+		return r.resolveFromCard(ctx, agent, creds, status)
 	}
-	ctx, cancel := context.WithTimeout(ctx, cardTimeout)
-	defer cancel()
-	card, err := r.readCard(ctx, ra, creds)
-	if err != nil {
-		result, err := r.classifyCardError(ra, err)
-		if result.problem != nil && ra.Spec.Verification != nil && !result.isAboutCredentials {
-			// No valid signature covers the endpoint any more, so remove it. A missing Secret with the keys doesn't
-			// count: a namespace that is being deleted loses its Secrets before its tasks are canceled.
-			s.Endpoint, s.Card, s.Limitations = nil, nil, nil
-		}
-		return result, err
-	}
-	s.Card, s.Deduplication = &card.Status, readDeduplication(ra, card.Retention)
-	endpoint, err := agentclient.SelectInterface(card, ra)
-	if err != nil {
-		s.Endpoint, s.Limitations = nil, nil
-		problem := &record.Report{Reason: v1alpha1.ReasonWrongEndpoint, Message: err.Error()}
-		return checkResult{needsRetry: true, problem: problem}, nil
-	}
-	s.Endpoint, s.Limitations = &endpoint, listLimitations(endpoint, s.Card, ra.Spec.Updates.Mode)
-	return r.checkEgress(ctx, s.Endpoint), nil
+
+	status.Endpoint = agent.Spec.Interfaces[0].DeepCopy()
+	status.Card = nil
+	status.Deduplication = deduplication(agent, 0)
+	status.Limitations = limitations(*status.Endpoint, nil, agent.Spec.Updates.Mode)
+	return r.checkEgress(ctx, status.Endpoint), nil
 }
 
 // checkEgress reports in advance if the egress policy denies the endpoint. The dialer still checks each connection,
 // because the host name may resolve to other addresses at any time.
 func (r *Reconciler) checkEgress(ctx context.Context, endpoint *v1alpha1.AgentInterface) checkResult {
-	u, err := url.Parse(endpoint.URL)
+	target, err := url.Parse(endpoint.URL)
 	if err != nil {
-		return checkResult{} // the client reports it
+		// The A2A client reports an invalid URL.
+		return checkResult{}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, egressCheckTimeout)
 	defer cancel()
-	return r.classifyAuthError(r.Agents.Egress.Check(ctx, u))
+
+	return r.classifyAuthError(r.Agents.Egress.Check(ctx, target))
 }
 
 // classifyAuthError returns the checkResult for an *auth.Error, and the zero value for any other error.
 func (r *Reconciler) classifyAuthError(err error) checkResult {
-	e := auth.FindError(err)
-	switch {
-	case e == nil:
+	authErr := auth.FindError(err)
+	if authErr == nil {
 		return checkResult{}
-	case e.Kind == "": // denied egress or a bad signature: the message may quote the card
-		return checkResult{needsRetry: true, problem: &record.Report{Reason: e.Reason, Message: textutil.CleanLine(e.Message)}}
 	}
-	isWatched := e.Kind == auth.KindConfigMap ||
-		e.Kind == auth.KindSecret && !r.Agents.UnwatchedSecrets && !errors.Is(e, auth.ErrUnreadable)
-	return checkResult{problem: agentpool.ExplainAuth(e), needsRetry: !isWatched, isAboutCredentials: true}
+
+	if authErr.Kind == "" {
+		// Egress was denied or a signature is invalid. The message may quote the card, so sanitize it.
+		problem := &record.Report{Reason: authErr.Reason, Message: textutil.CleanLine(authErr.Message)}
+		return checkResult{problem: problem, needsRetry: true}
+	}
+
+	return checkResult{
+		problem:           agentpool.ExplainAuth(authErr),
+		needsRetry:        !r.isWatched(authErr),
+		credentialProblem: true,
+	}
+}
+
+// isWatched reports whether fixing the cause of an error produces a watch event.
+func (r *Reconciler) isWatched(err *auth.Error) bool {
+	switch err.Kind {
+	case auth.KindConfigMap:
+		return true
+	case auth.KindSecret:
+		return !r.Agents.UnwatchedSecrets && !errors.Is(err, auth.ErrUnreadable)
+	default:
+		return false
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -20,41 +21,64 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file adds to a RemoteAgent's status what the operator has learned from the calls of Delegations.
+const (
+	// lastContactInterval is how stale status.lastContactTime must be to justify a status update of its own.
+	lastContactInterval = time.Minute
+	// pingTimeout limits the health check that follows a discovery.
+	pingTimeout = 10 * time.Second
+)
 
-// applyContact sets the conditions Reachable and Authenticated from the recent calls to the agent. To save writes, it
-// changes lastContactTime only together with a condition, or after lastContactInterval.
-func applyContact(s *v1alpha1.RemoteAgentStatus, c agentpool.Health) {
-	hasChanged := false
-	for _, condition := range c.Conditions {
-		if !meta.IsStatusConditionPresentAndEqual(s.Conditions, condition.Type, condition.Status) {
-			hasChanged = meta.SetStatusCondition(&s.Conditions, condition)
+// setHealth sets the Reachable and Authenticated conditions from recent calls to the agent. To save writes, it changes
+// lastContactTime only together with a condition, or after lastContactInterval.
+func setHealth(status *v1alpha1.RemoteAgentStatus, health agentpool.Health) {
+	changed := false
+	for _, condition := range health.Conditions {
+		if !meta.IsStatusConditionPresentAndEqual(status.Conditions, condition.Type, condition.Status) {
+			changed = meta.SetStatusCondition(&status.Conditions, condition)
 		}
 	}
-	if age := c.LastResponse.Sub(s.LastContactTime.Time); age >= lastContactInterval || (hasChanged && age > 0) {
-		s.LastContactTime = metav1.NewTime(c.LastResponse)
-	}
-}
 
-// isInContact reports whether the agent has responded to the latest call, and hasn't refused the credentials.
-func isInContact(s *v1alpha1.RemoteAgentStatus) bool {
-	return meta.IsStatusConditionTrue(s.Conditions, v1alpha1.ConditionReachable) &&
-		!meta.IsStatusConditionFalse(s.Conditions, v1alpha1.ConditionAuthenticated)
-}
-
-// applyListingLimitation reports the limitation NoTaskListing if the agent has refused the latest lookup. listsTasks is
-// nil if this process has made no lookup. The earlier status then stays valid, unless the spec or the endpoint has
-// changed.
-func applyListingLimitation(s, earlier *v1alpha1.RemoteAgentStatus, listsTasks *bool) {
-	if s.Endpoint == nil || !agentclient.CanListTasks(*s.Endpoint) {
+	lag := health.LastResponse.Sub(status.LastContactTime.Time)
+	if lag <= 0 {
 		return
 	}
-	isSame := earlier.ObservedGeneration == s.ObservedGeneration && ptr.Equal(earlier.Endpoint, s.Endpoint)
-	wasRefused := isSame && earlier.HasLimitation(v1alpha1.LimitationNoTaskListing)
-	s.Limitations = slices.DeleteFunc(s.Limitations,
-		func(l v1alpha1.Limitation) bool { return l.Reason == v1alpha1.LimitationNoTaskListing })
-	if !ptr.Deref(listsTasks, !wasRefused) {
-		s.Limitations = append(s.Limitations, v1alpha1.Limitation{
+	if changed || lag >= lastContactInterval {
+		status.LastContactTime = metav1.NewTime(health.LastResponse)
+	}
+}
+
+// isHealthy reports whether the agent responded to the latest call and hasn't rejected the credentials.
+func isHealthy(status *v1alpha1.RemoteAgentStatus) bool {
+	return meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionReachable) &&
+		!meta.IsStatusConditionFalse(status.Conditions, v1alpha1.ConditionAuthenticated)
+}
+
+// ping checks the agent's health. The pool records the outcome for a later reconcile.
+func (r *Reconciler) ping(ctx context.Context, agent *v1alpha1.RemoteAgent) {
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+
+	r.Agents.CheckHealth(ctx, agent)
+}
+
+// setListingLimitation reports the NoTaskListing limitation if the agent refused the latest lookup. listsTasks is nil
+// if this process hasn't made a lookup. The old status then remains valid, unless the spec or the endpoint has changed.
+func setListingLimitation(status, old *v1alpha1.RemoteAgentStatus, listsTasks *bool) {
+	if status.Endpoint == nil || !agentclient.CanListTasks(*status.Endpoint) {
+		return
+	}
+
+	unchanged := old.ObservedGeneration == status.ObservedGeneration && ptr.Equal(old.Endpoint, status.Endpoint)
+	refused := unchanged && old.HasLimitation(v1alpha1.LimitationNoTaskListing)
+	if listsTasks != nil {
+		refused = !*listsTasks
+	}
+
+	status.Limitations = slices.DeleteFunc(status.Limitations, func(limitation v1alpha1.Limitation) bool {
+		return limitation.Reason == v1alpha1.LimitationNoTaskListing
+	})
+	if refused {
+		status.Limitations = append(status.Limitations, v1alpha1.Limitation{
 			Reason: v1alpha1.LimitationNoTaskListing,
 			Message: "the agent refused to list its tasks at the latest lookup: a message whose response is lost is " +
 				"Unknown, unless the agent deduplicates. If it lists tasks only to known callers, set spec.authentication",
@@ -65,26 +89,32 @@ func applyListingLimitation(s, earlier *v1alpha1.RemoteAgentStatus, listsTasks *
 // setContractCondition sets ContractHonored for an agent that has promised to deduplicate. The condition is false if an
 // existing Delegation has recorded duplicate tasks.
 func (r *Reconciler) setContractCondition(
-	ctx context.Context, ra *v1alpha1.RemoteAgent, s *v1alpha1.RemoteAgentStatus,
+	ctx context.Context, agent *v1alpha1.RemoteAgent, status *v1alpha1.RemoteAgentStatus,
 ) error {
-	if s.Deduplication == nil || s.Deduplication.Mode != v1alpha1.DeduplicationMessageID {
-		meta.RemoveStatusCondition(&s.Conditions, v1alpha1.ConditionContractHonored)
+	if status.Deduplication == nil || status.Deduplication.Mode != v1alpha1.DeduplicationMessageID {
+		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionContractHonored)
 		return nil
 	}
-	name := client.ObjectKeyFromObject(ra).String()
-	duplicated, err := cache.ListDelegations(ctx, r.Client, metav1.NamespaceAll, cache.ByDuplicates, name)
+
+	key := client.ObjectKeyFromObject(agent).String()
+	duplicated, err := cache.ListDelegations(ctx, r.Client, metav1.NamespaceAll, cache.ByDuplicates, key)
 	if err != nil {
 		return err
 	}
-	status := metav1.ConditionTrue
-	why := &record.Report{Reason: v1alpha1.ReasonAsExpected, Message: "no message became several tasks"}
 	if len(duplicated) > 0 {
-		d := &duplicated[0]
-		status, why = metav1.ConditionFalse, &record.Report{Reason: v1alpha1.ReasonDuplicateTasks, Message: fmt.Sprintf(
-			"%d messages became several tasks, such as %s of Delegation %s in namespace %s: "+
-				"set spec.contract.deduplication.mode to None until the agent deduplicates",
-			len(duplicated), record.Read(d).SentMessageID(), d.Name, d.Namespace)}
+		r.conditionWriter(status).Set(v1alpha1.ConditionContractHonored, metav1.ConditionFalse,
+			v1alpha1.ReasonDuplicateTasks, duplicatesMessage(duplicated))
+		return nil
 	}
-	r.newConditionWriter(s).Set(v1alpha1.ConditionContractHonored, status, why.Reason, why.Message)
+
+	r.conditionWriter(status).Set(v1alpha1.ConditionContractHonored, metav1.ConditionTrue,
+		v1alpha1.ReasonAsExpected, "no message became several tasks")
 	return nil
+}
+
+func duplicatesMessage(duplicated []v1alpha1.Delegation) string {
+	d := &duplicated[0]
+	return fmt.Sprintf("%d messages became several tasks, such as %s of Delegation %s in namespace %s: "+
+		"set spec.contract.deduplication.mode to None until the agent deduplicates",
+		len(duplicated), record.Read(d).SentMessageID(), d.Name, d.Namespace)
 }

@@ -21,39 +21,55 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 )
 
-// RunOwnerReconciler gives each reply to a run of a DelegationSchedule an owner reference to that run. The garbage
-// collector then deletes the reply with the run, no matter who created the reply or what deletes the run.
+// RunOwnerReconciler makes each run the owner of its replies. The garbage collector then deletes a reply with the run,
+// no matter who created the reply or what deletes the run.
 type RunOwnerReconciler struct {
+	// Client reads from the cache.
 	Client client.Client
+}
+
+// Reconcile sets the owner reference of one reply, if the job that it replies to is a run.
+func (r *RunOwnerReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
+	reply, err := cache.GetDelegation(ctx, r.Client, req.Namespace, req.Name)
+	if err != nil {
+		return ctrl.Result{}, err
+	}
+	if reply == nil || !isUnownedReply(reply) {
+		return ctrl.Result{}, nil
+	}
+
+	job, err := cache.GetDelegation(ctx, r.Client, reply.Namespace, reply.Spec.Continues.Name)
+	if err != nil {
+		return ctrl.Result{}, err
+	}
+	isRun := job != nil && schedule.FindScheduleName(job) != ""
+	if !isRun || job.DeletionTimestamp != nil {
+		return ctrl.Result{}, nil
+	}
+
+	owned := reply.DeepCopy()
+	if err := controllerutil.SetOwnerReference(job, owned, r.Client.Scheme()); err != nil {
+		return ctrl.Result{}, err
+	}
+	return optimistic.RequeueIfStale(optimistic.Patch(ctx, r.Client, owned, reply))
 }
 
 // SetupWithManager registers the controller.
 func (r *RunOwnerReconciler) SetupWithManager(mgr ctrl.Manager) error {
-	return ctrl.NewControllerManagedBy(mgr).Named("runowner").
+	return ctrl.NewControllerManagedBy(mgr).
+		Named("runowner").
 		For(&v1alpha1.Delegation{}, builder.WithPredicates(predicate.NewPredicateFuncs(isUnownedReply))).
 		WithOptions(workers.FairOptions(workerCount, nil)).
 		Complete(r)
 }
 
-func isUnownedReply(o client.Object) bool {
-	d := o.(*v1alpha1.Delegation)
-	isOwned := slices.ContainsFunc(d.OwnerReferences, func(o metav1.OwnerReference) bool { return o.Kind == "Delegation" })
-	return d.Spec.Continues != nil && !isOwned && d.DeletionTimestamp == nil
-}
+func isUnownedReply(obj client.Object) bool {
+	d := obj.(*v1alpha1.Delegation)
+	if d.Spec.Continues == nil || d.DeletionTimestamp != nil {
+		return false
+	}
 
-// Reconcile sets the owner reference of one reply, if the job that it replies to is a run.
-func (r *RunOwnerReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
-	d, err := cache.GetDelegation(ctx, r.Client, req.Namespace, req.Name)
-	if d == nil || !isUnownedReply(d) {
-		return ctrl.Result{}, err
-	}
-	run, err := cache.GetDelegation(ctx, r.Client, d.Namespace, d.Spec.Continues.Name)
-	if run == nil || schedule.FindScheduleName(run) == "" || run.DeletionTimestamp != nil {
-		return ctrl.Result{}, err
-	}
-	owned := d.DeepCopy()
-	if err = controllerutil.SetOwnerReference(run, owned, r.Client.Scheme()); err == nil {
-		err = optimistic.Patch(ctx, r.Client, owned, d)
-	}
-	return optimistic.RequeueIfStale(err)
+	return !slices.ContainsFunc(d.OwnerReferences, func(owner metav1.OwnerReference) bool {
+		return owner.Kind == "Delegation"
+	})
 }

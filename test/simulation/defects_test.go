@@ -15,7 +15,7 @@ var plantedDefects = []defects.Defect{
 	{Name: "the end of a job wakes no dependent", File: "../../controllers/delegation/watches.go", Function: "mapDependents", Statement: "return nil"},
 	{Name: "a place isn't released", File: "../../controllers/delegation/admission.go", Function: "releasePlace", Statement: "return"},
 	{Name: "a running task takes no place", File: "../../controllers/delegation/admission.go", Function: "observeActivity", Statement: "return"},
-	{Name: "a time to live ignores dependents", File: "../../internal/kube/cache/cache.go", Function: "HasDependents", Statement: "return false, nil"},
+	{Name: "a time to live ignores dependents", File: "../../internal/kube/cache/read.go", Function: "HasDependents", Statement: "return false, nil"},
 	{Name: "a call's slot wakes nobody", File: "../../internal/flowcontrol/fair/queue.go", Function: "TryAcquire", Statement: "if len(r.Limits) == 3 && r.Wake != nil { r.Wake = func() {} }"},
 	{Name: "polls begin at the longest interval", File: "../../internal/agentpool/polls/polls.go", Function: "minInterval", Statement: "return t.Updates.MaxPollInterval.Duration"},
 	{Name: "a free place is given to nobody", File: "../../internal/flowcontrol/fair/queue.go", Function: "grant", Statement: "if q.Compare != nil && own == nil { return }"},

@@ -1,6 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
+// Package optimistic writes objects with optimistic concurrency control, so that a decision based on a stale cache
+// ends in a conflict instead of taking effect.
 package optimistic
 
 import (
@@ -16,22 +18,20 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-const (
-	// ConflictDelay is the requeue delay after a write conflict. Normally the watch event of the newer version triggers
-	// a reconcile sooner.
-	ConflictDelay = 2 * time.Second
-)
+// ConflictDelay is the requeue delay after a write conflict. Normally the watch event for the newer version triggers a
+// reconcile sooner.
+const ConflictDelay = 2 * time.Second
 
-// Patch writes the differences between an object and the version that was read, except the status. It conflicts
-// if somebody else has written the object since.
+// Patch writes the differences between modified and original, except for the status. It returns a conflict if the
+// object has changed since original was read.
 //
-// An Update would rewrite every field in this program's format, such as 24h0m0s for a user's 24h. That would take the
+// An Update would rewrite every field in this program's format, such as 24h0m0s for a user's 24h. That would take
 // ownership of those fields from the field manager that applied the manifest.
-func Patch(ctx context.Context, c client.Client, object, read client.Object) error {
-	return c.Patch(ctx, object, client.MergeFromWithOptions(read, client.MergeFromWithOptimisticLock{}))
+func Patch(ctx context.Context, c client.Client, modified, original client.Object) error {
+	return c.Patch(ctx, modified, client.MergeFromWithOptions(original, client.MergeFromWithOptimisticLock{}))
 }
 
-// Delete deletes a Delegation. It conflicts if somebody has written the object since it was read.
+// Delete deletes a Delegation. It returns a conflict if the object has changed since it was read.
 func Delete(ctx context.Context, c client.Client, d *record.Summary) error {
 	object := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: d.Namespace, Name: d.Name}}
 	return c.Delete(ctx, object, client.Preconditions{UID: &d.UID, ResourceVersion: &d.ResourceVersion})

@@ -1,6 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
+// Package recorder emits the controllers' Kubernetes Events and limits their rate.
 package recorder
 
 import (
@@ -15,40 +16,52 @@ import (
 )
 
 const (
-	// maxNote is the API server's limit for the note of an Event, in bytes.
-	maxNote = 1024
-	// eventBurst is how many Events of one type may be written immediately after a pause.
+	// maxNoteBytes is the API server's limit for the note of an Event.
+	maxNoteBytes = 1024
+	// eventBurst is the burst size of each Event type's rate limit.
 	eventBurst = 100
 )
 
-// Emit emits an Event about an object. The related object may be nil.
-func Emit(to events.EventRecorder, about, related runtime.Object, action string, e record.Event) {
-	kind := corev1.EventTypeNormal
-	if e.IsWarning {
-		kind = corev1.EventTypeWarning
+// Emit emits an Event regarding an object, after sanitizing and truncating its message. The related object may be nil.
+func Emit(recorder events.EventRecorder, regarding, related runtime.Object, action string, event record.Event) {
+	eventType := corev1.EventTypeNormal
+	if event.IsWarning {
+		eventType = corev1.EventTypeWarning
 	}
-	to.Eventf(about, related, kind, e.Reason, action, "%s", textutil.CleanMessage(e.Message, maxNote))
+
+	note := textutil.CleanMessage(event.Message, maxNoteBytes)
+	recorder.Eventf(regarding, related, eventType, event.Reason, action, "%s", note)
 }
 
-// limitedRecorder drops the Events that exceed a rate limit. When thousands of Delegations change together, their
-// Events would delay the status updates, which have the same information. Warnings have a separate limit.
+// WithRateLimit returns a recorder that drops Events beyond an average of perSecond. Normal and Warning Events are
+// limited separately. When thousands of Delegations change together, their Events would otherwise delay the status
+// updates, which carry the same information.
+func WithRateLimit(recorder events.EventRecorder, perSecond int) events.EventRecorder {
+	return &limitedRecorder{
+		EventRecorder: recorder,
+		limiters: map[string]*rate.Limiter{
+			corev1.EventTypeNormal:  rate.NewLimiter(rate.Limit(perSecond), eventBurst),
+			corev1.EventTypeWarning: rate.NewLimiter(rate.Limit(perSecond), eventBurst),
+		},
+	}
+}
+
 type limitedRecorder struct {
 	events.EventRecorder
-	limits map[string]*rate.Limiter
+	// limiters is keyed by Event type.
+	limiters map[string]*rate.Limiter
 }
 
-// WithRateLimit returns a recorder that writes at most perSecond Events of each type, Normal and Warning, on average.
-func WithRateLimit(to events.EventRecorder, perSecond int) events.EventRecorder {
-	return &limitedRecorder{EventRecorder: to, limits: map[string]*rate.Limiter{
-		corev1.EventTypeNormal:  rate.NewLimiter(rate.Limit(perSecond), eventBurst),
-		corev1.EventTypeWarning: rate.NewLimiter(rate.Limit(perSecond), eventBurst),
-	}}
-}
-
-func (r *limitedRecorder) Eventf(about, related runtime.Object, kind, reason, action, note string, args ...any) {
-	if limit := r.limits[kind]; limit != nil && !limit.Allow() {
-		telemetry.DroppedEvents.WithLabelValues(kind).Inc()
+// Eventf implements events.EventRecorder.
+func (r *limitedRecorder) Eventf(
+	regarding, related runtime.Object, eventType, reason, action, note string, args ...any,
+) {
+	limiter := r.limiters[eventType]
+	allowed := limiter == nil || limiter.Allow()
+	if !allowed {
+		telemetry.DroppedEvents.WithLabelValues(eventType).Inc()
 		return
 	}
-	r.EventRecorder.Eventf(about, related, kind, reason, action, note, args...)
+
+	r.EventRecorder.Eventf(regarding, related, eventType, reason, action, note, args...)
 }

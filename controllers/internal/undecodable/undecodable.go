@@ -1,6 +1,9 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
+// Package undecodable handles objects that have a DecodeError: the API server has stored a value that the Go type can't
+// hold. The decoded object lacks that field, so the controllers don't act on it. They only patch it, since an update
+// would erase the field.
 package undecodable
 
 import (
@@ -22,62 +25,81 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 )
 
-// This file handles objects that have a DecodeError: the API server has stored a value that the Go type can't hold. The
-// decoded object lacks that field, so the controllers don't act on it. They only patch it, since an update would erase
-// the field.
-
-// Reject returns nil if an object was decoded completely. Otherwise it reports the field in the object's
-// conditions, and returns an error that ends the reconcile. The next edit of the object triggers another reconcile. If
-// the object is a Delegation that is being deleted, Reject removes its finalizer instead of reporting.
-func Reject(ctx context.Context, c client.Client, o client.Object, now time.Time) error {
-	problem, _, _ := findDecodeFields(o)
-	if problem == "" {
+// Reject returns nil if an object was decoded completely. Otherwise it reports the field in the object's conditions and
+// returns a terminal error, or the write error if a retry may help. The next edit triggers another reconcile.
+//
+// For a Delegation that is being deleted, Reject removes the finalizer instead of reporting the field.
+func Reject(ctx context.Context, c client.Client, obj client.Object, now time.Time) error {
+	decodeError, _, _ := commonFields(obj)
+	if decodeError == "" {
 		return nil
 	}
-	var err error
-	switch d, isDelegation := o.(*v1alpha1.Delegation); {
-	case isDelegation && d.DeletionTimestamp != nil:
-		if released := d.DeepCopy(); controllerutil.RemoveFinalizer(released, v1alpha1.DeliveryFinalizer) {
-			err = optimistic.Patch(ctx, c, released, d)
-		}
-	case isDelegation && d.Status.Phase.Finished(): // its conditions hold its outcome, which must not change
-	default:
-		err = reportUndecodable(ctx, c, o, now)
-	}
-	// The API server refuses every write while an integer has a fraction. Repeating the write wouldn't help.
+
+	// An Invalid error isn't retried: the API server rejects every write while an integer field holds a fraction.
+	err := patch(ctx, c, obj, now)
 	if client.IgnoreNotFound(err) != nil && !apierrors.IsInvalid(err) {
 		return err
 	}
-	return reconcile.TerminalError(errors.Join(errors.New(problem), err))
+
+	return reconcile.TerminalError(errors.Join(errors.New(decodeError), err))
 }
 
-func reportUndecodable(ctx context.Context, c client.Client, read client.Object, now time.Time) error {
-	stalled := read.DeepCopyObject().(client.Object)
-	problem, list, observedGeneration := findDecodeFields(stalled)
+// patch makes the one write that an undecodable object needs, if any.
+func patch(ctx context.Context, c client.Client, obj client.Object, now time.Time) error {
+	if d, ok := obj.(*v1alpha1.Delegation); ok {
+		if d.DeletionTimestamp != nil {
+			return removeFinalizer(ctx, c, d)
+		}
+		if d.Status.Phase.Finished() {
+			// The conditions hold the outcome, which must not change.
+			return nil
+		}
+	}
+
+	return markStalled(ctx, c, obj, now)
+}
+
+func markStalled(ctx context.Context, c client.Client, original client.Object, now time.Time) error {
+	stalled := original.DeepCopyObject().(client.Object)
+	decodeError, conds, observedGeneration := commonFields(stalled)
+
 	message := fmt.Sprintf("%s, so the operator does nothing for this object. "+
-		"Correct the field with kubectl edit, or delete the object", problem)
-	if _, isDelegation := read.(*v1alpha1.Delegation); isDelegation {
+		"Correct the field with kubectl edit, or delete the object", decodeError)
+	if _, ok := original.(*v1alpha1.Delegation); ok {
 		message += ", which cancels no task"
 	}
-	*list = slices.DeleteFunc(*list, func(c metav1.Condition) bool { return c.LastTransitionTime.IsZero() })
-	*observedGeneration = read.GetGeneration()
-	writer := conditions.Writer{Conditions: list, Generation: read.GetGeneration(), Now: now}
+
+	*observedGeneration = original.GetGeneration()
+	*conds = slices.DeleteFunc(*conds, func(cond metav1.Condition) bool { return cond.LastTransitionTime.IsZero() })
+	writer := conditions.Writer{Conditions: conds, Generation: original.GetGeneration(), Now: now}
 	writer.Report(v1alpha1.ReasonInvalidSpec, message)
-	if equality.Semantic.DeepEqual(read, stalled) {
+
+	if equality.Semantic.DeepEqual(original, stalled) {
 		return nil
 	}
-	return c.Status().Patch(ctx, stalled, client.MergeFromWithOptions(read, client.MergeFromWithOptimisticLock{}))
+	return c.Status().Patch(ctx, stalled, client.MergeFromWithOptions(original, client.MergeFromWithOptimisticLock{}))
 }
 
-// findDecodeFields returns an object's DecodeError, and the fields of its status that report it.
-func findDecodeFields(o client.Object) (problem string, list *[]metav1.Condition, observedGeneration *int64) {
-	switch o := o.(type) {
-	case *v1alpha1.Delegation:
-		return o.DecodeError, &o.Status.Conditions, &o.Status.ObservedGeneration
-	case *v1alpha1.RemoteAgent:
-		return o.DecodeError, &o.Status.Conditions, &o.Status.ObservedGeneration
-	case *v1alpha1.DelegationSchedule:
-		return o.DecodeError, &o.Status.Conditions, &o.Status.ObservedGeneration
+func removeFinalizer(ctx context.Context, c client.Client, d *v1alpha1.Delegation) error {
+	modified := d.DeepCopy()
+	removed := controllerutil.RemoveFinalizer(modified, v1alpha1.DeliveryFinalizer)
+	if !removed {
+		return nil
 	}
-	return "", nil, nil
+
+	return optimistic.Patch(ctx, c, modified, d)
+}
+
+// commonFields returns an object's DecodeError, and the status fields that report it.
+func commonFields(obj client.Object) (decodeError string, conds *[]metav1.Condition, observedGeneration *int64) {
+	switch obj := obj.(type) {
+	case *v1alpha1.Delegation:
+		return obj.DecodeError, &obj.Status.Conditions, &obj.Status.ObservedGeneration
+	case *v1alpha1.RemoteAgent:
+		return obj.DecodeError, &obj.Status.Conditions, &obj.Status.ObservedGeneration
+	case *v1alpha1.DelegationSchedule:
+		return obj.DecodeError, &obj.Status.Conditions, &obj.Status.ObservedGeneration
+	default:
+		return "", nil, nil
+	}
 }

@@ -1,6 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
+// Package watches has the predicates, event sources and map functions that several controllers share.
 package watches
 
 import (
@@ -25,36 +26,71 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 )
 
-// This file has what the watches of several controllers share.
-
-// AddSecrets watches the metadata of Secrets, if the operator may list them. Permission to list Secrets reveals all
-// of them, so an administrator may grant only get on single Secrets. The controllers then read a Secret that they wait
-// for once a minute.
-func AddSecrets(b *builder.Builder, agents *agentpool.Pool, mapped handler.MapFunc) {
-	if !agents.UnwatchedSecrets {
-		b.WatchesMetadata(&corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(mapped))
-	}
-}
-
 // IgnoreInitialList filters out the create events of the informer's initial list. The objects that these events would
 // be mapped to are reconciled at startup anyway.
-var IgnoreInitialList = predicate.Funcs{CreateFunc: func(e event.CreateEvent) bool { return !e.IsInInitialList }}
+var IgnoreInitialList = predicate.Funcs{
+	CreateFunc: func(e event.CreateEvent) bool { return !e.IsInInitialList },
+}
 
-// IgnoreNotifier filters out an update that changes nothing but the notifier's annotation.
-var IgnoreNotifier = predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool {
-	strip := func(o client.Object) v1alpha1.Delegation {
-		d := *o.(*v1alpha1.Delegation)
-		d.ResourceVersion, d.ManagedFields, d.Annotations = "", nil, maps.Clone(d.Annotations)
-		delete(d.Annotations, v1alpha1.NotifiedAnnotation)
-		return d
+// IgnoreNotifier filters out Delegation updates that change nothing but the notifier's annotation.
+var IgnoreNotifier = predicate.Funcs{
+	UpdateFunc: func(e event.UpdateEvent) bool {
+		return !equality.Semantic.DeepEqual(withoutNotifierFields(e.ObjectOld), withoutNotifierFields(e.ObjectNew))
+	},
+}
+
+// withoutNotifierFields returns a shallow copy of a Delegation without the fields that the notifier's patch changes.
+func withoutNotifierFields(obj client.Object) v1alpha1.Delegation {
+	d := *obj.(*v1alpha1.Delegation)
+	d.ResourceVersion = ""
+	d.ManagedFields = nil
+	d.Annotations = maps.Clone(d.Annotations)
+	delete(d.Annotations, v1alpha1.NotifiedAnnotation)
+	return d
+}
+
+// AddSecrets adds a watch on Secret metadata, if the operator may list Secrets. That permission reveals all of them, so
+// an administrator may instead grant get on individual Secrets. The controllers then poll for a Secret that they are
+// waiting for once a minute.
+func AddSecrets(b *builder.Builder, agents *agentpool.Pool, mapFunc handler.MapFunc) {
+	if agents.UnwatchedSecrets {
+		return
 	}
-	return !equality.Semantic.DeepEqual(strip(e.ObjectOld), strip(e.ObjectNew))
-}}
+	b.WatchesMetadata(&corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(mapFunc))
+}
+
+// AgentsReferencing returns a request for each RemoteAgent whose credentials are in the given Secret or ConfigMap. It
+// logs errors, because a map function can't return them.
+func AgentsReferencing(ctx context.Context, c client.Reader, kind string, obj client.Object) []reconcile.Request {
+	list := &v1alpha1.RemoteAgentList{}
+	err := c.List(ctx, list,
+		client.InNamespace(obj.GetNamespace()),
+		client.MatchingFields{cache.ByCredentials: kind + "/" + obj.GetName()},
+		client.UnsafeDisableDeepCopy,
+		client.DisableReadYourWritesConsistency,
+	)
+	if err != nil {
+		ctrl.LoggerFrom(ctx).Error(err, "Can't list RemoteAgents", "kind", kind, "name", obj.GetName())
+	}
+
+	var requests []reconcile.Request
+	for i := range list.Items {
+		requests = append(requests, reconcile.Request{NamespacedName: client.ObjectKeyFromObject(&list.Items[i])})
+	}
+	return requests
+}
 
 // DelayedQueue is a source that lets other components enqueue an object after a delay, for example when a poll is due.
 type DelayedQueue struct {
+	// queue is the controller's work queue.
 	queue workqueue.TypedRateLimitingInterface[reconcile.Request]
+	// ready is closed once Start has set queue.
 	ready chan struct{}
+}
+
+// NewDelayedQueue returns a source to pass to the WatchesRawSource method of one controller's builder.
+func NewDelayedQueue() *DelayedQueue {
+	return &DelayedQueue{ready: make(chan struct{})}
 }
 
 // Start implements source.Source.
@@ -64,23 +100,9 @@ func (q *DelayedQueue) Start(_ context.Context, queue workqueue.TypedRateLimitin
 	return nil
 }
 
-func NewDelayedQueue() *DelayedQueue { return &DelayedQueue{ready: make(chan struct{})} }
-
-func (q *DelayedQueue) AddAfter(name types.NamespacedName, after time.Duration) {
-	<-q.ready // this is brief: callers act on reconciles, which begin after Start
-	q.queue.AddAfter(reconcile.Request{NamespacedName: name}, after)
-}
-
-// AgentsReferencing lists the RemoteAgents whose credentials are in an object.
-func AgentsReferencing(ctx context.Context, c client.Reader, kind string, o client.Object) []reconcile.Request {
-	list, reference := &v1alpha1.RemoteAgentList{}, client.MatchingFields{cache.ByCredentials: kind + "/" + o.GetName()}
-	if err := c.List(ctx, list, client.InNamespace(o.GetNamespace()), reference,
-		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
-		ctrl.LoggerFrom(ctx).Error(err, "Can't list RemoteAgents", "kind", kind, "name", o.GetName())
-	}
-	var requests []reconcile.Request
-	for i := range list.Items {
-		requests = append(requests, reconcile.Request{NamespacedName: client.ObjectKeyFromObject(&list.Items[i])})
-	}
-	return requests
+// AddAfter enqueues an object after a delay. It blocks until the source has started. That wait is brief, because
+// callers act on reconciles, which begin after Start.
+func (q *DelayedQueue) AddAfter(name types.NamespacedName, delay time.Duration) {
+	<-q.ready
+	q.queue.AddAfter(reconcile.Request{NamespacedName: name}, delay)
 }

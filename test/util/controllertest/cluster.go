@@ -1,6 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
+// Package controllertest lets tests call a reconciler directly, with a real API server and the manager's cache.
 package controllertest
 
 import (
@@ -78,7 +79,7 @@ func NewCluster(t *testing.T, mgr ctrl.Manager) *Cluster {
 	return &Cluster{T: t, Admin: admin, Cached: mgr.GetClient(), Pool: pool}
 }
 
-// must ends the test if there is an error.
+// Must ends the test if there is an error.
 func (c *Cluster) Must(err error) {
 	c.Helper()
 	if err != nil {
@@ -86,7 +87,7 @@ func (c *Cluster) Must(err error) {
 	}
 }
 
-// create creates objects. The reconciler sees them in its next reconcile.
+// Create creates objects. The reconciler sees them in its next reconcile.
 func (c *Cluster) Create(objects ...client.Object) {
 	c.Helper()
 	for _, o := range objects {
@@ -100,13 +101,13 @@ func (c *Cluster) UpdateStatus(o client.Object) {
 	c.Must(c.Cached.Status().Update(c.Context(), o))
 }
 
-// update writes an object except its status. The reconciler sees it in its next reconcile.
+// Update writes an object except its status. The reconciler sees it in its next reconcile.
 func (c *Cluster) Update(o client.Object) {
 	c.Helper()
 	c.Must(c.Cached.Update(c.Context(), o))
 }
 
-// read returns a Delegation as the API server has it.
+// Read returns a Delegation as the API server has it.
 func (c *Cluster) Read(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	c.Helper()
 	out := &v1alpha1.Delegation{}
@@ -114,7 +115,7 @@ func (c *Cluster) Read(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	return out
 }
 
-// newNamespace creates a namespace with labels, as key and value.
+// NewNamespace creates a namespace with labels, as key and value.
 func (c *Cluster) NewNamespace(labels ...string) string {
 	c.Helper()
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-", Labels: map[string]string{}}}
@@ -125,10 +126,13 @@ func (c *Cluster) NewNamespace(labels ...string) string {
 	return ns.Name
 }
 
-// newAgent creates a RemoteAgent with the name agent that is ready.
+// NewAgent creates a ready RemoteAgent named "agent".
 func (c *Cluster) NewAgent(namespace, url string, change func(*v1alpha1.RemoteAgentSpec)) *v1alpha1.RemoteAgent {
 	c.Helper()
-	ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "agent"}, Spec: fixtures.AgentSpec(url)}
+	ra := &v1alpha1.RemoteAgent{
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "agent"},
+		Spec:       fixtures.AgentSpec(url),
+	}
 	if change != nil {
 		change(&ra.Spec)
 	}
@@ -137,14 +141,21 @@ func (c *Cluster) NewAgent(namespace, url string, change func(*v1alpha1.RemoteAg
 	return ra
 }
 
-// makeReady writes the status that an examination of a RemoteAgent would lead to.
+// MakeReady writes the status that the discovery of a RemoteAgent would lead to.
 func (c *Cluster) MakeReady(ra *v1alpha1.RemoteAgent) {
 	c.Helper()
-	ra.Status.ObservedGeneration, ra.Status.Endpoint = ra.Generation, &ra.Spec.Interfaces[0]
-	ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue, Reason: "AsExpected", LastTransitionTime: metav1.Now()}}
+	ra.Status.ObservedGeneration = ra.Generation
+	ra.Status.Endpoint = &ra.Spec.Interfaces[0]
+	ra.Status.Conditions = []metav1.Condition{{
+		Type:               v1alpha1.ConditionReady,
+		Status:             metav1.ConditionTrue,
+		Reason:             "AsExpected",
+		LastTransitionTime: metav1.Now(),
+	}}
 	c.UpdateStatus(ra)
 }
 
+// NewScheme returns a scheme with the built-in kinds and the operator's.
 func NewScheme() *runtime.Scheme {
 	scheme := runtime.NewScheme()
 	if err := errors.Join(clientgoscheme.AddToScheme(scheme), v1alpha1.AddToScheme(scheme)); err != nil {
@@ -153,13 +164,15 @@ func NewScheme() *runtime.Scheme {
 	return scheme
 }
 
-// NewManager returns a manager of some namespaces, or else of all.
+// NewManager returns a manager for the given namespaces, or for all if none is given.
 func NewManager(t *testing.T, namespaces ...string) ctrl.Manager {
 	t.Helper()
-	yes := true
 	mgr, err := ctrl.NewManager(Config, ctrl.Options{
-		Scheme: NewScheme(), Cache: cache.Options(namespaces), Metrics: server.Options{BindAddress: "0"}, Controller: ctrlconfig.Controller{SkipNameValidation: &yes},
-		Client: client.Options{Cache: &client.CacheOptions{EnableReadYourWritesConsistency: &yes}},
+		Scheme:     NewScheme(),
+		Cache:      cache.Options(namespaces),
+		Metrics:    server.Options{BindAddress: "0"},
+		Controller: ctrlconfig.Controller{SkipNameValidation: new(true)},
+		Client:     client.Options{Cache: &client.CacheOptions{EnableReadYourWritesConsistency: new(true)}},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -167,7 +180,7 @@ func NewManager(t *testing.T, namespaces ...string) ctrl.Manager {
 	return mgr
 }
 
-// start runs a manager until the test ends.
+// Start runs a manager until the test ends.
 func Start(t *testing.T, mgr ctrl.Manager) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -189,6 +202,7 @@ func NewPool(config agentpool.Config) *agentpool.Pool {
 	return pool
 }
 
+// AllowLoopback returns an egress policy that allows connections to test servers.
 func AllowLoopback(t *testing.T) *egress.Policy {
 	t.Helper()
 	policy, err := egress.NewPolicy(egress.PolicyConfig{Allow: []string{"127.0.0.0/8"}})
@@ -198,7 +212,7 @@ func AllowLoopback(t *testing.T) *egress.Policy {
 	return policy
 }
 
-// eventually waits for what another goroutine brings about.
+// Eventually polls until isDone returns true, and fails the test after 30 seconds.
 func Eventually(t *testing.T, isDone func() bool) {
 	t.Helper()
 	for end := time.Now().Add(30 * time.Second); !isDone(); time.Sleep(10 * time.Millisecond) {
