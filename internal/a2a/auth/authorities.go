@@ -14,61 +14,84 @@ import (
 	"strings"
 )
 
-// maxNamedBlocks is how many skipped blocks a message names.
-const maxNamedBlocks = 3
+const (
+	// pemBegin starts every PEM block.
+	pemBegin = "-----BEGIN"
+	// maxNamedBlocks limits how many skipped blocks a message lists.
+	maxNamedBlocks = 3
+)
 
-// setAuthorities trusts each certificate of a bundle that can be read. The bundles of companies have old roots that Go
-// refuses, such as those with a negative serial number. Skipping one never adds trust.
+// setAuthorities trusts every certificate in a CA bundle that can be parsed. Corporate bundles contain old roots that
+// Go rejects, such as those with a negative serial number. Skipping them is safe, since it never adds trust.
 func (c *Credentials) setAuthorities(values [][]byte) error {
-	const begin = "-----BEGIN"
 	pool := x509.NewCertPool()
 	var skipped []string
-	for i, text := range bytes.Split(values[0], []byte(begin))[1:] { // pem.Decode skips damaged blocks without notice
-		block, _ := pem.Decode(append([]byte(begin), text...))
+
+	// Split the bundle first, because pem.Decode silently skips damaged blocks.
+	for i, text := range bytes.Split(values[0], []byte(pemBegin))[1:] {
+		block, _ := pem.Decode(append([]byte(pemBegin), text...))
 		certificate, err := parseAuthority(block)
 		if err != nil {
 			skipped = append(skipped, fmt.Sprintf("block %d %v", i+1, err))
 			continue
 		}
+
 		pool.AddCert(certificate)
 		c.Authorities = append(c.Authorities, pem.EncodeToMemory(&pem.Block{Type: block.Type, Bytes: block.Bytes})...)
 	}
-	if more := len(skipped) - maxNamedBlocks; more > 0 {
-		skipped = append(skipped[:maxNamedBlocks], fmt.Sprintf("and %d more", more))
+
+	if c.Authorities == nil {
+		if len(skipped) == 0 {
+			return errAuthoritiesInvalid
+		}
+		return fmt.Errorf("%w (%s)", errAuthoritiesInvalid, skippedSummary(skipped))
 	}
-	switch named := strings.Join(skipped, "; "); {
-	case c.Authorities == nil && named == "":
-		return errAuthoritiesInvalid
-	case c.Authorities == nil:
-		return fmt.Errorf("%w (%s)", errAuthoritiesInvalid, named)
-	case named != "":
-		c.Warning = "The operator skips a part of the CA bundle of spec.tls: " + named
+
+	if len(skipped) > 0 {
+		c.Warning = "The operator skips a part of the CA bundle of spec.tls: " + skippedSummary(skipped)
 	}
 	c.TLS.RootCAs = pool
 	return nil
 }
 
-// parseAuthority reads a PEM block, which is nil if it is damaged. An error continues a sentence about the block.
+func skippedSummary(skipped []string) string {
+	if len(skipped) <= maxNamedBlocks {
+		return strings.Join(skipped, "; ")
+	}
+	return fmt.Sprintf("%s; and %d more", strings.Join(skipped[:maxNamedBlocks], "; "), len(skipped)-maxNamedBlocks)
+}
+
+// parseAuthority parses a PEM block, where nil stands for a damaged one. Its errors are worded to follow "block N".
 func parseAuthority(block *pem.Block) (*x509.Certificate, error) {
-	switch {
-	case block == nil:
+	if block == nil {
 		return nil, errors.New("is cut off, or isn't PEM")
-	case block.Type != "CERTIFICATE":
+	}
+	if block.Type != "CERTIFICATE" {
 		return nil, fmt.Errorf("has the label %.32q", block.Type)
 	}
+
 	certificate, err := x509.ParseCertificate(block.Bytes)
-	if err == nil {
-		return certificate, nil
+	if err != nil {
+		return nil, explainInvalidCertificate(block.Bytes, err)
 	}
-	var outline struct { // RFC 5280, section 4.1
+	return certificate, nil
+}
+
+// explainInvalidCertificate includes the certificate's subject if possible, so that the user can find it in the bundle.
+func explainInvalidCertificate(der []byte, cause error) error {
+	// The leading fields of a certificate; see https://www.rfc-editor.org/rfc/rfc5280#section-4.1.
+	var outline struct {
 		Signed struct {
-			Version                             int `asn1:"optional,explicit,tag:0"`
-			Serial, Algorithm, Issuer, Validity asn1.RawValue
-			Subject                             pkix.RDNSequence
+			Version   int `asn1:"optional,explicit,tag:0"`
+			Serial    asn1.RawValue
+			Algorithm asn1.RawValue
+			Issuer    asn1.RawValue
+			Validity  asn1.RawValue
+			Subject   pkix.RDNSequence
 		}
 	}
-	if _, outlineErr := asn1.Unmarshal(block.Bytes, &outline); outlineErr != nil {
-		return nil, fmt.Errorf("can't be read: %.80q", err.Error())
+	if _, err := asn1.Unmarshal(der, &outline); err != nil {
+		return fmt.Errorf("can't be read: %.80q", cause.Error())
 	}
-	return nil, fmt.Errorf("with the subject %.80q can't be read: %.80q", outline.Signed.Subject, err.Error())
+	return fmt.Errorf("with the subject %.80q can't be read: %.80q", outline.Signed.Subject, cause.Error())
 }

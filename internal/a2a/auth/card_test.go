@@ -56,7 +56,8 @@ func TestCardVerifiesWithEachAlgorithm(t *testing.T) {
 			for _, text := range []string{cardtest.Set(t, s), s.PEM(t)} {
 				trusted := keys(t, text)
 				got, err := verifyCard(document, trusted)
-				if err != nil || string(got.Payload) != string(want) || got.Algorithm != string(algorithm) || !slices.Contains(thumbprints(trusted), got.Thumbprint) {
+				if err != nil || string(got.Payload) != string(want) || got.Algorithm != string(algorithm) ||
+					!slices.Contains(thumbprints(trusted), got.Thumbprint) {
 					t.Errorf("%+v, %v", got, err)
 				}
 			}
@@ -133,7 +134,8 @@ func TestUnsignedCardFieldsAreDropped(t *testing.T) {
 	entry, trusted := s.Entry(t, plain, nil), keys(t, cardtest.Set(t, s))
 	for _, added := range []string{
 		`"url":"https://evil.example.com"`, `"additionalInterfaces":[{"url":"https://evil.example.com","transport":"JSONRPC"}]`,
-		`"supported_interfaces":[{"url":"https://evil.example.com"}]`, `"iconUrl":null`, `"provider":{}`, `"Name":"evil"`, `"securitySchemes":{}`,
+		`"supported_interfaces":[{"url":"https://evil.example.com"}]`,
+		`"iconUrl":null`, `"provider":{}`, `"Name":"evil"`, `"securitySchemes":{}`,
 	} {
 		got, err := verifyCard(cardtest.With(t, strings.TrimSuffix(plain, "}")+","+added+"}", entry), trusted)
 		if err != nil || string(got.Payload) != string(want) {
@@ -181,22 +183,54 @@ func TestRefusedCards(t *testing.T) {
 			e["header"] = map[string]any{"alg": "ES256", "kid": "k1"}
 			e["protected"] = ""
 		})), errInvalid},
-		{"a header that is no base64url", cardtest.With(t, plain, changed(func(e map[string]any) { e["protected"] = protected + "=" })), errInvalid},
-		{"a payload of its own", cardtest.With(t, plain, changed(func(e map[string]any) { e["protected"] = protected + ".e30" })), errInvalid},
+		{
+			"a header that is no base64url",
+			cardtest.With(t, plain, changed(func(e map[string]any) { e["protected"] = protected + "=" })),
+			errInvalid,
+		},
+		{
+			"a payload of its own",
+			cardtest.With(t, plain, changed(func(e map[string]any) { e["protected"] = protected + ".e30" })),
+			errInvalid,
+		},
 		{"alg none", cardtest.With(t, plain, forged(t, plain, `{"alg":"none","kid":"k1"}`, nothing)), errInvalid},
 		{"alg None", cardtest.With(t, plain, forged(t, plain, `{"alg":"None","kid":"k1"}`, nothing)), errInvalid},
 		{"no alg", cardtest.With(t, plain, forged(t, plain, `{"kid":"k1"}`, nothing)), errInvalid},
-		{"HS256 with the public key as the secret", cardtest.With(t, plain, forged(t, plain, `{"alg":"HS256","kid":"k1"}`, hmacOf(good.PEM(t)))), errInvalid},
-		{"HS256 with the key set as the secret", cardtest.With(t, plain, forged(t, plain, `{"alg":"HS256","kid":"k1"}`, hmacOf(cardtest.Set(t, good)))), errInvalid},
+		{
+			"HS256 with the public key as the secret",
+			cardtest.With(t, plain, forged(t, plain, `{"alg":"HS256","kid":"k1"}`, hmacOf(good.PEM(t)))),
+			errInvalid,
+		},
+		{
+			"HS256 with the key set as the secret",
+			cardtest.With(t, plain, forged(t, plain, `{"alg":"HS256","kid":"k1"}`, hmacOf(cardtest.Set(t, good)))),
+			errInvalid,
+		},
 		{"alg twice", cardtest.With(t, plain, forged(t, plain, `{"alg":"none","kid":"k1","alg":"ES256"}`, nothing)), errInvalid},
-		{"crit of an extension", cardtest.With(t, plain, good.Entry(t, plain, map[jose.HeaderKey]any{"crit": []string{"exp"}, "exp": 1})), errInvalid},
-		{"crit of b64", cardtest.With(t, plain, good.Entry(t, plain, map[jose.HeaderKey]any{"crit": []string{"b64"}, "b64": true})), errInvalid},
+		{
+			"crit of an extension",
+			cardtest.With(t, plain, good.Entry(t, plain, map[jose.HeaderKey]any{"crit": []string{"exp"}, "exp": 1})),
+			errInvalid,
+		},
+		{
+			"crit of b64",
+			cardtest.With(t, plain, good.Entry(t, plain, map[jose.HeaderKey]any{"crit": []string{"b64"}, "b64": true})),
+			errInvalid,
+		},
 		{"b64 without crit", cardtest.With(t, plain, good.Entry(t, plain, map[jose.HeaderKey]any{"b64": true})), errInvalid},
 		{"an empty crit", cardtest.With(t, plain, good.Entry(t, plain, map[jose.HeaderKey]any{"crit": []string{}})), errInvalid},
 		{"too many signatures", cardtest.With(t, plain, slices.Repeat([]map[string]any{entry}, 9)...), errInvalid},
 		{"a member twice", append([]byte(`{"name":"evil",`), cardtest.With(t, plain, entry)[1:]...), errMalformed},
-		{"a member twice, deep", []byte(strings.Replace(string(cardtest.With(t, plain, entry)), `"streaming":true`, `"streaming":true,"streaming":true`, 1)), errMalformed},
-		{"signatures twice", []byte(strings.Replace(string(cardtest.With(t, plain, entry)), `{"name"`, `{"signatures":[],"name"`, 1)), errMalformed},
+		{
+			"a member twice, deep",
+			[]byte(strings.Replace(string(cardtest.With(t, plain, entry)), `"streaming":true`, `"streaming":true,"streaming":true`, 1)),
+			errMalformed,
+		},
+		{
+			"signatures twice",
+			[]byte(strings.Replace(string(cardtest.With(t, plain, entry)), `{"name"`, `{"signatures":[],"name"`, 1)),
+			errMalformed,
+		},
 		{"a member twice by an escape", append([]byte(`{"n\u0061me":"evil",`), cardtest.With(t, plain, entry)[1:]...), errMalformed},
 		{"bytes that are no UTF-8", []byte(strings.Replace(string(cardtest.With(t, plain, entry)), "finance", "fin\xff", 1)), errMalformed},
 		{"a second document", append(cardtest.With(t, plain, entry), []byte(plain)...), errMalformed},
@@ -214,8 +248,14 @@ func TestRefusedCards(t *testing.T) {
 }
 
 func TestSeveralSignatures(t *testing.T) {
-	old, renewed, stranger := cardtest.NewSigner(t, jose.ES256, "k1"), cardtest.NewSigner(t, jose.RS256, "k2"), cardtest.NewSigner(t, jose.EdDSA, "k3")
-	document := cardtest.With(t, plain, map[string]any{"protected": "!"}, stranger.Entry(t, plain, nil), old.Entry(t, `{"name":"hr"}`, nil), renewed.Entry(t, plain, nil))
+	old := cardtest.NewSigner(t, jose.ES256, "k1")
+	renewed := cardtest.NewSigner(t, jose.RS256, "k2")
+	stranger := cardtest.NewSigner(t, jose.EdDSA, "k3")
+	document := cardtest.With(t, plain,
+		map[string]any{"protected": "!"},
+		stranger.Entry(t, plain, nil),
+		old.Entry(t, `{"name":"hr"}`, nil),
+		renewed.Entry(t, plain, nil))
 	for _, c := range []struct {
 		name, keys string
 		want       error
@@ -229,7 +269,10 @@ func TestSeveralSignatures(t *testing.T) {
 			t.Errorf("%s: %+v, %v", c.name, got, err)
 		}
 	}
-	_, err := verifyCard(cardtest.With(t, plain, stranger.Entry(t, plain, nil), renewed.Entry(t, plain, nil)), keys(t, cardtest.Set(t, old)))
+	_, err := verifyCard(
+		cardtest.With(t, plain, stranger.Entry(t, plain, nil), renewed.Entry(t, plain, nil)),
+		keys(t, cardtest.Set(t, old)),
+	)
 	if !errors.Is(err, errKeyUnknown) || !strings.HasSuffix(err.Error(), `kid "k3", kid "k2"`) {
 		t.Errorf("%v", err)
 	}
@@ -240,7 +283,9 @@ func TestKeysOfTheHeaderAreNotUsed(t *testing.T) {
 	good, evil := cardtest.NewSigner(t, jose.ES256, "k1"), cardtest.NewSigner(t, jose.ES256, "evil")
 	trusted := keys(t, cardtest.Set(t, good))
 	for name, header := range map[string]map[jose.HeaderKey]any{
-		"jku": {"jku": "https://evil.example.com/jwks.json"}, "jwk": {"jwk": evil.JWK()}, "x5u": {"x5u": "https://evil.example.com/chain.pem"},
+		"jku": {"jku": "https://evil.example.com/jwks.json"},
+		"jwk": {"jwk": evil.JWK()},
+		"x5u": {"x5u": "https://evil.example.com/chain.pem"},
 	} {
 		if _, err := verifyCard(cardtest.With(t, plain, evil.Entry(t, plain, header)), trusted); !errors.Is(err, errKeyUnknown) {
 			t.Errorf("%s of another: %v", name, err)
@@ -251,7 +296,8 @@ func TestKeysOfTheHeaderAreNotUsed(t *testing.T) {
 	}
 	under := evil
 	under.ID = "k1"
-	if _, err := verifyCard(cardtest.With(t, plain, under.Entry(t, plain, map[jose.HeaderKey]any{"jwk": evil.JWK()})), trusted); !errors.Is(err, errInvalid) {
+	withOwnKey := cardtest.With(t, plain, under.Entry(t, plain, map[jose.HeaderKey]any{"jwk": evil.JWK()}))
+	if _, err := verifyCard(withOwnKey, trusted); !errors.Is(err, errInvalid) {
 		t.Errorf("jwk under the kid of a good key: %v", err)
 	}
 }
@@ -293,22 +339,32 @@ func TestCanonicalForms(t *testing.T) {
 	s := cardtest.NewSigner(t, jose.ES256, "k1")
 	trusted := keys(t, cardtest.Set(t, s))
 	// The example of A2A 1.0, section 8.4.1, and its canonical form there.
-	const example = `{"name": "Example Agent", "description": "", "capabilities": {"streaming": false, "pushNotifications": false, "extensions": []}, "skills": []}`
+	const example = `{"name": "Example Agent", "description": "", ` +
+		`"capabilities": {"streaming": false, "pushNotifications": false, "extensions": []}, "skills": []}`
 	const example841 = `{"capabilities":{"pushNotifications":false,"streaming":false},"description":"","name":"Example Agent","skills":[]}`
-	const served = `{"name":"a","documentationUrl":"","provider":{},"capabilities":{"streaming":false,"extensions":[{"uri":"u","required":false,"description":"",` +
-		`"params":{"a":"","b":[],"c":null,"d":0,"e":[1,"",{}]}}]},"supportedInterfaces":[{"url":"https://a","tenant":""}],"securitySchemes":` +
+	const served = `{"name":"a","documentationUrl":"","provider":{},` +
+		`"capabilities":{"streaming":false,"extensions":[{"uri":"u","required":false,"description":"",` +
+		`"params":{"a":"","b":[],"c":null,"d":0,"e":[1,"",{}]}}]},` +
+		`"supportedInterfaces":[{"url":"https://a","tenant":""}],"securitySchemes":` +
 		`{"m":{"mtlsSecurityScheme":{"description":""}}},"skills":[],"unknown":{"x":""}}`
 	for _, c := range []struct{ name, card, payload string }{
 		{"the specification's example", example, example841},
-		{"the example as the SDKs sign it", example, `{"capabilities":{"pushNotifications":false,"streaming":false},"name":"Example Agent"}`},
+		{
+			"the example as the SDKs sign it",
+			example,
+			`{"capabilities":{"pushNotifications":false,"streaming":false},"name":"Example Agent"}`,
+		},
 		{"as it is", served, served},
-		{"by the specification", served, `{"name":"a","documentationUrl":"","provider":{},"capabilities":{"streaming":false,"extensions":[{"uri":"u",` +
+		{"by the specification", served, `{"name":"a","documentationUrl":"","provider":{},` +
+			`"capabilities":{"streaming":false,"extensions":[{"uri":"u",` +
 			`"params":{"a":"","b":[],"c":null,"d":0,"e":[1,"",{}]}}]},"supportedInterfaces":[{"url":"https://a"}],"securitySchemes":` +
 			`{"m":{"mtlsSecurityScheme":{}}},"skills":[],"unknown":{"x":""}}`},
-		{"as the SDKs sign it", served, `{"name":"a","capabilities":{"streaming":false,"extensions":[{"uri":"u","params":{"d":0,"e":[1]}}]},` +
-			`"supportedInterfaces":[{"url":"https://a"}]}`},
+		{"as the SDKs sign it", served,
+			`{"name":"a","capabilities":{"streaming":false,"extensions":[{"uri":"u","params":{"d":0,"e":[1]}}]},` +
+				`"supportedInterfaces":[{"url":"https://a"}]}`},
 		{"in another order, with numbers and characters in other spellings",
-			`{"skills":[],"x":{"\ud83d\ude00":1.0e2,"\ufb33":"\u00e9\/"},"name":"a"}`, "{\"name\":\"a\",\"skills\":[],\"x\":{\"\U0001f600\":100,\"\ufb33\":\"é/\"}}"},
+			`{"skills":[],"x":{"\ud83d\ude00":1.0e2,"\ufb33":"\u00e9\/"},"name":"a"}`,
+			"{\"name\":\"a\",\"skills\":[],\"x\":{\"\U0001f600\":100,\"\ufb33\":\"é/\"}}"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			entry := s.Entry(t, c.payload, nil)
@@ -317,7 +373,8 @@ func TestCanonicalForms(t *testing.T) {
 				t.Fatal(err)
 			}
 			// The payload is exactly the signed form.
-			if again, err := verifyCard(cardtest.With(t, string(got.Payload), entry), trusted); err != nil || string(again.Payload) != string(got.Payload) {
+			again, err := verifyCard(cardtest.With(t, string(got.Payload), entry), trusted)
+			if err != nil || string(again.Payload) != string(got.Payload) {
 				t.Errorf("%s\n%s\n%v", got.Payload, again.Payload, err)
 			}
 		})
@@ -331,7 +388,8 @@ func TestRemovingASignedDefaultInvalidatesTheCard(t *testing.T) {
 	const signed = `{"name":"a","description":"","capabilities":{"streaming":false},"skills":[]}`
 	for _, served := range []string{
 		`{"name":"a","capabilities":{"streaming":false},"skills":[]}`, `{"name":"a","description":"","capabilities":{},"skills":[]}`,
-		`{"name":"a","description":"","capabilities":{"streaming":true},"skills":[]}`, `{"name":"a","description":"","capabilities":{"streaming":false}}`,
+		`{"name":"a","description":"","capabilities":{"streaming":true},"skills":[]}`,
+		`{"name":"a","description":"","capabilities":{"streaming":false}}`,
 	} {
 		if _, err := verifyCard(cardtest.With(t, served, s.Entry(t, signed, nil)), trusted); !errors.Is(err, errInvalid) {
 			t.Errorf("%s: %v", served, err)

@@ -42,7 +42,9 @@ func bearer() *v1alpha1.RemoteAgent {
 }
 
 func basic() *v1alpha1.RemoteAgent {
-	return agentWith(v1alpha1.Authentication{Basic: &v1alpha1.BasicAuthentication{SecretRef: v1alpha1.SecretReference{Name: "finance-token"}}})
+	return agentWith(v1alpha1.Authentication{
+		Basic: &v1alpha1.BasicAuthentication{SecretRef: v1alpha1.SecretReference{Name: "finance-token"}},
+	})
 }
 
 func secret(namespace, name string, data map[string]string) *corev1.Secret {
@@ -62,8 +64,8 @@ func holding(token string) *corev1.Secret {
 	return secret("books", "finance-token", map[string]string{"token": token, "other": "not this one"})
 }
 
-// keeper reads these objects.
-func keeper(objects ...client.Object) *Provider {
+// newProvider returns a Provider that reads these objects.
+func newProvider(objects ...client.Object) *Provider {
 	return &Provider{APIReader: fake.NewClientBuilder().WithObjects(objects...).Build(), Clock: clock.RealClock{}}
 }
 
@@ -106,7 +108,7 @@ func requireHeader(t *testing.T, ra *v1alpha1.RemoteAgent, header string, rows [
 	t.Helper()
 	for _, c := range rows {
 		t.Run(c.name, func(t *testing.T) {
-			creds, err := keeper(c.secret).For(t.Context(), ra)
+			creds, err := newProvider(c.secret).For(t.Context(), ra)
 			if !errors.Is(err, c.err) || (creds.Authorize == nil) != (c.err != nil) {
 				t.Fatalf("error %v, want %v", err, c.err)
 			}
@@ -194,11 +196,11 @@ func TestNoAuthentication(t *testing.T) {
 
 // The credentials of one reading stay as they are; a new reading brings the new ones.
 func TestRotatedSecretAppliesAtTheNextRead(t *testing.T) {
-	before, err := keeper(holding("old")).For(t.Context(), bearer())
+	before, err := newProvider(holding("old")).For(t.Context(), bearer())
 	if err != nil {
 		t.Fatal(err)
 	}
-	after, err := keeper(holding("new")).For(t.Context(), bearer())
+	after, err := newProvider(holding("new")).For(t.Context(), bearer())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -239,23 +241,78 @@ func TestExplain(t *testing.T) {
 		reason    v1alpha1.Reason
 		named     []string
 	}{
-		{ofSecret, ErrNotFound, v1alpha1.ReasonObjectNotFound, []string{`Secret "finance-token"`, `key "token"`, "kubectl create secret generic -n books finance-token --from-file=token=FILE"}},
-		{ofSecret, ErrKeyNotFound, v1alpha1.ReasonObjectNotFound, []string{`Secret "finance-token"`, `key "token"`, ": kubectl create secret generic -n books finance-token --from-file=token=FILE --dry-run=client -o json | kubectl patch secret -n books finance-token --patch-file=/dev/stdin"}},
+		{
+			ofSecret,
+			ErrNotFound,
+			v1alpha1.ReasonObjectNotFound,
+			[]string{
+				`Secret "finance-token"`,
+				`key "token"`,
+				"kubectl create secret generic -n books finance-token --from-file=token=FILE",
+			},
+		},
+		{
+			ofSecret,
+			ErrKeyNotFound,
+			v1alpha1.ReasonObjectNotFound,
+			[]string{
+				`Secret "finance-token"`,
+				`key "token"`,
+				": kubectl create secret generic -n books finance-token --from-file=token=FILE " +
+					"--dry-run=client -o json | kubectl patch secret -n books finance-token --patch-file=/dev/stdin",
+			},
+		},
 		{ofSecret, errValueInvalid, v1alpha1.ReasonAuthenticationFailed, []string{`Secret "finance-token"`, `key "token"`, "line break"}},
-		{ofConfigMap, ErrNotFound, v1alpha1.ReasonObjectNotFound, []string{`ConfigMap "ca"`, `key "ca.crt"`, "kubectl create configmap -n books ca --from-file=ca.crt=FILE"}},
-		{Reference{Kind: KindSecret, Name: "x $(reboot)", Keys: []string{"token"}}, ErrNotFound, v1alpha1.ReasonObjectNotFound, []string{"no Secret can have this name"}},
-		{Reference{Kind: KindSecret, Name: "x", Keys: []string{"t; reboot"}}, ErrKeyNotFound, v1alpha1.ReasonObjectNotFound, []string{"no Secret can have this name and key"}},
-		{ofConfigMap, errAuthoritiesInvalid, v1alpha1.ReasonAuthenticationFailed, []string{`ConfigMap "ca"`, "PEM", "| kubectl patch configmap -n books ca --patch-file=/dev/stdin"}},
-		{ofAccount, apierrors.NewNotFound(corev1.Resource("serviceaccounts"), "robot"), v1alpha1.ReasonObjectNotFound, []string{"kubectl create serviceaccount -n books robot"}},
-		{ofSecret, ErrUnreadable, v1alpha1.ReasonAccessDenied, []string{`Secret "finance-token"`, "kubectl create rolebinding -n books", SecretReaderRole, defaultOperator}},
-		{ofAccount, apierrors.NewForbidden(corev1.Resource("serviceaccounts"), "robot", nil), v1alpha1.ReasonAccessDenied, []string{`"robot"`, "serviceaccounts/token", "kubectl create rolebinding -n books", tokenRole}},
+		{
+			ofConfigMap,
+			ErrNotFound,
+			v1alpha1.ReasonObjectNotFound,
+			[]string{`ConfigMap "ca"`, `key "ca.crt"`, "kubectl create configmap -n books ca --from-file=ca.crt=FILE"},
+		},
+		{
+			Reference{Kind: KindSecret, Name: "x $(reboot)", Keys: []string{"token"}},
+			ErrNotFound,
+			v1alpha1.ReasonObjectNotFound,
+			[]string{"no Secret can have this name"},
+		},
+		{
+			Reference{Kind: KindSecret, Name: "x", Keys: []string{"t; reboot"}},
+			ErrKeyNotFound,
+			v1alpha1.ReasonObjectNotFound,
+			[]string{"no Secret can have this name and key"},
+		},
+		{
+			ofConfigMap,
+			errAuthoritiesInvalid,
+			v1alpha1.ReasonAuthenticationFailed,
+			[]string{`ConfigMap "ca"`, "PEM", "| kubectl patch configmap -n books ca --patch-file=/dev/stdin"},
+		},
+		{
+			ofAccount,
+			apierrors.NewNotFound(corev1.Resource("serviceaccounts"), "robot"),
+			v1alpha1.ReasonObjectNotFound,
+			[]string{"kubectl create serviceaccount -n books robot"},
+		},
+		{
+			ofSecret,
+			ErrUnreadable,
+			v1alpha1.ReasonAccessDenied,
+			[]string{`Secret "finance-token"`, "kubectl create rolebinding -n books", SecretReaderRole, defaultOperator},
+		},
+		{
+			ofAccount,
+			apierrors.NewForbidden(corev1.Resource("serviceaccounts"), "robot", nil),
+			v1alpha1.ReasonAccessDenied,
+			[]string{`"robot"`, "serviceaccounts/token", "kubectl create rolebinding -n books", tokenRole},
+		},
 		{ofAccount, ErrAudience, v1alpha1.ReasonAuthenticationFailed, []string{`"robot"`, "audience"}},
 	}
 	for _, c := range cases {
-		err := keeper().Explain(bearer(), &c.reference, c.cause)
+		err := newProvider().Explain(bearer(), &c.reference, c.cause)
 		if c.reference.Kind == KindServiceAccount {
 			account := &v1alpha1.ServiceAccountTokenAuthentication{ServiceAccountName: c.reference.Name}
-			err = keeper().explainServiceAccount(findAccount(agentWith(v1alpha1.Authentication{ServiceAccountToken: account})), c.cause)
+			ra := agentWith(v1alpha1.Authentication{ServiceAccountToken: account})
+			err = newProvider().explainServiceAccount(serviceAccountOf(ra), c.cause)
 		}
 		p := explained(err)
 		if p == nil || p.Reason != c.reason || p.Kind != c.reference.Kind {
@@ -280,7 +337,7 @@ func TestTLS(t *testing.T) {
 	ca := pki.New(t, "agents")
 	operator := ca.Issue(t, "operator")
 	certificate, private := operator.Certificate, operator.Key
-	foreign := ca.Issue(t, "another").Key
+	otherKey := ca.Issue(t, "another").Key
 	ofSecret := v1alpha1.TLS{CASecretRef: &v1alpha1.KeyReference{Name: "ca", Key: "ca.crt"}}
 	ofConfigMap := v1alpha1.TLS{CAConfigMapRef: &v1alpha1.KeyReference{Name: "ca", Key: "ca.crt"}}
 	own := v1alpha1.TLS{ClientCertSecretRef: &v1alpha1.SecretReference{Name: "own"}, ServerName: "finance.example.com"}
@@ -302,21 +359,27 @@ func TestTLS(t *testing.T) {
 		{"no key", ofSecret, secret("books", "ca", nil), ErrKeyNotFound},
 		{"no ConfigMap", ofConfigMap, bundle(ca.Certificate), ErrNotFound},
 		{"a certificate", own, pair(certificate, private), nil},
-		{"a certificate of another key", own, pair(certificate, foreign), errCertificateInvalid},
+		{"a certificate of another key", own, pair(certificate, otherKey), errCertificateInvalid},
 		{"the two exchanged", own, pair(private, certificate), errCertificateInvalid},
 		{"no private key", own, secret("books", "own", map[string]string{"tls.crt": certificate}), ErrKeyNotFound},
-		{"a certificate of another namespace", own, secret("hr", "own", map[string]string{"tls.crt": certificate, "tls.key": private}), ErrNotFound},
+		{
+			"a certificate of another namespace",
+			own,
+			secret("hr", "own", map[string]string{"tls.crt": certificate, "tls.key": private}),
+			ErrNotFound,
+		},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			creds, err := keeper(c.object).For(t.Context(), secured(c.conf))
+			creds, err := newProvider(c.object).For(t.Context(), secured(c.conf))
 			if !errors.Is(err, c.err) || (creds.TLS == nil) != (c.err != nil) {
 				t.Fatalf("error %v, want %v", err, c.err)
 			}
 			if err != nil {
 				return
 			}
-			if (creds.TLS.RootCAs != nil) != (c.conf.ClientCertSecretRef == nil) || len(creds.TLS.Certificates) != 0 != (c.conf.ClientCertSecretRef != nil) {
+			if (creds.TLS.RootCAs != nil) != (c.conf.ClientCertSecretRef == nil) ||
+				len(creds.TLS.Certificates) != 0 != (c.conf.ClientCertSecretRef != nil) {
 				t.Errorf("authorities %v, %d certificates", creds.TLS.RootCAs, len(creds.TLS.Certificates))
 			}
 			if creds.TLS.ServerName != c.conf.ServerName {
@@ -346,9 +409,14 @@ func TestValuesHaveASizeLimit(t *testing.T) {
 		kind, key string
 		limitKiB  int
 	}{
-		"bearer token":          {bearer(), KindSecret, "token", 16},
-		"password":              {basic(), KindSecret, "password", 16},
-		"header":                {with(v1alpha1.RemoteAgentSpec{Headers: []v1alpha1.Header{{Name: "X-Key", SecretRef: &header}}}), KindSecret, "token", 16},
+		"bearer token": {bearer(), KindSecret, "token", 16},
+		"password":     {basic(), KindSecret, "password", 16},
+		"header": {
+			with(v1alpha1.RemoteAgentSpec{Headers: []v1alpha1.Header{{Name: "X-Key", SecretRef: &header}}}),
+			KindSecret,
+			"token",
+			16,
+		},
 		"certificate":           {withCertificate, KindSecret, "tls.crt", 64},
 		"private key":           {withCertificate, KindSecret, "tls.key", 64},
 		"bundle in a Secret":    {with(v1alpha1.RemoteAgentSpec{TLS: &v1alpha1.TLS{CASecretRef: &ref}}), KindSecret, "value", 256},
@@ -358,7 +426,7 @@ func TestValuesHaveASizeLimit(t *testing.T) {
 			load := func(size int) error {
 				data := maps.Clone(valid)
 				data[c.key] += strings.Repeat("\n", size-len(data[c.key]))
-				_, err := keeper(secret("books", ref.Name, data), configMap(ref.Name, data)).For(t.Context(), c.ra)
+				_, err := newProvider(secret("books", ref.Name, data), configMap(ref.Name, data)).For(t.Context(), c.ra)
 				return err
 			}
 			if err := load(c.limitKiB << 10); err != nil {

@@ -26,9 +26,10 @@ func withHeaders(ra *v1alpha1.RemoteAgent) *v1alpha1.RemoteAgent {
 
 func TestOnlySecretHeadersAreCredentials(t *testing.T) {
 	ra := withHeaders(bearer())
-	creds := read(t, keeper(holding("token"), secret("books", "gateway", map[string]string{"key": "Bearer s3cr3t\n"})), ra)
+	creds := read(t, newProvider(holding("token"), secret("books", "gateway", map[string]string{"key": "Bearer s3cr3t\n"})), ra)
 	want := http.Header{"Authorization": {"Bearer token"}, "X-Gateway-Key": {"Bearer s3cr3t"}, "Content-Type": {"application/json"}}
-	if got := authorized(t, creds); !reflect.DeepEqual(got, want) || !reflect.DeepEqual(creds.Header, http.Header{"X-Tenant": {"the-books-department"}}) {
+	if got := authorized(t, creds); !reflect.DeepEqual(got, want) ||
+		!reflect.DeepEqual(creds.Header, http.Header{"X-Tenant": {"the-books-department"}}) {
 		t.Errorf("credentials %v, and other headers %v", got, creds.Header)
 	}
 	if got := creds.Secrets(); !slices.Equal(got, []string{"token", "Bearer s3cr3t", "s3cr3t"}) {
@@ -55,8 +56,9 @@ func TestSecretHeaderWithoutAuthentication(t *testing.T) {
 func TestReservedHeaderIsRefusedWithoutTheSchema(t *testing.T) {
 	ra := bearer()
 	ra.Spec.Headers = []v1alpha1.Header{{Name: "Transfer_Encoding", Value: "chunked"}}
-	_, err := keeper(holding("token")).For(t.Context(), ra)
-	if e, ok := errors.AsType[*Error](err); !ok || e.Reason != v1alpha1.ReasonInvalidSpec || !strings.Contains(e.Message, "Transfer_Encoding") {
+	_, err := newProvider(holding("token")).For(t.Context(), ra)
+	e, ok := errors.AsType[*Error](err)
+	if !ok || e.Reason != v1alpha1.ReasonInvalidSpec || !strings.Contains(e.Message, "Transfer_Encoding") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -77,7 +79,7 @@ func TestHeadersGoNeitherToTheTokenEndpointNorToTheKeySet(t *testing.T) {
 	i.answer, p.answer = respond("access_token=t"), respond(text)
 	ra := withHeaders(i.client(nil))
 	ra.Spec.Verification = p.remoteAgent().Spec.Verification
-	k := keeper(holding(clientSecret), secret("books", "gateway", map[string]string{"key": "s3cr3t"}))
+	k := newProvider(holding(clientSecret), secret("books", "gateway", map[string]string{"key": "s3cr3t"}))
 
 	creds := read(t, k, ra)
 	authorized(t, creds)

@@ -28,128 +28,173 @@ import (
 )
 
 const (
-	// maxKeyAge is how long published keys are cached, and so how long a withdrawn one is still trusted.
+	// maxKeyAge is the TTL of published keys, and therefore how long a revoked key remains trusted.
 	maxKeyAge = 10 * time.Minute
-	// minKeyAge keeps cards that name unknown keys from causing many requests.
+	// minKeyAge rate-limits the reloads caused by cards that are signed with unknown keys.
 	minKeyAge = 10 * time.Second
-	// The upper limits bound what one card costs. The lower one is from RFC 7518, section 3.3.
-	maxKeys, minRSABits, maxRSABits = 64, 2048, 8192
+
+	// maxKeys and maxRSABits bound the cost of verifying one card.
+	maxKeys    = 64
+	maxRSABits = 8192
+	// minRSABits is required by https://www.rfc-editor.org/rfc/rfc7518#section-3.3.
+	minRSABits = 2048
 )
 
 var (
-	// ErrKeysUnavailable says that no key set could be read from spec.verification.jwksURL.
+	// ErrKeysUnavailable is returned if no key set can be fetched from spec.verification.jwksURL.
 	ErrKeysUnavailable = errors.New("the keys are not available")
 
 	errKeys = errors.New("the keys can't verify cards")
 )
 
-// Keys are the public keys that a card may be signed with.
+// Keys are the public keys that are trusted to sign an agent card.
 type Keys []jose.JSONWebKey
 
-// HasSigned reports whether a card in a status, which may be nil, was verified with one of the keys.
+// HasSigned reports whether the card recorded in a status was verified with one of the keys. card may be nil.
 func (keys Keys) HasSigned(card *v1alpha1.CardStatus) bool {
-	return card != nil && card.Signature != nil &&
-		slices.ContainsFunc(keys, func(k jose.JSONWebKey) bool { return hashKey(k) == card.Signature.Thumbprint })
+	if card == nil || card.Signature == nil {
+		return false
+	}
+	return slices.ContainsFunc(keys, func(key jose.JSONWebKey) bool {
+		return keyThumbprint(key) == card.Signature.Thumbprint
+	})
 }
 
-// hashKey returns the thumbprint of RFC 7638.
-func hashKey(key jose.JSONWebKey) string {
-	sum, _ := key.Thumbprint(crypto.SHA256) // every key that canVerify has one
+// keyThumbprint returns the JWK thumbprint (https://www.rfc-editor.org/rfc/rfc7638).
+func keyThumbprint(key jose.JSONWebKey) string {
+	sum, _ := key.Thumbprint(crypto.SHA256) // This can't fail for a key that canVerify accepts.
 	return base64.RawURLEncoding.EncodeToString(sum)
 }
 
-// keyCache has the result of the last request for published keys. The key set of go-oidc doesn't fit: it trusts a
-// withdrawn key for as long as that key verifies, and makes a request for every bad signature.
+// keyCache holds the result of the last JWKS request. The key set in go-oidc isn't suitable: it trusts a revoked key
+// for as long as that key verifies signatures, and makes a request for every bad signature.
 type keyCache struct {
-	mu        sync.Mutex // held during the request
+	// mu guards the other fields, and is held during the request.
+	mu        sync.Mutex
 	fetchedAt time.Time
 	keys      Keys
 	err       error
 }
 
-// PublicKeys returns the keys of spec.verification. It reads a Secret each time, and caches published keys.
-func (k *Provider) PublicKeys(ctx context.Context, ra *v1alpha1.RemoteAgent, c Credentials) (Keys, error) {
-	return k.loadKeys(ctx, ra, c.Authorities, maxKeyAge)
+// PublicKeys returns the keys specified by spec.verification. A Secret is read on every call, whereas keys from a JWKS
+// URL are cached. If those can't be fetched, the error wraps ErrKeysUnavailable.
+func (p *Provider) PublicKeys(ctx context.Context, ra *v1alpha1.RemoteAgent, creds Credentials) (Keys, error) {
+	return p.loadKeys(ctx, ra, creds.Authorities, maxKeyAge)
 }
 
-func (k *Provider) loadKeys(
+func (p *Provider) loadKeys(
 	ctx context.Context, ra *v1alpha1.RemoteAgent, authorities []byte, maxAge time.Duration,
-) (keys Keys, err error) {
-	if ref := findSources(ra).cardKeys; ref != nil {
-		err = k.load(ctx, ra, ref, maxBundleBytes, func(values [][]byte) error {
-			keys, err = parseSecretKeys(values[0])
-			return err
-		})
-		return keys, err
+) (Keys, error) {
+	if ref := sourcesOf(ra).cardKeys; ref != nil {
+		return p.loadSecretKeys(ctx, ra, ref)
 	}
-	from := ra.Spec.Verification.JWKSURL
-	c := k.keySets.get(ra.UID, &keyCache{}, from, authorities)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if age := k.Clock.Since(c.fetchedAt); age >= maxAge || c.err != nil && age >= minKeyAge {
-		c.fetchedAt = k.Clock.Now()
-		c.keys, c.err = fetchKeys(ctx, k.newFetcher(authorities), from)
+
+	jwksURL := ra.Spec.Verification.JWKSURL
+	cache := p.keySets.get(ra.UID, &keyCache{}, jwksURL, authorities)
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+
+	age := p.Clock.Since(cache.fetchedAt)
+	retryDue := cache.err != nil && age >= minKeyAge
+	if age >= maxAge || retryDue {
+		cache.fetchedAt = p.Clock.Now()
+		cache.keys, cache.err = fetchKeys(ctx, p.newFetcher(authorities), jwksURL)
 	}
-	if c.err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrKeysUnavailable, egress.PublicURL(from), c.err)
+
+	if cache.err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", ErrKeysUnavailable, egress.PublicURL(jwksURL), cache.err)
 	}
-	return c.keys, nil
+	return cache.keys, nil
 }
 
-func fetchKeys(ctx context.Context, f egress.Fetcher, from string) (Keys, error) {
-	u, err := url.Parse(from)
-	if err != nil || u.Host == "" || u.Scheme != "https" || u.User != nil {
+func (p *Provider) loadSecretKeys(ctx context.Context, ra *v1alpha1.RemoteAgent, ref *Reference) (Keys, error) {
+	var keys Keys
+	err := p.load(ctx, ra, ref, maxBundleBytes, func(values [][]byte) (err error) {
+		keys, err = parseSecretKeys(values[0])
+		return err
+	})
+	return keys, err
+}
+
+func fetchKeys(ctx context.Context, fetcher egress.Fetcher, jwksURL string) (Keys, error) {
+	u, err := url.Parse(jwksURL)
+	if err != nil || !isValidJWKSURL(u) {
 		return nil, errors.New("jwksURL must be an absolute https URL without credentials")
 	}
-	text, err := f.Get(ctx, u)
+
+	text, err := fetcher.Get(ctx, u)
 	if err != nil {
 		return nil, err
 	}
 	return parsePublishedKeys(text)
 }
 
-// parsePublishedKeys skips unusable keys (RFC 7517, section 5). An empty set isn't an error: it withdraws all keys.
+func isValidJWKSURL(u *url.URL) bool {
+	return u.Scheme == "https" && u.Host != "" && u.User == nil
+}
+
+// parsePublishedKeys parses a JWK set and skips unusable keys (https://www.rfc-editor.org/rfc/rfc7517#section-5).
+// An empty set is valid, and revokes all keys.
 func parsePublishedKeys(text []byte) (Keys, error) {
 	keys, err := parseJWKs(text)
-	return slices.DeleteFunc(keys, isUnusable), err
-}
-
-// parsePEMKeys parses all blocks as public keys. It returns nil if one has another label, doesn't parse, or is cut off
-// at the end. The parsers of crypto/x509 and client-go skip such blocks without notice.
-func parsePEMKeys(text []byte) Keys {
-	var keys Keys
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		public, err := x509.ParsePKIXPublicKey(block.Bytes)
-		if err != nil || block.Type != "PUBLIC KEY" {
-			return nil
-		}
-		keys, text = append(keys, jose.JSONWebKey{Key: public}), rest
-	}
-	if bytes.Contains(text, []byte("-----BEGIN")) {
-		return nil
-	}
-	return keys
-}
-
-// parseSecretKeys reads JWKs or PEM. An unusable key is an error, since somebody put it there to be used.
-func parseSecretKeys(text []byte) (keys Keys, err error) {
-	if text = bytes.TrimSpace(text); !bytes.HasPrefix(text, []byte("{")) {
-		keys = parsePEMKeys(text)
-	} else if keys, err = parseJWKs(text); err != nil {
+	if err != nil {
 		return nil, err
 	}
-	if len(keys) == 0 || len(keys) > maxKeys || slices.ContainsFunc(keys, isUnusable) {
+	return slices.DeleteFunc(keys, isUnusable), nil
+}
+
+// parseSecretKeys parses JWKs or PEM. Here an unusable key is an error, since the user added it on purpose.
+func parseSecretKeys(text []byte) (Keys, error) {
+	keys, err := parseJWKsOrPEM(bytes.TrimSpace(text))
+	if err != nil {
+		return nil, err
+	}
+
+	validCount := len(keys) > 0 && len(keys) <= maxKeys
+	if !validCount || slices.ContainsFunc(keys, isUnusable) {
 		return nil, fmt.Errorf("%w: give 1 to %d public signing keys and no private key, as a JWK set or in PEM: "+
 			"P-256, P-384, P-521, Ed25519, or RSA with %d to %d bits", errKeys, maxKeys, minRSABits, maxRSABits)
 	}
 	return keys, nil
 }
 
-// parseJWKs reads a JWK set or a single JWK. It drops the errors of the parsers, which may quote a private key.
+func parseJWKsOrPEM(text []byte) (Keys, error) {
+	if bytes.HasPrefix(text, []byte("{")) {
+		return parseJWKs(text)
+	}
+	return parsePEMKeys(text), nil
+}
+
+// parsePEMKeys parses every block as a public key. It returns nil if a block has another label or doesn't parse, or if
+// the last one is truncated. The parsers in crypto/x509 and client-go silently skip such blocks.
+func parsePEMKeys(text []byte) Keys {
+	var keys Keys
+	for {
+		block, rest := pem.Decode(text)
+		if block == nil {
+			break
+		}
+
+		public, err := x509.ParsePKIXPublicKey(block.Bytes)
+		if err != nil || block.Type != "PUBLIC KEY" {
+			return nil
+		}
+		keys = append(keys, jose.JSONWebKey{Key: public})
+		text = rest
+	}
+
+	if bytes.Contains(text, []byte(pemBegin)) {
+		return nil
+	}
+	return keys
+}
+
+// parseJWKs parses a JWK set or a single JWK. It discards parser errors, because they may quote a private key.
 func parseJWKs(text []byte) (Keys, error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
-		Type string            `json:"kty"`
+		// Type is set only if the document is a single JWK.
+		Type string `json:"kty"`
 	}
 	err := json.Unmarshal(text, &set)
 	if set.Type != "" {
@@ -158,10 +203,11 @@ func parseJWKs(text []byte) (Keys, error) {
 	if err != nil || set.Keys == nil || len(set.Keys) > maxKeys {
 		return nil, fmt.Errorf("%w: they aren't a JWK set (RFC 7517) of at most %d keys", errKeys, maxKeys)
 	}
+
 	keys := make(Keys, len(set.Keys))
 	for i, raw := range set.Keys {
-		if keys[i].UnmarshalJSON(raw) != nil {
-			keys[i] = jose.JSONWebKey{} // unusable
+		if err := keys[i].UnmarshalJSON(raw); err != nil {
+			keys[i] = jose.JSONWebKey{} // The caller decides how to handle unusable keys.
 		}
 	}
 	return keys, nil
@@ -171,19 +217,26 @@ func isUnusable(key jose.JSONWebKey) bool {
 	return !slices.ContainsFunc(algorithms, func(a jose.SignatureAlgorithm) bool { return canVerify(key, a) })
 }
 
-// canVerify binds a key to its algorithms, so that the header of a signature can't choose another way to use it.
-func canVerify(key jose.JSONWebKey, a jose.SignatureAlgorithm) bool {
-	if key.Use != "" && key.Use != "sig" || key.Algorithm != "" && key.Algorithm != string(a) {
+// canVerify reports whether a key may be used with an algorithm. It prevents algorithm confusion, where a signature's
+// header selects an unintended use of the key.
+func canVerify(key jose.JSONWebKey, algorithm jose.SignatureAlgorithm) bool {
+	if key.Use != "" && key.Use != "sig" {
 		return false
 	}
+	if key.Algorithm != "" && key.Algorithm != string(algorithm) {
+		return false
+	}
+
 	switch public := key.Key.(type) {
 	case *rsa.PublicKey:
-		return (a == jose.RS256 || a == jose.PS256) && public.N.BitLen() >= minRSABits && public.N.BitLen() <= maxRSABits
+		isRSA := algorithm == jose.RS256 || algorithm == jose.PS256
+		return isRSA && public.N.BitLen() >= minRSABits && public.N.BitLen() <= maxRSABits
 	case *ecdsa.PublicKey:
 		curves := map[jose.SignatureAlgorithm]string{jose.ES256: "P-256", jose.ES384: "P-384", jose.ES512: "P-521"}
-		return curves[a] == public.Params().Name
+		return curves[algorithm] == public.Params().Name
 	case ed25519.PublicKey:
-		return a == jose.EdDSA
+		return algorithm == jose.EdDSA
+	default:
+		return false
 	}
-	return false
 }

@@ -145,7 +145,7 @@ func TestPublicKeys(t *testing.T) {
 		{"another namespace", "hr", "token", s.PEM(t), ErrNotFound, v1alpha1.ReasonObjectNotFound},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			k := keeper(secret(c.namespace, "finance-token", map[string]string{c.key: c.value}))
+			k := newProvider(secret(c.namespace, "finance-token", map[string]string{c.key: c.value}))
 			keys, err := k.PublicKeys(t.Context(), ra, Credentials{})
 			if !errors.Is(err, c.want) || (len(keys) == 1) != (c.want == nil) {
 				t.Fatalf("%v, %v", keys, err)
@@ -228,7 +228,7 @@ func keySet(t *testing.T) (string, Keys) {
 func thumbprints(keys Keys) []string {
 	var all []string
 	for _, k := range keys {
-		all = append(all, hashKey(k))
+		all = append(all, keyThumbprint(k))
 	}
 	return all
 }
@@ -277,7 +277,8 @@ func TestPublishedKeys(t *testing.T) {
 		}
 		got, err := k.loadKeys(t.Context(), p.remoteAgent(), p.authority(), maxAge)
 		if !same(got, c.want) || errors.Is(err, ErrKeysUnavailable) != (c.want == nil) || p.asked.Load() != c.asked {
-			t.Errorf("%s: %v, %v, after %d requests; want %v after %d", c.name, thumbprints(got), err, p.asked.Load(), thumbprints(c.want), c.asked)
+			t.Errorf("%s: %v, %v, after %d requests; want %v after %d",
+				c.name, thumbprints(got), err, p.asked.Load(), thumbprints(c.want), c.asked)
 		}
 	}
 }
@@ -329,7 +330,9 @@ func TestUnavailableKeySets(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := publish(t, "")
 			p.set(answer)
-			if keys, err := (&Provider{Clock: clock.RealClock{}}).PublicKeys(t.Context(), p.remoteAgent(), Credentials{Authorities: p.authority()}); keys != nil || !errors.Is(err, ErrKeysUnavailable) {
+			uncached := &Provider{Clock: clock.RealClock{}}
+			keys, err := uncached.PublicKeys(t.Context(), p.remoteAgent(), Credentials{Authorities: p.authority()})
+			if keys != nil || !errors.Is(err, ErrKeysUnavailable) {
 				t.Errorf("%v, %v", keys, err)
 			}
 			if p.asked.Load() != 1 {
@@ -349,14 +352,21 @@ func TestDeniedKeySets(t *testing.T) {
 	get := func(url string, authorities []byte, dial egress.DialFunc) error {
 		ra := p.remoteAgent()
 		ra.Spec.Verification.JWKSURL = url
-		_, err := (&Provider{Clock: clock.RealClock{}, DialContext: dial}).PublicKeys(t.Context(), ra, Credentials{Authorities: authorities})
+		provider := &Provider{Clock: clock.RealClock{}, DialContext: dial}
+		_, err := provider.PublicKeys(t.Context(), ra, Credentials{Authorities: authorities})
 		return err
 	}
 	err := get(p.URL, p.authority(), (*egress.Policy)(nil).DialContext)
 	if !errors.Is(err, egress.ErrDenied) || !errors.Is(err, ErrKeysUnavailable) {
 		t.Errorf("loopback: %v", err)
 	}
-	for _, u := range []string{"", "http://finance.example.com/jwks.json", "/jwks.json", "https://a:b@finance.example.com", "file:///etc/keys"} {
+	for _, u := range []string{
+		"",
+		"http://finance.example.com/jwks.json",
+		"/jwks.json",
+		"https://a:b@finance.example.com",
+		"file:///etc/keys",
+	} {
 		if err := get(u, nil, nil); !errors.Is(err, ErrKeysUnavailable) {
 			t.Errorf("%q: %v", u, err)
 		}
@@ -377,8 +387,10 @@ func FuzzKeys(f *testing.F) {
 	f.Add([]byte(cardtest.Set(f, s, cardtest.NewSigner(f, jose.EdDSA, ""))))
 	for _, text := range []string{
 		``, `null`, `{"keys":[null,7,{}]}`, `{"keys":[{"kty":"oct","k":"czNjcjN0"}]}`, `{"kty":"EC","crv":"P-256","x":"s3cr3t","y":"AA"}`,
-		`{"kty":"RSA","n":"AQAB","e":"AQAB"}`, `{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo","d":"s3cr3t"}`,
-		"-----BEGIN PUBLIC KEY-----\ns3cr3t\n-----END PUBLIC KEY-----\n", "-----BEGIN EC PRIVATE KEY-----\nAAAA\n-----END EC PRIVATE KEY-----\n",
+		`{"kty":"RSA","n":"AQAB","e":"AQAB"}`,
+		`{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo","d":"s3cr3t"}`,
+		"-----BEGIN PUBLIC KEY-----\ns3cr3t\n-----END PUBLIC KEY-----\n",
+		"-----BEGIN EC PRIVATE KEY-----\nAAAA\n-----END EC PRIVATE KEY-----\n",
 		`{"keys":[` + strings.Repeat(`{},`, 64) + `{}]}`,
 	} {
 		f.Add([]byte(text))

@@ -27,18 +27,31 @@ func TestTokenRequests(t *testing.T) {
 	}{
 		"a client assertion": {
 			spec: v1alpha1.OAuth2Authentication{ClientID: "c", ClientAssertion: robot, Scopes: []string{"api://a/.default"}},
-			want: "grant_type=client_credentials&client_id=c&scope=api://a/.default&client_assertion=the-proof&client_assertion_type=" + urn + "client-assertion-type:jwt-bearer",
+			want: "grant_type=client_credentials&client_id=c&scope=api://a/.default&client_assertion=the-proof" +
+				"&client_assertion_type=" + urn + "client-assertion-type:jwt-bearer",
 		},
 		"a token exchange": {
-			spec: v1alpha1.OAuth2Authentication{TokenExchange: robot, Scopes: []string{"cloud"}, Parameters: parameters{"audience": "//iam"}},
-			want: "grant_type=" + urn + "grant-type:token-exchange&scope=cloud&audience=//iam&subject_token=the-proof&subject_token_type=" + urn + "token-type:jwt&requested_token_type=" + urn + "token-type:access_token",
+			spec: v1alpha1.OAuth2Authentication{
+				TokenExchange: robot,
+				Scopes:        []string{"cloud"},
+				Parameters:    parameters{"audience": "//iam"},
+			},
+			want: "grant_type=" + urn + "grant-type:token-exchange&scope=cloud&audience=//iam&subject_token=the-proof" +
+				"&subject_token_type=" + urn + "token-type:jwt" +
+				"&requested_token_type=" + urn + "token-type:access_token",
 		},
 		"a token exchange with other types": {
-			spec: v1alpha1.OAuth2Authentication{TokenExchange: robot, Parameters: parameters{"subject_token_type": "a", "requested_token_type": "b", "subject_token": "forged"}},
+			spec: v1alpha1.OAuth2Authentication{
+				TokenExchange: robot,
+				Parameters:    parameters{"subject_token_type": "a", "requested_token_type": "b", "subject_token": "forged"},
+			},
 			want: "grant_type=" + urn + "grant-type:token-exchange&subject_token=the-proof&subject_token_type=a&requested_token_type=b",
 		},
 		"a client secret with an audience and reserved parameters": {
-			spec: v1alpha1.OAuth2Authentication{ClientID: "c", Parameters: parameters{"audience": "finance", "grant_type": "password", "client_id": "d", "scope": "all"}},
+			spec: v1alpha1.OAuth2Authentication{
+				ClientID:   "c",
+				Parameters: parameters{"audience": "finance", "grant_type": "password", "client_id": "d", "scope": "all"},
+			},
 			want: "grant_type=client_credentials&audience=finance", wantBasic: true,
 		},
 	} {
@@ -63,14 +76,19 @@ func TestUnusualTokenResponses(t *testing.T) {
 	now := time.Now().Truncate(time.Second)
 	for _, c := range []struct {
 		name, contentType, body string
-		life                    time.Duration
+		lifetime                time.Duration
 	}{
 		{"Apigee's", "application/json", `{"access_token":"t-1","token_type":"BearerToken","expires_in":"3600"}`, time.Hour},
 		{"a float", "application/json", `{"access_token":"t-1","expires_in":3599.5}`, time.Hour},
 		{"an empty lifetime", "application/json", `{"access_token":"t-1","expires_in":""}`, 0},
 		{"a negative lifetime", "application/json", `{"access_token":"t-1","expires_in":-1}`, 0},
 		{"Azure's expires_on", "application/json", fmt.Sprintf(`{"access_token":"t-1","expires_on":"%d"}`, now.Unix()+3600), time.Hour},
-		{"a date", "application/json", fmt.Sprintf(`{"access_token":"t-1","expiresAt":%q}`, now.Add(time.Hour).Format(time.RFC3339)), time.Hour},
+		{
+			"a date",
+			"application/json",
+			fmt.Sprintf(`{"access_token":"t-1","expiresAt":%q}`, now.Add(time.Hour).Format(time.RFC3339)),
+			time.Hour,
+		},
 		{"camel case", "application/json", `{"accessToken":"t-1","tokenType":"JWT","expiresIn":3600}`, time.Hour},
 		{"JSON as text with a byte order mark", "text/plain", "\ufeff\n" + `{"access_token":"t-1"}`, 0},
 		{"a form as HTML", "text/html", "access_token=t-1&expires_in=3600\n", time.Hour},
@@ -86,8 +104,9 @@ func TestUnusualTokenResponses(t *testing.T) {
 			k, _ := clocked(clientSecret)
 			creds := read(t, k, i.client(nil))
 			requireToken(t, creds, "t-1")
-			if life := time.Duration(readLifetime(readMembers([]byte(c.body)), now)) * time.Second; life != c.life || creds.tokens.expireAt.IsZero() != (life == 0) {
-				t.Errorf("the token lives for %s and is used until %s; want %s", life, creds.tokens.expireAt, c.life)
+			lifetime := time.Duration(lifetimeSeconds(parseMembers([]byte(c.body)), now)) * time.Second
+			if lifetime != c.lifetime || creds.tokens.expireAt.IsZero() != (lifetime == 0) {
+				t.Errorf("the token lives for %s and is used until %s; want %s", lifetime, creds.tokens.expireAt, c.lifetime)
 			}
 		})
 	}

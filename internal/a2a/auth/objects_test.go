@@ -32,16 +32,27 @@ func TestServiceAccountTokensAreNoCredentials(t *testing.T) {
 		{"a Secret of that type", bearer(), typed, "spec.authentication.bearer.secretRef"},
 		{"a copied token", bearer(), holding(token + "\n"), "spec.authentication.bearer.secretRef"},
 		{"a token within other text", bearer(), holding("Bearer " + token), "spec.authentication.bearer.secretRef"},
-		{"a password", basic(), secret("books", "finance-token", map[string]string{"username": "u", "password": token}), "spec.authentication.basic.secretRef"},
+		{
+			"a password",
+			basic(),
+			secret("books", "finance-token", map[string]string{"username": "u", "password": token}),
+			"spec.authentication.basic.secretRef",
+		},
 		{"another JWT is sent", bearer(), holding(makeJWT("anna@example.com")), ""},
-		{"a token under another key does no harm", bearer(), secret("books", "finance-token", map[string]string{"token": "t", "other": token}), ""},
+		{
+			"a token under another key does no harm",
+			bearer(),
+			secret("books", "finance-token", map[string]string{"token": "t", "other": token}),
+			"",
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			creds, err := keeper(c.secret).For(t.Context(), c.ra)
+			creds, err := newProvider(c.secret).For(t.Context(), c.ra)
 			if c.field == "" && err != nil {
 				t.Fatal(err)
 			}
-			if c.field != "" && (creds.Authorize != nil || !errors.Is(explained(err), ErrServiceAccountToken) || !strings.Contains(err.Error(), c.field)) {
+			if c.field != "" && (creds.Authorize != nil || !errors.Is(explained(err), ErrServiceAccountToken) ||
+				!strings.Contains(err.Error(), c.field)) {
 				t.Errorf("got %v, want a refusal that names %s", err, c.field)
 			}
 		})

@@ -4,7 +4,6 @@
 package auth
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,92 +16,112 @@ import (
 
 	"golang.org/x/oauth2"
 	"golang.org/x/sync/singleflight"
-	authenticationv1 "k8s.io/api/authentication/v1"
-	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 )
 
 const (
 	bearerPrefix = "Bearer "
+	// tokenTimeout limits one token request.
 	tokenTimeout = 10 * time.Second
-	// expiryLeeway is the unused end of a token's life: a request takes time to arrive, and clocks differ.
+	// expiryLeeway retires a token early, to allow for request latency and clock skew.
 	expiryLeeway = 10 * time.Second
-	// renewPause protects the issuer from an agent that rejects every token.
+	// refreshDivisor triggers a refresh when a fifth of a token's lifetime remains, as in the kubelet.
+	refreshDivisor = 5
+	// renewPause is the minimum time between renewals. It protects the issuer from an agent that rejects every token.
 	renewPause = 10 * time.Second
+	// refreshKey is the only key in a tokenCache's singleflight group.
+	refreshKey = ""
 )
 
 var tokenBackoff = backoff.Policy{Min: time.Second, Max: time.Minute}
 
-// tokenCache keeps the newest token of one issuer. The caches of x/oauth2 and client-go don't fit: they block callers
-// during a request whatever their deadline, and have no backoff. That of client-go also returns expired tokens.
+// tokenCache holds the latest token from one issuer. The caches in x/oauth2 and client-go aren't suitable: they block
+// callers during a request regardless of their deadlines, and have no backoff. client-go also returns expired tokens.
 type tokenCache struct {
-	clock    clock.PassiveClock
-	fetch    func(context.Context) (*oauth2.Token, error)
+	clock clock.PassiveClock
+	// fetch requests a new token from the issuer.
+	fetch func(context.Context) (*oauth2.Token, error)
+	// requests lets concurrent callers share one fetch.
 	requests singleflight.Group
-	// assertion is the ServiceAccount's token that fetch last presented to a token endpoint; nil for none.
+	// assertion is the ServiceAccount token that fetch last presented to a token endpoint, if any.
 	assertion atomic.Pointer[string]
 
-	mu    sync.Mutex
+	// mu guards the fields below.
+	mu sync.Mutex
+	// token is empty before the first fetch and after the agent has rejected it.
 	token string
-	// refreshAt and expireAt are zero for a token without expiry.
-	refreshAt, expireAt time.Time
-	// err is that of the last request. It is returned until retryAt.
-	err       error
-	failures  int
-	retryAt   time.Time
+	// refreshAt is when a background refresh becomes due. It is zero if the token doesn't expire.
+	refreshAt time.Time
+	// expireAt is when the token is no longer used. It is zero if the token doesn't expire.
+	expireAt time.Time
+	// err is the error from the last fetch.
+	err error
+	// failures counts consecutive failed fetches.
+	failures int
+	// retryAt is the end of the backoff after a failed fetch.
+	retryAt time.Time
+	// renewedAt is when a rejected token was last discarded.
 	renewedAt time.Time
 }
 
 // authorize implements Credentials.Authorize.
 func (c *tokenCache) authorize(req *http.Request) error {
 	token, err := c.get(req.Context())
-	if err == nil {
-		req.Header.Set("Authorization", bearerPrefix+token)
+	if err != nil {
+		return err
 	}
-	return err
+
+	req.Header.Set("Authorization", bearerPrefix+token)
+	return nil
 }
 
 // renew implements Credentials.Renew.
 func (c *tokenCache) renew(rejected http.Header) bool {
-	token, hasToken := strings.CutPrefix(rejected.Get("Authorization"), bearerPrefix)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if hasToken && token == c.token && c.clock.Since(c.renewedAt) >= renewPause {
-		c.token, c.renewedAt = "", c.clock.Now()
+	token, ok := strings.CutPrefix(rejected.Get("Authorization"), bearerPrefix)
+	if !ok {
+		return false
 	}
-	return hasToken && token != c.token
-}
 
-// listSecrets returns the latest token and assertion.
-func (c *tokenCache) listSecrets() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.DeleteFunc([]string{c.token, ptr.Deref(c.assertion.Load(), "")}, func(s string) bool { return s == "" })
+
+	if token == c.token && c.clock.Since(c.renewedAt) >= renewPause {
+		c.token = ""
+		c.renewedAt = c.clock.Now()
+	}
+	return token != c.token
 }
 
-// get returns a token. It refreshes a valid one in the background, so that a short outage of the issuer delays nothing.
+// secrets returns the latest token and assertion.
+func (c *tokenCache) secrets() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	secrets := []string{c.token, ptr.Deref(c.assertion.Load(), "")}
+	return slices.DeleteFunc(secrets, func(s string) bool { return s == "" })
+}
+
+// get returns a valid token, waiting for one if necessary. A token that is still valid is refreshed in the background,
+// so that a short issuer outage delays nothing.
 func (c *tokenCache) get(ctx context.Context) (string, error) {
 	c.mu.Lock()
-	now, token, err := c.clock.Now(), c.token, c.err
-	isBefore := func(end time.Time) bool { return token != "" && (end.IsZero() || now.Before(end)) }
-	isFresh, isValid := isBefore(c.refreshAt), isBefore(c.expireAt)
-	var refreshed <-chan singleflight.Result
-	if !isFresh && (err == nil || !now.Before(c.retryAt)) {
-		refreshed = c.requests.DoChan("", c.refresh)
-	}
+	now := c.clock.Now()
+	token := c.token
+	lastErr := c.err
+	valid := c.hasTokenBefore(now, c.expireAt)
+	refreshed := c.startRefreshIfDue(now)
 	c.mu.Unlock()
-	switch {
-	case isValid:
+
+	if valid {
 		return token, nil
-	case refreshed == nil:
-		return "", err
 	}
+	if refreshed == nil {
+		return "", lastErr
+	}
+
 	select {
 	case result := <-refreshed:
 		return result.Val.(string), result.Err
@@ -111,102 +130,68 @@ func (c *tokenCache) get(ctx context.Context) (string, error) {
 	}
 }
 
-// refresh requests a token for all callers, so it doesn't end with the context of the first one.
+// hasTokenBefore reports whether a token is cached and the deadline, if set, hasn't passed. The caller must hold c.mu.
+func (c *tokenCache) hasTokenBefore(now, deadline time.Time) bool {
+	return c.token != "" && (deadline.IsZero() || now.Before(deadline))
+}
+
+// startRefreshIfDue starts or joins a refresh, and returns nil if none is due. The caller must hold c.mu.
+func (c *tokenCache) startRefreshIfDue(now time.Time) <-chan singleflight.Result {
+	backingOff := c.err != nil && now.Before(c.retryAt)
+	if backingOff || c.hasTokenBefore(now, c.refreshAt) {
+		return nil
+	}
+	return c.requests.DoChan(refreshKey, c.refresh)
+}
+
+// refresh fetches a token on behalf of all waiting callers, so it doesn't use any one caller's context.
 func (c *tokenCache) refresh() (any, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), tokenTimeout)
 	defer cancel()
-	got, err := c.fetch(ctx)
+	token, err := c.fetch(ctx)
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.requests.Forget("") // a caller that has seen this result and needs another one must not join this request
+
+	// A caller that has seen this result and needs a newer one must not join this request.
+	c.requests.Forget(refreshKey)
+
 	now := c.clock.Now()
-	if err == nil && !got.Expiry.IsZero() && !now.Before(got.Expiry) {
-		err = errors.New("the token that was issued has expired already: compare the clocks")
-	}
-	if c.err = err; err != nil {
-		c.failures++
-		c.retryAt = now.Add(tokenBackoff.AfterFailures(c.failures))
+	if err != nil {
+		c.recordFailure(err, now)
 		return "", err
 	}
-	c.token, c.failures, c.refreshAt, c.expireAt = got.AccessToken, 0, time.Time{}, time.Time{}
-	if !got.Expiry.IsZero() {
-		life := got.Expiry.Sub(now)
-		leeway := min(expiryLeeway, life/2)
-		c.refreshAt, c.expireAt = got.Expiry.Add(-max(life/5, leeway)), got.Expiry.Add(-leeway) // a fifth, as the kubelet
+	if !token.Expiry.IsZero() && !now.Before(token.Expiry) {
+		err := errors.New("the token that was issued has expired already: compare the clocks")
+		c.recordFailure(err, now)
+		return "", err
 	}
+
+	c.store(token, now)
 	return c.token, nil
 }
 
-// Why a ServiceAccount's token can't be used.
-var (
-	ErrForbidden = errors.New("the operator is not allowed to request its tokens")
-	ErrAudience  = errors.New("the API server itself accepts tokens for this audience, so the operator sends none")
+// store caches a token and resets the backoff. The caller must hold c.mu.
+func (c *tokenCache) store(token *oauth2.Token, now time.Time) {
+	c.token = token.AccessToken
+	c.err = nil
+	c.failures = 0
 
-	errTokenRequest = errors.New("the API server refuses a token for the audience or the expiration")
-)
+	if token.Expiry.IsZero() {
+		c.refreshAt = time.Time{}
+		c.expireAt = time.Time{}
+		return
+	}
 
-// account is the ServiceAccount whose tokens a RemoteAgent sends. It is always in the RemoteAgent's own namespace.
-type account struct {
-	v1alpha1.ServiceAccountTokenAuthentication
-	ra *v1alpha1.RemoteAgent
-	// field is where the RemoteAgent names it, and receiver who gets the tokens.
-	field, receiver string
+	lifetime := token.Expiry.Sub(now)
+	leeway := min(expiryLeeway, lifetime/2)
+	c.refreshAt = token.Expiry.Add(-max(lifetime/refreshDivisor, leeway))
+	c.expireAt = token.Expiry.Add(-leeway)
 }
 
-// findAccount returns nil if the RemoteAgent names no ServiceAccount.
-func findAccount(ra *v1alpha1.RemoteAgent) *account {
-	const field = "spec.authentication."
-	a := ptr.Deref(ra.Spec.Authentication, v1alpha1.Authentication{})
-	switch o := ptr.Deref(a.OAuth2, v1alpha1.OAuth2Authentication{}); {
-	case o.ClientAssertion != nil:
-		return &account{*o.ClientAssertion, ra.DeepCopy(), field + "oauth2.clientAssertion", "token endpoint"}
-	case o.TokenExchange != nil:
-		return &account{*o.TokenExchange, ra.DeepCopy(), field + "oauth2.tokenExchange", "token endpoint"}
-	case a.ServiceAccountToken != nil:
-		return &account{*a.ServiceAccountToken, ra.DeepCopy(), field + "serviceAccountToken", "agent"}
-	}
-	return nil
-}
-
-func (k *Provider) cacheServiceAccountTokens(a *account) *tokenCache {
-	fetch := func(ctx context.Context) (*oauth2.Token, error) { return k.requestToken(ctx, a) }
-	return k.tokens.get(a.ra.UID, &tokenCache{clock: k.Clock, fetch: fetch}, a.ra.Namespace,
-		a.ServiceAccountTokenAuthentication)
-}
-
-// requestToken is the only source of the tokens of ServiceAccounts.
-func (k *Provider) requestToken(ctx context.Context, a *account) (*oauth2.Token, error) {
-	object := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: a.ra.Namespace, Name: a.ServiceAccountName}}
-	request := &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{
-		Audiences: []string{a.Audience}, ExpirationSeconds: ptr.To(int64(a.Expiration.Seconds())),
-	}}
-	if err := k.Cluster.SubResource("token").Create(ctx, object, request); err != nil {
-		return nil, k.explainServiceAccount(a, err)
-	}
-	// A token that the API server accepts would give its receiver the ServiceAccount's rights in the cluster.
-	review := &authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: request.Status.Token}}
-	if err := k.Cluster.Create(ctx, review); err != nil || review.Status.Authenticated {
-		return nil, k.explainServiceAccount(a, cmp.Or(err, ErrAudience))
-	}
-	return &oauth2.Token{AccessToken: request.Status.Token, Expiry: request.Status.ExpirationTimestamp.Time}, nil
-}
-
-func (k *Provider) explainServiceAccount(a *account, err error) error {
-	ra, field, ref := a.ra, a.field, Reference{Kind: KindServiceAccount, Name: a.ServiceAccountName}
-	switch {
-	case errors.Is(err, ErrAudience):
-		return ref.newError(ra, v1alpha1.ReasonAuthenticationFailed, err,
-			"name the "+a.receiver+"'s own audience in "+field+".audience")
-	case apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
-		return ref.newError(ra, v1alpha1.ReasonAuthenticationFailed, errTokenRequest, "correct "+field)
-	case apierrors.IsNotFound(err):
-		return ref.newError(ra, v1alpha1.ReasonObjectNotFound, ErrNotFound,
-			"kubectl create serviceaccount -n "+ra.Namespace+" "+ref.Name)
-	case apierrors.IsForbidden(err):
-		return ref.newError(ra, v1alpha1.ReasonAccessDenied, ErrForbidden, k.Grant(tokenRole, ra.Namespace)+
-			", which grants create on serviceaccounts/token. An installation for some namespaces also needs "+
-			"a ClusterRole with create on tokenreviews.authentication.k8s.io, and a ClusterRoleBinding")
-	}
-	return fmt.Errorf("requesting a token of ServiceAccount %s in namespace %s: %s",
-		ref.Name, ra.Namespace, cmp.Or(string(apierrors.ReasonForError(err)), "the API server can't be reached"))
+// recordFailure extends the backoff. The caller must hold c.mu.
+func (c *tokenCache) recordFailure(err error, now time.Time) {
+	c.err = err
+	c.failures++
+	c.retryAt = now.Add(tokenBackoff.AfterFailures(c.failures))
 }

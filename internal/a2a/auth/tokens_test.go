@@ -39,11 +39,11 @@ const (
 // issuer is a token endpoint of RFC 6749, section 4.4. Tokens are numbered.
 type issuer struct {
 	*httptest.Server
-	// post says that it takes the client secret in the request only, not in the header.
+	// post is true if the client secret is accepted only in the request body, not in the header.
 	post bool
-	// expiresIn is the life of its tokens in seconds; 0 for none given.
+	// expiresIn is the lifetime of its tokens in seconds; 0 for none given.
 	expiresIn int
-	// answer takes the place of a token, where it is set.
+	// answer, if set, responds instead of issuing a token.
 	answer func(w http.ResponseWriter, r *http.Request)
 	issued atomic.Int32
 	mu     sync.Mutex
@@ -94,7 +94,7 @@ func (i *issuer) knows(r *http.Request) bool {
 	return id == clientID && password == clientSecret
 }
 
-// refuse answers as RFC 6749, section 5.2 says, and repeats the request in the description, as some servers do.
+// refuse answers as RFC 6749, section 5.2 specifies, and repeats the request in the description, as some servers do.
 func refuse(w http.ResponseWriter, status int, code string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
@@ -104,7 +104,10 @@ func refuse(w http.ResponseWriter, status int, code string) {
 // client is a RemoteAgent that gets its tokens from an issuer.
 func (i *issuer) client(change func(*v1alpha1.OAuth2Authentication)) *v1alpha1.RemoteAgent {
 	o := &v1alpha1.OAuth2Authentication{
-		TokenURL: i.URL + "/token?key=s3cr3t-too", ClientID: clientID, ClientSecretRef: new(key("token")), ClientAuthentication: v1alpha1.ClientAuthenticationBasic,
+		TokenURL:             i.URL + "/token?key=s3cr3t-too",
+		ClientID:             clientID,
+		ClientSecretRef:      new(key("token")),
+		ClientAuthentication: v1alpha1.ClientAuthenticationBasic,
 	}
 	if change != nil {
 		change(o)
@@ -112,9 +115,9 @@ func (i *issuer) client(change func(*v1alpha1.OAuth2Authentication)) *v1alpha1.R
 	return agentWith(v1alpha1.Authentication{OAuth2: o})
 }
 
-// clocked returns a keeper with the client secret and a clock of its own.
+// clocked returns a Provider with the client secret and a clock of its own.
 func clocked(password string) (*Provider, *clocktesting.FakePassiveClock) {
-	k, clock := keeper(holding(password)), clocktesting.NewFakePassiveClock(time.Now())
+	k, clock := newProvider(holding(password)), clocktesting.NewFakePassiveClock(time.Now())
 	k.Clock = clock
 	return k, clock
 }
@@ -165,7 +168,7 @@ func TestOAuth2(t *testing.T) {
 	}
 }
 
-// Only a refusal of the client needs a person. The other failures of a token endpoint can end without one.
+// Only a refused client requires user action. Other token endpoint failures are transient.
 func TestOAuth2ReportsARefusedClient(t *testing.T) {
 	for status, want := range map[int]bool{
 		http.StatusBadRequest: true, http.StatusUnauthorized: true, http.StatusForbidden: true,
@@ -185,7 +188,7 @@ func TestOAuth2ReportsARefusedClient(t *testing.T) {
 	}
 }
 
-// A token is refreshed in the background after four fifths of its life.
+// A token is refreshed in the background after four fifths of its lifetime.
 func TestATokenIsKeptAndRenewed(t *testing.T) {
 	i := newIssuer(t)
 	i.expiresIn = 1000
@@ -222,7 +225,7 @@ func TestChangedOAuth2SettingsGetANewToken(t *testing.T) {
 	k, _ := clocked(clientSecret)
 	requireToken(t, read(t, k, i.client(nil)), "t-1")
 	requireToken(t, read(t, k, i.client(func(o *v1alpha1.OAuth2Authentication) { o.Scopes = []string{"more"} })), "t-2")
-	k.APIReader = keeper(holding("another")).APIReader
+	k.APIReader = newProvider(holding("another")).APIReader
 	if err := read(t, k, i.client(nil)).Authorize(request(t)); !errors.Is(err, errTokenEndpoint) {
 		t.Errorf("with another secret: %v; want %v", err, errTokenEndpoint)
 	}
@@ -289,12 +292,14 @@ func TestARejectedTokenIsRenewed(t *testing.T) {
 	}
 }
 
-// Nothing of what an endpoint says gets into an error but its status and a code of the specification, and no error leads to
-// more. After a failure the endpoint is left alone for a while, and then asked again.
+// An error, including what it wraps, quotes only the endpoint's status and a standard error code.
+// After a failure, the request is retried with backoff.
 func TestTokenEndpointFailures(t *testing.T) {
-	elsewhere := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("%s to another place", r.Method) }))
+	elsewhere := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("%s to another place", r.Method)
+	}))
 	defer elsewhere.Close()
-	says := func(contentType, body string) func(http.ResponseWriter, *http.Request) {
+	responds := func(contentType, body string) func(http.ResponseWriter, *http.Request) {
 		return func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", contentType)
 			_, _ = fmt.Fprint(w, body)
@@ -305,21 +310,45 @@ func TestTokenEndpointFailures(t *testing.T) {
 		answer func(http.ResponseWriter, *http.Request)
 		named  []string
 	}{
-		{"wrong secret", func(w http.ResponseWriter, _ *http.Request) { refuse(w, 401, "invalid_client") }, []string{"HTTP 401, invalid_client", "key token of Secret finance-token"}},
-		{"wrong scope", func(w http.ResponseWriter, _ *http.Request) { refuse(w, 400, "invalid_scope") }, []string{"HTTP 400, invalid_scope"}},
-		{"a code that is not the specification's", func(w http.ResponseWriter, _ *http.Request) { refuse(w, 400, clientSecret) }, []string{"HTTP 400: "}},
-		{"an error under 200", func(w http.ResponseWriter, _ *http.Request) { refuse(w, 200, "invalid_client") }, []string{"invalid_client"}},
+		{
+			"wrong secret",
+			func(w http.ResponseWriter, _ *http.Request) { refuse(w, 401, "invalid_client") },
+			[]string{"HTTP 401, invalid_client", "key token of Secret finance-token"},
+		},
+		{
+			"wrong scope",
+			func(w http.ResponseWriter, _ *http.Request) { refuse(w, 400, "invalid_scope") },
+			[]string{"HTTP 400, invalid_scope"},
+		},
+		{
+			"a code that is not the specification's",
+			func(w http.ResponseWriter, _ *http.Request) { refuse(w, 400, clientSecret) },
+			[]string{"HTTP 400: "},
+		},
+		{
+			"an error under 200",
+			func(w http.ResponseWriter, _ *http.Request) { refuse(w, 200, "invalid_client") },
+			[]string{"invalid_client"},
+		},
 		{"away", func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, clientSecret, http.StatusServiceUnavailable)
 		}, []string{"HTTP 503"}},
 		{"a redirect", func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, elsewhere.URL, http.StatusTemporaryRedirect)
 		}, []string{"HTTP 307", "tokenURL"}},
-		{"no JSON", says("application/json", clientSecret), []string{"RFC 6749"}},
-		{"no token", says("application/json", `{"token_type":"Bearer"}`), []string{"RFC 6749"}},
-		{"another type", says("application/json", `{"access_token":"t","token_type":"DPoP"}`), []string{"the type dpop"}},
-		{"a token with a line break", says("application/json", `{"access_token":"t\r\nX-Admin: true","token_type":"Bearer"}`), []string{"no header can carry"}},
-		{"a response over 256 KiB", says("application/json", `{"access_token":"t"}`+strings.Repeat(" ", 256<<10)), []string{"RFC 6749"}},
+		{"no JSON", responds("application/json", clientSecret), []string{"RFC 6749"}},
+		{"no token", responds("application/json", `{"token_type":"Bearer"}`), []string{"RFC 6749"}},
+		{"another type", responds("application/json", `{"access_token":"t","token_type":"DPoP"}`), []string{"the type dpop"}},
+		{
+			"a token with a line break",
+			responds("application/json", `{"access_token":"t\r\nX-Admin: true","token_type":"Bearer"}`),
+			[]string{"no header can carry"},
+		},
+		{
+			"a response over 256 KiB",
+			responds("application/json", `{"access_token":"t"}`+strings.Repeat(" ", 256<<10)),
+			[]string{"RFC 6749"},
+		},
 		{"the connection lost", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, []string{"RFC 6749"}},
 	}
 	for _, c := range cases {
@@ -341,8 +370,8 @@ func TestTokenEndpointFailures(t *testing.T) {
 	}
 }
 
-// requireQuiet requires the error of a token endpoint that says what it should, and no secret, neither itself nor in what it
-// wraps.
+// requireQuiet checks that a token endpoint error has the expected text, and that neither it nor a wrapped error
+// contains a secret.
 func requireQuiet(t *testing.T, err error, named []string) {
 	t.Helper()
 	if !errors.Is(err, errTokenEndpoint) {
@@ -390,8 +419,8 @@ func TestUnavailableIssuerDelaysNoCaller(t *testing.T) {
 // proxyTest is set for the process that has a proxy in its environment: a process reads that once.
 const proxyTest = "CREDENTIAL_TEST_OF_PROXY"
 
-// Variables that name a proxy change nothing: it would be sent the client secret, and the policy asked about it in place of the
-// token endpoint.
+// Proxy environment variables are ignored. The proxy would receive the client secret, and the policy would check its
+// address instead of the token endpoint's.
 func TestNoProxyIsUsedForTokens(t *testing.T) {
 	if os.Getenv(proxyTest) == "" {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestNoProxyIsUsedForTokens$", "-test.v")
@@ -414,7 +443,9 @@ func TestNoProxyIsUsedForTokens(t *testing.T) {
 			dialed = address
 			return nil, errors.New("not connected")
 		}
-		creds := read(t, k, (&issuer{Server: &httptest.Server{}}).client(func(o *v1alpha1.OAuth2Authentication) { o.TokenURL = url + "/token" }))
+		creds := read(t, k, (&issuer{Server: &httptest.Server{}}).client(func(o *v1alpha1.OAuth2Authentication) {
+			o.TokenURL = url + "/token"
+		}))
 		_ = creds.Authorize(request(t))
 		if _, want, _ := strings.Cut(url, "://"); dialed != want {
 			t.Errorf("%s: dialed %q", url, dialed)
@@ -427,8 +458,14 @@ func TestNoProxyIsUsedForTokens(t *testing.T) {
 func FuzzToken(f *testing.F) {
 	const secret = "s3cr3t"
 	for _, body := range []string{
-		``, `{}`, `{"access_token":"t-1","token_type":"bearer","expires_in":3600}`, `{"access_token":"t\n1"}`, `{"access_token":7,"expires_in":"x"}`,
-		`{"access_token":"t","token_type":"mac"}`, `{"error":"invalid_client","error_description":"client_secret=s3cr3t"}`, `{"error":"s3cr3t\u0007"}`,
+		``,
+		`{}`,
+		`{"access_token":"t-1","token_type":"bearer","expires_in":3600}`,
+		`{"access_token":"t\n1"}`,
+		`{"access_token":7,"expires_in":"x"}`,
+		`{"access_token":"t","token_type":"mac"}`,
+		`{"error":"invalid_client","error_description":"client_secret=s3cr3t"}`,
+		`{"error":"s3cr3t\u0007"}`,
 		`access_token=t-1&token_type=bearer&expires_in=9999999999999`, `{"access_token":"t","expires_in":-1e300}`,
 	} {
 		for _, status := range []int{200, 302, 400, 401, 503} {
@@ -452,14 +489,17 @@ func FuzzToken(f *testing.F) {
 				return ours, nil
 			},
 		}
-		ra := agentWith(v1alpha1.Authentication{OAuth2: &v1alpha1.OAuth2Authentication{ClientID: "operator", TokenURL: "http://issuer.example.com/token"}})
-		got, err := k.cacheOAuth2Tokens(ra, secret, nil).fetch(t.Context())
+		ra := agentWith(v1alpha1.Authentication{
+			OAuth2: &v1alpha1.OAuth2Authentication{ClientID: "operator", TokenURL: "http://issuer.example.com/token"},
+		})
+		got, err := k.oauth2Tokens(ra, secret, nil).fetch(t.Context())
 		switch {
 		case err == nil && !isHeaderValue(got.AccessToken):
 			t.Errorf("token %q", got.AccessToken)
 		case err != nil && (!errors.Is(err, errTokenEndpoint) || got != nil):
 			t.Errorf("%v, with token %v", err, got)
-		case err != nil && (strings.Contains(err.Error(), secret) || strings.ContainsFunc(err.Error(), unicode.IsControl) || len(err.Error()) > 512):
+		case err != nil && (strings.Contains(err.Error(), secret) ||
+			strings.ContainsFunc(err.Error(), unicode.IsControl) || len(err.Error()) > 512):
 			t.Errorf("error %q", err)
 		}
 	})
