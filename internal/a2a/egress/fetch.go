@@ -17,103 +17,98 @@ import (
 )
 
 const (
-	dialTimeout = 10 * time.Second
-	// MaxHeaderBytes limits the header of a response.
+	// MaxHeaderBytes limits the size of a response header.
 	MaxHeaderBytes = 64 << 10
+
+	userAgent   = "delegation-operator"
+	dialTimeout = 10 * time.Second
+
+	maxIdleConnsPerHost = 32
+	// idleConnTimeout must be shorter than the 5 seconds after which Node.js and uvicorn close idle connections.
+	idleConnTimeout = 3 * time.Second
+
+	http2PingInterval = 15 * time.Second
+	http2PingTimeout  = 10 * time.Second
 )
 
-// DialFunc makes a connection, as Policy.DialContext does. A nil DialFunc connects anywhere.
-type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
-
-// Network is how connections are made to URLs that users chose.
-type Network struct {
-	DialContext DialFunc
-	// TLS configures HTTPS; nil for the default.
-	TLS *tls.Config
-}
-
-// Dial makes a connection.
-func (n Network) Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if n.DialContext != nil {
-		return n.DialContext(ctx, network, address)
-	}
-	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
-}
-
-// NewTransport returns a transport that ignores HTTPS_PROXY, which would hide the address from the egress policy. Only
-// the context bounds a whole exchange.
-func (n Network) NewTransport() *http.Transport {
-	return &http.Transport{
-		DialContext:            n.Dial,
-		TLSClientConfig:        n.TLS.Clone(), // net/http adds its protocols
-		TLSHandshakeTimeout:    dialTimeout,
-		MaxIdleConnsPerHost:    32,
-		IdleConnTimeout:        3 * time.Second, // Node.js and uvicorn close an idle connection after 5
-		MaxResponseHeaderBytes: MaxHeaderBytes,
-		ForceAttemptHTTP2:      true,
-		HTTP2:                  &http.HTTP2Config{SendPingTimeout: 15 * time.Second, PingTimeout: 10 * time.Second},
-	}
-}
-
-// Fetcher requests cards, keys and tokens. It follows no redirect, which could carry a secret elsewhere.
-type Fetcher struct {
-	Network
-	// MaxBytes limits the body of a response, after decompression.
-	MaxBytes int64
-	// Header is added to the requests of Get; nil for none.
-	Header http.Header
-}
-
-// NewClient returns the client for libraries.
-func (f Fetcher) NewClient() *http.Client {
-	stop := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &http.Client{Transport: f, CheckRedirect: stop}
-}
-
-// RoundTrip implements http.RoundTripper. Requests are rare, so each has its own connection.
-func (f Fetcher) RoundTrip(req *http.Request) (*http.Response, error) {
-	transport := f.NewTransport()
-	transport.DisableKeepAlives = true
-	resp, err := transport.RoundTrip(req)
-	if err == nil {
-		resp.Body = http.MaxBytesReader(nil, resp.Body, f.MaxBytes)
-	}
-	return resp, err
-}
-
-// Errors of Get: a status other than 200, and a body over MaxBytes.
 var (
-	ErrStatus   = errors.New("HTTP")
+	// ErrStatus is returned by Fetcher.Get for a status other than 200.
+	ErrStatus = errors.New("HTTP")
+	// ErrTooLarge is returned by Fetcher.Get for a body larger than MaxBytes.
 	ErrTooLarge = errors.New("the document is too large")
 )
 
-// StatusError is an ErrStatus that isn't a redirect.
+// StatusError is an unexpected HTTP status other than a redirect. It wraps ErrStatus.
 type StatusError int
 
 func (e StatusError) Error() string { return fmt.Sprintf("%v %d", ErrStatus, int(e)) }
 func (e StatusError) Unwrap() error { return ErrStatus }
 
-// Get reads a JSON document. The server may have written part of an error, so clean it before showing it.
+// DialFunc opens a connection. Policy.DialContext is the usual implementation.
+type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+
+// Network configures connections to user-supplied URLs.
+type Network struct {
+	// DialContext opens connections. If nil, every address is allowed.
+	DialContext DialFunc
+	// TLS configures HTTPS. If nil, the defaults apply.
+	TLS *tls.Config
+}
+
+// Dial opens a connection, using DialContext if it is set.
+func (n Network) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if n.DialContext != nil {
+		return n.DialContext(ctx, network, address)
+	}
+
+	dialer := net.Dialer{Timeout: dialTimeout}
+	return dialer.DialContext(ctx, network, address)
+}
+
+// NewTransport returns a transport that ignores HTTPS_PROXY, which would hide the destination from the egress policy.
+// It has no overall request timeout, so callers must set one on the context.
+func (n Network) NewTransport() *http.Transport {
+	return &http.Transport{
+		DialContext:            n.Dial,
+		TLSClientConfig:        n.TLS.Clone(), // net/http modifies NextProtos.
+		TLSHandshakeTimeout:    dialTimeout,
+		MaxIdleConnsPerHost:    maxIdleConnsPerHost,
+		IdleConnTimeout:        idleConnTimeout,
+		MaxResponseHeaderBytes: MaxHeaderBytes,
+		ForceAttemptHTTP2:      true,
+		HTTP2:                  &http.HTTP2Config{SendPingTimeout: http2PingInterval, PingTimeout: http2PingTimeout},
+	}
+}
+
+// Fetcher fetches agent cards, keys and tokens. It never follows redirects, which could leak a secret to another host.
+type Fetcher struct {
+	Network
+	// MaxBytes limits the size of a response body, after decompression.
+	MaxBytes int64
+	// Header holds optional request headers for Get.
+	Header http.Header
+}
+
+// Get fetches a JSON document. Errors may include text that the server controls, so sanitize them before display.
 func (f Fetcher) Get(ctx context.Context, u *url.URL) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), http.NoBody)
 	if err != nil {
 		return nil, err
 	}
-	req.Header = http.Header{"Accept": {"application/json"}, "User-Agent": {"delegation-operator"}}
+	req.Header = http.Header{"Accept": {"application/json"}, "User-Agent": {userAgent}}
 	maps.Copy(req.Header, f.Header)
-	resp, err := f.RoundTrip(req) // the errors of http.Client would show the query
+
+	// Bypass http.Client, whose errors include the URL's query.
+	resp, err := f.RoundTrip(req)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = resp.Body.Close() }()
+
 	if resp.StatusCode != http.StatusOK {
-		if location, err := resp.Location(); err == nil && resp.StatusCode < http.StatusBadRequest {
-			return nil, fmt.Errorf("%w %d redirects to %s, and redirects are not followed: "+
-				"set the new URL in the RemoteAgent, or check its credentials and headers if that is a login page",
-				ErrStatus, resp.StatusCode, PublicURL(location.String()))
-		}
-		return nil, StatusError(resp.StatusCode)
+		return nil, explainStatus(resp)
 	}
+
 	body, err := io.ReadAll(resp.Body)
 	if errors.As(err, new(*http.MaxBytesError)) {
 		return nil, fmt.Errorf("%w: more than %d KiB", ErrTooLarge, f.MaxBytes>>10)
@@ -121,11 +116,47 @@ func (f Fetcher) Get(ctx context.Context, u *url.URL) ([]byte, error) {
 	return body, err
 }
 
-// PublicURL returns a URL without userinfo, query and fragment, which may hold secrets. It is "…" if s isn't absolute.
-func PublicURL(s string) string {
-	u, err := url.Parse(s)
+func explainStatus(resp *http.Response) error {
+	location, err := resp.Location()
+	if err != nil || resp.StatusCode >= http.StatusBadRequest {
+		return StatusError(resp.StatusCode)
+	}
+
+	return fmt.Errorf("%w %d redirects to %s, and redirects are not followed: "+
+		"set the new URL in the RemoteAgent, or check its credentials and headers if that is a login page",
+		ErrStatus, resp.StatusCode, PublicURL(location.String()))
+}
+
+// NewClient wraps the Fetcher for libraries that need an http.Client.
+func (f Fetcher) NewClient() *http.Client {
+	return &http.Client{
+		Transport:     f,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
+
+// RoundTrip implements http.RoundTripper. Requests are infrequent, so connections aren't reused.
+func (f Fetcher) RoundTrip(req *http.Request) (*http.Response, error) {
+	transport := f.NewTransport()
+	transport.DisableKeepAlives = true
+
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+
+	resp.Body = http.MaxBytesReader(nil, resp.Body, f.MaxBytes)
+	return resp, nil
+}
+
+// PublicURL strips the userinfo, query and fragment from a URL, since they may hold secrets.
+// It returns "…" if rawURL isn't an absolute URL.
+func PublicURL(rawURL string) string {
+	u, err := url.Parse(rawURL)
 	if err != nil || u.Host == "" {
 		return "…"
 	}
-	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path, RawPath: u.RawPath}).String()
+
+	public := url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path, RawPath: u.RawPath}
+	return public.String()
 }
