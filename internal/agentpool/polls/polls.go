@@ -1,17 +1,16 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package polls plans when each open task is polled. The interval grows while nothing changes. A poll that is due waits
-// for the agent's limits like any other call.
+// Package polls schedules the polls of open tasks. A task's poll interval grows while the task doesn't change. Polls
+// are subject to the agent's limits, like any other call.
 //
-// Streams and push notifications are hints that bring a poll forward. A forged, late or repeated hint only costs a
-// poll. The plan is in memory: after a restart every task is polled again.
+// Stream events and push notifications are only hints that bring the next poll forward, so a forged, late or duplicate
+// hint costs at most a poll. The schedule isn't persisted: after a restart, every task is polled again.
 package polls
 
 import (
 	"context"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 
@@ -26,315 +25,309 @@ import (
 )
 
 const (
-	// hintInterval is the least time between two polls of a task that hints ask for. Many hints are one poll.
+	// hintInterval is the minimum time between a poll and the next one that a hint triggers. Hints within the interval
+	// are coalesced.
 	hintInterval = 250 * time.Millisecond
-	// maxFailurePause bounds the interval after a failed poll, so that work continues soon after an outage.
-	maxFailurePause = 27 * time.Second // 30 seconds with the jitter
-	// noStreamPause is how long no stream is opened to an agent that lacks the operation.
-	noStreamPause = 10 * time.Minute
+	// maxFailurePause caps the interval after a failed poll, so that work resumes soon after an outage. With jitter,
+	// the interval stays below 30 seconds.
+	maxFailurePause = 27 * time.Second
 )
 
-// streamBackoff paces the attempts to open a stream again.
-var streamBackoff = backoff.Policy{Min: time.Second, Max: 5 * time.Minute}
-
-// Planner has the plan of all open tasks. It is safe for concurrent use.
+// Planner holds the poll schedule of all open tasks and manages their streams. It is safe for concurrent use.
 type Planner struct {
+	// Clock provides the current time.
 	Clock clock.PassiveClock
-	// MaxStreams is how many streams may be open concurrently, and MaxStreamsPerNamespace how many for one namespace.
-	MaxStreams, MaxStreamsPerNamespace int
+	// MaxStreams limits the total number of open streams.
+	MaxStreams int
+	// MaxStreamsPerNamespace limits the number of open streams for each namespace.
+	MaxStreamsPerNamespace int
 	// Enqueue triggers a reconcile of a Delegation after a delay.
 	Enqueue func(name types.NamespacedName, after time.Duration)
 
-	mu      sync.Mutex
-	tasks   map[types.UID]*openTask
+	// mu guards the fields below and every openTask. All unexported methods except runStream require it to be held.
+	mu sync.Mutex
+	// tasks is keyed by Delegation UID.
+	tasks map[types.UID]*openTask
+	// streams enforces the stream limits.
 	streams fair.Queue[*openTask]
-	// pausedAgents has the agents to which no stream is opened for now.
+	// pausedAgents is the set of agents for which new streams are suspended.
 	pausedAgents map[types.UID]bool
-	// hinted has the Delegations that got a hint before their task was bound.
+	// hinted is the set of Delegations that received a hint before their task was bound.
 	hinted map[types.UID]bool
-	// ctx ends with the manager.
+	// ctx is the parent context of all streams. It is nil until Start is called.
 	ctx context.Context
 }
 
-// Task is the task of a Delegation and how to poll it.
+// Task describes a Delegation's task and how to poll it.
 type Task struct {
+	// Name is the Delegation's namespace and name.
 	Name types.NamespacedName
-	UID  types.UID
-	ID   string
-	// State and Message are those that the status has.
-	State     v1alpha1.TaskState
-	Message   string
-	AgentID   types.UID
-	Client    *agentclient.Client
-	Rate      *fair.Rate
-	Updates   v1alpha1.Updates
+	// UID is the Delegation's UID.
+	UID types.UID
+	// ID is the task ID that the agent assigned.
+	ID string
+	// State is the task state recorded in the Delegation's status.
+	State v1alpha1.TaskState
+	// Message is the state message recorded in the Delegation's status.
+	Message string
+
+	// AgentID is the RemoteAgent's UID.
+	AgentID types.UID
+	// Client opens the task's stream. A new client causes the stream to be reopened.
+	Client *agentclient.Client
+	// Rate is the agent's rate limit, which also applies to opening streams.
+	Rate *fair.Rate
+	// Updates specifies the poll intervals.
+	Updates v1alpha1.Updates
+	// HasStream is true if streaming is enabled for the agent.
 	HasStream bool
-	// MaxStreams is how many streams to the agent may be open concurrently.
+	// MaxStreams limits the number of open streams to the agent.
 	MaxStreams int
-	// IsAwaited says that other jobs wait until a task of the agent ends.
+
+	// IsAwaited is true if other jobs can't be admitted until one of the agent's tasks ends.
 	IsAwaited bool
-	// Session is the value of the agent's session header, if it has one.
+	// Session is the value of the agent's session header, if any.
 	Session string
-	// RelayedHint is the annotation by which another replica passes a push on. Each new value is a hint.
+	// RelayedHint is the annotation through which other replicas relay pushes. Each new value counts as a hint.
 	RelayedHint string
 }
 
-type openTask struct {
-	Task
-	// next, last and hinted are the times of the next poll, the last poll and the last hint.
-	next, last, hinted time.Time
-	// changed is when the task was last seen to change.
-	changed time.Time
-	// relayedHint is the latest RelayedHint that was followed.
-	relayedHint string
-	// seen is what the latest poll showed, or else the status.
-	seen taskMark
-	// endStream ends the stream that is open, or being opened; nil for none. noStream says that the agent refused one for
-	// this state.
-	endStream      context.CancelFunc
-	streamFailures int
-	streamAfter    time.Time
-	noStream       v1alpha1.TaskState
+func (t *Task) minInterval() time.Duration {
+	return t.Updates.PollInterval.Duration
 }
 
-// taskMark is a task's state as a response showed it. It has no timestamp, since some agents put the current time on
-// each response.
-type taskMark struct {
+// openTask is the Planner's state for one tracked task.
+type openTask struct {
+	Task
+
+	// nextPoll is when the next poll is due.
+	nextPoll time.Time
+	// lastPoll is when the last poll finished.
+	lastPoll time.Time
+	// lastHint is when the last hint arrived.
+	lastHint time.Time
+	// lastChange is when the task was last seen to change, or when its stream ended. The interval grows from there.
+	lastChange time.Time
+	// lastRelayedHint is the last value of RelayedHint that was handled.
+	lastRelayedHint string
+	// observed comes from the last successful poll, or initially from the status.
+	observed observation
+
+	// cancelStream is non-nil while a stream is open or being opened.
+	cancelStream context.CancelFunc
+	// streamFailures counts consecutive streams that failed or ended early.
+	streamFailures int
+	// streamRetryAt is the end of the stream backoff.
+	streamRetryAt time.Time
+	// streamRefusedIn is the task state in which the agent refused a stream, if any.
+	streamRefusedIn v1alpha1.TaskState
+}
+
+// observation is the part of a task that is compared to detect changes. It excludes the status timestamp, which some
+// agents set to the current time in every response; see TestPollIntervals.
+type observation struct {
 	state   v1alpha1.TaskState
 	message string
 }
 
-// Start ends the streams with the manager.
+// Start implements manager.Runnable. It enables streams and blocks until ctx is done, which closes them.
 func (p *Planner) Start(ctx context.Context) error {
 	p.mu.Lock()
 	p.ctx = ctx
 	p.mu.Unlock()
+
 	<-ctx.Done()
 	return nil
 }
 
-// Track follows an open task from now on and returns when to poll it next.
-func (p *Planner) Track(t Task) time.Time {
+// Track starts or continues tracking an open task, and returns the time of its next poll.
+func (p *Planner) Track(latest Task) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	task := p.tasks[t.UID]
-	if task != nil && (task.ID != t.ID || task.AgentID != t.AgentID) {
-		p.forget(t.UID)
-		task = nil
+
+	task := p.getOrAdd(latest)
+
+	// A new client means that the agent's address or credentials have changed.
+	if task.Client != latest.Client {
+		task.closeStream()
 	}
-	if task == nil {
-		task = p.add(t)
+	if task.State != latest.State {
+		task.streamRefusedIn = ""
 	}
-	if task.Client != t.Client && task.endStream != nil {
-		task.endStream() // the agent has another address or other credentials now
-	}
-	if task.State != t.State {
-		task.noStream = ""
-	}
-	if t.RelayedHint != "" && t.RelayedHint != task.relayedHint {
-		task.relayedHint = t.RelayedHint
+
+	if latest.RelayedHint != "" && latest.RelayedHint != task.lastRelayedHint {
+		task.lastRelayedHint = latest.RelayedHint
 		p.hint(task)
 	}
-	if t.IsAwaited && !task.IsAwaited && !t.State.Interrupted() {
-		task.next = slices.MinFunc([]time.Time{task.next, p.Clock.Now().Add(t.minInterval())}, time.Time.Compare)
+
+	newlyAwaited := latest.IsAwaited && !task.IsAwaited
+	if newlyAwaited && !latest.State.Interrupted() {
+		soon := p.Clock.Now().Add(latest.minInterval())
+		if soon.Before(task.nextPoll) {
+			task.nextPoll = soon
+		}
 	}
-	task.Task = t
+
+	task.Task = latest
 	p.openStream(task)
-	return task.next
+	return task.nextPoll
 }
 
-func (p *Planner) add(t Task) *openTask {
-	if p.tasks == nil {
-		p.tasks, p.pausedAgents = map[types.UID]*openTask{}, map[types.UID]bool{}
+// getOrAdd returns the state of a task. If the Delegation had a different task before, that one is forgotten.
+func (p *Planner) getOrAdd(latest Task) *openTask {
+	task, ok := p.tasks[latest.UID]
+	if ok && task.ID == latest.ID && task.AgentID == latest.AgentID {
+		return task
 	}
+
+	p.forget(latest.UID)
+	return p.add(latest)
+}
+
+func (p *Planner) add(latest Task) *openTask {
+	if p.tasks == nil {
+		p.tasks = map[types.UID]*openTask{}
+		p.pausedAgents = map[types.UID]bool{}
+	}
+
 	now := p.Clock.Now()
-	task := &openTask{Task: t, next: now.Add(addJitter(t.minInterval())), changed: now, seen: taskMark{t.State, t.Message}}
-	p.tasks[t.UID] = task
-	if p.hinted[t.UID] {
-		delete(p.hinted, t.UID)
-		task.next = now
+	task := &openTask{
+		Task:       latest,
+		nextPoll:   now.Add(addJitter(latest.minInterval())),
+		lastChange: now,
+		observed:   observation{state: latest.State, message: latest.Message},
+	}
+	p.tasks[task.UID] = task
+
+	if p.hinted[task.UID] {
+		delete(p.hinted, task.UID)
+		task.nextPoll = now
 	}
 	return task
 }
 
-func (t *Task) minInterval() time.Duration { return t.Updates.PollInterval.Duration }
-
-func maxTime(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
-
-func addJitter(d time.Duration) time.Duration { return backoff.Jitter(d, rand.Float64()) }
-
-// Polled plans the next poll after one that began at a time.
-func (p *Planner) Polled(uid types.UID, began time.Time, ex wire.Result) {
+// Polled records the result of a poll that started at the given time, and schedules the next one.
+func (p *Planner) Polled(uid types.UID, started time.Time, result wire.Result) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	t := p.tasks[uid]
-	if t == nil {
+
+	task, ok := p.tasks[uid]
+	if !ok {
 		return
 	}
+
 	now := p.Clock.Now()
-	t.last = now
-	if ex.Task != nil && t.seen != (taskMark{ex.Task.State, ex.Task.Message}) {
-		t.seen, t.changed = taskMark{ex.Task.State, ex.Task.Message}, now
+	task.lastPoll = now
+
+	failed := result.Task == nil
+	if !failed {
+		task.observe(result.Task, now)
 	}
-	if t.endStream != nil && !wantsStream(t.seen.state) {
-		t.endStream()
+	if !wantsStream(task.observed.state) {
+		task.closeStream()
 	}
-	t.next = now.Add(max(addJitter(t.chooseInterval(ex.Task == nil)), ex.RetryAfter))
-	if !t.hinted.Before(began) { // the response may be from before the change
-		t.next = now.Add(max(hintInterval, ex.RetryAfter))
+
+	interval := addJitter(task.pollInterval(failed))
+	if !task.lastHint.Before(started) {
+		// A hint arrived during the poll, so the response may predate the change.
+		interval = hintInterval
+	}
+	task.nextPoll = now.Add(max(interval, result.RetryAfter))
+}
+
+func (t *openTask) observe(polled *wire.Task, now time.Time) {
+	observed := observation{state: polled.State, message: polled.Message}
+	if observed != t.observed {
+		t.observed = observed
+		t.lastChange = now
 	}
 }
 
-// chooseInterval returns the time from the last poll to the next.
-func (t *openTask) chooseInterval(hasFailed bool) time.Duration {
-	intervals := backoff.Policy{Min: t.minInterval(), Max: max(t.Updates.MaxPollInterval.Duration, t.minInterval())}
-	switch growing := intervals.AfterWaiting(t.last.Sub(t.changed)); {
-	case hasFailed:
-		return min(growing, maxFailurePause)
-	case t.IsAwaited && !t.seen.state.Interrupted():
-		return intervals.Min
-	case t.endStream != nil && wantsStream(t.seen.state): // a hint comes if the task changes
-		return intervals.Max
-	default:
-		return growing
+// pollInterval returns the time between the last poll and the next, before jitter.
+func (t *openTask) pollInterval(lastPollFailed bool) time.Duration {
+	policy := backoff.Policy{
+		Min: t.minInterval(),
+		Max: max(t.Updates.MaxPollInterval.Duration, t.minInterval()),
 	}
+	interval := policy.AfterWaiting(t.lastPoll.Sub(t.lastChange))
+
+	if lastPollFailed {
+		return min(interval, maxFailurePause)
+	}
+	if t.IsAwaited && !t.observed.state.Interrupted() {
+		return policy.Min
+	}
+	if t.streaming() && wantsStream(t.observed.state) {
+		// The stream delivers a hint when the task changes.
+		return policy.Max
+	}
+	return interval
 }
 
-// PollAt plans the next poll of a Delegation's task for a time.
+// PollAt overrides the time of the next poll. It does nothing if the Delegation's task isn't tracked.
 func (p *Planner) PollAt(uid types.UID, at time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if t := p.tasks[uid]; t != nil {
-		t.next = at
+
+	if task, ok := p.tasks[uid]; ok {
+		task.nextPoll = at
 	}
 }
 
-// Hint says that the task of a Delegation may have changed. The hint is kept until the task is known, or until Forget.
+// Hint signals that a Delegation's task may have changed. If the task isn't tracked yet, the hint is kept until Track
+// or Forget is called.
 func (p *Planner) Hint(uid types.UID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if t := p.tasks[uid]; t != nil {
-		p.hint(t)
+
+	if task, ok := p.tasks[uid]; ok {
+		p.hint(task)
 		return
 	}
+
 	if p.hinted == nil {
 		p.hinted = map[types.UID]bool{}
 	}
 	p.hinted[uid] = true
 }
 
-func (p *Planner) hint(t *openTask) {
+// hint brings the next poll forward as far as hintInterval allows.
+func (p *Planner) hint(task *openTask) {
 	now := p.Clock.Now()
-	t.hinted = now
-	if soon := maxTime(now, t.last.Add(hintInterval)); soon.Before(t.next) {
-		t.next = soon
-		p.Enqueue(t.Name, soon.Sub(now))
+	task.lastHint = now
+
+	earliest := task.lastPoll.Add(hintInterval)
+	if !earliest.After(now) {
+		earliest = now
+	}
+
+	if earliest.Before(task.nextPoll) {
+		task.nextPoll = earliest
+		p.Enqueue(task.Name, earliest.Sub(now))
 	}
 }
 
-// Forget ends the polls of a Delegation's task.
+// Forget stops tracking a Delegation's task and closes its stream.
 func (p *Planner) Forget(uid types.UID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	delete(p.hinted, uid)
 	p.forget(uid)
 }
 
 func (p *Planner) forget(uid types.UID) {
-	t := p.tasks[uid]
-	if t == nil {
-		return
-	}
-	if t.endStream != nil {
-		t.endStream()
-	}
-	delete(p.tasks, uid)
-}
-
-// wantsStream is false for a task that asks: only a message changes it, and agents on the Go SDK deny that it exists.
-func wantsStream(state v1alpha1.TaskState) bool { return !state.Terminal() && !state.Interrupted() }
-
-// openStream subscribes to a task's events, if its agent has streams and there is room.
-func (p *Planner) openStream(t *openTask) {
-	isOpen := wantsStream(t.State) && wantsStream(t.seen.state) // a poll may know more than the status
-	isRefused := !t.HasStream || t.endStream != nil || !isOpen || t.noStream == t.State
-	// A stream that ends is a hint. Its poll may show that the task has ended too.
-	isTooEarly := p.Clock.Now().Before(t.streamAfter) || p.pausedAgents[t.AgentID] || t.hinted.After(t.last)
-	if isRefused || isTooEarly || p.ctx == nil {
-		return
-	}
-	if p.streams.TryAcquire(fair.Request[*openTask]{Holder: t, Limits: []fair.Limit{
-		{Scope: t.AgentID, Permits: t.MaxStreams}, {Scope: t.Name.Namespace, Permits: p.MaxStreamsPerNamespace},
-		{Permits: p.MaxStreams},
-	}}) {
-		ctx, cancel := context.WithCancel(p.ctx)
-		t.endStream = cancel
-		go p.stream(ctx, t, t.Task)
+	if task, ok := p.tasks[uid]; ok {
+		task.closeStream()
+		delete(p.tasks, uid)
 	}
 }
 
-func (p *Planner) stream(ctx context.Context, t *openTask, to Task) {
-	var opened time.Time
-	ex := wire.Result{Outcome: wire.NotSent}
-	if to.Rate.Wait(ctx, to.Name.Namespace, fair.ForPoll) == nil {
-		ex = to.Client.With(agentclient.CallOptions{Session: to.Session}).Subscribe(ctx, to.ID, func() {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			if opened.IsZero() {
-				opened = p.Clock.Now()
-			}
-			p.hint(t)
-		})
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	isEndedByAgent, now := ctx.Err() == nil, p.Clock.Now()
-	t.endStream()
-	t.endStream, t.changed = nil, now
-	p.streams.Release(t)
-	if !isEndedByAgent {
-		if p.tasks[t.UID] == t && p.ctx.Err() == nil {
-			p.Enqueue(t.Name, 0) // the next reconcile opens a stream with the new client
-		}
-		return
-	}
-	if !opened.IsZero() && now.Sub(opened) > streamBackoff.AfterFailures(t.streamFailures) {
-		t.streamFailures = 0
-	}
-	p.planStream(t, ex)
-	if p.tasks[t.UID] == t { // the task may have changed as the stream ended
-		p.hint(t)
-	}
+// isTracked returns false once a task has been forgotten or replaced.
+func (p *Planner) isTracked(task *openTask) bool {
+	return p.tasks[task.UID] == task
 }
 
-// planStream decides when to reopen a stream.
-func (p *Planner) planStream(t *openTask, ex wire.Result) {
-	switch {
-	case ex.Code == wire.CodeEndpointNotFound, ex.Code == wire.CodeMethodNotFound:
-		p.pauseStreams(t.AgentID, noStreamPause)
-	case ex.Outcome == wire.Refused, ex.Outcome == wire.Absent:
-		t.noStream = t.State // agents also say this of tasks that exist but aren't running
-		return
-	case ex.RetryAfter > 0:
-		p.pauseStreams(t.AgentID, ex.RetryAfter)
-	}
-	t.streamFailures++
-	pause := addJitter(streamBackoff.AfterFailures(t.streamFailures))
-	t.streamAfter = p.Clock.Now().Add(pause)
-	time.AfterFunc(pause, func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if p.tasks[t.UID] == t {
-			p.openStream(t)
-		}
-	})
-}
-
-func (p *Planner) pauseStreams(agent types.UID, pause time.Duration) {
-	p.pausedAgents[agent] = true
-	time.AfterFunc(pause, func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		delete(p.pausedAgents, agent)
-	})
+func addJitter(d time.Duration) time.Duration {
+	return backoff.Jitter(d, rand.Float64())
 }

@@ -47,7 +47,7 @@ func TestPollIntervals(t *testing.T) {
 	busy := wire.Result{Outcome: wire.NotSent, RetryAfter: 5 * time.Minute}
 	for _, c := range []struct {
 		name string
-		// polls are the responses in turn, and seconds the pauses before each, give or take 10 %. The last pause follows the last poll.
+		// polls are the responses in order, and seconds the pauses before each, give or take 10 %. The last pause follows the last poll.
 		polls   []wire.Result
 		seconds []float64
 	}{
@@ -99,11 +99,11 @@ type pollLoop struct {
 	client *agentclient.Client
 
 	mu      sync.Mutex
-	pending map[types.NamespacedName]*pendingPass
+	pending map[types.NamespacedName]*pendingReconcile
 	tasks   map[types.NamespacedName]*Task
 }
 
-type pendingPass struct {
+type pendingReconcile struct {
 	at    time.Time
 	timer *time.Timer
 }
@@ -113,7 +113,10 @@ func inPollLoop(t *testing.T, tasks int, change func(*taskAgent, *Task), test fu
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		l := &pollLoop{
-			T: t, agent: newTaskAgent(tasks), pending: map[types.NamespacedName]*pendingPass{}, tasks: map[types.NamespacedName]*Task{},
+			T:       t,
+			agent:   newTaskAgent(tasks),
+			pending: map[types.NamespacedName]*pendingReconcile{},
+			tasks:   map[types.NamespacedName]*Task{},
 		}
 		l.client = l.connect()
 		l.Planner = &Planner{Clock: clock.RealClock{}, MaxStreams: 100, MaxStreamsPerNamespace: 100, Enqueue: l.enqueue}
@@ -147,10 +150,10 @@ func (l *pollLoop) follow(task Task) {
 	l.mu.Lock()
 	l.tasks[task.Name] = &task
 	l.mu.Unlock()
-	l.pass(task.Name)
+	l.reconcile(task.Name)
 }
 
-// enqueue adds a pass, like a work queue that holds an object once. The pass begins a moment later, as it does with a real queue.
+// enqueue schedules a reconcile, and deduplicates like a work queue. As with a real queue, it starts a moment later.
 func (l *pollLoop) enqueue(name types.NamespacedName, after time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -162,10 +165,10 @@ func (l *pollLoop) enqueue(name types.NamespacedName, after time.Duration) {
 	if p != nil {
 		p.timer.Stop()
 	}
-	l.pending[name] = &pendingPass{at, time.AfterFunc(after, func() { l.pass(name) })}
+	l.pending[name] = &pendingReconcile{at, time.AfterFunc(after, func() { l.reconcile(name) })}
 }
 
-func (l *pollLoop) pass(name types.NamespacedName) {
+func (l *pollLoop) reconcile(name types.NamespacedName) {
 	l.mu.Lock()
 	delete(l.pending, name)
 	task := *l.tasks[name]
@@ -250,7 +253,7 @@ func TestPollHints(t *testing.T) {
 	}
 	t.Run("a hint for a task that isn't followed any more polls nothing", func(t *testing.T) {
 		now := clocktesting.NewFakePassiveClock(time.Unix(0, 0))
-		p := &Planner{Clock: now, Enqueue: func(types.NamespacedName, time.Duration) { t.Error("a pass was added") }}
+		p := &Planner{Clock: now, Enqueue: func(types.NamespacedName, time.Duration) { t.Error("a reconcile was enqueued") }}
 		p.Track(polledTask("reconcile", "t-1"))
 		p.Forget("reconcile")
 		p.Hint("reconcile")
@@ -274,13 +277,16 @@ func TestPollHints(t *testing.T) {
 
 func TestPollsWithStreams(t *testing.T) {
 	streams := func(_ *taskAgent, task *Task) { task.HasStream = true }
-	t.Run("a task that has ended gets no further stream, also before the status says so", func(t *testing.T) {
+	t.Run("a task that has ended gets no further stream, also before the status shows it", func(t *testing.T) {
 		inPollLoop(t, 1, streams, func(l *pollLoop) {
 			l.wait(time.Second)
 			l.agent.takeCalls()
 			task := polledTask("d-0", "t-0")
 			task.Client, task.HasStream, task.State = l.client, true, v1alpha1.TaskStateWorking
-			l.Polled(task.UID, time.Now(), wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-0", State: v1alpha1.TaskStateCompleted}})
+			l.Polled(task.UID, time.Now(), wire.Result{
+				Outcome: wire.Accepted,
+				Task:    &wire.Task{ID: "t-0", State: v1alpha1.TaskStateCompleted},
+			})
 			synctest.Wait()
 			l.Track(task)
 			synctest.Wait()
@@ -336,7 +342,7 @@ func TestPollsWithStreams(t *testing.T) {
 			l.agent.mu.Unlock()
 			l.agent.change(streamed[0], v1alpha1.TaskStateCompleted)
 			l.wait(maxPoll * 2)
-			l.wantStreams(2) // another task has the free place
+			l.wantStreams(2) // another task has the free permit
 		})
 	})
 	t.Run("all agents together have at most MaxStreams", func(t *testing.T) {
@@ -390,7 +396,7 @@ type taskAgent struct {
 	calls map[string]int
 	// streams has the open ones by the task's id.
 	streams map[string]chan struct{}
-	// streamError is the JSON-RPC error instead of a stream, and endsStreams says that streams end immediately.
+	// streamError is the JSON-RPC error instead of a stream, and endsStreams is true if streams end immediately.
 	streamError string
 	endsStreams bool
 }
@@ -434,8 +440,10 @@ func (a *taskAgent) describe(id string) string {
 }
 
 var stateNames = map[v1alpha1.TaskState]string{
-	v1alpha1.TaskStateWorking: "WORKING", v1alpha1.TaskStateInputRequired: "INPUT_REQUIRED", v1alpha1.TaskStateAuthRequired: "AUTH_REQUIRED",
-	v1alpha1.TaskStateCompleted: "COMPLETED",
+	v1alpha1.TaskStateWorking:       "WORKING",
+	v1alpha1.TaskStateInputRequired: "INPUT_REQUIRED",
+	v1alpha1.TaskStateAuthRequired:  "AUTH_REQUIRED",
+	v1alpha1.TaskStateCompleted:     "COMPLETED",
 }
 
 // ServeHTTP implements http.Handler.
@@ -480,7 +488,8 @@ func (a *taskAgent) stream(ctx context.Context, w http.ResponseWriter, id string
 	for {
 		select {
 		case <-events:
-			_, _ = fmt.Fprint(w, `data: {"jsonrpc":"2.0","id":"x","result":{"statusUpdate":{"taskId":"t","contextId":"c","status":{"state":"TASK_STATE_WORKING"}}}}`+"\n\n")
+			_, _ = fmt.Fprint(w, `data: {"jsonrpc":"2.0","id":"x","result":{"statusUpdate":`+
+				`{"taskId":"t","contextId":"c","status":{"state":"TASK_STATE_WORKING"}}}}`+"\n\n")
 			w.(http.Flusher).Flush()
 		case <-ctx.Done():
 			return

@@ -57,7 +57,7 @@ func (p *post) triggered() int {
 	return p.count
 }
 
-// send makes a request; its header holds the names and values in turn.
+// send makes a request; its header holds alternating names and values.
 func (p *post) send(method, path string, body io.Reader, header ...string) (status int) {
 	p.t.Helper()
 	req, err := http.NewRequestWithContext(p.t.Context(), method, p.url+path, body)

@@ -38,9 +38,14 @@ func start(t *testing.T, certDir string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &push.Server{Address: address, CertDir: certDir, Log: logr.Discard(), Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusAccepted)
-	})}
+	s := &push.Server{
+		Address: address,
+		CertDir: certDir,
+		Log:     logr.Discard(),
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusAccepted)
+		}),
+	}
 	if s.NeedLeaderElection() {
 		t.Error("the server waits to be elected")
 	}

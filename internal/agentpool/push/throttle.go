@@ -13,46 +13,57 @@ import (
 )
 
 const (
-	// gatherTime lets one write cover the pushes of a short task, such as its artifact and its end.
+	// gatherTime is the minimum delay of a write. It coalesces the pushes of a short task, such as those for its
+	// artifact and its completion.
 	gatherTime = 250 * time.Millisecond
-	// After its burst, a Delegation or a namespace gets one write per interval.
-	delegationInterval, delegationBurst = 15 * time.Second, 4
-	namespaceInterval, namespaceBurst   = 100 * time.Millisecond, 100
 
+	// Once its burst is used up, a Delegation or namespace is limited to one write per interval.
+	delegationInterval = 15 * time.Second
+	delegationBurst    = 4
+	namespaceInterval  = 100 * time.Millisecond
+	namespaceBurst     = 100
+
+	// maxLimiters bounds the memory used by rate limiters.
 	maxLimiters = 10_000
 )
 
-// Throttle limits the writes that pass pushes on to the leader. It delays a write instead of dropping it, because the
-// last push of a task is the important one. Its zero value is ready for use.
+// Throttle rate-limits the API writes that relay pushes to the leader. It delays writes rather than dropping them,
+// because a task's last push matters most. The zero value is ready to use.
 type Throttle struct {
-	mu      sync.Mutex
+	mu sync.Mutex
+	// planned is the set of Delegations with a pending write.
 	planned map[types.UID]bool
-	// limiters are keyed by types.UID for a Delegation, and by string for a namespace.
+	// limiters is keyed by types.UID for Delegations and by string for namespaces.
 	limiters *lru.Cache
 }
 
-// Plan calls write later in a new goroutine, unless a write for the Delegation is planned already.
+// Plan schedules write to run in its own goroutine, unless the Delegation already has a pending write.
 func (t *Throttle) Plan(namespace string, delegation types.UID, write func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if t.planned == nil {
-		t.planned, t.limiters = map[types.UID]bool{}, lru.New(maxLimiters)
+		t.planned = map[types.UID]bool{}
+		t.limiters = lru.New(maxLimiters)
 	}
+
 	if t.planned[delegation] {
 		return
 	}
 	t.planned[delegation] = true
-	delay := max(gatherTime,
-		t.reserve(delegation, delegationInterval, delegationBurst), t.reserve(namespace, namespaceInterval, namespaceBurst))
-	time.AfterFunc(delay, func() {
+
+	delegationDelay := t.reserve(delegation, delegationInterval, delegationBurst)
+	namespaceDelay := t.reserve(namespace, namespaceInterval, namespaceBurst)
+	time.AfterFunc(max(gatherTime, delegationDelay, namespaceDelay), func() {
 		t.mu.Lock()
 		delete(t.planned, delegation)
 		t.mu.Unlock()
+
 		write()
 	})
 }
 
-// reserve returns how long a write must wait for a key's limiter.
+// reserve takes a token from the key's rate limiter and returns how long the write must wait for it.
 func (t *Throttle) reserve(key any, interval time.Duration, burst int) time.Duration {
 	limiter, ok := t.limiters.Get(key)
 	if !ok {

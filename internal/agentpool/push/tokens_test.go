@@ -24,7 +24,7 @@ func tokens(t testing.TB, fill byte) *push.Tokens {
 }
 
 func TestTokens(t *testing.T) {
-	ours, again, foreign := tokens(t, 1), tokens(t, 1), tokens(t, 2)
+	ours, again, other := tokens(t, 1), tokens(t, 1), tokens(t, 2)
 	const uid types.UID = "6f0c"
 	token := ours.Of(uid)
 	for _, c := range []struct {
@@ -37,7 +37,7 @@ func TestTokens(t *testing.T) {
 		{"its own, from another process with the key", uid, again.Of(uid), true},
 		{"another Delegation's", uid, ours.Of("6f0d"), false},
 		{"its own at another Delegation", "6f0d", token, false},
-		{"of another key", uid, foreign.Of(uid), false},
+		{"of another key", uid, other.Of(uid), false},
 		{"none", uid, "", false},
 		{"the UID itself", uid, string(uid), false},
 		{"a part", uid, token[:len(token)-1], false},
