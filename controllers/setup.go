@@ -17,6 +17,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/controllers/remoteagent"
 	"github.com/delegation-dev/delegation-operator/controllers/schedule"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
@@ -28,6 +29,8 @@ type Options struct {
 	Clock clock.PassiveClock
 	// Agents has the connections to the agents.
 	Agents *agentpool.Pool
+	// Budgets limits the calls, writes and memory of Delegations.
+	Budgets *flowcontrol.Budgets
 	// Bucket stores results. It is nil if no bucket is configured.
 	Bucket *results.Bucket
 	// Tracer is nil if tracing is disabled.
@@ -57,6 +60,7 @@ func Setup(mgr ctrl.Manager, opts Options) error {
 		Self:      newIdentity(),
 		Started:   opts.Clock.Now(),
 		Agents:    opts.Agents,
+		Budgets:   opts.Budgets,
 		Tracer:    opts.Tracer,
 		Bucket:    opts.Bucket,
 		AuditLog:  opts.AuditLog,

@@ -8,11 +8,9 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/event"
 	"sigs.k8s.io/controller-runtime/pkg/handler"
-	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/admission"
@@ -20,118 +18,129 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file enforces a RemoteAgent's spec.delivery.maxActiveTasks, which works like a semaphore. The agent has that
-// many places, and a job must take one before it starts a task. internal/flowcontrol/admission counts them.
+// This file tells the admission pool which jobs count against their agent's spec.delivery.maxActiveTasks.
 
-// countPlaces returns an event handler that enqueues nothing, and only keeps the count of active tasks current. At
-// startup it also rebuilds the queue of waiting jobs. The workers start only after the handler has seen all
-// Delegations, so the count is complete before any job asks to start a task.
-func (r *Reconciler) countPlaces() handler.Funcs {
-	type queue = workqueue.TypedRateLimitingInterface[reconcile.Request]
+// trackActivity returns an event handler that enqueues nothing, and only keeps the admission pool up to date. The
+// workers start after the handler has seen all Delegations, so the count is complete before the first job is admitted.
+func (r *Reconciler) trackActivity() handler.Funcs {
 	return handler.Funcs{
-		CreateFunc: func(_ context.Context, e event.CreateEvent, _ queue) {
+		CreateFunc: func(_ context.Context, e event.CreateEvent, _ workQueue) {
 			d := e.Object.(*v1alpha1.Delegation)
+
 			r.observeActivity(d)
-			mayWait := d.Status.Delivery.WaitsFor == v1alpha1.WaitsForPlace ||
-				(d.Status.Phase == "" && d.Spec.Continues == nil)
-			if e.IsInInitialList && mayWait {
-				r.Agents.Places.Enqueue(describeJob(d))
+			if e.IsInInitialList && mayBeQueued(d) {
+				r.Budgets.Admission.Enqueue(admissionJob(d))
 			}
 		},
-		UpdateFunc: func(_ context.Context, e event.UpdateEvent, _ queue) {
-			old, d := e.ObjectOld.(*v1alpha1.Delegation), e.ObjectNew.(*v1alpha1.Delegation)
-			if d.Spec.Cancel || d.DeletionTimestamp != nil {
-				r.observeStop(old)
+
+		UpdateFunc: func(_ context.Context, e event.UpdateEvent, _ workQueue) {
+			d := e.ObjectNew.(*v1alpha1.Delegation)
+
+			if isStopped(d) {
+				r.observeStop(e.ObjectOld.(*v1alpha1.Delegation))
 			}
 			r.observeActivity(d)
 		},
-		DeleteFunc: func(_ context.Context, e event.DeleteEvent, _ queue) {
-			// Observe, unlike Forget, compares versions. A new Delegation with the same name may be active already.
+
+		DeleteFunc: func(_ context.Context, e event.DeleteEvent, _ workQueue) {
 			d := e.Object.(*v1alpha1.Delegation)
+
 			r.observeStop(d)
-			r.Agents.Places.Observe(describeJob(d), admission.Activity{ResourceVersion: d.ResourceVersion})
+			// Observe, unlike Forget, compares versions. A new Delegation with the same name may already be active.
+			r.Budgets.Admission.Observe(admissionJob(d), admission.Activity{ResourceVersion: d.ResourceVersion})
 		},
 	}
 }
 
-func describeJob(d *v1alpha1.Delegation) admission.Job {
+func admissionJob(d *v1alpha1.Delegation) admission.Job {
 	return admission.Job{Name: client.ObjectKeyFromObject(d), Agent: d.AgentKey(), Created: d.CreationTimestamp.Time}
 }
 
-// stopKey names the jobs of one namespace at one agent.
+// mayBeQueued reports whether a Delegation belongs in the admission queue that is rebuilt at startup.
+func mayBeQueued(d *v1alpha1.Delegation) bool {
+	newJob := d.Status.Phase == "" && d.Spec.Continues == nil
+	return newJob || d.Status.Delivery.WaitsFor == v1alpha1.WaitsForPlace
+}
+
+// observeActivity records whether d counts against its agent's maxActiveTasks.
+func (r *Reconciler) observeActivity(d *v1alpha1.Delegation) {
+	r.Budgets.Admission.Observe(admissionJob(d), r.activityOf(d))
+}
+
+func (r *Reconciler) activityOf(d *v1alpha1.Delegation) admission.Activity {
+	activity := admission.Activity{ResourceVersion: d.ResourceVersion}
+
+	state := r.sharedState(client.ObjectKeyFromObject(d), d.UID)
+	if state != nil && state.excluded.Load() {
+		return activity
+	}
+
+	active, until := outbox.IsActive(record.Summarize(d))
+	activity.Active = active
+	if !until.IsZero() {
+		activity.For = until.Sub(r.Clock.Now())
+		activity.Active = activity.For > 0
+	}
+
+	return activity
+}
+
+// presumeActivity counts a job as active after a journal write that may have succeeded. The job's next version shows
+// whether it has.
+func (r *Reconciler) presumeActivity(d *v1alpha1.Delegation, limit time.Duration) {
+	if d.Spec.Continues != nil {
+		return
+	}
+
+	r.Budgets.Admission.Observe(admissionJob(d), admission.Activity{
+		ResourceVersion: d.ResourceVersion,
+		Active:          true,
+		For:             limit,
+		Presumed:        true,
+	})
+}
+
+// observeExclusion stops counting a job whose namespace may no longer use the agent. Otherwise the agent's owner
+// couldn't take its capacity back from a tenant.
+func (r *Reconciler) observeExclusion(ctx context.Context, rc *reconciliation) error {
+	excluded, err := r.Agents.IsExcluded(ctx, rc.delegation)
+	if err != nil {
+		return err
+	}
+
+	wasExcluded := rc.state.excluded.Swap(excluded)
+	if excluded || wasExcluded {
+		r.observeActivity(rc.delegation)
+	}
+
+	return nil
+}
+
+// stopKey identifies the jobs of one namespace at one agent.
 type stopKey struct {
 	namespace string
 	agent     types.NamespacedName
 }
 
-// observeStop records that a Delegation has just been canceled or deleted, if it was an unfinished job. old is its
-// version before that.
+func isStopped(d *v1alpha1.Delegation) bool {
+	return d.Spec.Cancel || d.DeletionTimestamp != nil
+}
+
+// observeStop records that an unfinished job has just been canceled or deleted. old is its previous version.
 func (r *Reconciler) observeStop(old *v1alpha1.Delegation) {
-	if old.Spec.Continues == nil && !old.Spec.Cancel && old.DeletionTimestamp == nil && !record.IsFinished(old) {
-		r.lastStops.Set(stopKey{old.Namespace, old.AgentKey()}, r.Clock.Now(), outbox.StopPause)
+	if old.Spec.Continues != nil || isStopped(old) || record.IsFinished(old) {
+		return
 	}
+
+	r.lastStops.Set(stopKey{old.Namespace, old.AgentKey()}, r.Clock.Now(), outbox.StopPause)
 }
 
-// findLastStop returns the value of outbox.State.LastStop.
-func (r *Reconciler) findLastStop(d *v1alpha1.Delegation) time.Time {
-	if at, ok := r.lastStops.Get(stopKey{d.Namespace, d.AgentKey()}); ok {
-		return at.(time.Time)
+// lastStop returns the value of outbox.State.LastStop.
+func (r *Reconciler) lastStop(d *v1alpha1.Delegation) time.Time {
+	stopped, ok := r.lastStops.Get(stopKey{d.Namespace, d.AgentKey()})
+	if !ok {
+		return time.Time{}
 	}
-	return time.Time{}
-}
 
-// observeExclusion frees the place of a job whose namespace may no longer use the agent. Otherwise the agent's owner
-// couldn't take the places away from a tenant.
-func (r *Reconciler) observeExclusion(ctx context.Context, rc *reconciliation) error {
-	isExcluded, err := r.Agents.IsExcluded(ctx, rc.delegation)
-	if err == nil && (rc.memory.isExcluded.Swap(isExcluded) || isExcluded) {
-		r.observeActivity(rc.delegation)
-	}
-	return err
-}
-
-// observeActivity records whether d counts against its agent's maxActiveTasks.
-func (r *Reconciler) observeActivity(d *v1alpha1.Delegation) {
-	isActive, until := outbox.IsActive(record.Summarize(d))
-	if m := r.findMemory(client.ObjectKeyFromObject(d), d.UID); m != nil && m.isExcluded.Load() {
-		isActive, until = false, time.Time{}
-	}
-	activity := admission.Activity{ResourceVersion: d.ResourceVersion, IsActive: isActive}
-	if !until.IsZero() {
-		activity.For = until.Sub(r.Clock.Now())
-		activity.IsActive = activity.For > 0
-	}
-	r.Agents.Places.Observe(describeJob(d), activity)
-}
-
-// presumeActivity counts a job as active after a write of its journal that may have succeeded. The next version of the
-// job shows whether it has.
-func (r *Reconciler) presumeActivity(d *v1alpha1.Delegation, limit time.Duration) {
-	activity := admission.Activity{ResourceVersion: d.ResourceVersion, IsActive: true, IsPresumed: true, For: limit}
-	if d.Spec.Continues == nil {
-		r.Agents.Places.Observe(describeJob(d), activity)
-	}
-}
-
-// reservePlace reserves one of the agent's maxActiveTasks for the job, or queues the job if the agent is at its
-// limit.
-func (r *Reconciler) reservePlace(rc *reconciliation) {
-	rc.place = outbox.AdmissionQueued
-	if r.Agents.Places.Acquire(describeJob(rc.delegation), int(rc.agent.MaxActiveTasks)) {
-		rc.place = outbox.Admitted
-	}
-}
-
-// releasePlace ends that reservation when the reconcile ends, unless the job is still queued or will soon try to
-// send. A job that has started a task counts as active without a reservation.
-func (r *Reconciler) releasePlace(rc *reconciliation) {
-	switch {
-	case rc.delegation == nil:
-		r.Agents.Places.Release(rc.name)
-	case rc.awaitsPlace:
-	case rc.awaitsSlot, rc.agent.Problem == nil && outbox.KeepsAdmission(record.Summarize(rc.delegation)):
-		r.Agents.Places.LeaveQueue(rc.name)
-	default:
-		r.Agents.Places.Release(rc.name)
-	}
+	return stopped.(time.Time)
 }

@@ -19,95 +19,126 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file writes the audit log of people's decisions: replies, resolutions and retry requests. A user with the edit
+// This file writes the audit log of users' decisions: replies, resolutions and retry requests. A user with the edit
 // role can delete the objects, but not the log. Each line is written before the decision takes effect, so a crash may
 // repeat a line but can't lose one.
 
 // logDecision writes one line, unless it would repeat the last line that this process wrote for the Delegation.
 func (r *Reconciler) logDecision(rc *reconciliation, kind, author string, when time.Time, details ...any) {
-	d, digest := rc.delegation, sha256.Sum256(fmt.Appendf(nil, "%q %#v", author, details))
-	if rc.memory.lastDecision == digest {
+	digest := sha256.Sum256(fmt.Appendf(nil, "%q %#v", author, details))
+	if rc.state.lastDecision == digest {
 		return
 	}
-	rc.memory.lastDecision = digest
-	r.AuditLog.Info("decision", append([]any{
-		"decision", kind, "author", author, "decidedAt", when.UTC().Format(time.RFC3339),
-		"namespace", d.Namespace, "delegation", d.Name, "uid", d.UID, "agent", d.AgentKey().String(),
-	}, details...)...)
+	rc.state.lastDecision = digest
+
+	d := rc.delegation
+	fields := []any{
+		"decision", kind,
+		"author", author,
+		"decidedAt", when.UTC().Format(time.RFC3339),
+		"namespace", d.Namespace,
+		"delegation", d.Name,
+		"uid", d.UID,
+		"agent", d.AgentKey().String(),
+	}
+	r.AuditLog.Info("decision", append(fields, details...)...)
 }
 
-// logReply logs a reply to a job, which is nil if it doesn't exist. The reply must have its whole message, and the job
-// its questions. The outcome is Sent, or the reason with which the reply has ended.
+// logReply logs a reply to a job, which is nil if it doesn't exist. Neither object may be trimmed. The outcome is Sent,
+// or the reason with which the reply has ended.
 func (r *Reconciler) logReply(rc *reconciliation, job *v1alpha1.Delegation, outcome string) {
-	d := rc.delegation
-	to := d.Spec.Continues
-	written, _ := json.Marshal(d.Spec.Message) // uncut, since the decision may be anywhere in it
-	details := []any{"outcome", outcome, "job", to.Name}
-	q := &v1alpha1.Question{}
+	reply := rc.delegation
+	details := []any{"outcome", outcome, "job", reply.Spec.Continues.Name}
+
+	question := &v1alpha1.Question{}
 	if job != nil {
 		details = append(details, "jobAuthor", job.Spec.Author, "taskId", job.Status.TaskID)
-		q = cmp.Or(record.FindQuestionOf(d, job), q)
+		question = cmp.Or(record.FindQuestionOf(reply, job), question)
 	}
-	details = append(details, "questionNumber", q.Number, "questionDigest", to.Digest,
-		"question", q.Preview, "reply", string(written))
-	if attempt := record.Read(d).Attempt; attempt != nil && attempt.Inputs != nil {
+
+	content, _ := json.Marshal(reply.Spec.Message) // in full, since the decision may be anywhere in it
+	details = append(details,
+		"questionNumber", question.Number,
+		"questionDigest", reply.Spec.Continues.Digest,
+		"question", question.Preview,
+		"reply", string(content))
+
+	if attempt := record.Read(reply).Attempt; attempt != nil && attempt.Inputs != nil {
 		details = append(details, "inputDigests", attempt.Inputs)
 	}
-	r.logDecision(rc, "reply", d.Spec.Author, d.CreationTimestamp.Time, details...)
+
+	r.logDecision(rc, "reply", reply.Spec.Author, reply.CreationTimestamp.Time, details...)
 }
 
-// logUpdate logs the decision that an update is about to record, if any: a resolution, or a reply that ends without
-// having been sent.
-func (r *Reconciler) logUpdate(ctx context.Context, rc *reconciliation, u outbox.Update) error {
-	was, is := &rc.delegation.Status, &u.Status
-	if done := is.Delivery.Resolution; u.Journal != nil && done != nil &&
-		!equality.Semantic.DeepEqual(done, was.Delivery.Resolution) {
-		r.logDecision(rc, "resolution", done.Author, done.Time.Time,
-			"action", done.Action, "messageId", is.Delivery.MessageID, "attempt", done.Attempt, "taskId", done.TaskID,
-			"note", done.Note)
-	}
-	if rc.delegation.Spec.Continues == nil || u.Journal == nil || u.Journal.End == nil || u.Journal.Attempt != nil {
+// logUpdate logs the decision that an update is about to record, if any: a resolution, or a reply that ends unsent.
+func (r *Reconciler) logUpdate(ctx context.Context, rc *reconciliation, update outbox.Update) error {
+	if update.Journal == nil {
 		return nil
 	}
-	return r.logUnsentReply(ctx, rc, is.Reason())
+
+	resolution := update.Status.Delivery.Resolution
+	if resolution != nil && !equality.Semantic.DeepEqual(resolution, rc.delegation.Status.Delivery.Resolution) {
+		r.logDecision(rc, "resolution", resolution.Author, resolution.Time.Time,
+			"action", resolution.Action,
+			"messageId", update.Status.Delivery.MessageID,
+			"attempt", resolution.Attempt,
+			"taskId", resolution.TaskID,
+			"note", resolution.Note)
+	}
+
+	endsUnsent := update.Journal.End != nil && update.Journal.Attempt == nil
+	if endsUnsent && rc.delegation.Spec.Continues != nil {
+		return r.logUnsentReply(ctx, rc, update.Status.Reason())
+	}
+
+	return nil
 }
 
-// logUnsentReply logs a reply that ends without having been sent. That often happens because its job has finished, and
-// the cache drops the text of a finished job's questions. So it reads such a job from the API server. A job may be
-// large, so that read counts as one of the namespace's concurrent writes.
 func (r *Reconciler) logUnsentReply(ctx context.Context, rc *reconciliation, reason v1alpha1.Reason) error {
 	reply, err := cache.GetComplete(ctx, r.APIReader, rc.delegation)
 	if err != nil {
 		return err
 	}
 	rc.delegation = reply
-	job := rc.findUnfinishedJob()
-	if job == nil && rc.related.Job != nil {
-		if err := r.Agents.AwaitWrite(ctx, rc.name, choosePriority(reply, "")); err != nil {
+
+	jobFinished := rc.related.Job != nil && rc.unfinishedJob() == nil
+	if !jobFinished {
+		r.logReply(rc, rc.unfinishedJob(), string(reason))
+		return nil
+	}
+
+	// The cache drops the questions of a finished job. The job may be large, so reading it takes a write permit.
+	return rc.withWritePermit(ctx, func() error {
+		job, err := cache.GetDelegation(ctx, r.APIReader, reply.Namespace, reply.Spec.Continues.Name)
+		if err != nil {
 			return err
 		}
-		defer r.Agents.EndWrite(rc.name)
-		if job, err = cache.GetDelegation(ctx, r.APIReader, reply.Namespace, reply.Spec.Continues.Name); err != nil {
-			return err
-		}
-	}
-	r.logReply(rc, job, string(reason))
-	return nil
+
+		r.logReply(rc, job, string(reason))
+		return nil
+	})
 }
 
-// findUnfinishedJob returns the job that the Delegation replies to; nil if there is none, or if it is Done.
-func (rc *reconciliation) findUnfinishedJob() *v1alpha1.Delegation {
-	if job := rc.related.Job; job != nil && job.Record != nil {
-		return job.Record.Delegation
+// unfinishedJob returns the job that the Delegation replies to, or nil if that job is missing or record.Done.
+func (rc *reconciliation) unfinishedJob() *v1alpha1.Delegation {
+	job := rc.related.Job
+	if job == nil || job.Record == nil {
+		return nil
 	}
-	return nil
+
+	return job.Record.Delegation
 }
 
-// logRetryRequest logs spec.retryRequest if a person has requested the retry. Automatic retries aren't logged here.
+// logRetryRequest logs a retry if a user has requested it.
 func (r *Reconciler) logRetryRequest(rc *reconciliation, retry record.Retry) {
-	if request := rc.delegation.Spec.RetryRequest; retry.IsRequested {
-		r.logDecision(rc, "retry", request.Author, retry.Started,
-			"request", request.Number,
-			"messageId", request.MessageID, "taskId", rc.delegation.Status.TaskID, "force", request.Force)
+	if !retry.IsRequested {
+		return
 	}
+
+	request := rc.delegation.Spec.RetryRequest
+	r.logDecision(rc, "retry", request.Author, retry.Started,
+		"request", request.Number,
+		"messageId", request.MessageID,
+		"taskId", rc.delegation.Status.TaskID,
+		"force", request.Force)
 }

@@ -75,7 +75,7 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 			late := wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "task-1"}}
 			key := outbox.CallKey{Operation: wire.SendMessage}
 			result := &outbox.CallResult{Attempt: record.Attempt{Number: 1}, Result: late}
-			c.ensureMemory(client.ObjectKeyFromObject(d), d.UID).calls.Add(key, result, time.Now())
+			c.ensureState(client.ObjectKeyFromObject(d), d.UID).calls.Add(key, result, time.Now())
 			c.reconcile(d)
 		}, func(want *v1alpha1.Delegation) {
 			want.Status.Delivery.Duplicates = append(want.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{
@@ -117,13 +117,13 @@ func TestFinishedDelegationsInTheCache(t *testing.T) {
 		}
 	})
 	t.Run("one that needs nothing costs no call and no state", func(t *testing.T) {
-		c.ensureMemory(client.ObjectKeyFromObject(d), d.UID)
+		c.ensureState(client.ObjectKeyFromObject(d), d.UID)
 		apiReader := c.APIReader
 		c.APIReader = nil // a call would panic
 		c.reconcile(d)
 		c.APIReader = apiReader
-		if len(c.memories) > 0 {
-			t.Errorf("remembered: %v", c.memories)
+		if len(c.states) > 0 {
+			t.Errorf("remembered: %v", c.states)
 		}
 	})
 	t.Run("one that needs a write counts as large, since the cache doesn't know its size", func(t *testing.T) {
@@ -224,7 +224,7 @@ func TestStrippingKeepsTheContextKeys(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if diff := cmp.Diff(listContextKeys(d), listContextKeys(stripped.(*v1alpha1.Delegation))); diff != "" {
+			if diff := cmp.Diff(contextKeys(d), contextKeys(stripped.(*v1alpha1.Delegation))); diff != "" {
 				t.Errorf("-whole +stripped: %s", diff)
 			}
 		})

@@ -28,11 +28,12 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/controllers/internal/optimistic"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
@@ -197,7 +198,7 @@ func TestMessagesAreNotSent(t *testing.T) {
 		{"if the Delegation changed after it was read", t.Context(), func(d *v1alpha1.Delegation) error {
 			c.touch(d)
 			return nil
-		}, optimistic.ConflictDelay},
+		}, backoff.AfterConflict},
 		{"if the journal can't be written", t.Context(), func(*v1alpha1.Delegation) error {
 			return errors.New("no leader")
 		}, 2 * time.Second},
@@ -251,7 +252,7 @@ func TestMessagesWaitForTheRateLimit(t *testing.T) {
 			other, tokens := c.connectOther(ns), make(chan struct{}, 100)
 			for range 5 { // they always wait, so the message gets each token after five seconds
 				go func() {
-					for other.AwaitRate(t.Context(), fair.ForMessage) == nil {
+					for other.WaitForRateLimit(t.Context(), other.permits.holder.Namespace, fair.ForMessage) == nil {
 						tokens <- struct{}{}
 					}
 				}()
@@ -268,14 +269,24 @@ func TestMessagesWaitForTheRateLimit(t *testing.T) {
 }
 
 // connectOther returns the agent of a namespace as the Delegation "other" sees it.
-func (c *cluster) connectOther(namespace string) *agentpool.Agent {
+func (c *cluster) connectOther(namespace string) *competitor {
 	d := fixtures.Delegation(namespace, "")
 	d.Name = "other"
 	other, err := c.Agents.Connect(c.Context(), d)
 	if err != nil {
 		c.Fatal(err)
 	}
-	return &other
+	return &competitor{Agent: other, permits: permits{budgets: c.Budgets, holder: client.ObjectKeyFromObject(d)}}
+}
+
+// competitor is another Delegation that uses the same agent.
+type competitor struct {
+	agentpool.Agent
+	permits permits
+}
+
+func (o *competitor) trySlot(messageBytes int) bool {
+	return o.permits.trySlot(&o.Agent, fair.ForMessage, messageBytes)
 }
 
 func TestWrittenMessageHoldsNoMemoryWhileTheAgentHangs(t *testing.T) {
@@ -283,7 +294,7 @@ func TestWrittenMessageHoldsNoMemoryWhileTheAgentHangs(t *testing.T) {
 	ns := c.NewNamespace()
 	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		call := readCall(r)
-		if other := c.connectOther(ns); call.Method == "SendMessage" && !other.AcquireSlot(fair.ForMessage, math.MaxInt) {
+		if other := c.connectOther(ns); call.Method == "SendMessage" && !other.trySlot(math.MaxInt) {
 			select {
 			case <-c.woken:
 			case <-time.After(10 * time.Second):
@@ -295,7 +306,7 @@ func TestWrittenMessageHoldsNoMemoryWhileTheAgentHangs(t *testing.T) {
 	defer agent.Close()
 	c.NewAgent(ns, agent.URL, func(*v1alpha1.RemoteAgentSpec) {})
 	d := fixtures.Delegation(ns, "")
-	d.Spec.Message.Parts[0].Text = new(strings.Repeat("x", 2*agentpool.FreeMessageBytes))
+	d.Spec.Message.Parts[0].Text = new(strings.Repeat("x", 2*flowcontrol.FreeMessageBytes))
 	c.Create(d)
 	c.reconcile(d)
 	if phase := c.Read(d).Status.Phase; phase != v1alpha1.PhaseCompleted {
@@ -323,11 +334,11 @@ func TestMessageKeepsItsSlotOnceTheWaitIsOver(t *testing.T) {
 	d.Spec.MessageID = "needs-a-lookup"
 	c.Create(d)
 	other := c.connectOther(ns)
-	other.AcquireSlot(fair.ForMessage, 0)
+	other.trySlot(0)
 	c.reconcile(d)
-	c.Agents.ReleaseSlot(client.ObjectKey{Namespace: ns, Name: "other"})
+	c.Budgets.ReleaseSlot(client.ObjectKey{Namespace: ns, Name: "other"})
 	<-c.woken
-	other.AcquireSlot(fair.ForMessage, 0) // it waits behind the message
+	other.trySlot(0) // it waits behind the message
 
 	c.reconcile(d)
 	if status := c.Read(d).Status; status.Phase != v1alpha1.PhaseCompleted {
@@ -385,13 +396,13 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 			d := fixtures.Delegation(own, owner)
 			c.Create(d)
 			other := c.connectOther(owner)
-			other.AcquireSlot(fair.ForMessage, 0)
+			other.trySlot(0)
 			c.reconcile(d)
 			if n := len(agent.received("SendMessage")); n != 0 {
 				t.Fatal("the message was sent without a slot")
 			}
 			s.change(ra, secret)
-			c.Agents.ReleaseSlot(client.ObjectKey{Namespace: owner, Name: "other"})
+			c.Budgets.ReleaseSlot(client.ObjectKey{Namespace: owner, Name: "other"})
 			if name := <-c.woken; name != client.ObjectKeyFromObject(d) {
 				t.Fatalf("%s has the free slot", name)
 			}
@@ -403,10 +414,10 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 			if len(calls) != 1 || calls[0].URL != agent.URL+s.path || calls[0].Authorization != s.token {
 				t.Errorf("sent: %+v; want path %q and token %q", calls, s.path, s.token)
 			}
-			if !other.AcquireSlot(fair.ForMessage, 0) {
+			if !other.trySlot(0) {
 				t.Error("the slot wasn't returned")
 			}
-			c.Agents.ReleaseSlot(client.ObjectKey{Namespace: owner, Name: "other"})
+			c.Budgets.ReleaseSlot(client.ObjectKey{Namespace: owner, Name: "other"})
 		})
 	}
 }
@@ -488,7 +499,8 @@ func TestSecondClaimOfAQuestionConflicts(t *testing.T) {
 	claim := func(name string) error {
 		question := v1alpha1.Question{Number: 1, Time: metav1.Now(), Reply: &v1alpha1.Reply{Name: name, UID: types.UID(name)}}
 		status := v1alpha1.DelegationStatus{Questions: []v1alpha1.Question{question}}
-		rc := &reconciliation{loadedState: loadedState{delegation: fixtures.Delegation(job.Namespace, "")}}
+		rc := &reconciliation{snapshot: snapshot{delegation: fixtures.Delegation(job.Namespace, "")}}
+		rc.permits.budgets = c.Budgets
 		return c.updateJob(t.Context(), rc, outbox.UpdateJob{Job: job, Update: outbox.Update{Status: status}})
 	}
 	c.Must(claim("first"))
@@ -544,7 +556,7 @@ func TestCallsEndAfterADeletionOrACancel(t *testing.T) {
 				ctx, end := context.WithCancel(t.Context())
 				defer end()
 				r := &Reconciler{}
-				r.setRunningCall(r.ensureMemory(types.NamespacedName{Name: "d"}, "uid-1"), runningCall{end, s.canLookUp})
+				r.ensureState(types.NamespacedName{Name: "d"}, "uid-1").call.Store(&runningCall{end, s.canLookUp})
 				d := &v1alpha1.Delegation{ObjectMeta: s.d}
 				d.Spec.Cancel = s.isCanceled
 				r.interruptCall(d)
@@ -586,19 +598,21 @@ func TestCallsEndInAShutdown(t *testing.T) {
 			Clock:  clock.RealClock{},
 			Agents: controllertest.NewPool(agentpool.Config{Client: c, Credentials: &auth.Provider{}}),
 		}
-		p := &reconciliation{loadedState: loadedState{
+		p := &reconciliation{snapshot: snapshot{
 			delegation: fixtures.Delegation("books", ""),
-			memory:     &delegationState{calls: outbox.Calls{}},
+			state:      &delegationState{calls: outbox.Calls{}},
 		}}
 		if p.agent, err = r.Agents.Connect(t.Context(), p.delegation); err != nil {
 			t.Fatal(err)
 		}
 		p.agent.Client = silentClient
+		p.agent.MaxInFlight = 1
+		p.permits.budgets = &flowcontrol.Budgets{}
 		ctx, stop := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, stop)
 		began := time.Now()
 		p.managerCtx = ctx
-		err = r.callWhenAllowed(t.Context(), p, outbox.Call{Operation: wire.CancelTask, TaskID: "t-1"})
+		err = r.performCall(t.Context(), p, outbox.Call{Operation: wire.CancelTask, TaskID: "t-1"})
 		if took := time.Since(began) - time.Second; err != nil || took != CallShutdownTimeout {
 			t.Errorf("the call ended %s after the shutdown began, error %v; want %s", took, err, CallShutdownTimeout)
 		}
@@ -698,10 +712,12 @@ func TestReplyReadsItsJobFromTheAPIServerBeforeItsAttempt(t *testing.T) {
 	send := outbox.Call{Operation: wire.SendMessage}
 	job := fixtures.Delegation(c.NewNamespace(), "")
 	c.Create(job)
-	p := &reconciliation{managerCtx: t.Context(), hasRateToken: true}
+	p := &reconciliation{managerCtx: t.Context(), permits: permits{budgets: c.Budgets, rateToken: true}}
+	p.state = &delegationState{}
+	p.agent.MaxInFlight = 1
 	p.delegation, p.related.Job = fixtures.Delegation(job.Namespace, ""), record.Summarize(job.DeepCopy())
-	if hasChanged, err := c.refreshJob(t.Context(), p, send); hasChanged || err != nil {
-		t.Fatalf("an unchanged job holds the reply back: %t, %v", hasChanged, err)
+	if err := c.confirmJob(t.Context(), p); err != nil {
+		t.Fatalf("an unchanged job holds the reply back: %v", err)
 	}
 	c.beforeWrite = func() error {
 		t.Fatal("the attempt is written to the journal")
@@ -709,7 +725,9 @@ func TestReplyReadsItsJobFromTheAPIServerBeforeItsAttempt(t *testing.T) {
 	}
 	attempt := func() {
 		p.loadedAt = time.Now()
-		c.Must(c.callWhenAllowed(t.Context(), p, send))
+		if err := c.performCall(t.Context(), p, send); !errors.Is(err, errDecideAgain) {
+			t.Fatalf("got %v, want a new decision", err)
+		}
 	}
 	job.Spec.Cancel = true
 	c.Must(c.Admin.Update(t.Context(), job))

@@ -20,34 +20,44 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
-const (
-	// maxLogged limits an agent's text in the log, in bytes.
-	maxLogged = 256
-)
+// maxLoggedBytes limits the text of an error in the log.
+const maxLoggedBytes = 256
 
-// reportStatusChange emits the Events, metrics, trace and log lines for a status update that has succeeded.
+// reportStatusChange emits the Events, metrics, trace and log lines for a successful status update.
 func (r *Reconciler) reportStatusChange(
 	ctx context.Context, rc *reconciliation, old, d *v1alpha1.Delegation, event *record.Event,
 ) {
-	now := r.Clock.Now()
 	changes := record.Compare(&old.Status, &d.Status)
 	r.emitEvent(d, changes.RecoveredEvent(&d.Status))
 	r.emitEvent(d, event)
-	name := types.NamespacedName{} // a Delegation could name any number of agents that don't exist
+
+	// Agents that don't exist share one label, which bounds the cardinality of the metrics.
+	var agent types.NamespacedName
 	if rc.agent.UID != "" {
-		name = d.AgentKey()
+		agent = d.AgentKey()
 	}
-	telemetry.CountChanges(name, old, d, now)
+	telemetry.CountChanges(agent, old, d, r.Clock.Now())
+
 	if changes.IsFinished {
 		r.Tracer.RecordFinish(d)
 	}
-	if !changes.HasMoved && event == nil {
-		return
+	if changes.HasMoved || event != nil {
+		logChanges(ctx, d, changes)
 	}
-	log := loggerFor(ctx, d).WithValues("attempt", d.Status.Attempts)
+}
+
+func (r *Reconciler) emitEvent(d *v1alpha1.Delegation, event *record.Event) {
+	if event != nil {
+		recorder.Emit(r.Recorder, d, nil, "Deliver", *event)
+	}
+}
+
+func logChanges(ctx context.Context, d *v1alpha1.Delegation, changes record.Changes) {
+	logger := loggerFor(ctx, d).WithValues("attempt", d.Status.Attempts)
 	if changes.RecoveredBy != "" {
-		log.Info("recovered", "by", changes.RecoveredBy)
+		logger.Info("recovered", "by", changes.RecoveredBy)
 	}
+
 	message := "changed"
 	switch {
 	case changes.IsFinished:
@@ -57,30 +67,33 @@ func (r *Reconciler) reportStatusChange(
 	case changes.IsDelivered:
 		message = "delivered"
 	}
-	log.Info(message, "phase", d.Status.Phase, "reason", d.Status.Reason())
-}
 
-// loggerFor returns the reconcile's logger, with the keys by which a person finds the job in the agent's log.
-func loggerFor(ctx context.Context, d *v1alpha1.Delegation) logr.Logger {
-	return ctrl.LoggerFrom(ctx).WithName("delegation").WithValues("agent", d.AgentKey().String(),
-		"messageId", cmp.Or(d.Status.Delivery.MessageID, record.MessageID(d)), "taskId", d.Status.TaskID)
+	logger.Info(message, "phase", d.Status.Phase, "reason", d.Status.Reason())
 }
 
 // logCall logs a call. Only a cancellation is logged at the default level, because after a deletion no status shows it.
 // The only text from the agent is the beginning of an error.
-func logCall(ctx context.Context, d *v1alpha1.Delegation, r *outbox.CallResult) {
+func logCall(ctx context.Context, d *v1alpha1.Delegation, result *outbox.CallResult) {
 	verbosity := 1
-	if r.Operation == wire.CancelTask {
+	if result.Operation == wire.CancelTask {
 		verbosity = 0
 	}
-	if ctrl.LoggerFrom(ctx).V(verbosity).Enabled() {
-		loggerFor(ctx, d).V(verbosity).Info("called", "call", r.Operation, "attempt", r.Attempt.Number,
-			"outcome", r.Outcome, "code", r.Code, "detail", textutil.Truncate(r.Detail, maxLogged))
+	if !ctrl.LoggerFrom(ctx).V(verbosity).Enabled() {
+		return
 	}
+
+	loggerFor(ctx, d).V(verbosity).Info("called",
+		"call", result.Operation,
+		"attempt", result.Attempt.Number,
+		"outcome", result.Outcome,
+		"code", result.Code,
+		"detail", textutil.Truncate(result.Detail, maxLoggedBytes))
 }
 
-func (r *Reconciler) emitEvent(d *v1alpha1.Delegation, e *record.Event) {
-	if e != nil {
-		recorder.Emit(r.Recorder, d, nil, "Deliver", *e)
-	}
+// loggerFor returns the reconcile's logger, with the keys that identify the job in the agent's own log.
+func loggerFor(ctx context.Context, d *v1alpha1.Delegation) logr.Logger {
+	return ctrl.LoggerFrom(ctx).WithName("delegation").WithValues(
+		"agent", d.AgentKey().String(),
+		"messageId", cmp.Or(d.Status.Delivery.MessageID, record.MessageID(d)),
+		"taskId", d.Status.TaskID)
 }

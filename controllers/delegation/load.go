@@ -21,210 +21,279 @@ import (
 
 // This file loads the inputs of outbox.Next: the Delegation, its agent and the related Delegations.
 
-// loadedState is what a reconcile has loaded. refreshState replaces all of it.
-type loadedState struct {
-	// loadedAt is when loading ended. If it were the start, a slow API server would make the state too old every time.
+// snapshot is what a reconcile has loaded. Reconciler.load replaces all of it.
+type snapshot struct {
+	// loadedAt is when loading ended. If it were the start, a slow API server would make every snapshot too old.
 	loadedAt   time.Time
 	delegation *v1alpha1.Delegation
-	// isStripped says that delegation is the cache's stripped copy. It may be summarized and patched, but not updated.
-	isStripped bool
-	agent      agentpool.Agent
-	related    outbox.Related
-	memory     *delegationState
+	// stripped is true if delegation is the cache's stripped copy, which may be summarized and patched, but not updated.
+	stripped bool
+	agent    agentpool.Agent
+	related  outbox.Related
+	state    *delegationState
 }
 
-// refreshState loads the Delegation and all that it depends on, and brings the Delegation's memory up to date. If the
-// Delegation doesn't exist or can't be decoded, it drops that memory, empties the state and returns an error. See
-// undecodable.Reject for what it writes in the second case.
-func (r *Reconciler) refreshState(ctx context.Context, rc *reconciliation) error {
-	d, isFirstLoad := &v1alpha1.Delegation{}, rc.memory == nil
+// load takes a new snapshot. If the Delegation is gone or undecodable, it forgets it, and returns an error.
+func (r *Reconciler) load(ctx context.Context, rc *reconciliation) error {
+	d := &v1alpha1.Delegation{}
 	if err := r.Client.Get(ctx, rc.name, d); err != nil {
 		if apierrors.IsNotFound(err) {
-			r.forgetDelegation(rc.name)
-			rc.loadedState = loadedState{}
+			r.unload(rc)
 		}
 		return err
 	}
 	if err := undecodable.Reject(ctx, r.Client, d, r.Clock.Now()); err != nil {
-		r.forgetDelegation(rc.name)
-		rc.loadedState = loadedState{}
+		r.unload(rc)
 		return err
 	}
-	rc.loadedState = loadedState{
-		delegation: d, isStripped: record.IsDone(d), memory: r.ensureMemory(rc.name, d.UID),
+
+	firstLoad := rc.state == nil
+	rc.snapshot = snapshot{delegation: d, stripped: record.IsDone(d), state: r.ensureState(rc.name, d.UID)}
+
+	rc.state.forgetEarlierRetry(d)
+	if firstLoad {
+		r.releaseContext(rc.state) // the cache now shows the attempt of the previous reconcile
 	}
-	rc.memory.forgetEarlierRetry(d)
-	if isFirstLoad {
-		r.releaseContext(rc.memory) // the cache now shows the attempt of the previous reconcile
+	if d.DeletionTimestamp != nil && rc.state.deletionSeen.IsZero() {
+		rc.state.deletionSeen = r.Clock.Now()
 	}
-	if d.DeletionTimestamp != nil && rc.memory.deletionSeen.IsZero() {
-		rc.memory.deletionSeen = r.Clock.Now()
+
+	if err := r.loadRelations(ctx, rc); err != nil {
+		return err
 	}
-	err := r.loadRelations(ctx, rc)
 	rc.loadedAt = r.Clock.Now()
-	return err
+
+	return nil
 }
 
-// readWholeDelegation replaces the stripped copy by the whole object.
-func (r *Reconciler) readWholeDelegation(ctx context.Context, rc *reconciliation) error {
+func (r *Reconciler) unload(rc *reconciliation) {
+	r.forget(rc.name)
+	rc.snapshot = snapshot{}
+}
+
+// loadComplete performs a ReadObject step: it replaces the stripped copy with the whole object.
+func (r *Reconciler) loadComplete(ctx context.Context, rc *reconciliation) error {
 	d, err := cache.GetComplete(ctx, r.APIReader, rc.delegation)
-	if err == nil {
-		rc.delegation, rc.isStripped = d, false
+	if err != nil {
+		return err
 	}
+
+	rc.delegation = d
+	rc.stripped = false
+
+	return nil
+}
+
+// loadRelations loads the objects on which the next decision depends.
+func (r *Reconciler) loadRelations(ctx context.Context, rc *reconciliation) error {
+	if !record.IsDone(rc.delegation) {
+		// The agent comes first. Loading it may need the API server, and the Delegations would be outdated by then.
+		if err := r.loadAgent(ctx, rc); err != nil {
+			return err
+		}
+		if err := r.loadRelated(ctx, rc); err != nil {
+			return err
+		}
+	}
+
+	var err error
+	if hasTTL(rc.delegation) {
+		rc.related.HasDependents, err = cache.HasDependents(ctx, r.Client, rc.delegation)
+	}
+
 	return err
 }
 
-// loadRelations loads the agent and then the related Delegations. The agent comes first because loading it may need the
-// API server, and the Delegations would be outdated by then.
-func (r *Reconciler) loadRelations(ctx context.Context, rc *reconciliation) (err error) {
-	d := rc.delegation
-	if !record.IsDone(d) {
-		if rc.agent, err = r.Agents.Connect(ctx, d); err != nil {
-			return err
-		}
-		if err = r.observeExclusion(ctx, rc); err != nil {
-			return err
-		}
-		if rc.related, err = r.readRelated(ctx, d, rc.agent.Endpoint); err != nil {
-			return err
-		}
-		if err = r.loadContext(ctx, rc); err != nil {
-			return err
-		}
+func (r *Reconciler) loadAgent(ctx context.Context, rc *reconciliation) error {
+	var err error
+	rc.agent, err = r.Agents.Connect(ctx, rc.delegation)
+	if err != nil {
+		return err
 	}
-	if hasTimeToLive(d) {
-		rc.related.HasDependents, err = cache.HasDependents(ctx, r.Client, d)
-	}
-	return err
+
+	return r.observeExclusion(ctx, rc)
 }
 
-// loadContext loads the other Delegations in the context of a job that may still be sent.
-func (r *Reconciler) loadContext(ctx context.Context, rc *reconciliation) (err error) {
-	d := rc.delegation
-	if d.Spec.Continues != nil || d.Status.TaskID != "" || d.DeletionTimestamp != nil || rc.agent.Endpoint == "" {
+// loadRelated loads the other Delegations that matter in the Delegation's current state.
+func (r *Reconciler) loadRelated(ctx context.Context, rc *reconciliation) error {
+	rc.related = outbox.Related{}
+	if err := r.loadJobAndReplies(ctx, rc); err != nil {
+		return err
+	}
+
+	switch {
+	case rc.delegation.Status.TaskID == "":
+		return r.loadForSend(ctx, rc)
+	case rc.delegation.DeletionTimestamp != nil:
+		return r.loadForDeletion(ctx, rc)
+	default:
 		return nil
 	}
-	rc.related.InContext, err = r.findInContext(ctx, d, rc.address(), rc.agent.Endpoint)
+}
+
+func (r *Reconciler) loadJobAndReplies(ctx context.Context, rc *reconciliation) error {
+	var err error
+	d := rc.delegation
+
+	if d.Spec.Continues == nil {
+		rc.related.Replier, err = getReplier(ctx, r.Client, record.Summarize(d))
+		return err
+	}
+
+	rc.related.Job, err = cache.GetSummary(ctx, r.Client, d.Namespace, d.Spec.Continues.Name)
+	if err != nil {
+		return err
+	}
+
+	rc.related.Replies, err = cache.ListSummaries(ctx, r.Client, d.Namespace, cache.ByContinues, d.Spec.Continues.Name)
+	if err != nil {
+		return err
+	}
+
+	rc.related.Replier, err = getReplier(ctx, r.Client, rc.related.Job)
 	return err
 }
 
-// readRelated reads the Delegations that d depends on.
-func (r *Reconciler) readRelated(
-	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
-) (out outbox.Related, err error) {
-	job := record.Summarize(d)
-	if d.Spec.Continues != nil {
-		if job, err = cache.GetSummary(ctx, r.Client, d.Namespace, d.Spec.Continues.Name); err != nil {
-			return out, err
-		}
-		out.Job = job
-		if out.Replies, err = cache.ListSummaries(ctx, r.Client, d.Namespace, cache.ByContinues, d.Spec.Continues.Name); err != nil {
-			return out, err
-		}
-	}
-	if out.Replier, err = findReplier(ctx, r.Client, job); err != nil {
-		return out, err
-	}
-	if d.Status.TaskID != "" {
-		if d.DeletionTimestamp == nil {
-			return out, nil
-		}
-		if out.SameMessage, err = r.findSameMessage(ctx, d, endpoint); err != nil {
-			return out, err
-		}
-		out.SameTask, err = r.findSameTask(ctx, d, endpoint)
-		return out, err
-	}
-	out.Refined = make([]*record.Summary, len(d.Spec.Refines))
+// loadForSend loads the Delegations that the message refines, and those that compete for its ids or its context.
+func (r *Reconciler) loadForSend(ctx context.Context, rc *reconciliation) error {
+	var err error
+	d := rc.delegation
+
+	rc.related.Refined = make([]*record.Summary, len(d.Spec.Refines))
 	for i, ref := range d.Spec.Refines {
-		if out.Refined[i], err = cache.GetSummary(ctx, r.Client, d.Namespace, ref.Name); err != nil {
-			return out, err
+		rc.related.Refined[i], err = cache.GetSummary(ctx, r.Client, d.Namespace, ref.Name)
+		if err != nil {
+			return err
 		}
 	}
+
+	endpoint := rc.agent.Endpoint
 	if endpoint == "" {
-		return out, nil
+		return nil
 	}
-	if out.SameMessage, err = r.findSameMessage(ctx, d, endpoint); err != nil {
-		return out, err
+
+	rc.related.SameMessage, err = r.listSameMessage(ctx, d, endpoint)
+	if err != nil {
+		return err
 	}
-	if d.Spec.ContextID != "" && !d.UsesCrossNamespaceAgent() { // all other contextIds derive from the namespace
-		out.SameContext, err = r.findSameContext(ctx, d, endpoint)
+
+	rc.related.SameContext, err = r.listSameContextID(ctx, d, endpoint)
+	if err != nil {
+		return err
 	}
-	return out, err
+
+	if d.Spec.Continues == nil && d.DeletionTimestamp == nil {
+		rc.related.InContext, err = r.listContextPeers(ctx, d, rc.envelope(), endpoint)
+	}
+
+	return err
 }
 
-// findReplier returns the reply Delegation that has most recently claimed a question of the job. It returns nil if
-// there is no such reply, or if the agent has already accepted it.
-func findReplier(ctx context.Context, c client.Reader, job *record.Summary) (*record.Summary, error) {
+// loadForDeletion loads the Delegations for whose sake the task may have to keep running.
+func (r *Reconciler) loadForDeletion(ctx context.Context, rc *reconciliation) error {
+	var err error
+
+	rc.related.SameMessage, err = r.listSameMessage(ctx, rc.delegation, rc.agent.Endpoint)
+	if err != nil {
+		return err
+	}
+
+	rc.related.SameTask, err = r.listSameTask(ctx, rc.delegation, rc.agent.Endpoint)
+	return err
+}
+
+// getReplier returns the reply that most recently claimed a question of the job. It returns nil if there is no such
+// reply, or if the agent has already accepted it.
+func getReplier(ctx context.Context, reader client.Reader, job *record.Summary) (*record.Summary, error) {
 	if job == nil {
 		return nil, nil
 	}
+
 	claim := job.LatestClaim()
 	if claim == nil || claim.Time != nil {
 		return nil, nil
 	}
-	replier, err := cache.GetSummary(ctx, c, job.Namespace, claim.Name)
-	if replier == nil || replier.UID != claim.UID {
+
+	replier, err := cache.GetSummary(ctx, reader, job.Namespace, claim.Name)
+	if err != nil {
 		return nil, err
 	}
+	if replier == nil || replier.UID != claim.UID {
+		return nil, nil
+	}
+
 	return replier, nil
 }
 
-// findSameTask lists the other Delegations of the namespace that follow the same task as d, which is being deleted.
-func (r *Reconciler) findSameTask(
+// listSameTask lists the other Delegations of d's namespace that follow the same task.
+func (r *Reconciler) listSameTask(
 	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
 ) ([]*record.Summary, error) {
-	return r.findAtEndpoint(ctx, endpoint, cache.ByTask, d.Status.TaskID, func(other *v1alpha1.Delegation) bool {
+	return r.listAtEndpoint(ctx, endpoint, cache.ByTask, d.Status.TaskID, func(other *v1alpha1.Delegation) bool {
 		return other.UID != d.UID && other.Namespace == d.Namespace && other.Status.TaskID == d.Status.TaskID
 	})
 }
 
-// findSameMessage lists the other Delegations that send, or will send, d's messageId to the same endpoint.
-func (r *Reconciler) findSameMessage(
+// listSameMessage lists the other Delegations that send, or will send, d's messageId to the same endpoint.
+func (r *Reconciler) listSameMessage(
 	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
 ) ([]*record.Summary, error) {
 	id := record.MessageID(d)
-	return r.findAtEndpoint(ctx, endpoint, cache.ByMessageID, id, func(other *v1alpha1.Delegation) bool {
+
+	return r.listAtEndpoint(ctx, endpoint, cache.ByMessageID, id, func(other *v1alpha1.Delegation) bool {
 		return other.UID != d.UID && record.MessageID(other) == id
 	})
 }
 
-// findSameContext lists the Delegations of other namespaces that send d's spec.contextId to an endpoint.
-func (r *Reconciler) findSameContext(
+// listSameContextID lists the Delegations of other namespaces that send d's spec.contextId to the same endpoint.
+func (r *Reconciler) listSameContextID(
 	ctx context.Context, d *v1alpha1.Delegation, endpoint string,
 ) ([]*record.Summary, error) {
-	return r.findAtEndpoint(ctx, endpoint, cache.ByContextID, d.Spec.ContextID, func(other *v1alpha1.Delegation) bool {
-		return other.Namespace != d.Namespace && !other.UsesCrossNamespaceAgent() && other.Spec.ContextID == d.Spec.ContextID
+	id := d.Spec.ContextID
+	if id == "" || d.UsesCrossNamespaceAgent() {
+		return nil, nil // the contextId that is sent derives from the namespace, and so can't collide
+	}
+
+	return r.listAtEndpoint(ctx, endpoint, cache.ByContextID, id, func(other *v1alpha1.Delegation) bool {
+		return other.Namespace != d.Namespace && !other.UsesCrossNamespaceAgent() && other.Spec.ContextID == id
 	})
 }
 
-// findAtEndpoint lists the Delegations under a key of an index that match and that use the endpoint. The list doesn't
-// wait until the cache shows this process's writes, because every new Delegation would then wait for all writes.
-// Instead it gets each match again, which waits only for the writes to that object.
-func (r *Reconciler) findAtEndpoint(
+// listAtEndpoint lists the Delegations under an index key that match and that use the endpoint.
+//
+// The list doesn't wait until the cache shows this process's writes, because every new Delegation would then wait for
+// all writes. Instead each match is read again, which waits only for the writes to that object.
+func (r *Reconciler) listAtEndpoint(
 	ctx context.Context, endpoint, index, key string, matches func(*v1alpha1.Delegation) bool,
 ) ([]*record.Summary, error) {
-	listed, err := cache.ListDelegations(ctx, r.Client, metav1.NamespaceAll, index, key)
+	candidates, err := cache.ListDelegations(ctx, r.Client, metav1.NamespaceAll, index, key)
 	if err != nil {
 		return nil, err
 	}
-	var out []*record.Summary
-	for i := range listed {
-		if !matches(&listed[i]) {
+
+	var found []*record.Summary
+	for i := range candidates {
+		candidate := &candidates[i]
+		if !matches(candidate) {
 			continue
 		}
-		if usesEndpoint, err := r.Agents.UsesEndpoint(ctx, record.Summarize(&listed[i]), endpoint); err != nil {
-			return nil, err
-		} else if !usesEndpoint {
-			continue
-		}
-		other, err := cache.GetDelegation(ctx, r.Client, listed[i].Namespace, listed[i].Name)
+
+		usesEndpoint, err := r.Agents.UsesEndpoint(ctx, record.Summarize(candidate), endpoint)
 		if err != nil {
 			return nil, err
 		}
-		if other != nil && matches(other) {
-			out = append(out, record.Summarize(other))
+		if !usesEndpoint {
+			continue
+		}
+
+		current, err := cache.GetDelegation(ctx, r.Client, candidate.Namespace, candidate.Name)
+		if err != nil {
+			return nil, err
+		}
+		if current != nil && matches(current) {
+			found = append(found, record.Summarize(current))
 		}
 	}
-	return out, nil
+
+	return found, nil
 }

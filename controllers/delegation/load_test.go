@@ -31,7 +31,7 @@ func TestDelegationsWithTheSameTask(t *testing.T) {
 	}
 	find := func() []*record.Summary {
 		p := &reconciliation{name: client.ObjectKeyFromObject(deleted)}
-		c.Must(c.refreshState(t.Context(), p))
+		c.Must(c.load(t.Context(), p))
 		return p.related.SameTask
 	}
 	if got := find(); got != nil {

@@ -25,6 +25,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
 	"github.com/delegation-dev/delegation-operator/test/util/controllertest"
 )
 
@@ -71,6 +72,7 @@ func newClusterOf(t *testing.T, mgr ctrl.Manager) *cluster {
 		Clock:     clock.RealClock{},
 		Self:      "self",
 		Agents:    c.Pool,
+		Budgets:   &flowcontrol.Budgets{Wake: func(name types.NamespacedName) { c.woken <- name }},
 	}
 	c.Agents.Polls.Enqueue = func(name types.NamespacedName, _ time.Duration) { c.woken <- name }
 	return c

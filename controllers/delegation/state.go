@@ -18,129 +18,203 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// delegationState is what this process keeps in memory about a Delegation between reconciles. It is lost at a restart,
-// after which the operator recovers from the journal.
+// callGracePeriod is how long a call may continue after its Delegation was deleted or canceled.
+const callGracePeriod = time.Minute
+
+// delegationState is what this process remembers about a Delegation between reconciles. It is lost at a restart, after
+// which the operator recovers from the journal.
 type delegationState struct {
 	uid types.UID
-	// calls has the results of the calls to the agent. They belong to the retry whose number is in retry.
+
+	// calls holds the results of the calls to the agent.
 	calls outbox.Calls
+	// retry is the number of the retry that calls belongs to.
 	retry int32
-	// sentBody describes the message of the last attempt, for comparison with the response. It is nil after the
-	// response has been written.
+	// sentBody describes the message of the last attempt, for comparison with the response.
 	sentBody *outbox.Body
-	// unwrittenSince is when a reconcile first failed to write the response, which is still in calls. It is zero if no
-	// response is waiting.
+	// unwrittenSince is when a reconcile first ended without having written the response, or zero if none is waiting.
 	unwrittenSince time.Time
-	// isSending is true from just before the journal write of an attempt until its response is written. It is atomic
-	// because the reconcile of a job reads it for the job's reply.
-	isSending atomic.Bool
-	// isExcluded says that the namespace may no longer use the agent. It is atomic because an event handler reads it.
-	isExcluded atomic.Bool
+
 	// lastTaskUpdate is when this process last wrote a change of the task's state or state message.
 	lastTaskUpdate time.Time
-	// queuedSince is when a Delegation without a status began to wait for a slot; zero once it has one.
+	// queuedSince is when a Delegation without a status was queued for a call slot, or zero once it has the slot.
 	queuedSince time.Time
 	// deletionSeen is when this process first saw the deletion timestamp.
 	deletionSeen time.Time
-	// reservedContext is the A2A context that the Delegation has reserved most recently.
+	// reservedContext is the A2A context that the Delegation reserved most recently.
 	reservedContext contextKey
-	// lastDecision is the digest of the last line that logDecision has written for the Delegation.
+	// lastDecision is the digest of the Delegation's last line in the audit log.
 	lastDecision [sha256.Size]byte
-	// call is the call to the agent that is in progress, or the zero value.
-	call runningCall
+
+	// Only the Delegation's own reconcile uses the fields above. Those below are shared with other goroutines.
+
+	// sending is true from just before the journal write of an attempt until its response is written.
+	sending atomic.Bool
+	// excluded is true if the namespace may no longer use the agent.
+	excluded atomic.Bool
+	// call is the call in progress, if any.
+	call atomic.Pointer[runningCall]
 }
 
 type runningCall struct {
 	cancel context.CancelFunc
-	// canLookUp is true if a lookup can find the job's task, so that the response isn't the only way to get its id.
+	// canLookUp is true if a lookup can find the job's task, so that the response isn't the only source of its id.
 	canLookUp bool
 }
 
-// findUnwrittenResponse returns the result of the last attempt if it isn't in the status yet, and otherwise nil.
-func (m *delegationState) findUnwrittenResponse() *outbox.CallResult {
-	if m == nil || m.sentBody == nil {
+func (s *delegationState) beginSending(body outbox.Body) {
+	s.sending.Store(true)
+	s.sentBody = &body
+	s.unwrittenSince = time.Time{}
+}
+
+// endSending forgets the response to an attempt, once the status has its outcome.
+func (s *delegationState) endSending() {
+	delete(s.calls, outbox.CallKey{Operation: wire.SendMessage})
+	s.sending.Store(false)
+}
+
+// unwrittenResponse returns the response to the last attempt if the status lacks it, and otherwise nil. s may be nil.
+func (s *delegationState) unwrittenResponse() *outbox.CallResult {
+	if s == nil || s.sentBody == nil {
 		return nil
 	}
-	if r := m.calls[outbox.CallKey{Operation: wire.SendMessage}]; r != nil && r.Code != wire.CodeJournalWriteFailed {
-		return r
+
+	response := s.calls[outbox.CallKey{Operation: wire.SendMessage}]
+	if response == nil || response.Code == wire.CodeJournalWriteFailed {
+		return nil
 	}
-	return nil
+
+	return response
+}
+
+// keepsResponse reports whether a response is being kept for a later reconcile to write.
+func (s *delegationState) keepsResponse() bool {
+	return !s.unwrittenSince.IsZero() && s.unwrittenResponse() != nil
+}
+
+// dropResponses frees the content of all responses, and keeps only their outcomes.
+func (s *delegationState) dropResponses() {
+	s.calls.DropPayload()
+	s.sending.Store(false)
+	s.sentBody = nil
+	s.unwrittenSince = time.Time{}
 }
 
 // forgetEarlierRetry drops the results of calls if a new retry has begun, because they are about the previous message.
-func (m *delegationState) forgetEarlierRetry(d *v1alpha1.Delegation) {
-	if retry := record.Read(d).Retry.Number; retry != m.retry {
-		m.calls, m.retry = outbox.Calls{}, retry
+func (s *delegationState) forgetEarlierRetry(d *v1alpha1.Delegation) {
+	if retry := record.Read(d).Retry.Number; retry != s.retry {
+		s.calls = outbox.Calls{}
+		s.retry = retry
 	}
 }
 
-// ensureMemory returns the memory of a Delegation, and creates it if needed. It replaces the memory of a deleted
-// Delegation that had the same name.
-func (r *Reconciler) ensureMemory(name types.NamespacedName, uid types.UID) *delegationState {
+// ensureState returns the state of a Delegation, and creates it if needed.
+func (r *Reconciler) ensureState(name types.NamespacedName, uid types.UID) *delegationState {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	m := r.memories[name]
-	if m != nil && m.uid == uid {
-		return m
+
+	if state := r.states[name]; state != nil && state.uid == uid {
+		return state
 	}
-	if m != nil {
-		r.Agents.ForgetDelegation(name, m.uid)
-		r.releaseContext(m)
+	r.dropStateLocked(name) // that of a deleted Delegation with the same name
+
+	if r.states == nil {
+		r.states = map[types.NamespacedName]*delegationState{}
 	}
-	if r.memories == nil {
-		r.memories = map[types.NamespacedName]*delegationState{}
-	}
-	m = &delegationState{uid: uid, calls: outbox.Calls{}}
-	r.memories[name] = m
-	return m
+	r.states[name] = &delegationState{uid: uid, calls: outbox.Calls{}}
+
+	return r.states[name]
 }
 
-func (r *Reconciler) forgetDelegation(name types.NamespacedName) {
-	r.Agents.Places.Forget(name)
+// forget drops all that this process holds for a Delegation that is finished or gone.
+func (r *Reconciler) forget(name types.NamespacedName) {
+	r.Budgets.Admission.Forget(name)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if m := r.memories[name]; m != nil {
-		r.Agents.ForgetDelegation(name, m.uid)
-		r.releaseContext(m)
-		delete(r.memories, name)
-	}
+
+	r.dropStateLocked(name)
 }
 
-// findMemory returns the memory of a Delegation; nil if there is none. Only its atomic fields may be read.
-func (r *Reconciler) findMemory(name types.NamespacedName, uid types.UID) *delegationState {
+// dropStateLocked drops a Delegation's state, together with the reservations that outlive a reconcile.
+func (r *Reconciler) dropStateLocked(name types.NamespacedName) {
+	state := r.states[name]
+	if state == nil {
+		return
+	}
+
+	r.Agents.Polls.Forget(state.uid)
+	r.Budgets.ReleaseSlot(name)
+	r.Budgets.ReleaseUnwritten(name)
+	r.releaseContext(state)
+	delete(r.states, name)
+}
+
+// sharedState returns the state of any Delegation, or nil if there is none. The caller may use only its atomic fields.
+func (r *Reconciler) sharedState(name types.NamespacedName, uid types.UID) *delegationState {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if m := r.memories[name]; m != nil && m.uid == uid {
-		return m
+
+	state := r.states[name]
+	if state == nil || state.uid != uid {
+		return nil
 	}
-	return nil
+
+	return state
 }
 
 // isSending reports whether this process is sending the message of a Delegation, or has yet to write the response.
 func (r *Reconciler) isSending(d *record.Summary) bool {
-	m := r.findMemory(d.Key(), d.UID)
-	return m != nil && m.isSending.Load()
+	state := r.sharedState(d.Key(), d.UID)
+	return state != nil && state.sending.Load()
 }
 
-func (r *Reconciler) setRunningCall(m *delegationState, call runningCall) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	m.call = call
-}
+// beginCall returns the context for a call to the agent. It outlasts the start of a shutdown, and interruptCall can
+// cancel it.
+func (rc *reconciliation) beginCall() (ctx context.Context, end func()) {
+	ctx, cancel := extendContext(rc.managerCtx, CallShutdownTimeout)
 
-// interruptCall cancels the call in progress if a person has ended, deleted or canceled its Delegation, because no
-// other reconcile can start while the call blocks. After a deletion or a cancel, the call still gets callGracePeriod. A
-// canceled Delegation keeps waiting if only the response can tell it which task to cancel.
-func (r *Reconciler) interruptCall(d *v1alpha1.Delegation) {
-	want := d.Spec.Resolution
-	isEnded := want != nil && want.Action.Ends() && record.Read(d).ExplainRefusedResolution(*want) == ""
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	switch m := r.memories[client.ObjectKeyFromObject(d)]; {
-	case m == nil, m.uid != d.UID, m.call.cancel == nil:
-	case isEnded:
-		m.call.cancel()
-	case d.DeletionTimestamp != nil, d.Spec.Cancel && m.call.canLookUp:
-		time.AfterFunc(callGracePeriod, m.call.cancel)
+	state := rc.state
+	state.call.Store(&runningCall{
+		cancel:    cancel,
+		canLookUp: rc.agent.Lookup != v1alpha1.LookupNone && rc.delegation.Spec.Continues == nil,
+	})
+
+	return ctx, func() {
+		state.call.Store(nil)
+		cancel()
 	}
+}
+
+// interruptCall cancels the call in progress if a user has resolved, deleted or canceled its Delegation. No other
+// reconcile of that Delegation can start while the call blocks.
+func (r *Reconciler) interruptCall(d *v1alpha1.Delegation) {
+	state := r.sharedState(client.ObjectKeyFromObject(d), d.UID)
+	if state == nil {
+		return
+	}
+	call := state.call.Load()
+	if call == nil {
+		return
+	}
+
+	if isEndedByResolution(d) {
+		call.cancel()
+		return
+	}
+
+	// A canceled Delegation keeps waiting if only the response can tell it which task to cancel.
+	if d.DeletionTimestamp != nil || (d.Spec.Cancel && call.canLookUp) {
+		time.AfterFunc(callGracePeriod, call.cancel)
+	}
+}
+
+func isEndedByResolution(d *v1alpha1.Delegation) bool {
+	resolution := d.Spec.Resolution
+	if resolution == nil || !resolution.Action.Ends() {
+		return false
+	}
+
+	return record.Read(d).ExplainRefusedResolution(*resolution) == ""
 }

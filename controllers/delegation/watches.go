@@ -27,6 +27,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/watches"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/workers"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
@@ -37,119 +38,143 @@ import (
 
 // This file defines which events trigger a reconcile of which Delegation.
 
-// SetupWithManager registers the controller, its watches and its indexes.
+const (
+	// workerCount is high because a worker blocks while it calls an agent or waits for an admission webhook.
+	workerCount = 1000
+	// firstRetryDelay is the requeue delay after the first failed reconcile, as in controller-runtime.
+	firstRetryDelay = 5 * time.Millisecond
+)
+
+type workQueue = workqueue.TypedRateLimitingInterface[reconcile.Request]
+
+// SetupWithManager registers the controller and its watches. It requires the indexes of cache.IndexDelegations.
 func (r *Reconciler) SetupWithManager(mgr ctrl.Manager) error {
 	if err := indexContexts(mgr); err != nil {
 		return err
 	}
 	r.lastStops = utilcache.NewExpiring()
-	queue := watches.NewDelayedQueue()
-	r.Agents.Polls.Enqueue = queue.AddAfter
-	r.Agents.Places.Wake = func(name types.NamespacedName) { queue.AddAfter(name, 0) }
-	b := ctrl.NewControllerManagedBy(mgr)
+
+	wakeUps := watches.NewDelayedQueue()
+	wake := func(name types.NamespacedName) { wakeUps.AddAfter(name, 0) }
+	r.Agents.Polls.Enqueue = wakeUps.AddAfter
+	r.Budgets.Wake = wake
+	r.Budgets.Admission.Wake = wake
+
+	options := workers.FairOptions(workerCount, r)
+	options.LogConstructor = logConstructor(mgr.GetLogger())
+	options.RateLimiter = workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](
+		firstRetryDelay, backoff.Writes.Max)
+
+	b := ctrl.NewControllerManagedBy(mgr).
+		Named("delegation").
+		WithOptions(options).
+		For(&v1alpha1.Delegation{}, builder.WithPredicates(watches.IgnoreNotifier, ignoreFinished)).
+		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapDependents),
+			builder.WithPredicates(watches.IgnoreInitialList, watches.IgnoreNotifier)).
+		Watches(&v1alpha1.Delegation{}, handler.Funcs{UpdateFunc: r.interruptOnUpdate}).
+		Watches(&v1alpha1.Delegation{}, r.trackActivity()).
+		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent),
+			builder.WithPredicates(ignoreHealth)).
+		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapSource(auth.KindConfigMap))).
+		WatchesRawSource(wakeUps)
+
+	watches.AddSecrets(b, r.Agents, r.mapSource(auth.KindSecret))
 	if r.Agents.WorksEverywhere() {
 		b.WatchesMetadata(&corev1.Namespace{}, handler.EnqueueRequestsFromMapFunc(r.mapNamespace),
 			builder.WithPredicates(predicate.LabelChangedPredicate{}))
 	}
-	watches.AddSecrets(b, r.Agents, r.mapSource(auth.KindSecret))
-	options := workers.FairOptions(workerCount, r)
-	options.RateLimiter = workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](
-		5*time.Millisecond, writeBackoff.Max)
-	options.LogConstructor = func(req *reconcile.Request) logr.Logger { // with the keys that the audit log has too
-		log := mgr.GetLogger().WithValues("controller", "delegation")
-		if req == nil {
-			return log
-		}
-		return log.WithValues("namespace", req.Namespace, "delegation", req.Name)
-	}
-	return b.Named("delegation").
-		For(&v1alpha1.Delegation{}, builder.WithPredicates(watches.IgnoreNotifier, ignoreFinished)).
-		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapDependents),
-			builder.WithPredicates(watches.IgnoreInitialList, watches.IgnoreNotifier)).
-		Watches(&v1alpha1.Delegation{}, handler.Funcs{UpdateFunc: r.onStop}).
-		Watches(&v1alpha1.Delegation{}, r.countPlaces()).
-		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent),
-			builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondContact})).
-		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapSource(auth.KindConfigMap))).
-		WatchesRawSource(queue).
-		WithOptions(options).
-		Complete(r)
+
+	return b.Complete(r)
 }
 
-// EstimateReconcileBytes implements workers.BudgetedReconciler. It counts what the cache has dropped, because the API server
-// returns the whole object after each write. The size of a finished Delegation is unknown, so it assumes a large one.
+// logConstructor identifies a Delegation by the same keys as the audit log does.
+func logConstructor(base logr.Logger) func(*reconcile.Request) logr.Logger {
+	logger := base.WithValues("controller", "delegation")
+
+	return func(req *reconcile.Request) logr.Logger {
+		if req == nil {
+			return logger
+		}
+		return logger.WithValues("namespace", req.Namespace, "delegation", req.Name)
+	}
+}
+
+// EstimateReconcileBytes implements workers.BudgetedReconciler. It counts what the cache has dropped, because the API
+// server returns the whole object after each write.
 func (r *Reconciler) EstimateReconcileBytes(name types.NamespacedName) int {
+	// The size of a finished Delegation is unknown, so assume a large one.
 	const finishedBytes = 512 << 10
+
 	d, _ := cache.GetDelegation(context.Background(), r.Client, name.Namespace, name.Name,
 		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
+
 	switch {
 	case d == nil, canSkipReconcile(d):
 		return 0
 	case record.IsDone(d):
 		return finishedBytes
+	default:
+		return cache.DroppedBytes(d)
 	}
-	return cache.DroppedBytes(d)
 }
 
-// ReleaseWhilePostponed implements workers.BudgetedReconciler. It releases the Delegation's slot at the agent, which
-// Delegations of other namespaces may be waiting for.
+// ReleaseWhilePostponed implements workers.BudgetedReconciler. It releases the Delegation's call slot, which other
+// namespaces may be waiting for.
 func (r *Reconciler) ReleaseWhilePostponed(name types.NamespacedName) {
-	r.Agents.ReleaseSlot(name)
+	r.Budgets.ReleaseSlot(name)
 }
 
-// onStop enqueues nothing. It interrupts a reconcile that is blocked in a call to the agent, and so can't see
-// that its Delegation was deleted, canceled or resolved.
-func (r *Reconciler) onStop(
-	_ context.Context, e event.UpdateEvent, _ workqueue.TypedRateLimitingInterface[reconcile.Request],
-) {
+func (r *Reconciler) interruptOnUpdate(_ context.Context, e event.UpdateEvent, _ workQueue) {
 	r.interruptCall(e.ObjectNew.(*v1alpha1.Delegation))
 }
 
 // ignoreFinished filters out the events of Delegations that need no reconcile: the many finished ones in the initial
-// list, and the update that finishes a Delegation with a task. If another replica made that update, this process frees
-// its memory in the reconcile of the next scheduled poll.
+// list, and the update that finishes a Delegation with a task. If another replica made that update, this process drops
+// its state at the next scheduled poll.
 var ignoreFinished = predicate.Funcs{
 	CreateFunc: func(e event.CreateEvent) bool {
 		return !e.IsInInitialList || !canSkipReconcile(e.Object.(*v1alpha1.Delegation))
 	},
 	UpdateFunc: func(e event.UpdateEvent) bool {
-		return e.ObjectOld.(*v1alpha1.Delegation).Status.TaskID == "" || !canSkipReconcile(e.ObjectNew.(*v1alpha1.Delegation))
+		hadTask := e.ObjectOld.(*v1alpha1.Delegation).Status.TaskID != ""
+		return !hadTask || !canSkipReconcile(e.ObjectNew.(*v1alpha1.Delegation))
 	},
 }
 
-// hasChangedBeyondContact filters out updates of a RemoteAgent that only report the result of recent calls. Each would
-// trigger a reconcile of all the agent's Delegations.
-func hasChangedBeyondContact(e event.UpdateEvent) bool {
-	strip := func(o client.Object) *v1alpha1.RemoteAgent {
-		ra := o.(*v1alpha1.RemoteAgent).DeepCopy()
-		ra.ResourceVersion, ra.Status.LastContactTime = "", metav1.Time{}
-		conditions.RemoveHealth(&ra.Status)
-		return ra
-	}
-	return !equality.Semantic.DeepEqual(strip(e.ObjectOld), strip(e.ObjectNew))
+// canSkipReconcile reports whether a Delegation is finished and a reconcile would do nothing.
+func canSkipReconcile(d *v1alpha1.Delegation) bool {
+	upToDate := d.Status.ObservedGeneration == d.Generation && d.DeletionTimestamp == nil
+	return upToDate && record.IsDone(d) && !hasTTL(d)
 }
 
-// listRequests returns a request for each Delegation under a key of an index. The list may miss a write of this
-// process, but that write causes an event of its own.
-func (r *Reconciler) listRequests(ctx context.Context, namespace, index, key string) []reconcile.Request {
-	listed, err := cache.ListDelegations(ctx, r.Client, namespace, index, key)
-	if err != nil {
-		ctrl.LoggerFrom(ctx).Error(err, "Can't list Delegations")
-	}
-	requests := make([]reconcile.Request, len(listed))
-	for i := range listed {
-		requests[i].NamespacedName = client.ObjectKeyFromObject(&listed[i])
-	}
-	return requests
+func hasTTL(d *v1alpha1.Delegation) bool {
+	return d.Status.Phase.Finished() && outbox.HasTTL(record.Summarize(d))
 }
 
-// mapAgent returns the Delegations of all namespaces that name a RemoteAgent.
+// ignoreHealth filters out updates of a RemoteAgent that only report the result of recent calls. Each would trigger a
+// reconcile of all the agent's Delegations.
+var ignoreHealth = predicate.Funcs{
+	UpdateFunc: func(e event.UpdateEvent) bool {
+		return !equality.Semantic.DeepEqual(withoutHealth(e.ObjectOld), withoutHealth(e.ObjectNew))
+	},
+}
+
+func withoutHealth(o client.Object) *v1alpha1.RemoteAgent {
+	ra := o.(*v1alpha1.RemoteAgent).DeepCopy()
+	ra.ResourceVersion = ""
+	ra.Status.LastContactTime = metav1.Time{}
+	conditions.RemoveHealth(&ra.Status)
+
+	return ra
+}
+
+// mapAgent returns the Delegations, in all namespaces, that refer to a RemoteAgent.
 func (r *Reconciler) mapAgent(ctx context.Context, o client.Object) []reconcile.Request {
 	return r.listRequests(ctx, metav1.NamespaceAll, cache.ByAgent, client.ObjectKeyFromObject(o).String())
 }
 
 // mapNamespace returns the Delegations of a Namespace that use a RemoteAgent in another namespace. The Namespace's
-// labels decide whether they may.
+// labels determine whether they may.
 func (r *Reconciler) mapNamespace(ctx context.Context, o client.Object) []reconcile.Request {
 	return r.listRequests(ctx, o.GetName(), cache.ByCrossNamespaceAgent, cache.CrossNamespace)
 }
@@ -158,48 +183,42 @@ func (r *Reconciler) mapNamespace(ctx context.Context, o client.Object) []reconc
 func (r *Reconciler) mapSource(kind string) handler.MapFunc {
 	return func(ctx context.Context, o client.Object) []reconcile.Request {
 		requests := r.listRequests(ctx, o.GetNamespace(), cache.BySource, kind+"/"+o.GetName())
+
 		if job := results.FindDelegationName(o.GetName()); job != "" {
 			requests = append(requests, r.listRequests(ctx, o.GetNamespace(), cache.BySource, "Delegation/"+job)...)
 		}
+
 		for _, agent := range watches.AgentsReferencing(ctx, r.Client, kind, o) {
 			requests = append(requests, r.listRequests(ctx, metav1.NamespaceAll, cache.ByAgent, agent.String())...)
 		}
+
 		return requests
 	}
 }
 
-// mapDependents returns the Delegations that may be waiting for a change of the given Delegation. These are the ones
-// that refine it, take its results or reply to it, the next ones in its context, and the finished ones whose expiry it
-// delays. For a reply, they also include the other replies to the same job.
+// mapDependents returns the Delegations that may be waiting for a change of the given Delegation.
 func (r *Reconciler) mapDependents(ctx context.Context, o client.Object) []reconcile.Request {
 	d := o.(*v1alpha1.Delegation)
-	requests := slices.Concat(
+
+	return slices.Concat(
 		r.listRequests(ctx, d.Namespace, cache.ByRefines, d.Name),
 		r.listRequests(ctx, d.Namespace, cache.BySource, "Delegation/"+d.Name),
 		r.listRequests(ctx, d.Namespace, cache.ByContinues, d.Name),
-		r.listNextInContext(ctx, d))
-	requests = append(requests, r.listExpiringSources(ctx, d)...)
-	if d.Spec.Continues == nil {
-		return requests
-	}
-	// A reply that is still waiting unblocks no other reply. Enqueuing them anyway would make n replies cause n²
-	// reconciles. The read doesn't wait for this process's writes, because that would delay all later events.
-	now, _ := cache.GetDelegation(ctx, r.Client, d.Namespace, d.Name, client.DisableReadYourWritesConsistency)
-	if now != nil && now.UID == d.UID && record.Read(now).IsWaiting() && record.Read(d).IsWaiting() {
-		return requests
-	}
-	return append(requests, r.listRequests(ctx, d.Namespace, cache.ByContinues, d.Spec.Continues.Name)...)
+		r.listNextInContext(ctx, d),
+		r.listExpiringSources(ctx, d),
+		r.listCompetingReplies(ctx, d),
+	)
 }
 
-// listExpiringSources returns the finished Delegations that d depends on and that have a time to live. They don't
-// expire until d has finished.
+// listExpiringSources lists the finished Delegations whose TTL is on hold until d has finished.
 func (r *Reconciler) listExpiringSources(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
 	names := cache.RefinedNames(d)
-	for _, source := range cache.SourceKeys(d) {
-		if name, isDelegation := strings.CutPrefix(source, "Delegation/"); isDelegation {
+	for _, key := range cache.SourceKeys(d) {
+		if name, ok := strings.CutPrefix(key, "Delegation/"); ok {
 			names = append(names, name)
 		}
 	}
+
 	var requests []reconcile.Request
 	for _, name := range names {
 		source, _ := cache.GetSummary(ctx, r.Client, d.Namespace, name, client.DisableReadYourWritesConsistency)
@@ -207,16 +226,40 @@ func (r *Reconciler) listExpiringSources(ctx context.Context, d *v1alpha1.Delega
 			requests = append(requests, reconcile.Request{NamespacedName: source.Key()})
 		}
 	}
+
 	return requests
 }
 
-// canSkipReconcile reports whether a Delegation is finished and a reconcile would do nothing: it isn't being deleted,
-// nothing of it expires, and the status reflects the latest spec.
-func canSkipReconcile(d *v1alpha1.Delegation) bool {
-	return record.IsDone(d) && d.DeletionTimestamp == nil && !hasTimeToLive(d) &&
-		d.Status.ObservedGeneration == d.Generation
+// listCompetingReplies lists the replies to the same job as d, if d is a reply that may have unblocked them.
+func (r *Reconciler) listCompetingReplies(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
+	if d.Spec.Continues == nil {
+		return nil
+	}
+
+	// This read doesn't wait for the process's own writes, because that would delay all later events.
+	current, _ := cache.GetDelegation(ctx, r.Client, d.Namespace, d.Name, client.DisableReadYourWritesConsistency)
+	exists := current != nil && current.UID == d.UID
+
+	// A reply that is still waiting unblocks no other. Enqueuing them anyway would make n replies cause n² reconciles.
+	if exists && record.Read(current).IsWaiting() && record.Read(d).IsWaiting() {
+		return nil
+	}
+
+	return r.listRequests(ctx, d.Namespace, cache.ByContinues, d.Spec.Continues.Name)
 }
 
-func hasTimeToLive(d *v1alpha1.Delegation) bool {
-	return d.Status.Phase.Finished() && outbox.HasTTL(record.Summarize(d))
+// listRequests returns a request for each Delegation under an index key. The list may miss a write of this process,
+// but that write causes an event of its own.
+func (r *Reconciler) listRequests(ctx context.Context, namespace, index, key string) []reconcile.Request {
+	delegations, err := cache.ListDelegations(ctx, r.Client, namespace, index, key)
+	if err != nil {
+		ctrl.LoggerFrom(ctx).Error(err, "Can't list Delegations")
+	}
+
+	requests := make([]reconcile.Request, len(delegations))
+	for i := range delegations {
+		requests[i].NamespacedName = client.ObjectKeyFromObject(&delegations[i])
+	}
+
+	return requests
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/controllers/internal/recorder"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/undecodable"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/watches"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/workers"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
@@ -66,7 +67,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 
 	result, err := r.syncRuns(ctx, sched)
 	if apierrors.IsConflict(err) {
-		return ctrl.Result{RequeueAfter: optimistic.ConflictDelay}, nil
+		return ctrl.Result{RequeueAfter: backoff.AfterConflict}, nil
 	}
 	return result, client.IgnoreNotFound(err)
 }

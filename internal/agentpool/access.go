@@ -18,86 +18,127 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file says which namespace may use which RemoteAgent.
+// This file determines which namespaces may use a RemoteAgent.
 
-// Find returns the RemoteAgent that a Delegation names; nil if there is none that its namespace may use. An accepted
-// task keeps its RemoteAgent: it is polled to its end, also after the permission to create tasks was withdrawn.
+// Find returns the RemoteAgent of a Delegation, or nil if it doesn't exist or the Delegation's namespace may not use
+// it. A Delegation with a task keeps its access, so that the task is polled to its end.
 func (p *Pool) Find(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.RemoteAgent, error) {
-	return p.find(ctx, d.AgentKey(), d.Namespace, d.Status.TaskID != "")
+	return p.getIfAllowed(ctx, d.AgentKey(), d.Namespace, d.Status.TaskID)
 }
 
-func (p *Pool) find(
-	ctx context.Context, key types.NamespacedName, namespace string, hasTask bool,
-) (*v1alpha1.RemoteAgent, error) {
-	if !p.WorksIn(key.Namespace) {
-		return nil, nil
-	}
-	ra := &v1alpha1.RemoteAgent{}
-	if err := p.Client.Get(ctx, key, ra); err != nil {
-		return nil, client.IgnoreNotFound(err)
-	}
-	if hasTask {
-		return ra, nil
-	}
-	if isAllowed, err := p.allows(ctx, ra, namespace); err != nil || !isAllowed {
-		return nil, err
-	}
-	return ra, nil
-}
-
-// IsExcluded reports whether a Delegation's RemoteAgent limits its tasks, and doesn't allow the Delegation's namespace.
+// IsExcluded reports whether a Delegation's RemoteAgent has a task limit, and doesn't allow the Delegation's namespace.
 func (p *Pool) IsExcluded(ctx context.Context, d *v1alpha1.Delegation) (bool, error) {
 	if !d.UsesCrossNamespaceAgent() {
 		return false, nil
 	}
-	ra, err := p.find(ctx, d.AgentKey(), d.Namespace, true)
-	if ra == nil || ra.Spec.Delivery.MaxActiveTasks == 0 {
+
+	ra, err := p.get(ctx, d.AgentKey())
+	if err != nil {
 		return false, err
 	}
-	isAllowed, err := p.allows(ctx, ra, d.Namespace)
-	return !isAllowed, err
+	if ra == nil || ra.Spec.Delivery.MaxActiveTasks == 0 {
+		return false, nil
+	}
+
+	allowed, err := p.allows(ctx, ra, d.Namespace)
+	return !allowed, err
 }
 
 // UsesEndpoint reports whether the current endpoint of a Delegation's RemoteAgent has the given digest.
 func (p *Pool) UsesEndpoint(ctx context.Context, d *record.Summary, endpoint string) (bool, error) {
-	ra, err := p.find(ctx, d.Agent, d.Namespace, d.TaskID != "")
-	return ra != nil && ra.Status.Endpoint != nil && digestEndpoint(ra.Status.Endpoint) == endpoint, err
+	ra, err := p.getIfAllowed(ctx, d.Agent, d.Namespace, d.TaskID)
+	if err != nil {
+		return false, err
+	}
+	if ra == nil || ra.Status.Endpoint == nil {
+		return false, nil
+	}
+
+	return digestEndpoint(ra.Status.Endpoint) == endpoint, nil
 }
 
-// WorksEverywhere reports whether the manager works in all namespaces.
-func (p *Pool) WorksEverywhere() bool { return len(p.Namespaces) == 0 }
+// WorksEverywhere reports whether the manager watches all namespaces.
+func (p *Pool) WorksEverywhere() bool {
+	return len(p.Namespaces) == 0
+}
 
-// WorksIn reports whether the manager works in a namespace.
+// WorksIn reports whether the manager watches a namespace.
 func (p *Pool) WorksIn(namespace string) bool {
 	return p.WorksEverywhere() || slices.Contains(p.Namespaces, namespace)
 }
 
+func (p *Pool) getIfAllowed(
+	ctx context.Context, key types.NamespacedName, namespace, taskID string,
+) (*v1alpha1.RemoteAgent, error) {
+	ra, err := p.get(ctx, key)
+	if err != nil || ra == nil {
+		return nil, err
+	}
+	if taskID != "" {
+		return ra, nil
+	}
+
+	allowed, err := p.allows(ctx, ra, namespace)
+	if err != nil || !allowed {
+		return nil, err
+	}
+
+	return ra, nil
+}
+
+// get returns a RemoteAgent, or nil if the cache doesn't have it.
+func (p *Pool) get(ctx context.Context, key types.NamespacedName) (*v1alpha1.RemoteAgent, error) {
+	if !p.WorksIn(key.Namespace) {
+		return nil, nil
+	}
+
+	ra := &v1alpha1.RemoteAgent{}
+	if err := p.Client.Get(ctx, key, ra); err != nil {
+		return nil, client.IgnoreNotFound(err)
+	}
+
+	return ra, nil
+}
+
 // allows reports whether the Delegations of a namespace may use a RemoteAgent.
 func (p *Pool) allows(ctx context.Context, ra *v1alpha1.RemoteAgent, namespace string) (bool, error) {
-	if namespace == ra.Namespace {
+	allowed := ra.Spec.AllowedNamespaces
+	if namespace == ra.Namespace || allowed.From == v1alpha1.NamespacesFromAll {
 		return true, nil
 	}
-	if from := ra.Spec.AllowedNamespaces.From; from != v1alpha1.NamespacesFromSelector {
-		return from == v1alpha1.NamespacesFromAll, nil
+	if allowed.From != v1alpha1.NamespacesFromSelector {
+		return false, nil
 	}
-	// A manager of some namespaces may not list Namespaces, as the cache would.
+
+	// A manager that is restricted to some namespaces may not list Namespaces, as the cache would.
 	ns, err := p.getMetadata(ctx, "Namespace", types.NamespacedName{Name: namespace}, p.WorksEverywhere())
 	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
 		return false, nil
 	}
-	selector, invalid := metav1.LabelSelectorAsSelector(ra.Spec.AllowedNamespaces.Selector) // its status says so
-	return err == nil && invalid == nil && selector.Matches(labels.Set(ns.Labels)), err
+	if err != nil {
+		return false, err
+	}
+
+	return matches(allowed.Selector, ns.Labels), nil
+}
+
+// matches treats an invalid selector as matching nothing. The RemoteAgent's status reports the error.
+func matches(labelSelector *metav1.LabelSelector, set labels.Set) bool {
+	selector, err := metav1.LabelSelectorAsSelector(labelSelector)
+	return err == nil && selector.Matches(set)
 }
 
 // getMetadata reads the metadata of a core object, from the cache if its kind is watched.
 func (p *Pool) getMetadata(
-	ctx context.Context, kind string, name types.NamespacedName, isWatched bool,
+	ctx context.Context, kind string, name types.NamespacedName, watched bool,
 ) (*metav1.PartialObjectMetadata, error) {
-	object := &metav1.PartialObjectMetadata{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: kind}}
-	if isWatched {
-		return object, p.Client.Get(ctx, name, object)
+	reader := p.APIReader
+	if watched {
+		reader = p.Client
 	}
-	return object, p.APIReader.Get(ctx, name, object)
+
+	object := &metav1.PartialObjectMetadata{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: kind}}
+	return object, reader.Get(ctx, name, object)
 }
 
 // isShared reports whether other namespaces may use a RemoteAgent.
@@ -106,21 +147,25 @@ func isShared(ra *v1alpha1.RemoteAgent) bool {
 	return from == v1alpha1.NamespacesFromAll || from == v1alpha1.NamespacesFromSelector
 }
 
-// explainNotFound returns the Agent for a RemoteAgent that doesn't exist, or that the namespace may not use. The two
-// cases look the same, so that a namespace can't find out which RemoteAgents exist.
-func (p *Pool) explainNotFound(d *v1alpha1.Delegation) Agent {
+// missingAgent returns the Agent for a RemoteAgent that doesn't exist, or that the namespace may not use. The two cases
+// look the same, so that a tenant can't find out which RemoteAgents exist.
+func (p *Pool) missingAgent(d *v1alpha1.Delegation) Agent {
 	key := d.AgentKey()
-	v := Agent{Problem: &record.Report{Reason: v1alpha1.ReasonObjectNotFound}}
-	v.Problem.Message = fmt.Sprintf(
-		"spec.agentRef: RemoteAgent %q is not in namespace %s. Create it, and the Delegation goes on",
-		key.Name, key.Namespace)
-	if d.UsesCrossNamespaceAgent() {
-		v.Problem.Message = fmt.Sprintf("spec.agentRef: namespace %s has no RemoteAgent %q that namespace %s may use. "+
-			"When it exists and its owner allows %s in its spec.allowedNamespaces, the Delegation goes on",
-			key.Namespace, key.Name, d.Namespace, d.Namespace)
-		if !p.WorksEverywhere() {
-			v.Recheck = UnwatchedRetry
-		}
+	agent := Agent{Problem: &record.Report{Reason: v1alpha1.ReasonObjectNotFound, WaitsFor: v1alpha1.WaitsForAgent}}
+
+	if !d.UsesCrossNamespaceAgent() {
+		agent.Problem.Message = fmt.Sprintf(
+			"spec.agentRef: RemoteAgent %q is not in namespace %s. Create it, and the Delegation continues",
+			key.Name, key.Namespace)
+		return agent
 	}
-	return v
+
+	agent.Problem.Message = fmt.Sprintf("spec.agentRef: namespace %s has no RemoteAgent %q that namespace %s may use. "+
+		"When it exists and its owner allows %s in its spec.allowedNamespaces, the Delegation continues",
+		key.Namespace, key.Name, d.Namespace, d.Namespace)
+	if !p.WorksEverywhere() {
+		agent.Recheck = UnwatchedRetry
+	}
+
+	return agent
 }

@@ -4,8 +4,6 @@
 package agentpool
 
 import (
-	"errors"
-	"fmt"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -17,13 +15,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
-	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/test/util/pipe"
 )
 
@@ -50,7 +46,7 @@ func TestLastClientCancelsTasksAfterTheSecretIsDeleted(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			a := New(Config{})
 			ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{UID: "uid-1", DeletionTimestamp: s.deleted, Finalizers: []string{"f"}}}
-			a.ensureState(ra).keepClient(&agentClient{Client: &agentclient.Client{}, endpoint: digestEndpoint(last)})
+			a.ensureState(ra).storeClient(&cachedClient{Client: &agentclient.Client{}, endpoint: digestEndpoint(last)})
 			ra.Spec.Verification, ra.Status.Endpoint = s.verification, s.endpoint
 			meta.SetStatusCondition(&ra.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "ObjectNotFound"})
 			d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{DeletionTimestamp: &now, Finalizers: []string{v1alpha1.DeliveryFinalizer}}}
@@ -115,7 +111,7 @@ func TestContractDecidesPushAndLookup(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			ra := &v1alpha1.RemoteAgent{}
 			ra.Spec.Updates.Mode, ra.Status.Card = s.mode, s.card
-			if got := readContract(ra).canPush; got != s.want {
+			if got := usesPush(ra); got != s.want {
 				t.Errorf("%t, want %t", got, s.want)
 			}
 		})
@@ -131,7 +127,7 @@ func TestContractDecidesPushAndLookup(t *testing.T) {
 			ra := &v1alpha1.RemoteAgent{}
 			ra.Spec.Contract.TaskLookup.Mode, ra.Status.Endpoint = s.mode, &v1alpha1.AgentInterface{URL: "https://a.example.com", ProtocolBinding: "JSONRPC"}
 			ra.Status.Endpoint.ProtocolVersion = s.version
-			if got := readContract(ra).Lookup; got != s.want {
+			if got := profileOf(ra).Lookup; got != s.want {
 				t.Errorf("%s, want %s", got, s.want)
 			}
 		})
@@ -206,51 +202,6 @@ func TestPushOffers(t *testing.T) {
 		offered := withPush(request, offer)
 		if offered.Config.PushConfig != offer || len(offered.Config.AcceptedOutputModes) != 1 || offered.Message != request.Message || request.Config.PushConfig != nil {
 			t.Errorf("with the offer %+v, without it %+v", offered.Config, request.Config)
-		}
-	})
-}
-
-func TestBudgetOfUnwrittenResponses(t *testing.T) {
-	p, count := New(Config{}), 0
-	fill := func(namespace string, canBeFetched bool) (bytes int) {
-		for ; p.ReserveUnwritten(types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(count)}, 1<<20, canBeFetched); count++ {
-			bytes += 1 << 20
-		}
-		return bytes
-	}
-	if got := fill("books", true); got != maxUnwrittenPerNamespace/2 {
-		t.Errorf("responses that a poll can fetch got %d bytes, want half of the share", got)
-	}
-	if got := fill("books", false); got != maxUnwrittenPerNamespace/2 {
-		t.Errorf("the other responses got %d bytes, want the rest of the share", got)
-	}
-	if got := fill("travel", false) + fill("sales", false) + fill("legal", false); got != maxUnwritten-maxUnwrittenPerNamespace {
-		t.Errorf("the other namespaces got %d bytes, want the rest of the budget", got)
-	}
-	p.ForgetDelegation(types.NamespacedName{Namespace: "books", Name: "0"}, "uid-1")
-	if got := fill("legal", false); got != 1<<20 {
-		t.Errorf("a deleted Delegation has freed %d bytes", got)
-	}
-}
-
-func TestWritesOfANamespaceTakeTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := New(Config{})
-		await := func(namespace string, n int) error {
-			return p.AwaitWrite(t.Context(), types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(n)}, fair.ForMessage)
-		}
-		for n := range maxWritesPerNamespace {
-			_ = await("books", n)
-		}
-		if err := await("travel", 0); err != nil {
-			t.Errorf("another namespace: %v", err)
-		}
-		if err := await("books", 100); !errors.Is(err, errNoWriteTurn) {
-			t.Errorf("a further write while all others hang: %v", err)
-		}
-		time.AfterFunc(time.Second, func() { p.EndWrite(types.NamespacedName{Namespace: "books", Name: "0"}) })
-		if err := await("books", 101); err != nil {
-			t.Errorf("a further write after one has ended: %v", err)
 		}
 	})
 }

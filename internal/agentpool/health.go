@@ -17,98 +17,125 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 )
 
-// contactDelay batches the results of calls into one status update, so that an agent that fails every other call causes
-// few writes.
-const contactDelay = 2 * time.Second
+// healthUpdateDelay batches the results of calls into one status update, so that a flapping agent causes few writes.
+const healthUpdateDelay = 2 * time.Second
 
-// Health is what this process's calls have shown of one generation of a RemoteAgent.
+// Health is what this process's calls have shown about one generation of a RemoteAgent.
 type Health struct {
-	// Conditions are Reachable and Authenticated, as far as a call has shown them.
+	// Conditions holds Reachable and Authenticated, once a call has determined them.
 	Conditions []metav1.Condition
-	// LastResponse is when the agent last responded, and LastDenial when the egress policy last denied a connection.
-	LastResponse, LastDenial time.Time
-	// ListsTasks says whether the agent listed its tasks for the latest lookup, or refused; nil if no lookup has shown it.
+	// LastResponse is when the agent last responded.
+	LastResponse time.Time
+	// LastDenial is when the egress policy last denied a connection.
+	LastDenial time.Time
+	// ListsTasks is false if the agent refused the latest listing of its tasks, and nil before the first listing.
 	ListsTasks *bool
 
 	generation int64
 }
 
-// Health returns what calls have shown of the RemoteAgent's present spec; the zero Contact if there were none.
+// Health returns the health of a RemoteAgent's current generation, or the zero value if there was no call yet.
 func (p *Pool) Health(ra *v1alpha1.RemoteAgent) Health {
 	p.mu.Lock()
-	s := p.agents[client.ObjectKeyFromObject(ra)]
+	state := p.agents[client.ObjectKeyFromObject(ra)]
 	p.mu.Unlock()
-	if s == nil || s.uid != ra.UID {
+
+	if state == nil || state.uid != ra.UID {
 		return Health{}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.contact.generation != ra.Generation {
+
+	state.mu.Lock()
+	defer state.mu.Unlock()
+
+	if state.health.generation != ra.Generation {
 		return Health{}
 	}
-	c := s.contact
-	c.Conditions = slices.Clone(c.Conditions)
-	return c
+
+	health := state.health
+	health.Conditions = slices.Clone(health.Conditions)
+
+	return health
 }
 
-// CheckHealth pings an agent that is configured, and records whether it responds and accepts the credentials. It
-// leaves out an agent with sessions, because a call would start a session.
+// CheckHealth pings a ready agent, and records whether it responds and accepts the credentials. It skips an agent with
+// sessions, because the ping would start one.
 func (p *Pool) CheckHealth(ctx context.Context, ra *v1alpha1.RemoteAgent) {
-	a, err := p.connectTo(ctx, ra, &v1alpha1.Delegation{})
-	if err != nil || a.Problem != nil || a.HasSessions {
+	agent, err := p.connectTo(ctx, ra, &v1alpha1.Delegation{})
+	if err != nil || agent.Problem != nil || agent.HasSessions {
 		return
 	}
-	a.pool = p
-	a.RecordHealth(wire.Ping, a.Client.Ping(ctx))
+
+	agent.RecordHealth(wire.Ping, agent.Client.Ping(ctx))
 }
 
 // RecordHealth records whether a call reached the agent and was authenticated, and enqueues the RemoteAgent.
 func (a *Agent) RecordHealth(operation wire.Operation, result wire.Result) {
-	defer a.pool.EnqueueAgent(a.state.name, contactDelay)
+	defer a.pool.EnqueueAgent(a.state.name, healthUpdateDelay)
+
 	a.state.mu.Lock()
 	defer a.state.mu.Unlock()
-	c := &a.state.contact
-	if c.generation < a.generation {
-		*c = Health{generation: a.generation}
+
+	if a.generation < a.state.health.generation {
+		return // the call may have gone to a previous address
 	}
-	w := conditions.Writer{Conditions: &c.Conditions, Generation: c.generation, Now: a.pool.Clock.Now()}
+	if a.generation > a.state.health.generation {
+		a.state.health = Health{generation: a.generation}
+	}
+
+	a.state.health.observe(operation, result, a.pool.Clock.Now())
+}
+
+func (h *Health) observe(operation wire.Operation, result wire.Result, now time.Time) {
+	writer := conditions.Writer{Conditions: &h.Conditions, Generation: h.generation, Now: now}
+
 	switch {
-	case c.generation != a.generation: // the call went to an earlier address
-	case result.Code == wire.CodeProxyFailed: // the detail is the manager's own text, with the remedy
-		w.Set(v1alpha1.ConditionReachable, metav1.ConditionFalse, v1alpha1.ReasonAgentUnreachable,
-			fmt.Sprintf("%s failed (%s): %s", operation, result.Code, result.Detail))
 	case result.IsUnreachable():
-		// The agent's own words are left out, since they may be about another namespace's message.
-		w.Set(v1alpha1.ConditionReachable, metav1.ConditionFalse, v1alpha1.ReasonAgentUnreachable, fmt.Sprintf(
-			"%s failed (%s). Check that the agent runs, and that its URL is right", operation, result.Code))
+		writer.Set(v1alpha1.ConditionReachable, metav1.ConditionFalse, v1alpha1.ReasonAgentUnreachable,
+			unreachableMessage(operation, result))
 		if result.Code == wire.CodeEgressDenied {
-			c.LastDenial = w.Now
+			h.LastDenial = now
 		}
+
+	case result.Outcome == wire.Accepted, result.Outcome == wire.Absent:
+		h.markReachable(writer)
+		h.observeListing(operation, result)
+		writer.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "")
+
 	case result.Outcome == wire.Unauthorized:
-		c.recordResponse(w)
-		w.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionFalse, v1alpha1.ReasonAuthenticationFailed,
+		h.markReachable(writer)
+		writer.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionFalse, v1alpha1.ReasonAuthenticationFailed,
 			"the agent doesn't accept the operator's credentials. Correct spec.authentication or its Secret")
-	case result.Outcome == wire.Accepted, result.Outcome == wire.Absent:
-		c.recordResponse(w)
-		c.recordListing(operation, result)
-		w.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "")
+
 	case result.IsErrorResponse(), result.Code == wire.CodeTooManyRequests:
-		c.recordResponse(w)
-		c.recordListing(operation, result)
+		h.markReachable(writer)
+		h.observeListing(operation, result)
 	}
 }
 
-func (c *Health) recordListing(operation wire.Operation, result wire.Result) {
+// unreachableMessage omits the agent's own words, which may be about another namespace's message. The detail of a proxy
+// failure is the manager's own text, and has the remedy.
+func unreachableMessage(operation wire.Operation, result wire.Result) string {
+	if result.Code == wire.CodeProxyFailed {
+		return fmt.Sprintf("%s failed (%s): %s", operation, result.Code, result.Detail)
+	}
+
+	return fmt.Sprintf("%s failed (%s). Check that the agent runs, and that its URL is right", operation, result.Code)
+}
+
+func (h *Health) markReachable(writer conditions.Writer) {
+	h.LastResponse = writer.Now
+	writer.Set(v1alpha1.ConditionReachable, metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "")
+}
+
+func (h *Health) observeListing(operation wire.Operation, result wire.Result) {
+	if operation != wire.ListTasks && operation != wire.ListContext {
+		return
+	}
+
 	switch {
-	case operation != wire.ListTasks && operation != wire.ListContext:
 	case result.Code == wire.CodeLookupUnsupported:
-		c.ListsTasks = new(false)
+		h.ListsTasks = new(false)
 	case result.Outcome == wire.Accepted, result.Outcome == wire.Absent:
-		c.ListsTasks = new(true)
+		h.ListsTasks = new(true)
 	}
-}
-
-func (c *Health) recordResponse(w conditions.Writer) {
-	c.LastResponse = w.Now
-	w.Set(v1alpha1.ConditionReachable, metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "")
 }

@@ -1,10 +1,10 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package agentpool owns all that the manager keeps for agents: clients, slots, polls, streams, push offers and the
-// last contact. It also owns the budgets that keep one namespace or one agent from stopping the others; see budgets.go.
+// Package agentpool holds the manager's in-memory state for each RemoteAgent: its client, its rate limiter, its health,
+// and the polls, streams and push notifications of its tasks.
 //
-// Each reconcile of a Delegation gets its Agent from Pool.Connect, and makes all its calls through that Agent.
+// Each reconcile of a Delegation gets an Agent from Pool.Connect, and makes all its calls through that Agent.
 package agentpool
 
 import (
@@ -24,28 +24,31 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
-	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/admission"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 )
 
-// UnwatchedRetry is how soon to recheck something whose change isn't watched: a Secret that the operator may only
-// get, or the labels of a Namespace for a manager that works in some namespaces only.
+// UnwatchedRetry is how often to recheck an object that the manager can't watch: a Secret that it may only get, or a
+// Namespace if the manager is restricted to some namespaces.
 const UnwatchedRetry = time.Minute
 
-// Config is what a Pool works with.
+// maxStreamsPerNamespace bounds the buffers for stream events, and leaves streams for other namespaces.
+const maxStreamsPerNamespace = 100
+
+// Config holds the dependencies and settings of a Pool.
 type Config struct {
-	// Client reads from the cache. Live reads Namespaces and Secrets that the cache may not list from the API server.
-	Client    client.Reader
+	// Client reads from the cache.
+	Client client.Reader
+	// APIReader reads the Namespaces and Secrets that the cache isn't allowed to list.
 	APIReader client.Reader
-	// Credentials reads Secrets, and keeps issued tokens and published keys.
+	// Credentials reads Secrets, and caches issued tokens and published keys.
 	Credentials *auth.Provider
-	// UnwatchedSecrets says that the operator may get single Secrets but not watch them.
+	// UnwatchedSecrets is true if the operator may get individual Secrets, but not watch them.
 	UnwatchedSecrets bool
-	// Egress is nil for the default policy.
+	// Egress opens the connections to agents. If it is nil, the default policy applies.
 	Egress Egress
-	// Namespaces are those that the manager works in; empty for all.
+	// Namespaces restricts the manager to these namespaces. Empty means all.
 	Namespaces []string
-	// Clock is the clock of the deadlines in journals.
+	// Clock must be the clock by which the deadlines in journals are set.
 	Clock clock.PassiveClock
 	// MaxStreams is how many streams of task updates may be open concurrently.
 	MaxStreams int
@@ -54,134 +57,108 @@ type Config struct {
 // Egress opens the connections to agents, if their addresses are allowed. *egress.Policy implements it.
 type Egress interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
-	// Check returns the denial that a connection to a URL would get now.
+	// Check returns an error if a connection to the URL would be denied now.
 	Check(ctx context.Context, u *url.URL) error
 }
 
-// Pool owns all that the manager keeps for agents. It is safe for concurrent use.
+// Pool holds the state of all agents. It is safe for concurrent use.
 type Pool struct {
 	Config
-	// Polls plans when each open task is polled.
+	// Polls schedules the polls of unfinished tasks.
 	Polls *polls.Planner
-	// Places enforces each agent's spec.delivery.maxActiveTasks.
-	Places admission.Pool
-	// Push returns the address to which an agent may push the changes of a task. It is nil if push notifications are
-	// off.
+	// Push returns the address for a task's push notifications. It is nil if they are disabled.
 	Push push.Offer
 	// EnqueueAgent enqueues a RemoteAgent after a delay. The RemoteAgent controller sets it.
 	EnqueueAgent func(name types.NamespacedName, after time.Duration)
-
-	responses                agentclient.ResponseMemory
-	slots, writes, unwritten fair.Queue[types.NamespacedName]
 
 	mu     sync.Mutex
 	agents map[types.NamespacedName]*agentState
 }
 
-// New returns a Pool that knows no agent yet.
-func New(c Config) *Pool {
-	if c.Egress == nil {
-		c.Egress = (*egress.Policy)(nil)
-	}
-	return &Pool{
-		Config: c, agents: map[types.NamespacedName]*agentState{},
-		Polls: &polls.Planner{Clock: c.Clock, MaxStreams: c.MaxStreams, MaxStreamsPerNamespace: maxStreamsPerNamespace},
-	}
-}
-
-// Start implements manager.Runnable. The streams end with the manager.
-func (p *Pool) Start(ctx context.Context) error { return p.Polls.Start(ctx) }
-
-// ForgetDelegation drops all that the pool has for a Delegation that is finished or gone.
-func (p *Pool) ForgetDelegation(name types.NamespacedName, uid types.UID) {
-	p.Polls.Forget(uid)
-	p.ReleaseSlot(name)
-	p.ReleaseUnwritten(name)
-}
-
-// ForgetAgent drops all that the pool has for a deleted RemoteAgent. The UID is empty if the caller doesn't know it.
-func (p *Pool) ForgetAgent(name types.NamespacedName, uid types.UID) {
-	p.Credentials.Forget(uid)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if s := p.agents[name]; s != nil && (s.uid == uid || uid == "") {
-		s.closeClient()
-		delete(p.agents, name)
-	}
-}
-
-// SecretHistory returns the credentials that an agent has seen lately. Its card may quote them, like its responses.
-func (p *Pool) SecretHistory(ra *v1alpha1.RemoteAgent) *agentclient.SecretHistory {
-	return &p.ensureState(ra).secrets
-}
-
-// ensureState returns the state of a RemoteAgent, and creates it if needed. It replaces the state of a deleted
-// RemoteAgent that had the same name.
-func (p *Pool) ensureState(ra *v1alpha1.RemoteAgent) *agentState {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	name := client.ObjectKeyFromObject(ra)
-	s := p.agents[name]
-	if s != nil && s.uid == ra.UID {
-		return s
-	}
-	if s != nil {
-		s.closeClient()
-	}
-	s = &agentState{name: name, uid: ra.UID, pings: make(chan sharedPing, 1)}
-	s.rate = fair.NewRate(int(ra.Spec.Delivery.RequestsPerSecond))
-	s.pings <- sharedPing{}
-	p.agents[name] = s
-	return s
-}
-
-// agentState is what the manager keeps of one RemoteAgent between reconciles.
+// agentState is the state of one RemoteAgent that outlives a reconcile.
 type agentState struct {
 	name types.NamespacedName
 	uid  types.UID
 	rate *fair.Rate
-	// secrets is kept here and not in the client, because each rotation of a Secret replaces the client.
+	// secrets isn't part of the client, because each rotation of a Secret replaces the client.
 	secrets agentclient.SecretHistory
-	// pings holds the latest ping. Whoever has taken it out may make the next one.
+	// pings holds the latest ping, and doubles as a lock: whoever has received from it may make the next ping.
 	pings chan sharedPing
 
 	mu     sync.Mutex
-	client *agentClient
-	// noPushVersion is the Agent.version at which the agent has refused push notifications.
-	noPushVersion string
-	contact       Health
+	client *cachedClient
+	// pushRefusedAt is the Agent.revision at which the agent refused push notifications.
+	pushRefusedAt string
+	health        Health
 }
 
-// agentClient is kept for its connections. It is made again if its RemoteAgent, Secret or ConfigMap has changed.
-type agentClient struct {
-	*agentclient.Client
-	// version identifies the inputs that the client was made from, and endpoint is the digest of its endpoint.
-	version, endpoint string
-}
-
-func (s *agentState) getClient() *agentClient {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.client
-}
-
-// keepClient returns the client that all workers use. If several make the same version concurrently, the first stays.
-func (s *agentState) keepClient(made *agentClient) *agentclient.Client {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch held := s.client; {
-	case held != nil && held.version == made.version:
-		made.Close()
-		return held.Client
-	case held != nil:
-		held.Close()
+// New returns an empty Pool.
+func New(config Config) *Pool {
+	if config.Egress == nil {
+		config.Egress = (*egress.Policy)(nil)
 	}
-	s.client = made
-	return made.Client
+
+	return &Pool{
+		Config: config,
+		Polls: &polls.Planner{
+			Clock:                  config.Clock,
+			MaxStreams:             config.MaxStreams,
+			MaxStreamsPerNamespace: maxStreamsPerNamespace,
+		},
+		agents: map[types.NamespacedName]*agentState{},
+	}
 }
 
-func (s *agentState) closeClient() {
-	if held := s.getClient(); held != nil {
-		held.Close()
+// Start implements manager.Runnable, so that the streams end with the manager.
+func (p *Pool) Start(ctx context.Context) error {
+	return p.Polls.Start(ctx)
+}
+
+// ForgetAgent drops the state of a deleted RemoteAgent. The UID is empty if the caller doesn't know it.
+func (p *Pool) ForgetAgent(name types.NamespacedName, uid types.UID) {
+	p.Credentials.Forget(uid)
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	state := p.agents[name]
+	if state == nil {
+		return
 	}
+
+	if uid == "" || uid == state.uid {
+		state.closeClient()
+		delete(p.agents, name)
+	}
+}
+
+// SecretHistory returns the credentials that an agent has seen recently. Its card may echo them, as its responses may.
+func (p *Pool) SecretHistory(ra *v1alpha1.RemoteAgent) *agentclient.SecretHistory {
+	return &p.ensureState(ra).secrets
+}
+
+// ensureState returns the state of a RemoteAgent, and creates it if needed.
+func (p *Pool) ensureState(ra *v1alpha1.RemoteAgent) *agentState {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	name := client.ObjectKeyFromObject(ra)
+	state := p.agents[name]
+	if state != nil && state.uid == ra.UID {
+		return state
+	}
+	if state != nil { // the RemoteAgent was recreated
+		state.closeClient()
+	}
+
+	state = &agentState{
+		name:  name,
+		uid:   ra.UID,
+		rate:  fair.NewRate(int(ra.Spec.Delivery.RequestsPerSecond)),
+		pings: make(chan sharedPing, 1),
+	}
+	state.pings <- sharedPing{}
+	p.agents[name] = state
+
+	return state
 }

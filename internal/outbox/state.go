@@ -11,6 +11,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
+// MaxStateAge is how old a State may be when the caller sends a message. After a longer wait it must load the State
+// and decide again, because another Delegation may have taken the messageId.
+const MaxStateAge = time.Second
+
 // State is the input of Next: everything that the caller knows about one Delegation.
 type State struct {
 	// Now is the time of the decision.

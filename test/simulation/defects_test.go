@@ -13,7 +13,7 @@ import (
 var plantedDefects = []defects.Defect{
 	{Name: "a change of a RemoteAgent wakes no job", File: "../../controllers/delegation/watches.go", Function: "mapAgent", Statement: "return nil"},
 	{Name: "the end of a job wakes no dependent", File: "../../controllers/delegation/watches.go", Function: "mapDependents", Statement: "return nil"},
-	{Name: "a place isn't released", File: "../../controllers/delegation/admission.go", Function: "releasePlace", Statement: "return"},
+	{Name: "a place isn't released", File: "../../controllers/delegation/permits.go", Function: "releaseAdmission", Statement: "return"},
 	{Name: "a running task takes no place", File: "../../controllers/delegation/admission.go", Function: "observeActivity", Statement: "return"},
 	{Name: "a time to live ignores dependents", File: "../../internal/kube/cache/read.go", Function: "HasDependents", Statement: "return false, nil"},
 	{Name: "a call's slot wakes nobody", File: "../../internal/flowcontrol/fair/queue.go", Function: "TryAcquire", Statement: "if len(r.Limits) == 3 && r.Wake != nil { r.Wake = func() {} }"},
@@ -48,7 +48,7 @@ var removedRules = []defects.Defect{
 	{Name: "a rename cancels no task", File: "../../internal/outbox/lifecycle_deletion.go", Function: "reasonToKeepTask", Statement: "dec.Related.SameMessage = nil"},
 	{Name: "an orphan hands its messageId over", File: "../../internal/outbox/send_ids.go", Function: "mayTakeOver", Statement: "return false"},
 	{Name: "an earlier cancellation is no failure", File: "../../internal/outbox/task_report.go", Function: "wasCanceledEarlier", Statement: "return false"},
-	{Name: "questions are polled last", File: "../../controllers/delegation/calls.go", Function: "choosePriority", Statement: "if operation == wire.GetTask { return fair.ForPoll }"},
+	{Name: "questions are polled last", File: "../../controllers/delegation/permits.go", Function: "callPriority", Statement: "if operation == wire.GetTask { return fair.ForPoll }"},
 	{Name: "an unconfirmed attempt holds its place", File: "../../controllers/delegation/admission.go", Function: "presumeActivity", Statement: "return"},
 }
 

@@ -30,6 +30,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/kube/streamlist"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
@@ -218,7 +219,8 @@ func register(
 			Operator:    self.user,
 		},
 	})
-	gauges.CountQueued = agents.CountQueued
+	budgets := &flowcontrol.Budgets{}
+	gauges.CountQueued = budgets.QueuedCalls
 
 	agents.Push, err = opts.addPushServer(ctx, mgr, uncached, agents.Polls)
 	if err != nil {
@@ -228,6 +230,7 @@ func register(
 	err = controllers.Setup(mgr, controllers.Options{
 		Clock:    apiClock,
 		Agents:   agents,
+		Budgets:  budgets,
 		Bucket:   bucket,
 		Tracer:   env.Tracer,
 		AuditLog: slog.New(slog.NewJSONHandler(env.AuditLog, nil)),

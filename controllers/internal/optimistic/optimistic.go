@@ -7,7 +7,6 @@ package optimistic
 
 import (
 	"context"
-	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -15,12 +14,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
-
-// ConflictDelay is the requeue delay after a write conflict. Normally the watch event for the newer version triggers a
-// reconcile sooner.
-const ConflictDelay = 2 * time.Second
 
 // Patch writes the differences between modified and original, except for the status. It returns a conflict if the
 // object has changed since original was read.
@@ -41,7 +37,7 @@ func Delete(ctx context.Context, c client.Client, d *record.Summary) error {
 // that the cache is behind, so it requeues the object without reporting an error.
 func RequeueIfStale(err error) (ctrl.Result, error) {
 	if apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
-		return ctrl.Result{RequeueAfter: ConflictDelay, Priority: new(0)}, nil
+		return ctrl.Result{RequeueAfter: backoff.AfterConflict, Priority: new(0)}, nil
 	}
 	return ctrl.Result{}, err
 }

@@ -1,30 +1,42 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package backoff computes the pause before something is tried again. It keeps no state and reads no clock, so the pure
-// decision can use it. The backoffs of client-go and apimachinery keep their state in memory, and lose it at a restart.
+// Package backoff computes the delay before a retry. It keeps no state and reads no clock, so the pure decision can use
+// it. The backoffs of client-go and apimachinery keep their state in memory, and lose it at a restart.
 package backoff
 
 import "time"
 
-// Policy describes pauses that grow from Min to Max.
-type Policy struct{ Min, Max time.Duration }
+// AfterConflict is the controllers' requeue delay after a write conflict. Normally the watch event of the newer version
+// triggers a reconcile sooner.
+const AfterConflict = 2 * time.Second
 
-// AfterFailures returns the pause after n failures in a row: Min after the first, then twice as long each time.
-func (p Policy) AfterFailures(n int) time.Duration {
-	pause := p.Min
-	for ; n > 1 && pause < p.Max; n-- {
-		pause *= 2
-	}
-	return min(pause, p.Max)
+// Writes paces the retries of a failed write to a Delegation. Its maximum is low, so that no Delegation waits long
+// after an outage of the API server.
+var Writes = Policy{Min: 200 * time.Millisecond, Max: 30 * time.Second}
+
+// Policy describes delays that grow from Min to Max.
+type Policy struct {
+	Min time.Duration
+	Max time.Duration
 }
 
-// AfterWaiting returns the pause for a caller that has been waiting for some time: half of that time.
+// AfterFailures returns the delay after n consecutive failures: Min after the first, then twice as long each time.
+func (p Policy) AfterFailures(n int) time.Duration {
+	delay := p.Min
+	for ; n > 1 && delay < p.Max; n-- {
+		delay *= 2
+	}
+
+	return min(delay, p.Max)
+}
+
+// AfterWaiting returns the delay for a caller that doesn't count its failures: half of the time that it has waited.
 func (p Policy) AfterWaiting(elapsed time.Duration) time.Duration {
 	return min(max(elapsed/2, p.Min), p.Max)
 }
 
-// Jitter changes a pause by up to 10 %, so that what began together doesn't repeat together. random is in [0, 1).
-func Jitter(pause time.Duration, random float64) time.Duration {
-	return time.Duration(float64(pause) * (0.9 + random/5))
+// Jitter changes a delay by up to 10 %, to spread out retries that began together. random must be in [0, 1).
+func Jitter(delay time.Duration, random float64) time.Duration {
+	return time.Duration(float64(delay) * (0.9 + random/5))
 }

@@ -9,14 +9,14 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// Rate limits how many calls begin in a second. A rate.Limiter alone serves its callers in the order of their arrival.
-// So only one caller at a time waits for the limiter, and a Queue chooses that caller.
+// Rate is a rate limiter that honors priorities and namespaces. A rate.Limiter alone is first come, first served. So
+// only one caller at a time waits for the limiter, and a Queue chooses that caller.
 type Rate struct {
 	limiter *rate.Limiter
-	turns   Queue[*int]
+	callers Queue[*int]
 }
 
-// NewRate returns a Rate. After a pause, it lets perSecond calls begin immediately.
+// NewRate returns a Rate whose burst is one second's worth of calls.
 func NewRate(perSecond int) *Rate {
 	return &Rate{limiter: rate.NewLimiter(rate.Limit(perSecond), perSecond)}
 }
@@ -27,12 +27,18 @@ func (r *Rate) Set(perSecond int) {
 	r.limiter.SetBurst(perSecond)
 }
 
-// Wait returns nil when a call may begin, or an error if ctx ends before that.
+// Wait blocks until a call may begin. It returns an error if ctx ends first.
 func (r *Rate) Wait(ctx context.Context, namespace string, priority Priority) error {
-	turn := Request[*int]{Holder: new(int), Namespace: namespace, Priority: priority, Limits: []Limit{{Permits: 1}}}
-	if err := r.turns.Acquire(ctx, turn); err != nil {
+	caller := Request[*int]{
+		Holder:    new(int), // any unique value
+		Namespace: namespace,
+		Priority:  priority,
+		Limits:    []Limit{{Permits: 1}},
+	}
+	if err := r.callers.Acquire(ctx, caller); err != nil {
 		return err
 	}
-	defer r.turns.Release(turn.Holder)
+	defer r.callers.Release(caller.Holder)
+
 	return r.limiter.Wait(ctx)
 }

@@ -1,0 +1,285 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package delegation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
+	"github.com/delegation-dev/delegation-operator/internal/message"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/results"
+)
+
+// inputReader resolves the valueFrom parts of one message. It reads each object once.
+type inputReader struct {
+	client      client.Reader
+	apiReader   client.Reader
+	credentials *auth.Provider
+	results     *results.Reader
+	delegation  *v1alpha1.Delegation
+
+	// objects caches the referenced keys of ConfigMaps and Secrets, by kind/name.
+	objects map[string]auth.Object
+	// sources caches the results of other Delegations, by name.
+	sources map[string]*v1alpha1.DelegationStatus
+	// resultBytes is the total size of the results that have been read.
+	resultBytes int64
+}
+
+// inputError is a problem with an input that is reported to the user in a condition. Any other error from reading an
+// input is temporary, and fails the reconcile.
+type inputError record.Report
+
+func (e *inputError) Error() string { return e.Message }
+
+func newInputError(reason v1alpha1.Reason, format string, args ...any) error {
+	err := &inputError{Reason: reason, Message: fmt.Sprintf(format, args...)}
+	if reason.Class() == v1alpha1.ClassFailed {
+		err.Phase = v1alpha1.PhaseRejected
+	}
+
+	return err
+}
+
+func (r *Reconciler) newInputReader(d *v1alpha1.Delegation) *inputReader {
+	return &inputReader{
+		client:      r.Client,
+		apiReader:   r.APIReader,
+		credentials: r.Agents.Credentials,
+		results:     results.NewReader(r.APIReader, r.Bucket, d.Namespace),
+		delegation:  d,
+		objects:     map[string]auth.Object{},
+		sources:     map[string]*v1alpha1.DelegationStatus{},
+	}
+}
+
+func (in *inputReader) read(ctx context.Context, from v1alpha1.ValueSource) (message.Value, error) {
+	switch {
+	case from.ConfigMapKeyRef != nil:
+		return in.readKey(ctx, auth.KindConfigMap, from.ConfigMapKeyRef)
+	case from.SecretKeyRef != nil:
+		return in.readKey(ctx, auth.KindSecret, from.SecretKeyRef)
+	default:
+		return in.readResult(ctx, from.ArtifactRef)
+	}
+}
+
+// readKey reads one key of a ConfigMap or Secret.
+func (in *inputReader) readKey(ctx context.Context, kind string, ref *v1alpha1.KeyReference) (message.Value, error) {
+	namespace := in.delegation.Namespace
+	source := auth.Reference{Kind: kind, Name: ref.Name, Keys: []string{ref.Key}}
+
+	object, err := in.readObject(ctx, kind, ref.Name)
+	if err != nil {
+		return message.Value{}, in.explainObjectError(source, err)
+	}
+
+	if kind == auth.KindSecret && object.HasServiceAccountToken(ref.Key) {
+		return message.Value{}, newInputError(v1alpha1.ReasonRejected,
+			"Secret %q in namespace %s: %v. Create the Delegation again with another Secret in valueFrom.secretKeyRef",
+			ref.Name, namespace, auth.ErrServiceAccountToken)
+	}
+
+	content, ok := object.Values[ref.Key]
+	if !ok {
+		return message.Value{}, newInputError(v1alpha1.ReasonObjectNotFound,
+			"key %q of %s %q not found in namespace %s: add it, and the message is sent%s",
+			ref.Key, kind, ref.Name, namespace, source.Correction(namespace))
+	}
+
+	return message.Value{Content: content, DigestKey: []byte(object.SecretUID)}, nil
+}
+
+// readObject returns the keys of a ConfigMap or Secret that the message uses. It drops the others, which may be large.
+func (in *inputReader) readObject(ctx context.Context, kind, name string) (auth.Object, error) {
+	cacheKey := kind + "/" + name
+	if object, ok := in.objects[cacheKey]; ok {
+		return object, nil
+	}
+
+	object, err := in.credentials.ReadAll(ctx, in.delegation.Namespace, kind, name)
+	if err != nil {
+		return auth.Object{}, err
+	}
+
+	used := map[string][]byte{}
+	for key, value := range object.Values {
+		if in.usesKey(v1alpha1.KeyReference{Name: name, Key: key}) {
+			used[key] = value
+		}
+	}
+	object.Values = used
+	in.objects[cacheKey] = object
+
+	return object, nil
+}
+
+func (in *inputReader) usesKey(ref v1alpha1.KeyReference) bool {
+	return slices.ContainsFunc(in.delegation.Spec.Message.Parts, func(part v1alpha1.Part) bool {
+		from := ptr.Deref(part.ValueFrom, v1alpha1.ValueSource{})
+		return ptr.Equal(from.ConfigMapKeyRef, &ref) || ptr.Equal(from.SecretKeyRef, &ref)
+	})
+}
+
+// readResult reads a result of another Delegation. A link is passed on as it is.
+func (in *inputReader) readResult(ctx context.Context, ref *v1alpha1.ArtifactReference) (message.Value, error) {
+	artifact, err := in.findArtifact(ctx, ref)
+	if err != nil {
+		return message.Value{}, err
+	}
+
+	value := message.Value{MediaType: artifact.MediaType, Filename: ref.Name, URL: artifact.URL}
+	if value.URL != "" {
+		return value, nil
+	}
+
+	in.resultBytes += max(artifact.Size, 0)
+	if artifact.Location != "" && in.resultBytes > message.MaxBytes {
+		return message.Value{}, fmt.Errorf(
+			"%w: the %s of Delegation %s has %d bytes, and a message may have %d in all; "+
+				"send a url part with a link to %s instead",
+			message.ErrTooLarge, resultName(ref), ref.Delegation, artifact.Size, message.MaxBytes, artifact.Location)
+	}
+
+	value.Content, err = in.results.Read(ctx, *artifact)
+	if err != nil {
+		return message.Value{}, in.explainResultError(ref, err)
+	}
+
+	return value, nil
+}
+
+// findArtifact returns the status entry of a result that is stored in full.
+func (in *inputReader) findArtifact(
+	ctx context.Context, ref *v1alpha1.ArtifactReference,
+) (*v1alpha1.ArtifactStatus, error) {
+	source, err := in.readSource(ctx, ref.Delegation)
+	if err != nil {
+		return nil, err
+	}
+
+	artifact := source.FindArtifact(ref.Name)
+	allOmitted := source.OmittedArtifacts != nil && len(source.Artifacts) == 0
+
+	switch {
+	case artifact == nil && allOmitted:
+		return nil, in.explainLostResult(ref, source.OmittedArtifacts.Message)
+	case artifact == nil:
+		return nil, newInputError(v1alpha1.ReasonRejected,
+			"Delegation %s has no %s. Create this one again with a name from: kubectl delegation artifacts -n %s %[1]s",
+			ref.Delegation, resultName(ref), in.delegation.Namespace)
+	case artifact.Truncated: // repeating the work wouldn't help, because the next result would be as large
+		return nil, newInputError(v1alpha1.ReasonRejected,
+			"%s of Delegation %s: %v. Put it into object storage, and create this Delegation again with a url part. "+
+				"To see the cause, and how to get the result: kubectl delegation artifacts -n %s %[2]s",
+			resultName(ref), ref.Delegation, results.ErrTruncated, in.delegation.Namespace)
+	}
+
+	return artifact, nil
+}
+
+// readSource returns the results in the status of a completed Delegation.
+func (in *inputReader) readSource(ctx context.Context, name string) (*v1alpha1.DelegationStatus, error) {
+	if status, ok := in.sources[name]; ok {
+		return status, nil
+	}
+
+	source, err := cache.GetDelegation(ctx, in.client, in.delegation.Namespace, name)
+	if err != nil {
+		return nil, err
+	}
+	if err := in.checkCompleted(source, name); err != nil {
+		return nil, err
+	}
+
+	source, err = cache.GetComplete(ctx, in.apiReader, source)
+	if err != nil {
+		return nil, err
+	}
+	in.sources[name] = &v1alpha1.DelegationStatus{Result: source.Status.Result, Results: source.Status.Results}
+
+	return in.sources[name], nil
+}
+
+// checkCompleted returns an inputError unless the source, which is nil if it doesn't exist, has completed.
+func (in *inputReader) checkCompleted(source *v1alpha1.Delegation, name string) error {
+	switch {
+	case source == nil, source.DeletionTimestamp != nil:
+		return newInputError(v1alpha1.ReasonObjectNotFound,
+			"Delegation %q not found in namespace %s: create it, and the message is sent when it completes",
+			name, in.delegation.Namespace)
+	case source.UID == in.delegation.UID:
+		return newInputError(v1alpha1.ReasonRejected, "it takes its own result: name another Delegation")
+	case !record.IsFinished(source):
+		return newInputError(v1alpha1.ReasonWaitingForDelegation, "the message is sent when Delegation %s completes", name)
+	case record.CanRetry(source):
+		return (*inputError)(outbox.ExplainFailedDependency(record.Summarize(source)))
+	case source.Status.Phase != v1alpha1.PhaseCompleted:
+		return newInputError(v1alpha1.ReasonRejected,
+			"Delegation %s ended as %s and can't be retried, so it has no results", name, source.Status.Phase)
+	default:
+		return nil
+	}
+}
+
+// explainObjectError converts an error from reading a ConfigMap or Secret into an inputError, unless it is temporary.
+func (in *inputReader) explainObjectError(source auth.Reference, err error) error {
+	namespace := in.delegation.Namespace
+
+	switch {
+	case errors.Is(err, auth.ErrUnreadable):
+		return newInputError(v1alpha1.ReasonAccessDenied,
+			"%s %q in namespace %s: the operator is not allowed to read it: %s",
+			source.Kind, source.Name, namespace, in.credentials.Grant(auth.SecretReaderRole, namespace))
+	case errors.Is(err, auth.ErrNotFound):
+		return newInputError(v1alpha1.ReasonObjectNotFound,
+			"%s %q not found in namespace %s: create it, and the message is sent%s",
+			source.Kind, source.Name, namespace, source.Creation(namespace))
+	default:
+		return err
+	}
+}
+
+// explainResultError converts an error from reading a result into an inputError, unless it is temporary.
+func (in *inputReader) explainResultError(ref *v1alpha1.ArtifactReference, err error) error {
+	switch {
+	case errors.Is(err, results.ErrBucket), errors.Is(err, results.ErrNoBucket):
+		return newInputError(v1alpha1.ReasonResultsNotStored,
+			"%s of Delegation %s can't be read: %v. When that is corrected, the message is sent",
+			resultName(ref), ref.Delegation, err)
+	case apierrors.IsNotFound(err): // a restore may still bring the ConfigMap
+		return newInputError(v1alpha1.ReasonObjectNotFound,
+			"%s of Delegation %s: %v. Restore it, and the message is sent", resultName(ref), ref.Delegation, err)
+	case errors.Is(err, results.ErrChanged), errors.Is(err, results.ErrExpired):
+		return in.explainLostResult(ref, err.Error())
+	default:
+		return err
+	}
+}
+
+// explainLostResult rejects a message whose input is gone for good.
+func (in *inputReader) explainLostResult(ref *v1alpha1.ArtifactReference, cause string) error {
+	return newInputError(v1alpha1.ReasonRejected,
+		"%s of Delegation %s: %s. To do that work a second time: kubectl delegation create -n %s NAME --from %[2]s",
+		resultName(ref), ref.Delegation, cause, in.delegation.Namespace)
+}
+
+func resultName(ref *v1alpha1.ArtifactReference) string {
+	if ref.Name == "" {
+		return "main result"
+	}
+
+	return fmt.Sprintf("result %q", ref.Name)
+}

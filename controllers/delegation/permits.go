@@ -1,0 +1,247 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package delegation
+
+import (
+	"context"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// permits holds what one reconcile has acquired from flow control. A step acquires what it needs, and
+// Reconciler.release returns whatever is left, however the reconcile ends.
+//
+//	permit           needed to                 if none is available
+//	admission        start a task              the reconcile ends, and the job is woken later
+//	call slot        build a message, or call  the same
+//	rate token       call                      the reconcile blocks
+//	write permit     write the Delegation      the reconcile blocks
+//	response memory  read a large response     the call blocks
+type permits struct {
+	budgets *flowcontrol.Budgets
+	holder  types.NamespacedName
+
+	admission outbox.Admission
+	// rateToken is true if the agent's rate limiter has allowed a call that hasn't been made yet.
+	rateToken bool
+	// responses is nil before the first call.
+	responses *agentclient.Reservation
+
+	// A Delegation that is queued keeps its position when the reconcile ends.
+	queuedForAdmission bool
+	queuedForSlot      bool
+}
+
+// release returns everything that a reconcile holds, except what the Delegation's next reconcile needs.
+func (r *Reconciler) release(rc *reconciliation) {
+	if !rc.permits.queuedForSlot {
+		r.Budgets.ReleaseSlot(rc.name)
+	}
+	r.Budgets.ReleaseWrite(rc.name)
+	r.releaseAdmission(rc)
+	rc.permits.returnResponseMemory()
+
+	if rc.state == nil {
+		return // the Delegation wasn't loaded
+	}
+
+	// After an attempt, the A2A context stays reserved until the cache shows that attempt.
+	if !rc.attempted {
+		r.releaseContext(rc.state)
+	}
+
+	if rc.state.keepsResponse() {
+		rc.state.calls.DropSnapshots()
+		return
+	}
+	rc.state.dropResponses()
+	r.Budgets.ReleaseUnwritten(rc.name)
+}
+
+// releaseAdmission ends the job's admission, unless the job is still queued or will soon try to send. A job that has
+// started a task counts as active without it.
+func (r *Reconciler) releaseAdmission(rc *reconciliation) {
+	if rc.delegation == nil {
+		r.Budgets.Admission.Release(rc.name)
+		return
+	}
+	if rc.permits.queuedForAdmission {
+		return
+	}
+
+	sendsSoon := rc.permits.queuedForSlot ||
+		(rc.agent.Problem == nil && outbox.KeepsAdmission(record.Summarize(rc.delegation)))
+	if sendsSoon {
+		r.Budgets.Admission.LeaveQueue(rc.name)
+		return
+	}
+
+	r.Budgets.Admission.Release(rc.name)
+}
+
+// requestAdmission performs a RequestAdmission step.
+func (p *permits) requestAdmission(d *v1alpha1.Delegation, agent *agentpool.Agent) {
+	admitted := p.budgets.Admission.Admit(admissionJob(d), int(agent.MaxActiveTasks))
+	if admitted {
+		p.admission = outbox.Admitted
+	} else {
+		p.admission = outbox.AdmissionQueued
+	}
+}
+
+// noSlotError ends a reconcile whose Delegation is queued for a call slot.
+type noSlotError struct {
+	// until is when to decide again even without a slot. Zero means never.
+	until time.Time
+}
+
+func (*noSlotError) Error() string { return "the agent has no free call slot" }
+
+// acquireSlot takes a call slot, together with the memory for a message. If none is free, it queues the Delegation and
+// returns a *noSlotError.
+func (rc *reconciliation) acquireSlot(priority fair.Priority, messageBytes int, until time.Time) error {
+	rc.permits.queuedForSlot = !rc.permits.trySlot(&rc.agent, priority, messageBytes)
+	if rc.permits.queuedForSlot {
+		return &noSlotError{until: until}
+	}
+
+	// Don't report a wait that is over, because that status write would give up the slot.
+	rc.state.queuedSince = time.Time{}
+
+	return nil
+}
+
+func (p *permits) trySlot(agent *agentpool.Agent, priority fair.Priority, messageBytes int) bool {
+	return p.budgets.TryAcquireSlot(p.holder, flowcontrol.Slot{
+		Agent:        agent.UID,
+		MaxInFlight:  agent.MaxInFlight,
+		Priority:     priority,
+		MessageBytes: messageBytes,
+	})
+}
+
+// shrinkSlot returns the slot's memory beyond the given size. It may be called from any goroutine.
+func (p *permits) shrinkSlot(messageBytes int) {
+	p.budgets.ShrinkSlot(p.holder, messageBytes)
+}
+
+// returnSlot frees the call slot early, and drops a large message whose memory was reserved with it.
+func (rc *reconciliation) returnSlot() {
+	rc.permits.budgets.ReleaseSlot(rc.name)
+
+	if rc.message != nil && rc.message.isLarge() {
+		rc.message.request = nil
+	}
+}
+
+// acquireForCall takes all permits that a call needs. For a message they include the write permit for its journal. The
+// reconcile keeps them if it has to decide again, so that no wait comes between the last decision and the journal write.
+func (rc *reconciliation) acquireForCall(call outbox.Call) error {
+	p := &rc.permits
+	priority := callPriority(rc.delegation, call.Operation)
+
+	if err := rc.acquireSlot(priority, 0, call.Until); err != nil {
+		return err
+	}
+	if rc.managerCtx.Err() != nil {
+		return errShutdown
+	}
+
+	if !p.rateToken {
+		if err := rc.agent.WaitForRateLimit(rc.managerCtx, p.holder.Namespace, priority); err != nil {
+			return errShutdown
+		}
+		p.rateToken = true
+	}
+
+	if call.Operation != wire.SendMessage {
+		p.budgets.ReleaseWrite(p.holder) // left over if the previous decision was to send
+		return nil
+	}
+
+	err := p.budgets.AcquireWrite(rc.managerCtx, p.holder, priority)
+	if rc.managerCtx.Err() != nil {
+		return errShutdown
+	}
+
+	return err
+}
+
+// spendRateToken uses up the token for a call. A ping leaves it to the message, which must follow without a wait.
+func (p *permits) spendRateToken(operation wire.Operation) {
+	p.rateToken = operation == wire.Ping
+}
+
+// withWritePermit runs write while holding one of the namespace's write permits.
+func (rc *reconciliation) withWritePermit(ctx context.Context, write func() error) error {
+	if err := rc.permits.budgets.AcquireWrite(ctx, rc.name, priorityOf(rc.delegation)); err != nil {
+		return err
+	}
+	defer rc.permits.budgets.ReleaseWrite(rc.name)
+
+	return write()
+}
+
+// withSpareSlot makes an optional call, but only if the agent has a free slot.
+func (rc *reconciliation) withSpareSlot(ctx context.Context, call func(context.Context)) {
+	acquired := rc.permits.trySlot(&rc.agent, fair.ForPoll, 0)
+	defer rc.permits.budgets.ReleaseSlot(rc.name)
+	if !acquired {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
+	defer cancel()
+
+	if err := rc.agent.WaitForRateLimit(ctx, rc.name.Namespace, fair.ForPoll); err == nil {
+		call(ctx)
+	}
+}
+
+// responseMemory returns the reservation for large responses. It counts against the Delegation's namespace, and during
+// a call also against the agent's, so that neither a tenant nor a shared agent can take all of the memory.
+func (p *permits) responseMemory(from *agentclient.ResponseMemory, d *v1alpha1.Delegation) *agentclient.Reservation {
+	if p.responses == nil {
+		p.responses = from.NewReservation(d.Namespace, d.AgentKey().Namespace)
+	}
+
+	return p.responses
+}
+
+func (p *permits) returnResponseMemory() {
+	if p.responses != nil {
+		p.responses.Release()
+	}
+}
+
+func callPriority(d *v1alpha1.Delegation, operation wire.Operation) fair.Priority {
+	if operation == wire.CancelTask {
+		return fair.ForCancel
+	}
+
+	return priorityOf(d)
+}
+
+// priorityOf ranks the calls and writes of a Delegation. Delivering a message is more urgent than polling a task, and a
+// task that waits for a user comes last.
+func priorityOf(d *v1alpha1.Delegation) fair.Priority {
+	switch {
+	case d.Status.OpenQuestion() != nil:
+		return fair.ForBackground
+	case d.Status.TaskID != "":
+		return fair.ForPoll
+	default:
+		return fair.ForMessage
+	}
+}

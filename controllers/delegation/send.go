@@ -1,0 +1,233 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package delegation
+
+import (
+	"context"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/controllers/internal/optimistic"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool"
+	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/telemetry"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
+)
+
+// duplicateSearchTimeout is short because the agent's response stays unwritten during the search.
+const duplicateSearchTimeout = 5 * time.Second
+
+// sendMessage makes one attempt: it writes the journal, sends the message, and verifies the response. If the journal
+// write fails, it sends nothing.
+func (r *Reconciler) sendMessage(
+	ctx context.Context, rc *reconciliation, call outbox.Call, options agentclient.CallOptions,
+) (*outbox.CallResult, error) {
+	result := r.newCallResult(rc)
+	result.Attempt = call.Attempt
+	result.Attempt.Started = result.Started.UTC()
+	result.Attempt.Deadline = result.Attempt.Started.Add(call.Timeout)
+
+	rc.attempted = true
+	rc.state.beginSending(rc.message.body)
+
+	journal := record.Journal{Attempt: &result.Attempt, Retry: call.Retry, Resolution: call.Resolution}
+	token, err := r.writeJournal(ctx, rc, journal)
+	if apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
+		return nil, err
+	}
+	if err != nil {
+		// The API server may have stored the attempt anyway, so the decision must learn that it wasn't sent.
+		r.presumeActivity(rc.delegation, call.Timeout)
+		return withJournalFailure(*result, err), nil
+	}
+
+	r.observeActivity(rc.delegation)
+	if rc.delegation.Spec.Continues != nil {
+		r.logReply(rc, rc.unfinishedJob(), "Sent")
+	}
+
+	response := r.transmit(ctx, rc, call, token, options)
+	result.Result = rc.verifyResponse(ctx, call, options, response)
+	telemetry.CountAttempt(rc.delegation.AgentKey(), result.Outcome)
+
+	return result, nil
+}
+
+// writeJournal persists the attempt and the messageId. The patch conflicts if the Delegation has changed since the
+// decision to send. It returns the token without which the client sends no message.
+func (r *Reconciler) writeJournal(
+	ctx context.Context, rc *reconciliation, journal record.Journal,
+) (record.Token, error) {
+	old := rc.delegation
+
+	d := old.DeepCopy()
+	d.Spec.MessageID = record.SpecMessageID(d)
+	d.Spec.Attempted = true
+	controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
+	if err := record.WriteJournal(d, journal); err != nil {
+		return record.Token{}, err
+	}
+
+	rootSpan := r.Tracer.StartTrace(ctx, d)
+	patch := func() error { return optimistic.Patch(ctx, r.Client, d, old) }
+	if err := rc.withWritePermit(ctx, patch); err != nil {
+		return record.Token{}, err
+	}
+	rootSpan.End() // only a trace whose id was persisted is exported
+
+	token, err := record.ConfirmWrite(d, old.ResourceVersion, *journal.Attempt)
+	if err != nil {
+		return record.Token{}, err
+	}
+	rc.delegation = d
+
+	return token, nil
+}
+
+// transmit puts the message on the wire, and blocks until the agent responds or the attempt's deadline passes.
+func (r *Reconciler) transmit(
+	ctx context.Context, rc *reconciliation, call outbox.Call, token record.Token, options agentclient.CallOptions,
+) wire.Result {
+	d := rc.delegation
+	request := rc.message.request
+
+	var sendOptions agentclient.SendOptions
+	if rc.message.isLarge() {
+		// An agent that hangs must not pin memory that other messages need.
+		rc.message.request = nil
+		sendOptions.OnWritten = func() { rc.permits.shrinkSlot(0) }
+	}
+
+	spanCtx, endSpan := r.Tracer.Call(ctx, d, wire.SendMessage, call.Attempt.Number)
+	stopReport := r.reportSlowResponse(ctx, rc)
+
+	response := rc.agent.SendMessage(spanCtx, d, token, request, options, sendOptions)
+
+	stopReport()
+	endSpan(response)
+
+	return response
+}
+
+// verifyResponse completes a response that isn't enough to decide on, with further calls. A crash during these calls is
+// like a lost response.
+func (rc *reconciliation) verifyResponse(
+	ctx context.Context, call outbox.Call, options agentclient.CallOptions, response wire.Result,
+) wire.Result {
+	ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
+	defer cancel()
+
+	agent := rc.agent.Client.With(options)
+	envelope := call.Envelope
+
+	// The history shows whether the task belongs to an earlier Delegation with the same messageId.
+	lacksHistory := response.Task != nil && len(response.Task.UserMessages) == 0
+	if call.NeedsHistory && lacksHistory {
+		polled := agent.GetTask(ctx, response.Task.ID).Task
+		if polled != nil && polled.State == response.Task.State {
+			response.Task.UserMessages = polled.UserMessages
+		}
+	}
+
+	// The task's state shows why a reply was refused.
+	if response.Outcome == wire.Refused && envelope.TaskID != "" {
+		response.Task = rc.taskRecord().Check(agent.GetTask(ctx, envelope.TaskID)).Task
+	}
+
+	if rc.needsDuplicateSearch(call, response) {
+		ctx, cancel := context.WithTimeout(ctx, duplicateSearchTimeout)
+		defer cancel()
+
+		response.Others = agent.ListTasksOf(ctx, wire.Query{MessageID: envelope.MessageID, ContextID: envelope.ContextID})
+	}
+
+	return response
+}
+
+// needsDuplicateSearch reports whether to look for a second task of the message, which a gateway causes if it repeats
+// the request. An agent that deduplicates is only checked after a repeated attempt.
+func (rc *reconciliation) needsDuplicateSearch(call outbox.Call, response wire.Result) bool {
+	startedTask := response.Outcome == wire.Accepted && response.Task != nil && call.Envelope.TaskID == ""
+	searchable := call.Envelope.ContextID != "" && rc.agent.Lookup != v1alpha1.LookupNone
+	if !startedTask || !searchable {
+		return false
+	}
+
+	repeated := call.Attempt.Number > call.Retry.EarlierAttempts+1
+	return repeated || !rc.agent.Deduplicates
+}
+
+// withJournalFailure returns the result of an attempt whose journal write failed with err.
+func withJournalFailure(result outbox.CallResult, err error) *outbox.CallResult {
+	result.Result = wire.Result{
+		Outcome: wire.NotSent,
+		Code:    wire.CodeJournalWriteFailed,
+		Detail:  textutil.CleanLine(err.Error()),
+	}
+
+	cause, tooLong := apierrors.StatusCause(err, metav1.CauseTypeTooLong)
+	result.AreAnnotationsFull = tooLong && cause.Field == "metadata.annotations"
+
+	return &result
+}
+
+// reportSlowResponse starts a timer that updates the status if the agent is slow to respond, as one that blocks until
+// the work is done is. The timer's goroutine uses rc, so the caller must not modify rc or read rc.delegation until stop
+// has returned.
+func (r *Reconciler) reportSlowResponse(ctx context.Context, rc *reconciliation) (stop func()) {
+	reported := make(chan struct{})
+	timer := time.AfterFunc(outbox.ReportWaitAfter, func() {
+		defer close(reported)
+		r.writeSlowResponseStatus(ctx, rc)
+	})
+
+	return func() {
+		fired := !timer.Stop()
+		if fired {
+			<-reported
+		}
+	}
+}
+
+// writeSlowResponseStatus reports that the agent hasn't responded yet. It ignores errors, which lose only this report.
+func (r *Reconciler) writeSlowResponseStatus(ctx context.Context, rc *reconciliation) {
+	ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
+	defer cancel()
+
+	// A user may have edited the Delegation during the call.
+	current, err := cache.GetDelegation(ctx, r.APIReader, rc.name.Namespace, rc.name.Name)
+	if err != nil || current == nil {
+		return
+	}
+	if current.Annotations[v1alpha1.AttemptAnnotation] != rc.delegation.Annotations[v1alpha1.AttemptAnnotation] {
+		return
+	}
+
+	input := r.decisionInput(rc, time.Time{})
+	input.Delegation = current
+	update, changed := outbox.DescribeSlowResponse(input)
+	if !changed {
+		return
+	}
+
+	d := current.DeepCopy()
+	d.Status = update.Status
+	if err := r.writeStatus(ctx, d); err != nil {
+		return
+	}
+	r.reportStatusChange(ctx, rc, current, d, update.Event)
+
+	// After an edit the reconcile keeps its outdated version, so that its next write conflicts.
+	if current.ResourceVersion == rc.delegation.ResourceVersion {
+		rc.delegation = d
+	}
+}

@@ -1,0 +1,95 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package delegation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	ctrl "sigs.k8s.io/controller-runtime"
+
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
+)
+
+// This file handles a rare case: the agent has responded to a message, but the response can't be written to the status.
+// It may be the only record of the task's id or result, so it must survive the failure.
+
+// maxWriteTries is how often one reconcile tries to write a response, before it frees its worker.
+const maxWriteTries = 5
+
+// isResponseAtRisk reports whether runSteps, which returned err, has left a response that still has to be written.
+func (rc *reconciliation) isResponseAtRisk(err error) bool {
+	response := rc.state.unwrittenResponse()
+	if response == nil || errors.Is(err, errTooManySteps) {
+		return false
+	}
+
+	return err != nil || response.StoreError != "" || rc.permits.queuedForSlot
+}
+
+// saveResponse runs the steps again until the response is written. If that takes too long, it keeps the response for a
+// later reconcile. err is the error of the first run.
+func (r *Reconciler) saveResponse(ctx context.Context, rc *reconciliation, err error) (ctrl.Result, error) {
+	for tries := 1; err != nil; tries++ {
+		exhausted := tries >= maxWriteTries || !rc.state.unwrittenSince.IsZero()
+		lastReconcile := rc.managerCtx.Err() != nil
+		if exhausted && !lastReconcile {
+			return r.keepResponse(ctx, rc, err.Error()), nil
+		}
+
+		rc.state.calls.DropSnapshots()
+		r.Agents.Polls.PollAt(rc.delegation.UID, r.Clock.Now())
+
+		select {
+		case <-time.After(backoff.Writes.AfterFailures(min(tries, maxWriteTries))):
+		case <-ctx.Done():
+			return ctrl.Result{}, fmt.Errorf("the outcome of an attempt is recovered after the next start: %w", err)
+		}
+
+		var result ctrl.Result
+		result, err = r.runSteps(ctx, rc)
+		if !rc.isResponseAtRisk(err) {
+			return r.conclude(rc, result, err)
+		}
+	}
+
+	// No write has failed. The response waits for the result store, or for a call that has to come first.
+	cause := cmp.Or(rc.state.unwrittenResponse().StoreError, "another call waits for its slot")
+	return r.keepResponse(ctx, rc, cause), nil
+}
+
+// keepResponse keeps the response in memory, and requeues the Delegation with a growing delay.
+func (r *Reconciler) keepResponse(ctx context.Context, rc *reconciliation, cause string) ctrl.Result {
+	now := r.Clock.Now()
+	r.limitResponseMemory(rc)
+
+	if rc.state.unwrittenSince.IsZero() {
+		rc.state.unwrittenSince = now
+		loggerFor(ctx, rc.delegation).Info("the outcome of an attempt can't be written; it is tried again", "error", cause)
+	}
+	r.Agents.Polls.PollAt(rc.delegation.UID, now)
+
+	delay := backoff.Writes.AfterWaiting(now.Sub(rc.state.unwrittenSince))
+	return r.requeueAt(now.Add(max(delay, time.Second)))
+}
+
+// limitResponseMemory reserves memory for the response, or else reduces the response to its ids.
+func (r *Reconciler) limitResponseMemory(rc *reconciliation) {
+	response := rc.state.unwrittenResponse()
+	isReply := rc.delegation.Spec.Continues != nil
+
+	if rc.delegation.DeletionTimestamp != nil && !isReply {
+		response.DropContent(isReply) // a job's results must not hold up its deletion
+		return
+	}
+
+	refetchable := response.Task != nil && !isReply
+	reserved := r.Budgets.ReserveUnwritten(rc.name, response.Size(), refetchable)
+	if !reserved {
+		response.DropContent(isReply)
+	}
+}
