@@ -17,17 +17,14 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-const (
-	// simMaxSteps is far below the limit of the controller, so that a loop shows early.
-	simMaxSteps = 20
-	// These are conflictRetry, minWriteRetry and maxWriteRetry of the controller.
-	simStaleRetry    = 2 * time.Second
-	simWriteRetry    = 200 * time.Millisecond
-	simMaxWriteRetry = 5 * time.Second
-)
+// simMaxSteps is far below the limit of the controller, so that a loop shows early.
+const simMaxSteps = 20
 
 // simReplica is one process of the operator: a cache that lags behind, a queue, and what it remembers of its calls. All of it is lost in a
 // crash.
@@ -439,11 +436,11 @@ func (r *simReplica) wrote(sc *simScope, w *simWrite, d *v1alpha1.Delegation, er
 		r.desk(id).failures++
 		r.desk(id).calls.DropSnapshots()
 		r.desk(id).poll.next, r.desk(id).poll.dormant = r.s.time(), false
-		r.s.after(min(simWriteRetry<<min(failures, 5), simMaxWriteRetry), r.guard(func() { r.reload(id, 0) }))
+		r.s.after(backoff.Writes.AfterFailures(failures+1), r.guard(func() { r.reload(id, 0) }))
 	case errors.Is(err, errSimGone):
 		r.rest(id, Wait{})
 	case errors.Is(err, errSimConflict):
-		r.rest(id, Wait{Until: r.s.time().Add(simStaleRetry), Poll: sc.d.Status.TaskID != ""}) // what the poll showed is lost
+		r.rest(id, Wait{Until: r.s.time().Add(backoff.AfterConflict), Poll: sc.d.Status.TaskID != ""}) // what the poll showed is lost
 	default:
 		r.rest(id, Wait{Until: r.s.time().Add(5 * time.Millisecond << min(failures, 17)), Poll: sc.d.Status.TaskID != ""})
 		r.desk(id).failures = failures + 1
@@ -650,12 +647,6 @@ func (s *sim) idOf(uid types.UID) int {
 	return slices.IndexFunc(s.server.objects, func(o *simObject) bool { return o.last().UID == uid })
 }
 
-// simAskTimeout bounds a call that changes nothing.
-const simAskTimeout = 30 * time.Second
-
-// simMaxAge is how old the state may be that a message is sent on.
-const simMaxAge = time.Second
-
 // call makes a call within a reconcile, if the agent has a slot. Otherwise the reconcile ends, and the next one decides again.
 func (r *simReplica) call(sc *simScope, c Call, n int) {
 	s := r.s
@@ -666,7 +657,7 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 	started := s.time()
 	done := func(result *CallResult) {
 		if result == nil { // nothing was journalled: another process wrote the object
-			r.rest(sc.id, Wait{Until: s.time().Add(simStaleRetry)})
+			r.rest(sc.id, Wait{Until: s.time().Add(backoff.AfterConflict)})
 			return
 		}
 		result.Started, result.Endpoint, result.Credentials = started, sc.agent.Endpoint, sc.agent.Credentials
@@ -692,7 +683,7 @@ func (r *simReplica) call(sc *simScope, c Call, n int) {
 		}))
 	}
 	if c.Operation == wire.SendMessage {
-		if s.elapsed-sc.read > simMaxAge {
+		if s.elapsed-sc.read > MaxStateAge {
 			r.reload(sc.id, n+1)
 			return
 		}
@@ -1011,7 +1002,7 @@ func (s *sim) roundTrip(r *simReplica, ask func() wire.Result, done func(wire.Re
 	case s.faulty(s.plan.callErrors):
 		// The agent acts, and its response is lost.
 		s.after(there, func() { ask() })
-		s.after(simAskTimeout, r.guard(func() { done(wire.Result{Outcome: wire.Ambiguous, Code: "Timeout"}) }))
+		s.after(agentpool.TaskCallTimeout, r.guard(func() { done(wire.Result{Outcome: wire.Ambiguous, Code: "Timeout"}) }))
 	default:
 		var result wire.Result
 		receive := r.guard(func() {
@@ -1029,7 +1020,6 @@ func (s *sim) roundTrip(r *simReplica, ask func() wire.Result, done func(wire.Re
 const (
 	simFirstPoll = 2 * time.Second
 	simPollMax   = time.Minute
-	simHintDelay = time.Second
 )
 
 // simPoll is when a replica polls a task. A dormant task isn't polled, since it doesn't change any more. Otherwise a schedule would
@@ -1088,7 +1078,7 @@ func (r *simReplica) planPoll(sc *simScope, result *CallResult) {
 	p.next = s.time().Add(max(s.spread(max(p.interval, simFirstPoll)), result.RetryAfter))
 	switch {
 	case !p.hinted.Before(result.Started): // the response may be from before the change
-		p.next, p.dormant = s.time().Add(max(simHintDelay, result.RetryAfter)), false
+		p.next, p.dormant = s.time().Add(max(polls.HintInterval, result.RetryAfter)), false
 	case p.dormant:
 		p.next = s.time().AddDate(1, 0, 0)
 	}
@@ -1098,7 +1088,7 @@ func (r *simReplica) planPoll(sc *simScope, result *CallResult) {
 func (r *simReplica) hint(id int) {
 	p := &r.desk(id).poll
 	p.hinted, p.dormant = r.s.time(), false
-	p.next = earliest(p.next, p.hinted.Add(r.s.between(time.Millisecond, simHintDelay)))
+	p.next = earliest(p.next, p.hinted.Add(r.s.between(time.Millisecond, polls.HintInterval)))
 	r.wakeAt(id, p.next.Sub(start))
 }
 

@@ -25,9 +25,9 @@ import (
 )
 
 const (
-	// hintInterval is the minimum time between a poll and the next one that a hint triggers. Hints within the interval
+	// HintInterval is the minimum time between a poll and the next one that a hint triggers. Hints within the interval
 	// are coalesced.
-	hintInterval = 250 * time.Millisecond
+	HintInterval = 250 * time.Millisecond
 	// maxFailurePause caps the interval after a failed poll, so that work resumes soon after an outage. With jitter,
 	// the interval stays below 30 seconds.
 	maxFailurePause = 27 * time.Second
@@ -230,7 +230,7 @@ func (p *Planner) Polled(uid types.UID, started time.Time, result wire.Result) {
 	interval := addJitter(task.pollInterval(failed))
 	if !task.lastHint.Before(started) {
 		// A hint arrived during the poll, so the response may predate the change.
-		interval = hintInterval
+		interval = HintInterval
 	}
 	task.nextPoll = now.Add(max(interval, result.RetryAfter))
 }
@@ -291,12 +291,12 @@ func (p *Planner) Hint(uid types.UID) {
 	p.hinted[uid] = true
 }
 
-// hint brings the next poll forward as far as hintInterval allows.
+// hint brings the next poll forward as far as HintInterval allows.
 func (p *Planner) hint(task *openTask) {
 	now := p.Clock.Now()
 	task.lastHint = now
 
-	earliest := task.lastPoll.Add(hintInterval)
+	earliest := task.lastPoll.Add(HintInterval)
 	if !earliest.After(now) {
 		earliest = now
 	}

@@ -269,8 +269,8 @@ func TestPollHints(t *testing.T) {
 		now.SetTime(now.Now().Add(time.Second))
 		p.Hint(task.UID)
 		p.Polled(task.UID, time.Unix(0, 0), wire.Result{Outcome: wire.Accepted})
-		if after := p.Track(task).Sub(now.Now()); after != hintInterval {
-			t.Errorf("the next poll is after %s, want %s", after, hintInterval)
+		if after := p.Track(task).Sub(now.Now()); after != HintInterval {
+			t.Errorf("the next poll is after %s, want %s", after, HintInterval)
 		}
 	})
 }
@@ -298,7 +298,7 @@ func TestPollsWithStreams(t *testing.T) {
 	t.Run("an event polls the task immediately, and polls are rare meanwhile", func(t *testing.T) {
 		inPollLoop(t, 1, streams, func(l *pollLoop) {
 			l.wait(maxPoll)
-			if took := l.latency("t-0"); took > hintInterval {
+			if took := l.latency("t-0"); took > HintInterval {
 				t.Errorf("the change was polled after %s", took)
 			}
 		})
