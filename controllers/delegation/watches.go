@@ -7,7 +7,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
@@ -38,12 +37,8 @@ import (
 
 // This file defines which events trigger a reconcile of which Delegation.
 
-const (
-	// workerCount is high because a worker blocks while it calls an agent or waits for an admission webhook.
-	workerCount = 1000
-	// firstRetryDelay is the requeue delay after the first failed reconcile, as in controller-runtime.
-	firstRetryDelay = 5 * time.Millisecond
-)
+// workerCount is high because a worker blocks while it calls an agent or waits for an admission webhook.
+const workerCount = 1000
 
 type workQueue = workqueue.TypedRateLimitingInterface[reconcile.Request]
 
@@ -63,7 +58,7 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager) error {
 	options := workers.FairOptions(workerCount, r)
 	options.LogConstructor = logConstructor(mgr.GetLogger())
 	options.RateLimiter = workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](
-		firstRetryDelay, backoff.Writes.Max)
+		backoff.Reconciles.Min, backoff.Reconciles.Max)
 
 	b := ctrl.NewControllerManagedBy(mgr).
 		Named("delegation").

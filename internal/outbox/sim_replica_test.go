@@ -442,7 +442,7 @@ func (r *simReplica) wrote(sc *simScope, w *simWrite, d *v1alpha1.Delegation, er
 	case errors.Is(err, errSimConflict):
 		r.rest(id, Wait{Until: r.s.time().Add(backoff.AfterConflict), Poll: sc.d.Status.TaskID != ""}) // what the poll showed is lost
 	default:
-		r.rest(id, Wait{Until: r.s.time().Add(5 * time.Millisecond << min(failures, 17)), Poll: sc.d.Status.TaskID != ""})
+		r.rest(id, Wait{Until: r.s.time().Add(backoff.Reconciles.AfterFailures(failures + 1)), Poll: sc.d.Status.TaskID != ""})
 		r.desk(id).failures = failures + 1
 	}
 }
@@ -1017,6 +1017,7 @@ func (s *sim) roundTrip(r *simReplica, ask func() wire.Result, done func(wire.Re
 	}
 }
 
+// These are the pollInterval and maxPollInterval of the simulated RemoteAgent.
 const (
 	simFirstPoll = 2 * time.Second
 	simPollMax   = time.Minute

@@ -15,6 +15,9 @@ const AfterConflict = 2 * time.Second
 // after an outage of the API server.
 var Writes = Policy{Min: 200 * time.Millisecond, Max: 30 * time.Second}
 
+// Reconciles paces the requeues of a Delegation whose reconcile has failed.
+var Reconciles = Policy{Min: 5 * time.Millisecond, Max: Writes.Max}
+
 // Policy describes delays that grow from Min to Max.
 type Policy struct {
 	Min time.Duration
