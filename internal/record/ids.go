@@ -18,27 +18,38 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// Envelope is what a message carries apart from its content.
+// An agent sees all namespaces that share a RemoteAgent as a single caller, so the ID format has to isolate them.
+// A tenant's messageIds start with its namespace name, and its contextIds start with a hash of that name.
+
+// retryInfix separates a job's messageId from the number of its earlier tasks.
+const retryInfix = "-retry-"
+
+// uuidV8Pattern matches the hex digits of a version 8 UUID.
+var uuidV8Pattern = regexp.MustCompile(`^[0-9a-f]{12}8[0-9a-f]{3}[89ab][0-9a-f]{15}$`)
+
+// Envelope holds the fields of a message other than its content.
 type Envelope struct {
+	// MessageID is the messageId as sent to the agent.
 	MessageID string
+	// ContextID is the contextId as sent to the agent. It is empty if the agent chooses one.
 	ContextID string
-	// TaskID is the task that the message continues; empty for a new one.
+	// TaskID is the task that the message continues. It is empty if the message starts a new task.
 	TaskID string
 	// References are the tasks that the message refines.
 	References []string
-	// Encoding is the version of the message's encoding. After a rollback it may be above LatestEncoding.
+	// Encoding is the encoding version of the message. After a rollback it may exceed LatestEncoding.
 	Encoding int32
 }
 
 // Targets are the Delegations that a message continues or refines.
 type Targets struct {
-	// Job is the Delegation that spec.continues names; nil if there is none.
+	// Job is the Delegation referenced by spec.continues, if any.
 	Job *Summary
-	// Refined are the Delegations of spec.refines, in order; nil for one that doesn't exist.
+	// Refined are the Delegations referenced by spec.refines, in order. A missing Delegation is nil.
 	Refined []*Summary
 }
 
-// First returns the target whose context and session the message takes; nil if there is none.
+// First returns the target from which the message inherits its context and session, or nil if there is none.
 func (t Targets) First() *Summary {
 	if len(t.Refined) > 0 {
 		return t.Refined[0]
@@ -46,94 +57,83 @@ func (t Targets) First() *Summary {
 	return t.Job
 }
 
-// Address returns the envelope of the message. The first attempt of each retry fixes the envelope in the journal.
-// Before that, it comes from the spec, from the targets, and from the object's UID. Nothing in it is random, so all
-// replicas compute the same envelope.
+// HasTargets reports whether the message continues or refines other Delegations.
+func (r *Record) HasTargets() bool {
+	return r.IsReply() || len(r.Spec.Refines) > 0
+}
+
+// Address returns the envelope of the message. The first attempt of each retry pins the envelope in the journal. Until
+// then it is derived deterministically from the spec, the targets and the object's UID, so all replicas agree on it.
 func (r *Record) Address(targets Targets, agentChoosesContextIDs bool) Envelope {
-	if a := r.Attempt; a != nil && !r.JournalInferred {
-		return Envelope{
-			MessageID: r.SentMessageID(), ContextID: *cmp.Or(a.Context, new(MapContextID(r.Delegation))),
-			TaskID: a.Task, References: a.References, Encoding: max(a.Encoding, 1),
-		}
+	if r.Attempt == nil || r.JournalInferred {
+		return r.newEnvelope(r.SentMessageID(), targets, agentChoosesContextIDs)
 	}
-	return r.addressNew(r.SentMessageID(), targets, agentChoosesContextIDs)
+
+	contextID := MapContextID(r.Delegation)
+	if r.Attempt.Context != nil {
+		contextID = *r.Attempt.Context
+	}
+
+	return Envelope{
+		MessageID:  r.SentMessageID(),
+		ContextID:  contextID,
+		TaskID:     r.Attempt.Task,
+		References: r.Attempt.References,
+		Encoding:   max(r.Attempt.Encoding, 1),
+	}
 }
 
-// AddressNextRetry returns the envelope of the retry that would follow the latest task, as far as the spec decides it.
+// AddressNextRetry returns the envelope of the retry that would follow the latest task, ignoring any targets.
 func (r *Record) AddressNextRetry(agentChoosesContextIDs bool) Envelope {
-	return r.addressNew(nameMessage(MessageID(r.Delegation), r.Retry.EarlierTasks+1), Targets{}, agentChoosesContextIDs)
+	messageID := retryMessageID(MessageID(r.Delegation), r.Retry.EarlierTasks+1)
+	return r.newEnvelope(messageID, Targets{}, agentChoosesContextIDs)
 }
 
-func (r *Record) addressNew(messageID string, targets Targets, agentChoosesContextIDs bool) Envelope {
-	e := Envelope{MessageID: messageID, ContextID: MapContextID(r.Delegation), Encoding: LatestEncoding}
-	if e.ContextID == "" && !r.HasTargets() && !agentChoosesContextIDs {
-		e.ContextID = GenerateContextID(r.Namespace, e.MessageID)
+func (r *Record) newEnvelope(messageID string, targets Targets, agentChoosesContextIDs bool) Envelope {
+	contextID := MapContextID(r.Delegation)
+	if contextID == "" && !r.HasTargets() && !agentChoosesContextIDs {
+		contextID = GenerateContextID(r.Namespace, messageID)
 	}
 	if first := targets.First(); first != nil {
-		e.ContextID = cmp.Or(first.ContextID, e.ContextID)
+		contextID = cmp.Or(first.ContextID, contextID)
 	}
+
+	envelope := Envelope{
+		MessageID: messageID,
+		ContextID: contextID,
+		Encoding:  LatestEncoding,
+	}
+
 	if targets.Job != nil {
-		e.TaskID = targets.Job.TaskID
+		envelope.TaskID = targets.Job.TaskID
 	}
 	for _, target := range targets.Refined {
 		if target != nil {
-			e.References = append(e.References, target.TaskID)
+			envelope.References = append(envelope.References, target.TaskID)
 		}
 	}
-	return e
+	return envelope
 }
 
-// HasTargets reports whether the message continues or refines other Delegations.
-func (r *Record) HasTargets() bool { return r.IsReply() || len(r.Spec.Refines) > 0 }
-
-// SetEnvelope records where the attempt goes.
-func (a *Attempt) SetEnvelope(e Envelope) {
-	a.Context, a.Task, a.References, a.Encoding = &e.ContextID, e.TaskID, e.References, e.Encoding
+// SetEnvelope records the envelope in the attempt.
+func (a *Attempt) SetEnvelope(envelope Envelope) {
+	a.Context = &envelope.ContextID
+	a.Task = envelope.TaskID
+	a.References = envelope.References
+	a.Encoding = envelope.Encoding
 }
 
-// Session returns the value of the RemoteAgent's sessionHeader for all calls about the Delegation. A reply and a
-// refinement take it from their target. The journal and the status keep it, since that target may be deleted.
-//
-// Some platforms run each conversation on a machine of its own, and route calls by that header. The contextId can't be
-// its value, since the agent may choose the contextId, and the first message needs the header already.
-func (r *Record) Session(targets Targets) string {
-	d := r.Delegation
-	if recorded := r.findRecordedSession(); recorded != "" {
-		return recorded
-	}
-	if first := targets.First(); first != nil && first.Session != "" {
-		return first.Session
-	}
-	return GenerateSession(d.Namespace, cmp.Or(MapContextID(d), GenerateContextID(d.Namespace, MessageID(d))))
+// SpecMessageID returns spec.messageId, or the value that it will be defaulted to on the first attempt.
+func SpecMessageID(d *v1alpha1.Delegation) string {
+	return cmp.Or(d.Spec.MessageID, string(d.UID))
 }
-
-// findRecordedSession returns the session that an attempt or a task has used; empty if there is none.
-func (r *Record) findRecordedSession() string {
-	switch inStatus := r.Status.Delivery.Session; {
-	case r.Attempt != nil && isContextOf(r.Namespace, r.Attempt.Session):
-		return r.Attempt.Session
-	case r.Status.TaskID != "" && isContextOf(r.Namespace, inStatus):
-		return inStatus
-	}
-	return ""
-}
-
-// GenerateSession returns the session of a conversation that begins in a context. Two namespaces never get the same
-// session.
-func GenerateSession(namespace, contextID string) string {
-	return makeContextID(namespace, "session", contextID)
-}
-
-// Namespaces that share a RemoteAgent are one caller to the agent. The form of their ids keeps them apart: a tenant's
-// messageIds begin with the name of its namespace, and its contextIds with a hash of that name.
-
-// SpecMessageID returns the spec.messageId that d has, or will have with its first attempt.
-func SpecMessageID(d *v1alpha1.Delegation) string { return cmp.Or(d.Spec.MessageID, string(d.UID)) }
 
 // HasIDFromUID reports whether the messageId is the Delegation's UID, which no earlier Delegation can have used.
-func HasIDFromUID(d *v1alpha1.Delegation) bool { return SpecMessageID(d) == string(d.UID) }
+func HasIDFromUID(d *v1alpha1.Delegation) bool {
+	return SpecMessageID(d) == string(d.UID)
+}
 
-// MessageID returns the id under which the message of d's first task is sent.
+// MessageID returns the messageId that is sent to the agent for d's first task.
 func MessageID(d *v1alpha1.Delegation) string {
 	if d.UsesCrossNamespaceAgent() {
 		return d.Namespace + "/" + SpecMessageID(d)
@@ -141,107 +141,166 @@ func MessageID(d *v1alpha1.Delegation) string {
 	return SpecMessageID(d)
 }
 
-// retryInfix stands between a job's messageId and the number of its earlier tasks.
-const retryInfix = "-retry-"
-
-// SentMessageID returns the id under which the message of the latest retry is sent.
+// SentMessageID returns the messageId that is sent to the agent for the latest retry.
 func (r *Record) SentMessageID() string {
-	return nameMessage(MessageID(r.Delegation), r.Retry.EarlierTasks)
+	return retryMessageID(MessageID(r.Delegation), r.Retry.EarlierTasks)
 }
 
-// nameMessage returns the id under which the message of a retry is sent. It depends only on the number of earlier
-// tasks, so a cluster that is rebuilt from Git computes the same ids.
-func nameMessage(first string, earlierTasks int32) string {
+// retryMessageID returns the messageId of a retry. The suffix depends only on the number of earlier tasks, so a cluster
+// that is rebuilt from Git computes the same IDs.
+func retryMessageID(messageID string, earlierTasks int32) string {
 	if earlierTasks == 0 {
-		return first
+		return messageID
 	}
-	return first + retryInfix + strconv.Itoa(int(earlierTasks))
+	return messageID + retryInfix + strconv.Itoa(int(earlierTasks))
 }
 
-// SplitMessageID splits an id as it was sent into the job's messageId and the number of its earlier tasks.
+// SplitMessageID splits a sent messageId into the job's messageId and the number of its earlier tasks.
 func SplitMessageID(sent string) (messageID string, earlierTasks int32) {
 	i := strings.LastIndex(sent, retryInfix)
 	if i < 0 {
 		return sent, 0
 	}
-	n, err := strconv.ParseUint(sent[i+len(retryInfix):], 10, 31)
+
+	// 31 bits hold any non-negative int32.
+	count, err := strconv.ParseUint(sent[i+len(retryInfix):], 10, 31)
 	if err != nil {
 		return sent, 0
 	}
-	return sent[:i], int32(n)
+	return sent[:i], int32(count)
 }
 
-// makeContextID returns a version 8 UUID (RFC 9562), since some agents accept only UUIDs. Its first half is a hash of
-// the namespace, and its second half a hash of a name. The kind keeps messageIds and users' contextIds apart.
-func makeContextID(namespace, kind, name string) string {
-	owner, rest := sha256.Sum256([]byte(namespace)), sha256.Sum256([]byte(namespace+"/"+kind+"/"+name))
-	id := slices.Concat(owner[:8], rest[:8])
-	id[6], id[8] = id[6]&0x0f|0x80, id[8]&0x3f|0x80 // the version and the variant
-	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+// MayUseMessageID reports whether d is allowed to send a messageId to a shared agent. The RemoteAgent's own namespace
+// may use any ID that isn't prefixed with the name of another namespace.
+func MayUseMessageID(d *v1alpha1.Delegation, id string) bool {
+	prefix, _, hasPrefix := strings.Cut(id, "/")
+	if !hasPrefix || prefix == d.Namespace {
+		return true
+	}
+
+	isNamespaceName := len(validation.IsDNS1123Label(prefix)) == 0
+	return !isNamespaceName
 }
 
-// GenerateContextID returns the contextId of a message whose Delegation names none.
+// GenerateContextID returns the contextId of a message whose Delegation doesn't specify one.
 func GenerateContextID(namespace, messageID string) string {
 	return makeContextID(namespace, "message", messageID)
 }
 
-// ListOtherContexts returns the contexts that the job may have used apart from ContextID. Each retry gets a context of
-// its own, and a job that hasn't completed may have had one more retry after the backup that it comes from. areKnown
-// is false if these contexts didn't derive from the job's messageIds.
-func (s *Summary) ListOtherContexts() (others []string, areKnown bool) {
-	_, latest := SplitMessageID(s.SentMessageID)
-	last := latest
+// MapContextID returns spec.contextId as it is sent to the agent. For a cross-namespace agent, the ID is hashed into a
+// UUID that belongs to the Delegation's namespace.
+func MapContextID(d *v1alpha1.Delegation) string {
+	id := d.Spec.ContextID
+	if id == "" || !d.UsesCrossNamespaceAgent() {
+		return id
+	}
+
+	// A version 8 UUID was copied from a status, so it is already mapped. MayUseContextID checks its owner.
+	if isUUIDv8(id) {
+		return id
+	}
+	return makeContextID(d.Namespace, "context", id)
+}
+
+// MayUseContextID reports whether d is allowed to send a contextId. Each namespace owns a range of version 8 UUIDs, and
+// all other IDs belong to the RemoteAgent's namespace.
+func MayUseContextID(d *v1alpha1.Delegation, id string) bool {
+	if id == "" || isContextOf(d.Namespace, id) {
+		return true
+	}
+	return !d.UsesCrossNamespaceAgent() && !isUUIDv8(id)
+}
+
+// ListOtherContexts returns the contexts other than ContextID that the job may have used, since each retry gets its
+// own context. known is false if the job's contexts were not derived from its messageIds.
+func (s *Summary) ListOtherContexts() (others []string, known bool) {
+	_, current := SplitMessageID(s.SentMessageID)
+
+	// If the job was restored, it may have been retried once more after the backup was taken.
+	last := current
 	if s.Phase != v1alpha1.PhaseCompleted {
 		last++
 	}
 	if s.HasFixedContext || last == 0 {
 		return nil, true
 	}
-	for tasks := range last + 1 {
-		if tasks != latest {
-			others = append(others, GenerateContextID(s.Namespace, nameMessage(s.MessageID, tasks)))
+
+	for earlierTasks := range last + 1 {
+		if earlierTasks != current {
+			messageID := retryMessageID(s.MessageID, earlierTasks)
+			others = append(others, GenerateContextID(s.Namespace, messageID))
 		}
 	}
-	return others, s.ContextID == GenerateContextID(s.Namespace, s.SentMessageID)
+
+	known = s.ContextID == GenerateContextID(s.Namespace, s.SentMessageID)
+	return others, known
 }
 
-// version8 matches the digits of a version 8 UUID, and captures the first half.
-var version8 = regexp.MustCompile(`^([0-9a-f]{12}8[0-9a-f]{3})[89ab][0-9a-f]{15}$`)
+// makeContextID returns a version 8 UUID (RFC 9562), because LangGraph's Agent Server rejects a contextId that isn't
+// a UUID (see docs/platforms.md).
+//
+// The first half is a hash of the namespace, and the second half is a hash of the name. kind prevents collisions
+// between messageIds and user-provided contextIds. See https://www.rfc-editor.org/rfc/rfc9562 for the layout.
+func makeContextID(namespace, kind, name string) string {
+	namespaceHash := sha256.Sum256([]byte(namespace))
+	nameHash := sha256.Sum256([]byte(namespace + "/" + kind + "/" + name))
 
-// readContextOwner returns the half of a version 8 UUID that stands for a namespace; empty for any other id.
-func readContextOwner(id string) string {
-	if match := version8.FindStringSubmatch(wire.NormalizeContextID(id)); match != nil {
-		return match[1]
+	id := slices.Concat(namespaceHash[:8], nameHash[:8])
+	id[6] = id[6]&0x0f | 0x80 // version
+	id[8] = id[8]&0x3f | 0x80 // variant
+
+	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+}
+
+// isContextOf reports whether makeContextID could have generated the ID for the namespace.
+func isContextOf(namespace, id string) bool {
+	if id == "" || !isUUIDv8(id) {
+		return false
+	}
+
+	const firstHalf = len("00000000-0000-8000-")
+	namespacePrefix := makeContextID(namespace, "", "")[:firstHalf]
+	return strings.HasPrefix(id, namespacePrefix)
+}
+
+func isUUIDv8(id string) bool {
+	return uuidV8Pattern.MatchString(wire.NormalizeContextID(id))
+}
+
+// Session returns the value of the RemoteAgent's sessionHeader for all calls about the Delegation. Replies and
+// refinements inherit it from their target. It is kept in the journal and the status because the target may be deleted.
+//
+// Platforms such as AWS AgentCore Runtime run each conversation on its own machine and route calls by this header (see
+// docs/platforms.md). The contextId can't serve as the value, because the agent may choose it and the first message
+// already needs the header.
+func (r *Record) Session(targets Targets) string {
+	if recorded := r.recordedSession(); recorded != "" {
+		return recorded
+	}
+	if first := targets.First(); first != nil && first.Session != "" {
+		return first.Session
+	}
+
+	contextID := MapContextID(r.Delegation)
+	if contextID == "" {
+		contextID = GenerateContextID(r.Namespace, MessageID(r.Delegation))
+	}
+	return GenerateSession(r.Namespace, contextID)
+}
+
+// recordedSession returns the session that an attempt or a task has already used, if any.
+func (r *Record) recordedSession() string {
+	if r.Attempt != nil && isContextOf(r.Namespace, r.Attempt.Session) {
+		return r.Attempt.Session
+	}
+	if r.Status.TaskID != "" && isContextOf(r.Namespace, r.Status.Delivery.Session) {
+		return r.Status.Delivery.Session
 	}
 	return ""
 }
 
-// isContextOf reports whether a contextId has the form that makeContextID gives those of a namespace.
-func isContextOf(namespace, id string) bool {
-	const firstHalf = len("00000000-0000-8000-")
-	return id != "" && readContextOwner(id) != "" && strings.HasPrefix(id, makeContextID(namespace, "", "")[:firstHalf])
-}
-
-// MapContextID returns spec.contextId as it is sent. If the RemoteAgent is in another namespace, the id is hashed into
-// a UUID of the Delegation's namespace. A version 8 UUID is sent unchanged, because the user has copied it from a
-// status. MayUseContextID checks which namespace owns it.
-func MapContextID(d *v1alpha1.Delegation) string {
-	id := d.Spec.ContextID
-	if id == "" || !d.UsesCrossNamespaceAgent() || readContextOwner(id) != "" {
-		return id
-	}
-	return makeContextID(d.Namespace, "context", id)
-}
-
-// MayUseContextID reports whether d may send a contextId. Each namespace has its own version 8 UUIDs, and all other ids
-// belong to the RemoteAgent's namespace.
-func MayUseContextID(d *v1alpha1.Delegation, id string) bool {
-	return id == "" || isContextOf(d.Namespace, id) || (!d.UsesCrossNamespaceAgent() && readContextOwner(id) == "")
-}
-
-// MayUseMessageID reports whether d may send a messageId to a shared agent. The RemoteAgent's own namespace may use all
-// ids that don't begin with the name of another namespace.
-func MayUseMessageID(d *v1alpha1.Delegation, id string) bool {
-	namespace, _, hasPrefix := strings.Cut(id, "/")
-	return !hasPrefix || namespace == d.Namespace || len(validation.IsDNS1123Label(namespace)) > 0
+// GenerateSession returns the session for a conversation that starts in the given context. Different namespaces never
+// share a session.
+func GenerateSession(namespace, contextID string) string {
+	return makeContextID(namespace, "session", contextID)
 }

@@ -4,11 +4,9 @@
 package record
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"time"
 
@@ -19,29 +17,38 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// ErrNotInJournal says that an attempt isn't in the journal that the API server returned, so that it must not be made.
+// ErrNotInJournal is returned by [ConfirmWrite] if the attempt was not persisted, and therefore must not be made.
 var ErrNotInJournal = errors.New("the attempt is not in the journal that the API server returned")
 
-// LatestEncoding is the version of the rules that turn a Delegation into the bytes of a new message. Agents compare
-// copies of a message, so any change of these bytes needs a new version, and the rules of older ones have to stay.
+// LatestEncoding is the version of the rules for encoding a Delegation as a new message. Agents compare a replay with
+// the original, so any change to the encoded bytes requires a new version, and older versions must remain supported.
 const LatestEncoding = 1
 
-// Journal is what the operator records before it acts. It is an annotation, since backups commonly drop the status.
+// Bounds for the journal values that are copied to the status.
+const (
+	// maxAttemptNumber is low enough that reattempts can't overflow an int32.
+	maxAttemptNumber = 1_000_000_000
+	maxIDLength      = 1024
+	maxAuthorLength  = 512
+	maxYear          = 9000
+)
+
+// Journal is the operator's write-ahead record. It is stored in an annotation because backups commonly drop the status.
 type Journal struct {
-	// Attempt is the latest attempt of the latest retry; nil before its first one.
+	// Attempt is the latest attempt of the latest retry, or nil if that retry has made none.
 	Attempt *Attempt
-	// Retry is the latest retry; zero before the first one.
+	// Retry is the latest retry. It is zero if the job has never been retried.
 	Retry Retry
-	// Resolution is the last spec.resolution that the operator carried out; nil if there was none.
+	// Resolution is the last spec.resolution that the operator applied, if any.
 	Resolution *v1alpha1.ResolutionStatus
-	// End says how the latest retry has ended, if the agent can't show that end; nil otherwise.
+	// End is the terminal outcome of the latest retry. It is set only if the outcome can't be read from the agent.
 	End *End
-	// FoundAt is the digest of the endpoint at which a lookup found the task, if no attempt went to that endpoint. It also
-	// proves that the work has begun, so that a restore without the status doesn't send the message.
+	// FoundAt is the digest of the endpoint where a lookup found the task, if no attempt was sent there. It also
+	// proves that the work has begun, so the message isn't sent after a restore that drops the status.
 	FoundAt string
 }
 
-// journalJSON is the form of a Journal in its annotation.
+// journalJSON is the serialized form of a Journal.
 type journalJSON struct {
 	*Attempt
 	Retry      Retry                      `json:"retry,omitzero"`
@@ -50,189 +57,281 @@ type journalJSON struct {
 	FoundAt    string                     `json:"foundAt,omitempty"`
 }
 
-// End is the journal's record of an end that the agent can't show: the Delegation has no task of its own, or it has
-// ended without the agent's report. Without this record, a restore that drops the status would send the message, or
-// follow the task again. It isn't an attempt.
-type End struct {
-	Phase v1alpha1.Phase `json:"phase"`
-	Time  time.Time      `json:"time"`
-	// Reason and Message are those of the condition Ready, without the remedy.
-	Reason  v1alpha1.Reason `json:"reason"`
-	Message string          `json:"message,omitempty"`
-	// WaitsFor is status.delivery.waitsFor.
-	WaitsFor v1alpha1.WaitsFor `json:"waitsFor,omitempty"`
-	// Delivery and Code are status.delivery.state and the code of its last error.
-	Delivery v1alpha1.DeliveryState `json:"delivery,omitempty"`
-	Code     wire.Code              `json:"code,omitempty"`
-	// Task is status.taskId. The job of a reply may have another task by the time of a restore.
-	Task string `json:"task,omitempty"`
-}
-
-// isValid reports whether the operator could have written e.
-func (e *End) isValid() bool {
-	class := e.Reason.Class()
-	states := []v1alpha1.DeliveryState{"", v1alpha1.DeliveryOpen, v1alpha1.DeliveryNotAccepted, v1alpha1.DeliveryAccepted}
-	return e.Phase.Finished() && slices.Contains(states, e.Delivery) &&
-		(e.WaitsFor == "" || e.WaitsFor == v1alpha1.WaitsForForce) &&
-		(class == v1alpha1.ClassReady || class == v1alpha1.ClassFailed)
-}
-
-// Retry is the journal's record of the latest retry of a job.
-type Retry struct {
-	// Number counts the retries from 1.
-	Number int32 `json:"number"`
-	// EarlierTasks and EarlierAttempts count the job's tasks and attempts before this retry.
-	EarlierTasks    int32 `json:"earlierTasks,omitempty"`
-	EarlierAttempts int32 `json:"earlierAttempts,omitempty"`
-	// Started is when the retry began. Its delivery deadline counts from then.
-	Started time.Time `json:"started"`
-	// IsRequested says that a person requested this retry, and not spec.retry.
-	IsRequested bool `json:"requested,omitempty"`
-	// Request and Author are those of the last spec.retryRequest that the operator carried out.
-	Request int32  `json:"request,omitempty"`
-	Author  string `json:"author,omitempty"`
-}
-
-// IsAutomatic reports whether spec.retry has caused the retry.
-func (r Retry) IsAutomatic() bool { return r.Number > 0 && !r.IsRequested }
-
-// Attempt is the journal's record of the latest attempt to deliver a message.
+// Attempt is the journal entry for the latest attempt to deliver a message.
 type Attempt struct {
-	// Number counts from 1, and doesn't start again with a retry.
+	// Number starts at 1 and keeps increasing across retries.
 	Number int32 `json:"number"`
-	// Holder names the process that made the attempt. Every start of a process has its own name.
+	// Holder identifies the process that made the attempt. It changes on every restart.
 	Holder string `json:"holder"`
-	// Object is the UID of the Delegation that made the first attempt of this retry. A restored Delegation has another.
+	// Object is the UID of the Delegation that made this retry's first attempt. A restored Delegation has a new UID.
 	Object types.UID `json:"object,omitempty"`
-	// First is when the first attempt of this retry was journalled, and Started when this one was.
-	First   time.Time `json:"first"`
+
+	// First is the time at which this retry's first attempt was journaled.
+	First time.Time `json:"first"`
+	// Started is the time at which this attempt was journaled.
 	Started time.Time `json:"started"`
-	// Deadline is when this attempt ends. No byte of the message is sent after it.
+	// Deadline is the end of this attempt. No part of the message is sent after it.
 	Deadline time.Time `json:"deadline"`
-	// Endpoint is the digest of the endpoint that the message goes to, and Version the protocol version.
+
+	// Endpoint is the digest of the destination endpoint.
 	Endpoint string `json:"endpoint"`
-	Version  string `json:"version,omitempty"`
-	// Elsewhere says that an earlier open attempt went to another endpoint or task, so a lookup can't find that attempt.
+	// Version is the A2A protocol version.
+	Version string `json:"version,omitempty"`
+	// Elsewhere is true if an earlier attempt in doubt went to another endpoint or task, where a lookup can't find it.
 	Elsewhere bool `json:"elsewhere,omitempty"`
-	// Contract is what the agent had promised when the first attempt that may have arrived began.
+	// Contract holds the agent's guarantees as of the first attempt that may have arrived.
 	Contract Contract `json:"contract,omitzero"`
-	// Body is the digest of the message. It is fixed once an attempt may have arrived.
+
+	// Body is the digest of the message. It is immutable once an attempt may have arrived.
 	Body string `json:"body"`
-	// Inputs are the digests of the parts that come from ConfigMaps and results.
-	// They are nil if an earlier open attempt may have sent other inputs.
+	// Inputs are the digests of the parts that come from ConfigMaps and results. The map is nil if an earlier attempt
+	// in doubt may have sent different inputs.
 	Inputs map[int]string `json:"inputs,omitempty"`
-	// Encoding is the LatestEncoding of the manager that made the first attempt. Zero counts as 1.
+	// Encoding is the LatestEncoding of the manager that made the first attempt. Zero is treated as 1.
 	Encoding int32 `json:"encoding,omitempty"`
-	// Credentials is the version of the credentials; empty without any.
+	// Credentials is the version of the credentials, if any were used.
 	Credentials string `json:"credentials,omitempty"`
-	// Context is the contextId of the message, which may be empty. If it is nil, the contextId comes from the spec.
+
+	// Context is the contextId of the message, which may be empty. If nil, the contextId is taken from the spec.
 	Context *string `json:"context,omitempty"`
-	// Session is the value of the agent's session header; empty if it has none.
+	// Session is the value of the session header, if the agent has one.
 	Session string `json:"session,omitempty"`
-	// Task is the task that the message continues, and References are those that it refines.
-	Task       string   `json:"task,omitempty"`
+	// Task is the task that the message continues.
+	Task string `json:"task,omitempty"`
+	// References are the tasks that the message refines.
 	References []string `json:"references,omitempty"`
-	// QuestionTime is the agent's timestamp of the question that the message replies to. If the task still has that
+	// QuestionTime is the agent's timestamp of the question that the message replies to. If the task still has this
 	// timestamp, the reply may not have arrived.
 	QuestionTime *time.Time `json:"questionTime,omitempty"`
 }
 
-// Contract is what an agent has promised about an attempt. A later promise says nothing about that attempt.
+// Contract is a snapshot of the agent's guarantees for an attempt. Later guarantees don't apply retroactively.
 type Contract struct {
-	// Since is when the attempt began.
+	// Since is the start time of the attempt.
 	Since time.Time `json:"since"`
-	// Caller is the digest of the references to the credentials.
-	// An agent deduplicates and lists tasks for each caller separately.
+	// Caller is the digest of the credential references. Agents deduplicate messages and list tasks per caller.
 	Caller string `json:"caller,omitempty"`
-	// DeduplicatedUntil is when the agent forgets the messageId; zero if it doesn't deduplicate.
+	// DeduplicatedUntil is when the agent forgets the messageId. It is zero if the agent doesn't deduplicate.
 	DeduplicatedUntil time.Time `json:"deduplicatedUntil,omitzero"`
-	// ListedUntil is when the agent may stop listing the task; zero if its list of tasks proves nothing.
+	// ListedUntil is when the agent may stop listing the task. It is zero if the task list is not authoritative.
 	ListedUntil time.Time `json:"listedUntil,omitzero"`
 }
 
-// WriteJournal replaces the journal of d.
-func WriteJournal(d *v1alpha1.Delegation, j Journal) error {
-	text, err := json.Marshal(journalJSON{j.Attempt, j.Retry, j.Resolution, j.End, j.FoundAt})
+// Retry is the journal entry for the latest retry of a job.
+type Retry struct {
+	// Number is 1 for the first retry.
+	Number int32 `json:"number"`
+	// EarlierTasks is the number of tasks before this retry.
+	EarlierTasks int32 `json:"earlierTasks,omitempty"`
+	// EarlierAttempts is the number of attempts before this retry.
+	EarlierAttempts int32 `json:"earlierAttempts,omitempty"`
+	// Started is the start time of the retry, from which its delivery deadline is measured.
+	Started time.Time `json:"started"`
+
+	// IsRequested is true if the retry was requested by a user rather than triggered by spec.retry.
+	IsRequested bool `json:"requested,omitempty"`
+	// Request is the number of the last spec.retryRequest that the operator processed.
+	Request int32 `json:"request,omitempty"`
+	// Author is the author of that request.
+	Author string `json:"author,omitempty"`
+}
+
+// IsAutomatic reports whether the retry was triggered by spec.retry.
+func (r Retry) IsAutomatic() bool {
+	return r.Number > 0 && !r.IsRequested
+}
+
+// End is the journal entry for a terminal outcome that can't be read from the agent, either because the Delegation has
+// no task of its own or because it ended without a report from the agent. Without this entry, a restore that drops the
+// status would cause the operator to send the message or resume polling. An End doesn't count as an attempt.
+type End struct {
+	// Phase is the terminal phase.
+	Phase v1alpha1.Phase `json:"phase"`
+	// Time is when the Delegation ended.
+	Time time.Time `json:"time"`
+	// Reason is the reason of the Ready condition.
+	Reason v1alpha1.Reason `json:"reason"`
+	// Message is the message of the Ready condition, without the suggested remedy.
+	Message string `json:"message,omitempty"`
+	// WaitsFor is status.delivery.waitsFor.
+	WaitsFor v1alpha1.WaitsFor `json:"waitsFor,omitempty"`
+	// Delivery is status.delivery.state.
+	Delivery v1alpha1.DeliveryState `json:"delivery,omitempty"`
+	// Code is status.delivery.lastError.code.
+	Code wire.Code `json:"code,omitempty"`
+	// Task is status.taskId. A reply needs it because its job may have a different task by the time of a restore.
+	Task string `json:"task,omitempty"`
+}
+
+// WriteJournal sets the journal annotation on d. The caller is responsible for persisting the object.
+func WriteJournal(d *v1alpha1.Delegation, journal Journal) error {
+	text, err := json.Marshal(journalJSON{
+		Attempt:    journal.Attempt,
+		Retry:      journal.Retry,
+		Resolution: journal.Resolution,
+		End:        journal.End,
+		FoundAt:    journal.FoundAt,
+	})
 	if err != nil {
 		return fmt.Errorf("journal of %s/%s: %w", d.Namespace, d.Name, err)
 	}
+
 	metav1.SetMetaDataAnnotation(&d.ObjectMeta, v1alpha1.AttemptAnnotation, string(text))
 	return nil
 }
 
-// parseJournal returns the journal of d; the zero Journal if there is none. An error means that the annotation can't be
-// read, and that the message may have been sent.
+// Token authorizes one attempt. The A2A client requires a Token, and only [ConfirmWrite] returns a valid one, so the
+// manager can't make an attempt that hasn't been persisted in etcd.
+type Token struct {
+	attempt Attempt
+}
+
+// Deadline returns the time after which no part of the message may be sent. It is zero for the zero Token.
+func (t Token) Deadline() time.Time {
+	return t.attempt.Deadline
+}
+
+// ConfirmWrite verifies that an attempt was persisted and returns its token. written must be the API server's response
+// to the journal write, and previousVersion the resourceVersion that the write replaced.
+//
+// It returns ErrNotInJournal if the attempt wasn't persisted, or a parse error if the journal is invalid.
+func ConfirmWrite(written *v1alpha1.Delegation, previousVersion string, attempt Attempt) (Token, error) {
+	journal, err := parseJournal(written)
+	if err != nil {
+		return Token{}, err
+	}
+
+	if written.ResourceVersion == "" || written.ResourceVersion == previousVersion {
+		return Token{}, ErrNotInJournal
+	}
+	if journal.Attempt == nil || !journal.Attempt.matches(&attempt) {
+		return Token{}, ErrNotInJournal
+	}
+
+	return Token{attempt: *journal.Attempt}, nil
+}
+
+func (a *Attempt) matches(other *Attempt) bool {
+	return a.Number == other.Number && a.Holder == other.Holder && a.Body == other.Body
+}
+
+// parseJournal returns the journal of d, or the zero Journal if it has none. After an error, the caller must assume
+// that the message may have been sent.
 func parseJournal(d *v1alpha1.Delegation) (Journal, error) {
 	text, ok := d.Annotations[v1alpha1.AttemptAnnotation]
 	if !ok {
 		return Journal{}, nil
 	}
-	var j journalJSON
-	err := json.Unmarshal([]byte(text), &j)
-	switch a := j.Attempt; {
-	case err != nil:
-	case reflect.ValueOf(j).IsZero(), a != nil && (a.Number < 1 || a.Deadline.IsZero()):
-		err = errors.New("number or deadline is missing")
-	case j.End != nil && !j.End.isValid():
-		err = errors.New("the end has no final phase and reason")
-	case j.Retry != Retry{} && (j.Retry.Number < 1 || d.Spec.Continues != nil),
-		a != nil && a.Number <= j.Retry.EarlierAttempts:
-		err = errors.New("the retry doesn't fit this Delegation")
-	case !j.fitsStatus():
-		err = errors.New("a number or time is out of range, or an id is too long")
-	}
-	if err != nil {
+
+	var parsed journalJSON
+	if err := json.Unmarshal([]byte(text), &parsed); err != nil {
 		return Journal{}, fmt.Errorf("annotation %s: %w", v1alpha1.AttemptAnnotation, err)
 	}
-	return Journal{j.Attempt, j.Retry, j.Resolution, j.End, j.FoundAt}, nil
+	if err := parsed.validate(d); err != nil {
+		return Journal{}, fmt.Errorf("annotation %s: %w", v1alpha1.AttemptAnnotation, err)
+	}
+
+	return Journal{
+		Attempt:    parsed.Attempt,
+		Retry:      parsed.Retry,
+		Resolution: parsed.Resolution,
+		End:        parsed.End,
+		FoundAt:    parsed.FoundAt,
+	}, nil
 }
 
-// fitsStatus reports whether the values that the operator copies into the status are within the bounds of the API. Only
-// a journal that a person has edited can fail this check. maxAttempts is low enough that further attempts can't
-// overflow the number.
-func (j journalJSON) fitsStatus() bool {
-	const maxAttempts, maxID, maxAuthor = 1_000_000_000, 1024, 512
-	a, r := cmp.Or(j.Attempt, &Attempt{}), j.Retry
-	hasWrongYear := func(t time.Time) bool { return t.UTC().Year() < 1 || t.UTC().Year() > 9000 }
-	times := []time.Time{a.First, a.Started, a.Deadline, a.Contract.Since, r.Started}
-	if end := j.End; end != nil {
-		times = append(times, end.Time)
+// validate returns an error if the operator could not have written this journal for d.
+func (j journalJSON) validate(d *v1alpha1.Delegation) error {
+	attempt := j.Attempt
+
+	attemptIncomplete := attempt != nil && (attempt.Number < 1 || attempt.Deadline.IsZero())
+	if j == (journalJSON{}) || attemptIncomplete {
+		return errors.New("number or deadline is missing")
 	}
-	if done := j.Resolution; done != nil {
-		actions := []v1alpha1.ResolutionAction{
-			v1alpha1.ResolutionAdopt, v1alpha1.ResolutionResend, v1alpha1.ResolutionDone, v1alpha1.ResolutionAbandon,
-		}
-		if !slices.Contains(actions, done.Action) || done.Attempt < 0 || done.Time.IsZero() ||
-			len(done.TaskID) > maxID || len(done.Author) > maxAuthor {
+
+	if j.End != nil && !j.End.isValid() {
+		return errors.New("the end has no final phase and reason")
+	}
+
+	retryInvalid := j.Retry != Retry{} && (j.Retry.Number < 1 || d.Spec.Continues != nil)
+	attemptPredatesRetry := attempt != nil && attempt.Number <= j.Retry.EarlierAttempts
+	if retryInvalid || attemptPredatesRetry {
+		return errors.New("the retry doesn't fit this Delegation")
+	}
+
+	if !j.fitsStatus() {
+		return errors.New("a number or time is out of range, or an id is too long")
+	}
+	return nil
+}
+
+// isValid reports whether the operator could have written e.
+func (e *End) isValid() bool {
+	states := []v1alpha1.DeliveryState{
+		"", v1alpha1.DeliveryOpen, v1alpha1.DeliveryNotAccepted, v1alpha1.DeliveryAccepted,
+	}
+	if !e.Phase.Finished() || !slices.Contains(states, e.Delivery) {
+		return false
+	}
+	if e.WaitsFor != "" && e.WaitsFor != v1alpha1.WaitsForForce {
+		return false
+	}
+
+	class := e.Reason.Class()
+	return class == v1alpha1.ClassReady || class == v1alpha1.ClassFailed
+}
+
+// fitsStatus reports whether the values that the operator copies to the status would pass API validation. Only a
+// manually edited journal can fail this check.
+func (j journalJSON) fitsStatus() bool {
+	if j.Attempt != nil && !attemptFitsStatus(j.Attempt) {
+		return false
+	}
+	if j.Resolution != nil && !resolutionFitsStatus(j.Resolution) {
+		return false
+	}
+	if j.End != nil && !timesFitStatus(j.End.Time) {
+		return false
+	}
+	return retryFitsStatus(j.Retry)
+}
+
+func attemptFitsStatus(attempt *Attempt) bool {
+	if attempt.Number > maxAttemptNumber || len(attempt.Task) > maxIDLength {
+		return false
+	}
+	if attempt.Context != nil && len(*attempt.Context) > maxIDLength {
+		return false
+	}
+	return timesFitStatus(attempt.First, attempt.Started, attempt.Deadline, attempt.Contract.Since)
+}
+
+func resolutionFitsStatus(resolution *v1alpha1.ResolutionStatus) bool {
+	actions := []v1alpha1.ResolutionAction{
+		v1alpha1.ResolutionAdopt, v1alpha1.ResolutionResend, v1alpha1.ResolutionDone, v1alpha1.ResolutionAbandon,
+	}
+	if !slices.Contains(actions, resolution.Action) || resolution.Attempt < 0 {
+		return false
+	}
+	if len(resolution.TaskID) > maxIDLength || len(resolution.Author) > maxAuthorLength {
+		return false
+	}
+	return !resolution.Time.IsZero() && timesFitStatus(resolution.Time.Time)
+}
+
+func retryFitsStatus(retry Retry) bool {
+	if retry.EarlierAttempts < 0 || retry.EarlierAttempts > maxAttemptNumber {
+		return false
+	}
+	return retry.EarlierTasks >= 0 && timesFitStatus(retry.Started)
+}
+
+func timesFitStatus(times ...time.Time) bool {
+	for _, t := range times {
+		year := t.UTC().Year()
+		if year < 1 || year > maxYear {
 			return false
 		}
-		times = append(times, done.Time.Time)
 	}
-	return !slices.ContainsFunc(times, hasWrongYear) &&
-		min(r.EarlierAttempts, r.EarlierTasks) >= 0 && max(a.Number, r.EarlierAttempts) <= maxAttempts &&
-		max(len(a.Task), len(*cmp.Or(a.Context, new("")))) <= maxID
+	return true
 }
-
-// Token is the right to send one attempt. Only Fence makes one that is valid, and the A2A client requires
-// this type. So the manager can send nothing that isn't in etcd.
-type Token struct {
-	attempt Attempt
-}
-
-// ConfirmWrite returns the token for an attempt. written has to be the API server's response to the journal write, and before
-// is the resourceVersion that this write replaced. The error is ErrNotInJournal, or says why the journal is unreadable.
-func ConfirmWrite(written *v1alpha1.Delegation, before string, a Attempt) (Token, error) {
-	journal, err := parseJournal(written)
-	if err != nil {
-		return Token{}, err
-	}
-	got := journal.Attempt
-	isWritten := written.ResourceVersion != "" && written.ResourceVersion != before
-	if !isWritten || got == nil || got.Number != a.Number || got.Holder != a.Holder || got.Body != a.Body {
-		return Token{}, ErrNotInJournal
-	}
-	return Token{attempt: *got}, nil
-}
-
-// Deadline returns the time after which no byte of the attempt may be sent; zero for a zero Token.
-func (t Token) Deadline() time.Time { return t.attempt.Deadline }

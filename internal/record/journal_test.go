@@ -55,7 +55,11 @@ func TestWriteJournal(t *testing.T) {
 		before, want map[string]string
 	}{
 		{"a Delegation without annotations gets the journal", nil, map[string]string{v1alpha1.AttemptAnnotation: fullJournal}},
-		{"other annotations stay", map[string]string{"team": "books"}, map[string]string{"team": "books", v1alpha1.AttemptAnnotation: fullJournal}},
+		{
+			"other annotations stay",
+			map[string]string{"team": "books"},
+			map[string]string{"team": "books", v1alpha1.AttemptAnnotation: fullJournal},
+		},
 		{"the journal of the earlier attempt is replaced", map[string]string{v1alpha1.AttemptAnnotation: "{}"},
 			map[string]string{v1alpha1.AttemptAnnotation: fullJournal}},
 	}
@@ -95,7 +99,11 @@ func TestReadJournal(t *testing.T) {
 	}{
 		{"a journal with all fields is read", fullJournal, fullAttempt()},
 		{"fields of a later release are ignored", `{"number":1,"body":"sha256:body","deadline":"2026-09-30T12:00:00Z","shard":3}`, minimal},
-		{"a journal that was edited by hand is read", "{\n  \"body\": \"sha256:body\",\n  \"deadline\": \"2026-09-30T12:00:00Z\",\n  \"number\": 1\n}\n", minimal},
+		{
+			"a journal that was edited by hand is read",
+			"{\n  \"body\": \"sha256:body\",\n  \"deadline\": \"2026-09-30T12:00:00Z\",\n  \"number\": 1\n}\n",
+			minimal,
+		},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -166,24 +174,25 @@ func TestNotReadJournal(t *testing.T) {
 
 // unreadable are journals that have to give an error, never "no attempt": the message may have been sent.
 var unreadable = map[string]string{
-	"an empty journal is unreadable":                               ``,
-	"a journal that isn't JSON is unreadable":                      `attempt 2`,
-	"a journal that was cut off is unreadable":                     fullJournal[:len(fullJournal)-1],
-	"two journals in one annotation are unreadable":                fullJournal + fullJournal,
-	"a journal that is null is unreadable":                         `null`,
-	"a journal that is a list is unreadable":                       `[]`,
-	"a journal without fields is unreadable":                       `{}`,
-	"a journal without a number is unreadable":                     `{"body":"sha256:body"}`,
-	"a journal with number 0 is unreadable":                        `{"number":0,"body":"sha256:body"}`,
-	"a journal with number -1 is unreadable":                       `{"number":-1,"body":"sha256:body"}`,
-	"a journal with a fractional number is unreadable":             `{"number":1.5,"body":"sha256:body"}`,
-	"a journal with a number above 32 bits is unreadable":          `{"number":2147483648,"body":"sha256:body"}`,
-	"a journal without a body is unreadable":                       `{"number":2}`,
-	"a journal without a deadline is unreadable":                   `{"number":2,"body":"sha256:body"}`,
-	"a journal with an invalid time is unreadable":                 `{"number":2,"body":"sha256:body","deadline":"today"}`,
-	"a journal with too many attempts is unreadable":               strings.Replace(fullJournal, `"number":2`, `"number":2147483647`, 1),
-	"a journal with -1 earlier attempts is unreadable":             `{"retry":{"number":1,"earlierAttempts":-1}}`,
-	"a journal with a context above 1 KiB is unreadable":           `{"number":2,"body":"b","deadline":"2026-10-01T00:00:00Z","context":"` + strings.Repeat("c", 1025) + `"}`,
+	"an empty journal is unreadable":                      ``,
+	"a journal that isn't JSON is unreadable":             `attempt 2`,
+	"a journal that was cut off is unreadable":            fullJournal[:len(fullJournal)-1],
+	"two journals in one annotation are unreadable":       fullJournal + fullJournal,
+	"a journal that is null is unreadable":                `null`,
+	"a journal that is a list is unreadable":              `[]`,
+	"a journal without fields is unreadable":              `{}`,
+	"a journal without a number is unreadable":            `{"body":"sha256:body"}`,
+	"a journal with number 0 is unreadable":               `{"number":0,"body":"sha256:body"}`,
+	"a journal with number -1 is unreadable":              `{"number":-1,"body":"sha256:body"}`,
+	"a journal with a fractional number is unreadable":    `{"number":1.5,"body":"sha256:body"}`,
+	"a journal with a number above 32 bits is unreadable": `{"number":2147483648,"body":"sha256:body"}`,
+	"a journal without a body is unreadable":              `{"number":2}`,
+	"a journal without a deadline is unreadable":          `{"number":2,"body":"sha256:body"}`,
+	"a journal with an invalid time is unreadable":        `{"number":2,"body":"sha256:body","deadline":"today"}`,
+	"a journal with too many attempts is unreadable":      strings.Replace(fullJournal, `"number":2`, `"number":2147483647`, 1),
+	"a journal with -1 earlier attempts is unreadable":    `{"retry":{"number":1,"earlierAttempts":-1}}`,
+	"a journal with a context above 1 KiB is unreadable": `{"number":2,"body":"b","deadline":"2026-10-01T00:00:00Z","context":"` +
+		strings.Repeat("c", 1025) + `"}`,
 	"a journal with retry -1 is unreadable":                        `{"retry":{"number":-1}}`,
 	"a journal with a retry without a number is unreadable":        `{"retry":{"earlierTasks":1},` + fullJournal[1:],
 	"a journal whose attempt is of an earlier retry is unreadable": `{"retry":{"number":1,"earlierAttempts":2},` + fullJournal[1:],
@@ -207,7 +216,7 @@ func TestUnreadableJournal(t *testing.T) {
 	}
 }
 
-func TestFence(t *testing.T) {
+func TestConfirmWrite(t *testing.T) {
 	another := func(change func(*Attempt)) Attempt {
 		a := fullAttempt()
 		change(&a)
@@ -225,9 +234,17 @@ func TestFence(t *testing.T) {
 		{"the journal that was written gives a token", written(t, fullAttempt()), nil},
 		{"a Delegation without a resourceVersion gives no token", notWritten, ErrNotInJournal},
 		{"a Delegation from before the write gives no token", before, ErrNotInJournal},
-		{"a Delegation without a journal gives no token", &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{ResourceVersion: "7"}}, ErrNotInJournal},
+		{
+			"a Delegation without a journal gives no token",
+			&v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{ResourceVersion: "7"}},
+			ErrNotInJournal,
+		},
 		{"the journal of a retry without an attempt gives no token", journal(`{"retry":{"number":1}}`), ErrNotInJournal},
-		{"the journal of another process gives no token", written(t, another(func(a *Attempt) { a.Holder = "manager-1_b" })), ErrNotInJournal},
+		{
+			"the journal of another process gives no token",
+			written(t, another(func(a *Attempt) { a.Holder = "manager-1_b" })),
+			ErrNotInJournal,
+		},
 		{"the journal of the earlier attempt gives no token", written(t, another(func(a *Attempt) { a.Number = 1 })), ErrNotInJournal},
 		{"the journal of a later attempt gives no token", written(t, another(func(a *Attempt) { a.Number = 3 })), ErrNotInJournal},
 		{"the journal of another body gives no token", written(t, another(func(a *Attempt) { a.Body = "sha256:other" })), ErrNotInJournal},

@@ -37,12 +37,12 @@ func TestReadNamesTheState(t *testing.T) {
 		return spec{MessageID: "m-1", RetryRequest: &v1alpha1.RetryRequest{Number: 1, MessageID: messageID}}
 	}
 	for _, c := range []struct {
-		name     string
-		journal  string
-		spec     spec
-		status   status
-		life     Lifecycle
-		delivery Delivery
+		name      string
+		journal   string
+		spec      spec
+		status    status
+		lifecycle Lifecycle
+		delivery  Delivery
 	}{
 		{"a new Delegation", none, spec{}, status{}, Active, Fresh},
 		{"an attempt without an outcome", attempt1, spec{}, status{}, Active, InDoubt},
@@ -54,7 +54,7 @@ func TestReadNamesTheState(t *testing.T) {
 		{"a restore has dropped an end", ended, spec{}, status{}, Active, EndedLocally},
 		{"a damaged journal", "{", spec{}, status{}, Active, Unreadable},
 		{"a recovery has failed", attempt1, spec{}, status{Phase: v1alpha1.PhaseUnknown, Attempts: 1}, Active, Unknown},
-		{"a person has decided to resend", attempt1, spec{}, resent, Active, Resending},
+		{"the user has decided to resend", attempt1, spec{}, resent, Active, Resending},
 		{"the resend has begun", attempt2, spec{}, resent, Active, InDoubt},
 		{"a running task", attempt1, spec{}, status{Phase: v1alpha1.PhaseWorking, TaskID: "t-1"}, Active, Accepted},
 		{"a failed job", attempt1, spec{}, failed, Done, TaskEnded},
@@ -68,11 +68,11 @@ func TestReadNamesTheState(t *testing.T) {
 			if c.journal != none {
 				d.Annotations = map[string]string{v1alpha1.AttemptAnnotation: c.journal}
 			}
-			if r := Read(d); r.Lifecycle != c.life || r.Delivery != c.delivery {
-				t.Errorf("the state is %s and %s; want %s and %s", r.Lifecycle, r.Delivery, c.life, c.delivery)
+			if r := Read(d); r.Lifecycle != c.lifecycle || r.Delivery != c.delivery {
+				t.Errorf("the state is %s and %s; want %s and %s", r.Lifecycle, r.Delivery, c.lifecycle, c.delivery)
 			}
-			if IsFinished(d) != c.life.IsFinished() || IsDone(d) != (c.life == Done) {
-				t.Errorf("IsFinished is %t and IsDone %t for the life %s", IsFinished(d), IsDone(d), c.life)
+			if IsFinished(d) != c.lifecycle.IsFinished() || IsDone(d) != (c.lifecycle == Done) {
+				t.Errorf("IsFinished is %t and IsDone %t for the lifecycle %s", IsFinished(d), IsDone(d), c.lifecycle)
 			}
 		})
 	}

@@ -8,56 +8,63 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// Report is what the status of a Delegation is about to say: why it waits, how its task fares, or how it has ended.
-type Report struct {
-	// Reason is the reason of the conditions.
-	Reason v1alpha1.Reason
-	// Message says what happened, and what a person can do about it.
-	Message string
-	// Phase is the phase that goes with the reason. If empty, the writer of the status chooses it.
-	Phase v1alpha1.Phase
-	// WaitsFor is what the Delegation waits for. If empty, it is what the reason usually waits for.
-	WaitsFor v1alpha1.WaitsFor
-	// IsTransient says that the situation ends within moments. It isn't written over an earlier report.
-	IsTransient bool
-}
-
-// Event is a Kubernetes Event.
-type Event struct {
-	IsWarning bool
-	Reason    string
-	Message   string
-}
-
-// UncomparedTask is the message of the condition Delivered for an earlier task that couldn't be compared.
+// UncomparedTask is the message of the Delivered condition for an earlier task whose message couldn't be compared.
 const UncomparedTask = "the task is from an earlier Delegation with this messageId. " +
 	"The operator couldn't compare all of that message, so it may have had another content"
 
-// Changes is what one status write changed, for logs, metrics and traces. Only the process whose write succeeded sees a
-// change, so no change is counted twice.
+// Report is the input for a status update. It explains why a Delegation is waiting, how its task is progressing, or
+// how it ended.
+type Report struct {
+	// Reason is the condition reason.
+	Reason v1alpha1.Reason
+	// Message describes what happened and what the user can do about it.
+	Message string
+	// Phase is the phase to set. If empty, it is chosen when the status is built.
+	Phase v1alpha1.Phase
+	// WaitsFor is what the Delegation is waiting for. If empty, the default for the reason is used.
+	WaitsFor v1alpha1.WaitsFor
+	// IsTransient is true for a short-lived state. A transient report doesn't overwrite an earlier report.
+	IsTransient bool
+}
+
+// Event is a Kubernetes Event to be recorded.
+type Event struct {
+	// IsWarning selects the Warning type instead of Normal.
+	IsWarning bool
+	// Reason is the machine-readable reason, in UpperCamelCase.
+	Reason string
+	// Message is the human-readable description.
+	Message string
+}
+
+// Changes describes the effect of one status write, for logs, metrics and traces. Only the process whose write
+// succeeded observes a change, so nothing is counted twice.
 type Changes struct {
-	// HasMoved says that the phase, the reason of Ready or the number of attempts changed.
+	// HasMoved is true if the phase, the Ready reason or the attempt count changed.
 	HasMoved bool
-	// IsDelivered says that this write is the first to show that the agent has the message.
+	// IsDelivered is true if this is the first status to show that the agent has the message.
 	IsDelivered bool
-	// RecoveredBy says how the task was found after the first response was lost; empty if it wasn't, or had been before.
+	// RecoveredBy is how the task was found after a lost response. It is set only for the first write that shows it.
 	RecoveredBy v1alpha1.Recovery
-	// IsUnknown says that the phase has become Unknown, so that a person has to resolve the message.
+	// IsUnknown is true if the phase changed to Unknown, which the user has to resolve.
 	IsUnknown bool
-	// HasMismatch says that the agent knows the messageId with another body.
+	// HasMismatch is true if the agent has seen the messageId with a different body.
 	HasMismatch bool
-	// IsFinished says that the Delegation has become finished.
+	// IsFinished is true if the phase became terminal.
 	IsFinished bool
 }
 
-// Compare returns what changed from one status to the next.
+// Compare returns the changes between two consecutive statuses.
 func Compare(old, next *v1alpha1.DelegationStatus) Changes {
-	was, is := old.Reason(), next.Reason()
+	phaseChanged := old.Phase != next.Phase
+	reasonChanged := old.Reason() != next.Reason()
+	deliveryChanged := old.Delivery.State != next.Delivery.State
+
 	changes := Changes{
-		HasMoved:    old.Phase != next.Phase || was != is || old.Attempts != next.Attempts,
-		IsDelivered: next.Delivery.State == v1alpha1.DeliveryAccepted && old.Delivery.State != next.Delivery.State,
-		IsUnknown:   next.Phase == v1alpha1.PhaseUnknown && old.Phase != v1alpha1.PhaseUnknown,
-		HasMismatch: next.Delivery.LastError.Code == wire.CodeDigestMismatch && was != is,
+		HasMoved:    phaseChanged || reasonChanged || old.Attempts != next.Attempts,
+		IsDelivered: deliveryChanged && next.Delivery.State == v1alpha1.DeliveryAccepted,
+		IsUnknown:   phaseChanged && next.Phase == v1alpha1.PhaseUnknown,
+		HasMismatch: reasonChanged && next.Delivery.LastError.Code == wire.CodeDigestMismatch,
 		IsFinished:  next.Phase.Finished() && !old.Phase.Finished(),
 	}
 	if old.RecoveredBy == "" {
@@ -66,22 +73,24 @@ func Compare(old, next *v1alpha1.DelegationStatus) Changes {
 	return changes
 }
 
-// RecoveredEvent returns the event for a task that was found after the first response was lost; nil if there is none.
-func (c Changes) RecoveredEvent(s *v1alpha1.DelegationStatus) *Event {
-	message := ""
+// RecoveredEvent returns the Event for a task that was recovered by a replay or a lookup, or nil otherwise.
+func (c Changes) RecoveredEvent(status *v1alpha1.DelegationStatus) *Event {
+	var message string
 	switch c.RecoveredBy {
 	case v1alpha1.RecoveredByReplay:
 		message = "the identical message was sent again, and the agent responded with what it made of the first copy"
 	case v1alpha1.RecoveredByLookup:
 		message = "the message was found among the agent's tasks"
-		if s.Delivery.FirstAttemptTime == nil {
+		if status.Delivery.FirstAttemptTime == nil {
 			message = "nothing was sent, since the agent already had the messageId"
 		}
 	default:
-		return nil // nothing was found, or a person named the task, which has an event of its own
+		// Either nothing was recovered, or the user adopted the task, which has its own Event.
+		return nil
 	}
-	if s.TaskID != "" {
-		message += ": task " + s.TaskID
+
+	if status.TaskID != "" {
+		message += ": task " + status.TaskID
 	}
 	return &Event{Reason: "Recovered", Message: message}
 }

@@ -5,7 +5,6 @@ package record
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -13,80 +12,109 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// Summary is what is known of every Delegation. The manager's cache strips a Delegation that is Done to save memory,
-// and keeps just enough to summarize it. So code that takes a Summary can't read a field that the cache has dropped.
+// Summary holds the fields that are available for every Delegation. To save memory, the manager's cache strips a Done
+// Delegation down to what its Summary needs. Code that takes a Summary therefore can't read a stripped field.
 type Summary struct {
-	Namespace, Name string
+	// These fields are copied from the object's metadata.
+	Namespace       string
+	Name            string
 	UID             types.UID
 	ResourceVersion string
 	Created         time.Time
-	Lifecycle       Lifecycle
-	// Record has everything else. It is nil if the Delegation is Done.
+
+	// Lifecycle indicates whether the Delegation is finished.
+	Lifecycle Lifecycle
+	// Record gives access to the full object. It is nil if the Delegation is Done.
 	Record *Record
 
-	Agent          types.NamespacedName
-	Author         string
-	Continues      *v1alpha1.QuestionReference
-	Store          v1alpha1.OutputStore
+	// Agent is the key of the RemoteAgent.
+	Agent types.NamespacedName
+	// Author is spec.author.
+	Author string
+	// Continues is spec.continues. It is nil for a job.
+	Continues *v1alpha1.QuestionReference
+	// Store is spec.output.store.
+	Store v1alpha1.OutputStore
+	// DeletionPolicy is spec.deletionPolicy.
 	DeletionPolicy v1alpha1.DeletionPolicy
-	// IsStopped says that a person has canceled or deleted the Delegation.
-	IsStopped, IsDeleted, HasFinalizer bool
-	// HasFixedContext says that all tasks of the job are in the context that its spec names.
+	// IsStopped is true if the user has canceled or deleted the Delegation.
+	IsStopped bool
+	// IsDeleted is true if the Delegation has a deletion timestamp.
+	IsDeleted bool
+	// HasFinalizer is true if the Delegation has the operator's finalizer.
+	HasFinalizer bool
+	// HasFixedContext is true if all tasks of the job use the context from spec.contextId.
 	HasFixedContext bool
-	// IsSpecObserved says that the status reflects the latest spec.
+	// IsSpecObserved is true if the status reflects the latest spec.
 	IsSpecObserved bool
 
-	// MessageID is the id of the first message, and SentMessageID that of the latest retry.
-	MessageID, SentMessageID string
-	HasIDFromUID             bool
-	IDUse                    IDUse
-	// Session is the value of the session header; empty if the Delegation has used none.
+	// MessageID is the ID of the first message.
+	MessageID string
+	// SentMessageID is the ID of the latest retry's message.
+	SentMessageID string
+	// HasIDFromUID is true if the messageId is the Delegation's UID.
+	HasIDFromUID bool
+	// IDUse indicates whether the messageId and the contextId have been used.
+	IDUse IDUse
+	// Session is the value of the session header, if the Delegation has used one.
 	Session string
 
+	// Phase is status.phase.
 	Phase v1alpha1.Phase
-	// Completed is when the Delegation has finished; zero if it hasn't.
+	// Completed is the completion time. It is zero while the Delegation is unfinished.
 	Completed time.Time
-	// IsMessageIDTaken says that the Delegation is Rejected, because its messageId belongs to another message.
+	// IsMessageIDTaken is true if the Delegation was Rejected because its messageId belongs to another message.
 	IsMessageIDTaken bool
-	// HasLeftQuestionOpen says that the job is Canceled although its task still waits for a reply.
+	// HasLeftQuestionOpen is true if the job is Canceled while its task is still waiting for a reply.
 	HasLeftQuestionOpen bool
-	// IsOpen says that the agent may have the message, as far as the status shows.
-	IsOpen            bool
-	TaskID, ContextID string
-	State             v1alpha1.TaskState
-	// Tasks are the ids of the earlier tasks and of the latest one.
+	// IsOpen is true if, according to the status, the agent may or may not have the message.
+	IsOpen bool
+
+	// TaskID is status.taskId.
+	TaskID string
+	// ContextID is status.contextId.
+	ContextID string
+	// State is the A2A state of the latest task.
+	State v1alpha1.TaskState
+	// Tasks are the IDs of the earlier tasks, followed by that of the latest task.
 	Tasks []string
-	// Claims are the questions of the latest task that a reply has claimed, in their order.
-	Claims               []Claim
-	CanRetry, NeedsForce bool
-	// Expiry is when the Delegation's time to live ends, and ResultsExpiry when that of its stored results ends; zero for
-	// never.
-	Expiry, ResultsExpiry time.Time
+	// Claims are the claims on the latest task's questions, in question order.
+	Claims []Claim
+
+	// CanRetry is true if the user can request a retry.
+	CanRetry bool
+	// NeedsForce is true if a retry could repeat the work.
+	NeedsForce bool
+
+	// Expiry is when the Delegation's TTL expires. Zero means never.
+	Expiry time.Time
+	// ResultsExpiry is when the TTL of the stored results expires. Zero means never.
+	ResultsExpiry time.Time
 }
 
 // Claim reserves a question for one reply.
 type Claim struct {
-	// Question is the number of the question.
+	// Question is the question number.
 	Question int32
 	*v1alpha1.Reply
 }
 
-// IDUse says whether a Delegation has used its messageId and its contextId.
+// IDUse indicates whether a Delegation has used its messageId and contextId.
 type IDUse string
 
-// The uses of an id.
+// The values of IDUse.
 const (
-	// IDUnused says that the Delegation has ended, and that the agent has accepted none of its messages.
+	// IDUnused means that the Delegation ended without the agent accepting any of its messages.
 	IDUnused IDUse = "Unused"
-	// IDWanted says that the Delegation waits for its first attempt.
+	// IDWanted means that the Delegation is waiting for its first attempt.
 	IDWanted IDUse = "Wanted"
-	// IDAttempted says that the Delegation has begun, but that the agent has accepted none of its messages yet.
+	// IDAttempted means that the Delegation has begun, but the agent hasn't accepted any of its messages yet.
 	IDAttempted IDUse = "Attempted"
-	// IDDelivered says that the agent may have a message with the id.
+	// IDDelivered means that the agent may have a message with the ID.
 	IDDelivered IDUse = "Delivered"
 )
 
-// Summarize returns the summary of a Delegation, which the cache may have stripped; nil for nil.
+// Summarize returns the summary of d, which may have been stripped by the cache. It returns nil if d is nil.
 func Summarize(d *v1alpha1.Delegation) *Summary {
 	if d == nil {
 		return nil
@@ -96,80 +124,129 @@ func Summarize(d *v1alpha1.Delegation) *Summary {
 
 // Summarize returns the summary of the record.
 func (r *Record) Summarize() *Summary {
-	d, status := r.Delegation, &r.Status
-	s := &Summary{
-		Namespace: d.Namespace, Name: d.Name, UID: d.UID, ResourceVersion: d.ResourceVersion,
-		Created: d.CreationTimestamp.Time, Lifecycle: r.Lifecycle,
-		Agent: d.AgentKey(), Author: d.Spec.Author, Continues: d.Spec.Continues, Store: d.Spec.Output.Store,
-		IsStopped: r.IsStopped(), IsDeleted: d.DeletionTimestamp != nil, HasFinalizer: r.HasFinalizer(),
-		IsSpecObserved: status.ObservedGeneration == d.Generation, HasFixedContext: d.Spec.ContextID != "",
-		HasLeftQuestionOpen: HasLeftQuestionOpen(d), DeletionPolicy: d.Spec.DeletionPolicy,
-		MessageID: MessageID(d), SentMessageID: r.SentMessageID(), HasIDFromUID: HasIDFromUID(d),
-		IDUse:   r.nameIDUse(),
-		Session: r.findRecordedSession(),
-		Phase:   status.Phase, IsOpen: status.Delivery.State == v1alpha1.DeliveryOpen,
-		TaskID: status.TaskID, ContextID: status.ContextID, State: status.State, Tasks: ListTasks(d),
-		CanRetry: CanRetry(d), NeedsForce: NeedsForce(d),
-		IsMessageIDTaken: status.Phase == v1alpha1.PhaseRejected && status.Delivery.WaitsFor == v1alpha1.WaitsForForce,
+	d := r.Delegation
+	status := &d.Status
+	messageIDTaken := status.Phase == v1alpha1.PhaseRejected && status.Delivery.WaitsFor == v1alpha1.WaitsForForce
+
+	summary := &Summary{
+		Namespace:       d.Namespace,
+		Name:            d.Name,
+		UID:             d.UID,
+		ResourceVersion: d.ResourceVersion,
+		Created:         d.CreationTimestamp.Time,
+		Lifecycle:       r.Lifecycle,
+
+		Agent:           d.AgentKey(),
+		Author:          d.Spec.Author,
+		Continues:       d.Spec.Continues,
+		Store:           d.Spec.Output.Store,
+		DeletionPolicy:  d.Spec.DeletionPolicy,
+		IsStopped:       r.IsStopped(),
+		IsDeleted:       d.DeletionTimestamp != nil,
+		HasFinalizer:    r.HasFinalizer(),
+		HasFixedContext: d.Spec.ContextID != "",
+		IsSpecObserved:  status.ObservedGeneration == d.Generation,
+
+		MessageID:     MessageID(d),
+		SentMessageID: r.SentMessageID(),
+		HasIDFromUID:  HasIDFromUID(d),
+		IDUse:         r.idUse(),
+		Session:       r.recordedSession(),
+
+		Phase:               status.Phase,
+		IsMessageIDTaken:    messageIDTaken,
+		HasLeftQuestionOpen: HasLeftQuestionOpen(d),
+		IsOpen:              status.Delivery.State == v1alpha1.DeliveryOpen,
+
+		TaskID:    status.TaskID,
+		ContextID: status.ContextID,
+		State:     status.State,
+		Tasks:     ListTasks(d),
+		Claims:    claimsOn(status.Questions),
+
+		CanRetry:   CanRetry(d),
+		NeedsForce: NeedsForce(d),
 	}
-	if status.CompletionTime != nil {
-		s.Completed = status.CompletionTime.Time
-	}
-	s.Expiry = s.findExpiry(d.Spec.TTLSecondsAfterFinished)
 	if r.Lifecycle != Done {
-		s.Record = r
+		summary.Record = r
 	}
+
+	if status.CompletionTime != nil {
+		summary.Completed = status.CompletionTime.Time
+	}
+	summary.Expiry = expiryTime(summary.Completed, d.Spec.TTLSecondsAfterFinished)
 	if status.StoredBytes > 0 {
-		s.ResultsExpiry = s.findExpiry(d.Spec.Output.TTLSecondsAfterFinished)
+		summary.ResultsExpiry = expiryTime(summary.Completed, d.Spec.Output.TTLSecondsAfterFinished)
 	}
-	for _, q := range status.Questions {
-		if q.Reply != nil {
-			s.Claims = append(s.Claims, Claim{q.Number, q.Reply})
+
+	return summary
+}
+
+func claimsOn(questions []v1alpha1.Question) []Claim {
+	var claims []Claim
+	for _, question := range questions {
+		if question.Reply != nil {
+			claims = append(claims, Claim{Question: question.Number, Reply: question.Reply})
 		}
 	}
-	return s
+	return claims
 }
 
-func (s *Summary) findExpiry(seconds *int32) time.Time {
-	if seconds == nil || s.Completed.IsZero() {
+func expiryTime(completed time.Time, ttlSeconds *int32) time.Time {
+	if ttlSeconds == nil || completed.IsZero() {
 		return time.Time{}
 	}
-	return s.Completed.Add(time.Duration(*seconds) * time.Second)
+	return completed.Add(time.Duration(*ttlSeconds) * time.Second)
 }
 
-func (r *Record) nameIDUse() IDUse {
-	hasEnded, state := r.Status.Phase.Finished() && r.Lifecycle.IsFinished(), r.Status.Delivery.State
-	if r.End != nil && r.Status.Phase == "" { // restored without its status
-		hasEnded, state = true, r.End.Delivery
+func (r *Record) idUse() IDUse {
+	if r.Retry.EarlierTasks > 0 {
+		return IDDelivered
 	}
+
+	ended := r.Status.Phase.Finished() && r.Lifecycle.IsFinished()
+	state := r.Status.Delivery.State
+	if r.End != nil && r.Status.Phase == "" {
+		// The Delegation was restored without its status.
+		ended = true
+		state = r.End.Delivery
+	}
+	neverAccepted := state == "" || state == v1alpha1.DeliveryNotAccepted
+
 	switch {
-	case r.Retry.EarlierTasks > 0:
-	case hasEnded && (state == "" || state == v1alpha1.DeliveryNotAccepted):
+	case ended && neverAccepted:
 		return IDUnused
-	case hasEnded, r.Status.TaskID != "", !r.IsUnsent():
+	case ended, r.Status.TaskID != "", !r.IsUnsent():
+		return IDDelivered
 	case r.HasBegun():
 		return IDAttempted
 	default:
 		return IDWanted
 	}
-	return IDDelivered
 }
 
-// Key returns the namespace and the name of the Delegation.
+// Key returns the namespace and name of the Delegation.
 func (s *Summary) Key() types.NamespacedName {
 	return types.NamespacedName{Namespace: s.Namespace, Name: s.Name}
 }
 
-// IsOlderThan reports whether s was created before other. Within a second the names decide, so that the numbered steps
-// of one manifest keep their order, and all replicas agree.
+// IsOlderThan reports whether s was created before other. Ties within the same second are broken by name, so that the
+// numbered steps of one manifest keep their order and all replicas agree.
 func (s *Summary) IsOlderThan(other *Summary) bool {
-	return cmp.Or(s.Created.Compare(other.Created), cmp.Compare(s.Name, other.Name), cmp.Compare(s.UID, other.UID)) < 0
+	order := cmp.Or(
+		s.Created.Compare(other.Created),
+		cmp.Compare(s.Name, other.Name),
+		cmp.Compare(s.UID, other.UID),
+	)
+	return order < 0
 }
 
-// HasTaskEnded reports whether the job's latest task takes no more replies.
-func (s *Summary) HasTaskEnded() bool { return s.State.Terminal() || s.Phase.Finished() }
+// HasTaskEnded reports whether the job's latest task no longer accepts replies.
+func (s *Summary) HasTaskEnded() bool {
+	return s.State.Terminal() || s.Phase.Finished()
+}
 
-// OpenQuestion returns the question that waits for a reply; nil if there is none.
+// OpenQuestion returns the question that is waiting for a reply, or nil if there is none.
 func (s *Summary) OpenQuestion() *v1alpha1.Question {
 	if s.Record == nil {
 		return nil
@@ -177,7 +254,7 @@ func (s *Summary) OpenQuestion() *v1alpha1.Question {
 	return s.Record.Status.OpenQuestion()
 }
 
-// LatestClaim returns the claim on the latest question that has one; nil if there is none.
+// LatestClaim returns the claim on the latest claimed question, or nil if there is none.
 func (s *Summary) LatestClaim() *Claim {
 	if len(s.Claims) == 0 {
 		return nil
@@ -185,24 +262,28 @@ func (s *Summary) LatestClaim() *Claim {
 	return &s.Claims[len(s.Claims)-1]
 }
 
-// FindClaimOf returns the claim of the reply with a UID; nil if it has none.
+// FindClaimOf returns the claim held by the reply with the given UID, or nil if it holds none.
 func (s *Summary) FindClaimOf(reply types.UID) *Claim {
-	if i := slices.IndexFunc(s.Claims, func(c Claim) bool { return c.UID == reply }); i >= 0 {
-		return &s.Claims[i]
+	for i := range s.Claims {
+		if s.Claims[i].UID == reply {
+			return &s.Claims[i]
+		}
 	}
 	return nil
 }
 
-// FindQuestionOf returns the question that a reply is for; nil if the job doesn't show it. A claim counts too, because
-// the digest of a claimed question changes if the agent adds a result to it.
+// FindQuestionOf returns the question that a reply answers, or nil if it isn't in the job's status.
 func FindQuestionOf(reply, job *v1alpha1.Delegation) *v1alpha1.Question {
 	var found *v1alpha1.Question
 	for i := range job.Status.Questions {
-		switch q := &job.Status.Questions[i]; {
-		case q.Reply != nil && q.Reply.UID == reply.UID:
-			return q
-		case q.Digest == reply.Spec.Continues.Digest:
-			found = q
+		question := &job.Status.Questions[i]
+
+		// A claim takes precedence, because the digest changes if the agent adds a result to a claimed question.
+		if question.Reply != nil && question.Reply.UID == reply.UID {
+			return question
+		}
+		if question.Digest == reply.Spec.Continues.Digest {
+			found = question
 		}
 	}
 	return found
