@@ -8,44 +8,57 @@ import (
 	"time"
 )
 
-// probeInterval is the time between two requests to a store that fails.
+// probeInterval is the minimum time between requests to a failing store.
 const probeInterval = time.Second
 
-// Breaker keeps a store that fails from getting one request for each Delegation. After a failure one request at a time
-// probes the store, and the others fail immediately with the same error. The zero value is ready for use.
+// Breaker is a circuit breaker that keeps a failing store from receiving one request per Delegation. After a failure,
+// one request at a time probes the store while the others fail fast with the last error. The zero value is ready to
+// use.
 type Breaker struct {
 	mu sync.Mutex
-	// outages are by store: the ConfigMaps of a namespace, or a bucket.
+	// outages is keyed by store, which is a namespace for ConfigMaps, or a bucket name.
 	outages map[string]*outage
 }
 
 type outage struct {
-	err       error
-	at        time.Time
-	isProbing bool
+	// err is the error of the last request.
+	err error
+	// failedAt is when that request ended.
+	failedAt time.Time
+	// probing is true while a probe is in flight.
+	probing bool
 }
 
-// begin reports whether a request may be sent, and returns the error of the store's outage if there is one.
-func (b *Breaker) begin(store string) (canSend bool, lastErr error) {
+// begin reports whether a request is allowed, in which case the caller must call end. During an outage it also returns
+// the last error, even if the request is allowed as a probe.
+func (b *Breaker) begin(store string) (allowed bool, lastErr error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	o := b.outages[store]
-	if o == nil {
+
+	current := b.outages[store]
+	if current == nil {
 		return true, nil
 	}
-	canSend = !o.isProbing && time.Since(o.at) >= probeInterval
-	o.isProbing = o.isProbing || canSend
-	return canSend, o.err
+	if current.probing || time.Since(current.failedAt) < probeInterval {
+		return false, current.err
+	}
+
+	current.probing = true
+	return true, current.err
 }
 
-// end records the outcome of a request. A refusal isn't an outage, since it may apply to that request only.
+// end records the outcome of a request. A refusal is not an outage, since it may be specific to that request.
 func (b *Breaker) end(store string, err error, isOutage bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
+	if !isOutage {
+		delete(b.outages, store)
+		return
+	}
+
 	if b.outages == nil {
 		b.outages = map[string]*outage{}
 	}
-	if delete(b.outages, store); isOutage {
-		b.outages[store] = &outage{err: err, at: time.Now()}
-	}
+	b.outages[store] = &outage{err: err, failedAt: time.Now()}
 }

@@ -110,7 +110,8 @@ func TestConfidentialResultsLeaveOnlyTheQuestionInTheCluster(t *testing.T) {
 	s := newSpace(t)
 	store, d := s.store(), s.delegation("job")
 	many := strings.Fields(strings.Repeat(word+" ", 100)) // more than a question has room for, so some are zipped
-	asked, ended := returnTexts(v1alpha1.TaskStateInputRequired, "May I?", many...), returnTexts(v1alpha1.TaskStateCompleted, word+"!", word)
+	asked := returnTexts(v1alpha1.TaskStateInputRequired, "May I?", many...)
+	ended := returnTexts(v1alpha1.TaskStateCompleted, word+"!", word)
 	ended.Task.Metadata = []byte(`{"about":"` + word + `"}`)
 	ended.Task.Artifacts[0].Parts = append(ended.Task.Artifacts[0].Parts, wire.ArtifactPart{URL: "https://example.com/" + word})
 	asked.IsConfidential, ended.IsConfidential = true, true
@@ -149,7 +150,8 @@ func TestReaderChecksLocationAndContent(t *testing.T) {
 		fake.objects.Delete("/results/books/deleted/" + sum)
 		fake.objects.Store("/results/books/replaced/"+sum, "owed")
 		e := v1alpha1.ArtifactStatus{Location: "s3://" + path + sum, Size: 4, Digest: "sha256:" + sum}
-		if _, err := NewReader(nil, bucket, "books").Read(t.Context(), e); (isReadable && err != nil) || (!isReadable && !errors.Is(err, ErrChanged)) {
+		_, err := NewReader(nil, bucket, "books").Read(t.Context(), e)
+		if (isReadable && err != nil) || (!isReadable && !errors.Is(err, ErrChanged)) {
 			t.Errorf("reading %s: %v", path, err)
 		}
 	}
@@ -172,7 +174,7 @@ func TestOneRequestProbesABucketThatHasFailed(t *testing.T) {
 	_ = upload()
 
 	fake.hang.Lock()
-	bucket.breaker.outages[bucket.name].at = time.Time{} // the next probe is due
+	bucket.breaker.outages[bucket.name].failedAt = time.Time{} // the next probe is due
 	for range 10 {
 		if err := upload(); err == nil || !strings.Contains(err.Error(), "the bucket results responds with HTTP 503") {
 			t.Errorf("during the probe an upload returned %v; want the last error", err)

@@ -13,38 +13,54 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// ErrExpired says that the operator has deleted the content, because its time to live was over.
+// ErrExpired is returned for content that the operator has deleted because its TTL expired.
 var ErrExpired = errors.New("it has expired (spec.output.ttlSecondsAfterFinished)")
 
-// DeleteExpired deletes the ConfigMaps of a finished Delegation's expired entries, and those that an earlier Prune has
-// missed. d must have the stored status. The error is a conflict if d has changed, since a retry may use them again.
+// DeleteExpired deletes the ConfigMaps of a finished Delegation's expired entries, along with any that Prune missed.
+// The status of d must already be persisted. It returns a conflict error if d has changed, because a retry may be
+// reusing the ConfigMaps.
 func (s *Store) DeleteExpired(ctx context.Context, d *v1alpha1.Delegation) error {
-	var all, expired []v1alpha1.ArtifactStatus
-	for _, e := range d.Status.ListAllArtifacts() {
-		if all = append(all, *e); e.Expired {
-			expired = append(expired, *e)
-		}
+	configMaps, err := s.listExpired(ctx, d)
+	if err != nil {
+		return err
 	}
-	unused := s.ListUnused(ctx, d, &d.Status, listConfigMaps(all...))
-	for _, name := range listConfigMaps(expired...) {
-		cm, err := getMetadata(ctx, s.APIReader, d, name) // the cache may lack a new ConfigMap
-		if client.IgnoreNotFound(err) != nil {
-			return err
-		}
-		if isOwned(cm, d) || isRestored(cm) {
-			unused = append(unused, cm)
-		}
-	}
-	if len(unused) == 0 {
+	if len(configMaps) == 0 {
 		return nil
 	}
+
 	if _, err := s.getUnchanged(ctx, d); err != nil {
 		return err
 	}
-	for _, cm := range unused {
+
+	for _, cm := range configMaps {
 		if err := s.deleteUnchanged(ctx, cm); client.IgnoreNotFound(err) != nil {
 			return fmt.Errorf("deleting ConfigMap %s with expired results: %w", cm.GetName(), err)
 		}
 	}
 	return nil
+}
+
+// listExpired returns the ConfigMaps of d that are unused or hold expired content.
+func (s *Store) listExpired(ctx context.Context, d *v1alpha1.Delegation) ([]client.Object, error) {
+	var all, expired []v1alpha1.ArtifactStatus
+	for _, entry := range d.Status.ListAllArtifacts() {
+		all = append(all, *entry)
+		if entry.Expired {
+			expired = append(expired, *entry)
+		}
+	}
+
+	configMaps := s.ListUnused(ctx, d, &d.Status, referencedConfigMaps(all...))
+	for _, name := range referencedConfigMaps(expired...) {
+		// Bypass the cache, which may not have a new ConfigMap yet.
+		cm, err := getMetadata(ctx, s.APIReader, d, name)
+		if client.IgnoreNotFound(err) != nil {
+			return nil, err
+		}
+
+		if isOwned(cm, d) || isRestored(cm) {
+			configMaps = append(configMaps, cm)
+		}
+	}
+	return configMaps, nil
 }

@@ -4,11 +4,8 @@
 package results
 
 import (
-	"archive/zip"
-	"bytes"
 	"encoding/json"
 	"fmt"
-	"hash/crc32"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -16,200 +13,275 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 const (
-	// maxInline is the longest text that an entry holds if there are ConfigMaps, in bytes.
+	// maxInline is the size in bytes up to which text is inlined in its entry rather than stored in a ConfigMap.
 	maxInline = 2 << 10
-	// maxStored is how much one ConfigMap holds, in bytes. The API server allows 1 MiB.
+	// maxStored is the capacity of one ConfigMap in bytes. The API server's limit is 1 MiB.
 	maxStored = 900 << 10
-	// maxNamedKeys is how many contents have their names as keys. The others have numbers, which take less space.
+	// maxNamedKeys is the number of parts that use their name as the ConfigMap key. The rest are numbered to save space.
 	maxNamedKeys = 100
-	// archiveName is the name of the zip file with the parts that the status has no room for.
-	archiveName = "more.zip"
-	// zipVersion is 2.0, which every program can read.
-	zipVersion = 20
-	// fileOverhead is how many bytes the two headers of a file take in a zip file, without its name and comment.
-	fileOverhead = 30 + 46
-	// archiveOverhead is enough for the end of a zip file, and for a longer key if the agent has taken archiveName.
-	archiveOverhead = 128
+	// keyOverhead is the encoding overhead of a ConfigMap key in bytes, excluding the key itself.
+	keyOverhead = 20
 )
 
-// Space is where results may be kept.
+// Space describes the storage that is available for results.
 type Space struct {
-	// Status is how many bytes of JSON the entries may take in the status, and Entries how many there may be.
-	Status, Entries int
-	// ConfigMaps are the names of the ConfigMaps that may be written, in the order of their use.
+	// Status is the maximum total size of the status entries, in bytes of JSON.
+	Status int
+	// Entries is the maximum number of status entries.
+	Entries int
+	// ConfigMaps are the names of the ConfigMaps that may be written, in the order in which they are filled.
 	ConfigMaps []string
-	// OmitContent says that only names, sizes and digests are wanted.
+	// OmitContent is true if only names, sizes and digests are kept.
 	OmitContent bool
-	// BucketPrefix begins the location of each content that goes to the bucket; empty without a bucket.
+	// BucketPrefix is the prefix of all bucket locations. It is empty if there is no bucket.
 	BucketPrefix string
-	// IsConfidential says that all contents go to the bucket, except a question.
+	// IsConfidential is true if all content except questions must go to the bucket.
 	IsConfidential bool
 }
 
-// needsBucket reports whether the cluster must not have a part. People need a question in order to reply.
-func (s Space) needsBucket(p Part) bool { return s.IsConfidential && !p.isQuestion }
+// needsBucket reports whether a part must stay out of the cluster. Questions are exempt so that users can reply.
+func (s Space) needsBucket(part Part) bool {
+	return s.IsConfidential && !part.question
+}
 
-// Pack finds a place for each part, and returns the status, the ConfigMaps, and the part of each entry:
+// Pack distributes the parts over the space. It returns the status, the ConfigMaps, and the part for each entry.
 //
-//  1. Each part gets an entry, with its content if that is a small text. The parts that the status has no room for
-//     become one zip file, but never the main result.
-//  2. Contents that fit into one ConfigMap are stored first, and then those that have to be split.
-//  3. What has no place goes to the bucket. Without a bucket it is truncated, and the status keeps as much of its text
-//     as there is room for.
+//  1. Each part gets a status entry, in which short text is inlined. Parts whose entries don't fit in the status are
+//     combined into one zip archive, except for the main result.
+//  2. Content that fits in a single ConfigMap is stored first, followed by content that has to be split.
+//  3. The remaining content goes to the bucket. Without a bucket it is truncated, and the status keeps as much of its
+//     text as fits.
 //
-// It is deterministic, so that a manager that takes over after a crash writes the same ConfigMaps.
+// Pack is deterministic, so a manager that takes over after a crash writes the same ConfigMaps.
 func Pack(all []Part, space Space) (v1alpha1.Results, []*corev1.ConfigMap, []Part) {
-	parts, unlisted := all, 0
-	entries, maps := storeContents(parts, space)
-	fitting, left := countInStatus(entries, space)
-	if main := slices.IndexFunc(all, func(p Part) bool { return p.IsMain }); main > 0 && fitting < len(entries) {
-		return Pack(slices.Concat(all[main:main+1], all[:main], all[main+1:]), space)
+	plan := newLayout(all, space)
+	if !plan.fitsStatus() {
+		plan = shrinkToFit(plan, space)
 	}
-	for listed := len(all); fitting < len(entries); fitting, left = countInStatus(entries, space) {
-		if listed == 0 { // not even the entry of the zip file fits
-			parts, unlisted = nil, len(all)
-		} else {
-			listed = min(listed-1, fitting)
-			parts, unlisted = archiveRest(all, listed, space)
-		}
-		entries, maps = storeContents(parts, space)
-	}
+
 	if !space.OmitContent {
-		fillStatus(entries, parts, left)
+		inlineTruncatedText(plan.entries, plan.parts, plan.freeStatusBytes)
 	}
-	out := v1alpha1.Results{Artifacts: entries}
-	if truncated := countTruncated(entries); truncated > 0 || unlisted > 0 {
-		out.OmittedArtifacts = &v1alpha1.OmittedArtifacts{Truncated: truncated, Unlisted: int64(unlisted)}
+
+	results := v1alpha1.Results{Artifacts: plan.entries}
+	truncated := truncatedCount(plan.entries)
+	if truncated > 0 || plan.unlisted > 0 {
+		results.OmittedArtifacts = &v1alpha1.OmittedArtifacts{Truncated: truncated, Unlisted: int64(plan.unlisted)}
 	}
-	var used []*corev1.ConfigMap
-	for _, m := range maps {
-		if m.size > 0 {
-			used = append(used, &m.ConfigMap)
-		}
-	}
-	return out, used, parts
+
+	return results, plan.configMaps.nonEmpty(), plan.parts
 }
 
-// archiveRest returns the first parts, and a zip file with the others. It also returns how many parts are left out,
-// because the ConfigMaps have no room for them. A link becomes a file whose name ends in .url.
-//
-// The files aren't compressed, so the size is known in advance, and every version of Go writes the same bytes.
-func archiveRest(all []Part, listed int, space Space) (parts []Part, unlisted int) {
-	parts = slices.Clone(all[:listed])
-	_, maps := storeContents(parts, space)
-	var out bytes.Buffer
-	archive, names, room := zip.NewWriter(&out), namer{}, maps.room(archiveName)-archiveOverhead
-	if space.BucketPrefix != "" {
-		room = maxObject - archiveOverhead
-	}
-	for i, part := range all {
-		name, title := names.name(part)
-		content, comment := part.Content, strings.TrimSpace(part.MediaType+"\n"+title)
-		if part.URL != "" {
-			name, _ = names.name(Part{Title: name + ".url"})
-			content = []byte(part.URL)
-		}
-		switch size := len(content) + 2*len(name) + len(comment) + fileOverhead; {
-		case i < listed:
-		case size > room:
-			unlisted++
-		default:
-			room -= size
-			// A buffer accepts everything, and the name and the comment are short.
-			file, _ := archive.CreateRaw(&zip.FileHeader{
-				Name: name, Comment: comment, CreatorVersion: zipVersion, ReaderVersion: zipVersion,
-				CRC32:            crc32.ChecksumIEEE(content),
-				CompressedSize64: uint64(len(content)), UncompressedSize64: uint64(len(content)),
-			})
-			_, _ = file.Write(content)
-		}
-	}
-	_ = archive.Close()
-	if listed+unlisted == len(all) {
-		return parts, unlisted
-	}
-	file := wire.ArtifactPart{MediaType: "application/zip", Content: out.Bytes()}
-	return append(parts, Part{ArtifactPart: file, Title: archiveName}), unlisted
+// layout is a candidate distribution of parts over a Space.
+type layout struct {
+	parts []Part
+	// entries[i] describes parts[i].
+	entries    []v1alpha1.ArtifactStatus
+	configMaps configMaps
+
+	// fitting is the number of leading entries that fit in the status.
+	fitting int
+	// freeStatusBytes is the status space that those entries leave unused.
+	freeStatusBytes int
+	// unlisted is the number of parts that were dropped entirely.
+	unlisted int
 }
 
-// storeContents makes the entries and puts each content into ConfigMaps once.
-// Contents that need no splitting go first, so that a large one doesn't displace many small ones.
-func storeContents(parts []Part, space Space) ([]v1alpha1.ArtifactStatus, configMaps) {
-	entries, maps := describeParts(parts, space), make(configMaps, len(space.ConfigMaps))
-	for i, name := range space.ConfigMaps {
-		maps[i] = &configMap{ConfigMap: corev1.ConfigMap{Data: map[string]string{}, BinaryData: map[string][]byte{}}}
-		maps[i].Name = name
+func newLayout(parts []Part, space Space) layout {
+	plan := layout{parts: parts}
+	plan.entries, plan.configMaps = assignContent(parts, space)
+	plan.fitting, plan.freeStatusBytes = fittingEntries(plan.entries, space)
+	return plan
+}
+
+func (l layout) fitsStatus() bool {
+	return l.fitting == len(l.entries)
+}
+
+// shrinkToFit moves trailing parts into an archive until the remaining entries fit in the status.
+func shrinkToFit(plan layout, space Space) layout {
+	all := plan.parts
+
+	// Move the main result to the front, so that it keeps its own entry.
+	if main := mainIndex(all); main > 0 {
+		all = slices.Concat(all[main:main+1], all[:main], all[main+1:])
+		plan = newLayout(all, space)
 	}
-	stored := map[string]*v1alpha1.ArtifactStatus{} // by digest
-	for _, canSplit := range []bool{false, true} {
-		for i, part := range parts {
-			e, key := &entries[i], entries[i].Name
-			if i >= maxNamedKeys {
-				key = fmt.Sprintf(".%d", i) // no name begins with a dot
-			}
-			at := slices.IndexFunc(maps, func(m *configMap) bool { return len(part.Content) <= m.room(key) })
-			switch same := stored[e.Digest]; {
-			case e.Size == int64(len(e.Text)), e.Location != "": // a link, a small text, or a content in the bucket
-			case same != nil:
-				e.ConfigMapRef, e.Chunks = same.ConfigMapRef, same.Chunks
-			case len(part.Content) > maps.room(key):
-				placeOutside(e, space)
-			case at >= 0:
-				e.ConfigMapRef, stored[e.Digest] = new(maps[at].put(key, part.Content, isPlain(part))), e
-			case canSplit:
-				e.Chunks, stored[e.Digest] = maps.spread(key, part.Content, isPlain(part)), e
-			}
+
+	listed := len(all)
+	for !plan.fitsStatus() {
+		if listed == 0 {
+			// Not even the entry of the archive fits.
+			return layout{unlisted: len(all)}
 		}
+		listed = min(listed-1, plan.fitting)
+
+		parts, unlisted := archiveRest(all, listed, space)
+		plan = newLayout(parts, space)
+		plan.unlisted = unlisted
 	}
-	return entries, maps
+	return plan
 }
 
-// placeOutside marks an entry for whose content the ConfigMaps have no room.
-func placeOutside(e *v1alpha1.ArtifactStatus, space Space) {
-	if e.Truncated = space.BucketPrefix == ""; !e.Truncated {
-		e.Location = locate(space.BucketPrefix, e.Digest)
-	}
-}
-
-// Describe returns an entry without content for each part, with the name that Pack would give it.
+// Describe returns an entry without content for each part, named as Pack would name it.
 func Describe(parts []Part) []v1alpha1.ArtifactStatus {
-	return describeParts(parts, Space{OmitContent: true})
+	return newEntries(parts, Space{OmitContent: true})
 }
 
-// describeParts returns an entry for each part, with the small texts and the locations of confidential contents.
-func describeParts(parts []Part, space Space) []v1alpha1.ArtifactStatus {
+// newEntries returns an entry for each part. Short text is inlined, and confidential content gets a bucket location.
+func newEntries(parts []Part, space Space) []v1alpha1.ArtifactStatus {
 	var entries []v1alpha1.ArtifactStatus
 	names := namer{}
+
 	for _, part := range parts {
-		e := v1alpha1.ArtifactStatus{ArtifactID: part.ArtifactID, MediaType: part.MediaType, URL: part.URL}
-		e.Name, e.Title = names.name(part)
+		entry := v1alpha1.ArtifactStatus{
+			ArtifactID: part.ArtifactID,
+			MediaType:  part.MediaType,
+			URL:        part.URL,
+		}
+		entry.Name, entry.Title = names.name(part)
 		if part.URL == "" {
-			e.Size, e.Digest = int64(len(part.Content)), digest(part.Content)
+			entry.Size = int64(len(part.Content))
+			entry.Digest = digest(part.Content)
 		}
-		if space.needsBucket(part) && e.Size > 0 {
-			e.Location = locate(space.BucketPrefix, e.Digest)
+
+		if space.needsBucket(part) && entry.Size > 0 {
+			entry.Location = objectLocation(space.BucketPrefix, entry.Digest)
 		} else if len(part.Content) <= maxInline && isPlain(part) && !space.OmitContent {
-			e.Text = string(part.Content)
+			entry.Text = string(part.Content)
 		}
-		entries = append(entries, e)
+
+		entries = append(entries, entry)
 	}
 	return entries
+}
+
+// assignContent builds the entries and fills the ConfigMaps. Identical content is stored only once.
+func assignContent(parts []Part, space Space) ([]v1alpha1.ArtifactStatus, configMaps) {
+	entries := newEntries(parts, space)
+	targets := newConfigMaps(space.ConfigMaps)
+	storedByDigest := map[string]*v1alpha1.ArtifactStatus{}
+
+	// Split only in the second round, so that one large part doesn't displace many small ones.
+	for _, allowSplit := range []bool{false, true} {
+		for i, part := range parts {
+			entry := &entries[i]
+			if !needsStorage(entry) {
+				continue
+			}
+
+			if stored, ok := storedByDigest[entry.Digest]; ok {
+				entry.ConfigMapRef = stored.ConfigMapRef
+				entry.Chunks = stored.Chunks
+				continue
+			}
+
+			key := configMapKey(i, entry.Name)
+			if len(part.Content) > targets.capacity(key) {
+				markOverflow(entry, space)
+				continue
+			}
+
+			if target := targets.firstFit(key, len(part.Content)); target != nil {
+				entry.ConfigMapRef = new(target.put(key, part.Content, isPlain(part)))
+				storedByDigest[entry.Digest] = entry
+			} else if allowSplit {
+				entry.Chunks = targets.putChunks(key, part.Content, isPlain(part))
+				storedByDigest[entry.Digest] = entry
+			}
+		}
+	}
+	return entries, targets
+}
+
+// needsStorage returns false for a link, for inlined text, and for content that goes to the bucket.
+func needsStorage(entry *v1alpha1.ArtifactStatus) bool {
+	return entry.Size != int64(len(entry.Text)) && entry.Location == ""
+}
+
+func configMapKey(index int, name string) string {
+	if index < maxNamedKeys {
+		return name
+	}
+	// Names never start with a dot, so this can't collide with one.
+	return fmt.Sprintf(".%d", index)
+}
+
+// markOverflow assigns content that doesn't fit in the ConfigMaps to the bucket, or else marks it as truncated.
+func markOverflow(entry *v1alpha1.ArtifactStatus, space Space) {
+	if space.BucketPrefix == "" {
+		entry.Truncated = true
+		return
+	}
+	entry.Location = objectLocation(space.BucketPrefix, entry.Digest)
+}
+
+// fittingEntries returns the number of leading entries that fit in the status, and the bytes that they leave free.
+func fittingEntries(entries []v1alpha1.ArtifactStatus, space Space) (count, freeBytes int) {
+	freeBytes = space.Status
+	for i, entry := range entries {
+		size := encodedLen(entry) + len(",")
+		if size > freeBytes || i >= space.Entries {
+			return i, freeBytes
+		}
+		freeBytes -= size
+	}
+	return len(entries), freeBytes
+}
+
+// inlineTruncatedText uses the free status space for text that couldn't be stored elsewhere. Texts that fit in full go
+// first, followed by prefixes of the others.
+func inlineTruncatedText(entries []v1alpha1.ArtifactStatus, parts []Part, freeBytes int) {
+	for _, allowPartial := range []bool{false, true} {
+		for i := range entries {
+			entry := &entries[i]
+			if !entry.Truncated || !isPlain(parts[i]) {
+				continue
+			}
+
+			text := truncateText(parts[i].Content, freeBytes-len(`,"text":""`))
+			complete := len(text) == int(entry.Size)
+			if !complete && !allowPartial {
+				continue
+			}
+
+			entry.Text = text
+			entry.Truncated = allowPartial
+			freeBytes -= encodedLen(text) + len(`,"text":`)
+		}
+	}
+}
+
+func truncatedCount(entries []v1alpha1.ArtifactStatus) int32 {
+	var count int32
+	for _, entry := range entries {
+		if entry.Truncated {
+			count++
+		}
+	}
+	return count
 }
 
 // configMap is a ConfigMap that is being filled.
 type configMap struct {
 	corev1.ConfigMap
-	// size is how many bytes it takes in etcd.
+	// size is the number of bytes that the data occupies in etcd.
 	size int
 }
 
-// room returns how many bytes a new key may hold. The key itself is in the data and in the managed fields.
-func (m *configMap) room(key string) int { return maxStored - m.size - 2*len(key) - 20 }
+// capacity returns the maximum size of a value for a new key. It may be negative.
+func (m *configMap) capacity(key string) int {
+	return maxStored - m.size - keySize(key)
+}
+
+// keySize returns the storage cost of a key, which appears both in the data and in the managed fields.
+func keySize(key string) int {
+	return 2*len(key) + keyOverhead
+}
 
 func (m *configMap) put(key string, content []byte, isText bool) v1alpha1.KeyReference {
 	if isText {
@@ -217,91 +289,107 @@ func (m *configMap) put(key string, content []byte, isText bool) v1alpha1.KeyRef
 	} else {
 		m.BinaryData[key] = content
 	}
-	m.size = maxStored - m.room(key) + len(content)
+	m.size += keySize(key) + len(content)
+
 	return v1alpha1.KeyReference{Name: m.Name, Key: key}
 }
 
+// configMaps are the ConfigMaps of a Space, in the order in which they are filled.
 type configMaps []*configMap
 
-// room returns how long a content may be that is spread over the ConfigMaps.
-func (maps configMaps) room(key string) (sum int) {
-	for _, m := range maps {
-		sum += max(0, m.room(key))
+func newConfigMaps(names []string) configMaps {
+	list := make(configMaps, len(names))
+	for i, name := range names {
+		cm := &configMap{}
+		cm.Name = name
+		cm.Data = map[string]string{}
+		cm.BinaryData = map[string][]byte{}
+		list[i] = cm
 	}
-	return sum
+	return list
 }
 
-// spread splits a content over the remaining room. It splits a text between characters, and may exceed maxStored by a
-// few bytes to make up for that.
-func (maps configMaps) spread(key string, rest []byte, isText bool) []v1alpha1.ArtifactChunk {
+// capacity returns the maximum size of a value that is split across the ConfigMaps.
+func (c configMaps) capacity(key string) int {
+	total := 0
+	for _, cm := range c {
+		total += max(0, cm.capacity(key))
+	}
+	return total
+}
+
+// firstFit returns the first ConfigMap that can hold a value of the given size, or nil if none can.
+func (c configMaps) firstFit(key string, size int) *configMap {
+	for _, cm := range c {
+		if size <= cm.capacity(key) {
+			return cm
+		}
+	}
+	return nil
+}
+
+// putChunks splits content across the remaining capacity. Text is split at rune boundaries, and a ConfigMap may exceed
+// maxStored by a few bytes to compensate.
+func (c configMaps) putChunks(key string, content []byte, isText bool) []v1alpha1.ArtifactChunk {
 	var chunks []v1alpha1.ArtifactChunk
-	for _, m := range maps {
-		n := min(len(rest), m.room(key)+utf8.UTFMax)
-		for isText && n > 0 && n < len(rest) && !utf8.RuneStart(rest[n]) {
-			n--
+	for _, cm := range c {
+		size := min(len(content), cm.capacity(key)+utf8.UTFMax)
+		if isText && size < len(content) {
+			for size > 0 && !utf8.RuneStart(content[size]) {
+				size--
+			}
 		}
-		if n > 0 {
-			ref := m.put(key, rest[:n], isText)
-			chunks = append(chunks, v1alpha1.ArtifactChunk{ConfigMapRef: ref, Size: int64(n), Digest: digest(rest[:n])})
-			rest = rest[n:]
+		if size <= 0 {
+			continue
 		}
+
+		chunk := content[:size]
+		content = content[size:]
+
+		ref := cm.put(key, chunk, isText)
+		chunks = append(chunks, v1alpha1.ArtifactChunk{
+			ConfigMapRef: ref,
+			Size:         int64(size),
+			Digest:       digest(chunk),
+		})
 	}
 	return chunks
 }
 
-// countInStatus returns how many entries fit into the status, and how many bytes are left.
-func countInStatus(entries []v1alpha1.ArtifactStatus, space Space) (count, left int) {
-	limit := space.Status
-	for i, e := range entries {
-		size := encodedLen(e) + len(",")
-		if size > limit || i >= space.Entries {
-			return i, limit
-		}
-		limit -= size
-	}
-	return len(entries), limit
-}
-
-// fillStatus puts truncated texts into the rest of the status: first complete ones, then the beginning of others.
-func fillStatus(entries []v1alpha1.ArtifactStatus, parts []Part, left int) {
-	for _, canCut := range []bool{false, true} {
-		for i := range entries {
-			e := &entries[i]
-			if !e.Truncated || !isPlain(parts[i]) {
-				continue
-			}
-			if text := truncateText(parts[i].Content, left-len(`,"text":""`)); canCut || len(text) == int(e.Size) {
-				e.Text, e.Truncated = text, canCut
-				left -= encodedLen(text) + len(`,"text":`)
-			}
+func (c configMaps) nonEmpty() []*corev1.ConfigMap {
+	var used []*corev1.ConfigMap
+	for _, cm := range c {
+		if cm.size > 0 {
+			used = append(used, &cm.ConfigMap)
 		}
 	}
+	return used
 }
 
-func countTruncated(entries []v1alpha1.ArtifactStatus) (count int32) {
-	for _, e := range entries {
-		if e.Truncated {
-			count++
-		}
-	}
-	return count
+// isPlain reports whether a part is text that survives JSON encoding unchanged.
+func isPlain(part Part) bool {
+	return part.Text && utf8.Valid(part.Content)
 }
 
-// isPlain reports whether a part is a text that JSON can hold unchanged.
-func isPlain(p Part) bool { return p.Text && utf8.Valid(p.Content) }
-
-// encodedLen returns how many bytes of JSON a value takes.
-func encodedLen(v any) int {
-	text, _ := json.Marshal(v) // strings and structs of them always have a JSON form
+// encodedLen returns the size of a value's JSON encoding in bytes.
+func encodedLen(value any) int {
+	text, _ := json.Marshal(value) // Callers pass only strings, API structs and decoded JSON.
 	return len(text)
 }
 
-// truncateText returns the beginning of a text that takes at most limit bytes of JSON, without the quotes.
+// truncateText returns a prefix of the content whose JSON encoding takes at most limit bytes, excluding the quotes.
 func truncateText(content []byte, limit int) string {
 	limit = max(limit, 0)
-	text := strings.ToValidUTF8(string(content[:min(len(content), limit)]), "")
-	for size := encodedLen(text) - 2; size > limit; size = encodedLen(text) - 2 {
+	prefix := content[:min(len(content), limit)]
+	text := strings.ToValidUTF8(string(prefix), "")
+
+	for {
+		size := encodedLen(text) - len(`""`)
+		if size <= limit {
+			return text
+		}
+
+		// Escaping has expanded the text. Shrink it proportionally, and by at least one byte.
 		text = textutil.Truncate(text, min(len(text)*limit/size, len(text)-1))
 	}
-	return text
 }

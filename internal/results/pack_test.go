@@ -115,7 +115,9 @@ func TestPack(t *testing.T) {
 		{"1,000 texts, 1 MiB together", repeat(1000, lines(1<<10)), all, 1000, 0, 0, 2},
 		{"1,000 small files", repeat(1000, binary(1<<10)), all, 1000, 0, 0, 2},
 		{"10,000 short texts", repeat(10_000, lines(40)), all, 10_000, 0, 0, 2},
-		{"10,000 texts, 1 MiB together", repeat(10_000, func(i int) wire.ArtifactPart { return data(fmt.Sprintf(`"%0102d"`, i)) }), all, 10_000, 0, 0, 3},
+		{"10,000 texts, 1 MiB together", repeat(10_000, func(i int) wire.ArtifactPart {
+			return data(fmt.Sprintf(`"%0102d"`, i))
+		}), all, 10_000, 0, 0, 3},
 		{"10,000 images, 1 MB together", images(10_000, "scan-%05d.png"), all, 10_000, 0, 0, 3},
 		{"5,000 images with long names", images(5000, strings.Repeat("x", 190)+"%05d.png"), all, 5000, 0, 0, 4},
 		{"30,000 files, 1 MiB in the response", files(30_000, 3, "%d"), all, 30_000, 0, 0, 4},
@@ -131,10 +133,14 @@ func TestPack(t *testing.T) {
 		{"a small file after a large one", append(repeat(1, binary(3<<20)), repeat(1, binary(3<<10))...), all, 2, 0, 0, 4},
 		{"4 MiB in one file", append(repeat(1, binary(4<<20)), repeat(1, binary(3<<10))...), all, 1, 1, 0, 1},
 		{"the same 3 MiB ten times", repeat(10, func(int) wire.ArtifactPart { return binary(3 << 20)(0) }), all, 10, 0, 0, 4},
-		{"a text of 100 KiB without ConfigMaps", repeat(1, func(int) wire.ArtifactPart { return text(strings.Repeat("x", 100<<10)) }), nil, 1, 0, 0, 0},
+		{"a text of 100 KiB without ConfigMaps", repeat(1, func(int) wire.ArtifactPart {
+			return text(strings.Repeat("x", 100<<10))
+		}), nil, 1, 0, 0, 0},
 		{"1 MiB of text without ConfigMaps", repeat(1, lines(1<<20)), nil, 0, 1, 0, 0},
 		{"a file without ConfigMaps", repeat(1, binary(10)), nil, 0, 1, 0, 0},
-		{"1,000 texts without ConfigMaps", repeat(1000, func(int) wire.ArtifactPart { return text(strings.Repeat("x", 828)) }), nil, 129, 0, 871, 0},
+		{"1,000 texts without ConfigMaps", repeat(1000, func(int) wire.ArtifactPart {
+			return text(strings.Repeat("x", 828))
+		}), nil, 129, 0, 871, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			packed := pack(c.parts, Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: c.names})
@@ -168,7 +174,8 @@ func TestPack(t *testing.T) {
 			if packed.OmittedArtifacts != nil {
 				omitted = *packed.OmittedArtifacts
 			}
-			if complete != c.complete || truncated != c.truncated || int(omitted.Truncated) != truncated || int(omitted.Unlisted) != c.unlisted || len(packed.ConfigMaps) != c.maps {
+			if complete != c.complete || truncated != c.truncated || int(omitted.Truncated) != truncated ||
+				int(omitted.Unlisted) != c.unlisted || len(packed.ConfigMaps) != c.maps {
 				t.Errorf("%d complete, %d truncated, omitted %+v, %d ConfigMaps", complete, truncated, omitted, len(packed.ConfigMaps))
 			}
 		})
@@ -225,7 +232,8 @@ func TestPack_archivesTheRest(t *testing.T) {
 			[]string{"a.txt", "more.zip"}, []string{"b.txt text/plain two", "c.json application/json {}"}},
 		{"a link that exceeds the bytes becomes a file", []Part{first, named("minutes", link(long)), second}, 1000, maxEntries,
 			[]string{"a.txt", "more.zip"}, []string{"minutes.pdf.url application/pdf " + long, "b.txt text/plain two"}},
-		{"names are safe and differ from the listed names", []Part{first, named("../A", text("up")), named(`C:\nul`, text(""))}, maxStatus, 2,
+		{"names are safe and differ from the listed names",
+			[]Part{first, named("../A", text("up")), named(`C:\nul`, text(""))}, maxStatus, 2,
 			[]string{"a.txt", "more.zip"}, []string{"A-2.txt text/plain\n../A up", "artifact-nul.txt text/plain\nC:\\nul "}},
 		{"a part keeps the name more.zip", []Part{named("more.zip", text("mine")), first, second}, maxStatus, 2,
 			[]string{"more.zip", "more-2.zip"}, []string{"a.txt text/plain one", "b.txt text/plain two"}},
@@ -237,7 +245,8 @@ func TestPack_archivesTheRest(t *testing.T) {
 			for _, file := range files {
 				archived = append(archived, file.Name+" "+file.Comment+" "+readFile(t, file))
 			}
-			if listed := listNames(p.Results); !slices.Equal(listed, c.listed) || !slices.Equal(archived, c.archived) || p.OmittedArtifacts != nil {
+			listed := listNames(p.Results)
+			if !slices.Equal(listed, c.listed) || !slices.Equal(archived, c.archived) || p.OmittedArtifacts != nil {
 				t.Errorf("listed %q, archived %q, omitted %+v", listed, archived, p.OmittedArtifacts)
 			}
 		})
@@ -299,7 +308,8 @@ func checkPacked(t *testing.T, p packed) {
 
 // A text that is split stays readable: no piece begins or ends within a character.
 func TestPack_splitsBetweenCharacters(t *testing.T) {
-	p := pack(repeat(1, func(int) wire.ArtifactPart { return text("x" + strings.Repeat("€", 1<<19)) }), Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: []string{"a", "b"}})
+	available := Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: []string{"a", "b"}}
+	p := pack(repeat(1, func(int) wire.ArtifactPart { return text("x" + strings.Repeat("€", 1<<19)) }), available)
 	for _, cm := range p.ConfigMaps {
 		for key, piece := range cm.Data {
 			if strings.ToValidUTF8(piece, "") != piece {
@@ -314,7 +324,8 @@ func TestPack_splitsBetweenCharacters(t *testing.T) {
 
 // The cluster must hold no content that spec.output.store keeps out.
 func TestPack_omitsContent(t *testing.T) {
-	p := pack(repeat(3, func(int) wire.ArtifactPart { return text("secret") }), Space{Status: maxStatus, Entries: maxEntries, OmitContent: true})
+	available := Space{Status: maxStatus, Entries: maxEntries, OmitContent: true}
+	p := pack(repeat(3, func(int) wire.ArtifactPart { return text("secret") }), available)
 	for _, e := range p.Artifacts {
 		if e.Text != "" || !e.Truncated || e.Size != 6 {
 			t.Errorf("got %+v", e)
@@ -323,7 +334,13 @@ func TestPack_omitsContent(t *testing.T) {
 }
 
 func TestConfigMapNames(t *testing.T) {
-	for _, name := range []string{"d", strings.Repeat("a", 253), strings.Repeat("a", 199) + "." + strings.Repeat("b", 53), strings.Repeat("a", 199) + "-" + strings.Repeat("b", 53)} {
+	names := []string{
+		"d",
+		strings.Repeat("a", 253),
+		strings.Repeat("a", 199) + "." + strings.Repeat("b", 53),
+		strings.Repeat("a", 199) + "-" + strings.Repeat("b", 53),
+	}
+	for _, name := range names {
 		for _, got := range configMapNames(name, "question-2147483647") {
 			if problems := validation.IsDNS1123Subdomain(got); problems != nil {
 				t.Errorf("%s: %q", got, problems)

@@ -1,9 +1,6 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package results keeps what agents return. Each part of the results gets an entry in the Delegation's status. Small
-// texts are in the entry, everything else is in ConfigMaps or in a bucket. What isn't kept is marked, with the way to
-// get it.
 package results
 
 import (
@@ -13,258 +10,285 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/url"
-	"path"
-	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// Part is one part of what an agent returned: content or a link.
+const (
+	// maxLink is the maximum length of an entry's URL in bytes. A longer link is stored as content.
+	maxLink = 8 << 10
+	// maxMediaType is the length in bytes to which the media type of a data URL is truncated.
+	maxMediaType = 128
+	// metadataName is the file name of the part that holds the metadata of a task or a response.
+	metadataName = "metadata.json"
+	// digestPrefix identifies the hash algorithm in a digest.
+	digestPrefix = "sha256:"
+)
+
+// Part is one part of an agent's output, holding either content or a link.
 type Part struct {
 	wire.ArtifactPart
-	// ArtifactID is empty for a part of a message.
+	// ArtifactID is empty if the part belongs to a message.
 	ArtifactID string
-	// Title is the agent's name for the part; empty if it has none.
+	// Title is the agent's name for the part, if any.
 	Title string
-	// IsMain says that the part is the main result.
+	// IsMain is true for the main result.
 	IsMain bool
-	// isQuestion says that the part belongs to the message with which the agent asks.
-	isQuestion bool
+
+	// question is true if the part belongs to the message in which the agent asks a question.
+	question bool
 }
 
-// maxLink is the longest link that an entry holds, in bytes. A longer one is kept as content.
-const maxLink = 8 << 10
-
-// maxMediaType is how many bytes of the media type in a data: URL are kept.
-const maxMediaType = 128
-
-// Collect returns the parts of a task's artifacts, message and result metadata, or those of a direct response. It
-// leaves out a message that repeats an artifact, and marks the main result. The model's steps come after its output, so
-// that the output gets the plain names, and the room if there isn't enough for both.
-func Collect(ex *wire.Result) []Part {
-	if ex.Task == nil {
-		output, steps := separateSteps(readParts("", "response", ex.DirectMessageParts))
-		markMain(output)
-		return slices.Concat(output, steps)
+// Collect returns the parts of a task's artifacts, status message and result metadata, or those of a direct response,
+// and marks the main result. Message parts that repeat an artifact are dropped.
+//
+// The model's output is ordered before its intermediate steps, so that it gets the unnumbered names and takes priority
+// when space is short.
+func Collect(result *wire.Result) []Part {
+	task := result.Task
+	if task == nil {
+		return collectDirectMessage(result.DirectMessageParts)
 	}
+
 	var artifacts []Part
-	for _, a := range ex.Task.Artifacts {
-		artifacts = append(artifacts, readParts(a.ID, a.Name, a.Parts)...)
+	for _, artifact := range task.Artifacts {
+		artifacts = append(artifacts, newParts(artifact.ID, artifact.Name, artifact.Parts)...)
 	}
-	artifacts, steps := separateSteps(artifacts)
-	texts := map[string]bool{}
-	for _, p := range slices.Concat(artifacts, steps) {
-		texts[digestText(p)] = true
-	}
-	message := slices.DeleteFunc(Join(readParts("", "message", ex.Task.MessageParts)), func(p Part) bool {
-		return p.URL == "" && texts[digestText(p)]
-	})
-	metadata := readParts("", "", ex.Task.ResultMetadata)
-	if ex.Task.State.Interrupted() {
+	output, steps := separateSteps(artifacts)
+
+	message := Join(newParts("", "message", task.MessageParts))
+	message = dropRepeated(message, slices.Concat(output, steps))
+	metadata := newParts("", "", task.ResultMetadata)
+
+	if task.State.Interrupted() {
+		// The question comes first, together with any tool calls that it refers to.
 		for i := range message {
-			message[i].isQuestion = true
+			message[i].question = true
 		}
-		return slices.Concat(message, artifacts, steps, metadata) // the question comes first, with the calls that it is about
+		return slices.Concat(message, output, steps, metadata)
 	}
-	message, messageSteps := separateSteps(message)
-	if !markMain(artifacts) {
-		markMain(message)
+
+	messageOutput, messageSteps := separateSteps(message)
+	marked := markMain(output)
+	if !marked {
+		markMain(messageOutput)
 	}
-	return slices.Concat(artifacts, message, steps, messageSteps, metadata)
+
+	return slices.Concat(output, messageOutput, steps, messageSteps, metadata)
 }
 
-// separateSteps returns what the model finally said, and the steps that led there: its thoughts, its tool calls, and
-// everything that it said before a tool call. It joins the pieces of each.
+func collectDirectMessage(parts []wire.ArtifactPart) []Part {
+	output, steps := separateSteps(newParts("", "response", parts))
+	markMain(output)
+	return slices.Concat(output, steps)
+}
+
+// newParts converts the parts of an artifact or, if artifactID is empty, of a message.
+func newParts(artifactID, title string, wireParts []wire.ArtifactPart) []Part {
+	var parts []Part
+	for _, part := range wireParts {
+		// A message may consist of empty text, which is not a result. See TestCollect.
+		empty := len(part.Content) == 0 && part.URL == "" && part.Filename == ""
+		if empty && artifactID == "" {
+			continue
+		}
+
+		parts = append(parts, Part{
+			ArtifactPart: normalizeLink(part),
+			ArtifactID:   artifactID,
+			Title:        cmp.Or(part.Filename, string(part.Kind), title),
+		})
+	}
+	return parts
+}
+
+// dropRepeated removes the message parts whose content equals that of an artifact, ignoring surrounding whitespace.
+func dropRepeated(message, artifacts []Part) []Part {
+	seen := map[string]bool{}
+	for _, part := range artifacts {
+		seen[trimmedDigest(part)] = true
+	}
+
+	return slices.DeleteFunc(message, func(part Part) bool {
+		return part.URL == "" && seen[trimmedDigest(part)]
+	})
+}
+
+// separateSteps splits parts into the model's final output and its intermediate steps, which are thoughts, tool calls
+// and anything that precedes a tool call. Text fragments are joined within each group.
 func separateSteps(parts []Part) (output, steps []Part) {
 	lastCall := -1
-	for i, p := range parts {
-		if p.Kind == wire.PartToolCall || p.Kind == wire.PartToolResult {
+	for i, part := range parts {
+		if part.Kind == wire.PartToolCall || part.Kind == wire.PartToolResult {
 			lastCall = i
 		}
 	}
-	for i, p := range parts {
-		if i <= lastCall || p.Kind != "" {
-			steps = append(steps, p)
+
+	for i, part := range parts {
+		if i <= lastCall || part.Kind != "" {
+			steps = append(steps, part)
 		} else {
-			output = append(output, p)
+			output = append(output, part)
 		}
 	}
+
 	return Join(output), Join(steps)
 }
 
-// markMain marks the last prose as the main result, or else the last other text, such as JSON or CSV. It reports
-// whether there is one.
+// markMain marks the last prose part as the main result, falling back to the last text of another type, such as JSON or
+// CSV. It reports whether a part was marked.
 func markMain(output []Part) bool {
-	main := -1
-	for i, p := range output {
-		isText := isPlain(p) && len(bytes.TrimSpace(p.Content)) > 0 && !isMetadata(p)
-		if isText && (main < 0 || isProse(p) || !isProse(output[main])) {
-			main = i
+	var main *Part
+	for i, part := range output {
+		eligible := isPlain(part) && len(bytes.TrimSpace(part.Content)) > 0 && !isMetadata(part)
+		if !eligible {
+			continue
+		}
+		if main == nil || isProse(part) || !isProse(*main) {
+			main = &output[i]
 		}
 	}
-	if main >= 0 {
-		output[main].IsMain = true
+
+	if main == nil {
+		return false
 	}
-	return main >= 0
+	main.IsMain = true
+	return true
 }
 
-func isMetadata(p Part) bool { return p.ArtifactID == "" && p.Filename == metadataName }
+// mainIndex returns the index of the main result, or -1 if there is none.
+func mainIndex(parts []Part) int {
+	return slices.IndexFunc(parts, func(part Part) bool { return part.IsMain })
+}
 
-// IsMetadata reports whether an entry has the metadata of a task or a response, and not something that the agent said.
+// IsMetadata reports whether an entry holds the metadata of a task or a response rather than the agent's output.
 func IsMetadata(entry v1alpha1.ArtifactStatus) bool {
 	return entry.ArtifactID == "" && entry.Name == metadataName
 }
 
-func isProse(p Part) bool {
-	return slices.Contains([]string{"", "text/plain", "text/markdown"}, bareType(p.MediaType))
+func isMetadata(part Part) bool {
+	return part.ArtifactID == "" && part.Filename == metadataName
 }
 
-func readParts(artifactID, title string, parts []wire.ArtifactPart) []Part {
-	var out []Part
-	for _, part := range parts {
-		if len(part.Content) == 0 && part.URL == "" && part.Filename == "" && artifactID == "" {
-			continue // agents send messages with an empty text
-		}
-		name := cmp.Or(part.Filename, string(part.Kind), title)
-		out = append(out, Part{ArtifactPart: readLink(part), ArtifactID: artifactID, Title: name})
-	}
-	return out
+func isProse(part Part) bool {
+	return slices.Contains([]string{"", "text/plain", "text/markdown"}, bareType(part.MediaType))
 }
 
-// Join joins the pieces of a text that arrived as several parts. Some agents return one part, or even one artifact, per
-// word. Only plain text and Markdown are joined: two CSV tables aren't one. Files stay apart, and so do parts with
-// different names or different metadata.
+// Join merges consecutive fragments of a text. A streaming agent may return one part, or even one artifact, per word
+// (see TestCollect).
+//
+// Only plain text and Markdown are merged, since two CSV tables, for example, don't form one. Files are never merged,
+// and neither are parts that differ in name or metadata.
 func Join(parts []Part) []Part {
-	var out []Part
-	pieces := 0
-	for _, p := range parts {
-		switch last := len(out) - 1; {
-		case last < 0 || !isContinuation(out[last], p):
-			p.Content = slices.Clip(p.Content) // the next append must not write into the response
-			out, pieces = append(out, p), 1
-		case pieces > 1 && p.ArtifactID != out[last].ArtifactID && bytes.Equal(p.Content, out[last].Content):
-			// Some agents end a stream with the complete text.
-		default:
-			out[last].Content = append(out[last].Content, p.Content...)
-			pieces++
+	var joined []Part
+	fragments := 0
+
+	for _, part := range parts {
+		if len(joined) == 0 || !isContinuation(joined[len(joined)-1], part) {
+			// Clip the content, so that appending to it can't overwrite the response buffer.
+			part.Content = slices.Clip(part.Content)
+			joined = append(joined, part)
+			fragments = 1
+			continue
 		}
+
+		// A stream may end with a separate artifact that repeats the whole text.
+		last := &joined[len(joined)-1]
+		repeatsText := fragments > 1 && part.ArtifactID != last.ArtifactID && bytes.Equal(part.Content, last.Content)
+		if repeatsText {
+			continue
+		}
+
+		last.Content = append(last.Content, part.Content...)
+		fragments++
 	}
-	return out
+	return joined
 }
 
-func isContinuation(a, b Part) bool {
-	isPiece := func(p Part) bool { return isProse(p) && p.Text && p.URL == "" && p.Filename == "" }
-	return isPiece(a) && isPiece(b) && a.Title == b.Title && a.MediaType == b.MediaType && a.Kind == b.Kind &&
-		a.MetadataDigest == b.MetadataDigest
+func isContinuation(previous, next Part) bool {
+	if !isFragment(previous) || !isFragment(next) {
+		return false
+	}
+
+	sameType := previous.MediaType == next.MediaType && previous.Kind == next.Kind
+	return sameType && previous.Title == next.Title && previous.MetadataDigest == next.MetadataDigest
 }
 
-// readLink turns a data: URL (RFC 2397) into its content, and a link that is too long for an entry into a text.
-func readLink(part wire.ArtifactPart) wire.ArtifactPart {
+func isFragment(part Part) bool {
+	isFile := part.URL != "" || part.Filename != ""
+	return isProse(part) && part.Text && !isFile
+}
+
+// normalizeLink replaces a data URL with its content, and converts a link that is too long for an entry to text.
+func normalizeLink(part wire.ArtifactPart) wire.ArtifactPart {
 	if content, mediaType, ok := decodeDataURL(part.URL); ok {
 		mediaType = truncateText([]byte(mediaType), maxMediaType)
-		part.URL, part.Content, part.MediaType = "", content, cmp.Or(part.MediaType, mediaType)
-	} else if len(part.URL) > maxLink {
-		return turnLinkIntoText(part)
-	} else {
-		return part
+		return replaceLink(part, content, cmp.Or(part.MediaType, mediaType))
 	}
-	part.Text = wire.IsText(part.MediaType, part.Filename, part.Content)
+	if len(part.URL) > maxLink {
+		return linkAsText(part)
+	}
 	return part
 }
 
-func turnLinkIntoText(part wire.ArtifactPart) wire.ArtifactPart {
-	part.URL, part.Content, part.MediaType = "", []byte(part.URL), "text/uri-list"
-	part.Text = wire.IsText(part.MediaType, part.Filename, part.Content)
+func linkAsText(part wire.ArtifactPart) wire.ArtifactPart {
+	return replaceLink(part, []byte(part.URL), "text/uri-list")
+}
+
+func replaceLink(part wire.ArtifactPart, content []byte, mediaType string) wire.ArtifactPart {
+	part.URL = ""
+	part.Content = content
+	part.MediaType = mediaType
+	part.Text = wire.IsText(mediaType, part.Filename, content)
 	return part
 }
 
+// decodeDataURL decodes "data:[<mediatype>][;base64],<data>". See https://www.rfc-editor.org/rfc/rfc2397.
 func decodeDataURL(link string) (content []byte, mediaType string, ok bool) {
 	scheme, rest, _ := strings.Cut(link, ":")
-	head, data, hasData := strings.Cut(rest, ",")
-	text, err := url.PathUnescape(data)
-	if !strings.EqualFold(scheme, "data") || !hasData || err != nil {
+	header, escaped, hasData := strings.Cut(rest, ",")
+	if !strings.EqualFold(scheme, "data") || !hasData {
 		return nil, "", false
 	}
-	head, isBase64 := strings.CutSuffix(head, ";base64")
-	if head == "" || head[0] == ';' {
-		head = "text/plain" + head
+
+	data, err := url.PathUnescape(escaped)
+	if err != nil {
+		return nil, "", false
+	}
+
+	mediaType, isBase64 := strings.CutSuffix(header, ";base64")
+	if mediaType == "" || mediaType[0] == ';' {
+		mediaType = "text/plain" + mediaType
 	}
 	if !isBase64 {
-		return []byte(text), head, true
+		return []byte(data), mediaType, true
 	}
-	content, err = base64.RawStdEncoding.DecodeString(strings.TrimRight(text, "="))
-	return content, head, err == nil
+
+	content, err = base64.RawStdEncoding.DecodeString(strings.TrimRight(data, "="))
+	if err != nil {
+		return nil, "", false
+	}
+	return content, mediaType, true
 }
 
-func digest(content []byte) string { return fmt.Sprintf("sha256:%x", sha256.Sum256(content)) }
-
-// digestText identifies a text without regard to the space around it.
-func digestText(p Part) string { return digest(bytes.TrimSpace(p.Content)) }
-
-var (
-	// unsafe are the characters that a ConfigMap doesn't allow in a key.
-	unsafe = regexp.MustCompile(`[^-._a-zA-Z0-9]+`)
-	// extension matches a file's extension, but not the end of "Report v1.2".
-	extension = regexp.MustCompile(`\.[0-9]{0,9}[a-zA-Z][a-zA-Z0-9]{0,9}$`)
-	// device names can't be files on Windows, with any extension.
-	device = regexp.MustCompile(`(?i)^(con|prn|aux|nul|com[0-9]|lpt[0-9])(\..*)?$`)
-)
-
-// maxName leaves room for a number and an extension below the 253 bytes of a key.
-const maxName = 200
-
-// extensions by media type. The mime package reads them from the machine, so that names would depend on the image.
-var extensions = map[string]string{
-	"application/gzip": ".gz", "application/json": ".json", "application/pdf": ".pdf", "application/xml": ".xml",
-	"application/yaml": ".yaml", "application/zip": ".zip", "audio/mpeg": ".mp3", "audio/wav": ".wav",
-	"image/gif": ".gif", "image/jpeg": ".jpg", "image/png": ".png", "image/svg+xml": ".svg", "image/webp": ".webp",
-	"text/calendar": ".ics", "text/csv": ".csv", "text/html": ".html", "text/markdown": ".md",
-	"text/plain": ".txt", "text/xml": ".xml", "video/mp4": ".mp4",
-	"application/vnd.openxmlformats-officedocument.presentationml.presentation": ".pptx",
-	"application/vnd.openxmlformats-officedocument.spreadsheetml.sheet":         ".xlsx",
-	"application/vnd.openxmlformats-officedocument.wordprocessingml.document":   ".docx",
-}
-
-// namer gives parts names that are valid for files and ConfigMap keys, and unique even if case is ignored.
-type namer map[string]int
-
-// name returns the name of a part, and as its title the agent's name if that had to be changed.
-func (n namer) name(p Part) (name, title string) {
-	if uuid.Validate(p.ArtifactID) == nil {
-		p.ArtifactID = "" // a generated id makes a poor name
-	}
-	original := cmp.Or(p.Title, p.ArtifactID, "artifact")
-	file := unsafe.ReplaceAllString(path.Base(strings.ReplaceAll(original, `\`, "/")), "-")
-	ext := extension.FindString(file)
-	stem := strings.Trim(strings.TrimSuffix(file, ext), ".-")
-	if stem+ext != original {
-		title = original
-	}
-	stem = cmp.Or(stem[:min(len(stem), maxName)], "artifact")
-	if device.MatchString(stem) {
-		stem = "artifact-" + stem
-	}
-	ext = cmp.Or(ext, extensions[bareType(p.MediaType)])
-	for name = stem + ext; n[strings.ToLower(name)] > 0; {
-		// The number goes on from the last one, so that a thousand parts of one name don't take a million steps.
-		base := strings.ToLower(stem + ext)
-		n[base]++
-		name = fmt.Sprintf("%s-%d%s", stem, n[base], ext)
-	}
-	n[strings.ToLower(name)] = 1
-	return name, title
-}
-
-// bareType returns a media type without its parameters. Every kind of JSON is application/json.
+// bareType returns a media type without its parameters. All +json types map to application/json.
 func bareType(mediaType string) string {
-	kind, _, _ := strings.Cut(strings.ToLower(mediaType), ";")
-	if kind = strings.TrimSpace(kind); strings.HasSuffix(kind, "+json") {
+	bare, _, _ := strings.Cut(strings.ToLower(mediaType), ";")
+	bare = strings.TrimSpace(bare)
+
+	if strings.HasSuffix(bare, "+json") {
 		return "application/json"
 	}
-	return kind
+	return bare
+}
+
+func digest(content []byte) string {
+	return fmt.Sprintf(digestPrefix+"%x", sha256.Sum256(content))
+}
+
+func trimmedDigest(part Part) string {
+	return digest(bytes.TrimSpace(part.Content))
 }

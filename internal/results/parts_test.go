@@ -56,38 +56,124 @@ func TestCollect(t *testing.T) {
 		message   []wire.ArtifactPart
 		want      []string
 	}{
-		{"the final message is a result", v1alpha1.TaskStateCompleted, nil, messageOf(text("Five invoices are overdue.")),
-			[]string{"message.txt: Five invoices are overdue."}},
-		{"a message that repeats an artifact is left out", v1alpha1.TaskStateCompleted,
-			[]wire.Artifact{artifact("a", "summary", text("All paid."))}, messageOf(text("All paid.\n")), []string{"summary.txt: All paid."}},
-		{"an empty message is left out", v1alpha1.TaskStateCompleted, []wire.Artifact{artifact("a", "summary", text("All paid."))}, messageOf(text("")),
-			[]string{"summary.txt: All paid."}},
-		{"text and data stay apart", v1alpha1.TaskStateCompleted, []wire.Artifact{artifact("a", "flights", text("Three flights"), data(`{"flights":3}`), data(`{"seats":2}`))}, nil,
-			[]string{"flights.txt: Three flights", `flights.json: {"flights":3}`, `flights-2.json: {"seats":2}`}},
-		{"files keep their names", v1alpha1.TaskStateCompleted, []wire.Artifact{artifact("a", "export", file("debtors.csv", "text/csv", "x"), file("creditors.csv", "text/csv", "y"))}, nil,
-			[]string{"debtors.csv: x", "creditors.csv: y"}},
-		{"one part per word", v1alpha1.TaskStateCompleted, []wire.Artifact{artifact("a", "letter", text("Dear"), text(" Ms"), text(" Lee"))}, nil, []string{"letter.txt: Dear Ms Lee"}},
-		{"one unnamed artifact per word", v1alpha1.TaskStateCompleted,
-			[]wire.Artifact{artifact(uuid, "", text("Dear")), artifact("b", "", text(" Ms")), artifact("c", "", text(" Lee"))}, nil, []string{"artifact.txt: Dear Ms Lee"}},
-		{"one named artifact per word", v1alpha1.TaskStateCompleted, []wire.Artifact{artifact("a", "letter", text("Dear")), artifact("b", "letter", text(" Sir"))}, nil,
-			[]string{"letter.txt: Dear Sir"}},
-		{"parts with different metadata stay apart", v1alpha1.TaskStateCompleted,
-			[]wire.Artifact{artifact("a", "letter", text("Dear"), wire.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte("Sir"), MetadataDigest: 1})}, nil,
-			[]string{"letter.txt: Dear", "letter-2.txt: Sir"}},
-		{"tables of unnamed artifacts stay apart", v1alpha1.TaskStateCompleted,
-			[]wire.Artifact{artifact("open", "", file("", "text/csv", "no,due\n7,3")), artifact("paid", "", file("", "text/csv", "no,day\n5,1"))}, nil,
-			[]string{"open.csv: no,due\n7,3", "paid.csv: no,day\n5,1"}},
-		{"artifacts with one id and two names stay apart", v1alpha1.TaskStateCompleted,
-			[]wire.Artifact{artifact("a", "draft", text("Dear")), artifact("a", "final", text("Sir"))}, nil, []string{"draft.txt: Dear", "final.txt: Sir"}},
-		{"links are complete", v1alpha1.TaskStateCompleted, []wire.Artifact{artifact("a", "minutes.pdf", link(longURL))}, nil, []string{"minutes.pdf: " + longURL}},
-		{"a link that is too long for an entry", v1alpha1.TaskStateCompleted, []wire.Artifact{artifact("a", "minutes", link(longURL+longURL+longURL))}, nil,
-			[]string{"minutes: " + longURL + longURL + longURL}},
-		{"a data URL is content", v1alpha1.TaskStateCompleted, []wire.Artifact{
-			artifact("a", "chart", wire.ArtifactPart{URL: "data:image/svg+xml;base64,PGcvPg=="}), artifact("b", "note", wire.ArtifactPart{URL: "data:,50%25%20off"}),
-		}, nil, []string{"chart.svg: <g/>", "note.txt: 50% off"}},
-		{"a question comes before the artifacts", v1alpha1.TaskStateInputRequired, []wire.Artifact{artifact("a", "draft", text("Dear Ms Lee"))},
-			messageOf(text("Send it?"), data(`{"callId":"c-81","choices":["yes","no"]}`)),
-			[]string{"message.txt: Send it?", `message.json: {"callId":"c-81","choices":["yes","no"]}`, "draft.txt: Dear Ms Lee"}},
+		{
+			name:    "the final message is a result",
+			state:   v1alpha1.TaskStateCompleted,
+			message: messageOf(text("Five invoices are overdue.")),
+			want:    []string{"message.txt: Five invoices are overdue."},
+		},
+		{
+			name:      "a message that repeats an artifact is left out",
+			state:     v1alpha1.TaskStateCompleted,
+			artifacts: []wire.Artifact{artifact("a", "summary", text("All paid."))},
+			message:   messageOf(text("All paid.\n")),
+			want:      []string{"summary.txt: All paid."},
+		},
+		{
+			name:      "an empty message is left out",
+			state:     v1alpha1.TaskStateCompleted,
+			artifacts: []wire.Artifact{artifact("a", "summary", text("All paid."))},
+			message:   messageOf(text("")),
+			want:      []string{"summary.txt: All paid."},
+		},
+		{
+			name:  "text and data stay apart",
+			state: v1alpha1.TaskStateCompleted,
+			artifacts: []wire.Artifact{
+				artifact("a", "flights", text("Three flights"), data(`{"flights":3}`), data(`{"seats":2}`)),
+			},
+			want: []string{
+				"flights.txt: Three flights",
+				`flights.json: {"flights":3}`,
+				`flights-2.json: {"seats":2}`,
+			},
+		},
+		{
+			name:  "files keep their names",
+			state: v1alpha1.TaskStateCompleted,
+			artifacts: []wire.Artifact{
+				artifact("a", "export", file("debtors.csv", "text/csv", "x"), file("creditors.csv", "text/csv", "y")),
+			},
+			want: []string{"debtors.csv: x", "creditors.csv: y"},
+		},
+		{
+			name:      "one part per word",
+			state:     v1alpha1.TaskStateCompleted,
+			artifacts: []wire.Artifact{artifact("a", "letter", text("Dear"), text(" Ms"), text(" Lee"))},
+			want:      []string{"letter.txt: Dear Ms Lee"},
+		},
+		{
+			name:  "one unnamed artifact per word",
+			state: v1alpha1.TaskStateCompleted,
+			artifacts: []wire.Artifact{
+				artifact(uuid, "", text("Dear")),
+				artifact("b", "", text(" Ms")),
+				artifact("c", "", text(" Lee")),
+			},
+			want: []string{"artifact.txt: Dear Ms Lee"},
+		},
+		{
+			name:      "one named artifact per word",
+			state:     v1alpha1.TaskStateCompleted,
+			artifacts: []wire.Artifact{artifact("a", "letter", text("Dear")), artifact("b", "letter", text(" Sir"))},
+			want:      []string{"letter.txt: Dear Sir"},
+		},
+		{
+			name:  "parts with different metadata stay apart",
+			state: v1alpha1.TaskStateCompleted,
+			artifacts: []wire.Artifact{
+				artifact("a", "letter", text("Dear"),
+					wire.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte("Sir"), MetadataDigest: 1}),
+			},
+			want: []string{"letter.txt: Dear", "letter-2.txt: Sir"},
+		},
+		{
+			name:  "tables of unnamed artifacts stay apart",
+			state: v1alpha1.TaskStateCompleted,
+			artifacts: []wire.Artifact{
+				artifact("open", "", file("", "text/csv", "no,due\n7,3")),
+				artifact("paid", "", file("", "text/csv", "no,day\n5,1")),
+			},
+			want: []string{"open.csv: no,due\n7,3", "paid.csv: no,day\n5,1"},
+		},
+		{
+			name:      "artifacts with one id and two names stay apart",
+			state:     v1alpha1.TaskStateCompleted,
+			artifacts: []wire.Artifact{artifact("a", "draft", text("Dear")), artifact("a", "final", text("Sir"))},
+			want:      []string{"draft.txt: Dear", "final.txt: Sir"},
+		},
+		{
+			name:      "links are complete",
+			state:     v1alpha1.TaskStateCompleted,
+			artifacts: []wire.Artifact{artifact("a", "minutes.pdf", link(longURL))},
+			want:      []string{"minutes.pdf: " + longURL},
+		},
+		{
+			name:      "a link that is too long for an entry",
+			state:     v1alpha1.TaskStateCompleted,
+			artifacts: []wire.Artifact{artifact("a", "minutes", link(longURL+longURL+longURL))},
+			want:      []string{"minutes: " + longURL + longURL + longURL},
+		},
+		{
+			name:  "a data URL is content",
+			state: v1alpha1.TaskStateCompleted,
+			artifacts: []wire.Artifact{
+				artifact("a", "chart", wire.ArtifactPart{URL: "data:image/svg+xml;base64,PGcvPg=="}),
+				artifact("b", "note", wire.ArtifactPart{URL: "data:,50%25%20off"}),
+			},
+			want: []string{"chart.svg: <g/>", "note.txt: 50% off"},
+		},
+		{
+			name:      "a question comes before the artifacts",
+			state:     v1alpha1.TaskStateInputRequired,
+			artifacts: []wire.Artifact{artifact("a", "draft", text("Dear Ms Lee"))},
+			message:   messageOf(text("Send it?"), data(`{"callId":"c-81","choices":["yes","no"]}`)),
+			want: []string{
+				"message.txt: Send it?",
+				`message.json: {"callId":"c-81","choices":["yes","no"]}`,
+				"draft.txt: Dear Ms Lee",
+			},
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ex := &wire.Result{Task: &wire.Task{State: c.state, Artifacts: c.artifacts, MessageParts: c.message}}
@@ -98,7 +184,8 @@ func TestCollect(t *testing.T) {
 		})
 	}
 	t.Run("a direct response", func(t *testing.T) {
-		packed := pack(Collect(&wire.Result{DirectMessageParts: messageOf(text("It is"), text(" open."))}), Space{Status: 1 << 20, Entries: maxEntries})
+		parts := Collect(&wire.Result{DirectMessageParts: messageOf(text("It is"), text(" open."))})
+		packed := pack(parts, Space{Status: 1 << 20, Entries: maxEntries})
 		if got := summarize(packed.Artifacts); !slices.Equal(got, []string{"response.txt: It is open."}) {
 			t.Errorf("got %q", got)
 		}
@@ -108,7 +195,10 @@ func TestCollect(t *testing.T) {
 // Joining must not write into the response, which is packed again if a ConfigMap is refused.
 func TestJoin_leavesItsInput(t *testing.T) {
 	buffer := []byte("one two")
-	parts := []Part{{ArtifactPart: wire.ArtifactPart{Text: true, Content: buffer[:3]}}, {ArtifactPart: wire.ArtifactPart{Text: true, Content: []byte("!!")}}}
+	parts := []Part{
+		{ArtifactPart: wire.ArtifactPart{Text: true, Content: buffer[:3]}},
+		{ArtifactPart: wire.ArtifactPart{Text: true, Content: []byte("!!")}},
+	}
 	if joined := Join(parts); string(joined[0].Content) != "one!!" || string(buffer) != "one two" {
 		t.Errorf("joined %q, and the input is %q", joined[0].Content, buffer)
 	}
@@ -131,7 +221,8 @@ func TestName(t *testing.T) {
 		{strings.Repeat("x", 300) + ".md", "text/markdown", strings.Repeat("x", 200) + ".md", ""},
 	} {
 		t.Run(c.title, func(t *testing.T) {
-			if name, kept := (namer{}).name(Part{Title: c.title, ArtifactPart: wire.ArtifactPart{MediaType: c.mediaType}}); name != c.name || kept != c.kept {
+			part := Part{Title: c.title, ArtifactPart: wire.ArtifactPart{MediaType: c.mediaType}}
+			if name, kept := (namer{}).name(part); name != c.name || kept != c.kept {
 				t.Errorf("got %q and the title %q, want %q and %q", name, kept, c.name, c.kept)
 			}
 		})
@@ -141,7 +232,7 @@ func TestName(t *testing.T) {
 func TestEntriesStayWithinTheBoundsOfTheAPI(t *testing.T) {
 	part := link("data:text/" + strings.Repeat("x", 1000) + ",content")
 	part.Filename = "a." + strings.Repeat("1", 253) + "b"
-	e := describeParts(readParts("id", "", []wire.ArtifactPart{part}), Space{})[0]
+	e := newEntries(newParts("id", "", []wire.ArtifactPart{part}), Space{})[0]
 	if len(e.Name) > 253 || len(e.MediaType) > 256 {
 		t.Errorf("the name has %d bytes, and the media type %d", len(e.Name), len(e.MediaType))
 	}
@@ -166,7 +257,7 @@ func FuzzName(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, title string) {
 		name, _ := namer{}.name(Part{Title: title})
-		if name == "" || strings.HasPrefix(name, ".") || len(name) > 240 || unsafe.MatchString(name) {
+		if name == "" || strings.HasPrefix(name, ".") || len(name) > 240 || invalidKeyChars.MatchString(name) {
 			t.Errorf("%q is called %q", title, name)
 		}
 	})

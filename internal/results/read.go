@@ -15,93 +15,117 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// Why Read returns no content.
+// Errors returned by [Reader.Read].
 var (
-	// ErrLink: the agent returned a link, which only the user may follow.
+	// ErrLink means that the agent returned a link, which only the user may follow.
 	ErrLink = errors.New("it is a link")
-	// ErrTruncated: the cluster doesn't have the complete content.
+	// ErrTruncated means that the content was not stored in full.
 	ErrTruncated = errors.New("the cluster doesn't have the complete content")
-	// ErrChanged: the stored content isn't what the status describes.
+	// ErrChanged means that the stored content doesn't match its status entry.
 	ErrChanged = errors.New("the stored content isn't what the status describes")
 )
 
-// Reader reads the results of Delegations of one namespace. It reads each ConfigMap once.
+// List returns a copy of the result entries. Their names are safe to use as file names, even if the status is forged.
+func List(results v1alpha1.Results) []v1alpha1.ArtifactStatus {
+	entries := slices.Clone(results.Artifacts)
+	sanitizeNames(entries)
+	return entries
+}
+
+// Reader reads the results of the Delegations in one namespace. It fetches each ConfigMap only once, and is not safe
+// for concurrent use.
 type Reader struct {
 	namespace string
 	client    client.Reader
 	bucket    *Bucket
-	maps      map[string]*corev1.ConfigMap
+
+	// configMaps caches the fetched ConfigMaps by name.
+	configMaps map[string]*corev1.ConfigMap
 }
 
-// NewReader returns a Reader. The bucket may be nil.
+// NewReader returns a Reader for the namespace. bucket may be nil.
 func NewReader(c client.Reader, bucket *Bucket, namespace string) *Reader {
-	return &Reader{namespace: namespace, client: c, bucket: bucket, maps: map[string]*corev1.ConfigMap{}}
-}
-
-// List returns the entries of results. Their names are safe as file names, even if the status is forged.
-func List(results v1alpha1.Results) []v1alpha1.ArtifactStatus {
-	entries, names := slices.Clone(results.Artifacts), namer{}
-	for i := range entries {
-		entries[i].Name, _ = names.name(Part{Title: entries[i].Name})
+	return &Reader{
+		namespace:  namespace,
+		client:     c,
+		bucket:     bucket,
+		configMaps: map[string]*corev1.ConfigMap{},
 	}
-	return entries
 }
 
-// Read returns the content of an entry. It checks size and digest.
-func (r *Reader) Read(ctx context.Context, e v1alpha1.ArtifactStatus) ([]byte, error) {
+// Read returns the content of an entry after verifying its digest. It returns ErrLink, ErrExpired or ErrTruncated if
+// the content isn't stored, and an error that wraps ErrChanged if it doesn't match the entry.
+func (r *Reader) Read(ctx context.Context, entry v1alpha1.ArtifactStatus) ([]byte, error) {
 	switch {
-	case e.URL != "":
+	case entry.URL != "":
 		return nil, ErrLink
-	case e.Expired:
+	case entry.Expired:
 		return nil, ErrExpired
-	case e.Truncated:
+	case entry.Truncated:
 		return nil, ErrTruncated
 	}
-	content, err := r.readContent(ctx, e)
+
+	content, err := r.readContent(ctx, entry)
 	if err != nil {
 		return nil, err
 	}
-	if got := digest(content); got != e.Digest {
-		return nil, fmt.Errorf("%w: it has %d bytes and the digest %s instead of %d and %s", ErrChanged, len(content), got,
-			e.Size, e.Digest)
+
+	if actual := digest(content); actual != entry.Digest {
+		return nil, fmt.Errorf("%w: it has %d bytes and the digest %s instead of %d and %s",
+			ErrChanged, len(content), actual, entry.Size, entry.Digest)
 	}
 	return content, nil
 }
 
-// readContent returns the unchecked content of an entry, from the bucket or from the status and ConfigMaps. It reads
-// nothing that belongs to another namespace.
-func (r *Reader) readContent(ctx context.Context, e v1alpha1.ArtifactStatus) ([]byte, error) {
-	if e.Location != "" {
-		return r.bucket.readContent(ctx, r.namespace, e)
+// readContent returns the unverified content of an entry from the bucket, the status or ConfigMaps. It never reads
+// data that belongs to another namespace.
+func (r *Reader) readContent(ctx context.Context, entry v1alpha1.ArtifactStatus) ([]byte, error) {
+	if entry.Location != "" {
+		return r.bucket.readContent(ctx, r.namespace, entry)
 	}
-	all := []byte(e.Text)
-	for _, ref := range listKeys(e) {
-		cm := r.maps[ref.Name]
-		if cm == nil {
-			cm = &corev1.ConfigMap{}
-			if err := r.client.Get(ctx, client.ObjectKey{Namespace: r.namespace, Name: ref.Name}, cm); err != nil {
-				return nil, err
-			}
-			r.maps[ref.Name] = cm
+
+	content := []byte(entry.Text)
+	for _, ref := range referencedKeys(entry) {
+		cm, err := r.getConfigMap(ctx, ref.Name)
+		if err != nil {
+			return nil, err
 		}
-		text, binary := cm.Data[ref.Key], cm.BinaryData[ref.Key]
-		if len(text)+len(binary) == 0 {
+
+		text := cm.Data[ref.Key]
+		binary := cm.BinaryData[ref.Key]
+		if text == "" && len(binary) == 0 {
 			return nil, fmt.Errorf("%w: ConfigMap %s has no key %s", ErrChanged, ref.Name, ref.Key)
 		}
-		all = append(append(all, text...), binary...)
+
+		content = append(content, text...)
+		content = append(content, binary...)
 	}
-	return all, nil
+	return content, nil
 }
 
-// listKeys returns the ConfigMap keys that hold the contents of the entries, in order.
-func listKeys(entries ...v1alpha1.ArtifactStatus) []v1alpha1.KeyReference {
+func (r *Reader) getConfigMap(ctx context.Context, name string) (*corev1.ConfigMap, error) {
+	if cm, ok := r.configMaps[name]; ok {
+		return cm, nil
+	}
+
+	cm := &corev1.ConfigMap{}
+	if err := r.client.Get(ctx, client.ObjectKey{Namespace: r.namespace, Name: name}, cm); err != nil {
+		return nil, err
+	}
+
+	r.configMaps[name] = cm
+	return cm, nil
+}
+
+// referencedKeys returns the ConfigMap keys that hold the content of the entries, in order.
+func referencedKeys(entries ...v1alpha1.ArtifactStatus) []v1alpha1.KeyReference {
 	var refs []v1alpha1.KeyReference
-	for _, e := range entries {
-		if e.ConfigMapRef != nil {
-			refs = append(refs, *e.ConfigMapRef)
+	for _, entry := range entries {
+		if entry.ConfigMapRef != nil {
+			refs = append(refs, *entry.ConfigMapRef)
 		}
-		for _, c := range e.Chunks {
-			refs = append(refs, c.ConfigMapRef)
+		for _, chunk := range entry.Chunks {
+			refs = append(refs, chunk.ConfigMapRef)
 		}
 	}
 	return refs

@@ -131,7 +131,8 @@ func (s *space) listConfigMaps() []string {
 func returned(state v1alpha1.TaskState, letter string, sizes ...int) Returned {
 	task := &wire.Task{ID: "t-1", State: state}
 	for i, kib := range sizes {
-		task.Artifacts = append(task.Artifacts, artifact(fmt.Sprint(letter, i), fmt.Sprint(letter, i), text(strings.Repeat(letter, kib<<10))))
+		content := text(strings.Repeat(letter, kib<<10))
+		task.Artifacts = append(task.Artifacts, artifact(fmt.Sprint(letter, i), fmt.Sprint(letter, i), content))
 	}
 	return Returned{Result: &wire.Result{Outcome: wire.Accepted, Task: task}}
 }
@@ -170,8 +171,13 @@ func TestSave_afterCrash(t *testing.T) {
 			for writes := range 4 {
 				s := newSpace(t)
 				d := s.delegation("d")
-				crashing := &Store{Client: &failing{Client: s.Client, writes: writes, err: errEnded}, APIReader: s.Client, Breaker: &Breaker{}}
-				if _, err := crashing.Save(t.Context(), d.DeepCopy(), returned(v1alpha1.TaskStateCompleted, "a", 2000, 500)); err != nil && !errors.Is(err, errEnded) {
+				crashing := &Store{
+					Client:    &failing{Client: s.Client, writes: writes, err: errEnded},
+					APIReader: s.Client,
+					Breaker:   &Breaker{},
+				}
+				_, err := crashing.Save(t.Context(), d.DeepCopy(), returned(v1alpha1.TaskStateCompleted, "a", 2000, 500))
+				if err != nil && !errors.Is(err, errEnded) {
 					t.Fatal(err)
 				}
 				d.Status.Phase = v1alpha1.PhaseCompleted
@@ -181,7 +187,8 @@ func TestSave_afterCrash(t *testing.T) {
 				s.must(s.Status().Update(t.Context(), d))
 				s.store().Prune(t.Context(), unused)
 				if marked := s.checkResults(d.Status.Results); marked > 0 || !slices.Equal(s.listConfigMaps(), used) {
-					t.Errorf("after %d writes: %d entries are marked; the ConfigMaps are %q, want %q", writes, marked, s.listConfigMaps(), used)
+					t.Errorf("after %d writes: %d entries are marked; the ConfigMaps are %q, want %q",
+						writes, marked, s.listConfigMaps(), used)
 				}
 			}
 		})
@@ -193,13 +200,15 @@ func TestSave_temporaryError(t *testing.T) {
 	s := newSpace(t)
 	resource := schema.GroupResource{Resource: "configmaps"}
 	for _, err := range []error{
-		apierrors.NewConflict(resource, "x", nil), apierrors.NewTooManyRequests("slow down", 1), apierrors.NewInternalError(errors.New("etcd")),
+		apierrors.NewConflict(resource, "x", nil), apierrors.NewTooManyRequests("slow down", 1),
+		apierrors.NewInternalError(errors.New("etcd")),
 		apierrors.NewServerTimeout(resource, "create", 1), apierrors.NewServiceUnavailable("no leader"), context.DeadlineExceeded,
 	} {
 		d := &v1alpha1.Delegation{}
 		d.Namespace, d.Name, d.UID = s.namespace, "d", "uid"
 		store := &Store{Client: &failing{Client: s.Client, err: err}, APIReader: s.Client, Breaker: &Breaker{}}
-		if _, got := store.Save(t.Context(), d, returned(v1alpha1.TaskStateCompleted, "a", 500)); !errors.Is(got, err) || d.Status.Artifacts != nil {
+		_, got := store.Save(t.Context(), d, returned(v1alpha1.TaskStateCompleted, "a", 500))
+		if !errors.Is(got, err) || d.Status.Artifacts != nil {
 			t.Errorf("%v: got %v and %d entries", err, got, len(d.Status.Artifacts))
 		}
 	}
@@ -263,7 +272,8 @@ func TestSave_responseUnderQuota(t *testing.T) {
 	r := Returned{Result: &wire.Result{DirectMessageParts: messageOf(text(strings.Repeat("words ", 100<<10)))}}
 	_, err := s.store().Save(t.Context(), d, r)
 	s.must(err)
-	if e := d.Status.Artifacts[0]; len(e.Text) < 100<<10 || !e.Truncated || !strings.Contains(d.Status.OmittedArtifacts.Message, "no task to fetch the rest from") {
+	if e := d.Status.Artifacts[0]; len(e.Text) < 100<<10 || !e.Truncated ||
+		!strings.Contains(d.Status.OmittedArtifacts.Message, "no task to fetch the rest from") {
 		t.Errorf("%d bytes are kept, truncated: %t; %+v", len(e.Text), e.Truncated, d.Status.OmittedArtifacts)
 	}
 }
@@ -292,7 +302,8 @@ func TestSave_storeNoneWritesNoArchive(t *testing.T) {
 	d.Spec.Output.Store = v1alpha1.OutputNone
 	s.write(d, new(withFiles(returned(v1alpha1.TaskStateCompleted, "a", 1), 2000)), setPhase(v1alpha1.PhaseCompleted))
 	omitted := d.Status.OmittedArtifacts
-	if int(omitted.Truncated) != len(d.Status.Artifacts) || int64(omitted.Truncated)+omitted.Unlisted != 2001 || !strings.Contains(omitted.Message, "store is None") {
+	if int(omitted.Truncated) != len(d.Status.Artifacts) || int64(omitted.Truncated)+omitted.Unlisted != 2001 ||
+		!strings.Contains(omitted.Message, "store is None") {
 		t.Errorf("%d entries, omitted %+v", len(d.Status.Artifacts), omitted)
 	}
 	if maps := s.listConfigMaps(); maps != nil || d.Status.Result != (v1alpha1.Result{Artifact: "a0.txt"}) {
@@ -306,7 +317,8 @@ func TestSave_questionWithManyParts(t *testing.T) {
 	s.ask(d, 1, "a", slices.Repeat([]int{1}, 100)...)
 	q := d.Status.Questions[0]
 	names := listNames(q.Results)
-	if s.checkResults(q.Results) > 0 || q.OmittedArtifacts != nil || encodedLen(q.Artifacts) > maxQuestion+2 || q.Artifacts[0].Text != "Shall I?" || names[len(names)-1] != archiveName {
+	if s.checkResults(q.Results) > 0 || q.OmittedArtifacts != nil || encodedLen(q.Artifacts) > maxQuestion+2 ||
+		q.Artifacts[0].Text != "Shall I?" || names[len(names)-1] != archiveName {
 		t.Errorf("the question has %q in %d bytes, omitted %+v", names, encodedLen(q.Artifacts), q.OmittedArtifacts)
 	}
 	if d.Status.Result != (v1alpha1.Result{}) {
@@ -316,7 +328,11 @@ func TestSave_questionWithManyParts(t *testing.T) {
 
 // The response to each reply can add parts. The status has to stay writable, and has to count what it lacks.
 func TestSave_manyResponsesStayWithinTheLimits(t *testing.T) {
-	for name, part := range map[string]wire.ArtifactPart{"of entries": link("h:x"), "of bytes": data(`"` + strings.Repeat("x", 1000) + `"`)} {
+	cases := map[string]wire.ArtifactPart{
+		"of entries": link("h:x"),
+		"of bytes":   data(`"` + strings.Repeat("x", 1000) + `"`),
+	}
+	for name, part := range cases {
 		t.Run(name, func(t *testing.T) {
 			s := newSpace(t)
 			d := s.delegation("d")
@@ -333,8 +349,8 @@ func TestSave_manyResponsesStayWithinTheLimits(t *testing.T) {
 			if size := encodedLen(entries); len(entries) > 2*maxEntries || size > 2*maxStatus+len("-1")*len(entries) {
 				t.Errorf("%d entries take %d bytes", len(entries), size)
 			}
-			if len(entries)+int(omitted.Unlisted) != responses*parts || omitted.Truncated != countTruncated(entries) {
-				t.Errorf("%d entries, of which %d are marked; omitted %+v", len(entries), countTruncated(entries), omitted)
+			if len(entries)+int(omitted.Unlisted) != responses*parts || omitted.Truncated != truncatedCount(entries) {
+				t.Errorf("%d entries, of which %d are marked; omitted %+v", len(entries), truncatedCount(entries), omitted)
 			}
 		})
 	}
@@ -342,7 +358,7 @@ func TestSave_manyResponsesStayWithinTheLimits(t *testing.T) {
 
 func TestSave_choosesTheResult(t *testing.T) {
 	const completed, working = v1alpha1.TaskStateCompleted, v1alpha1.TaskStateWorking
-	type exchanges = []*wire.Result
+	type responses = []*wire.Result
 	task := func(state v1alpha1.TaskState, message string, artifacts ...wire.Artifact) *wire.Result {
 		return &wire.Result{Task: &wire.Task{
 			ID: "t-1", State: state, MessageParts: messageOf(text(message)), Artifacts: artifacts,
@@ -355,23 +371,26 @@ func TestSave_choosesTheResult(t *testing.T) {
 	huge := artifact("b", "report", text(strings.Repeat("x", 4<<20)))
 	for _, c := range []struct {
 		name              string
-		responses         exchanges
+		responses         responses
 		artifact, preview string
 	}{
-		{"the last text of the artifacts", exchanges{task(completed, "Done.", draft, report, chart)}, "report.txt", "All paid."},
-		{"the message if no artifact is a text", exchanges{task(completed, "Done.", chart)}, "message.txt", "Done."},
-		{"none without a text", exchanges{task(completed, "", chart, artifact("d", "minutes", link("https://example.com")))}, "", ""},
+		{"the last text of the artifacts", responses{task(completed, "Done.", draft, report, chart)}, "report.txt", "All paid."},
+		{"the message if no artifact is a text", responses{task(completed, "Done.", chart)}, "message.txt", "Done."},
+		{"none without a text", responses{task(completed, "", chart, artifact("d", "minutes", link("https://example.com")))}, "", ""},
 		{"a direct response and not its metadata",
-			exchanges{{DirectMessageParts: messageOf(text("It is open."), file(metadataName, "application/json", "[]"))}}, "response.txt", "It is open."},
+			responses{{DirectMessageParts: messageOf(text("It is open."), file(metadataName, "application/json", "[]"))}},
+			"response.txt", "It is open."},
 		{"the preview ends between characters",
-			exchanges{task(completed, strings.Repeat("€", maxPreview))}, "message.txt", strings.Repeat("€", maxPreview/3)},
-		{"a truncated text", exchanges{task(completed, "", huge)}, "report.txt", strings.Repeat("x", maxPreview)},
-		{"none after the task has failed", exchanges{task(working, "", report), task(v1alpha1.TaskStateFailed, "No ledger.")}, "", ""},
-		{"an earlier artifact and not a later message", exchanges{task(working, "", report), task(completed, "Done.")}, "report.txt", "All paid."},
-		{"a later artifact and not an earlier one", exchanges{task(working, "", draft), task(completed, "", report)}, "report.txt", "All paid."},
-		{"a later message and not an earlier one", exchanges{task(working, "Begun."), task(completed, "Done.")}, "message-2.txt", "Done."},
-		{"an earlier message if no text follows", exchanges{task(working, "Booked."), task(completed, "")}, "message.txt", "Booked."},
-		{"never the zip file", exchanges{task(completed, "", slices.Concat(many, []wire.Artifact{report})...)}, "report.txt", "All paid."},
+			responses{task(completed, strings.Repeat("€", maxPreview))}, "message.txt", strings.Repeat("€", maxPreview/3)},
+		{"a truncated text", responses{task(completed, "", huge)}, "report.txt", strings.Repeat("x", maxPreview)},
+		{"none after the task has failed", responses{task(working, "", report), task(v1alpha1.TaskStateFailed, "No ledger.")}, "", ""},
+		{"an earlier artifact and not a later message",
+			responses{task(working, "", report), task(completed, "Done.")}, "report.txt", "All paid."},
+		{"a later artifact and not an earlier one",
+			responses{task(working, "", draft), task(completed, "", report)}, "report.txt", "All paid."},
+		{"a later message and not an earlier one", responses{task(working, "Begun."), task(completed, "Done.")}, "message-2.txt", "Done."},
+		{"an earlier message if no text follows", responses{task(working, "Booked."), task(completed, "")}, "message.txt", "Booked."},
+		{"never the zip file", responses{task(completed, "", slices.Concat(many, []wire.Artifact{report})...)}, "report.txt", "All paid."},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newSpace(t)
@@ -446,11 +465,14 @@ func TestSave_refusedConfigMap(t *testing.T) {
 			refused, err := client.New(faulty, client.Options{Scheme: s.Scheme(), Mapper: s.RESTMapper()})
 			s.must(err)
 			d, logged := s.delegation("d"), 0
-			ctx := log.IntoContext(t.Context(), funcr.New(func(_, line string) { logged += strings.Count(line, `"error"=`) }, funcr.Options{}))
-			_, err = (&Store{Client: refused, APIReader: refused, Breaker: &Breaker{}}).Save(ctx, d, returned(v1alpha1.TaskStateCompleted, "a", 1, 500))
+			logger := funcr.New(func(_, line string) { logged += strings.Count(line, `"error"=`) }, funcr.Options{})
+			ctx := log.IntoContext(t.Context(), logger)
+			store := &Store{Client: refused, APIReader: refused, Breaker: &Breaker{}}
+			_, err = store.Save(ctx, d, returned(v1alpha1.TaskStateCompleted, "a", 1, 500))
 			s.must(err)
 			s.must(s.Status().Update(ctx, d))
-			if marked := s.checkResults(d.Status.Results); marked != 1 || logged != c.logged || !strings.Contains(d.Status.OmittedArtifacts.Message, c.message) {
+			marked := s.checkResults(d.Status.Results)
+			if marked != 1 || logged != c.logged || !strings.Contains(d.Status.OmittedArtifacts.Message, c.message) {
 				t.Errorf("%d errors are logged, want %d; %d entries are marked: %+v", logged, c.logged, marked, d.Status.OmittedArtifacts)
 			}
 		})
@@ -519,7 +541,7 @@ func TestSave_changingQuestion(t *testing.T) {
 	}
 }
 
-// The results take the place of the oldest question if the quota is used up, and the question says so.
+// The results overwrite the oldest question if the quota is exhausted, and the question is marked as truncated.
 func TestSave_resultsBeforeQuestions(t *testing.T) {
 	s := newSpace(t)
 	s.limitConfigMaps("2")
@@ -588,7 +610,8 @@ func TestSave_questionKeepsWhatAPollLacks(t *testing.T) {
 			want := listNames(d.Status.Questions[0].Results)
 			poll(s, d)
 			kept := d.Status.Questions[0].Results
-			if got := listNames(kept); s.checkResults(kept) > 0 || !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
+			got := listNames(kept)
+			if s.checkResults(kept) > 0 || !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
 				t.Errorf("the question has %q, want %q", got, want)
 			}
 		})
@@ -603,13 +626,13 @@ func TestPrune_retry(t *testing.T) {
 	if maps := s.listConfigMaps(); len(maps) != 3 || s.checkResults(d.Status.Results) > 0 {
 		t.Fatalf("before the retry the ConfigMaps are %q, want those of the question and the results", maps)
 	}
-	foreign := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: "d-artifacts-3"}}
-	s.must(s.Create(t.Context(), foreign))
+	unowned := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: "d-artifacts-3"}}
+	s.must(s.Create(t.Context(), unowned))
 	s.write(d, nil, func(status *v1alpha1.DelegationStatus) {
 		*status = v1alpha1.DelegationStatus{Delivery: v1alpha1.DeliveryStatus{Retry: 1}}
 	})
-	if maps := s.listConfigMaps(); !slices.Equal(maps, []string{foreign.Name}) {
-		t.Errorf("after the retry has begun the ConfigMaps are %q, want only %s, which isn't the job's", maps, foreign.Name)
+	if maps := s.listConfigMaps(); !slices.Equal(maps, []string{unowned.Name}) {
+		t.Errorf("after the retry has begun the ConfigMaps are %q, want only %s, which isn't the job's", maps, unowned.Name)
 	}
 }
 
@@ -626,9 +649,9 @@ func TestRestoredConfigMapBelongsToItsDelegation(t *testing.T) {
 		s.must(s.store().DeleteExpired(s.Context(), d))
 	}
 	for name, c := range map[string]struct {
-		hasStatus, isForeign bool
-		act                  func(*space, *v1alpha1.Delegation)
-		want                 string
+		hasStatus, hasOtherOwner bool
+		act                      func(*space, *v1alpha1.Delegation)
+		want                     string
 	}{
 		"is adopted if the status names it":                    {true, false, adopt, "owned"},
 		"isn't adopted without the status":                     {false, false, adopt, "untouched"},
@@ -644,7 +667,7 @@ func TestRestoredConfigMapBelongsToItsDelegation(t *testing.T) {
 			fetch(s, old)
 			cm, err := s.store().getConfigMap(t.Context(), old, "d-artifacts")
 			s.must(err)
-			if cm.OwnerReferences = nil; c.isForeign {
+			if cm.OwnerReferences = nil; c.hasOtherOwner {
 				cm.Annotations = nil
 			}
 			s.must(errors.Join(s.Update(t.Context(), cm), s.Delete(t.Context(), old)))
@@ -684,18 +707,22 @@ func TestLatePruneKeepsWhatAnotherManagerHasStored(t *testing.T) {
 	}
 }
 
-func TestReadMetadata(t *testing.T) {
+func TestBoundedMetadata(t *testing.T) {
 	long := strings.Repeat("x", maxMetadata)
 	for _, c := range []struct{ name, text, want string }{
 		{"token counts", `{"usage":{"totalTokens":512,"costUSD":0.25}}`, `{"usage":{"costUSD":0.25,"totalTokens":512}}`},
 		{"the small members stay", `{"trace":"` + long + `","tokens":7}`, `{"tokens":7,"truncated":true}`},
 		{"none", ``, ``},
-		{"deep nesting", `{"deep":` + strings.Repeat("[", 1500) + strings.Repeat("]", 1500) + `,"steps":4}`, `{"steps":4,"truncated":true}`},
+		{
+			"deep nesting",
+			`{"deep":` + strings.Repeat("[", 1500) + strings.Repeat("]", 1500) + `,"steps":4}`,
+			`{"steps":4,"truncated":true}`,
+		},
 		{"a number that the API server refuses", `{"cost":1e999,"steps":4}`, `{"steps":4,"truncated":true}`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := ""
-			if kept := readMetadata([]byte(c.text)); kept != nil {
+			if kept := boundedMetadata([]byte(c.text)); kept != nil {
 				got = string(kept.Raw)
 			}
 			if got != c.want {
@@ -732,7 +759,7 @@ func TestSaveMakesNoRequestWhileAnotherProbesTheNamespace(t *testing.T) {
 		}
 	}
 	save()
-	store.Breaker.outages[s.namespace].isProbing, c.requests = true, 0
+	store.Breaker.outages[s.namespace].probing, c.requests = true, 0
 	if save(); c.requests > 0 {
 		t.Errorf("Save has made %d requests; want none", c.requests)
 	}

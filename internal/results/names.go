@@ -1,0 +1,114 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package results
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"regexp"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+const (
+	// maxName leaves room for a number and an extension within the 253-byte limit of a ConfigMap key.
+	maxName = 200
+	// defaultName is used for a part that has no usable name.
+	defaultName = "artifact"
+)
+
+var (
+	// invalidKeyChars matches the characters that aren't allowed in a ConfigMap key.
+	invalidKeyChars = regexp.MustCompile(`[^-._a-zA-Z0-9]+`)
+	// extensionPattern matches a file extension, but not the end of "Report v1.2".
+	extensionPattern = regexp.MustCompile(`\.[0-9]{0,9}[a-zA-Z][a-zA-Z0-9]{0,9}$`)
+	// windowsDevicePattern matches the file names that Windows reserves, regardless of the extension.
+	windowsDevicePattern = regexp.MustCompile(`(?i)^(con|prn|aux|nul|com[0-9]|lpt[0-9])(\..*)?$`)
+)
+
+// extensions maps media types to file extensions. The mime package isn't used because it reads the host's tables,
+// which would make names depend on the container image.
+var extensions = map[string]string{
+	"application/gzip": ".gz",
+	"application/json": ".json",
+	"application/pdf":  ".pdf",
+	"application/xml":  ".xml",
+	"application/yaml": ".yaml",
+	"application/zip":  ".zip",
+	"audio/mpeg":       ".mp3",
+	"audio/wav":        ".wav",
+	"image/gif":        ".gif",
+	"image/jpeg":       ".jpg",
+	"image/png":        ".png",
+	"image/svg+xml":    ".svg",
+	"image/webp":       ".webp",
+	"text/calendar":    ".ics",
+	"text/csv":         ".csv",
+	"text/html":        ".html",
+	"text/markdown":    ".md",
+	"text/plain":       ".txt",
+	"text/xml":         ".xml",
+	"video/mp4":        ".mp4",
+
+	"application/vnd.openxmlformats-officedocument.presentationml.presentation": ".pptx",
+	"application/vnd.openxmlformats-officedocument.spreadsheetml.sheet":         ".xlsx",
+	"application/vnd.openxmlformats-officedocument.wordprocessingml.document":   ".docx",
+}
+
+// namer assigns names that are valid as file names and ConfigMap keys, and are unique regardless of case. It maps each
+// assigned name, in lower case, to the last number that was used to disambiguate it.
+type namer map[string]int
+
+// name assigns a name to the part. If the agent's name had to be sanitized, the original is returned as the title.
+func (n namer) name(part Part) (name, title string) {
+	// A generated ID makes a poor name.
+	artifactID := part.ArtifactID
+	if uuid.Validate(artifactID) == nil {
+		artifactID = ""
+	}
+	original := cmp.Or(part.Title, artifactID, defaultName)
+
+	base := path.Base(strings.ReplaceAll(original, `\`, "/"))
+	base = invalidKeyChars.ReplaceAllString(base, "-")
+	ext := extensionPattern.FindString(base)
+	stem := strings.Trim(strings.TrimSuffix(base, ext), ".-")
+	if stem+ext != original {
+		title = original
+	}
+
+	stem = cmp.Or(stem[:min(len(stem), maxName)], defaultName)
+	if windowsDevicePattern.MatchString(stem) {
+		stem = defaultName + "-" + stem
+	}
+	ext = cmp.Or(ext, extensions[bareType(part.MediaType)])
+
+	return n.reserve(stem, ext), title
+}
+
+// reserve marks stem+ext as taken and returns it, inserting a number if it was already taken.
+func (n namer) reserve(stem, ext string) string {
+	name := stem + ext
+	unnumbered := strings.ToLower(name)
+
+	// Resume from the last number, to avoid quadratic time when many parts have the same name.
+	for n[strings.ToLower(name)] > 0 {
+		n[unnumbered]++
+		name = fmt.Sprintf("%s-%d%s", stem, n[unnumbered], ext)
+	}
+
+	n[strings.ToLower(name)] = 1
+	return name
+}
+
+// sanitizeNames makes the names of the entries valid and unique.
+func sanitizeNames(entries []v1alpha1.ArtifactStatus) {
+	names := namer{}
+	for i := range entries {
+		entries[i].Name, _ = names.name(Part{Title: entries[i].Name})
+	}
+}
