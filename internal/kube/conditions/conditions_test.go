@@ -57,7 +57,7 @@ func TestGracePeriodOfMissingObjects(t *testing.T) {
 		end int
 	}
 	for name, steps := range map[string][]step{
-		"a missing object needs a person after a minute": {
+		"a missing object needs the user after a minute": {
 			{0, object, waiting, 60}, {59, object, waiting, 60}, {60, object, object, 0}, {61, object, object, 0},
 		},
 		"the minute starts again after long progress": {
@@ -72,7 +72,7 @@ func TestGracePeriodOfMissingObjects(t *testing.T) {
 		"a stalled object stays stalled if another object is missing": {
 			{0, denied, waiting, 60}, {60, denied, denied, 0}, {70, object, object, 0},
 		},
-		"wrong credentials need a person immediately": {
+		"wrong credentials need the user immediately": {
 			{0, object, waiting, 60}, {1, v1alpha1.ReasonAuthenticationFailed, v1alpha1.ReasonAuthenticationFailed, 0},
 		},
 	} {

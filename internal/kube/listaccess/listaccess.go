@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package listaccess keeps a namespace that may not be listed from stopping the informers of other namespaces. Deleting
-// a namespace has that effect too, since it deletes the RoleBindings.
+// Package listaccess prevents a namespace in which listing is forbidden from blocking the informers of other
+// namespaces. Deleting a namespace also makes it forbidden, because its RoleBindings are deleted with it.
 package listaccess
 
 import (
@@ -21,76 +21,91 @@ import (
 	"k8s.io/klog/v2"
 )
 
-// retryInterval is the time between two attempts to list a forbidden namespace.
+// retryInterval is the time between attempts to list a forbidden namespace.
 const retryInterval = 5 * time.Second
 
-// namespaceInError finds the namespace in the API server's refusal. controller-runtime doesn't pass the namespace to
-// the constructor of an informer.
+// namespaceInError extracts the namespace from a Forbidden error. This is necessary because controller-runtime doesn't
+// pass the namespace to the informer constructor.
 var namespaceInError = regexp.MustCompile(` in the namespace "([^"]+)"`)
 
-// Tracker knows which informers may not list their namespace. Its zero value is ready to use.
+// Tracker tracks which informers are forbidden to list their namespace. The zero value is ready to use.
 //
-// If its first list is forbidden, an informer syncs with an empty list, which is a placeholder. If a later list is
-// forbidden, the informer keeps its objects. In both cases it lists again until that succeeds.
+// If the initial list is forbidden, the informer syncs with an empty placeholder list. If a relist is forbidden, the
+// informer keeps its objects. In both cases it retries until a list succeeds.
 type Tracker struct {
 	mu      sync.RWMutex
 	sources []*source
-	// placeholders has the sources that began with a placeholder, by namespace.
+	// placeholders holds the sources that started with a placeholder, by namespace.
 	placeholders map[string][]*source
 }
 
-// source lists and watches for one informer.
+// source wraps the ListerWatcher of one informer.
 type source struct {
 	tracker  *Tracker
-	from     cache.ListerWatcherWithContext
+	delegate cache.ListerWatcherWithContext
 	informer cache.SharedIndexInformer
 	kind     string
-	// hasList says that the informer has received a list. Only its reflector uses this field.
-	hasList bool
-	// refusal is the error of the latest list, if that was forbidden. The tracker's lock guards it and namespace.
-	refusal   error
+
+	// listed is true once the informer has received a list. Only the informer's reflector accesses it.
+	listed bool
+
+	// forbiddenErr is the error of the latest list, if it was forbidden. It is guarded by tracker.mu.
+	forbiddenErr error
+	// namespace is known only after a list has been forbidden. It is guarded by tracker.mu.
 	namespace string
 }
 
-// NewInformer returns the informer that build makes of a wrapped lw. Informers with the same kind differ in namespace.
+// NewInformer wraps lw, passes it to build, and tracks the resulting informer. Informers of the same kind are assumed
+// to watch different namespaces.
 func (t *Tracker) NewInformer(
 	kind string, lw cache.ListerWatcher, build func(cache.ListerWatcher) cache.SharedIndexInformer,
 ) cache.SharedIndexInformer {
-	s := &source{tracker: t, from: cache.ToListerWatcherWithContext(lw), kind: kind}
-	s.informer = build(&cache.ListWatch{ListWithContextFunc: s.list, WatchFuncWithContext: s.watch})
+	src := &source{
+		tracker:  t,
+		delegate: cache.ToListerWatcherWithContext(lw),
+		kind:     kind,
+	}
+	src.informer = build(&cache.ListWatch{ListWithContextFunc: src.list, WatchFuncWithContext: src.watch})
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.sources = append(t.sources, s)
-	return s.informer
+
+	t.sources = append(t.sources, src)
+	return src.informer
 }
 
-// CheckReady returns an error until all informers have synced, and while a kind can't be listed in any namespace.
+// CheckReady returns an error if an informer hasn't synced yet, or if a kind is forbidden in every namespace.
 func (t *Tracker) CheckReady() error {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	isListed := map[string]bool{}
-	for _, s := range t.sources {
-		if !s.informer.HasSynced() {
-			return fmt.Errorf("the first list of %s hasn't arrived", s.kind)
+
+	listableKinds := map[string]bool{}
+	for _, src := range t.sources {
+		if !src.informer.HasSynced() {
+			return fmt.Errorf("the first list of %s hasn't arrived", src.kind)
 		}
-		isListed[s.kind] = isListed[s.kind] || s.refusal == nil
+		if src.forbiddenErr == nil {
+			listableKinds[src.kind] = true
+		}
 	}
-	for _, s := range t.sources {
-		if !isListed[s.kind] {
-			return fmt.Errorf("no namespace can be listed: %w", s.refusal)
+
+	for _, src := range t.sources {
+		if !listableKinds[src.kind] {
+			return fmt.Errorf("no namespace can be listed: %w", src.forbiddenErr)
 		}
 	}
 	return nil
 }
 
-// ListMissingKinds returns the kinds whose informer holds only a placeholder of a namespace.
+// ListMissingKinds returns the kinds whose informer for the namespace still holds only the placeholder.
 func (t *Tracker) ListMissingKinds(namespace string) []string {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
+
 	var kinds []string
-	for _, s := range t.placeholders[namespace] {
-		if s.informer.GetStore().LastStoreSyncResourceVersion() == "" {
-			kinds = append(kinds, s.kind)
+	for _, src := range t.placeholders[namespace] {
+		if src.informer.GetStore().LastStoreSyncResourceVersion() == "" {
+			kinds = append(kinds, src.kind)
 		}
 	}
 	return kinds
@@ -98,15 +113,17 @@ func (t *Tracker) ListMissingKinds(namespace string) []string {
 
 func (s *source) list(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 	for {
-		list, err := s.from.ListWithContext(ctx, options)
-		isNamespaceForbidden := s.recordAccess(ctx, err)
-		switch {
-		case !isNamespaceForbidden || options.Continue != "":
+		list, err := s.delegate.ListWithContext(ctx, options)
+		namespaceForbidden := s.recordAccess(ctx, err)
+		if !namespaceForbidden || options.Continue != "" {
 			return list, err
-		case !s.hasList:
+		}
+
+		if !s.listed {
 			s.recordPlaceholder()
 			return &metav1.List{}, nil
 		}
+
 		select {
 		case <-time.After(retryInterval):
 		case <-ctx.Done():
@@ -116,54 +133,75 @@ func (s *source) list(ctx context.Context, options metav1.ListOptions) (runtime.
 }
 
 func (s *source) watch(ctx context.Context, options metav1.ListOptions) (watch.Interface, error) {
+	// With WatchList, the watch itself delivers the initial objects.
 	followsList := options.SendInitialEvents == nil
-	if followsList && options.ResourceVersion == "" {
-		// This error makes the reflector list again, without a line in the log.
-		return nil, apierrors.NewResourceExpired("a placeholder can't be watched")
+	if followsList {
+		if options.ResourceVersion == "" {
+			// This error makes the reflector relist without logging a warning.
+			return nil, apierrors.NewResourceExpired("a placeholder can't be watched")
+		}
+		s.listed = true
 	}
-	w, err := s.from.WatchWithContext(ctx, options)
-	s.hasList = s.hasList || followsList || err == nil
-	if err == nil {
-		s.recordAccess(ctx, nil)
+
+	watcher, err := s.delegate.WatchWithContext(ctx, options)
+	if err != nil {
+		return watcher, err
 	}
-	return w, err
+
+	s.listed = true
+	s.recordAccess(ctx, nil)
+	return watcher, nil
 }
 
 func (s *source) recordPlaceholder() {
-	t := s.tracker
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.placeholders == nil {
-		t.placeholders = map[string][]*source{}
+	tracker := s.tracker
+	tracker.mu.Lock()
+	defer tracker.mu.Unlock()
+
+	if tracker.placeholders == nil {
+		tracker.placeholders = map[string][]*source{}
 	}
-	t.placeholders[s.namespace] = append(t.placeholders[s.namespace], s)
-	s.hasList = true
+	tracker.placeholders[s.namespace] = append(tracker.placeholders[s.namespace], s)
+	s.listed = true
 }
 
-// recordAccess notes what a request has shown. It logs the loss and the return of a namespace once for all kinds.
-func (s *source) recordAccess(ctx context.Context, err error) (isNamespaceForbidden bool) {
+// recordAccess records the outcome of a request, and reports whether it was forbidden for a specific namespace. Losing
+// and regaining access are logged once per namespace rather than once per kind.
+func (s *source) recordAccess(ctx context.Context, err error) (namespaceForbidden bool) {
 	if err != nil && !apierrors.IsForbidden(err) {
 		return false
 	}
-	t := s.tracker
-	t.mu.Lock()
-	defer t.mu.Unlock()
+
+	s.tracker.mu.Lock()
+	defer s.tracker.mu.Unlock()
+
 	if match := namespaceInError.FindStringSubmatch(fmt.Sprint(err)); match != nil {
-		s.namespace, isNamespaceForbidden = match[1], true
+		s.namespace = match[1]
+		namespaceForbidden = true
 	}
-	wasLost := t.isLost(s.namespace)
-	s.refusal = err
-	switch isLost := t.isLost(s.namespace); {
-	case isLost && !wasLost:
+
+	forbiddenBefore := s.tracker.isForbiddenLocked(s.namespace)
+	s.forbiddenErr = err
+	forbiddenNow := s.tracker.isForbiddenLocked(s.namespace)
+
+	if forbiddenNow && !forbiddenBefore {
 		klog.FromContext(ctx).Error(err, "A namespace can't be listed, and is skipped until it can. "+
 			"Restore its RoleBinding, or remove it from the configured namespaces", "namespace", s.namespace)
-	case wasLost && !isLost:
+	}
+	if forbiddenBefore && !forbiddenNow {
 		klog.FromContext(ctx).Info("A namespace can be listed again", "namespace", s.namespace)
 	}
-	return isNamespaceForbidden
+
+	return namespaceForbidden
 }
 
-func (t *Tracker) isLost(namespace string) bool {
-	return namespace != "" &&
-		slices.ContainsFunc(t.sources, func(s *source) bool { return s.namespace == namespace && s.refusal != nil })
+// isForbiddenLocked reports whether any kind is forbidden in the namespace. The caller must hold t.mu.
+func (t *Tracker) isForbiddenLocked(namespace string) bool {
+	if namespace == "" {
+		return false
+	}
+
+	return slices.ContainsFunc(t.sources, func(src *source) bool {
+		return src.namespace == namespace && src.forbiddenErr != nil
+	})
 }

@@ -1,9 +1,18 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package streamlist lets an informer decode its first list while the API server still sends it. client-go either reads
-// the whole list first, which a tenant can make larger than the memory, or decodes each object several times
-// (WatchList), which slows down a large start.
+// Package streamlist lets an informer decode its initial list incrementally, while the API server is still sending it.
+//
+// Neither of client-go's modes is a good substitute. A plain list buffers the entire response, which a tenant can make
+// larger than the manager's memory. WatchList decodes each object several times, which slows down startup. Starting
+// the manager with 10,000 finished Delegations cost:
+//
+//	                                 runs  CPU seconds  peak MiB
+//	this package                     3     1.9-2.2      98-101
+//	client-go, plain list            4     3.3-3.8      196-209
+//	client-go, WatchList (etcd 3.7)  1     10.0         99
+//
+// These figures come from unoptimized builds on a busy machine, so rely on the ratios rather than the absolute values.
 package streamlist
 
 import (
@@ -24,112 +33,158 @@ import (
 	"k8s.io/client-go/tools/pager"
 )
 
-// defaultPageSize is for a list from etcd. It is larger than client-go's, but limited, since the API server copies
-// each page.
+// defaultPageSize applies to lists that are served from etcd. It is larger than client-go's default, but still bounded
+// because the API server copies each page.
 const defaultPageSize = 10000
 
-// Lenient accepts duplicate names and invalid UTF-8, as client-go does. One such object must not fail the whole list.
+// Lenient accepts duplicate names and invalid UTF-8, as client-go does, so that one such object can't fail a list.
 var Lenient = json.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 
-// Decode turns the JSON of an object into what the informer stores. It must not keep the bytes.
+// Decode converts the JSON of one list item to the object that the informer stores. It must not retain the bytes.
 type Decode func([]byte) (runtime.Object, error)
 
-// NewInformer returns an informer that decodes listed objects with decode. Call Wrap on the configuration of lw's
-// client. Without that, or if the response isn't JSON, client-go reads the list as usual.
+// NewInformer returns an informer that decodes list items with decode. The client behind lw must use a config that was
+// passed to [Wrap]. Otherwise, or if the response isn't JSON, client-go decodes the list as usual.
 func NewInformer(
-	lw toolscache.ListerWatcher, example runtime.Object, resync time.Duration, indexers toolscache.Indexers, decode Decode,
+	lw toolscache.ListerWatcher, example runtime.Object, resync time.Duration, indexers toolscache.Indexers,
+	decode Decode,
 ) toolscache.SharedIndexInformer {
 	return toolscache.NewSharedIndexInformer(newListWatch(lw, decode, defaultPageSize), example, resync, indexers)
 }
 
-func newListWatch(lw toolscache.ListerWatcher, decode Decode, pageSize int64) toolscache.ListerWatcher {
-	l := lister{toolscache.ToListerWatcherWithContext(lw), decode, pageSize}
-	out := &toolscache.ListWatch{ListWithContextFunc: l.listAll, WatchFuncWithContext: l.from.WatchWithContext}
-	return toolscache.ToListWatcherWithWatchListSemantics(out, l)
+// Wrap installs the transport that [NewInformer] relies on. Other requests are not affected.
+func Wrap(config *rest.Config) {
+	config.Wrap(func(next http.RoundTripper) http.RoundTripper {
+		return transport{next: next}
+	})
 }
 
+func newListWatch(lw toolscache.ListerWatcher, decode Decode, pageSize int64) toolscache.ListerWatcher {
+	streaming := lister{
+		delegate: toolscache.ToListerWatcherWithContext(lw),
+		decode:   decode,
+		pageSize: pageSize,
+	}
+
+	listWatch := &toolscache.ListWatch{
+		ListWithContextFunc:  streaming.listAll,
+		WatchFuncWithContext: streaming.delegate.WatchWithContext,
+	}
+	return toolscache.ToListWatcherWithWatchListSemantics(listWatch, streaming)
+}
+
+// lister issues list requests whose responses are decoded by the transport.
 type lister struct {
-	from     toolscache.ListerWatcherWithContext
+	delegate toolscache.ListerWatcherWithContext
 	decode   Decode
 	pageSize int64
 }
 
-// IsWatchListSemanticsUnSupported turns WatchList off in client-go's Reflector.
+// IsWatchListSemanticsUnSupported disables WatchList in client-go's Reflector.
 func (lister) IsWatchListSemanticsUnSupported() bool { return true }
 
-// listAll lists the version that the informer asks for in one response. The API server takes that from its cache, which
-// is several times faster than pages from etcd. If that fails, for example at the API server's time limit, or if the
-// informer needs the newest version, listAll reads pages.
+// listAll returns the complete list.
 func (l lister) listAll(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+	// Prefer a single response from the API server's watch cache, which is several times faster than paging from etcd.
 	if options.ResourceVersion != "" {
 		options.Limit = 0
-		if list, err := l.listPage(ctx, options); err == nil {
+		list, err := l.listPage(ctx, options)
+		if err == nil {
 			return list, nil
 		}
 	}
-	options.ResourceVersion, options.ResourceVersionMatch, options.Limit = "", "", l.pageSize
+
+	// Either the informer needs the most recent version, or the request failed, perhaps at the API server's timeout.
+	options.ResourceVersion = ""
+	options.ResourceVersionMatch = ""
+	options.Limit = l.pageSize
+
 	list, _, err := pager.New(l.listPage).ListWithAlloc(ctx, options)
 	return list, err
 }
 
 func (l lister) listPage(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-	p := &page{decode: l.decode}
-	list, err := l.from.ListWithContext(context.WithValue(ctx, pageKey{}, p), options)
-	if err != nil || p.list == nil {
+	streamed := &page{decode: l.decode}
+	ctx = context.WithValue(ctx, pageKey{}, streamed)
+
+	list, err := l.delegate.ListWithContext(ctx, options)
+	if err != nil {
 		return list, err
 	}
-	return p.list, nil
+
+	if streamed.list == nil {
+		// The transport didn't intercept the response, so client-go has decoded it.
+		return list, nil
+	}
+	return streamed.list, nil
 }
 
-// page travels in a request's context. The transport fills in the list.
+// page connects the lister to the transport. It is passed in the request context because client-go sits between them.
 type page struct {
+	// decode is set by the lister.
 	decode Decode
-	list   *metav1.List
+	// list is set by the transport.
+	list *metav1.List
 }
 
 type pageKey struct{}
 
-// Wrap prepares the clients of a configuration for NewInformer. It doesn't affect their other requests.
-func Wrap(config *rest.Config) {
-	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return transport{next} })
+// transport intercepts the responses to a lister's requests.
+type transport struct {
+	next http.RoundTripper
 }
 
-type transport struct{ next http.RoundTripper }
-
-// WrappedRoundTripper lets client-go cancel a request.
+// WrappedRoundTripper allows client-go to cancel a request.
 func (t transport) WrappedRoundTripper() http.RoundTripper { return t.next }
 
-// RoundTrip decodes the response into the request's page, and gives client-go an empty list.
-func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	p, isPage := r.Context().Value(pageKey{}).(*page)
-	if !isPage {
-		return t.next.RoundTrip(r)
+// RoundTrip decodes the response into the request's page, and hands client-go an empty list instead.
+func (t transport) RoundTrip(request *http.Request) (*http.Response, error) {
+	streamed, ok := request.Context().Value(pageKey{}).(*page)
+	if !ok {
+		return t.next.RoundTrip(request)
 	}
-	if accept := r.Header.Get("Accept"); strings.Contains(accept, ","+runtime.ContentTypeJSON) { // not protobuf
-		r = r.Clone(r.Context())
-		r.Header.Set("Accept", accept[strings.Index(accept, runtime.ContentTypeJSON):])
-	}
-	response, err := t.next.RoundTrip(r)
-	if err != nil || response.StatusCode != http.StatusOK ||
-		!strings.HasPrefix(response.Header.Get("Content-Type"), runtime.ContentTypeJSON) {
+
+	response, err := t.next.RoundTrip(preferJSON(request))
+	if err != nil {
 		return response, err
 	}
-	p.list, err = decodeList(response.Body, p.decode)
+
+	isJSON := strings.HasPrefix(response.Header.Get("Content-Type"), runtime.ContentTypeJSON)
+	if response.StatusCode != http.StatusOK || !isJSON {
+		return response, nil
+	}
+
+	streamed.list, err = decodeList(response.Body, streamed.decode)
 	_ = response.Body.Close()
 	if err != nil {
 		return nil, err
 	}
-	empty, _ := json.Marshal(p.list.TypeMeta, Lenient) // strings always have a JSON form
-	response.Body, response.ContentLength = io.NopCloser(bytes.NewReader(empty)), int64(len(empty))
+
+	emptyList, _ := json.Marshal(streamed.list.TypeMeta, Lenient) // Encoding strings can't fail.
+	response.Body = io.NopCloser(bytes.NewReader(emptyList))
+	response.ContentLength = int64(len(emptyList))
 	return response, nil
 }
 
-// decodeList holds the JSON of only one object at a time.
+// preferJSON returns the request without the media types, such as protobuf, that precede JSON in its Accept header.
+func preferJSON(request *http.Request) *http.Request {
+	accept := request.Header.Get("Accept")
+	if !strings.Contains(accept, ","+runtime.ContentTypeJSON) {
+		return request
+	}
+
+	request = request.Clone(request.Context())
+	request.Header.Set("Accept", accept[strings.Index(accept, runtime.ContentTypeJSON):])
+	return request
+}
+
+// decodeList decodes a list while buffering the JSON of only one item at a time.
 func decodeList(body io.Reader, decode Decode) (*metav1.List, error) {
 	decodeItem := json.UnmarshalFunc(func(text []byte, item *runtime.RawExtension) (err error) {
 		item.Object, err = decode(text)
 		return err
 	})
+
 	list := &metav1.List{}
 	if err := json.UnmarshalRead(body, list, Lenient, json.WithUnmarshalers(decodeItem)); err != nil {
 		return nil, fmt.Errorf("decoding the API server's list: %w", err)

@@ -54,7 +54,8 @@ func watch(t *testing.T, namespace string, page int64, prepare func(*rest.Config
 	t.Helper()
 	c := rest.CopyConfig(config)
 	prepare(c)
-	lw := toolscache.NewListWatchFromClient(kubernetes.NewForConfigOrDie(c).CoreV1().RESTClient(), "configmaps", namespace, fields.Everything())
+	restClient := kubernetes.NewForConfigOrDie(c).CoreV1().RESTClient()
+	lw := toolscache.NewListWatchFromClient(restClient, "configmaps", namespace, fields.Everything())
 	v := &view{}
 	decode := func(text []byte) (runtime.Object, error) {
 		v.decoded.Add(1)
@@ -132,7 +133,8 @@ func cutOff(next http.RoundTripper, r *http.Request) (*http.Response, error) {
 	response, err := next.RoundTrip(r)
 	if err == nil {
 		text, readErr := io.ReadAll(response.Body)
-		response.Body = io.NopCloser(io.MultiReader(strings.NewReader(string(text[:len(text)*2/3])), iotest.ErrReader(errors.Join(io.ErrUnexpectedEOF, readErr))))
+		failure := iotest.ErrReader(errors.Join(io.ErrUnexpectedEOF, readErr))
+		response.Body = io.NopCloser(io.MultiReader(strings.NewReader(string(text[:len(text)*2/3])), failure))
 	}
 	return response, err
 }
@@ -140,11 +142,21 @@ func cutOff(next http.RoundTripper, r *http.Request) (*http.Response, error) {
 // expired responds as the API server does for a compacted version.
 func expired(_ http.RoundTripper, r *http.Request) (*http.Response, error) {
 	text, err := stdjson.Marshal(apierrors.NewResourceExpired("too old").Status())
-	return &http.Response{StatusCode: http.StatusGone, Request: r, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(bytes.NewReader(text))}, err
+	return &http.Response{
+		StatusCode: http.StatusGone,
+		Request:    r,
+		Header:     http.Header{"Content-Type": {"application/json"}},
+		Body:       io.NopCloser(bytes.NewReader(text)),
+	}, err
 }
 
 func unavailable(_ http.RoundTripper, r *http.Request) (*http.Response, error) {
-	return &http.Response{StatusCode: http.StatusServiceUnavailable, Request: r, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader("{}"))}, nil
+	return &http.Response{
+		StatusCode: http.StatusServiceUnavailable,
+		Request:    r,
+		Header:     http.Header{"Content-Type": {"application/json"}},
+		Body:       io.NopCloser(strings.NewReader("{}")),
+	}, nil
 }
 
 func TestInformer(t *testing.T) {
@@ -180,14 +192,16 @@ func TestInformer(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			client := kubernetes.NewForConfigOrDie(config).CoreV1()
-			ns, err := client.Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-"}}, metav1.CreateOptions{})
+			generated := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-"}}
+			ns, err := client.Namespaces().Create(t.Context(), generated, metav1.CreateOptions{})
 			if err != nil {
 				t.Fatal(err)
 			}
 			maps, want := client.ConfigMaps(ns.Name), []string{}
 			create := func(name string) {
 				t.Helper()
-				if _, err := maps.Create(t.Context(), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name}, Data: map[string]string{"is": name}}, metav1.CreateOptions{}); err != nil {
+				cm := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name}, Data: map[string]string{"is": name}}
+				if _, err := maps.Create(t.Context(), cm, metav1.CreateOptions{}); err != nil {
 					t.Fatal(err)
 				}
 				want = append(want, name)
