@@ -15,83 +15,110 @@ import (
 	kubejson "k8s.io/apimachinery/pkg/util/json"
 )
 
-// The API server may hold a value that Go can't decode, because an older schema accepted it, or because an
-// administrator wrote it into a status. A client that failed on that value would lose the whole list or watch. So each
-// kind leaves such a value out, and sets its DecodeError.
-// Don't act on an object that has a DecodeError, and don't update it: the update would erase the value.
+// The API server may hold a value that Go can't decode, because an older schema accepted it or an administrator wrote
+// it to a status. Failing on that value would break the entire list or watch, so each kind drops the value and sets
+// DecodeError instead.
+// Don't act on an object that has a DecodeError, and don't update it, since that would erase the value.
 
-// UnmarshalJSON leaves out the fields that can't be decoded, and sets DecodeError.
+// UnmarshalJSON drops any fields that can't be decoded, and reports the first in DecodeError.
 func (d *Delegation) UnmarshalJSON(text []byte) (err error) {
 	type fields Delegation
 	d.DecodeError, err = decodeTolerantly(text, (*fields)(d))
 	return err
 }
 
-// UnmarshalJSON leaves out the fields that can't be decoded, and sets DecodeError.
+// UnmarshalJSON drops any fields that can't be decoded, and reports the first in DecodeError.
 func (r *RemoteAgent) UnmarshalJSON(text []byte) (err error) {
 	type fields RemoteAgent
 	r.DecodeError, err = decodeTolerantly(text, (*fields)(r))
 	return err
 }
 
-// UnmarshalJSON leaves out the fields that can't be decoded, and sets DecodeError.
+// UnmarshalJSON drops any fields that can't be decoded, and reports the first in DecodeError.
 func (s *DelegationSchedule) UnmarshalJSON(text []byte) (err error) {
 	type fields DelegationSchedule
 	s.DecodeError, err = decodeTolerantly(text, (*fields)(s))
 	return err
 }
 
-// decodeTolerantly describes the first value that it left out. It fails only if text isn't a JSON object.
+// decodeTolerantly decodes text, dropping any values that can't be decoded, and returns a description of the first one.
+// It fails only if text isn't a JSON object.
 func decodeTolerantly[T any](text []byte, into *T) (problem string, err error) {
-	if err = kubejson.Unmarshal(text, into); err == nil {
+	decodeErr := kubejson.Unmarshal(text, into)
+	if decodeErr == nil {
 		return "", nil
 	}
+
 	var object map[string]any
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
-	if decoder.Decode(&object) != nil {
-		return "", err
+	if err := decoder.Decode(&object); err != nil {
+		return "", decodeErr
 	}
-	_, problem = removeUndecodable("", object, func(value any) error { return convert(value, new(T)) })
-	*into = *new(T)
+
+	tryDecode := func(value any) error { return convert(value, new(T)) }
+	_, problem = removeUndecodable("", object, tryDecode)
+
+	// Discard the partial result of the first decode.
+	var zero T
+	*into = zero
 	return problem, convert(object, into)
 }
 
+// removeUndecodable removes the innermost values that can't be decoded, and describes the first one. It has to find
+// them by trial, because the errors for times and durations don't name the field. tryDecode decodes an object that
+// contains only the given value at path.
+func removeUndecodable(path string, value any, tryDecode func(any) error) (rest any, problem string) {
+	if tryDecode(value) == nil {
+		return value, ""
+	}
+
+	switch container := value.(type) {
+	case map[string]any:
+		problem = removeUndecodableFields(path, container, tryDecode)
+	case []any:
+		problem = removeUndecodableItems(path, container, tryDecode)
+	}
+	if tryDecode(value) == nil {
+		return value, problem
+	}
+
+	// The value itself is invalid, rather than something inside it.
+	text, _ := json.Marshal(value) // The value was decoded from JSON.
+	return nil, fmt.Sprintf("%s has the invalid value %.64s", strings.TrimPrefix(path, "."), text)
+}
+
+func removeUndecodableFields(path string, object map[string]any, tryDecode func(any) error) (firstProblem string) {
+	for _, name := range slices.Sorted(maps.Keys(object)) {
+		tryField := func(field any) error { return tryDecode(map[string]any{name: field}) }
+		rest, problem := removeUndecodable(path+"."+name, object[name], tryField)
+
+		object[name] = rest
+		if rest == nil && problem != "" {
+			// Setting the field to null isn't enough, because null isn't a valid duration.
+			delete(object, name)
+		}
+		firstProblem = cmp.Or(firstProblem, problem)
+	}
+	return firstProblem
+}
+
+func removeUndecodableItems(path string, items []any, tryDecode func(any) error) (firstProblem string) {
+	tryItem := func(item any) error { return tryDecode([]any{item}) }
+
+	for i, item := range items {
+		rest, problem := removeUndecodable(fmt.Sprintf("%s[%d]", path, i), item, tryItem)
+		items[i] = rest
+		firstProblem = cmp.Or(firstProblem, problem)
+	}
+	return firstProblem
+}
+
+// convert converts a value by round-tripping it through JSON.
 func convert(from, into any) error {
 	text, err := json.Marshal(from)
 	if err != nil {
 		return err
 	}
 	return kubejson.Unmarshal(text, into)
-}
-
-// removeUndecodable removes the innermost values that can't be decoded, and describes the first. It searches
-// for them, since the errors of times and durations name no field. try decodes an object that has only a value at path.
-func removeUndecodable(path string, value any, try func(any) error) (rest any, problem string) {
-	if try(value) == nil {
-		return value, ""
-	}
-	var inner string
-	switch v := value.(type) {
-	case map[string]any:
-		for _, name := range slices.Sorted(maps.Keys(v)) {
-			tryField := func(field any) error { return try(map[string]any{name: field}) }
-			v[name], inner = removeUndecodable(path+"."+name, v[name], tryField)
-			if v[name] == nil && inner != "" {
-				delete(v, name) // null isn't a valid duration
-			}
-			problem = cmp.Or(problem, inner)
-		}
-	case []any:
-		for i := range v {
-			tryItem := func(item any) error { return try([]any{item}) }
-			v[i], inner = removeUndecodable(fmt.Sprintf("%s[%d]", path, i), v[i], tryItem)
-			problem = cmp.Or(problem, inner)
-		}
-	}
-	if try(value) == nil {
-		return value, problem
-	}
-	text, _ := json.Marshal(value) // the value came from JSON
-	return nil, fmt.Sprintf("%s has the invalid value %.64s", strings.TrimPrefix(path, "."), text)
 }

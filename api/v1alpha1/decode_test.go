@@ -39,7 +39,8 @@ func TestUndecodableFieldsAreLeftOutOfAList(t *testing.T) {
 			t.Errorf("item %d has the DecodeError %q; want %q", i, got, want)
 		}
 	}
-	if d := list.Items[0]; d.Name != "broken" || d.Status.TaskID != "t" || string(d.Spec.Message.Parts[0].Data.Raw) != `{"n":9007199254740993}` {
+	if d := list.Items[0]; d.Name != "broken" || d.Status.TaskID != "t" ||
+		string(d.Spec.Message.Parts[0].Data.Raw) != `{"n":9007199254740993}` {
 		t.Errorf("other fields are lost: %+v", d)
 	}
 }
@@ -80,7 +81,8 @@ func listScalarFields(t testing.TB) (fields []scalarField) {
 		var crd apiextensionsv1.CustomResourceDefinition
 		check(t, yaml.Unmarshal(text, &crd))
 		var root apiextensions.JSONSchemaProps
-		check(t, apiextensionsv1.Convert_v1_JSONSchemaProps_To_apiextensions_JSONSchemaProps(crd.Spec.Versions[0].Schema.OpenAPIV3Schema, &root, nil))
+		check(t, apiextensionsv1.Convert_v1_JSONSchemaProps_To_apiextensions_JSONSchemaProps(
+			crd.Spec.Versions[0].Schema.OpenAPIV3Schema, &root, nil))
 		walk(resource, root, decode)
 	}
 	return fields

@@ -5,36 +5,40 @@ package v1alpha1
 
 import "slices"
 
-// ListAllArtifacts returns the entries of the results and those of the questions. They point into the status.
+// ListAllArtifacts returns pointers to all entries in the status, including those of the questions.
 func (s *DelegationStatus) ListAllArtifacts() []*ArtifactStatus {
 	var entries []*ArtifactStatus
 	for i := range s.Artifacts {
 		entries = append(entries, &s.Artifacts[i])
 	}
-	for _, q := range s.Questions {
-		for i := range q.Artifacts {
-			entries = append(entries, &q.Artifacts[i])
+
+	for _, question := range s.Questions {
+		for i := range question.Artifacts {
+			entries = append(entries, &question.Artifacts[i])
 		}
 	}
 	return entries
 }
 
-// CountStoredBytes returns the value for StoredBytes. Content that several entries share counts once.
+// CountStoredBytes computes the value of StoredBytes. Content that is shared by several entries is counted once.
 func (s *DelegationStatus) CountStoredBytes() int64 {
-	sum, sizes := int64(len(s.Result.Preview)), map[KeyReference]int64{}
-	for _, e := range s.ListAllArtifacts() {
-		sum += int64(len(e.Text))
-		if e.ConfigMapRef != nil {
-			sizes[*e.ConfigMapRef] = e.Size
+	total := int64(len(s.Result.Preview))
+
+	sizeByKey := map[KeyReference]int64{}
+	for _, entry := range s.ListAllArtifacts() {
+		total += int64(len(entry.Text))
+		if entry.ConfigMapRef != nil {
+			sizeByKey[*entry.ConfigMapRef] = entry.Size
 		}
-		for _, chunk := range e.Chunks {
-			sizes[chunk.ConfigMapRef] = chunk.Size
+		for _, chunk := range entry.Chunks {
+			sizeByKey[chunk.ConfigMapRef] = chunk.Size
 		}
 	}
-	for _, size := range sizes {
-		sum += size
+
+	for _, size := range sizeByKey {
+		total += size
 	}
-	return sum
+	return total
 }
 
 // HasConfigMaps reports whether the entry refers to content in ConfigMaps.

@@ -5,15 +5,14 @@ package v1alpha1
 
 import (
 	"cmp"
-	"slices"
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// The API server refuses a status that exceeds a bound, and the Delegation would stop. So each bound in this file is at
-// or above the limit at which internal/a2a/agentclient, internal/outbox or internal/results cuts the value.
+// The API server rejects a status that exceeds a bound, which would stall the Delegation. Each bound in this file must
+// therefore be at least the limit to which internal/a2a/agentclient, internal/outbox or internal/results truncates.
 
 // DelegationStatus is the observed state of the message and its task. After a retry, it describes the latest
 // message and task.
@@ -27,12 +26,12 @@ type DelegationStatus struct {
 	// Pending and Sending come before the agent has accepted the message.
 	// Submitted, Working, InputRequired and AuthRequired are the states of an open task.
 	// Completed and Canceled never change. Failed, Rejected and Undelivered change only with a retry.
-	// Unknown says that the agent may have the message, and the operator can't find out.
+	// Unknown means that the agent may have the message, and the operator has no way to find out.
 	// +optional
 	Phase Phase `json:"phase,omitempty"`
-	// conditions give the reason for the phase. If a person has to act, their messages say how.
+	// conditions explain the phase. If user action is required, their messages describe it.
 	// Succeeded is True only for completed work, so scripts should wait for that condition.
-	// Delivered says whether the agent has the message. InputRequired says whether the agent waits for a reply.
+	// Delivered indicates whether the agent has the message, and InputRequired whether it is waiting for a reply.
 	// Ready, Reconciling and Stalled are for GitOps tools (kstatus).
 	// Ready is True if the spec is fulfilled, so it is also True after spec.cancel has stopped the work.
 	// +optional
@@ -55,11 +54,11 @@ type DelegationStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	ContextID string `json:"contextId,omitempty"`
-	// state is the task's A2A state, such as TASK_STATE_WORKING. In a reply, it is the state that the task had when the
-	// agent accepted the reply. If the results of a task can't be stored, its end shows here before it shows in the phase.
+	// state is the task's A2A state, such as TASK_STATE_WORKING. For a reply, it is the state at the time the agent
+	// accepted the reply. If the results can't be stored, state becomes terminal before phase does.
 	// +optional
 	State TaskState `json:"state,omitempty"`
-	// stateTime is the agent's timestamp of the state, if it gives one.
+	// stateTime is the agent's timestamp for the state, if it provides one.
 	// +optional
 	StateTime *metav1.MicroTime `json:"stateTime,omitempty"`
 	// stateMessage is a preview of the message that the agent sent with that state, at most 1 KiB.
@@ -67,7 +66,7 @@ type DelegationStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=4096
 	StateMessage string `json:"stateMessage,omitempty"`
-	// taskMetadata is the metadata that the agent gave the task, such as token counts and costs.
+	// taskMetadata is the metadata that the agent attached to the task, such as token counts and costs.
 	// If it exceeds 8 KiB, the operator keeps only the smallest entries, and adds the entry "truncated": true.
 	// +optional
 	// +kubebuilder:pruning:PreserveUnknownFields
@@ -83,7 +82,7 @@ type DelegationStatus struct {
 	Result Result `json:"result,omitzero"`
 	// Results are the task's output, or the agent's direct response.
 	Results `json:",inline"`
-	// storedBytes is how much content of results and questions the cluster holds, in this status and in ConfigMaps.
+	// storedBytes is the total size of the result and question content in this status and in ConfigMaps.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9007199254740991
@@ -94,7 +93,7 @@ type DelegationStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=4096
 	Question string `json:"question,omitempty"`
-	// questions are the last 20 questions of the task, the oldest first.
+	// questions are the last 20 questions of the task, oldest first.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=64
@@ -105,27 +104,30 @@ type DelegationStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
 	Attempts int32 `json:"attempts,omitempty"`
-	// recoveredBy says how the operator found the task after the first response was lost.
+	// recoveredBy indicates how the operator found the task after the first response was lost.
 	// +optional
 	RecoveredBy Recovery `json:"recoveredBy,omitempty"`
-	// delivery says under which id the message is sent, and what is known about its attempts.
+	// delivery reports the id under which the message is sent, and the state of its attempts.
 	// +optional
 	Delivery DeliveryStatus `json:"delivery,omitzero"`
-	// retryHistory lists the failures that led to the last 100 retries, the oldest first.
+	// retryHistory lists the failures that led to the last 100 retries, oldest first.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=256
 	RetryHistory []RetryRecord `json:"retryHistory,omitempty"`
 }
 
-// Reason returns the reason of the condition Ready; empty if the operator hasn't written that condition yet.
+// Reason returns the reason of the Ready condition, or an empty string if the condition isn't set yet.
 func (s *DelegationStatus) Reason() Reason { return ReadyReason(s.Conditions) }
 
-// FindArtifact returns the entry of a result, or of the main result if the name is empty; nil if there is none.
+// FindArtifact returns the entry with the given name, or nil if there is none. An empty name selects the main result.
 func (s *DelegationStatus) FindArtifact(name string) *ArtifactStatus {
 	name = cmp.Or(name, s.Result.Artifact)
-	if i := slices.IndexFunc(s.Artifacts, func(e ArtifactStatus) bool { return e.Name == name }); i >= 0 {
-		return &s.Artifacts[i]
+
+	for i := range s.Artifacts {
+		if s.Artifacts[i].Name == name {
+			return &s.Artifacts[i]
+		}
 	}
 	return nil
 }
@@ -154,7 +156,7 @@ type DeliveryStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=64
 	Session string `json:"session,omitempty"`
-	// retry is the number of the retry that the status describes; absent before the first retry.
+	// retry is the number of the retry that the status describes. It is absent before the first retry.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
@@ -164,7 +166,7 @@ type DeliveryStatus struct {
 	// +optional
 	State DeliveryState `json:"state,omitempty"`
 	// waitsFor records what the Delegation is waiting for. The operator sets it only for waits that affect its next
-	// steps. To learn why a Delegation waits, read the reason and the message of the condition Ready instead.
+	// steps. To learn why a Delegation is waiting, read the reason and message of the Ready condition instead.
 	// +optional
 	WaitsFor WaitsFor `json:"waitsFor,omitempty"`
 	// firstAttemptTime is when the first attempt began.
@@ -173,10 +175,10 @@ type DeliveryStatus struct {
 	// lastAttemptTime is when the latest attempt began.
 	// +optional
 	LastAttemptTime *metav1.Time `json:"lastAttemptTime,omitempty"`
-	// nextAttemptTime is the earliest time of the next attempt or retry; absent when none is planned.
+	// nextAttemptTime is the earliest time of the next attempt or retry, if one is scheduled.
 	// +optional
 	NextAttemptTime *metav1.Time `json:"nextAttemptTime,omitempty"`
-	// lastError says why the latest attempt or lookup failed. It is absent once the agent has the message.
+	// lastError describes why the latest attempt or lookup failed. It is absent once the agent has the message.
 	// +optional
 	LastError DeliveryError `json:"lastError,omitzero"`
 	// repliesTo is the question that this reply is for. It is absent if the job's status hasn't shown a question with
@@ -193,7 +195,7 @@ type DeliveryStatus struct {
 	// +listMapKey=taskId
 	// +kubebuilder:validation:MaxItems=256
 	Duplicates []DuplicateTask `json:"duplicates,omitempty"`
-	// resolution is the spec.resolution that the operator carried out.
+	// resolution is the spec.resolution that the operator applied.
 	// +optional
 	Resolution *ResolutionStatus `json:"resolution,omitempty"`
 }
@@ -204,43 +206,43 @@ type WaitsFor string
 
 // What a message waits for before the agent has accepted it.
 const (
-	// WaitsForTurn says that the calls to the agent, or the large messages of the namespace, are at their limit.
+	// WaitsForTurn means that the agent's call limit, or the namespace's limit on large messages, has been reached.
 	WaitsForTurn WaitsFor = "Turn"
-	// WaitsForPlace says that the job is queued for one of the RemoteAgent's maxActiveTasks.
+	// WaitsForPlace means that the job is queued for admission under the RemoteAgent's maxActiveTasks.
 	WaitsForPlace WaitsFor = "Place"
-	// WaitsForContext says that another task of the message's context is unfinished.
+	// WaitsForContext means that another task of the message's context is unfinished.
 	WaitsForContext WaitsFor = "Context"
-	// WaitsForDelegation says that another Delegation has to finish or to be sent first.
+	// WaitsForDelegation means that another Delegation has to finish or to be sent first.
 	WaitsForDelegation WaitsFor = "Delegation"
-	// WaitsForResumption says that the job or its RemoteAgent is suspended.
+	// WaitsForResumption means that the job or its RemoteAgent is suspended.
 	WaitsForResumption WaitsFor = "Resumption"
-	// WaitsForAgent says that the agent can't be reached or is busy, or that its RemoteAgent isn't ready.
+	// WaitsForAgent means that the agent can't be reached or is busy, or that its RemoteAgent isn't ready.
 	WaitsForAgent WaitsFor = "Agent"
-	// WaitsForAgentSettings says that a person has to correct the agent's address or credentials, or the egress policy.
+	// WaitsForAgentSettings means that the user has to fix the agent's address or credentials, or the egress policy.
 	WaitsForAgentSettings WaitsFor = "AgentSettings"
-	// WaitsForResponse says that the message was sent, and that the agent takes long to respond.
+	// WaitsForResponse means that the message was sent and the agent is slow to respond.
 	WaitsForResponse WaitsFor = "Response"
 )
 
 // What a job with a task, or a failed job, waits for.
 const (
-	// WaitsForProgress says that the task has shown no change for an hour.
+	// WaitsForProgress means that the task has shown no change for an hour.
 	WaitsForProgress WaitsFor = "Progress"
-	// WaitsForPoll says that the agent has responded to the polls or lookups only with errors for five minutes.
+	// WaitsForPoll means that the agent has answered every poll or lookup with an error for five minutes.
 	WaitsForPoll WaitsFor = "Poll"
-	// WaitsForOverdueTask says that the task has passed its deadline, and that the agent can't be reached.
+	// WaitsForOverdueTask means that the task has passed its deadline, and that the agent can't be reached.
 	WaitsForOverdueTask WaitsFor = "OverdueTask"
-	// WaitsForCancellation says that the agent has refused to cancel the task.
+	// WaitsForCancellation means that the agent has refused to cancel the task.
 	WaitsForCancellation WaitsFor = "Cancellation"
-	// WaitsForRetry says that the task has failed, and that a retry is planned or has just begun.
+	// WaitsForRetry means that the task has failed and a retry is scheduled or has just started.
 	WaitsForRetry WaitsFor = "Retry"
-	// WaitsForForce says that the work may have been done although the job has failed, so that a retry needs force.
+	// WaitsForForce means that the job has failed but its work may have been done, so a retry must be forced.
 	WaitsForForce WaitsFor = "Force"
 )
 
-// DeliveryError says why a call didn't deliver a message.
+// DeliveryError describes why a call failed to deliver a message.
 type DeliveryError struct {
-	// code names the cause in one word, such as ConnectionFailed, Unauthorized or BadGateway. New codes may appear.
+	// code is a machine-readable cause, such as ConnectionFailed, Unauthorized or BadGateway. New codes may be added.
 	// +required
 	// +kubebuilder:validation:MaxLength=256
 	Code string `json:"code"`
@@ -251,7 +253,7 @@ type DeliveryError struct {
 	Message string `json:"message,omitempty"`
 }
 
-// LatestQuestion returns the last question of the task, open or not; nil if the task has asked none.
+// LatestQuestion returns the task's most recent question, whether open or not, or nil if there is none.
 func (s *DelegationStatus) LatestQuestion() *Question {
 	if len(s.Questions) == 0 {
 		return nil
@@ -259,13 +261,17 @@ func (s *DelegationStatus) LatestQuestion() *Question {
 	return &s.Questions[len(s.Questions)-1]
 }
 
-// OpenQuestion returns the question to which the agent has accepted no reply yet; nil if the task doesn't ask one.
+// OpenQuestion returns the question that is still waiting for an accepted reply, or nil if there is none.
 func (s *DelegationStatus) OpenQuestion() *Question {
-	q := s.LatestQuestion()
-	if q == nil || q.IsReplied() || !s.State.Interrupted() || s.Phase.Finished() {
+	if !s.State.Interrupted() || s.Phase.Finished() {
 		return nil
 	}
-	return q
+
+	question := s.LatestQuestion()
+	if question == nil || question.IsReplied() {
+		return nil
+	}
+	return question
 }
 
 // RetryRecord describes a failure that led to a retry.
@@ -274,15 +280,15 @@ type RetryRecord struct {
 	// +required
 	// +kubebuilder:validation:MaxLength=512
 	MessageID string `json:"messageId"`
-	// taskId is the agent's id of the task; absent if the agent made none.
+	// taskId is the agent's id of the task, if one was created.
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	TaskID string `json:"taskId,omitempty"`
-	// reason is the reason with which the job had ended.
+	// reason is the reason for the failure.
 	// +required
 	// +kubebuilder:validation:MaxLength=1024
 	Reason Reason `json:"reason"`
-	// message is the beginning of what the agent said about the task's end, or else of the last error; at most 256 bytes.
+	// message is the agent's final status message, or else the last error, truncated to 256 bytes.
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	Message string `json:"message,omitempty"`
@@ -293,7 +299,7 @@ type RetryRecord struct {
 
 // QuestionPosition identifies one question of a job.
 type QuestionPosition struct {
-	// number is the question's position in its task, from 1.
+	// number is the question's position in its task, starting at 1.
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
@@ -344,21 +350,21 @@ type DuplicateTask struct {
 	// cancellation is the agent's response to the request to cancel the task. It is absent until the agent responds.
 	// +optional
 	Cancellation Cancellation `json:"cancellation,omitempty"`
-	// state is the task's state in that response, if it showed one. A duplicate that has completed has done the work.
+	// state is the task's state in that response, if present. A completed duplicate has done the work.
 	// +optional
 	State TaskState `json:"state,omitempty"`
 }
 
-// ResolutionStatus is a resolution that was carried out.
+// ResolutionStatus describes a resolution that was applied.
 type ResolutionStatus struct {
-	// action is what the person decided.
+	// action is the action that the user chose.
 	// +required
 	Action ResolutionAction `json:"action"`
-	// taskId is the task that was adopted, or the task that the Delegation had when the person ended it.
+	// taskId is the adopted task, or the task that the Delegation had when the user ended it.
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	TaskID string `json:"taskId,omitempty"`
-	// time is when the operator carried it out.
+	// time is when the operator applied the resolution.
 	// +required
 	Time metav1.Time `json:"time"`
 	// author is the user who decided, from spec.resolution.author.
@@ -376,9 +382,9 @@ type ResolutionStatus struct {
 	Attempt int32 `json:"attempt"`
 }
 
-// Question is one request of the agent for input or credentials.
+// Question is a request from the agent for input or credentials.
 type Question struct {
-	// number is the question's position in its task, from 1.
+	// number is the question's position in its task, starting at 1.
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
@@ -419,7 +425,7 @@ func (q *Question) IsReplied() bool { return q.Reply != nil && q.Reply.Time != n
 
 // QuestionFingerprint identifies what the agent asked. A field is absent if the agent's responses didn't have it.
 type QuestionFingerprint struct {
-	// messageId is the agent's id of the message that asks.
+	// messageId is the agent's id of the message that contains the question.
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	MessageID string `json:"messageId,omitempty"`
@@ -456,10 +462,10 @@ type Results struct {
 	OmittedArtifacts *OmittedArtifacts `json:"omittedArtifacts,omitempty"`
 }
 
-// OmittedArtifacts says which results the cluster lacks, and why. To get them from the agent, run
+// OmittedArtifacts describes which results are missing from the cluster, and why. To fetch them from the agent, run
 // kubectl delegation artifacts with --from-agent.
 type OmittedArtifacts struct {
-	// truncated is how many entries are marked truncated.
+	// truncated is the number of truncated entries.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
@@ -469,7 +475,7 @@ type OmittedArtifacts struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9007199254740991
 	Unlisted int64 `json:"unlisted,omitempty"`
-	// message gives the cause.
+	// message explains the cause.
 	// +optional
 	// +kubebuilder:validation:MaxLength=8192
 	Message string `json:"message,omitempty"`
@@ -502,7 +508,7 @@ type ArtifactStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	Digest string `json:"digest,omitempty"`
-	// text is the content if it is a small text. If truncated is true it is only the beginning.
+	// text is the content, if it is short text. If truncated is true, it is only a prefix.
 	// +optional
 	// +kubebuilder:validation:MaxLength=262144
 	Text string `json:"text,omitempty"`
@@ -522,7 +528,7 @@ type ArtifactStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=16384
 	URL string `json:"url,omitempty"`
-	// truncated is true if the cluster doesn't have the complete content. omittedArtifacts says how to get it.
+	// truncated is true if the cluster doesn't have the complete content. See omittedArtifacts for details.
 	// +optional
 	Truncated bool `json:"truncated,omitempty"`
 	// expired is true if the operator has deleted the content after spec.output.ttlSecondsAfterFinished.
@@ -552,33 +558,35 @@ type Phase string
 
 // The phases of a Delegation.
 const (
-	// PhasePending: the agent hasn't accepted the message, or the job waits for a retry. The conditions say why.
+	// PhasePending means that the agent hasn't accepted the message, or the job is waiting for a retry. The conditions
+	// give the reason.
 	PhasePending Phase = "Pending"
-	// PhaseSending: an attempt is queued, in progress or being recovered.
+	// PhaseSending means that an attempt is queued, in progress or being recovered.
 	PhaseSending Phase = "Sending"
-	// PhaseSubmitted: the agent made a task and has not begun it.
+	// PhaseSubmitted means that the agent has created a task but hasn't started it.
 	PhaseSubmitted Phase = "Submitted"
-	// PhaseWorking: the agent works on the task.
+	// PhaseWorking means that the agent is working on the task.
 	PhaseWorking Phase = "Working"
-	// PhaseInputRequired: the agent waits for a reply.
+	// PhaseInputRequired means that the agent is waiting for a reply.
 	PhaseInputRequired Phase = "InputRequired"
-	// PhaseAuthRequired: the agent waits for credentials.
+	// PhaseAuthRequired means that the agent is waiting for credentials.
 	PhaseAuthRequired Phase = "AuthRequired"
-	// PhaseCompleted: the task is done, the agent responded without a task, or it accepted the reply.
+	// PhaseCompleted means that the task is done, the agent responded without a task, or it accepted the reply.
 	PhaseCompleted Phase = "Completed"
-	// PhaseCanceled: the task or the unsent message was canceled.
+	// PhaseCanceled means that the task or the unsent message was canceled.
 	PhaseCanceled Phase = "Canceled"
-	// PhaseFailed: the task failed, disappeared, or didn't stop at its deadline.
+	// PhaseFailed means that the task failed, disappeared, or didn't stop at its deadline.
 	PhaseFailed Phase = "Failed"
-	// PhaseRejected: the agent, or the operator before sending, refused the message.
+	// PhaseRejected means that the agent, or the operator before sending, refused the message.
 	PhaseRejected Phase = "Rejected"
-	// PhaseUndelivered: this Delegation didn't deliver the message, and sends it again only on request.
+	// PhaseUndelivered means that this Delegation didn't deliver the message, and resends it only on request.
 	PhaseUndelivered Phase = "Undelivered"
-	// PhaseUnknown: the agent may have the message. It isn't resent automatically; a lookup or a person decides.
+	// PhaseUnknown means that the agent may have the message. It isn't resent automatically, and stays in this phase
+	// until a lookup or the user resolves it.
 	PhaseUnknown Phase = "Unknown"
 )
 
-// Finished reports whether the phase is terminal. Unknown isn't: a lookup may still find the task.
+// Finished reports whether the phase is terminal. Unknown is not, because a lookup may still find the task.
 func (p Phase) Finished() bool {
 	switch p {
 	case PhaseCompleted, PhaseCanceled, PhaseFailed, PhaseRejected, PhaseUndelivered:
@@ -587,7 +595,7 @@ func (p Phase) Finished() bool {
 	return false
 }
 
-// Retryable reports whether a person may request a retry of a job in this phase. Completed and Canceled never change.
+// Retryable reports whether the user can request a retry of a job in this phase. Completed and Canceled are final.
 func (p Phase) Retryable() bool {
 	return p == PhaseFailed || p == PhaseRejected || p == PhaseUndelivered
 }
@@ -617,22 +625,22 @@ func (s TaskState) Terminal() bool {
 	return false
 }
 
-// Interrupted reports whether the task waits for a message from the client.
+// Interrupted reports whether the task is waiting for a message from the client.
 func (s TaskState) Interrupted() bool {
 	return s == TaskStateInputRequired || s == TaskStateAuthRequired
 }
 
-// DeliveryState says what is certain about the delivery of a message. It is empty before the first attempt.
+// DeliveryState describes what is known about the delivery of a message. It is empty before the first attempt.
 // +kubebuilder:validation:Enum=Open;NotAccepted;Accepted
 type DeliveryState string
 
 // The delivery states.
 const (
-	// DeliveryOpen: the agent may have the message, because the outcome of an attempt isn't known.
+	// DeliveryOpen means that an attempt is in doubt, so the agent may have the message.
 	DeliveryOpen DeliveryState = "Open"
-	// DeliveryNotAccepted: the agent has accepted none of the attempts.
+	// DeliveryNotAccepted means that the agent has accepted none of the attempts.
 	DeliveryNotAccepted DeliveryState = "NotAccepted"
-	// DeliveryAccepted: the agent has the message.
+	// DeliveryAccepted means that the agent has the message.
 	DeliveryAccepted DeliveryState = "Accepted"
 )
 
@@ -642,24 +650,24 @@ type Cancellation string
 
 // The values of Cancellation.
 const (
-	// CancellationRequested: the agent didn't respond yet. The request is repeated.
+	// CancellationRequested means that the agent hasn't responded yet. The operator retries the request.
 	CancellationRequested Cancellation = "Requested"
-	// CancellationAccepted: the agent accepted the request. The task may go on for a while.
+	// CancellationAccepted means that the agent accepted the request. The task may keep running for a while.
 	CancellationAccepted Cancellation = "Accepted"
-	// CancellationRefused: the agent won't cancel the task.
+	// CancellationRefused means that the agent won't cancel the task.
 	CancellationRefused Cancellation = "Refused"
 )
 
-// Recovery says how the operator found a task after a lost response.
+// Recovery indicates how the operator found a task after a lost response.
 // +kubebuilder:validation:Enum=Replay;Lookup;Resolution
 type Recovery string
 
-// The ways of recovery.
+// The recovery methods.
 const (
-	// RecoveredByReplay: the operator sent the message again, and the agent deduplicated it.
+	// RecoveredByReplay means that the operator sent the message again, and the agent deduplicated it.
 	RecoveredByReplay Recovery = "Replay"
-	// RecoveredByLookup: the operator found the messageId in a task's history.
+	// RecoveredByLookup means that the operator found the messageId in a task's history.
 	RecoveredByLookup Recovery = "Lookup"
-	// RecoveredByResolution: a person named the task.
+	// RecoveredByResolution means that the user specified the task.
 	RecoveredByResolution Recovery = "Resolution"
 )

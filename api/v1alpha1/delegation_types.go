@@ -60,13 +60,16 @@ type Delegation struct {
 	// +kubebuilder:default:={"observedGeneration":-1}
 	Status DelegationStatus `json:"status,omitzero"`
 
-	// DecodeError names the first field that UnmarshalJSON had to leave out, and why; empty if there is none.
+	// DecodeError describes the first field that UnmarshalJSON had to drop, if any.
 	DecodeError string `json:"-"`
 }
 
-// AgentKey names the RemoteAgent that the message goes to.
+// AgentKey returns the namespace and name of the RemoteAgent that receives the message.
 func (d *Delegation) AgentKey() types.NamespacedName {
-	return types.NamespacedName{Namespace: cmp.Or(d.Spec.AgentRef.Namespace, d.Namespace), Name: d.Spec.AgentRef.Name}
+	return types.NamespacedName{
+		Namespace: cmp.Or(d.Spec.AgentRef.Namespace, d.Namespace),
+		Name:      d.Spec.AgentRef.Name,
+	}
 }
 
 // UsesCrossNamespaceAgent reports whether the RemoteAgent is in another namespace, whose owner has to allow it.
@@ -100,9 +103,9 @@ type DelegationSpec struct {
 	// +kubebuilder:validation:XValidation:rule="!self.matches('-retry-[0-9]+$')",message="messageId must not end in -retry-<n>, because the operator sends retries under such ids: choose another ending"
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9]([A-Za-z0-9._:/-]*[A-Za-z0-9])?$`
 	MessageID string `json:"messageId,omitempty"`
-	// attempted is true if the message may have been sent. The operator sets it before the first attempt, so leave it
-	// out of manifests. It can't be unset. So the API server refuses a kubectl replace with the original manifest, which
-	// would erase the operator's record of the attempt.
+	// attempted is true if the message may have been sent. The operator sets it before the first attempt, so omit it
+	// from manifests. Because it can't be unset, the API server rejects a kubectl replace with the original manifest,
+	// which would erase the operator's record of the attempt.
 	// +optional
 	Attempted bool `json:"attempted,omitempty"`
 	// continues makes this Delegation a reply to the open question of another Delegation, the job. If a question has
@@ -111,23 +114,23 @@ type DelegationSpec struct {
 	// +optional
 	Continues *QuestionReference `json:"continues,omitempty"`
 	// cancel stops an unsent message and all further retries, and asks the agent to cancel the task.
-	// If the agent doesn't cancel a task that only waits for a reply, the job is Canceled anyway. The operator follows
-	// any other task to its end. Canceling a reply only withdraws the reply. It can't be unset.
+	// If the task is only waiting for a reply, the job is Canceled even if the agent doesn't cancel it. Any other task
+	// is tracked until it ends. Canceling a reply only withdraws the reply. The field can't be unset.
 	// +optional
 	Cancel bool `json:"cancel,omitempty"`
 	// notAfter is the latest time for the first attempt. It keeps an old manifest from starting work.
 	// After this time, an unsent Delegation becomes Undelivered, unless the operator finds an existing task for
-	// spec.messageId. The operator also sends no more retries, except those that a person requests.
+	// spec.messageId. The operator also sends no more retries, except those that a user requests.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:Pattern=`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	NotAfter *metav1.Time `json:"notAfter,omitempty"`
-	// resolution is a person's decision about an unfinished Delegation whose message the agent may have.
-	// The command kubectl delegation resolve sets it.
+	// resolution is a user's decision about an unfinished Delegation whose message the agent may have.
+	// It is set by kubectl delegation resolve.
 	// +optional
 	Resolution *Resolution `json:"resolution,omitempty"`
-	// retryRequest is a person's request to run a Failed, Rejected or Undelivered job again.
-	// The command kubectl delegation retry sets it.
+	// retryRequest is a user's request to run a Failed, Rejected or Undelivered job again.
+	// It is set by kubectl delegation retry.
 	// +optional
 	RetryRequest *RetryRequest `json:"retryRequest,omitempty"`
 }
@@ -148,14 +151,14 @@ type JobSpec struct {
 	// +kubebuilder:validation:MaxLength=256
 	// +kubebuilder:validation:Pattern=`^[!-~]+$`
 	ContextID string `json:"contextId,omitempty"`
-	// author is the name of the user who creates the Delegation, as kubectl auth whoami shows it. An admission policy
-	// refuses any other name. It is immutable.
+	// author is the name of the user who creates the Delegation, as shown by kubectl auth whoami. An admission policy
+	// rejects any other name. It is immutable.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512
 	Author string `json:"author,omitempty"`
-	// message is the content to send. It may have 1 MiB in the manifest, and 8 MiB including the content that valueFrom
-	// refers to. It is immutable.
+	// message is the content to send. It is limited to 1 MiB in the manifest, and to 8 MiB including content from
+	// valueFrom. It is immutable.
 	// +required
 	Message MessageTemplate `json:"message"`
 	// acceptedOutputModes are the media types in which the agent should return results. By default any type is
@@ -176,8 +179,8 @@ type JobSpec struct {
 	// +kubebuilder:validation:MaxItems=16
 	// +kubebuilder:validation:XValidation:rule="self.all(a, self.exists_one(b, b.name == a.name))",message="refines names a Delegation twice"
 	Refines []DelegationReference `json:"refines,omitempty"`
-	// suspend keeps the operator from beginning an attempt to send the message. It doesn't stop a task. The operator
-	// also goes on looking for a message that the agent may have.
+	// suspend prevents new attempts to send the message. It doesn't stop a running task, and the operator continues to
+	// look for a message that the agent may have.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
 	// activeDeadlineSeconds limits how long each task may run, counted from status.startTime. The operator then cancels
@@ -205,14 +208,14 @@ type JobSpec struct {
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="deliveryDeadline must be at least 1s, in hours, minutes and seconds such as 1h30m"
 	DeliveryDeadline metav1.Duration `json:"deliveryDeadline,omitzero"`
-	// deletionPolicy says what happens to the task if the Delegation is deleted. Cancel cancels the task, and Orphan
-	// lets it run. The deletion waits at most 5 minutes for the agent. Deleting a reply cancels nothing, and neither
-	// does deleting a job whose messageId another Delegation of the namespace has.
+	// deletionPolicy specifies what happens to the task when the Delegation is deleted. Cancel cancels the task, and
+	// Orphan leaves it running. Deletion waits at most 5 minutes for the agent. Deleting a reply cancels nothing, and
+	// neither does deleting a job that shares its messageId with another Delegation in the namespace.
 	// +optional
 	// +kubebuilder:default=Cancel
 	DeletionPolicy DeletionPolicy `json:"deletionPolicy,omitempty"`
-	// onUnknown says what happens if the operator can't find out whether the agent has the message. Escalate waits for
-	// a person. Resend sends the message again, up to five times, and each copy may create another task.
+	// onUnknown specifies what happens if the operator can't determine whether the agent has the message. Escalate
+	// waits for the user. Resend sends the message again, up to five times, and each resend may create another task.
 	// +optional
 	// +kubebuilder:default=Escalate
 	OnUnknown UnknownPolicy `json:"onUnknown,omitempty"`
@@ -221,7 +224,7 @@ type JobSpec struct {
 	// Changing it doesn't restart a Delegation that has finished.
 	// +optional
 	Retry *RetryPolicy `json:"retry,omitempty"`
-	// output says where results are stored.
+	// output specifies where results are stored.
 	// +optional
 	// +kubebuilder:default={}
 	Output Output `json:"output,omitzero"`
@@ -268,8 +271,8 @@ type MessageTemplate struct {
 	Extensions []string `json:"extensions,omitempty"`
 }
 
-// The field raw has a pattern instead of the format "byte". The API server's CEL decodes that format as base64url, so
-// every rule that reads the field would refuse content whose base64 has "+" or "/".
+// The raw field uses a pattern instead of the "byte" format. The API server's CEL decodes that format as base64url, so
+// every rule that reads the field would reject content whose base64 contains "+" or "/".
 
 // Part is one piece of content (A2A 1.0, section 4.1.6). Exactly one of text, data, url, raw and valueFrom is set.
 // +kubebuilder:validation:ExactlyOneOf=text;data;url;raw;valueFrom
@@ -323,14 +326,14 @@ type Part struct {
 // ValueSource is the source of a part's content.
 // +kubebuilder:validation:ExactlyOneOf=configMapKeyRef;secretKeyRef;artifactRef
 type ValueSource struct {
-	// configMapKeyRef takes one key of a ConfigMap.
+	// configMapKeyRef selects a key of a ConfigMap.
 	// +optional
 	ConfigMapKeyRef *KeyReference `json:"configMapKeyRef,omitempty"`
-	// secretKeyRef takes one key of a Secret.
+	// secretKeyRef selects a key of a Secret.
 	// +optional
 	SecretKeyRef *KeyReference `json:"secretKeyRef,omitempty"`
-	// artifactRef takes a result of another Delegation. The part gets the result's media type, and the result's name as
-	// its filename. The message waits until the other Delegation has completed.
+	// artifactRef selects a result of another Delegation. The part gets the result's media type, and the result's name
+	// as its filename. The message waits until the other Delegation has completed.
 	// If the other Delegation fails, the message waits for a retry of it, at most until deliveryDeadline.
 	// If the other Delegation is canceled, the message is Rejected.
 	// +optional
@@ -380,14 +383,14 @@ type DelegationReference struct {
 // QuestionReference names the question that a reply is for.
 // +kubebuilder:validation:XValidation:rule="has(self.digest) && self.digest.matches('^[0-9a-f]{16}$')",message="a reply needs the digest of the question that you have read, which has 16 hexadecimal digits: copy it from status.questions of the job, or use kubectl delegation reply",fieldPath=".digest"
 type QuestionReference struct {
-	// name is the name of the job whose task asks, in the same namespace. It can't be another reply.
+	// name is the name of the job that asked the question, in the same namespace. It can't be another reply.
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
 	Name string `json:"name"`
 
-	// The rule above requires the digest, because the error for a field that is marked as required can't name a remedy.
+	// The rule above enforces the digest, because the standard error for a required field can't suggest a fix.
 
 	// digest is the digest of the question, from the job's status.questions. It is required.
 	// The operator compares it with the task before each attempt. If the task doesn't ask that question, the reply is
@@ -397,7 +400,7 @@ type QuestionReference struct {
 	Digest string `json:"digest,omitempty"`
 }
 
-// DeletionPolicy says what deletion does to the task.
+// DeletionPolicy specifies what deletion does to the task.
 // +kubebuilder:validation:Enum=Cancel;Orphan
 type DeletionPolicy string
 
@@ -407,7 +410,7 @@ const (
 	DeletionOrphan DeletionPolicy = "Orphan"
 )
 
-// UnknownPolicy says what happens if an attempt's outcome can't be determined.
+// UnknownPolicy specifies what happens if an attempt's outcome can't be determined.
 // +kubebuilder:validation:Enum=Escalate;Resend
 type UnknownPolicy string
 
@@ -417,7 +420,7 @@ const (
 	UnknownResend   UnknownPolicy = "Resend"
 )
 
-// ResolutionAction is what a person decides about a message that the agent may have.
+// ResolutionAction is a user's decision about a message that the agent may have.
 // +kubebuilder:validation:Enum=Adopt;Resend;Done;Abandon
 type ResolutionAction string
 
@@ -432,19 +435,19 @@ const (
 // Ends reports whether the action ends the Delegation.
 func (a ResolutionAction) Ends() bool { return a == ResolutionDone || a == ResolutionAbandon }
 
-// Resolution is a person's decision about an unfinished Delegation. It names the attempt and the task that the person
-// has seen. The operator ignores it if the Delegation has moved on since.
+// Resolution is a user's decision about an unfinished Delegation. It identifies the attempt and the task that the user
+// saw, and the operator ignores it if either has changed since.
 // +kubebuilder:validation:XValidation:rule="self.action != 'Adopt' || has(self.taskId)",message="Adopt needs the id of the agent's task",fieldPath=".taskId"
 // +kubebuilder:validation:XValidation:rule="self.action != 'Resend' || !has(self.taskId)",message="Resend is for a message without a task: set taskId to null",fieldPath=".taskId"
 // +kubebuilder:validation:XValidation:rule="has(self.attempt) || (has(self.taskId) && self.action != 'Adopt')",message="a resolution names the attempt that you have seen: copy status.attempts, or use kubectl delegation resolve",fieldPath=".attempt"
 type Resolution struct {
-	// action is the decision. Adopt and Resend are for the phase Unknown, and Resend also for the reason WrongEndpoint.
-	// With Adopt, the operator follows the task in taskId as this Delegation's task.
+	// action is the decision. Adopt and Resend apply to the Unknown phase, and Resend also to the WrongEndpoint reason.
+	// With Adopt, the operator tracks the task in taskId as this Delegation's task.
 	// With Resend, it sends the message once more, which may create a second task.
-	// Done says that the person has checked that the work was done. The Delegation is Completed, without results.
+	// Done confirms that the user has verified that the work was done. The Delegation is Completed, without results.
 	// For a reply, Done also marks the question as replied.
-	// Abandon gives up. The Delegation is Failed, and a retry needs force.
-	// Neither Done nor Abandon calls the agent, so a task that is running goes on.
+	// Abandon gives up. The Delegation is Failed, and a retry must be forced.
+	// Neither Done nor Abandon calls the agent, so a running task continues.
 	// +required
 	Action ResolutionAction `json:"action"`
 	// taskId is status.taskId, if the action is Done or Abandon and the Delegation has a task.
@@ -461,27 +464,27 @@ type Resolution struct {
 	// +kubebuilder:validation:Maximum=2147483647
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	Attempt int32 `json:"attempt,omitempty"`
-	// note says why, for example where the person has checked. It stays on record in status.delivery.resolution.
+	// note explains the decision, for example what was checked. It is recorded in status.delivery.resolution.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=1024
 	Note string `json:"note,omitempty"`
-	// author is the user who decides, as kubectl auth whoami shows the name. An admission policy refuses other names.
+	// author is the deciding user, as shown by kubectl auth whoami. An admission policy rejects other names.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512
 	Author string `json:"author,omitempty"`
 }
 
-// RetryPolicy says how often the operator runs a job again after the agent has reported its task as failed.
+// RetryPolicy specifies how often the operator reruns a job after the agent has reported its task as failed.
 type RetryPolicy struct {
-	// limit is the maximum number of tasks after the first one. Tasks of retries that a person requested count too.
+	// limit is the maximum number of tasks after the first one, including those of user-requested retries.
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=100
 	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Limit int32 `json:"limit"`
-	// backoff is the pause before each retry, such as 30s or 1h30m.
+	// backoff is the delay before each retry, such as 30s or 1h30m.
 	// +optional
 	// +kubebuilder:default="30s"
 	// +kubebuilder:validation:Type=string
@@ -490,16 +493,16 @@ type RetryPolicy struct {
 	Backoff metav1.Duration `json:"backoff,omitzero"`
 }
 
-// RetryRequest asks the operator to run a job once more. The operator carries out each request at most once.
+// RetryRequest asks the operator to run a job again. The operator processes each request at most once.
 type RetryRequest struct {
 	// number is the number of this request, starting at 1. The operator ignores the request unless the number is higher
-	// than that of the last request that it carried out.
+	// than that of the last request that it processed.
 	// +required
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1000000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	Number int32 `json:"number"`
-	// messageId is the value that status.delivery.messageId had when the person saw the failure.
+	// messageId is the value of status.delivery.messageId at the time the user saw the failure.
 	// If the job has since been retried under another id, the operator ignores the request.
 	// +required
 	// +kubebuilder:validation:MinLength=1
@@ -509,14 +512,14 @@ type RetryRequest struct {
 	// or if another Delegation may have sent the message.
 	// +optional
 	Force bool `json:"force,omitempty"`
-	// author is the user who asks, as kubectl auth whoami shows the name. An admission policy refuses other names.
+	// author is the requesting user, as shown by kubectl auth whoami. An admission policy rejects other names.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512
 	Author string `json:"author,omitempty"`
 }
 
-// OutputStore is a place for results.
+// OutputStore is a storage backend for results.
 // +kubebuilder:validation:Enum=ConfigMap;Bucket;None
 type OutputStore string
 
@@ -527,19 +530,20 @@ const (
 	OutputNone      OutputStore = "None"
 )
 
-// Output says where results are stored.
+// Output specifies where results are stored.
 type Output struct {
 	// store is where the content of results is kept.
 	// ConfigMap keeps texts of up to 2 KiB in the status, and about 3.5 MiB of other content in ConfigMaps. Further
 	// content goes to the manager's bucket, if one is configured.
 	// Bucket keeps all results in that bucket, and no preview in the cluster. Questions stay in the cluster.
-	// Once a Delegation has Bucket, the value can't be changed.
+	// Once set to Bucket, the value can't be changed.
 	// None keeps only names, sizes, digests and links.
 	// +optional
 	// +kubebuilder:default=ConfigMap
 	Store OutputStore `json:"store,omitempty"`
 	// ttlSecondsAfterFinished is how long the cluster keeps the content of results and questions after the Delegation
-	// has finished; forever if absent. The operator then deletes the content and marks the entries as expired.
+	// has finished. The operator then deletes the content and marks the entries as expired. By default it is kept
+	// forever.
 	// The operator keeps the content while an unfinished Delegation refines this Delegation or takes its results.
 	// The Delegation itself isn't deleted, so this field is safe in manifests kept in Git. It can be changed at any time.
 	// +optional

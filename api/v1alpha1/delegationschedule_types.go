@@ -30,22 +30,22 @@ type DelegationSchedule struct {
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec says when to create Delegations, and from which template.
+	// spec specifies when to create Delegations, and from which template.
 	// +required
 	Spec DelegationScheduleSpec `json:"spec"`
-	// status says which runs are active, when the last run was due, and when the next run is due.
+	// status reports which runs are active, when the last run was due, and when the next run is due.
 	// +optional
 	// +kubebuilder:default:={"observedGeneration":-1}
 	Status DelegationScheduleStatus `json:"status,omitzero"`
 
-	// DecodeError names the first field that UnmarshalJSON had to leave out, and why; empty if there is none.
+	// DecodeError describes the first field that UnmarshalJSON had to drop, if any.
 	DecodeError string `json:"-"`
 }
 
-// DelegationScheduleSpec says when to create Delegations, and from which template.
+// DelegationScheduleSpec specifies when to create Delegations, and from which template.
 // +kubebuilder:validation:XValidation:rule="has(self.messageIdQualifier) == has(oldSelf.messageIdQualifier) && (!has(self.messageIdQualifier) || self.messageIdQualifier == oldSelf.messageIdQualifier)",message="messageIdQualifier is immutable: a run that is created again would get another messageId, and the agent could do its work twice; create a new DelegationSchedule",fieldPath=".messageIdQualifier"
 type DelegationScheduleSpec struct {
-	// schedule has cron's five fields, or is @hourly, @daily, @weekly, @monthly or @yearly.
+	// schedule is a five-field cron expression, or @hourly, @daily, @weekly, @monthly or @yearly.
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
@@ -59,8 +59,8 @@ type DelegationScheduleSpec struct {
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$') && self.lowerAscii() != 'local'",message="timeZone has to be a name of the IANA database, such as Europe/Berlin"
 	TimeZone *string `json:"timeZone,omitempty"`
-	// concurrencyPolicy says what happens if a run is due while an earlier run is unfinished. A run that waits for a
-	// reply or is Unknown counts as unfinished. Allow starts the new run. Forbid waits for the earlier run.
+	// concurrencyPolicy specifies what happens if a run is due while an earlier run is unfinished, which includes
+	// waiting for a reply and being Unknown. Allow starts the new run. Forbid waits for the earlier run.
 	// Replace cancels the earlier run, and waits until it has ended.
 	// +optional
 	// +kubebuilder:default=Allow
@@ -75,14 +75,14 @@ type DelegationScheduleSpec struct {
 	// +kubebuilder:validation:Maximum=315360000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	StartingDeadlineSeconds *int64 `json:"startingDeadlineSeconds,omitempty"`
-	// successfulRunsHistoryLimit is how many Completed runs are kept. The latest run is always kept.
+	// successfulRunsHistoryLimit is the number of Completed runs to keep. The latest run is always kept.
 	// +optional
 	// +kubebuilder:default=3
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=1000
 	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	SuccessfulRunsHistoryLimit *int32 `json:"successfulRunsHistoryLimit,omitempty"`
-	// failedRunsHistoryLimit is how many unsuccessful runs are kept.
+	// failedRunsHistoryLimit is the number of unsuccessful runs to keep.
 	// +optional
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=0
@@ -104,7 +104,7 @@ type DelegationScheduleSpec struct {
 	Template DelegationTemplate `json:"template"`
 }
 
-// ConcurrencyPolicy says what happens when a run is due while an earlier one is not finished.
+// ConcurrencyPolicy specifies what happens when a run is due while an earlier one is not finished.
 // +kubebuilder:validation:Enum=Allow;Forbid;Replace
 type ConcurrencyPolicy string
 
@@ -164,7 +164,7 @@ type DelegationScheduleStatus struct {
 	// lastMissedTime is the latest scheduled time whose run was skipped.
 	// +optional
 	LastMissedTime *metav1.Time `json:"lastMissedTime,omitempty"`
-	// observedSchedule is spec.schedule and the time zone, as the operator saw them last.
+	// observedSchedule is spec.schedule and the time zone, as last observed by the operator.
 	// +optional
 	// +kubebuilder:validation:MaxLength=512
 	ObservedSchedule string `json:"observedSchedule,omitempty"`
@@ -182,7 +182,7 @@ type DelegationScheduleStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=64
 	NextLocalTime string `json:"nextLocalTime,omitempty"`
-	// conditions are Ready, Reconciling and Stalled, as GitOps tools expect them (kstatus).
+	// conditions are Ready, Reconciling and Stalled, following the kstatus conventions of GitOps tools.
 	// Ready means that runs start, not that they succeed.
 	// +optional
 	// +listType=map

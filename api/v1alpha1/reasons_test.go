@@ -53,7 +53,7 @@ func TestReasonsInUseAreThoseOfTheTable(t *testing.T) {
 	}
 }
 
-func TestTroubleshootingListsEachReasonThatNeedsAPerson(t *testing.T) {
+func TestTroubleshootingListsEachReasonThatNeedsUserAction(t *testing.T) {
 	const file = "docs/troubleshooting.md"
 	page, err := os.ReadFile(filepath.Join(repository, file))
 	if err != nil {

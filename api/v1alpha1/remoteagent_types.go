@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// RemoteAgent says where an A2A agent is, how to authenticate to it, and what its owner guarantees.
+// RemoteAgent specifies where an A2A agent is, how to authenticate to it, and what its owner guarantees.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
@@ -31,7 +31,7 @@ type RemoteAgent struct {
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec says where the agent is, how to authenticate to it, and what its owner guarantees.
+	// spec specifies where the agent is, how to authenticate to it, and what its owner guarantees.
 	// +required
 	Spec RemoteAgentSpec `json:"spec"`
 	// status is what the operator has learned about the agent.
@@ -39,7 +39,7 @@ type RemoteAgent struct {
 	// +kubebuilder:default:={"observedGeneration":-1}
 	Status RemoteAgentStatus `json:"status,omitzero"`
 
-	// DecodeError names the first field that UnmarshalJSON had to leave out, and why; empty if there is none.
+	// DecodeError describes the first field that UnmarshalJSON had to drop, if any.
 	DecodeError string `json:"-"`
 }
 
@@ -95,8 +95,8 @@ type RemoteAgentSpec struct {
 	// the reply and its job both have a spec.author, and the two differ.
 	// +optional
 	PreventSelfApproval bool `json:"preventSelfApproval,omitempty"`
-	// suspend keeps the operator from sending jobs to this agent, including retries and copies. It still follows running
-	// tasks and sends replies. The deliveryDeadline of a waiting job keeps running.
+	// suspend prevents the operator from sending jobs to this agent, including retries and replays. It still tracks
+	// running tasks and sends replies. The deliveryDeadline of a waiting job keeps running.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
 	// contract is what the agent's owner guarantees about repeated messages and about listing tasks. The operator
@@ -126,14 +126,15 @@ type RemoteAgentSpec struct {
 // +kubebuilder:validation:XValidation:rule="!self.lowerAscii().replace('_', '-').matches('^(accept|accept-encoding|connection|content-.*|cookie|date|expect|forwarded|grpc-.*|host|http2-settings|(x-)?idempotency-key|keep-alive|proxy-.*|te|traceparent|tracestate|trailer|transfer-encoding|upgrade|user-agent|via|x-forwarded-.*|(x-)?a2a-.*)$')",message="is a header that the protocol sets: name a header that the agent expects, such as X-API-Key"
 type HeaderName string
 
-// reservedHeader repeats the rule of HeaderName.
+// reservedHeader mirrors the validation rule of HeaderName.
 var reservedHeader = regexp.MustCompile(`^(accept|accept-encoding|connection|content-.*|cookie|date|expect|` +
 	`forwarded|grpc-.*|host|http2-settings|(x-)?idempotency-key|keep-alive|proxy-.*|te|traceparent|tracestate|trailer|` +
 	`transfer-encoding|upgrade|user-agent|via|x-forwarded-.*|(x-)?a2a-.*)$`)
 
 // IsReserved reports whether HTTP, gRPC or A2A sets the header. Servers based on CGI or WSGI read _ as -.
 func (n HeaderName) IsReserved() bool {
-	return reservedHeader.MatchString(strings.ReplaceAll(strings.ToLower(string(n)), "_", "-"))
+	normalized := strings.ReplaceAll(strings.ToLower(string(n)), "_", "-")
+	return reservedHeader.MatchString(normalized)
 }
 
 // Header is an HTTP header with its value.
@@ -142,7 +143,7 @@ type Header struct {
 	// name is the name of the header.
 	// +required
 	Name HeaderName `json:"name"`
-	// value is the header's value. Everybody who may read the RemoteAgent can see it.
+	// value is the header's value. It is visible to anyone who can read the RemoteAgent.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=1024
@@ -168,7 +169,7 @@ type AgentInterface struct {
 	// +kubebuilder:default=JSONRPC
 	// +kubebuilder:validation:Enum=JSONRPC;HTTP+JSON;GRPC
 	ProtocolBinding string `json:"protocolBinding,omitempty"`
-	// protocolVersion is the version of A2A: 1.x, or 0.3 with the binding JSONRPC. Version 0.3 can't list tasks, has no
+	// protocolVersion is the A2A version: 1.x, or 0.3 with the JSONRPC binding. Version 0.3 can't list tasks, has no
 	// tenants, and has filenames and media types only for binary parts and links.
 	// +optional
 	// +kubebuilder:default="1.0"
@@ -183,23 +184,23 @@ type AgentInterface struct {
 
 // Contract is what the agent's owner guarantees about repeated messages and lookups.
 type Contract struct {
-	// deduplication says whether the agent recognizes repeated messages. If it is absent, the operator uses the
+	// deduplication specifies whether the agent recognizes repeated messages. If it is absent, the operator uses the
 	// message-deduplication extension in the agent's card. If the card doesn't have that extension, the mode is None.
 	// +optional
 	Deduplication *Deduplication `json:"deduplication,omitempty"`
-	// taskLookup says whether the operator may search the agent's tasks (ListTasks) after a lost response, and how
-	// reliable that search is. It needs A2A 1.x, and tasks that show their history.
+	// taskLookup specifies whether the operator may search the agent's tasks (ListTasks) after a lost response, and how
+	// reliable that search is. It requires A2A 1.x, and tasks that include their history.
 	// +optional
 	// +kubebuilder:default={}
 	TaskLookup TaskLookup `json:"taskLookup,omitzero"`
-	// contextId says who chooses the contextId if a Delegation has none. With Client, the operator chooses it.
+	// contextId specifies who chooses the contextId if a Delegation has none. With Client, the operator chooses it.
 	// With Server, the agent chooses it, and the operator searches for a lost task by time instead of by context.
 	// +optional
 	// +kubebuilder:default=Client
 	ContextID ContextIDOwner `json:"contextId,omitempty"`
 }
 
-// ContextIDOwner says who chooses a contextId.
+// ContextIDOwner specifies who chooses a contextId.
 // +kubebuilder:validation:Enum=Client;Server
 type ContextIDOwner string
 
@@ -209,7 +210,7 @@ const (
 	ContextIDServer ContextIDOwner = "Server"
 )
 
-// DeduplicationMode says how an agent treats a repeated messageId.
+// DeduplicationMode specifies how an agent treats a repeated messageId.
 // +kubebuilder:validation:Enum=None;MessageID
 type DeduplicationMode string
 
@@ -221,7 +222,7 @@ const (
 
 // Deduplication is the guarantee about repeated messages.
 type Deduplication struct {
-	// mode is MessageID if copies of a message create one task. The operator then resends after a lost response.
+	// mode is MessageID if replaying a message creates no second task. The operator then resends after a lost response.
 	// +required
 	Mode DeduplicationMode `json:"mode"`
 	// retention is how long the agent remembers a messageId, counted from the first attempt.
@@ -233,7 +234,7 @@ type Deduplication struct {
 	Retention metav1.Duration `json:"retention,omitzero"`
 }
 
-// LookupMode says what the operator may conclude if ListTasks doesn't show a message.
+// LookupMode specifies what the operator may conclude if ListTasks doesn't show a message.
 // +kubebuilder:validation:Enum=None;BestEffort;Authoritative
 type LookupMode string
 
@@ -246,13 +247,14 @@ const (
 
 // TaskLookup describes the search in the agent's tasks (ListTasks) for a message whose response was lost.
 type TaskLookup struct {
-	// mode says what the operator concludes if it finds no task. With Authoritative, the message never arrived, and the
-	// operator sends it again. With BestEffort, nothing is proven, and the Delegation becomes Unknown.
+	// mode specifies what the operator concludes if it finds no task. With Authoritative, the message never arrived,
+	// and the operator resends it. With BestEffort, the result is inconclusive, and the Delegation becomes Unknown.
 	// With None, the operator doesn't search.
 	// +optional
 	// +kubebuilder:default=BestEffort
 	Mode LookupMode `json:"mode,omitempty"`
-	// settle is the longest time that a new task may take to appear in ListTasks, counted from the attempt's deadline.
+	// settle is the consistency delay: the longest time that a new task may take to appear in ListTasks, measured from
+	// the attempt's deadline.
 	// +optional
 	// +kubebuilder:default="60s"
 	// +kubebuilder:validation:Type=string
@@ -271,7 +273,7 @@ type TaskLookup struct {
 // Delivery limits the calls to an agent, and the number of tasks that run there.
 type Delivery struct {
 	// attemptTimeout limits one attempt, including the response.
-	// Some agents respond only when the work is done. Give them more time than their longest task takes.
+	// If the agent responds only when the work is done, set it higher than the duration of the longest task.
 	// +optional
 	// +kubebuilder:default="5m"
 	// +kubebuilder:validation:Type=string
@@ -279,10 +281,10 @@ type Delivery struct {
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('100ms') && duration(self) <= duration('1h')",message="attemptTimeout must be from 100ms to 1h, in hours, minutes and seconds such as 1h30m"
 	AttemptTimeout metav1.Duration `json:"attemptTimeout,omitzero"`
 	// maxActiveTasks limits the number of running tasks, counted across all namespaces. By default there is no limit.
-	// Further jobs are Queued. The namespaces take turns, and within a namespace the oldest job goes first.
+	// Additional jobs are Queued. Namespaces are served round-robin, and within a namespace the oldest job goes first.
 	// A message that is being sent counts as a running task. A message that is Unknown counts for one hour.
-	// A task that waits for a person doesn't count. Replies are never queued, so the tasks that they resume can exceed
-	// the limit. The limit holds only while a single manager is active.
+	// A task that is waiting for user input doesn't count. Replies are never queued, so the tasks that they resume can
+	// exceed the limit. The limit holds only while a single manager is active.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=100000
@@ -295,8 +297,8 @@ type Delivery struct {
 	// +kubebuilder:validation:Maximum=1000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	MaxInFlight int32 `json:"maxInFlight,omitempty"`
-	// requestsPerSecond limits the rate of calls. A message counts as one call together with the check before it and the
-	// search for a duplicate after it. If calls have to wait, the polls of tasks that wait for a person go last.
+	// requestsPerSecond limits the call rate. A message, the check before it and the duplicate search after it count as
+	// one call. When calls are throttled, polls of tasks that are waiting for user input have the lowest priority.
 	// +optional
 	// +kubebuilder:default=50
 	// +kubebuilder:validation:Minimum=1
@@ -305,7 +307,7 @@ type Delivery struct {
 	RequestsPerSecond int32 `json:"requestsPerSecond,omitempty"`
 }
 
-// UpdateMode says how the operator learns that a task may have changed. It then polls the task.
+// UpdateMode specifies how the operator learns that a task may have changed. It then polls the task.
 // +kubebuilder:validation:Enum=Auto;Poll;Subscribe;Push
 type UpdateMode string
 
@@ -319,7 +321,7 @@ const (
 
 // Updates configures how the operator learns that tasks changed.
 type Updates struct {
-	// mode says how the operator learns about a change before the next regular poll.
+	// mode specifies how the operator learns about a change before the next regular poll.
 	// Auto uses streams and push notifications if the card offers them. Subscribe uses streams even if the card doesn't
 	// offer them. Push uses push notifications, even without a card. Poll uses neither.
 	// +optional
@@ -345,14 +347,14 @@ type Updates struct {
 // +kubebuilder:validation:Enum=Same;All;Selector
 type NamespacesFrom string
 
-// The ways to name namespaces, as in the Gateway API's allowedRoutes.
+// The ways to select namespaces, as in the Gateway API's allowedRoutes.
 const (
 	NamespacesFromSame     NamespacesFrom = "Same"
 	NamespacesFromAll      NamespacesFrom = "All"
 	NamespacesFromSelector NamespacesFrom = "Selector"
 )
 
-// AllowedNamespaces says from which namespaces a RemoteAgent may be used.
+// AllowedNamespaces specifies from which namespaces a RemoteAgent may be used.
 // +kubebuilder:validation:XValidation:rule="(has(self.from) && self.from == 'Selector') == has(self.selector)",message="selector goes with from: Selector, and only with it: set both, or remove selector"
 type AllowedNamespaces struct {
 	// from is Same, All or Selector. The RemoteAgent's own namespace is always allowed.
@@ -419,11 +421,11 @@ type APIKeyAuthentication struct {
 	SecretRef KeyReference `json:"secretRef"`
 }
 
-// ClientAuthentication says how a client authenticates to a token endpoint (RFC 6749, section 2.3.1).
+// ClientAuthentication specifies how a client authenticates to a token endpoint (RFC 6749, section 2.3.1).
 // +kubebuilder:validation:Enum=Basic;Post
 type ClientAuthentication string
 
-// The ways of client authentication.
+// The client authentication methods.
 const (
 	ClientAuthenticationBasic ClientAuthentication = "Basic"
 	ClientAuthenticationPost  ClientAuthentication = "Post"
@@ -490,7 +492,7 @@ type ServiceAccountTokenAuthentication struct {
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')",message="serviceAccountName must be the name of a ServiceAccount in the RemoteAgent's namespace"
 	ServiceAccountName string `json:"serviceAccountName"`
-	// audience is the token's audience (the claim aud), as the agent or the token endpoint requires it.
+	// audience is the token's audience (the aud claim), as required by the agent or the token endpoint.
 	// The operator never sends a token that the API server would accept.
 	// +required
 	// +kubebuilder:validation:MinLength=1
@@ -511,7 +513,7 @@ type ServiceAccountTokenAuthentication struct {
 type TLS struct {
 	// caSecretRef names CA certificates in PEM. For the agent, the operator trusts only these CAs. For tokenURL and
 	// jwksURL, it also trusts the system's CAs. It skips unreadable certificates, and names them in the message of the
-	// condition Ready.
+	// Ready condition.
 	// +optional
 	CASecretRef *KeyReference `json:"caSecretRef,omitempty"`
 	// caConfigMapRef is like caSecretRef, but names a ConfigMap, such as kube-root-ca.crt.
@@ -520,7 +522,7 @@ type TLS struct {
 	// clientCertSecretRef names a Secret with tls.crt and tls.key. The certificate is also used to read the card.
 	// +optional
 	ClientCertSecretRef *SecretReference `json:"clientCertSecretRef,omitempty"`
-	// serverName is the name that the agent's certificate must have; by default the host of the URL.
+	// serverName is the name to verify in the agent's certificate. It defaults to the host of the URL.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
@@ -570,8 +572,8 @@ type RemoteAgentStatus struct {
 	// +optional
 	LastContactTime metav1.Time `json:"lastContactTime,omitzero"`
 	// conditions describe the configuration and the latest calls.
-	// Ready, Reconciling and Stalled are about the configuration, as GitOps tools expect them (kstatus).
-	// Reachable and Authenticated are about the latest calls.
+	// Ready, Reconciling and Stalled reflect the configuration, following the kstatus conventions of GitOps tools.
+	// Reachable and Authenticated reflect the latest calls.
 	// ContractHonored is False if an agent that should deduplicate has created duplicate tasks.
 	// +optional
 	// +listType=map
@@ -623,7 +625,7 @@ type CardStatus struct {
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=2048
 	ActiveExtensions []string `json:"activeExtensions,omitempty"`
-	// skills are the abilities that the card lists: the first 64, as far as they fit into 64 KiB.
+	// skills are the abilities that the card lists, limited to the first 64 and to 64 KiB.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=128
@@ -639,7 +641,7 @@ type CardSignature struct {
 	// +required
 	// +kubebuilder:validation:MaxLength=64
 	Algorithm string `json:"algorithm"`
-	// keyId is the key's kid; empty for a key without one, as in PEM.
+	// keyId is the key's kid. It is empty for keys that have none, such as PEM keys.
 	// +optional
 	// +kubebuilder:validation:MaxLength=2048
 	KeyID string `json:"keyId,omitempty"`
@@ -659,7 +661,7 @@ type Skill struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	Name string `json:"name,omitempty"`
-	// description says what the skill does, in at most 1 KiB.
+	// description explains what the skill does, in at most 1 KiB.
 	// +optional
 	// +kubebuilder:validation:MaxLength=4096
 	Description string `json:"description,omitempty"`
@@ -689,17 +691,17 @@ type Skill struct {
 	OutputModes []string `json:"outputModes,omitempty"`
 }
 
-// CardInterface is one interface as the card gives it, usable or not.
+// CardInterface is an interface that the card declares, whether or not it is usable.
 type CardInterface struct {
-	// url is the address as the card has it.
+	// url is the address declared in the card.
 	// +required
 	// +kubebuilder:validation:MaxLength=2048
 	URL string `json:"url"`
-	// protocolBinding is the binding as the card has it.
+	// protocolBinding is the binding declared in the card.
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	ProtocolBinding string `json:"protocolBinding,omitempty"`
-	// protocolVersion is the version as the card has it.
+	// protocolVersion is the version declared in the card.
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	ProtocolVersion string `json:"protocolVersion,omitempty"`
@@ -711,15 +713,17 @@ type LimitationReason string
 
 // The limitations.
 const (
-	// LimitationExtensionRequired: the agent requires a protocol extension that the operator doesn't implement.
+	// LimitationExtensionRequired means that the agent requires a protocol extension that the operator doesn't
+	// implement.
 	LimitationExtensionRequired LimitationReason = "ExtensionRequired"
-	// LimitationNoTaskListing: the agent refused the latest lookup, or speaks A2A 0.3, which has no ListTasks.
+	// LimitationNoTaskListing means that the agent refused the latest lookup, or speaks A2A 0.3, which has no
+	// ListTasks.
 	LimitationNoTaskListing LimitationReason = "NoTaskListing"
-	// LimitationNoStreaming: the agent doesn't stream task updates.
+	// LimitationNoStreaming means that the agent doesn't stream task updates.
 	LimitationNoStreaming LimitationReason = "NoStreaming"
-	// LimitationNoPushNotifications: the agent sends no push notifications.
+	// LimitationNoPushNotifications means that the agent sends no push notifications.
 	LimitationNoPushNotifications LimitationReason = "NoPushNotifications"
-	// LimitationRoundedNumbers: gRPC rounds numbers in data to 64-bit floats.
+	// LimitationRoundedNumbers means that gRPC rounds numbers in data to 64-bit floats.
 	LimitationRoundedNumbers LimitationReason = "RoundedNumbers"
 )
 
@@ -750,7 +754,7 @@ type DeduplicationStatus struct {
 	Source DeduplicationSource `json:"source"`
 }
 
-// DeduplicationSource says where the effective deduplication mode comes from.
+// DeduplicationSource indicates where the effective deduplication mode comes from.
 // +kubebuilder:validation:Enum=Declared;AgentCard
 type DeduplicationSource string
 

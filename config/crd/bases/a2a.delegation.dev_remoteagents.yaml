@@ -52,8 +52,8 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: RemoteAgent says where an A2A agent is, how to authenticate to
-          it, and what its owner guarantees.
+        description: RemoteAgent specifies where an A2A agent is, how to authenticate
+          to it, and what its owner guarantees.
         properties:
           apiVersion:
             description: |-
@@ -73,8 +73,8 @@ spec:
           metadata:
             type: object
           spec:
-            description: spec says where the agent is, how to authenticate to it,
-              and what its owner guarantees.
+            description: spec specifies where the agent is, how to authenticate to
+              it, and what its owner guarantees.
             properties:
               allowedNamespaces:
                 default: {}
@@ -244,7 +244,7 @@ spec:
                         properties:
                           audience:
                             description: |-
-                              audience is the token's audience (the claim aud), as the agent or the token endpoint requires it.
+                              audience is the token's audience (the aud claim), as required by the agent or the token endpoint.
                               The operator never sends a token that the API server would accept.
                             maxLength: 1024
                             minLength: 1
@@ -353,7 +353,7 @@ spec:
                         properties:
                           audience:
                             description: |-
-                              audience is the token's audience (the claim aud), as the agent or the token endpoint requires it.
+                              audience is the token's audience (the aud claim), as required by the agent or the token endpoint.
                               The operator never sends a token that the API server would accept.
                             maxLength: 1024
                             minLength: 1
@@ -412,7 +412,7 @@ spec:
                     properties:
                       audience:
                         description: |-
-                          audience is the token's audience (the claim aud), as the agent or the token endpoint requires it.
+                          audience is the token's audience (the aud claim), as required by the agent or the token endpoint.
                           The operator never sends a token that the API server would accept.
                         maxLength: 1024
                         minLength: 1
@@ -473,7 +473,7 @@ spec:
                   contextId:
                     default: Client
                     description: |-
-                      contextId says who chooses the contextId if a Delegation has none. With Client, the operator chooses it.
+                      contextId specifies who chooses the contextId if a Delegation has none. With Client, the operator chooses it.
                       With Server, the agent chooses it, and the operator searches for a lost task by time instead of by context.
                     enum:
                     - Client
@@ -481,12 +481,12 @@ spec:
                     type: string
                   deduplication:
                     description: |-
-                      deduplication says whether the agent recognizes repeated messages. If it is absent, the operator uses the
+                      deduplication specifies whether the agent recognizes repeated messages. If it is absent, the operator uses the
                       message-deduplication extension in the agent's card. If the card doesn't have that extension, the mode is None.
                     properties:
                       mode:
-                        description: mode is MessageID if copies of a message create
-                          one task. The operator then resends after a lost response.
+                        description: mode is MessageID if replaying a message creates
+                          no second task. The operator then resends after a lost response.
                         enum:
                         - None
                         - MessageID
@@ -508,14 +508,14 @@ spec:
                   taskLookup:
                     default: {}
                     description: |-
-                      taskLookup says whether the operator may search the agent's tasks (ListTasks) after a lost response, and how
-                      reliable that search is. It needs A2A 1.x, and tasks that show their history.
+                      taskLookup specifies whether the operator may search the agent's tasks (ListTasks) after a lost response, and how
+                      reliable that search is. It requires A2A 1.x, and tasks that include their history.
                     properties:
                       mode:
                         default: BestEffort
                         description: |-
-                          mode says what the operator concludes if it finds no task. With Authoritative, the message never arrived, and the
-                          operator sends it again. With BestEffort, nothing is proven, and the Delegation becomes Unknown.
+                          mode specifies what the operator concludes if it finds no task. With Authoritative, the message never arrived,
+                          and the operator resends it. With BestEffort, the result is inconclusive, and the Delegation becomes Unknown.
                           With None, the operator doesn't search.
                         enum:
                         - None
@@ -536,9 +536,9 @@ spec:
                             && duration(self) >= duration('1s')
                       settle:
                         default: 60s
-                        description: settle is the longest time that a new task may
-                          take to appear in ListTasks, counted from the attempt's
-                          deadline.
+                        description: |-
+                          settle is the consistency delay: the longest time that a new task may take to appear in ListTasks, measured from
+                          the attempt's deadline.
                         maxLength: 64
                         type: string
                         x-kubernetes-validations:
@@ -557,7 +557,7 @@ spec:
                     default: 5m
                     description: |-
                       attemptTimeout limits one attempt, including the response.
-                      Some agents respond only when the work is done. Give them more time than their longest task takes.
+                      If the agent responds only when the work is done, set it higher than the duration of the longest task.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
@@ -569,10 +569,10 @@ spec:
                   maxActiveTasks:
                     description: |-
                       maxActiveTasks limits the number of running tasks, counted across all namespaces. By default there is no limit.
-                      Further jobs are Queued. The namespaces take turns, and within a namespace the oldest job goes first.
+                      Additional jobs are Queued. Namespaces are served round-robin, and within a namespace the oldest job goes first.
                       A message that is being sent counts as a running task. A message that is Unknown counts for one hour.
-                      A task that waits for a person doesn't count. Replies are never queued, so the tasks that they resume can exceed
-                      the limit. The limit holds only while a single manager is active.
+                      A task that is waiting for user input doesn't count. Replies are never queued, so the tasks that they resume can
+                      exceed the limit. The limit holds only while a single manager is active.
                     format: int32
                     maximum: 100000
                     minimum: 1
@@ -594,8 +594,8 @@ spec:
                   requestsPerSecond:
                     default: 50
                     description: |-
-                      requestsPerSecond limits the rate of calls. A message counts as one call together with the check before it and the
-                      search for a duplicate after it. If calls have to wait, the polls of tasks that wait for a person go last.
+                      requestsPerSecond limits the call rate. A message, the check before it and the duplicate search after it count as
+                      one call. When calls are throttled, polls of tasks that are waiting for user input have the lowest priority.
                     format: int32
                     maximum: 100000
                     minimum: 1
@@ -643,8 +643,8 @@ spec:
                       - name
                       type: object
                     value:
-                      description: value is the header's value. Everybody who may
-                        read the RemoteAgent can see it.
+                      description: value is the header's value. It is visible to anyone
+                        who can read the RemoteAgent.
                       maxLength: 1024
                       minLength: 1
                       type: string
@@ -688,7 +688,7 @@ spec:
                     protocolVersion:
                       default: "1.0"
                       description: |-
-                        protocolVersion is the version of A2A: 1.x, or 0.3 with the binding JSONRPC. Version 0.3 can't list tasks, has no
+                        protocolVersion is the A2A version: 1.x, or 0.3 with the JSONRPC binding. Version 0.3 can't list tasks, has no
                         tenants, and has filenames and media types only for binary parts and links.
                       maxLength: 16
                       pattern: ^(1(\.[0-9]+){0,2}|0\.3(\.[0-9]+)?)$
@@ -747,8 +747,8 @@ spec:
                   rule: '!self.lowerAscii().replace(''_'', ''-'').matches(''^(accept|accept-encoding|connection|content-.*|cookie|date|expect|forwarded|grpc-.*|host|http2-settings|(x-)?idempotency-key|keep-alive|proxy-.*|te|traceparent|tracestate|trailer|transfer-encoding|upgrade|user-agent|via|x-forwarded-.*|(x-)?a2a-.*)$'')'
               suspend:
                 description: |-
-                  suspend keeps the operator from sending jobs to this agent, including retries and copies. It still follows running
-                  tasks and sends replies. The deliveryDeadline of a waiting job keeps running.
+                  suspend prevents the operator from sending jobs to this agent, including retries and replays. It still tracks
+                  running tasks and sends replies. The deliveryDeadline of a waiting job keeps running.
                 type: boolean
               tls:
                 description: tls configures the trusted CAs and the client certificate.
@@ -777,7 +777,7 @@ spec:
                     description: |-
                       caSecretRef names CA certificates in PEM. For the agent, the operator trusts only these CAs. For tokenURL and
                       jwksURL, it also trusts the system's CAs. It skips unreadable certificates, and names them in the message of the
-                      condition Ready.
+                      Ready condition.
                     properties:
                       key:
                         description: key is the key in that object.
@@ -806,8 +806,8 @@ spec:
                     - name
                     type: object
                   serverName:
-                    description: serverName is the name that the agent's certificate
-                      must have; by default the host of the URL.
+                    description: serverName is the name to verify in the agent's certificate.
+                      It defaults to the host of the URL.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -839,7 +839,7 @@ spec:
                   mode:
                     default: Auto
                     description: |-
-                      mode says how the operator learns about a change before the next regular poll.
+                      mode specifies how the operator learns about a change before the next regular poll.
                       Auto uses streams and push notifications if the card offers them. Subscribe uses streams even if the card doesn't
                       offer them. Push uses push notifications, even without a card. Poll uses neither.
                     enum:
@@ -953,21 +953,21 @@ spec:
                     description: interfaces are the endpoints that the card offers,
                       in its order.
                     items:
-                      description: CardInterface is one interface as the card gives
-                        it, usable or not.
+                      description: CardInterface is an interface that the card declares,
+                        whether or not it is usable.
                       properties:
                         protocolBinding:
-                          description: protocolBinding is the binding as the card
-                            has it.
+                          description: protocolBinding is the binding declared in
+                            the card.
                           maxLength: 1024
                           type: string
                         protocolVersion:
-                          description: protocolVersion is the version as the card
-                            has it.
+                          description: protocolVersion is the version declared in
+                            the card.
                           maxLength: 1024
                           type: string
                         url:
-                          description: url is the address as the card has it.
+                          description: url is the address declared in the card.
                           maxLength: 2048
                           type: string
                       required:
@@ -1004,8 +1004,8 @@ spec:
                         maxLength: 64
                         type: string
                       keyId:
-                        description: keyId is the key's kid; empty for a key without
-                          one, as in PEM.
+                        description: keyId is the key's kid. It is empty for keys
+                          that have none, such as PEM keys.
                         maxLength: 2048
                         type: string
                       thumbprint:
@@ -1018,15 +1018,15 @@ spec:
                     - thumbprint
                     type: object
                   skills:
-                    description: 'skills are the abilities that the card lists: the
-                      first 64, as far as they fit into 64 KiB.'
+                    description: skills are the abilities that the card lists, limited
+                      to the first 64 and to 64 KiB.
                     items:
                       description: Skill is an ability that the card lists (A2A 1.0,
                         AgentSkill).
                       properties:
                         description:
-                          description: description says what the skill does, in at
-                            most 1 KiB.
+                          description: description explains what the skill does, in
+                            at most 1 KiB.
                           maxLength: 4096
                           type: string
                         examples:
@@ -1093,8 +1093,8 @@ spec:
               conditions:
                 description: |-
                   conditions describe the configuration and the latest calls.
-                  Ready, Reconciling and Stalled are about the configuration, as GitOps tools expect them (kstatus).
-                  Reachable and Authenticated are about the latest calls.
+                  Ready, Reconciling and Stalled reflect the configuration, following the kstatus conventions of GitOps tools.
+                  Reachable and Authenticated reflect the latest calls.
                   ContractHonored is False if an agent that should deduplicate has created duplicate tasks.
                 items:
                   description: Condition contains details for one aspect of the current
@@ -1198,7 +1198,7 @@ spec:
                   protocolVersion:
                     default: "1.0"
                     description: |-
-                      protocolVersion is the version of A2A: 1.x, or 0.3 with the binding JSONRPC. Version 0.3 can't list tasks, has no
+                      protocolVersion is the A2A version: 1.x, or 0.3 with the JSONRPC binding. Version 0.3 can't list tasks, has no
                       tenants, and has filenames and media types only for binary parts and links.
                     maxLength: 16
                     pattern: ^(1(\.[0-9]+){0,2}|0\.3(\.[0-9]+)?)$

@@ -120,22 +120,22 @@ spec:
                 type: object
               attempted:
                 description: |-
-                  attempted is true if the message may have been sent. The operator sets it before the first attempt, so leave it
-                  out of manifests. It can't be unset. So the API server refuses a kubectl replace with the original manifest, which
-                  would erase the operator's record of the attempt.
+                  attempted is true if the message may have been sent. The operator sets it before the first attempt, so omit it
+                  from manifests. Because it can't be unset, the API server rejects a kubectl replace with the original manifest,
+                  which would erase the operator's record of the attempt.
                 type: boolean
               author:
                 description: |-
-                  author is the name of the user who creates the Delegation, as kubectl auth whoami shows it. An admission policy
-                  refuses any other name. It is immutable.
+                  author is the name of the user who creates the Delegation, as shown by kubectl auth whoami. An admission policy
+                  rejects any other name. It is immutable.
                 maxLength: 512
                 minLength: 1
                 type: string
               cancel:
                 description: |-
                   cancel stops an unsent message and all further retries, and asks the agent to cancel the task.
-                  If the agent doesn't cancel a task that only waits for a reply, the job is Canceled anyway. The operator follows
-                  any other task to its end. Canceling a reply only withdraws the reply. It can't be unset.
+                  If the task is only waiting for a reply, the job is Canceled even if the agent doesn't cancel it. Any other task
+                  is tracked until it ends. Canceling a reply only withdraws the reply. The field can't be unset.
                 type: boolean
               contextId:
                 description: |-
@@ -162,8 +162,8 @@ spec:
                     maxLength: 128
                     type: string
                   name:
-                    description: name is the name of the job whose task asks, in the
-                      same namespace. It can't be another reply.
+                    description: name is the name of the job that asked the question,
+                      in the same namespace. It can't be another reply.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
@@ -180,9 +180,9 @@ spec:
               deletionPolicy:
                 default: Cancel
                 description: |-
-                  deletionPolicy says what happens to the task if the Delegation is deleted. Cancel cancels the task, and Orphan
-                  lets it run. The deletion waits at most 5 minutes for the agent. Deleting a reply cancels nothing, and neither
-                  does deleting a job whose messageId another Delegation of the namespace has.
+                  deletionPolicy specifies what happens to the task when the Delegation is deleted. Cancel cancels the task, and
+                  Orphan leaves it running. Deletion waits at most 5 minutes for the agent. Deleting a reply cancels nothing, and
+                  neither does deleting a job that shares its messageId with another Delegation in the namespace.
                 enum:
                 - Cancel
                 - Orphan
@@ -202,8 +202,8 @@ spec:
                     && duration(self) >= duration('1s')
               message:
                 description: |-
-                  message is the content to send. It may have 1 MiB in the manifest, and 8 MiB including the content that valueFrom
-                  refers to. It is immutable.
+                  message is the content to send. It is limited to 1 MiB in the manifest, and to 8 MiB including content from
+                  valueFrom. It is immutable.
                 properties:
                   extensions:
                     description: extensions are the URIs of the protocol extensions
@@ -273,8 +273,8 @@ spec:
                           properties:
                             artifactRef:
                               description: |-
-                                artifactRef takes a result of another Delegation. The part gets the result's media type, and the result's name as
-                                its filename. The message waits until the other Delegation has completed.
+                                artifactRef selects a result of another Delegation. The part gets the result's media type, and the result's name
+                                as its filename. The message waits until the other Delegation has completed.
                                 If the other Delegation fails, the message waits for a retry of it, at most until deliveryDeadline.
                                 If the other Delegation is canceled, the message is Rejected.
                               properties:
@@ -296,7 +296,7 @@ spec:
                               - delegation
                               type: object
                             configMapKeyRef:
-                              description: configMapKeyRef takes one key of a ConfigMap.
+                              description: configMapKeyRef selects a key of a ConfigMap.
                               properties:
                                 key:
                                   description: key is the key in that object.
@@ -314,7 +314,7 @@ spec:
                               - name
                               type: object
                             secretKeyRef:
-                              description: secretKeyRef takes one key of a Secret.
+                              description: secretKeyRef selects a key of a Secret.
                               properties:
                                 key:
                                   description: key is the key in that object.
@@ -370,22 +370,22 @@ spec:
                 description: |-
                   notAfter is the latest time for the first attempt. It keeps an old manifest from starting work.
                   After this time, an unsent Delegation becomes Undelivered, unless the operator finds an existing task for
-                  spec.messageId. The operator also sends no more retries, except those that a person requests.
+                  spec.messageId. The operator also sends no more retries, except those that a user requests.
                 format: date-time
                 pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               onUnknown:
                 default: Escalate
                 description: |-
-                  onUnknown says what happens if the operator can't find out whether the agent has the message. Escalate waits for
-                  a person. Resend sends the message again, up to five times, and each copy may create another task.
+                  onUnknown specifies what happens if the operator can't determine whether the agent has the message. Escalate
+                  waits for the user. Resend sends the message again, up to five times, and each resend may create another task.
                 enum:
                 - Escalate
                 - Resend
                 type: string
               output:
                 default: {}
-                description: output says where results are stored.
+                description: output specifies where results are stored.
                 properties:
                   store:
                     default: ConfigMap
@@ -394,7 +394,7 @@ spec:
                       ConfigMap keeps texts of up to 2 KiB in the status, and about 3.5 MiB of other content in ConfigMaps. Further
                       content goes to the manager's bucket, if one is configured.
                       Bucket keeps all results in that bucket, and no preview in the cluster. Questions stay in the cluster.
-                      Once a Delegation has Bucket, the value can't be changed.
+                      Once set to Bucket, the value can't be changed.
                       None keeps only names, sizes, digests and links.
                     enum:
                     - ConfigMap
@@ -404,7 +404,8 @@ spec:
                   ttlSecondsAfterFinished:
                     description: |-
                       ttlSecondsAfterFinished is how long the cluster keeps the content of results and questions after the Delegation
-                      has finished; forever if absent. The operator then deletes the content and marks the entries as expired.
+                      has finished. The operator then deletes the content and marks the entries as expired. By default it is kept
+                      forever.
                       The operator keeps the content while an unfinished Delegation refines this Delegation or takes its results.
                       The Delegation itself isn't deleted, so this field is safe in manifests kept in Git. It can be changed at any time.
                     format: int32
@@ -442,18 +443,18 @@ spec:
                   rule: self.all(a, self.exists_one(b, b.name == a.name))
               resolution:
                 description: |-
-                  resolution is a person's decision about an unfinished Delegation whose message the agent may have.
-                  The command kubectl delegation resolve sets it.
+                  resolution is a user's decision about an unfinished Delegation whose message the agent may have.
+                  It is set by kubectl delegation resolve.
                 properties:
                   action:
                     description: |-
-                      action is the decision. Adopt and Resend are for the phase Unknown, and Resend also for the reason WrongEndpoint.
-                      With Adopt, the operator follows the task in taskId as this Delegation's task.
+                      action is the decision. Adopt and Resend apply to the Unknown phase, and Resend also to the WrongEndpoint reason.
+                      With Adopt, the operator tracks the task in taskId as this Delegation's task.
                       With Resend, it sends the message once more, which may create a second task.
-                      Done says that the person has checked that the work was done. The Delegation is Completed, without results.
+                      Done confirms that the user has verified that the work was done. The Delegation is Completed, without results.
                       For a reply, Done also marks the question as replied.
-                      Abandon gives up. The Delegation is Failed, and a retry needs force.
-                      Neither Done nor Abandon calls the agent, so a task that is running goes on.
+                      Abandon gives up. The Delegation is Failed, and a retry must be forced.
+                      Neither Done nor Abandon calls the agent, so a running task continues.
                     enum:
                     - Adopt
                     - Resend
@@ -472,14 +473,14 @@ spec:
                     - message: must be a whole number
                       rule: self >= 1
                   author:
-                    description: author is the user who decides, as kubectl auth whoami
-                      shows the name. An admission policy refuses other names.
+                    description: author is the deciding user, as shown by kubectl
+                      auth whoami. An admission policy rejects other names.
                     maxLength: 512
                     minLength: 1
                     type: string
                   note:
-                    description: note says why, for example where the person has checked.
-                      It stays on record in status.delivery.resolution.
+                    description: note explains the decision, for example what was
+                      checked. It is recorded in status.delivery.resolution.
                     maxLength: 1024
                     minLength: 1
                     type: string
@@ -514,7 +515,7 @@ spec:
                 properties:
                   backoff:
                     default: 30s
-                    description: backoff is the pause before each retry, such as 30s
+                    description: backoff is the delay before each retry, such as 30s
                       or 1h30m.
                     maxLength: 64
                     type: string
@@ -525,7 +526,7 @@ spec:
                         && duration(self) >= duration('1s')
                   limit:
                     description: limit is the maximum number of tasks after the first
-                      one. Tasks of retries that a person requested count too.
+                      one, including those of user-requested retries.
                     format: int32
                     maximum: 100
                     minimum: 0
@@ -538,12 +539,12 @@ spec:
                 type: object
               retryRequest:
                 description: |-
-                  retryRequest is a person's request to run a Failed, Rejected or Undelivered job again.
-                  The command kubectl delegation retry sets it.
+                  retryRequest is a user's request to run a Failed, Rejected or Undelivered job again.
+                  It is set by kubectl delegation retry.
                 properties:
                   author:
-                    description: author is the user who asks, as kubectl auth whoami
-                      shows the name. An admission policy refuses other names.
+                    description: author is the requesting user, as shown by kubectl
+                      auth whoami. An admission policy rejects other names.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -554,7 +555,7 @@ spec:
                     type: boolean
                   messageId:
                     description: |-
-                      messageId is the value that status.delivery.messageId had when the person saw the failure.
+                      messageId is the value of status.delivery.messageId at the time the user saw the failure.
                       If the job has since been retried under another id, the operator ignores the request.
                     maxLength: 300
                     minLength: 1
@@ -562,7 +563,7 @@ spec:
                   number:
                     description: |-
                       number is the number of this request, starting at 1. The operator ignores the request unless the number is higher
-                      than that of the last request that it carried out.
+                      than that of the last request that it processed.
                     format: int32
                     maximum: 1000000
                     minimum: 1
@@ -576,8 +577,8 @@ spec:
                 type: object
               suspend:
                 description: |-
-                  suspend keeps the operator from beginning an attempt to send the message. It doesn't stop a task. The operator
-                  also goes on looking for a message that the agent may have.
+                  suspend prevents new attempts to send the message. It doesn't stop a running task, and the operator continues to
+                  look for a message that the agent may have.
                 type: boolean
               ttlSecondsAfterFinished:
                 description: |-
@@ -789,8 +790,8 @@ spec:
                       minimum: 0
                       type: integer
                     text:
-                      description: text is the content if it is a small text. If truncated
-                        is true it is only the beginning.
+                      description: text is the content, if it is short text. If truncated
+                        is true, it is only a prefix.
                       maxLength: 262144
                       type: string
                     title:
@@ -800,7 +801,7 @@ spec:
                       type: string
                     truncated:
                       description: truncated is true if the cluster doesn't have the
-                        complete content. omittedArtifacts says how to get it.
+                        complete content. See omittedArtifacts for details.
                       type: boolean
                     url:
                       description: url is where the content is, if the agent returned
@@ -828,9 +829,9 @@ spec:
                 type: string
               conditions:
                 description: |-
-                  conditions give the reason for the phase. If a person has to act, their messages say how.
+                  conditions explain the phase. If user action is required, their messages describe it.
                   Succeeded is True only for completed work, so scripts should wait for that condition.
-                  Delivered says whether the agent has the message. InputRequired says whether the agent waits for a reply.
+                  Delivered indicates whether the agent has the message, and InputRequired whether it is waiting for a reply.
                   Ready, Reconciling and Stalled are for GitOps tools (kstatus).
                   Ready is True if the spec is fulfilled, so it is also True after spec.cancel has stopped the work.
                 items:
@@ -897,8 +898,8 @@ spec:
                 maxLength: 1024
                 type: string
               delivery:
-                description: delivery says under which id the message is sent, and
-                  what is known about its attempts.
+                description: delivery reports the id under which the message is sent,
+                  and the state of its attempts.
                 properties:
                   cancellation:
                     description: cancellation is the agent's response to the request
@@ -926,8 +927,7 @@ spec:
                           type: string
                         state:
                           description: state is the task's state in that response,
-                            if it showed one. A duplicate that has completed has done
-                            the work.
+                            if present. A completed duplicate has done the work.
                           maxLength: 256
                           type: string
                         taskId:
@@ -951,12 +951,12 @@ spec:
                     format: date-time
                     type: string
                   lastError:
-                    description: lastError says why the latest attempt or lookup failed.
-                      It is absent once the agent has the message.
+                    description: lastError describes why the latest attempt or lookup
+                      failed. It is absent once the agent has the message.
                     properties:
                       code:
-                        description: code names the cause in one word, such as ConnectionFailed,
-                          Unauthorized or BadGateway. New codes may appear.
+                        description: code is a machine-readable cause, such as ConnectionFailed,
+                          Unauthorized or BadGateway. New codes may be added.
                         maxLength: 256
                         type: string
                       message:
@@ -976,7 +976,7 @@ spec:
                     type: string
                   nextAttemptTime:
                     description: nextAttemptTime is the earliest time of the next
-                      attempt or retry; absent when none is planned.
+                      attempt or retry, if one is scheduled.
                     format: date-time
                     type: string
                   repliesTo:
@@ -986,7 +986,7 @@ spec:
                     properties:
                       number:
                         description: number is the question's position in its task,
-                          from 1.
+                          starting at 1.
                         format: int32
                         maximum: 2147483647
                         minimum: 0
@@ -1001,10 +1001,10 @@ spec:
                     type: object
                   resolution:
                     description: resolution is the spec.resolution that the operator
-                      carried out.
+                      applied.
                     properties:
                       action:
-                        description: action is what the person decided.
+                        description: action is the action that the user chose.
                         enum:
                         - Adopt
                         - Resend
@@ -1027,12 +1027,12 @@ spec:
                         maxLength: 1024
                         type: string
                       taskId:
-                        description: taskId is the task that was adopted, or the task
-                          that the Delegation had when the person ended it.
+                        description: taskId is the adopted task, or the task that
+                          the Delegation had when the user ended it.
                         maxLength: 1024
                         type: string
                       time:
-                        description: time is when the operator carried it out.
+                        description: time is when the operator applied the resolution.
                         format: date-time
                         type: string
                     required:
@@ -1042,7 +1042,7 @@ spec:
                     type: object
                   retry:
                     description: retry is the number of the retry that the status
-                      describes; absent before the first retry.
+                      describes. It is absent before the first retry.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -1065,7 +1065,7 @@ spec:
                   waitsFor:
                     description: |-
                       waitsFor records what the Delegation is waiting for. The operator sets it only for waits that affect its next
-                      steps. To learn why a Delegation waits, read the reason and the message of the condition Ready instead.
+                      steps. To learn why a Delegation is waiting, read the reason and message of the Ready condition instead.
                     enum:
                     - Turn
                     - Place
@@ -1095,11 +1095,11 @@ spec:
                   if they are complete.
                 properties:
                   message:
-                    description: message gives the cause.
+                    description: message explains the cause.
                     maxLength: 8192
                     type: string
                   truncated:
-                    description: truncated is how many entries are marked truncated.
+                    description: truncated is the number of truncated entries.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -1118,7 +1118,7 @@ spec:
                   Pending and Sending come before the agent has accepted the message.
                   Submitted, Working, InputRequired and AuthRequired are the states of an open task.
                   Completed and Canceled never change. Failed, Rejected and Undelivered change only with a retry.
-                  Unknown says that the agent may have the message, and the operator can't find out.
+                  Unknown means that the agent may have the message, and the operator has no way to find out.
                 enum:
                 - Pending
                 - Sending
@@ -1140,10 +1140,10 @@ spec:
                 maxLength: 4096
                 type: string
               questions:
-                description: questions are the last 20 questions of the task, the
-                  oldest first.
+                description: questions are the last 20 questions of the task, oldest
+                  first.
                 items:
-                  description: Question is one request of the agent for input or credentials.
+                  description: Question is a request from the agent for input or credentials.
                   properties:
                     artifacts:
                       description: |-
@@ -1260,8 +1260,8 @@ spec:
                             minimum: 0
                             type: integer
                           text:
-                            description: text is the content if it is a small text.
-                              If truncated is true it is only the beginning.
+                            description: text is the content, if it is short text.
+                              If truncated is true, it is only a prefix.
                             maxLength: 262144
                             type: string
                           title:
@@ -1271,8 +1271,8 @@ spec:
                             type: string
                           truncated:
                             description: truncated is true if the cluster doesn't
-                              have the complete content. omittedArtifacts says how
-                              to get it.
+                              have the complete content. See omittedArtifacts for
+                              details.
                             type: boolean
                           url:
                             description: url is where the content is, if the agent
@@ -1314,13 +1314,13 @@ spec:
                           type: string
                         messageId:
                           description: messageId is the agent's id of the message
-                            that asks.
+                            that contains the question.
                           maxLength: 1024
                           type: string
                       type: object
                     number:
                       description: number is the question's position in its task,
-                        from 1.
+                        starting at 1.
                       format: int32
                       maximum: 2147483647
                       minimum: 0
@@ -1335,11 +1335,11 @@ spec:
                         is absent if they are complete.
                       properties:
                         message:
-                          description: message gives the cause.
+                          description: message explains the cause.
                           maxLength: 8192
                           type: string
                         truncated:
-                          description: truncated is how many entries are marked truncated.
+                          description: truncated is the number of truncated entries.
                           format: int32
                           maximum: 2147483647
                           minimum: 0
@@ -1411,8 +1411,8 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               recoveredBy:
-                description: recoveredBy says how the operator found the task after
-                  the first response was lost.
+                description: recoveredBy indicates how the operator found the task
+                  after the first response was lost.
                 enum:
                 - Replay
                 - Lookup
@@ -1439,14 +1439,13 @@ spec:
                 type: object
               retryHistory:
                 description: retryHistory lists the failures that led to the last
-                  100 retries, the oldest first.
+                  100 retries, oldest first.
                 items:
                   description: RetryRecord describes a failure that led to a retry.
                   properties:
                     message:
-                      description: message is the beginning of what the agent said
-                        about the task's end, or else of the last error; at most 256
-                        bytes.
+                      description: message is the agent's final status message, or
+                        else the last error, truncated to 256 bytes.
                       maxLength: 1024
                       type: string
                     messageId:
@@ -1455,12 +1454,12 @@ spec:
                       maxLength: 512
                       type: string
                     reason:
-                      description: reason is the reason with which the job had ended.
+                      description: reason is the reason for the failure.
                       maxLength: 1024
                       type: string
                     taskId:
-                      description: taskId is the agent's id of the task; absent if
-                        the agent made none.
+                      description: taskId is the agent's id of the task, if one was
+                        created.
                       maxLength: 1024
                       type: string
                     time:
@@ -1482,8 +1481,8 @@ spec:
                 type: string
               state:
                 description: |-
-                  state is the task's A2A state, such as TASK_STATE_WORKING. In a reply, it is the state that the task had when the
-                  agent accepted the reply. If the results of a task can't be stored, its end shows here before it shows in the phase.
+                  state is the task's A2A state, such as TASK_STATE_WORKING. For a reply, it is the state at the time the agent
+                  accepted the reply. If the results can't be stored, state becomes terminal before phase does.
                 maxLength: 256
                 type: string
               stateMessage:
@@ -1493,13 +1492,13 @@ spec:
                 maxLength: 4096
                 type: string
               stateTime:
-                description: stateTime is the agent's timestamp of the state, if it
-                  gives one.
+                description: stateTime is the agent's timestamp for the state, if
+                  it provides one.
                 format: date-time
                 type: string
               storedBytes:
-                description: storedBytes is how much content of results and questions
-                  the cluster holds, in this status and in ConfigMaps.
+                description: storedBytes is the total size of the result and question
+                  content in this status and in ConfigMaps.
                 format: int64
                 maximum: 9007199254740991
                 minimum: 0
@@ -1511,7 +1510,7 @@ spec:
                 type: string
               taskMetadata:
                 description: |-
-                  taskMetadata is the metadata that the agent gave the task, such as token counts and costs.
+                  taskMetadata is the metadata that the agent attached to the task, such as token counts and costs.
                   If it exceeds 8 KiB, the operator keeps only the smallest entries, and adds the entry "truncated": true.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true

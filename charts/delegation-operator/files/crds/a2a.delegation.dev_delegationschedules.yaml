@@ -73,13 +73,14 @@ spec:
           metadata:
             type: object
           spec:
-            description: spec says when to create Delegations, and from which template.
+            description: spec specifies when to create Delegations, and from which
+              template.
             properties:
               concurrencyPolicy:
                 default: Allow
                 description: |-
-                  concurrencyPolicy says what happens if a run is due while an earlier run is unfinished. A run that waits for a
-                  reply or is Unknown counts as unfinished. Allow starts the new run. Forbid waits for the earlier run.
+                  concurrencyPolicy specifies what happens if a run is due while an earlier run is unfinished, which includes
+                  waiting for a reply and being Unknown. Allow starts the new run. Forbid waits for the earlier run.
                   Replace cancels the earlier run, and waits until it has ended.
                 enum:
                 - Allow
@@ -88,8 +89,8 @@ spec:
                 type: string
               failedRunsHistoryLimit:
                 default: 1
-                description: failedRunsHistoryLimit is how many unsuccessful runs
-                  are kept.
+                description: failedRunsHistoryLimit is the number of unsuccessful
+                  runs to keep.
                 format: int32
                 maximum: 1000
                 minimum: 0
@@ -106,8 +107,8 @@ spec:
                 pattern: ^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$
                 type: string
               schedule:
-                description: schedule has cron's five fields, or is @hourly, @daily,
-                  @weekly, @monthly or @yearly.
+                description: schedule is a five-field cron expression, or @hourly,
+                  @daily, @weekly, @monthly or @yearly.
                 maxLength: 256
                 minLength: 1
                 type: string
@@ -130,8 +131,8 @@ spec:
                   rule: self >= 1
               successfulRunsHistoryLimit:
                 default: 3
-                description: successfulRunsHistoryLimit is how many Completed runs
-                  are kept. The latest run is always kept.
+                description: successfulRunsHistoryLimit is the number of Completed
+                  runs to keep. The latest run is always kept.
                 format: int32
                 maximum: 1000
                 minimum: 0
@@ -238,8 +239,8 @@ spec:
                         type: object
                       author:
                         description: |-
-                          author is the name of the user who creates the Delegation, as kubectl auth whoami shows it. An admission policy
-                          refuses any other name. It is immutable.
+                          author is the name of the user who creates the Delegation, as shown by kubectl auth whoami. An admission policy
+                          rejects any other name. It is immutable.
                         maxLength: 512
                         minLength: 1
                         type: string
@@ -257,9 +258,9 @@ spec:
                       deletionPolicy:
                         default: Cancel
                         description: |-
-                          deletionPolicy says what happens to the task if the Delegation is deleted. Cancel cancels the task, and Orphan
-                          lets it run. The deletion waits at most 5 minutes for the agent. Deleting a reply cancels nothing, and neither
-                          does deleting a job whose messageId another Delegation of the namespace has.
+                          deletionPolicy specifies what happens to the task when the Delegation is deleted. Cancel cancels the task, and
+                          Orphan leaves it running. Deletion waits at most 5 minutes for the agent. Deleting a reply cancels nothing, and
+                          neither does deleting a job that shares its messageId with another Delegation in the namespace.
                         enum:
                         - Cancel
                         - Orphan
@@ -279,8 +280,8 @@ spec:
                             && duration(self) >= duration('1s')
                       message:
                         description: |-
-                          message is the content to send. It may have 1 MiB in the manifest, and 8 MiB including the content that valueFrom
-                          refers to. It is immutable.
+                          message is the content to send. It is limited to 1 MiB in the manifest, and to 8 MiB including content from
+                          valueFrom. It is immutable.
                         properties:
                           extensions:
                             description: extensions are the URIs of the protocol extensions
@@ -351,8 +352,8 @@ spec:
                                   properties:
                                     artifactRef:
                                       description: |-
-                                        artifactRef takes a result of another Delegation. The part gets the result's media type, and the result's name as
-                                        its filename. The message waits until the other Delegation has completed.
+                                        artifactRef selects a result of another Delegation. The part gets the result's media type, and the result's name
+                                        as its filename. The message waits until the other Delegation has completed.
                                         If the other Delegation fails, the message waits for a retry of it, at most until deliveryDeadline.
                                         If the other Delegation is canceled, the message is Rejected.
                                       properties:
@@ -374,7 +375,7 @@ spec:
                                       - delegation
                                       type: object
                                     configMapKeyRef:
-                                      description: configMapKeyRef takes one key of
+                                      description: configMapKeyRef selects a key of
                                         a ConfigMap.
                                       properties:
                                         key:
@@ -393,7 +394,7 @@ spec:
                                       - name
                                       type: object
                                     secretKeyRef:
-                                      description: secretKeyRef takes one key of a
+                                      description: secretKeyRef selects a key of a
                                         Secret.
                                       properties:
                                         key:
@@ -433,15 +434,15 @@ spec:
                       onUnknown:
                         default: Escalate
                         description: |-
-                          onUnknown says what happens if the operator can't find out whether the agent has the message. Escalate waits for
-                          a person. Resend sends the message again, up to five times, and each copy may create another task.
+                          onUnknown specifies what happens if the operator can't determine whether the agent has the message. Escalate
+                          waits for the user. Resend sends the message again, up to five times, and each resend may create another task.
                         enum:
                         - Escalate
                         - Resend
                         type: string
                       output:
                         default: {}
-                        description: output says where results are stored.
+                        description: output specifies where results are stored.
                         properties:
                           store:
                             default: ConfigMap
@@ -450,7 +451,7 @@ spec:
                               ConfigMap keeps texts of up to 2 KiB in the status, and about 3.5 MiB of other content in ConfigMaps. Further
                               content goes to the manager's bucket, if one is configured.
                               Bucket keeps all results in that bucket, and no preview in the cluster. Questions stay in the cluster.
-                              Once a Delegation has Bucket, the value can't be changed.
+                              Once set to Bucket, the value can't be changed.
                               None keeps only names, sizes, digests and links.
                             enum:
                             - ConfigMap
@@ -460,7 +461,8 @@ spec:
                           ttlSecondsAfterFinished:
                             description: |-
                               ttlSecondsAfterFinished is how long the cluster keeps the content of results and questions after the Delegation
-                              has finished; forever if absent. The operator then deletes the content and marks the entries as expired.
+                              has finished. The operator then deletes the content and marks the entries as expired. By default it is kept
+                              forever.
                               The operator keeps the content while an unfinished Delegation refines this Delegation or takes its results.
                               The Delegation itself isn't deleted, so this field is safe in manifests kept in Git. It can be changed at any time.
                             format: int32
@@ -504,7 +506,7 @@ spec:
                         properties:
                           backoff:
                             default: 30s
-                            description: backoff is the pause before each retry, such
+                            description: backoff is the delay before each retry, such
                               as 30s or 1h30m.
                             maxLength: 64
                             type: string
@@ -515,8 +517,7 @@ spec:
                                 && duration(self) >= duration('1s')
                           limit:
                             description: limit is the maximum number of tasks after
-                              the first one. Tasks of retries that a person requested
-                              count too.
+                              the first one, including those of user-requested retries.
                             format: int32
                             maximum: 100
                             minimum: 0
@@ -529,8 +530,8 @@ spec:
                         type: object
                       suspend:
                         description: |-
-                          suspend keeps the operator from beginning an attempt to send the message. It doesn't stop a task. The operator
-                          also goes on looking for a message that the agent may have.
+                          suspend prevents new attempts to send the message. It doesn't stop a running task, and the operator continues to
+                          look for a message that the agent may have.
                         type: boolean
                       ttlSecondsAfterFinished:
                         description: |-
@@ -585,7 +586,7 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: status says which runs are active, when the last run was
+            description: status reports which runs are active, when the last run was
               due, and when the next run is due.
             properties:
               active:
@@ -612,7 +613,7 @@ spec:
                 x-kubernetes-list-type: map
               conditions:
                 description: |-
-                  conditions are Ready, Reconciling and Stalled, as GitOps tools expect them (kstatus).
+                  conditions are Ready, Reconciling and Stalled, following the kstatus conventions of GitOps tools.
                   Ready means that runs start, not that they succeed.
                 items:
                   description: Condition contains details for one aspect of the current
@@ -711,7 +712,7 @@ spec:
                 type: integer
               observedSchedule:
                 description: observedSchedule is spec.schedule and the time zone,
-                  as the operator saw them last.
+                  as last observed by the operator.
                 maxLength: 512
                 type: string
             type: object
