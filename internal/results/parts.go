@@ -196,6 +196,7 @@ func Join(parts []Part) []Part {
 		}
 
 		// A stream may end with a separate artifact that repeats the whole text.
+		// See TestMainResultIsWhatTheModelFinallySaid in test/integration/manager.
 		last := &joined[len(joined)-1]
 		repeatsText := fragments > 1 && part.ArtifactID != last.ArtifactID && bytes.Equal(part.Content, last.Content)
 		if repeatsText {
