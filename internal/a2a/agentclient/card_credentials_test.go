@@ -16,7 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 )
 
-// rotatingToken has the tokens in turn, each until it is rejected.
+// rotatingToken returns each of its tokens until it is rejected.
 func rotatingToken(tokens ...string) auth.Credentials {
 	return auth.Credentials{
 		Header:    http.Header{"X-Tenant": {"the-books-department"}},

@@ -93,7 +93,7 @@ func TestFetchCardFindsTheCard(t *testing.T) {
 	}
 }
 
-// The error is about the URL that had the card before: a server that never had one elsewhere says nothing new there.
+// The error refers to the URL that last served the card, because failures at the other URLs are expected.
 func TestFetchCardReportsTheLastLocation(t *testing.T) {
 	base, _ := publishCard(t, site{wellKnown: "<html>", oldWellKnown: "503"})
 	ra := remoteAgent(base)
@@ -118,7 +118,8 @@ func TestFetchCardGivesVerifyTheServedDocument(t *testing.T) {
 	}
 	forged := errors.New("forged")
 	*requests = nil
-	_, err = FetchCard(t.Context(), Network{}, remoteAgent(base), auth.Credentials{}, nil, func([]byte) ([]byte, error) { return nil, forged })
+	_, err = FetchCard(t.Context(), Network{}, remoteAgent(base), auth.Credentials{}, nil,
+		func([]byte) ([]byte, error) { return nil, forged })
 	if !errors.Is(err, forged) || !slices.Equal(*requests, []string{wellKnown}) {
 		t.Errorf("got %v after requests to %v, want one request and the error of verify", err, *requests)
 	}
@@ -138,16 +139,16 @@ func TestFetchCardFails(t *testing.T) {
 		name, url string
 		network   Network
 		want      error
-		says      string
+		wantText  string
 	}{
-		{name: "no URL", url: "books", want: ErrCardUnavailable, says: "absolute"},
-		{name: "credentials in the URL", url: "https://me:s3cr3t@a.example.com", want: ErrCardUnavailable, says: "without credentials"},
+		{name: "no URL", url: "books", want: ErrCardUnavailable, wantText: "absolute"},
+		{name: "credentials in the URL", url: "https://me:s3cr3t@a.example.com", want: ErrCardUnavailable, wantText: "without credentials"},
 		{name: "egress denied", url: "http://169.254.169.254/card.json", network: Network{DialContext: policy.DialContext},
-			want: egress.ErrDenied, says: "169.254.169.254"},
-		{name: "too large", want: ErrCardInvalid, says: "1024 KiB", url: serve(func(w http.ResponseWriter, _ *http.Request) {
+			want: egress.ErrDenied, wantText: "169.254.169.254"},
+		{name: "too large", want: ErrCardInvalid, wantText: "1024 KiB", url: serve(func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = io.WriteString(w, strings.Repeat(" ", maxCardBytes)+simpleCard)
 		})},
-		{name: "too large after decompression", want: ErrCardInvalid, says: "1024 KiB", url: serve(
+		{name: "too large after decompression", want: ErrCardInvalid, wantText: "1024 KiB", url: serve(
 			func(w http.ResponseWriter, _ *http.Request) {
 				w.Header().Set("Content-Encoding", "gzip")
 				packed := gzip.NewWriter(w)
@@ -157,15 +158,15 @@ func TestFetchCardFails(t *testing.T) {
 		{name: "long headers", want: ErrCardUnavailable, url: serve(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("X-Long", strings.Repeat("x", 300<<10))
 		})},
-		{name: "a redirect", want: ErrCardUnavailable, says: "redirects to http://127.0.0.1:1/new.json,", url: serve(
+		{name: "a redirect", want: ErrCardUnavailable, wantText: "redirects to http://127.0.0.1:1/new.json,", url: serve(
 			func(w http.ResponseWriter, r *http.Request) {
 				http.Redirect(w, r, "http://127.0.0.1:1/new.json?key=s3cr3t", http.StatusPermanentRedirect)
 			})},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := FetchCard(t.Context(), c.network, remoteAgent(c.url), auth.Credentials{}, nil, nil)
-			if !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.says) || strings.Contains(err.Error(), "s3cr3t") {
-				t.Errorf("got %v, want %v with %q", err, c.want, c.says)
+			if !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.wantText) || strings.Contains(err.Error(), "s3cr3t") {
+				t.Errorf("got %v, want %v with %q", err, c.want, c.wantText)
 			}
 		})
 	}

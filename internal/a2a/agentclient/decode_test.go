@@ -143,44 +143,57 @@ func TestGetTask_results(t *testing.T) {
 			"parts":[{"text":"`+long+`"},{"data":{"id":"call-5"}}]}},
 		"artifacts":[{"artifactId":"r","name":"report","parts":[{"text":"a"}]},{"parts":[{"text":"b"}]},null,
 			{"artifactId":"r","parts":[{"text":"c"}]},{"artifactId":"r","name":"invoice","parts":[{"text":"d"}]}]}`))
-	ex := connect(t, a).GetTask(t.Context(), "t-1")
-	expect(t, ex, wire.Accepted, "")
+	decoded := connect(t, a).GetTask(t.Context(), "t-1")
+	expect(t, decoded, wire.Accepted, "")
 	text := func(s string) wire.ArtifactPart {
 		return wire.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte(s)}
 	}
 	want := &wire.Task{
-		ID: "t-1", ContextID: "c-1", State: v1alpha1.TaskStateCompleted, Timestamp: time.Date(2026, 11, 3, 14, 5, 6, 0, time.UTC),
-		Message: textutil.Excerpt(long+"\n"+`{"id":"call-5"}`, maxPreview), Metadata: []byte(`{"tokens":512}`), History: []string{"m-1", "m-2"}, OtherTasksHistory: []string{"m-0"},
-		MessageID: "s", MessageParts: []wire.ArtifactPart{text(long), {MediaType: "application/json", Text: true, Content: []byte(`{"id":"call-5"}`)}},
+		ID:                "t-1",
+		ContextID:         "c-1",
+		State:             v1alpha1.TaskStateCompleted,
+		Timestamp:         time.Date(2026, 11, 3, 14, 5, 6, 0, time.UTC),
+		Message:           textutil.Excerpt(long+"\n"+`{"id":"call-5"}`, maxPreview),
+		Metadata:          []byte(`{"tokens":512}`),
+		History:           []string{"m-1", "m-2"},
+		OtherTasksHistory: []string{"m-0"},
+		MessageID:         "s",
+		MessageParts:      []wire.ArtifactPart{text(long), {MediaType: "application/json", Text: true, Content: []byte(`{"id":"call-5"}`)}},
 		Artifacts: []wire.Artifact{
 			{ID: "r", Name: "report", Parts: []wire.ArtifactPart{text("a"), text("c")}}, {ID: "artifact-2",
 				Parts: []wire.ArtifactPart{text("b")}},
 			{ID: "r", Name: "invoice", Parts: []wire.ArtifactPart{text("d")}},
 		},
 	}
-	if diff := cmp.Diff(want, ex.Task); diff != "" {
+	if diff := cmp.Diff(want, decoded.Task); diff != "" {
 		t.Error(diff)
 	}
 }
 
-// What an agent says about its results is a result too, in one file however many parts there are.
+// Result metadata is stored as a single file, regardless of the number of parts.
 func TestResultMetadata(t *testing.T) {
 	const message = `"parts":[{"text":"Paid."},{"data":7,"metadata":{"cost":1.10}}],"metadata":{"model":"m"},"extensions":[]`
 	const aboutMessage = `{"metadata":{"model":"m"},"parts":{"1":{"metadata":{"cost":1.10}}}}`
 	for _, c := range []struct{ name, result, want string }{
 		{"a task", `{"id":"t-1","status":{"state":"completed","message":{` + message + `}},"artifacts":[
-			{"artifactId":"a","description":"Open items","metadata":{"page": 1},"parts":[{"text":"x","metadata":{}},{"text":"y","metadata":{"thought":true}}]}]}`,
-			"[" + aboutMessage + ",\n" + `{"artifactId":"a","description":"Open items","metadata":{"page":1},"parts":{"1":{"metadata":{"thought":true}}}}]`},
+			{"artifactId":"a","description":"Open items","metadata":{"page": 1},` +
+			`"parts":[{"text":"x","metadata":{}},{"text":"y","metadata":{"thought":true}}]}]}`,
+			"[" + aboutMessage + ",\n" +
+				`{"artifactId":"a","description":"Open items","metadata":{"page":1},"parts":{"1":{"metadata":{"thought":true}}}}]`},
 		{"a reply", `{"messageId":"r",` + message + `}`, "[" + aboutMessage + "]"},
-		{"a report at the end of the history", `{"id":"t-1","status":{"state":"completed"},"history":[{"role":"agent",` + message + `}]}`, "[" + aboutMessage + "]"},
+		{
+			"a report at the end of the history",
+			`{"id":"t-1","status":{"state":"completed"},"history":[{"role":"agent",` + message + `}]}`,
+			"[" + aboutMessage + "]",
+		},
 		{"nothing", `{"id":"t-1","status":{"state":"completed"},"artifacts":[{"artifactId":"a","description":"","metadata":null,
 			"parts":[{"data":{"value":7},"metadata":{"data_part_compat":true}}]}]}`, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			ex := decodeSendResult(gjson.Parse(c.result), newMessage("").Message)
-			parts := ex.DirectMessageParts
-			if ex.Task != nil {
-				parts = ex.Task.ResultMetadata
+			decoded := decodeSendResult(gjson.Parse(c.result), newMessage("").Message)
+			parts := decoded.DirectMessageParts
+			if decoded.Task != nil {
+				parts = decoded.Task.ResultMetadata
 			}
 			got := ""
 			if len(parts) > 0 {
@@ -195,10 +208,10 @@ func TestResultMetadata(t *testing.T) {
 
 func TestGetTask_numericTimestamp(t *testing.T) {
 	task := `{"id":"t-1","status":{"state":"working","timestamp":1793714706000}}`
-	ex := connect(t, serveBody(t, 200, rpcResult(task))).GetTask(t.Context(), "t-1")
-	expect(t, ex, wire.Accepted, "")
-	if want := time.Date(2026, 11, 3, 14, 5, 6, 0, time.UTC); !ex.Task.Timestamp.Equal(want) {
-		t.Errorf("got %s, want %s", ex.Task.Timestamp, want)
+	decoded := connect(t, serveBody(t, 200, rpcResult(task))).GetTask(t.Context(), "t-1")
+	expect(t, decoded, wire.Accepted, "")
+	if want := time.Date(2026, 11, 3, 14, 5, 6, 0, time.UTC); !decoded.Task.Timestamp.Equal(want) {
+		t.Errorf("got %s, want %s", decoded.Task.Timestamp, want)
 	}
 }
 
@@ -224,8 +237,8 @@ func TestGetTask_unusualResults(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			task := `{"id":"t-1","status":{"state":"completed","message":` + c.message + `},` + c.members + `}`
-			ex := connect(t, serveBody(t, 200, rpcResult(task))).GetTask(t.Context(), "t-1")
-			expect(t, ex, wire.Accepted, "")
+			decoded := connect(t, serveBody(t, 200, rpcResult(task))).GetTask(t.Context(), "t-1")
+			expect(t, decoded, wire.Accepted, "")
 			paid := []wire.ArtifactPart{{MediaType: "text/plain", Text: true, Content: []byte("Paid.")}}
 			want := &wire.Task{ID: "t-1", State: v1alpha1.TaskStateCompleted, Message: c.wantMessage}
 			if c.wantMessage != "" {
@@ -234,8 +247,8 @@ func TestGetTask_unusualResults(t *testing.T) {
 			if c.wantArtifact != "" {
 				want.Artifacts = []wire.Artifact{{ID: c.wantArtifact, Parts: paid}}
 			}
-			ex.Task.History, ex.Task.OtherTasksHistory, ex.Task.UserMessages = nil, nil, nil
-			if diff := cmp.Diff(want, ex.Task); diff != "" {
+			decoded.Task.History, decoded.Task.OtherTasksHistory, decoded.Task.UserMessages = nil, nil, nil
+			if diff := cmp.Diff(want, decoded.Task); diff != "" {
 				t.Error(diff)
 			}
 		})
@@ -255,16 +268,16 @@ func TestGetTask_manySmallElements(t *testing.T) {
 			var before, after runtime.MemStats
 			runtime.GC()
 			runtime.ReadMemStats(&before)
-			ex := c.GetTask(t.Context(), "t-1")
-			expect(t, ex, wire.Accepted, "")
+			decoded := c.GetTask(t.Context(), "t-1")
+			expect(t, decoded, wire.Accepted, "")
 			runtime.GC()
 			runtime.ReadMemStats(&after)
 			if grown := int64(after.HeapAlloc) - int64(before.HeapAlloc); grown > 100<<20 {
 				t.Errorf("the task takes %d MiB", grown>>20)
 			}
-			if isCut := ex.Task.MoreArtifacts > 0 || len(ex.Task.Artifacts) > 0 &&
-				ex.Task.Artifacts[0].Incomplete; isCut != (name != "history") {
-				t.Errorf("what is missing isn't marked: %d more artifacts", ex.Task.MoreArtifacts)
+			if isCut := decoded.Task.MoreArtifacts > 0 || len(decoded.Task.Artifacts) > 0 &&
+				decoded.Task.Artifacts[0].Incomplete; isCut != (name != "history") {
+				t.Errorf("what is missing isn't marked: %d more artifacts", decoded.Task.MoreArtifacts)
 			}
 		})
 	}
@@ -292,11 +305,12 @@ func TestGetTask_tooLarge(t *testing.T) {
 				}
 				_, _ = w.Write([]byte(strings.Replace(body, "$ID", r.id(), 1)))
 			})
-			ex := connect(t, a).GetTask(t.Context(), "t-1")
-			expect(t, ex, c.outcome, c.code)
-			if ex.Task != nil && (ex.Task.State != v1alpha1.TaskStateCompleted || ex.Task.MoreArtifacts == 0 ||
-				ex.Task.Artifacts != nil) {
-				t.Errorf("got state %s, %d artifacts and %d more", ex.Task.State, len(ex.Task.Artifacts), ex.Task.MoreArtifacts)
+			decoded := connect(t, a).GetTask(t.Context(), "t-1")
+			expect(t, decoded, c.outcome, c.code)
+			if decoded.Task != nil && (decoded.Task.State != v1alpha1.TaskStateCompleted || decoded.Task.MoreArtifacts == 0 ||
+				decoded.Task.Artifacts != nil) {
+				t.Errorf("got state %s, %d artifacts and %d more",
+					decoded.Task.State, len(decoded.Task.Artifacts), decoded.Task.MoreArtifacts)
 			}
 		})
 	}
@@ -318,16 +332,17 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string, tooLarge bool, status int) {
 		req := &request{id: "1", url: &url.URL{}}
 		resp := response{sent: true, status: status, body: text, tooLarge: tooLarge, header: http.Header{}}
-		result, ex := classifyResponse(req, resp, time.Now())
-		if ex.Outcome != wire.Accepted {
+		result, decoded := classifyResponse(req, resp, time.Now())
+		if decoded.Outcome != wire.Accepted {
 			return
 		}
-		for _, ex := range []wire.Result{decodeSendResult(result, newMessage("").Message), decodeTaskResult(result, "")} {
-			if ex.Outcome == wire.Accepted && ex.DirectMessage == nil && (ex.Task == nil || ex.Task.ID == "" || ex.Task.State == "") {
-				t.Errorf("accepted %+v", ex)
+		for _, decoded := range []wire.Result{decodeSendResult(result, newMessage("").Message), decodeTaskResult(result, "")} {
+			if decoded.Outcome == wire.Accepted && decoded.DirectMessage == nil &&
+				(decoded.Task == nil || decoded.Task.ID == "" || decoded.Task.State == "") {
+				t.Errorf("accepted %+v", decoded)
 			}
 		}
-		if tasks, _, ex := decodePage(result); ex.Outcome == wire.Accepted {
+		if tasks, _, decoded := decodePage(result); decoded.Outcome == wire.Accepted {
 			for _, task := range tasks {
 				if task.ID == "" {
 					t.Errorf("listed %+v", task)

@@ -23,105 +23,165 @@ const (
 	bindingJSONRPC = string(a2a.TransportProtocolJSONRPC)
 	bindingREST    = string(a2a.TransportProtocolHTTPJSON)
 	bindingGRPC    = string(a2a.TransportProtocolGRPC)
-	// legacyVersion is the version of the protocol before 1.0.
+
+	// currentVersion is the protocol version used with A2A 1.x agents.
+	currentVersion = "1.0"
+	// legacyVersion is the protocol version used with older agents.
 	legacyVersion = "0.3"
+
+	// maxURL is the API's length limit for a URL, in bytes.
+	maxURL = 2048
 )
 
-// protocols are what the operator speaks, best first. Most agents implement JSONRPC. A2A 0.3 has no ListTasks.
-var protocols = [][2]string{
-	{bindingJSONRPC, "1.0"}, {bindingREST, "1.0"}, {bindingGRPC, "1.0"}, {bindingJSONRPC, "0.3"},
+// versionedBinding is a protocol binding at one A2A version.
+type versionedBinding struct {
+	binding string
+	version string
 }
 
-func rankProtocol(i v1alpha1.AgentInterface) int {
-	return slices.Index(protocols, [2]string{i.ProtocolBinding, i.ProtocolVersion})
+// supportedProtocols is in order of preference. JSONRPC comes first because most agents implement it, and A2A 0.3
+// comes last because it lacks ListTasks.
+var supportedProtocols = []versionedBinding{
+	{bindingJSONRPC, currentVersion},
+	{bindingREST, currentVersion},
+	{bindingGRPC, currentVersion},
+	{bindingJSONRPC, legacyVersion},
 }
 
-// SelectInterface returns the best interface of a card that was read for a RemoteAgent, with an absolute URL and the
-// names that the API uses. If there is none, the error says why for each interface, and what to do.
+// SelectInterface returns the preferred usable interface of a RemoteAgent's card, with an absolute URL and the API's
+// spelling of binding and version. If none is usable, the error gives the reason for each and suggests a fix.
 func SelectInterface(card *Card, ra *v1alpha1.RemoteAgent) (v1alpha1.AgentInterface, error) {
-	source, err := url.Parse(card.Status.URL)
+	cardURL, err := url.Parse(card.Status.URL)
 	if err != nil {
 		return v1alpha1.AgentInterface{}, err
 	}
-	// Where credentials go is for the RemoteAgent to say, not for a card.
-	hasCredentials := ra.Spec.Authentication != nil || ra.Spec.TLS != nil ||
-		slices.ContainsFunc(ra.Spec.Headers, func(h v1alpha1.Header) bool { return h.SecretRef != nil })
+
 	var usable []v1alpha1.AgentInterface
 	var problems []string
-	for _, i := range card.Interfaces {
-		normalized, u, err := normalizeInterface(i, source)
-		if err == nil && hasCredentials && !isSameOrigin(u, source) {
-			err = errors.New("credentials go to the card's own origin only, and this is another")
-		}
+	for _, advertised := range card.Interfaces {
+		iface, err := usableInterface(advertised, cardURL, ra)
 		if err != nil {
-			problems = append(problems, fmt.Sprintf("%s: %v", describeInterface(i), err))
+			problems = append(problems, fmt.Sprintf("%s: %v", interfaceLabel(advertised), err))
 			continue
 		}
-		usable = append(usable, normalized)
+		usable = append(usable, iface)
 	}
-	if usable != nil {
-		byRank := func(a, b v1alpha1.AgentInterface) int { return rankProtocol(a) - rankProtocol(b) }
-		return slices.MinFunc(usable, byRank), nil
+
+	if len(usable) == 0 {
+		return v1alpha1.AgentInterface{}, noUsableInterfaceError(problems)
 	}
-	return v1alpha1.AgentInterface{}, fmt.Errorf("the agent card offers no usable interface: %s; correct the card, "+
-		"or set spec.interfaces, which wins over it, such as "+
-		`[{url: https://finance.example.com/a2a, protocolBinding: JSONRPC, protocolVersion: "1.0"}]`,
-		textutil.Truncate(cmp.Or(strings.Join(problems, "; "), "it lists none"), textutil.MaxLineBytes/2))
+
+	byRank := func(a, b v1alpha1.AgentInterface) int { return protocolRank(a) - protocolRank(b) }
+	return slices.MinFunc(usable, byRank), nil
 }
 
-// describeInterface names an interface in an error, without secrets that its URL may have.
-func describeInterface(i v1alpha1.AgentInterface) string {
-	address := i.URL
+// usableInterface normalizes an advertised interface, or returns the reason why the RemoteAgent can't use it.
+func usableInterface(
+	advertised v1alpha1.AgentInterface, cardURL *url.URL, ra *v1alpha1.RemoteAgent,
+) (v1alpha1.AgentInterface, error) {
+	iface, endpoint, err := normalizeInterface(advertised, cardURL)
+	if err != nil {
+		return iface, err
+	}
+
+	// Only the RemoteAgent decides where credentials are sent. A card must not redirect them.
+	if usesCredentials(ra) && !isSameOrigin(endpoint, cardURL) {
+		return iface, errors.New("credentials go to the card's own origin only, and this is another")
+	}
+
+	return iface, nil
+}
+
+func usesCredentials(ra *v1alpha1.RemoteAgent) bool {
+	if ra.Spec.Authentication != nil || ra.Spec.TLS != nil {
+		return true
+	}
+	return slices.ContainsFunc(ra.Spec.Headers, func(h v1alpha1.Header) bool { return h.SecretRef != nil })
+}
+
+// protocolRank returns the index of a normalized interface in supportedProtocols, or -1 if it is unsupported.
+func protocolRank(iface v1alpha1.AgentInterface) int {
+	return slices.Index(supportedProtocols, versionedBinding{iface.ProtocolBinding, iface.ProtocolVersion})
+}
+
+func noUsableInterfaceError(problems []string) error {
+	reasons := cmp.Or(strings.Join(problems, "; "), "it lists none")
+
+	return fmt.Errorf("the agent card offers no usable interface: %s; correct the card, "+
+		"or set spec.interfaces, which wins over it, such as "+
+		`[{url: https://finance.example.com/a2a, protocolBinding: JSONRPC, protocolVersion: "1.0"}]`,
+		textutil.Truncate(reasons, textutil.MaxLineBytes/2))
+}
+
+// interfaceLabel identifies an interface in an error message, omitting the URL components that may hold secrets.
+func interfaceLabel(iface v1alpha1.AgentInterface) string {
+	address := iface.URL
 	if strings.ContainsAny(address, "@?#") {
 		address = egress.PublicURL(address)
 	}
-	return textutil.CleanLine(fmt.Sprintf("%.32s %.32s at %.256s", i.ProtocolBinding, i.ProtocolVersion, address))
+
+	label := fmt.Sprintf("%.32s %.32s at %.256s", iface.ProtocolBinding, iface.ProtocolVersion, address)
+	return textutil.CleanLine(label)
 }
 
-// normalizeEndpoint returns an interface of a RemoteAgent with the names that the API uses, and its URL.
-func normalizeEndpoint(i v1alpha1.AgentInterface) (v1alpha1.AgentInterface, *url.URL, error) {
-	u, err := url.Parse(i.URL)
-	if err != nil || u.Host == "" {
-		return i, nil, errors.New("its URL isn't absolute")
-	}
-	i.ProtocolVersion = cmp.Or(i.ProtocolVersion, "1.0")
-	return normalizeInterface(i, u)
-}
-
-// CanListTasks reports whether a protocol has ListTasks, which lookups need. A2A 0.3 over JSON-RPC doesn't.
-func CanListTasks(i v1alpha1.AgentInterface) bool {
-	i, _, err := normalizeEndpoint(i)
-	return err == nil && i.ProtocolVersion != legacyVersion
-}
-
-// normalizeInterface returns a usable interface in the API's spelling, and its URL. source is the card's URL.
-func normalizeInterface(i v1alpha1.AgentInterface, source *url.URL) (v1alpha1.AgentInterface, *url.URL, error) {
-	i.ProtocolBinding, i.ProtocolVersion = normalizeBinding(i.ProtocolBinding), normalizeVersion(i.ProtocolVersion)
-	switch {
-	case rankProtocol(i) < 0:
-		return i, nil, errors.New(
-			"the operator speaks JSONRPC, HTTP+JSON and GRPC of version 1.x, and JSONRPC of 0.2 and 0.3")
-	case i.Tenant != "" && i.ProtocolVersion == legacyVersion:
-		return i, nil, errors.New("A2A 0.3 has no tenants")
-	case strings.Contains(i.URL+i.Tenant, redacted):
-		return i, nil, errors.New("it has a credential, which the status would show")
-	case len(i.Tenant) > maxName:
-		return i, nil, fmt.Errorf("its tenant is longer than %d bytes", maxName)
-	}
-	u, err := resolveURL(i.URL, i.ProtocolBinding, source)
+// CanListTasks reports whether an interface supports ListTasks, which lookups require. A2A 0.3 over JSON-RPC doesn't.
+func CanListTasks(iface v1alpha1.AgentInterface) bool {
+	normalized, _, err := normalizeEndpoint(iface)
 	if err != nil {
-		return i, nil, err
+		return false
 	}
-	if i.URL = u.String(); len(i.URL) > maxURL {
-		return i, nil, fmt.Errorf("its URL is longer than %d bytes", maxURL)
-	}
-	return i, u, nil
+	return normalized.ProtocolVersion != legacyVersion
 }
 
-// maxURL is the limit of a URL in the API, in bytes.
-const maxURL = 2048
+// normalizeEndpoint is normalizeInterface for an interface stored in a RemoteAgent, whose URL must be absolute.
+func normalizeEndpoint(iface v1alpha1.AgentInterface) (v1alpha1.AgentInterface, *url.URL, error) {
+	endpoint, err := url.Parse(iface.URL)
+	if err != nil || endpoint.Host == "" {
+		return iface, nil, errors.New("its URL isn't absolute")
+	}
 
-// normalizeBinding returns the API's name of a binding, or "" if unknown. An empty name is JSONRPC, as in A2A 0.3.
+	iface.ProtocolVersion = cmp.Or(iface.ProtocolVersion, currentVersion)
+	return normalizeInterface(iface, endpoint)
+}
+
+// normalizeInterface validates an interface and returns it in the API's spelling, along with its resolved URL.
+func normalizeInterface(iface v1alpha1.AgentInterface, cardURL *url.URL) (v1alpha1.AgentInterface, *url.URL, error) {
+	iface.ProtocolBinding = normalizeBinding(iface.ProtocolBinding)
+	iface.ProtocolVersion = normalizeVersion(iface.ProtocolVersion)
+	if err := validateInterface(iface); err != nil {
+		return iface, nil, err
+	}
+
+	endpoint, err := resolveURL(iface.URL, iface.ProtocolBinding, cardURL)
+	if err != nil {
+		return iface, nil, err
+	}
+
+	iface.URL = endpoint.String()
+	if len(iface.URL) > maxURL {
+		return iface, nil, fmt.Errorf("its URL is longer than %d bytes", maxURL)
+	}
+
+	return iface, endpoint, nil
+}
+
+func validateInterface(iface v1alpha1.AgentInterface) error {
+	switch {
+	case protocolRank(iface) < 0:
+		return errors.New("the operator speaks JSONRPC, HTTP+JSON and GRPC of version 1.x, and JSONRPC of 0.2 and 0.3")
+	case iface.Tenant != "" && iface.ProtocolVersion == legacyVersion:
+		return errors.New("A2A 0.3 has no tenants")
+	case strings.Contains(iface.URL+iface.Tenant, redacted):
+		return errors.New("it has a credential, which the status would show")
+	case len(iface.Tenant) > maxName:
+		return fmt.Errorf("its tenant is longer than %d bytes", maxName)
+	default:
+		return nil
+	}
+}
+
+// normalizeBinding returns the API's name for a binding, or "" if it is unknown. An empty name defaults to JSONRPC,
+// as in A2A 0.3.
 func normalizeBinding(name string) string {
 	switch strings.ReplaceAll(normalizeName(name), " ", "") {
 	case "", "jsonrpc", "jsonrpc2.0":
@@ -130,72 +190,107 @@ func normalizeBinding(name string) string {
 		return bindingREST
 	case "grpc":
 		return bindingGRPC
+	default:
+		return ""
 	}
-	return ""
 }
 
-// normalizeVersion returns the version to speak: "1.0", "0.3", or "" for none. A2A 0.2 has the methods of 0.3.
+// normalizeVersion maps an advertised version to the one that the operator uses, or to "" if it is unsupported.
 func normalizeVersion(version string) string {
-	numbers := strings.Split(strings.TrimPrefix(strings.ToLower(strings.TrimSpace(version)), "v"), ".")
+	version = strings.TrimPrefix(strings.ToLower(strings.TrimSpace(version)), "v")
+	major, rest, _ := strings.Cut(version, ".")
+	minor, _, _ := strings.Cut(rest, ".")
+
 	switch {
-	case numbers[0] == "1":
-		return "1.0"
-	case numbers[0] == "0" && len(numbers) > 1 && (numbers[1] == "2" || numbers[1] == "3"):
-		return "0.3"
+	case major == "1":
+		return currentVersion
+	case major == "0" && (minor == "2" || minor == "3"): // A2A 0.2 has the same methods as 0.3
+		return legacyVersion
+	default:
+		return ""
 	}
-	return ""
 }
 
-// grpcTargets replaces the schemes of gRPC, which name the same addresses.
-var grpcTargets = strings.NewReplacer("dns:///", "", "grpcs://", "https://", "grpc://", "http://")
-
-// resolveURL returns the absolute URL of an interface. source is the card's URL.
-func resolveURL(address, binding string, source *url.URL) (*url.URL, error) {
-	address = strings.TrimSpace(address)
-	if binding == bindingGRPC {
-		address = grpcTargets.Replace(address)
-	}
-	if startsWithHost(address) {
-		address = "//" + address
-		if binding == bindingGRPC {
-			address = "https:" + address // gRPC's host:port says nothing of TLS; a card must not switch it off
-		}
-	}
-	u, err := source.Parse(address)
-	switch {
-	case err != nil:
+// resolveURL resolves the address of an interface against the card's URL, and validates the result.
+func resolveURL(address, binding string, cardURL *url.URL) (*url.URL, error) {
+	endpoint, err := cardURL.Parse(urlReference(address, binding))
+	if err != nil {
 		return nil, errors.New("its URL can't be parsed")
-	case u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
+	}
+
+	if !hasHTTPScheme(endpoint) || endpoint.Hostname() == "" {
 		return nil, errors.New("its URL is not an http or https URL")
-	case u.User != nil:
+	}
+	if endpoint.User != nil {
 		return nil, errors.New("its URL has credentials")
-	case isLoopback(u) && !isLoopback(source):
+	}
+	// Deployed agents may still advertise localhost. See https://github.com/google/adk-python/issues/2405.
+	if isLoopback(endpoint) && !isLoopback(cardURL) {
 		return nil, errors.New("its URL is of the agent's own machine, which others can't reach")
 	}
-	u.Fragment, u.RawFragment = "", "" // no request carries it, and the API server refuses it in the status
-	if source.Scheme == "https" && u.Scheme == "http" {
-		// Agents behind a TLS proxy write the URL that they see themselves.
-		if port := u.Port(); port != "" && port != "80" {
+
+	// A fragment is never sent, and the API server would reject it in the status.
+	endpoint.Fragment = ""
+	endpoint.RawFragment = ""
+
+	// An agent behind a TLS-terminating proxy advertises the plain HTTP URL that it sees. Never downgrade to it. See
+	// TestSelectInterfaceBehindATLSProxy.
+	if cardURL.Scheme == "https" && endpoint.Scheme == "http" {
+		if port := endpoint.Port(); port != "" && port != "80" {
 			return nil, errors.New("its URL has no TLS, but the card's URL has")
 		}
-		u.Scheme, u.Host = "https", strings.TrimSuffix(u.Host, ":80")
+		endpoint.Scheme = "https"
+		endpoint.Host = strings.TrimSuffix(endpoint.Host, ":80")
 	}
-	return u, nil
+
+	return endpoint, nil
 }
 
-// startsWithHost reports whether a URL lacks only the scheme, such as finance.example.com/a2a and localhost:8080.
+// grpcSchemes rewrites gRPC target schemes to their HTTP equivalents.
+var grpcSchemes = strings.NewReplacer("dns:///", "", "grpcs://", "https://", "grpc://", "http://")
+
+// urlReference converts an address, which may be a gRPC target or lack a scheme, to a reference that net/url resolves.
+func urlReference(address, binding string) string {
+	address = strings.TrimSpace(address)
+	if binding == bindingGRPC {
+		address = grpcSchemes.Replace(address)
+	}
+
+	if !startsWithHost(address) {
+		return address
+	}
+
+	// A gRPC host:port doesn't specify whether to use TLS, and a card must not disable it by omission.
+	if binding == bindingGRPC {
+		return "https://" + address
+	}
+	return "//" + address
+}
+
+// startsWithHost reports whether an address lacks only the scheme, such as finance.example.com/a2a or localhost:8080.
 func startsWithHost(address string) bool {
+	if strings.Contains(address, "://") {
+		return false
+	}
+
 	host, _, _ := strings.Cut(address, "/")
-	return !strings.Contains(address, "://") && !strings.HasPrefix(host, ".") && strings.ContainsAny(host, ".:")
+	return !strings.HasPrefix(host, ".") && strings.ContainsAny(host, ".:")
+}
+
+func hasHTTPScheme(u *url.URL) bool {
+	return u.Scheme == "http" || u.Scheme == "https"
 }
 
 func isLoopback(u *url.URL) bool {
-	ip := net.ParseIP(u.Hostname())
-	return strings.EqualFold(u.Hostname(), "localhost") || ip != nil && (ip.IsLoopback() || ip.IsUnspecified())
+	if ip := net.ParseIP(u.Hostname()); ip != nil {
+		return ip.IsLoopback() || ip.IsUnspecified()
+	}
+	return strings.EqualFold(u.Hostname(), "localhost")
 }
 
-// isSameOrigin compares scheme, host and port (RFC 6454).
+// isSameOrigin compares scheme, host and port, as defined in https://www.rfc-editor.org/rfc/rfc6454.
 func isSameOrigin(a, b *url.URL) bool {
-	return a.Scheme == b.Scheme && strings.EqualFold(a.Hostname(), b.Hostname()) &&
+	return a.Scheme == b.Scheme &&
+		strings.EqualFold(a.Hostname(), b.Hostname()) &&
 		egress.FindPort(a) == egress.FindPort(b)
 }

@@ -189,7 +189,8 @@ func TestSelectInterfaceBehindATLSProxy(t *testing.T) {
 		authorities := x509.NewCertPool()
 		authorities.AddCert(s.Certificate())
 		ra := remoteAgent(s.URL)
-		card, err := FetchCard(t.Context(), Network{TLS: &tls.Config{RootCAs: authorities, MinVersion: tls.VersionTLS12}}, ra, auth.Credentials{}, nil, nil)
+		network := Network{TLS: &tls.Config{RootCAs: authorities, MinVersion: tls.VersionTLS12}}
+		card, err := FetchCard(t.Context(), network, ra, auth.Credentials{}, nil, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

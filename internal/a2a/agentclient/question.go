@@ -17,126 +17,149 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
-// maxSorted is the size of the largest JSON value whose members are sorted, and of the largest request that a preview
-// describes, in bytes. Both take much more memory than the value.
-const maxSorted = 256 << 10
+// maxParsedBytes limits the JSON values whose members are sorted, and the form requests that get a preview. Both
+// operations need much more memory than the value itself.
+const maxParsedBytes = 256 << 10
 
-// decodeQuestion completes a task that asks, after its results are decoded. It makes the request of a form the first
-// part of the message. The question's digest covers parts but not metadata, so otherwise an agent could change a tool's
-// arguments after a person read them.
-func decodeQuestion(o object, task *wire.Task) {
-	q := readQuestion(o)
-	form, request := findRequest(q)
-	isReplaced := map[string]bool{}
-	for _, data := range q.Replaced {
-		isReplaced[string(compactJSON(data))] = true
+// decodeQuestion sets the question of an interrupted task. It must be called after decodeResults.
+//
+// If the question uses a known form, the form's request becomes the first part of the message. The question digest
+// covers parts but not metadata, so an agent could otherwise change a tool's arguments after the user reviewed them.
+func decodeQuestion(rawTask object, task *wire.Task) {
+	question := newFormQuestion(rawTask)
+	form, request := matchForm(question)
+
+	replaced := map[string]bool{}
+	for _, data := range question.Replaced {
+		replaced[string(compactJSON(data))] = true
 	}
-	task.MessageParts = settleData(task.MessageParts, isReplaced)
+
+	task.MessageParts = canonicalizeData(task.MessageParts, replaced)
 	for i := range task.Artifacts {
-		task.Artifacts[i].Parts = settleData(task.Artifacts[i].Parts, isReplaced)
+		task.Artifacts[i].Parts = canonicalizeData(task.Artifacts[i].Parts, replaced)
 	}
-	switch {
-	case form != nil:
-		text := textutil.Excerpt(describeParts(task.MessageParts, "\n"), 2*maxPreview) // the form searches it for each note
-		task.Message = strings.Clone(textutil.Excerpt(describeRequest(form, request, text), maxPreview))
-		part := wire.ArtifactPart{Filename: form.Filename(), MediaType: "application/json", Text: true, Content: request}
-		task.MessageParts = slices.Insert(task.MessageParts, 0, part)
-	case task.Message == "":
-		task.Message = strings.Clone(textutil.Excerpt(describeParts(findLastResult(task.Artifacts), ""), maxPreview))
+
+	if form != nil {
+		text := formText(form, request, task.MessageParts)
+		task.Message = strings.Clone(textutil.Excerpt(text, maxPreview))
+		task.MessageParts = slices.Insert(task.MessageParts, 0, newJSONPart(request, form.Filename()))
+		return
+	}
+
+	// Without a status message, the question is in the last result. See TestQuestionWithoutAMessageIsItsLastArtifact.
+	if task.Message == "" {
+		text := joinTextParts(lastResultParts(task.Artifacts), "")
+		task.Message = strings.Clone(textutil.Excerpt(text, maxPreview))
 		task.IsMessageFromResult = task.Message != ""
 	}
 }
 
-func readQuestion(task object) *forms.Question {
-	var last gjson.Result
-	task.forEach("artifacts", func(artifact gjson.Result) bool {
-		last = artifact
-		return true
-	})
-	message, artifact := task.object("status").object("message"), readObject(last)
+// newFormQuestion extracts the pieces of a task in which forms look for a request.
+func newFormQuestion(rawTask object) *forms.Question {
+	message := rawTask.object("status").object("message")
+	artifact := rawTask.lastObject("artifacts")
+
 	return &forms.Question{
-		Metadata: message.get("metadata"), Parts: listDataParts(message),
-		Artifact: listDataParts(artifact), ArtifactName: artifact.text("name"),
+		Metadata:     message.get("metadata"),
+		Parts:        dataParts(message),
+		Artifact:     dataParts(artifact),
+		ArtifactName: artifact.text("name"),
 	}
 }
 
-func listDataParts(content object) (parts []forms.Part) {
-	content.forEach("parts", func(value gjson.Result) bool {
+func dataParts(container object) []forms.Part {
+	var parts []forms.Part
+	container.forEach("parts", func(value gjson.Result) bool {
 		if part := readObject(value); part.has("data") {
 			parts = append(parts, forms.Part{Data: part.get("data"), Metadata: part.get("metadata")})
 		}
 		return len(parts) < maxParts
 	})
+
 	return parts
 }
 
-// findRequest returns the form of a question and its request; nil for a plain question.
-func findRequest(q *forms.Question) (forms.Form, []byte) {
+// matchForm returns the first form that recognizes the question, and its request. Both are nil for a plain question.
+func matchForm(question *forms.Question) (forms.Form, []byte) {
 	for _, form := range forms.All {
-		if request := form.Find(q); request != "" {
+		request := form.Find(question)
+		if request != "" {
 			return form, sortMembers(compactJSON(request))
 		}
 	}
+
 	return nil, nil
 }
 
-func describeRequest(form forms.Form, content []byte, text string) string {
-	if len(content) > maxSorted {
+// formText renders a form's request and the message parts that accompany it for display.
+func formText(form forms.Form, rawRequest []byte, parts []wire.ArtifactPart) string {
+	// Shorten the text first, because Describe searches it once per note.
+	text := textutil.Excerpt(joinTextParts(parts, "\n"), 2*maxPreview)
+	if len(rawRequest) > maxParsedBytes {
 		return "[" + form.Filename() + " is too large for a preview]\n" + text
 	}
-	request := form.Read(gjson.ParseBytes(content))
-	return cmp.Or(request.Describe(text), string(content))
+
+	request := form.Read(gjson.ParseBytes(rawRequest))
+	return cmp.Or(request.Describe(text), string(rawRequest))
 }
 
-// settleData removes the data parts that a request replaces, and sorts the members of the others.
-func settleData(parts []wire.ArtifactPart, isReplaced map[string]bool) []wire.ArtifactPart {
-	parts = slices.DeleteFunc(parts, func(p wire.ArtifactPart) bool { return isReplaced[string(p.Content)] })
+// canonicalizeData removes the data parts that a form's request replaces, and sorts the members of the rest.
+func canonicalizeData(parts []wire.ArtifactPart, replaced map[string]bool) []wire.ArtifactPart {
+	parts = slices.DeleteFunc(parts, func(part wire.ArtifactPart) bool { return replaced[string(part.Content)] })
+
 	for i, part := range parts {
 		if part.MediaType == "application/json" && part.Filename == "" {
 			parts[i].Content = sortMembers(part.Content)
 		}
 	}
+
 	return parts
 }
 
-// sortMembers sorts the members of JSON objects. Agents that keep them in protocol buffers change their order between
-// responses, which would change the digest.
+// sortMembers sorts the members of JSON objects recursively. Agents that store data as protobuf reorder them between
+// responses, which would change the question digest. See TestPartsOfAQuestionChangeOnlyWithItsMeaning.
 func sortMembers(content []byte) []byte {
-	if len(content) > maxSorted || !json.Valid(content) {
+	if len(content) > maxParsedBytes || !json.Valid(content) {
 		return content
 	}
+
+	var value any
 	decoder := json.NewDecoder(bytes.NewReader(content))
 	decoder.UseNumber()
-	var sorted bytes.Buffer
-	encoder := json.NewEncoder(&sorted)
-	encoder.SetEscapeHTML(false) // people read shell commands in it
-	var value any
-	if decoder.Decode(&value) != nil || encoder.Encode(value) != nil {
+	if err := decoder.Decode(&value); err != nil {
 		return content
 	}
+
+	var sorted bytes.Buffer
+	encoder := json.NewEncoder(&sorted)
+	encoder.SetEscapeHTML(false) // keep shell commands readable for the approver
+	if err := encoder.Encode(value); err != nil {
+		return content
+	}
+
 	return bytes.TrimSpace(sorted.Bytes())
 }
 
-// findLastResult returns the parts of the last artifact, and of those before it with the same name. Some agents return
-// one artifact per word.
-func findLastResult(artifacts []wire.Artifact) (parts []wire.ArtifactPart) {
+// lastResultParts returns the parts of the trailing artifacts that share a name. They form a single result if the
+// agent streams each word as a separate artifact. See "one named artifact per word" in internal/results/parts_test.go.
+func lastResultParts(artifacts []wire.Artifact) []wire.ArtifactPart {
 	first := len(artifacts)
 	for first > 0 && artifacts[first-1].Name == artifacts[len(artifacts)-1].Name {
 		first--
 	}
-	for _, artifact := range artifacts[first:] {
-		parts = append(parts, artifact.Parts...)
-	}
-	return parts
+
+	return artifactParts(artifacts[first:])
 }
 
-// describeParts joins the texts and data among the parts, without files and thoughts.
-func describeParts(parts []wire.ArtifactPart, separator string) string {
+// joinTextParts joins the text and data parts, omitting files and the model's thoughts.
+func joinTextParts(parts []wire.ArtifactPart, separator string) string {
 	var texts []string
 	for _, part := range parts {
-		if part.Text && part.Filename == "" && len(part.Content) > 0 && part.Kind != wire.PartThought {
+		inline := part.Text && part.Filename == ""
+		if inline && len(part.Content) > 0 && part.Kind != wire.PartThought {
 			texts = append(texts, string(part.Content))
 		}
 	}
+
 	return strings.Join(texts, separator)
 }

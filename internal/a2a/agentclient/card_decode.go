@@ -1,0 +1,206 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package agentclient
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
+)
+
+// A card is untrusted input, so everything that is copied from it is bounded.
+const (
+	// maxDescription limits a skill's description, in bytes.
+	maxDescription = 1024
+	// maxListItems limits the interfaces and required extensions in the status, and each list in a skill.
+	maxListItems = 16
+	// maxSkills limits the number of skills in the status.
+	maxSkills = 64
+	// maxSkillsBytes limits the total JSON size of those skills.
+	maxSkillsBytes = 64 << 10
+	// maxInterfaces limits how many interfaces are considered for selection.
+	maxInterfaces = 64
+)
+
+// defaultRetention applies if the deduplication extension has no retention parameter.
+const defaultRetention = 72 * time.Hour
+
+// decodeCard decodes a card of any A2A version. Members that the operator doesn't use are not validated.
+func decodeCard(document []byte) (*Card, error) {
+	value, err := parseJSON(string(document))
+	if err != nil {
+		return nil, err
+	}
+
+	root := readObject(value)
+	capabilities := root.object("capabilities")
+	interfaces := decodeInterfaces(root)
+
+	card := &Card{
+		Status: v1alpha1.CardStatus{
+			Name:              decodeName(root.get("name")),
+			Version:           decodeName(root.get("version")),
+			Skills:            decodeSkills(root),
+			Streaming:         capabilities.get("streaming").Bool(),
+			PushNotifications: capabilities.get("pushNotifications").Bool(),
+		},
+		Interfaces: interfaces,
+	}
+
+	for _, iface := range interfaces[:min(len(interfaces), maxListItems)] {
+		card.Status.Interfaces = append(card.Status.Interfaces, v1alpha1.CardInterface{
+			URL:             cleanName(iface.URL),
+			ProtocolBinding: cleanName(iface.ProtocolBinding),
+			ProtocolVersion: cleanName(iface.ProtocolVersion),
+		})
+	}
+
+	capabilities.forEach("extensions", func(extension gjson.Result) bool {
+		card.addExtension(readObject(extension))
+		return len(card.Status.RequiredExtensions) < maxListItems
+	})
+
+	return card, nil
+}
+
+// addExtension adds an extension to the card if the operator implements it or the agent requires it.
+func (c *Card) addExtension(extension object) {
+	uri := textutil.CleanLine(extension.text("uri"))
+
+	switch uri {
+	case v1alpha1.DeduplicationExtensionURI:
+		c.Retention = decodeRetention(extension.object("params"))
+	case forms.HITLExtension, forms.StructuredInputExtension:
+		if !slices.Contains(c.Status.ActiveExtensions, uri) {
+			c.Status.ActiveExtensions = append(c.Status.ActiveExtensions, uri)
+		}
+	default:
+		if uri != "" && extension.get("required").Bool() {
+			c.Status.RequiredExtensions = append(c.Status.RequiredExtensions, uri)
+		}
+	}
+}
+
+// decodeRetention returns the retention that the deduplication extension advertises, or zero if it is invalid.
+func decodeRetention(params object) time.Duration {
+	value, exists := params["retention"]
+	if !exists {
+		return defaultRetention
+	}
+
+	retention, err := time.ParseDuration(value.String())
+	if err != nil {
+		return 0
+	}
+	return max(retention, 0)
+}
+
+// decodeInterfaces returns the distinct interfaces of a card. A2A 1.0 lists them in supportedInterfaces. A2A 0.3
+// (section 5.5) uses url, preferredTransport and additionalInterfaces. A card may mix both styles, as the Go SDK's
+// does in TestSelectInterfaceOfTheSDKsCard.
+func decodeInterfaces(card object) []v1alpha1.AgentInterface {
+	var interfaces []v1alpha1.AgentInterface
+	cardVersion := card.get("protocolVersion").String()
+
+	add := func(entry object, binding, defaultVersion string) {
+		iface := v1alpha1.AgentInterface{
+			URL:             entry.text("url"),
+			ProtocolBinding: binding,
+			ProtocolVersion: cmp.Or(entry.get("protocolVersion").String(), cardVersion, defaultVersion),
+			Tenant:          entry.text("tenant"),
+		}
+		if iface.URL != "" && !slices.Contains(interfaces, iface) && len(interfaces) < maxInterfaces {
+			interfaces = append(interfaces, iface)
+		}
+	}
+
+	addAll := func(member, defaultVersion string) {
+		card.forEach(member, func(element gjson.Result) bool {
+			entry := readObject(element)
+			add(entry, cmp.Or(entry.text("protocolBinding"), entry.text("transport")), defaultVersion)
+			return len(interfaces) < maxInterfaces
+		})
+	}
+
+	addAll("supportedInterfaces", currentVersion)
+
+	// Skip the top-level URL if supportedInterfaces lists it, because its default binding (JSONRPC) may be wrong.
+	alreadyListed := slices.ContainsFunc(interfaces, func(iface v1alpha1.AgentInterface) bool {
+		return iface.URL == card.text("url")
+	})
+	if !alreadyListed {
+		add(card, card.text("preferredTransport"), legacyVersion)
+	}
+
+	addAll("additionalInterfaces", legacyVersion)
+
+	return interfaces
+}
+
+// decodeSkills returns as many of the card's skills as fit in the status.
+func decodeSkills(card object) []v1alpha1.Skill {
+	defaultInputModes := decodeNames(card, "defaultInputModes")
+	defaultOutputModes := decodeNames(card, "defaultOutputModes")
+
+	var skills []v1alpha1.Skill
+	totalBytes := 0
+	card.forEach("skills", func(element gjson.Result) bool {
+		skill := decodeSkill(readObject(element))
+		if skill.ID == "" {
+			return true
+		}
+
+		if skill.InputModes == nil {
+			skill.InputModes = defaultInputModes
+		}
+		if skill.OutputModes == nil {
+			skill.OutputModes = defaultOutputModes
+		}
+
+		encoded, _ := json.Marshal(skill) // marshaling strings can't fail
+		totalBytes += len(encoded)
+		if totalBytes > maxSkillsBytes {
+			return false
+		}
+
+		skills = append(skills, skill)
+		return len(skills) < maxSkills
+	})
+
+	return skills
+}
+
+func decodeSkill(skill object) v1alpha1.Skill {
+	name := decodeName(skill.get("name"))
+
+	return v1alpha1.Skill{
+		ID:          cmp.Or(decodeName(skill.get("id")), name),
+		Name:        name,
+		Description: textutil.Truncate(textutil.CleanLine(skill.text("description")), maxDescription),
+		Tags:        decodeNames(skill, "tags"),
+		Examples:    decodeNames(skill, "examples"),
+		InputModes:  decodeNames(skill, "inputModes"),
+		OutputModes: decodeNames(skill, "outputModes"),
+	}
+}
+
+// decodeNames returns up to maxListItems non-empty names from a list member.
+func decodeNames(parent object, member string) []string {
+	var names []string
+	parent.forEach(member, func(element gjson.Result) bool {
+		if name := decodeName(element); name != "" {
+			names = append(names, name)
+		}
+		return len(names) < maxListItems
+	})
+
+	return names
+}

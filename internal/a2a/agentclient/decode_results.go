@@ -1,0 +1,226 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package agentclient
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+)
+
+// resultsDecoder accumulates the results of one task.
+type resultsDecoder struct {
+	task *wire.Task
+	// remaining is how many more parts and artifacts may be decoded.
+	remaining int
+	// metadata collects the metadata of everything decoded so far.
+	metadata resultMetadata
+}
+
+// decodeResults adds the status message, the artifacts and their metadata to task. TestGetTask_unusualResults shows
+// the nonstandard shapes that it accepts.
+func decodeResults(rawTask object, task *wire.Task) {
+	decoder := resultsDecoder{task: task, remaining: maxParts}
+
+	message := partsContainer(rawTask.object("status").get("message"))
+	task.MessageID = keepID(message.text("messageId"))
+	task.MessageParts = decoder.decode(message, "")
+
+	decoder.addArtifacts(rawTask.get("artifacts"))
+
+	// An agent may report its result in a status update, and then complete the task without a message. That leaves
+	// the result only in the history.
+	hasResults := len(task.Artifacts) > 0 || len(task.MessageParts) > 0
+	if task.State == v1alpha1.TaskStateCompleted && !hasResults {
+		report := finalAgentMessage(rawTask, task.ID)
+		task.Message = messagePreview(report, maxPreview)
+		task.MessageParts = decoder.decode(report, "")
+	}
+
+	task.ResultMetadata = decoder.metadata.encode()
+	if metadata := rawTask.get("metadata"); len(readObject(metadata)) > 0 {
+		task.Metadata = compactJSON(metadata.Raw)
+	}
+}
+
+// decode returns the parts of a message or artifact, and collects its metadata. artifactID is empty for a message.
+func (d *resultsDecoder) decode(container object, artifactID string) []wire.ArtifactPart {
+	d.metadata.add(container, artifactID)
+
+	parts, remaining := decodeParts(container, d.remaining)
+	d.remaining = remaining
+	return parts
+}
+
+// addArtifacts decodes a list of artifacts, a map of artifacts keyed by ID, or a single artifact.
+func (d *resultsDecoder) addArtifacts(artifacts gjson.Result) {
+	indexByID := map[string]int{}
+	position := 0
+
+	add := func(key, value gjson.Result) bool {
+		position++
+		artifact := partsContainer(value)
+		if artifact == nil {
+			return true
+		}
+		if d.remaining == 0 {
+			d.task.MoreArtifacts++
+			return true
+		}
+
+		id := cmp.Or(cleanName(artifact.text("artifactId")), cleanName(key.Str), fmt.Sprintf("artifact-%d", position))
+		d.addArtifact(artifact, id, indexByID)
+		return true
+	}
+
+	if readObject(artifacts).has("parts") {
+		add(gjson.Result{}, artifacts)
+		return
+	}
+	artifacts.ForEach(add)
+}
+
+// addArtifact adds an artifact to the task. Entries with the same ID and name are chunks of one artifact (A2A 1.0,
+// section 4.1.7), and are merged. indexByID tracks the latest artifact of the task for each ID.
+func (d *resultsDecoder) addArtifact(rawArtifact object, id string, indexByID map[string]int) {
+	name := cleanName(rawArtifact.text("name"))
+
+	index, known := indexByID[id]
+	if !known || namesConflict(name, d.task.Artifacts[index].Name) {
+		index = len(d.task.Artifacts)
+		indexByID[id] = index
+		d.task.Artifacts = append(d.task.Artifacts, wire.Artifact{ID: id, Name: name})
+		d.remaining--
+	}
+
+	parts := d.decode(rawArtifact, id)
+	markParts(parts, rawArtifact.get("metadata"))
+
+	artifact := &d.task.Artifacts[index]
+	artifact.Parts = append(artifact.Parts, parts...)
+	if d.remaining == 0 {
+		artifact.Incomplete = true
+	}
+}
+
+// namesConflict reports whether both names are set and differ.
+func namesConflict(a, b string) bool {
+	return a != "" && b != "" && a != b
+}
+
+// finalAgentMessage returns the last message in the history if the agent sent it for this task, and nil otherwise.
+func finalAgentMessage(rawTask object, taskID string) object {
+	message := rawTask.lastObject("history")
+	if !message.has("role") || hasUserRole(message) {
+		return nil
+	}
+	if owner := message.text("taskId"); owner != "" && owner != taskID {
+		return nil
+	}
+
+	return message
+}
+
+// artifactParts concatenates the parts of the artifacts.
+func artifactParts(artifacts []wire.Artifact) []wire.ArtifactPart {
+	var parts []wire.ArtifactPart
+	for _, artifact := range artifacts {
+		parts = append(parts, artifact.Parts...)
+	}
+	return parts
+}
+
+// dropPartialResults removes everything that may be incomplete from the result of a truncated response. The IDs and
+// the state, which were found before the cut, remain valid.
+func dropPartialResults(result wire.Result) wire.Result {
+	task := result.Task
+	if result.Outcome != wire.Accepted || task == nil {
+		return ambiguous(wire.CodeResponseTooLarge, "the response has more than 32 MiB or a million JSON values")
+	}
+
+	task.IsCutOff = true
+	task.MoreArtifacts = max(1, len(task.Artifacts)+task.MoreArtifacts)
+	task.Artifacts = nil
+	task.MessageParts = nil
+	task.ResultMetadata = nil
+	task.Metadata = nil
+
+	// A partial history would be mistaken for proof that the agent never received a message.
+	task.History = nil
+	task.OtherTasksHistory = nil
+	task.UserMessages = nil
+
+	return result
+}
+
+// resultMetadata holds one JSON object for each message or artifact that has metadata. Content is not included.
+type resultMetadata [][]byte
+
+// add collects the metadata of a message or artifact, and of its parts by index. artifactID is empty for a message.
+func (m *resultMetadata) add(container object, artifactID string) {
+	partsByIndex := map[int]any{}
+	index := 0
+	container.forEach("parts", func(part gjson.Result) bool {
+		if members := metadataMembers(readObject(part)); len(members) > 0 {
+			partsByIndex[index] = members
+		}
+		index++
+		return index < maxParts
+	})
+
+	entry := metadataMembers(container)
+	if len(partsByIndex) > 0 {
+		entry["parts"] = partsByIndex
+	}
+	if len(entry) == 0 {
+		return
+	}
+
+	if artifactID != "" {
+		entry["artifactId"] = artifactID
+	}
+
+	encoded, _ := json.Marshal(entry) // marshaling strings and valid JSON can't fail
+	*m = append(*m, encoded)
+}
+
+// encode returns the metadata as a single metadata.json part, or nil if there is none.
+func (m *resultMetadata) encode() []wire.ArtifactPart {
+	if len(*m) == 0 {
+		return nil
+	}
+
+	content := slices.Concat([]byte("["), bytes.Join(*m, []byte(",\n")), []byte("]"))
+	return []wire.ArtifactPart{newJSONPart(content, "metadata.json")}
+}
+
+// metadataMembers returns the non-empty descriptive members of a message, artifact or part.
+func metadataMembers(o object) map[string]any {
+	members := map[string]any{}
+	for _, name := range []string{"description", "metadata", "extensions", "referenceTaskIds"} {
+		value := compactJSON(o.get(name).Raw)
+		if !isEmptyMetadata(value) {
+			members[name] = json.RawMessage(value)
+		}
+	}
+
+	return members
+}
+
+// isEmptyMetadata reports whether compact JSON is empty, or holds only the Go SDK's marker (see unwrapData).
+func isEmptyMetadata(value []byte) bool {
+	switch string(value) {
+	case "", "null", `""`, "{}", "[]", `{"data_part_compat":true}`:
+		return true
+	default:
+		return false
+	}
+}
