@@ -10,13 +10,16 @@ import (
 )
 
 const (
+	// adkFunction is the function that ADK calls to request a confirmation.
 	adkFunction = "adk_request_confirmation"
-	// adkDefaultHint is the beginning of ADK's default hint, which is meant for programmers and isn't shown.
+	// adkDefaultHint is the prefix of ADK's default hint, which addresses developers and is not displayed.
 	adkDefaultHint = "Please approve or reject the tool call "
 )
 
-// adk is the tool confirmation of Google's Agent Development Kit for Python, Go and JavaScript. ADK wraps each tool
-// call that waits in a call of adkFunction. The tool runs when the reply has a function response for that wrapper.
+// adk implements the tool confirmations of Google's Agent Development Kit (Python 2.5, Go 2.2, JavaScript 2.0).
+//
+// ADK wraps each pending tool call in a call to adkFunction. The tool runs only if the reply contains a function
+// response for that wrapper. See https://github.com/google/adk-python/issues/6721.
 type adk struct{}
 
 func (adk) Filename() string { return "adk-confirmation.json" }
@@ -28,31 +31,45 @@ func (adk) Find(q *Question) string {
 			calls = append(calls, q.consume(part))
 		}
 	}
+
 	return joinJSON(calls)
 }
 
-func (adk) Read(request gjson.Result) Request {
-	r := Request{IsApproval: true}
-	for _, call := range request.Array() {
-		if call.Get("id").Str == "" || !call.Get("args.originalFunctionCall").IsObject() {
+func (adk) Read(stored gjson.Result) Request {
+	request := Request{IsApproval: true}
+	for _, wrapper := range stored.Array() {
+		if wrapper.Get("id").Str == "" || !wrapper.Get("args.originalFunctionCall").IsObject() {
 			return Request{}
 		}
-		r.addCall(call.Get("args.originalFunctionCall.name").Str, call.Get("args.originalFunctionCall.args"))
-		if hint := call.Get("args.toolConfirmation.hint"); !strings.HasPrefix(hint.Str, adkDefaultHint) {
-			r.addNote(hint)
+
+		tool := wrapper.Get("args.originalFunctionCall.name").Str
+		request.addCall(tool, wrapper.Get("args.originalFunctionCall.args"))
+
+		if hint := wrapper.Get("args.toolConfirmation.hint"); !strings.HasPrefix(hint.Str, adkDefaultHint) {
+			request.addNote(hint)
 		}
-		r.addNote(call.Get("args.toolConfirmation.payload"))
+		request.addNote(wrapper.Get("args.toolConfirmation.payload"))
 	}
-	r.encode = func(a *Answer) error {
-		if a.Decision == "" {
-			return errNoDecision
-		}
-		var responses []object
-		for _, id := range listTexts(request.Get("#.id")) {
-			response := object{"confirmed": a.Decision == Approve}
-			responses = append(responses, object{"id": id, "name": adkFunction, "response": response})
-		}
-		return a.sendOnlyData(object{"adk_type": "function_response"}, responses...)
+
+	request.encode = func(answer *Answer) error {
+		return encodeADKResponses(answer, nonEmptyStrings(stored.Get("#.id")))
 	}
-	return r
+	return request
+}
+
+func encodeADKResponses(answer *Answer, callIDs []string) error {
+	if answer.Decision == "" {
+		return errNoDecision
+	}
+
+	var responses []object
+	for _, id := range callIDs {
+		responses = append(responses, object{
+			"id":       id,
+			"name":     adkFunction,
+			"response": object{"confirmed": answer.Decision == Approve},
+		})
+	}
+
+	return answer.setDataParts(object{"adk_type": "function_response"}, responses...)
 }

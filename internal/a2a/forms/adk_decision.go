@@ -8,23 +8,30 @@ import (
 	"strings"
 )
 
-// adkResponse matches the data of a response, as the API server writes it.
+// adkResponse matches the data of a confirmation response, as serialized by the API server.
 var adkResponse = regexp.MustCompile(
 	`^\{"id":"[^"\\]*","name":"` + adkFunction + `","response":\{"confirmed":(true|false)\}\}$`)
 
-// DescribeConfirmation returns "approved" or "rejected" for the data parts of a reply in ADK's form, joined with
-// spaces. It returns nothing if the parts have any other content or differ in their decisions.
-func DescribeConfirmation(data string) (decision string) {
+// DescribeConfirmation summarizes an ADK reply as "approved" or "rejected". data holds the reply's data parts,
+// separated by spaces. It returns "" if the parts contain anything else, or if their decisions differ.
+func DescribeConfirmation(data string) string {
+	var summary string
 	for part := range strings.SplitSeq(data, " ") {
 		match := adkResponse.FindStringSubmatch(part)
 		if match == nil {
 			return ""
 		}
-		word := map[string]string{"true": "approved", "false": "rejected"}[match[1]]
-		if decision != "" && decision != word {
+
+		decision := "rejected"
+		if match[1] == "true" {
+			decision = "approved"
+		}
+
+		if summary != "" && summary != decision {
 			return ""
 		}
-		decision = word
+		summary = decision
 	}
-	return decision
+
+	return summary
 }

@@ -10,13 +10,18 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// schemaMembers are the names under which agents put a JSON Schema into data or metadata. MCP uses requestedSchema.
+// maxFlatSchemaBytes limits the untrusted JSON that the manager parses as a candidate schema on every poll.
+const maxFlatSchemaBytes = 64 << 10
+
+// schemaMembers are the data and metadata keys that may hold a JSON Schema. MCP uses requestedSchema.
 var schemaMembers = []string{
 	"schema", "requestedSchema", "inputSchema", "input_schema", "responseSchema", "response_schema", "form",
 }
 
-// flatSchema is a JSON Schema of strings, numbers, booleans and enums that no framework's form wraps. The reply is a
-// data part with the values.
+var scalarTypes = []string{"string", "number", "integer", "boolean"}
+
+// flatSchema is the framework-independent fallback for a JSON Schema of strings, numbers, booleans and enums. The reply
+// is a data part with the values.
 type flatSchema struct{}
 
 func (flatSchema) Filename() string { return "input-schema.json" }
@@ -27,63 +32,83 @@ func (flatSchema) Find(q *Question) string {
 			return q.consume(part)
 		}
 	}
-	_, schema := findFlatSchema(q.Metadata) // the other metadata may change between two polls
+
+	// Keep only the schema, because the rest of the metadata may change between polls.
+	_, schema := findFlatSchema(q.Metadata)
 	return schema.Raw
 }
 
-// findFlatSchema returns the value if it is a flat schema, or else its member that is one, with the member's name.
+func (flatSchema) Read(stored gjson.Result) Request {
+	member, schema := findFlatSchema(stored)
+	if !schema.Exists() {
+		return Request{}
+	}
+
+	request := parseSchema(schema)
+	request.addNote(schema.Get("description"))
+	if member != "" {
+		request.addSiblingNotes(stored, member)
+	}
+
+	request.encode = func(answer *Answer) error {
+		// Text that can't fill the form is passed through, since nothing indicates that the agent accepts only data.
+		if answer.isTextOnly() && (request.IsApproval || len(request.Fields) > 1) {
+			return answer.prependTextParts()
+		}
+		return request.encodeAsData(answer)
+	}
+	return request.withoutCommentField()
+}
+
+// addSiblingNotes adds the members next to the schema as notes, because they may affect the user's decision.
+func (s *schemaRequest) addSiblingNotes(parent gjson.Result, schemaMember string) {
+	var details []string
+	for name, value := range parent.ForEach {
+		if name.Str == schemaMember {
+			continue
+		}
+
+		if name.Str == "message" || name.Str == "instructions" {
+			s.addNote(value)
+		} else {
+			details = append(details, name.Str+": "+formatValue(value))
+		}
+	}
+
+	if len(details) > 0 {
+		s.Notes = append(s.Notes, strings.Join(details, "\n"))
+	}
+}
+
+// findFlatSchema searches a value and its schemaMembers for a flat schema. member is empty if the value itself is one.
 func findFlatSchema(value gjson.Result) (member string, schema gjson.Result) {
 	if isFlatSchema(value) {
 		return "", value
 	}
+
 	for name, candidate := range value.ForEach {
 		if slices.Contains(schemaMembers, name.Str) && isFlatSchema(candidate) {
 			return name.Str, candidate
 		}
 	}
+
 	return "", gjson.Result{}
 }
 
 func isFlatSchema(value gjson.Result) bool {
-	if len(value.Raw) > maxFlatSchemaBytes || value.Get("type").Str != "object" || !value.Get("properties").IsObject() {
+	if len(value.Raw) > maxFlatSchemaBytes {
 		return false
 	}
-	s := readSchema(value)
-	return (s.IsApproval || len(s.Fields) > 0) && !slices.ContainsFunc(s.Fields, func(f Field) bool {
-		return !slices.Contains([]string{"string", "number", "integer", "boolean"}, f.Type) && len(f.Choices) == 0
-	})
-}
+	if value.Get("type").Str != "object" || !value.Get("properties").IsObject() {
+		return false
+	}
 
-// Read shows the members beside the schema as notes, because a person may decide on them.
-func (flatSchema) Read(request gjson.Result) Request {
-	member, value := findFlatSchema(request)
-	if !value.Exists() {
-		return Request{}
-	}
-	s := readSchema(value)
-	s.addNote(value.Get("description"))
-	var others []string
-	for name, other := range request.ForEach {
-		switch {
-		case member == "", name.Str == member:
-		case name.Str == "message", name.Str == "instructions":
-			s.addNote(other)
-		default:
-			others = append(others, name.Str+": "+formatValue(other))
+	request := parseSchema(value)
+	for _, field := range request.Fields {
+		if !slices.Contains(scalarTypes, field.Type) && len(field.Choices) == 0 {
+			return false
 		}
 	}
-	if len(others) > 0 {
-		s.Notes = append(s.Notes, strings.Join(others, "\n"))
-	}
-	s.encode = func(a *Answer) error {
-		if a.Decision == "" && len(a.Values) == 0 && a.Text != "" && (s.IsApproval || len(s.Fields) > 1) {
-			return a.addWords() // nothing says that this agent takes only data
-		}
-		input, err := s.readObject(a, nil)
-		if err != nil {
-			return err
-		}
-		return a.sendOnlyData(nil, input)
-	}
-	return s.withoutCommentField()
+
+	return request.hasProperties()
 }

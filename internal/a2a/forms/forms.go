@@ -1,10 +1,11 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package forms knows how each framework asks for an approval or for values, and which reply it needs.
+// Package forms implements the conventions by which agent frameworks request approvals and input values.
 //
-// The manager finds the request in a question, and stores it as a part, which the question's digest covers. The plugin
-// reads that part, shows it, and encodes a person's answer. docs/contributing/development.md says how to add a form.
+// The manager extracts the request from a question and stores it as a part, so that the question digest covers it. The
+// kubectl plugin and the web UI display that part and encode the user's answer in the format that the framework
+// expects. To support another framework, see "Add an approval form" in docs/contributing/development.md.
 package forms
 
 import (
@@ -21,23 +22,33 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// Form is one framework's way to ask for an approval or for values.
+// Form is one framework's convention for requesting an approval or input values.
 type Form interface {
-	// Filename names the request among the stored parts of a question.
+	// Filename returns the name under which the request is stored among the parts of a question.
 	Filename() string
-	// Find returns the request in a question as JSON; empty if the question has another form. The question's digest
-	// covers the request. So the request must include everything that a person decides on, and nothing that changes
-	// between two polls.
+
+	// Find returns the request in a question as JSON, or "" if the question doesn't use this form. The question digest
+	// covers the request, so it must include everything that the user decides on, and nothing that changes between
+	// polls.
 	Find(q *Question) string
-	// Read interprets what Find returned. If the request is malformed or of an unknown type, it returns a Request
-	// without an encode function.
+
+	// Read parses a request returned by Find. If the request is malformed or of an unknown type, the result has no
+	// encode function.
 	Read(request gjson.Result) Request
 }
 
-// All lists the forms in the order in which they are tried. The first form that finds a request applies.
-var All = []Form{kagent{}, structuredInput{}, adk{}, mastra{}, strands{}, langGraph{}, flatSchema{}}
+// All lists the forms in the order in which they are tried. The first one that finds a request wins.
+var All = []Form{
+	kagent{},
+	structuredInput{},
+	adk{},
+	mastra{},
+	strands{},
+	langGraph{},
+	flatSchema{},
+}
 
-// ByFilename returns the form that stores its request under a name; nil if there is none.
+// ByFilename returns the form that stores its request under the given name, or nil if there is none.
 func ByFilename(name string) Form {
 	for _, form := range All {
 		if form.Filename() == name {
@@ -47,133 +58,125 @@ func ByFilename(name string) Form {
 	return nil
 }
 
-// Question is the status message and the last artifact of a task that waits for input.
+// Question holds the status message and the last artifact of a task that is waiting for input.
 type Question struct {
-	// Metadata and Parts are those of the state's message.
+	// Metadata is the metadata of the status message.
 	Metadata gjson.Result
-	Parts    []Part
-	// Artifact has the parts of the task's last artifact, and ArtifactName its name.
-	Artifact     []Part
+	// Parts are the data parts of the status message.
+	Parts []Part
+	// Artifact holds the data parts of the task's last artifact.
+	Artifact []Part
+	// ArtifactName is the name of that artifact.
 	ArtifactName string
-	// Replaced is the data of the parts that the request stands for. These parts are neither stored nor shown.
+	// Replaced is set by Form.Find to the data of the parts that the request replaces. Those parts are neither stored
+	// nor displayed.
 	Replaced []string
 }
 
-// Part is a data part.
-type Part struct{ Data, Metadata gjson.Result }
-
-// consume returns a part's data, and marks the part as covered by the request, so that it isn't stored twice.
-func (q *Question) consume(p Part) string {
-	q.Replaced = append(q.Replaced, p.Data.Raw)
-	return p.Data.Raw
+// Part is an A2A data part.
+type Part struct {
+	// Data is the part's content.
+	Data gjson.Result
+	// Metadata is the part's metadata, if any.
+	Metadata gjson.Result
 }
 
-// Request is what a form asks for. It is empty for a plain question, whose reply is a text.
+// consume returns a part's data and marks the part as replaced by the request, so that it isn't stored twice.
+func (q *Question) consume(part Part) string {
+	q.Replaced = append(q.Replaced, part.Data.Raw)
+	return part.Data.Raw
+}
+
+// Request describes what an agent asks for. The zero value is a plain question that takes a text reply.
 type Request struct {
-	// IsApproval says that the reply needs a Decision.
+	// IsApproval is true if the reply requires a Decision.
 	IsApproval bool
-	// Calls are the tool calls that wait for the reply. A decision approves or rejects all of them.
+	// Calls are the pending tool calls. A decision approves or rejects all of them.
 	Calls []Call
 	// Fields are the values that the agent asks for.
 	Fields []Field
-	// Notes are texts of the request to show to the person, such as a hint.
+	// Notes are additional texts to display, such as a hint.
 	Notes []string
 
-	// extension is the URI of the extension that the agent asks through, if any.
+	// extension is the URI of the A2A extension that the request uses, if any.
 	extension string
-	// encode adds the reply to a.Message.
-	encode func(a *Answer) error
-}
-
-// Call is a tool call. Its members have one line each, and no invisible characters.
-type Call struct {
-	Name string
-	// Arguments are JSON.
-	Arguments string
-}
-
-func (c Call) String() string { return c.Name + " " + c.Arguments }
-
-// Argument is one argument of a call. Neither field has characters that a reader wouldn't see.
-type Argument struct{ Name, Value string }
-
-// ListArguments returns the members of the call's arguments. Values are JSON, so that "0" and 0 look different.
-// Arguments that aren't an object are one entry without a name.
-func (c Call) ListArguments() (list []Argument) {
-	arguments := gjson.Parse(c.Arguments)
-	if !arguments.IsObject() {
-		return []Argument{{Value: c.Arguments}}
-	}
-	for name, value := range arguments.ForEach {
-		if plainName.MatchString(name.Str) {
-			name.Raw = name.Str
-		}
-		list = append(list, Argument{name.Raw, value.Raw})
-	}
-	return list
+	// encode adds the reply to answer.Message.
+	encode func(answer *Answer) error
 }
 
 // Field is a value that the agent asks for.
 type Field struct {
-	// Name is the key in Answer.Values: a property's name, or a question's position from 1.
+	// Name is the key in Answer.Values, such as a property name or the 1-based position of a question.
 	Name string
-	// Title is the short name of a schema's property; empty for a field of another origin.
+	// Title is the short name of a schema property. It is empty for other fields.
 	Title string
 	// Label is the agent's question or description. It may be empty.
 	Label string
-	// Type is a JSON Schema type. Values of other types than string are written as JSON.
+	// Type is a JSON Schema type. Values of any type but string are entered as JSON.
 	Type string
-	// Choices are the allowed values. Without choices, any value is allowed.
+	// Choices are the allowed values. If it is empty, any value is allowed.
 	Choices []string
-	// IsMultiple says that the field takes several values.
+	// IsMultiple is true if the field accepts several values.
 	IsMultiple bool
+	// IsRequired is true if the field must have a value.
 	IsRequired bool
 }
 
-// plainName matches the tool names that are safe to show without quotes. Other names could imitate arguments.
-var plainName = regexp.MustCompile(`^[\w.:/-]+$`)
-
-func (r *Request) addCall(name string, arguments gjson.Result) {
-	if !plainName.MatchString(name) {
-		name = strconv.QuoteToASCII(name)
-	}
-	r.Calls = append(r.Calls, Call{Name: name, Arguments: formatJSON(cmp.Or(arguments.Raw, "{}"))})
+// Call is a tool call prepared for display. Each field is a single line with invisible characters escaped.
+type Call struct {
+	// Name is the name of the tool.
+	Name string
+	// Arguments holds the arguments as JSON.
+	Arguments string
 }
 
-// addNote adds a text as it is, and any other value as JSON.
-func (r *Request) addNote(value gjson.Result) {
-	if text := formatValue(value); text != "" {
-		r.Notes = append(r.Notes, text)
-	}
+// Argument is one argument of a Call, with invisible characters escaped.
+type Argument struct {
+	// Name is the name of the parameter, quoted if it contains unusual characters.
+	Name string
+	// Value is JSON, so that "0" and 0 can be told apart.
+	Value string
 }
 
-func formatValue(value gjson.Result) string {
-	if value.Type == gjson.String || value.Type == gjson.Null {
-		return value.Str
-	}
-	return formatJSON(value.Raw)
+// String returns the name of the tool followed by its arguments.
+func (c Call) String() string {
+	return c.Name + " " + c.Arguments
 }
 
-// formatJSON returns JSON in one line. It escapes the characters that a reader wouldn't see.
-func formatJSON(raw string) string {
-	var compact bytes.Buffer
-	if json.Compact(&compact, []byte(raw)) == nil {
-		raw = compact.String()
+// ListArguments splits the call's arguments by name. If they are not a JSON object, it returns one unnamed entry.
+func (c Call) ListArguments() []Argument {
+	parsed := gjson.Parse(c.Arguments)
+	if !parsed.IsObject() {
+		return []Argument{{Value: c.Arguments}}
 	}
-	var out strings.Builder
-	for _, r := range raw {
-		if unicode.IsPrint(r) {
-			out.WriteRune(r)
-			continue
+
+	var arguments []Argument
+	for key, value := range parsed.ForEach {
+		name := key.Raw
+		if plainName.MatchString(key.Str) {
+			name = key.Str
 		}
-		for _, unit := range utf16.AppendRune(nil, r) {
-			fmt.Fprintf(&out, `\u%04x`, unit)
-		}
+		arguments = append(arguments, Argument{Name: name, Value: value.Raw})
 	}
-	return out.String()
+
+	return arguments
 }
 
-// TextWithNotes returns the text of a question, followed by those notes of the request that it lacks.
+// Describe renders the request and the agent's text for display. The tool calls and their count come first, where the
+// text can neither imitate them nor push them out of a preview.
+func (r *Request) Describe(text string) string {
+	text = cmp.Or(r.TextWithNotes(text), r.fieldLabels())
+	if len(r.Calls) == 0 {
+		return text
+	}
+
+	if r.IsApproval {
+		return strings.TrimSpace("Approve " + r.callSummary() + "?\n" + text)
+	}
+	return strings.TrimSpace("Input for " + r.callSummary() + ":\n" + text)
+}
+
+// TextWithNotes returns the text of a question, followed by the notes that it doesn't already contain.
 func (r *Request) TextWithNotes(text string) string {
 	lines := []string{text}
 	for _, note := range r.Notes {
@@ -181,34 +184,80 @@ func (r *Request) TextWithNotes(text string) string {
 			lines = append(lines, note)
 		}
 	}
+
 	return strings.Trim(strings.Join(lines, "\n"), "\n")
 }
 
-// Describe returns a question for people. The calls and their number come first, where the agent's text can't imitate
-// them or push them out of a preview.
-func (r *Request) Describe(text string) string {
-	var calls, labels []string
-	for _, call := range r.Calls {
-		calls = append(calls, call.String())
-	}
+func (r *Request) fieldLabels() string {
+	var labels []string
 	for _, field := range r.Fields {
 		labels = append(labels, cmp.Or(field.Label, field.Name))
 	}
-	text = cmp.Or(r.TextWithNotes(text), strings.Join(labels, "\n"))
-	list := strings.Join(calls, ", ")
-	if len(calls) > 1 {
-		list = fmt.Sprintf("%d calls: %s", len(calls), list)
-	}
-	switch {
-	case len(calls) == 0:
-		return text
-	case r.IsApproval:
-		return strings.TrimSpace("Approve " + list + "?\n" + text)
-	}
-	return strings.TrimSpace("Input for " + list + ":\n" + text)
+	return strings.Join(labels, "\n")
 }
 
-// joinJSON returns a JSON array of the values; empty if there are none.
+func (r *Request) callSummary() string {
+	if len(r.Calls) == 1 {
+		return r.Calls[0].String()
+	}
+
+	var calls []string
+	for _, call := range r.Calls {
+		calls = append(calls, call.String())
+	}
+	return fmt.Sprintf("%d calls: %s", len(calls), strings.Join(calls, ", "))
+}
+
+// plainName matches the names that are safe to display unquoted. Any other name could imitate arguments.
+var plainName = regexp.MustCompile(`^[\w.:/-]+$`)
+
+// addCall adds a pending tool call, escaped for display.
+func (r *Request) addCall(name string, arguments gjson.Result) {
+	if !plainName.MatchString(name) {
+		name = strconv.QuoteToASCII(name)
+	}
+
+	r.Calls = append(r.Calls, Call{Name: name, Arguments: formatJSON(cmp.Or(arguments.Raw, "{}"))})
+}
+
+// addNote adds a value as a note, unless it is missing, null or an empty string.
+func (r *Request) addNote(value gjson.Result) {
+	if text := formatValue(value); text != "" {
+		r.Notes = append(r.Notes, text)
+	}
+}
+
+// formatValue returns a string verbatim, null as "", and any other value as JSON.
+func formatValue(value gjson.Result) string {
+	if value.Type == gjson.String || value.Type == gjson.Null {
+		return value.Str
+	}
+	return formatJSON(value.Raw)
+}
+
+// formatJSON returns JSON on a single line, with invisible characters escaped.
+func formatJSON(raw string) string {
+	var compact bytes.Buffer
+	if err := json.Compact(&compact, []byte(raw)); err == nil {
+		raw = compact.String()
+	}
+
+	var escaped strings.Builder
+	for _, char := range raw {
+		if unicode.IsPrint(char) {
+			escaped.WriteRune(char)
+			continue
+		}
+
+		for _, unit := range utf16.AppendRune(nil, char) {
+			fmt.Fprintf(&escaped, `\u%04x`, unit)
+		}
+	}
+
+	return escaped.String()
+}
+
+// joinJSON returns the JSON values as an array, or "" if there are none.
 func joinJSON(values []string) string {
 	if len(values) == 0 {
 		return ""
@@ -216,9 +265,10 @@ func joinJSON(values []string) string {
 	return "[" + strings.Join(values, ",") + "]"
 }
 
-func listTexts(list gjson.Result) []string {
+// nonEmptyStrings converts the elements of a JSON array to strings, omitting empty ones.
+func nonEmptyStrings(array gjson.Result) []string {
 	var texts []string
-	for _, element := range list.Array() {
+	for _, element := range array.Array() {
 		if text := element.String(); text != "" {
 			texts = append(texts, text)
 		}

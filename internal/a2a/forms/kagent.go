@@ -11,89 +11,138 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// HITLExtension is kagent's extension for approvals and questions.
+// HITLExtension is the URI of kagent's human-in-the-loop extension for approvals and questions.
 const HITLExtension = "https://kagent.dev/extensions/hitl/v1"
 
-// kagent has the request and the reply in the metadata of the messages.
+// kagent implements HITLExtension, which carries both the request and the reply in message metadata. If a subagent
+// asks, the reply uses the IDs of the subagent's tools, which are listed under "nested".
 type kagent struct{}
 
 func (kagent) Filename() string { return "kagent-hitl-v1.json" }
 
 func (kagent) Find(q *Question) string {
-	if request := q.Metadata.Get(gjson.Escape(HITLExtension)); request.IsObject() {
-		return request.Raw
+	request := q.Metadata.Get(gjson.Escape(HITLExtension))
+	if !request.IsObject() {
+		return ""
 	}
-	return ""
+	return request.Raw
 }
 
-// Read uses the ids of a subagent's tools if a subagent asks.
-func (kagent) Read(request gjson.Result) Request {
-	r := Request{extension: HITLExtension}
-	r.addNote(request.Get("[hint,message].0"))
-	switch request.Get("type").Str {
+func (kagent) Read(stored gjson.Result) Request {
+	var request Request
+	switch stored.Get("type").Str {
 	case "tool_approval_request":
-		tools := request.Get("nested.tools").Array()
-		if len(tools) == 0 {
-			tools = request.Get("tools").Array()
-		}
-		r.IsApproval = true
-		for _, tool := range tools {
-			r.addCall(tool.Get("name").Str, tool.Get("args"))
-		}
-		r.encode = func(a *Answer) error { return r.encodeApprovals(a, tools) }
+		request = parseToolApproval(stored)
 	case "url_elicitation_request":
-		r.IsApproval = true
-		r.addCall(request.Get("server").Str, request.Get("{message,url}"))
-		r.encode = func(a *Answer) error {
-			action := map[Decision]string{Approve: "accept", Reject: "decline"}[a.Decision]
-			return r.attachHITL(a, object{"type": "url_elicitation_response", "id": request.Get("id").Str, "action": action})
-		}
+		request = parseURLElicitation(stored)
 	case "ask_user_request":
-		for i, question := range request.Get("questions").Array() {
-			r.Fields = append(r.Fields, Field{
-				Name: strconv.Itoa(i + 1), Label: question.Get("question").Str, Type: "string", IsRequired: true,
-				Choices: listTexts(question.Get("choices")), IsMultiple: question.Get("multiple").Bool(),
-			})
-		}
-		id := cmp.Or(request.Get("nested.tools.0.id").Str, request.Get("id").Str)
-		r.encode = func(a *Answer) error { return r.encodeUserAnswers(a, id) }
+		request = parseAskUser(stored)
 	}
-	return r
+
+	request.extension = HITLExtension
+	request.addNote(stored.Get("[hint,message].0"))
+	return request
 }
 
-func (r *Request) encodeApprovals(a *Answer, tools []gjson.Result) error {
+func parseToolApproval(stored gjson.Result) Request {
+	tools := stored.Get("nested.tools").Array()
+	if len(tools) == 0 {
+		tools = stored.Get("tools").Array()
+	}
+
+	request := Request{IsApproval: true}
+	for _, tool := range tools {
+		request.addCall(tool.Get("name").Str, tool.Get("args"))
+	}
+
+	request.encode = func(answer *Answer) error { return encodeToolApproval(answer, tools) }
+	return request
+}
+
+func encodeToolApproval(answer *Answer, tools []gjson.Result) error {
+	if answer.Decision == "" {
+		return errNoDecision
+	}
+
 	var approvals []object
 	for _, tool := range tools {
-		approval := object{"id": tool.Get("id").Str, "approved": a.Decision == Approve}
-		if a.Decision == Reject && a.Text != "" {
-			approval["rejection_reason"] = a.Text
+		approval := object{"id": tool.Get("id").Str, "approved": answer.Decision == Approve}
+		if answer.Decision == Reject && answer.Text != "" {
+			approval["rejection_reason"] = answer.Text
 		}
 		approvals = append(approvals, approval)
 	}
-	return r.attachHITL(a, object{"type": "tool_approval_response", "approvals": approvals})
+
+	return setHITLPayload(answer, object{"type": "tool_approval_response", "approvals": approvals})
 }
 
-func (r *Request) encodeUserAnswers(a *Answer, id string) error {
-	r.useTextAsValue(a) // kagent also takes a text that isn't among the choices
-	var answers []object
-	var texts []string
-	for _, field := range r.Fields {
-		values := a.Values[field.Name]
-		if len(values) == 0 {
-			return refuseMissing(field.Name)
-		}
-		answers, texts = append(answers, object{"answer": values}), append(texts, strings.Join(values, ", "))
-	}
-	a.Text = cmp.Or(a.Text, strings.Join(texts, "; ")) // a message needs a part
-	return r.attachHITL(a, object{"type": "ask_user_response", "id": id, "answers": answers})
+func parseURLElicitation(stored gjson.Result) Request {
+	request := Request{IsApproval: true}
+	request.addCall(stored.Get("server").Str, stored.Get("{message,url}"))
+
+	request.encode = func(answer *Answer) error { return encodeURLElicitation(answer, stored.Get("id").Str) }
+	return request
 }
 
-func (r *Request) attachHITL(a *Answer, payload object) (err error) {
-	if r.IsApproval && a.Decision == "" {
+func encodeURLElicitation(answer *Answer, id string) error {
+	if answer.Decision == "" {
 		return errNoDecision
 	}
-	if a.Message.Metadata, err = addMembers(a.Message.Metadata, object{HITLExtension: payload}); err != nil {
+
+	action := "decline"
+	if answer.Decision == Approve {
+		action = "accept"
+	}
+
+	return setHITLPayload(answer, object{"type": "url_elicitation_response", "id": id, "action": action})
+}
+
+func parseAskUser(stored gjson.Result) Request {
+	var request Request
+	for i, question := range stored.Get("questions").Array() {
+		request.Fields = append(request.Fields, Field{
+			Name:       strconv.Itoa(i + 1),
+			Label:      question.Get("question").Str,
+			Type:       "string",
+			Choices:    nonEmptyStrings(question.Get("choices")),
+			IsMultiple: question.Get("multiple").Bool(),
+			IsRequired: true,
+		})
+	}
+
+	id := cmp.Or(stored.Get("nested.tools.0.id").Str, stored.Get("id").Str)
+	request.encode = func(answer *Answer) error { return encodeAskUser(answer, &request, id) }
+	return request
+}
+
+func encodeAskUser(answer *Answer, request *Request, id string) error {
+	// The text is not validated, because kagent also accepts an answer that isn't among the choices.
+	if request.textIsValue(answer) {
+		answer.Values[request.Fields[0].Name] = []string{answer.Text}
+	}
+
+	var responses []object
+	var summaries []string
+	for _, field := range request.Fields {
+		values := answer.Values[field.Name]
+		if len(values) == 0 {
+			return missingFieldError(field.Name)
+		}
+
+		responses = append(responses, object{"answer": values})
+		summaries = append(summaries, strings.Join(values, ", "))
+	}
+
+	// A message must have at least one part.
+	answer.Text = cmp.Or(answer.Text, strings.Join(summaries, "; "))
+
+	return setHITLPayload(answer, object{"type": "ask_user_response", "id": id, "answers": responses})
+}
+
+// setHITLPayload puts the payload into the message metadata, and adds the decision and the text as parts.
+func setHITLPayload(answer *Answer, payload object) error {
+	if err := answer.setMetadata(HITLExtension, payload); err != nil {
 		return err
 	}
-	return a.addWords()
+	return answer.prependTextParts()
 }

@@ -9,95 +9,126 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// langGraph are the interrupts of LangGraph's Agent Server. They come as an artifact, and the state has no message. The
-// graph's own code reads the value that resumes it, and would take the word "reject" for true. So a decision is a
-// boolean unless the interrupt says otherwise.
+// langGraph implements the interrupts of LangGraph's Agent Server, which arrive in an artifact rather than in a status
+// message. It follows LangGraph's source, and has not been tested against a server.
+//
+// The graph's own code interprets the resume value, and would treat the string "reject" as true. A decision is
+// therefore sent as a boolean, unless the interrupt specifies another shape.
 type langGraph struct{}
+
+// resumeFunc converts an answer to the value that resumes the graph.
+type resumeFunc func(*Answer) (any, error)
 
 func (langGraph) Filename() string { return "langgraph-interrupts.json" }
 
 func (langGraph) Find(q *Question) string {
+	if q.ArtifactName != "Interrupt" {
+		return ""
+	}
+
 	var interrupts []string
 	for _, part := range q.Artifact {
-		if q.ArtifactName == "Interrupt" && part.Data.Get("value").Exists() {
+		if part.Data.Get("value").Exists() {
 			interrupts = append(interrupts, q.consume(part))
 		}
 	}
+
 	return joinJSON(interrupts)
 }
 
-// Read makes a field of each interrupt if there are several. The server takes only one part, which maps their ids to
-// values.
-func (langGraph) Read(request gjson.Result) Request {
-	interrupts := request.Array()
-	if len(interrupts) == 1 {
-		r, readValue := readInterrupt(interrupts[0])
-		r.encode = func(a *Answer) error {
-			value, err := readValue(a)
-			if err != nil {
-				return err
-			}
-			return a.sendOnlyData(nil, object{"resume": value})
-		}
-		return r
-	}
-	var r Request
-	for _, interrupt := range interrupts {
-		field := readField(interrupt.Get("id").Str, interrupt.Get("response_schema"), nil)
-		field.Label, field.IsRequired = formatValue(interrupt.Get("value")), true
-		r.Fields = append(r.Fields, field)
-	}
-	r.encode = func(a *Answer) error {
-		values, err := r.readValues(a, nil)
+func (langGraph) Read(stored gjson.Result) Request {
+	request, resumeValue := parseInterrupts(stored.Array())
+
+	request.encode = func(answer *Answer) error {
+		value, err := resumeValue(answer)
 		if err != nil {
 			return err
 		}
-		return a.sendOnlyData(nil, object{"resume": values})
+		return answer.setDataParts(nil, object{"resume": value})
 	}
-	return r
+	return request
 }
 
-// readInterrupt returns what an interrupt asks for, and a function that makes its value of an answer.
-func readInterrupt(interrupt gjson.Result) (Request, func(*Answer) (any, error)) {
-	value, responseSchema := interrupt.Get("value"), interrupt.Get("response_schema")
-	if actions := value.Get("[action_requests,actionRequests].0"); actions.IsArray() {
-		return readActions(actions.Array())
+func parseInterrupts(interrupts []gjson.Result) (Request, resumeFunc) {
+	if len(interrupts) == 1 {
+		return parseInterrupt(interrupts[0])
 	}
-	s := readSchema(responseSchema)
-	s.addNote(value)
-	if s.IsApproval || len(s.Fields) > 0 {
-		return s.withoutCommentField(), func(a *Answer) (any, error) { return s.readObject(a, nil) }
+
+	// The server accepts only one part, which maps interrupt IDs to values. Each interrupt becomes a field.
+	var request Request
+	for _, interrupt := range interrupts {
+		field := parseField(interrupt.Get("id").Str, interrupt.Get("response_schema"), nil)
+		field.Label = formatValue(interrupt.Get("value"))
+		field.IsRequired = true
+		request.Fields = append(request.Fields, field)
 	}
-	r, field := s.Request, readField("value", responseSchema, nil)
+
+	return request, func(answer *Answer) (any, error) {
+		return request.fieldValues(answer, nil)
+	}
+}
+
+// parseInterrupt parses an interrupt that asks for tool approvals, for an object or for a single value.
+func parseInterrupt(interrupt gjson.Result) (Request, resumeFunc) {
+	prompt := interrupt.Get("value")
+	if actions := prompt.Get("[action_requests,actionRequests].0"); actions.IsArray() {
+		return parseActionRequests(actions.Array())
+	}
+
+	schema := interrupt.Get("response_schema")
+	request := parseSchema(schema)
+	if !request.hasProperties() {
+		return parseValueInterrupt(prompt, schema)
+	}
+
+	request.addNote(prompt)
+	return request.withoutCommentField(), func(answer *Answer) (any, error) {
+		return request.propertyValues(answer, nil)
+	}
+}
+
+// parseValueInterrupt parses an interrupt whose schema is missing or describes a single value.
+func parseValueInterrupt(prompt, schema gjson.Result) (Request, resumeFunc) {
+	field := parseField("value", schema, nil)
 	field.IsRequired = true
-	only := Request{Fields: []Field{field}}
-	if r.IsApproval = field.Type == "boolean" && !field.IsMultiple; !r.IsApproval && field.Type != "" {
-		r.Fields = only.Fields
+	valueRequest := Request{Fields: []Field{field}}
+
+	// An untyped value is not presented as a field, so that the user can give either a decision or text.
+	request := Request{IsApproval: field.isSingleBoolean()}
+	if !request.IsApproval && field.Type != "" {
+		request.Fields = valueRequest.Fields
 	}
-	return r, func(a *Answer) (any, error) {
-		if a.Decision != "" {
-			return a.Decision == Approve, nil
+	request.addNote(prompt)
+
+	return request, func(answer *Answer) (any, error) {
+		if answer.Decision != "" {
+			return answer.Decision == Approve, nil
 		}
-		values, err := only.readValues(a, nil)
+
+		values, err := valueRequest.fieldValues(answer, nil)
 		return values[field.Name], err
 	}
 }
 
-// readActions reads the tool calls of LangChain's HumanInTheLoopMiddleware, which needs a decision for each.
-func readActions(actions []gjson.Result) (Request, func(*Answer) (any, error)) {
-	r := Request{IsApproval: true}
+// parseActionRequests parses the tool calls of LangChain's HumanInTheLoopMiddleware, which expects a decision for each.
+func parseActionRequests(actions []gjson.Result) (Request, resumeFunc) {
+	request := Request{IsApproval: true}
 	for _, action := range actions {
-		r.addCall(action.Get("name").Str, action.Get("[args,arguments].0"))
-		r.addNote(action.Get("description"))
+		request.addCall(action.Get("name").Str, action.Get("[args,arguments].0"))
+		request.addNote(action.Get("description"))
 	}
-	return r, func(a *Answer) (any, error) {
-		if a.Decision == "" {
+
+	return request, func(answer *Answer) (any, error) {
+		if answer.Decision == "" {
 			return nil, errNoDecision
 		}
-		decision := object{"type": a.Decision}
-		if a.Decision == Reject && a.Text != "" {
-			decision["message"], a.Text = a.Text, ""
+
+		decision := object{"type": answer.Decision}
+		if answer.Decision == Reject && answer.Text != "" {
+			decision["message"] = answer.Text
+			answer.Text = ""
 		}
+
 		return object{"decisions": slices.Repeat([]object{decision}, len(actions))}, nil
 	}
 }

@@ -11,59 +11,77 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// mastra is a suspended run of Mastra: a tool that requires approval, or one that has called suspend(). The run resumes
-// on a data part that matches resumeSchema.
+// mastraBookkeeping lists the members of a suspended tool call that can change while the question stays the same.
+var mastraBookkeeping = []string{"updatedAt", "usage", "providerMetadata", "resumeSchema"}
+
+// mastra implements the suspended runs of Mastra 1.85. A run is suspended when a tool requires approval or calls
+// suspend(). It resumes on a data part that matches resumeSchema.
 type mastra struct{}
 
 func (mastra) Filename() string { return "mastra-suspension.json" }
 
-// Find leaves out the bookkeeping of a tool call, which changes while the question stays the same. If the part has
-// members besides suspendPayload and resumeSchema, Find doesn't consume it, so that the operator stores the part too.
 func (mastra) Find(q *Question) string {
 	for _, part := range q.Parts {
-		payload, resumeSchema := part.Data.Get("suspendPayload"), cmp.Or(part.Data.Get("resumeSchema").Raw, "null")
+		payload := part.Data.Get("suspendPayload")
 		if !payload.IsObject() {
 			continue
 		}
-		var members []string
-		isToolCall := payload.Get("toolCallId").Exists()
-		for name, value := range payload.ForEach {
-			isBookkeeping := slices.Contains([]string{"updatedAt", "usage", "providerMetadata", "resumeSchema"}, name.Str)
-			if !isBookkeeping || !isToolCall {
-				members = append(members, name.Raw+":"+value.Raw)
-			}
-		}
-		others := part.Data.Map()
-		delete(others, "resumeSchema")
-		if len(others) == 1 {
+
+		// If the part has members that the request doesn't cover, leave it to be stored as well.
+		uncovered := part.Data.Map()
+		delete(uncovered, "suspendPayload")
+		delete(uncovered, "resumeSchema")
+		if len(uncovered) == 0 {
 			q.consume(part)
 		}
-		return `{"suspendPayload":{` + strings.Join(members, ",") + `},"resumeSchema":` + resumeSchema + "}"
+
+		resumeSchema := cmp.Or(part.Data.Get("resumeSchema").Raw, "null")
+		return `{"suspendPayload":` + withoutBookkeeping(payload) + `,"resumeSchema":` + resumeSchema + "}"
 	}
+
 	return ""
 }
 
-func (mastra) Read(request gjson.Result) Request {
-	s := readSchema(gjson.Parse(request.Get("resumeSchema").String())) // Mastra sends the schema as a string
-	if payload := request.Get("suspendPayload"); payload.Get("toolName").Exists() {
-		s.addCall(payload.Get("toolName").Str, payload.Get("args"))
-		s.addNote(payload.Get("suspendPayload"))
+// withoutBookkeeping returns a suspend payload as JSON, omitting mastraBookkeeping if the payload is a tool call.
+func withoutBookkeeping(payload gjson.Result) string {
+	isToolCall := payload.Get("toolCallId").Exists()
+
+	var members []string
+	for name, value := range payload.ForEach {
+		if isToolCall && slices.Contains(mastraBookkeeping, name.Str) {
+			continue
+		}
+		members = append(members, name.Raw+":"+value.Raw)
+	}
+
+	return "{" + strings.Join(members, ",") + "}"
+}
+
+func (mastra) Read(stored gjson.Result) Request {
+	// Mastra sends the schema as a JSON-encoded string.
+	request := parseSchema(gjson.Parse(stored.Get("resumeSchema").String()))
+
+	payload := stored.Get("suspendPayload")
+	if tool := payload.Get("toolName"); tool.Exists() {
+		request.addCall(tool.Str, payload.Get("args"))
+		request.addNote(payload.Get("suspendPayload"))
 	} else {
-		s.addNote(payload)
+		request.addNote(payload)
 	}
-	s.encode = func(a *Answer) error {
-		if !s.IsApproval && len(s.Fields) == 0 {
-			// Only an object can be data. Mastra reads a text as JSON, and a tool would take the word "reject" for true.
-			if a.Decision != "" {
-				return refuse("decision", "the agent doesn't say how to approve", "give the value as a text or as data")
-			}
-			return a.addWords()
-		}
-		input, err := s.readObject(a, nil)
-		if err != nil {
-			return err
-		}
-		return a.sendOnlyData(nil, input)
+
+	request.encode = request.encodeAsData
+	if !request.hasProperties() {
+		request.encode = encodeMastraText
 	}
-	return s.withoutCommentField()
+	return request.withoutCommentField()
+}
+
+// encodeMastraText encodes the answer as text, which Mastra parses as JSON. A data part could only carry an object.
+func encodeMastraText(answer *Answer) error {
+	// The tool would treat the string "reject" as true.
+	if answer.Decision != "" {
+		return answerError("decision", "the agent doesn't say how to approve", "give the value as a text or as data")
+	}
+
+	return answer.prependTextParts()
 }

@@ -18,222 +18,320 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// Decision is the reply to a request for approval. If a question has no form, the decision is sent as
-// the text "approve" or "reject".
+// Decision is the answer to an approval request. For a question without a form, it is sent as plain text.
 type Decision string
 
-// The decisions.
 const (
+	// Approve allows all pending calls.
 	Approve Decision = "approve"
-	Reject  Decision = "reject"
+	// Reject denies all pending calls.
+	Reject Decision = "reject"
 )
 
-// Answer is what a person entered.
+// Answer is the user's input for a Request.
 type Answer struct {
+	// Decision is empty if the user neither approved nor rejected.
 	Decision Decision
-	// Values are those of the form's fields, by name. Empty strings don't count.
+	// Values maps field names to their values. Empty strings are ignored.
 	Values map[string][]string
-	// Text is the reply to a plain question or to a form's only field. Otherwise it is a comment.
+	// Text answers a plain question or a form's only field. Otherwise it is a comment.
 	Text string
-	// Message has further parts and metadata. Without a decision and values, it may be a reply written by hand.
+	// Message holds additional parts and metadata. Without a Decision or Values, it may be a handwritten reply.
 	Message v1alpha1.MessageTemplate
-	// Author is the user who replies; may be empty in a manifest for Git.
+	// Author is the replying user. It may be empty in a manifest that is generated for Git.
 	Author string
 }
 
-// Read interprets a stored request. If it is unreadable, only a reply written by hand can be sent.
+// object is a JSON object.
+type object = map[string]any
+
+var errNoDecision = answerError("decision", "the agent asks for approval", "approve or reject")
+
+// Read parses a stored request. If the content is unreadable, the returned Request accepts only a handwritten reply.
 func Read(form Form, content []byte) Request {
-	r := form.Read(gjson.ParseBytes(content))
-	if r.encode == nil || len(content) == 0 {
-		r = Request{extension: r.extension}
-		remedy := "write the reply yourself with --part"
-		if r.extension != "" {
-			remedy = "write the payload yourself and give --extension " + r.extension
-		}
-		r.encode = func(*Answer) error {
-			return refuse(form.Filename(),
+	request := form.Read(gjson.ParseBytes(content))
+	if request.encode == nil || len(content) == 0 {
+		return unreadableRequest(form, request.extension)
+	}
+
+	return request
+}
+
+func unreadableRequest(form Form, extension string) Request {
+	remedy := "write the reply yourself with --part"
+	if extension != "" {
+		remedy = "write the payload yourself and give --extension " + extension
+	}
+
+	return Request{
+		extension: extension,
+		encode: func(*Answer) error {
+			return answerError(form.Filename(),
 				"the reply needs the ids in this request, which is unreadable or of an unknown type",
 				"get access to it, or "+remedy)
-		}
+		},
 	}
-	return r
 }
 
-// Encode returns the message that the agent needs.
-func (r *Request) Encode(a Answer) (v1alpha1.MessageTemplate, error) {
-	a.Message = *a.Message.DeepCopy()
-	err := r.checkAnswer(&a)
-	switch {
-	case err != nil:
-	case r.encode == nil, r.isHandwritten(&a):
-		err = a.addWords()
-	default:
-		err = r.encode(&a)
-		if r.extension != "" && !slices.Contains(a.Message.Extensions, r.extension) {
-			a.Message.Extensions = append(a.Message.Extensions, r.extension)
-		}
+// Encode converts an answer to the message that the agent expects. If the answer doesn't fit the request, it returns
+// an error that is suitable for display to the user.
+func (r *Request) Encode(answer Answer) (v1alpha1.MessageTemplate, error) {
+	answer.Message = *answer.Message.DeepCopy()
+	if err := r.normalizeAnswer(&answer); err != nil {
+		return answer.Message, err
 	}
-	return a.Message, err
+
+	if r.encode == nil || r.isHandwritten(&answer) {
+		err := answer.prependTextParts()
+		return answer.Message, err
+	}
+
+	err := r.encode(&answer)
+	if r.extension != "" && !slices.Contains(answer.Message.Extensions, r.extension) {
+		answer.Message.Extensions = append(answer.Message.Extensions, r.extension)
+	}
+
+	return answer.Message, err
 }
 
-// isHandwritten reports whether the person has written the payload: for the form's extension, or else as a data part.
-func (r *Request) isHandwritten(a *Answer) bool {
-	if a.Decision != "" || len(a.Values) > 0 {
+// normalizeAnswer validates an answer against the request, and replaces its Values with a copy without empty strings.
+func (r *Request) normalizeAnswer(answer *Answer) error {
+	if !utf8.ValidString(answer.Text) {
+		return answerError("text", "it isn't UTF-8", "attach it as a file")
+	}
+	if err := r.validateDecision(answer.Decision); err != nil {
+		return err
+	}
+
+	normalized := map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(answer.Values)) {
+		index := slices.IndexFunc(r.Fields, func(field Field) bool { return field.Name == name })
+		if index < 0 {
+			return answerError("field "+name, "the agent doesn't ask for it", "leave it out")
+		}
+
+		values, err := r.Fields[index].normalizeValues(answer.Values[name])
+		if err != nil {
+			return err
+		}
+		if len(values) > 0 {
+			normalized[name] = values
+		}
+	}
+
+	answer.Values = normalized
+	return nil
+}
+
+func (r *Request) validateDecision(decision Decision) error {
+	if decision == "" {
+		return nil
+	}
+
+	if decision != Approve && decision != Reject {
+		return answerError("decision", fmt.Sprintf("there is no %q", decision), "approve or reject")
+	}
+	if !r.IsApproval && len(r.Fields) > 0 {
+		return answerError("decision", "the agent doesn't ask for approval", "give the values that it asks for")
+	}
+	return nil
+}
+
+// normalizeValues returns the non-empty values, or an error if the field doesn't accept them.
+func (f Field) normalizeValues(values []string) ([]string, error) {
+	var accepted []string
+	for _, value := range values {
+		if value == "" {
+			continue
+		}
+
+		if len(f.Choices) > 0 && !slices.Contains(f.Choices, value) {
+			return nil, answerError("field "+f.Name, fmt.Sprintf("there is no choice %q", value),
+				"give one of "+strings.Join(f.Choices, ", "))
+		}
+		if len(accepted) > 0 && !f.IsMultiple {
+			return nil, answerError("field "+f.Name, "it has several values", "give one")
+		}
+
+		accepted = append(accepted, value)
+	}
+
+	return accepted, nil
+}
+
+// isHandwritten reports whether the user supplied the payload directly: through the form's extension if it has one,
+// and as a data part otherwise.
+func (r *Request) isHandwritten(answer *Answer) bool {
+	if answer.isStructured() {
 		return false
 	}
+
 	if r.extension != "" {
-		return slices.Contains(a.Message.Extensions, r.extension)
+		return slices.Contains(answer.Message.Extensions, r.extension)
 	}
-	return slices.ContainsFunc(a.Message.Parts, hasData)
+	return slices.ContainsFunc(answer.Message.Parts, hasData)
 }
 
-func hasData(p v1alpha1.Part) bool { return p.Data != nil }
+// isStructured reports whether the answer has a decision or field values.
+func (a *Answer) isStructured() bool {
+	return a.Decision != "" || len(a.Values) > 0
+}
 
-// addWords puts the decision and the text in front of the message's parts.
-func (a *Answer) addWords() error {
+// isTextOnly reports whether the answer has text, but neither a decision nor field values.
+func (a *Answer) isTextOnly() bool {
+	return a.Text != "" && !a.isStructured()
+}
+
+// prependTextParts inserts the decision and the text before the message's other parts.
+func (a *Answer) prependTextParts() error {
 	for _, text := range []string{a.Text, string(a.Decision)} {
 		if text != "" {
 			a.Message.Parts = slices.Insert(a.Message.Parts, 0, v1alpha1.Part{Text: &text})
 		}
 	}
+
 	if len(a.Message.Parts) == 0 {
 		return errors.New("reply: there is nothing to send")
 	}
 	return nil
 }
 
-// sendOnlyData makes the values the message's only parts, each with the metadata unless that is nil. Some frameworks
-// take any other part for a new request, or refuse it. So a.Text, unless it is empty, goes into the message's metadata
-// as "comment". A form that has put a.Text into the values must clear it first.
-func (a *Answer) sendOnlyData(metadata object, values ...object) (err error) {
+// setDataParts makes the values the message's only parts. Each part gets the metadata, which may be nil.
+//
+// A framework may treat any other part as a new request, or reject it. LangGraph, for example, accepts only one part.
+// a.Text is therefore stored under "comment" in the message metadata. A form that has already put the text into the
+// values must clear it first.
+func (a *Answer) setDataParts(metadata object, values ...object) error {
 	if len(a.Message.Parts) > 0 {
-		return refuse("reply", "the agent takes no further parts with it", "leave them out, or write all with --part")
+		return answerError("reply", "the agent takes no further parts with it",
+			"leave them out, or write all with --part")
 	}
+
 	for _, value := range values {
 		var part v1alpha1.Part
-		if part.Data, err = addMembers(nil, value); err == nil && metadata != nil {
-			part.Metadata, err = addMembers(nil, metadata)
-		}
-		if err != nil {
+		if err := mergeIntoPart(&part, value, metadata); err != nil {
 			return err
 		}
 		a.Message.Parts = append(a.Message.Parts, part)
 	}
-	if a.Text != "" {
-		a.Message.Metadata, err = addMembers(a.Message.Metadata, object{"comment": a.Text})
+
+	if a.Text == "" {
+		return nil
+	}
+	return a.setMetadata("comment", a.Text)
+}
+
+// setMetadata sets one key of the message metadata.
+func (a *Answer) setMetadata(key string, value any) error {
+	var err error
+	a.Message.Metadata, err = withMembers(a.Message.Metadata, object{key: value})
+	return err
+}
+
+// textIsValue reports whether the answer's text is the value of the form's only field. Text that accompanies a decision
+// is a comment instead.
+func (r *Request) textIsValue(answer *Answer) bool {
+	return len(r.Fields) == 1 && answer.isTextOnly()
+}
+
+// fieldValues returns the answer's typed values by field name. It clears answer.Text if it uses the text as a value.
+// handwritten is an optional JSON object from the user, whose members also satisfy required fields.
+func (r *Request) fieldValues(answer *Answer, handwritten *apiextensionsv1.JSON) (object, error) {
+	if handwritten == nil && r.textIsValue(answer) {
+		answer.Values[r.Fields[0].Name] = []string{answer.Text}
+		answer.Text = ""
+		if err := r.normalizeAnswer(answer); err != nil {
+			return nil, err
+		}
+	}
+
+	input := object{}
+	for _, field := range r.Fields {
+		values, err := field.parseValues(answer.Values[field.Name])
+		if err != nil {
+			return nil, err
+		}
+
+		if len(values) == 0 {
+			if field.IsRequired && !hasMember(handwritten, field.Name) {
+				return nil, missingFieldError(field.Name)
+			}
+			continue
+		}
+
+		if field.IsMultiple {
+			input[field.Name] = values
+		} else {
+			input[field.Name] = values[0]
+		}
+	}
+
+	return input, nil
+}
+
+// parseValues converts texts to the field's type. An untyped field takes valid JSON as is, and other text as a string.
+func (f Field) parseValues(texts []string) ([]any, error) {
+	numeric := f.Type == "number" || f.Type == "integer"
+
+	var values []any
+	for _, text := range texts {
+		validJSON := json.Valid([]byte(text))
+		if f.Type == "string" || (f.Type == "" && !validJSON) {
+			values = append(values, text)
+			continue
+		}
+
+		if !validJSON || (numeric && gjson.Parse(text).Type != gjson.Number) {
+			problem := fmt.Sprintf("%q isn't of type %s", text, f.Type)
+			return nil, answerError("field "+f.Name, problem, "write it as in JSON")
+		}
+		values = append(values, json.RawMessage(text))
+	}
+
+	return values, nil
+}
+
+// mergeIntoPart adds members to a part's data and, unless metadata is nil, to its metadata.
+func mergeIntoPart(part *v1alpha1.Part, data, metadata object) error {
+	var err error
+	part.Data, err = withMembers(part.Data, data)
+	if err != nil {
+		return err
+	}
+
+	if metadata != nil {
+		part.Metadata, err = withMembers(part.Metadata, metadata)
 	}
 	return err
 }
 
-// checkAnswer checks an answer against the form, and drops its empty values.
-func (r *Request) checkAnswer(a *Answer) error {
-	switch {
-	case !utf8.ValidString(a.Text):
-		return refuse("text", "it isn't UTF-8", "attach it as a file")
-	case a.Decision != "" && a.Decision != Approve && a.Decision != Reject:
-		return refuse("decision", fmt.Sprintf("there is no %q", a.Decision), "approve or reject")
-	case a.Decision != "" && !r.IsApproval && len(r.Fields) > 0:
-		return refuse("decision", "the agent doesn't ask for approval", "give the values that it asks for")
-	}
-	given := a.Values
-	a.Values = map[string][]string{}
-	for _, name := range slices.Sorted(maps.Keys(given)) {
-		at := slices.IndexFunc(r.Fields, func(field Field) bool { return field.Name == name })
-		if at < 0 {
-			return refuse("field "+name, "the agent doesn't ask for it", "leave it out")
-		}
-		for _, value := range given[name] {
-			switch field := r.Fields[at]; {
-			case value == "":
-				continue
-			case len(field.Choices) > 0 && !slices.Contains(field.Choices, value):
-				return refuse("field "+name, fmt.Sprintf("there is no choice %q", value),
-					"give one of "+strings.Join(field.Choices, ", "))
-			case len(a.Values[name]) > 0 && !field.IsMultiple:
-				return refuse("field "+name, "it has several values", "give one")
-			}
-			a.Values[name] = append(a.Values[name], value)
+// withMembers returns a copy of a JSON object, which may be nil, with the members set. Other values are preserved.
+func withMembers(base *apiextensionsv1.JSON, members object) (*apiextensionsv1.JSON, error) {
+	merged := object{}
+	if base != nil {
+		for name, value := range gjson.ParseBytes(base.Raw).Map() {
+			merged[name] = json.RawMessage(value.Raw)
 		}
 	}
-	return nil
-}
+	maps.Copy(merged, members)
 
-// useTextAsValue makes a lone text the value of a form's only field, and reports whether it did. The text that comes
-// with a decision is a comment.
-func (r *Request) useTextAsValue(a *Answer) bool {
-	if len(r.Fields) != 1 || len(a.Values) > 0 || a.Text == "" || a.Decision != "" {
-		return false
-	}
-	a.Values[r.Fields[0].Name] = []string{a.Text}
-	return true
-}
-
-// readValues returns the values of the fields by name. It clears a.Text if it uses that text as a value. given is a
-// JSON object that the person has written by hand, or nil. A required field may be missing if given has it.
-func (r *Request) readValues(a *Answer, given *apiextensionsv1.JSON) (object, error) {
-	if given == nil && r.useTextAsValue(a) {
-		a.Text = ""
-		if err := r.checkAnswer(a); err != nil {
-			return nil, err
-		}
-	}
-	input := object{}
-	for _, field := range r.Fields {
-		switch values, err := field.parseValues(a.Values[field.Name]); {
-		case err != nil:
-			return nil, err
-		case len(values) > 0 && field.IsMultiple:
-			input[field.Name] = values
-		case len(values) > 0:
-			input[field.Name] = values[0]
-		case field.IsRequired && !hasMember(given, field.Name):
-			return nil, refuseMissing(field.Name)
-		}
-	}
-	return input, nil
-}
-
-func hasMember(o *apiextensionsv1.JSON, name string) bool {
-	return o != nil && gjson.GetBytes(o.Raw, gjson.Escape(name)).Exists()
-}
-
-// parseValues gives texts the field's type. Without a type, a text that is JSON counts as JSON.
-func (f Field) parseValues(texts []string) ([]any, error) {
-	var values []any
-	for _, text := range texts {
-		isJSON, isNumeric := json.Valid([]byte(text)), f.Type == "number" || f.Type == "integer"
-		switch {
-		case f.Type == "string", f.Type == "" && !isJSON:
-			values = append(values, text)
-		case !isJSON, isNumeric && gjson.Parse(text).Type != gjson.Number:
-			return nil, refuse("field "+f.Name, fmt.Sprintf("%q isn't of type %s", text, f.Type), "write it as in JSON")
-		default:
-			values = append(values, json.RawMessage(text))
-		}
-	}
-	return values, nil
-}
-
-// object is a JSON object.
-type object = map[string]any
-
-// addMembers returns a JSON object with the members added. Its other members stay as they were written.
-func addMembers(to *apiextensionsv1.JSON, members object) (*apiextensionsv1.JSON, error) {
-	all := object{}
-	if to != nil {
-		for name, value := range gjson.ParseBytes(to.Raw).Map() {
-			all[name] = json.RawMessage(value.Raw)
-		}
-	}
-	maps.Copy(all, members)
-	raw, err := json.Marshal(all)
+	raw, err := json.Marshal(merged)
 	return &apiextensionsv1.JSON{Raw: raw}, err
 }
 
-var errNoDecision = refuse("decision", "the agent asks for approval", "approve or reject")
+func hasMember(value *apiextensionsv1.JSON, name string) bool {
+	return value != nil && gjson.GetBytes(value.Raw, gjson.Escape(name)).Exists()
+}
 
-func refuseMissing(name string) error { return refuse("field "+name, "it is required", "give a value") }
+func hasData(part v1alpha1.Part) bool {
+	return part.Data != nil
+}
 
-func refuse(field, problem, remedy string) error {
-	return errors.New(field + ": " + problem + "; " + remedy)
+func missingFieldError(name string) error {
+	return answerError("field "+name, "it is required", "give a value")
+}
+
+// answerError returns a user-facing error that names the invalid input, the problem and the fix.
+func answerError(input, problem, remedy string) error {
+	return errors.New(input + ": " + problem + "; " + remedy)
 }

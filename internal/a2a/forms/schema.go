@@ -14,111 +14,172 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 )
 
-// An agent may be hostile, and the manager reads its schema in each poll. A short reference can repeat a long
-// definition, so only the first properties get theirs.
-const maxFlatSchemaBytes, maxDefinitionBytes, maxResolvedProperties = 64 << 10, 4 << 10, 100
+// Schemas are untrusted, and the manager parses them on every poll. Many short references to one long definition would
+// amplify that work, so reference resolution is bounded.
+const (
+	// maxDefinitionBytes is the size of the largest definition that a $ref resolves to.
+	maxDefinitionBytes = 4 << 10
+	// maxResolvedProperties is the number of properties after which references are no longer resolved.
+	maxResolvedProperties = 100
+)
 
-// approvalName matches the boolean properties that a Decision sets. For others, such as "cancel", true may mean no.
-var approvalName = regexp.MustCompile(`(?i)^(approved?|confirm(ed)?|accept(ed)?)$`)
+var (
+	// approvalName matches the boolean properties that a Decision sets. For others, such as "cancel", true may mean no.
+	approvalName = regexp.MustCompile(`(?i)^(approved?|confirm(ed)?|accept(ed)?)$`)
+	// commentName matches the string properties that receive the text accompanying a Decision.
+	commentName = regexp.MustCompile(`(?i)^(reason|comment|feedback)$`)
+)
 
-// commentName matches the string properties that take the text beside a Decision.
-var commentName = regexp.MustCompile(`(?i)^(reason|comment|feedback)$`)
-
-// schema is a request for an object that a JSON Schema describes. Only required properties, types and choices are
+// schemaRequest is a request for an object described by a JSON Schema. Only required properties, types and choices are
 // checked here. The agent validates the rest, and asks again if the input is invalid.
-type schema struct {
+type schemaRequest struct {
 	Request
-	// decision and comment name the properties that take an answer's Decision and Text; empty if there is none.
-	decision, comment string
+
+	// decisionProperty is the property that receives Answer.Decision, if any.
+	decisionProperty string
+	// commentProperty is the property that receives Answer.Text, if any.
+	commentProperty string
 }
 
-// readSchema makes a field of each property, except for that of the decision.
-func readSchema(value gjson.Result) *schema {
-	s, required := &schema{}, sets.New(listTexts(value.Get("required"))...)
-	definitions := value.Get("[$defs,definitions].0").Map()
-	for name, property := range value.Get("properties").ForEach {
-		if len(s.Fields) == maxResolvedProperties {
+// parseSchema returns a request with a field for each property, except the one that holds the decision.
+func parseSchema(schema gjson.Result) *schemaRequest {
+	required := sets.New(nonEmptyStrings(schema.Get("required"))...)
+	definitions := schema.Get("[$defs,definitions].0").Map()
+
+	request := &schemaRequest{}
+	for name, property := range schema.Get("properties").ForEach {
+		if len(request.Fields) == maxResolvedProperties {
 			definitions = nil
 		}
-		field := readField(name.Str, property, definitions)
+
+		field := parseField(name.Str, property, definitions)
 		field.Title = cmp.Or(property.Get("title").Str, field.Name)
 		field.IsRequired = required.Has(field.Name)
-		if !s.IsApproval && field.Type == "boolean" && !field.IsMultiple && approvalName.MatchString(field.Name) {
-			s.IsApproval, s.decision = true, field.Name
+
+		if !request.IsApproval && field.isSingleBoolean() && approvalName.MatchString(field.Name) {
+			request.IsApproval = true
+			request.decisionProperty = field.Name
 			continue
 		}
-		if field.Type == "string" && len(field.Choices) == 0 && commentName.MatchString(field.Name) {
-			s.comment = field.Name
+
+		freeText := field.Type == "string" && len(field.Choices) == 0
+		if freeText && commentName.MatchString(field.Name) {
+			request.commentProperty = field.Name
 		}
-		s.Fields = append(s.Fields, field)
+		request.Fields = append(request.Fields, field)
 	}
-	return s
+
+	return request
 }
 
-// readField reads a property. definitions are the targets of its $ref by name, and may be nil.
-func readField(name string, property gjson.Result, definitions map[string]gjson.Result) Field {
-	field := Field{Name: name, Label: cmp.Or(property.Get("description").Str, property.Get("title").Str)}
+// parseField converts a schema property to a field. definitions holds the $ref targets by name, and may be nil.
+func parseField(name string, property gjson.Result, definitions map[string]gjson.Result) Field {
+	field := Field{
+		Name:  name,
+		Label: cmp.Or(property.Get("description").Str, property.Get("title").Str),
+	}
+
 	property = resolveProperty(property, definitions)
-	if field.IsMultiple = property.Get("type").Str == "array"; field.IsMultiple {
+	if property.Get("type").Str == "array" {
+		field.IsMultiple = true
 		property = resolveProperty(property.Get("items"), definitions)
 	}
+
 	choices := property.Get("enum")
 	if !choices.Exists() {
 		choices = property.Get("[oneOf,anyOf].0.#.const")
 	}
-	field.Choices = listTexts(choices)
-	// An optional value has a list of types, such as string and null.
-	field.Type = cmp.Or(property.Get("type").Str, property.Get(`type.#(!="null")`).Str,
-		property.Get(`anyOf.#(type!="null").type`).Str)
+	field.Choices = nonEmptyStrings(choices)
+
+	// An optional value has several types, such as string and null. Use the first that isn't null.
+	field.Type = cmp.Or(
+		property.Get("type").Str,
+		property.Get(`type.#(!="null")`).Str,
+		property.Get(`anyOf.#(type!="null").type`).Str,
+	)
 	if field.Type == "" && choices.Get("0").Type == gjson.String {
 		field.Type = "string"
 	}
 	if field.Type == "boolean" {
 		field.Choices = []string{"true", "false"}
 	}
+
 	return field
 }
 
-// resolveProperty follows the indirections with which Pydantic and Zod write an optional value and an enum.
+// resolveProperty follows the anyOf and $ref indirections that Pydantic and Zod generate for optional values and enums.
 func resolveProperty(property gjson.Result, definitions map[string]gjson.Result) gjson.Result {
-	if options := property.Get("anyOf").Array(); len(options) == 2 && options[1].Get("type").Str == "null" {
+	options := property.Get("anyOf").Array()
+	if len(options) == 2 && options[1].Get("type").Str == "null" {
 		property = options[0]
 	}
+
 	reference := property.Get("$ref").Str
-	definition, isDefined := definitions[reference[strings.LastIndex(reference, "/")+1:]]
-	if reference != "" && isDefined && len(definition.Raw) <= maxDefinitionBytes {
-		return definition
+	if reference == "" {
+		return property
 	}
-	return property
+
+	name := reference[strings.LastIndex(reference, "/")+1:]
+	definition, ok := definitions[name]
+	if !ok || len(definition.Raw) > maxDefinitionBytes {
+		return property
+	}
+	return definition
 }
 
-// readObject returns the properties that an answer sets. It removes the answer's text if that is one of them. given has
-// the properties that the person wrote as data, and may be nil.
-func (s *schema) readObject(a *Answer, given *apiextensionsv1.JSON) (object, error) {
-	if s.IsApproval && a.Decision == "" && !hasMember(given, s.decision) {
+func (f Field) isSingleBoolean() bool {
+	return f.Type == "boolean" && !f.IsMultiple
+}
+
+func (s *schemaRequest) hasProperties() bool {
+	return s.IsApproval || len(s.Fields) > 0
+}
+
+// encodeAsData encodes the answer as a single data part that matches the schema.
+func (s *schemaRequest) encodeAsData(answer *Answer) error {
+	input, err := s.propertyValues(answer, nil)
+	if err != nil {
+		return err
+	}
+	return answer.setDataParts(nil, input)
+}
+
+// propertyValues returns the properties that an answer sets. It clears answer.Text if the text becomes one of them.
+// handwritten holds the properties that the user supplied as a data part, and may be nil.
+func (s *schemaRequest) propertyValues(answer *Answer, handwritten *apiextensionsv1.JSON) (object, error) {
+	decided := answer.Decision != ""
+	if s.IsApproval && !decided && !hasMember(handwritten, s.decisionProperty) {
 		return nil, errNoDecision
 	}
-	if a.Decision != "" && a.Text != "" && s.comment != "" && len(a.Values[s.comment]) == 0 {
-		a.Values[s.comment], a.Text = []string{a.Text}, ""
+
+	hasComment := decided && answer.Text != ""
+	acceptsComment := s.commentProperty != "" && len(answer.Values[s.commentProperty]) == 0
+	if hasComment && acceptsComment {
+		answer.Values[s.commentProperty] = []string{answer.Text}
+		answer.Text = ""
 	}
-	input, err := s.readValues(a, given)
+
+	input, err := s.fieldValues(answer, handwritten)
 	if err != nil {
 		return nil, err
 	}
-	if s.IsApproval && a.Decision != "" {
-		input[s.decision] = a.Decision == Approve
+	if s.IsApproval && decided {
+		input[s.decisionProperty] = answer.Decision == Approve
 	}
-	if len(input) == 0 && given == nil {
-		return nil, refuse("reply", "the agent asks for structured input", "give the fields' values, or a data part")
+
+	if len(input) == 0 && handwritten == nil {
+		return nil, answerError("reply", "the agent asks for structured input",
+			"give the fields' values, or a data part")
 	}
 	return input, nil
 }
 
-// withoutCommentField returns the request without the field that the text beside a decision fills.
-func (s *schema) withoutCommentField() Request {
-	r := s.Request
-	r.Fields = slices.DeleteFunc(slices.Clone(r.Fields), func(f Field) bool {
-		return s.IsApproval && f.Name == s.comment && !f.IsRequired
+// withoutCommentField returns the request without an approval's optional comment field, which Answer.Text fills.
+func (s *schemaRequest) withoutCommentField() Request {
+	request := s.Request
+	request.Fields = slices.DeleteFunc(slices.Clone(request.Fields), func(field Field) bool {
+		return s.IsApproval && field.Name == s.commentProperty && !field.IsRequired
 	})
-	return r
+
+	return request
 }

@@ -10,12 +10,18 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// strandsPrompt matches the reason with which the handler HumanInTheLoop asks. A model may have written the middle. The
-// arguments are the last line.
+// strandsApprovalName is the name of the interrupts that the HumanInTheLoop handler raises.
+const strandsApprovalName = "strands:human-in-the-loop"
+
+// strandsPrompt captures the tool name and the arguments from the reason of a HumanInTheLoop interrupt. The text in
+// between may come from a model, so the arguments are always taken from the last line.
 var strandsPrompt = regexp.MustCompile(`^Approve "([^"\n]*)"(?s:.*)\?\n  Input: (.*)$`)
 
-// strands are the interrupts of Strands Agents. Those of HumanInTheLoop are approvals. The agent's own code reads the
-// response to any other interrupt, so that a person has to give its value.
+// strands implements the interrupts of Strands Agents. It follows the Strands source, and has not been tested against a
+// server. See https://github.com/strands-agents/harness-sdk/pull/3486.
+//
+// HumanInTheLoop interrupts are approvals. The response to any other interrupt is interpreted by the agent's own code,
+// so the user has to enter its value.
 type strands struct{}
 
 func (strands) Filename() string { return "strands-interrupts.json" }
@@ -29,38 +35,56 @@ func (strands) Find(q *Question) string {
 	return ""
 }
 
-func (strands) Read(request gjson.Result) Request {
-	r, interrupts := Request{IsApproval: true}, request.Get("interrupts").Array()
+func (strands) Read(stored gjson.Result) Request {
+	interrupts := stored.Get("interrupts").Array()
+
+	var request Request
 	for i, interrupt := range interrupts {
-		name, reason := interrupt.Get("name").Str, interrupt.Get("reason")
-		if match := strandsPrompt.FindStringSubmatch(reason.Str); match != nil && name == "strands:human-in-the-loop" {
-			r.addCall(match[1], gjson.Result{Raw: match[2]})
-		} else {
-			r.IsApproval = false
+		name := interrupt.Get("name").Str
+		reason := interrupt.Get("reason")
+
+		match := strandsPrompt.FindStringSubmatch(reason.Str)
+		if name == strandsApprovalName && match != nil {
+			request.addCall(match[1], gjson.Result{Raw: match[2]})
 		}
-		label := name + ": " + formatValue(reason)
-		r.Fields = append(r.Fields, Field{Name: strconv.Itoa(i + 1), Label: label, IsRequired: true})
+
+		request.Fields = append(request.Fields, Field{
+			Name:       strconv.Itoa(i + 1),
+			Label:      name + ": " + formatValue(reason),
+			IsRequired: true,
+		})
 	}
-	if r.IsApproval {
-		r.Fields = nil
+
+	// If every interrupt is an approval, a single decision replaces the fields.
+	if len(request.Calls) == len(interrupts) {
+		request.IsApproval = true
+		request.Fields = nil
 	}
-	r.encode = func(a *Answer) error {
-		if r.IsApproval && a.Decision == "" {
-			return errNoDecision
-		}
-		values, err := r.readValues(a, nil)
-		if err != nil {
-			return err
-		}
-		var responses []object
-		for i, interrupt := range interrupts {
-			response := object{"interruptId": interrupt.Get("interruptId").Str, "response": a.Decision == Approve}
-			if !r.IsApproval {
-				response["response"] = values[strconv.Itoa(i+1)]
-			}
-			responses = append(responses, object{"interruptResponse": response})
-		}
-		return a.sendOnlyData(nil, responses...)
+
+	request.encode = func(answer *Answer) error { return encodeStrandsResponses(answer, &request, interrupts) }
+	return request
+}
+
+func encodeStrandsResponses(answer *Answer, request *Request, interrupts []gjson.Result) error {
+	if request.IsApproval && answer.Decision == "" {
+		return errNoDecision
 	}
-	return r
+
+	values, err := request.fieldValues(answer, nil)
+	if err != nil {
+		return err
+	}
+
+	var responses []object
+	for i, interrupt := range interrupts {
+		value := values[strconv.Itoa(i+1)]
+		if request.IsApproval {
+			value = answer.Decision == Approve
+		}
+
+		response := object{"interruptId": interrupt.Get("interruptId").Str, "response": value}
+		responses = append(responses, object{"interruptResponse": response})
+	}
+
+	return answer.setDataParts(nil, responses...)
 }

@@ -13,61 +13,80 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// StructuredInputExtension is the A2A project's extension for input that a JSON Schema describes.
+// StructuredInputExtension is the URI of the A2A project's extension for input described by a JSON Schema.
 const StructuredInputExtension = "https://github.com/a2aproject/experimental-ext-structured-input/tree/main/v1"
 
-// structuredInput has a JSON Schema in a data part, and the request's id in that part's metadata. The stored request is
-// this metadata, with the schema as the member "schema".
+// structuredInput implements StructuredInputExtension. The schema arrives in a data part whose metadata has a tag with
+// the request ID. The stored request is that tag, with the schema added under "schema".
 type structuredInput struct{}
 
 func (structuredInput) Filename() string { return "structured-input-v1.json" }
 
 func (structuredInput) Find(q *Question) string {
 	for _, part := range q.Parts {
-		if tag := part.Metadata.Get(gjson.Escape(StructuredInputExtension)); tag.Get("type").Str == "input_schema" {
+		tag := part.Metadata.Get(gjson.Escape(StructuredInputExtension))
+		if tag.Get("type").Str == "input_schema" {
 			return strings.TrimSuffix(tag.Raw, "}") + `,"schema":` + q.consume(part) + "}"
 		}
 	}
 	return ""
 }
 
-func (structuredInput) Read(request gjson.Result) Request {
-	s := readSchema(request.Get("schema"))
-	s.extension = StructuredInputExtension
-	s.encode = func(a *Answer) error {
-		tag := object{"type": "structured_input"}
-		if id := request.Get("id"); id.Exists() {
-			tag["id"] = json.RawMessage(id.Raw)
+func (structuredInput) Read(stored gjson.Result) Request {
+	request := parseSchema(stored.Get("schema"))
+	request.extension = StructuredInputExtension
+
+	request.encode = func(answer *Answer) error {
+		tag, err := structuredInputTag(stored, answer.Author)
+		if err != nil {
+			return err
 		}
-		if request.Get("answer_from").Str != "" {
-			if strings.HasPrefix(a.Author, "system:serviceaccount:") {
-				return refuse("author", "the agent requires a person's reply, and "+a.Author+" is a ServiceAccount",
-					"reply with your own credentials")
-			}
-			tag["answered_by"] = "person"
-		}
-		return encodeInput(s, a, tag)
+		return encodeStructuredInput(answer, request, tag)
 	}
-	return s.Request
+	return request.Request
 }
 
-// encodeInput puts the decision and the values into the message's first data part, and tags that part as the input.
-func encodeInput(s *schema, a *Answer, tag object) error {
-	at := slices.IndexFunc(a.Message.Parts, hasData)
-	if at < 0 {
-		at, a.Message.Parts = len(a.Message.Parts), append(a.Message.Parts, v1alpha1.Part{})
+// structuredInputTag returns the metadata that marks a part as the response to the stored request. It fails if the
+// agent requires a human to answer and the author is a ServiceAccount.
+func structuredInputTag(stored gjson.Result, author string) (object, error) {
+	tag := object{"type": "structured_input"}
+	if id := stored.Get("id"); id.Exists() {
+		tag["id"] = json.RawMessage(id.Raw)
 	}
-	part, text := &a.Message.Parts[at], a.Text
-	input, err := s.readObject(a, part.Data)
+
+	if stored.Get("answer_from").Str == "" {
+		return tag, nil
+	}
+
+	if strings.HasPrefix(author, "system:serviceaccount:") {
+		return nil, answerError("author", "the agent requires a person's reply, and "+author+" is a ServiceAccount",
+			"reply with your own credentials")
+	}
+
+	tag["answered_by"] = "person"
+	return tag, nil
+}
+
+// encodeStructuredInput merges the decision and the values into the message's first data part, and tags that part.
+func encodeStructuredInput(answer *Answer, request *schemaRequest, tag object) error {
+	index := slices.IndexFunc(answer.Message.Parts, hasData)
+	if index < 0 {
+		index = len(answer.Message.Parts)
+		answer.Message.Parts = append(answer.Message.Parts, v1alpha1.Part{})
+	}
+	part := &answer.Message.Parts[index]
+
+	originalText := answer.Text
+	input, err := request.propertyValues(answer, part.Data)
 	if err != nil {
 		return err
 	}
-	if part.Data, err = addMembers(part.Data, input); err != nil {
+
+	if err := mergeIntoPart(part, input, object{StructuredInputExtension: tag}); err != nil {
 		return err
 	}
-	if part.Metadata, err = addMembers(part.Metadata, object{StructuredInputExtension: tag}); err != nil {
-		return err
-	}
-	a.Text = text // the agent reads only the tagged part, so the words are sent in any case
-	return a.addWords()
+
+	// The agent reads only the tagged part, so the text is included even if it also became a property.
+	answer.Text = originalText
+	return answer.prependTextParts()
 }
