@@ -202,31 +202,31 @@ func TestPDFIsRecognizedByItsKey(t *testing.T) {
 func TestNumbersThatTheAPIServerRounds(t *testing.T) {
 	cases := []struct {
 		name, data string
-		// place of the number that is refused; empty if the message is sent.
-		place string
+		// path locates the rejected number. It is empty if the message is sent.
+		path string
 	}{
 		{name: "largest integer of 64 bits", data: `{"id": 9223372036854775807}`},
 		{name: "smallest integer of 64 bits", data: `{"id": -9223372036854775808}`},
-		{name: "one more", data: `{"id": 9223372036854775808}`, place: "data.id"},
-		{name: "integer after it was rounded", data: `{"wei": 98765432109876540000}`, place: "data.wei"},
-		{name: "integer that became a power of ten", data: `{"id": 1e+21}`, place: "data.id"},
-		{name: "negative integer in a list", data: `{"a": 1, "b": [2, {"c": -98765432109876540000}]}`, place: "data.b[1].c"},
-		{name: "first of several in the order of keys", data: `{"z": 1e30, "b": 1e30, "c": 1e30}`, place: "data.b"},
-		{name: "beyond every float", data: `{"n": 1e999}`, place: "data.n"},
+		{name: "one more", data: `{"id": 9223372036854775808}`, path: "data.id"},
+		{name: "integer after it was rounded", data: `{"wei": 98765432109876540000}`, path: "data.wei"},
+		{name: "integer that became a power of ten", data: `{"id": 1e+21}`, path: "data.id"},
+		{name: "negative integer in a list", data: `{"a": 1, "b": [2, {"c": -98765432109876540000}]}`, path: "data.b[1].c"},
+		{name: "first of several in the order of keys", data: `{"z": 1e30, "b": 1e30, "c": 1e30}`, path: "data.b"},
+		{name: "beyond every float", data: `{"n": 1e999}`, path: "data.n"},
 		{name: "amount", data: `{"a": 1.10, "b": -0.05, "c": 0, "d": 0.0, "e": 100.0}`},
 		{name: "sum of floats", data: `{"a": 0.30000000000000004, "b": 1.5e-7, "c": 2E3}`},
-		{name: "fraction before it is rounded", data: `{"rate": 1.0012345678901234567}`, place: "data.rate"},
-		{name: "fraction too small for a float", data: `{"rate": 1e-999}`, place: "data.rate"},
+		{name: "fraction before it is rounded", data: `{"rate": 1.0012345678901234567}`, path: "data.rate"},
+		{name: "fraction too small for a float", data: `{"rate": 1e-999}`, path: "data.rate"},
 		{name: "string", data: `{"wei": "98765432109876543210"}`},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := Build(delegation(data(c.data)), record.Envelope{}, nil)
-			if c.place == "" && err == nil {
+			if c.path == "" && err == nil {
 				return
 			}
-			if c.place == "" || !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), c.place+" is ") {
-				t.Errorf("error %v, want one about %q", err, c.place)
+			if c.path == "" || !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), c.path+" is ") {
+				t.Errorf("error %v, want one about %q", err, c.path)
 			}
 		})
 	}
@@ -309,7 +309,8 @@ func TestBuildDoesNotModifyItsInput(t *testing.T) {
 func TestBuildPassesValueFromToTheSource(t *testing.T) {
 	var asked []v1alpha1.ValueSource
 	part := fromConfigMap("ledger", "september.csv")
-	_, err := Build(delegation(text("a"), part), record.Envelope{MessageID: "m-71", ContextID: "c-recon-09"}, func(v v1alpha1.ValueSource) (Value, error) {
+	envelope := record.Envelope{MessageID: "m-71", ContextID: "c-recon-09"}
+	_, err := Build(delegation(text("a"), part), envelope, func(v v1alpha1.ValueSource) (Value, error) {
 		asked = append(asked, v)
 		return Value{}, nil
 	})

@@ -16,50 +16,70 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// The digests of this file tell whether a task that has a messageId was made of this message, or of another one.
+// The digests in this file determine whether a task was created from this message, or from a different message with the
+// same messageId.
 
-// DigestSpec returns the digest of spec.message, as sha256:<hex>. The order of keys and the spacing don't count.
+// DigestSpec returns the digest of spec.message in the format sha256:<hex>. It ignores key order and whitespace.
 func DigestSpec(d *v1alpha1.Delegation) string {
-	text, _ := json.Marshal(d.Spec.Message) // it was decoded from JSON
-	value, _ := decode[any](&apiextensionsv1.JSON{Raw: text}, "message")
-	text, _ = json.Marshal(value)
-	return fmt.Sprintf("sha256:%x", sha256.Sum256(text))
+	// The round trip sorts the keys of embedded JSON. Marshaling can't fail, because the spec was decoded from JSON.
+	encoded, _ := json.Marshal(d.Spec.Message)
+	value, _ := decode[any](&apiextensionsv1.JSON{Raw: encoded}, "message")
+	sorted, _ := json.Marshal(value)
+
+	return sha256Digest(sorted)
 }
 
-// digestInputs returns the digest of the parts that come from ConfigMaps and from results; empty without any. It leaves
-// out Secrets, because a digest would let others guess them, and the query of a link, because signed URLs change.
+// DigestInput returns the digest of one input in the format sha256:<hex>. For a link, pass the URL as the content.
+func DigestInput(content []byte) string {
+	return sha256Digest(content)
+}
+
+// digestInputs returns the combined digest of the non-secret inputs, or "" if there are none.
 func digestInputs(d *v1alpha1.Delegation, parts []*a2a.Part) string {
-	hash, hasInputs := sha256.New(), false
-	for i, p := range d.Spec.Message.Parts {
-		if p.ValueFrom == nil || p.ValueFrom.SecretKeyRef != nil {
+	hash := sha256.New()
+	hasInputs := false
+
+	for i, spec := range d.Spec.Message.Parts {
+		if !isNonSecretInput(spec) {
 			continue
 		}
+
+		// Ignore the query, which changes whenever a URL is signed again.
 		url, _, _ := strings.Cut(string(parts[i].URL()), "?")
 		content := parts[i].Text() + string(parts[i].Raw()) + url
 		_, _ = fmt.Fprintf(hash, "%d %d\n%s", i, len(content), content)
 		hasInputs = true
 	}
+
 	if !hasInputs {
 		return ""
 	}
 	return fmt.Sprintf("sha256:%x", hash.Sum(nil))
 }
 
-// DigestInput returns the digest of one input's content, or of its URL if it is a link, as sha256:<hex>.
-func DigestInput(content []byte) string { return fmt.Sprintf("sha256:%x", sha256.Sum256(content)) }
-
-// digestEachInput returns Message.Inputs. It leaves out Secrets, because a digest would let others guess them.
+// digestEachInput computes Message.Inputs.
 func digestEachInput(d *v1alpha1.Delegation, parts []*a2a.Part) map[int]string {
 	digests := map[int]string{}
-	for i, p := range d.Spec.Message.Parts {
-		if p.ValueFrom != nil && p.ValueFrom.SecretKeyRef == nil {
-			digests[i] = DigestInput(append([]byte(parts[i].Text()+string(parts[i].URL())), parts[i].Raw()...))
+	for i, spec := range d.Spec.Message.Parts {
+		if !isNonSecretInput(spec) {
+			continue
 		}
+
+		content := append([]byte(parts[i].Text()+string(parts[i].URL())), parts[i].Raw()...)
+		digests[i] = DigestInput(content)
 	}
+
+	// Return nil rather than an empty map, to match a decoded journal.
 	if len(digests) == 0 {
-		return nil // as in a journal that was read
+		return nil
 	}
 	return digests
+}
+
+// isNonSecretInput reports whether a part comes from a ConfigMap or a result. Secrets are excluded from input digests,
+// which could be used to guess them.
+func isNonSecretInput(spec v1alpha1.Part) bool {
+	return spec.ValueFrom != nil && spec.ValueFrom.SecretKeyRef == nil
 }
 
 func digestTexts(parts []*a2a.Part) string {

@@ -48,7 +48,8 @@ func TestGoldenDigests(t *testing.T) {
 			"sha256:767fe4d1409ce15b1541a2006a218cdc7685b169cf228c20a56d0139dbeebd0d",
 		}, {
 			"a URL", delegation(named(url("https://files.example.com/a.pdf"), "application/pdf", "a.pdf")),
-			`{"parts":[{"url":"https://files.example.com/a.pdf","mediaType":"application/pdf","filename":"a.pdf"}],"contextId":"c-recon-09"}`,
+			`{"parts":[{"url":"https://files.example.com/a.pdf","mediaType":"application/pdf","filename":"a.pdf"}],` +
+				`"contextId":"c-recon-09"}`,
 			"sha256:4a7626d77dd071104fd0ec77d12f9c592f8e97ebf922046e7d2692478da25064",
 		}, {
 			"raw", delegation(raw(0, 1, 0xff)),

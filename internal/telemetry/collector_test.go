@@ -82,7 +82,7 @@ func newCollector(t testing.TB) *Collector {
 	}
 }
 
-// scrape returns the page of metrics without comments.
+// scrape returns the metrics output without comments.
 func scrape(collectors ...prometheus.Collector) string {
 	registry, page := prometheus.NewPedanticRegistry(), httptest.NewRecorder()
 	registry.MustRegister(collectors...)
@@ -121,7 +121,8 @@ a2a_delegation_stored_result_bytes{agent="finance",client="team",namespace="book
 }
 
 func TestGaugesCountFromTheStartOfARetry(t *testing.T) {
-	between, retrying := delegationTo("finance", v1alpha1.PhasePending, "Retrying", 10), delegationTo("finance", v1alpha1.PhasePending, "Retrying", 20)
+	between := delegationTo("finance", v1alpha1.PhasePending, "Retrying", 10)
+	retrying := delegationTo("finance", v1alpha1.PhasePending, "Retrying", 20)
 	between.Status.TaskID, retrying.Status.Delivery.Retry = "t-1", 1
 	retrying.Annotations = map[string]string{v1alpha1.AttemptAnnotation: `{"retry":{"number":1,"started":"1970-01-01T00:10:00Z"}}`}
 	c := newCollector(t)
@@ -132,7 +133,7 @@ func TestGaugesCountFromTheStartOfARetry(t *testing.T) {
 		`next_deadline_timestamp_seconds{agent="finance",client="team",namespace="books"} 259800` + "\n",
 	} {
 		if !strings.Contains(page, want) {
-			t.Errorf("the page lacks %s%s", want, page)
+			t.Errorf("the scrape lacks %s%s", want, page)
 		}
 	}
 }

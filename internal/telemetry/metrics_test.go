@@ -91,7 +91,8 @@ func TestDocumentedMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := map[string]string{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `(a2a_delegation_[a-z0-9_]+)` \\| ([a-z]+) \\| ([a-z, ]*) \\|").FindAllStringSubmatch(string(text), -1) {
+	tableRow := regexp.MustCompile("(?m)^\\| `(a2a_delegation_[a-z0-9_]+)` \\| ([a-z]+) \\| ([a-z, ]*) \\|")
+	for _, m := range tableRow.FindAllStringSubmatch(string(text), -1) {
 		got[m[1]] = m[2] + " | " + m[3]
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -28,106 +28,151 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-const service = "delegation-operator"
+const serviceName = "delegation-operator"
 
-// Tracer exports one OpenTelemetry trace for each Delegation. The traceparent is stored in an annotation, so the trace
-// continues after a restart. Spans contain no message content and no headers.
+// Tracer exports one OpenTelemetry trace per Delegation. The traceparent (https://www.w3.org/TR/trace-context/) is
+// stored in an annotation, so the trace survives a restart. Spans contain neither message content nor headers.
 //
-// A nil Tracer makes no spans, and must not be shut down.
-type Tracer struct{ *sdktrace.TracerProvider }
+// A nil Tracer creates no spans, and must not be shut down.
+type Tracer struct {
+	*sdktrace.TracerProvider
+}
 
-// NewTracer returns the Tracer that the OTEL_* environment variables describe; nil if they name no collector.
+// NewTracer returns a Tracer configured by the standard OTEL_* environment variables. It returns nil if they disable
+// tracing or don't specify an endpoint. The protocol defaults to http/protobuf.
 func NewTracer(ctx context.Context) (*Tracer, error) {
-	endpoint := getExporterSetting("ENDPOINT")
-	isDisabled := strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || os.Getenv("OTEL_TRACES_EXPORTER") == "none"
-	if endpoint == "" || isDisabled {
+	endpoint := exporterSetting("ENDPOINT")
+	if endpoint == "" || isTracingDisabled() {
 		return nil, nil
 	}
-	if u, err := url.Parse(endpoint); err != nil || u.Host == "" || u.User != nil {
-		return nil, errors.New("OTEL_EXPORTER_OTLP_ENDPOINT: set a URL without credentials, such as http://collector:4318")
+
+	endpointURL, err := url.Parse(endpoint)
+	if err != nil || endpointURL.Host == "" || endpointURL.User != nil {
+		return nil, errors.New(
+			"OTEL_EXPORTER_OTLP_ENDPOINT: set a URL without credentials, such as http://collector:4318")
 	}
-	about, err := resource.New(ctx,
-		resource.WithService(), resource.WithAttributes(attribute.String("service.name", service)), resource.WithFromEnv())
+
+	serviceResource, err := resource.New(ctx,
+		resource.WithService(),
+		resource.WithAttributes(attribute.String("service.name", serviceName)),
+		resource.WithFromEnv(),
+	)
 	if err != nil {
 		return nil, fmt.Errorf("OTEL_RESOURCE_ATTRIBUTES: set key=value pairs, separated by commas: %w", err)
 	}
-	var exporter sdktrace.SpanExporter
-	switch protocol := getExporterSetting("PROTOCOL"); protocol {
-	case "", "http/protobuf":
-		exporter, err = otlptracehttp.New(ctx)
-	case "grpc":
-		exporter, err = otlptracegrpc.New(ctx)
-	default:
-		err = fmt.Errorf("OTEL_EXPORTER_OTLP_PROTOCOL is %q: set http/protobuf or grpc", protocol)
-	}
+
+	exporter, err := newExporter(ctx, exporterSetting("PROTOCOL"))
 	if err != nil {
 		return nil, err
 	}
-	return &Tracer{sdktrace.NewTracerProvider(sdktrace.WithResource(about), sdktrace.WithBatcher(exporter))}, nil
+
+	provider := sdktrace.NewTracerProvider(sdktrace.WithResource(serviceResource), sdktrace.WithBatcher(exporter))
+	return &Tracer{TracerProvider: provider}, nil
 }
 
-func getExporterSetting(name string) string {
+func isTracingDisabled() bool {
+	return strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || os.Getenv("OTEL_TRACES_EXPORTER") == "none"
+}
+
+// exporterSetting returns an OTLP exporter setting. The trace-specific variable overrides the generic one.
+func exporterSetting(name string) string {
 	return cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_"+name), os.Getenv("OTEL_EXPORTER_OTLP_"+name))
 }
 
-// StartTrace starts a root span and sets the annotation of d, unless d already has a trace. The caller ends the span
-// only after it has written d, so that a failed write exports nothing.
+func newExporter(ctx context.Context, protocol string) (sdktrace.SpanExporter, error) {
+	switch protocol {
+	case "", "http/protobuf":
+		return otlptracehttp.New(ctx)
+	case "grpc":
+		return otlptracegrpc.New(ctx)
+	default:
+		return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_PROTOCOL is %q: set http/protobuf or grpc", protocol)
+	}
+}
+
+// StartTrace starts a root span and sets the traceparent annotation on d, unless d already has a trace. The caller must
+// end the span only after persisting d, so that a failed write exports nothing.
 func (t *Tracer) StartTrace(ctx context.Context, d *v1alpha1.Delegation) trace.Span {
-	if _, hasTrace := extractParent(ctx, d); t == nil || hasTrace {
+	if t == nil {
 		return noop.Span{}
 	}
-	ctx, span := t.Tracer(service).Start(ctx, "delegation", describe(d), trace.WithTimestamp(d.CreationTimestamp.Time))
+	if _, hasTrace := extractParent(ctx, d); hasTrace {
+		return noop.Span{}
+	}
+
+	startTime := trace.WithTimestamp(d.CreationTimestamp.Time)
+	ctx, span := t.Tracer(serviceName).Start(ctx, "delegation", spanAttributes(d), startTime)
+
 	carrier := propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(ctx, carrier)
 	metav1.SetMetaDataAnnotation(&d.ObjectMeta, v1alpha1.TraceparentAnnotation, carrier["traceparent"])
+
 	return span
 }
 
-// Call starts the span of a call to the agent. It returns the call's context and the function that ends the span.
-// Attempt is 0 if the call sends no message.
+// Call starts a client span for a call to the agent. It returns the context for the call, and a function that ends the
+// span with the call's result. attempt is 0 for calls that don't send a message.
 func (t *Tracer) Call(
 	ctx context.Context, d *v1alpha1.Delegation, operation wire.Operation, attempt int32,
 ) (context.Context, func(wire.Result)) {
 	ctx, span := t.startChild(ctx, d, string(operation), trace.WithSpanKind(trace.SpanKindClient))
-	return ctx, func(ex wire.Result) {
-		span.SetAttributes(attribute.Int("a2a.attempt", int(attempt)),
-			attribute.String("a2a.outcome", string(ex.Outcome)), attribute.String("a2a.reason", ex.Code))
-		if ex.Outcome != wire.Accepted && ex.Outcome != wire.Absent {
-			span.SetStatus(codes.Error, ex.Code)
+
+	return ctx, func(result wire.Result) {
+		span.SetAttributes(
+			attribute.Int("a2a.attempt", int(attempt)),
+			attribute.String("a2a.outcome", string(result.Outcome)),
+			attribute.String("a2a.reason", result.Code),
+		)
+		if result.Outcome != wire.Accepted && result.Outcome != wire.Absent {
+			span.SetStatus(codes.Error, result.Code)
 		}
+
 		span.End()
 	}
 }
 
-// RecordFinish adds a span from the creation of a Delegation until now, with its last phase.
+// RecordFinish records a span from the creation of a Delegation until now, with its final phase.
 func (t *Tracer) RecordFinish(d *v1alpha1.Delegation) {
 	_, span := t.startChild(context.Background(), d, "lifetime", trace.WithTimestamp(d.CreationTimestamp.Time))
+	defer span.End()
+
 	span.SetAttributes(attribute.String("delegation.phase", string(d.Status.Phase)))
 	if d.Status.Phase != v1alpha1.PhaseCompleted {
 		span.SetStatus(codes.Error, string(d.Status.Phase))
 	}
-	span.End()
 }
 
-// startChild starts a span in the trace of d. Without one it starts none: each poll would be a trace of its own.
+// startChild starts a span in the Delegation's trace.
 func (t *Tracer) startChild(
 	ctx context.Context, d *v1alpha1.Delegation, name string, option trace.SpanStartOption,
 ) (context.Context, trace.Span) {
-	if parent, hasTrace := extractParent(ctx, d); t != nil && hasTrace {
-		return t.Tracer(service).Start(parent, name, describe(d), option)
+	if t == nil {
+		return ctx, noop.Span{}
 	}
-	return ctx, noop.Span{}
+
+	// Without a parent, every poll would become a separate trace.
+	parent, hasTrace := extractParent(ctx, d)
+	if !hasTrace {
+		return ctx, noop.Span{}
+	}
+
+	return t.Tracer(serviceName).Start(parent, name, spanAttributes(d), option)
 }
 
+// extractParent returns a context that carries the span from the Delegation's traceparent annotation.
 func extractParent(ctx context.Context, d *v1alpha1.Delegation) (parent context.Context, hasTrace bool) {
 	carrier := propagation.MapCarrier{"traceparent": d.Annotations[v1alpha1.TraceparentAnnotation]}
 	parent = propagation.TraceContext{}.Extract(ctx, carrier)
 	return parent, trace.SpanContextFromContext(parent).IsValid()
 }
 
-func describe(d *v1alpha1.Delegation) trace.SpanStartOption {
+func spanAttributes(d *v1alpha1.Delegation) trace.SpanStartOption {
 	return trace.WithAttributes(
-		attribute.String("k8s.namespace.name", d.Namespace), attribute.String("delegation.name", d.Name),
-		attribute.String("delegation.uid", string(d.UID)), attribute.String("delegation.agent", d.AgentKey().String()),
-		attribute.String("a2a.message.id", record.Read(d).SentMessageID()), attribute.String("a2a.task.id", d.Status.TaskID))
+		attribute.String("k8s.namespace.name", d.Namespace),
+		attribute.String("delegation.name", d.Name),
+		attribute.String("delegation.uid", string(d.UID)),
+		attribute.String("delegation.agent", d.AgentKey().String()),
+		attribute.String("a2a.message.id", record.Read(d).SentMessageID()),
+		attribute.String("a2a.task.id", d.Status.TaskID),
+	)
 }

@@ -49,7 +49,9 @@ func TestSampledSpansAreExportedOverHTTP(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var received strings.Builder
-			collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(&received, r.Body) }))
+			collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(&received, r.Body)
+			}))
 			t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", collector.URL)
 			t.Setenv("OTEL_TRACES_SAMPLER", c.sampler)
 			tracer, err := NewTracer(t.Context())
@@ -65,7 +67,8 @@ func TestSampledSpansAreExportedOverHTTP(t *testing.T) {
 				t.Error(err)
 			}
 			collector.Close()
-			if got := received.String(); strings.Contains(got, "SendMessage") != c.isExported || strings.Contains(got, "the agent's words") {
+			got := received.String()
+			if strings.Contains(got, "SendMessage") != c.isExported || strings.Contains(got, "the agent's words") {
 				t.Errorf("the collector received %q", got)
 			}
 		})

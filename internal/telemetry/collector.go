@@ -1,0 +1,217 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package telemetry
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	toolscache "k8s.io/client-go/tools/cache"
+	"sigs.k8s.io/controller-runtime/pkg/cache"
+	"sigs.k8s.io/controller-runtime/pkg/metrics"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// Gauges that are computed at scrape time.
+var (
+	readyDesc       = newDesc("agent_ready", "1 if the RemoteAgent is Ready, else 0.")
+	queuedDesc      = newDesc("calls_queued", "Calls that wait for a slot at the agent.")
+	delegationsDesc = newDesc("delegations", "Delegations that exist.", "client", "phase")
+	needsUserDesc   = newDesc("needs_person", "Delegations that need a correction or a decision.", "client", "reason")
+	undeliveredDesc = newDesc("oldest_undelivered_timestamp_seconds", "Creation of the oldest due message.", "client")
+	deadlineDesc    = newDesc("next_deadline_timestamp_seconds", "Next deadline of an undelivered message.", "client")
+	questionDesc    = newDesc("oldest_question_timestamp_seconds", "Start of the oldest open question.", "client")
+	storedDesc      = newDesc("stored_result_bytes", "Content of results and questions in the cluster.", "client")
+)
+
+func newDesc(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc(prefix+name, help, withAgent(labels...), nil)
+}
+
+// Collector computes gauges directly from the informer stores. Listing through a client would copy the struct of every
+// finished Delegation on each scrape, even with deep copies disabled.
+type Collector struct {
+	// CountQueued returns the number of calls that are waiting for a call slot of the RemoteAgent with the given UID.
+	CountQueued func(types.UID) int
+
+	// mu guards the fields below.
+	mu sync.Mutex
+	// agents holds one RemoteAgent store per watched namespace.
+	agents []toolscache.Store
+	// delegations holds one Delegation store per watched namespace.
+	delegations []toolscache.Store
+}
+
+// WrapCache returns options for a cache that shares its stores with the collector. options.NewInformer must be set.
+func (c *Collector) WrapCache(options cache.Options) cache.Options {
+	newInformer := options.NewInformer
+	options.NewInformer = func(
+		lw toolscache.ListerWatcher, kind runtime.Object, resync time.Duration, indexers toolscache.Indexers,
+	) toolscache.SharedIndexInformer {
+		informer := newInformer(lw, kind, resync, indexers)
+		c.addInformer(kind, informer)
+		return informer
+	}
+
+	return options
+}
+
+func (c *Collector) addInformer(kind runtime.Object, informer toolscache.SharedIndexInformer) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	switch kind.(type) {
+	case *v1alpha1.RemoteAgent:
+		c.agents = append(c.agents, informer.GetStore())
+	case *v1alpha1.Delegation:
+		c.delegations = append(c.delegations, informer.GetStore())
+	}
+}
+
+// Start implements manager.Runnable. Registering the collector here ensures that only the leader reports the gauges,
+// and only after its cache has synced.
+func (c *Collector) Start(context.Context) error {
+	return metrics.Registry.Register(c)
+}
+
+// Describe implements prometheus.Collector.
+func (*Collector) Describe(ch chan<- *prometheus.Desc) {
+	ch <- readyDesc
+	ch <- queuedDesc
+	ch <- delegationsDesc
+	ch <- needsUserDesc
+	ch <- undeliveredDesc
+	ch <- deadlineDesc
+	ch <- questionDesc
+	ch <- storedDesc
+}
+
+// Collect implements prometheus.Collector.
+func (c *Collector) Collect(ch chan<- prometheus.Metric) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	values := gauges{}
+	agentExists := map[types.NamespacedName]bool{}
+
+	for _, store := range c.agents {
+		for _, object := range store.List() {
+			ra := object.(*v1alpha1.RemoteAgent)
+			agent := types.NamespacedName{Namespace: ra.Namespace, Name: ra.Name}
+
+			agentExists[agent] = true
+			values[series{desc: readyDesc, agent: agent}] = readyValue(ra)
+			values[series{desc: queuedDesc, agent: agent}] = int64(c.CountQueued(ra.UID))
+		}
+	}
+
+	for _, store := range c.delegations {
+		for _, object := range store.List() {
+			d := object.(*v1alpha1.Delegation)
+			agent := d.AgentKey()
+			if !agentExists[agent] {
+				agent = types.NamespacedName{}
+			}
+
+			values.addDelegation(agent, d)
+		}
+	}
+
+	for key, value := range values {
+		ch <- prometheus.MustNewConstMetric(key.desc, prometheus.GaugeValue, float64(value), key.labelValues()...)
+	}
+}
+
+func readyValue(ra *v1alpha1.RemoteAgent) int64 {
+	if meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReady) {
+		return 1
+	}
+	return 0
+}
+
+// series identifies one time series of a gauge.
+type series struct {
+	desc  *prometheus.Desc
+	agent types.NamespacedName
+	// client is the Delegation's namespace, or empty if the gauge has no such label.
+	client string
+	// state is a phase or a reason, or empty if the gauge has no such label.
+	state string
+}
+
+func (s series) labelValues() []string {
+	values := []string{s.agent.Namespace, s.agent.Name}
+	if s.client != "" {
+		values = append(values, s.client)
+	}
+	if s.state != "" {
+		values = append(values, s.state)
+	}
+
+	return values
+}
+
+// gauges accumulates the values of one scrape.
+type gauges map[series]int64
+
+func (g gauges) addDelegation(agent types.NamespacedName, d *v1alpha1.Delegation) {
+	phase := cmp.Or(d.Status.Phase, v1alpha1.PhasePending)
+	g[series{desc: delegationsDesc, agent: agent, client: d.Namespace, state: string(phase)}]++
+	g[series{desc: storedDesc, agent: agent, client: d.Namespace}] += d.Status.StoredBytes
+
+	if reason := d.Status.Reason(); reason.Class() == v1alpha1.ClassNeedsPerson {
+		g[series{desc: needsUserDesc, agent: agent, client: d.Namespace, state: string(reason)}]++
+	}
+
+	switch phase {
+	case v1alpha1.PhaseInputRequired, v1alpha1.PhaseAuthRequired:
+		g.keepEarliest(series{desc: questionDesc, agent: agent, client: d.Namespace}, d.AskedAt())
+	case v1alpha1.PhasePending, v1alpha1.PhaseSending:
+		g.addUndelivered(agent, d)
+	}
+}
+
+// addUndelivered accounts for the age and the deadlines of a message that the agent has not accepted yet.
+func (g gauges) addUndelivered(agent types.NamespacedName, d *v1alpha1.Delegation) {
+	// A job that still has a task is waiting for a retry, whose message isn't due yet.
+	if d.Status.TaskID != "" {
+		return
+	}
+
+	rec := record.Read(d)
+	start := rec.DeliveryStart()
+	if !isWaitingForOthers(d.Status.Reason()) {
+		g.keepEarliest(series{desc: undeliveredDesc, agent: agent, client: d.Namespace}, start)
+	}
+
+	nextDeadline := series{desc: deadlineDesc, agent: agent, client: d.Namespace}
+	if limit := d.Spec.DeliveryDeadline.Duration; limit > 0 {
+		g.keepEarliest(nextDeadline, start.Add(limit))
+	}
+	if d.Spec.NotAfter != nil && !rec.HasBegun() {
+		g.keepEarliest(nextDeadline, d.Spec.NotAfter.Time)
+	}
+}
+
+// keepEarliest sets a series to t in Unix seconds, unless it already holds an earlier time.
+func (g gauges) keepEarliest(key series, t time.Time) {
+	if earliest, ok := g[key]; !ok || t.Unix() < earliest {
+		g[key] = t.Unix()
+	}
+}
+
+// isWaitingForOthers reports whether a message is waiting for a user or another Delegation rather than for its agent.
+func isWaitingForOthers(reason v1alpha1.Reason) bool {
+	class := reason.Class()
+	waitingForUser := class == v1alpha1.ClassPaused || class == v1alpha1.ClassNeedsPerson
+	return waitingForUser || reason == v1alpha1.ReasonWaitingForDelegation
+}
