@@ -111,7 +111,7 @@ func summarize(runs ...*v1alpha1.Delegation) (summaries []*record.Summary) {
 	return summaries
 }
 
-// abandoned is a run that a person gave up.
+// abandoned is a run that a user abandoned.
 func abandoned(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	d.Status.Phase = v1alpha1.PhaseFailed
 	d.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon}

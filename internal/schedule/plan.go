@@ -3,9 +3,13 @@
 
 // Package schedule decides which runs a DelegationSchedule creates, cancels and deletes. It does no I/O.
 //
-// Three things make each run happen once. Its name follows from its time. The controller writes the status with
-// the resourceVersion before it creates a run, so a plan from an old status fails. And the messageId follows from
-// the schedule's name and the time, so a restored cluster repeats the same message.
+// Three mechanisms prevent duplicate runs:
+//
+//   - A run's name is derived from its scheduled time.
+//   - The controller updates the status with a resourceVersion precondition before it creates a run, so a plan based on
+//     a stale status fails.
+//   - The messageId is derived from the schedule's name and the scheduled time, so a restored cluster replays the same
+//     message.
 package schedule
 
 import (
@@ -15,348 +19,387 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// The reasons of Events.
+// Reasons for the Events of a DelegationSchedule.
 const (
+	// EventRunCreated reports that a run was created.
 	EventRunCreated = "RunCreated"
-	EventRunMissed  = "RunMissed"
-	EventOtherBody  = "OtherBody"
+	// EventRunMissed reports that one or more scheduled runs were skipped.
+	EventRunMissed = "RunMissed"
+	// EventOtherBody reports that the due run already exists with a different agent or message.
+	EventOtherBody = "OtherBody"
 )
 
 const (
 	// maxActive limits the length of status.active.
 	maxActive = 100
-	// maxSkew is how far a recorded time may be ahead of the clock, since the clocks of managers differ.
+	// maxSkew is how far in the future a recorded time may be. It allows for clock skew between managers.
 	maxSkew = 10 * time.Minute
-	// maxLead is how far the time in the name of a run may be ahead of its creation.
+	// maxLead is how far the time in a run's name may be ahead of its creation timestamp.
 	maxLead = 5 * time.Minute
-	// The default history limits are those of a CronJob.
-	defaultSuccessful, defaultFailed = 3, 1
+
+	// The default history limits match those of a CronJob.
+	defaultSuccessfulLimit = 3
+	defaultFailedLimit     = 1
+
+	defaultTimeZone = "UTC"
+
+	onScheduleMessage = "runs begin as scheduled"
 )
 
-// Input is what the controller knows of a schedule.
+// Input is the observed state of a schedule.
 type Input struct {
-	Now      time.Time
+	// Now is the current time.
+	Now time.Time
+	// Schedule is the object being reconciled. Decide doesn't modify it.
 	Schedule *v1alpha1.DelegationSchedule
 	// Runs are the Delegations that the schedule controls.
 	Runs []*record.Summary
-	// Needed is true for the UID of a run that an unfinished Delegation refines, or takes results from.
+	// Needed holds the UIDs of the runs that an unfinished Delegation refines or takes results from.
 	Needed map[types.UID]bool
-	// Taken is a Delegation that has the name of the run that is due.
+	// Taken is the existing Delegation that has the name of the due run, if any.
 	Taken *v1alpha1.Delegation
-	// Refused is why the API server didn't create that run.
+	// Refused is set if the API server rejected the creation of the due run.
 	Refused *Refusal
 }
 
-// Refusal is an error of the API server.
+// Refusal describes why the API server didn't create a run.
 type Refusal struct {
+	// Message is the API server's error message.
 	Message string
-	// Final says that the same run would be refused again.
+	// Final is true if retrying the same run would fail again.
 	Final bool
 }
 
-// Plan is what the controller does, in the order of the fields. After Create it calls Decide again.
+// Plan lists the actions that the controller performs, in field order.
 type Plan struct {
+	// Status is the desired status.
 	Status v1alpha1.DelegationScheduleStatus
+	// Events are the Events to emit.
 	Events []record.Event
-	// Cancel has the runs that a newer one replaces, and Delete those beyond the history limits.
-	Cancel, Delete []*record.Summary
-	Create         *v1alpha1.Delegation
-	// Until is when to decide again without an event; zero for never.
+	// Cancel lists the runs that a newer run replaces.
+	Cancel []*record.Summary
+	// Delete lists the runs that exceed the history limits.
+	Delete []*record.Summary
+	// Create is the run to create, if any. The controller calls Decide again afterwards.
+	Create *v1alpha1.Delegation
+	// Until is when to requeue the schedule. The zero time means never.
 	Until time.Time
 }
 
+// planner holds the state of one Decide call.
 type planner struct {
 	Input
 	Plan
+
 	spec *v1alpha1.DelegationScheduleSpec
-	// active are the unfinished runs.
+	// active are the unfinished runs, oldest first.
 	active []*record.Summary
-	// succeeded and failed are the runs that count for the history limits.
-	succeeded, failed []*record.Summary
+	// succeeded are the runs that count toward successfulRunsHistoryLimit, oldest first.
+	succeeded []*record.Summary
+	// failed are the runs that count toward failedRunsHistoryLimit, oldest first.
+	failed []*record.Summary
 }
 
-// Decide returns the plan for a schedule.
+// Decide returns the plan for a schedule. If the schedule is being deleted, it only tracks the existing runs.
 func Decide(in Input) Plan {
-	p := &planner{Input: in, Plan: Plan{Status: *in.Schedule.Status.DeepCopy()}, spec: &in.Schedule.Spec}
-	p.Status.ObservedGeneration, p.Status.Active = p.Schedule.Generation, nil
-	p.Runs = sortRuns(p.Schedule, p.Runs)
+	p := &planner{
+		Input: in,
+		Plan:  Plan{Status: *in.Schedule.Status.DeepCopy()},
+		spec:  &in.Schedule.Spec,
+	}
+	p.Status.ObservedGeneration = p.Schedule.Generation
+	p.Status.Active = nil
+
+	p.Runs = sortedRuns(p.Schedule, p.Runs)
 	for _, run := range p.Runs {
-		p.recordRun(run)
+		p.observeRun(run)
+		p.classifyRun(run)
 	}
-	if p.Schedule.DeletionTimestamp == nil {
-		p.planNextRun()
-		p.pruneHistory(p.succeeded, ptr.Deref(p.spec.SuccessfulRunsHistoryLimit, defaultSuccessful))
-		p.pruneHistory(p.failed, ptr.Deref(p.spec.FailedRunsHistoryLimit, defaultFailed))
+
+	if p.Schedule.DeletionTimestamp != nil {
+		return p.Plan
 	}
+
+	p.observeEdit()
+	p.planNextRun()
+	p.pruneHistory(p.succeeded, ptr.Deref(p.spec.SuccessfulRunsHistoryLimit, defaultSuccessfulLimit))
+	p.pruneHistory(p.failed, ptr.Deref(p.spec.FailedRunsHistoryLimit, defaultFailedLimit))
+
 	return p.Plan
 }
 
-// IsSerial reports whether a run of the schedule has to end before the next begins.
-func IsSerial(s *v1alpha1.DelegationSchedule) bool {
-	policy := s.Spec.ConcurrencyPolicy
+// IsSerial reports whether each run of the schedule must finish before the next one starts.
+func IsSerial(schedule *v1alpha1.DelegationSchedule) bool {
+	policy := schedule.Spec.ConcurrencyPolicy
 	return policy == v1alpha1.ConcurrencyForbid || policy == v1alpha1.ConcurrencyReplace
 }
 
-// recordRun updates the status from a run, also if its creator crashed before it recorded the run.
-func (p *planner) recordRun(run *record.Summary) {
-	if at, ok := timeOf(p.Schedule, run); ok {
-		p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, at)
-		p.recordTakenMessageID(run, at)
-	}
+// observeRun advances the timestamps in the status. Deriving them from the runs also covers a manager that crashed
+// between creating a run and recording it.
+func (p *planner) observeRun(run *record.Summary) {
 	if run.Phase == v1alpha1.PhaseCompleted && !run.Completed.IsZero() {
 		p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, run.Completed)
 	}
-	switch {
-	case !run.Lifecycle.IsFinished():
+
+	scheduledAt, scheduled := timeOf(p.Schedule, run)
+	if !scheduled {
+		return
+	}
+	p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, scheduledAt)
+
+	// A run that wasn't sent because of a messageId conflict counts as missed.
+	lastMissed := p.Status.LastMissedTime
+	unreported := lastMissed == nil || scheduledAt.After(lastMissed.Time)
+	if run.IsMessageIDTaken && unreported {
+		p.markMissed(scheduledAt, scheduledAt, "another message has the messageId of "+run.Name)
+	}
+}
+
+// classifyRun adds a run to the active, succeeded or failed list, unless it is exempt from the history limits.
+func (p *planner) classifyRun(run *record.Summary) {
+	if !run.Lifecycle.IsFinished() {
 		p.active = append(p.active, run)
-		active := append(p.Status.Active, v1alpha1.ActiveRun{Name: run.Name, UID: run.UID})
-		p.Status.Active = active[:min(len(active), maxActive)]
-	case run.IsDeleted, run.Lifecycle == record.CancelingDuplicates, p.Needed[run.UID]:
-	case run.Phase == v1alpha1.PhaseCompleted:
+		if len(p.Status.Active) < maxActive {
+			p.Status.Active = append(p.Status.Active, v1alpha1.ActiveRun{Name: run.Name, UID: run.UID})
+		}
+		return
+	}
+
+	inUse := run.Lifecycle == record.CancelingDuplicates || p.Needed[run.UID]
+	if run.IsDeleted || inUse {
+		return
+	}
+
+	if run.Phase == v1alpha1.PhaseCompleted {
 		p.succeeded = append(p.succeeded, run)
-	default:
+	} else {
 		p.failed = append(p.failed, run)
 	}
 }
 
-// recordTakenMessageID counts a run as missed if it wasn't sent because another message has its messageId.
-func (p *planner) recordTakenMessageID(run *record.Summary, at time.Time) {
-	missed := p.Status.LastMissedTime
-	if run.IsMessageIDTaken && (missed == nil || at.After(missed.Time)) {
-		p.recordMissed(at, at, "another message has the messageId of "+run.Name)
-	}
-}
-
-// planNextRun checks the spec and finds the times that are due.
-func (p *planner) planNextRun() {
-	p.Status.NextScheduleTime, p.Status.NextLocalTime = nil, ""
-	p.recordEdit()
-	zone, err := time.LoadLocation(ptr.Deref(p.spec.TimeZone, "UTC"))
-	if err != nil {
-		p.report(v1alpha1.ReasonInvalidSpec, "no time zone has the name %q; to correct it: %s",
-			*p.spec.TimeZone, p.patchCommand(`"timeZone":"Europe/Berlin"`))
-		return
-	}
-	t, err := parse(p.spec.Schedule, zone)
-	if err != nil {
-		p.report(v1alpha1.ReasonInvalidSpec, "the schedule %q can't be read: %v; to correct it: %s",
-			p.spec.Schedule, err, p.patchCommand(`"schedule":"30 6 * * 1-5"`))
-		return
-	}
-	if _, err := renderMessage(p.Schedule, p.Now); err != nil {
-		p.report(v1alpha1.ReasonInvalidSpec, "%v; to correct it: %s", err, p.command("edit"))
-		return
-	}
-	settled, what := p.settledUntil()
-	switch next := t.next(p.Now); {
-	case p.spec.Suspend:
-		p.report(v1alpha1.ReasonScheduleSuspended,
-			"spec.suspend holds back further runs; to resume: %s", p.patchCommand(`"suspend":false`))
-	case next.IsZero():
-		p.report(v1alpha1.ReasonInvalidSpec,
-			"no day within five years fits the schedule; to correct it: %s", p.command("edit"))
-	case settled.Sub(p.Now) > maxSkew:
-		// A clock is or was wrong. Starting over could repeat a run, and going on would silently skip runs.
-		p.Until = settled.Add(-maxSkew)
-		if next = t.next(settled); !next.IsZero() {
-			p.Status.NextScheduleTime = &metav1.Time{Time: next}
-		}
-		p.report(v1alpha1.ReasonClockSkew,
-			"%s %s, which is ahead of the manager's clock; if the clock was wrong then and not now, "+
-				"delete the schedule and apply it again: %s --cascade=orphan", what, formatTime(settled), p.command("delete"))
-	default:
-		p.Status.NextScheduleTime, p.Until = &metav1.Time{Time: next}, next
-		p.planDueRun(t, settled)
-	}
-	if next := p.Status.NextScheduleTime; next != nil {
-		p.Status.NextLocalTime = next.In(zone).Format(time.RFC3339)
-	}
-}
-
-// recordEdit notes when the times of the schedule have changed. The new times count from then: a daily run that is
-// moved to another time that has passed would otherwise run twice on that day.
-func (p *planner) recordEdit() {
-	times := p.spec.Schedule + " " + ptr.Deref(p.spec.TimeZone, "UTC")
-	if seen := p.Status.ObservedSchedule; seen != "" && seen != times {
+// observeEdit sets status.lastEditTime if the cron expression or the time zone has changed. The new times apply only
+// from then on. Otherwise, moving a daily run to a time that has already passed would run it twice that day.
+func (p *planner) observeEdit() {
+	current := p.spec.Schedule + " " + ptr.Deref(p.spec.TimeZone, defaultTimeZone)
+	if observed := p.Status.ObservedSchedule; observed != "" && observed != current {
 		p.Status.LastEditTime = &metav1.Time{Time: p.Now.Truncate(time.Second)}
 	}
-	p.Status.ObservedSchedule = times
+
+	p.Status.ObservedSchedule = current
 }
 
-// settledUntil returns the time after which runs can be due, and a description of it.
-func (p *planner) settledUntil() (at time.Time, what string) {
-	at, what = p.Schedule.CreationTimestamp.Time, "the schedule was created at"
-	if t := p.Status.LastEditTime; t != nil && !at.After(t.Time) {
-		at, what = t.Time, "the schedule was edited at"
+// planNextRun sets the next schedule time, and plans the run that is currently due, if any.
+func (p *planner) planNextRun() {
+	p.Status.NextScheduleTime = nil
+	p.Status.NextLocalTime = ""
+
+	cron, err := p.parseSpec()
+	if err != nil {
+		p.setConditions(v1alpha1.ReasonInvalidSpec, "%v", err)
+		return
 	}
-	if t := p.Status.LastMissedTime; t != nil && !at.After(t.Time) {
-		at, what = t.Time, "the last missed run was due at"
+
+	if p.spec.Suspend {
+		p.setConditions(v1alpha1.ReasonScheduleSuspended,
+			"spec.suspend holds back further runs; to resume: %s", p.patchCommand(`"suspend":false`))
+		return
 	}
-	if t := p.Status.LastScheduleTime; t != nil && !at.After(t.Time) {
-		at, what = t.Time, "the last run was due at"
+
+	next := cron.next(p.Now)
+	if next.IsZero() {
+		p.setConditions(v1alpha1.ReasonInvalidSpec,
+			"no day within five years fits the schedule; to correct it: %s", p.command("edit"))
+		return
 	}
-	return at, what
+
+	watermark, origin := p.watermark()
+	if watermark.Sub(p.Now) > maxSkew {
+		p.planClockSkew(cron, watermark, origin)
+		return
+	}
+
+	p.setNextTime(next, cron.zone)
+	p.Until = next
+	p.planDueRun(cron, watermark)
 }
 
-// planDueRun plans the run of the latest time that is due. When it begins, the earlier times count as missed.
-func (p *planner) planDueRun(t times, settled time.Time) {
-	first, due := t.next(settled), t.last(settled, p.Now)
-	hasDeadline := p.spec.StartingDeadlineSeconds != nil
-	deadline := due.Add(time.Duration(ptr.Deref(p.spec.StartingDeadlineSeconds, 0)) * time.Second)
-	run := "the run of " + formatTime(due)
-	switch {
-	case due.IsZero():
-	case hasDeadline && p.Now.After(deadline):
-		p.recordMissed(first, due, "it was more than spec.startingDeadlineSeconds late")
-	case IsSerial(p.Schedule) && len(p.active) > 0:
-		if hasDeadline && deadline.Before(p.Until) {
-			p.Until = deadline.Add(time.Second)
+// parseSpec validates the spec and returns its schedule. The error is a user-facing message that includes the fix.
+func (p *planner) parseSpec() (cronSchedule, error) {
+	zoneName := ptr.Deref(p.spec.TimeZone, defaultTimeZone)
+	zone, err := time.LoadLocation(zoneName)
+	if err != nil {
+		return cronSchedule{}, fmt.Errorf("no time zone has the name %q; to correct it: %s",
+			zoneName, p.patchCommand(`"timeZone":"Europe/Berlin"`))
+	}
+
+	cron, err := parse(p.spec.Schedule, zone)
+	if err != nil {
+		return cronSchedule{}, fmt.Errorf("the schedule %q can't be read: %w; to correct it: %s",
+			p.spec.Schedule, err, p.patchCommand(`"schedule":"30 6 * * 1-5"`))
+	}
+
+	if _, err := renderMessage(p.Schedule, p.Now); err != nil {
+		return cronSchedule{}, fmt.Errorf("%w; to correct it: %s", err, p.command("edit"))
+	}
+
+	return cron, nil
+}
+
+// watermark returns the time up to which all runs are accounted for, so that only later ones can be due. origin
+// describes that time for use in a message.
+func (p *planner) watermark() (latest time.Time, origin string) {
+	latest = p.Schedule.CreationTimestamp.Time
+	origin = "the schedule was created at"
+
+	advance := func(candidate *metav1.Time, description string) {
+		if candidate != nil && !latest.After(candidate.Time) {
+			latest = candidate.Time
+			origin = description
 		}
-		// Replace waits too: the agent may refuse to cancel, and then both runs would work.
-		for _, old := range p.active {
-			if p.spec.ConcurrencyPolicy == v1alpha1.ConcurrencyReplace && !old.IsStopped {
-				p.Cancel = append(p.Cancel, old)
+	}
+	advance(p.Status.LastEditTime, "the schedule was edited at")
+	advance(p.Status.LastMissedTime, "the last missed run was due at")
+	advance(p.Status.LastScheduleTime, "the last run was due at")
+
+	return latest, origin
+}
+
+// planDueRun plans the most recent run that is due. Once it starts, any earlier due runs count as missed.
+func (p *planner) planDueRun(cron cronSchedule, watermark time.Time) {
+	due := cron.last(watermark, p.Now)
+	if due.IsZero() {
+		p.setScheduledConditions(onScheduleMessage)
+		return
+	}
+
+	firstDue := cron.next(watermark)
+	if deadline, ok := p.startingDeadline(due); ok && p.Now.After(deadline) {
+		p.markMissed(firstDue, due, "it was more than spec.startingDeadlineSeconds late")
+		p.setScheduledConditions(onScheduleMessage)
+		return
+	}
+
+	if IsSerial(p.Schedule) && len(p.active) > 0 {
+		p.planBlockedRun(due)
+		return
+	}
+
+	if p.Taken != nil {
+		p.resolveNameConflict(firstDue, due)
+		p.setScheduledConditions(onScheduleMessage)
+		return
+	}
+
+	if p.Refused != nil {
+		p.setRefusedConditions(due)
+		return
+	}
+
+	if firstDue.Before(due) {
+		previous := cron.last(watermark, due.Add(-time.Second))
+		p.markMissed(firstDue, previous, "a later one begins instead")
+	}
+	p.Create = newRun(p.Schedule, due)
+
+	// Keep an earlier failure in the status until a create succeeds, or the condition would flap on every attempt.
+	if !p.hasFailureCondition() {
+		p.setScheduledConditions(onScheduleMessage)
+	}
+}
+
+// startingDeadline returns the latest time at which a due run may start, and false if there is no deadline.
+func (p *planner) startingDeadline(due time.Time) (time.Time, bool) {
+	if p.spec.StartingDeadlineSeconds == nil {
+		return time.Time{}, false
+	}
+	return due.Add(time.Duration(*p.spec.StartingDeadlineSeconds) * time.Second), true
+}
+
+// planBlockedRun holds back the due run until the active runs finish. The Replace policy waits too, because the agent
+// may refuse to cancel, and the runs would then overlap.
+func (p *planner) planBlockedRun(due time.Time) {
+	if deadline, ok := p.startingDeadline(due); ok && deadline.Before(p.Until) {
+		p.Until = deadline.Add(time.Second)
+	}
+
+	if p.spec.ConcurrencyPolicy == v1alpha1.ConcurrencyReplace {
+		for _, run := range p.active {
+			if !run.IsStopped {
+				p.Cancel = append(p.Cancel, run)
 			}
 		}
-		p.reportRuns(run + " waits for the end of " + p.active[0].Name)
-		return
-	case p.Taken != nil && !isRunAt(p.Schedule, p.Taken, due):
-		p.recordMissed(first, due, "another Delegation has the name "+p.Taken.Name)
-	case p.Taken != nil: // that is the run: the schedule was deleted without its runs, and created again
-		p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, due)
-		old, template := p.Taken.Spec, newRun(p.Schedule, due).Spec
-		if old.AgentRef != template.AgentRef || !equality.Semantic.DeepEqual(old.Message, template.Message) {
-			p.warn(EventOtherBody, "%s began before this schedule was created, with another message: "+
-				"Delegation %s stays as it is; spec.template applies from the next run", run, p.Taken.Name)
-		}
-	case p.Refused != nil && p.Refused.Final:
-		p.report(v1alpha1.ReasonInvalidSpec, "the API server refuses %s: %s; to correct spec.template: %s",
-			run, p.Refused.Message, p.command("edit"))
-		return
-	case p.Refused != nil:
-		p.report(v1alpha1.ReasonWriteRefused,
-			"%s could not be created, and the operator keeps trying: %s", run, p.Refused.Message)
-		return
-	default:
-		if first.Before(due) {
-			p.recordMissed(first, t.last(settled, due.Add(-time.Second)), "a later one begins instead")
-		}
-		p.Create = newRun(p.Schedule, due)
-		// An earlier failure stays in the status until an attempt succeeds, or each attempt would change it twice.
-		c := meta.FindStatusCondition(p.Status.Conditions, v1alpha1.ConditionReady)
-		reason := v1alpha1.ReadyReason(p.Status.Conditions)
-		hasFailed := (reason == v1alpha1.ReasonInvalidSpec || reason == v1alpha1.ReasonWriteRefused)
-		if hasFailed && c.ObservedGeneration == p.Schedule.Generation {
-			return
-		}
 	}
-	p.reportRuns("runs begin as scheduled")
+
+	p.setScheduledConditions(runLabel(due) + " waits for the end of " + p.active[0].Name)
 }
 
-// recordMissed records that the runs from one time to another will not happen.
-func (p *planner) recordMissed(first, last time.Time, why string) {
-	p.Status.LastMissedTime = maxTime(p.Status.LastMissedTime, last)
-	earlier := ""
-	if first.Before(last) {
-		earlier = "; so were all runs since " + formatTime(first)
+// resolveNameConflict handles an existing Delegation that has the name of the due run.
+func (p *planner) resolveNameConflict(firstDue, due time.Time) {
+	if !isRunAt(p.Schedule, p.Taken, due) {
+		p.markMissed(firstDue, due, "another Delegation has the name "+p.Taken.Name)
+		return
 	}
-	p.warn(EventRunMissed, "the run of %s was missed: %s%s", formatTime(last), why, earlier)
+
+	// The Delegation is the due run. The schedule was deleted without its runs, and then recreated.
+	p.Status.LastScheduleTime = maxTime(p.Status.LastScheduleTime, due)
+
+	existing := p.Taken.Spec
+	desired := newRun(p.Schedule, due).Spec
+	if existing.AgentRef != desired.AgentRef || !equality.Semantic.DeepEqual(existing.Message, desired.Message) {
+		p.addWarning(EventOtherBody, "%s began before this schedule was created, with another message: "+
+			"Delegation %s stays as it is; spec.template applies from the next run", runLabel(due), p.Taken.Name)
+	}
 }
 
-// pruneHistory deletes the oldest runs beyond a limit. The latest run in the stored status always stays: its name keeps
-// a manager with an old status from creating it again. A manual run stays until there is a newer run, so that its
-// results can be read.
+// planClockSkew stalls a schedule whose watermark is in the future, which means that a clock is or was wrong. Resetting
+// the watermark could repeat a run, and ignoring the problem would silently skip runs.
+func (p *planner) planClockSkew(cron cronSchedule, watermark time.Time, origin string) {
+	p.Until = watermark.Add(-maxSkew)
+	if next := cron.next(watermark); !next.IsZero() {
+		p.setNextTime(next, cron.zone)
+	}
+
+	p.setConditions(v1alpha1.ReasonClockSkew,
+		"%s %s, which is ahead of the manager's clock; if the clock was wrong then and not now, "+
+			"delete the schedule and apply it again: %s --cascade=orphan",
+		origin, formatTime(watermark), p.command("delete"))
+}
+
+// pruneHistory plans the deletion of the oldest runs that exceed a history limit.
 func (p *planner) pruneHistory(runs []*record.Summary, limit int32) {
-	last := p.Schedule.Status.LastScheduleTime
-	for _, run := range runs[:max(0, len(runs)-int(limit))] {
-		at, isScheduled := timeOf(p.Schedule, run)
-		if isScheduled && last != nil && at.Before(last.Time) || !isScheduled && run != p.Runs[len(p.Runs)-1] {
+	excess := max(0, len(runs)-int(limit))
+	for _, run := range runs[:excess] {
+		if p.canPrune(run) {
 			p.Delete = append(p.Delete, run)
 		}
 	}
 }
 
-// reportRuns reports that runs begin, unless a run needs a person: one that blocks the schedule with an unknown
-// outcome, or the one that has waited longest for a reply.
-func (p *planner) reportRuns(text string) {
-	var asking []*record.Summary
-	for _, run := range p.active {
-		switch phase := run.Phase; {
-		case phase == v1alpha1.PhaseUnknown && IsSerial(p.Schedule):
-			p.report(v1alpha1.ReasonDependencyFailed,
-				"the next run waits for %s, whose outcome is unknown; its condition has the commands "+
-					"that decide: kubectl describe delegation -n %s %s", run.Name, run.Namespace, run.Name)
-			return
-		case phase == v1alpha1.PhaseInputRequired, phase == v1alpha1.PhaseAuthRequired:
-			asking = append(asking, run)
-		}
+func (p *planner) canPrune(run *record.Summary) bool {
+	scheduledAt, scheduled := timeOf(p.Schedule, run)
+	if !scheduled {
+		// Keep a manual run until there is a newer run, so that its results can be read.
+		return run != p.Runs[len(p.Runs)-1]
 	}
-	if len(asking) == 0 {
-		p.report(v1alpha1.ReasonScheduled, "%s", text)
-		return
-	}
-	run := slices.MinFunc(asking, func(a, b *record.Summary) int {
-		return a.Record.AskedAt().Compare(b.Record.AskedAt())
-	})
-	text = fmt.Sprintf("%s has waited for a reply since %s", run.Name, formatTime(run.Record.AskedAt()))
-	if len(asking) > 1 {
-		text += fmt.Sprintf(", the longest of %d runs that ask", len(asking))
-	}
-	switch p.spec.ConcurrencyPolicy {
-	case v1alpha1.ConcurrencyForbid:
-		text += "; no other run begins until it ends"
-	case v1alpha1.ConcurrencyReplace:
-		text += "; the next run cancels it and waits for its end"
-	}
-	content := "TEXT"
-	if run.Phase == v1alpha1.PhaseAuthRequired {
-		content = "--from-secret SECRET/KEY"
-	}
-	p.report(v1alpha1.ReasonRunAsks,
-		"%s; to reply: kubectl delegation reply -n %s %s %s", text, run.Namespace, run.Name, content)
+
+	// Keep the latest run in the persisted status. Its name prevents a manager with a stale status from recreating it.
+	persisted := p.Schedule.Status.LastScheduleTime
+	return persisted != nil && scheduledAt.Before(persisted.Time)
 }
 
-func (p *planner) report(reason v1alpha1.Reason, format string, args ...any) {
-	w := conditions.Writer{Conditions: &p.Status.Conditions, Generation: p.Schedule.Generation, Now: p.Now}
-	w.Report(reason, fmt.Sprintf(format, args...))
-}
-
-func (p *planner) warn(reason, format string, args ...any) {
-	p.Events = append(p.Events, record.Event{IsWarning: true, Reason: reason, Message: fmt.Sprintf(format, args...)})
-}
-
-func (p *planner) command(verb string) string {
-	return fmt.Sprintf("kubectl %s delegationschedule -n %s %s", verb, p.Schedule.Namespace, p.Schedule.Name)
-}
-
-func (p *planner) patchCommand(field string) string {
-	return p.command("patch") + ` --type=merge -p '{"spec":{` + field + `}}'`
-}
-
-// sortRuns returns the runs sorted by timeOf.
-func sortRuns(s *v1alpha1.DelegationSchedule, runs []*record.Summary) []*record.Summary {
+// sortedRuns returns a copy of runs, sorted by timeOf and then by name.
+func sortedRuns(schedule *v1alpha1.DelegationSchedule, runs []*record.Summary) []*record.Summary {
 	return slices.SortedFunc(slices.Values(runs), func(a, b *record.Summary) int {
-		timeA, _ := timeOf(s, a)
-		timeB, _ := timeOf(s, b)
+		timeA, _ := timeOf(schedule, a)
+		timeB, _ := timeOf(schedule, b)
 		return cmp.Or(timeA.Compare(timeB), cmp.Compare(a.Name, b.Name))
 	})
 }
-
-func maxTime(old *metav1.Time, at time.Time) *metav1.Time {
-	if old != nil && !at.After(old.Time) {
-		return old
-	}
-	return &metav1.Time{Time: at}
-}
-
-func formatTime(at time.Time) string { return at.UTC().Format(time.RFC3339) }

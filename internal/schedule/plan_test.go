@@ -24,8 +24,8 @@ const (
 type want struct {
 	create, last, missed, next, until, event string
 	reason                                   v1alpha1.Reason
-	// says is a part of the message of the condition Ready.
-	says    string
+	// message is a substring of the Ready condition's message.
+	message string
 	cancel  []string
 	stalled bool
 }
@@ -35,12 +35,12 @@ func (w want) require(t *testing.T, b *builder, p Plan) {
 	create := ""
 	if p.Create != nil {
 		when, _ := timeOf(b.s, record.Summarize(p.Create))
-		create = when.Format(idTime)
+		create = when.Format(messageIDTimeLayout)
 	}
 	var cancel []string
 	for _, run := range p.Cancel {
 		when, _ := timeOf(b.s, run)
-		cancel = append(cancel, when.Format(idTime))
+		cancel = append(cancel, when.Format(messageIDTimeLayout))
 	}
 	event := ""
 	if len(p.Events) > 0 {
@@ -51,21 +51,26 @@ func (w want) require(t *testing.T, b *builder, p Plan) {
 		t.Fatal("no condition Ready")
 	}
 	for _, c := range []struct{ what, got, want string }{
-		{"create", create, w.create}, {"lastScheduleTime", short(p.Status.LastScheduleTime), w.last}, {"lastMissedTime", short(p.Status.LastMissedTime), w.missed},
-		{"nextScheduleTime", short(p.Status.NextScheduleTime), w.next}, {"reason", ready.Reason, string(w.reason)}, {"event", event, w.event},
+		{"create", create, w.create},
+		{"lastScheduleTime", short(p.Status.LastScheduleTime), w.last},
+		{"lastMissedTime", short(p.Status.LastMissedTime), w.missed},
+		{"nextScheduleTime", short(p.Status.NextScheduleTime), w.next},
+		{"reason", ready.Reason, string(w.reason)},
+		{"event", event, w.event},
 		{"cancel", strings.Join(cancel, " "), strings.Join(w.cancel, " ")},
 	} {
 		if c.got != c.want {
 			t.Errorf("%s is %q; want %q", c.what, c.got, c.want)
 		}
 	}
-	if !strings.Contains(ready.Message, w.says) {
-		t.Errorf("the message %q lacks %q", ready.Message, w.says)
+	if !strings.Contains(ready.Message, w.message) {
+		t.Errorf("the message %q lacks %q", ready.Message, w.message)
 	}
 	if w.until != "" && !p.Until.Equal(at(t, w.until)) {
 		t.Errorf("until %s; want %s", formatTime(p.Until), w.until)
 	}
-	if stalled := meta.IsStatusConditionTrue(p.Status.Conditions, v1alpha1.ConditionStalled); stalled != w.stalled || stalled == (ready.Status == metav1.ConditionTrue) {
+	stalled := meta.IsStatusConditionTrue(p.Status.Conditions, v1alpha1.ConditionStalled)
+	if stalled != w.stalled || stalled == (ready.Status == metav1.ConditionTrue) {
 		t.Errorf("stalled %t, ready %s: %s", stalled, ready.Status, ready.Message)
 	}
 }
@@ -74,7 +79,7 @@ func short(m *metav1.Time) string {
 	if m == nil {
 		return ""
 	}
-	return m.UTC().Format(idTime)
+	return m.UTC().Format(messageIDTimeLayout)
 }
 
 // One situation a row: when a run begins, and when not.
@@ -89,51 +94,303 @@ func TestDecide(t *testing.T) {
 		runs func(*builder) []*v1alpha1.Delegation
 		want want
 	}{
-		{name: "not due yet", b: b(t), now: "2026-03-02T06:59Z", want: want{next: h7, until: h7, reason: v1alpha1.ReasonScheduled}},
-		{name: "due at the second", b: b(t), now: h7, want: want{create: h7, next: h8, until: h8, reason: v1alpha1.ReasonScheduled}},
-		{name: "the run is there: it has begun", b: b(t), now: past7, runs: one(h7, v1alpha1.PhaseWorking), want: want{last: h7, next: h8, until: h8, reason: v1alpha1.ReasonScheduled}},
-		{name: "on record, and the run is gone: never again", b: b(t).last(h7), now: past7, want: want{last: h7, next: h8, reason: v1alpha1.ReasonScheduled}},
-		{name: "on record, the run is gone, an old one is left", b: b(t).last(h7), now: past7, runs: one(h6, v1alpha1.PhaseFailed), want: want{last: h7, next: h8, reason: v1alpha1.ReasonScheduled}},
-		{name: "before the creation: a rebuilt cluster does not catch up", b: b(t).created(past7), now: "2026-03-02T07:00:02Z", want: want{next: h8, reason: v1alpha1.ReasonScheduled}},
-		{name: "the clock was set back", b: b(t).last(h7), now: "2026-03-02T06:55Z", want: want{last: h7, next: h7, reason: v1alpha1.ReasonScheduled}},
-		{name: "far back: stopped, and not repeated", b: b(t).last(h9), now: past7, want: want{last: h9, next: "2026-03-02T10:00Z", until: "2026-03-02T08:50Z", reason: v1alpha1.ReasonClockSkew, stalled: true}},
-		{name: "missed while the clock was ahead: stopped, and told", b: b(t).last(h7).missed("2027-03-02T07:00Z"), now: past8, want: want{last: h7, missed: "2027-03-02T07:00Z", next: "2027-03-02T08:00Z", until: "2027-03-02T06:50Z", reason: v1alpha1.ReasonClockSkew, stalled: true}},
-		{name: "created far ahead of the clock", b: b(t).created(h9), now: past7, want: want{next: "2026-03-02T10:00Z", until: "2026-03-02T08:50Z", reason: v1alpha1.ReasonClockSkew, stalled: true}},
-		{name: "several are late: the latest", b: b(t), now: "2026-03-02T09:10Z", want: want{create: h9, missed: h8, next: "2026-03-02T10:00Z", event: EventRunMissed, reason: v1alpha1.ReasonScheduled}},
-		{name: "years are late: the latest", b: b(t).created("1990-01-01T00:00Z"), now: "2026-03-02T09:10Z", want: want{create: h9, missed: h8, next: "2026-03-02T10:00Z", event: EventRunMissed, reason: v1alpha1.ReasonScheduled}},
-		{name: "in its deadline", b: b(t).deadline(time.Minute), now: "2026-03-02T07:01Z", want: want{create: h7, next: h8, reason: v1alpha1.ReasonScheduled}},
-		{name: "past its deadline", b: b(t).deadline(time.Minute), now: "2026-03-02T07:01:01Z", want: want{missed: h7, next: h8, event: EventRunMissed, reason: v1alpha1.ReasonScheduled}},
-		{name: "missed, and told of once", b: b(t).deadline(time.Minute).missed(h7), now: "2026-03-02T07:02Z", want: want{missed: h7, next: h8, reason: v1alpha1.ReasonScheduled}},
-		{name: "missed, and the deadline was prolonged since", b: b(t).deadline(time.Hour).missed(h7), now: "2026-03-02T07:02Z", want: want{missed: h7, next: h8, reason: v1alpha1.ReasonScheduled}},
-		{name: "a status from a backup: only the latest firing, in its deadline", b: b(t).created("2020-01-01T00:00Z").deadline(time.Minute), now: "2026-03-02T07:30Z", want: want{missed: h7, next: h8, event: EventRunMissed, reason: v1alpha1.ReasonScheduled}},
-		{name: "suspended", b: b(t).with(func(s *v1alpha1.DelegationSchedule) { s.Spec.Suspend = true }), now: past7, want: want{reason: v1alpha1.ReasonScheduleSuspended}},
-		{name: "a zone that there is not", b: b(t).cron("0 * * * *", "Europe/Atlantis"), now: past7, want: want{reason: v1alpha1.ReasonInvalidSpec, says: "no time zone", stalled: true}},
-		{name: "a schedule that can't be read", b: b(t).cron("61 * * * *", ""), now: past7, want: want{reason: v1alpha1.ReasonInvalidSpec, says: "can't be read", stalled: true}},
-		{name: "a day that never comes", b: b(t).cron("0 0 31 2 *", ""), now: past7, want: want{reason: v1alpha1.ReasonInvalidSpec, says: "no day within", stalled: true}},
+		{
+			name: "not due yet",
+			b:    b(t),
+			now:  "2026-03-02T06:59Z",
+			want: want{next: h7, until: h7, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "due at the second",
+			b:    b(t),
+			now:  h7,
+			want: want{create: h7, next: h8, until: h8, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "the run is there: it has begun",
+			b:    b(t),
+			now:  past7,
+			runs: one(h7, v1alpha1.PhaseWorking),
+			want: want{last: h7, next: h8, until: h8, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "on record, and the run is gone: never again",
+			b:    b(t).last(h7),
+			now:  past7,
+			want: want{last: h7, next: h8, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "on record, the run is gone, an old one is left",
+			b:    b(t).last(h7),
+			now:  past7,
+			runs: one(h6, v1alpha1.PhaseFailed),
+			want: want{last: h7, next: h8, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "before the creation: a rebuilt cluster does not catch up",
+			b:    b(t).created(past7),
+			now:  "2026-03-02T07:00:02Z",
+			want: want{next: h8, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "the clock was set back",
+			b:    b(t).last(h7),
+			now:  "2026-03-02T06:55Z",
+			want: want{last: h7, next: h7, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "far back: stopped, and not repeated",
+			b:    b(t).last(h9),
+			now:  past7,
+			want: want{
+				last:    h9,
+				next:    "2026-03-02T10:00Z",
+				until:   "2026-03-02T08:50Z",
+				reason:  v1alpha1.ReasonClockSkew,
+				stalled: true,
+			},
+		},
+		{
+			name: "missed while the clock was ahead: stopped, and told",
+			b:    b(t).last(h7).missed("2027-03-02T07:00Z"),
+			now:  past8,
+			want: want{
+				last:    h7,
+				missed:  "2027-03-02T07:00Z",
+				next:    "2027-03-02T08:00Z",
+				until:   "2027-03-02T06:50Z",
+				reason:  v1alpha1.ReasonClockSkew,
+				stalled: true,
+			},
+		},
+		{
+			name: "created far ahead of the clock",
+			b:    b(t).created(h9),
+			now:  past7,
+			want: want{
+				next:    "2026-03-02T10:00Z",
+				until:   "2026-03-02T08:50Z",
+				reason:  v1alpha1.ReasonClockSkew,
+				stalled: true,
+			},
+		},
+		{
+			name: "several are late: the latest",
+			b:    b(t),
+			now:  "2026-03-02T09:10Z",
+			want: want{
+				create: h9,
+				missed: h8,
+				next:   "2026-03-02T10:00Z",
+				event:  EventRunMissed,
+				reason: v1alpha1.ReasonScheduled,
+			},
+		},
+		{
+			name: "years are late: the latest",
+			b:    b(t).created("1990-01-01T00:00Z"),
+			now:  "2026-03-02T09:10Z",
+			want: want{
+				create: h9,
+				missed: h8,
+				next:   "2026-03-02T10:00Z",
+				event:  EventRunMissed,
+				reason: v1alpha1.ReasonScheduled,
+			},
+		},
+		{
+			name: "in its deadline",
+			b:    b(t).deadline(time.Minute),
+			now:  "2026-03-02T07:01Z",
+			want: want{create: h7, next: h8, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "past its deadline",
+			b:    b(t).deadline(time.Minute),
+			now:  "2026-03-02T07:01:01Z",
+			want: want{missed: h7, next: h8, event: EventRunMissed, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "missed, and told of once",
+			b:    b(t).deadline(time.Minute).missed(h7),
+			now:  "2026-03-02T07:02Z",
+			want: want{missed: h7, next: h8, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "missed, and the deadline was prolonged since",
+			b:    b(t).deadline(time.Hour).missed(h7),
+			now:  "2026-03-02T07:02Z",
+			want: want{missed: h7, next: h8, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "a status from a backup: only the latest firing, in its deadline",
+			b:    b(t).created("2020-01-01T00:00Z").deadline(time.Minute),
+			now:  "2026-03-02T07:30Z",
+			want: want{missed: h7, next: h8, event: EventRunMissed, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "suspended",
+			b:    b(t).with(func(s *v1alpha1.DelegationSchedule) { s.Spec.Suspend = true }),
+			now:  past7,
+			want: want{reason: v1alpha1.ReasonScheduleSuspended},
+		},
+		{
+			name: "a zone that there is not",
+			b:    b(t).cron("0 * * * *", "Europe/Atlantis"),
+			now:  past7,
+			want: want{reason: v1alpha1.ReasonInvalidSpec, message: "no time zone", stalled: true},
+		},
+		{
+			name: "a schedule that can't be read",
+			b:    b(t).cron("61 * * * *", ""),
+			now:  past7,
+			want: want{reason: v1alpha1.ReasonInvalidSpec, message: "can't be read", stalled: true},
+		},
+		{
+			name: "a day that never comes",
+			b:    b(t).cron("0 0 31 2 *", ""),
+			now:  past7,
+			want: want{reason: v1alpha1.ReasonInvalidSpec, message: "no day within", stalled: true},
+		},
 
-		{name: "Allow", b: b(t).last(h7), now: past8, runs: one(h7, v1alpha1.PhaseWorking), want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonScheduled}},
-		{name: "Forbid waits", b: b(t).last(h7).policy(forbid), now: past8, runs: one(h7, v1alpha1.PhaseWorking), want: want{last: h7, next: h9, until: h9, reason: v1alpha1.ReasonScheduled, says: "waits for the end of"}},
-		{name: "Forbid waits up to the deadline", b: b(t).last(h7).policy(forbid).deadline(time.Minute), now: past8, runs: one(h7, v1alpha1.PhaseInputRequired), want: want{last: h7, next: h9, until: "2026-03-02T08:01:01Z", reason: v1alpha1.ReasonRunAsks}},
-		{name: "Forbid, and the end comes", b: b(t).last(h7).policy(forbid), now: "2026-03-02T08:20Z", runs: one(h7, v1alpha1.PhaseFailed), want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonScheduled}},
-		{name: "Forbid, and the run of the time is there", b: b(t).policy(forbid), now: past8, runs: one(h8, v1alpha1.PhaseWorking), want: want{last: h8, next: h9, reason: v1alpha1.ReasonScheduled}},
-		{name: "Forbid, and the outcome is unknown", b: b(t).last(h7).policy(forbid), now: past8, runs: one(h7, v1alpha1.PhaseUnknown), want: want{last: h7, next: h9, reason: v1alpha1.ReasonDependencyFailed, stalled: true}},
-		{name: "Forbid, the outcome is unknown, and the deadline passes", b: b(t).last(h7).policy(forbid).deadline(time.Minute), now: "2026-03-02T08:01:02Z", runs: one(h7, v1alpha1.PhaseUnknown), want: want{last: h7, missed: h8, next: h9, event: EventRunMissed, reason: v1alpha1.ReasonDependencyFailed, stalled: true}},
-		{name: "Forbid, the outcome is unknown, and the deadline has passed", b: b(t).last(h7).missed(h8).policy(forbid).deadline(time.Minute), now: "2026-03-02T08:59:02Z", runs: one(h7, v1alpha1.PhaseUnknown), want: want{last: h7, missed: h8, next: h9, reason: v1alpha1.ReasonDependencyFailed, stalled: true}},
-		{name: "Allow, and the outcome is unknown", b: b(t).last(h7), now: past8, runs: one(h7, v1alpha1.PhaseUnknown), want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonScheduled}},
-		{name: "Forbid, and a person gave it up", b: b(t).last(h7).policy(forbid), now: past8, runs: func(b *builder) []*v1alpha1.Delegation {
-			return []*v1alpha1.Delegation{abandoned(b.run(h7, ""))}
-		}, want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonScheduled}},
-		{name: "Replace cancels and waits", b: b(t).last(h7).policy(replace), now: past8, runs: one(h7, v1alpha1.PhaseWorking), want: want{cancel: []string{h7}, last: h7, next: h9, reason: v1alpha1.ReasonScheduled, says: "waits for the end of"}},
-		{name: "Replace has canceled and waits", b: b(t).last(h7).policy(replace), now: past8, runs: func(b *builder) []*v1alpha1.Delegation {
-			d := b.run(h7, v1alpha1.PhaseWorking)
-			d.Spec.Cancel = true
-			return []*v1alpha1.Delegation{d}
-		}, want: want{last: h7, next: h9, reason: v1alpha1.ReasonScheduled, says: "waits for the end of"}},
-		{name: "Replace, and the end comes", b: b(t).last(h7).policy(replace), now: past8, runs: one(h7, v1alpha1.PhaseCanceled), want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonScheduled}},
-		{name: "Replace does not cancel the run of the time itself", b: b(t).policy(replace), now: past8, runs: one(h8, v1alpha1.PhaseWorking), want: want{last: h8, next: h9, reason: v1alpha1.ReasonScheduled}},
-		{name: "Replace cancels nothing while nothing is due", b: b(t).last(h7).policy(replace), now: past7, runs: one(h7, v1alpha1.PhaseWorking), want: want{last: h7, next: h8, reason: v1alpha1.ReasonScheduled}},
-		{name: "Replace, suspended", b: b(t).last(h7).policy(replace).with(func(s *v1alpha1.DelegationSchedule) { s.Spec.Suspend = true }), now: past8, runs: one(h7, v1alpha1.PhaseWorking), want: want{last: h7, reason: v1alpha1.ReasonScheduleSuspended}},
-		{name: "Replace, and the outcome is unknown", b: b(t).last(h7).policy(replace), now: past8, runs: one(h7, v1alpha1.PhaseUnknown), want: want{cancel: []string{h7}, last: h7, next: h9, reason: v1alpha1.ReasonDependencyFailed, stalled: true}},
+		{
+			name: "Allow",
+			b:    b(t).last(h7),
+			now:  past8,
+			runs: one(h7, v1alpha1.PhaseWorking),
+			want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "Forbid waits",
+			b:    b(t).last(h7).policy(forbid),
+			now:  past8,
+			runs: one(h7, v1alpha1.PhaseWorking),
+			want: want{last: h7, next: h9, until: h9, reason: v1alpha1.ReasonScheduled, message: "waits for the end of"},
+		},
+		{
+			name: "Forbid waits up to the deadline",
+			b:    b(t).last(h7).policy(forbid).deadline(time.Minute),
+			now:  past8,
+			runs: one(h7, v1alpha1.PhaseInputRequired),
+			want: want{last: h7, next: h9, until: "2026-03-02T08:01:01Z", reason: v1alpha1.ReasonRunAsks},
+		},
+		{
+			name: "Forbid, and the end comes",
+			b:    b(t).last(h7).policy(forbid),
+			now:  "2026-03-02T08:20Z",
+			runs: one(h7, v1alpha1.PhaseFailed),
+			want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "Forbid, and the run of the time is there",
+			b:    b(t).policy(forbid),
+			now:  past8,
+			runs: one(h8, v1alpha1.PhaseWorking),
+			want: want{last: h8, next: h9, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "Forbid, and the outcome is unknown",
+			b:    b(t).last(h7).policy(forbid),
+			now:  past8,
+			runs: one(h7, v1alpha1.PhaseUnknown),
+			want: want{last: h7, next: h9, reason: v1alpha1.ReasonDependencyFailed, stalled: true},
+		},
+		{
+			name: "Forbid, the outcome is unknown, and the deadline passes",
+			b:    b(t).last(h7).policy(forbid).deadline(time.Minute),
+			now:  "2026-03-02T08:01:02Z",
+			runs: one(h7, v1alpha1.PhaseUnknown),
+			want: want{
+				last:    h7,
+				missed:  h8,
+				next:    h9,
+				event:   EventRunMissed,
+				reason:  v1alpha1.ReasonDependencyFailed,
+				stalled: true,
+			},
+		},
+		{
+			name: "Forbid, the outcome is unknown, and the deadline has passed",
+			b:    b(t).last(h7).missed(h8).policy(forbid).deadline(time.Minute),
+			now:  "2026-03-02T08:59:02Z",
+			runs: one(h7, v1alpha1.PhaseUnknown),
+			want: want{last: h7, missed: h8, next: h9, reason: v1alpha1.ReasonDependencyFailed, stalled: true},
+		},
+		{
+			name: "Allow, and the outcome is unknown",
+			b:    b(t).last(h7),
+			now:  past8,
+			runs: one(h7, v1alpha1.PhaseUnknown),
+			want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "Forbid, and a user abandoned it",
+			b:    b(t).last(h7).policy(forbid),
+			now:  past8,
+			runs: func(b *builder) []*v1alpha1.Delegation {
+				return []*v1alpha1.Delegation{abandoned(b.run(h7, ""))}
+			},
+			want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "Replace cancels and waits",
+			b:    b(t).last(h7).policy(replace),
+			now:  past8,
+			runs: one(h7, v1alpha1.PhaseWorking),
+			want: want{
+				cancel:  []string{h7},
+				last:    h7,
+				next:    h9,
+				reason:  v1alpha1.ReasonScheduled,
+				message: "waits for the end of",
+			},
+		},
+		{
+			name: "Replace has canceled and waits",
+			b:    b(t).last(h7).policy(replace),
+			now:  past8,
+			runs: func(b *builder) []*v1alpha1.Delegation {
+				d := b.run(h7, v1alpha1.PhaseWorking)
+				d.Spec.Cancel = true
+				return []*v1alpha1.Delegation{d}
+			},
+			want: want{last: h7, next: h9, reason: v1alpha1.ReasonScheduled, message: "waits for the end of"},
+		},
+		{
+			name: "Replace, and the end comes",
+			b:    b(t).last(h7).policy(replace),
+			now:  past8,
+			runs: one(h7, v1alpha1.PhaseCanceled),
+			want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "Replace does not cancel the run of the time itself",
+			b:    b(t).policy(replace),
+			now:  past8,
+			runs: one(h8, v1alpha1.PhaseWorking),
+			want: want{last: h8, next: h9, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "Replace cancels nothing while nothing is due",
+			b:    b(t).last(h7).policy(replace),
+			now:  past7,
+			runs: one(h7, v1alpha1.PhaseWorking),
+			want: want{last: h7, next: h8, reason: v1alpha1.ReasonScheduled},
+		},
+		{
+			name: "Replace, suspended",
+			b:    b(t).last(h7).policy(replace).with(func(s *v1alpha1.DelegationSchedule) { s.Spec.Suspend = true }),
+			now:  past8,
+			runs: one(h7, v1alpha1.PhaseWorking),
+			want: want{last: h7, reason: v1alpha1.ReasonScheduleSuspended},
+		},
+		{
+			name: "Replace, and the outcome is unknown",
+			b:    b(t).last(h7).policy(replace),
+			now:  past8,
+			runs: one(h7, v1alpha1.PhaseUnknown),
+			want: want{cancel: []string{h7}, last: h7, next: h9, reason: v1alpha1.ReasonDependencyFailed, stalled: true},
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var runs []*v1alpha1.Delegation
@@ -173,10 +430,31 @@ func TestScheduleReportsARunThatAsks(t *testing.T) {
 		{"Forbid", forbid, notDue, runs{asks}, v1alpha1.ReasonRunAsks, waits + "; no other run begins until it ends" + reply + "TEXT"},
 		{"Forbid with a run due", forbid, due, runs{asks}, v1alpha1.ReasonRunAsks, waits + "; no other run begins"},
 		{"Replace with a run due", replace, due, runs{asks}, v1alpha1.ReasonRunAsks, waits + "; the next run cancels it"},
-		{"credentials come from a Secret", "", notDue, runs{ask(h7, v1alpha1.PhaseAuthRequired, "07:05")}, v1alpha1.ReasonRunAsks, waits + reply + "--from-secret SECRET/KEY"},
-		{"the oldest open question is named", "", notDue, runs{ask(h6, v1alpha1.PhaseInputRequired, "06:05", "07:10"), asks}, v1alpha1.ReasonRunAsks, waits + ", the longest of 2 runs"},
+		{
+			"credentials come from a Secret",
+			"",
+			notDue,
+			runs{ask(h7, v1alpha1.PhaseAuthRequired, "07:05")},
+			v1alpha1.ReasonRunAsks,
+			waits + reply + "--from-secret SECRET/KEY",
+		},
+		{
+			"the oldest open question is named",
+			"",
+			notDue,
+			runs{ask(h6, v1alpha1.PhaseInputRequired, "06:05", "07:10"), asks},
+			v1alpha1.ReasonRunAsks,
+			waits + ", the longest of 2 runs",
+		},
 		{"a closed question isn't reported", forbid, notDue, runs{ask(h7, v1alpha1.PhaseWorking, "07:05")}, v1alpha1.ReasonScheduled, ""},
-		{"an Unknown blocker takes precedence", forbid, due, runs{ask(h6, v1alpha1.PhaseUnknown), asks}, v1alpha1.ReasonDependencyFailed, ""},
+		{
+			"an Unknown blocker takes precedence",
+			forbid,
+			due,
+			runs{ask(h6, v1alpha1.PhaseUnknown), asks},
+			v1alpha1.ReasonDependencyFailed,
+			"",
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := hourly(t).policy(c.policy).decide(c.now, c.runs...)
@@ -212,12 +490,22 @@ func TestDecideOnATakenName(t *testing.T) {
 	want{last: "2026-03-02T07:00Z", next: "2026-03-02T08:00Z", reason: v1alpha1.ReasonScheduled}.require(t, b, Decide(in))
 	other := "Something else"
 	in.Taken.Spec.Message.Parts = []v1alpha1.Part{{Text: &other}}
-	want{last: "2026-03-02T07:00Z", next: "2026-03-02T08:00Z", event: EventOtherBody, reason: v1alpha1.ReasonScheduled}.require(t, b, Decide(in))
+	want{
+		last:   "2026-03-02T07:00Z",
+		next:   "2026-03-02T08:00Z",
+		event:  EventOtherBody,
+		reason: v1alpha1.ReasonScheduled,
+	}.require(t, b, Decide(in))
 	in.Taken.Spec.MessageID = "m-71"
-	want{missed: "2026-03-02T07:00Z", next: "2026-03-02T08:00Z", event: EventRunMissed, reason: v1alpha1.ReasonScheduled}.require(t, b, Decide(in))
+	want{
+		missed: "2026-03-02T07:00Z",
+		next:   "2026-03-02T08:00Z",
+		event:  EventRunMissed,
+		reason: v1alpha1.ReasonScheduled,
+	}.require(t, b, Decide(in))
 }
 
-// The message says which recorded time is ahead of the clock.
+// The message reports which recorded time is ahead of the clock.
 func TestClockSkewMessageNamesTheFutureTime(t *testing.T) {
 	p := hourly(t).last("2026-03-02T07:00Z").missed("2027-03-02T07:00Z").decide("2026-03-02T08:00:01Z")
 	ready := meta.FindStatusCondition(p.Status.Conditions, v1alpha1.ConditionReady)
@@ -237,7 +525,12 @@ func TestEventNamesTheMissedRuns(t *testing.T) {
 func TestDecideOnARefusedRun(t *testing.T) {
 	b := hourly(t)
 	in := Input{Now: at(t, "2026-03-02T07:00:01Z"), Schedule: b.s, Refused: &Refusal{Message: "label", Final: true}}
-	want{next: "2026-03-02T08:00Z", reason: v1alpha1.ReasonInvalidSpec, says: "the API server refuses", stalled: true}.require(t, b, Decide(in))
+	want{
+		next:    "2026-03-02T08:00Z",
+		reason:  v1alpha1.ReasonInvalidSpec,
+		message: "the API server refuses",
+		stalled: true,
+	}.require(t, b, Decide(in))
 	in.Refused.Final = false
 	p := Decide(in)
 	if p.Create != nil || !meta.IsStatusConditionTrue(p.Status.Conditions, v1alpha1.ConditionReconciling) {

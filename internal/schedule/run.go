@@ -4,177 +4,152 @@
 package schedule
 
 import (
-	"cmp"
-	"encoding/json"
 	"fmt"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// The layouts of the time in a run's name and messageId. Both are in UTC, since a local time can come twice.
+// Layouts of the time in a run's name and messageId. Both use UTC, because a local time can occur twice.
 const (
-	nameTime = "20060102-1504z"
-	idTime   = "2006-01-02T15:04Z"
+	nameTimeLayout      = "20060102-1504z"
+	messageIDTimeLayout = "2006-01-02T15:04Z"
 )
 
 const ownerKind = "DelegationSchedule"
 
-// FindScheduleName returns the name of the schedule that a Delegation is a run of; empty if it isn't a run. After a
-// restore, only the label tells.
+// newRun returns the Delegation for a scheduled time. The caller must have validated the template with renderMessage.
+func newRun(schedule *v1alpha1.DelegationSchedule, at time.Time) *v1alpha1.Delegation {
+	metadata := schedule.Spec.Template.Metadata
+	runLabels := labels.Merge(metadata.Labels, labels.Set{v1alpha1.ScheduleLabel: schedule.Name})
+	annotations := labels.Merge(metadata.Annotations, labels.Set{v1alpha1.ScheduledTimeAnnotation: formatTime(at)})
+	owner := metav1.NewControllerRef(schedule, v1alpha1.GroupVersion.WithKind(ownerKind))
+
+	run := &v1alpha1.Delegation{
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace:       schedule.Namespace,
+			Name:            RunName(schedule, at),
+			Labels:          inherit.Labels(schedule.Labels, runLabels),
+			Annotations:     annotations,
+			OwnerReferences: []metav1.OwnerReference{*owner},
+		},
+	}
+
+	schedule.Spec.Template.Spec.DeepCopyInto(&run.Spec.JobSpec)
+	run.Spec.MessageID = MessageID(schedule, at)
+	run.Spec.Message, _ = renderMessage(schedule, at)
+
+	return run
+}
+
+// NewManualRun returns an unscheduled run. spec.author is left empty, because the author is the user who creates the
+// run. It fails if the template is invalid or the name is reserved for a scheduled run.
+func NewManualRun(
+	schedule *v1alpha1.DelegationSchedule, name, messageID string, now time.Time,
+) (*v1alpha1.Delegation, error) {
+	if _, err := renderMessage(schedule, now); err != nil {
+		return nil, fmt.Errorf("DelegationSchedule %s: %w", schedule.Name, err)
+	}
+
+	run := newRun(schedule, now)
+	run.Name = name
+	run.Spec.MessageID = messageID
+	run.Spec.Author = ""
+
+	// With the OwnerReferencesPermissionEnforcement admission plugin, this field needs a permission that users lack.
+	run.OwnerReferences[0].BlockOwnerDeletion = nil
+
+	if _, scheduled := timeOf(schedule, record.Summarize(run)); scheduled {
+		return nil, fmt.Errorf("the name %s is reserved for a scheduled run: use another, such as %s-manual",
+			name, schedule.Name)
+	}
+
+	return run, nil
+}
+
+// RunName returns the name of the run for a scheduled time, such as nightly-20261224-0130z.
+func RunName(schedule *v1alpha1.DelegationSchedule, at time.Time) string {
+	return schedule.Name + "-" + at.UTC().Format(nameTimeLayout)
+}
+
+// MessageID returns the messageId of the run for a scheduled time, in the format [namespace/][qualifier/]name/time. It
+// depends on neither the UID nor the time zone, so it is the same in a rebuilt cluster.
+func MessageID(schedule *v1alpha1.DelegationSchedule, at time.Time) string {
+	var segments []string
+
+	// For a cross-namespace agent, the operator adds the namespace prefix itself when it sends the message.
+	agentNamespace := schedule.Spec.Template.Spec.AgentRef.Namespace
+	if agentNamespace == "" || agentNamespace == schedule.Namespace {
+		segments = append(segments, schedule.Namespace)
+	}
+
+	if qualifier := schedule.Spec.MessageIDQualifier; qualifier != "" {
+		segments = append(segments, qualifier)
+	}
+
+	segments = append(segments, schedule.Name, at.UTC().Format(messageIDTimeLayout))
+	return strings.Join(segments, "/")
+}
+
+// timeOf returns the scheduled time encoded in a run's name. For a manual run, it returns the creation time and false.
+func timeOf(schedule *v1alpha1.DelegationSchedule, run *record.Summary) (time.Time, bool) {
+	scheduledAt, err := time.Parse(nameTimeLayout, strings.TrimPrefix(run.Name, schedule.Name+"-"))
+	if err != nil || run.Name != RunName(schedule, scheduledAt) {
+		return run.Created, false
+	}
+
+	// A postdated run counts as manual. Otherwise a single object could stall the schedule for years.
+	if !run.Created.IsZero() && scheduledAt.Sub(run.Created) > maxLead {
+		return run.Created, false
+	}
+
+	return scheduledAt, true
+}
+
+// FindScheduleName returns the name of the schedule that a Delegation belongs to, or "" if it is not a run.
 func FindScheduleName(d *v1alpha1.Delegation) string {
-	switch owner := metav1.GetControllerOfNoCopy(d); {
-	case owner == nil:
+	owner := metav1.GetControllerOfNoCopy(d)
+	if owner == nil {
+		// After a restore, only the label remains.
 		return d.Labels[v1alpha1.ScheduleLabel]
-	case owner.Kind == ownerKind && strings.HasPrefix(owner.APIVersion, v1alpha1.GroupVersion.Group+"/"):
-		return owner.Name
 	}
-	return ""
-}
 
-// IsRunOf reports whether a schedule controls a Delegation. The UID alone proves nothing: the admission policy lets
-// everybody write it into an ownerReference of another kind.
-func IsRunOf(s *v1alpha1.DelegationSchedule, d *v1alpha1.Delegation) bool {
-	return FindScheduleName(d) == s.Name && metav1.IsControlledBy(d, s)
-}
-
-// isRunAt reports whether a Delegation is the run of a time, of this schedule or an earlier one with its name. The name
-// and the messageId aren't enough, since everybody who may create Delegations can choose them.
-func isRunAt(s *v1alpha1.DelegationSchedule, d *v1alpha1.Delegation, at time.Time) bool {
-	_, isScheduled := timeOf(s, record.Summarize(d))
-	return isScheduled && FindScheduleName(d) == s.Name && d.Spec.MessageID == MessageID(s, at)
-}
-
-// CanAdopt reports whether a schedule becomes the owner of a run that has none, as after a restore. It leaves out a run
-// that was created under a wrong clock, so that creating the schedule again ends the reason ClockSkew.
-func CanAdopt(s *v1alpha1.DelegationSchedule, run *v1alpha1.Delegation, now time.Time) bool {
-	return metav1.GetControllerOfNoCopy(run) == nil && FindScheduleName(run) == s.Name &&
-		s.DeletionTimestamp == nil && run.DeletionTimestamp == nil && run.CreationTimestamp.Sub(now) <= maxSkew
-}
-
-// RunName returns the name of the run for a time, such as nightly-20261224-0130z.
-func RunName(s *v1alpha1.DelegationSchedule, at time.Time) string {
-	return s.Name + "-" + at.UTC().Format(nameTime)
-}
-
-// timeOf returns the scheduled time in a run's name. For a manual run it returns the creation time and false. A run
-// that is dated well after its own creation is a manual one too. Otherwise one object could stop a schedule for years.
-func timeOf(s *v1alpha1.DelegationSchedule, run *record.Summary) (time.Time, bool) {
-	created := run.Created
-	at, err := time.Parse(nameTime, strings.TrimPrefix(run.Name, s.Name+"-"))
-	if err != nil || run.Name != RunName(s, at) || (!created.IsZero() && at.Sub(created) > maxLead) {
-		return created, false
+	if owner.Kind != ownerKind || !strings.HasPrefix(owner.APIVersion, v1alpha1.GroupVersion.Group+"/") {
+		return ""
 	}
-	return at, true
+	return owner.Name
 }
 
-// MessageID returns the messageId of the run for a time. It has no UID and no time zone, so that it is the same in a
-// rebuilt cluster. It is sent with the namespace in front, which the operator adds itself at another namespace's agent.
-func MessageID(s *v1alpha1.DelegationSchedule, at time.Time) string {
-	var parts []string
-	if owner := s.Spec.Template.Spec.AgentRef.Namespace; owner == "" || owner == s.Namespace {
-		parts = append(parts, s.Namespace)
-	}
-	if q := s.Spec.MessageIDQualifier; q != "" {
-		parts = append(parts, q)
-	}
-	return strings.Join(append(parts, s.Name, at.UTC().Format(idTime)), "/")
+// IsRunOf reports whether a schedule controls a Delegation. Comparing UIDs is not enough, because the admission policy
+// allows anyone to put the schedule's UID into an owner reference of another kind.
+func IsRunOf(schedule *v1alpha1.DelegationSchedule, d *v1alpha1.Delegation) bool {
+	return FindScheduleName(d) == schedule.Name && metav1.IsControlledBy(d, schedule)
 }
 
-// newRun returns the Delegation for a time. The caller has checked that renderMessage accepts the schedule.
-func newRun(s *v1alpha1.DelegationSchedule, at time.Time) *v1alpha1.Delegation {
-	metadata := s.Spec.Template.Metadata
-	own := labels.Merge(metadata.Labels, labels.Set{v1alpha1.ScheduleLabel: s.Name})
-	d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{
-		Namespace:       s.Namespace,
-		Name:            RunName(s, at),
-		Labels:          inherit.Labels(s.Labels, own),
-		Annotations:     labels.Merge(metadata.Annotations, labels.Set{v1alpha1.ScheduledTimeAnnotation: formatTime(at)}),
-		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(s, v1alpha1.GroupVersion.WithKind(ownerKind))},
-	}}
-	s.Spec.Template.Spec.DeepCopyInto(&d.Spec.JobSpec)
-	d.Spec.MessageID = MessageID(s, at)
-	d.Spec.Message, _ = renderMessage(s, at)
-	return d
+// isRunAt reports whether a Delegation is the run for a scheduled time, created by this schedule or by an earlier one
+// with the same name. Its name and messageId are not proof, because anyone who can create Delegations can choose them.
+func isRunAt(schedule *v1alpha1.DelegationSchedule, d *v1alpha1.Delegation, at time.Time) bool {
+	if _, scheduled := timeOf(schedule, record.Summarize(d)); !scheduled {
+		return false
+	}
+	return FindScheduleName(d) == schedule.Name && d.Spec.MessageID == MessageID(schedule, at)
 }
 
-// NewManualRun returns an additional run. It has no author: that is the user who creates it.
-func NewManualRun(s *v1alpha1.DelegationSchedule, name, messageID string, now time.Time) (*v1alpha1.Delegation, error) {
-	if _, err := renderMessage(s, now); err != nil {
-		return nil, fmt.Errorf("DelegationSchedule %s: %w", s.Name, err)
+// CanAdopt reports whether a schedule may take ownership of an orphaned run, for example after a restore.
+func CanAdopt(schedule *v1alpha1.DelegationSchedule, run *v1alpha1.Delegation, now time.Time) bool {
+	if metav1.GetControllerOfNoCopy(run) != nil || FindScheduleName(run) != schedule.Name {
+		return false
 	}
-	d := newRun(s, now)
-	d.Name, d.Spec.MessageID, d.Spec.Author = name, messageID, ""
-	d.OwnerReferences[0].BlockOwnerDeletion = nil // some clusters require a right for it that users don't have
-	if _, isScheduled := timeOf(s, record.Summarize(d)); isScheduled {
-		return nil, fmt.Errorf("the name %s is reserved for a scheduled run: use another, such as %s-manual", name, s.Name)
+	if schedule.DeletionTimestamp != nil || run.DeletionTimestamp != nil {
+		return false
 	}
-	return d, nil
-}
 
-// Placeholders have the syntax of Go templates. But text/template would let a tenant run loops in the manager, and
-// would reject texts with other braces.
-var (
-	placeholder = regexp.MustCompile(
-		`\{\{\s*(?:\.ScheduledTime|\(\.ScheduledTime\.AddDate 0 0 (-?\d{1,4})\))(?:\.Format\s+"([^"\\{}]+)")?\s*\}\}`)
-	badPlaceholder = regexp.MustCompile(`\{\{[\s(-]*\.[Ss]cheduledTime\b`)
-	jsonString     = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
-)
-
-// renderMessage returns the template's message with the time in its texts and in the strings of its data.
-func renderMessage(s *v1alpha1.DelegationSchedule, at time.Time) (v1alpha1.MessageTemplate, error) {
-	message := *s.Spec.Template.Spec.Message.DeepCopy()
-	zone, err := time.LoadLocation(ptr.Deref(s.Spec.TimeZone, "UTC"))
-	if err != nil {
-		return message, fmt.Errorf("spec.timeZone: %w; use a name such as Europe/Berlin", err)
-	}
-	for i, part := range message.Parts {
-		var rendered string
-		switch {
-		case part.Text != nil:
-			rendered = renderText(*part.Text, at.In(zone))
-			*part.Text = rendered
-		case part.Data != nil:
-			rendered = renderJSON(string(part.Data.Raw), at.In(zone))
-			part.Data.Raw = []byte(rendered)
-		}
-		if badPlaceholder.MatchString(rendered) {
-			return message, fmt.Errorf("spec.template.spec.message.parts[%d] has an unsupported placeholder: "+
-				`write {{ .ScheduledTime }}, {{ .ScheduledTime.Format "2006-01-02" }}, `+
-				`or for the day before {{ (.ScheduledTime.AddDate 0 0 -1).Format "2006-01-02" }}`, i)
-		}
-	}
-	return message, nil
-}
-
-func renderText(text string, at time.Time) string {
-	return placeholder.ReplaceAllStringFunc(text, func(match string) string {
-		groups := placeholder.FindStringSubmatch(match)
-		layout := cmp.Or(groups[2], time.RFC3339)
-		if days, err := strconv.Atoi(groups[1]); err == nil {
-			return at.AddDate(0, 0, days).Format(layout)
-		}
-		return at.Format(layout)
-	})
-}
-
-// renderJSON rewrites only the strings that have a placeholder, so that numbers keep their digits.
-func renderJSON(document string, at time.Time) string {
-	return jsonString.ReplaceAllStringFunc(document, func(quoted string) string {
-		var text string
-		if json.Unmarshal([]byte(quoted), &text) != nil || !placeholder.MatchString(text) {
-			return quoted
-		}
-		rendered, _ := json.Marshal(renderText(text, at)) // a string always encodes
-		return string(rendered)
-	})
+	// Skip runs that were created while the clock was ahead, so that recreating the schedule clears ClockSkew.
+	return run.CreationTimestamp.Sub(now) <= maxSkew
 }

@@ -70,11 +70,15 @@ func TestSentMessageIDHasTheNamespaceOnce(t *testing.T) {
 
 func TestNewRun(t *testing.T) {
 	b := hourly(t).with(func(s *v1alpha1.DelegationSchedule) {
-		s.Spec.Template.Metadata = v1alpha1.RunMetadata{Labels: map[string]string{"team": "books"}, Annotations: map[string]string{"why": "close"}}
+		s.Spec.Template.Metadata = v1alpha1.RunMetadata{
+			Labels:      map[string]string{"team": "books"},
+			Annotations: map[string]string{"why": "close"},
+		}
 	})
 	d := newRun(b.s, at(t, "2026-03-02T07:00Z"))
 	if d.Name != "month-20260302-0700z" || d.Labels["team"] != "books" || d.Labels[v1alpha1.ScheduleLabel] != "month" ||
-		d.Annotations["why"] != "close" || d.Annotations[v1alpha1.ScheduledTimeAnnotation] != "2026-03-02T07:00:00Z" || !metav1.IsControlledBy(d, b.s) {
+		d.Annotations["why"] != "close" || d.Annotations[v1alpha1.ScheduledTimeAnnotation] != "2026-03-02T07:00:00Z" ||
+		!metav1.IsControlledBy(d, b.s) {
 		t.Errorf("%+v", d.ObjectMeta)
 	}
 	if _, shared := b.s.Spec.Template.Metadata.Labels[v1alpha1.ScheduleLabel]; shared {
@@ -95,25 +99,98 @@ func TestHistoryLimitsPruneRuns(t *testing.T) {
 		change             func(*v1alpha1.Delegation)
 		want               []string
 	}{
-		{name: "few", successful: 3, failed: 1, last: h7, runs: runs{h5: done, h6: done, h7: done}},
-		{name: "too many, the oldest goes", successful: 2, failed: 1, last: h7, runs: runs{h4: done, h5: done, h6: done, h7: failed}, want: []string{h4}},
-		{name: "failures have their own limit", successful: 0, failed: 1, last: h7, runs: runs{h3: failed, h4: v1alpha1.PhaseRejected, h5: v1alpha1.PhaseUndelivered, h7: done}, want: []string{h3, h4}},
-		{name: "none kept: the latest stays", successful: 0, failed: 0, last: h7, runs: runs{h5: done, h6: failed, h7: done}, want: []string{h5, h6}},
-		{name: "the latest that is on record counts", successful: 0, failed: 0, last: h6, runs: runs{h5: done, h6: done, h7: done}, want: []string{h5}},
-		{name: "nothing on record: nothing goes", successful: 0, failed: 0, runs: runs{h5: done, h6: done}},
-		{name: "unknown is never removed", successful: 0, failed: 0, last: h7, runs: runs{h4: v1alpha1.PhaseUnknown, h5: v1alpha1.PhaseUnknown, h7: done}},
-		{name: "unknown and given up is", successful: 0, failed: 0, last: h7, runs: runs{h4: v1alpha1.PhaseUnknown, h7: done}, change: func(d *v1alpha1.Delegation) {
-			if d.Status.Phase == v1alpha1.PhaseUnknown {
-				abandoned(d)
-			}
-		}, want: []string{h4}},
-		{name: "at work is not", successful: 0, failed: 0, last: h7, runs: runs{h4: v1alpha1.PhaseWorking, h5: v1alpha1.PhaseInputRequired, h6: v1alpha1.PhasePending, h7: done}},
-		{name: "with a duplicate to cancel it is not", successful: 0, failed: 0, last: h7, runs: runs{h4: done, h7: done}, change: func(d *v1alpha1.Delegation) {
-			d.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-2"}}
-		}},
-		{name: "deleted already", successful: 0, failed: 0, last: h7, runs: runs{h4: done, h7: done}, change: func(d *v1alpha1.Delegation) {
-			d.DeletionTimestamp = &metav1.Time{Time: d.CreationTimestamp.Time}
-		}},
+		{
+			name:       "few",
+			successful: 3,
+			failed:     1,
+			last:       h7,
+			runs:       runs{h5: done, h6: done, h7: done},
+		},
+		{
+			name:       "too many, the oldest goes",
+			successful: 2,
+			failed:     1,
+			last:       h7,
+			runs:       runs{h4: done, h5: done, h6: done, h7: failed},
+			want:       []string{h4},
+		},
+		{
+			name:       "failures have their own limit",
+			successful: 0,
+			failed:     1,
+			last:       h7,
+			runs:       runs{h3: failed, h4: v1alpha1.PhaseRejected, h5: v1alpha1.PhaseUndelivered, h7: done},
+			want:       []string{h3, h4},
+		},
+		{
+			name:       "none kept: the latest stays",
+			successful: 0,
+			failed:     0,
+			last:       h7,
+			runs:       runs{h5: done, h6: failed, h7: done},
+			want:       []string{h5, h6},
+		},
+		{
+			name:       "the latest that is on record counts",
+			successful: 0,
+			failed:     0,
+			last:       h6,
+			runs:       runs{h5: done, h6: done, h7: done},
+			want:       []string{h5},
+		},
+		{
+			name:       "nothing on record: nothing goes",
+			successful: 0,
+			failed:     0,
+			runs:       runs{h5: done, h6: done},
+		},
+		{
+			name:       "unknown is never removed",
+			successful: 0,
+			failed:     0,
+			last:       h7,
+			runs:       runs{h4: v1alpha1.PhaseUnknown, h5: v1alpha1.PhaseUnknown, h7: done},
+		},
+		{
+			name:       "unknown and given up is",
+			successful: 0,
+			failed:     0,
+			last:       h7,
+			runs:       runs{h4: v1alpha1.PhaseUnknown, h7: done},
+			change: func(d *v1alpha1.Delegation) {
+				if d.Status.Phase == v1alpha1.PhaseUnknown {
+					abandoned(d)
+				}
+			},
+			want: []string{h4},
+		},
+		{
+			name:       "at work is not",
+			successful: 0,
+			failed:     0,
+			last:       h7,
+			runs:       runs{h4: v1alpha1.PhaseWorking, h5: v1alpha1.PhaseInputRequired, h6: v1alpha1.PhasePending, h7: done},
+		},
+		{
+			name:       "with a duplicate to cancel it is not",
+			successful: 0,
+			failed:     0,
+			last:       h7,
+			runs:       runs{h4: done, h7: done},
+			change: func(d *v1alpha1.Delegation) {
+				d.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-2"}}
+			},
+		},
+		{
+			name:       "deleted already",
+			successful: 0,
+			failed:     0,
+			last:       h7,
+			runs:       runs{h4: done, h7: done},
+			change: func(d *v1alpha1.Delegation) {
+				d.DeletionTimestamp = &metav1.Time{Time: d.CreationTimestamp.Time}
+			},
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			b := hourly(t).history(c.successful, c.failed)
@@ -131,7 +208,7 @@ func TestHistoryLimitsPruneRuns(t *testing.T) {
 			for _, when := range c.want {
 				want = append(want, b.run(when, done))
 			}
-			if got := b.decide("2026-03-02T07:30Z", all...); names(sortRuns(b.s, got.Delete)) != names(summarize(want...)) {
+			if got := b.decide("2026-03-02T07:30Z", all...); names(sortedRuns(b.s, got.Delete)) != names(summarize(want...)) {
 				t.Errorf("removes %s; want %s", names(got.Delete), names(summarize(want...)))
 			}
 		})
@@ -199,7 +276,8 @@ func TestRunIsActiveUntilItsRetriesHaveEnded(t *testing.T) {
 	between.Status.TaskID, between.Status.State = "t-1", v1alpha1.TaskStateFailed
 	requested.Spec.RetryRequest = new(record.Read(requested).NextRetryRequest())
 	for name, run := range map[string]*v1alpha1.Delegation{"between two retries": between, "after a request for a retry": requested} {
-		if p := b.decide("2026-03-02T09:00Z", run); p.Create != nil || len(p.Delete) > 0 || len(p.Cancel) != 1 || len(p.Status.Active) != 1 {
+		p := b.decide("2026-03-02T09:00Z", run)
+		if p.Create != nil || len(p.Delete) > 0 || len(p.Cancel) != 1 || len(p.Status.Active) != 1 {
 			t.Errorf("%s: %+v", name, p)
 		}
 	}

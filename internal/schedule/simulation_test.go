@@ -17,8 +17,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// TestSimulation lets people edit, suspend, restore and rebuild a schedule, while its manager crashes or is away for days. A run's work is done
-// once if it keeps its messageId, which the simulation of package outbox shows. This one checks which runs are created.
+// TestSimulation lets users edit, suspend, restore and rebuild a schedule, while its manager crashes or is away for
+// days. A run's work is done once if it keeps its messageId, which the simulation of package outbox shows. This one
+// checks which runs are created.
 func TestSimulation(t *testing.T) {
 	created := 0
 	for seed := range uint64(500) {

@@ -7,71 +7,98 @@ import (
 	"fmt"
 	"sort"
 	"time"
-	_ "time/tzdata" // an image without a time zone database knows all zones
+	_ "time/tzdata" // embed the time zone database, which the image may lack
 
 	"github.com/robfig/cron/v3"
 )
 
-// times are the times of a schedule in a time zone.
-type times struct {
+// cronSchedule is a cron expression evaluated in a time zone.
+type cronSchedule struct {
 	spec cron.SpecSchedule
 	zone *time.Location
 }
 
-// parse reads a schedule with the parser of Kubernetes' CronJobs, which panics at some that begin with TZ=.
-func parse(schedule string, zone *time.Location) (t times, err error) {
+// parse parses a cron expression with the parser that Kubernetes uses for CronJobs.
+func parse(expression string, zone *time.Location) (_ cronSchedule, err error) {
+	// robfig/cron v3.0.1 panics on some expressions that start with TZ=. See TestUnreadableSchedules.
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("%v", r)
 		}
 	}()
-	parsed, err := cron.ParseStandard(schedule)
+
+	parsed, err := cron.ParseStandard(expression)
 	if err != nil {
-		return times{}, err
+		return cronSchedule{}, err
 	}
+
 	spec, ok := parsed.(*cron.SpecSchedule)
 	if !ok {
-		return times{}, fmt.Errorf("%q has no fixed times", schedule)
+		return cronSchedule{}, fmt.Errorf("%q has no fixed times", expression)
 	}
-	return times{*spec, zone}, nil
+
+	return cronSchedule{spec: *spec, zone: zone}, nil
 }
 
-// next returns the first time after another; the zero time if none comes within five years.
-func (t times) next(after time.Time) time.Time { return t.search(after, after).UTC() }
+// next returns the first scheduled time after the given one, or the zero time if there is none within five years.
+func (c cronSchedule) next(after time.Time) time.Time {
+	return c.search(after, after).UTC()
+}
 
-// search finds the next time, beginning with the offset that the zone has at a moment. Between two clock changes it
-// searches with a fixed offset, because the library passes over a day whose midnight is skipped.
-func (t times) search(after, moment time.Time) time.Time {
-	moment = moment.In(t.zone)
-	_, offset := moment.Zone()
-	t.spec.Location = time.FixedZone("", offset)
-	at := t.spec.Next(after)
-	_, change := moment.ZoneBounds()
-	if !change.IsZero() && !change.After(moment) {
-		change = change.Add(24 * time.Hour) // beyond a zone's listed changes, ZoneBounds ends a leap year one day early
+// search returns the next scheduled time, starting with the UTC offset that is in effect at offsetAt.
+//
+// It searches each period between two DST transitions with a fixed offset, because robfig/cron v3.0.1 misses a day
+// whose midnight is skipped by a transition. See TestTimesAcrossSkippedHours.
+func (c cronSchedule) search(after, offsetAt time.Time) time.Time {
+	local := offsetAt.In(c.zone)
+	_, offset := local.Zone()
+	c.spec.Location = time.FixedZone("", offset)
+
+	candidate := c.spec.Next(after)
+	transition := nextTransition(local)
+	if candidate.IsZero() || transition.IsZero() || candidate.Before(transition) {
+		return candidate
 	}
-	if at.IsZero() || change.IsZero() || at.Before(change) {
-		return at
+
+	following := c.search(transition.Add(-time.Second), transition)
+
+	// If the transition skips the candidate, run at the transition instead, unless another run follows within an hour.
+	_, newOffset := transition.Zone()
+	gap := time.Duration(newOffset-offset) * time.Second
+	skipped := candidate.Before(transition.Add(gap))
+	followsSoon := !following.IsZero() && following.Sub(transition) < time.Hour
+	if skipped && !followsSoon {
+		return transition
 	}
-	following := t.search(change.Add(-time.Second), change)
-	_, changed := change.Zone()
-	isSkipped := at.Before(change.Add(time.Duration(changed-offset) * time.Second))
-	if isSkipped && (following.IsZero() || following.Sub(change) >= time.Hour) {
-		return change
-	}
+
 	return following
 }
 
-// last returns the latest time in (after, until]; the zero time if there is none. It bisects the seconds, since
-// millions of times may have passed.
-func (t times) last(after, until time.Time) time.Time {
-	second := func(n int) time.Time { return time.Unix(after.Unix()+int64(n), 0).UTC() }
-	n := sort.Search(int(until.Unix()-after.Unix()), func(n int) bool {
-		at := t.next(second(n))
-		return at.IsZero() || at.After(until)
+// nextTransition returns when the UTC offset of a local time may next change, or the zero time if it never does.
+func nextTransition(local time.Time) time.Time {
+	_, end := local.ZoneBounds()
+
+	// Beyond the transitions that the zone database lists, ZoneBounds ends a leap year one day early.
+	if !end.IsZero() && !end.After(local) {
+		return end.Add(24 * time.Hour)
+	}
+	return end
+}
+
+// last returns the latest scheduled time in (after, until], or the zero time if there is none. It uses a binary search
+// over the seconds, because the interval may contain millions of scheduled times.
+func (c cronSchedule) last(after, until time.Time) time.Time {
+	timeAt := func(seconds int) time.Time {
+		return time.Unix(after.Unix()+int64(seconds), 0).UTC()
+	}
+
+	elapsed := sort.Search(int(until.Unix()-after.Unix()), func(seconds int) bool {
+		next := c.next(timeAt(seconds))
+		return next.IsZero() || next.After(until)
 	})
-	if n == 0 {
+	if elapsed == 0 {
 		return time.Time{}
 	}
-	return second(n)
+
+	return timeAt(elapsed)
 }

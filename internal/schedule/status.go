@@ -1,0 +1,148 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package schedule
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// setScheduledConditions reports a healthy schedule with the given message, unless a run needs the user's attention:
+// either it blocks the schedule with an unknown outcome, or it is waiting for a reply.
+func (p *planner) setScheduledConditions(message string) {
+	var asking []*record.Summary
+	for _, run := range p.active {
+		if run.Phase == v1alpha1.PhaseUnknown && IsSerial(p.Schedule) {
+			p.setConditions(v1alpha1.ReasonDependencyFailed,
+				"the next run waits for %s, whose outcome is unknown; its condition has the commands "+
+					"that decide: kubectl describe delegation -n %s %s", run.Name, run.Namespace, run.Name)
+			return
+		}
+
+		if run.Phase == v1alpha1.PhaseInputRequired || run.Phase == v1alpha1.PhaseAuthRequired {
+			asking = append(asking, run)
+		}
+	}
+
+	if len(asking) > 0 {
+		p.setRunAsksConditions(asking)
+		return
+	}
+
+	p.setConditions(v1alpha1.ReasonScheduled, "%s", message)
+}
+
+// setRunAsksConditions reports the run that has waited longest for a reply.
+func (p *planner) setRunAsksConditions(asking []*record.Summary) {
+	oldest := slices.MinFunc(asking, func(a, b *record.Summary) int {
+		return a.Record.AskedAt().Compare(b.Record.AskedAt())
+	})
+
+	message := fmt.Sprintf("%s has waited for a reply since %s", oldest.Name, formatTime(oldest.Record.AskedAt()))
+	if len(asking) > 1 {
+		message += fmt.Sprintf(", the longest of %d runs that ask", len(asking))
+	}
+
+	switch p.spec.ConcurrencyPolicy {
+	case v1alpha1.ConcurrencyForbid:
+		message += "; no other run begins until it ends"
+	case v1alpha1.ConcurrencyReplace:
+		message += "; the next run cancels it and waits for its end"
+	}
+
+	replyArgs := "TEXT"
+	if oldest.Phase == v1alpha1.PhaseAuthRequired {
+		replyArgs = "--from-secret SECRET/KEY"
+	}
+
+	p.setConditions(v1alpha1.ReasonRunAsks,
+		"%s; to reply: kubectl delegation reply -n %s %s %s", message, oldest.Namespace, oldest.Name, replyArgs)
+}
+
+// setRefusedConditions reports that the API server rejected the due run.
+func (p *planner) setRefusedConditions(due time.Time) {
+	if p.Refused.Final {
+		p.setConditions(v1alpha1.ReasonInvalidSpec, "the API server refuses %s: %s; to correct spec.template: %s",
+			runLabel(due), p.Refused.Message, p.command("edit"))
+		return
+	}
+
+	p.setConditions(v1alpha1.ReasonWriteRefused,
+		"%s could not be created, and the operator keeps trying: %s", runLabel(due), p.Refused.Message)
+}
+
+// hasFailureCondition reports whether the Ready condition shows a failure to create a run from the current spec.
+func (p *planner) hasFailureCondition() bool {
+	reason := v1alpha1.ReadyReason(p.Status.Conditions)
+	if reason != v1alpha1.ReasonInvalidSpec && reason != v1alpha1.ReasonWriteRefused {
+		return false
+	}
+
+	ready := meta.FindStatusCondition(p.Status.Conditions, v1alpha1.ConditionReady)
+	return ready.ObservedGeneration == p.Schedule.Generation
+}
+
+func (p *planner) setConditions(reason v1alpha1.Reason, format string, args ...any) {
+	writer := conditions.Writer{Conditions: &p.Status.Conditions, Generation: p.Schedule.Generation, Now: p.Now}
+	writer.Report(reason, fmt.Sprintf(format, args...))
+}
+
+func (p *planner) setNextTime(next time.Time, zone *time.Location) {
+	p.Status.NextScheduleTime = &metav1.Time{Time: next}
+	p.Status.NextLocalTime = next.In(zone).Format(time.RFC3339)
+}
+
+// markMissed marks the runs from first through last as missed, and adds one Event for all of them.
+func (p *planner) markMissed(first, last time.Time, cause string) {
+	p.Status.LastMissedTime = maxTime(p.Status.LastMissedTime, last)
+
+	earlier := ""
+	if first.Before(last) {
+		earlier = "; so were all runs since " + formatTime(first)
+	}
+	p.addWarning(EventRunMissed, "%s was missed: %s%s", runLabel(last), cause, earlier)
+}
+
+func (p *planner) addWarning(reason, format string, args ...any) {
+	p.Events = append(p.Events, record.Event{
+		IsWarning: true,
+		Reason:    reason,
+		Message:   fmt.Sprintf(format, args...),
+	})
+}
+
+// command returns the kubectl command that applies a verb to the schedule.
+func (p *planner) command(verb string) string {
+	return fmt.Sprintf("kubectl %s delegationschedule -n %s %s", verb, p.Schedule.Namespace, p.Schedule.Name)
+}
+
+// patchCommand returns the kubectl command that sets a spec field, given as a JSON member.
+func (p *planner) patchCommand(member string) string {
+	return p.command("patch") + ` --type=merge -p '{"spec":{` + member + `}}'`
+}
+
+// runLabel identifies a run in a message by its scheduled time.
+func runLabel(scheduledAt time.Time) string {
+	return "the run of " + formatTime(scheduledAt)
+}
+
+func formatTime(t time.Time) string {
+	return t.UTC().Format(time.RFC3339)
+}
+
+// maxTime returns the later of two times. current may be nil.
+func maxTime(current *metav1.Time, candidate time.Time) *metav1.Time {
+	if current != nil && !candidate.After(current.Time) {
+		return current
+	}
+	return &metav1.Time{Time: candidate}
+}

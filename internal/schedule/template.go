@@ -1,0 +1,89 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package schedule
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strconv"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// Placeholders use Go template syntax, but are expanded with regular expressions. text/template would let a tenant run
+// loops in the manager, and would reject text that contains unrelated braces.
+var (
+	// placeholder captures the optional day offset and the optional layout of a supported placeholder.
+	placeholder = regexp.MustCompile(
+		`\{\{\s*(?:\.ScheduledTime|\(\.ScheduledTime\.AddDate 0 0 (-?\d{1,4})\))(?:\.Format\s+"([^"\\{}]+)")?\s*\}\}`)
+	// badPlaceholder matches anything that still looks like a placeholder after expansion.
+	badPlaceholder = regexp.MustCompile(`\{\{[\s(-]*\.[Ss]cheduledTime\b`)
+	// jsonString matches a JSON string literal.
+	jsonString = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+)
+
+// renderMessage returns the template's message with the placeholders in its text and data parts expanded.
+func renderMessage(schedule *v1alpha1.DelegationSchedule, at time.Time) (v1alpha1.MessageTemplate, error) {
+	message := *schedule.Spec.Template.Spec.Message.DeepCopy()
+
+	zone, err := time.LoadLocation(ptr.Deref(schedule.Spec.TimeZone, defaultTimeZone))
+	if err != nil {
+		return message, fmt.Errorf("spec.timeZone: %w; use a name such as Europe/Berlin", err)
+	}
+	localTime := at.In(zone)
+
+	for i, part := range message.Parts {
+		var rendered string
+		switch {
+		case part.Text != nil:
+			rendered = renderText(*part.Text, localTime)
+			*part.Text = rendered
+		case part.Data != nil:
+			rendered = renderJSON(string(part.Data.Raw), localTime)
+			part.Data.Raw = []byte(rendered)
+		}
+
+		if badPlaceholder.MatchString(rendered) {
+			return message, fmt.Errorf("spec.template.spec.message.parts[%d] has an unsupported placeholder: "+
+				`write {{ .ScheduledTime }}, {{ .ScheduledTime.Format "2006-01-02" }}, `+
+				`or for the day before {{ (.ScheduledTime.AddDate 0 0 -1).Format "2006-01-02" }}`, i)
+		}
+	}
+
+	return message, nil
+}
+
+func renderText(text string, at time.Time) string {
+	return placeholder.ReplaceAllStringFunc(text, func(match string) string {
+		groups := placeholder.FindStringSubmatch(match)
+		dayOffset := groups[1]
+		layout := cmp.Or(groups[2], time.RFC3339)
+
+		if days, err := strconv.Atoi(dayOffset); err == nil {
+			return at.AddDate(0, 0, days).Format(layout)
+		}
+		return at.Format(layout)
+	})
+}
+
+// renderJSON rewrites only the strings that contain a placeholder, so that numbers keep their precision.
+func renderJSON(document string, at time.Time) string {
+	return jsonString.ReplaceAllStringFunc(document, func(quoted string) string {
+		var text string
+		if err := json.Unmarshal([]byte(quoted), &text); err != nil {
+			return quoted
+		}
+		if !placeholder.MatchString(text) {
+			return quoted
+		}
+
+		rendered, _ := json.Marshal(renderText(text, at)) // marshaling a string can't fail
+		return string(rendered)
+	})
+}
