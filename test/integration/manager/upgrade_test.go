@@ -84,8 +84,8 @@ func buildNextRelease(t *testing.T) string {
 		overlay[path] = write(filepath.Base(file), []byte(head+after+code+tail))
 	}
 	insert("internal/record/journal.go", "const LatestEncoding = ", "1 + ")
-	insert("internal/message/message.go", "size, inputs, encoded := 0, 0, 0",
-		`; if to.Encoding == record.LatestEncoding { m.SetMeta("release", "next") }`)
+	insert("internal/message/message.go", "setDigestMetadata(request.Message, content)",
+		`; if envelope.Encoding == record.LatestEncoding { request.Message.SetMeta("release", "next") }`)
 	config, err := json.Marshal(map[string]any{"Replace": overlay})
 	if err != nil {
 		t.Fatal(err)
