@@ -178,19 +178,3 @@ func (c *call) readResponse(ctx context.Context, resp *http.Response) (*response
 	c.keepResponse(len(body))
 	return &response{status: resp.StatusCode, header: resp.Header, body: body}, nil
 }
-
-// countValues returns about how many values a JSON text has, without parsing it.
-func countValues(text string) (count int) {
-	isInString := false
-	for i := 0; i < len(text); i++ {
-		switch b := text[i]; {
-		case b == '\\':
-			i++
-		case b == '"':
-			isInString = !isInString
-		case !isInString && (b == ',' || b == '[' || b == '{'):
-			count++
-		}
-	}
-	return count
-}

@@ -4,7 +4,6 @@
 package dedupproxy
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,6 +24,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/sse"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
@@ -187,12 +187,14 @@ func (c *call) exchange(ctx context.Context) (*response, judgement, error) {
 	}
 	var head strings.Builder
 	events := &reservingReader{Reader: raw.Body, reserve: func() error { return c.reserveResponse(ctx, c.MaxResponse) }}
-	stream := bufio.NewReader(io.TeeReader(io.LimitReader(events, c.MaxResponse), &head))
+	stream := sse.NewReader(io.TeeReader(io.LimitReader(events, c.MaxResponse), &head), int(c.MaxResponse))
 	for {
-		event, err := readEvent(stream)
+		event, err := stream.Next()
 		if err != nil {
 			return nil, judgement{}, errors.Join(err, raw.Body.Close())
 		}
+		// VoltAgent begins its data with a record separator (RFC 7464).
+		event = strings.TrimLeft(event, " \x1E")
 		if got := c.judge(raw.StatusCode, event); got.Outcome != wire.Ambiguous || gjson.Get(event, "error").IsObject() {
 			c.keepResponse(head.Len())
 			rest := c.outlastClient(ctx, cancel, raw.Body)

@@ -4,8 +4,6 @@
 package dedupproxy
 
 import (
-	"bufio"
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -22,6 +20,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/tidwall/gjson"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
@@ -229,7 +228,7 @@ func (q *request) readMessage(params gjson.Result, members *memberReader) error 
 	switch {
 	case parts.Get("#").Int() > maxParts:
 		return fmt.Errorf("%w: message.parts must have at most %d parts", errParams, maxParts)
-	case countValues(content)+countValues(parts.Raw) > maxValues:
+	case agentclient.CountJSONValues(content)+agentclient.CountJSONValues(parts.Raw) > maxValues:
 		return fmt.Errorf("%w: the message must have at most %d JSON values; send the data as a file", errParams, maxValues)
 	case id.Str == "" || len(id.Str) > maxKeyBytes: // some agents run a message without an id, or with a number
 		return fmt.Errorf("%w: message.messageId must be a string of 1 to %d bytes", errParams, maxKeyBytes)
@@ -309,30 +308,6 @@ type readCloser struct {
 
 // Close implements io.Closer.
 func (r readCloser) Close() error { return r.close() }
-
-// readEvent returns the data of the next server-sent event. Lines end with LF, CR LF or CR (HTML, section 9.2.6).
-func readEvent(stream *bufio.Reader) (string, error) {
-	var data, line []byte
-	for previous := byte(0); ; {
-		b, err := stream.ReadByte()
-		switch {
-		case err != nil:
-			return "", err
-		case b == '\n' && previous == '\r':
-		case b != '\n' && b != '\r':
-			line = append(line, b)
-		case len(line) == 0 && data != nil:
-			return string(data), nil
-		default:
-			if value, ok := bytes.CutPrefix(line, []byte("data:")); ok {
-				// VoltAgent begins its data with a record separator (RFC 7464).
-				data = append(append(data, bytes.TrimLeft(value, " \x1E")...), '\n')
-			}
-			line = line[:0]
-		}
-		previous = b
-	}
-}
 
 // makeResponse puts JSON into the envelope of the request's binding. member is "result" or "error".
 func (c *call) makeResponse(status int, member, value string) *response {

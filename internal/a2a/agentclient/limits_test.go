@@ -121,6 +121,7 @@ func TestValuesAreCountedWithoutParsing(t *testing.T) {
 		`["a\",b",1]`:               2,
 		`["a\\",1]`:                 2,
 		": \"\ndata: [\"a,b\",1,2]": 4, // a comment of an event stream opens no string
+		": \"\rdata: [\"a,b\",1,2]": 4,
 	} {
 		if cut, got := cutAfterValues(text, 9); got != want || cut != text {
 			t.Errorf("%s has %d values, want %d", text, got, want)

@@ -7,7 +7,6 @@ import (
 	"context"
 	"io"
 	"math"
-	"strings"
 	"sync"
 	"time"
 
@@ -139,25 +138,3 @@ type readerFunc func([]byte) (int, error)
 
 // Read implements io.Reader.
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
-
-// cutAfterValues returns the beginning of a text with at most a number of JSON values, and how many that has. It parses
-// nothing: each comma and each opening bracket outside of a string begins a value. A string with a line break isn't
-// JSON, and parsers disagree on where it ends. So from there on they count in strings too.
-func cutAfterValues(text string, limit int) (cut string, values int) {
-	isInString, isBroken := false, false
-	for i := 0; i < len(text); i++ {
-		switch c := text[i]; {
-		case isInString && c == '\n':
-			isInString, isBroken = false, true
-		case isInString && c == '\\' && !strings.HasPrefix(text[i+1:], "\n"):
-			i++
-		case c == '"':
-			isInString = !isInString && !isBroken
-		case !isInString && (c == ',' || c == '[' || c == '{'):
-			if values++; values > limit {
-				return text[:i], limit
-			}
-		}
-	}
-	return text, values
-}

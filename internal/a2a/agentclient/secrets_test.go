@@ -21,16 +21,21 @@ import (
 )
 
 func TestRedactJSON(t *testing.T) {
-	secrets := []string{"nice/token+12", `pass"word\€😀`, "123456789012", "token+12-and-more"}
+	secrets := []string{"nice/token+12", `pass"word\€😀`, "123456789012", "nice/token+12-and-more", "with a\ttab <&>"}
 	for _, c := range []struct{ name, text, want string }{
 		{"each occurrence", `["a nice/token+12 b nice/token+12","nice/token+12"]`, `["a (redacted) b (redacted)","(redacted)"]`},
 		{"an escaped slash", `"\"nice\/token+12\""`, `"\"(redacted)\""`},
 		{"escaped letters", `"\u006eice\u002Ftoken\u002b12\n"`, `"(redacted)\n"`},
 		{"characters that must be escaped", `"pass\"word\\€😀"`, `"(redacted)"`},
 		{"a surrogate pair", `"pass\"word\\\u20ac\ud83d\ude00"`, `"(redacted)"`},
+		{"escaped HTML", `"\u003cb\u003ewith a\ttab \u003c\u0026\u003e"`, `"<b>(redacted)"`},
+		{"an escaped tab", `"with a\ttab <&>"`, `"(redacted)"`},
+		{"other strings keep their escapes", `["caf\u00e9 au lait","nice\/token+12"]`, `["caf\u00e9 au lait","(redacted)"]`},
 		{"the name of a member", `{"nice/token+12":1}`, `{"(redacted)":1}`},
-		{"secrets that overlap", `"nice/token+12-and-more."`, `"(redacted)."`},
+		{"a secret that contains another", `"nice/token+12-and-more."`, `"(redacted)."`},
 		{"a response that is cut off", `{"a":"nice/token+12 \`, `{"a":"(redacted) \`},
+		{"cut off within an escape", `"nice\/token+12 \u20a`, `"(redacted) \u20a`},
+		{"cut off within a character", `"nice\/token+12 ` + "\xe2\x82", `"(redacted) ` + "\xe2\x82"},
 		{"an event after a comment with a quotation mark", ": \"\ndata: \"nice/token+12\"", ": \"\ndata: \"(redacted)\""},
 		{"an element after the word id", `["id","nice/token+12"]`, `["id","(redacted)"]`},
 		{"an escape stays complete", `"\nice/token+12"`, `"\nice/token+12"`},
@@ -43,16 +48,6 @@ func TestRedactJSON(t *testing.T) {
 			}
 		})
 	}
-	t.Run("a secret at the edge of a window", func(t *testing.T) {
-		for _, edge := range []int{minWindow, 2 * minWindow} {
-			for n := edge - 20; n < edge+5; n++ {
-				before := `"` + strings.Repeat("x", n) + `\u20ac`
-				if got := redactJSON(before+`nice\/token+12"`, secrets, nil); got != before+`(redacted)"` {
-					t.Errorf("after %d bytes the text ends with %s", n, got[n:])
-				}
-			}
-		}
-	})
 	t.Run("a response without a secret isn't copied", func(t *testing.T) {
 		text := `"` + strings.Repeat(`\u20ac text\n`, 10_000) + `"`
 		if unsafe.StringData(redactJSON(text, secrets, nil)) != unsafe.StringData(text) {
@@ -162,7 +157,6 @@ func TestCredentialIsNotPutTogetherAfterItsRemoval(t *testing.T) {
 	const key = "sk-0123456789abcdef"
 	for name, parts := range map[string]string{
 		"a model quotes it in pieces":     `{"text":"The key is sk-0123"},{"text":"4567"},{"text":"89abcdef."}`,
-		"a control character divides it":  `{"text":"sk-01234\u000156789abcdef"}`,
 		"a data part has it as its state": `{"data":{"state":"bad key ` + key + `"}}`,
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -4,20 +4,18 @@
 package agentclient
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"io"
 	"iter"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2apb/v1"
 	"google.golang.org/grpc"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/sse"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -117,29 +115,24 @@ func (s *stream) reader(from io.Reader) io.Reader {
 	})
 }
 
-// scanEvents returns the data of each server-sent event. The last is "" if reading fails or an event exceeds maxBytes.
+// scanEvents yields the data of each non-empty server-sent event, including an unterminated last one. If reading fails
+// or an event exceeds maxBytes, it ends by yielding "".
 func scanEvents(from io.Reader, maxBytes int) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		lines := bufio.NewScanner(from)
-		lines.Buffer(nil, maxBytes)
-		var data strings.Builder
-		endEvent := func() bool {
-			event := strings.TrimSpace(data.String())
-			data.Reset()
-			return event == "" || yield(event)
-		}
-		for data.Len() <= maxBytes && lines.Scan() {
-			if text, ok := bytes.CutPrefix(lines.Bytes(), []byte("data:")); ok {
-				data.Write(text)
-				data.WriteByte('\n')
-			} else if len(lines.Bytes()) == 0 && !endEvent() {
+		events := sse.NewReader(from, maxBytes)
+		for {
+			data, err := events.Next()
+			if data != "" && !yield(data) {
 				return
 			}
-		}
-		if lines.Err() != nil || data.Len() > maxBytes {
-			yield("")
-		} else {
-			endEvent()
+
+			if errors.Is(err, io.EOF) {
+				return
+			}
+			if err != nil {
+				yield("")
+				return
+			}
 		}
 	}
 }

@@ -1,0 +1,84 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Package sse reads server-sent events, as defined in section 9.2.6 of the HTML standard. A2A uses only their data.
+package sse
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"io"
+	"strings"
+)
+
+// ErrTooLarge is returned for a line or an event that exceeds the Reader's limit.
+var ErrTooLarge = errors.New("the event is too large")
+
+// Reader reads the events of one stream.
+type Reader struct {
+	stream *bufio.Reader
+	// maxBytes limits each line, and the data of each event.
+	maxBytes int
+	// line is reused for every line.
+	line bytes.Buffer
+	// afterCR is true if the last byte was a CR. Peeking for its LF instead could block at the end of an event.
+	afterCR bool
+}
+
+// NewReader returns a Reader that accepts lines and events of up to maxBytes. It buffers, so it may read past an event.
+func NewReader(stream io.Reader, maxBytes int) *Reader {
+	return &Reader{stream: bufio.NewReader(stream), maxBytes: maxBytes}
+}
+
+// Next returns the data of the next event that has a data field, without surrounding white space.
+//
+// At the end of the stream it returns io.EOF, together with the data of an unterminated last event, if any. The
+// standard discards such an event, because it may be truncated.
+func (r *Reader) Next() (string, error) {
+	var data strings.Builder
+	for {
+		line, err := r.readLine()
+		atEOF := errors.Is(err, io.EOF)
+		if err != nil && !atEOF {
+			return "", err
+		}
+
+		if value, ok := bytes.CutPrefix(line, []byte("data:")); ok {
+			data.Write(bytes.TrimPrefix(value, []byte(" ")))
+			data.WriteByte('\n')
+		}
+		if data.Len() > r.maxBytes {
+			return "", ErrTooLarge
+		}
+
+		endsEvent := len(line) == 0 && data.Len() > 0
+		if endsEvent || atEOF {
+			return strings.TrimSpace(data.String()), err
+		}
+	}
+}
+
+// readLine returns the bytes before the next LF, CR LF, CR or read error. They are valid until the next call.
+func (r *Reader) readLine() ([]byte, error) {
+	r.line.Reset()
+	for r.line.Len() <= r.maxBytes {
+		b, err := r.stream.ReadByte()
+		if err != nil {
+			return r.line.Bytes(), err
+		}
+
+		completesCRLF := r.afterCR && b == '\n'
+		r.afterCR = b == '\r'
+		if completesCRLF {
+			continue
+		}
+
+		if b == '\n' || b == '\r' {
+			return r.line.Bytes(), nil
+		}
+		r.line.WriteByte(b)
+	}
+
+	return nil, ErrTooLarge
+}
