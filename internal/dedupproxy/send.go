@@ -223,10 +223,10 @@ func (c *call) outlastClient(ctx context.Context, cancel context.CancelCauseFunc
 }
 
 func (c *call) judge(status int, body string) judgement {
-	ex, reply := agentclient.JudgeForwarded(c.rpcID, c.isLegacy, status, body)
+	ex, reply := agentclient.ClassifyForwarded(c.rpcID, c.isLegacy, status, body)
 	// A 401, 403 or 429 usually comes from a gateway. With an InternalError it may come from an agent that began to work.
 	if ex.Outcome == wire.Unauthorized || ex.Outcome == wire.NotSent {
-		if inBody, _ := agentclient.JudgeForwarded(c.rpcID, c.isLegacy, http.StatusOK, body); inBody.Code == "InternalError" {
+		if inBody, _ := agentclient.ClassifyForwarded(c.rpcID, c.isLegacy, http.StatusOK, body); inBody.Code == "InternalError" {
 			ex = inBody
 		}
 	}

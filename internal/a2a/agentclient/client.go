@@ -1,11 +1,13 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package agentclient calls A2A agents. The methods of Client make a request (encode.go), exchange it over HTTP or gRPC
-// (exchange.go, grpc.go), judge what the response proves (judge.go) and decode the result (decode.go). FetchCard and
-// SelectInterface find out where an agent is and which protocol it speaks.
+// Package agentclient calls A2A agents.
 //
-// Agents are read with tolerance and judged strictly: whatever a response doesn't prove is Ambiguous.
+// Each method of Client encodes a request (encode.go), sends it over HTTP or gRPC (exchange.go), classifies the
+// response (classify.go) and decodes its result (decode.go). FetchCard and SelectInterface discover the endpoint and
+// the protocol of an agent.
+//
+// Responses are parsed leniently but classified strictly: unless a response proves an outcome, it is Ambiguous.
 package agentclient
 
 import (
@@ -14,121 +16,75 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"runtime/debug"
 	"sync/atomic"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/tidwall/gjson"
 	"k8s.io/utils/ptr"
-	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
-	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
-// Network is how connections are made.
+// PingTaskID is the task that Ping asks for. It is a UUID for the sake of agents that validate task ids.
+const PingTaskID = "00000000-0000-0000-0000-000000000000"
+
+// taskCheckTimeout bounds the GetTask call that checks whether the task named in a direct message exists.
+const taskCheckTimeout = 10 * time.Second
+
+// Network configures how connections are made.
 type Network = egress.Network
 
 // Config describes an agent.
 type Config struct {
 	Network
-	// Interface is the endpoint. An empty binding means JSONRPC, and an empty version 1.0.
+
+	// Interface is the endpoint. The binding defaults to JSONRPC, and the version to 1.0.
 	Interface v1alpha1.AgentInterface
-	// Authorize sets the credentials on a request to the endpoint; nil for none. Only its headers are used.
+
+	// Authorize, if set, adds the credentials to a request for the endpoint. Only the request's headers are used.
 	Authorize func(*http.Request) error
-	// Renew gets the headers of a request that was answered with 401 and reports whether Authorize has others now. If so,
-	// the request is made once more, a message too: the agent did not take one that it answered with 401. nil means never.
+
+	// Renew, if set, is called with the credentials that got a 401, and reports whether Authorize now has new ones.
+	// If so, the request is repeated once. That is safe for messages too, since a 401 proves that none was accepted.
 	Renew func(rejected http.Header) bool
-	// Header is sent with every request. Its values aren't confidential, so they stay in responses.
+
+	// Header is sent with every request. Its values aren't confidential, so they aren't redacted from responses.
 	Header http.Header
-	// Secrets returns what is removed from responses, like the credentials that Authorize sets; nil for nothing more.
+
+	// Secrets, if set, returns values to redact from responses in addition to the credentials that Authorize sets.
 	Secrets func() []string
-	// History is shared by the clients that follow each other at one agent; nil for a history of this client alone.
+
+	// History is shared by the successive clients of one agent. It defaults to a new, empty history.
 	History *SecretHistory
-	// Deduplicates says that the agent promised to. Then the messageId is sent as Idempotency-Key too, for proxies.
+
+	// Deduplicates is true if the agent deduplicates messages. The messageId is then also sent in the Idempotency-Key
+	// header, for proxies.
 	Deduplicates bool
-	// SessionHeader is the header that carries CallOptions.Session; empty for none.
+
+	// SessionHeader, if set, is the header that carries CallOptions.Session.
 	SessionHeader string
+
 	// Extensions are the URIs of the protocol extensions that every request activates.
 	Extensions []string
-	// Transport replaces Network for HTTP calls other than messages; usually nil.
-	Transport http.RoundTripper
-	// Now is the clock for deadlines and Retry-After dates; nil for time.Now.
-	Now func() time.Time
-}
 
-// Client calls one agent. Its methods may be called concurrently, and each is bounded by its context only.
-type Client struct {
-	config Config
-	url    *url.URL
-	// calls has the connections of calls that may be repeated. A message gets a connection of its own.
-	calls *http.Transport
-	// closed ends the streams.
-	closed context.Context
-	close  context.CancelFunc
-	// historyStep and pageStep say how much of a history and of a listing the agent returns: see lookup.go.
-	historyStep, pageStep *atomic.Int32
-	// options apply to every call. See With.
-	options CallOptions
+	// Transport, if set, replaces Network for HTTP calls other than SendMessage.
+	Transport http.RoundTripper
+
+	// Now is the clock for deadlines and Retry-After dates. It defaults to time.Now.
+	Now func() time.Time
 }
 
 // CallOptions are the settings that differ between the callers of a shared Client.
 type CallOptions struct {
 	// Session is sent in Config.SessionHeader, unless either is empty.
 	Session string
+
 	// Reservation is acquired before a large response is read. If nil, only the size of each response is limited.
 	Reservation *Reservation
-}
-
-// With returns a view of c whose calls use the given options instead of c's. The view is cheap: it shares its
-// connections, and the limits learned from the agent, with c. Closing either closes both.
-func (c *Client) With(options CallOptions) *Client {
-	view := *c
-	view.options = options
-	return &view
-}
-
-// New returns a client for one endpoint. It makes no connection. An error says why the endpoint can't be called.
-func New(c Config) (*Client, error) {
-	endpoint, u, err := normalizeEndpoint(c.Interface)
-	if err != nil {
-		return nil, fmt.Errorf("not a usable endpoint: %w", err)
-	}
-	c.Interface = endpoint
-	if c.Now == nil {
-		c.Now = time.Now
-	}
-	if c.Secrets == nil {
-		c.Secrets = func() []string { return nil }
-	}
-	if c.History == nil {
-		c.History = &SecretHistory{}
-	}
-	client := &Client{config: c, url: u, calls: c.NewTransport(), historyStep: &atomic.Int32{}, pageStep: &atomic.Int32{}}
-	client.closed, client.close = context.WithCancel(context.Background())
-	return client, nil
-}
-
-// Close ends the streams and drops idle connections. Other calls that are out end as usual.
-func (c *Client) Close() {
-	c.close()
-	c.calls.CloseIdleConnections()
-}
-
-// SendMessage sends an attempt's message (A2A 1.0, section 3.1.1) and asks the agent to respond immediately. No byte is
-// sent after the attempt's deadline, and the call ends then unless its response waits for a Reservation.
-// Accepted comes with a Task or a Response.
-func (c *Client) SendMessage(
-	ctx context.Context, token record.Token, req *a2a.SendMessageRequest, options SendOptions,
-) wire.Result {
-	if token.Deadline().IsZero() {
-		return notBuilt(errors.New("the attempt is not in the journal"))
-	}
-	return c.sendMessage(ctx, token.Deadline(), req, options)
 }
 
 // SendOptions are the settings of one SendMessage call.
@@ -139,6 +95,83 @@ type SendOptions struct {
 	//
 	// OnWritten may be called on another goroutine, after SendMessage has returned, or never.
 	OnWritten func()
+}
+
+// Client calls one agent. It is safe for concurrent use. It has no default timeout, so callers set one in the context.
+type Client struct {
+	config  Config
+	options CallOptions
+	url     *url.URL
+
+	// calls pools the connections of idempotent calls. Each message gets a connection of its own.
+	calls *http.Transport
+
+	// closed is canceled by close, which ends all streams.
+	closed context.Context
+	close  context.CancelFunc
+
+	// historyStep is the index of the entry in historyLengths that works for this agent.
+	historyStep *atomic.Int32
+	// pageStep is the index of the entry in pageSizes that works for this agent.
+	pageStep *atomic.Int32
+}
+
+// New returns a client for one endpoint, without connecting to it. It fails if the endpoint is invalid or unsupported.
+func New(config Config) (*Client, error) {
+	endpoint, endpointURL, err := normalizeEndpoint(config.Interface)
+	if err != nil {
+		return nil, fmt.Errorf("not a usable endpoint: %w", err)
+	}
+	config.Interface = endpoint
+
+	if config.Now == nil {
+		config.Now = time.Now
+	}
+	if config.Secrets == nil {
+		config.Secrets = func() []string { return nil }
+	}
+	if config.History == nil {
+		config.History = &SecretHistory{}
+	}
+
+	closed, cancel := context.WithCancel(context.Background())
+	return &Client{
+		config:      config,
+		url:         endpointURL,
+		calls:       config.NewTransport(),
+		closed:      closed,
+		close:       cancel,
+		historyStep: &atomic.Int32{},
+		pageStep:    &atomic.Int32{},
+	}, nil
+}
+
+// With returns a view of c whose calls use the given options instead of c's. The view is cheap: it shares its
+// connections, and the limits learned from the agent, with c. Closing either closes both.
+func (c *Client) With(options CallOptions) *Client {
+	view := *c
+	view.options = options
+	return &view
+}
+
+// Close ends all streams and closes idle connections. Other calls in flight complete normally.
+func (c *Client) Close() {
+	c.close()
+	c.calls.CloseIdleConnections()
+}
+
+// SendMessage sends the message of a journaled attempt (A2A 1.0, section 3.1.1), and asks the agent to respond
+// immediately. It doesn't modify req. An Accepted result has either a Task or a DirectMessage.
+//
+// No byte is sent after the attempt's deadline. The call ends then too, unless its response waits for a Reservation.
+func (c *Client) SendMessage(
+	ctx context.Context, token record.Token, req *a2a.SendMessageRequest, options SendOptions,
+) wire.Result {
+	if token.Deadline().IsZero() {
+		return notBuilt(errors.New("the attempt is not in the journal"))
+	}
+
+	return c.sendMessage(ctx, token.Deadline(), req, options)
 }
 
 // SendWithoutJournal is SendMessage for the test messages of a probe, which belong to no Delegation.
@@ -152,112 +185,132 @@ func (c *Client) sendMessage(
 	if req == nil || req.Message == nil {
 		return notBuilt(errors.New("the request holds no message"))
 	}
-	out, config := *req, ptr.Deref(req.Config, a2a.SendMessageConfig{})
+
+	config := ptr.Deref(req.Config, a2a.SendMessageConfig{})
 	config.ReturnImmediately = true
-	out.Config = &config
-	encoded, err := c.encode(ctx, &out)
+	params := *req
+	params.Config = &config
+
+	encoded, err := c.encode(ctx, &params)
 	if err != nil {
 		return classifyEncodingError(err)
 	}
-	encoded.deadline, encoded.pushToken = deadline, ptr.Deref(config.PushConfig, a2a.PushConfig{}).Token
+	encoded.deadline = deadline
 	encoded.onWritten = options.OnWritten
+	if config.PushConfig != nil {
+		encoded.pushToken = config.PushConfig.Token
+	}
 
-	// Any use of req below this point would keep its parts in memory until the agent responds.
+	// Copy the ids. Any later use of req would keep its parts in memory until the agent responds.
 	sent := &a2a.Message{ID: req.Message.ID, TaskID: req.Message.TaskID, ContextID: req.Message.ContextID}
-	ex := c.send(ctx, encoded, func(result gjson.Result) wire.Result {
-		return decodeSendResult(result, sent)
+
+	result := c.send(ctx, encoded, func(payload gjson.Result) wire.Result {
+		return decodeSendResult(payload, sent)
 	})
-	if ex.DirectMessage != nil && ex.Task != nil {
-		return c.chooseTaskOrMessage(ctx, ex)
+	if result.DirectMessage != nil && result.Task != nil {
+		return c.chooseTaskOrMessage(ctx, result)
 	}
-	return ex
+
+	return result
 }
 
-// chooseTaskOrMessage returns either the task or the message of a response that has both. If the task exists, its
-// result is still to come. But some SDKs put an id into each message, and keep no task: then the message is the result.
-func (c *Client) chooseTaskOrMessage(ctx context.Context, ex wire.Result) wire.Result {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+// chooseTaskOrMessage resolves a direct message that names a task. If the task exists, the real result is still to
+// come. But some SDKs put a taskId into every message without keeping a task, and then the message is the result. See
+// TestSendMessage_replyNamesTask.
+func (c *Client) chooseTaskOrMessage(ctx context.Context, result wire.Result) wire.Result {
+	ctx, cancel := context.WithTimeout(ctx, taskCheckTimeout)
 	defer cancel()
-	now := c.GetTask(ctx, ex.Task.ID)
-	hasResults := now.Task != nil && len(now.Task.Artifacts)+now.Task.MoreArtifacts+len(now.Task.MessageParts) > 0
-	switch {
-	case now.Outcome == wire.Absent, now.Outcome == wire.Refused, now.Code == wire.CodeEndpointNotFound,
-		now.Outcome == wire.Accepted && now.Task.State == v1alpha1.TaskStateCompleted && !hasResults:
-		ex.Task = nil
-		return ex
-	case now.Outcome == wire.Accepted:
-		return now
+
+	polled := c.GetTask(ctx, result.Task.ID)
+	if isPlaceholderTask(polled) {
+		result.Task = nil
+		return result
 	}
-	ex.DirectMessage, ex.DirectMessageParts = nil, nil // the task will be polled
-	return ex
+	if polled.Outcome == wire.Accepted {
+		return polled
+	}
+
+	// The check was inconclusive. Keep the task, so that it is polled again.
+	result.DirectMessage = nil
+	result.DirectMessageParts = nil
+	return result
 }
 
-// GetTask reads a task with its history and artifacts (A2A 1.0, section 3.1.3). Absent says that the agent doesn't have
-// it. If the response is too large to be read, the task comes without results, as the agent lists it.
+// isPlaceholderTask reports whether a GetTask result shows that polling the task will never yield any output.
+func isPlaceholderTask(polled wire.Result) bool {
+	if polled.Outcome == wire.Accepted {
+		task := polled.Task
+		outputs := len(task.Artifacts) + task.MoreArtifacts + len(task.MessageParts)
+		return task.State == v1alpha1.TaskStateCompleted && outputs == 0
+	}
+
+	return polled.Outcome == wire.Absent || polled.Outcome == wire.Refused || polled.Code == wire.CodeEndpointNotFound
+}
+
+// GetTask reads a task with its history and artifacts (A2A 1.0, section 3.1.3). The outcome is Absent if the agent
+// doesn't have the task. If the response is too large, GetTask falls back to the agent's listing, which has no results.
 func (c *Client) GetTask(ctx context.Context, taskID string) wire.Result {
-	ex := c.askForHistory(func(length *int) wire.Result {
+	result := c.callWithHistory(func(length *int) wire.Result {
 		return c.callTask(ctx, taskID, &a2a.GetTaskRequest{ID: a2a.TaskID(taskID), HistoryLength: length})
 	})
-	if ex.Code == wire.CodeResponseTooLarge {
-		return c.getListedTask(ctx, taskID, ex)
+
+	if result.Code == wire.CodeResponseTooLarge {
+		if task := c.findListedTask(ctx, taskID); task != nil {
+			return wire.Result{Outcome: wire.Accepted, Task: task}
+		}
 	}
-	return ex
+
+	return result
 }
 
-// Ping makes a cheap request that changes nothing, to find out whether the agent is up. See Exchange.ServerResponded. It
-// asks for a task that doesn't exist, since every agent has GetTask, and no gateway can respond in its place.
+// Ping checks whether the agent is up; see [wire.Result.ServerResponded]. It asks for a task that doesn't exist. That
+// is cheap and has no side effects, every agent implements GetTask, and no gateway can answer on the agent's behalf.
 func (c *Client) Ping(ctx context.Context) wire.Result {
 	return markAbsent(c.call(ctx, &a2a.GetTaskRequest{ID: PingTaskID}, acceptAnyResult))
 }
 
-// PingTaskID is the task that Ping asks for. Some agents accept only UUIDs.
-const PingTaskID = "00000000-0000-0000-0000-000000000000"
-
-// CancelTask asks the agent to cancel a task (A2A 1.0, section 3.1.5).
-//   - Accepted comes with the task as it is now, which need not be canceled yet.
-//   - Refused with the code TaskNotCancelable says that it has ended, and comes with the task if the agent shows it.
-//   - Absent says that the agent doesn't have it.
-//   - Ambiguous with the code TaskNotCancelable says that the task goes on: ask again.
+// CancelTask asks the agent to cancel a task (A2A 1.0, section 3.1.5). Notable outcomes are:
+//   - Accepted, with the current task, which may not be canceled yet.
+//   - Refused with the code TaskNotCancelable, if the task has ended. The task is included if the agent returns it.
+//   - Ambiguous with the code TaskNotCancelable, if the task may still be running. The caller should retry.
+//   - Absent, if the agent doesn't have the task.
 func (c *Client) CancelTask(ctx context.Context, taskID string) wire.Result {
-	ex := c.callTask(ctx, taskID, &a2a.CancelTaskRequest{ID: a2a.TaskID(taskID)})
-	if ex.Outcome != wire.Refused || ex.Code != wire.CodeTaskNotCancelable {
-		return ex
+	result := c.callTask(ctx, taskID, &a2a.CancelTaskRequest{ID: a2a.TaskID(taskID)})
+	if result.Outcome == wire.Refused && result.Code == wire.CodeTaskNotCancelable {
+		return c.verifyNotCancelable(ctx, taskID, result)
 	}
-	// Agents on the Go SDK also refuse while they work on the step that led to a question. The task itself decides.
-	now := c.GetTask(ctx, taskID)
-	switch {
-	case now.Outcome == wire.Absent:
-		return now
-	case now.Outcome == wire.Refused:
-		return ex
-	case now.Outcome == wire.Accepted && now.Task.State.Terminal():
-		ex.Task = now.Task
-		return ex
-	case now.Outcome == wire.Accepted:
-		now.Detail = "it is in the state " + string(now.Task.State)
-	}
-	return ambiguous(ex.Code, ex.Detail+"; GetTask: "+now.Detail)
+
+	return result
 }
 
-// callTask makes a call about one task that returns this task.
-func (c *Client) callTask(ctx context.Context, taskID string, params any) wire.Result {
-	decode := func(result gjson.Result) wire.Result { return decodeTaskResult(result, taskID) }
-	return markAbsent(c.call(ctx, params, decode))
-}
-
-// markAbsent turns "task not found" into Absent. Only a call about one task may: in a listing it proves nothing.
-func markAbsent(ex wire.Result) wire.Result {
-	if ex.Outcome == wire.Refused && ex.Code == wire.CodeTaskNotFound {
-		ex.Outcome = wire.Absent
+// verifyNotCancelable checks a refusal to cancel against the task's state. Agents built on the Go SDK also refuse while
+// they finish the step that led to a question. See TestCancelTask_notCancelable.
+func (c *Client) verifyNotCancelable(ctx context.Context, taskID string, refusal wire.Result) wire.Result {
+	polled := c.GetTask(ctx, taskID)
+	if polled.Outcome == wire.Absent {
+		return polled
 	}
-	return ex
+	if polled.Outcome == wire.Refused {
+		return refusal
+	}
+	if polled.Outcome != wire.Accepted {
+		return ambiguous(refusal.Code, refusal.Detail+"; GetTask: "+polled.Detail)
+	}
+
+	if !polled.Task.State.Terminal() {
+		return ambiguous(refusal.Code, refusal.Detail+"; GetTask: it is in the state "+string(polled.Task.State))
+	}
+
+	refusal.Task = polled.Task
+	return refusal
 }
 
-// CreatePushConfig asks the agent to push the changes of a task (A2A 1.0, section 3.1.7). It replaces a configuration
-// of the same id. Refused with the code PushNotificationNotSupported says that the agent never pushes.
+// CreatePushConfig registers for a task's push notifications (A2A 1.0, section 3.1.7), replacing any configuration with
+// the same id. An agent that never pushes refuses with the code PushNotificationNotSupported.
 func (c *Client) CreatePushConfig(ctx context.Context, taskID string, config *a2a.PushConfig) wire.Result {
 	params := *config
 	params.TaskID = a2a.TaskID(taskID)
+
 	return c.call(ctx, &params, acceptAnyResult)
 }
 
@@ -266,57 +319,30 @@ func (c *Client) DeletePushConfig(ctx context.Context, taskID, id string) wire.R
 	return c.call(ctx, &a2a.DeleteTaskPushConfigRequest{TaskID: a2a.TaskID(taskID), ID: id}, acceptAnyResult)
 }
 
-func acceptAnyResult(gjson.Result) wire.Result { return wire.Result{Outcome: wire.Accepted} }
+// callTask makes a call that names one task and returns it.
+func (c *Client) callTask(ctx context.Context, taskID string, params any) wire.Result {
+	result := c.call(ctx, params, func(payload gjson.Result) wire.Result {
+		return decodeTaskResult(payload, taskID)
+	})
 
-// decodeFunc decodes the result of a response.
-type decodeFunc func(result gjson.Result) wire.Result
+	return markAbsent(result)
+}
 
-// call makes a call that may be repeated. The params are one of the SDK's request types.
+// call makes an idempotent call. params is one of the SDK's request types.
 func (c *Client) call(ctx context.Context, params any, decode decodeFunc) wire.Result {
 	req, err := c.encode(ctx, params)
 	if err != nil {
 		return classifyEncodingError(err)
 	}
+
 	return c.send(ctx, req, decode)
 }
 
-// send sends a request, judges the response and decodes the result if there is one. All calls go through here.
-func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (ex wire.Result) {
-	defer recoverDecoding(ctx, &ex)
-	ctx, memory, cancel := newResponseBudget(ctx, c.options.Reservation)
-	defer cancel()
-	if req.isMessage() {
-		memory.limitTime(req.deadline.Sub(c.config.Now()))
+// markAbsent turns TaskNotFound into Absent. It is only for calls that name one task: in response to ListTasks, that
+// error proves nothing.
+func markAbsent(result wire.Result) wire.Result {
+	if result.Outcome == wire.Refused && result.Code == wire.CodeTaskNotFound {
+		result.Outcome = wire.Absent
 	}
-
-	resp := c.exchange(ctx, req, memory)
-	result, ex := classifyResponse(req, resp, c.config.Now())
-	if c.renewCredentials(ex, resp.credentials) && req.onWritten == nil {
-		resp = c.exchange(ctx, req, memory)
-		result, ex = classifyResponse(req, resp, c.config.Now())
-	}
-	if ex.Outcome != wire.Accepted {
-		return ex
-	}
-	decoded := decode(result)
-	if resp.tooLarge {
-		return dropPartialResults(decoded)
-	}
-	if secrets := c.config.History.list(minSecret); secrets != nil {
-		maskAcrossParts(&decoded, secrets)
-	}
-	return decoded
-}
-
-// recoverDecoding turns a panic into an outcome, so that one agent's response can't end the calls to other agents.
-func recoverDecoding(ctx context.Context, ex *wire.Result) {
-	if p := recover(); p != nil {
-		log.FromContext(ctx).Error(fmt.Errorf("panic: %T", p), "A response can't be decoded", "stack", string(debug.Stack()))
-		*ex = ambiguous(wire.CodeInvalidResponse, "the response can't be decoded")
-	}
-}
-
-// ambiguous is the outcome of a call that proved nothing.
-func ambiguous(code, detail string) wire.Result {
-	return wire.Result{Outcome: wire.Ambiguous, Code: code, Detail: textutil.CleanLine(detail)}
+	return result
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// Agents compare the copies of a message, and an upgrade may come between two of them. If a change here or in the SDK
+// Agents compare a replay with the original, and an upgrade may come between the two. If a change here or in the SDK
 // fails this test, raise record.LatestEncoding and add a file. Never edit the file of a released encoding.
 func TestEncodingsNeverChange(t *testing.T) {
 	d := &v1alpha1.Delegation{}

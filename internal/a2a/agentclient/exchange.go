@@ -4,260 +4,256 @@
 package agentclient
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"net/http"
-	"net/http/httptrace"
-	"regexp"
-	"slices"
-	"strings"
-	"sync/atomic"
+	"runtime/debug"
 	"time"
+
+	"github.com/tidwall/gjson"
+	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// response is what is known after a request: evidence for judge.
+var errAttemptExpired = errors.New("the attempt's deadline is over")
+
+// response is everything that is known after a request. It is the input of classifyResponse.
 type response struct {
-	// err and code say why there is no response. sent says that the agent may have the request anyway.
-	err  error
+	// err is set if no response arrived.
+	err error
+	// code names the cause of err.
 	code wire.Code
+	// sent is true if the request may have reached the agent.
 	sent bool
-	// status is the HTTP status, or the one that httpStatuses gives for a gRPC status. label names either.
+
+	// status is the HTTP status. A gRPC status is mapped through httpStatuses.
 	status int
+	// label names the original status for users, for example "HTTP 502".
 	label  string
 	header http.Header
-	// body is the JSON that was read. incomplete says why it isn't all. tooLarge says that it was cut off.
-	body       string
-	incomplete string
-	tooLarge   bool
-	// credentials are the headers that Authorize had set; nil without any.
+
+	// body is as much of the body as was read.
+	body string
+	// incomplete is the reason why reading the body failed, if it did.
+	incomplete wire.Code
+	// tooLarge is true if the body was truncated at a size limit.
+	tooLarge bool
+
+	// credentials are the request headers that Config.Authorize set, if any.
 	credentials http.Header
-	// secrets are to be removed from the text of an error, which may also come from a header or from the network.
+	// secrets must be removed from error texts, which can also come from a header or from the network.
 	secrets []string
 }
 
-// exchange sends a request and reads the response. No response leaves it with credentials in its body.
-func (c *Client) exchange(ctx context.Context, req *request, memory *responseBudget) response {
-	if req.isMessage() && !c.config.Now().Before(req.deadline) {
+// decodeFunc decodes the payload of a successful response.
+type decodeFunc func(payload gjson.Result) wire.Result
+
+func acceptAnyResult(gjson.Result) wire.Result {
+	return wire.Result{Outcome: wire.Accepted}
+}
+
+// send sends a request, classifies the response and decodes its payload. Every call goes through it.
+func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (result wire.Result) {
+	// A panic on one agent's response must not take down the calls to other agents.
+	defer func() {
+		if cause := recover(); cause != nil {
+			err := fmt.Errorf("panic: %T", cause)
+			log.FromContext(ctx).Error(err, "A response can't be decoded", "stack", string(debug.Stack()))
+			result = ambiguous(wire.CodeInvalidResponse, "the response can't be decoded")
+		}
+	}()
+
+	ctx, budget, cancel := newResponseBudget(ctx, c.options.Reservation)
+	defer cancel()
+	if req.isMessage() {
+		budget.resetTimeout(req.deadline.Sub(c.config.Now()))
+	}
+
+	resp := c.exchange(ctx, req, budget)
+	payload, result := classifyResponse(req, resp, c.config.Now())
+
+	// Renew even if the body was dropped and can't be resent, so that the next attempt has fresh credentials.
+	renewed := c.renewCredentials(result, resp.credentials)
+	if renewed && req.onWritten == nil {
+		resp = c.exchange(ctx, req, budget)
+		payload, result = classifyResponse(req, resp, c.config.Now())
+	}
+	if result.Outcome != wire.Accepted {
+		return result
+	}
+
+	result = decode(payload)
+	if resp.tooLarge {
+		return dropPartialResults(result)
+	}
+
+	if secrets := c.config.History.list(minSecret); secrets != nil {
+		maskAcrossParts(&result, secrets)
+	}
+	return result
+}
+
+// exchange makes one authenticated round trip, and redacts the credentials from the response body.
+func (c *Client) exchange(ctx context.Context, req *request, budget *responseBudget) response {
+	if c.attemptExpired(req) {
 		return response{err: errAttemptExpired, code: wire.CodeAttemptExpired}
 	}
-	header, credentials, err := c.addCredentials(ctx, req.header)
+
 	history := c.config.History
-	history.add(listSecrets(credentials, c.config.Secrets())) // also the assertion of a token request that has failed
-	switch {
-	case errors.Is(err, auth.ErrClientRefused):
-		return response{err: err, code: wire.CodeCredentialsRefused}
-	case errors.As(err, new(*egress.ProxyError)): // on the way to the token endpoint
-		return response{err: err, code: wire.CodeProxyFailed}
-	case err != nil:
-		return response{err: err, code: wire.CodeCredentialsUnavailable}
+	credentials, err := c.credentialHeaders(ctx)
+	// Record the secrets even after an error, because a failed token request has still sent its assertion.
+	history.add(listSecrets(credentials, c.config.Secrets()))
+	if err != nil {
+		return response{err: err, code: credentialErrorCode(err)}
 	}
+
+	header := http.Header{}
+	maps.Copy(header, c.config.Header)
+	maps.Copy(header, credentials)
+	maps.Copy(header, req.header)
+
 	var resp response
-	if req.message != nil {
-		resp = c.exchangeGRPC(ctx, req, header, memory)
+	if req.grpcRequest != nil {
+		resp = c.exchangeGRPC(ctx, req, header, budget)
 	} else {
-		resp = c.exchangeHTTP(ctx, req, header, memory)
+		resp = c.exchangeHTTP(ctx, req, header, budget)
 	}
-	if !resp.sent && req.isMessage() && !c.config.Now().Before(req.deadline) && resp.err != nil {
+
+	failedBeforeSending := resp.err != nil && !resp.sent
+	if failedBeforeSending && c.attemptExpired(req) {
 		resp.code = wire.CodeAttemptExpired
 	}
+
 	resp.body = redactJSON(resp.body, history.list(minSecret), protocolMembers)
-	resp.credentials, resp.secrets = credentials, history.list(minErrorSecret)
-	if req.pushToken != "" { // not from a task: polls don't know the token, and must show the same task
+	resp.credentials = credentials
+	resp.secrets = history.list(minErrorSecret)
+	if req.pushToken != "" {
+		// The token is removed from errors only. Polls don't know it, and must return the same task as this call.
 		resp.secrets = append(resp.secrets, req.pushToken)
 	}
+
 	return resp
 }
 
-// addCredentials returns a copy of the header with Config.Header and the credentials, and the credentials alone.
-// Authorize gets a request of its own, so that it can't change where the message goes.
-func (c *Client) addCredentials(ctx context.Context, header http.Header) (all, credentials http.Header, err error) {
-	all = http.Header{}
-	maps.Copy(all, c.config.Header)
+func (c *Client) attemptExpired(req *request) bool {
+	return req.isMessage() && !c.config.Now().Before(req.deadline)
+}
+
+// credentialHeaders returns the headers that Config.Authorize sets, or nil if the agent needs no credentials.
+func (c *Client) credentialHeaders(ctx context.Context) (http.Header, error) {
 	if c.config.Authorize == nil {
-		maps.Copy(all, header)
-		return all, nil, nil
-	}
-	form, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url.String(), http.NoBody)
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := c.config.Authorize(form); err != nil {
-		return nil, nil, err
-	}
-	for name, values := range form.Header {
-		if slices.ContainsFunc(values, func(v string) bool { return !isHeaderValue(v) }) {
-			return nil, nil, fmt.Errorf(
-				"header %s has a character that HTTP doesn't allow, such as a line break at the end of a Secret", name)
-		}
-	}
-	maps.Copy(all, form.Header)
-	maps.Copy(all, header)
-	return all, form.Header, nil
-}
-
-// renewCredentials reports whether new credentials replace the rejected ones. They don't help after a 403.
-func (c *Client) renewCredentials(ex wire.Result, rejected http.Header) bool {
-	isUnauthenticated := ex.Outcome == wire.Unauthorized &&
-		(ex.Code == nameStatus(http.StatusUnauthorized) || ex.Code == codeUnauthenticated)
-	return isUnauthenticated && rejected != nil && c.config.Renew != nil && c.config.Renew(rejected)
-}
-
-// exchangeHTTP makes an HTTP exchange. Redirects are not followed.
-func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Header, memory *responseBudget) response {
-	var connection atomic.Pointer[net.Conn]
-	trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) { connection.Store(&info.Conn) }}
-	body := bytes.NewReader(req.body)
-	if req.onWritten != nil {
-		req.body = nil
-		trace.WroteRequest = func(httptrace.WroteRequestInfo) { body.Reset(nil); req.onWritten() }
-	}
-	ctx = httptrace.WithClientTrace(ctx, trace)
-	r, err := http.NewRequestWithContext(ctx, req.method, req.url.String(), body)
-	if err != nil {
-		return response{err: err, code: wire.CodeRequestNotBuilt}
-	}
-	r.Header = header
-	transport := cmp.Or[http.RoundTripper](c.config.Transport, c.calls)
-	if req.isMessage() {
-		// The server may have closed a reused connection. net/http can't repeat a body that it can't rewind.
-		single := c.dialUntil(req.deadline).NewTransport()
-		single.DisableKeepAlives = true
-		defer single.CloseIdleConnections()
-		transport, r.GetBody = single, nil
-	} else {
-		header["X-Idempotency-Key"] = nil // lets net/http repeat a POST; an empty list isn't sent
+		return nil, nil
 	}
 
-	resp, err := transport.RoundTrip(r)
+	// Authorize gets a scratch request, so that it can't change where the real one goes.
+	scratch, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url.String(), http.NoBody)
 	if err != nil {
-		sent := connection.Load() != nil
-		if sent && req.isMessage() {
-			if refusal := readCertificateRefusal(*connection.Load()); refusal != nil {
-				err, sent = refusal, false
+		return nil, err
+	}
+	if err := c.config.Authorize(scratch); err != nil {
+		return nil, err
+	}
+
+	for name, values := range scratch.Header {
+		for _, value := range values {
+			if !isHeaderValue(value) {
+				return nil, fmt.Errorf(
+					"header %s has a character that HTTP doesn't allow, such as a line break at the end of a Secret",
+					name)
 			}
 		}
-		return response{err: err, sent: sent, code: nameFailure(ctx, err, sent)}
 	}
-	defer func() { _ = resp.Body.Close() }() // an error on close can't take back what was read
-	label := fmt.Sprintf("HTTP %d", resp.StatusCode)
-	out := response{sent: true, status: resp.StatusCode, label: label, header: resp.Header}
-	if req.stream != nil && out.status == http.StatusOK && out.isEventStream() {
-		out.header, out.body = nil, req.stream.receiveHTTP(req, resp.Body)
-	} else {
-		out.read(ctx, resp.Body, memory)
-	}
-	return out
+
+	return scratch.Header, nil
 }
 
-// read reads the body, up to 32 MiB after decompression and a million values.
-func (r *response) read(ctx context.Context, from io.Reader, memory *responseBudget) {
-	if r.status == http.StatusSwitchingProtocols {
-		return // the body is the connection, which has no end
+// renewCredentials asks for new credentials after a 401, and reports whether it got any. They wouldn't fix a 403.
+func (c *Client) renewCredentials(result wire.Result, rejected http.Header) bool {
+	if result.Outcome != wire.Unauthorized {
+		return false
 	}
-	var text strings.Builder
-	body := memory.reader(from)
-	_, err := io.CopyN(&text, body, maxFreeBytes+1) // the last byte waits for the reservation
-	if err == nil {
-		text.Grow(maxResponseBytes) // as reserved: a buffer that grows would take twice as much
-		_, err = io.Copy(&text, io.LimitReader(body, maxResponseBytes-maxFreeBytes))
+	if result.Code != statusName(http.StatusUnauthorized) && result.Code != codeUnauthenticated {
+		return false
 	}
-	if errors.Is(err, io.EOF) {
-		err = nil
+	if rejected == nil || c.config.Renew == nil {
+		return false
 	}
-	var values int
-	if r.body, values = cutAfterValues(text.String(), maxResponseValues); values > maxFreeValues {
-		if notReserved := memory.reserve(); notReserved != nil {
-			r.body, r.incomplete = "", nameCancellation(ctx)
-			return
-		}
-	}
-	switch {
-	case text.Len() > maxResponseBytes, len(r.body) < text.Len():
-		r.tooLarge = true
-	case err != nil && ctx.Err() != nil:
-		r.incomplete = nameCancellation(ctx)
-	case err != nil:
-		r.incomplete = wire.CodeResponseTruncated
-	}
+
+	return c.config.Renew(rejected)
 }
 
-var errAttemptExpired = errors.New("the attempt's deadline is over")
-
-// dialUntil returns a network whose connections write nothing after a deadline. With the context alone, a paused
-// process could still write after others have decided that the message never arrived.
-func (c *Client) dialUntil(deadline time.Time) Network {
-	return Network{TLS: c.config.TLS, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+// networkUntil returns a network whose connections refuse to write after a deadline. A context isn't enough: a paused
+// process could still write after another one has concluded that the message never arrived.
+func (c *Client) networkUntil(deadline time.Time) Network {
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := c.config.Dial(ctx, network, address)
 		if err != nil {
 			return nil, err
 		}
-		return &expiringConn{Conn: conn, isExpired: func() bool { return !c.config.Now().Before(deadline) }}, nil
-	}}
+		return &expiringConn{Conn: conn, deadline: deadline, now: c.config.Now}, nil
+	}
+
+	return Network{TLS: c.config.TLS, DialContext: dial}
 }
 
+// expiringConn checks the clock before every write.
 type expiringConn struct {
 	net.Conn
-	isExpired func() bool
+	deadline time.Time
+	now      func() time.Time
 }
 
 // Write implements net.Conn.
 func (c *expiringConn) Write(b []byte) (int, error) {
-	if c.isExpired() {
+	if !c.now().Before(c.deadline) {
 		return 0, errAttemptExpired
 	}
 	return c.Conn.Write(b)
 }
 
-// readCertificateRefusal returns the server's alert about the client's certificate, or nil, and spoils the connection.
-// In TLS 1.3 the client may write its message before the alert arrives, but the server never reads it.
-func readCertificateRefusal(conn net.Conn) error {
-	secure, ok := conn.(*tls.Conn)
-	if !ok || secure.ConnectionState().Version < tls.VersionTLS13 {
-		return nil
+// credentialErrorCode returns the code for a failure to obtain credentials.
+func credentialErrorCode(err error) wire.Code {
+	switch {
+	case errors.Is(err, auth.ErrClientRefused):
+		return wire.CodeCredentialsRefused
+	case errors.As(err, new(*egress.ProxyError)): // on the way to the token endpoint
+		return wire.CodeProxyFailed
+	default:
+		return wire.CodeCredentialsUnavailable
 	}
-	// net/http may report its own error about the closed connection. The TLS connection repeats the alert to each reader.
-	_ = secure.SetReadDeadline(time.Now())
-	_, err := secure.Read(make([]byte, 1))
-	alert, ok := errors.AsType[*net.OpError](err)
-	if ok && alert.Op == "remote error" && certificateAlert.MatchString(alert.Err.Error()) {
-		return err
-	}
-	return nil
 }
 
-// certificateAlert matches the texts of TLS alerts about a certificate. crypto/tls doesn't export their type.
-var certificateAlert = regexp.MustCompile("certificate|handshake failure|access denied|decrypting")
-
-// nameFailure returns the code for an exchange that ended without a response.
-func nameFailure(ctx context.Context, err error, sent bool) string {
-	var dial *net.OpError
+// transportErrorCode returns the code for a round trip that ended without a response.
+func transportErrorCode(ctx context.Context, err error, sent bool) wire.Code {
 	switch {
 	case ctx.Err() != nil:
-		return nameCancellation(ctx)
+		return cancellationCode(ctx)
 	case sent:
 		return wire.CodeResponseLost
 	case errors.Is(err, egress.ErrDenied):
 		return wire.CodeEgressDenied
 	case errors.As(err, new(*egress.ProxyError)):
 		return wire.CodeProxyFailed
-	case errors.As(err, new(*net.DNSError)), errors.As(err, &dial) && dial.Op == "dial":
+	case errors.As(err, new(*net.DNSError)), isDialError(err):
 		return wire.CodeConnectionFailed
+	default:
+		return wire.CodeTLSFailed
 	}
-	return wire.CodeTLSFailed
 }
 
-func nameCancellation(ctx context.Context) string {
+func isDialError(err error) bool {
+	opErr, ok := errors.AsType[*net.OpError](err)
+	return ok && opErr.Op == "dial"
+}
+
+// cancellationCode returns the code for a call whose context is done.
+func cancellationCode(ctx context.Context) wire.Code {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
 		return wire.CodeTimeout
 	}

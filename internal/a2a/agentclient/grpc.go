@@ -7,9 +7,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
-	"math"
 	"net"
 	"net/http"
 	"strings"
@@ -22,106 +20,190 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/encoding"
-	_ "google.golang.org/grpc/encoding/proto" // registers the codec that boundedCodec wraps
-	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protopath"
-	"google.golang.org/protobuf/reflect/protorange"
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// exchangeGRPC makes a gRPC call on a connection of its own. A kept one would also keep its last error for later calls.
-func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Header, memory *responseBudget) response {
-	network, reader, maxBytes, fields := c.config.Network, memory.reader, maxResponseBytes, maxFields
-	if req.isMessage() {
-		network = c.dialUntil(req.deadline)
-	} else if req.stream != nil {
-		reader, maxBytes, fields = req.stream.reader, maxEventBytes, maxEventFields
+// exchangeGRPC makes one gRPC call on a new connection. A shared connection would report its last error to later calls.
+func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Header, budget *responseBudget) response {
+	dialer := &grpcDialer{
+		network:    c.config.Network,
+		address:    net.JoinHostPort(c.url.Hostname(), egress.FindPort(c.url)),
+		wrapReader: budget.reader,
 	}
-	var dialError atomic.Pointer[error] // grpc-go keeps only its text
-	codec := boundedCodec{encoding.GetCodecV2("proto"), fields, memory}
-	conn, err := c.newGRPCClient(codec, func(ctx context.Context, _ string) (net.Conn, error) {
-		conn, err := network.Dial(ctx, "tcp", net.JoinHostPort(c.url.Hostname(), egress.FindPort(c.url)))
-		if err != nil {
-			dialError.Store(&err)
-			return nil, err
-		}
-		return &readerConn{Conn: conn, reader: reader(conn)}, nil
-	})
+	codec := boundedCodec{CodecV2: encoding.GetCodecV2("proto"), maxFields: maxFields, budget: budget}
+	maxBytes := maxResponseBytes
+
+	if req.isMessage() {
+		dialer.network = c.networkUntil(req.deadline)
+	} else if req.stream != nil {
+		dialer.wrapReader = req.stream.reader
+		codec.maxFields = maxEventFields
+		maxBytes = maxEventBytes
+	}
+
+	conn, err := c.newGRPCClient(codec, dialer)
 	if err != nil {
 		return response{err: err, code: wire.CodeRequestNotBuilt}
 	}
 	defer func() { _ = conn.Close() }()
 
-	// NewStream waits for a connection that speaks HTTP/2. If it fails, grpc-go never had the message.
-	var head, trailer metadata.MD
-	call, err := conn.NewStream(metadata.NewOutgoingContext(ctx, makeMetadata(header)),
+	// NewStream waits for an HTTP/2 connection. If it fails, grpc-go was never given the message.
+	var responseHeader, trailer metadata.MD
+	call, err := conn.NewStream(metadata.NewOutgoingContext(ctx, grpcMetadata(header)),
 		&grpc.StreamDesc{ServerStreams: req.stream != nil}, req.url.Path,
-		grpc.Header(&head), grpc.Trailer(&trailer), grpc.MaxCallRecvMsgSize(maxBytes))
-	resp := response{sent: err == nil, status: http.StatusOK, label: "gRPC"}
-	if resp.sent {
+		grpc.Header(&responseHeader), grpc.Trailer(&trailer), grpc.MaxCallRecvMsgSize(maxBytes))
+	sent := err == nil
+	if sent {
 		err = sendAndReceive(call, req)
 	}
-	resp.header = http.Header{"Retry-After": append(head["retry-after"], trailer["retry-after"]...)}
-	if err == nil {
-		resp.body, err = marshalJSON(req.response)
-		if err != nil {
-			resp.incomplete = wire.CodeInvalidResponse
-		}
+	if isLocalStatus(err, trailer) {
+		return c.failedGRPCCall(ctx, err, sent, dialer.lastErr.Load())
+	}
+
+	resp := response{
+		sent:   sent,
+		status: http.StatusOK,
+		label:  "gRPC",
+		header: http.Header{"Retry-After": append(responseHeader["retry-after"], trailer["retry-after"]...)},
+	}
+	if err != nil {
+		resp.setGRPCStatus(status.Convert(err), req)
 		return resp
 	}
-	switch status.Code(err) {
-	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
-		if len(trailer) == 0 { // the status is grpc-go's own
-			return c.explainGRPCFailure(ctx, response{err: err, sent: resp.sent}, dialError.Load())
-		}
+
+	resp.body, err = marshalAndReset(req.grpcResponse)
+	if err != nil {
+		resp.incomplete = wire.CodeInvalidResponse
 	}
-	resp.readStatus(status.Convert(err), req)
 	return resp
 }
 
 func sendAndReceive(call grpc.ClientStream, req *request) error {
-	if err := call.SendMsg(req.message); err != nil {
+	if err := call.SendMsg(req.grpcRequest); err != nil {
 		return err
 	}
+
 	if req.onWritten != nil {
-		req.body, req.message = nil, nil
+		req.body = nil
+		req.grpcRequest = nil
 		req.onWritten()
 	}
+
 	if req.stream != nil {
 		return req.stream.receiveGRPC(call)
 	}
-	return call.RecvMsg(req.response)
+	return call.RecvMsg(req.grpcResponse)
 }
 
-// explainGRPCFailure adds the code to a call that got no response.
-func (c *Client) explainGRPCFailure(ctx context.Context, resp response, dialError *error) response {
-	switch err := resp.err; {
-	case dialError != nil && !resp.sent:
-		resp.err = *dialError
-		resp.code = nameFailure(ctx, *dialError, false)
-	case status.Code(err) == codes.DeadlineExceeded: // the agent may see its end first
+// newGRPCClient returns a client that connects on first use and never retries.
+func (c *Client) newGRPCClient(codec encoding.CodecV2, dialer *grpcDialer) (*grpc.ClientConn, error) {
+	security := insecure.NewCredentials()
+	if c.url.Scheme == "https" {
+		security = credentials.NewTLS(c.config.TLS)
+	}
+
+	options := []grpc.DialOption{
+		grpc.WithContextDialer(dialer.dial),
+		grpc.WithTransportCredentials(security),
+		grpc.WithNoProxy(),
+		grpc.WithDisableRetry(),
+		grpc.WithDisableServiceConfig(),
+		grpc.WithMaxHeaderListSize(egress.MaxHeaderBytes),
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(codec)),
+	}
+
+	// grpc-go uses the TLS server name as the authority, if there is one.
+	hasServerName := c.config.TLS != nil && c.config.TLS.ServerName != ""
+	if !hasServerName || c.url.Scheme == "http" {
+		options = append(options, grpc.WithAuthority(c.url.Host))
+	}
+
+	// The target is a placeholder, because its syntax can't express every address.
+	return grpc.NewClient("passthrough:///agent", options...)
+}
+
+// grpcMetadata converts an HTTP header, except for the fields that gRPC has its own equivalents of.
+func grpcMetadata(header http.Header) metadata.MD {
+	md := metadata.MD{}
+	for name, values := range header {
+		if name != "Accept" && name != "User-Agent" {
+			md.Append(name, values...)
+		}
+	}
+	return md
+}
+
+// grpcDialer opens the connection of one call.
+type grpcDialer struct {
+	network Network
+	address string
+	// wrapReader meters the bytes that are read from the connection.
+	wrapReader func(io.Reader) io.Reader
+	// lastErr is the last dial error, of which grpc-go keeps only the text.
+	lastErr atomic.Pointer[error]
+}
+
+func (d *grpcDialer) dial(ctx context.Context, _ string) (net.Conn, error) {
+	conn, err := d.network.Dial(ctx, "tcp", d.address)
+	if err != nil {
+		d.lastErr.Store(&err)
+		return nil, err
+	}
+
+	return &readerConn{Conn: conn, reader: d.wrapReader(conn)}, nil
+}
+
+// readerConn is a connection that is read through another reader.
+type readerConn struct {
+	net.Conn
+	reader io.Reader
+}
+
+// Read implements net.Conn.
+func (c *readerConn) Read(b []byte) (int, error) {
+	return c.reader.Read(b)
+}
+
+// isLocalStatus reports whether err is a transport failure that grpc-go generated, rather than a server's response.
+func isLocalStatus(err error, trailer metadata.MD) bool {
+	switch status.Code(err) {
+	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
+		return len(trailer) == 0
+	default:
+		return false
+	}
+}
+
+// failedGRPCCall describes a call that got no response. dialErr is nil unless dialing failed.
+func (c *Client) failedGRPCCall(ctx context.Context, err error, sent bool, dialErr *error) response {
+	if dialErr != nil && !sent {
+		return response{err: *dialErr, code: transportErrorCode(ctx, *dialErr, sent)}
+	}
+
+	resp := response{err: err, sent: sent}
+	switch {
+	case status.Code(err) == codes.DeadlineExceeded: // the agent may notice the deadline before ctx does
 		resp.code = wire.CodeTimeout
-	case resp.sent || ctx.Err() != nil:
-		resp.code = nameFailure(ctx, err, true)
+	case ctx.Err() != nil:
+		resp.code = cancellationCode(ctx)
+	case sent:
+		resp.code = wire.CodeResponseLost
 	case c.url.Scheme == "https" && !strings.Contains(err.Error(), "ALPN"):
 		resp.code = wire.CodeTLSFailed
 	default:
 		resp.code = wire.CodeHTTP2Unavailable
 	}
+
 	return resp
 }
 
-// httpStatuses has the HTTP statuses that google.rpc.Code gives for gRPC's. The others count as 500, which proves
-// nothing: servers use ABORTED and ALREADY_EXISTS for other causes than a first copy in progress.
+// httpStatuses maps gRPC codes to HTTP statuses, based on google.rpc.Code. Other codes count as 500, which proves
+// nothing. In particular, ABORTED and ALREADY_EXISTS don't always mean that an earlier attempt is in progress.
 var httpStatuses = map[codes.Code]int{
 	codes.InvalidArgument:    http.StatusBadRequest,
 	codes.FailedPrecondition: http.StatusBadRequest,
@@ -133,165 +215,63 @@ var httpStatuses = map[codes.Code]int{
 	codes.DeadlineExceeded:   http.StatusGatewayTimeout,
 }
 
-// readStatus turns a gRPC status into the HTTP response that means the same: AIP-193 has the same JSON for both.
-func (r *response) readStatus(s *status.Status, req *request) {
-	r.label = "gRPC status " + s.Code().String()
-	r.status = cmp.Or(httpStatuses[s.Code()], http.StatusInternalServerError)
-	details, decoded := []json.RawMessage{}, errorDetails{}
-	for _, detail := range s.Proto().GetDetails() {
-		if text, err := protojson.Marshal(detail); err == nil { // else it is of a type that this program doesn't know
-			details = append(details, text)
-			decoded.read(gjson.ParseBytes(text))
-		}
-	}
-	if s.Code() == codes.ResourceExhausted && req.isMessage() && decoded.retryDelay <= 0 {
-		// Servers also say it of a response that is too large to be sent, when the agent has the message.
-		r.status = http.StatusInternalServerError
-	}
-	// grpc-go's words, here or at the agent. With these two codes they only say more about a status that proves nothing.
-	isOwnCode := s.Code() == codes.ResourceExhausted || s.Code() == codes.Internal
-	if isOwnCode && strings.Contains(s.Message(), "larger than max") {
-		r.status, r.incomplete = http.StatusOK, wire.CodeResponseTooLarge
+// setGRPCStatus fills in the HTTP response that is equivalent to a gRPC status. AIP-193 gives both the same JSON form.
+func (r *response) setGRPCStatus(grpcStatus *status.Status, req *request) {
+	code := grpcStatus.Code()
+	r.label = "gRPC status " + code.String()
+
+	if isSizeLimitStatus(grpcStatus) {
+		r.status = http.StatusOK
+		r.incomplete = wire.CodeResponseTooLarge
 		return
 	}
-	// A status without details has a meaning in response to a call about tasks (A2A 1.0, section 5.4).
-	isListing := req.url.Path == a2apb.A2AService_ListTasks_FullMethodName
-	switch {
-	case len(details) > 0:
-	case s.Code() == codes.NotFound && !req.isMessage() && !isListing:
-		details = append(details, json.RawMessage(`{"reason":"TASK_NOT_FOUND","domain":"a2a-protocol.org"}`))
-	case s.Code() == codes.Unimplemented && isListing:
-		details = append(details, json.RawMessage(`{"reason":"METHOD_NOT_FOUND","domain":"a2a-protocol.org"}`))
+
+	details := []json.RawMessage{}
+	var decoded errorDetails
+	for _, detail := range grpcStatus.Proto().GetDetails() {
+		text, err := protojson.Marshal(detail)
+		if err != nil {
+			continue // its type isn't linked into this program
+		}
+		details = append(details, text)
+		decoded.add(gjson.ParseBytes(text))
 	}
-	body, _ := json.Marshal(map[string]any{"message": s.Message(), "details": details}) // can't fail
+	if len(details) == 0 {
+		details = impliedDetails(code, req)
+	}
+
+	r.status = cmp.Or(httpStatuses[code], http.StatusInternalServerError)
+
+	// Servers also return RESOURCE_EXHAUSTED if the response to an accepted message is too large to send.
+	exhaustedWithoutDelay := code == codes.ResourceExhausted && decoded.retryDelay <= 0
+	if exhaustedWithoutDelay && req.isMessage() {
+		r.status = http.StatusInternalServerError
+	}
+
+	body, _ := json.Marshal(map[string]any{"message": grpcStatus.Message(), "details": details}) // can't fail
 	r.body = string(body)
 }
 
-// newGRPCClient returns a client that connects on first use and never retries.
-func (c *Client) newGRPCClient(
-	codec encoding.CodecV2, dial func(context.Context, string) (net.Conn, error),
-) (*grpc.ClientConn, error) {
-	security := insecure.NewCredentials()
-	if c.url.Scheme == "https" {
-		security = credentials.NewTLS(c.config.TLS)
+// isSizeLimitStatus recognizes grpc-go's error for an oversized message, from either end of the connection. Matching
+// the text is safe for these two codes, because it only adds a cause to a status that proves nothing.
+func isSizeLimitStatus(grpcStatus *status.Status) bool {
+	if grpcStatus.Code() != codes.ResourceExhausted && grpcStatus.Code() != codes.Internal {
+		return false
 	}
-	options := []grpc.DialOption{
-		grpc.WithContextDialer(dial), grpc.WithTransportCredentials(security), grpc.WithNoProxy(),
-		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithMaxHeaderListSize(egress.MaxHeaderBytes),
-		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(codec)),
-	}
-	if c.config.TLS == nil || c.config.TLS.ServerName == "" || c.url.Scheme == "http" { // else that name is the authority
-		options = append(options, grpc.WithAuthority(c.url.Host))
-	}
-	return grpc.NewClient("passthrough:///agent", options...) // the target's form doesn't allow every address
+	return strings.Contains(grpcStatus.Message(), "larger than max")
 }
 
-// makeMetadata returns a header as gRPC metadata.
-func makeMetadata(header http.Header) metadata.MD {
-	md := metadata.MD{}
-	for name, values := range header {
-		if name != "Accept" && name != "User-Agent" { // gRPC has its own
-			md.Append(name, values...)
-		}
-	}
-	return md
-}
+// impliedDetails returns the A2A error that a bare status stands for in a call about tasks (A2A 1.0, section 5.4).
+func impliedDetails(code codes.Code, req *request) []json.RawMessage {
+	isListing := req.url.Path == a2apb.A2AService_ListTasks_FullMethodName
+	namesOneTask := !req.isMessage() && !isListing
 
-// readerConn is a connection whose bytes are read through another reader.
-type readerConn struct {
-	net.Conn
-	reader io.Reader
-}
-
-// Read implements net.Conn.
-func (c *readerConn) Read(b []byte) (int, error) { return c.reader.Read(b) }
-
-// maxFields bounds how many fields of a response are decoded, and maxEventFields those of an event, for which no memory
-// is reserved. Two bytes of an empty message take some 200 in memory.
-const maxFields, maxEventFields = 500_000, 10_000
-
-// boundedCodec refuses messages that would take far more memory than their length.
-type boundedCodec struct {
-	encoding.CodecV2
-	// limit is how many fields a message may have.
-	limit  int
-	memory *responseBudget
-}
-
-// Unmarshal implements encoding.CodecV2.
-func (c boundedCodec) Unmarshal(data mem.BufferSlice, into any) error {
-	message, ok := into.(proto.Message)
-	if !ok {
-		return fmt.Errorf("%T is not a protobuf message", into)
+	switch {
+	case code == codes.NotFound && namesOneTask:
+		return []json.RawMessage{[]byte(`{"reason":"TASK_NOT_FOUND","domain":"a2a-protocol.org"}`)}
+	case code == codes.Unimplemented && isListing:
+		return []json.RawMessage{[]byte(`{"reason":"METHOD_NOT_FOUND","domain":"a2a-protocol.org"}`)}
+	default:
+		return []json.RawMessage{}
 	}
-	encoded := data.Materialize()
-	switch left := countFields(encoded, message.ProtoReflect().Descriptor(), c.limit, protowire.DefaultRecursionLimit); {
-	case left <= 0:
-		return fmt.Errorf("the message is larger than max: %d fields", c.limit)
-	case c.limit-left > maxFreeValues:
-		if err := c.memory.reserve(); err != nil {
-			return err
-		}
-	}
-	return proto.Unmarshal(encoded, message)
-}
-
-// countFields returns how many fields are left of a limit after those of an encoded message.
-func countFields(message []byte, of protoreflect.MessageDescriptor, left, depth int) int {
-	if depth == 0 {
-		return 0
-	}
-	for len(message) > 0 && left > 0 {
-		number, kind, n := protowire.ConsumeTag(message)
-		if n < 0 {
-			return left // the decoder says what is wrong
-		}
-		message, left = message[n:], left-1
-		if n = protowire.ConsumeFieldValue(number, kind, message); n < 0 {
-			return left
-		}
-		if field := of.Fields().ByNumber(number); field != nil && field.Message() != nil && kind == protowire.BytesType {
-			inner, _ := protowire.ConsumeBytes(message)
-			left = countFields(inner, field.Message(), left, depth-1)
-		}
-		message = message[n:]
-	}
-	return left
-}
-
-// marshalJSON returns the JSON form of a message, which it clears. protojson refuses a whole message for a NaN in its
-// data or a time after the year 9999, so these are replaced.
-func marshalJSON(m proto.Message) (string, error) {
-	buffer := make([]byte, 0, proto.Size(m)*9/8) // most of a large message is text, which has the same size in JSON
-	text, err := protojson.MarshalOptions{}.MarshalAppend(buffer, m)
-	if err != nil {
-		if err := protorange.Range(m.ProtoReflect(), replaceUnmarshalable); err != nil {
-			return "", err
-		}
-		text, err = protojson.Marshal(m)
-	}
-	proto.Reset(m) // the message and two copies of it would be in memory otherwise
-	return string(text), err
-}
-
-func replaceUnmarshalable(path protopath.Values) error {
-	message, ok := path.Index(-1).Value.Interface().(protoreflect.Message)
-	if !ok {
-		return nil
-	}
-	switch m := message.Interface().(type) {
-	case *structpb.Value:
-		number, isNumber := m.GetKind().(*structpb.Value_NumberValue)
-		switch {
-		case m.GetKind() == nil:
-			m.Kind = &structpb.Value_NullValue{}
-		case isNumber && (math.IsNaN(number.NumberValue) || math.IsInf(number.NumberValue, 0)):
-			m.Kind = &structpb.Value_StringValue{StringValue: fmt.Sprint(number.NumberValue)}
-		}
-	case *a2apb.TaskStatus:
-		if !m.GetTimestamp().IsValid() {
-			m.Timestamp = nil
-		}
-	}
-	return nil
 }

@@ -132,7 +132,11 @@ func TestValuesAreCountedWithoutParsing(t *testing.T) {
 func TestLargeResponsesNeedAReservation(t *testing.T) {
 	a := serve(t, func(w http.ResponseWriter, r received) {
 		id := gjson.Get(r.body, "params.id").String()
-		metadata := map[string]string{"small": `""`, "long": strconv.Quote(strings.Repeat("x", maxFreeBytes)), "dense": "[" + strings.Repeat("0,", maxFreeValues) + "0]"}[id]
+		metadata := map[string]string{
+			"small": `""`,
+			"long":  strconv.Quote(strings.Repeat("x", maxFreeBytes)),
+			"dense": "[" + strings.Repeat("0,", maxFreeValues) + "0]",
+		}[id]
 		body := rpcResult(fmt.Sprintf(`{"id":%q,"status":{"state":"working"},"metadata":{"x":%s}}`, id, metadata))
 		_, _ = w.Write([]byte(strings.Replace(body, "$ID", r.id(), 1)))
 	})
@@ -160,7 +164,7 @@ func TestLargeResponsesNeedAReservation(t *testing.T) {
 	wait("long", "a", "own") // the reservation outlasts the call
 	wait("dense", "a", "own")
 	reading := m.NewReservation("b", "slow")
-	if err := reading.take(t.Context()); err != nil {
+	if err := reading.acquire(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	wait("long", "c", "slow")
@@ -170,8 +174,8 @@ func TestLargeResponsesNeedAReservation(t *testing.T) {
 	for _, r := range []*Reservation{read("long", "d", "own"), reading, third} {
 		r.Release()
 	}
-	if leases, waiting := m.queue.Count(nil); leases+waiting > 0 {
-		t.Errorf("%d reservations are left, and %d wait", leases, waiting)
+	if permits, waiting := m.queue.Count(nil); permits+waiting > 0 {
+		t.Errorf("%d reservations are left, and %d wait", permits, waiting)
 	}
 }
 
@@ -181,15 +185,19 @@ func TestResponseThatWaitsForMemoryOutlastsTheAttemptsDeadline(t *testing.T) {
 			_, _ = io.Copy(io.Discard, r.Body)
 			_, _ = fmt.Fprintf(w, `{"result":{"message":{"messageId":"a","parts":[{"text":%q}]}}}`, strings.Repeat("x", 2*maxFreeBytes))
 		})
-		client, err := New(Config{Network: Network{DialContext: pipe.Serve(t, agent)}, Interface: v1alpha1.AgentInterface{URL: "http://finance.example.com"}})
+		client, err := New(Config{
+			Network:   Network{DialContext: pipe.Serve(t, agent)},
+			Interface: v1alpha1.AgentInterface{URL: "http://finance.example.com"},
+		})
 		m := &ResponseMemory{}
 		other := m.NewReservation("books", "finance")
-		if err := errors.Join(err, other.take(t.Context())); err != nil {
+		if err := errors.Join(err, other.acquire(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 		defer client.Close()
 		time.AfterFunc(time.Minute, other.Release)
 		client = client.With(CallOptions{Reservation: m.NewReservation("books", "finance")})
-		expect(t, client.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(time.Second)), newMessage(""), SendOptions{}), wire.Accepted, "")
+		token := tokenUntil(t, time.Now().Add(time.Second))
+		expect(t, client.SendMessage(t.Context(), token, newMessage(""), SendOptions{}), wire.Accepted, "")
 	})
 }

@@ -7,400 +7,356 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
-	"github.com/tidwall/gjson"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 const (
-	// One pass over an agent's tasks ends after enoughTasks, and fails after maxPages.
-	enoughTasks, maxPages = 10_000, 1000
-	// maxPasses bounds how often a changing listing is read.
-	maxPasses = 4
-	// maxTasksListed bounds the memory for one page. 32 MiB have room for 3 million tasks.
-	maxTasksListed = 100_000
-	// maxTasksRead bounds how many tasks are read one by one because the listing shows no history.
+	// maxScans limits how often a changing listing is read.
+	maxScans = 4
+	// maxTasksRead limits how many tasks are read one by one because the listing omits their history.
 	maxTasksRead = 50
 )
 
-// An agent that refuses a historyLength is asked for the next one; 0 stands for none. One whose pages are too large is
-// asked for smaller ones. The client remembers what worked.
-var (
-	historyLengths = []int{1000, 100, 10, 0}
-	pageSizes      = []int{100, 10}
-)
-
-// askForHistory calls with the largest historyLength that the agent accepts. Some agents show no history by default.
-func (c *Client) askForHistory(call func(length *int) wire.Result) wire.Result {
-	first := int(c.historyStep.Load())
-	for step := first; ; step++ {
-		var length *int
-		if historyLengths[step] > 0 {
-			length = &historyLengths[step]
-		}
-		ex := call(length)
-		isRefused := ex.Outcome == wire.Refused &&
-			(ex.Code == wire.CodeInvalidParams || ex.Code == nameStatus(http.StatusBadRequest))
-		if !isRefused && step > first {
-			c.historyStep.Store(int32(step))
-		}
-		if !isRefused || length == nil {
-			return ex
-		}
-	}
-}
-
-// showsAllMessages reports whether a task's history is complete. An agent may show the newest messages only.
-func (c *Client) showsAllMessages(t *wire.Task) bool {
-	return len(t.History) > 0 && len(t.History)+len(t.OtherTasksHistory) < historyLengths[c.historyStep.Load()]
-}
-
-// FindTask searches the agent's tasks (A2A 1.0, section 3.1.4) for a message, by its id in their histories. It searches
-// the query's contexts, or without one the tasks that changed after the query's time.
-//   - Accepted comes with the task and its results. Others has the ids of its duplicates.
-//   - Absent says that no task has the message. The code is HistoryMissing if a task could have the message without
+// FindTask searches the histories of the agent's tasks (A2A 1.0, section 3.1.4) for a messageId. It searches the
+// query's contexts or, if there are none, the tasks that changed after query.After. Notable outcomes are:
+//   - Accepted, with the task and its results. Others holds the ids of its duplicates.
+//   - Absent, if no task shows the message. The code is HistoryMissing if a task could have the message without
 //     showing it, and ListingIncomplete if there are more than 10,000 tasks.
-//   - Refused with the code LookupUnsupported says that the agent lists no tasks to this caller.
-func (c *Client) FindTask(ctx context.Context, q wire.Query) wire.Result {
-	ex := c.searchListing(ctx, q)
-	for _, q.ContextID = range q.OtherContextIDs {
-		if ex.Outcome != wire.Absent {
+//   - Refused with the code LookupUnsupported, if the agent doesn't list tasks for this caller.
+func (c *Client) FindTask(ctx context.Context, query wire.Query) wire.Result {
+	result := c.searchListing(ctx, query)
+
+	for _, contextID := range query.OtherContextIDs {
+		if result.Outcome != wire.Absent {
 			break
 		}
-		if other := c.searchListing(ctx, q); other.Outcome != wire.Absent || other.IsPartial() {
-			ex = other
+
+		query.ContextID = contextID
+		other := c.searchListing(ctx, query)
+		if other.Outcome != wire.Absent || other.IsPartial() {
+			result = other
 		}
 	}
-	return ex
+
+	return result
 }
 
-// searchListing reads a listing until two passes in a row agree, since a listing that changes while it is read loses
-// entries.
-func (c *Client) searchListing(ctx context.Context, q wire.Query) wire.Result {
-	var previous *listing
-	for range maxPasses {
-		pass, ex := c.readListing(ctx, q)
-		switch {
-		case len(pass.matches) > 0:
-			return c.readFoundTask(ctx, chooseMatch(pass.matches, q.MessageID))
-		case ex.Outcome != wire.Accepted:
-			return ex
-		case previous != nil && pass.confirms(previous):
-			return c.searchUnclearTasks(ctx, q, sortUnique(pass.unclear), len(pass.times))
+// searchListing scans a listing until it finds the message or two consecutive scans agree. One scan can't prove
+// absence, because a listing that changes between pages can skip entries.
+func (c *Client) searchListing(ctx context.Context, query wire.Query) wire.Result {
+	var previous *listingScan
+	for range maxScans {
+		scan, result := c.scanListing(ctx, query)
+		if len(scan.matches) > 0 {
+			return c.fetchMatchedTask(ctx, chooseMatch(scan.matches, query.MessageID))
 		}
-		previous = pass
+		if result.Outcome != wire.Accepted {
+			return result
+		}
+
+		if previous != nil && scan.confirms(previous) {
+			return c.searchCandidates(ctx, query, scan)
+		}
+		previous = scan
 	}
-	return ambiguous(wire.CodeListingIncomplete,
-		fmt.Sprintf("the agent's tasks changed during each of %d passes", maxPasses))
+
+	detail := fmt.Sprintf("the agent's tasks changed during each of %d scans", maxScans)
+	return ambiguous(wire.CodeListingIncomplete, detail)
 }
 
-// listing is what one pass over all pages has shown.
-type listing struct {
-	// times has the timestamp of each task, by its id.
-	times map[string]time.Time
-	// began is when the pass began, and newest the latest timestamp.
-	began, newest time.Time
-	// matches have the message. The unclear tasks may have it without showing it.
+// listingScan is the result of reading all pages of a listing once.
+type listingScan struct {
+	// started is when the scan began, by the local clock.
+	started time.Time
+	// timestamps maps the id of each listed task to its timestamp.
+	timestamps map[string]time.Time
+	// newest is the latest of the timestamps.
+	newest time.Time
+	// matches are the tasks whose history shows the message.
 	matches []wire.Task
-	unclear []string
+	// candidates are the ids of the tasks that may have the message without showing it.
+	candidates []string
 }
 
-// confirms reports whether a pass has the tasks of the previous pass, and apart from them only newer tasks. Either
-// clock may show that a task is newer, since the agent's clock may be behind.
-func (l *listing) confirms(previous *listing) bool {
-	common := 0
-	for id, at := range l.times {
-		if _, wasListed := previous.times[id]; wasListed {
-			common++
-		} else if !at.After(previous.newest) && at.Before(previous.began.Truncate(time.Second)) {
-			return false
-		}
+// scanListing reads all pages once. The scan's matches are valid even if a later page fails.
+func (c *Client) scanListing(ctx context.Context, query wire.Query) (*listingScan, wire.Result) {
+	params := a2a.ListTasksRequest{ContextID: query.ContextID}
+	if query.ContextID == "" && !query.After.IsZero() {
+		// Not every server parses fractional seconds.
+		params.StatusTimestampAfter = new(query.After.UTC().Truncate(time.Second))
 	}
-	return common == len(previous.times)
-}
 
-// readListing makes one pass over all pages. Matches count even if a later page fails.
-func (c *Client) readListing(ctx context.Context, q wire.Query) (*listing, wire.Result) {
-	params, isInContext := a2a.ListTasksRequest{ContextID: q.ContextID}, matchContext(q.ContextID)
-	if q.ContextID == "" {
-		params.StatusTimestampAfter = truncateToSecond(q.After)
-	}
-	l := &listing{times: map[string]time.Time{}, began: c.config.Now()}
-	ex := c.listTasks(ctx, params, func(t wire.Task) bool {
-		if l.times[t.ID] = t.Timestamp; t.Timestamp.After(l.newest) {
-			l.newest = t.Timestamp
+	inContext := matchContext(query.ContextID)
+	scan := &listingScan{started: c.config.Now(), timestamps: map[string]time.Time{}}
+
+	result := c.listTasks(ctx, params, func(task wire.Task) bool {
+		scan.timestamps[task.ID] = task.Timestamp
+		if task.Timestamp.After(scan.newest) {
+			scan.newest = task.Timestamp
 		}
-		// Servers that ignore the filter also show older tasks. One that shows the message counts anyway: clocks differ.
-		isTooOld := q.ContextID == "" && t.IsBefore(q.After)
-		switch {
-		case q.ContextID != "" && !isInContext(t.ContextID):
-		case slices.Contains(t.History, q.MessageID):
-			l.matches = append(l.matches, t)
-		case q.OwnsContext, slices.Contains(t.OtherTasksHistory, q.MessageID), !c.showsAllMessages(&t) && !isTooOld:
-			l.unclear = append(l.unclear, t.ID)
+
+		if query.ContextID != "" && !inContext(task.ContextID) {
+			return true
+		}
+
+		// A match counts even if the task seems too old, because clocks differ.
+		if slices.Contains(task.History, query.MessageID) {
+			scan.matches = append(scan.matches, task)
+		} else if c.mayHideMessage(&task, query) {
+			scan.candidates = append(scan.candidates, task.ID)
 		}
 		return true
 	})
-	return l, ex
+
+	return scan, result
 }
 
-// ListTasksOf returns the ids of the tasks that the agent has made of a message that was just sent. It reads only the
+// mayHideMessage reports whether a listed task could have the message although its history doesn't show it.
+func (c *Client) mayHideMessage(task *wire.Task, query wire.Query) bool {
+	if query.OwnsContext || slices.Contains(task.OtherTasksHistory, query.MessageID) {
+		return true
+	}
+
+	// A server that ignores the time filter also lists older tasks.
+	tooOld := query.ContextID == "" && task.IsBefore(query.After)
+	return !tooOld && !c.hasFullHistory(task)
+}
+
+// confirms reports whether s has all tasks of the previous scan, and otherwise only newer ones.
+func (s *listingScan) confirms(previous *listingScan) bool {
+	common := 0
+	for id, timestamp := range s.timestamps {
+		if _, ok := previous.timestamps[id]; ok {
+			common++
+			continue
+		}
+
+		// Either clock suffices, because the agent's may be behind.
+		newerByAgentClock := timestamp.After(previous.newest)
+		newerByLocalClock := !timestamp.Before(previous.started.Truncate(time.Second))
+		if !newerByAgentClock && !newerByLocalClock {
+			return false
+		}
+	}
+
+	return common == len(previous.timestamps)
+}
+
+// chooseMatch returns the task that a message started, and its duplicates.
+//
+// Some agents repeat the earlier messages of a context in each later task. So the message's own task is the one with
+// the fewest messages after it, and the oldest of those. A duplicate has neither other user messages nor that task's
+// responses. See TestListTasksOfLeavesOutTasksThatOnlyRepeatTheMessage.
+func chooseMatch(matches []wire.Task, messageID string) wire.Result {
+	slices.SortStableFunc(matches, func(a, b wire.Task) int {
+		return cmp.Or(
+			cmp.Compare(a.CountMessagesAfter(messageID), b.CountMessagesAfter(messageID)),
+			a.Timestamp.Compare(b.Timestamp),
+			cmp.Compare(a.ID, b.ID),
+		)
+	})
+	matches = slices.CompactFunc(matches, func(a, b wire.Task) bool { return a.ID == b.ID })
+	result := wire.Result{Outcome: wire.Accepted, Task: &matches[0]}
+
+	chosenMessages := sets.New(result.Task.History...).Delete(messageID)
+	for _, task := range matches[1:] {
+		if !task.HasOtherMessages(messageID) && !chosenMessages.HasAny(task.History...) {
+			result.Others = append(result.Others, task.ID)
+		}
+	}
+
+	if len(result.Others) > 0 {
+		result.Detail = fmt.Sprintf("%d tasks have the message; this is the oldest", len(result.Others)+1)
+	}
+	return result
+}
+
+// fetchMatchedTask replaces a task from a listing, which has no artifacts, with the result of GetTask.
+func (c *Client) fetchMatchedTask(ctx context.Context, match wire.Result) wire.Result {
+	listed := match.Task
+
+	polled := c.GetTask(ctx, listed.ID)
+	if polled.Outcome != wire.Accepted {
+		return unreadableMatch(match, polled)
+	}
+
+	match.Task = polled.Task
+	if len(polled.Task.History) == 0 {
+		match.Task.History = listed.History
+		match.Task.UserMessages = listed.UserMessages
+	}
+
+	return match
+}
+
+// unreadableMatch returns the result for a match whose GetTask failed. A finished task is reported without its
+// artifacts only if the agent refuses to return it. They then count as unread.
+func unreadableMatch(match, failure wire.Result) wire.Result {
+	listed := match.Task
+
+	mayGetArtifactsLater := listed.State.Terminal() && failure.Outcome != wire.Refused
+	if listed.State == "" || mayGetArtifactsLater {
+		result := ambiguous(failure.Code, "task "+listed.ID+" has the message and can't be read: "+failure.Detail)
+		result.RetryAfter = failure.RetryAfter
+		return result
+	}
+
+	if listed.State.Terminal() {
+		listed.MoreArtifacts = 1
+	}
+	return match
+}
+
+// searchCandidates reads the candidates of a scan one by one. The code is MessageNotFound only if all are ruled out.
+// Once there is a match, failures to read the others are ignored.
+func (c *Client) searchCandidates(ctx context.Context, query wire.Query, scan *listingScan) wire.Result {
+	candidates := sortUnique(scan.candidates)
+	historyMissing := query.OwnsContext && len(candidates) > 0
+	if len(candidates) > maxTasksRead {
+		candidates = candidates[:maxTasksRead]
+		historyMissing = true
+	}
+
+	var matches []wire.Task
+	for _, id := range candidates {
+		result := c.FindInTask(ctx, id, query.MessageID)
+		if result.Outcome == wire.Accepted {
+			matches = append(matches, *result.Task)
+			continue
+		}
+
+		answered := result.Outcome == wire.Absent || result.Outcome == wire.Refused
+		if !answered && len(matches) == 0 {
+			return result
+		}
+		if result.Code != wire.CodeMessageNotFound {
+			historyMissing = true
+		}
+	}
+
+	if len(matches) > 0 {
+		return chooseMatch(matches, query.MessageID)
+	}
+	if historyMissing {
+		return wire.Result{
+			Outcome: wire.Absent,
+			Code:    wire.CodeHistoryMissing,
+			Detail:  "the message is in no task's history, but the agent hides the history of some tasks",
+		}
+	}
+
+	return wire.Result{
+		Outcome: wire.Absent,
+		Code:    wire.CodeMessageNotFound,
+		Detail:  fmt.Sprintf("none of the %d tasks that the agent lists has the message", len(scan.timestamps)),
+	}
+}
+
+// FindInTask searches one task's history for a message that was sent to that task. The outcomes are as for FindTask.
+func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) wire.Result {
+	result := c.GetTask(ctx, taskID)
+	if result.Outcome != wire.Accepted {
+		return result
+	}
+
+	if slices.Contains(result.Task.History, messageID) {
+		return result
+	}
+	if slices.Contains(result.Task.OtherTasksHistory, messageID) || !c.hasFullHistory(result.Task) {
+		return wire.Result{Outcome: wire.Absent, Code: wire.CodeHistoryMissing}
+	}
+
+	return wire.Result{Outcome: wire.Absent, Code: wire.CodeMessageNotFound}
+}
+
+// FindOpenTask searches the query's context for an unfinished task of another message. Notable outcomes are:
+//   - Accepted, with the task's id in Others. The code is HistoryMissing if every unfinished task could belong to the
+//     query's message.
+//   - Absent, if there is no unfinished task.
+//   - Refused with the code LookupUnsupported, if the agent doesn't list tasks for this caller.
+func (c *Client) FindOpenTask(ctx context.Context, query wire.Query) wire.Result {
+	params := a2a.ListTasksRequest{ContextID: query.ContextID, HistoryLength: new(0)}
+	inContext := matchContext(query.ContextID)
+
+	var open []string
+	listed := c.listTasks(ctx, params, func(task wire.Task) bool {
+		if inContext(task.ContextID) && !task.State.Terminal() {
+			open = append(open, task.ID)
+		}
+		return len(open) < maxTasksRead
+	})
+	if len(open) == 0 {
+		if listed.Outcome != wire.Accepted {
+			return listed
+		}
+		return wire.Result{Outcome: wire.Absent}
+	}
+
+	open = sortUnique(open)
+	for _, id := range open {
+		result := c.FindInTask(ctx, id, query.MessageID)
+		mayHaveMessage := result.Outcome == wire.Accepted || result.Code == wire.CodeHistoryMissing
+		if !mayHaveMessage {
+			return wire.Result{Outcome: wire.Accepted, Others: []string{id}}
+		}
+	}
+
+	return wire.Result{Outcome: wire.Accepted, Code: wire.CodeHistoryMissing, Others: open[:1]}
+}
+
+// ListTasksOf returns the ids of the tasks that the agent created for a message that was just sent. It reads only the
 // first page of the query's context, and returns nil if that fails.
-func (c *Client) ListTasksOf(ctx context.Context, q wire.Query) []string {
-	tasks, _, _ := c.listPage(ctx, a2a.ListTasksRequest{ContextID: q.ContextID})
-	isInContext := matchContext(q.ContextID)
-	tasks = slices.DeleteFunc(tasks, func(t wire.Task) bool {
-		return !isInContext(t.ContextID) || !slices.Contains(t.History, q.MessageID) || t.HasOtherMessages(q.MessageID)
+func (c *Client) ListTasksOf(ctx context.Context, query wire.Query) []string {
+	tasks, _, _ := c.listPage(ctx, a2a.ListTasksRequest{ContextID: query.ContextID})
+
+	inContext := matchContext(query.ContextID)
+	tasks = slices.DeleteFunc(tasks, func(task wire.Task) bool {
+		hasMessage := inContext(task.ContextID) && slices.Contains(task.History, query.MessageID)
+		return !hasMessage || task.HasOtherMessages(query.MessageID)
 	})
 	if len(tasks) == 0 {
 		return nil
 	}
-	found := chooseMatch(tasks, q.MessageID)
-	return append(found.Others, found.Task.ID)
+
+	match := chooseMatch(tasks, query.MessageID)
+	return append(match.Others, match.Task.ID)
 }
 
-// matchContext returns a test for the contextIds of tasks, as decodeTask keeps them. An agent may show another
-// spelling than it was sent.
-func matchContext(id string) func(contextID string) bool {
-	normalized := wire.NormalizeContextID(keepID(id))
-	return func(shown string) bool { return shown == id || wire.NormalizeContextID(shown) == normalized }
-}
-
-func sortUnique(list []string) []string {
-	slices.Sort(list)
-	return slices.Compact(list)
-}
-
-// readFoundTask returns a match as GetTask shows it: a listing has no artifacts. A finished task is not
-// reported without them unless the agent refuses to show it. Then they count as unread.
-func (c *Client) readFoundTask(ctx context.Context, found wire.Result) wire.Result {
-	listed := found.Task
-	ex := c.GetTask(ctx, listed.ID)
-	switch {
-	case ex.Outcome == wire.Accepted:
-		found.Task = ex.Task
-		if len(ex.Task.History) == 0 {
-			found.Task.History, found.Task.UserMessages = listed.History, listed.UserMessages
+// findListedTask returns a task from the agent's listing, with its artifacts marked as unread. It returns nil if the
+// task isn't listed, or the listing fails.
+func (c *Client) findListedTask(ctx context.Context, taskID string) *wire.Task {
+	var found *wire.Task
+	c.listTasks(ctx, a2a.ListTasksRequest{HistoryLength: new(0)}, func(task wire.Task) bool {
+		if task.ID != taskID || task.State == "" {
+			return true
 		}
-	case listed.State == "", listed.State.Terminal() && ex.Outcome != wire.Refused:
-		unread := ambiguous(ex.Code, "task "+listed.ID+" has the message and can't be read: "+ex.Detail)
-		unread.RetryAfter = ex.RetryAfter
-		return unread
-	case listed.State.Terminal():
-		listed.MoreArtifacts = 1
-	}
+
+		task.MoreArtifacts = 1
+		found = &task
+		return false
+	})
+
 	return found
 }
 
-// chooseMatch returns the task that came from a message, and its duplicates. Some agents repeat the earlier messages of
-// a context in each later task. So the message's own task is the one with the fewest messages after it, and a duplicate
-// has neither other user messages nor that task's responses. Of equal tasks, the oldest is chosen.
-func chooseMatch(matches []wire.Task, messageID string) wire.Result {
-	slices.SortStableFunc(matches, func(a, b wire.Task) int {
-		return cmp.Or(a.CountMessagesAfter(messageID)-b.CountMessagesAfter(messageID),
-			a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.ID, b.ID))
-	})
-	matches = slices.CompactFunc(matches, func(a, b wire.Task) bool { return a.ID == b.ID })
-	ex := wire.Result{Outcome: wire.Accepted, Task: &matches[0]}
-	isInChosen := map[string]bool{}
-	for _, id := range ex.Task.History {
-		isInChosen[id] = true
-	}
-	for _, t := range matches[1:] {
-		isShared := func(id string) bool { return id != messageID && isInChosen[id] }
-		if !t.HasOtherMessages(messageID) && !slices.ContainsFunc(t.History, isShared) {
-			ex.Others = append(ex.Others, t.ID)
-		}
-	}
-	if ex.Others != nil {
-		ex.Detail = fmt.Sprintf("%d tasks have the message; this is the oldest", len(ex.Others)+1)
-	}
-	return ex
-}
+// matchContext returns a predicate that compares the contextId of a decoded task with id. An agent may return a
+// different spelling than it was sent.
+func matchContext(id string) func(contextID string) bool {
+	normalized := wire.NormalizeContextID(keepID(id))
 
-// FindInTask searches one task's history for a message that was sent to this task. The outcomes are FindTask's.
-func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) wire.Result {
-	ex := c.GetTask(ctx, taskID)
-	switch {
-	case ex.Outcome != wire.Accepted, slices.Contains(ex.Task.History, messageID):
-		return ex
-	case slices.Contains(ex.Task.OtherTasksHistory, messageID), !c.showsAllMessages(ex.Task):
-		return wire.Result{Outcome: wire.Absent, Code: wire.CodeHistoryMissing}
-	}
-	return wire.Result{Outcome: wire.Absent, Code: wire.CodeMessageNotFound}
-}
-
-// FindOpenTask searches the query's context for an unfinished task that isn't made of the query's message.
-//   - Accepted comes with its id in Others. The code is HistoryMissing if each such task could have the message.
-//   - Absent says that there is none.
-//   - Refused with the code LookupUnsupported says that the agent lists no tasks to this caller.
-func (c *Client) FindOpenTask(ctx context.Context, q wire.Query) wire.Result {
-	var open []string
-	isInContext := matchContext(q.ContextID)
-	ex := c.listTasks(ctx, a2a.ListTasksRequest{ContextID: q.ContextID, HistoryLength: new(0)}, func(t wire.Task) bool {
-		if isInContext(t.ContextID) && !t.State.Terminal() {
-			open = append(open, t.ID)
-		}
-		return len(open) < maxTasksRead
-	})
-	switch {
-	case len(open) == 0 && ex.Outcome == wire.Accepted:
-		return wire.Result{Outcome: wire.Absent}
-	case len(open) == 0:
-		return ex
-	}
-	for _, id := range sortUnique(open) {
-		ex := c.FindInTask(ctx, id, q.MessageID)
-		if ex.Outcome != wire.Accepted && ex.Code != wire.CodeHistoryMissing {
-			return wire.Result{Outcome: wire.Accepted, Others: []string{id}}
-		}
-	}
-	return wire.Result{Outcome: wire.Accepted, Code: wire.CodeHistoryMissing, Others: open[:1]}
-}
-
-// searchUnclearTasks reads the tasks that may have the message without showing it in the listing. Nothing is absent as
-// long as one of them may have it. With one match the others may fail.
-func (c *Client) searchUnclearTasks(ctx context.Context, q wire.Query, unclear []string, listed int) wire.Result {
-	isMissing := len(unclear) > maxTasksRead || (q.OwnsContext && len(unclear) > 0)
-	var matches []wire.Task
-	for _, id := range unclear[:min(len(unclear), maxTasksRead)] {
-		switch ex := c.FindInTask(ctx, id, q.MessageID); {
-		case ex.Outcome == wire.Accepted:
-			matches = append(matches, *ex.Task)
-		case ex.Outcome == wire.Absent, ex.Outcome == wire.Refused:
-			isMissing = isMissing || ex.Code != wire.CodeMessageNotFound
-		case matches == nil:
-			return ex
-		}
-	}
-	switch {
-	case matches != nil:
-		return chooseMatch(matches, q.MessageID)
-	case isMissing:
-		return wire.Result{Outcome: wire.Absent, Code: wire.CodeHistoryMissing,
-			Detail: "the message is in no task's history, but the agent hides the history of some tasks"}
-	}
-	return wire.Result{Outcome: wire.Absent, Code: wire.CodeMessageNotFound,
-		Detail: fmt.Sprintf("none of the %d tasks that the agent lists has the message", listed)}
-}
-
-// getListedTask returns a task from the agent's listing, which has no results, or ex if it isn't listed.
-func (c *Client) getListedTask(ctx context.Context, taskID string, ex wire.Result) wire.Result {
-	c.listTasks(ctx, a2a.ListTasksRequest{HistoryLength: new(0)}, func(t wire.Task) bool {
-		if t.ID == taskID && t.State != "" {
-			t.MoreArtifacts = 1
-			ex = wire.Result{Outcome: wire.Accepted, Task: &t}
-		}
-		return ex.Task == nil
-	})
-	return ex
-}
-
-// truncateToSecond returns a time to filter by, or nil for the zero time. Some servers read no fractions.
-func truncateToSecond(t time.Time) *time.Time {
-	if t.IsZero() {
-		return nil
-	}
-	return new(t.UTC().Truncate(time.Second))
-}
-
-// listTasks passes each task to visit until that returns false. Accepted says that no page failed, and Absent
-// that the listing is too long to be read to its end.
-func (c *Client) listTasks(
-	ctx context.Context, params a2a.ListTasksRequest, visit func(wire.Task) bool,
-) wire.Result {
-	seen, listed := map[string]bool{}, 0
-	for range maxPages {
-		tasks, next, ex := c.listPage(ctx, params)
-		if ex.Outcome != wire.Accepted {
-			return ex
-		}
-		for _, t := range tasks {
-			if !visit(t) {
-				return ex
-			}
-		}
-		if listed += len(tasks); listed > maxTasksListed || (listed >= enoughTasks && next != "") {
-			return wire.Result{Outcome: wire.Absent, Code: wire.CodeListingIncomplete,
-				Detail: fmt.Sprintf("the agent lists more than %d tasks, and the operator hasn't searched the rest", enoughTasks)}
-		}
-		if next == "" {
-			return ex
-		}
-		if seen[next] {
-			break
-		}
-		params.PageToken, seen[next] = next, true
-	}
-	return ambiguous(wire.CodeListingIncomplete,
-		fmt.Sprintf("the listing doesn't end within %d pages, or repeats itself", maxPages))
-}
-
-// listPage reads one page, with the history unless the params say how much of it.
-func (c *Client) listPage(ctx context.Context, params a2a.ListTasksRequest) (
-	tasks []wire.Task, next string, ex wire.Result,
-) {
-	call := func(length *int) wire.Result {
-		params.HistoryLength = length
-		return c.call(ctx, &params, func(result gjson.Result) (ex wire.Result) {
-			tasks, next, ex = decodePage(result)
-			return ex
-		})
-	}
-	for step := c.pageStep.Load(); ; step++ {
-		params.PageSize = pageSizes[step]
-		if params.HistoryLength != nil && *params.HistoryLength == 0 {
-			ex = call(params.HistoryLength)
-		} else {
-			ex = c.askForHistory(call)
-		}
-		if ex.Code != wire.CodeResponseTooLarge || int(step) == len(pageSizes)-1 {
-			return tasks, next, explainRefusedListing(ex)
-		}
-		c.pageStep.Store(step + 1)
+	return func(contextID string) bool {
+		return contextID == id || wire.NormalizeContextID(contextID) == normalized
 	}
 }
 
-// decodePage reads a page (A2A 1.0, section 3.1.4). It is strict, since an empty page proves that a message is absent.
-func decodePage(result gjson.Result) (tasks []wire.Task, next string, ex wire.Result) {
-	page := findObject(result, func(o object) bool { return o.get("tasks").IsArray() })
-	if page == nil {
-		page = readObject(result)
-		for name := range page {
-			if !slices.Contains([]string{"tasks", "nextpagetoken", "pagesize", "totalsize"}, name) {
-				page = nil
-			}
-		}
-	}
-	if page == nil || page.has("tasks") && !page.get("tasks").IsArray() {
-		return nil, "", ambiguous(wire.CodeInvalidResponse, "the response is not a list of tasks")
-	}
-	ex = wire.Result{Outcome: wire.Accepted}
-	page.forEach("tasks", func(value gjson.Result) bool {
-		task := decodeTask(readObject(value))
-		if task.ID == "" {
-			ex = ambiguous(wire.CodeInvalidResponse, "the list holds a task without a usable id")
-		}
-		tasks = append(tasks, task)
-		return task.ID != "" && len(tasks) <= maxTasksListed
-	})
-	return tasks, strings.Clone(page.text("nextPageToken")), ex
-}
-
-// explainRefusedListing names the ways in which agents say that they list no tasks. The Go SDK returns
-// Unauthenticated to an anonymous caller, even if the agent needs no credentials. A bare 401 isn't among them: it says
-// that the credentials are wrong for every call.
-func explainRefusedListing(ex wire.Result) wire.Result {
-	switch ex.Code {
-	case wire.CodeMethodNotFound, codeUnsupportedOperation, nameStatus(http.StatusNotImplemented),
-		codeUnauthenticated, codePermissionDenied, nameStatus(http.StatusForbidden):
-		ex.Outcome, ex.Code = wire.Refused, wire.CodeLookupUnsupported
-	}
-	return ex
+// sortUnique sorts a list in place, and returns it without duplicates.
+func sortUnique(list []string) []string {
+	slices.Sort(list)
+	return slices.Compact(list)
 }

@@ -127,7 +127,8 @@ func TestFindOpenTask(t *testing.T) {
 			[]listedTask{{id: "t-1", context: "c-1", state: "completed"}, {id: "t-2", context: "c-2"}}, "Absent  []"},
 		"the task of another message counts":          {otherTasks(1), "Accepted  [o-000]"},
 		"a task without history may be the message's": {[]listedTask{unreadable}, "Accepted HistoryMissing [t-1]"},
-		"such a task doesn't hide another one":        {append([]listedTask{{id: "a", context: "c-1"}}, otherTasks(1)...), "Accepted  [o-000]"},
+		"such a task doesn't hide another one": {append([]listedTask{{id: "a", context: "c-1"}}, otherTasks(1)...),
+			"Accepted  [o-000]"},
 	} {
 		ex := connect(t, (&listingAgent{tasks: c.tasks}).open(t)).FindOpenTask(t.Context(), query)
 		if got := fmt.Sprintf("%s %s %s", ex.Outcome, ex.Code, ex.Others); got != c.want {
@@ -183,8 +184,9 @@ func TestFindTask(t *testing.T) {
 		{"found in a history that only GetTask shows", &listingAgent{tasks: []listedTask{{id: "t-1", context: "c-1",
 			read: []string{"m-1"}}}}, query,
 			wire.Accepted, "", "t-1", 2, 1},
-		{"found in the message's own context, where the listing shortens the history", &listingAgent{tasks: []listedTask{{id: "t-1", context: "c-1",
-			history: []string{"r-1"}, read: mine.history}}}, ownContext, wire.Accepted, "", "t-1", 2, 1},
+		{"found in the message's own context, where the listing shortens the history",
+			&listingAgent{tasks: []listedTask{{id: "t-1", context: "c-1",
+				history: []string{"r-1"}, read: mine.history}}}, ownContext, wire.Accepted, "", "t-1", 2, 1},
 		{"unclear: a task in the message's own context doesn't show it", &listingAgent{tasks: otherTasks(1)}, ownContext, wire.Absent,
 			wire.CodeHistoryMissing, "", 2, 1},
 		{"found although a later task shows the whole conversation", &listingAgent{tasks: []listedTask{later, mine}, pageSize: 5},
@@ -219,15 +221,25 @@ func TestFindTask(t *testing.T) {
 		{"a task without an id", responding(rpcResult(`{"tasks":[{}]}`)), query, wire.Ambiguous, "InvalidResponse", "", 1, 0},
 		{"pages that repeat themselves", responding(rpcResult(`{"tasks":[],"nextPageToken":"x"}`)), query, wire.Ambiguous,
 			"ListingIncomplete", "", 2, 0},
-		{"pages without an end", &listingAgent{tasks: otherTasks(maxPages + 1)}, query, wire.Ambiguous, "ListingIncomplete", "", maxPages, 0},
-		{"unclear: 10,000 tasks are enough", &listingAgent{tasks: otherTasks(10_001), pageSize: 100}, query, wire.Absent, "ListingIncomplete", "", 100, 0},
-		{"found in a further context", &listingAgent{tasks: []listedTask{mine}}, wire.Query{MessageID: "m-1", ContextID: "c-3", OtherContextIDs: []string{"c-2", "c-1"}},
+		{"pages without an end", &listingAgent{tasks: otherTasks(maxPages + 1)}, query,
+			wire.Ambiguous, "ListingIncomplete", "", maxPages, 0},
+		{"unclear: 10,000 tasks are enough", &listingAgent{tasks: otherTasks(10_001), pageSize: 100}, query,
+			wire.Absent, "ListingIncomplete", "", 100, 0},
+		{"found in a further context", &listingAgent{tasks: []listedTask{mine}},
+			wire.Query{MessageID: "m-1", ContextID: "c-3", OtherContextIDs: []string{"c-2", "c-1"}},
 			wire.Accepted, "", "t-1", 5, 1},
 		{"unclear: a task of a further context shows no history", &listingAgent{tasks: []listedTask{{id: "b", context: "c-2"}}},
-			wire.Query{MessageID: "m-1", ContextID: "c-3", OtherContextIDs: []string{"c-2", "c-1"}}, wire.Absent, "HistoryMissing", "", 6, 1},
-		{"absent: a new task comes with each page", &listingAgent{tasks: otherTasks(3), pageSize: 100, beforePage: func(l *listingAgent, n int) {
-			l.tasks = append(l.tasks, listedTask{id: fmt.Sprint("new-", n), context: "c-1", history: []string{"m-9"}, timestamp: fmt.Sprintf("2020-01-01T00:00:0%dZ", n)})
-		}}, query, wire.Absent, "MessageNotFound", "", 2, 0},
+			wire.Query{MessageID: "m-1", ContextID: "c-3", OtherContextIDs: []string{"c-2", "c-1"}},
+			wire.Absent, "HistoryMissing", "", 6, 1},
+		{"absent: a new task comes with each page",
+			&listingAgent{tasks: otherTasks(3), pageSize: 100, beforePage: func(l *listingAgent, n int) {
+				l.tasks = append(l.tasks, listedTask{
+					id:        fmt.Sprint("new-", n),
+					context:   "c-1",
+					history:   []string{"m-9"},
+					timestamp: fmt.Sprintf("2020-01-01T00:00:0%dZ", n),
+				})
+			}}, query, wire.Absent, "MessageNotFound", "", 2, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ex := connect(t, c.agent.open(t)).FindTask(t.Context(), c.query)
@@ -243,7 +255,7 @@ func TestFindTask(t *testing.T) {
 	}
 }
 
-// A listing loses entries while it changes, so only two equal passes prove that a message is absent.
+// A listing loses entries while it changes, so only two equal scans prove that a message is absent.
 func TestFindTask_changingList(t *testing.T) {
 	t.Run("never at rest", func(t *testing.T) {
 		l := &listingAgent{tasks: otherTasks(3), pageSize: 10, beforePage: func(l *listingAgent, n int) {
@@ -259,7 +271,7 @@ func TestFindTask_changingList(t *testing.T) {
 		}}
 		expect(t, connect(t, l.open(t)).FindTask(t.Context(), query), wire.Absent, "MessageNotFound")
 		if l.lists != 3 {
-			t.Errorf("it took %d passes", l.lists)
+			t.Errorf("it took %d scans", l.lists)
 		}
 	})
 	t.Run("the task moves to the front while the pages are read", func(t *testing.T) {

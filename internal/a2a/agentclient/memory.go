@@ -13,128 +13,175 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 )
 
-// A response of up to 256 KiB and 1,000 JSON values is read freely. A larger one needs a Reservation, and is cut off
-// at 32 MiB or a million values. Values count too, since each takes far more memory than its text.
+// Responses are measured in JSON values as well as in bytes, because a decoded value is far larger than its text.
 const (
-	maxFreeBytes, maxFreeValues         = 256 << 10, 1000
-	maxResponseBytes, maxResponseValues = 32 << 20, 1_000_000
-	maxReservations                     = 3
-	// maxWaitingTime replaces the deadline of an attempt whose response waits for a Reservation. That wait isn't the
+	// maxFreeBytes and maxFreeValues bound a response that is read without a Reservation.
+	maxFreeBytes  = 256 << 10
+	maxFreeValues = 1000
+
+	// maxResponseBytes and maxResponseValues are the limits at which any response is truncated.
+	maxResponseBytes  = 32 << 20
+	maxResponseValues = 1_000_000
+
+	// maxReservations is the number of large responses that may be in memory at once.
+	maxReservations = 3
+
+	// maxWaitingTime replaces the deadline of an attempt whose response waits for a Reservation. The wait isn't the
 	// agent's fault, and a timeout would lose the response.
 	maxWaitingTime = 5 * time.Minute
-	// maxReadingTime keeps a slow agent from holding up the others.
+	// maxReadingTime limits how long a slow agent can keep a Reservation from the others.
 	maxReadingTime = time.Minute
 )
 
-// ResponseMemory admits three large responses at a time: at most one for each holder, and one from each source. Its
-// zero value is ready for use.
-type ResponseMemory struct{ queue fair.Queue[*Reservation] }
+// ResponseMemory admits three large responses at a time, with at most one per holder and one per source. The zero
+// value is ready for use.
+type ResponseMemory struct {
+	queue fair.Queue[*Reservation]
+}
 
-// source is the scope of a source, which may have the same name as a holder.
-type source string
+// sourceScope keeps the limit of a source apart from that of a holder with the same name.
+type sourceScope string
 
-// NewReservation returns a Reservation that takes nothing until a large response arrives. The holder is who keeps the
-// response in memory, and from is who sends it. The Reservation counts against the holder until it is released. It
-// counts against the source only during a call, so that a slow holder doesn't block the source for other holders.
-func (m *ResponseMemory) NewReservation(holder, from string) *Reservation {
+// NewReservation returns a Reservation that isn't acquired until a large response arrives. The holder keeps the
+// response in memory, and the source sends it.
+//
+// The Reservation counts against the holder until it is released. It counts against the source only during a call, so
+// that a slow holder doesn't block the source for other holders.
+func (m *ResponseMemory) NewReservation(holder, source string) *Reservation {
 	r := &Reservation{queue: &m.queue}
-	r.request = fair.Request[*Reservation]{Holder: r, Namespace: holder, Limits: []fair.Limit{
-		{Scope: source(from), Permits: 1}, {Scope: holder, Permits: 1}, {Permits: maxReservations},
-	}}
+	r.request = fair.Request[*Reservation]{
+		Holder:    r,
+		Namespace: holder,
+		Limits: []fair.Limit{
+			{Scope: sourceScope(source), Permits: 1}, // releaseSource relies on this being first
+			{Scope: holder, Permits: 1},
+			{Permits: maxReservations},
+		},
+	}
+
 	return r
 }
 
-// Reservation is the memory for the large responses of one caller. It outlasts the call that took it, because the
+// Reservation is the memory for one caller's large responses. It outlives the call that acquired it, because the
 // caller holds the decoded response until it is stored.
 type Reservation struct {
 	queue   *fair.Queue[*Reservation]
 	request fair.Request[*Reservation]
 
-	mu      sync.Mutex
-	isTaken bool
+	mu       sync.Mutex
+	acquired bool
 }
 
-// take waits for the memory, unless the caller has it already.
-func (r *Reservation) take(ctx context.Context) (err error) {
+// acquire blocks until the memory is available. It returns at once if the Reservation holds it already.
+func (r *Reservation) acquire(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if ctx.Err() != nil { // the reader of a connection may outlive its call
+
+	// The goroutine that reads a connection may outlive its call.
+	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if !r.isTaken {
-		err = r.queue.Acquire(ctx, r.request)
+	if r.acquired {
+		return nil
 	}
-	r.isTaken = err == nil
-	return err
+
+	if err := r.queue.Acquire(ctx, r.request); err != nil {
+		return err
+	}
+
+	r.acquired = true
+	return nil
 }
 
-// leaveSource ends the part of the reservation that counts against the source.
-func (r *Reservation) leaveSource() {
+// releaseSource stops counting the Reservation against its source.
+func (r *Reservation) releaseSource() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if held := r.request; r.isTaken {
-		held.Limits = held.Limits[1:]
-		r.queue.Assign(held)
+
+	if !r.acquired {
+		return
 	}
+
+	withoutSource := r.request
+	withoutSource.Limits = r.request.Limits[1:]
+	r.queue.Assign(withoutSource)
 }
 
-// Release returns the memory, if it was taken. No call may be in progress. The Reservation can be used again.
+// Release frees the memory, if it was acquired. No call may be in progress. The Reservation can be reused afterward.
 func (r *Reservation) Release() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.isTaken = false
+
+	r.acquired = false
 	r.queue.Release(r)
 }
 
-// responseBudget is the memory that one call has for its response, and the time for which it may hold it.
+// responseBudget is the memory and the time that one call has for its response.
 type responseBudget struct {
-	// reserve waits for the Reservation in the call's context. From then on the call has maxReadingTime.
+	// reserve acquires the call's Reservation, if it has one. From then on the call has maxReadingTime.
 	reserve func() error
-	// timeout ends the call.
+	// timeout cancels the call.
 	timeout *time.Timer
 }
 
-// newResponseBudget returns the memory of a call, and the context for that call. The caller cancels it at the call's end.
-func newResponseBudget(parent context.Context, r *Reservation) (context.Context, *responseBudget, context.CancelFunc) {
+// newResponseBudget returns the context and the budget for a call, and a function to call when it ends. The budget
+// starts without a timeout. reservation may be nil.
+func newResponseBudget(
+	parent context.Context, reservation *Reservation,
+) (context.Context, *responseBudget, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
-	m := &responseBudget{timeout: time.AfterFunc(math.MaxInt64, func() { cancel(context.DeadlineExceeded) })}
-	context.AfterFunc(ctx, func() { m.timeout.Stop() })
-	hasReservation := r != nil
-	m.reserve = sync.OnceValue(func() error {
-		if !hasReservation {
+
+	budget := &responseBudget{
+		timeout: time.AfterFunc(math.MaxInt64, func() { cancel(context.DeadlineExceeded) }),
+	}
+	context.AfterFunc(ctx, func() { budget.timeout.Stop() })
+
+	budget.reserve = sync.OnceValue(func() error {
+		if reservation == nil {
 			return nil
 		}
-		m.limitTime(maxWaitingTime)
-		defer m.limitTime(maxReadingTime)
-		return r.take(ctx)
+
+		budget.resetTimeout(maxWaitingTime)
+		defer budget.resetTimeout(maxReadingTime)
+		return reservation.acquire(ctx)
 	})
-	return ctx, m, func() {
+
+	endCall := func() {
 		cancel(nil)
-		if hasReservation {
-			r.leaveSource()
+		if reservation != nil {
+			reservation.releaseSource()
 		}
 	}
+
+	return ctx, budget, endCall
 }
 
-// limitTime ends the call after a time from now, instead of at the earlier limit.
-func (m *responseBudget) limitTime(d time.Duration) { m.timeout.Reset(d) }
+// resetTimeout replaces the call's timeout with one that starts now.
+func (b *responseBudget) resetTimeout(timeout time.Duration) {
+	b.timeout.Reset(timeout)
+}
 
-// reader counts what is read, and reserves memory before it reads more than is free.
-func (m *responseBudget) reader(from io.Reader) io.Reader {
+// reader returns a reader that acquires the Reservation before it reads more than maxFreeBytes.
+func (b *responseBudget) reader(from io.Reader) io.Reader {
 	free := maxFreeBytes
-	return readerFunc(func(b []byte) (int, error) {
+
+	return readerFunc(func(buffer []byte) (int, error) {
 		if free > 0 {
-			b = b[:min(len(b), free)]
-		} else if err := m.reserve(); err != nil {
+			n, err := from.Read(buffer[:min(len(buffer), free)])
+			free -= n
+			return n, err
+		}
+
+		if err := b.reserve(); err != nil {
 			return 0, err
 		}
-		n, err := from.Read(b)
-		free -= n
-		return n, err
+		return from.Read(buffer)
 	})
 }
 
 type readerFunc func([]byte) (int, error)
 
 // Read implements io.Reader.
-func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
+func (f readerFunc) Read(b []byte) (int, error) {
+	return f(b)
+}

@@ -15,76 +15,101 @@ import (
 )
 
 const (
-	maxName  = 256 // bytes of a name, as the API has them
-	maxQuote = 256 // bytes of what an agent says in an error
+	// maxName is the API's limit for a name, in bytes.
+	maxName = 256
+	// maxQuote is how many bytes of an agent's error text are shown.
+	maxQuote = 256
+
+	// minEcho is the length of the shortest string of a message that is recognized in an error text.
+	minEcho = 8
+	// maxEcho is how many leading bytes of such a string are compared.
+	maxEcho = 24
 )
 
-// minEcho is how much of a message's content an agent must repeat, and maxEcho how much of it is compared.
-const minEcho, maxEcho = 8, 24
-
-// redact returns what an agent says in an error, fit to be shown. Agents repeat what they were sent. So the text ends
-// where a payload begins, and it has no credentials and no private parts of URLs.
+// redact makes an agent's error text safe to show. Agents echo what they were sent, so the text is cut where a payload
+// begins, and credentials and the private parts of URLs are removed.
 func (r *request) redact(text string, secrets []string) string {
 	text = removeSecrets(text, secrets)
 	if i := strings.IndexAny(text, "{[<"); i >= 0 {
 		text = text[:i]
 	}
-	var request any
-	if text != "" && json.Unmarshal(r.body, &request) == nil {
-		visitPayload(request, false, func(content string) {
-			if len(content) >= minEcho {
-				text, _, _ = strings.Cut(text, textutil.Truncate(content, maxEcho))
-			}
-		})
-	}
-	return trimQuote(text)
+
+	return trimQuote(r.cutAtEcho(text))
 }
 
-// visitPayload calls visit for the strings below members named parts or metadata.
-func visitPayload(value any, isPayload bool, visit func(string)) {
+// cutAtEcho returns the part of text before any quotation of the request's content.
+func (r *request) cutAtEcho(text string) string {
+	if text == "" {
+		return ""
+	}
+
+	var sent any
+	if err := json.Unmarshal(r.body, &sent); err != nil {
+		return text // the request had no body, or has dropped it
+	}
+
+	visitPayload(sent, false, func(content string) {
+		if len(content) >= minEcho {
+			text, _, _ = strings.Cut(text, textutil.Truncate(content, maxEcho))
+		}
+	})
+	return text
+}
+
+// visitPayload calls visit for every string below a member named parts or metadata.
+func visitPayload(value any, inPayload bool, visit func(string)) {
 	switch value := value.(type) {
 	case map[string]any:
 		for name, member := range value {
-			visitPayload(member, isPayload || name == "parts" || name == "metadata", visit)
+			startsPayload := name == "parts" || name == "metadata"
+			visitPayload(member, inPayload || startsPayload, visit)
 		}
 	case []any:
 		for _, element := range value {
-			visitPayload(element, isPayload, visit)
+			visitPayload(element, inPayload, visit)
 		}
 	case string:
-		if isPayload {
+		if inPayload {
 			visit(value)
 		}
 	}
 }
 
-// redactError returns the text of a network error. These errors put what the peer sent into quotation marks.
+// redactError makes the text of a local or network error safe to show.
 func redactError(err error, secrets []string) string {
-	if problem, ok := errors.AsType[*auth.Error](err); ok {
-		return textutil.CleanLine(problem.Message) // written for users
+	// These two are already written for users, but a proxy error may name a host from the agent card.
+	if authErr, ok := errors.AsType[*auth.Error](err); ok {
+		return textutil.CleanLine(authErr.Message)
 	}
-	if failure, ok := errors.AsType[*egress.ProxyError](err); ok {
-		return textutil.CleanLine(removeSecrets(failure.Error(), secrets)) // written for users too, but a card may name the host
+	if proxyErr, ok := errors.AsType[*egress.ProxyError](err); ok {
+		return textutil.CleanLine(removeSecrets(proxyErr.Error(), secrets))
 	}
+
+	// Network errors put what the peer sent in quotation marks.
 	text := removeSecrets(err.Error(), secrets)
 	if i := strings.IndexAny(text, `{<"`); i >= 0 {
 		text = text[:i]
 	}
+
 	return trimQuote(text)
 }
 
+// trimQuote shortens a text to one line of maxQuote bytes, and removes the punctuation that a cut leaves dangling.
 func trimQuote(text string) string {
-	return strings.TrimRight(textutil.Truncate(textutil.CleanLine(text), maxQuote), " :;,('")
+	line := textutil.Truncate(textutil.CleanLine(text), maxQuote)
+	return strings.TrimRight(line, " :;,('")
 }
 
 var urlPattern = regexp.MustCompile(`[A-Za-z][A-Za-z0-9+.-]*://[^\s"'<>]+`)
 
-// removeSecrets returns the beginning of an error's text, without the private parts of URLs and without secrets.
+// removeSecrets returns the beginning of an error text, without secrets and without the private parts of URLs.
 func removeSecrets(text string, secrets []string) string {
-	var pairs []string
+	var replacements []string
 	for _, secret := range secrets {
-		pairs = append(pairs, secret, redacted)
+		replacements = append(replacements, secret, redacted)
 	}
-	text = strings.NewReplacer(pairs...).Replace(text[:min(len(text), textutil.MaxScannedBytes)])
+
+	text = text[:min(len(text), textutil.MaxScannedBytes)]
+	text = strings.NewReplacer(replacements...).Replace(text)
 	return urlPattern.ReplaceAllStringFunc(text, egress.PublicURL)
 }

@@ -86,10 +86,14 @@ func TestTasksHaveNoCredentials(t *testing.T) {
 		{"a bearer token", func(*Config) {}, "Bearer " + secret, "Bearer (redacted)"},
 		{"HTTP+JSON", withREST, secret, "(redacted)"},
 		{"an API key", withHeader("X-Key", "key with spaces"), "key with spaces", "(redacted)"},
-		{"a password and its base64 form", withHeader("Authorization", "Basic "+encode("correct horse")), "correct horse, " + encode("correct horse"), "(redacted), (redacted)"},
-		{"an OAuth client's secret", func(c *Config) { c.Secrets = func() []string { return []string{"the-client-secret"} } }, "the-client-secret", "(redacted)"},
-		{"a password that is a word of the protocol breaks nothing", withHeader("Authorization", "Basic "+encode("task")), "a task", "a task"},
-		{"a short password isn't singled out among guesses", withHeader("Authorization", "Basic "+encode("4711")), "4710 4711 " + encode("4711"), "4710 4711 " + encode("4711")},
+		{"a password and its base64 form", withHeader("Authorization", "Basic "+encode("correct horse")),
+			"correct horse, " + encode("correct horse"), "(redacted), (redacted)"},
+		{"an OAuth client's secret", func(c *Config) { c.Secrets = func() []string { return []string{"the-client-secret"} } },
+			"the-client-secret", "(redacted)"},
+		{"a password that is a word of the protocol breaks nothing", withHeader("Authorization", "Basic "+encode("task")),
+			"a task", "a task"},
+		{"a short password isn't singled out among guesses", withHeader("Authorization", "Basic "+encode("4711")),
+			"4710 4711 " + encode("4711"), "4710 4711 " + encode("4711")},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			requireTaskText(t, send(t, connect(t, serveBody(t, 200, failedTask(c.said)), c.adapt)), c.want)
@@ -126,7 +130,8 @@ func TestErrorsHaveNoCredentials(t *testing.T) {
 		"a message":  serveBody(t, 200, rpcError(`{"code":-32602,"message":"hunter2 is wrong"}`)),
 		"a redirect": serveBody(t, 308, "", "Location", "/login/hunter2"),
 	} {
-		if ex := send(t, connect(t, a, withHeader("X-Key", "hunter2"))); strings.Contains(ex.Detail, "hunter2") || !strings.Contains(ex.Detail, "redacted") {
+		ex := send(t, connect(t, a, withHeader("X-Key", "hunter2")))
+		if strings.Contains(ex.Detail, "hunter2") || !strings.Contains(ex.Detail, "redacted") {
 			t.Errorf("%s with a short key: %s", name, ex.Detail)
 		}
 	}
@@ -135,7 +140,8 @@ func TestErrorsHaveNoCredentials(t *testing.T) {
 func TestRedactCardKeepsURLsThatTheSpecShows(t *testing.T) {
 	const card = `{"name":"books","description":"use %s","url":"https://example.com/%s"}`
 	for cardURL, inURL := range map[string]string{"https://example.com/" + secret: secret, "https://example.com": redacted} {
-		if got := redactCard(fmt.Appendf(nil, card, secret, secret), []string{secret}, cardURL); string(got) != fmt.Sprintf(card, redacted, inURL) {
+		got := redactCard(fmt.Appendf(nil, card, secret, secret), []string{secret}, cardURL)
+		if string(got) != fmt.Sprintf(card, redacted, inURL) {
 			t.Errorf("from %s: got %s", cardURL, got)
 		}
 	}

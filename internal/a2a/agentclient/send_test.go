@@ -208,7 +208,8 @@ func TestSendMessage_unusableResults(t *testing.T) {
 	for _, c := range []struct{ name, body, taskID, code string }{
 		{"the id is another request's", `{"jsonrpc":"2.0","id":"other","result":` + working + `}`, "", "InvalidResponse"},
 		{"the id is a number", `{"jsonrpc":"2.0","id":1,"result":` + working + `}`, "", "InvalidResponse"},
-		{"the task is another than the message's, in another context", rpcResult(strings.Replace(working, "c-1", "c-9", 1)), "t-9", "ForeignTask"},
+		{"the task is another than the message's, in another context",
+			rpcResult(strings.Replace(working, "c-1", "c-9", 1)), "t-9", "ForeignTask"},
 		{"the reply is about another task", rpcResult(`{"message":{"messageId":"r","taskId":"t-1","parts":[]}}`), "t-9",
 			"ForeignTask"},
 		{"the task has no id", rpcResult(`{"task":{"status":{"state":"working"}}}`), "", "InvalidResponse"},
@@ -235,14 +236,17 @@ func TestSendMessage_unusableResults(t *testing.T) {
 
 func TestNewTaskOfAReplyIsItsResponse(t *testing.T) {
 	for name, task := range map[string]string{
-		"artifact": `{"id":"t-2","contextId":"c-1","status":{"state":"completed","message":"Done"},"artifacts":[{"parts":[{"text":"Booked on 4711"}]}]}`,
-		"message":  `{"id":"t-2","contextId":"c-1","status":{"state":"completed","message":"Booked on 4711"}}`,
-		"no task":  `{"message":{"messageId":"r","taskId":"t-2","contextId":"c-1","parts":[{"text":"Booked on 4711"}]}}`,
+		"artifact": `{"id":"t-2","contextId":"c-1","status":{"state":"completed","message":"Done"},` +
+			`"artifacts":[{"parts":[{"text":"Booked on 4711"}]}]}`,
+		"message": `{"id":"t-2","contextId":"c-1","status":{"state":"completed","message":"Booked on 4711"}}`,
+		"no task": `{"message":{"messageId":"r","taskId":"t-2","contextId":"c-1","parts":[{"text":"Booked on 4711"}]}}`,
 	} {
 		reply := newMessage("t-1")
 		reply.Message.ContextID = "c-1"
-		ex := connect(t, serveBody(t, 200, rpcResult(task))).SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), reply, SendOptions{})
-		if ex.Outcome != wire.Accepted || ex.Task != nil || fmt.Sprint(ex.Others) != "[t-2]" || string(ex.DirectMessageParts[0].Content) != "Booked on 4711" {
+		client := connect(t, serveBody(t, 200, rpcResult(task)))
+		ex := client.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), reply, SendOptions{})
+		if ex.Outcome != wire.Accepted || ex.Task != nil || fmt.Sprint(ex.Others) != "[t-2]" ||
+			string(ex.DirectMessageParts[0].Content) != "Booked on 4711" {
 			t.Errorf("%s: got %+v", name, ex)
 		}
 	}
@@ -345,7 +349,7 @@ func TestSendMessage_retryAfter(t *testing.T) {
 		"4000": maxRetryAfter,
 		now.Add(2 * time.Minute).Format(http.TimeFormat): 2 * time.Minute, now.Add(-time.Hour).Format(http.TimeFormat): 0,
 	} {
-		if got := readRetryAfter(http.Header{"Retry-After": {value}}, now); got != want {
+		if got := parseRetryAfter(http.Header{"Retry-After": {value}}, now); got != want {
 			t.Errorf("%s: got %s, want %s", value, got, want)
 		}
 	}
@@ -433,7 +437,8 @@ func TestSendMessage_deadline(t *testing.T) {
 		}
 	})
 	t.Run("NotSent: there is no token", func(t *testing.T) {
-		expect(t, connect(t, silent).SendMessage(t.Context(), record.Token{}, newMessage(""), SendOptions{}), wire.NotSent, "RequestNotBuilt")
+		result := connect(t, silent).SendMessage(t.Context(), record.Token{}, newMessage(""), SendOptions{})
+		expect(t, result, wire.NotSent, "RequestNotBuilt")
 	})
 }
 

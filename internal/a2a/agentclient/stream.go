@@ -21,90 +21,117 @@ import (
 
 const (
 	// streamIdle is how long a stream may be silent. It exceeds the 15 to 60 seconds after which servers and proxies
-	// commonly send a comment or close.
+	// commonly send a keep-alive comment or close the connection.
 	streamIdle = 2 * time.Minute
-	// maxEventBytes limits an event, since streams reserve no memory. A larger event ends the stream.
+	// maxEventBytes limits an event, because streams reserve no memory. A larger event ends the stream.
 	maxEventBytes = maxFreeBytes
 )
 
-// Subscribe opens a stream of a task's events (A2A 1.0, section 3.1.6) until the context, the client or the stream
-// ends. It calls notify when the stream is open, and for each event except pieces of artifacts. An event only says that
-// the task should be read: streams lose, repeat and reorder events, and end cleanly in the middle of a task.
+// Subscribe streams a task's events (A2A 1.0, section 3.1.6) until ctx is done, the client is closed or the stream
+// ends. It calls notify when the stream opens, and for every event except artifact updates. An event is only a hint to
+// poll the task: streams lose, repeat and reorder events, and may end cleanly while the task is still running.
 //
-// Accepted says that a stream was open and ended; without a code if it ended cleanly. Other outcomes are the agent's
-// error, before or on the stream. Agents also say Absent of tasks that exist but aren't running.
+// The outcome is Accepted if a stream was opened, with an empty code if it also ended cleanly. Any other outcome is the
+// agent's error, before or on the stream. Absent is unreliable: agents also report it for tasks that aren't running.
 func (c *Client) Subscribe(ctx context.Context, taskID string, notify func()) wire.Result {
 	req, err := c.encode(ctx, &a2a.SubscribeToTaskRequest{ID: a2a.TaskID(taskID)})
 	if err != nil {
 		return classifyEncodingError(err)
 	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(c.closed, func() { cancel(nil) })()
+	stopWatchingClose := context.AfterFunc(c.closed, func() { cancel(nil) })
+	defer stopWatchingClose()
 	idle := time.AfterFunc(streamIdle, func() { cancel(context.DeadlineExceeded) })
 	defer idle.Stop()
-	req.stream = &stream{notify: notify, keepAlive: func() { idle.Reset(streamIdle) }}
-	req.id = "" // events are hints, so any id will do
-	req.header.Set("Accept", "text/event-stream, application/json")
-	req.header.Set("Accept-Encoding", "identity") // compressed events may wait in the compressor
 
-	ex := c.send(ctx, req, acceptAnyResult)
-	if ex.Code == wire.CodeEndpointNotFound && req.path != "" {
-		req.method, req.body = http.MethodGet, nil // over HTTP+JSON the SDKs have POST, the specification GET
-		ex = c.send(ctx, req, acceptAnyResult)
+	req.stream = &stream{
+		notify:    notify,
+		keepAlive: func() { idle.Reset(streamIdle) },
 	}
-	if req.stream.wasOpen && ex.Outcome == wire.Ambiguous {
-		ex = wire.Result{Outcome: wire.Accepted, Code: wire.CodeResponseTruncated}
+	req.id = "" // events are only hints, so their ids aren't checked
+	req.header.Set("Accept", "text/event-stream, application/json")
+	req.header.Set("Accept-Encoding", "identity") // a compressor may buffer events
+
+	result := c.send(ctx, req, acceptAnyResult)
+	if result.Code == wire.CodeEndpointNotFound && req.path != "" {
+		// For HTTP+JSON the SDKs use POST, but the specification uses GET.
+		req.method = http.MethodGet
+		req.body = nil
+		result = c.send(ctx, req, acceptAnyResult)
+	}
+
+	if req.stream.opened && result.Outcome == wire.Ambiguous {
+		result = wire.Result{Outcome: wire.Accepted, Code: wire.CodeResponseTruncated}
 	}
 	if ctx.Err() != nil {
-		ex.Code = nameCancellation(ctx)
+		result.Code = cancellationCode(ctx)
 	}
-	return markAbsent(ex)
+
+	return markAbsent(result)
 }
 
 // stream receives the events of one subscription.
 type stream struct {
-	notify, keepAlive func()
-	wasOpen           bool
+	// notify tells the subscriber to poll the task.
+	notify func()
+	// keepAlive resets the idle timeout.
+	keepAlive func()
+	// opened is true once the agent has accepted the subscription.
+	opened bool
 }
 
-// receiveHTTP reads server-sent events. It returns the body to judge: the first event that isn't a result, or an empty
-// result after a clean end.
+// receiveHTTP reads server-sent events, and returns the body to classify: the first event that isn't a result, or an
+// empty result if the stream ends cleanly.
 func (s *stream) receiveHTTP(req *request, body io.Reader) string {
-	s.wasOpen = true
+	s.opened = true
 	s.notify()
+
 	for data := range scanEvents(s.reader(body), maxEventBytes) {
-		event := readBody(req, response{status: http.StatusOK, body: data}).result
+		event := parseBody(req, response{status: http.StatusOK, body: data}).payload
 		if !event.Exists() {
 			return data
 		}
-		if findObject(event, func(o object) bool { return o.has("artifactUpdate") || o.has("artifact") }) == nil {
+
+		if findObject(event, isArtifactUpdate) == nil {
 			s.notify()
 		}
 	}
+
 	return "{}"
 }
 
-// receiveGRPC reads events, and returns the status that ended them; nil after a clean end.
+func isArtifactUpdate(event object) bool {
+	return event.has("artifactUpdate") || event.has("artifact")
+}
+
+// receiveGRPC reads events, and returns the status that ended the stream, or nil if it ended cleanly.
 func (s *stream) receiveGRPC(call grpc.ClientStream) error {
-	if header, _ := call.Header(); header != nil { // else RecvMsg has the error
-		s.wasOpen = true
+	// If there is no header, RecvMsg returns the error.
+	header, _ := call.Header()
+	if header != nil {
+		s.opened = true
 		s.notify()
 	}
+
 	for {
 		var event a2apb.StreamResponse
-		switch err := call.RecvMsg(&event); {
-		case errors.Is(err, io.EOF):
+		err := call.RecvMsg(&event)
+		if errors.Is(err, io.EOF) {
 			return nil
-		case err != nil:
+		}
+		if err != nil {
 			return err
-		case event.GetArtifactUpdate() == nil:
+		}
+
+		if event.GetArtifactUpdate() == nil {
 			s.notify()
 		}
 	}
 }
 
-// reader returns a reader that keeps the stream open while bytes arrive.
+// reader returns a reader that resets the idle timeout whenever bytes arrive.
 func (s *stream) reader(from io.Reader) io.Reader {
 	return readerFunc(func(b []byte) (int, error) {
 		n, err := from.Read(b)

@@ -165,7 +165,7 @@ func TestSubscribe_renewsCredentials(t *testing.T) {
 	}
 }
 
-// A stream over gRPC is judged like any other call.
+// A stream over gRPC is classified like any other call.
 func TestSubscribe_GRPC(t *testing.T) {
 	requireNew := grpc.StreamInterceptor(func(srv any, s grpc.ServerStream, _ *grpc.StreamServerInfo, h grpc.StreamHandler) error {
 		if metadata.ValueFromIncomingContext(s.Context(), "authorization")[0] != "Bearer new" {

@@ -4,19 +4,19 @@
 package wire
 
 // Code names the cause of an Outcome. It can also be the name of a protocol error or of an HTTP status, such as
-// InvalidParams or BadGateway. Users see it in the message of a condition, and in status.delivery.lastError.
+// InvalidParams or BadGateway. Users see it in condition messages and in status.delivery.lastError.
 type Code = string
 
-// Codes of a request that didn't reach the agent.
+// Codes for a request that didn't reach the agent.
 const (
 	CodeJournalWriteFailed     Code = "JournalWriteFailed"
 	CodeAttemptExpired         Code = "AttemptExpired"
 	CodeRequestNotBuilt        Code = "RequestNotBuilt" // the caller's input is incomplete, or can't be encoded
 	CodeCredentialsUnavailable Code = "CredentialsUnavailable"
-	CodeCredentialsRefused     Code = "CredentialsRefused" // the token endpoint doesn't accept the client
+	CodeCredentialsRefused     Code = "CredentialsRefused" // the token endpoint rejected the client
 	CodeEgressDenied           Code = "EgressDenied"
-	CodeProxyFailed            Code = "ProxyFailed"      // the manager's HTTP proxy opened no tunnel
-	CodeConnectionFailed       Code = "ConnectionFailed" // the name wasn't resolved, or no connection was made
+	CodeProxyFailed            Code = "ProxyFailed"      // the manager's HTTP proxy didn't open a tunnel
+	CodeConnectionFailed       Code = "ConnectionFailed" // name resolution or dialing failed
 	CodeTLSFailed              Code = "TLSFailed"
 	CodeHTTP2Unavailable       Code = "HTTP2Unavailable"
 	CodeEndpointNotFound       Code = "EndpointNotFound"
@@ -24,13 +24,13 @@ const (
 	CodeTooManyRequests        Code = "TooManyRequests"
 )
 
-// Codes of a request that the agent refused.
+// Codes for a request that the agent refused.
 const (
 	CodeUnauthorized            Code = "Unauthorized"
 	CodeWrongEndpoint           Code = "WrongEndpoint"
 	CodeMethodNotFound          Code = "MethodNotFound"
 	CodeRequestRefused          Code = "RequestRefused"
-	CodeDigestMismatch          Code = "DigestMismatch" // the agent knows the messageId with another body
+	CodeDigestMismatch          Code = "DigestMismatch" // the agent knows the messageId with a different body
 	CodePushNotSupported        Code = "PushNotificationNotSupported"
 	CodeInvalidParams           Code = "InvalidParams"
 	CodeContentTypeNotSupported Code = "ContentTypeNotSupported"
@@ -38,7 +38,7 @@ const (
 	CodeTaskNotCancelable       Code = "TaskNotCancelable"
 )
 
-// Codes of a call without a usable response.
+// Codes for a call without a usable response.
 const (
 	CodeCanceled          Code = "Canceled" // the caller gave up
 	CodeTimeout           Code = "Timeout"
@@ -47,14 +47,14 @@ const (
 	CodeResponseTooLarge  Code = "ResponseTooLarge"
 	CodeRedirected        Code = "Redirected"
 	CodeInvalidResponse   Code = "InvalidResponse" // it isn't an A2A response to this request
-	CodeTaskMismatch      Code = "ForeignTask"     // it has another task than the requested one
+	CodeTaskMismatch      Code = "ForeignTask"     // it holds a different task than was requested
 	CodeServerError       Code = "ServerError"
 )
 
-// Codes of a copy of a message, and of a lookup.
+// Codes for replays and lookups.
 const (
-	CodeInProgress        Code = "InProgress"     // the agent still processes the first copy
-	CodeCopyRefused       Code = "CopyRefused"    // the agent refused a copy, but may have accepted an earlier one
+	CodeInProgress        Code = "InProgress"     // the agent is still processing an earlier attempt
+	CodeCopyRefused       Code = "CopyRefused"    // the agent refused a replay, but may have accepted the original
 	CodeCopyUnresolved    Code = "CopyUnresolved" // the agent received the message before, but lost its outcome
 	CodeMessageNotFound   Code = "MessageNotFound"
 	CodeHistoryMissing    Code = "HistoryMissing"

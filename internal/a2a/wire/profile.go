@@ -9,62 +9,80 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// Profile is what a RemoteAgent promises and allows.
+// Profile holds the guarantees and the settings of a RemoteAgent.
 type Profile struct {
-	// Endpoint is the digest of the endpoint in use, and Version its protocol version.
-	Endpoint, Version string
-	// Deduplicates says that the agent promised to deduplicate by messageId, for Retention after the first attempt.
+	// Endpoint is the digest of the endpoint in use.
+	Endpoint string
+	// Version is the protocol version of that endpoint.
+	Version string
+
+	// Deduplicates is true if the agent deduplicates by messageId.
 	Deduplicates bool
-	Retention    time.Duration
-	// Lookup says what it proves if ListTasks doesn't show a message. The promise holds from Settle after the attempt's
-	// deadline until LookupRetention after the first attempt.
-	Lookup                            v1alpha1.LookupMode
-	ConsistencyDelay, LookupRetention time.Duration
+	// Retention is how long after the first attempt the agent deduplicates.
+	Retention time.Duration
+
+	// Lookup specifies what it proves if ListTasks doesn't show a message.
+	Lookup v1alpha1.LookupMode
+	// ConsistencyDelay is how long after an attempt's deadline the Lookup guarantee starts to hold.
+	ConsistencyDelay time.Duration
+	// LookupRetention is how long after the first attempt the Lookup guarantee ends.
+	LookupRetention time.Duration
+
 	// AttemptTimeout bounds one attempt.
 	AttemptTimeout time.Duration
-	// Credentials is the version of the credentials in use; empty without any. Identity says where they come from.
+
+	// Credentials is the version of the credentials in use, if any.
 	Credentials string
-	Identity    Identity
-	// Caller is the digest of the references to the credentials; empty without any. A rotated Secret doesn't change it.
+	// Identity is the source of the credentials.
+	Identity Identity
+	// Caller is the digest of the references to the credentials, if any. Rotating a Secret doesn't change it.
 	Caller string
-	// ChoosesContextIDs says that the agent, not the operator, chooses contextIds.
+
+	// ChoosesContextIDs is true if the agent, rather than the operator, chooses contextIds.
 	ChoosesContextIDs bool
-	// MaxActiveTasks limits the running tasks; 0 for no limit. IsSuspended says that no task may start.
+	// MaxActiveTasks limits the running tasks. Zero means no limit.
 	MaxActiveTasks int32
-	IsSuspended    bool
-	// HasSessions says that each call carries a session in a header.
+	// IsSuspended is true if no task may start.
+	IsSuspended bool
+	// HasSessions is true if each call carries a session header.
 	HasSessions bool
-	// PreventsSelfApproval says that a reply needs another author than its job.
+	// PreventsSelfApproval is true if a reply and its job must have different authors.
 	PreventsSelfApproval bool
-	// IsShared says that Delegations of several namespaces may use the agent. To the agent they are one caller.
+	// IsShared is true if Delegations in several namespaces may use the agent, which sees them as one caller.
 	IsShared bool
 }
 
-// Identity says where a RemoteAgent's credentials come from: a Secret, or a ServiceAccount and the audience of its
-// tokens. It is empty for an agent that is called without credentials.
+// Identity is the source of a RemoteAgent's credentials: a Secret or a ServiceAccount. It is empty for an agent that is
+// called without credentials.
 type Identity struct {
-	// SecretCommand ends a sentence that asks to correct the Secret, with the command.
-	SecretCommand            string
-	ServiceAccount, Audience string
-	// IsFederated says that a token endpoint gets the ServiceAccount's token, and the agent an access token.
+	// SecretCommand is appended to a message that asks the user to correct the Secret. It includes the command to run.
+	SecretCommand string
+	// ServiceAccount is the ServiceAccount whose tokens are used.
+	ServiceAccount string
+	// Audience is the audience of those tokens.
+	Audience string
+	// IsFederated is true if a token endpoint exchanges the ServiceAccount token for the agent's access token.
 	IsFederated bool
 }
 
-// Operation is an A2A operation that the operator calls (A2A 1.0, section 3.1).
+// Operation is a kind of call that the operator makes to an agent.
 type Operation string
 
-// The operations.
+// Operations that A2A defines (A2A 1.0, section 3.1).
 const (
 	SendMessage Operation = "SendMessage"
 	ListTasks   Operation = "ListTasks"
 	GetTask     Operation = "GetTask"
 	CancelTask  Operation = "CancelTask"
-	// SearchTask isn't an operation of A2A. It is a GetTask whose outcome is Absent unless the task's history has the
-	// message that the Query names.
+)
+
+// Operations that the operator builds on those of A2A.
+const (
+	// SearchTask is a GetTask whose outcome is Absent unless the task's history has the Query's message.
 	SearchTask Operation = "SearchTask"
-	// ListContext isn't an operation of A2A. It is a ListTasks whose outcome is Absent unless the Query's context has an
-	// unfinished task. The result's Others has the id of that task.
+	// ListContext is a ListTasks whose outcome is Absent unless the Query's context has an unfinished task.
+	// Result.Others holds the id of that task.
 	ListContext Operation = "ListContext"
-	// Ping isn't an operation of A2A. It is a GetTask for a task that doesn't exist, and shows whether the agent is up.
+	// Ping is a GetTask for a task that doesn't exist. It shows whether the agent is up.
 	Ping Operation = "Ping"
 )

@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package wire has what the A2A client and the decision have in common: what an exchange with an agent proved, and the
-// task that it showed. It does no I/O.
+// Package wire defines the types that the A2A client shares with the outbox: the result of a call to an agent, and the
+// task that it returned. It does no I/O.
 package wire
 
 import (
@@ -11,130 +11,165 @@ import (
 	"time"
 )
 
-// Outcome is what one exchange with an agent proved, judged by what happened on the wire and not by an error's text.
+// Outcome is what a call to an agent proved. It depends on what happened on the wire, never on the text of an error.
 type Outcome string
 
-// The outcomes.
 const (
-	// NotSent: the agent certainly did not take the message. Sending it again is safe.
+	// NotSent means that the agent certainly didn't accept the message, so it is safe to send again.
 	NotSent Outcome = "NotSent"
-	// WrongEndpoint: the request was not acted on, because the RemoteAgent names a wrong URL or version. The same message
-	// can be sent once that is corrected.
+	// WrongEndpoint means that the request wasn't acted on, because the RemoteAgent has the wrong URL or version. The
+	// same message can be sent once that is corrected.
 	WrongEndpoint Outcome = "WrongEndpoint"
-	// Accepted: the agent answered with a usable Task or Message.
+	// Accepted means that the agent responded with a usable Task or Message.
 	Accepted Outcome = "Accepted"
-	// Refused: the agent read the request and said no. Asking again brings the same answer.
+	// Refused means that the agent read the request and rejected it. A retry would get the same response.
 	Refused Outcome = "Refused"
-	// Unauthorized: the agent does not accept the caller. The request was not processed.
+	// Unauthorized means that the agent rejected the caller, and didn't process the request.
 	Unauthorized Outcome = "Unauthorized"
-	// InProgress: the agent has the message and says to come back with the same one.
+	// InProgress means that the agent is still processing the message, and asks for a replay later.
 	InProgress Outcome = "InProgress"
-	// Unresolved: a deduplicating agent had the message before, and does not know what became of it. Sending it again
-	// brings the same answer.
+	// Unresolved means that a deduplicating agent received the message before, but doesn't know what became of it. A
+	// replay would get the same response.
 	Unresolved Outcome = "Unresolved"
-	// Ambiguous: nothing is proved. The agent may have acted on the request.
+	// Ambiguous means that nothing was proved. The agent may have acted on the request.
 	Ambiguous Outcome = "Ambiguous"
-	// Absent: the agent answered a question about a task and does not have it. Only a lookup or a GetTask brings it.
+	// Absent means that the agent doesn't have the task that was requested or searched for. SendMessage never returns it.
 	Absent Outcome = "Absent"
 )
 
-// Result is the result of one request to an agent, or of one lookup made of several.
+// Result is the result of one request to an agent, or of a lookup that consists of several.
 type Result struct {
-	// Outcome is what it proved.
+	// Outcome is what the call proved.
 	Outcome Outcome
-	// Code names the cause; empty when Accepted.
+	// Code names the cause. It is normally empty if the outcome is Accepted.
 	Code Code
-	// Detail is for people: one line without control characters, credentials or payload, at most 1 KiB.
+	// Detail is shown to users. It is one line of at most 1 KiB, without control characters, credentials or payload.
 	Detail string
-	// RetryAfter is how long the agent asked to be left alone (RFC 9110, section 10.2.3); 0 where it did not.
+	// RetryAfter is the delay that the agent requested (RFC 9110, section 10.2.3), or zero.
 	RetryAfter time.Duration
-	// Task is the agent's task, where it answered with one. For a message that was refused it is the task that the message
-	// was to continue.
+
+	// Task is the task that the agent returned, if any. For a refused reply, it is the task that the reply was sent to.
 	Task *Task
-	// Others are further tasks that the agent made of the same message, or the new task that it made of a reply.
+	// Others holds the ids of duplicate tasks for the same message, or of the new task that a reply started.
 	Others []string
-	// DirectMessage is the text of the agent's direct Message, if it made no task. DirectMessageParts are all parts of it.
-	DirectMessage      *string
+
+	// DirectMessage is the text of the Message that the agent returned instead of a task, if it did.
+	DirectMessage *string
+	// DirectMessageParts are all parts of that Message.
 	DirectMessageParts []ArtifactPart
 }
 
-// IsUnreachable reports whether no agent has responded, though a gateway in front of it may have.
-func (e *Result) IsUnreachable() bool {
-	return slices.Contains([]Code{
-		CodeConnectionFailed, CodeProxyFailed, CodeTLSFailed, CodeTimeout, CodeHTTP2Unavailable, CodeEgressDenied,
-		CodeResponseLost, CodeEndpointNotFound, CodeRedirected, "BadGateway", "ServiceUnavailable", "GatewayTimeout",
-	}, e.Code)
+// IsUnreachable reports whether the agent didn't respond, though a gateway in front of it may have.
+func (r *Result) IsUnreachable() bool {
+	switch r.Code {
+	case CodeConnectionFailed, CodeProxyFailed, CodeTLSFailed, CodeHTTP2Unavailable, CodeEgressDenied,
+		CodeTimeout, CodeResponseLost,
+		CodeEndpointNotFound, CodeRedirected, "BadGateway", "ServiceUnavailable", "GatewayTimeout":
+		return true
+	default:
+		return false
+	}
 }
 
-// ServerResponded reports whether a server has responded, with anything but a gateway's report that the agent is down.
-func (e *Result) ServerResponded() bool {
-	if slices.Contains([]Code{CodeEndpointNotFound, CodeRedirected, CodeTooManyRequests}, e.Code) {
+// ServerResponded reports whether any server responded, except for a gateway reporting that the agent is down.
+func (r *Result) ServerResponded() bool {
+	switch r.Code {
+	case CodeEndpointNotFound, CodeRedirected, CodeTooManyRequests:
+		return true
+	case CodeCanceled:
+		return false
+	default:
+		return r.Outcome != NotSent && !r.IsUnreachable()
+	}
+}
+
+// IsErrorResponse reports whether the agent itself responded with an error or an unusable body.
+func (r *Result) IsErrorResponse() bool {
+	if r.Outcome == Refused {
 		return true
 	}
-	return e.Outcome != NotSent && e.Code != CodeCanceled && !e.IsUnreachable()
+	if r.Outcome != Ambiguous {
+		return false
+	}
+
+	interrupted := r.Code == CodeCanceled || r.Code == CodeResponseTruncated
+	return !interrupted && !r.IsUnreachable()
 }
 
-// IsErrorResponse reports whether the agent itself has responded, with an error or with something unusable.
-func (e *Result) IsErrorResponse() bool {
-	return e.Outcome == Refused ||
-		(e.Outcome == Ambiguous && !e.IsUnreachable() && e.Code != CodeCanceled && e.Code != CodeResponseTruncated)
+// IsPartial reports whether an unsuccessful lookup left some of the agent's tasks unsearched.
+func (r *Result) IsPartial() bool {
+	return r.Code == CodeHistoryMissing || r.Code == CodeListingIncomplete
 }
 
-// IsPartial reports whether a lookup that hasn't found a message has left some of the agent's tasks unsearched.
-func (e *Result) IsPartial() bool {
-	return e.Code == CodeHistoryMissing || e.Code == CodeListingIncomplete
-}
+// IsEmpty reports whether the task or the direct message contains nothing but white space.
+func (r *Result) IsEmpty() bool {
+	task := r.Task
+	if task == nil {
+		return !hasContent(r.DirectMessageParts)
+	}
+	if task.IsCutOff || task.MoreArtifacts > 0 {
+		return false
+	}
 
-// IsEmpty reports whether the agent's task or direct response has nothing but blanks.
-func (e *Result) IsEmpty() bool {
-	parts := e.DirectMessageParts
-	if t := e.Task; t != nil {
-		if t.IsCutOff || t.MoreArtifacts > 0 {
+	for _, artifact := range task.Artifacts {
+		if hasContent(artifact.Parts) {
 			return false
 		}
-		parts = slices.Clone(t.MessageParts)
-		for _, a := range t.Artifacts {
-			parts = append(parts, a.Parts...)
-		}
 	}
-	return !slices.ContainsFunc(parts, func(p ArtifactPart) bool {
-		return p.URL != "" || len(bytes.TrimSpace(p.Content)) > 0
+
+	return !hasContent(task.MessageParts)
+}
+
+func hasContent(parts []ArtifactPart) bool {
+	return slices.ContainsFunc(parts, func(part ArtifactPart) bool {
+		return part.URL != "" || len(bytes.TrimSpace(part.Content)) > 0
 	})
 }
 
-// Size returns about how many bytes of memory the agent's response takes.
-func (e *Result) Size() int {
-	const perEntry = 256 // of a part, an artifact or a message, without its content
-	size := perEntry
-	add := func(parts []ArtifactPart) {
-		for _, p := range parts {
-			size += perEntry + len(p.Content) + len(p.URL)
-		}
+// entryOverhead is the estimated size in bytes of a part, an artifact or a message, without its content.
+const entryOverhead = 256
+
+// Size estimates the memory that the result takes, in bytes.
+func (r *Result) Size() int {
+	size := entryOverhead + partsSize(r.DirectMessageParts)
+
+	task := r.Task
+	if task == nil {
+		return size
 	}
-	add(e.DirectMessageParts)
-	if t := e.Task; t != nil {
-		size += len(t.Metadata) + len(t.Message) + perEntry*(len(t.Artifacts)+len(t.UserMessages))
-		for _, id := range slices.Concat(t.History, t.OtherTasksHistory) {
-			size += perEntry + len(id)
-		}
-		add(t.MessageParts)
-		add(t.ResultMetadata)
-		for _, a := range t.Artifacts {
-			add(a.Parts)
-		}
+
+	size += len(task.Metadata) + len(task.Message)
+	size += partsSize(task.MessageParts) + partsSize(task.ResultMetadata)
+	size += entryOverhead * len(task.UserMessages)
+	for _, id := range slices.Concat(task.History, task.OtherTasksHistory) {
+		size += entryOverhead + len(id)
+	}
+	for _, artifact := range task.Artifacts {
+		size += entryOverhead + partsSize(artifact.Parts)
+	}
+
+	return size
+}
+
+func partsSize(parts []ArtifactPart) int {
+	size := 0
+	for _, part := range parts {
+		size += entryOverhead + len(part.Content) + len(part.URL)
 	}
 	return size
 }
 
-// Query says which message a lookup searches for.
+// Query specifies a lookup.
 type Query struct {
+	// MessageID is the message to search for.
 	MessageID string
-	// ContextID narrows the search to one conversation, After to tasks that changed since; either may be missing.
+	// ContextID, if set, limits the search to one context.
 	ContextID string
-	After     time.Time
-	// OtherContextIDs are further conversations to search.
+	// After, if set, limits a search without a ContextID to the tasks that have changed since.
+	After time.Time
+	// OtherContextIDs are additional contexts to search.
 	OtherContextIDs []string
-	// OwnsContext says that the contextId derives from the messageId. Then each task in it may be the message's own,
-	// whatever its history shows: an agent may shorten histories without saying so.
+	// OwnsContext is true if the contextId is derived from the messageId. Any task in the context may then belong to the
+	// message, whatever its history shows, because an agent may truncate histories silently.
 	OwnsContext bool
 }

@@ -15,92 +15,106 @@ type Task struct {
 	ID        string
 	ContextID string
 	State     v1alpha1.TaskState
-	// Timestamp is the agent's time of the state; zero where it gave none.
+	// Timestamp is the time of the state by the agent's clock. It is zero if the agent didn't report one.
 	Timestamp time.Time
-	// Message is the text that came with the state. MessageParts are all parts of it, complete.
-	Message      string
+
+	// Message is the text of the status message.
+	Message string
+	// MessageParts are all parts of the status message, untruncated.
 	MessageParts []ArtifactPart
-	// IsMessageFromResult says that the agent asks without words, so that Message quotes its last result.
+	// IsMessageFromResult is true if the agent's question has no text, so that Message quotes its last result instead.
 	IsMessageFromResult bool
-	// MessageID is the agent's id of that message; empty if it gave none.
+	// MessageID is the id of the status message, if it has one.
 	MessageID string
-	// ResultMetadata is a JSON file with the metadata and descriptions of the message, the artifacts and their parts; nil
-	// without any. A question is the same if only they differ.
+
+	// ResultMetadata is a JSON file with the metadata and descriptions of the status message, the artifacts and their
+	// parts, if there are any. It is ignored when questions are compared.
 	ResultMetadata []ArtifactPart
-	// Metadata of the task, as compact JSON; nil without any.
+	// Metadata is the task's metadata as compact JSON, if it has any.
 	Metadata []byte
-	// History holds the ids of the task's own messages, as far as the agent showed them.
+
+	// History holds the ids of the task's own messages, as far as the agent returned them.
 	History []string
-	// OtherTasksHistory holds the ids of messages that the agent showed in this task's history, but with another taskId.
-	// Some agents show the whole conversation in each of its tasks.
+	// OtherTasksHistory holds the ids of the messages in the history that have a different taskId. It is set for agents
+	// that return the whole conversation with each task.
 	OtherTasksHistory []string
-	// UserMessages are the messages of History that clients have sent, in order and each once.
+	// UserMessages are the messages in History that clients sent, in order and without duplicates.
 	UserMessages []UserMessage
+
 	// Artifacts are the task's results.
 	Artifacts []Artifact
-	// MoreArtifacts is the least number of further artifacts, which were not read.
+	// MoreArtifacts is a lower bound on the number of additional artifacts that weren't read.
 	MoreArtifacts int
-	// IsCutOff says that the response was too large, so that the task lacks its message parts, history and artifacts.
+	// IsCutOff is true if the response was too large. The task then lacks its message parts, history and artifacts.
 	IsCutOff bool
 }
 
-// CountUnread returns the least number of artifacts that weren't read completely.
+// CountUnread returns a lower bound on the number of artifacts that weren't read completely.
 func (t *Task) CountUnread() int {
 	unread := t.MoreArtifacts
-	for _, a := range t.Artifacts {
-		if a.Incomplete {
+	for _, artifact := range t.Artifacts {
+		if artifact.Incomplete {
 			unread++
 		}
 	}
+
 	return unread
 }
 
-// FindUserMessage returns a message of the task's history; the zero value if the history doesn't show it.
-func (t *Task) FindUserMessage(id string) UserMessage {
-	if i := t.IndexOfUserMessage(id); i >= 0 {
-		return t.UserMessages[i]
-	}
-	return UserMessage{}
+// IsBefore reports whether the task has a timestamp that is before the given time.
+func (t *Task) IsBefore(at time.Time) bool {
+	return !t.Timestamp.IsZero() && t.Timestamp.Before(at)
 }
 
-// IndexOfUserMessage returns the position of a message in UserMessages; -1 if the history doesn't show it.
+// FindUserMessage returns the user message with the given id, or the zero value if the history doesn't show it.
+func (t *Task) FindUserMessage(id string) UserMessage {
+	i := t.IndexOfUserMessage(id)
+	if i < 0 {
+		return UserMessage{}
+	}
+
+	return t.UserMessages[i]
+}
+
+// IndexOfUserMessage returns the index of a message in UserMessages, or -1 if the history doesn't show it.
 func (t *Task) IndexOfUserMessage(id string) int {
 	return slices.IndexFunc(t.UserMessages, func(m UserMessage) bool { return m.ID == id })
 }
 
-// CountMessagesAfter returns how many user messages the history shows after the one with an id.
+// CountMessagesAfter returns the number of user messages after the given one. If it is missing, all of them count.
 func (t *Task) CountMessagesAfter(id string) int {
 	return len(t.UserMessages) - 1 - t.IndexOfUserMessage(id)
 }
 
-// HasOtherMessages reports whether the history shows a user message other than the one with an id. Such a task may not
-// have come from that message: some agents repeat the earlier messages of a context in each later task.
+// HasOtherMessages reports whether the history shows a user message besides the given one. If so, that message may not
+// have started the task, because an agent may repeat the earlier messages of a context in each later task.
 func (t *Task) HasOtherMessages(id string) bool {
 	return slices.ContainsFunc(t.UserMessages, func(m UserMessage) bool { return m.ID != id })
 }
 
-// IsBefore reports whether the agent's time of the task's state is known, and before a time.
-func (t *Task) IsBefore(at time.Time) bool { return !t.Timestamp.IsZero() && t.Timestamp.Before(at) }
-
-// HasMessageAfter reports whether the history shows a user message after the one with an id, apart from an expected
-// one.
+// HasMessageAfter reports whether the message with the given id is followed by a user message other than expected.
 func (t *Task) HasMessageAfter(id, expected string) bool {
 	i := t.IndexOfUserMessage(id)
-	return i >= 0 && slices.ContainsFunc(t.UserMessages[i+1:], func(m UserMessage) bool { return m.ID != expected })
+	if i < 0 {
+		return false
+	}
+
+	return slices.ContainsFunc(t.UserMessages[i+1:], func(m UserMessage) bool { return m.ID != expected })
 }
 
-// UserMessage is what a task's history shows of a message that a client has sent.
+// UserMessage is a client's message, as it appears in a task's history.
 type UserMessage struct {
 	ID string
-	// Content is empty as far as the agent doesn't show it.
+	// Content holds the digests that could be derived from the history.
 	Content Content
 }
 
-// Content has digests of what a message says. A member is empty if it isn't known.
+// Content holds the digests of a message's content. An unknown digest is empty.
 type Content struct {
-	// Message is the digest of spec.message, and Inputs that of its valueFrom parts except Secrets. The message carries
-	// both in its metadata.
-	Message, Inputs string
+	// Message is the digest of spec.message. It is sent in the message's metadata.
+	Message string
+	// Inputs is the digest of the valueFrom parts, except those from Secrets. It is sent in the metadata too.
+	Inputs string
 	// Text is the digest of the text parts, for agents that drop metadata.
 	Text string
 }
@@ -109,30 +123,30 @@ type Content struct {
 type Artifact struct {
 	ID   string
 	Name string
-	// Parts are its contents in order.
+	// Parts are the artifact's contents, in order.
 	Parts []ArtifactPart
-	// Incomplete says that there are more parts, of which nothing is known.
+	// Incomplete is true if the artifact has more parts, which weren't read.
 	Incomplete bool
 }
 
-// ArtifactPart is one piece of an artifact: content or the URL of it.
+// ArtifactPart is one part of an artifact. It holds either content or a URL.
 type ArtifactPart struct {
 	MediaType string
 	Filename  string
-	// Text tells text and JSON from binary content.
+	// Text is true for text and JSON, and false for binary content.
 	Text    bool
 	Content []byte
 	URL     string
-	// Kind says whether the agent's framework has marked the part as a step of the model's work.
+	// Kind is set if the agent's framework marked the part as an intermediate step.
 	Kind PartKind
-	// MetadataDigest is the same for parts with the same metadata, including their artifact's, apart from numbers.
+	// MetadataDigest is a hash of the metadata of the part and its artifact. It ignores numbers.
 	MetadataDigest uint64
 }
 
-// PartKind tells the steps of a model's work from its output. It is empty for output.
+// PartKind distinguishes a model's intermediate steps from its output. It is empty for output.
 type PartKind string
 
-// The kinds of steps. Each is also the name under which such a part is stored.
+// The kinds of intermediate steps. Each value is also the name under which such a part is stored.
 const (
 	PartThought    PartKind = "thought"
 	PartToolCall   PartKind = "tool-call"

@@ -15,64 +15,89 @@ import (
 	"unicode/utf8"
 )
 
-// textFormats are the text formats that have no media type of text/*. They also name types such as application/ld+json.
-var textFormats = []string{"csv", "javascript", "json", "jsonl", "ndjson", "sql", "svg", "toml", "xml", "yaml"}
+var (
+	// textFormats are the text formats outside text/*. They also match within subtypes, as in application/ld+json.
+	textFormats = []string{"csv", "javascript", "json", "jsonl", "ndjson", "sql", "svg", "toml", "xml", "yaml"}
 
-// IsText reports whether content is sent as text rather than bytes. The media type decides, since even a PDF can be
-// valid UTF-8. Without a media type all UTF-8 is text, except PDF and PostScript files.
+	// binaryExtensions mark files that aren't text even if they are valid UTF-8. The list is fixed because the system's
+	// media type table could change between two attempts, and the message's digest with it.
+	binaryExtensions = []string{".pdf", ".ps", ".eps"}
+)
+
+// IsText reports whether content is sent as text rather than bytes. That depends on the media type, because even a PDF
+// can be valid UTF-8. Without a media type, all valid UTF-8 is text except for PDF and PostScript files.
 func IsText(mediaType, filename string, content []byte) bool {
-	if !utf8.Valid(content) { // A JSON string can't hold it (RFC 8259, section 8.1).
+	// A JSON string can only hold UTF-8 (RFC 8259, section 8.1).
+	if !utf8.Valid(content) {
 		return false
 	}
 	if mediaType == "" {
-		// A fixed list, because the system's list of media types may change between two attempts, and the digest with it.
-		return !slices.Contains([]string{".pdf", ".ps", ".eps"}, strings.ToLower(path.Ext(filename)))
+		return !slices.Contains(binaryExtensions, strings.ToLower(path.Ext(filename)))
 	}
-	kind, _, _ := mime.ParseMediaType(mediaType) // An invalid parameter doesn't change the type.
-	family, format, _ := strings.Cut(kind, "/")
-	words := strings.FieldsFunc(format, func(r rune) bool { return strings.ContainsRune("+-.", r) })
-	return family == "text" || slices.ContainsFunc(words, func(w string) bool { return slices.Contains(textFormats, w) })
+
+	parsed, _, _ := mime.ParseMediaType(mediaType) // an invalid parameter doesn't change the type
+	topLevel, subtype, _ := strings.Cut(parsed, "/")
+	if topLevel == "text" {
+		return true
+	}
+
+	words := strings.FieldsFunc(subtype, func(r rune) bool { return strings.ContainsRune("+-.", r) })
+	return slices.ContainsFunc(words, func(word string) bool { return slices.Contains(textFormats, word) })
 }
 
-// DigestText returns the digest of a message's text parts; empty without text. White space doesn't count, because
+// DigestText returns the digest of a message's text parts, or "" if there is no text. It ignores white space, because
 // agents join and trim parts in their histories.
 func DigestText(texts []string) string {
-	hash, isEmpty := sha256.New(), true
-	buffered := bufio.NewWriter(hash) // a list of the words would take far more memory than the text
+	// Stream the words into the hash. A slice of them would take far more memory than the text.
+	hash := sha256.New()
+	buffered := bufio.NewWriter(hash)
+
+	empty := true
 	for _, text := range texts {
 		for word := range strings.FieldsSeq(text) {
-			_, _ = buffered.WriteString(word) // a hash accepts everything
-			isEmpty = false
+			_, _ = buffered.WriteString(word) // writing to a hash never fails
+			empty = false
 		}
 	}
-	if isEmpty {
+	if empty {
 		return ""
 	}
+
 	_ = buffered.Flush()
 	return fmt.Sprintf("sha256:%x", hash.Sum(nil))
 }
 
+const (
+	bareUUIDLength   = 32
+	bracedUUIDLength = len("{00000000-0000-0000-0000-000000000000}")
+)
+
 var (
-	// uuidDecoration is what parsers of UUIDs ignore.
+	// uuidDecoration matches what UUID parsers ignore.
 	uuidDecoration = regexp.MustCompile(`urn:|uuid:|[^0-9a-z]`)
 	uuidDigits     = regexp.MustCompile(`^[0-9a-f]{32}$`)
 )
 
-// NormalizeContextID returns one form for all spellings of a contextId that an agent may take for the same. It has no
-// upper case, and of a UUID only the 32 digits.
+// NormalizeContextID returns one canonical form for all spellings of a contextId that an agent may treat as equal. The
+// result is lowercase, and a UUID is reduced to its 32 hex digits.
 func NormalizeContextID(id string) string {
 	id = strings.ToLower(id)
-	if len(id) < len("00000000000000000000000000000000") {
+	if len(id) < bareUUIDLength {
 		return id
 	}
-	inner := id
-	if len(id) == len("{00000000-0000-0000-0000-000000000000}") {
-		inner = id[1 : len(id)-1] // a common parser accepts any character in place of the braces
+
+	// Parse in github.com/google/uuid accepts any character in place of the braces.
+	unbraced := id
+	if len(id) == bracedUUIDLength {
+		unbraced = id[1 : len(id)-1]
 	}
-	for _, form := range []string{inner, id} {
-		if digits := uuidDecoration.ReplaceAllString(form, ""); uuidDigits.MatchString(digits) {
+
+	for _, form := range []string{unbraced, id} {
+		digits := uuidDecoration.ReplaceAllString(form, "")
+		if uuidDigits.MatchString(digits) {
 			return digits
 		}
 	}
+
 	return id
 }

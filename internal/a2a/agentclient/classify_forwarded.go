@@ -1,0 +1,93 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package agentclient
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+)
+
+// statusClientClosedRequest is nginx's status for a client that disconnected before the response.
+const statusClientClosedRequest = 499
+
+// ClassifyForwarded determines what a response, or one stream event, proves about a message that a proxy forwarded.
+// rpcID is the request's JSON-RPC id, if any, and legacy is true for A2A 0.3.
+//
+// An Accepted result comes with either a Task that has only its ID, or the JSON of the agent's direct message.
+func ClassifyForwarded(rpcID gjson.Result, legacy bool, status int, body string) (result wire.Result, message string) {
+	// Compare numeric ids as floats, because agents round large numbers.
+	responseID := gjson.Get(body, "id")
+	bothNumeric := responseID.Type == gjson.Number && rpcID.Type == gjson.Number
+	if bothNumeric && responseID.Num == rpcID.Num {
+		rpcID = responseID
+	}
+
+	now := time.Now()
+	req := &request{
+		id:        rpcID.String(),
+		url:       &url.URL{},
+		deadline:  now, // marks the request as a message
+		legacy:    legacy,
+		forwarded: true,
+	}
+
+	payload, result := classifyResponse(req, response{sent: true, status: status, body: body}, now)
+	if result.Outcome == wire.Accepted {
+		return decodeForwarded(payload)
+	}
+
+	// Clients other than the operator also get statuses such as 402, 406 or 431, and can correct their request.
+	bareStatus := result.Outcome == wire.Ambiguous && result.Code == statusName(status)
+	if bareStatus && isCorrectableStatus(status) {
+		result.Outcome = wire.Refused
+	}
+
+	return result, ""
+}
+
+// decodeForwarded extracts the task id or the direct message from a payload.
+func decodeForwarded(payload gjson.Result) (result wire.Result, message string) {
+	members := readObject(payload)
+	taskID := cmp.Or(
+		members.object("task").text("id"),
+		members.object("statusUpdate").text("taskId"),
+		members.object("artifactUpdate").text("taskId"),
+		findObject(payload, isTask).text("id"),
+	)
+
+	switch {
+	case taskID != "":
+		return acceptedTaskID(taskID), ""
+	case len(members.object("message")) > 0:
+		// Even a malformed message proves that the agent ran, and no lookup could find it later.
+		return wire.Result{Outcome: wire.Accepted}, members.get("message").Raw
+	case members.text("kind") == "message", members.has("parts"):
+		// A2A 0.3 doesn't wrap its results.
+		return wire.Result{Outcome: wire.Accepted}, payload.Raw
+	case members.text("taskId") != "":
+		return acceptedTaskID(members.text("taskId")), ""
+	default:
+		return rejectResult(payload), ""
+	}
+}
+
+// acceptedTaskID clones the id, which would otherwise keep the whole response in memory.
+func acceptedTaskID(id string) wire.Result {
+	return wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: strings.Clone(id)}}
+}
+
+// isCorrectableStatus reports whether a status is a client error other than a timeout or a disconnect.
+func isCorrectableStatus(status int) bool {
+	if status == http.StatusRequestTimeout {
+		return false
+	}
+	return status >= http.StatusBadRequest && status < statusClientClosedRequest
+}

@@ -1,0 +1,209 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package agentclient
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+)
+
+const (
+	// enoughTasks is the number of tasks after which no further page is requested.
+	enoughTasks = 10_000
+	// maxPages is the number of pages after which a listing fails.
+	maxPages = 1000
+	// maxTasksListed bounds the memory for one page. A response of 32 MiB could hold 3 million tasks.
+	maxTasksListed = 100_000
+)
+
+// The client tries these values in order, and remembers the one that worked.
+var (
+	// historyLengths is stepped through when the agent refuses a historyLength. 0 omits the parameter.
+	historyLengths = []int{1000, 100, 10, 0}
+	// pageSizes is stepped through when a page is too large.
+	pageSizes = []int{100, 10}
+)
+
+// listTasks calls visit for each task until it returns false. The outcome is Accepted if no page failed, and Absent if
+// the listing is too long to be read to its end.
+func (c *Client) listTasks(ctx context.Context, params a2a.ListTasksRequest, visit func(wire.Task) bool) wire.Result {
+	seenTokens := map[string]bool{}
+	listed := 0
+
+	for range maxPages {
+		tasks, nextToken, result := c.listPage(ctx, params)
+		if result.Outcome != wire.Accepted {
+			return result
+		}
+
+		for _, task := range tasks {
+			if !visit(task) {
+				return result
+			}
+		}
+
+		listed += len(tasks)
+		stopsEarly := listed >= enoughTasks && nextToken != ""
+		if stopsEarly || listed > maxTasksListed {
+			return listingTooLong()
+		}
+
+		if nextToken == "" {
+			return result
+		}
+		if seenTokens[nextToken] {
+			break
+		}
+		seenTokens[nextToken] = true
+		params.PageToken = nextToken
+	}
+
+	detail := fmt.Sprintf("the listing doesn't end within %d pages, or repeats itself", maxPages)
+	return ambiguous(wire.CodeListingIncomplete, detail)
+}
+
+func listingTooLong() wire.Result {
+	detail := fmt.Sprintf("the agent lists more than %d tasks, and the operator hasn't searched the rest", enoughTasks)
+	return wire.Result{Outcome: wire.Absent, Code: wire.CodeListingIncomplete, Detail: detail}
+}
+
+// listPage reads one page. It requests as much history as possible, unless params.HistoryLength is 0.
+func (c *Client) listPage(
+	ctx context.Context, params a2a.ListTasksRequest,
+) (tasks []wire.Task, nextToken string, result wire.Result) {
+	decode := func(payload gjson.Result) (decoded wire.Result) {
+		tasks, nextToken, decoded = decodePage(payload)
+		return decoded
+	}
+	list := func(historyLength *int) wire.Result {
+		params.HistoryLength = historyLength
+		return c.call(ctx, &params, decode)
+	}
+	withoutHistory := params.HistoryLength != nil && *params.HistoryLength == 0
+
+	for step := c.pageStep.Load(); ; step++ {
+		params.PageSize = pageSizes[step]
+		if withoutHistory {
+			result = list(params.HistoryLength)
+		} else {
+			result = c.callWithHistory(list)
+		}
+
+		smallest := int(step) == len(pageSizes)-1
+		if result.Code != wire.CodeResponseTooLarge || smallest {
+			return tasks, nextToken, markLookupUnsupported(result)
+		}
+		c.pageStep.Store(step + 1)
+	}
+}
+
+// decodePage decodes a ListTasks response (A2A 1.0, section 3.1.4). It is strict, because an empty page is taken as
+// proof that a message is absent.
+func decodePage(payload gjson.Result) (tasks []wire.Task, nextToken string, result wire.Result) {
+	page := pageObject(payload)
+	if page == nil {
+		return nil, "", ambiguous(wire.CodeInvalidResponse, "the response is not a list of tasks")
+	}
+
+	result = wire.Result{Outcome: wire.Accepted}
+	page.forEach("tasks", func(value gjson.Result) bool {
+		task := decodeTask(readObject(value))
+		tasks = append(tasks, task)
+		if task.ID == "" {
+			result = ambiguous(wire.CodeInvalidResponse, "the list holds a task without a usable id")
+			return false
+		}
+		return len(tasks) <= maxTasksListed
+	})
+
+	return tasks, strings.Clone(page.text("nextPageToken")), result
+}
+
+// pageMembers are the normalized member names of a ListTasks response.
+var pageMembers = []string{"tasks", "nextpagetoken", "pagesize", "totalsize"}
+
+// pageObject returns the page in a payload, or nil if there is none.
+func pageObject(payload gjson.Result) object {
+	hasTaskList := func(o object) bool { return o.get("tasks").IsArray() }
+	if page := findObject(payload, hasTaskList); page != nil {
+		return page
+	}
+
+	// An empty page may omit its list. Accept that only if nothing else in the object is unexpected.
+	page := readObject(payload)
+	for name := range page {
+		if !slices.Contains(pageMembers, name) {
+			return nil
+		}
+	}
+	if page.has("tasks") && !hasTaskList(page) {
+		return nil
+	}
+
+	return page
+}
+
+// markLookupUnsupported maps the errors with which agents decline to list tasks to LookupUnsupported.
+//
+// The Go SDK returns Unauthenticated to an anonymous caller, even if the agent needs no credentials. A bare 401 isn't
+// included, because it means that the credentials are wrong for every call.
+func markLookupUnsupported(result wire.Result) wire.Result {
+	switch result.Code {
+	case wire.CodeMethodNotFound, codeUnsupportedOperation, statusName(http.StatusNotImplemented),
+		codeUnauthenticated, codePermissionDenied, statusName(http.StatusForbidden):
+		result.Outcome = wire.Refused
+		result.Code = wire.CodeLookupUnsupported
+	}
+
+	return result
+}
+
+// callWithHistory makes a call with the largest historyLength that the agent accepts. Without the parameter, some
+// agents return no history. See TestHistoryLength.
+func (c *Client) callWithHistory(call func(length *int) wire.Result) wire.Result {
+	first := int(c.historyStep.Load())
+
+	for step := first; ; step++ {
+		var length *int
+		if historyLengths[step] > 0 {
+			length = &historyLengths[step]
+		}
+
+		result := call(length)
+		if !refusesParams(result) {
+			if step > first {
+				c.historyStep.Store(int32(step))
+			}
+			return result
+		}
+
+		if length == nil {
+			return result // the agent refuses something other than the length
+		}
+	}
+}
+
+func refusesParams(result wire.Result) bool {
+	if result.Outcome != wire.Refused {
+		return false
+	}
+	return result.Code == wire.CodeInvalidParams || result.Code == statusName(http.StatusBadRequest)
+}
+
+// hasFullHistory reports whether a task's history is complete. One that reaches the requested length may lack its
+// oldest messages.
+func (c *Client) hasFullHistory(task *wire.Task) bool {
+	requested := historyLengths[c.historyStep.Load()]
+	returned := len(task.History) + len(task.OtherTasksHistory)
+
+	return len(task.History) > 0 && returned < requested
+}
