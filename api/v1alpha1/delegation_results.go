@@ -5,8 +5,8 @@ package v1alpha1
 
 import "slices"
 
-// ListAllArtifacts returns pointers to all entries in the status, including those of the questions.
-func (s *DelegationStatus) ListAllArtifacts() []*ArtifactStatus {
+// AllArtifacts returns pointers to all entries in the status, including those of the questions.
+func (s *DelegationStatus) AllArtifacts() []*ArtifactStatus {
 	var entries []*ArtifactStatus
 	for i := range s.Artifacts {
 		entries = append(entries, &s.Artifacts[i])
@@ -20,12 +20,12 @@ func (s *DelegationStatus) ListAllArtifacts() []*ArtifactStatus {
 	return entries
 }
 
-// CountStoredBytes computes the value of StoredBytes. Content that is shared by several entries is counted once.
-func (s *DelegationStatus) CountStoredBytes() int64 {
+// ComputeStoredBytes computes the value of StoredBytes. Content that is shared by several entries is counted once.
+func (s *DelegationStatus) ComputeStoredBytes() int64 {
 	total := int64(len(s.Result.Preview))
 
 	sizeByKey := map[KeyReference]int64{}
-	for _, entry := range s.ListAllArtifacts() {
+	for _, entry := range s.AllArtifacts() {
 		total += int64(len(entry.Text))
 		if entry.ConfigMapRef != nil {
 			sizeByKey[*entry.ConfigMapRef] = entry.Size

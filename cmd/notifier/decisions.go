@@ -50,7 +50,7 @@ func listDecisions(d *v1alpha1.Delegation) []event {
 	}
 	if journal := record.Read(d); journal.Retry.Request > 0 { // an unreadable journal is a stall
 		retry, when := journal.Retry, "at"
-		if !retry.IsRequested { // an automatic retry has followed, and the journal has only its time
+		if !retry.Requested { // an automatic retry has followed, and the journal has only its time
 			when = "before"
 		}
 		events = append(events, event{

@@ -141,7 +141,7 @@ func TestRestoredDecisionsAreNotSentAgain(t *testing.T) {
 	d := &v1alpha1.Delegation{Status: asking(0, "one")}
 	d.Status.Questions[0].Reply = &v1alpha1.Reply{Time: &decided}
 	d.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Time: decided}
-	check(t, record.WriteJournal(d, record.Journal{Retry: record.Retry{Number: 1, Request: 1, Started: decided.Time}}))
+	check(t, record.SetJournal(d, record.Journal{Retry: record.Retry{Number: 1, Request: 1, Started: decided.Time}}))
 	for created, want := range map[time.Duration]int{-time.Hour: 3, time.Minute: 3, time.Hour: 0} {
 		d.CreationTimestamp.Time = decided.Add(created)
 		if got := listDecisions(d); len(got) != want {

@@ -71,7 +71,7 @@ func TestConnectExplainsWhyAnAgentIsUnusable(t *testing.T) {
 			case (v.Problem == nil) != (s.reason == "") ||
 				(v.Client == nil) != (s.reason != "" && s.reason != v1alpha1.ReasonInvalidSpec):
 				t.Fatalf("problem %+v, client %p; want %q", v.Problem, v.Client, s.reason)
-			case v.Problem == nil && !v.IsShared && ra.Spec.AllowedNamespaces.From == v1alpha1.NamespacesFromAll:
+			case v.Problem == nil && !v.Shared && ra.Spec.AllowedNamespaces.From == v1alpha1.NamespacesFromAll:
 				t.Error("the agent isn't known to be shared")
 			case v.Problem != nil && (v.Problem.Reason != s.reason || !strings.Contains(v.Problem.Message, s.names)):
 				t.Errorf("%+v; want %s, which names %s", v.Problem, s.reason, s.names)
@@ -97,8 +97,8 @@ func TestForbiddenAgentsLookLikeMissingOnes(t *testing.T) {
 		c.Create(d)
 		c.reconcile(d)
 		now.Step(conditions.MissingGrace)
-		if again := c.reconcile(d).RequeueAfter; again != agentpool.UnwatchedRetry {
-			t.Errorf("the RemoteAgent is looked for again after %s, want %s", again, agentpool.UnwatchedRetry)
+		if again := c.reconcile(d).RequeueAfter; again != agentpool.UnwatchedRecheckInterval {
+			t.Errorf("the RemoteAgent is looked for again after %s, want %s", again, agentpool.UnwatchedRecheckInterval)
 		}
 		for _, condition := range c.Read(d).Status.Conditions {
 			status[ns] += strings.ReplaceAll(condition.Type+" "+condition.Reason+" "+condition.Message+"\n", ns, "AGENTS")

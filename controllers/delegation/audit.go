@@ -53,7 +53,7 @@ func (r *Reconciler) logReply(rc *reconciliation, job *v1alpha1.Delegation, outc
 	question := &v1alpha1.Question{}
 	if job != nil {
 		details = append(details, "jobAuthor", job.Spec.Author, "taskId", job.Status.TaskID)
-		question = cmp.Or(record.FindQuestionOf(reply, job), question)
+		question = cmp.Or(record.QuestionOf(reply, job), question)
 	}
 
 	content, _ := json.Marshal(reply.Spec.Message) // in full, since the decision may be anywhere in it
@@ -131,7 +131,7 @@ func (rc *reconciliation) unfinishedJob() *v1alpha1.Delegation {
 
 // logRetryRequest logs a retry if a user has requested it.
 func (r *Reconciler) logRetryRequest(rc *reconciliation, retry record.Retry) {
-	if !retry.IsRequested {
+	if !retry.Requested {
 		return
 	}
 

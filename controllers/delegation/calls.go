@@ -99,7 +99,7 @@ func (r *Reconciler) callIdempotent(
 }
 
 func (rc *reconciliation) taskRecord() outbox.TaskRecord {
-	return outbox.ReadTaskRecord(rc.delegation, rc.related)
+	return outbox.NewTaskRecord(rc.delegation, rc.related)
 }
 
 // cancelTask polls a task, and then cancels it. The poll gets half of the time, so that it can't prevent the request.

@@ -66,7 +66,7 @@ func (r *Reconciler) reserveContext(ctx context.Context, rc *reconciliation, cal
 	if err != nil {
 		return err
 	}
-	if outbox.FindContextBlocker(record.Read(rc.delegation), call.Envelope, peers) != nil {
+	if outbox.ContextBlocker(record.Read(rc.delegation), call.Envelope, peers) != nil {
 		return errContextBusy
 	}
 
@@ -117,7 +117,7 @@ func (r *Reconciler) listNextInContext(ctx context.Context, d *v1alpha1.Delegati
 	}
 
 	var requests []reconcile.Request
-	for _, next := range outbox.ListNextInContext(record.Summarize(d), peers) {
+	for _, next := range outbox.NextInContext(record.Summarize(d), peers) {
 		requests = append(requests, reconcile.Request{NamespacedName: next.Key()})
 	}
 
@@ -150,5 +150,5 @@ func contextKeys(d *v1alpha1.Delegation) []string {
 		return nil
 	}
 
-	return outbox.ListContextKeys(record.Summarize(d))
+	return outbox.ContextKeys(record.Summarize(d))
 }

@@ -196,7 +196,7 @@ func (r *Reconciler) decideFromSummary(rc *reconciliation) outbox.Step {
 
 func (r *Reconciler) decisionInput(rc *reconciliation, nextPoll time.Time) outbox.State {
 	related := rc.related
-	related.IsReplySending = related.Replier != nil && r.isSending(related.Replier)
+	related.ReplySending = related.Replier != nil && r.isSending(related.Replier)
 
 	return outbox.State{
 		Now:            r.Clock.Now(),
@@ -229,9 +229,9 @@ func needsPolls(d *v1alpha1.Delegation) bool {
 // returns when to reconcile again if no event comes first.
 func (r *Reconciler) requeueForWait(rc *reconciliation, wait outbox.Wait) ctrl.Result {
 	d := rc.delegation
-	rc.permits.queuedForAdmission = wait.IsQueued
+	rc.permits.queuedForAdmission = wait.Queued
 
-	agentUnusable := rc.agent.Problem != nil && !rc.agent.Problem.IsTransient
+	agentUnusable := rc.agent.Problem != nil && !rc.agent.Problem.Transient
 	taskEnded := d.Status.State.Terminal() && !needsPolls(d)
 	if agentUnusable || taskEnded || record.IsFinished(d) {
 		r.Agents.Polls.Forget(d.UID)

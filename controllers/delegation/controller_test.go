@@ -731,7 +731,7 @@ func TestReplyReadsItsJobFromTheAPIServerBeforeItsAttempt(t *testing.T) {
 	}
 	job.Spec.Cancel = true
 	c.Must(c.Admin.Update(t.Context(), job))
-	if attempt(); !p.related.Job.IsStopped {
+	if attempt(); !p.related.Job.Stopped {
 		t.Error("the next decision doesn't see the cancel")
 	}
 	c.Must(c.Admin.Delete(t.Context(), job))

@@ -38,10 +38,10 @@ func (r *Reconciler) reportStatusChange(
 	}
 	telemetry.CountChanges(agent, old, d, r.Clock.Now())
 
-	if changes.IsFinished {
+	if changes.Finished {
 		r.Tracer.RecordFinish(d)
 	}
-	if changes.HasMoved || event != nil {
+	if changes.Progressed || event != nil {
 		logChanges(ctx, d, changes)
 	}
 }
@@ -60,11 +60,11 @@ func logChanges(ctx context.Context, d *v1alpha1.Delegation, changes record.Chan
 
 	message := "changed"
 	switch {
-	case changes.IsFinished:
+	case changes.Finished:
 		message = "finished"
-	case changes.IsUnknown:
+	case changes.Unknown:
 		message = "outcome unknown"
-	case changes.IsDelivered:
+	case changes.Delivered:
 		message = "delivered"
 	}
 

@@ -153,7 +153,7 @@ func (rc *reconciliation) body() outbox.Body {
 		return body
 	}
 
-	return outbox.Body{IsMissing: true}
+	return outbox.Body{Missing: true}
 }
 
 // hasCurrentMessage reports whether this reconcile has built the message, and its ids haven't changed since.
@@ -166,7 +166,7 @@ func (rc *reconciliation) hasCurrentMessage() bool {
 }
 
 func (rc *reconciliation) envelope() record.Envelope {
-	return record.Read(rc.delegation).Address(rc.related.Targets, rc.agent.ChoosesContextIDs)
+	return record.Read(rc.delegation).Envelope(rc.related.Targets, rc.agent.ChoosesContextIDs)
 }
 
 // bucketRecheckInterval returns how soon to rebuild a message that waits for the bucket, and zero for any other

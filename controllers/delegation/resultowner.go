@@ -50,5 +50,5 @@ func (r *ResultOwnerReconciler) SetupWithManager(mgr ctrl.Manager) error {
 }
 
 func isUnownedResult(obj client.Object) bool {
-	return len(obj.GetOwnerReferences()) == 0 && results.FindDelegationName(obj.GetName()) != ""
+	return len(obj.GetOwnerReferences()) == 0 && results.DelegationName(obj.GetName()) != ""
 }

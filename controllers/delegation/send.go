@@ -73,7 +73,7 @@ func (r *Reconciler) writeJournal(
 	d.Spec.MessageID = record.SpecMessageID(d)
 	d.Spec.Attempted = true
 	controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
-	if err := record.WriteJournal(d, journal); err != nil {
+	if err := record.SetJournal(d, journal); err != nil {
 		return record.Token{}, err
 	}
 
@@ -175,7 +175,7 @@ func withJournalFailure(result outbox.CallResult, err error) *outbox.CallResult 
 	}
 
 	cause, tooLong := apierrors.StatusCause(err, metav1.CauseTypeTooLong)
-	result.AreAnnotationsFull = tooLong && cause.Field == "metadata.annotations"
+	result.AnnotationsFull = tooLong && cause.Field == "metadata.annotations"
 
 	return &result
 }
@@ -214,7 +214,7 @@ func (r *Reconciler) writeSlowResponseStatus(ctx context.Context, rc *reconcilia
 
 	input := r.decisionInput(rc, time.Time{})
 	input.Delegation = current
-	update, changed := outbox.DescribeSlowResponse(input)
+	update, changed := outbox.PlanSlowResponse(input)
 	if !changed {
 		return
 	}

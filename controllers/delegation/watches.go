@@ -74,7 +74,7 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager) error {
 		WatchesRawSource(wakeUps)
 
 	watches.AddSecrets(b, r.Agents, r.mapSource(auth.KindSecret))
-	if r.Agents.WorksEverywhere() {
+	if r.Agents.WatchesAllNamespaces() {
 		b.WatchesMetadata(&corev1.Namespace{}, handler.EnqueueRequestsFromMapFunc(r.mapNamespace),
 			builder.WithPredicates(predicate.LabelChangedPredicate{}))
 	}
@@ -179,7 +179,7 @@ func (r *Reconciler) mapSource(kind string) handler.MapFunc {
 	return func(ctx context.Context, o client.Object) []reconcile.Request {
 		requests := r.listRequests(ctx, o.GetNamespace(), cache.BySource, kind+"/"+o.GetName())
 
-		if job := results.FindDelegationName(o.GetName()); job != "" {
+		if job := results.DelegationName(o.GetName()); job != "" {
 			requests = append(requests, r.listRequests(ctx, o.GetNamespace(), cache.BySource, "Delegation/"+job)...)
 		}
 

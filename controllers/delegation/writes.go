@@ -125,7 +125,7 @@ func (r *Reconciler) writeMetadata(ctx context.Context, d *v1alpha1.Delegation, 
 		controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
 	}
 	if update.Journal != nil {
-		if err := record.WriteJournal(d, *update.Journal); err != nil {
+		if err := record.SetJournal(d, *update.Journal); err != nil {
 			return err
 		}
 	}
@@ -139,8 +139,8 @@ func (r *Reconciler) writeMetadata(ctx context.Context, d *v1alpha1.Delegation, 
 }
 
 func (r *Reconciler) writeStatus(ctx context.Context, d *v1alpha1.Delegation) error {
-	d.Status.StoredBytes = d.Status.CountStoredBytes()
-	outbox.NoteMissingResults(d)
+	d.Status.StoredBytes = d.Status.ComputeStoredBytes()
+	outbox.MarkMissingResults(d)
 
 	return r.Client.Status().Update(ctx, d)
 }
@@ -180,9 +180,9 @@ func (r *Reconciler) storeResults(
 	}
 
 	stored, err := r.resultStore().Save(ctx, d, results.Returned{
-		Result:         &response.Result,
-		IsContentLost:  response.IsContentLost,
-		IsConfidential: rc.isConfidential(),
+		Result:       &response.Result,
+		ContentLost:  response.ContentLost,
+		Confidential: rc.isConfidential(),
 	})
 	if err == nil {
 		return stored, nil
@@ -260,7 +260,7 @@ func (r *Reconciler) beginRetry(ctx context.Context, rc *reconciliation, step ou
 
 	d := rc.delegation.DeepCopy()
 	delete(d.Annotations, v1alpha1.HintAnnotation) // it is about the previous task
-	if err := record.WriteJournal(d, step.Journal); err != nil {
+	if err := record.SetJournal(d, step.Journal); err != nil {
 		return err
 	}
 	if err := optimistic.Patch(ctx, r.Client, d, rc.delegation); err != nil {

@@ -80,7 +80,7 @@ func (r *Reconciler) discoverIfDue(
 	ctx context.Context, agent *v1alpha1.RemoteAgent,
 ) (*v1alpha1.RemoteAgentStatus, discovery, error) {
 	last := r.lastDiscovery(client.ObjectKeyFromObject(agent))
-	inputs := fmt.Sprint(agent.Generation, agent.DeletionTimestamp != nil, r.Agents.ReadWatchedVersions(ctx, agent))
+	inputs := fmt.Sprint(agent.Generation, agent.DeletionTimestamp != nil, r.Agents.WatchedVersions(ctx, agent))
 
 	changed := last.inputs != inputs || agent.Status.ObservedGeneration != agent.Generation
 	expired := !last.next.IsZero() && !r.Clock.Now().Before(last.next)
@@ -170,7 +170,7 @@ func (r *Reconciler) refreshInterval(agent *v1alpha1.RemoteAgent) time.Duration 
 		verification := agent.Spec.Verification
 		if verification != nil && verification.SecretRef != nil {
 			// The removal of a card signing key must take effect quickly.
-			return agentpool.UnwatchedRetry
+			return agentpool.UnwatchedRecheckInterval
 		}
 		if len(auth.References(agent)) > 0 {
 			return cardRefresh
@@ -200,7 +200,7 @@ func (r *Reconciler) runChecks(
 		}
 		return checkResult{}, err
 	}
-	telemetry.ClientCertificate(client.ObjectKeyFromObject(agent), creds.Expires())
+	telemetry.SetClientCertificateExpiry(client.ObjectKeyFromObject(agent), creds.Expires())
 
 	result, err := r.resolveEndpoint(ctx, agent, creds, status)
 	if err != nil {
@@ -258,7 +258,7 @@ func (r *Reconciler) checkEgress(ctx context.Context, endpoint *v1alpha1.AgentIn
 
 // classifyAuthError returns the checkResult for an *auth.Error, and the zero value for any other error.
 func (r *Reconciler) classifyAuthError(err error) checkResult {
-	authErr := auth.FindError(err)
+	authErr := auth.AsError(err)
 	if authErr == nil {
 		return checkResult{}
 	}

@@ -61,7 +61,7 @@ var finalizersChanged = predicate.Funcs{
 func (r *Reconciler) mapDelegation(ctx context.Context, obj client.Object) []reconcile.Request {
 	d := obj.(*v1alpha1.Delegation)
 	name := d.AgentKey()
-	if !r.Agents.WorksIn(name.Namespace) {
+	if !r.Agents.WatchesNamespace(name.Namespace) {
 		return nil
 	}
 

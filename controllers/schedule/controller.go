@@ -167,7 +167,7 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager) error {
 
 // mapRun maps a run to its schedule.
 func mapRun(_ context.Context, o client.Object) []reconcile.Request {
-	name := schedule.FindScheduleName(o.(*v1alpha1.Delegation))
+	name := schedule.OwnerName(o.(*v1alpha1.Delegation))
 	if name == "" {
 		return nil
 	}

@@ -42,7 +42,7 @@ func (r *RunOwnerReconciler) Reconcile(ctx context.Context, req ctrl.Request) (c
 	if err != nil {
 		return ctrl.Result{}, err
 	}
-	isRun := job != nil && schedule.FindScheduleName(job) != ""
+	isRun := job != nil && schedule.OwnerName(job) != ""
 	if !isRun || job.DeletionTimestamp != nil {
 		return ctrl.Result{}, nil
 	}

@@ -57,14 +57,14 @@ func (p *Pool) UsesEndpoint(ctx context.Context, d *record.Summary, endpoint str
 	return digestEndpoint(ra.Status.Endpoint) == endpoint, nil
 }
 
-// WorksEverywhere reports whether the manager watches all namespaces.
-func (p *Pool) WorksEverywhere() bool {
+// WatchesAllNamespaces reports whether the manager watches all namespaces.
+func (p *Pool) WatchesAllNamespaces() bool {
 	return len(p.Namespaces) == 0
 }
 
-// WorksIn reports whether the manager watches a namespace.
-func (p *Pool) WorksIn(namespace string) bool {
-	return p.WorksEverywhere() || slices.Contains(p.Namespaces, namespace)
+// WatchesNamespace reports whether the manager watches a namespace.
+func (p *Pool) WatchesNamespace(namespace string) bool {
+	return p.WatchesAllNamespaces() || slices.Contains(p.Namespaces, namespace)
 }
 
 func (p *Pool) getIfAllowed(
@@ -88,7 +88,7 @@ func (p *Pool) getIfAllowed(
 
 // get returns a RemoteAgent, or nil if the cache doesn't have it.
 func (p *Pool) get(ctx context.Context, key types.NamespacedName) (*v1alpha1.RemoteAgent, error) {
-	if !p.WorksIn(key.Namespace) {
+	if !p.WatchesNamespace(key.Namespace) {
 		return nil, nil
 	}
 
@@ -111,7 +111,7 @@ func (p *Pool) allows(ctx context.Context, ra *v1alpha1.RemoteAgent, namespace s
 	}
 
 	// A manager that is restricted to some namespaces may not list Namespaces, as the cache would.
-	ns, err := p.getMetadata(ctx, "Namespace", types.NamespacedName{Name: namespace}, p.WorksEverywhere())
+	ns, err := p.getMetadata(ctx, "Namespace", types.NamespacedName{Name: namespace}, p.WatchesAllNamespaces())
 	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
 		return false, nil
 	}
@@ -163,8 +163,8 @@ func (p *Pool) missingAgent(d *v1alpha1.Delegation) Agent {
 	agent.Problem.Message = fmt.Sprintf("spec.agentRef: namespace %s has no RemoteAgent %q that namespace %s may use. "+
 		"When it exists and its owner allows %s in its spec.allowedNamespaces, the Delegation continues",
 		key.Namespace, key.Name, d.Namespace, d.Namespace)
-	if !p.WorksEverywhere() {
-		agent.Recheck = UnwatchedRetry
+	if !p.WatchesAllNamespaces() {
+		agent.Recheck = UnwatchedRecheckInterval
 	}
 
 	return agent

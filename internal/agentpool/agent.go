@@ -92,9 +92,9 @@ func (p *Pool) connectTo(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alp
 	ready := meta.FindStatusCondition(ra.Status.Conditions, v1alpha1.ConditionReady)
 	if ready == nil || ra.Status.ObservedGeneration != ra.Generation {
 		agent.Problem = &record.Report{
-			Reason:      v1alpha1.ReasonWaitingForObjects,
-			Message:     fmt.Sprintf("RemoteAgent %q is being refreshed", ra.Name),
-			IsTransient: true,
+			Reason:    v1alpha1.ReasonWaitingForObjects,
+			Message:   fmt.Sprintf("RemoteAgent %q is being refreshed", ra.Name),
+			Transient: true,
 		}
 		return agent, nil
 	}
@@ -193,10 +193,10 @@ func profileOf(ra *v1alpha1.RemoteAgent) wire.Profile {
 		AttemptTimeout:       ra.Spec.Delivery.AttemptTimeout.Duration,
 		MaxActiveTasks:       ra.Spec.Delivery.MaxActiveTasks,
 		ChoosesContextIDs:    ra.Spec.Contract.ContextID == v1alpha1.ContextIDServer,
-		IsSuspended:          ra.Spec.Suspend,
+		Suspended:            ra.Spec.Suspend,
 		HasSessions:          ra.Spec.SessionHeader != "",
 		PreventsSelfApproval: ra.Spec.PreventSelfApproval,
-		IsShared:             isShared(ra),
+		Shared:               isShared(ra),
 		Caller:               digestCaller(ra),
 		Identity:             auth.Identify(ra),
 	}

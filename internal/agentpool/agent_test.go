@@ -48,7 +48,11 @@ func TestLastClientCancelsTasksAfterTheSecretIsDeleted(t *testing.T) {
 			ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{UID: "uid-1", DeletionTimestamp: s.deleted, Finalizers: []string{"f"}}}
 			a.ensureState(ra).storeClient(&cachedClient{Client: &agentclient.Client{}, endpoint: digestEndpoint(last)})
 			ra.Spec.Verification, ra.Status.Endpoint = s.verification, s.endpoint
-			meta.SetStatusCondition(&ra.Status.Conditions, metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "ObjectNotFound"})
+			meta.SetStatusCondition(&ra.Status.Conditions, metav1.Condition{
+				Type:   v1alpha1.ConditionReady,
+				Status: metav1.ConditionFalse,
+				Reason: "ObjectNotFound",
+			})
 			d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{DeletionTimestamp: &now, Finalizers: []string{v1alpha1.DeliveryFinalizer}}}
 			v, err := a.connectTo(t.Context(), ra, d)
 			if err != nil || (v.Client != nil) != s.want || (v.Problem == nil) != s.want {
@@ -125,7 +129,8 @@ func TestContractDecidesPushAndLookup(t *testing.T) {
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			ra := &v1alpha1.RemoteAgent{}
-			ra.Spec.Contract.TaskLookup.Mode, ra.Status.Endpoint = s.mode, &v1alpha1.AgentInterface{URL: "https://a.example.com", ProtocolBinding: "JSONRPC"}
+			ra.Spec.Contract.TaskLookup.Mode = s.mode
+			ra.Status.Endpoint = &v1alpha1.AgentInterface{URL: "https://a.example.com", ProtocolBinding: "JSONRPC"}
 			ra.Status.Endpoint.ProtocolVersion = s.version
 			if got := profileOf(ra).Lookup; got != s.want {
 				t.Errorf("%s, want %s", got, s.want)
@@ -140,7 +145,8 @@ func TestAllowedNamespaces(t *testing.T) {
 		return &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}}
 	}
 	api := fake.NewClientBuilder().WithObjects(
-		namespace(books, map[string]string{"team": "books"}), namespace(travel, map[string]string{"team": "travel"}), namespace(bare, nil)).Build()
+		namespace(books, map[string]string{"team": "books"}), namespace(travel,
+			map[string]string{"team": "travel"}), namespace(bare, nil)).Build()
 	bySelector := func(selector metav1.LabelSelector) v1alpha1.AllowedNamespaces {
 		return v1alpha1.AllowedNamespaces{From: v1alpha1.NamespacesFromSelector, Selector: &selector}
 	}
@@ -155,11 +161,18 @@ func TestAllowedNamespaces(t *testing.T) {
 		{"All: also those that don't exist", v1alpha1.AllowedNamespaces{From: v1alpha1.NamespacesFromAll}, []string{books, travel, bare, "gone"}},
 		{"Selector: those with the labels", bySelector(metav1.LabelSelector{MatchLabels: map[string]string{"team": "books"}}), []string{books}},
 		{"an empty selector: all that exist", bySelector(metav1.LabelSelector{}), []string{books, travel, bare}},
-		{"an invalid selector: only its own", bySelector(metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{invalid}}), nil},
+		{
+			"an invalid selector: only its own",
+			bySelector(metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{invalid}}),
+			nil,
+		},
 		{"an unknown value: only its own", v1alpha1.AllowedNamespaces{From: "Some"}, nil},
 	} {
 		t.Run(s.name, func(t *testing.T) {
-			ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "owner"}, Spec: v1alpha1.RemoteAgentSpec{AllowedNamespaces: s.allowed}}
+			ra := &v1alpha1.RemoteAgent{
+				ObjectMeta: metav1.ObjectMeta{Namespace: "owner"},
+				Spec:       v1alpha1.RemoteAgentSpec{AllowedNamespaces: s.allowed},
+			}
 			want := map[string]bool{"owner": true, "gone": false, books: false, travel: false, bare: false}
 			for _, ns := range s.want {
 				want[ns] = true
@@ -198,9 +211,13 @@ func TestPushOffers(t *testing.T) {
 	})
 	t.Run("the message without the offer stays as it was", func(t *testing.T) {
 		offer := &a2a.PushConfig{URL: "https://push.example.com/6f0c"}
-		request := &a2a.SendMessageRequest{Message: &a2a.Message{ID: "m-1"}, Config: &a2a.SendMessageConfig{AcceptedOutputModes: []string{"text/csv"}}}
+		request := &a2a.SendMessageRequest{
+			Message: &a2a.Message{ID: "m-1"},
+			Config:  &a2a.SendMessageConfig{AcceptedOutputModes: []string{"text/csv"}},
+		}
 		offered := withPush(request, offer)
-		if offered.Config.PushConfig != offer || len(offered.Config.AcceptedOutputModes) != 1 || offered.Message != request.Message || request.Config.PushConfig != nil {
+		if offered.Config.PushConfig != offer || len(offered.Config.AcceptedOutputModes) != 1 ||
+			offered.Message != request.Message || request.Config.PushConfig != nil {
 			t.Errorf("with the offer %+v, without it %+v", offered.Config, request.Config)
 		}
 	})

@@ -116,7 +116,7 @@ func (a *Agent) TrackTask(d *v1alpha1.Delegation, jobsQueued bool) time.Time {
 		MaxStreams:  a.MaxInFlight,
 		Updates:     a.updates,
 		HasStream:   a.canStream,
-		IsAwaited:   jobsQueued,
+		JobsQueued:  jobsQueued,
 	})
 }
 

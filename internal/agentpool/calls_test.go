@@ -117,7 +117,7 @@ func newToken(t *testing.T) record.Token {
 	d := &v1alpha1.Delegation{}
 	d.ResourceVersion = "1"
 	attempt := record.Attempt{Number: 1, Holder: "test", Deadline: time.Now().Add(time.Minute), Body: "sha256:0"}
-	if err := record.WriteJournal(d, record.Journal{Attempt: &attempt}); err != nil {
+	if err := record.SetJournal(d, record.Journal{Attempt: &attempt}); err != nil {
 		t.Fatal(err)
 	}
 

@@ -151,9 +151,9 @@ func (s *agentState) closeClient() {
 	}
 }
 
-// ReadWatchedVersions returns a string that changes whenever a watched object with the agent's credentials does. It
+// WatchedVersions returns a string that changes whenever a watched object with the agent's credentials does. It
 // reads only from the cache.
-func (p *Pool) ReadWatchedVersions(ctx context.Context, ra *v1alpha1.RemoteAgent) string {
+func (p *Pool) WatchedVersions(ctx context.Context, ra *v1alpha1.RemoteAgent) string {
 	var versions []string
 	for _, ref := range auth.References(ra) {
 		if p.isWatched(ref) {
@@ -197,12 +197,12 @@ func (p *Pool) RecheckAfter(problem *record.Report) time.Duration {
 		return 0
 	}
 
-	return UnwatchedRetry
+	return UnwatchedRecheckInterval
 }
 
 // ExplainAuth converts an error about credentials or egress into a report. It returns nil for any other error.
 func ExplainAuth(err error) *record.Report {
-	authErr := auth.FindError(err)
+	authErr := auth.AsError(err)
 	if authErr == nil {
 		return nil
 	}

@@ -182,7 +182,7 @@ func (a *artifactsCommand) saveFromAgent(ctx context.Context, d *v1alpha1.Delega
 		}
 		return parts[i].Content, nil
 	})
-	if ex.Task.CountUnread() > 0 {
+	if ex.Task.UnreadArtifactCount() > 0 {
 		return fmt.Errorf("the agent's response is too large to be read completely: ask the agent's owner for task %s",
 			screen.Line(d.Status.TaskID, 200))
 	}

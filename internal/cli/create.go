@@ -350,7 +350,7 @@ func (d *draft) findDifference(wanted, existing *v1alpha1.Delegation) string {
 	switch a, b := &wanted.Spec, &existing.Spec; {
 	case d.Spec.MessageID != "" && a.MessageID != b.MessageID:
 		return "messageId"
-	case d.schedule != "" && schedule.FindScheduleName(existing) == d.schedule:
+	case d.schedule != "" && schedule.OwnerName(existing) == d.schedule:
 		return "" // the message may contain the time of the first command
 	case wanted.AgentKey() != existing.AgentKey():
 		return "agentRef"

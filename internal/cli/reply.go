@@ -148,7 +148,7 @@ func (r *replyCommand) buildReply(
 		}
 	}
 	object, err := q.Build(answer, r.Delegation)
-	if err != nil && q.IsApproval && answer.Decision == "" && answer.Text != "" {
+	if err != nil && q.Approval && answer.Decision == "" && answer.Text != "" {
 		err = fmt.Errorf("%w. A text isn't a decision: give the flag --approve or --reject", err)
 	}
 	if err != nil {
@@ -210,7 +210,7 @@ func (r *replyCommand) describeQuestion(q *compose.Question) string {
 
 // describeCall returns the name of a tool, and a table of its arguments.
 func describeCall(call forms.Call) []string {
-	lines, arguments, width := []string{"  call   " + call.Name}, call.ListArguments(), 0
+	lines, arguments, width := []string{"  call   " + call.Name}, call.ArgumentList(), 0
 	for _, a := range arguments {
 		width = max(width, len(a.Name))
 	}
@@ -222,10 +222,10 @@ func describeCall(call forms.Call) []string {
 
 func describeField(field forms.Field) string {
 	values := cmp.Or(strings.Join(field.Choices, " | "), field.Type, "JSON")
-	if field.IsMultiple {
+	if field.Multiple {
 		values += ", several"
 	}
-	if !field.IsRequired {
+	if !field.Required {
 		values += ", optional"
 	}
 	return strings.TrimRight(fmt.Sprintf("%s (%s) %s", field.Name, values, field.Label), " ")
@@ -280,7 +280,7 @@ func (r *replyCommand) suggestReply(q *compose.Question) string {
 		command += " --choice FIELD=VALUE"
 	}
 	switch {
-	case q.IsApproval:
+	case q.Approval:
 		return command + " (--approve | --reject)"
 	case len(q.Fields) > 0:
 		return command

@@ -140,13 +140,13 @@ func (p *plugin) askForAnswer(ctx context.Context, q *compose.Question) (forms.A
 
 // fillInForm asks for the decision and for each field, or for a text if the question has neither.
 func (p *plugin) fillInForm(ctx context.Context, q *compose.Question) (a forms.Answer, err error) {
-	if !q.IsApproval && len(q.Fields) == 0 {
+	if !q.Approval && len(q.Fields) == 0 {
 		if a.Text, err = p.ask(ctx, "Your reply (Enter to reply later):"); a.Text == "" {
 			return a, errNoAnswer
 		}
 		return a, err
 	}
-	if q.IsApproval {
+	if q.Approval {
 		if a.Decision, a.Text, err = p.askForDecision(ctx); err != nil {
 			return a, err
 		}
@@ -154,12 +154,12 @@ func (p *plugin) fillInForm(ctx context.Context, q *compose.Question) (a forms.A
 	a.Values = map[string][]string{}
 	for _, field := range slices.SortedStableFunc(slices.Values(q.Fields), compareNecessity) {
 		// A rejection needs only the required fields. An empty line ends a field that takes several values.
-		for a.Decision != forms.Reject || field.IsRequired {
+		for a.Decision != forms.Reject || field.Required {
 			value, err := p.ask(ctx, screen.Line(describeField(field), 200)+":")
 			if err != nil {
 				return a, err
 			}
-			if a.Values[field.Name] = append(a.Values[field.Name], value); value == "" || !field.IsMultiple {
+			if a.Values[field.Name] = append(a.Values[field.Name], value); value == "" || !field.Multiple {
 				break
 			}
 		}
@@ -170,9 +170,9 @@ func (p *plugin) fillInForm(ctx context.Context, q *compose.Question) (a forms.A
 // compareNecessity puts required fields first.
 func compareNecessity(a, b forms.Field) int {
 	switch {
-	case a.IsRequired == b.IsRequired:
+	case a.Required == b.Required:
 		return 0
-	case a.IsRequired:
+	case a.Required:
 		return -1
 	}
 	return 1

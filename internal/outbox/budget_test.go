@@ -32,7 +32,7 @@ func TestMessageIsBuiltOnlyWhenNothingElseHoldsItBack(t *testing.T) {
 		"a message whose task is being polled": {newWorld().bound(v1alpha1.TaskStateWorking), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c.world.Body = Body{IsMissing: true}
+			c.world.Body = Body{Missing: true}
 			step, _, _ := takeSteps(t, c.world.state())
 			if _, isBuilt := step.(BuildMessage); isBuilt != c.isBuilt {
 				t.Errorf("the next step is %T; want BuildMessage: %t", step, c.isBuilt)
@@ -118,8 +118,8 @@ func TestResponseBeyondTheBudgetKeepsItsTask(t *testing.T) {
 			r := CallResult{Result: wire.Result{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateCompleted)}}
 			r.Task.Artifacts = []wire.Artifact{{Parts: []wire.ArtifactPart{{Content: make([]byte, 1<<20)}}}}
 			r.DropContent(c.isReply)
-			if r.Task.ID == "" || r.Task.State != c.state || !r.IsContentLost || r.Size() > 4096 {
-				t.Errorf("%+v with %d bytes; marked as lost: %t", r.Task, r.Size(), r.IsContentLost)
+			if r.Task.ID == "" || r.Task.State != c.state || !r.ContentLost || r.Size() > 4096 {
+				t.Errorf("%+v with %d bytes; marked as lost: %t", r.Task, r.Size(), r.ContentLost)
 			}
 		})
 	}

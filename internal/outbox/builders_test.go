@@ -20,11 +20,11 @@ import (
 var start = time.Date(2026, 9, 30, 12, 0, 0, 123456789, time.UTC)
 
 const (
-	self      = "manager-1"
-	timeout   = 30 * time.Second
-	settle    = time.Minute
-	retention = 72 * time.Hour
-	digest    = "sha256:body"
+	self             = "manager-1"
+	timeout          = 30 * time.Second
+	consistencyDelay = time.Minute
+	retention        = 72 * time.Hour
+	digest           = "sha256:body"
 )
 
 // world builds the state of one decision.
@@ -49,13 +49,13 @@ func (w *world) state() State {
 type relatedObjects struct {
 	Job, Replier                                                    *v1alpha1.Delegation
 	Refined, Replies, SameMessage, SameContext, InContext, SameTask []*v1alpha1.Delegation
-	IsReplySending, HasDependents                                   bool
+	ReplySending, HasDependents                                     bool
 }
 
 func (o relatedObjects) summarize() Related {
 	return Related{
 		Targets: record.Targets{Job: record.Summarize(o.Job), Refined: summarize(o.Refined...)},
-		Replier: record.Summarize(o.Replier), Replies: summarize(o.Replies...), IsReplySending: o.IsReplySending,
+		Replier: record.Summarize(o.Replier), Replies: summarize(o.Replies...), ReplySending: o.ReplySending,
 		SameMessage: summarize(o.SameMessage...), SameContext: summarize(o.SameContext...),
 		InContext: summarize(o.InContext...), SameTask: summarize(o.SameTask...), HasDependents: o.HasDependents,
 	}
@@ -69,7 +69,7 @@ func summarize(delegations ...*v1alpha1.Delegation) (summaries []*record.Summary
 }
 
 func address(d *v1alpha1.Delegation, related relatedObjects, agentChoosesContextIDs bool) record.Envelope {
-	return record.Read(d).Address(related.summarize().Targets, agentChoosesContextIDs)
+	return record.Read(d).Envelope(related.summarize().Targets, agentChoosesContextIDs)
 }
 
 // readJournal returns the journal without an attempt that the record has rebuilt.
@@ -101,7 +101,7 @@ func newWorld() *world {
 		Body:       Body{Digest: digest},
 		NextPoll:   start.AddDate(1, 0, 0),
 		Agent: Agent{Profile: wire.Profile{
-			Endpoint: "endpoint-1", Lookup: v1alpha1.LookupBestEffort, ConsistencyDelay: settle, AttemptTimeout: timeout,
+			Endpoint: "endpoint-1", Lookup: v1alpha1.LookupBestEffort, ConsistencyDelay: consistencyDelay, AttemptTimeout: timeout,
 			LookupRetention: retention,
 		}},
 	}}
@@ -147,7 +147,7 @@ func (w *world) promise() record.Contract {
 }
 
 func mustWriteJournal(d *v1alpha1.Delegation, j record.Journal) {
-	if err := record.WriteJournal(d, j); err != nil {
+	if err := record.SetJournal(d, j); err != nil {
 		panic(err)
 	}
 }

@@ -63,25 +63,25 @@ type CallResult struct {
 	shown taskSummary
 	// shownSince is when that summary first appeared.
 	shownSince time.Time
-	// hasChanged is true if this response changed the summary.
-	hasChanged bool
+	// taskChanged is true if this response changed the summary.
+	taskChanged bool
 
-	// AreAnnotationsFull is true if the journal write failed because the other annotations leave no room for it.
-	AreAnnotationsFull bool
+	// AnnotationsFull is true if the journal write failed because the other annotations leave no room for it.
+	AnnotationsFull bool
 	// StoreError explains why the content of the response couldn't be stored in this reconcile. It is empty otherwise.
 	StoreError string
-	// IsContentLost is true if DropContent has dropped results, which a poll might not return again.
-	IsContentLost bool
-	// isFromEarlierPass is true if an earlier reconcile made the call. Such a result still schedules the next call,
+	// ContentLost is true if DropContent has dropped results, which a poll might not return again.
+	ContentLost bool
+	// fromEarlierReconcile is true if an earlier reconcile made the call. Such a result still schedules the next call,
 	// but never reaches the status: another process may have a newer one, and they would keep overwriting each other.
-	isFromEarlierPass bool
+	fromEarlierReconcile bool
 }
 
 // DropContent frees the memory of a response that the caller can't keep until it is stored. It keeps the ids that prove
 // the acceptance, and later polls fetch the task's state and results again. If the response to a reply has a terminal
 // state, that state is kept too.
 func (r *CallResult) DropContent(isReply bool) {
-	r.IsContentLost = r.hasResults()
+	r.ContentLost = r.hasResults()
 	r.DirectMessageParts = nil
 
 	task := r.Task
@@ -100,7 +100,7 @@ func (r *CallResult) DropContent(isReply bool) {
 		r.Task.State = task.State
 		r.Task.Timestamp = task.Timestamp
 		r.Task.Message = task.Message
-		r.IsContentLost = true
+		r.ContentLost = true
 	}
 }
 
@@ -111,7 +111,7 @@ func (r *CallResult) hasPayload() bool {
 
 // hasResults reports whether the response has, or had, results that don't belong to a question.
 func (r *CallResult) hasResults() bool {
-	if r.IsContentLost || r.DirectMessage != nil {
+	if r.ContentLost || r.DirectMessage != nil {
 		return true
 	}
 	return r.Task != nil && len(r.Task.Artifacts) > 0 && !r.Task.State.Interrupted()
@@ -180,7 +180,7 @@ func (c Calls) Add(key CallKey, result *CallResult, at time.Time) {
 	result.shown = previous.shown
 	result.shownSince = previous.shownSince
 	if result.Task != nil && summarizeTask(result.Task) != previous.shown {
-		result.hasChanged = !previous.shownSince.IsZero()
+		result.taskChanged = !previous.shownSince.IsZero()
 		result.shown = summarizeTask(result.Task)
 		result.shownSince = at
 	}
@@ -251,13 +251,13 @@ func (c Calls) dropPayloadExcept(operation wire.Operation) {
 		kept.DirectMessageParts = nil
 		kept.Others = nil
 		kept.StoreError = ""
-		kept.isFromEarlierPass = true
+		kept.fromEarlierReconcile = true
 		c[key] = &kept
 	}
 }
 
-// pace returns when a cached result expires and its call has to be repeated. Zero means never.
-type pace func(*CallResult) time.Time
+// expiryFunc returns when a cached result expires and its call has to be repeated. Zero means never.
+type expiryFunc func(*CallResult) time.Time
 
 // freshResult is a result that hasn't expired.
 type freshResult struct {
@@ -269,7 +269,7 @@ type freshResult struct {
 // planCall returns either a fresh result of the call, or the step that gets one: the call itself, or a Wait until it is
 // due. A result that will expire is only returned in the reconcile that made the call, so that it reaches the status
 // only once.
-func (dec *decision) planCall(call Call, expiry pace) (freshResult, Step) {
+func (dec *decision) planCall(call Call, expiry expiryFunc) (freshResult, Step) {
 	result := dec.Calls[call.Key()]
 	if result == nil {
 		return freshResult{}, call
@@ -281,7 +281,7 @@ func (dec *decision) planCall(call Call, expiry pace) (freshResult, Step) {
 	}
 
 	wait := Wait{Until: earliest(due, call.Until)}
-	if !due.IsZero() && result.isFromEarlierPass {
+	if !due.IsZero() && result.fromEarlierReconcile {
 		return freshResult{}, wait
 	}
 
@@ -289,7 +289,7 @@ func (dec *decision) planCall(call Call, expiry pace) (freshResult, Step) {
 }
 
 // planEachCall returns the step for the first call that lacks a fresh result, or nil if they all have one.
-func (dec *decision) planEachCall(calls []Call, expiry pace) Step {
+func (dec *decision) planEachCall(calls []Call, expiry expiryFunc) Step {
 	for _, call := range calls {
 		if _, step := dec.planCall(call, expiry); step != nil {
 			return step
@@ -298,22 +298,22 @@ func (dec *decision) planEachCall(calls []Call, expiry pace) Step {
 	return nil
 }
 
-// inEachPass expires a result at the end of the reconcile that made the call.
-func (dec *decision) inEachPass(result *CallResult) time.Time {
-	if result.isFromEarlierPass {
+// afterReconcile expires a result at the end of the reconcile that made the call.
+func (dec *decision) afterReconcile(result *CallResult) time.Time {
+	if result.fromEarlierReconcile {
 		return dec.Now
 	}
 	return time.Time{}
 }
 
-// withGrowingPauses expires a result after a backoff that grows for as long as the outcome stays the same.
-func withGrowingPauses(result *CallResult) time.Time {
+// afterBackoff expires a result after a backoff that grows for as long as the outcome stays the same.
+func afterBackoff(result *CallResult) time.Time {
 	unchangedFor := result.At.Sub(result.Since)
 	return result.At.Add(callBackoff.AfterWaiting(unchangedFor))
 }
 
-// afterFailure is like withGrowingPauses, but also honors the agent's Retry-After.
+// afterFailure is like afterBackoff, but also honors the agent's Retry-After.
 func afterFailure(result *CallResult) time.Time {
 	retryAfter := min(result.RetryAfter, maxRetryAfter)
-	return latest(withGrowingPauses(result), result.At.Add(retryAfter))
+	return latest(afterBackoff(result), result.At.Add(retryAfter))
 }

@@ -93,7 +93,7 @@ func limitWait(step Step, limit time.Time) Step {
 
 // backoff returns the delay after the latest attempt.
 func (dec *decision) backoff(policy backoff.Policy) time.Duration {
-	delay := policy.AfterFailures(int(dec.record.CountAttempts()))
+	delay := policy.AfterFailures(int(dec.record.AttemptsInRetry()))
 
 	// Deriving the jitter from a hash keeps Next deterministic.
 	hash := fnv.New32a()

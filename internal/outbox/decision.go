@@ -39,8 +39,8 @@ type kind interface {
 	// mayHavePredecessor reports whether an earlier Delegation may have started a task with the same messageId.
 	mayHavePredecessor() bool
 
-	// listLookups returns the calls that show whether the agent has a message that is recorded as unsent.
-	listLookups() []Call
+	// lookupCalls returns the calls that show whether the agent has a message that is recorded as unsent.
+	lookupCalls() []Call
 
 	// isWithdrawn reports whether the user has stopped the message, or has stopped or deleted a reply's job. Such a
 	// message is never replayed, because that would deliver it if the first attempt didn't arrive.
@@ -49,25 +49,25 @@ type kind interface {
 	// isOutdated reports whether a replay would have a different meaning than the first attempt had.
 	isOutdated() bool
 
-	// findAcceptance returns a call result that proves that the agent has the message, or nil.
-	findAcceptance() *CallResult
+	// proofOfAcceptance returns a call result that proves that the agent has the message, or nil.
+	proofOfAcceptance() *CallResult
 
-	// accept returns the step that records the acceptance of the message, or nil if there is no evidence of it. found
-	// comes from findAcceptance, and may be nil.
-	accept(found *CallResult) Step
+	// planAccepted returns the step that records the acceptance of the message, or nil if there is no evidence of it. found
+	// comes from proofOfAcceptance, and may be nil.
+	planAccepted(found *CallResult) Step
 
-	// bindTask applies the task in result to the draft, and returns the step that persists it.
-	bindTask(draft *statusDraft, result *CallResult) Step
+	// planBind applies the task in result to the draft, and returns the step that persists it.
+	planBind(draft *statusDraft, result *CallResult) Step
 
-	// recordRefusal updates the draft after the agent has refused the latest attempt.
-	recordRefusal(draft *statusDraft, result *CallResult)
+	// applyRefusal updates the draft after the agent has refused the latest attempt.
+	applyRefusal(draft *statusDraft, result *CallResult)
 
-	// markDone updates the draft after the user has declared the work done. It returns a step that must be executed
+	// planMarkDone updates the draft after the user has declared the work done. It returns a step that must be executed
 	// first, or nil.
-	markDone(draft *statusDraft) Step
+	planMarkDone(draft *statusDraft) Step
 
-	// finalizeSent returns the next step for a deleted Delegation whose message the agent has, or may have.
-	finalizeSent() Step
+	// planDeletionOfSent returns the next step for a deleted Delegation whose message the agent has, or may have.
+	planDeletionOfSent() Step
 }
 
 func newDecision(state State) *decision {
@@ -81,7 +81,7 @@ func newDecision(state State) *decision {
 		status:   &rec.Status,
 		retry:    rec.Retry,
 		attempt:  rec.Attempt,
-		envelope: rec.Address(state.Related.Targets, state.Agent.ChoosesContextIDs),
+		envelope: rec.Envelope(state.Related.Targets, state.Agent.ChoosesContextIDs),
 	}
 
 	dec.kind = jobDecision{dec}

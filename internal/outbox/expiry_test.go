@@ -36,7 +36,7 @@ func jobWithResults(elapsed time.Duration) State {
 			},
 		}}},
 	}
-	s.StoredBytes, state.Now = s.CountStoredBytes(), s.CompletionTime.Add(elapsed)
+	s.StoredBytes, state.Now = s.ComputeStoredBytes(), s.CompletionTime.Add(elapsed)
 	state.Delegation.Spec.Output.TTLSecondsAfterFinished = new(int32(60))
 	return state
 }

@@ -20,12 +20,12 @@ func (dec jobDecision) mayHavePredecessor() bool {
 	return !dec.hasIDFromUID() || dec.isForced()
 }
 
-func (dec jobDecision) listLookups() []Call {
+func (dec jobDecision) lookupCalls() []Call {
 	// A refinement is looked up in the context of its targets, so it has to wait until they have their tasks.
 	if dec.record.Delivery == record.Fresh && dec.checkRefined() != nil {
 		return nil
 	}
-	return dec.listRecoveryCalls()
+	return dec.recoveryCalls()
 }
 
 func (dec jobDecision) isWithdrawn() bool {
@@ -36,12 +36,12 @@ func (jobDecision) isOutdated() bool {
 	return false
 }
 
-func (dec jobDecision) findAcceptance() *CallResult {
-	return dec.findAcceptedOrListed()
+func (dec jobDecision) proofOfAcceptance() *CallResult {
+	return dec.acceptedOrListed()
 }
 
-// accept returns the Update that binds the agent's task. If the task has already ended, it is the job's last Update.
-func (dec jobDecision) accept(found *CallResult) Step {
+// planAccepted returns the Update that binds the agent's task. If the task has already ended, it is the job's last Update.
+func (dec jobDecision) planAccepted(found *CallResult) Step {
 	if found == nil {
 		return nil
 	}
@@ -49,12 +49,12 @@ func (dec jobDecision) accept(found *CallResult) Step {
 		return dec.planDirectMessage(found)
 	}
 
-	return dec.bindTask(dec.draftAcceptance(found), found)
+	return dec.planBind(dec.newAcceptanceDraft(found), found)
 }
 
-// bindTask sets status.taskId, which then doesn't change until a retry.
-func (dec jobDecision) bindTask(draft *statusDraft, result *CallResult) Step {
-	dec.recordAcceptance(draft)
+// planBind sets status.taskId, which then doesn't change until a retry.
+func (dec jobDecision) planBind(draft *statusDraft, result *CallResult) Step {
+	dec.markAccepted(draft)
 	draft.TaskID = result.Task.ID
 	draft.ContextID = cmp.Or(result.Task.ContextID, dec.envelope.ContextID)
 
@@ -66,7 +66,7 @@ func (dec jobDecision) bindTask(draft *statusDraft, result *CallResult) Step {
 	}
 
 	// This note stays in the status until the agent returns the results again.
-	unstored := result.StoreError != "" || result.IsContentLost
+	unstored := result.StoreError != "" || result.ContentLost
 	if unstored && result.hasResults() {
 		draft.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
 			Unlisted: int64(max(len(result.Task.Artifacts), 1)),
@@ -74,10 +74,10 @@ func (dec jobDecision) bindTask(draft *statusDraft, result *CallResult) Step {
 		}
 	}
 	if result.StoreError != "" {
-		return dec.reportUnstoredTask(draft, result, nil)
+		return dec.planUnstoredTask(draft, result, nil)
 	}
 
-	return dec.applyTask(draft, result)
+	return dec.planTaskUpdate(draft, result)
 }
 
 // belongsToOtherDelegation reports whether another Delegation in the same context has bound the task.
@@ -90,22 +90,22 @@ func (dec jobDecision) belongsToOtherDelegation(taskID string) bool {
 // planDirectMessage completes a job that the agent has answered with a message instead of a task.
 func (dec jobDecision) planDirectMessage(result *CallResult) Step {
 	if result.StoreError != "" {
-		return dec.reportUnstoredResponse(result)
+		return dec.planUnstoredResponse(result)
 	}
 
-	draft := dec.draftAcceptance(result)
-	dec.recordAcceptance(draft)
+	draft := dec.newAcceptanceDraft(result)
+	dec.markAccepted(draft)
 	draft.ContextID = dec.envelope.ContextID
-	draft.report(dec.noteMissingResult(draft, result, dec.explain(textRespondedWithoutTask)))
+	draft.applyReport(dec.explainIfNoResult(draft, result, dec.explain(textRespondedWithoutTask)))
 
 	return dec.planUpdateWithContent(draft, result)
 }
 
-func (dec jobDecision) recordRefusal(draft *statusDraft, result *CallResult) {
-	dec.recordFinalRefusal(draft, result)
+func (dec jobDecision) applyRefusal(draft *statusDraft, result *CallResult) {
+	dec.applyFinalRefusal(draft, result)
 }
 
-func (jobDecision) markDone(draft *statusDraft) Step {
+func (jobDecision) planMarkDone(draft *statusDraft) Step {
 	draft.Result = v1alpha1.Result{}
 	draft.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
 		Message: "a person has marked the job as done, without its results",

@@ -33,12 +33,12 @@ func (dec *decision) planDeletion() Step {
 		return dec.planFinalizerRemoval()
 	}
 
-	return dec.kind.finalizeSent()
+	return dec.kind.planDeletionOfSent()
 }
 
-// finalizeSent plans to find and cancel the task of a deleted job, and then to remove the finalizer. After
+// planDeletionOfSent plans to find and cancel the task of a deleted job, and then to remove the finalizer. After
 // deletionTimeout, the finalizer is removed regardless.
-func (dec jobDecision) finalizeSent() Step {
+func (dec jobDecision) planDeletionOfSent() Step {
 	if why := dec.reasonToKeepTask(); why != "" {
 		return dec.planKeepTask(why)
 	}
@@ -46,7 +46,7 @@ func (dec jobDecision) finalizeSent() Step {
 		return dec.planFinalizerRemoval()
 	}
 
-	deadline := dec.releaseTime()
+	deadline := dec.deletionDeadline()
 	if dec.hasPassed(deadline) {
 		return dec.planOrphan(fmt.Sprintf("the agent couldn't be asked to cancel it within %s", deletionTimeout))
 	}
@@ -57,19 +57,19 @@ func (dec jobDecision) finalizeSent() Step {
 	return dec.planCancelForDeletion(deadline)
 }
 
-// finalizeSent keeps the finalizer of a deleted reply until its outcome is known. The reply's claim ends with the
+// planDeletionOfSent keeps the finalizer of a deleted reply until its outcome is known. The reply's claim ends with the
 // object, after which another reply could be sent to the same question. Nothing is canceled, since the task belongs to
 // the job.
-func (dec replyDecision) finalizeSent() Step {
-	if dec.hasPassed(dec.releaseTime()) {
+func (dec replyDecision) planDeletionOfSent() Step {
+	if dec.hasPassed(dec.deletionDeadline()) {
 		return dec.planOrphan(fmt.Sprintf("its outcome wasn't found out within %s", deletionTimeout))
 	}
 	return dec.planRecoveryForDeletion()
 }
 
-// releaseTime returns when a deletion stops waiting for the agent, or the zero time if the Delegation isn't being
+// deletionDeadline returns when a deletion stops waiting for the agent, or the zero time if the Delegation isn't being
 // deleted. The timeout starts when this process first saw the deletion, so that operator downtime doesn't use it up.
-func (dec *decision) releaseTime() time.Time {
+func (dec *decision) deletionDeadline() time.Time {
 	if dec.Delegation.DeletionTimestamp == nil {
 		return time.Time{}
 	}
@@ -79,7 +79,7 @@ func (dec *decision) releaseTime() time.Time {
 // planCancelForDeletion plans requests to cancel the task of a deleted job until the agent gives a definite response.
 func (dec jobDecision) planCancelForDeletion(deadline time.Time) Step {
 	if problem := dec.Agent.Problem; problem != nil {
-		if problem.IsTransient {
+		if problem.Transient {
 			return Wait{Until: deadline}
 		}
 
@@ -127,7 +127,7 @@ func (dec *decision) planRecoveryForDeletion() Step {
 	if dec.status.Phase == v1alpha1.PhaseUnknown {
 		return dec.planOrphan("its outcome isn't known")
 	}
-	return limitWait(dec.planRecovery(), dec.releaseTime())
+	return limitWait(dec.planRecovery(), dec.deletionDeadline())
 }
 
 // reasonToKeepTask returns why the task of a deleted job should keep running, or "" if it should be canceled.
@@ -138,7 +138,7 @@ func (dec jobDecision) reasonToKeepTask() string {
 
 	// Renaming a manifest creates a Delegation with the same messageId, and isn't meant to stop the work.
 	for _, other := range dec.Related.SameMessage {
-		if other.Namespace == dec.Delegation.Namespace && !other.IsStopped {
+		if other.Namespace == dec.Delegation.Namespace && !other.Stopped {
 			return "Delegation " + other.Name + " has the same messageId"
 		}
 	}
@@ -150,7 +150,7 @@ func (dec jobDecision) planKeepTask(why string) Step {
 	// Wait out an attempt in doubt. Otherwise a new Delegation with the same messageId and a different body could reach
 	// the agent first.
 	if dec.record.Delivery != record.Accepted {
-		end := earliest(dec.attempt.Deadline, dec.releaseTime())
+		end := earliest(dec.attempt.Deadline, dec.deletionDeadline())
 		if dec.Now.Before(end) {
 			return Wait{Until: end}
 		}
@@ -164,7 +164,7 @@ func (dec jobDecision) planKeepTask(why string) Step {
 // the task; see TestDelegationsWithTheSameTask.
 func (dec jobDecision) sharesTaskWithEarlier() bool {
 	return slices.ContainsFunc(dec.Related.SameTask, func(other *record.Summary) bool {
-		if other.Lifecycle.IsFinished() || other.IsDeleted {
+		if other.Lifecycle.IsFinished() || other.Deleted {
 			return false
 		}
 		return !dec.record.FirstAttemptTime().Before(other.Record.FirstAttemptTime())
@@ -176,7 +176,7 @@ func (dec jobDecision) sharesTaskWithEarlier() bool {
 func (dec *decision) planFinalizerRemoval() Step {
 	nextCancel := dec.nextDuplicateCancel()
 	if !nextCancel.IsZero() {
-		return Wait{Until: earliest(nextCancel, dec.releaseTime())}
+		return Wait{Until: earliest(nextCancel, dec.deletionDeadline())}
 	}
 	return RemoveFinalizer{}
 }
@@ -194,8 +194,8 @@ func orphanedEvent(messageID, taskID, why string) *record.Event {
 	}
 
 	return &record.Event{
-		IsWarning: true,
-		Reason:    "Orphaned",
-		Message:   orphan + " may live on at the agent: " + why,
+		Warning: true,
+		Reason:  "Orphaned",
+		Message: orphan + " may live on at the agent: " + why,
 	}
 }

@@ -19,7 +19,7 @@ import (
 // update, so a summary is enough. If the status does have to change, the step is [ReadObject]. hasDependents has the
 // same meaning as in [Related], and suspends the TTLs.
 func NextFromSummary(summary *record.Summary, now time.Time, hasDependents bool) Step {
-	if summary.IsDeleted {
+	if summary.Deleted {
 		return planFinishedDeletion(summary)
 	}
 
@@ -33,7 +33,7 @@ func NextFromSummary(summary *record.Summary, now time.Time, hasDependents bool)
 	if hasPassed(expiry, now) {
 		return Delete{}
 	}
-	if hasPassed(resultsExpiry, now) || !summary.IsSpecObserved {
+	if hasPassed(resultsExpiry, now) || !summary.SpecObserved {
 		return ReadObject{}
 	}
 	return Wait{Until: earliest(expiry, resultsExpiry)}
@@ -44,7 +44,7 @@ func planFinishedDeletion(summary *record.Summary) Step {
 	if !summary.HasFinalizer {
 		return Wait{}
 	}
-	if summary.IsOpen {
+	if summary.InDoubt {
 		return RemoveFinalizer{Event: orphanedEvent(summary.SentMessageID, summary.TaskID, "its outcome isn't known")}
 	}
 	return RemoveFinalizer{}
@@ -63,7 +63,7 @@ func (dec *decision) planCleanup() Step {
 	if step == (RemoveFinalizer{}) {
 		return dec.planFinalizerRemoval()
 	}
-	if summary.IsDeleted || step == (Delete{}) {
+	if summary.Deleted || step == (Delete{}) {
 		return step
 	}
 
@@ -72,7 +72,7 @@ func (dec *decision) planCleanup() Step {
 		return dec.planResultsExpiry()
 	}
 
-	if !summary.IsSpecObserved {
+	if !summary.SpecObserved {
 		return dec.planObservedGeneration()
 	}
 	return step
@@ -98,9 +98,9 @@ func (dec *decision) retryRefusedEvent() *record.Event {
 	}
 
 	return &record.Event{
-		IsWarning: true,
-		Reason:    "RetryRefused",
-		Message:   "spec.retryRequest is ignored: " + dec.record.ExplainRefusedRetry(),
+		Warning: true,
+		Reason:  "RetryRefused",
+		Message: "spec.retryRequest is ignored: " + dec.record.ExplainRefusedRetry(),
 	}
 }
 
@@ -110,7 +110,7 @@ func (dec *decision) retryRefusedEvent() *record.Event {
 func (dec *decision) planResultsExpiry() Step {
 	status := dec.status.DeepCopy()
 
-	for _, artifact := range status.ListAllArtifacts() {
+	for _, artifact := range status.AllArtifacts() {
 		if artifact.Expired {
 			artifact.ConfigMapRef = nil
 			artifact.Chunks = nil
@@ -121,7 +121,7 @@ func (dec *decision) planResultsExpiry() Step {
 	}
 
 	dropPreviews(status)
-	status.StoredBytes = status.CountStoredBytes()
+	status.StoredBytes = status.ComputeStoredBytes()
 
 	return Update{Status: *status, DeletesExpired: true}
 }
@@ -129,7 +129,7 @@ func (dec *decision) planResultsExpiry() Step {
 // hasExpiryBegun reports whether the status is between the two updates of planResultsExpiry. Such an expiry is
 // completed even if the TTL has changed since.
 func (dec *decision) hasExpiryBegun() bool {
-	return slices.ContainsFunc(dec.status.ListAllArtifacts(), func(artifact *v1alpha1.ArtifactStatus) bool {
+	return slices.ContainsFunc(dec.status.AllArtifacts(), func(artifact *v1alpha1.ArtifactStatus) bool {
 		return artifact.Expired && artifact.HasConfigMaps()
 	})
 }
@@ -142,7 +142,7 @@ func dropPreviews(status *v1alpha1.DelegationStatus) {
 		status.StateMessage = ""
 
 		// Conditions quote the state message after this sentence.
-		sentence := "the task " + spellState(status.State)
+		sentence := "the task " + statePhrase(status.State)
 		for i := range status.Conditions {
 			if strings.HasPrefix(status.Conditions[i].Message, sentence) {
 				status.Conditions[i].Message = sentence

@@ -32,7 +32,7 @@ func (dec jobDecision) applyRetryPolicy(draft *statusDraft) bool {
 		due := stampTime(dec.Now.Add(policy.Backoff.Duration + time.Second - time.Nanosecond))
 		if dec.canRetryAutomatically(draft.State, due.Time) {
 			draft.Delivery.NextAttemptTime = due
-			draft.report(dec.explainScheduledRetry(draft))
+			draft.applyReport(dec.explainScheduledRetry(draft))
 			return true
 		}
 	}
@@ -43,7 +43,7 @@ func (dec jobDecision) applyRetryPolicy(draft *statusDraft) bool {
 		return false
 	}
 
-	draft.report(dec.explain(textFindingRetry, "task", draft.TaskID))
+	draft.applyReport(dec.explain(textFindingRetry, "task", draft.TaskID))
 	return true
 }
 
@@ -94,11 +94,11 @@ func (dec jobDecision) planRetry() Step {
 	draft := dec.newDraft()
 	switch {
 	case !allowed:
-		draft.report(dec.explainEnd(draft))
+		draft.applyReport(dec.explainEnd(draft))
 	case dec.spec.Cancel:
-		draft.report(dec.explain(textCanceledRetry))
+		draft.applyReport(dec.explain(textCanceledRetry))
 	case dec.Now.Before(due):
-		draft.report(dec.explainScheduledRetry(draft))
+		draft.applyReport(dec.explainScheduledRetry(draft))
 	default:
 		return dec.planBeginRetry(nil)
 	}
@@ -116,14 +116,14 @@ func (dec jobDecision) planBeginRetry(request *v1alpha1.RetryRequest) Step {
 	next := dec.retry
 	next.Number++
 	next.Started = dec.Now.UTC()
-	next.EarlierAttempts = max(next.EarlierAttempts+dec.record.CountAttempts(), dec.status.Attempts)
+	next.EarlierAttempts = max(next.EarlierAttempts+dec.record.AttemptsInRetry(), dec.status.Attempts)
 
 	// The messageId is derived from EarlierTasks, so a message that the agent never accepted keeps its ID.
 	if dec.status.TaskID != "" {
 		next.EarlierTasks++
 	}
 
-	next.IsRequested = request != nil
+	next.Requested = request != nil
 	if request != nil {
 		next.Request = request.Number
 		next.Author = request.Author
@@ -132,9 +132,9 @@ func (dec jobDecision) planBeginRetry(request *v1alpha1.RetryRequest) Step {
 	return BeginRetry{Journal: record.Journal{Retry: next, Resolution: dec.status.Delivery.Resolution}}
 }
 
-// resetStatus returns the update that starts a fresh status for the journal's retry. Only the fields that describe the
+// planStatusReset returns the update that starts a fresh status for the journal's retry. Only the fields that describe the
 // job as a whole are carried over.
-func (dec jobDecision) resetStatus() Step {
+func (dec jobDecision) planStatusReset() Step {
 	old := dec.newDraft()
 	draft := &statusDraft{
 		decision: dec.decision,
@@ -160,12 +160,12 @@ func (dec jobDecision) resetStatus() Step {
 	report := dec.explain(textRetrying, "number", fmt.Sprint(dec.retry.Number), "message", dec.envelope.MessageID)
 	if dec.attempt != nil {
 		// A restore has dropped the outcome of this attempt, so the agent may have the message.
-		dec.recordAttempt(draft)
+		dec.applyAttempt(draft)
 		draft.Delivery.State = v1alpha1.DeliveryOpen
 		report.Phase = v1alpha1.PhaseSending
 	}
 
-	draft.report(report)
+	draft.applyReport(report)
 	return dec.planUpdate(draft, Wait{})
 }
 
@@ -201,12 +201,12 @@ func (dec jobDecision) planRetryLookup() Step {
 	call := Call{
 		Operation: wire.ListTasks,
 		TaskID:    dec.status.TaskID,
-		Query:     dec.buildQuery(dec.record.AddressNextRetry(dec.Agent.ChoosesContextIDs)),
+		Query:     dec.lookupQuery(dec.record.NextRetryEnvelope(dec.Agent.ChoosesContextIDs)),
 	}
 
 	lookup := dec.Calls[call.Key()]
 	if lookup != nil && lookup.Task != nil {
 		return dec.planBeginRetry(nil)
 	}
-	return dec.lookUpOnce([]Call{call})
+	return dec.planLookupOnce([]Call{call})
 }

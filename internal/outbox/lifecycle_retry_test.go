@@ -487,7 +487,7 @@ func TestRequestedRetry(t *testing.T) {
 				Number:          1,
 				EarlierTasks:    1,
 				EarlierAttempts: 1,
-				IsRequested:     true,
+				Requested:       true,
 				Request:         1,
 				Author:          "anna",
 			}),
@@ -587,7 +587,7 @@ func TestRefusedRetryRequest(t *testing.T) {
 				t.Error("the job counts as unfinished")
 			}
 			u, _ := Next(c.world.state()).(Update)
-			if e := u.Event; e == nil || !e.IsWarning || e.Reason != "RetryRefused" ||
+			if e := u.Event; e == nil || !e.Warning || e.Reason != "RetryRefused" ||
 				!strings.Contains(e.Message, c.why) || u.Status.Phase != d.Status.Phase {
 				t.Errorf("the phase becomes %q with the Event %+v, want a RetryRefused with %q", u.Status.Phase, e, c.why)
 			}

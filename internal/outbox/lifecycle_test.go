@@ -87,7 +87,7 @@ func (w *world) marked() *world {
 // askedAgain adds a further question to the job.
 func (w *world) askedAgain() *world {
 	s := &w.Related.Job.Status
-	next := v1alpha1.Question{Number: countQuestions(s) + 1}
+	next := v1alpha1.Question{Number: questionCount(s) + 1}
 	next.Digest = digestQuestion(s.TaskID, &next)
 	s.Questions = append(s.Questions, next)
 	return w
@@ -302,7 +302,7 @@ func replyRows() []row {
 		w.Result.Task = &wire.Task{ID: "t-5a", State: state}
 		return w
 	}
-	late := timeout + settle
+	late := timeout + consistencyDelay
 	asksStill := func(w *world, history ...string) *world {
 		w.at(late).task(wire.GetTask, "t-5a", input, start)
 		w.Result.Task.History = history
@@ -728,7 +728,7 @@ func endRows() []row {
 		},
 		{
 			name:    "another task under the taskId isn't canceled but polled",
-			world:   withForeignTask(canceling(), wire.CancelTask, 0),
+			world:   withMismatchedTask(canceling(), wire.CancelTask, 0),
 			want:    Wait{},
 			phase:   v1alpha1.PhaseWorking,
 			reason:  v1alpha1.ReasonCanceling,
@@ -736,7 +736,7 @@ func endRows() []row {
 		},
 		{
 			name:    "another task that a poll shows under the taskId isn't canceled",
-			world:   withForeignTask(canceling(), wire.GetTask, time.Second),
+			world:   withMismatchedTask(canceling(), wire.GetTask, time.Second),
 			want:    Wait{},
 			phase:   v1alpha1.PhaseWorking,
 			reason:  v1alpha1.ReasonCanceling,
@@ -1017,7 +1017,7 @@ func deletionRows() []row {
 		},
 		{
 			name:   "a deleted Delegation waits while the agent shows another task under the taskId",
-			world:  withForeignTask(deleted(), wire.CancelTask, 10*time.Second),
+			world:  withMismatchedTask(deleted(), wire.CancelTask, 10*time.Second),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseWorking,
@@ -1025,7 +1025,7 @@ func deletionRows() []row {
 		},
 		{
 			name:   "a deleted Delegation loses its finalizer if the agent shows another task under the taskId for a minute",
-			world:  withForeignTask(deleted(), wire.CancelTask, time.Minute),
+			world:  withMismatchedTask(deleted(), wire.CancelTask, time.Minute),
 			want:   RemoveFinalizer{},
 			phase:  v1alpha1.PhaseWorking,
 			reason: "Working",

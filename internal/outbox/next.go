@@ -25,7 +25,7 @@ func Next(state State) Step {
 func (dec *decision) planLifecycle() Step {
 	// The status still describes the previous retry, so nothing can be decided from it.
 	if dec.record.Lifecycle == record.RetryBegun {
-		return jobDecision{dec}.resetStatus()
+		return jobDecision{dec}.planStatusReset()
 	}
 
 	// Duplicate tasks are canceled in every other state, because they may be doing the work a second time.
@@ -51,12 +51,12 @@ func (dec *decision) planUnfinished() Step {
 	}
 
 	if dec.record.Delivery == record.EndedLocally {
-		return dec.restoreEnd()
+		return dec.planEndRestore()
 	}
 
-	resolution := dec.findResolution()
+	resolution := dec.applicableResolution()
 	if resolution != nil && resolution.Action.Ends() {
-		return dec.endOnRequest(resolution)
+		return dec.planRequestedEnd(resolution)
 	}
 
 	if dec.Delegation.DeletionTimestamp != nil {
@@ -70,7 +70,7 @@ func (dec *decision) planUnfinished() Step {
 func (dec *decision) planDelivery() Step {
 	switch dec.record.Delivery {
 	case record.Fresh:
-		return dec.reportLongWait(dec.planSend(firstAttempt))
+		return dec.planLongWait(dec.planSend(firstAttempt))
 	case record.Accepted:
 		// Only jobs get this far. A reply is finished as soon as the agent accepts it.
 		return jobDecision{dec}.planTask()
@@ -79,7 +79,7 @@ func (dec *decision) planDelivery() Step {
 	case record.TaskEnded:
 		return jobDecision{dec}.planRetry()
 	case record.Unreadable:
-		return dec.reportInDoubt(dec.explain(textJournalBroken, "error", dec.record.JournalError.Error()), Wait{})
+		return dec.planInDoubt(dec.explain(textJournalBroken, "error", dec.record.JournalError.Error()), Wait{})
 	default:
 		return dec.planAfterAttempt()
 	}
@@ -89,7 +89,7 @@ func (dec *decision) planDelivery() Step {
 // up to date with the attempt's outcome and with the journal.
 func (dec *decision) planAfterAttempt() Step {
 	// How the attempt can be recovered depends on whether the body is still the same.
-	if dec.Body.IsMissing && dec.mayNeedReplay() {
+	if dec.Body.Missing && dec.mayNeedReplay() {
 		return dec.planBuildMessage()
 	}
 
@@ -99,7 +99,7 @@ func (dec *decision) planAfterAttempt() Step {
 
 	journaled := dec.record.Resolution
 	if journaled != nil && !isSameResolution(journaled, dec.status.Delivery.Resolution) {
-		return dec.restoreResolution()
+		return dec.planResolutionRestore()
 	}
 
 	switch dec.record.Delivery {

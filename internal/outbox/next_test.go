@@ -415,7 +415,7 @@ func recoveryRows() []row {
 		},
 		{
 			name: "a message that a deduplicating agent lost track of is Unknown if a BestEffort lookup doesn't find it",
-			world: newWorld().deduplicating().recorded(1, wire.Unresolved).at(timeout+settle).
+			world: newWorld().deduplicating().recorded(1, wire.Unresolved).at(timeout+consistencyDelay).
 				result(wire.ListTasks, wire.Absent),
 			want:   Wait{},
 			writes: 1,
@@ -426,7 +426,7 @@ func recoveryRows() []row {
 		{
 			name: "a message that a deduplicating agent lost track of is Undelivered if an Authoritative lookup doesn't find it",
 			world: newWorld().deduplicating().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Unresolved).
-				at(timeout+settle).result(wire.ListTasks, wire.Absent),
+				at(timeout+consistencyDelay).result(wire.ListTasks, wire.Absent),
 			want:    Wait{},
 			writes:  1,
 			phase:   v1alpha1.PhaseUndelivered,
@@ -478,7 +478,7 @@ func recoveryRows() []row {
 		},
 		{
 			name:   "a message that isn't found after the consistency delay is Unknown",
-			world:  ambiguous(newWorld()).at(timeout+settle).result(wire.ListTasks, wire.Absent),
+			world:  ambiguous(newWorld()).at(timeout+consistencyDelay).result(wire.ListTasks, wire.Absent),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseUnknown,
@@ -487,7 +487,7 @@ func recoveryRows() []row {
 		},
 		{
 			name: "a message that an Authoritative lookup doesn't find is sent again",
-			world: ambiguous(newWorld().lookup(v1alpha1.LookupAuthoritative)).at(timeout+settle).
+			world: ambiguous(newWorld().lookup(v1alpha1.LookupAuthoritative)).at(timeout+consistencyDelay).
 				result(wire.ListTasks, wire.Absent),
 			want:   Call{Operation: wire.SendMessage},
 			writes: 1,
@@ -629,7 +629,7 @@ func spoiled(w *world) *world {
 }
 
 func historyMissing() *world {
-	w := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(timeout+settle).
+	w := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(timeout+consistencyDelay).
 		result(wire.ListTasks, wire.Absent)
 	w.Result.Code = wire.CodeHistoryMissing
 	return w
@@ -644,14 +644,14 @@ func removedJournal() *world {
 }
 
 func unknownFor(d time.Duration) *world {
-	w := newWorld().recorded(1, wire.Ambiguous).at(timeout+settle).result(wire.ListTasks, wire.Absent)
+	w := newWorld().recorded(1, wire.Ambiguous).at(timeout+consistencyDelay).result(wire.ListTasks, wire.Absent)
 	w.write()
 	w.Calls = nil
-	return w.at(timeout + settle + d)
+	return w.at(timeout + consistencyDelay + d)
 }
 
-// withForeignTask has an agent that has shown another task under the Delegation's taskId for some time.
-func withForeignTask(w *world, call wire.Operation, since time.Duration) *world {
+// withMismatchedTask has an agent that has shown another task under the Delegation's taskId for some time.
+func withMismatchedTask(w *world, call wire.Operation, since time.Duration) *world {
 	w.result(call, wire.Absent).code(wire.CodeTaskMismatch)
 	w.Result.Detail, w.Result.Since = "the agent shows another task", w.Now.Add(-since)
 	return w
@@ -673,7 +673,7 @@ func boundRows() []row {
 	away := working()
 	away.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	refreshing := working()
-	refreshing.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", IsTransient: true}
+	refreshing.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", Transient: true}
 	done := newWorld().bound(v1alpha1.TaskStateCompleted).at(time.Hour)
 	edited := newWorld().bound(v1alpha1.TaskStateCompleted)
 	edited.Delegation.Generation = 2
@@ -843,7 +843,7 @@ func boundRows() []row {
 		},
 		{
 			name:   "a Delegation fails if the agent shows another task under the taskId for a minute",
-			world:  withForeignTask(working(), wire.GetTask, time.Minute),
+			world:  withMismatchedTask(working(), wire.GetTask, time.Minute),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseFailed,
@@ -1100,7 +1100,7 @@ func anHour(t *testing.T, w *world, outcome wire.Outcome, retryAfter time.Durati
 			}
 			sent = append(sent, w.Now)
 			step.Attempt.Started, step.Attempt.Deadline = w.Now, w.Now.Add(step.Timeout)
-			if err := record.WriteJournal(w.Delegation, record.Journal{Attempt: &step.Attempt}); err != nil {
+			if err := record.SetJournal(w.Delegation, record.Journal{Attempt: &step.Attempt}); err != nil {
 				t.Fatal(err)
 			}
 			w.result(wire.SendMessage, outcome)

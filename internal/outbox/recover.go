@@ -134,17 +134,17 @@ func (dec *decision) planConsistentRead(call Call) (*CallResult, Step) {
 
 	result, step := dec.planCall(call, dec.recoveryCallExpiry)
 	if _, waiting := step.(Wait); waiting && !dec.isAttemptInStatus() {
-		return nil, dec.reportRecovery(step)
+		return nil, dec.planRecoveryStatus(step)
 	}
 	if step != nil {
 		return nil, step
 	}
 
 	if !result.isConclusive() {
-		return nil, dec.reportInDoubt(dec.explainFailedRecoveryCall(result.CallResult), result.untilNext)
+		return nil, dec.planInDoubt(dec.explainFailedRecoveryCall(result.CallResult), result.untilNext)
 	}
 	if result.Started.Before(dec.consistencyTime()) {
-		return nil, dec.reportRecovery(result.untilNext)
+		return nil, dec.planRecoveryStatus(result.untilNext)
 	}
 
 	return result.CallResult, nil
@@ -159,7 +159,7 @@ func (dec *decision) planFirstRecoveryCall(call Call) Step {
 		return call
 	}
 
-	return dec.reportRecovery(call)
+	return dec.planRecoveryStatus(call)
 }
 
 // recoveryCallExpiry returns when to repeat a lookup or poll for an attempt in doubt.
@@ -174,7 +174,7 @@ func (dec *decision) recoveryCallExpiry(result *CallResult) time.Time {
 		return earliest(backoffEnd, dec.consistencyTime())
 	case result.Outcome == wire.Accepted:
 		// The decision needs the task itself, which isn't kept between reconciles.
-		return dec.inEachPass(result)
+		return dec.afterReconcile(result)
 	default:
 		return time.Time{}
 	}
@@ -183,23 +183,23 @@ func (dec *decision) recoveryCallExpiry(result *CallResult) time.Time {
 // planNotAccepted returns the Update for a message that provably didn't arrive, and so may be sent again.
 func (dec *decision) planNotAccepted(evidence string) Step {
 	draft := dec.newDraft()
-	dec.recordAttempt(draft)
+	dec.applyAttempt(draft)
 	draft.Delivery.State = v1alpha1.DeliveryNotAccepted
 
-	if dec.hasLastError(wire.CodeCopyUnresolved) {
+	if dec.hasLastError(wire.CodeReplayUnresolved) {
 		// A deduplicating agent that has lost track of a message won't accept it again, so the Delegation ends.
-		draft.report(dec.explain(textCopyUnresolved, "message", dec.envelope.MessageID))
+		draft.applyReport(dec.explain(textReplayUnresolved, "message", dec.envelope.MessageID))
 		return dec.planUpdate(draft, Wait{})
 	}
 
 	draft.Delivery.LastError = v1alpha1.DeliveryError{Code: wire.CodeMessageNotFound, Message: evidence}
-	draft.report(dec.explain(textNeverArrived))
+	draft.applyReport(dec.explain(textNeverArrived))
 	return dec.planUpdate(draft, Wait{})
 }
 
 // planLastLookup ends the recovery at the delivery deadline, after one more lookup.
 func (dec *decision) planLastLookup() Step {
-	if step := dec.lookUpOnce(dec.listRecoveryCalls()); step != nil {
+	if step := dec.planLookupOnce(dec.recoveryCalls()); step != nil {
 		return step
 	}
 	return dec.planResendOrUnknown()
@@ -209,7 +209,7 @@ func (dec *decision) planLastLookup() Step {
 func (dec *decision) planRecoveryEnd() Step {
 	attemptEnd := dec.attemptEnd()
 	if dec.Now.Before(attemptEnd) {
-		return dec.reportRecovery(Wait{Until: attemptEnd})
+		return dec.planRecoveryStatus(Wait{Until: attemptEnd})
 	}
 	return dec.planResendOrUnknown()
 }
@@ -233,18 +233,18 @@ func (dec *decision) planResendOrUnknown() Step {
 	stillDeduplicated := dec.usedCurrentEndpoint() && dec.Now.Before(dec.lastReplayTime())
 	if stillWanted && stillDeduplicated {
 		if problem := dec.checkReplay(); problem != nil {
-			return limitWait(dec.holdOrEnd(problem), dec.lastReplayTime())
+			return limitWait(dec.planHoldOrEnd(problem), dec.lastReplayTime())
 		}
 	}
 
 	if dec.record.End != nil {
-		return dec.restoreEnd()
+		return dec.planEndRestore()
 	}
-	if stillWanted && dec.resendsUnknown() && dec.record.CountAttempts() <= maxResends {
+	if stillWanted && dec.resendsUnknown() && dec.record.AttemptsInRetry() <= maxResends {
 		return dec.planAutomaticResend()
 	}
 
-	return dec.recordUnknown(textUnknown)
+	return dec.planUnknown(textUnknown)
 }
 
 // resendsUnknown reports whether onUnknown: Resend applies. It doesn't apply to an attempt that was restored from a
@@ -257,19 +257,19 @@ func (dec *decision) resendsUnknown() bool {
 func (dec *decision) planAutomaticResend() Step {
 	due := dec.attempt.Started.Add(dec.backoff(inDoubtBackoff))
 	if dec.Now.Before(due) {
-		return dec.reportRecovery(Wait{Until: dec.capAtDeadline(due)})
+		return dec.planRecoveryStatus(Wait{Until: dec.capAtDeadline(due)})
 	}
 	return dec.planSend(resendAttempt)
 }
 
-// recordUnknown returns the Update that makes the message Unknown, with the evidence that the user needs to resolve it.
-func (dec *decision) recordUnknown(template text) Step {
+// planUnknown returns the Update that makes the message Unknown, with the evidence that the user needs to resolve it.
+func (dec *decision) planUnknown(template text) Step {
 	evidence := dec.lookupEvidence() + dec.lastErrorEvidence()
 
 	draft := dec.newDraft()
-	dec.recordAttempt(draft)
+	dec.applyAttempt(draft)
 	draft.Delivery.State = v1alpha1.DeliveryOpen
-	draft.report(dec.explain(template, "message", dec.envelope.MessageID, "evidence", evidence))
+	draft.applyReport(dec.explain(template, "message", dec.envelope.MessageID, "evidence", evidence))
 
 	return dec.planUpdate(draft, Wait{})
 }

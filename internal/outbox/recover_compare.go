@@ -17,17 +17,17 @@ import (
 
 // checkSameMessage returns a problem if the task was created for a different message, and so must not be bound.
 func (dec *decision) checkSameMessage(task *wire.Task) *record.Report {
-	difference := dec.findDifference(task)
+	difference := dec.differenceFrom(task)
 	if difference == "" {
 		return nil
 	}
 	return dec.explain(textOtherMessage, "task", task.ID, "message", dec.envelope.MessageID, "difference", difference)
 }
 
-// findDifference describes how the message differs from its entry in the task's history. It returns "" if they match,
+// differenceFrom describes how the message differs from its entry in the task's history. It returns "" if they match,
 // or if the history shows too little to tell.
-func (dec *decision) findDifference(task *wire.Task) string {
-	shown := task.FindUserMessage(dec.envelope.MessageID).Content
+func (dec *decision) differenceFrom(task *wire.Task) string {
+	shown := task.UserMessage(dec.envelope.MessageID).Content
 	own := dec.Body.Content
 
 	if knownToDiffer(shown.Message, own.Message) {
@@ -64,7 +64,7 @@ func (dec *decision) hasInputs() bool {
 // planMismatch handles a result with the task of a different message. It returns nil if there is nothing to record.
 func (dec *decision) planMismatch(result *CallResult, mismatch *record.Report) Step {
 	// The result is no evidence of acceptance, but the job of a reply may have some.
-	if step := dec.kind.accept(nil); step != nil {
+	if step := dec.kind.planAccepted(nil); step != nil {
 		return step
 	}
 
@@ -79,7 +79,7 @@ func (dec *decision) planMismatch(result *CallResult, mismatch *record.Report) S
 	}
 
 	draft := dec.newDraft()
-	dec.recordAttempt(draft)
+	dec.applyAttempt(draft)
 	dec.applyMismatch(draft, result, mismatch)
 
 	return cmp.Or[Step](dec.planUpdateWithOutcome(draft), Wait{})
@@ -93,14 +93,14 @@ func (dec *decision) applyMismatch(draft *statusDraft, result *CallResult, misma
 	if dec.mayHaveStartedSecondTask(result) {
 		evidence := "task " + result.Task.ID + " has the messageId, but isn't known to have this content"
 		draft.Delivery.State = v1alpha1.DeliveryOpen
-		draft.report(dec.explain(textUnknown, "message", dec.envelope.MessageID, "evidence", evidence))
+		draft.applyReport(dec.explain(textUnknown, "message", dec.envelope.MessageID, "evidence", evidence))
 		return
 	}
 
 	if dec.attempt != nil {
 		draft.Delivery.State = v1alpha1.DeliveryNotAccepted
 	}
-	draft.report(mismatch)
+	draft.applyReport(mismatch)
 }
 
 // mayHaveStartedSecondTask reports whether an attempt may have started a task besides the mismatched one in result.
@@ -150,7 +150,7 @@ func (dec *decision) isEarlierTask(task *wire.Task) bool {
 
 // showsSameMessage reports whether the task's history proves that the entire message is the same.
 func (dec *decision) showsSameMessage(task *wire.Task) bool {
-	shown := task.FindUserMessage(dec.envelope.MessageID).Content
+	shown := task.UserMessage(dec.envelope.MessageID).Content
 	own := dec.Body.Content
 	message := dec.spec.Message
 

@@ -143,7 +143,7 @@ func TestLookupsAndPromisesHoldOnlyForOneCaller(t *testing.T) {
 
 func TestAbsenceIsProofOnlyIfNothingSuggestsAnArrival(t *testing.T) {
 	const authoritative = v1alpha1.LookupAuthoritative
-	const consistent = timeout + settle
+	const consistent = timeout + consistencyDelay
 	lost := newWorld().lookup(authoritative).recorded(1, wire.Ambiguous).at(consistent)
 	responded := newWorld().lookup(authoritative).journalled(1).result(wire.SendMessage, wire.Accepted)
 	responded.Result.DirectMessage = new("paid")

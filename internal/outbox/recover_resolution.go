@@ -21,8 +21,8 @@ import (
 // unknownLookupInterval is the time between lookups of an Unknown message, whose task may still turn up.
 const unknownLookupInterval = 10 * time.Minute
 
-// findResolution returns spec.resolution if it applies to the Delegation in its current state, and nil otherwise.
-func (dec *decision) findResolution() *v1alpha1.Resolution {
+// applicableResolution returns spec.resolution if it applies to the Delegation in its current state, and nil otherwise.
+func (dec *decision) applicableResolution() *v1alpha1.Resolution {
 	resolution := dec.spec.Resolution
 	if resolution == nil || dec.record.ExplainRefusedResolution(*resolution) != "" {
 		return nil
@@ -35,21 +35,21 @@ func (dec *decision) findResolution() *v1alpha1.Resolution {
 	return resolution
 }
 
-// endOnRequest carries out Done or Abandon. It plans no call, because the agent may be gone.
-func (dec *decision) endOnRequest(resolution *v1alpha1.Resolution) Step {
+// planRequestedEnd carries out Done or Abandon. It plans no call, because the agent may be gone.
+func (dec *decision) planRequestedEnd(resolution *v1alpha1.Resolution) Step {
 	draft := dec.newDraft()
 
 	template := textAbandoned
 	if resolution.Action == v1alpha1.ResolutionDone {
 		template = textDone
-		step := dec.kind.markDone(draft)
+		step := dec.kind.planMarkDone(draft)
 		if step != nil {
 			return step
 		}
 	}
 
 	if draft.TaskID == "" {
-		dec.recordAttempt(draft)
+		dec.applyAttempt(draft)
 		draft.Delivery.State = v1alpha1.DeliveryOpen
 	}
 
@@ -61,7 +61,7 @@ func (dec *decision) endOnRequest(resolution *v1alpha1.Resolution) Step {
 // planResolution returns the step for an Unknown message. It carries out Adopt or Resend, and keeps looking the message
 // up as long as no resolution applies.
 func (dec *decision) planResolution() Step {
-	resolution := dec.findResolution()
+	resolution := dec.applicableResolution()
 	if resolution == nil {
 		return cmp.Or(dec.planIgnoredResolution(), dec.planUnknownLookup())
 	}
@@ -74,24 +74,24 @@ func (dec *decision) planResolution() Step {
 		why := "the message, or the job that it replies to, was canceled, so it is never sent again"
 		return dec.planRefusedResolution(why)
 	}
-	return dec.recordResend(resolution)
+	return dec.planResendStatus(resolution)
 }
 
 // planIgnoredResolution returns the update that explains why spec.resolution is ignored. It returns nil if the status
 // already explains that, or if the resolution was carried out.
 func (dec *decision) planIgnoredResolution() Step {
 	resolution := dec.spec.Resolution
-	if resolution == nil || dec.record.IsCarriedOut(*resolution) {
+	if resolution == nil || dec.record.IsApplied(*resolution) {
 		return nil
 	}
 
 	why := "spec.resolution is ignored: " + dec.record.ExplainRefusedResolution(*resolution)
-	return dec.planStillUnknown(dec.explain(textRefusedDecision, "why", why), nil)
+	return dec.planStillUnknown(dec.explain(textRefusedResolution, "why", why), nil)
 }
 
 // planUnknownLookup plans a lookup of an Unknown message every unknownLookupInterval.
 func (dec *decision) planUnknownLookup() Step {
-	calls := dec.listRecoveryCalls()
+	calls := dec.recoveryCalls()
 	if dec.Agent.Problem != nil || len(calls) == 0 {
 		return Wait{}
 	}
@@ -105,12 +105,12 @@ func (dec *decision) planUnknownLookup() Step {
 	return lookup.untilNext
 }
 
-// recordResend returns the update that acknowledges a Resend. The resulting attempt gets the next number, so any
+// planResendStatus returns the update that acknowledges a Resend. The resulting attempt gets the next number, so any
 // attempt after it needs a new resolution.
-func (dec *decision) recordResend(resolution *v1alpha1.Resolution) Step {
+func (dec *decision) planResendStatus(resolution *v1alpha1.Resolution) Step {
 	draft := dec.newDraft()
 	dec.setResolution(draft, resolution)
-	draft.report(dec.explainResolution(textResending, draft))
+	draft.applyReport(dec.explainResolution(textResending, draft))
 
 	return dec.planUpdate(draft, Wait{})
 }
@@ -123,24 +123,24 @@ func (dec *decision) planResend() Step {
 	return dec.planSend(resendAttempt)
 }
 
-// restoreResolution returns the update that copies the journal's resolution to the status, after a restore or a crash
+// planResolutionRestore returns the update that copies the journal's resolution to the status, after a restore or a crash
 // between the two writes. Without it, a Resend would be carried out twice.
-func (dec *decision) restoreResolution() Step {
+func (dec *decision) planResolutionRestore() Step {
 	draft := dec.newDraft()
 
 	statusLost := draft.Phase == ""
 	if statusLost {
 		// The outcome of the attempt was lost along with the status.
-		dec.recordAttempt(draft)
+		dec.applyAttempt(draft)
 		draft.Delivery.State = v1alpha1.DeliveryOpen
 	}
 
 	resolution := draft.Delivery.Resolution
 	resendPending := resolution.Action == v1alpha1.ResolutionResend && resolution.Attempt == dec.attempt.Number
 	if resendPending {
-		draft.report(dec.explainResolution(textResending, draft))
+		draft.applyReport(dec.explainResolution(textResending, draft))
 	} else if statusLost {
-		draft.report(dec.explainRecovery(""))
+		draft.applyReport(dec.explainRecovery(""))
 	}
 
 	return dec.planUpdate(draft, Wait{})
@@ -158,7 +158,7 @@ func (dec *decision) planAdoption(resolution *v1alpha1.Resolution) Step {
 	}
 
 	found := poll.Outcome == wire.Accepted
-	if found && dec.Body.IsMissing {
+	if found && dec.Body.Missing {
 		// The task has to be compared with the message.
 		return BuildMessage{}
 	}
@@ -169,20 +169,20 @@ func (dec *decision) planAdoption(resolution *v1alpha1.Resolution) Step {
 	draft := dec.newDraft()
 	dec.setResolution(draft, resolution)
 	draft.RecoveredBy = v1alpha1.RecoveredByResolution
-	return dec.kind.bindTask(draft, poll.CallResult)
+	return dec.kind.planBind(draft, poll.CallResult)
 }
 
 // nextAdoptionPoll returns when the task to adopt has to be polled again.
 func (dec *decision) nextAdoptionPoll(last *CallResult) time.Time {
-	specChangedSince := last.isFromEarlierPass && dec.status.ObservedGeneration != dec.Delegation.Generation
+	specChangedSince := last.fromEarlierReconcile && dec.status.ObservedGeneration != dec.Delegation.Generation
 	if last.Outcome == wire.Accepted || specChangedSince {
-		return dec.inEachPass(last)
+		return dec.afterReconcile(last)
 	}
 
 	if last.isDefiniteResponse() {
 		return last.At.Add(unknownLookupInterval)
 	}
-	return withGrowingPauses(last)
+	return afterBackoff(last)
 }
 
 // mayAdopt reports whether the task that the user has named can belong to the message.
@@ -194,7 +194,7 @@ func (dec *decision) mayAdopt(task *wire.Task) bool {
 
 	// The user may overrule a text mismatch, but not a digest mismatch.
 	messageID := dec.envelope.MessageID
-	if dec.findDifference(task) != "" && task.FindUserMessage(messageID).Content.Message != "" {
+	if dec.differenceFrom(task) != "" && task.UserMessage(messageID).Content.Message != "" {
 		return false
 	}
 
@@ -231,13 +231,13 @@ func (dec *decision) planFailedAdoption(taskID string, poll freshResult) Step {
 // planRefusedResolution returns the update that explains why spec.resolution can't be carried out. The message stays
 // Unknown, so the user can correct the resolution.
 func (dec *decision) planRefusedResolution(why string) Step {
-	return dec.planStillUnknown(dec.explain(textRefusedDecision, "why", why), Wait{})
+	return dec.planStillUnknown(dec.explain(textRefusedResolution, "why", why), Wait{})
 }
 
 // planStillUnknown returns the update that publishes a report and keeps the Unknown phase.
 func (dec *decision) planStillUnknown(report *record.Report, ifUnchanged Step) Step {
 	draft := dec.newDraft()
-	draft.report(inPhase(report, v1alpha1.PhaseUnknown))
+	draft.applyReport(inPhase(report, v1alpha1.PhaseUnknown))
 	return dec.planUpdate(draft, ifUnchanged)
 }
 

@@ -26,16 +26,16 @@ func (replyDecision) mayHavePredecessor() bool {
 	return false
 }
 
-// listLookups returns the calls that search for the reply in the task that asked its question, since a digest belongs
+// lookupCalls returns the calls that search for the reply in the task that asked its question, since a digest belongs
 // to a single task. If the latest task doesn't have the question, any of the job's tasks may have asked it.
-func (dec replyDecision) listLookups() []Call {
+func (dec replyDecision) lookupCalls() []Call {
 	job := dec.Related.Job
 	if !isJob(job) || dec.hasOtherAgent(job) {
 		return nil
 	}
 
 	taskIDs := job.Tasks
-	if dec.findQuestion() != nil {
+	if dec.targetQuestion() != nil {
 		taskIDs = []string{job.TaskID}
 	}
 
@@ -53,7 +53,7 @@ func (dec replyDecision) listLookups() []Call {
 
 // isWithdrawn reports whether the reply or its job was canceled or deleted.
 func (dec replyDecision) isWithdrawn() bool {
-	return dec.record.IsStopped() || dec.Related.Job == nil || dec.Related.Job.IsStopped
+	return dec.record.IsStopped() || dec.Related.Job == nil || dec.Related.Job.Stopped
 }
 
 // isOutdated reports whether the task has moved on to another question since the reply was attempted. If the first
@@ -80,7 +80,7 @@ func (dec replyDecision) isQuestionOpen() bool {
 
 // requireOpenQuestion holds back or rejects an unsent reply unless the job's status allows it to answer its question.
 func (dec replyDecision) requireOpenQuestion() Step {
-	return dec.holdOrEnd(firstProblem(dec.checkJob, dec.checkQuestion))
+	return dec.planHoldOrEnd(firstProblem(dec.checkJob, dec.checkQuestion))
 }
 
 // requireQuestionForResend allows a resend only while the question is still open, because the agent could otherwise
@@ -93,7 +93,7 @@ func (dec replyDecision) requireQuestionForResend() Step {
 		return dec.planUnknownReply()
 	}
 
-	return dec.holdOrEnd(dec.checkQuestion())
+	return dec.planHoldOrEnd(dec.checkQuestion())
 }
 
 // checkQuestion returns the reason why, according to the job's status, the task can't take the reply now.
@@ -102,7 +102,7 @@ func (dec replyDecision) checkQuestion() *record.Report {
 	if job.HasTaskEnded() {
 		return dec.explainNoOpenTask(job)
 	}
-	if job.IsStopped {
+	if job.Stopped {
 		return dec.explain(textJobCanceled, "target", job.Name)
 	}
 	if !dec.isQuestionOpen() {
@@ -117,7 +117,7 @@ func (dec replyDecision) checkQuestion() *record.Report {
 
 // explainClosedQuestion describes what the job is doing instead of asking the reply's question.
 func (dec replyDecision) explainClosedQuestion() *record.Report {
-	question := dec.findQuestion()
+	question := dec.targetQuestion()
 	if question != nil && question.IsReplied() {
 		return dec.explain(textLostQuestion, "other", question.Reply.Name)
 	}
@@ -126,7 +126,7 @@ func (dec replyDecision) explainClosedQuestion() *record.Report {
 	if open := job.OpenQuestion(); open != nil {
 		return dec.explain(textOtherQuestion, "question", open.Preview, "target", job.Name)
 	}
-	return dec.explain(textNoQuestion, "state", spellState(job.State))
+	return dec.explain(textNoQuestion, "state", statePhrase(job.State))
 }
 
 // checkSelfApproval enforces the RemoteAgent's spec.preventSelfApproval. It relies on the admission policy that
@@ -152,5 +152,5 @@ func (dec replyDecision) planUnknownReply() Step {
 	if dec.Now.Before(dec.attempt.Deadline) {
 		return Wait{Until: dec.attempt.Deadline}
 	}
-	return dec.recordUnknown(textUnknownReply)
+	return dec.planUnknown(textUnknownReply)
 }

@@ -13,9 +13,9 @@ import (
 // This file ensures that each question gets only one reply. Before it is sent, a reply claims the question in the job's
 // status. If two replies try that concurrently, one of the updates fails with a conflict.
 
-// claimQuestion returns the job update that reserves the open question for this reply, or nil if there is nothing left
+// requireClaim returns the job update that reserves the open question for this reply, or nil if there is nothing left
 // to claim.
-func (dec replyDecision) claimQuestion() Step {
+func (dec replyDecision) requireClaim() Step {
 	if !dec.isQuestionOpen() || dec.hasOpenQuestionClaim() {
 		return nil
 	}
@@ -62,7 +62,7 @@ func (dec replyDecision) ownClaim() *record.Claim {
 	if dec.Related.Job == nil {
 		return nil
 	}
-	return dec.Related.Job.FindClaimOf(dec.Delegation.UID)
+	return dec.Related.Job.ClaimOf(dec.Delegation.UID)
 }
 
 // hasOpenQuestionClaim reports whether this reply has claimed the job's open question, which must exist.
@@ -112,9 +112,9 @@ func (dec replyDecision) checkEarlierReplies() *record.Report {
 	return dec.explain(textOlderReply, "other", oldest.Name)
 }
 
-// yieldToOtherClaim prevents a replay if another reply holds the claim. That can happen after a restore without the
+// requireNoOtherClaim prevents a replay if another reply holds the claim. That can happen after a restore without the
 // status has dropped this reply's claim.
-func (dec replyDecision) yieldToOtherClaim() Step {
+func (dec replyDecision) requireNoOtherClaim() Step {
 	if dec.Related.Job.OpenQuestion() != nil && dec.checkClaim() != nil {
 		return dec.planUnknownReply()
 	}

@@ -18,10 +18,10 @@ import (
 // backoff, they take about five minutes.
 const maxBusyAttempts = 16
 
-// findAcceptance returns the call result that proves that the agent has the reply, or nil. Besides a response or a
+// proofOfAcceptance returns the call result that proves that the agent has the reply, or nil. Besides a response or a
 // lookup, that can be a poll whose task history contains the reply.
-func (dec replyDecision) findAcceptance() *CallResult {
-	if found := dec.findAcceptedOrListed(); found != nil {
+func (dec replyDecision) proofOfAcceptance() *CallResult {
+	if found := dec.acceptedOrListed(); found != nil {
 		return found
 	}
 	if dec.crossNamespaceIDs || dec.envelope.TaskID == "" {
@@ -47,25 +47,25 @@ func (dec replyDecision) isResponsePendingElsewhere(polled *wire.Task) bool {
 		return false
 	}
 
-	question := dec.findQuestion()
+	question := dec.targetQuestion()
 	asksNextQuestion := question != nil && polled.State.Interrupted() &&
 		knownToDiffer(fingerprintQuestion(polled).Message, question.Fingerprint.Message)
 	return len(polled.Artifacts) == 0 && !asksNextQuestion
 }
 
-// accept returns the next step toward completing the reply, or nil if neither a call nor the job's status proves that
+// planAccepted returns the next step toward completing the reply, or nil if neither a call nor the job's status proves that
 // the agent has accepted it.
-func (dec replyDecision) accept(found *CallResult) Step {
+func (dec replyDecision) planAccepted(found *CallResult) Step {
 	if found == nil {
 		return dec.planAcceptanceFromJob()
 	}
 
 	isResponse := found.Operation == wire.SendMessage
 	if isResponse && found.StoreError != "" {
-		return dec.reportUnstoredResponse(found)
+		return dec.planUnstoredResponse(found)
 	}
 
-	draft := dec.draftAcceptance(found)
+	draft := dec.newAcceptanceDraft(found)
 
 	inEarlierTask := found.Operation == wire.SearchTask && found.Task.ID != dec.envelope.TaskID
 	if inEarlierTask {
@@ -78,7 +78,7 @@ func (dec replyDecision) accept(found *CallResult) Step {
 		return dec.planUpdate(draft, nil)
 	}
 
-	return dec.bindTask(draft, found)
+	return dec.planBind(draft, found)
 }
 
 // planAcceptanceFromJob completes a reply whose acceptance is recorded only in the job's status. It returns nil if the
@@ -88,7 +88,7 @@ func (dec replyDecision) planAcceptanceFromJob() Step {
 		return nil
 	}
 
-	resolution := dec.findResolution()
+	resolution := dec.applicableResolution()
 	if resolution != nil && resolution.Action == v1alpha1.ResolutionDone {
 		return nil
 	}
@@ -111,8 +111,8 @@ func (dec replyDecision) mayMissConcurrentAttempt() bool {
 	return dec.ownClaim() != nil && !dec.isAcceptedInJob() && dec.record.IsUnsent()
 }
 
-// bindTask completes a reply that the agent has accepted, after passing the response on to the job.
-func (dec replyDecision) bindTask(draft *statusDraft, result *CallResult) Step {
+// planBind completes a reply that the agent has accepted, after passing the response on to the job.
+func (dec replyDecision) planBind(draft *statusDraft, result *CallResult) Step {
 	if step := dec.planJobUpdate(result); step != nil {
 		return step
 	}
@@ -126,7 +126,7 @@ func (dec replyDecision) bindTask(draft *statusDraft, result *CallResult) Step {
 
 // markReplyCompleted sets the task, the phase and the conditions of an accepted reply.
 func (dec replyDecision) markReplyCompleted(draft *statusDraft, result *CallResult) {
-	dec.recordAcceptance(draft)
+	dec.markAccepted(draft)
 	draft.TaskID = dec.envelope.TaskID
 	draft.ContextID = dec.envelope.ContextID
 
@@ -139,10 +139,10 @@ func (dec replyDecision) markReplyCompleted(draft *statusDraft, result *CallResu
 	jobName := dec.spec.Continues.Name
 	startedOtherTask := result.DirectMessage != nil && len(result.Others) > 0
 	if startedOtherTask {
-		draft.report(dec.explain(textReplyStartedTask, "task", result.Others[0], "target", jobName))
+		draft.applyReport(dec.explain(textReplyStartedTask, "task", result.Others[0], "target", jobName))
 		return
 	}
-	draft.report(dec.explain(textReplyAccepted, "task", draft.TaskID, "target", jobName))
+	draft.applyReport(dec.explain(textReplyAccepted, "task", draft.TaskID, "target", jobName))
 }
 
 // storesOwnResult reports whether the content of a response has to be stored with the reply itself.
@@ -156,8 +156,8 @@ func (dec replyDecision) storesOwnResult(result *CallResult) bool {
 	return result.Operation == wire.SendMessage && len(result.Task.Artifacts) > 0 && !dec.isAcceptedInJob()
 }
 
-// markDone returns the job update that marks the question as replied, as an empty response to the reply would.
-func (dec replyDecision) markDone(*statusDraft) Step {
+// planMarkDone returns the job update that marks the question as replied, as an empty response to the reply would.
+func (dec replyDecision) planMarkDone(*statusDraft) Step {
 	return dec.planJobUpdate(&CallResult{Operation: wire.SendMessage})
 }
 
@@ -172,7 +172,7 @@ func (dec replyDecision) planJobUpdate(result *CallResult) Step {
 
 	// Mark the question in a copy of the job.
 	marked := job.Record.DeepCopy()
-	question := record.FindQuestionOf(dec.Delegation, marked)
+	question := record.QuestionOf(dec.Delegation, marked)
 	if dec.ownClaim() == nil {
 		// A restore without the status drops the claim.
 		canReclaim := result.Operation == wire.SendMessage && dec.isQuestionOpen() && question.Reply == nil
@@ -200,7 +200,7 @@ func (dec replyDecision) planJobUpdate(result *CallResult) Step {
 		jobDec.setTask(draft, result, dec.envelope.MessageID)
 		hasContent = hasContent || hasEndOrQuestion(result.Task)
 	} else {
-		draft.report(jobDec.explainTask(draft))
+		draft.applyReport(jobDec.explainTask(draft))
 	}
 
 	update := Update{
@@ -213,30 +213,30 @@ func (dec replyDecision) planJobUpdate(result *CallResult) Step {
 	return UpdateJob{Job: job.Record.Delegation, Update: update}
 }
 
-// recordRefusal applies the agent's refusal of the reply to the draft. It goes by the state of the task, because agents
+// applyRefusal applies the agent's refusal of the reply to the draft. It goes by the state of the task, because agents
 // don't agree on which error to return.
-func (dec replyDecision) recordRefusal(draft *statusDraft, result *CallResult) {
+func (dec replyDecision) applyRefusal(draft *statusDraft, result *CallResult) {
 	task := result.Task
 
 	switch {
 	case task != nil && task.State.Terminal():
-		draft.report(dec.explain(textTaskEnded, "state", spellState(task.State), "target", dec.spec.Continues.Name))
+		draft.applyReport(dec.explain(textTaskEnded, "state", statePhrase(task.State), "target", dec.spec.Continues.Name))
 	case task != nil && isRefusedWhileBusy(result):
 		dec.markTaskBusy(draft, result)
 	default:
-		dec.recordFinalRefusal(draft, result)
+		dec.applyFinalRefusal(draft, result)
 	}
 }
 
 // markTaskBusy schedules another attempt of a reply that the task wasn't ready for.
 func (dec replyDecision) markTaskBusy(draft *statusDraft, result *CallResult) {
-	dec.planNextAttempt(draft, result, attemptBackoff)
+	dec.setNextAttemptTime(draft, result, attemptBackoff)
 
 	report := dec.explain(textTaskBusy, "code", result.Code)
 	if draft.Delivery.State == v1alpha1.DeliveryOpen {
 		report.Phase = v1alpha1.PhaseSending
 	}
-	draft.report(report)
+	draft.applyReport(report)
 }
 
 // isRefusedWhileBusy reports whether the agent refused a reply only because it was still working.

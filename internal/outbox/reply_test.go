@@ -90,7 +90,7 @@ func TestReplayOfAReplyIsWithheld(t *testing.T) {
 		change func(*world)
 		isSent bool
 	}{
-		"not while its question is open": {func(w *world) { read(w, input); w.Agent.IsShared = true }, true},
+		"not while its question is open": {func(w *world) { read(w, input); w.Agent.Shared = true }, true},
 		"if the task asks something else and shows no history": {func(w *world) {
 			w.Related.Job.Status = askingJob().Delegation.Status
 			w.readAgain().polled(askingTask(nextQuestion))
@@ -103,7 +103,7 @@ func TestReplayOfAReplyIsWithheld(t *testing.T) {
 		"if the task went on without it":       {func(w *world) { read(w, v1alpha1.TaskStateWorking) }, false},
 		"if the same words are a new question": {func(w *world) { read(w, input); w.askedAgain() }, false},
 		"if the task's ids are from the tenant's own agent": {func(w *world) {
-			w.Agent.IsShared, w.Related.Job.Spec.AgentRef.Name = true, "decoy"
+			w.Agent.Shared, w.Related.Job.Spec.AgentRef.Name = true, "decoy"
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -250,7 +250,7 @@ func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 			}
 			job := &mark.Update.Status
 			if isStored := mark.Update.Returned != nil; job.Phase != c.phase || isStored != c.isStored ||
-				countQuestions(job) != c.questions ||
+				questionCount(job) != c.questions ||
 				!job.Questions[0].IsReplied() {
 				t.Errorf("the job is %s with the questions %+v; the response is stored: %t", job.Phase, job.Questions, isStored)
 			}
@@ -594,7 +594,7 @@ func TestReplyAfterARestoreOrRebuild(t *testing.T) {
 		rejected("a reply to a repeated question is rejected if the task has gone on",
 			replyToJob(repeating).polled(askedAgain), "asks something else"),
 		resting("a reply waits while the task is too large to show its question",
-			replyToJob(askingJob()).polled(askingTask("", withoutMessage, func(t *wire.Task) { t.IsCutOff = true })),
+			replyToJob(askingJob()).polled(askingTask("", withoutMessage, func(t *wire.Task) { t.Truncated = true })),
 			v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable, names(wire.CodeResponseTooLarge)),
 		resting("no replay is sent if the poll shows another reply",
 			lost.polled(overtaken), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),

@@ -13,8 +13,8 @@ import (
 // This file confirms, right before each attempt of a reply, that the agent is still asking the reply's question. The
 // job's status isn't enough for that, since it is only as recent as the job's last poll or a restored backup.
 
-// verifyQuestion requires a fresh poll of the task, and compares the question in it with the reply's.
-func (dec replyDecision) verifyQuestion() Step {
+// requireVerifiedQuestion requires a fresh poll of the task, and compares the question in it with the reply's.
+func (dec replyDecision) requireVerifiedQuestion() Step {
 	call := Call{
 		Operation: wire.GetTask,
 		TaskID:    dec.envelope.TaskID,
@@ -25,7 +25,7 @@ func (dec replyDecision) verifyQuestion() Step {
 		return step
 	}
 
-	if poll.Task == nil || poll.Task.IsCutOff {
+	if poll.Task == nil || poll.Task.Truncated {
 		return dec.planUnreadableTask(poll)
 	}
 	if !dec.asksQuestion(poll.Task) {
@@ -40,7 +40,7 @@ func (dec replyDecision) beforeEachAttempt(poll *CallResult) time.Time {
 		return time.Time{}
 	}
 
-	truncated := poll.Task != nil && poll.Task.IsCutOff
+	truncated := poll.Task != nil && poll.Task.Truncated
 	if poll.Outcome != wire.Accepted || truncated {
 		return afterFailure(poll)
 	}
@@ -51,7 +51,7 @@ func (dec replyDecision) beforeEachAttempt(poll *CallResult) time.Time {
 		return dec.Now
 	}
 
-	return dec.inEachPass(poll)
+	return dec.afterReconcile(poll)
 }
 
 // asksQuestion reports whether a polled task is still asking exactly the reply's question.
@@ -81,7 +81,7 @@ func (dec replyDecision) asksQuestion(task *wire.Task) bool {
 // doubt may be sent again regardless.
 func (dec replyDecision) planQuestionGone(task *wire.Task) Step {
 	if dec.record.IsUnsent() {
-		return dec.holdOrEnd(dec.explainOtherState(task))
+		return dec.planHoldOrEnd(dec.explainOtherState(task))
 	}
 
 	// If the first attempt never arrived, this one would answer a different question.
@@ -100,9 +100,9 @@ func (dec replyDecision) explainOtherState(task *wire.Task) *record.Report {
 	case task.State.Interrupted():
 		return dec.explain(textOtherQuestion, "question", questionPreview(task, job.Store), "target", job.Name)
 	case task.State.Terminal():
-		return dec.explain(textTaskEnded, "state", spellState(task.State), "target", job.Name)
+		return dec.explain(textTaskEnded, "state", statePhrase(task.State), "target", job.Name)
 	default:
-		return dec.explain(textNoQuestion, "state", spellState(task.State))
+		return dec.explain(textNoQuestion, "state", statePhrase(task.State))
 	}
 }
 
@@ -113,13 +113,13 @@ func (dec replyDecision) planUnreadableTask(poll freshResult) Step {
 		return dec.planUnknownReply()
 	}
 	if dec.keepsFailing(poll.CallResult) {
-		return dec.reportHold(dec.explainLastingFailure(textCanNeverAsk, poll.CallResult), poll.untilNext)
+		return dec.planHold(dec.explainLastingFailure(textCanNeverAsk, poll.CallResult), poll.untilNext)
 	}
 	if !dec.record.IsUnsent() {
 		return poll.untilNext
 	}
 
-	return dec.reportNotSent(dec.explainUnreadableTask(poll.CallResult), poll.untilNext)
+	return dec.planNotSent(dec.explainUnreadableTask(poll.CallResult), poll.untilNext)
 }
 
 // explainUnreadableTask describes why a poll couldn't confirm the question.

@@ -157,8 +157,8 @@ func (dec *decision) endIfPastNotAfter() Step {
 		return cmp.Or(
 			dec.requireUsableAgent(),
 			dec.requireLookups(),
-			dec.holdOrEnd(dec.checkTargets()),
-			dec.holdOrEnd(report),
+			dec.planHoldOrEnd(dec.checkTargets()),
+			dec.planHoldOrEnd(report),
 		)
 	}
 
@@ -168,7 +168,7 @@ func (dec *decision) endIfPastNotAfter() Step {
 // notAfter returns spec.notAfter if it applies to the message, and zero otherwise. It applies to the first attempt, and
 // to an automatic retry for as long as that is unsent. It never applies to a retry that the user has requested.
 func (dec *decision) notAfter() time.Time {
-	if dec.spec.NotAfter == nil || dec.retry.IsRequested {
+	if dec.spec.NotAfter == nil || dec.retry.Requested {
 		return time.Time{}
 	}
 
@@ -183,10 +183,10 @@ func (dec *decision) notAfter() time.Time {
 // planEndAfterLookup ends a message that is recorded as unsent. The journal and the status may be outdated after a
 // restore, so the message is looked up first if the agent can be called.
 func (dec *decision) planEndAfterLookup(report *record.Report) Step {
-	if step := dec.lookUpOnce(dec.neededLookups()); step != nil {
+	if step := dec.planLookupOnce(dec.neededLookups()); step != nil {
 		return step
 	}
-	return dec.reportNotSent(report, Wait{})
+	return dec.planNotSent(report, Wait{})
 }
 
 // explainUndelivered adds a warning to the final report of an unsent message if an earlier Delegation may have sent the
@@ -214,7 +214,7 @@ func (dec *decision) explainUndelivered(report *record.Report) *record.Report {
 // that is a spec.notAfter that precedes the creation time.
 func (dec *decision) isReappliedManifest() bool {
 	createdExpired := dec.spec.NotAfter != nil && dec.spec.NotAfter.Before(&dec.Delegation.CreationTimestamp)
-	return createdExpired && dec.kind.mayHavePredecessor() && !dec.retry.IsRequested
+	return createdExpired && dec.kind.mayHavePredecessor() && !dec.retry.Requested
 }
 
 // requireCorrection holds back a message that went to the wrong endpoint, until the RemoteAgent is fixed or the user
@@ -223,8 +223,8 @@ func (dec *decision) requireCorrection() Step {
 	if !dec.hasLastError(wire.CodeWrongEndpoint) || dec.record.IsResendWanted() {
 		return nil
 	}
-	if resolution := dec.findResolution(); resolution != nil {
-		return dec.recordResend(resolution)
+	if resolution := dec.applicableResolution(); resolution != nil {
+		return dec.planResendStatus(resolution)
 	}
 
 	// Either the RemoteAgent has been changed, or it has a problem that requireUsableAgent will report.
@@ -232,13 +232,13 @@ func (dec *decision) requireCorrection() Step {
 		return nil
 	}
 
-	return dec.holdOrEnd(dec.explainCorrection(dec.status.Delivery.LastError.Message))
+	return dec.planHoldOrEnd(dec.explainCorrection(dec.status.Delivery.LastError.Message))
 }
 
 // requireKnownEncoding holds back a message that was first attempted by a newer version of the manager. This version
 // might encode it differently.
 func (dec *decision) requireKnownEncoding() Step {
-	return dec.holdOrEnd(dec.checkEncoding())
+	return dec.planHoldOrEnd(dec.checkEncoding())
 }
 
 func (dec *decision) checkEncoding() *record.Report {
@@ -253,19 +253,19 @@ func (dec *decision) canEncode() bool {
 }
 
 func (dec *decision) requireUsableAgent() Step {
-	return dec.holdOrEnd(dec.Agent.Problem)
+	return dec.planHoldOrEnd(dec.Agent.Problem)
 }
 
 func (dec *decision) requireNotSuspended() Step {
 	if !dec.spec.Suspend {
 		return nil
 	}
-	return dec.holdOrEnd(dec.checkSuspension())
+	return dec.planHoldOrEnd(dec.checkSuspension())
 }
 
 // requireAgentNotSuspended comes after the lookups, so that a job can find its task even at a suspended agent.
 func (dec jobDecision) requireAgentNotSuspended() Step {
-	return dec.holdOrEnd(dec.checkSuspension())
+	return dec.planHoldOrEnd(dec.checkSuspension())
 }
 
 // checkSuspension returns a problem if the Delegation is suspended, or if it is a job whose RemoteAgent is.
@@ -273,7 +273,7 @@ func (dec *decision) checkSuspension() *record.Report {
 	if dec.spec.Suspend {
 		return dec.explain(textSuspended)
 	}
-	if dec.Agent.IsSuspended && !dec.record.IsReply() {
+	if dec.Agent.Suspended && !dec.record.IsReply() {
 		return dec.explain(textAgentSuspended)
 	}
 	return nil
@@ -291,7 +291,7 @@ func (dec *decision) requireBackoffElapsed() Step {
 		return wait
 	}
 
-	return dec.reportRecovery(wait)
+	return dec.planRecoveryStatus(wait)
 }
 
 // nextAttemptTime returns when the message may be sent again.
@@ -320,10 +320,10 @@ func (dec *decision) isAttemptInStatus() bool {
 
 // requireBody has the caller build the message, and holds it back if the build fails or the body has changed.
 func (dec *decision) requireBody() Step {
-	if dec.Body.IsMissing {
+	if dec.Body.Missing {
 		return dec.planBuildMessage()
 	}
-	return dec.holdOrEnd(dec.checkBody())
+	return dec.planHoldOrEnd(dec.checkBody())
 }
 
 func (dec *decision) planBuildMessage() Step {
@@ -363,11 +363,11 @@ func (dec *decision) requireJournalPauseElapsed() Step {
 		return Wait{Until: pauseEnd}
 	}
 
-	return limitWait(dec.holdOrEnd(dec.explainFailedJournalWrite(result)), pauseEnd)
+	return limitWait(dec.planHoldOrEnd(dec.explainFailedJournalWrite(result)), pauseEnd)
 }
 
 func (dec *decision) explainFailedJournalWrite(result *CallResult) *record.Report {
-	if result.AreAnnotationsFull {
+	if result.AnnotationsFull {
 		return dec.explain(textAnnotationsFull)
 	}
 	return dec.explain(textJournalFailed, "detail", result.Detail)

@@ -47,14 +47,14 @@ func (dec jobDecision) requireAdmission() Step {
 	}
 
 	wait := dec.untilDeadline()
-	wait.IsQueued = true
-	return dec.reportHold(dec.explain(textQueued), wait)
+	wait.Queued = true
+	return dec.planHold(dec.explain(textQueued), wait)
 }
 
 // requireAdmissionBeforeLookup queues a job ahead of its lookup, so that a long queue doesn't flood the agent with
 // lookups after each restart. A job that is also waiting for something else passes, and stops at a later gate.
 func (dec jobDecision) requireAdmissionBeforeLookup() Step {
-	if dec.Agent.IsSuspended || dec.waitsFor(v1alpha1.WaitsForContext) {
+	if dec.Agent.Suspended || dec.waitsFor(v1alpha1.WaitsForContext) {
 		return nil
 	}
 
@@ -68,7 +68,7 @@ func (dec jobDecision) requireAdmissionBeforeLookup() Step {
 		return nil
 	}
 	if dec.hasInputs() {
-		if dec.Body.IsMissing {
+		if dec.Body.Missing {
 			return dec.planBuildMessage()
 		}
 		if dec.Body.Problem != nil {
@@ -90,20 +90,20 @@ func (dec jobDecision) requireStopPauseElapsed() Step {
 	if !dec.Now.Before(pauseEnd) {
 		return nil
 	}
-	return Wait{Until: earliest(pauseEnd, dec.untilDeadline().Until), IsQueued: true}
+	return Wait{Until: earliest(pauseEnd, dec.untilDeadline().Until), Queued: true}
 }
 
 // IsActive reports whether a Delegation counts against the RemoteAgent's maxActiveTasks. If until is non-zero, it stops
 // counting at that time. A task that is waiting for a reply doesn't count.
 func IsActive(summary *record.Summary) (active bool, until time.Time) {
 	rec := summary.Record
-	if summary.Continues != nil || summary.Lifecycle.IsFinished() || rec.IsReleased() {
+	if summary.Continues != nil || summary.Lifecycle.IsFinished() || rec.IsFinalized() {
 		return false, time.Time{}
 	}
 
 	if rec.Lifecycle == record.RetryBegun {
 		// The status still describes the previous task.
-		return rec.CountAttempts() > 0, time.Time{}
+		return rec.AttemptsInRetry() > 0, time.Time{}
 	}
 	if rec.Lifecycle == record.RetryRequested || summary.State.Terminal() {
 		return false, time.Time{}
@@ -125,16 +125,16 @@ func IsActive(summary *record.Summary) (active bool, until time.Time) {
 // to recover. If such jobs lost their admission, the whole queue would call an agent that is down.
 func KeepsAdmission(summary *record.Summary) bool {
 	rec := summary.Record
-	if rec == nil || summary.TaskID != "" || summary.IsOpen {
+	if rec == nil || summary.TaskID != "" || summary.InDoubt {
 		return false
 	}
-	if summary.IsStopped || rec.Spec.Suspend {
+	if summary.Stopped || rec.Spec.Suspend {
 		return false
 	}
 
 	switch rec.Status.Delivery.WaitsFor {
 	case v1alpha1.WaitsForTurn, v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings:
-		return rec.CountAttempts() < maxAttemptsPerAdmission
+		return rec.AttemptsInRetry() < maxAttemptsPerAdmission
 	default:
 		return false
 	}

@@ -57,14 +57,14 @@ func TestWhichWaitingJobKeepsItsAdmission(t *testing.T) {
 
 func TestNoTaskIsStartedAtASuspendedAgent(t *testing.T) {
 	w := withGeneratedID()
-	w.Agent.IsSuspended = true
+	w.Agent.Suspended = true
 	resting("", w, v1alpha1.PhasePending, v1alpha1.ReasonSuspended).run(t)
 }
 
 func TestSuspensionHoldsEveryAttemptAndNoLookup(t *testing.T) {
 	for who, suspend := range map[string]func(*world){
 		"job":   func(w *world) { w.Delegation.Spec.Suspend = true },
-		"agent": func(w *world) { w.Agent.IsSuspended = true },
+		"agent": func(w *world) { w.Agent.Suspended = true },
 	} {
 		held := func(w *world) *world {
 			suspend(w)

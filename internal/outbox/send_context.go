@@ -45,14 +45,14 @@ func (dec jobDecision) contextBlocker() *record.Summary {
 	if !dec.needsFreeContext() || len(dec.Related.InContext) == 0 {
 		return nil
 	}
-	return FindContextBlocker(dec.record, dec.envelope, dec.Related.InContext)
+	return ContextBlocker(dec.record, dec.envelope, dec.Related.InContext)
 }
 
-// FindContextBlocker returns the Delegation that an unsent job has to wait for, or nil. others is Related.InContext.
+// ContextBlocker returns the Delegation that an unsent job has to wait for, or nil. others is Related.InContext.
 //
 // Messages are sent in creation order, and a job keeps its position across retries. Each waiting message reports the
 // one directly ahead of it, so that only one status changes when the queue advances.
-func FindContextBlocker(job *record.Record, envelope record.Envelope, others []*record.Summary) *record.Summary {
+func ContextBlocker(job *record.Record, envelope record.Envelope, others []*record.Summary) *record.Summary {
 	own := job.Summarize()
 	ownsContext := hasOwnContext(job.Delegation, envelope)
 
@@ -99,7 +99,7 @@ func holdsContext(job *record.Record) bool {
 	}
 
 	mayHaveTask := job.Status.TaskID != "" || !job.IsUnsent()
-	return mayHaveTask || hasOwnContext(job.Delegation, job.Address(record.Targets{}, false))
+	return mayHaveTask || hasOwnContext(job.Delegation, job.Envelope(record.Targets{}, false))
 }
 
 // isAsReady reports whether another unsent message could be sent as soon as job, which is only waiting for the context.
@@ -164,16 +164,16 @@ func (dec jobDecision) requireFreeContextAtAgent() Step {
 	}
 
 	report := dec.explain(textContextBusy, "task", strings.Join(listing.Others, ", "))
-	wait := limitWait(dec.untilDeadline(), withGrowingPauses(listing.CallResult))
+	wait := limitWait(dec.untilDeadline(), afterBackoff(listing.CallResult))
 	return dec.planWaitForContext(report, wait)
 }
 
 // contextListingExpiry backs off while the context stays busy. Any other listing is only valid for one reconcile.
 func (dec jobDecision) contextListingExpiry(listing *CallResult) time.Time {
 	if listing.Outcome == wire.Accepted && dec.waitsFor(v1alpha1.WaitsForContext) {
-		return withGrowingPauses(listing)
+		return afterBackoff(listing)
 	}
-	return dec.inEachPass(listing)
+	return dec.afterReconcile(listing)
 }
 
 // mayShareContext reports whether the agent may have another message's task in the context. That is possible even in a
@@ -195,7 +195,7 @@ func (dec jobDecision) mayShareContext() bool {
 
 	// The lookup has already listed the context. List it again only if the lookup saw a task without a history, or if
 	// another message may have arrived since.
-	stale := lookup.isFromEarlierPass && dec.record.Delivery == record.Fresh
+	stale := lookup.fromEarlierReconcile && dec.record.Delivery == record.Fresh
 	return lookup.Code == wire.CodeHistoryMissing || stale
 }
 
@@ -205,15 +205,15 @@ func (dec jobDecision) planWaitForContext(report *record.Report, ifUnchanged Ste
 	draft := dec.newDraft()
 	draft.ContextID = dec.envelope.ContextID
 	draft.Delivery.NextAttemptTime = nil
-	draft.report(report)
+	draft.applyReport(report)
 
 	return dec.planUpdate(draft, ifUnchanged)
 }
 
-// ListContextKeys returns the index keys under which the other messages in a context find a job that may block them.
+// ContextKeys returns the index keys under which the other messages in a context find a job that may block them.
 // The keys are the normalized contextIds that the job uses or will use. An unsent job with spec.refines also has a key
 // for its target, because it doesn't know the target's context yet.
-func ListContextKeys(summary *record.Summary) []string {
+func ContextKeys(summary *record.Summary) []string {
 	if summary.HasLeftQuestionOpen {
 		return []string{wire.NormalizeContextID(summary.ContextID)}
 	}
@@ -223,7 +223,7 @@ func ListContextKeys(summary *record.Summary) []string {
 		return nil
 	}
 
-	envelope := rec.Address(record.Targets{}, false)
+	envelope := rec.Envelope(record.Targets{}, false)
 	keys := []string{wire.NormalizeContextID(summary.ContextID), wire.NormalizeContextID(envelope.ContextID)}
 
 	contextInJournal := rec.Attempt != nil && !rec.JournalInferred
@@ -234,10 +234,10 @@ func ListContextKeys(summary *record.Summary) []string {
 	return slices.DeleteFunc(slices.Compact(keys), func(key string) bool { return key == "" })
 }
 
-// ListNextInContext returns the waiting Delegations that a change to another one in their context may unblock, sorted
+// NextInContext returns the waiting Delegations that a change to another one in their context may unblock, sorted
 // by UID. For each agent, these are the head of the queue, the message behind the changed one, and the message that the
 // context was generated for.
-func ListNextInContext(changed *record.Summary, others []*record.Summary) []*record.Summary {
+func NextInContext(changed *record.Summary, others []*record.Summary) []*record.Summary {
 	type group struct {
 		agent         types.NamespacedName
 		behindChanged bool

@@ -143,7 +143,7 @@ func TestOnlyTheNextMessagesOfAQueueAreWoken(t *testing.T) {
 	for i, name := range []string{"a", "b", "c", "d"} {
 		queue = append(queue, waitingInContext().named(name, time.Duration(i)*time.Minute))
 	}
-	got := ListNextInContext(record.Summarize(queue[1]), summarize(queue...))
+	got := NextInContext(record.Summarize(queue[1]), summarize(queue...))
 	if len(got) != 2 || got[0].UID != queue[0].UID || got[1].UID != queue[2].UID {
 		t.Errorf("a change of b wakes %d messages, want a and c", len(got))
 	}

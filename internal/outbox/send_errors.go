@@ -29,7 +29,7 @@ func errorCode(result *CallResult) wire.Code {
 	case wire.InProgress:
 		return wire.CodeInProgress
 	case wire.Unresolved:
-		return wire.CodeCopyUnresolved
+		return wire.CodeReplayUnresolved
 	default:
 		return result.Code
 	}
@@ -117,7 +117,7 @@ func (dec *decision) explainError(code wire.Code, report *record.Report) *record
 // or a version.
 func (dec *decision) explainCorrection(detail string) *record.Report {
 	if dec.Delegation.UsesCrossNamespaceAgent() {
-		return dec.explain(textWrongForeignEndpoint)
+		return dec.explain(textWrongCrossNamespaceEndpoint)
 	}
 	return dec.explain(textWrongEndpoint, "detail", detail)
 }
@@ -128,12 +128,12 @@ func (dec *decision) explainCredentials(code wire.Code) *record.Report {
 
 	switch {
 	case dec.Delegation.UsesCrossNamespaceAgent():
-		return dec.explain(textForeignCredentials, "code", code)
+		return dec.explain(textCrossNamespaceCredentials, "code", code)
 	case code == wire.CodeCredentialsRefused:
 		return dec.explain(textTokenRefused)
 	case identity.SecretCommand != "":
 		return dec.explain(textWrongSecret, "code", code, "command", identity.SecretCommand)
-	case identity.IsFederated:
+	case identity.Federated:
 		return dec.explain(textWrongAccessToken, "code", code)
 	case identity.ServiceAccount != "":
 		return dec.explain(textWrongToken,

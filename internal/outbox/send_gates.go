@@ -96,9 +96,9 @@ func gates() []gate {
 		{allAttempts, (*decision).requireBody},
 
 		// Does anything else have to go first?
-		{replayAttempt, forReplies(replyDecision.yieldToOtherClaim)},
-		{allAttempts, forReplies(replyDecision.verifyQuestion)},
-		{startingAttempts, forReplies(replyDecision.claimQuestion)},
+		{replayAttempt, forReplies(replyDecision.requireNoOtherClaim)},
+		{allAttempts, forReplies(replyDecision.requireVerifiedQuestion)},
+		{startingAttempts, forReplies(replyDecision.requireClaim)},
 		{allAttempts, (*decision).requireJournalPauseElapsed},
 		{unsentAttempts, forJobs(jobDecision.requireFreeContext)},
 		{unsentAttempts, (*decision).requireFreshLookups},
@@ -129,32 +129,32 @@ func forReplies(check func(replyDecision) Step) func(*decision) Step {
 	}
 }
 
-// holdOrEnd converts the result of a check into the step of a gate. A nil problem lets the message pass. A problem with
+// planHoldOrEnd converts the result of a check into the step of a gate. A nil problem lets the message pass. A problem with
 // a terminal phase ends an unsent message. Any other problem is reported in the status, and the message waits.
-func (dec *decision) holdOrEnd(problem *record.Report) Step {
+func (dec *decision) planHoldOrEnd(problem *record.Report) Step {
 	if problem == nil {
 		return nil
 	}
 
 	wait := dec.untilDeadline()
 	isNew := dec.status.Phase == "" && dec.record.Delivery == record.Fresh
-	if problem.IsTransient && !isNew {
+	if problem.Transient && !isNew {
 		// Leave the status alone. Otherwise each edit of the RemoteAgent would clear Stalled, and cause a write to
 		// every job that is waiting for this agent.
-		wait.IsQueued = dec.waitsFor(v1alpha1.WaitsForPlace)
+		wait.Queued = dec.waitsFor(v1alpha1.WaitsForPlace)
 		return wait
 	}
 
-	return dec.reportHold(problem, wait)
+	return dec.planHold(problem, wait)
 }
 
-// reportHold returns the Update that reports why the message is held back. The phase depends on whether the agent may
+// planHold returns the Update that reports why the message is held back. The phase depends on whether the agent may
 // have the message.
-func (dec *decision) reportHold(problem *record.Report, ifUnchanged Step) Step {
+func (dec *decision) planHold(problem *record.Report, ifUnchanged Step) Step {
 	if dec.record.IsUnsent() {
-		return dec.reportNotSent(problem, ifUnchanged)
+		return dec.planNotSent(problem, ifUnchanged)
 	}
-	return dec.reportInDoubt(problem, ifUnchanged)
+	return dec.planInDoubt(problem, ifUnchanged)
 }
 
 // firstProblem runs the checks in order, and returns the first problem that they find, or nil.

@@ -33,7 +33,7 @@ func (dec *decision) requireOwnIDs() Step {
 	}
 
 	if problem := firstProblem(dec.checkNamespace, dec.checkMessageID); problem != nil {
-		return dec.holdOrEnd(problem)
+		return dec.planHoldOrEnd(problem)
 	}
 
 	tieBreakEnd := dec.tieBreakEnd()
@@ -41,7 +41,7 @@ func (dec *decision) requireOwnIDs() Step {
 		return Wait{Until: tieBreakEnd}
 	}
 
-	return dec.holdOrEnd(dec.checkContextID())
+	return dec.planHoldOrEnd(dec.checkContextID())
 }
 
 // mayTakeOver reports whether the messageId belongs to a Delegation in the same namespace that will orphan its task
@@ -151,7 +151,7 @@ func (dec *decision) hasIDFromUID() bool {
 
 // isShared reports whether the agent is used from more than one namespace.
 func (dec *decision) isShared() bool {
-	return dec.Agent.IsShared || dec.Delegation.UsesCrossNamespaceAgent()
+	return dec.Agent.Shared || dec.Delegation.UsesCrossNamespaceAgent()
 }
 
 // checkNamespace returns a problem if the message or its journal may reach into another namespace. It doesn't trust the
@@ -197,7 +197,7 @@ func (dec *decision) distrustCrossNamespaceIDs() {
 	}
 	if problem.Phase.Finished() {
 		// A message that may have been sent can't be rejected.
-		problem = dec.explain(textJournalForeign)
+		problem = dec.explain(textJournalCrossNamespace)
 	}
 
 	dec.Agent.Problem = problem

@@ -21,7 +21,7 @@ import (
 // tenant makes the Delegation one of namespace tenant to a RemoteAgent of namespace books, with ids as given.
 func tenant(messageID, contextID string) *world {
 	w := newWorld().result(wire.ListTasks, wire.Absent)
-	w.Agent.IsShared = true
+	w.Agent.Shared = true
 	d := w.Delegation
 	d.Namespace, d.Spec.AgentRef = "tenant", v1alpha1.AgentReference{Name: "finance", Namespace: "books"}
 	d.Spec.MessageID, d.Spec.ContextID = messageID, contextID
@@ -47,7 +47,7 @@ func TestTenantIDs(t *testing.T) {
 		return row{name: name, world: w, want: Call{Operation: wire.SendMessage}, check: mints(messageID, contextID)}
 	}
 	alone := owner("tenant/m-1", "c-1")
-	alone.Agent.IsShared = false
+	alone.Agent.Shared = false
 	mapped, generated := contextOf("tenant", "c-1"), record.GenerateContextID("tenant", "tenant/m-1")
 	const version4 = "01a22a8f-6c94-464a-8466-f4f6f8eeaf80"
 	for _, r := range []row{
@@ -102,7 +102,7 @@ func TestContextOfAnotherNamespaceIsNeverUsed(t *testing.T) {
 	id := contextOf("other", "c-1")
 	alone := func(messageID, contextID string) *world {
 		w := owner(messageID, contextID)
-		w.Agent.IsShared = false
+		w.Agent.Shared = false
 		return w
 	}
 	for _, spelling := range []string{
@@ -119,7 +119,7 @@ func TestContextOfAnotherNamespaceIsNeverUsed(t *testing.T) {
 				phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "is a version 8 UUID",
 			}.run)
 			forged := user("m-1", "").deduplicating().journalled(1).at(time.Hour)
-			if !forged.Agent.IsShared {
+			if !forged.Agent.Shared {
 				continue // the journal of an unshared agent is trusted
 			}
 			editAttempt(forged.Delegation, func(a *record.Attempt) { a.Context = &spelling })
@@ -250,7 +250,7 @@ func TestRivalsOfOtherNamespacesAreNotNamed(t *testing.T) {
 
 func TestTenantAdopts(t *testing.T) {
 	adoptingAs := func(w *world, outcome wire.Outcome, history ...string) *world {
-		w.journalled(1).at(timeout + settle)
+		w.journalled(1).at(timeout + consistencyDelay)
 		w.Delegation.Status.Phase, w.Delegation.Status.Attempts = v1alpha1.PhaseUnknown, 1
 		w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-1", Attempt: 1}
 		w.result(wire.GetTask, outcome)
@@ -264,7 +264,7 @@ func TestTenantAdopts(t *testing.T) {
 		return adoptingAs(tenant("m-1", "c-1"), outcome, history...)
 	}
 	alone := adoptingAs(owner("m-1", "c-1"), wire.Accepted)
-	alone.Agent.IsShared = false
+	alone.Agent.Shared = false
 	refused := func(name string, w *world) row {
 		return row{
 			name:    name,
@@ -380,7 +380,7 @@ func forgeries() []forgery {
 }
 
 func (f forgery) world(results int, deduplicates bool) *world {
-	w := tenant(f.messageID, f.contextID).at(timeout + settle)
+	w := tenant(f.messageID, f.contextID).at(timeout + consistencyDelay)
 	d := w.Delegation
 	if f.journal != nil {
 		a := *f.journal
@@ -540,7 +540,7 @@ func TestJournalWithCrossNamespaceIDsStopsAllCalls(t *testing.T) {
 	toReply := replyToJob(askingJob()).journalled(1)
 	makeReply(toReply.Related.Job)
 	unshared := tenant("m-1", "").journalled(1)
-	unshared.Agent.IsShared = false
+	unshared.Agent.Shared = false
 	editAttempt(unshared.Delegation, func(a *record.Attempt) { a.Context = new(contextOf("other", "c-1")) })
 	stopped := func(name string, w *world) row {
 		return resting(name, w, v1alpha1.PhaseSending, v1alpha1.ReasonJournalInvalid, hasTaskID(""))

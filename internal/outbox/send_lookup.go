@@ -36,7 +36,7 @@ func (dec *decision) requireLookups() Step {
 		if dec.isBlockedByUnreadableTask(call, result) {
 			const why = "the agent lists a task in the context that derives from this messageId, " +
 				"and doesn't show its message"
-			return dec.holdOrEnd(dec.explain(textEarlierDeliveryUnknown, "why", why))
+			return dec.planHoldOrEnd(dec.explain(textEarlierDeliveryUnknown, "why", why))
 		}
 	}
 
@@ -65,20 +65,20 @@ func (dec *decision) requireFreshLookups() Step {
 		if result.isConclusive() && !idMayBeTaken {
 			return time.Time{}
 		}
-		return dec.inEachPass(result)
+		return dec.afterReconcile(result)
 	})
 }
 
 func (dec *decision) requireLookupBeforeResend() Step {
-	return dec.lookUpOnce(dec.listRecoveryCalls())
+	return dec.planLookupOnce(dec.recoveryCalls())
 }
 
-// lookUpOnce returns the first of the calls that this process hasn't made since the latest attempt. A failed call
+// planLookupOnce returns the first of the calls that this process hasn't made since the latest attempt. A failed call
 // counts as made. It returns nil once all calls have been made, or if the agent can't be used.
-func (dec *decision) lookUpOnce(calls []Call) Step {
+func (dec *decision) planLookupOnce(calls []Call) Step {
 	if problem := dec.Agent.Problem; problem != nil {
 		mayNeedLookup := len(calls) > 0 || dec.mayHaveArrivedUnrecorded()
-		if problem.IsTransient && mayNeedLookup {
+		if problem.Transient && mayNeedLookup {
 			return Wait{}
 		}
 		return nil
@@ -86,7 +86,7 @@ func (dec *decision) lookUpOnce(calls []Call) Step {
 
 	return dec.planEachCall(calls, func(result *CallResult) time.Time {
 		if !dec.record.IsUnsent() && result.Started.Before(dec.attempt.Started) {
-			return dec.inEachPass(result)
+			return dec.afterReconcile(result)
 		}
 		return time.Time{}
 	})
@@ -97,7 +97,7 @@ func (dec *decision) neededLookups() []Call {
 	if !dec.mayHaveArrivedUnrecorded() {
 		return nil
 	}
-	return dec.kind.listLookups()
+	return dec.kind.lookupCalls()
 }
 
 // mayHaveArrivedUnrecorded reports whether the agent may have the message although there is no record of that. It can
@@ -110,16 +110,16 @@ func (dec *decision) mayHaveArrivedUnrecorded() bool {
 
 // isForced reports whether the user has retried the job although its work may already have been done.
 func (dec *decision) isForced() bool {
-	return dec.retry.IsRequested && dec.spec.RetryRequest != nil && dec.spec.RetryRequest.Force
+	return dec.retry.Requested && dec.spec.RetryRequest != nil && dec.spec.RetryRequest.Force
 }
 
 func (dec *decision) canLookUp() bool {
 	return dec.Agent.Lookup != v1alpha1.LookupNone && dec.Agent.Lookup != ""
 }
 
-// listRecoveryCalls returns the call that searches for an attempt in doubt: GetTask if the message was sent to a task,
+// recoveryCalls returns the call that searches for an attempt in doubt: GetTask if the message was sent to a task,
 // and ListTasks otherwise. It returns nil if the agent doesn't support that call.
-func (dec *decision) listRecoveryCalls() []Call {
+func (dec *decision) recoveryCalls() []Call {
 	if dec.envelope.TaskID != "" {
 		return []Call{dec.continuedTaskCall()}
 	}
@@ -142,14 +142,14 @@ func (dec *decision) lookupCall() Call {
 		call.TaskID = dec.envelope.References[0]
 		call.Query = dec.refinementQuery()
 	} else {
-		call.Query = dec.buildQuery(dec.envelope)
+		call.Query = dec.lookupQuery(dec.envelope)
 	}
 
 	return call
 }
 
-// buildQuery returns the narrowest query that is certain to find a message.
-func (dec *decision) buildQuery(envelope record.Envelope) wire.Query {
+// lookupQuery returns the narrowest query that is certain to find a message.
+func (dec *decision) lookupQuery(envelope record.Envelope) wire.Query {
 	query := wire.Query{MessageID: envelope.MessageID}
 
 	if envelope.ContextID != "" && !dec.Agent.ChoosesContextIDs {
@@ -174,15 +174,15 @@ func (dec *decision) refinementQuery() wire.Query {
 
 	target := dec.Related.First()
 	if target == nil || !dec.record.IsUnsent() {
-		return dec.buildQuery(envelope)
+		return dec.lookupQuery(envelope)
 	}
 
-	otherContexts, known := target.ListOtherContexts()
+	otherContexts, known := target.OtherContexts()
 	if !known {
 		envelope.ContextID = ""
 	}
 
-	query := dec.buildQuery(envelope)
+	query := dec.lookupQuery(envelope)
 	if query.ContextID != "" {
 		query.OtherContextIDs = otherContexts
 	}
@@ -262,7 +262,7 @@ func (dec *decision) planFailedLookup(call Call) Step {
 
 	report := dec.explainFailedLookup(failure.CallResult)
 	if !dec.record.IsUnsent() {
-		return dec.reportInDoubt(report, failure.untilNext)
+		return dec.planInDoubt(report, failure.untilNext)
 	}
 
 	due := failedLookupExpiry(failure.CallResult)
@@ -271,7 +271,7 @@ func (dec *decision) planFailedLookup(call Call) Step {
 		draft.Delivery.LastError = dec.deliveryError(failure.CallResult)
 	}
 	draft.Delivery.NextAttemptTime = stampTimeRoundedUp(due)
-	draft.report(report)
+	draft.applyReport(report)
 
 	return limitWait(dec.planUpdate(draft, dec.untilDeadline()), due)
 }

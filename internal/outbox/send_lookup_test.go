@@ -50,7 +50,7 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 	outdated := unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound().begunAt(-time.Second)
 	outdated.Calls.DropPayload()
 	refreshing := expiring(newWorld(), time.Hour).at(time.Hour).withAgentProblem()
-	refreshing.Agent.Problem.IsTransient = true
+	refreshing.Agent.Problem.Transient = true
 	runRows(t,
 		calling("an id from the UID of an object that is younger than the process is sent", withGeneratedID(), wire.SendMessage),
 		calling("an id from the UID of an object that is older than the process is looked up",

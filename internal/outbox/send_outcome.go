@@ -23,17 +23,17 @@ func (dec *decision) planAcceptance() Step {
 	}
 
 	// A task has to be compared with the message before it is bound, because the messageId may have been used before.
-	found := dec.kind.findAcceptance()
+	found := dec.kind.proofOfAcceptance()
 	if found != nil && found.Task != nil {
-		if dec.Body.IsMissing {
-			return BuildMessage{Until: dec.releaseTime()}
+		if dec.Body.Missing {
+			return BuildMessage{Until: dec.deletionDeadline()}
 		}
 		if mismatch := dec.checkSameMessage(found.Task); mismatch != nil {
 			return dec.planMismatch(found, mismatch)
 		}
 	}
 
-	return dec.kind.accept(found)
+	return dec.kind.planAccepted(found)
 }
 
 // planFailedAttempt returns the Update that records an unsuccessful SendMessage call by this process. It returns nil if
@@ -48,15 +48,15 @@ func (dec *decision) planFailedAttempt() Step {
 	}
 
 	draft := dec.newDraft()
-	dec.recordAttempt(draft)
+	dec.applyAttempt(draft)
 	dec.applyFailure(draft, result)
 
 	return dec.planUpdateWithOutcome(draft)
 }
 
-// findAcceptedOrListed returns the SendMessage result if the agent accepted the message, or else the result of a lookup
+// acceptedOrListed returns the SendMessage result if the agent accepted the message, or else the result of a lookup
 // that found it. It returns nil if there is neither.
-func (dec *decision) findAcceptedOrListed() *CallResult {
+func (dec *decision) acceptedOrListed() *CallResult {
 	sent := dec.Calls.lastSend()
 	if sent != nil && sent.Outcome == wire.Accepted && sent.hasPayload() {
 		return sent
@@ -70,8 +70,8 @@ func (dec *decision) findAcceptedOrListed() *CallResult {
 	return dec.lookupMatch()
 }
 
-// draftAcceptance returns a new draft that shows how the operator learned that the agent has the message.
-func (dec *decision) draftAcceptance(result *CallResult) *statusDraft {
+// newAcceptanceDraft returns a new draft that shows how the operator learned that the agent has the message.
+func (dec *decision) newAcceptanceDraft(result *CallResult) *statusDraft {
 	draft := dec.newDraft()
 	draft.origin = dec.originMessage(result.Task)
 
@@ -88,9 +88,9 @@ func (dec *decision) draftAcceptance(result *CallResult) *statusDraft {
 	return draft
 }
 
-// recordAcceptance marks the delivery as accepted in the draft.
-func (dec *decision) recordAcceptance(draft *statusDraft) {
-	dec.recordAttempt(draft)
+// markAccepted marks the delivery as accepted in the draft.
+func (dec *decision) markAccepted(draft *statusDraft) {
+	dec.applyAttempt(draft)
 	draft.Delivery.State = v1alpha1.DeliveryAccepted
 	draft.Delivery.LastError = v1alpha1.DeliveryError{}
 	draft.Delivery.NextAttemptTime = nil
@@ -102,8 +102,8 @@ func (dec *decision) recordAcceptance(draft *statusDraft) {
 	}
 }
 
-// recordAttempt copies the number and the times of the latest attempt from the journal to the draft.
-func (dec *decision) recordAttempt(draft *statusDraft) {
+// applyAttempt copies the number and the times of the latest attempt from the journal to the draft.
+func (dec *decision) applyAttempt(draft *statusDraft) {
 	if dec.attempt == nil {
 		return
 	}
@@ -114,16 +114,16 @@ func (dec *decision) recordAttempt(draft *statusDraft) {
 	draft.Delivery.NextAttemptTime = nil
 }
 
-// reportUnstoredResponse handles a direct message, or the response to a reply, that couldn't be stored yet. Only this
+// planUnstoredResponse handles a direct message, or the response to a reply, that couldn't be stored yet. Only this
 // process has the response, so the attempt stays in doubt.
-func (dec *decision) reportUnstoredResponse(result *CallResult) Step {
+func (dec *decision) planUnstoredResponse(result *CallResult) Step {
 	// Report it only once, because another replica would keep replacing the condition with its own view.
 	reported := dec.status.Attempts >= result.Attempt.Number && !dec.waitsFor(v1alpha1.WaitsForResponse)
 	if dec.attempt == nil || reported {
 		return Wait{}
 	}
 
-	return dec.reportInDoubt(dec.explainUnstored(result), Wait{})
+	return dec.planInDoubt(dec.explainUnstored(result), Wait{})
 }
 
 // isForJournaledAttempt reports whether a SendMessage result belongs to the attempt in the journal. The number alone
@@ -167,42 +167,42 @@ func (dec *decision) applyFailure(draft *statusDraft, result *CallResult) {
 	switch {
 	case result.Outcome == wire.NotSent && earlierAttemptsFailed:
 		draft.Delivery.State = v1alpha1.DeliveryNotAccepted
-		dec.planNextAttempt(draft, result, attemptBackoff)
-		draft.report(dec.explainNotReached(result))
+		dec.setNextAttemptTime(draft, result, attemptBackoff)
+		draft.applyReport(dec.explainNotReached(result))
 
 	case result.Outcome == wire.Unauthorized && earlierAttemptsFailed:
 		draft.Delivery.State = v1alpha1.DeliveryNotAccepted
-		dec.planNextAttempt(draft, result, authBackoff)
-		draft.report(dec.explainCredentials(result.Code))
+		dec.setNextAttemptTime(draft, result, authBackoff)
+		draft.applyReport(dec.explainCredentials(result.Code))
 
 	case result.Outcome == wire.WrongEndpoint && earlierAttemptsFailed:
 		draft.Delivery.State = v1alpha1.DeliveryNotAccepted
-		draft.report(dec.explainCorrection(result.Detail))
+		draft.applyReport(dec.explainCorrection(result.Detail))
 
 	case result.Outcome == wire.Refused:
 		if earlierAttemptsFailed {
 			draft.Delivery.State = v1alpha1.DeliveryNotAccepted
 		}
-		dec.kind.recordRefusal(draft, result)
+		dec.kind.applyRefusal(draft, result)
 
 	case result.Outcome == wire.InProgress:
-		dec.planNextAttempt(draft, result, attemptBackoff)
-		draft.report(dec.explain(textInProgress))
+		dec.setNextAttemptTime(draft, result, attemptBackoff)
+		draft.applyReport(dec.explain(textInProgress))
 
 	case result.Outcome == wire.Unresolved:
-		draft.report(dec.explain(textCopyLost))
+		draft.applyReport(dec.explain(textReplayLost))
 
 	default:
 		// This attempt or an earlier one may have arrived, so planRecovery takes over.
 		if dec.canReplay() {
-			dec.planNextAttempt(draft, result, attemptBackoff)
+			dec.setNextAttemptTime(draft, result, attemptBackoff)
 		}
-		draft.report(dec.explainRecovery(draft.Delivery.LastError.Code))
+		draft.applyReport(dec.explainRecovery(draft.Delivery.LastError.Code))
 	}
 }
 
-// planNextAttempt schedules the next attempt after the backoff or the agent's Retry-After, whichever is longer.
-func (dec *decision) planNextAttempt(draft *statusDraft, result *CallResult, policy backoff.Policy) {
+// setNextAttemptTime schedules the next attempt after the backoff or the agent's Retry-After, whichever is longer.
+func (dec *decision) setNextAttemptTime(draft *statusDraft, result *CallResult, policy backoff.Policy) {
 	retryAfter := min(result.RetryAfter, maxRetryAfter)
 	delay := max(dec.backoff(policy), retryAfter)
 	draft.Delivery.NextAttemptTime = stampTimeRoundedUp(result.At.Add(delay))
@@ -212,20 +212,20 @@ func (dec *decision) planNextAttempt(draft *statusDraft, result *CallResult, pol
 // message refers to no task, so an agent that responds with TaskNotFound must mean the context.
 var contextWords = regexp.MustCompile(`(?i)context|session|conversation|TaskNotFound`)
 
-// recordFinalRefusal updates the draft for a message that the agent will never accept. That ends the Delegation, unless
+// applyFinalRefusal updates the draft for a message that the agent will never accept. That ends the Delegation, unless
 // an earlier attempt is in doubt.
-func (dec *decision) recordFinalRefusal(draft *statusDraft, result *CallResult) {
+func (dec *decision) applyFinalRefusal(draft *statusDraft, result *CallResult) {
 	switch {
 	case result.Code == wire.CodeDigestMismatch:
-		draft.report(dec.explain(textOtherBody, "message", dec.envelope.MessageID))
+		draft.applyReport(dec.explain(textOtherBody, "message", dec.envelope.MessageID))
 	case draft.Delivery.State == v1alpha1.DeliveryOpen:
-		draft.Delivery.LastError.Code = wire.CodeCopyRefused
-		draft.report(dec.explain(textCopyRefused, "code", result.Code))
+		draft.Delivery.LastError.Code = wire.CodeReplayRefused
+		draft.applyReport(dec.explain(textReplayRefused, "code", result.Code))
 	case dec.record.IsReply():
-		draft.report(dec.explain(textReplyRefused, "detail", result.Detail, "target", dec.spec.Continues.Name))
+		draft.applyReport(dec.explain(textReplyRefused, "detail", result.Detail, "target", dec.spec.Continues.Name))
 	case hasOwnContext(dec.Delegation, dec.envelope) && contextWords.MatchString(result.Detail):
-		draft.report(dec.explain(textRefusedInContext, "detail", result.Detail))
+		draft.applyReport(dec.explain(textRefusedInContext, "detail", result.Detail))
 	default:
-		draft.report(dec.explain(textRefused, "detail", result.Detail))
+		draft.applyReport(dec.explain(textRefused, "detail", result.Detail))
 	}
 }

@@ -28,7 +28,7 @@ func TestOutcomeOfAnAttempt(t *testing.T) {
 	}
 	held.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	changed := newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, wire.NotSent).
-		journalledBy("other", 2).at(time.Minute).at(timeout + settle).notFound()
+		journalledBy("other", 2).at(time.Minute).at(timeout + consistencyDelay).notFound()
 	changed.Body.Digest = "sha256:other"
 	refused := newWorld().deduplicating().recorded(1, wire.Ambiguous).journalled(2).
 		result(wire.SendMessage, wire.Refused).code(wire.CodeDigestMismatch).attempt(2)

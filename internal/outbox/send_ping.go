@@ -14,7 +14,7 @@ import (
 // requireRecentResponse asks for a ping, unless the agent has responded to a ping or a lookup in this reconcile.
 func (dec jobDecision) requireRecentResponse() Step {
 	for key, result := range dec.Calls {
-		if key.isLookup() && !result.isFromEarlierPass && result.ServerResponded() {
+		if key.isLookup() && !result.fromEarlierReconcile && result.ServerResponded() {
 			return nil
 		}
 	}

@@ -22,7 +22,7 @@ func TestAJobGoesOnlyToAnAgentThatHasJustResponded(t *testing.T) {
 	}
 	inNextReconcile := func(w *world) *world {
 		w.advance().Calls.DropPayload()
-		w.Body = Body{IsMissing: true}
+		w.Body = Body{Missing: true}
 		return w.at(time.Hour)
 	}
 	earlier := ready().pinged()

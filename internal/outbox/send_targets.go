@@ -59,7 +59,7 @@ func (dec *decision) explainNoOpenTask(job *record.Summary) *record.Report {
 		return dec.explain(textNotBound, "target", job.Name)
 	}
 	if job.Phase == v1alpha1.PhaseCompleted && job.TaskID != "" {
-		return dec.explain(textTaskEnded, "state", spellState(job.State), "target", job.Name)
+		return dec.explain(textTaskEnded, "state", statePhrase(job.State), "target", job.Name)
 	}
 	return dec.explain(textTaskGone, "target", job.Name)
 }
@@ -74,40 +74,40 @@ func (dec *decision) mayStillFindTask(job *record.Summary) bool {
 		return true
 	}
 
-	sawQuestion := dec.record.HasBegun() || dec.findQuestionPosition().TaskID != ""
+	sawQuestion := dec.record.HasBegun() || dec.questionPosition().TaskID != ""
 	return job.Record.HasMissedTaskStart() && !sawQuestion
 }
 
-// findQuestionPosition returns the value of status.delivery.repliesTo. It keeps the previous value if the job no longer
+// questionPosition returns the value of status.delivery.repliesTo. It keeps the previous value if the job no longer
 // shows the question, and is zero if the job has never shown it.
-func (dec *decision) findQuestionPosition() v1alpha1.QuestionPosition {
+func (dec *decision) questionPosition() v1alpha1.QuestionPosition {
 	job := dec.Related.Job
 	if job == nil {
 		return dec.status.Delivery.RepliesTo
 	}
 
-	if claim := job.FindClaimOf(dec.Delegation.UID); claim != nil {
+	if claim := job.ClaimOf(dec.Delegation.UID); claim != nil {
 		return v1alpha1.QuestionPosition{Number: claim.Question, TaskID: job.TaskID}
 	}
-	if question := dec.findQuestion(); question != nil {
+	if question := dec.targetQuestion(); question != nil {
 		return v1alpha1.QuestionPosition{Number: question.Number, TaskID: job.TaskID}
 	}
 
 	return dec.status.Delivery.RepliesTo
 }
 
-// findQuestion returns the question that a reply answers. It returns nil if the job is missing or Done, or doesn't show
+// targetQuestion returns the question that a reply answers. It returns nil if the job is missing or Done, or doesn't show
 // that question.
-func (dec *decision) findQuestion() *v1alpha1.Question {
+func (dec *decision) targetQuestion() *v1alpha1.Question {
 	job := dec.Related.Job
 	if job == nil || job.Record == nil {
 		return nil
 	}
-	return record.FindQuestionOf(dec.Delegation, job.Record.Delegation)
+	return record.QuestionOf(dec.Delegation, job.Record.Delegation)
 }
 
 func (dec jobDecision) requireRefinedJobs() Step {
-	return dec.holdOrEnd(dec.checkRefined())
+	return dec.planHoldOrEnd(dec.checkRefined())
 }
 
 // checkRefined checks that the message can follow up on every job in spec.refines.
@@ -133,12 +133,12 @@ func (dec *decision) checkRefined() *record.Report {
 
 // checkRefinable checks that a target is a job that has finished, including its retries, and whose task has ended.
 func (dec *decision) checkRefinable(name string, target *record.Summary) *record.Report {
-	if target == nil || target.IsDeleted {
+	if target == nil || target.Deleted {
 		return dec.explainMissingTarget("refines", name, "is finished")
 	}
 
 	finished := target.Lifecycle.IsFinished()
-	canceled := target.Phase == v1alpha1.PhaseCanceled || (target.IsStopped && !finished)
+	canceled := target.Phase == v1alpha1.PhaseCanceled || (target.Stopped && !finished)
 
 	switch {
 	case canceled:
@@ -162,7 +162,7 @@ func (dec *decision) checkRefinable(name string, target *record.Summary) *record
 // because the user may still retry that job.
 func ExplainFailedDependency(job *record.Summary) *record.Report {
 	words := []string{"namespace", job.Namespace, "name", job.Name, "phase", string(job.Phase)}
-	advice := fill(describeRetryCommand(job.NeedsForce), words)
+	advice := fill(retryAdviceTemplate(job.NeedsForce), words)
 
 	return textDependencyFailed.report(append(words, "retry", advice)...)
 }

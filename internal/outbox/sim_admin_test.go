@@ -18,7 +18,7 @@ func (s *sim) administer() {
 	if s.chance(20) {
 		problem := pick(s.simDice,
 			&record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it with kubectl apply"},
-			&record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", IsTransient: true})
+			&record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", Transient: true})
 		at := s.between(time.Millisecond, s.plan.calm)
 		s.after(at, func() { s.editView(func(v *simView) { v.problem = problem }) })
 		s.after(at+s.between(time.Second, 10*time.Minute), func() { s.editView(func(v *simView) { v.problem = nil }) })

@@ -97,7 +97,7 @@ func (s *sim) explainSecondTask(earlier, c *simReceipt) simException {
 		return ""
 	case earlier.message.id != c.message.id && f.manifest.MessageID == "":
 		return exceptNewID
-	case a.job != nil && !slices.Contains(record.ListTasks(a.job), earlier.task.id):
+	case a.job != nil && !slices.Contains(record.TaskIDs(a.job), earlier.task.id):
 		return exceptOtherTask
 	case earlier.agent != c.agent:
 		return exceptOtherEndpoint
@@ -133,7 +133,7 @@ func (s *sim) explainMissed(f *simFacts, c *simReceipt) simException {
 	switch {
 	case len(s.agents) > 1:
 		return exceptOtherEndpoint
-	case f.hasFailedLookup, slices.ContainsFunc(s.views, func(v simView) bool { return v.problem != nil && !v.problem.IsTransient }):
+	case f.hasFailedLookup, slices.ContainsFunc(s.views, func(v simView) bool { return v.problem != nil && !v.problem.Transient }):
 		return exceptFailedLookup
 	}
 	return s.explainHidden(f, c)

@@ -642,7 +642,7 @@ func (s *sim) unexplained(id int, d *v1alpha1.Delegation) string {
 		return "its deletion doesn't end"
 	case d.Status.Phase.Finished():
 		return s.unexplainedEnd(id, d)
-	case view.problem != nil && (reason == view.problem.Reason || view.problem.IsTransient):
+	case view.problem != nil && (reason == view.problem.Reason || view.problem.Transient):
 		return ""
 	}
 	if d.Status.Phase == v1alpha1.PhaseUnknown {
@@ -710,7 +710,7 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 	switch {
 	case d.Status.Reason() == v1alpha1.ReasonJournalInvalid && s.hasLostTask(d):
 		return ""
-	case asked != nil && done == nil && !isReadyMessage(d, textRefusedDecision):
+	case asked != nil && done == nil && !isReadyMessage(d, textRefusedResolution):
 		return "a user's resolution isn't carried out"
 	case done != nil && done.Action == v1alpha1.ResolutionResend && !s.attemptedAfter(id, done.Attempt) && s.facts[id].source == 1 &&
 		!s.hasClosedQuestion(d) && !s.isWithdrawn(d):
@@ -817,11 +817,11 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 		var others []*v1alpha1.Delegation
 		for other := range s.server.objects {
 			o := s.server.now(other)
-			if o != nil && slices.Contains(ListContextKeys(record.Summarize(o)), wire.NormalizeContextID(d.Status.ContextID)) {
+			if o != nil && slices.Contains(ContextKeys(record.Summarize(o)), wire.NormalizeContextID(d.Status.ContextID)) {
 				others = append(others, o)
 			}
 		}
-		so = FindContextBlocker(record.Read(d),
+		so = ContextBlocker(record.Read(d),
 			record.Envelope{MessageID: d.Status.Delivery.MessageID, ContextID: d.Status.ContextID}, summarize(others...)) != nil
 	case isReadyMessage(d, textContextBusy):
 		so = slices.ContainsFunc(s.agents[s.view().endpoint].tasks, func(t *simTask) bool {
@@ -867,7 +867,7 @@ func (s *sim) hasLostTask(d *v1alpha1.Delegation) bool {
 		return job == nil || job.Status.TaskID == "" // without its journal, a reply knows its task only from the job
 	}
 	return job != nil && journal.Attempt != nil && s.facts[s.idOf(job.UID)].isRestored &&
-		!slices.Contains(record.ListTasks(job), journal.Attempt.Task)
+		!slices.Contains(record.TaskIDs(job), journal.Attempt.Task)
 }
 
 // isWithdrawn reports whether a user has canceled or deleted a Delegation, or the job that it replies to.

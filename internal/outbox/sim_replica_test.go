@@ -293,14 +293,14 @@ func (r *simReplica) act(sc *simScope, n int) {
 		state.NextPoll = r.nextPoll(sc)
 	}
 	if replier := sc.related.Replier; replier != nil {
-		state.Related.IsReplySending = r.desk(s.idOf(replier.UID)).isSending
+		state.Related.ReplySending = r.desk(s.idOf(replier.UID)).isSending
 	}
 	switch {
 	case sc.isBuilt:
 	case desk.findResponse() != nil:
 		state.Body = desk.sentBody
 	default:
-		state.Body = Body{IsMissing: true}
+		state.Body = Body{Missing: true}
 	}
 	step := s.decide(state)
 	if c, ok := step.(Call); ok && c.Operation == wire.SendMessage && !sc.isBuilt {
@@ -311,7 +311,7 @@ func (r *simReplica) act(sc *simScope, n int) {
 		r.act(sc, n)
 		return
 	}
-	if state.Body.IsMissing && sc.d.Status.TaskID == "" && s.seed%4 == 1 {
+	if state.Body.Missing && sc.d.Status.TaskID == "" && s.seed%4 == 1 {
 		s.checkBodyIsUnused(state, sc.body)
 	}
 	if s.telling {
@@ -580,11 +580,11 @@ func (r *simReplica) listInContext(d *v1alpha1.Delegation, keys ...string) []*v1
 	var out []*v1alpha1.Delegation
 	for id := range r.s.server.objects {
 		if other := r.read(id); other != nil && other.UID != d.UID && other.Spec.Continues == nil {
-			own := ListContextKeys(record.Summarize(d))
+			own := ContextKeys(record.Summarize(d))
 			for _, key := range keys {
 				own = append(own, wire.NormalizeContextID(key))
 			}
-			if slices.ContainsFunc(ListContextKeys(record.Summarize(other)), func(key string) bool { return slices.Contains(own, key) }) {
+			if slices.ContainsFunc(ContextKeys(record.Summarize(other)), func(key string) bool { return slices.Contains(own, key) }) {
 				out = append(out, other)
 			}
 		}
@@ -629,7 +629,7 @@ func (r *simReplica) conversation(id, rev int) []int {
 	}
 	for _, version := range []*v1alpha1.Delegation{o.asOf(rev - 1), o.asOf(rev)} {
 		if version != nil && version.Spec.Continues == nil {
-			for _, next := range ListNextInContext(record.Summarize(version), summarize(r.listInContext(version)...)) {
+			for _, next := range NextInContext(record.Summarize(version), summarize(r.listInContext(version)...)) {
 				out = append(out, r.s.idOf(next.UID))
 			}
 		}
@@ -732,7 +732,7 @@ func (r *simReplica) canEnterContext(sc *simScope, c Call) bool {
 		}
 	}
 	r.desk(sc.id).entered = c.Envelope.ContextID
-	return FindContextBlocker(record.Read(sc.d), c.Envelope, summarize(r.listInContext(sc.d, c.Envelope.ContextID)...)) == nil
+	return ContextBlocker(record.Read(sc.d), c.Envelope, summarize(r.listInContext(sc.d, c.Envelope.ContextID)...)) == nil
 }
 
 // refreshJob reads the job of a reply from the API server. If the job has changed, the replica decides again instead of sending.
@@ -869,7 +869,7 @@ func (r *simReplica) reportHeldResponse(sc *simScope, a *simAttempt) {
 	if a.done == nil {
 		return
 	}
-	u, hasNews := DescribeSlowResponse(State{
+	u, hasNews := PlanSlowResponse(State{
 		Now:        r.s.time(),
 		Self:       a.Holder,
 		Delegation: sc.d,

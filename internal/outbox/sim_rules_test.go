@@ -16,20 +16,29 @@ var simRules = []struct {
 	name, file, function, statement, promise string
 	seed                                     uint64
 }{
-	{"1 no copy after a cancel", "job.go", "isWithdrawn", "return false", promiseStopped, 109},
-	{"2 a deletion waits from when it is seen", "lifecycle_deletion.go", "releaseTime", "dec.DeletionSeen = time.Time{}", promiseDeadline, 184},
+	{"1 no replay after a cancel", "job.go", "isWithdrawn", "return false", promiseStopped, 109},
+	{
+		"2 a deletion waits from when it is seen", "lifecycle_deletion.go", "deletionDeadline",
+		"dec.DeletionSeen = time.Time{}", promiseDeadline, 184,
+	},
 	{"3 a message is looked up before it is sent", "send_lookup.go", "requireLookups", "return nil", promiseOneTask, 73},
-	{"3 a message is looked up before it is Undelivered", "send.go", "planEndAfterLookup", "return dec.reportNotSent(report, Wait{})", promiseFound, 313},
+	{
+		"3 a message is looked up before it is Undelivered", "send.go", "planEndAfterLookup",
+		"return dec.planNotSent(report, Wait{})", promiseFound, 313,
+	},
 	{"3 the next retry is looked up", "lifecycle_retry.go", "planRetryLookup", "return nil", promiseFound, 1369},
 	{"4 Undelivered admits an earlier delivery", "send.go", "explainUndelivered", "return report", promiseTruth, 592},
 	{"5 the journal records an end", "status_journal.go", "journalFor", "return nil", promiseForward, 343},
-	{"5 a restored attempt is not resent", "recover.go", "resendsUnknown", "return dec.spec.OnUnknown == v1alpha1.UnknownResend", promiseOneTask, 213},
+	{
+		"5 a restored attempt is not resent", "recover.go", "resendsUnknown",
+		"return dec.spec.OnUnknown == v1alpha1.UnknownResend", promiseOneTask, 213,
+	},
 	{"6 a found task is compared", "recover_compare.go", "checkSameMessage", "return nil", promiseOwnResult, 70},
 	{"7 an attempt keeps its endpoint", "recover_contract.go", "usedCurrentEndpoint", "return true", promiseOneTask, 681},
 	{"7 an attempt keeps its contract", "recover.go", "planRecovery", "dec.attempt.Contract = dec.currentContract()", promiseOneTask, 3048},
 	{"7 a task at another endpoint is not lost", "task_health.go", "hasTaskElsewhere", "return false", promiseFound, 11},
 	{"8 a question has a position", "task_question.go", "numberQuestion",
-		"return v1alpha1.Question{Number: countQuestions(dec.status) + 1, Time: *stampTime(result.At)}", promiseQuestion, 2581},
+		"return v1alpha1.Question{Number: questionCount(dec.status) + 1, Time: *stampTime(result.At)}", promiseQuestion, 2581},
 	{"9 the body is fixed once it may have arrived", "send.go", "hasOtherBody", "return false", promiseOneBody, 464},
 	{"a message waits for the tasks of its context", "send_context.go", "needsFreeContext", "return false", promiseContext, 284},
 	{"the agent is asked for the tasks of a context", "send_context.go", "requireFreeContextAtAgent", "return nil", promiseContext, 14536},
@@ -44,7 +53,8 @@ func TestSimulationNeedsEachRule(t *testing.T) {
 	binary := defects.Build(t, removals)
 	for i, rule := range simRules {
 		t.Run(rule.name, func(t *testing.T) {
-			binary.RequireFound(t, removals[i], "-test.run=TestSimulation$", fmt.Sprint("-seed=", rule.seed), fmt.Sprint("-schedules=", simBreak), "-promise="+rule.promise)
+			binary.RequireFound(t, removals[i], "-test.run=TestSimulation$",
+				fmt.Sprint("-seed=", rule.seed), fmt.Sprint("-schedules=", simBreak), "-promise="+rule.promise)
 		})
 	}
 }

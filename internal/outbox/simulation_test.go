@@ -313,7 +313,7 @@ func takesAnyQuestion(s State) Step {
 
 func finishesDuringReply(s State) Step {
 	if s.Delegation.Spec.Continues == nil {
-		s.Related.Replier, s.Related.IsReplySending = nil, false
+		s.Related.Replier, s.Related.ReplySending = nil, false
 	}
 	return Next(s)
 }

@@ -66,8 +66,8 @@ type Related struct {
 	// Replier is the reply with the latest claim on one of the job's questions, if any. After polling the job, the
 	// caller must read it from the API server, so that it reflects every attempt that the poll may have seen.
 	Replier *record.Summary
-	// IsReplySending is true if this process is sending Replier's message, or hasn't written the response yet.
-	IsReplySending bool
+	// ReplySending is true if this process is sending Replier's message, or hasn't written the response yet.
+	ReplySending bool
 	// Replies are the unfinished Delegations that continue Job.
 	Replies []*record.Summary
 
@@ -76,7 +76,7 @@ type Related struct {
 	// SameContext are the Delegations in other namespaces with the same endpoint and contextId.
 	SameContext []*record.Summary
 	// InContext are the other Delegations with the same namespace and endpoint that share the message's context. That
-	// is, their ListContextKeys contain the message's contextId or one of its keys.
+	// is, their ContextKeys contain the message's contextId or one of its keys.
 	InContext []*record.Summary
 	// SameTask are the other Delegations in the namespace with the same task. They are only needed during deletion.
 	SameTask []*record.Summary
@@ -87,9 +87,9 @@ type Related struct {
 
 // Body describes the message as it would be sent now.
 type Body struct {
-	// IsMissing is true if the caller hasn't built the message. Next returns BuildMessage when it needs the other
+	// Missing is true if the caller hasn't built the message. Next returns BuildMessage when it needs the other
 	// fields.
-	IsMissing bool
+	Missing bool
 	// Released is true if the caller still has the digests, but has dropped the encoded request to free its memory.
 	// Next then returns BuildMessage instead of a SendMessage call.
 	Released bool
@@ -123,9 +123,9 @@ type RequestAdmission struct{}
 type Call struct {
 	// Operation is the call to make.
 	Operation wire.Operation
-	// TaskID is the task that the call refers to. For ListTasks, it is the task that the message follows, if any.
+	// TaskID is the task that the call refers to. For TaskIDs, it is the task that the message follows, if any.
 	TaskID string
-	// Query is what ListTasks, SearchTask and ListContext search for.
+	// Query is what TaskIDs, SearchTask and ListContext search for.
 	Query wire.Query
 
 	// Attempt is the attempt to write to the journal before SendMessage. The caller first sets its Started to the
@@ -210,8 +210,8 @@ type Wait struct {
 	Until time.Time
 	// Poll is true if the task must be polled at Until, regardless of its poll interval.
 	Poll bool
-	// IsQueued is true if the job stays in the agent's admission queue, and must be reconciled once it is admitted.
-	IsQueued bool
+	// Queued is true if the job stays in the agent's admission queue, and must be reconciled once it is admitted.
+	Queued bool
 }
 
 func (BuildMessage) isStep()     {}

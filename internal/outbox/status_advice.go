@@ -24,7 +24,7 @@ func (s *statusDraft) messageWithAdvice(report record.Report) string {
 		}
 	}
 
-	if record.NeedsWayOut(report.Reason) {
+	if record.NeedsIntervention(report.Reason) {
 		// A message that was carried over from the old status already has the advice.
 		advice := s.resolutionAdvice()
 		if !strings.Contains(message, advice) {
@@ -40,7 +40,7 @@ func (s *statusDraft) retryAdvice() string {
 	// the spec, or if the agent no longer accepts that ID.
 	specRejected := s.Phase == v1alpha1.PhaseRejected && s.Delivery.State == ""
 	code := s.Delivery.LastError.Code
-	idUnusable := code == wire.CodeCopyUnresolved || code == wire.CodeDigestMismatch
+	idUnusable := code == wire.CodeReplayUnresolved || code == wire.CodeDigestMismatch
 	if specRejected || idUnusable {
 		return ""
 	}
@@ -51,11 +51,11 @@ func (s *statusDraft) retryAdvice() string {
 		return ""
 	}
 
-	return s.decision.fill(describeRetryCommand(record.NeedsForce(&failed)))
+	return s.decision.fill(retryAdviceTemplate(record.NeedsForce(&failed)))
 }
 
-// describeRetryCommand returns the template for the retry advice, with a warning if a retry may repeat the work.
-func describeRetryCommand(needsForce bool) string {
+// retryAdviceTemplate returns the template for the retry advice, with a warning if a retry may repeat the work.
+func retryAdviceTemplate(needsForce bool) string {
 	if needsForce {
 		return "The work may have been done. To run it again, perhaps for the second time: " + retryCommand + " --force"
 	}

@@ -44,9 +44,9 @@ func (dec *decision) waitsFor(what v1alpha1.WaitsFor) bool {
 	return dec.status.Delivery.WaitsFor == what
 }
 
-// report sets the draft's phase and all of its conditions. They also depend on the delivery state and the questions, so
+// applyReport sets the draft's phase and all of its conditions. They also depend on the delivery state and the questions, so
 // set those first.
-func (s *statusDraft) report(report *record.Report) {
+func (s *statusDraft) applyReport(report *record.Report) {
 	s.lastReport = *report
 	s.Phase = report.Phase
 	s.ObservedGeneration = s.decision.Delegation.Generation
@@ -75,7 +75,7 @@ func (s *statusDraft) report(report *record.Report) {
 // The journal has to record such an outcome.
 func (s *statusDraft) markEndedLocally(report *record.Report) {
 	s.endedLocally = true
-	s.report(report)
+	s.applyReport(report)
 }
 
 // effectiveReport returns the report with the reason, message and waitsFor value that the status should get.
@@ -161,9 +161,9 @@ func (s *statusDraft) setInputRequired(writer conditions.Writer) {
 		"the agent waits for a reply")
 }
 
-// NoteMissingResults changes the reason of a Completed Delegation to ResultMissing if some of its results couldn't be
+// MarkMissingResults changes the reason of a Completed Delegation to ResultMissing if some of its results couldn't be
 // stored. It modifies the Delegation in place. [Next] can't do this, because results are stored after it has returned.
-func NoteMissingResults(delegation *v1alpha1.Delegation) {
+func MarkMissingResults(delegation *v1alpha1.Delegation) {
 	status := &delegation.Status
 	if status.Reason() != v1alpha1.ReasonCompleted || status.OmittedArtifacts == nil {
 		return

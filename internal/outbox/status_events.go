@@ -44,7 +44,7 @@ func transitionEvent(oldStatus, newStatus *v1alpha1.DelegationStatus) *record.Ev
 
 	oldReady := meta.FindStatusCondition(oldStatus.Conditions, v1alpha1.ConditionReady)
 	sameState := oldReady != nil && oldReady.Reason == ready.Reason && oldStatus.Phase == newStatus.Phase
-	if sameState && countQuestions(oldStatus) == countQuestions(newStatus) {
+	if sameState && questionCount(oldStatus) == questionCount(newStatus) {
 		return nil
 	}
 
@@ -54,14 +54,14 @@ func transitionEvent(oldStatus, newStatus *v1alpha1.DelegationStatus) *record.Ev
 	}
 
 	event := &record.Event{
-		IsWarning: deservesWarning(newStatus),
-		Reason:    ready.Reason,
-		Message:   ready.Message,
+		Warning: deservesWarning(newStatus),
+		Reason:  ready.Reason,
+		Message: ready.Message,
 	}
 	if newStatus.Question != "" {
 		// The condition's message doesn't include the question.
 		event.Message += ". The question: " + newStatus.Question
-		event.IsWarning = true
+		event.Warning = true
 	}
 	return event
 }
@@ -89,8 +89,8 @@ func duplicateTaskEvent(status *v1alpha1.DelegationStatus) *record.Event {
 	duplicates := status.Delivery.Duplicates
 
 	return &record.Event{
-		IsWarning: true,
-		Reason:    "DuplicateTask",
+		Warning: true,
+		Reason:  "DuplicateTask",
 		Message: fmt.Sprintf(
 			"the agent also made task %s of the message, which has task %s; the operator asks the agent to cancel it",
 			duplicates[len(duplicates)-1].TaskID, status.TaskID),

@@ -93,13 +93,13 @@ func (dec *decision) taskEndpoint() string {
 	return dec.attempt.Endpoint
 }
 
-// restoreEnd returns the update that rebuilds the status from the journal's terminal outcome, after a restore or a
+// planEndRestore returns the update that rebuilds the status from the journal's terminal outcome, after a restore or a
 // crash between the two writes.
-func (dec *decision) restoreEnd() Step {
+func (dec *decision) planEndRestore() Step {
 	end := dec.record.End
 
 	draft := dec.newDraft()
-	dec.recordAttempt(draft)
+	dec.applyAttempt(draft)
 	draft.Delivery.State = end.Delivery
 	draft.Delivery.LastError = v1alpha1.DeliveryError{Code: shorten(end.Code)}
 	draft.CompletionTime = stampTime(end.Time)
@@ -114,7 +114,7 @@ func (dec *decision) restoreEnd() Step {
 		}
 	}
 
-	draft.report(&record.Report{
+	draft.applyReport(&record.Report{
 		Phase:    end.Phase,
 		Reason:   end.Reason,
 		Message:  end.Message,

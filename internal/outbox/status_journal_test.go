@@ -111,7 +111,7 @@ func TestJournalAloneSendsNoReply(t *testing.T) {
 	} {
 		for _, deduplicates := range []bool{false, true} {
 			t.Run(c.name, func(t *testing.T) {
-				w := newWorld().at(2*timeout + settle)
+				w := newWorld().at(2*timeout + consistencyDelay)
 				if deduplicates {
 					w.deduplicating()
 				}
@@ -127,7 +127,7 @@ func TestJournalAloneSendsNoReply(t *testing.T) {
 					Task:         "t-question",
 					QuestionTime: &before,
 				}
-				if err := record.WriteJournal(d, record.Journal{Attempt: &a}); err != nil {
+				if err := record.SetJournal(d, record.Journal{Attempt: &a}); err != nil {
 					t.Fatal(err)
 				}
 				if c.continues {
@@ -250,7 +250,7 @@ func TestRecoveryFollowsTheJournal(t *testing.T) {
 		},
 		row{
 			name:   "an Authoritative lookup proves nothing if an earlier attempt went to another endpoint",
-			world:  moved.at(timeout+settle).result(wire.ListTasks, wire.Absent),
+			world:  moved.at(timeout+consistencyDelay).result(wire.ListTasks, wire.Absent),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseUnknown,

@@ -135,7 +135,7 @@ var (
 			"Set the right url or protocolVersion in spec.interfaces of the RemoteAgent, and the message is sent again: "+
 			editAgentCommand+". To send it again without a change: "+resolveCommand+"--resend")
 
-	textWrongForeignEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
+	textWrongCrossNamespaceEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
 		"the agent did not act on the message: RemoteAgent {agent} names a wrong URL or protocol version. "+
 			"The message is sent again when its owner in namespace {agentNamespace} has corrected that. "+
 			"To send it again without a change: "+resolveCommand+"--resend")
@@ -278,7 +278,7 @@ var (
 		"the agent doesn't accept the operator's credentials ({code}): the RemoteAgent names none. "+
 			"Set spec.authentication: "+editAgentCommand)
 
-	textForeignCredentials = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
+	textCrossNamespaceCredentials = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"the agent doesn't accept the operator's credentials ({code}): "+
 			"the owner of RemoteAgent {agent} in namespace {agentNamespace} has to correct them")
 
@@ -311,11 +311,11 @@ var (
 	textRecovering = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"the outcome of attempt {attempt} isn't known: {how}")
 
-	textCopyLost = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
+	textReplayLost = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"the agent had the message and doesn't know what became of it. "+
 			"The operator looks it up if it can, and doesn't send it again")
 
-	textCopyRefused = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
+	textReplayRefused = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"the agent refused a copy of the message ({code}) and may have accepted an earlier one. "+
 			"The operator looks it up if it can")
 
@@ -333,7 +333,7 @@ var (
 		"a newer manager made the first attempt, with encoding {encoding}, so this one can't send an identical copy. "+
 			"Upgrade the manager again")
 
-	textCopyUnresolved = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
+	textReplayUnresolved = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
 		"the agent never accepted message {message}, and accepts no further copy of it: "+
 			"recreate this Delegation without messageId, or with another")
 
@@ -345,7 +345,7 @@ var (
 		"the agent may have reply {message}. Its question is closed, so it is never sent again. "+
 			"No other reply is sent to the task until you decide")
 
-	textRefusedDecision = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
+	textRefusedResolution = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"{why}. Decide again. "+adoptAdvice)
 
 	textResending = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending, "sent once more, as {author} decided")
@@ -362,7 +362,7 @@ var (
 		"the journal names task {task}, which doesn't belong to the Delegation that spec.continues leads to. "+
 			"The operator never writes this, and calls the agent no more for this message")
 
-	textJournalForeign = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
+	textJournalCrossNamespace = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"the message may have been sent with a messageId or contextId that belongs to another namespace. "+
 			"The operator calls the agent no more for this message")
 
@@ -455,7 +455,7 @@ var stateWords = map[v1alpha1.TaskState]string{
 	v1alpha1.TaskStateRejected:      "was rejected",
 }
 
-// spellState returns the phrase that completes the sentence "the task ..." for a state.
-func spellState(state v1alpha1.TaskState) string {
+// statePhrase returns the phrase that completes the sentence "the task ..." for a state.
+func statePhrase(state v1alpha1.TaskState) string {
 	return cmp.Or(stateWords[state], "is in the unknown state "+string(state))
 }

@@ -17,31 +17,31 @@ import (
 // wait. Reporting shorter waits would add a status update to every Delegation in a batch.
 const ReportWaitAfter = 30 * time.Second
 
-// reportNotSent returns the update that explains why a message that the agent certainly doesn't have isn't being sent.
+// planNotSent returns the update that explains why a message that the agent certainly doesn't have isn't being sent.
 // The phase defaults to Pending. A report with a terminal phase ends the Delegation.
-func (dec *decision) reportNotSent(report *record.Report, ifUnchanged Step) Step {
+func (dec *decision) planNotSent(report *record.Report, ifUnchanged Step) Step {
 	draft := dec.newDraft()
 	if dec.record.Delivery == record.Fresh {
 		draft.Delivery.NextAttemptTime = nil
 	}
 
-	draft.report(inPhase(report, cmp.Or(report.Phase, v1alpha1.PhasePending)))
+	draft.applyReport(inPhase(report, cmp.Or(report.Phase, v1alpha1.PhasePending)))
 	return dec.planUpdate(draft, ifUnchanged)
 }
 
-// reportRecovery returns the update that explains how the operator is determining the outcome of the latest attempt.
-func (dec *decision) reportRecovery(ifUnchanged Step) Step {
-	return dec.reportInDoubt(dec.explainRecovery(dec.status.Delivery.LastError.Code), ifUnchanged)
+// planRecoveryStatus returns the update that explains how the operator is determining the outcome of the latest attempt.
+func (dec *decision) planRecoveryStatus(ifUnchanged Step) Step {
+	return dec.planInDoubt(dec.explainRecovery(dec.status.Delivery.LastError.Code), ifUnchanged)
 }
 
-// reportInDoubt returns the update that publishes a report in the Sending phase. It marks the latest attempt as in
+// planInDoubt returns the update that publishes a report in the Sending phase. It marks the latest attempt as in
 // doubt, unless the status records that all attempts have failed.
-func (dec *decision) reportInDoubt(report *record.Report, ifUnchanged Step) Step {
+func (dec *decision) planInDoubt(report *record.Report, ifUnchanged Step) Step {
 	draft := dec.newDraft()
 
 	// Copying the attempt clears the backoff, which must be kept if it was computed for this very attempt.
 	nextAttemptTime := draft.Delivery.NextAttemptTime
-	dec.recordAttempt(draft)
+	dec.applyAttempt(draft)
 	if dec.status.Attempts >= dec.attempt.Number {
 		draft.Delivery.NextAttemptTime = nextAttemptTime
 	}
@@ -52,13 +52,13 @@ func (dec *decision) reportInDoubt(report *record.Report, ifUnchanged Step) Step
 		draft.Delivery.LastError = v1alpha1.DeliveryError{}
 	}
 
-	draft.report(inPhase(report, v1alpha1.PhaseSending))
+	draft.applyReport(inPhase(report, v1alpha1.PhaseSending))
 	return dec.planUpdate(draft, ifUnchanged)
 }
 
-// reportLongWait returns the first status update of a Delegation that has been queued for ReportWaitAfter to call the
+// planLongWait returns the first status update of a Delegation that has been queued for ReportWaitAfter to call the
 // agent or to build its message. Otherwise it returns the given step.
-func (dec *decision) reportLongWait(step Step) Step {
+func (dec *decision) planLongWait(step Step) Step {
 	if dec.QueuedSince.IsZero() || dec.status.Phase != "" {
 		return step
 	}
@@ -73,15 +73,15 @@ func (dec *decision) reportLongWait(step Step) Step {
 	if dec.Now.Before(due) {
 		return limitWait(step, due)
 	}
-	return dec.reportNotSent(dec.explain(textCallLimit), step)
+	return dec.planNotSent(dec.explain(textCallLimit), step)
 }
 
-// DescribeSlowResponse returns the status update for a message that was sent and is still waiting for the agent's
+// PlanSlowResponse returns the status update for a message that was sent and is still waiting for the agent's
 // response. The caller uses it instead of [Next] once its SendMessage call has been running for [ReportWaitAfter]. The
 // update marks the attempt as in doubt, as any other replica would on seeing the journal.
 //
 // needed is false if the status doesn't have to change, for example because it already includes the attempt.
-func DescribeSlowResponse(state State) (update Update, needed bool) {
+func PlanSlowResponse(state State) (update Update, needed bool) {
 	dec := newDecision(state)
 	if dec.attempt == nil || dec.status.Phase.Finished() || dec.record.Lifecycle == record.RetryBegun {
 		return Update{}, false
@@ -93,6 +93,6 @@ func DescribeSlowResponse(state State) (update Update, needed bool) {
 	}
 
 	report := dec.explain(textHeldResponse, "time", dec.attempt.Deadline.UTC().Format(time.RFC3339))
-	update, needed = dec.reportInDoubt(report, nil).(Update)
+	update, needed = dec.planInDoubt(report, nil).(Update)
 	return update, needed
 }

@@ -54,34 +54,34 @@ func TestCompare(t *testing.T) {
 		want      record.Changes
 	}{
 		{"an empty status that stays empty has no change", none, none, record.Changes{}},
-		{"the first status counts as a move", none, sending, record.Changes{HasMoved: true}},
+		{"the first status counts as a move", none, sending, record.Changes{Progressed: true}},
 		{"the same status has no change", working, working, record.Changes{}},
-		{"a bound task counts as delivered", none, working, record.Changes{HasMoved: true, IsDelivered: true}},
+		{"a bound task counts as delivered", none, working, record.Changes{Progressed: true, Delivered: true}},
 		{"a task that a lookup finds counts as delivered and recovered", sending, found,
-			record.Changes{HasMoved: true, IsDelivered: true, RecoveredBy: v1alpha1.RecoveredByLookup}},
+			record.Changes{Progressed: true, Delivered: true, RecoveredBy: v1alpha1.RecoveredByLookup}},
 		{"a task that was found earlier has no change", found, found, record.Changes{}},
-		{"a message that becomes Unknown counts as unknown", sending, asked, record.Changes{HasMoved: true, IsUnknown: true}},
+		{"a message that becomes Unknown counts as unknown", sending, asked, record.Changes{Progressed: true, Unknown: true}},
 		{
 			"a message that a user abandons counts as finished",
 			asked,
 			abandoned,
-			record.Changes{HasMoved: true, IsFinished: true},
+			record.Changes{Progressed: true, Finished: true},
 		},
 		{"an Unknown message whose task is found counts as delivered and recovered", asked, found,
-			record.Changes{HasMoved: true, IsDelivered: true, RecoveredBy: v1alpha1.RecoveredByLookup}},
+			record.Changes{Progressed: true, Delivered: true, RecoveredBy: v1alpha1.RecoveredByLookup}},
 		{"another body under the messageId counts as a mismatch", sending, mismatch,
-			record.Changes{HasMoved: true, HasMismatch: true, IsFinished: true}},
+			record.Changes{Progressed: true, DigestMismatch: true, Finished: true}},
 		{
 			"a messageId of another Delegation isn't a mismatch",
 			none,
 			statusIn(v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse),
-			record.Changes{HasMoved: true, IsFinished: true},
+			record.Changes{Progressed: true, Finished: true},
 		},
 		{
 			"a message that the first response completes counts as delivered and finished",
 			none,
 			statusIn(v1alpha1.PhaseCompleted, "Completed", delivered),
-			record.Changes{HasMoved: true, IsDelivered: true, IsFinished: true},
+			record.Changes{Progressed: true, Delivered: true, Finished: true},
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -445,9 +445,9 @@ func TestEditOfTheRemoteAgentDoesNotClearStalled(t *testing.T) {
 	w.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonCardUntrusted, Message: "the card isn't signed"}
 	w.advance()
 	w.Agent.Problem = &record.Report{
-		Reason:      v1alpha1.ReasonWaitingForObjects,
-		Message:     "it is being examined",
-		IsTransient: true,
+		Reason:    v1alpha1.ReasonWaitingForObjects,
+		Message:   "it is being examined",
+		Transient: true,
 	}
 	if _, status, writes := takeSteps(t, w.state()); writes > 0 {
 		t.Errorf("the reason became %s while the RemoteAgent was examined", status.Reason())

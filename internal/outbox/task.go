@@ -51,7 +51,7 @@ func (dec jobDecision) planTask() Step {
 func (dec jobDecision) planPendingUpdate(update *CallResult, wait Wait) Step {
 	if update.StoreError != "" {
 		if update.Task.State.Terminal() {
-			return dec.reportUnstoredTask(dec.newDraft(), update, wait)
+			return dec.planUnstoredTask(dec.newDraft(), update, wait)
 		}
 		return nil
 	}
@@ -61,7 +61,7 @@ func (dec jobDecision) planPendingUpdate(update *CallResult, wait Wait) Step {
 		return Wait{Until: notBefore, Poll: true}
 	}
 
-	return dec.applyTask(dec.newDraft(), update)
+	return dec.planTaskUpdate(dec.newDraft(), update)
 }
 
 // isMinorUpdate reports whether a change is subject to minUpdateInterval. The end of a task and a new question are not.

@@ -68,7 +68,7 @@ func (dec jobDecision) planFailedCancel(call Call, last *CallResult) Step {
 		return call
 	}
 
-	if last.isFromEarlierPass && dec.status.Delivery.Cancellation == v1alpha1.CancellationRequested {
+	if last.fromEarlierReconcile && dec.status.Delivery.Cancellation == v1alpha1.CancellationRequested {
 		// The status may have a more recent error from another process.
 		return nil
 	}
@@ -79,7 +79,7 @@ func (dec jobDecision) planFailedCancel(call Call, last *CallResult) Step {
 func (dec jobDecision) planCancellationStatus(cancellation v1alpha1.Cancellation) Step {
 	draft := dec.newDraft()
 	draft.Delivery.Cancellation = cancellation
-	draft.report(dec.explainTask(draft))
+	draft.applyReport(dec.explainTask(draft))
 
 	return dec.planUpdate(draft, nil)
 }

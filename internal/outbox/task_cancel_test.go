@@ -15,7 +15,7 @@ func TestNothingIsSentAfterACancelOrDeletion(t *testing.T) {
 	const unknown, reason = v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
 	// open may have reached an agent that deduplicates, so a replay would follow.
 	open := func(lookup v1alpha1.LookupMode) *world {
-		return newWorld().deduplicating().lookup(lookup).recorded(1, wire.Ambiguous).at(timeout + settle)
+		return newWorld().deduplicating().lookup(lookup).recorded(1, wire.Ambiguous).at(timeout + consistencyDelay)
 	}
 	byOwner := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Minute)
 	byOwner.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend

@@ -32,7 +32,7 @@ func (dec *decision) planDuplicateCancel() Step {
 			continue
 		}
 
-		call := Call{Operation: wire.CancelTask, TaskID: duplicate.TaskID, Until: dec.releaseTime()}
+		call := Call{Operation: wire.CancelTask, TaskID: duplicate.TaskID, Until: dec.deletionDeadline()}
 		last := dec.Calls[call.Key()]
 		if dec.isDuplicateCancelDue(last) {
 			return call
@@ -66,7 +66,7 @@ func (dec *decision) planLateDuplicate() Step {
 
 // canCancelDuplicates reports whether the agent is usable and a deletion, if any, hasn't timed out.
 func (dec *decision) canCancelDuplicates() bool {
-	return dec.Agent.Problem == nil && !dec.hasPassed(dec.releaseTime())
+	return dec.Agent.Problem == nil && !dec.hasPassed(dec.deletionDeadline())
 }
 
 // isDuplicateCancelDue reports whether a duplicate needs a cancel request now. last is the previous request, or nil.
@@ -77,7 +77,7 @@ func (dec *decision) isDuplicateCancelDue(last *CallResult) bool {
 
 	if last.isDefiniteResponse() {
 		// Only a result from the current reconcile still has the task's state.
-		return last.isFromEarlierPass
+		return last.fromEarlierReconcile
 	}
 	return !dec.Now.Before(last.At.Add(maxBackoff))
 }

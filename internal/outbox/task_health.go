@@ -35,7 +35,7 @@ func (dec jobDecision) planPollHealth(ifUnchanged Wait) Step {
 	}
 
 	poll := dec.lastPoll()
-	if poll == nil || poll.isFromEarlierPass {
+	if poll == nil || poll.fromEarlierReconcile {
 		return ifUnchanged
 	}
 	if poll.Outcome != wire.Accepted {
@@ -68,7 +68,7 @@ func (dec jobDecision) planFailedPoll(poll *CallResult, ifUnchanged Wait) Step {
 // planUnusableAgent returns the update for a task that can't be polled because of a problem with its RemoteAgent.
 func (dec jobDecision) planUnusableAgent(wait Wait) Step {
 	problem := dec.Agent.Problem
-	if problem.IsTransient {
+	if problem.Transient {
 		return wait
 	}
 
@@ -97,7 +97,7 @@ func (dec jobDecision) checkPolls() *record.Report {
 // isTaskLost reports whether a poll from the current reconcile proves that the agent has lost the task. poll may be
 // nil.
 func (dec jobDecision) isTaskLost(poll *CallResult) bool {
-	if poll == nil || poll.isFromEarlierPass {
+	if poll == nil || poll.fromEarlierReconcile {
 		return false
 	}
 
@@ -140,7 +140,7 @@ func (dec jobDecision) hasPollErrors() bool {
 func (dec jobDecision) makesNoProgress(draft *statusDraft) bool {
 	poll := cmp.Or(dec.Calls[CallKey{wire.GetTask, draft.TaskID}], &CallResult{})
 
-	changed := poll.hasChanged || draft.State != dec.status.State || draft.StateMessage != dec.status.StateMessage
+	changed := poll.taskChanged || draft.State != dec.status.State || draft.StateMessage != dec.status.StateMessage
 	if changed || draft.State.Interrupted() {
 		return false
 	}

@@ -208,14 +208,14 @@ func (dec jobDecision) repetitionOf(previous *v1alpha1.Question, result *CallRes
 // questionPreview returns the text of a task's question. It is empty if the text comes from a result and results go to
 // a bucket, since such results must not be stored in the cluster.
 func questionPreview(task *wire.Task, store v1alpha1.OutputStore) string {
-	if task.IsMessageFromResult && store == v1alpha1.OutputBucket {
+	if task.MessageFromResult && store == v1alpha1.OutputBucket {
 		return ""
 	}
 	return task.Message
 }
 
-// countQuestions returns how many questions the task has asked.
-func countQuestions(status *v1alpha1.DelegationStatus) int32 {
+// questionCount returns how many questions the task has asked.
+func questionCount(status *v1alpha1.DelegationStatus) int32 {
 	question := status.LatestQuestion()
 	if question == nil {
 		return 0

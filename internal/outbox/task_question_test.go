@@ -189,11 +189,11 @@ func TestQuestionAfterAReply(t *testing.T) {
 func TestTaskIsNotLostWhileTheResponseToAReplyMayCome(t *testing.T) {
 	absent := wire.Result{Outcome: wire.Absent}
 	job := askingJob().add(CallKey{wire.GetTask, "t-5a"}, absent).at(taskLostAfter).add(CallKey{wire.GetTask, "t-5a"}, absent)
-	job.Related.IsReplySending = true
+	job.Related.ReplySending = true
 	if phase := job.advance().Delegation.Status.Phase; phase.Finished() {
 		t.Errorf("the job is %s while its reply is being sent", phase)
 	}
-	job.Related.IsReplySending = false
+	job.Related.ReplySending = false
 	if phase := job.advance().Delegation.Status.Phase; phase != v1alpha1.PhaseFailed {
 		t.Errorf("the job is %s after the reply, want Failed", phase)
 	}
@@ -234,7 +234,7 @@ func TestJobWaitsForTheResponseToAReply(t *testing.T) {
 		reply.sendNext(wire.Ambiguous).advance().at(20 * time.Second).sendNext(wire.Ambiguous).advance()
 	})
 	unwritten := inFlight().at(time.Minute)
-	unwritten.Related.IsReplySending = true
+	unwritten.Related.ReplySending = true
 	done, first := taskIn(v1alpha1.TaskStateCompleted), showsQuestion(1, firstQuestion, false)
 	withReply := func(t *wire.Task) { t.History = []string{"m-71", "uid-1"} }
 	runRows(t,

@@ -24,8 +24,8 @@ type TaskRecord struct {
 	MessageIDs []string
 }
 
-// ReadTaskRecord returns the TaskRecord of the task that a Delegation has started or continues.
-func ReadTaskRecord(delegation *v1alpha1.Delegation, related Related) TaskRecord {
+// NewTaskRecord returns the TaskRecord of the task that a Delegation has started or continues.
+func NewTaskRecord(delegation *v1alpha1.Delegation, related Related) TaskRecord {
 	own := record.Read(delegation)
 	taskRecord := TaskRecord{
 		ContextID:  delegation.Status.ContextID,
@@ -33,7 +33,7 @@ func ReadTaskRecord(delegation *v1alpha1.Delegation, related Related) TaskRecord
 	}
 
 	job := related.Job
-	if job != nil && job.TaskID == own.Address(related.Targets, false).TaskID {
+	if job != nil && job.TaskID == own.Envelope(related.Targets, false).TaskID {
 		taskRecord.ContextID = cmp.Or(taskRecord.ContextID, job.ContextID)
 		taskRecord.MessageIDs = append(taskRecord.MessageIDs, job.SentMessageID)
 	}

@@ -47,7 +47,7 @@ func isClaimedBy(question *v1alpha1.Question, reply *record.Summary) bool {
 
 // hasAttemptInDoubt reports whether a reply may have reached a task, and the operator is still trying to find out.
 func hasAttemptInDoubt(reply *record.Summary, taskID string) bool {
-	if reply.Lifecycle.IsFinished() || reply.Record.IsReleased() || reply.Record.IsUnsent() {
+	if reply.Lifecycle.IsFinished() || reply.Record.IsFinalized() || reply.Record.IsUnsent() {
 		return false
 	}
 
@@ -74,7 +74,7 @@ func (dec jobDecision) isHeldForReply(update *CallResult) bool {
 
 // isReplyInFlight reports whether the response to a reply may still be passed on to the job.
 func (dec jobDecision) isReplyInFlight() bool {
-	return dec.Related.IsReplySending || dec.Now.Before(dec.replyDeadline())
+	return dec.Related.ReplySending || dec.Now.Before(dec.replyDeadline())
 }
 
 // replyDeadline returns when to stop expecting a response to the reply that holds the claim. It returns the zero time
@@ -91,7 +91,7 @@ func (dec jobDecision) replyDeadline() time.Time {
 		return attempt.Deadline
 	}
 
-	if replier.IsOpen {
+	if replier.InDoubt {
 		// A replay may still bring the response. Count from the first attempt, so that endless replays can't block the
 		// job.
 		attemptTimeout := attempt.Deadline.Sub(attempt.Started)

@@ -31,7 +31,7 @@ func (dec jobDecision) planTaskReport(report *record.Report, ifUnchanged Step) S
 // ends the job even though its task hasn't ended.
 func (s *statusDraft) applyTaskReport(report *record.Report) {
 	s.endedLocally = report.Phase.Finished()
-	s.report(inPhase(report, cmp.Or(report.Phase, s.Phase)))
+	s.applyReport(inPhase(report, cmp.Or(report.Phase, s.Phase)))
 }
 
 // explainTask builds the report for an unfinished task. The phase follows the task's state. So do the reason and the
@@ -140,16 +140,16 @@ func (dec jobDecision) wasCanceledEarlier(draft *statusDraft) bool {
 	return draft.StateTime != nil && draft.StateTime.Time.Before(dec.attempt.First)
 }
 
-// noteMissingResult returns the final report, or a warning instead if the job completes without the agent having
+// explainIfNoResult returns the final report, or a warning instead if the job completes without the agent having
 // returned anything. VoltAgent 2.10 completes a task that way when a tool needs approval; see
 // docs/contributing/frameworks.md.
-func (dec jobDecision) noteMissingResult(draft *statusDraft, result *CallResult, final *record.Report) *record.Report {
+func (dec jobDecision) explainIfNoResult(draft *statusDraft, result *CallResult, final *record.Report) *record.Report {
 	if final.Phase != v1alpha1.PhaseCompleted {
 		return final
 	}
 
 	hasEarlierResults := len(draft.Artifacts) > 0 || draft.OmittedArtifacts != nil
-	if hasEarlierResults || result.IsContentLost || !result.IsEmpty() {
+	if hasEarlierResults || result.ContentLost || !result.IsEmpty() {
 		return final
 	}
 	return dec.explain(textNoResult)
@@ -159,7 +159,7 @@ func (dec jobDecision) noteMissingResult(draft *statusDraft, result *CallResult,
 func explainState(draft *statusDraft) *record.Report {
 	report := classifyState(draft.State)
 
-	report.Message = "the task " + spellState(draft.State)
+	report.Message = "the task " + statePhrase(draft.State)
 	if draft.StateMessage != "" {
 		report.Message += ": " + draft.StateMessage
 	}

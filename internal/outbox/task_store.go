@@ -13,15 +13,15 @@ import (
 // task and its results. If storing fails, status.state records the end first, so that it isn't forgotten if the agent
 // loses the task. The job stays Working until a later poll returns the results again and they are stored.
 
-// reportUnstoredTask returns the update for a response whose content couldn't be stored. If the task has ended, the
+// planUnstoredTask returns the update for a response whose content couldn't be stored. If the task has ended, the
 // update records its final state.
-func (dec jobDecision) reportUnstoredTask(draft *statusDraft, result *CallResult, ifUnchanged Step) Step {
+func (dec jobDecision) planUnstoredTask(draft *statusDraft, result *CallResult, ifUnchanged Step) Step {
 	if result.Task.State.Terminal() {
 		draft.State = result.Task.State
 		draft.StateMessage = dec.stateMessage(result.Task)
 	}
 
-	draft.report(dec.explainUnstored(result))
+	draft.applyReport(dec.explainUnstored(result))
 	return dec.planUpdate(draft, ifUnchanged)
 }
 
@@ -31,9 +31,9 @@ func (dec jobDecision) planStorage() Step {
 
 	if update := dec.pendingTaskUpdate(); update != nil {
 		if update.StoreError != "" {
-			return dec.reportUnstoredTask(dec.newDraft(), update, wait)
+			return dec.planUnstoredTask(dec.newDraft(), update, wait)
 		}
-		return dec.applyTask(dec.newDraft(), update)
+		return dec.planTaskUpdate(dec.newDraft(), update)
 	}
 
 	if dec.Agent.Problem != nil {

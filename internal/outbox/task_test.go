@@ -106,7 +106,7 @@ func TestRecordTask(t *testing.T) {
 		{"a reply has the contextId of its task on record", "c-recon-09", reply, "uid-1 m-71"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := ReadTaskRecord(c.world.Delegation, c.world.Related.summarize())
+			got := NewTaskRecord(c.world.Delegation, c.world.Related.summarize())
 			if got.ContextID != c.context || strings.Join(got.MessageIDs, " ") != c.messages {
 				t.Errorf("the record is %+v, want context %q, messages %q", got, c.context, c.messages)
 			}

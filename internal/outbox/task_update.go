@@ -118,8 +118,8 @@ func (dec jobDecision) keepsAskingNewQuestion(result *CallResult) bool {
 	return !askedBefore && isUnchangedFor(result, oldQuestionAfter)
 }
 
-// applyTask returns the Update that brings the status in line with the task in a response.
-func (dec jobDecision) applyTask(draft *statusDraft, result *CallResult) Step {
+// planTaskUpdate returns the Update that brings the status in line with the task in a response.
+func (dec jobDecision) planTaskUpdate(draft *statusDraft, result *CallResult) Step {
 	dec.setTask(draft, result, dec.envelope.MessageID)
 
 	if hasEndOrQuestion(result.Task) {
@@ -148,13 +148,13 @@ func (dec jobDecision) setTask(draft *statusDraft, result *CallResult, sentID st
 	draft.StateMessage = dec.stateMessage(task)
 
 	if !task.State.Terminal() {
-		draft.report(dec.explainTask(draft))
+		draft.applyReport(dec.explainTask(draft))
 		return
 	}
 
 	retryPending := dec.applyRetryPolicy(draft)
 	if !retryPending {
-		draft.report(dec.noteMissingResult(draft, result, dec.explainEnd(draft)))
+		draft.applyReport(dec.explainIfNoResult(draft, result, dec.explainEnd(draft)))
 	}
 }
 

@@ -106,7 +106,7 @@ func TestTaskWithoutNewsForAnHourGetsAWarning(t *testing.T) {
 	w.requireReason(t, v1alpha1.ReasonWorking)
 
 	w.at(2*time.Hour).add(CallKey{wire.GetTask, "t-5a"}, working(2*time.Hour, 2))
-	if update, _ := Next(w.state()).(Update); update.Event == nil || !update.Event.IsWarning {
+	if update, _ := Next(w.state()).(Update); update.Event == nil || !update.Event.Warning {
 		t.Errorf("the event is %+v; want a warning", update.Event)
 	}
 	w.advance().requireReason(t, v1alpha1.ReasonNoProgress, "kubectl delegation cancel")
@@ -176,7 +176,7 @@ func TestAgentThatRespondsToACancelWithAnErrorIsQuoted(t *testing.T) {
 func TestHeldResponseIsReportedAndItsTimeoutNamesTheField(t *testing.T) {
 	w := newWorld().lookup(v1alpha1.LookupNone).journalled(1).at(ReportWaitAfter)
 	editAttempt(w.Delegation, func(a *record.Attempt) { a.Deadline = start.Add(5 * time.Minute) })
-	update, _ := DescribeSlowResponse(w.state())
+	update, _ := PlanSlowResponse(w.state())
 	applyUpdate(w.Delegation, update)
 	w.requireReason(t, v1alpha1.ReasonAgentBusy, "12:05:00", "spec.delivery.attemptTimeout")
 

@@ -62,9 +62,9 @@ func (r *Record) HasTargets() bool {
 	return r.IsReply() || len(r.Spec.Refines) > 0
 }
 
-// Address returns the envelope of the message. The first attempt of each retry pins the envelope in the journal. Until
+// Envelope returns the envelope of the message. The first attempt of each retry pins the envelope in the journal. Until
 // then it is derived deterministically from the spec, the targets and the object's UID, so all replicas agree on it.
-func (r *Record) Address(targets Targets, agentChoosesContextIDs bool) Envelope {
+func (r *Record) Envelope(targets Targets, agentChoosesContextIDs bool) Envelope {
 	if r.Attempt == nil || r.JournalInferred {
 		return r.newEnvelope(r.SentMessageID(), targets, agentChoosesContextIDs)
 	}
@@ -83,8 +83,8 @@ func (r *Record) Address(targets Targets, agentChoosesContextIDs bool) Envelope 
 	}
 }
 
-// AddressNextRetry returns the envelope of the retry that would follow the latest task, ignoring any targets.
-func (r *Record) AddressNextRetry(agentChoosesContextIDs bool) Envelope {
+// NextRetryEnvelope returns the envelope of the retry that would follow the latest task, ignoring any targets.
+func (r *Record) NextRetryEnvelope(agentChoosesContextIDs bool) Envelope {
 	messageID := retryMessageID(MessageID(r.Delegation), r.Retry.EarlierTasks+1)
 	return r.newEnvelope(messageID, Targets{}, agentChoosesContextIDs)
 }
@@ -211,9 +211,9 @@ func MayUseContextID(d *v1alpha1.Delegation, id string) bool {
 	return !d.UsesCrossNamespaceAgent() && !isUUIDv8(id)
 }
 
-// ListOtherContexts returns the contexts other than ContextID that the job may have used, since each retry gets its
+// OtherContexts returns the contexts other than ContextID that the job may have used, since each retry gets its
 // own context. known is false if the job's contexts were not derived from its messageIds.
-func (s *Summary) ListOtherContexts() (others []string, known bool) {
+func (s *Summary) OtherContexts() (others []string, known bool) {
 	_, current := SplitMessageID(s.SentMessageID)
 
 	// If the job was restored, it may have been retried once more after the backup was taken.

@@ -128,8 +128,8 @@ type Retry struct {
 	// Started is the start time of the retry, from which its delivery deadline is measured.
 	Started time.Time `json:"started"`
 
-	// IsRequested is true if the retry was requested by a user rather than triggered by spec.retry.
-	IsRequested bool `json:"requested,omitempty"`
+	// Requested is true if the retry was requested by a user rather than triggered by spec.retry.
+	Requested bool `json:"requested,omitempty"`
 	// Request is the number of the last spec.retryRequest that the operator processed.
 	Request int32 `json:"request,omitempty"`
 	// Author is the author of that request.
@@ -138,7 +138,7 @@ type Retry struct {
 
 // IsAutomatic reports whether the retry was triggered by spec.retry.
 func (r Retry) IsAutomatic() bool {
-	return r.Number > 0 && !r.IsRequested
+	return r.Number > 0 && !r.Requested
 }
 
 // End is the journal entry for a terminal outcome that can't be read from the agent, either because the Delegation has
@@ -163,8 +163,8 @@ type End struct {
 	Task string `json:"task,omitempty"`
 }
 
-// WriteJournal sets the journal annotation on d. The caller is responsible for persisting the object.
-func WriteJournal(d *v1alpha1.Delegation, journal Journal) error {
+// SetJournal sets the journal annotation on d. The caller is responsible for persisting the object.
+func SetJournal(d *v1alpha1.Delegation, journal Journal) error {
 	text, err := json.Marshal(journalJSON{
 		Attempt:    journal.Attempt,
 		Retry:      journal.Retry,

@@ -43,7 +43,7 @@ func journal(text string) *v1alpha1.Delegation {
 func written(t *testing.T, a Attempt) *v1alpha1.Delegation {
 	t.Helper()
 	d := journal("")
-	if err := WriteJournal(d, Journal{Attempt: &a}); err != nil {
+	if err := SetJournal(d, Journal{Attempt: &a}); err != nil {
 		t.Fatal(err)
 	}
 	return d
@@ -66,7 +66,7 @@ func TestWriteJournal(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Annotations: c.before}}
-			if err := WriteJournal(d, Journal{Attempt: new(fullAttempt())}); err != nil {
+			if err := SetJournal(d, Journal{Attempt: new(fullAttempt())}); err != nil {
 				t.Fatal(err)
 			}
 			if !reflect.DeepEqual(d.Annotations, c.want) {
@@ -82,7 +82,7 @@ func TestWriteJournalFails(t *testing.T) {
 	a.Deadline = time.Date(10_000, 1, 1, 0, 0, 0, 0, time.UTC)
 	d := journal(fullJournal)
 	var want *json.MarshalerError
-	if err := WriteJournal(d, Journal{Attempt: &a}); !errors.As(err, &want) {
+	if err := SetJournal(d, Journal{Attempt: &a}); !errors.As(err, &want) {
 		t.Errorf("error %v, want a %T", err, want)
 	}
 	if d.Annotations[v1alpha1.AttemptAnnotation] != fullJournal {
@@ -119,13 +119,13 @@ func TestReadJournal(t *testing.T) {
 func TestJournalOfARetry(t *testing.T) {
 	const member = `"retry":{"number":2,"earlierTasks":1,"earlierAttempts":1,"started":"2026-09-30T12:00:00.123456789Z",` +
 		`"requested":true,"request":3,"author":"anna"}`
-	retry := Retry{Number: 2, EarlierTasks: 1, EarlierAttempts: 1, Started: start, IsRequested: true, Request: 3, Author: "anna"}
+	retry := Retry{Number: 2, EarlierTasks: 1, EarlierAttempts: 1, Started: start, Requested: true, Request: 3, Author: "anna"}
 	for text, want := range map[string]Journal{
 		"{" + member + "}": {Retry: retry},
 		fullJournal[:len(fullJournal)-1] + "," + member + "}": {Attempt: new(fullAttempt()), Retry: retry},
 	} {
 		d := journal("")
-		if err := WriteJournal(d, want); err != nil {
+		if err := SetJournal(d, want); err != nil {
 			t.Fatal(err)
 		}
 		if got := d.Annotations[v1alpha1.AttemptAnnotation]; got != text {

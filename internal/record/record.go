@@ -232,8 +232,8 @@ func (r *Record) HaveAttemptsFailed(number int32) bool {
 	return r.Status.Attempts >= number && r.Status.Delivery.State == v1alpha1.DeliveryNotAccepted
 }
 
-// CountAttempts returns the number of attempts in the latest retry.
-func (r *Record) CountAttempts() int32 {
+// AttemptsInRetry returns the number of attempts in the latest retry.
+func (r *Record) AttemptsInRetry() int32 {
 	if r.Attempt == nil {
 		return 0
 	}
@@ -242,7 +242,7 @@ func (r *Record) CountAttempts() int32 {
 
 // LatestAttempt returns the number of the latest attempt across all retries, or 0 if there is none.
 func (r *Record) LatestAttempt() int32 {
-	return r.Retry.EarlierAttempts + r.CountAttempts()
+	return r.Retry.EarlierAttempts + r.AttemptsInRetry()
 }
 
 // HasBegun reports whether the Delegation has an attempt, a retry or a task.
@@ -269,8 +269,8 @@ func (r *Record) HasFinalizer() bool {
 	return slices.Contains(r.Finalizers, v1alpha1.DeliveryFinalizer)
 }
 
-// IsReleased reports whether the Delegation is being deleted and only other controllers' finalizers remain.
-func (r *Record) IsReleased() bool {
+// IsFinalized reports whether the Delegation is being deleted and only other controllers' finalizers remain.
+func (r *Record) IsFinalized() bool {
 	return r.DeletionTimestamp != nil && !r.HasFinalizer()
 }
 

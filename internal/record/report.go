@@ -23,14 +23,14 @@ type Report struct {
 	Phase v1alpha1.Phase
 	// WaitsFor is what the Delegation is waiting for. If empty, the default for the reason is used.
 	WaitsFor v1alpha1.WaitsFor
-	// IsTransient is true for a short-lived state. A transient report doesn't overwrite an earlier report.
-	IsTransient bool
+	// Transient is true for a short-lived state. A transient report doesn't overwrite an earlier report.
+	Transient bool
 }
 
 // Event is a Kubernetes Event to be recorded.
 type Event struct {
-	// IsWarning selects the Warning type instead of Normal.
-	IsWarning bool
+	// Warning selects the Warning type instead of Normal.
+	Warning bool
 	// Reason is the machine-readable reason, in UpperCamelCase.
 	Reason string
 	// Message is the human-readable description.
@@ -40,18 +40,18 @@ type Event struct {
 // Changes describes the effect of one status write, for logs, metrics and traces. Only the process whose write
 // succeeded observes a change, so nothing is counted twice.
 type Changes struct {
-	// HasMoved is true if the phase, the Ready reason or the attempt count changed.
-	HasMoved bool
-	// IsDelivered is true if this is the first status to show that the agent has the message.
-	IsDelivered bool
+	// Progressed is true if the phase, the Ready reason or the attempt count changed.
+	Progressed bool
+	// Delivered is true if this is the first status to show that the agent has the message.
+	Delivered bool
 	// RecoveredBy is how the task was found after a lost response. It is set only for the first write that shows it.
 	RecoveredBy v1alpha1.Recovery
-	// IsUnknown is true if the phase changed to Unknown, which the user has to resolve.
-	IsUnknown bool
-	// HasMismatch is true if the agent has seen the messageId with a different body.
-	HasMismatch bool
-	// IsFinished is true if the phase became terminal.
-	IsFinished bool
+	// Unknown is true if the phase changed to Unknown, which the user has to resolve.
+	Unknown bool
+	// DigestMismatch is true if the agent has seen the messageId with a different body.
+	DigestMismatch bool
+	// Finished is true if the phase became terminal.
+	Finished bool
 }
 
 // Compare returns the changes between two consecutive statuses.
@@ -61,11 +61,11 @@ func Compare(old, next *v1alpha1.DelegationStatus) Changes {
 	deliveryChanged := old.Delivery.State != next.Delivery.State
 
 	changes := Changes{
-		HasMoved:    phaseChanged || reasonChanged || old.Attempts != next.Attempts,
-		IsDelivered: deliveryChanged && next.Delivery.State == v1alpha1.DeliveryAccepted,
-		IsUnknown:   phaseChanged && next.Phase == v1alpha1.PhaseUnknown,
-		HasMismatch: reasonChanged && next.Delivery.LastError.Code == wire.CodeDigestMismatch,
-		IsFinished:  next.Phase.Finished() && !old.Phase.Finished(),
+		Progressed:     phaseChanged || reasonChanged || old.Attempts != next.Attempts,
+		Delivered:      deliveryChanged && next.Delivery.State == v1alpha1.DeliveryAccepted,
+		Unknown:        phaseChanged && next.Phase == v1alpha1.PhaseUnknown,
+		DigestMismatch: reasonChanged && next.Delivery.LastError.Code == wire.CodeDigestMismatch,
+		Finished:       next.Phase.Finished() && !old.Phase.Finished(),
 	}
 	if old.RecoveredBy == "" {
 		changes.RecoveredBy = next.RecoveredBy

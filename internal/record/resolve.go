@@ -12,9 +12,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// NeedsWayOut reports whether a Delegation with this reason might never finish unless the user intervenes. Waiting for
+// NeedsIntervention reports whether a Delegation with this reason might never finish unless the user intervenes. Waiting for
 // a reply doesn't count.
-func NeedsWayOut(reason v1alpha1.Reason) bool {
+func NeedsIntervention(reason v1alpha1.Reason) bool {
 	return reason.Class() == v1alpha1.ClassNeedsPerson ||
 		reason == v1alpha1.ReasonCancelRefused ||
 		reason == v1alpha1.ReasonResultsNotStored
@@ -62,8 +62,8 @@ func (r *Record) ExplainRefusedResolution(resolution v1alpha1.Resolution) string
 	return ""
 }
 
-// IsCarriedOut reports whether the status shows that the operator has applied the resolution.
-func (r *Record) IsCarriedOut(resolution v1alpha1.Resolution) bool {
+// IsApplied reports whether the status shows that the operator has applied the resolution.
+func (r *Record) IsApplied(resolution v1alpha1.Resolution) bool {
 	applied := r.Status.Delivery.Resolution
 	if applied == nil {
 		return false
@@ -76,5 +76,5 @@ func (r *Record) IsCarriedOut(resolution v1alpha1.Resolution) bool {
 
 // IsResendWanted reports whether the user has resolved the latest attempt with Resend.
 func (r *Record) IsResendWanted() bool {
-	return r.Attempt != nil && r.IsCarriedOut(r.NextResolution(v1alpha1.ResolutionResend))
+	return r.Attempt != nil && r.IsApplied(r.NextResolution(v1alpha1.ResolutionResend))
 }

@@ -89,8 +89,8 @@ func (r *Record) ExplainRefusedRetry() string {
 	return ""
 }
 
-// ListTasks returns the IDs of a job's earlier tasks, followed by the ID of its latest task.
-func ListTasks(job *v1alpha1.Delegation) []string {
+// TaskIDs returns the IDs of a job's earlier tasks, followed by the ID of its latest task.
+func TaskIDs(job *v1alpha1.Delegation) []string {
 	var ids []string
 	for _, earlier := range job.Status.RetryHistory {
 		ids = append(ids, earlier.TaskID)

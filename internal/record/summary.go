@@ -37,16 +37,16 @@ type Summary struct {
 	Store v1alpha1.OutputStore
 	// DeletionPolicy is spec.deletionPolicy.
 	DeletionPolicy v1alpha1.DeletionPolicy
-	// IsStopped is true if the user has canceled or deleted the Delegation.
-	IsStopped bool
-	// IsDeleted is true if the Delegation has a deletion timestamp.
-	IsDeleted bool
+	// Stopped is true if the user has canceled or deleted the Delegation.
+	Stopped bool
+	// Deleted is true if the Delegation has a deletion timestamp.
+	Deleted bool
 	// HasFinalizer is true if the Delegation has the operator's finalizer.
 	HasFinalizer bool
 	// HasFixedContext is true if all tasks of the job use the context from spec.contextId.
 	HasFixedContext bool
-	// IsSpecObserved is true if the status reflects the latest spec.
-	IsSpecObserved bool
+	// SpecObserved is true if the status reflects the latest spec.
+	SpecObserved bool
 
 	// MessageID is the ID of the first message.
 	MessageID string
@@ -63,12 +63,12 @@ type Summary struct {
 	Phase v1alpha1.Phase
 	// Completed is the completion time. It is zero while the Delegation is unfinished.
 	Completed time.Time
-	// IsMessageIDTaken is true if the Delegation was Rejected because its messageId belongs to another message.
-	IsMessageIDTaken bool
+	// MessageIDTaken is true if the Delegation was Rejected because its messageId belongs to another message.
+	MessageIDTaken bool
 	// HasLeftQuestionOpen is true if the job is Canceled while its task is still waiting for a reply.
 	HasLeftQuestionOpen bool
-	// IsOpen is true if, according to the status, the agent may or may not have the message.
-	IsOpen bool
+	// InDoubt is true if, according to the status, the agent may or may not have the message.
+	InDoubt bool
 
 	// TaskID is status.taskId.
 	TaskID string
@@ -141,11 +141,11 @@ func (r *Record) Summarize() *Summary {
 		Continues:       d.Spec.Continues,
 		Store:           d.Spec.Output.Store,
 		DeletionPolicy:  d.Spec.DeletionPolicy,
-		IsStopped:       r.IsStopped(),
-		IsDeleted:       d.DeletionTimestamp != nil,
+		Stopped:         r.IsStopped(),
+		Deleted:         d.DeletionTimestamp != nil,
 		HasFinalizer:    r.HasFinalizer(),
 		HasFixedContext: d.Spec.ContextID != "",
-		IsSpecObserved:  status.ObservedGeneration == d.Generation,
+		SpecObserved:    status.ObservedGeneration == d.Generation,
 
 		MessageID:     MessageID(d),
 		SentMessageID: r.SentMessageID(),
@@ -154,14 +154,14 @@ func (r *Record) Summarize() *Summary {
 		Session:       r.recordedSession(),
 
 		Phase:               status.Phase,
-		IsMessageIDTaken:    messageIDTaken,
+		MessageIDTaken:      messageIDTaken,
 		HasLeftQuestionOpen: HasLeftQuestionOpen(d),
-		IsOpen:              status.Delivery.State == v1alpha1.DeliveryOpen,
+		InDoubt:             status.Delivery.State == v1alpha1.DeliveryOpen,
 
 		TaskID:    status.TaskID,
 		ContextID: status.ContextID,
 		State:     status.State,
-		Tasks:     ListTasks(d),
+		Tasks:     TaskIDs(d),
 		Claims:    claimsOn(status.Questions),
 
 		CanRetry:   CanRetry(d),
@@ -262,8 +262,8 @@ func (s *Summary) LatestClaim() *Claim {
 	return &s.Claims[len(s.Claims)-1]
 }
 
-// FindClaimOf returns the claim held by the reply with the given UID, or nil if it holds none.
-func (s *Summary) FindClaimOf(reply types.UID) *Claim {
+// ClaimOf returns the claim held by the reply with the given UID, or nil if it holds none.
+func (s *Summary) ClaimOf(reply types.UID) *Claim {
 	for i := range s.Claims {
 		if s.Claims[i].UID == reply {
 			return &s.Claims[i]
@@ -272,8 +272,8 @@ func (s *Summary) FindClaimOf(reply types.UID) *Claim {
 	return nil
 }
 
-// FindQuestionOf returns the question that a reply answers, or nil if it isn't in the job's status.
-func FindQuestionOf(reply, job *v1alpha1.Delegation) *v1alpha1.Question {
+// QuestionOf returns the question that a reply answers, or nil if it isn't in the job's status.
+func QuestionOf(reply, job *v1alpha1.Delegation) *v1alpha1.Question {
 	var found *v1alpha1.Question
 	for i := range job.Status.Questions {
 		question := &job.Status.Questions[i]

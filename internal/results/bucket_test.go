@@ -114,7 +114,7 @@ func TestConfidentialResultsLeaveOnlyTheQuestionInTheCluster(t *testing.T) {
 	ended := returnTexts(v1alpha1.TaskStateCompleted, word+"!", word)
 	ended.Task.Metadata = []byte(`{"about":"` + word + `"}`)
 	ended.Task.Artifacts[0].Parts = append(ended.Task.Artifacts[0].Parts, wire.ArtifactPart{URL: "https://example.com/" + word})
-	asked.IsConfidential, ended.IsConfidential = true, true
+	asked.Confidential, ended.Confidential = true, true
 	if _, err := store.Save(t.Context(), d, ended); !errors.Is(err, ErrNoBucket) {
 		t.Fatalf("without a bucket the error is %v", err)
 	}

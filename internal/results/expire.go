@@ -43,7 +43,7 @@ func (s *Store) DeleteExpired(ctx context.Context, d *v1alpha1.Delegation) error
 // listExpired returns the ConfigMaps of d that are unused or hold expired content.
 func (s *Store) listExpired(ctx context.Context, d *v1alpha1.Delegation) ([]client.Object, error) {
 	var all, expired []v1alpha1.ArtifactStatus
-	for _, entry := range d.Status.ListAllArtifacts() {
+	for _, entry := range d.Status.AllArtifacts() {
 		all = append(all, *entry)
 		if entry.Expired {
 			expired = append(expired, *entry)

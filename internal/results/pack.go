@@ -39,13 +39,13 @@ type Space struct {
 	OmitContent bool
 	// BucketPrefix is the prefix of all bucket locations. It is empty if there is no bucket.
 	BucketPrefix string
-	// IsConfidential is true if all content except questions must go to the bucket.
-	IsConfidential bool
+	// Confidential is true if all content except questions must go to the bucket.
+	Confidential bool
 }
 
 // needsBucket reports whether a part must stay out of the cluster. Questions are exempt so that users can reply.
 func (s Space) needsBucket(part Part) bool {
-	return s.IsConfidential && !part.question
+	return s.Confidential && !part.question
 }
 
 // Pack distributes the parts over the space. It returns the status, the ConfigMaps, and the part for each entry.

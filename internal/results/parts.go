@@ -35,8 +35,8 @@ type Part struct {
 	ArtifactID string
 	// Title is the agent's name for the part, if any.
 	Title string
-	// IsMain is true for the main result.
-	IsMain bool
+	// Main is true for the main result.
+	Main bool
 
 	// question is true if the part belongs to the message in which the agent asks a question.
 	question bool
@@ -155,13 +155,13 @@ func markMain(output []Part) bool {
 	if main == nil {
 		return false
 	}
-	main.IsMain = true
+	main.Main = true
 	return true
 }
 
 // mainIndex returns the index of the main result, or -1 if there is none.
 func mainIndex(parts []Part) int {
-	return slices.IndexFunc(parts, func(part Part) bool { return part.IsMain })
+	return slices.IndexFunc(parts, func(part Part) bool { return part.Main })
 }
 
 // IsMetadata reports whether an entry holds the metadata of a task or a response rather than the agent's output.

@@ -21,9 +21,9 @@ const minAdoptDelay = time.Second
 // configMapNamePattern matches the output of configMapNames and captures the Delegation name.
 var configMapNamePattern = regexp.MustCompile(`^(.+)-(?:artifacts|question-[0-9]+)(?:-[0-9]+)?$`)
 
-// FindDelegationName returns the name of the Delegation that a result ConfigMap is named after, or an empty string for
+// DelegationName returns the name of the Delegation that a result ConfigMap is named after, or an empty string for
 // any other ConfigMap. Delegation names over about 235 characters are shortened and can't be recovered.
-func FindDelegationName(configMap string) string {
+func DelegationName(configMap string) string {
 	match := configMapNamePattern.FindStringSubmatch(configMap)
 	if match == nil {
 		return ""
@@ -35,7 +35,7 @@ func FindDelegationName(configMap string) string {
 // its status may be restored later, Adopt can return a requeue delay, which grows with the age of the ConfigMap.
 func (s *Store) Adopt(ctx context.Context, key client.ObjectKey) (time.Duration, error) {
 	d := &v1alpha1.Delegation{
-		ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: FindDelegationName(key.Name)},
+		ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: DelegationName(key.Name)},
 	}
 
 	metadata, err := getMetadata(ctx, s.APIReader, d, key.Name)
@@ -70,7 +70,7 @@ func shouldAdopt(d *v1alpha1.Delegation, configMap string) bool {
 		return false
 	}
 
-	return slices.ContainsFunc(d.Status.ListAllArtifacts(), func(entry *v1alpha1.ArtifactStatus) bool {
+	return slices.ContainsFunc(d.Status.AllArtifacts(), func(entry *v1alpha1.ArtifactStatus) bool {
 		return slices.Contains(referencedConfigMaps(*entry), configMap)
 	})
 }

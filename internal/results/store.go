@@ -36,10 +36,10 @@ const (
 // Returned is what an agent returned with a question, at the end of a task, or in response to a reply.
 type Returned struct {
 	*wire.Result
-	// IsContentLost is true if the content was dropped from memory before it could be stored.
-	IsContentLost bool
-	// IsConfidential is true if spec.output.store is Bucket, in the Delegation or in the job that it replies to.
-	IsConfidential bool
+	// ContentLost is true if the content was dropped from memory before it could be stored.
+	ContentLost bool
+	// Confidential is true if spec.output.store is Bucket, in the Delegation or in the job that it replies to.
+	Confidential bool
 }
 
 // Store saves results in ConfigMaps owned by their Delegation, and in the bucket.
@@ -60,7 +60,7 @@ type Store struct {
 // All errors are retriable. A permanent refusal by the API server is not an error. Instead, the status reports what
 // is missing.
 func (s *Store) Save(ctx context.Context, d *v1alpha1.Delegation, returned Returned) ([]string, error) {
-	if returned.Task != nil && !returned.IsConfidential {
+	if returned.Task != nil && !returned.Confidential {
 		d.Status.TaskMetadata = cmp.Or(boundedMetadata(returned.Task.Metadata), d.Status.TaskMetadata)
 	}
 
@@ -158,16 +158,16 @@ func remainingSpace(d *v1alpha1.Delegation, purpose string, statusBytes int, ear
 func (s *Store) write(
 	ctx context.Context, d *v1alpha1.Delegation, returned Returned, dest destination,
 ) (v1alpha1.Results, []string, error) {
-	if returned.IsConfidential && s.Bucket == nil {
+	if returned.Confidential && s.Bucket == nil {
 		return v1alpha1.Results{}, nil, ErrNoBucket
 	}
 	if !dest.space.OmitContent {
 		dest.space.BucketPrefix = s.Bucket.locationPrefix(d)
-		dest.space.IsConfidential = returned.IsConfidential
+		dest.space.Confidential = returned.Confidential
 	}
 
 	parts := Collect(returned.Result)
-	if returned.IsConfidential {
+	if returned.Confidential {
 		concealLinks(parts)
 	}
 
@@ -241,7 +241,7 @@ func mainResult(d *v1alpha1.Delegation, returned Returned, addedCount int) v1alp
 	}
 
 	result := v1alpha1.Result{Artifact: entry.Name}
-	if d.Spec.Output.Store != v1alpha1.OutputNone && !returned.IsConfidential {
+	if d.Spec.Output.Store != v1alpha1.OutputNone && !returned.Confidential {
 		result.Preview = truncateText(parts[main].Content, maxPreview)
 	}
 	return result
@@ -269,9 +269,9 @@ func explainOmissions(
 ) v1alpha1.Results {
 	unread := 0
 	if returned.Task != nil {
-		unread = returned.Task.CountUnread()
+		unread = returned.Task.UnreadArtifactCount()
 	}
-	if returned.IsContentLost {
+	if returned.ContentLost {
 		unread = max(unread, 1)
 	}
 	if results.OmittedArtifacts == nil && unread == 0 {
@@ -280,7 +280,7 @@ func explainOmissions(
 
 	var cause string
 	switch {
-	case returned.IsContentLost:
+	case returned.ContentLost:
 		cause = "it couldn't be stored when it arrived, and too many responses were waiting in memory to keep it"
 	case refusal != nil:
 		cause = "the API server refused a ConfigMap: " + refusal.Error()

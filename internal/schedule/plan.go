@@ -158,7 +158,7 @@ func (p *planner) observeRun(run *record.Summary) {
 	// A run that wasn't sent because of a messageId conflict counts as missed.
 	lastMissed := p.Status.LastMissedTime
 	unreported := lastMissed == nil || scheduledAt.After(lastMissed.Time)
-	if run.IsMessageIDTaken && unreported {
+	if run.MessageIDTaken && unreported {
 		p.markMissed(scheduledAt, scheduledAt, "another message has the messageId of "+run.Name)
 	}
 }
@@ -174,7 +174,7 @@ func (p *planner) classifyRun(run *record.Summary) {
 	}
 
 	inUse := run.Lifecycle == record.CancelingDuplicates || p.Needed[run.UID]
-	if run.IsDeleted || inUse {
+	if run.Deleted || inUse {
 		return
 	}
 
@@ -332,7 +332,7 @@ func (p *planner) planBlockedRun(due time.Time) {
 
 	if p.spec.ConcurrencyPolicy == v1alpha1.ConcurrencyReplace {
 		for _, run := range p.active {
-			if !run.IsStopped {
+			if !run.Stopped {
 				p.Cancel = append(p.Cancel, run)
 			}
 		}

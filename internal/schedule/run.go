@@ -112,8 +112,8 @@ func timeOf(schedule *v1alpha1.DelegationSchedule, run *record.Summary) (time.Ti
 	return scheduledAt, true
 }
 
-// FindScheduleName returns the name of the schedule that a Delegation belongs to, or "" if it is not a run.
-func FindScheduleName(d *v1alpha1.Delegation) string {
+// OwnerName returns the name of the schedule that a Delegation belongs to, or "" if it is not a run.
+func OwnerName(d *v1alpha1.Delegation) string {
 	owner := metav1.GetControllerOfNoCopy(d)
 	if owner == nil {
 		// After a restore, only the label remains.
@@ -129,7 +129,7 @@ func FindScheduleName(d *v1alpha1.Delegation) string {
 // IsRunOf reports whether a schedule controls a Delegation. Comparing UIDs is not enough, because the admission policy
 // allows anyone to put the schedule's UID into an owner reference of another kind.
 func IsRunOf(schedule *v1alpha1.DelegationSchedule, d *v1alpha1.Delegation) bool {
-	return FindScheduleName(d) == schedule.Name && metav1.IsControlledBy(d, schedule)
+	return OwnerName(d) == schedule.Name && metav1.IsControlledBy(d, schedule)
 }
 
 // isRunAt reports whether a Delegation is the run for a scheduled time, created by this schedule or by an earlier one
@@ -138,12 +138,12 @@ func isRunAt(schedule *v1alpha1.DelegationSchedule, d *v1alpha1.Delegation, at t
 	if _, scheduled := timeOf(schedule, record.Summarize(d)); !scheduled {
 		return false
 	}
-	return FindScheduleName(d) == schedule.Name && d.Spec.MessageID == MessageID(schedule, at)
+	return OwnerName(d) == schedule.Name && d.Spec.MessageID == MessageID(schedule, at)
 }
 
 // CanAdopt reports whether a schedule may take ownership of an orphaned run, for example after a restore.
 func CanAdopt(schedule *v1alpha1.DelegationSchedule, run *v1alpha1.Delegation, now time.Time) bool {
-	if metav1.GetControllerOfNoCopy(run) != nil || FindScheduleName(run) != schedule.Name {
+	if metav1.GetControllerOfNoCopy(run) != nil || OwnerName(run) != schedule.Name {
 		return false
 	}
 	if schedule.DeletionTimestamp != nil || run.DeletionTimestamp != nil {

@@ -114,9 +114,9 @@ func (p *planner) markMissed(first, last time.Time, cause string) {
 
 func (p *planner) addWarning(reason, format string, args ...any) {
 	p.Events = append(p.Events, record.Event{
-		IsWarning: true,
-		Reason:    reason,
-		Message:   fmt.Sprintf(format, args...),
+		Warning: true,
+		Reason:  reason,
+		Message: fmt.Sprintf(format, args...),
 	})
 }
 

@@ -61,7 +61,7 @@ func newCollector(t testing.TB) *Collector {
 	expires := delegationTo("finance", v1alpha1.PhasePending, "AgentUnreachable", 700)
 	expires.Spec.NotAfter = new(metav1.Unix(1000, 0))
 	return &Collector{
-		CountQueued: func(uid types.UID) int { return map[types.UID]int{"finance": 5}[uid] },
+		QueuedCalls: func(uid types.UID) int { return map[types.UID]int{"finance": 5}[uid] },
 		agents:      []toolscache.Store{newStore(t, agentIs("finance", metav1.ConditionTrue), agentIs("audit", metav1.ConditionFalse))},
 		delegations: []toolscache.Store{newStore(t,
 			delegationTo("finance", v1alpha1.PhasePending, "Suspended", 100),

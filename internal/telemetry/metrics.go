@@ -59,12 +59,12 @@ func CountAttempt(agent types.NamespacedName, outcome wire.Outcome) {
 func CountChanges(agent types.NamespacedName, old, updated *v1alpha1.Delegation, now time.Time) {
 	changes := record.Compare(&old.Status, &updated.Status)
 
-	if changes.IsDelivered {
+	if changes.Delivered {
 		duration := max(now.Sub(record.Read(updated).DeliveryStart()), 0)
 		deliveryDuration.WithLabelValues(agent.Namespace, agent.Name).Observe(duration.Seconds())
 	}
 
-	if changes.HasMismatch {
+	if changes.DigestMismatch {
 		mismatches.WithLabelValues(agent.Namespace, agent.Name).Inc()
 	}
 
@@ -73,16 +73,16 @@ func CountChanges(agent types.NamespacedName, old, updated *v1alpha1.Delegation,
 		duplicates.WithLabelValues(agent.Namespace, agent.Name).Add(float64(newDuplicates))
 	}
 
-	if changes.IsFinished {
+	if changes.Finished {
 		phase := string(updated.Status.Phase)
 		class := string(updated.Status.Reason().Class())
 		finished.WithLabelValues(agent.Namespace, agent.Name, updated.Namespace, phase, class).Inc()
 	}
 }
 
-// ClientCertificate reports when a RemoteAgent's client certificate expires. The zero time means that it has none, and
+// SetClientCertificateExpiry reports when a RemoteAgent's client certificate expires. The zero time means that it has none, and
 // removes the series.
-func ClientCertificate(agent types.NamespacedName, expires time.Time) {
+func SetClientCertificateExpiry(agent types.NamespacedName, expires time.Time) {
 	if expires.IsZero() {
 		certificateExpiry.DeleteLabelValues(agent.Namespace, agent.Name)
 		return

@@ -31,7 +31,7 @@ func exercise(t *testing.T) {
 	CountChanges(finance, &v1alpha1.Delegation{}, d, time.Unix(90, 0))
 	CountChanges(finance, d, d, time.Unix(99, 0))
 	CountAttempt(finance, wire.Refused)
-	ClientCertificate(finance, time.Unix(1, 0))
+	SetClientCertificateExpiry(finance, time.Unix(1, 0))
 	Pushes.WithLabelValues("202").Inc()
 	DroppedEvents.WithLabelValues("Normal").Inc()
 	t.Cleanup(func() { ForgetAgent(finance) })

@@ -147,7 +147,7 @@ func TestInputWithoutARecordedDigestIsNotRead(t *testing.T) {
 		t.Errorf("without a journal: %v", err)
 	}
 	attempt := &record.Attempt{Number: 1, First: time.Now(), Deadline: time.Now(), Inputs: map[int]string{0: "sha256:1"}}
-	if err := record.WriteJournal(d, record.Journal{Attempt: attempt}); err != nil || findAttempt(d).Inputs == nil {
+	if err := record.SetJournal(d, record.Journal{Attempt: attempt}); err != nil || findAttempt(d).Inputs == nil {
 		t.Fatalf("the journal has no digest: %v", err)
 	}
 	d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Message: record.UncomparedTask}}

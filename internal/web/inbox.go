@@ -324,7 +324,7 @@ func parseAnswer(q *compose.Question, form url.Values) (a forms.Answer, err erro
 	case form.Get("secret") != "":
 		a.Message.Parts = make([]v1alpha1.Part, 1)
 		a.Message.Parts[0], err = compose.ReferToSecret(form.Get("secret") + "/" + form.Get("key"))
-	case a.Text == "" && !q.IsApproval && len(q.Fields) == 0:
+	case a.Text == "" && !q.Approval && len(q.Fields) == 0:
 		err = errors.New("the reply is empty; write a text first")
 	}
 	// The form names fields and choices by position, because the page shows the agent's texts cleaned.
@@ -333,7 +333,7 @@ func parseAnswer(q *compose.Question, form url.Values) (a forms.Answer, err erro
 			values := []string{value}
 			if at, err := strconv.Atoi(value); err == nil && at >= 0 && at < len(field.Choices) {
 				values = field.Choices[at : at+1]
-			} else if field.IsMultiple {
+			} else if field.Multiple {
 				values = strings.Split(value, "\r\n")
 			}
 			a.Values[field.Name] = append(a.Values[field.Name], values...)

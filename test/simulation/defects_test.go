@@ -11,14 +11,54 @@ import (
 
 // plantedDefects lie in the parts of the manager that the simulation of the decision leaves out.
 var plantedDefects = []defects.Defect{
-	{Name: "a change of a RemoteAgent wakes no job", File: "../../controllers/delegation/watches.go", Function: "mapAgent", Statement: "return nil"},
-	{Name: "the end of a job wakes no dependent", File: "../../controllers/delegation/watches.go", Function: "mapDependents", Statement: "return nil"},
-	{Name: "a place isn't released", File: "../../controllers/delegation/permits.go", Function: "releaseAdmission", Statement: "return"},
-	{Name: "a running task takes no place", File: "../../controllers/delegation/admission.go", Function: "observeActivity", Statement: "return"},
-	{Name: "a time to live ignores dependents", File: "../../internal/kube/cache/read.go", Function: "HasDependents", Statement: "return false, nil"},
-	{Name: "a call's slot wakes nobody", File: "../../internal/flowcontrol/fair/queue.go", Function: "TryAcquire", Statement: "if len(r.Limits) == 3 && r.Wake != nil { r.Wake = func() {} }"},
-	{Name: "polls begin at the longest interval", File: "../../internal/agentpool/polls/polls.go", Function: "minInterval", Statement: "return t.Updates.MaxPollInterval.Duration"},
-	{Name: "a free place is given to nobody", File: "../../internal/flowcontrol/fair/queue.go", Function: "grant", Statement: "if q.Compare != nil && own == nil { return }"},
+	{
+		Name:      "a change of a RemoteAgent wakes no job",
+		File:      "../../controllers/delegation/watches.go",
+		Function:  "mapAgent",
+		Statement: "return nil",
+	},
+	{
+		Name:      "the end of a job wakes no dependent",
+		File:      "../../controllers/delegation/watches.go",
+		Function:  "mapDependents",
+		Statement: "return nil",
+	},
+	{
+		Name:      "an admission isn't released",
+		File:      "../../controllers/delegation/permits.go",
+		Function:  "releaseAdmission",
+		Statement: "return",
+	},
+	{
+		Name:      "a running task doesn't count as active",
+		File:      "../../controllers/delegation/admission.go",
+		Function:  "observeActivity",
+		Statement: "return",
+	},
+	{
+		Name:      "a TTL ignores dependents",
+		File:      "../../internal/kube/cache/read.go",
+		Function:  "HasDependents",
+		Statement: "return false, nil",
+	},
+	{
+		Name:      "a call's slot wakes nobody",
+		File:      "../../internal/flowcontrol/fair/queue.go",
+		Function:  "TryAcquire",
+		Statement: "if len(r.Limits) == 3 && r.Wake != nil { r.Wake = func() {} }",
+	},
+	{
+		Name:      "polls begin at the longest interval",
+		File:      "../../internal/agentpool/polls/polls.go",
+		Function:  "minInterval",
+		Statement: "return t.Updates.MaxPollInterval.Duration",
+	},
+	{
+		Name:      "no queued job is admitted",
+		File:      "../../internal/flowcontrol/fair/queue.go",
+		Function:  "grant",
+		Statement: "if q.Compare != nil && own == nil { return }",
+	},
 }
 
 // TestRandomSchedulesFindEachDefect plays no scenario, so nothing tells the simulation where to look.
@@ -31,25 +71,120 @@ func TestRandomSchedulesFindEachDefect(t *testing.T) {
 
 // removedRules take out the rules by which every job ends. The table tests of internal/outbox need the other ones.
 var removedRules = []defects.Defect{
-	{Name: "a person can end every job", File: "../../internal/outbox/recover_resolution.go", Function: "findResolution", Statement: "if dec.record.Delivery != record.Unknown { return nil }"},
-	{Name: "a resolution interrupts a call", File: "../../controllers/delegation/state.go", Function: "interruptCall", Statement: "return"},
-	{Name: "a cancel ends a job that asks", File: "../../internal/outbox/task_cancel.go", Function: "planQuestionLeftOpen", Statement: "return nil"},
-	{Name: "an open question blocks its context", File: "../../internal/record/record.go", Function: "HasLeftQuestionOpen", Statement: "return false"},
-	{Name: "a timeout is a failure", File: "../../internal/outbox/task_report.go", Function: "explainEnd", Statement: "if dec.isOverdue() { return explainState(draft) }"},
-	{Name: "an end that was seen is recorded", File: "../../internal/outbox/task_store.go", Function: "reportUnstoredTask", Statement: "draft.report(dec.explainUnstored(result)); return dec.planUpdate(draft, ifUnchanged)"},
-	{Name: "an excluded namespace holds no place", File: "../../controllers/delegation/admission.go", Function: "observeExclusion", Statement: "return nil"},
-	{Name: "suspension holds every attempt", File: "../../internal/outbox/send.go", Function: "checkSuspension", Statement: "if dec.attempt != nil { return nil }"},
-	{Name: "a stop pauses other jobs", File: "../../internal/outbox/send_admission.go", Function: "requireStopPauseElapsed", Statement: "return nil"},
-	{Name: "a job goes to an agent that has responded", File: "../../internal/outbox/send_ping.go", Function: "requireRecentResponse", Statement: "return nil"},
-	{Name: "a listing looks for a duplicate", File: "../../internal/a2a/agentclient/lookup.go", Function: "ListTasksOf", Statement: "return nil"},
-	{Name: "an invalid reply is rejected", File: "../../internal/outbox/reply_outcome.go", Function: "isRefusedWhileBusy", Statement: "return true"},
-	{Name: "a retry keeps its position", File: "../../internal/outbox/send_context.go", Function: "isAsReady", Statement: "if other.Status.Delivery.WaitsFor == v1alpha1.WaitsForRetry { return false }"},
-	{Name: "names order a context", File: "../../internal/record/summary.go", Function: "IsOlderThan", Statement: "if s.Created.Equal(other.Created) { return s.UID < other.UID }"},
-	{Name: "a rename cancels no task", File: "../../internal/outbox/lifecycle_deletion.go", Function: "reasonToKeepTask", Statement: "dec.Related.SameMessage = nil"},
-	{Name: "an orphan hands its messageId over", File: "../../internal/outbox/send_ids.go", Function: "mayTakeOver", Statement: "return false"},
-	{Name: "an earlier cancellation is no failure", File: "../../internal/outbox/task_report.go", Function: "wasCanceledEarlier", Statement: "return false"},
-	{Name: "questions are polled last", File: "../../controllers/delegation/permits.go", Function: "callPriority", Statement: "if operation == wire.GetTask { return fair.ForPoll }"},
-	{Name: "an unconfirmed attempt holds its place", File: "../../controllers/delegation/admission.go", Function: "presumeActivity", Statement: "return"},
+	{
+		Name:      "a user can end every job",
+		File:      "../../internal/outbox/recover_resolution.go",
+		Function:  "applicableResolution",
+		Statement: "if dec.record.Delivery != record.Unknown { return nil }",
+	},
+	{
+		Name:      "a resolution interrupts a call",
+		File:      "../../controllers/delegation/state.go",
+		Function:  "interruptCall",
+		Statement: "return",
+	},
+	{
+		Name:      "a cancel ends a job that asks",
+		File:      "../../internal/outbox/task_cancel.go",
+		Function:  "planQuestionLeftOpen",
+		Statement: "return nil",
+	},
+	{
+		Name:      "an open question blocks its context",
+		File:      "../../internal/record/record.go",
+		Function:  "HasLeftQuestionOpen",
+		Statement: "return false",
+	},
+	{
+		Name:      "a timeout is a failure",
+		File:      "../../internal/outbox/task_report.go",
+		Function:  "explainEnd",
+		Statement: "if dec.isOverdue() { return explainState(draft) }",
+	},
+	{
+		Name:      "an end that was seen is recorded",
+		File:      "../../internal/outbox/task_store.go",
+		Function:  "planUnstoredTask",
+		Statement: "draft.applyReport(dec.explainUnstored(result)); return dec.planUpdate(draft, ifUnchanged)",
+	},
+	{
+		Name:      "an excluded namespace doesn't count as active",
+		File:      "../../controllers/delegation/admission.go",
+		Function:  "observeExclusion",
+		Statement: "return nil",
+	},
+	{
+		Name:      "suspension holds every attempt",
+		File:      "../../internal/outbox/send.go",
+		Function:  "checkSuspension",
+		Statement: "if dec.attempt != nil { return nil }",
+	},
+	{
+		Name:      "a stop pauses other jobs",
+		File:      "../../internal/outbox/send_admission.go",
+		Function:  "requireStopPauseElapsed",
+		Statement: "return nil",
+	},
+	{
+		Name:      "a job goes to an agent that has responded",
+		File:      "../../internal/outbox/send_ping.go",
+		Function:  "requireRecentResponse",
+		Statement: "return nil",
+	},
+	{
+		Name:      "a listing looks for a duplicate",
+		File:      "../../internal/a2a/agentclient/lookup.go",
+		Function:  "ListTasksOf",
+		Statement: "return nil",
+	},
+	{
+		Name:      "an invalid reply is rejected",
+		File:      "../../internal/outbox/reply_outcome.go",
+		Function:  "isRefusedWhileBusy",
+		Statement: "return true",
+	},
+	{
+		Name:      "a retry keeps its position",
+		File:      "../../internal/outbox/send_context.go",
+		Function:  "isAsReady",
+		Statement: "if other.Status.Delivery.WaitsFor == v1alpha1.WaitsForRetry { return false }",
+	},
+	{
+		Name:      "names order a context",
+		File:      "../../internal/record/summary.go",
+		Function:  "IsOlderThan",
+		Statement: "if s.Created.Equal(other.Created) { return s.UID < other.UID }",
+	},
+	{
+		Name:      "a rename cancels no task",
+		File:      "../../internal/outbox/lifecycle_deletion.go",
+		Function:  "reasonToKeepTask",
+		Statement: "dec.Related.SameMessage = nil",
+	},
+	{
+		Name:      "an orphan hands its messageId over",
+		File:      "../../internal/outbox/send_ids.go",
+		Function:  "mayTakeOver",
+		Statement: "return false",
+	},
+	{
+		Name:      "an earlier cancellation is no failure",
+		File:      "../../internal/outbox/task_report.go",
+		Function:  "wasCanceledEarlier",
+		Statement: "return false",
+	},
+	{
+		Name:      "questions are polled last",
+		File:      "../../controllers/delegation/permits.go",
+		Function:  "callPriority",
+		Statement: "if operation == wire.GetTask { return fair.ForPoll }",
+	},
+	{
+		Name:      "an unconfirmed attempt counts as active",
+		File:      "../../controllers/delegation/admission.go",
+		Function:  "presumeActivity",
+		Statement: "return",
+	},
 }
 
 func TestScenariosNeedEachRule(t *testing.T) {

@@ -220,7 +220,7 @@ func register(
 		},
 	})
 	budgets := &flowcontrol.Budgets{}
-	gauges.CountQueued = budgets.QueuedCalls
+	gauges.QueuedCalls = budgets.QueuedCalls
 
 	agents.Push, err = opts.addPushServer(ctx, mgr, uncached, agents.Polls)
 	if err != nil {

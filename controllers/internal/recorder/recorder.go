@@ -25,7 +25,7 @@ const (
 // Emit emits an Event regarding an object, after sanitizing and truncating its message. The related object may be nil.
 func Emit(recorder events.EventRecorder, regarding, related runtime.Object, action string, event record.Event) {
 	eventType := corev1.EventTypeNormal
-	if event.IsWarning {
+	if event.Warning {
 		eventType = corev1.EventTypeWarning
 	}
 

@@ -84,7 +84,7 @@ func FetchCard(
 		verify:  verify,
 		secrets: cmp.Or(history, &SecretHistory{}),
 	}
-	reader.secrets.add(listSecrets(nil, creds.Secrets()))
+	reader.secrets.add(secretTexts(nil, creds.Secrets()))
 
 	var failure error
 	for _, candidate := range candidates {
@@ -222,7 +222,7 @@ func (r *cardReader) getAuthorized(ctx context.Context, fetcher *egress.Fetcher,
 		}
 	}
 
-	r.secrets.add(listSecrets(authorized.Header, r.creds.Secrets()))
+	r.secrets.add(secretTexts(authorized.Header, r.creds.Secrets()))
 	maps.Copy(fetcher.Header, authorized.Header)
 
 	return fetcher.Get(ctx, cardURL)
@@ -269,7 +269,7 @@ func cardCredentialsAdvice(ra *v1alpha1.RemoteAgent) string {
 	identity := auth.Identify(ra)
 
 	switch {
-	case identity.IsFederated:
+	case identity.Federated:
 		return "Check spec.headers, the scopes and parameters of spec.authentication.oauth2, " +
 			"and the client's permissions at the agent"
 	case identity.ServiceAccount != "":

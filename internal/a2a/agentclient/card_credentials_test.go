@@ -132,7 +132,7 @@ func TestFetchCardShowsAndForwardsNoCredential(t *testing.T) {
 			if err == nil {
 				_, err = SelectInterface(card, ra)
 			}
-			shown := fmt.Sprintf("%+v %v %v", card, err, auth.FindError(err))
+			shown := fmt.Sprintf("%+v %v %v", card, err, auth.AsError(err))
 			if err == nil || strings.Contains(shown, secret) || !strings.Contains(shown, redacted) || len(*forwarded) > 0 {
 				t.Errorf("got %s, and %d requests elsewhere", shown, len(*forwarded))
 			}
@@ -143,7 +143,7 @@ func TestFetchCardShowsAndForwardsNoCredential(t *testing.T) {
 func TestCardShowsNoEarlierCredential(t *testing.T) {
 	const earlier = "sk-0123456789abcdef"
 	history := &SecretHistory{}
-	history.add(listSecrets(nil, []string{earlier}))
+	history.add(secretTexts(nil, []string{earlier}))
 	a := serveBody(t, http.StatusOK, `{"name":"first called with `+earlier+`","url":"/a2a"}`)
 	card, err := FetchCard(t.Context(), Network{}, remoteAgent(a.url), auth.Credentials{}, history, nil)
 	if err != nil || strings.Contains(card.Status.Name, earlier) {

@@ -40,7 +40,7 @@ func decodeCard(document []byte) (*Card, error) {
 		return nil, err
 	}
 
-	root := readObject(value)
+	root := asObject(value)
 	capabilities := root.object("capabilities")
 	interfaces := decodeInterfaces(root)
 
@@ -64,7 +64,7 @@ func decodeCard(document []byte) (*Card, error) {
 	}
 
 	capabilities.forEach("extensions", func(extension gjson.Result) bool {
-		card.addExtension(readObject(extension))
+		card.addExtension(asObject(extension))
 		return len(card.Status.RequiredExtensions) < maxListItems
 	})
 
@@ -124,7 +124,7 @@ func decodeInterfaces(card object) []v1alpha1.AgentInterface {
 
 	addAll := func(member, defaultVersion string) {
 		card.forEach(member, func(element gjson.Result) bool {
-			entry := readObject(element)
+			entry := asObject(element)
 			add(entry, cmp.Or(entry.text("protocolBinding"), entry.text("transport")), defaultVersion)
 			return len(interfaces) < maxInterfaces
 		})
@@ -153,7 +153,7 @@ func decodeSkills(card object) []v1alpha1.Skill {
 	var skills []v1alpha1.Skill
 	totalBytes := 0
 	card.forEach("skills", func(element gjson.Result) bool {
-		skill := decodeSkill(readObject(element))
+		skill := decodeSkill(asObject(element))
 		if skill.ID == "" {
 			return true
 		}

@@ -53,13 +53,13 @@ func parseBody(req *request, resp response) parsedBody {
 		return parseNonJSON(resp)
 	}
 
-	envelope := readObject(value)
+	envelope := asObject(value)
 	if answersOtherRequest(envelope, req) {
 		return parsedBody{text: "the response has the id of another request"}
 	}
 
 	errorMember := envelope.get("error")
-	hasError := len(readObject(errorMember)) > 0 || errorMember.Type == gjson.String
+	hasError := len(asObject(errorMember)) > 0 || errorMember.Type == gjson.String
 	// An empty object is a valid payload only outside JSON-RPC.
 	isBarePayload := value.IsObject() && (len(envelope) > 0 || req.id == "")
 

@@ -71,13 +71,13 @@ var protocolErrors = []protocolError{
 	// A deduplicating agent returns these for a messageId that it has seen before.
 	{0, "MESSAGE_IN_PROGRESS", wire.InProgress, wire.CodeInProgress},
 	{0, "MESSAGE_ID_MISMATCH", wire.Refused, wire.CodeDigestMismatch},
-	{0, "MESSAGE_OUTCOME_UNKNOWN", wire.Unresolved, wire.CodeCopyUnresolved},
+	{0, "MESSAGE_OUTCOME_UNKNOWN", wire.Unresolved, wire.CodeReplayUnresolved},
 }
 
 // parseError parses an error in JSON-RPC or AIP-193 format. If it isn't a protocol error, the err field of the result
 // is nil, and the HTTP status determines the outcome.
 func parseError(req *request, status int, value gjson.Result) parsedBody {
-	members := readObject(value)
+	members := asObject(value)
 
 	var details errorDetails
 	details.add(members.get("data"))
@@ -110,7 +110,7 @@ func parseError(req *request, status int, value gjson.Result) parsedBody {
 
 // serverErrorText returns the human-readable text of an error in the format of A2A, FastAPI or RFC 9457.
 func serverErrorText(value gjson.Result) string {
-	members := readObject(value)
+	members := asObject(value)
 	firstInvalidField := members.get("detail").Get("0.msg").Str
 
 	return cmp.Or(value.Str, members.text("message"), members.text("detail"), firstInvalidField, members.text("title"))
@@ -191,7 +191,7 @@ type errorDetails struct {
 func (d *errorDetails) add(value gjson.Result) {
 	count := 0
 	object{"details": value}.forEach("details", func(detail gjson.Result) bool {
-		d.addOne(readObject(detail))
+		d.addOne(asObject(detail))
 		count++
 		return count < maxMembers
 	})

@@ -55,7 +55,7 @@ func ClassifyForwarded(rpcID gjson.Result, legacy bool, status int, body string)
 
 // decodeForwarded extracts the task id or the direct message from a payload.
 func decodeForwarded(payload gjson.Result) (result wire.Result, message string) {
-	members := readObject(payload)
+	members := asObject(payload)
 	taskID := cmp.Or(
 		members.object("task").text("id"),
 		members.object("statusUpdate").text("taskId"),
@@ -75,7 +75,7 @@ func decodeForwarded(payload gjson.Result) (result wire.Result, message string) 
 	case members.text("taskId") != "":
 		return acceptedTaskID(members.text("taskId")), ""
 	default:
-		return rejectResult(payload), ""
+		return invalidResponseResult(payload), ""
 	}
 }
 

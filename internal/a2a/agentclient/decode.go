@@ -62,7 +62,7 @@ func decodeTaskOrMessage(value gjson.Result, sentID string) wire.Result {
 
 	message := findObject(value, func(o object) bool { return isAgentMessage(o, sentID) })
 	if message == nil {
-		return rejectResult(value)
+		return invalidResponseResult(value)
 	}
 
 	return decodeDirectMessage(message)
@@ -72,7 +72,7 @@ func decodeTaskOrMessage(value gjson.Result, sentID string) wire.Result {
 func decodeTaskResult(value gjson.Result, taskID string) wire.Result {
 	rawTask := findObject(value, isTask)
 	if rawTask == nil {
-		return rejectResult(value)
+		return invalidResponseResult(value)
 	}
 
 	task := decodeTask(rawTask)
@@ -100,10 +100,10 @@ func decodeDirectMessage(message object) wire.Result {
 	preview := messagePreview(message, maxDirectPreview)
 	result := wire.Result{Outcome: wire.Accepted, DirectMessage: &preview, DirectMessageParts: parts}
 
-	if taskID := keepID(message.text("taskId")); taskID != "" {
+	if taskID := storableID(message.text("taskId")); taskID != "" {
 		result.Task = &wire.Task{
 			ID:           taskID,
-			ContextID:    keepID(message.text("contextId")),
+			ContextID:    storableID(message.text("contextId")),
 			State:        v1alpha1.TaskStateSubmitted,
 			Message:      messagePreview(message, maxPreview),
 			MessageParts: parts,
@@ -119,7 +119,7 @@ func decodeDirectMessage(message object) wire.Result {
 // and tracks the conversation by context. It has acted on the reply, so a new task in the same context counts as the
 // response. See TestNewTaskOfAReplyIsItsResponse.
 func resultFromOtherTask(task *wire.Task, sent *a2a.Message) wire.Result {
-	if task.ContextID == "" || !matchContext(sent.ContextID)(task.ContextID) {
+	if task.ContextID == "" || !contextMatcher(sent.ContextID)(task.ContextID) {
 		return taskMismatchResult(string(sent.TaskID), task.ID)
 	}
 
@@ -142,8 +142,8 @@ func taskMismatchResult(requestedID, returnedID string) wire.Result {
 	return ambiguous(wire.CodeTaskMismatch, detail)
 }
 
-// rejectResult returns an Ambiguous result that explains why a value is neither a task nor a message.
-func rejectResult(value gjson.Result) wire.Result {
+// invalidResponseResult returns an Ambiguous result that explains why a value is neither a task nor a message.
+func invalidResponseResult(value gjson.Result) wire.Result {
 	has := func(member string) bool {
 		return findObject(value, func(o object) bool { return o.has(member) }) != nil
 	}
@@ -170,7 +170,7 @@ func findObject(value gjson.Result, matches func(object) bool) object {
 }
 
 func findWrapped(value gjson.Result, matches func(object) bool, depth int) object {
-	candidate := readObject(value)
+	candidate := asObject(value)
 	if candidate == nil || matches(candidate) {
 		return candidate
 	}
@@ -188,7 +188,7 @@ func findWrapped(value gjson.Result, matches func(object) bool, depth int) objec
 
 // isTask reports whether an object has a usable string ID and a status with a state.
 func isTask(o object) bool {
-	return keepID(o.text("id")) != "" && decodeState(o.object("status").get("state")) != ""
+	return storableID(o.text("id")) != "" && decodeState(o.object("status").get("state")) != ""
 }
 
 // isAgentMessage reports whether an object is a message from the agent, rather than an echo of the one that was sent.
@@ -219,8 +219,8 @@ func hasUserRole(message object) bool {
 func decodeTask(rawTask object) wire.Task {
 	status := rawTask.object("status")
 	task := wire.Task{
-		ID:        keepID(rawTask.text("id")),
-		ContextID: keepID(rawTask.text("contextId")),
+		ID:        storableID(rawTask.text("id")),
+		ContextID: storableID(rawTask.text("contextId")),
 		State:     decodeState(status.get("state")),
 		Timestamp: decodeTime(status.get("timestamp").String()),
 		Message:   messagePreview(partsContainer(status.get("message")), maxPreview),
@@ -236,7 +236,7 @@ func decodeHistory(rawTask object, task *wire.Task) {
 	seen := map[string]bool{}
 
 	rawTask.forEach("history", func(value gjson.Result) bool {
-		message := readObject(value)
+		message := asObject(value)
 		id := strings.Clone(message.get("messageId").String())
 		if id == "" {
 			return true
@@ -248,7 +248,7 @@ func decodeHistory(rawTask object, task *wire.Task) {
 		}
 
 		task.History = append(task.History, id)
-		if hasUserRole(message) && !seen[id] && keepID(id) != "" {
+		if hasUserRole(message) && !seen[id] && storableID(id) != "" {
 			task.UserMessages = append(task.UserMessages, decodeUserMessage(message, id))
 			seen[id] = true
 		}
@@ -260,14 +260,14 @@ func decodeHistory(rawTask object, task *wire.Task) {
 func decodeUserMessage(message object, id string) wire.UserMessage {
 	var texts []string
 	message.forEach("parts", func(part gjson.Result) bool {
-		texts = append(texts, cmp.Or(part.Str, readObject(part).text("text")))
+		texts = append(texts, cmp.Or(part.Str, asObject(part).text("text")))
 		return len(texts) < maxParts
 	})
 
 	// Users control the other metadata keys. Bypass the loose name matching and the member limit of the object type,
 	// which would let them imitate or hide the operator's keys.
 	metadata := message.get("metadata")
-	digest := func(key string) string { return keepID(metadata.Get(gjson.Escape(key)).Str) }
+	digest := func(key string) string { return storableID(metadata.Get(gjson.Escape(key)).Str) }
 
 	return wire.UserMessage{
 		ID: id,
@@ -349,8 +349,8 @@ func decodeUnixTime(text string) time.Time {
 	}
 }
 
-// keepID returns a copy of an agent-assigned ID, or "" if the ID can't be stored verbatim.
-func keepID(id string) string {
+// storableID returns a copy of an agent-assigned ID, or "" if the ID can't be stored verbatim.
+func storableID(id string) string {
 	if len(id) > maxID || id != textutil.CleanLine(id) {
 		return ""
 	}

@@ -22,7 +22,7 @@ func partsContainer(value gjson.Result) object {
 	if value.Type == gjson.String {
 		return object{"parts": value}
 	}
-	return readObject(value)
+	return asObject(value)
 }
 
 // decodeParts decodes the parts of a message or artifact until it reaches the limit, and returns what is left of it.
@@ -49,7 +49,7 @@ func decodePart(value gjson.Result) []wire.ArtifactPart {
 	}
 
 	// A2A 0.3 nests the members of a file under "file". A2A 1.0 has them in the part itself.
-	part := readObject(value)
+	part := asObject(value)
 	file := part.object("file")
 	if file == nil {
 		file = part
@@ -165,7 +165,7 @@ func newJSONPart(content []byte, filename string) wire.ArtifactPart {
 func messagePreview(message object, maxBytes int) string {
 	var lines []string
 	message.forEach("parts", func(value gjson.Result) bool {
-		part := readObject(value)
+		part := asObject(value)
 		if decodePartKind(part.get("metadata")) == wire.PartThought {
 			return true
 		}

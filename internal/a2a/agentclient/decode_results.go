@@ -31,7 +31,7 @@ func decodeResults(rawTask object, task *wire.Task) {
 	decoder := resultsDecoder{task: task, remaining: maxParts}
 
 	message := partsContainer(rawTask.object("status").get("message"))
-	task.MessageID = keepID(message.text("messageId"))
+	task.MessageID = storableID(message.text("messageId"))
 	task.MessageParts = decoder.decode(message, "")
 
 	decoder.addArtifacts(rawTask.get("artifacts"))
@@ -46,7 +46,7 @@ func decodeResults(rawTask object, task *wire.Task) {
 	}
 
 	task.ResultMetadata = decoder.metadata.encode()
-	if metadata := rawTask.get("metadata"); len(readObject(metadata)) > 0 {
+	if metadata := rawTask.get("metadata"); len(asObject(metadata)) > 0 {
 		task.Metadata = compactJSON(metadata.Raw)
 	}
 }
@@ -81,7 +81,7 @@ func (d *resultsDecoder) addArtifacts(artifacts gjson.Result) {
 		return true
 	}
 
-	if readObject(artifacts).has("parts") {
+	if asObject(artifacts).has("parts") {
 		add(gjson.Result{}, artifacts)
 		return
 	}
@@ -146,7 +146,7 @@ func dropPartialResults(result wire.Result) wire.Result {
 		return ambiguous(wire.CodeResponseTooLarge, "the response has more than 32 MiB or a million JSON values")
 	}
 
-	task.IsCutOff = true
+	task.Truncated = true
 	task.MoreArtifacts = max(1, len(task.Artifacts)+task.MoreArtifacts)
 	task.Artifacts = nil
 	task.MessageParts = nil
@@ -169,7 +169,7 @@ func (m *resultMetadata) add(container object, artifactID string) {
 	partsByIndex := map[int]any{}
 	index := 0
 	container.forEach("parts", func(part gjson.Result) bool {
-		if members := metadataMembers(readObject(part)); len(members) > 0 {
+		if members := metadataMembers(asObject(part)); len(members) > 0 {
 			partsByIndex[index] = members
 		}
 		index++

@@ -353,7 +353,7 @@ func FuzzDecode(f *testing.F) {
 }
 
 func TestDecodeUserMessages(t *testing.T) {
-	task := decodeTask(readObject(gjson.Parse(fmt.Sprintf(`{"id": "t-1", "status": {"state": "working"}, "history": [
+	task := decodeTask(asObject(gjson.Parse(fmt.Sprintf(`{"id": "t-1", "status": {"state": "working"}, "history": [
 		{"messageId": "m-0", "role": "user", "taskId": "t-0"},
 		{"messageId": "m-1", "role": "ROLE_USER", "parts": [{"text": "pay "}, {"data": {}}, {"text": "100"}],
 		 "metadata": {%q: "sha256:a", %q: "sha256:b"}},
@@ -376,7 +376,7 @@ func TestUsersCannotImitateOrHideTheOperatorsMetadata(t *testing.T) {
 		members = append(members, fmt.Sprintf(`"a%d":0`, n))
 	}
 	members = append(members, `"https://a2a.delegation.dev/message-digest":"own"`, `"https://a2a.delegation.dev/message_digest":"imitated"`)
-	entry := readObject(gjson.Parse(`{"metadata":{` + strings.Join(members, ",") + `}}`))
+	entry := asObject(gjson.Parse(`{"metadata":{` + strings.Join(members, ",") + `}}`))
 	if got := decodeUserMessage(entry, "m-1").Content.Message; got != "own" {
 		t.Errorf("the digest is %q, want own", got)
 	}

@@ -108,7 +108,7 @@ func (c *Client) exchange(ctx context.Context, req *request, budget *responseBud
 	history := c.config.History
 	credentials, err := c.credentialHeaders(ctx)
 	// Record the secrets even after an error, because a failed token request has still sent its assertion.
-	history.add(listSecrets(credentials, c.config.Secrets()))
+	history.add(secretTexts(credentials, c.config.Secrets()))
 	if err != nil {
 		return response{err: err, code: credentialErrorCode(err)}
 	}

@@ -177,7 +177,7 @@ func tokenUntil(t testing.TB, deadline time.Time) record.Token {
 	d := &v1alpha1.Delegation{}
 	d.ResourceVersion = "1"
 	attempt := record.Attempt{Number: 1, Holder: "test", Deadline: deadline, Body: "sha256:0"}
-	if err := record.WriteJournal(d, record.Journal{Attempt: &attempt}); err != nil {
+	if err := record.SetJournal(d, record.Journal{Attempt: &attempt}); err != nil {
 		t.Fatal(err)
 	}
 	token, err := record.ConfirmWrite(d, "", attempt)

@@ -32,7 +32,7 @@ import (
 func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Header, budget *responseBudget) response {
 	dialer := &grpcDialer{
 		network:    c.config.Network,
-		address:    net.JoinHostPort(c.url.Hostname(), egress.FindPort(c.url)),
+		address:    net.JoinHostPort(c.url.Hostname(), egress.Port(c.url)),
 		wrapReader: budget.reader,
 	}
 	codec := boundedCodec{CodecV2: encoding.GetCodecV2("proto"), maxFields: maxFields, budget: budget}

@@ -62,8 +62,8 @@ func quoteNonFinite(text string) string {
 // The values share memory with the response body. Copy any string that outlives the call.
 type object map[string]gjson.Result
 
-// readObject returns the members of a JSON object, or nil if the value has another type.
-func readObject(value gjson.Result) object {
+// asObject returns the members of a JSON object, or nil if the value has another type.
+func asObject(value gjson.Result) object {
 	if !value.IsObject() {
 		return nil
 	}
@@ -104,7 +104,7 @@ func (o object) text(name string) string {
 
 // object returns an object member, or nil if the member is missing or has another type.
 func (o object) object(name string) object {
-	return readObject(o.get(name))
+	return asObject(o.get(name))
 }
 
 // forEach calls visit for each element of an array member until visit returns false. Any other non-null value is
@@ -130,7 +130,7 @@ func (o object) lastObject(name string) object {
 		return true
 	})
 
-	return readObject(last)
+	return asObject(last)
 }
 
 // compactJSON returns a copy of raw without insignificant whitespace. Numbers keep their precision, and invalid JSON

@@ -106,7 +106,7 @@ func (c *Client) listPage(
 	}
 }
 
-// decodePage decodes a ListTasks response (A2A 1.0, section 3.1.4). It is strict, because an empty page is taken as
+// decodePage decodes a TaskIDs response (A2A 1.0, section 3.1.4). It is strict, because an empty page is taken as
 // proof that a message is absent.
 func decodePage(payload gjson.Result) (tasks []wire.Task, nextToken string, result wire.Result) {
 	page := pageObject(payload)
@@ -116,7 +116,7 @@ func decodePage(payload gjson.Result) (tasks []wire.Task, nextToken string, resu
 
 	result = wire.Result{Outcome: wire.Accepted}
 	page.forEach("tasks", func(value gjson.Result) bool {
-		task := decodeTask(readObject(value))
+		task := decodeTask(asObject(value))
 		tasks = append(tasks, task)
 		if task.ID == "" {
 			result = ambiguous(wire.CodeInvalidResponse, "the list holds a task without a usable id")
@@ -128,7 +128,7 @@ func decodePage(payload gjson.Result) (tasks []wire.Task, nextToken string, resu
 	return tasks, strings.Clone(page.text("nextPageToken")), result
 }
 
-// pageMembers are the normalized member names of a ListTasks response.
+// pageMembers are the normalized member names of a TaskIDs response.
 var pageMembers = []string{"tasks", "nextpagetoken", "pagesize", "totalsize"}
 
 // pageObject returns the page in a payload, or nil if there is none.
@@ -139,7 +139,7 @@ func pageObject(payload gjson.Result) object {
 	}
 
 	// An empty page may omit its list. Accept that only if nothing else in the object is unexpected.
-	page := readObject(payload)
+	page := asObject(payload)
 	for name := range page {
 		if !slices.Contains(pageMembers, name) {
 			return nil

@@ -92,7 +92,7 @@ func (c *Client) scanListing(ctx context.Context, query wire.Query) (*listingSca
 		params.StatusTimestampAfter = new(query.After.UTC().Truncate(time.Second))
 	}
 
-	inContext := matchContext(query.ContextID)
+	inContext := contextMatcher(query.ContextID)
 	scan := &listingScan{started: c.config.Now(), timestamps: map[string]time.Time{}}
 
 	result := c.listTasks(ctx, params, func(task wire.Task) bool {
@@ -156,7 +156,7 @@ func (s *listingScan) confirms(previous *listingScan) bool {
 func chooseMatch(matches []wire.Task, messageID string) wire.Result {
 	slices.SortStableFunc(matches, func(a, b wire.Task) int {
 		return cmp.Or(
-			cmp.Compare(a.CountMessagesAfter(messageID), b.CountMessagesAfter(messageID)),
+			cmp.Compare(a.MessageCountAfter(messageID), b.MessageCountAfter(messageID)),
 			a.Timestamp.Compare(b.Timestamp),
 			cmp.Compare(a.ID, b.ID),
 		)
@@ -282,7 +282,7 @@ func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) wire.
 //   - Refused with the code LookupUnsupported, if the agent doesn't list tasks for this caller.
 func (c *Client) FindOpenTask(ctx context.Context, query wire.Query) wire.Result {
 	params := a2a.ListTasksRequest{ContextID: query.ContextID, HistoryLength: new(0)}
-	inContext := matchContext(query.ContextID)
+	inContext := contextMatcher(query.ContextID)
 
 	var open []string
 	listed := c.listTasks(ctx, params, func(task wire.Task) bool {
@@ -315,7 +315,7 @@ func (c *Client) FindOpenTask(ctx context.Context, query wire.Query) wire.Result
 func (c *Client) ListTasksOf(ctx context.Context, query wire.Query) []string {
 	tasks, _, _ := c.listPage(ctx, a2a.ListTasksRequest{ContextID: query.ContextID})
 
-	inContext := matchContext(query.ContextID)
+	inContext := contextMatcher(query.ContextID)
 	tasks = slices.DeleteFunc(tasks, func(task wire.Task) bool {
 		hasMessage := inContext(task.ContextID) && slices.Contains(task.History, query.MessageID)
 		return !hasMessage || task.HasOtherMessages(query.MessageID)
@@ -345,10 +345,10 @@ func (c *Client) findListedTask(ctx context.Context, taskID string) *wire.Task {
 	return found
 }
 
-// matchContext returns a predicate that compares the contextId of a decoded task with id. An agent may return a
+// contextMatcher returns a predicate that compares the contextId of a decoded task with id. An agent may return a
 // different spelling than it was sent.
-func matchContext(id string) func(contextID string) bool {
-	normalized := wire.NormalizeContextID(keepID(id))
+func contextMatcher(id string) func(contextID string) bool {
+	normalized := wire.NormalizeContextID(storableID(id))
 
 	return func(contextID string) bool {
 		return contextID == id || wire.NormalizeContextID(contextID) == normalized

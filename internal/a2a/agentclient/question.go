@@ -50,7 +50,7 @@ func decodeQuestion(rawTask object, task *wire.Task) {
 	if task.Message == "" {
 		text := joinTextParts(lastResultParts(task.Artifacts), "")
 		task.Message = strings.Clone(textutil.Excerpt(text, maxPreview))
-		task.IsMessageFromResult = task.Message != ""
+		task.MessageFromResult = task.Message != ""
 	}
 }
 
@@ -70,7 +70,7 @@ func newFormQuestion(rawTask object) *forms.Question {
 func dataParts(container object) []forms.Part {
 	var parts []forms.Part
 	container.forEach("parts", func(value gjson.Result) bool {
-		if part := readObject(value); part.has("data") {
+		if part := asObject(value); part.has("data") {
 			parts = append(parts, forms.Part{Data: part.get("data"), Metadata: part.get("metadata")})
 		}
 		return len(parts) < maxParts

@@ -45,8 +45,8 @@ func plainSecret(text string) secretText {
 	return secretText{text: text, length: len(text)}
 }
 
-// listSecrets returns the tokens, keys and passwords in the credential headers, followed by the other secrets.
-func listSecrets(credentials http.Header, others []string) []secretText {
+// secretTexts returns the tokens, keys and passwords in the credential headers, followed by the other secrets.
+func secretTexts(credentials http.Header, others []string) []secretText {
 	var secrets []secretText
 	for _, name := range slices.Sorted(maps.Keys(credentials)) {
 		if name == "Authorization" {

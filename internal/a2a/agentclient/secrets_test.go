@@ -151,7 +151,7 @@ func TestSecretHistoryIsBounded(t *testing.T) {
 	for size, want := range map[int]int{20: maxSecrets, maxSecretBytes / 2: 3} {
 		var history SecretHistory
 		for i := range 2 * maxSecrets {
-			history.add(listSecrets(nil, []string{fmt.Sprintf("%0*d", size, i), "the-client-secret"}))
+			history.add(secretTexts(nil, []string{fmt.Sprintf("%0*d", size, i), "the-client-secret"}))
 		}
 		if got := history.list(minSecret); len(got) != want || !slices.Contains(got, "the-client-secret") {
 			t.Errorf("the history has %d secrets after tokens of %d bytes, want %d with the secret in use", len(got), size, want)

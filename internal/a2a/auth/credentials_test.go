@@ -71,7 +71,7 @@ func newProvider(objects ...client.Object) *Provider {
 
 // explained returns the *Error in an error; nil for none.
 func explained(err error) *Error {
-	return FindError(err)
+	return AsError(err)
 }
 
 func request(t *testing.T) *http.Request {

@@ -51,9 +51,9 @@ type Error struct {
 func (e *Error) Error() string { return e.Message }
 func (e *Error) Unwrap() error { return e.Cause }
 
-// FindError returns the *Error in err's chain, converting an egress denial if necessary.
+// AsError returns the *Error in err's chain, converting an egress denial if necessary.
 // It returns nil if err is transient.
-func FindError(err error) *Error {
+func AsError(err error) *Error {
 	if authErr, ok := errors.AsType[*Error](err); ok {
 		return authErr
 	}

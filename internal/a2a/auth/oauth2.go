@@ -245,7 +245,7 @@ func redactTokenError(err error, spec *v1alpha1.OAuth2Authentication) error {
 		return errNoAccessToken
 	}
 
-	if denial := FindError(err); denial != nil {
+	if denial := AsError(err); denial != nil {
 		return denial
 	}
 	if opErr, ok := errors.AsType[*net.OpError](err); ok && opErr.Op == "dial" {

@@ -49,7 +49,7 @@ func Identify(ra *v1alpha1.RemoteAgent) wire.Identity {
 		return wire.Identity{
 			ServiceAccount: account.ServiceAccountName,
 			Audience:       account.Audience,
-			IsFederated:    ra.Spec.Authentication.OAuth2 != nil,
+			Federated:      ra.Spec.Authentication.OAuth2 != nil,
 		}
 	}
 

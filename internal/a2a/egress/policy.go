@@ -149,7 +149,7 @@ func (p *Policy) Check(ctx context.Context, u *url.URL) error {
 	p = cmp.Or(p, defaultPolicy)
 
 	host := u.Hostname()
-	if p.proxy.isUsedFor(host, FindPort(u)) {
+	if p.proxy.isUsedFor(host, Port(u)) {
 		return p.checkProxiedHost(ctx, host)
 	}
 	if err := p.checkHost(host); err != nil {

@@ -79,7 +79,7 @@ func newProxy(config ProxyConfig) (*proxy, error) {
 		NoProxy:    ".localhost," + strings.Join(config.Exceptions, ","),
 	}
 	p := &proxy{
-		address:        net.JoinHostPort(u.Hostname(), FindPort(u)),
+		address:        net.JoinHostPort(u.Hostname(), Port(u)),
 		dial:           new(net.Dialer).DialContext,
 		credentialsDir: config.CredentialsDir,
 		proxyFor:       rules.ProxyFunc(),
@@ -97,8 +97,8 @@ func newProxy(config ProxyConfig) (*proxy, error) {
 
 var defaultPorts = map[string]string{"http": "80", "https": "443"}
 
-// FindPort returns the port of a URL, defaulting to the standard port for http or https.
-func FindPort(u *url.URL) string {
+// Port returns the port of a URL, defaulting to the standard port for http or https.
+func Port(u *url.URL) string {
 	return cmp.Or(u.Port(), defaultPorts[u.Scheme])
 }
 

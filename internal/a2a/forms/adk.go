@@ -36,7 +36,7 @@ func (adk) Find(q *Question) string {
 }
 
 func (adk) Read(stored gjson.Result) Request {
-	request := Request{IsApproval: true}
+	request := Request{Approval: true}
 	for _, wrapper := range stored.Array() {
 		if wrapper.Get("id").Str == "" || !wrapper.Get("args.originalFunctionCall").IsObject() {
 			return Request{}

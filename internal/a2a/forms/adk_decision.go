@@ -12,9 +12,9 @@ import (
 var adkResponse = regexp.MustCompile(
 	`^\{"id":"[^"\\]*","name":"` + adkFunction + `","response":\{"confirmed":(true|false)\}\}$`)
 
-// DescribeConfirmation summarizes an ADK reply as "approved" or "rejected". data holds the reply's data parts,
+// ConfirmationSummary summarizes an ADK reply as "approved" or "rejected". data holds the reply's data parts,
 // separated by spaces. It returns "" if the parts contain anything else, or if their decisions differ.
-func DescribeConfirmation(data string) string {
+func ConfirmationSummary(data string) string {
 	var summary string
 	for part := range strings.SplitSeq(data, " ") {
 		match := adkResponse.FindStringSubmatch(part)

@@ -12,7 +12,7 @@ func TestOnlyAPlainConfirmationIsDescribedInWords(t *testing.T) {
 		yes: "approved", no + " " + no: "rejected",
 		no + " " + yes: "", no + " " + start: "", start + `true,"payload":{"amount":900}}}`: "", "": "",
 	} {
-		if got := DescribeConfirmation(data); got != want {
+		if got := ConfirmationSummary(data); got != want {
 			t.Errorf("%s: got %q, want %q", data, got, want)
 		}
 	}

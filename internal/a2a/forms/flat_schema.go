@@ -52,7 +52,7 @@ func (flatSchema) Read(stored gjson.Result) Request {
 
 	request.encode = func(answer *Answer) error {
 		// Text that can't fill the form is passed through, since nothing indicates that the agent accepts only data.
-		if answer.isTextOnly() && (request.IsApproval || len(request.Fields) > 1) {
+		if answer.isTextOnly() && (request.Approval || len(request.Fields) > 1) {
 			return answer.prependTextParts()
 		}
 		return request.encodeAsData(answer)

@@ -89,8 +89,8 @@ func (q *Question) consume(part Part) string {
 
 // Request describes what an agent asks for. The zero value is a plain question that takes a text reply.
 type Request struct {
-	// IsApproval is true if the reply requires a Decision.
-	IsApproval bool
+	// Approval is true if the reply requires a Decision.
+	Approval bool
 	// Calls are the pending tool calls. A decision approves or rejects all of them.
 	Calls []Call
 	// Fields are the values that the agent asks for.
@@ -116,10 +116,10 @@ type Field struct {
 	Type string
 	// Choices are the allowed values. If it is empty, any value is allowed.
 	Choices []string
-	// IsMultiple is true if the field accepts several values.
-	IsMultiple bool
-	// IsRequired is true if the field must have a value.
-	IsRequired bool
+	// Multiple is true if the field accepts several values.
+	Multiple bool
+	// Required is true if the field must have a value.
+	Required bool
 }
 
 // Call is a tool call prepared for display. Each field is a single line with invisible characters escaped.
@@ -143,8 +143,8 @@ func (c Call) String() string {
 	return c.Name + " " + c.Arguments
 }
 
-// ListArguments splits the call's arguments by name. If they are not a JSON object, it returns one unnamed entry.
-func (c Call) ListArguments() []Argument {
+// ArgumentList splits the call's arguments by name. If they are not a JSON object, it returns one unnamed entry.
+func (c Call) ArgumentList() []Argument {
 	parsed := gjson.Parse(c.Arguments)
 	if !parsed.IsObject() {
 		return []Argument{{Value: c.Arguments}}
@@ -170,7 +170,7 @@ func (r *Request) Describe(text string) string {
 		return text
 	}
 
-	if r.IsApproval {
+	if r.Approval {
 		return strings.TrimSpace("Approve " + r.callSummary() + "?\n" + text)
 	}
 	return strings.TrimSpace("Input for " + r.callSummary() + ":\n" + text)

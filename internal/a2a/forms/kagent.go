@@ -50,7 +50,7 @@ func parseToolApproval(stored gjson.Result) Request {
 		tools = stored.Get("tools").Array()
 	}
 
-	request := Request{IsApproval: true}
+	request := Request{Approval: true}
 	for _, tool := range tools {
 		request.addCall(tool.Get("name").Str, tool.Get("args"))
 	}
@@ -77,7 +77,7 @@ func encodeToolApproval(answer *Answer, tools []gjson.Result) error {
 }
 
 func parseURLElicitation(stored gjson.Result) Request {
-	request := Request{IsApproval: true}
+	request := Request{Approval: true}
 	request.addCall(stored.Get("server").Str, stored.Get("{message,url}"))
 
 	request.encode = func(answer *Answer) error { return encodeURLElicitation(answer, stored.Get("id").Str) }
@@ -101,12 +101,12 @@ func parseAskUser(stored gjson.Result) Request {
 	var request Request
 	for i, question := range stored.Get("questions").Array() {
 		request.Fields = append(request.Fields, Field{
-			Name:       strconv.Itoa(i + 1),
-			Label:      question.Get("question").Str,
-			Type:       "string",
-			Choices:    nonEmptyStrings(question.Get("choices")),
-			IsMultiple: question.Get("multiple").Bool(),
-			IsRequired: true,
+			Name:     strconv.Itoa(i + 1),
+			Label:    question.Get("question").Str,
+			Type:     "string",
+			Choices:  nonEmptyStrings(question.Get("choices")),
+			Multiple: question.Get("multiple").Bool(),
+			Required: true,
 		})
 	}
 

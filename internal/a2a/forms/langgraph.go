@@ -59,7 +59,7 @@ func parseInterrupts(interrupts []gjson.Result) (Request, resumeFunc) {
 	for _, interrupt := range interrupts {
 		field := parseField(interrupt.Get("id").Str, interrupt.Get("response_schema"), nil)
 		field.Label = formatValue(interrupt.Get("value"))
-		field.IsRequired = true
+		field.Required = true
 		request.Fields = append(request.Fields, field)
 	}
 
@@ -90,12 +90,12 @@ func parseInterrupt(interrupt gjson.Result) (Request, resumeFunc) {
 // parseValueInterrupt parses an interrupt whose schema is missing or describes a single value.
 func parseValueInterrupt(prompt, schema gjson.Result) (Request, resumeFunc) {
 	field := parseField("value", schema, nil)
-	field.IsRequired = true
+	field.Required = true
 	valueRequest := Request{Fields: []Field{field}}
 
 	// An untyped value is not presented as a field, so that the user can give either a decision or text.
-	request := Request{IsApproval: field.isSingleBoolean()}
-	if !request.IsApproval && field.Type != "" {
+	request := Request{Approval: field.isSingleBoolean()}
+	if !request.Approval && field.Type != "" {
 		request.Fields = valueRequest.Fields
 	}
 	request.addNote(prompt)
@@ -112,7 +112,7 @@ func parseValueInterrupt(prompt, schema gjson.Result) (Request, resumeFunc) {
 
 // parseActionRequests parses the tool calls of LangChain's HumanInTheLoopMiddleware, which expects a decision for each.
 func parseActionRequests(actions []gjson.Result) (Request, resumeFunc) {
-	request := Request{IsApproval: true}
+	request := Request{Approval: true}
 	for _, action := range actions {
 		request.addCall(action.Get("name").Str, action.Get("[args,arguments].0"))
 		request.addNote(action.Get("description"))

@@ -131,7 +131,7 @@ func (r *Request) validateDecision(decision Decision) error {
 	if decision != Approve && decision != Reject {
 		return answerError("decision", fmt.Sprintf("there is no %q", decision), "approve or reject")
 	}
-	if !r.IsApproval && len(r.Fields) > 0 {
+	if !r.Approval && len(r.Fields) > 0 {
 		return answerError("decision", "the agent doesn't ask for approval", "give the values that it asks for")
 	}
 	return nil
@@ -149,7 +149,7 @@ func (f Field) normalizeValues(values []string) ([]string, error) {
 			return nil, answerError("field "+f.Name, fmt.Sprintf("there is no choice %q", value),
 				"give one of "+strings.Join(f.Choices, ", "))
 		}
-		if len(accepted) > 0 && !f.IsMultiple {
+		if len(accepted) > 0 && !f.Multiple {
 			return nil, answerError("field "+f.Name, "it has several values", "give one")
 		}
 
@@ -253,13 +253,13 @@ func (r *Request) fieldValues(answer *Answer, handwritten *apiextensionsv1.JSON)
 		}
 
 		if len(values) == 0 {
-			if field.IsRequired && !hasMember(handwritten, field.Name) {
+			if field.Required && !hasMember(handwritten, field.Name) {
 				return nil, missingFieldError(field.Name)
 			}
 			continue
 		}
 
-		if field.IsMultiple {
+		if field.Multiple {
 			input[field.Name] = values
 		} else {
 			input[field.Name] = values[0]

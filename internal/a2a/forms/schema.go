@@ -54,10 +54,10 @@ func parseSchema(schema gjson.Result) *schemaRequest {
 
 		field := parseField(name.Str, property, definitions)
 		field.Title = cmp.Or(property.Get("title").Str, field.Name)
-		field.IsRequired = required.Has(field.Name)
+		field.Required = required.Has(field.Name)
 
-		if !request.IsApproval && field.isSingleBoolean() && approvalName.MatchString(field.Name) {
-			request.IsApproval = true
+		if !request.Approval && field.isSingleBoolean() && approvalName.MatchString(field.Name) {
+			request.Approval = true
 			request.decisionProperty = field.Name
 			continue
 		}
@@ -81,7 +81,7 @@ func parseField(name string, property gjson.Result, definitions map[string]gjson
 
 	property = resolveProperty(property, definitions)
 	if property.Get("type").Str == "array" {
-		field.IsMultiple = true
+		field.Multiple = true
 		property = resolveProperty(property.Get("items"), definitions)
 	}
 
@@ -128,11 +128,11 @@ func resolveProperty(property gjson.Result, definitions map[string]gjson.Result)
 }
 
 func (f Field) isSingleBoolean() bool {
-	return f.Type == "boolean" && !f.IsMultiple
+	return f.Type == "boolean" && !f.Multiple
 }
 
 func (s *schemaRequest) hasProperties() bool {
-	return s.IsApproval || len(s.Fields) > 0
+	return s.Approval || len(s.Fields) > 0
 }
 
 // encodeAsData encodes the answer as a single data part that matches the schema.
@@ -148,7 +148,7 @@ func (s *schemaRequest) encodeAsData(answer *Answer) error {
 // handwritten holds the properties that the user supplied as a data part, and may be nil.
 func (s *schemaRequest) propertyValues(answer *Answer, handwritten *apiextensionsv1.JSON) (object, error) {
 	decided := answer.Decision != ""
-	if s.IsApproval && !decided && !hasMember(handwritten, s.decisionProperty) {
+	if s.Approval && !decided && !hasMember(handwritten, s.decisionProperty) {
 		return nil, errNoDecision
 	}
 
@@ -163,7 +163,7 @@ func (s *schemaRequest) propertyValues(answer *Answer, handwritten *apiextension
 	if err != nil {
 		return nil, err
 	}
-	if s.IsApproval && decided {
+	if s.Approval && decided {
 		input[s.decisionProperty] = answer.Decision == Approve
 	}
 
@@ -178,7 +178,7 @@ func (s *schemaRequest) propertyValues(answer *Answer, handwritten *apiextension
 func (s *schemaRequest) withoutCommentField() Request {
 	request := s.Request
 	request.Fields = slices.DeleteFunc(slices.Clone(request.Fields), func(field Field) bool {
-		return s.IsApproval && field.Name == s.commentProperty && !field.IsRequired
+		return s.Approval && field.Name == s.commentProperty && !field.Required
 	})
 
 	return request

@@ -49,15 +49,15 @@ func (strands) Read(stored gjson.Result) Request {
 		}
 
 		request.Fields = append(request.Fields, Field{
-			Name:       strconv.Itoa(i + 1),
-			Label:      name + ": " + formatValue(reason),
-			IsRequired: true,
+			Name:     strconv.Itoa(i + 1),
+			Label:    name + ": " + formatValue(reason),
+			Required: true,
 		})
 	}
 
 	// If every interrupt is an approval, a single decision replaces the fields.
 	if len(request.Calls) == len(interrupts) {
-		request.IsApproval = true
+		request.Approval = true
 		request.Fields = nil
 	}
 
@@ -66,7 +66,7 @@ func (strands) Read(stored gjson.Result) Request {
 }
 
 func encodeStrandsResponses(answer *Answer, request *Request, interrupts []gjson.Result) error {
-	if request.IsApproval && answer.Decision == "" {
+	if request.Approval && answer.Decision == "" {
 		return errNoDecision
 	}
 
@@ -78,7 +78,7 @@ func encodeStrandsResponses(answer *Answer, request *Request, interrupts []gjson
 	var responses []object
 	for i, interrupt := range interrupts {
 		value := values[strconv.Itoa(i+1)]
-		if request.IsApproval {
+		if request.Approval {
 			value = answer.Decision == Approve
 		}
 

@@ -54,8 +54,8 @@ const (
 // Codes for replays and lookups.
 const (
 	CodeInProgress        Code = "InProgress"     // the agent is still processing an earlier attempt
-	CodeCopyRefused       Code = "CopyRefused"    // the agent refused a replay, but may have accepted the original
-	CodeCopyUnresolved    Code = "CopyUnresolved" // the agent received the message before, but lost its outcome
+	CodeReplayRefused     Code = "CopyRefused"    // the agent refused a replay, but may have accepted the original
+	CodeReplayUnresolved  Code = "CopyUnresolved" // the agent received the message before, but lost its outcome
 	CodeMessageNotFound   Code = "MessageNotFound"
 	CodeHistoryMissing    Code = "HistoryMissing"
 	CodeListingIncomplete Code = "ListingIncomplete" // the listing kept changing, or was too long

@@ -42,14 +42,14 @@ type Profile struct {
 	ChoosesContextIDs bool
 	// MaxActiveTasks limits the running tasks. Zero means no limit.
 	MaxActiveTasks int32
-	// IsSuspended is true if no task may start.
-	IsSuspended bool
+	// Suspended is true if no task may start.
+	Suspended bool
 	// HasSessions is true if each call carries a session header.
 	HasSessions bool
 	// PreventsSelfApproval is true if a reply and its job must have different authors.
 	PreventsSelfApproval bool
-	// IsShared is true if Delegations in several namespaces may use the agent, which sees them as one caller.
-	IsShared bool
+	// Shared is true if Delegations in several namespaces may use the agent, which sees them as one caller.
+	Shared bool
 }
 
 // Identity is the source of a RemoteAgent's credentials: a Secret or a ServiceAccount. It is empty for an agent that is
@@ -61,8 +61,8 @@ type Identity struct {
 	ServiceAccount string
 	// Audience is the audience of those tokens.
 	Audience string
-	// IsFederated is true if a token endpoint exchanges the ServiceAccount token for the agent's access token.
-	IsFederated bool
+	// Federated is true if a token endpoint exchanges the ServiceAccount token for the agent's access token.
+	Federated bool
 }
 
 // Operation is a kind of call that the operator makes to an agent.

@@ -107,7 +107,7 @@ func (r *Result) IsEmpty() bool {
 	if task == nil {
 		return !hasContent(r.DirectMessageParts)
 	}
-	if task.IsCutOff || task.MoreArtifacts > 0 {
+	if task.Truncated || task.MoreArtifacts > 0 {
 		return false
 	}
 

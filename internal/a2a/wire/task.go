@@ -22,8 +22,8 @@ type Task struct {
 	Message string
 	// MessageParts are all parts of the status message, untruncated.
 	MessageParts []ArtifactPart
-	// IsMessageFromResult is true if the agent's question has no text, so that Message quotes its last result instead.
-	IsMessageFromResult bool
+	// MessageFromResult is true if the agent's question has no text, so that Message quotes its last result instead.
+	MessageFromResult bool
 	// MessageID is the id of the status message, if it has one.
 	MessageID string
 
@@ -45,12 +45,12 @@ type Task struct {
 	Artifacts []Artifact
 	// MoreArtifacts is a lower bound on the number of additional artifacts that weren't read.
 	MoreArtifacts int
-	// IsCutOff is true if the response was too large. The task then lacks its message parts, history and artifacts.
-	IsCutOff bool
+	// Truncated is true if the response was too large. The task then lacks its message parts, history and artifacts.
+	Truncated bool
 }
 
-// CountUnread returns a lower bound on the number of artifacts that weren't read completely.
-func (t *Task) CountUnread() int {
+// UnreadArtifactCount returns a lower bound on the number of artifacts that weren't read completely.
+func (t *Task) UnreadArtifactCount() int {
 	unread := t.MoreArtifacts
 	for _, artifact := range t.Artifacts {
 		if artifact.Incomplete {
@@ -66,8 +66,8 @@ func (t *Task) IsBefore(at time.Time) bool {
 	return !t.Timestamp.IsZero() && t.Timestamp.Before(at)
 }
 
-// FindUserMessage returns the user message with the given id, or the zero value if the history doesn't show it.
-func (t *Task) FindUserMessage(id string) UserMessage {
+// UserMessage returns the user message with the given id, or the zero value if the history doesn't show it.
+func (t *Task) UserMessage(id string) UserMessage {
 	i := t.IndexOfUserMessage(id)
 	if i < 0 {
 		return UserMessage{}
@@ -81,8 +81,8 @@ func (t *Task) IndexOfUserMessage(id string) int {
 	return slices.IndexFunc(t.UserMessages, func(m UserMessage) bool { return m.ID == id })
 }
 
-// CountMessagesAfter returns the number of user messages after the given one. If it is missing, all of them count.
-func (t *Task) CountMessagesAfter(id string) int {
+// MessageCountAfter returns the number of user messages after the given one. If it is missing, all of them count.
+func (t *Task) MessageCountAfter(id string) int {
 	return len(t.UserMessages) - 1 - t.IndexOfUserMessage(id)
 }
 

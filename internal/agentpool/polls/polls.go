@@ -84,8 +84,8 @@ type Task struct {
 	// MaxStreams limits the number of open streams to the agent.
 	MaxStreams int
 
-	// IsAwaited is true if other jobs can't be admitted until one of the agent's tasks ends.
-	IsAwaited bool
+	// JobsQueued is true if other jobs can't be admitted until one of the agent's tasks ends.
+	JobsQueued bool
 	// Session is the value of the agent's session header, if any.
 	Session string
 	// RelayedHint is the annotation through which other replicas relay pushes. Each new value counts as a hint.
@@ -160,7 +160,7 @@ func (p *Planner) Track(latest Task) time.Time {
 		p.hint(task)
 	}
 
-	newlyAwaited := latest.IsAwaited && !task.IsAwaited
+	newlyAwaited := latest.JobsQueued && !task.JobsQueued
 	if newlyAwaited && !latest.State.Interrupted() {
 		soon := p.Clock.Now().Add(latest.minInterval())
 		if soon.Before(task.nextPoll) {
@@ -254,7 +254,7 @@ func (t *openTask) pollInterval(lastPollFailed bool) time.Duration {
 	if lastPollFailed {
 		return min(interval, maxFailurePause)
 	}
-	if t.IsAwaited && !t.observed.state.Interrupted() {
+	if t.JobsQueued && !t.observed.state.Interrupted() {
 		return policy.Min
 	}
 	if t.streaming() && wantsStream(t.observed.state) {

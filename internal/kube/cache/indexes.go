@@ -104,7 +104,7 @@ func delegationIndexes() map[string]keyFunc {
 			return keyIf(record.MessageID(d) != string(d.UID), string(d.UID))
 		},
 		BySchedule: func(d *v1alpha1.Delegation) []string {
-			return keyIfSet(schedule.FindScheduleName(d))
+			return keyIfSet(schedule.OwnerName(d))
 		},
 	}
 }

@@ -88,7 +88,7 @@ func (c guardedCache) List(ctx context.Context, list client.ObjectList, opts ...
 // namespace has nothing to reconcile, and a Delegation of another namespace must be able to report that its RemoteAgent
 // is missing.
 func (c guardedCache) checkComplete(namespace string) error {
-	missing := slices.DeleteFunc(c.tracker.ListMissingKinds(namespace), func(kind string) bool {
+	missing := slices.DeleteFunc(c.tracker.MissingKinds(namespace), func(kind string) bool {
 		return !slices.Contains(ownKinds, kind)
 	})
 

@@ -97,8 +97,8 @@ func (t *Tracker) CheckReady() error {
 	return nil
 }
 
-// ListMissingKinds returns the kinds whose informer for the namespace still holds only the placeholder.
-func (t *Tracker) ListMissingKinds(namespace string) []string {
+// MissingKinds returns the kinds whose informer for the namespace still holds only the placeholder.
+func (t *Tracker) MissingKinds(namespace string) []string {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 

@@ -137,7 +137,7 @@ func (q *Question) readText() {
 		}
 	}
 	q.Text = q.TextWithNotes(strings.Join(texts, "\n\n"))
-	if q.IsApproval && len(q.Calls) > 0 {
+	if q.Approval && len(q.Calls) > 0 {
 		q.Text = cmp.Or(q.Text, "Do you approve?") // the preview would repeat the calls
 	}
 	q.Text = cmp.Or(q.Text, q.Delegation.Status.Question)

@@ -126,8 +126,8 @@ func TestTreeShowsTheAuthorsThatTheOperatorRecorded(t *testing.T) {
 	})
 	job.d.Spec.Resolution = &v1alpha1.Resolution{Author: "mallory"}
 	job.d.Spec.RetryRequest = &v1alpha1.RetryRequest{Number: 1, Author: "mallory"}
-	retry := record.Retry{Number: 1, Started: noon, IsRequested: true, Request: 1, Author: "dora"}
-	if err := record.WriteJournal(&job.d, record.Journal{Retry: retry}); err != nil {
+	retry := record.Retry{Number: 1, Started: noon, Requested: true, Request: 1, Author: "dora"}
+	if err := record.SetJournal(&job.d, record.Journal{Retry: retry}); err != nil {
 		t.Fatal(err)
 	}
 	later := delegation("x-reply-2", "yes").continues("x")

@@ -39,7 +39,7 @@ func Timeline(d *v1alpha1.Delegation) []Event {
 	if retry := record.Read(d).Retry; retry.Request > 0 {
 		request := Event{Label: "decided", Text: nameUser(retry.Author) + " requested a retry"}
 		at := len(events)
-		if retry.IsRequested { // otherwise the time is that of a later, automatic retry
+		if retry.Requested { // otherwise the time is that of a later, automatic retry
 			request.Time, at = retry.Started.Truncate(time.Second), max(1, at-1) // like the times of the status
 		}
 		events = slices.Insert(events, at, request)

@@ -205,7 +205,7 @@ func DescribeConfirmation(d *v1alpha1.Delegation) string {
 		}
 		data = append(data, string(p.Data.Raw))
 	}
-	decision := forms.DescribeConfirmation(strings.Join(data, " "))
+	decision := forms.ConfirmationSummary(strings.Join(data, " "))
 	if metadata := d.Spec.Message.Metadata; decision != "" && metadata != nil {
 		return join(": ", decision, gjson.GetBytes(metadata.Raw, "comment").Str)
 	}
@@ -261,7 +261,7 @@ func describeDuplicate(task v1alpha1.DuplicateTask) string {
 func QuoteReply(r *v1alpha1.Reply) string {
 	const maxPreview = 256 // the operator cuts between characters
 	quote := ""
-	if decision := forms.DescribeConfirmation(r.Preview); decision != "" && len(r.Preview) < maxPreview {
+	if decision := forms.ConfirmationSummary(r.Preview); decision != "" && len(r.Preview) < maxPreview {
 		quote = "“" + decision + "”"
 	} else if len(r.Preview) > maxPreview-utf8.UTFMax {
 		quote = "“" + r.Preview + "…”"

@@ -19,7 +19,7 @@ func NeedsDecision(d *v1alpha1.Delegation) bool { return ExitCode(d) == Unknown 
 // hasPendingResolution reports whether the operator has yet to process spec.resolution.
 func hasPendingResolution(d *v1alpha1.Delegation) bool {
 	want := d.Spec.Resolution
-	return want != nil && d.Status.ObservedGeneration != d.Generation && !record.Read(d).IsCarriedOut(*want)
+	return want != nil && d.Status.ObservedGeneration != d.Generation && !record.Read(d).IsApplied(*want)
 }
 
 // MayBeAtAgent reports whether the agent may have the message or the task of an unfinished Delegation. A person can
@@ -31,7 +31,7 @@ func MayBeAtAgent(d *v1alpha1.Delegation) bool {
 
 // IsStuck reports whether a Delegation may never end without a person. A question doesn't count.
 func IsStuck(d *v1alpha1.Delegation) bool {
-	return d.Status.Phase == v1alpha1.PhaseUnknown || record.NeedsWayOut(d.Status.Reason())
+	return d.Status.Phase == v1alpha1.PhaseUnknown || record.NeedsIntervention(d.Status.Reason())
 }
 
 // IsMarkedDone reports whether a Delegation is Completed because a person has said so.
@@ -44,7 +44,7 @@ func IsMarkedDone(d *v1alpha1.Delegation) bool {
 // refused, the operator is still working on it.
 func CheckResolution(d *v1alpha1.Delegation, want v1alpha1.Resolution) (isCarriedOut bool, refusal string) {
 	switch r := record.Read(d); {
-	case r.IsCarriedOut(want):
+	case r.IsApplied(want):
 		return true, ""
 	case r.Lifecycle == record.Active && r.Delivery == record.EndedLocally:
 		return false, "" // the operator writes an end to the journal before the status

@@ -118,7 +118,7 @@ func ListTargets(d *v1alpha1.Delegation) (names []string) {
 // deleted one, and must not be shown as approved.
 func IsForOtherJob(reply, job *v1alpha1.Delegation) bool {
 	task := cmp.Or(reply.Status.TaskID, reply.Status.Delivery.RepliesTo.TaskID)
-	return job != nil && reply.Spec.Continues != nil && task != "" && !slices.Contains(record.ListTasks(job), task)
+	return job != nil && reply.Spec.Continues != nil && task != "" && !slices.Contains(record.TaskIDs(job), task)
 }
 
 // IsBlocked reports whether a Delegation continues only after a correction, or after a person has resumed it.

@@ -109,7 +109,7 @@ func TestEditorWithoutApproveReleasesNothing(t *testing.T) {
 	t.Log("and if the question was planted in the context that the operator generates for the message")
 	b.create(b.mallory, plainApproval("predicted").MessageID("m-1").Suspended())
 	predicted := b.AwaitReason("predicted", v1alpha1.ReasonSuspended)
-	generated := record.Read(predicted).Address(record.Targets{}, false).ContextID
+	generated := record.Read(predicted).Envelope(record.Targets{}, false).ContextID
 	b.create(b.mallory, b.payment("planted", "mallory").ContextID(generated).With(orphaning))
 	b.AwaitReason("planted", v1alpha1.ReasonWaitingForContext, "Delegation predicted")
 	b.Delete(predicted)
