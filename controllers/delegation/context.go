@@ -39,8 +39,8 @@ type contextKey struct {
 // reserveContext reserves the A2A context if the call needs it to be free, or else returns errContextBusy.
 //
 // Without the reservation, two workers could both see the context as free: they write the journals of different
-// objects, so their writes don't conflict. It lasts until the reconcile ends or, after an attempt, until the cache shows
-// that attempt.
+// objects, so their writes don't conflict. It lasts until the reconcile ends or, after an attempt, until the cache
+// shows that attempt.
 func (r *Reconciler) reserveContext(ctx context.Context, rc *reconciliation, call outbox.Call) error {
 	if !call.NeedsFreeContext {
 		return nil

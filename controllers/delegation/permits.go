@@ -146,7 +146,8 @@ func (rc *reconciliation) returnSlot() {
 }
 
 // acquireForCall takes all permits that a call needs. For a message they include the write permit for its journal. The
-// reconcile keeps them if it has to decide again, so that no wait comes between the last decision and the journal write.
+// reconcile keeps them if it has to decide again, so that no wait comes between the last decision and the journal
+// write.
 func (rc *reconciliation) acquireForCall(call outbox.Call) error {
 	p := &rc.permits
 	priority := callPriority(rc.delegation, call.Operation)

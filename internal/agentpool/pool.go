@@ -27,8 +27,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 )
 
-// UnwatchedRecheckInterval is how often to recheck an object that the manager can't watch: a Secret that it may only get, or a
-// Namespace if the manager is restricted to some namespaces.
+// UnwatchedRecheckInterval is how often to recheck an object that the manager can't watch: a Secret that it may only
+// get, or a Namespace if the manager is restricted to some namespaces.
 const UnwatchedRecheckInterval = time.Minute
 
 // maxStreamsPerNamespace bounds the buffers for stream events, and leaves streams for other namespaces.

@@ -226,7 +226,8 @@ func (c *call) judge(status int, body string) judgement {
 	ex, reply := agentclient.ClassifyForwarded(c.rpcID, c.isLegacy, status, body)
 	// A 401, 403 or 429 usually comes from a gateway. With an InternalError it may come from an agent that began to work.
 	if ex.Outcome == wire.Unauthorized || ex.Outcome == wire.NotSent {
-		if inBody, _ := agentclient.ClassifyForwarded(c.rpcID, c.isLegacy, http.StatusOK, body); inBody.Code == "InternalError" {
+		inBody, _ := agentclient.ClassifyForwarded(c.rpcID, c.isLegacy, http.StatusOK, body)
+		if inBody.Code == "InternalError" {
 			ex = inBody
 		}
 	}

@@ -52,8 +52,8 @@ type kind interface {
 	// proofOfAcceptance returns a call result that proves that the agent has the message, or nil.
 	proofOfAcceptance() *CallResult
 
-	// planAccepted returns the step that records the acceptance of the message, or nil if there is no evidence of it. found
-	// comes from proofOfAcceptance, and may be nil.
+	// planAccepted returns the step that records the acceptance of the message, or nil if there is no evidence of it.
+	// found comes from proofOfAcceptance, and may be nil.
 	planAccepted(found *CallResult) Step
 
 	// planBind applies the task in result to the draft, and returns the step that persists it.

@@ -40,7 +40,8 @@ func (dec jobDecision) proofOfAcceptance() *CallResult {
 	return dec.acceptedOrListed()
 }
 
-// planAccepted returns the Update that binds the agent's task. If the task has already ended, it is the job's last Update.
+// planAccepted returns the Update that binds the agent's task. If the task has already ended, it is the job's last
+// Update.
 func (dec jobDecision) planAccepted(found *CallResult) Step {
 	if found == nil {
 		return nil

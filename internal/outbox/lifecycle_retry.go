@@ -132,8 +132,8 @@ func (dec jobDecision) planBeginRetry(request *v1alpha1.RetryRequest) Step {
 	return BeginRetry{Journal: record.Journal{Retry: next, Resolution: dec.status.Delivery.Resolution}}
 }
 
-// planStatusReset returns the update that starts a fresh status for the journal's retry. Only the fields that describe the
-// job as a whole are carried over.
+// planStatusReset returns the update that starts a fresh status for the journal's retry. Only the fields that describe
+// the job as a whole are carried over.
 func (dec jobDecision) planStatusReset() Step {
 	old := dec.newDraft()
 	draft := &statusDraft{

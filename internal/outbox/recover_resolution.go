@@ -123,8 +123,8 @@ func (dec *decision) planResend() Step {
 	return dec.planSend(resendAttempt)
 }
 
-// planResolutionRestore returns the update that copies the journal's resolution to the status, after a restore or a crash
-// between the two writes. Without it, a Resend would be carried out twice.
+// planResolutionRestore returns the update that copies the journal's resolution to the status, after a restore or a
+// crash between the two writes. Without it, a Resend would be carried out twice.
 func (dec *decision) planResolutionRestore() Step {
 	draft := dec.newDraft()
 

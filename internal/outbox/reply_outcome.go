@@ -53,8 +53,8 @@ func (dec replyDecision) isResponsePendingElsewhere(polled *wire.Task) bool {
 	return len(polled.Artifacts) == 0 && !asksNextQuestion
 }
 
-// planAccepted returns the next step toward completing the reply, or nil if neither a call nor the job's status proves that
-// the agent has accepted it.
+// planAccepted returns the next step toward completing the reply, or nil if neither a call nor the job's status proves
+// that the agent has accepted it.
 func (dec replyDecision) planAccepted(found *CallResult) Step {
 	if found == nil {
 		return dec.planAcceptanceFromJob()

@@ -129,8 +129,8 @@ func forReplies(check func(replyDecision) Step) func(*decision) Step {
 	}
 }
 
-// planHoldOrEnd converts the result of a check into the step of a gate. A nil problem lets the message pass. A problem with
-// a terminal phase ends an unsent message. Any other problem is reported in the status, and the message waits.
+// planHoldOrEnd converts the result of a check into the step of a gate. A nil problem lets the message pass. A problem
+// with a terminal phase ends an unsent message. Any other problem is reported in the status, and the message waits.
 func (dec *decision) planHoldOrEnd(problem *record.Report) Step {
 	if problem == nil {
 		return nil

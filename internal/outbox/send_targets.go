@@ -96,8 +96,8 @@ func (dec *decision) questionPosition() v1alpha1.QuestionPosition {
 	return dec.status.Delivery.RepliesTo
 }
 
-// targetQuestion returns the question that a reply answers. It returns nil if the job is missing or Done, or doesn't show
-// that question.
+// targetQuestion returns the question that a reply answers. It returns nil if the job is missing or Done, or doesn't
+// show that question.
 func (dec *decision) targetQuestion() *v1alpha1.Question {
 	job := dec.Related.Job
 	if job == nil || job.Record == nil {

@@ -44,8 +44,8 @@ func (dec *decision) waitsFor(what v1alpha1.WaitsFor) bool {
 	return dec.status.Delivery.WaitsFor == what
 }
 
-// applyReport sets the draft's phase and all of its conditions. They also depend on the delivery state and the questions, so
-// set those first.
+// applyReport sets the draft's phase and all of its conditions. They also depend on the delivery state and the
+// questions, so set those first.
 func (s *statusDraft) applyReport(report *record.Report) {
 	s.lastReport = *report
 	s.Phase = report.Phase

@@ -29,7 +29,8 @@ func (dec *decision) planNotSent(report *record.Report, ifUnchanged Step) Step {
 	return dec.planUpdate(draft, ifUnchanged)
 }
 
-// planRecoveryStatus returns the update that explains how the operator is determining the outcome of the latest attempt.
+// planRecoveryStatus returns the update that explains how the operator is determining the outcome of the latest
+// attempt.
 func (dec *decision) planRecoveryStatus(ifUnchanged Step) Step {
 	return dec.planInDoubt(dec.explainRecovery(dec.status.Delivery.LastError.Code), ifUnchanged)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// NeedsIntervention reports whether a Delegation with this reason might never finish unless the user intervenes. Waiting for
-// a reply doesn't count.
+// NeedsIntervention reports whether a Delegation with this reason might never finish unless the user intervenes.
+// Waiting for a reply doesn't count.
 func NeedsIntervention(reason v1alpha1.Reason) bool {
 	return reason.Class() == v1alpha1.ClassNeedsPerson ||
 		reason == v1alpha1.ReasonCancelRefused ||

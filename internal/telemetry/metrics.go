@@ -80,8 +80,8 @@ func CountChanges(agent types.NamespacedName, old, updated *v1alpha1.Delegation,
 	}
 }
 
-// SetClientCertificateExpiry reports when a RemoteAgent's client certificate expires. The zero time means that it has none, and
-// removes the series.
+// SetClientCertificateExpiry reports when a RemoteAgent's client certificate expires. The zero time means that it has
+// none, and removes the series.
 func SetClientCertificateExpiry(agent types.NamespacedName, expires time.Time) {
 	if expires.IsZero() {
 		certificateExpiry.DeleteLabelValues(agent.Namespace, agent.Name)

@@ -115,7 +115,9 @@ func limitLabels(labels map[string]string) map[string]string {
 
 func summarizeStatus(s *v1alpha1.DelegationStatus) {
 	s.Results, s.TaskMetadata = v1alpha1.Results{}, nil
-	s.Question, s.StateMessage, s.Result.Preview = textutil.Abbreviate(s.Question, maxSummaryText), textutil.Abbreviate(s.StateMessage, maxSummaryText), textutil.Abbreviate(s.Result.Preview, maxSummaryText)
+	s.Question = textutil.Abbreviate(s.Question, maxSummaryText)
+	s.StateMessage = textutil.Abbreviate(s.StateMessage, maxSummaryText)
+	s.Result.Preview = textutil.Abbreviate(s.Result.Preview, maxSummaryText)
 	for i := range s.Questions {
 		s.Questions[i].Results, s.Questions[i].Preview = v1alpha1.Results{}, ""
 	}
