@@ -81,7 +81,7 @@ linters:
       - name: unused-parameter
       - name: var-declaration
       - name: var-naming
-    # Imports run one way: controllers -> outbox, agentpool -> agent, auth -> record -> agent/wire, egress -> api.
+    # Imports run one way: controllers -> outbox, agentpool -> agentclient, auth -> record -> wire, egress -> api.
     depguard:
       rules:
         outbox-is-pure:

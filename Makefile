@@ -29,7 +29,7 @@ export K8S ?=
 # LIBRARY is a module of its own, so ./... leaves it out. By this path it is tested with the operator's dependencies.
 LIBRARY := github.com/delegation-dev/delegation-operator/pkg/idempotency
 # TEST_PACKAGES are what make test runs, and TEST_FLAGS are added to go test. By default make test leaves out the
-# SLOW_SUITES and the slowest end-to-end tests; CI runs everything. The longest suites come first, so that they start first.
+# SLOW_SUITES and the slowest integration tests; CI runs everything. The longest suites come first, so that they start first.
 SLOW_SUITES := e2e|interop|performance|integration/(bucket|faults|gitops|install|proxy|web)
 TEST_PACKAGES ?= ./test/integration/manager ./test/integration/security $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/($(SLOW_SUITES))')) $(LIBRARY)/...
 # The suites wait a lot, so a short run tests one package more than there are CPUs.
@@ -122,12 +122,12 @@ verify: generate manifests docs-api ## Check that generated files, go.mod and fo
 	@echo "generated files, go.mod and formatting are up to date"
 
 .PHONY: test
-test: control-plane build $(if $(filter true,$(CI)),interop-deps $(BROWSER_MODULES) $(TOOLS)/argocd) ## Run the unit, API, end-to-end, plugin and security tests.
+test: control-plane build $(if $(filter true,$(CI)),interop-deps $(BROWSER_MODULES) $(TOOLS)/argocd) ## Run the unit and integration tests, without the slow suites.
 	@hack/missing-tools.sh
 	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=30m $(TEST_SCOPE) $(TEST_FLAGS) $(TEST_PACKAGES)
 
 .PHONY: test-all
-test-all: interop-deps $(if $(shell command -v micromamba),$(TOOLS)/argocd) $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run all tests: also crashes, installation, GitOps, the page, the proxy and other SDKs.
+test-all: interop-deps $(if $(shell command -v micromamba),$(TOOLS)/argocd) $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run all tests: also crashes, installation, GitOps, the web UI, the proxy and other SDKs.
 	@$(MAKE) --no-print-directory test test-notifier test-library TEST_PACKAGES=./... TEST_SCOPE=
 
 .PHONY: test-library
@@ -144,7 +144,7 @@ RACE_PACKAGES ?= ./controllers/... ./cmd/manager/app ./internal/{a2a/agentclient
 	$(LIBRARY){,/dedup,/steps}
 
 .PHONY: test-race
-test-race: control-plane build ## Run the unit tests of concurrent code and an end-to-end storm with the race detector. Needs gcc.
+test-race: control-plane build ## Run the unit tests of concurrent code and an integration stress test with the race detector. Needs gcc.
 	CGO_ENABLED=1 go build -race -o $(BIN)/race/ ./cmd/manager
 	CGO_ENABLED=1 go test -race -vet=off -count=1 -skip TestEndlessResponses $(TEST_FLAGS) $(RACE_PACKAGES)
 	go -C test/integration/manager test -vet=off -count=1 -run 'TestStorm$$' -storm-manager=$(abspath $(BIN))/race/manager
@@ -156,7 +156,7 @@ test-kubernetes: control-plane build $(HELM) ## Run the SUITES of test/integrati
 	hack/test-kubernetes.sh $(SUITES)
 
 .PHONY: test-cluster
-test-cluster: $(HELM) ## Run the chart in the pods of the cluster that KUBECONFIG names. Needs kubectl and the images.
+test-cluster: $(HELM) ## Run the end-to-end tests in the cluster that KUBECONFIG names. Needs kubectl and the images.
 	PATH="$(abspath $(TOOLS)):$$PATH" go -C test/e2e test -vet=off -count=1 -timeout=40m -v \
 		-repository=$(TEST_REPOSITORY) -tag=$(TEST_TAG) $(TEST_FLAGS)
 
@@ -170,10 +170,10 @@ test-release: control-plane build $(RELEASE_TOOLS) $(TOOLS)/kubectl-krew ## Rele
 	go -C test/integration/install test -vet=off -count=1 -timeout=60m -v -run TestRelease -release=$(RELEASE_GO) $(TEST_FLAGS)
 
 .PHONY: test-browser
-test-browser: control-plane build $(BROWSER_MODULES) ## Run all checks of the web page in Chromium, and write the screenshots of the docs.
+test-browser: control-plane build $(BROWSER_MODULES) ## Run all checks of the web UI in Chromium, and write the screenshots of the docs.
 	CI=true go -C test/integration/web test -vet=off -count=1 -timeout=20m -v -full $(TEST_FLAGS)
 
-# Both simulations begin at SIMULATION_SEED. That of the manager plays for SIMULATION_TIME.
+# Both simulations begin at SIMULATION_SEED. The manager simulation runs for SIMULATION_TIME.
 SIMULATION_SEED ?= 1
 SIMULATION_TIME ?= 20m
 
@@ -207,7 +207,7 @@ test-bucket: control-plane build build-notifier $(TOOLS)/weed ## Run the tests o
 BENCH_FLAGS ?=
 
 .PHONY: bench
-bench: control-plane build ## Measure throughput, latency, and the writes and Reconcile passes of a Delegation.
+bench: control-plane build ## Measure throughput, latency, and the writes and reconciles per Delegation.
 	go run ./test/performance $(BENCH_FLAGS) throughput
 
 .PHONY: bench-crowd
@@ -219,11 +219,11 @@ bench-scale: control-plane build ## Measure time and memory of a start with 100,
 	go run ./test/performance $(BENCH_FLAGS) scale
 
 .PHONY: bench-steady
-bench-steady: control-plane build ## Measure heap, goroutines and cache during 30 minutes of jobs with a time to live.
+bench-steady: control-plane build ## Measure heap, goroutines and cache during 30 minutes of jobs with a TTL.
 	go run ./test/performance $(BENCH_FLAGS) steady
 
 .PHONY: bench-limit
-bench-limit: control-plane build ## Measure how busy the places of maxActiveTasks are kept.
+bench-limit: control-plane build ## Measure the utilization of maxActiveTasks.
 	go run ./test/performance $(BENCH_FLAGS) limit
 
 .PHONY: bench-proxy
@@ -245,7 +245,7 @@ INTEROP_JS := test/interop/js
 INTEROP_MODULES := $(INTEROP_JS)/node_modules/.package-lock.json
 
 .PHONY: interop-deps
-interop-deps: $(if $(shell command -v npm),$(INTEROP_MODULES),interop-without-npm) ## Build and install the foreign agents of test/interop.
+interop-deps: $(if $(shell command -v npm),$(INTEROP_MODULES),interop-without-npm) ## Build and install the third-party agents of test/interop.
 	go build -o $(BIN)/interop-goagent ./test/interop/goagent
 
 # npm writes this file last, as its own record of what it installed.
@@ -285,7 +285,7 @@ interop: interop-frameworks $(INTEROP_MODULES) interop-deps ## Run the operator 
 	go -C test/interop test -count=1 . $(INTEROP_FLAGS)
 
 .PHONY: interop-frameworks
-interop-frameworks: examples control-plane build $(HELM) $(PYTHON_DIR)/bin/python3 ## Run only the frameworks of make interop, and the pages that use them.
+interop-frameworks: examples control-plane build $(HELM) $(PYTHON_DIR)/bin/python3 ## Run only the frameworks of make interop, and the docs that use them.
 	go -C test/interop test -vet=off -count=1 -timeout=20m -run 'TestFrameworks|TestFirstAgent|TestFastA2A' -frameworks $(INTEROP_FLAGS) $(TEST_FLAGS)
 
 ##@ Build
@@ -364,7 +364,7 @@ demo: control-plane ## Run the demo on a local control plane.
 	@go run ./hack/demo up
 
 .PHONY: demo-ui
-demo-ui: ## Print a new address of the demo's web page.
+demo-ui: ## Print a new address of the demo's web UI.
 	@go run ./hack/demo ui
 
 .PHONY: demo-down

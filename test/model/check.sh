@@ -4,7 +4,7 @@
 #
 # Usage: check.sh
 # Searches the model of the delivery protocol with spin, and then searches broken
-# models, each of which has to be found out. Exits with 1 if a property does not
+# models, each of which has to be caught. Exits with 1 if a property does not
 # hold, a mutant is not caught, a witness is not found, or a search is incomplete;
 # with 2 if a tool is missing.
 set -euo pipefail
@@ -188,17 +188,17 @@ report holds
 
 names=()
 echo "Witnesses. What has to be possible, or the searches show nothing."
-go witness w1 DEDUP "tasks[0]==1&&sent>=3&&object.phase==Bound" "three copies leave, the agent makes one task, it is bound"
-go witness w2 AUTHORITATIVE "sent==2&&object.phase==Bound" "a lost message is sent again after a search, and bound"
+go witness w1 DEDUP "tasks[0]==1&&sent>=3&&object.phase==Bound" "three attempts are sent, the agent makes one task, it is bound"
+go witness w2 AUTHORITATIVE "sent==2&&object.phase==Bound" "a lost message is sent again after a lookup, and bound"
 go witness w3 BESTEFFORT "object.phase==Bound&&looked[0]" "an Unknown message is found later"
 go witness w4 BESTEFFORT "object.phase==Unknown&&tasks[0]==1" "Unknown although there is a task"
 go witness w5 NONE "object.phase==Unknown&&tasks[0]==0&&FLYING==0" "Unknown although there is none"
-go witness w6 NONE "sent==2&&object.phase==Bound" "a message that was turned down is sent again, and bound"
-go witness w7 NONE "object.phase==Undelivered&&sent==1" "Undelivered after a message that was turned down" -DDELIVERY_END
+go witness w6 NONE "sent==2&&object.phase==Bound" "a message that was refused is sent again, and bound"
+go witness w7 NONE "object.phase==Undelivered&&sent==1" "Undelivered after a message that was refused" -DDELIVERY_END
 go witness w8 NONE "object.task==3&&object.attempts==3" "an automatic and a requested retry make a third task" "-DLIMIT=1 -DREQUESTS=1"
 go witness w9 NONE "object.task==1&&object.retries==1" "an Undelivered message is retried with its messageId, and bound" "-DREQUESTS=1 -DDELIVERY_END"
 go witness w10 NONE "object.phase==Canceled&&object.task==1" "a job is canceled between two tasks" -DLIMIT=1
-go witness w11 DEDUP "object.cancel&&object.phase==Unknown" "a canceled job is Unknown, because no copy may ask the agent" \
+go witness w11 DEDUP "object.cancel&&object.phase==Unknown" "a canceled job is Unknown, because it may not be replayed" \
 	-DCANCEL "-DCRASHES=1 -DFAULTS=1 -DHASTE=0"
 report found
 

@@ -6,10 +6,10 @@
 // model and what is not. check.sh runs it.
 //
 // One contract has to be defined:
-//   DEDUP          one task per messageId, the memory of it outlasts the run
-//   AUTHORITATIVE  a search that began after the attempt has settled tells the truth
-//   BESTEFFORT     a search may miss the task
-//   NONE           there is no search
+//   DEDUP          one task per messageId, with a retention that outlasts the run
+//   AUTHORITATIVE  a lookup that began after the attempt's consistency delay is conclusive
+//   BESTEFFORT     a lookup may miss the task
+//   NONE           there is no lookup
 //
 // One property may be defined:
 //   P_TASK   at most one task per messageId
@@ -21,9 +21,9 @@
 // Without one, the search is for states in which the protocol is stuck.
 //
 // DELIVERY_END lets spec.deliveryDeadline pass at any time.
-// CANCEL lets a person cancel the job at any time.
+// CANCEL lets a user cancel the job at any time.
 // REBUILD lets the agent have the task from the start, as after a rebuild from Git. It needs AUTHORITATIVE.
-// LIMIT or REQUESTS turn retries on. Then every task fails, and a person may cancel the job.
+// LIMIT or REQUESTS turn retries on. Then every task fails, and a user may cancel the job.
 
 #if defined(DEDUP) + defined(AUTHORITATIVE) + defined(BESTEFFORT) + defined(NONE) != 1
 #error "define one of DEDUP, AUTHORITATIVE, BESTEFFORT, NONE"
@@ -49,7 +49,7 @@
 #define LIMIT 0 // spec.retry.limit
 #endif
 #ifndef REQUESTS
-#define REQUESTS 0 // how often a person may set spec.retryRequest
+#define REQUESTS 0 // how often a user may set spec.retryRequest
 #endif
 #if LIMIT + REQUESTS > 0
 #define RETRIES
@@ -82,14 +82,14 @@ typedef Delegation {
 
 Delegation object;   // in etcd
 Delegation cache[2]; // as each replica sees it; any number of writes behind
-// current[r]: the copy of replica r has the resourceVersion of the object. Each
-// write takes that away from all copies. This says all that a comparison of
+// current[r]: the cache of replica r has the resourceVersion of the object. Each
+// write takes that away from all caches. This says all that a comparison of
 // resourceVersions can say, and keeps no number that grows.
 bool current[2];
 
 #define CAS(r) (current[r])
 
-// behind[r]: the copy of replica r lacks a write that r knows that it made. The
+// behind[r]: the cache of replica r lacks a write that r knows that it made. The
 // cached client waits until it shows (cmd/manager/app: EnableReadYourWritesConsistency).
 bool behind[2];
 
@@ -112,24 +112,24 @@ typedef Memory {
 	mtype outcome; // outbox.CallResult: what the last call proved ...
 	byte about;      // ... about which attempt
 	byte task;     // ... and the task that it brought
-	byte since     // of a search: the attempts that had settled when it began
+	byte since     // of a lookup: the attempts whose consistency delay had passed when it began
 };
 
 Memory mem[2];   // lost in a crash
 mtype response[2];  // the agent's response on its way to a replica
-bool looked[2];  // the replica has made its late search of an Unknown message
+bool looked[2];  // the replica has made its late lookup of an Unknown message
 
 #if defined(REBUILD) && !defined(SKIPS_LOOKUP)
 #define LOOKS_FIRST
-bool asked[2];   // the process has searched for the message that is on record as unsent
+bool asked[2];   // the process has looked up the message that is on record as unsent
 #define ASKED asked[r]
 #else
-#define ASKED true // without REBUILD that search finds nothing new; the mutant believes the records
+#define ASKED true // without REBUILD that lookup finds nothing new; the mutant believes the records
 #endif
 
 // -------------------------------------------------------- the network and the agent
 
-byte flight[MAX + 1];  // copies of each attempt that are on their way to the agent
+byte flight[MAX + 1];  // requests of each attempt that are on their way to the agent
 byte idOf[MAX + 1];    // the messageId of each attempt that has left
 byte tasks[IDS];       // tasks that the agent made of each message
 byte failures;         // tasks that the agent has reported as failed
@@ -144,7 +144,7 @@ byte failures;         // tasks that the agent has reported as failed
 
 byte last;     // the latest attempt that anybody has begun
 byte over;     // the attempts whose deadline is over
-byte settled;  // the attempts whose deadline and settle time are over
+byte settled;  // the attempts whose deadline and consistency delay are over
 byte ended;    // deliveryDeadline is over for the retries below this number
 
 // ---------------------------------------------------------------------- the bounds
@@ -169,7 +169,7 @@ byte carried;       // the last request that has begun a retry
 #define DENIED       (object.task == 0 && (object.phase == Undelivered || object.phase == Canceled))
 #define DONE         (object.phase == Bound || object.phase == Unknown || object.phase == Undelivered)
 
-// IsRetryPending and IsFinished, internal/record. They apply to the object and to a copy.
+// IsRetryPending and IsFinished, internal/record. They apply to the object and to a cached object.
 #define RETRYABLE(d) ((d.phase == Failed || d.phase == Undelivered) && !d.cancel)
 #define REQUESTED(d) (RETRYABLE(d) && d.request > d.served && d.requestId == d.id)
 #define OVER(d)      (d.phase != Pending && d.phase != Bound && d.phase != Scheduled && !REQUESTED(d) && d.retry == d.retries)
@@ -207,7 +207,7 @@ byte carried;       // the last request that has begun a retry
 #endif
 
 // =========================================================== the decision: Next()
-// C is the copy on which replica r decides.
+// C is the cached object on which replica r decides.
 
 #define C cache[r]
 #define M mem[r]
@@ -216,9 +216,9 @@ byte carried;       // the last request that has begun a retry
 #define REFUTED(n) ((n) <= C.before || (C.attempts >= (n) && C.delivered == No))
 // The deliveryDeadline of the latest retry is over.
 #define ENDED (ended > C.retry)
-// recordOutcome, outcome.go: the outcome says more than the status
+// isNewOutcome, send_outcome.go: the outcome says more than the status
 #define UNRECORDED (C.attempts < M.about || (M.outcome != Ambiguous && C.delivered == Maybe))
-// recordOutcome, outcome.go: only for the attempt on record, by its holder
+// isForJournaledAttempt, send_outcome.go: only for the attempt on record, by its holder
 #ifdef TAKES_OTHERS
 #define OWN (C.number == M.about) // mutant: another's attempt counts as one's own
 #else
@@ -226,13 +226,13 @@ byte carried;       // the last request that has begun a retry
 #endif
 // A result of a send that is still to be written.
 #define HELD ((M.outcome == NotSent || M.outcome == Ambiguous) && C.number == M.about && OWN && UNRECORDED)
-// It is about an attempt that the copy does not show, or not yet.
+// It is about an attempt that the cache does not show, or not yet.
 #define AHEAD ((M.outcome == NotSent || M.outcome == Ambiguous) && C.number < M.about)
 // Somebody who is alive is busy with attempt n, or is about to bind what it brought.
 #define BUSY(q, n) ((mem[q].number == (n) && (mem[q].step == Fenced || mem[q].step == Checked || mem[q].step == Awaiting)) || mem[q].outcome == Accepted)
 #define UNDERWAY(n) (BUSY(0, n) || BUSY(1, n))
 #ifdef STALE_OWN
-#define LOADED (M.step == Idle) // mutant: a decision on a copy that lacks one's own write
+#define LOADED (M.step == Idle) // mutant: a decision on a cache that lacks one's own write
 #else
 #define LOADED (M.step == Idle && !behind[r])
 #endif
@@ -247,9 +247,9 @@ byte carried;       // the last request that has begun a retry
 #define FREE (IDLE && C.phase == Pending && !HELD && M.outcome != Accepted)
 
 #ifdef BELIEVES_EARLY
-#define CONCLUSIVE true // mutant: a search is believed whenever it began
+#define CONCLUSIVE true // mutant: a lookup is trusted whenever it began
 #else
-#define CONCLUSIVE (M.since >= C.number) // lookUpOpenAttempt, recovery.go: !r.Started.Before(settled)
+#define CONCLUSIVE (M.since >= C.number) // planConsistentRead, recover.go: the lookup began at consistencyTime or later
 #endif
 
 #ifdef WAITS_FOR_HOLDER
@@ -277,19 +277,19 @@ byte carried;       // the last request that has begun a retry
 #endif
 
 #ifdef COPIES_ANYWAY
-#define WITHDRAWN false // mutant: a copy leaves although the job is canceled
+#define WITHDRAWN false // mutant: a replay is sent although the job is canceled
 #else
-#define WITHDRAWN C.cancel // isWithdrawn, contract.go
+#define WITHDRAWN C.cancel // isWithdrawn, job.go
 #endif
 
-// What recover() is for: an attempt is on record, and not what became of it.
+// What planRecovery handles: an attempt is journalled, but its outcome is in doubt.
 #define RECOVER (FREE && MAY_RECOVER && !REFUTED(C.number))
 
 inline forget() { M.outcome = Nothing; M.about = 0; M.task = 0; M.since = 0 }
 
 inline holds(what, which) { M.about = which; M.outcome = what; M.step = Idle; M.number = 0; M.id = 0; LOOK_FOR }
 
-// recordAttempt, outcome.go: the journal goes into the status.
+// applyAttempt, send_outcome.go: the journal goes into the status.
 inline stamp() {
 	if
 	:: object.attempts < object.number -> object.attempts = object.number
@@ -305,9 +305,9 @@ inline refuted() {
 
 inline conflict() { skip }
 
-// buildSendCall, send.go, and writeJournal, controllers/delegation/calls.go: one patch with the
-// resourceVersion of the copy that was decided on. Decision and write are one step
-// here: a write that comes in between is the same as a copy that was stale already.
+// sendCall, send.go, and writeJournal, controllers/delegation/send.go: one patch with the
+// resourceVersion of the cached object that was decided on. Decision and write are one step
+// here: a write that comes in between is the same as a cache that was stale already.
 inline journal(which) {
 	assert(which <= MAX);
 	if
@@ -328,7 +328,7 @@ inline journal(which) {
 		if :: last < which -> last = which :: else fi;
 		wrote();
 		if
-		:: true -> // Fence, journal.go: the token
+		:: true -> // ConfirmWrite, internal/record/journal.go: the token
 			printf("replica %d journals attempt %d\n", r, which);
 			forget();
 			M.step = Fenced; M.number = which; M.id = C.id
@@ -351,7 +351,7 @@ inline journal(which) {
 	fi
 }
 
-// recordUnknown, recovery.go
+// planUnknown, recover.go
 inline unknown() {
 	if
 	:: CAS(r) ->
@@ -362,7 +362,7 @@ inline unknown() {
 	fi
 }
 
-// endAtDeliveryDeadline, send.go
+// endIfPastDeliveryDeadline, send.go
 inline undelivered() {
 	if
 	:: CAS(r) ->
@@ -379,7 +379,7 @@ inline report(what) {
 	object.phase = what; wrote(); LOOK_FOR
 }
 
-// beginRetry, retry.go and controllers/delegation/writes.go: one patch of the journal, which drops the attempt.
+// planBeginRetry, lifecycle_retry.go, and controllers/delegation/writes.go: one patch of the journal, which drops the attempt.
 inline beginRetry(isRequested) {
 	if
 #ifdef BLIND_RETRY
@@ -420,8 +420,8 @@ proctype Replica(byte r) {
 #endif
 		M.retry = C.retry }
 
-	// --------------------------------------------------------------------- retry.go
-	// resetStatus
+	// ----------------------------------------------------------- lifecycle_retry.go
+	// planStatusReset
 	:: atomic { LOADED && M.retry == C.retry && JOURNAL_AHEAD && CAS(r) ->
 		printf("replica %d resets the status for retry %d\n", r, C.retry);
 		object.retries = C.retry; object.attempts = C.before;
@@ -435,16 +435,16 @@ proctype Replica(byte r) {
 		:: C.id < LIMIT && !C.cancel -> report(Scheduled)
 		:: else -> report(Failed)
 		fi }
-	// awaitRetry
+	// planRetry
 	:: atomic { IDLE && C.phase == Scheduled && STOPPED && CAS(r) -> report(Canceled) }
 	:: atomic { IDLE && C.phase == Scheduled && !STOPPED && C.id < LIMIT -> beginRetry(false) }
-	// Next, next.go: a finished phase with a valid request.
+	// planLifecycle, next.go: a finished phase with a valid request.
 	:: atomic { IDLE && REQUESTED(C) -> beginRetry(true) }
 #endif
 
-	// ---------------------------------------------------------- recordEvidence, next.go
-	// The response of a send or of a search, of whatever attempt; also where a
-	// person already reads Unknown.
+	// -------------------------------------------------- planAcceptance, send_outcome.go
+	// The response of a send or of a lookup, of whatever attempt; also where a
+	// user already sees Unknown.
 	:: atomic { IDLE && M.outcome == Accepted && C.task == 0 ->
 		if
 		:: CAS(r) ->
@@ -457,7 +457,7 @@ proctype Replica(byte r) {
 		fi }
 	:: atomic { IDLE && M.outcome == Accepted && C.task != 0 -> forget() }
 
-	// ------------------------------------------------- recordOutcome, outcome.go
+	// ------------------------------------------------- planFailedAttempt, send_outcome.go
 	:: atomic { IDLE && C.phase == Pending && HELD ->
 		if
 		:: CAS(r) ->
@@ -475,12 +475,12 @@ proctype Replica(byte r) {
 	// What says nothing about the attempt on record any more.
 	:: atomic { IDLE && (M.outcome == NotSent || M.outcome == Ambiguous) && (C.phase != Pending || (!AHEAD && !HELD)) -> forget() }
 
-	// --------------------------------------- send, gates.go
+	// --------------------------------------- planSend, send_gates.go
 	:: atomic { FREE && REFUTED(C.number) && ASKED && !C.cancel && !ENDED -> journal(C.number + 1) }
 	:: atomic { FREE && REFUTED(C.number) && ASKED && !C.cancel && ENDED -> undelivered() }
 	:: atomic { FREE && REFUTED(C.number) && ASKED && C.cancel && CAS(r) -> refuted(); report(Canceled) }
 #ifdef LOOKS_FIRST
-	// awaitLookups, lookup.go: each process searches once before it believes that the message is unsent.
+	// requireLookups, send_lookup.go: each process makes one lookup before it believes that the message is unsent.
 	:: atomic { FREE && REFUTED(C.number) && !ASKED ->
 		asked[r] = true;
 		if
@@ -492,29 +492,29 @@ proctype Replica(byte r) {
 		fi }
 #endif
 
-	// ------------------------------------------------------------ recoverOpenAttempt, recovery.go
+	// ------------------------------------------------------------ planRecovery, recover.go
 	// The attempt on record has no known outcome: it ended so, its holder crashed,
-	// or another replica has it out. First reportRecovery: it is noted that it is open.
+	// or another replica has it out. First, planRecoveryStatus reports it as in doubt.
 	:: atomic { RECOVER && C.attempts < C.number && CAS(r) ->
 		printf("replica %d writes: attempt %d is open\n", r, C.number);
 		stamp(); object.delivered = Maybe; wrote() }
-	// recoverOpenAttempt, recovery.go: the end of delivery.
-	// The code searches once more; here the search of an Unknown message stands for that.
+	// planLastLookup, recover.go: the end of delivery.
+	// The code makes one more lookup; here the lookup of an Unknown message stands for that.
 	:: atomic { RECOVER && ENDED && over >= C.number -> unknown() }
 #ifdef DEDUP
-	// send, gates.go: the identical message goes once more.
+	// planSend, send_gates.go: the message is replayed.
 	:: atomic { RECOVER && !ENDED && !WITHDRAWN && !UNDERWAY(C.number) -> journal(C.number + 1) }
 	:: atomic { RECOVER && !ENDED && !WITHDRAWN && UNDERWAY(C.number) && haste < HASTE && CAS(r) ->
 		haste++; journal(C.number + 1) }
-	// endRecoveryAfterAttempt, recovery.go: a canceled job gets no copy, and this agent has no search.
+	// planRecoveryEnd, recover.go: a canceled job isn't replayed, and this agent has no lookup.
 	:: atomic { RECOVER && WITHDRAWN && over >= C.number -> unknown() }
 #endif
 #ifdef NONE
-	// endRecoveryAfterAttempt, recovery.go
+	// planRecoveryEnd, recover.go
 	:: atomic { RECOVER && over >= C.number -> unknown() }
 #endif
 #ifdef SEARCH
-	// lookUpOpenAttempt, recovery.go
+	// planRecoveryLookup, recover.go
 	:: atomic { RECOVER && M.outcome != Absent && !(ENDED && over >= C.number) ->
 		forget(); M.step = Looking; M.id = C.id; M.since = settled;
 		if
@@ -524,7 +524,7 @@ proctype Replica(byte r) {
 	:: atomic { RECOVER && M.outcome == Absent && !CONCLUSIVE -> forget() }
 	:: atomic { RECOVER && M.outcome == Absent && CONCLUSIVE ->
 #ifdef AUTHORITATIVE
-		// recordNotFound, outcome.go
+		// planNotAccepted, recover.go
 		if
 		:: CAS(r) ->
 			printf("replica %d writes: attempt %d was not accepted, the agent does not show it\n", r, C.number);
@@ -534,20 +534,20 @@ proctype Replica(byte r) {
 #else
 		unknown() }
 #endif
-	// The search was about a message that has its response by now.
+	// The lookup was about a message that has its response by now.
 	:: atomic { IDLE && M.outcome == Absent && (C.phase != Pending || REFUTED(C.number)) -> forget() }
-	// awaitResolution, resolution.go: every ten minutes; once here.
+	// planUnknownLookup, recover_resolution.go: every ten minutes; once here.
 	:: atomic { IDLE && C.phase == Unknown && M.outcome == Nothing && !looked[r] ->
 		looked[r] = true; M.step = Looking; M.id = C.id; M.since = settled;
 		printf("replica %d searches for the Unknown message again\n", r) }
-	// FindTask, internal/a2a/agentclient/lookup.go. What a search has to show is one instant here.
+	// FindTask, internal/a2a/agentclient/lookup.go. What a lookup has to show is one instant here.
 	:: atomic { M.step == Looking && tasks[M.id] > 0 ->
 		M.task = M.id + 1;
 		printf("replica %d finds task %d\n", r, M.task);
 		holds(Accepted, 0) }
 #ifdef AUTHORITATIVE
 	:: atomic { M.step == Looking && (tasks[M.id] == 0 || M.since < last) ->
-		// Of what had settled when the search began, and has no task, it is proved now.
+		// An attempt without a task provably failed if its consistency delay had passed when the lookup began.
 		byte i = 1;
 		do :: i <= M.since -> unproved[i] = false; i++ :: else -> break od;
 		i = 0;
@@ -638,7 +638,7 @@ end:
 	od
 }
 
-// A person cancels the job, requests a retry of the failure that the phase shows, or leaves. The request may come late,
+// A user cancels the job, requests a retry of the failure that the phase shows, or leaves. The request may come late,
 // and name the messageId of an earlier failure.
 proctype Person() {
 	do
@@ -662,7 +662,7 @@ proctype Person() {
 	od
 }
 
-// The agent and the network before it. A copy arrives, is lost, or is turned down.
+// The agent and the network before it. A request arrives, is lost, or is refused.
 inline respond(what, which) {
 	if
 	:: mem[0].step == Awaiting && mem[0].number == which && response[0] == Nothing -> response[0] = what
@@ -691,7 +691,7 @@ inline arrives(which) {
 	:: FAULT -> fault(); accept(which); printf("network: the response to attempt %d is lost\n", which)
 	:: FAULT -> fault(); printf("network: attempt %d is lost\n", which)
 #ifdef DEDUP
-	:: FAULT && !SEEN(which) -> // a 429; it says nothing about other copies
+	:: FAULT && !SEEN(which) -> // a 429; it says nothing about other attempts
 #else
 	:: FAULT ->
 #endif
@@ -718,7 +718,7 @@ end:
 
 // Time. The deadline of an attempt does not pass between the last check and the
 // write (see README.md). That it passes before somebody who is alive is done is a
-// fault. It has settled when nothing of it is on its way any more.
+// fault. Its consistency delay ends only when it is no longer in flight.
 #define BETWEEN(q, n) (mem[q].step == Checked && mem[q].number == (n))
 #define SLOW(q, n)    (mem[q].number == (n) && (mem[q].step == Fenced || (mem[q].step == Awaiting && (flight[n] > 0 || response[q] != Nothing))))
 #define PASSES        (over < last && !BETWEEN(0, over + 1) && !BETWEEN(1, over + 1))

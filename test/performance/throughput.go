@@ -91,7 +91,7 @@ func (l *lab) measureTrial(path, column, namespace string) float64 {
 	add("batch: bound after, median, ms", quantile(t.getLatencies(bound, batch), 0.5))
 	add("batch: bound after, p99, ms", quantile(t.getLatencies(bound, batch), 0.99))
 	add("writes per Delegation", writes/n)
-	add("Reconcile passes per Delegation", (after.reconciles-before.reconciles)/n)
+	add("reconciles per Delegation", (after.reconciles-before.reconciles)/n)
 	add("manager's CPU per Delegation, ms", (after.cpuSeconds-before.cpuSeconds)*1000/n)
 	add("peak memory, MiB", after.peakMiB)
 	add("Delegations/s", n/seconds)
