@@ -188,7 +188,7 @@ type Contract struct {
 	// message-deduplication extension in the agent's card. If the card doesn't have that extension, the mode is None.
 	// +optional
 	Deduplication *Deduplication `json:"deduplication,omitempty"`
-	// taskLookup specifies whether the operator may search the agent's tasks (TaskIDs) after a lost response, and how
+	// taskLookup specifies whether the operator may search the agent's tasks (ListTasks) after a lost response, and how
 	// reliable that search is. It requires A2A 1.x, and tasks that include their history.
 	// +optional
 	// +kubebuilder:default={}
@@ -234,7 +234,7 @@ type Deduplication struct {
 	Retention metav1.Duration `json:"retention,omitzero"`
 }
 
-// LookupMode specifies what the operator may conclude if TaskIDs doesn't show a message.
+// LookupMode specifies what the operator may conclude if ListTasks doesn't show a message.
 // +kubebuilder:validation:Enum=None;BestEffort;Authoritative
 type LookupMode string
 
@@ -245,7 +245,7 @@ const (
 	LookupAuthoritative LookupMode = "Authoritative"
 )
 
-// TaskLookup describes the search in the agent's tasks (TaskIDs) for a message whose response was lost.
+// TaskLookup describes the search in the agent's tasks (ListTasks) for a message whose response was lost.
 type TaskLookup struct {
 	// mode specifies what the operator concludes if it finds no task. With Authoritative, the message never arrived,
 	// and the operator resends it. With BestEffort, the result is inconclusive, and the Delegation becomes Unknown.
@@ -253,7 +253,7 @@ type TaskLookup struct {
 	// +optional
 	// +kubebuilder:default=BestEffort
 	Mode LookupMode `json:"mode,omitempty"`
-	// settle is the consistency delay: the longest time that a new task may take to appear in TaskIDs, measured from
+	// settle is the consistency delay: the longest time that a new task may take to appear in ListTasks, measured from
 	// the attempt's deadline.
 	// +optional
 	// +kubebuilder:default="60s"
@@ -717,7 +717,7 @@ const (
 	// implement.
 	LimitationExtensionRequired LimitationReason = "ExtensionRequired"
 	// LimitationNoTaskListing means that the agent refused the latest lookup, or speaks A2A 0.3, which has no
-	// TaskIDs.
+	// ListTasks.
 	LimitationNoTaskListing LimitationReason = "NoTaskListing"
 	// LimitationNoStreaming means that the agent doesn't stream task updates.
 	LimitationNoStreaming LimitationReason = "NoStreaming"

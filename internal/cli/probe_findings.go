@@ -26,7 +26,7 @@ type evidence struct {
 	secondTook                  time.Duration
 	// shownOnce is how often the task's history had the message before the second copy. VoltAgent stores it twice.
 	shownOnce int
-	// canList says that the protocol has TaskIDs.
+	// canList says that the protocol has ListTasks.
 	canList bool
 	// replies says whether the agent deduplicates replies.
 	replies finding

@@ -398,7 +398,7 @@ type simTask struct {
 	messages []wire.UserMessage
 	states   []simState
 	script   []v1alpha1.TaskState
-	// listed is from when on TaskIDs shows it.
+	// listed is from when on ListTasks shows it.
 	listed time.Duration
 	// moving is true if the next step of the script is on the calendar.
 	moving bool

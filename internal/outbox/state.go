@@ -123,9 +123,9 @@ type RequestAdmission struct{}
 type Call struct {
 	// Operation is the call to make.
 	Operation wire.Operation
-	// TaskID is the task that the call refers to. For TaskIDs, it is the task that the message follows, if any.
+	// TaskID is the task that the call refers to. For ListTasks, it is the task that the message follows, if any.
 	TaskID string
-	// Query is what TaskIDs, SearchTask and ListContext search for.
+	// Query is what ListTasks, SearchTask and ListContext search for.
 	Query wire.Query
 
 	// Attempt is the attempt to write to the journal before SendMessage. The caller first sets its Started to the

@@ -13,7 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// The RemoteAgent shows the limitations of A2A 0.3, and the operator ignores a contract that needs TaskIDs.
+// The RemoteAgent shows the limitations of A2A 0.3, and the operator ignores a contract that needs ListTasks.
 func TestLimitationsOfAnOlderVersion(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

@@ -61,7 +61,7 @@ type taskStatus struct {
 	Message   object             `json:"message,omitempty"`
 }
 
-// params has the parameters of SendMessage, GetTask and TaskIDs.
+// params has the parameters of SendMessage, GetTask and ListTasks.
 type params struct {
 	Message struct {
 		ContextID, TaskID string

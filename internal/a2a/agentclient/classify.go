@@ -105,7 +105,7 @@ func provenOutcome(req *request, resp response, body parsedBody) (wire.Outcome, 
 	}
 }
 
-// classifyEncodingError classifies a call that can't be encoded. TaskIDs over A2A 0.3 is Refused, as it would be by
+// classifyEncodingError classifies a call that can't be encoded. ListTasks over A2A 0.3 is Refused, as it would be by
 // an agent that doesn't implement it.
 func classifyEncodingError(err error) wire.Result {
 	if errors.Is(err, errNoLegacyMethod) {

@@ -338,7 +338,7 @@ func (c *Client) call(ctx context.Context, params any, decode decodeFunc) wire.R
 	return c.send(ctx, req, decode)
 }
 
-// markAbsent turns TaskNotFound into Absent. It is only for calls that name one task: in response to TaskIDs, that
+// markAbsent turns TaskNotFound into Absent. It is only for calls that name one task: in response to ListTasks, that
 // error proves nothing.
 func markAbsent(result wire.Result) wire.Result {
 	if result.Outcome == wire.Refused && result.Code == wire.CodeTaskNotFound {

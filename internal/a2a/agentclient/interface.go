@@ -40,7 +40,7 @@ type versionedBinding struct {
 }
 
 // supportedProtocols is in order of preference. JSONRPC comes first because most agents implement it, and A2A 0.3
-// comes last because it lacks TaskIDs.
+// comes last because it lacks ListTasks.
 var supportedProtocols = []versionedBinding{
 	{bindingJSONRPC, currentVersion},
 	{bindingREST, currentVersion},
@@ -124,7 +124,7 @@ func interfaceLabel(iface v1alpha1.AgentInterface) string {
 	return textutil.CleanLine(label)
 }
 
-// CanListTasks reports whether an interface supports TaskIDs, which lookups require. A2A 0.3 over JSON-RPC doesn't.
+// CanListTasks reports whether an interface supports ListTasks, which lookups require. A2A 0.3 over JSON-RPC doesn't.
 func CanListTasks(iface v1alpha1.AgentInterface) bool {
 	normalized, _, err := normalizeEndpoint(iface)
 	if err != nil {

@@ -106,7 +106,7 @@ func (c *Client) listPage(
 	}
 }
 
-// decodePage decodes a TaskIDs response (A2A 1.0, section 3.1.4). It is strict, because an empty page is taken as
+// decodePage decodes a ListTasks response (A2A 1.0, section 3.1.4). It is strict, because an empty page is taken as
 // proof that a message is absent.
 func decodePage(payload gjson.Result) (tasks []wire.Task, nextToken string, result wire.Result) {
 	page := pageObject(payload)
@@ -128,7 +128,7 @@ func decodePage(payload gjson.Result) (tasks []wire.Task, nextToken string, resu
 	return tasks, strings.Clone(page.text("nextPageToken")), result
 }
 
-// pageMembers are the normalized member names of a TaskIDs response.
+// pageMembers are the normalized member names of a ListTasks response.
 var pageMembers = []string{"tasks", "nextpagetoken", "pagesize", "totalsize"}
 
 // pageObject returns the page in a payload, or nil if there is none.

@@ -20,7 +20,7 @@ import (
 // listedTask is a task of a listing agent.
 type listedTask struct {
 	id, context, state, timestamp string
-	// history is what TaskIDs shows and read what GetTask shows, if that differs: messageIds, or "m-1 of t-1" with a taskId.
+	// history is what ListTasks shows and read what GetTask shows, if that differs: messageIds, or "m-1 of t-1" with a taskId.
 	history, read []string
 }
 

@@ -71,7 +71,7 @@ func TestPlatformSamples(t *testing.T) {
 	}
 }
 
-// Without TaskIDs and deduplication, only a user can tell whether the agent has the message.
+// Without ListTasks and deduplication, only a user can tell whether the agent has the message.
 func requireUnknownUntilAdopted(t *testing.T, s *harness.Space, p *standIn) {
 	t.Helper()
 	s.Create(s.Delegation("foundry-next").Agent(p.name).MessageID("next-foundry").Build())

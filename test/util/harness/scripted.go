@@ -60,16 +60,16 @@ type Switches struct {
 	Deduplicate bool
 	// RepeatReplies limits Deduplicate to first messages, like kagent.
 	RepeatReplies bool
-	// ListError is the JSON-RPC error with which the agent refuses TaskIDs, and ListStatus a bare HTTP status.
+	// ListError is the JSON-RPC error with which the agent refuses ListTasks, and ListStatus a bare HTTP status.
 	ListError  string
 	ListStatus int
-	// ListNothing makes TaskIDs show no task.
+	// ListNothing makes ListTasks show no task.
 	ListNothing bool
 	// RefuseContexts refuses a first message that has a contextId. ReplaceContexts gives its task another one.
 	RefuseContexts, ReplaceContexts bool
 	// Script is the script of a message that has only prose: one whose first word begins with a capital letter.
 	Script string
-	// NoList makes TaskIDs an unknown method.
+	// NoList makes ListTasks an unknown method.
 	NoList bool
 	// Stamp puts the current time on each response, instead of the time of the task's last change.
 	Stamp bool
@@ -100,7 +100,7 @@ type ScriptLedger struct {
 	Replies []AcceptedReply
 	// Calls counts the requests by CallName, including those that the agent refused.
 	Calls map[string]int
-	// Lookups counts the TaskIDs requests by contextId.
+	// Lookups counts the ListTasks requests by contextId.
 	Lookups map[string]int
 	// MostRunning is the largest number of tasks that were working concurrently.
 	MostRunning int
