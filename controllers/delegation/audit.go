@@ -23,8 +23,8 @@ import (
 // role can delete the objects, but not the log. Each line is written before the decision takes effect, so a crash may
 // repeat a line but can't lose one.
 
-// logDecision writes one line, unless it would repeat the last line that this process wrote for the Delegation.
-func (r *Reconciler) logDecision(rc *reconciliation, kind, author string, when time.Time, details ...any) {
+// auditDecision writes one line, unless it would repeat the last line that this process wrote for the Delegation.
+func (r *Reconciler) auditDecision(rc *reconciliation, kind, author string, when time.Time, details ...any) {
 	digest := sha256.Sum256(fmt.Appendf(nil, "%q %#v", author, details))
 	if rc.state.lastDecision == digest {
 		return
@@ -44,9 +44,9 @@ func (r *Reconciler) logDecision(rc *reconciliation, kind, author string, when t
 	r.AuditLog.Info("decision", append(fields, details...)...)
 }
 
-// logReply logs a reply to a job, which is nil if it doesn't exist. Neither object may be trimmed. The outcome is Sent,
-// or the reason with which the reply has ended.
-func (r *Reconciler) logReply(rc *reconciliation, job *v1alpha1.Delegation, outcome string) {
+// auditReply logs a reply to a job, which is nil if it doesn't exist. Neither object may be trimmed. The outcome is
+// Sent, or the reason with which the reply has ended.
+func (r *Reconciler) auditReply(rc *reconciliation, job *v1alpha1.Delegation, outcome string) {
 	reply := rc.delegation
 	details := []any{"outcome", outcome, "job", reply.Spec.Continues.Name}
 
@@ -67,18 +67,18 @@ func (r *Reconciler) logReply(rc *reconciliation, job *v1alpha1.Delegation, outc
 		details = append(details, "inputDigests", attempt.Inputs)
 	}
 
-	r.logDecision(rc, "reply", reply.Spec.Author, reply.CreationTimestamp.Time, details...)
+	r.auditDecision(rc, "reply", reply.Spec.Author, reply.CreationTimestamp.Time, details...)
 }
 
-// logUpdate logs the decision that an update is about to record, if any: a resolution, or a reply that ends unsent.
-func (r *Reconciler) logUpdate(ctx context.Context, rc *reconciliation, update outbox.Update) error {
+// auditUpdate logs the decision that an update is about to record, if any: a resolution, or a reply that ends unsent.
+func (r *Reconciler) auditUpdate(ctx context.Context, rc *reconciliation, update outbox.Update) error {
 	if update.Journal == nil {
 		return nil
 	}
 
 	resolution := update.Status.Delivery.Resolution
 	if resolution != nil && !equality.Semantic.DeepEqual(resolution, rc.delegation.Status.Delivery.Resolution) {
-		r.logDecision(rc, "resolution", resolution.Author, resolution.Time.Time,
+		r.auditDecision(rc, "resolution", resolution.Author, resolution.Time.Time,
 			"action", resolution.Action,
 			"messageId", update.Status.Delivery.MessageID,
 			"attempt", resolution.Attempt,
@@ -88,14 +88,14 @@ func (r *Reconciler) logUpdate(ctx context.Context, rc *reconciliation, update o
 
 	endsUnsent := update.Journal.End != nil && update.Journal.Attempt == nil
 	if endsUnsent && rc.delegation.Spec.Continues != nil {
-		return r.logUnsentReply(ctx, rc, update.Status.Reason())
+		return r.auditUnsentReply(ctx, rc, update.Status.Reason())
 	}
 
 	return nil
 }
 
-func (r *Reconciler) logUnsentReply(ctx context.Context, rc *reconciliation, reason v1alpha1.Reason) error {
-	reply, err := cache.GetComplete(ctx, r.APIReader, rc.delegation)
+func (r *Reconciler) auditUnsentReply(ctx context.Context, rc *reconciliation, reason v1alpha1.Reason) error {
+	reply, err := cache.GetFull(ctx, r.APIReader, rc.delegation)
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (r *Reconciler) logUnsentReply(ctx context.Context, rc *reconciliation, rea
 
 	jobFinished := rc.related.Job != nil && rc.unfinishedJob() == nil
 	if !jobFinished {
-		r.logReply(rc, rc.unfinishedJob(), string(reason))
+		r.auditReply(rc, rc.unfinishedJob(), string(reason))
 		return nil
 	}
 
@@ -114,7 +114,7 @@ func (r *Reconciler) logUnsentReply(ctx context.Context, rc *reconciliation, rea
 			return err
 		}
 
-		r.logReply(rc, job, string(reason))
+		r.auditReply(rc, job, string(reason))
 		return nil
 	})
 }
@@ -129,14 +129,14 @@ func (rc *reconciliation) unfinishedJob() *v1alpha1.Delegation {
 	return job.Record.Delegation
 }
 
-// logRetryRequest logs a retry if a user has requested it.
-func (r *Reconciler) logRetryRequest(rc *reconciliation, retry record.Retry) {
+// auditRetryRequest logs a retry if a user has requested it.
+func (r *Reconciler) auditRetryRequest(rc *reconciliation, retry record.Retry) {
 	if !retry.Requested {
 		return
 	}
 
 	request := rc.delegation.Spec.RetryRequest
-	r.logDecision(rc, "retry", request.Author, retry.Started,
+	r.auditDecision(rc, "retry", request.Author, retry.Started,
 		"request", request.Number,
 		"messageId", request.MessageID,
 		"taskId", rc.delegation.Status.TaskID,

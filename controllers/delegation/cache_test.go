@@ -112,7 +112,7 @@ func TestFinishedDelegationsInTheCache(t *testing.T) {
 	t.Run("a write that was decided on an older version conflicts", func(t *testing.T) {
 		old := c.cached(d)
 		c.touch(d)
-		if _, err := cache.GetComplete(t.Context(), c.APIReader, old); !apierrors.IsConflict(err) {
+		if _, err := cache.GetFull(t.Context(), c.APIReader, old); !apierrors.IsConflict(err) {
 			t.Errorf("error %v, want a conflict", err)
 		}
 	})

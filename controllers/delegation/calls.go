@@ -38,12 +38,12 @@ func (r *Reconciler) performCall(ctx context.Context, rc *reconciliation, call o
 
 	rc.state.calls.Add(call.Key(), result, r.Clock.Now())
 	if !rc.state.calls.HasPayload() {
-		rc.permits.returnResponseMemory() // nothing of the response is left to store
+		rc.permits.releaseResponseMemory() // nothing of the response is left to store
 	}
 	rc.agent.RecordHealth(call.Operation, result.Result)
 	logCall(callCtx, rc.delegation, result)
 
-	return r.refreshReplier(callCtx, rc)
+	return r.refreshClaimingReply(callCtx, rc)
 }
 
 func (r *Reconciler) callAgent(ctx context.Context, rc *reconciliation, call outbox.Call) (*outbox.CallResult, error) {
@@ -89,21 +89,21 @@ func (r *Reconciler) callIdempotent(
 	case wire.SearchTask:
 		return agent.FindInTask(ctx, call.TaskID, call.Query.MessageID)
 	case wire.CancelTask:
-		return cancelTask(ctx, agent, rc.taskRecord(), call.TaskID)
+		return cancelTask(ctx, agent, rc.taskIdentity(), call.TaskID)
 	default: // wire.GetTask
 		began := r.Clock.Now()
-		result := rc.taskRecord().Check(agent.GetTask(ctx, call.TaskID))
+		result := rc.taskIdentity().Check(agent.GetTask(ctx, call.TaskID))
 		r.Agents.Polls.Polled(rc.delegation.UID, began, result)
 		return result
 	}
 }
 
-func (rc *reconciliation) taskRecord() outbox.TaskRecord {
-	return outbox.NewTaskRecord(rc.delegation, rc.related)
+func (rc *reconciliation) taskIdentity() outbox.TaskIdentity {
+	return outbox.NewTaskIdentity(rc.delegation, rc.related)
 }
 
 // cancelTask polls a task, and then cancels it. The poll gets half of the time, so that it can't prevent the request.
-func cancelTask(ctx context.Context, agent *agentclient.Client, task outbox.TaskRecord, id string) wire.Result {
+func cancelTask(ctx context.Context, agent *agentclient.Client, task outbox.TaskIdentity, id string) wire.Result {
 	pollCtx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout/2)
 	defer cancel()
 
@@ -159,7 +159,7 @@ func (r *Reconciler) confirmJob(ctx context.Context, rc *reconciliation) error {
 	}
 
 	rc.related.Job = job
-	rc.related.Replier, err = getReplier(ctx, r.APIReader, job)
+	rc.related.ClaimingReply, err = getClaimingReply(ctx, r.APIReader, job)
 	if err != nil {
 		return err
 	}
@@ -167,18 +167,18 @@ func (r *Reconciler) confirmJob(ctx context.Context, rc *reconciliation) error {
 	return errDecideAgain
 }
 
-// refreshReplier rereads, from the API server, the reply that has claimed a job's question. The call that the job has
-// just made may have seen the effect of that reply, although the cache doesn't show the reply's attempt yet.
-func (r *Reconciler) refreshReplier(ctx context.Context, rc *reconciliation) error {
-	if rc.related.Replier == nil || rc.delegation.Spec.Continues != nil {
+// refreshClaimingReply rereads, from the API server, the reply that has claimed a job's question. The call that the job
+// has just made may have seen the effect of that reply, although the cache doesn't show the reply's attempt yet.
+func (r *Reconciler) refreshClaimingReply(ctx context.Context, rc *reconciliation) error {
+	if rc.related.ClaimingReply == nil || rc.delegation.Spec.Continues != nil {
 		return nil
 	}
 
-	replier, err := getReplier(ctx, r.APIReader, record.Summarize(rc.delegation))
+	replier, err := getClaimingReply(ctx, r.APIReader, record.Summarize(rc.delegation))
 	if err != nil {
 		return err
 	}
-	rc.related.Replier = replier
+	rc.related.ClaimingReply = replier
 
 	return nil
 }

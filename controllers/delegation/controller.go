@@ -143,7 +143,7 @@ func (r *Reconciler) runSteps(ctx context.Context, rc *reconciliation) (ctrl.Res
 		case outbox.BeginRetry:
 			err = r.beginRetry(ctx, rc, step)
 		case outbox.ReadObject:
-			err = r.loadComplete(ctx, rc)
+			err = r.loadFull(ctx, rc)
 
 		case outbox.Wait:
 			return r.requeueForWait(rc, step), nil
@@ -157,8 +157,7 @@ func (r *Reconciler) runSteps(ctx context.Context, rc *reconciliation) (ctrl.Res
 			continue
 		}
 		if failure, ok := errors.AsType[*storeError](err); ok {
-			// The failure is an input of the next decision, which plans a status without the results.
-			failure.response.StoreError = failure.Error()
+			failure.passToDecision()
 			continue
 		}
 		if queued, ok := errors.AsType[*noSlotError](err); ok {
@@ -196,7 +195,7 @@ func (r *Reconciler) decideFromSummary(rc *reconciliation) outbox.Step {
 
 func (r *Reconciler) decisionInput(rc *reconciliation, nextPoll time.Time) outbox.State {
 	related := rc.related
-	related.ReplySending = related.Replier != nil && r.isSending(related.Replier)
+	related.ReplySending = related.ClaimingReply != nil && r.isSending(related.ClaimingReply)
 
 	return outbox.State{
 		Now:            r.Clock.Now(),

@@ -204,7 +204,7 @@ func (in *inputReader) readSource(ctx context.Context, name string) (*v1alpha1.D
 		return nil, err
 	}
 
-	source, err = cache.GetComplete(ctx, in.apiReader, source)
+	source, err = cache.GetFull(ctx, in.apiReader, source)
 	if err != nil {
 		return nil, err
 	}

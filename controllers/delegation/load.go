@@ -71,9 +71,9 @@ func (r *Reconciler) unload(rc *reconciliation) {
 	rc.snapshot = snapshot{}
 }
 
-// loadComplete performs a ReadObject step: it replaces the stripped copy with the whole object.
-func (r *Reconciler) loadComplete(ctx context.Context, rc *reconciliation) error {
-	d, err := cache.GetComplete(ctx, r.APIReader, rc.delegation)
+// loadFull performs a ReadObject step: it replaces the stripped copy with the whole object.
+func (r *Reconciler) loadFull(ctx context.Context, rc *reconciliation) error {
+	d, err := cache.GetFull(ctx, r.APIReader, rc.delegation)
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (r *Reconciler) loadJobAndReplies(ctx context.Context, rc *reconciliation) 
 	d := rc.delegation
 
 	if d.Spec.Continues == nil {
-		rc.related.Replier, err = getReplier(ctx, r.Client, record.Summarize(d))
+		rc.related.ClaimingReply, err = getClaimingReply(ctx, r.Client, record.Summarize(d))
 		return err
 	}
 
@@ -150,7 +150,7 @@ func (r *Reconciler) loadJobAndReplies(ctx context.Context, rc *reconciliation) 
 		return err
 	}
 
-	rc.related.Replier, err = getReplier(ctx, r.Client, rc.related.Job)
+	rc.related.ClaimingReply, err = getClaimingReply(ctx, r.Client, rc.related.Job)
 	return err
 }
 
@@ -202,9 +202,9 @@ func (r *Reconciler) loadForDeletion(ctx context.Context, rc *reconciliation) er
 	return err
 }
 
-// getReplier returns the reply that most recently claimed a question of the job. It returns nil if there is no such
-// reply, or if the agent has already accepted it.
-func getReplier(ctx context.Context, reader client.Reader, job *record.Summary) (*record.Summary, error) {
+// getClaimingReply returns the reply that most recently claimed a question of the job. It returns nil if there is no
+// such reply, or if the agent has already accepted it.
+func getClaimingReply(ctx context.Context, reader client.Reader, job *record.Summary) (*record.Summary, error) {
 	if job == nil {
 		return nil, nil
 	}

@@ -49,7 +49,7 @@ func (r *Reconciler) buildMessage(ctx context.Context, rc *reconciliation, step 
 		return err
 	}
 
-	d, err := cache.GetComplete(ctx, r.APIReader, rc.delegation)
+	d, err := cache.GetFull(ctx, r.APIReader, rc.delegation)
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (rc *reconciliation) body() outbox.Body {
 		return body
 	}
 
-	return outbox.Body{Missing: true}
+	return outbox.Body{NotBuilt: true}
 }
 
 // hasCurrentMessage reports whether this reconcile has built the message, and its ids haven't changed since.

@@ -50,7 +50,7 @@ func (r *Reconciler) release(rc *reconciliation) {
 	}
 	r.Budgets.ReleaseWrite(rc.name)
 	r.releaseAdmission(rc)
-	rc.permits.returnResponseMemory()
+	rc.permits.releaseResponseMemory()
 
 	if rc.state == nil {
 		return // the Delegation wasn't loaded
@@ -136,8 +136,8 @@ func (p *permits) shrinkSlot(messageBytes int) {
 	p.budgets.ShrinkSlot(p.holder, messageBytes)
 }
 
-// returnSlot frees the call slot early, and drops a large message whose memory was reserved with it.
-func (rc *reconciliation) returnSlot() {
+// releaseSlot frees the call slot early, and drops a large message whose memory was reserved with it.
+func (rc *reconciliation) releaseSlot() {
 	rc.permits.budgets.ReleaseSlot(rc.name)
 
 	if rc.message != nil && rc.message.isLarge() {
@@ -220,7 +220,7 @@ func (p *permits) responseMemory(from *agentclient.ResponseMemory, d *v1alpha1.D
 	return p.responses
 }
 
-func (p *permits) returnResponseMemory() {
+func (p *permits) releaseResponseMemory() {
 	if p.responses != nil {
 		p.responses.Release()
 	}

@@ -52,7 +52,7 @@ func (r *Reconciler) sendMessage(
 
 	r.observeActivity(rc.delegation)
 	if rc.delegation.Spec.Continues != nil {
-		r.logReply(rc, rc.unfinishedJob(), "Sent")
+		r.auditReply(rc, rc.unfinishedJob(), "Sent")
 	}
 
 	response := r.transmit(ctx, rc, call, token, options)
@@ -140,14 +140,14 @@ func (rc *reconciliation) verifyResponse(
 
 	// The task's state shows why a reply was refused.
 	if response.Outcome == wire.Refused && envelope.TaskID != "" {
-		response.Task = rc.taskRecord().Check(agent.GetTask(ctx, envelope.TaskID)).Task
+		response.Task = rc.taskIdentity().Check(agent.GetTask(ctx, envelope.TaskID)).Task
 	}
 
 	if rc.needsDuplicateSearch(call, response) {
 		ctx, cancel := context.WithTimeout(ctx, duplicateSearchTimeout)
 		defer cancel()
 
-		response.Others = agent.ListTasksOf(ctx, wire.Query{MessageID: envelope.MessageID, ContextID: envelope.ContextID})
+		response.OtherTaskIDs = agent.ListTasksOf(ctx, wire.Query{MessageID: envelope.MessageID, ContextID: envelope.ContextID})
 	}
 
 	return response

@@ -6,7 +6,6 @@ package delegation
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
@@ -180,7 +179,7 @@ func (r *Reconciler) mapSource(kind string) handler.MapFunc {
 		requests := r.listRequests(ctx, o.GetNamespace(), cache.BySource, kind+"/"+o.GetName())
 
 		if job := results.DelegationName(o.GetName()); job != "" {
-			requests = append(requests, r.listRequests(ctx, o.GetNamespace(), cache.BySource, "Delegation/"+job)...)
+			requests = append(requests, r.listRequests(ctx, o.GetNamespace(), cache.BySource, cache.ResultKey(job))...)
 		}
 
 		for _, agent := range watches.AgentsReferencing(ctx, r.Client, kind, o) {
@@ -197,7 +196,7 @@ func (r *Reconciler) mapDependents(ctx context.Context, o client.Object) []recon
 
 	return slices.Concat(
 		r.listRequests(ctx, d.Namespace, cache.ByRefines, d.Name),
-		r.listRequests(ctx, d.Namespace, cache.BySource, "Delegation/"+d.Name),
+		r.listRequests(ctx, d.Namespace, cache.BySource, cache.ResultKey(d.Name)),
 		r.listRequests(ctx, d.Namespace, cache.ByContinues, d.Name),
 		r.listNextInContext(ctx, d),
 		r.listExpiringSources(ctx, d),
@@ -208,9 +207,9 @@ func (r *Reconciler) mapDependents(ctx context.Context, o client.Object) []recon
 // listExpiringSources lists the finished Delegations whose TTL is on hold until d has finished.
 func (r *Reconciler) listExpiringSources(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
 	names := cache.RefinedNames(d)
-	for _, key := range cache.SourceKeys(d) {
-		if name, ok := strings.CutPrefix(key, "Delegation/"); ok {
-			names = append(names, name)
+	for _, part := range d.Spec.Message.Parts {
+		if part.ValueFrom != nil && part.ValueFrom.ArtifactRef != nil {
+			names = append(names, part.ValueFrom.ArtifactRef.Delegation)
 		}
 	}
 

@@ -22,7 +22,7 @@ import (
 
 // updateDelegation performs an Update step.
 func (r *Reconciler) updateDelegation(ctx context.Context, rc *reconciliation, update outbox.Update) error {
-	if err := r.logUpdate(ctx, rc, update); err != nil {
+	if err := r.auditUpdate(ctx, rc, update); err != nil {
 		return err
 	}
 
@@ -63,7 +63,7 @@ func (r *Reconciler) updateJob(ctx context.Context, rc *reconciliation, step out
 	}
 
 	rc.related.Job = record.Summarize(job)
-	rc.related.Replier = record.Summarize(rc.delegation)
+	rc.related.ClaimingReply = record.Summarize(rc.delegation)
 
 	return nil
 }
@@ -73,18 +73,18 @@ func (r *Reconciler) updateJob(ctx context.Context, rc *reconciliation, step out
 func (r *Reconciler) applyUpdate(
 	ctx context.Context, rc *reconciliation, old *v1alpha1.Delegation, update outbox.Update,
 ) (*v1alpha1.Delegation, error) {
-	rc.returnSlot() // other Delegations can call the agent during the write
+	rc.releaseSlot() // other Delegations can call the agent during the write
 
 	d := old.DeepCopy()
 	d.Status = update.Status
 
-	stored, err := r.storeResults(ctx, rc, d, update.Returned)
+	stored, err := r.storeResults(ctx, rc, d, update.ResultToStore)
 	if err != nil {
 		return nil, err
 	}
 
 	var unused []client.Object
-	if update.Returned != nil || d.Status.Delivery.Retry != old.Status.Delivery.Retry {
+	if update.ResultToStore != nil || d.Status.Delivery.Retry != old.Status.Delivery.Retry {
 		unused = r.resultStore().ListUnused(ctx, d, &old.Status, stored)
 	}
 
@@ -107,7 +107,7 @@ func (r *Reconciler) writeUpdate(ctx context.Context, d *v1alpha1.Delegation, up
 
 	err := r.writeStatus(ctx, d)
 	refused := apierrors.IsInvalid(err) || apierrors.IsRequestEntityTooLargeError(err)
-	if refused && update.Returned != nil {
+	if refused && update.ResultToStore != nil {
 		return r.writeStatusWithoutResults(ctx, d, err)
 	}
 
@@ -169,6 +169,11 @@ type storeError struct {
 }
 
 func (e *storeError) Error() string { return textutil.CleanLine(e.cause.Error()) }
+
+// passToDecision adds the failure to the cached response, so that the next decision plans a status without the results.
+func (e *storeError) passToDecision() {
+	e.response.StoreError = e.Error()
+}
 
 // storeResults stores the results of a response, if there is one, and lists them in d.Status. It returns the names of
 // the ConfigMaps in use.
@@ -256,7 +261,7 @@ func hasEnded(d *v1alpha1.Delegation) bool {
 
 // beginRetry performs a BeginRetry step. The patch conflicts if the Delegation has changed since the decision.
 func (r *Reconciler) beginRetry(ctx context.Context, rc *reconciliation, step outbox.BeginRetry) error {
-	r.logRetryRequest(rc, step.Journal.Retry)
+	r.auditRetryRequest(rc, step.Journal.Retry)
 
 	d := rc.delegation.DeepCopy()
 	delete(d.Annotations, v1alpha1.HintAnnotation) // it is about the previous task

@@ -53,7 +53,7 @@ func judgeDeduplication(e evidence) finding {
 	switch {
 	case one != nil && two != nil && one.ID != two.ID:
 		return finding{no, "the second copy made another task"}
-	case len(e.lookup.Others) > 0:
+	case len(e.lookup.OtherTaskIDs) > 0:
 		return finding{no, "the agent lists several tasks that have the message"}
 	case countInHistory(e.poll.Task, e.messageID) > max(e.shownOnce, 1):
 		return finding{no, "the one task added the second copy to its history"}

@@ -21,7 +21,7 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 	reply := "42"
 	replied, lost := wire.Result{Outcome: wire.Accepted, DirectMessage: &reply}, wire.Result{Outcome: wire.Ambiguous, Code: "ResponseLost"}
 	several := answered("t", "c", "m")
-	several.Others = []string{"u"}
+	several.OtherTaskIDs = []string{"u"}
 	refused := wire.Result{Outcome: wire.Refused, Code: "InvalidParams"}
 	for _, c := range []struct {
 		name                            string

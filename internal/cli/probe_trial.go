@@ -92,7 +92,7 @@ func (t *trial) call(ctx context.Context, f func(context.Context) wire.Result) w
 	ctx, cancel := context.WithTimeout(ctx, t.timeout)
 	defer cancel()
 	ex := f(ctx)
-	t.tasks.Insert(ex.Others...).Insert(ptr.Deref(ex.Task, wire.Task{}).ID).Delete("")
+	t.tasks.Insert(ex.OtherTaskIDs...).Insert(ptr.Deref(ex.Task, wire.Task{}).ID).Delete("")
 	return ex
 }
 

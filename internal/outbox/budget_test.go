@@ -32,7 +32,7 @@ func TestMessageIsBuiltOnlyWhenNothingElseHoldsItBack(t *testing.T) {
 		"a message whose task is being polled": {newWorld().bound(v1alpha1.TaskStateWorking), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c.world.Body = Body{Missing: true}
+			c.world.Body = Body{NotBuilt: true}
 			step, _, _ := takeSteps(t, c.world.state())
 			if _, isBuilt := step.(BuildMessage); isBuilt != c.isBuilt {
 				t.Errorf("the next step is %T; want BuildMessage: %t", step, c.isBuilt)

@@ -54,8 +54,8 @@ type relatedObjects struct {
 
 func (o relatedObjects) summarize() Related {
 	return Related{
-		Targets: record.Targets{Job: record.Summarize(o.Job), Refined: summarize(o.Refined...)},
-		Replier: record.Summarize(o.Replier), Replies: summarize(o.Replies...), ReplySending: o.ReplySending,
+		Targets:       record.Targets{Job: record.Summarize(o.Job), Refined: summarize(o.Refined...)},
+		ClaimingReply: record.Summarize(o.Replier), Replies: summarize(o.Replies...), ReplySending: o.ReplySending,
 		SameMessage: summarize(o.SameMessage...), SameContext: summarize(o.SameContext...),
 		InContext: summarize(o.InContext...), SameTask: summarize(o.SameTask...), HasDependents: o.HasDependents,
 	}
@@ -129,7 +129,7 @@ func (w *world) journalled(n int32) *world { return w.journalledBy(self, n) }
 func (w *world) journalledBy(holder string, n int32) *world {
 	a := record.Attempt{
 		Number: n, Holder: holder, First: start, Started: start, Deadline: start.Add(timeout),
-		Endpoint: "endpoint-1", Body: digest, Object: w.Delegation.UID, Contract: w.promise(),
+		Endpoint: "endpoint-1", Body: digest, DelegationUID: w.Delegation.UID, Contract: w.promise(),
 	}
 	if job := w.Related.Job; job != nil {
 		a.Task = job.Status.TaskID

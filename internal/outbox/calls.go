@@ -249,7 +249,7 @@ func (c Calls) dropPayloadExcept(operation wire.Operation) {
 		kept.Task = nil
 		kept.DirectMessage = nil
 		kept.DirectMessageParts = nil
-		kept.Others = nil
+		kept.OtherTaskIDs = nil
 		kept.StoreError = ""
 		kept.fromEarlierReconcile = true
 		c[key] = &kept

@@ -39,7 +39,7 @@
 //  2. Keep the SendMessage result in State.Calls, across any errors, until an Update with WritesOutcome is written.
 //  3. Make every write with the resourceVersion that the decision saw. After a conflict, read and decide again.
 //  4. Make one decision at a time per Delegation. Related Delegations must reflect this process's earlier writes.
-//  5. Store the content of Update.Returned before writing the status that refers to it. If that fails, set its
+//  5. Store the content of Update.ResultToStore before writing the status that refers to it. If that fails, set its
 //     StoreError and decide again.
 //  6. Discard State.Calls when the journal shows a new retry, because the results belong to an earlier message.
 //  7. Write Update.Journal before the status.

@@ -60,7 +60,7 @@ func (dec jobDecision) planBind(draft *statusDraft, result *CallResult) Step {
 	draft.ContextID = cmp.Or(result.Task.ContextID, dec.envelope.ContextID)
 
 	// Any other tasks that the agent created for the message are duplicates, and will be canceled.
-	for _, taskID := range result.Others {
+	for _, taskID := range result.OtherTaskIDs {
 		if !dec.belongsToOtherDelegation(taskID) {
 			draft.addDuplicate(taskID)
 		}

@@ -1297,7 +1297,7 @@ func TestDuplicatesStayWithinTheBoundOfTheAPI(t *testing.T) {
 func duplicateRows() []row {
 	bound := func() *world { return newWorld().deduplicating().journalled(2) }
 	two := bound().task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
-	two.attempt(2).Result.Others = []string{"t-5b", "t-5a"}
+	two.attempt(2).Result.OtherTaskIDs = []string{"t-5b", "t-5a"}
 	late := newWorld().bound(v1alpha1.TaskStateWorking).task(wire.SendMessage, "t-5b", v1alpha1.TaskStateWorking, start)
 	canceled := newWorld().bound(v1alpha1.TaskStateCompleted)
 	canceled.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}

@@ -89,7 +89,7 @@ func (dec *decision) planDelivery() Step {
 // up to date with the attempt's outcome and with the journal.
 func (dec *decision) planAfterAttempt() Step {
 	// How the attempt can be recovered depends on whether the body is still the same.
-	if dec.Body.Missing && dec.mayNeedReplay() {
+	if dec.Body.NotBuilt && dec.mayNeedReplay() {
 		return dec.planBuildMessage()
 	}
 

@@ -263,7 +263,7 @@ func (dec *decision) planAutomaticResend() Step {
 }
 
 // planUnknown returns the Update that makes the message Unknown, with the evidence that the user needs to resolve it.
-func (dec *decision) planUnknown(template text) Step {
+func (dec *decision) planUnknown(template reportTemplate) Step {
 	evidence := dec.lookupEvidence() + dec.lastErrorEvidence()
 
 	draft := dec.newDraft()

@@ -62,7 +62,7 @@ func TestAFoundTaskIsCompared(t *testing.T) {
 		return open().at(time.Hour).notFound().advance().resolved(v1alpha1.ResolutionAdopt, "t-5a")
 	}
 	unbuilt := adopting().shown(wire.GetTask, other)
-	unbuilt.Body = Body{Missing: true}
+	unbuilt.Body = Body{NotBuilt: true}
 	const unknown, reason = v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
 	runRows(t,
 		bound("a task with the same digests is bound", paying().shown(wire.ListTasks, same), "already had the same message"),

@@ -158,7 +158,7 @@ func (dec *decision) planAdoption(resolution *v1alpha1.Resolution) Step {
 	}
 
 	found := poll.Outcome == wire.Accepted
-	if found && dec.Body.Missing {
+	if found && dec.Body.NotBuilt {
 		// The task has to be compared with the message.
 		return BuildMessage{}
 	}
@@ -254,7 +254,7 @@ func (dec *decision) setResolution(draft *statusDraft, resolution *v1alpha1.Reso
 }
 
 // explainResolution builds a report that includes the author and the note of the draft's resolution.
-func (dec *decision) explainResolution(template text, draft *statusDraft) *record.Report {
+func (dec *decision) explainResolution(template reportTemplate, draft *statusDraft) *record.Report {
 	resolution := draft.Delivery.Resolution
 
 	report := dec.explain(template, "author", resolutionAuthor(resolution))

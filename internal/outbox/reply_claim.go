@@ -79,7 +79,7 @@ func (dec replyDecision) checkClaim() *record.Report {
 		return nil
 	}
 
-	replier := dec.Related.Replier
+	replier := dec.Related.ClaimingReply
 	mayStillArrive := claim.Time == nil && replier != nil && !replier.Lifecycle.IsFinished()
 	if !mayStillArrive {
 		return nil

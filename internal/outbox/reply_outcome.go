@@ -137,9 +137,9 @@ func (dec replyDecision) markReplyCompleted(draft *statusDraft, result *CallResu
 	}
 
 	jobName := dec.spec.Continues.Name
-	startedOtherTask := result.DirectMessage != nil && len(result.Others) > 0
+	startedOtherTask := result.DirectMessage != nil && len(result.OtherTaskIDs) > 0
 	if startedOtherTask {
-		draft.applyReport(dec.explain(textReplyStartedTask, "task", result.Others[0], "target", jobName))
+		draft.applyReport(dec.explain(textReplyStartedTask, "task", result.OtherTaskIDs[0], "target", jobName))
 		return
 	}
 	draft.applyReport(dec.explain(textReplyAccepted, "task", draft.TaskID, "target", jobName))
@@ -208,7 +208,7 @@ func (dec replyDecision) planJobUpdate(result *CallResult) Step {
 		Event:  statusEvent(&job.Record.Status, &draft.DelegationStatus),
 	}
 	if hasContent {
-		update.Returned = result
+		update.ResultToStore = result
 	}
 	return UpdateJob{Job: job.Record.Delegation, Update: update}
 }

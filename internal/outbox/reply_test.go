@@ -249,7 +249,7 @@ func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 				t.Fatalf("the step after the response is %+v, want an UpdateJob", Next(w.state()))
 			}
 			job := &mark.Update.Status
-			if isStored := mark.Update.Returned != nil; job.Phase != c.phase || isStored != c.isStored ||
+			if isStored := mark.Update.ResultToStore != nil; job.Phase != c.phase || isStored != c.isStored ||
 				questionCount(job) != c.questions ||
 				!job.Questions[0].IsReplied() {
 				t.Errorf("the job is %s with the questions %+v; the response is stored: %t", job.Phase, job.Questions, isStored)
@@ -258,7 +258,7 @@ func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 			own, _ := Next(w.state()).(Update)
 			s, question := own.Status, v1alpha1.QuestionPosition{Number: 1, TaskID: "t-5a"}
 			if s.Phase != v1alpha1.PhaseCompleted || s.Reason() != v1alpha1.ReasonCompleted || s.TaskID != "t-5a" ||
-				s.State != c.response.State || s.Delivery.RepliesTo != question || s.Questions != nil || own.Returned != nil {
+				s.State != c.response.State || s.Delivery.RepliesTo != question || s.Questions != nil || own.ResultToStore != nil {
 				t.Errorf("the reply's own write is %+v", own)
 			}
 		})
@@ -281,7 +281,7 @@ func TestResponseThatTheJobCannotTake(t *testing.T) {
 		"the reply keeps a response without a task":           direct,
 	} {
 		t.Run(name, func(t *testing.T) {
-			if u, _ := Next(w.state()).(Update); u.Status.Phase != v1alpha1.PhaseCompleted || u.Returned == nil {
+			if u, _ := Next(w.state()).(Update); u.Status.Phase != v1alpha1.PhaseCompleted || u.ResultToStore == nil {
 				t.Errorf("the next step is %+v, want the reply's last write with the response", Next(w.state()))
 			}
 		})
@@ -488,7 +488,7 @@ func TestAttemptFromAClockThatIsAheadCausesNoEndlessPolls(t *testing.T) {
 func TestResponseWithoutATaskIsStoredAtTheJob(t *testing.T) {
 	w := replyToJob(askingJob()).respondedWith(nil)
 	w.Result.DirectMessage = new("invoice 4711 is paid")
-	if mark, _ := Next(w.state()).(UpdateJob); mark.Update.Returned == nil {
+	if mark, _ := Next(w.state()).(UpdateJob); mark.Update.ResultToStore == nil {
 		t.Errorf("the next step is %+v, want the job's write with the response", Next(w.state()))
 	}
 }

@@ -37,17 +37,17 @@ func (dec *decision) sendCall() Call {
 // nextAttempt returns the attempt that the caller must record in the journal before it sends.
 func (dec *decision) nextAttempt() record.Attempt {
 	attempt := record.Attempt{
-		Number:      dec.nextAttemptNumber(),
-		Holder:      dec.Self,
-		Object:      dec.Delegation.UID,
-		First:       dec.Now,
-		Contract:    dec.currentContract(),
-		Body:        dec.Body.Digest,
-		Inputs:      dec.Body.Inputs,
-		Session:     dec.sessionToRecord(),
-		Endpoint:    dec.Agent.Endpoint,
-		Version:     dec.Agent.Version,
-		Credentials: dec.Agent.Credentials,
+		Number:        dec.nextAttemptNumber(),
+		Holder:        dec.Self,
+		DelegationUID: dec.Delegation.UID,
+		First:         dec.Now,
+		Contract:      dec.currentContract(),
+		Body:          dec.Body.Digest,
+		Inputs:        dec.Body.Inputs,
+		Session:       dec.sessionToRecord(),
+		Endpoint:      dec.Agent.Endpoint,
+		Version:       dec.Agent.Version,
+		Credentials:   dec.Agent.Credentials,
 	}
 	attempt.SetEnvelope(dec.envelope)
 
@@ -57,7 +57,7 @@ func (dec *decision) nextAttempt() record.Attempt {
 		return attempt
 	}
 
-	attempt.Object = previous.Object
+	attempt.DelegationUID = previous.DelegationUID
 	attempt.First = previous.First
 	attempt.QuestionTime = previous.QuestionTime
 	if dec.record.IsUnsent() {
@@ -320,7 +320,7 @@ func (dec *decision) isAttemptInStatus() bool {
 
 // requireBody has the caller build the message, and holds it back if the build fails or the body has changed.
 func (dec *decision) requireBody() Step {
-	if dec.Body.Missing {
+	if dec.Body.NotBuilt {
 		return dec.planBuildMessage()
 	}
 	return dec.planHoldOrEnd(dec.checkBody())

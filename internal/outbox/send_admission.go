@@ -68,7 +68,7 @@ func (dec jobDecision) requireAdmissionBeforeLookup() Step {
 		return nil
 	}
 	if dec.hasInputs() {
-		if dec.Body.Missing {
+		if dec.Body.NotBuilt {
 			return dec.planBuildMessage()
 		}
 		if dec.Body.Problem != nil {

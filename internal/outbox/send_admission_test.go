@@ -95,7 +95,7 @@ func TestResendWaitsForAdmission(t *testing.T) {
 func TestJobThatWaitsForItsContextAtTheAgentIsNotQueued(t *testing.T) {
 	w := newWorld()
 	w.Delegation.Spec.ContextID = "c-books"
-	w.notFound().add(CallKey{Operation: wire.ListContext}, wire.Result{Outcome: wire.Accepted, Others: []string{"t-9"}}).advance()
+	w.notFound().add(CallKey{Operation: wire.ListContext}, wire.Result{Outcome: wire.Accepted, OtherTaskIDs: []string{"t-9"}}).advance()
 	w.Agent.MaxActiveTasks, w.Admission = 1, AdmissionQueued
 	resting("", w, v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext).run(t)
 }

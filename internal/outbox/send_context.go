@@ -163,7 +163,7 @@ func (dec jobDecision) requireFreeContextAtAgent() Step {
 		return nil
 	}
 
-	report := dec.explain(textContextBusy, "task", strings.Join(listing.Others, ", "))
+	report := dec.explain(textContextBusy, "task", strings.Join(listing.OtherTaskIDs, ", "))
 	wait := limitWait(dec.untilDeadline(), afterBackoff(listing.CallResult))
 	return dec.planWaitForContext(report, wait)
 }

@@ -91,8 +91,8 @@ func TestContextIsListedAtTheAgent(t *testing.T) {
 	}
 	listed := func(w *world, result wire.Result) *world { return w.add(CallKey{Operation: wire.ListContext}, result) }
 	generated := func(w *world) *world { return unlisted(w.inOwnContext()) }
-	open := wire.Result{Outcome: wire.Accepted, Others: []string{"t-orphan"}}
-	unreadable := wire.Result{Outcome: wire.Accepted, Others: []string{"t-orphan"}, Code: wire.CodeHistoryMissing}
+	open := wire.Result{Outcome: wire.Accepted, OtherTaskIDs: []string{"t-orphan"}}
+	unreadable := wire.Result{Outcome: wire.Accepted, OtherTaskIDs: []string{"t-orphan"}, Code: wire.CodeHistoryMissing}
 	failed := wire.Result{Outcome: wire.Ambiguous, Code: "HTTP500"}
 	earlierReconcile, lookedUpEarlier := withGeneratedID(), newWorld().notFound()
 	lookedUpEarlier.Calls.DropPayload()
@@ -153,7 +153,7 @@ func TestMessageWaitsForAnyUnfinishedTaskInItsContext(t *testing.T) {
 	found := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance().named("younger", time.Minute)
 	listed := func(w *world, code wire.Code) *world {
 		return w.notFound().
-			add(CallKey{Operation: wire.ListContext}, wire.Result{Outcome: wire.Accepted, Code: code, Others: []string{"t-other"}})
+			add(CallKey{Operation: wire.ListContext}, wire.Result{Outcome: wire.Accepted, Code: code, OtherTaskIDs: []string{"t-other"}})
 	}
 	waiting := func(name string, w *world) row {
 		return resting(name, w, v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext)

@@ -324,6 +324,6 @@ func (dec *decision) explainFailedLookup(result *CallResult) *record.Report {
 	}
 }
 
-func (dec *decision) explainLastingFailure(template text, result *CallResult) *record.Report {
+func (dec *decision) explainLastingFailure(template reportTemplate, result *CallResult) *record.Report {
 	return dec.keepFirstMessage(dec.explain(template, "error", dec.quoteError(result)))
 }

@@ -25,7 +25,7 @@ func (dec *decision) planAcceptance() Step {
 	// A task has to be compared with the message before it is bound, because the messageId may have been used before.
 	found := dec.kind.proofOfAcceptance()
 	if found != nil && found.Task != nil {
-		if dec.Body.Missing {
+		if dec.Body.NotBuilt {
 			return BuildMessage{Until: dec.deletionDeadline()}
 		}
 		if mismatch := dec.checkSameMessage(found.Task); mismatch != nil {

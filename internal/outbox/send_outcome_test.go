@@ -192,7 +192,7 @@ func TestConditionSaysWhatTheAgentReturned(t *testing.T) {
 		return w
 	}
 	newTask := replyToJob(askingJob()).sendNext(wire.Accepted)
-	newTask.Result.Task, newTask.Result.DirectMessage, newTask.Result.Others = nil, new("booked"), []string{"t-new"}
+	newTask.Result.Task, newTask.Result.DirectMessage, newTask.Result.OtherTaskIDs = nil, new("booked"), []string{"t-new"}
 	newTask.Related.Job.Status.Questions[0].Reply.Time = stampTime(start) // the job has the response already
 	for name, c := range map[string]struct {
 		world *world

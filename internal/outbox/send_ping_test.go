@@ -22,7 +22,7 @@ func TestAJobGoesOnlyToAnAgentThatHasJustResponded(t *testing.T) {
 	}
 	inNextReconcile := func(w *world) *world {
 		w.advance().Calls.DropPayload()
-		w.Body = Body{Missing: true}
+		w.Body = Body{NotBuilt: true}
 		return w.at(time.Hour)
 	}
 	earlier := ready().pinged()

@@ -319,9 +319,9 @@ func (a *simAgent) findOpen(q wire.Query) wire.Result {
 		switch {
 		case t.context != q.ContextID || !t.isOpen() || a.s.elapsed < t.listed:
 		case a.p.history && t.first.id != q.MessageID:
-			return wire.Result{Outcome: wire.Accepted, Others: []string{t.id}}
+			return wire.Result{Outcome: wire.Accepted, OtherTaskIDs: []string{t.id}}
 		default:
-			result = wire.Result{Outcome: wire.Accepted, Code: wire.CodeHistoryMissing, Others: []string{t.id}}
+			result = wire.Result{Outcome: wire.Accepted, Code: wire.CodeHistoryMissing, OtherTaskIDs: []string{t.id}}
 		}
 	}
 	return result

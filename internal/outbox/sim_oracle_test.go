@@ -515,7 +515,7 @@ func (s *sim) checkSucceeded(d *v1alpha1.Delegation) {
 }
 
 // isReadyMessage reports whether the message of Ready was made of a text. Several texts have the same reason.
-func isReadyMessage(d *v1alpha1.Delegation, t text) bool {
+func isReadyMessage(d *v1alpha1.Delegation, t reportTemplate) bool {
 	ready := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady)
 	isMissing := func(part string) bool { return !strings.Contains(ready.Message, part) }
 	return d.Status.Reason() == t.reason && !slices.ContainsFunc(wordToFill.Split(t.message, -1), isMissing)

@@ -260,13 +260,13 @@ func (r *simReplica) failsToStore(step Step) bool {
 		u = toJob.Update
 	}
 	s := r.s
-	if u.Returned == nil || s.seed%8 != 0 || s.elapsed >= s.calmAt || s.elapsed/(40*time.Second)%2 != time.Duration(s.seed/8%2) {
+	if u.ResultToStore == nil || s.seed%8 != 0 || s.elapsed >= s.calmAt || s.elapsed/(40*time.Second)%2 != time.Duration(s.seed/8%2) {
 		return false
 	}
-	if u.Returned.StoreError != "" {
+	if u.ResultToStore.StoreError != "" {
 		s.violate(promiseEnds, "%s stores a response again in the reconcile in which that has failed", r.name)
 	}
-	u.Returned.StoreError = fmt.Sprint("the webhook is down at ", s.elapsed)
+	u.ResultToStore.StoreError = fmt.Sprint("the webhook is down at ", s.elapsed)
 	return true
 }
 
@@ -300,7 +300,7 @@ func (r *simReplica) act(sc *simScope, n int) {
 	case desk.findResponse() != nil:
 		state.Body = desk.sentBody
 	default:
-		state.Body = Body{Missing: true}
+		state.Body = Body{NotBuilt: true}
 	}
 	step := s.decide(state)
 	if c, ok := step.(Call); ok && c.Operation == wire.SendMessage && !sc.isBuilt {
@@ -311,7 +311,7 @@ func (r *simReplica) act(sc *simScope, n int) {
 		r.act(sc, n)
 		return
 	}
-	if state.Body.Missing && sc.d.Status.TaskID == "" && s.seed%4 == 1 {
+	if state.Body.NotBuilt && sc.d.Status.TaskID == "" && s.seed%4 == 1 {
 		s.checkBodyIsUnused(state, sc.body)
 	}
 	if s.telling {
@@ -392,7 +392,7 @@ func (r *simReplica) write(sc *simScope, step Step, n int) {
 func copyWithUpdate(old *v1alpha1.Delegation, u Update) *v1alpha1.Delegation {
 	d := *old
 	d.Status = u.Status
-	if r := u.Returned; r != nil && r.Task != nil && len(r.Task.Artifacts) > 0 {
+	if r := u.ResultToStore; r != nil && r.Task != nil && len(r.Task.Artifacts) > 0 {
 		d.Status.Artifacts = []v1alpha1.ArtifactStatus{{ArtifactID: r.Task.Artifacts[0].ID}}
 	}
 	return &d
@@ -980,7 +980,7 @@ func (r *simReplica) handleResponse(a *simAttempt, agent *simAgent, result wire.
 	case a.promised && result.Outcome == wire.Accepted && result.Task != nil &&
 		a.Number > a.retry.EarlierAttempts+1 && a.message.task == "" && a.message.context != "":
 		if found := agent.find(wire.Query{MessageID: a.message.id, ContextID: a.message.context}); found.Task != nil {
-			result.Others = append(found.Others, found.Task.ID)
+			result.OtherTaskIDs = append(found.OtherTaskIDs, found.Task.ID)
 		}
 	}
 	a.end(&result)

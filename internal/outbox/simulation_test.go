@@ -313,7 +313,7 @@ func takesAnyQuestion(s State) Step {
 
 func finishesDuringReply(s State) Step {
 	if s.Delegation.Spec.Continues == nil {
-		s.Related.Replier, s.Related.ReplySending = nil, false
+		s.Related.ClaimingReply, s.Related.ReplySending = nil, false
 	}
 	return Next(s)
 }

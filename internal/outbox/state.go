@@ -63,10 +63,10 @@ type Agent struct {
 type Related struct {
 	record.Targets
 
-	// Replier is the reply with the latest claim on one of the job's questions, if any. After polling the job, the
+	// ClaimingReply is the reply with the latest claim on one of the job's questions, if any. After polling the job, the
 	// caller must read it from the API server, so that it reflects every attempt that the poll may have seen.
-	Replier *record.Summary
-	// ReplySending is true if this process is sending Replier's message, or hasn't written the response yet.
+	ClaimingReply *record.Summary
+	// ReplySending is true if this process is sending ClaimingReply's message, or hasn't written the response yet.
 	ReplySending bool
 	// Replies are the unfinished Delegations that continue Job.
 	Replies []*record.Summary
@@ -87,9 +87,9 @@ type Related struct {
 
 // Body describes the message as it would be sent now.
 type Body struct {
-	// Missing is true if the caller hasn't built the message. Next returns BuildMessage when it needs the other
+	// NotBuilt is true if the caller hasn't built the message. Next returns BuildMessage when it needs the other
 	// fields.
-	Missing bool
+	NotBuilt bool
 	// Released is true if the caller still has the digests, but has dropped the encoded request to free its memory.
 	// Next then returns BuildMessage instead of a SendMessage call.
 	Released bool
@@ -160,9 +160,9 @@ type Update struct {
 	Status v1alpha1.DelegationStatus
 	// Event is nil if the change doesn't warrant an Event.
 	Event *record.Event
-	// Returned is the response with a question, a result or the task's terminal state. The caller stores its content
+	// ResultToStore is the response with a question, a result or the task's terminal state. The caller stores its content
 	// before writing the status. It is nil if there is nothing to store.
-	Returned *CallResult
+	ResultToStore *CallResult
 	// Journal, if set, replaces the journal before the status is written.
 	Journal *record.Journal
 

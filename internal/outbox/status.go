@@ -90,7 +90,7 @@ func (dec *decision) planUpdateWithContent(draft *statusDraft, result *CallResul
 		return nil
 	}
 
-	update.Returned = result
+	update.ResultToStore = result
 	return update
 }
 

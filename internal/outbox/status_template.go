@@ -13,8 +13,8 @@ import (
 
 // This file turns the templates in status_messages.go into reports.
 
-// text is the template for a report.
-type text struct {
+// reportTemplate is the template for a report.
+type reportTemplate struct {
 	// reason is the reason of the conditions.
 	reason v1alpha1.Reason
 
@@ -28,18 +28,18 @@ type text struct {
 	waitsFor v1alpha1.WaitsFor
 }
 
-func newText(reason v1alpha1.Reason, phase v1alpha1.Phase, message string) text {
-	return text{reason: reason, phase: phase, message: message}
+func newText(reason v1alpha1.Reason, phase v1alpha1.Phase, message string) reportTemplate {
+	return reportTemplate{reason: reason, phase: phase, message: message}
 }
 
 // waitingFor returns a copy of the template with an explicit value for status.delivery.waitsFor.
-func (t text) waitingFor(what v1alpha1.WaitsFor) text {
+func (t reportTemplate) waitingFor(what v1alpha1.WaitsFor) reportTemplate {
 	t.waitsFor = what
 	return t
 }
 
 // report builds a report from the template, using only the given placeholder names and values.
-func (t text) report(keysAndValues ...string) *record.Report {
+func (t reportTemplate) report(keysAndValues ...string) *record.Report {
 	return &record.Report{
 		Reason:   t.reason,
 		Phase:    t.phase,
@@ -50,7 +50,7 @@ func (t text) report(keysAndValues ...string) *record.Report {
 
 // explain builds a report from a template. keysAndValues alternates between placeholder names and their values, and
 // comes in addition to commonPlaceholders.
-func (dec *decision) explain(template text, keysAndValues ...string) *record.Report {
+func (dec *decision) explain(template reportTemplate, keysAndValues ...string) *record.Report {
 	return template.report(append(dec.commonPlaceholders(), keysAndValues...)...)
 }
 

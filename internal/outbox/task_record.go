@@ -13,10 +13,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// TaskRecord distinguishes a Delegation's task from another task with the same ID. An agent that numbers its tasks may
-// start again at 1 after a restart, and a poll or a cancel request would then reach someone else's task. See
+// TaskIdentity distinguishes a Delegation's task from another task with the same ID. An agent that numbers its tasks
+// may start again at 1 after a restart, and a poll or a cancel request would then reach someone else's task. See
 // TestRecycledTaskID.
-type TaskRecord struct {
+type TaskIdentity struct {
 	// ContextID is the task's contextId as recorded in the status. It is empty if none is known.
 	ContextID string
 
@@ -24,10 +24,10 @@ type TaskRecord struct {
 	MessageIDs []string
 }
 
-// NewTaskRecord returns the TaskRecord of the task that a Delegation has started or continues.
-func NewTaskRecord(delegation *v1alpha1.Delegation, related Related) TaskRecord {
+// NewTaskIdentity returns the TaskIdentity of the task that a Delegation has started or continues.
+func NewTaskIdentity(delegation *v1alpha1.Delegation, related Related) TaskIdentity {
 	own := record.Read(delegation)
-	taskRecord := TaskRecord{
+	taskRecord := TaskIdentity{
 		ContextID:  delegation.Status.ContextID,
 		MessageIDs: []string{own.SentMessageID()},
 	}
@@ -38,8 +38,8 @@ func NewTaskRecord(delegation *v1alpha1.Delegation, related Related) TaskRecord 
 		taskRecord.MessageIDs = append(taskRecord.MessageIDs, job.SentMessageID)
 	}
 
-	if related.Replier != nil {
-		taskRecord.MessageIDs = append(taskRecord.MessageIDs, related.Replier.MessageID)
+	if related.ClaimingReply != nil {
+		taskRecord.MessageIDs = append(taskRecord.MessageIDs, related.ClaimingReply.MessageID)
 	}
 	return taskRecord
 }
@@ -47,7 +47,7 @@ func NewTaskRecord(delegation *v1alpha1.Delegation, related Related) TaskRecord 
 // Check returns the result unchanged, unless it contains a different task under the same ID. In that case the agent no
 // longer has the Delegation's task, so Check returns [wire.Absent] with [wire.CodeTaskMismatch] and none of the other
 // task's data.
-func (r TaskRecord) Check(result wire.Result) wire.Result {
+func (r TaskIdentity) Check(result wire.Result) wire.Result {
 	if result.Task == nil || !r.isMismatch(result.Task) {
 		return result
 	}
@@ -63,7 +63,7 @@ func (r TaskRecord) Check(result wire.Result) wire.Result {
 
 // isMismatch reports whether a task has both a different contextId and a history without any of the messages. A missing
 // contextId or history proves nothing.
-func (r TaskRecord) isMismatch(task *wire.Task) bool {
+func (r TaskIdentity) isMismatch(task *wire.Task) bool {
 	if !knownToDiffer(r.ContextID, task.ContextID) {
 		return false
 	}

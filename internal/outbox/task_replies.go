@@ -20,7 +20,7 @@ func (dec jobDecision) hasKnownReply(task *wire.Task, question *v1alpha1.Questio
 		return true
 	}
 
-	replier := dec.Related.Replier
+	replier := dec.Related.ClaimingReply
 	return isClaimedBy(question, replier) && slices.Contains(task.History, replier.MessageID)
 }
 
@@ -36,7 +36,7 @@ func (dec jobDecision) mayHaveReply(question *v1alpha1.Question) bool {
 		return true
 	}
 
-	replier := dec.Related.Replier
+	replier := dec.Related.ClaimingReply
 	return isClaimedBy(question, replier) && hasAttemptInDoubt(replier, dec.status.TaskID)
 }
 
@@ -58,7 +58,7 @@ func hasAttemptInDoubt(reply *record.Summary, taskID string) bool {
 // pendingReplyID returns the messageId of the unfinished reply that holds the claim, or "" if there is none. That reply
 // will mark the question itself.
 func (dec jobDecision) pendingReplyID() string {
-	replier := dec.Related.Replier
+	replier := dec.Related.ClaimingReply
 	if replier == nil || replier.Lifecycle.IsFinished() {
 		return ""
 	}
@@ -80,7 +80,7 @@ func (dec jobDecision) isReplyInFlight() bool {
 // replyDeadline returns when to stop expecting a response to the reply that holds the claim. It returns the zero time
 // if that reply has no attempt in doubt.
 func (dec jobDecision) replyDeadline() time.Time {
-	replier := dec.Related.Replier
+	replier := dec.Related.ClaimingReply
 	if replier == nil || replier.Lifecycle.IsFinished() || replier.Record.Attempt == nil {
 		return time.Time{}
 	}

@@ -14,10 +14,10 @@ import (
 )
 
 func TestTaskRecordCheck(t *testing.T) {
-	record := TaskRecord{ContextID: "c-books", MessageIDs: []string{"m-reply", "m-71"}}
+	record := TaskIdentity{ContextID: "c-books", MessageIDs: []string{"m-reply", "m-71"}}
 	for _, c := range []struct {
 		name    string
-		record  TaskRecord
+		record  TaskIdentity
 		task    wire.Task
 		another bool
 	}{
@@ -60,7 +60,7 @@ func TestTaskRecordCheck(t *testing.T) {
 		{"a task without a contextId is the right one", record, wire.Task{History: []string{"m-9"}}, false},
 		{
 			"a task is the right one if no contextId is on record",
-			TaskRecord{MessageIDs: []string{"m"}},
+			TaskIdentity{MessageIDs: []string{"m"}},
 			wire.Task{ContextID: "c-payroll", History: []string{"m-9"}},
 			false,
 		},
@@ -106,7 +106,7 @@ func TestRecordTask(t *testing.T) {
 		{"a reply has the contextId of its task on record", "c-recon-09", reply, "uid-1 m-71"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := NewTaskRecord(c.world.Delegation, c.world.Related.summarize())
+			got := NewTaskIdentity(c.world.Delegation, c.world.Related.summarize())
 			if got.ContextID != c.context || strings.Join(got.MessageIDs, " ") != c.messages {
 				t.Errorf("the record is %+v, want context %q, messages %q", got, c.context, c.messages)
 			}
@@ -180,7 +180,7 @@ func TestCancelsAndPollsOfABoundTask(t *testing.T) {
 	failing.write()
 	failing.Result.Code = "HTTP502"
 	listedTwice := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start)
-	listedTwice.Result.Others = []string{"t-5a"}
+	listedTwice.Result.OtherTaskIDs = []string{"t-5a"}
 	found := jobBeforeRetry().at(retryDue).advance().task(wire.ListTasks, "t-5b", v1alpha1.TaskStateWorking, start).advance()
 	runRows(t,
 		row{

@@ -75,7 +75,7 @@ func TestPollsThatFailInSeveralWaysAlsoStallTheTask(t *testing.T) {
 
 func TestFoundTaskOfAnotherDelegationIsNoDuplicate(t *testing.T) {
 	w := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start)
-	w.Result.Others = []string{"t-follow-up", "t-copy"}
+	w.Result.OtherTaskIDs = []string{"t-follow-up", "t-copy"}
 	w.Related.InContext = []*v1alpha1.Delegation{{Status: v1alpha1.DelegationStatus{TaskID: "t-follow-up"}}}
 	if got := w.advance().Delegation.Status.Delivery.Duplicates; len(got) != 1 || got[0].TaskID != "t-copy" {
 		t.Errorf("the duplicates are %+v; want only t-copy", got)

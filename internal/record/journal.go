@@ -63,8 +63,9 @@ type Attempt struct {
 	Number int32 `json:"number"`
 	// Holder identifies the process that made the attempt. It changes on every restart.
 	Holder string `json:"holder"`
-	// Object is the UID of the Delegation that made this retry's first attempt. A restored Delegation has a new UID.
-	Object types.UID `json:"object,omitempty"`
+	// DelegationUID is the UID of the Delegation that made this retry's first attempt. A restored Delegation has a new
+	// UID.
+	DelegationUID types.UID `json:"object,omitempty"`
 
 	// First is the time at which this retry's first attempt was journaled.
 	First time.Time `json:"first"`

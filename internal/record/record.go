@@ -276,7 +276,7 @@ func (r *Record) IsFinalized() bool {
 
 // IsFromBackup reports whether the attempt was made before the Delegation was restored from a backup.
 func (r *Record) IsFromBackup() bool {
-	return r.Attempt != nil && r.Attempt.Object != "" && r.Attempt.Object != r.UID
+	return r.Attempt != nil && r.Attempt.DelegationUID != "" && r.Attempt.DelegationUID != r.UID
 }
 
 // HasMissedTaskStart reports whether the job didn't observe the start of its task, as after a restore or a rebuild.

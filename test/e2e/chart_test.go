@@ -27,7 +27,7 @@ func TestChartInPods(t *testing.T) {
 		name string
 		run  func(*installation)
 	}{
-		{"page and notifier show a question", testWebUIAndNotifier},
+		{"web UI and notifier show a question", testWebUIAndNotifier},
 		{"rolling upgrade loses and repeats no work", testRollingUpgrade},
 		{"killed leader loses and repeats no work", testKilledLeader},
 		{"sidecar recognizes the token of the next leader", testSidecarWithKilledLeader},

@@ -110,10 +110,10 @@ type Client struct {
 	closed context.Context
 	close  context.CancelFunc
 
-	// historyStep is the index of the entry in historyLengths that works for this agent.
-	historyStep *atomic.Int32
-	// pageStep is the index of the entry in pageSizes that works for this agent.
-	pageStep *atomic.Int32
+	// historyLengthIndex is the index of the entry in historyLengths that works for this agent.
+	historyLengthIndex *atomic.Int32
+	// pageSizeIndex is the index of the entry in pageSizes that works for this agent.
+	pageSizeIndex *atomic.Int32
 }
 
 // New returns a client for one endpoint, without connecting to it. It fails if the endpoint is invalid or unsupported.
@@ -136,13 +136,13 @@ func New(config Config) (*Client, error) {
 
 	closed, cancel := context.WithCancel(context.Background())
 	return &Client{
-		config:      config,
-		url:         endpointURL,
-		calls:       config.NewTransport(),
-		closed:      closed,
-		close:       cancel,
-		historyStep: &atomic.Int32{},
-		pageStep:    &atomic.Int32{},
+		config:             config,
+		url:                endpointURL,
+		calls:              config.NewTransport(),
+		closed:             closed,
+		close:              cancel,
+		historyLengthIndex: &atomic.Int32{},
+		pageSizeIndex:      &atomic.Int32{},
 	}, nil
 }
 

@@ -132,7 +132,7 @@ func resultFromOtherTask(task *wire.Task, sent *a2a.Message) wire.Result {
 		Outcome:            wire.Accepted,
 		DirectMessage:      &task.Message,
 		DirectMessageParts: parts,
-		Others:             []string{task.ID},
+		OtherTaskIDs:       []string{task.ID},
 	}
 }
 

@@ -90,7 +90,7 @@ func (c *Client) listPage(
 	}
 	withoutHistory := params.HistoryLength != nil && *params.HistoryLength == 0
 
-	for step := c.pageStep.Load(); ; step++ {
+	for step := c.pageSizeIndex.Load(); ; step++ {
 		params.PageSize = pageSizes[step]
 		if withoutHistory {
 			result = list(params.HistoryLength)
@@ -102,7 +102,7 @@ func (c *Client) listPage(
 		if result.Code != wire.CodeResponseTooLarge || smallest {
 			return tasks, nextToken, markLookupUnsupported(result)
 		}
-		c.pageStep.Store(step + 1)
+		c.pageSizeIndex.Store(step + 1)
 	}
 }
 
@@ -170,7 +170,7 @@ func markLookupUnsupported(result wire.Result) wire.Result {
 // callWithHistory makes a call with the largest historyLength that the agent accepts. Without the parameter, some
 // agents return no history. See TestHistoryLength.
 func (c *Client) callWithHistory(call func(length *int) wire.Result) wire.Result {
-	first := int(c.historyStep.Load())
+	first := int(c.historyLengthIndex.Load())
 
 	for step := first; ; step++ {
 		var length *int
@@ -181,7 +181,7 @@ func (c *Client) callWithHistory(call func(length *int) wire.Result) wire.Result
 		result := call(length)
 		if !refusesParams(result) {
 			if step > first {
-				c.historyStep.Store(int32(step))
+				c.historyLengthIndex.Store(int32(step))
 			}
 			return result
 		}
@@ -202,7 +202,7 @@ func refusesParams(result wire.Result) bool {
 // hasFullHistory reports whether a task's history is complete. One that reaches the requested length may lack its
 // oldest messages.
 func (c *Client) hasFullHistory(task *wire.Task) bool {
-	requested := historyLengths[c.historyStep.Load()]
+	requested := historyLengths[c.historyLengthIndex.Load()]
 	returned := len(task.History) + len(task.OtherTasksHistory)
 
 	return len(task.History) > 0 && returned < requested

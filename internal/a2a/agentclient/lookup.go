@@ -25,7 +25,7 @@ const (
 
 // FindTask searches the histories of the agent's tasks (A2A 1.0, section 3.1.4) for a messageId. It searches the
 // query's contexts or, if there are none, the tasks that changed after query.After. Notable outcomes are:
-//   - Accepted, with the task and its results. Others holds the ids of its duplicates.
+//   - Accepted, with the task and its results. OtherTaskIDs holds the ids of its duplicates.
 //   - Absent, if no task shows the message. The code is HistoryMissing if a task could have the message without
 //     showing it, and ListingIncomplete if there are more than 10,000 tasks.
 //   - Refused with the code LookupUnsupported, if the agent doesn't list tasks for this caller.
@@ -167,12 +167,12 @@ func chooseMatch(matches []wire.Task, messageID string) wire.Result {
 	chosenMessages := sets.New(result.Task.History...).Delete(messageID)
 	for _, task := range matches[1:] {
 		if !task.HasOtherMessages(messageID) && !chosenMessages.HasAny(task.History...) {
-			result.Others = append(result.Others, task.ID)
+			result.OtherTaskIDs = append(result.OtherTaskIDs, task.ID)
 		}
 	}
 
-	if len(result.Others) > 0 {
-		result.Detail = fmt.Sprintf("%d tasks have the message; this is the oldest", len(result.Others)+1)
+	if len(result.OtherTaskIDs) > 0 {
+		result.Detail = fmt.Sprintf("%d tasks have the message; this is the oldest", len(result.OtherTaskIDs)+1)
 	}
 	return result
 }
@@ -276,7 +276,7 @@ func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) wire.
 }
 
 // FindOpenTask searches the query's context for an unfinished task of another message. Notable outcomes are:
-//   - Accepted, with the task's id in Others. The code is HistoryMissing if every unfinished task could belong to the
+//   - Accepted, with the task's id in OtherTaskIDs. The code is HistoryMissing if every unfinished task could belong to the
 //     query's message.
 //   - Absent, if there is no unfinished task.
 //   - Refused with the code LookupUnsupported, if the agent doesn't list tasks for this caller.
@@ -303,11 +303,11 @@ func (c *Client) FindOpenTask(ctx context.Context, query wire.Query) wire.Result
 		result := c.FindInTask(ctx, id, query.MessageID)
 		mayHaveMessage := result.Outcome == wire.Accepted || result.Code == wire.CodeHistoryMissing
 		if !mayHaveMessage {
-			return wire.Result{Outcome: wire.Accepted, Others: []string{id}}
+			return wire.Result{Outcome: wire.Accepted, OtherTaskIDs: []string{id}}
 		}
 	}
 
-	return wire.Result{Outcome: wire.Accepted, Code: wire.CodeHistoryMissing, Others: open[:1]}
+	return wire.Result{Outcome: wire.Accepted, Code: wire.CodeHistoryMissing, OtherTaskIDs: open[:1]}
 }
 
 // ListTasksOf returns the ids of the tasks that the agent created for a message that was just sent. It reads only the
@@ -325,7 +325,7 @@ func (c *Client) ListTasksOf(ctx context.Context, query wire.Query) []string {
 	}
 
 	match := chooseMatch(tasks, query.MessageID)
-	return append(match.Others, match.Task.ID)
+	return append(match.OtherTaskIDs, match.Task.ID)
 }
 
 // findListedTask returns a task from the agent's listing, with its artifacts marked as unread. It returns nil if the

@@ -131,7 +131,7 @@ func TestFindOpenTask(t *testing.T) {
 			"Accepted  [o-000]"},
 	} {
 		ex := connect(t, (&listingAgent{tasks: c.tasks}).open(t)).FindOpenTask(t.Context(), query)
-		if got := fmt.Sprintf("%s %s %s", ex.Outcome, ex.Code, ex.Others); got != c.want {
+		if got := fmt.Sprintf("%s %s %s", ex.Outcome, ex.Code, ex.OtherTaskIDs); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
@@ -245,8 +245,8 @@ func TestFindTask(t *testing.T) {
 			ex := connect(t, c.agent.open(t)).FindTask(t.Context(), c.query)
 			if c.outcome != wire.Accepted || ex.Outcome != wire.Accepted {
 				expect(t, ex, c.outcome, c.code)
-			} else if ex.Task.ID != c.task || ex.Others != nil || len(ex.Task.Artifacts) != 1 {
-				t.Errorf("got task %+v and others %v, want %s with its artifact", ex.Task, ex.Others, c.task)
+			} else if ex.Task.ID != c.task || ex.OtherTaskIDs != nil || len(ex.Task.Artifacts) != 1 {
+				t.Errorf("got task %+v and others %v, want %s with its artifact", ex.Task, ex.OtherTaskIDs, c.task)
 			}
 			if c.agent.lists != c.lists || c.agent.gets != c.gets {
 				t.Errorf("it took %d ListTasks and %d GetTask, want %d and %d", c.agent.lists, c.agent.gets, c.lists, c.gets)
@@ -310,7 +310,7 @@ func TestFindTask_severalTasks(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ex := connect(t, (&listingAgent{tasks: c.tasks}).open(t)).FindTask(t.Context(), query)
-			if ex.Outcome != wire.Accepted || ex.Task.ID != c.oldest || !slices.Equal(ex.Others, c.others) ||
+			if ex.Outcome != wire.Accepted || ex.Task.ID != c.oldest || !slices.Equal(ex.OtherTaskIDs, c.others) ||
 				(ex.Detail != "") != (c.others != nil) {
 				t.Errorf("got %+v, want %s and %v", ex, c.oldest, c.others)
 			}

@@ -245,7 +245,7 @@ func TestNewTaskOfAReplyIsItsResponse(t *testing.T) {
 		reply.Message.ContextID = "c-1"
 		client := connect(t, serveBody(t, 200, rpcResult(task)))
 		ex := client.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(patience)), reply, SendOptions{})
-		if ex.Outcome != wire.Accepted || ex.Task != nil || fmt.Sprint(ex.Others) != "[t-2]" ||
+		if ex.Outcome != wire.Accepted || ex.Task != nil || fmt.Sprint(ex.OtherTaskIDs) != "[t-2]" ||
 			string(ex.DirectMessageParts[0].Content) != "Booked on 4711" {
 			t.Errorf("%s: got %+v", name, ex)
 		}

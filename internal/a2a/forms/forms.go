@@ -275,3 +275,13 @@ func nonEmptyStrings(array gjson.Result) []string {
 	}
 	return texts
 }
+
+// firstMember returns the first of the named members that an object has.
+func firstMember(object gjson.Result, names ...string) gjson.Result {
+	for _, name := range names {
+		if member := object.Get(name); member.Exists() {
+			return member
+		}
+	}
+	return gjson.Result{}
+}

@@ -40,7 +40,7 @@ func (kagent) Read(stored gjson.Result) Request {
 	}
 
 	request.extension = HITLExtension
-	request.addNote(stored.Get("[hint,message].0"))
+	request.addNote(firstMember(stored, "hint", "message"))
 	return request
 }
 

@@ -71,7 +71,7 @@ func parseInterrupts(interrupts []gjson.Result) (Request, resumeFunc) {
 // parseInterrupt parses an interrupt that asks for tool approvals, for an object or for a single value.
 func parseInterrupt(interrupt gjson.Result) (Request, resumeFunc) {
 	prompt := interrupt.Get("value")
-	if actions := prompt.Get("[action_requests,actionRequests].0"); actions.IsArray() {
+	if actions := firstMember(prompt, "action_requests", "actionRequests"); actions.IsArray() {
 		return parseActionRequests(actions.Array())
 	}
 
@@ -114,7 +114,7 @@ func parseValueInterrupt(prompt, schema gjson.Result) (Request, resumeFunc) {
 func parseActionRequests(actions []gjson.Result) (Request, resumeFunc) {
 	request := Request{Approval: true}
 	for _, action := range actions {
-		request.addCall(action.Get("name").Str, action.Get("[args,arguments].0"))
+		request.addCall(action.Get("name").Str, firstMember(action, "args", "arguments"))
 		request.addNote(action.Get("description"))
 	}
 

@@ -44,7 +44,7 @@ type schemaRequest struct {
 // parseSchema returns a request with a field for each property, except the one that holds the decision.
 func parseSchema(schema gjson.Result) *schemaRequest {
 	required := sets.New(nonEmptyStrings(schema.Get("required"))...)
-	definitions := schema.Get("[$defs,definitions].0").Map()
+	definitions := firstMember(schema, "$defs", "definitions").Map()
 
 	request := &schemaRequest{}
 	for name, property := range schema.Get("properties").ForEach {

@@ -81,7 +81,7 @@ const (
 	// SearchTask is a GetTask whose outcome is Absent unless the task's history has the Query's message.
 	SearchTask Operation = "SearchTask"
 	// ListContext is a ListTasks whose outcome is Absent unless the Query's context has an unfinished task.
-	// Result.Others holds the id of that task.
+	// Result.OtherTaskIDs holds the id of that task.
 	ListContext Operation = "ListContext"
 	// Ping is a GetTask for a task that doesn't exist. It shows whether the agent is up.
 	Ping Operation = "Ping"

@@ -50,8 +50,8 @@ type Result struct {
 
 	// Task is the task that the agent returned, if any. For a refused reply, it is the task that the reply was sent to.
 	Task *Task
-	// Others holds the ids of duplicate tasks for the same message, or of the new task that a reply started.
-	Others []string
+	// OtherTaskIDs holds the ids of duplicate tasks for the same message, or of the new task that a reply started.
+	OtherTaskIDs []string
 
 	// DirectMessage is the text of the Message that the agent returned instead of a task, if it did.
 	DirectMessage *string

@@ -8,7 +8,7 @@
 // metadata, large messages, and most fields of finished Delegations.
 //
 // Read related Delegations with [GetSummary] or [ListSummaries], which return only the fields that are always cached.
-// Call [GetComplete] before a status update.
+// Call [GetFull] before a status update.
 package cache
 
 import (

@@ -22,7 +22,7 @@ const (
 	ByAgent = "spec.agentRef"
 	// ByCrossNamespaceAgent has the Delegations whose RemoteAgent is in another namespace, under CrossNamespace.
 	ByCrossNamespaceAgent = "spec.agentRef.namespace"
-	// BySource is keyed by SourceKeys.
+	// BySource is keyed by sourceKeys.
 	BySource = "spec.message.parts.valueFrom"
 	// ByTask is keyed by the task ID.
 	ByTask = "status.taskId"
@@ -82,7 +82,7 @@ func delegationIndexes() map[string]keyFunc {
 		ByCrossNamespaceAgent: skipFinished(func(d *v1alpha1.Delegation) []string {
 			return keyIf(d.UsesCrossNamespaceAgent(), CrossNamespace)
 		}),
-		BySource: skipFinished(SourceKeys),
+		BySource: skipFinished(sourceKeys),
 		ByTask: skipFinished(func(d *v1alpha1.Delegation) []string {
 			return keyIfSet(d.Status.TaskID)
 		}),
@@ -118,8 +118,8 @@ func RefinedNames(d *v1alpha1.Delegation) []string {
 	return names
 }
 
-// SourceKeys returns the kind/name of each object that the message takes content from.
-func SourceKeys(d *v1alpha1.Delegation) []string {
+// sourceKeys returns the kind/name of each object that the message takes content from.
+func sourceKeys(d *v1alpha1.Delegation) []string {
 	var keys []string
 	for _, part := range d.Spec.Message.Parts {
 		from := part.ValueFrom
@@ -133,7 +133,7 @@ func SourceKeys(d *v1alpha1.Delegation) []string {
 		case from.SecretKeyRef != nil:
 			keys = append(keys, auth.KindSecret+"/"+from.SecretKeyRef.Name)
 		case from.ArtifactRef != nil:
-			keys = append(keys, "Delegation/"+from.ArtifactRef.Delegation)
+			keys = append(keys, ResultKey(from.ArtifactRef.Delegation))
 		}
 	}
 
@@ -166,4 +166,9 @@ func keyIf(indexed bool, key string) []string {
 		return nil
 	}
 	return []string{key}
+}
+
+// ResultKey returns the BySource key of the Delegations that take a result of the named Delegation.
+func ResultKey(delegation string) string {
+	return "Delegation/" + delegation
 }

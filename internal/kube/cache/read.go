@@ -33,10 +33,10 @@ func GetSummary(
 	return record.Summarize(d), err
 }
 
-// GetComplete returns a Delegation with its whole message and status. If the cache has trimmed the Delegation,
-// GetComplete reads it from the API server, and returns a conflict if it has changed since it was cached. Call it
+// GetFull returns a Delegation with its whole message and status. If the cache has trimmed the Delegation,
+// GetFull reads it from the API server, and returns a conflict if it has changed since it was cached. Call it
 // before a status update, which would otherwise erase the fields that the cache has dropped.
-func GetComplete(
+func GetFull(
 	ctx context.Context, apiReader client.Reader, cached *v1alpha1.Delegation,
 ) (*v1alpha1.Delegation, error) {
 	if !record.IsDone(cached) && DroppedBytes(cached) == 0 {
@@ -87,6 +87,6 @@ func HasDependents(ctx context.Context, c client.Reader, d *v1alpha1.Delegation)
 		return false, err
 	}
 
-	reading, err := ListDelegations(ctx, c, d.Namespace, BySource, "Delegation/"+d.Name)
+	reading, err := ListDelegations(ctx, c, d.Namespace, BySource, ResultKey(d.Name))
 	return len(refining)+len(reading) > 0, err
 }
