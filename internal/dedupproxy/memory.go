@@ -59,15 +59,17 @@ type reservation struct {
 // growTo blocks until the reservation holds at least the given size, or ctx is done. The size is capped at the budget's
 // capacity, since more could never be acquired.
 func (r *reservation) growTo(ctx context.Context, bytes int64) error {
-	missing := min(bytes, r.budget.capacity) - r.held
-	if missing <= 0 {
+	bytes = min(bytes, r.budget.capacity)
+	if bytes <= r.held {
 		return nil
 	}
 
-	if err := r.budget.bytes.Acquire(ctx, missing); err != nil {
+	// Waiting while holding memory could deadlock, because a call ahead in the queue may need that memory.
+	r.shrinkTo(0)
+	if err := r.budget.bytes.Acquire(ctx, bytes); err != nil {
 		return context.Cause(ctx)
 	}
-	r.held += missing
+	r.held = bytes
 	return nil
 }
 
