@@ -147,7 +147,8 @@ func (rc *reconciliation) verifyResponse(
 		ctx, cancel := context.WithTimeout(ctx, duplicateSearchTimeout)
 		defer cancel()
 
-		response.OtherTaskIDs = agent.ListTasksOf(ctx, wire.Query{MessageID: envelope.MessageID, ContextID: envelope.ContextID})
+		query := wire.Query{MessageID: envelope.MessageID, ContextID: envelope.ContextID}
+		response.OtherTaskIDs = agent.ListTasksOf(ctx, query)
 	}
 
 	return response

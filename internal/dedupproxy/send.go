@@ -366,7 +366,8 @@ func (c *call) lookUpTask(ctx context.Context) (found wire.Result, challenge *re
 	} else {
 		found = client.FindTask(ctx, wire.Query{MessageID: c.messageID, ContextID: c.contextID})
 	}
-	if len(found.OtherTaskIDs) > 0 { // the agent may list other senders' tasks, and nothing shows which task is this sender's
+	if len(found.OtherTaskIDs) > 0 {
+		// The agent may list other senders' tasks, and nothing shows which task is this sender's.
 		return wire.Result{Outcome: wire.Refused, Code: "SeveralTasksHaveMessage"}, nil
 	}
 	return found, challenge

@@ -276,8 +276,8 @@ func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) wire.
 }
 
 // FindOpenTask searches the query's context for an unfinished task of another message. Notable outcomes are:
-//   - Accepted, with the task's id in OtherTaskIDs. The code is HistoryMissing if every unfinished task could belong to the
-//     query's message.
+//   - Accepted, with the task's id in OtherTaskIDs. The code is HistoryMissing if every unfinished task could
+//     belong to the query's message.
 //   - Absent, if there is no unfinished task.
 //   - Refused with the code LookupUnsupported, if the agent doesn't list tasks for this caller.
 func (c *Client) FindOpenTask(ctx context.Context, query wire.Query) wire.Result {

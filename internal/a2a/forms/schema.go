@@ -87,7 +87,7 @@ func parseField(name string, property gjson.Result, definitions map[string]gjson
 
 	choices := property.Get("enum")
 	if !choices.Exists() {
-		choices = property.Get("[oneOf,anyOf].0.#.const")
+		choices = firstMember(property, "oneOf", "anyOf").Get("#.const")
 	}
 	field.Choices = nonEmptyStrings(choices)
 
