@@ -16,32 +16,32 @@ var simRules = []struct {
 	name, file, function, statement, promise string
 	seed                                     uint64
 }{
-	{"1 no replay after a cancel", "job.go", "isWithdrawn", "return false", promiseStopped, 109},
+	{"1 no replay after a cancel", "job.go", "isWithdrawn", "return false", promiseStopped, 357},
 	{
 		"2 a deletion waits from when it is seen", "lifecycle_deletion.go", "deletionDeadline",
 		"dec.DeletionSeen = time.Time{}", promiseDeadline, 184,
 	},
-	{"3 a message is looked up before it is sent", "send_lookup.go", "requireLookups", "return nil", promiseOneTask, 73},
+	{"3 a message is looked up before it is sent", "send_lookup.go", "requireLookups", "return nil", promiseOneTask, 1664},
 	{
 		"3 a message is looked up before it is Undelivered", "send.go", "planEndAfterLookup",
 		"return dec.planNotSent(report, Wait{})", promiseFound, 313,
 	},
 	{"3 the next retry is looked up", "lifecycle_retry.go", "planRetryLookup", "return nil", promiseFound, 1369},
-	{"4 Undelivered admits an earlier delivery", "send.go", "explainUndelivered", "return report", promiseTruth, 592},
-	{"5 the journal records an end", "status_journal.go", "journalFor", "return nil", promiseForward, 343},
+	{"4 Undelivered admits an earlier delivery", "send.go", "explainUndelivered", "return report", promiseTruth, 2091},
+	{"5 the journal records an end", "status_journal.go", "journalFor", "return nil", promiseForward, 417},
 	{
 		"5 a restored attempt is not resent", "recover.go", "resendsUnknown",
-		"return dec.spec.OnUnknown == v1alpha1.UnknownResend", promiseOneTask, 213,
+		"return dec.spec.OnUnknown == v1alpha1.UnknownResend", promiseOneTask, 561,
 	},
 	{"6 a found task is compared", "recover_compare.go", "checkSameMessage", "return nil", promiseOwnResult, 70},
 	{"7 an attempt keeps its endpoint", "recover_contract.go", "usedCurrentEndpoint", "return true", promiseOneTask, 681},
 	{"7 an attempt keeps its contract", "recover.go", "planRecovery", "dec.attempt.Contract = dec.currentContract()", promiseOneTask, 3048},
-	{"7 a task at another endpoint is not lost", "task_health.go", "hasTaskElsewhere", "return false", promiseFound, 11},
+	{"7 a task at another endpoint is not lost", "task_health.go", "hasTaskElsewhere", "return false", promiseFound, 44},
 	{"8 a question has a position", "task_question.go", "numberQuestion",
 		"return v1alpha1.Question{Number: questionCount(dec.status) + 1, Time: *stampTime(result.At)}", promiseQuestion, 2581},
-	{"9 the body is fixed once it may have arrived", "send.go", "hasOtherBody", "return false", promiseOneBody, 464},
+	{"9 the body is fixed once it may have arrived", "send.go", "hasOtherBody", "return false", promiseOneBody, 1294},
 	{"a message waits for the tasks of its context", "send_context.go", "needsFreeContext", "return false", promiseContext, 284},
-	{"the agent is asked for the tasks of a context", "send_context.go", "requireFreeContextAtAgent", "return nil", promiseContext, 14536},
+	{"the agent is asked for the tasks of a context", "send_context.go", "requireFreeContextAtAgent", "return nil", promiseContext, 22793},
 }
 
 // TestSimulationNeedsEachRule takes one rule after the other out of the source, and checks that the simulation fails.
