@@ -104,7 +104,7 @@ func TestNamespaceIsDeletedWithoutManager(t *testing.T) {
 	})
 
 	command := regexp.MustCompile(`kubectl delegation remove-finalizers .*`).FindString(notes)
-	if !strings.Contains(string(read(t, "../../../docs/install.md")), command) {
+	if !strings.Contains(string(readChartFile(t, "../../docs/install.md")), command) {
 		t.Errorf("docs/install.md has another command than the notes: %s", command)
 	}
 	shell := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", strings.ReplaceAll(command, "NAMESPACE", s.Namespace))
@@ -146,7 +146,7 @@ func previousChart(t *testing.T) string {
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	about := regexp.MustCompile(`(?m)^(version|appVersion): .*`).ReplaceAllString(string(read(t, "Chart.yaml")), "$1: 0.0.1")
+	about := regexp.MustCompile(`(?m)^(version|appVersion): .*`).ReplaceAllString(string(readChartFile(t, "Chart.yaml")), "$1: 0.0.1")
 	if err := os.WriteFile(filepath.Join(dir, "Chart.yaml"), []byte(about), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -201,7 +201,7 @@ func TestEveryProgramPrintsItsVersion(t *testing.T) {
 // readCommands returns the sh blocks of a page's section.
 func readCommands(t *testing.T, page, heading string) []string {
 	t.Helper()
-	_, section, _ := strings.Cut(string(read(t, "../../../"+page)), "\n## "+heading+"\n")
+	_, section, _ := strings.Cut(string(readChartFile(t, "../../"+page)), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	var blocks []string
 	for _, match := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(section, -1) {

@@ -202,10 +202,10 @@ func (s schema) paths(path string) map[string]string {
 func TestValuesAreDocumented(t *testing.T) {
 	var document yaml.Node
 	var s schema
-	if err := yaml.Unmarshal(read(t, "values.yaml"), &document); err != nil {
+	if err := yaml.Unmarshal(readChartFile(t, "values.yaml"), &document); err != nil {
 		t.Fatal(err)
 	}
-	if err := json.Unmarshal(read(t, "values.schema.json"), &s); err != nil {
+	if err := json.Unmarshal(readChartFile(t, "values.schema.json"), &s); err != nil {
 		t.Fatal(err)
 	}
 	described := s.paths("")
@@ -223,7 +223,7 @@ func TestValuesAreDocumented(t *testing.T) {
 }
 
 // read returns a file of the chart.
-func read(t *testing.T, name string) []byte {
+func readChartFile(t *testing.T, name string) []byte {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(chart(t), name))
 	if err != nil {
