@@ -222,7 +222,7 @@ func TestValuesAreDocumented(t *testing.T) {
 	}
 }
 
-// read returns a file of the chart.
+// readChartFile reads a file whose name is relative to the chart.
 func readChartFile(t *testing.T, name string) []byte {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(chart(t), name))
