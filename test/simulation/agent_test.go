@@ -5,11 +5,13 @@ package simulation
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -51,6 +53,12 @@ const invalidReply = "invalid"
 
 // traits say what kind of agent it is.
 type traits struct {
+	// blocks makes the agent respond to a job or a reply only when the task asks, ends or is canceled.
+	blocks bool
+	// storesLate makes a blocking agent show a task only from its first question or its end.
+	storesLate bool
+	// rateLimit is what the gateway enforces. The operator knows only what limits declares.
+	rateLimit    rateLimit
 	deduplicates bool
 	// lookup is BestEffort if empty.
 	lookup     v1alpha1.LookupMode
@@ -87,6 +95,8 @@ type agent struct {
 	gateway  gateway
 	tasks    []*task
 	arrivals []arrival
+	// allowed and throttled are the requests that the rate limit has let through and refused.
+	allowed, throttled []request
 }
 
 // gateway has the faults of what stands in front of the agent.
@@ -123,6 +133,8 @@ type task struct {
 	replies []reply
 	// forgottenAt is when the agent lost the task; zero if it still has it.
 	forgottenAt time.Time
+	// interrupted is closed when the task is canceled or forgotten.
+	interrupted chan struct{}
 }
 
 type step struct {
@@ -152,6 +164,20 @@ func (t *task) isForgottenAt(at time.Time) bool {
 func (t *task) isOpenAt(at time.Time) bool {
 	state := t.stepAt(at).state
 	return state != "" && !state.Terminal() && !t.isForgottenAt(at)
+}
+
+// isVisibleAt reports whether polls and lookups show the task.
+func (t *task) isVisibleAt(at time.Time) bool {
+	isStored := !t.agent.storesLate || t.stepAt(at) != t.steps[0]
+	return isStored && !t.isForgottenAt(at)
+}
+
+// interrupt stops the work of an open task, and wakes the calls that wait for it.
+func (t *task) interrupt() {
+	if t.isOpenAt(time.Now()) {
+		t.steps = slices.DeleteFunc(t.steps, isFuture)
+		close(t.interrupted)
+	}
 }
 
 func (t *task) hasMessage(id string) bool {
@@ -208,7 +234,6 @@ func (w *world) startAgent(namespace, name string, traits traits) *agent {
 func (a *agent) register() *agent {
 	spec := v1alpha1.RemoteAgentSpec{Interfaces: []v1alpha1.AgentInterface{{URL: "http://" + a.address + "/a2a"}}, Delivery: a.limits}
 	spec.AllowedNamespaces.From, spec.Contract.TaskLookup.Mode = v1alpha1.NamespacesFromAll, a.lookup
-	spec.Delivery.AttemptTimeout.Duration = cmp.Or(a.limits.AttemptTimeout.Duration, 30*time.Second)
 	if a.deduplicates {
 		spec.Contract.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationMessageID}
 	}
@@ -234,14 +259,14 @@ func (a *agent) stopGateway(status int, duration time.Duration, refusesOnlyMessa
 	})
 }
 
-// forgetTasks is the restart of an agent that keeps its tasks in memory.
+// forgetTasks is the restart of an agent that keeps its tasks in memory. It breaks the calls that block.
 func (a *agent) forgetTasks() {
 	a.w.log(a.key.name, "restarts and forgets its tasks")
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, t := range a.tasks {
 		if t.forgottenAt.IsZero() {
-			t.steps = slices.DeleteFunc(t.steps, isFuture)
+			t.interrupt()
 			t.forgottenAt = time.Now()
 		}
 	}
@@ -281,13 +306,26 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	}
 	request := gjson.ParseBytes(body)
 	c := call{method: request.Get("method").Str, params: request.Get("params"), session: r.Header.Get(sessionHeader)}
+	retryAfter := a.throttle(c)
 	dice, faults := a.w.newDice(a.key, c.method, c.subject()), a.w.readFaults()
 	if c.method == "SendMessage" {
 		a.w.countTowardsCrash(dice)
 	}
 	time.Sleep(dice.between(time.Millisecond, 100*time.Millisecond))
+
+	if retryAfter > 0 {
+		a.w.log(a.key.name, "%s %s exceeds the rate limit", c.method, c.subject())
+		out.Header().Set("Retry-After", strconv.Itoa(int(retryAfter/time.Second)+1))
+		out.WriteHeader(http.StatusTooManyRequests)
+		return
+	}
+
 	status, response, lost := a.forward(c, faults.drawLoss(dice, faults.agentPercent))
+	if taskID := gjson.Get("{"+response+"}", "result.task.id").Str; a.blocks && taskID != "" && lost == noLoss {
+		response, lost = a.awaitTask(r.Context(), taskID)
+	}
 	time.Sleep(dice.between(time.Millisecond, 100*time.Millisecond))
+
 	switch {
 	case a.neverResponds && c.method == "SendMessage",
 		a.hangsInPolls && c.method == "GetTask" && strings.HasPrefix(c.subject(), a.key.name):
@@ -302,6 +340,25 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 		out.Header().Set("Content-Type", "application/json")
 		_, _ = fmt.Fprintf(out, `{"jsonrpc":"2.0","id":%s,%s}`, request.Get("id").Raw, response)
 	}
+}
+
+// awaitTask returns the response of a blocking agent, when the task no longer works. The task continues if the
+// caller hangs up.
+func (a *agent) awaitTask(ctx context.Context, id string) (response string, _ loss) {
+	hasID := func(t *task) bool { return t.id == id }
+	t := a.listTasks(hasID)[0]
+	select {
+	case <-time.After(time.Until(t.steps[len(t.steps)-1].at)):
+	case <-t.interrupted:
+	case <-ctx.Done():
+		return "", callerHungUp
+	}
+
+	t = a.listTasks(hasID)[0]
+	if t.isForgottenAt(time.Now()) {
+		return "", responseLost
+	}
+	return fmt.Sprintf(`"result":{"task":%s}`, mustGet(json.Marshal(t.encode()))), noLoss
 }
 
 // forward is the gateway. It returns the HTTP status, the member of the JSON-RPC response, and what is lost.
@@ -341,7 +398,7 @@ func (a *agent) forward(c call, lost loss) (status int, response string, _ loss)
 
 // handle is the agent. It returns a result, or an error code.
 func (a *agent) handle(c call) (result any, code int) {
-	visible := slices.DeleteFunc(slices.Clone(a.tasks), func(t *task) bool { return !t.forgottenAt.IsZero() || t.session != c.session })
+	visible := slices.DeleteFunc(slices.Clone(a.tasks), func(t *task) bool { return !t.isVisibleAt(time.Now()) || t.session != c.session })
 	id := cmp.Or(c.params.Get("id").Str, c.params.Get("message.taskId").Str)
 	index := slices.IndexFunc(visible, func(t *task) bool { return t.id == id })
 	switch {
@@ -354,7 +411,7 @@ func (a *agent) handle(c call) (result any, code int) {
 		}
 		return map[string]any{"tasks": tasks, "nextPageToken": ""}, 0
 	case c.method == "SendMessage" && id == "":
-		return map[string]any{"task": a.startTask(c, visible).encode()}, 0
+		return map[string]any{"task": a.startTask(c).encode()}, 0
 	case !slices.Contains([]string{"SendMessage", "GetTask", "CancelTask"}, c.method):
 		return nil, codeMethodNotFound
 	case index < 0 && a.reportsLostAsInternal, c.method == "GetTask" && a.failsPolls:
@@ -370,14 +427,17 @@ func (a *agent) handle(c call) (result any, code int) {
 	return visible[index].encode(), code
 }
 
-func (a *agent) startTask(c call, visible []*task) *task {
+func (a *agent) startTask(c call) *task {
 	message := c.params.Get("message")
 	t := &task{
 		agent: a, id: fmt.Sprintf("%s-%d", a.key.name, len(a.tasks)+1), contextID: message.Get("contextId").Str, messageID: c.subject(),
-		session: c.session, history: []json.RawMessage{json.RawMessage(message.Raw)},
+		session: c.session, history: []json.RawMessage{json.RawMessage(message.Raw)}, interrupted: make(chan struct{}),
 	}
-	if i := slices.IndexFunc(visible, func(other *task) bool { return other.messageID == t.messageID }); i >= 0 && a.deduplicates {
-		return visible[i]
+	isOriginal := func(other *task) bool {
+		return other.messageID == t.messageID && other.session == t.session && other.forgottenAt.IsZero()
+	}
+	if i := slices.IndexFunc(a.tasks, isOriginal); i >= 0 && a.deduplicates {
+		return a.tasks[i]
 	}
 	must(json.Unmarshal([]byte(message.Get("parts.0.text").Str), &t.script))
 	earlier := 0
@@ -416,6 +476,7 @@ func (a *agent) cancelTask(t *task) (code int) {
 		return codeNotCancelable
 	}
 	a.w.log(a.key.name, "cancels task %s", t.id)
-	t.steps = append(slices.DeleteFunc(t.steps, isFuture), step{v1alpha1.TaskStateCanceled, time.Now()})
+	t.interrupt()
+	t.steps = append(t.steps, step{v1alpha1.TaskStateCanceled, time.Now()})
 	return 0
 }

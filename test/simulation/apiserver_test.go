@@ -48,7 +48,13 @@ import (
 // TestAPIServerRespondsLikeARealOne compares them. There are no admission policies, RBAC, garbage collection or pages.
 
 // The resources that the simulation writes.
-const delegations, remoteAgents, schedules, configMaps = "delegations", "remoteagents", "delegationschedules", "configmaps"
+const (
+	delegations  = "delegations"
+	remoteAgents = "remoteagents"
+	schedules    = "delegationschedules"
+	configMaps   = "configmaps"
+	leases       = "leases"
+)
 
 type kind struct {
 	groupVersion, name string
@@ -62,6 +68,7 @@ type kind struct {
 var loadKinds = sync.OnceValue(func() map[string]*kind {
 	kinds := map[string]*kind{
 		configMaps:                 {groupVersion: "v1", name: "ConfigMap"},
+		leases:                     {groupVersion: "coordination.k8s.io/v1", name: "Lease"},
 		"secrets":                  {groupVersion: "v1", name: "Secret"},
 		"namespaces":               {groupVersion: "v1", name: "Namespace"},
 		"selfsubjectreviews":       {groupVersion: "authentication.k8s.io/v1", name: "SelfSubjectReview"},

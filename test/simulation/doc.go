@@ -11,7 +11,8 @@
 //	world_test.go         the bubble, the dice and the trace; start here
 //	apiserver_test.go     objects, their history and watches
 //	agent_test.go         an A2A agent behind a gateway, and its ledger
-//	process_test.go       a manager's process: its connections, their faults, and its crash
+//	throttle_test.go      the rate limit of that gateway
+//	process_test.go       a manager's process: its connections, their faults, its restart and its crash
 //	user_test.go          what users do, and the on-call user who follows the advice of conditions
 //	history_test.go       what the oracle sees: the API server's history and the agents' ledgers
 //	safety_test.go        the oracle for what must never happen

@@ -264,6 +264,12 @@ func describeChange(old, v *version) string {
 		return "is created " + describeSpec(v)
 	case old == nil:
 		return "is created"
+	case v.key.resource == leases:
+		const path = "spec.holderIdentity"
+		if gjson.GetBytes(v.text, path).Str != gjson.GetBytes(old.text, path).Str {
+			return "changes hands"
+		}
+		return ""
 	case v.delegation == nil:
 		const path = `status.conditions.#(type=="Ready").reason`
 		if reason := gjson.GetBytes(v.text, path).Str; reason != gjson.GetBytes(old.text, path).Str {

@@ -31,29 +31,68 @@ import (
 
 const bucketAddress = "192.0.2.100:9000"
 
+// gracePeriod is the terminationGracePeriodSeconds of the chart.
+const gracePeriod = 325 * time.Second
+
 var errKilled = errors.New("the process was killed")
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
 // process is one run of the manager.
 type process struct {
-	w    *world
-	name string
+	w            *world
+	name         string
+	electsLeader bool
 	// alive is canceled by kill. A goroutine can't be killed, so the manager then shuts down, without any more I/O.
 	alive context.Context
 	end   context.CancelFunc
+	// running is canceled by SIGTERM.
+	running context.Context
+	sigterm context.CancelFunc
 	// started is closed when the manager has filled its caches, or has ended.
 	started chan struct{}
 }
 
-// startManager starts a manager with the default flags and a bucket.
-func (w *world) startManager() *process {
-	p := &process{w: w, started: make(chan struct{})}
+// startManager starts a manager with a bucket, and otherwise the default flags.
+func (w *world) startManager() *process { return w.startProcess(false) }
+
+// startReplica starts a manager with leader election. Renewing the Lease makes a schedule slower.
+func (w *world) startReplica() *process { return w.startProcess(true) }
+
+func (w *world) startProcess(electsLeader bool) *process {
+	p := &process{w: w, electsLeader: electsLeader, started: make(chan struct{})}
 	p.alive, p.end = context.WithCancel(context.Background())
+	p.running, p.sigterm = context.WithCancel(p.alive)
 	w.mu.Lock()
 	w.processes = append(w.processes, p)
 	p.name = fmt.Sprint("manager-", len(w.processes))
 	w.mu.Unlock()
+
+	w.log(p.name, "starts")
+	w.managers.Go(func() {
+		defer p.end()
+		err := p.run()
+		if p.alive.Err() == nil {
+			w.log(p.name, "exits with the error %v", err)
+		}
+		if p.running.Err() != nil {
+			return
+		}
+
+		// Only a replica that has lost its Lease may end by itself. The kubelet restarts it.
+		mayEnd := electsLeader && !w.readFaults().calm.IsZero()
+		w.expect(mayEnd, "%s has ended: %v", p.name, err)
+		if mayEnd {
+			w.startReplica()
+		}
+	})
+	return p
+}
+
+// run is the manager's main function.
+func (p *process) run() error {
+	markStarted := sync.OnceFunc(func() { close(p.started) })
+	defer markStarted()
 
 	options, flags := &app.Options{}, flag.NewFlagSet("manager", flag.PanicOnError)
 	options.Bind(flags)
@@ -62,25 +101,59 @@ func (w *world) startManager() *process {
 		"--bucket-name=results",
 		"--bucket-region=any",
 		"--bucket-endpoint=http://" + bucketAddress,
+		"--leader-election-namespace=" + platform,
+		fmt.Sprint("--leader-elect=", p.electsLeader),
 	}))
-	w.log(p.name, "starts")
-	w.managers.Go(func() {
-		markStarted := sync.OnceFunc(func() { close(p.started) })
-		defer markStarted()
-		mgr, err := app.NewManager(options, app.Environment{Cluster: newRESTConfig(p), Network: p, AuditLog: io.Discard})
-		if err == nil {
-			go func() {
-				select {
-				case <-mgr.Elected():
-					markStarted()
-				case <-p.alive.Done():
-				}
-			}()
-			err = mgr.Start(p.alive)
+	mgr, err := app.NewManager(options, app.Environment{Cluster: newRESTConfig(p), Network: p, AuditLog: io.Discard})
+	if err != nil {
+		return err
+	}
+
+	must(mgr.Add(startHook(markStarted)))
+	return mgr.Start(p.running)
+}
+
+// startHook is a runnable that a manager calls when its caches are filled, whether or not it leads.
+type startHook func()
+
+func (startHook) NeedLeaderElection() bool { return false }
+
+func (hook startHook) Start(context.Context) error {
+	hook()
+	return nil
+}
+
+// terminate sends SIGTERM, and SIGKILL after the grace period. It doesn't wait for the process to end.
+func (p *process) terminate() {
+	<-p.started
+	p.w.log(p.name, "gets SIGTERM")
+	p.sigterm()
+	p.w.managers.Go(func() {
+		select {
+		case <-p.alive.Done():
+		case <-time.After(gracePeriod):
+			p.w.log(p.name, "gets SIGKILL")
+			p.kill()
 		}
-		w.expect(p.alive.Err() != nil, "%s has ended: %v", p.name, err)
 	})
-	return p
+}
+
+// restartManager replaces the newest manager, which drains while its successor runs. A replica is terminated when its
+// successor is ready, as in a rolling update. Without leader election that would make them rivals.
+func (w *world) restartManager() (successor *process) {
+	w.mu.Lock()
+	old := w.processes[len(w.processes)-1]
+	w.mu.Unlock()
+
+	if !old.electsLeader {
+		old.terminate()
+		return w.startManager()
+	}
+
+	successor = w.startReplica()
+	<-successor.started
+	old.terminate()
+	return successor
 }
 
 func newRESTConfig(transport http.RoundTripper) *rest.Config {
@@ -128,8 +201,15 @@ func (p *process) RoundTrip(r *http.Request) (*http.Response, error) {
 		// The cache holds a mutex during discovery, so that must take no time. Nobody reads Events.
 		return w.api.serve(caller{name: p.name}, request, nil), nil
 	}
+	if time.Now().Before(faults.apiPausedUntil) {
+		select {
+		case <-time.After(time.Until(faults.apiPausedUntil)):
+		case <-r.Context().Done():
+			return nil, r.Context().Err()
+		}
+	}
 	dice, lost := w.newDice(p.name, r.Method, r.URL.Path), noLoss
-	isWrite := r.Method != http.MethodGet && request.key.namespace != ""
+	isWrite := r.Method != http.MethodGet && request.key.namespace != "" && request.key.resource != leases
 	if isWrite {
 		w.countTowardsCrash(dice)
 		lost = cmp.Or(w.drawJournalLoss(request), faults.drawLoss(dice, faults.apiPercent))

@@ -187,9 +187,9 @@ func (w *world) get(namespace, name string) *v1alpha1.Delegation {
 	return v.delegation
 }
 
-// await waits until a Delegation has one of some reasons, and reports whether that has happened within five minutes.
+// await waits until a Delegation has one of some reasons, and reports whether that has happened within ten minutes.
 func (w *world) await(namespace, name string, reasons ...v1alpha1.Reason) bool {
-	for end := time.Now().Add(5 * time.Minute); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
+	for end := time.Now().Add(10 * time.Minute); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
 		if slices.Contains(reasons, w.get(namespace, name).Status.Reason()) {
 			return true
 		}

@@ -114,6 +114,8 @@ type faults struct {
 	maxWatchLag time.Duration
 	// Before storeDownUntil the bucket can't be reached, and the API server refuses to create ConfigMaps.
 	storeDownUntil time.Time
+	// Before apiPausedUntil the API server responds to no request of a manager.
+	apiPausedUntil time.Time
 	// calm is when the last fault of a manager, the API server or an agent's connection ends.
 	calm time.Time
 	// hasRivalManagers is true if managers run concurrently, without leader election.
@@ -208,6 +210,13 @@ func (w *world) stopStore(duration time.Duration) {
 	w.changeFaults(func(f *faults) { f.storeDownUntil = time.Now().Add(duration) })
 }
 
+// pauseAPIServer makes the requests of all managers hang for a duration, so that a leader can't renew its Lease.
+func (w *world) pauseAPIServer(duration time.Duration) {
+	w.log("apiserver", "pauses for %s", duration.Round(time.Second))
+	w.disturbFor(duration)
+	w.changeFaults(func(f *faults) { f.apiPausedUntil = time.Now().Add(duration) })
+}
+
 // dice are the random numbers for one purpose.
 type dice struct{ *rand.Rand }
 
@@ -234,7 +243,12 @@ func pick[T any](d dice, values ...T) T { return values[d.IntN(len(values))] }
 // loss says which half of a round trip is lost.
 type loss string
 
-const noLoss, requestLost, responseLost loss = "", "the request is lost", "the response is lost"
+const (
+	noLoss       loss = ""
+	requestLost  loss = "the request is lost"
+	responseLost loss = "the response is lost"
+	callerHungUp loss = "the caller has hung up"
+)
 
 func (f faults) drawLoss(d dice, percent int) loss {
 	if !d.chance(percent) || time.Now().After(f.lossyUntil) {
