@@ -150,6 +150,18 @@ var removedRules = []defects.Defect{
 		Statement: "if other.Status.Delivery.WaitsFor == v1alpha1.WaitsForRetry { return false }",
 	},
 	{
+		Name:      "a call reserves its context",
+		File:      "../../controllers/delegation/context.go",
+		Function:  "reserveContext",
+		Statement: "return nil",
+	},
+	{
+		Name:      "a retry has its own lookups",
+		File:      "../../controllers/delegation/state.go",
+		Function:  "forgetEarlierRetry",
+		Statement: "return",
+	},
+	{
 		Name:      "names order a context",
 		File:      "../../internal/record/summary.go",
 		Function:  "IsOlderThan",

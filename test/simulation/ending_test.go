@@ -6,6 +6,7 @@ package simulation
 import (
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -162,6 +163,15 @@ var endingScenarios = map[string]func(*world){
 		a.submitBatch(books, 12, script{Name: "step", Work: 3 * time.Second}, inContext("month"))
 		w.mustAwait(books, "step-11", v1alpha1.ReasonCompleted)
 		w.expect(len(a.listStarted()) == 12 && slices.IsSorted(a.listStarted()), "the tasks began in the order %v", a.listStarted())
+	},
+	"older job that is resumed doesn't enter a context together with a newer one": func(w *world) {
+		a := w.setUp(traits{lookup: v1alpha1.LookupNone})
+		for _, name := range strings.Split("abcdefghijklmnop", "") { // the race takes only milliseconds
+			a.submitBatch(books, 2, script{Name: name, Work: time.Second}, inContext(name), suspended)
+			w.mustAwait(books, name+"-01", v1alpha1.ReasonSuspended)
+			w.setSuspend("delegation", books, name+"-01", false)
+			w.setSuspend("delegation", books, name+"-00", false)
+		}
 	},
 	"message isn't taken for the reply to the question of a canceled job": func(w *world) {
 		a := w.setUp(traits{cantCancel: true, lookup: v1alpha1.LookupNone})

@@ -47,6 +47,17 @@ var renameScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCompleted)
 		a.expectTasks("pay", completed)
 	},
+	"rename during a retry finds the task of that retry": func(w *world) {
+		a, s := w.setUp(traits{}), script{Name: "pay", Work: time.Minute, Failures: 1}
+		a.submit(books, s, withMessageID("m-1"), withRetries(1), orphaning)
+		w.mustAwait(books, "pay", v1alpha1.ReasonRetrying)
+		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
+		spec := v1alpha1.DelegationSpec{JobSpec: w.get(books, "pay").Spec.JobSpec, MessageID: "m-1"}
+		w.run("kubectl delete delegation -n books pay")
+		w.create(delegations, books, "pay-2026", nil, spec)
+		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCompleted)
+		a.expectTasks("pay", failed, completed)
+	},
 	"copy of an orphan that stays is rejected": func(w *world) {
 		a := w.startJobToRename(v1alpha1.DeletionOrphan)
 		a.submitRenamed()
