@@ -36,6 +36,8 @@ const (
 
 const sessionHeader = "X-Session"
 
+const defaultAttemptTimeout = 5 * time.Minute
+
 // script is what the agent does with a job. It travels as the text of the job's message.
 type script struct {
 	Name string `json:"name"`
@@ -77,9 +79,9 @@ type traits struct {
 }
 
 func (t traits) String() string {
-	return fmt.Sprintf("deduplicates=%t lookup=%s cantCancel=%t reportsLostAsInternal=%t "+
+	return fmt.Sprintf("blocks=%t storesLate=%t rateLimit=%+v deduplicates=%t lookup=%s cantCancel=%t reportsLostAsInternal=%t "+
 		"hasSessions=%t maxActiveTasks=%d maxInFlight=%d requestsPerSecond=%d",
-		t.deduplicates, t.lookup, t.cantCancel, t.reportsLostAsInternal, t.hasSessions,
+		t.blocks, t.storesLate, t.rateLimit, t.deduplicates, t.lookup, t.cantCancel, t.reportsLostAsInternal, t.hasSessions,
 		t.limits.MaxActiveTasks, t.limits.MaxInFlight, t.limits.RequestsPerSecond)
 }
 
@@ -97,6 +99,8 @@ type agent struct {
 	arrivals []arrival
 	// allowed and throttled are the requests that the rate limit has let through and refused.
 	allowed, throttled []request
+	// harmed are the messages whose outcome a fault outside the operator has obscured.
+	harmed []request
 }
 
 // gateway has the faults of what stands in front of the agent.
@@ -304,8 +308,8 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return
 	}
-	request := gjson.ParseBytes(body)
-	c := call{method: request.Get("method").Str, params: request.Get("params"), session: r.Header.Get(sessionHeader)}
+	rpc := gjson.ParseBytes(body)
+	c := call{method: rpc.Get("method").Str, params: rpc.Get("params"), session: r.Header.Get(sessionHeader)}
 	retryAfter := a.throttle(c)
 	dice, faults := a.w.newDice(a.key, c.method, c.subject()), a.w.readFaults()
 	if c.method == "SendMessage" {
@@ -320,10 +324,12 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 		return
 	}
 
+	arrived := request{c, time.Now()}
 	status, response, lost := a.forward(c, faults.drawLoss(dice, faults.agentPercent))
 	if taskID := gjson.Get("{"+response+"}", "result.task.id").Str; a.blocks && taskID != "" && lost == noLoss {
 		response, lost = a.awaitTask(r.Context(), taskID)
 	}
+	a.recordHarm(arrived, status, response, lost)
 	time.Sleep(dice.between(time.Millisecond, 100*time.Millisecond))
 
 	switch {
@@ -338,7 +344,23 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 		out.WriteHeader(status)
 	default:
 		out.Header().Set("Content-Type", "application/json")
-		_, _ = fmt.Fprintf(out, `{"jsonrpc":"2.0","id":%s,%s}`, request.Get("id").Raw, response)
+		_, _ = fmt.Fprintf(out, `{"jsonrpc":"2.0","id":%s,%s}`, rpc.Get("id").Raw, response)
+	}
+}
+
+// recordHarm notes a message whose response is lost, late or inconclusive. If the operator hangs up early, that is its
+// own doing.
+func (a *agent) recordHarm(r request, status int, response string, lost loss) {
+	timeout := min(cmp.Or(a.limits.AttemptTimeout.Duration, defaultAttemptTimeout), gracePeriod)
+	isLate := a.neverResponds || time.Since(r.at) > timeout-time.Second
+	isLost := lost == requestLost || lost == responseLost
+	isInconclusive := status >= http.StatusInternalServerError || gjson.Get("{"+response+"}", "error.code").Int() == codeInternal
+	isHarmed := isLate || isLost || isInconclusive
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if isHarmed && r.method == "SendMessage" {
+		a.harmed = append(a.harmed, r)
 	}
 }
 

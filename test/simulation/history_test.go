@@ -35,9 +35,11 @@ const (
 	promiseStop     promise = "P12, nothing begins that a user has stopped"
 	promiseContext  promise = "the messages of a context are serialized"
 	promiseLimit    promise = "maxActiveTasks holds"
-	promiseBusy     promise = "no job is queued below the task limit"
+	promiseBusy     promise = "no job is queued below the task limit, or behind one that needs a user"
 	promisePrompt   promise = "a result shows soon after its task ends"
 	promiseUnknown  promise = "a user is asked only if necessary"
+	promiseHarmless promise = "the operator's own behavior makes no message Unknown"
+	promiseRate     promise = "a declared rate limit holds"
 	promiseSchedule promise = "a schedule follows its concurrencyPolicy, and goes on"
 	promiseValid    promise = "the API server accepts what the manager writes"
 	promiseScenario promise = "the scenario's expectation"
@@ -61,7 +63,10 @@ type history struct {
 	agents   []*agent
 	tasks    []*task
 	arrivals []arrival
+	harmed   []request
 	invalid  []string
+	// lifetimes has the managers by their names.
+	lifetimes map[string]lifetime
 
 	violations []violation
 }
@@ -76,6 +81,7 @@ func (w *world) readHistory() *history {
 	w.api.mu.Lock()
 	h := &history{faults: w.readFaults(), start: w.start, end: time.Now(), versions: w.api.history, agents: w.agents, invalid: w.api.invalid}
 	w.api.mu.Unlock()
+	h.lifetimes = w.readLifetimes()
 	byUID := map[types.UID]*job{}
 	for _, v := range h.versions {
 		if v.delegation == nil {
@@ -91,6 +97,7 @@ func (w *world) readHistory() *history {
 		h.tasks = append(h.tasks, a.listTasks(func(*task) bool { return true })...)
 		a.mu.Lock()
 		h.arrivals = append(h.arrivals, a.arrivals...)
+		h.harmed = append(h.harmed, a.harmed...)
 		a.mu.Unlock()
 	}
 	return h

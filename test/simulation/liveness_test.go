@@ -170,12 +170,21 @@ func (h *history) checkCapacityIsUsed(a *agent) {
 	}
 }
 
-// countsAgainstLimit reports whether an unfinished job may have a task that works, as far as the operator knows.
+// countsAgainstLimit reports whether an unfinished job may have a task that works, as far as the operator knows, and
+// needs no user.
 func countsAgainstLimit(d *v1alpha1.Delegation) bool {
+	if needsAttention(d) {
+		return false
+	}
 	if s := &d.Status; s.TaskID != "" {
 		return !s.State.Terminal() && s.OpenQuestion() == nil && !isUnstored(d)
 	}
 	return readAttempt(d) > 0 && d.Status.Reason() != v1alpha1.ReasonQueued
+}
+
+// needsAttention reports whether a job is stalled by a problem of its own, rather than one of the whole agent.
+func needsAttention(d *v1alpha1.Delegation) bool {
+	return d.Status.Phase == v1alpha1.PhaseUnknown || d.Status.Reason() == v1alpha1.ReasonAgentError
 }
 
 // checkSchedulesContinue checks that each schedule had recently created a run when the on-call user suspended it.

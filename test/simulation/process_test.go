@@ -51,6 +51,28 @@ type process struct {
 	sigterm context.CancelFunc
 	// started is closed when the manager has filled its caches, or has ended.
 	started chan struct{}
+	// lifetime is guarded by the world's mutex.
+	lifetime lifetime
+}
+
+// lifetime is when a process ran. A time is zero if the event hasn't happened.
+type lifetime struct{ began, ended, crashed time.Time }
+
+func (p *process) recordTime(event *time.Time) {
+	p.w.mu.Lock()
+	defer p.w.mu.Unlock()
+	*event = time.Now()
+}
+
+func (w *world) readLifetimes() map[string]lifetime {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	lifetimes := map[string]lifetime{}
+	for _, p := range w.processes {
+		lifetimes[p.name] = p.lifetime
+	}
+	return lifetimes
 }
 
 // startManager starts a manager with a bucket, and otherwise the default flags.
@@ -60,7 +82,7 @@ func (w *world) startManager() *process { return w.startProcess(false) }
 func (w *world) startReplica() *process { return w.startProcess(true) }
 
 func (w *world) startProcess(electsLeader bool) *process {
-	p := &process{w: w, electsLeader: electsLeader, started: make(chan struct{})}
+	p := &process{w: w, electsLeader: electsLeader, started: make(chan struct{}), lifetime: lifetime{began: time.Now()}}
 	p.alive, p.end = context.WithCancel(context.Background())
 	p.running, p.sigterm = context.WithCancel(p.alive)
 	w.mu.Lock()
@@ -72,6 +94,7 @@ func (w *world) startProcess(electsLeader bool) *process {
 	w.managers.Go(func() {
 		defer p.end()
 		err := p.run()
+		p.recordTime(&p.lifetime.ended)
 		if p.alive.Err() == nil {
 			w.log(p.name, "exits with the error %v", err)
 		}
@@ -171,6 +194,7 @@ func (p *process) kill() {
 func (p *process) crash() {
 	if p.alive.Err() == nil {
 		p.w.log(p.name, "crashes")
+		p.recordTime(&p.lifetime.crashed)
 		p.kill()
 	}
 }

@@ -35,10 +35,11 @@ func TestRandomSchedules(t *testing.T) {
 // stormTime is how long faults may begin, and users may start work.
 const stormTime = 3 * time.Minute
 
-// inventSchedule lets up to three teams work with up to two agents, while things go wrong.
+// inventSchedule lets up to three teams work with up to two agents, on an ordinary day or while things go wrong.
 func inventSchedule(w *world) {
 	d := w.newDice("schedule")
-	hasStorm := d.chance(60) // a restart reconciles everything, and so hides a lost wake-up
+	isOrdinaryDay := d.chance(30)
+	hasStorm := !isOrdinaryDay && d.chance(60)
 	w.changeFaults(func(f *faults) { f.maxWatchLag = pick(d, 20*time.Millisecond, 20*time.Millisecond, 2*time.Second) })
 	agents := []*agent{w.startAgent(platform, "shared", inventTraits(d))}
 	if d.chance(25) {
@@ -46,11 +47,16 @@ func inventSchedule(w *world) {
 	}
 	for _, a := range agents {
 		w.after(pick(d, 0, 0, d.between(0, time.Minute)), func() { a.register() })
-		w.planIncidents(w.newDice("incidents", a.key), a)
+		if !isOrdinaryDay {
+			w.planIncidents(w.newDice("incidents", a.key), a)
+		}
 	}
-	if hasStorm {
+	switch {
+	case hasStorm:
 		w.planStorm(w.newDice("storm"), agents)
-	} else {
+	case isOrdinaryDay:
+		w.planRestarts(w.newDice("restarts"))
+	default: // a restart reconciles everything, and so hides a lost wake-up
 		w.startManager()
 	}
 	for i := range 1 + d.IntN(3) {
@@ -62,6 +68,9 @@ func inventSchedule(w *world) {
 		w.after(start-time.Minute, func() { pick(t.dice, habits...)(t) })
 	}
 	time.Sleep(stormTime)
+	if d.chance(25) {
+		time.Sleep(10 * time.Minute) // the on-call user comes late, so a job that needs attention has time to block others
+	}
 }
 
 // after lets somebody act after a delay.
@@ -73,13 +82,40 @@ func (w *world) after(delay time.Duration, act func()) {
 }
 
 func inventTraits(d dice) traits {
-	return traits{
-		deduplicates: d.chance(30), cantCancel: d.chance(30), reportsLostAsInternal: d.chance(20), hasSessions: d.chance(25),
-		lookup: pick(d, v1alpha1.LookupBestEffort, v1alpha1.LookupBestEffort, v1alpha1.LookupAuthoritative, v1alpha1.LookupNone),
-		limits: v1alpha1.Delivery{
-			MaxActiveTasks: pick[int32](d, 0, 0, 1, 2), MaxInFlight: pick[int32](d, 0, 0, 1), RequestsPerSecond: pick[int32](d, 0, 0, 0, 1),
-		},
+	t := traits{
+		blocks:                d.chance(50),
+		deduplicates:          d.chance(30),
+		cantCancel:            d.chance(30),
+		reportsLostAsInternal: d.chance(20),
+		hasSessions:           d.chance(25),
+		lookup:                pick(d, v1alpha1.LookupBestEffort, v1alpha1.LookupBestEffort, v1alpha1.LookupAuthoritative, v1alpha1.LookupNone),
+		limits:                v1alpha1.Delivery{MaxActiveTasks: pick[int32](d, 0, 0, 1, 2), MaxInFlight: pick[int32](d, 0, 0, 1)},
 	}
+	t.storesLate = t.blocks && d.chance(40)
+
+	if d.chance(35) {
+		t.rateLimit = rateLimit{perMinute: 60, evenlySpaced: d.chance(50)}
+		t.limits.RequestsPerSecond = 1
+	}
+	return t
+}
+
+// planRestarts starts a manager, and plans its upgrades. With leader election, a pause of the API server may then keep
+// the leader from renewing its Lease.
+func (w *world) planRestarts(d dice) {
+	electsLeader := d.chance(25)
+	w.startProcess(electsLeader)
+
+	w.users.Go(func() {
+		for range 1 + d.IntN(2) {
+			time.Sleep(d.between(10*time.Second, stormTime))
+			w.restartManager()
+		}
+		if electsLeader && d.chance(50) {
+			time.Sleep(d.between(10*time.Second, time.Minute))
+			w.pauseAPIServer(20 * time.Second)
+		}
+	})
 }
 
 // planIncidents plans the trouble that must delay no other work.
@@ -153,8 +189,13 @@ var habits = []func(team){
 }
 
 func (t team) inventScript(name string) script {
+	longest := pick(t.dice, time.Second, 10*time.Second, time.Minute)
+	if t.agent.blocks && t.chance(40) {
+		longest = defaultAttemptTimeout - 10*time.Second
+	}
+
 	return script{
-		Name: t.name + name, Work: t.between(time.Millisecond, pick(t.dice, time.Second, 10*time.Second, time.Minute)),
+		Name: t.name + name, Work: t.between(time.Millisecond, longest),
 		Questions: pick(t.dice, 0, 0, 0, 1), Failures: pick(t.dice, 0, 0, 0, 1), HasLargeResult: t.chance(30),
 	}
 }

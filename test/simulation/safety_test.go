@@ -21,6 +21,9 @@ func (h *history) checkSafety() {
 		h.violate(promiseValid, "%s", refusal)
 	}
 	h.checkArrivals()
+	for _, a := range h.agents {
+		h.checkRate(a)
+	}
 	for i, t := range h.tasks {
 		h.checkNewTask(t, h.tasks[:i])
 		h.checkReplies(t)
@@ -29,6 +32,7 @@ func (h *history) checkSafety() {
 		for _, attempt := range j.listAttempts() {
 			h.checkAttempt(j, attempt)
 		}
+		h.checkUnknown(j)
 		h.checkBatch(j)
 		h.checkEnd(j)
 		h.checkRun(j)
@@ -52,6 +56,52 @@ func (h *history) checkArrivals() {
 			h.violate(promiseUnknown, "%s is sent at %s to a gateway that has responded with 503 since %s", j, h.when(a.at), h.when(a.downSince))
 		}
 	}
+}
+
+// checkUnknown checks that a message became Unknown only after an outside fault had touched it: one on its way to the
+// agent and back, or the crash of a manager that had made an attempt.
+func (h *history) checkUnknown(j *job) {
+	unknown := j.findFirst(func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseUnknown })
+	if unknown == nil {
+		return
+	}
+
+	wasHarmed := slices.ContainsFunc(h.harmed, func(r request) bool {
+		return r.subject() == unknown.delegation.Status.Delivery.MessageID && r.at.Before(unknown.at)
+	})
+	hasLostSender := slices.ContainsFunc(j.listAttempts(), func(attempt *version) bool {
+		crashed := h.lifetimes[attempt.by.name].crashed
+		return !crashed.IsZero() && crashed.Before(unknown.at)
+	})
+	if !wasHarmed && !hasLostSender {
+		h.violate(promiseHarmless, "%s is %s at %s", j, describe(unknown.delegation), h.when(unknown.at))
+	}
+}
+
+// checkRate checks that a gateway has refused no request if the RemoteAgent declares its limit. Each manager counts only
+// its own requests, so the check leaves out a request that shares the gateway's window with another manager.
+func (h *history) checkRate(a *agent) {
+	if declared := a.limits.RequestsPerSecond * 60; declared == 0 || declared > a.rateLimit.perMinute {
+		return
+	}
+
+	_, throttled := a.listRequests()
+	for _, r := range throttled {
+		if h.countManagers(r.at.Add(-a.rateLimit.window()), r.at) == 1 {
+			h.violate(promiseRate, "%s refuses %s at %s, and %d requests in all", a.key, r.method, h.when(r.at), len(throttled))
+			return
+		}
+	}
+}
+
+// countManagers counts the managers that ran during an interval.
+func (h *history) countManagers(from, to time.Time) (count int) {
+	for _, l := range h.lifetimes {
+		if l.began.Before(to) && (l.ended.IsZero() || l.ended.After(from)) {
+			count++
+		}
+	}
+	return count
 }
 
 // checkNewTask compares a task with those that began before it.

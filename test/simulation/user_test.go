@@ -205,7 +205,8 @@ func (w *world) mustAwait(namespace, name string, reason v1alpha1.Reason) {
 
 const (
 	// endsWithin is how long all work may take to end when the faults have stopped and a user is on call.
-	endsWithin = 20 * time.Minute
+	// Thirty tasks of several minutes each may have to run one after the other.
+	endsWithin = 2 * time.Hour
 	// schedulesRunFor is how long the on-call user lets the schedules run.
 	schedulesRunFor = 8 * time.Minute
 	// The on-call user makes a round every roundInterval, and waits for patience before a second command for one object.
