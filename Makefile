@@ -210,6 +210,10 @@ BENCH_FLAGS ?=
 bench: control-plane build ## Measure throughput, latency, and the writes and reconciles per Delegation.
 	go run ./test/performance $(BENCH_FLAGS) throughput
 
+.PHONY: bench-agents
+bench-agents: control-plane build ## Measure a batch at a blocking, rate-limited agent across a rolling restart, against a plain client.
+	go run ./test/performance $(BENCH_FLAGS) agents
+
 .PHONY: bench-crowd
 bench-crowd: control-plane build ## Measure the delays of messages and results while another namespace keeps the manager busy.
 	go run ./test/performance $(BENCH_FLAGS) crowd

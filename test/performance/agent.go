@@ -61,6 +61,12 @@ type taskStatus struct {
 	Message   object             `json:"message,omitempty"`
 }
 
+type rpcRequest struct {
+	ID     json.RawMessage
+	Method string
+	Params params
+}
+
 // params has the parameters of SendMessage, GetTask and ListTasks.
 type params struct {
 	Message struct {
@@ -72,11 +78,7 @@ type params struct {
 }
 
 func (a *agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	var call struct {
-		ID     json.RawMessage
-		Method string
-		Params params
-	}
+	var call rpcRequest
 	_ = json.NewDecoder(r.Body).Decode(&call) // a request for the card has no body
 	name, _, isMessage := strings.Cut(call.Params.Message.Parts[0].Text, " ")
 	if _, isRetry := a.failed.Load(name); isMessage && !isRetry {

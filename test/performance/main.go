@@ -18,6 +18,7 @@ import (
 
 var benchmarks = map[string]func(*lab){
 	"throughput": (*lab).measureThroughput,
+	"agents":     (*lab).measureAgents,
 	"crowd":      (*lab).measureCrowd,
 	"scale":      (*lab).measureScale,
 	"steady":     (*lab).measureSteady,
@@ -45,7 +46,8 @@ func main() {
 	flag.Parse()
 	measure := benchmarks[flag.Arg(0)]
 	if measure == nil || flag.NArg() > 1 || o.size <= 0 || o.rounds <= 0 {
-		log.Fatal("usage: bench [FLAGS] throughput|crowd|scale|steady|limit|proxy; -size and -rounds must be above 0")
+		log.Fatal("usage: bench [FLAGS] throughput|agents|crowd|scale|steady|limit|proxy; " +
+			"-size and -rounds must be above 0")
 	}
 	// A benchmark runs as a test, so that the tests' harness starts its programs and cleans up after a failure.
 	testing.Main(nil, []testing.InternalTest{{Name: flag.Arg(0), F: func(t *testing.T) {

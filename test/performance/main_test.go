@@ -14,7 +14,7 @@ import (
 )
 
 func TestBenchmarksReportResultsAtTinySize(t *testing.T) {
-	for name, rows := range map[string]int{"throughput": 13, "crowd": 8, "scale": 6, "steady": 6, "proxy": 4} {
+	for name, rows := range map[string]int{"throughput": 13, "agents": 7, "crowd": 8, "scale": 6, "steady": 6, "proxy": 4} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, options{size: 0.003, rounds: 1, against: testenv.Binary(t, "manager")})
 			benchmarks[name](l)
