@@ -286,7 +286,7 @@ type competitor struct {
 }
 
 func (o *competitor) trySlot(messageBytes int) bool {
-	return o.permits.trySlot(&o.Agent, fair.ForMessage, messageBytes)
+	return o.permits.trySlot(&o.Agent, flowcontrol.Slot{Class: flowcontrol.JobSend, Priority: fair.ForMessage, MessageBytes: messageBytes})
 }
 
 func TestWrittenMessageHoldsNoMemoryWhileTheAgentHangs(t *testing.T) {

@@ -45,7 +45,12 @@ func (m *builtMessage) isLarge() bool {
 // buildMessage builds the message from its current inputs. If they have a problem that the user must see, it passes
 // that problem to the next decision.
 func (r *Reconciler) buildMessage(ctx context.Context, rc *reconciliation, step outbox.BuildMessage) error {
-	if err := rc.acquireSlot(fair.ForMessage, r.estimateMessageBytes(rc.delegation), step.Until); err != nil {
+	slot := flowcontrol.Slot{
+		Class:        rc.slotClass(step.ForSend),
+		Priority:     fair.ForMessage,
+		MessageBytes: r.estimateMessageBytes(rc.delegation),
+	}
+	if err := rc.acquireSlot(slot, step.Until); err != nil {
 		return err
 	}
 

@@ -110,8 +110,8 @@ func (*noSlotError) Error() string { return "the agent has no free call slot" }
 
 // acquireSlot takes a call slot, together with the memory for a message. If none is free, it queues the Delegation and
 // returns a *noSlotError.
-func (rc *reconciliation) acquireSlot(priority fair.Priority, messageBytes int, until time.Time) error {
-	rc.permits.queuedForSlot = !rc.permits.trySlot(&rc.agent, priority, messageBytes)
+func (rc *reconciliation) acquireSlot(slot flowcontrol.Slot, until time.Time) error {
+	rc.permits.queuedForSlot = !rc.permits.trySlot(&rc.agent, slot)
 	if rc.permits.queuedForSlot {
 		return &noSlotError{until: until}
 	}
@@ -122,16 +122,35 @@ func (rc *reconciliation) acquireSlot(priority fair.Priority, messageBytes int, 
 	return nil
 }
 
-func (p *permits) trySlot(agent *agentpool.Agent, priority fair.Priority, messageBytes int) bool {
-	return p.budgets.TryAcquireSlot(p.holder, flowcontrol.Slot{
-		Agent:        agent.UID,
-		MaxInFlight:  agent.MaxInFlight,
-		Priority:     priority,
-		MessageBytes: messageBytes,
-	})
+func (p *permits) trySlot(agent *agentpool.Agent, slot flowcontrol.Slot) bool {
+	slot.Agent = agent.UID
+	slot.MaxInFlight = agent.MaxInFlight
+
+	return p.budgets.TryAcquireSlot(p.holder, slot)
 }
 
-// shrinkSlot returns the slot's memory beyond the given size. It may be called from any goroutine.
+// slotFor returns the slot that a call needs. The memory of a message that is already built stays reserved.
+func (rc *reconciliation) slotFor(call outbox.Call, priority fair.Priority) flowcontrol.Slot {
+	slot := flowcontrol.Slot{Class: rc.slotClass(call.ForSend), Priority: priority}
+	if rc.message != nil && rc.message.request != nil {
+		slot.MessageBytes = rc.message.bytes
+	}
+
+	return slot
+}
+
+func (rc *reconciliation) slotClass(forSend bool) flowcontrol.SlotClass {
+	switch {
+	case !forSend:
+		return flowcontrol.ShortCall
+	case rc.delegation.Spec.Continues != nil:
+		return flowcontrol.ReplySend
+	default:
+		return flowcontrol.JobSend
+	}
+}
+
+// shrinkSlot returns the slot's memory beyond the given size.
 func (p *permits) shrinkSlot(messageBytes int) {
 	p.budgets.ShrinkSlot(p.holder, messageBytes)
 }
@@ -152,7 +171,7 @@ func (rc *reconciliation) acquireForCall(call outbox.Call) error {
 	p := &rc.permits
 	priority := callPriority(rc.delegation, call.Operation)
 
-	if err := rc.acquireSlot(priority, 0, call.Until); err != nil {
+	if err := rc.acquireSlot(rc.slotFor(call, priority), call.Until); err != nil {
 		return err
 	}
 	if rc.managerCtx.Err() != nil {
@@ -196,7 +215,7 @@ func (rc *reconciliation) withWritePermit(ctx context.Context, write func() erro
 
 // withSpareSlot makes an optional call, but only if the agent has a free slot.
 func (rc *reconciliation) withSpareSlot(ctx context.Context, call func(context.Context)) {
-	acquired := rc.permits.trySlot(&rc.agent, fair.ForPoll, 0)
+	acquired := rc.permits.trySlot(&rc.agent, flowcontrol.Slot{Class: flowcontrol.ShortCall, Priority: fair.ForPoll})
 	defer rc.permits.budgets.ReleaseSlot(rc.name)
 	if !acquired {
 		return

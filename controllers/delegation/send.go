@@ -104,7 +104,13 @@ func (r *Reconciler) transmit(
 	if rc.message.isLarge() {
 		// An agent that hangs must not pin memory that other messages need.
 		rc.message.request = nil
-		sendOptions.OnWritten = func() { rc.permits.shrinkSlot(0) }
+		inlineBytes := cache.InlineBytes(&d.Spec.Message)
+		sendOptions.OnWritten = func() { r.Budgets.ReleaseMessage(rc.name, inlineBytes) }
+	}
+	if rc.state.calls.HasPayload() {
+		// The same goes for the poll that has verified a reply's question.
+		rc.state.calls.DropSnapshots()
+		rc.permits.releaseResponseMemory()
 	}
 
 	spanCtx, endSpan := r.Tracer.Call(ctx, d, wire.SendMessage, call.Attempt.Number)

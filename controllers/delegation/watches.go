@@ -36,7 +36,8 @@ import (
 
 // This file defines which events trigger a reconcile of which Delegation.
 
-// workerCount is high because a worker blocks while it calls an agent or waits for an admission webhook.
+// workerCount is high because a worker blocks while it calls an agent or waits for an admission webhook. The
+// limits for call slots in package flowcontrol are fractions of it.
 const workerCount = 1000
 
 type workQueue = workqueue.TypedRateLimitingInterface[reconcile.Request]

@@ -22,6 +22,8 @@ import (
 
 // updateDelegation performs an Update step.
 func (r *Reconciler) updateDelegation(ctx context.Context, rc *reconciliation, update outbox.Update) error {
+	rc.releaseSlot() // other Delegations can call the agent during the write
+
 	if err := r.auditUpdate(ctx, rc, update); err != nil {
 		return err
 	}
@@ -57,6 +59,10 @@ func (r *Reconciler) updateDelegation(ctx context.Context, rc *reconciliation, u
 
 // updateJob performs an UpdateJob step, in which a reply writes its claim or its response to the status of its job.
 func (r *Reconciler) updateJob(ctx context.Context, rc *reconciliation, step outbox.UpdateJob) error {
+	if !step.ForSend {
+		rc.releaseSlot()
+	}
+
 	job, err := r.applyUpdate(ctx, rc, step.Job, step.Update)
 	if err != nil {
 		return err
@@ -73,8 +79,6 @@ func (r *Reconciler) updateJob(ctx context.Context, rc *reconciliation, step out
 func (r *Reconciler) applyUpdate(
 	ctx context.Context, rc *reconciliation, old *v1alpha1.Delegation, update outbox.Update,
 ) (*v1alpha1.Delegation, error) {
-	rc.releaseSlot() // other Delegations can call the agent during the write
-
 	d := old.DeepCopy()
 	d.Status = update.Status
 

@@ -23,19 +23,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 )
 
-// FreeMessageBytes is the size of the largest message that counts against no memory budget. Such a message never waits
-// for the large messages of other namespaces.
-const FreeMessageBytes = 32 << 10
-
 const (
-	// maxCallsPerNamespace keeps unresponsive agents from occupying all workers.
-	maxCallsPerNamespace = 200
-
-	// These bound the messages that are being built or sent. Encoding takes several times the size of a message.
-	maxMessageBytesPerNamespace = 12 << 20
-	maxMessageBytesPerAgent     = 16 << 20
-	maxMessageBytes             = 32 << 20
-
 	// maxWritesPerNamespace keeps one namespace's writes from queueing up in the API server, ahead of the writes and
 	// watch events of other namespaces.
 	maxWritesPerNamespace = 16
@@ -62,60 +50,6 @@ type Budgets struct {
 }
 
 type request = fair.Request[types.NamespacedName]
-
-// Slot describes the permit for one concurrent call to an agent.
-type Slot struct {
-	// Agent is the UID of the RemoteAgent.
-	Agent types.UID
-	// MaxInFlight is the agent's number of slots.
-	MaxInFlight int
-	Priority    fair.Priority
-	// MessageBytes is the memory to reserve for a message, or zero for a call without one.
-	MessageBytes int
-}
-
-// TryAcquireSlot reports whether the Delegation may call the agent now. If not, the Delegation is queued, and is woken
-// when it has the slot.
-func (b *Budgets) TryAcquireSlot(name types.NamespacedName, slot Slot) bool {
-	return b.slots.TryAcquire(request{
-		Holder:    name,
-		Namespace: name.Namespace,
-		Priority:  slot.Priority,
-		Bytes:     chargedBytes(slot.MessageBytes),
-		Limits: []fair.Limit{
-			{Scope: slot.Agent, Permits: slot.MaxInFlight, Bytes: maxMessageBytesPerAgent},
-			{Scope: name.Namespace, Permits: maxCallsPerNamespace, Bytes: maxMessageBytesPerNamespace},
-			{Permits: fair.Unlimited, Bytes: maxMessageBytes},
-		},
-		Wake: func() { b.Wake(name) },
-	})
-}
-
-// ShrinkSlot reduces the memory that is reserved with a Delegation's slot.
-func (b *Budgets) ShrinkSlot(name types.NamespacedName, messageBytes int) {
-	b.slots.Shrink(name, chargedBytes(messageBytes))
-}
-
-// ReleaseSlot frees a Delegation's slot, or removes the Delegation from the queue.
-func (b *Budgets) ReleaseSlot(name types.NamespacedName) {
-	b.slots.Release(name)
-}
-
-// QueuedCalls returns how many calls to an agent are waiting for a slot.
-func (b *Budgets) QueuedCalls(agent types.UID) int {
-	_, waiting := b.slots.Count(agent)
-	return waiting
-}
-
-// chargedBytes returns how much of a message counts against the budgets. The largest message must fit into an unused
-// share, or it would wait forever.
-func chargedBytes(messageBytes int) int {
-	if messageBytes <= FreeMessageBytes {
-		return 0
-	}
-
-	return min(messageBytes, maxMessageBytesPerNamespace)
-}
 
 // AcquireWrite blocks until the Delegation may write to the API server. It fails after 30 seconds, or when ctx ends.
 func (b *Budgets) AcquireWrite(ctx context.Context, name types.NamespacedName, priority fair.Priority) error {

@@ -24,7 +24,7 @@ func (dec replyDecision) requireClaim() Step {
 	status := job.Status.DeepCopy()
 	status.LatestQuestion().Reply = dec.newClaim()
 
-	return UpdateJob{Job: job, Update: Update{Status: *status}}
+	return UpdateJob{Job: job, Update: Update{Status: *status}, ForSend: true}
 }
 
 // newClaim returns the reply's entry for the job's status.questions. HasMore is set if the preview omits metadata or

@@ -28,6 +28,7 @@ func (dec *decision) sendCall() Call {
 		Resolution:       dec.status.Delivery.Resolution,
 		Envelope:         dec.envelope,
 		Timeout:          dec.Agent.AttemptTimeout,
+		ForSend:          true,
 		NeedsHistory:     dec.mayGetEarlierTask(),
 		NeedsFreeContext: dec.needsFreeContext(),
 		Until:            dec.latestSendTime(),

@@ -58,7 +58,7 @@ func (dec *decision) planSend(attempt attemptKind) Step {
 
 	if dec.Body.Released {
 		// The digests were enough for the gates, but the call needs the encoded request.
-		return BuildMessage{Until: dec.latestSendTime()}
+		return BuildMessage{ForSend: true, Until: dec.latestSendTime()}
 	}
 
 	return dec.sendCall()
@@ -82,7 +82,7 @@ func gates() []gate {
 
 		// Does the agent already have it? It may after a rebuild from Git, and then none of the remaining gates matter.
 		// A gate that rejects a message because of its targets or its inputs therefore belongs below these two.
-		{unsentAttempts, (*decision).requireLookups},
+		{unsentAttempts, inSendSlot((*decision).requireLookups)},
 		{resendAttempt, (*decision).requireLookupBeforeResend},
 
 		// Is the message ready? From here on, a reply always has a job: requireOpenQuestion checks that, and a reply
@@ -93,7 +93,7 @@ func gates() []gate {
 		{allAttempts, forJobs(jobDecision.requireAgentNotSuspended)},
 		{laterAttempts, (*decision).requireBackoffElapsed},
 		{startingAttempts, forJobs(jobDecision.requireNoOutage)},
-		{allAttempts, (*decision).requireBody},
+		{allAttempts, inSendSlot((*decision).requireBody)},
 
 		// Does anything else have to go first?
 		{replayAttempt, forReplies(replyDecision.requireNoOtherClaim)},
@@ -126,6 +126,22 @@ func forReplies(check func(replyDecision) Step) func(*decision) Step {
 			return check(reply)
 		}
 		return nil
+	}
+}
+
+// inSendSlot makes the call or the build that a check asks for wait until the message has a slot to be sent in.
+func inSendSlot(check func(*decision) Step) func(*decision) Step {
+	return func(dec *decision) Step {
+		switch step := check(dec).(type) {
+		case Call:
+			step.ForSend = true
+			return step
+		case BuildMessage:
+			step.ForSend = true
+			return step
+		default:
+			return step
+		}
 	}
 }
 

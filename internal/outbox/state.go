@@ -110,6 +110,8 @@ type Step interface{ isStep() }
 // BuildMessage asks the caller to read the inputs of the message, and to call Next again with State.Body. Next asks as
 // late as possible, because a message can use a lot of memory.
 type BuildMessage struct {
+	// ForSend is true if the message is built in order to send it. See Call.ForSend.
+	ForSend bool
 	// Until is when to stop waiting for a slot and call Next again. Zero means no limit.
 	Until time.Time
 }
@@ -140,6 +142,9 @@ type Call struct {
 	// Timeout limits the duration of SendMessage.
 	Timeout time.Duration
 
+	// ForSend is true if the call is SendMessage or leads up to it. The caller acquires the slot for the send first, and
+	// keeps it for the steps that follow, so that their results are still current when the message is sent.
+	ForSend bool
 	// NeedsHistory is true if SendMessage may return the task of an earlier Delegation. If the returned task has no
 	// history, the caller fetches it with GetTask.
 	NeedsHistory bool
@@ -184,6 +189,8 @@ type UpdateJob struct {
 	Job *v1alpha1.Delegation
 	// Update is the change to the job.
 	Update Update
+	// ForSend is true for a claim, during which the caller keeps the slot for the send. See Call.ForSend.
+	ForSend bool
 }
 
 // BeginRetry asks the caller to replace the journal, which starts the next retry.

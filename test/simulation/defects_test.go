@@ -45,7 +45,7 @@ var plantedDefects = []defects.Defect{
 		Name:      "a call's slot wakes nobody",
 		File:      "../../internal/flowcontrol/fair/queue.go",
 		Function:  "TryAcquire",
-		Statement: "if len(r.Limits) == 3 && r.Wake != nil { r.Wake = func() {} }",
+		Statement: "if len(r.Limits) > 3 && r.Wake != nil { r.Wake = func() {} }",
 	},
 	{
 		Name:      "polls begin at the longest interval",

@@ -35,7 +35,7 @@ const (
 // maxOvertakes is how many more urgent requests may overtake the next request of a priority. It prevents starvation.
 const maxOvertakes = 4
 
-// Unlimited is a value of Limit.Permits that is never reached.
+// Unlimited is a value of Limit.Permits or Limit.Bytes that is never reached.
 const Unlimited = math.MaxInt
 
 // Limit bounds the permits that count against one scope. If requests disagree on a limit, the latest one applies.
@@ -147,6 +147,10 @@ func (q *Queue[H]) Assign(r Request[H]) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
+	q.assign(r)
+}
+
+func (q *Queue[H]) assign(r Request[H]) {
 	e := q.newEntry(r)
 	e.granted = true
 	q.replace(e)
@@ -163,6 +167,30 @@ func (q *Queue[H]) Shrink(holder H, bytes int) {
 		e.resize(bytes)
 		q.grant(nil)
 	}
+}
+
+// Narrow stops counting a permit against the scopes for which keep returns false.
+func (q *Queue[H]) Narrow(holder H, keep func(scope any) bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	old := q.entries[holder]
+	if old == nil || !old.granted {
+		return
+	}
+
+	r := old.Request
+	r.Limits = slices.DeleteFunc(slices.Clone(r.Limits), func(limit Limit) bool { return !keep(limit.Scope) })
+	q.assign(r)
+}
+
+// Holds reports whether the holder has a permit that counts against the scope.
+func (q *Queue[H]) Holds(holder H, scope any) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	e := q.entries[holder]
+	return e != nil && e.granted && slices.Contains(e.scopes, q.scopes[scope])
 }
 
 // Release removes the holder's permit or waiting request, if it has either.

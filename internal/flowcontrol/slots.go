@@ -1,0 +1,155 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package flowcontrol
+
+import (
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
+)
+
+// FreeMessageBytes is the size of the largest message that counts against no memory budget. Such a message never waits
+// for the large messages of other namespaces.
+const FreeMessageBytes = 32 << 10
+
+const (
+	// maxCallsPerNamespace keeps unresponsive agents from occupying all workers. It covers all classes.
+	maxCallsPerNamespace = 200
+
+	// These bound the messages that are being built or sent. Encoding takes several times the size of a message.
+	maxMessageBytesPerNamespace = 12 << 20
+	maxMessageBytesPerAgent     = 16 << 20
+	maxMessageBytes             = 32 << 20
+)
+
+// SlotClass separates the calls that must not queue behind each other. Many agents respond to a message only when the
+// work is done, so a send may occupy its slot for minutes.
+type SlotClass int
+
+const (
+	// ShortCall is the class of polls, lookups and cancel requests.
+	ShortCall SlotClass = iota
+	// JobSend is the class of the messages that start a task.
+	JobSend
+	// ReplySend is the class of the messages that answer a question.
+	ReplySend
+)
+
+// sendLimits bounds the open sends, each of which occupies a worker. Together they leave a fifth of
+// maxCallsPerNamespace, and a fifth of the Delegation controller's workers, to short calls.
+var sendLimits = map[SlotClass]struct{ perNamespace, total int }{
+	JobSend:   {perNamespace: 120, total: 600},
+	ReplySend: {perNamespace: 40, total: 200},
+}
+
+// classScope identifies the slots of one class at an agent, in a namespace, or everywhere if it names neither.
+type classScope struct {
+	class     SlotClass
+	agent     types.UID
+	namespace string
+}
+
+// Slot describes the permit for one concurrent call to an agent.
+type Slot struct {
+	// Agent is the UID of the RemoteAgent.
+	Agent types.UID
+	// MaxInFlight is the agent's number of slots in each class.
+	MaxInFlight int
+	Class       SlotClass
+	Priority    fair.Priority
+	// MessageBytes is the memory to reserve for a message, or zero for a call without one.
+	MessageBytes int
+}
+
+// TryAcquireSlot reports whether the Delegation may call the agent now. If not, the Delegation is queued, and is woken
+// when it has the slot.
+//
+// A Delegation that holds a send slot uses it for its short calls too. Otherwise it would have to queue again between
+// the checks that precede a message and the message itself.
+func (b *Budgets) TryAcquireSlot(name types.NamespacedName, slot Slot) bool {
+	bytes := chargedBytes(slot.MessageBytes)
+
+	if class, held := b.heldSendSlot(name); held {
+		if bytes == 0 {
+			return true
+		}
+		slot.Class = class
+	}
+
+	return b.slots.TryAcquire(request{
+		Holder:    name,
+		Namespace: name.Namespace,
+		Priority:  slot.Priority,
+		Bytes:     bytes,
+		Limits:    slot.limits(name.Namespace),
+		Wake:      func() { b.Wake(name) },
+	})
+}
+
+func (b *Budgets) heldSendSlot(name types.NamespacedName) (class SlotClass, held bool) {
+	for class := range sendLimits {
+		if b.slots.Holds(name, classScope{class: class}) {
+			return class, true
+		}
+	}
+
+	return ShortCall, false
+}
+
+func (s Slot) limits(namespace string) []fair.Limit {
+	limits := []fair.Limit{
+		{Scope: s.Agent, Permits: fair.Unlimited, Bytes: maxMessageBytesPerAgent},
+		{Scope: namespace, Permits: maxCallsPerNamespace, Bytes: maxMessageBytesPerNamespace},
+		{Permits: fair.Unlimited, Bytes: maxMessageBytes},
+		{Scope: classScope{class: s.Class, agent: s.Agent}, Permits: s.MaxInFlight, Bytes: fair.Unlimited},
+	}
+	if s.Class == ShortCall {
+		return limits
+	}
+
+	sends := sendLimits[s.Class]
+	inNamespace := classScope{class: s.Class, namespace: namespace}
+
+	return append(limits,
+		fair.Limit{Scope: inNamespace, Permits: sends.perNamespace, Bytes: maxMessageBytesPerNamespace},
+		fair.Limit{Scope: classScope{class: s.Class}, Permits: sends.total, Bytes: fair.Unlimited},
+	)
+}
+
+// ShrinkSlot reduces the memory that is reserved with a Delegation's slot.
+func (b *Budgets) ShrinkSlot(name types.NamespacedName, messageBytes int) {
+	b.slots.Shrink(name, chargedBytes(messageBytes))
+}
+
+// ReleaseMessage frees the memory of a message that has been written to the connection. The inline content stays in
+// memory with the Delegation. It keeps counting against the namespace's sends of the same class, so that waiting sends
+// can't use up workers.MaxBytesPerNamespace.
+func (b *Budgets) ReleaseMessage(name types.NamespacedName, inlineBytes int) {
+	b.ShrinkSlot(name, inlineBytes)
+	b.slots.Narrow(name, func(scope any) bool {
+		_, ofClass := scope.(classScope)
+		return ofClass
+	})
+}
+
+// ReleaseSlot frees a Delegation's slot, or removes the Delegation from the queue.
+func (b *Budgets) ReleaseSlot(name types.NamespacedName) {
+	b.slots.Release(name)
+}
+
+// QueuedCalls returns how many calls to an agent are waiting for a slot.
+func (b *Budgets) QueuedCalls(agent types.UID) int {
+	_, waiting := b.slots.Count(agent)
+	return waiting
+}
+
+// chargedBytes returns how much of a message counts against the budgets. The largest message must fit into an unused
+// share, or it would wait forever.
+func chargedBytes(messageBytes int) int {
+	if messageBytes <= FreeMessageBytes {
+		return 0
+	}
+
+	return min(messageBytes, maxMessageBytesPerNamespace)
+}

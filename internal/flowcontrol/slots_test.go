@@ -1,0 +1,66 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package flowcontrol
+
+import (
+	"fmt"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/workers"
+)
+
+// fillSlots starts calls that get no response until one has to queue, and returns how many it has started.
+func fillSlots(budgets *Budgets, namespace string, slot Slot) int {
+	budgets.Wake = func(types.NamespacedName) {}
+
+	for started := 0; ; started++ {
+		name := types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(slot, started)}
+		if !budgets.TryAcquireSlot(name, slot) {
+			return started
+		}
+		if slot.MessageBytes > 0 {
+			budgets.ReleaseMessage(name, slot.MessageBytes)
+		}
+	}
+}
+
+func TestWaitingSendsLeaveRoomForOtherClasses(t *testing.T) {
+	for _, s := range []struct {
+		name                    string
+		maxInFlight, namespaces int
+		want                    [3]int
+	}{
+		{"at an agent", 16, 2, [3]int{16, 16, 16}},
+		{"in a namespace", 1000, 1, [3]int{120, 40, 40}},
+		{"in the manager", 1000, 10, [3]int{600, 200, 1000}},
+	} {
+		t.Run(s.name, func(t *testing.T) {
+			var budgets Budgets
+			var got [3]int
+			for i, class := range []SlotClass{JobSend, ReplySend, ShortCall} {
+				for namespace := range s.namespaces {
+					got[i] += fillSlots(&budgets, fmt.Sprint(namespace), Slot{Agent: "finance", MaxInFlight: s.maxInFlight, Class: class})
+				}
+			}
+
+			if got != s.want {
+				t.Errorf("jobs, replies and short calls got %v slots, want %v", got, s.want)
+			}
+		})
+	}
+}
+
+func TestLargeWaitingSendsLeaveMemoryForOtherReconciles(t *testing.T) {
+	var budgets Budgets
+	slot := Slot{Agent: "finance", MaxInFlight: 1000, Class: JobSend, MessageBytes: 1 << 20}
+
+	for _, namespace := range []string{"books", "travel", "sales", "legal"} {
+		bytes := fillSlots(&budgets, namespace, slot) * slot.MessageBytes
+		if bytes != maxMessageBytesPerNamespace || bytes >= workers.MaxBytesPerNamespace {
+			t.Errorf("the sends of %s hold %d bytes, want %d", namespace, bytes, maxMessageBytesPerNamespace)
+		}
+	}
+}
