@@ -39,7 +39,8 @@ type DelegationStatus struct {
 	// +listMapKey=type
 	// +kubebuilder:validation:MaxItems=32
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
-	// startTime is when the operator learned that the agent has the message.
+	// startTime is when the last attempt to send the message began, or when a lookup found the task if no attempt can
+	// have started it. It is set once the agent is known to have the message.
 	// +optional
 	StartTime *metav1.Time `json:"startTime,omitempty"`
 	// completionTime is when the Delegation finished.

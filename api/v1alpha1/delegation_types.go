@@ -185,7 +185,8 @@ type JobSpec struct {
 	Suspend bool `json:"suspend,omitempty"`
 	// activeDeadlineSeconds limits how long each task may run, counted from status.startTime. The operator then cancels
 	// the task. The Delegation is Failed when the agent has canceled the task, or if it still runs a minute later.
-	// spec.retry doesn't apply to that failure.
+	// spec.retry doesn't apply to that failure. The wait for the agent's response counts, but until the agent responds,
+	// the task can be canceled only if the agent lists it.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=315360000

@@ -71,7 +71,7 @@ const (
 	ReasonQueued Reason = "Queued"
 	// ReasonRetrying means that the task has failed and a retry is scheduled or has just started.
 	ReasonRetrying Reason = "Retrying"
-	// ReasonCanceling means that the operator has asked the agent to cancel the task.
+	// ReasonCanceling means that the operator has asked the agent to cancel the task, or will once it knows the id.
 	ReasonCanceling Reason = "Canceling"
 	// ReasonCancelRefused means that the agent won't cancel the task, so the operator tracks it until it ends.
 	ReasonCancelRefused Reason = "CancelRefused"

@@ -28,10 +28,7 @@ func (r *Reconciler) performCall(ctx context.Context, rc *reconciliation, call o
 		return err
 	}
 
-	callCtx, endCall := rc.beginCall()
-	defer endCall()
-
-	result, err := r.callAgent(callCtx, rc, call)
+	result, err := r.callAgent(ctx, rc, call)
 	if err != nil {
 		return err
 	}
@@ -41,9 +38,12 @@ func (r *Reconciler) performCall(ctx context.Context, rc *reconciliation, call o
 		rc.permits.releaseResponseMemory() // nothing of the response is left to store
 	}
 	rc.agent.RecordHealth(call.Operation, result.Result)
-	logCall(callCtx, rc.delegation, result)
+	logCall(ctx, rc.delegation, result)
 
-	return r.refreshClaimingReply(callCtx, rc)
+	if rc.outdated {
+		return r.load(ctx, rc)
+	}
+	return r.refreshClaimingReply(ctx, rc)
 }
 
 func (r *Reconciler) callAgent(ctx context.Context, rc *reconciliation, call outbox.Call) (*outbox.CallResult, error) {

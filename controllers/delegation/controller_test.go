@@ -523,56 +523,6 @@ func TestCallsOfAnEarlierRetryAreForgotten(t *testing.T) {
 	}
 }
 
-func TestCallsEndAfterADeletionOrACancel(t *testing.T) {
-	deleted := &metav1.Time{Time: time.Unix(1, 0)}
-	for _, s := range []struct {
-		name                        string
-		d                           metav1.ObjectMeta
-		isCanceled, canLookUp, ends bool
-	}{
-		{
-			"a call ends a minute after a cancel if a lookup can find the task",
-			metav1.ObjectMeta{Name: "d", UID: "uid-1"}, true, true, true,
-		},
-		{
-			"a call continues after a cancel if only its response can name the task",
-			metav1.ObjectMeta{Name: "d", UID: "uid-1"}, true, false, false,
-		},
-		{
-			"a call ends a minute after its Delegation was deleted",
-			metav1.ObjectMeta{Name: "d", UID: "uid-1", DeletionTimestamp: deleted}, false, false, true,
-		},
-		{
-			"a call continues while its Delegation exists",
-			metav1.ObjectMeta{Name: "d", UID: "uid-1"}, false, true, false,
-		},
-		{
-			"a call continues after another Delegation of the same name was deleted",
-			metav1.ObjectMeta{Name: "d", UID: "uid-0", DeletionTimestamp: deleted}, false, true, false,
-		},
-	} {
-		t.Run(s.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				ctx, end := context.WithCancel(t.Context())
-				defer end()
-				r := &Reconciler{}
-				r.ensureState(types.NamespacedName{Name: "d"}, "uid-1").call.Store(&runningCall{end, s.canLookUp})
-				d := &v1alpha1.Delegation{ObjectMeta: s.d}
-				d.Spec.Cancel = s.isCanceled
-				r.interruptCall(d)
-				time.Sleep(time.Minute - time.Second)
-				if ctx.Err() != nil {
-					t.Error("the call ended within a minute")
-				}
-				time.Sleep(2 * time.Second)
-				if ended := ctx.Err() != nil; ended != s.ends {
-					t.Errorf("after a minute the call ended: %t, want %t", ended, s.ends)
-				}
-			})
-		})
-	}
-}
-
 func TestCallsEndInAShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		silent := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

@@ -28,6 +28,8 @@ type snapshot struct {
 	delegation *v1alpha1.Delegation
 	// stripped is true if delegation is the cache's stripped copy, which may be summarized and patched, but not updated.
 	stripped bool
+	// outdated is true if the Delegation has changed during a send.
+	outdated bool
 	agent    agentpool.Agent
 	related  outbox.Related
 	state    *delegationState

@@ -93,7 +93,8 @@ func (r *Reconciler) writeJournal(
 	return token, nil
 }
 
-// transmit puts the message on the wire, and blocks until the agent responds or the attempt's deadline passes.
+// transmit puts the message on the wire, and blocks until the agent responds, the attempt's deadline passes or the
+// supervisor aborts the send.
 func (r *Reconciler) transmit(
 	ctx context.Context, rc *reconciliation, call outbox.Call, token record.Token, options agentclient.CallOptions,
 ) wire.Result {
@@ -114,11 +115,10 @@ func (r *Reconciler) transmit(
 	}
 
 	spanCtx, endSpan := r.Tracer.Call(ctx, d, wire.SendMessage, call.Attempt.Number)
-	stopReport := r.reportSlowResponse(ctx, rc)
+	sendCtx, endSupervision := r.superviseSend(spanCtx, rc)
+	defer endSupervision()
 
-	response := rc.agent.SendMessage(spanCtx, d, token, request, options, sendOptions)
-
-	stopReport()
+	response := rc.agent.SendMessage(sendCtx, d, token, request, options, sendOptions)
 	endSpan(response)
 
 	return response
@@ -185,56 +185,4 @@ func withJournalFailure(result outbox.CallResult, err error) *outbox.CallResult 
 	result.AnnotationsFull = tooLong && cause.Field == "metadata.annotations"
 
 	return &result
-}
-
-// reportSlowResponse starts a timer that updates the status if the agent is slow to respond, as one that blocks until
-// the work is done is. The timer's goroutine uses rc, so the caller must not modify rc or read rc.delegation until stop
-// has returned.
-func (r *Reconciler) reportSlowResponse(ctx context.Context, rc *reconciliation) (stop func()) {
-	reported := make(chan struct{})
-	timer := time.AfterFunc(outbox.ReportWaitAfter, func() {
-		defer close(reported)
-		r.writeSlowResponseStatus(ctx, rc)
-	})
-
-	return func() {
-		fired := !timer.Stop()
-		if fired {
-			<-reported
-		}
-	}
-}
-
-// writeSlowResponseStatus reports that the agent hasn't responded yet. It ignores errors, which lose only this report.
-func (r *Reconciler) writeSlowResponseStatus(ctx context.Context, rc *reconciliation) {
-	ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
-	defer cancel()
-
-	// A user may have edited the Delegation during the call.
-	current, err := cache.GetDelegation(ctx, r.APIReader, rc.name.Namespace, rc.name.Name)
-	if err != nil || current == nil {
-		return
-	}
-	if current.Annotations[v1alpha1.AttemptAnnotation] != rc.delegation.Annotations[v1alpha1.AttemptAnnotation] {
-		return
-	}
-
-	input := r.decisionInput(rc, time.Time{})
-	input.Delegation = current
-	update, changed := outbox.PlanSlowResponse(input)
-	if !changed {
-		return
-	}
-
-	d := current.DeepCopy()
-	d.Status = update.Status
-	if err := r.writeStatus(ctx, d); err != nil {
-		return
-	}
-	r.reportStatusChange(ctx, rc, current, d, update.Event)
-
-	// After an edit the reconcile keeps its outdated version, so that its next write conflicts.
-	if current.ResourceVersion == rc.delegation.ResourceVersion {
-		rc.delegation = d
-	}
 }

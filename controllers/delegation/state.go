@@ -4,22 +4,17 @@
 package delegation
 
 import (
-	"context"
 	"crypto/sha256"
 	"sync/atomic"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
-
-// callGracePeriod is how long a call may continue after its Delegation was deleted or canceled.
-const callGracePeriod = time.Minute
 
 // delegationState is what this process remembers about a Delegation between reconciles. It is lost at a restart, after
 // which the operator recovers from the journal.
@@ -52,14 +47,6 @@ type delegationState struct {
 	sending atomic.Bool
 	// excluded is true if the namespace may no longer use the agent.
 	excluded atomic.Bool
-	// call is the call in progress, if any.
-	call atomic.Pointer[runningCall]
-}
-
-type runningCall struct {
-	cancel context.CancelFunc
-	// canLookUp is true if a lookup can find the job's task, so that the response isn't the only source of its id.
-	canLookUp bool
 }
 
 func (s *delegationState) beginSending(body outbox.Body) {
@@ -168,53 +155,4 @@ func (r *Reconciler) sharedState(name types.NamespacedName, uid types.UID) *dele
 func (r *Reconciler) isSending(d *record.Summary) bool {
 	state := r.sharedState(d.Key(), d.UID)
 	return state != nil && state.sending.Load()
-}
-
-// beginCall returns the context for a call to the agent. It outlasts the start of a shutdown, and interruptCall can
-// cancel it.
-func (rc *reconciliation) beginCall() (ctx context.Context, end func()) {
-	ctx, cancel := extendContext(rc.managerCtx, CallShutdownTimeout)
-
-	state := rc.state
-	state.call.Store(&runningCall{
-		cancel:    cancel,
-		canLookUp: rc.agent.Lookup != v1alpha1.LookupNone && rc.delegation.Spec.Continues == nil,
-	})
-
-	return ctx, func() {
-		state.call.Store(nil)
-		cancel()
-	}
-}
-
-// interruptCall cancels the call in progress if a user has resolved, deleted or canceled its Delegation. No other
-// reconcile of that Delegation can start while the call blocks.
-func (r *Reconciler) interruptCall(d *v1alpha1.Delegation) {
-	state := r.sharedState(client.ObjectKeyFromObject(d), d.UID)
-	if state == nil {
-		return
-	}
-	call := state.call.Load()
-	if call == nil {
-		return
-	}
-
-	if isEndedByResolution(d) {
-		call.cancel()
-		return
-	}
-
-	// A canceled Delegation keeps waiting if only the response can tell it which task to cancel.
-	if d.DeletionTimestamp != nil || (d.Spec.Cancel && call.canLookUp) {
-		time.AfterFunc(callGracePeriod, call.cancel)
-	}
-}
-
-func isEndedByResolution(d *v1alpha1.Delegation) bool {
-	resolution := d.Spec.Resolution
-	if resolution == nil || !resolution.Action.Ends() {
-		return false
-	}
-
-	return record.Read(d).ExplainRefusedResolution(*resolution) == ""
 }

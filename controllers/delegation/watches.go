@@ -66,7 +66,6 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager) error {
 		For(&v1alpha1.Delegation{}, builder.WithPredicates(watches.IgnoreNotifier, ignoreFinished)).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapDependents),
 			builder.WithPredicates(watches.IgnoreInitialList, watches.IgnoreNotifier)).
-		Watches(&v1alpha1.Delegation{}, handler.Funcs{UpdateFunc: r.interruptOnUpdate}).
 		Watches(&v1alpha1.Delegation{}, r.trackActivity()).
 		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent),
 			builder.WithPredicates(ignoreHealth)).
@@ -117,10 +116,6 @@ func (r *Reconciler) EstimateReconcileBytes(name types.NamespacedName) int {
 // namespaces may be waiting for.
 func (r *Reconciler) ReleaseWhilePostponed(name types.NamespacedName) {
 	r.Budgets.ReleaseSlot(name)
-}
-
-func (r *Reconciler) interruptOnUpdate(_ context.Context, e event.UpdateEvent, _ workQueue) {
-	r.interruptCall(e.ObjectNew.(*v1alpha1.Delegation))
 }
 
 // ignoreFinished filters out the events of Delegations that need no reconcile: the many finished ones in the initial

@@ -225,6 +225,16 @@ func (c Calls) DropPayload() {
 	c.dropPayloadExcept("")
 }
 
+// DropListedContent reduces the tasks that lookups have found to what is needed to bind them. Polls fetch the rest.
+func (c Calls) DropListedContent() {
+	for key, result := range c {
+		if key.isLookup() {
+			result.DropContent(false)
+			result.ContentLost = false
+		}
+	}
+}
+
 // DropSnapshots is like DropPayload, but keeps the response to SendMessage. Call it before deciding again after a
 // failed write: a poll may predate the newer version of the Delegation, and must not overwrite it.
 func (c Calls) DropSnapshots() {

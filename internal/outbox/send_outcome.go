@@ -7,6 +7,8 @@ import (
 	"cmp"
 	"regexp"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
@@ -94,12 +96,22 @@ func (dec *decision) markAccepted(draft *statusDraft) {
 	draft.Delivery.State = v1alpha1.DeliveryAccepted
 	draft.Delivery.LastError = v1alpha1.DeliveryError{}
 	draft.Delivery.NextAttemptTime = nil
+	draft.StartTime = dec.startTime()
+}
 
-	draft.StartTime = stampTime(dec.Now)
-	if dec.record.IsFromBackup() && !dec.record.IsUnsent() {
-		// A restore must not extend any deadline.
-		draft.StartTime = stampTime(cmp.Or(dec.attempt.Contract.Since, dec.attempt.Started))
+// startTime returns the value for status.startTime. It is the start of the attempt, if that is known, because an agent
+// may work for minutes before it responds.
+func (dec *decision) startTime() *metav1.Time {
+	if dec.record.IsUnsent() || dec.record.JournalInferred {
+		return stampTime(dec.Now)
 	}
+
+	if dec.record.IsFromBackup() {
+		// A restore must not extend any deadline.
+		return stampTime(cmp.Or(dec.attempt.Contract.Since, dec.attempt.Started))
+	}
+
+	return stampTime(earliest(dec.attempt.Started, dec.Now))
 }
 
 // applyAttempt copies the number and the times of the latest attempt from the journal to the draft.

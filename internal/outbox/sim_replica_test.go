@@ -869,13 +869,13 @@ func (r *simReplica) reportHeldResponse(sc *simScope, a *simAttempt) {
 	if a.done == nil {
 		return
 	}
-	u, hasNews := PlanSlowResponse(State{
+	u, hasNews := NextWhileSending(State{
 		Now:        r.s.time(),
 		Self:       a.Holder,
 		Delegation: sc.d,
 		Agent:      sc.agent,
 		Related:    sc.related.summarize(),
-	})
+	}).(Update)
 	if !hasNews {
 		return
 	}

@@ -208,6 +208,10 @@ type RemoveFinalizer struct {
 // ReadObject asks the caller to read the full Delegation and to call Next. Only NextFromSummary returns it.
 type ReadObject struct{}
 
+// AbortSend asks the caller to stop waiting for the response to SendMessage, and to call Next with the results of all
+// its calls. Only NextWhileSending returns it.
+type AbortSend struct{}
+
 // Delete asks the caller to delete a Delegation whose TTL has expired.
 type Delete struct{}
 
@@ -229,5 +233,6 @@ func (UpdateJob) isStep()        {}
 func (BeginRetry) isStep()       {}
 func (RemoveFinalizer) isStep()  {}
 func (ReadObject) isStep()       {}
+func (AbortSend) isStep()        {}
 func (Delete) isStep()           {}
 func (Wait) isStep()             {}

@@ -308,6 +308,16 @@ var (
 			"The operator waits until {time}, as spec.delivery.attemptTimeout of RemoteAgent {agent} says",
 	).waitingFor(v1alpha1.WaitsForResponse)
 
+	textStopAwaitsLookup = newText(v1alpha1.ReasonCanceling, v1alpha1.PhaseSending,
+		"the task can't be canceled yet, because the agent hasn't responded with its id. "+
+			"The operator looks for it among the agent's tasks",
+	).waitingFor(v1alpha1.WaitsForResponse)
+
+	textStopAwaitsResponse = newText(v1alpha1.ReasonCanceling, v1alpha1.PhaseSending,
+		"the task can't be canceled yet, because the agent hasn't responded with its id and its tasks can't be listed. "+
+			"The operator waits for the response until {time}. To stop the work sooner, stop it at the agent",
+	).waitingFor(v1alpha1.WaitsForResponse)
+
 	textRecovering = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"the outcome of attempt {attempt} isn't known: {how}")
 

@@ -76,24 +76,3 @@ func (dec *decision) planLongWait(step Step) Step {
 	}
 	return dec.planNotSent(dec.explain(textCallLimit), step)
 }
-
-// PlanSlowResponse returns the status update for a message that was sent and is still waiting for the agent's
-// response. The caller uses it instead of [Next] once its SendMessage call has been running for [ReportWaitAfter]. The
-// update marks the attempt as in doubt, as any other replica would on seeing the journal.
-//
-// needed is false if the status doesn't have to change, for example because it already includes the attempt.
-func PlanSlowResponse(state State) (update Update, needed bool) {
-	dec := newDecision(state)
-	if dec.attempt == nil || dec.status.Phase.Finished() || dec.record.Lifecycle == record.RetryBegun {
-		return Update{}, false
-	}
-
-	delivery := dec.status.Delivery.State
-	if delivery == v1alpha1.DeliveryOpen || delivery == v1alpha1.DeliveryAccepted {
-		return Update{}, false
-	}
-
-	report := dec.explain(textHeldResponse, "time", dec.attempt.Deadline.UTC().Format(time.RFC3339))
-	update, needed = dec.planInDoubt(report, nil).(Update)
-	return update, needed
-}

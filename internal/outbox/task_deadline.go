@@ -6,6 +6,8 @@ package outbox
 import (
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
@@ -18,10 +20,14 @@ const deadlineGrace = time.Minute
 
 // activeDeadline returns when the task becomes overdue, or the zero time if it never does.
 func (dec jobDecision) activeDeadline() time.Time {
-	if dec.spec.ActiveDeadlineSeconds == nil || dec.status.StartTime == nil {
+	return dec.activeDeadlineFrom(dec.status.StartTime)
+}
+
+func (dec jobDecision) activeDeadlineFrom(start *metav1.Time) time.Time {
+	if dec.spec.ActiveDeadlineSeconds == nil || start == nil {
 		return time.Time{}
 	}
-	return dec.status.StartTime.Add(time.Duration(*dec.spec.ActiveDeadlineSeconds) * time.Second)
+	return start.Add(time.Duration(*dec.spec.ActiveDeadlineSeconds) * time.Second)
 }
 
 // isOverdue reports whether the active deadline has passed.

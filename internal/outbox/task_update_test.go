@@ -176,7 +176,7 @@ func TestAgentThatRespondsToACancelWithAnErrorIsQuoted(t *testing.T) {
 func TestHeldResponseIsReportedAndItsTimeoutNamesTheField(t *testing.T) {
 	w := newWorld().lookup(v1alpha1.LookupNone).journalled(1).at(ReportWaitAfter)
 	editAttempt(w.Delegation, func(a *record.Attempt) { a.Deadline = start.Add(5 * time.Minute) })
-	update, _ := PlanSlowResponse(w.state())
+	update, _ := NextWhileSending(w.state()).(Update)
 	applyUpdate(w.Delegation, update)
 	w.requireReason(t, v1alpha1.ReasonAgentBusy, "12:05:00", "spec.delivery.attemptTimeout")
 

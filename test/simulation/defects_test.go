@@ -78,10 +78,10 @@ var removedRules = []defects.Defect{
 		Statement: "if dec.record.Delivery != record.Unknown { return nil }",
 	},
 	{
-		Name:      "a resolution interrupts a call",
-		File:      "../../controllers/delegation/state.go",
-		Function:  "interruptCall",
-		Statement: "return",
+		Name:      "a send is supervised",
+		File:      "../../controllers/delegation/supervisor.go",
+		Function:  "stepWhileSending",
+		Statement: "return nil",
 	},
 	{
 		Name:      "a cancel ends a job that asks",

@@ -1,0 +1,167 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package delegation
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
+	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file looks after a Delegation while its reconcile is blocked in SendMessage, which can take minutes. No other
+// reconcile of that Delegation can start in the meantime, so a goroutine, the supervisor, performs the steps of
+// outbox.NextWhileSending.
+
+// waitReportTimeout limits a status update by the supervisor. A response that arrives meanwhile has to wait for it.
+const waitReportTimeout = 30 * time.Second
+
+// supervisorInterval is the time between two steps. It grows while they fail. Most steps only read the cache.
+var supervisorInterval = backoff.Policy{Min: time.Second, Max: 30 * time.Second}
+
+var errSendAborted = errors.New("the response is no longer needed")
+
+// superviseSend starts the supervisor, and returns the context for the send. The caller must call end when the send has
+// returned. Aborting only cancels that context, so a response that arrives at the same moment still counts.
+func (r *Reconciler) superviseSend(ctx context.Context, rc *reconciliation) (_ context.Context, end func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+
+	// The supervisor has its own state and permits, so that it shares nothing mutable with the send.
+	supervisor := &reconciliation{
+		snapshot:   rc.snapshot,
+		name:       rc.name,
+		managerCtx: ctx,
+		permits:    permits{budgets: r.Budgets, holder: rc.name},
+		message:    rc.message,
+	}
+	supervisor.state = &delegationState{calls: outbox.Calls{}}
+
+	var running sync.WaitGroup
+	running.Go(func() { cancel(r.supervise(ctx, supervisor)) })
+
+	return ctx, func() {
+		cancel(nil)
+		running.Wait()
+
+		rc.outdated = supervisor.delegation.ResourceVersion != rc.delegation.ResourceVersion
+		rc.state.deletionSeen = supervisor.state.deletionSeen
+		if errors.Is(context.Cause(ctx), errSendAborted) {
+			maps.Copy(rc.state.calls, supervisor.state.calls)
+		}
+	}
+}
+
+// supervise performs steps until ctx is canceled. It returns errSendAborted to end the send.
+func (r *Reconciler) supervise(ctx context.Context, rc *reconciliation) error {
+	failures := 0
+
+	for {
+		select {
+		case <-time.After(supervisorInterval.AfterFailures(failures + 1)):
+		case <-ctx.Done():
+			return nil
+		}
+
+		err := r.stepWhileSending(ctx, rc)
+		switch {
+		case err == nil:
+			failures = 0
+		case errors.Is(err, errSendAborted):
+			return err
+		default:
+			failures++
+			loggerFor(ctx, rc.delegation).V(1).Info("a step during the send failed; it is tried again", "error", err)
+		}
+	}
+}
+
+func (r *Reconciler) stepWhileSending(ctx context.Context, rc *reconciliation) error {
+	if err := r.loadWhileSending(ctx, rc); err != nil {
+		return err
+	}
+	if record.IsDone(rc.delegation) {
+		return nil // another process has finished it, and the cache keeps too little to decide on
+	}
+
+	switch step := outbox.NextWhileSending(r.decisionInput(rc, time.Time{})).(type) {
+	case outbox.Update:
+		return r.reportWait(ctx, rc, step)
+	case outbox.Call:
+		return r.lookUpWhileSending(ctx, rc, step)
+	case outbox.AbortSend:
+		return errSendAborted
+	default:
+		return nil
+	}
+}
+
+// loadWhileSending refreshes the supervisor's snapshot. It returns errSendAborted if the Delegation is gone.
+func (r *Reconciler) loadWhileSending(ctx context.Context, rc *reconciliation) error {
+	d, err := cache.GetDelegation(ctx, r.Client, rc.name.Namespace, rc.name.Name)
+	if err != nil {
+		return err
+	}
+	if d == nil || d.UID != rc.delegation.UID {
+		return errSendAborted
+	}
+
+	rc.delegation = d
+	if d.DeletionTimestamp == nil {
+		return nil
+	}
+
+	if rc.state.deletionSeen.IsZero() {
+		rc.state.deletionSeen = r.Clock.Now()
+	}
+	return r.loadRelated(ctx, rc) // the deletion may be part of a rename
+}
+
+// reportWait performs an Update step without giving up the send's slot.
+func (r *Reconciler) reportWait(ctx context.Context, rc *reconciliation, update outbox.Update) error {
+	d := rc.delegation.DeepCopy()
+	d.Status = update.Status
+
+	write := func() error {
+		// The response must not cut the write short, because it would be unclear whether the write has happened.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), waitReportTimeout)
+		defer cancel()
+
+		return r.writeStatus(ctx, d)
+	}
+	if err := rc.withWritePermit(ctx, write); err != nil {
+		return err
+	}
+
+	r.reportStatusChange(ctx, rc, rc.delegation, d, update.Event)
+	rc.delegation = d
+
+	return nil
+}
+
+// lookUpWhileSending performs a Call step in the send's slot.
+func (r *Reconciler) lookUpWhileSending(ctx context.Context, rc *reconciliation, call outbox.Call) error {
+	// The credentials, or the permission to use the agent, may have changed since the send began.
+	agent, err := r.Agents.Connect(ctx, rc.delegation)
+	if err != nil {
+		return err
+	}
+	if agent.Problem != nil {
+		return errors.New(agent.Problem.Message)
+	}
+	rc.agent = agent
+
+	err = r.performCall(ctx, rc, call)
+
+	// The response to the send may need this memory.
+	rc.state.calls.DropListedContent()
+	rc.permits.releaseResponseMemory()
+
+	return err
+}

@@ -1,0 +1,100 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file decides what happens while a SendMessage call awaits its response. Many agents respond only when the work
+// is done, so such a call is a running task whose id isn't known yet. To stop that task, the operator has to look it
+// up. The call stays open until then, because its response may be the only source of the id.
+
+// responseGrace is how long a response may take after a lookup has shown that the agent's turn is over.
+const responseGrace = 30 * time.Second
+
+// NextWhileSending replaces [Next] while the caller's own SendMessage call is in flight. The caller asks periodically,
+// and State.Calls holds only the calls that it has made since the send began.
+//
+// The step is an [Update] that reports the wait, a [Call] that looks the task up, [AbortSend] or [Wait].
+func NextWhileSending(state State) Step {
+	dec := newDecision(state)
+
+	resolution := dec.applicableResolution()
+	resolved := resolution != nil && resolution.Action.Ends()
+	if resolved || dec.hasPassed(dec.deletionDeadline()) {
+		return AbortSend{}
+	}
+
+	if !dec.hasOwnAttemptInDoubt() {
+		// Another process has taken over. The response may still have results that it can't see.
+		return Wait{}
+	}
+
+	if job, ok := dec.kind.(jobDecision); ok && job.mustStopTask() {
+		return job.planStopWhileSending()
+	}
+
+	if dec.Now.Sub(dec.attempt.Started) < ReportWaitAfter {
+		return Wait{}
+	}
+	return dec.planAwaitedResponse(textHeldResponse, Wait{})
+}
+
+func (dec *decision) hasOwnAttemptInDoubt() bool {
+	inDoubt := dec.record.Lifecycle == record.Active && dec.record.Delivery == record.InDoubt
+	return inDoubt && dec.attempt.Holder == dec.Self
+}
+
+// mustStopTask reports whether the job's task would be canceled if its id were known.
+func (dec jobDecision) mustStopTask() bool {
+	if dec.Delegation.DeletionTimestamp != nil {
+		return dec.reasonToKeepTask() == ""
+	}
+	return dec.spec.Cancel || dec.hasPassed(dec.activeDeadlineFrom(dec.startTime()))
+}
+
+// planStopWhileSending plans lookups until one finds the task, and then ends the send. Next binds and cancels the task.
+func (dec jobDecision) planStopWhileSending() Step {
+	found := dec.lookupMatch()
+	if found != nil && dec.checkSameMessage(found.Task) == nil {
+		return dec.planAbort(found)
+	}
+
+	previous := dec.lookupResult()
+	refused := previous != nil && previous.Outcome == wire.Refused
+	if refused || !dec.canLookUp() {
+		return dec.planAwaitedResponse(textStopAwaitsResponse, Wait{})
+	}
+
+	_, step := dec.planCall(dec.lookupCall(), afterFailure)
+	return dec.planAwaitedResponse(textStopAwaitsLookup, cmp.Or[Step](step, Wait{}))
+}
+
+// planAbort ends the send of a task that a lookup has found. If the task is no longer running, the response is on its
+// way, and is worth waiting for: some agents return their results only there.
+func (dec jobDecision) planAbort(found *CallResult) Step {
+	turnOver := found.shown.state.Terminal() || found.shown.state.Interrupted()
+	if turnOver && dec.Now.Sub(found.At) < responseGrace {
+		return Wait{}
+	}
+	return AbortSend{}
+}
+
+// planAwaitedResponse returns the update that reports what the send is waiting for. It marks the attempt as in doubt,
+// as any other process would on seeing the journal.
+func (dec *decision) planAwaitedResponse(template reportTemplate, ifUnchanged Step) Step {
+	// If another process has reported the attempt, the two would keep overwriting each other.
+	if dec.isAttemptInStatus() && !dec.waitsFor(v1alpha1.WaitsForResponse) {
+		return ifUnchanged
+	}
+
+	report := dec.explain(template, "time", dec.attempt.Deadline.UTC().Format(time.RFC3339))
+	return dec.planInDoubt(report, ifUnchanged)
+}
