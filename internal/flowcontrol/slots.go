@@ -21,6 +21,10 @@ const (
 	maxMessageBytesPerNamespace = 12 << 20
 	maxMessageBytesPerAgent     = 16 << 20
 	maxMessageBytes             = 32 << 20
+
+	// maxSendBytesPerNamespace also covers the inline content of waiting sends, in each class. It has room for one of
+	// them next to the largest message.
+	maxSendBytesPerNamespace = 13 << 20
 )
 
 // SlotClass separates the calls that must not queue behind each other. Many agents respond to a message only when the
@@ -112,7 +116,7 @@ func (s Slot) limits(namespace string) []fair.Limit {
 	inNamespace := classScope{class: s.Class, namespace: namespace}
 
 	return append(limits,
-		fair.Limit{Scope: inNamespace, Permits: sends.perNamespace, Bytes: maxMessageBytesPerNamespace},
+		fair.Limit{Scope: inNamespace, Permits: sends.perNamespace, Bytes: maxSendBytesPerNamespace},
 		fair.Limit{Scope: classScope{class: s.Class}, Permits: sends.total, Bytes: fair.Unlimited},
 	)
 }

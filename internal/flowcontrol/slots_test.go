@@ -59,8 +59,8 @@ func TestLargeWaitingSendsLeaveMemoryForOtherReconciles(t *testing.T) {
 
 	for _, namespace := range []string{"books", "travel", "sales", "legal"} {
 		bytes := fillSlots(&budgets, namespace, slot) * slot.MessageBytes
-		if bytes != maxMessageBytesPerNamespace || bytes >= workers.MaxBytesPerNamespace {
-			t.Errorf("the sends of %s hold %d bytes, want %d", namespace, bytes, maxMessageBytesPerNamespace)
+		if bytes != maxSendBytesPerNamespace || bytes >= workers.MaxBytesPerNamespace {
+			t.Errorf("the sends of %s hold %d bytes, want %d", namespace, bytes, maxSendBytesPerNamespace)
 		}
 	}
 }

@@ -869,14 +869,15 @@ func (r *simReplica) reportHeldResponse(sc *simScope, a *simAttempt) {
 	if a.done == nil {
 		return
 	}
-	u, hasNews := NextWhileSending(State{
+	dec := newDecision(State{
 		Now:        r.s.time(),
 		Self:       a.Holder,
 		Delegation: sc.d,
 		Agent:      sc.agent,
 		Related:    sc.related.summarize(),
-	}).(Update)
-	if !hasNews {
+	})
+	u, hasNews := dec.planAwaitedResponse(textHeldResponse, nil).(Update)
+	if !hasNews || !dec.hasOwnAttemptInDoubt() {
 		return
 	}
 	done, resume := a.done, func() {}
