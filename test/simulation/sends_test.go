@@ -1,0 +1,148 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// sendScenarios show that a send that awaits its response delays nothing else, and that its task can be stopped.
+var sendScenarios = map[string]func(*world){
+	"approval and cancels overtake a batch of blocking sends": func(w *world) {
+		a := w.setUp(traits{blocks: true})
+		a.submitBatch(books, 2, script{Name: "ask", Work: time.Second, Questions: 1})
+		w.mustAwait(books, "ask-01", v1alpha1.ReasonInputRequired)
+		a.submitBatch(books, 20, script{Name: "report", Work: 2 * time.Minute})
+		time.Sleep(5 * time.Second)
+		w.expect(len(a.listStarted()) == 2+16, "the agent has started %v", a.listStarted())
+
+		w.answerQuestionOf("ask-00")
+		w.expectWithinSeconds("ask-00", v1alpha1.ReasonCompleted)
+		for _, name := range []string{"ask-01", "report-19", "report-00"} {
+			w.run("kubectl delegation cancel -n books %s", name)
+			w.expectWithinSeconds(name, v1alpha1.ReasonCanceled)
+		}
+	},
+	"job that queues behind blocking sends makes one check before its own": func(w *world) {
+		a := w.setUp(traits{blocks: true, lookup: v1alpha1.LookupNone, limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		time.Sleep(5 * time.Second)
+		before, _ := a.listRequests()
+
+		a.submitBatch(books, 4, script{Name: "report", Work: 40 * time.Second})
+		time.Sleep(3 * time.Minute)
+
+		after, _ := a.listRequests()
+		a.expectArrivals(4)
+		w.expect(len(after)-len(before) == 2*4, "4 jobs took %d requests", len(after)-len(before))
+	},
+	"blocking replies to large tasks don't wait for each other": func(w *world) {
+		a := w.setUp(traits{blocks: true})
+		document := v1alpha1.Part{Text: new(strings.Repeat("x", 150_000))}
+		a.submitBatch(books, 2, script{Name: "review", Work: time.Minute, Questions: 1}, func(s *v1alpha1.DelegationSpec) {
+			s.Message.Parts = append(s.Message.Parts, document, document)
+		})
+
+		for i := range 2 {
+			name := fmt.Sprintf("review-%02d", i)
+			w.mustAwait(books, name, v1alpha1.ReasonInputRequired)
+			w.answerQuestionOf(name)
+		}
+		time.Sleep(10 * time.Second)
+		a.expectArrivals(4)
+	},
+	"deletion stops the task of a blocking send": func(w *world) {
+		a := w.startBlockingSend(traits{})
+		w.run("kubectl delete delegation -n books pay")
+		time.Sleep(10 * time.Second)
+		a.expectTasks("pay", v1alpha1.TaskStateCanceled)
+	},
+	"deletion with the Orphan policy leaves a blocking send open": func(w *world) {
+		a := w.startBlockingSend(traits{}, func(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan })
+		w.run("kubectl delete delegation -n books pay")
+		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
+		w.mustAwaitDeletion(books, "pay")
+		a.expectTasks("pay", completed)
+	},
+	"deletion gives up on a send that gets no response": func(w *world) {
+		kind := traits{neverResponds: true, lookup: v1alpha1.LookupNone}
+		kind.limits.AttemptTimeout.Duration = time.Hour
+		w.startBlockingSend(kind)
+		w.run("kubectl delete delegation -n books pay")
+		w.expectWithinSeconds("pay", v1alpha1.ReasonCanceling)
+		time.Sleep(5 * time.Minute)
+		w.expectWithinSeconds("pay", "")
+	},
+	"active deadline runs during a blocking send": func(w *world) {
+		a := w.startBlockingSend(traits{deduplicates: true}, withActiveDeadline(60))
+		time.Sleep(50 * time.Second)
+		a.expectTasks("pay", v1alpha1.TaskStateWorking)
+		time.Sleep(5 * time.Second)
+		w.expectWithinSeconds("pay", v1alpha1.ReasonDeadlineExceeded)
+		a.expectTasks("pay", v1alpha1.TaskStateCanceled)
+	},
+	"canceled send stays open while lookups don't find its task": func(w *world) {
+		w.startBlockingSend(traits{storesLate: true})
+		w.run("kubectl delegation cancel -n books pay")
+		w.expectWithinSeconds("pay", v1alpha1.ReasonCanceling)
+		w.expectMessage(books, "pay", "looks for it")
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		w.expect(w.get(books, "pay").Status.RecoveredBy == "", "the response was lost")
+	},
+	"canceled send stays open at an agent that lists no tasks": func(w *world) {
+		w.startBlockingSend(traits{lookup: v1alpha1.LookupNone})
+		w.run("kubectl delegation cancel -n books pay")
+		w.expectWithinSeconds("pay", v1alpha1.ReasonCanceling)
+		w.expectMessage(books, "pay", "waits for the response")
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+	},
+	"cancel stops a task whose reply is blocking": func(w *world) {
+		w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}}).
+			submit(books, script{Name: "pay", Work: 2 * time.Minute, Questions: 1})
+		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+		w.answerQuestionOf("pay")
+		time.Sleep(5 * time.Second)
+		w.run("kubectl delegation cancel -n books pay")
+		w.expectWithinSeconds("pay", v1alpha1.ReasonCanceled)
+	},
+	"cancel stops a task whose send a draining manager holds": func(w *world) {
+		w.startBlockingSend(traits{deduplicates: true})
+		w.restartManager()
+		time.Sleep(10 * time.Second)
+		w.run("kubectl delegation cancel -n books pay")
+		w.expectWithinSeconds("pay", v1alpha1.ReasonCanceled)
+	},
+	"active deadline runs while a draining manager holds the send": func(w *world) {
+		w.startBlockingSend(traits{}, withActiveDeadline(60))
+		time.Sleep(30 * time.Second)
+		w.restartManager()
+		time.Sleep(25 * time.Second)
+		w.expectWithinSeconds("pay", v1alpha1.ReasonDeadlineExceeded)
+	},
+}
+
+// startBlockingSend submits the job "pay", which takes three minutes at a blocking agent, and waits for five seconds.
+func (w *world) startBlockingSend(kind traits, options ...option) *agent {
+	kind.blocks = true
+	a := w.setUp(kind)
+	a.submit(books, script{Name: "pay", Work: 3 * time.Minute}, options...)
+	time.Sleep(5 * time.Second)
+	a.expectArrivals(1)
+
+	return a
+}
+
+func (w *world) answerQuestionOf(job string) {
+	w.run("kubectl delegation reply -n books %s '%s'", job, replyTo(w.get(books, job).Status.Question))
+}
+
+// expectWithinSeconds expects a job to get a reason within ten seconds.
+func (w *world) expectWithinSeconds(job string, reason v1alpha1.Reason) {
+	began := time.Now()
+	w.mustAwait(books, job, reason)
+	w.expect(time.Since(began) <= 10*time.Second, "%s took %s to become %q", job, time.Since(began), reason)
+}
