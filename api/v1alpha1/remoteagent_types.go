@@ -298,14 +298,16 @@ type Delivery struct {
 	// +kubebuilder:validation:Maximum=1000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	MaxInFlight int32 `json:"maxInFlight,omitempty"`
-	// requestsPerSecond limits the call rate. A message, the check before it and the duplicate search after it count as
-	// one call. When calls are throttled, polls of tasks that are waiting for user input have the lowest priority.
+	// requestsPerMinute is the agent's rate limit. Every request counts, including pings, polls and each page of a
+	// listing. The operator uses at most 90% of the limit. Up to a limit of 600 it spaces the requests evenly, and above
+	// that it allows bursts of one second's worth. Cancellations and replies go before new jobs and polls.
+	// If other clients or RemoteAgents share the agent's limit, specify only this RemoteAgent's share.
 	// +optional
-	// +kubebuilder:default=50
+	// +kubebuilder:default=12000
 	// +kubebuilder:validation:Minimum=1
-	// +kubebuilder:validation:Maximum=100000
+	// +kubebuilder:validation:Maximum=6000000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
-	RequestsPerSecond int32 `json:"requestsPerSecond,omitempty"`
+	RequestsPerMinute int32 `json:"requestsPerMinute,omitempty"`
 }
 
 // UpdateMode specifies how the operator learns that a task may have changed. It then polls the task.

@@ -230,7 +230,7 @@ func TestMessagesAreNotSent(t *testing.T) {
 	}
 }
 
-// A message may also wait for requestsPerSecond, with a slot.
+// A message may also wait for requestsPerMinute, with a slot.
 func TestMessagesWaitForTheRateLimit(t *testing.T) {
 	c := newCluster(t)
 	for _, s := range []struct {
@@ -244,7 +244,7 @@ func TestMessagesWaitForTheRateLimit(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			agent, ns := startAgent(t, nil), c.NewNamespace()
 			c.NewAgent(ns, agent.URL, func(spec *v1alpha1.RemoteAgentSpec) {
-				spec.Delivery.MaxInFlight, spec.Delivery.RequestsPerSecond = 100, 1
+				spec.Delivery.MaxInFlight, spec.Delivery.RequestsPerMinute = 100, 60
 			})
 			d := fixtures.Delegation(ns, "")
 			d.Spec.NotAfter = &metav1.Time{Time: time.Now().Add(s.until)}
@@ -533,7 +533,7 @@ func TestCallsEndInAShutdown(t *testing.T) {
 			ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "agent", UID: "uid-1"},
 			Spec:       fixtures.AgentSpec("http://finance.example.com"),
 		}
-		ra.Spec.Delivery.RequestsPerSecond, ra.Status.Endpoint = 1, &ra.Spec.Interfaces[0]
+		ra.Spec.Delivery.RequestsPerMinute, ra.Status.Endpoint = 12_000, &ra.Spec.Interfaces[0]
 		ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue}}
 		silentClient, err := agentclient.New(agentclient.Config{
 			Network:   agentclient.Network{DialContext: pipe.Serve(t, silent)},

@@ -162,7 +162,7 @@ func checkExtensions(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) *record.R
 // newAgent returns an Agent without a client, and applies the RemoteAgent's current rate limit.
 func (p *Pool) newAgent(ra *v1alpha1.RemoteAgent) Agent {
 	state := p.ensureState(ra)
-	state.rate.Set(int(ra.Spec.Delivery.RequestsPerSecond))
+	state.rate.Set(max(int(ra.Spec.Delivery.RequestsPerMinute)/60, 1))
 
 	revision := fmt.Sprintf("%d/", ra.Generation)
 	if ra.Status.Card != nil {

@@ -24,7 +24,7 @@ import (
 // TaskCallTimeout bounds any call that sends no message, including all pages of a listing.
 const TaskCallTimeout = 30 * time.Second
 
-// WaitForRateLimit blocks until the agent's requestsPerSecond allow another call. It fails only if ctx ends first.
+// WaitForRateLimit blocks until the agent's requestsPerMinute allow another call. It fails only if ctx ends first.
 func (a *Agent) WaitForRateLimit(ctx context.Context, namespace string, priority fair.Priority) error {
 	return a.state.rate.Wait(ctx, namespace, priority)
 }

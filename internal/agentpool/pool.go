@@ -154,7 +154,7 @@ func (p *Pool) ensureState(ra *v1alpha1.RemoteAgent) *agentState {
 	state = &agentState{
 		name:  name,
 		uid:   ra.UID,
-		rate:  fair.NewRate(int(ra.Spec.Delivery.RequestsPerSecond)),
+		rate:  fair.NewRate(max(int(ra.Spec.Delivery.RequestsPerMinute)/60, 1)),
 		pings: make(chan sharedPing, 1),
 	}
 	state.pings <- sharedPing{}

@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	fastAgent = v1alpha1.RemoteAgentSpec{Delivery: v1alpha1.Delivery{MaxInFlight: 64, RequestsPerSecond: 10_000}}
+	fastAgent = v1alpha1.RemoteAgentSpec{Delivery: v1alpha1.Delivery{MaxInFlight: 64, RequestsPerMinute: 600_000}}
 	// slowAgent has the default limits, and attempts that outlast the run.
 	slowAgent = v1alpha1.RemoteAgentSpec{Delivery: v1alpha1.Delivery{AttemptTimeout: metav1.Duration{Duration: time.Hour}}}
 	// sharedAgent has the default settings, and serves all namespaces.

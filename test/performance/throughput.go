@@ -24,7 +24,7 @@ const shortText = "Reconcile the ledger of September 2026, and list each posting
 
 // unlimitedAgent has the highest limits that the API allows, and is polled every second.
 var unlimitedAgent = v1alpha1.RemoteAgentSpec{
-	Delivery: v1alpha1.Delivery{MaxInFlight: 1000, RequestsPerSecond: 100_000},
+	Delivery: v1alpha1.Delivery{MaxInFlight: 1000, RequestsPerMinute: 6_000_000},
 	Updates: v1alpha1.Updates{
 		Mode:            v1alpha1.UpdatesPoll,
 		PollInterval:    metav1.Duration{Duration: time.Second},

@@ -80,9 +80,9 @@ type traits struct {
 
 func (t traits) String() string {
 	return fmt.Sprintf("blocks=%t storesLate=%t rateLimit=%+v deduplicates=%t lookup=%s cantCancel=%t reportsLostAsInternal=%t "+
-		"hasSessions=%t maxActiveTasks=%d maxInFlight=%d requestsPerSecond=%d",
+		"hasSessions=%t maxActiveTasks=%d maxInFlight=%d requestsPerMinute=%d",
 		t.blocks, t.storesLate, t.rateLimit, t.deduplicates, t.lookup, t.cantCancel, t.reportsLostAsInternal, t.hasSessions,
-		t.limits.MaxActiveTasks, t.limits.MaxInFlight, t.limits.RequestsPerSecond)
+		t.limits.MaxActiveTasks, t.limits.MaxInFlight, t.limits.RequestsPerMinute)
 }
 
 type agent struct {

@@ -12,14 +12,14 @@ import (
 // fairnessScenarios let jobs compete for the limits of an agent.
 var fairnessScenarios = map[string]func(*world){
 	"waiting questions delay no result of another namespace": func(w *world) {
-		a := w.setUp(traits{limits: v1alpha1.Delivery{RequestsPerSecond: 1}})
+		a := w.setUp(traits{limits: v1alpha1.Delivery{RequestsPerMinute: 60}})
 		a.submitBatch(books, 100, script{Name: "approve", Work: time.Millisecond, Questions: 1})
 		time.Sleep(10 * time.Minute)
 		a.submit(travel, script{Name: "quick", Work: 200 * time.Millisecond})
 		w.mustAwait(travel, "quick", v1alpha1.ReasonCompleted)
 	},
 	"waiting questions delay no result of their own namespace": func(w *world) {
-		a := w.setUp(traits{limits: v1alpha1.Delivery{RequestsPerSecond: 1}})
+		a := w.setUp(traits{limits: v1alpha1.Delivery{RequestsPerMinute: 60}})
 		a.submitBatch(books, 100, script{Name: "approve", Work: time.Millisecond, Questions: 1})
 		time.Sleep(10 * time.Minute)
 		began := time.Now()

@@ -112,9 +112,9 @@ func (h *history) checkDelays(t *task) {
 	}
 }
 
-// timePerPoll is the time that one poll takes of the agent's rate, which is 50 by default. Messages may take half of it.
+// timePerPoll is the time that one poll takes of the agent's rate limit. Messages may take half of it.
 func (a *agent) timePerPoll() time.Duration {
-	return 2 * time.Second / time.Duration(cmp.Or(a.limits.RequestsPerSecond, 50))
+	return 2 * time.Minute / time.Duration(cmp.Or(a.limits.RequestsPerMinute, 12_000))
 }
 
 // countNeighbors counts the jobs of j's namespace and agent that were unfinished during an interval.

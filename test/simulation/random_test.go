@@ -95,7 +95,7 @@ func inventTraits(d dice) traits {
 
 	if d.chance(35) {
 		t.rateLimit = rateLimit{perMinute: 60, evenlySpaced: d.chance(50)}
-		t.limits.RequestsPerSecond = 1
+		t.limits.RequestsPerMinute = 60
 	}
 	return t
 }

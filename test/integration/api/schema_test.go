@@ -219,7 +219,7 @@ func TestRemoteAgentLimitsSchema(t *testing.T) {
 		{name: "attempt too long", manifest: value("61m", "delivery", "attemptTimeout"), field: "spec.delivery.attemptTimeout"},
 		{name: "maxInFlight 0", manifest: value(int64(0), "delivery", "maxInFlight"), field: "spec.delivery.maxInFlight"},
 		{name: "maxInFlight 1001", manifest: value(int64(1001), "delivery", "maxInFlight"), field: "spec.delivery.maxInFlight"},
-		{name: "requestsPerSecond 0", manifest: value(int64(0), "delivery", "requestsPerSecond"), field: "spec.delivery.requestsPerSecond"},
+		{name: "requestsPerMinute 0", manifest: value(int64(0), "delivery", "requestsPerMinute"), field: "spec.delivery.requestsPerMinute"},
 		{name: "pollInterval 99ms", manifest: value("99ms", "updates", "pollInterval"), field: "spec.updates.pollInterval"},
 		{name: "maxPollInterval 99ms", manifest: value("99ms", "updates", "maxPollInterval"), field: "spec.updates.maxPollInterval"},
 	})

@@ -172,7 +172,7 @@ func TestRemoteAgentDefaults(t *testing.T) {
 		{name: "attemptTimeout with maxInFlight set", changes: []change{set(int64(3), "spec", "delivery", "maxInFlight")}, want: "5m",
 			path: []string{"delivery", "attemptTimeout"}},
 		{name: "maxInFlight", want: int64(16), path: []string{"delivery", "maxInFlight"}},
-		{name: "requestsPerSecond", want: int64(50), path: []string{"delivery", "requestsPerSecond"}},
+		{name: "requestsPerMinute", want: int64(12_000), path: []string{"delivery", "requestsPerMinute"}},
 		{name: "allowedNamespaces", want: "Same", path: []string{"allowedNamespaces", "from"}},
 		{name: "pollInterval", want: "2s", path: []string{"updates", "pollInterval"}},
 		{name: "maxPollInterval", want: "60s", path: []string{"updates", "maxPollInterval"}},

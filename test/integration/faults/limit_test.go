@@ -26,7 +26,7 @@ func TestLimitOfActiveTasksHoldsDespiteCrashes(t *testing.T) {
 	owner, agent := spaces[0], harness.StartScriptedAgent(t, harness.Switches{Deduplicate: true})
 	ra := owner.RemoteAgent(agent.URL).OpenTo(nil).Deduplicates().AttemptTimeout(attemptTimeout).Poll(100*time.Millisecond, time.Hour).
 		With(func(spec *v1alpha1.RemoteAgentSpec) {
-			spec.Delivery.MaxActiveTasks, spec.Delivery.RequestsPerSecond = limit, 1000
+			spec.Delivery.MaxActiveTasks, spec.Delivery.RequestsPerMinute = limit, 240_000
 		}).Build()
 	owner.Create(ra)
 	start := func() *harness.Process {

@@ -35,7 +35,7 @@ func TestReplicas(t *testing.T) {
 				}
 				s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(attemptTimeout).Poll(poll, poll).
 					Lookup(c.lookup, settle).With(func(ra *v1alpha1.RemoteAgentSpec) {
-					ra.Delivery.RequestsPerSecond = 1000
+					ra.Delivery.RequestsPerMinute = 240_000
 				}).Build())
 				for i := range count {
 					s.Create(s.Reconciliation(fmt.Sprintf("d%d", i)).MessageID(fmt.Sprintf("%s.d%d", s.Namespace, i)).Build())

@@ -422,7 +422,7 @@ func TestOneTenantsMessagesHoldUpNoOthers(t *testing.T) {
 	record := &recording{}
 	relay := harness.StartRelay(t, harness.StartInstantAgent(t, harness.AnswerCompletedTask), nil, record.around)
 	few := func(spec *v1alpha1.RemoteAgentSpec) {
-		spec.Delivery.MaxInFlight, spec.Delivery.RequestsPerSecond = 2, 10
+		spec.Delivery.MaxInFlight, spec.Delivery.RequestsPerMinute = 2, 1800
 	}
 	for i := range many {
 		s.a.Create(s.a.Delegation(fmt.Sprintf("d-%d", i)).AgentIn(s.owner.Namespace, harness.AgentName).Build())

@@ -591,10 +591,10 @@ spec:
                     x-kubernetes-validations:
                     - message: must be a whole number
                       rule: self >= 1
-                  requestsPerSecond:
+                  requestsPerMinute:
                     default: 50
                     description: |-
-                      requestsPerSecond limits the call rate. A message, the check before it and the duplicate search after it count as
+                      requestsPerMinute limits the call rate. A message, the check before it and the duplicate search after it count as
                       one call. When calls are throttled, polls of tasks that are waiting for user input have the lowest priority.
                     format: int32
                     maximum: 100000
