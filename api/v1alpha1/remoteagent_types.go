@@ -291,7 +291,7 @@ type Delivery struct {
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	MaxActiveTasks int32 `json:"maxActiveTasks,omitempty"`
 	// maxInFlight limits the concurrent calls to the agent. It applies separately to the messages that start a task, to
-	// replies, to all other calls, and to open streams. A message counts until the agent responds.
+	// replies, to cancellations, to all other calls, and to open streams. A message counts until the agent responds.
 	// +optional
 	// +kubebuilder:default=16
 	// +kubebuilder:validation:Minimum=1

@@ -329,7 +329,7 @@ func TestCardAtAnyPathLeadsOnlyToProxy(t *testing.T) {
 				}
 			}
 			card, err := agentclient.FetchCard(t.Context(), agentclient.Network{},
-				&v1alpha1.RemoteAgent{Spec: v1alpha1.RemoteAgentSpec{CardURL: proxy + test.path}}, auth.Credentials{}, nil, nil)
+				&v1alpha1.RemoteAgent{Spec: v1alpha1.RemoteAgentSpec{CardURL: proxy + test.path}}, auth.Credentials{}, agentclient.CardOptions{})
 			if err != nil || card.Retention != 72*time.Hour || card.Interfaces[0].URL != proxy+test.want {
 				t.Errorf("the operator reads %+v, %v; want the extension and the path %q", card, err, test.want)
 			}

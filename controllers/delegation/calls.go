@@ -18,7 +18,7 @@ import (
 
 // performCall calls the agent, and keeps the result for the next decision.
 func (r *Reconciler) performCall(ctx context.Context, rc *reconciliation, call outbox.Call) error {
-	if err := rc.acquireForCall(call); err != nil {
+	if err := r.acquireForCall(rc, call); err != nil {
 		return err
 	}
 	if err := r.confirmDecision(ctx, rc, call); err != nil {
@@ -47,9 +47,12 @@ func (r *Reconciler) performCall(ctx context.Context, rc *reconciliation, call o
 }
 
 func (r *Reconciler) callAgent(ctx context.Context, rc *reconciliation, call outbox.Call) (*outbox.CallResult, error) {
-	rc.permits.spendRateToken(call.Operation)
+	rc.permits.hasCalled = true
 
-	options := agentclient.CallOptions{Reservation: rc.permits.responseMemory(&r.responseMemory, rc.delegation)}
+	options := agentclient.CallOptions{
+		Reservation: rc.permits.responseMemory(&r.responseMemory, rc.delegation),
+		RateLimit:   rc.rateLimit(),
+	}
 	if rc.agent.HasSessions {
 		options.Session = record.Read(rc.delegation).Session(rc.related.Targets)
 	}
@@ -58,7 +61,7 @@ func (r *Reconciler) callAgent(ctx context.Context, rc *reconciliation, call out
 		return r.sendMessage(ctx, rc, call, options)
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
+	ctx, cancel := options.RateLimit.WithTimeout(ctx, agentpool.TaskCallTimeout)
 	defer cancel()
 
 	result := r.newCallResult(rc)
@@ -104,7 +107,7 @@ func (rc *reconciliation) taskIdentity() outbox.TaskIdentity {
 
 // cancelTask polls a task, and then cancels it. The poll gets half of the time, so that it can't prevent the request.
 func cancelTask(ctx context.Context, agent *agentclient.Client, task outbox.TaskIdentity, id string) wire.Result {
-	pollCtx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout/2)
+	pollCtx, cancel := agent.WithTimeout(ctx, agentpool.TaskCallTimeout/2)
 	defer cancel()
 
 	polled := task.Check(agent.GetTask(pollCtx, id))

@@ -160,8 +160,8 @@ func (r *Reconciler) runSteps(ctx context.Context, rc *reconciliation) (ctrl.Res
 			failure.passToDecision()
 			continue
 		}
-		if queued, ok := errors.AsType[*noSlotError](err); ok {
-			return r.requeueForSlot(rc, queued.until), nil
+		if queued, ok := errors.AsType[*queuedError](err); ok {
+			return r.requeueForCall(rc, queued.until), nil
 		}
 
 		return ctrl.Result{}, err
@@ -178,7 +178,7 @@ func (r *Reconciler) decide(rc *reconciliation) outbox.Step {
 
 	var nextPoll time.Time
 	if d := rc.delegation; needsPolls(d) {
-		nextPoll = rc.agent.TrackTask(d, r.Budgets.Admission.HasQueue(d.AgentKey()))
+		nextPoll = rc.agent.TrackTask(d, r.Budgets.Admission.HasQueue(d.AgentKey()), r.isReplySending(rc))
 	}
 
 	return outbox.Next(r.decisionInput(rc, nextPoll))
@@ -195,7 +195,7 @@ func (r *Reconciler) decideFromSummary(rc *reconciliation) outbox.Step {
 
 func (r *Reconciler) decisionInput(rc *reconciliation, nextPoll time.Time) outbox.State {
 	related := rc.related
-	related.ReplySending = related.ClaimingReply != nil && r.isSending(related.ClaimingReply)
+	related.ReplySending = r.isReplySending(rc)
 
 	return outbox.State{
 		Now:            r.Clock.Now(),
@@ -210,9 +210,13 @@ func (r *Reconciler) decisionInput(rc *reconciliation, nextPoll time.Time) outbo
 		NextPoll:       nextPoll,
 		LastTaskUpdate: rc.state.lastTaskUpdate,
 		DeletionSeen:   rc.state.deletionSeen,
-		QueuedSince:    rc.state.queuedSince,
+		QueuedSince:    rc.queuedSince(),
 		LastStop:       r.lastStop(rc.delegation),
 	}
+}
+
+func (r *Reconciler) isReplySending(rc *reconciliation) bool {
+	return rc.related.ClaimingReply != nil && r.isSending(rc.related.ClaimingReply)
 }
 
 // needsPolls reports whether d has a task that is unfinished, or whose results aren't stored yet.
@@ -254,16 +258,19 @@ func (r *Reconciler) requeueForWait(rc *reconciliation, wait outbox.Wait) ctrl.R
 	return result
 }
 
-// requeueForSlot returns the result of a reconcile that is queued for a call slot. The Delegation is woken when it gets
-// the slot. If it has no status yet, it is also requeued in time to report a long wait.
-func (r *Reconciler) requeueForSlot(rc *reconciliation, until time.Time) ctrl.Result {
-	if rc.delegation.Status.Phase != "" || !rc.state.queuedSince.IsZero() {
+// requeueForCall returns the result of a reconcile that has ended with a queuedError. The Delegation is woken when its
+// turn comes. If it has no status yet, it is also requeued in time to report a long wait.
+func (r *Reconciler) requeueForCall(rc *reconciliation, until time.Time) ctrl.Result {
+	if rc.delegation.Status.Phase != "" {
 		return r.requeueAt(until)
 	}
 
-	rc.state.queuedSince = r.Clock.Now()
+	now := r.Clock.Now()
+	rc.state.queuedSince = cmp.Or(rc.state.queuedSince, now)
+
 	reportAt := rc.state.queuedSince.Add(outbox.ReportWaitAfter)
-	if until.IsZero() || reportAt.Before(until) {
+	reportsFirst := until.IsZero() || reportAt.Before(until)
+	if reportsFirst && reportAt.After(now) {
 		return r.requeueAt(reportAt)
 	}
 

@@ -230,44 +230,6 @@ func TestMessagesAreNotSent(t *testing.T) {
 	}
 }
 
-// A message may also wait for requestsPerMinute, with a slot.
-func TestMessagesWaitForTheRateLimit(t *testing.T) {
-	c := newCluster(t)
-	for _, s := range []struct {
-		name  string
-		until time.Duration
-		sent  int
-	}{
-		{"a message is sent when the rate limit allows it, also if others wait behind it", time.Minute, 1},
-		{"a message isn't sent if its time ended during the wait", 3 * time.Second, 0},
-	} {
-		t.Run(s.name, func(t *testing.T) {
-			agent, ns := startAgent(t, nil), c.NewNamespace()
-			c.NewAgent(ns, agent.URL, func(spec *v1alpha1.RemoteAgentSpec) {
-				spec.Delivery.MaxInFlight, spec.Delivery.RequestsPerMinute = 100, 60
-			})
-			d := fixtures.Delegation(ns, "")
-			d.Spec.NotAfter = &metav1.Time{Time: time.Now().Add(s.until)}
-			c.Create(d)
-			other, tokens := c.connectOther(ns), make(chan struct{}, 100)
-			for range 5 { // they always wait, so the message gets each token after five seconds
-				go func() {
-					for other.WaitForRateLimit(t.Context(), other.permits.holder.Namespace, fair.ForMessage) == nil {
-						tokens <- struct{}{}
-					}
-				}()
-			}
-			<-tokens
-			<-tokens
-			c.reconcile(d)
-			n, phase := len(agent.received("SendMessage")), c.Read(d).Status.Phase
-			if n != s.sent || (phase == v1alpha1.PhaseUndelivered) != (n == 0) {
-				t.Errorf("%d messages were sent, and the phase is %s; want %d", n, phase, s.sent)
-			}
-		})
-	}
-}
-
 // connectOther returns the agent of a namespace as the Delegation "other" sees it.
 func (c *cluster) connectOther(namespace string) *competitor {
 	d := fixtures.Delegation(namespace, "")

@@ -15,7 +15,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
-	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
@@ -45,9 +44,10 @@ func (m *builtMessage) isLarge() bool {
 // buildMessage builds the message from its current inputs. If they have a problem that the user must see, it passes
 // that problem to the next decision.
 func (r *Reconciler) buildMessage(ctx context.Context, rc *reconciliation, step outbox.BuildMessage) error {
+	priority := priorityOf(rc.delegation)
 	slot := flowcontrol.Slot{
-		Class:        rc.slotClass(step.ForSend),
-		Priority:     fair.ForMessage,
+		Class:        rc.slotClass(step.ForSend, priority),
+		Priority:     priority,
 		MessageBytes: r.estimateMessageBytes(rc.delegation),
 	}
 	if err := rc.acquireSlot(slot, step.Until); err != nil {

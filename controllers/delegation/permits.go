@@ -25,7 +25,7 @@ import (
 //	permit           needed to                 if none is available
 //	admission        start a task              the reconcile ends, and the job is woken later
 //	call slot        build a message, or call  the same
-//	rate token       call                      the reconcile blocks
+//	rate token       make a request            the same before the first call; after it, the reconcile blocks
 //	write permit     write the Delegation      the reconcile blocks
 //	response memory  read a large response     the call blocks
 type permits struct {
@@ -33,19 +33,22 @@ type permits struct {
 	holder  types.NamespacedName
 
 	admission outbox.Admission
-	// rateToken is true if the agent's rate limiter has allowed a call that hasn't been made yet.
-	rateToken bool
+	// hadSlot is true if the reconcile has had a call slot.
+	hadSlot bool
+	// hasCalled is true if the reconcile has begun a call to the agent.
+	hasCalled bool
 	// responses is nil before the first call.
 	responses *agentclient.Reservation
 
 	// A Delegation that is queued keeps its position when the reconcile ends.
 	queuedForAdmission bool
-	queuedForSlot      bool
+	queuedForCall      bool
+	queuedForRateToken bool // implies queuedForCall
 }
 
 // release returns everything that a reconcile holds, except what the Delegation's next reconcile needs.
 func (r *Reconciler) release(rc *reconciliation) {
-	if !rc.permits.queuedForSlot {
+	if !rc.permits.queuedForCall {
 		r.Budgets.ReleaseSlot(rc.name)
 	}
 	r.Budgets.ReleaseWrite(rc.name)
@@ -54,6 +57,10 @@ func (r *Reconciler) release(rc *reconciliation) {
 
 	if rc.state == nil {
 		return // the Delegation wasn't loaded
+	}
+
+	if !rc.permits.queuedForRateToken {
+		rc.state.releaseRateToken()
 	}
 
 	// After an attempt, the A2A context stays reserved until the cache shows that attempt.
@@ -80,7 +87,7 @@ func (r *Reconciler) releaseAdmission(rc *reconciliation) {
 		return
 	}
 
-	sendsSoon := rc.permits.queuedForSlot ||
+	sendsSoon := rc.permits.queuedForCall ||
 		(rc.agent.Problem == nil && outbox.KeepsAdmission(record.Summarize(rc.delegation)))
 	if sendsSoon {
 		r.Budgets.Admission.LeaveQueue(rc.name)
@@ -100,26 +107,35 @@ func (p *permits) requestAdmission(d *v1alpha1.Delegation, agent *agentpool.Agen
 	}
 }
 
-// noSlotError ends a reconcile whose Delegation is queued for a call slot.
-type noSlotError struct {
-	// until is when to decide again even without a slot. Zero means never.
+// queuedError ends a reconcile whose Delegation waits for a call slot or for the agent's rate limit.
+type queuedError struct {
+	// until is when to decide again even if it isn't woken. Zero means never.
 	until time.Time
 }
 
-func (*noSlotError) Error() string { return "the agent has no free call slot" }
+func (*queuedError) Error() string { return "the call waits for the agent's limits" }
 
 // acquireSlot takes a call slot, together with the memory for a message. If none is free, it queues the Delegation and
-// returns a *noSlotError.
+// returns a *queuedError.
 func (rc *reconciliation) acquireSlot(slot flowcontrol.Slot, until time.Time) error {
-	rc.permits.queuedForSlot = !rc.permits.trySlot(&rc.agent, slot)
-	if rc.permits.queuedForSlot {
-		return &noSlotError{until: until}
+	rc.permits.queuedForCall = !rc.permits.trySlot(&rc.agent, slot)
+	if rc.permits.queuedForCall {
+		return &queuedError{until: until}
 	}
 
-	// Don't report a wait that is over, because that status write would give up the slot.
-	rc.state.queuedSince = time.Time{}
+	rc.permits.hadSlot = true
 
 	return nil
+}
+
+// queuedSince returns the start of a wait that may have to be reported. It is zero once the reconcile has had a slot,
+// because the status write would give up that slot.
+func (rc *reconciliation) queuedSince() time.Time {
+	if rc.permits.hadSlot {
+		return time.Time{}
+	}
+
+	return rc.state.queuedSince
 }
 
 func (p *permits) trySlot(agent *agentpool.Agent, slot flowcontrol.Slot) bool {
@@ -131,7 +147,7 @@ func (p *permits) trySlot(agent *agentpool.Agent, slot flowcontrol.Slot) bool {
 
 // slotFor returns the slot that a call needs. The memory of a message that is already built stays reserved.
 func (rc *reconciliation) slotFor(call outbox.Call, priority fair.Priority) flowcontrol.Slot {
-	slot := flowcontrol.Slot{Class: rc.slotClass(call.ForSend), Priority: priority}
+	slot := flowcontrol.Slot{Class: rc.slotClass(call.ForSend, priority), Priority: priority}
 	if rc.message != nil && rc.message.request != nil {
 		slot.MessageBytes = rc.message.bytes
 	}
@@ -139,8 +155,10 @@ func (rc *reconciliation) slotFor(call outbox.Call, priority fair.Priority) flow
 	return slot
 }
 
-func (rc *reconciliation) slotClass(forSend bool) flowcontrol.SlotClass {
+func (rc *reconciliation) slotClass(forSend bool, priority fair.Priority) flowcontrol.SlotClass {
 	switch {
+	case !forSend && priority == fair.ForCancel:
+		return flowcontrol.Cancellation
 	case !forSend:
 		return flowcontrol.ShortCall
 	case rc.delegation.Spec.Continues != nil:
@@ -167,7 +185,7 @@ func (rc *reconciliation) releaseSlot() {
 // acquireForCall takes all permits that a call needs. For a message they include the write permit for its journal. The
 // reconcile keeps them if it has to decide again, so that no wait comes between the last decision and the journal
 // write.
-func (rc *reconciliation) acquireForCall(call outbox.Call) error {
+func (r *Reconciler) acquireForCall(rc *reconciliation, call outbox.Call) error {
 	p := &rc.permits
 	priority := callPriority(rc.delegation, call.Operation)
 
@@ -178,11 +196,8 @@ func (rc *reconciliation) acquireForCall(call outbox.Call) error {
 		return errShutdown
 	}
 
-	if !p.rateToken {
-		if err := rc.agent.WaitForRateLimit(rc.managerCtx, p.holder.Namespace, priority); err != nil {
-			return errShutdown
-		}
-		p.rateToken = true
+	if err := r.acquireRateToken(rc, priority, call.Until); err != nil {
+		return err
 	}
 
 	if call.Operation != wire.SendMessage {
@@ -198,11 +213,6 @@ func (rc *reconciliation) acquireForCall(call outbox.Call) error {
 	return err
 }
 
-// spendRateToken uses up the token for a call. A ping leaves it to the message, which must follow without a wait.
-func (p *permits) spendRateToken(operation wire.Operation) {
-	p.rateToken = operation == wire.Ping
-}
-
 // withWritePermit runs write while holding one of the namespace's write permits.
 func (rc *reconciliation) withWritePermit(ctx context.Context, write func() error) error {
 	if err := rc.permits.budgets.AcquireWrite(ctx, rc.name, priorityOf(rc.delegation)); err != nil {
@@ -213,20 +223,18 @@ func (rc *reconciliation) withWritePermit(ctx context.Context, write func() erro
 	return write()
 }
 
-// withSpareSlot makes an optional call, but only if the agent has a free slot.
+// withSpareSlot makes an optional call, but only if the agent has a free slot and hasn't asked for a pause.
 func (rc *reconciliation) withSpareSlot(ctx context.Context, call func(context.Context)) {
 	acquired := rc.permits.trySlot(&rc.agent, flowcontrol.Slot{Class: flowcontrol.ShortCall, Priority: fair.ForPoll})
 	defer rc.permits.budgets.ReleaseSlot(rc.name)
-	if !acquired {
+	if !acquired || rc.rateLimit().RemainingPause() > 0 {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
+	ctx, cancel := rc.rateLimit().WithTimeout(ctx, agentpool.TaskCallTimeout)
 	defer cancel()
 
-	if err := rc.agent.WaitForRateLimit(ctx, rc.name.Namespace, fair.ForPoll); err == nil {
-		call(ctx)
-	}
+	call(ctx)
 }
 
 // responseMemory returns the reservation for large responses. It counts against the Delegation's namespace, and during
@@ -256,11 +264,17 @@ func callPriority(d *v1alpha1.Delegation, operation wire.Operation) fair.Priorit
 // priorityOf ranks the calls and writes of a Delegation. Delivering a message is more urgent than polling a task, and a
 // task that waits for a user comes last.
 func priorityOf(d *v1alpha1.Delegation) fair.Priority {
+	stopped := d.Spec.Cancel || d.DeletionTimestamp != nil
+
 	switch {
+	case d.Spec.Continues != nil:
+		return fair.ForReply
 	case d.Status.OpenQuestion() != nil:
 		return fair.ForBackground
 	case d.Status.TaskID != "":
 		return fair.ForPoll
+	case stopped && d.Spec.Attempted:
+		return fair.ForCancel // its task has to be found before it can be canceled
 	default:
 		return fair.ForMessage
 	}

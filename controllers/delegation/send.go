@@ -129,10 +129,10 @@ func (r *Reconciler) transmit(
 func (rc *reconciliation) verifyResponse(
 	ctx context.Context, call outbox.Call, options agentclient.CallOptions, response wire.Result,
 ) wire.Result {
-	ctx, cancel := context.WithTimeout(ctx, agentpool.TaskCallTimeout)
+	agent := rc.agent.Client.With(options)
+	ctx, cancel := agent.WithTimeout(ctx, agentpool.TaskCallTimeout)
 	defer cancel()
 
-	agent := rc.agent.Client.With(options)
 	envelope := call.Envelope
 
 	// The history shows whether the task belongs to an earlier Delegation with the same messageId.
@@ -150,7 +150,7 @@ func (rc *reconciliation) verifyResponse(
 	}
 
 	if rc.needsDuplicateSearch(call, response) {
-		ctx, cancel := context.WithTimeout(ctx, duplicateSearchTimeout)
+		ctx, cancel := agent.WithTimeout(ctx, duplicateSearchTimeout)
 		defer cancel()
 
 		query := wire.Query{MessageID: envelope.MessageID, ContextID: envelope.ContextID}

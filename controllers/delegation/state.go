@@ -12,6 +12,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
@@ -32,8 +33,12 @@ type delegationState struct {
 
 	// lastTaskUpdate is when this process last wrote a change of the task's state or state message.
 	lastTaskUpdate time.Time
-	// queuedSince is when a Delegation without a status was queued for a call slot, or zero once it has the slot.
+	// queuedSince is when a Delegation without a status first had to wait for a call, or zero.
 	queuedSince time.Time
+	// rateLimit outlives a reconcile only while the Delegation is queued for a rate token. It may be nil.
+	rateLimit *ratelimit.Caller
+	// rateLimitAgent is the RemoteAgent that rateLimit belongs to.
+	rateLimitAgent types.UID
 	// deletionSeen is when this process first saw the deletion timestamp.
 	deletionSeen time.Time
 	// reservedContext is the A2A context that the Delegation reserved most recently.
@@ -135,6 +140,7 @@ func (r *Reconciler) dropStateLocked(name types.NamespacedName) {
 	r.Budgets.ReleaseSlot(name)
 	r.Budgets.ReleaseUnwritten(name)
 	r.releaseContext(state)
+	state.releaseRateToken()
 	delete(r.states, name)
 }
 

@@ -38,7 +38,7 @@ func (r *Reconciler) superviseSend(ctx context.Context, rc *reconciliation) (_ c
 		snapshot:   rc.snapshot,
 		name:       rc.name,
 		managerCtx: ctx,
-		permits:    permits{budgets: r.Budgets, holder: rc.name},
+		permits:    permits{budgets: r.Budgets, holder: rc.name, hasCalled: true},
 		message:    rc.message,
 	}
 	supervisor.state = &delegationState{calls: outbox.Calls{}}

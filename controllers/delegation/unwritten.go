@@ -28,7 +28,7 @@ func (rc *reconciliation) isResponseAtRisk(err error) bool {
 		return false
 	}
 
-	return err != nil || response.StoreError != "" || rc.permits.queuedForSlot
+	return err != nil || response.StoreError != "" || rc.permits.queuedForCall
 }
 
 // saveResponse runs the steps again until the response is written. If that takes too long, it keeps the response for a
@@ -58,7 +58,7 @@ func (r *Reconciler) saveResponse(ctx context.Context, rc *reconciliation, err e
 	}
 
 	// No write has failed. The response waits for the result store, or for a call that has to come first.
-	cause := cmp.Or(rc.state.unwrittenResponse().StoreError, "another call waits for its slot")
+	cause := cmp.Or(rc.state.unwrittenResponse().StoreError, "another call waits for its turn")
 	return r.keepResponse(ctx, rc, cause), nil
 }
 

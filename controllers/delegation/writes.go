@@ -253,9 +253,9 @@ func (rc *reconciliation) syncPushConfig(ctx context.Context, old, d *v1alpha1.D
 
 	switch {
 	case hasEnded(d):
-		rc.withSpareSlot(ctx, func(ctx context.Context) { rc.agent.DeletePushConfig(ctx, d) })
+		rc.withSpareSlot(ctx, func(ctx context.Context) { rc.agent.DeletePushConfig(ctx, d, rc.rateLimit()) })
 	case old.Status.TaskID == "" && d.Status.RecoveredBy == v1alpha1.RecoveredByLookup:
-		rc.withSpareSlot(ctx, func(ctx context.Context) { rc.agent.CreatePushConfig(ctx, d) })
+		rc.withSpareSlot(ctx, func(ctx context.Context) { rc.agent.CreatePushConfig(ctx, d, rc.rateLimit()) })
 	}
 }
 
@@ -295,7 +295,7 @@ func (r *Reconciler) removeFinalizer(ctx context.Context, rc *reconciliation, st
 	}
 
 	if needsPolls(d) && rc.agent.OffersPush(d) {
-		rc.withSpareSlot(ctx, func(ctx context.Context) { rc.agent.DeletePushConfig(ctx, d) })
+		rc.withSpareSlot(ctx, func(ctx context.Context) { rc.agent.DeletePushConfig(ctx, d, rc.rateLimit()) })
 	}
 
 	r.emitEvent(d, step.Event)

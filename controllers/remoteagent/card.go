@@ -25,9 +25,6 @@ var errKeyWithdrawn = errors.New("the key that signed the last card isn't truste
 func (r *Reconciler) resolveFromCard(
 	ctx context.Context, agent *v1alpha1.RemoteAgent, creds auth.Credentials, status *v1alpha1.RemoteAgentStatus,
 ) (checkResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, cardTimeout)
-	defer cancel()
-
 	card, err := r.fetchCard(ctx, agent, creds)
 	if err != nil {
 		return r.handleCardError(agent, status, err)
@@ -52,9 +49,13 @@ func (r *Reconciler) resolveFromCard(
 func (r *Reconciler) fetchCard(
 	ctx context.Context, agent *v1alpha1.RemoteAgent, creds auth.Credentials,
 ) (*agentclient.Card, error) {
+	options := agentclient.CardOptions{History: r.Agents.SecretHistory(agent), RateLimit: r.Agents.NewCaller(agent)}
+	ctx, cancel := options.RateLimit.WithTimeout(ctx, cardTimeout)
+	defer cancel()
+
 	network := r.Agents.Network(creds.TLS)
 	if agent.Spec.Verification == nil {
-		return agentclient.FetchCard(ctx, network, agent, creds, r.Agents.SecretHistory(agent), nil)
+		return agentclient.FetchCard(ctx, network, agent, creds, options)
 	}
 
 	keys, err := r.Agents.Credentials.PublicKeys(ctx, agent, creds)
@@ -63,12 +64,12 @@ func (r *Reconciler) fetchCard(
 	}
 
 	var signed auth.SignedCard
-	verify := func(document []byte) ([]byte, error) {
+	options.Verify = func(document []byte) ([]byte, error) {
 		var err error
 		signed, err = r.Agents.Credentials.VerifyCard(ctx, agent, creds, keys, document)
 		return signed.Payload, err
 	}
-	card, err := agentclient.FetchCard(ctx, network, agent, creds, r.Agents.SecretHistory(agent), verify)
+	card, err := agentclient.FetchCard(ctx, network, agent, creds, options)
 	if errors.Is(err, agentclient.ErrCardUnavailable) && !keys.HasSigned(agent.Status.Card) {
 		return nil, fmt.Errorf("%w; %w", err, errKeyWithdrawn)
 	}

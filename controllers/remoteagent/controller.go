@@ -103,7 +103,7 @@ func (r *Reconciler) syncStatus(
 	// Unless calls are succeeding, ping the agent after each discovery, so that a wrong token shows up before any job.
 	previous, _ := r.discoveries.Swap(client.ObjectKeyFromObject(agent), latest)
 	if previous != latest && !isHealthy(status) {
-		r.ping(ctx, agent)
+		r.Agents.CheckHealth(ctx, agent)
 	}
 
 	if latest.next.IsZero() {

@@ -21,12 +21,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-const (
-	// lastContactInterval is how stale status.lastContactTime must be to justify a status update of its own.
-	lastContactInterval = time.Minute
-	// pingTimeout limits the health check that follows a discovery.
-	pingTimeout = 10 * time.Second
-)
+// lastContactInterval is how stale status.lastContactTime must be to justify a status update of its own.
+const lastContactInterval = time.Minute
 
 // setHealth sets the Reachable and Authenticated conditions from recent calls to the agent. To save writes, it changes
 // lastContactTime only together with a condition, or after lastContactInterval.
@@ -51,14 +47,6 @@ func setHealth(status *v1alpha1.RemoteAgentStatus, health agentpool.Health) {
 func isHealthy(status *v1alpha1.RemoteAgentStatus) bool {
 	return meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionReachable) &&
 		!meta.IsStatusConditionFalse(status.Conditions, v1alpha1.ConditionAuthenticated)
-}
-
-// ping checks the agent's health. The pool records the outcome for a later reconcile.
-func (r *Reconciler) ping(ctx context.Context, agent *v1alpha1.RemoteAgent) {
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
-	defer cancel()
-
-	r.Agents.CheckHealth(ctx, agent)
 }
 
 // setListingLimitation reports the NoTaskListing limitation if the agent refused the latest lookup. listsTasks is nil

@@ -159,10 +159,9 @@ func checkExtensions(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) *record.R
 	return nil
 }
 
-// newAgent returns an Agent without a client, and applies the RemoteAgent's current rate limit.
+// newAgent returns an Agent without a client.
 func (p *Pool) newAgent(ra *v1alpha1.RemoteAgent) Agent {
 	state := p.ensureState(ra)
-	state.rate.Set(max(int(ra.Spec.Delivery.RequestsPerMinute)/60, 1))
 
 	revision := fmt.Sprintf("%d/", ra.Generation)
 	if ra.Status.Card != nil {

@@ -17,16 +17,16 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
-	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // TaskCallTimeout bounds any call that sends no message, including all pages of a listing.
 const TaskCallTimeout = 30 * time.Second
 
-// WaitForRateLimit blocks until the agent's requestsPerMinute allow another call. It fails only if ctx ends first.
-func (a *Agent) WaitForRateLimit(ctx context.Context, namespace string, priority fair.Priority) error {
-	return a.state.rate.Wait(ctx, namespace, priority)
+// NewCaller returns a caller whose requests count against the agent's requestsPerMinute.
+func (a *Agent) NewCaller(namespace string) *ratelimit.Caller {
+	return a.state.limiter.NewCaller(namespace)
 }
 
 // SendMessage sends the message of a journaled attempt, and offers push notifications if they are enabled.
@@ -95,28 +95,29 @@ func (a *Agent) Ping(ctx context.Context, options agentclient.CallOptions) wire.
 }
 
 // TrackTask schedules the polls of a Delegation's task, and opens a stream for it if the limits allow. jobsQueued
-// shortens the interval, because other jobs wait for the task to end. TrackTask returns the time of the next poll, or
-// zero if the agent can't be called.
-func (a *Agent) TrackTask(d *v1alpha1.Delegation, jobsQueued bool) time.Time {
+// shortens the interval, because other jobs wait for the task to end. replySending lengthens it, because the reply's
+// response will show the task. TrackTask returns the time of the next poll, or zero if the agent can't be called.
+func (a *Agent) TrackTask(d *v1alpha1.Delegation, jobsQueued, replySending bool) time.Time {
 	if a.Client == nil || a.Problem != nil {
 		return time.Time{}
 	}
 
 	return a.pool.Polls.Track(polls.Task{
-		Name:        client.ObjectKeyFromObject(d),
-		UID:         d.UID,
-		ID:          d.Status.TaskID,
-		State:       d.Status.State,
-		Message:     d.Status.StateMessage,
-		Session:     d.Status.Delivery.Session,
-		RelayedHint: d.Annotations[v1alpha1.HintAnnotation],
-		AgentID:     a.UID,
-		Client:      a.Client,
-		Rate:        a.state.rate,
-		MaxStreams:  a.MaxInFlight,
-		Updates:     a.updates,
-		HasStream:   a.canStream,
-		JobsQueued:  jobsQueued,
+		Name:         client.ObjectKeyFromObject(d),
+		UID:          d.UID,
+		ID:           d.Status.TaskID,
+		State:        d.Status.State,
+		Message:      d.Status.StateMessage,
+		Session:      d.Status.Delivery.Session,
+		RelayedHint:  d.Annotations[v1alpha1.HintAnnotation],
+		AgentID:      a.UID,
+		Client:       a.Client,
+		Limiter:      a.state.limiter,
+		MaxStreams:   a.MaxInFlight,
+		Updates:      a.updates,
+		HasStream:    a.canStream,
+		JobsQueued:   jobsQueued,
+		ReplySending: replySending,
 	})
 }
 
@@ -129,8 +130,8 @@ func (a *Agent) OffersPush(d *v1alpha1.Delegation) bool {
 
 // CreatePushConfig asks for push notifications about an existing task. It requires OffersPush. A failure is ignored,
 // because the task is polled anyway.
-func (a *Agent) CreatePushConfig(ctx context.Context, d *v1alpha1.Delegation) {
-	caller := a.Client.With(agentclient.CallOptions{Session: d.Status.Delivery.Session})
+func (a *Agent) CreatePushConfig(ctx context.Context, d *v1alpha1.Delegation, rateLimit *ratelimit.Caller) {
+	caller := a.Client.With(agentclient.CallOptions{Session: d.Status.Delivery.Session, RateLimit: rateLimit})
 
 	result := caller.CreatePushConfig(ctx, d.Status.TaskID, a.pool.Push(d.UID))
 	if result.Code == wire.CodePushNotSupported {
@@ -140,8 +141,8 @@ func (a *Agent) CreatePushConfig(ctx context.Context, d *v1alpha1.Delegation) {
 
 // DeletePushConfig stops the push notifications about a task. It requires OffersPush. A failure is ignored, because
 // further notifications do no harm.
-func (a *Agent) DeletePushConfig(ctx context.Context, d *v1alpha1.Delegation) {
-	caller := a.Client.With(agentclient.CallOptions{Session: d.Status.Delivery.Session})
+func (a *Agent) DeletePushConfig(ctx context.Context, d *v1alpha1.Delegation, rateLimit *ratelimit.Caller) {
+	caller := a.Client.With(agentclient.CallOptions{Session: d.Status.Delivery.Session, RateLimit: rateLimit})
 	caller.DeletePushConfig(ctx, d.Status.TaskID, a.pool.Push(d.UID).ID)
 }
 

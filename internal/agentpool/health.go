@@ -13,12 +13,16 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 )
 
 // healthUpdateDelay batches the results of calls into one status update, so that a flapping agent causes few writes.
 const healthUpdateDelay = 2 * time.Second
+
+// healthCheckTimeout limits the ping of CheckHealth.
+const healthCheckTimeout = 10 * time.Second
 
 // Health is what this process's calls have shown about one generation of a RemoteAgent.
 type Health struct {
@@ -65,7 +69,11 @@ func (p *Pool) CheckHealth(ctx context.Context, ra *v1alpha1.RemoteAgent) {
 		return
 	}
 
-	agent.RecordHealth(wire.Ping, agent.Client.Ping(ctx))
+	caller := agent.Client.With(agentclient.CallOptions{RateLimit: agent.NewCaller(ra.Namespace)})
+	ctx, cancel := caller.WithTimeout(ctx, healthCheckTimeout)
+	defer cancel()
+
+	agent.RecordHealth(wire.Ping, caller.Ping(ctx))
 }
 
 // RecordHealth records whether a call reached the agent and was authenticated, and enqueues the RemoteAgent.

@@ -24,7 +24,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
-	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 )
 
 // UnwatchedRecheckInterval is how often to recheck an object that the manager can't watch: a Secret that it may only
@@ -77,9 +77,9 @@ type Pool struct {
 
 // agentState is the state of one RemoteAgent that outlives a reconcile.
 type agentState struct {
-	name types.NamespacedName
-	uid  types.UID
-	rate *fair.Rate
+	name    types.NamespacedName
+	uid     types.UID
+	limiter *ratelimit.Limiter
 	// secrets isn't part of the client, because each rotation of a Secret replaces the client.
 	secrets agentclient.SecretHistory
 	// pings holds the latest ping, and doubles as a lock: whoever has received from it may make the next ping.
@@ -137,14 +137,22 @@ func (p *Pool) SecretHistory(ra *v1alpha1.RemoteAgent) *agentclient.SecretHistor
 	return &p.ensureState(ra).secrets
 }
 
-// ensureState returns the state of a RemoteAgent, and creates it if needed.
+// NewCaller returns a caller for the requests that belong to no Delegation, such as those for the agent's card.
+func (p *Pool) NewCaller(ra *v1alpha1.RemoteAgent) *ratelimit.Caller {
+	return p.ensureState(ra).limiter.NewCaller(ra.Namespace)
+}
+
+// ensureState returns the state of a RemoteAgent with its current rate limit, and creates the state if needed.
 func (p *Pool) ensureState(ra *v1alpha1.RemoteAgent) *agentState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
 	name := client.ObjectKeyFromObject(ra)
+	perMinute := int(ra.Spec.Delivery.RequestsPerMinute)
+
 	state := p.agents[name]
 	if state != nil && state.uid == ra.UID {
+		state.limiter.SetLimit(perMinute)
 		return state
 	}
 	if state != nil { // the RemoteAgent was recreated
@@ -152,10 +160,10 @@ func (p *Pool) ensureState(ra *v1alpha1.RemoteAgent) *agentState {
 	}
 
 	state = &agentState{
-		name:  name,
-		uid:   ra.UID,
-		rate:  fair.NewRate(max(int(ra.Spec.Delivery.RequestsPerMinute)/60, 1)),
-		pings: make(chan sharedPing, 1),
+		name:    name,
+		uid:     ra.UID,
+		limiter: ratelimit.NewLimiter(perMinute),
+		pings:   make(chan sharedPing, 1),
 	}
 	state.pings <- sharedPing{}
 	p.agents[name] = state

@@ -63,7 +63,7 @@ func (c *connection) findEndpoint(
 	case len(ra.Spec.Interfaces) > 0:
 		return ra.Spec.Interfaces[0], nil
 	case ra.Spec.Verification == nil:
-		card, err := agentclient.FetchCard(ctx, network, ra, c.credentials, nil, nil)
+		card, err := agentclient.FetchCard(ctx, network, ra, c.credentials, agentclient.CardOptions{})
 		if err != nil {
 			return none, fmt.Errorf("spec.cardURL of RemoteAgent %s, as seen from this machine: %w", ra.Name, err)
 		}

@@ -8,6 +8,7 @@
 //
 //   - fair is the queue on which all budgets are built.
 //   - admission enforces a RemoteAgent's maxActiveTasks.
+//   - ratelimit enforces a RemoteAgent's requestsPerMinute.
 //   - workers shares a controller's workers among namespaces.
 //   - backoff computes retry delays.
 package flowcontrol

@@ -32,8 +32,10 @@ const (
 type SlotClass int
 
 const (
-	// ShortCall is the class of polls, lookups and cancel requests.
+	// ShortCall is the class of polls and lookups.
 	ShortCall SlotClass = iota
+	// Cancellation is the class of the calls that stop a task. Polls keep their slots while they wait for the rate limit.
+	Cancellation
 	// JobSend is the class of the messages that start a task.
 	JobSend
 	// ReplySend is the class of the messages that answer a question.
@@ -108,11 +110,12 @@ func (s Slot) limits(namespace string) []fair.Limit {
 		{Permits: fair.Unlimited, Bytes: maxMessageBytes},
 		{Scope: classScope{class: s.Class, agent: s.Agent}, Permits: s.MaxInFlight, Bytes: fair.Unlimited},
 	}
-	if s.Class == ShortCall {
+
+	sends, isSend := sendLimits[s.Class]
+	if !isSend {
 		return limits
 	}
 
-	sends := sendLimits[s.Class]
 	inNamespace := classScope{class: s.Class, namespace: namespace}
 
 	return append(limits,

@@ -79,7 +79,9 @@ func (dec *decision) explainNotReached(result *CallResult) *record.Report {
 
 	report := dec.explain(template, "error", dec.quoteCodeAndError(result))
 	switch result.Code {
-	case wire.CodeTooManyRequests, wire.CodeNotAcceptedYet:
+	case wire.CodeTooManyRequests:
+		return inPhase(dec.explain(textRateLimited, "error", dec.quoteCodeAndError(result)), report.Phase)
+	case wire.CodeNotAcceptedYet:
 		report.Reason = v1alpha1.ReasonAgentBusy
 	case wire.CodeJournalWriteFailed:
 		report.Reason = v1alpha1.ReasonWriteRefused

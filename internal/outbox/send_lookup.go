@@ -313,6 +313,8 @@ func (dec *decision) keepsFailing(result *CallResult) bool {
 // explainFailedLookup returns the report for a message that is waiting after a failed lookup or ping.
 func (dec *decision) explainFailedLookup(result *CallResult) *record.Report {
 	switch {
+	case result.Code == wire.CodeTooManyRequests:
+		return dec.explain(textRateLimited, "error", dec.quoteCodeAndError(result))
 	case result.Operation == wire.Ping:
 		return dec.explainFailedCall(result, dec.explain(textNoResponse, "error", dec.quoteCodeAndError(result)))
 	case !dec.keepsFailing(result):

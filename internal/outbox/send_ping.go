@@ -5,6 +5,7 @@ package outbox
 
 import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file ensures that a job is only sent to an agent that has just responded. When an agent behind a gateway is
@@ -17,6 +18,11 @@ func (dec jobDecision) requireRecentResponse() Step {
 		if key.isLookup() && !result.fromEarlierReconcile && result.ServerResponded() {
 			return nil
 		}
+	}
+
+	// At a rate limit that the RemoteAgent doesn't declare, the ping would use up the request that the message needs.
+	if dec.record.Delivery == record.NotAccepted && dec.hasLastError(wire.CodeTooManyRequests) {
+		return nil
 	}
 
 	return dec.pingCall()

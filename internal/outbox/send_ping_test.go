@@ -30,6 +30,8 @@ func TestAJobGoesOnlyToAnAgentThatHasJustResponded(t *testing.T) {
 	resending := func() *world {
 		return ready().recorded(1, wire.Ambiguous).at(time.Minute).advance().resolved(v1alpha1.ResolutionResend, "")
 	}
+	refused := ready().recorded(1, wire.NotSent)
+	refused.Delegation.Status.Delivery.LastError.Code = wire.CodeTooManyRequests
 	runRows(t,
 		calling("a ping precedes the first attempt", ready(), wire.Ping),
 		calling("any response to it is enough",
@@ -40,6 +42,10 @@ func TestAJobGoesOnlyToAnAgentThatHasJustResponded(t *testing.T) {
 			down(ready()), v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable, names("ServiceUnavailable")),
 		calling("its message isn't built meanwhile", inNextReconcile(down(ready())), wire.Ping),
 		calling("a ping precedes a reattempt", ready().recorded(1, wire.NotSent).restarted().at(time.Minute), wire.Ping),
+		calling("but not after a 429", refused.restarted().at(time.Minute), wire.SendMessage),
+		resting("a job waits if its ping gets a 429",
+			ready().add(CallKey{Operation: wire.Ping}, wire.Result{Outcome: wire.NotSent, Code: wire.CodeTooManyRequests}),
+			v1alpha1.PhasePending, v1alpha1.ReasonAgentBusy, names("requestsPerMinute")),
 		resting("a resend waits too", down(resending()), v1alpha1.PhaseSending, v1alpha1.ReasonAgentUnreachable),
 		calling("a replay needs no ping", ready().deduplicating().recorded(1, wire.Ambiguous).at(time.Minute), wire.SendMessage),
 	)

@@ -110,6 +110,10 @@ var (
 			"kubectl patch remoteagent -n {agentNamespace} {agent} --type=merge -p "+
 			`'{"spec":{"contract":{"taskLookup":{"mode":"None"}}}}'`)
 
+	textRateLimited = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
+		"the agent is limiting requests ({error}). The message is sent after a pause. "+
+			"If this recurs, set spec.delivery.requestsPerMinute of RemoteAgent {agent} to the agent's limit")
+
 	textCallLimit = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
 		"the message waits for its turn, because the calls to the agent or the large messages of this namespace "+
 			"are at their limit").waitingFor(v1alpha1.WaitsForTurn)

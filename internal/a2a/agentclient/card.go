@@ -21,6 +21,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
@@ -57,20 +58,28 @@ type Card struct {
 // VerifyFunc verifies a card exactly as it was served, and returns the document to use in its place.
 type VerifyFunc func(document []byte) ([]byte, error)
 
+// CardOptions are the optional settings of FetchCard.
+type CardOptions struct {
+	// History holds earlier credentials, which are redacted like the current ones.
+	History *SecretHistory
+	// Verify checks the card. If nil, every card is accepted.
+	Verify VerifyFunc
+	// RateLimit counts each request against the agent's rate limit. If nil, there is no limit.
+	RateLimit *ratelimit.Caller
+}
+
 // FetchCard fetches a RemoteAgent's card from the first candidate URL that serves one. Cards are limited to 1 MiB,
 // and redirects are not followed.
 //
-// Credentials are sent only after a 401 or 403 response. They are redacted from the card and from errors, as are the
-// earlier credentials in history, which may be nil. A nil verify accepts every card.
+// Credentials are sent only after a 401 or 403 response. They are redacted from the card and from errors.
 //
-// The returned error wraps ErrCardUnavailable, ErrCardInvalid or the error from verify.
+// The returned error wraps ErrCardUnavailable, ErrCardInvalid or the error from options.Verify.
 func FetchCard(
 	ctx context.Context,
 	network Network,
 	ra *v1alpha1.RemoteAgent,
 	creds auth.Credentials,
-	history *SecretHistory,
-	verify VerifyFunc,
+	options CardOptions,
 ) (*Card, error) {
 	candidates, err := cardURLs(ra)
 	if err != nil {
@@ -78,11 +87,12 @@ func FetchCard(
 	}
 
 	reader := &cardReader{
-		network: network,
-		ra:      ra,
-		creds:   creds,
-		verify:  verify,
-		secrets: cmp.Or(history, &SecretHistory{}),
+		network:   network,
+		ra:        ra,
+		creds:     creds,
+		verify:    options.Verify,
+		rateLimit: options.RateLimit,
+		secrets:   cmp.Or(options.History, &SecretHistory{}),
 	}
 	reader.secrets.add(secretTexts(nil, creds.Secrets()))
 
@@ -137,11 +147,12 @@ func isLastCardURL(ra *v1alpha1.RemoteAgent, u *url.URL) bool {
 
 // cardReader holds the state of one FetchCard call.
 type cardReader struct {
-	network Network
-	ra      *v1alpha1.RemoteAgent
-	creds   auth.Credentials
-	verify  VerifyFunc
-	secrets *SecretHistory
+	network   Network
+	ra        *v1alpha1.RemoteAgent
+	creds     auth.Credentials
+	verify    VerifyFunc
+	rateLimit *ratelimit.Caller
+	secrets   *SecretHistory
 }
 
 // read fetches, verifies and decodes the card at one URL.
@@ -179,7 +190,7 @@ func (r *cardReader) get(ctx context.Context, cardURL *url.URL) ([]byte, error) 
 	fetcher := &egress.Fetcher{Network: r.network, MaxBytes: maxCardBytes, Header: r.anonymousHeader()}
 	hasCredentials := r.creds.Authorize != nil || r.creds.Header != nil
 
-	document, err := fetcher.Get(ctx, cardURL)
+	document, err := r.request(ctx, fetcher, cardURL)
 	if !isAccessDenied(err) || !hasCredentials {
 		return document, err
 	}
@@ -224,6 +235,15 @@ func (r *cardReader) getAuthorized(ctx context.Context, fetcher *egress.Fetcher,
 
 	r.secrets.add(secretTexts(authorized.Header, r.creds.Secrets()))
 	maps.Copy(fetcher.Header, authorized.Header)
+
+	return r.request(ctx, fetcher, cardURL)
+}
+
+// request makes one request within the agent's rate limit.
+func (r *cardReader) request(ctx context.Context, fetcher *egress.Fetcher, cardURL *url.URL) ([]byte, error) {
+	if err := r.rateLimit.Spend(ctx); err != nil {
+		return nil, err
+	}
 
 	return fetcher.Get(ctx, cardURL)
 }

@@ -65,7 +65,7 @@ func TestFetchCardSendsCredentialsOnlyAfterARefusal(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			base, requests := guardCard(t, c.refusal, func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, simpleCard) })
-			_, err := FetchCard(t.Context(), Network{}, remoteAgent(base+"/card.json"), c.creds, nil, nil)
+			_, err := FetchCard(t.Context(), Network{}, remoteAgent(base+"/card.json"), c.creds, CardOptions{})
 			if !errors.Is(err, c.err) || !slices.Equal(*requests, c.requests) {
 				t.Errorf("%v after %q; want %v after %q", err, *requests, c.err, c.requests)
 			}
@@ -88,7 +88,7 @@ func TestFetchCardAtThePathsOfPlatforms(t *testing.T) {
 		ra := remoteAgent(base + cardURL)
 		ra.Spec.SessionHeader = "X-Session"
 		for range 2 {
-			card, err := FetchCard(t.Context(), Network{}, ra, rotatingToken(secret), nil, nil)
+			card, err := FetchCard(t.Context(), Network{}, ra, rotatingToken(secret), CardOptions{})
 			if path, _, _ := strings.Cut(served, "?"); err != nil || card.Status.URL != base+path {
 				t.Fatalf("%s: %+v, %v", cardURL, card, err)
 			}
@@ -101,7 +101,7 @@ func TestFetchCardAtThePathsOfPlatforms(t *testing.T) {
 
 func TestFetchCardReportsARefusalRatherThanAMissingPath(t *testing.T) {
 	base, _ := publishCard(t, site{"/agentCard/v1.0": "401"})
-	_, err := FetchCard(t.Context(), Network{}, remoteAgent(base+"/agentCard/v1.0"), auth.Credentials{}, nil, nil)
+	_, err := FetchCard(t.Context(), Network{}, remoteAgent(base+"/agentCard/v1.0"), auth.Credentials{}, CardOptions{})
 	if !errors.Is(err, ErrCardRefused) || !strings.Contains(err.Error(), "Set spec.authentication") {
 		t.Errorf("got %v", err)
 	}
@@ -128,7 +128,7 @@ func TestFetchCardShowsAndForwardsNoCredential(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			base, _ := guardCard(t, 401, c.handle)
 			ra := remoteAgent(base)
-			card, err := FetchCard(t.Context(), Network{}, ra, rotatingToken(secret), nil, c.verify)
+			card, err := FetchCard(t.Context(), Network{}, ra, rotatingToken(secret), CardOptions{Verify: c.verify})
 			if err == nil {
 				_, err = SelectInterface(card, ra)
 			}
@@ -145,7 +145,7 @@ func TestCardShowsNoEarlierCredential(t *testing.T) {
 	history := &SecretHistory{}
 	history.add(secretTexts(nil, []string{earlier}))
 	a := serveBody(t, http.StatusOK, `{"name":"first called with `+earlier+`","url":"/a2a"}`)
-	card, err := FetchCard(t.Context(), Network{}, remoteAgent(a.url), auth.Credentials{}, history, nil)
+	card, err := FetchCard(t.Context(), Network{}, remoteAgent(a.url), auth.Credentials{}, CardOptions{History: history})
 	if err != nil || strings.Contains(card.Status.Name, earlier) {
 		t.Errorf("the card is %+v (%v)", card, err)
 	}

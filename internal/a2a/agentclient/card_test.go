@@ -82,7 +82,7 @@ func TestFetchCardFindsTheCard(t *testing.T) {
 			if c.from != "" {
 				ra.Status.Card = &v1alpha1.CardStatus{URL: base + c.from}
 			}
-			card, err := FetchCard(t.Context(), Network{}, ra, auth.Credentials{}, nil, nil)
+			card, err := FetchCard(t.Context(), Network{}, ra, auth.Credentials{}, CardOptions{})
 			switch {
 			case c.want == "" && (!errors.Is(err, ErrCardUnavailable) || !strings.Contains(err.Error(), base+wellKnown)):
 				t.Errorf("got %v, want an error about %s", err, wellKnown)
@@ -98,7 +98,7 @@ func TestFetchCardReportsTheLastLocation(t *testing.T) {
 	base, _ := publishCard(t, site{wellKnown: "<html>", oldWellKnown: "503"})
 	ra := remoteAgent(base)
 	ra.Status.Card = &v1alpha1.CardStatus{URL: base + oldWellKnown}
-	_, err := FetchCard(t.Context(), Network{}, ra, auth.Credentials{}, nil, nil)
+	_, err := FetchCard(t.Context(), Network{}, ra, auth.Credentials{}, CardOptions{})
 	if !errors.Is(err, ErrCardUnavailable) || !strings.Contains(err.Error(), oldWellKnown+": HTTP 503") {
 		t.Error(err)
 	}
@@ -107,19 +107,20 @@ func TestFetchCardReportsTheLastLocation(t *testing.T) {
 func TestFetchCardGivesVerifyTheServedDocument(t *testing.T) {
 	served := "\n" + simpleCard + "\n"
 	base, requests := publishCard(t, site{wellKnown: served, oldWellKnown: simpleCard})
-	card, err := FetchCard(t.Context(), Network{}, remoteAgent(base), auth.Credentials{}, nil, func(document []byte) ([]byte, error) {
+	verify := func(document []byte) ([]byte, error) {
 		if string(document) != served {
 			t.Errorf("verify got %q", document)
 		}
 		return []byte(`{"name":"Signed","skills":[]}`), nil
-	})
+	}
+	card, err := FetchCard(t.Context(), Network{}, remoteAgent(base), auth.Credentials{}, CardOptions{Verify: verify})
 	if err != nil || card.Status.Name != "Signed" || card.Interfaces != nil {
 		t.Errorf("got %+v, %v", card, err)
 	}
 	forged := errors.New("forged")
 	*requests = nil
-	_, err = FetchCard(t.Context(), Network{}, remoteAgent(base), auth.Credentials{}, nil,
-		func([]byte) ([]byte, error) { return nil, forged })
+	_, err = FetchCard(t.Context(), Network{}, remoteAgent(base), auth.Credentials{},
+		CardOptions{Verify: func([]byte) ([]byte, error) { return nil, forged }})
 	if !errors.Is(err, forged) || !slices.Equal(*requests, []string{wellKnown}) {
 		t.Errorf("got %v after requests to %v, want one request and the error of verify", err, *requests)
 	}
@@ -164,7 +165,7 @@ func TestFetchCardFails(t *testing.T) {
 			})},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			_, err := FetchCard(t.Context(), c.network, remoteAgent(c.url), auth.Credentials{}, nil, nil)
+			_, err := FetchCard(t.Context(), c.network, remoteAgent(c.url), auth.Credentials{}, CardOptions{})
 			if !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.wantText) || strings.Contains(err.Error(), "s3cr3t") {
 				t.Errorf("got %v, want %v with %q", err, c.want, c.wantText)
 			}
@@ -180,7 +181,7 @@ func TestFetchCardEndsWithItsContext(t *testing.T) {
 	defer func() { _ = listener.Close() }()
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	_, err = FetchCard(ctx, Network{}, remoteAgent("http://"+listener.Addr().String()), auth.Credentials{}, nil, nil)
+	_, err = FetchCard(ctx, Network{}, remoteAgent("http://"+listener.Addr().String()), auth.Credentials{}, CardOptions{})
 	if !errors.Is(err, ErrCardUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}

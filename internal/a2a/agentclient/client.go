@@ -26,6 +26,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -85,6 +86,10 @@ type CallOptions struct {
 
 	// Reservation is acquired before a large response is read. If nil, only the size of each response is limited.
 	Reservation *Reservation
+
+	// RateLimit counts each request against the agent's rate limit, and is told of each 429. If it is set, the calls
+	// must not be concurrent. If nil, there is no limit.
+	RateLimit *ratelimit.Caller
 }
 
 // SendOptions are the settings of one SendMessage call.
@@ -114,6 +119,8 @@ type Client struct {
 	historyLengthIndex *atomic.Int32
 	// pageSizeIndex is the index of the entry in pageSizes that works for this agent.
 	pageSizeIndex *atomic.Int32
+	// listingRefusedAt is when the agent last refused to list its tasks. It holds nil if it has listed them since.
+	listingRefusedAt *atomic.Pointer[time.Time]
 }
 
 // New returns a client for one endpoint, without connecting to it. It fails if the endpoint is invalid or unsupported.
@@ -143,6 +150,7 @@ func New(config Config) (*Client, error) {
 		close:              cancel,
 		historyLengthIndex: &atomic.Int32{},
 		pageSizeIndex:      &atomic.Int32{},
+		listingRefusedAt:   &atomic.Pointer[time.Time]{},
 	}, nil
 }
 
@@ -152,6 +160,11 @@ func (c *Client) With(options CallOptions) *Client {
 	view := *c
 	view.options = options
 	return &view
+}
+
+// WithTimeout returns a context that limits the duration of c's calls, not counting their waits for the rate limit.
+func (c *Client) WithTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	return c.options.RateLimit.WithTimeout(ctx, timeout)
 }
 
 // Close ends all streams and closes idle connections. Other calls in flight complete normally.
@@ -218,7 +231,7 @@ func (c *Client) sendMessage(
 // come. But some SDKs put a taskId into every message without keeping a task, and then the message is the result. See
 // TestSendMessage_replyNamesTask.
 func (c *Client) chooseTaskOrMessage(ctx context.Context, result wire.Result) wire.Result {
-	ctx, cancel := context.WithTimeout(ctx, taskCheckTimeout)
+	ctx, cancel := c.WithTimeout(ctx, taskCheckTimeout)
 	defer cancel()
 
 	polled := c.GetTask(ctx, result.Task.ID)

@@ -190,7 +190,7 @@ func TestSelectInterfaceBehindATLSProxy(t *testing.T) {
 		authorities.AddCert(s.Certificate())
 		ra := remoteAgent(s.URL)
 		network := Network{TLS: &tls.Config{RootCAs: authorities, MinVersion: tls.VersionTLS12}}
-		card, err := FetchCard(t.Context(), network, ra, auth.Credentials{}, nil, nil)
+		card, err := FetchCard(t.Context(), network, ra, auth.Credentials{}, CardOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -209,7 +209,7 @@ func TestSelectInterfaceOfTheSDKsCard(t *testing.T) {
 		}})))
 	defer s.Close()
 	ra := remoteAgent(s.URL)
-	card, err := FetchCard(t.Context(), Network{}, ra, auth.Credentials{}, nil, nil)
+	card, err := FetchCard(t.Context(), Network{}, ra, auth.Credentials{}, CardOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -84,6 +84,10 @@ func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (res
 		resp = c.exchange(ctx, req, budget)
 		payload, result = classifyResponse(req, resp, c.config.Now())
 	}
+
+	if resp.status == http.StatusTooManyRequests {
+		c.options.RateLimit.Pause(result.RetryAfter)
+	}
 	if result.Outcome != wire.Accepted {
 		return result
 	}
@@ -111,6 +115,11 @@ func (c *Client) exchange(ctx context.Context, req *request, budget *responseBud
 	history.add(secretTexts(credentials, c.config.Secrets()))
 	if err != nil {
 		return response{err: err, code: credentialErrorCode(err)}
+	}
+
+	// This comes last, because a delay after it would move the request too close to the next one.
+	if err := c.options.RateLimit.Spend(ctx); err != nil {
+		return response{err: err, code: cancellationCode(ctx)}
 	}
 
 	header := http.Header{}

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/tidwall/gjson"
@@ -23,6 +24,9 @@ const (
 	maxPages = 1000
 	// maxTasksListed bounds the memory for one page. A response of 32 MiB could hold 3 million tasks.
 	maxTasksListed = 100_000
+
+	// listingRefusalTTL is how long optional listings are skipped after the agent has refused to list its tasks.
+	listingRefusalTTL = 10 * time.Minute
 )
 
 // The client tries these values in order, and remembers the one that worked.
@@ -33,32 +37,36 @@ var (
 	pageSizes = []int{100, 10}
 )
 
-// listTasks calls visit for each task until it returns false. The outcome is Accepted if no page failed, and Absent if
-// the listing is too long to be read to its end.
-func (c *Client) listTasks(ctx context.Context, params a2a.ListTasksRequest, visit func(wire.Task) bool) wire.Result {
+// listTasks calls visit for each task until it returns false, and returns the number of pages that it has requested.
+// The outcome is Accepted if no page failed, and Absent if the listing is too long to be read to its end.
+func (c *Client) listTasks(
+	ctx context.Context, params a2a.ListTasksRequest, visit func(wire.Task) bool,
+) (wire.Result, int) {
 	seenTokens := map[string]bool{}
 	listed := 0
+	pages := 0
 
-	for range maxPages {
+	for pages < maxPages {
+		pages++
 		tasks, nextToken, result := c.listPage(ctx, params)
 		if result.Outcome != wire.Accepted {
-			return result
+			return result, pages
 		}
 
 		for _, task := range tasks {
 			if !visit(task) {
-				return result
+				return result, pages
 			}
 		}
 
 		listed += len(tasks)
 		stopsEarly := listed >= enoughTasks && nextToken != ""
 		if stopsEarly || listed > maxTasksListed {
-			return listingTooLong()
+			return listingTooLong(), pages
 		}
 
 		if nextToken == "" {
-			return result
+			return result, pages
 		}
 		if seenTokens[nextToken] {
 			break
@@ -68,7 +76,7 @@ func (c *Client) listTasks(ctx context.Context, params a2a.ListTasksRequest, vis
 	}
 
 	detail := fmt.Sprintf("the listing doesn't end within %d pages, or repeats itself", maxPages)
-	return ambiguous(wire.CodeListingIncomplete, detail)
+	return ambiguous(wire.CodeListingIncomplete, detail), pages
 }
 
 func listingTooLong() wire.Result {
@@ -100,10 +108,28 @@ func (c *Client) listPage(
 
 		smallest := int(step) == len(pageSizes)-1
 		if result.Code != wire.CodeResponseTooLarge || smallest {
-			return tasks, nextToken, markLookupUnsupported(result)
+			result = markLookupUnsupported(result)
+			c.observeListing(result)
+			return tasks, nextToken, result
 		}
 		c.pageSizeIndex.Store(step + 1)
 	}
+}
+
+// observeListing remembers whether the agent refuses to list its tasks.
+func (c *Client) observeListing(result wire.Result) {
+	if result.Outcome == wire.Accepted {
+		c.listingRefusedAt.Store(nil)
+	} else if result.Code == wire.CodeLookupUnsupported {
+		c.listingRefusedAt.Store(new(c.config.Now()))
+	}
+}
+
+// hasRecentlyRefusedListing reports whether a listing would probably waste a request. A lookup that protects against a
+// repeat must not rely on it, because the agent may have changed.
+func (c *Client) hasRecentlyRefusedListing() bool {
+	refusedAt := c.listingRefusedAt.Load()
+	return refusedAt != nil && c.config.Now().Sub(*refusedAt) < listingRefusalTTL
 }
 
 // decodePage decodes a ListTasks response (A2A 1.0, section 3.1.4). It is strict, because an empty page is taken as

@@ -47,8 +47,8 @@ func (c *Client) FindTask(ctx context.Context, query wire.Query) wire.Result {
 	return result
 }
 
-// searchListing scans a listing until it finds the message or two consecutive scans agree. One scan can't prove
-// absence, because a listing that changes between pages can skip entries.
+// searchListing scans a listing until it finds the message or two consecutive scans agree. One scan proves absence
+// only if it has a single page, because a listing that changes between pages can skip entries.
 func (c *Client) searchListing(ctx context.Context, query wire.Query) wire.Result {
 	var previous *listingScan
 	for range maxScans {
@@ -60,7 +60,8 @@ func (c *Client) searchListing(ctx context.Context, query wire.Query) wire.Resul
 			return result
 		}
 
-		if previous != nil && scan.confirms(previous) {
+		complete := scan.pages == 1 || (previous != nil && scan.confirms(previous))
+		if complete {
 			return c.searchCandidates(ctx, query, scan)
 		}
 		previous = scan
@@ -74,6 +75,8 @@ func (c *Client) searchListing(ctx context.Context, query wire.Query) wire.Resul
 type listingScan struct {
 	// started is when the scan began, by the local clock.
 	started time.Time
+	// pages is the number of pages that were requested.
+	pages int
 	// timestamps maps the id of each listed task to its timestamp.
 	timestamps map[string]time.Time
 	// newest is the latest of the timestamps.
@@ -95,7 +98,7 @@ func (c *Client) scanListing(ctx context.Context, query wire.Query) (*listingSca
 	inContext := contextMatcher(query.ContextID)
 	scan := &listingScan{started: c.config.Now(), timestamps: map[string]time.Time{}}
 
-	result := c.listTasks(ctx, params, func(task wire.Task) bool {
+	result, pages := c.listTasks(ctx, params, func(task wire.Task) bool {
 		scan.timestamps[task.ID] = task.Timestamp
 		if task.Timestamp.After(scan.newest) {
 			scan.newest = task.Timestamp
@@ -113,6 +116,7 @@ func (c *Client) scanListing(ctx context.Context, query wire.Query) (*listingSca
 		}
 		return true
 	})
+	scan.pages = pages
 
 	return scan, result
 }
@@ -285,7 +289,7 @@ func (c *Client) FindOpenTask(ctx context.Context, query wire.Query) wire.Result
 	inContext := contextMatcher(query.ContextID)
 
 	var open []string
-	listed := c.listTasks(ctx, params, func(task wire.Task) bool {
+	listed, _ := c.listTasks(ctx, params, func(task wire.Task) bool {
 		if inContext(task.ContextID) && !task.State.Terminal() {
 			open = append(open, task.ID)
 		}
@@ -311,8 +315,12 @@ func (c *Client) FindOpenTask(ctx context.Context, query wire.Query) wire.Result
 }
 
 // ListTasksOf returns the ids of the tasks that the agent created for a message that was just sent. It reads only the
-// first page of the query's context, and returns nil if that fails.
+// first page of the query's context, and returns nil if that fails or if the agent has recently refused a listing.
 func (c *Client) ListTasksOf(ctx context.Context, query wire.Query) []string {
+	if c.hasRecentlyRefusedListing() {
+		return nil
+	}
+
 	tasks, _, _ := c.listPage(ctx, a2a.ListTasksRequest{ContextID: query.ContextID})
 
 	inContext := contextMatcher(query.ContextID)

@@ -183,40 +183,40 @@ func TestFindTask(t *testing.T) {
 			"t-1", 4, 1},
 		{"found in a history that only GetTask shows", &listingAgent{tasks: []listedTask{{id: "t-1", context: "c-1",
 			read: []string{"m-1"}}}}, query,
-			wire.Accepted, "", "t-1", 2, 1},
+			wire.Accepted, "", "t-1", 1, 1},
 		{"found in the message's own context, where the listing shortens the history",
 			&listingAgent{tasks: []listedTask{{id: "t-1", context: "c-1",
-				history: []string{"r-1"}, read: mine.history}}}, ownContext, wire.Accepted, "", "t-1", 2, 1},
+				history: []string{"r-1"}, read: mine.history}}}, ownContext, wire.Accepted, "", "t-1", 1, 1},
 		{"unclear: a task in the message's own context doesn't show it", &listingAgent{tasks: otherTasks(1)}, ownContext, wire.Absent,
-			wire.CodeHistoryMissing, "", 2, 1},
+			wire.CodeHistoryMissing, "", 1, 1},
 		{"found although a later task shows the whole conversation", &listingAgent{tasks: []listedTask{later, mine}, pageSize: 5},
 			query, wire.Accepted, "", "t-1", 1, 1},
 		{"found although it looks too old, since clocks differ", &listingAgent{tasks: []listedTask{oldMatch}}, since,
 			wire.Accepted, "", "t-old", 1, 1},
-		{"absent: there is no task", &listingAgent{}, query, wire.Absent, "MessageNotFound", "", 2, 0},
+		{"absent: there is no task", &listingAgent{}, query, wire.Absent, "MessageNotFound", "", 1, 0},
 		{"absent: no task has it", &listingAgent{tasks: otherTasks(5), pageSize: 2}, query, wire.Absent, "MessageNotFound", "",
 			6, 0},
 		{"absent: a task of another context has it", &listingAgent{tasks: []listedTask{{id: "x", context: "c-9",
 			history: []string{"m-1"}}}}, query,
-			wire.Absent, "MessageNotFound", "", 2, 0},
+			wire.Absent, "MessageNotFound", "", 1, 0},
 		{"absent: a task without history is too old", &listingAgent{tasks: []listedTask{old}}, since, wire.Absent,
-			"MessageNotFound", "", 2, 0},
+			"MessageNotFound", "", 1, 0},
 		{"absent: each task shows its history to GetTask", &listingAgent{tasks: hidden(50), pageSize: 100}, query, wire.Absent,
-			"MessageNotFound", "", 2, 50},
+			"MessageNotFound", "", 1, 50},
 		{"unclear: more tasks without history than are read", &listingAgent{tasks: hidden(60), pageSize: 100}, query,
-			wire.Absent, "HistoryMissing", "", 2, 50},
+			wire.Absent, "HistoryMissing", "", 1, 50},
 		{"unclear: a task shows no history", &listingAgent{tasks: []listedTask{{id: "b", context: "c-1"}}}, query, wire.Absent,
-			"HistoryMissing", "", 2, 1},
+			"HistoryMissing", "", 1, 1},
 		{"unclear: it belongs to a task that isn't listed", &listingAgent{tasks: []listedTask{later}}, query, wire.Absent,
-			"HistoryMissing", "", 2, 1},
+			"HistoryMissing", "", 1, 1},
 		{"no such method", responding(rpcError(`{"code":-32601}`)), query, wire.Refused, "LookupUnsupported", "", 1, 0},
 		{"not supported", responding(rpcError(`{"code":-32004}`)), query, wire.Refused, "LookupUnsupported", "", 1, 0},
 		{"not for a caller without a name", responding(rpcError(`{"code":-31401}`)), query, wire.Refused, "LookupUnsupported",
 			"", 1, 0},
 		{"an internal error", responding(rpcError(`{"code":-32603}`)), query, wire.Ambiguous, "InternalError", "", 1, 0},
-		{"an empty result", responding(rpcResult(`{}`)), query, wire.Absent, "MessageNotFound", "", 2, 0},
+		{"an empty result", responding(rpcResult(`{}`)), query, wire.Absent, "MessageNotFound", "", 1, 0},
 		{"another object", responding(rpcResult(`{"items":[]}`)), query, wire.Ambiguous, "InvalidResponse", "", 1, 0},
-		{"a list in a wrapper", responding(rpcResult(`{"data":{"tasks":[]}}`)), query, wire.Absent, "MessageNotFound", "", 2,
+		{"a list in a wrapper", responding(rpcResult(`{"data":{"tasks":[]}}`)), query, wire.Absent, "MessageNotFound", "", 1,
 			0},
 		{"a task without an id", responding(rpcResult(`{"tasks":[{}]}`)), query, wire.Ambiguous, "InvalidResponse", "", 1, 0},
 		{"pages that repeat themselves", responding(rpcResult(`{"tasks":[],"nextPageToken":"x"}`)), query, wire.Ambiguous,
@@ -227,19 +227,19 @@ func TestFindTask(t *testing.T) {
 			wire.Absent, "ListingIncomplete", "", 100, 0},
 		{"found in a further context", &listingAgent{tasks: []listedTask{mine}},
 			wire.Query{MessageID: "m-1", ContextID: "c-3", OtherContextIDs: []string{"c-2", "c-1"}},
-			wire.Accepted, "", "t-1", 5, 1},
+			wire.Accepted, "", "t-1", 3, 1},
 		{"unclear: a task of a further context shows no history", &listingAgent{tasks: []listedTask{{id: "b", context: "c-2"}}},
 			wire.Query{MessageID: "m-1", ContextID: "c-3", OtherContextIDs: []string{"c-2", "c-1"}},
-			wire.Absent, "HistoryMissing", "", 6, 1},
+			wire.Absent, "HistoryMissing", "", 3, 1},
 		{"absent: a new task comes with each page",
-			&listingAgent{tasks: otherTasks(3), pageSize: 100, beforePage: func(l *listingAgent, n int) {
+			&listingAgent{tasks: otherTasks(101), pageSize: 100, beforePage: func(l *listingAgent, n int) {
 				l.tasks = append(l.tasks, listedTask{
 					id:        fmt.Sprint("new-", n),
 					context:   "c-1",
 					history:   []string{"m-9"},
 					timestamp: fmt.Sprintf("2020-01-01T00:00:0%dZ", n),
 				})
-			}}, query, wire.Absent, "MessageNotFound", "", 2, 0},
+			}}, query, wire.Absent, "MessageNotFound", "", 4, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ex := connect(t, c.agent.open(t)).FindTask(t.Context(), c.query)
@@ -255,23 +255,23 @@ func TestFindTask(t *testing.T) {
 	}
 }
 
-// A listing loses entries while it changes, so only two equal scans prove that a message is absent.
+// A listing of several pages loses entries while it changes, so only two equal scans prove that a message is absent.
 func TestFindTask_changingList(t *testing.T) {
 	t.Run("never at rest", func(t *testing.T) {
-		l := &listingAgent{tasks: otherTasks(3), pageSize: 10, beforePage: func(l *listingAgent, n int) {
+		l := &listingAgent{tasks: otherTasks(12), pageSize: 10, beforePage: func(l *listingAgent, n int) {
 			l.tasks = append(l.tasks, listedTask{id: fmt.Sprintf("new-%d", n), context: "c-1", history: []string{"m-x"}})
 		}}
 		expect(t, connect(t, l.open(t)).FindTask(t.Context(), query), wire.Ambiguous, "ListingIncomplete")
 	})
 	t.Run("at rest after one change", func(t *testing.T) {
-		l := &listingAgent{tasks: otherTasks(3), pageSize: 10, beforePage: func(l *listingAgent, n int) {
-			if n == 2 {
+		l := &listingAgent{tasks: otherTasks(12), pageSize: 10, beforePage: func(l *listingAgent, n int) {
+			if n == 3 {
 				l.tasks = l.tasks[1:]
 			}
 		}}
 		expect(t, connect(t, l.open(t)).FindTask(t.Context(), query), wire.Absent, "MessageNotFound")
-		if l.lists != 3 {
-			t.Errorf("it took %d scans", l.lists)
+		if l.lists != 6 {
+			t.Errorf("it took %d pages, want three scans of two", l.lists)
 		}
 	})
 	t.Run("the task moves to the front while the pages are read", func(t *testing.T) {
@@ -286,6 +286,31 @@ func TestFindTask_changingList(t *testing.T) {
 			t.Errorf("got %+v after %d pages", ex, l.lists)
 		}
 	})
+}
+
+func TestRefusedListingSuspendsOnlyTheDuplicateSearch(t *testing.T) {
+	agent := &listingAgent{responses: map[string]string{"ListTasks": rpcError(`{"code":-32601}`)}}
+	now := time.Now()
+	client := connect(t, agent.open(t), func(c *Config) { c.Now = func() time.Time { return now } })
+	searchDuplicates := func() { client.With(CallOptions{}).ListTasksOf(t.Context(), query) }
+
+	for _, step := range []struct {
+		name      string
+		after     time.Duration
+		call      func()
+		wantLists int
+	}{
+		{"the first search", 0, searchDuplicates, 1},
+		{"a search after nine minutes", 9 * time.Minute, searchDuplicates, 1},
+		{"a search after ten minutes", time.Minute, searchDuplicates, 2},
+		{"a lookup", 0, func() { client.FindTask(t.Context(), query) }, 3},
+	} {
+		now = now.Add(step.after)
+		step.call()
+		if agent.lists != step.wantLists {
+			t.Fatalf("%d listings after %s, want %d", agent.lists, step.name, step.wantLists)
+		}
+	}
 }
 
 func TestFindTask_severalTasks(t *testing.T) {
@@ -397,7 +422,7 @@ func TestListTasksOfLeavesOutTasksThatOnlyRepeatTheMessage(t *testing.T) {
 }
 
 func TestPingHasAResponseUnlessTheAgentIsDown(t *testing.T) {
-	for status, want := range map[int]bool{200: true, 401: true, 404: true, 429: true, 500: true, 502: false, 503: false, 504: false} {
+	for status, want := range map[int]bool{200: true, 401: true, 404: true, 429: false, 500: true, 502: false, 503: false, 504: false} {
 		if ex := connect(t, serveBody(t, status, "text")).Ping(t.Context()); ex.ServerResponded() != want {
 			t.Errorf("after HTTP %d, HasResponse is %t: %+v", status, !want, ex)
 		}

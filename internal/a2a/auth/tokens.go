@@ -126,7 +126,7 @@ func (c *tokenCache) get(ctx context.Context) (string, error) {
 	case result := <-refreshed:
 		return result.Val.(string), result.Err
 	case <-ctx.Done():
-		return "", fmt.Errorf("waiting for a token: %w", ctx.Err())
+		return "", fmt.Errorf("waiting for a token: %w", context.Cause(ctx))
 	}
 }
 

@@ -71,10 +71,10 @@ func (r *Result) IsUnreachable() bool {
 	}
 }
 
-// ServerResponded reports whether any server responded, except for a gateway reporting that the agent is down.
+// ServerResponded reports whether any server responded, other than to report an outage or a rate limit.
 func (r *Result) ServerResponded() bool {
 	switch r.Code {
-	case CodeEndpointNotFound, CodeRedirected, CodeTooManyRequests:
+	case CodeEndpointNotFound, CodeRedirected:
 		return true
 	case CodeCanceled:
 		return false

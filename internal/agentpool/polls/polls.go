@@ -22,6 +22,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 )
 
 const (
@@ -75,8 +76,8 @@ type Task struct {
 	AgentID types.UID
 	// Client opens the task's stream. A new client causes the stream to be reopened.
 	Client *agentclient.Client
-	// Rate is the agent's rate limit, which also applies to opening streams.
-	Rate *fair.Rate
+	// Limiter is the agent's rate limiter, which also applies to opening streams.
+	Limiter *ratelimit.Limiter
 	// Updates specifies the poll intervals.
 	Updates v1alpha1.Updates
 	// HasStream is true if streaming is enabled for the agent.
@@ -86,6 +87,8 @@ type Task struct {
 
 	// JobsQueued is true if other jobs can't be admitted until one of the agent's tasks ends.
 	JobsQueued bool
+	// ReplySending is true while a reply to the task's question awaits its response.
+	ReplySending bool
 	// Session is the value of the agent's session header, if any.
 	Session string
 	// RelayedHint is the annotation through which other replicas relay pushes. Each new value counts as a hint.
@@ -253,6 +256,10 @@ func (t *openTask) pollInterval(lastPollFailed bool) time.Duration {
 
 	if lastPollFailed {
 		return min(interval, maxFailurePause)
+	}
+	if t.ReplySending && !t.observed.state.Interrupted() {
+		// The agent is working on the reply, and its response is followed by a hint.
+		return policy.Max
 	}
 	if t.JobsQueued && !t.observed.state.Interrupted() {
 		return policy.Min

@@ -23,7 +23,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 	"github.com/delegation-dev/delegation-operator/test/util/pipe"
 )
 
@@ -33,7 +33,7 @@ const minPoll, maxPoll = 2 * time.Second, 30 * time.Second
 func polledTask(name, taskID string) Task {
 	return Task{
 		Name: types.NamespacedName{Namespace: "books", Name: name}, UID: types.UID(name), ID: taskID, State: v1alpha1.TaskStateWorking,
-		AgentID: "finance", Rate: fair.NewRate(1000), MaxStreams: 1000,
+		AgentID: "finance", Limiter: ratelimit.NewLimiter(120_000), MaxStreams: 1000,
 		Updates: v1alpha1.Updates{PollInterval: metav1.Duration{Duration: minPoll}, MaxPollInterval: metav1.Duration{Duration: maxPoll}},
 	}
 }

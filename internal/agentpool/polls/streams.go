@@ -127,11 +127,17 @@ func (p *Planner) runStream(ctx context.Context, task *openTask, snapshot Task) 
 
 // subscribe waits for the agent's rate limit, and then blocks until the stream ends.
 func subscribe(ctx context.Context, task Task, onEvent func()) wire.Result {
-	if err := task.Rate.Wait(ctx, task.Name.Namespace, fair.ForPoll); err != nil {
+	caller := task.Limiter.NewCaller(task.Name.Namespace)
+	defer caller.Release()
+
+	if err := caller.Acquire(ctx, fair.ForPoll); err != nil {
 		return wire.Result{Outcome: wire.NotSent}
 	}
+	if caller.RemainingPause() > 0 {
+		return wire.Result{Outcome: wire.NotSent} // the stream is reopened after a backoff
+	}
 
-	client := task.Client.With(agentclient.CallOptions{Session: task.Session})
+	client := task.Client.With(agentclient.CallOptions{Session: task.Session, RateLimit: caller})
 	return client.Subscribe(ctx, task.ID, onEvent)
 }
 

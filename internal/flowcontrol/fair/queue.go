@@ -20,9 +20,13 @@ type Priority int
 
 // The priorities, most urgent first.
 const (
+	// ForFollowUp is for the next request of work that has begun, such as a listing's next page or the send after a ping.
+	ForFollowUp Priority = iota
 	// ForCancel is for canceling a task.
-	ForCancel Priority = iota
-	// ForMessage is for delivering a message and recording its task.
+	ForCancel
+	// ForReply is for delivering a reply, which a task is waiting for.
+	ForReply
+	// ForMessage is for delivering a job's message and recording its task.
 	ForMessage
 	// ForPoll is for the calls and writes about a running task.
 	ForPoll

@@ -121,16 +121,3 @@ func TestRequestThatGivesUpLeavesTheQueue(t *testing.T) {
 		t.Errorf("%d permits and %d waiting requests, want one of each", permits, waiting)
 	}
 }
-
-func TestUrgentCallPassesThoseThatWaitForTheRate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, began := NewRate(1), time.Now()
-		for range 20 {
-			go func() { _ = r.Wait(t.Context(), "books", ForBackground) }()
-		}
-		synctest.Wait()
-		if err := r.Wait(t.Context(), "books", ForPoll); err != nil || time.Since(began) != 2*time.Second {
-			t.Errorf("the call began after %s, want 2s: %v", time.Since(began), err)
-		}
-	})
-}

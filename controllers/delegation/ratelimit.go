@@ -1,0 +1,76 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package delegation
+
+import (
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
+)
+
+// This file keeps a Delegation's calls within the agent's rate limit.
+//
+// The first call of a reconcile may have a long wait, so it is queued without a worker. Further calls block and go
+// first. If they ended the reconcile too, the ping before a message would be outdated each time the message's turn came.
+
+// acquireRateToken takes the token for the first request of a call that has its slot. If the call has to wait, it
+// returns a *queuedError.
+func (r *Reconciler) acquireRateToken(rc *reconciliation, priority fair.Priority, until time.Time) error {
+	caller := rc.rateLimit()
+
+	if rc.permits.hasCalled {
+		if err := caller.Acquire(rc.managerCtx, fair.ForFollowUp); err != nil {
+			return errShutdown
+		}
+		return nil
+	}
+
+	if pause := caller.RemainingPause(); pause > 0 && priority != fair.ForCancel {
+		return rc.waitOutPause(r.Clock.Now().Add(pause), until)
+	}
+
+	name := rc.name // the queue must not keep rc in memory
+	acquired := caller.TryAcquire(priority, func() { r.Budgets.Wake(name) })
+	if acquired {
+		return nil
+	}
+
+	// The Delegation keeps its slot, or it might never have both at once. The next reconcile builds the message again.
+	rc.permits.shrinkSlot(0)
+	rc.permits.queuedForCall = true
+	rc.permits.queuedForRateToken = true
+
+	return &queuedError{until: until}
+}
+
+// waitOutPause ends a reconcile whose namespace is paused after a 429. It leaves the slot to the other namespaces.
+func (rc *reconciliation) waitOutPause(pauseEnd, until time.Time) error {
+	rc.releaseSlot()
+	rc.permits.queuedForCall = true
+
+	if until.IsZero() || pauseEnd.Before(until) {
+		return &queuedError{until: pauseEnd}
+	}
+
+	return &queuedError{until: until}
+}
+
+// rateLimit returns the caller through which the Delegation's requests count against its agent's rate limit.
+func (rc *reconciliation) rateLimit() *ratelimit.Caller {
+	state := rc.state
+	if state.rateLimit == nil || state.rateLimitAgent != rc.agent.UID {
+		state.releaseRateToken()
+		state.rateLimit = rc.agent.NewCaller(rc.name.Namespace)
+		state.rateLimitAgent = rc.agent.UID
+	}
+
+	return state.rateLimit
+}
+
+// releaseRateToken returns an unspent token, or leaves the queue for one.
+func (s *delegationState) releaseRateToken() {
+	s.rateLimit.Release()
+	s.rateLimit = nil
+}
