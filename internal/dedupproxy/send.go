@@ -224,13 +224,6 @@ func (c *call) outlastClient(ctx context.Context, cancel context.CancelCauseFunc
 
 func (c *call) judge(status int, body string) judgement {
 	ex, reply := agentclient.ClassifyForwarded(c.rpcID, c.isLegacy, status, body)
-	// A 401, 403 or 429 usually comes from a gateway. With an InternalError it may come from an agent that began to work.
-	if ex.Outcome == wire.Unauthorized || ex.Outcome == wire.NotSent {
-		inBody, _ := agentclient.ClassifyForwarded(c.rpcID, c.isLegacy, http.StatusOK, body)
-		if inBody.Code == "InternalError" {
-			ex = inBody
-		}
-	}
 	// VoltAgent reports every SyntaxError during its work as a ParseError. An agent that can't parse a call has no id.
 	if c.isLegacy && ex.Code == "ParseError" && gjson.Get(body, "id").Type != gjson.Null {
 		ex.Outcome = wire.Ambiguous

@@ -61,6 +61,10 @@ func provenOutcome(req *request, resp response, body parsedBody) (wire.Outcome, 
 	case body.contradicts(status):
 		return wire.Ambiguous, wire.CodeInvalidResponse
 
+	// Whatever the status, the agent may be relaying its model's error after a tool has run.
+	case req.isMessage() && body.isInternalError():
+		return wire.Ambiguous, wire.CodeInternalError
+
 	// A proxy returns these without calling the agent. If they come from the agent, its error is more specific.
 	case hasAuthStatus && hasAuthError:
 		return wire.Unauthorized, body.err.code

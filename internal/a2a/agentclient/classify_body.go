@@ -40,6 +40,11 @@ func (b parsedBody) contradicts(status int) bool {
 	return b.payload.Exists() && !isSuccessStatus(status)
 }
 
+// isInternalError reports whether the body explicitly names the protocol's InternalError.
+func (b parsedBody) isInternalError() bool {
+	return b.err != nil && b.err.code == wire.CodeInternalError
+}
+
 // parseBody parses the response of any binding, regardless of its content type.
 func parseBody(req *request, resp response) parsedBody {
 	value, err := resp.jsonValue()

@@ -53,7 +53,7 @@ var protocolErrors = []protocolError{
 	{rpcInvalidRequest, "INVALID_REQUEST", wire.Refused, "InvalidRequest"},
 	{-32601, "METHOD_NOT_FOUND", wire.WrongEndpoint, wire.CodeMethodNotFound},
 	{-32602, "INVALID_PARAMS", wire.Refused, wire.CodeInvalidParams},
-	{-32603, "INTERNAL_ERROR", wire.Ambiguous, "InternalError"},
+	{-32603, "INTERNAL_ERROR", wire.Ambiguous, wire.CodeInternalError},
 	{0, "SERVER_ERROR", wire.Ambiguous, wire.CodeServerError},
 	{-32001, "TASK_NOT_FOUND", wire.Refused, wire.CodeTaskNotFound},
 	{-32002, "TASK_NOT_CANCELABLE", wire.Refused, wire.CodeTaskNotCancelable},

@@ -104,6 +104,10 @@ func TestErrorPrecedence(t *testing.T) {
 			"InvalidResponse"},
 		{"401 with a refusal", false, 401, rpc(-32600), wire.Unauthorized, "Unauthorized"},
 		{"429 with an error", false, 429, rpc(-32000), wire.NotSent, "TooManyRequests"},
+		{"401 with an internal error", false, 401, rpc(-32603), wire.Ambiguous, "InternalError"},
+		{"403 with an internal error", false, 403, rpc(-32603), wire.Ambiguous, "InternalError"},
+		{"409 with an internal error", false, 409, rpc(-32603), wire.Ambiguous, "InternalError"},
+		{"429 with an internal error", false, 429, rpc(-32603, retry), wire.Ambiguous, "InternalError"},
 		{"409 with an error that proves nothing", false, 409, rpc(-32000), wire.InProgress, "InProgress"},
 		{"409 with a refusal", false, 409, rpc(-32002), wire.Refused, "TaskNotCancelable"},
 		{"404 with an A2A error", false, 404, rpc(-32001), wire.Refused, "TaskNotFound"},
@@ -137,6 +141,8 @@ func TestErrorPrecedence(t *testing.T) {
 		{"REST: no such version", true, 400, aip(400, errorInfo("VERSION_NOT_SUPPORTED", a2aDomain)), wire.WrongEndpoint,
 			"VersionNotSupported"},
 		{"REST: an internal error with 404", true, 404, aip(404, errorInfo("INTERNAL_ERROR", a2aDomain)), wire.Ambiguous,
+			"InternalError"},
+		{"REST: an internal error with 429", true, 429, aip(429, errorInfo("INTERNAL_ERROR", a2aDomain)), wire.Ambiguous,
 			"InternalError"},
 		{"REST: a refusal of a later version", true, 400, aip(400, errorInfo("OF_LATER", a2aDomain)), wire.Refused,
 			"RequestRefused"},
@@ -225,6 +231,7 @@ func TestGetTaskAndCancelTask(t *testing.T) {
 		{"no such method", 200, rpcError(`{"code":-32601,"message":"no"}`), wire.Refused, "MethodNotFound"},
 		{"a platform's own code", 404, rpcError(`{"code":-32051,"message":"no"}`), wire.Ambiguous, "ServerError"},
 		{"the endpoint is gone", 404, ``, wire.NotSent, "EndpointNotFound"},
+		{"429 with an internal error", 429, rpcError(`{"code":-32603}`), wire.NotSent, "TooManyRequests"},
 		{"unavailable", 503, ``, wire.Ambiguous, "ServiceUnavailable"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -50,7 +50,7 @@ type Config struct {
 	Authorize func(*http.Request) error
 
 	// Renew, if set, is called with the credentials that got a 401, and reports whether Authorize now has new ones.
-	// If so, the request is repeated once. That is safe for messages too, since a 401 proves that none was accepted.
+	// If so, the request is repeated once. A message is only repeated if the response proves that it wasn't accepted.
 	Renew func(rejected http.Header) bool
 
 	// Header is sent with every request. Its values aren't confidential, so they aren't redacted from responses.

@@ -107,6 +107,7 @@ func TestGRPCStatuses(t *testing.T) {
 		{codes.FailedPrecondition, info("VERSION_NOT_SUPPORTED"), wire.WrongEndpoint, "VersionNotSupported"},
 		{codes.InvalidArgument, info("OF_LATER"), wire.Refused, "RequestRefused"},
 		{codes.Unavailable, info("INTERNAL_ERROR"), wire.Ambiguous, "InternalError"},
+		{codes.Unauthenticated, info("INTERNAL_ERROR"), wire.Ambiguous, "InternalError"},
 		{codes.Unauthenticated, info("INVALID_PARAMS"), wire.Unauthorized, "Unauthorized"},
 		{codes.Aborted, &errdetails.ErrorInfo{Reason: "MESSAGE_IN_PROGRESS", Domain: "a2a.delegation.dev"}, wire.InProgress,
 			"InProgress"},

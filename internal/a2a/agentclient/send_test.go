@@ -559,6 +559,10 @@ func TestSendMessage_renewsCredentials(t *testing.T) {
 		{"no token is accepted", func(w http.ResponseWriter, _ received) { w.WriteHeader(401) }, wire.Unauthorized, 2},
 		{"the caller is known and denied", func(w http.ResponseWriter, _ received) { w.WriteHeader(403) }, wire.Unauthorized,
 			1},
+		{"the agent relays its model's 401", func(w http.ResponseWriter, r received) {
+			w.WriteHeader(401)
+			_, _ = io.WriteString(w, strings.ReplaceAll(rpcError(`{"code":-32603}`), "$ID", r.id()))
+		}, wire.Ambiguous, 1},
 		{"a task with 401 contradicts itself", func(w http.ResponseWriter, r received) {
 			w.WriteHeader(401)
 			_, _ = io.WriteString(w, strings.ReplaceAll(rpcResult(working), "$ID", r.id()))

@@ -48,6 +48,7 @@ const (
 	CodeRedirected        Code = "Redirected"
 	CodeInvalidResponse   Code = "InvalidResponse" // it isn't an A2A response to this request
 	CodeTaskMismatch      Code = "ForeignTask"     // it holds a different task than was requested
+	CodeInternalError     Code = "InternalError"
 	CodeServerError       Code = "ServerError"
 )
 
