@@ -5,6 +5,7 @@ package outbox
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -102,10 +103,19 @@ func (dec *decision) neededLookups() []Call {
 
 // mayHaveArrivedUnrecorded reports whether the agent may have the message although there is no record of that. It can
 // only be ruled out if the messageId derives from the UID of an object that was created while this process was running.
-// Even then, a forced retry reuses the messageId of an abandoned message.
+// Even then, a requested retry reuses the messageId of an abandoned or rejected message.
 func (dec *decision) mayHaveArrivedUnrecorded() bool {
 	createdSinceStart := dec.Delegation.CreationTimestamp.After(dec.Started)
-	return !dec.hasIDFromUID() || !createdSinceStart || dec.isForced()
+	reusesID := dec.isForced() || dec.wasRejected()
+	return !dec.hasIDFromUID() || !createdSinceStart || reusesID
+}
+
+// wasRejected reports whether the same message was rejected before this retry. The work may have been done anyway,
+// because a gateway can return 400 after it has inspected the agent's response.
+func (dec *decision) wasRejected() bool {
+	return slices.ContainsFunc(dec.status.RetryHistory, func(earlier v1alpha1.RetryRecord) bool {
+		return earlier.Reason == v1alpha1.ReasonRejected && earlier.MessageID == dec.envelope.MessageID
+	})
 }
 
 // isForced reports whether the user has retried the job although its work may already have been done.
@@ -290,6 +300,9 @@ func failedLookupExpiry(result *CallResult) time.Time {
 // hasLookupFailedTooLong reports whether the message should be sent without its lookup. See lookupFailureLimit.
 func (dec *decision) hasLookupFailedTooLong(result *CallResult) bool {
 	if !dec.hasIDFromUID() || result.Outcome == wire.Unauthorized {
+		return false
+	}
+	if dec.wasRejected() && !dec.isForced() {
 		return false
 	}
 

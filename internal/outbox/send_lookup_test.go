@@ -245,3 +245,20 @@ func TestALookupIsBounded(t *testing.T) {
 			v1alpha1.PhaseSending, v1alpha1.ReasonAgentError, names("--done", "--abandon")),
 	)
 }
+
+func TestRetryOfARejectedMessageLooksItUp(t *testing.T) {
+	retried := func() *world {
+		return withGeneratedID().recorded(1, wire.Refused).requestRetry().advance().contextFree()
+	}
+
+	failing := retried().at(2*lookupFailureLimit).result(wire.ListTasks, wire.Ambiguous)
+	failing.Result.Since = start
+
+	runRows(t,
+		calling("the lookup comes first", retried(), wire.ListTasks),
+		calling("a message that isn't found is sent", retried().notFound(), wire.SendMessage),
+		resting("a task that is found is bound", retried().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start),
+			v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
+		resting("a lookup that keeps failing isn't skipped", failing, v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable),
+	)
+}
