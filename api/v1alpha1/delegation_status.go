@@ -252,6 +252,10 @@ type DeliveryError struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=4096
 	Message string `json:"message,omitempty"`
+	// responseTime is when the agent or a gateway responded to the latest attempt with this error. It is set only if
+	// the error leaves the outcome of that attempt in doubt.
+	// +optional
+	ResponseTime *metav1.Time `json:"responseTime,omitempty"`
 }
 
 // LatestQuestion returns the task's most recent question, whether open or not, or nil if there is none.

@@ -254,7 +254,8 @@ type TaskLookup struct {
 	// +kubebuilder:default=BestEffort
 	Mode LookupMode `json:"mode,omitempty"`
 	// settle is the consistency delay: the longest time that a new task may take to appear in ListTasks, measured from
-	// the attempt's deadline.
+	// the attempt's deadline. It is measured from an error response instead if that arrives within ten seconds, unless
+	// the operator would send the message again automatically.
 	// +optional
 	// +kubebuilder:default="60s"
 	// +kubebuilder:validation:Type=string

@@ -27,13 +27,8 @@ import (
 // A reply knows its task, so it polls that task instead, even at an agent that lists no tasks. At the delivery
 // deadline, a message that the last lookup doesn't find becomes Unknown regardless of the agent.
 
-const (
-	// maxResends is the number of attempts after which onUnknown: Resend gives up. Each resend may start another task.
-	maxResends = 5
-
-	// ownAttemptWait is the longest that a process waits, from the start of its own attempt, to end the recovery.
-	ownAttemptWait = 30 * time.Second
-)
+// maxResends is the number of attempts after which onUnknown: Resend gives up. Each resend may start another task.
+const maxResends = 5
 
 // planRecovery chooses how to find out whether the agent has the message.
 func (dec *decision) planRecovery() Step {
@@ -119,12 +114,6 @@ func (dec *decision) lacksMessage(task *wire.Task) bool {
 	return !slices.Contains(task.History, messageID) && !slices.Contains(task.OtherTasksHistory, messageID)
 }
 
-// consistencyTime returns the attempt's deadline plus the agent's consistency delay. Until then the message may still
-// arrive, so not finding it means nothing.
-func (dec *decision) consistencyTime() time.Time {
-	return dec.attempt.Deadline.Add(dec.Agent.ConsistencyDelay)
-}
-
 // planConsistentRead returns either a conclusive result of a call that started at consistencyTime or later, or the next
 // step towards one. The call is repeated with backoff.
 func (dec *decision) planConsistentRead(call Call) (*CallResult, Step) {
@@ -207,21 +196,11 @@ func (dec *decision) planLastLookup() Step {
 
 // planRecoveryEnd ends the recovery as soon as the attempt can no longer be in flight.
 func (dec *decision) planRecoveryEnd() Step {
-	attemptEnd := dec.attemptEnd()
-	if dec.Now.Before(attemptEnd) {
-		return dec.planRecoveryStatus(Wait{Until: attemptEnd})
+	end := dec.recoveryEndWithoutLookup()
+	if dec.Now.Before(end) {
+		return dec.planRecoveryStatus(Wait{Until: end})
 	}
 	return dec.planResendOrUnknown()
-}
-
-// attemptEnd returns when the latest attempt can no longer be in flight.
-func (dec *decision) attemptEnd() time.Time {
-	if dec.attempt.Holder != dec.Self {
-		return dec.attempt.Deadline
-	}
-
-	// A process only decides after its own call has returned, so it doesn't have to wait out a long attemptTimeout.
-	return earliest(dec.attempt.Deadline, dec.attempt.Started.Add(ownAttemptWait))
 }
 
 // planResendOrUnknown concludes a recovery that can't learn anything more. The message becomes Unknown, unless its
@@ -304,8 +283,7 @@ func (dec *decision) lookupEvidence() string {
 func (dec *decision) lastErrorEvidence() string {
 	lastError := dec.status.Delivery.LastError
 	if lastError.Code == wire.CodeTimeout {
-		return dec.fill(". The agent didn't respond within spec.delivery.attemptTimeout. " +
-			"If it responds only when its work is done, raise that for later messages: " + editAgentCommand)
+		return ". " + dec.fill(timeoutAdvice)
 	}
 	if lastError.Message == "" {
 		return ""
@@ -314,9 +292,12 @@ func (dec *decision) lastErrorEvidence() string {
 	return ". The last attempt ended with: " + strings.TrimSuffix(lastError.Message, ".")
 }
 
-// explainRecovery returns the report for an attempt in doubt. code is the error code of the latest replay.
+// explainRecovery returns the report for an attempt in doubt. code is the error code of the latest attempt.
 func (dec *decision) explainRecovery(code wire.Code) *record.Report {
 	report := dec.explain(textRecovering, "attempt", fmt.Sprint(dec.attempt.Number), "how", dec.recoveryMethod())
+	if code == wire.CodeTimeout {
+		report.Message = appendSentence(report.Message, dec.fill(timeoutAdvice))
+	}
 	if !dec.canReplay() {
 		return report
 	}
@@ -349,7 +330,7 @@ func (dec *decision) recoveryMethod() string {
 		return "the agent can't be asked, and only a newer manager can send the message again"
 	case !dec.canLookUp() || dec.wasLookupUnsupported():
 		return "the agent can't be asked, and the message is never sent again automatically. It becomes Unknown by " +
-			dec.attempt.Deadline.UTC().Format(time.RFC3339) + " unless the response comes"
+			dec.attemptEnd().UTC().Format(time.RFC3339) + " unless the response comes"
 	default:
 		return "the operator looks the message up among the agent's tasks. The message may still arrive until " +
 			dec.consistencyTime().UTC().Format(time.RFC3339)

@@ -89,20 +89,29 @@ func (dec *decision) planIgnoredResolution() Step {
 	return dec.planStillUnknown(dec.explain(textRefusedResolution, "why", why), nil)
 }
 
-// planUnknownLookup plans a lookup of an Unknown message every unknownLookupInterval.
+// planUnknownLookup plans the next lookup of an Unknown message.
 func (dec *decision) planUnknownLookup() Step {
 	calls := dec.recoveryCalls()
 	if dec.Agent.Problem != nil || len(calls) == 0 {
 		return Wait{}
 	}
 
-	lookup, step := dec.planCall(calls[0], func(last *CallResult) time.Time {
-		return last.At.Add(unknownLookupInterval)
-	})
+	lookup, step := dec.planCall(calls[0], dec.nextUnknownLookup)
 	if step != nil {
 		return step
 	}
 	return lookup.untilNext
+}
+
+// nextUnknownLookup returns when to look an Unknown message up again. After a quick error, a message is Unknown before
+// its attempt's deadline. Its task is then more likely to turn up, so the lookups keep the pace of the recovery.
+func (dec *decision) nextUnknownLookup(last *CallResult) time.Time {
+	mayStillAppear := last.Started.Before(dec.attempt.Deadline.Add(dec.Agent.ConsistencyDelay))
+	if mayStillAppear && last.Outcome != wire.Refused {
+		return last.At.Add(callBackoff.AfterWaiting(last.At.Sub(dec.attempt.Started)))
+	}
+
+	return last.At.Add(unknownLookupInterval)
 }
 
 // planResendStatus returns the update that acknowledges a Resend. The resulting attempt gets the next number, so any

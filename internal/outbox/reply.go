@@ -147,10 +147,10 @@ func (dec replyDecision) checkSelfApproval() *record.Report {
 }
 
 // planUnknownReply gives up on a reply that is in doubt and can't be sent again because its question is closed. The
-// reply becomes Unknown once the attempt's deadline has passed.
+// reply becomes Unknown once the attempt is over.
 func (dec replyDecision) planUnknownReply() Step {
-	if dec.Now.Before(dec.attempt.Deadline) {
-		return Wait{Until: dec.attempt.Deadline}
+	if end := dec.attemptEnd(); dec.Now.Before(end) {
+		return Wait{Until: end}
 	}
 	return dec.planUnknown(textUnknownReply)
 }

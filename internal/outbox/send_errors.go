@@ -16,7 +16,12 @@ import (
 
 // deliveryError returns the value of status.delivery.lastError for a failed call.
 func (dec *decision) deliveryError(result *CallResult) v1alpha1.DeliveryError {
-	return v1alpha1.DeliveryError{Code: errorCode(result), Message: dec.errorMessage(result)}
+	failure := v1alpha1.DeliveryError{Code: errorCode(result), Message: dec.errorMessage(result)}
+	if result.Operation == wire.SendMessage && result.Outcome == wire.Ambiguous && result.ErrorReturned {
+		failure.ResponseTime = stampTimeRoundedUp(result.At)
+	}
+
+	return failure
 }
 
 // errorCode returns the code of a failed call. The outcomes that later decisions depend on have fixed codes.

@@ -74,8 +74,9 @@ func (dec *decision) requireLookupBeforeResend() Step {
 	return dec.planLookupOnce(dec.recoveryCalls())
 }
 
-// planLookupOnce returns the first of the calls that this process hasn't made since the latest attempt. A failed call
-// counts as made. It returns nil once all calls have been made, or if the agent can't be used.
+// planLookupOnce returns the first of the calls that this process hasn't made since the latest attempt, or since the
+// user chose to resend it. A failed call counts as made. It returns nil once all calls have been made, or if the agent
+// can't be used.
 func (dec *decision) planLookupOnce(calls []Call) Step {
 	if problem := dec.Agent.Problem; problem != nil {
 		mayNeedLookup := len(calls) > 0 || dec.mayHaveArrivedUnrecorded()
@@ -86,7 +87,9 @@ func (dec *decision) planLookupOnce(calls []Call) Step {
 	}
 
 	return dec.planEachCall(calls, func(result *CallResult) time.Time {
-		if !dec.record.IsUnsent() && result.Started.Before(dec.attempt.Started) {
+		beforeAttempt := !dec.record.IsUnsent() && result.Started.Before(dec.attempt.Started)
+		beforeResend := dec.record.IsResendWanted() && result.Started.Before(dec.status.Delivery.Resolution.Time.Time)
+		if beforeAttempt || beforeResend {
 			return dec.afterReconcile(result)
 		}
 		return time.Time{}

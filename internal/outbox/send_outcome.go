@@ -120,7 +120,11 @@ func (dec *decision) applyAttempt(draft *statusDraft) {
 		return
 	}
 
-	draft.Attempts = max(draft.Attempts, dec.attempt.Number)
+	if draft.Attempts < dec.attempt.Number {
+		draft.Attempts = dec.attempt.Number
+		draft.Delivery.LastError.ResponseTime = nil // the response to an earlier attempt doesn't end this one
+	}
+
 	draft.Delivery.FirstAttemptTime = stampTime(dec.attempt.First)
 	draft.Delivery.LastAttemptTime = stampTime(dec.attempt.Started)
 	draft.Delivery.NextAttemptTime = nil
@@ -161,7 +165,8 @@ func (dec *decision) isNewOutcome(result *CallResult) bool {
 	}
 
 	definite := result.Outcome != wire.Ambiguous || result.Code == wire.CodeTaskMismatch
-	return definite || dec.waitsFor(v1alpha1.WaitsForResponse)
+	explainsDoubt := result.ErrorReturned || result.Code == wire.CodeTimeout
+	return definite || explainsDoubt || dec.waitsFor(v1alpha1.WaitsForResponse)
 }
 
 // followsAttemptInDoubt reports whether an attempt before the one in result may have arrived.

@@ -23,6 +23,10 @@ const (
 	cancelCommand    = "kubectl delegation cancel -n {namespace} {name}"
 	adoptAdvice      = "If it has the task: " + resolveCommand + "--adopt TASK"
 
+	// timeoutAdvice follows an attempt that has timed out.
+	timeoutAdvice = "The agent didn't respond within spec.delivery.attemptTimeout. Raise that if the agent responds " +
+		"only when its work is done, or limit spec.delivery.maxActiveTasks if it is overloaded: " + editAgentCommand
+
 	// withNewID is the advice for a messageId that the agent or another Delegation already has.
 	withNewID = "To run this message as further work, recreate this Delegation with another messageId"
 

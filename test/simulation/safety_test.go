@@ -81,7 +81,7 @@ func (h *history) checkUnknown(j *job) {
 // checkRate checks that a gateway has refused no request if the RemoteAgent declares its limit. Each manager counts only
 // its own requests, so the check leaves out a request that shares the gateway's window with another manager.
 func (h *history) checkRate(a *agent) {
-	if declared := a.limits.RequestsPerSecond * 60; declared == 0 || declared > a.rateLimit.perMinute {
+	if declared := a.limits.RequestsPerMinute; declared == 0 || declared > a.rateLimit.perMinute {
 		return
 	}
 

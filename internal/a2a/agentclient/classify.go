@@ -40,10 +40,11 @@ func classifyResponse(req *request, resp response, now time.Time) (gjson.Result,
 	}
 
 	return gjson.Result{}, wire.Result{
-		Outcome:    outcome,
-		Code:       code,
-		Detail:     failureDetail(req, resp, body, outcome),
-		RetryAfter: max(parseRetryAfter(resp.header, now), body.retryDelay),
+		Outcome:       outcome,
+		Code:          code,
+		Detail:        failureDetail(req, resp, body, outcome),
+		RetryAfter:    max(parseRetryAfter(resp.header, now), body.retryDelay),
+		ErrorReturned: resp.status >= http.StatusBadRequest || body.err != nil,
 	}
 }
 

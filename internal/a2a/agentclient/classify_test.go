@@ -175,6 +175,23 @@ func TestErrorPrecedence(t *testing.T) {
 	}
 }
 
+func TestErrorReturned(t *testing.T) {
+	for _, c := range []struct {
+		status int
+		body   string
+		want   bool
+	}{
+		{200, rpcError(`{"code":-32603}`), true},
+		{503, "no healthy upstream", true},
+		{202, "", false},
+		{303, "", false},
+	} {
+		if ex := send(t, connect(t, serveBody(t, c.status, c.body))); ex.ErrorReturned != c.want {
+			t.Errorf("HTTP %d with %q: got %+v, want ErrorReturned %t", c.status, c.body, ex, c.want)
+		}
+	}
+}
+
 // The agent's words are shown as far as they are its own.
 func TestDetailsHideWhatWasSent(t *testing.T) {
 	for _, c := range []struct{ name, said, want string }{

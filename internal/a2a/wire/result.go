@@ -47,6 +47,8 @@ type Result struct {
 	Detail string
 	// RetryAfter is the delay that the agent requested (RFC 9110, section 10.2.3), or zero.
 	RetryAfter time.Duration
+	// ErrorReturned is true if the agent or a gateway responded with an error status or a protocol error.
+	ErrorReturned bool
 
 	// Task is the task that the agent returned, if any. For a refused reply, it is the task that the reply was sent to.
 	Task *Task
