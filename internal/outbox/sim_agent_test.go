@@ -214,7 +214,7 @@ func (a *simAgent) turnsAway(m simMessage, fault int) (wire.Result, bool) {
 			RetryAfter: a.s.between(time.Second, 20*time.Minute),
 		}, true
 	case 2:
-		return wire.Result{Outcome: wire.Ambiguous, Code: "HTTP503", Detail: "503"}, true
+		return wire.Result{Outcome: wire.Ambiguous, Code: "HTTP503", Detail: "503", ErrorReturned: true}, true
 	case 3:
 		// One of ten is a gateway that refuses for a moment.
 		if a.s.chance(10) {
@@ -230,7 +230,7 @@ func (a *simAgent) lose(fault int, result wire.Result) wire.Result {
 	case 4, 5:
 		return wire.Result{Outcome: wire.Ambiguous, Code: "ConnectionReset", Detail: "EOF"}
 	case 6:
-		return wire.Result{Outcome: wire.Ambiguous, Code: "HTTP500", Detail: "500"}
+		return wire.Result{Outcome: wire.Ambiguous, Code: wire.CodeInternalError, Detail: "429 of the model", ErrorReturned: true}
 	}
 	return result
 }

@@ -945,7 +945,12 @@ func (r *simReplica) transmit(a *simAttempt) {
 	agent := s.agents[a.endpoint]
 	var result wire.Result
 	receive := r.guard(func() { r.handleResponse(a, agent, result) })
-	s.after(min(s.wireDelay(), left-1), func() {
+	transit := min(s.wireDelay(), left-1)
+	if s.seed%3 == 2 && transit > time.Second {
+		// In every third schedule, a gateway gives up on a slow message after a second, and delivers it anyway.
+		s.after(time.Second, r.guard(func() { a.end(&wire.Result{Outcome: wire.Ambiguous, Code: "GatewayTimeout", ErrorReturned: true}) }))
+	}
+	s.after(transit, func() {
 		var late time.Duration
 		result, late = agent.receive(a.message)
 		a.state = attemptOver

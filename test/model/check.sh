@@ -200,6 +200,7 @@ go witness w9 NONE "object.task==1&&object.retries==1" "an Undelivered message i
 go witness w10 NONE "object.phase==Canceled&&object.task==1" "a job is canceled between two tasks" -DLIMIT=1
 go witness w11 DEDUP "object.cancel&&object.phase==Unknown" "a canceled job is Unknown, because it may not be replayed" \
 	-DCANCEL "-DCRASHES=1 -DFAULTS=1 -DHASTE=0"
+go witness w12 BESTEFFORT "object.phase==Unknown&&over==0&&FLYING>0" "Unknown after a quick error, while the message may still arrive"
 report found
 
 names=()
@@ -225,6 +226,7 @@ go mutant m16 FORGETS_REQUEST NONE P_RETRY "$asserted" "$plain -DREQUESTS=1 -DDE
 go mutant m17 ALWAYS_NEW_ID NONE P_RETRY "$asserted" "$plain -DREQUESTS=1 -DDELIVERY_END"
 go mutant m18 COPIES_ANYWAY DEDUP P_CANCEL "$asserted" "-DCRASHES=1 -DFAULTS=0 -DCANCEL"
 go mutant m19 SKIPS_LOOKUP AUTHORITATIVE P_TASK "$asserted" "$plain -DREBUILD"
+go mutant m20 BELIEVES_ERROR AUTHORITATIVE P_TASK "$asserted"
 report caught
 for name in "${names[@]}"; do
 	[ -s "$work/$name/trail" ] || continue

@@ -246,8 +246,14 @@ byte carried;       // the last request that has begun a retry
 // The message has no end yet, and this replica has nothing to write first.
 #define FREE (IDLE && C.phase == Pending && !HELD && M.outcome != Accepted)
 
+// attemptEnd, recover_wait.go: a quick error ends an attempt early, although its message may still arrive. The model
+// permits that whenever the call is over.
+#define CUT_SHORT (C.attempts >= C.number && !UNDERWAY(C.number))
+
 #ifdef BELIEVES_EARLY
 #define CONCLUSIVE true // mutant: a lookup is trusted whenever it began
+#elif defined(BELIEVES_ERROR)
+#define CONCLUSIVE (M.since >= C.number || CUT_SHORT) // mutant: an error also shortens the wait before a reattempt
 #else
 #define CONCLUSIVE (M.since >= C.number) // planConsistentRead, recover.go: the lookup began at consistencyTime or later
 #endif
@@ -511,7 +517,7 @@ proctype Replica(byte r) {
 #endif
 #ifdef NONE
 	// planRecoveryEnd, recover.go
-	:: atomic { RECOVER && over >= C.number -> unknown() }
+	:: atomic { RECOVER && (over >= C.number || CUT_SHORT) -> unknown() }
 #endif
 #ifdef SEARCH
 	// planRecoveryLookup, recover.go
@@ -533,10 +539,11 @@ proctype Replica(byte r) {
 		fi }
 #else
 		unknown() }
+	:: atomic { RECOVER && M.outcome == Absent && CUT_SHORT -> unknown() }
 #endif
 	// The lookup was about a message that has its response by now.
 	:: atomic { IDLE && M.outcome == Absent && (C.phase != Pending || REFUTED(C.number)) -> forget() }
-	// planUnknownLookup, recover_resolution.go: every ten minutes; once here.
+	// planUnknownLookup, recover_resolution.go: repeatedly; once here.
 	:: atomic { IDLE && C.phase == Unknown && M.outcome == Nothing && !looked[r] ->
 		looked[r] = true; M.step = Looking; M.id = C.id; M.since = settled;
 		printf("replica %d searches for the Unknown message again\n", r) }
@@ -593,7 +600,7 @@ proctype Replica(byte r) {
 		printf("replica %d: attempt %d has no response\n", r, M.number);
 		response[r] = Nothing;
 		holds(Ambiguous, M.number) }
-	// The connection breaks; what is on its way may still arrive.
+	// The connection breaks, or a gateway returns an error; what is on its way may still arrive.
 	:: atomic { M.step == Awaiting && FAULT ->
 		fault();
 		printf("replica %d: the connection of attempt %d breaks\n", r, M.number);
