@@ -154,7 +154,7 @@ func (rc *reconciliation) verifyResponse(
 		defer cancel()
 
 		query := wire.Query{MessageID: envelope.MessageID, ContextID: envelope.ContextID}
-		response.OtherTaskIDs = agent.ListTasksOf(ctx, query)
+		response = agent.FindDuplicates(ctx, query, response)
 	}
 
 	return response

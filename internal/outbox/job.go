@@ -59,12 +59,7 @@ func (dec jobDecision) planBind(draft *statusDraft, result *CallResult) Step {
 	draft.TaskID = result.Task.ID
 	draft.ContextID = cmp.Or(result.Task.ContextID, dec.envelope.ContextID)
 
-	// Any other tasks that the agent created for the message are duplicates, and will be canceled.
-	for _, taskID := range result.OtherTaskIDs {
-		if !dec.belongsToOtherDelegation(taskID) {
-			draft.addDuplicate(taskID)
-		}
-	}
+	dec.applyDuplicates(draft, result)
 
 	// This note stays in the status until the agent returns the results again.
 	unstored := result.StoreError != "" || result.ContentLost
@@ -79,6 +74,15 @@ func (dec jobDecision) planBind(draft *statusDraft, result *CallResult) Step {
 	}
 
 	return dec.planTaskUpdate(draft, result)
+}
+
+// applyDuplicates lists the other tasks that the agent created for the message, so that they are canceled.
+func (dec jobDecision) applyDuplicates(draft *statusDraft, result *CallResult) {
+	for _, taskID := range result.OtherTaskIDs {
+		if !dec.belongsToOtherDelegation(taskID) {
+			draft.addDuplicate(taskID)
+		}
+	}
 }
 
 // belongsToOtherDelegation reports whether another Delegation in the same context has bound the task.

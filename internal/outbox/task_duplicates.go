@@ -47,21 +47,30 @@ func (dec *decision) planDuplicateCancel() Step {
 	return nil
 }
 
-// planLateDuplicate returns the update that lists a duplicate if the late response to an earlier attempt has a
-// different task than the bound one. Otherwise it returns nil.
+// planLateDuplicate returns the update that lists duplicates if a late response has other tasks than the bound one.
+// Otherwise it returns nil.
 func (dec *decision) planLateDuplicate() Step {
 	if dec.record.IsReply() || dec.status.TaskID == "" {
 		return nil
 	}
 
 	sent := dec.Calls[CallKey{Operation: wire.SendMessage}]
-	if sent == nil || sent.Task == nil || sent.Task.ID == dec.status.TaskID {
+	if sent == nil || sent.Task == nil {
 		return nil
 	}
 
 	draft := dec.newDraft()
-	draft.addDuplicate(sent.Task.ID)
-	return dec.planUpdateWithOutcome(draft)
+	if dec.status.RecoveredBy == v1alpha1.RecoveredByLookup {
+		// That lookup may have come too early to see them.
+		jobDecision{dec}.applyDuplicates(draft, sent)
+	}
+	if sent.Task.ID != dec.status.TaskID {
+		draft.addDuplicate(sent.Task.ID)
+		return dec.planUpdateWithOutcome(draft)
+	}
+
+	// Keep the response, because it may have content for the bound task.
+	return dec.planUpdate(draft, nil)
 }
 
 // canCancelDuplicates reports whether the agent is usable and a deletion, if any, hasn't timed out.

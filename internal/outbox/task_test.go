@@ -234,3 +234,11 @@ func TestUnstoredResultsWaitForAnUnusableAgentWithoutATimer(t *testing.T) {
 		t.Errorf("the next step is %+v; a poll that is overdue would wake the job again and again", step)
 	}
 }
+
+func TestALateResponseForTheBoundTaskBringsItsDuplicates(t *testing.T) {
+	w := newWorld().bound(v1alpha1.TaskStateWorking).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start)
+	w.Result.OtherTaskIDs = []string{"t-5b"}
+	w.Delegation.Status.RecoveredBy = v1alpha1.RecoveredByLookup
+
+	runRows(t, calling("the duplicate is canceled", w, wire.CancelTask))
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -152,12 +153,29 @@ func (s *listingScan) confirms(previous *listingScan) bool {
 	return common == len(previous.timestamps)
 }
 
-// chooseMatch returns the task that a message started, and its duplicates.
+// chooseMatch returns the result of a lookup that has found the message in some tasks.
+func chooseMatch(matches []wire.Task, messageID string) wire.Result {
+	tasks := tasksStartedBy(matches, messageID)
+
+	// Prefer a task that has done the work, so that the others are canceled before they repeat it.
+	chosen := &tasks[0]
+	if i := slices.IndexFunc(tasks, isCompleted); i >= 0 {
+		chosen = &tasks[i]
+	}
+
+	result := wire.Result{Outcome: wire.Accepted, Task: chosen, OtherTaskIDs: taskIDsExcept(tasks, chosen.ID)}
+	if len(tasks) > 1 {
+		result.Detail = fmt.Sprintf("%d tasks have the message", len(tasks))
+	}
+	return result
+}
+
+// tasksStartedBy returns the task that a message started, followed by its duplicates.
 //
 // Some agents repeat the earlier messages of a context in each later task. So the message's own task is the one with
 // the fewest messages after it, and the oldest of those. A duplicate has neither other user messages nor that task's
 // responses. See TestListTasksOfLeavesOutTasksThatOnlyRepeatTheMessage.
-func chooseMatch(matches []wire.Task, messageID string) wire.Result {
+func tasksStartedBy(matches []wire.Task, messageID string) []wire.Task {
 	slices.SortStableFunc(matches, func(a, b wire.Task) int {
 		return cmp.Or(
 			cmp.Compare(a.MessageCountAfter(messageID), b.MessageCountAfter(messageID)),
@@ -166,19 +184,30 @@ func chooseMatch(matches []wire.Task, messageID string) wire.Result {
 		)
 	})
 	matches = slices.CompactFunc(matches, func(a, b wire.Task) bool { return a.ID == b.ID })
-	result := wire.Result{Outcome: wire.Accepted, Task: &matches[0]}
 
-	chosenMessages := sets.New(result.Task.History...).Delete(messageID)
+	tasks := []wire.Task{matches[0]}
+	ownMessages := sets.New(matches[0].History...).Delete(messageID)
 	for _, task := range matches[1:] {
-		if !task.HasOtherMessages(messageID) && !chosenMessages.HasAny(task.History...) {
-			result.OtherTaskIDs = append(result.OtherTaskIDs, task.ID)
+		if !task.HasOtherMessages(messageID) && !ownMessages.HasAny(task.History...) {
+			tasks = append(tasks, task)
 		}
 	}
 
-	if len(result.OtherTaskIDs) > 0 {
-		result.Detail = fmt.Sprintf("%d tasks have the message; this is the oldest", len(result.OtherTaskIDs)+1)
+	return tasks
+}
+
+func isCompleted(task wire.Task) bool {
+	return task.State == v1alpha1.TaskStateCompleted
+}
+
+func taskIDsExcept(tasks []wire.Task, except string) []string {
+	var ids []string
+	for _, task := range tasks {
+		if task.ID != except {
+			ids = append(ids, task.ID)
+		}
 	}
-	return result
+	return ids
 }
 
 // fetchMatchedTask replaces a task from a listing, which has no artifacts, with the result of GetTask.
@@ -314,9 +343,9 @@ func (c *Client) FindOpenTask(ctx context.Context, query wire.Query) wire.Result
 	return wire.Result{Outcome: wire.Accepted, Code: wire.CodeHistoryMissing, OtherTaskIDs: open[:1]}
 }
 
-// ListTasksOf returns the ids of the tasks that the agent created for a message that was just sent. It reads only the
+// ListTasksOf returns the tasks that the agent created for a message that was just sent. It reads only the
 // first page of the query's context, and returns nil if that fails or if the agent has recently refused a listing.
-func (c *Client) ListTasksOf(ctx context.Context, query wire.Query) []string {
+func (c *Client) ListTasksOf(ctx context.Context, query wire.Query) []wire.Task {
 	if c.hasRecentlyRefusedListing() {
 		return nil
 	}
@@ -332,8 +361,30 @@ func (c *Client) ListTasksOf(ctx context.Context, query wire.Query) []string {
 		return nil
 	}
 
-	match := chooseMatch(tasks, query.MessageID)
-	return append(match.OtherTaskIDs, match.Task.ID)
+	return tasksStartedBy(tasks, query.MessageID)
+}
+
+// FindDuplicates returns a SendMessage response with the message's other tasks in OtherTaskIDs. If one of them has
+// completed and the response's task hasn't, the two change places. The response must have a task.
+func (c *Client) FindDuplicates(ctx context.Context, query wire.Query, response wire.Result) wire.Result {
+	responded := response.Task
+	duplicates := slices.DeleteFunc(c.ListTasksOf(ctx, query), func(task wire.Task) bool {
+		return task.ID == responded.ID
+	})
+	response.OtherTaskIDs = taskIDsExcept(duplicates, responded.ID)
+
+	i := slices.IndexFunc(duplicates, isCompleted)
+	if i < 0 || isCompleted(*responded) {
+		return response
+	}
+
+	completed := c.fetchMatchedTask(ctx, wire.Result{Outcome: wire.Accepted, Task: &duplicates[i]})
+	if completed.Outcome != wire.Accepted {
+		return response
+	}
+
+	completed.OtherTaskIDs = append(taskIDsExcept(duplicates, completed.Task.ID), responded.ID)
+	return completed
 }
 
 // findListedTask returns a task from the agent's listing, with its artifacts marked as unread. It returns nil if the

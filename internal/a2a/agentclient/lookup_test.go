@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -410,12 +411,41 @@ func TestFindTask_manySmallTasks(t *testing.T) {
 	}
 }
 
+func TestACompletedDuplicateIsPreferred(t *testing.T) {
+	tasks := []listedTask{
+		{id: "t-1", context: "c-1", history: []string{"m-1"}},
+		{id: "t-2", context: "c-1", history: []string{"m-1"}, state: "completed"},
+	}
+	client := connect(t, (&listingAgent{pageSize: 100, tasks: tasks}).open(t))
+	failures := map[string]string{"GetTask": rpcError(`{"code":-32603}`)}
+	failing := connect(t, (&listingAgent{pageSize: 100, tasks: tasks, responses: failures}).open(t))
+
+	afterSend := func(client *Client, state v1alpha1.TaskState) wire.Result {
+		return client.FindDuplicates(t.Context(), query, wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-1", State: state}})
+	}
+	for _, c := range []struct {
+		name        string
+		got         wire.Result
+		kept, other string
+	}{
+		{"in a lookup", client.FindTask(t.Context(), query), "t-2", "t-1"},
+		{"to a response that is working", afterSend(client, v1alpha1.TaskStateWorking), "t-2", "t-1"},
+		{"to a response that has failed", afterSend(client, v1alpha1.TaskStateFailed), "t-2", "t-1"},
+		{"not to a response that has completed", afterSend(client, v1alpha1.TaskStateCompleted), "t-1", "t-2"},
+		{"not if it can't be read", afterSend(failing, v1alpha1.TaskStateWorking), "t-1", "t-2"},
+	} {
+		if c.got.Task.ID != c.kept || !slices.Equal(c.got.OtherTaskIDs, []string{c.other}) {
+			t.Errorf("%s: got %s with duplicates %v, want %s with %s", c.name, c.got.Task.ID, c.got.OtherTaskIDs, c.kept, c.other)
+		}
+	}
+}
+
 func TestListTasksOfLeavesOutTasksThatOnlyRepeatTheMessage(t *testing.T) {
 	l := &listingAgent{pageSize: 100, tasks: []listedTask{
 		{id: "t-1", context: "c-1", history: []string{"m-1"}}, {id: "t-2", context: "c-1", history: []string{"m-1"}},
 		{id: "later", context: "c-1", history: []string{"m-1 of t-1", "m-2"}}, {id: "elsewhere", context: "c-9", history: []string{"m-1"}},
 	}}
-	got := connect(t, l.open(t)).ListTasksOf(t.Context(), query)
+	got := taskIDsExcept(connect(t, l.open(t)).ListTasksOf(t.Context(), query), "")
 	if slices.Sort(got); !slices.Equal(got, []string{"t-1", "t-2"}) || l.lists+l.gets != 1 {
 		t.Errorf("got %v with %d calls, want t-1 and t-2 with one call", got, l.lists+l.gets)
 	}
