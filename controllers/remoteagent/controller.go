@@ -61,7 +61,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 
 	blocking, patched, err := r.syncFinalizer(ctx, agent)
 	if err != nil {
-		return ctrl.Result{}, client.IgnoreNotFound(err)
+		return optimistic.RequeueIfStale(err)
 	}
 	if patched {
 		// The watch event triggers another reconcile.

@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
@@ -38,7 +37,7 @@ func (r *Reconciler) syncFinalizer(
 	return nil, patched, err
 }
 
-// patchFinalizer adds or removes the finalizer, and reports whether that needed a patch. It ignores conflicts.
+// patchFinalizer adds or removes the finalizer, and reports whether that needed a patch.
 func (r *Reconciler) patchFinalizer(
 	ctx context.Context, agent *v1alpha1.RemoteAgent, mutate func(client.Object, string) bool,
 ) (bool, error) {
@@ -48,11 +47,7 @@ func (r *Reconciler) patchFinalizer(
 		return false, nil
 	}
 
-	err := optimistic.Patch(ctx, r.Client, modified, agent)
-	if apierrors.IsConflict(err) {
-		return true, nil
-	}
-	return true, err
+	return true, optimistic.Patch(ctx, r.Client, modified, agent)
 }
 
 // listBlockingDelegations lists the unfinished Delegations that may have sent a message to a RemoteAgent. It skips
