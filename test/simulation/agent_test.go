@@ -113,6 +113,8 @@ type gateway struct {
 	// repeats is how many of the next jobs the gateway forwards twice, and losesResponses how many responses to
 	// messages it drops.
 	repeats, losesResponses int
+	// replacesResponse is the status with which the gateway responds to the next message, after it has forwarded it.
+	replacesResponse int
 }
 
 // arrival is a message that has reached the gateway.
@@ -411,6 +413,10 @@ func (a *agent) forward(c call, lost loss) (status int, response string, _ loss)
 	result, code := a.handle(c)
 	if len(a.tasks) == earlier+2 {
 		a.tasks[earlier].isRepeated, a.tasks[earlier+1].isRepeated = true, true
+	}
+	if isMessage && g.replacesResponse != 0 {
+		status, g.replacesResponse = g.replacesResponse, 0
+		return status, "", lost
 	}
 	if code != 0 {
 		return http.StatusOK, fmt.Sprintf(`"error":{"code":%d,"message":"the agent refuses"}`, code), lost

@@ -23,6 +23,7 @@ func TestScenarios(t *testing.T) {
 	scenarios := maps.Clone(lifecycleScenarios)
 	maps.Copy(scenarios, endingScenarios)
 	maps.Copy(scenarios, sendScenarios)
+	maps.Copy(scenarios, errorScenarios)
 	maps.Copy(scenarios, fairnessScenarios)
 	maps.Copy(scenarios, renameScenarios)
 	for _, name := range slices.Sorted(maps.Keys(scenarios)) {

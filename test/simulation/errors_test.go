@@ -1,0 +1,68 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// errorScenarios answer a message with an error. They use the default timeouts.
+var errorScenarios = map[string]func(*world){
+	"quick error lets a user resend after a minute, even across a crash": func(w *world) {
+		manager := w.startManager()
+		a := w.startAgent(platform, "shared", traits{blocks: true}).register()
+		a.stopGateway(http.StatusInternalServerError, 30*time.Second, true)
+		a.submit(books, script{Name: "pay", Work: 2 * time.Minute})
+		w.mustAwait(books, "pay", v1alpha1.ReasonRecovering)
+
+		manager.crash()
+		w.startManager()
+		w.expectPhaseAfter(70*time.Second, "pay", v1alpha1.PhaseUnknown)
+
+		w.run("kubectl delegation resolve -n books pay --resend")
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		a.expectTasks("pay", completed)
+	},
+	"quick error of a gateway doesn't hide a task that appears later": func(w *world) {
+		a := w.setUp(traits{blocks: true, storesLate: true})
+		a.submitBehindError(http.StatusBadGateway, v1alpha1.ReasonRecovering)
+
+		w.expectPhaseAfter(90*time.Second, "pay", v1alpha1.PhaseUnknown)
+		w.expectPhaseAfter(2*time.Minute, "pay", v1alpha1.PhaseCompleted)
+	},
+	"quick error doesn't hasten an automatic resend": func(w *world) {
+		a := w.setUp(traits{blocks: true, storesLate: true, lookup: v1alpha1.LookupAuthoritative})
+		a.submitBehindError(http.StatusBadGateway, v1alpha1.ReasonRecovering)
+
+		w.expectPhaseAfter(90*time.Second, "pay", v1alpha1.PhaseSending)
+		w.expectPhaseAfter(2*time.Minute, "pay", v1alpha1.PhaseCompleted)
+		a.expectTasks("pay", completed)
+	},
+	"retry of a message that a gateway has rejected finds its task": func(w *world) {
+		a := w.setUp(traits{blocks: true})
+		time.Sleep(time.Minute) // a job from before the manager's start would be looked up anyway
+		a.submitBehindError(http.StatusBadRequest, v1alpha1.ReasonRejected)
+
+		w.run("kubectl delegation retry -n books pay")
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		a.expectTasks("pay", completed)
+	},
+}
+
+// submitBehindError starts three minutes of work, to which the gateway immediately responds with an HTTP status.
+func (a *agent) submitBehindError(status int, awaited v1alpha1.Reason) {
+	a.w.disturbFor(time.Minute)
+	a.changeGateway(func(g *gateway) { g.replacesResponse = status })
+	a.submit(books, script{Name: "pay", Work: 3 * time.Minute})
+	a.w.mustAwait(books, "pay", awaited)
+}
+
+func (w *world) expectPhaseAfter(wait time.Duration, name string, phase v1alpha1.Phase) {
+	time.Sleep(wait)
+	d := w.get(books, name)
+	w.expect(d.Status.Phase == phase, "%s is %s, want %s", name, describe(d), phase)
+}
