@@ -202,14 +202,14 @@ type DeliveryStatus struct {
 }
 
 // WaitsFor is what a Delegation waits for.
-// +kubebuilder:validation:Enum=Turn;Place;Context;Delegation;Resumption;Agent;AgentSettings;Response;Progress;Poll;OverdueTask;Cancellation;Retry;Force
+// +kubebuilder:validation:Enum=Turn;Place;Context;Delegation;Resumption;Agent;AgentSettings;Response;Acceptance;Progress;Poll;OverdueTask;Cancellation;Retry;Force
 type WaitsFor string
 
 // What a message waits for before the agent has accepted it.
 const (
 	// WaitsForTurn means that the agent's call limit, or the namespace's limit on large messages, has been reached.
 	WaitsForTurn WaitsFor = "Turn"
-	// WaitsForPlace means that the job is queued for admission under the RemoteAgent's maxActiveTasks.
+	// WaitsForPlace means that the job is queued, under the RemoteAgent's maxActiveTasks or at the circuit breaker.
 	WaitsForPlace WaitsFor = "Place"
 	// WaitsForContext means that another task of the message's context is unfinished.
 	WaitsForContext WaitsFor = "Context"
@@ -223,6 +223,8 @@ const (
 	WaitsForAgentSettings WaitsFor = "AgentSettings"
 	// WaitsForResponse means that the message was sent and the agent is slow to respond.
 	WaitsForResponse WaitsFor = "Response"
+	// WaitsForAcceptance means that every attempt has failed for five minutes, although the agent is up.
+	WaitsForAcceptance WaitsFor = "Acceptance"
 )
 
 // What a job with a task, or a failed job, waits for.

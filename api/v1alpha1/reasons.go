@@ -61,6 +61,8 @@ const (
 	ReasonAgentUnreachable Reason = "AgentUnreachable"
 	// ReasonAgentBusy means that the agent is slow to respond, or has asked the operator to retry later.
 	ReasonAgentBusy Reason = "AgentBusy"
+	// ReasonAgentFailing means that the circuit breaker holds the job back until the agent accepts messages again.
+	ReasonAgentFailing Reason = "AgentFailing"
 	// ReasonWaitingForObjects means that an object or a permission has been missing for less than a minute.
 	ReasonWaitingForObjects Reason = "WaitingForObjects"
 	// ReasonWaitingForDelegation means that another Delegation has to finish or ask a question first.
@@ -118,7 +120,7 @@ const (
 	// ReasonOverdue means that a task has passed spec.activeDeadlineSeconds, and the agent can't be reached to cancel
 	// it.
 	ReasonOverdue Reason = "Overdue"
-	// ReasonAgentError means that the agent has responded to polls or lookups with errors for five minutes.
+	// ReasonAgentError means that the agent has responded to a message, polls or lookups with errors for five minutes.
 	ReasonAgentError Reason = "AgentError"
 	// ReasonClockSkew means that a schedule has recorded a time that is ahead of the manager's clock.
 	ReasonClockSkew Reason = "ClockSkew"
@@ -184,6 +186,7 @@ var reasonClasses = map[Reason]Class{
 	ReasonRecovering:           ClassInProgress,
 	ReasonAgentUnreachable:     ClassInProgress,
 	ReasonAgentBusy:            ClassInProgress,
+	ReasonAgentFailing:         ClassInProgress,
 	ReasonWaitingForObjects:    ClassInProgress,
 	ReasonWaitingForDelegation: ClassInProgress,
 	ReasonWaitingForContext:    ClassInProgress,

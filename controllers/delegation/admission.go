@@ -75,12 +75,7 @@ func (r *Reconciler) activityOf(d *v1alpha1.Delegation) admission.Activity {
 		return activity
 	}
 
-	active, until := outbox.IsActive(record.Summarize(d))
-	activity.Active = active
-	if !until.IsZero() {
-		activity.For = until.Sub(r.Clock.Now())
-		activity.Active = activity.For > 0
-	}
+	activity.Active = outbox.IsActive(record.Summarize(d))
 
 	return activity
 }

@@ -38,6 +38,8 @@ func (r *Reconciler) performCall(ctx context.Context, rc *reconciliation, call o
 		rc.permits.releaseResponseMemory() // nothing of the response is left to store
 	}
 	rc.agent.RecordHealth(call.Operation, result.Result)
+	rc.informBreaker(result)
+	rc.state.failures.Observe(result)
 	logCall(ctx, rc.delegation, result)
 
 	if rc.outdated {

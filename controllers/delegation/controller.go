@@ -27,6 +27,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/optimistic"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
@@ -98,6 +99,8 @@ type reconciliation struct {
 	message *builtMessage
 	// attempted is true if this reconcile may have written an attempt to the journal.
 	attempted bool
+	// ping is the result of this reconcile's ping, if it has made one.
+	ping wire.Result
 }
 
 // Reconcile advances a Delegation until it has to wait.
@@ -181,6 +184,8 @@ func (r *Reconciler) decide(rc *reconciliation) outbox.Step {
 		nextPoll = rc.agent.TrackTask(d, r.Budgets.Admission.HasQueue(d.AgentKey()), r.isReplySending(rc))
 	}
 
+	rc.consultBreaker()
+
 	return outbox.Next(r.decisionInput(rc, nextPoll))
 }
 
@@ -207,10 +212,14 @@ func (r *Reconciler) decisionInput(rc *reconciliation, nextPoll time.Time) outbo
 		Body:           rc.body(),
 		Calls:          rc.state.calls,
 		Admission:      rc.permits.admission,
+		Outage:         rc.agent.HasOutage(),
+		BreakerOpen:    rc.permits.breakerOpen,
+		Failures:       rc.state.failures,
 		NextPoll:       nextPoll,
 		LastTaskUpdate: rc.state.lastTaskUpdate,
 		DeletionSeen:   rc.state.deletionSeen,
 		QueuedSince:    rc.queuedSince(),
+		WaitedForSlot:  rc.state.waitedForSlot,
 		LastStop:       r.lastStop(rc.delegation),
 	}
 }
@@ -233,6 +242,7 @@ func needsPolls(d *v1alpha1.Delegation) bool {
 func (r *Reconciler) requeueForWait(rc *reconciliation, wait outbox.Wait) ctrl.Result {
 	d := rc.delegation
 	rc.permits.queuedForAdmission = wait.Queued
+	rc.permits.queuedForBreaker = wait.ForBreaker
 
 	agentUnusable := rc.agent.Problem != nil && !rc.agent.Problem.Transient
 	taskEnded := d.Status.State.Terminal() && !needsPolls(d)
@@ -261,6 +271,8 @@ func (r *Reconciler) requeueForWait(rc *reconciliation, wait outbox.Wait) ctrl.R
 // requeueForCall returns the result of a reconcile that has ended with a queuedError. The Delegation is woken when its
 // turn comes. If it has no status yet, it is also requeued in time to report a long wait.
 func (r *Reconciler) requeueForCall(rc *reconciliation, until time.Time) ctrl.Result {
+	rc.state.waitedForSlot = true
+
 	if rc.delegation.Status.Phase != "" {
 		return r.requeueAt(until)
 	}

@@ -33,6 +33,8 @@ type permits struct {
 	holder  types.NamespacedName
 
 	admission outbox.Admission
+	// breakerOpen is true if the circuit breaker has held the job back.
+	breakerOpen bool
 	// hadSlot is true if the reconcile has had a call slot.
 	hadSlot bool
 	// hasCalled is true if the reconcile has begun a call to the agent.
@@ -42,6 +44,7 @@ type permits struct {
 
 	// A Delegation that is queued keeps its position when the reconcile ends.
 	queuedForAdmission bool
+	queuedForBreaker   bool
 	queuedForCall      bool
 	queuedForRateToken bool // implies queuedForCall
 }
@@ -76,11 +79,15 @@ func (r *Reconciler) release(rc *reconciliation) {
 	r.Budgets.ReleaseUnwritten(rc.name)
 }
 
-// releaseAdmission ends the job's admission, unless the job is still queued or will soon try to send. A job that has
-// started a task counts as active without it.
+// releaseAdmission ends the job's admission and its turn at the circuit breaker, unless the job is still queued or will
+// soon try to send. A job that has started a task counts as active without them.
 func (r *Reconciler) releaseAdmission(rc *reconciliation) {
 	if rc.delegation == nil {
 		r.Budgets.Admission.Release(rc.name)
+		return
+	}
+	if rc.permits.queuedForBreaker {
+		r.waitForBreaker(rc)
 		return
 	}
 	if rc.permits.queuedForAdmission {
@@ -94,6 +101,7 @@ func (r *Reconciler) releaseAdmission(rc *reconciliation) {
 		return
 	}
 
+	rc.state.leaveBreaker(rc.name.Name)
 	r.Budgets.Admission.Release(rc.name)
 }
 

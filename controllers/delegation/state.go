@@ -12,6 +12,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/breaker"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -30,11 +31,17 @@ type delegationState struct {
 	sentBody *outbox.Body
 	// unwrittenSince is when a reconcile first ended without having written the response, or zero if none is waiting.
 	unwrittenSince time.Time
+	// failures summarizes the failed attempts of the message.
+	failures outbox.Failures
 
 	// lastTaskUpdate is when this process last wrote a change of the task's state or state message.
 	lastTaskUpdate time.Time
 	// queuedSince is when a Delegation without a status first had to wait for a call, or zero.
 	queuedSince time.Time
+	// waitedForSlot is true if the Delegation has ever been queued for a call slot.
+	waitedForSlot bool
+	// breaker is the circuit breaker at which the job is queued, or nil.
+	breaker *breaker.Breaker
 	// rateLimit outlives a reconcile only while the Delegation is queued for a rate token. It may be nil.
 	rateLimit *ratelimit.Caller
 	// rateLimitAgent is the RemoteAgent that rateLimit belongs to.
@@ -121,12 +128,12 @@ func (r *Reconciler) ensureState(name types.NamespacedName, uid types.UID) *dele
 
 // forget drops all that this process holds for a Delegation that is finished or gone.
 func (r *Reconciler) forget(name types.NamespacedName) {
-	r.Budgets.Admission.Forget(name)
-
 	r.mu.Lock()
-	defer r.mu.Unlock()
-
 	r.dropStateLocked(name)
+	r.mu.Unlock()
+
+	// This comes last, because a breaker that closes returns its jobs to the admission queue.
+	r.Budgets.Admission.Forget(name)
 }
 
 // dropStateLocked drops a Delegation's state, together with the reservations that outlive a reconcile.
@@ -140,6 +147,7 @@ func (r *Reconciler) dropStateLocked(name types.NamespacedName) {
 	r.Budgets.ReleaseSlot(name)
 	r.Budgets.ReleaseUnwritten(name)
 	r.releaseContext(state)
+	state.leaveBreaker(name.Name)
 	state.releaseRateToken()
 	delete(r.states, name)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/breaker"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -34,6 +35,8 @@ type Agent struct {
 	UID types.UID
 	// Client is nil if the agent can't be called. Problem then has the cause.
 	Client *agentclient.Client
+	// Breaker is the circuit breaker for the jobs of the Delegation's namespace. It is set if Problem is nil.
+	Breaker *breaker.Breaker
 	// MaxInFlight is the limit for concurrent calls.
 	MaxInFlight int
 	// Recheck is how soon to connect again, because no watch would report a change. Zero means never.
@@ -65,6 +68,7 @@ func (p *Pool) Connect(ctx context.Context, d *v1alpha1.Delegation) (Agent, erro
 		return Agent{}, err
 	}
 	if agent.Problem == nil {
+		agent.Breaker = agent.state.ensureBreaker(d.Namespace, ra.Generation)
 		agent.Problem = checkExtensions(ra, d)
 		return agent, nil
 	}

@@ -73,7 +73,9 @@ func (p *Pool) CheckHealth(ctx context.Context, ra *v1alpha1.RemoteAgent) {
 	ctx, cancel := caller.WithTimeout(ctx, healthCheckTimeout)
 	defer cancel()
 
-	agent.RecordHealth(wire.Ping, caller.Ping(ctx))
+	ping := caller.Ping(ctx)
+	agent.RecordHealth(wire.Ping, ping)
+	agent.RecordPing(ping)
 }
 
 // RecordHealth records whether a call reached the agent and was authenticated, and enqueues the RemoteAgent.

@@ -9,6 +9,7 @@
 //   - fair is the queue on which all budgets are built.
 //   - admission enforces a RemoteAgent's maxActiveTasks.
 //   - ratelimit enforces a RemoteAgent's requestsPerMinute.
+//   - breaker holds jobs back from a failing agent.
 //   - workers shares a controller's workers among namespaces.
 //   - backoff computes retry delays.
 package flowcontrol

@@ -298,6 +298,9 @@ func (dec *decision) explainRecovery(code wire.Code) *record.Report {
 	if code == wire.CodeTimeout {
 		report.Message = appendSentence(report.Message, dec.fill(timeoutAdvice))
 	}
+	if dec.isMessageFailing() {
+		report = dec.keepFirstMessage(dec.explain(textSendErrors, "code", code))
+	}
 	if !dec.canReplay() {
 		return report
 	}

@@ -14,11 +14,8 @@ import (
 // RemoteAgent's spec.delivery.maxActiveTasks tasks. Replies, cancellations, lookups and replays need no admission.
 
 const (
-	// StopPause is how long jobs are held back after a job with the same namespace and agent is canceled or deleted.
+	// StopPause is how long queued jobs are held back after a job with the same namespace and agent is stopped.
 	StopPause = 5 * time.Second
-
-	// unknownCountsFor is how long an Unknown message counts against maxActiveTasks.
-	unknownCountsFor = time.Hour
 
 	// maxAttemptsPerAdmission is the number of failed attempts after which a job loses its admission. The agent may be
 	// refusing only this message, and that must not block the queue.
@@ -58,6 +55,10 @@ func (dec jobDecision) requireAdmissionBeforeLookup() Step {
 		return nil
 	}
 
+	if dec.BreakerOpen && dec.waitsFor(v1alpha1.WaitsForPlace) {
+		return dec.requireClosedBreaker()
+	}
+
 	step := dec.requireAdmission()
 	if step == nil || dec.Admission == AdmissionUnknown || dec.waitsFor(v1alpha1.WaitsForPlace) {
 		return step
@@ -87,37 +88,55 @@ func (dec jobDecision) requireAdmissionBeforeLookup() Step {
 // admitted during the pause.
 func (dec jobDecision) requireStopPauseElapsed() Step {
 	pauseEnd := dec.LastStop.Add(StopPause)
-	if !dec.Now.Before(pauseEnd) {
+	if !dec.Now.Before(pauseEnd) || !dec.wasQueued() {
 		return nil
 	}
 	return Wait{Until: earliest(pauseEnd, dec.untilDeadline().Until), Queued: true}
 }
 
-// IsActive reports whether a Delegation counts against the RemoteAgent's maxActiveTasks. If until is non-zero, it stops
-// counting at that time. A task that is waiting for a reply doesn't count.
-func IsActive(summary *record.Summary) (active bool, until time.Time) {
+// wasQueued reports whether the job has been waiting for something that stopping another job can free.
+func (dec jobDecision) wasQueued() bool {
+	return dec.WaitedForSlot || dec.waitsFor(v1alpha1.WaitsForPlace) || dec.waitsFor(v1alpha1.WaitsForContext)
+}
+
+// IsActive reports whether a Delegation counts against the RemoteAgent's maxActiveTasks: it may have a running task,
+// and doesn't need a user's action.
+func IsActive(summary *record.Summary) bool {
 	rec := summary.Record
 	if summary.Continues != nil || summary.Lifecycle.IsFinished() || rec.IsFinalized() {
-		return false, time.Time{}
+		return false
 	}
 
 	if rec.Lifecycle == record.RetryBegun {
 		// The status still describes the previous task.
-		return rec.AttemptsInRetry() > 0, time.Time{}
+		return rec.AttemptsInRetry() > 0
 	}
 	if rec.Lifecycle == record.RetryRequested || summary.State.Terminal() {
-		return false, time.Time{}
+		return false
 	}
 
 	switch rec.Delivery {
 	case record.Accepted:
-		return summary.OpenQuestion() == nil, time.Time{}
-	case record.Unknown, record.Resending:
-		return true, rec.Attempt.Deadline.Add(unknownCountsFor)
-	case record.EndedLocally:
-		return false, time.Time{}
+		return summary.OpenQuestion() == nil && !isStalledOnItsOwn(&rec.Status)
+	case record.InDoubt, record.Unreadable:
+		if rec.Status.Attempts < rec.LatestAttempt() {
+			return true // the status predates the attempt
+		}
+		queuedForResend := rec.Status.Delivery.WaitsFor == v1alpha1.WaitsForPlace
+		return !queuedForResend && !isStalledOnItsOwn(&rec.Status)
 	default:
-		return !rec.IsUnsent(), time.Time{}
+		return false
+	}
+}
+
+// isStalledOnItsOwn reports whether a job needs a user's action for a problem that the agent's other jobs don't have.
+// During a problem of the whole agent, the tasks keep running, and the queue would exceed the limit once it is fixed.
+func isStalledOnItsOwn(status *v1alpha1.DelegationStatus) bool {
+	switch status.Delivery.WaitsFor {
+	case v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings, v1alpha1.WaitsForOverdueTask:
+		return false
+	default:
+		return status.Reason().Class() == v1alpha1.ClassNeedsPerson
 	}
 }
 

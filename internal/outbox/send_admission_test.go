@@ -16,15 +16,21 @@ func TestWhatCountsAsARunningTask(t *testing.T) {
 	released := newWorld().bound(v1alpha1.TaskStateWorking).deleted(time.Minute)
 	released.Delegation.Finalizers = []string{"example.com/audit"}
 	unknown := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Minute).advance()
+	invalidAgent := newWorld().bound(v1alpha1.TaskStateWorking)
+	invalidAgent.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonInvalidSpec, WaitsFor: v1alpha1.WaitsForAgent}
+	invalidInput := newWorld().notFound()
+	invalidInput.Body.Problem = &record.Report{Reason: v1alpha1.ReasonInvalidSpec}
 	for name, c := range map[string]struct {
 		world    *world
 		isActive bool
-		until    time.Time
 	}{
 		"an unsent message":                      {world: newWorld()},
 		"an attempt without an outcome":          {world: newWorld().journalled(1), isActive: true},
 		"an attempt that didn't reach the agent": {world: newWorld().recorded(1, wire.NotSent)},
-		"an Unknown message":                     {unknown, true, start.Add(timeout + time.Hour)},
+		"an Unknown message":                     {world: unknown},
+		"a resend that isn't admitted yet":       {world: unknownFor(0).resolved(v1alpha1.ResolutionResend, "").advance()},
+		"a task whose RemoteAgent is invalid":    {world: invalidAgent.advance(), isActive: true},
+		"an attempt of a job that was Stalled":   {world: invalidInput.advance().journalled(1), isActive: true},
 		"a working task":                         {world: newWorld().bound(v1alpha1.TaskStateWorking), isActive: true},
 		"a task that waits for a reply":          {world: newWorld().bound(v1alpha1.TaskStateInputRequired)},
 		"a completed task":                       {world: newWorld().bound(v1alpha1.TaskStateCompleted)},
@@ -34,8 +40,8 @@ func TestWhatCountsAsARunningTask(t *testing.T) {
 		},
 		"a deleted job that another finalizer has": {world: released},
 	} {
-		if isActive, until := IsActive(record.Summarize(c.world.Delegation)); isActive != c.isActive || !until.Equal(c.until) {
-			t.Errorf("%s: active is %t until %v; want %t until %v", name, isActive, until, c.isActive, c.until)
+		if isActive := IsActive(record.Summarize(c.world.Delegation)); isActive != c.isActive {
+			t.Errorf("%s: active is %t; want %t", name, isActive, c.isActive)
 		}
 	}
 }

@@ -103,9 +103,11 @@ func gates() []gate {
 		{unsentAttempts, forJobs(jobDecision.requireFreeContext)},
 		{unsentAttempts, (*decision).requireFreshLookups},
 		{unsentAttempts, forJobs(jobDecision.requireFreeContextAtAgent)},
+		{startingAttempts, forJobs(jobDecision.requireClosedBreaker)},
 		{startingAttempts, forJobs(jobDecision.requireAdmission)},
 		{startingAttempts, forJobs(jobDecision.requireStopPauseElapsed)},
 		{startingAttempts, forJobs(jobDecision.requireRecentResponse)},
+		{replayAttempt, forJobs(jobDecision.requirePingIfFailing)},
 	}
 }
 

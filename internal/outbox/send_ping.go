@@ -10,14 +10,12 @@ import (
 
 // This file ensures that a job is only sent to an agent that has just responded. When an agent behind a gateway is
 // down, the gateway returns 503, which doesn't prove that the message didn't arrive. Without the ping, every short
-// outage would make new jobs Unknown.
+// outage would make new jobs Unknown. The circuit breaker covers the failures that a ping can't show for certain.
 
 // requireRecentResponse asks for a ping, unless the agent has responded to a ping or a lookup in this reconcile.
 func (dec jobDecision) requireRecentResponse() Step {
-	for key, result := range dec.Calls {
-		if key.isLookup() && !result.fromEarlierReconcile && result.ServerResponded() {
-			return nil
-		}
+	if dec.hasAgentJustResponded() {
+		return nil
 	}
 
 	// At a rate limit that the RemoteAgent doesn't declare, the ping would use up the request that the message needs.
@@ -26,6 +24,33 @@ func (dec jobDecision) requireRecentResponse() Step {
 	}
 
 	return dec.pingCall()
+}
+
+func (dec *decision) hasAgentJustResponded() bool {
+	for key, result := range dec.Calls {
+		if !key.isLookup() || result.fromEarlierReconcile || !result.ServerResponded() {
+			continue
+		}
+
+		// Whether a server error means an outage is up to the circuit breaker, which only judges pings.
+		if key.Operation == wire.Ping || !result.IsServerError() {
+			return true
+		}
+	}
+
+	return false
+}
+
+// requireClosedBreaker holds a job back while the circuit breaker is open. The report names neither the pause nor the
+// error, so that the job's status is written only once.
+func (dec jobDecision) requireClosedBreaker() Step {
+	if !dec.BreakerOpen {
+		return nil
+	}
+
+	wait := dec.untilDeadline()
+	wait.ForBreaker = true
+	return dec.planHold(dec.explain(textBreakerOpen), wait)
 }
 
 // requireNoOutage holds a job back until a failed ping succeeds. It is a separate, earlier gate so that the message

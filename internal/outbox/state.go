@@ -31,6 +31,8 @@ type State struct {
 	LastStop time.Time
 	// QueuedSince is when a Delegation without a status started waiting for a call slot, or zero if it isn't waiting.
 	QueuedSince time.Time
+	// WaitedForSlot is true if the Delegation has ever had to wait for a call slot.
+	WaitedForSlot bool
 
 	// Delegation is the object as the caller read it, with its full status. Next doesn't modify it. Until the Body is
 	// built, the message parts may lack their content.
@@ -45,6 +47,12 @@ type State struct {
 	Calls Calls
 	// Admission is the result of a RequestAdmission step.
 	Admission Admission
+	// Outage is true if the agent has begun to respond to pings with server errors.
+	Outage bool
+	// BreakerOpen is true if the circuit breaker of the namespace and agent holds this job back.
+	BreakerOpen bool
+	// Failures summarizes the failed attempts of the message.
+	Failures Failures
 
 	// NextPoll is when the next poll of an accepted task is due.
 	NextPoll time.Time
@@ -223,6 +231,8 @@ type Wait struct {
 	Poll bool
 	// Queued is true if the job stays in the agent's admission queue, and must be reconciled once it is admitted.
 	Queued bool
+	// ForBreaker is true if the job must be reconciled once the circuit breaker allows it.
+	ForBreaker bool
 }
 
 func (BuildMessage) isStep()     {}

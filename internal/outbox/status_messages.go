@@ -125,6 +125,10 @@ var (
 	textQueued = newText(v1alpha1.ReasonQueued, v1alpha1.PhasePending,
 		"the job is queued, because RemoteAgent {agent} has as many running tasks as its spec.delivery.maxActiveTasks allows")
 
+	textBreakerOpen = newText(v1alpha1.ReasonAgentFailing, v1alpha1.PhasePending,
+		"the job is held back, because the agent returns server errors or has failed several messages in a row. "+
+			"The operator tries one job every 1 to 15 minutes, and sends the rest when one is accepted")
+
 	textAgentSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
 		"spec.suspend of RemoteAgent {agent} holds all jobs back. To send them: kubectl patch remoteagent "+
 			`-n {agentNamespace} {agent} --type=merge -p '{"spec":{"suspend":false}}'`)
@@ -328,6 +332,10 @@ var (
 
 	textRecovering = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"the outcome of attempt {attempt} isn't known: {how}")
+
+	textSendErrors = newText(v1alpha1.ReasonAgentError, v1alpha1.PhaseSending,
+		"every attempt to send the message has failed for five minutes ({code}), and the agent may have acted on it",
+	).waitingFor(v1alpha1.WaitsForAcceptance)
 
 	textReplayLost = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"the agent had the message and doesn't know what became of it. "+

@@ -47,6 +47,10 @@ func (dec jobDecision) planPollHealth(ifUnchanged Wait) Step {
 
 // planFailedPoll returns the update for polls that keep failing. A single failure doesn't change the status.
 func (dec jobDecision) planFailedPoll(poll *CallResult, ifUnchanged Wait) Step {
+	if step := dec.planOutageCheck(poll); step != nil {
+		return step
+	}
+
 	if dec.isOverdueAndUnreachable() || dec.isPolledElsewhere() {
 		return dec.planTaskConditions(ifUnchanged)
 	}
@@ -65,6 +69,15 @@ func (dec jobDecision) planFailedPoll(poll *CallResult, ifUnchanged Wait) Step {
 	return dec.planTaskReport(dec.explainFailedCall(poll, report), ifUnchanged)
 }
 
+// planOutageCheck asks for a ping while polls keep getting server errors, to tell a broken task from an outage.
+func (dec jobDecision) planOutageCheck(poll *CallResult) Step {
+	keepsFailing := poll.IsErrorResponse() && poll.At.Sub(poll.Since) >= pollFailureGrace
+	if !keepsFailing || !poll.IsServerError() || dec.waitsFor(v1alpha1.WaitsForPoll) {
+		return nil
+	}
+	return dec.planEachCall([]Call{{Operation: wire.Ping}}, dec.afterReconcile)
+}
+
 // planUnusableAgent returns the update for a task that can't be polled because of a problem with its RemoteAgent.
 func (dec jobDecision) planUnusableAgent(wait Wait) Step {
 	problem := dec.Agent.Problem
@@ -77,7 +90,7 @@ func (dec jobDecision) planUnusableAgent(wait Wait) Step {
 		problem = dec.explain(textOverdue)
 	}
 
-	return dec.planTaskReport(&record.Report{Reason: problem.Reason, Message: problem.Message}, wait)
+	return dec.planTaskReport(inPhase(problem, dec.status.Phase), wait)
 }
 
 // checkPolls returns the reason why polls don't return the task, or nil if they do or may soon recover.
@@ -114,8 +127,8 @@ func (dec jobDecision) explainLostTask(poll *CallResult) *record.Report {
 	return dec.explain(textTaskLost, "task", dec.status.TaskID, "detail", detail)
 }
 
-// hasPollErrors reports whether the agent has responded to polls with nothing but errors for pollErrorsAfter. It stays
-// true until a poll returns the task, even across a restart.
+// hasPollErrors reports whether the agent has responded to polls with nothing but errors for pollErrorsAfter, and not
+// because of an outage. It stays true until a poll returns the task, even across a restart.
 func (dec jobDecision) hasPollErrors() bool {
 	poll := cmp.Or(dec.lastPoll(), &CallResult{})
 	if poll.Outcome == wire.Accepted {
@@ -131,7 +144,7 @@ func (dec jobDecision) hasPollErrors() bool {
 		return true
 	}
 
-	failing := poll.IsErrorResponse() && !poll.FailingSince.IsZero()
+	failing := poll.IsErrorResponse() && !poll.FailingSince.IsZero() && !dec.Outage
 	return failing && poll.At.Sub(poll.FailingSince) >= pollErrorsAfter
 }
 

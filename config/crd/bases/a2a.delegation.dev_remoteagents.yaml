@@ -570,9 +570,10 @@ spec:
                     description: |-
                       maxActiveTasks limits the number of running tasks, counted across all namespaces. By default there is no limit.
                       Additional jobs are Queued. Namespaces are served round-robin, and within a namespace the oldest job goes first.
-                      A message that is being sent counts as a running task. A message that is Unknown counts for one hour.
-                      A task that is waiting for user input doesn't count. Replies are never queued, so the tasks that they resume can
-                      exceed the limit. The limit holds only while a single manager is active.
+                      A message that is being sent counts as a running task. A job that needs a user's action doesn't count: one that
+                      asks for input, is Unknown, or is Stalled by a problem of its own rather than of the whole agent. Neither replies
+                      nor jobs that recover are queued, so their tasks can exceed the limit. The limit holds only while a single manager
+                      is active.
                     format: int32
                     maximum: 100000
                     minimum: 1

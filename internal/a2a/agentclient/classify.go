@@ -42,6 +42,7 @@ func classifyResponse(req *request, resp response, now time.Time) (gjson.Result,
 	return gjson.Result{}, wire.Result{
 		Outcome:       outcome,
 		Code:          code,
+		HTTPStatus:    resp.status,
 		Detail:        failureDetail(req, resp, body, outcome),
 		RetryAfter:    max(parseRetryAfter(resp.header, now), body.retryDelay),
 		ErrorReturned: resp.status >= http.StatusBadRequest || body.err != nil,

@@ -451,6 +451,27 @@ func TestListTasksOfLeavesOutTasksThatOnlyRepeatTheMessage(t *testing.T) {
 	}
 }
 
+func TestWhichServerErrorsFailAPing(t *testing.T) {
+	const internalError, taskNotFound = -32603, -32001
+	for _, c := range []struct {
+		status, code           int
+		responded, serverError bool
+	}{
+		{200, internalError, true, false},
+		{500, internalError, true, true},
+		{500, taskNotFound, true, false},
+		{501, internalError, true, false},
+		{503, internalError, false, true},
+		{530, internalError, true, true},
+	} {
+		body := fmt.Sprintf(`{"jsonrpc":"2.0","id":null,"error":{"code":%d,"message":"no"}}`, c.code)
+		ping := connect(t, serveBody(t, c.status, body)).Ping(t.Context())
+		if ping.ServerResponded() != c.responded || ping.IsServerError() != c.serverError {
+			t.Errorf("got %+v, want %+v", ping, c)
+		}
+	}
+}
+
 func TestPingHasAResponseUnlessTheAgentIsDown(t *testing.T) {
 	for status, want := range map[int]bool{200: true, 401: true, 404: true, 429: false, 500: true, 502: false, 503: false, 504: false} {
 		if ex := connect(t, serveBody(t, status, "text")).Ping(t.Context()); ex.ServerResponded() != want {

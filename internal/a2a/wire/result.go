@@ -7,6 +7,7 @@ package wire
 
 import (
 	"bytes"
+	"net/http"
 	"slices"
 	"time"
 )
@@ -43,6 +44,8 @@ type Result struct {
 	Outcome Outcome
 	// Code names the cause. It is normally empty if the outcome is Accepted.
 	Code Code
+	// HTTPStatus is the status of an unsuccessful response, or its equivalent for gRPC. It is zero if there was none.
+	HTTPStatus int
 	// Detail is shown to users. It is one line of at most 1 KiB, without control characters, credentials or payload.
 	Detail string
 	// RetryAfter is the delay that the agent requested (RFC 9110, section 10.2.3), or zero.
@@ -63,6 +66,14 @@ type Result struct {
 
 // IsUnreachable reports whether the agent didn't respond, though a gateway in front of it may have.
 func (r *Result) IsUnreachable() bool {
+	switch r.HTTPStatus {
+	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		// A gateway may add an InternalError, but only the agent returns an error that proves something.
+		if r.Outcome == Ambiguous {
+			return true
+		}
+	}
+
 	switch r.Code {
 	case CodeConnectionFailed, CodeProxyFailed, CodeTLSFailed, CodeHTTP2Unavailable, CodeEgressDenied,
 		CodeTimeout, CodeResponseLost,
@@ -83,6 +94,15 @@ func (r *Result) ServerResponded() bool {
 	default:
 		return r.Outcome != NotSent && !r.IsUnreachable()
 	}
+}
+
+// IsServerError reports whether the response has a 5xx status that may mean an outage. Neither a 501 nor a
+// TaskNotFound does, because only a running agent returns those.
+func (r *Result) IsServerError() bool {
+	if r.HTTPStatus == http.StatusNotImplemented || r.Outcome == Absent {
+		return false
+	}
+	return r.HTTPStatus >= http.StatusInternalServerError
 }
 
 // IsErrorResponse reports whether the agent itself responded with an error or an unusable body.

@@ -94,7 +94,7 @@ func TestHigherLimitAdmitsJobsAndALowerOneEndsNoTask(t *testing.T) {
 func TestActivityWithALimitEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPool()
-		p.Observe(job("books/unknown"), Activity{ResourceVersion: "1", Active: true, For: time.Hour})
+		p.Observe(job("books/presumed"), Activity{ResourceVersion: "1", Active: true, For: time.Hour})
 		time.Sleep(time.Hour - time.Second)
 		wasFree := p.Admit(job("books/a"), 1)
 		time.Sleep(2 * time.Second)

@@ -157,8 +157,8 @@ func TestAgentThatRequiresOutputModesGetsThem(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager()
-	url := startRPCAgent(t, "0.3", func(_ string, params gjson.Result) string {
-		if !params.Get("configuration.acceptedOutputModes").IsArray() {
+	url := startRPCAgent(t, "0.3", func(method string, params gjson.Result) string {
+		if method == "message/send" && !params.Get("configuration.acceptedOutputModes").IsArray() {
 			return ""
 		}
 		return completedTask()

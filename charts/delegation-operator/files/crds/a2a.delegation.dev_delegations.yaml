@@ -1075,6 +1075,7 @@ spec:
                     - Agent
                     - AgentSettings
                     - Response
+                    - Acceptance
                     - Progress
                     - Poll
                     - OverdueTask
