@@ -110,6 +110,8 @@ type gateway struct {
 	downSince, downUntil time.Time
 	// refusesOnlyMessages limits that outage to SendMessage.
 	refusesOnlyMessages bool
+	// fails selects the calls that get a 500 instead of reaching the agent. It may be nil.
+	fails func(call) bool
 	// repeats is how many of the next jobs the gateway forwards twice, and losesResponses how many responses to
 	// messages it drops.
 	repeats, losesResponses int
@@ -400,6 +402,9 @@ func (a *agent) forward(c call, lost loss) (status int, response string, _ loss)
 	}
 	if isDown || lost == requestLost {
 		return g.status, "", lost
+	}
+	if g.fails != nil && g.fails(c) {
+		return http.StatusInternalServerError, "", lost
 	}
 	if isMessage && g.losesResponses > 0 {
 		g.losesResponses, lost = g.losesResponses-1, responseLost

@@ -171,9 +171,9 @@ func (h *history) checkCapacityIsUsed(a *agent) {
 }
 
 // countsAgainstLimit reports whether an unfinished job may have a task that works, as far as the operator knows, and
-// needs no user.
+// doesn't need a user.
 func countsAgainstLimit(d *v1alpha1.Delegation) bool {
-	if needsAttention(d) {
+	if needsAttention(d) || d.Status.Reason() == v1alpha1.ReasonAgentFailing {
 		return false
 	}
 	if s := &d.Status; s.TaskID != "" {
@@ -182,9 +182,9 @@ func countsAgainstLimit(d *v1alpha1.Delegation) bool {
 	return readAttempt(d) > 0 && d.Status.Reason() != v1alpha1.ReasonQueued
 }
 
-// needsAttention reports whether a job is stalled by a problem of its own, rather than one of the whole agent.
+// needsAttention reports whether a job is stalled by a problem of its own, rather than of its agent.
 func needsAttention(d *v1alpha1.Delegation) bool {
-	return d.Status.Phase == v1alpha1.PhaseUnknown || d.Status.Reason() == v1alpha1.ReasonAgentError
+	return d != nil && (d.Status.Phase == v1alpha1.PhaseUnknown || d.Status.Reason() == v1alpha1.ReasonAgentError)
 }
 
 // checkSchedulesContinue checks that each schedule had recently created a run when the on-call user suspended it.

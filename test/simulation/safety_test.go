@@ -126,6 +126,10 @@ func (h *history) checkNewTask(t *task, earlier []*task) {
 			h.violate(promiseContext, "task %s begins at %s while %s is open in the same context", t.id, h.when(t.began()), other.id)
 		}
 		isAllowed := gjson.GetBytes(h.findVersion(t.agent.key, t.began()).text, "spec.allowedNamespaces.from").Str == "All"
+		// The manager may not have noticed yet that a stalled job counts again.
+		if needsAttention(owner.at(t.began())) || needsAttention(owner.at(t.began().Add(-h.maxWatchLag-noticesWithin))) {
+			continue
+		}
 		// A reply may resume a task beyond the limit.
 		if isAllowed && other.stepAt(t.began()) == other.steps[0] && !slices.Contains(running, owner) {
 			running = append(running, owner)

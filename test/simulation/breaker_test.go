@@ -1,0 +1,143 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+)
+
+// breakerScenarios check that a failing agent doesn't drain its queue, and that a failing job doesn't block it.
+var breakerScenarios = map[string]func(*world){
+	"short outage with HTTP 500 makes no job Unknown": func(w *world) {
+		a := w.setUp(traits{blocks: true})
+		time.Sleep(time.Minute)
+		a.stopGateway(http.StatusInternalServerError, 20*time.Second, false)
+		a.submitBatch(books, 5, script{Name: "pay", Work: 2 * time.Minute})
+		time.Sleep(90 * time.Second)
+		w.expect(len(a.listStarted()) == 5, "only %q have started", a.listStarted())
+	},
+	"failing agent costs one job for each pause, and the rest keep their order": func(w *world) {
+		a := w.setUp(traits{blocks: true, lookup: v1alpha1.LookupNone, limits: limitTo(1)})
+		a.stopGateway(http.StatusInternalServerError, 6*time.Minute, true)
+		a.submitBatch(books, 9, script{Name: "pay", Work: time.Minute})
+		w.mustAwait(books, "pay-08", v1alpha1.ReasonAgentFailing)
+		version := w.get(books, "pay-08").ResourceVersion
+		time.Sleep(5 * time.Minute)
+		w.expect(w.get(books, "pay-08").ResourceVersion == version, "a waiting job was written during the trials")
+
+		time.Sleep(8 * time.Minute)
+		started := a.listStarted()
+		w.expect(slices.Equal(started, []string{"pay-05", "pay-06", "pay-07", "pay-08"}), "%q have started", started)
+	},
+	"no trial is sent while the gateway is down, and a deleted trial is replaced": func(w *world) {
+		a := w.setUp(traits{blocks: true})
+		time.Sleep(time.Minute)
+		a.stopGateway(http.StatusInternalServerError, time.Minute, false)
+		a.submitBatch(books, 3, script{Name: "pay", Work: time.Minute})
+		w.mustAwait(books, "pay-02", v1alpha1.ReasonAgentFailing)
+		a.stopGateway(http.StatusServiceUnavailable, 3*time.Minute, false)
+		w.mustAwait(books, "pay-00", v1alpha1.ReasonAgentUnreachable)
+		w.run("kubectl delete delegation -n books pay-00")
+		w.mustAwait(books, "pay-01", v1alpha1.ReasonCompleted)
+	},
+	"bad messages hold back no other namespace": func(w *world) {
+		a := w.setUp(traits{blocks: true, lookup: v1alpha1.LookupNone, limits: limitTo(1)})
+		a.failCalls(isPoison)
+		a.submitBatch(books, 6, script{Name: "poison"})
+		w.mustAwait(books, "poison-05", v1alpha1.ReasonAgentFailing)
+		a.expectPromptStart(travel, "trip")
+		a.failCalls(nil)
+	},
+	"resends that wait for the breaker leave their capacity to its trial": func(w *world) {
+		a := w.setUp(traits{blocks: true, lookup: v1alpha1.LookupNone, limits: limitTo(3)})
+		a.stopGateway(http.StatusInternalServerError, time.Minute, true)
+		a.submitBatch(books, 5, script{Name: "pay", Work: time.Minute}, func(s *v1alpha1.DelegationSpec) {
+			s.OnUnknown = v1alpha1.UnknownResend
+		})
+	},
+	"lost responses open no breaker if the tasks are found": func(w *world) {
+		a := w.setUp(traits{})
+		w.disturbFor(time.Minute)
+		a.changeGateway(func(g *gateway) { g.losesResponses = 4 })
+		a.submitBatch(books, 4, script{Name: "pay", Work: time.Minute})
+		w.mustAwait(books, "pay-00", v1alpha1.ReasonWorking)
+		a.expectPromptStart(books, "next")
+	},
+	"agent that fails every ping needs only one trial": func(w *world) {
+		a := w.setUp(traits{blocks: true, lookup: v1alpha1.LookupNone})
+		a.failCalls(func(c call) bool { return c.subject() == agentclient.PingTaskID })
+		a.submit(books, script{Name: "first", Work: 2 * time.Minute})
+		w.mustAwait(books, "first", v1alpha1.ReasonCompleted)
+		a.expectPromptStart(travel, "trip")
+	},
+	"message that always fails doesn't block the queue": func(w *world) {
+		a := w.setUp(traits{blocks: true, deduplicates: true, limits: limitTo(1)})
+		a.failCalls(isPoison)
+		a.submit(books, script{Name: "poison"})
+		time.Sleep(5 * time.Minute)
+		w.mustAwait(books, "poison", v1alpha1.ReasonAgentError)
+		a.expectPromptStart(books, "next")
+	},
+	"task whose polls always fail doesn't block the queue": func(w *world) {
+		a := w.setUp(traits{limits: limitTo(1)})
+		a.submit(books, script{Name: "broken", Work: time.Hour})
+		w.mustAwait(books, "broken", v1alpha1.ReasonWorking)
+		taskID := w.get(books, "broken").Status.TaskID
+		a.failCalls(func(c call) bool { return c.subject() == taskID })
+		time.Sleep(5 * time.Minute)
+		w.mustAwait(books, "broken", v1alpha1.ReasonAgentError)
+		a.expectPromptStart(books, "next")
+	},
+	"expired token releases no running task":        outageReleasesNoTask(http.StatusUnauthorized),
+	"outage with HTTP 500 releases no running task": outageReleasesNoTask(http.StatusInternalServerError),
+	"trickle of cancels delays no new job": func(w *world) {
+		a := w.setUp(traits{})
+		a.submitBatch(books, 10, script{Name: "old", Work: time.Hour})
+		w.mustAwait(books, "old-09", v1alpha1.ReasonWorking)
+		w.users.Go(func() {
+			for i := range 10 {
+				w.run("kubectl delegation cancel -n books old-%02d", i)
+				time.Sleep(2 * time.Second)
+			}
+		})
+		time.Sleep(3 * time.Second)
+		a.expectPromptStart(books, "new")
+	},
+}
+
+func outageReleasesNoTask(status int) func(*world) {
+	return func(w *world) {
+		a := w.setUp(traits{limits: limitTo(1)})
+		a.submit(books, script{Name: "long", Work: 15 * time.Minute})
+		w.mustAwait(books, "long", v1alpha1.ReasonWorking)
+		a.submit(books, script{Name: "next", Work: time.Minute})
+		a.stopGateway(status, 10*time.Minute, false)
+		time.Sleep(9 * time.Minute)
+
+		next := w.get(books, "next")
+		w.expect(next.Status.Reason() == v1alpha1.ReasonQueued, "the next job is %s", describe(next))
+	}
+}
+
+// failCalls makes the gateway respond with 500 to the calls that match, or to none if matches is nil.
+func (a *agent) failCalls(matches func(call) bool) {
+	a.changeGateway(func(g *gateway) { g.fails = matches })
+}
+
+func isPoison(c call) bool {
+	return strings.Contains(c.params.Get("message.parts.0.text").Str, "poison")
+}
+
+// expectPromptStart submits a job, and checks that nothing holds it back.
+func (a *agent) expectPromptStart(namespace, name string) {
+	a.submit(namespace, script{Name: name, Work: time.Minute})
+	time.Sleep(showsWithin)
+	a.w.expect(slices.Contains(a.listStarted(), name), "%s is still %s", name, describe(a.w.get(namespace, name)))
+}
