@@ -21,6 +21,9 @@ leaderElection:
   # Lets one of several replicas do the work. Safety does not depend on it.
   enabled: true
 
+# How long a stopping manager may wait for the responses to its open sends. Allow the longest attemptTimeout plus 30.
+terminationGracePeriodSeconds: 330
+
 podDisruptionBudget:
   # Creates a PodDisruptionBudget for the manager.
   enabled: false

@@ -11,6 +11,9 @@ metadata:
     app.kubernetes.io/name: delegation-operator
 spec:
   replicas: 1
+  # The new pod has to take over while the old one drains. Recreate would pause all work until then.
+  strategy:
+    type: RollingUpdate
   selector:
     matchLabels:
       control-plane: controller-manager
@@ -24,8 +27,8 @@ spec:
         control-plane: controller-manager
     spec:
       serviceAccountName: delegation-operator-controller-manager
-      # A stopping manager takes up to 35s to finish its calls and record their outcomes.
-      terminationGracePeriodSeconds: 45
+      # A stopping manager waits for the responses to its open sends. Allow the longest attemptTimeout plus 30s.
+      terminationGracePeriodSeconds: 330
       securityContext:
         runAsNonRoot: true
         seccompProfile:

@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -37,16 +38,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
 )
 
-const (
-	// maxSteps ends a reconcile that is stuck in a loop. An ordinary reconcile takes a handful of steps, but a reply may
-	// need a lookup in each task that its job has had.
-	maxSteps = 150
-
-	// CallShutdownTimeout is how long a call to an agent may continue after the manager's shutdown has begun.
-	CallShutdownTimeout = 20 * time.Second
-	// WriteShutdownTimeout is how long after the shutdown has begun the outcome of such a call may still be written.
-	WriteShutdownTimeout = 28 * time.Second
-)
+// maxSteps ends a reconcile that is stuck in a loop. An ordinary reconcile takes a handful of steps, but a reply may
+// need a lookup in each task that its job has had.
+const maxSteps = 150
 
 var (
 	// errDecideAgain means that a step wasn't performed, because the state on which it was decided has changed.
@@ -78,6 +72,8 @@ type Reconciler struct {
 
 	responseMemory agentclient.ResponseMemory
 	storeBreaker   results.Breaker
+	// keptResponses has the names of the Delegations that keep an unwritten response and aren't being reconciled.
+	keptResponses sync.Map
 	// reservedContexts maps a contextKey to the *delegationState of the Delegation that has reserved that A2A context.
 	reservedContexts sync.Map
 	// lastStops maps a stopKey to the time at which an unfinished job was last canceled or deleted.
@@ -91,10 +87,12 @@ type Reconciler struct {
 type reconciliation struct {
 	snapshot
 	name types.NamespacedName
-	// managerCtx is canceled when the shutdown begins. The context that the steps get lasts longer, so that they can
-	// still write the outcome of an attempt.
+	// managerCtx is canceled when the shutdown begins. The steps get the longer-lived context of drainContext.
 	managerCtx context.Context
-	permits    permits
+	// attemptTimeout is nil until this reconcile begins an attempt.
+	attemptTimeout atomic.Pointer[time.Duration]
+
+	permits permits
 	// message is nil until the first BuildMessage step.
 	message *builtMessage
 	// attempted is true if this reconcile may have written an attempt to the journal.
@@ -105,6 +103,12 @@ type reconciliation struct {
 
 // Reconcile advances a Delegation until it has to wait.
 func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
+	// During a shutdown, only a kept response is worth a new reconcile.
+	_, keepsResponse := r.keptResponses.LoadAndDelete(req.NamespacedName)
+	if ctx.Err() != nil && !keepsResponse {
+		return ctrl.Result{}, nil
+	}
+
 	rc := &reconciliation{
 		name:       req.NamespacedName,
 		managerCtx: ctx,
@@ -112,7 +116,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	}
 	defer r.release(rc)
 
-	ctx, cancel := extendContext(ctx, WriteShutdownTimeout)
+	ctx, cancel := rc.drainContext()
 	defer cancel()
 
 	result, err := r.runSteps(ctx, rc)
@@ -320,15 +324,4 @@ func (r *Reconciler) requeueAt(t time.Time) ctrl.Result {
 	}
 
 	return ctrl.Result{RequeueAfter: max(t.Sub(r.Clock.Now()), time.Millisecond), Priority: new(0)}
-}
-
-// extendContext returns a context that is canceled the given duration after ctx is.
-func extendContext(ctx context.Context, by time.Duration) (context.Context, context.CancelFunc) {
-	extended, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(by, cancel) })
-
-	return extended, func() {
-		stop()
-		cancel()
-	}
 }

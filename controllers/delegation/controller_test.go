@@ -25,11 +25,8 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
@@ -40,7 +37,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/util/controllertest"
 	"github.com/delegation-dev/delegation-operator/test/util/fixtures"
-	"github.com/delegation-dev/delegation-operator/test/util/pipe"
 )
 
 // touch changes a Delegation as somebody else does, so that a write that was decided on before conflicts.
@@ -483,52 +479,6 @@ func TestCallsOfAnEarlierRetryAreForgotten(t *testing.T) {
 	if m.forgetEarlierRetry(d); len(m.calls) != 0 {
 		t.Error("the lookup of the earlier messageId would count for the retry")
 	}
-}
-
-func TestCallsEndInAShutdown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		silent := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-			readCall(r)
-			<-r.Context().Done()
-		})
-		ra := &v1alpha1.RemoteAgent{
-			ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "agent", UID: "uid-1"},
-			Spec:       fixtures.AgentSpec("http://finance.example.com"),
-		}
-		ra.Spec.Delivery.RequestsPerMinute, ra.Status.Endpoint = 12_000, &ra.Spec.Interfaces[0]
-		ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue}}
-		silentClient, err := agentclient.New(agentclient.Config{
-			Network:   agentclient.Network{DialContext: pipe.Serve(t, silent)},
-			Interface: *ra.Status.Endpoint,
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer silentClient.Close()
-		c := fake.NewClientBuilder().WithScheme(controllertest.NewScheme()).WithObjects(ra).Build()
-		r := &Reconciler{
-			Clock:  clock.RealClock{},
-			Agents: controllertest.NewPool(agentpool.Config{Client: c, Credentials: &auth.Provider{}}),
-		}
-		p := &reconciliation{snapshot: snapshot{
-			delegation: fixtures.Delegation("books", ""),
-			state:      &delegationState{calls: outbox.Calls{}},
-		}}
-		if p.agent, err = r.Agents.Connect(t.Context(), p.delegation); err != nil {
-			t.Fatal(err)
-		}
-		p.agent.Client = silentClient
-		p.agent.MaxInFlight = 1
-		p.permits.budgets = &flowcontrol.Budgets{}
-		ctx, stop := context.WithCancel(t.Context())
-		time.AfterFunc(time.Second, stop)
-		began := time.Now()
-		p.managerCtx = ctx
-		err = r.performCall(t.Context(), p, outbox.Call{Operation: wire.CancelTask, TaskID: "t-1"})
-		if took := time.Since(began) - time.Second; err != nil || took != CallShutdownTimeout {
-			t.Errorf("the call ended %s after the shutdown began, error %v; want %s", took, err, CallShutdownTimeout)
-		}
-	})
 }
 
 func TestReconcilesAtStartup(t *testing.T) {

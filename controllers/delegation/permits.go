@@ -73,6 +73,7 @@ func (r *Reconciler) release(rc *reconciliation) {
 
 	if rc.state.keepsResponse() {
 		rc.state.calls.DropSnapshots()
+		r.keptResponses.Store(rc.name, struct{}{})
 		return
 	}
 	rc.state.dropResponses()

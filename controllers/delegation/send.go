@@ -37,6 +37,7 @@ func (r *Reconciler) sendMessage(
 	result.Attempt.Deadline = result.Attempt.Started.Add(call.Timeout)
 
 	rc.attempted = true
+	rc.attemptTimeout.Store(new(call.Timeout))
 	rc.state.beginSending(rc.message.body)
 
 	journal := record.Journal{Attempt: &result.Attempt, Retry: call.Retry, Resolution: call.Resolution}

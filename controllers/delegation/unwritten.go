@@ -28,17 +28,23 @@ func (rc *reconciliation) isResponseAtRisk(err error) bool {
 		return false
 	}
 
-	return err != nil || response.StoreError != "" || rc.permits.queuedForCall
+	// A draining manager makes no further call, so it has written all that it can.
+	needsCall := rc.permits.queuedForCall || errors.Is(err, errShutdown)
+	if needsCall && rc.isDraining() {
+		return response.StoreError != ""
+	}
+
+	return err != nil || response.StoreError != "" || needsCall
 }
 
 // saveResponse runs the steps again until the response is written. If that takes too long, it keeps the response for a
-// later reconcile. err is the error of the first run.
+// later reconcile, unless there won't be one. err is the error of the first run.
 func (r *Reconciler) saveResponse(ctx context.Context, rc *reconciliation, err error) (ctrl.Result, error) {
-	for tries := 1; err != nil; tries++ {
-		exhausted := tries >= maxWriteTries || !rc.state.unwrittenSince.IsZero()
-		lastReconcile := rc.managerCtx.Err() != nil
-		if exhausted && !lastReconcile {
-			return r.keepResponse(ctx, rc, err.Error()), nil
+	for tries := 1; ; tries++ {
+		cause := rc.explainUnwritten(err)
+		worthRetrying := err != nil && tries < maxWriteTries && rc.state.unwrittenSince.IsZero()
+		if !worthRetrying && !rc.isDraining() {
+			return r.keepResponse(ctx, rc, cause), nil
 		}
 
 		rc.state.calls.DropSnapshots()
@@ -47,7 +53,7 @@ func (r *Reconciler) saveResponse(ctx context.Context, rc *reconciliation, err e
 		select {
 		case <-time.After(backoff.Writes.AfterFailures(min(tries, maxWriteTries))):
 		case <-ctx.Done():
-			return ctrl.Result{}, fmt.Errorf("the outcome of an attempt is recovered after the next start: %w", err)
+			return ctrl.Result{}, fmt.Errorf("the next manager has to recover the outcome of an attempt: %s", cause)
 		}
 
 		var result ctrl.Result
@@ -56,10 +62,15 @@ func (r *Reconciler) saveResponse(ctx context.Context, rc *reconciliation, err e
 			return r.conclude(rc, result, err)
 		}
 	}
+}
 
-	// No write has failed. The response waits for the result store, or for a call that has to come first.
-	cause := cmp.Or(rc.state.unwrittenResponse().StoreError, "another call waits for its turn")
-	return r.keepResponse(ctx, rc, cause), nil
+// explainUnwritten returns why runSteps, which returned err, hasn't written the response.
+func (rc *reconciliation) explainUnwritten(err error) string {
+	if err != nil {
+		return err.Error()
+	}
+
+	return cmp.Or(rc.state.unwrittenResponse().StoreError, "another call waits for its turn")
 }
 
 // keepResponse keeps the response in memory, and requeues the Delegation with a growing delay.

@@ -19,6 +19,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/event"
 	"sigs.k8s.io/controller-runtime/pkg/handler"
+	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
@@ -45,6 +46,9 @@ type workQueue = workqueue.TypedRateLimitingInterface[reconcile.Request]
 // SetupWithManager registers the controller and its watches. It requires the indexes of cache.IndexDelegations.
 func (r *Reconciler) SetupWithManager(mgr ctrl.Manager) error {
 	if err := indexContexts(mgr); err != nil {
+		return err
+	}
+	if err := mgr.Add(manager.RunnableFunc(r.drainKeptResponses)); err != nil {
 		return err
 	}
 	r.lastStops = utilcache.NewExpiring()

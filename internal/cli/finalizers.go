@@ -44,7 +44,8 @@ func (p *plugin) removeFinalizers() *cobra.Command {
 		SuggestFor: []string{"purge", "uninstall"},
 		Long: `Remove the finalizers of finished Delegations and of unused RemoteAgents, so that their namespace can be
 deleted, and list the others. It deletes nothing, and refuses while a manager holds the lease. It can't see a manager
-that runs without --leader-elect. You must be allowed to list Leases, Delegations and RemoteAgents in all namespaces.`,
+that is draining, or that runs without --leader-elect, so wait until the manager's pods are gone.
+You must be allowed to list Leases, Delegations and RemoteAgents in all namespaces.`,
 		RunE: p.action(0, 0, u.run),
 	}
 	p.bindAllNamespaces(c)

@@ -78,9 +78,15 @@ func (c *Collector) addInformer(kind runtime.Object, informer toolscache.SharedI
 }
 
 // Start implements manager.Runnable. Registering the collector here ensures that only the leader reports the gauges,
-// and only after its cache has synced.
-func (c *Collector) Start(context.Context) error {
-	return metrics.Registry.Register(c)
+// and only after its cache has synced. A draining manager leaves them to its successor, or sums would double.
+func (c *Collector) Start(ctx context.Context) error {
+	if err := metrics.Registry.Register(c); err != nil {
+		return err
+	}
+	defer metrics.Registry.Unregister(c)
+
+	<-ctx.Done()
+	return nil
 }
 
 // Describe implements prometheus.Collector.

@@ -9,6 +9,9 @@ metadata:
     {{- include "delegation-operator.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
+  # The new pod has to take over while the old one drains. Recreate would pause all work until then.
+  strategy:
+    type: RollingUpdate
   selector:
     matchLabels:
       {{- include "delegation-operator.selector" . | nindent 6 }}
@@ -19,8 +22,8 @@ spec:
       {{- include "delegation-operator.podMetadata" (dict "root" . "labels" $labels "annotations" (dict "kubectl.kubernetes.io/default-container" "manager")) | trim | nindent 6 }}
     spec:
       serviceAccountName: {{ include "delegation-operator.fullname" . }}-controller-manager
-      # A stopping manager takes up to 35s to finish its calls and record their outcomes.
-      terminationGracePeriodSeconds: 45
+      # A stopping manager waits for the responses to its open sends. Allow the longest attemptTimeout plus 30s.
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
       {{- include "delegation-operator.podSpec" . | nindent 6 }}
       containers:
       - name: manager

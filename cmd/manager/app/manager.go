@@ -26,7 +26,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers"
-	"github.com/delegation-dev/delegation-operator/controllers/delegation"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
@@ -39,8 +38,9 @@ import (
 const (
 	// startTimeout limits the requests that precede the manager's start. The API server may be starting too.
 	startTimeout = 30 * time.Second
-	// shutdownTimeout gives the Delegation controller time to finish its last writes and return.
-	shutdownTimeout = delegation.WriteShutdownTimeout + 2*time.Second
+	// noShutdownTimeout makes the manager wait for its controllers. The Delegation controller limits its own drain,
+	// which depends on the agents' attemptTimeout.
+	noShutdownTimeout time.Duration = -1
 	// traceFlushTimeout limits the export of the remaining spans after the manager has stopped.
 	traceFlushTimeout = 5 * time.Second
 )
@@ -149,14 +149,17 @@ func NewManager(opts *Options, env Environment) (ctrl.Manager, error) {
 		HealthProbeBindAddress: opts.probeAddress,
 		PprofBindAddress:       opts.pprofAddress,
 
-		LeaderElection:                opts.leaderElect,
-		LeaderElectionID:              v1alpha1.LeaseName,
-		LeaderElectionNamespace:       opts.leaderElectNamespace,
-		LeaderElectionReleaseOnCancel: true,
-		GracefulShutdownTimeout:       new(shutdownTimeout),
+		GracefulShutdownTimeout: new(noShutdownTimeout),
 	})
 	if err != nil {
 		return nil, err
+	}
+
+	if opts.leaderElect {
+		mgr, err = withElection(mgr, opts.leaderElectNamespace)
+		if err != nil {
+			return nil, err
+		}
 	}
 
 	if err := mgr.AddReadyzCheck("caches", namespaces.CheckReady); err != nil {
