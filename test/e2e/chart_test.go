@@ -29,6 +29,7 @@ func TestChartInPods(t *testing.T) {
 	}{
 		{"web UI and notifier show a question", testWebUIAndNotifier},
 		{"rolling upgrade loses and repeats no work", testRollingUpgrade},
+		{"rollout during blocking sends loses no response", testDrain},
 		{"killed leader loses and repeats no work", testKilledLeader},
 		{"sidecar recognizes the token of the next leader", testSidecarWithKilledLeader},
 		{"rollout of an agent with its sidecar repeats no work", testSidecarRollout},
@@ -116,10 +117,7 @@ func testSidecarRollout(in *installation) {
 	task := in.awaitTask(books, "rollout")
 	pod := &in.listPods(books)[0]
 	in.kubectl("rollout", "restart", "deployment/finance", "--namespace", books)
-	harness.Eventually(in.t, patience, "the pod to begin its shutdown", func(ctx context.Context) (bool, string) {
-		err := in.books.Client.Get(ctx, client.ObjectKeyFromObject(pod), pod)
-		return pod.DeletionTimestamp != nil, fmt.Sprint(err)
-	})
+	in.awaitTerminating(pod)
 	harness.Throughout(in.t, 2*time.Second, "the proxy serves while its agent shuts down", func(ctx context.Context) (bool, string) {
 		_, err := in.api.CoreV1().Pods(books).ProxyGet("http", pod.Name, "8080", "healthz", nil).DoRaw(ctx)
 		return err == nil, fmt.Sprint(err)

@@ -223,13 +223,28 @@ func (in *installation) listPods(namespace string) []corev1.Pod {
 func (in *installation) findLeader() (pod *corev1.Pod) {
 	in.t.Helper()
 	in.await("a leader", func() (bool, string) {
-		holder := in.kubectl("get", "lease", release+".a2a.delegation.dev", "--namespace", in.system, "--output=jsonpath={.spec.holderIdentity}")
-		name, _, _ := strings.Cut(holder, "_")
+		name := in.readLeaseHolder()
 		var err error
 		pod, err = in.api.CoreV1().Pods(in.system).Get(in.t.Context(), name, metav1.GetOptions{})
-		return err == nil && pod.DeletionTimestamp == nil, "the holder " + holder
+		return err == nil && pod.DeletionTimestamp == nil, "the holder " + name
 	})
 	return pod
+}
+
+// readLeaseHolder returns the name of the pod that holds the Lease, or "" if none does.
+func (in *installation) readLeaseHolder() string {
+	in.t.Helper()
+	holder := in.kubectl("get", "lease", v1alpha1.LeaseName, "--namespace", in.system, "--output=jsonpath={.spec.holderIdentity}")
+	name, _, _ := strings.Cut(holder, "_")
+	return name
+}
+
+func (in *installation) awaitTerminating(pod *corev1.Pod) {
+	in.t.Helper()
+	harness.Eventually(in.t, patience, "the pod to begin its shutdown", func(ctx context.Context) (bool, string) {
+		err := in.books.Client.Get(ctx, client.ObjectKeyFromObject(pod), pod)
+		return pod.DeletionTimestamp != nil, fmt.Sprint(err)
+	})
 }
 
 // killPod gives a pod too little time to wait for the responses of the finance agents.

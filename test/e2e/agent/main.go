@@ -5,6 +5,7 @@
 //
 //	/honest        a completed task without a result
 //	/result/BYTES  a completed task with a result of that size
+//	/slow/DELAY    the same as /honest, but a message blocks for that long, such as 60s
 //	/bomb/FIELD    30 KB of gzip, which expand to millions of JSON values in error, metadata or parts
 //
 // The agent also does for the tests what needs the cluster's network: it receives notifications, reads pages and floods
@@ -67,6 +68,7 @@ func main() {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /honest", a.serveRPC)
 	mux.HandleFunc("POST /result/{bytes}", a.serveRPC)
+	mux.HandleFunc("POST /slow/{delay}", a.serveRPC)
 	mux.HandleFunc("POST /bomb/{field}", a.serveRPC)
 	mux.HandleFunc("POST /notifications", a.recordNotification)
 	mux.HandleFunc("POST /flood/{target}", a.startFlood)
@@ -85,6 +87,8 @@ func (a *agent) serveRPC(w http.ResponseWriter, r *http.Request) {
 	}
 	if c.Method == "SendMessage" {
 		a.recordMessage(&c)
+		delay, _ := time.ParseDuration(r.PathValue("delay")) // 0 for the other paths
+		time.Sleep(delay)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	head := fmt.Sprintf(`{"jsonrpc":"2.0","id":%s,`, c.ID)
