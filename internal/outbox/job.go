@@ -106,6 +106,23 @@ func (dec jobDecision) planDirectMessage(result *CallResult) Step {
 	return dec.planUpdateWithContent(draft, result)
 }
 
+// planLateDirectMessage completes a job whose response is a message, although a lookup has bound a task while the send
+// was blocking. Such a task is a placeholder that never gets a result. It returns nil if there is no such response.
+func (dec jobDecision) planLateDirectMessage() Step {
+	sent := dec.Calls.lastSend()
+	hasMessage := sent != nil && sent.DirectMessage != nil && sent.StoreError == ""
+	if !hasMessage || !dec.isForJournaledAttempt(sent) {
+		return nil
+	}
+
+	draft := dec.newDraft()
+	draft.State = v1alpha1.TaskStateCompleted
+	draft.StateMessage = ""
+	draft.applyReport(dec.explainIfNoResult(draft, sent, dec.explainEnd(draft)))
+
+	return dec.planUpdateWithContent(draft, sent)
+}
+
 func (dec jobDecision) applyRefusal(draft *statusDraft, result *CallResult) {
 	dec.applyFinalRefusal(draft, result)
 }

@@ -27,6 +27,9 @@ func (dec jobDecision) planTask() Step {
 		}
 	}
 
+	if step := dec.planLateDirectMessage(); step != nil {
+		return step
+	}
 	if dec.Agent.Problem != nil {
 		return dec.planUnusableAgent(wait)
 	}

@@ -30,8 +30,7 @@ const (
 func (dec jobDecision) pendingTaskUpdate() *CallResult {
 	taskID := dec.status.TaskID
 	keys := []CallKey{{wire.GetTask, taskID}, {wire.CancelTask, taskID}}
-	if dec.status.State == "" || dec.record.Delivery == record.Storing {
-		// The content of the original response may still be waiting to be stored.
+	if dec.needsSendResponse() {
 		keys = append(keys, CallKey{Operation: wire.SendMessage})
 	}
 
@@ -48,6 +47,28 @@ func (dec jobDecision) pendingTaskUpdate() *CallResult {
 		}
 	}
 	return newest
+}
+
+// needsSendResponse reports whether the response to the job's message may have content that the status lacks, although
+// the task is bound. Some agents show a result or a question only in that response.
+func (dec jobDecision) needsSendResponse() bool {
+	if dec.status.State == "" || dec.record.Delivery == record.Storing {
+		return true // the content couldn't be stored
+	}
+
+	// A lookup may have found the task while the send was blocking, typically during a rollout of the manager.
+	sent := dec.Calls.lastSend()
+	if sent == nil || sent.Task == nil || !hasEndOrQuestion(sent.Task) {
+		return false
+	}
+	if len(dec.status.Questions) == 0 {
+		return true
+	}
+
+	// The response may be older than the last poll, so it can only supply the missing text of the first question.
+	open := dec.status.OpenQuestion()
+	firstIsUnclaimed := open != nil && open.Number == 1 && open.Reply == nil
+	return firstIsUnclaimed && open.Fingerprint.Message == ""
 }
 
 // isTaskUpdate reports whether a response has a change that the status doesn't reflect yet, as opposed to being stale
