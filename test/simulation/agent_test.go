@@ -108,6 +108,8 @@ type gateway struct {
 	// From downSince until downUntil the gateway responds with status, and the agent gets nothing.
 	status               int
 	downSince, downUntil time.Time
+	// retryAfter is the Retry-After header of these responses, if any.
+	retryAfter string
 	// refusesOnlyMessages limits that outage to SendMessage.
 	refusesOnlyMessages bool
 	// fails selects the calls that get a 500 instead of reaching the agent. It may be nil.
@@ -345,6 +347,7 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	case status != http.StatusOK:
 		a.w.log(a.key.name, "%s %s gets %d", c.method, c.subject(), status)
+		a.changeGateway(func(g *gateway) { out.Header().Set("Retry-After", g.retryAfter) })
 		out.WriteHeader(status)
 	default:
 		out.Header().Set("Content-Type", "application/json")

@@ -24,8 +24,10 @@ func TestScenarios(t *testing.T) {
 	maps.Copy(scenarios, breakerScenarios)
 	maps.Copy(scenarios, endingScenarios)
 	maps.Copy(scenarios, sendScenarios)
+	maps.Copy(scenarios, drainScenarios)
 	maps.Copy(scenarios, errorScenarios)
 	maps.Copy(scenarios, fairnessScenarios)
+	maps.Copy(scenarios, rateLimitScenarios)
 	maps.Copy(scenarios, renameScenarios)
 	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
 		t.Run(name, func(t *testing.T) { play(t, *seedFlag, scenarios[name]).failIfBroken(t, *seedFlag) })

@@ -1,0 +1,155 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// drainScenarios stop a leader, or cut it off from its Lease, while it waits for the responses of slow agents.
+var drainScenarios = map[string]func(*world){
+	"a rollout keeps the responses of an agent that lists no tasks":  rollOutDuringSends(onlyResponds),
+	"a rollout keeps the responses of an agent that lists its tasks": rollOutDuringSends(traits{blocks: true}),
+	"a rollout keeps the responses of an agent that deduplicates":    rollOutDuringSends(traits{blocks: true, deduplicates: true}),
+	"a rollout keeps the responses of an agent that stores its tasks late": rollOutDuringSends(
+		traits{blocks: true, storesLate: true, lookup: v1alpha1.LookupAuthoritative}),
+
+	"a drain lasts as long as a raised attemptTimeout": func(w *world) {
+		patient := onlyResponds
+		patient.limits.AttemptTimeout.Duration = 15 * time.Minute
+		old, a := w.setUpLeader(patient)
+		a.submit(books, script{Name: "long", Work: 14 * time.Minute})
+		time.Sleep(10 * time.Second)
+
+		old.sigterm() // no SIGKILL follows, as with a raised grace period
+		w.startReplica()
+		old.expectExitWithin(14 * time.Minute)
+		w.expectPhaseNow("long", v1alpha1.PhaseCompleted)
+	},
+
+	"a manager without open sends exits immediately": func(w *world) {
+		old, a := w.setUpLeader(traits{})
+		a.submitBatch(books, 5, script{Name: "polled", Work: time.Minute})
+		time.Sleep(10 * time.Second)
+
+		w.restartManager()
+		old.expectExitWithin(time.Second)
+	},
+
+	"a drain doesn't wait long for a poll that hangs": func(w *world) {
+		old, a := w.setUpLeader(traits{hangsInPolls: true})
+		a.submit(books, script{Name: "polled", Work: time.Hour})
+		time.Sleep(5 * time.Second)
+
+		w.restartManager()
+		old.expectExitWithin(21 * time.Second)
+		w.run("kubectl delegation cancel -n books polled")
+	},
+
+	"a job can be canceled during a drain": func(w *world) {
+		old, a := w.setUpLeader(traits{blocks: true})
+		a.submit(books, script{Name: "unwanted", Work: 4 * time.Minute})
+		time.Sleep(10 * time.Second)
+
+		w.restartManager()
+		w.run("kubectl delegation cancel -n books unwanted")
+		time.Sleep(15 * time.Second)
+		w.expectPhaseNow("unwanted", v1alpha1.PhaseCanceled)
+		old.expectExitWithin(time.Second)
+	},
+
+	"a drain writes a response that was kept in memory": func(w *world) {
+		old, a := w.setUpLeader(onlyResponds)
+		w.stopStore(65 * time.Second)
+		a.submit(books, script{Name: "kept", Work: 30 * time.Second, HasLargeResult: true})
+		time.Sleep(time.Minute)
+
+		old.terminate()
+		old.expectExitWithin(20 * time.Second)
+		w.expectPhaseNow("kept", v1alpha1.PhaseCompleted)
+		w.startReplica()
+	},
+
+	"a leader that can't renew its Lease keeps working": func(w *world) {
+		leader, a := w.setUpLeader(onlyResponds)
+		a.submit(books, script{Name: "during", Work: 25 * time.Second})
+		a.submit(books, script{Name: "after", Work: time.Minute})
+		time.Sleep(10 * time.Second)
+
+		w.pauseAPIServer(20 * time.Second)
+		time.Sleep(time.Minute)
+		w.expectPhaseNow("during", v1alpha1.PhaseCompleted)
+		w.expectPhaseNow("after", v1alpha1.PhaseCompleted)
+		w.expect(leader.alive.Err() == nil, "the leader has exited")
+	},
+
+	"a leader drains when it sees another leader": func(w *world) {
+		old, a := w.setUpLeader(onlyResponds)
+		a.submit(books, script{Name: "open", Work: time.Minute})
+		time.Sleep(10 * time.Second)
+
+		// The Lease changes hands unnoticed. The old leader must not release it when the API server is back.
+		w.pauseAPIServer(14 * time.Second)
+		w.disturbFor(3 * time.Minute)
+		takeover := []byte(`{"spec":{"holderIdentity":"other","leaseDurationSeconds":60}}`)
+		must(terminal{w, caller{name: "user"}}.write(http.MethodPatch, objectKey{leases, platform, v1alpha1.LeaseName}, takeover))
+		time.Sleep(20 * time.Second)
+
+		a.submit(books, script{Name: "new", Work: time.Second})
+		old.expectExitWithin(35 * time.Second)
+		w.expectPhaseNow("open", v1alpha1.PhaseCompleted)
+		w.expectPhaseNow("new", "")
+	},
+}
+
+// onlyResponds is an agent at which nothing but the response to a job reveals its task.
+var onlyResponds = traits{blocks: true, lookup: v1alpha1.LookupNone}
+
+// rollOutDuringSends replaces the leader while two jobs and a reply block for most of the default attemptTimeout.
+func rollOutDuringSends(kind traits) func(*world) {
+	const work = 280 * time.Second
+
+	return func(w *world) {
+		old, a := w.setUpLeader(kind)
+		a.submit(books, script{Name: "approved", Work: work, Questions: 1})
+		w.mustAwait(books, "approved", v1alpha1.ReasonInputRequired)
+		w.run("%s", w.chooseCommand(w.get(books, "approved"), false))
+		a.submit(books, script{Name: "asks", Work: work, Questions: 1})
+		a.submit(books, script{Name: "ends", Work: work}, func(s *v1alpha1.DelegationSpec) { s.OnUnknown = v1alpha1.UnknownResend })
+		time.Sleep(10 * time.Second)
+
+		w.restartManager()
+		a.submit(books, script{Name: "new", Work: time.Second})
+		time.Sleep(10 * time.Second)
+		w.expectPhaseNow("new", v1alpha1.PhaseCompleted)
+
+		old.expectExitWithin(work - 15*time.Second)
+		w.expectPhaseNow("approved", v1alpha1.PhaseCompleted)
+		w.expectPhaseNow("asks", v1alpha1.PhaseInputRequired)
+		w.expectPhaseNow("ends", v1alpha1.PhaseCompleted)
+		w.expect(len(a.listStarted()) == 4, "the agent has started %q; want each job once", a.listStarted())
+	}
+}
+
+// setUpLeader is setUp with leader election.
+func (w *world) setUpLeader(kind traits) (*process, *agent) {
+	return w.startReplica(), w.startAgent(platform, "shared", kind).register()
+}
+
+func (w *world) expectPhaseNow(name string, want v1alpha1.Phase) {
+	d := w.get(books, name)
+	w.expect(d.Status.Phase == want, "%s is %s; want the phase %q", name, describe(d), want)
+}
+
+// expectExitWithin waits until the process has ended.
+func (p *process) expectExitWithin(limit time.Duration) {
+	select {
+	case <-p.alive.Done():
+	case <-time.After(limit):
+		p.w.expect(false, "%s hasn't exited within %s", p.name, limit)
+	}
+}

@@ -1,0 +1,122 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// rateLimitScenarios put an agent behind a gateway that limits its requests.
+var rateLimitScenarios = map[string]func(*world){
+	"a batch stays within a declared rate limit, and an approval overtakes it": func(w *world) {
+		a := w.setUp(withDeclaredRate(30, traits{blocks: true, lookup: v1alpha1.LookupNone}))
+		a.submit(books, script{Name: "approve", Work: 50 * time.Second, Questions: 1})
+		w.mustAwait(books, "approve", v1alpha1.ReasonInputRequired)
+		a.submitBatch(books, 30, script{Name: "pay", Work: 40 * time.Second})
+		time.Sleep(10 * time.Second)
+
+		w.run("kubectl delegation reply -n books approve '%s'", replyTo(w.get(books, "approve").Status.Question))
+		time.Sleep(15 * time.Second)
+		w.expect(len(a.listTasks(func(t *task) bool { return len(t.replies) > 0 })) == 1, "the approval waits behind the batch")
+
+		time.Sleep(4 * time.Minute)
+		allowed, throttled := a.listRequests()
+		w.expect(len(a.listStarted()) == 31 && len(throttled) == 0, "%d jobs began, %d requests were refused", len(a.listStarted()), len(throttled))
+		w.expect(len(allowed) <= 72, "32 messages took %d requests, want about two each", len(allowed))
+	},
+	"a task is polled rarely while its reply awaits the response": func(w *world) {
+		a := w.setUp(traits{blocks: true})
+		a.submit(books, script{Name: "approve", Work: 50 * time.Second, Questions: 1})
+		w.mustAwait(books, "approve", v1alpha1.ReasonInputRequired)
+		w.run("kubectl delegation reply -n books approve '%s'", replyTo(w.get(books, "approve").Status.Question))
+
+		time.Sleep(5 * time.Second)
+		requests := a.countRequestsDuring(40 * time.Second)
+		w.expect(requests <= 1, "the agent got %d requests while it worked on the reply", requests)
+	},
+	"a cancel overtakes the polls that wait for the rate limit": func(w *world) {
+		limited := withDeclaredRate(30, traits{})
+		limited.limits.MaxInFlight = 2
+		a := w.setUp(limited)
+		a.submitBatch(books, 20, script{Name: "pay", Work: 10 * time.Minute})
+		time.Sleep(4 * time.Minute)
+
+		w.run("kubectl delegation cancel -n books pay-19")
+		began := time.Now()
+		w.mustAwait(books, "pay-19", v1alpha1.ReasonCanceled)
+		w.expect(time.Since(began) < 6*time.Second, "the cancel took %s, want the time of two requests", time.Since(began))
+	},
+	"waiting for the rate limit counts against no timeout": func(w *world) {
+		a := w.setUp(withDeclaredRate(1, traits{}))
+		a.changeGateway(func(g *gateway) { g.repeats = 1 })
+		a.submit(books, script{Name: "pay", Work: 15 * time.Minute}, withMessageID("pay"))
+		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
+		w.expect(!w.get(books, "pay").Spec.Attempted, "the journal was written before the wait")
+
+		time.Sleep(10 * time.Minute)
+		open := a.listTasks(func(t *task) bool { return t.isOpenAt(time.Now()) })
+		w.expect(len(a.listStarted()) == 2 && len(open) == 1, "%d tasks are open, want the duplicate to be found and canceled", len(open))
+	},
+	"no message is sent if its time ends between the ping and its turn": func(w *world) {
+		a := w.setUp(withDeclaredRate(1, traits{}))
+		time.Sleep(3 * time.Minute)
+		a.submit(books, script{Name: "bid", Work: time.Minute}, notAfter(30*time.Second))
+
+		time.Sleep(2 * time.Minute)
+		bid := w.get(books, "bid")
+		w.expect(bid.Status.Phase == v1alpha1.PhaseUndelivered && len(a.listStarted()) == 0, "the job is %s", describe(bid))
+	},
+	"a job gets through a rate limit that isn't declared": func(w *world) {
+		a := w.setUp(traits{blocks: true, rateLimit: rateLimit{perMinute: 6, evenlySpaced: true}})
+		time.Sleep(time.Minute)
+		a.submit(books, script{Name: "pay", Work: time.Minute})
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		attempts := w.get(books, "pay").Status.Attempts
+		w.expect(attempts == 2, "it took %d attempts, want one after the ping and one after Retry-After", attempts)
+	},
+	"a 429 pauses its namespace for a minute, but no cancel and no other namespace": func(w *world) {
+		a := w.setUp(traits{limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		a.submit(books, script{Name: "running", Work: 10 * time.Minute})
+		time.Sleep(10 * time.Second)
+		hasStarted := func(name string) bool { return slices.Contains(a.listStarted(), name) }
+
+		a.changeGateway(func(g *gateway) { g.retryAfter = "300" })
+		a.stopGateway(http.StatusTooManyRequests, 5*time.Second, true)
+		a.submit(books, script{Name: "refused", Work: time.Minute})
+		time.Sleep(5 * time.Second)
+		a.submit(books, script{Name: "paused", Work: time.Minute})
+		requests := a.countRequestsDuring(35 * time.Second)
+		w.expect(requests == 0, "the agent got %d requests during the pause", requests)
+		w.expect(w.get(books, "paused").Status.Reason() == v1alpha1.ReasonAgentBusy, "the wait isn't reported")
+
+		a.submit(travel, script{Name: "other", Work: time.Minute})
+		w.run("kubectl delegation cancel -n books running")
+		time.Sleep(5 * time.Second)
+		w.expect(hasStarted("other"), "the other namespace is paused")
+		w.expect(w.get(books, "running").Status.Reason() == v1alpha1.ReasonCanceled, "the cancel is paused")
+
+		time.Sleep(20 * time.Second)
+		w.expect(hasStarted("paused") && !hasStarted("refused"), "after the pause, these jobs have begun: %s", a.listStarted())
+	},
+}
+
+// withDeclaredRate adds a gateway that allows no bursts, and declares its limit in the RemoteAgent.
+func withDeclaredRate(perMinute int32, t traits) traits {
+	t.rateLimit = rateLimit{perMinute: perMinute, evenlySpaced: true}
+	t.limits.RequestsPerMinute = perMinute
+	return t
+}
+
+// countRequestsDuring lets time pass, and returns how many requests the rate limit has let through meanwhile.
+func (a *agent) countRequestsDuring(duration time.Duration) int {
+	before, _ := a.listRequests()
+	time.Sleep(duration)
+	after, _ := a.listRequests()
+	return len(after) - len(before)
+}
