@@ -14,14 +14,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/clock"
 	clocktesting "k8s.io/utils/clock/testing"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -574,7 +572,7 @@ func TestReplyReadsItsJobFromTheAPIServerBeforeItsAttempt(t *testing.T) {
 	send := outbox.Call{Operation: wire.SendMessage}
 	job := fixtures.Delegation(c.NewNamespace(), "")
 	c.Create(job)
-	p := &reconciliation{managerCtx: t.Context(), permits: permits{budgets: c.Budgets, rateToken: true}}
+	p := &reconciliation{managerCtx: t.Context(), permits: permits{budgets: c.Budgets}}
 	p.state = &delegationState{}
 	p.agent.MaxInFlight = 1
 	p.delegation, p.related.Job = fixtures.Delegation(job.Namespace, ""), record.Summarize(job.DeepCopy())

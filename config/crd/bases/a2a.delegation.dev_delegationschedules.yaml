@@ -208,7 +208,8 @@ spec:
                         description: |-
                           activeDeadlineSeconds limits how long each task may run, counted from status.startTime. The operator then cancels
                           the task. The Delegation is Failed when the agent has canceled the task, or if it still runs a minute later.
-                          spec.retry doesn't apply to that failure.
+                          spec.retry doesn't apply to that failure. The wait for the agent's response counts, but until the agent responds,
+                          the task can be canceled only if the agent lists it.
                         format: int64
                         maximum: 315360000
                         minimum: 1

@@ -11,8 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 )
 
 // play runs steps against a queue in which each agent has one permit, and returns the holders that got one, in order.

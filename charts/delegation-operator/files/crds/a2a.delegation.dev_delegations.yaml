@@ -89,7 +89,8 @@ spec:
                 description: |-
                   activeDeadlineSeconds limits how long each task may run, counted from status.startTime. The operator then cancels
                   the task. The Delegation is Failed when the agent has canceled the task, or if it still runs a minute later.
-                  spec.retry doesn't apply to that failure.
+                  spec.retry doesn't apply to that failure. The wait for the agent's response counts, but until the agent responds,
+                  the task can be canceled only if the agent lists it.
                 format: int64
                 maximum: 315360000
                 minimum: 1
@@ -965,6 +966,12 @@ spec:
                           has refused the message.
                         maxLength: 4096
                         type: string
+                      responseTime:
+                        description: |-
+                          responseTime is when the agent or a gateway responded to the latest attempt with this error. It is set only if
+                          the error leaves the outcome of that attempt in doubt.
+                        format: date-time
+                        type: string
                     required:
                     - code
                     type: object
@@ -1476,8 +1483,9 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               startTime:
-                description: startTime is when the operator learned that the agent
-                  has the message.
+                description: |-
+                  startTime is when the last attempt to send the message began, or when a lookup found the task if no attempt can
+                  have started it. It is set once the agent is known to have the message.
                 format: date-time
                 type: string
               state:

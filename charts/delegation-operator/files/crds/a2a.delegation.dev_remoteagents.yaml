@@ -538,7 +538,8 @@ spec:
                         default: 60s
                         description: |-
                           settle is the consistency delay: the longest time that a new task may take to appear in ListTasks, measured from
-                          the attempt's deadline.
+                          the attempt's deadline. It is measured from an error response instead if that arrives within ten seconds, unless
+                          the operator would send the message again automatically.
                         maxLength: 64
                         type: string
                         x-kubernetes-validations:
@@ -583,8 +584,9 @@ spec:
                       rule: self >= 1
                   maxInFlight:
                     default: 16
-                    description: maxInFlight limits the concurrent calls to the agent.
-                      The same limit applies separately to open streams.
+                    description: |-
+                      maxInFlight limits the concurrent calls to the agent. It applies separately to the messages that start a task, to
+                      replies, to cancellations, to all other calls, and to open streams. A message counts until the agent responds.
                     format: int32
                     maximum: 1000
                     minimum: 1
@@ -593,12 +595,14 @@ spec:
                     - message: must be a whole number
                       rule: self >= 1
                   requestsPerMinute:
-                    default: 50
+                    default: 12000
                     description: |-
-                      requestsPerMinute limits the call rate. A message, the check before it and the duplicate search after it count as
-                      one call. When calls are throttled, polls of tasks that are waiting for user input have the lowest priority.
+                      requestsPerMinute is the agent's rate limit. Every request counts, including pings, polls and each page of a
+                      listing. The operator uses at most 90% of the limit. Up to a limit of 600 it spaces the requests evenly, and above
+                      that it allows bursts of one second's worth. Cancellations and replies go before new jobs and polls.
+                      If other clients or RemoteAgents share the agent's limit, specify only this RemoteAgent's share.
                     format: int32
-                    maximum: 100000
+                    maximum: 6000000
                     minimum: 1
                     type: integer
                     x-kubernetes-validations:
