@@ -574,7 +574,10 @@ func TestReplyReadsItsJobFromTheAPIServerBeforeItsAttempt(t *testing.T) {
 	c.Create(job)
 	p := &reconciliation{managerCtx: t.Context(), permits: permits{budgets: c.Budgets}}
 	p.state = &delegationState{}
-	p.agent.MaxInFlight = 1
+	c.NewAgent(job.Namespace, "http://127.0.0.1:1", nil)
+	agent, err := c.Agents.Connect(t.Context(), job)
+	c.Must(err)
+	p.agent = agent
 	p.delegation, p.related.Job = fixtures.Delegation(job.Namespace, ""), record.Summarize(job.DeepCopy())
 	if err := c.confirmJob(t.Context(), p); err != nil {
 		t.Fatalf("an unchanged job holds the reply back: %v", err)

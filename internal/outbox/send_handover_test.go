@@ -44,7 +44,7 @@ func TestResponseCountsAfterAHandover(t *testing.T) {
 		{"a direct message", nil, message, v1alpha1.PhaseCompleted},
 		{"a direct message whose placeholder task was found", working, message, v1alpha1.PhaseCompleted},
 		{"a refusal", nil, wire.Result{Outcome: wire.Refused}, v1alpha1.PhaseRejected},
-		{"a 429", nil, wire.Result{Outcome: wire.NotSent, RetryAfter: time.Minute}, v1alpha1.PhasePending},
+		{"a 429", nil, wire.Result{Outcome: wire.NotSent, RetryAfter: time.Minute}, v1alpha1.PhaseSending},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := handedOver(c.found).result(wire.SendMessage, c.response.Outcome)
@@ -53,6 +53,9 @@ func TestResponseCountsAfterAHandover(t *testing.T) {
 			update, _ := Next(w.state()).(Update)
 			if !update.WritesOutcome || update.Status.Phase != c.want || len(update.Status.Questions) > 1 {
 				t.Fatalf("got %+v; want an update to %s with at most one question", update, c.want)
+			}
+			if update.Status.Delivery.State == v1alpha1.DeliveryOpen {
+				t.Error("the attempt is still in doubt")
 			}
 			if c.response.Outcome == wire.Accepted && update.ResultToStore != w.Result {
 				t.Error("the content of the response isn't stored")

@@ -380,12 +380,16 @@ func TestHistoryLength(t *testing.T) {
 		asked   []int64
 	}{
 		{"a cap of 100, shorter histories", 100, history(3), "MessageNotFound", []int64{1000, 100, 100}},
-		{"a cap of 10, and a history that is as long", 10, history(10), "HistoryMissing", []int64{1000, 100, 10, 10, 10}},
-		{"no length is allowed", 1, history(3), "HistoryMissing", []int64{1000, 100, 10, 0, 0, 0}},
+		{"a cap of 10, and a history that is as long", 10, history(10), "HistoryMissing", []int64{1000, 100, 10, 10, 10, 10}},
+		{"no length is allowed", 1, history(3), "HistoryMissing", []int64{1000, 100, 10, 0, 0, 0, 0}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := &listingAgent{tasks: []listedTask{{id: "t-1", context: "c-1", history: c.history}}, maxHistory: c.cap}
-			expect(t, connect(t, l.open(t)).FindTask(t.Context(), query), wire.Absent, c.code)
+			client := connect(t, l.open(t))
+			for range 2 {
+				expect(t, client.FindTask(t.Context(), query), wire.Absent, c.code)
+			}
+
 			var asked []int64
 			for _, r := range l.requests {
 				asked = append(asked, r.param("historyLength").Int())
