@@ -26,7 +26,13 @@ import (
 func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Header, budget *responseBudget) response {
 	var conn atomic.Pointer[net.Conn]
 	trace := &httptrace.ClientTrace{
-		GotConn: func(info httptrace.GotConnInfo) { conn.Store(&info.Conn) },
+		GotConn: func(info httptrace.GotConnInfo) {
+			// A second connection means that net/http retries the request, and the agent may have counted the first try.
+			previous := conn.Swap(&info.Conn)
+			if previous != nil {
+				_ = c.options.RateLimit.Spend(ctx) // fails only if ctx is done, which also ends the round trip
+			}
+		},
 	}
 
 	body := bytes.NewReader(req.body)
