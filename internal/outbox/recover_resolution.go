@@ -232,6 +232,10 @@ func (dec *decision) planFailedAdoption(taskID string, poll freshResult) Step {
 	case wire.Absent, wire.Refused:
 		return dec.planRefusedResolution(fmt.Sprintf("the agent doesn't show task %s (%s)", taskID, poll.Code))
 	default:
+		if dec.keepsFailing(poll.CallResult) {
+			return dec.planStillUnknown(dec.explainLastingFailure(textCanNeverAsk, poll.CallResult), poll.untilNext)
+		}
+
 		report := dec.explain(textCantPoll, "code", poll.Code)
 		return dec.planStillUnknown(dec.explainFailedCall(poll.CallResult, report), poll.untilNext)
 	}

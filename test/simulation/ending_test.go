@@ -16,6 +16,13 @@ import (
 
 // endingScenarios show that every job ends, and that a stop starts nothing.
 var endingScenarios = map[string]func(*world){
+	"adoption of a lost task names a way out": func(w *world) {
+		a := w.setUp(traits{lookup: v1alpha1.LookupNone, reportsLostAsInternal: true})
+		a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
+		a.submit(books, script{Name: "pay", Work: time.Hour})
+		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
+		a.forgetTasks()
+	},
 	"canceled job that asks ends at an agent that can't cancel": func(w *world) {
 		w.setUp(traits{cantCancel: true}).submit(books, script{Name: "pay", Work: time.Second, Questions: 1})
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
