@@ -111,7 +111,21 @@ func (dec *decision) startTime() *metav1.Time {
 		return stampTime(cmp.Or(dec.attempt.Contract.Since, dec.attempt.Started))
 	}
 
+	if dec.mayBeReplay() {
+		// The task may have been running since the first attempt that can have arrived.
+		return stampTime(earliest(dec.attempt.Contract.Since, dec.Now))
+	}
+
 	return stampTime(earliest(dec.attempt.Started, dec.Now))
+}
+
+// mayBeReplay reports whether the agent would respond to the latest attempt with the task of an earlier one.
+func (dec *decision) mayBeReplay() bool {
+	resolution := dec.status.Delivery.Resolution
+	resentByUser := resolution != nil && resolution.Attempt > dec.retry.EarlierAttempts
+	deduplicated := dec.attempt.Started.Before(dec.attempt.Contract.DeduplicatedUntil)
+
+	return dec.record.AttemptsInRetry() > 1 && deduplicated && !resentByUser
 }
 
 // applyAttempt copies the number and the times of the latest attempt from the journal to the draft.

@@ -116,6 +116,28 @@ var sendScenarios = map[string]func(*world){
 		w.run("kubectl delegation cancel -n books pay")
 		w.expectWithinSeconds("pay", v1alpha1.ReasonCanceled)
 	},
+	"replay doesn't restart the active deadline": func(w *world) {
+		w.startBlockingSend(traits{deduplicates: true}, withActiveDeadline(60))
+		time.Sleep(30 * time.Second)
+		w.restartManager()
+		time.Sleep(25 * time.Second)
+		w.expect(readAttempt(w.get(books, "pay")) == 2, "the successor hasn't replayed the message")
+		w.expectWithinSeconds("pay", v1alpha1.ReasonDeadlineExceeded)
+	},
+	"draining manager leaves the status of an open send to its successor": func(w *world) {
+		w.startBlockingSend(traits{storesLate: true})
+		w.restartManager()
+		expectNoWrites := func() {
+			time.Sleep(25 * time.Second) // the successor reports a change after its next lookup
+			version := w.get(books, "pay").ResourceVersion
+			time.Sleep(45 * time.Second)
+			w.expect(w.get(books, "pay").ResourceVersion == version, "the job was written while nothing happened")
+		}
+
+		expectNoWrites()
+		w.run("kubectl delegation cancel -n books pay")
+		expectNoWrites()
+	},
 	"active deadline runs while a draining manager holds the send": func(w *world) {
 		w.startBlockingSend(traits{}, withActiveDeadline(60))
 		time.Sleep(30 * time.Second)
