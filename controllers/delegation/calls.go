@@ -5,6 +5,7 @@ package delegation
 
 import (
 	"context"
+	"errors"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
@@ -63,6 +64,8 @@ func (r *Reconciler) callAgent(ctx context.Context, rc *reconciliation, call out
 		return r.sendMessage(ctx, rc, call, options)
 	}
 
+	ctx, stop := rc.yieldToSuccessor(ctx)
+	defer stop()
 	ctx, cancel := options.RateLimit.WithTimeout(ctx, agentpool.TaskCallTimeout)
 	defer cancel()
 
@@ -70,6 +73,10 @@ func (r *Reconciler) callAgent(ctx context.Context, rc *reconciliation, call out
 	ctx, endSpan := r.Tracer.Call(ctx, rc.delegation, call.Operation, 0)
 	result.Result = r.callIdempotent(ctx, rc, call, options)
 	endSpan(result.Result)
+
+	if errors.Is(context.Cause(ctx), errShutdown) {
+		return nil, errShutdown // the result says nothing about the agent
+	}
 
 	return result, nil
 }

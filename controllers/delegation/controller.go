@@ -276,6 +276,9 @@ func (r *Reconciler) requeueForWait(rc *reconciliation, wait outbox.Wait) ctrl.R
 // turn comes. If it has no status yet, it is also requeued in time to report a long wait.
 func (r *Reconciler) requeueForCall(rc *reconciliation, until time.Time) ctrl.Result {
 	rc.state.waitedForSlot = true
+	if rc.delegation.DeletionTimestamp != nil {
+		rc.state.deletionQueued = r.Clock.Now()
+	}
 
 	if rc.delegation.Status.Phase != "" {
 		return r.requeueAt(until)

@@ -39,6 +39,26 @@ func (rc *reconciliation) drainContext() (context.Context, context.CancelFunc) {
 	}
 }
 
+// yieldToSuccessor returns the context for requests that aren't needed to record a response. If the agent's rate limit
+// allows no bursts, the shutdown cancels it with errShutdown. The successor doesn't count this manager's requests, so
+// one of them could make a gateway refuse the successor's message, and a 503 would leave that message in doubt.
+func (rc *reconciliation) yieldToSuccessor(ctx context.Context) (context.Context, context.CancelFunc) {
+	if rc.rateLimit().AllowsBursts() {
+		return ctx, func() {}
+	}
+
+	ctx, cancel := context.WithCancelCause(ctx)
+	stop := context.AfterFunc(rc.managerCtx, func() { cancel(errShutdown) })
+	if rc.isDraining() {
+		cancel(errShutdown) // AfterFunc doesn't wait for its function
+	}
+
+	return ctx, func() {
+		stop()
+		cancel(nil)
+	}
+}
+
 // drainKeptResponses waits for the shutdown, and then reconciles each Delegation that keeps an unwritten response,
 // because the work queue no longer does. If a worker has just taken the same Delegation, only the reconcile that
 // removes it from keptResponses proceeds.

@@ -64,6 +64,7 @@ func (r *Reconciler) load(ctx context.Context, rc *reconciliation) error {
 		return err
 	}
 	rc.loadedAt = r.Clock.Now()
+	rc.extendDeletionTimeout(rc.loadedAt)
 
 	return nil
 }

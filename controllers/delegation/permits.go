@@ -240,6 +240,8 @@ func (rc *reconciliation) withSpareSlot(ctx context.Context, call func(context.C
 		return
 	}
 
+	ctx, stop := rc.yieldToSuccessor(ctx)
+	defer stop()
 	ctx, cancel := rc.rateLimit().WithTimeout(ctx, agentpool.TaskCallTimeout)
 	defer cancel()
 

@@ -6,8 +6,10 @@ package delegation
 import (
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
 // This file keeps a Delegation's calls within the agent's rate limit.
@@ -55,6 +57,27 @@ func (rc *reconciliation) waitOutPause(pauseEnd, until time.Time) error {
 	}
 
 	return &queuedError{until: until}
+}
+
+// extendDeletionTimeout gives a deletion back the time by which the rate limit has delayed its first cancel request.
+// Otherwise a bulk delete would orphan the tasks at the end of the queue. A wait behind calls that hang leaves tokens
+// unused, and isn't given back.
+func (rc *reconciliation) extendDeletionTimeout(now time.Time) {
+	queued := rc.state.deletionQueued
+	if queued.IsZero() {
+		return
+	}
+	rc.state.deletionQueued = time.Time{}
+
+	// Repeated requests to an agent that is down would otherwise keep extending each other's timeouts.
+	cancel := outbox.CallKey{Operation: wire.CancelTask, TaskID: rc.delegation.Status.TaskID}
+	if rc.state.calls[cancel] != nil {
+		return
+	}
+
+	if rc.agent.Client != nil && rc.rateLimit().IsExhausted() {
+		rc.state.deletionSeen = rc.state.deletionSeen.Add(now.Sub(queued))
+	}
 }
 
 // rateLimit returns the caller through which the Delegation's requests count against its agent's rate limit.

@@ -151,6 +151,8 @@ func (rc *reconciliation) verifyResponse(
 	}
 
 	if rc.needsDuplicateSearch(call, response) {
+		ctx, stop := rc.yieldToSuccessor(ctx)
+		defer stop()
 		ctx, cancel := agent.WithTimeout(ctx, duplicateSearchTimeout)
 		defer cancel()
 

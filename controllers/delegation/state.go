@@ -46,8 +46,10 @@ type delegationState struct {
 	rateLimit *ratelimit.Caller
 	// rateLimitAgent is the RemoteAgent that rateLimit belongs to.
 	rateLimitAgent types.UID
-	// deletionSeen is when this process first saw the deletion timestamp.
+	// deletionSeen is when this process first saw the deletion timestamp, plus what extendDeletionTimeout has added.
 	deletionSeen time.Time
+	// deletionQueued is when the previous reconcile queued the deleted Delegation for a call, or zero if it didn't.
+	deletionQueued time.Time
 	// reservedContext is the A2A context that the Delegation reserved most recently.
 	reservedContext contextKey
 	// lastDecision is the digest of the Delegation's last line in the audit log.

@@ -33,11 +33,14 @@ var errSendAborted = errors.New("the response is no longer needed")
 func (r *Reconciler) superviseSend(ctx context.Context, rc *reconciliation) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 
+	// During a drain the supervisor begins no lookup, because only the successor could cancel the task.
+	managerCtx, stopCalls := context.WithCancel(rc.managerCtx)
+
 	// The supervisor has its own state and permits, so that it shares nothing mutable with the send.
 	supervisor := &reconciliation{
 		snapshot:   rc.snapshot,
 		name:       rc.name,
-		managerCtx: ctx,
+		managerCtx: managerCtx,
 		permits:    permits{budgets: r.Budgets, holder: rc.name, hasCalled: true},
 		message:    rc.message,
 	}
@@ -48,6 +51,7 @@ func (r *Reconciler) superviseSend(ctx context.Context, rc *reconciliation) (_ c
 
 	return ctx, func() {
 		cancel(nil)
+		stopCalls()
 		running.Wait()
 
 		rc.outdated = supervisor.delegation.ResourceVersion != rc.delegation.ResourceVersion
@@ -71,7 +75,7 @@ func (r *Reconciler) supervise(ctx context.Context, rc *reconciliation) error {
 
 		err := r.stepWhileSending(ctx, rc)
 		switch {
-		case err == nil:
+		case err == nil, errors.Is(err, errShutdown):
 			failures = 0
 		case errors.Is(err, errSendAborted):
 			return err

@@ -24,7 +24,8 @@ type State struct {
 	// Started is when this process started. An older object may come from a restored etcd snapshot.
 	Started time.Time
 
-	// DeletionSeen is when this process first saw the deletion timestamp, or zero if there is none.
+	// DeletionSeen is when this process first saw the deletion timestamp, or zero if there is none. The caller adds the
+	// time by which the agent's rate limit has delayed the first cancel request.
 	DeletionSeen time.Time
 	// LastStop is when an unfinished job with the same namespace and agent was last canceled or deleted. It is zero if
 	// that hasn't happened.

@@ -84,6 +84,24 @@ var removedRules = []defects.Defect{
 		Statement: "return nil",
 	},
 	{
+		Name:      "a drain leaves a low rate limit to the successor",
+		File:      "../../controllers/delegation/drain.go",
+		Function:  "yieldToSuccessor",
+		Statement: "return ctx, func() {}",
+	},
+	{
+		Name:      "a deletion outlasts the rate limit",
+		File:      "../../controllers/delegation/ratelimit.go",
+		Function:  "extendDeletionTimeout",
+		Statement: "return",
+	},
+	{
+		Name:      "a replay keeps the start time",
+		File:      "../../internal/outbox/send_outcome.go",
+		Function:  "mayBeReplay",
+		Statement: "return false",
+	},
+	{
 		Name:      "a cancel ends a job that asks",
 		File:      "../../internal/outbox/task_cancel.go",
 		Function:  "planQuestionLeftOpen",

@@ -53,6 +53,7 @@ var rateLimitScenarios = map[string]func(*world){
 	},
 	"waiting for the rate limit counts against no timeout": func(w *world) {
 		a := w.setUp(withDeclaredRate(1, traits{}))
+		time.Sleep(5 * time.Second) // only a job without a status reports the wait, so the RemoteAgent has to be ready
 		a.changeGateway(func(g *gateway) { g.repeats = 1 })
 		a.submit(books, script{Name: "pay", Work: 15 * time.Minute}, withMessageID("pay"))
 		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
@@ -61,6 +62,37 @@ var rateLimitScenarios = map[string]func(*world){
 		time.Sleep(10 * time.Minute)
 		open := a.listTasks(func(t *task) bool { return t.isOpenAt(time.Now()) })
 		w.expect(len(a.listStarted()) == 2 && len(open) == 1, "%d tasks are open, want the duplicate to be found and canceled", len(open))
+	},
+	"a bulk delete at a low rate limit orphans no task": func(w *world) {
+		limited := withDeclaredRate(4, traits{lookup: v1alpha1.LookupNone})
+		limited.limits.MaxInFlight = 2
+		a := w.setUp(limited)
+		a.submitBatch(books, 15, script{Name: "pay", Work: time.Hour})
+		time.Sleep(15 * time.Minute)
+
+		w.run("kubectl delete delegation -n books -l batch=pay")
+		time.Sleep(10 * time.Minute)
+		open := a.listTasks(func(t *task) bool { return t.isOpenAt(time.Now()) })
+		w.expect(len(a.listStarted()) == 15 && len(open) == 0, "%d of %d tasks are still open", len(open), len(a.listStarted()))
+	},
+	"a bulk delete at a low rate limit ends although the agent is down": func(w *world) {
+		a := w.setUp(withDeclaredRate(30, traits{}))
+		a.submitBatch(books, 10, script{Name: "pay", Work: time.Hour})
+		time.Sleep(3 * time.Minute)
+
+		a.stopGateway(http.StatusServiceUnavailable, 15*time.Minute, false)
+		w.run("kubectl delete delegation -n books -l batch=pay")
+		time.Sleep(10 * time.Minute)
+		left, _ := w.api.list(objectKey{resource: delegations}, "")
+		w.expect(len(left) == 0, "%d jobs still exist", len(left))
+	},
+	"a draining manager and its successor stay within the rate limit together": func(w *world) {
+		_, a := w.setUpLeader(withDeclaredRate(30, traits{blocks: true, storesLate: true}))
+		a.submitBatch(books, 10, script{Name: "pay", Work: time.Minute})
+		time.Sleep(25 * time.Second)
+
+		w.run("kubectl delegation cancel -n books pay-01")
+		w.restartManager()
 	},
 	"no message is sent if its time ends between the ping and its turn": func(w *world) {
 		a := w.setUp(withDeclaredRate(1, traits{}))

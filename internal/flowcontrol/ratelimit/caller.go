@@ -91,6 +91,16 @@ func (c *Caller) Release() {
 	c.next = nil
 }
 
+// AllowsBursts reports whether the limit is so high that two requests may arrive together.
+func (c *Caller) AllowsBursts() bool {
+	return c.limiter.allowsBursts()
+}
+
+// IsExhausted reports whether all of the Limiter's tokens are granted or in their cooldown.
+func (c *Caller) IsExhausted() bool {
+	return c.limiter.isExhausted()
+}
+
 // Pause records that the agent has responded with 429. retryAfter is zero if the agent has named no delay.
 //
 // The pause applies only to the Caller's namespace, because the refusal may be about that tenant's own quota.

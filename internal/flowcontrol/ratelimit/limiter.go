@@ -131,6 +131,21 @@ func (l *Limiter) release(t *token) {
 	l.tokens.Release(t)
 }
 
+func (l *Limiter) allowsBursts() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	return l.burst > 1
+}
+
+func (l *Limiter) isExhausted() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	taken, _ := l.tokens.Count(nil)
+	return taken >= l.burst
+}
+
 // pause starts or extends the pause of a namespace.
 func (l *Limiter) pause(namespace string, duration time.Duration) {
 	l.mu.Lock()
