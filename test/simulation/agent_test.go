@@ -36,7 +36,11 @@ const (
 
 const sessionHeader = "X-Session"
 
-const defaultAttemptTimeout = 5 * time.Minute
+// The defaults of a RemoteAgent.
+const (
+	defaultAttemptTimeout = 5 * time.Minute
+	defaultMaxInFlight    = 16
+)
 
 // script is what the agent does with a job. It travels as the text of the job's message.
 type script struct {

@@ -21,6 +21,11 @@
 //	lifecycle_test.go     scenarios that follow jobs from their creation to their deletion
 //	ending_test.go        scenarios in which a job could get stuck
 //	fairness_test.go      scenarios in which jobs compete for the limits of an agent
+//	sends_test.go         scenarios in which a send blocks for minutes
+//	drain_test.go         scenarios in which a manager stops or loses its Lease during such sends
+//	ratelimit_test.go     scenarios in which a gateway limits the requests
+//	breaker_test.go       scenarios in which an agent or a job keeps failing
+//	errors_test.go        scenarios in which a message gets an error response
 //	rename_test.go        scenarios in which a GitOps tool renames a job
 //	random_test.go        schedules that the seed invents
 //	defects_test.go       defects that the simulation has to find

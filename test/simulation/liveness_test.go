@@ -132,34 +132,52 @@ func (h *history) countNeighbors(j *job, from, to time.Time) (count int) {
 
 // checkDuplicateIsReported checks that a job shows the second task that a gateway has caused, if the agent lists it.
 func (h *history) checkDuplicateIsReported(t *task) {
-	d := h.findSender(t.messageID).last()
+	j := h.findSender(t.messageID)
+	if t.agent.limits.RequestsPerMinute > 0 && h.wasDrained(j, t) {
+		return // a draining manager leaves a low rate limit to its successor, and skips the search
+	}
+
+	d := j.last()
 	canBeSeen := t.agent.lookup != v1alpha1.LookupNone && !t.began().Before(h.recovered()) && t.forgottenAt.IsZero()
 	if t.isRepeated && canBeSeen && d.Status.TaskID == t.id && len(d.Status.Delivery.Duplicates) == 0 {
 		h.violate(promiseTruth, "%s/%s doesn't report the second task of a repeated message", d.Namespace, d.Name)
 	}
 }
 
-// checkCapacityIsUsed looks for a time in which jobs were queued although the agent was below its limit.
+// wasDrained reports whether a manager that had sent a job got SIGTERM before the job's task was bound.
+func (h *history) wasDrained(j *job, t *task) bool {
+	bound := j.findFirst(func(d *v1alpha1.Delegation) bool { return d.Status.TaskID == t.id })
+	return bound != nil && slices.ContainsFunc(j.listAttempts(), func(attempt *version) bool {
+		terminated := h.lifetimes[attempt.by.name].terminated
+		return !terminated.IsZero() && terminated.Before(bound.at)
+	})
+}
+
+// checkCapacityIsUsed looks for a time in which jobs were queued although the agent was below its limits.
 func (h *history) checkCapacityIsUsed(a *agent) {
 	var freeSince time.Time
 	for at := h.recovered(); a.limits.MaxActiveTasks > 0 && at.Before(h.end); at = at.Add(2 * time.Second) {
-		var queued, holders int32
+		var queued, holders, sends int32
 		var others []string
 		for _, j := range h.jobs {
 			switch d := j.unfinishedAt(at); {
 			case d == nil, j.isReply(), j.agentKey() != a.key:
 			case countsAgainstLimit(d):
 				holders++
+				if d.Status.TaskID == "" {
+					sends++
+				}
 			case d.Status.Reason() == v1alpha1.ReasonQueued:
 				queued++
 			default:
 				others = append(others, describe(d))
 			}
 		}
+		isFull := holders >= a.limits.MaxActiveTasks || (a.blocks && sends >= cmp.Or(a.limits.MaxInFlight, defaultMaxInFlight))
 		switch {
-		case queued == 0 || holders >= a.limits.MaxActiveTasks:
+		case queued == 0 || isFull:
 			freeSince = time.Time{}
-		case freeSince.IsZero():
+		case freeSince.IsZero(), h.isBusyAtRateLimit(a, freeSince, at):
 			freeSince = at
 		case at.Sub(freeSince) > fillsWithin:
 			slices.Sort(others)
@@ -170,9 +188,20 @@ func (h *history) checkCapacityIsUsed(a *agent) {
 	}
 }
 
+// isBusyAtRateLimit reports whether an agent with a rate limit has begun a task during an interval. Such an agent may
+// never reach its task limit, because its tasks can end faster than the next ones may be sent.
+func (h *history) isBusyAtRateLimit(a *agent, from, to time.Time) bool {
+	return a.limits.RequestsPerMinute > 0 && slices.ContainsFunc(h.tasks, func(t *task) bool {
+		return t.agent == a && t.began().After(from) && !t.began().After(to)
+	})
+}
+
 // countsAgainstLimit reports whether an unfinished job may have a task that works, as far as the operator knows, and
 // doesn't need a user.
 func countsAgainstLimit(d *v1alpha1.Delegation) bool {
+	if readAttempt(d) > int64(d.Status.Attempts) {
+		return true // the status predates the attempt
+	}
 	if needsAttention(d) || d.Status.Reason() == v1alpha1.ReasonAgentFailing {
 		return false
 	}

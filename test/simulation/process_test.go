@@ -55,8 +55,8 @@ type process struct {
 	lifetime lifetime
 }
 
-// lifetime is when a process ran. A time is zero if the event hasn't happened.
-type lifetime struct{ began, ended, crashed time.Time }
+// lifetime is when a process got SIGTERM, and when it crashed. A time is zero if the event hasn't happened.
+type lifetime struct{ terminated, crashed time.Time }
 
 func (p *process) recordTime(event *time.Time) {
 	p.w.mu.Lock()
@@ -82,7 +82,7 @@ func (w *world) startManager() *process { return w.startProcess(false) }
 func (w *world) startReplica() *process { return w.startProcess(true) }
 
 func (w *world) startProcess(electsLeader bool) *process {
-	p := &process{w: w, electsLeader: electsLeader, started: make(chan struct{}), lifetime: lifetime{began: time.Now()}}
+	p := &process{w: w, electsLeader: electsLeader, started: make(chan struct{})}
 	p.alive, p.end = context.WithCancel(context.Background())
 	p.running, p.sigterm = context.WithCancel(p.alive)
 	w.mu.Lock()
@@ -94,7 +94,6 @@ func (w *world) startProcess(electsLeader bool) *process {
 	w.managers.Go(func() {
 		defer p.end()
 		err := p.run()
-		p.recordTime(&p.lifetime.ended)
 		if p.alive.Err() == nil {
 			w.log(p.name, "exits with the error %v", err)
 		}
@@ -150,6 +149,7 @@ func (hook startHook) Start(context.Context) error {
 func (p *process) terminate() {
 	<-p.started
 	p.w.log(p.name, "gets SIGTERM")
+	p.recordTime(&p.lifetime.terminated)
 	p.sigterm()
 	p.w.managers.Go(func() {
 		select {

@@ -94,8 +94,8 @@ func inventTraits(d dice) traits {
 	t.storesLate = t.blocks && d.chance(40)
 
 	if d.chance(35) {
-		t.rateLimit = rateLimit{perMinute: 60, evenlySpaced: d.chance(50)}
-		t.limits.RequestsPerMinute = 60
+		t.rateLimit = rateLimit{perMinute: pick[int32](d, 30, 60), evenlySpaced: d.chance(50)}
+		t.limits.RequestsPerMinute = t.rateLimit.perMinute
 	}
 	return t
 }

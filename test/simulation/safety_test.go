@@ -79,29 +79,17 @@ func (h *history) checkUnknown(j *job) {
 }
 
 // checkRate checks that a gateway has refused no request if the RemoteAgent declares its limit. Each manager counts only
-// its own requests, so the check leaves out a request that shares the gateway's window with another manager.
+// its own requests, so rivals may exceed it. A draining manager and its successor may not.
 func (h *history) checkRate(a *agent) {
-	if declared := a.limits.RequestsPerMinute; declared == 0 || declared > a.rateLimit.perMinute {
+	declared := a.limits.RequestsPerMinute
+	if declared == 0 || declared > a.rateLimit.perMinute || h.hasRivalManagers {
 		return
 	}
 
-	_, throttled := a.listRequests()
-	for _, r := range throttled {
-		if h.countManagers(r.at.Add(-a.rateLimit.window()), r.at) == 1 {
-			h.violate(promiseRate, "%s refuses %s at %s, and %d requests in all", a.key, r.method, h.when(r.at), len(throttled))
-			return
-		}
+	if _, throttled := a.listRequests(); len(throttled) > 0 {
+		first := throttled[0]
+		h.violate(promiseRate, "%s refuses %s at %s, and %d requests in all", a.key, first.method, h.when(first.at), len(throttled))
 	}
-}
-
-// countManagers counts the managers that ran during an interval.
-func (h *history) countManagers(from, to time.Time) (count int) {
-	for _, l := range h.lifetimes {
-		if l.began.Before(to) && (l.ended.IsZero() || l.ended.After(from)) {
-			count++
-		}
-	}
-	return count
 }
 
 // checkNewTask compares a task with those that began before it.

@@ -24,21 +24,13 @@ type request struct {
 	at time.Time
 }
 
-// window returns for how long a request can count against later ones.
-func (l rateLimit) window() time.Duration {
-	if l.evenlySpaced {
-		return time.Minute / time.Duration(l.perMinute)
-	}
-	return time.Minute
-}
-
 // nextAllowed returns from when the limit allows another request after those that it has allowed.
 func (l rateLimit) nextAllowed(allowed []request) time.Time {
 	switch count := len(allowed); {
 	case l.perMinute == 0 || count == 0:
 		return time.Time{}
 	case l.evenlySpaced:
-		return allowed[count-1].at.Add(l.window())
+		return allowed[count-1].at.Add(time.Minute / time.Duration(l.perMinute))
 	case count < int(l.perMinute):
 		return time.Time{}
 	default:

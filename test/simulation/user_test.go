@@ -205,8 +205,10 @@ func (w *world) mustAwait(namespace, name string, reason v1alpha1.Reason) {
 
 const (
 	// endsWithin is how long all work may take to end when the faults have stopped and a user is on call.
-	// Thirty tasks of several minutes each may have to run one after the other.
-	endsWithin = 2 * time.Hour
+	// The time in which a task works doesn't count, because thirty slow tasks may have to run one after the other.
+	endsWithin = 20 * time.Minute
+	// longestShift ends a schedule whose tasks never stop working.
+	longestShift = 4 * time.Hour
 	// schedulesRunFor is how long the on-call user lets the schedules run.
 	schedulesRunFor = 8 * time.Minute
 	// The on-call user makes a round every roundInterval, and waits for patience before a second command for one object.
@@ -222,7 +224,11 @@ func (w *world) beOnCall() {
 	time.Sleep(max(time.Until(faults.calm), time.Until(faults.storeDownUntil)))
 	w.log("user", "is on call")
 	began, helped := time.Now(), map[string]time.Time{}
-	for ; time.Since(began) < endsWithin; time.Sleep(roundInterval) {
+	for idle := time.Duration(0); idle < endsWithin && time.Since(began) < longestShift; time.Sleep(roundInterval) {
+		if !w.hasWorkingTask() {
+			idle += roundInterval
+		}
+
 		hasSchedules := w.suspendSchedules(time.Since(began) >= schedulesRunFor)
 		unfinished, _ := w.api.list(objectKey{resource: delegations}, "")
 		unfinished = slices.DeleteFunc(unfinished, func(v *version) bool { return hasEnded(v.delegation) })
@@ -240,6 +246,17 @@ func (w *world) beOnCall() {
 			}
 		}
 	}
+}
+
+func (w *world) hasWorkingTask() bool {
+	w.mu.Lock()
+	agents := w.agents
+	w.mu.Unlock()
+
+	works := func(t *task) bool {
+		return t.isOpenAt(time.Now()) && t.stepAt(time.Now()).state == v1alpha1.TaskStateWorking
+	}
+	return slices.ContainsFunc(agents, func(a *agent) bool { return len(a.listTasks(works)) > 0 })
 }
 
 // suspendSchedules suspends all schedules if that is due, and reports whether any was running.
