@@ -36,8 +36,14 @@ const (
 	numPriorities
 )
 
-// maxOvertakes is how many more urgent requests may overtake the next request of a priority. It prevents starvation.
-const maxOvertakes = 4
+// maxOvertakes is how many more urgent requests may overtake the next request of each priority. It prevents starvation.
+var maxOvertakes = [numPriorities]int{
+	ForCancel:     4,
+	ForReply:      4,
+	ForMessage:    16, // a burst of approvals passes a batch of jobs as a whole
+	ForPoll:       4,  // results show while a batch is still being sent
+	ForBackground: 32,
+}
 
 // Unlimited is a value of Limit.Permits or Limit.Bytes that is never reached.
 const Unlimited = math.MaxInt
@@ -317,7 +323,7 @@ func (q *Queue[H]) chooseNext() *entry[H] {
 		}
 
 		head := lanes[i][0]
-		if next == nil || head.overtakes >= maxOvertakes {
+		if next == nil || head.overtakes >= maxOvertakes[head.Priority] {
 			next = head
 		} else {
 			head.overtakes++
