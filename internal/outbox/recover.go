@@ -37,7 +37,7 @@ func (dec *decision) planRecovery() Step {
 	}
 
 	if dec.agentRequestedReplay() && dec.checkBody() == nil {
-		return dec.planSend(replayAttempt)
+		return dec.planReplay()
 	}
 
 	if step := dec.requireUsableAgent(); step != nil {
@@ -46,7 +46,7 @@ func (dec *decision) planRecovery() Step {
 
 	switch {
 	case dec.canReplay() && dec.checkReplay() == nil:
-		return dec.planSend(replayAttempt)
+		return dec.planReplay()
 	case dec.envelope.TaskID != "":
 		return dec.planRecoveryPoll()
 	case dec.canLookUp():
@@ -54,6 +54,24 @@ func (dec *decision) planRecovery() Step {
 	default:
 		return dec.planRecoveryEnd()
 	}
+}
+
+// planReplay sends the message again. An overdue job first looks its task up in order to cancel it, because a replay
+// may only get InProgress, without the task's id, until the work is done.
+func (dec *decision) planReplay() Step {
+	replay := dec.planSend(replayAttempt)
+
+	job, isJob := dec.kind.(jobDecision)
+	if !isJob {
+		return replay
+	}
+
+	deadline := job.activeDeadlineFrom(dec.startTime())
+	if !dec.hasPassed(deadline) {
+		return limitWait(replay, deadline)
+	}
+
+	return cmp.Or(dec.planLookupOnce(dec.recoveryCalls()), replay)
 }
 
 // checkReplay returns a problem that blocks a replay until the user acts, or nil. In the meantime, the operator falls

@@ -41,3 +41,18 @@ func TestNextWhileSending(t *testing.T) {
 		})
 	}
 }
+
+// dedup-proxy responds to a replay with InProgress immediately, so no send is open when the deadline passes.
+func TestActiveDeadlineBetweenReplays(t *testing.T) {
+	inProgress := func(after time.Duration) *world {
+		w := newWorld().deduplicating().recorded(1, wire.InProgress).at(after)
+		w.Calls = Calls{}
+		return edited(w, func(d *v1alpha1.Delegation) { d.Spec.ActiveDeadlineSeconds = new(int64(20)) })
+	}
+
+	runRows(t,
+		calling("a job is replayed before its deadline", inProgress(10*time.Second), wire.SendMessage),
+		calling("an overdue job looks its task up", inProgress(time.Minute), wire.ListTasks),
+		calling("it is replayed if the task isn't listed", inProgress(time.Minute).notFound(), wire.SendMessage),
+	)
+}
