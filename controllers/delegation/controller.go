@@ -247,6 +247,7 @@ func (r *Reconciler) requeueForWait(rc *reconciliation, wait outbox.Wait) ctrl.R
 	d := rc.delegation
 	rc.permits.queuedForAdmission = wait.Queued
 	rc.permits.queuedForBreaker = wait.ForBreaker
+	rc.state.queuedSince = time.Time{}
 
 	agentUnusable := rc.agent.Problem != nil && !rc.agent.Problem.Transient
 	taskEnded := d.Status.State.Terminal() && !needsPolls(d)
@@ -273,14 +274,14 @@ func (r *Reconciler) requeueForWait(rc *reconciliation, wait outbox.Wait) ctrl.R
 }
 
 // requeueForCall returns the result of a reconcile that has ended with a queuedError. The Delegation is woken when its
-// turn comes. If it has no status yet, it is also requeued in time to report a long wait.
+// turn comes. If it is new or Pending, it is also requeued in time to report a long wait.
 func (r *Reconciler) requeueForCall(rc *reconciliation, until time.Time) ctrl.Result {
 	rc.state.waitedForSlot = true
 	if rc.delegation.DeletionTimestamp != nil {
 		rc.state.deletionQueued = r.Clock.Now()
 	}
 
-	if rc.delegation.Status.Phase != "" {
+	if phase := rc.delegation.Status.Phase; phase != "" && phase != v1alpha1.PhasePending {
 		return r.requeueAt(until)
 	}
 

@@ -36,7 +36,7 @@ type delegationState struct {
 
 	// lastTaskUpdate is when this process last wrote a change of the task's state or state message.
 	lastTaskUpdate time.Time
-	// queuedSince is when a Delegation without a status first had to wait for a call, or zero.
+	// queuedSince is when a new or Pending Delegation began to wait for a call, or zero.
 	queuedSince time.Time
 	// waitedForSlot is true if the Delegation has ever been queued for a call slot.
 	waitedForSlot bool

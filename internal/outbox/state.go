@@ -30,7 +30,7 @@ type State struct {
 	// LastStop is when an unfinished job with the same namespace and agent was last canceled or deleted. It is zero if
 	// that hasn't happened.
 	LastStop time.Time
-	// QueuedSince is when a Delegation without a status started waiting for a call slot, or zero if it isn't waiting.
+	// QueuedSince is when a new or Pending Delegation started waiting for a call slot, or zero if it isn't waiting.
 	QueuedSince time.Time
 	// WaitedForSlot is true if the Delegation has ever had to wait for a call slot.
 	WaitedForSlot bool

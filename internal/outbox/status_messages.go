@@ -119,8 +119,9 @@ var (
 			"If this recurs, set spec.delivery.requestsPerMinute of RemoteAgent {agent} to the agent's limit")
 
 	textCallLimit = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
-		"the message waits for its turn, because the calls to the agent or the large messages of this namespace "+
-			"are at their limit").waitingFor(v1alpha1.WaitsForTurn)
+		"the message waits for its turn, because RemoteAgent {agent} is at its spec.delivery.maxInFlight or its rate "+
+			"limit, or this namespace has too many or too large messages in flight",
+	).waitingFor(v1alpha1.WaitsForTurn)
 
 	textQueued = newText(v1alpha1.ReasonQueued, v1alpha1.PhasePending,
 		"the job is queued, because RemoteAgent {agent} has as many running tasks as its spec.delivery.maxActiveTasks allows")

@@ -57,10 +57,15 @@ func (dec *decision) planInDoubt(report *record.Report, ifUnchanged Step) Step {
 	return dec.planUpdate(draft, ifUnchanged)
 }
 
-// planLongWait returns the first status update of a Delegation that has been queued for ReportWaitAfter to call the
-// agent or to build its message. Otherwise it returns the given step.
+// planLongWait returns the status update of a Delegation that has been queued for ReportWaitAfter to call the agent or
+// to build its message, if its status is empty or outdated. Otherwise it returns the given step.
 func (dec *decision) planLongWait(step Step) Step {
-	if dec.QueuedSince.IsZero() || dec.status.Phase != "" {
+	if dec.QueuedSince.IsZero() {
+		return step
+	}
+
+	wasHeld := dec.status.Phase != ""
+	if wasHeld && !dec.hasReportedHoldEnded() {
 		return step
 	}
 
@@ -74,5 +79,24 @@ func (dec *decision) planLongWait(step Step) Step {
 	if dec.Now.Before(due) {
 		return limitWait(step, due)
 	}
-	return dec.planNotSent(dec.explain(textCallLimit), step)
+
+	report := dec.explain(textCallLimit)
+	if wasHeld {
+		report.WaitsFor = v1alpha1.WaitsForAgent // with WaitsForTurn, requireFreshLookups would trust the old lookups
+	}
+	return dec.planNotSent(report, step)
+}
+
+// hasReportedHoldEnded reports whether the status gives a reason that is known to be over without calling the agent.
+func (dec *decision) hasReportedHoldEnded() bool {
+	switch dec.status.Reason() {
+	case v1alpha1.ReasonSuspended:
+		return dec.checkSuspension() == nil
+	case v1alpha1.ReasonAgentFailing:
+		return !dec.BreakerOpen
+	case v1alpha1.ReasonWaitingForObjects, v1alpha1.ReasonObjectNotFound:
+		return dec.waitsFor(v1alpha1.WaitsForAgent) && dec.Agent.Problem == nil
+	default:
+		return false
+	}
 }

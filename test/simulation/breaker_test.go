@@ -23,6 +23,16 @@ var breakerScenarios = map[string]func(*world){
 		time.Sleep(90 * time.Second)
 		w.expect(len(a.listStarted()) == 5, "only %q have started", a.listStarted())
 	},
+	"jobs that queue behind blocking sends stop reporting an outage that is over": func(w *world) {
+		a := w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		time.Sleep(time.Minute)
+		a.stopGateway(http.StatusInternalServerError, 20*time.Second, false)
+		a.submitBatch(books, 3, script{Name: "pay", Work: 3 * time.Minute})
+		w.mustAwait(books, "pay-02", v1alpha1.ReasonAgentFailing)
+
+		time.Sleep(2 * time.Minute)
+		w.expectMessage(books, "pay-02", "waits for its turn")
+	},
 	"failing agent costs one job for each pause, and the rest keep their order": func(w *world) {
 		a := w.setUp(traits{blocks: true, lookup: v1alpha1.LookupNone, limits: limitTo(1)})
 		a.stopGateway(http.StatusInternalServerError, 6*time.Minute, true)
