@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // This file determines how long the operator waits for the task of an attempt in doubt to appear.
@@ -56,6 +57,9 @@ func (dec *decision) maySendAgainAutomatically() bool {
 
 // recoveryEndWithoutLookup returns when to end a recovery that has no way to find the task.
 func (dec *decision) recoveryEndWithoutLookup() time.Time {
+	if dec.hasLastError(wire.CodeInProgress) {
+		return dec.attempt.Deadline // a draining manager may still get the response to an earlier attempt
+	}
 	if dec.attempt.Holder != dec.Self || !dec.errorResponseTime().IsZero() {
 		return dec.attemptEnd()
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // handedOver is a job whose send is still open in this process, while a successor has begun the recovery. The
@@ -72,5 +73,19 @@ func TestLateResponseDoesNotReplaceANewerQuestion(t *testing.T) {
 		if got := w.advance().Delegation.Status.Question; got != "Ship?" {
 			t.Errorf("after a late response in the state %s, the question is %q", late.State, got)
 		}
+	}
+}
+
+// The successor's replay has returned with InProgress, but the draining manager's send is still open.
+func TestCancelAfterAReplayWaitsForTheFirstResponse(t *testing.T) {
+	w := newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(2, wire.InProgress)
+	editAttempt(w.Delegation, func(a *record.Attempt) { a.Deadline = a.Started.Add(5 * time.Minute) })
+	w.Delegation.Spec.Cancel = true
+
+	if got := w.at(4 * time.Minute).advance().Delegation.Status.Phase; got != v1alpha1.PhaseSending {
+		t.Errorf("before the attempt's deadline the job is %s, want Sending", got)
+	}
+	if got := w.at(6 * time.Minute).advance().Delegation.Status.Phase; got != v1alpha1.PhaseUnknown {
+		t.Errorf("after the attempt's deadline the job is %s, want Unknown", got)
 	}
 }
