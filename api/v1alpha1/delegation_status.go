@@ -40,7 +40,7 @@ type DelegationStatus struct {
 	// +kubebuilder:validation:MaxItems=32
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 	// startTime is when the last attempt to send the message began, or when a lookup found the task if no attempt can
-	// have started it. It is set once the agent is known to have the message.
+	// have started it. Replays don't move it. It is set once the agent is known to have the message.
 	// +optional
 	StartTime *metav1.Time `json:"startTime,omitempty"`
 	// completionTime is when the Delegation finished.

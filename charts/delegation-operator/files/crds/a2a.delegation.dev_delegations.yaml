@@ -1485,7 +1485,7 @@ spec:
               startTime:
                 description: |-
                   startTime is when the last attempt to send the message began, or when a lookup found the task if no attempt can
-                  have started it. It is set once the agent is known to have the message.
+                  have started it. Replays don't move it. It is set once the agent is known to have the message.
                 format: date-time
                 type: string
               state:
