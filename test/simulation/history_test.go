@@ -233,6 +233,16 @@ func isFollowing(d *v1alpha1.Delegation, t *task) bool {
 	return !isEarlier && cmp.Or(d.Status.TaskID, t.id) == t.id
 }
 
+// isWrittenOff reports whether a user has forced a retry before a time, while neither a lookup nor deduplication could
+// lead the operator to the message's task. That user has accepted a second task.
+func (h *history) isWrittenOff(t *task, at time.Time) bool {
+	return !t.agent.deduplicates && slices.ContainsFunc(h.findSender(t.messageID).versions, func(v *version) bool {
+		isForced := strings.HasSuffix(v.by.command, "--force") && v.at.After(t.began()) && v.at.Before(at)
+		isListed := t.agent.lookup != v1alpha1.LookupNone && t.isVisibleAt(v.at)
+		return isForced && !isListed && v.delegation.Status.TaskID == ""
+	})
+}
+
 func isStopped(d *v1alpha1.Delegation) bool { return d.Spec.Cancel || d.DeletionTimestamp != nil }
 
 // hasEnded reports whether a Delegation is finished, and has nothing left to do about a deletion or a request.

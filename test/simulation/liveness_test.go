@@ -104,6 +104,7 @@ func (h *history) checkDelays(t *task) {
 		due = due.Add(time.Duration(own*len(namespaces)) * t.agent.timePerPoll())
 		switch d := j.unfinishedAt(due); {
 		case d == nil, !isFollowing(d, t), d.DeletionTimestamp != nil, t.isForgottenAt(due), due.After(h.end), t.stepAt(due) != s:
+		case d.Status.TaskID == "" && h.isWrittenOff(t, due):
 		case d.Status.State == s.state && (s.state.Terminal() || len(d.Status.Questions) > i/2):
 		case isUnstored(d) && s.at.Before(h.storeDownUntil.Add(recoversWithin)):
 		default:

@@ -96,7 +96,7 @@ func (h *history) checkRate(a *agent) {
 func (h *history) checkNewTask(t *task, earlier []*task) {
 	var running []*job
 	for _, other := range earlier {
-		if other.agent != t.agent {
+		if other.agent != t.agent || h.isWrittenOff(other, t.began()) {
 			continue
 		}
 		if other.messageID == t.messageID {
