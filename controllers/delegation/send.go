@@ -32,6 +32,7 @@ func (r *Reconciler) sendMessage(
 	ctx context.Context, rc *reconciliation, call outbox.Call, options agentclient.CallOptions,
 ) (*outbox.CallResult, error) {
 	result := r.newCallResult(rc)
+	result.EarlierFailed = call.EarlierFailed
 	result.Attempt = call.Attempt
 	result.Attempt.Started = result.Started.UTC()
 	result.Attempt.Deadline = result.Attempt.Started.Add(call.Timeout)

@@ -45,6 +45,8 @@ type CallResult struct {
 
 	// Attempt is the journal entry of a SendMessage call. It is set even if the journal write failed.
 	Attempt record.Attempt
+	// EarlierFailed is Call.EarlierFailed. The status no longer shows that once it reports this attempt as in doubt.
+	EarlierFailed bool
 	// Endpoint is the digest of the endpoint that was called.
 	Endpoint string
 	// Credentials is the version of the credentials that were used.

@@ -24,6 +24,7 @@ func (dec *decision) sendCall() Call {
 	return Call{
 		Operation:        wire.SendMessage,
 		Attempt:          dec.nextAttempt(),
+		EarlierFailed:    dec.record.HaveAttemptsFailed(dec.record.LatestAttempt()),
 		Retry:            dec.retry,
 		Resolution:       dec.status.Delivery.Resolution,
 		Envelope:         dec.envelope,

@@ -185,7 +185,7 @@ func (dec *decision) isNewOutcome(result *CallResult) bool {
 
 // followsAttemptInDoubt reports whether an attempt before the one in result may have arrived.
 func (dec *decision) followsAttemptInDoubt(result *CallResult) bool {
-	return !dec.record.HaveAttemptsFailed(result.Attempt.Number - 1)
+	return !result.EarlierFailed && !dec.record.HaveAttemptsFailed(result.Attempt.Number-1)
 }
 
 // applyFailure applies an unsuccessful SendMessage result to the draft. An outcome only proves something about its own

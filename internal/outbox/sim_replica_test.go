@@ -759,6 +759,7 @@ type simAttempt struct {
 	incarnation int
 	id          int
 	record.Attempt
+	earlierFailed bool
 	// retry is the one that the attempt belongs to, and decidedOn is the Delegation as the decision saw it.
 	retry     record.Retry
 	decidedOn *v1alpha1.Delegation
@@ -831,6 +832,7 @@ func (r *simReplica) send(sc *simScope, c Call, done func(*CallResult)) {
 	attempt.Started = s.time().UTC()
 	attempt.Deadline = attempt.Started.Add(c.Timeout)
 	a.Attempt = attempt
+	a.earlierFailed = c.EarlierFailed
 	r.desk(sc.id).isSending, r.desk(sc.id).sentBody = true, sc.body
 	d.Spec.MessageID, d.Spec.Attempted = record.MessageID(d), true
 	if len(d.Finalizers) == 0 {
@@ -928,7 +930,7 @@ func (a *simAttempt) end(result *wire.Result) {
 		done(nil)
 		return
 	}
-	done(&CallResult{Attempt: a.Attempt, Result: *result})
+	done(&CallResult{Attempt: a.Attempt, EarlierFailed: a.earlierFailed, Result: *result})
 }
 
 // transmit writes the message to the wire, unless the attempt's deadline is over. Nothing comes between this check and the write.

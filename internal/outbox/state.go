@@ -142,6 +142,8 @@ type Call struct {
 	// Attempt is the attempt to write to the journal before SendMessage. The caller first sets its Started to the
 	// current time, and its Deadline to Started plus Timeout.
 	Attempt record.Attempt
+	// EarlierFailed is true if no attempt before this one can have arrived. The caller copies it to the CallResult.
+	EarlierFailed bool
 	// Retry is written to the journal together with Attempt.
 	Retry record.Retry
 	// Resolution is written to the journal together with Attempt.

@@ -74,6 +74,14 @@ var drainScenarios = map[string]func(*world){
 		w.startReplica()
 	},
 
+	"a refusal counts although another manager has reported the attempt as in doubt": func(w *world) {
+		w.changeFaults(func(f *faults) { f.hasRivalManagers = true })
+		w.startManager()
+		a := w.setUp(onlyResponds)
+		a.stopGateway(http.StatusTooManyRequests, time.Minute, true)
+		a.submit(books, script{Name: "pay", Work: time.Minute})
+	},
+
 	"a leader that can't renew its Lease keeps working": func(w *world) {
 		leader, a := w.setUpLeader(onlyResponds)
 		a.submit(books, script{Name: "during", Work: 25 * time.Second})
