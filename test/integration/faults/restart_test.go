@@ -16,9 +16,8 @@ import (
 // A new process looks up each waiting message before it sends it. That costs one lookup, however many jobs wait.
 func TestRestartDelaysEachWaitingJobByOneLookup(t *testing.T) {
 	t.Parallel()
-	// A lookup that finds nothing reads the list twice, because a list that changes meanwhile loses entries.
-	// One more listing after the send looks for a duplicate.
-	const listsPerJob = 2 + 1
+	// One listing is the lookup, and one after the send looks for a duplicate.
+	const listsPerJob = 2
 	count := 20
 	if *full {
 		count = 1000

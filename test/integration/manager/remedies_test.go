@@ -47,7 +47,7 @@ func TestRemedies(t *testing.T) {
 			name:   "deadline",
 			reason: v1alpha1.ReasonUndelivered,
 			text:   "within 1s",
-			flags:  []string{"--reject-first-with=429:1:600"},
+			flags:  []string{"--reject-first-with=429:1:20"}, // the retry has to wait out this pause
 			spoil: func(s *harness.Space) {
 				s.AwaitReason("d", v1alpha1.ReasonAgentBusy)
 				s.Patch("d", `{"spec":{"deliveryDeadline":"1s"}}`)
