@@ -35,14 +35,15 @@ func TestRestartDelaysEachWaitingJobByOneLookup(t *testing.T) {
 			s.Create(job.Build())
 		}
 	}
-	// The agent has refused one half of the jobs. The other half arrives while no manager runs.
+	// The agent has refused only a few jobs, because each 429 pauses the calls. The others arrive while no manager runs.
+	const refusedJobs = 10
 	manager := s.StartManager()
-	create(0, count/2)
-	for n := range count / 2 {
+	create(0, refusedJobs)
+	for n := range refusedJobs {
 		s.AwaitAttempt(name(n))
 	}
 	manager.Stop()
-	create(count/2, count)
+	create(refusedJobs, count)
 	agent.Set(harness.Switches{})
 	before := agent.Ledger()
 
