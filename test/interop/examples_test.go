@@ -55,7 +55,10 @@ func startExample(t *testing.T, s *harness.Space, d deployment) *example {
 	if d.proxied {
 		upstream = harness.StartDedupProxy(t, agentURL, "--store=memory").URL
 	}
-	front := harness.StartRelay(t, upstream, nil, loseFirst()).URL
+	relay := harness.StartRelay(t, upstream, nil, loseFirst())
+	relay.ForwardDisconnects() // after a late 502, the operator would wait for all of attemptTimeout
+	front := relay.URL
+
 	env := []string{"OPENAI_BASE_URL=" + e.modelURL + "/v1", "OPENAI_API_KEY=none", "SHOP_URL=" + e.modelURL, "MASTRA_TELEMETRY_DISABLED=1"}
 	if !d.proxied { // a proxied agent names itself in its card, so the proxy has to rewrite the card
 		env = append(env, "PUBLIC_URL="+front)

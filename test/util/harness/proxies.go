@@ -74,7 +74,7 @@ type Relay struct {
 	// URL is the base URL. The card that it serves names the relay.
 	URL    string
 	t      testing.TB
-	proxy  http.Handler
+	proxy  *httputil.ReverseProxy
 	held   atomic.Pointer[HeldMessage]
 	toLose atomic.Int64
 	mu     sync.Mutex
@@ -94,6 +94,12 @@ func StartRelay(t testing.TB, agentURL string, onRequest func(), around ...Aroun
 	server.Start()
 	r.URL = server.URL
 	return r
+}
+
+// ForwardDisconnects makes the relay close the connection when the agent does, instead of responding with 502 like a
+// gateway. Call it before the first request.
+func (r *Relay) ForwardDisconnects() {
+	r.proxy.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
 }
 
 // ServeHTTP implements http.Handler.
