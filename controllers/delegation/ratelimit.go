@@ -15,7 +15,7 @@ import (
 // This file keeps a Delegation's calls within the agent's rate limit.
 //
 // The first call of a reconcile may have a long wait, so it is queued without a worker. Further calls block and go
-// first. If they ended the reconcile too, the ping before a message would be outdated each time the message's turn came.
+// first. If they ended the reconcile too, the ping before a message would be outdated whenever the message's turn came.
 
 // acquireRateToken takes the token for the first request of a call that has its slot. If the call has to wait, it
 // returns a *queuedError.

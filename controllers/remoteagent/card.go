@@ -37,7 +37,7 @@ func (r *Reconciler) resolveFromCard(
 		status.Endpoint = nil
 		status.Limitations = nil
 		problem := &record.Report{Reason: v1alpha1.ReasonWrongEndpoint, Message: err.Error()}
-		return checkResult{problem: problem, needsRetry: true}, nil
+		return checkResult{problem: problem, needsRetry: true}, nil //nolint:nilerr // the status reports it
 	}
 	status.Endpoint = &endpoint
 	status.Limitations = limitations(endpoint, status.Card, agent.Spec.Updates.Mode)

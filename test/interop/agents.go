@@ -67,7 +67,8 @@ func StartProxy(t testing.TB, agentURL string) string {
 func (a *Agent) Interface(binding string) v1alpha1.AgentInterface {
 	a.t.Helper()
 	ra := &v1alpha1.RemoteAgent{Spec: v1alpha1.RemoteAgentSpec{CardURL: a.URL}}
-	card, err := agentclient.FetchCard(a.t.Context(), agentclient.Network{}, ra, auth.Credentials{}, agentclient.CardOptions{})
+	var options agentclient.CardOptions
+	card, err := agentclient.FetchCard(a.t.Context(), agentclient.Network{}, ra, auth.Credentials{}, options)
 	if err != nil {
 		a.t.Fatal(err)
 	}

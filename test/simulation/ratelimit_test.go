@@ -26,7 +26,8 @@ var rateLimitScenarios = map[string]func(*world){
 
 		time.Sleep(4 * time.Minute)
 		allowed, throttled := a.listRequests()
-		w.expect(len(a.listStarted()) == 31 && len(throttled) == 0, "%d jobs began, %d requests were refused", len(a.listStarted()), len(throttled))
+		w.expect(len(a.listStarted()) == 31 && len(throttled) == 0,
+			"%d jobs began, %d requests were refused", len(a.listStarted()), len(throttled))
 		w.expect(len(allowed) <= 72, "32 messages took %d requests, want about two each", len(allowed))
 	},
 	"a task is polled rarely while its reply awaits the response": func(w *world) {

@@ -14,7 +14,7 @@ import (
 // Caller makes a series of requests for one namespace, and holds at most one token at a time. It acquires the token for
 // its first request with the priority of its work. Further requests go first, so that started work ends soon.
 //
-// A Caller isn't safe for concurrent use. Spend, Pause, Release and WithTimeout accept a nil Caller, which has no limit.
+// A Caller isn't safe for concurrent use. Spend, Pause, Release and WithTimeout treat a nil Caller as unlimited.
 type Caller struct {
 	limiter   *Limiter
 	namespace string
