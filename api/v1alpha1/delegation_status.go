@@ -168,6 +168,7 @@ type DeliveryStatus struct {
 	State DeliveryState `json:"state,omitempty"`
 	// waitsFor records what the Delegation is waiting for. The operator sets it only for waits that affect its next
 	// steps. To learn why a Delegation is waiting, read the reason and message of the Ready condition instead.
+	// This field is internal to the operator and may change in any release.
 	// +optional
 	WaitsFor WaitsFor `json:"waitsFor,omitempty"`
 	// firstAttemptTime is when the first attempt began.
@@ -184,6 +185,7 @@ type DeliveryStatus struct {
 	LastError DeliveryError `json:"lastError,omitzero"`
 	// repliesTo is the question that this reply is for. It is absent if the job's status hasn't shown a question with
 	// the digest in spec.continues.digest.
+	// This field is internal to the operator and may change in any release.
 	// +optional
 	RepliesTo QuestionPosition `json:"repliesTo,omitzero"`
 	// cancellation is the agent's response to the request to cancel the task.
@@ -201,16 +203,16 @@ type DeliveryStatus struct {
 	Resolution *ResolutionStatus `json:"resolution,omitempty"`
 }
 
-// WaitsFor is what a Delegation waits for.
-// +kubebuilder:validation:Enum=Turn;Place;Context;Delegation;Resumption;Agent;AgentSettings;Response;Acceptance;Progress;Poll;OverdueTask;Cancellation;Retry;Force
+// WaitsFor is what a Delegation waits for. The values are internal, so the schema does not list them.
+// +kubebuilder:validation:MaxLength=64
 type WaitsFor string
 
 // What a message waits for before the agent has accepted it.
 const (
-	// WaitsForTurn means that the agent's call limit, or the namespace's limit on large messages, has been reached.
-	WaitsForTurn WaitsFor = "Turn"
-	// WaitsForPlace means that the job is queued, under the RemoteAgent's maxActiveTasks or at the circuit breaker.
-	WaitsForPlace WaitsFor = "Place"
+	// WaitsForCallSlot means that the agent's call limit, or the namespace's limit on large messages, has been reached.
+	WaitsForCallSlot WaitsFor = "CallSlot"
+	// WaitsForAdmission means that the job is queued, under the RemoteAgent's maxActiveTasks or at the circuit breaker.
+	WaitsForAdmission WaitsFor = "Admission"
 	// WaitsForContext means that another task of the message's context is unfinished.
 	WaitsForContext WaitsFor = "Context"
 	// WaitsForDelegation means that another Delegation has to finish or to be sent first.
@@ -256,6 +258,7 @@ type DeliveryError struct {
 	Message string `json:"message,omitempty"`
 	// responseTime is when the agent or a gateway responded to the latest attempt with this error. It is set only if
 	// the error leaves the outcome of that attempt in doubt.
+	// This field is internal to the operator and may change in any release.
 	// +optional
 	ResponseTime *metav1.Time `json:"responseTime,omitempty"`
 }
@@ -410,6 +413,7 @@ type Question struct {
 	Digest string `json:"digest,omitempty"`
 	// fingerprint is what the operator compares with each poll, to tell whether the task asks a new question.
 	// Replies use digest instead.
+	// This field is internal to the operator and may change in any release.
 	// +optional
 	Fingerprint QuestionFingerprint `json:"fingerprint,omitzero"`
 	// repeated is true if the task was still asking the previous question 30 seconds after it had accepted the reply.
@@ -418,6 +422,7 @@ type Question struct {
 	Repeated bool `json:"repeated,omitempty"`
 	// numberUncertain is true if the operator may have missed earlier questions, and can't count them in the task's
 	// history. The question then gets a digest that no earlier question had.
+	// This field is internal to the operator and may change in any release.
 	// +optional
 	NumberUncertain bool `json:"numberUncertain,omitempty"`
 	// reply is the latest reply for which the operator has reserved the question.

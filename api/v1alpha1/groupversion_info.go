@@ -33,9 +33,9 @@ var schemeBuilder = runtime.NewSchemeBuilder(func(s *runtime.Scheme) error {
 
 // Names that other programs rely on.
 const (
-	// AttemptAnnotation holds the journal, a JSON record of the operator's actions that survives the loss of the
+	// JournalAnnotation holds the journal, a JSON record of the operator's actions that survives the loss of the
 	// status. It must not be edited.
-	AttemptAnnotation = "a2a.delegation.dev/attempt"
+	JournalAnnotation = "a2a.delegation.dev/journal"
 	// HintAnnotation relays a push notification from a replica to the leader. Each new value triggers one poll.
 	HintAnnotation = "a2a.delegation.dev/hint"
 	// TraceparentAnnotation is the W3C traceparent of a Delegation's spans. Its creator may set it.

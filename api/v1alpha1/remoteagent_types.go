@@ -253,15 +253,15 @@ type TaskLookup struct {
 	// +optional
 	// +kubebuilder:default=BestEffort
 	Mode LookupMode `json:"mode,omitempty"`
-	// settle is the consistency delay: the longest time that a new task may take to appear in ListTasks, measured from
+	// consistencyDelay is the longest time that a new task may take to appear in ListTasks, measured from
 	// the attempt's deadline. It is measured from an error response instead if that arrives within ten seconds, unless
 	// the operator would send the message again automatically.
 	// +optional
 	// +kubebuilder:default="60s"
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=64
-	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('0s')",message="settle must not be negative, in hours, minutes and seconds such as 1h30m"
-	Settle metav1.Duration `json:"settle,omitzero"`
+	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('0s')",message="consistencyDelay must not be negative, in hours, minutes and seconds such as 1h30m"
+	ConsistencyDelay metav1.Duration `json:"consistencyDelay,omitzero"`
 	// retention is how long the agent lists a task, counted from the attempt. After that a missing task proves nothing.
 	// +optional
 	// +kubebuilder:default="72h"

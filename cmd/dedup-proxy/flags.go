@@ -77,7 +77,8 @@ func (o *options) addFlags(f *flag.FlagSet) {
 	f.DurationVar(&o.Table.Retention, "retention", dedup.DefaultRetention, "how long the table remembers a message")
 	f.DurationVar(&o.Table.Lease, "lease", dedup.DefaultLease, "how long a crashed replica blocks its messages")
 	f.StringVar((*string)(&o.Lookup), "lookup", "best-effort", "what ListTasks proves: authoritative, best-effort or none")
-	f.DurationVar(&o.Settle, "settle", time.Minute, "longest time from sending a message until the agent lists its task")
+	f.DurationVar(&o.ConsistencyDelay, "consistency-delay", time.Minute,
+		"longest time from sending a message until the agent lists its task")
 
 	f.StringVar(&o.principal, "principal", "", "identifies senders: jwt, mtls, header, credential or anonymous; required")
 	f.StringVar(&o.issuer, "jwt-issuer", "", "jwt: issuer of the tokens")
@@ -103,8 +104,8 @@ func (o *options) validate() error {
 		return errors.New("--retention, --lease, --send-timeout, --connect-timeout and --drain-timeout must be positive")
 	case o.Table.Retention < o.Table.Lease:
 		return errors.New("--retention must not be shorter than --lease")
-	case o.Settle < 0:
-		return errors.New("--settle must not be negative")
+	case o.ConsistencyDelay < 0:
+		return errors.New("--consistency-delay must not be negative")
 	case min(o.MaxRequest, o.MaxResponse) <= 0:
 		return errors.New("--max-request-bytes and --max-response-bytes must be positive")
 	case !slices.Contains(lookups, o.Lookup):

@@ -50,7 +50,7 @@ func TestFlagErrorsNameTheFlag(t *testing.T) {
 		good + "--principal=anonymous --tls-cert=x":               "--tls-key",
 		good + "--principal=anonymous --retention=1s":             "--lease",
 		good + "--principal=anonymous --send-timeout=0s":          "--send-timeout",
-		good + "--principal=anonymous --settle=-1s":               "--settle",
+		good + "--principal=anonymous --consistency-delay=-1s":    "--consistency-delay",
 		good + "--principal=anonymous --max-request-bytes=0":      "--max-request-bytes",
 		good + "--principal=anonymous --lookup=maybe":             "authoritative",
 		good + "--principal=anonymous --trusted-proxies=10.0.0.1": "CIDR",

@@ -163,7 +163,7 @@ func TestLookupSearchesReplyInItsTask(t *testing.T) {
 				panic(http.ErrAbortHandler)
 			}
 		})
-		proxy := startProxy(t, a.url, "--lookup=authoritative", "--settle=20ms")
+		proxy := startProxy(t, a.url, "--lookup=authoritative", "--consistency-delay=20ms")
 		task := w.send(t, proxy, hello).task(t)
 		w.deliver(t, proxy, message("m-2", "yes", `"taskId":"`+task+`"`)).wantTask(t, task)
 		a.wantExecutions(t, 2)
@@ -180,7 +180,7 @@ func TestOnlyProvenAbsencePermitsSecondForward(t *testing.T) {
 	}{
 		{name: "authoritative"},
 		{name: "best effort", flags: "--lookup=best-effort", reason: unknown},
-		{name: "best effort before settle", flags: "--lookup=best-effort --settle=1h", reason: later},
+		{name: "best effort before the delay", flags: "--lookup=best-effort --consistency-delay=1h", reason: later},
 		{name: "no lookup", flags: "--lookup=none", reason: unknown},
 		{name: "listing unsupported", status: 501, reason: unknown},
 		{name: "listing forbidden", status: 403, reason: unknown},
@@ -197,7 +197,7 @@ func TestOnlyProvenAbsencePermitsSecondForward(t *testing.T) {
 					x.respond(test.status, test.listing)
 				}
 			})
-			proxy := startProxy(t, a.url, strings.Fields("--lookup=authoritative --settle=0s "+test.flags)...)
+			proxy := startProxy(t, a.url, strings.Fields("--lookup=authoritative --consistency-delay=0s "+test.flags)...)
 			if r := w.send(t, proxy, hello); r.body != "overloaded" {
 				t.Errorf("got %v, want the agent's response", r)
 			}
@@ -346,7 +346,7 @@ func TestLookupFindsTaskInContextWithUnusualID(t *testing.T) {
 				panic(http.ErrAbortHandler)
 			}
 		})
-		proxy := startProxy(t, a.url, "--lookup=authoritative", "--settle=0s")
+		proxy := startProxy(t, a.url, "--lookup=authoritative", "--consistency-delay=0s")
 		rpc.deliver(t, proxy, message("m-1", "hello", `"contextId":"`+id+`"`)).task(t)
 		a.wantExecutions(t, 1)
 	}
@@ -367,7 +367,7 @@ func TestUnusualResultIsRecorded(t *testing.T) {
 					t.Error("the agent got a replay")
 				}
 			})
-			proxy := startProxy(t, a.url, "--lookup=authoritative", "--settle=0s")
+			proxy := startProxy(t, a.url, "--lookup=authoritative", "--consistency-delay=0s")
 			for range 2 {
 				rest.send(t, proxy, hello).wantReason(t, "")
 			}
@@ -434,7 +434,7 @@ func TestLookupDoesNotChooseBetweenTasksWithSameMessageID(t *testing.T) {
 		}
 	})
 	proxy := startProxy(t, a.url, "--principal=header", "--principal-header=X-User", "--trusted-proxies=127.0.0.0/8",
-		"--lookup=authoritative", "--settle=0s")
+		"--lookup=authoritative", "--consistency-delay=0s")
 	rpc.send(t, proxy, hello, "X-User", "alice").task(t)
 	for _, reason := range []string{"MESSAGE_IN_PROGRESS", "MESSAGE_OUTCOME_UNKNOWN"} {
 		rpc.send(t, proxy, hello, "X-User", "bob").wantReason(t, reason)

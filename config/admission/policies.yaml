@@ -61,7 +61,7 @@ spec:
       && !(k in ['a2a.delegation.dev/hint', 'a2a.delegation.dev/notified', 'a2a.delegation.dev/traceparent'])
       && !(k == 'a2a.delegation.dev/scheduled-time' && variables.extraRunOf != '')
       && variables.metadata.annotations[?k] != variables.oldMetadata.?annotations[?k]).map(k, 'the annotation ' + k)
-      + ['a2a.delegation.dev/attempt'].filter(k, variables.oldMetadata.?annotations[?k].hasValue()
+      + ['a2a.delegation.dev/journal'].filter(k, variables.oldMetadata.?annotations[?k].hasValue()
       && !variables.metadata.?annotations[?k].hasValue()).map(k, 'the annotation ' + k)
       + variables.metadata.?labels.orValue({}).filter(k, k.startsWith('a2a.delegation.dev/')
       && k != 'a2a.delegation.dev/example' && !(k == 'a2a.delegation.dev/schedule' && variables.extraRunOf != '')
@@ -264,7 +264,7 @@ spec:
   # The operator's annotations that are new or have changed.
   - name: annotations
     expression: >-
-      ['attempt', 'hint', 'traceparent', 'scheduled-time'].map(name, 'a2a.delegation.dev/' + name).filter(k,
+      ['journal', 'hint', 'traceparent', 'scheduled-time'].map(name, 'a2a.delegation.dev/' + name).filter(k,
       variables.metadata.?annotations[?k].hasValue()
       && variables.metadata.?annotations[?k] != variables.old.?annotations[?k])
   # Argo CD and Flux create a deleted object again. Argo CD doesn't do that for a hook.
@@ -354,10 +354,10 @@ spec:
   # The operator's own journal must never be refused.
   - expression: >-
       variables.annotations.all(k,
-      size(bytes(string(variables.metadata.annotations[k]))) <= (k == 'a2a.delegation.dev/attempt' ? 16384 : 512))
+      size(bytes(string(variables.metadata.annotations[k]))) <= (k == 'a2a.delegation.dev/journal' ? 16384 : 512))
       || authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
     message: >-
-      an annotation of the operator is too long: a2a.delegation.dev/attempt may have 16 KiB,
+      an annotation of the operator is too long: a2a.delegation.dev/journal may have 16 KiB,
       and hint, traceparent and scheduled-time 512 bytes each
 ---
 # Source: delegation-operator/templates/admission/sources.yaml

@@ -59,7 +59,7 @@ func admissionJob(d *v1alpha1.Delegation) admission.Job {
 // mayBeQueued reports whether a Delegation belongs in the admission queue that is rebuilt at startup.
 func mayBeQueued(d *v1alpha1.Delegation) bool {
 	newJob := d.Status.Phase == "" && d.Spec.Continues == nil
-	return newJob || d.Status.Delivery.WaitsFor == v1alpha1.WaitsForPlace
+	return newJob || d.Status.Delivery.WaitsFor == v1alpha1.WaitsForAdmission
 }
 
 // observeActivity records whether d counts against its agent's maxActiveTasks.

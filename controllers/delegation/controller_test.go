@@ -216,7 +216,7 @@ func TestMessagesAreNotSent(t *testing.T) {
 			if err != nil || result.RequeueAfter > s.again || result.RequeueAfter < s.again*9/10 {
 				t.Errorf("the next reconcile is after %s, error %v; want %s", result.RequeueAfter, err, s.again)
 			}
-			n, journal := len(agent.received("SendMessage")), c.Read(d).Annotations[v1alpha1.AttemptAnnotation]
+			n, journal := len(agent.received("SendMessage")), c.Read(d).Annotations[v1alpha1.JournalAnnotation]
 			if n != 0 || journal != "" {
 				t.Errorf("%d messages were sent, and the journal has %q", n, journal)
 			}
@@ -473,7 +473,7 @@ func TestCallsOfAnEarlierRetryAreForgotten(t *testing.T) {
 	if m.forgetEarlierRetry(d); len(m.calls) != 1 {
 		t.Error("the lookup was forgotten without a retry")
 	}
-	d.Annotations[v1alpha1.AttemptAnnotation] = fixtures.RetryJournal
+	d.Annotations[v1alpha1.JournalAnnotation] = fixtures.RetryJournal
 	if m.forgetEarlierRetry(d); len(m.calls) != 0 {
 		t.Error("the lookup of the earlier messageId would count for the retry")
 	}

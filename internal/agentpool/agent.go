@@ -191,7 +191,7 @@ func profileOf(ra *v1alpha1.RemoteAgent) wire.Profile {
 	lookup := ra.Spec.Contract.TaskLookup
 	profile := wire.Profile{
 		Lookup:               lookup.Mode,
-		ConsistencyDelay:     lookup.Settle.Duration,
+		ConsistencyDelay:     lookup.ConsistencyDelay.Duration,
 		LookupRetention:      lookup.Retention.Duration,
 		AttemptTimeout:       ra.Spec.Delivery.AttemptTimeout.Duration,
 		MaxActiveTasks:       ra.Spec.Delivery.MaxActiveTasks,

@@ -38,7 +38,7 @@ type Lookup string
 const (
 	LookupNone          Lookup = "none"          // the proxy doesn't ask the agent
 	LookupBestEffort    Lookup = "best-effort"   // a missing task proves nothing
-	LookupAuthoritative Lookup = "authoritative" // a task that is missing after Config.Settle doesn't exist
+	LookupAuthoritative Lookup = "authoritative" // a task that is missing after Config.ConsistencyDelay doesn't exist
 )
 
 // Config configures a Proxy. It has no defaults.
@@ -51,14 +51,14 @@ type Config struct {
 	Principal func(*http.Request) (string, error)
 
 	// The flags of cmd/dedup-proxy describe the other fields. URLs don't end with a slash.
-	Upstream, PublicURL     *url.URL
-	AgentURLs               []*url.URL
-	RESTPaths               []string
-	Lookup                  Lookup
-	Settle, SendTimeout     time.Duration
-	MaxRequest, MaxResponse int64
-	TrustedProxies          []netip.Prefix
-	PrincipalHeader         string
+	Upstream, PublicURL           *url.URL
+	AgentURLs                     []*url.URL
+	RESTPaths                     []string
+	Lookup                        Lookup
+	ConsistencyDelay, SendTimeout time.Duration
+	MaxRequest, MaxResponse       int64
+	TrustedProxies                []netip.Prefix
+	PrincipalHeader               string
 }
 
 // IsTrusted reports whether a request comes from one of the TrustedProxies.

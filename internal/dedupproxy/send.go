@@ -274,8 +274,9 @@ func (c *call) retryBind(ctx context.Context, outcome dedup.Outcome) {
 
 // recoverAbandoned handles a message whose earlier copy ended with an open outcome.
 //
-// An authoritative lookup permits a second forward, but only Settle after this call took the row: the previous holder
-// could forward until then. The call keeps the row while it waits, so that no other replica forwards in between.
+// An authoritative lookup permits a second forward, but only ConsistencyDelay after this call took the row: the
+// previous holder could forward until then. The call keeps the row while it waits, so that no other replica forwards
+// in between.
 func (c *call) recoverAbandoned(ctx context.Context) (*response, error) {
 	start := time.Now()
 	cached, _ := c.openSince.Get(c.key)
@@ -302,14 +303,14 @@ func (c *call) recoverAbandoned(ctx context.Context) (*response, error) {
 			return nil, c.leaveOpen(errOutcomeUnknown, found)
 		case found.Outcome != wire.Absent:
 			return nil, c.leaveOpen(errInProgress, found)
-		case provesAbsence && now.Sub(start) >= c.Settle:
+		case provesAbsence && now.Sub(start) >= c.ConsistencyDelay:
 			c.log().Info("The agent doesn't have the message; forwarding it again")
 			c.metrics.recoveries.WithLabelValues("absent").Inc()
 			return c.forward(ctx)
-		case !provesAbsence && now.Sub(openSince) >= c.Settle:
+		case !provesAbsence && now.Sub(openSince) >= c.ConsistencyDelay:
 			return nil, c.leaveOpen(errOutcomeUnknown, found)
 		}
-		pause := min(waitBackoff.AfterFailures(lookups), c.Settle-time.Since(start))
+		pause := min(waitBackoff.AfterFailures(lookups), c.ConsistencyDelay-time.Since(start))
 		if c.Lookup != LookupAuthoritative || !c.sleep(pause) {
 			return nil, c.leaveOpen(errInProgress, found)
 		}

@@ -1117,7 +1117,7 @@ func deletedReply() *world {
 }
 
 func withJournal(w *world, journal string) *world {
-	w.Delegation.Annotations[v1alpha1.AttemptAnnotation] = journal
+	w.Delegation.Annotations[v1alpha1.JournalAnnotation] = journal
 	w.write()
 	return w.deleted(0)
 }

@@ -383,10 +383,10 @@ func recoveryRows() []row {
 	moved := ambiguous(newWorld().lookup(v1alpha1.LookupAuthoritative)).at(2*time.Minute).result(wire.ListTasks, wire.Absent)
 	moved.Agent.Endpoint = "endpoint-2"
 	lost := newWorld().recorded(1, wire.Ambiguous)
-	delete(lost.Delegation.Annotations, v1alpha1.AttemptAnnotation)
+	delete(lost.Delegation.Annotations, v1alpha1.JournalAnnotation)
 	lost.at(2*time.Minute).result(wire.ListTasks, wire.Absent)
 	unreadable := newWorld()
-	unreadable.Delegation.Annotations = map[string]string{v1alpha1.AttemptAnnotation: "{"}
+	unreadable.Delegation.Annotations = map[string]string{v1alpha1.JournalAnnotation: "{"}
 	unknown := func() *world { return newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous) }
 	return []row{
 		{
@@ -624,7 +624,7 @@ func recoveryRows() []row {
 }
 
 func spoiled(w *world) *world {
-	w.Delegation.Annotations = map[string]string{v1alpha1.AttemptAnnotation: "{"}
+	w.Delegation.Annotations = map[string]string{v1alpha1.JournalAnnotation: "{"}
 	return w
 }
 

@@ -55,12 +55,12 @@ func (dec jobDecision) requireAdmissionBeforeLookup() Step {
 		return nil
 	}
 
-	if dec.BreakerOpen && dec.waitsFor(v1alpha1.WaitsForPlace) {
+	if dec.BreakerOpen && dec.waitsFor(v1alpha1.WaitsForAdmission) {
 		return dec.requireClosedBreaker()
 	}
 
 	step := dec.requireAdmission()
-	if step == nil || dec.Admission == AdmissionUnknown || dec.waitsFor(v1alpha1.WaitsForPlace) {
+	if step == nil || dec.Admission == AdmissionUnknown || dec.waitsFor(v1alpha1.WaitsForAdmission) {
 		return step
 	}
 
@@ -96,7 +96,7 @@ func (dec jobDecision) requireStopPauseElapsed() Step {
 
 // wasQueued reports whether the job has been waiting for something that stopping another job can free.
 func (dec jobDecision) wasQueued() bool {
-	return dec.WaitedForSlot || dec.waitsFor(v1alpha1.WaitsForPlace) || dec.waitsFor(v1alpha1.WaitsForContext)
+	return dec.WaitedForSlot || dec.waitsFor(v1alpha1.WaitsForAdmission) || dec.waitsFor(v1alpha1.WaitsForContext)
 }
 
 // IsActive reports whether a Delegation counts against the RemoteAgent's maxActiveTasks: it may have a running task,
@@ -122,7 +122,7 @@ func IsActive(summary *record.Summary) bool {
 		if rec.Status.Attempts < rec.LatestAttempt() {
 			return true // the status predates the attempt
 		}
-		queuedForResend := rec.Status.Delivery.WaitsFor == v1alpha1.WaitsForPlace
+		queuedForResend := rec.Status.Delivery.WaitsFor == v1alpha1.WaitsForAdmission
 		return !queuedForResend && !isStalledOnItsOwn(&rec.Status)
 	default:
 		return false
@@ -152,7 +152,7 @@ func KeepsAdmission(summary *record.Summary) bool {
 	}
 
 	switch rec.Status.Delivery.WaitsFor {
-	case v1alpha1.WaitsForTurn, v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings:
+	case v1alpha1.WaitsForCallSlot, v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings:
 		return rec.AttemptsInRetry() < maxAttemptsPerAdmission
 	default:
 		return false

@@ -110,8 +110,8 @@ func isAsReady(other, job *record.Record) bool {
 	}
 
 	switch other.Status.Delivery.WaitsFor {
-	case v1alpha1.WaitsForContext, v1alpha1.WaitsForTurn, v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings,
-		v1alpha1.WaitsForPlace, v1alpha1.WaitsForResumption, v1alpha1.WaitsForRetry:
+	case v1alpha1.WaitsForContext, v1alpha1.WaitsForCallSlot, v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings,
+		v1alpha1.WaitsForAdmission, v1alpha1.WaitsForResumption, v1alpha1.WaitsForRetry:
 		return true
 	case v1alpha1.WaitsForDelegation:
 		// If it only depends on the job's own targets, they have finished, and its status hasn't caught up yet.

@@ -159,7 +159,7 @@ func (dec *decision) planHoldOrEnd(problem *record.Report) Step {
 	if problem.Transient && !isNew {
 		// Leave the status alone. Otherwise each edit of the RemoteAgent would clear Stalled, and cause a write to
 		// every job that is waiting for this agent.
-		wait.Queued = dec.waitsFor(v1alpha1.WaitsForPlace)
+		wait.Queued = dec.waitsFor(v1alpha1.WaitsForAdmission)
 		return wait
 	}
 

@@ -193,7 +193,7 @@ func TestTenantRivals(t *testing.T) {
 		w.Related.SameMessage = []*v1alpha1.Delegation{other}
 		return w
 	}
-	journals := func(d *v1alpha1.Delegation) { d.Annotations = map[string]string{v1alpha1.AttemptAnnotation: "forged"} }
+	journals := func(d *v1alpha1.Delegation) { d.Annotations = map[string]string{v1alpha1.JournalAnnotation: "forged"} }
 	neighbour := func(d *v1alpha1.Delegation) { d.Namespace, d.Spec = "tenant", tenant("m-1", "").Delegation.Spec }
 	for _, r := range []row{
 		{name: "a tenant's message is sent even if another namespace uses its ids", world: against(tenant("m-1", "c-1"), nil),

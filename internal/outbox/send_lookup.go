@@ -59,7 +59,7 @@ func (dec *decision) isBlockedByUnreadableTask(call Call, result *CallResult) bo
 func (dec *decision) requireFreshLookups() Step {
 	// While a message without attempts was blocked, another Delegation may have used its messageId. Waiting for a call
 	// slot doesn't count as blocked, because more lookups would only make that queue longer.
-	wasBlocked := dec.status.Phase != "" && !dec.waitsFor(v1alpha1.WaitsForTurn)
+	wasBlocked := dec.status.Phase != "" && !dec.waitsFor(v1alpha1.WaitsForCallSlot)
 	idMayBeTaken := wasBlocked && dec.record.Delivery == record.Fresh && !dec.hasIDFromUID()
 
 	return dec.planEachCall(dec.neededLookups(), func(result *CallResult) time.Time {

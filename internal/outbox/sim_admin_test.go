@@ -209,6 +209,6 @@ func (s *sim) replace(id int, d *v1alpha1.Delegation, b simBackup) {
 	o.status = nil
 	s.server.put(id, d)
 	if d != nil && s.telling {
-		s.tell("admin", d.Name, "has the UID %s, %s, journal %s", d.UID, tellStatus(d), d.Annotations[v1alpha1.AttemptAnnotation])
+		s.tell("admin", d.Name, "has the UID %s, %s, journal %s", d.UID, tellStatus(d), d.Annotations[v1alpha1.JournalAnnotation])
 	}
 }

@@ -27,12 +27,12 @@ const (
 
 // simAgentPlan is what the RemoteAgent's owner promised, and what the agent does.
 type simAgentPlan struct {
-	promisesDeduplication bool
-	retention             time.Duration
-	lookup                v1alpha1.LookupMode
-	settle, timeout       time.Duration
-	lookupRetention       time.Duration
-	namesContexts         bool
+	promisesDeduplication     bool
+	retention                 time.Duration
+	lookup                    v1alpha1.LookupMode
+	consistencyDelay, timeout time.Duration
+	lookupRetention           time.Duration
+	namesContexts             bool
 
 	deduplicates bool
 	// liar breaks a promise: it makes a second task of a message, or does not show one.
@@ -92,7 +92,7 @@ func (p *simAgentPlan) contract(view simView) Agent {
 			Endpoint:          "endpoint-" + strconv.Itoa(view.endpoint),
 			Credentials:       "secret-" + strconv.Itoa(view.credentials),
 			Lookup:            p.lookup,
-			ConsistencyDelay:  p.settle,
+			ConsistencyDelay:  p.consistencyDelay,
 			LookupRetention:   p.lookupRetention,
 			AttemptTimeout:    p.timeout,
 			ChoosesContextIDs: p.namesContexts,

@@ -839,7 +839,7 @@ func (r *simReplica) send(sc *simScope, c Call, done func(*CallResult)) {
 		d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 	}
 	mustWriteJournal(d, record.Journal{Attempt: &attempt, Retry: c.Retry, Resolution: c.Resolution})
-	a.journal = d.Annotations[v1alpha1.AttemptAnnotation]
+	a.journal = d.Annotations[v1alpha1.JournalAnnotation]
 	s.facts[a.id].attempts = append(s.facts[a.id].attempts, a)
 	s.hooks.tamper(a)
 	w := &simWrite{

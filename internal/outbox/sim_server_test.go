@@ -257,6 +257,6 @@ func (a *simServer) request(w *simWrite, done func(*v1alpha1.Delegation, error))
 // holdsAttempt reports whether a text was in the journal of an object at any time.
 func (a *simServer) holdsAttempt(id int, text string) bool {
 	return slices.ContainsFunc(a.objects[id].versions, func(v simVersion) bool {
-		return v.d != nil && v.d.Annotations[v1alpha1.AttemptAnnotation] == text
+		return v.d != nil && v.d.Annotations[v1alpha1.JournalAnnotation] == text
 	})
 }

@@ -346,7 +346,7 @@ func (s *sim) dropJournal(id int, d *v1alpha1.Delegation) {
 		}
 	}
 	s.facts[id].hasLostJournal = true
-	delete(d.Annotations, v1alpha1.AttemptAnnotation)
+	delete(d.Annotations, v1alpha1.JournalAnnotation)
 }
 
 // setSource changes the object that a part takes its content from; 0 removes it.

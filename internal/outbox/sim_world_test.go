@@ -242,7 +242,7 @@ func (s *sim) drawPlan() simPlan {
 // drawAgent draws one of the kinds of contract, and an agent that keeps it or does not.
 func (s *sim) drawAgent() simAgentPlan {
 	p := simAgentPlan{
-		timeout: pick(s.simDice, 5*time.Second, 30*time.Second), settle: pick(s.simDice, 10*time.Second, time.Minute),
+		timeout: pick(s.simDice, 5*time.Second, 30*time.Second), consistencyDelay: pick(s.simDice, 10*time.Second, time.Minute),
 		retention: pick(s.simDice, 2*time.Minute, 10*time.Minute, 72*time.Hour),
 		history:   !s.chance(15), stamps: !s.chance(10), namesContexts: s.chance(10),
 		takesAnything: s.chance(30), stampsResponses: s.chance(20), namesQuestions: s.chance(50), repeats: pick(s.simDice, 0, 0, 50),
@@ -262,7 +262,7 @@ func (s *sim) drawAgent() simAgentPlan {
 		p.lookup, p.history, p.lag, p.directs, p.keeps = v1alpha1.LookupAuthoritative, true, lag, 0, true
 		p.listing = pick(s.simDice, listComplete, listLagging)
 	}
-	p.lag = s.between(time.Millisecond, p.settle)
+	p.lag = s.between(time.Millisecond, p.consistencyDelay)
 	switch kind := s.IntN(100); {
 	case kind < 40:
 		p.promisesDeduplication, p.deduplicates = true, true
@@ -279,7 +279,7 @@ func (s *sim) drawAgent() simAgentPlan {
 		p.promisesDeduplication, p.liar = true, true
 	default:
 		p.liar = true
-		authority(4 * p.settle)
+		authority(4 * p.consistencyDelay)
 		p.listing = listLagging
 	}
 	return p

@@ -19,8 +19,8 @@ import (
 // usualWaits maps a reason to the default for status.delivery.waitsFor, which a report can override. Reasons are meant
 // for users, so later decisions read only waitsFor. A reason needs an entry here if a decision depends on it.
 var usualWaits = map[v1alpha1.Reason]v1alpha1.WaitsFor{
-	v1alpha1.ReasonQueued:                 v1alpha1.WaitsForPlace,
-	v1alpha1.ReasonAgentFailing:           v1alpha1.WaitsForPlace,
+	v1alpha1.ReasonQueued:                 v1alpha1.WaitsForAdmission,
+	v1alpha1.ReasonAgentFailing:           v1alpha1.WaitsForAdmission,
 	v1alpha1.ReasonWaitingForContext:      v1alpha1.WaitsForContext,
 	v1alpha1.ReasonWaitingForDelegation:   v1alpha1.WaitsForDelegation,
 	v1alpha1.ReasonSuspended:              v1alpha1.WaitsForResumption,

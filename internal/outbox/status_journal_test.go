@@ -159,7 +159,7 @@ func reachesTask(w *world) bool {
 
 func TestRecoveryFollowsTheJournal(t *testing.T) {
 	dropped := func(w *world) *world {
-		delete(w.Delegation.Annotations, v1alpha1.AttemptAnnotation)
+		delete(w.Delegation.Annotations, v1alpha1.JournalAnnotation)
 		return w
 	}
 	old := newWorld().deduplicating().recorded(1, wire.Ambiguous)

@@ -121,7 +121,7 @@ var (
 	textCallLimit = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
 		"the message waits for its turn, because RemoteAgent {agent} is at its spec.delivery.maxInFlight or its rate "+
 			"limit, or this namespace has too many or too large messages in flight",
-	).waitingFor(v1alpha1.WaitsForTurn)
+	).waitingFor(v1alpha1.WaitsForCallSlot)
 
 	textQueued = newText(v1alpha1.ReasonQueued, v1alpha1.PhasePending,
 		"the job is queued, because RemoteAgent {agent} has as many running tasks as its spec.delivery.maxActiveTasks allows")
@@ -383,7 +383,7 @@ var (
 
 	textJournalBroken = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"{error}. Restore it. Or remove it, and the message is looked up: "+
-			"kubectl annotate delegation -n {namespace} {name} "+v1alpha1.AttemptAnnotation+"-")
+			"kubectl annotate delegation -n {namespace} {name} "+v1alpha1.JournalAnnotation+"-")
 
 	textJournalForged = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"the journal names task {task}, which doesn't belong to the Delegation that spec.continues leads to. "+

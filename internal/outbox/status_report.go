@@ -82,7 +82,7 @@ func (dec *decision) planLongWait(step Step) Step {
 
 	report := dec.explain(textCallLimit)
 	if wasHeld {
-		report.WaitsFor = v1alpha1.WaitsForAgent // with WaitsForTurn, requireFreshLookups would trust the old lookups
+		report.WaitsFor = v1alpha1.WaitsForAgent // with WaitsForCallSlot, requireFreshLookups would trust the old lookups
 	}
 	return dec.planNotSent(report, step)
 }

@@ -177,7 +177,7 @@ func SetJournal(d *v1alpha1.Delegation, journal Journal) error {
 		return fmt.Errorf("journal of %s/%s: %w", d.Namespace, d.Name, err)
 	}
 
-	metav1.SetMetaDataAnnotation(&d.ObjectMeta, v1alpha1.AttemptAnnotation, string(text))
+	metav1.SetMetaDataAnnotation(&d.ObjectMeta, v1alpha1.JournalAnnotation, string(text))
 	return nil
 }
 
@@ -219,17 +219,17 @@ func (a *Attempt) matches(other *Attempt) bool {
 // parseJournal returns the journal of d, or the zero Journal if it has none. After an error, the caller must assume
 // that the message may have been sent.
 func parseJournal(d *v1alpha1.Delegation) (Journal, error) {
-	text, ok := d.Annotations[v1alpha1.AttemptAnnotation]
+	text, ok := d.Annotations[v1alpha1.JournalAnnotation]
 	if !ok {
 		return Journal{}, nil
 	}
 
 	var parsed journalJSON
 	if err := json.Unmarshal([]byte(text), &parsed); err != nil {
-		return Journal{}, fmt.Errorf("annotation %s: %w", v1alpha1.AttemptAnnotation, err)
+		return Journal{}, fmt.Errorf("annotation %s: %w", v1alpha1.JournalAnnotation, err)
 	}
 	if err := parsed.validate(d); err != nil {
-		return Journal{}, fmt.Errorf("annotation %s: %w", v1alpha1.AttemptAnnotation, err)
+		return Journal{}, fmt.Errorf("annotation %s: %w", v1alpha1.JournalAnnotation, err)
 	}
 
 	return Journal{

@@ -35,7 +35,7 @@ const fullJournal = `{"number":2,"holder":"manager-1_a",` +
 func journal(text string) *v1alpha1.Delegation {
 	return &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{
 		Namespace: "books", Name: "reconcile", ResourceVersion: "7",
-		Annotations: map[string]string{v1alpha1.AttemptAnnotation: text},
+		Annotations: map[string]string{v1alpha1.JournalAnnotation: text},
 	}}
 }
 
@@ -54,14 +54,14 @@ func TestWriteJournal(t *testing.T) {
 		name         string
 		before, want map[string]string
 	}{
-		{"a Delegation without annotations gets the journal", nil, map[string]string{v1alpha1.AttemptAnnotation: fullJournal}},
+		{"a Delegation without annotations gets the journal", nil, map[string]string{v1alpha1.JournalAnnotation: fullJournal}},
 		{
 			"other annotations stay",
 			map[string]string{"team": "books"},
-			map[string]string{"team": "books", v1alpha1.AttemptAnnotation: fullJournal},
+			map[string]string{"team": "books", v1alpha1.JournalAnnotation: fullJournal},
 		},
-		{"the journal of the earlier attempt is replaced", map[string]string{v1alpha1.AttemptAnnotation: "{}"},
-			map[string]string{v1alpha1.AttemptAnnotation: fullJournal}},
+		{"the journal of the earlier attempt is replaced", map[string]string{v1alpha1.JournalAnnotation: "{}"},
+			map[string]string{v1alpha1.JournalAnnotation: fullJournal}},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -85,7 +85,7 @@ func TestWriteJournalFails(t *testing.T) {
 	if err := SetJournal(d, Journal{Attempt: &a}); !errors.As(err, &want) {
 		t.Errorf("error %v, want a %T", err, want)
 	}
-	if d.Annotations[v1alpha1.AttemptAnnotation] != fullJournal {
+	if d.Annotations[v1alpha1.JournalAnnotation] != fullJournal {
 		t.Error("the journal was changed")
 	}
 }
@@ -128,7 +128,7 @@ func TestJournalOfARetry(t *testing.T) {
 		if err := SetJournal(d, want); err != nil {
 			t.Fatal(err)
 		}
-		if got := d.Annotations[v1alpha1.AttemptAnnotation]; got != text {
+		if got := d.Annotations[v1alpha1.JournalAnnotation]; got != text {
 			t.Errorf("the journal is %s, want %s", got, text)
 		}
 		if got, err := parseJournal(d); err != nil || !reflect.DeepEqual(got, want) {

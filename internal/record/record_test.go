@@ -66,7 +66,7 @@ func TestReadNamesTheState(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			d := &v1alpha1.Delegation{Spec: c.spec, Status: c.status}
 			if c.journal != none {
-				d.Annotations = map[string]string{v1alpha1.AttemptAnnotation: c.journal}
+				d.Annotations = map[string]string{v1alpha1.JournalAnnotation: c.journal}
 			}
 			if r := Read(d); r.Lifecycle != c.lifecycle || r.Delivery != c.delivery {
 				t.Errorf("the state is %s and %s; want %s and %s", r.Lifecycle, r.Delivery, c.lifecycle, c.delivery)

@@ -124,7 +124,7 @@ func TestGaugesCountFromTheStartOfARetry(t *testing.T) {
 	between := delegationTo("finance", v1alpha1.PhasePending, "Retrying", 10)
 	retrying := delegationTo("finance", v1alpha1.PhasePending, "Retrying", 20)
 	between.Status.TaskID, retrying.Status.Delivery.Retry = "t-1", 1
-	retrying.Annotations = map[string]string{v1alpha1.AttemptAnnotation: `{"retry":{"number":1,"started":"1970-01-01T00:10:00Z"}}`}
+	retrying.Annotations = map[string]string{v1alpha1.JournalAnnotation: `{"retry":{"number":1,"started":"1970-01-01T00:10:00Z"}}`}
 	c := newCollector(t)
 	c.delegations = []toolscache.Store{newStore(t, between, retrying)}
 	page := scrape(c)

@@ -90,7 +90,7 @@ func summarize(object any) {
 		// The journal shows whether a failed job waits for a retry.
 		annotations := o.Annotations
 		maps.DeleteFunc(annotations, func(key, _ string) bool {
-			return key != v1alpha1.AttemptAnnotation || !o.Status.Phase.Retryable()
+			return key != v1alpha1.JournalAnnotation || !o.Status.Phase.Retryable()
 		})
 		o.Annotations = maps.Collect(maps.All(annotations)) // a map keeps the memory of deleted entries
 		o.Spec.Message, o.Spec.AcceptedOutputModes = textMessage(findTitle(o)), nil

@@ -60,7 +60,7 @@ func Start(t testing.TB, kind Kind) *Agent {
 func StartProxy(t testing.TB, agentURL string) string {
 	t.Helper()
 	store := "--store=sqlite:" + filepath.Join(t.TempDir(), "dedup.db")
-	return harness.StartDedupProxy(t, agentURL, store, "--settle=1s").URL
+	return harness.StartDedupProxy(t, agentURL, store, "--consistency-delay=1s").URL
 }
 
 // Interface returns the interface with a protocol binding from the agent's card.

@@ -224,7 +224,7 @@ func (j *job) listAttempts() (attempts []*version) {
 
 // readAttempt returns the number of the attempt in the journal; zero if there is none.
 func readAttempt(d *v1alpha1.Delegation) int64 {
-	return gjson.Get(d.Annotations[v1alpha1.AttemptAnnotation], "number").Int()
+	return gjson.Get(d.Annotations[v1alpha1.JournalAnnotation], "number").Int()
 }
 
 // isFollowing reports whether a task belongs to the Delegation's latest retry. The Delegation may not know it yet.

@@ -263,7 +263,7 @@ func (p *process) RoundTrip(r *http.Request) (*http.Response, error) {
 func (w *world) drawJournalLoss(r apiRequest) (lost loss) {
 	w.changeFaults(func(f *faults) {
 		if f.losesJournalResponses > 0 && !r.isStatus &&
-			gjson.GetBytes(r.body, "metadata.annotations").Get(gjson.Escape(v1alpha1.AttemptAnnotation)).Exists() {
+			gjson.GetBytes(r.body, "metadata.annotations").Get(gjson.Escape(v1alpha1.JournalAnnotation)).Exists() {
 			f.losesJournalResponses, lost = f.losesJournalResponses-1, responseLost
 		}
 	})

@@ -511,6 +511,19 @@ spec:
                       taskLookup specifies whether the operator may search the agent's tasks (ListTasks) after a lost response, and how
                       reliable that search is. It requires A2A 1.x, and tasks that include their history.
                     properties:
+                      consistencyDelay:
+                        default: 60s
+                        description: |-
+                          consistencyDelay is the longest time that a new task may take to appear in ListTasks, measured from
+                          the attempt's deadline. It is measured from an error response instead if that arrives within ten seconds, unless
+                          the operator would send the message again automatically.
+                        maxLength: 64
+                        type: string
+                        x-kubernetes-validations:
+                        - message: consistencyDelay must not be negative, in hours,
+                            minutes and seconds such as 1h30m
+                          rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
+                            && duration(self) >= duration('0s')
                       mode:
                         default: BestEffort
                         description: |-
@@ -534,19 +547,6 @@ spec:
                             and seconds such as 1h30m
                           rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                             && duration(self) >= duration('1s')
-                      settle:
-                        default: 60s
-                        description: |-
-                          settle is the consistency delay: the longest time that a new task may take to appear in ListTasks, measured from
-                          the attempt's deadline. It is measured from an error response instead if that arrives within ten seconds, unless
-                          the operator would send the message again automatically.
-                        maxLength: 64
-                        type: string
-                        x-kubernetes-validations:
-                        - message: settle must not be negative, in hours, minutes
-                            and seconds such as 1h30m
-                          rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
-                            && duration(self) >= duration('0s')
                     type: object
                 type: object
               delivery:

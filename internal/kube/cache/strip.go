@@ -45,8 +45,8 @@ func stripMetadata(d *v1alpha1.Delegation) metav1.ObjectMeta {
 		out.Labels = map[string]string{v1alpha1.ScheduleLabel: intern(name)}
 	}
 
-	if journal, ok := d.Annotations[v1alpha1.AttemptAnnotation]; ok && d.Status.Delivery.Retry > 0 {
-		out.Annotations = map[string]string{v1alpha1.AttemptAnnotation: journal}
+	if journal, ok := d.Annotations[v1alpha1.JournalAnnotation]; ok && d.Status.Delivery.Retry > 0 {
+		out.Annotations = map[string]string{v1alpha1.JournalAnnotation: journal}
 	}
 	return out
 }

@@ -37,7 +37,7 @@ const (
 
 // cachedAnnotations are the annotations that the controllers read.
 var cachedAnnotations = []string{
-	v1alpha1.AttemptAnnotation,
+	v1alpha1.JournalAnnotation,
 	v1alpha1.HintAnnotation,
 	v1alpha1.TraceparentAnnotation,
 	v1alpha1.ScheduledTimeAnnotation,

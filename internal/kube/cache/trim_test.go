@@ -92,7 +92,7 @@ func TestUnfinishedDelegationsAreCachedWithSpecAndStatus(t *testing.T) {
 		}},
 		"the journal has a retry that the status lacks": {change: func(d *v1alpha1.Delegation) {
 			fixtures.Fail(d)
-			d.Annotations[v1alpha1.AttemptAnnotation] = fixtures.RetryJournal
+			d.Annotations[v1alpha1.JournalAnnotation] = fixtures.RetryJournal
 		}},
 		"a user decides what to do": {change: func(d *v1alpha1.Delegation) {
 			d.Status.Phase, d.Status.Conditions = v1alpha1.PhaseUnknown, nil

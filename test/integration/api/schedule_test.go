@@ -103,7 +103,7 @@ func TestScheduleTemplate(t *testing.T) {
 		{name: "annotations", manifest: metadata(part("why", "close"), "annotations")},
 		{
 			name:     "a forged journal",
-			manifest: metadata(part(v1alpha1.AttemptAnnotation, "{}"), "annotations"),
+			manifest: metadata(part(v1alpha1.JournalAnnotation, "{}"), "annotations"),
 			field:    "spec.template.metadata.annotations",
 		},
 		{name: "no template", manifest: scheduled(unset("spec", "template")), field: "spec.template"},

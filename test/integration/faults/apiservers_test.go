@@ -34,7 +34,7 @@ func TestTwoAPIServers(t *testing.T) {
 	second, address := p.secondServer(t)
 	s.StartManager()
 	s.StartManagerAt("https://" + address)
-	s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(attemptTimeout).Poll(poll, poll).Lookup(c.lookup, settle).Build())
+	s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(attemptTimeout).Poll(poll, poll).Lookup(c.lookup, consistencyDelay).Build())
 	s.AwaitAgentReady(harness.AgentName)
 	first := func(sig syscall.Signal) { signal(t, p.pid(t, "kube-apiserver"), sig) }
 	for round := range rounds {

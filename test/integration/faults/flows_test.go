@@ -41,9 +41,9 @@ var contracts = []contract{
 const (
 	attemptTimeout = 6 * time.Second
 	// During the preparation, a busy machine or a lagging watch must not make an outcome Unknown.
-	prepareTimeout = time.Minute
-	settle         = time.Second
-	poll           = time.Second
+	prepareTimeout   = time.Minute
+	consistencyDelay = time.Second
+	poll             = time.Second
 )
 
 // flow is one thing that a user does. prepare creates its starting point, without faults.
@@ -223,7 +223,7 @@ func (f *flow) playWithFault(t testing.TB, agent *harness.Agent, c contract, cra
 	}
 	r.relay = harness.StartRelay(t, agent.URL, nil, before...)
 	r.history = watch(t, r.space.Namespace)
-	ra := r.space.RemoteAgent(r.relay.URL).AttemptTimeout(prepareTimeout).Poll(poll, poll).Lookup(c.lookup, settle)
+	ra := r.space.RemoteAgent(r.relay.URL).AttemptTimeout(prepareTimeout).Poll(poll, poll).Lookup(c.lookup, consistencyDelay)
 	if f.prepare == nil {
 		ra.AttemptTimeout(attemptTimeout)
 	}

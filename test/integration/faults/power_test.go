@@ -22,7 +22,7 @@ func TestPowerLoss(t *testing.T) {
 	agent := harness.StartAgent(t, "--delay=500ms")
 	relay := harness.StartRelay(t, agent.URL, nil, losing(7))
 	s.StartManager()
-	s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(attemptTimeout).Poll(poll, poll).Lookup(c.lookup, settle).Build())
+	s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(attemptTimeout).Poll(poll, poll).Lookup(c.lookup, consistencyDelay).Build())
 	s.AwaitAgentReady(harness.AgentName)
 	create := func(from, to int) {
 		for n := from; n < to; n++ {

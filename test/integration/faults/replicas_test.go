@@ -34,7 +34,7 @@ func TestReplicas(t *testing.T) {
 					s.StartManager()
 				}
 				s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(attemptTimeout).Poll(poll, poll).
-					Lookup(c.lookup, settle).With(func(ra *v1alpha1.RemoteAgentSpec) {
+					Lookup(c.lookup, consistencyDelay).With(func(ra *v1alpha1.RemoteAgentSpec) {
 					ra.Delivery.RequestsPerMinute = 240_000
 				}).Build())
 				for i := range count {
@@ -121,7 +121,7 @@ func TestStoppedLeader(t *testing.T) {
 	})
 	elect := []string{"--leader-elect", "--leader-election-namespace", harness.OperatorNamespace}
 	first = s.StartManagerBehind(proxy, elect...)
-	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(attemptTimeout).Lookup(v1alpha1.LookupNone, settle).Build())
+	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(attemptTimeout).Lookup(v1alpha1.LookupNone, consistencyDelay).Build())
 	s.AwaitAgentReady(harness.AgentName)
 	s.Create(s.Reconciliation("d").MessageID("m-1").Build())
 	harness.AwaitClosed(t, stopped, "the leader to be stopped")

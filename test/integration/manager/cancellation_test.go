@@ -102,7 +102,7 @@ func TestDeletionWithAnUnreadableJournal(t *testing.T) {
 		s.Reconciliation("d").Build(),
 	)
 	s.AwaitPhase("d", v1alpha1.PhaseUnknown)
-	s.Kubectl("annotate", "delegation", "d", v1alpha1.AttemptAnnotation+"=x", "--overwrite")
+	s.Kubectl("annotate", "delegation", "d", v1alpha1.JournalAnnotation+"=x", "--overwrite")
 	d := s.AwaitReason("d", v1alpha1.ReasonJournalInvalid)
 	s.Delete(d)
 	s.AwaitGone(d)

@@ -174,7 +174,7 @@ func TestQueuedMessageLosesItsIDToAnOlderDelegation(t *testing.T) {
 	harness.AwaitClosed(t, first.Arrived, "the first message to take the slot")
 	s.Create(s.Reconciliation("younger").MessageID("m-1").Build())
 	// Give it time to enter the queue. On a slower machine the test still passes, but proves less.
-	s.Remains("younger", time.Second, "unsent", func(d *v1alpha1.Delegation) bool { return d.Annotations[v1alpha1.AttemptAnnotation] == "" })
+	s.Remains("younger", time.Second, "unsent", func(d *v1alpha1.Delegation) bool { return d.Annotations[v1alpha1.JournalAnnotation] == "" })
 	s.Patch("older", `{"spec":{"messageId":"m-1","suspend":false}}`)
 	s.Create(s.Reconciliation("later").Suspended().Build())
 	s.AwaitReason("later", v1alpha1.ReasonSuspended) // so the manager's cache has the patch too
@@ -209,7 +209,7 @@ func TestPendingJournalWriteReservesItsMessageID(t *testing.T) {
 			h.await(t)
 			id := cmp.Or(younger.Spec.MessageID, string(younger.UID))
 			s.Kubectl("patch", "delegation", "older", "--type=merge", "--patch", `{"spec":{"messageId":"`+id+`","suspend":false}}`)
-			s.Remains("older", 2*time.Second, "unsent", func(d *v1alpha1.Delegation) bool { return d.Annotations[v1alpha1.AttemptAnnotation] == "" })
+			s.Remains("older", 2*time.Second, "unsent", func(d *v1alpha1.Delegation) bool { return d.Annotations[v1alpha1.JournalAnnotation] == "" })
 			close(h.release)
 			s.AwaitPhase("younger", v1alpha1.PhaseCompleted)
 			if d := s.AwaitPhase("older", v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonMessageIDInUse, "uses messageId") {

@@ -28,22 +28,22 @@ type contract struct {
 	by    v1alpha1.Recovery
 	// received is how often the agent gets the message: once, unless it deduplicates.
 	received int
-	// settle is the consistency delay. It is short if the test waits for it to pass.
-	settle time.Duration
+	// consistencyDelay is short if the test waits for it to pass.
+	consistencyDelay time.Duration
 }
 
 var contracts = []contract{
-	{name: "deduplication", settle: time.Minute,
+	{name: "deduplication", consistencyDelay: time.Minute,
 		phase: v1alpha1.PhaseCompleted, by: v1alpha1.RecoveredByReplay, received: 2},
-	{name: "history only", flags: []string{"--dedup=false"}, settle: time.Minute,
+	{name: "history only", flags: []string{"--dedup=false"}, consistencyDelay: time.Minute,
 		phase: v1alpha1.PhaseCompleted, by: v1alpha1.RecoveredByLookup, received: 1},
-	{name: "neither deduplication nor history", flags: []string{"--dedup=false", "--history=false"}, settle: shortConsistencyDelay,
+	{name: "neither deduplication nor history", flags: []string{"--dedup=false", "--history=false"}, consistencyDelay: shortConsistencyDelay,
 		phase: v1alpha1.PhaseUnknown, received: 1},
 }
 
 // remoteAgent builds the RemoteAgent. The card declares deduplication.
 func (c contract) remoteAgent(s *harness.Space, url string) *v1alpha1.RemoteAgent {
-	return s.RemoteAgent(url).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, c.settle).Build()
+	return s.RemoteAgent(url).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, c.consistencyDelay).Build()
 }
 
 // requireRecovered waits for the expected outcome and compares it with the agent's ledger.

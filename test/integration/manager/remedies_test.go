@@ -112,7 +112,7 @@ func TestRemedyForAnUnreadableJournal(t *testing.T) {
 	s.Create(s.Reconciliation("d").Build())
 	s.AwaitReason("d", v1alpha1.ReasonAgentUnreachable)
 	manager.Kill()
-	s.Kubectl("annotate", "--overwrite", "delegation", "d", v1alpha1.AttemptAnnotation+"={")
+	s.Kubectl("annotate", "--overwrite", "delegation", "d", v1alpha1.JournalAnnotation+"={")
 	s.StartManager()
 	s.AwaitReason("d", v1alpha1.ReasonJournalInvalid)
 	s.RunRemedy("d")

@@ -259,7 +259,8 @@ func TestProbeAsksFirst(t *testing.T) {
 	}
 	expectOutput(t, s, "agent set finance --deduplicates-for 1d", 0, "configured")
 	out := s.Kubectl("get", "ra", "finance",
-		"-o", "jsonpath={.spec.contract.deduplication.mode} {.spec.contract.deduplication.retention} {.spec.contract.taskLookup.settle}")
+		"-o", "jsonpath={.spec.contract.deduplication.mode} {.spec.contract.deduplication.retention} "+
+			"{.spec.contract.taskLookup.consistencyDelay}")
 	if out != "MessageID 24h0m0s 1m0s" {
 		t.Errorf("the contract is %s", out)
 	}

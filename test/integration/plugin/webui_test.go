@@ -89,7 +89,7 @@ func TestWebUIShowsAnInputOnlyWhileItIsWhatWasSent(t *testing.T) {
 		s.Script("x", "now ask=INV-4711?").FileFrom("pay", "p.csv").ResultOf("source").
 			Part(v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "pin", Key: "pin"}}}).Build(),
 	)
-	journal := s.AwaitPhase("x", v1alpha1.PhaseInputRequired).Annotations[v1alpha1.AttemptAnnotation]
+	journal := s.AwaitPhase("x", v1alpha1.PhaseInputRequired).Annotations[v1alpha1.JournalAnnotation]
 	if !regexp.MustCompile(`"inputs":{"1":"[^"]+","2":"[^"]+"}`).MatchString(journal) {
 		t.Errorf("want digests of the ConfigMap and the result, and none of the Secret: %s", journal)
 	}

@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	settle = 1500 * time.Millisecond
-	lease  = 600 * time.Millisecond
+	consistencyDelay = 1500 * time.Millisecond
+	lease            = 600 * time.Millisecond
 	// maxCalls bounds the search for the last round trip with the table.
 	maxCalls = 20
 )
 
 // promised are the flags of a proxy whose agent keeps what --lookup=authoritative promises.
 func promised(store string) []string {
-	return []string{"--store", store, "--lookup=authoritative", "--settle", settle.String(), "--lease", lease.String()}
+	return []string{"--store", store, "--lookup=authoritative", "--consistency-delay", consistencyDelay.String(), "--lease", lease.String()}
 }
 
 // run is one proxy that is started again whenever it was killed, and one client that repeats a message until it has a

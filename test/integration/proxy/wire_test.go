@@ -40,7 +40,7 @@ const (
 
 // lateBy is how long a late call is on its way: longer than its sender's lease, so that somebody else has the message by then,
 // and less than the consistency delay, which is there for such calls.
-const lateBy = (lease + settle) / 2
+const lateBy = (lease + consistencyDelay) / 2
 
 // trap kills at one of the calls that pass, and does nothing until it is set.
 type trap struct {

@@ -104,11 +104,11 @@ func TestOnlyTrustedUsersWriteTheOperatorsRecord(t *testing.T) {
 	}
 	const owner = `{"ownerReferences":[{"apiVersion":"a2a.delegation.dev/v1alpha1",` +
 		`"kind":"DelegationSchedule","name":"nightly","uid":"uid-1","controller":true}]}`
-	const journal = "the annotation " + v1alpha1.AttemptAnnotation
+	const journal = "the annotation " + v1alpha1.JournalAnnotation
 	requireOutcomes(t, map[string]outcome{
-		"add a journal":                 {edit(fresh, `{"annotations":{"a2a.delegation.dev/attempt":"{}"}}`), journal},
-		"change the journal":            {edit(sent, `{"annotations":{"a2a.delegation.dev/attempt":"{}"}}`), journal},
-		"remove the journal":            {edit(sent, `{"annotations":{"a2a.delegation.dev/attempt":null}}`), journal},
+		"add a journal":                 {edit(fresh, `{"annotations":{"a2a.delegation.dev/journal":"{}"}}`), journal},
+		"change the journal":            {edit(sent, `{"annotations":{"a2a.delegation.dev/journal":"{}"}}`), journal},
+		"remove the journal":            {edit(sent, `{"annotations":{"a2a.delegation.dev/journal":null}}`), journal},
 		"remove all annotations":        {edit(sent, `{"annotations":null}`), journal},
 		"add a future annotation":       {edit(fresh, `{"annotations":{"a2a.delegation.dev/future":""}}`), "a2a.delegation.dev/future"},
 		"set attempted":                 {tryPatch(t, editor, fresh, `{"spec":{"attempted":true}}`), "spec.attempted"},
@@ -143,7 +143,7 @@ func TestCopiedManifestGetsOneErrorThatListsAllToRemove(t *testing.T) {
 	s.Create(newSentRun(s, "nightly-20260901-0000z"))
 	out := s.Shell("kubectl get delegation nightly-20260901-0000z -o yaml | sed s/0901/0902/ | kubectl create --as=edda -f - || true")
 	for _, want := range []string{
-		v1alpha1.AttemptAnnotation, v1alpha1.ScheduledTimeAnnotation, "label " + v1alpha1.ScheduleLabel, v1alpha1.DeliveryFinalizer,
+		v1alpha1.JournalAnnotation, v1alpha1.ScheduledTimeAnnotation, "label " + v1alpha1.ScheduleLabel, v1alpha1.DeliveryFinalizer,
 		"ownerReference", "spec.attempted", "remove that from the manifest", "spec.messageId", `spec.author has to be`, `"edda"`,
 	} {
 		if !strings.Contains(out, want) {

@@ -109,7 +109,7 @@ var scheduleFields = map[string]fieldChange{
 	"failedRunsHistoryLimit":        {`"failedRunsHistoryLimit":0`, "schedule"},
 	"messageIdQualifier":            {`"messageIdQualifier":"other"`, ""},
 	"template.metadata.labels":      {`"template":{"metadata":{"labels":{"a2a.delegation.dev/schedule":"other"}}}`, ""},
-	"template.metadata.annotations": {`"template":{"metadata":{"annotations":{"a2a.delegation.dev/attempt":"{}"}}}`, ""},
+	"template.metadata.annotations": {`"template":{"metadata":{"annotations":{"a2a.delegation.dev/journal":"{}"}}}`, ""},
 }
 
 const everywhere = "reply job schedule"
@@ -136,7 +136,7 @@ var metadataFields = map[string]fieldChange{
 		everywhere,
 	},
 
-	v1alpha1.AttemptAnnotation:       {`"annotations":{"a2a.delegation.dev/attempt":"{\"number\":1,\"task\":\"TASK\"}"}`, "schedule"},
+	v1alpha1.JournalAnnotation:       {`"annotations":{"a2a.delegation.dev/journal":"{\"number\":1,\"task\":\"TASK\"}"}`, "schedule"},
 	v1alpha1.ScheduledTimeAnnotation: {`"annotations":{"a2a.delegation.dev/scheduled-time":"2000-01-01T00:00:00Z"}`, "schedule"},
 	v1alpha1.HintAnnotation:          {`"annotations":{"a2a.delegation.dev/hint":"now"}`, everywhere},
 	v1alpha1.TraceparentAnnotation:   {`"annotations":{"a2a.delegation.dev/traceparent":"forged"}`, everywhere},

@@ -95,7 +95,7 @@ func TestLimitsPolicy(t *testing.T) {
 	crowdedAgent := s.RemoteAgent("https://finance.example.com").Build()
 	addFinalizers(crowdedAgent, 9)
 	journaledAgent := s.RemoteAgent("https://finance.example.com").Build() // the author policy covers Delegations
-	journaledAgent.Annotations = map[string]string{v1alpha1.AttemptAnnotation: strings.Repeat("x", 20000)}
+	journaledAgent.Annotations = map[string]string{v1alpha1.JournalAnnotation: strings.Repeat("x", 20000)}
 	openTo := func(value string) client.Object {
 		return s.RemoteAgent("https://finance.example.com").OpenTo(map[string]string{"team": value}).Build()
 	}
@@ -140,7 +140,7 @@ func TestLimitsPolicy(t *testing.T) {
 		"long foreign annotation": {patch(small, annotate("example.com/note", 20000)), ""},
 		"operator's long journal": {
 			s.Client.Patch(t.Context(), small.DeepCopy(),
-				client.RawPatch(types.MergePatchType, []byte(annotate(v1alpha1.AttemptAnnotation, 20000))), client.DryRunAll),
+				client.RawPatch(types.MergePatchType, []byte(annotate(v1alpha1.JournalAnnotation, 20000))), client.DryRunAll),
 			"",
 		},
 		"TTL":                                  {withTTL(nil, nil), ""},

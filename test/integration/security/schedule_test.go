@@ -68,7 +68,7 @@ func TestTemplateCannotSetTheOperatorsLabelsAndAnnotations(t *testing.T) {
 	s.Kubectl("create", "--dry-run=server", "-f", harness.Root(t)+"/config/samples/schedule.yaml") // it has a label
 	for _, metadata := range []v1alpha1.RunMetadata{
 		{Labels: map[string]string{v1alpha1.ScheduleLabel: "other"}},
-		{Annotations: map[string]string{v1alpha1.AttemptAnnotation: "{}"}},
+		{Annotations: map[string]string{v1alpha1.JournalAnnotation: "{}"}},
 		{Annotations: map[string]string{v1alpha1.ScheduledTimeAnnotation: "2999-12-31T23:59:00Z"}},
 	} {
 		schedule := s.Schedule("@yearly", s.Reconciliation("nightly").Build())

@@ -193,7 +193,7 @@ func TestConditionsAndEventsHaveNoControlCharacters(t *testing.T) {
 	forged := s.Script("forged", "").Build()
 	task, _ := json.Marshal(hostile)
 	forged.Annotations = map[string]string{
-		"a2a.delegation.dev/attempt": `{"number":1,"body":"x","deadline":"2020-01-01T00:00:00Z","task":` + string(task) + `}`,
+		"a2a.delegation.dev/journal": `{"number":1,"body":"x","deadline":"2020-01-01T00:00:00Z","task":` + string(task) + `}`,
 	}
 	s.Create(s.RemoteAgent("").Endpoint(url).Build(), s.Script("failed", "").Build(), forged)
 	var texts []string

@@ -156,7 +156,7 @@ func TestPermissionsOfUserRoles(t *testing.T) {
 		{"set onUnknown Resend on a reply", sends(func(d *v1alpha1.Delegation) { d.Spec.OnUnknown = v1alpha1.UnknownResend }), "arno"},
 		{"resume a suspended reply", sends(func(d *v1alpha1.Delegation) { d.Spec.Suspend = false }), "arno"},
 		{"forge a reply's journal", sends(func(d *v1alpha1.Delegation) {
-			d.Annotations = map[string]string{v1alpha1.AttemptAnnotation: "forged"}
+			d.Annotations = map[string]string{v1alpha1.JournalAnnotation: "forged"}
 		}), ""},
 		{"forge a reply's finalizer", sends(func(d *v1alpha1.Delegation) {
 			d.Finalizers = append(d.Finalizers, v1alpha1.DeliveryFinalizer)

@@ -220,9 +220,9 @@ func (b *RemoteAgentBuilder) Deduplicates() *RemoteAgentBuilder {
 }
 
 // Lookup says what the agent's list of tasks proves, and when.
-func (b *RemoteAgentBuilder) Lookup(mode v1alpha1.LookupMode, settle time.Duration) *RemoteAgentBuilder {
+func (b *RemoteAgentBuilder) Lookup(mode v1alpha1.LookupMode, consistencyDelay time.Duration) *RemoteAgentBuilder {
 	b.ra.Spec.Contract.TaskLookup.Mode = mode
-	b.ra.Spec.Contract.TaskLookup.Settle.Duration = settle
+	b.ra.Spec.Contract.TaskLookup.ConsistencyDelay.Duration = consistencyDelay
 	return b
 }
 
@@ -293,7 +293,7 @@ func (s *Space) Secret(name string, data map[string]string) *corev1.Secret {
 	return &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: name}, StringData: data}
 }
 
-// Journal is the JSON of the annotation a2a.delegation.dev/attempt, with the members that tests read or forge.
+// Journal is the JSON of the annotation a2a.delegation.dev/journal, with the members that tests read or forge.
 type Journal struct {
 	Number     int32     `json:"number"`
 	Holder     string    `json:"holder"`
@@ -310,7 +310,7 @@ type Journal struct {
 // ReadJournal reads the latest attempt of d. It is an error if there is none.
 func ReadJournal(d *v1alpha1.Delegation) (Journal, error) {
 	var j Journal
-	if err := json.Unmarshal([]byte(d.Annotations[v1alpha1.AttemptAnnotation]), &j); err != nil {
+	if err := json.Unmarshal([]byte(d.Annotations[v1alpha1.JournalAnnotation]), &j); err != nil {
 		return Journal{}, fmt.Errorf("journal of %s: %w", d.Name, err)
 	}
 	return j, nil
@@ -326,6 +326,6 @@ func ForgeJournal(d *v1alpha1.Delegation, j Journal) *v1alpha1.Delegation {
 	if err != nil {
 		panic(err) // strings and times always have a JSON form
 	}
-	d.Annotations = map[string]string{v1alpha1.AttemptAnnotation: string(text)}
+	d.Annotations = map[string]string{v1alpha1.JournalAnnotation: string(text)}
 	return d
 }

@@ -210,7 +210,7 @@ func matches(c *metav1.Condition, reason v1alpha1.Reason, texts []string) bool {
 func (s *Space) AwaitJournal(name string) *v1alpha1.Delegation {
 	s.t.Helper()
 	return s.Await(name, "to have an attempt on record", func(d *v1alpha1.Delegation) bool {
-		return d.Annotations[v1alpha1.AttemptAnnotation] != ""
+		return d.Annotations[v1alpha1.JournalAnnotation] != ""
 	})
 }
 

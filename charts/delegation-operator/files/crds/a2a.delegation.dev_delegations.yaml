@@ -970,6 +970,7 @@ spec:
                         description: |-
                           responseTime is when the agent or a gateway responded to the latest attempt with this error. It is set only if
                           the error leaves the outcome of that attempt in doubt.
+                          This field is internal to the operator and may change in any release.
                         format: date-time
                         type: string
                     required:
@@ -990,6 +991,7 @@ spec:
                     description: |-
                       repliesTo is the question that this reply is for. It is absent if the job's status hasn't shown a question with
                       the digest in spec.continues.digest.
+                      This field is internal to the operator and may change in any release.
                     properties:
                       number:
                         description: number is the question's position in its task,
@@ -1073,22 +1075,8 @@ spec:
                     description: |-
                       waitsFor records what the Delegation is waiting for. The operator sets it only for waits that affect its next
                       steps. To learn why a Delegation is waiting, read the reason and message of the Ready condition instead.
-                    enum:
-                    - Turn
-                    - Place
-                    - Context
-                    - Delegation
-                    - Resumption
-                    - Agent
-                    - AgentSettings
-                    - Response
-                    - Acceptance
-                    - Progress
-                    - Poll
-                    - OverdueTask
-                    - Cancellation
-                    - Retry
-                    - Force
+                      This field is internal to the operator and may change in any release.
+                    maxLength: 64
                     type: string
                 type: object
               observedGeneration:
@@ -1305,6 +1293,7 @@ spec:
                       description: |-
                         fingerprint is what the operator compares with each poll, to tell whether the task asks a new question.
                         Replies use digest instead.
+                        This field is internal to the operator and may change in any release.
                       properties:
                         artifacts:
                           description: artifacts is the SHA-256 of the artifacts that
@@ -1337,6 +1326,7 @@ spec:
                       description: |-
                         numberUncertain is true if the operator may have missed earlier questions, and can't count them in the task's
                         history. The question then gets a digest that no earlier question had.
+                        This field is internal to the operator and may change in any release.
                       type: boolean
                     omittedArtifacts:
                       description: omittedArtifacts describes missing results. It

@@ -59,7 +59,7 @@ spec:
       && !(k in ['a2a.delegation.dev/hint', 'a2a.delegation.dev/notified', 'a2a.delegation.dev/traceparent'])
       && !(k == 'a2a.delegation.dev/scheduled-time' && variables.extraRunOf != '')
       && variables.metadata.annotations[?k] != variables.oldMetadata.?annotations[?k]).map(k, 'the annotation ' + k)
-      + ['a2a.delegation.dev/attempt'].filter(k, variables.oldMetadata.?annotations[?k].hasValue()
+      + ['a2a.delegation.dev/journal'].filter(k, variables.oldMetadata.?annotations[?k].hasValue()
       && !variables.metadata.?annotations[?k].hasValue()).map(k, 'the annotation ' + k)
       + variables.metadata.?labels.orValue({}).filter(k, k.startsWith('a2a.delegation.dev/')
       && k != 'a2a.delegation.dev/example' && !(k == 'a2a.delegation.dev/schedule' && variables.extraRunOf != '')

@@ -36,7 +36,7 @@ spec:
   # The operator's annotations that are new or have changed.
   - name: annotations
     expression: >-
-      ['attempt', 'hint', 'traceparent', 'scheduled-time'].map(name, 'a2a.delegation.dev/' + name).filter(k,
+      ['journal', 'hint', 'traceparent', 'scheduled-time'].map(name, 'a2a.delegation.dev/' + name).filter(k,
       variables.metadata.?annotations[?k].hasValue()
       && variables.metadata.?annotations[?k] != variables.old.?annotations[?k])
   # Argo CD and Flux create a deleted object again. Argo CD doesn't do that for a hook.
@@ -126,10 +126,10 @@ spec:
   # The operator's own journal must never be refused.
   - expression: >-
       variables.annotations.all(k,
-      size(bytes(string(variables.metadata.annotations[k]))) <= (k == 'a2a.delegation.dev/attempt' ? 16384 : 512))
+      size(bytes(string(variables.metadata.annotations[k]))) <= (k == 'a2a.delegation.dev/journal' ? 16384 : 512))
       || {{ include "delegation-operator.isTrusted" . }}
     message: >-
-      an annotation of the operator is too long: a2a.delegation.dev/attempt may have 16 KiB,
+      an annotation of the operator is too long: a2a.delegation.dev/journal may have 16 KiB,
       and hint, traceparent and scheduled-time 512 bytes each
 ---
 apiVersion: admissionregistration.k8s.io/v1
