@@ -2,7 +2,7 @@
 #
 #   resources: [../prometheus]
 #
-# Scrape with honorLabels: true. The label namespace is the RemoteAgent's, not the pod's.
+# Scrape with honorLabels: true. The namespace label is that of the job or the RemoteAgent, not the pod's.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 

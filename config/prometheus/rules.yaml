@@ -13,12 +13,12 @@ spec:
   - name: delegation-operator
     rules:
     - alert: DelegationNeedsPerson
-      expr: max by (namespace, agent, client, reason) (a2a_delegation_needs_person) > 0
+      expr: max by (namespace, agent_namespace, agent, reason) (a2a_delegation_needs_person) > 0
       for: 15m
       labels:
         severity: warning
       annotations:
-        summary: '{{ $value }} Delegations in {{ $labels.client }} need a person: {{ $labels.reason }}'
+        summary: '{{ $value }} Delegations in {{ $labels.namespace }} need a person: {{ $labels.reason }}'
         description: The operator continues after a correction or a decision. The condition Stalled has the command for it.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-delegationneedsperson
     - alert: RemoteAgentNotReady
@@ -31,21 +31,21 @@ spec:
         description: No message is sent to it. Its condition Ready says why.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-remoteagentnotready
     - alert: DeliveryStuck
-      expr: time() - min by (namespace, agent) (a2a_delegation_oldest_undelivered_timestamp_seconds) > 900
+      expr: time() - min by (namespace, agent_namespace, agent) (a2a_delegation_oldest_undelivered_timestamp_seconds) > 900
       for: 5m
       labels:
         severity: warning
       annotations:
-        summary: A message to agent {{ $labels.namespace }}/{{ $labels.agent }} was not delivered in {{ $value | humanizeDuration }}
+        summary: A message from {{ $labels.namespace }} to agent {{ $labels.agent_namespace }}/{{ $labels.agent }} was not delivered in {{ $value | humanizeDuration }}
         description: The operator repeats its attempts. The Delegation waits neither for a person nor for another Delegation.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-deliverystuck
     - alert: DeliveryDeadlineNear
-      expr: min by (namespace, agent) (a2a_delegation_next_deadline_timestamp_seconds) - time() < 3600
+      expr: min by (namespace, agent_namespace, agent) (a2a_delegation_next_deadline_timestamp_seconds) - time() < 3600
       for: 5m
       labels:
         severity: warning
       annotations:
-        summary: A message to agent {{ $labels.namespace }}/{{ $labels.agent }} that was not delivered will be given up within the hour
+        summary: A message from {{ $labels.namespace }} to agent {{ $labels.agent_namespace }}/{{ $labels.agent }} that was not delivered will be given up within the hour
         description: At spec.deliveryDeadline or spec.notAfter it becomes Undelivered, or Unknown if the agent may have it.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-deliverydeadlinenear
     - alert: ClientCertificateExpires
@@ -57,16 +57,16 @@ spec:
         summary: The client certificate of RemoteAgent {{ $labels.namespace }}/{{ $labels.agent }} ends in {{ $value | humanizeDuration }}
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-clientcertificateexpires
     - alert: QuestionUnanswered
-      expr: time() - min by (namespace, agent, client) (a2a_delegation_oldest_question_timestamp_seconds) > 4 * 3600
+      expr: time() - min by (namespace, agent_namespace, agent) (a2a_delegation_oldest_question_timestamp_seconds) > 4 * 3600
       labels:
         severity: warning
       annotations:
-        summary: A question of agent {{ $labels.namespace }}/{{ $labels.agent }} in {{ $labels.client }} has been open for {{ $value | humanizeDuration }}
+        summary: A question of agent {{ $labels.agent_namespace }}/{{ $labels.agent }} in {{ $labels.namespace }} has been open for {{ $value | humanizeDuration }}
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-questionunanswered
     # A counter's series begins at 1, which increase() misses. So the next three alerts also fire for a new series.
     - alert: DelegationFailed
       expr: |
-        sum by (namespace, agent, client) (
+        sum by (namespace, agent_namespace, agent) (
           a2a_delegation_finished_total{class="Failed"}
             unless last_over_time(a2a_delegation_finished_total[1d] offset 1h)
           or increase(a2a_delegation_finished_total{class="Failed"}[1h])
@@ -74,7 +74,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: A Delegation in {{ $labels.client }} failed within the last hour
+        summary: A job in {{ $labels.namespace }} failed within the last hour
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-delegationfailed
     - alert: DuplicateTasks
       expr: |
@@ -90,7 +90,7 @@ spec:
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-duplicatetasks
     - alert: DigestMismatch
       expr: |
-        sum by (namespace, agent) (
+        sum by (namespace, agent_namespace, agent) (
           a2a_delegation_digest_mismatches_total
             unless last_over_time(a2a_delegation_digest_mismatches_total[1d] offset 1h)
           or increase(a2a_delegation_digest_mismatches_total[1h])
@@ -98,7 +98,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: Agent {{ $labels.namespace }}/{{ $labels.agent }} knows a messageId with another body
+        summary: Agent {{ $labels.agent_namespace }}/{{ $labels.agent }} knows a messageId from {{ $labels.namespace }} with another body
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-digestmismatch
     - alert: CallsQueued
       expr: sum by (namespace, agent) (a2a_delegation_calls_queued) > 100
@@ -106,21 +106,21 @@ spec:
       labels:
         severity: info
       annotations:
-        summary: '{{ $value }} calls to agent {{ $labels.namespace }}/{{ $labels.agent }} wait for a place'
+        summary: '{{ $value }} calls to agent {{ $labels.namespace }}/{{ $labels.agent }} wait for a call slot'
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-callsqueued
     - alert: ResultsFillEtcd
       # An eighth of etcd's default quota.
-      expr: sum by (client) (a2a_delegation_stored_result_bytes) > 256 * 1024 * 1024
+      expr: sum by (namespace) (a2a_delegation_stored_result_bytes) > 256 * 1024 * 1024
       for: 15m
       labels:
         severity: warning
       annotations:
-        summary: 'The results in namespace {{ $labels.client }} take {{ $value | humanize1024 }}B of etcd'
+        summary: 'The results in namespace {{ $labels.namespace }} take {{ $value | humanize1024 }}B of etcd'
         description: A full etcd stops the whole cluster.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-resultsfilletcd
     - alert: DelegationsPileUp
       # Half of what a manager with the default 512 MiB holds. Raise it together with the manager's memory.
-      expr: sum by (job) (a2a_delegation_delegations) > 50000
+      expr: sum by (job) (a2a_delegation_delegations or a2a_delegation_replies) > 50000
       for: 15m
       labels:
         severity: warning

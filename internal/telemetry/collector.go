@@ -21,20 +21,29 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// Gauges that are computed at scrape time.
+// Gauges about RemoteAgents.
 var (
-	readyDesc       = newDesc("agent_ready", "1 if the RemoteAgent is Ready, else 0.")
-	queuedDesc      = newDesc("calls_queued", "Calls that wait for a slot at the agent.")
-	delegationsDesc = newDesc("delegations", "Delegations that exist.", "client", "phase")
-	needsUserDesc   = newDesc("needs_person", "Delegations that need a correction or a decision.", "client", "reason")
-	undeliveredDesc = newDesc("oldest_undelivered_timestamp_seconds", "Creation of the oldest due message.", "client")
-	deadlineDesc    = newDesc("next_deadline_timestamp_seconds", "Next deadline of an undelivered message.", "client")
-	questionDesc    = newDesc("oldest_question_timestamp_seconds", "Start of the oldest open question.", "client")
-	storedDesc      = newDesc("stored_result_bytes", "Content of results and questions in the cluster.", "client")
+	readyDesc  = newAgentDesc("agent_ready", "1 if the RemoteAgent is Ready, else 0.")
+	queuedDesc = newAgentDesc("calls_queued", "Calls that wait for a slot at the agent.")
 )
 
-func newDesc(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc(prefix+name, help, withAgent(labels...), nil)
+// Gauges about jobs and their replies.
+var (
+	delegationsDesc = newJobDesc("delegations", "Jobs that exist.", "phase")
+	repliesDesc     = newJobDesc("replies", "Replies that exist.")
+	needsUserDesc   = newJobDesc("needs_person", "Delegations that need a correction or a decision.", "reason")
+	undeliveredDesc = newJobDesc("oldest_undelivered_timestamp_seconds", "Creation of the oldest due message.")
+	deadlineDesc    = newJobDesc("next_deadline_timestamp_seconds", "Next deadline of an undelivered message.")
+	questionDesc    = newJobDesc("oldest_question_timestamp_seconds", "Start of the oldest open question.")
+	storedDesc      = newJobDesc("stored_result_bytes", "Content of results and questions in the cluster.")
+)
+
+func newAgentDesc(name, help string) *prometheus.Desc {
+	return prometheus.NewDesc(prefix+name, help, agentLabels(), nil)
+}
+
+func newJobDesc(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc(prefix+name, help, jobLabels(labels...), nil)
 }
 
 // Collector computes gauges directly from the informer stores. Listing through a client would copy the struct of every
@@ -94,6 +103,7 @@ func (*Collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- readyDesc
 	ch <- queuedDesc
 	ch <- delegationsDesc
+	ch <- repliesDesc
 	ch <- needsUserDesc
 	ch <- undeliveredDesc
 	ch <- deadlineDesc
@@ -148,16 +158,16 @@ func readyValue(ra *v1alpha1.RemoteAgent) int64 {
 type series struct {
 	desc  *prometheus.Desc
 	agent types.NamespacedName
-	// client is the Delegation's namespace, or empty if the gauge has no such label.
-	client string
+	// namespace is the job's namespace, or empty for a gauge about a RemoteAgent.
+	namespace string
 	// state is a phase or a reason, or empty if the gauge has no such label.
 	state string
 }
 
 func (s series) labelValues() []string {
 	values := []string{s.agent.Namespace, s.agent.Name}
-	if s.client != "" {
-		values = append(values, s.client)
+	if s.namespace != "" {
+		values = append(values, s.namespace)
 	}
 	if s.state != "" {
 		values = append(values, s.state)
@@ -171,16 +181,21 @@ type gauges map[series]int64
 
 func (g gauges) addDelegation(agent types.NamespacedName, d *v1alpha1.Delegation) {
 	phase := cmp.Or(d.Status.Phase, v1alpha1.PhasePending)
-	g[series{desc: delegationsDesc, agent: agent, client: d.Namespace, state: string(phase)}]++
-	g[series{desc: storedDesc, agent: agent, client: d.Namespace}] += d.Status.StoredBytes
+	if d.Spec.Continues == nil {
+		g[series{desc: delegationsDesc, agent: agent, namespace: d.Namespace, state: string(phase)}]++
+	} else {
+		g[series{desc: repliesDesc, agent: agent, namespace: d.Namespace}]++
+	}
+
+	g[series{desc: storedDesc, agent: agent, namespace: d.Namespace}] += d.Status.StoredBytes
 
 	if reason := d.Status.Reason(); reason.Class() == v1alpha1.ClassNeedsPerson {
-		g[series{desc: needsUserDesc, agent: agent, client: d.Namespace, state: string(reason)}]++
+		g[series{desc: needsUserDesc, agent: agent, namespace: d.Namespace, state: string(reason)}]++
 	}
 
 	switch phase {
 	case v1alpha1.PhaseInputRequired, v1alpha1.PhaseAuthRequired:
-		g.keepEarliest(series{desc: questionDesc, agent: agent, client: d.Namespace}, d.AskedAt())
+		g.keepEarliest(series{desc: questionDesc, agent: agent, namespace: d.Namespace}, d.AskedAt())
 	case v1alpha1.PhasePending, v1alpha1.PhaseSending:
 		g.addUndelivered(agent, d)
 	}
@@ -196,10 +211,10 @@ func (g gauges) addUndelivered(agent types.NamespacedName, d *v1alpha1.Delegatio
 	rec := record.Read(d)
 	start := rec.DeliveryStart()
 	if !isWaitingForOthers(d.Status.Reason()) {
-		g.keepEarliest(series{desc: undeliveredDesc, agent: agent, client: d.Namespace}, start)
+		g.keepEarliest(series{desc: undeliveredDesc, agent: agent, namespace: d.Namespace}, start)
 	}
 
-	nextDeadline := series{desc: deadlineDesc, agent: agent, client: d.Namespace}
+	nextDeadline := series{desc: deadlineDesc, agent: agent, namespace: d.Namespace}
 	if limit := d.Spec.DeliveryDeadline.Duration; limit > 0 {
 		g.keepEarliest(nextDeadline, start.Add(limit))
 	}

@@ -60,6 +60,8 @@ func newStore(t testing.TB, objects ...any) toolscache.Store {
 func newCollector(t testing.TB) *Collector {
 	expires := delegationTo("finance", v1alpha1.PhasePending, "AgentUnreachable", 700)
 	expires.Spec.NotAfter = new(metav1.Unix(1000, 0))
+	reply := delegationTo("finance", v1alpha1.PhaseUnknown, "OutcomeUnknown", 80)
+	reply.Spec.Continues = &v1alpha1.QuestionReference{Name: "job"}
 	return &Collector{
 		QueuedCalls: func(uid types.UID) int { return map[types.UID]int{"finance": 5}[uid] },
 		agents:      []toolscache.Store{newStore(t, agentIs("finance", metav1.ConditionTrue), agentIs("audit", metav1.ConditionFalse))},
@@ -68,6 +70,7 @@ func newCollector(t testing.TB) *Collector {
 			delegationTo("finance", v1alpha1.PhasePending, "WaitingForDelegation", 200),
 			delegationTo("finance", v1alpha1.PhaseSending, "AgentUnreachable", 500),
 			expires,
+			reply,
 			delegationTo("finance", v1alpha1.PhaseCompleted, "Completed", 50),
 			delegationTo("finance", v1alpha1.PhaseCompleted, "Completed", 60),
 			delegationTo("finance", v1alpha1.PhaseUnknown, "OutcomeUnknown", 70),
@@ -95,25 +98,26 @@ func TestGaugesAreComputedFromTheStores(t *testing.T) {
 a2a_delegation_agent_ready{agent="finance",namespace="books"} 1
 a2a_delegation_calls_queued{agent="audit",namespace="books"} 0
 a2a_delegation_calls_queued{agent="finance",namespace="books"} 5
-a2a_delegation_delegations{agent="",client="team",namespace="",phase="Pending"} 2
-a2a_delegation_delegations{agent="audit",client="team",namespace="books",phase="AuthRequired"} 1
-a2a_delegation_delegations{agent="finance",client="team",namespace="books",phase="Completed"} 2
-a2a_delegation_delegations{agent="finance",client="team",namespace="books",phase="InputRequired"} 2
-a2a_delegation_delegations{agent="finance",client="team",namespace="books",phase="Pending"} 3
-a2a_delegation_delegations{agent="finance",client="team",namespace="books",phase="Sending"} 1
-a2a_delegation_delegations{agent="finance",client="team",namespace="books",phase="Unknown"} 1
-a2a_delegation_delegations{agent="finance",client="team",namespace="books",phase="Working"} 1
-a2a_delegation_needs_person{agent="",client="team",namespace="",reason="ObjectNotFound"} 1
-a2a_delegation_needs_person{agent="finance",client="team",namespace="books",reason="OutcomeUnknown"} 1
-a2a_delegation_next_deadline_timestamp_seconds{agent="",client="team",namespace=""} 260000
-a2a_delegation_next_deadline_timestamp_seconds{agent="finance",client="team",namespace="books"} 1000
-a2a_delegation_oldest_question_timestamp_seconds{agent="audit",client="team",namespace="books"} 40
-a2a_delegation_oldest_question_timestamp_seconds{agent="finance",client="team",namespace="books"} 300
-a2a_delegation_oldest_undelivered_timestamp_seconds{agent="",client="team",namespace=""} 900
-a2a_delegation_oldest_undelivered_timestamp_seconds{agent="finance",client="team",namespace="books"} 500
-a2a_delegation_stored_result_bytes{agent="",client="team",namespace=""} 0
-a2a_delegation_stored_result_bytes{agent="audit",client="team",namespace="books"} 0
-a2a_delegation_stored_result_bytes{agent="finance",client="team",namespace="books"} 6000
+a2a_delegation_delegations{agent="",agent_namespace="",namespace="team",phase="Pending"} 2
+a2a_delegation_delegations{agent="audit",agent_namespace="books",namespace="team",phase="AuthRequired"} 1
+a2a_delegation_delegations{agent="finance",agent_namespace="books",namespace="team",phase="Completed"} 2
+a2a_delegation_delegations{agent="finance",agent_namespace="books",namespace="team",phase="InputRequired"} 2
+a2a_delegation_delegations{agent="finance",agent_namespace="books",namespace="team",phase="Pending"} 3
+a2a_delegation_delegations{agent="finance",agent_namespace="books",namespace="team",phase="Sending"} 1
+a2a_delegation_delegations{agent="finance",agent_namespace="books",namespace="team",phase="Unknown"} 1
+a2a_delegation_delegations{agent="finance",agent_namespace="books",namespace="team",phase="Working"} 1
+a2a_delegation_needs_person{agent="",agent_namespace="",namespace="team",reason="ObjectNotFound"} 1
+a2a_delegation_needs_person{agent="finance",agent_namespace="books",namespace="team",reason="OutcomeUnknown"} 2
+a2a_delegation_next_deadline_timestamp_seconds{agent="",agent_namespace="",namespace="team"} 260000
+a2a_delegation_next_deadline_timestamp_seconds{agent="finance",agent_namespace="books",namespace="team"} 1000
+a2a_delegation_oldest_question_timestamp_seconds{agent="audit",agent_namespace="books",namespace="team"} 40
+a2a_delegation_oldest_question_timestamp_seconds{agent="finance",agent_namespace="books",namespace="team"} 300
+a2a_delegation_oldest_undelivered_timestamp_seconds{agent="",agent_namespace="",namespace="team"} 900
+a2a_delegation_oldest_undelivered_timestamp_seconds{agent="finance",agent_namespace="books",namespace="team"} 500
+a2a_delegation_replies{agent="finance",agent_namespace="books",namespace="team"} 1
+a2a_delegation_stored_result_bytes{agent="",agent_namespace="",namespace="team"} 0
+a2a_delegation_stored_result_bytes{agent="audit",agent_namespace="books",namespace="team"} 0
+a2a_delegation_stored_result_bytes{agent="finance",agent_namespace="books",namespace="team"} 6000
 `
 	if diff := cmp.Diff(want, scrape(newCollector(t))); diff != "" {
 		t.Error(diff)
@@ -129,8 +133,8 @@ func TestGaugesCountFromTheStartOfARetry(t *testing.T) {
 	c.delegations = []toolscache.Store{newStore(t, between, retrying)}
 	page := scrape(c)
 	for _, want := range []string{
-		`oldest_undelivered_timestamp_seconds{agent="finance",client="team",namespace="books"} 600` + "\n",
-		`next_deadline_timestamp_seconds{agent="finance",client="team",namespace="books"} 259800` + "\n",
+		`oldest_undelivered_timestamp_seconds{agent="finance",agent_namespace="books",namespace="team"} 600` + "\n",
+		`next_deadline_timestamp_seconds{agent="finance",agent_namespace="books",namespace="team"} 259800` + "\n",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the scrape lacks %s%s", want, page)

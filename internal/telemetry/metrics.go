@@ -3,8 +3,9 @@
 
 // Package telemetry provides the manager's Prometheus metrics and OpenTelemetry traces. See docs/operate.md.
 //
-// The "namespace" and "agent" labels identify a RemoteAgent. Both are empty if it doesn't exist, because Delegations
-// can reference arbitrary names, which would make the cardinality unbounded.
+// Alerts are commonly routed by the "namespace" label, so it is the namespace of the object that a metric describes.
+// Job metrics identify the RemoteAgent by "agent_namespace" and "agent". Both are empty if it doesn't exist, because
+// Delegations can reference arbitrary names, which would make the cardinality unbounded.
 package telemetry
 
 import (
@@ -31,23 +32,23 @@ var (
 	DroppedEvents = newCounter("events_dropped_total", "Events that exceeded --event-qps.", "type")
 )
 
-// Per-agent metrics that are updated as changes happen. See Collector for those that are computed at scrape time.
+// Metrics that are updated as changes happen. See Collector for those that are computed at scrape time.
 var (
-	attempts   = newCounter("attempts_total", "Attempts to deliver a message.", withAgent("outcome")...)
-	finished   = newCounter("finished_total", "Delegations that finished.", withAgent("client", "phase", "class")...)
-	duplicates = newCounter("duplicate_tasks_total", "Extra tasks that an agent made of one message.", withAgent()...)
-	mismatches = newCounter("digest_mismatches_total", "Messages refused for a reused messageId.", withAgent()...)
+	attempts   = newCounter("attempts_total", "Attempts to deliver a message.", agentLabels("outcome")...)
+	finished   = newCounter("finished_total", "Jobs that finished.", jobLabels("phase", "class")...)
+	duplicates = newCounter("duplicate_tasks_total", "Extra tasks that an agent made of one message.", agentLabels()...)
+	mismatches = newCounter("digest_mismatches_total", "Messages refused for a reused messageId.", jobLabels()...)
 
 	deliveryDuration = factory.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    prefix + "delivery_duration_seconds",
 		Help:    "Time from a Delegation's creation to its acceptance.",
 		Buckets: []float64{1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 14400, 43200, 86400, 259200},
-	}, withAgent())
+	}, agentLabels())
 
 	certificateExpiry = factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: prefix + "client_certificate_expiry_timestamp_seconds",
 		Help: "Expiry of the client certificate.",
-	}, withAgent())
+	}, agentLabels())
 )
 
 // CountAttempt counts one attempt to deliver a message.
@@ -65,7 +66,7 @@ func CountChanges(agent types.NamespacedName, old, updated *v1alpha1.Delegation,
 	}
 
 	if changes.DigestMismatch {
-		mismatches.WithLabelValues(agent.Namespace, agent.Name).Inc()
+		mismatches.WithLabelValues(agent.Namespace, agent.Name, updated.Namespace).Inc()
 	}
 
 	newDuplicates := len(updated.Status.Delivery.Duplicates) - len(old.Status.Delivery.Duplicates)
@@ -73,7 +74,7 @@ func CountChanges(agent types.NamespacedName, old, updated *v1alpha1.Delegation,
 		duplicates.WithLabelValues(agent.Namespace, agent.Name).Add(float64(newDuplicates))
 	}
 
-	if changes.Finished {
+	if changes.Finished && updated.Spec.Continues == nil {
 		phase := string(updated.Status.Phase)
 		class := string(updated.Status.Reason().Class())
 		finished.WithLabelValues(agent.Namespace, agent.Name, updated.Namespace, phase, class).Inc()
@@ -93,19 +94,25 @@ func SetClientCertificateExpiry(agent types.NamespacedName, expires time.Time) {
 
 // ForgetAgent removes all series of a deleted RemoteAgent.
 func ForgetAgent(agent types.NamespacedName) {
-	labels := prometheus.Labels{"namespace": agent.Namespace, "agent": agent.Name}
+	agentSeries := prometheus.Labels{"namespace": agent.Namespace, "agent": agent.Name}
+	attempts.DeletePartialMatch(agentSeries)
+	duplicates.DeletePartialMatch(agentSeries)
+	deliveryDuration.DeletePartialMatch(agentSeries)
+	certificateExpiry.DeletePartialMatch(agentSeries)
 
-	attempts.DeletePartialMatch(labels)
-	finished.DeletePartialMatch(labels)
-	duplicates.DeletePartialMatch(labels)
-	mismatches.DeletePartialMatch(labels)
-	deliveryDuration.DeletePartialMatch(labels)
-	certificateExpiry.DeletePartialMatch(labels)
+	jobSeries := prometheus.Labels{"agent_namespace": agent.Namespace, "agent": agent.Name}
+	finished.DeletePartialMatch(jobSeries)
+	mismatches.DeletePartialMatch(jobSeries)
 }
 
-// withAgent prepends the labels that identify a RemoteAgent.
-func withAgent(labels ...string) []string {
+// agentLabels prepends the labels that identify a RemoteAgent.
+func agentLabels(labels ...string) []string {
 	return append([]string{"namespace", "agent"}, labels...)
+}
+
+// jobLabels prepends the labels that identify a RemoteAgent and the namespace of its jobs.
+func jobLabels(labels ...string) []string {
+	return append([]string{"agent_namespace", "agent", "namespace"}, labels...)
 }
 
 func newCounter(name, help string, labels ...string) *prometheus.CounterVec {

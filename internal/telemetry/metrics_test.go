@@ -39,9 +39,9 @@ func exercise(t *testing.T) {
 
 func TestChangesAreCountedOnce(t *testing.T) {
 	exercise(t)
-	const want = `a2a_delegation_digest_mismatches_total{agent="finance",namespace="books"} 1
+	const want = `a2a_delegation_digest_mismatches_total{agent="finance",agent_namespace="books",namespace="team"} 1
 a2a_delegation_duplicate_tasks_total{agent="finance",namespace="books"} 2
-a2a_delegation_finished_total{agent="finance",class="Failed",client="team",namespace="books",phase="Rejected"} 1
+a2a_delegation_finished_total{agent="finance",agent_namespace="books",class="Failed",namespace="team",phase="Rejected"} 1
 `
 	if diff := cmp.Diff(want, scrape(finished, duplicates, mismatches)); diff != "" {
 		t.Error(diff)
@@ -91,7 +91,7 @@ func TestDocumentedMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := map[string]string{}
-	tableRow := regexp.MustCompile("(?m)^\\| `(a2a_delegation_[a-z0-9_]+)` \\| ([a-z]+) \\| ([a-z, ]*) \\|")
+	tableRow := regexp.MustCompile("(?m)^\\| `(a2a_delegation_[a-z0-9_]+)` \\| ([a-z]+) \\| ([a-z_, ]*) \\|")
 	for _, m := range tableRow.FindAllStringSubmatch(string(text), -1) {
 		got[m[1]] = m[2] + " | " + m[3]
 	}
@@ -110,7 +110,7 @@ func TestForgetDropsOneAgentsMetrics(t *testing.T) {
 	for name, f := range gathered(t, metrics.Registry) {
 		for _, m := range f.GetMetric() {
 			for _, l := range m.GetLabel() {
-				if strings.HasPrefix(name, prefix) && l.GetName() == "namespace" && l.GetValue() == finance.Namespace {
+				if strings.HasPrefix(name, prefix) && l.GetValue() == finance.Namespace {
 					t.Errorf("%s is left: %s", name, m)
 				}
 			}

@@ -18,7 +18,7 @@ spec:
   - port: metrics
     path: /metrics
     scheme: https
-    # The label namespace is the RemoteAgent's namespace. Prometheus must not replace it with the pod's.
+    # The namespace label is that of the job or the RemoteAgent. Prometheus must not replace it with the pod's.
     honorLabels: true
     {{- with .Values.serviceMonitor.interval }}
     interval: {{ . }}

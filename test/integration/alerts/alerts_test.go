@@ -184,7 +184,7 @@ func TestDashboard(t *testing.T) {
 		t.Fatal("the dashboard has no uid or no panels")
 	}
 	// Grafana fills in its variables.
-	variables := strings.NewReplacer("$__rate_interval", "5m", "$__range", "1h", "$namespace", ".*", "$agent", ".*")
+	variables := strings.NewReplacer("$__rate_interval", "5m", "$__range", "1h", "$namespace", ".*", "$agent_namespace", ".*", "$agent", ".*")
 	known, ids, queries := readMetrics(t), map[int]bool{}, []rule{}
 	for _, p := range board.Panels {
 		if p.Title == "" || ids[p.ID] || p.Type != "row" && len(p.Targets) == 0 {

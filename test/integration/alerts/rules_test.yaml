@@ -5,20 +5,20 @@ tests:
 - name: a wrong token for a quarter of an hour, reported by two replicas
   interval: 1m
   input_series:
-  - series: a2a_delegation_needs_person{namespace="books",agent="finance",client="team",reason="AuthenticationFailed",pod="a"}
+  - series: a2a_delegation_needs_person{agent_namespace="books",agent="finance",namespace="team",reason="AuthenticationFailed",pod="a"}
     values: 2x30
-  - series: a2a_delegation_needs_person{namespace="books",agent="finance",client="team",reason="AuthenticationFailed",pod="b"}
+  - series: a2a_delegation_needs_person{agent_namespace="books",agent="finance",namespace="team",reason="AuthenticationFailed",pod="b"}
     values: 2x30
   alert_rule_test:
   - {alertname: DelegationNeedsPerson, eval_time: 14m, exp_alerts: []}
   - alertname: DelegationNeedsPerson
     eval_time: 16m
     exp_alerts:
-    - exp_labels: {namespace: books, agent: finance, client: team, reason: AuthenticationFailed, severity: warning}
+    - exp_labels: {agent_namespace: books, agent: finance, namespace: team, reason: AuthenticationFailed, severity: warning}
 - name: Unknown, and found by a lookup
   interval: 1m
   input_series:
-  - series: a2a_delegation_needs_person{namespace="books",agent="finance",client="team",reason="OutcomeUnknown"}
+  - series: a2a_delegation_needs_person{agent_namespace="books",agent="finance",namespace="team",reason="OutcomeUnknown"}
     values: 1x10 _x20
   alert_rule_test:
   - {alertname: DelegationNeedsPerson, eval_time: 20m, exp_alerts: []}
@@ -38,21 +38,21 @@ tests:
 - name: created at the epoch and not delivered, to be given up 80 minutes later
   interval: 1m
   input_series:
-  - series: a2a_delegation_oldest_undelivered_timestamp_seconds{namespace="books",agent="finance"}
+  - series: a2a_delegation_oldest_undelivered_timestamp_seconds{agent_namespace="books",agent="finance",namespace="team"}
     values: 0x60
-  - series: a2a_delegation_next_deadline_timestamp_seconds{namespace="books",agent="finance"}
+  - series: a2a_delegation_next_deadline_timestamp_seconds{agent_namespace="books",agent="finance",namespace="team"}
     values: 4800x60
   alert_rule_test:
   - {alertname: DeliveryStuck, eval_time: 15m, exp_alerts: []}
   - alertname: DeliveryStuck
     eval_time: 22m
     exp_alerts:
-    - exp_labels: {namespace: books, agent: finance, severity: warning}
+    - exp_labels: {agent_namespace: books, agent: finance, namespace: team, severity: warning}
   - {alertname: DeliveryDeadlineNear, eval_time: 20m, exp_alerts: []}
   - alertname: DeliveryDeadlineNear
     eval_time: 27m
     exp_alerts:
-    - exp_labels: {namespace: books, agent: finance, severity: warning}
+    - exp_labels: {agent_namespace: books, agent: finance, namespace: team, severity: warning}
 - name: a certificate of a week less an hour, and one of a year
   interval: 1m
   input_series:
@@ -71,7 +71,7 @@ tests:
   input_series:
   - series: a2a_delegation_duplicate_tasks_total{namespace="books",agent="finance"}
     values: _x6 1x90
-  - series: a2a_delegation_digest_mismatches_total{namespace="books",agent="finance"}
+  - series: a2a_delegation_digest_mismatches_total{agent_namespace="books",agent="finance",namespace="team"}
     values: _x6 1x90
   - series: a2a_dedup_sends_total{namespace="agents",job="proxy",result="mismatch"}
     values: 0x5 1x90
@@ -90,7 +90,7 @@ tests:
   - alertname: DigestMismatch
     eval_time: 10m
     exp_alerts:
-    - exp_labels: {namespace: books, agent: finance, severity: warning}
+    - exp_labels: {agent_namespace: books, agent: finance, namespace: team, severity: warning}
   - {alertname: ProxyDigestMismatch, eval_time: 4m, exp_alerts: []}
   - alertname: ProxyDigestMismatch
     eval_time: 10m
@@ -130,27 +130,27 @@ tests:
 - name: the results of two agents add up in one namespace, and then expire
   interval: 1m
   input_series:
-  - series: a2a_delegation_stored_result_bytes{namespace="books",agent="finance",client="team"}
+  - series: a2a_delegation_stored_result_bytes{agent_namespace="books",agent="finance",namespace="team"}
     values: 150000000x20 0x10
-  - series: a2a_delegation_stored_result_bytes{namespace="books",agent="audit",client="team"}
+  - series: a2a_delegation_stored_result_bytes{agent_namespace="books",agent="audit",namespace="team"}
     values: 150000000x30
-  - series: a2a_delegation_stored_result_bytes{namespace="books",agent="audit",client="books"}
+  - series: a2a_delegation_stored_result_bytes{agent_namespace="books",agent="audit",namespace="books"}
     values: 150000000x30
   alert_rule_test:
   - {alertname: ResultsFillEtcd, eval_time: 10m, exp_alerts: []}
   - alertname: ResultsFillEtcd
     eval_time: 20m
     exp_alerts:
-    - exp_labels: {client: team, severity: warning}
+    - exp_labels: {namespace: team, severity: warning}
   - {alertname: ResultsFillEtcd, eval_time: 25m, exp_alerts: []}
 - name: Delegations pile up in two namespaces of one manager, and are then deleted
   interval: 1m
   input_series:
-  - series: a2a_delegation_delegations{job="first",client="books",phase="Completed"}
+  - series: a2a_delegation_delegations{job="first",namespace="books",phase="Completed"}
     values: 30000x20 0x10
-  - series: a2a_delegation_delegations{job="first",client="travel",phase="Failed"}
+  - series: a2a_delegation_replies{job="first",namespace="travel"}
     values: 30000x30
-  - series: a2a_delegation_delegations{job="second",client="legal",phase="Completed"}
+  - series: a2a_delegation_delegations{job="second",namespace="legal",phase="Completed"}
     values: 30000x30
   alert_rule_test:
   - {alertname: DelegationsPileUp, eval_time: 10m, exp_alerts: []}
@@ -173,37 +173,37 @@ tests:
 - name: a question gets its reply after five hours
   interval: 1m
   input_series:
-  - series: a2a_delegation_oldest_question_timestamp_seconds{namespace="books",agent="finance",client="team"}
+  - series: a2a_delegation_oldest_question_timestamp_seconds{agent_namespace="books",agent="finance",namespace="team"}
     values: 0x300 stale
   alert_rule_test:
   - {alertname: QuestionUnanswered, eval_time: 239m, exp_alerts: []}
   - alertname: QuestionUnanswered
     eval_time: 241m
     exp_alerts:
-    - exp_labels: {namespace: books, agent: finance, client: team, severity: warning}
+    - exp_labels: {agent_namespace: books, agent: finance, namespace: team, severity: warning}
   - {alertname: QuestionUnanswered, eval_time: 302m, exp_alerts: []}
 - name: the first and the second failed job, among other Delegations
   interval: 1m
   input_series:
-  - series: a2a_delegation_finished_total{namespace="books",agent="finance",client="team",class="Failed",phase="Failed"}
+  - series: a2a_delegation_finished_total{agent_namespace="books",agent="finance",namespace="team",class="Failed",phase="Failed"}
     values: _x10 1x90 2x90
-  - series: a2a_delegation_finished_total{namespace="books",agent="finance",client="team",class="Ready",phase="Completed"}
+  - series: a2a_delegation_finished_total{agent_namespace="books",agent="finance",namespace="team",class="Ready",phase="Completed"}
     values: 1+1x190
-  - series: a2a_delegation_finished_total{namespace="books",agent="finance",client="team",class="Ready",phase="Canceled"}
+  - series: a2a_delegation_finished_total{agent_namespace="books",agent="finance",namespace="team",class="Ready",phase="Canceled"}
     values: 1+1x190
   alert_rule_test:
   - {alertname: DelegationFailed, eval_time: 9m, exp_alerts: []}
   - alertname: DelegationFailed
     eval_time: 10m
     exp_alerts:
-    - exp_labels: {namespace: books, agent: finance, client: team, severity: warning}
+    - exp_labels: {agent_namespace: books, agent: finance, namespace: team, severity: warning}
   - alertname: DelegationFailed
     eval_time: 60m
     exp_alerts:
-    - exp_labels: {namespace: books, agent: finance, client: team, severity: warning}
+    - exp_labels: {agent_namespace: books, agent: finance, namespace: team, severity: warning}
   - {alertname: DelegationFailed, eval_time: 80m, exp_alerts: []}
   - alertname: DelegationFailed
     eval_time: 105m
     exp_alerts:
-    - exp_labels: {namespace: books, agent: finance, client: team, severity: warning}
+    - exp_labels: {agent_namespace: books, agent: finance, namespace: team, severity: warning}
   - {alertname: DelegationFailed, eval_time: 180m, exp_alerts: []}

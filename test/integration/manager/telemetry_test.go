@@ -55,9 +55,9 @@ func requireMetrics(t *testing.T, s *harness.Space, url string) {
 	want := []string{
 		with("a2a_delegation_attempts_total", "") + `,outcome="Ambiguous"} 1`,
 		with("a2a_delegation_attempts_total", "") + `,outcome="Accepted"} 2`,
-		with("a2a_delegation_finished_total", fmt.Sprintf(`class="Ready",client=%q,`, s.Namespace)) + `,phase="Completed"} 2`,
+		with("a2a_delegation_finished_total", fmt.Sprintf(`agent_namespace=%q,class="Ready",`, s.Namespace)) + `,phase="Completed"} 1`,
 		with("a2a_delegation_delivery_duration_seconds_count", "") + "} 2",
-		with("a2a_delegation_delegations", fmt.Sprintf("client=%q,", s.Namespace)) + `,phase="Completed"} 2`,
+		with("a2a_delegation_delegations", fmt.Sprintf("agent_namespace=%q,", s.Namespace)) + `,phase="Completed"} 1`,
 		with("a2a_delegation_agent_ready", "") + "} 1",
 		with("a2a_delegation_calls_queued", "") + "} 0",
 		`controller_runtime_max_concurrent_reconciles{controller="delegation"} 1000`,
