@@ -105,12 +105,12 @@ type RemoteAgentSpec struct {
 	// +kubebuilder:default={}
 	Contract Contract `json:"contract,omitzero"`
 	// delivery limits the calls to the agent, and the number of tasks that run there.
+	// Its defaults aren't stored in the object, so an unset field follows the installed version of the operator.
 	// +optional
-	// +kubebuilder:default={}
 	Delivery Delivery `json:"delivery,omitzero"`
 	// updates configures how the operator learns that tasks changed.
+	// Its defaults aren't stored in the object, so an unset field follows the installed version of the operator.
 	// +optional
-	// +kubebuilder:default={}
 	Updates Updates `json:"updates,omitzero"`
 	// allowedNamespaces selects the other namespaces that may use this RemoteAgent.
 	// +optional
@@ -275,8 +275,8 @@ type TaskLookup struct {
 type Delivery struct {
 	// attemptTimeout limits one attempt, including the response.
 	// If the agent responds only when the work is done, set it higher than the duration of the longest task.
+	// The default is 5m.
 	// +optional
-	// +kubebuilder:default="5m"
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('100ms') && duration(self) <= duration('1h')",message="attemptTimeout must be from 100ms to 1h, in hours, minutes and seconds such as 1h30m"
@@ -294,8 +294,8 @@ type Delivery struct {
 	MaxActiveTasks int32 `json:"maxActiveTasks,omitempty"`
 	// maxInFlight limits the concurrent calls to the agent. It applies separately to the messages that start a task, to
 	// replies, to cancellations, to all other calls, and to open streams. A message counts until the agent responds.
+	// The default is 16.
 	// +optional
-	// +kubebuilder:default=16
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
@@ -304,8 +304,8 @@ type Delivery struct {
 	// listing. The operator uses at most 90% of the limit. Up to a limit of 600 it spaces the requests evenly, and above
 	// that it allows bursts of one second's worth. Cancellations and replies go before new jobs and polls.
 	// If other clients or RemoteAgents share the agent's limit, specify only this RemoteAgent's share.
+	// The default is 12000.
 	// +optional
-	// +kubebuilder:default=12000
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=6000000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
@@ -329,19 +329,19 @@ type Updates struct {
 	// mode specifies how the operator learns about a change before the next regular poll.
 	// Auto uses streams and push notifications if the card offers them. Subscribe uses streams even if the card doesn't
 	// offer them. Push uses push notifications, even without a card. Poll uses neither.
+	// The default is Auto.
 	// +optional
-	// +kubebuilder:default=Auto
 	Mode UpdateMode `json:"mode,omitempty"`
 	// pollInterval is the initial time between polls of a task. It grows while nothing changes.
+	// The default is 2s.
 	// +optional
-	// +kubebuilder:default="2s"
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('100ms')",message="pollInterval must be at least 100ms, in hours, minutes and seconds such as 1h30m"
 	PollInterval metav1.Duration `json:"pollInterval,omitzero"`
 	// maxPollInterval is the longest time between polls. It is also the interval while a stream reports on the task.
+	// The default is 60s.
 	// +optional
-	// +kubebuilder:default="60s"
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('100ms')",message="maxPollInterval must be at least 100ms, in hours, minutes and seconds such as 1h30m"

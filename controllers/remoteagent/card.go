@@ -40,7 +40,7 @@ func (r *Reconciler) resolveFromCard(
 		return checkResult{problem: problem, needsRetry: true}, nil //nolint:nilerr // the status reports it
 	}
 	status.Endpoint = &endpoint
-	status.Limitations = limitations(endpoint, status.Card, agent.Spec.Updates.Mode)
+	status.Limitations = limitations(endpoint, status.Card, agent.EffectiveUpdates().Mode)
 
 	return r.checkEgress(ctx, status.Endpoint), nil
 }

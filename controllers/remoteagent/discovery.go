@@ -237,7 +237,7 @@ func (r *Reconciler) resolveEndpoint(
 	status.Endpoint = agent.Spec.Interfaces[0].DeepCopy()
 	status.Card = nil
 	status.Deduplication = deduplication(agent, 0)
-	status.Limitations = limitations(*status.Endpoint, nil, agent.Spec.Updates.Mode)
+	status.Limitations = limitations(*status.Endpoint, nil, agent.EffectiveUpdates().Mode)
 	return r.checkEgress(ctx, status.Endpoint), nil
 }
 

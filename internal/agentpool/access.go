@@ -36,7 +36,7 @@ func (p *Pool) IsExcluded(ctx context.Context, d *v1alpha1.Delegation) (bool, er
 	if err != nil {
 		return false, err
 	}
-	if ra == nil || ra.Spec.Delivery.MaxActiveTasks == 0 {
+	if ra == nil || ra.EffectiveDelivery().MaxActiveTasks == 0 {
 		return false, nil
 	}
 

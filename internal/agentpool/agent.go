@@ -175,12 +175,12 @@ func (p *Pool) newAgent(ra *v1alpha1.RemoteAgent) Agent {
 	return Agent{
 		Profile:     profileOf(ra),
 		UID:         ra.UID,
-		MaxInFlight: int(ra.Spec.Delivery.MaxInFlight),
+		MaxInFlight: int(ra.EffectiveDelivery().MaxInFlight),
 		pool:        p,
 		state:       state,
 		generation:  ra.Generation,
 		revision:    revision,
-		updates:     ra.Spec.Updates,
+		updates:     ra.EffectiveUpdates(),
 		canStream:   usesStreams(ra),
 		canPush:     usesPush(ra) && !state.hasRefusedPush(revision),
 	}
@@ -189,12 +189,13 @@ func (p *Pool) newAgent(ra *v1alpha1.RemoteAgent) Agent {
 // profileOf returns the contract and the settings that the decision needs.
 func profileOf(ra *v1alpha1.RemoteAgent) wire.Profile {
 	lookup := ra.Spec.Contract.TaskLookup
+	delivery := ra.EffectiveDelivery()
 	profile := wire.Profile{
 		Lookup:               lookup.Mode,
 		ConsistencyDelay:     lookup.ConsistencyDelay.Duration,
 		LookupRetention:      lookup.Retention.Duration,
-		AttemptTimeout:       ra.Spec.Delivery.AttemptTimeout.Duration,
-		MaxActiveTasks:       ra.Spec.Delivery.MaxActiveTasks,
+		AttemptTimeout:       delivery.AttemptTimeout.Duration,
+		MaxActiveTasks:       delivery.MaxActiveTasks,
 		ChoosesContextIDs:    ra.Spec.Contract.ContextID == v1alpha1.ContextIDServer,
 		Suspended:            ra.Spec.Suspend,
 		HasSessions:          ra.Spec.SessionHeader != "",
@@ -218,7 +219,7 @@ func profileOf(ra *v1alpha1.RemoteAgent) wire.Profile {
 }
 
 func usesStreams(ra *v1alpha1.RemoteAgent) bool {
-	switch ra.Spec.Updates.Mode {
+	switch ra.EffectiveUpdates().Mode {
 	case v1alpha1.UpdatesSubscribe:
 		return true
 	case v1alpha1.UpdatesPoll, v1alpha1.UpdatesPush:
@@ -231,7 +232,7 @@ func usesStreams(ra *v1alpha1.RemoteAgent) bool {
 func usesPush(ra *v1alpha1.RemoteAgent) bool {
 	card := ra.Status.Card
 
-	switch ra.Spec.Updates.Mode {
+	switch ra.EffectiveUpdates().Mode {
 	case v1alpha1.UpdatesPush:
 		return card == nil || card.PushNotifications
 	case v1alpha1.UpdatesAuto:

@@ -104,6 +104,7 @@ func TestContractDecidesPushAndLookup(t *testing.T) {
 		card *v1alpha1.CardStatus
 		want bool
 	}{
+		{"the default is Auto", "", pushes, true},
 		{"Auto: an agent whose card offers it is asked to push", v1alpha1.UpdatesAuto, pushes, true},
 		{"Auto: an agent whose card doesn't offer it isn't", v1alpha1.UpdatesAuto, silent, false},
 		{"Auto: an agent without a card isn't", v1alpha1.UpdatesAuto, nil, false},

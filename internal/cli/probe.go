@@ -260,7 +260,7 @@ func adviseSettings(ra *v1alpha1.RemoteAgent, e evidence) (lines []string) {
 	}
 	if judgeResponse(e).answer == no {
 		lines = append(lines, fmt.Sprintf("The operator waits %s for a response. If the agent's work can take longer, "+
-			"raise spec.delivery.attemptTimeout.", ra.Spec.Delivery.AttemptTimeout.Duration))
+			"raise spec.delivery.attemptTimeout.", ra.EffectiveDelivery().AttemptTimeout.Duration))
 	}
 	return lines
 }

@@ -50,7 +50,7 @@ func (l *lab) measureAgents() {
 		return remoteAgent.Status.Endpoint != nil
 	})
 
-	concurrency := int(remoteAgent.Spec.Delivery.MaxInFlight)
+	concurrency := int(remoteAgent.EffectiveDelivery().MaxInFlight)
 	awaitPlainClient := l.startTimed(func() error { return l.runPlainClient(plainURL, jobs, concurrency) })
 	awaitOperator := l.startTimed(func() error { return l.delegateAndApprove(remoteAgent, jobs) })
 

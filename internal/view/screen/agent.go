@@ -120,7 +120,7 @@ func DescribeLostResponse(ra *v1alpha1.RemoteAgent) string {
 // describeLoad counts the agent's running and queued jobs among those of one namespace.
 func describeLoad(ra *v1alpha1.RemoteAgent, jobs []*v1alpha1.Delegation, namespace string) string {
 	limit := ""
-	if most := ra.Spec.Delivery.MaxActiveTasks; most > 0 {
+	if most := ra.EffectiveDelivery().MaxActiveTasks; most > 0 {
 		limit = fmt.Sprintf("the agent runs at most %d", most)
 	}
 	running, queued := 0, 0

@@ -168,14 +168,13 @@ func TestRemoteAgentDefaults(t *testing.T) {
 			path: []string{"contract", "taskLookup", "consistencyDelay"}},
 		{name: "retention", changes: []change{deduplicating}, want: "72h", path: []string{"contract", "deduplication", "retention"}},
 		{name: "deduplication stays unset", want: nil, path: []string{"contract", "deduplication"}},
-		{name: "attemptTimeout", want: "5m", path: []string{"delivery", "attemptTimeout"}},
-		{name: "attemptTimeout with maxInFlight set", changes: []change{set(int64(3), "spec", "delivery", "maxInFlight")}, want: "5m",
+		{name: "delivery stays unset", want: nil, path: []string{"delivery"}},
+		{name: "attemptTimeout stays unset", changes: []change{set(int64(3), "spec", "delivery", "maxInFlight")}, want: nil,
 			path: []string{"delivery", "attemptTimeout"}},
-		{name: "maxInFlight", want: int64(16), path: []string{"delivery", "maxInFlight"}},
-		{name: "requestsPerMinute", want: int64(12_000), path: []string{"delivery", "requestsPerMinute"}},
+		{name: "updates stays unset", want: nil, path: []string{"updates"}},
+		{name: "pollInterval stays unset", changes: []change{set("Poll", "spec", "updates", "mode")}, want: nil,
+			path: []string{"updates", "pollInterval"}},
 		{name: "allowedNamespaces", want: "Same", path: []string{"allowedNamespaces", "from"}},
-		{name: "pollInterval", want: "2s", path: []string{"updates", "pollInterval"}},
-		{name: "maxPollInterval", want: "60s", path: []string{"updates", "maxPollInterval"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			u := remoteAgent(c.changes...)

@@ -171,8 +171,7 @@ func (b *DelegationBuilder) Build() *v1alpha1.Delegation { return b.d.DeepCopy()
 // RemoteAgentBuilder builds a RemoteAgent.
 type RemoteAgentBuilder struct{ ra *v1alpha1.RemoteAgent }
 
-// RemoteAgent begins a RemoteAgent with a card at url. Its tasks are polled often, without streams or pushes. It sets
-// all durations, because Go's zero value would override the schema's default.
+// RemoteAgent begins a RemoteAgent with a card at url. Its tasks are polled often, without streams or pushes.
 func (s *Space) RemoteAgent(url string) *RemoteAgentBuilder {
 	ra := &v1alpha1.RemoteAgent{}
 	ra.APIVersion, ra.Kind = v1alpha1.GroupVersion.String(), "RemoteAgent"

@@ -550,15 +550,15 @@ spec:
                     type: object
                 type: object
               delivery:
-                default: {}
-                description: delivery limits the calls to the agent, and the number
-                  of tasks that run there.
+                description: |-
+                  delivery limits the calls to the agent, and the number of tasks that run there.
+                  Its defaults aren't stored in the object, so an unset field follows the installed version of the operator.
                 properties:
                   attemptTimeout:
-                    default: 5m
                     description: |-
                       attemptTimeout limits one attempt, including the response.
                       If the agent responds only when the work is done, set it higher than the duration of the longest task.
+                      The default is 5m.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
@@ -583,10 +583,10 @@ spec:
                     - message: must be a whole number
                       rule: self >= 1
                   maxInFlight:
-                    default: 16
                     description: |-
                       maxInFlight limits the concurrent calls to the agent. It applies separately to the messages that start a task, to
                       replies, to cancellations, to all other calls, and to open streams. A message counts until the agent responds.
+                      The default is 16.
                     format: int32
                     maximum: 1000
                     minimum: 1
@@ -595,12 +595,12 @@ spec:
                     - message: must be a whole number
                       rule: self >= 1
                   requestsPerMinute:
-                    default: 12000
                     description: |-
                       requestsPerMinute is the agent's rate limit. Every request counts, including pings, polls and each page of a
                       listing. The operator uses at most 90% of the limit. Up to a limit of 600 it spaces the requests evenly, and above
                       that it allows bursts of one second's worth. Cancellations and replies go before new jobs and polls.
                       If other clients or RemoteAgents share the agent's limit, specify only this RemoteAgent's share.
+                      The default is 12000.
                     format: int32
                     maximum: 6000000
                     minimum: 1
@@ -826,14 +826,14 @@ spec:
                     hold several certificates'
                   rule: '!(has(self.caSecretRef) && has(self.caConfigMapRef))'
               updates:
-                default: {}
-                description: updates configures how the operator learns that tasks
-                  changed.
+                description: |-
+                  updates configures how the operator learns that tasks changed.
+                  Its defaults aren't stored in the object, so an unset field follows the installed version of the operator.
                 properties:
                   maxPollInterval:
-                    default: 60s
-                    description: maxPollInterval is the longest time between polls.
-                      It is also the interval while a stream reports on the task.
+                    description: |-
+                      maxPollInterval is the longest time between polls. It is also the interval while a stream reports on the task.
+                      The default is 60s.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
@@ -842,11 +842,11 @@ spec:
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                         && duration(self) >= duration('100ms')
                   mode:
-                    default: Auto
                     description: |-
                       mode specifies how the operator learns about a change before the next regular poll.
                       Auto uses streams and push notifications if the card offers them. Subscribe uses streams even if the card doesn't
                       offer them. Push uses push notifications, even without a card. Poll uses neither.
+                      The default is Auto.
                     enum:
                     - Auto
                     - Poll
@@ -854,9 +854,9 @@ spec:
                     - Push
                     type: string
                   pollInterval:
-                    default: 2s
-                    description: pollInterval is the initial time between polls of
-                      a task. It grows while nothing changes.
+                    description: |-
+                      pollInterval is the initial time between polls of a task. It grows while nothing changes.
+                      The default is 2s.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:

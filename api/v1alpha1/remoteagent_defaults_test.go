@@ -1,0 +1,36 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package v1alpha1
+
+import (
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+func TestEffectiveSettings(t *testing.T) {
+	seconds := func(n time.Duration) metav1.Duration { return metav1.Duration{Duration: n * time.Second} }
+	defaults := RemoteAgentSpec{
+		Delivery: Delivery{AttemptTimeout: seconds(300), MaxInFlight: 16, RequestsPerMinute: 12_000},
+		Updates:  Updates{Mode: UpdatesAuto, PollInterval: seconds(2), MaxPollInterval: seconds(60)},
+	}
+	custom := RemoteAgentSpec{
+		Delivery: Delivery{AttemptTimeout: seconds(1), MaxActiveTasks: 2, MaxInFlight: 3, RequestsPerMinute: 4},
+		Updates:  Updates{Mode: UpdatesPoll, PollInterval: seconds(5), MaxPollInterval: seconds(6)},
+	}
+
+	for name, c := range map[string]struct{ spec, want RemoteAgentSpec }{
+		"nothing set":    {want: defaults},
+		"everything set": {spec: custom, want: custom},
+	} {
+		ra := &RemoteAgent{Spec: c.spec}
+		if got := ra.EffectiveDelivery(); got != c.want.Delivery {
+			t.Errorf("%s: delivery is %+v, want %+v", name, got, c.want.Delivery)
+		}
+		if got := ra.EffectiveUpdates(); got != c.want.Updates {
+			t.Errorf("%s: updates is %+v, want %+v", name, got, c.want.Updates)
+		}
+	}
+}
