@@ -342,7 +342,7 @@ type Reply struct {
 	// +kubebuilder:validation:MaxLength=1024
 	Preview string `json:"preview,omitempty"`
 	// hasMore is true if the reply has metadata, or parts other than text and data. The preview doesn't show those.
-	// The manager logs the reply's complete spec.message.
+	// The manager logs the reply's complete spec.message and spec.requestMetadata.
 	// +optional
 	HasMore bool `json:"hasMore,omitempty"`
 	// time is when the operator learned that the agent has accepted the reply. While it is absent, the question becomes

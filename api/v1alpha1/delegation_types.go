@@ -43,6 +43,7 @@ type Delegation struct {
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.contextId) || (has(self.contextId) && self.contextId == oldSelf.contextId)",message="contextId is immutable once set: it is part of the message that may have been sent; create a new Delegation for another conversation",fieldPath=".contextId"
 	// +kubebuilder:validation:XValidation:rule="self.message == oldSelf.message",message="message is immutable: a messageId names one body, so never reuse it; create a new Delegation, with refines to follow up a result, and delete this one if it still waits",fieldPath=".message"
 	// +kubebuilder:validation:XValidation:rule="has(self.acceptedOutputModes) == has(oldSelf.acceptedOutputModes) && (!has(self.acceptedOutputModes) || self.acceptedOutputModes == oldSelf.acceptedOutputModes)",message="acceptedOutputModes is immutable: it is part of the request that may have been sent; create a new Delegation",fieldPath=".acceptedOutputModes"
+	// +kubebuilder:validation:XValidation:rule="has(self.requestMetadata) == has(oldSelf.requestMetadata) && (!has(self.requestMetadata) || self.requestMetadata == oldSelf.requestMetadata)",message="requestMetadata is immutable: it is part of the request that may have been sent; create a new Delegation",fieldPath=".requestMetadata"
 	// +kubebuilder:validation:XValidation:rule="has(self.continues) == has(oldSelf.continues) && (!has(self.continues) || self.continues == oldSelf.continues)",message="continues is immutable: the reply may be with the agent already; create a new Delegation",fieldPath=".continues"
 	// +kubebuilder:validation:XValidation:rule="has(self.refines) == has(oldSelf.refines) && (!has(self.refines) || self.refines == oldSelf.refines)",message="refines is immutable: it is part of the message that may have been sent; create a new Delegation",fieldPath=".refines"
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.cancel) || !oldSelf.cancel || (has(self.cancel) && self.cancel)",message="a cancel can't be taken back: the agent may have it already; create a new Delegation",fieldPath=".cancel"
@@ -161,6 +162,14 @@ type JobSpec struct {
 	// valueFrom. It is immutable.
 	// +required
 	Message MessageTemplate `json:"message"`
+	// requestMetadata is sent as the metadata of the request (A2A 1.0, SendMessageRequest), which many frameworks pass
+	// to the agent instead of the message's metadata. Replies and refinements don't inherit it.
+	// It counts toward the message's limit of 1 MiB, and is immutable.
+	// +optional
+	// +kubebuilder:pruning:PreserveUnknownFields
+	// +kubebuilder:validation:Schemaless
+	// +kubebuilder:validation:Type=object
+	RequestMetadata *apiextensionsv1.JSON `json:"requestMetadata,omitempty"`
 	// acceptedOutputModes are the media types in which the agent should return results. By default any type is
 	// accepted. The list is immutable.
 	// +optional

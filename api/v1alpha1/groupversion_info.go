@@ -52,8 +52,8 @@ const (
 	ScheduledTimeAnnotation = "a2a.delegation.dev/scheduled-time"
 	// DeduplicationExtensionURI is the card extension of agents that deduplicate by messageId.
 	DeduplicationExtensionURI = "https://a2a.delegation.dev/extensions/message-deduplication/v1"
-	// MessageDigestMetadataKey is the message metadata key for the SHA-256 of spec.message. The operator compares the
-	// digest when it finds the messageId in a task's history.
+	// MessageDigestMetadataKey is the message metadata key for the SHA-256 of spec.message and spec.requestMetadata.
+	// The operator compares the digest when it finds the messageId in a task's history.
 	MessageDigestMetadataKey = "https://a2a.delegation.dev/message-digest"
 	// InputsDigestMetadataKey is the corresponding key for the SHA-256 of the message's inputs, excluding Secrets.
 	InputsDigestMetadataKey = "https://a2a.delegation.dev/inputs-digest"

@@ -789,6 +789,11 @@ func (in *JobSpec) DeepCopyInto(out *JobSpec) {
 	*out = *in
 	out.AgentRef = in.AgentRef
 	in.Message.DeepCopyInto(&out.Message)
+	if in.RequestMetadata != nil {
+		in, out := &in.RequestMetadata, &out.RequestMetadata
+		*out = new(apiextensionsv1.JSON)
+		(*in).DeepCopyInto(*out)
+	}
 	if in.AcceptedOutputModes != nil {
 		in, out := &in.AcceptedOutputModes, &out.AcceptedOutputModes
 		*out = make([]string, len(*in))

@@ -89,10 +89,13 @@ spec:
       ? !(k == 'resolution' || k in ['cancel', 'suspend'] && variables.spec[?k].orValue(false) == true)
       : k in ['messageId', 'contextId']).map(k, 'spec.' + k)
   validations:
-  # The CRD has this rule too. But in free-form objects its comparison misses a key that replaces another.
+  # The CRD has these two rules too. But in free-form objects its comparison misses a key that replaces another.
   - expression: "!variables.isDelegation || oldObject == null || !('message' in variables.changed)"
     reason: Forbidden
     message: "spec.message is immutable: a messageId names one body, so create a new Delegation"
+  - expression: "!variables.isDelegation || oldObject == null || !('requestMetadata' in variables.changed)"
+    reason: Forbidden
+    message: "spec.requestMetadata is immutable: it is part of the request that may have been sent; create a new Delegation"
   # The API server reports only the first failed validation, so this one lists all that a copied manifest has to lose.
   - expression: variables.isTrusted || size(variables.operatorFields) + size(variables.foreignAuthors) == 0
     reason: Forbidden

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
+	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
@@ -56,7 +56,7 @@ func (r *Reconciler) auditReply(rc *reconciliation, job *v1alpha1.Delegation, ou
 		question = cmp.Or(record.QuestionOf(reply, job), question)
 	}
 
-	content, _ := json.Marshal(reply.Spec.Message) // in full, since the decision may be anywhere in it
+	content, _ := message.MarshalSpec(reply) // in full, since the decision may be anywhere in it
 	details = append(details,
 		"questionNumber", question.Number,
 		"questionDigest", reply.Spec.Continues.Digest,

@@ -100,7 +100,7 @@ func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMe
 		envelope: envelope,
 		body:     outbox.Body{Digest: built.Digest, Content: built.Content, Inputs: built.Inputs},
 		request:  built.Request,
-		bytes:    cache.InlineBytes(&d.Spec.Message) + built.InputBytes,
+		bytes:    cache.InlineBytes(&d.Spec.JobSpec) + built.InputBytes,
 	}, nil
 }
 
@@ -141,7 +141,7 @@ func (r *Reconciler) estimateMessageBytes(d *v1alpha1.Delegation) int {
 		}
 	}
 
-	return cache.DroppedBytes(d) + cache.InlineBytes(&d.Spec.Message) + min(inputBytes, message.MaxBytes)
+	return cache.DroppedBytes(d) + cache.InlineBytes(&d.Spec.JobSpec) + min(inputBytes, message.MaxBytes)
 }
 
 // body returns what the decision needs to know about the message.

@@ -107,7 +107,7 @@ func (r *Reconciler) transmit(
 	if rc.message.isLarge() {
 		// An agent that hangs must not pin memory that other messages need.
 		rc.message.request = nil
-		inlineBytes := cache.InlineBytes(&d.Spec.Message)
+		inlineBytes := cache.InlineBytes(&d.Spec.JobSpec)
 		sendOptions.OnWritten = func() { r.Budgets.ReleaseMessage(rc.name, inlineBytes) }
 	}
 	if rc.state.calls.HasPayload() {

@@ -356,6 +356,8 @@ func (d *draft) findDifference(wanted, existing *v1alpha1.Delegation) string {
 		return "agentRef"
 	case !isSameJSON(a.Message, b.Message):
 		return "message"
+	case !isSameJSON(a.RequestMetadata, b.RequestMetadata):
+		return "requestMetadata"
 	case d.Spec.ContextID != "" && a.ContextID != b.ContextID:
 		return "contextId"
 	case b.Continues != nil:

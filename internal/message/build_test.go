@@ -240,6 +240,11 @@ func TestBuildFails(t *testing.T) {
 	list.Spec.Message.Metadata = object(`["a"]`)
 	long := delegation(text("a"))
 	long.Spec.Message.Metadata = object(`{"a": 98765432109876540000}`)
+	longInRequest := delegation(text("a"))
+	longInRequest.Spec.RequestMetadata = long.Spec.Message.Metadata
+	half := strings.Repeat("a", MaxInlineBytes/2)
+	halves := delegation(text(half))
+	halves.Spec.RequestMetadata = object(`{"a":"` + half + `"}`)
 	cases := []struct {
 		name string
 		d    *v1alpha1.Delegation
@@ -253,6 +258,8 @@ func TestBuildFails(t *testing.T) {
 		{"metadata cut off", metadata, ErrInvalid, "spec.message.metadata: "},
 		{"metadata that is a list", list, ErrInvalid, "spec.message.metadata: "},
 		{"metadata with a long number", long, ErrInvalid, "spec.message.metadata: "},
+		{"request metadata with a long number", longInRequest, ErrInvalid, "spec.requestMetadata: "},
+		{"too much together with the request metadata", halves, ErrTooLarge, "spec.message: "},
 		{"one byte too much in one part", delegation(text("a"), source("all")), ErrTooLarge, "spec.message.parts[1]: "},
 		{"one byte too much in the last part", delegation(source("all"), raw(0)), ErrTooLarge, "spec.message.parts[1]: "},
 		{"one byte too much in data", delegation(source("all"), data(`{}`)), ErrTooLarge, "spec.message.parts[1]: "},

@@ -19,10 +19,11 @@ import (
 // The digests in this file determine whether a task was created from this message, or from a different message with the
 // same messageId.
 
-// DigestSpec returns the digest of spec.message in the format sha256:<hex>. It ignores key order and whitespace.
+// DigestSpec returns the digest of spec.message and spec.requestMetadata in the format sha256:<hex>. It ignores key
+// order and whitespace.
 func DigestSpec(d *v1alpha1.Delegation) string {
 	// The round trip sorts the keys of embedded JSON. Marshaling can't fail, because the spec was decoded from JSON.
-	encoded, _ := json.Marshal(d.Spec.Message)
+	encoded, _ := MarshalSpec(d)
 	value, _ := decode[any](&apiextensionsv1.JSON{Raw: encoded}, "message")
 	sorted, _ := json.Marshal(value)
 

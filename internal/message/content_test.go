@@ -109,3 +109,19 @@ func TestBodyDigestNeedsTheKeyOfASecret(t *testing.T) {
 		t.Error("a guess can be tested without the key")
 	}
 }
+
+// A task's history lacks the request's metadata, so only the digest can show that the task belongs to another request.
+func TestSpecDigestCoversRequestMetadata(t *testing.T) {
+	digest := func(metadata string) string {
+		d := delegation(text("a"))
+		d.Spec.RequestMetadata = object(metadata)
+		return DigestSpec(d)
+	}
+
+	if digest(`{"a":1}`) == digest(`{"a":2}`) {
+		t.Error("different metadata have the same digest")
+	}
+	if digest(`{"a":1,"b":2}`) != digest(`{"b": 2, "a": 1}`) {
+		t.Error("the digest depends on the order of keys")
+	}
+}

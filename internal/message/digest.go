@@ -15,13 +15,14 @@ import (
 // canonicalBody is the input to Message.Digest. Its encoding is deterministic, because encoding/json sorts map keys. It
 // is separate from the SDK's types so that an SDK upgrade can't change a digest between two attempts.
 type canonicalBody struct {
-	Parts      []canonicalPart `json:"parts"`
-	TaskID     string          `json:"taskId,omitempty"`
-	ContextID  string          `json:"contextId,omitempty"`
-	References []a2a.TaskID    `json:"referenceTaskIds,omitempty"`
-	Metadata   map[string]any  `json:"metadata,omitempty"`
-	Extensions []string        `json:"extensions,omitempty"`
-	Modes      []string        `json:"acceptedOutputModes,omitempty"`
+	Parts           []canonicalPart `json:"parts"`
+	TaskID          string          `json:"taskId,omitempty"`
+	ContextID       string          `json:"contextId,omitempty"`
+	References      []a2a.TaskID    `json:"referenceTaskIds,omitempty"`
+	Metadata        map[string]any  `json:"metadata,omitempty"`
+	Extensions      []string        `json:"extensions,omitempty"`
+	Modes           []string        `json:"acceptedOutputModes,omitempty"`
+	RequestMetadata map[string]any  `json:"requestMetadata,omitempty"`
 }
 
 type canonicalPart struct {
@@ -39,12 +40,13 @@ type canonicalPart struct {
 func digestBody(request *a2a.SendMessageRequest, hmacs map[int][]byte) (string, error) {
 	message := request.Message
 	body := canonicalBody{
-		TaskID:     string(message.TaskID),
-		ContextID:  message.ContextID,
-		References: message.ReferenceTasks,
-		Metadata:   message.Metadata,
-		Extensions: message.Extensions,
-		Modes:      request.Config.AcceptedOutputModes,
+		TaskID:          string(message.TaskID),
+		ContextID:       message.ContextID,
+		References:      message.ReferenceTasks,
+		Metadata:        message.Metadata,
+		Extensions:      message.Extensions,
+		Modes:           request.Config.AcceptedOutputModes,
+		RequestMetadata: request.Metadata,
 	}
 	for i, part := range message.Parts {
 		body.Parts = append(body.Parts, newCanonicalPart(part, hmacs[i]))

@@ -173,6 +173,7 @@ func TestEveryChangeAltersTheDigest(t *testing.T) {
 		"no metadata":         func(r *a2a.SendMessageRequest) { r.Message.Metadata = nil },
 		"a metadata value":    func(r *a2a.SendMessageRequest) { r.Message.Metadata["https://example.com/priority"] = "7" },
 		"a metadata key":      func(r *a2a.SendMessageRequest) { r.Message.Metadata["b"] = nil },
+		"request metadata":    func(r *a2a.SendMessageRequest) { r.Metadata = map[string]any{"tier": "gold"} },
 		"order of parts":      func(r *a2a.SendMessageRequest) { swap(r.Message.Parts) },
 		"a part less":         func(r *a2a.SendMessageRequest) { r.Message.Parts = r.Message.Parts[1:] },
 		"a part twice":        func(r *a2a.SendMessageRequest) { r.Message.Parts = append(r.Message.Parts, r.Message.Parts[0]) },

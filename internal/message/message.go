@@ -26,14 +26,14 @@ const (
 	// MaxBytes limits the total content of a message, including parts from ConfigMaps and Secrets.
 	MaxBytes = 8 << 20
 
-	// MaxInlineBytes limits the JSON size of spec.message. It leaves room for the journal and the status within etcd's
-	// 1.5 MiB limit.
+	// MaxInlineBytes limits the JSON size of spec.message and spec.requestMetadata together. It leaves room for the
+	// journal and the status within etcd's 1.5 MiB limit.
 	MaxInlineBytes = 1 << 20
 
 	// maxEncodedBytes limits the JSON size of the text parts, in which a control character expands to six bytes.
 	maxEncodedBytes = 2 * MaxBytes
 
-	// reservedMetadataPrefix is the prefix of the message metadata keys that only the operator may set.
+	// reservedMetadataPrefix is the prefix of the metadata keys that only the operator may set.
 	reservedMetadataPrefix = "https://a2a.delegation.dev/"
 )
 
@@ -67,7 +67,7 @@ type Message struct {
 	Request *a2a.SendMessageRequest
 
 	// Digest identifies the body, in the format sha256:<hex>. It covers the parts, task, context, references, metadata,
-	// extensions and accepted output modes, but not the messageId, which names the body.
+	// extensions, accepted output modes and request metadata, but not the messageId, which names the body.
 	//
 	// Anyone who can view the Delegation can read the digest. A part from a Secret therefore contributes only its HMAC,
 	// which can't be used to test guesses.
@@ -95,16 +95,21 @@ func Build(d *v1alpha1.Delegation, envelope record.Envelope, source Source) (*Me
 		}
 	}
 
-	metadata, err := userMetadata(d.Spec.Message.Metadata)
+	metadata, err := userMetadata(d.Spec.Message.Metadata, "metadata")
 	if err != nil {
 		return nil, fmt.Errorf("spec.message.metadata: %w", err)
 	}
 
-	if err := checkInlineSize(&d.Spec.Message); err != nil {
+	requestMetadata, err := userMetadata(d.Spec.RequestMetadata, "requestMetadata")
+	if err != nil {
+		return nil, fmt.Errorf("spec.requestMetadata: %w", err)
+	}
+
+	if err := checkInlineSize(d); err != nil {
 		return nil, err
 	}
 
-	request := newRequest(d, envelope, builder.parts, metadata)
+	request := newRequest(d, envelope, builder.parts, metadata, requestMetadata)
 	content := wire.Content{
 		Message: DigestSpec(d),
 		Inputs:  digestInputs(d, builder.parts),
@@ -127,7 +132,7 @@ func Build(d *v1alpha1.Delegation, envelope record.Envelope, source Source) (*Me
 }
 
 func newRequest(
-	d *v1alpha1.Delegation, envelope record.Envelope, parts []*a2a.Part, metadata map[string]any,
+	d *v1alpha1.Delegation, envelope record.Envelope, parts []*a2a.Part, metadata, requestMetadata map[string]any,
 ) *a2a.SendMessageRequest {
 	message := &a2a.Message{
 		ID:         envelope.MessageID,
@@ -143,18 +148,19 @@ func newRequest(
 	}
 
 	return &a2a.SendMessageRequest{
-		Message: message,
-		Config:  &a2a.SendMessageConfig{AcceptedOutputModes: d.Spec.AcceptedOutputModes},
+		Message:  message,
+		Config:   &a2a.SendMessageConfig{AcceptedOutputModes: d.Spec.AcceptedOutputModes},
+		Metadata: requestMetadata,
 	}
 }
 
-// userMetadata decodes spec.message.metadata, which may be nil, and rejects reserved keys.
-func userMetadata(raw *apiextensionsv1.JSON) (map[string]any, error) {
+// userMetadata decodes the named metadata field, which may be nil, and rejects reserved keys.
+func userMetadata(raw *apiextensionsv1.JSON, fieldName string) (map[string]any, error) {
 	if raw == nil {
 		return nil, nil
 	}
 
-	metadata, err := decode[map[string]any](raw, "metadata")
+	metadata, err := decode[map[string]any](raw, fieldName)
 	if err != nil {
 		return nil, err
 	}
@@ -177,9 +183,19 @@ func setDigestMetadata(message *a2a.Message, content wire.Content) {
 	}
 }
 
+// MarshalSpec returns the content that the user specified as one JSON object. It has the fields of spec.message, and
+// requestMetadata if that is set.
+func MarshalSpec(d *v1alpha1.Delegation) ([]byte, error) {
+	return json.Marshal(struct {
+		v1alpha1.MessageTemplate
+
+		RequestMetadata *apiextensionsv1.JSON `json:"requestMetadata,omitempty"`
+	}{d.Spec.Message, d.Spec.RequestMetadata})
+}
+
 // checkInlineSize enforces MaxInlineBytes.
-func checkInlineSize(template *v1alpha1.MessageTemplate) error {
-	inline, err := json.Marshal(template)
+func checkInlineSize(d *v1alpha1.Delegation) error {
+	inline, err := MarshalSpec(d)
 	if err != nil {
 		return fmt.Errorf("spec.message: %w: %w", ErrInvalid, err)
 	}

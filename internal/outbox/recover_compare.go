@@ -156,7 +156,7 @@ func (dec *decision) showsSameMessage(task *wire.Task) bool {
 
 	// Without digests in the history, only a plain text message can be compared.
 	if shown.Message == "" {
-		plainText := message.Metadata == nil && !slices.ContainsFunc(message.Parts, isMoreThanText)
+		plainText := !dec.hasMetadata() && !slices.ContainsFunc(message.Parts, isMoreThanText)
 		return plainText && shown.Text != "" && shown.Text == own.Text
 	}
 
@@ -166,6 +166,11 @@ func (dec *decision) showsSameMessage(task *wire.Task) bool {
 	}
 
 	return shown.Message == own.Message && shown.Inputs == own.Inputs
+}
+
+// hasMetadata reports whether the user has set metadata on the message or on the request.
+func (dec *decision) hasMetadata() bool {
+	return dec.spec.Message.Metadata != nil || dec.spec.RequestMetadata != nil
 }
 
 func isMoreThanText(part v1alpha1.Part) bool {

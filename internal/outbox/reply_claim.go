@@ -31,7 +31,7 @@ func (dec replyDecision) requireClaim() Step {
 // parts, since an agent may read an approval from those.
 func (dec replyDecision) newClaim() *v1alpha1.Reply {
 	var previews []string
-	hasMore := dec.spec.Message.Metadata != nil
+	hasMore := dec.hasMetadata()
 
 	for _, part := range dec.spec.Message.Parts {
 		switch {

@@ -766,6 +766,15 @@ func TestResponseDoesNotReplaceTheClaimOfAnotherReply(t *testing.T) {
 	}
 }
 
+func TestClaimReportsThatThePreviewOmitsRequestMetadata(t *testing.T) {
+	w := replyTo(v1alpha1.TaskStateInputRequired)
+	w.Delegation.Spec.Message.Parts = []v1alpha1.Part{{Text: new("no")}}
+	w.Delegation.Spec.RequestMetadata = &apiextensionsv1.JSON{Raw: []byte(`{"approved":true}`)}
+	if claim := record.Summarize(w.advance().Related.Job).LatestClaim(); !claim.HasMore {
+		t.Error("hasMore is false, want true")
+	}
+}
+
 func TestClaimReportsWhetherThePreviewOmitsAPartOfTheReply(t *testing.T) {
 	text := v1alpha1.Part{Text: new("no")}
 	annotated, approval := text, &apiextensionsv1.JSON{Raw: []byte(`{"approved":true}`)}

@@ -94,6 +94,7 @@ func summarize(object any) {
 		})
 		o.Annotations = maps.Collect(maps.All(annotations)) // a map keeps the memory of deleted entries
 		o.Spec.Message, o.Spec.AcceptedOutputModes = textMessage(findTitle(o)), nil
+		o.Spec.RequestMetadata = nil
 		summarizeStatus(&o.Status)
 	}
 }

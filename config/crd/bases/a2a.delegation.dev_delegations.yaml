@@ -442,6 +442,13 @@ spec:
                 x-kubernetes-validations:
                 - message: refines names a Delegation twice
                   rule: self.all(a, self.exists_one(b, b.name == a.name))
+              requestMetadata:
+                description: |-
+                  requestMetadata is sent as the metadata of the request (A2A 1.0, SendMessageRequest), which many frameworks pass
+                  to the agent instead of the message's metadata. Replies and refinements don't inherit it.
+                  It counts toward the message's limit of 1 MiB, and is immutable.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               resolution:
                 description: |-
                   resolution is a user's decision about an unfinished Delegation whose message the agent may have.
@@ -624,6 +631,11 @@ spec:
               rule: has(self.acceptedOutputModes) == has(oldSelf.acceptedOutputModes)
                 && (!has(self.acceptedOutputModes) || self.acceptedOutputModes ==
                 oldSelf.acceptedOutputModes)
+            - fieldPath: .requestMetadata
+              message: 'requestMetadata is immutable: it is part of the request that
+                may have been sent; create a new Delegation'
+              rule: has(self.requestMetadata) == has(oldSelf.requestMetadata) && (!has(self.requestMetadata)
+                || self.requestMetadata == oldSelf.requestMetadata)
             - fieldPath: .continues
               message: 'continues is immutable: the reply may be with the agent already;
                 create a new Delegation'
@@ -1371,7 +1383,7 @@ spec:
                         hasMore:
                           description: |-
                             hasMore is true if the reply has metadata, or parts other than text and data. The preview doesn't show those.
-                            The manager logs the reply's complete spec.message.
+                            The manager logs the reply's complete spec.message and spec.requestMetadata.
                           type: boolean
                         name:
                           description: name is the name of the Delegation that replies.

@@ -499,6 +499,13 @@ spec:
                         x-kubernetes-validations:
                         - message: refines names a Delegation twice
                           rule: self.all(a, self.exists_one(b, b.name == a.name))
+                      requestMetadata:
+                        description: |-
+                          requestMetadata is sent as the metadata of the request (A2A 1.0, SendMessageRequest), which many frameworks pass
+                          to the agent instead of the message's metadata. Replies and refinements don't inherit it.
+                          It counts toward the message's limit of 1 MiB, and is immutable.
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
                       retry:
                         description: |-
                           retry runs the job again if the agent reports its task as failed.

@@ -267,7 +267,12 @@ func convertMessageToLegacy(req a2a.SendMessageRequest) any {
 		config["pushNotificationConfig"] = push
 	}
 
-	return map[string]any{"configuration": config, "message": params.Message}
+	legacy := map[string]any{"configuration": config, "message": params.Message}
+	if len(params.Metadata) > 0 {
+		legacy["metadata"] = params.Metadata
+	}
+
+	return legacy
 }
 
 // inlineTextFiles joins adjacent text parts if the message has a text file. Text parts have no filename in A2A 0.3.

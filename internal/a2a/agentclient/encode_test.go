@@ -51,6 +51,36 @@ func TestEncodingsNeverChange(t *testing.T) {
 	}
 }
 
+func TestEveryBindingSendsRequestMetadata(t *testing.T) {
+	const metadata = `{"user":{"id":4711}}`
+	d := &v1alpha1.Delegation{}
+	if err := json.Unmarshal([]byte(`{"message": {"parts": [{"text": "a"}]}, "requestMetadata": `+metadata+`}`), &d.Spec); err != nil {
+		t.Fatal(err)
+	}
+	m, err := message.Build(d, record.Envelope{MessageID: "m-1"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for name, c := range map[string]struct {
+		binding func(*Config)
+		path    string
+	}{
+		"JSON-RPC":  {func(*Config) {}, "params.metadata"},
+		"A2A 0.3":   {withLegacy, "params.metadata"},
+		"HTTP+JSON": {withREST, "metadata"},
+		"gRPC":      {withGRPC, "metadata"},
+	} {
+		req, err := connect(t, unused(), c.binding).encode(t.Context(), m.Request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := gjson.GetBytes(req.body, c.path+"|@ugly").Raw; got != metadata {
+			t.Errorf("%s: the request's metadata is %q, want %s", name, got, metadata)
+		}
+	}
+}
+
 func TestTextFileJoinsItsNeighborsInA2A03(t *testing.T) {
 	file := a2a.NewTextPart("lamp,2")
 	file.Filename = "returns.csv"

@@ -111,7 +111,7 @@ type UserMessage struct {
 
 // Content holds the digests of a message's content. An unknown digest is empty.
 type Content struct {
-	// Message is the digest of spec.message. It is sent in the message's metadata.
+	// Message is the digest of spec.message and spec.requestMetadata. It is sent in the message's metadata.
 	Message string
 	// Inputs is the digest of the valueFrom parts, except those from Secrets. It is sent in the metadata too.
 	Inputs string

@@ -61,7 +61,7 @@ func TrimDelegation(in any) (any, error) {
 
 	dropped := dropUnusedAnnotations(d)
 	dropped += dropUnusedLabels(d)
-	dropped += dropLargeContent(&d.Spec.Message)
+	dropped += dropLargeContent(&d.Spec.JobSpec)
 
 	for _, entry := range d.ManagedFields {
 		dropped += entry.Size()
@@ -163,7 +163,7 @@ func keepVersionAndOwner(obj *metav1.PartialObjectMetadata) {
 // dropLargeTemplate drops the message and the metadata of a schedule's template, if they are large. The schedule's own
 // labels count as part of that metadata, because runs inherit them.
 func dropLargeTemplate(sched *v1alpha1.DelegationSchedule) {
-	dropped := dropLargeContent(&sched.Spec.Template.Spec.Message)
+	dropped := dropLargeContent(&sched.Spec.Template.Spec)
 
 	metadata := &sched.Spec.Template.Metadata
 	metadataBytes := mapBytes(sched.Labels) + mapBytes(metadata.Labels) + mapBytes(metadata.Annotations)
@@ -179,18 +179,19 @@ func dropLargeTemplate(sched *v1alpha1.DelegationSchedule) {
 	}
 }
 
-// dropLargeContent removes the inline content of a message if it is large, and returns the size that it removed. It
+// dropLargeContent removes the inline content of a spec if it is large, and returns the size that it removed. It
 // keeps valueFrom, which an index needs. Building a message fails on a part without content, so a trimmed message is
 // never sent by mistake.
-func dropLargeContent(message *v1alpha1.MessageTemplate) int {
-	size := InlineBytes(message)
+func dropLargeContent(spec *v1alpha1.JobSpec) int {
+	size := InlineBytes(spec)
 	if size <= MaxContentBytes {
 		return 0
 	}
 
-	message.Metadata = nil
-	for i, part := range message.Parts {
-		message.Parts[i] = v1alpha1.Part{ValueFrom: part.ValueFrom}
+	spec.RequestMetadata = nil
+	spec.Message.Metadata = nil
+	for i, part := range spec.Message.Parts {
+		spec.Message.Parts[i] = v1alpha1.Part{ValueFrom: part.ValueFrom}
 	}
 	return size
 }
@@ -201,10 +202,10 @@ func DroppedBytes(obj client.Object) int {
 	return int(size)
 }
 
-// InlineBytes estimates how much memory the inline content of a message takes once the message is built.
-func InlineBytes(message *v1alpha1.MessageTemplate) int {
-	size := decodedBytes(message.Metadata)
-	for _, part := range message.Parts {
+// InlineBytes estimates how much memory the inline content of a spec takes once the message is built.
+func InlineBytes(spec *v1alpha1.JobSpec) int {
+	size := decodedBytes(spec.RequestMetadata) + decodedBytes(spec.Message.Metadata)
+	for _, part := range spec.Message.Parts {
 		size += len(ptr.Deref(part.Text, "")) + len(ptr.Deref(part.URL, "")) + len(part.Raw)
 		size += len(part.Filename) + len(part.MediaType)
 		size += decodedBytes(part.Data) + decodedBytes(part.Metadata)

@@ -137,6 +137,7 @@ func TestDelegationParts(t *testing.T) {
 			field:    from + ".secretKeyRef.key",
 		},
 		{name: "metadata", manifest: delegation(set(part("https://example.com/priority", int64(1)), "spec", "message", "metadata"))},
+		{name: "requestMetadata that is a list", manifest: delegation(set([]any{"a"}, "spec", "requestMetadata")), field: "spec.requestMetadata"},
 		{name: "metadata that is a list", manifest: delegation(set([]any{"a"}, "spec", "message", "metadata")), field: "spec.message.metadata"},
 		{name: "extensions", manifest: delegation(set([]any{"https://example.com/ext"}, "spec", "message", "extensions"))},
 		{name: "no extensions", manifest: delegation(set([]any{}, "spec", "message", "extensions")), field: "spec.message.extensions"},

@@ -25,6 +25,7 @@ func TestDelegationUpdates(t *testing.T) {
 	s := cluster.Space(t)
 	reply := []change{set(question("a"), "spec", "continues")}
 	attempted := []change{set("m-71", "spec", "messageId"), set(true, "spec", "attempted")}
+	tagged := []change{set(part("tier", "gold"), "spec", "requestMetadata")}
 	confidential := []change{set("Bucket", "spec", "output", "store")}
 	signed := []change{set(s.Kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}"), "spec", "author")}
 	for _, c := range []struct {
@@ -53,6 +54,10 @@ func TestDelegationUpdates(t *testing.T) {
 		},
 		{name: "metadata changed", from: allFields, update: set(part("priority", "low"), "spec", "message", "metadata"), field: message},
 		{name: "metadata removed", from: allFields, update: unset("spec", "message", "metadata"), field: message},
+		{name: "requestMetadata kept", from: tagged, update: set(true, "spec", "suspend")},
+		{name: "requestMetadata set", update: tagged[0], field: "spec.requestMetadata"},
+		{name: "requestMetadata changed", from: tagged, update: set("free", "spec", "requestMetadata", "tier"), field: "spec.requestMetadata"},
+		{name: "requestMetadata removed", from: tagged, update: unset("spec", "requestMetadata"), field: "spec.requestMetadata"},
 		{name: "output modes set", update: set([]any{"text/plain"}, "spec", "acceptedOutputModes"), field: "spec.acceptedOutputModes"},
 		{
 			name:   "output modes changed",

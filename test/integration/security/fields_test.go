@@ -45,6 +45,7 @@ var jobFields = map[string]fieldChange{
 	"contextId":               {`"contextId":"CONTEXT"`, "job schedule"},
 	"author":                  {`"author":"anna"`, ""},
 	"acceptedOutputModes":     {`"acceptedOutputModes":["text/plain"]`, "schedule"},
+	"requestMetadata":         {`"requestMetadata":{"taskId":"TASK"}`, "schedule"},
 	"refines.name":            {`"refines":[{"name":"JOB"}]`, "schedule"},
 	"suspend":                 {`"suspend":false`, "job schedule"},
 	"activeDeadlineSeconds":   {`"activeDeadlineSeconds":1`, "job schedule"},
