@@ -7,7 +7,7 @@
 //   - delegation loads the state of a Delegation, asks internal/outbox for the next step, performs that step, and
 //     repeats. Start reading there. A second controller restores the owner references of results.
 //   - remoteagent checks an agent's credentials and card, selects its endpoint, and reports its health.
-//   - schedule creates the runs of a DelegationSchedule. A second controller makes each run the owner of its replies.
+//   - schedule creates the runs of a DelegationSchedule.
 //
 // A job is a Delegation that starts a task, and a reply is a Delegation that answers a question from a job's task. The
 // journal is an annotation in which the operator records each attempt to send a message before it makes the attempt.

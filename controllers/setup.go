@@ -76,14 +76,12 @@ func Setup(mgr ctrl.Manager, opts Options) error {
 		Recorder:  eventRecorder,
 		Clock:     opts.Clock,
 	}
-	runOwners := &schedule.RunOwnerReconciler{Client: mgr.GetClient()}
 	resultOwners := &delegation.ResultOwnerReconciler{Client: mgr.GetClient(), APIReader: mgr.GetAPIReader()}
 
 	return errors.Join(
 		delegations.SetupWithManager(mgr),
 		remoteAgents.SetupWithManager(mgr),
 		schedules.SetupWithManager(mgr),
-		runOwners.SetupWithManager(mgr),
 		resultOwners.SetupWithManager(mgr),
 	)
 }

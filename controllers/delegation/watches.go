@@ -33,6 +33,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
+	"github.com/delegation-dev/delegation-operator/internal/retention"
 )
 
 // This file defines which events trigger a reconcile of which Delegation.
@@ -195,9 +196,7 @@ func (r *Reconciler) mapDependents(ctx context.Context, o client.Object) []recon
 	d := o.(*v1alpha1.Delegation)
 
 	return slices.Concat(
-		r.listRequests(ctx, d.Namespace, cache.ByRefines, d.Name),
-		r.listRequests(ctx, d.Namespace, cache.BySource, cache.ResultKey(d.Name)),
-		r.listRequests(ctx, d.Namespace, cache.ByContinues, d.Name),
+		r.listRequests(ctx, d.Namespace, cache.ByDependency, d.Name),
 		r.listNextInContext(ctx, d),
 		r.listExpiringSources(ctx, d),
 		r.listCompetingReplies(ctx, d),
@@ -206,16 +205,14 @@ func (r *Reconciler) mapDependents(ctx context.Context, o client.Object) []recon
 
 // listExpiringSources lists the finished Delegations whose TTL is on hold until d has finished.
 func (r *Reconciler) listExpiringSources(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
-	names := cache.RefinedNames(d)
-	for _, part := range d.Spec.Message.Parts {
-		if part.ValueFrom != nil && part.ValueFrom.ArtifactRef != nil {
-			names = append(names, part.ValueFrom.ArtifactRef.Delegation)
-		}
+	sources, _ := r.listByContext(ctx, d, retention.SharedContexts(d))
+	for _, name := range retention.ReferencedNames(d) {
+		source, _ := cache.GetSummary(ctx, r.Client, d.Namespace, name, client.DisableReadYourWritesConsistency)
+		sources = append(sources, source)
 	}
 
 	var requests []reconcile.Request
-	for _, name := range names {
-		source, _ := cache.GetSummary(ctx, r.Client, d.Namespace, name, client.DisableReadYourWritesConsistency)
+	for _, source := range sources {
 		if source != nil && source.Lifecycle == record.Done && outbox.HasTTL(source) {
 			requests = append(requests, reconcile.Request{NamespacedName: source.Key()})
 		}

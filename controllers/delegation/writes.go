@@ -288,6 +288,10 @@ func (r *Reconciler) removeFinalizer(ctx context.Context, rc *reconciliation, st
 		return nil
 	}
 
+	if err := r.deleteReplies(ctx, rc.delegation); err != nil {
+		return err
+	}
+
 	d := rc.delegation.DeepCopy()
 	controllerutil.RemoveFinalizer(d, v1alpha1.DeliveryFinalizer)
 	if err := optimistic.Patch(ctx, r.Client, d, rc.delegation); err != nil {

@@ -90,7 +90,7 @@ type Related struct {
 	// SameTask are the other Delegations in the namespace with the same task. They are only needed during deletion.
 	SameTask []*record.Summary
 
-	// HasDependents is true if an unfinished Delegation refines this finished one, or uses its results.
+	// HasDependents is true if an unfinished Delegation needs this finished one, as package retention defines it.
 	HasDependents bool
 }
 

@@ -62,7 +62,7 @@ type Input struct {
 	Schedule *v1alpha1.DelegationSchedule
 	// Runs are the Delegations that the schedule controls.
 	Runs []*record.Summary
-	// Needed holds the UIDs of the runs that an unfinished Delegation refines or takes results from.
+	// Needed holds the UIDs of the runs that an unfinished Delegation needs, as package retention defines it.
 	Needed map[types.UID]bool
 	// Taken is the existing Delegation that has the name of the due run, if any.
 	Taken *v1alpha1.Delegation

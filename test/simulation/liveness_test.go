@@ -31,6 +31,7 @@ func (h *history) checkLiveness() {
 	h.checkAllHaveEnded()
 	for _, j := range h.jobs {
 		h.checkExpiry(j)
+		h.checkRepliesAreRemoved(j)
 	}
 	for _, t := range h.tasks {
 		h.checkDelays(t)

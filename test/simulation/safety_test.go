@@ -229,12 +229,8 @@ func (h *history) checkChange(j *job, old *v1alpha1.Delegation, v *version) {
 		return seconds != nil && end != nil && !v.at.Before(end.Add(time.Duration(*seconds)*time.Second))
 	}
 	isDeletedByManager := v.by.command == "" && old.DeletionTimestamp == nil && (d.DeletionTimestamp != nil || v.event == watch.Deleted)
-	isOldRun := d.Labels[v1alpha1.ScheduleLabel] != "" && old.Status.Phase.Finished()
-	if isDeletedByManager && !isOldRun && !isOver(d.Spec.TTLSecondsAfterFinished) {
-		h.violate(promiseResults, "%s is deleted at %s, before its time", j, h.when(v.at))
-	}
-	if isDeletedByManager && slices.ContainsFunc(h.jobs, func(other *job) bool { return other.needsAt(j, v.at) }) {
-		h.violate(promiseResults, "%s is deleted at %s, although another job needs it", j, h.when(v.at))
+	if isDeletedByManager {
+		h.checkRemoval(j, old, v.at, isOver(d.Spec.TTLSecondsAfterFinished))
 	}
 	if old.Status.Phase == v1alpha1.PhaseCompleted && d.Status.StoredBytes < old.Status.StoredBytes &&
 		!isOver(d.Spec.Output.TTLSecondsAfterFinished) {

@@ -28,6 +28,7 @@ func TestScenarios(t *testing.T) {
 	maps.Copy(scenarios, errorScenarios)
 	maps.Copy(scenarios, fairnessScenarios)
 	maps.Copy(scenarios, rateLimitScenarios)
+	maps.Copy(scenarios, removalScenarios)
 	maps.Copy(scenarios, renameScenarios)
 	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
 		t.Run(name, func(t *testing.T) { play(t, *seedFlag, scenarios[name]).failIfBroken(t, *seedFlag) })

@@ -13,6 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/retention"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 )
 
@@ -28,8 +29,8 @@ const (
 	ByTask = "status.taskId"
 	// ByContinues has the replies, keyed by the name of their job.
 	ByContinues = "spec.continues.name"
-	// ByRefines is keyed by RefinedNames.
-	ByRefines = "spec.refines.name"
+	// ByDependency is keyed by retention.IndexKeys, which include the names of the referenced Delegations.
+	ByDependency = "dependencies"
 )
 
 // These Delegation indexes include finished Delegations, whose IDs stay in use.
@@ -45,6 +46,8 @@ const (
 	ByUID = "metadata.uid"
 	// BySchedule has the runs, keyed by the name of their DelegationSchedule.
 	BySchedule = "schedule"
+	// ByAnsweredJob has only the finished replies, keyed by the name of their job.
+	ByAnsweredJob = "answeredJob"
 )
 
 // ByCredentials indexes RemoteAgents by the kind/name of the Secrets and ConfigMaps that hold their credentials.
@@ -89,7 +92,7 @@ func delegationIndexes() map[string]keyFunc {
 		ByContinues: skipFinished(func(d *v1alpha1.Delegation) []string {
 			return keyIfSet(ptr.Deref(d.Spec.Continues, v1alpha1.QuestionReference{}).Name)
 		}),
-		ByRefines: skipFinished(RefinedNames),
+		ByDependency: retention.IndexKeys,
 
 		ByMessageID: func(d *v1alpha1.Delegation) []string {
 			return []string{record.MessageID(d)}
@@ -106,16 +109,15 @@ func delegationIndexes() map[string]keyFunc {
 		BySchedule: func(d *v1alpha1.Delegation) []string {
 			return keyIfSet(schedule.OwnerName(d))
 		},
+		ByAnsweredJob: answeredJobKeys,
 	}
 }
 
-// RefinedNames returns the names of the Delegations in spec.refines.
-func RefinedNames(d *v1alpha1.Delegation) []string {
-	var names []string
-	for _, ref := range d.Spec.Refines {
-		names = append(names, ref.Name)
+func answeredJobKeys(d *v1alpha1.Delegation) []string {
+	if d.Spec.Continues == nil {
+		return nil
 	}
-	return names
+	return keyIf(record.IsDone(d), d.Spec.Continues.Name)
 }
 
 // sourceKeys returns the kind/name of each object that the message takes content from.

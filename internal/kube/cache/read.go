@@ -12,6 +12,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/retention"
 )
 
 // GetDelegation returns a Delegation, or nil and no error if it doesn't exist.
@@ -80,13 +81,10 @@ func ListSummaries(ctx context.Context, c client.Reader, namespace, index, key s
 	return summaries, err
 }
 
-// HasDependents reports whether an unfinished Delegation refines d or reads its results.
+// HasDependents reports whether d has to stay because an unfinished Delegation needs it. See retention.FindDependent.
 func HasDependents(ctx context.Context, c client.Reader, d *v1alpha1.Delegation) (bool, error) {
-	refining, err := ListDelegations(ctx, c, d.Namespace, ByRefines, d.Name)
-	if err != nil {
-		return false, err
-	}
-
-	reading, err := ListDelegations(ctx, c, d.Namespace, BySource, ResultKey(d.Name))
-	return len(refining)+len(reading) > 0, err
+	dependent, err := retention.FindDependent(d, func(namespace, key string) ([]v1alpha1.Delegation, error) {
+		return ListDelegations(ctx, c, namespace, ByDependency, key)
+	})
+	return dependent != "", err
 }

@@ -4,7 +4,6 @@
 package plugin
 
 import (
-	"context"
 	"strings"
 	"testing"
 
@@ -12,7 +11,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-func TestManualRunOfScheduleWithReplies(t *testing.T) {
+func TestManualRunOfSchedule(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager()
@@ -38,17 +37,8 @@ func TestManualRunOfScheduleWithReplies(t *testing.T) {
 			t.Fatalf("create %s: exit code %d, want %d and %q\n%s", c.args, ran.Code, c.code, c.want, ran.Output)
 		}
 	}
-	run := s.AwaitPhase("now", v1alpha1.PhaseInputRequired)
+	s.AwaitPhase("now", v1alpha1.PhaseInputRequired)
 	s.AwaitSchedule("nightly", "to count the run", func(o *v1alpha1.DelegationSchedule) bool { return len(o.Status.Active) == 1 })
-
-	for _, names := range [][2]string{{"other", "plain"}, {"first", "now"}, {"second", "now"}} {
-		s.Create(s.ReplyTo(names[0], names[1], harness.AnyDigest, "Yes").Build())
-	}
-	harness.Eventually(t, harness.Patience, "only the run's replies to get an owner", func(context.Context) (bool, string) {
-		got := s.Kubectl("get", "delegations", "other", "first", "second",
-			"-o", "jsonpath={range .items[*]}{.metadata.ownerReferences[*].uid},{end}")
-		return strings.TrimSpace(got) == string(","+run.UID+","+run.UID+","), got
-	})
 
 	s.Kubectl("patch", "delegation", "now", "--type=merge", "-p", `{"spec":{"cancel":true}}`)
 	s.AwaitSchedule("nightly", "to have no active run", func(o *v1alpha1.DelegationSchedule) bool { return len(o.Status.Active) == 0 })
