@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	corev1 "k8s.io/api/core/v1"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -179,6 +180,7 @@ func TestLargeContentIsNotCachedAndIsSentWhole(t *testing.T) {
 	c.NewAgent(ns, server.URL, func(s *v1alpha1.RemoteAgentSpec) { s.Contract.TaskLookup.Mode = v1alpha1.LookupNone })
 	d := fixtures.Delegation(ns, "")
 	d.Annotations, d.Spec.Message.Parts[0].Text = map[string]string{"note": large}, &large
+	d.Spec.RequestMetadata = &apiextensionsv1.JSON{Raw: []byte(`{"note":"` + large + `"}`)}
 	s := &v1alpha1.DelegationSchedule{ObjectMeta: d.ObjectMeta, Spec: v1alpha1.DelegationScheduleSpec{Schedule: "0 0 * * *"}}
 	s.Spec.Template.Spec, s.Spec.Template.Metadata.Annotations = d.Spec.JobSpec, d.Annotations
 	for _, o := range []client.Object{d, s} {
@@ -192,7 +194,7 @@ func TestLargeContentIsNotCachedAndIsSentWhole(t *testing.T) {
 
 	c.reconcile(d)
 
-	if is := c.Read(d); is.Status.TaskID == "" || sent.Load() < int64(len(large)) {
+	if is := c.Read(d); is.Status.TaskID == "" || sent.Load() < int64(2*len(large)) {
 		t.Errorf("the agent got %d bytes, and the status is %+v", sent.Load(), is.Status)
 	} else if *is.Spec.Message.Parts[0].Text != large || is.Annotations["note"] != large {
 		t.Error("a write has erased what the cache lacks")

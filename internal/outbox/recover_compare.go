@@ -31,7 +31,7 @@ func (dec *decision) differenceFrom(task *wire.Task) string {
 	own := dec.Body.Content
 
 	if knownToDiffer(shown.Message, own.Message) {
-		return "another spec.message"
+		return "another spec.message or spec.requestMetadata"
 	}
 
 	// The rest depends on the inputs. They may have changed since the attempt, or for the retry of a failed task.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -309,10 +310,13 @@ func TestManagerWritesOnlyConfigMapsOfDelegations(t *testing.T) {
 func TestMessageCannotBeRewrittenByReplacingAKey(t *testing.T) {
 	s := cluster.Space(t)
 	editor, job := newUser(t, s, "edda", "edit"), s.Delegation("job").Data(`{"payee":"ACME"}`).With(by("bob")).Build()
+	job.Spec.RequestMetadata = &apiextensionsv1.JSON{Raw: []byte(`{"payee":"ACME"}`)}
 	s.Create(job)
 	part := fmt.Sprintf("/spec/message/parts/%d/data", len(job.Spec.Message.Parts)-1)
 	patch := client.RawPatch(types.JSONPatchType, []byte(`[{"op":"replace","path":"`+part+`","value":{"other":"edda"}}]`))
+	metadataPatch := client.RawPatch(types.MergePatchType, []byte(`{"spec":{"requestMetadata":{"payee":null,"other":"edda"}}}`))
 	requireOutcomes(t, map[string]outcome{
+		"requestMetadata":  {editor.Patch(t.Context(), job.DeepCopy(), metadataPatch), "requestMetadata is immutable"},
 		"an editor":        {editor.Patch(t.Context(), job.DeepCopy(), patch), "message is immutable"},
 		"an administrator": {s.Client.Patch(t.Context(), job.DeepCopy(), patch), "message is immutable"},
 	})
