@@ -35,7 +35,7 @@ type snapshot struct {
 	state    *delegationState
 }
 
-// load takes a new snapshot. If the Delegation is gone or undecodable, it forgets it, and returns an error.
+// load takes a new snapshot. If the Delegation is gone or unreadable, it forgets it, and returns an error.
 func (r *Reconciler) load(ctx context.Context, rc *reconciliation) error {
 	d := &v1alpha1.Delegation{}
 	if err := r.Client.Get(ctx, rc.name, d); err != nil {
@@ -43,6 +43,9 @@ func (r *Reconciler) load(ctx context.Context, rc *reconciliation) error {
 			r.unload(rc)
 		}
 		return err
+	}
+	if record.HasNewerJournal(d) {
+		return r.rejectNewerJournal(ctx, rc, d, d.Name)
 	}
 	if err := undecodable.Reject(ctx, r.Client, d, r.Clock.Now()); err != nil {
 		r.unload(rc)
@@ -63,6 +66,10 @@ func (r *Reconciler) load(ctx context.Context, rc *reconciliation) error {
 	if err := r.loadRelations(ctx, rc); err != nil {
 		return err
 	}
+	if job := rc.related.Job; job != nil && job.HasNewerJournal {
+		return r.rejectNewerJournal(ctx, rc, d, job.Name) // a reply writes its job's status
+	}
+
 	rc.loadedAt = r.Clock.Now()
 	rc.extendDeletionTimeout(rc.loadedAt)
 

@@ -93,6 +93,9 @@ func (r *Reconciler) stepWhileSending(ctx context.Context, rc *reconciliation) e
 	if record.IsDone(rc.delegation) {
 		return nil // another process has finished it, and the cache keeps too little to decide on
 	}
+	if record.HasNewerJournal(rc.delegation) {
+		return nil // a newer manager has taken over
+	}
 
 	switch step := outbox.NextWhileSending(r.decisionInput(rc, time.Time{})).(type) {
 	case outbox.Update:

@@ -142,6 +142,9 @@ func (r *Reconciler) applyPlan(ctx context.Context, input *schedule.Input, plan 
 		}
 	}
 	for _, run := range plan.Delete {
+		if run.HasNewerJournal {
+			continue // the journal may record a retry that this manager can't see
+		}
 		if err := optimistic.Delete(ctx, r.Client, run); client.IgnoreNotFound(err) != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -19,6 +20,14 @@ import (
 
 // ErrNotInJournal is returned by [ConfirmWrite] if the attempt was not persisted, and therefore must not be made.
 var ErrNotInJournal = errors.New("the attempt is not in the journal that the API server returned")
+
+var errNewerFormat = errors.New("a newer manager has written the journal")
+
+// journalFormat is the version of the journal's JSON. Raise it if an older manager would act wrongly on the new form.
+const journalFormat = 1
+
+// journalPrefix is the beginning of each journal that this manager writes.
+var journalPrefix = fmt.Sprintf(`{"format":%d,`, journalFormat)
 
 // LatestEncoding is the version of the rules for encoding a Delegation as a new message. Agents compare a replay with
 // the original, so any change to the encoded bytes requires a new version, and older versions must remain supported.
@@ -50,6 +59,9 @@ type Journal struct {
 
 // journalJSON is the serialized form of a Journal.
 type journalJSON struct {
+	// Format is the journalFormat of the writer. Zero is treated as 1.
+	Format int `json:"format"`
+
 	*Attempt
 	Retry      Retry                      `json:"retry,omitzero"`
 	Resolution *v1alpha1.ResolutionStatus `json:"resolution,omitempty"`
@@ -167,6 +179,7 @@ type End struct {
 // SetJournal sets the journal annotation on d. The caller is responsible for persisting the object.
 func SetJournal(d *v1alpha1.Delegation, journal Journal) error {
 	text, err := json.Marshal(journalJSON{
+		Format:     journalFormat,
 		Attempt:    journal.Attempt,
 		Retry:      journal.Retry,
 		Resolution: journal.Resolution,
@@ -216,12 +229,31 @@ func (a *Attempt) matches(other *Attempt) bool {
 	return a.Number == other.Number && a.Holder == other.Holder && a.Body == other.Body
 }
 
+// HasNewerJournal reports whether the journal of d has a format that this manager doesn't know, as after a rollback.
+// It parses no JSON if the journal has the current format.
+func HasNewerJournal(d *v1alpha1.Delegation) bool {
+	text := d.Annotations[v1alpha1.JournalAnnotation]
+	if text == "" || strings.HasPrefix(text, journalPrefix) {
+		return false
+	}
+
+	// Any other field may have changed its type.
+	var header struct {
+		Format int `json:"format"`
+	}
+	err := json.Unmarshal([]byte(text), &header)
+	return err == nil && header.Format > journalFormat
+}
+
 // parseJournal returns the journal of d, or the zero Journal if it has none. After an error, the caller must assume
 // that the message may have been sent.
 func parseJournal(d *v1alpha1.Delegation) (Journal, error) {
 	text, ok := d.Annotations[v1alpha1.JournalAnnotation]
 	if !ok {
 		return Journal{}, nil
+	}
+	if HasNewerJournal(d) {
+		return Journal{}, errNewerFormat
 	}
 
 	var parsed journalJSON
@@ -246,7 +278,7 @@ func (j journalJSON) validate(d *v1alpha1.Delegation) error {
 	attempt := j.Attempt
 
 	attemptIncomplete := attempt != nil && (attempt.Number < 1 || attempt.Deadline.IsZero())
-	if j == (journalJSON{}) || attemptIncomplete {
+	if j == (journalJSON{Format: j.Format}) || attemptIncomplete {
 		return errors.New("number or deadline is missing")
 	}
 

@@ -27,7 +27,7 @@ func fullAttempt() Attempt {
 }
 
 // fullJournal is what a release wrote for fullAttempt. Releases have to read each other's journals, since both run during a rolling update.
-const fullJournal = `{"number":2,"holder":"manager-1_a",` +
+const fullJournal = `{"format":1,"number":2,"holder":"manager-1_a",` +
 	`"first":"2026-09-30T11:00:00.123456789Z","started":"2026-09-30T12:00:00.123456789Z","deadline":"2026-09-30T12:00:30.123456789Z",` +
 	`"endpoint":"sha256:endpoint","body":"sha256:body","credentials":"4711"}`
 
@@ -121,7 +121,7 @@ func TestJournalOfARetry(t *testing.T) {
 		`"requested":true,"request":3,"author":"anna"}`
 	retry := Retry{Number: 2, EarlierTasks: 1, EarlierAttempts: 1, Started: start, Requested: true, Request: 3, Author: "anna"}
 	for text, want := range map[string]Journal{
-		"{" + member + "}": {Retry: retry},
+		`{"format":1,` + member + "}":                         {Retry: retry},
 		fullJournal[:len(fullJournal)-1] + "," + member + "}": {Attempt: new(fullAttempt()), Retry: retry},
 	} {
 		d := journal("")

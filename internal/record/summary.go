@@ -5,6 +5,7 @@ package record
 
 import (
 	"cmp"
+	"errors"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -26,6 +27,8 @@ type Summary struct {
 	Lifecycle Lifecycle
 	// Record gives access to the full object. It is nil if the Delegation is Done.
 	Record *Record
+	// HasNewerJournal is true if only a newer manager may act on the Delegation.
+	HasNewerJournal bool
 
 	// Agent is the key of the RemoteAgent.
 	Agent types.NamespacedName
@@ -135,6 +138,7 @@ func (r *Record) Summarize() *Summary {
 		ResourceVersion: d.ResourceVersion,
 		Created:         d.CreationTimestamp.Time,
 		Lifecycle:       r.Lifecycle,
+		HasNewerJournal: errors.Is(r.JournalError, errNewerFormat),
 
 		Agent:           d.AgentKey(),
 		Author:          d.Spec.Author,

@@ -56,23 +56,27 @@ func patch(ctx context.Context, c client.Client, obj client.Object, now time.Tim
 		}
 	}
 
-	return markStalled(ctx, c, obj, now)
-}
-
-func markStalled(ctx context.Context, c client.Client, original client.Object, now time.Time) error {
-	stalled := original.DeepCopyObject().(client.Object)
-	decodeError, conds, observedGeneration := commonFields(stalled)
-
+	decodeError, _, _ := commonFields(obj)
 	message := fmt.Sprintf("%s, so the operator does nothing for this object. "+
 		"Correct the field with kubectl edit, or delete the object", decodeError)
-	if _, ok := original.(*v1alpha1.Delegation); ok {
+	if _, ok := obj.(*v1alpha1.Delegation); ok {
 		message += ", which cancels no task"
 	}
+
+	return MarkStalled(ctx, c, obj, v1alpha1.ReasonInvalidSpec, message, now)
+}
+
+// MarkStalled reports a problem in an object's conditions. It preserves the fields that this manager can't decode.
+func MarkStalled(
+	ctx context.Context, c client.Client, original client.Object, reason v1alpha1.Reason, message string, now time.Time,
+) error {
+	stalled := original.DeepCopyObject().(client.Object)
+	_, conds, observedGeneration := commonFields(stalled)
 
 	*observedGeneration = original.GetGeneration()
 	*conds = slices.DeleteFunc(*conds, func(cond metav1.Condition) bool { return cond.LastTransitionTime.IsZero() })
 	writer := conditions.Writer{Conditions: conds, Generation: original.GetGeneration(), Now: now}
-	writer.Report(v1alpha1.ReasonInvalidSpec, message)
+	writer.Report(reason, message)
 
 	if equality.Semantic.DeepEqual(original, stalled) {
 		return nil

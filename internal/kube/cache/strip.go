@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // stripFinished returns a copy of a Delegation that is record.Done, with only the fields that its record.Summary and
@@ -45,7 +46,8 @@ func stripMetadata(d *v1alpha1.Delegation) metav1.ObjectMeta {
 		out.Labels = map[string]string{v1alpha1.ScheduleLabel: intern(name)}
 	}
 
-	if journal, ok := d.Annotations[v1alpha1.JournalAnnotation]; ok && d.Status.Delivery.Retry > 0 {
+	needsJournal := d.Status.Delivery.Retry > 0 || record.HasNewerJournal(d)
+	if journal, ok := d.Annotations[v1alpha1.JournalAnnotation]; ok && needsJournal {
 		out.Annotations = map[string]string{v1alpha1.JournalAnnotation: journal}
 	}
 	return out
