@@ -43,6 +43,10 @@ type DelegationStatus struct {
 	// have started it. Replays don't move it. It is set once the agent is known to have the message.
 	// +optional
 	StartTime *metav1.Time `json:"startTime,omitempty"`
+	// resumeTime is when the job last stopped waiting for a user or another job. If it is set, spec.deliveryDeadline and
+	// spec.activeDeadlineSeconds don't count the time before it.
+	// +optional
+	ResumeTime *metav1.Time `json:"resumeTime,omitempty"`
 	// completionTime is when the Delegation finished.
 	// +optional
 	CompletionTime *metav1.Time `json:"completionTime,omitempty"`
@@ -180,6 +184,10 @@ type DeliveryStatus struct {
 	// nextAttemptTime is the earliest time of the next attempt or retry, if one is scheduled.
 	// +optional
 	NextAttemptTime *metav1.Time `json:"nextAttemptTime,omitempty"`
+	// deadlinePaused is true while spec.deliveryDeadline doesn't run, because the unsent job is suspended or is waiting
+	// for an unfinished job.
+	// +optional
+	DeadlinePaused bool `json:"deadlinePaused,omitempty"`
 	// lastError describes why the latest attempt or lookup failed. It is absent once the agent has the message.
 	// +optional
 	LastError DeliveryError `json:"lastError,omitzero"`

@@ -192,10 +192,11 @@ type JobSpec struct {
 	// look for a message that the agent may have.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
-	// activeDeadlineSeconds limits how long each task may run, counted from status.startTime. The operator then cancels
-	// the task. The Delegation is Failed when the agent has canceled the task, or if it still runs a minute later.
-	// spec.retry doesn't apply to that failure. The wait for the agent's response counts, but until the agent responds,
-	// the task can be canceled only if the agent lists it.
+	// activeDeadlineSeconds limits how long a task may work without interruption. It counts from status.startTime, stops
+	// while the task asks for input or credentials, and restarts from zero when a reply is sent or the task continues.
+	// At the deadline, the operator cancels the task. The Delegation is Failed when the agent has canceled the task, or
+	// if it still runs a minute later. spec.retry doesn't apply to that failure. The wait for the agent's response
+	// counts, but until the agent responds to a job, the task can be canceled only if the agent lists it.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=315360000
@@ -210,8 +211,9 @@ type JobSpec struct {
 	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
 	// deliveryDeadline is how long the operator tries to deliver the message. It counts from the Delegation's creation
-	// or from the start of a retry, and includes time spent suspended or waiting.
-	// The Delegation then becomes Undelivered, or Unknown if the agent may have the message.
+	// or from the start of a retry. It stops while an unsent job or its RemoteAgent is suspended, or while the job waits
+	// for an unfinished job, and restarts from zero when that wait ends.
+	// At the deadline, the Delegation becomes Undelivered, or Unknown if the agent may have the message.
 	// +optional
 	// +kubebuilder:default="72h"
 	// +kubebuilder:validation:Type=string
@@ -220,7 +222,7 @@ type JobSpec struct {
 	DeliveryDeadline metav1.Duration `json:"deliveryDeadline,omitzero"`
 	// deletionPolicy specifies what happens to the task when the Delegation is deleted. Cancel cancels the task, and
 	// Orphan leaves it running. Deletion waits at most 5 minutes for the agent. Deleting a reply cancels nothing, and
-	// neither does deleting a job that shares its messageId with another Delegation in the namespace.
+	// neither does deleting a job if another Delegation in the namespace has the same messageId and the same message.
 	// +optional
 	// +kubebuilder:default=Cancel
 	DeletionPolicy DeletionPolicy `json:"deletionPolicy,omitempty"`

@@ -96,7 +96,7 @@ type RemoteAgentSpec struct {
 	// +optional
 	PreventSelfApproval bool `json:"preventSelfApproval,omitempty"`
 	// suspend prevents the operator from sending jobs to this agent, including retries and replays. It still tracks
-	// running tasks and sends replies. The deliveryDeadline of a waiting job keeps running.
+	// running tasks and sends replies. The deliveryDeadline of unsent jobs stops meanwhile.
 	// +optional
 	Suspend bool `json:"suspend,omitempty"`
 	// contract is what the agent's owner guarantees about repeated messages and about listing tasks. The operator

@@ -200,7 +200,23 @@ func (r *Reconciler) mapDependents(ctx context.Context, o client.Object) []recon
 		r.listNextInContext(ctx, d),
 		r.listExpiringSources(ctx, d),
 		r.listCompetingReplies(ctx, d),
+		r.listResumedJob(ctx, d),
 	)
+}
+
+// listResumedJob lists the job of d, if d is a reply whose attempt restarts the job's active deadline.
+func (r *Reconciler) listResumedJob(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
+	if d.Spec.Continues == nil || record.Read(d).Delivery != record.InDoubt {
+		return nil
+	}
+
+	job, _ := cache.GetDelegation(ctx, r.Client, d.Namespace, d.Spec.Continues.Name,
+		client.DisableReadYourWritesConsistency)
+	if job == nil || job.Spec.ActiveDeadlineSeconds == nil {
+		return nil
+	}
+
+	return []reconcile.Request{{NamespacedName: client.ObjectKeyFromObject(job)}}
 }
 
 // listExpiringSources lists the finished Delegations whose TTL is on hold until d has finished.

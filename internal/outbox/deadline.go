@@ -39,12 +39,12 @@ var (
 	callBackoff = backoff.Policy{Min: time.Second, Max: maxBackoff}
 )
 
-// deliveryDeadline returns when the operator stops trying to deliver the message, or zero if there is no deadline.
+// deliveryDeadline returns when the operator stops trying to deliver the message, or zero if no deadline is running.
 func (dec *decision) deliveryDeadline() time.Time {
-	if dec.spec.DeliveryDeadline.Duration <= 0 {
-		return time.Time{}
+	if dec.isUnsentJob() && dec.isHeldBySpec() {
+		return time.Time{} // the status may not show the pause yet
 	}
-	return dec.record.DeliveryStart().Add(dec.spec.DeliveryDeadline.Duration)
+	return dec.record.DeliveryDeadline()
 }
 
 // upcomingDeliveryDeadline returns the delivery deadline, or zero if there is none or it has passed.

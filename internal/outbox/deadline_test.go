@@ -40,7 +40,7 @@ func TestADeadlineAloneEndsNoTask(t *testing.T) {
 	unready := overdueJob()
 	unready.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentUnreachable, Message: "no card"}
 	runRows(t,
-		calling("the agent is called before the task counts as overdue", overdueJob(), wire.CancelTask),
+		calling("an overdue task is polled before it is canceled", overdueJob(), wire.GetTask),
 		resting("a task that has completed meanwhile is Completed",
 			overdueJob().contacted(0, wire.Refused, shows(v1alpha1.TaskStateCompleted)), v1alpha1.PhaseCompleted,
 			v1alpha1.ReasonCompleted),

@@ -181,15 +181,10 @@ func (dec replyDecision) planJobUpdate(result *CallResult) Step {
 		}
 		question.Reply = dec.newClaim()
 	}
-	question.Reply.Time = stampTime(dec.Now)
+	dec.markReplied(marked, question)
 
 	// Derive the rest of the status in the same way as the job itself would.
-	jobDec := jobDecision{newDecision(State{
-		Now:        dec.Now,
-		Self:       dec.Self,
-		Delegation: marked,
-		Agent:      dec.Agent,
-	})}
+	jobDec := dec.decisionForJob(marked)
 	draft := jobDec.newDraft()
 
 	// The response to a replay may be about an earlier question. Content that can't be stored now is left to the job's
@@ -211,6 +206,27 @@ func (dec replyDecision) planJobUpdate(result *CallResult) Step {
 		update.ResultToStore = result
 	}
 	return UpdateJob{Job: job.Record.Delegation, Update: update}
+}
+
+// markReplied records that the agent has accepted the reply to one of the job's questions. If that question was still
+// open, the job's active deadline restarts.
+func (dec replyDecision) markReplied(job *v1alpha1.Delegation, question *v1alpha1.Question) {
+	jobDec := dec.decisionForJob(job)
+	if jobDec.isPausedByQuestion() && question == job.Status.OpenQuestion() {
+		jobDec.Related.ClaimingReply = dec.record.Summarize()
+		job.Status.ResumeTime = jobDec.resumeTimeAfterQuestion()
+	}
+
+	question.Reply.Time = stampTime(dec.Now)
+}
+
+func (dec replyDecision) decisionForJob(job *v1alpha1.Delegation) jobDecision {
+	return jobDecision{newDecision(State{
+		Now:        dec.Now,
+		Self:       dec.Self,
+		Delegation: job,
+		Agent:      dec.Agent,
+	})}
 }
 
 // applyRefusal applies the agent's refusal of the reply to the draft. It goes by the state of the task, because agents

@@ -5,6 +5,7 @@ package outbox
 
 import (
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -180,9 +181,36 @@ func (s *sim) checkInTime(a *simAttempt, d *v1alpha1.Delegation) {
 	if after := d.Spec.NotAfter; after != nil && !retry.isRequested && (isFirst || isUnsentRetry) && !a.Started.Before(after.Time) {
 		s.violate(promiseInTime, "attempt %d of %s begins %s after notAfter", a.Number, d.Name, a.Started.Sub(after.Time))
 	}
-	end := earliest(retry.started, a.First).Add(d.Spec.DeliveryDeadline.Duration)
+	end := countsFrom(earliest(retry.started, a.First), before).Add(d.Spec.DeliveryDeadline.Duration)
+	if before.Delivery.DeadlinePaused {
+		return // this attempt ends the wait
+	}
 	if !slices.Contains(s.facts[a.id].resent, a.message.id) && !a.Started.Before(end) {
 		s.violate(promiseInTime, "attempt %d of %s begins %s after the deliveryDeadline", a.Number, d.Name, a.Started.Sub(end))
+	}
+}
+
+// countsFrom returns when a deadline that first began at some time has last restarted.
+func countsFrom(began time.Time, status *v1alpha1.DelegationStatus) time.Time {
+	if status.ResumeTime == nil {
+		return began
+	}
+	return latest(began, status.ResumeTime.Time)
+}
+
+// checkPause checks that only a wait for a user or another job stops a deadline, and that only the end of a wait restarts it.
+func (s *sim) checkPause(old, next *v1alpha1.Delegation) {
+	reason := next.Status.Reason()
+	waitsForJob := len(next.Spec.Refines) > 0 || reason == v1alpha1.ReasonWaitingForContext || reason == v1alpha1.ReasonWaitingForDelegation
+	mayPause := next.Spec.Continues == nil && next.Status.Delivery.State != v1alpha1.DeliveryOpen && (next.Spec.Suspend || waitsForJob)
+	if next.Status.Delivery.DeadlinePaused && !old.Status.Delivery.DeadlinePaused && !mayPause {
+		s.violate(promiseInTime, "the deliveryDeadline of %s stops while it is %s", next.Name, reason)
+	}
+
+	restarts := next.Status.ResumeTime != nil && !next.Status.ResumeTime.Equal(old.Status.ResumeTime)
+	hasWaited := old.Status.Delivery.DeadlinePaused || old.Status.OpenQuestion() != nil
+	if restarts && !hasWaited && !record.Read(old).IsFromBackup() {
+		s.violate(promiseInTime, "the deadlines of %s restart, although it wasn't waiting", next.Name)
 	}
 }
 
@@ -382,6 +410,7 @@ func (s *sim) checkWrite(w *simWrite, old, next *v1alpha1.Delegation, same bool)
 		s.checkWayOut(next)
 		s.checkClass(next)
 		s.checkSucceeded(next)
+		s.checkPause(old, next)
 	case verbRemoveFinalizer:
 		s.checkFinalizer(w, old)
 		s.checkOrphan(w, old)
@@ -630,6 +659,9 @@ func (s *sim) resting() []simResting {
 
 // left is how long the delivery of a message is tried still.
 func (s *sim) left(d *v1alpha1.Delegation) time.Duration {
+	if d.Status.Delivery.DeadlinePaused {
+		return math.MaxInt64
+	}
 	return record.Read(d).DeliveryStart().Add(d.Spec.DeliveryDeadline.Duration).Sub(s.time())
 }
 
@@ -781,13 +813,21 @@ func (s *sim) unexplainedTask(d *v1alpha1.Delegation) string {
 		v1alpha1.ReasonCancelRefused,
 	}, reason):
 		return "its reason is out of date"
-	case d.Spec.ActiveDeadlineSeconds != nil &&
-		s.time().Sub(d.Status.StartTime.Time) > time.Duration(*d.Spec.ActiveDeadlineSeconds)*time.Second+2*deadlineGrace:
+	case s.worksPastDeadline(d):
 		return "its activeDeadlineSeconds have passed"
 	case d.Spec.Cancel && !isReadyMessage(d, textCancelAccepted) && reason != v1alpha1.ReasonCancelRefused:
 		return "its task wasn't asked to cancel"
 	}
 	return ""
+}
+
+// worksPastDeadline reports whether a job should have ended, because its task has worked for too long without a question.
+func (s *sim) worksPastDeadline(d *v1alpha1.Delegation) bool {
+	if d.Spec.ActiveDeadlineSeconds == nil || s.taskOf(d).isAsking() {
+		return false
+	}
+	worked := s.time().Sub(countsFrom(d.Status.StartTime.Time, &d.Status))
+	return worked > time.Duration(*d.Spec.ActiveDeadlineSeconds)*time.Second+2*deadlineGrace
 }
 
 // taskOf is the task that a Delegation is bound to.

@@ -54,8 +54,9 @@ func (s *statusDraft) applyReport(report *record.Report) {
 
 	effective := s.effectiveReport(*report)
 	s.Delivery.WaitsFor = effective.WaitsFor
-	message := s.messageWithAdvice(effective)
+	s.setDeliveryPause()
 
+	message := s.messageWithAdvice(effective)
 	writer := conditions.Writer{
 		Conditions: &s.Conditions,
 		Generation: s.ObservedGeneration,

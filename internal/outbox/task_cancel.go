@@ -34,7 +34,10 @@ func (dec jobDecision) planCancel() Step {
 	call := Call{Operation: wire.CancelTask, TaskID: dec.status.TaskID, Until: dec.nextDeadline()}
 	last := dec.lastCancel()
 	if last == nil {
-		return call
+		if dec.spec.Cancel {
+			return call
+		}
+		return dec.planOverdueCancel(call)
 	}
 
 	switch last.Outcome {

@@ -18,9 +18,9 @@ import (
 // deadlineGrace is how long an overdue task may take to stop.
 const deadlineGrace = time.Minute
 
-// activeDeadline returns when the task becomes overdue, or the zero time if it never does.
+// activeDeadline returns when the task becomes overdue, or the zero time if no deadline is running.
 func (dec jobDecision) activeDeadline() time.Time {
-	return dec.activeDeadlineFrom(dec.status.StartTime)
+	return dec.activeDeadlineFrom(dec.activeSince())
 }
 
 func (dec jobDecision) activeDeadlineFrom(start *metav1.Time) time.Time {
@@ -33,6 +33,21 @@ func (dec jobDecision) activeDeadlineFrom(start *metav1.Time) time.Time {
 // isOverdue reports whether the active deadline has passed.
 func (dec jobDecision) isOverdue() bool {
 	return dec.hasPassed(dec.activeDeadline())
+}
+
+// planOverdueCancel returns the first request to cancel an overdue task. A poll precedes it, because the task may have
+// been waiting for a user since the last one, for example while no manager was running.
+func (dec jobDecision) planOverdueCancel(cancel Call) Step {
+	poll := dec.lastPoll()
+	if poll == nil || poll.Started.Before(dec.activeDeadline()) {
+		return Call{Operation: wire.GetTask, TaskID: dec.status.TaskID, Until: dec.nextDeadline()}
+	}
+
+	hasUnrecordedQuestion := poll.shown.state.Interrupted() && !dec.status.State.Interrupted()
+	if hasUnrecordedQuestion {
+		return nil
+	}
+	return cancel
 }
 
 // overdueGraceEnd returns when the grace period of an overdue task ends, or the zero time if it hasn't begun. It begins

@@ -168,6 +168,10 @@ func (dec jobDecision) setTask(draft *statusDraft, result *CallResult, sentID st
 	draft.State = task.State
 	draft.StateMessage = dec.stateMessage(task)
 
+	if dec.isPausedByQuestion() && !hasEndOrQuestion(task) {
+		draft.ResumeTime = dec.resumeTimeAfterQuestion()
+	}
+
 	if !task.State.Terminal() {
 		draft.applyReport(dec.explainTask(draft))
 		return

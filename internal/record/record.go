@@ -292,9 +292,26 @@ func (r *Record) FirstAttemptTime() time.Time {
 	return r.Attempt.First
 }
 
-// DeliveryStart returns the time at which delivery of the latest message began, which is normally the creation time or
-// the start of the latest retry.
+// DeliveryDeadline returns when spec.deliveryDeadline passes, or the zero time if it is unset or paused.
+func (r *Record) DeliveryDeadline() time.Time {
+	paused := r.Status.Delivery.DeadlinePaused && r.IsUnsent()
+	if paused || r.Spec.DeliveryDeadline.Duration <= 0 {
+		return time.Time{}
+	}
+	return r.DeliveryStart().Add(r.Spec.DeliveryDeadline.Duration)
+}
+
+// DeliveryStart returns the time at which delivery of the latest message began: at the creation, at the start of the
+// latest retry, or at the end of a wait that paused the deadline.
 func (r *Record) DeliveryStart() time.Time {
+	if r.Status.Delivery.DeadlinePaused && !r.IsUnsent() {
+		// The attempt has ended the wait, but the status doesn't reflect it yet.
+		return r.Attempt.Started
+	}
+	if r.Status.ResumeTime != nil {
+		return r.Status.ResumeTime.Time
+	}
+
 	start := cmp.Or(r.Retry.Started, r.CreationTimestamp.Time)
 
 	// After a restore, the first attempt can predate the object.

@@ -215,8 +215,8 @@ func (g gauges) addUndelivered(agent types.NamespacedName, d *v1alpha1.Delegatio
 	}
 
 	nextDeadline := series{desc: deadlineDesc, agent: agent, namespace: d.Namespace}
-	if limit := d.Spec.DeliveryDeadline.Duration; limit > 0 {
-		g.keepEarliest(nextDeadline, start.Add(limit))
+	if deadline := rec.DeliveryDeadline(); !deadline.IsZero() {
+		g.keepEarliest(nextDeadline, deadline)
 	}
 	if d.Spec.NotAfter != nil && !rec.HasBegun() {
 		g.keepEarliest(nextDeadline, d.Spec.NotAfter.Time)

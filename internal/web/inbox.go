@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -226,14 +225,6 @@ func (it *item) PreviousReply() *v1alpha1.Reply {
 		}
 	}
 	return nil
-}
-
-// Deadline returns when the operator cancels the task; nil if it doesn't.
-func (it *item) Deadline() *time.Time {
-	if it.Status.StartTime == nil || it.Spec.ActiveDeadlineSeconds == nil {
-		return nil
-	}
-	return new(it.Status.StartTime.Add(time.Duration(*it.Spec.ActiveDeadlineSeconds) * time.Second))
 }
 
 func (it *item) findReplies(all []*v1alpha1.Delegation, q *compose.Question) {

@@ -22,6 +22,7 @@ import (
 func TestScenarios(t *testing.T) {
 	scenarios := maps.Clone(lifecycleScenarios)
 	maps.Copy(scenarios, breakerScenarios)
+	maps.Copy(scenarios, deadlineScenarios)
 	maps.Copy(scenarios, endingScenarios)
 	maps.Copy(scenarios, rollbackScenarios)
 	maps.Copy(scenarios, sendScenarios)

@@ -87,10 +87,11 @@ spec:
                 x-kubernetes-list-type: atomic
               activeDeadlineSeconds:
                 description: |-
-                  activeDeadlineSeconds limits how long each task may run, counted from status.startTime. The operator then cancels
-                  the task. The Delegation is Failed when the agent has canceled the task, or if it still runs a minute later.
-                  spec.retry doesn't apply to that failure. The wait for the agent's response counts, but until the agent responds,
-                  the task can be canceled only if the agent lists it.
+                  activeDeadlineSeconds limits how long a task may work without interruption. It counts from status.startTime, stops
+                  while the task asks for input or credentials, and restarts from zero when a reply is sent or the task continues.
+                  At the deadline, the operator cancels the task. The Delegation is Failed when the agent has canceled the task, or
+                  if it still runs a minute later. spec.retry doesn't apply to that failure. The wait for the agent's response
+                  counts, but until the agent responds to a job, the task can be canceled only if the agent lists it.
                 format: int64
                 maximum: 315360000
                 minimum: 1
@@ -183,7 +184,7 @@ spec:
                 description: |-
                   deletionPolicy specifies what happens to the task when the Delegation is deleted. Cancel cancels the task, and
                   Orphan leaves it running. Deletion waits at most 5 minutes for the agent. Deleting a reply cancels nothing, and
-                  neither does deleting a job that shares its messageId with another Delegation in the namespace.
+                  neither does deleting a job if another Delegation in the namespace has the same messageId and the same message.
                 enum:
                 - Cancel
                 - Orphan
@@ -192,8 +193,9 @@ spec:
                 default: 72h
                 description: |-
                   deliveryDeadline is how long the operator tries to deliver the message. It counts from the Delegation's creation
-                  or from the start of a retry, and includes time spent suspended or waiting.
-                  The Delegation then becomes Undelivered, or Unknown if the agent may have the message.
+                  or from the start of a retry. It stops while an unsent job or its RemoteAgent is suspended, or while the job waits
+                  for an unfinished job, and restarts from zero when that wait ends.
+                  At the deadline, the Delegation becomes Undelivered, or Unknown if the agent may have the message.
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:
@@ -922,6 +924,11 @@ spec:
                     - Accepted
                     - Refused
                     type: string
+                  deadlinePaused:
+                    description: |-
+                      deadlinePaused is true while spec.deliveryDeadline doesn't run, because the unsent job is suspended or is waiting
+                      for an unfinished job.
+                    type: boolean
                   duplicates:
                     description: |-
                       duplicates are extra tasks that the agent created for this message. The operator cancels them.
@@ -1447,6 +1454,12 @@ spec:
                 required:
                 - artifact
                 type: object
+              resumeTime:
+                description: |-
+                  resumeTime is when the job last stopped waiting for a user or another job. If it is set, spec.deliveryDeadline and
+                  spec.activeDeadlineSeconds don't count the time before it.
+                format: date-time
+                type: string
               retryHistory:
                 description: retryHistory lists the failures that led to the last
                   100 retries, oldest first.

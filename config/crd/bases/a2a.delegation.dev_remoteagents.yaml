@@ -753,7 +753,7 @@ spec:
               suspend:
                 description: |-
                   suspend prevents the operator from sending jobs to this agent, including retries and replays. It still tracks
-                  running tasks and sends replies. The deliveryDeadline of a waiting job keeps running.
+                  running tasks and sends replies. The deliveryDeadline of unsent jobs stops meanwhile.
                 type: boolean
               tls:
                 description: tls configures the trusted CAs and the client certificate.
