@@ -131,14 +131,16 @@ func (r *Reconciler) loadRelated(ctx context.Context, rc *reconciliation) error 
 		return err
 	}
 
-	switch {
-	case rc.delegation.Status.TaskID == "":
-		return r.loadForSend(ctx, rc)
-	case rc.delegation.DeletionTimestamp != nil:
-		return r.loadForDeletion(ctx, rc)
-	default:
-		return nil
+	if rc.delegation.Status.TaskID == "" {
+		if err := r.loadForSend(ctx, rc); err != nil {
+			return err
+		}
 	}
+
+	if rc.delegation.DeletionTimestamp != nil {
+		return r.loadForDeletion(ctx, rc)
+	}
+	return nil
 }
 
 func (r *Reconciler) loadJobAndReplies(ctx context.Context, rc *reconciliation) error {
@@ -203,13 +205,45 @@ func (r *Reconciler) loadForSend(ctx context.Context, rc *reconciliation) error 
 func (r *Reconciler) loadForDeletion(ctx context.Context, rc *reconciliation) error {
 	var err error
 
-	rc.related.SameMessage, err = r.listSameMessage(ctx, rc.delegation, rc.agent.Endpoint)
+	rc.related.RenamedTo, err = r.findRename(ctx, rc.delegation, rc.agent.Endpoint)
 	if err != nil {
 		return err
 	}
 
-	rc.related.SameTask, err = r.listSameTask(ctx, rc.delegation, rc.agent.Endpoint)
+	if rc.delegation.Status.TaskID != "" {
+		rc.related.SameTask, err = r.listSameTask(ctx, rc.delegation, rc.agent.Endpoint)
+	}
 	return err
+}
+
+// findRename returns the new name of a deleted job, or "" if it wasn't renamed. It reads the candidates from the API
+// server, because the cache drops the message of a Delegation that was rejected for its messageId.
+func (r *Reconciler) findRename(ctx context.Context, d *v1alpha1.Delegation, endpoint string) (string, error) {
+	candidates, err := r.listSameMessage(ctx, d, endpoint)
+	if err != nil {
+		return "", err
+	}
+
+	for _, candidate := range candidates {
+		if candidate.Namespace != d.Namespace || candidate.Stopped {
+			continue
+		}
+
+		d, err = cache.GetFull(ctx, r.APIReader, d)
+		if err != nil {
+			return "", err
+		}
+
+		other, err := cache.GetDelegation(ctx, r.APIReader, candidate.Namespace, candidate.Name)
+		if err != nil {
+			return "", err
+		}
+		if other != nil && outbox.IsRename(d, other) {
+			return other.Name, nil
+		}
+	}
+
+	return "", nil
 }
 
 // getClaimingReply returns the reply that most recently claimed a question of the job. It returns nil if there is no

@@ -47,6 +47,8 @@ func (w *world) state() State {
 
 // relatedObjects is Related with whole Delegations, which a test can edit.
 type relatedObjects struct {
+	RenamedTo string
+
 	Job, Replier                                                    *v1alpha1.Delegation
 	Refined, Replies, SameMessage, SameContext, InContext, SameTask []*v1alpha1.Delegation
 	ReplySending, HasDependents                                     bool
@@ -56,7 +58,7 @@ func (o relatedObjects) summarize() Related {
 	return Related{
 		Targets:       record.Targets{Job: record.Summarize(o.Job), Refined: summarize(o.Refined...)},
 		ClaimingReply: record.Summarize(o.Replier), Replies: summarize(o.Replies...), ReplySending: o.ReplySending,
-		SameMessage: summarize(o.SameMessage...), SameContext: summarize(o.SameContext...),
+		RenamedTo: o.RenamedTo, SameMessage: summarize(o.SameMessage...), SameContext: summarize(o.SameContext...),
 		InContext: summarize(o.InContext...), SameTask: summarize(o.SameTask...), HasDependents: o.HasDependents,
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/equality"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -136,13 +138,21 @@ func (dec jobDecision) reasonToKeepTask() string {
 		return "spec.deletionPolicy is Orphan"
 	}
 
-	// Renaming a manifest creates a Delegation with the same messageId, and isn't meant to stop the work.
-	for _, other := range dec.Related.SameMessage {
-		if other.Namespace == dec.Delegation.Namespace && !other.Stopped {
-			return "Delegation " + other.Name + " has the same messageId"
-		}
+	if name := dec.Related.RenamedTo; name != "" {
+		return "Delegation " + name + " has the same messageId and message"
 	}
 	return ""
+}
+
+// IsRename reports whether other, which has the messageId of a deleted job, is that job under a new name. Renaming a
+// manifest isn't meant to stop the work, whereas correcting its message is. Neither object may be trimmed.
+func IsRename(deleted, other *v1alpha1.Delegation) bool {
+	if other.Namespace != deleted.Namespace || record.Read(other).IsStopped() {
+		return false
+	}
+
+	return equality.Semantic.DeepEqual(deleted.Spec.Message, other.Spec.Message) &&
+		equality.Semantic.DeepEqual(deleted.Spec.RequestMetadata, other.Spec.RequestMetadata)
 }
 
 // planKeepTask plans to remove the finalizer without canceling the task.

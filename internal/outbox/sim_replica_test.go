@@ -567,6 +567,9 @@ func (r *simReplica) relate(sc *simScope) bool {
 	for id := range r.s.server.objects {
 		if other := r.read(id); other != nil && id != sc.id && record.MessageID(other) == record.MessageID(d) {
 			sc.related.SameMessage = append(sc.related.SameMessage, other)
+			if IsRename(d, other) {
+				sc.related.RenamedTo = other.Name
+			}
 		}
 	}
 	if to := address(d, sc.related, sc.agent.ChoosesContextIDs); d.Spec.Continues == nil && to.ContextID != "" {

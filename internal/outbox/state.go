@@ -89,6 +89,8 @@ type Related struct {
 	InContext []*record.Summary
 	// SameTask are the other Delegations in the namespace with the same task. They are only needed during deletion.
 	SameTask []*record.Summary
+	// RenamedTo is the name of a Delegation for which [IsRename] holds. It is only needed during deletion.
+	RenamedTo string
 
 	// HasDependents is true if an unfinished Delegation needs this finished one, as package retention defines it.
 	HasDependents bool

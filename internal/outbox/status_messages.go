@@ -72,7 +72,7 @@ var (
 		"task {task} has messageId {message} with {difference}, so its result isn't that of this message. "+withNewID)
 
 	textMessageIDInUse = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"Delegation {holder} uses messageId {id}, and deleting it no longer cancels its task. "+
+		"Delegation {holder} uses messageId {id}. If its message is the same too, deleting it cancels nothing. "+
 			"If this Delegation replaces it, as after a rename, recreate this one "+
 			"with the same messageId when the other is gone. That repeats the work only if the agent can't show its task. "+
 			withNewID+". Either way, first run: kubectl delete delegation -n {namespace} {name}")

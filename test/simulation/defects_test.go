@@ -189,7 +189,7 @@ var removedRules = []defects.Defect{
 		Name:      "a rename cancels no task",
 		File:      "../../internal/outbox/lifecycle_deletion.go",
 		Function:  "reasonToKeepTask",
-		Statement: "dec.Related.SameMessage = nil",
+		Statement: `dec.Related.RenamedTo = ""`,
 	},
 	{
 		Name:      "an orphan hands its messageId over",

@@ -58,6 +58,14 @@ var renameScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCompleted)
 		a.expectTasks("pay", failed, completed)
 	},
+	"copy with another message is no rename, so the deletion cancels the task": func(w *world) {
+		a := w.startJobToRename(v1alpha1.DeletionCancel)
+		a.submit(books, script{Name: "corrected"}, withMessageID("m-1"))
+		w.mustAwait(books, "corrected", v1alpha1.ReasonMessageIDInUse)
+		w.run("kubectl delete delegation -n books pay")
+		w.mustAwaitDeletion(books, "pay")
+		a.expectTasks("pay", v1alpha1.TaskStateCanceled)
+	},
 	"copy of an orphan that stays is rejected": func(w *world) {
 		a := w.startJobToRename(v1alpha1.DeletionOrphan)
 		a.submitRenamed()
