@@ -770,7 +770,7 @@ func endRows() []row {
 		},
 		{
 			name:   "a task past its activeDeadlineSeconds is canceled",
-			world:  edit(working(), deadline).at(time.Minute),
+			world:  edit(working(), deadline).at(time.Minute).task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, start),
 			want:   Call{Operation: wire.CancelTask},
 			phase:  v1alpha1.PhaseWorking,
 			reason: "Working",

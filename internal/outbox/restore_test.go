@@ -90,15 +90,22 @@ func TestRestoreWithoutTheStatus(t *testing.T) {
 	byOwner := open().withSpec(func(s *v1alpha1.DelegationSpec) { s.OnUnknown = v1alpha1.UnknownResend })
 	expired := expiring(newWorld().deduplicating().lookup(v1alpha1.LookupNone), time.Hour).recorded(1, wire.Ambiguous).
 		at(time.Hour)
-	working := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour)
-	working.Delegation.Spec.ActiveDeadlineSeconds = new(int64(60))
+	working := func(history ...wire.UserMessage) *world {
+		w := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour)
+		w.Delegation.Spec.ActiveDeadlineSeconds = new(int64(60))
+		w = w.restored().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start)
+		found := w.Calls[CallKey{Operation: wire.ListTasks}].Task
+		found.UserMessages = append([]wire.UserMessage{{ID: w.Delegation.Spec.MessageID}}, history...)
+		return w.advance().task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, start)
+	}
 	runRows(t,
 		resting("a Resend that was carried out isn't repeated", resent.restored(), unknown, reason, names("--resend")),
 		calling("an adopted task is polled again", adopted.restored(), wire.GetTask),
 		resting("onUnknown Resend doesn't apply to an attempt from before the restore", byOwner.restored(), unknown, reason),
 		resting("the deliveryDeadline counts from the first attempt", expired.restored(), unknown, reason),
-		calling("activeDeadlineSeconds counts from the attempt",
-			working.restored().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), wire.CancelTask),
+		calling("activeDeadlineSeconds counts from the attempt", working(), wire.CancelTask),
+		resting("activeDeadlineSeconds restarts if the task has had a reply",
+			working(wire.UserMessage{ID: "reply"}), v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
 	)
 }
 
