@@ -75,6 +75,7 @@ func Setup(mgr ctrl.Manager, opts Options) error {
 		APIReader: mgr.GetAPIReader(),
 		Recorder:  eventRecorder,
 		Clock:     opts.Clock,
+		Agents:    opts.Agents,
 	}
 	resultOwners := &delegation.ResultOwnerReconciler{Client: mgr.GetClient(), APIReader: mgr.GetAPIReader()}
 

@@ -4,6 +4,8 @@
 package v1alpha1
 
 import (
+	"cmp"
+
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 )
@@ -18,6 +20,7 @@ import (
 // +kubebuilder:printcolumn:name="Time-Zone",type=string,JSONPath=`.spec.timeZone`
 // +kubebuilder:printcolumn:name="Suspend",type=boolean,JSONPath=`.spec.suspend`
 // +kubebuilder:printcolumn:name="Last",type=date,JSONPath=`.status.lastScheduleTime`
+// +kubebuilder:printcolumn:name="Last-Phase",type=string,JSONPath=`.status.lastRunPhase`
 // +kubebuilder:printcolumn:name="Next",type=string,JSONPath=`.status.nextLocalTime`
 // +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
@@ -40,6 +43,12 @@ type DelegationSchedule struct {
 
 	// DecodeError describes the first field that UnmarshalJSON had to drop, if any.
 	DecodeError string `json:"-"`
+}
+
+// AgentKey returns the namespace and name of the RemoteAgent in the template.
+func (s *DelegationSchedule) AgentKey() types.NamespacedName {
+	ref := s.Spec.Template.Spec.AgentRef
+	return types.NamespacedName{Namespace: cmp.Or(ref.Namespace, s.Namespace), Name: ref.Name}
 }
 
 // DelegationScheduleSpec specifies when to create Delegations, and from which template.
@@ -75,16 +84,17 @@ type DelegationScheduleSpec struct {
 	// +kubebuilder:validation:Maximum=315360000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	StartingDeadlineSeconds *int64 `json:"startingDeadlineSeconds,omitempty"`
-	// successfulRunsHistoryLimit is the number of Completed runs to keep. The latest run is always kept.
+	// successfulRunsHistoryLimit is the number of Completed runs to keep. Runs are deleted with their results, in the
+	// order in which they finished. The latest run is always kept.
 	// +optional
-	// +kubebuilder:default=3
+	// +kubebuilder:default=30
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=1000
 	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	SuccessfulRunsHistoryLimit *int32 `json:"successfulRunsHistoryLimit,omitempty"`
 	// failedRunsHistoryLimit is the number of unsuccessful runs to keep.
 	// +optional
-	// +kubebuilder:default=1
+	// +kubebuilder:default=30
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=1000
 	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
@@ -161,6 +171,9 @@ type DelegationScheduleStatus struct {
 	// lastScheduleTime is the scheduled time of the latest run. No further run starts for this or an earlier time.
 	// +optional
 	LastScheduleTime *metav1.Time `json:"lastScheduleTime,omitempty"`
+	// lastRunPhase is the phase of the latest run. A terminal phase remains after the run is deleted.
+	// +optional
+	LastRunPhase Phase `json:"lastRunPhase,omitempty"`
 	// lastMissedTime is the latest scheduled time whose run was skipped.
 	// +optional
 	LastMissedTime *metav1.Time `json:"lastMissedTime,omitempty"`
@@ -183,7 +196,8 @@ type DelegationScheduleStatus struct {
 	// +kubebuilder:validation:MaxLength=64
 	NextLocalTime string `json:"nextLocalTime,omitempty"`
 	// conditions are Ready, Reconciling and Stalled, following the kstatus conventions of GitOps tools.
-	// Ready means that runs start, not that they succeed.
+	// Ready means that runs start, not that they succeed. Stalled means that the spec is invalid, the agent is missing,
+	// a due run is blocked by one that needs a user or makes no progress, or a run was replaced before it was sent.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

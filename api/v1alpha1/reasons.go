@@ -124,6 +124,11 @@ const (
 	ReasonAgentError Reason = "AgentError"
 	// ReasonClockSkew means that a schedule has recorded a time that is ahead of the manager's clock.
 	ReasonClockSkew Reason = "ClockSkew"
+	// ReasonRunBlocked means that a schedule's due run can't start, because an earlier run needs a user or makes no
+	// progress.
+	ReasonRunBlocked Reason = "RunBlocked"
+	// ReasonRunReplaced means that a schedule replaced a run before it was sent, and the agent has accepted none since.
+	ReasonRunReplaced Reason = "RunReplaced"
 	// ReasonDuplicateTasks means that an agent that should deduplicate has created several tasks for one message.
 	ReasonDuplicateTasks Reason = "DuplicateTasks"
 )
@@ -214,6 +219,8 @@ var reasonClasses = map[Reason]Class{
 	ReasonOverdue:              ClassNeedsPerson,
 	ReasonAgentError:           ClassNeedsPerson,
 	ReasonClockSkew:            ClassNeedsPerson,
+	ReasonRunBlocked:           ClassNeedsPerson,
+	ReasonRunReplaced:          ClassNeedsPerson,
 	ReasonDuplicateTasks:       ClassNeedsPerson,
 
 	ReasonCompleted:         ClassReady,

@@ -21,6 +21,15 @@ spec:
         summary: '{{ $value }} Delegations in {{ $labels.namespace }} need a person: {{ $labels.reason }}'
         description: The operator continues after a correction or a decision. The condition Stalled has the command for it.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-delegationneedsperson
+    - alert: ScheduleStalled
+      expr: max by (namespace, schedule) (a2a_delegation_schedule_stalled) > 0
+      for: 15m
+      labels:
+        severity: warning
+      annotations:
+        summary: DelegationSchedule {{ $labels.namespace }}/{{ $labels.schedule }} has been stalled for 15 minutes
+        description: Its runs don't start, or don't reach the agent. Its Stalled condition gives the cause.
+        runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-schedulestalled
     - alert: RemoteAgentNotReady
       expr: min by (namespace, agent) (a2a_delegation_agent_ready) == 0
       for: 10m

@@ -16,8 +16,6 @@ spec:
   concurrencyPolicy: Forbid
   # Skip a run that is more than a day late.
   startingDeadlineSeconds: 86400
-  successfulRunsHistoryLimit: 12
-  failedRunsHistoryLimit: 3
   template:
     metadata:
       labels:

@@ -28,6 +28,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/controllers/internal/recorder"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/undecodable"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/watches"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/workers"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
@@ -41,6 +42,8 @@ const (
 	maxPlans = 150
 	// eventAction is the action of this controller's Events.
 	eventAction = "Schedule"
+	// byAgent indexes schedules by the namespace/name of their RemoteAgent.
+	byAgent = "spec.template.spec.agentRef"
 )
 
 // Reconciler reconciles DelegationSchedules.
@@ -53,6 +56,8 @@ type Reconciler struct {
 	Recorder events.EventRecorder
 	// Clock determines which runs are due.
 	Clock clock.PassiveClock
+	// Agents determines whether a schedule may use its RemoteAgent.
+	Agents *agentpool.Pool
 }
 
 // Reconcile brings the runs and the status of a schedule up to date.
@@ -95,6 +100,12 @@ func (r *Reconciler) syncRuns(ctx context.Context, sched *v1alpha1.DelegationSch
 	if err != nil {
 		return ctrl.Result{}, err
 	}
+
+	usable, err := r.Agents.CanUse(ctx, sched.AgentKey(), sched.Namespace)
+	if err != nil {
+		return ctrl.Result{}, err
+	}
+	input.AgentMissing = !usable
 
 	for range maxPlans {
 		plan := schedule.Decide(input)
@@ -158,12 +169,19 @@ func (r *Reconciler) applyPlan(ctx context.Context, input *schedule.Input, plan 
 
 // SetupWithManager registers the controller and its watches. It requires cache.IndexDelegations.
 func (r *Reconciler) SetupWithManager(mgr ctrl.Manager) error {
+	err := mgr.GetFieldIndexer().IndexField(context.Background(), &v1alpha1.DelegationSchedule{}, byAgent, agentKeys)
+	if err != nil {
+		return err
+	}
+
 	return ctrl.NewControllerManagedBy(mgr).
 		Named("delegationschedule").
 		For(&v1alpha1.DelegationSchedule{},
 			builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondConditions})).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(mapRun),
 			builder.WithPredicates(watches.IgnoreInitialList, watches.IgnoreNotifier)).
+		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent),
+			builder.WithPredicates(watches.IgnoreInitialList, predicate.GenerationChangedPredicate{})).
 		WithOptions(workers.FairOptions(workerCount, nil)).
 		Complete(r)
 }
@@ -175,6 +193,29 @@ func mapRun(_ context.Context, o client.Object) []reconcile.Request {
 		return nil
 	}
 	return []reconcile.Request{{NamespacedName: types.NamespacedName{Namespace: o.GetNamespace(), Name: name}}}
+}
+
+// mapAgent returns the schedules, in all namespaces, that refer to a RemoteAgent.
+func (r *Reconciler) mapAgent(ctx context.Context, o client.Object) []reconcile.Request {
+	list := &v1alpha1.DelegationScheduleList{}
+	err := r.Client.List(ctx, list,
+		client.MatchingFields{byAgent: client.ObjectKeyFromObject(o).String()},
+		client.UnsafeDisableDeepCopy,
+		client.DisableReadYourWritesConsistency,
+	)
+	if err != nil {
+		ctrl.LoggerFrom(ctx).Error(err, "Can't list DelegationSchedules")
+	}
+
+	requests := make([]reconcile.Request, len(list.Items))
+	for i := range list.Items {
+		requests[i].NamespacedName = client.ObjectKeyFromObject(&list.Items[i])
+	}
+	return requests
+}
+
+func agentKeys(o client.Object) []string {
+	return []string{o.(*v1alpha1.DelegationSchedule).AgentKey().String()}
 }
 
 // hasChangedBeyondConditions filters out updates that only change conditions. Otherwise, reporting a failed creation

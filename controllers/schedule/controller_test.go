@@ -48,13 +48,14 @@ func newScheduling(c *controllertest.Cluster, change func(*v1alpha1.DelegationSc
 	if change != nil {
 		change(&s.Spec)
 	}
+	s.Spec.Template.Spec.AgentRef.Name = c.NewAgent(s.Namespace, "http://127.0.0.1:1", nil).Name
 	c.Create(s)
 	due := s.CreationTimestamp.Add(time.Hour).Truncate(time.Hour)
 	now := clocktesting.NewFakePassiveClock(due.Add(time.Second))
 	created := &sync.Map{}
 	return &scheduling{Cluster: c, clock: now, s: s, due: due, r: &Reconciler{
 		Client: &datingClient{c.Cached, now, created}, APIReader: &datingClient{c.Admin, now, created},
-		Recorder: events.NewFakeRecorder(100), Clock: now,
+		Recorder: events.NewFakeRecorder(100), Clock: now, Agents: c.Pool,
 	}}
 }
 

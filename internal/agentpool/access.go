@@ -26,6 +26,12 @@ func (p *Pool) Find(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.Remo
 	return p.getIfAllowed(ctx, d.AgentKey(), d.Namespace, d.Status.TaskID)
 }
 
+// CanUse reports whether a RemoteAgent exists and allows new Delegations from a namespace.
+func (p *Pool) CanUse(ctx context.Context, agent types.NamespacedName, namespace string) (bool, error) {
+	ra, err := p.getIfAllowed(ctx, agent, namespace, "")
+	return ra != nil, err
+}
+
 // IsExcluded reports whether a Delegation's RemoteAgent has a task limit, and doesn't allow the Delegation's namespace.
 func (p *Pool) IsExcluded(ctx context.Context, d *v1alpha1.Delegation) (bool, error) {
 	if !d.UsesCrossNamespaceAgent() {

@@ -45,9 +45,8 @@ const (
 	// maxLead is how far the time in a run's name may be ahead of its creation timestamp.
 	maxLead = 5 * time.Minute
 
-	// The default history limits match those of a CronJob.
-	defaultSuccessfulLimit = 3
-	defaultFailedLimit     = 1
+	// defaultHistoryLimit is higher than a CronJob's limits, because a run is the only copy of its result.
+	defaultHistoryLimit = 30
 
 	defaultTimeZone = "UTC"
 
@@ -64,6 +63,8 @@ type Input struct {
 	Runs []*record.Summary
 	// Needed holds the UIDs of the runs that an unfinished Delegation needs, as package retention defines it.
 	Needed map[types.UID]bool
+	// AgentMissing is true if the template's RemoteAgent doesn't exist, or the namespace may not use it.
+	AgentMissing bool
 	// Taken is the existing Delegation that has the name of the due run, if any.
 	Taken *v1alpha1.Delegation
 	// Refused is set if the API server rejected the creation of the due run.
@@ -102,9 +103,9 @@ type planner struct {
 	spec *v1alpha1.DelegationScheduleSpec
 	// active are the unfinished runs, oldest first.
 	active []*record.Summary
-	// succeeded are the runs that count toward successfulRunsHistoryLimit, oldest first.
+	// succeeded are the runs that count toward successfulRunsHistoryLimit.
 	succeeded []*record.Summary
-	// failed are the runs that count toward failedRunsHistoryLimit, oldest first.
+	// failed are the runs that count toward failedRunsHistoryLimit.
 	failed []*record.Summary
 }
 
@@ -123,6 +124,7 @@ func Decide(in Input) Plan {
 		p.observeRun(run)
 		p.classifyRun(run)
 	}
+	p.observeLastPhase()
 
 	if p.Schedule.DeletionTimestamp != nil {
 		return p.Plan
@@ -130,8 +132,8 @@ func Decide(in Input) Plan {
 
 	p.observeEdit()
 	p.planNextRun()
-	p.pruneHistory(p.succeeded, ptr.Deref(p.spec.SuccessfulRunsHistoryLimit, defaultSuccessfulLimit))
-	p.pruneHistory(p.failed, ptr.Deref(p.spec.FailedRunsHistoryLimit, defaultFailedLimit))
+	p.pruneHistory(p.succeeded, ptr.Deref(p.spec.SuccessfulRunsHistoryLimit, defaultHistoryLimit))
+	p.pruneHistory(p.failed, ptr.Deref(p.spec.FailedRunsHistoryLimit, defaultHistoryLimit))
 
 	return p.Plan
 }
@@ -161,6 +163,32 @@ func (p *planner) observeRun(run *record.Summary) {
 	if run.MessageIDTaken && unreported {
 		p.markMissed(scheduledAt, scheduledAt, "another message has the messageId of "+run.Name)
 	}
+}
+
+// observeLastPhase sets status.lastRunPhase. A terminal phase outlives its run, which may have a short TTL.
+func (p *planner) observeLastPhase() {
+	if last := p.lastRun(); last != nil {
+		p.Status.LastRunPhase = cmp.Or(last.Phase, v1alpha1.PhasePending)
+		return
+	}
+
+	if !p.Status.LastRunPhase.Finished() {
+		p.Status.LastRunPhase = ""
+	}
+}
+
+// lastRun returns the latest scheduled or manual run, or nil if there was none or it has been deleted.
+func (p *planner) lastRun() *record.Summary {
+	if len(p.Runs) == 0 {
+		return nil
+	}
+
+	last := p.Runs[len(p.Runs)-1]
+	runTime, _ := timeOf(p.Schedule, last)
+	if recorded := p.Status.LastScheduleTime; recorded != nil && recorded.After(runTime) {
+		return nil
+	}
+	return last
 }
 
 // classifyRun adds a run to the active, succeeded or failed list, unless it is exempt from the history limits.
@@ -276,25 +304,26 @@ func (p *planner) watermark() (latest time.Time, origin string) {
 func (p *planner) planDueRun(cron cronSchedule, watermark time.Time) {
 	due := cron.last(watermark, p.Now)
 	if due.IsZero() {
-		p.setScheduledConditions(onScheduleMessage)
+		p.reportHealth(cron, onScheduleMessage)
 		return
 	}
 
 	firstDue := cron.next(watermark)
 	if deadline, ok := p.startingDeadline(due); ok && p.Now.After(deadline) {
 		p.markMissed(firstDue, due, "it was more than spec.startingDeadlineSeconds late")
-		p.setScheduledConditions(onScheduleMessage)
+		p.reportHealth(cron, onScheduleMessage)
 		return
 	}
 
 	if IsSerial(p.Schedule) && len(p.active) > 0 {
 		p.planBlockedRun(due)
+		p.reportHealth(cron, runLabel(due)+" waits for the end of "+p.active[0].Name)
 		return
 	}
 
 	if p.Taken != nil {
 		p.resolveNameConflict(firstDue, due)
-		p.setScheduledConditions(onScheduleMessage)
+		p.reportHealth(cron, onScheduleMessage)
 		return
 	}
 
@@ -311,7 +340,7 @@ func (p *planner) planDueRun(cron cronSchedule, watermark time.Time) {
 
 	// Keep an earlier failure in the status until a create succeeds, or the condition would flap on every attempt.
 	if !p.hasFailureCondition() {
-		p.setScheduledConditions(onScheduleMessage)
+		p.reportHealth(cron, onScheduleMessage)
 	}
 }
 
@@ -326,8 +355,8 @@ func (p *planner) startingDeadline(due time.Time) (time.Time, bool) {
 // planBlockedRun holds back the due run until the active runs finish. The Replace policy waits too, because the agent
 // may refuse to cancel, and the runs would then overlap.
 func (p *planner) planBlockedRun(due time.Time) {
-	if deadline, ok := p.startingDeadline(due); ok && deadline.Before(p.Until) {
-		p.Until = deadline.Add(time.Second)
+	if deadline, ok := p.startingDeadline(due); ok {
+		p.requeueBy(deadline.Add(time.Second))
 	}
 
 	if p.spec.ConcurrencyPolicy == v1alpha1.ConcurrencyReplace {
@@ -337,8 +366,6 @@ func (p *planner) planBlockedRun(due time.Time) {
 			}
 		}
 	}
-
-	p.setScheduledConditions(runLabel(due) + " waits for the end of " + p.active[0].Name)
 }
 
 // resolveNameConflict handles an existing Delegation that has the name of the due run.
@@ -373,8 +400,11 @@ func (p *planner) planClockSkew(cron cronSchedule, watermark time.Time, origin s
 		origin, formatTime(watermark), p.command("delete"))
 }
 
-// pruneHistory plans the deletion of the oldest runs that exceed a history limit.
+// pruneHistory plans the deletion of the runs that exceed a history limit, in the order in which they finished. In the
+// scheduled order, a run that was approved late would be deleted as soon as it had a result.
 func (p *planner) pruneHistory(runs []*record.Summary, limit int32) {
+	slices.SortStableFunc(runs, func(a, b *record.Summary) int { return a.Completed.Compare(b.Completed) })
+
 	excess := max(0, len(runs)-int(limit))
 	for _, run := range runs[:excess] {
 		if p.canPrune(run) {

@@ -271,8 +271,8 @@ func TestDecide(t *testing.T) {
 			name: "Forbid waits up to the deadline",
 			b:    b(t).last(h7).policy(forbid).deadline(time.Minute),
 			now:  past8,
-			runs: one(h7, v1alpha1.PhaseInputRequired),
-			want: want{last: h7, next: h9, until: "2026-03-02T08:01:01Z", reason: v1alpha1.ReasonRunAsks},
+			runs: one(h7, v1alpha1.PhaseWorking),
+			want: want{last: h7, next: h9, until: "2026-03-02T08:01:01Z", reason: v1alpha1.ReasonScheduled},
 		},
 		{
 			name: "Forbid, and the end comes",
@@ -293,7 +293,7 @@ func TestDecide(t *testing.T) {
 			b:    b(t).last(h7).policy(forbid),
 			now:  past8,
 			runs: one(h7, v1alpha1.PhaseUnknown),
-			want: want{last: h7, next: h9, reason: v1alpha1.ReasonDependencyFailed, stalled: true},
+			want: want{last: h7, next: h9, reason: v1alpha1.ReasonRunBlocked, stalled: true},
 		},
 		{
 			name: "Forbid, the outcome is unknown, and the deadline passes",
@@ -305,7 +305,7 @@ func TestDecide(t *testing.T) {
 				missed:  h8,
 				next:    h9,
 				event:   EventRunMissed,
-				reason:  v1alpha1.ReasonDependencyFailed,
+				reason:  v1alpha1.ReasonRunBlocked,
 				stalled: true,
 			},
 		},
@@ -314,7 +314,7 @@ func TestDecide(t *testing.T) {
 			b:    b(t).last(h7).missed(h8).policy(forbid).deadline(time.Minute),
 			now:  "2026-03-02T08:59:02Z",
 			runs: one(h7, v1alpha1.PhaseUnknown),
-			want: want{last: h7, missed: h8, next: h9, reason: v1alpha1.ReasonDependencyFailed, stalled: true},
+			want: want{last: h7, missed: h8, next: h9, reason: v1alpha1.ReasonRunBlocked, stalled: true},
 		},
 		{
 			name: "Allow, and the outcome is unknown",
@@ -389,7 +389,7 @@ func TestDecide(t *testing.T) {
 			b:    b(t).last(h7).policy(replace),
 			now:  past8,
 			runs: one(h7, v1alpha1.PhaseUnknown),
-			want: want{cancel: []string{h7}, last: h7, next: h9, reason: v1alpha1.ReasonDependencyFailed, stalled: true},
+			want: want{cancel: []string{h7}, last: h7, next: h9, reason: v1alpha1.ReasonRunBlocked, stalled: true},
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -428,7 +428,6 @@ func TestScheduleReportsARunThatAsks(t *testing.T) {
 		{"Allow", "", notDue, runs{asks}, v1alpha1.ReasonRunAsks, waits + reply + "TEXT"},
 		{"Allow with a run due", "", due, runs{asks}, v1alpha1.ReasonRunAsks, waits + reply + "TEXT"},
 		{"Forbid", forbid, notDue, runs{asks}, v1alpha1.ReasonRunAsks, waits + "; no other run begins until it ends" + reply + "TEXT"},
-		{"Forbid with a run due", forbid, due, runs{asks}, v1alpha1.ReasonRunAsks, waits + "; no other run begins"},
 		{"Replace with a run due", replace, due, runs{asks}, v1alpha1.ReasonRunAsks, waits + "; the next run cancels it"},
 		{
 			"credentials come from a Secret",
@@ -452,7 +451,7 @@ func TestScheduleReportsARunThatAsks(t *testing.T) {
 			forbid,
 			due,
 			runs{ask(h6, v1alpha1.PhaseUnknown), asks},
-			v1alpha1.ReasonDependencyFailed,
+			v1alpha1.ReasonRunBlocked,
 			"",
 		},
 	} {

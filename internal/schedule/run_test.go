@@ -215,6 +215,18 @@ func TestHistoryLimitsPruneRuns(t *testing.T) {
 	}
 }
 
+func TestRunsArePrunedInTheOrderInWhichTheyFinished(t *testing.T) {
+	b := hourly(t).history(2, 0).last("2026-03-02T09:00Z")
+	late := b.run("2026-03-02T07:00Z", v1alpha1.PhaseCompleted)
+	late.Status.CompletionTime.Time = at(t, "2026-03-02T09:30Z")
+	first := b.run("2026-03-02T08:00Z", v1alpha1.PhaseCompleted)
+
+	plan := b.decide("2026-03-02T09:30Z", late, first, b.run("2026-03-02T09:00Z", v1alpha1.PhaseCompleted))
+	if len(plan.Delete) != 1 || plan.Delete[0].Name != first.Name {
+		t.Errorf("deletes %s; want only %s", names(plan.Delete), first.Name)
+	}
+}
+
 func TestScheduledTimeInText(t *testing.T) {
 	const invalid = string(v1alpha1.ReasonInvalidSpec)
 	const others = `{"a":{"b":1}} {{ .Values.x }} ${{ github.sha }} {{range 9999999999}}x{{end}} {{ .ScheduledTimeout }} {{`

@@ -16,18 +16,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// setScheduledConditions reports a healthy schedule with the given message, unless a run needs the user's attention:
-// either it blocks the schedule with an unknown outcome, or it is waiting for a reply.
+// setScheduledConditions reports a healthy schedule with the given message, unless a run is waiting for a reply.
 func (p *planner) setScheduledConditions(message string) {
 	var asking []*record.Summary
 	for _, run := range p.active {
-		if run.Phase == v1alpha1.PhaseUnknown && IsSerial(p.Schedule) {
-			p.setConditions(v1alpha1.ReasonDependencyFailed,
-				"the next run waits for %s, whose outcome is unknown; its condition has the commands "+
-					"that decide: kubectl describe delegation -n %s %s", run.Name, run.Namespace, run.Name)
-			return
-		}
-
 		if run.Phase == v1alpha1.PhaseInputRequired || run.Phase == v1alpha1.PhaseAuthRequired {
 			asking = append(asking, run)
 		}

@@ -36,6 +36,9 @@ var (
 	deadlineDesc    = newJobDesc("next_deadline_timestamp_seconds", "Next deadline of an undelivered message.")
 	questionDesc    = newJobDesc("oldest_question_timestamp_seconds", "Start of the oldest open question.")
 	storedDesc      = newJobDesc("stored_result_bytes", "Content of results and questions in the cluster.")
+
+	stalledDesc = prometheus.NewDesc(prefix+"schedule_stalled", "1 if the DelegationSchedule is Stalled, else 0.",
+		[]string{"namespace", "schedule"}, nil)
 )
 
 func newAgentDesc(name, help string) *prometheus.Desc {
@@ -58,6 +61,8 @@ type Collector struct {
 	agents []toolscache.Store
 	// delegations holds one Delegation store per watched namespace.
 	delegations []toolscache.Store
+	// schedules holds one DelegationSchedule store per watched namespace.
+	schedules []toolscache.Store
 }
 
 // WrapCache returns options for a cache that shares its stores with the collector. options.NewInformer must be set.
@@ -83,6 +88,8 @@ func (c *Collector) addInformer(kind runtime.Object, informer toolscache.SharedI
 		c.agents = append(c.agents, informer.GetStore())
 	case *v1alpha1.Delegation:
 		c.delegations = append(c.delegations, informer.GetStore())
+	case *v1alpha1.DelegationSchedule:
+		c.schedules = append(c.schedules, informer.GetStore())
 	}
 }
 
@@ -109,6 +116,7 @@ func (*Collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- deadlineDesc
 	ch <- questionDesc
 	ch <- storedDesc
+	ch <- stalledDesc
 }
 
 // Collect implements prometheus.Collector.
@@ -145,6 +153,20 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	for key, value := range values {
 		ch <- prometheus.MustNewConstMetric(key.desc, prometheus.GaugeValue, float64(value), key.labelValues()...)
 	}
+
+	for _, store := range c.schedules {
+		for _, object := range store.List() {
+			ch <- stalledMetric(object.(*v1alpha1.DelegationSchedule))
+		}
+	}
+}
+
+func stalledMetric(schedule *v1alpha1.DelegationSchedule) prometheus.Metric {
+	var value float64
+	if meta.IsStatusConditionTrue(schedule.Status.Conditions, v1alpha1.ConditionStalled) {
+		value = 1
+	}
+	return prometheus.MustNewConstMetric(stalledDesc, prometheus.GaugeValue, value, schedule.Namespace, schedule.Name)
 }
 
 func readyValue(ra *v1alpha1.RemoteAgent) int64 {

@@ -27,6 +27,12 @@ func agentIs(name string, status metav1.ConditionStatus) *v1alpha1.RemoteAgent {
 	return ra
 }
 
+func scheduleIs(name, condition string) *v1alpha1.DelegationSchedule {
+	schedule := &v1alpha1.DelegationSchedule{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: name}}
+	schedule.Status.Conditions = []metav1.Condition{{Type: condition, Status: metav1.ConditionTrue}}
+	return schedule
+}
+
 // delegationTo is a Delegation of the namespace team, created so many seconds after the epoch.
 func delegationTo(agent string, phase v1alpha1.Phase, reason string, created int64) *v1alpha1.Delegation {
 	d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: "team", CreationTimestamp: metav1.Unix(created, 0)}}
@@ -65,6 +71,7 @@ func newCollector(t testing.TB) *Collector {
 	return &Collector{
 		QueuedCalls: func(uid types.UID) int { return map[types.UID]int{"finance": 5}[uid] },
 		agents:      []toolscache.Store{newStore(t, agentIs("finance", metav1.ConditionTrue), agentIs("audit", metav1.ConditionFalse))},
+		schedules:   []toolscache.Store{newStore(t, scheduleIs("daily", "Ready"), scheduleIs("weekly", "Stalled"))},
 		delegations: []toolscache.Store{newStore(t,
 			delegationTo("finance", v1alpha1.PhasePending, "Suspended", 100),
 			delegationTo("finance", v1alpha1.PhasePending, "WaitingForDelegation", 200),
@@ -115,6 +122,8 @@ a2a_delegation_oldest_question_timestamp_seconds{agent="finance",agent_namespace
 a2a_delegation_oldest_undelivered_timestamp_seconds{agent="",agent_namespace="",namespace="team"} 900
 a2a_delegation_oldest_undelivered_timestamp_seconds{agent="finance",agent_namespace="books",namespace="team"} 500
 a2a_delegation_replies{agent="finance",agent_namespace="books",namespace="team"} 1
+a2a_delegation_schedule_stalled{namespace="team",schedule="daily"} 0
+a2a_delegation_schedule_stalled{namespace="team",schedule="weekly"} 1
 a2a_delegation_stored_result_bytes{agent="",agent_namespace="",namespace="team"} 0
 a2a_delegation_stored_result_bytes{agent="audit",agent_namespace="books",namespace="team"} 0
 a2a_delegation_stored_result_bytes{agent="finance",agent_namespace="books",namespace="team"} 6000

@@ -96,6 +96,8 @@ type agent struct {
 	key     objectKey
 	address string
 	dial    dialFunc
+	// adjustTask lets a new task deviate from its script. It may be nil, and must be set before register is called.
+	adjustTask func(*task)
 
 	mu       sync.Mutex
 	gateway  gateway
@@ -487,6 +489,9 @@ func (a *agent) startTask(c call) *task {
 		}
 	}
 	t.willFail = earlier < t.Failures
+	if a.adjustTask != nil {
+		a.adjustTask(t)
+	}
 	t.resume()
 	a.tasks = append(a.tasks, t)
 	a.w.log(a.key.name, "task %s begins for %s, and is %s after %s", t.id, t.Name, t.steps[1].state, t.Work.Round(time.Millisecond))

@@ -25,6 +25,7 @@ func TestScenarios(t *testing.T) {
 	maps.Copy(scenarios, deadlineScenarios)
 	maps.Copy(scenarios, endingScenarios)
 	maps.Copy(scenarios, rollbackScenarios)
+	maps.Copy(scenarios, scheduleScenarios)
 	maps.Copy(scenarios, sendScenarios)
 	maps.Copy(scenarios, drainScenarios)
 	maps.Copy(scenarios, errorScenarios)

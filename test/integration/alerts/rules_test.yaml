@@ -207,3 +207,15 @@ tests:
     exp_alerts:
     - exp_labels: {agent_namespace: books, agent: finance, namespace: team, severity: warning}
   - {alertname: DelegationFailed, eval_time: 180m, exp_alerts: []}
+- name: a schedule stalls and recovers
+  interval: 1m
+  input_series:
+  - series: a2a_delegation_schedule_stalled{namespace="team",schedule="nightly"}
+    values: 0x9 1x20 0x10
+  alert_rule_test:
+  - {alertname: ScheduleStalled, eval_time: 24m, exp_alerts: []}
+  - alertname: ScheduleStalled
+    eval_time: 26m
+    exp_alerts:
+    - exp_labels: {namespace: team, schedule: nightly, severity: warning}
+  - {alertname: ScheduleStalled, eval_time: 35m, exp_alerts: []}

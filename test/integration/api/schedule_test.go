@@ -164,12 +164,12 @@ func TestScheduleDefaults(t *testing.T) {
 	o := s.Schedule("0 7 * * *", s.Delegation("morning").Build())
 	s.Create(o)
 	if o.Spec.ConcurrencyPolicy != v1alpha1.ConcurrencyAllow ||
-		*o.Spec.SuccessfulRunsHistoryLimit != 3 || *o.Spec.FailedRunsHistoryLimit != 1 ||
+		*o.Spec.SuccessfulRunsHistoryLimit != 30 || *o.Spec.FailedRunsHistoryLimit != 30 ||
 		o.Spec.Template.Spec.DeletionPolicy != v1alpha1.DeletionCancel || o.Spec.TimeZone != nil || o.Spec.StartingDeadlineSeconds != nil {
 		t.Errorf("%+v", o.Spec)
 	}
 	out := s.Kubectl("get", "dls")
-	for _, want := range []string{"NAME", "SCHEDULE", "TIME-ZONE", "SUSPEND", "LAST", "NEXT", "REASON", "AGE", "morning", "0 7 * * *"} {
+	for _, want := range []string{"NAME", "SCHEDULE", "TIME-ZONE", "SUSPEND", "LAST-PHASE", "NEXT", "REASON", "AGE", "morning", "0 7 * * *"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("kubectl shows no %q:\n%s", want, out)
 		}

@@ -25,7 +25,7 @@ func TestHealthOfASchedule(t *testing.T) {
 		{v1alpha1.ReasonRunAsks, healthy, status.CurrentStatus},
 		{v1alpha1.ReasonScheduleSuspended, suspended, status.CurrentStatus},
 		{v1alpha1.ReasonWriteRefused, progressing, status.InProgressStatus},
-		{v1alpha1.ReasonDependencyFailed, degraded, status.FailedStatus},
+		{v1alpha1.ReasonRunBlocked, degraded, status.FailedStatus},
 	} {
 		t.Run(string(c.reason), func(t *testing.T) {
 			s := &v1alpha1.DelegationSchedule{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "s", Generation: 2}}

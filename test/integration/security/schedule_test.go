@@ -25,6 +25,7 @@ func createAsRun(s *harness.Space, schedule *v1alpha1.DelegationSchedule, d *v1a
 // Attack 03 d. If the time in the name counted, no run would be due before the year 3000.
 func TestRunDatedInTheFutureStopsNoSchedule(t *testing.T) {
 	s := cluster.Space(t)
+	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build())
 	s.StartManager()
 	schedule := s.Schedule("@yearly", s.Reconciliation("nightly").Build())
 	s.Create(schedule)

@@ -31,6 +31,9 @@ spec:
     - jsonPath: .status.lastScheduleTime
       name: Last
       type: date
+    - jsonPath: .status.lastRunPhase
+      name: Last-Phase
+      type: string
     - jsonPath: .status.nextLocalTime
       name: Next
       type: string
@@ -88,7 +91,7 @@ spec:
                 - Replace
                 type: string
               failedRunsHistoryLimit:
-                default: 1
+                default: 30
                 description: failedRunsHistoryLimit is the number of unsuccessful
                   runs to keep.
                 format: int32
@@ -130,9 +133,10 @@ spec:
                 - message: must be a whole number
                   rule: self >= 1
               successfulRunsHistoryLimit:
-                default: 3
-                description: successfulRunsHistoryLimit is the number of Completed
-                  runs to keep. The latest run is always kept.
+                default: 30
+                description: |-
+                  successfulRunsHistoryLimit is the number of Completed runs to keep. Runs are deleted with their results, in the
+                  order in which they finished. The latest run is always kept.
                 format: int32
                 maximum: 1000
                 minimum: 0
@@ -624,7 +628,8 @@ spec:
               conditions:
                 description: |-
                   conditions are Ready, Reconciling and Stalled, following the kstatus conventions of GitOps tools.
-                  Ready means that runs start, not that they succeed.
+                  Ready means that runs start, not that they succeed. Stalled means that the spec is invalid, the agent is missing,
+                  a due run is blocked by one that needs a user or makes no progress, or a run was replaced before it was sent.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -694,6 +699,23 @@ spec:
                 description: lastMissedTime is the latest scheduled time whose run
                   was skipped.
                 format: date-time
+                type: string
+              lastRunPhase:
+                description: lastRunPhase is the phase of the latest run. A terminal
+                  phase remains after the run is deleted.
+                enum:
+                - Pending
+                - Sending
+                - Submitted
+                - Working
+                - InputRequired
+                - AuthRequired
+                - Completed
+                - Canceled
+                - Failed
+                - Rejected
+                - Undelivered
+                - Unknown
                 type: string
               lastScheduleTime:
                 description: lastScheduleTime is the scheduled time of the latest

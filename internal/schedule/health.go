@@ -1,0 +1,126 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package schedule
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file determines whether a valid schedule gets its work to the agent, or is stalled.
+
+// maxIdleBlock is how long a run may block a due run while the agent isn't working on it, for example during an outage.
+const maxIdleBlock = time.Hour
+
+// reportHealth sets the conditions of a schedule that is valid and not suspended. message describes the healthy case.
+func (p *planner) reportHealth(cron cronSchedule, message string) {
+	if p.AgentMissing {
+		p.reportMissingAgent()
+		return
+	}
+
+	for _, run := range p.blockingRuns(cron) {
+		idleLimit := p.nextDueAfter(cron, run).Add(maxIdleBlock)
+		if p.isStuck(run, idleLimit) {
+			p.setConditions(v1alpha1.ReasonRunBlocked, "a due run can't start until %s ends (%s); to see what it needs: %s",
+				run.Name, cmp.Or(string(run.Record.Status.Reason()), "no status"), describeCommand(run))
+			return
+		}
+		p.requeueBy(idleLimit)
+	}
+
+	if p.isReplacingUnsentRuns(cron) {
+		p.setConditions(v1alpha1.ReasonRunReplaced,
+			"a run was replaced before it was sent, and the agent has accepted none since; to see why: %s",
+			describeCommand(p.lastRun()))
+		return
+	}
+
+	p.setScheduledConditions(message)
+}
+
+// reportMissingAgent doesn't distinguish a missing RemoteAgent from one that isn't shared with the namespace, so that a
+// tenant can't find out which RemoteAgents exist.
+func (p *planner) reportMissingAgent() {
+	p.setConditions(v1alpha1.ReasonObjectNotFound,
+		"RemoteAgent %s doesn't exist, or this namespace may not use it; to correct spec.template.spec.agentRef: %s",
+		p.Schedule.AgentKey(), p.command("edit"))
+
+	// Keep checking after the grace period, because a label on the Namespace can grant access.
+	p.requeueBy(conditions.GraceEnd(p.Status.Conditions))
+	p.requeueBy(p.Now.Add(conditions.MissingGrace))
+}
+
+// blockingRuns returns the active runs that have kept a due run from starting, even if it has since been skipped.
+func (p *planner) blockingRuns(cron cronSchedule) []*record.Summary {
+	if !IsSerial(p.Schedule) {
+		return nil
+	}
+
+	var blocking []*record.Summary
+	for _, run := range p.active {
+		if !p.nextDueAfter(cron, run).After(p.Now) {
+			blocking = append(blocking, run)
+		}
+	}
+	return blocking
+}
+
+// nextDueAfter returns the first scheduled time after a run's creation for which no run has started.
+func (p *planner) nextDueAfter(cron cronSchedule, run *record.Summary) time.Time {
+	since := maxTime(p.Status.LastScheduleTime, run.Created)
+	since = maxTime(p.Status.LastEditTime, since.Time)
+	return cron.next(since.Time)
+}
+
+// isStuck reports whether a blocking run needs a user or makes no progress.
+func (p *planner) isStuck(run *record.Summary, idleLimit time.Time) bool {
+	reason := run.Record.Status.Reason()
+	if run.Phase == v1alpha1.PhaseUnknown || record.NeedsIntervention(reason) {
+		return true
+	}
+
+	// The Replace policy usually ends these waits by canceling the run.
+	waiting := reason.Class() == v1alpha1.ClassPaused || reason == v1alpha1.ReasonNoProgress
+	if waiting && p.spec.ConcurrencyPolicy == v1alpha1.ConcurrencyForbid {
+		return true
+	}
+
+	return reason != v1alpha1.ReasonWorking && !p.Now.Before(idleLimit)
+}
+
+// isReplacingUnsentRuns reports whether a run was replaced before it was sent, and no later run has reached the agent.
+func (p *planner) isReplacingUnsentRuns(cron cronSchedule) bool {
+	last := p.lastRun()
+	if last == nil || p.spec.ConcurrencyPolicy != v1alpha1.ConcurrencyReplace {
+		return false
+	}
+
+	switch last.Phase {
+	case v1alpha1.PhaseCanceled:
+		replaced := !last.Completed.Before(p.nextDueAfter(cron, last))
+		return replaced && last.IDUse == record.IDUnused
+	case "", v1alpha1.PhasePending, v1alpha1.PhaseSending:
+		// Rely on the condition, because a history limit or a TTL may have removed the replaced run.
+		return v1alpha1.ReadyReason(p.Status.Conditions) == v1alpha1.ReasonRunReplaced
+	default:
+		return false
+	}
+}
+
+// requeueBy moves the requeue forward to t, unless t has passed.
+func (p *planner) requeueBy(t time.Time) {
+	if t.After(p.Now) && t.Before(p.Until) {
+		p.Until = t
+	}
+}
+
+func describeCommand(run *record.Summary) string {
+	return fmt.Sprintf("kubectl describe delegation -n %s %s", run.Namespace, run.Name)
+}

@@ -1,0 +1,73 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package schedule
+
+import (
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+func TestScheduleStallsBehindAStuckRun(t *testing.T) {
+	for _, c := range []struct {
+		policy v1alpha1.ConcurrencyPolicy
+		reason v1alpha1.Reason
+		// stalledFrom is empty if the schedule never stalls. The next run is due at 08:00.
+		stalledFrom string
+	}{
+		{forbid, v1alpha1.ReasonWorking, ""},
+		{forbid, v1alpha1.ReasonInputRequired, "08:00"},
+		{forbid, v1alpha1.ReasonSuspended, "08:00"},
+		{forbid, v1alpha1.ReasonNoProgress, "08:00"},
+		{forbid, v1alpha1.ReasonOutcomeUnknown, "08:00"},
+		{forbid, v1alpha1.ReasonAgentUnreachable, "09:00"},
+		{forbid, v1alpha1.ReasonWaitingForContext, "09:00"},
+		{replace, v1alpha1.ReasonAgentError, "08:00"},
+		{replace, v1alpha1.ReasonCancelRefused, "08:00"},
+		{replace, v1alpha1.ReasonInputRequired, "09:00"},
+		{replace, v1alpha1.ReasonCanceling, "09:00"},
+		{v1alpha1.ConcurrencyAllow, v1alpha1.ReasonAgentError, ""},
+	} {
+		t.Run(string(c.policy)+" "+string(c.reason), func(t *testing.T) {
+			b := hourly(t).policy(c.policy).deadline(time.Minute)
+			run := b.run("2026-03-02T07:00Z", v1alpha1.PhaseWorking)
+			run.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: string(c.reason)}}
+
+			for _, clock := range []string{"07:59", "08:00", "08:02", "08:59", "09:00", "09:30"} {
+				b.s.Status = b.decide("2026-03-02T"+clock+"Z", run).Status
+
+				want := v1alpha1.ReasonScheduled
+				if c.stalledFrom != "" && clock >= c.stalledFrom {
+					want = v1alpha1.ReasonRunBlocked
+				}
+				if got := v1alpha1.ReadyReason(b.s.Status.Conditions); got != want {
+					t.Errorf("the reason at %s is %s; want %s", clock, got, want)
+				}
+			}
+		})
+	}
+}
+
+func TestUnsentRunThatAUserCanceledStallsNoSchedule(t *testing.T) {
+	b := hourly(t).policy(replace)
+	plan := b.decide("2026-03-02T08:00Z", b.run("2026-03-02T07:00Z", v1alpha1.PhaseCanceled))
+	if got := v1alpha1.ReadyReason(plan.Status.Conditions); got != v1alpha1.ReasonScheduled {
+		t.Errorf("the reason is %s; want Scheduled", got)
+	}
+}
+
+func TestLastRunPhaseAfterTheRunIsDeleted(t *testing.T) {
+	for phase, want := range map[v1alpha1.Phase]v1alpha1.Phase{v1alpha1.PhaseFailed: v1alpha1.PhaseFailed, v1alpha1.PhaseWorking: ""} {
+		b := hourly(t)
+		earlier := b.run("2026-03-02T07:00Z", v1alpha1.PhaseCompleted)
+		b.s.Status = b.decide("2026-03-02T08:20Z", earlier, b.run("2026-03-02T08:00Z", phase)).Status
+
+		if got := b.decide("2026-03-02T08:30Z", earlier).Status.LastRunPhase; got != want {
+			t.Errorf("lastRunPhase is %q after a %s run was deleted; want %q", got, phase, want)
+		}
+	}
+}
