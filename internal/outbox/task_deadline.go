@@ -43,9 +43,9 @@ func (dec jobDecision) planOverdueCancel(cancel Call) Step {
 		return Call{Operation: wire.GetTask, TaskID: dec.status.TaskID, Until: dec.nextDeadline()}
 	}
 
-	hasUnrecordedQuestion := poll.shown.state.Interrupted() && !dec.status.State.Interrupted()
-	if hasUnrecordedQuestion {
-		return nil
+	asks := poll.Outcome == wire.Accepted && poll.shown.state.Interrupted()
+	if asks && !dec.status.State.Interrupted() {
+		return nil // the question isn't in the status yet, for example because it couldn't be stored
 	}
 	return cancel
 }

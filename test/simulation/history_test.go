@@ -34,6 +34,7 @@ const (
 	promiseQuestion promise = "P9, a reply reaches only its question"
 	promiseStop     promise = "P12, nothing begins that a user has stopped"
 	promiseContext  promise = "the messages of a context are serialized"
+	promiseDeadline promise = "deadlines don't count the wait for a user"
 	promiseLimit    promise = "maxActiveTasks holds"
 	promiseBusy     promise = "P15, no job is queued below the task limit, or behind one that needs a user"
 	promisePrompt   promise = "a result shows soon after its task ends"

@@ -38,6 +38,7 @@ func (h *history) checkSafety() {
 		h.checkRun(j)
 		for i, v := range j.versions[1:] {
 			h.checkChange(j, j.versions[i].delegation, v)
+			h.checkDeadlines(j, j.versions[i].delegation, v)
 		}
 	}
 }
@@ -235,6 +236,23 @@ func (h *history) checkChange(j *job, old *v1alpha1.Delegation, v *version) {
 	if old.Status.Phase == v1alpha1.PhaseCompleted && d.Status.StoredBytes < old.Status.StoredBytes &&
 		!isOver(d.Spec.Output.TTLSecondsAfterFinished) {
 		h.violate(promiseResults, "%s loses its results at %s, before their time", j, h.when(v.at))
+	}
+}
+
+// checkDeadlines checks that no deadline ends a job that is waiting for a user.
+func (h *history) checkDeadlines(j *job, old *v1alpha1.Delegation, v *version) {
+	d := v.delegation
+
+	question := old.Status.OpenQuestion()
+	awaitsReply := question != nil && question.Reply == nil && old.Status.Delivery.Cancellation == ""
+	isCutShort := d.Status.Delivery.Cancellation != "" || d.Status.Reason() == v1alpha1.ReasonDeadlineExceeded
+	if awaitsReply && isCutShort && !isStopped(d) {
+		h.violate(promiseDeadline, "%s is %s at %s, although its question has no reply", j, describe(d), h.when(v.at))
+	}
+
+	wasSuspended := !j.isReply() && old.Status.Reason() == v1alpha1.ReasonSuspended
+	if wasSuspended && d.Status.Reason() == v1alpha1.ReasonUndelivered && d.Spec.NotAfter == nil {
+		h.violate(promiseDeadline, "%s was suspended, and is %s at %s", j, describe(d), h.when(v.at))
 	}
 }
 
