@@ -141,10 +141,10 @@ type DelegationTemplate struct {
 
 // RunMetadata is the metadata of a schedule's runs.
 type RunMetadata struct {
-	// labels are added to each run. The prefix a2a.delegation.dev is reserved, except for a2a.delegation.dev/example.
+	// labels are added to each run. The prefix a2a.delegation.dev is reserved.
 	// +optional
 	// +kubebuilder:validation:MaxProperties=64
-	// +kubebuilder:validation:XValidation:rule="self.all(k, !k.startsWith('a2a.delegation.dev/') || k == 'a2a.delegation.dev/example')",message="labels that begin with a2a.delegation.dev/ are the operator's"
+	// +kubebuilder:validation:XValidation:rule="self.all(k, !k.startsWith('a2a.delegation.dev/'))",message="labels that begin with a2a.delegation.dev/ are the operator's"
 	// +kubebuilder:validation:XValidation:rule="self.all(k, size(k) <= 317 && size(self[k]) <= 63)",message="a label's key must have at most 317 characters, and its value at most 63"
 	Labels map[string]string `json:"labels,omitempty"`
 	// annotations are added to each run. The prefix a2a.delegation.dev is reserved for the operator.

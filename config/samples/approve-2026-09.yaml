@@ -8,7 +8,7 @@ kind: Delegation
 metadata:
   name: approve-2026-09
   labels:
-    a2a.delegation.dev/example: approval
+    example: approval
 spec:
   agentRef:
     name: finance

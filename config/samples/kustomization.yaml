@@ -17,4 +17,4 @@ configMapGenerator:
     # A Delegation's message is immutable, so the ConfigMap's name must not change.
     disableNameSuffixHash: true
     labels:
-      a2a.delegation.dev/example: month-end
+      example: month-end

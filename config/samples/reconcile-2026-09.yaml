@@ -3,7 +3,7 @@ kind: Delegation
 metadata:
   name: reconcile-2026-09
   labels:
-    a2a.delegation.dev/example: month-end
+    example: month-end
 spec:
   agentRef:
     name: finance

@@ -3,7 +3,7 @@ kind: RemoteAgent
 metadata:
   name: finance
   labels:
-    a2a.delegation.dev/example: month-end
+    example: month-end
 spec:
   # The card names the endpoint, and may say that the agent deduplicates. spec.contract overrides that.
   cardURL: http://finance-agent.default.svc

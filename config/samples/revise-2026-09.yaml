@@ -3,7 +3,7 @@ kind: Delegation
 metadata:
   name: revise-2026-09
   labels:
-    a2a.delegation.dev/example: revision
+    example: revision
 spec:
   agentRef:
     name: finance

@@ -8,7 +8,7 @@ kind: DelegationSchedule
 metadata:
   name: reconcile-monthly
   labels:
-    a2a.delegation.dev/example: month-end
+    example: month-end
 spec:
   schedule: "30 6 1 * *"
   timeZone: Europe/Berlin
@@ -19,7 +19,7 @@ spec:
   template:
     metadata:
       labels:
-        a2a.delegation.dev/example: month-end
+        example: month-end
     spec:
       agentRef:
         name: finance

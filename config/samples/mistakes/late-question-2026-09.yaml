@@ -7,7 +7,7 @@ kind: Delegation
 metadata:
   name: late-question-2026-09
   labels:
-    a2a.delegation.dev/example: late
+    example: late
 spec:
   agentRef:
     name: finance

@@ -37,7 +37,7 @@ const (
 	lateQuestion = "late-question-2026-09"
 	revision     = "revise-2026-09"
 
-	selectExample = "--selector=a2a.delegation.dev/example"
+	selectExample = "--selector=example"
 )
 
 // Options say where the demo plays.

@@ -62,7 +62,7 @@ spec:
       + ['a2a.delegation.dev/journal'].filter(k, variables.oldMetadata.?annotations[?k].hasValue()
       && !variables.metadata.?annotations[?k].hasValue()).map(k, 'the annotation ' + k)
       + variables.metadata.?labels.orValue({}).filter(k, k.startsWith('a2a.delegation.dev/')
-      && k != 'a2a.delegation.dev/example' && !(k == 'a2a.delegation.dev/schedule' && variables.extraRunOf != '')
+      && !(k == 'a2a.delegation.dev/schedule' && variables.extraRunOf != '')
       && variables.metadata.labels[?k] != variables.oldMetadata.?labels[?k]).map(k, 'the label ' + k)
       + variables.metadata.?finalizers.orValue([]).filter(f, f.startsWith('a2a.delegation.dev/')
       && !(f in variables.oldMetadata.?finalizers.orValue([]))).map(f, 'the finalizer ' + f)
