@@ -4,6 +4,7 @@
 package api
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
@@ -21,7 +22,12 @@ func TestDelegationUpdates(t *testing.T) {
 		set("m-71", "spec", "messageId"), set("c-09", "spec", "contextId"), set([]any{"text/plain"}, "spec", "acceptedOutputModes"),
 		parts(part("text", "a"), part("data", part("period", "2026-09"))), set(part("priority", "high"), "spec", "message", "metadata"),
 	}
-	const message = "spec.message"
+	const (
+		message   = "spec.message"
+		reapply   = "nothing was sent yet, so delete this Delegation and apply it again"
+		mayRepeat = "a new Delegation may repeat the work"
+	)
+	usualAdvice := map[string]string{message: reapply, "spec.agentRef": reapply}
 	s := cluster.Space(t)
 	reply := []change{set(question("a"), "spec", "continues")}
 	attempted := []change{set("m-71", "spec", "messageId"), set(true, "spec", "attempted")}
@@ -33,6 +39,8 @@ func TestDelegationUpdates(t *testing.T) {
 		from   []change
 		update change
 		field  string
+		// advice is a part of the refusal, if it isn't the usual one for the field.
+		advice string
 	}{
 		{name: "labels", from: allFields, update: set("b", "metadata", "labels", "a")},
 		{name: "messageId set", update: set("m-71", "spec", "messageId")},
@@ -43,6 +51,14 @@ func TestDelegationUpdates(t *testing.T) {
 		{name: "contextId removed", from: allFields, update: unset("spec", "contextId"), field: "spec.contextId"},
 		{name: "agentRef changed", update: set("other", "spec", "agentRef", "name"), field: "spec.agentRef"},
 		{name: "text changed", update: parts(part("text", "b")), field: message},
+		{name: "text changed after an attempt", from: attempted, update: parts(part("text", "b")), field: message, advice: mayRepeat},
+		{
+			name:   "agentRef changed after an attempt",
+			from:   attempted,
+			update: set("other", "spec", "agentRef", "name"),
+			field:  "spec.agentRef",
+			advice: mayRepeat,
+		},
 		{name: "part added", update: parts(part("text", "Reconcile September 2026"), part("text", "b")), field: message},
 		{name: "part gets a name", update: parts(part("text", "Reconcile September 2026", "filename", "a")), field: message},
 		{name: "data changed", from: allFields, update: parts(part("text", "a"), part("data", part("period", "2026-10"))), field: message},
@@ -120,10 +136,7 @@ func TestDelegationUpdates(t *testing.T) {
 				return
 			}
 			cause := requireRefused(t, err, c.field)
-			remedy := "create a new Delegation"
-			if c.field == message {
-				remedy += ", with refines to follow up"
-			}
+			remedy := cmp.Or(c.advice, usualAdvice[c.field], "create a new Delegation")
 			if !strings.Contains(cause.Message, remedy) {
 				t.Errorf("the refusal does not say what to do instead: %s", cause.Message)
 			}

@@ -109,7 +109,7 @@ func TestAChangedManifestIsRefused(t *testing.T) {
 	sent := s.AwaitPhase("d", v1alpha1.PhaseSubmitted)
 	git.commit(s.Reconciliation("d").MessageID("m-71").Text("and October").Build())
 	refused(t, s, []string{"apply", "--server-side", "--field-manager=gitops", "-f", git.dir},
-		"create a new Delegation, with refines to follow up")
+		"a new Delegation may repeat the work")
 	// Argo CD's Replace=true sends the manifest as the whole object, without what the operator added.
 	git.commit(d)
 	refused(t, s, []string{"replace", "-f", git.path(d)}, "would lose the journal")

@@ -317,7 +317,7 @@ func TestMessageCannotBeRewrittenByReplacingAKey(t *testing.T) {
 	metadataPatch := client.RawPatch(types.MergePatchType, []byte(`{"spec":{"requestMetadata":{"payee":null,"other":"edda"}}}`))
 	requireOutcomes(t, map[string]outcome{
 		"requestMetadata":  {editor.Patch(t.Context(), job.DeepCopy(), metadataPatch), "requestMetadata is immutable"},
-		"an editor":        {editor.Patch(t.Context(), job.DeepCopy(), patch), "message is immutable"},
-		"an administrator": {s.Client.Patch(t.Context(), job.DeepCopy(), patch), "message is immutable"},
+		"an editor":        {editor.Patch(t.Context(), job.DeepCopy(), patch), "message is immutable: nothing was sent"},
+		"an administrator": {s.Client.Patch(t.Context(), job.DeepCopy(), patch), "message is immutable: nothing was sent"},
 	})
 }

@@ -90,7 +90,10 @@ spec:
   # The CRD has these two rules too. But in free-form objects its comparison misses a key that replaces another.
   - expression: "!variables.isDelegation || oldObject == null || !('message' in variables.changed)"
     reason: Forbidden
-    message: "spec.message is immutable: a messageId names one body, so create a new Delegation"
+    messageExpression: >-
+      'spec.message is immutable: ' + (variables.oldSpec.?attempted.orValue(false) == true
+      ? 'it may have been sent, so a new Delegation may repeat the work'
+      : 'nothing was sent yet, so delete this Delegation and apply it again')
   - expression: "!variables.isDelegation || oldObject == null || !('requestMetadata' in variables.changed)"
     reason: Forbidden
     message: "spec.requestMetadata is immutable: it is part of the request that may have been sent; create a new Delegation"
