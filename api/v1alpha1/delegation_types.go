@@ -481,7 +481,8 @@ type Resolution struct {
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=1024
 	Note string `json:"note,omitempty"`
-	// author is the deciding user, as shown by kubectl auth whoami. An admission policy rejects other names.
+	// author is the deciding user, as shown by kubectl auth whoami. Unless the user is trusted, an admission policy
+	// requires the field and rejects other names.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512
@@ -524,7 +525,8 @@ type RetryRequest struct {
 	// or if another Delegation may have sent the message.
 	// +optional
 	Force bool `json:"force,omitempty"`
-	// author is the requesting user, as shown by kubectl auth whoami. An admission policy rejects other names.
+	// author is the requesting user, as shown by kubectl auth whoami. Unless the user is trusted, an admission policy
+	// requires the field and rejects other names.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=512

@@ -64,17 +64,21 @@ data:
       action.lua: |
         obj.spec.suspend = false
         return obj
-    # May create a second task. The number limits the decision to the current attempt.
+    # A resolution's author must be the account with which Argo CD runs actions. Change it if yours differs.
+    # resend may create a second task. The number limits the decision to the current attempt.
     - name: resend
       action.lua: |
         obj.spec.resolution = { action = "Resend", attempt = obj.status.attempts }
+        obj.spec.resolution.author = "system:serviceaccount:argocd:argocd-server"
         return obj
     # These two end the Delegation as Completed or as Failed. Neither cancels a running task.
     - name: done
       action.lua: |
         obj.spec.resolution = { action = "Done", attempt = obj.status.attempts, taskId = obj.status.taskId }
+        obj.spec.resolution.author = "system:serviceaccount:argocd:argocd-server"
         return obj
     - name: abandon
       action.lua: |
         obj.spec.resolution = { action = "Abandon", attempt = obj.status.attempts, taskId = obj.status.taskId }
+        obj.spec.resolution.author = "system:serviceaccount:argocd:argocd-server"
         return obj

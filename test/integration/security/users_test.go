@@ -150,9 +150,15 @@ func TestPermissionsOfUserRoles(t *testing.T) {
 		{"create a Delegation that continues", func(c client.Client) error {
 			return compose.Create(t.Context(), client.NewDryRunClient(c), s.ReplyTo("answer", "asks", harness.AnyDigest, "approve").Build())
 		}, "anna arno"},
-		{"resend a reply", sends(func(d *v1alpha1.Delegation) {
-			d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 1}
-		}), "arno"},
+		{"resend a reply", func(c client.Client) error {
+			author, err := compose.FindAuthor(t.Context(), c)
+			if err != nil {
+				return err
+			}
+			d := s.Get("waiting")
+			d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 1, Author: author}
+			return c.Update(t.Context(), d, client.DryRunAll)
+		}, "arno"},
 		{"set onUnknown Resend on a reply", sends(func(d *v1alpha1.Delegation) { d.Spec.OnUnknown = v1alpha1.UnknownResend }), "arno"},
 		{"resume a suspended reply", sends(func(d *v1alpha1.Delegation) { d.Spec.Suspend = false }), "arno"},
 		{"forge a reply's journal", sends(func(d *v1alpha1.Delegation) {

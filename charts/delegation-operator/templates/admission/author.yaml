@@ -78,6 +78,11 @@ spec:
       && variables.spec[?k].?author.orValue(variables.user) != variables.user).map(k, 'spec.' + k + '.author')
       + (variables.spec.?template.?spec.?author.orValue(variables.user) != variables.user
       && variables.changed.exists(k, k != 'suspend') ? ['spec.template.spec.author'] : [])
+  # The decisions that the request makes or changes without naming an author.
+  - name: anonymousDecisions
+    expression: >-
+      ['retryRequest', 'resolution'].filter(k, k in variables.changed && k in variables.spec
+      && !has(variables.spec[k].author))
   # The changes that only a Delegation's author may make. Other users may stop a reply or resolve it in their own name.
   # They may manage a job, but not decide which message or conversation it is.
   - name: authorFields
@@ -106,7 +111,8 @@ spec:
       + (oldObject != null ? ': leave that as it is, with kubectl apply, edit or patch'
       : ': remove that from the manifest, and for a new message also spec.messageId and spec.contextId')])
       + variables.foreignAuthors.map(field,
-      field + ' has to be the user who makes this request: set it to "' + variables.user + '", or leave it out')
+      field + ' has to be the user who makes this request: set it to "' + variables.user + '"'
+      + (field.endsWith('spec.author') ? ', or leave it out' : ''))
       + (oldObject != null ? [] : ['To restore a backup, use a trusted account, such as a cluster administrator']))
       .join('. ')
   - expression: >-
@@ -123,6 +129,11 @@ spec:
     messageExpression: >-
       'only the author ' + variables.spec.?author.orValue('') + ' may change ' + variables.authorFields.join(', ')
       + ': ask that user, or cancel this Delegation and create your own'
+  - expression: size(variables.anonymousDecisions) == 0 || variables.isTrusted
+    reason: Forbidden
+    messageExpression: >-
+      'spec.' + variables.anonymousDecisions[?0].orValue('') + '.author is required, so that the record says who '
+      + 'decided: set it to "' + variables.user + '"'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
