@@ -69,7 +69,7 @@ func mergeWhileAnAgentIsDown(tm *team) {
 	tm.merge(long)
 	tm.AwaitPhase("long", v1alpha1.PhaseWorking)
 	tm.agents.commit(tm.RemoteAgent("http://127.0.0.1:9").Named("down").Build())
-	waiting := tm.Script("waiting", "").Agent("down").Build()
+	waiting := tm.Script("waiting", "").MessageID("m-waiting").Agent("down").Build()
 	for _, d := range []*v1alpha1.Delegation{long, next, waiting} {
 		d.Annotations = map[string]string{"argocd.argoproj.io/sync-wave": "1"}
 	}
@@ -133,8 +133,10 @@ func runActions(tm *team) {
 	tm.agents.commit(tm.RemoteAgent(lossy.URL).Named("lossy").AttemptTimeout(shortAttempt).
 		Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build())
 	tm.agent.Down()
-	tm.merge(tm.newJob("cancel", "hold"), tm.newJob("resume", ""), tm.Script("resend", "").Agent("lossy").Build(),
-		tm.Script("done", "").Agent("lossy").Build(), tm.Script("abandon", "").Agent("lossy").Build())
+	for _, name := range []string{"resend", "done", "abandon"} {
+		tm.jobs.commit(tm.Script(name, "").MessageID("m-" + name).Agent("lossy").Build())
+	}
+	tm.merge(tm.newJob("cancel", "hold"), tm.newJob("resume", ""))
 	tm.Patch("resume", `{"spec":{"suspend":true}}`) // not in Git, or self-healing would undo the action
 	tm.agent.Up()
 	actions := map[string]struct{ before, after v1alpha1.Reason }{

@@ -80,12 +80,13 @@ func workAsTenant(tm *team) {
 		tm.ConfigMap("september", map[string]string{"bank.csv": harness.BankTable}),
 	)
 	tm.agents.commit(tm.RemoteAgent(tm.agent.URL).Bearer("token", "token").Build(), tm.RemoteAgent("http://127.0.0.1:9").Named("down").Build())
-	asks := tm.Script("asks", "ask=Pay?").FileFrom("september", "bank.csv").With(writtenBy(account)).Build()
+	asks := tm.Script("asks", "ask=Pay?").MessageID("m-asks").FileFrom("september", "bank.csv").With(writtenBy(account)).Build()
 	leapDay := tm.Schedule("0 0 29 2 *", asks)
 	leapDay.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("DelegationSchedule"))
 	tm.jobs.commit(leapDay)
 	long := tm.newJob("long", "hold")
-	tm.merge(asks, long, tm.newJob("patched", "hold"), tm.newJob("fails", "fail=1"), tm.Refinement("waits", "long", "Go on").Build())
+	waits := tm.Refinement("waits", "long", "Go on").MessageID("m-waits").Build()
+	tm.merge(asks, long, tm.newJob("patched", "hold"), tm.newJob("fails", "fail=1"), waits)
 	tm.mergeReply("asks", "--author="+account)
 
 	tm.AwaitPhase("patched", v1alpha1.PhaseWorking)

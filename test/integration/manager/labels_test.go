@@ -75,7 +75,7 @@ func TestReplyAndRefinementInheritTheLabelsOfTheJob(t *testing.T) {
 			t.Fatal(ran.Output)
 		}
 	}
-	run("create", "d", "--agent", harness.AgentName, "--text", "Pay", "--label", syncedLabels.String())
+	run("create", "d", "--agent", harness.AgentName, "--text", "Pay", "--message-id", "m", "--label", syncedLabels.String())
 	s.AwaitQuestion("d", 1)
 	run("reply", "d", "approve")
 	s.Await("d", "to ask again", asksAgain)

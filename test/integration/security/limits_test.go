@@ -99,12 +99,6 @@ func TestLimitsPolicy(t *testing.T) {
 	openTo := func(value string) client.Object {
 		return s.RemoteAgent("https://finance.example.com").OpenTo(map[string]string{"team": value}).Build()
 	}
-	withTTL := func(labels, annotations map[string]string, options ...client.CreateOption) error {
-		d := s.Delegation("new").Build()
-		d.Labels, d.Annotations, d.Spec.TTLSecondsAfterFinished = labels, annotations, new(int32(60))
-		return s.Client.Create(t.Context(), d, append(options, client.DryRunAll)...) // a tool may be an administrator
-	}
-	const useOutputTTL, argoID = "spec.output.ttlSecondsAfterFinished", "argocd.argoproj.io/tracking-id"
 	deepFields := `{"metadata":{"managedFields":[{"manager":"m","operation":"Update","apiVersion":"a2a.delegation.dev/v1alpha1",` +
 		`"fieldsType":"FieldsV1","fieldsV1":` + nest("f:a", 100, "{}") + `}]}}`
 	for name, c := range map[string]struct {
@@ -143,14 +137,9 @@ func TestLimitsPolicy(t *testing.T) {
 				client.RawPatch(types.MergePatchType, []byte(annotate(v1alpha1.JournalAnnotation, 20000))), client.DryRunAll),
 			"",
 		},
-		"TTL":                                  {withTTL(nil, nil), ""},
-		"TTL with Flux":                        {withTTL(map[string]string{"kustomize.toolkit.fluxcd.io/name": "a"}, nil), useOutputTTL},
-		"TTL with Argo CD":                     {withTTL(nil, map[string]string{argoID: "a"}), useOutputTTL},
-		"TTL with Argo CD's tracking by label": {withTTL(nil, nil, client.FieldOwner("argocd-controller")), useOutputTTL},
-		"TTL of a hook":                        {withTTL(nil, map[string]string{argoID: "a", "argocd.argoproj.io/hook": "PostSync"}), ""},
-		"old object is canceled":               {patch(old, `{"spec":{"cancel":true}}`), ""},
-		"old object is released":               {patch(old, `{"metadata":{"finalizers":["example.com/f1"]}}`), ""},
-		"old object's hint grows":              {patch(old, annotate(v1alpha1.HintAnnotation, 2000)), "too long"},
+		"old object is canceled":  {patch(old, `{"spec":{"cancel":true}}`), ""},
+		"old object is released":  {patch(old, `{"metadata":{"finalizers":["example.com/f1"]}}`), ""},
+		"old object's hint grows": {patch(old, annotate(v1alpha1.HintAnnotation, 2000)), "too long"},
 	} {
 		if (c.err == nil) != (c.refusal == "") || !strings.Contains(fmt.Sprint(c.err), c.refusal) {
 			t.Errorf("%s: got %.500v; want the refusal %q", name, c.err, c.refusal)

@@ -1,6 +1,6 @@
 {{- if .Values.sharedRoles.create }}
-# Refuses what no schema can: deep nesting, which breaks every list of the kind, large metadata, which the manager has
-# to cache, and a time to live that would repeat work without end. An update is checked only for what it adds.
+# Refuses what no schema can: deep nesting, which breaks every list of the kind, and large metadata, which the manager
+# has to cache. An update is checked only for what it adds.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -39,22 +39,7 @@ spec:
       ['journal', 'hint', 'traceparent', 'scheduled-time'].map(name, 'a2a.delegation.dev/' + name).filter(k,
       variables.metadata.?annotations[?k].hasValue()
       && variables.metadata.?annotations[?k] != variables.old.?annotations[?k])
-  # Argo CD and Flux create a deleted object again. Argo CD doesn't do that for a hook.
-  - name: isRecreated
-    expression: >-
-      (variables.metadata.?annotations[?'argocd.argoproj.io/tracking-id'].hasValue()
-      || variables.metadata.?managedFields.orValue([]).exists(e, e.?manager == optional.of('argocd-controller'))
-      || variables.metadata.?labels[?'kustomize.toolkit.fluxcd.io/name'].hasValue()
-      || variables.metadata.?labels[?'helm.toolkit.fluxcd.io/name'].hasValue())
-      && !variables.metadata.?annotations[?'argocd.argoproj.io/hook'].hasValue()
-      && !variables.metadata.?annotations[?'helm.sh/hook'].hasValue()
   validations:
-  - expression: >-
-      !has(dyn(object.spec).ttlSecondsAfterFinished) || !variables.isRecreated
-      || (oldObject != null && has(dyn(oldObject.spec).ttlSecondsAfterFinished))
-    message: >-
-      spec.ttlSecondsAfterFinished would delete this Delegation, Argo CD or Flux would create it again, and the agent
-      might repeat the work: set spec.output.ttlSecondsAfterFinished instead, which deletes only the results
   # CEL has no recursion, so each line descends one level. The time for one list grows with the square of its length.
   - expression: >-
       variables.changed.all(entry, entry.all(section, section.all(v0,

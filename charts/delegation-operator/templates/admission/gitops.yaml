@@ -1,0 +1,100 @@
+{{- if .Values.sharedRoles.create }}
+# Refuses manifests with which Argo CD, Flux or Helm would repeat or lose work. Trusted users aren't exempt, because
+# these tools often run as cluster administrators.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: delegation-operator-gitops
+  labels:
+    {{- include "delegation-operator.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [a2a.delegation.dev]
+      apiVersions: ["*"]
+      resources: [delegations, delegationschedules]
+      operations: [CREATE, UPDATE]
+      scope: Namespaced
+    # Defaults, written out: matchConstraints is atomic, so server-side apply would see them as a conflict.
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+  matchConditions:
+  - name: creates-or-adds-a-ttl
+    expression: >-
+      oldObject == null
+      || has(dyn(object.spec).ttlSecondsAfterFinished) && !has(dyn(oldObject.spec).ttlSecondsAfterFinished)
+  variables:
+  - name: spec
+    expression: dyn(object.spec)
+  - name: labels
+    expression: dyn(object.metadata).?labels.orValue({})
+  - name: annotations
+    expression: dyn(object.metadata).?annotations.orValue({})
+  # A schedule's run comes from no manifest. A Delegation that is created with spec.attempted comes from a backup, and
+  # refusing it would lose the record of what was sent.
+  - name: isNewManifest
+    expression: >-
+      oldObject == null && !('a2a.delegation.dev/schedule' in variables.labels)
+      && variables.spec.?attempted.orValue(false) == false
+  - name: isNewDelegation
+    expression: variables.isNewManifest && request.resource.resource == 'delegations'
+  - name: isFromArgoCD
+    expression: >-
+      'argocd.argoproj.io/tracking-id' in variables.annotations
+      || dyn(object.metadata).?managedFields.orValue([]).exists(e, e.?manager == optional.of('argocd-controller'))
+  - name: isFromFlux
+    expression: >-
+      'kustomize.toolkit.fluxcd.io/name' in variables.labels || 'helm.toolkit.fluxcd.io/name' in variables.labels
+  # Argo CD and Flux create a missing object again, unless it is a hook.
+  - name: isRecreated
+    expression: >-
+      (variables.isFromArgoCD || variables.isFromFlux)
+      && !('argocd.argoproj.io/hook' in variables.annotations) && !('helm.sh/hook' in variables.annotations)
+  # Helm deletes such a hook without waiting for the task. Argo CD, which also runs Helm's hooks, does wait.
+  - name: isDeletedImmediately
+    expression: >-
+      'helm.sh/hook' in variables.annotations && !variables.isFromArgoCD
+      && string(variables.annotations[?'helm.sh/hook-delete-policy'].orValue('')).matches('(?i)hook-succeeded')
+  validations:
+  - expression: "!variables.isRecreated || !has(variables.spec.ttlSecondsAfterFinished)"
+    message: >-
+      spec.ttlSecondsAfterFinished would delete this Delegation, Argo CD or Flux would create it again, and the agent
+      might repeat the work: set spec.output.ttlSecondsAfterFinished instead, which deletes only the results
+  # A reply needs no messageId, because it is sent only while the question with its digest is open.
+  - expression: >-
+      !variables.isNewDelegation || !variables.isRecreated
+      || has(variables.spec.messageId) || has(variables.spec.continues)
+    message: >-
+      without a messageId, the agent would repeat the work whenever Argo CD or Flux creates this job again:
+      set spec.messageId to a fixed, unique value, such as the output of uuidgen
+  - expression: >-
+      !variables.isNewManifest
+      || !string(variables.annotations[?'argocd.argoproj.io/sync-options'].orValue('')).contains('Force=true')
+    message: >-
+      Argo CD would delete and recreate this object, which cancels or repeats its work:
+      remove Force=true and Replace=true from the annotation argocd.argoproj.io/sync-options
+  - expression: >-
+      !variables.isNewManifest || ![variables.annotations, variables.labels].exists(m,
+      string(m[?'kustomize.toolkit.fluxcd.io/force'].orValue('')).matches('(?i)^enabled$'))
+    message: >-
+      Flux would delete and recreate this object, which cancels or repeats its work:
+      remove kustomize.toolkit.fluxcd.io/force from its metadata
+  - expression: >-
+      !variables.isNewDelegation || !variables.isDeletedImmediately
+      || variables.spec.?deletionPolicy.orValue('') == 'Orphan'
+    message: >-
+      Helm would delete this hook immediately, which cancels its task: remove hook-succeeded from the annotation
+      helm.sh/hook-delete-policy, or set spec.deletionPolicy to Orphan
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: delegation-operator-gitops
+  labels:
+    {{- include "delegation-operator.labels" . | nindent 4 }}
+spec:
+  policyName: delegation-operator-gitops
+  validationActions: [Deny]
+{{- end }}
