@@ -110,6 +110,25 @@ func TestSamplesApplyAsTheyAre(t *testing.T) {
 	}
 }
 
+func TestKustomizeComponentRewritesReferences(t *testing.T) {
+	s := cluster.Space(t)
+	overlay := filepath.Join(harness.Root(t), "test", "integration", "api", "testdata", "prefixed")
+
+	out := strings.Join(strings.Fields(s.Kubectl("kustomize", overlay)), " ")
+
+	for _, want := range []string{
+		"agentRef: name: prod-finance namespace: books",
+		"agentRef: name: finance namespace: agents",
+		"configMapKeyRef: key: bank.csv name: prod-september",
+		"artifactRef: delegation: prod-reconcile-2026-09",
+		"refines: - name: prod-reconcile-2026-09",
+	} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the manifests lack %q: %s", want, out)
+		}
+	}
+}
+
 // These samples create their own namespaces.
 func TestTenancySamplesApplyAsTheyAre(t *testing.T) {
 	s := cluster.Space(t)
