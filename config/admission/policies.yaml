@@ -64,7 +64,7 @@ spec:
       + ['a2a.delegation.dev/journal'].filter(k, variables.oldMetadata.?annotations[?k].hasValue()
       && !variables.metadata.?annotations[?k].hasValue()).map(k, 'the annotation ' + k)
       + variables.metadata.?labels.orValue({}).filter(k, k.startsWith('a2a.delegation.dev/')
-      && k != 'a2a.delegation.dev/example' && !(k == 'a2a.delegation.dev/schedule' && variables.extraRunOf != '')
+      && !(k == 'a2a.delegation.dev/schedule' && variables.extraRunOf != '')
       && variables.metadata.labels[?k] != variables.oldMetadata.?labels[?k]).map(k, 'the label ' + k)
       + variables.metadata.?finalizers.orValue([]).filter(f, f.startsWith('a2a.delegation.dev/')
       && !(f in variables.oldMetadata.?finalizers.orValue([]))).map(f, 'the finalizer ' + f)
@@ -80,6 +80,11 @@ spec:
       && variables.spec[?k].?author.orValue(variables.user) != variables.user).map(k, 'spec.' + k + '.author')
       + (variables.spec.?template.?spec.?author.orValue(variables.user) != variables.user
       && variables.changed.exists(k, k != 'suspend') ? ['spec.template.spec.author'] : [])
+  # The decisions that the request makes or changes without naming an author.
+  - name: anonymousDecisions
+    expression: >-
+      ['retryRequest', 'resolution'].filter(k, k in variables.changed && k in variables.spec
+      && !has(variables.spec[k].author))
   # The changes that only a Delegation's author may make. Other users may stop a reply or resolve it in their own name.
   # They may manage a job, but not decide which message or conversation it is.
   - name: authorFields
@@ -92,7 +97,10 @@ spec:
   # The CRD has these two rules too. But in free-form objects its comparison misses a key that replaces another.
   - expression: "!variables.isDelegation || oldObject == null || !('message' in variables.changed)"
     reason: Forbidden
-    message: "spec.message is immutable: a messageId names one body, so create a new Delegation"
+    messageExpression: >-
+      'spec.message is immutable: ' + (variables.oldSpec.?attempted.orValue(false) == true
+      ? 'it may have been sent, so a new Delegation may repeat the work'
+      : 'nothing was sent yet, so delete this Delegation and apply it again')
   - expression: "!variables.isDelegation || oldObject == null || !('requestMetadata' in variables.changed)"
     reason: Forbidden
     message: "spec.requestMetadata is immutable: it is part of the request that may have been sent; create a new Delegation"
@@ -105,7 +113,8 @@ spec:
       + (oldObject != null ? ': leave that as it is, with kubectl apply, edit or patch'
       : ': remove that from the manifest, and for a new message also spec.messageId and spec.contextId')])
       + variables.foreignAuthors.map(field,
-      field + ' has to be the user who makes this request: set it to "' + variables.user + '", or leave it out')
+      field + ' has to be the user who makes this request: set it to "' + variables.user + '"'
+      + (field.endsWith('spec.author') ? ', or leave it out' : ''))
       + (oldObject != null ? [] : ['To restore a backup, use a trusted account, such as a cluster administrator']))
       .join('. ')
   - expression: >-
@@ -122,6 +131,11 @@ spec:
     messageExpression: >-
       'only the author ' + variables.spec.?author.orValue('') + ' may change ' + variables.authorFields.join(', ')
       + ': ask that user, or cancel this Delegation and create your own'
+  - expression: size(variables.anonymousDecisions) == 0 || variables.isTrusted
+    reason: Forbidden
+    messageExpression: >-
+      'spec.' + variables.anonymousDecisions[?0].orValue('') + '.author is required, so that the record says who '
+      + 'decided: set it to "' + variables.user + '"'
 ---
 # Source: delegation-operator/templates/admission/configmaps.yaml
 # RBAC lets a manager write every ConfigMap, including those that configure the cluster. This policy limits it to the
@@ -229,9 +243,99 @@ spec:
       'the RemoteAgent names a ServiceAccount whose token ' + request.userInfo.username + ' may not request: ask an '
       + 'administrator of the namespace ' + request.namespace + ' for the verb create on serviceaccounts/token'
 ---
+# Source: delegation-operator/templates/admission/gitops.yaml
+# Refuses manifests with which Argo CD, Flux or Helm would repeat or lose work. Trusted users aren't exempt, because
+# these tools often run as cluster administrators.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: delegation-operator-gitops
+  labels:
+    app.kubernetes.io/name: delegation-operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [a2a.delegation.dev]
+      apiVersions: ["*"]
+      resources: [delegations, delegationschedules]
+      operations: [CREATE, UPDATE]
+      scope: Namespaced
+    # Defaults, written out: matchConstraints is atomic, so server-side apply would see them as a conflict.
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+  matchConditions:
+  - name: creates-or-adds-a-ttl
+    expression: >-
+      oldObject == null
+      || has(dyn(object.spec).ttlSecondsAfterFinished) && !has(dyn(oldObject.spec).ttlSecondsAfterFinished)
+  variables:
+  - name: spec
+    expression: dyn(object.spec)
+  - name: labels
+    expression: dyn(object.metadata).?labels.orValue({})
+  - name: annotations
+    expression: dyn(object.metadata).?annotations.orValue({})
+  # A schedule's run comes from no manifest. A Delegation that is created with spec.attempted comes from a backup, and
+  # refusing it would lose the record of what was sent.
+  - name: isNewManifest
+    expression: >-
+      oldObject == null && !('a2a.delegation.dev/schedule' in variables.labels)
+      && variables.spec.?attempted.orValue(false) == false
+  - name: isNewDelegation
+    expression: variables.isNewManifest && request.resource.resource == 'delegations'
+  - name: isFromArgoCD
+    expression: >-
+      'argocd.argoproj.io/tracking-id' in variables.annotations
+      || dyn(object.metadata).?managedFields.orValue([]).exists(e, e.?manager == optional.of('argocd-controller'))
+  - name: isFromFlux
+    expression: >-
+      'kustomize.toolkit.fluxcd.io/name' in variables.labels || 'helm.toolkit.fluxcd.io/name' in variables.labels
+  # Argo CD and Flux create a missing object again, unless it is a hook.
+  - name: isRecreated
+    expression: >-
+      (variables.isFromArgoCD || variables.isFromFlux)
+      && !('argocd.argoproj.io/hook' in variables.annotations) && !('helm.sh/hook' in variables.annotations)
+  # Helm deletes such a hook without waiting for the task. Argo CD, which also runs Helm's hooks, does wait.
+  - name: isDeletedImmediately
+    expression: >-
+      'helm.sh/hook' in variables.annotations && !variables.isFromArgoCD
+      && string(variables.annotations[?'helm.sh/hook-delete-policy'].orValue('')).matches('(?i)hook-succeeded')
+  validations:
+  - expression: "!variables.isRecreated || !has(variables.spec.ttlSecondsAfterFinished)"
+    message: >-
+      spec.ttlSecondsAfterFinished would delete this Delegation, Argo CD or Flux would create it again, and the agent
+      might repeat the work: set spec.output.ttlSecondsAfterFinished instead, which deletes only the results
+  # A reply needs no messageId, because it is sent only while the question with its digest is open.
+  - expression: >-
+      !variables.isNewDelegation || !variables.isRecreated
+      || has(variables.spec.messageId) || has(variables.spec.continues)
+    message: >-
+      without a messageId, the agent would repeat the work whenever Argo CD or Flux creates this job again:
+      set spec.messageId to a fixed, unique value, such as the output of uuidgen
+  - expression: >-
+      !variables.isNewManifest
+      || !string(variables.annotations[?'argocd.argoproj.io/sync-options'].orValue('')).contains('Force=true')
+    message: >-
+      Argo CD would delete and recreate this object, which cancels or repeats its work:
+      remove Force=true and Replace=true from the annotation argocd.argoproj.io/sync-options
+  - expression: >-
+      !variables.isNewManifest || ![variables.annotations, variables.labels].exists(m,
+      string(m[?'kustomize.toolkit.fluxcd.io/force'].orValue('')).matches('(?i)^enabled$'))
+    message: >-
+      Flux would delete and recreate this object, which cancels or repeats its work:
+      remove kustomize.toolkit.fluxcd.io/force from its metadata
+  - expression: >-
+      !variables.isNewDelegation || !variables.isDeletedImmediately
+      || variables.spec.?deletionPolicy.orValue('') == 'Orphan'
+    message: >-
+      Helm would delete this hook immediately, which cancels its task: remove hook-succeeded from the annotation
+      helm.sh/hook-delete-policy, or set spec.deletionPolicy to Orphan
+---
 # Source: delegation-operator/templates/admission/limits.yaml
-# Refuses what no schema can: deep nesting, which breaks every list of the kind, large metadata, which the manager has
-# to cache, and a time to live that would repeat work without end. An update is checked only for what it adds.
+# Refuses what no schema can: deep nesting, which breaks every list of the kind, and large metadata, which the manager
+# has to cache. An update is checked only for what it adds.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -270,22 +374,7 @@ spec:
       ['journal', 'hint', 'traceparent', 'scheduled-time'].map(name, 'a2a.delegation.dev/' + name).filter(k,
       variables.metadata.?annotations[?k].hasValue()
       && variables.metadata.?annotations[?k] != variables.old.?annotations[?k])
-  # Argo CD and Flux create a deleted object again. Argo CD doesn't do that for a hook.
-  - name: isRecreated
-    expression: >-
-      (variables.metadata.?annotations[?'argocd.argoproj.io/tracking-id'].hasValue()
-      || variables.metadata.?managedFields.orValue([]).exists(e, e.?manager == optional.of('argocd-controller'))
-      || variables.metadata.?labels[?'kustomize.toolkit.fluxcd.io/name'].hasValue()
-      || variables.metadata.?labels[?'helm.toolkit.fluxcd.io/name'].hasValue())
-      && !variables.metadata.?annotations[?'argocd.argoproj.io/hook'].hasValue()
-      && !variables.metadata.?annotations[?'helm.sh/hook'].hasValue()
   validations:
-  - expression: >-
-      !has(dyn(object.spec).ttlSecondsAfterFinished) || !variables.isRecreated
-      || (oldObject != null && has(dyn(oldObject.spec).ttlSecondsAfterFinished))
-    message: >-
-      spec.ttlSecondsAfterFinished would delete this Delegation, Argo CD or Flux would create it again, and the agent
-      might repeat the work: set spec.output.ttlSecondsAfterFinished instead, which deletes only the results
   # CEL has no recursion, so each line descends one level. The time for one list grows with the square of its length.
   - expression: >-
       variables.changed.all(entry, entry.all(section, section.all(v0,
@@ -547,6 +636,17 @@ metadata:
     app.kubernetes.io/name: delegation-operator
 spec:
   policyName: delegation-operator-credentials
+  validationActions: [Deny]
+---
+# Source: delegation-operator/templates/admission/gitops.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: delegation-operator-gitops
+  labels:
+    app.kubernetes.io/name: delegation-operator
+spec:
+  policyName: delegation-operator-gitops
   validationActions: [Deny]
 ---
 # Source: delegation-operator/templates/admission/limits.yaml

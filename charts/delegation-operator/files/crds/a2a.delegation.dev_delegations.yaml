@@ -483,8 +483,9 @@ spec:
                     - message: must be a whole number
                       rule: self >= 1
                   author:
-                    description: author is the deciding user, as shown by kubectl
-                      auth whoami. An admission policy rejects other names.
+                    description: |-
+                      author is the deciding user, as shown by kubectl auth whoami. Unless the user is trusted, an admission policy
+                      requires the field and rejects other names.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -553,8 +554,9 @@ spec:
                   It is set by kubectl delegation retry.
                 properties:
                   author:
-                    description: author is the requesting user, as shown by kubectl
-                      auth whoami. An admission policy rejects other names.
+                    description: |-
+                      author is the requesting user, as shown by kubectl auth whoami. Unless the user is trusted, an admission policy
+                      requires the field and rejects other names.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -608,9 +610,10 @@ spec:
             type: object
             x-kubernetes-validations:
             - fieldPath: .agentRef
-              message: 'agentRef is immutable: the message may be with that agent
-                already; create a new Delegation for another agent, and delete this
-                one if it still waits'
+              messageExpression: 'has(oldSelf.attempted) && oldSelf.attempted ? ''agentRef
+                is immutable: the agent may have the message, so a new Delegation
+                may repeat the work'' : ''agentRef is immutable: nothing was sent
+                yet, so delete this Delegation and apply it again'''
               rule: self.agentRef == oldSelf.agentRef
             - fieldPath: .messageId
               message: 'messageId is immutable once set: it names the message that
@@ -623,9 +626,11 @@ spec:
               rule: '!has(oldSelf.contextId) || (has(self.contextId) && self.contextId
                 == oldSelf.contextId)'
             - fieldPath: .message
-              message: 'message is immutable: a messageId names one body, so never
-                reuse it; create a new Delegation, with refines to follow up a result,
-                and delete this one if it still waits'
+              messageExpression: 'has(oldSelf.attempted) && oldSelf.attempted ? ''message
+                is immutable: it may have been sent, so a new Delegation may repeat
+                the work; to follow up a result, create one with refines and a new
+                messageId'' : ''message is immutable: nothing was sent yet, so delete
+                this Delegation and apply it again'''
               rule: self.message == oldSelf.message
             - fieldPath: .acceptedOutputModes
               message: 'acceptedOutputModes is immutable: it is part of the request

@@ -177,14 +177,13 @@ spec:
                         additionalProperties:
                           type: string
                         description: labels are added to each run. The prefix a2a.delegation.dev
-                          is reserved, except for a2a.delegation.dev/example.
+                          is reserved.
                         maxProperties: 64
                         type: object
                         x-kubernetes-validations:
                         - message: labels that begin with a2a.delegation.dev/ are
                             the operator's
-                          rule: self.all(k, !k.startsWith('a2a.delegation.dev/') ||
-                            k == 'a2a.delegation.dev/example')
+                          rule: self.all(k, !k.startsWith('a2a.delegation.dev/'))
                         - message: a label's key must have at most 317 characters,
                             and its value at most 63
                           rule: self.all(k, size(k) <= 317 && size(self[k]) <= 63)
