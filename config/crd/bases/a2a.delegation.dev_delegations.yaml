@@ -609,12 +609,6 @@ spec:
             - message
             type: object
             x-kubernetes-validations:
-            - fieldPath: .agentRef
-              messageExpression: 'has(oldSelf.attempted) && oldSelf.attempted ? ''agentRef
-                is immutable: the agent may have the message, so a new Delegation
-                may repeat the work'' : ''agentRef is immutable: nothing was sent
-                yet, so delete this Delegation and apply it again'''
-              rule: self.agentRef == oldSelf.agentRef
             - fieldPath: .messageId
               message: 'messageId is immutable once set: it names the message that
                 may have been sent; create a new Delegation for a new message'
@@ -625,13 +619,6 @@ spec:
                 that may have been sent; create a new Delegation for another conversation'
               rule: '!has(oldSelf.contextId) || (has(self.contextId) && self.contextId
                 == oldSelf.contextId)'
-            - fieldPath: .message
-              messageExpression: 'has(oldSelf.attempted) && oldSelf.attempted ? ''message
-                is immutable: it may have been sent, so a new Delegation may repeat
-                the work; to follow up a result, create one with refines and a new
-                messageId'' : ''message is immutable: nothing was sent yet, so delete
-                this Delegation and apply it again'''
-              rule: self.message == oldSelf.message
             - fieldPath: .acceptedOutputModes
               message: 'acceptedOutputModes is immutable: it is part of the request
                 that may have been sent; create a new Delegation'
@@ -1557,6 +1544,21 @@ spec:
           message: 'a Delegation can''t refine itself: name the earlier Delegation
             that this one follows up'
           rule: '!has(self.spec.refines) || self.spec.refines.all(r, r.name != self.metadata.name)'
+        - fieldPath: .spec.agentRef
+          messageExpression: '(has(oldSelf.spec.attempted) && oldSelf.spec.attempted)
+            || (has(oldSelf.status) && has(oldSelf.status.taskId)) ? ''agentRef is
+            immutable: the agent may have the message, so a new Delegation may repeat
+            the work'' : ''agentRef is immutable: nothing was sent yet, so delete
+            this Delegation and apply it again'''
+          rule: self.spec.agentRef == oldSelf.spec.agentRef
+        - fieldPath: .spec.message
+          messageExpression: '(has(oldSelf.spec.attempted) && oldSelf.spec.attempted)
+            || (has(oldSelf.status) && has(oldSelf.status.taskId)) ? ''message is
+            immutable: it may have been sent, so a new Delegation may repeat the work;
+            to follow up a result, create one with refines and a new messageId'' :
+            ''message is immutable: nothing was sent yet, so delete this Delegation
+            and apply it again'''
+          rule: self.spec.message == oldSelf.spec.message
     selectableFields:
     - jsonPath: .status.phase
     - jsonPath: .spec.agentRef.name

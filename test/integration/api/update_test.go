@@ -144,6 +144,19 @@ func TestDelegationUpdates(t *testing.T) {
 	}
 }
 
+// In a rebuilt cluster, the operator finds a job's task without making an attempt.
+func TestEditOfAJobWithAFoundTaskWarnsOfRepeatedWork(t *testing.T) {
+	s := cluster.Space(t)
+	s.Create(s.Reconciliation("found").Build())
+	s.Kubectl("patch", "delegation/found", "--subresource=status", "--type=merge", `--patch={"status":{"taskId":"t-1"}}`)
+
+	out, err := s.TryKubectl("patch", "delegation/found", "--type=merge", `--patch={"spec":{"message":{"parts":[{"text":"b"}]}}}`)
+
+	if err == nil || !strings.Contains(out, "may repeat the work") {
+		t.Errorf("the edit ended with %v: %s; want a refusal that warns of repeated work", err, out)
+	}
+}
+
 func both(first, second change) change {
 	return func(u *unstructured.Unstructured) { first(u); second(u) }
 }

@@ -97,6 +97,7 @@ spec:
     reason: Forbidden
     messageExpression: >-
       'spec.message is immutable: ' + (variables.oldSpec.?attempted.orValue(false) == true
+      || oldObject != null && dyn(oldObject).?status.?taskId.hasValue()
       ? 'it may have been sent, so a new Delegation may repeat the work'
       : 'nothing was sent yet, so delete this Delegation and apply it again')
   - expression: "!variables.isDelegation || oldObject == null || !('requestMetadata' in variables.changed)"
