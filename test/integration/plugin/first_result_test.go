@@ -142,7 +142,7 @@ func TestCheckAndWaitNoticeAMissingManager(t *testing.T) {
 	s := cluster.Space(t)
 	s.AwaitAuthorPolicy()
 	wait := s.StartPlugin("create", "--agent", "finance", "--text", "Hello", "--wait")
-	expectOutput(t, s, "check --timeout 1s", 1, "CRDs yes", "Admission policies yes all 6", "Manager no no manager responded")
+	expectOutput(t, s, "check --timeout 1s", 1, "CRDs yes", "Admission policies yes all 7", "Manager no no manager responded")
 	wait.AwaitOutput("no manager has responded")
 
 	s.StartManager()
