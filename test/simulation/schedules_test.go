@@ -66,13 +66,14 @@ const (
 )
 
 // TestFortyNights plays two nightly schedules side by side. One has the default policy, and the other has Forbid.
+// A manager runs only around the times when there is work: its work queues tick twice a second, so 40 idle days would
+// take minutes of CPU time.
 func TestFortyNights(t *testing.T) {
 	if testing.Short() {
 		t.Skip("simulates 40 days")
 	}
 
 	play(t, *seedFlag, func(w *world) {
-		w.startManager()
 		a := w.startAgent(platform, "shared", traits{})
 		a.adjustTask = func(started *task) {
 			night := time.Now().UTC().YearDay()
@@ -86,8 +87,9 @@ func TestFortyNights(t *testing.T) {
 		a.scheduleNightly("serial", v1alpha1.ConcurrencyForbid)
 
 		for today := 1; today <= 40; today++ {
+			w.runManagerAt(today, nightlyTime, 25*time.Minute)
 			if today == replyDay {
-				sleepUntilJanuary(today, 9*time.Hour)
+				w.runManagerAt(today, 9*time.Hour, time.Hour)
 				w.followAdvice(books, nightlyRun("default", questionDay))
 				w.followAdvice(books, nightlyRun("serial", questionDay))
 			}
@@ -107,7 +109,17 @@ func TestFortyNights(t *testing.T) {
 
 		// The oracle expects a recent run when the on-call user suspends a schedule.
 		sleepUntilJanuary(41, nightlyTime)
+		w.startManager()
 	}).failIfBroken(t, *seedFlag)
+}
+
+// runManagerAt sleeps until a time. A manager starts shortly before that time, and runs for a duration after it.
+func (w *world) runManagerAt(date int, timeOfDay, duration time.Duration) {
+	sleepUntilJanuary(date, timeOfDay-time.Minute)
+	manager := w.startManager()
+
+	sleepUntilJanuary(date, timeOfDay)
+	time.AfterFunc(duration, manager.terminate)
 }
 
 // expectNightlyRuns checks the outcomes of the last two weeks, which includes a full week after the late reply.
