@@ -25,6 +25,16 @@ var rollbackScenarios = map[string]func(*world){
 		upgrade()
 		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
 	},
+	"job with a newer journal shows its question again after the upgrade": func(w *world) {
+		w.setUp(traits{}).submit(books, script{Name: "pay", Work: time.Minute, Questions: 1})
+		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+
+		upgrade := w.rollBack("pay")
+		w.mustAwait(books, "pay", v1alpha1.ReasonJournalInvalid)
+
+		upgrade()
+		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+	},
 	"deletion of a job with a newer journal waits for the upgrade": func(w *world) {
 		a := w.setUp(traits{})
 		a.submit(books, script{Name: "pay", Work: time.Hour})
