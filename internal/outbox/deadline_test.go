@@ -169,3 +169,23 @@ func TestDeadlinesLimitAttempts(t *testing.T) {
 			overdue, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
 	)
 }
+
+// Some agents keep showing the question until they have done the work that its reply approves.
+func TestActiveDeadlineOfAnOpenQuestionFollowsItsReply(t *testing.T) {
+	for outcome, runs := range map[wire.Outcome]bool{wire.Ambiguous: true, wire.NotSent: false} {
+		reply := replyToJob(askingJob()).at(time.Hour).sendNext(outcome).advance()
+		job := reply.Related.Job
+		job.Spec.ActiveDeadlineSeconds = new(int64(60))
+
+		var want time.Time
+		if runs {
+			want = start.Add(time.Hour + time.Minute).Truncate(time.Second)
+		}
+
+		related := Related{ClaimingReply: record.Summarize(reply.Delegation)}
+		dec := jobDecision{newDecision(State{Now: start.Add(2 * time.Hour), Delegation: job, Related: related})}
+		if got := dec.activeDeadline(); !got.Equal(want) {
+			t.Errorf("after a reply that is %s, the deadline is %s, want %s", outcome, got, want)
+		}
+	}
+}
