@@ -26,18 +26,17 @@ func (r *Reconciler) rejectNewerJournal(
 ) error {
 	r.unload(rc)
 
-	const reason = v1alpha1.ReasonJournalInvalid
 	message := fmt.Sprintf("a newer manager has written the journal of Delegation %s, "+
 		"so this manager leaves it alone. Upgrade the manager", owner)
 
 	// The conditions of a finished Delegation hold its outcome, which must not change.
 	if !d.Status.Phase.Finished() {
-		err := undecodable.MarkStalled(ctx, r.Client, d, reason, message, r.Clock.Now())
+		err := undecodable.MarkStalled(ctx, r.Client, d, v1alpha1.ReasonJournalInvalid, message, r.Clock.Now())
 		if client.IgnoreNotFound(err) != nil {
 			return err
 		}
 	}
-	r.emitEvent(d, &record.Event{Warning: true, Reason: string(reason), Message: message})
+	r.emitEvent(d, &record.Event{Warning: true, Reason: string(v1alpha1.ReasonJournalInvalid), Message: message})
 
 	return reconcile.TerminalError(errors.New(message))
 }
