@@ -33,7 +33,8 @@ const pollInterval = 200 * time.Millisecond
 // policyNames are the names of the admission policies of every installation, and of their bindings.
 var policyNames = []string{
 	"delegation-operator-author", "delegation-operator-configmaps", "delegation-operator-credentials",
-	"delegation-operator-gitops", "delegation-operator-limits", "delegation-operator-sources", "delegation-operator-status",
+	"delegation-operator-gitops", "delegation-operator-limits", "delegation-operator-sources",
+	"delegation-operator-status",
 }
 
 const approverPolicyName = "approvers.delegations.a2a.delegation.dev"
