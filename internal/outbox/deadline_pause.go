@@ -40,6 +40,11 @@ func (dec *decision) isHeldBySpec() bool {
 		return true
 	}
 
+	// Only the first attempt waits for the refined jobs. It fixes the references, even if one of them is retried later.
+	if dec.record.Delivery != record.Fresh {
+		return false
+	}
+
 	return slices.ContainsFunc(dec.Related.Refined, func(target *record.Summary) bool {
 		return target != nil && !target.Lifecycle.IsFinished()
 	})

@@ -189,3 +189,16 @@ func TestActiveDeadlineOfAnOpenQuestionFollowsItsReply(t *testing.T) {
 		}
 	}
 }
+
+func TestRetryOfARefinedJobDoesNotPauseTheDeadlineOfAnAttemptedRefinement(t *testing.T) {
+	retried := jobIn(v1alpha1.TaskStateWorking)
+
+	w := newWorld().journalled(1).recorded(1, wire.Unauthorized)
+	w.Delegation.Spec.Refines = []v1alpha1.DelegationReference{{Name: retried.Name}}
+	w.Delegation.Spec.DeliveryDeadline = metav1.Duration{Duration: time.Minute}
+	w.Related.Refined = []*v1alpha1.Delegation{retried}
+
+	if newDecision(w.state()).deliveryDeadline().IsZero() {
+		t.Error("the delivery deadline is paused, although the refinement no longer waits for the job")
+	}
+}
