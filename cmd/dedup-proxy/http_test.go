@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -251,4 +252,25 @@ func TestMessageWithTooManyPartsIsRefused(t *testing.T) {
 	if r.status != http.StatusBadRequest || !strings.Contains(r.body, "message.parts") {
 		t.Errorf("got %d %.200s, want an error that names the field", r.status, r.body)
 	}
+}
+
+// Gemini CLI 0.25 aborts a task when the client closes the kept-alive connection that carried its message.
+func TestMessageGetsSingleUseConnection(t *testing.T) {
+	runEachWay(t, "", func(t *testing.T, w way) {
+		var connections sync.Map
+		a := startAgent(t, func(x *intercepted) {
+			_, reused := connections.LoadOrStore(x.request.RemoteAddr, true)
+			isMessage := x.message > 0
+			if isMessage && reused {
+				t.Error("the message arrived on a pooled connection")
+			}
+			if x.request.Close != isMessage {
+				t.Errorf("%s: Connection: close is %t, want %t", x.request.URL, x.request.Close, isMessage)
+			}
+		})
+		proxy := startProxy(t, a.url)
+
+		call(t, proxy+"/rest/tasks", "") // leaves an idle connection in the pool
+		w.send(t, proxy, hello).task(t)
+	})
 }

@@ -183,7 +183,7 @@ func (o *options) newTransport() (*http.Transport, error) {
 		TLSClientConfig:     &tls.Config{RootCAs: roots},
 		TLSHandshakeTimeout: o.connectTimeout,
 		MaxIdleConnsPerHost: 256,
-		// Some servers close idle connections after 5 seconds. A message written at that moment has an open outcome.
+		// Some servers close idle connections after 5 seconds, which fails a request written at that moment.
 		IdleConnTimeout:        3 * time.Second,
 		MaxResponseHeaderBytes: 256 << 10,
 		ForceAttemptHTTP2:      true,

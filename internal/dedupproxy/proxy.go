@@ -43,8 +43,8 @@ const (
 
 // Config configures a Proxy. It has no defaults.
 type Config struct {
-	// Transport makes the requests to the agent. It must not repeat them.
-	Transport http.RoundTripper
+	// Transport makes the requests to the agent. Messages use a clone of it without keep-alive.
+	Transport *http.Transport
 	Table     *dedup.Table
 	Registry  prometheus.Registerer
 	// Principal returns the verified name of a request's sender.
@@ -73,6 +73,8 @@ type Proxy struct {
 	Config
 	metrics *metrics
 	memory  *memory
+	// messageTransport opens a new connection for each message.
+	messageTransport *http.Transport
 	// running ends when the shutdown begins.
 	running context.Context
 	// lateBinds are the outcomes that wait for an unavailable table.
@@ -90,8 +92,16 @@ type Proxy struct {
 func New(ctx context.Context, config Config) *Proxy {
 	return &Proxy{
 		Config: config, metrics: newMetrics(config.Registry), memory: newMemory(config), running: ctx,
-		openSince: lru.New(10_000),
+		openSince: lru.New(10_000), messageTransport: withoutKeepAlive(config.Transport),
 	}
+}
+
+// withoutKeepAlive returns a transport that is safe for messages. A pooled connection isn't: if the agent closes it
+// just as it is reused, the message is in doubt, and if the proxy closes it later, Gemini CLI 0.25 aborts the task.
+func withoutKeepAlive(pooled *http.Transport) *http.Transport {
+	singleUse := pooled.Clone()
+	singleUse.DisableKeepAlives = true
+	return singleUse
 }
 
 // Wait waits for the last attempts to record outcomes. Call it after New's context and all requests have ended.

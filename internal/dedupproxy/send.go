@@ -172,7 +172,7 @@ func (c *call) exchange(ctx context.Context) (*response, judgement, error) {
 	req.Header.Set("Accept-Encoding", "identity")
 	// net/http sends a body in memory together with the header. Without GetBody it can't repeat the request.
 	req.Body, req.GetBody = io.NopCloser(strings.NewReader(c.body)), nil
-	raw, err := c.Transport.RoundTrip(req)
+	raw, err := c.messageTransport.RoundTrip(req)
 	switch {
 	case err != nil && !isConnected.Load():
 		return nil, judgement{Result: wire.Result{Outcome: wire.NotSent}}, err
