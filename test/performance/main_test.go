@@ -14,9 +14,13 @@ import (
 )
 
 func TestBenchmarksReportResultsAtTinySize(t *testing.T) {
-	for name, rows := range map[string]int{"throughput": 13, "agents": 7, "crowd": 8, "scale": 6, "steady": 6, "proxy": 4} {
+	for name, rows := range map[string]int{"throughput": 13, "agents": 7, "crowd": 8, "scale": 6, "steady": 6, "proxy": 6} {
 		t.Run(name, func(t *testing.T) {
-			l := newLab(t, options{size: 0.003, rounds: 1, against: testenv.Binary(t, "manager")})
+			program := "manager"
+			if name == "proxy" {
+				program = "dedup-proxy"
+			}
+			l := newLab(t, options{size: 0.003, rounds: 1, against: testenv.Binary(t, program)})
 			benchmarks[name](l)
 			results := l.results
 			if len(results.rows) < rows { // an approval during the handover adds one

@@ -12,25 +12,31 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
 // measureProxy sends messages to the finance agent, alternately directly and through the proxy. Both store in SQLite.
 func (l *lab) measureProxy() {
 	for range l.rounds {
 		for _, clients := range []int{1, writers} {
-			l.measureRoute("direct", clients)
-			l.measureRoute("proxy", clients)
+			l.measureRoute("direct", "", clients)
+			l.measureRoute("proxy", testenv.Binary(l.t, "dedup-proxy"), clients)
+			if l.against != "" {
+				l.measureRoute("against "+l.against, l.against, clients)
+			}
 		}
 	}
 }
 
 // measureRoute starts new processes: the agent works on after it has responded, which would slow down the next trial.
-func (l *lab) measureRoute(route string, clients int) {
+// If proxyBinary is empty, the clients call the agent directly.
+func (l *lab) measureRoute(route, proxyBinary string, clients int) {
 	agent := harness.StartAgent(l.t, "--dedup=false", "--approval=false", "--log-level=error", "--data-dir", l.t.TempDir())
 	defer agent.Kill()
 	url := agent.URL
-	if route == "proxy" {
-		proxy := harness.StartDedupProxy(l.t, url, "--log-level=error", "--store=sqlite:"+l.t.TempDir()+"/messages.db")
+	if proxyBinary != "" {
+		store := "--store=sqlite:" + l.t.TempDir() + "/messages.db"
+		proxy := harness.StartDedupProxyBinary(l.t, proxyBinary, url, "--log-level=error", store)
 		defer proxy.Kill()
 		url = proxy.URL
 	}

@@ -51,8 +51,13 @@ type DedupProxy struct {
 
 // StartDedupProxy runs a proxy in front of an agent and waits until it listens. By default all callers are anonymous.
 func StartDedupProxy(t testing.TB, agentURL string, flags ...string) *DedupProxy {
+	return StartDedupProxyBinary(t, testenv.Binary(t, "dedup-proxy"), agentURL, flags...)
+}
+
+// StartDedupProxyBinary is like StartDedupProxy, but runs the given build of the proxy.
+func StartDedupProxyBinary(t testing.TB, binary, agentURL string, flags ...string) *DedupProxy {
 	defaults := []string{"--listen=127.0.0.1:0", "--upstream", agentURL, "--principal=anonymous"}
-	process, url := startServer(t, testenv.Binary(t, "dedup-proxy"), append(defaults, flags...)...)
+	process, url := startServer(t, binary, append(defaults, flags...)...)
 	return &DedupProxy{Process: process, URL: url}
 }
 
