@@ -278,6 +278,7 @@ func TestCardAtAnyPathLeadsOnlyToProxy(t *testing.T) {
 	for _, test := range []struct{ name, path, card, want string }{
 		{"Strands", cardPath, `"url":"http://HOST","protocolVersion":"0.3.0"`, ""},
 		{"A2A 0.2", "/.well-known/agent.json", `"url":"http://localhost:PORT/","protocolVersion":"0.2.5"`, "/"},
+		{"BeeAI", cardPath, `"url":"http://localhost:PORT","protocolVersion":"0.1.0"`, ""},
 		{"VoltAgent", "/.well-known/clerk/agent-card.json", `"url":"http://HOST/a2a/clerk"`, "/a2a/clerk"},
 		{
 			"Mastra",

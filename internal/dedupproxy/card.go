@@ -176,7 +176,8 @@ type cardInterface struct {
 	isServed bool
 }
 
-var servedVersion = regexp.MustCompile(`^v?(1|0\.[23])(\.|$)`)
+// servedVersion matches A2A 1.x and 0.x. Every 0.x means 0.3: BeeAI 0.1.30 speaks 0.3, but advertises 0.1.0.
+var servedVersion = regexp.MustCompile(`^v?[01](\.|$)`)
 
 // readInterface reads an entry of one of cardLists, or the card itself, whose url is an interface in A2A 0.3.
 func (c *call) readInterface(entry object, defaultVersion string) cardInterface {
