@@ -4,7 +4,6 @@
 package dedup
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"database/sql"
@@ -19,7 +18,7 @@ import (
 const schema = `
 CREATE TABLE IF NOT EXISTS a2a_dedup_messages (
 	id           BYTEA PRIMARY KEY,
-	principal    TEXT NOT NULL, -- for people only, like message_id
+	principal    TEXT NOT NULL, -- for debugging only, like message_id
 	message_id   TEXT NOT NULL,
 	digest       TEXT NOT NULL,
 	owner        TEXT NOT NULL,
@@ -33,21 +32,44 @@ CREATE TABLE IF NOT EXISTS a2a_dedup_messages (
 );
 CREATE INDEX IF NOT EXISTS a2a_dedup_messages_expiry ON a2a_dedup_messages (expiry)`
 
-// NewSQL returns a store in SQLite or PostgreSQL, and creates the table a2a_dedup_messages if it is missing.
-// It uses the database's clock, so a replica with a wrong clock does no harm.
-// The packages sqlite and postgres open a database with suitable settings.
+// rowColumns are the columns that scanRow reads.
+const rowColumns = "digest, owner, is_takeover, planned_task, task_id, message"
+
+// NewSQL returns a store backed by SQLite or PostgreSQL, and creates the a2a_dedup_messages table if it is missing.
+// The store uses the database clock, so it tolerates clock skew between replicas.
+// Open db with the sqlite or postgres package, which apply the required settings.
 func NewSQL(ctx context.Context, db *sql.DB) (Store, error) {
 	d, err := dialect.New(ctx, db, "a2a_dedup_messages", schema)
 	if err != nil {
 		return nil, err
 	}
-	return sqlStore{d}, nil
+	return sqlStore{db: d}, nil
 }
 
 type sqlStore struct{ db *dialect.DB }
 
-func (s sqlStore) Claim(ctx context.Context, c Claim) (Row, error) {
-	const columns = "digest, owner, is_takeover, planned_task, task_id, message"
+func (s sqlStore) Claim(ctx context.Context, claim Claim) (Row, error) {
+	const query = `SELECT ` + rowColumns + ` FROM a2a_dedup_messages WHERE id = $1`
+
+	// The loop repeats only if the row is deleted between the two statements.
+	for {
+		row, claimed, err := s.tryClaim(ctx, claim)
+		if err != nil {
+			return Row{}, err
+		}
+		if claimed {
+			return row, nil
+		}
+
+		row, found, err := scanRow(s.db.QueryRow(ctx, query, hashKey(claim.Key)))
+		if err != nil || found {
+			return row, err
+		}
+	}
+}
+
+// tryClaim inserts the row, replaces an expired one or takes over an abandoned one. It leaves any other row unchanged.
+func (s sqlStore) tryClaim(ctx context.Context, claim Claim) (row Row, claimed bool, err error) {
 	const insert = `
 		INSERT INTO a2a_dedup_messages AS m (id, principal, message_id, digest, owner, lease_end, expiry)
 		VALUES ($1, $2, $3, $4, $5, $now + $6, $now + $7)
@@ -56,46 +78,60 @@ func (s sqlStore) Claim(ctx context.Context, c Claim) (Row, error) {
 			is_open = TRUE, task_id = NULL, message = NULL,
 			is_takeover = m.expiry > $now, planned_task = CASE WHEN m.expiry > $now THEN m.planned_task END
 		WHERE m.expiry <= $now OR (m.is_open AND m.digest = $4 AND m.lease_end <= $now)
-		RETURNING ` + columns
-	var row *Row
-	for row == nil { // repeats only if the row was deleted between the two statements
-		err := s.db.Write(ctx, insert, func(ctx context.Context, stmt *sql.Stmt) (err error) {
-			row, err = scanRow(stmt.QueryRowContext(ctx, hashKey(c.Key), escape(c.Key.Principal), escape(c.Key.MessageID),
-				c.Digest, c.Owner, c.Lease.Milliseconds(), c.Retention.Milliseconds()))
-			return err
-		})
-		if row == nil && err == nil {
-			row, err = scanRow(s.db.QueryRow(ctx, `SELECT `+columns+` FROM a2a_dedup_messages WHERE id = $1`, hashKey(c.Key)))
-		}
-		if err != nil {
-			return Row{}, err
-		}
-	}
-	return *row, nil
+		RETURNING ` + rowColumns
+
+	err = s.db.Write(ctx, insert, func(ctx context.Context, stmt *sql.Stmt) (err error) {
+		result := stmt.QueryRowContext(ctx,
+			hashKey(claim.Key), escape(claim.Key.Principal), escape(claim.Key.MessageID),
+			claim.Digest, claim.Owner, claim.Lease.Milliseconds(), claim.Retention.Milliseconds())
+		row, claimed, err = scanRow(result)
+		return err
+	})
+	return row, claimed, err
 }
 
-func (s sqlStore) Renew(ctx context.Context, c Claim, planned a2a.TaskID) error {
-	n, err := s.db.Exec(ctx, `
-		UPDATE a2a_dedup_messages SET lease_end = $now + $3, expiry = $now + $4, planned_task = coalesce($5, planned_task)
-		WHERE id = $1 AND owner = $2 AND is_open`,
-		hashKey(c.Key), c.Owner, c.Lease.Milliseconds(), c.Retention.Milliseconds(), nullIfEmpty([]byte(planned)))
-	if n == 0 {
-		return cmp.Or(err, ErrNotHeld)
+func (s sqlStore) Renew(ctx context.Context, claim Claim, planned a2a.TaskID) error {
+	const update = `
+		UPDATE a2a_dedup_messages
+		SET lease_end = $now + $3, expiry = $now + $4, planned_task = coalesce($5, planned_task)
+		WHERE id = $1 AND owner = $2 AND is_open`
+
+	updated, err := s.db.Exec(ctx, update, hashKey(claim.Key), claim.Owner,
+		claim.Lease.Milliseconds(), claim.Retention.Milliseconds(), nullIfEmpty([]byte(planned)))
+	if err != nil {
+		return err
+	}
+	if updated == 0 {
+		return ErrNotHeld
 	}
 	return nil
 }
 
 func (s sqlStore) Bind(ctx context.Context, key Key, outcome Outcome) error {
-	n, err := s.db.Exec(ctx, `
+	const update = `
 		UPDATE a2a_dedup_messages SET is_open = FALSE, task_id = $2, message = $3
-		WHERE id = $1 AND (is_open OR task_id = $2 OR message = $3)`,
+		WHERE id = $1 AND (is_open OR task_id = $2 OR message = $3)`
+
+	updated, err := s.db.Exec(ctx, update,
 		hashKey(key), nullIfEmpty([]byte(outcome.TaskID)), nullIfEmpty(outcome.Message))
-	if err != nil || n > 0 {
+	if err != nil {
 		return err
 	}
-	err = s.db.QueryRow(ctx, `SELECT count(*) FROM a2a_dedup_messages WHERE id = $1`, hashKey(key)).Scan(&n)
-	if n == 0 {
-		return cmp.Or(err, ErrNoRow)
+	if updated == 0 {
+		return s.diagnoseBind(ctx, key)
+	}
+	return nil
+}
+
+// diagnoseBind returns the error for a Bind that updated no row.
+func (s sqlStore) diagnoseBind(ctx context.Context, key Key) error {
+	var count int
+	err := s.db.QueryRow(ctx, `SELECT count(*) FROM a2a_dedup_messages WHERE id = $1`, hashKey(key)).Scan(&count)
+	if err != nil {
+		return err
+	}
+	if count == 0 {
+		return ErrNoRow
 	}
 	return ErrBound
 }
@@ -110,16 +146,19 @@ func (s sqlStore) DeleteExpired(ctx context.Context, limit int) (int, error) {
 	return s.db.DeleteExpired(ctx, "a2a_dedup_messages", limit)
 }
 
-// scanRow returns nil if there is no row.
-func scanRow(result *sql.Row) (*Row, error) {
-	row := &Row{}
+func scanRow(result *sql.Row) (row Row, found bool, err error) {
 	var planned, task, message []byte
-	err := result.Scan(&row.Digest, &row.Owner, &row.IsTakeover, &planned, &task, &message)
+	err = result.Scan(&row.Digest, &row.Owner, &row.Takeover, &planned, &task, &message)
 	if errors.Is(err, sql.ErrNoRows) {
-		return nil, nil
+		return Row{}, false, nil
 	}
-	row.PlannedTask, row.Outcome = a2a.TaskID(planned), Outcome{TaskID: a2a.TaskID(task), Message: message}
-	return row, err
+	if err != nil {
+		return Row{}, false, err
+	}
+
+	row.PlannedTask = a2a.TaskID(planned)
+	row.Outcome = Outcome{TaskID: a2a.TaskID(task), Message: message}
+	return row, true, nil
 }
 
 // hashKey returns the primary key. It must never change, or an upgrade would forget every message.
@@ -128,7 +167,7 @@ func hashKey(key Key) []byte {
 	return sum[:]
 }
 
-// escape shortens a name and makes it valid text. PostgreSQL refuses zero bytes and invalid UTF-8.
+// escape truncates a name and makes it valid text. PostgreSQL rejects NUL bytes and invalid UTF-8.
 func escape(name string) string {
 	quoted := fmt.Sprintf("%.200q", name)
 	return quoted[1 : len(quoted)-1]

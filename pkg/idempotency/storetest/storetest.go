@@ -57,7 +57,7 @@ func Dedup(t *testing.T, store dedup.Store) {
 		other := newClaim(t, "other", time.Hour, time.Hour)
 		other.Digest = "other"
 		wantEqual(t, "owner after a claim with another digest", claim(t, other).Owner, "first")
-		want := dedup.Row{Digest: "d", IsTakeover: true, PlannedTask: "planned"}
+		want := dedup.Row{Digest: "d", Takeover: true, PlannedTask: "planned"}
 		wantEqual(t, "row", compete(t), want)
 		wantError(t, "Renew by the old owner", store.Renew(ctx, first, "late"), dedup.ErrNotHeld)
 		wantError(t, "Delete by the old owner", store.Delete(ctx, first.Key, "first"), nil)
