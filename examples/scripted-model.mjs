@@ -5,7 +5,8 @@
 //
 //   POST /v1/chat/completions   the model
 //   POST /orders/ID/EVENT       counts an event: a tool reports "shipped" or "refunded", and a person "released"
-//   GET  /orders/ID             the ledger: how often each event has happened; the model counts "asked" and "responded"
+//   GET  /orders/ID             the ledger: how often each event has happened; the model counts "asked", "responded"
+//                               and "throttled"
 
 import { randomUUID } from 'node:crypto';
 import { createServer } from 'node:http';
@@ -19,7 +20,7 @@ const count = (order, event) => ledger.set(order, { ...eventsOf(order), [event]:
 const orderIn = (text) => text.match(/\border ([\w-]*\d[\w-]*)/i)?.[1];
 const textOf = ({ content }) => (Array.isArray(content) ? content.map((p) => p.text ?? '').join('\n') : (content ?? ''));
 
-/** Returns the model's next turn: its thoughts, its text and the tool that it calls, or an error. */
+/** Returns the model's next turn: its thoughts, its text and the tool that it calls, or an error and its HTTP status. */
 async function nextTurn(messages) {
   // A framework may split a message into several, one for each part.
   const end = messages.findLastIndex((m) => m.role === 'user') + 1;
@@ -31,6 +32,12 @@ async function nextTurn(messages) {
   const says = (word) => new RegExp(`\\b${word}\\b`, 'i').test(text);
 
   if (toolResult) {
+    const isThrottled = says('then throttle once') ? !eventsOf(order).throttled : says('then throttle');
+    if (isThrottled) {
+      count(order, 'throttled');
+      return { status: 429, error: { type: 'rate_limit_error', message: 'Rate limit reached.' } };
+    }
+
     const state = textOf(toolResult).match(/"state": ?"(\w+)"/)?.[1];
     return { text: state ? `Order ${order} is ${state}.` : `The tool didn't run: ${textOf(toolResult)}` };
   }
@@ -42,7 +49,7 @@ async function nextTurn(messages) {
     if (says('ship')) return { text: 'Let me ship it.', tool: 'ship', order };
     if (says('refund')) return { tool: 'refund', order };
   }
-  if (says('fail')) return { error: 'The quota is exhausted.' };
+  if (says('fail')) return { status: 400, error: { type: 'invalid_request_error', message: 'The quota is exhausted.' } };
   if (says('think')) return { thoughts: 'Six times seven should do.', text: 'It is 42.' };
   if (says('which file')) {
     return { text: `The file is ${JSON.stringify(request).match(/[\w-]+\.(csv|txt)\b/)?.[0] ?? 'without a name'}.` };
@@ -55,8 +62,8 @@ async function nextTurn(messages) {
 }
 
 async function complete({ model, messages, stream }, response) {
-  const { error, thoughts, text, tool, order } = await nextTurn(messages);
-  if (error) return respond(response, 400, { error: { type: 'invalid_request_error', message: error } });
+  const { status, error, thoughts, text, tool, order } = await nextTurn(messages);
+  if (error) return respond(response, status, { error });
 
   const id = randomUUID();
   const call = { name: tool, arguments: JSON.stringify({ order }) };

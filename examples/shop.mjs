@@ -3,6 +3,8 @@
 
 // What the four agents have in common: their settings, their job, and the two things that their tools do.
 
+import { setTimeout as sleep } from 'node:timers/promises';
+
 const { env } = process;
 
 export const host = env.HOST ?? '127.0.0.1';
@@ -15,6 +17,18 @@ export const model = {
   apiKey: env.OPENAI_API_KEY ?? 'none',
   name: env.OPENAI_MODEL ?? 'gpt-4o-mini',
 };
+
+/** A fetch that retries a 429 or 5xx response twice. Repeating one model request is safe, because it runs no tool. */
+export async function fetchModel(url, options) {
+  for (const backoffMs of [1000, 4000]) {
+    const response = await fetch(url, options);
+    if (response.status !== 429 && response.status < 500) return response;
+
+    await response.body?.cancel();
+    await sleep(backoffMs);
+  }
+  return fetch(url, options);
+}
 
 export const description = 'Ships and refunds the orders of a shop.';
 export const instructions = 'You work for a shop. Use your tools to ship and refund orders, and say what you did.';

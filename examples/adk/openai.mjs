@@ -4,6 +4,7 @@
 // ADK for JavaScript comes only with Gemini. This adapter translates text and tool calls to chat completions.
 
 import { BaseLlm } from '@google/adk';
+import { fetchModel } from '../shop.mjs';
 
 export class OpenAICompatibleLlm extends BaseLlm {
   constructor({ baseURL, apiKey, name }) {
@@ -13,7 +14,7 @@ export class OpenAICompatibleLlm extends BaseLlm {
   }
 
   async *generateContentAsync({ contents, config }) {
-    const response = await fetch(`${this.baseURL}/chat/completions`, {
+    const response = await fetchModel(`${this.baseURL}/chat/completions`, {
       method: 'POST',
       headers: { 'Content-Type': 'application/json', Authorization: `Bearer ${this.apiKey}` },
       body: JSON.stringify({

@@ -9,7 +9,12 @@ import { z } from 'zod';
 import * as shop from '../shop.mjs';
 
 const parameters = z.object({ order: z.string() });
-const provider = createOpenAICompatible({ name: 'custom', baseURL: shop.model.baseURL, apiKey: shop.model.apiKey });
+const provider = createOpenAICompatible({
+  name: 'custom',
+  baseURL: shop.model.baseURL,
+  apiKey: shop.model.apiKey,
+  fetch: shop.fetchModel,
+});
 
 const agent = new Agent({
   id: 'shop',
@@ -17,6 +22,9 @@ const agent = new Agent({
   purpose: shop.description,
   instructions: shop.instructions,
   model: provider(shop.model.name),
+  // After a model error, @voltagent/core 2.10.0 retries the whole run, including the tools that have already run.
+  // The provider's fetch retries only the failed request instead.
+  maxRetries: 0,
   tools: [
     createTool({ name: 'ship', description: 'Ships an order.', parameters, execute: shop.ship }),
     createTool({

@@ -107,7 +107,7 @@ func applyRemoteAgent(t *testing.T, s *harness.Space, d deployment, url string) 
 }
 
 // orderEvents is the scripted model's ledger for one order.
-type orderEvents struct{ Asked, Responded, Shipped, Refunded int }
+type orderEvents struct{ Asked, Responded, Throttled, Shipped, Refunded int }
 
 func (o orderEvents) toolRuns() int { return o.Shipped + o.Refunded }
 

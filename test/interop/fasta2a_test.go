@@ -41,14 +41,19 @@ func TestFastA2A(t *testing.T) {
 			s.StartManager()
 			s.Create(s.RemoteAgent(url).AttemptTimeout(5*time.Second).Lookup(v1alpha1.LookupBestEffort, time.Second).Build(),
 				s.Message("file", "Count").File("stock.csv", "plums,7").Build(),
+				s.Message("throttled", "Ship, then throttle").Build(),
 				s.Message("lost", "Pay").MessageID("m-lost-response").Build())
 
 			if got := s.AwaitPhase("file", v1alpha1.PhaseCompleted).Status.Result.Preview; got != "COUNT\n\nPLUMS,7" {
 				t.Errorf("the result is %q; want the text with the content of the file", got)
 			}
+
+			s.AwaitPhase("throttled", v1alpha1.PhaseFailed)
 			s.AwaitPhase("lost", c.lost)
-			if runs := strings.Count(agent.Output(), "ran: Pay"); runs != 1 {
-				t.Errorf("the work ran %d times", runs)
+			for _, work := range []string{"Ship", "Pay"} {
+				if runs := strings.Count(agent.Output(), "ran: "+work); runs != 1 {
+					t.Errorf("%q ran %d times; want once", work, runs)
+				}
 			}
 		})
 	}

@@ -94,6 +94,7 @@ func scenarios(next *harness.ScriptedAgent) []*scenario {
 	completed := []string{"Completed"}
 	joined := exception{"Completed, with earlier text", joinsTexts}
 	noQuestion := by{strands: {"Completed, no question", strandsSkipsQuestion}, voltAgent: {"Completed, no question", voltSkipsQuestion}}
+	noFailedTask := by{strands: {"Working", strandsHidesFailure}, voltAgent: {"Unknown", voltFailsCall}}
 	refused := exception{"CancelRefused, then Completed, tool ran", refusesCancel}
 	unknown, replayed := exception{"Unknown", listsNoTasks}, exception{want: "Completed by Replay"}
 	return []*scenario{
@@ -103,9 +104,19 @@ func scenarios(next *harness.ScriptedAgent) []*scenario {
 		{id: "slow", title: "model takes 35 s", play: shipSlowly, right: completed},
 		{id: "approve", title: "`--approve`", play: approveRefund, right: completed, faults: noQuestion},
 		{id: "reject", title: "`--reject` with a reason", play: rejectRefund, right: completed, faults: noQuestion},
+		{id: "fail", title: "model fails", play: failModel, right: []string{"Failed"}, faults: noFailedTask},
 		{
-			id: "fail", title: "model fails", play: failModel, right: []string{"Failed"},
-			faults: by{strands: {"Working", strandsHidesFailure}, voltAgent: {"Unknown", voltFailsCall}},
+			id:    "throttled-once",
+			title: "model fails once after the tool has run",
+			play:  failModelAfterTool("Ship order ID, then throttle once"),
+			right: completed,
+		},
+		{
+			id:     "throttled",
+			title:  "model keeps failing after the tool has run",
+			play:   failModelAfterTool("Ship order ID, then throttle"),
+			right:  []string{"Failed"},
+			faults: noFailedTask,
 		},
 		{
 			id: "cancel", title: "cancel", play: cancelBeforeTool, right: []string{"Canceled"},

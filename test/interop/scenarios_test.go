@@ -4,6 +4,7 @@
 package interop
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
@@ -95,6 +96,19 @@ func failModel(r *trial) string {
 		outcome += ", without the model's error"
 	}
 	return outcome
+}
+
+// failModelAfterTool sends a text that makes the model respond to the tool's result with HTTP 429. A framework that
+// retries the whole run, instead of the failed request, runs the tool again.
+func failModelAfterTool(text string) func(*trial) string {
+	return func(r *trial) string {
+		r.create(text)
+		harness.Eventually(r.t, harness.Patience, "the model to fail", func(context.Context) (bool, string) {
+			return r.events().Throttled > 0, harness.Describe(r.space.Get(r.job))
+		})
+
+		return r.describe(r.awaitEnd(), "", 1)
+	}
 }
 
 // cancelBeforeTool cancels while the model works, and then lets the model call the tool.

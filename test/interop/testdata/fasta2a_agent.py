@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 
 """An agent on fasta2a, the A2A server of Pydantic AI. It reads only text parts, and returns their words in capitals.
+If the text ends with "then throttle", it raises an error after the work, as a model client would.
 
 Usage: fasta2a_agent.py ADDRESS PUBLIC_URL
 """
@@ -19,6 +20,9 @@ class Capitals(Worker):
     async def run_task(self, params):
         text = " ".join(part["text"] for part in params["message"]["parts"] if part["kind"] == "text")
         print("ran:", text, flush=True)
+        if text.endswith("then throttle"):
+            raise RuntimeError("the model responded with 429")
+
         await self.storage.update_task(params["id"], state="completed", new_artifacts=self.build_artifacts(text.upper()))
 
     async def cancel_task(self, params):
