@@ -26,10 +26,23 @@ PUBLIC_URL = os.environ.get("PUBLIC_URL", f"http://{HOST}:{PORT}")
 DATABASE = os.environ.get("DATABASE", "tasks.db")
 
 
+def step_key(task_id: str, step: int) -> str:
+    """Returns the idempotency key of one side effect. It is the same each time that the step runs.
+
+    The task id alone isn't enough: an API would take the task's second call for a duplicate of the first.
+    """
+    return f"a2a:{task_id}:step:{step}"
+
+
 def refund(order: str, idempotency_key: str) -> str:
-    """The tool. A real one passes the key to the payment provider, which then drops a second call."""
+    """Refunds an order. A real tool passes the key to the payment provider, which then drops a second call."""
     print(f"refunded order {order} with key {idempotency_key}", flush=True)
     return f"Order {order} is refunded."
+
+
+def notify_customer(order: str, idempotency_key: str) -> None:
+    """Confirms a refund to the customer. A real tool passes the key to the email provider."""
+    print(f"notified the customer of order {order} with key {idempotency_key}", flush=True)
 
 
 class Shop(AgentExecutor):
@@ -57,7 +70,8 @@ class Shop(AgentExecutor):
     async def carry_out(self, updater: TaskUpdater, order: str, reply: str) -> None:
         await updater.start_work()
         if reply.lower().startswith("approve"):
-            result = refund(order, idempotency_key=updater.task_id)
+            result = refund(order, idempotency_key=step_key(updater.task_id, 1))
+            notify_customer(order, idempotency_key=step_key(updater.task_id, 2))
         else:
             result = f"Order {order} isn't refunded: {reply}"
         await updater.add_artifact([Part(text=result)], name="result")
