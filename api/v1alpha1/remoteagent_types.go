@@ -47,7 +47,7 @@ type RemoteAgent struct {
 //
 // +kubebuilder:validation:XValidation:rule="has(self.cardURL) || (has(self.interfaces) && self.interfaces.size() > 0)",message="set cardURL to the address of the agent's card, or interfaces to the agent's endpoint"
 // +kubebuilder:validation:XValidation:rule="!has(self.tls) || ((!has(self.cardURL) || self.cardURL.startsWith('https:')) && (!has(self.interfaces) || self.interfaces.all(i, i.url.startsWith('https:'))))",message="tls has no meaning for http: give https URLs in cardURL and interfaces, or remove tls"
-// +kubebuilder:validation:XValidation:rule="!has(self.verification) || (has(self.cardURL) && (!has(self.interfaces) || self.interfaces.size() == 0))",message="verification checks the agent's card, but the operator reads no card if interfaces is set: set cardURL and remove interfaces, or remove verification"
+// +kubebuilder:validation:XValidation:rule="!has(self.verification) || (has(self.cardURL) && (!has(self.interfaces) || self.interfaces.size() == 0))",message="verification checks the agent's card, but interfaces overrides the endpoint in the card: set cardURL and remove interfaces, or remove verification"
 // +kubebuilder:validation:XValidation:rule="!has(self.headers) || !has(self.authentication) || !self.headers.exists(h, (has(self.authentication.apiKey) ? self.authentication.apiKey.header.lowerAscii().replace('_', '-') == h.name.lowerAscii().replace('_', '-') : h.name.lowerAscii() == 'authorization'))",message="headers has the header that authentication sets, which is apiKey.header or else Authorization: remove it from headers"
 // +kubebuilder:validation:XValidation:rule="!has(self.headers) || !has(self.sessionHeader) || !self.headers.exists(h, h.name.lowerAscii().replace('_', '-') == self.sessionHeader.lowerAscii().replace('_', '-'))",message="headers has the header that sessionHeader names, whose value the operator chooses: remove it from headers"
 // +kubebuilder:validation:XValidation:rule="!has(self.sessionHeader) || !(self.sessionHeader.lowerAscii() == 'authorization' || (has(self.authentication) && has(self.authentication.apiKey) && self.authentication.apiKey.header.lowerAscii().replace('_', '-') == self.sessionHeader.lowerAscii().replace('_', '-')))",message="sessionHeader names a header for credentials, which is Authorization or apiKey.header: name another header"
@@ -55,14 +55,17 @@ type RemoteAgentSpec struct {
 	// cardURL is the URL of the agent card, or a base URL below which the card is at /.well-known/agent-card.json or
 	// /.well-known/agent.json. The operator reads the card every 10 minutes. It sends credentials and headers with that
 	// request only after a 401 or a 403.
-	// Among the card's interfaces it prefers JSONRPC, then HTTP+JSON, then GRPC, and A2A 0.3 last.
+	// Among the card's interfaces it prefers JSONRPC, then HTTP+JSON, then GRPC, and A2A 0.3 last. Any 0.x version in
+	// a card means 0.3. A loopback or unspecified HTTP address in a card from another host means the card's origin, if
+	// the result is under the card's base URL and verification isn't set.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=2048
 	// +kubebuilder:validation:XValidation:rule="isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != '' && !self.matches('^[a-z]+://[^/?#]*@')",message="cardURL must be an absolute http or https URL without credentials, such as https://finance.example.com"
 	CardURL string `json:"cardURL,omitempty"`
-	// interfaces holds one endpoint, which the operator calls without reading the agent's card. It is a list, like the
-	// interfaces of a card.
+	// interfaces holds one endpoint, which replaces those in the agent's card. It is a list, like the interfaces of a
+	// card. If cardURL is also set, the card still supplies skills, capabilities and extensions, and an unusable card
+	// blocks nothing. The card's promise to deduplicate then counts only for an endpoint under the card's base URL.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=1
@@ -721,8 +724,8 @@ const (
 	// LimitationExtensionRequired means that the agent requires a protocol extension that the operator doesn't
 	// implement.
 	LimitationExtensionRequired LimitationReason = "ExtensionRequired"
-	// LimitationNoTaskListing means that the agent refused the latest lookup, or speaks A2A 0.3, which has no
-	// ListTasks.
+	// LimitationNoTaskListing means that the agent doesn't list its tasks: it refused the latest lookup, or its
+	// interface has no ListTasks.
 	LimitationNoTaskListing LimitationReason = "NoTaskListing"
 	// LimitationNoStreaming means that the agent doesn't stream task updates.
 	LimitationNoStreaming LimitationReason = "NoStreaming"

@@ -33,7 +33,7 @@ func deduplication(agent *v1alpha1.RemoteAgent, cardRetention time.Duration) *v1
 	return status
 }
 
-// limitations returns the features that the agent lacks. card is nil if the endpoint comes from spec.interfaces.
+// limitations returns the features that the agent lacks. card is nil if none has been read.
 func limitations(
 	endpoint v1alpha1.AgentInterface, card *v1alpha1.CardStatus, mode v1alpha1.UpdateMode,
 ) []v1alpha1.Limitation {
@@ -47,13 +47,12 @@ func limitations(
 		add(v1alpha1.LimitationExtensionRequired, "the agent's card requires the protocol extension "+uris+". "+
 			"A message is sent only if its Delegation lists it in spec.message.extensions, "+
 			"and has what the extension asks for. "+
-			"If the agent accepts messages without it, give the endpoint in spec.interfaces")
+			"If the agent accepts messages without it, replace spec.cardURL with spec.interfaces")
 	}
 
 	if !agentclient.CanListTasks(endpoint) {
-		add(v1alpha1.LimitationNoTaskListing, "the agent speaks A2A 0.3, which can't list tasks. If a response is "+
-			"lost and the agent doesn't deduplicate, the Delegation becomes Unknown. If the agent also speaks A2A 1.0, "+
-			"name that interface in its card or in spec.interfaces")
+		add(v1alpha1.LimitationNoTaskListing, "the agent can't list tasks at this endpoint, which uses A2A 0.3. "+
+			"If a response is lost and the agent doesn't deduplicate, the Delegation becomes Unknown")
 	}
 
 	declaresStreaming := card != nil && card.Streaming
@@ -64,7 +63,7 @@ func limitations(
 
 	switch {
 	case card == nil && mode != v1alpha1.UpdatesPush:
-		add(v1alpha1.LimitationNoPushNotifications, "with spec.interfaces the operator reads no card. "+
+		add(v1alpha1.LimitationNoPushNotifications, "no card declares capabilities.pushNotifications. "+
 			"If the agent sends push notifications, set spec.updates.mode to Push")
 	case card != nil && !card.PushNotifications:
 		add(v1alpha1.LimitationNoPushNotifications,

@@ -21,7 +21,7 @@ import (
 
 var errKeyWithdrawn = errors.New("the key that signed the last card isn't trusted any more")
 
-// resolveFromCard is resolveEndpoint for an agent that has a card.
+// resolveFromCard is resolveEndpoint for an agent without spec.interfaces.
 func (r *Reconciler) resolveFromCard(
 	ctx context.Context, agent *v1alpha1.RemoteAgent, creds auth.Credentials, status *v1alpha1.RemoteAgentStatus,
 ) (checkResult, error) {
@@ -43,6 +43,36 @@ func (r *Reconciler) resolveFromCard(
 	status.Limitations = limitations(endpoint, status.Card, agent.EffectiveUpdates().Mode)
 
 	return r.checkEgress(ctx, status.Endpoint), nil
+}
+
+// supplementFromCard sets the card and the deduplication in status for an endpoint from spec.interfaces. The card is
+// optional then, so the result has at most a warning.
+func (r *Reconciler) supplementFromCard(
+	ctx context.Context, agent *v1alpha1.RemoteAgent, creds auth.Credentials, status *v1alpha1.RemoteAgentStatus,
+) checkResult {
+	// A ready agent keeps its last card during an outage, which is when its jobs depend on deduplication.
+	if !wasReady(agent) {
+		status.Card = nil
+		status.Deduplication = deduplication(agent, 0)
+	}
+	if agent.Spec.CardURL == "" {
+		return checkResult{}
+	}
+
+	card, err := r.fetchCard(ctx, agent, creds)
+	if err != nil {
+		return checkResult{needsRetry: true, warning: ". Jobs are sent although " + textutil.CleanLine(err.Error())}
+	}
+
+	retention := card.RetentionAt(*status.Endpoint)
+	status.Card = &card.Status
+	status.Deduplication = deduplication(agent, retention)
+
+	if retention != card.Retention && agent.Spec.Contract.Deduplication == nil {
+		return checkResult{warning: ". The card's promise to deduplicate is ignored, because the endpoint isn't under " +
+			"the card's base URL. If the endpoint deduplicates, set spec.contract.deduplication"}
+	}
+	return checkResult{}
 }
 
 // fetchCard fetches an agent's card, and verifies its signature if the RemoteAgent has spec.verification.
@@ -124,7 +154,7 @@ func (r *Reconciler) classifyCardError(agent *v1alpha1.RemoteAgent, err error) (
 		untrusted = errors.Is(err, errKeyWithdrawn)
 	case agent.Spec.Verification == nil:
 		problem.Message += ". Check the scheme, the port and the path of the URL. " +
-			"If the agent has no card, give its endpoint in spec.interfaces"
+			"If the agent has no card, give its endpoint in spec.interfaces instead"
 	case cardInvalid, errors.Is(err, errKeyWithdrawn):
 		problem.Reason = v1alpha1.ReasonCardUntrusted
 		untrusted = true

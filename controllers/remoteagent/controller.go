@@ -134,7 +134,7 @@ func (r *Reconciler) reportInvalidCard(
 	ctx context.Context, agent *v1alpha1.RemoteAgent, oldConditions []metav1.Condition, cause error,
 ) error {
 	message := "the API server refuses what the agent's card says: " + textutil.CleanLine(cause.Error()) +
-		". Give the endpoint in spec.interfaces"
+		". Replace spec.cardURL with spec.interfaces"
 
 	agent.Status = v1alpha1.RemoteAgentStatus{ObservedGeneration: agent.Generation, Conditions: oldConditions}
 	r.conditionWriter(&agent.Status).Report(v1alpha1.ReasonWrongEndpoint, message)

@@ -177,7 +177,7 @@ func (r *Reconciler) refreshInterval(agent *v1alpha1.RemoteAgent) time.Duration 
 		}
 	}
 
-	if len(agent.Spec.Interfaces) > 0 {
+	if agent.Spec.CardURL == "" {
 		return 0
 	}
 	return cardRefresh
@@ -208,7 +208,7 @@ func (r *Reconciler) runChecks(
 	}
 
 	if creds.Warning != "" {
-		result.warning = ". " + creds.Warning
+		result.warning += ". " + creds.Warning
 	}
 	return result, nil
 }
@@ -235,10 +235,13 @@ func (r *Reconciler) resolveEndpoint(
 	}
 
 	status.Endpoint = agent.Spec.Interfaces[0].DeepCopy()
-	status.Card = nil
-	status.Deduplication = deduplication(agent, 0)
-	status.Limitations = limitations(*status.Endpoint, nil, agent.EffectiveUpdates().Mode)
-	return r.checkEgress(ctx, status.Endpoint), nil
+	cardResult := r.supplementFromCard(ctx, agent, creds, status)
+	status.Limitations = limitations(*status.Endpoint, status.Card, agent.EffectiveUpdates().Mode)
+
+	if result := r.checkEgress(ctx, status.Endpoint); result.problem != nil {
+		return result, nil
+	}
+	return cardResult, nil
 }
 
 // checkEgress reports in advance if the egress policy denies the endpoint. The dialer still checks each connection,

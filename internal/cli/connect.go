@@ -61,6 +61,12 @@ func (c *connection) findEndpoint(
 ) (none v1alpha1.AgentInterface, _ error) {
 	switch {
 	case len(ra.Spec.Interfaces) > 0:
+		// The card is optional here, as it is for the operator.
+		card, err := agentclient.FetchCard(ctx, network, ra, c.credentials, agentclient.CardOptions{})
+		if err == nil {
+			c.card = card.Status
+			c.cardRetention = card.RetentionAt(ra.Spec.Interfaces[0])
+		}
 		return ra.Spec.Interfaces[0], nil
 	case ra.Spec.Verification == nil:
 		card, err := agentclient.FetchCard(ctx, network, ra, c.credentials, agentclient.CardOptions{})

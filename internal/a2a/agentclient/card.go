@@ -297,6 +297,8 @@ func cardCredentialsAdvice(ra *v1alpha1.RemoteAgent) string {
 			"spec.authentication.serviceAccountToken", identity.ServiceAccount)
 	case identity.SecretCommand != "":
 		return "Check spec.authentication and spec.headers, or correct the Secret" + identity.SecretCommand
+	case len(ra.Spec.Interfaces) > 0:
+		return "Set spec.authentication or spec.headers, or remove spec.cardURL"
 	default:
 		return "Set spec.authentication or spec.headers, or give the endpoint in spec.interfaces"
 	}

@@ -9,8 +9,10 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
@@ -79,6 +81,11 @@ func SelectInterface(card *Card, ra *v1alpha1.RemoteAgent) (v1alpha1.AgentInterf
 func usableInterface(
 	advertised v1alpha1.AgentInterface, cardURL *url.URL, ra *v1alpha1.RemoteAgent,
 ) (v1alpha1.AgentInterface, error) {
+	// The signature of a verified card doesn't cover the origin that served it, so its addresses are taken literally.
+	if ra.Spec.Verification == nil {
+		advertised.URL = replaceLoopback(advertised, cardURL)
+	}
+
 	iface, endpoint, err := normalizeInterface(advertised, cardURL)
 	if err != nil {
 		return iface, err
@@ -90,6 +97,65 @@ func usableInterface(
 	}
 
 	return iface, nil
+}
+
+// replaceLoopback returns the address of an interface, with the card's origin in place of a loopback or unspecified
+// host. Deployed agents often advertise their listen address. See https://github.com/google/adk-python/issues/2405.
+func replaceLoopback(iface v1alpha1.AgentInterface, cardURL *url.URL) string {
+	// gRPC usually has a port of its own, which the card's origin doesn't reveal.
+	binding := normalizeBinding(iface.ProtocolBinding)
+	if binding == bindingGRPC || isLoopback(cardURL) {
+		return iface.URL
+	}
+
+	endpoint, err := cardURL.Parse(urlReference(iface.URL, binding))
+	if err != nil || !hasHTTPScheme(endpoint) || !isLoopback(endpoint) {
+		return iface.URL
+	}
+
+	endpoint.Scheme = cardURL.Scheme
+	endpoint.Host = cardURL.Host
+	if !isUnderBaseURL(endpoint, cardURL) {
+		return iface.URL
+	}
+
+	return endpoint.String()
+}
+
+// RetentionAt returns the card's Retention for an endpoint from spec.interfaces. It is zero outside the card's base
+// URL, because such an endpoint may bypass the proxy that made the promise.
+func (c *Card) RetentionAt(iface v1alpha1.AgentInterface) time.Duration {
+	cardURL, err := url.Parse(c.Status.URL)
+	if err != nil {
+		return 0
+	}
+
+	endpoint, err := url.Parse(iface.URL)
+	if err != nil || !isUnderBaseURL(endpoint, cardURL) {
+		return 0
+	}
+
+	return c.Retention
+}
+
+// isUnderBaseURL reports whether an endpoint is at or below the base URL of a card. Behind a gateway, the other paths
+// of the same origin may belong to other agents.
+func isUnderBaseURL(endpoint, cardURL *url.URL) bool {
+	prefix := strings.TrimSuffix(basePath(cardURL), "/") + "/"
+	endpointPath := path.Clean("/"+endpoint.Path) + "/"
+
+	return isSameOrigin(endpoint, cardURL) && strings.HasPrefix(endpointPath, prefix)
+}
+
+// basePath returns the path of a card's URL without the well-known suffix or the filename.
+func basePath(cardURL *url.URL) string {
+	if base, _, found := strings.Cut(cardURL.Path, "/.well-known/"); found {
+		return base
+	}
+	if strings.HasSuffix(cardURL.Path, ".json") {
+		return path.Dir(cardURL.Path)
+	}
+	return cardURL.Path
 }
 
 func usesCredentials(ra *v1alpha1.RemoteAgent) bool {
@@ -108,8 +174,7 @@ func noUsableInterfaceError(problems []string) error {
 	reasons := cmp.Or(strings.Join(problems, "; "), "it lists none")
 
 	return fmt.Errorf("the agent card offers no usable interface: %s; correct the card, "+
-		"or set spec.interfaces, which wins over it, such as "+
-		`[{url: https://finance.example.com/a2a, protocolBinding: JSONRPC, protocolVersion: "1.0"}]`,
+		"or set spec.interfaces to the agent's url, protocolBinding and protocolVersion",
 		textutil.Truncate(reasons, textutil.MaxLineBytes/2))
 }
 
@@ -168,10 +233,10 @@ func normalizeInterface(iface v1alpha1.AgentInterface, cardURL *url.URL) (v1alph
 func validateInterface(iface v1alpha1.AgentInterface) error {
 	switch {
 	case protocolRank(iface) < 0:
-		return errors.New("the operator speaks JSONRPC, HTTP+JSON and GRPC of version 1.x, and JSONRPC of 0.2 and 0.3")
+		return errors.New("the operator speaks JSONRPC, HTTP+JSON and GRPC of version 1.x, and JSONRPC of 0.x")
 	case iface.Tenant != "" && iface.ProtocolVersion == legacyVersion:
 		return errors.New("A2A 0.3 has no tenants")
-	case strings.Contains(iface.URL+iface.Tenant, redacted):
+	case strings.Contains(iface.URL+iface.Tenant, redacted), strings.Contains(iface.URL, url.PathEscape(redacted)):
 		return errors.New("it has a credential, which the status would show")
 	case len(iface.Tenant) > maxName:
 		return fmt.Errorf("its tenant is longer than %d bytes", maxName)
@@ -198,13 +263,12 @@ func normalizeBinding(name string) string {
 // normalizeVersion maps an advertised version to the one that the operator uses, or to "" if it is unsupported.
 func normalizeVersion(version string) string {
 	version = strings.TrimPrefix(strings.ToLower(strings.TrimSpace(version)), "v")
-	major, rest, _ := strings.Cut(version, ".")
-	minor, _, _ := strings.Cut(rest, ".")
+	major, _, _ := strings.Cut(version, ".")
 
-	switch {
-	case major == "1":
+	switch major {
+	case "1":
 		return currentVersion
-	case major == "0" && (minor == "2" || minor == "3"): // A2A 0.2 has the same methods as 0.3
+	case "0": // A2A 0.2 has the same methods as 0.3, and BeeAI 0.1.30 speaks 0.3 but advertises 0.1.0
 		return legacyVersion
 	default:
 		return ""
@@ -224,7 +288,6 @@ func resolveURL(address, binding string, cardURL *url.URL) (*url.URL, error) {
 	if endpoint.User != nil {
 		return nil, errors.New("its URL has credentials")
 	}
-	// Deployed agents may still advertise localhost. See https://github.com/google/adk-python/issues/2405.
 	if isLoopback(endpoint) && !isLoopback(cardURL) {
 		return nil, errors.New("its URL is of the agent's own machine, which others can't reach")
 	}

@@ -77,7 +77,7 @@ func TestSelectInterfaceNormalizesNames(t *testing.T) {
 		"jsonrpc v1.0": "JSONRPC 1.0", "JSONRPC 1.1": "JSONRPC 1.0",
 		"HTTP+JSON 1.0": "HTTP+JSON 1.0", "HTTP_JSON 1.0": "HTTP+JSON 1.0", "REST 1.0": "HTTP+JSON 1.0", "gRPC 1.0": "GRPC 1.0",
 		"JSONRPC 0.3": "JSONRPC 0.3", "JSONRPC 0.3.0": "JSONRPC 0.3", "JSONRPC v0.2.6": "JSONRPC 0.3",
-		"JSONRPC 0.1": "", "JSONRPC 0.30": "", "JSONRPC 10.0": "", "JSONRPC 2.0": "",
+		"JSONRPC 0.1.0": "JSONRPC 0.3", "JSONRPC 0.30": "JSONRPC 0.3", "JSONRPC 10.0": "", "JSONRPC 2.0": "",
 		"GRPC 0.3": "", "HTTP+JSON 0.3": "", "HTTP-POST 1.0": "",
 	} {
 		binding, version, _ := strings.Cut(names, " ")
@@ -93,6 +93,7 @@ func TestSelectInterfaceNormalizesNames(t *testing.T) {
 
 func TestSelectInterfaceResolvesURLs(t *testing.T) {
 	const secure, plain = "https://tours.example.com" + wellKnown, "http://tours.example.com:8000" + wellKnown
+	const gateway, unreachable = "https://example.com/tours", "the agent's own machine"
 	for _, c := range []struct{ name, source, binding, url, want string }{
 		{"absolute", secure, "JSONRPC", "https://api.example.com/a2a", "https://api.example.com/a2a"},
 		{"with a fragment", secure, "JSONRPC", "https://api.example.com#a", "https://api.example.com"},
@@ -112,8 +113,18 @@ func TestSelectInterfaceResolvesURLs(t *testing.T) {
 		{"http with port 80, card over https", secure, "JSONRPC", "http://tours.example.com:80/a2a", "https://tours.example.com/a2a"},
 		{"http with another port, card over https", secure, "JSONRPC", "http://tours.example.com:8000/a2a", "its URL has no TLS"},
 		{"http, card over http", plain, "JSONRPC", "http://tours.example.com/a2a", "http://tours.example.com/a2a"},
-		{"localhost", plain, "JSONRPC", "http://localhost:8000/a2a", "the agent's own machine"},
-		{"all addresses", plain, "JSONRPC", "http://0.0.0.0:8000/", "the agent's own machine"},
+		{"localhost", plain, "JSONRPC", "http://localhost:9000/a2a?v=2", "http://tours.example.com:8000/a2a?v=2"},
+		{"all addresses", plain, "JSONRPC", "http://0.0.0.0:8000/", "http://tours.example.com:8000/"},
+		{"all IPv6 addresses, card over https", secure, "HTTP+JSON", "http://[::]:8000", "https://tours.example.com"},
+		{"loopback without a scheme", secure, "JSONRPC", "127.0.0.1:8000/a2a", "https://tours.example.com/a2a"},
+		{"localhost over gRPC", plain, "GRPC", "http://localhost:50051", unreachable},
+		{"localhost with credentials", plain, "JSONRPC", "http://me:s3cr3t@localhost", "its URL has credentials"},
+		{"localhost with a redacted secret", plain, "JSONRPC", "http://localhost/ä/" + redacted, "it has a credential"},
+		{"localhost at the base URL", gateway + wellKnown, "JSONRPC", "http://localhost/tours", gateway},
+		{"localhost next to the card", gateway + "/card.json", "JSONRPC", "http://localhost/tours/a2a", gateway + "/a2a"},
+		{"localhost outside the base URL", gateway + wellKnown, "JSONRPC", "http://localhost/a2a", unreachable},
+		{"localhost at a similar path", gateway, "JSONRPC", "http://localhost/tours-admin", unreachable},
+		{"localhost that escapes the base URL", gateway, "JSONRPC", "http://localhost/tours/%2e%2e/admin", unreachable},
 		{"localhost of this machine", "http://127.0.0.1:8000/card.json", "JSONRPC", "http://localhost:8000", "http://localhost:8000"},
 		{"another scheme", secure, "JSONRPC", "wss://tours.example.com", "not an http or https URL"},
 		{"credentials", secure, "JSONRPC", "https://me:s3cr3t@tours.example.com", "https://tours.example.com: its URL has credentials"},
@@ -129,6 +140,15 @@ func TestSelectInterfaceResolvesURLs(t *testing.T) {
 				t.Errorf("got %s, want %s", got, c.want)
 			}
 		})
+	}
+}
+
+func TestSelectInterfaceTakesAVerifiedCardLiterally(t *testing.T) {
+	ra := &v1alpha1.RemoteAgent{Spec: v1alpha1.RemoteAgentSpec{Verification: &v1alpha1.Verification{}}}
+
+	got := selectFrom(t, "https://tours.example.com"+wellKnown, `"url":"http://localhost:8000/a2a"`, ra)
+	if !strings.Contains(got, "the agent's own machine") {
+		t.Errorf("got %s, want a refusal", got)
 	}
 }
 

@@ -455,7 +455,9 @@ spec:
                   cardURL is the URL of the agent card, or a base URL below which the card is at /.well-known/agent-card.json or
                   /.well-known/agent.json. The operator reads the card every 10 minutes. It sends credentials and headers with that
                   request only after a 401 or a 403.
-                  Among the card's interfaces it prefers JSONRPC, then HTTP+JSON, then GRPC, and A2A 0.3 last.
+                  Among the card's interfaces it prefers JSONRPC, then HTTP+JSON, then GRPC, and A2A 0.3 last. Any 0.x version in
+                  a card means 0.3. A loopback or unspecified HTTP address in a card from another host means the card's origin, if
+                  the result is under the card's base URL and verification isn't set.
                 maxLength: 2048
                 minLength: 1
                 type: string
@@ -675,8 +677,9 @@ spec:
                     '-') == b.name.lowerAscii().replace('_', '-')))
               interfaces:
                 description: |-
-                  interfaces holds one endpoint, which the operator calls without reading the agent's card. It is a list, like the
-                  interfaces of a card.
+                  interfaces holds one endpoint, which replaces those in the agent's card. It is a list, like the interfaces of a
+                  card. If cardURL is also set, the card still supplies skills, capabilities and extensions, and an unusable card
+                  blocks nothing. The card's promise to deduplicate then counts only for an endpoint under the card's base URL.
                 items:
                   description: AgentInterface is one endpoint of an agent (A2A 1.0,
                     AgentInterface).
@@ -915,9 +918,9 @@ spec:
                 interfaces, or remove tls'
               rule: '!has(self.tls) || ((!has(self.cardURL) || self.cardURL.startsWith(''https:''))
                 && (!has(self.interfaces) || self.interfaces.all(i, i.url.startsWith(''https:''))))'
-            - message: 'verification checks the agent''s card, but the operator reads
-                no card if interfaces is set: set cardURL and remove interfaces, or
-                remove verification'
+            - message: 'verification checks the agent''s card, but interfaces overrides
+                the endpoint in the card: set cardURL and remove interfaces, or remove
+                verification'
               rule: '!has(self.verification) || (has(self.cardURL) && (!has(self.interfaces)
                 || self.interfaces.size() == 0))'
             - message: 'headers has the header that authentication sets, which is
