@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -205,9 +206,34 @@ func (a *addAgentCommand) run(ctx context.Context, args []string) error {
 	if ra, err = a.awaitReady(ctx, ra); err != nil || a.isForProgram() {
 		return err
 	}
-	ra.Status.Limitations = nil // agent describe shows them
+
+	// Only this limitation affects recovery. agent describe shows the others.
+	ra.Status.Limitations = slices.DeleteFunc(ra.Status.Limitations, func(limitation v1alpha1.Limitation) bool {
+		return limitation.Reason != v1alpha1.LimitationNoTaskListing
+	})
 	a.printf("\n%s", screen.Agent(a.prompt, ra, nil, a.namespace, time.Now()))
+	a.recommendDeduplication(ra)
 	return nil
+}
+
+// recommendDeduplication prints what is known about an agent that doesn't promise to deduplicate, and the remedy.
+func (a *addAgentCommand) recommendDeduplication(ra *v1alpha1.RemoteAgent) {
+	status := &ra.Status
+	if status.Endpoint == nil || status.Deduplication == nil || status.Deduplication.Mode != v1alpha1.DeduplicationNone {
+		return
+	}
+
+	a.printf("\nThe agent doesn't promise to deduplicate messages.\n")
+	if !status.HasLimitation(v1alpha1.LimitationNoTaskListing) {
+		a.printf("This command hasn't tested whether it lists its tasks. To find out: %s\n",
+			a.prompt.Command("agent probe", ra))
+	}
+
+	if status.Endpoint.ProtocolBinding == string(a2a.TransportProtocolGRPC) {
+		a.printf("For production, add the pkg/idempotency library to the agent. See %sagents.md\n", docsURL)
+		return
+	}
+	a.printf("For production, put dedup-proxy in front of the agent. See %sdedup-proxy.md\n", docsURL)
 }
 
 // createAgent creates the RemoteAgent, or accepts an existing one with the same URL and credentials. It corrects one

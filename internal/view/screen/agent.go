@@ -114,7 +114,7 @@ func DescribeLostResponse(ra *v1alpha1.RemoteAgent) string {
 	case lookup == v1alpha1.LookupAuthoritative:
 		return "the operator looks the task up, and sends the message again if there is none"
 	}
-	return "the operator tries to look the task up, and asks you if that fails"
+	return "if the agent lists its tasks, the operator tries to look the task up; failing that, it asks you"
 }
 
 // describeLoad counts the agent's running and queued jobs among those of one namespace.

@@ -5,9 +5,15 @@ package plugin
 
 import (
 	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -43,6 +49,28 @@ func TestTwoCommandsLeadFromNothingToAResult(t *testing.T) {
 	if names := s.Kubectl("get", "dlg", "-o", "name"); strings.Count(names, "\n") != 1 {
 		t.Errorf("the mistyped agent got a job:\n%s", names)
 	}
+}
+
+func TestAgentAddReportsOnlyWhatItHasObserved(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager()
+	agent := harness.StartScriptedAgent(t, harness.Switches{})
+	legacy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if r.Method == http.MethodGet {
+			_, _ = fmt.Fprint(w, `{"name":"Archive","url":"/rpc","protocolVersion":"0.3.0"}`)
+			return
+		}
+
+		request, _ := io.ReadAll(r.Body)
+		_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,"error":{"code":-32001,"message":"not found"}}`, gjson.GetBytes(request, "id").Raw)
+	}))
+	defer legacy.Close()
+
+	const advice = "For production, put dedup-proxy in front"
+	expectOutput(t, s, "agent add untested "+agent.URL, 0, "if the agent lists its tasks", "hasn't tested", "agent probe", advice)
+	expectOutput(t, s, "agent add archive "+legacy.URL, 0, "the job becomes Unknown", "can't list tasks", advice)
 }
 
 func TestAgentAddSaysWhyAnAgentIsNotReady(t *testing.T) {
