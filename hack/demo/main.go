@@ -17,7 +17,7 @@ import (
 func main() {
 	log.SetFlags(0)
 	commands := map[string]func(context.Context, play.Options) error{
-		"up": play.Up, "ui": play.RestartPage, "down": play.Down,
+		"up": play.Up, "ui": play.RestartUI, "down": play.Down,
 	}
 	if len(os.Args) != 2 || commands[os.Args[1]] == nil {
 		log.Fatal("usage: demo up|ui|down")

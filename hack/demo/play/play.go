@@ -106,8 +106,8 @@ const lookAround = `  export KUBECONFIG=$PWD/%s PATH=$PWD/bin:$PWD/%s:$PATH
   kubectl delegation tree %s
 `
 
-// RestartPage restarts the web page of a running demo and prints its new address.
-func RestartPage(ctx context.Context, o Options) error {
+// RestartUI restarts the web page of a running demo and prints its new address.
+func RestartUI(ctx context.Context, o Options) error {
 	d := newDemo(ctx, o)
 	if d.programs.PID(manager) == 0 || d.programs.PID(agent) == 0 {
 		return errors.New("the demo isn't running; run make demo")

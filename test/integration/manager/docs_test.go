@@ -113,7 +113,7 @@ func TestDemo(t *testing.T) {
 	}
 	runReadmeCommands(t, o)
 	awaitApprovalForm(t, shown.String())
-	if err := play.RestartPage(t.Context(), o); err != nil {
+	if err := play.RestartUI(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
 	awaitApprovalForm(t, shown.String())
