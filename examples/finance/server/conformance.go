@@ -18,28 +18,30 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2asrv/push"
 )
 
-// A call that meets the start or the end of an execution is tried again, for about ten seconds.
+// A call that races with the start or the end of an execution is retried for about ten seconds.
 const (
 	retryInterval = 10 * time.Millisecond
 	maxRetries    = 1000
 )
 
-// conformingHandler corrects the SDK's handler where it departs from A2A 1.0, or responds with an internal error
-// although it did nothing. After an internal error a client can't know whether its message was accepted.
+// conformingHandler works around the cases in which the SDK (a2a-go v2.7.0) departs from A2A 1.0, or returns an
+// internal error although it did nothing. An internal error leaves the client's message in doubt.
 type conformingHandler struct {
 	a2asrv.RequestHandler
-	tasks   *watchedTasks
-	canPush bool
+	tasks       *watchedTasks
+	pushEnabled bool
 }
 
 // SendMessage implements [a2asrv.RequestHandler].
 func (h *conformingHandler) SendMessage(
 	ctx context.Context, req *a2a.SendMessageRequest,
-) (result a2a.SendMessageResult, err error) {
-	err = h.checkAndSend(ctx, req, func() error {
+) (a2a.SendMessageResult, error) {
+	var result a2a.SendMessageResult
+	err := h.validateAndSend(ctx, req, func() (err error) {
 		result, err = h.RequestHandler.SendMessage(ctx, req)
 		return err
 	})
+
 	return result, err
 }
 
@@ -47,14 +49,9 @@ func (h *conformingHandler) SendMessage(
 func (h *conformingHandler) SendStreamingMessage(
 	ctx context.Context, req *a2a.SendMessageRequest,
 ) iter.Seq2[a2a.Event, error] {
-	return func(yield func(a2a.Event, error) bool) {
-		err := h.checkAndSend(ctx, req, func() error {
-			for event, err := range h.RequestHandler.SendStreamingMessage(ctx, req) {
-				if err != nil || !yield(event, nil) {
-					return err
-				}
-			}
-			return nil
+	return func(yield yieldFunc) {
+		err := h.validateAndSend(ctx, req, func() error {
+			return forwardEvents(h.RequestHandler.SendStreamingMessage(ctx, req), yield)
 		})
 		if err != nil {
 			yield(nil, err)
@@ -62,127 +59,183 @@ func (h *conformingHandler) SendStreamingMessage(
 	}
 }
 
-// checkAndSend tries again while another execution occupies the task. A fast reply thus waits for the execution that
-// asked, and the second of two concurrent replies is refused.
-func (h *conformingHandler) checkAndSend(ctx context.Context, req *a2a.SendMessageRequest, send func() error) error {
-	// The SDK would refuse a push configuration only after it has stored the reply.
-	if req.Config != nil && req.Config.PushConfig != nil {
-		if !h.canPush {
-			return a2a.ErrPushNotificationNotSupported
-		}
-		if _, err := push.NewInMemoryStore().Save(ctx, "trial", req.Config.PushConfig); err != nil {
+// forwardEvents returns a stream's error instead of yielding it, so that the caller can retry.
+func forwardEvents(events iter.Seq2[a2a.Event, error], yield yieldFunc) error {
+	for event, err := range events {
+		if err != nil {
 			return err
+		}
+		if !yield(event, nil) {
+			break
 		}
 	}
-	for try := 0; ; try++ {
-		if err := h.checkMessage(ctx, req.Message); err != nil {
+
+	return nil
+}
+
+// validateAndSend retries while another execution occupies the task. A fast reply thus waits for the execution that
+// asked the question. Each attempt is validated, so that the second of two concurrent replies is refused.
+func (h *conformingHandler) validateAndSend(ctx context.Context, req *a2a.SendMessageRequest, send func() error) error {
+	if err := h.validatePushConfig(ctx, req.Config); err != nil {
+		return err
+	}
+
+	for retries := 0; ; retries++ {
+		if err := h.validateMessage(ctx, req.Message); err != nil {
 			return err
 		}
-		err := send()
-		// The SDK doesn't export its errors for an execution or a cancellation in progress.
-		isBusy := err != nil && strings.HasSuffix(err.Error(), " in progress")
-		if !isBusy || try == maxRetries || sleep(ctx, retryInterval) != nil {
-			return err
+
+		sendErr := send()
+		if !isBusy(sendErr) || retries == maxRetries {
+			return sendErr
+		}
+
+		if err := sleep(ctx, retryInterval); err != nil {
+			return sendErr
 		}
 	}
 }
 
-func (h *conformingHandler) checkMessage(ctx context.Context, msg *a2a.Message) error {
-	switch {
-	case msg == nil || msg.Role != a2a.MessageRoleUser:
-		return a2a.NewError(a2a.ErrInvalidParams, "send a message with the role ROLE_USER")
-	case slices.Contains(msg.Parts, nil):
-		return a2a.NewError(a2a.ErrInvalidParams, "message.parts contains null: leave it out")
-	case msg.TaskID == "":
+// isBusy reports whether an execution or a cancellation is in progress. The SDK doesn't export these errors.
+func isBusy(err error) bool {
+	return err != nil && strings.HasSuffix(err.Error(), " in progress")
+}
+
+// validatePushConfig does a dry run, because the SDK refuses a configuration only after it has stored the reply.
+func (h *conformingHandler) validatePushConfig(ctx context.Context, config *a2a.SendMessageConfig) error {
+	if config == nil || config.PushConfig == nil {
 		return nil
 	}
+	if !h.pushEnabled {
+		return a2a.ErrPushNotificationNotSupported
+	}
+
+	_, err := push.NewInMemoryStore().Save(ctx, "trial", config.PushConfig)
+
+	return err
+}
+
+func (h *conformingHandler) validateMessage(ctx context.Context, msg *a2a.Message) error {
+	if msg == nil || msg.Role != a2a.MessageRoleUser {
+		return a2a.NewError(a2a.ErrInvalidParams, "send a message with the role ROLE_USER")
+	}
+	if slices.Contains(msg.Parts, nil) {
+		return a2a.NewError(a2a.ErrInvalidParams, "message.parts contains null: leave it out")
+	}
+	if msg.TaskID == "" {
+		return nil
+	}
+
 	stored, err := h.tasks.Get(ctx, msg.TaskID)
 	if err != nil {
 		return err
 	}
-	switch task := stored.Task; {
-	case msg.ContextID != "" && msg.ContextID != task.ContextID:
+
+	return validateReply(msg, stored.Task)
+}
+
+func validateReply(reply *a2a.Message, task *a2a.Task) error {
+	if reply.ContextID != "" && reply.ContextID != task.ContextID {
 		return a2a.NewError(a2a.ErrInvalidParams, fmt.Sprintf("contextId is not that of task %s", task.ID))
-	case task.Status.State.Terminal():
+	}
+
+	state := task.Status.State
+	if state.Terminal() {
 		return a2a.NewError(a2a.ErrUnsupportedOperation, fmt.Sprintf(
 			"task %s is in the terminal state %s: send a new message without taskId, with its id in referenceTaskIds",
-			task.ID, task.Status.State))
-	case task.Status.State != a2a.TaskStateInputRequired:
-		return a2a.NewError(a2a.ErrUnsupportedOperation,
-			fmt.Sprintf("task %s is in the state %s and waits for no message", task.ID, task.Status.State))
+			task.ID, state))
 	}
+	if state != a2a.TaskStateInputRequired {
+		return a2a.NewError(a2a.ErrUnsupportedOperation,
+			fmt.Sprintf("task %s is in the state %s and waits for no message", task.ID, state))
+	}
+
 	return nil
 }
 
-// CancelTask tries again if the task is still open. The SDK fails if the execution ends with a question meanwhile.
+// CancelTask retries while the task is unfinished. The SDK fails a cancellation that races with a question.
 func (h *conformingHandler) CancelTask(ctx context.Context, req *a2a.CancelTaskRequest) (*a2a.Task, error) {
-	for try := 0; ; try++ {
-		task, err := h.RequestHandler.CancelTask(ctx, req)
-		if err == nil || try == maxRetries {
-			return task, err
+	for retries := 0; ; retries++ {
+		task, cancelErr := h.RequestHandler.CancelTask(ctx, req)
+		if cancelErr == nil || retries == maxRetries {
+			return task, cancelErr
 		}
-		stored, getErr := h.tasks.Get(ctx, req.ID)
-		if getErr != nil || stored.Task.Status.State.Terminal() || sleep(ctx, retryInterval) != nil {
-			return nil, err
+
+		stored, err := h.tasks.Get(ctx, req.ID)
+		if err != nil || stored.Task.Status.State.Terminal() {
+			return nil, cancelErr
+		}
+
+		if err := sleep(ctx, retryInterval); err != nil {
+			return nil, cancelErr
 		}
 	}
 }
 
-// ListTasks returns [] instead of null, and reports a wrong page token or size as invalid params.
+// ListTasks returns [] instead of null, and reports an invalid page token or size as invalid params.
 func (h *conformingHandler) ListTasks(ctx context.Context, req *a2a.ListTasksRequest) (*a2a.ListTasksResponse, error) {
 	page, err := h.RequestHandler.ListTasks(ctx, req)
-	switch {
-	case errors.Is(err, a2a.ErrParseError):
-		return nil, a2a.NewError(a2a.ErrInvalidParams, "pageToken: send the nextPageToken of the previous page")
-	case errors.Is(err, a2a.ErrInvalidRequest):
-		return nil, a2a.NewError(a2a.ErrInvalidParams, "pageSize: send a number from 1 to 100")
-	case err == nil && page.Tasks == nil:
+	if err != nil {
+		return nil, translateListError(err)
+	}
+
+	if page.Tasks == nil {
 		page.Tasks = []*a2a.Task{}
 	}
-	return page, err
+
+	return page, nil
 }
 
-// SubscribeToTask keeps the stream of a task that waits for a reply open, until the task ends or asks again. The SDK
-// would close it after the first event.
+func translateListError(err error) error {
+	switch {
+	case errors.Is(err, a2a.ErrParseError):
+		return a2a.NewError(a2a.ErrInvalidParams, "pageToken: send the nextPageToken of the previous page")
+	case errors.Is(err, a2a.ErrInvalidRequest):
+		return a2a.NewError(a2a.ErrInvalidParams, "pageSize: send a number from 1 to 100")
+	default:
+		return err
+	}
+}
+
+// SubscribeToTask keeps the stream open while a task waits for a reply. The SDK would close it after the first event.
 func (h *conformingHandler) SubscribeToTask(
 	ctx context.Context, req *a2a.SubscribeToTaskRequest,
 ) iter.Seq2[a2a.Event, error] {
-	return func(yield func(a2a.Event, error) bool) {
-		last, err := h.tasks.Get(ctx, req.ID)
-		if err != nil || last.Task.Status.State != a2a.TaskStateInputRequired {
-			h.RequestHandler.SubscribeToTask(ctx, req)(yield)
+	return func(yield yieldFunc) {
+		stored, err := h.tasks.Get(ctx, req.ID)
+		if err == nil && stored.Task.Status.State == a2a.TaskStateInputRequired {
+			h.streamFromStore(ctx, stored.Task, yield)
 			return
 		}
-		if !yield(last.Task, nil) {
-			return
-		}
-		for {
-			written := h.tasks.nextWrite(req.ID) // before Get, so that no write is missed
-			current, err := h.tasks.Get(ctx, req.ID)
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			for _, event := range a2aevent.Recover(last.Task, current.Task) {
-				if !yield(event, nil) || a2aevent.IsFinal(event) {
-					return
-				}
-			}
-			if receive(ctx, written) != nil {
-				return
-			}
-			last = current
-		}
+
+		h.RequestHandler.SubscribeToTask(ctx, req)(yield)
 	}
 }
 
-// receive waits for a value or for the end of ctx, and returns the context's error.
-func receive[T any](ctx context.Context, c <-chan T) error {
-	select {
-	case <-c:
-	case <-ctx.Done():
+// streamFromStore yields the task and then its changes, until it ends or asks another question.
+func (h *conformingHandler) streamFromStore(ctx context.Context, task *a2a.Task, yield yieldFunc) {
+	if !yield(task, nil) {
+		return
 	}
-	return ctx.Err()
-}
 
-func sleep(ctx context.Context, d time.Duration) error { return receive(ctx, time.After(d)) }
+	for {
+		written := h.tasks.nextWrite(task.ID) // before Get, so that no write is missed
+		current, err := h.tasks.Get(ctx, task.ID)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+
+		for _, event := range a2aevent.Recover(task, current.Task) {
+			wantsMore := yield(event, nil)
+			if !wantsMore || a2aevent.IsFinal(event) {
+				return
+			}
+		}
+		task = current.Task
+
+		if err := waitFor(ctx, written); err != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,63 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package server
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
+)
+
+// cardHandler advertises the host that the client used, which works behind both a Service and a port forward.
+func cardHandler(config Config, table *dedup.Table) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		body, _ := json.Marshal(newCard(config, table, "http://"+r.Host)) // a card can always be encoded
+
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("Access-Control-Allow-Origin", "*")
+		w.Header().Set("Cache-Control", "max-age=300")
+		w.Header().Set("ETag", fmt.Sprintf(`"%x"`, sha256.Sum256(body)))
+		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
+	}
+}
+
+func newCard(config Config, table *dedup.Table, baseURL string) *a2a.AgentCard {
+	card := &a2a.AgentCard{
+		Name:        "Finance agent",
+		Description: "Reconciles a month's ledger with the bank statement of the same month.",
+		Version:     "1.0.0",
+		SupportedInterfaces: []*a2a.AgentInterface{
+			a2a.NewAgentInterface(baseURL+JSONRPCPath, a2a.TransportProtocolJSONRPC),
+			a2a.NewAgentInterface(baseURL+RESTPath, a2a.TransportProtocolHTTPJSON),
+		},
+		Capabilities:       a2a.AgentCapabilities{Streaming: true, PushNotifications: config.Push},
+		DefaultInputModes:  []string{"text/csv", "application/json", "text/plain"},
+		DefaultOutputModes: []string{"text/markdown", "text/csv"},
+		Skills: []a2a.AgentSkill{{
+			ID:   "reconcile-month",
+			Name: "Reconcile a month",
+			Description: "Matches every posting with the money that moved, and finds duplicates, missing postings, " +
+				"transposed digits, bank fees and unusual adjustments. " + usage,
+			Tags:     []string{"finance", "reconciliation", "month-end"},
+			Examples: []string{"Reconcile September 2026"},
+		}},
+	}
+
+	if config.Dedup {
+		card.Capabilities.Extensions = []a2a.AgentExtension{table.Extension()}
+	}
+	if config.Token != "" {
+		card.SecuritySchemes = a2a.NamedSecuritySchemes{"bearer": a2a.HTTPAuthSecurityScheme{Scheme: "Bearer"}}
+		card.SecurityRequirements = a2a.SecurityRequirementsOptions{{"bearer": {}}}
+	}
+
+	return card
+}
