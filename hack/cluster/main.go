@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Command cluster starts and stops the local control plane. Run it in the root of the repository.
+// Command cluster starts and stops the local control plane. Run it from the repository root.
 package main
 
 import (
@@ -12,15 +12,20 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/controlplane"
 )
 
+var commands = map[string]func(context.Context, controlplane.Options) error{
+	"up":   controlplane.Up,
+	"down": controlplane.Down,
+}
+
 func main() {
 	log.SetFlags(0)
-	commands := map[string]func(context.Context, controlplane.Options) error{
-		"up": controlplane.Up, "down": controlplane.Down,
-	}
+
 	if len(os.Args) != 2 || commands[os.Args[1]] == nil {
 		log.Fatal("usage: cluster up|down")
 	}
-	if err := commands[os.Args[1]](context.Background(), controlplane.Local); err != nil {
+
+	run := commands[os.Args[1]]
+	if err := run(context.Background(), controlplane.Local); err != nil {
 		log.Fatal("cluster: ", err)
 	}
 }

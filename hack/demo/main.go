@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Command demo plays the worked example on a local control plane: an agent loses its first response, and still does
-// the work only once. Run it in the root of the repository, after make control-plane build.
+// Command demo runs the worked example on a local control plane: an agent loses its first response, and still does
+// the work only once. Run it from the repository root, after make control-plane build.
 package main
 
 import (
@@ -14,16 +14,22 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/controlplane"
 )
 
+var commands = map[string]func(context.Context, play.Options) error{
+	"up":   play.Up,
+	"ui":   play.RestartUI,
+	"down": play.Down,
+}
+
 func main() {
 	log.SetFlags(0)
-	commands := map[string]func(context.Context, play.Options) error{
-		"up": play.Up, "ui": play.RestartUI, "down": play.Down,
-	}
+
 	if len(os.Args) != 2 || commands[os.Args[1]] == nil {
 		log.Fatal("usage: demo up|ui|down")
 	}
+
+	run := commands[os.Args[1]]
 	options := play.Options{Root: ".", StateDir: ".local/demo", Cluster: controlplane.Local, Out: os.Stdout}
-	if err := commands[os.Args[1]](context.Background(), options); err != nil {
+	if err := run(context.Background(), options); err != nil {
 		log.Fatal("demo: ", err)
 	}
 }
