@@ -61,6 +61,8 @@ bucket:
   endpoint: ""
   # Region of the bucket. If empty, the server is asked for it.
   region: ""
+  # Addressing style: path for HOST/BUCKET, or virtual for BUCKET.HOST. If empty or auto, it depends on the server.
+  addressing: ""
   # Secret in the release's namespace with accesskey, secretkey and optionally ca.crt. The cloud identity if empty.
   credentialsSecret: ""
   # Headers that the bucket's policy demands of an upload, such as x-amz-server-side-encryption: aws:kms.

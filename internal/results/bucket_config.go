@@ -27,6 +27,14 @@ import (
 
 const awsEndpoint = "https://s3.amazonaws.com"
 
+// addressingStyles has the values of addressing_style in an AWS profile. With auto, minio-go puts the bucket into the
+// host name only for the providers that it knows.
+var addressingStyles = map[string]minio.BucketLookupType{
+	"auto":    minio.BucketLookupAuto,
+	"path":    minio.BucketLookupPath,
+	"virtual": minio.BucketLookupDNS,
+}
+
 // BucketConfig configures bucket access for the manager and the shared web UI.
 type BucketConfig struct {
 	// Name is the bucket name.
@@ -35,6 +43,8 @@ type BucketConfig struct {
 	Endpoint string
 	// Region is the bucket's region. If empty, it is requested from the server.
 	Region string
+	// Addressing is path for HOST/BUCKET, virtual for BUCKET.HOST, or auto, which is the default.
+	Addressing string
 	// CredentialsDir contains the files accesskey, secretkey and optionally ca.crt. If empty, credentials come from the
 	// AWS_* environment variables or the pod's cloud identity.
 	CredentialsDir string
@@ -52,6 +62,8 @@ func (c *BucketConfig) Bind(flags *flag.FlagSet) {
 		"URL of the bucket's server; "+awsEndpoint+" if empty.")
 	flags.StringVar(&c.Region, "bucket-region", "",
 		"Region of the bucket. If empty, the server is asked for it.")
+	flags.StringVar(&c.Addressing, "bucket-addressing", "",
+		"Addressing style: path for HOST/BUCKET, or virtual for BUCKET.HOST. If empty or auto, it depends on the server.")
 	flags.StringVar(&c.CredentialsDir, "bucket-credentials-dir", "",
 		"Directory with the files accesskey and secretkey, reloaded when they change, and optionally ca.crt. "+
 			"If empty, the AWS_* variables or the pod's cloud identity.")
@@ -76,7 +88,7 @@ func (c *BucketConfig) setUploadHeader(header string) error {
 // Open returns the configured Bucket, or nil if none is configured. It doesn't contact the server, so a program can
 // start during an outage.
 func (c BucketConfig) Open() (*Bucket, error) {
-	configured := cmp.Or(c.Name, c.Endpoint, c.Region, c.CredentialsDir) != ""
+	configured := cmp.Or(c.Name, c.Endpoint, c.Region, c.Addressing, c.CredentialsDir) != ""
 	if !configured {
 		return nil, nil
 	}
@@ -130,8 +142,9 @@ func OpenUserBucket() *Bucket {
 func openUserBucket() (*Bucket, error) {
 	profile := readProfile()
 	config := BucketConfig{
-		Endpoint: cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), profile["endpoint_url"]),
-		Region:   cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), profile["region"]),
+		Endpoint:   cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), profile["endpoint_url"]),
+		Region:     cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), profile["region"]),
+		Addressing: profile["s3.addressing_style"],
 	}
 
 	var caBundle []byte
@@ -148,7 +161,8 @@ func openUserBucket() (*Bucket, error) {
 	return config.newBucket("AWS_ENDPOINT_URL", credentials.NewChainCredentials(providers), caBundle)
 }
 
-// readProfile returns the user's profile from the AWS config file, or nil if the file can't be loaded.
+// readProfile returns the user's profile from the AWS config file, or nil if the file can't be loaded. The settings
+// that are nested under s3 get the prefix "s3.".
 func readProfile() map[string]string {
 	home, _ := os.UserHomeDir() // Without a home directory, the file is simply not found.
 	path := cmp.Or(os.Getenv("AWS_CONFIG_FILE"), filepath.Join(home, ".aws", "config"))
@@ -162,7 +176,13 @@ func readProfile() map[string]string {
 	if section != "default" {
 		section = "profile " + section
 	}
-	return file.Section(section).KeysHash()
+
+	profile := file.Section(section).KeysHash()
+	for _, setting := range file.Section(section).Key("s3").NestedValues() {
+		name, value, _ := strings.Cut(setting, "=")
+		profile["s3."+strings.TrimSpace(name)] = strings.TrimSpace(value)
+	}
+	return profile
 }
 
 // newBucket creates the S3 client. setting is the flag or variable that specifies the endpoint. Errors mention it
@@ -173,16 +193,22 @@ func (c BucketConfig) newBucket(setting string, creds *credentials.Credentials, 
 		return nil, fmt.Errorf("%s is invalid: write it like https://s3.example.com", setting)
 	}
 
+	lookup, ok := addressingStyles[cmp.Or(c.Addressing, "auto")]
+	if !ok {
+		return nil, fmt.Errorf("the bucket's addressing style %q is invalid: use auto, path or virtual", c.Addressing)
+	}
+
 	transport, err := c.newTransport(caBundle)
 	if err != nil {
 		return nil, err
 	}
 
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{
-		Creds:     creds,
-		Secure:    endpoint.Scheme == "https",
-		Region:    c.Region,
-		Transport: transport,
+		Creds:        creds,
+		Secure:       endpoint.Scheme == "https",
+		Region:       c.Region,
+		BucketLookup: lookup,
+		Transport:    transport,
 		// Leave retries to the next reconcile, so that no memory is held in the meantime.
 		MaxRetries: 1,
 	})

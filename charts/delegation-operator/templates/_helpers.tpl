@@ -47,7 +47,7 @@ authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').al
 {{- if and .Values.egress.proxy.credentialsSecret (not .Values.egress.proxy.url) -}}
 {{- fail "egress.proxy.credentialsSecret is set, and egress.proxy.url is not: the manager would use no proxy" -}}
 {{- end -}}
-{{- if and (not .Values.bucket.name) (or .Values.bucket.endpoint .Values.bucket.region .Values.bucket.credentialsSecret .Values.ui.bucketCredentialsSecret) -}}
+{{- if and (not .Values.bucket.name) (or .Values.bucket.endpoint .Values.bucket.region .Values.bucket.addressing .Values.bucket.credentialsSecret .Values.ui.bucketCredentialsSecret) -}}
 {{- fail "a value for the bucket is set, and bucket.name is not: the manager would use no bucket" -}}
 {{- end -}}
 {{- if and .Values.serviceMonitor.enabled (not .Values.metrics.enabled) -}}

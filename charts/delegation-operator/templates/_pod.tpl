@@ -16,7 +16,7 @@ bucket-credentials: {path: /credentials/bucket, secret: {{ . | quote }}}
 
 {{/* The flags of the manager and the page for the bucket, without its credentials. */}}
 {{- define "delegation-operator.bucketFlags" -}}
-{{- range $key, $value := pick .Values.bucket "name" "endpoint" "region" }}
+{{- range $key, $value := pick .Values.bucket "name" "endpoint" "region" "addressing" }}
 {{- if $value }}
         - --bucket-{{ $key }}={{ $value }}
 {{- end }}
