@@ -454,13 +454,13 @@ func (p *plugin) readText(ctx context.Context, text string) (v1alpha1.Part, erro
 	if err != nil {
 		return v1alpha1.Part{}, err
 	}
-	return parseText(string(content))
+	return parseText(string(decodeUTF16(content)))
 }
 
 // parseText refuses invalid bytes. JSON would replace them, and the agent would get a different text.
 func parseText(text string) (v1alpha1.Part, error) {
 	if !utf8.ValidString(text) {
-		return v1alpha1.Part{}, errors.New("it is not UTF-8; convert it, or attach it with --file PATH")
+		return v1alpha1.Part{}, errors.New("it is not UTF-8; convert it, for example with iconv")
 	}
 	if len(text) > maxInlineFileBytes {
 		return v1alpha1.Part{}, errors.New("it has more than 256 KiB; attach it with --file")

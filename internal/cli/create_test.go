@@ -18,6 +18,9 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 	for name, content := range map[string]string{
 		"ledger.csv": "1,2", "raw.pdf": "\xff\xfe", "plain.pdf": "%PDF-1.7", "empty.txt": "", "large.txt": strings.Repeat("x", 256<<10+1),
 		"large.bin": strings.Repeat("\xff", 1<<20), "huge.txt": strings.Repeat("x", 1<<20+1), "tags.txt": strings.Repeat("<", 50<<10),
+		"little.csv": "\xff\xfe5\x00\xac\x20", "big": "\xfe\xff\x005\x20\xac", "latin": "Stra\xdfe",
+		"utf32.txt": "\xff\xfe\x00\x005\x00\x00\x00",
+		"grows.txt": "\xff\xfe" + strings.Repeat("\xac\x20", 400<<10),
 	} {
 		if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
@@ -34,6 +37,11 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 		{`--part {"text":"1,2","filename":"a.csv","metadata":{"k":1}}`, 0, `[{"filename":"a.csv","metadata":{"k":1},"text":"1,2"}]`},
 		{`--part {"txet":"a"}`, 1, "spec.message.parts"},
 		{"--file raw.pdf", 0, `[{"filename":"raw.pdf","mediaType":"application/pdf","raw":"//4="}]`},
+		{"--file little.csv", 0, `"mediaType":"text/csv","text":"5€"`},
+		{"--file big", 0, `"text":"5€"`},
+		{"--file latin", 0, "warning: latin isn't UTF-8"},
+		{"--file utf32.txt", 0, "warning: utf32.txt isn't UTF-8"},
+		{"--file grows.txt", 1, "1 MiB as UTF-8"},
 		{"--file plain.pdf", 0, `"raw":"JVBERi0xLjc="`},
 		{
 			"--from-configmap c/bank.json",

@@ -72,7 +72,14 @@ func (d *draft) addFile(ctx context.Context, location string) error {
 	if err != nil {
 		return err
 	}
-	part := v1alpha1.Part{Filename: name, MediaType: compose.GuessMediaType(name), Raw: content}
+
+	mediaType := compose.GuessMediaType(name)
+	content = d.convertText(mediaType, name, content)
+	if len(content) > maxFileBytes {
+		return errors.New("it has more than 1 MiB as UTF-8; " + urlAdvice)
+	}
+
+	part := v1alpha1.Part{Filename: name, MediaType: mediaType, Raw: content}
 	if wire.IsText(part.MediaType, name, content) {
 		part.Text, part.Raw = new(string(content)), nil
 	}
@@ -173,8 +180,10 @@ func (d *draft) buildConfigMaps(object *v1alpha1.Delegation) (list []*corev1.Con
 }
 
 // checkFiles finds out whether the large files can be stored and sent, before the Delegation is created. An approver
-// couldn't even delete a reply that waits for its file.
+// couldn't even delete a reply that waits for its file. It also warns about files that the agent may ignore.
 func (d *draft) checkFiles(ctx context.Context, object *v1alpha1.Delegation) error {
+	d.warnOfUnacceptedFiles(ctx, object)
+
 	if len(d.files) == 0 {
 		return nil
 	}

@@ -187,3 +187,27 @@ func TestWatchAndWebUIWarnOfAMissingResult(t *testing.T) {
 		p.expectNot(page+"stored", "is missing")
 	}
 }
+
+func TestCreateWarnsOfFilesThatTheAgentDoesNotAccept(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := s.RemoteAgent("http://127.0.0.1:1").Build()
+	s.Create(agent)
+	s.Kubectl("patch", "remoteagent", agent.Name, "--subresource=status", "--type=merge", "--patch",
+		`{"status":{"card":{"name":"scanner","skills":[{"id":"read","inputModes":["text/plain","image/*"]}]}}}`)
+
+	for _, c := range []struct {
+		name, content string
+		warns         bool
+	}{
+		{"contract.pdf", "%PDF-1.7", true},
+		{"dump", strings.Repeat("\xff\x00", 200<<10), true},
+		{"receipt.png", "\x89PNG", false},
+		{"ledger.csv", largeText, false},
+	} {
+		ran := s.Plugin("", "create", "--agent", agent.Name, "--file", writeInput(t, c.name, c.content))
+		if ran.Code != 0 || strings.Contains(ran.Stderr, "lists only image/*, text/plain") != c.warns {
+			t.Errorf("%s: %+v; want a warning: %t", c.name, ran, c.warns)
+		}
+	}
+}
