@@ -227,7 +227,7 @@ const (
 	WaitsForDelegation WaitsFor = "Delegation"
 	// WaitsForResumption means that the job or its RemoteAgent is suspended.
 	WaitsForResumption WaitsFor = "Resumption"
-	// WaitsForAgent means that the agent can't be reached or is busy, or that its RemoteAgent isn't ready.
+	// WaitsForAgent means that the agent is unreachable, failing or busy, or that its RemoteAgent isn't ready.
 	WaitsForAgent WaitsFor = "Agent"
 	// WaitsForAgentSettings means that the user has to fix the agent's address or credentials, or the egress policy.
 	WaitsForAgentSettings WaitsFor = "AgentSettings"

@@ -57,11 +57,12 @@ const (
 	ReasonNoProgress Reason = "NoProgress"
 	// ReasonRecovering means that the operator is determining whether the agent has the message.
 	ReasonRecovering Reason = "Recovering"
-	// ReasonAgentUnreachable means that calls to the agent or requests for its card are failing, and will be retried.
+	// ReasonAgentUnreachable means that the agent doesn't respond, or that its card can't be fetched. Both are retried.
 	ReasonAgentUnreachable Reason = "AgentUnreachable"
 	// ReasonAgentBusy means that the agent is slow to respond, or has asked the operator to retry later.
 	ReasonAgentBusy Reason = "AgentBusy"
-	// ReasonAgentFailing means that the circuit breaker holds the job back until the agent accepts messages again.
+	// ReasonAgentFailing means that the agent responds with errors. The operator repeats the call, or the circuit
+	// breaker holds the job back until the agent accepts messages again.
 	ReasonAgentFailing Reason = "AgentFailing"
 	// ReasonWaitingForObjects means that an object or a permission has been missing for less than a minute.
 	ReasonWaitingForObjects Reason = "WaitingForObjects"

@@ -6,7 +6,9 @@ package delegation
 import (
 	"context"
 	"errors"
+	"slices"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
@@ -53,8 +55,9 @@ func (r *Reconciler) callAgent(ctx context.Context, rc *reconciliation, call out
 	rc.permits.hasCalled = true
 
 	options := agentclient.CallOptions{
-		Reservation: rc.permits.responseMemory(&r.responseMemory, rc.delegation),
-		RateLimit:   rc.rateLimit(),
+		Reservation:  rc.permits.responseMemory(&r.responseMemory, rc.delegation),
+		RateLimit:    rc.rateLimit(),
+		Confidential: call.Operation != wire.Ping && hasValueFrom(rc.delegation),
 	}
 	if rc.agent.HasSessions {
 		options.Session = record.Read(rc.delegation).Session(rc.related.Targets)
@@ -79,6 +82,12 @@ func (r *Reconciler) callAgent(ctx context.Context, rc *reconciliation, call out
 	}
 
 	return result, nil
+}
+
+// hasValueFrom reports whether the message has content from another object, which the Delegation's readers may not be
+// allowed to see.
+func hasValueFrom(d *v1alpha1.Delegation) bool {
+	return slices.ContainsFunc(d.Spec.Message.Parts, func(part v1alpha1.Part) bool { return part.ValueFrom != nil })
 }
 
 func (r *Reconciler) newCallResult(rc *reconciliation) *outbox.CallResult {

@@ -118,7 +118,7 @@ func (dec jobDecision) explainBlockedDeletion(cancel *CallResult, deadline time.
 
 	report := dec.explain(textCantCancel,
 		"task", dec.status.TaskID,
-		"code", cancel.Code,
+		"error", dec.describeFailure(cancel),
 		"until", deadline.UTC().Format(time.RFC3339),
 	)
 	return dec.explainFailedCall(cancel, report)

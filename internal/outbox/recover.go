@@ -310,14 +310,20 @@ func (dec *decision) lastErrorEvidence() string {
 	return ". The last attempt ended with: " + strings.TrimSuffix(lastError.Message, ".")
 }
 
-// explainRecovery returns the report for an attempt in doubt. code is the error code of the latest attempt.
-func (dec *decision) explainRecovery(code wire.Code) *record.Report {
+// explainRecovery returns the report for an attempt in doubt. lastError is the error of the latest attempt.
+func (dec *decision) explainRecovery(lastError v1alpha1.DeliveryError) *record.Report {
+	code := lastError.Code
+	cause := joinCodeAndMessage(code, lastError.Message)
+
 	report := dec.explain(textRecovering, "attempt", fmt.Sprint(dec.attempt.Number), "how", dec.recoveryMethod())
 	if code == wire.CodeTimeout {
 		report.Message = appendSentence(report.Message, dec.fill(timeoutAdvice))
 	}
+	if lastError.ResponseTime != nil {
+		report.Message = appendSentence(report.Message, "The last attempt ended with: "+cause)
+	}
 	if dec.isMessageFailing() {
-		report = dec.keepFirstMessage(dec.explain(textSendErrors, "code", code))
+		report = dec.keepFirstMessage(dec.explain(textSendErrors, "error", cause))
 	}
 	if !dec.canReplay() {
 		return report
@@ -335,8 +341,11 @@ func (dec *decision) explainFailedRecoveryCall(result *CallResult) *record.Repor
 		return dec.explainLastingFailure(textCanNeverAsk, result)
 	}
 
-	attempt := fmt.Sprint(dec.attempt.Number)
-	report := dec.explain(textLookupFailed, "attempt", attempt, "how", dec.recoveryMethod(), "code", result.Code)
+	report := dec.explain(textLookupFailed,
+		"attempt", fmt.Sprint(dec.attempt.Number),
+		"how", dec.recoveryMethod(),
+		"error", dec.describeFailure(result),
+	)
 	return dec.explainFailedCall(result, report)
 }
 

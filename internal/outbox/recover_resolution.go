@@ -149,7 +149,7 @@ func (dec *decision) planResolutionRestore() Step {
 	if resendPending {
 		draft.applyReport(dec.explainResolution(textResending, draft))
 	} else if statusLost {
-		draft.applyReport(dec.explainRecovery(""))
+		draft.applyReport(dec.explainRecovery(v1alpha1.DeliveryError{}))
 	}
 
 	return dec.planUpdate(draft, Wait{})

@@ -128,9 +128,9 @@ func (dec replyDecision) explainUnreadableTask(poll *CallResult) *record.Report 
 	case poll.Outcome == wire.Absent:
 		return dec.explain(textTaskNotShown, "target", dec.spec.Continues.Name)
 	case poll.Task != nil:
-		return dec.explain(textCantVerify, "code", wire.CodeResponseTooLarge)
+		return dec.explain(textCantVerify, "error", wire.CodeResponseTooLarge)
 	default:
-		return dec.explainFailedCall(poll, dec.explain(textCantVerify, "code", poll.Code))
+		return dec.explainFailedCall(poll, dec.explain(textCantVerify, "error", dec.describeFailure(poll)))
 	}
 }
 

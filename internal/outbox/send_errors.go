@@ -66,13 +66,35 @@ func (dec *decision) quoteError(result *CallResult) string {
 	return strings.TrimSuffix(cmp.Or(dec.errorMessage(result), result.Code), ".")
 }
 
-// quoteCodeAndError is like quoteError, but always starts with the code.
+// quoteCodeAndError is like quoteError, but always includes the code.
 func (dec *decision) quoteCodeAndError(result *CallResult) string {
-	quoted := dec.quoteError(result)
-	if quoted == result.Code {
+	return joinCodeAndMessage(result.Code, dec.errorMessage(result))
+}
+
+func joinCodeAndMessage(code wire.Code, message string) string {
+	message = strings.TrimSuffix(cmp.Or(message, code), ".")
+	if strings.Contains(message, code) {
+		return message
+	}
+	return code + ": " + message
+}
+
+// describeFailure quotes the agent's error. For a network error it returns only the code, because the text varies
+// between calls.
+func (dec *decision) describeFailure(result *CallResult) string {
+	if !result.isAgentError() {
 		return result.Code
 	}
-	return result.Code + ": " + quoted
+	return dec.quoteCodeAndError(result)
+}
+
+// isAgentError reports whether a call reached the agent and failed there. Unlike IsErrorResponse, it includes the
+// errors that have a handling of their own, such as a rate limit or a missing task.
+func (r *CallResult) isAgentError() bool {
+	if r.IsErrorResponse() || r.Outcome == wire.Absent {
+		return true
+	}
+	return r.ErrorReturned && !r.IsUnreachable()
 }
 
 // explainNotReached returns the report for an attempt that didn't reach the agent.
@@ -98,9 +120,12 @@ func (dec *decision) explainNotReached(result *CallResult) *record.Report {
 // explainFailedCall refines the report for a failed call that the operator will repeat. If the call can't succeed
 // without the user, it returns a report of what to fix instead.
 func (dec *decision) explainFailedCall(result *CallResult, report *record.Report) *record.Report {
-	failure := dec.deliveryError(result)
+	if report.Reason == v1alpha1.ReasonAgentUnreachable && result.isAgentError() {
+		report.Reason = v1alpha1.ReasonAgentFailing
+	}
 
 	// The proxy's error includes the HTTP status and the remedy.
+	failure := dec.deliveryError(result)
 	if failure.Code == wire.CodeProxyFailed && !strings.Contains(report.Message, failure.Message) {
 		report.Message += ". The cause: " + failure.Message
 	}

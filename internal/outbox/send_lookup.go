@@ -334,7 +334,7 @@ func (dec *decision) explainFailedLookup(result *CallResult) *record.Report {
 	case result.Operation == wire.Ping:
 		return dec.explainFailedCall(result, dec.explain(textNoResponse, "error", dec.quoteCodeAndError(result)))
 	case !dec.keepsFailing(result):
-		return dec.explainFailedCall(result, dec.explain(textCantAsk, "code", result.Code))
+		return dec.explainFailedCall(result, dec.explain(textCantAsk, "error", dec.describeFailure(result)))
 	case result.Operation == wire.SearchTask:
 		return dec.explainLastingFailure(textCanNeverAsk, result)
 	default:

@@ -228,7 +228,7 @@ func (dec *decision) applyFailure(draft *statusDraft, result *CallResult) {
 		if dec.canReplay() {
 			dec.setNextAttemptTime(draft, result, attemptBackoff)
 		}
-		draft.applyReport(dec.explainRecovery(draft.Delivery.LastError.Code))
+		draft.applyReport(dec.explainRecovery(draft.Delivery.LastError))
 	}
 }
 
@@ -251,7 +251,7 @@ func (dec *decision) applyFinalRefusal(draft *statusDraft, result *CallResult) {
 		draft.applyReport(dec.explain(textOtherBody, "message", dec.envelope.MessageID))
 	case draft.Delivery.State == v1alpha1.DeliveryOpen:
 		draft.Delivery.LastError.Code = wire.CodeReplayRefused
-		draft.applyReport(dec.explain(textReplayRefused, "code", result.Code))
+		draft.applyReport(dec.explain(textReplayRefused, "error", dec.describeFailure(result)))
 	case dec.record.IsReply():
 		draft.applyReport(dec.explain(textReplyRefused, "detail", result.Detail, "target", dec.spec.Continues.Name))
 	case hasOwnContext(dec.Delegation, dec.envelope) && contextWords.MatchString(result.Detail):

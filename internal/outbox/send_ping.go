@@ -41,16 +41,22 @@ func (dec *decision) hasAgentJustResponded() bool {
 	return false
 }
 
-// requireClosedBreaker holds a job back while the circuit breaker is open. The report names neither the pause nor the
-// error, so that the job's status is written only once.
+// requireClosedBreaker holds a job back while the circuit breaker is open. The report doesn't name the pause, so that
+// the job's status is written only once.
 func (dec jobDecision) requireClosedBreaker() Step {
 	if !dec.BreakerOpen {
 		return nil
 	}
 
+	report := dec.explain(textBreakerOpen)
+	ping := dec.Calls[dec.pingCall().Key()]
+	if ping != nil && ping.IsServerError() {
+		report.Message = appendSentence(report.Message, "The error: "+dec.quoteCodeAndError(ping))
+	}
+
 	wait := dec.untilDeadline()
 	wait.ForBreaker = true
-	return dec.planHold(dec.explain(textBreakerOpen), wait)
+	return dec.planHold(report, wait)
 }
 
 // requireNoOutage holds a job back until a failed ping succeeds. It is a separate, earlier gate so that the message

@@ -650,7 +650,7 @@ func (s *sim) resting() []simResting {
 		over, t := d.Status.Phase.Finished(), s.taskOf(d)
 		// A waiting Delegation notices only before its attempt that another one has its messageId.
 		waits := d.Status.TaskID == "" && s.left(d) > 2*simQuietTime && !s.facts[id].shared
-		if over || (!timed && (waits || (t != nil && !t.moving && d.Status.Reason() != v1alpha1.ReasonAgentUnreachable))) {
+		if over || (!timed && (waits || (t != nil && !t.moving && !reportsFailedCalls(d)))) {
 			out = append(out, simResting{id: id, d: d})
 		}
 	}
@@ -803,7 +803,7 @@ func (s *sim) unexplainedTask(d *v1alpha1.Delegation) string {
 		return "its task is " + string(t.now().state)
 	case t.isAsking() && (d.Status.OpenQuestion() == nil || d.Status.Question != t.words):
 		return "it doesn't show its task's question"
-	case reason == v1alpha1.ReasonAgentUnreachable && s.plan.apiErrors > 0:
+	case reportsFailedCalls(d) && s.plan.apiErrors > 0:
 		// The API server may apply a write that its client gave up on, long after a later poll succeeded.
 		return ""
 	case !slices.Contains([]v1alpha1.Reason{
@@ -887,9 +887,13 @@ func (s *sim) unexplainedPending(id int, d *v1alpha1.Delegation) string {
 	return ""
 }
 
+func reportsFailedCalls(d *v1alpha1.Delegation) bool {
+	return d.Status.Reason() == v1alpha1.ReasonAgentUnreachable || d.Status.Reason() == v1alpha1.ReasonAgentFailing
+}
+
 // hasFailingListing reports whether a job says that the agent fails to list its tasks, and that is so.
 func (s *sim) hasFailingListing(d *v1alpha1.Delegation) bool {
-	isBlamed := d.Status.Reason() == v1alpha1.ReasonAgentError || d.Status.Reason() == v1alpha1.ReasonAgentUnreachable
+	isBlamed := d.Status.Reason() == v1alpha1.ReasonAgentError || reportsFailedCalls(d)
 	return isBlamed && s.plan.agent.listing == listFailing && d.Spec.Continues == nil
 }
 

@@ -20,11 +20,11 @@ import (
 // for users, so later decisions read only waitsFor. A reason needs an entry here if a decision depends on it.
 var usualWaits = map[v1alpha1.Reason]v1alpha1.WaitsFor{
 	v1alpha1.ReasonQueued:                 v1alpha1.WaitsForAdmission,
-	v1alpha1.ReasonAgentFailing:           v1alpha1.WaitsForAdmission,
 	v1alpha1.ReasonWaitingForContext:      v1alpha1.WaitsForContext,
 	v1alpha1.ReasonWaitingForDelegation:   v1alpha1.WaitsForDelegation,
 	v1alpha1.ReasonSuspended:              v1alpha1.WaitsForResumption,
 	v1alpha1.ReasonAgentUnreachable:       v1alpha1.WaitsForAgent,
+	v1alpha1.ReasonAgentFailing:           v1alpha1.WaitsForAgent,
 	v1alpha1.ReasonAgentBusy:              v1alpha1.WaitsForAgent,
 	v1alpha1.ReasonAuthenticationFailed:   v1alpha1.WaitsForAgentSettings,
 	v1alpha1.ReasonEgressDenied:           v1alpha1.WaitsForAgentSettings,
@@ -82,8 +82,10 @@ func (s *statusDraft) markEndedLocally(report *record.Report) {
 
 // effectiveReport returns the report with the reason, message and waitsFor value that the status should get.
 func (s *statusDraft) effectiveReport(report record.Report) record.Report {
-	if s.isStillUnreachable(report.Reason) {
-		// Keep the first message. The exact network error varies between calls and between replicas, and each change
+	report.WaitsFor = cmp.Or(report.WaitsFor, usualWaits[report.Reason])
+
+	if s.isSameFailure(report) {
+		// Keep the first message. The text of an error varies between calls and between replicas, and each change
 		// would cost a status update.
 		old := s.decision.status
 		report.Reason = old.Reason()
@@ -99,21 +101,25 @@ func (s *statusDraft) effectiveReport(report record.Report) record.Report {
 		return report
 	}
 
-	report.WaitsFor = cmp.Or(report.WaitsFor, usualWaits[report.Reason])
 	return report
 }
 
-// isStillUnreachable reports whether the status already has the agent as unreachable for the same attempt, and the new
-// reason adds nothing to that.
-func (s *statusDraft) isStillUnreachable(reason v1alpha1.Reason) bool {
+// isSameFailure reports whether the status already shows that calls fail during the same attempt, and the new report
+// adds nothing to that.
+func (s *statusDraft) isSameFailure(report record.Report) bool {
 	old := s.decision.status
 
 	sameAttempt := s.Phase == old.Phase && s.Attempts == old.Attempts && s.Delivery.State == old.Delivery.State
-	if !sameAttempt || s.Phase == v1alpha1.PhasePending || old.Reason() != v1alpha1.ReasonAgentUnreachable {
+	unreachable := old.Reason() == v1alpha1.ReasonAgentUnreachable && s.Phase != v1alpha1.PhasePending
+	failing := unreachable || old.Reason() == v1alpha1.ReasonAgentFailing
+	if !sameAttempt || !failing {
 		return false
 	}
 
-	return reason == v1alpha1.ReasonAgentUnreachable || reason == v1alpha1.ReasonRecovering
+	if report.Reason == v1alpha1.ReasonRecovering {
+		return old.Delivery.WaitsFor == v1alpha1.WaitsForAgent
+	}
+	return report.Reason == old.Reason() && report.WaitsFor == old.Delivery.WaitsFor
 }
 
 // setSucceeded sets the Succeeded condition, which is Unknown until the Delegation has finished.

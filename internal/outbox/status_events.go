@@ -16,6 +16,7 @@ import (
 // warningReasons are the reasons that get a Warning Event even if the Delegation isn't Stalled.
 var warningReasons = []v1alpha1.Reason{
 	v1alpha1.ReasonAgentUnreachable,
+	v1alpha1.ReasonAgentFailing,
 	v1alpha1.ReasonWriteRefused,
 	v1alpha1.ReasonResultsNotStored,
 	v1alpha1.ReasonNoProgress,

@@ -102,7 +102,7 @@ var (
 			"Is the agent up, and its URL right? kubectl get remoteagent -n {agentNamespace} {agent} -o wide")
 
 	textCantAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the agent can't be asked for its tasks ({code}), which may have the message already or hold its context. "+
+		"the agent can't be asked for its tasks ({error}), which may have the message already or hold its context. "+
 			"The operator keeps asking")
 
 	textCanNeverAsk = newText(v1alpha1.ReasonAgentError, v1alpha1.PhasePending,
@@ -128,7 +128,8 @@ var (
 
 	textBreakerOpen = newText(v1alpha1.ReasonAgentFailing, v1alpha1.PhasePending,
 		"the job is held back, because the agent returns server errors or has failed several messages in a row. "+
-			"The operator tries one job every 1 to 15 minutes, and sends the rest when one is accepted")
+			"The operator tries one job every 1 to 15 minutes, and sends the rest when one is accepted",
+	).waitingFor(v1alpha1.WaitsForAdmission)
 
 	textAgentSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
 		"spec.suspend of RemoteAgent {agent} holds all jobs back. To send them: kubectl patch remoteagent "+
@@ -249,7 +250,7 @@ var (
 		"the agent doesn't show the task of Delegation {target}. The reply is sent when the task shows its question again")
 
 	textCantVerify = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the task can't be read ({code}). The reply is sent when the agent shows that it still asks the question")
+		"the task can't be read ({error}). The reply is sent when the agent shows that it still asks the question")
 
 	textSelfApproval = newText(v1alpha1.ReasonSelfApproval, v1alpha1.PhaseRejected,
 		"nothing was sent: RemoteAgent {agent} has spec.preventSelfApproval, so the reply needs a spec.author other than "+
@@ -335,7 +336,7 @@ var (
 		"the outcome of attempt {attempt} isn't known: {how}")
 
 	textSendErrors = newText(v1alpha1.ReasonAgentError, v1alpha1.PhaseSending,
-		"every attempt to send the message has failed for five minutes ({code}), and the agent may have acted on it",
+		"every attempt to send the message has failed for five minutes ({error}), and the agent may have acted on it",
 	).waitingFor(v1alpha1.WaitsForAcceptance)
 
 	textReplayLost = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
@@ -343,14 +344,14 @@ var (
 			"The operator looks it up if it can, and doesn't send it again")
 
 	textReplayRefused = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
-		"the agent refused a copy of the message ({code}) and may have accepted an earlier one. "+
+		"the agent refused a copy of the message ({error}) and may have accepted an earlier one. "+
 			"The operator looks it up if it can")
 
 	textNeverArrived = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"the agent never accepted the message. It is sent again")
 
 	textLookupFailed = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
-		"the outcome of attempt {attempt} isn't known: {how}. The last lookup failed: {code}")
+		"the outcome of attempt {attempt} isn't known: {how}. The last lookup failed: {error}")
 
 	textSourceChange = newText(v1alpha1.ReasonInputChanged, v1alpha1.PhaseSending,
 		"the content of a part changed after an attempt that may have arrived, and a messageId stands for one content: "+
@@ -411,7 +412,7 @@ var (
 		"the agent doesn't have task {task} any more{detail}. Only its owner can tell what became of it. "+
 			"If the agent's platform routes calls by session, the RemoteAgent needs spec.sessionHeader")
 
-	textCantPoll = newText(v1alpha1.ReasonAgentUnreachable, "", "the task can't be polled: {code}")
+	textCantPoll = newText(v1alpha1.ReasonAgentUnreachable, "", "the task can't be polled: {error}")
 
 	textPollErrors = newText(v1alpha1.ReasonAgentError, "",
 		"the agent has responded to the polls of task {task} with errors for five minutes: {error}. "+
@@ -454,7 +455,7 @@ var (
 			"Name the earlier endpoint again: "+editAgentCommand)
 
 	textCantCancel = newText(v1alpha1.ReasonAgentUnreachable, "",
-		"task {task} can't be canceled: {code}. The request is repeated until {until}, then the task is left to the agent")
+		"task {task} can't be canceled: {error}. The request is repeated until {until}, then the task is left to the agent")
 
 	textUnstored = newText(v1alpha1.ReasonResultsNotStored, v1alpha1.PhaseWorking,
 		"the results can't be stored: {detail}. When that is corrected, the Delegation continues")

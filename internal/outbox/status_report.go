@@ -32,7 +32,7 @@ func (dec *decision) planNotSent(report *record.Report, ifUnchanged Step) Step {
 // planRecoveryStatus returns the update that explains how the operator is determining the outcome of the latest
 // attempt.
 func (dec *decision) planRecoveryStatus(ifUnchanged Step) Step {
-	return dec.planInDoubt(dec.explainRecovery(dec.status.Delivery.LastError.Code), ifUnchanged)
+	return dec.planInDoubt(dec.explainRecovery(dec.status.Delivery.LastError), ifUnchanged)
 }
 
 // planInDoubt returns the update that publishes a report in the Sending phase. It marks the latest attempt as in
@@ -93,7 +93,7 @@ func (dec *decision) hasReportedHoldEnded() bool {
 	case v1alpha1.ReasonSuspended:
 		return dec.checkSuspension() == nil
 	case v1alpha1.ReasonAgentFailing:
-		return !dec.BreakerOpen
+		return dec.waitsFor(v1alpha1.WaitsForAdmission) && !dec.BreakerOpen
 	case v1alpha1.ReasonWaitingForObjects, v1alpha1.ReasonObjectNotFound:
 		return dec.waitsFor(v1alpha1.WaitsForAgent) && dec.Agent.Problem == nil
 	default:

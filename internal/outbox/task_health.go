@@ -18,7 +18,7 @@ const (
 	// taskLostAfter is how long the agent must keep reporting an accepted task as not found before it counts as lost.
 	taskLostAfter = time.Minute
 
-	// pollFailureGrace is how long polls may fail before the conditions report it.
+	// pollFailureGrace is how long polls may fail before the conditions report it, unless the agent returns an error.
 	pollFailureGrace = taskLostAfter / 2
 
 	// pollErrorsAfter is how long the agent may respond to polls with errors before the job needs the user's attention.
@@ -45,7 +45,8 @@ func (dec jobDecision) planPollHealth(ifUnchanged Wait) Step {
 	return dec.planTaskConditions(ifUnchanged)
 }
 
-// planFailedPoll returns the update for polls that keep failing. A single failure doesn't change the status.
+// planFailedPoll returns the update for a failed poll. An agent's error shows immediately. A network error, a rate
+// limit or a task that isn't visible yet usually passes, and shows only after pollFailureGrace.
 func (dec jobDecision) planFailedPoll(poll *CallResult, ifUnchanged Wait) Step {
 	if step := dec.planOutageCheck(poll); step != nil {
 		return step
@@ -61,11 +62,12 @@ func (dec jobDecision) planFailedPoll(poll *CallResult, ifUnchanged Wait) Step {
 		return dec.planTaskConditions(ifUnchanged)
 	}
 
-	if poll.At.Sub(poll.Since) < pollFailureGrace || dec.status.Delivery.Cancellation != "" {
+	mayPass := !poll.IsErrorResponse() && poll.At.Sub(poll.Since) < pollFailureGrace
+	if mayPass || dec.status.Delivery.Cancellation != "" {
 		return ifUnchanged
 	}
 
-	report := dec.explain(textCantPoll, "code", poll.Code)
+	report := dec.explain(textCantPoll, "error", dec.describeFailure(poll))
 	return dec.planTaskReport(dec.explainFailedCall(poll, report), ifUnchanged)
 }
 

@@ -46,8 +46,11 @@ func (w *world) requireReason(t *testing.T, reason v1alpha1.Reason, texts ...str
 
 func TestTaskWhosePollsGetErrorsForFiveMinutesIsStalledWithTheAgentsText(t *testing.T) {
 	w := newWorld().bound(v1alpha1.TaskStateWorking).contextFree()
-	w.pollAt(time.Minute, agentError("Task not found")).pollAt(6*time.Minute-time.Second, agentError("Task not found"))
-	w.requireReason(t, v1alpha1.ReasonAgentUnreachable)
+	w.pollAt(time.Minute, agentError("[store] no such row"))
+	w.requireReason(t, v1alpha1.ReasonAgentFailing, "[store] no such row")
+
+	w.pollAt(6*time.Minute-time.Second, agentError("request 80 has failed"))
+	w.requireReason(t, v1alpha1.ReasonAgentFailing, "[store] no such row")
 
 	w.pollAt(6*time.Minute, agentError("Task not found"))
 	w.requireReason(t, v1alpha1.ReasonAgentError, "Task not found", "--abandon")
@@ -85,8 +88,11 @@ func TestFoundTaskOfAnotherDelegationIsNoDuplicate(t *testing.T) {
 func TestOutageOfAnAgentNeedsNoUserAction(t *testing.T) {
 	for _, code := range []wire.Code{wire.CodeTimeout, "BadGateway", "ServiceUnavailable"} {
 		w, outage := newWorld().bound(v1alpha1.TaskStateWorking).contextFree(), wire.Result{Outcome: wire.Ambiguous, Code: code}
-		w.pollAt(time.Minute, outage).pollAt(time.Hour, outage).pollAt(time.Hour+time.Second, agentError("starting"))
+		w.pollAt(time.Minute, outage).pollAt(time.Hour, outage)
 		w.requireReason(t, v1alpha1.ReasonAgentUnreachable)
+
+		w.pollAt(time.Hour+time.Second, agentError("starting"))
+		w.requireReason(t, v1alpha1.ReasonAgentFailing, "starting")
 	}
 }
 

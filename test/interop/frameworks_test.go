@@ -134,7 +134,7 @@ func scenarios(next *harness.ScriptedAgent) []*scenario {
 		},
 		{
 			id: "restart", title: "agent restarts", play: restartAgent, right: []string{"Failed (TaskNotFound)"}, runsLast: true,
-			faults: by{adk: {"Working (AgentUnreachable)", adkHidesLostTask}, voltAgent: {"Unknown", voltLosesCall}},
+			faults: by{adk: {"Working (AgentFailing)", adkHidesLostTask}, voltAgent: {"Unknown", voltLosesCall}},
 		},
 		{id: "file", title: "name of an attached file", play: attachFile, right: completed},
 		{id: "refine", title: "follow-up", play: followUp, right: completed},

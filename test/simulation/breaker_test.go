@@ -29,6 +29,7 @@ var breakerScenarios = map[string]func(*world){
 		a.stopGateway(http.StatusInternalServerError, 20*time.Second, false)
 		a.submitBatch(books, 3, script{Name: "pay", Work: 3 * time.Minute})
 		w.mustAwait(books, "pay-02", v1alpha1.ReasonAgentFailing)
+		w.expectMessage(books, "pay-00", "HTTP 500")
 
 		time.Sleep(2 * time.Minute)
 		w.expectMessage(books, "pay-02", "waits for its turn")
@@ -91,6 +92,8 @@ var breakerScenarios = map[string]func(*world){
 		a := w.setUp(traits{blocks: true, deduplicates: true, limits: limitTo(1)})
 		a.failCalls(isPoison)
 		a.submit(books, script{Name: "poison"})
+		w.mustAwait(books, "poison", v1alpha1.ReasonRecovering)
+		w.expectMessage(books, "poison", "HTTP 500")
 		time.Sleep(5 * time.Minute)
 		w.mustAwait(books, "poison", v1alpha1.ReasonAgentError)
 		a.expectPromptStart(books, "next")
@@ -101,6 +104,8 @@ var breakerScenarios = map[string]func(*world){
 		w.mustAwait(books, "broken", v1alpha1.ReasonWorking)
 		taskID := w.get(books, "broken").Status.TaskID
 		a.failCalls(func(c call) bool { return c.subject() == taskID })
+		w.mustAwait(books, "broken", v1alpha1.ReasonAgentFailing)
+		w.expectMessage(books, "broken", "HTTP 500")
 		time.Sleep(5 * time.Minute)
 		w.mustAwait(books, "broken", v1alpha1.ReasonAgentError)
 		a.expectPromptStart(books, "next")

@@ -204,7 +204,8 @@ func countsAgainstLimit(d *v1alpha1.Delegation) bool {
 	if readAttempt(d) > int64(d.Status.Attempts) {
 		return true // the status predates the attempt
 	}
-	if needsAttention(d) || d.Status.Reason() == v1alpha1.ReasonAgentFailing {
+	heldByBreaker := d.Status.Reason() == v1alpha1.ReasonAgentFailing && d.Status.Delivery.WaitsFor == v1alpha1.WaitsForAdmission
+	if needsAttention(d) || heldByBreaker {
 		return false
 	}
 	if s := &d.Status; s.TaskID != "" {

@@ -196,11 +196,10 @@ func TestErrorReturned(t *testing.T) {
 func TestDetailsHideWhatWasSent(t *testing.T) {
 	for _, c := range []struct{ name, said, want string }{
 		{"its own words", "the ledger is closed", ": the ledger is closed"},
-		{"a payload", `bad params: {"text":"` + content + `"}`, ": bad params"},
+		{"a payload", `bad params: {"text":"` + content + `"}`, `: bad params: {"text":"`},
 		{"the message's text", "can't read '" + content + "'", ": can't read"},
 		{"the beginning of the text", "can't read Post invoice 2026-114 of su…", ": can't read"},
 		{"structured content", "no period hunter2-hunter2", ": no period"},
-		{"HTML", "error <html>", ": error"},
 		{"credentials", "token " + secret + " expired", ": token (redacted) expired"},
 		{"private parts of URLs", "see https://me:pw@idp.example.com/in?next=" + secret + "#x",
 			": see https://idp.example.com/in"},
@@ -229,6 +228,26 @@ func TestDetailsHideWhatWasSent(t *testing.T) {
 			t.Errorf("got %q", ex.Detail)
 		}
 	})
+}
+
+func TestErrorIsCutAtItsFirstBracketOnlyForConfidentialMessages(t *testing.T) {
+	const prefix = "HTTP 200, JSON-RPC error -32603 (InternalError)"
+
+	for _, c := range []struct{ said, cut string }{
+		{"[Errno 28] No space left on device", ""},
+		{"Error code: 402 - {'error': {'message': '" + strings.Repeat("Add credits. ", 30) + "'}}", ": Error code: 402 -"},
+		{"expected: <class 'int'>", ": expected"},
+		{"KeyError: 'quarter'", ": KeyError: 'quarter'"},
+	} {
+		client := connect(t, serveBody(t, 200, rpcError(fmt.Sprintf(`{"code":-32603,"message":%q}`, c.said))))
+
+		if got := send(t, client).Detail; got != prefix+": "+c.said {
+			t.Errorf("got %q, want all of %q", got, c.said)
+		}
+		if got := send(t, client.With(CallOptions{Confidential: true})).Detail; got != prefix+c.cut {
+			t.Errorf("got %q for a confidential message, want %q", got, prefix+c.cut)
+		}
+	}
 }
 
 func TestGetTaskAndCancelTask(t *testing.T) {

@@ -48,6 +48,8 @@ type request struct {
 	legacy bool
 	// forwarded is true if the deduplicating proxy sent the request on behalf of a client.
 	forwarded bool
+	// confidential is CallOptions.Confidential.
+	confidential bool
 
 	// deadline is the end of a message's attempt. It is zero for idempotent calls.
 	deadline time.Time
@@ -71,10 +73,11 @@ func (r *request) isMessage() bool {
 func (c *Client) encode(ctx context.Context, params any) (*request, error) {
 	endpoint := c.config.Interface
 	req := &request{
-		method: http.MethodPost,
-		url:    c.url,
-		header: c.requestHeader(ctx, params),
-		legacy: endpoint.ProtocolVersion == legacyVersion,
+		method:       http.MethodPost,
+		url:          c.url,
+		header:       c.requestHeader(ctx, params),
+		legacy:       endpoint.ProtocolVersion == legacyVersion,
+		confidential: c.options.Confidential,
 	}
 
 	switch endpoint.ProtocolBinding {

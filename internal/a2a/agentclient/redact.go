@@ -17,8 +17,8 @@ import (
 const (
 	// maxName is the API's limit for a name, in bytes.
 	maxName = 256
-	// maxQuote is how many bytes of an agent's error text are shown.
-	maxQuote = 256
+	// maxQuote is how many bytes of an agent's error text are shown. It leaves room for the rest of a Result's Detail.
+	maxQuote = 768
 
 	// minEcho is the length of the shortest string of a message that is recognized in an error text.
 	minEcho = 8
@@ -26,15 +26,17 @@ const (
 	maxEcho = 24
 )
 
-// redact makes an agent's error text safe to show. Agents echo what they were sent, so the text is cut where a payload
-// begins, and credentials and the private parts of URLs are removed.
+// redact makes an agent's error text safe to show. Agents echo what they were sent, so the text is cut where it quotes
+// the message, and credentials and the private parts of URLs are removed.
 func (r *request) redact(text string, secrets []string) string {
 	text = removeSecrets(text, secrets)
-	if i := strings.IndexAny(text, "{[<"); i >= 0 {
-		text = text[:i]
+	text = r.cutAtEcho(text)
+	if r.confidential {
+		// cutAtEcho misses an echo that is escaped or abbreviated, so drop everything that may be a payload.
+		text = cutAt(text, strings.IndexAny(text, "{[<"))
 	}
 
-	return trimQuote(r.cutAtEcho(text))
+	return trimQuote(text)
 }
 
 // cutAtEcho returns the part of text before any quotation of the request's content.
@@ -48,12 +50,13 @@ func (r *request) cutAtEcho(text string) string {
 		return text // the request had no body, or has dropped it
 	}
 
+	kept := text
 	visitPayload(sent, false, func(content string) {
 		if len(content) >= minEcho {
-			text, _, _ = strings.Cut(text, textutil.Truncate(content, maxEcho))
+			kept, _, _ = strings.Cut(kept, textutil.Truncate(content, maxEcho))
 		}
 	})
-	return text
+	return cutAt(text, len(kept))
 }
 
 // visitPayload calls visit for every string below a member named parts or metadata.
@@ -87,17 +90,21 @@ func redactError(err error, secrets []string) string {
 
 	// Network errors put what the peer sent in quotation marks.
 	text := removeSecrets(err.Error(), secrets)
-	if i := strings.IndexAny(text, `{<"`); i >= 0 {
-		text = text[:i]
-	}
-
-	return trimQuote(text)
+	return trimQuote(cutAt(text, strings.IndexAny(text, `{<"`)))
 }
 
-// trimQuote shortens a text to one line of maxQuote bytes, and removes the punctuation that a cut leaves dangling.
+// cutAt returns the text before index i, without the punctuation that the cut leaves dangling. If i is out of range, it
+// returns the whole text.
+func cutAt(text string, i int) string {
+	if i < 0 || i >= len(text) {
+		return text
+	}
+	return strings.TrimRight(text[:i], " \t\r\n:;,('")
+}
+
+// trimQuote shortens a text to one line of maxQuote bytes.
 func trimQuote(text string) string {
-	line := textutil.Truncate(textutil.CleanLine(text), maxQuote)
-	return strings.TrimRight(line, " :;,('")
+	return textutil.Abbreviate(textutil.CleanLine(text), maxQuote)
 }
 
 var urlPattern = regexp.MustCompile(`[A-Za-z][A-Za-z0-9+.-]*://[^\s"'<>]+`)

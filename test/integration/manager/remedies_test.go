@@ -110,7 +110,7 @@ func TestRemedyForAnUnreadableJournal(t *testing.T) {
 	s.Create(s.RemoteAgent(relay.URL).Build())
 	s.AwaitManagerStart()
 	s.Create(s.Reconciliation("d").Build())
-	s.AwaitReason("d", v1alpha1.ReasonAgentUnreachable)
+	s.AwaitReason("d", v1alpha1.ReasonAgentFailing)
 	manager.Kill()
 	s.Kubectl("annotate", "--overwrite", "delegation", "d", v1alpha1.JournalAnnotation+"={")
 	s.StartManager()

@@ -48,7 +48,7 @@ func startLeakingAgent(t *testing.T, credential string, pushToken func() string)
 		if strings.Contains(string(body), pushToken()) {
 			said += " and I push with " + pushToken()
 		}
-		said += strings.Repeat(" and so on", 1000)
+		said += " [in brackets]" + strings.Repeat(" and so on", 1000)
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(map[string]any{"jsonrpc": "2.0", "id": call.ID, "error": map[string]any{"code": -32602, "message": said}})
 	}))
@@ -106,6 +106,26 @@ func TestSecretsStayOutOfLogsStatusAndEvents(t *testing.T) {
 	}
 	if !strings.Contains(string(status), "refused") {
 		t.Errorf("the status does not say what the agent said: %s", status)
+	}
+}
+
+// The readers of a Delegation may not be allowed to read its inputs, which an error could quote in an escaped form.
+func TestErrorIsCutOnlyForAMessageWithValueFrom(t *testing.T) {
+	s := cluster.Space(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent("").Endpoint(startLeakingAgent(t, "anonymous", func() string { return "no token" })).Build())
+	s.Kubectl("create", "configmap", "wages", "--from-literal=may=4100")
+
+	source := &v1alpha1.ValueSource{ConfigMapKeyRef: &v1alpha1.KeyReference{Name: "wages", Key: "may"}}
+	for name, part := range map[string]v1alpha1.Part{"inline": {Text: new("4100")}, "referenced": {ValueFrom: source}} {
+		d := s.Reconciliation(name).Build()
+		d.Spec.Message.Parts = []v1alpha1.Part{part}
+		s.Create(d)
+
+		message := harness.Ready(s.AwaitReason(name, v1alpha1.ReasonRejected, "you are anonymous")).Message
+		if strings.Contains(message, "[in brackets]") != (part.ValueFrom == nil) {
+			t.Errorf("%s: %s", name, message)
+		}
 	}
 }
 
