@@ -1021,7 +1021,7 @@ func deletionRows() []row {
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonAgentUnreachable,
+			reason: v1alpha1.ReasonAgentFailing,
 		},
 		{
 			name:   "a deleted Delegation loses its finalizer if the agent shows another task under the taskId for a minute",

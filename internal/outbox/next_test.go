@@ -176,7 +176,7 @@ func unsentRows() []row {
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhasePending,
-			reason: v1alpha1.ReasonAgentUnreachable,
+			reason: v1alpha1.ReasonAgentFailing,
 		},
 		{
 			name:   "a messageId from the manifest isn't sent while the agent is down, and the status doesn't name taskLookup",
@@ -812,8 +812,8 @@ func boundRows() []row {
 			reason: "Failed",
 		},
 		{
-			name:   "a poll that fails for a second isn't written",
-			world:  failing(wire.Ambiguous, time.Second),
+			name:   "a poll that gets no response for a second isn't written",
+			world:  failing(wire.NotSent, time.Second),
 			want:   Wait{},
 			phase:  v1alpha1.PhaseWorking,
 			reason: "Working",

@@ -75,9 +75,9 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 			failing(withGeneratedID(), wire.Ambiguous).contextFree(), wire.SendMessage),
 		resting("an id from the UID waits while the agent is down", failing(withGeneratedID(), wire.NotSent), pending, unreachable),
 		resting("an id from the manifest waits although the agent fails the lookup for a minute",
-			failing(newWorld(), wire.Ambiguous), pending, unreachable),
+			failing(newWorld(), wire.Ambiguous), pending, v1alpha1.ReasonAgentFailing),
 		resting("an id from the UID waits after one failed lookup",
-			withGeneratedID().restarted().result(wire.ListTasks, wire.Ambiguous), pending, unreachable),
+			withGeneratedID().restarted().result(wire.ListTasks, wire.Ambiguous), pending, v1alpha1.ReasonAgentFailing),
 		resting("an id from the UID waits while the agent refuses the credentials",
 			failing(withGeneratedID(), wire.Unauthorized).contextFree(), pending,
 			v1alpha1.ReasonAuthenticationFailed),
@@ -259,6 +259,6 @@ func TestRetryOfARejectedMessageLooksItUp(t *testing.T) {
 		calling("a message that isn't found is sent", retried().notFound(), wire.SendMessage),
 		resting("a task that is found is bound", retried().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start),
 			v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
-		resting("a lookup that keeps failing isn't skipped", failing, v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable),
+		resting("a lookup that keeps failing isn't skipped", failing, v1alpha1.PhasePending, v1alpha1.ReasonAgentFailing),
 	)
 }

@@ -99,7 +99,7 @@ func TestOutcomeOfAnAttempt(t *testing.T) {
 		},
 		row{
 			name:   "a lookup that fails in another way isn't written again",
-			world:  unreachable().result(wire.ListTasks, wire.Ambiguous).code("HTTP502"),
+			world:  unreachable().result(wire.ListTasks, wire.Ambiguous).code("BadGateway"),
 			want:   Wait{},
 			phase:  v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonAgentUnreachable,

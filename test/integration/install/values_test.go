@@ -122,12 +122,12 @@ func TestBucketValuesReachTheManagerAndTheWebUI(t *testing.T) {
 		t.Error("a bucket is configured by default")
 	}
 	const values = "--set=ui.enabled=true,ui.bucketCredentialsSecret=reader," +
-		"bucket.name=results,bucket.endpoint=http://s3:8333,bucket.credentialsSecret=writer"
+		"bucket.name=results,bucket.endpoint=http://s3:8333,bucket.addressing=virtual,bucket.credentialsSecret=writer"
 	for template, secret := range map[string]string{"deployment": "writer", "ui": "reader"} {
 		out := render(t, values, "--show-only=templates/"+template+".yaml")
 		for _, want := range []string{
 			"- --bucket-name=results\n", "- --bucket-endpoint=http://s3:8333\n", "- --bucket-credentials-dir=/credentials/bucket\n",
-			"mountPath: /credentials/bucket\n", `secretName: "` + secret + `"`,
+			"- --bucket-addressing=virtual\n", "mountPath: /credentials/bucket\n", `secretName: "` + secret + `"`,
 		} {
 			if !strings.Contains(out, want) {
 				t.Errorf("%s.yaml lacks %q:\n%s", template, want, out)
