@@ -80,8 +80,9 @@ type DelegationStatus struct {
 	TaskMetadata *apiextensionsv1.JSON `json:"taskMetadata,omitempty"`
 
 	// result is the main result, which is the model's final text. The operator takes the last plain text or Markdown
-	// among the task's artifacts. If there is none, it takes the last text of another type, and then the agent's last
-	// message. It skips thoughts, tool calls and everything before a tool call, if the agent marks them.
+	// among the task's artifacts. If there is none, it takes the last text of another type, and then the status message
+	// or, without one, the agent's messages since the last user message.
+	// It skips thoughts, tool calls and everything before a tool call, if the agent marks them.
 	// The field is absent if there is no such text, or if the task has ended without completing.
 	// +optional
 	Result Result `json:"result,omitzero"`
@@ -457,6 +458,11 @@ type QuestionFingerprint struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	Artifacts string `json:"artifacts,omitempty"`
+	// history is the SHA-256 of the agent's messages since the last user message. It is set only if the question
+	// consists of those, because it came with neither a message nor artifacts.
+	// +optional
+	// +kubebuilder:validation:MaxLength=128
+	History string `json:"history,omitempty"`
 	// lastUserMessageId is the id of the last message that the task had received when it asked.
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024

@@ -166,7 +166,7 @@ func asksInPlainText(task *wire.Task) bool {
 	for _, artifact := range task.Artifacts {
 		parts = append(parts, artifact.Parts...)
 	}
-	return task.State == v1alpha1.TaskStateInputRequired && len(task.MessageParts) > 0 &&
+	return task.State == v1alpha1.TaskStateInputRequired && task.HasStatusMessage() &&
 		!slices.ContainsFunc(parts, func(p wire.ArtifactPart) bool { return p.MediaType != "text/plain" })
 }
 

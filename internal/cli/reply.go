@@ -286,6 +286,8 @@ func (r *replyCommand) suggestReply(q *compose.Question) string {
 		return command
 	case q.Delegation.Status.Phase == v1alpha1.PhaseAuthRequired:
 		return command + " --from-secret SECRET/KEY"
+	case q.ApprovalRefusal() != "":
+		return command + " (TEXT | --data JSON)"
 	}
 	return command + " TEXT"
 }

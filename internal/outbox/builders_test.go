@@ -303,6 +303,9 @@ func (w *world) about(task string) *world {
 func (w *world) task(operation wire.Operation, id string, state v1alpha1.TaskState, at time.Time) *world {
 	w.result(operation, wire.Accepted)
 	w.Result.Task = &wire.Task{ID: id, ContextID: "c-recon-09", State: state, Timestamp: at}
+	if operation == wire.SendMessage && state.Interrupted() {
+		w.Result.Task.Message = firstQuestion // an empty question would wait for a poll
+	}
 	return w
 }
 

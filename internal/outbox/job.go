@@ -78,6 +78,12 @@ func (dec jobDecision) planBind(draft *statusDraft, result *CallResult) Step {
 		return dec.planUnstoredTask(draft, result, nil)
 	}
 
+	if needsPollForQuestion(result) {
+		draft.State = v1alpha1.TaskStateSubmitted
+		draft.applyReport(dec.explainTask(draft))
+		return dec.planUpdateWithOutcome(draft)
+	}
+
 	return dec.planTaskUpdate(draft, result)
 }
 

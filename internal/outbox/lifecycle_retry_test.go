@@ -49,6 +49,9 @@ func (w *world) sendNext(outcome wire.Outcome) *world {
 // runTask makes the next attempt, and writes the task with which the agent responds.
 func (w *world) runTask(id string, state v1alpha1.TaskState) *world {
 	w.sendNext(wire.Accepted).Result.Task = &wire.Task{ID: id, State: state}
+	if state.Interrupted() {
+		w.Result.Task.Message = firstQuestion // an empty question would wait for a poll
+	}
 	return w.advance()
 }
 

@@ -74,7 +74,7 @@ func (dec jobDecision) classifyQuestion(result *CallResult) questionKind {
 }
 
 // compareQuestion compares a task's question with a recorded one. contentChanged covers the message and the kind of
-// input that is required. anythingChanged also covers the message ID and the artifacts.
+// input that is required. anythingChanged also covers the message ID, the artifacts and the turn.
 func (dec jobDecision) compareQuestion(
 	task *wire.Task,
 	recorded v1alpha1.QuestionFingerprint,
@@ -82,14 +82,38 @@ func (dec jobDecision) compareQuestion(
 	observed := fingerprintQuestion(task)
 
 	stateChanged := dec.status.State.Interrupted() && task.State != dec.status.State
-	contentChanged = stateChanged || knownToDiffer(observed.Message, recorded.Message)
+	contentChanged = stateChanged || textsDiffer(observed, recorded)
 
 	// An agent may add an artifact while it is still returning the old question, so artifacts count only for a question
 	// without a message.
 	artifactsChanged := observed.Message == "" && knownToDiffer(observed.Artifacts, recorded.Artifacts)
-	anythingChanged = contentChanged || artifactsChanged || knownToDiffer(observed.MessageID, recorded.MessageID)
+	idChanged := knownToDiffer(observed.MessageID, recorded.MessageID)
+	anythingChanged = contentChanged || artifactsChanged || idChanged || isLaterTurn(task, observed, recorded)
 
 	return contentChanged, anythingChanged
+}
+
+// isLaterTurn reports whether the agent has spoken again since the recorded question. It covers questions from the
+// history, which have no message ID to compare.
+func isLaterTurn(task *wire.Task, observed, recorded v1alpha1.QuestionFingerprint) bool {
+	if task.MessageFromHistory {
+		return task.HasMessageAfter(recorded.LastUserMessageID, "")
+	}
+	return recorded.History != "" && hasOwnContent(observed)
+}
+
+// needsPollForQuestion reports whether a response has a question whose text can only come from the history. Only a poll
+// requests the full history, so recording the question any earlier would publish a digest that the next poll changes.
+// A lookup ends with a poll of the task that it found.
+func needsPollForQuestion(result *CallResult) bool {
+	task := result.Task
+	polled := result.Operation != wire.SendMessage && result.Operation != wire.CancelTask
+	if polled || !task.State.Interrupted() {
+		return false
+	}
+
+	empty := task.Message == "" && len(task.MessageParts) == 0 && len(task.Artifacts) == 0
+	return empty || task.MessageFromHistory
 }
 
 // hasQuestionUpdate reports whether an interrupted task has anything that status.questions doesn't reflect yet.
@@ -103,10 +127,9 @@ func (dec jobDecision) hasQuestionUpdate(result *CallResult) bool {
 		return false
 	}
 
-	observed := fingerprintQuestion(result.Task)
-	messageChanged := observed.Message != "" && observed.Message != question.Fingerprint.Message
-	artifactsChanged := observed.Artifacts != "" && observed.Artifacts != question.Fingerprint.Artifacts
-	return messageChanged || artifactsChanged || result.Task.State != dec.status.State
+	merged := mergeFingerprints(fingerprintQuestion(result.Task), question.Fingerprint)
+	merged.MessageID = question.Fingerprint.MessageID // an agent may generate a new one for each response
+	return merged != question.Fingerprint || result.Task.State != dec.status.State
 }
 
 // setQuestions brings the draft's status.questions up to date with a response, and reports whether it added a question.
@@ -126,15 +149,23 @@ func (dec jobDecision) setQuestions(draft *statusDraft, result *CallResult, sent
 		draft.addQuestion(dec.repetitionOf(draft.LatestQuestion(), result, sentID))
 	}
 
-	// Text that was taken from an artifact never replaces the text of a message.
 	question := draft.LatestQuestion()
-	if len(task.MessageParts) > 0 || question.Fingerprint.Message == "" {
+	if mayReplaceText(task, question.Fingerprint) {
 		question.Preview = cmp.Or(questionPreview(task, dec.spec.Output.Store), question.Preview)
 	}
 	question.Fingerprint = mergeFingerprints(fingerprintQuestion(task), question.Fingerprint)
 	question.Digest = digestQuestion(task.ID, question)
 
 	return relation != sameQuestion
+}
+
+// mayReplaceText reports whether a task's text may replace that of a recorded question. A status message takes
+// precedence over an artifact, and an artifact over the history.
+func mayReplaceText(task *wire.Task, recorded v1alpha1.QuestionFingerprint) bool {
+	if task.MessageFromHistory {
+		return !hasOwnContent(recorded)
+	}
+	return task.HasStatusMessage() || recorded.Message == ""
 }
 
 // addQuestion appends to status.questions, dropping the oldest entries to stay within maxQuestions.
@@ -199,16 +230,17 @@ func (dec jobDecision) repetitionOf(previous *v1alpha1.Question, result *CallRes
 	question.Fingerprint = inherited.Fingerprint
 
 	// Without a message, the task may be asking something else.
-	if len(result.Task.MessageParts) > 0 {
+	if result.Task.HasStatusMessage() {
 		question.Results = inherited.Results
 	}
 	return question
 }
 
-// questionPreview returns the text of a task's question. It is empty if the text comes from a result and results go to
-// a bucket, since such results must not be stored in the cluster.
+// questionPreview returns the text of a task's question. It is empty if results go to a bucket and the text comes from
+// a result or from the history, which may hold results too. Those must not be stored in the cluster.
 func questionPreview(task *wire.Task, store v1alpha1.OutputStore) string {
-	if task.MessageFromResult && store == v1alpha1.OutputBucket {
+	mayQuoteResults := task.MessageFromResult || task.MessageFromHistory
+	if mayQuoteResults && store == v1alpha1.OutputBucket {
 		return ""
 	}
 	return task.Message

@@ -27,6 +27,10 @@ const (
 
 // fingerprintQuestion returns the fingerprint of the question that a task is asking.
 func fingerprintQuestion(task *wire.Task) v1alpha1.QuestionFingerprint {
+	if task.MessageFromHistory {
+		return v1alpha1.QuestionFingerprint{History: digestParts(task.MessageParts)}
+	}
+
 	var artifactParts []wire.ArtifactPart
 	for _, artifact := range task.Artifacts {
 		artifactParts = append(artifactParts, artifact.Parts...)
@@ -41,21 +45,38 @@ func fingerprintQuestion(task *wire.Task) v1alpha1.QuestionFingerprint {
 
 // mergeFingerprints fills in the fields that a response has omitted from the recorded fingerprint.
 func mergeFingerprints(observed, recorded v1alpha1.QuestionFingerprint) v1alpha1.QuestionFingerprint {
-	return v1alpha1.QuestionFingerprint{
+	merged := v1alpha1.QuestionFingerprint{
 		MessageID: cmp.Or(observed.MessageID, recorded.MessageID),
 		Message:   cmp.Or(observed.Message, recorded.Message),
 		Artifacts: cmp.Or(observed.Artifacts, recorded.Artifacts),
 		// The position in the history never changes, since any later user message is a reply to the question.
 		LastUserMessageID: recorded.LastUserMessageID,
 	}
+
+	// The history is only a fallback. A poll that omits the recorded message must not change the digest.
+	if !hasOwnContent(merged) {
+		merged.History = cmp.Or(observed.History, recorded.History)
+	}
+	return merged
+}
+
+// hasOwnContent reports whether a question came with a status message or artifacts.
+func hasOwnContent(fingerprint v1alpha1.QuestionFingerprint) bool {
+	return fingerprint.Message != "" || fingerprint.Artifacts != ""
+}
+
+// textsDiffer reports whether two questions are known to have different texts.
+func textsDiffer(a, b v1alpha1.QuestionFingerprint) bool {
+	return knownToDiffer(a.Message, b.Message) || knownToDiffer(a.History, b.History)
 }
 
 // digestQuestion returns the value that a reply specifies in spec.continues.digest. It doesn't cover the ID of the
 // agent's message, because an agent may generate a new one for each response.
 func digestQuestion(taskID string, question *v1alpha1.Question) string {
 	fingerprint := question.Fingerprint
+	text := cmp.Or(fingerprint.Message, fingerprint.History)
 	input := fmt.Appendf(nil, "%q %d %q %q %q",
-		taskID, question.Number, fingerprint.Message, fingerprint.Artifacts, fingerprint.LastUserMessageID)
+		taskID, question.Number, text, fingerprint.Artifacts, fingerprint.LastUserMessageID)
 
 	// A question with an uncertain number may look exactly like one from before a restore, so include its time.
 	if question.NumberUncertain {

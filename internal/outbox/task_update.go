@@ -80,7 +80,7 @@ func (dec jobDecision) isTaskUpdate(result *CallResult) bool {
 	if task.State.Terminal() {
 		return true
 	}
-	if dec.status.State.Terminal() {
+	if dec.status.State.Terminal() || needsPollForQuestion(result) {
 		return false
 	}
 
@@ -133,7 +133,7 @@ func (dec jobDecision) keepsAskingNewQuestion(result *CallResult) bool {
 	// A question that is already in the status may come from a lagging replica of the agent.
 	observed := fingerprintQuestion(result.Task)
 	askedBefore := slices.ContainsFunc(dec.status.Questions, func(q v1alpha1.Question) bool {
-		return !knownToDiffer(q.Fingerprint.Message, observed.Message)
+		return !textsDiffer(q.Fingerprint, observed)
 	})
 
 	return !askedBefore && isUnchangedFor(result, oldQuestionAfter)

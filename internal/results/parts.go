@@ -38,7 +38,8 @@ type Part struct {
 	// Main is true for the main result.
 	Main bool
 
-	// question is true if the part belongs to the message in which the agent asks a question.
+	// question is true if the part belongs to the status message in which the agent asks a question. Messages from the
+	// history don't count, since they may hold results.
 	question bool
 }
 
@@ -66,7 +67,7 @@ func Collect(result *wire.Result) []Part {
 	if task.State.Interrupted() {
 		// The question comes first, together with any tool calls that it refers to.
 		for i := range message {
-			message[i].question = true
+			message[i].question = !task.MessageFromHistory
 		}
 		return slices.Concat(message, output, steps, metadata)
 	}

@@ -42,6 +42,10 @@ type Returned struct {
 	Confidential bool
 }
 
+func (r Returned) hasMessageFromHistory() bool {
+	return r.Task != nil && r.Task.MessageFromHistory
+}
+
 // Store saves results in ConfigMaps owned by their Delegation, and in the bucket.
 type Store struct {
 	// Client is used for writes and cached reads.
@@ -93,6 +97,11 @@ func (s *Store) saveResults(ctx context.Context, d *v1alpha1.Delegation, returne
 func (s *Store) saveQuestion(
 	ctx context.Context, d *v1alpha1.Delegation, question *v1alpha1.Question, returned Returned,
 ) ([]string, error) {
+	if returned.hasMessageFromHistory() && question.Fingerprint.History == "" {
+		// The question has its own content, and its digest doesn't cover the history.
+		return referencedConfigMaps(question.Artifacts...), nil
+	}
+
 	earlier := retainedResults(question.Results, returned)
 	if returned.Task != nil && len(returned.Task.MessageParts) > 0 {
 		// The response has the latest wording of the question.
@@ -231,7 +240,8 @@ func mainResult(d *v1alpha1.Delegation, returned Returned, addedCount int) v1alp
 	previous := slices.IndexFunc(earlier, func(entry v1alpha1.ArtifactStatus) bool {
 		return entry.Name == d.Status.Result.Artifact
 	})
-	if previous >= 0 && (main < 0 || earlier[previous].ArtifactID != "") {
+	hasNewResult := main >= 0 && !returned.hasMessageFromHistory()
+	if previous >= 0 && (!hasNewResult || earlier[previous].ArtifactID != "") {
 		return d.Status.Result
 	}
 

@@ -764,3 +764,43 @@ func TestSaveMakesNoRequestWhileAnotherProbesTheNamespace(t *testing.T) {
 		t.Errorf("Save has made %d requests; want none", c.requests)
 	}
 }
+
+// returnedInHistory is a task whose only output is a text in its history.
+func returnedInHistory(state v1alpha1.TaskState) Returned {
+	task := &wire.Task{ID: "t-1", State: state, MessageParts: []wire.ArtifactPart{text("Net "), text("pay")}, MessageFromHistory: true}
+	return Returned{Result: &wire.Result{Outcome: wire.Accepted, Task: task}}
+}
+
+func TestConfidentialQuestionFromHistoryNeedsTheBucket(t *testing.T) {
+	parts := Collect(returnedInHistory(v1alpha1.TaskStateInputRequired).Result)
+	if len(parts) != 1 || !(Space{Confidential: true}).needsBucket(parts[0]) {
+		t.Errorf("got %+v; want one text that stays out of the cluster", parts)
+	}
+}
+
+func TestSave_historyReplacesNoRecordedMessage(t *testing.T) {
+	s := newSpace(t)
+	for name, state := range map[string]v1alpha1.TaskState{"asks": v1alpha1.TaskStateInputRequired, "ends": v1alpha1.TaskStateCompleted} {
+		d := s.delegation(name)
+		d.Status.State = state
+		if state.Interrupted() {
+			d.Status.Phase = v1alpha1.PhaseInputRequired
+			d.Status.Questions = []v1alpha1.Question{{Number: 1}}
+		}
+
+		withMessage := returned(state, "")
+		withMessage.Task.MessageParts = []wire.ArtifactPart{text("Gross pay")}
+		for _, response := range []Returned{withMessage, returnedInHistory(state)} {
+			_, err := s.store().Save(t.Context(), d, response)
+			s.must(err)
+		}
+
+		got := d.Status.Result.Preview
+		if state.Interrupted() {
+			got = d.Status.Questions[0].Artifacts[0].Text
+		}
+		if got != "Gross pay" {
+			t.Errorf("%s: got %q, want the recorded message", name, got)
+		}
+	}
+}

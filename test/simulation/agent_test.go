@@ -63,6 +63,8 @@ type traits struct {
 	blocks bool
 	// storesLate makes a blocking agent show a task only from its first question or its end.
 	storesLate bool
+	// asksInHistory makes the agent put a question into the history, word by word, instead of the status message.
+	asksInHistory bool
 	// rateLimit is what the gateway enforces. The operator knows only what limits declares.
 	rateLimit    rateLimit
 	deduplicates bool
@@ -227,6 +229,10 @@ func (t *task) encode() map[string]any {
 	encoded := map[string]any{"id": t.id, "contextId": t.contextID, "status": status, "history": t.history}
 	switch now.state {
 	case v1alpha1.TaskStateInputRequired:
+		if t.agent.asksInHistory {
+			encoded["history"] = slices.Concat(t.history, oneMessagePerWord(t.question()))
+			break
+		}
 		status["message"] = map[string]any{"messageId": t.question(), "role": "ROLE_AGENT", "parts": []any{map[string]any{"text": t.question()}}}
 	case v1alpha1.TaskStateCompleted:
 		encoded["artifacts"] = []any{map[string]any{"artifactId": "result", "parts": []any{map[string]any{"text": t.result()}}}}

@@ -23,6 +23,7 @@ func TestScenarios(t *testing.T) {
 	scenarios := maps.Clone(lifecycleScenarios)
 	maps.Copy(scenarios, breakerScenarios)
 	maps.Copy(scenarios, deadlineScenarios)
+	maps.Copy(scenarios, questionScenarios)
 	maps.Copy(scenarios, endingScenarios)
 	maps.Copy(scenarios, rollbackScenarios)
 	maps.Copy(scenarios, scheduleScenarios)

@@ -81,10 +81,6 @@ func decodeTaskResult(value gjson.Result, taskID string) wire.Result {
 	}
 
 	decodeResults(rawTask, &task)
-	if task.State.Interrupted() {
-		decodeQuestion(rawTask, &task)
-	}
-
 	return wire.Result{Outcome: wire.Accepted, Task: &task}
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -36,13 +35,11 @@ func decodeResults(rawTask object, task *wire.Task) {
 
 	decoder.addArtifacts(rawTask.get("artifacts"))
 
-	// An agent may report its result in a status update, and then complete the task without a message. That leaves
-	// the result only in the history.
-	hasResults := len(task.Artifacts) > 0 || len(task.MessageParts) > 0
-	if task.State == v1alpha1.TaskStateCompleted && !hasResults {
-		report := finalAgentMessage(rawTask, task.ID)
-		task.Message = messagePreview(report, maxPreview)
-		task.MessageParts = decoder.decode(report, "")
+	if task.State.Interrupted() {
+		decodeQuestion(rawTask, task)
+	}
+	if needsMessageFromHistory(task) {
+		decoder.addMessageFromHistory(rawTask)
 	}
 
 	task.ResultMetadata = decoder.metadata.encode()
@@ -116,19 +113,6 @@ func namesConflict(a, b string) bool {
 	return a != "" && b != "" && a != b
 }
 
-// finalAgentMessage returns the last message in the history if the agent sent it for this task, and nil otherwise.
-func finalAgentMessage(rawTask object, taskID string) object {
-	message := rawTask.lastObject("history")
-	if !message.has("role") || hasUserRole(message) {
-		return nil
-	}
-	if owner := message.text("taskId"); owner != "" && owner != taskID {
-		return nil
-	}
-
-	return message
-}
-
 // artifactParts concatenates the parts of the artifacts.
 func artifactParts(artifacts []wire.Artifact) []wire.ArtifactPart {
 	var parts []wire.ArtifactPart
@@ -157,6 +141,11 @@ func dropPartialResults(result wire.Result) wire.Result {
 	task.History = nil
 	task.OtherTasksHistory = nil
 	task.UserMessages = nil
+
+	if task.MessageFromHistory {
+		task.Message = ""
+		task.MessageFromHistory = false
+	}
 
 	return result
 }

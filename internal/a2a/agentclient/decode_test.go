@@ -243,6 +243,7 @@ func TestGetTask_unusualResults(t *testing.T) {
 			want := &wire.Task{ID: "t-1", State: v1alpha1.TaskStateCompleted, Message: c.wantMessage}
 			if c.wantMessage != "" {
 				want.MessageParts = paid
+				want.MessageFromHistory = c.message == "null"
 			}
 			if c.wantArtifact != "" {
 				want.Artifacts = []wire.Artifact{{ID: c.wantArtifact, Parts: paid}}

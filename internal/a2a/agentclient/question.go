@@ -21,7 +21,7 @@ import (
 // operations need much more memory than the value itself.
 const maxParsedBytes = 256 << 10
 
-// decodeQuestion sets the question of an interrupted task. It must be called after decodeResults.
+// decodeQuestion sets the question of an interrupted task, whose message and artifacts must already be decoded.
 //
 // If the question uses a known form, the form's request becomes the first part of the message. The question digest
 // covers parts but not metadata, so an agent could otherwise change a tool's arguments after the user reviewed them.
@@ -48,8 +48,7 @@ func decodeQuestion(rawTask object, task *wire.Task) {
 
 	// Without a status message, the question is in the last result. See TestQuestionWithoutAMessageIsItsLastArtifact.
 	if task.Message == "" {
-		text := joinTextParts(lastResultParts(task.Artifacts), "")
-		task.Message = strings.Clone(textutil.Excerpt(text, maxPreview))
+		task.Message = joinedPreview(lastResultParts(task.Artifacts))
 		task.MessageFromResult = task.Message != ""
 	}
 }
@@ -149,6 +148,11 @@ func lastResultParts(artifacts []wire.Artifact) []wire.ArtifactPart {
 	}
 
 	return artifactParts(artifacts[first:])
+}
+
+// joinedPreview returns an excerpt of a text that the agent may have streamed in fragments.
+func joinedPreview(parts []wire.ArtifactPart) string {
+	return strings.Clone(textutil.Excerpt(joinTextParts(parts, ""), maxPreview))
 }
 
 // joinTextParts joins the text and data parts, omitting files and the model's thoughts.

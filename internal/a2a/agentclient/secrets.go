@@ -289,6 +289,20 @@ func maskAcrossParts(result *wire.Result, secrets []string) {
 			maskJoined(texts, secrets)
 		}
 	}
+
+	if result.Task != nil {
+		refreshJoinedPreview(result.Task)
+	}
+}
+
+// refreshJoinedPreview rebuilds a preview that was joined from parts before they were masked.
+func refreshJoinedPreview(task *wire.Task) {
+	switch {
+	case task.MessageFromHistory:
+		task.Message = joinedPreview(task.MessageParts)
+	case task.MessageFromResult:
+		task.Message = joinedPreview(lastResultParts(task.Artifacts))
+	}
 }
 
 // maskJoined overwrites, in place, the secrets in the concatenation of texts with asterisks.

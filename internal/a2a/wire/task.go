@@ -24,6 +24,9 @@ type Task struct {
 	MessageParts []ArtifactPart
 	// MessageFromResult is true if the agent's question has no text, so that Message quotes its last result instead.
 	MessageFromResult bool
+	// MessageFromHistory is true if the task has no status message, so that Message and MessageParts hold the agent's
+	// messages since the last user message instead.
+	MessageFromHistory bool
 	// MessageID is the id of the status message, if it has one.
 	MessageID string
 
@@ -47,6 +50,11 @@ type Task struct {
 	MoreArtifacts int
 	// Truncated is true if the response was too large. The task then lacks its message parts, history and artifacts.
 	Truncated bool
+}
+
+// HasStatusMessage reports whether MessageParts holds the parts of an actual status message.
+func (t *Task) HasStatusMessage() bool {
+	return len(t.MessageParts) > 0 && !t.MessageFromHistory
 }
 
 // UnreadArtifactCount returns a lower bound on the number of artifacts that weren't read completely.

@@ -9,6 +9,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -44,6 +45,8 @@ type Question struct {
 	Digest string
 	// IsRepeated says that the task still asks a question to which the agent has accepted a reply.
 	IsRepeated bool
+	// FromHistory is true if the agent sent no question, so that Text holds its latest messages instead.
+	FromHistory bool
 	// Text is the question's complete text. It is the status's preview if no text part is readable.
 	Text string
 	// Parts are those of the question, and what the task has produced so far.
@@ -95,6 +98,7 @@ func ReadQuestion(
 		return &Question{Delegation: d}, nil
 	}
 	q := &Question{Delegation: d, Number: stored.Number, Digest: stored.Digest, IsRepeated: stored.Repeated}
+	q.FromHistory = stored.Fingerprint.History != ""
 	q.readParts(ctx, results.NewReader(c, bucket, namespace), stored)
 	q.readRequest()
 	q.readText()
@@ -127,20 +131,37 @@ func (q *Question) warn(format string, args ...any) {
 	q.Warnings = append(q.Warnings, fmt.Sprintf(format, args...))
 }
 
-// readText joins the texts of the agent's message. Those that aren't files are stored as message.txt, message-2.txt.
+// readText joins the texts of the agent's message.
 func (q *Question) readText() {
 	var texts []string
 	for i, p := range q.Parts {
-		isProse := strings.HasPrefix(p.MediaType, "text/plain") || strings.HasPrefix(p.MediaType, "text/markdown")
-		if isProse && p.ArtifactID == "" && strings.HasPrefix(p.Name, "message") && len(p.Content) > 0 {
-			texts, q.Parts[i].IsInQuestion = append(texts, string(p.Content)), true
+		if q.belongsToText(p) {
+			texts = append(texts, string(p.Content))
+			q.Parts[i].IsInQuestion = true
 		}
 	}
+
 	q.Text = q.TextWithNotes(strings.Join(texts, "\n\n"))
 	if q.Approval && len(q.Calls) > 0 {
 		q.Text = cmp.Or(q.Text, "Do you approve?") // the preview would repeat the calls
 	}
 	q.Text = cmp.Or(q.Text, q.Delegation.Status.Question)
+}
+
+// belongsToText reports whether a part is displayed as the question's text rather than as an attachment.
+func (q *Question) belongsToText(p Part) bool {
+	if p.ArtifactID != "" || len(p.Content) == 0 || p.IsInternal() {
+		return false
+	}
+
+	// Data in the history may be a pending tool call, whose ID the user needs for the reply.
+	if q.FromHistory && p.MediaType == "application/json" {
+		return true
+	}
+
+	// Texts that aren't files are stored as message.txt, message-2.txt and so on.
+	isProse := strings.HasPrefix(p.MediaType, "text/plain") || strings.HasPrefix(p.MediaType, "text/markdown")
+	return isProse && strings.HasPrefix(p.Name, "message")
 }
 
 // readRequest reads the request of a form, which the operator has stored as a part of the question.
@@ -209,11 +230,34 @@ func (q *Question) describeReply() error {
 	return fmt.Errorf("%w: %s", ErrReplied, q.Reply.Name)
 }
 
+// ApprovalRefusal explains why the question can't be approved. It is empty if it can.
+func (q *Question) ApprovalRefusal() string {
+	if q.FromHistory {
+		return "these are the agent's latest messages, which don't specify how to approve"
+	}
+	if q.isEmpty() {
+		return "the question is empty, so there is nothing to approve"
+	}
+	return ""
+}
+
+// isEmpty reports whether the question has no text, no form and no attachment.
+func (q *Question) isEmpty() bool {
+	hasOtherParts := slices.ContainsFunc(q.Parts, func(p Part) bool {
+		return !p.IsInQuestion && !results.IsMetadata(p.ArtifactStatus)
+	})
+	return strings.TrimSpace(q.Text) == "" && !hasOtherParts
+}
+
 // ReplyName returns the name that Build gives the reply.
 func (q *Question) ReplyName() string { return q.freeName }
 
 // Build returns the reply's manifest. d has the rest of its spec, and labels that are added to the job's.
 func (q *Question) Build(a forms.Answer, d v1alpha1.Delegation) (_ *v1alpha1.Delegation, err error) {
+	if refusal := q.ApprovalRefusal(); refusal != "" && a.Decision == forms.Approve {
+		return nil, errors.New(refusal + "; reply with the text or data that the agent expects")
+	}
+
 	if d.Spec.Message, err = q.Encode(a); err != nil {
 		return nil, err
 	}

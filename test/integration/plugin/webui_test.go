@@ -228,3 +228,35 @@ func TestWebUISaysThatResultsHaveExpired(t *testing.T) {
 	startPage(t, s).expect("conversation/x", "message.txt Doesn't open: it has expired", "large.pdf Doesn't open: it has expired")
 	expectOutput(t, s, "tree x", 0, "asked (expired)")
 }
+
+func TestQuestionWithoutAMessageCannotBeApproved(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	p := startPage(t, s)
+
+	const call = `{"callId":"call-9","command":"drop table stock"}`
+	fromHistory := asking(v1alpha1.ArtifactStatus{Name: "message.json", MediaType: "application/json", Text: call, Digest: digest(call)})
+	fromHistory.Questions[0].Fingerprint.History = "ab"
+	empty := asking()
+	empty.Question = ""
+
+	for _, c := range []struct {
+		name, shown string
+		status      v1alpha1.DelegationStatus
+	}{
+		{"history", call, fromHistory},
+		{"empty", "nothing to approve", empty},
+	} {
+		put(t, s, s.Delegation(c.name).Build(), c.status)
+		expectOutput(t, s, "reply "+c.name+" --approve --yes", 1, c.shown, "--digest "+harness.AnyDigest+" (TEXT | --data JSON)")
+
+		p.expect("inbox/"+c.name, c.shown, "Send this text", "--data JSON")
+		p.expectNot("inbox/"+c.name, "Approve")
+		got := p.read("inbox/"+c.name, url.Values{"digest": {harness.AnyDigest}, "choice": {"approve"}})
+		if !strings.Contains(got, "Nothing was sent") {
+			t.Errorf("%s: the web UI didn't refuse the approval:\n%s", c.name, got)
+		}
+
+		requireOutput(t, s, "reply "+c.name+` --data {"callId":"call-9"}`, 0, c.name+"-reply-1 created")
+	}
+}

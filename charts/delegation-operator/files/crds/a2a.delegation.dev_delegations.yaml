@@ -1311,6 +1311,12 @@ spec:
                             came with the question.
                           maxLength: 128
                           type: string
+                        history:
+                          description: |-
+                            history is the SHA-256 of the agent's messages since the last user message. It is set only if the question
+                            consists of those, because it came with neither a message nor artifacts.
+                          maxLength: 128
+                          type: string
                         lastUserMessageId:
                           description: lastUserMessageId is the id of the last message
                             that the task had received when it asked.
@@ -1430,8 +1436,9 @@ spec:
               result:
                 description: |-
                   result is the main result, which is the model's final text. The operator takes the last plain text or Markdown
-                  among the task's artifacts. If there is none, it takes the last text of another type, and then the agent's last
-                  message. It skips thoughts, tool calls and everything before a tool call, if the agent marks them.
+                  among the task's artifacts. If there is none, it takes the last text of another type, and then the status message
+                  or, without one, the agent's messages since the last user message.
+                  It skips thoughts, tool calls and everything before a tool call, if the agent marks them.
                   The field is absent if there is no such text, or if the task has ended without completing.
                 properties:
                   artifact:

@@ -1,0 +1,45 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// questionScenarios have an agent that asks without a status message.
+var questionScenarios = map[string]func(*world){
+	"questions in the history get immediate replies": func(w *world) {
+		w.answerQuestionsInHistory(func() {})
+	},
+	"questions in the history survive a restart": func(w *world) {
+		w.answerQuestionsInHistory(func() {
+			w.restartManager()
+			time.Sleep(10 * time.Minute)
+		})
+	},
+}
+
+func (w *world) answerQuestionsInHistory(beforeReply func()) {
+	w.setUp(traits{blocks: true, asksInHistory: true}).submit(books, script{Name: "pay", Work: 2 * time.Minute, Questions: 2})
+	for range 2 {
+		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+		beforeReply()
+		w.answerQuestionOf("pay")
+		time.Sleep(2*time.Minute + time.Second)
+	}
+	w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+}
+
+func oneMessagePerWord(text string) []json.RawMessage {
+	var messages []json.RawMessage
+	for word := range strings.SplitAfterSeq(text, " ") {
+		messages = append(messages, fmt.Appendf(nil, `{"role":"ROLE_AGENT","parts":[{"text":%q}]}`, word))
+	}
+	return messages
+}
