@@ -5,14 +5,13 @@ package idempotency
 
 import (
 	"context"
-	"iter"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
 )
 
-// accessGuard refuses a request that names a task which the caller can't get. Only the task store knows a task's owner,
-// and in these methods the SDK looks among its running tasks first. Its other methods begin with the store.
+// accessGuard rejects requests for a task that the caller can't read. Only the task store knows a task's owner, but in
+// these methods a2a-go v2 looks at its running executions first. Its other methods start with the store.
 type accessGuard struct{ a2asrv.RequestHandler }
 
 func (g accessGuard) SendMessage(ctx context.Context, req *a2a.SendMessageRequest) (a2a.SendMessageResult, error) {
@@ -24,14 +23,14 @@ func (g accessGuard) SendMessage(ctx context.Context, req *a2a.SendMessageReques
 
 func (g accessGuard) SendStreamingMessage(ctx context.Context, req *a2a.SendMessageRequest) events {
 	if err := g.checkAccess(ctx, req.Tenant, req.Message.TaskID); err != nil {
-		return func(yield func(a2a.Event, error) bool) { yield(nil, err) }
+		return failedStream(err)
 	}
 	return g.RequestHandler.SendStreamingMessage(ctx, req)
 }
 
 func (g accessGuard) SubscribeToTask(ctx context.Context, req *a2a.SubscribeToTaskRequest) events {
 	if err := g.checkAccess(ctx, req.Tenant, req.ID); err != nil {
-		return func(yield func(a2a.Event, error) bool) { yield(nil, err) }
+		return failedStream(err)
 	}
 	return g.RequestHandler.SubscribeToTask(ctx, req)
 }
@@ -47,8 +46,14 @@ func (g accessGuard) checkAccess(ctx context.Context, tenant string, id a2a.Task
 	if id == "" {
 		return nil
 	}
+
 	_, err := g.GetTask(ctx, &a2a.GetTaskRequest{Tenant: tenant, ID: id})
 	return err
 }
 
-type events = iter.Seq2[a2a.Event, error]
+// failedStream returns a stream that yields only err.
+func failedStream(err error) events {
+	return func(yield func(a2a.Event, error) bool) {
+		yield(nil, err)
+	}
+}

@@ -1,29 +1,24 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package idempotency makes an agent on the A2A Go SDK safe to retry.
+// Package idempotency makes an agent built on the A2A Go SDK safe to retry.
 //
-// A client that gets no response to SendMessage can't know whether the agent created a task. If it sends the message
-// again, most agents do the work twice. An agent made by [New] creates one task for all copies of a message, even
-// after a crash. Its executor calls [Step] for each effect, so that a resumed task doesn't repeat finished effects.
+// A client that gets no response to SendMessage can't know whether the agent created a task. If it retries, most
+// agents do the work twice. An agent returned by [New] creates one task for all copies of a message, even after a
+// crash. Its executor wraps each side effect in [Step], so that a resumed task doesn't repeat the finished ones.
 //
-// Authors of proxies and stores use the package dedup instead.
+// To write a proxy or a store, use the dedup package instead.
 package idempotency
 
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
-	"net/url"
 	"runtime/debug"
 	"slices"
-	"strings"
-	"sync"
-	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
@@ -32,49 +27,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/sqltasks"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/steps"
 )
-
-// Config describes an agent. DB, Executor, Card and Principal are required.
-type Config struct {
-	// DB holds the messages, tasks and steps. Open it with sqlite.Open or postgres.Open, which make writes durable.
-	DB *sql.DB
-	// Executor does the agent's work. It starts only after the task is stored, so every message gets a task: a direct
-	// response completes the task, and an error fails it. To refuse a message without a task, use a call interceptor.
-	Executor a2asrv.AgentExecutor
-	// Card is the agent's card. The agent serves a copy that also declares the deduplication extension.
-	Card *a2a.AgentCard
-	// Principal returns the caller's name. Each caller has its own messageIds and tasks, and an empty name is refused.
-	// Use [AuthenticatedUser], [SingleCaller] or your own function. Each write of a running task calls it, so it must
-	// not check whether credentials have expired: authenticate in a call interceptor.
-	Principal func(ctx context.Context) (string, error)
-
-	// Options are passed to a2asrv.NewHandler. Call interceptors run before deduplication, so they can authenticate.
-	// New replaces the task store and the update materializer, and doesn't support the SDK's cluster mode.
-	Options []a2asrv.RequestHandlerOption
-	// Retention is how long a message is remembered. It must exceed the time for which any client retries.
-	// The default is 72 hours, and the minimum is one second.
-	Retention time.Duration
-	// TaskRetention is how long a task and its steps are kept after the task has ended. It is at least Retention.
-	TaskRetention time.Duration
-	// Lease is how long copies of a message are told to wait after the process with the first copy has died.
-	// The default is 15 seconds.
-	Lease time.Duration
-	// DisableResume keeps New from running interrupted tasks again; they then stay unfinished until a client cancels
-	// them. Set it if Executor has effects outside [Step]. Also set it if several processes use DB concurrently,
-	// because New can't tell an interrupted task from a task that another process is running.
-	DisableResume bool
-	// Logger receives the errors that no client gets, and the SDK's log. If it is nil, this library logs nothing, and
-	// the SDK uses its own default.
-	Logger *slog.Logger
-	// Observe is called for the metrics of each message; see [dedup.Result]. It must be fast and safe for concurrent
-	// use. It may be nil.
-	Observe func(principal string, result dedup.Result)
-}
-
-// AuthenticatedUser is the [Config.Principal] that returns the user whom a call interceptor has authenticated.
-func AuthenticatedUser(ctx context.Context) (string, error) { return dedup.AuthenticatedUser(ctx) }
-
-// SingleCaller is the [Config.Principal] for an agent whose callers may all see each other's tasks.
-func SingleCaller(ctx context.Context) (string, error) { return dedup.SingleCaller(ctx) }
 
 // Agent is an A2A server that is safe to retry.
 type Agent struct {
@@ -86,8 +38,8 @@ type Agent struct {
 // New returns an agent that deduplicates messages. It creates or upgrades its tables in config.DB, and resumes the
 // tasks that the previous process didn't finish.
 //
-// ctx must last until the agent shuts down. Until then, the agent deletes expired rows in the background. Afterwards,
-// a task that fails stays unfinished for the next start to resume, unless [Config.DisableResume] is set.
+// ctx must live until the agent shuts down. Until it is canceled, the agent deletes expired rows in the background.
+// Afterwards, a failing task is left unfinished and resumes at the next startup, unless [Config.DisableResume] is set.
 func New(ctx context.Context, config Config) (*Agent, error) {
 	agent, err := newAgent(ctx, config)
 	if err != nil {
@@ -96,133 +48,130 @@ func New(ctx context.Context, config Config) (*Agent, error) {
 	return agent, nil
 }
 
-func newAgent(ctx context.Context, config Config) (*Agent, error) {
-	switch {
-	case config.DB == nil || config.Executor == nil || config.Card == nil || config.Principal == nil:
-		return nil, errors.New("the Config needs DB, Executor, Card and Principal")
-	case min(config.Retention, config.TaskRetention, config.Lease) < 0:
-		return nil, errors.New("a duration in the Config is negative: use 0 for the default")
-	case config.Retention > 0 && config.Retention < time.Second:
-		return nil, fmt.Errorf("the Retention %s is below one second: give it a unit, as in 72 * time.Hour",
-			config.Retention)
-	case len(config.Card.Signatures) > 0:
-		return nil, errors.New("adding the extension would break the card's signature: " +
-			"pass an unsigned card, then sign and serve the result of Agent.Card")
-	}
-	messages, err := dedup.NewSQL(ctx, config.DB)
-	if err != nil {
-		return nil, err
-	}
-	stepStore, err := steps.NewSQL(ctx, config.DB)
-	if err != nil {
-		return nil, err
-	}
-	tasks, err := sqltasks.New(ctx, config.DB, preferTaskOwner(config.Principal))
-	if err != nil {
-		return nil, err
-	}
-	retention := cmp.Or(config.Retention, dedup.DefaultRetention)
-	table := &dedup.Table{
-		Store: messages, Retention: retention, Lease: config.Lease, Logger: config.Logger, Observe: config.Observe,
-	}
-
-	store := table.Track(tasks)
-	if !config.DisableResume {
-		store = resumableTasks{store, func() bool { return ctx.Err() != nil }}
-	}
-	options := append([]a2asrv.RequestHandlerOption{hidePanics(config.Logger)}, config.Options...)
-	options = append(options, a2asrv.WithTaskStore(store), dedup.WithDurableReplies())
-	if config.Logger != nil {
-		options = append(options, a2asrv.WithLogger(config.Logger))
-	}
-	wrapped := executor{config.Executor, stepStore, &sync.Map{}}
-	sdk, ok := a2asrv.NewHandler(wrapped, options...).(*a2asrv.InterceptedHandler)
-	if !ok {
-		return nil, errors.New("this version of a2a-go isn't supported: upgrade this library")
-	}
-	deduplicated := dedup.Handler(accessGuard{sdk}, table, config.Principal)
-	// The interceptors move in front of the table. Behind it, a repeated message would skip authentication.
-	agent := &Agent{card: declareExtension(*config.Card, table.Extension()), handler: &a2asrv.InterceptedHandler{
-		Handler: deduplicated, Interceptors: sdk.Interceptors, Logger: sdk.Logger,
-	}}
-	sdk.Interceptors = nil
-	if agent.mux, err = newMux(agent.card, agent.handler); err != nil {
-		return nil, err
-	}
-
-	if !config.DisableResume {
-		logger := cmp.Or(config.Logger, slog.New(slog.DiscardHandler))
-		interrupted, err := tasks.All(ctx, a2a.TaskStateSubmitted, a2a.TaskStateWorking)
-		if errors.Is(err, sqltasks.ErrUndecodable) {
-			logger.Warn("can't resume some tasks", "error", err)
-		} else if err != nil {
-			return nil, fmt.Errorf("list interrupted tasks: %w", err)
-		}
-		for _, stored := range interrupted {
-			go func() {
-				if err := resumeTask(ctx, sdk, stored); err != nil && ctx.Err() == nil {
-					logger.Warn("can't resume a task", "task", stored.Task.ID, "error", err)
-				}
-			}()
-		}
-	}
-	go table.Sweep(ctx)
-	go tasks.Sweep(ctx, max(config.TaskRetention, retention), stepStore, config.Logger)
-	return agent, nil
-}
-
-// ServeHTTP serves the card at its well-known path. It also serves the card's JSON-RPC and HTTP+JSON interfaces of
-// A2A 1.0, each at the path of its URL.
+// ServeHTTP serves the agent card at its well-known path, and each of the card's A2A 1.0 JSON-RPC and HTTP+JSON
+// interfaces at the path of its URL.
 func (a *Agent) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.mux.ServeHTTP(w, r) }
 
 // RequestHandler returns the deduplicating handler, for a transport that ServeHTTP doesn't serve, such as gRPC.
 func (a *Agent) RequestHandler() a2asrv.RequestHandler { return a.handler }
 
-// Card returns the card that the agent serves, with the deduplication extension. Don't change it.
+// Card returns the card that the agent serves, including the deduplication extension. It must not be modified.
 func (a *Agent) Card() *a2a.AgentCard { return a.card }
 
-// hidePanics logs a panic in the SDK's place. The SDK would also put the stack trace into the error that the client
-// gets if the task's failure can't be stored.
-func hidePanics(logger *slog.Logger) a2asrv.RequestHandlerOption {
+func newAgent(ctx context.Context, config Config) (*Agent, error) {
+	if err := config.validate(); err != nil {
+		return nil, err
+	}
+
+	stores, err := openStores(ctx, config)
+	if err != nil {
+		return nil, err
+	}
+
+	sdk, err := newSDKHandler(ctx, config, stores)
+	if err != nil {
+		return nil, err
+	}
+
+	// Move the interceptors in front of the table. Behind it, a duplicate would skip authentication.
+	handler := &a2asrv.InterceptedHandler{
+		Handler:      dedup.Handler(accessGuard{RequestHandler: sdk}, stores.table, config.Principal),
+		Interceptors: sdk.Interceptors,
+		Logger:       sdk.Logger,
+	}
+	sdk.Interceptors = nil
+
+	card := withExtension(*config.Card, stores.table.Extension())
+	mux, err := newMux(card, handler)
+	if err != nil {
+		return nil, err
+	}
+
+	if !config.DisableResume {
+		if err := resumeTasks(ctx, sdk, stores.tasks, config.Logger); err != nil {
+			return nil, err
+		}
+	}
+
+	go stores.table.Sweep(ctx)
+	go stores.tasks.Sweep(ctx, config.taskRetention(), stores.steps, config.Logger)
+
+	return &Agent{handler: handler, card: card, mux: mux}, nil
+}
+
+// agentStores holds an agent's durable state.
+type agentStores struct {
+	table *dedup.Table
+	tasks *sqltasks.Store
+	steps steps.Store
+}
+
+func openStores(ctx context.Context, config Config) (*agentStores, error) {
+	messages, err := dedup.NewSQL(ctx, config.DB)
+	if err != nil {
+		return nil, err
+	}
+
+	stepStore, err := steps.NewSQL(ctx, config.DB)
+	if err != nil {
+		return nil, err
+	}
+
+	tasks, err := sqltasks.New(ctx, config.DB, preferTaskOwner(config.Principal))
+	if err != nil {
+		return nil, err
+	}
+
+	table := &dedup.Table{
+		Store:     messages,
+		Retention: config.retention(),
+		Lease:     config.Lease,
+		Logger:    config.Logger,
+		Observe:   config.Observe,
+	}
+	return &agentStores{table: table, tasks: tasks, steps: stepStore}, nil
+}
+
+// newSDKHandler returns the handler that runs the executor. It doesn't deduplicate.
+func newSDKHandler(ctx context.Context, config Config, stores *agentStores) (*a2asrv.InterceptedHandler, error) {
+	tasks := stores.table.Track(stores.tasks)
+	if !config.DisableResume {
+		tasks = resumableTasks{
+			Store:        tasks,
+			shuttingDown: func() bool { return ctx.Err() != nil },
+		}
+	}
+
+	// Later options win, so config.Options can replace the panic handler but not the task store.
+	options := []a2asrv.RequestHandlerOption{withPanicLogging(config.Logger)}
+	options = append(options, config.Options...)
+	options = append(options, a2asrv.WithTaskStore(tasks), dedup.WithDurableReplies())
+	if config.Logger != nil {
+		options = append(options, a2asrv.WithLogger(config.Logger))
+	}
+
+	wrapped := &executor{AgentExecutor: config.Executor, steps: stores.steps}
+	sdk, ok := a2asrv.NewHandler(wrapped, options...).(*a2asrv.InterceptedHandler)
+	if !ok {
+		return nil, errors.New("this version of a2a-go isn't supported: upgrade this library")
+	}
+	return sdk, nil
+}
+
+// withPanicLogging logs an executor's panic and hides it from the client. By default, a2a-go v2 sends the stack trace
+// to the client if the task's failure can't be stored.
+func withPanicLogging(logger *slog.Logger) a2asrv.RequestHandlerOption {
 	return a2asrv.WithExecutionPanicHandler(func(value any) error {
 		cmp.Or(logger, slog.Default()).Error("an execution panicked", "panic", value, "stack", string(debug.Stack()))
 		return a2a.ErrInternalError
 	})
 }
 
-func declareExtension(card a2a.AgentCard, extension a2a.AgentExtension) *a2a.AgentCard {
+// withExtension returns a copy of card that declares extension, replacing any entry with the same URI.
+func withExtension(card a2a.AgentCard, extension a2a.AgentExtension) *a2a.AgentCard {
 	others := slices.DeleteFunc(slices.Clone(card.Capabilities.Extensions), func(e a2a.AgentExtension) bool {
 		return e.URI == extension.URI
 	})
 	card.Capabilities.Extensions = append(others, extension)
 	return &card
-}
-
-func newMux(card *a2a.AgentCard, handler a2asrv.RequestHandler) (*http.ServeMux, error) {
-	// Interfaces can share a path, and ServeMux panics if it gets a pattern twice.
-	routes := map[string]http.Handler{a2asrv.WellKnownAgentCardPath: a2asrv.NewStaticAgentCardHandler(card)}
-	for _, endpoint := range card.SupportedInterfaces {
-		isJSONRPC := endpoint.ProtocolBinding == a2a.TransportProtocolJSONRPC
-		isREST := endpoint.ProtocolBinding == a2a.TransportProtocolHTTPJSON
-		if !isJSONRPC && !isREST || !strings.HasPrefix(string(endpoint.ProtocolVersion), "1.") {
-			continue
-		}
-		address, err := url.Parse(endpoint.URL)
-		if err != nil || address.Host == "" {
-			return nil, fmt.Errorf("the card's interface %q needs an absolute URL", endpoint.URL)
-		}
-		path := strings.TrimSuffix(address.EscapedPath(), "/")
-		if isREST {
-			rest := dedup.ConflictStatus(a2asrv.NewRESTHandler(handler))
-			routes[path+"/"] = http.StripPrefix(strings.TrimSuffix(address.Path, "/"), rest)
-			continue
-		}
-		jsonRPC := a2asrv.NewJSONRPCHandler(handler)
-		routes[cmp.Or(path, "/{$}")], routes[path+"/{$}"] = jsonRPC, jsonRPC
-	}
-	mux := http.NewServeMux()
-	for pattern, route := range routes {
-		mux.Handle(pattern, route)
-	}
-	return mux, nil
 }

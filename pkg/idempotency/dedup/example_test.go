@@ -15,7 +15,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
-// This agent keeps everything in memory. The folder example has an agent that survives restarts.
+// This agent keeps everything in memory. The example directory has an agent that survives restarts.
 func ExampleHandler() {
 	executor := a2asrv.AgentExecutorFunc(func(context.Context, *a2asrv.ExecutorContext) iter.Seq2[a2a.Event, error] {
 		return func(yield func(a2a.Event, error) bool) {
@@ -50,20 +50,24 @@ func ExampleTable_Extension() {
 
 // A server that doesn't use the SDK's handler claims and binds each message.
 func ExampleTable_Claim() {
-	ctx, table := context.Background(), &dedup.Table{Store: dedup.NewMemory()}
+	ctx := context.Background()
+	table := &dedup.Table{Store: dedup.NewMemory()}
 	receive := func(message string) (a2a.TaskID, error) {
 		digest, err := dedup.DigestJSON([]byte(message))
 		if err != nil {
 			return "", err
 		}
+
 		ticket, outcome, err := table.Claim(ctx, dedup.Key{Principal: "ann", MessageID: "m-1"}, digest)
 		if ticket == nil {
 			return outcome.TaskID, err
 		}
 		defer ticket.EndLease()
+
 		if ticket.IsTakeover() {
 			return "", dedup.ErrOutcomeUnknown // or look for the earlier copy's task
 		}
+
 		fmt.Println("creating a task")
 		return "task-1", ticket.Bind(ctx, dedup.Outcome{TaskID: "task-1"})
 	}

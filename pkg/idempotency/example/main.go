@@ -26,33 +26,38 @@ func main() {
 	address := flag.String("listen", "127.0.0.1:8080", "address to listen on")
 	path := flag.String("db", "agent.db", "SQLite file for messages, tasks and steps")
 	flag.Parse()
-	ctx := context.Background()
 
-	listener := must(new(net.ListenConfig).Listen(ctx, "tcp", *address))
+	if err := run(context.Background(), *address, *path); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(ctx context.Context, address, path string) error {
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
+	if err != nil {
+		return err
+	}
 	url := "http://" + listener.Addr().String()
-	card := &a2a.AgentCard{
-		Name: "Orders", Description: "Places one order per message.", Version: "1.0.0",
-		DefaultInputModes: []string{"text/plain"}, DefaultOutputModes: []string{"text/plain"}, Skills: []a2a.AgentSkill{},
-		Capabilities: a2a.AgentCapabilities{Streaming: true},
-		SupportedInterfaces: []*a2a.AgentInterface{
-			a2a.NewAgentInterface(url+"/rpc", a2a.TransportProtocolJSONRPC),
-			a2a.NewAgentInterface(url, a2a.TransportProtocolHTTPJSON),
-		},
+
+	db, err := sqlite.Open(ctx, path)
+	if err != nil {
+		return err
 	}
 
 	agent, err := idempotency.New(ctx, idempotency.Config{
-		DB:        must(sqlite.Open(ctx, *path)),
+		DB:        db,
 		Executor:  a2asrv.AgentExecutorFunc(execute),
-		Card:      card,
+		Card:      newCard(url),
 		Principal: idempotency.SingleCaller,
 		Lease:     3 * time.Second,
 		Logger:    slog.Default(),
 	})
 	if err != nil {
-		log.Fatal(err)
+		return err
 	}
+
 	fmt.Println("listening on", url)
-	log.Fatal(http.Serve(listener, agent))
+	return http.Serve(listener, agent)
 }
 
 func execute(ctx context.Context, call *a2asrv.ExecutorContext) iter.Seq2[a2a.Event, error] {
@@ -62,20 +67,30 @@ func execute(ctx context.Context, call *a2asrv.ExecutorContext) iter.Seq2[a2a.Ev
 			yield(nil, err)
 			return
 		}
+
 		result := a2a.NewMessageForTask(a2a.MessageRoleAgent, call, a2a.NewTextPart(receipt))
 		yield(a2a.NewStatusUpdateEvent(call, a2a.TaskStateCompleted, result), nil)
 	}
 }
 
-// placeOrder is where a real agent calls an API, with key in the header Idempotency-Key.
+// placeOrder is where a real agent would call an API, with key in the Idempotency-Key header.
 func placeOrder(_ context.Context, key, item string) (string, error) {
 	fmt.Println("ordering with key", key)
 	return "ordered: " + item, nil
 }
 
-func must[T any](value T, err error) T {
-	if err != nil {
-		log.Fatal(err)
+func newCard(url string) *a2a.AgentCard {
+	return &a2a.AgentCard{
+		Name:               "Orders",
+		Description:        "Places one order per message.",
+		Version:            "1.0.0",
+		DefaultInputModes:  []string{"text/plain"},
+		DefaultOutputModes: []string{"text/plain"},
+		Skills:             []a2a.AgentSkill{},
+		Capabilities:       a2a.AgentCapabilities{Streaming: true},
+		SupportedInterfaces: []*a2a.AgentInterface{
+			a2a.NewAgentInterface(url+"/rpc", a2a.TransportProtocolJSONRPC),
+			a2a.NewAgentInterface(url, a2a.TransportProtocolHTTPJSON),
+		},
 	}
-	return value
 }

@@ -14,7 +14,8 @@ import (
 )
 
 func ExampleWrap() {
-	ctx, outage := context.Background(), errors.New("the warehouse is down")
+	ctx := context.Background()
+	outage := errors.New("the warehouse is down")
 	ship := func(_ context.Context, _, item string) error {
 		fmt.Println("shipping", item)
 		return outage
@@ -22,6 +23,7 @@ func ExampleWrap() {
 	handle := seen.Wrap(seen.NewMemory(72*time.Hour), slog.Default(), ship)
 
 	fmt.Println(handle(ctx, "order-1", "tea")) // fails, so the id isn't remembered
+
 	outage = nil
 	fmt.Println(handle(ctx, "order-1", "tea"))
 	fmt.Println(handle(ctx, "order-1", "tea")) // skipped

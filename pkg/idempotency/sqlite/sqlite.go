@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package sqlite opens an SQLite file for the stores of this library. It needs no cgo.
+// Package sqlite opens an SQLite file for this library's stores. It doesn't require cgo.
 package sqlite
 
 import (
@@ -18,36 +18,72 @@ import (
 	codes "modernc.org/sqlite/lib"
 )
 
+const settings = "_txlock=immediate&_pragma=busy_timeout(10000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)"
+
+const (
+	connectTimeout = 30 * time.Second
+	retryInterval  = 10 * time.Millisecond
+)
+
 // Open opens the file at path, or creates it with mode 0600. Processes on one machine can share the file, but it must
-// not be on a network file system. Every write is on the disk when it returns.
+// not be on a network file system. Every write is synced to disk before it returns. In-memory databases and file: URIs
+// are rejected.
 //
 // The pool has one connection, so that writers queue instead of polling a lock. Close rows before the next statement.
 func Open(ctx context.Context, path string) (*sql.DB, error) {
-	if path == "" || path == ":memory:" || strings.HasPrefix(path, "file:") {
-		return nil, fmt.Errorf("SQLite database %q: give the path of a file, such as /var/lib/agent/state.db", path)
+	isFilePath := path != "" && path != ":memory:" && !strings.HasPrefix(path, "file:")
+	if !isFilePath {
+		return nil, fmt.Errorf("SQLite database %q: specify a file path, such as /var/lib/agent/state.db", path)
 	}
-	// O_EXCL, because closing an existing file would drop the locks that this process holds on it.
-	if file, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL, 0o600); err == nil {
-		_ = file.Close()
-	} else if !errors.Is(err, os.ErrExist) {
+	if err := ensureFile(path); err != nil {
 		return nil, err
 	}
-	db, err := sql.Open("sqlite", "file:"+url.PathEscape(path)+
-		"?_txlock=immediate&_pragma=busy_timeout(10000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)")
+
+	db, err := sql.Open("sqlite", "file:"+url.PathEscape(path)+"?"+settings)
 	if err != nil {
 		return nil, err
 	}
 	db.SetMaxOpenConns(1)
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	for {
-		if err = db.PingContext(ctx); err == nil {
-			return db, nil
-		}
-		// SQLite ignores the busy timeout while another process switches the journal mode.
-		if cause, ok := errors.AsType[*sqlite.Error](err); !ok || cause.Code()&0xff != codes.SQLITE_BUSY {
-			return nil, fmt.Errorf("SQLite database %q: %w", path, errors.Join(err, db.Close()))
-		}
-		time.Sleep(10 * time.Millisecond)
+
+	if err := connect(ctx, db); err != nil {
+		return nil, fmt.Errorf("SQLite database %q: %w", path, errors.Join(err, db.Close()))
 	}
+	return db, nil
+}
+
+// ensureFile creates a private file unless one exists. It never opens an existing file, because closing it again would
+// release the locks that this process holds on it.
+func ensureFile(path string) error {
+	file, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, os.ErrExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	_ = file.Close()
+	return nil
+}
+
+// connect retries while the database is busy. SQLite ignores the busy timeout while another process switches the
+// journal mode.
+func connect(ctx context.Context, db *sql.DB) error {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+
+	for {
+		err := db.PingContext(ctx)
+		if !isBusy(err) {
+			return err
+		}
+		time.Sleep(retryInterval)
+	}
+}
+
+func isBusy(err error) bool {
+	const primaryCodeMask = 0xff
+
+	cause, ok := errors.AsType[*sqlite.Error](err)
+	return ok && cause.Code()&primaryCodeMask == codes.SQLITE_BUSY
 }

@@ -1,26 +1,21 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package sqltasks is a durable task store for the A2A Go SDK, in SQLite or PostgreSQL.
-// The SDK's own store forgets its tasks at a restart, and a repeated message then finds none.
+// Package sqltasks is a durable task store for the A2A Go SDK, backed by SQLite or PostgreSQL.
+// The SDK's in-memory store loses its tasks on restart, which leaves nothing to replay for a duplicate message.
 package sqltasks
 
 import (
 	"cmp"
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"log/slog"
-	"math"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv/taskstore"
 
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/internal/dialect"
-	"github.com/delegation-dev/delegation-operator/pkg/idempotency/steps"
 )
 
 const schema = `
@@ -44,8 +39,7 @@ UPDATE a2a_tasks SET finished_at = $now
 WHERE state IN ('TASK_STATE_COMPLETED', 'TASK_STATE_FAILED', 'TASK_STATE_CANCELED', 'TASK_STATE_REJECTED');
 CREATE INDEX a2a_tasks_finished ON a2a_tasks (finished_at) WHERE finished_at IS NOT NULL`
 
-// ErrUndecodable means that the JSON of a task can't be decoded. The store refuses to write such a task.
-var ErrUndecodable = errors.New("can't decode the task")
+const updateTimeout = 15 * time.Second
 
 // Store is a [taskstore.Store] in which callers see only their own tasks. [Store.Sweep] deletes old tasks.
 type Store struct {
@@ -53,247 +47,154 @@ type Store struct {
 	principal taskstore.Authenticator
 }
 
-// New creates the table a2a_tasks if it is missing. principal names the caller; an empty name is refused.
+// New returns a store, and creates or upgrades the a2a_tasks table. principal returns the caller's name.
+// Requests with an empty name fail with [a2a.ErrUnauthenticated].
 func New(ctx context.Context, db *sql.DB, principal taskstore.Authenticator) (*Store, error) {
 	d, err := dialect.New(ctx, db, "a2a_tasks", schema, addFinishTime)
 	if err != nil {
 		return nil, err
 	}
-	return &Store{d, principal}, nil
+	return &Store{db: d, principal: principal}, nil
 }
 
 // Create implements [taskstore.Store].
 func (s *Store) Create(ctx context.Context, task *a2a.Task) (taskstore.TaskVersion, error) {
-	values, err := s.encode(ctx, task)
+	args, err := s.writeArgs(ctx, task)
 	if err != nil {
 		return 0, err
 	}
-	n, err := s.db.Exec(ctx, `
+
+	const insert = `
 		INSERT INTO a2a_tasks (id, principal, context_id, state, status_time, task, finished_at, version)
-		VALUES ($1, $2, $3, $4, $5, $6, CASE WHEN $7 THEN $now END, 1) ON CONFLICT DO NOTHING`, values...)
-	if n == 0 {
-		return 0, cmp.Or(err, taskstore.ErrTaskAlreadyExists)
+		VALUES ($1, $2, $3, $4, $5, $6, CASE WHEN $7 THEN $now END, 1) ON CONFLICT DO NOTHING`
+	inserted, err := s.db.Exec(ctx, insert, args...)
+	if err != nil {
+		return 0, err
+	}
+	if inserted == 0 {
+		return 0, taskstore.ErrTaskAlreadyExists
 	}
 	return 1, nil
 }
 
-// Update implements [taskstore.Store]. It writes even if ctx has ended, because the SDK stores an executor's failure
-// with a canceled context. Without that write, the next start would resume the failed task.
-func (s *Store) Update(ctx context.Context, req *taskstore.UpdateRequest) (version taskstore.TaskVersion, err error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*time.Second)
+// Update implements [taskstore.Store]. It ignores the cancellation of ctx, because a2a-go v2 stores an executor's
+// failure with a canceled context. Without that write, the failed task would be resumed at the next startup.
+func (s *Store) Update(ctx context.Context, req *taskstore.UpdateRequest) (taskstore.TaskVersion, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), updateTimeout)
 	defer cancel()
-	values, err := s.encode(ctx, req.Task)
+
+	args, err := s.writeArgs(ctx, req.Task)
 	if err != nil {
 		return 0, err
 	}
-	err = s.db.Query(ctx, func(rows *sql.Rows) error { return rows.Scan(&version) }, `
+	args = append(args, req.PrevVersion)
+
+	const update = `
 		UPDATE a2a_tasks SET context_id = $3, state = $4, status_time = $5, task = $6,
 			finished_at = CASE WHEN $7 THEN $now END, version = version + 1
-		WHERE id = $1 AND principal = $2 AND (version = $8 OR $8 = 0) RETURNING version`,
-		append(values, req.PrevVersion)...)
-	if err == nil && version == 0 {
-		_, err = s.Get(ctx, req.Task.ID)
-		return 0, cmp.Or(err, taskstore.ErrConcurrentModification)
+		WHERE id = $1 AND principal = $2 AND (version = $8 OR $8 = 0)
+		RETURNING version`
+	var version taskstore.TaskVersion
+	scan := func(rows *sql.Rows) error { return rows.Scan(&version) }
+	if err := s.db.Query(ctx, scan, update, args...); err != nil {
+		return 0, err
 	}
-	return version, err
+	if version == 0 {
+		return 0, s.diagnoseUpdate(ctx, req.Task.ID)
+	}
+	return version, nil
+}
+
+// diagnoseUpdate returns the error for an Update that matched no row.
+func (s *Store) diagnoseUpdate(ctx context.Context, id a2a.TaskID) error {
+	if _, err := s.Get(ctx, id); err != nil {
+		return err
+	}
+	return taskstore.ErrConcurrentModification
 }
 
 // Get implements [taskstore.Store].
 func (s *Store) Get(ctx context.Context, id a2a.TaskID) (*taskstore.StoredTask, error) {
-	caller, err := s.identifyCaller(ctx)
+	caller, err := s.caller(ctx)
 	if err != nil {
 		return nil, err
 	}
-	tasks, _, err := s.find(ctx, "WHERE id = $1 AND principal = $2", id, caller)
-	if err != nil || len(tasks) == 0 {
-		return nil, cmp.Or(err, a2a.ErrTaskNotFound)
-	}
-	return tasks[0], nil
-}
 
-// List implements [taskstore.Store]. The task with the newest status comes first.
-func (s *Store) List(ctx context.Context, req *a2a.ListTasksRequest) (*a2a.ListTasksResponse, error) {
-	caller, err := s.identifyCaller(ctx)
+	rows, err := s.find(ctx, "WHERE id = $1 AND principal = $2", id, caller)
 	if err != nil {
 		return nil, err
 	}
-	page := &a2a.ListTasksResponse{Tasks: []*a2a.Task{}, PageSize: cmp.Or(req.PageSize, 50)}
-	if page.PageSize < 1 || page.PageSize > 100 {
-		return nil, a2a.NewError(a2a.ErrInvalidParams, "pageSize must be between 1 and 100")
+	if len(rows) == 0 {
+		return nil, a2a.ErrTaskNotFound
 	}
-	lastTime, lastID := int64(math.MaxInt64), ""
-	if _, err := fmt.Sscanf(req.PageToken, "%d-%x\n", &lastTime, &lastID); err != nil && req.PageToken != "" {
-		return nil, a2a.NewError(a2a.ErrInvalidParams, "pageToken must be the nextPageToken of an earlier response")
-	}
-	var args []any
-	param := func(value any) string {
-		args = append(args, value)
-		return fmt.Sprint("$", len(args))
-	}
-	where := "WHERE principal = " + param(caller)
-	if req.ContextID != "" {
-		where += " AND context_id = " + param(req.ContextID)
-	}
-	if req.Status != a2a.TaskStateUnspecified {
-		where += " AND state = " + param(string(req.Status))
-	}
-	if req.StatusTimestampAfter != nil {
-		where += " AND status_time >= " + param(req.StatusTimestampAfter.UnixMicro())
-	}
-	if err := s.db.QueryRow(ctx, "SELECT count(*) FROM a2a_tasks "+where, args...).Scan(&page.TotalSize); err != nil {
-		return nil, err
-	}
-	where += fmt.Sprintf(" AND (status_time, id) < (%s, %s) ORDER BY status_time DESC, id DESC LIMIT %d",
-		param(lastTime), param(lastID), page.PageSize+1)
-	tasks, tokens, err := s.find(ctx, where, args...)
-	if err != nil {
-		return nil, err
-	}
-	if len(tasks) > page.PageSize {
-		tasks, page.NextPageToken = tasks[:page.PageSize], tokens[page.PageSize-1]
-	}
-	for _, stored := range tasks {
-		task := stored.Task
-		if req.HistoryLength != nil && len(task.History) > *req.HistoryLength {
-			task.History = task.History[len(task.History)-max(*req.HistoryLength, 0):]
-		}
-		if !req.IncludeArtifacts {
-			task.Artifacts = nil
-		}
-		page.Tasks = append(page.Tasks, task)
-	}
-	return page, nil
+	return &rows[0].StoredTask, nil
 }
 
-// All returns the tasks of all callers, oldest status first. If states are given, it returns only tasks in those.
-// An agent calls it at its start to find the tasks that a crash interrupted.
-// If the error is [ErrUndecodable], it names the skipped tasks, and the result has all other tasks.
-func (s *Store) All(ctx context.Context, states ...a2a.TaskState) ([]*taskstore.StoredTask, error) {
-	where, args := "WHERE $1", []any{len(states) == 0}
-	for _, state := range states {
-		args = append(args, string(state))
-		where += fmt.Sprint(" OR state = $", len(args))
-	}
-	tasks, _, err := s.find(ctx, where+" ORDER BY status_time, id", args...)
-	return tasks, err
-}
-
-// Sweep deletes the tasks that ended more than retention ago, and their steps, once a minute until ctx ends.
-// retention must be at least that of the deduplication table, or a repeated message would not find its task.
-// Errors go to logger unless that is nil.
-func (s *Store) Sweep(ctx context.Context, retention time.Duration, stepStore steps.Store, logger *slog.Logger) {
-	const batch = 500
-	for ctx.Err() == nil {
-		deleted, err := s.deleteExpired(ctx, retention, stepStore, batch)
-		if err != nil && ctx.Err() == nil && logger != nil {
-			logger.Warn("can't delete expired tasks", "error", err)
-		}
-		if deleted < batch {
-			select {
-			case <-time.After(time.Minute):
-			case <-ctx.Done():
-			}
-		}
-	}
-}
-
-func (s *Store) deleteExpired(
-	ctx context.Context, retention time.Duration, stepStore steps.Store, limit int,
-) (int, error) {
-	var expired []a2a.TaskID
-	err := s.db.Query(ctx, func(rows *sql.Rows) error {
-		expired = append(expired, "")
-		return rows.Scan(&expired[len(expired)-1])
-	}, "SELECT id FROM a2a_tasks WHERE finished_at <= $now - $1 LIMIT $2", retention.Milliseconds(), limit)
-	if err != nil {
-		return 0, err
-	}
-	for deleted, id := range expired {
-		// The steps go first. In the other order, a crash would leave steps that no later sweep finds.
-		if err := stepStore.Delete(ctx, id); err != nil {
-			return deleted, err
-		}
-		if _, err := s.db.Exec(ctx, "DELETE FROM a2a_tasks WHERE id = $1", id); err != nil {
-			return deleted, err
-		}
-	}
-	return len(expired), nil
-}
-
-func (s *Store) identifyCaller(ctx context.Context) (string, error) {
+func (s *Store) caller(ctx context.Context) (string, error) {
 	name, err := s.principal(ctx)
-	if name == "" {
-		err = cmp.Or(err, a2a.ErrUnauthenticated)
+	if err != nil {
+		return "", err
 	}
-	return name, err
+	if name == "" {
+		return "", a2a.ErrUnauthenticated
+	}
+	return name, nil
 }
 
-// encode returns the values of id, principal, context_id, state, status_time and task, and whether the task has ended.
-func (s *Store) encode(ctx context.Context, task *a2a.Task) ([]any, error) {
-	caller, err := s.identifyCaller(ctx)
+// writeArgs returns the statement arguments that Create and Update share.
+func (s *Store) writeArgs(ctx context.Context, task *a2a.Task) ([]any, error) {
+	caller, err := s.caller(ctx)
 	if err != nil {
 		return nil, err
 	}
-	restoreEmptyFiles(task)
-	body, err := json.Marshal(task)
-	if err == nil {
-		_, err = decode(task.ID, body)
+
+	body, err := encode(task)
+	if err != nil {
+		return nil, err
 	}
+
 	statusTime := cmp.Or(task.Status.Timestamp, new(time.Now()))
-	state := task.Status.State
-	return []any{task.ID, caller, task.ContextID, string(state), statusTime.UnixMicro(), body, state.Terminal()}, err
+	return []any{
+		task.ID,                      // $1
+		caller,                       // $2
+		task.ContextID,               // $3
+		string(task.Status.State),    // $4
+		statusTime.UnixMicro(),       // $5
+		body,                         // $6
+		task.Status.State.Terminal(), // $7
+	}, nil
 }
 
-// restoreEmptyFiles undoes an effect of the SDK's deep copy, which turns an empty file into nil. The SDK encodes nil as
-// "raw":null and can't decode that. The task is changed in place, because the SDK also sends its parts to clients.
-func restoreEmptyFiles(task *a2a.Task) {
-	var parts []*a2a.Part
-	for _, message := range append([]*a2a.Message{task.Status.Message}, task.History...) {
-		if message != nil {
-			parts = append(parts, message.Parts...)
-		}
-	}
-	for _, artifact := range task.Artifacts {
-		if artifact != nil {
-			parts = append(parts, artifact.Parts...)
-		}
-	}
-	for _, part := range parts {
-		if part == nil {
-			continue
-		}
-		if raw, ok := part.Content.(a2a.Raw); ok && raw == nil {
-			part.Content = a2a.Raw{}
-		}
-	}
+type taskRow struct {
+	taskstore.StoredTask
+	cursor cursor
 }
 
-func decode(id a2a.TaskID, body []byte) (*a2a.Task, error) {
-	task := &a2a.Task{}
-	if err := json.Unmarshal(body, task); err != nil {
-		return nil, fmt.Errorf("%w %s: %w", ErrUndecodable, id, err)
-	}
-	return task, nil
-}
-
-// find returns the selected tasks, and for each the token of the page that begins after it.
-func (s *Store) find(
-	ctx context.Context, clauses string, args ...any,
-) (tasks []*taskstore.StoredTask, tokens []string, err error) {
+// find returns the rows that the SQL clauses select. If some can't be decoded, it returns the rest and ErrUndecodable.
+func (s *Store) find(ctx context.Context, clauses string, args ...any) ([]taskRow, error) {
+	var found []taskRow
 	var skipped []error
-	err = s.db.Query(ctx, func(rows *sql.Rows) (err error) {
-		var stored taskstore.StoredTask
-		var id, body []byte
-		var statusTime int64
-		if err := rows.Scan(&id, &statusTime, &stored.User, &stored.Version, &body); err != nil {
+	scan := func(rows *sql.Rows) error {
+		var row taskRow
+		var body []byte
+		err := rows.Scan(&row.cursor.id, &row.cursor.statusTime, &row.User, &row.Version, &body)
+		if err != nil {
 			return err
 		}
-		if stored.Task, err = decode(a2a.TaskID(id), body); err != nil {
+
+		row.Task, err = decode(a2a.TaskID(row.cursor.id), body)
+		if err != nil {
 			skipped = append(skipped, err)
 			return nil
 		}
-		tasks, tokens = append(tasks, &stored), append(tokens, fmt.Sprintf("%d-%x", statusTime, id))
+
+		found = append(found, row)
 		return nil
-	}, "SELECT id, status_time, principal, version, task FROM a2a_tasks "+clauses, args...)
-	return tasks, tokens, cmp.Or(err, errors.Join(skipped...))
+	}
+
+	query := "SELECT id, status_time, principal, version, task FROM a2a_tasks " + clauses
+	if err := s.db.Query(ctx, scan, query, args...); err != nil {
+		return nil, err
+	}
+	return found, errors.Join(skipped...)
 }

@@ -14,7 +14,8 @@ import (
 // The first run fails while it pays. The second run pays the recorded amount under the same key, although the price
 // has changed. The third run only replays.
 func ExampleDo() {
-	ctx, store := context.Background(), steps.NewMemory()
+	ctx := context.Background()
+	store := steps.NewMemory()
 	outage := errors.New("connection lost")
 	reserve := func(_ context.Context, key, item string) (bool, error) {
 		fmt.Println("reserving", item, "with key", key)
@@ -34,6 +35,7 @@ func ExampleDo() {
 
 	_, err := order(450)
 	fmt.Println(err)
+
 	outage = nil
 	fmt.Println(order(500))
 	fmt.Println(order(550))
@@ -48,8 +50,10 @@ func ExampleDo() {
 
 // A new version of the program can't replay a task whose steps it has reordered.
 func ExampleDo_changedCode() {
-	ctx, store := context.Background(), steps.NewMemory()
+	ctx := context.Background()
+	store := steps.NewMemory()
 	echo := func(_ context.Context, _, input string) (string, error) { return input, nil }
+
 	for _, name := range []string{"reserve", "pay"} {
 		_, err := steps.Do(ctx, steps.NewRun(store, "task-7"), name, "tea", echo)
 		fmt.Println(err)
