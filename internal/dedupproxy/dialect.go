@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
+	"slices"
 	"strings"
 
 	a2alegacy "github.com/a2aproject/a2a-go/a2a"
@@ -15,29 +16,42 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// dialect is the form of a JSON-RPC call and its response, which the call's method shows. The zero value is A2A 1.0.
-// HTTP+JSON needs no dialect: its versions have the same envelopes.
-type dialect struct{ isLegacy bool }
+const (
+	currentVersion = "1.0"
+	legacyVersion  = "0.3"
+)
 
-// legacyMethods has the names in A2A 1.0 of the methods of A2A 0.3 that the proxy handles.
-var legacyMethods = map[string]string{
-	"message/send": methodSend, "message/stream": methodStream, "agent/getAuthenticatedExtendedCard": methodExtendedCard,
+// dialect is the protocol version of a JSON-RPC call and its response, as indicated by the method name.
+// HTTP+JSON needs no dialect, because its envelopes are the same in both versions.
+type dialect struct {
+	// legacy is true for A2A 0.3, and false for A2A 1.0.
+	legacy bool
 }
 
-// readMethod returns a method's name in A2A 1.0, and its dialect.
-func readMethod(name string) (string, dialect) {
-	return cmp.Or(legacyMethods[name], name), dialect{isLegacy: legacyMethods[name] != ""}
+// legacyMethods maps the A2A 0.3 methods that the proxy handles to their A2A 1.0 names.
+var legacyMethods = map[string]string{
+	"message/send":                       methodSend,
+	"message/stream":                     methodStream,
+	"agent/getAuthenticatedExtendedCard": methodExtendedCard,
+}
+
+// parseMethod returns a method's A2A 1.0 name and its dialect.
+func parseMethod(name string) (string, dialect) {
+	if current, ok := legacyMethods[name]; ok {
+		return current, dialect{legacy: true}
+	}
+	return name, dialect{}
 }
 
 func (d dialect) version() string {
-	if d.isLegacy {
-		return "0.3"
+	if d.legacy {
+		return legacyVersion
 	}
-	return "1.0"
+	return currentVersion
 }
 
-func (d dialect) nameGetTask() string {
-	if d.isLegacy {
+func (d dialect) methodGetTask() string {
+	if d.legacy {
 		return "tasks/get"
 	}
 	return "GetTask"
@@ -45,69 +59,102 @@ func (d dialect) nameGetTask() string {
 
 // wrapResult returns the result of a send. kind is "task" or "message".
 func (d dialect) wrapResult(kind, value string) string {
-	if d.isLegacy {
+	if d.legacy {
 		return value
 	}
 	return `{"` + kind + `":` + value + `}`
 }
 
-// formatDetails returns the data of an error. Clients of A2A 0.3 expect one object, in which earlier details win.
-func (d dialect) formatDetails(details []object) any {
-	if !d.isLegacy {
+// errorData returns the data member of an error. A2A 0.3 clients expect a single object, in which earlier details take
+// precedence.
+func (d dialect) errorData(details []object) any {
+	if !d.legacy {
 		return details
 	}
+
 	merged := object{}
-	for i := range details {
-		maps.Copy(merged, details[len(details)-1-i])
+	for _, detail := range slices.Backward(details) {
+		maps.Copy(merged, detail)
 	}
 	return merged
 }
 
-// fileMembers maps the members of a file in A2A 0.3 to those of a part in A2A 1.0.
-var fileMembers = map[string]string{
-	"bytes": `"raw"`, "uri": `"url"`, "name": `"filename"`, "mimeType": `"mediaType"`,
-}
-
-// normalizeParts returns a message's parts as in A2A 1.0, so that copies have one digest in both dialects.
-// Unlike the SDK's conversion, it keeps unknown members.
+// normalizeParts returns a message's parts in A2A 1.0 form, so that a message has the same digest in both dialects.
+// Unlike the SDK's conversion, it preserves unknown members.
 func (d dialect) normalizeParts(parts gjson.Result) string {
-	if !d.isLegacy || !parts.IsArray() {
+	if !d.legacy || !parts.IsArray() {
 		return parts.Raw
 	}
-	var list []string
+
+	var normalized []string
 	for _, part := range parts.Array() {
 		if !part.IsObject() {
 			return parts.Raw
 		}
-		var members []string
-		for key, value := range part.ForEach {
-			if key.Str == "file" && value.IsObject() {
-				for key, value := range value.ForEach {
-					members = append(members, cmp.Or(fileMembers[key.Str], key.Raw)+":"+value.Raw)
-				}
-			} else if key.Str != "kind" {
-				members = append(members, key.Raw+":"+value.Raw)
-			}
-		}
-		list = append(list, "{"+strings.Join(members, ",")+"}")
+		normalized = append(normalized, normalizeLegacyPart(part))
 	}
-	return "[" + strings.Join(list, ",") + "]"
+	return "[" + strings.Join(normalized, ",") + "]"
 }
 
-// convertMessage returns a stored direct response in this dialect. What the SDK can't convert stays as it is.
+// fileMembers maps the members of an A2A 0.3 file to the quoted members of an A2A 1.0 part.
+var fileMembers = map[string]string{
+	"bytes":    `"raw"`,
+	"uri":      `"url"`,
+	"name":     `"filename"`,
+	"mimeType": `"mediaType"`,
+}
+
+// normalizeLegacyPart drops a part's kind and inlines its file.
+func normalizeLegacyPart(part gjson.Result) string {
+	var members []string
+	for key, value := range part.ForEach {
+		if key.Str == "file" && value.IsObject() {
+			for fileKey, fileValue := range value.ForEach {
+				members = append(members, cmp.Or(fileMembers[fileKey.Str], fileKey.Raw)+":"+fileValue.Raw)
+			}
+		} else if key.Str != "kind" {
+			members = append(members, key.Raw+":"+value.Raw)
+		}
+	}
+	return "{" + strings.Join(members, ",") + "}"
+}
+
+// convertMessage returns a stored direct response in this dialect, or unchanged if the SDK can't convert it.
 func (d dialect) convertMessage(stored []byte) string {
-	var converted any
-	var current a2a.Message
+	storedAsLegacy := gjson.GetBytes(stored, "role").Str == string(a2alegacy.MessageRoleAgent)
+	if storedAsLegacy == d.legacy {
+		return string(stored)
+	}
+
+	convert := upgradeMessage
+	if d.legacy {
+		convert = downgradeMessage
+	}
+
+	converted, err := convert(stored)
+	if err != nil {
+		return string(stored)
+	}
+	return string(converted)
+}
+
+func upgradeMessage(data []byte) ([]byte, error) {
 	var legacy a2alegacy.Message
-	switch wasLegacy := gjson.GetBytes(stored, "role").Str == string(a2alegacy.MessageRoleAgent); {
-	case wasLegacy == d.isLegacy:
-	case d.isLegacy && json.Unmarshal(stored, &current) == nil:
-		converted = a2av0.FromV1Message(&current)
-	case wasLegacy && json.Unmarshal(stored, &legacy) == nil:
-		converted, _ = a2av0.ToV1Message(&legacy) // it never fails
+	if err := json.Unmarshal(data, &legacy); err != nil {
+		return nil, err
 	}
-	if text, err := json.Marshal(converted); converted != nil && err == nil {
-		return string(text)
+
+	current, err := a2av0.ToV1Message(&legacy)
+	if err != nil {
+		return nil, err
 	}
-	return string(stored)
+	return json.Marshal(current)
+}
+
+func downgradeMessage(data []byte) ([]byte, error) {
+	var current a2a.Message
+	if err := json.Unmarshal(data, &current); err != nil {
+		return nil, err
+	}
+	return json.Marshal(a2av0.FromV1Message(&current))
 }

@@ -101,7 +101,7 @@ var responses = []struct {
 func TestResponseProvesOutcomeOnlyOfItsOwnRequest(t *testing.T) {
 	for _, r := range responses {
 		c := &call{request: request{rpcID: gjson.Parse(r.id), messageID: "m"}}
-		if got := c.judge(r.status, r.body).Outcome; got != r.want {
+		if got := c.classify(r.status, r.body).Outcome; got != r.want {
 			t.Errorf("%d %s for request %s: got %s, want %s", r.status, r.body, r.id, got, r.want)
 		}
 	}
@@ -113,7 +113,7 @@ func FuzzProof(f *testing.F) {
 		f.Add(r.id, r.status, r.body)
 	}
 	f.Fuzz(func(t *testing.T, id string, status int, body string) {
-		got := (&call{request: request{rpcID: gjson.Parse(id), messageID: "m"}}).judge(status, body)
+		got := (&call{request: request{rpcID: gjson.Parse(id), messageID: "m"}}).classify(status, body)
 		canReplay := got.binding.TaskID != "" || json.Valid(got.binding.Message)
 		if canReplay != (got.Outcome == wire.Accepted) || canReplay && status/100 != 2 {
 			t.Errorf("%+v for HTTP %d", got, status)

@@ -15,62 +15,104 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
+// maxPrincipalLabels bounds the cardinality of the principal label. Additional principals are counted as "other".
+const maxPrincipalLabels = 100
+
+// sendResult is how a message was handled. It is the result label of a2a_dedup_sends_total.
+type sendResult string
+
+const (
+	resultFirst    sendResult = "first"    // forwarded and accepted
+	resultReplay   sendResult = "replay"   // answered with the original's outcome
+	resultReleased sendResult = "released" // not delivered, so a retry will be forwarded
+	resultInDoubt  sendResult = "open"     // forwarded without a conclusive response
+)
+
+// errorResults are the errors that override a call's result.
+var errorResults = map[*proxyError]sendResult{
+	errMismatch:       "mismatch",
+	errInProgress:     "in_progress",
+	errOutcomeUnknown: "outcome_unknown",
+	errPrincipal:      "unauthenticated",
+	errStore:          "store_failed",
+}
+
 // metrics are a proxy's Prometheus metrics.
 type metrics struct {
-	sends, recoveries, unsupported *prometheus.CounterVec
-	duplicates                     prometheus.Counter
-	inProgress                     prometheus.Gauge
-	upstream                       *prometheus.HistogramVec
-	added                          prometheus.Histogram
+	sends           *prometheus.CounterVec
+	recoveries      *prometheus.CounterVec
+	unsupported     *prometheus.CounterVec
+	duplicates      prometheus.Counter
+	inProgress      prometheus.Gauge
+	upstreamLatency *prometheus.HistogramVec
+	addedLatency    prometheus.Histogram
 
-	mu sync.Mutex
-	// labels are hashes of the first 100 principals.
-	labels map[string]string
+	// mu guards principalLabels, which maps principals to their hashes.
+	mu              sync.Mutex
+	principalLabels map[string]string
 }
 
 func newMetrics(registry prometheus.Registerer) *metrics {
-	with := promauto.With(registry)
-	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
-		return with.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
-	}
+	factory := promauto.With(registry)
+
 	return &metrics{
-		sends:      counter("a2a_dedup_sends_total", "Received messages.", "result"),
-		recoveries: counter("a2a_dedup_recoveries_total", "Recoveries of messages with an open outcome.", "result"),
-		unsupported: counter("a2a_dedup_unsupported_operations_total",
-			"Messages that the agent refused as UnsupportedOperation, by a hash of their sender.", "principal"),
-		duplicates: counter("a2a_dedup_duplicate_tasks_total", "Second tasks of one message.").WithLabelValues(),
-		inProgress: with.NewGauge(prometheus.GaugeOpts{Name: "a2a_dedup_rows_in_progress",
-			Help: "Messages that this process is forwarding or looking up."}),
-		upstream: with.NewHistogramVec(prometheus.HistogramOpts{Name: "a2a_dedup_upstream_seconds",
-			Help: "Time until the agent responded.", Buckets: prometheus.ExponentialBuckets(0.001, 2, 18)}, []string{"method"}),
-		added: with.NewHistogram(prometheus.HistogramOpts{Name: "a2a_dedup_added_seconds",
-			Help: "Time that a message spent in the proxy.", Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16)}),
-		labels: map[string]string{},
+		sends: factory.NewCounterVec(prometheus.CounterOpts{
+			Name: "a2a_dedup_sends_total",
+			Help: "Messages received.",
+		}, []string{"result"}),
+		recoveries: factory.NewCounterVec(prometheus.CounterOpts{
+			Name: "a2a_dedup_recoveries_total",
+			Help: "Attempts to recover in-doubt messages.",
+		}, []string{"result"}),
+		unsupported: factory.NewCounterVec(prometheus.CounterOpts{
+			Name: "a2a_dedup_unsupported_operations_total",
+			Help: "Messages that the agent refused as UnsupportedOperation, by a hash of their sender.",
+		}, []string{"principal"}),
+		duplicates: factory.NewCounter(prometheus.CounterOpts{
+			Name: "a2a_dedup_duplicate_tasks_total",
+			Help: "Tasks created for a message that already had one.",
+		}),
+		inProgress: factory.NewGauge(prometheus.GaugeOpts{
+			Name: "a2a_dedup_rows_in_progress",
+			Help: "Messages that this process is forwarding or looking up.",
+		}),
+		upstreamLatency: factory.NewHistogramVec(prometheus.HistogramOpts{
+			Name:    "a2a_dedup_upstream_seconds",
+			Help:    "Time until the agent responded.",
+			Buckets: prometheus.ExponentialBuckets(0.001, 2, 18),
+		}, []string{"method"}),
+		addedLatency: factory.NewHistogram(prometheus.HistogramOpts{
+			Name:    "a2a_dedup_added_seconds",
+			Help:    "Time that a message spent in the proxy.",
+			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16),
+		}),
+		principalLabels: map[string]string{},
 	}
 }
 
-var errorResults = map[*proxyError]string{errMismatch: "mismatch", errInProgress: "in_progress",
-	errOutcomeUnknown: "outcome_unknown", errPrincipal: "unauthenticated", errStore: "store_failed"}
-
-// countSend counts a message by its error, or else by the given result.
-func (m *metrics) countSend(result string, err error, added time.Duration) {
-	own, _ := errors.AsType[*proxyError](err)
-	if result = cmp.Or(errorResults[own], result); result != "" {
-		m.sends.WithLabelValues(result).Inc()
+// observeSend counts a message, and records the latency that the proxy added to it.
+func (m *metrics) observeSend(result sendResult, err error, added time.Duration) {
+	cause, _ := errors.AsType[*proxyError](err)
+	result = cmp.Or(errorResults[cause], result)
+	if result != "" {
+		m.sends.WithLabelValues(string(result)).Inc()
 	}
-	m.added.Observe(added.Seconds())
+
+	m.addedLatency.Observe(added.Seconds())
 }
 
 func (m *metrics) countUnsupported(principal string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.labels) < 100 {
-		m.labels[principal] = fmt.Sprintf("%.6x", sha256.Sum256([]byte(principal)))
+
+	if len(m.principalLabels) < maxPrincipalLabels {
+		m.principalLabels[principal] = fmt.Sprintf("%.6x", sha256.Sum256([]byte(principal)))
 	}
-	m.unsupported.WithLabelValues(cmp.Or(m.labels[principal], "other")).Inc()
+	m.unsupported.WithLabelValues(cmp.Or(m.principalLabels[principal], "other")).Inc()
 }
 
-func (c *call) observeAgent(method string, start time.Time) {
-	c.waited += time.Since(start)
-	c.metrics.upstream.WithLabelValues(method).Observe(time.Since(start).Seconds())
+func (c *call) observeUpstream(method string, start time.Time) {
+	elapsed := time.Since(start)
+	c.upstreamTime += elapsed
+	c.metrics.upstreamLatency.WithLabelValues(method).Observe(elapsed.Seconds())
 }

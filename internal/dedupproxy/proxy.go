@@ -1,131 +1,153 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package dedupproxy is a reverse proxy that makes an A2A agent safe to retry: a repeated message returns the result
-// of its first copy and executes nothing.
+// Package dedupproxy is a reverse proxy that makes an A2A agent safe to retry: a duplicate message returns the result
+// of the original and executes nothing.
 //
-// The proxy reads a request (wire.go), forwards only the first copy of a message (send.go), and points cards and
-// redirects at itself (card.go). Everything else passes unchanged. It works on raw JSON, which keeps unknown members.
-// dialect.go has the differences between the calls of A2A 1.0 and 0.3.
+// The proxy parses a request (request.go) and claims its message in the deduplication table (send.go). It forwards a
+// new message (forward.go), replays the outcome of a known one (replay.go), and looks up one that is in doubt
+// (recover.go). It also points agent cards (card.go) and redirects (urls.go) at itself. Everything else passes through
+// unchanged. The proxy works on raw JSON, which preserves unknown members.
 package dedupproxy
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/httputil"
-	"net/netip"
-	"net/url"
-	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/utils/lru"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
-// Lookup is what the agent's owner promises about finding a task by its message.
-type Lookup string
-
-// The kinds of Lookup.
-const (
-	LookupNone          Lookup = "none"          // the proxy doesn't ask the agent
-	LookupBestEffort    Lookup = "best-effort"   // a missing task proves nothing
-	LookupAuthoritative Lookup = "authoritative" // a task that is missing after Config.ConsistencyDelay doesn't exist
-)
-
-// Config configures a Proxy. It has no defaults.
-type Config struct {
-	// Transport makes the requests to the agent. Messages use a clone of it without keep-alive.
-	Transport *http.Transport
-	Table     *dedup.Table
-	Registry  prometheus.Registerer
-	// Principal returns the verified name of a request's sender.
-	Principal func(*http.Request) (string, error)
-
-	// The flags of cmd/dedup-proxy describe the other fields. URLs don't end with a slash.
-	Upstream, PublicURL           *url.URL
-	AgentURLs                     []*url.URL
-	RESTPaths                     []string
-	Lookup                        Lookup
-	ConsistencyDelay, SendTimeout time.Duration
-	MaxRequest, MaxResponse       int64
-	TrustedProxies                []netip.Prefix
-	PrincipalHeader               string
-}
-
-// IsTrusted reports whether a request comes from one of the TrustedProxies.
-func (c *Config) IsTrusted(r *http.Request) bool {
-	peer, _ := netip.ParseAddrPort(r.RemoteAddr) // no prefix contains an invalid address
-	return slices.ContainsFunc(c.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(peer.Addr().Unmap()) })
-}
+// maxInDoubtEntries is the capacity of Proxy.inDoubtSince.
+const maxInDoubtEntries = 10_000
 
 // Proxy is an http.Handler in front of one server. It bounds the memory for large bodies, and relies on the
 // http.Server to limit connections and to time out slow clients.
 type Proxy struct {
 	Config
-	metrics *metrics
-	memory  *memory
+
+	metrics      *metrics
+	memory       *memory
+	lookupMemory agentclient.ResponseMemory
+
 	// messageTransport opens a new connection for each message.
 	messageTransport *http.Transport
-	// running ends when the shutdown begins.
+	// running is canceled when shutdown begins.
 	running context.Context
-	// lateBinds are the outcomes that wait for an unavailable table.
-	lateBinds sync.WaitGroup
-	// openSince maps a dedup.Key to the time since when its outcome is open. Losing an entry only prolongs a wait.
-	openSince *lru.Cache
-	// cardPaths are the paths of the interfaces in the agent's card.
+	// pendingBinds tracks the outcomes that are waiting for the table to become available.
+	pendingBinds sync.WaitGroup
+	// inDoubtSince maps a dedup.Key to the time when its message was first in doubt. Eviction only prolongs a wait.
+	inDoubtSince *lru.Cache
+	// cardPaths caches the interface paths from the agent card.
 	cardPaths atomic.Pointer[interfacePaths]
-	// loggedOmissions is what the last card lost, so that the log shows it once.
+	// loggedOmissions holds what was last omitted from a card, to avoid repeating the warning.
 	loggedOmissions atomic.Value
-	lookupMemory    agentclient.ResponseMemory
 }
 
-// New returns a proxy. The end of ctx ends its streams and waits; forwarded messages still get their responses.
+// New returns a proxy. Canceling ctx ends its streams and waits, but in-flight messages still get their responses.
 func New(ctx context.Context, config Config) *Proxy {
 	return &Proxy{
-		Config: config, metrics: newMetrics(config.Registry), memory: newMemory(config), running: ctx,
-		openSince: lru.New(10_000), messageTransport: withoutKeepAlive(config.Transport),
+		Config:           config,
+		metrics:          newMetrics(config.Registry),
+		memory:           newMemory(config),
+		messageTransport: withoutKeepAlive(config.Transport),
+		running:          ctx,
+		inDoubtSince:     lru.New(maxInDoubtEntries),
 	}
 }
 
-// withoutKeepAlive returns a transport that is safe for messages. A pooled connection isn't: if the agent closes it
-// just as it is reused, the message is in doubt, and if the proxy closes it later, Gemini CLI 0.25 aborts the task.
-func withoutKeepAlive(pooled *http.Transport) *http.Transport {
-	singleUse := pooled.Clone()
-	singleUse.DisableKeepAlives = true
-	return singleUse
+// Wait blocks until the final attempts to record outcomes have finished. Call it after the context passed to New is
+// canceled and all requests have ended.
+func (p *Proxy) Wait() { p.pendingBinds.Wait() }
+
+// ServeHTTP implements http.Handler.
+func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c := p.newCall(r)
+	defer c.releaseMemory()
+
+	if err := c.read(w); err != nil {
+		c.writeError(w, r, err)
+		return
+	}
+
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+
+	// A stream may never end, so it would block the drain.
+	if c.method == methodStream || strings.Contains(r.Header.Get("Accept"), typeStream) {
+		stop := context.AfterFunc(p.running, cancel)
+		defer stop()
+	}
+
+	reverse := httputil.ReverseProxy{
+		Rewrite:        p.rewriteRequest,
+		Transport:      roundTripFunc(c.route),
+		ModifyResponse: c.rewriteRedirect,
+		ErrorHandler:   c.writeError,
+		ErrorLog:       slog.NewLogLogger(slog.Default().Handler(), slog.LevelDebug),
+	}
+	reverse.ServeHTTP(w, r.WithContext(ctx))
 }
 
-// Wait waits for the last attempts to record outcomes. Call it after New's context and all requests have ended.
-func (p *Proxy) Wait() { p.lateBinds.Wait() }
+func (p *Proxy) rewriteRequest(r *httputil.ProxyRequest) {
+	r.SetURL(p.Upstream)
+
+	// A tunnel, such as h2c, would let messages bypass authentication and deduplication.
+	r.Out.Header.Del("Upgrade")
+	r.Out.Header.Del("Connection")
+
+	if p.IsTrusted(r.In) {
+		r.Out.Header["X-Forwarded-For"] = r.In.Header["X-Forwarded-For"]
+	} else {
+		r.Out.Header.Del(p.PrincipalHeader)
+	}
+	r.SetXForwarded()
+}
+
+// sleep pauses for d. It returns an error as soon as shutdown begins.
+func (p *Proxy) sleep(d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-p.running.Done():
+		return p.running.Err()
+	}
+}
 
 // call is one request on its way through the proxy.
 type call struct {
 	*Proxy
 	request
-	// in is the client's request, and out the same request as the agent gets it.
-	in, out *http.Request
-	// key and ticket are a message's row in the table.
+
+	// in is the request as the client sent it.
+	in *http.Request
+	// out is the request as the agent receives it.
+	out *http.Request
+
+	// key identifies the message's row in the table, and ticket is the lease on that row.
 	key    dedup.Key
 	ticket *dedup.Ticket
-	// isBindPending says that retryBind has taken over the ticket.
-	isBindPending bool
+	// bindPending is true if retryBind has taken over the ticket.
+	bindPending bool
+
 	// requestMemory and responseMemory are held until releaseMemory is called.
 	requestMemory  reservation
 	responseMemory reservation
 	// responseBytes is the size of the largest response that the call has buffered.
 	responseBytes int64
-	// result and waited, the time spent on the agent, are for the metrics.
-	result string
-	waited time.Duration
+
+	// result is how the message was handled.
+	result sendResult
+	// upstreamTime is the time spent waiting for the agent.
+	upstreamTime time.Duration
 }
 
 // newCall returns the call for a request. The caller must call releaseMemory when it is done.
@@ -138,47 +160,15 @@ func (p *Proxy) newCall(in *http.Request) *call {
 	}
 }
 
-// ServeHTTP implements http.Handler.
-func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	c := p.newCall(r)
-	defer c.releaseMemory()
-
-	if err := c.read(w); err != nil {
-		c.writeError(w, r, err)
-		return
-	}
-	ctx, cancel := context.WithCancel(r.Context())
-	defer cancel()
-	if c.method == methodStream || strings.Contains(r.Header.Get("Accept"), typeStream) {
-		defer context.AfterFunc(p.running, cancel)()
-	}
-	reverse := httputil.ReverseProxy{
-		Rewrite: p.rewriteRequest, Transport: roundTripFunc(c.route), ModifyResponse: c.rewriteRedirect,
-		ErrorHandler: c.writeError, ErrorLog: slog.NewLogLogger(slog.Default().Handler(), slog.LevelDebug),
-	}
-	reverse.ServeHTTP(w, r.WithContext(ctx))
-}
-
-func (p *Proxy) rewriteRequest(r *httputil.ProxyRequest) {
-	r.SetURL(p.Upstream)
-	// A tunnel, such as h2c, would carry messages past the table and the check of the sender.
-	r.Out.Header.Del("Upgrade")
-	r.Out.Header.Del("Connection")
-	if p.IsTrusted(r.In) {
-		r.Out.Header["X-Forwarded-For"] = r.In.Header["X-Forwarded-For"]
-	} else {
-		r.Out.Header.Del(p.PrincipalHeader)
-	}
-	r.SetXForwarded()
-}
-
+// route produces the response to a request, in place of the reverse proxy's transport.
 func (c *call) route(out *http.Request) (*http.Response, error) {
 	c.out = out
+
 	var resp *response
 	var err error
 	switch {
 	case c.isSend():
-		// A client that disconnects must not interrupt the send: its next copy needs the outcome.
+		// A client that disconnects must not interrupt the send, because its retry needs the outcome.
 		resp, err = c.send(context.WithoutCancel(out.Context()))
 	case c.isCard():
 		resp, err = c.serveCard(out.Context())
@@ -190,50 +180,8 @@ func (c *call) route(out *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return resp.toHTTP(), nil
 }
 
-// callAgent makes a read-only request with the client's credentials. It follows redirects within the agent.
-func (c *call) callAgent(ctx context.Context, method, address, body string) (*response, error) {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, address, strings.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	for name, values := range c.out.Header {
-		if !singleUseHeader.MatchString(name) {
-			req.Header[name] = values
-		}
-	}
-	if body != "" {
-		req.Header["Content-Type"] = c.out.Header["Content-Type"]
-	}
-	if c.method == methodStream {
-		req.Header.Set("Accept", typeA2A+", "+typeJSON)
-	}
-	client := http.Client{Transport: c.Transport}
-	client.CheckRedirect = func(next *http.Request, via []*http.Request) error {
-		path, isAgent := c.cutAgentURL(next.URL)
-		if !isAgent || next.Method != method || len(via) > 5 {
-			return errRedirect
-		}
-		next.Header = req.Header
-		next.URL, err = url.Parse(c.Upstream.String() + path)
-		return err
-	}
-	resp, err := client.Do(req) //nolint:bodyclose // readResponse closes it
-	if err != nil {
-		return nil, errors.Unwrap(err) // without the URL, whose query may hold an API key
-	}
-	return c.readResponse(ctx, resp)
-}
-
-// singleUseHeader matches the headers that describe one request or its response, and not the client.
-var singleUseHeader = regexp.MustCompile(
-	`^(Content-.*|If-.*|Accept-Encoding|Digest|Expect|(X-)?Idempotency-Key|Last-Event-Id|Range)$`)
-
-type roundTripFunc func(*http.Request) (*http.Response, error)
-
-// RoundTrip implements http.RoundTripper.
-func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+func (c *call) log() *slog.Logger { return slog.With("messageId", c.messageID) }
