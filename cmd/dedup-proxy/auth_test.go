@@ -150,7 +150,7 @@ func TestCertificateNamesSenderByURIOrSubject(t *testing.T) {
 		"mtls:subject:CN=alice": {Subject: subject},
 		"":                      {},
 	} {
-		got, err := nameCertificate(&http.Request{TLS: &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{leaf}}}})
+		got, err := certificatePrincipal(&http.Request{TLS: &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{leaf}}}})
 		if got != want || (err != nil) != (want == "") {
 			t.Errorf("got %q, %v, want %q", got, err, want)
 		}
