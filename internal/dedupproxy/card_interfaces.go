@@ -6,9 +6,10 @@ package dedupproxy
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 )
 
 const (
@@ -18,9 +19,6 @@ const (
 
 // interfaceMembers are the card members that declare interfaces. A2A 1.0 uses the first, and A2A 0.3 the others.
 var interfaceMembers = []string{"supportedInterfaces", "additionalInterfaces", "url", "preferredTransport"}
-
-// servedVersion matches A2A 1.x and 0.x. Every 0.x means 0.3: BeeAI 0.1.30 speaks 0.3, but advertises 0.1.0.
-var servedVersion = regexp.MustCompile(`^v?[01](\.|$)`)
 
 // cardInterface is an interface that a card declares.
 type cardInterface struct {
@@ -106,6 +104,6 @@ func (c *call) parseInterface(entry object, defaultVersion string) cardInterface
 		binding: binding,
 		version: version,
 		path:    path,
-		served:  isAgent && isHTTP && servedVersion.MatchString(version),
+		served:  isAgent && isHTTP && agentclient.NormalizeVersion(version) != "",
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
@@ -80,10 +81,11 @@ func (p *interfacePaths) add(iface cardInterface) {
 		return
 	}
 
+	legacy := agentclient.NormalizeVersion(iface.version) == legacyVersion
 	switch {
 	case iface.binding == bindingRPC:
 		p.rpc = cmp.Or(p.rpc, u.Path+"/")
-	case iface.binding == bindingREST && strings.HasPrefix(iface.version, "0."): // A2A 0.3 operations begin with /v1
+	case iface.binding == bindingREST && legacy: // A2A 0.3 operations begin with /v1
 		p.rest = append(p.rest, strings.TrimRight(u.Path, "/")+"/v1")
 	case iface.binding == bindingREST:
 		p.rest = append(p.rest, u.Path)

@@ -212,7 +212,7 @@ func normalizeEndpoint(iface v1alpha1.AgentInterface) (v1alpha1.AgentInterface, 
 // normalizeInterface validates an interface and returns it in the API's spelling, along with its resolved URL.
 func normalizeInterface(iface v1alpha1.AgentInterface, cardURL *url.URL) (v1alpha1.AgentInterface, *url.URL, error) {
 	iface.ProtocolBinding = normalizeBinding(iface.ProtocolBinding)
-	iface.ProtocolVersion = normalizeVersion(iface.ProtocolVersion)
+	iface.ProtocolVersion = NormalizeVersion(iface.ProtocolVersion)
 	if err := validateInterface(iface); err != nil {
 		return iface, nil, err
 	}
@@ -260,8 +260,8 @@ func normalizeBinding(name string) string {
 	}
 }
 
-// normalizeVersion maps an advertised version to the one that the operator uses, or to "" if it is unsupported.
-func normalizeVersion(version string) string {
+// NormalizeVersion maps an advertised version to the one that the operator uses, or to "" if it is unsupported.
+func NormalizeVersion(version string) string {
 	version = strings.TrimPrefix(strings.ToLower(strings.TrimSpace(version)), "v")
 	major, _, _ := strings.Cut(version, ".")
 
