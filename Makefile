@@ -261,16 +261,17 @@ interop-deps: $(if $(shell command -v npm),$(INTEROP_MODULES),interop-without-np
 interop-without-npm:
 	@echo "npm is missing: the tests with JavaScript agents fail without it; install Node.js 20 or newer with npm"
 
-# The frameworks of examples/ need Node.js 24. If the one in PATH is older, conda-forge's is used.
+# The frameworks of examples/ and OpenClaw need Node.js 24.16. If the one in PATH is older, conda-forge's is used.
 NODE_DIR := $(BIN)/conda-forge-node
-EXAMPLES_NODE := $(if $(shell node -p 'parseInt(process.versions.node) >= 24 || ""' 2>/dev/null),,$(NODE_DIR)/bin/node)
+EXAMPLES_NODE := $(if $(shell node -p 'process.versions.node.localeCompare("24.16", "en", {numeric: true}) >= 0 || ""' 2>/dev/null),,$(NODE_DIR)/bin/node)
 EXAMPLES_MODULES := $(patsubst %/package.json,%/node_modules/.package-lock.json,$(wildcard examples/*/package.json))
+OPENCLAW_MODULES := test/interop/openclaw/node_modules/.package-lock.json
 
 $(NODE_DIR)/bin/node:
 	micromamba create --yes --quiet --prefix $(abspath $(NODE_DIR)) --override-channels --channel conda-forge nodejs=24.16.0
 
-$(EXAMPLES_MODULES): | $(EXAMPLES_NODE)
-examples interop interop-frameworks: export PATH := $(if $(EXAMPLES_NODE),$(abspath $(NODE_DIR))/bin:)$(PATH)
+$(EXAMPLES_MODULES) $(OPENCLAW_MODULES): | $(EXAMPLES_NODE)
+examples interop interop-frameworks interop-isolated: export PATH := $(if $(EXAMPLES_NODE),$(abspath $(NODE_DIR))/bin:)$(PATH)
 
 .PHONY: examples
 examples: $(EXAMPLES_NODE) $(EXAMPLES_MODULES) ## Install the agents of examples/, and Node.js 24 if it is missing.
@@ -285,12 +286,18 @@ $(PYTHON_DIR)/bin/python3:
 INTEROP_FLAGS ?= -update
 
 .PHONY: interop
-interop: interop-frameworks $(INTEROP_MODULES) interop-deps ## Run the operator against other SDKs and frameworks, and write the tables in docs/contributing.
+interop: interop-frameworks interop-isolated $(INTEROP_MODULES) interop-deps ## Run the operator against other SDKs and frameworks, and write the tables in docs/contributing.
 	go -C test/interop test -count=1 . $(INTEROP_FLAGS)
 
 .PHONY: interop-frameworks
 interop-frameworks: examples control-plane build $(HELM) $(PYTHON_DIR)/bin/python3 ## Run only the frameworks of make interop, and the docs that use them.
 	go -C test/interop test -vet=off -count=1 -timeout=20m -run 'TestFrameworks|TestFirstAgent|TestFastA2A' -frameworks $(INTEROP_FLAGS) $(TEST_FLAGS)
+
+# OpenClaw runs shell commands and calls its maker's servers, so it gets no network. Debian installs nginx in /usr/sbin.
+.PHONY: interop-isolated
+interop-isolated: $(OPENCLAW_MODULES) $(INTEROP_MODULES) control-plane build ## Run only OpenClaw and nginx of make interop, in a network namespace. Needs Linux and nginx.
+	PATH="$$PATH:/usr/sbin" go -C test/interop test -exec $(abspath hack/without-network.sh) -vet=off -count=1 -timeout=20m \
+		-run 'TestOpenClaw|TestNginx' -isolated $(TEST_FLAGS)
 
 ##@ Build
 

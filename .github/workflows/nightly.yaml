@@ -10,12 +10,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-faults, test-bucket, test-library, test-argocd, test-simulation, test-defects, model, fuzz, interop-frameworks INTEROP_FLAGS=, test-kubernetes K8S=1.30 SUITES=manager]
+        target: [test-faults, test-bucket, test-library, test-argocd, test-simulation, test-defects, model, fuzz, interop-frameworks INTEROP_FLAGS=, interop-isolated, test-kubernetes K8S=1.30 SUITES=manager]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
       image: golang:1.26-bookworm
-      options: --init --privileged # test-argocd creates a network namespace
+      options: --init --privileged # test-argocd and interop-isolated create a network namespace
     env:
       CI: "true" # a test fails if its tools are missing
     steps:
@@ -31,6 +31,8 @@ jobs:
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends spin
     - if: matrix.target == 'test-argocd'
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends iproute2
+    - if: matrix.target == 'interop-isolated'
+      run: apt-get update -qq && apt-get install -y -qq --no-install-recommends iproute2 nginx
     - if: startsWith(matrix.target, 'test-kubernetes')
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends tinyproxy-bin
     - run: make ${{ matrix.target }}

@@ -11,10 +11,13 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
+	"github.com/delegation-dev/delegation-operator/test/util/need"
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
 var cluster *harness.Cluster
+
+var isolated = flag.Bool("isolated", false, "run OpenClaw and nginx; needs a network namespace that has only loopback")
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -24,4 +27,13 @@ func TestMain(m *testing.M) {
 		testenv.RaiseParallelism(16)
 	}
 	os.Exit(testenv.Run(m, func(config *rest.Config) { cluster = harness.NewCluster(config) }))
+}
+
+// requireIsolation skips a test unless -isolated is set, and fails it if its programs could reach a network.
+func requireIsolation(t *testing.T) {
+	t.Helper()
+	if !*isolated {
+		t.Skip("this test needs a network namespace, and takes minutes: use make interop-isolated")
+	}
+	need.OnlyLoopback(t)
 }

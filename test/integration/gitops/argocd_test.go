@@ -234,11 +234,7 @@ func awaitSync(t *testing.T, s *harness.Space, application, repository string) (
 
 // startArgoCD runs the processes of Argo CD against a cluster, until the test ends or stop is called.
 func startArgoCD(t *testing.T, s *harness.Space) (stop func()) {
-	interfaces, err := net.Interfaces()
-	must(t, err)
-	if slices.ContainsFunc(interfaces, func(i net.Interface) bool { return i.Flags&net.FlagUp != 0 && i.Flags&net.FlagLoopback == 0 }) {
-		t.Fatal("Argo CD opens ports on all addresses, so it may only run in a network namespace that has nothing but loopback")
-	}
+	need.OnlyLoopback(t) // Argo CD opens ports on all addresses
 	defineKinds(s, "argocd", "argoproj.io/v1alpha1/Application/applications", "argoproj.io/v1alpha1/AppProject/appprojects",
 		"argoproj.io/v1alpha1/ApplicationSet/applicationsets")
 	s.Namespace = "argocd"

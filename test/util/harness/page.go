@@ -150,16 +150,17 @@ func (term *Terminal) Run(blocks ...Block) {
 		// On a busy machine, the next command could otherwise run before a stand-in agent listens.
 		for at := standInStart.FindStringSubmatchIndex(code); at != nil; at = standInStart.FindStringSubmatchIndex(code) {
 			output += term.Paste(code[:at[1]])
-			awaitListener(term.t, code[at[2]:at[3]])
+			AwaitListener(term.t, code[at[2]:at[3]])
 			code = code[at[1]:]
 		}
 		term.RequireLines(output+term.Paste(code), block.Output)
 	}
 }
 
-func awaitListener(t testing.TB, address string) {
+// AwaitListener waits until a TCP address accepts connections.
+func AwaitListener(t testing.TB, address string) {
 	t.Helper()
-	Eventually(t, Patience, "an agent to listen on "+address, func(ctx context.Context) (bool, string) {
+	Eventually(t, Patience, "a server to listen on "+address, func(ctx context.Context) (bool, string) {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 		return err == nil && conn.Close() == nil, fmt.Sprint(err)
 	})

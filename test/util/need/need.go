@@ -1,10 +1,11 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package need leaves out tests whose programs aren't installed.
+// Package need checks what a test needs from its environment.
 package need
 
 import (
+	"net"
 	"os"
 	"testing"
 )
@@ -19,5 +20,20 @@ func Installed(t testing.TB, err error) {
 		t.Fatal(err)
 	default:
 		t.Skip(err)
+	}
+}
+
+// OnlyLoopback fails the test unless loopback is the only network interface that is up.
+func OnlyLoopback(t testing.TB) {
+	t.Helper()
+	interfaces, err := net.Interfaces()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, i := range interfaces {
+		if i.Flags&(net.FlagUp|net.FlagLoopback) == net.FlagUp {
+			t.Fatalf("the network interface %s is up: run this test with hack/without-network.sh", i.Name)
+		}
 	}
 }
