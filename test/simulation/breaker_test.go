@@ -29,7 +29,7 @@ var breakerScenarios = map[string]func(*world){
 		a.stopGateway(http.StatusInternalServerError, 20*time.Second, false)
 		a.submitBatch(books, 3, script{Name: "pay", Work: 3 * time.Minute})
 		w.mustAwait(books, "pay-02", v1alpha1.ReasonAgentFailing)
-		w.expectMessage(books, "pay-00", "HTTP 500")
+		w.expectMessage(books, "pay-00", "InternalServerError")
 
 		time.Sleep(2 * time.Minute)
 		w.expectMessage(books, "pay-02", "waits for its turn")
@@ -93,7 +93,7 @@ var breakerScenarios = map[string]func(*world){
 		a.failCalls(isPoison)
 		a.submit(books, script{Name: "poison"})
 		w.mustAwait(books, "poison", v1alpha1.ReasonRecovering)
-		w.expectMessage(books, "poison", "HTTP 500")
+		w.expectMessage(books, "poison", "InternalServerError")
 		time.Sleep(5 * time.Minute)
 		w.mustAwait(books, "poison", v1alpha1.ReasonAgentError)
 		a.expectPromptStart(books, "next")
@@ -105,7 +105,7 @@ var breakerScenarios = map[string]func(*world){
 		taskID := w.get(books, "broken").Status.TaskID
 		a.failCalls(func(c call) bool { return c.subject() == taskID })
 		w.mustAwait(books, "broken", v1alpha1.ReasonAgentFailing)
-		w.expectMessage(books, "broken", "HTTP 500")
+		w.expectMessage(books, "broken", "InternalServerError")
 		time.Sleep(5 * time.Minute)
 		w.mustAwait(books, "broken", v1alpha1.ReasonAgentError)
 		a.expectPromptStart(books, "next")
