@@ -57,7 +57,7 @@ func (r *Reconciler) callAgent(ctx context.Context, rc *reconciliation, call out
 	options := agentclient.CallOptions{
 		Reservation:  rc.permits.responseMemory(&r.responseMemory, rc.delegation),
 		RateLimit:    rc.rateLimit(),
-		Confidential: call.Operation != wire.Ping && hasValueFrom(rc.delegation),
+		Confidential: call.Operation != wire.Ping && mayQuoteValueFrom(rc.delegation, rc.related.Job),
 	}
 	if rc.agent.HasSessions {
 		options.Session = record.Read(rc.delegation).Session(rc.related.Targets)
@@ -82,6 +82,23 @@ func (r *Reconciler) callAgent(ctx context.Context, rc *reconciliation, call out
 	}
 
 	return result, nil
+}
+
+// mayQuoteValueFrom reports whether an error about d's task may quote a message with valueFrom. job is the job that d
+// replies to, if any. Every earlier reply counts, because the cache drops its message, and it may have been deleted.
+func mayQuoteValueFrom(d *v1alpha1.Delegation, job *record.Summary) bool {
+	owner := d
+	if d.Spec.Continues != nil {
+		if job == nil || job.Record == nil {
+			return true // the job's message is no longer known
+		}
+		owner = job.Record.Delegation
+	}
+
+	hasEarlierReply := slices.ContainsFunc(owner.Status.Questions, func(question v1alpha1.Question) bool {
+		return question.Reply != nil && question.Reply.UID != d.UID
+	})
+	return hasValueFrom(d) || hasValueFrom(owner) || hasEarlierReply
 }
 
 // hasValueFrom reports whether the message has content from another object, which the Delegation's readers may not be
