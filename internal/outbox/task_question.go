@@ -99,20 +99,24 @@ func isLaterTurn(task *wire.Task, observed, recorded v1alpha1.QuestionFingerprin
 	if task.MessageFromHistory {
 		return task.HasMessageAfter(recorded.LastUserMessageID, "")
 	}
-	return recorded.History != "" && hasOwnContent(observed)
+
+	hasFirstArtifacts := observed.Artifacts != "" && recorded.Artifacts == ""
+	return recorded.History != "" && (observed.Message != "" || hasFirstArtifacts)
 }
 
 // needsPollForQuestion reports whether a response has a question whose text can only come from the history. Only a poll
 // requests the full history, so recording the question any earlier would publish a digest that the next poll changes.
 // A lookup ends with a poll of the task that it found.
+//
+// A question with artifacts can't wait, since a poll may omit them.
 func needsPollForQuestion(result *CallResult) bool {
 	task := result.Task
 	polled := result.Operation != wire.SendMessage && result.Operation != wire.CancelTask
-	if polled || !task.State.Interrupted() {
+	if polled || !task.State.Interrupted() || len(task.Artifacts) > 0 {
 		return false
 	}
 
-	empty := task.Message == "" && len(task.MessageParts) == 0 && len(task.Artifacts) == 0
+	empty := task.Message == "" && len(task.MessageParts) == 0
 	return empty || task.MessageFromHistory
 }
 
@@ -160,12 +164,12 @@ func (dec jobDecision) setQuestions(draft *statusDraft, result *CallResult, sent
 }
 
 // mayReplaceText reports whether a task's text may replace that of a recorded question. A status message takes
-// precedence over an artifact, and an artifact over the history.
+// precedence over the history, and the history over the artifacts that accompany it.
 func mayReplaceText(task *wire.Task, recorded v1alpha1.QuestionFingerprint) bool {
 	if task.MessageFromHistory {
-		return !hasOwnContent(recorded)
+		return mayUseHistory(fingerprintQuestion(task), recorded)
 	}
-	return task.HasStatusMessage() || recorded.Message == ""
+	return task.HasStatusMessage() || (recorded.Message == "" && recorded.History == "")
 }
 
 // addQuestion appends to status.questions, dropping the oldest entries to stay within maxQuestions.

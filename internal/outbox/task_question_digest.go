@@ -27,13 +27,13 @@ const (
 
 // fingerprintQuestion returns the fingerprint of the question that a task is asking.
 func fingerprintQuestion(task *wire.Task) v1alpha1.QuestionFingerprint {
-	if task.MessageFromHistory {
-		return v1alpha1.QuestionFingerprint{History: digestParts(task.MessageParts)}
-	}
-
 	var artifactParts []wire.ArtifactPart
 	for _, artifact := range task.Artifacts {
 		artifactParts = append(artifactParts, artifact.Parts...)
+	}
+
+	if task.MessageFromHistory {
+		return v1alpha1.QuestionFingerprint{History: digestParts(task.MessageParts), Artifacts: digestParts(artifactParts)}
 	}
 
 	return v1alpha1.QuestionFingerprint{
@@ -53,16 +53,19 @@ func mergeFingerprints(observed, recorded v1alpha1.QuestionFingerprint) v1alpha1
 		LastUserMessageID: recorded.LastUserMessageID,
 	}
 
-	// The history is only a fallback. A poll that omits the recorded message must not change the digest.
-	if !hasOwnContent(merged) {
+	// The history is only a fallback. A poll that omits the recorded question must not change the digest.
+	if mayUseHistory(observed, recorded) {
 		merged.History = cmp.Or(observed.History, recorded.History)
 	}
 	return merged
 }
 
-// hasOwnContent reports whether a question came with a status message or artifacts.
-func hasOwnContent(fingerprint v1alpha1.QuestionFingerprint) bool {
-	return fingerprint.Message != "" || fingerprint.Artifacts != ""
+// mayUseHistory reports whether a question may take its text from the history. It may not if it has a status message,
+// or if it consists of artifacts that the response omits.
+func mayUseHistory(observed, recorded v1alpha1.QuestionFingerprint) bool {
+	hasMessage := observed.Message != "" || recorded.Message != ""
+	omitsQuestion := recorded.History == "" && recorded.Artifacts != "" && observed.Artifacts == ""
+	return !hasMessage && !omitsQuestion
 }
 
 // textsDiffer reports whether two questions are known to have different texts.

@@ -71,6 +71,28 @@ func TestQuestionFromHistory(t *testing.T) {
 	)
 }
 
+func TestArtifactsDoNotHideAQuestionFromHistory(t *testing.T) {
+	const asks = v1alpha1.PhaseInputRequired
+	output := withDraft("ls output")
+	saying := func(text string, replies ...string) *wire.Task {
+		return askingTask(text, withHistory(replies...), onlyInHistory, output)
+	}
+	asking := func() *world { return askingJob(onlyInHistory, output) }
+	replied := asking()
+	replyToJob(replied).respondedWith(askingTask("", withoutMessage, output)).advance()
+	first := showsQuestion(1, firstQuestion, false)
+
+	runRows(t,
+		jobRow("a poll adds the words", askingJob(withoutMessage, output).polled(saying(firstQuestion)), 1, asks, first),
+		jobRow("a poll without the history keeps them", asking().polled(askingTask("", withoutMessage, output)), 0, asks, first),
+		jobRow("a poll without the artifacts isn't written", asking().polled(taskSaying(firstQuestion)), 0, asks, first),
+		jobRow("the next turn is the next question",
+			replied.polled(saying(nextQuestion, "r-1")), 1, asks, showsQuestion(2, nextQuestion, false)),
+		resting("a reply to the artifact alone is rejected", replyToJob(askingJob(withoutMessage, output)).polled(saying(firstQuestion)),
+			v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, names("asks something else")),
+	)
+}
+
 func TestReplyToAQuestionFromHistory(t *testing.T) {
 	rejected := func(name string, w *world) row {
 		return resting(name, w, v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, names("asks something else"))

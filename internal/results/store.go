@@ -46,6 +46,17 @@ func (r Returned) hasMessageFromHistory() bool {
 	return r.Task != nil && r.Task.MessageFromHistory
 }
 
+func (r Returned) withoutMessageParts() Returned {
+	task := *r.Task
+	task.MessageParts = nil
+
+	result := *r.Result
+	result.Task = &task
+
+	r.Result = &result
+	return r
+}
+
 // Store saves results in ConfigMaps owned by their Delegation, and in the bucket.
 type Store struct {
 	// Client is used for writes and cached reads.
@@ -99,7 +110,10 @@ func (s *Store) saveQuestion(
 ) ([]string, error) {
 	if returned.hasMessageFromHistory() && question.Fingerprint.History == "" {
 		// The question has its own content, and its digest doesn't cover the history.
-		return referencedConfigMaps(question.Artifacts...), nil
+		if len(returned.Task.Artifacts) == 0 {
+			return referencedConfigMaps(question.Artifacts...), nil
+		}
+		returned = returned.withoutMessageParts()
 	}
 
 	earlier := retainedResults(question.Results, returned)

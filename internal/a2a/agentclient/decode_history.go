@@ -4,6 +4,8 @@
 package agentclient
 
 import (
+	"strings"
+
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -19,13 +21,13 @@ func needsMessageFromHistory(task *wire.Task) bool {
 		return false
 	}
 
-	if task.State == v1alpha1.TaskStateCompleted || task.State.Interrupted() {
-		// Otherwise, the artifacts are the result or the question.
+	if task.State == v1alpha1.TaskStateCompleted {
+		// Otherwise, the artifacts are the result.
 		return len(task.Artifacts) == 0
 	}
 
 	// The history of a running or canceled task ends with mere progress, or with an obsolete question.
-	return task.State == v1alpha1.TaskStateFailed || task.State == v1alpha1.TaskStateRejected
+	return task.State.Interrupted() || task.State == v1alpha1.TaskStateFailed || task.State == v1alpha1.TaskStateRejected
 }
 
 // addMessageFromHistory makes the agent's last turn the task's message. It ignores the IDs of the messages, which an
@@ -47,9 +49,23 @@ func (d *resultsDecoder) addMessageFromHistory(rawTask object) {
 		parts = canonicalizeData(parts, nil)
 	}
 
-	d.task.Message = joinedPreview(parts)
+	text := joinedPreview(parts)
+	if isQuestionInArtifacts(d.task, text) {
+		return
+	}
+
+	d.task.Message = text
+	d.task.MessageFromResult = false
 	d.task.MessageParts = parts
 	d.task.MessageFromHistory = len(parts) > 0
+}
+
+// isQuestionInArtifacts reports whether a task asks with its artifacts, because the text of its last turn adds nothing
+// to them. Otherwise, they may be mere tool output, even from an earlier turn.
+func isQuestionInArtifacts(task *wire.Task, turnText string) bool {
+	words := strings.TrimSpace(turnText)
+	addsNothing := words == "" || words == strings.TrimSpace(task.Message)
+	return task.State.Interrupted() && len(task.Artifacts) > 0 && addsNothing
 }
 
 // lastAgentTurn returns the messages that the agent has added to a task since the last user message, in order.

@@ -46,7 +46,7 @@ func TestMessageFromHistory(t *testing.T) {
 		{"a running task", `"status":{"state":"working"}`, ""},
 		{"a canceled task", `"status":{"state":"canceled"}`, ""},
 		{"a question with a message", `"status":{"state":"input-required","message":"Refill?"}`, "Refill?"},
-		{"a question with an artifact", bareQuestion + `,"artifacts":[{"parts":["Draft"]}]`, "Draft"},
+		{"a question with an artifact", bareQuestion + `,"artifacts":[{"parts":["Draft"]}]`, joined},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			task := decodeWithHistory(c.members, history...).Task
@@ -54,6 +54,15 @@ func TestMessageFromHistory(t *testing.T) {
 				t.Errorf("got %q, from the history: %t; want %q", task.Message, task.MessageFromHistory, c.want)
 			}
 		})
+	}
+}
+
+func TestArtifactIsTheQuestionIfTheLastTurnAddsNothing(t *testing.T) {
+	for _, part := range []string{`"Refill?"`, `" "`, `{"text":"Let me see.","metadata":{"thought":true}}`} {
+		task := decodeWithHistory(bareQuestion+`,"artifacts":[{"parts":["Refill?"]}]`, agentSays("a", part)).Task
+		if task.Message != "Refill?" || task.MessageFromHistory {
+			t.Errorf("%s: got %+v, want the artifact as the question", part, task)
+		}
 	}
 }
 
