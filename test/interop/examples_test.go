@@ -59,7 +59,13 @@ func startExample(t *testing.T, s *harness.Space, d deployment) *example {
 	relay.ForwardDisconnects() // after a late 502, the operator would wait for all of attemptTimeout
 	front := relay.URL
 
-	env := []string{"OPENAI_BASE_URL=" + e.modelURL + "/v1", "OPENAI_API_KEY=none", "SHOP_URL=" + e.modelURL, "MASTRA_TELEMETRY_DISABLED=1"}
+	env := []string{
+		"OPENAI_BASE_URL=" + e.modelURL + "/v1",
+		"OPENAI_API_KEY=none",
+		"SHOP_URL=" + e.modelURL,
+		"MASTRA_TELEMETRY_DISABLED=1",
+		"NODE_ENV=production", // otherwise @voltagent/core 2.10.0 downloads a model list
+	}
 	if !d.proxied { // a proxied agent names itself in its card, so the proxy has to rewrite the card
 		env = append(env, "PUBLIC_URL="+front)
 	}
