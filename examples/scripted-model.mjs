@@ -100,6 +100,8 @@ async function route(request, response) {
 const server = createServer((request, response) => {
   route(request, response).catch((error) => respond(response, 400, { error: { message: error.message } }));
 });
+// Keep idle connections open. On a busy machine, closing one races with a tool's next request.
+server.keepAliveTimeout = 0;
 server.listen(Number(process.env.PORT ?? 8100), '127.0.0.1', () => {
   const url = `http://127.0.0.1:${server.address().port}`;
   console.log(`export OPENAI_BASE_URL=${url}/v1 SHOP_URL=${url}`);
