@@ -20,7 +20,7 @@ export const model = {
 
 /** A fetch that retries a 429 or 5xx response twice. Repeating one model request is safe, because it runs no tool. */
 export async function fetchModel(url, options) {
-  for (const backoffMs of [1000, 4000]) {
+  for (const backoffMs of [500, 1000]) {
     const response = await fetch(url, options);
     if (response.status !== 429 && response.status < 500) return response;
 
