@@ -459,7 +459,7 @@ type QuestionFingerprint struct {
 	// +kubebuilder:validation:MaxLength=128
 	Artifacts string `json:"artifacts,omitempty"`
 	// history is the SHA-256 of the agent's messages since the last user message. It is set only if the question
-	// consists of those, because it came with neither a message nor artifacts.
+	// consists of those, because it came without a status message.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	History string `json:"history,omitempty"`

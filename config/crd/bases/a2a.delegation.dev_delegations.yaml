@@ -1314,7 +1314,7 @@ spec:
                         history:
                           description: |-
                             history is the SHA-256 of the agent's messages since the last user message. It is set only if the question
-                            consists of those, because it came with neither a message nor artifacts.
+                            consists of those, because it came without a status message.
                           maxLength: 128
                           type: string
                         lastUserMessageId:
