@@ -336,7 +336,7 @@ func (d *draft) followExisting(ctx context.Context, wanted *v1alpha1.Delegation)
 		return fmt.Errorf("%s already exists and is being deleted: wait for that, or use another name", existing.Name)
 	case field != "":
 		return fmt.Errorf("%s already exists with a different spec.%s: use another name and messageId, or see %s",
-			existing.Name, field, d.prompt.Command("tree", existing))
+			existing.Name, field, d.prompt.Command("describe", existing))
 	case !d.wait && d.Spec.MessageID == "":
 		return fmt.Errorf("%s already exists with this message: add --wait to follow it, or use another name to send "+
 			"the message again", existing.Name)

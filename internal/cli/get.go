@@ -256,9 +256,10 @@ func (p *plugin) exitWithOutcome(ctx context.Context, list []*v1alpha1.Delegatio
 	return cmp.Or[error](failure, exitError(worst))
 }
 
-func (p *plugin) tree() *cobra.Command {
+func (p *plugin) describe() *cobra.Command {
 	return &cobra.Command{
-		Use: "tree NAME", Short: "Show a job's timeline, with its replies, follow-ups and results",
+		Use: "describe NAME", Aliases: []string{"tree"},
+		Short:      "Show a job's timeline, with its replies, follow-ups and results",
 		SuggestFor: []string{"describe", "logs"},
 		RunE: p.action(1, 1, func(ctx context.Context, names []string) error {
 			d, err := p.getDelegation(ctx, names[0])

@@ -167,7 +167,7 @@ func (r *replyCommand) explainClosed(q *compose.Question, err error) error {
 	case errors.Is(err, compose.ErrNotAsked):
 		return fmt.Errorf("%w: %s waits for one", err, r.prompt.Command("watch", q.Delegation))
 	case errors.Is(err, compose.ErrReplied):
-		return fmt.Errorf("%w. If that reply is stuck, %s says how to end it", err, r.prompt.Command("tree", q.Delegation))
+		return fmt.Errorf("%w. If that reply is stuck, %s says how to end it", err, r.prompt.Command("describe", q.Delegation))
 	}
 	return err
 }
@@ -197,7 +197,7 @@ func (r *replyCommand) describeQuestion(q *compose.Question) string {
 	}
 	if q.IsRepeated {
 		lines = append(lines, "warning: "+state.RepeatedQuestionWarning+". Check first: "+
-			r.prompt.Command("tree", q.Delegation))
+			r.prompt.Command("describe", q.Delegation))
 	}
 	for _, warning := range q.Warnings {
 		lines = append(lines, "warning: "+warning)

@@ -39,7 +39,7 @@ func (p *plugin) resolve() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "resolve (NAME... | -l SELECTOR) " + state.ResolveFlags,
 		Short: "Decide about Delegations that are stuck, or whose outcome is unknown",
-		Long: `Record your decision about an unfinished Delegation whose message the agent may have. kubectl delegation tree
+		Long: `Record your decision about an unfinished Delegation whose message the agent may have. kubectl delegation describe
 NAME shows the messageId and the task. Ask the agent's owner about them first.
 
 --adopt and --resend are for the phase Unknown, and --resend also for a message that went to a WrongEndpoint.

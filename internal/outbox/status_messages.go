@@ -466,7 +466,7 @@ var (
 
 	textRepeatedQuestion = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
 		"the agent still shows a question to which it has accepted a reply. It may be slow, or have started another task, "+
-			"so a further reply may do the work twice. Check first: kubectl delegation tree -n {namespace} {name}. "+
+			"so a further reply may do the work twice. Check first: kubectl delegation describe -n {namespace} {name}. "+
 			"To reply again: "+replyCommand)
 )
 

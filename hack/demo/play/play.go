@@ -40,7 +40,7 @@ const (
 const lineWidth = 110
 
 const lookAround = `  export KUBECONFIG=$PWD/%s PATH=$PWD/bin:$PWD/%s:$PATH
-  kubectl delegation tree %s
+  kubectl delegation describe %s
 `
 
 // Options configures the demo.

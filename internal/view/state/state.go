@@ -222,7 +222,7 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 	}
 	switch {
 	case HasRepeatedQuestion(d):
-		return p.Command("tree", d) // it shows what became of the first reply
+		return p.Command("describe", d) // it shows what became of the first reply
 	case HasOpenQuestion(d) && d.Status.Phase == v1alpha1.PhaseAuthRequired:
 		return p.Command("reply", d) + " --from-secret SECRET/KEY" + question
 	case HasOpenQuestion(d) && hasForm(d):
@@ -232,11 +232,11 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 	case NeedsDecision(d):
 		return p.Command("resolve", d) + " " + ResolveFlags
 	case NeedsCorrection(d), IsResultMissing(d), HasStartedTask(d):
-		return p.Command("tree", d) // it shows the whole remedy
+		return p.Command("describe", d) // it shows the whole remedy
 	case record.IsRetryPending(d), d.Status.Reason() == v1alpha1.ReasonRetrying:
 		return "" // the results are those of the failed task
 	case record.CanRetry(d) && record.NeedsForce(d):
-		return p.Command("tree", d) // it says why a retry may do the work twice
+		return p.Command("describe", d) // it says why a retry may do the work twice
 	case record.CanRetry(d) && d.Status.Phase != v1alpha1.PhaseRejected:
 		return p.Command("retry", d)
 	case len(d.Status.Artifacts) > 0 && !d.Status.HasExpired():

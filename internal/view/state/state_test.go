@@ -39,13 +39,13 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		{"failed", v1alpha1.PhaseFailed, nil, Unsuccessful, "kubectl delegation retry x"},
 		{"failed while the task may still run", v1alpha1.PhaseFailed, func(d *v1alpha1.Delegation) {
 			d.Status.TaskID, d.Status.State, d.Status.Delivery.State = "t-1", v1alpha1.TaskStateWorking, v1alpha1.DeliveryAccepted
-		}, Unsuccessful, "kubectl delegation tree x"},
+		}, Unsuccessful, "kubectl delegation describe x"},
 		{"failed with a requested retry", v1alpha1.PhaseFailed, func(d *v1alpha1.Delegation) {
 			d.Spec.MessageID, d.Spec.RetryRequest = "m", &v1alpha1.RetryRequest{Number: 1, MessageID: "m"}
 		}, Timeout, ""},
 		{"waits for a failed source", v1alpha1.PhasePending, func(d *v1alpha1.Delegation) {
 			d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: "DependencyFailed"}}
-		}, Blocked, "kubectl delegation tree x"},
+		}, Blocked, "kubectl delegation describe x"},
 		{"canceled", v1alpha1.PhaseCanceled, nil, Unsuccessful, ""},
 		{"rejected", v1alpha1.PhaseRejected, nil, Unsuccessful, ""},
 		{"asks", v1alpha1.PhaseInputRequired, asked(open), Waiting, "kubectl delegation reply x TEXT --digest 0123456789abcdef"},
@@ -77,7 +77,7 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 			v1alpha1.PhaseFailed,
 			func(d *v1alpha1.Delegation) { d.Status.Delivery.WaitsFor = v1alpha1.WaitsForForce },
 			Unsuccessful,
-			"kubectl delegation tree x",
+			"kubectl delegation describe x",
 		},
 		{"asks in another namespace", v1alpha1.PhaseInputRequired, elsewhere, Waiting, "kubectl delegation reply -n other x TEXT"},
 		{

@@ -72,7 +72,7 @@ func TestSuggestedNamespace(t *testing.T) {
 	t.Parallel()
 	s, other := cluster.Space(t), cluster.Space(t)
 	put(t, s, s.Delegation("asks").Build(), asking())
-	for _, command := range []string{"get", "tree asks", "watch"} {
+	for _, command := range []string{"get", "describe asks", "watch"} {
 		args := append(strings.Fields(command), "-n", s.Namespace)
 		if ran := s.Plugin("", args...); !strings.Contains(ran.Output, "kubectl delegation reply asks TEXT") {
 			t.Errorf("%s in the namespace of the context: %s", command, ran.Output)
@@ -90,13 +90,13 @@ func TestReplyWorksAgainAfterTheFirstReplyIsDeleted(t *testing.T) {
 	first := s.Delegation("first").With(func(spec *v1alpha1.DelegationSpec) { spec.MessageID = "first" }).Build()
 	put(t, s, first, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseSending})
 	put(t, s, s.Delegation("asks").Build(), claimedBy("first", first.UID))
-	const remedy = "tree asks"
+	const remedy = "describe asks"
 	if ran := s.Plugin("", "reply", "asks", "Yes"); ran.Code != 1 || !strings.Contains(ran.Stderr, remedy) {
 		t.Errorf("exit code %d, want 1 and %q\n%s", ran.Code, remedy, ran.Output)
 	}
 	s.Kubectl("delete", "delegation", "first")
 	for command, want := range map[string]string{
-		"get asks": "reply asks TEXT", "tree asks": "reply asks TEXT", "watch asks": "asks: Pay?",
+		"get asks": "reply asks TEXT", "describe asks": "reply asks TEXT", "watch asks": "asks: Pay?",
 	} {
 		if ran := s.Plugin("", strings.Fields(command)...); !strings.Contains(ran.Output, want) || strings.Contains(ran.Output, "first") {
 			t.Errorf("%s: want %q, and not the reply that was deleted\n%s", command, want, ran.Output)
@@ -163,7 +163,7 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		{"artifacts -l !a --show a.txt", []string{"selector", "show"}},
 		{"create x --agent finance --from-artifact done/", []string{"--from-artifact", "DELEGATION/NAME"}},
 		{"agent describe missing", []string{`no RemoteAgent "missing"`, "agent list"}},
-		{"tree don", []string{"not found", "kubectl get delegations"}},
+		{"describe don", []string{"not found", "kubectl get delegations"}},
 		{"watch don", []string{"not found", "kubectl get delegations"}},
 		{"watch -l month=none", []string{"no Delegations found"}},
 		{"watch done -A", []string{"give either"}},
@@ -237,7 +237,7 @@ func TestCompletion(t *testing.T) {
 	put(t, s, s.Delegation("asks").Build(), asking())
 	put(t, s, s.Delegation("unknown").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1})
 	for _, c := range []struct{ args, want string }{
-		{"tree,", "asks,done,unknown"}, {"tree,d", "done"}, {"tree,done,", ""}, {"watch,done,", "asks,unknown"},
+		{"describe,", "asks,done,unknown"}, {"describe,d", "done"}, {"describe,done,", ""}, {"watch,done,", "asks,unknown"},
 		{"reply,", "asks"}, {"cancel,", "asks,unknown"},
 		{"resolve,", "asks,unknown"}, {"create,x,--agent,", "finance"}, {"agent,probe,", "finance"},
 		{"get,--agent,", "finance"}, {"list,a", "asks"}, {"create,--from-artifact,d", "done"},
@@ -274,7 +274,7 @@ func TestHostileTexts(t *testing.T) {
 		}},
 	})
 	for _, args := range []string{
-		"get", "tree evil", "watch evil", "artifacts evil", "artifacts evil -o name", "artifacts evil -o json", "get evil -o json", "get -o json",
+		"get", "describe evil", "watch evil", "artifacts evil", "artifacts evil -o name", "artifacts evil -o json", "get evil -o json", "get -o json",
 		"reply evil yes --dry-run=client", "artifacts evil --save " + t.TempDir(),
 	} {
 		ran := s.Plugin("", strings.Fields(args)...)

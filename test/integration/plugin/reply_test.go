@@ -297,7 +297,7 @@ func TestRepeatedQuestionGetsAReply(t *testing.T) {
 	agent := startScripted(t, s)
 	s.Create(s.Script("x", "now ask=Sure?|Sure?").Build())
 	requireOutput(t, s, "watch x", 3, "asks: Sure?")
-	requireOutput(t, s, "reply x yes --wait", 3, "kubectl delegation tree x")
+	requireOutput(t, s, "reply x yes --wait", 3, "kubectl delegation describe x")
 	requireOutput(t, s, "reply x really --wait", 0, "may do the work twice")
 	if replies := agent.Ledger().Replies; len(replies) != 2 {
 		t.Errorf("the agent accepted %+v", replies)
@@ -339,7 +339,7 @@ func TestConcurrentRepliesMakeOneDelegation(t *testing.T) {
 	put(t, s, canceled, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCanceled})
 	put(t, s, s.Delegation("pay").Build(), claimedBy(canceled.Name, canceled.UID))
 	requireOutput(t, s, "get pay --exit-code", 3, "reply pay TEXT --digest "+harness.AnyDigest)
-	requireOutput(t, s, "tree pay", 0, "reply pay TEXT --digest "+harness.AnyDigest)
+	requireOutput(t, s, "describe pay", 0, "reply pay TEXT --digest "+harness.AnyDigest)
 
 	slow, err := compose.ReadQuestion(t.Context(), s.Client, nil, s.Namespace, "pay")
 	if err != nil {

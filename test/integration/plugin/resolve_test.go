@@ -76,7 +76,7 @@ func TestJobMarkedAsDoneHasAnAuthorAndANoteInsteadOfResults(t *testing.T) {
 	}
 	expectOutput(t, s, "resolve x --done --note paid", 0, "x resolved", "doesn't cancel task")
 	const missing = "there are no results, because the job was marked as done by admin: paid"
-	for _, command := range []string{"watch x", "artifacts x", "tree x"} {
+	for _, command := range []string{"watch x", "artifacts x", "describe x"} {
 		expectOutput(t, s, command, 0, missing)
 	}
 	p := startPage(t, s)

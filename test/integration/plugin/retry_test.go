@@ -50,8 +50,8 @@ func TestJobThatFailsTwiceAndThenCompletesIsOneSuccess(t *testing.T) {
 	expectOutput(t, s, "artifacts x --show "+harness.ScriptedArtifact, 0, "result of x-retry-2")
 	agent.RequireTasks("x", "x", "x-retry-1", "x-retry-2")
 	tasks := agent.Tasks("x")
-	if tree := expectOutput(t, s, "tree x", 0, "ended Completed after"); strings.Count(tree.Stdout, "after Failed") != 2 {
-		t.Errorf("want both failures:\n%s", tree.Stdout)
+	if describe := expectOutput(t, s, "describe x", 0, "ended Completed after"); strings.Count(describe.Stdout, "after Failed") != 2 {
+		t.Errorf("want both failures:\n%s", describe.Stdout)
 	}
 	if all := s.Delegations(); len(all) != 1 {
 		t.Errorf("there are %d Delegations", len(all))

@@ -185,7 +185,7 @@ func TestRecordOfAReplyOutlivesItsDelegation(t *testing.T) {
 	s.Create(s.ReplyTo("x-reply-1", "x", harness.AnyDigest, "never").Suspended().
 		With(func(spec *v1alpha1.DelegationSpec) { spec.Author = "admin" }).Build())
 
-	expectOutput(t, s, "tree x", 0, "asked Sure?", "replied x-reply-1 by anna: “certainly”")
+	expectOutput(t, s, "describe x", 0, "asked Sure?", "replied x-reply-1 by anna: “certainly”")
 	p := startPage(t, s)
 	for _, path := range []string{"inbox/x", "conversation/x"} {
 		p.expect(path, "Sure?", "anna replied “certainly”")
@@ -200,7 +200,7 @@ func TestReplyInTheFormOfADKIsShownInWords(t *testing.T) {
 	put(t, s, s.Delegation("x").Build(), asking(
 		v1alpha1.ArtifactStatus{Name: "adk-confirmation.json", Text: request, Size: int64(len(request)), Digest: digest(request)}))
 	requireOutput(t, s, "reply x late --reject", 0, "x-reply-1 created")
-	expectOutput(t, s, "tree x", 0, "message “rejected: late”")
+	expectOutput(t, s, "describe x", 0, "message “rejected: late”")
 	p := startPage(t, s)
 	for _, path := range []string{"inbox/x", "conversation/x"} {
 		p.expect(path, "rejected: late")
@@ -226,7 +226,7 @@ func TestWebUISaysThatResultsHaveExpired(t *testing.T) {
 	status.Artifacts = []v1alpha1.ArtifactStatus{{Name: "large.pdf", Size: 3 << 20, Digest: digest("large"), Expired: true}}
 	put(t, s, s.Delegation("x").Build(), status)
 	startPage(t, s).expect("conversation/x", "message.txt Doesn't open: it has expired", "large.pdf Doesn't open: it has expired")
-	expectOutput(t, s, "tree x", 0, "asked (expired)")
+	expectOutput(t, s, "describe x", 0, "asked (expired)")
 }
 
 func TestQuestionWithoutAMessageCannotBeApproved(t *testing.T) {
