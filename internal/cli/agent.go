@@ -285,7 +285,7 @@ func (a *addAgentCommand) awaitReady(ctx context.Context, ra *v1alpha1.RemoteAge
 		if err := a.client.Get(ctx, key, ra); err != nil {
 			return false, err
 		}
-		hasResponded := state.AgentHealth(ra).IsWell &&
+		hasResponded := state.AgentHealth(ra).Healthy &&
 			meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReachable)
 		isDecided := ra.Status.ObservedGeneration == ra.Generation && time.Since(start) > blockedGrace
 		return hasResponded || isDecided || time.Since(start) > a.readyTimeout, nil
@@ -297,7 +297,7 @@ func (a *addAgentCommand) awaitReady(ctx context.Context, ra *v1alpha1.RemoteAge
 		a.note("error: no manager has checked RemoteAgent %s within %s. To find the cause: %s", ra.Name, a.readyTimeout,
 			a.suggestCheck())
 		return nil, exitError(state.Timeout)
-	case !health.IsWell:
+	case !health.Healthy:
 		a.note("error: RemoteAgent %s is %s: %s", ra.Name, health.Label, health.Detail)
 		if v1alpha1.ReadyReason(ra.Status.Conditions) != v1alpha1.ReasonAccessDenied { // that message has the remedy
 			a.note("If the URL or --bearer-from-secret is wrong or missing, run this command again with the right one.")

@@ -202,7 +202,7 @@ func (d *draft) submitRefinement(ctx context.Context, args []string) error {
 		if err != nil {
 			return err
 		}
-		d.Name = compose.NameRefinement(target.Name, all)
+		d.Name = compose.RefinementName(target.Name, all)
 	}
 	if len(args) > 1 {
 		part, err := d.readText(ctx, args[1])

@@ -29,7 +29,7 @@ import (
 
 // phaseNames are the values of --phase: the phases, and the other words of the column STATUS.
 var phaseNames = append([]string{"Pending", "Sending", "Submitted", "Working", "InputRequired", "AuthRequired",
-	"Completed", "Canceled", "Failed", "Rejected", "Undelivered", "Unknown"}, state.ListLabels()...)
+	"Completed", "Canceled", "Failed", "Rejected", "Undelivered", "Unknown"}, state.Labels()...)
 
 var errNoDelegations = errors.New("no Delegations found: kubectl get delegations -A --show-labels lists them")
 
@@ -55,7 +55,7 @@ func (p *plugin) get() *cobra.Command {
 The table leaves out replies that need no attention. -o wide adds the duration, the author and the task.`,
 		Example: getExample,
 		PreRun: func(*cobra.Command, []string) {
-			if table.IsWide = *p.output.OutputFormat == "wide"; table.IsWide {
+			if table.Wide = *p.output.OutputFormat == "wide"; table.Wide {
 				*p.output.OutputFormat = ""
 			}
 		},
@@ -193,7 +193,7 @@ func (p *plugin) printTable(
 	case len(rows) == 0:
 		p.note("No Delegations found in namespace %s.", p.namespace)
 	default:
-		table.HasNamespaces, table.JobsAhead, table.Now = p.allNamespaces, p.countJobsAhead(ctx, rows), time.Now()
+		table.AllNamespaces, table.JobsAhead, table.Now = p.allNamespaces, p.countJobsAhead(ctx, rows), time.Now()
 		p.printf("%s", screen.List(p.prompt, rows, table))
 	}
 	return nil
@@ -207,7 +207,7 @@ func (p *plugin) printReplies(jobs []*v1alpha1.Delegation, filter *listFilter) {
 
 // countJobsAhead also counts the jobs that the user hasn't selected. It returns nil if the user may not list them.
 func (p *plugin) countJobsAhead(ctx context.Context, rows []*v1alpha1.Delegation) map[*v1alpha1.Delegation]int {
-	if len(state.CountJobsAhead(rows)) == 0 {
+	if len(state.JobsAhead(rows)) == 0 {
 		return nil
 	}
 	all, _, err := p.listDelegations(ctx, "")
@@ -219,7 +219,7 @@ func (p *plugin) countJobsAhead(ctx context.Context, rows []*v1alpha1.Delegation
 		isRow[d.UID] = true
 	}
 	others := slices.DeleteFunc(all, func(d *v1alpha1.Delegation) bool { return isRow[d.UID] })
-	return state.CountJobsAhead(slices.Concat(rows, others))
+	return state.JobsAhead(slices.Concat(rows, others))
 }
 
 func (p *plugin) printObjects(list []*v1alpha1.Delegation, isOneName bool) (err error) {
@@ -251,7 +251,7 @@ func (p *plugin) exitWithOutcome(ctx context.Context, list []*v1alpha1.Delegatio
 	}
 	worst := state.Done
 	for _, d := range list {
-		worst = state.Worst(worst, state.FindExitCode(d, find))
+		worst = state.Worst(worst, state.EffectiveExitCode(d, find))
 	}
 	return cmp.Or[error](failure, exitError(worst))
 }
@@ -362,7 +362,7 @@ func (p *plugin) findTargets(ctx context.Context, names []string) ([]*v1alpha1.D
 // questions to the next reply.
 func (p *plugin) dropVoidClaims(ctx context.Context, list ...*v1alpha1.Delegation) error {
 	for _, d := range list {
-		if claim := state.FindClaim(d); claim != nil {
+		if claim := state.Claim(d); claim != nil {
 			holder, err := compose.Find(ctx, p.client, d.Namespace, claim.Name)
 			if err != nil {
 				return err

@@ -143,7 +143,7 @@ func (r *replyCommand) buildReply(
 	r.nameFiles(q.ReplyName())
 	answer.Author = r.Spec.Author
 	if r.dryRun != "client" { // somebody else applies a manifest from Git
-		if answer.Author, err = compose.FindAuthor(ctx, r.client); err != nil {
+		if answer.Author, err = compose.CurrentUser(ctx, r.client); err != nil {
 			return nil, err
 		}
 	}
@@ -177,7 +177,7 @@ func (r *replyCommand) explainClosed(q *compose.Question, err error) error {
 func (r *replyCommand) describeQuestion(q *compose.Question) string {
 	lines := []string{fmt.Sprintf("%s asks: %s", q.Delegation.Name, q.Text)}
 	if q.Delegation.UsesCrossNamespaceAgent() {
-		lines = append(lines, "  agent  "+screen.NameAgent(q.Delegation))
+		lines = append(lines, "  agent  "+screen.AgentName(q.Delegation))
 	}
 	for _, call := range q.Calls {
 		lines = append(lines, describeCall(call)...)
@@ -187,7 +187,7 @@ func (r *replyCommand) describeQuestion(q *compose.Question) string {
 	}
 	var names []string
 	for _, part := range q.Parts {
-		if !part.IsInQuestion && !part.IsInternal() && part.Err == nil {
+		if !part.InQuestion && !part.IsInternal() && part.Err == nil {
 			names = append(names, cmp.Or(part.URL, fmt.Sprintf("question-%d-%s", q.Number, part.Name)))
 		}
 	}
@@ -195,7 +195,7 @@ func (r *replyCommand) describeQuestion(q *compose.Question) string {
 		lines = append(lines, fmt.Sprintf("  parts  %s (to read one: %s --show PART)", strings.Join(names, ", "),
 			r.prompt.Command("artifacts", q.Delegation)))
 	}
-	if q.IsRepeated {
+	if q.Repeated {
 		lines = append(lines, "warning: "+state.RepeatedQuestionWarning+". Check first: "+
 			r.prompt.Command("describe", q.Delegation))
 	}
@@ -270,7 +270,7 @@ func (r *replyCommand) readAnswer(
 // beginsWithText reports whether the first part is a text of the user's, and not the name of the file that follows.
 func beginsWithText(parts []v1alpha1.Part) bool {
 	return len(parts) > 0 && screen.IsPlainText(parts[0]) &&
-		(len(parts) == 1 || *parts[0].Text != compose.NameFile(parts[1]))
+		(len(parts) == 1 || *parts[0].Text != compose.FileCaption(parts[1]))
 }
 
 // suggestReply returns the command that replies to exactly this question.

@@ -90,7 +90,7 @@ func (r *resolveCommand) run(ctx context.Context, names []string) (err error) {
 	}
 	list, err := r.findTargets(ctx, names)
 	if err == nil {
-		r.decision.Author, err = compose.FindAuthor(ctx, r.client)
+		r.decision.Author, err = compose.CurrentUser(ctx, r.client)
 	}
 	if err != nil {
 		return err

@@ -52,7 +52,7 @@ func (r *retryCommand) run(ctx context.Context, names []string) error {
 	}
 	list, err := r.findDelegations(ctx, names)
 	if err == nil && r.dryRun != "client" {
-		r.author, err = compose.FindAuthor(ctx, r.client)
+		r.author, err = compose.CurrentUser(ctx, r.client)
 	}
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func (r *retryCommand) run(ctx context.Context, names []string) error {
 
 // requestRetry requests one retry for the failure that the command has read.
 func (r *retryCommand) requestRetry(ctx context.Context, d *v1alpha1.Delegation) error {
-	retry := compose.Retry{Failure: compose.IdentifyFailure(d), Force: r.force, Author: r.author, Prompt: r.prompt}
+	retry := compose.Retry{Failure: compose.FailureID(d), Force: r.force, Author: r.author, Prompt: r.prompt}
 	err := retry.Request(ctx, r.client, d, func(d *v1alpha1.Delegation, patch client.Patch) error {
 		return r.patch(ctx, d, patch, "retrying")
 	})

@@ -210,7 +210,7 @@ func (w *watcher) listOldestFirst() (list []*v1alpha1.Delegation) {
 // listOutcomes returns the selected Delegations and their exit codes.
 func (w *watcher) listOutcomes() (list []*v1alpha1.Delegation, codes []state.Code) {
 	for _, d := range w.dropFinishedReplies(w.listOldestFirst()) {
-		code := state.FindExitCode(d, w.find)
+		code := state.EffectiveExitCode(d, w.find)
 		if w.isDeleted(d) {
 			if code = state.ExitCode(d); code == state.Timeout || code == state.Blocked {
 				code = state.Error

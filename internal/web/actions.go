@@ -36,7 +36,7 @@ func (v *visit) findAction(ctx context.Context, d *v1alpha1.Delegation) *jobActi
 	action := &jobAction{Job: d.Name}
 	switch isOver := record.IsFinished(d); {
 	case isOver && record.CanRetry(d):
-		action.Verb, action.Seen, action.NeedsForce = retryAction, compose.IdentifyFailure(d), record.NeedsForce(d)
+		action.Verb, action.Seen, action.NeedsForce = retryAction, compose.FailureID(d), record.NeedsForce(d)
 	case !isOver && d.Spec.Continues == nil && !d.Spec.Cancel:
 		action.Verb, action.Seen = cancelAction, string(d.UID)
 	default:
@@ -73,7 +73,7 @@ func takeAction(ctx context.Context, c client.Client, d *v1alpha1.Delegation, fo
 }
 
 func retryJob(ctx context.Context, c client.Client, d *v1alpha1.Delegation, retry compose.Retry) (err error) {
-	if retry.Author, err = compose.FindAuthor(ctx, c); err != nil {
+	if retry.Author, err = compose.CurrentUser(ctx, c); err != nil {
 		return err
 	}
 	err = retry.Request(ctx, c, d, func(d *v1alpha1.Delegation, p client.Patch) error { return c.Patch(ctx, d, p) })

@@ -87,7 +87,7 @@ func (v *visit) listFiles(ctx context.Context, d *v1alpha1.Delegation, source st
 	if source == sentParts {
 		parts := d.Spec.Message.Parts
 		for i, p := range parts {
-			if i+1 < len(parts) && screen.IsPlainText(p) && *p.Text == compose.NameFile(parts[i+1]) {
+			if i+1 < len(parts) && screen.IsPlainText(p) && *p.Text == compose.FileCaption(parts[i+1]) {
 				continue // the next entry shows the name of the file
 			}
 			files = append(files, file{

@@ -177,7 +177,7 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 	}
 	it.Refusal = cmp.Or(describeRefusal(v.tryReply(ctx, *q)), checkFormSize(q))
 	it.Files = slices.DeleteFunc(v.loadFiles(ctx, it.Delegation, strconv.Itoa(int(q.Number))), func(f file) bool {
-		return slices.ContainsFunc(q.Parts, func(p compose.Part) bool { return p.IsInQuestion && p.Name == f.Name })
+		return slices.ContainsFunc(q.Parts, func(p compose.Part) bool { return p.InQuestion && p.Name == f.Name })
 	})
 	it.Results = v.loadRefinedResults(ctx, it.Delegation)
 	return it, nil
@@ -186,7 +186,7 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 // isListOfFields reports whether the agent wrote no text, so that the question's text only repeats the form.
 func isListOfFields(q *compose.Question) bool {
 	return len(q.Fields) > 0 && len(q.Notes) == 0 && len(q.Warnings) == 0 &&
-		!slices.ContainsFunc(q.Parts, func(p compose.Part) bool { return p.IsInQuestion })
+		!slices.ContainsFunc(q.Parts, func(p compose.Part) bool { return p.InQuestion })
 }
 
 // checkFormSize says why the page shows no form for a question; empty if it does.
@@ -343,7 +343,7 @@ func (v *visit) HasPosted(name, value string) bool {
 }
 
 func createReply(ctx context.Context, c client.Client, q *compose.Question, a forms.Answer) (err error) {
-	if a.Author, err = compose.FindAuthor(ctx, c); err != nil {
+	if a.Author, err = compose.CurrentUser(ctx, c); err != nil {
 		return err
 	}
 	d, err := q.Build(a, v1alpha1.Delegation{})
@@ -378,7 +378,7 @@ func (v *visit) submitDecision(ctx context.Context, name string, form url.Values
 }
 
 func resolve(ctx context.Context, c client.Client, d *v1alpha1.Delegation, decision compose.Decision) (err error) {
-	if decision.Author, err = compose.FindAuthor(ctx, c); err != nil {
+	if decision.Author, err = compose.CurrentUser(ctx, c); err != nil {
 		return err
 	}
 	patch, err := decision.Apply(d)

@@ -58,7 +58,7 @@ func groupByStage(all []*v1alpha1.Delegation, matches func(*v1alpha1.Delegation)
 		find := func(name string) *v1alpha1.Delegation {
 			return byKey[client.ObjectKey{Namespace: d.Namespace, Name: name}]
 		}
-		if claim := state.FindClaim(d); claim != nil && (claim.Time != nil || state.HasClaim(find(claim.Name), claim)) {
+		if claim := state.Claim(d); claim != nil && (claim.Time != nil || state.HasClaim(find(claim.Name), claim)) {
 			hasReply[d] = true
 		}
 		if to := d.Spec.Continues; to != nil && find(to.Name) != nil && !record.IsFinished(d) &&
@@ -148,7 +148,7 @@ func (v *visit) showWork(context.Context) error {
 	query := v.Request.Form
 	number, _ := strconv.Atoi(query.Get("page"))
 	all := v.index.list()
-	page := work{Ahead: state.CountJobsAhead(all), Previous: min(max(number, 1), 1<<20) - 1}
+	page := work{Ahead: state.JobsAhead(all), Previous: min(max(number, 1), 1<<20) - 1}
 	selector, err := labels.Parse(query.Get("label"))
 	if err != nil {
 		selector, v.status = labels.Nothing(), http.StatusBadRequest
@@ -224,7 +224,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 		named)
 	members, open := listConversation(all, named.Name), state.MapByName(listWaiting(all))
 	page := conversation{First: members[0], Job: named, Omitted: max(0, len(members)-pageSize)}
-	page.Queue = describeQueue(named, state.CountJobsAhead(all))
+	page.Queue = describeQueue(named, state.JobsAhead(all))
 	at := slices.IndexFunc(members, func(d *v1alpha1.Delegation) bool { return d.Name == named.Name })
 	taskStart, loadedBytes := 0, 0
 	for _, summary := range members[min(at, page.Omitted):][:len(members)-page.Omitted] {
@@ -264,7 +264,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 	for i, t := range slices.Backward(page.Turns) {
 		page.Turns[i].Files = v.loadFiles(ctx, t.Delegation, t.Source)
 	}
-	page.RevisionName = compose.NameRefinement(page.Revisable, all)
+	page.RevisionName = compose.RefinementName(page.Revisable, all)
 	return v.render("conversation", findTitle(page.First), page)
 }
 
@@ -292,7 +292,7 @@ func listConversation(all []*v1alpha1.Delegation, name string) []*v1alpha1.Deleg
 	var tasks [][]*v1alpha1.Delegation
 	taskOf := map[string]int{}
 	for _, n := range screen.Conversation(all, name) {
-		if n.Delegation == nil || n.IsRepeated {
+		if n.Delegation == nil || n.Repeated {
 			continue
 		}
 		task, hasParent := taskOf[n.Parent]
@@ -386,7 +386,7 @@ type agentRow struct {
 
 // rank puts the agents that take no work first.
 func (r agentRow) rank() int {
-	if r.Health.IsWell {
+	if r.Health.Healthy {
 		return 1
 	}
 	return 0

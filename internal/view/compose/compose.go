@@ -46,14 +46,14 @@ func Complete(d v1alpha1.Delegation, namespace string) (*v1alpha1.Delegation, er
 
 // Create creates a Delegation with the client's user as its author.
 func Create(ctx context.Context, c client.Writer, d *v1alpha1.Delegation) (err error) {
-	if d.Spec.Author, err = FindAuthor(ctx, c); err != nil {
+	if d.Spec.Author, err = CurrentUser(ctx, c); err != nil {
 		return err
 	}
 	return c.Create(ctx, d)
 }
 
-// FindAuthor returns the client's user name, for spec.author. The client's mapper has to know SelfSubjectReview.
-func FindAuthor(ctx context.Context, c client.Writer) (string, error) {
+// CurrentUser returns the client's user name, for spec.author. The client's mapper has to know SelfSubjectReview.
+func CurrentUser(ctx context.Context, c client.Writer) (string, error) {
 	review := &authenticationv1.SelfSubjectReview{}
 	if err := c.Create(ctx, review); err != nil {
 		return "", fmt.Errorf("find your user name for spec.author: %w", err)
@@ -79,8 +79,8 @@ func Refine(d, target *v1alpha1.Delegation) {
 	}
 }
 
-// NameRefinement returns TARGET-refine-N with the first N that is free.
-func NameRefinement(target string, all []*v1alpha1.Delegation) string {
+// RefinementName returns TARGET-refine-N with the first N that is free.
+func RefinementName(target string, all []*v1alpha1.Delegation) string {
 	for n, taken := 1, state.MapByName(all); ; n++ {
 		if name := fmt.Sprintf("%s-refine-%d", target, n); taken[name] == nil {
 			return name
@@ -108,9 +108,9 @@ func ReferToSecret(text string) (v1alpha1.Part, error) {
 	return part, err
 }
 
-// NameFile returns the text that goes in front of a text file; empty for any other part. Most frameworks pass a text
+// FileCaption returns the text that goes in front of a text file; empty for any other part. Most frameworks pass a text
 // to the model without its filename.
-func NameFile(p v1alpha1.Part) string {
+func FileCaption(p v1alpha1.Part) string {
 	name := p.Filename
 	if p.ValueFrom != nil && p.ValueFrom.ArtifactRef != nil {
 		name = p.ValueFrom.ArtifactRef.Name
@@ -123,7 +123,7 @@ func NameFile(p v1alpha1.Part) string {
 
 // AppendPart appends a part, and in front of a text file a text with its name.
 func AppendPart(parts []v1alpha1.Part, p v1alpha1.Part) []v1alpha1.Part {
-	if text := NameFile(p); text != "" {
+	if text := FileCaption(p); text != "" {
 		parts = append(parts, v1alpha1.Part{Text: &text})
 	}
 	return append(parts, p)

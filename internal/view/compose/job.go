@@ -73,15 +73,15 @@ var (
 	ErrNeedsForce = errors.New("isn't retried, because its work may have been done")
 )
 
-// IdentifyFailure returns a text that changes if the job gets a retry, or if another job takes its name.
-func IdentifyFailure(d *v1alpha1.Delegation) string {
+// FailureID returns a text that changes if the job gets a retry, or if another job takes its name.
+func FailureID(d *v1alpha1.Delegation) string {
 	next := record.Read(d).NextRetryRequest()
 	return fmt.Sprintf("%s/%d/%s", d.UID, next.Number, next.MessageID)
 }
 
 // Retry is a person's request to run a failed job again.
 type Retry struct {
-	// Failure is what IdentifyFailure returned for the job that the person saw.
+	// Failure is what FailureID returned for the job that the person saw.
 	Failure string
 	// Force accepts that the work may be done twice.
 	Force  bool
@@ -95,7 +95,7 @@ type Retry struct {
 func (r Retry) Request(
 	ctx context.Context, c client.Reader, d *v1alpha1.Delegation, write func(*v1alpha1.Delegation, client.Patch) error,
 ) error {
-	for key := client.ObjectKeyFromObject(d); IdentifyFailure(d) == r.Failure; {
+	for key := client.ObjectKeyFromObject(d); FailureID(d) == r.Failure; {
 		if err := r.checkRetryable(d); err != nil {
 			return err
 		}

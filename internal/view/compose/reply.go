@@ -43,8 +43,8 @@ type Question struct {
 	Number int32
 	// Digest identifies the question.
 	Digest string
-	// IsRepeated says that the task still asks a question to which the agent has accepted a reply.
-	IsRepeated bool
+	// Repeated says that the task still asks a question to which the agent has accepted a reply.
+	Repeated bool
 	// FromHistory is true if the agent sent no question, so that Text holds its latest messages instead.
 	FromHistory bool
 	// Text is the question's complete text. It is the status's preview if no text part is readable.
@@ -69,9 +69,9 @@ type Part struct {
 	Content []byte
 	// Err says why the content is missing.
 	Err error
-	// IsInQuestion says that the question's Text has the content, so that it needn't be shown again. A Request has only
+	// InQuestion says that the question's Text has the content, so that it needn't be shown again. A Request has only
 	// some members of its part.
-	IsInQuestion bool
+	InQuestion bool
 }
 
 // IsInternal reports whether a part is for programs: the metadata, or the stored request of a form.
@@ -97,7 +97,7 @@ func ReadQuestion(
 	if stored == nil || !state.IsAsking(d) {
 		return &Question{Delegation: d}, nil
 	}
-	q := &Question{Delegation: d, Number: stored.Number, Digest: stored.Digest, IsRepeated: stored.Repeated}
+	q := &Question{Delegation: d, Number: stored.Number, Digest: stored.Digest, Repeated: stored.Repeated}
 	q.FromHistory = stored.Fingerprint.History != ""
 	q.readParts(ctx, results.NewReader(c, bucket, namespace), stored)
 	q.readRequest()
@@ -137,7 +137,7 @@ func (q *Question) readText() {
 	for i, p := range q.Parts {
 		if q.belongsToText(p) {
 			texts = append(texts, string(p.Content))
-			q.Parts[i].IsInQuestion = true
+			q.Parts[i].InQuestion = true
 		}
 	}
 
@@ -177,7 +177,7 @@ func (q *Question) readRequest() {
 // findReply sets Reply, or else freeName. Everybody tries the same names in the same order, so the API server accepts
 // only one of two concurrent replies. A reply that failed or was for another question keeps its name.
 func (q *Question) findReply(ctx context.Context, c client.Reader) error {
-	if claim := state.FindClaim(q.Delegation); claim != nil {
+	if claim := state.Claim(q.Delegation); claim != nil {
 		if holder, err := Find(ctx, c, q.Delegation.Namespace, claim.Name); err != nil || state.HasClaim(holder, claim) {
 			q.Reply = holder
 			return err
@@ -244,7 +244,7 @@ func (q *Question) ApprovalRefusal() string {
 // isEmpty reports whether the question has no text, no form and no attachment.
 func (q *Question) isEmpty() bool {
 	hasOtherParts := slices.ContainsFunc(q.Parts, func(p Part) bool {
-		return !p.IsInQuestion && !results.IsMetadata(p.ArtifactStatus)
+		return !p.InQuestion && !results.IsMetadata(p.ArtifactStatus)
 	})
 	return strings.TrimSpace(q.Text) == "" && !hasOtherParts
 }

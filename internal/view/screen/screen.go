@@ -32,9 +32,9 @@ const SilentManagerGrace = 10 * time.Second
 
 // ListOptions say what a table of Delegations shows.
 type ListOptions struct {
-	// HasNamespaces adds the column NAMESPACE. IsWide adds the duration, the author and the task.
-	HasNamespaces, IsWide bool
-	// JobsAhead is from state.CountJobsAhead.
+	// AllNamespaces adds the column NAMESPACE. Wide adds the duration, the author and the task.
+	AllNamespaces, Wide bool
+	// JobsAhead is from state.JobsAhead.
 	JobsAhead map[*v1alpha1.Delegation]int
 	Now       time.Time
 }
@@ -53,21 +53,21 @@ func List(prompt state.Prompt, list []*v1alpha1.Delegation, options ListOptions)
 		if d.Status.Delivery.Retry > 0 {
 			reason = fmt.Sprintf("(retry %d) %s", d.Status.Delivery.Retry, reason)
 		}
-		if len(list) > 1 && d.Spec.Continues == nil && !options.IsWide {
+		if len(list) > 1 && d.Spec.Continues == nil && !options.Wide {
 			reason = Line(reason, maxReason)
 		}
 		rows = append(rows, []string{
-			d.Namespace, d.Name, NameAgent(d), state.Label(d), duration.HumanDuration(age),
+			d.Namespace, d.Name, AgentName(d), state.Label(d), duration.HumanDuration(age),
 			duration.HumanDuration(state.Duration(d, options.Now)), cmp.Or(d.Spec.Author, "-"), cmp.Or(d.Status.TaskID, "-"),
 			reason, next,
 		})
 	}
 	from, to := slices.Index(rows[0], "DURATION"), slices.Index(rows[0], "REASON")
 	for i := range rows {
-		if !options.IsWide {
+		if !options.Wide {
 			rows[i] = slices.Delete(rows[i], from, to)
 		}
-		if !options.HasNamespaces {
+		if !options.AllNamespaces {
 			rows[i] = rows[i][1:]
 		}
 	}
@@ -105,8 +105,8 @@ func locateContent(a v1alpha1.ArtifactStatus) string {
 	return "empty"
 }
 
-// NameAgent returns the name of the RemoteAgent, with its namespace if that is another.
-func NameAgent(d *v1alpha1.Delegation) string {
+// AgentName returns the name of the RemoteAgent, with its namespace if that is another.
+func AgentName(d *v1alpha1.Delegation) string {
 	return strings.TrimPrefix(d.AgentKey().String(), d.Namespace+"/")
 }
 
@@ -164,8 +164,8 @@ func explainPhase(d *v1alpha1.Delegation) string {
 	case state.IsBlocked(d), state.IsMarkedDone(d), state.IsResultMissing(d), state.HasStartedTask(d):
 	case record.IsRetryPending(d):
 		return "a retry is requested"
-	case state.FindClaim(d) != nil:
-		return "has the reply " + state.FindClaim(d).Name
+	case state.Claim(d) != nil:
+		return "has the reply " + state.Claim(d).Name
 	case state.HasRepeatedQuestion(d):
 		return "still asks after a reply, so another may do the work twice: " + st.Question
 	case state.IsAsking(d):

@@ -146,7 +146,7 @@ func TestListHasNoGoodWordForABadState(t *testing.T) {
 		delegation("held", "").phase(v1alpha1.PhasePending, "Suspended", "spec.suspend holds the message back"),
 		queued("urgent").later(time.Second), queued("batch-1"), queued("batch-2"), delegation("unseen", ""),
 	)
-	golden(t, "list", List(here, list, ListOptions{JobsAhead: state.CountJobsAhead(list), Now: noon.Add(time.Minute)}))
+	golden(t, "list", List(here, list, ListOptions{JobsAhead: state.JobsAhead(list), Now: noon.Add(time.Minute)}))
 }
 
 func TestRevealMarksWhatAReaderWouldNotSee(t *testing.T) {
@@ -173,7 +173,7 @@ func TestSuggestions(t *testing.T) {
 		{"default", "kubectl delegation reply -n books q TEXT\n"},
 	} {
 		p := state.Prompt{Namespace: c.namespace}
-		for _, got := range []string{List(p, list, ListOptions{HasNamespaces: true, Now: noon}), Tree(p, Conversation(list, "q"), noon)} {
+		for _, got := range []string{List(p, list, ListOptions{AllNamespaces: true, Now: noon}), Tree(p, Conversation(list, "q"), noon)} {
 			if !strings.HasSuffix(got, c.want) {
 				t.Errorf("in namespace %s %q does not end with %q", c.namespace, got, c.want)
 			}
@@ -262,7 +262,7 @@ func TestDuplicateTasksAreShownWithTheirState(t *testing.T) {
 		d := &v1alpha1.Delegation{}
 		task.TaskID = "t-2"
 		d.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{task}
-		if got := ListTaskWarnings(d); len(got) != 1 || !strings.HasPrefix(got[0], "duplicate task t-2 "+want) {
+		if got := TaskWarnings(d); len(got) != 1 || !strings.HasPrefix(got[0], "duplicate task t-2 "+want) {
 			t.Errorf("%+v is shown as %q, want %q", task, got, want)
 		}
 	}

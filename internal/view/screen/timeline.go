@@ -89,7 +89,7 @@ func describeDelivery(d *v1alpha1.Delegation) string {
 	if d.Status.RecoveredBy != "" {
 		facts = append(facts, "recovered by "+string(d.Status.RecoveredBy))
 	}
-	return strings.Join(append(facts, ListTaskWarnings(d)...), ", ")
+	return strings.Join(append(facts, TaskWarnings(d)...), ", ")
 }
 
 // listQuestionEvents returns a question and its reply. The text isn't cut, since a question comes at a text's end.
@@ -142,9 +142,9 @@ func Replies(jobs []*v1alpha1.Delegation, namespaces bool, matches func(time.Tim
 // Fact is a named value.
 type Fact struct{ Name, Value string }
 
-// ListMetadata returns the entries of the metadata that the agent gave the task, such as its cost. The members of an
+// Metadata returns the entries of the metadata that the agent gave the task, such as its cost. The members of an
 // object have names such as usage.tokens.
-func ListMetadata(d *v1alpha1.Delegation) []Fact {
+func Metadata(d *v1alpha1.Delegation) []Fact {
 	if d.Status.TaskMetadata == nil {
 		return nil
 	}

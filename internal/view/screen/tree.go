@@ -30,8 +30,8 @@ type Node struct {
 	Delegation *v1alpha1.Delegation
 	// Parent names the node above; empty at the top.
 	Parent string
-	// IsRepeated says that the Delegation is in the tree already.
-	IsRepeated bool
+	// Repeated says that the Delegation is in the tree already.
+	Repeated bool
 	// branch is the tree's drawing before the heading, and stem that before the lines below it.
 	branch, stem string
 }
@@ -41,7 +41,7 @@ type Node struct {
 func Conversation(all []*v1alpha1.Delegation, name string) (nodes []Node) {
 	byName, followers := state.MapByName(all), map[string][]*v1alpha1.Delegation{}
 	listTargets := func(d *v1alpha1.Delegation) []string {
-		return slices.DeleteFunc(state.ListTargets(d), func(job string) bool { return state.IsForOtherJob(d, byName[job]) })
+		return slices.DeleteFunc(state.Targets(d), func(job string) bool { return state.IsForOtherJob(d, byName[job]) })
 	}
 	for _, d := range slices.SortedFunc(slices.Values(all), compareTurn) {
 		for _, target := range listTargets(d) {
@@ -60,15 +60,15 @@ func Conversation(all []*v1alpha1.Delegation, name string) (nodes []Node) {
 	add = func(name, parent, branch, stem string) {
 		d, below := byName[name].DeepCopy(), followers[name]
 		if d != nil {
-			if claim := state.FindClaim(d); claim != nil && claim.Time == nil &&
+			if claim := state.Claim(d); claim != nil && claim.Time == nil &&
 				!state.HasClaim(byName[claim.Name], claim) {
 				d.Status.LatestQuestion().Reply = nil
 			}
 		}
 		nodes = append(nodes,
-			Node{Name: name, Parent: parent, Delegation: d, IsRepeated: isPlaced[name], branch: branch, stem: stem + "   "})
+			Node{Name: name, Parent: parent, Delegation: d, Repeated: isPlaced[name], branch: branch, stem: stem + "   "})
 		isPlaced[name] = true
-		if nodes[len(nodes)-1].IsRepeated || len(below) == 0 {
+		if nodes[len(nodes)-1].Repeated || len(below) == 0 {
 			return
 		}
 		nodes[len(nodes)-1].stem = stem + "│  "
@@ -112,7 +112,7 @@ func formatHeading(n Node, now time.Time) string {
 	case n.Parent != "":
 		text = "refines: " + text
 	}
-	if n.IsRepeated {
+	if n.Repeated {
 		return text + "  (see above)"
 	}
 	text += "  " + state.Label(d)
@@ -123,9 +123,9 @@ func formatHeading(n Node, now time.Time) string {
 		text += ", " + duration.HumanDuration(state.Duration(d, now)) + " so far"
 	}
 	if n.Parent == "" {
-		return text + "  at " + NameAgent(d)
+		return text + "  at " + AgentName(d)
 	}
-	others := slices.DeleteFunc(state.ListTargets(d), func(name string) bool { return name == n.Parent })
+	others := slices.DeleteFunc(state.Targets(d), func(name string) bool { return name == n.Parent })
 	if len(others) > 0 {
 		text += "  also refines " + strings.Join(others, ", ")
 	}
@@ -135,7 +135,7 @@ func formatHeading(n Node, now time.Time) string {
 // listFacts returns the lines below a heading. A reply has few, because the timeline of its job shows it.
 func listFacts(prompt state.Prompt, n Node, now time.Time) []string {
 	d := n.Delegation
-	if d == nil || n.IsRepeated {
+	if d == nil || n.Repeated {
 		return nil
 	}
 	lines := []string{"message   " + describeMessage(d)}
@@ -154,7 +154,7 @@ func listFacts(prompt state.Prompt, n Node, now time.Time) []string {
 	if why := explainStop(d); why != "" {
 		lines = append(lines, "why       "+textutil.CleanLine(why)) // uncut, since it may contain a command
 	}
-	for _, fact := range ListMetadata(d) {
+	for _, fact := range Metadata(d) {
 		add("metadata", fact.Name+": "+fact.Value)
 	}
 	for _, a := range d.Status.Artifacts {
@@ -229,8 +229,8 @@ func describeMessage(d *v1alpha1.Delegation) string {
 	return text
 }
 
-// ListTaskWarnings says if the task may be that of another message, and what has become of each duplicate task.
-func ListTaskWarnings(d *v1alpha1.Delegation) []string {
+// TaskWarnings says if the task may be that of another message, and what has become of each duplicate task.
+func TaskWarnings(d *v1alpha1.Delegation) []string {
 	var warnings []string
 	if state.HasUncomparedTask(d) {
 		warnings = append(warnings, "the task is from an earlier Delegation, and the messages can't be compared")

@@ -25,8 +25,8 @@ var tellingReasons = []v1alpha1.Reason{
 	v1alpha1.ReasonDeadlineExceeded, v1alpha1.ReasonAbandoned, v1alpha1.ReasonResultMissing,
 }
 
-// ListLabels returns the words that Label has besides the phases.
-func ListLabels() []string {
+// Labels returns the words that Label has besides the phases.
+func Labels() []string {
 	labels := []string{v1alpha1.ConditionStalled}
 	for _, reason := range tellingReasons {
 		labels = append(labels, string(reason))
@@ -76,8 +76,8 @@ func HasStartedTask(reply *v1alpha1.Delegation) bool {
 	return reply.Status.Reason() == v1alpha1.ReasonOtherTaskStarted
 }
 
-// CountJobsAhead returns for each queued job how many queued jobs of its namespace go to the same agent before it.
-func CountJobsAhead(all []*v1alpha1.Delegation) map[*v1alpha1.Delegation]int {
+// JobsAhead returns for each queued job how many queued jobs of its namespace go to the same agent before it.
+func JobsAhead(all []*v1alpha1.Delegation) map[*v1alpha1.Delegation]int {
 	type queue struct {
 		namespace string
 		agent     types.NamespacedName
@@ -111,8 +111,8 @@ type Health struct {
 	// Label is one word, such as Ready or Unreachable.
 	Label string
 	// Detail has the cause and the remedy; empty if the agent is well.
-	Detail string
-	IsWell bool
+	Detail  string
+	Healthy bool
 }
 
 // unwellLabels name the conditions of a RemoteAgent if they are false, the most basic first.
@@ -138,5 +138,5 @@ func AgentHealth(ra *v1alpha1.RemoteAgent) Health {
 	if ra.Spec.Suspend {
 		return Health{Label: "Suspended", Detail: "no new task starts until the agent is resumed"}
 	}
-	return Health{Label: "Ready", IsWell: true}
+	return Health{Label: "Ready", Healthy: true}
 }

@@ -52,7 +52,7 @@ func TestAgentIsReadyOnlyIfItTakesWork(t *testing.T) {
 		ra := &v1alpha1.RemoteAgent{}
 		ra.Spec.Suspend = c.isSuspended
 		ra.Status.Conditions = []metav1.Condition{{Type: c.falseCondition, Status: metav1.ConditionFalse}}
-		if got := AgentHealth(ra); got.Label != want || got.IsWell != (want == "Ready") {
+		if got := AgentHealth(ra); got.Label != want || got.Healthy != (want == "Ready") {
 			t.Errorf("the health is %+v, want %s", got, want)
 		}
 	}

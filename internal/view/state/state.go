@@ -69,8 +69,8 @@ func ExitCode(d *v1alpha1.Delegation) Code {
 // Finder returns a Delegation; nil if it doesn't exist.
 type Finder func(namespace, name string) *v1alpha1.Delegation
 
-// FindExitCode returns the code of a Delegation. If it waits for a source that needs a person, it is the source's code.
-func FindExitCode(d *v1alpha1.Delegation, find Finder) Code {
+// EffectiveExitCode returns the code of a Delegation. If it waits for a source that needs a person, it is the source's code.
+func EffectiveExitCode(d *v1alpha1.Delegation, find Finder) Code {
 	return findExitCode(d, find, map[string]bool{})
 }
 
@@ -81,7 +81,7 @@ func findExitCode(d *v1alpha1.Delegation, find Finder, isSeen map[string]bool) C
 	isSeen[d.Name] = true
 	code := ExitCode(d)
 	if d.Status.Reason() == v1alpha1.ReasonWaitingForDelegation && d.Spec.Continues == nil {
-		for _, name := range slices.Concat(listSources(d), ListTargets(d)) {
+		for _, name := range slices.Concat(listSources(d), Targets(d)) {
 			if source := find(d.Namespace, name); source != nil && !record.IsFinished(source) {
 				code = Worst(code, findExitCode(source, find, isSeen))
 			}
@@ -100,8 +100,8 @@ func listSources(d *v1alpha1.Delegation) (names []string) {
 	return names
 }
 
-// ListTargets returns the names that a Delegation continues or refines; none for nil.
-func ListTargets(d *v1alpha1.Delegation) (names []string) {
+// Targets returns the names that a Delegation continues or refines; none for nil.
+func Targets(d *v1alpha1.Delegation) (names []string) {
 	if d == nil {
 		return nil
 	}
@@ -152,7 +152,7 @@ func IsAsking(d *v1alpha1.Delegation) bool {
 
 // HasOpenQuestion reports whether the agent has a question that no reply has claimed.
 func HasOpenQuestion(d *v1alpha1.Delegation) bool {
-	return IsAsking(d) && !d.Spec.Cancel && FindClaim(d) == nil
+	return IsAsking(d) && !d.Spec.Cancel && Claim(d) == nil
 }
 
 // HasRepeatedQuestion reports whether a task still shows a question after it has accepted the reply.
@@ -165,8 +165,8 @@ func HasRepeatedQuestion(d *v1alpha1.Delegation) bool {
 const RepeatedQuestionWarning = "the agent has accepted a reply to this question, and may be slow or have started " +
 	"another task. A further reply may do the work twice"
 
-// FindClaim returns the reply that has claimed the question that a job asks now; nil if there is none.
-func FindClaim(job *v1alpha1.Delegation) *v1alpha1.Reply {
+// Claim returns the reply that has claimed the question that a job asks now; nil if there is none.
+func Claim(job *v1alpha1.Delegation) *v1alpha1.Reply {
 	if q := job.Status.LatestQuestion(); q != nil && IsAsking(job) {
 		return q.Reply
 	}

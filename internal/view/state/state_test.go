@@ -160,7 +160,7 @@ func TestDelegationHasTheCodeOfASourceThatNeedsAUser(t *testing.T) {
 		"circle":         Timeout,
 		"sent":           Timeout,
 	} {
-		if got := FindExitCode(all[name], func(_, name string) *v1alpha1.Delegation { return all[name] }); got != want {
+		if got := EffectiveExitCode(all[name], func(_, name string) *v1alpha1.Delegation { return all[name] }); got != want {
 			t.Errorf("%s: code %d, want %d", name, got, want)
 		}
 	}

@@ -151,7 +151,7 @@ func TestPermissionsOfUserRoles(t *testing.T) {
 			return compose.Create(t.Context(), client.NewDryRunClient(c), s.ReplyTo("answer", "asks", harness.AnyDigest, "approve").Build())
 		}, "anna arno"},
 		{"resend a reply", func(c client.Client) error {
-			author, err := compose.FindAuthor(t.Context(), c)
+			author, err := compose.CurrentUser(t.Context(), c)
 			if err != nil {
 				return err
 			}
