@@ -7,6 +7,7 @@ import (
 	"cmp"
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 )
@@ -29,6 +30,11 @@ type DelegationStatus struct {
 	// Unknown means that the agent may have the message, and the operator has no way to find out.
 	// +optional
 	Phase Phase `json:"phase,omitempty"`
+	// summary is one short line for lists: the cause of a failure, the question, or what the Delegation is waiting for.
+	// The Ready condition has the full message and the next step.
+	// +optional
+	// +kubebuilder:validation:MaxLength=1024
+	Summary string `json:"summary,omitempty"`
 	// conditions explain the phase. If user action is required, their messages describe it.
 	// Succeeded is True only for completed work, so scripts should wait for that condition.
 	// Delivered indicates whether the agent has the message, and InputRequired whether it is waiting for a reply.
@@ -125,6 +131,15 @@ type DelegationStatus struct {
 
 // Reason returns the reason of the Ready condition, or an empty string if the condition isn't set yet.
 func (s *DelegationStatus) Reason() Reason { return ReadyReason(s.Conditions) }
+
+// Message returns the message of the Ready condition, or an empty string if the condition isn't set yet. Unlike the
+// Summary field, it includes the details and the next step.
+func (s *DelegationStatus) Message() string {
+	if ready := meta.FindStatusCondition(s.Conditions, ConditionReady); ready != nil {
+		return ready.Message
+	}
+	return ""
+}
 
 // FindArtifact returns the entry with the given name, or nil if there is none. An empty name selects the main result.
 func (s *DelegationStatus) FindArtifact(name string) *ArtifactStatus {

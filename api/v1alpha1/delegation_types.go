@@ -20,9 +20,10 @@ import (
 // +kubebuilder:resource:shortName=dlg,categories=a2a
 // +kubebuilder:printcolumn:name="Agent",type=string,JSONPath=`.spec.agentRef.name`
 // +kubebuilder:printcolumn:name="Phase",type=string,JSONPath=`.status.phase`
-// +kubebuilder:printcolumn:name="Task",type=string,JSONPath=`.status.taskId`
-// +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
+// +kubebuilder:printcolumn:name="Summary",type=string,JSONPath=`.status.summary`
+// +kubebuilder:printcolumn:name="Reason",type=string,priority=1,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`
+// +kubebuilder:printcolumn:name="Task",type=string,priority=1,JSONPath=`.status.taskId`
 // +kubebuilder:printcolumn:name="Message-ID",type=string,priority=1,JSONPath=`.status.delivery.messageId`
 // +kubebuilder:printcolumn:name="Context",type=string,priority=1,JSONPath=`.status.contextId`
 // +kubebuilder:printcolumn:name="Attempts",type=integer,priority=1,JSONPath=`.status.attempts`

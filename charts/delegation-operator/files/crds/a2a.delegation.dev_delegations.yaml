@@ -25,15 +25,20 @@ spec:
     - jsonPath: .status.phase
       name: Phase
       type: string
-    - jsonPath: .status.taskId
-      name: Task
-      type: string
-    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
-      name: Reason
-      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.summary
+      name: Summary
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      priority: 1
+      type: string
+    - jsonPath: .status.taskId
+      name: Task
+      priority: 1
+      type: string
     - jsonPath: .status.delivery.messageId
       name: Message-ID
       priority: 1
@@ -1526,6 +1531,12 @@ spec:
                 maximum: 9007199254740991
                 minimum: 0
                 type: integer
+              summary:
+                description: |-
+                  summary is one short line for lists: the cause of a failure, the question, or what the Delegation is waiting for.
+                  The Ready condition has the full message and the next step.
+                maxLength: 1024
+                type: string
               taskId:
                 description: taskId is the agent's id of the task. Only a retry changes
                   it.
