@@ -177,6 +177,12 @@ type DelegationScheduleStatus struct {
 	// lastMissedTime is the latest scheduled time whose run was skipped.
 	// +optional
 	LastMissedTime *metav1.Time `json:"lastMissedTime,omitempty"`
+	// missedTimes lists the latest 30 scheduled times whose runs were skipped and haven't been backfilled, oldest first.
+	// To backfill one, use kubectl delegation create --from-schedule NAME --at TIME.
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=256
+	MissedTimes []metav1.Time `json:"missedTimes,omitempty"`
 	// observedSchedule is spec.schedule and the time zone, as last observed by the operator.
 	// +optional
 	// +kubebuilder:validation:MaxLength=512

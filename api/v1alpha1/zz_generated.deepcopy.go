@@ -536,6 +536,13 @@ func (in *DelegationScheduleStatus) DeepCopyInto(out *DelegationScheduleStatus) 
 		in, out := &in.LastMissedTime, &out.LastMissedTime
 		*out = (*in).DeepCopy()
 	}
+	if in.MissedTimes != nil {
+		in, out := &in.MissedTimes, &out.MissedTimes
+		*out = make([]v1.Time, len(*in))
+		for i := range *in {
+			(*in)[i].DeepCopyInto(&(*out)[i])
+		}
+	}
 	if in.LastEditTime != nil {
 		in, out := &in.LastEditTime, &out.LastEditTime
 		*out = (*in).DeepCopy()

@@ -122,6 +122,7 @@ func Decide(in Input) Plan {
 	p.Runs = sortedRuns(p.Schedule, p.Runs)
 	for _, run := range p.Runs {
 		p.observeRun(run)
+		p.removeMissedTime(run)
 		p.classifyRun(run)
 	}
 	p.observeLastPhase()
@@ -311,6 +312,7 @@ func (p *planner) planDueRun(cron cronSchedule, watermark time.Time) {
 	firstDue := cron.next(watermark)
 	if deadline, ok := p.startingDeadline(due); ok && p.Now.After(deadline) {
 		p.markMissed(firstDue, due, "it was more than spec.startingDeadlineSeconds late")
+		p.addMissedTimes(cron, watermark, due)
 		p.reportHealth(cron, onScheduleMessage)
 		return
 	}
@@ -335,6 +337,7 @@ func (p *planner) planDueRun(cron cronSchedule, watermark time.Time) {
 	if firstDue.Before(due) {
 		previous := cron.last(watermark, due.Add(-time.Second))
 		p.markMissed(firstDue, previous, "a later one begins instead")
+		p.addMissedTimes(cron, watermark, previous)
 	}
 	p.Create = newRun(p.Schedule, due)
 

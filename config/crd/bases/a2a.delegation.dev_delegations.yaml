@@ -505,6 +505,7 @@ spec:
                       taskId is status.taskId, if the action is Done or Abandon and the Delegation has a task.
                       For Adopt it is the task to adopt, whose history must contain the messageId.
                       A task without a history is accepted only if the RemoteAgent isn't shared with other namespaces.
+                      Such a task must also be in the message's context, unless the agent chooses its own contextIds.
                     maxLength: 1024
                     minLength: 1
                     type: string

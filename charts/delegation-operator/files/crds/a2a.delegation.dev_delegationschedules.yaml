@@ -725,6 +725,16 @@ spec:
                 description: lastSuccessfulTime is when a run last completed.
                 format: date-time
                 type: string
+              missedTimes:
+                description: |-
+                  missedTimes lists the latest 30 scheduled times whose runs were skipped and haven't been backfilled, oldest first.
+                  To backfill one, use kubectl delegation create --from-schedule NAME --at TIME.
+                items:
+                  format: date-time
+                  type: string
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: atomic
               nextLocalTime:
                 description: nextLocalTime is nextScheduleTime in the schedule's time
                   zone, such as 2026-12-24T02:30:00+01:00.
