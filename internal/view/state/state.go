@@ -14,9 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/record"
-	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // Code is an exit code. Scripts depend on the numbers.
@@ -81,7 +79,7 @@ func findExitCode(d *v1alpha1.Delegation, find Finder, isSeen map[string]bool) C
 	isSeen[d.Name] = true
 	code := ExitCode(d)
 	if d.Status.Reason() == v1alpha1.ReasonWaitingForDelegation && d.Spec.Continues == nil {
-		for _, name := range slices.Concat(listSources(d), Targets(d)) {
+		for _, name := range dependencies(d) {
 			if source := find(d.Namespace, name); source != nil && !record.IsFinished(source) {
 				code = Worst(code, findExitCode(source, find, isSeen))
 			}
@@ -90,14 +88,14 @@ func findExitCode(d *v1alpha1.Delegation, find Finder, isSeen map[string]bool) C
 	return code
 }
 
-// listSources returns the names of the Delegations whose results the message contains.
-func listSources(d *v1alpha1.Delegation) (names []string) {
+// dependencies returns the names of the Delegations whose results the message contains.
+func dependencies(d *v1alpha1.Delegation) (names []string) {
 	for _, part := range d.Spec.Message.Parts {
 		if from := part.ValueFrom; from != nil && from.ArtifactRef != nil {
 			names = append(names, from.ArtifactRef.Delegation)
 		}
 	}
-	return names
+	return append(names, Targets(d)...)
 }
 
 // Targets returns the names that a Delegation continues or refines; none for nil.
@@ -187,62 +185,6 @@ func HasEndedUnaccepted(reply *v1alpha1.Delegation) bool {
 func IsReplyTo(d, job *v1alpha1.Delegation) bool {
 	to, q := d.Spec.Continues, job.Status.LatestQuestion()
 	return to != nil && q != nil && to.Name == job.Name && to.Digest == q.Digest && !HasEndedUnaccepted(d)
-}
-
-// Prompt describes the user's shell, for suggested commands.
-type Prompt struct {
-	// Namespace is that of a command without -n.
-	Namespace string
-}
-
-// Command returns a command about an object, with -n only if it is needed.
-func (p Prompt) Command(verb string, o metav1.Object) string {
-	if o.GetNamespace() != p.Namespace {
-		verb += " -n " + o.GetNamespace()
-	}
-	return strings.TrimSpace("kubectl delegation " + verb + " " + o.GetName())
-}
-
-// QuoteForShell makes one word of an agent's text, so that pasting an example into a POSIX shell runs nothing else.
-func QuoteForShell(text string) string {
-	return "'" + strings.ReplaceAll(textutil.CleanLine(text), "'", `'\''`) + "'"
-}
-
-// hasForm reports whether the latest question has the request of a form, which is its first part.
-func hasForm(d *v1alpha1.Delegation) bool {
-	q := d.Status.LatestQuestion()
-	return q != nil && len(q.Artifacts) > 0 && forms.ByFilename(q.Artifacts[0].Name) != nil
-}
-
-// SuggestCommand returns the command to run next; empty if there is none.
-func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
-	question := ""
-	if q := d.Status.LatestQuestion(); q != nil {
-		question = " --digest " + q.Digest
-	}
-	switch {
-	case HasRepeatedQuestion(d):
-		return p.Command("describe", d) // it shows what became of the first reply
-	case HasOpenQuestion(d) && d.Status.Phase == v1alpha1.PhaseAuthRequired:
-		return p.Command("reply", d) + " --from-secret SECRET/KEY" + question
-	case HasOpenQuestion(d) && hasForm(d):
-		return p.Command("reply", d) + question // it shows all calls and fields, and the flags for them
-	case HasOpenQuestion(d):
-		return p.Command("reply", d) + " TEXT" + question
-	case NeedsDecision(d):
-		return p.Command("resolve", d) + " " + ResolveFlags
-	case NeedsCorrection(d), IsResultMissing(d), HasStartedTask(d):
-		return p.Command("describe", d) // it shows the whole remedy
-	case record.IsRetryPending(d), d.Status.Reason() == v1alpha1.ReasonRetrying:
-		return "" // the results are those of the failed task
-	case record.CanRetry(d) && record.NeedsForce(d):
-		return p.Command("describe", d) // it says why a retry may do the work twice
-	case record.CanRetry(d) && d.Status.Phase != v1alpha1.PhaseRejected:
-		return p.Command("retry", d)
-	case len(d.Status.Artifacts) > 0 && !d.Status.HasExpired():
-		return p.Command("artifacts", d)
-	}
-	return ""
 }
 
 // Ready returns the condition Ready, which is empty at first. Its message has the command that ends a stop.

@@ -34,7 +34,7 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 			v1alpha1.PhaseCompleted,
 			func(d *v1alpha1.Delegation) { d.Status.Artifacts = make([]v1alpha1.ArtifactStatus, 1) },
 			Done,
-			"kubectl delegation artifacts x",
+			"kubectl delegation result x",
 		},
 		{"failed", v1alpha1.PhaseFailed, nil, Unsuccessful, "kubectl delegation retry x"},
 		{"failed while the task may still run", v1alpha1.PhaseFailed, func(d *v1alpha1.Delegation) {
@@ -93,7 +93,7 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		},
 		{"completed with results in another namespace", v1alpha1.PhaseCompleted, func(d *v1alpha1.Delegation) {
 			d.Namespace, d.Status.Artifacts = "other", make([]v1alpha1.ArtifactStatus, 1)
-		}, Done, "kubectl delegation artifacts -n other x"},
+		}, Done, "kubectl delegation result -n other x"},
 	} {
 		d := &v1alpha1.Delegation{}
 		d.Namespace, d.Name, d.Status.Phase = "books", "x", c.phase

@@ -1,0 +1,143 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// Step is what the user should do next. The zero value means that there is nothing to do.
+type Step struct {
+	// Advice is a sentence without final punctuation. It states the command's purpose, and any precondition or risk.
+	Advice string
+	// Command is empty if no command can fix the problem. Words in capitals are placeholders.
+	Command string
+}
+
+// NextStep returns the one step that moves a Delegation forward. The step may apply to a related Delegation, such as a
+// stuck reply or a failed dependency, so all should hold the Delegations of d's namespace.
+func NextStep(p Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation) Step {
+	// Dependencies can form a cycle, and a job and its reply refer to each other.
+	byName := MapByName(all)
+	visited := sets.New(d.Name)
+
+	for {
+		next := pendingReply(d, all)
+		if next == nil {
+			next = blocker(d, byName)
+		}
+		if next == nil || visited.Has(next.Name) {
+			break
+		}
+
+		visited.Insert(next.Name)
+		d = next
+	}
+
+	switch {
+	case !record.IsFinished(d):
+		return p.unfinishedStep(d)
+	case d.Spec.Continues != nil:
+		return p.finishedReplyStep(d, all)
+	case d.Status.Phase == v1alpha1.PhaseCompleted:
+		return p.resultStep(d)
+	default:
+		return p.failureStep(d)
+	}
+}
+
+// SuggestCommand returns a command for a one-line summary, or an empty string if the user needn't act. A summary has no
+// room for advice, so it refers to describe for any step that has a precondition.
+func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
+	failed := record.IsFinished(d) && record.CanRetry(d)
+
+	switch {
+	case HasRepeatedQuestion(d), isTaskStuck(d), NeedsCorrection(d), IsResultMissing(d), HasStartedTask(d):
+		return p.Command("describe", d)
+	case HasOpenQuestion(d):
+		return p.replyStep(d).Command
+	case NeedsDecision(d):
+		return p.resolveStep(d).Command
+	case failed && record.NeedsForce(d):
+		return p.Command("describe", d)
+	case failed && d.Status.Phase != v1alpha1.PhaseRejected:
+		return p.Command("retry", d)
+	case d.Status.Phase == v1alpha1.PhaseCompleted && hasStoredResults(d):
+		return p.resultStep(d).Command
+	default:
+		return ""
+	}
+}
+
+// pendingReply returns the unfinished reply that a job is waiting for, or nil. The job's status isn't enough, because a
+// reply claims its question only just before it is sent.
+func pendingReply(job *v1alpha1.Delegation, all []*v1alpha1.Delegation) *v1alpha1.Delegation {
+	if !IsAsking(job) || isStopping(job) || isTaskStuck(job) {
+		return nil
+	}
+
+	var pending []*v1alpha1.Delegation
+	for _, d := range all {
+		if d.Spec.Continues == nil || d.Spec.Continues.Name != job.Name || IsForOtherJob(d, job) {
+			continue
+		}
+		if NeedsDecision(d) {
+			return d // it blocks all other replies to the task, even those to a later question
+		}
+		if IsReplyTo(d, job) && !record.IsFinished(d) {
+			pending = append(pending, d)
+		}
+	}
+
+	if len(pending) == 0 {
+		return nil
+	}
+	return slices.MinFunc(pending, CompareAge)
+}
+
+// blocker returns the job that has to make progress before d can, or nil.
+func blocker(d *v1alpha1.Delegation, byName map[string]*v1alpha1.Delegation) *v1alpha1.Delegation {
+	if record.IsFinished(d) || NeedsDecision(d) {
+		return nil
+	}
+
+	reason := d.Status.Reason()
+	waiting := reason == v1alpha1.ReasonWaitingForDelegation || reason == v1alpha1.ReasonDependencyFailed
+
+	var blockers []*v1alpha1.Delegation
+	for _, name := range dependencies(d) {
+		other := byName[name]
+		if other == nil || other.Spec.Continues != nil || other.Status.Phase == v1alpha1.PhaseCompleted {
+			continue
+		}
+		if waiting || isTaskStuck(other) {
+			blockers = append(blockers, other)
+		}
+	}
+
+	if len(blockers) == 0 {
+		return nil
+	}
+	return slices.MinFunc(blockers, func(a, b *v1alpha1.Delegation) int { return Urgency(a) - Urgency(b) })
+}
+
+// isTaskStuck reports whether the operator can neither track nor cancel a task, for example because the agent lost it
+// in a restart. Such a job may still show a question, but no reply would reach the task.
+func isTaskStuck(d *v1alpha1.Delegation) bool {
+	switch d.Status.Reason() {
+	case v1alpha1.ReasonAgentError, v1alpha1.ReasonOverdue, v1alpha1.ReasonCancelRefused:
+		return MayBeAtAgent(d) && d.Status.Phase != v1alpha1.PhaseUnknown
+	default:
+		return false
+	}
+}
+
+func isStopping(d *v1alpha1.Delegation) bool {
+	return d.Spec.Cancel || d.DeletionTimestamp != nil
+}

@@ -1,0 +1,90 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// resultStep returns the step that retrieves the results of a completed Delegation.
+func (p Prompt) resultStep(d *v1alpha1.Delegation) Step {
+	status := &d.Status
+	if IsMarkedDone(d) {
+		return Step{}
+	}
+
+	incomplete := IsResultMissing(d) || status.HasExpired() || DescribeMissingResults(status.Results) != ""
+	if incomplete && status.TaskID != "" {
+		return Step{"Download the results, if the agent still has them", p.downloadCommand(d)}
+	}
+	if !hasStoredResults(d) {
+		return Step{}
+	}
+
+	if main := status.FindArtifact(""); main == nil || main.Truncated {
+		return Step{"List the results", p.Command("artifacts", d)}
+	}
+	return Step{"Print the result", p.Command("result", d)}
+}
+
+func hasStoredResults(d *v1alpha1.Delegation) bool {
+	return len(d.Status.Artifacts) > 0 && !d.Status.HasExpired()
+}
+
+func (p Prompt) downloadCommand(d *v1alpha1.Delegation) string {
+	return p.Command("artifacts", d) + " --from-agent --save " + d.Name
+}
+
+// failureStep returns the step for a job that ended without completing.
+func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
+	if isStopping(job) {
+		return Step{}
+	}
+
+	if !record.CanRetry(job) || job.Status.Reason() == v1alpha1.ReasonMessageIDInUse {
+		create := p.kubectl("delegation create", job.Namespace, "NEW-NAME") + " --from " + job.Name
+		return Step{"If the work is still needed, run it as a new job", create}
+	}
+
+	retry := p.Command("retry", job)
+	if record.NeedsForce(job) {
+		return Step{"The work may have been done. If it is safe to repeat, retry the job", retry + " --force"}
+	}
+	if job.Status.Phase != v1alpha1.PhaseRejected {
+		return Step{"Retry the job", retry}
+	}
+
+	// If nothing was sent, the operator itself rejected the spec, and would do so again.
+	if job.Status.Attempts == 0 && job.Status.TaskID == "" {
+		return Step{Advice: "Create a new job with a corrected spec"}
+	}
+	return Step{"Once the agent accepts such a message, retry the job", retry}
+}
+
+// finishedReplyStep returns the step of a reply's job, which is where the work continues.
+func (p Prompt) finishedReplyStep(reply *v1alpha1.Delegation, all []*v1alpha1.Delegation) Step {
+	job := MapByName(all)[reply.Spec.Continues.Name]
+	if job == nil || job.Spec.Continues != nil || IsForOtherJob(reply, job) {
+		return Step{}
+	}
+
+	if HasStartedTask(reply) && IsAsking(job) {
+		return Step{"If the reply's task did the work, mark the job as done", p.Command("resolve", job) + " --done"}
+	}
+
+	unanswered := HasOpenQuestion(job) && pendingReply(job, all) == nil
+	if reply.Status.Reason() == v1alpha1.ReasonSelfApproval && unanswered {
+		return p.selfApprovalStep(job)
+	}
+
+	return NextStep(p, job, all)
+}
+
+func (p Prompt) selfApprovalStep(job *v1alpha1.Delegation) Step {
+	if job.Spec.Author == "" {
+		return Step{"A job without an author can't be approved, so cancel it", p.Command("cancel", job)}
+	}
+	return Step{"Ask a user other than the job's author to reply", p.replyStep(job).Command}
+}

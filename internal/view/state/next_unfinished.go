@@ -1,0 +1,136 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"fmt"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
+)
+
+// unfinishedStep returns the step for an unfinished Delegation that isn't waiting for another one.
+func (p Prompt) unfinishedStep(d *v1alpha1.Delegation) Step {
+	if NeedsDecision(d) {
+		return p.resolveStep(d)
+	}
+	if d.Status.ObservedGeneration != d.Generation || record.IsRetryPending(d) {
+		return p.watchStep(d) // the reason is stale
+	}
+	if isTaskStuck(d) {
+		return p.abandonStep(d)
+	}
+
+	needsFix := d.Status.Reason().Class() == v1alpha1.ClassNeedsPerson
+	if HasOpenQuestion(d) && !isStopping(d) && !needsFix {
+		return p.replyStep(d)
+	}
+
+	return p.stepForReason(d)
+}
+
+func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
+	reason := d.Status.Reason()
+
+	switch reason {
+	case v1alpha1.ReasonSuspended:
+		return p.resumeStep(d)
+	case v1alpha1.ReasonNoProgress:
+		return Step{"If the task is stuck, cancel it", p.Command("cancel", d)}
+	case v1alpha1.ReasonCanceling:
+		if MayBeAtAgent(d) {
+			return p.abandonStep(d)
+		}
+	case v1alpha1.ReasonObjectNotFound, v1alpha1.ReasonWaitingForObjects:
+		if d.Status.Delivery.WaitsFor == v1alpha1.WaitsForAgent {
+			return Step{"Check that the agent exists and is ready", p.kubectl("delegation agent list", d.Namespace, "")}
+		}
+	case v1alpha1.ReasonAgentUnreachable, v1alpha1.ReasonAgentFailing, v1alpha1.ReasonAgentError,
+		v1alpha1.ReasonAuthenticationFailed, v1alpha1.ReasonEgressDenied, v1alpha1.ReasonWrongEndpoint,
+		v1alpha1.ReasonCardUntrusted:
+		return p.agentStep(d, "check", "describe")
+	}
+
+	if record.NeedsIntervention(reason) {
+		return Step{"Fix the cause, and then follow the progress", p.Command("watch", d)}
+	}
+	return p.watchStep(d)
+}
+
+func (p Prompt) watchStep(d *v1alpha1.Delegation) Step {
+	return Step{"Follow the progress", p.Command("watch", d)}
+}
+
+func (p Prompt) abandonStep(d *v1alpha1.Delegation) Step {
+	return Step{"If the agent has lost the task or won't end it, stop waiting", p.Command("resolve", d) + " --abandon"}
+}
+
+func (p Prompt) replyStep(job *v1alpha1.Delegation) Step {
+	step := Step{"Reply to the question", p.Command("reply", job)}
+	question := job.Status.LatestQuestion()
+
+	switch {
+	case HasRepeatedQuestion(job):
+		step.Advice = "If the agent hasn't acted on the first reply, reply again"
+	case job.Status.Phase == v1alpha1.PhaseAuthRequired:
+		step.Advice = "Send the credentials"
+		step.Command += " --from-secret SECRET/KEY"
+	case question == nil || acceptsText(question):
+		step.Command += " TEXT"
+	}
+
+	if question != nil {
+		step.Command += " --digest " + question.Digest
+	}
+	return step
+}
+
+// acceptsText reports whether plain text is known to be a valid reply. For other questions, the reply command without
+// an answer shows what the agent expects.
+func acceptsText(q *v1alpha1.Question) bool {
+	isForm := len(q.Artifacts) > 0 && forms.ByFilename(q.Artifacts[0].Name) != nil
+	fromHistory := q.Fingerprint.History != ""
+	return !isForm && !fromHistory
+}
+
+// resolveStep leaves the choice of resolution to the user, since only the agent knows which one is correct.
+func (p Prompt) resolveStep(d *v1alpha1.Delegation) Step {
+	command := p.Command("resolve", d)
+
+	// A reply has no task to adopt, and can't be resent once its question is closed. Abandoning it allows a new reply.
+	if d.Spec.Continues != nil {
+		return Step{"Check whether the agent received the reply, and then decide", command + " (--done | --abandon)"}
+	}
+
+	// Without the context, it is easy to adopt another job's task.
+	place := "at the agent"
+	if attempt := record.Read(d).Attempt; attempt != nil && ptr.Deref(attempt.Context, "") != "" {
+		place = "in the agent's context " + textutil.CleanLine(*attempt.Context)
+	}
+	return Step{"Look for the task " + place + ", and then decide", command + " " + ResolveFlags}
+}
+
+func (p Prompt) resumeStep(d *v1alpha1.Delegation) Step {
+	if !d.Spec.Suspend {
+		return p.agentStep(d, "resume", "set --suspend=false")
+	}
+
+	const flags = " --field-manager=" + v1alpha1.FieldManager + ` --type=merge -p '{"spec":{"suspend":false}}'`
+	return Step{"Resume the Delegation", p.kubectl("patch delegation", d.Namespace, d.Name) + flags}
+}
+
+// agentStep returns a step on d's RemoteAgent. A tenant usually has no access to an agent in another namespace.
+func (p Prompt) agentStep(d *v1alpha1.Delegation, action, subcommand string) Step {
+	agent := d.AgentKey()
+	if d.UsesCrossNamespaceAgent() {
+		return Step{Advice: fmt.Sprintf("Ask the owner of RemoteAgent %s to %s it", agent, action)}
+	}
+
+	advice := fmt.Sprintf("To let the job continue, %s the agent", action)
+	return Step{advice, p.kubectl("delegation agent "+subcommand, agent.Namespace, agent.Name)}
+}
