@@ -201,6 +201,7 @@ func (r *Reconciler) mapDependents(ctx context.Context, o client.Object) []recon
 		r.listExpiringSources(ctx, d),
 		r.listCompetingReplies(ctx, d),
 		r.listResumedJob(ctx, d),
+		r.listReleasedJob(ctx, d),
 	)
 }
 
@@ -216,6 +217,27 @@ func (r *Reconciler) listResumedJob(ctx context.Context, d *v1alpha1.Delegation)
 		return nil
 	}
 
+	return []reconcile.Request{{NamespacedName: client.ObjectKeyFromObject(job)}}
+}
+
+// listReleasedJob lists the job of d, if d is a reply that claimed the job's open question and ends without having
+// answered it. The job then has to ask for a reply again.
+func (r *Reconciler) listReleasedJob(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
+	ending := d.Status.Phase.Finished() || d.DeletionTimestamp != nil
+	if d.Spec.Continues == nil || !ending {
+		return nil
+	}
+
+	job, _ := cache.GetDelegation(ctx, r.Client, d.Namespace, d.Spec.Continues.Name,
+		client.DisableReadYourWritesConsistency)
+	if job == nil {
+		return nil
+	}
+
+	question := job.Status.OpenQuestion()
+	if question == nil || question.Reply == nil || question.Reply.UID != d.UID {
+		return nil
+	}
 	return []reconcile.Request{{NamespacedName: client.ObjectKeyFromObject(job)}}
 }
 

@@ -155,7 +155,7 @@ func checkExtensions(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) *record.R
 			return &record.Report{
 				Reason: v1alpha1.ReasonInvalidSpec,
 				Message: fmt.Sprintf("the agent requires the protocol extension %s, and spec.message.extensions "+
-					"doesn't list it: create a new Delegation with the extension", uri),
+					"doesn't list it. Create a new Delegation with the extension", uri),
 			}
 		}
 	}

@@ -792,11 +792,11 @@ func TestRefinementOfARetriedJob(t *testing.T) {
 	}
 	runRows(t,
 		waiting("a refinement waits between two retries",
-			jobBeforeRetry(), v1alpha1.ReasonWaitingForDelegation, "isn't finished yet"),
+			jobBeforeRetry(), v1alpha1.ReasonWaitingForDelegation, "to finish"),
 		waiting("a refinement waits while a retry is requested",
-			failedJob().requestRetry(), v1alpha1.ReasonWaitingForDelegation, "isn't finished yet"),
+			failedJob().requestRetry(), v1alpha1.ReasonWaitingForDelegation, "to finish"),
 		waiting("a refinement waits for a retry of a job without a task",
-			undeliveredJob(), v1alpha1.ReasonDependencyFailed, "waits for a retry"),
+			undeliveredJob(), v1alpha1.ReasonDependencyFailed, "waiting for a retry"),
 		row{
 			name:    "a refinement waits for a retry only until its own deadline",
 			world:   expiring(refining(undeliveredJob()), time.Hour).at(time.Hour),

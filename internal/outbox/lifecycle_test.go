@@ -205,9 +205,9 @@ func continuationRows() []row {
 		pending("a reply waits for an older reply to the same task",
 			ahead, v1alpha1.ReasonWaitingForDelegation, "an older reply"),
 		pending("a reply waits while another reply has the claim",
-			replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending)), v1alpha1.ReasonWaitingForDelegation, "is on its way"),
+			replyTo(input).claimedBy(otherReply(v1alpha1.PhaseSending)), v1alpha1.ReasonWaitingForDelegation, "waiting for the outcome of reply"),
 		pending("a reply waits while the reply with the claim is Unknown, even if the agent asks again",
-			unknown, v1alpha1.ReasonWaitingForDelegation, "is on its way"),
+			unknown, v1alpha1.ReasonWaitingForDelegation, "waiting for the outcome of reply"),
 		{name: "a reply takes over the claim of a deleted reply", world: gone, want: UpdateJob{}},
 		{
 			name:  "a reply takes over the claim of a rejected reply",
@@ -423,7 +423,7 @@ func replyRows() []row {
 			writes:  1,
 			phase:   v1alpha1.PhasePending,
 			reason:  v1alpha1.ReasonAgentBusy,
-			message: "accepts no message now",
+			message: "isn't accepting messages",
 		},
 	}
 }
@@ -470,7 +470,7 @@ func refinementRows() []row {
 			writes:  1,
 			phase:   v1alpha1.PhasePending,
 			reason:  v1alpha1.ReasonWaitingForDelegation,
-			message: "isn't finished yet",
+			message: "to finish",
 		},
 		{
 			name:   "a refinement of a task that the agent lost waits for a retry",
@@ -1380,7 +1380,7 @@ func refusedReplayRows() []row {
 			writes:  1,
 			phase:   v1alpha1.PhaseRejected,
 			reason:  v1alpha1.ReasonMessageIDInUse,
-			message: "another content",
+			message: "different content",
 		},
 	}
 }

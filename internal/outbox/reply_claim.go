@@ -6,6 +6,8 @@ package outbox
 import (
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
@@ -23,6 +25,13 @@ func (dec replyDecision) requireClaim() Step {
 	job := dec.Related.Job.Record.Delegation
 	status := job.Status.DeepCopy()
 	status.LatestQuestion().Reply = dec.newClaim()
+
+	if status.Reason() == v1alpha1.ReasonInputRequired {
+		// The job would make the same change in replyPrompt, at the cost of another write.
+		ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady)
+		ready.Message = dec.fill(textReplyPending.message, "reply", dec.Delegation.Name)
+		setSummary(status)
+	}
 
 	return UpdateJob{Job: job, Update: Update{Status: *status}, ForSend: true}
 }

@@ -71,7 +71,7 @@ func TestTenantIDs(t *testing.T) {
 			owner("m-1", contextOf("books", "c-1")), "m-1", contextOf("books", "c-1")),
 		sent("the owner's messageId may name another namespace if the RemoteAgent isn't shared", alone, "tenant/m-1", "c-1"),
 		{name: "the owner's messageId with a tenant's namespace is rejected", world: owner("tenant/m-1", ""), want: Wait{}, writes: 1,
-			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "begins like those of another namespace"},
+			phase: v1alpha1.PhaseRejected, reason: v1alpha1.ReasonRejected, message: "another namespace's prefix"},
 	} {
 		t.Run(r.name, r.run)
 	}

@@ -94,7 +94,7 @@ func TestOutcomeOfAnAttempt(t *testing.T) {
 			want:    RemoveFinalizer{},
 			phase:   v1alpha1.PhaseRejected,
 			reason:  v1alpha1.ReasonMessageIDInUse,
-			message: "another content",
+			message: "different content",
 			check:   named,
 		},
 		row{

@@ -66,6 +66,7 @@ func (s *statusDraft) applyReport(report *record.Report) {
 	s.setSucceeded(writer, reason, message)
 	s.setDelivered(writer, reason)
 	s.setInputRequired(writer)
+	setSummary(&s.DelegationStatus)
 
 	if s.Phase.Finished() {
 		s.Delivery.NextAttemptTime = nil
@@ -89,7 +90,7 @@ func (s *statusDraft) effectiveReport(report record.Report) record.Report {
 		// would cost a status update.
 		old := s.decision.status
 		report.Reason = old.Reason()
-		report.Message = meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionReady).Message
+		report.Message = old.Message()
 		report.WaitsFor = old.Delivery.WaitsFor
 		return report
 	}
@@ -190,6 +191,7 @@ func MarkMissingResults(delegation *v1alpha1.Delegation) {
 			condition.Message = "the work is done, but a result is missing: " + status.OmittedArtifacts.Message
 		}
 	}
+	setSummary(status)
 }
 
 // inPhase returns a copy of the report with the given phase.
@@ -203,7 +205,7 @@ func inPhase(report *record.Report, phase v1alpha1.Phase) *record.Report {
 // may be different each time, and each change would cost a status update.
 func (dec *decision) keepFirstMessage(report *record.Report) *record.Report {
 	if dec.status.Reason() == report.Reason {
-		report.Message = meta.FindStatusCondition(dec.status.Conditions, v1alpha1.ConditionReady).Message
+		report.Message = dec.status.Message()
 	}
 	return report
 }

@@ -77,11 +77,10 @@ func deservesWarning(status *v1alpha1.DelegationStatus) bool {
 // resolvedEvent returns the Event for a resolution that has just been carried out.
 func resolvedEvent(status *v1alpha1.DelegationStatus) *record.Event {
 	resolution := status.Delivery.Resolution
-	ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady)
 
 	return &record.Event{
 		Reason:  "Resolved",
-		Message: fmt.Sprintf("%s, as %s decided: %s", resolution.Action, resolutionAuthor(resolution), ready.Message),
+		Message: fmt.Sprintf("%s, as %s decided: %s", resolution.Action, resolutionAuthor(resolution), status.Message()),
 	}
 }
 

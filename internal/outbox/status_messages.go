@@ -9,8 +9,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// This file is the catalog of condition messages. Each one states what happened and which command resolves it. Leave
-// out the commands that retry a failed Delegation or end a stuck one, because status_advice.go appends those.
+// This file is the catalog of condition messages. The first sentence of each becomes status.summary, so it gives the
+// cause and contains no command. Details and the next step follow. Leave out the commands that retry a failed
+// Delegation or end a stuck one, because status_advice.go appends those.
 
 // Commands and advice that several messages share.
 const (
@@ -22,6 +23,9 @@ const (
 	resolveCommand   = "kubectl delegation resolve -n {namespace} {name} "
 	cancelCommand    = "kubectl delegation cancel -n {namespace} {name}"
 	adoptAdvice      = "If it has the task: " + resolveCommand + "--adopt TASK"
+
+	// questionPrefix begins the message of a job that needs a reply.
+	questionPrefix = "the agent asks question "
 
 	// timeoutAdvice follows an attempt that has timed out.
 	timeoutAdvice = "The agent didn't respond within spec.delivery.attemptTimeout. Raise that if the agent responds " +
@@ -41,7 +45,7 @@ var (
 
 	textCanceledUnclear = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,
 		"canceled before this Delegation sent the message. "+
-			"The agent may have it from an earlier one: look there before you create it again")
+			"The agent may have it from an earlier one. Look there before you create it again")
 
 	textCanceledRetry = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,
 		"canceled before the retry of its failed task")
@@ -50,7 +54,7 @@ var (
 		"the agent did not accept the message within {deadline}")
 
 	textExpired = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
-		"spec.notAfter has passed before the agent accepted the message")
+		"spec.notAfter passed before the agent accepted the message")
 
 	textUndeliveredUnasked = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
 		"{why}. The agent may have it from an earlier Delegation, so a retry looks it up first")
@@ -65,11 +69,11 @@ var (
 		"retry {number} has begun, with messageId {message}")
 
 	textFindingRetry = newText(v1alpha1.ReasonRecovering, v1alpha1.PhasePending,
-		"the operator has found task {task}, which didn't complete, and looks for a retry that may have followed it",
+		"looking for a retry of task {task}, which didn't complete",
 	).waitingFor(v1alpha1.WaitsForRetry)
 
 	textOtherMessage = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"task {task} has messageId {message} with {difference}, so its result isn't that of this message. "+withNewID)
+		"task {task} has messageId {message} with {difference}, so its result belongs to another message. "+withNewID)
 
 	textMessageIDInUse = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"Delegation {holder} uses messageId {id}. If its message is the same too, deleting it cancels nothing. "+
@@ -78,38 +82,38 @@ var (
 			withNewID+". Either way, first run: kubectl delete delegation -n {namespace} {name}")
 
 	textMessageIDInUseElsewhere = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"a Delegation of another namespace uses messageId {id} at the same endpoint. "+withNewID)
+		"a Delegation in another namespace uses messageId {id} at the same endpoint. "+withNewID)
 
 	textContextIDInUse = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"another namespace uses contextId {id}: recreate this Delegation without contextId, or with another")
+		"another namespace uses contextId {id}. Recreate this Delegation without contextId, or with another")
 
 	textOtherBody = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"the agent knows messageId {message} with another content. "+withNewID)
+		"the agent knows messageId {message} with different content. "+withNewID)
 
 	textMessageIDOfOthers = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"messageId {id} begins like those of another namespace, and the RemoteAgent is open to others: "+
-			"recreate this Delegation with another messageId, or without")
+		"messageId {id} has another namespace's prefix, and the RemoteAgent is shared. "+
+			"Recreate this Delegation with another messageId, or without one")
 
 	textContextIDOfOthers = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"contextId {id} is a version 8 UUID, which the operator reserves for the namespace that it derives from: "+
-			"recreate this Delegation with another contextId, or without")
+		"contextId {id} is a version 8 UUID, which the operator reserves for the namespace that it derives from. "+
+			"Recreate this Delegation with another contextId, or without one")
 
 	textSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
-		"spec.suspend holds the message back. To send it: "+patchCommand+`'{"spec":{"suspend":false}}'`)
+		"spec.suspend is holding the message back. To send it: "+patchCommand+`'{"spec":{"suspend":false}}'`)
 
 	textNoResponse = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
 		"the agent doesn't respond ({error}). The message is sent when it does. "+
 			"Is the agent up, and its URL right? kubectl get remoteagent -n {agentNamespace} {agent} -o wide")
 
 	textCantAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the agent can't be asked for its tasks ({error}), which may have the message already or hold its context. "+
-			"The operator keeps asking")
+		"the agent's tasks can't be listed ({error}). One of them may already have the message or hold its context. "+
+			"The operator keeps trying")
 
 	textCanNeverAsk = newText(v1alpha1.ReasonAgentError, v1alpha1.PhasePending,
-		"for five minutes the agent has failed to show the message's task: {error}. The operator keeps asking")
+		"looking up the message's task has failed for five minutes: {error}. The operator keeps trying")
 
 	textCanNeverList = newText(v1alpha1.ReasonAgentError, v1alpha1.PhasePending,
-		"for five minutes the agent has failed to list its tasks: {error}. The operator keeps asking. "+
+		"the agent has failed to list its tasks for five minutes: {error}. The operator keeps trying. "+
 			"To send messages without a lookup, which repeats the work of any that the agent already has: "+
 			"kubectl patch remoteagent -n {agentNamespace} {agent} --type=merge -p "+
 			`'{"spec":{"contract":{"taskLookup":{"mode":"None"}}}}'`)
@@ -119,24 +123,24 @@ var (
 			"If this recurs, set spec.delivery.requestsPerMinute of RemoteAgent {agent} to the agent's limit")
 
 	textCallLimit = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
-		"the message waits for its turn, because RemoteAgent {agent} is at its spec.delivery.maxInFlight or its rate "+
+		"waiting for its turn to be sent. RemoteAgent {agent} is at its spec.delivery.maxInFlight or its rate "+
 			"limit, or this namespace has too many or too large messages in flight",
 	).waitingFor(v1alpha1.WaitsForCallSlot)
 
 	textQueued = newText(v1alpha1.ReasonQueued, v1alpha1.PhasePending,
-		"the job is queued, because RemoteAgent {agent} has as many running tasks as its spec.delivery.maxActiveTasks allows")
+		"queued, because RemoteAgent {agent} has reached its spec.delivery.maxActiveTasks")
 
 	textBreakerOpen = newText(v1alpha1.ReasonAgentFailing, v1alpha1.PhasePending,
-		"the job is held back, because the agent returns server errors or has failed several messages in a row. "+
+		"held back, because the agent is returning server errors or has failed several messages in a row. "+
 			"The operator tries one job every 1 to 15 minutes, and sends the rest when one is accepted",
 	).waitingFor(v1alpha1.WaitsForAdmission)
 
 	textAgentSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
-		"spec.suspend of RemoteAgent {agent} holds all jobs back. To send them: kubectl patch remoteagent "+
+		"spec.suspend of RemoteAgent {agent} is holding all jobs back. To send them: kubectl patch remoteagent "+
 			`-n {agentNamespace} {agent} --type=merge -p '{"spec":{"suspend":false}}'`)
 
 	textJournalFailed = newText(v1alpha1.ReasonWriteRefused, v1alpha1.PhasePending,
-		"the API server did not take the attempt into the journal, and nothing is sent without it: {detail}")
+		"the journal can't be written, so nothing is sent: {detail}")
 
 	textAnnotationsFull = newText(v1alpha1.ReasonInvalidSpec, v1alpha1.PhasePending,
 		"the annotations leave no room for the journal, and nothing is sent without it. kubectl apply keeps a copy of "+
@@ -158,15 +162,15 @@ var (
 // Templates for messages that depend on other Delegations.
 var (
 	textTargetIsReply = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"spec.continues: Delegation {target} is a reply, and only a job asks questions: "+
-			"recreate this Delegation with continues: {name: {job}}")
+		"spec.continues: Delegation {target} is a reply, and only a job asks questions. "+
+			"Recreate this Delegation with continues: {name: {job}}")
 
 	textRefinesReply = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"spec.refines: Delegation {target} is a reply, and only a job has results: "+
-			"recreate this Delegation with refines: [{name: {job}}]")
+		"spec.refines: Delegation {target} is a reply, and only a job has results. "+
+			"Recreate this Delegation with refines: [{name: {job}}]")
 
 	textDependencyFailed = newText(v1alpha1.ReasonDependencyFailed, v1alpha1.PhasePending,
-		"the message waits for a retry of Delegation {name}, which ended as {phase}. {retry}")
+		"waiting for a retry of Delegation {name}, which ended as {phase}. {retry}")
 
 	textNotFound = newText(v1alpha1.ReasonObjectNotFound, v1alpha1.PhasePending,
 		"spec.{field}: Delegation {target} doesn't exist, or is being deleted. "+
@@ -187,64 +191,64 @@ var (
 		"Delegation {target} ended, and the result of its task {task} isn't known")
 
 	textNotBound = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
-		"the reply waits until Delegation {target} has found its task")
+		"waiting for Delegation {target} to find its task")
 
 	textNotFinished = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
-		"Delegation {target} isn't finished yet")
+		"waiting for Delegation {target} to finish")
 
 	textContextTaken = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
 		"Delegation {other} goes first in the same context. The message is sent when no other task there is unfinished, "+
-			"because an agent could take it for a reply")
+			"because an agent could mistake it for a reply")
 
 	textContextBusy = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
-		"the agent has the unfinished task {task} in the same context, and could take the message for a reply. "+
+		"the agent has the unfinished task {task} in the same context, and could mistake the message for a reply. "+
 			"The message waits until that task ends, although no Delegation follows it. "+inOtherContext)
 
 	textContextHasQuestion = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
-		"Delegation {other} was canceled, but its question is still open at the agent, which could take this message "+
+		"Delegation {other} was canceled, but its question is still open at the agent, which could mistake this message "+
 			"for the reply. "+inOtherContext)
 
 	textOtherAgent = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"spec.agentRef differs from that of Delegation {target}: recreate this Delegation with agentRef: {{agentRef}}")
+		"spec.agentRef differs from that of Delegation {target}. Recreate this Delegation with agentRef: {{agentRef}}")
 
 	textOtherContext = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"spec.contextId is {given}, and the task of Delegation {target} is in {context}: "+
-			"recreate this Delegation without contextId")
+		"spec.contextId is {given}, and the task of Delegation {target} is in {context}. "+
+			"Recreate this Delegation without contextId")
 
 	textTaskEnded = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
-		"the task {state}, and accepts no more messages: "+
-			"create a Delegation with refines: [{name: {target}}] instead of continues")
+		"the task {state}, and accepts no more messages. "+
+			"Create a Delegation with refines: [{name: {target}}] instead of continues")
 
 	textOlderReply = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"Delegation {other} is an older reply to the same task and is sent first")
 
 	textReplied = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
-		"the reply of Delegation {other} is on its way, and this one waits for its outcome. If the other one is stuck: "+
+		"waiting for the outcome of reply {other}. If that reply is stuck: "+
 			"kubectl delegation resolve -n {namespace} {other} --abandon")
 
 	textLostQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: Delegation {other} has replied to the question")
 
 	textTaskGone = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
-		"nothing was sent: the task of Delegation {target} that the reply is for has ended")
+		"nothing was sent: the task of Delegation {target} has ended")
 
 	textReplyAccepted = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted,
-		"the agent has accepted the reply. Delegation {target} shows how the work goes on")
+		"the agent has accepted the reply. Delegation {target} shows the job's progress")
 
 	textReplyStartedTask = newText(v1alpha1.ReasonOtherTaskStarted, v1alpha1.PhaseCompleted,
 		"the agent has started another task for the reply, {task}, which the operator doesn't follow. "+
-			"This Delegation has the response as its result, and {target} may go on showing its question. "+
+			"This Delegation has the response as its result, and {target} may keep showing its question. "+
 			"If the work is done: kubectl delegation resolve -n {namespace} {target} --done")
 
 	textOtherQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
-		"nothing was sent: the agent asks something else now: {question}. "+
+		"nothing was sent: the agent is now asking something else: {question}. "+
 			"To reply to that: kubectl delegation reply -n {namespace} {target} TEXT")
 
 	textJobCanceled = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: Delegation {target} was canceled or deleted")
 
 	textNoQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
-		"nothing was sent: the task {state}, and doesn't ask the question any more")
+		"nothing was sent: the task {state}, and is no longer asking the question")
 
 	textTaskNotShown = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"the agent doesn't show the task of Delegation {target}. The reply is sent when the task shows its question again")
@@ -262,7 +266,7 @@ var (
 			"kubectl delegation cancel -n {namespace} {target}")
 
 	textTaskBusy = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
-		"the task accepts no message now ({code}). It is sent again")
+		"the task isn't accepting messages right now ({code}). The reply is sent again")
 )
 
 // Templates for messages that are being sent, or that the agent may have.
@@ -275,16 +279,16 @@ var (
 			"Is the agent up, and its URL right? kubectl get remoteagent -n {agentNamespace} {agent} -o wide")
 
 	textWrongSecret = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({code}): "+
-			"correct the Secret that the RemoteAgent names, and it is used immediately{command}")
+		"the agent doesn't accept the operator's credentials ({code}). "+
+			"Correct the Secret that the RemoteAgent names, and it is used immediately{command}")
 
 	textWrongToken = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({code}): "+
-			"configure it to accept tokens of ServiceAccount {account} for audience {audience}, "+
+		"the agent doesn't accept the operator's credentials ({code}). "+
+			"Configure it to accept tokens of ServiceAccount {account} for audience {audience}, "+
 			"or name another ServiceAccount or audience: "+editAgentCommand)
 
 	textWrongAccessToken = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the token from the token endpoint, or misses one of spec.headers ({code}). "+
+		"the agent doesn't accept the token from the token endpoint, or needs more in spec.headers ({code}). "+
 			"Give the client access to the agent, "+
 			"or correct the scopes and parameters of spec.authentication.oauth2: "+editAgentCommand)
 
@@ -293,8 +297,8 @@ var (
 			"Set spec.authentication: "+editAgentCommand)
 
 	textCrossNamespaceCredentials = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({code}): "+
-			"the owner of RemoteAgent {agent} in namespace {agentNamespace} has to correct them")
+		"the agent doesn't accept the operator's credentials ({code}). "+
+			"The owner of RemoteAgent {agent} in namespace {agentNamespace} has to correct them")
 
 	textTokenRefused = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"the token endpoint doesn't accept the operator's client. "+
@@ -319,7 +323,7 @@ var (
 
 	textHeldResponse = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhaseSending,
 		"the agent hasn't responded yet; some agents respond only when the work is done. "+
-			"The operator waits until {time}, as spec.delivery.attemptTimeout of RemoteAgent {agent} says",
+			"The operator waits until {time}, as set by spec.delivery.attemptTimeout of RemoteAgent {agent}",
 	).waitingFor(v1alpha1.WaitsForResponse)
 
 	textStopAwaitsLookup = newText(v1alpha1.ReasonCanceling, v1alpha1.PhaseSending,
@@ -354,20 +358,20 @@ var (
 		"the outcome of attempt {attempt} isn't known: {how}. The last lookup failed: {error}")
 
 	textSourceChange = newText(v1alpha1.ReasonInputChanged, v1alpha1.PhaseSending,
-		"the content of a part changed after an attempt that may have arrived, and a messageId stands for one content: "+
-			"restore the content with digest {digest}. A Secret that was created again always counts as changed")
+		"the content of a part changed after an attempt that may have arrived. "+
+			"Restore the content with digest {digest}. A Secret that was created again always counts as changed")
 
 	textNewerEncoding = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"a newer manager made the first attempt, with encoding {encoding}, so this one can't send an identical copy. "+
 			"Upgrade the manager again")
 
 	textReplayUnresolved = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
-		"the agent never accepted message {message}, and accepts no further copy of it: "+
-			"recreate this Delegation without messageId, or with another")
+		"the agent never accepted message {message}, and accepts no further copy of it. "+
+			"Recreate this Delegation without messageId, or with another")
 
 	textUnknown = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
-		"the agent may have message {message}, and the operator can't find out: {evidence}. It doesn't send it again. "+
-			"Look at the agent, and then decide. "+adoptAdvice)
+		"the agent may have message {message}, and the operator can't find out: {evidence}. "+
+			"The message won't be resent automatically. Check the agent, and then decide. "+adoptAdvice)
 
 	textUnknownReply = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have reply {message}. Its question is closed, so it is never sent again. "+
@@ -388,14 +392,14 @@ var (
 
 	textJournalForged = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"the journal names task {task}, which doesn't belong to the Delegation that spec.continues leads to. "+
-			"The operator never writes this, and calls the agent no more for this message")
+			"The operator never writes this, and makes no further calls for this message")
 
 	textJournalCrossNamespace = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"the message may have been sent with a messageId or contextId that belongs to another namespace. "+
-			"The operator calls the agent no more for this message")
+			"The operator makes no further calls for this message")
 
 	textJournalUnconfirmed = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
-		"the journal names a task of a Delegation that doesn't exist any more. Other namespaces use the agent, "+
+		"the journal names a task of a Delegation that no longer exists. Other namespaces use the agent, "+
 			"so the operator doesn't ask it about such a task")
 )
 
@@ -409,22 +413,22 @@ var (
 			"some agents end a task in this way when a tool needs an approval")
 
 	textTaskLost = newText(v1alpha1.ReasonTaskNotFound, v1alpha1.PhaseFailed,
-		"the agent doesn't have task {task} any more{detail}. Only its owner can tell what became of it. "+
+		"the agent no longer has task {task}{detail}. Only its owner can tell what became of it. "+
 			"If the agent's platform routes calls by session, the RemoteAgent needs spec.sessionHeader")
 
 	textCantPoll = newText(v1alpha1.ReasonAgentUnreachable, "", "the task can't be polled: {error}")
 
 	textPollErrors = newText(v1alpha1.ReasonAgentError, "",
-		"the agent has responded to the polls of task {task} with errors for five minutes: {error}. "+
-			"The operator keeps polling. Ask the agent's owner what became of the task")
+		"polls have returned errors for five minutes: {error}. "+
+			"The operator keeps polling. Ask the agent's owner what became of task {task}")
 
 	textNoProgress = newText(v1alpha1.ReasonNoProgress, "",
 		"the agent has shown no change for an hour, and {state}. "+
 			"If the task is stuck: "+cancelCommand)
 
 	textCancelFailed = newText(v1alpha1.ReasonCancelRefused, "",
-		"the agent responds to the request to cancel task {task} with an error: {error}. "+
-			"The task may go on, and the request is repeated")
+		"the request to cancel task {task} failed: {error}. "+
+			"The task may continue, and the request is repeated")
 
 	textCanceling = newText(v1alpha1.ReasonCanceling, "",
 		"the agent doesn't respond to the request to cancel the task. The request is repeated until it does. "+
@@ -451,8 +455,8 @@ var (
 			"The task may still run, and the operator keeps calling")
 
 	textTaskElsewhere = newText(v1alpha1.ReasonWrongEndpoint, "",
-		"RemoteAgent {agent} names another endpoint now, which doesn't know task {task}. "+
-			"Name the earlier endpoint again: "+editAgentCommand)
+		"RemoteAgent {agent} now points to another endpoint, which doesn't know task {task}. "+
+			"Restore the earlier endpoint: "+editAgentCommand)
 
 	textCantCancel = newText(v1alpha1.ReasonAgentUnreachable, "",
 		"task {task} can't be canceled: {error}. The request is repeated until {until}, then the task is left to the agent")
@@ -461,8 +465,11 @@ var (
 		"the results can't be stored: {detail}. When that is corrected, the Delegation continues")
 
 	textQuestion = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
-		"the agent asks question {number}. "+
+		questionPrefix+"{number}. "+
 			"To reply, create a Delegation with continues: {name: {name}, digest: {digest}}, or: "+replyCommand)
+
+	textReplyPending = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
+		"waiting for the outcome of reply {reply}. To check on it: kubectl describe delegation -n {namespace} {reply}")
 
 	textRepeatedQuestion = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
 		"the agent still shows a question to which it has accepted a reply. It may be slow, or have started another task, "+
@@ -475,8 +482,8 @@ var stateWords = map[v1alpha1.TaskState]string{
 	"":                              "is at the agent",
 	v1alpha1.TaskStateSubmitted:     "hasn't begun",
 	v1alpha1.TaskStateWorking:       "is running",
-	v1alpha1.TaskStateInputRequired: "waits for a reply",
-	v1alpha1.TaskStateAuthRequired:  "waits for credentials",
+	v1alpha1.TaskStateInputRequired: "is waiting for a reply",
+	v1alpha1.TaskStateAuthRequired:  "is waiting for credentials",
 	v1alpha1.TaskStateCompleted:     "has completed",
 	v1alpha1.TaskStateCanceled:      "was canceled",
 	v1alpha1.TaskStateFailed:        "has failed",

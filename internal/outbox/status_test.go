@@ -143,7 +143,7 @@ func TestWrongCredentials(t *testing.T) {
 			"rejected credentials of another namespace name only the owner",
 			"agents",
 			wire.Identity{SecretCommand: ": kubectl patch secret -n books finance-token"},
-			`the owner of RemoteAgent finance in namespace agents`,
+			`The owner of RemoteAgent finance in namespace agents`,
 			"finance-token",
 		},
 	} {

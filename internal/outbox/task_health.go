@@ -36,7 +36,7 @@ func (dec jobDecision) planPollHealth(ifUnchanged Wait) Step {
 
 	poll := dec.lastPoll()
 	if poll == nil || poll.fromEarlierReconcile {
-		return ifUnchanged
+		return dec.planReplyPrompt(ifUnchanged)
 	}
 	if poll.Outcome != wire.Accepted {
 		return dec.planFailedPoll(poll, ifUnchanged)

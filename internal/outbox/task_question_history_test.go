@@ -89,13 +89,13 @@ func TestArtifactsDoNotHideAQuestionFromHistory(t *testing.T) {
 		jobRow("the next turn is the next question",
 			replied.polled(saying(nextQuestion, "r-1")), 1, asks, showsQuestion(2, nextQuestion, false)),
 		resting("a reply to the artifact alone is rejected", replyToJob(askingJob(withoutMessage, output)).polled(saying(firstQuestion)),
-			v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, names("asks something else")),
+			v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, names("asking something else")),
 	)
 }
 
 func TestReplyToAQuestionFromHistory(t *testing.T) {
 	rejected := func(name string, w *world) row {
-		return resting(name, w, v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, names("asks something else"))
+		return resting(name, w, v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, names("asking something else"))
 	}
 
 	runRows(t,

@@ -40,6 +40,12 @@ func (dec jobDecision) mayHaveReply(question *v1alpha1.Question) bool {
 	return isClaimedBy(question, replier) && hasAttemptInDoubt(replier, dec.status.TaskID)
 }
 
+// hasPendingReply reports whether an unfinished reply has claimed a question.
+func (dec jobDecision) hasPendingReply(question *v1alpha1.Question) bool {
+	replier := dec.Related.ClaimingReply
+	return isClaimedBy(question, replier) && !replier.Lifecycle.IsFinished()
+}
+
 // isClaimedBy reports whether a reply, which may be nil, has claimed the question.
 func isClaimedBy(question *v1alpha1.Question, reply *record.Summary) bool {
 	return reply != nil && question.Reply != nil && question.Reply.UID == reply.UID

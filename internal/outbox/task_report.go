@@ -82,9 +82,27 @@ func (dec jobDecision) checkTask(draft *statusDraft, state string) *record.Repor
 	}
 }
 
-// replyPrompt returns the message that tells the user how to reply to the latest question.
+// planReplyPrompt returns the update that asks for a reply again after the claiming reply has failed, without waiting
+// for the next poll.
+func (dec jobDecision) planReplyPrompt(ifUnchanged Step) Step {
+	question := dec.status.OpenQuestion()
+	released := question != nil && question.Reply != nil && !dec.hasPendingReply(question)
+	if !released || dec.status.Reason() != v1alpha1.ReasonInputRequired || dec.record.IsStopped() {
+		return ifUnchanged
+	}
+
+	draft := dec.newDraft()
+	draft.applyTaskReport(&record.Report{Reason: v1alpha1.ReasonInputRequired, Message: dec.replyPrompt(draft)})
+	return dec.planUpdate(draft, ifUnchanged)
+}
+
+// replyPrompt returns the message that tells the user how to reply to the latest question, unless a reply is
+// already pending.
 func (dec jobDecision) replyPrompt(draft *statusDraft) string {
 	question := cmp.Or(draft.LatestQuestion(), &v1alpha1.Question{})
+	if dec.hasPendingReply(question) {
+		return dec.fill(textReplyPending.message, "reply", question.Reply.Name)
+	}
 
 	template := textQuestion
 	if question.Repeated {

@@ -10,14 +10,14 @@ import (
 
 // UncomparedTask is the message of the Delivered condition for an earlier task whose message couldn't be compared.
 const UncomparedTask = "the task is from an earlier Delegation with this messageId. " +
-	"The operator couldn't compare all of that message, so it may have had another content"
+	"The operator couldn't compare all of that message, so it may have had different content"
 
 // Report is the input for a status update. It explains why a Delegation is waiting, how its task is progressing, or
 // how it ended.
 type Report struct {
 	// Reason is the condition reason.
 	Reason v1alpha1.Reason
-	// Message describes what happened and what the user can do about it.
+	// Message gives the cause in its first sentence, which becomes status.summary, and then what the user can do.
 	Message string
 	// Phase is the phase to set. If empty, it is chosen when the status is built.
 	Phase v1alpha1.Phase

@@ -34,6 +34,7 @@ func TestScenarios(t *testing.T) {
 	maps.Copy(scenarios, rateLimitScenarios)
 	maps.Copy(scenarios, removalScenarios)
 	maps.Copy(scenarios, renameScenarios)
+	maps.Copy(scenarios, summaryScenarios)
 	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
 		t.Run(name, func(t *testing.T) { play(t, *seedFlag, scenarios[name]).failIfBroken(t, *seedFlag) })
 	}

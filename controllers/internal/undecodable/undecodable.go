@@ -77,6 +77,9 @@ func MarkStalled(
 	*conds = slices.DeleteFunc(*conds, func(cond metav1.Condition) bool { return cond.LastTransitionTime.IsZero() })
 	writer := conditions.Writer{Conditions: conds, Generation: original.GetGeneration(), Now: now}
 	writer.Report(reason, message)
+	if d, ok := stalled.(*v1alpha1.Delegation); ok {
+		d.Status.Summary = conditions.Shorten(conditions.Cause(message))
+	}
 
 	if equality.Semantic.DeepEqual(original, stalled) {
 		return nil

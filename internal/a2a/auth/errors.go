@@ -98,7 +98,7 @@ func (r Reference) newError(ra *v1alpha1.RemoteAgent, reason v1alpha1.Reason, ca
 		Reason: reason,
 		Kind:   r.Kind,
 		Cause:  cause,
-		Message: fmt.Sprintf("%s %q of RemoteAgent %q in namespace %s: %v: %s",
+		Message: fmt.Sprintf("%s %q of RemoteAgent %q in namespace %s: %v. To fix this: %s",
 			r.Kind, r.Name, ra.Name, ra.Namespace, cause, remedy),
 	}
 }

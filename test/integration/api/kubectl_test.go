@@ -21,6 +21,7 @@ func TestPrinterColumns(t *testing.T) {
 	d := s.Delegation("reconcile").MessageID("m-71").Build()
 	s.Create(d)
 	d.Status.Phase, d.Status.TaskID, d.Status.ContextID, d.Status.Attempts = v1alpha1.PhaseWorking, "t-1", "c-09", 2
+	d.Status.Summary = "Reading the ledger"
 	d.Status.Delivery.MessageID = "m-71-retry-1"
 	d.Status.Conditions = []metav1.Condition{{
 		Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "AtWork", LastTransitionTime: metav1.Now(),
@@ -38,17 +39,21 @@ func TestPrinterColumns(t *testing.T) {
 		{
 			name:   "Delegation",
 			args:   []string{"delegations"},
-			header: "NAME AGENT PHASE TASK REASON AGE",
-			row:    "reconcile finance Working t-1 AtWork",
+			header: "NAME AGENT PHASE AGE SUMMARY",
+			row:    "reconcile finance Working * Reading the ledger",
 		},
 		{
 			name:   "Delegation, short name",
 			args:   []string{"dlg"},
-			header: "NAME AGENT PHASE TASK REASON AGE",
-			row:    "reconcile finance Working t-1 AtWork",
+			header: "NAME AGENT PHASE AGE SUMMARY",
+			row:    "reconcile finance Working * Reading the ledger",
 		},
-		{name: "Delegation, wide", args: []string{"dlg", "--output=wide"}, header: "NAME AGENT PHASE TASK REASON AGE MESSAGE-ID CONTEXT ATTEMPTS",
-			row: "reconcile finance Working t-1 AtWork * m-71-retry-1 c-09 2"},
+		{
+			name:   "Delegation, wide",
+			args:   []string{"dlg", "--output=wide"},
+			header: "NAME AGENT PHASE AGE SUMMARY REASON TASK MESSAGE-ID CONTEXT ATTEMPTS",
+			row:    "reconcile finance Working * Reading the ledger AtWork t-1 m-71-retry-1 c-09 2",
+		},
 		{name: "RemoteAgent", args: []string{"ra"}, header: "NAME CONFIGURED REACHABLE AUTHENTICATED SUSPEND PROBLEM AGE", row: "finance"},
 		{
 			name:   "RemoteAgent, wide",

@@ -357,7 +357,7 @@ func TestProxyRejectsAReusedMessageID(t *testing.T) {
 	other := s.Reconciliation("other").MessageID("m-1").Build()
 	other.Spec.Message.Parts = append(other.Spec.Message.Parts, v1alpha1.Part{Text: ptr.To("Leave out bank fees")})
 	s.Create(other)
-	if d := s.AwaitPhase("other", v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonMessageIDInUse, "another content") {
+	if d := s.AwaitPhase("other", v1alpha1.PhaseRejected); !harness.HasReason(d, v1alpha1.ReasonMessageIDInUse, "different content") {
 		t.Errorf("unexpected status: %s", harness.Describe(d))
 	}
 	agent.Require("m-1", 1, 1)

@@ -165,7 +165,7 @@ func attacks(s tenants, victim *v1alpha1.Delegation) []attack {
 			name:   "the owner copies the messageId",
 			from:   s.owner,
 			object: beside("message-id").MessageID(sent).Build(),
-			want:   outcome{v1alpha1.PhaseRejected, v1alpha1.ReasonRejected, "like those of another namespace"},
+			want:   outcome{v1alpha1.PhaseRejected, v1alpha1.ReasonRejected, "another namespace's prefix"},
 		},
 		{name: "the owner copies the contextId", from: s.owner, object: beside("context-id").ContextID(conversation).Build(), want: reserved},
 		{

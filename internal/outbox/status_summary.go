@@ -1,0 +1,39 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"strings"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
+)
+
+// setSummary updates status.summary, and must follow every change to the Ready condition. The summary only quotes other
+// status fields, so it never needs a write of its own and reveals nothing that they don't.
+func setSummary(status *v1alpha1.DelegationStatus) {
+	status.Summary = conditions.Shorten(summaryText(status))
+}
+
+// summaryText returns the cause, which is the first sentence of the Ready message. If that only announces a question or
+// repeats the phase, it returns the agent's own words instead, which may be empty.
+func summaryText(status *v1alpha1.DelegationStatus) string {
+	cause := conditions.Cause(status.Message())
+
+	if strings.HasPrefix(cause, questionPrefix) && status.Question != "" {
+		return status.Question
+	}
+
+	phrase, known := stateWords[status.State]
+	repeatsPhase := known && strings.HasPrefix(cause+":", "the task "+phrase+":")
+	if !repeatsPhase {
+		return cause
+	}
+
+	if status.Phase == v1alpha1.PhaseCompleted {
+		// The final message is a result, which doesn't belong in a list and may have to expire.
+		return ""
+	}
+	return status.StateMessage
+}

@@ -1,0 +1,43 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// summaryScenarios check what a job tells the user while its question is being answered.
+var summaryScenarios = map[string]func(*world){
+	"job doesn't ask for a reply while one is in flight": func(w *world) {
+		w.setUp(traits{blocks: true}).submit(books, script{Name: "pay", Work: time.Minute, Questions: 1})
+		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+		question := w.get(books, "pay").Status.Question
+		w.expectSummary("pay", question)
+
+		w.run("kubectl delegation reply -n books pay '%s'", replyTo(question))
+		time.Sleep(time.Second)
+		w.expectSummary("pay", "waiting for the outcome of reply pay-reply-1")
+
+		advice := findAdvice(w.get(books, "pay"))
+		w.expect(len(advice) == 0, "the job suggests %q", advice)
+	},
+	"job asks for a reply again as soon as one is refused": func(w *world) {
+		w.setUp(traits{}).submit(books, script{Name: "pay", Work: time.Second, Questions: 1})
+		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+		time.Sleep(10 * time.Minute) // polls are rare by now
+
+		w.run("kubectl delegation reply -n books pay %s", invalidReply)
+		w.mustAwait(books, "pay-reply-1", v1alpha1.ReasonRejected)
+		time.Sleep(time.Second)
+		w.expectSummary("pay", w.get(books, "pay").Status.Question)
+		w.expectMessage(books, "pay", "To reply")
+	},
+}
+
+func (w *world) expectSummary(name, want string) {
+	got := w.get(books, name).Status.Summary
+	w.expect(got == want, "the summary of %s is %q; want %q", name, got, want)
+}
