@@ -52,7 +52,7 @@ func (p *plugin) awaitEnd(ctx context.Context, list []*v1alpha1.Delegation) erro
 	}
 	err := w.follow(ctx, list...)
 	isUnfinished := func(d *v1alpha1.Delegation) bool { return !record.IsFinished(d) && !w.isDeleted(d) }
-	if err == nil && !slices.ContainsFunc(w.listOldestFirst(), isUnfinished) {
+	if err == nil && !slices.ContainsFunc(w.oldestFirst(), isUnfinished) {
 		return nil
 	}
 	return w.conclude(ctx, err)

@@ -204,7 +204,7 @@ func command(flags *genericclioptions.ConfigFlags, streams genericiooptions.IOSt
 	root.SetErr(streams.ErrOut)
 	addGlobalFlags(root, p.flags)
 	addGroup(root, "Get started:", p.agent(), p.create(), p.check())
-	addGroup(root, "Follow jobs:", p.get(), p.watch(), p.describe(), p.artifacts(), p.ui())
+	addGroup(root, "Follow jobs:", p.get(), p.watch(), p.describe(), p.result(), p.artifacts(), p.ui())
 	addGroup(root, "Act on jobs:", p.reply(), p.refine(), p.retry(), p.cancel(), p.resolve(), p.prune())
 	root.AddCommand(p.removeFinalizers(),
 		&cobra.Command{Use: "version", Short: "Print the version of the plugin", Args: cobra.NoArgs,

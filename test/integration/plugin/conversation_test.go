@@ -45,7 +45,7 @@ func TestConversation(t *testing.T) {
 	w.run("refused", 1, "reply", "reconcile-2026-09", "Approve")
 	w.run("refine", 0, "refine", "reconcile-2026-09", "Leave out bank fees", "--name", "revise-2026-09", "--wait")
 	w.run("get", 0, "get")
-	w.run("describe", 0, "describe", "revise-2026-09")
+	w.run("describe-job", 0, "describe", "revise-2026-09")
 	dir := filepath.Join(t.TempDir(), "results")
 	saved := w.run("artifacts", 0, "artifacts", "reconcile-2026-09")
 	if !strings.Contains(saved.Stdout, "report.md") {

@@ -1,0 +1,110 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/internal/view/screen"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
+)
+
+// describeQuestion returns everything that the reply refers to, without shortening any text or tool argument. It
+// prefixes the continuation lines of the agent's texts, so that they can't imitate a call or a warning.
+func (r *replyCommand) describeQuestion(q *compose.Question) string {
+	lines := []string{fmt.Sprintf("%s asks: %s", q.Delegation.Name, q.Text)}
+	if q.Delegation.UsesCrossNamespaceAgent() {
+		lines = append(lines, "  agent  "+screen.AgentName(q.Delegation))
+	}
+
+	for _, call := range q.Calls {
+		lines = append(lines, describeCall(call)...)
+	}
+
+	for _, field := range q.Fields {
+		lines = append(lines, "  field  "+describeField(field))
+	}
+
+	var names []string
+	for _, part := range q.Parts {
+		if !part.InQuestion && !part.IsInternal() && part.Err == nil {
+			names = append(names, cmp.Or(part.URL, fmt.Sprintf("question-%d-%s", q.Number, part.Name)))
+		}
+	}
+
+	if len(names) > 0 {
+		lines = append(lines, fmt.Sprintf("  parts  %s (to read one: %s --show PART)", strings.Join(names, ", "),
+			r.prompt.Command("artifacts", q.Delegation)))
+	}
+
+	if q.Repeated {
+		lines = append(lines, "warning: "+state.RepeatedQuestionWarning+". Check first: "+
+			r.prompt.Command("describe", q.Delegation))
+	}
+
+	for _, warning := range q.Warnings {
+		lines = append(lines, "warning: "+warning)
+	}
+
+	for i, line := range lines {
+		lines[i] = strings.ReplaceAll(line, "\n", "\n  | ")
+	}
+
+	return strings.Join(lines, "\n")
+}
+
+// describeCall returns the name of a tool, and a table of its arguments.
+func describeCall(call forms.Call) []string {
+	arguments := call.ArgumentList()
+	width := 0
+	for _, a := range arguments {
+		width = max(width, len(a.Name))
+	}
+
+	lines := []string{"  call   " + call.Name}
+	for _, a := range arguments {
+		lines = append(lines, fmt.Sprintf("           %-*s  %s", width, a.Name, a.Value))
+	}
+
+	return lines
+}
+
+func describeField(field forms.Field) string {
+	values := cmp.Or(strings.Join(field.Choices, " | "), field.Type, "JSON")
+	if field.Multiple {
+		values += ", several"
+	}
+
+	if !field.Required {
+		values += ", optional"
+	}
+
+	return strings.TrimRight(fmt.Sprintf("%s (%s) %s", field.Name, values, field.Label), " ")
+}
+
+// suggestReply returns the command that replies to exactly this question.
+func (r *replyCommand) suggestReply(q *compose.Question) string {
+	command := r.prompt.Command("reply", q.Delegation) + " --digest " + q.Digest
+	if len(q.Fields) > 0 {
+		command += " --choice FIELD=VALUE"
+	}
+
+	switch {
+	case q.Approval:
+		return command + " (--approve | --reject)"
+	case len(q.Fields) > 0:
+		return command
+	case q.Delegation.Status.Phase == v1alpha1.PhaseAuthRequired:
+		return command + " --from-secret SECRET/KEY"
+	case q.ApprovalRefusal() != "":
+		return command + " (TEXT | --data JSON)"
+	}
+
+	return command + " TEXT"
+}

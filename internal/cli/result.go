@@ -1,0 +1,135 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/results"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
+)
+
+func (p *plugin) result() *cobra.Command {
+	return &cobra.Command{
+		Use:   "result NAME",
+		Short: "Print the result of a completed job",
+		Long: `Print the main result of a completed job. A file or a pipe receives its exact bytes.
+To list or save everything that the agent returned, use kubectl delegation artifacts.
+
+If the job hasn't completed, standard output stays empty. See kubectl delegation exit-codes.`,
+		Example:           "  kubectl delegation result review > review.md",
+		SuggestFor:        []string{"logs", "output"},
+		RunE:              p.action(1, 1, p.runResult),
+		ValidArgsFunction: p.completeDelegations(1, isCompletedJob),
+	}
+}
+
+func isCompletedJob(d *v1alpha1.Delegation) bool {
+	return d.Spec.Continues == nil && d.Status.Phase == v1alpha1.PhaseCompleted
+}
+
+func (p *plugin) runResult(ctx context.Context, names []string) error {
+	job, err := p.getDelegation(ctx, names[0])
+	if err != nil {
+		return err
+	}
+	if !isCompletedJob(job) {
+		return p.reportNoResult(ctx, job)
+	}
+
+	p.printWarnings(job)
+	return p.printResult(ctx, job)
+}
+
+// reportNoResult explains why a Delegation has no result, and returns the exit code of its state.
+func (p *plugin) reportNoResult(ctx context.Context, d *v1alpha1.Delegation) error {
+	if d.Spec.Continues != nil {
+		job := &metav1.ObjectMeta{Namespace: d.Namespace, Name: d.Spec.Continues.Name}
+		return fmt.Errorf("%s is a reply. For the result of its job: %s", d.Name, p.prompt.Command("result", job))
+	}
+
+	outcome := p.exitWithOutcome(ctx, []*v1alpha1.Delegation{d})
+	p.note("error: %s has no result, because its status is %s", d.Name, state.Label(d))
+	if errors.Is(outcome, exitError(state.Timeout)) {
+		p.note("To wait for it: %s", p.prompt.Command("watch", d))
+	} else {
+		p.note("For details: %s", p.prompt.Command("describe", d))
+	}
+
+	return outcome
+}
+
+// printResult prints the main result of a completed job.
+func (p *plugin) printResult(ctx context.Context, job *v1alpha1.Delegation) error {
+	entry := job.Status.FindArtifact("")
+	if entry == nil && len(job.Status.Artifacts) == 1 { // a file or a link is never marked as the main result
+		entry = &job.Status.Artifacts[0]
+	}
+	if entry == nil {
+		return p.reportNoMainResult(job)
+	}
+
+	if err := p.printArtifact(ctx, job, entry); err != nil {
+		p.note("error: %s completed, but its result %s can't be printed: %v", job.Name, entry.Name, err)
+		return exitError(state.ResultMissing)
+	}
+
+	return nil
+}
+
+func (p *plugin) reportNoMainResult(job *v1alpha1.Delegation) error {
+	if job.Status.OmittedArtifacts != nil { // printWarnings has reported what is missing
+		return exitError(state.ResultMissing)
+	}
+	if len(job.Status.Artifacts) > 0 {
+		p.note("error: %s has several results, and none is the main one. To list them: %s",
+			job.Name, p.prompt.Command("artifacts", job))
+		return exitError(state.ResultMissing)
+	}
+
+	p.note("%s completed without a result.", job.Name)
+	return nil
+}
+
+// printArtifact prints an artifact's content, or its URL if it is a link. A pipe receives the exact bytes.
+func (p *plugin) printArtifact(ctx context.Context, job *v1alpha1.Delegation, entry *v1alpha1.ArtifactStatus) error {
+	if entry.URL != "" {
+		return p.printContent(entry.URL+"\n", "")
+	}
+
+	content, err := results.NewReader(p.client, results.OpenUserBucket(), job.Namespace).Read(ctx, *entry)
+	if err != nil {
+		return err
+	}
+
+	if !isTerminal(p.Out) {
+		return p.printContent(string(content), "")
+	}
+	if !utf8.Valid(content) {
+		p.note("The result %s isn't text. To save it: %s > FILE", entry.Name, p.prompt.Command("result", job))
+		return nil
+	}
+
+	return p.printContent(strings.TrimSuffix(string(content), "\n")+"\n", "")
+}
+
+// printWarnings prints the caveats about a job's result that the exit code doesn't convey.
+func (p *plugin) printWarnings(d *v1alpha1.Delegation) {
+	if state.HasUncomparedTask(d) {
+		p.note("warning: %s has the task that the agent already had for messageId %s, and the messages can't be "+
+			"compared. A changed message needs a new messageId", d.Name, d.Status.Delivery.MessageID)
+	}
+	if missing := state.DescribeMissingJobResults(d); missing != "" && record.IsFinished(d) {
+		p.note("warning: %s: %s", d.Name, missing)
+	}
+}
