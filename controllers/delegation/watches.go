@@ -220,11 +220,16 @@ func (r *Reconciler) listResumedJob(ctx context.Context, d *v1alpha1.Delegation)
 	return []reconcile.Request{{NamespacedName: client.ObjectKeyFromObject(job)}}
 }
 
-// listReleasedJob lists the job of d, if d is a reply that claimed the job's open question and ends without having
-// answered it. The job then has to ask for a reply again.
+// listReleasedJob lists the job of d, if d is a reply that claimed the job's open question and then finished or was
+// deleted without answering it. The job then has to ask for a reply again.
 func (r *Reconciler) listReleasedJob(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
-	ending := d.Status.Phase.Finished() || d.DeletionTimestamp != nil
-	if d.Spec.Continues == nil || !ending {
+	if d.Spec.Continues == nil {
+		return nil
+	}
+
+	current, _ := cache.GetDelegation(ctx, r.Client, d.Namespace, d.Name, client.DisableReadYourWritesConsistency)
+	exists := current != nil && current.UID == d.UID
+	if exists && !record.Summarize(current).Lifecycle.IsFinished() {
 		return nil
 	}
 

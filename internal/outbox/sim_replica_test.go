@@ -150,7 +150,29 @@ func (r *simReplica) publish(id, rev int) {
 		for _, other := range r.conversation(id, rev) {
 			r.enqueue(other)
 		}
+		r.wakeReleasedJob(id)
 	}))
+}
+
+// wakeReleasedJob enqueues the job whose open question is claimed by a reply that has finished or is gone.
+func (r *simReplica) wakeReleasedJob(id int) {
+	reply := r.s.server.objects[id].last()
+	if reply.Spec.Continues == nil {
+		return
+	}
+	if current := r.read(id); current != nil && !record.Summarize(current).Lifecycle.IsFinished() {
+		return
+	}
+
+	for other := range r.s.server.objects {
+		job := r.read(other)
+		if job == nil {
+			continue
+		}
+		if question := job.Status.OpenQuestion(); question != nil && question.Reply != nil && question.Reply.UID == reply.UID {
+			r.enqueue(other)
+		}
+	}
 }
 
 func (r *simReplica) read(id int) *v1alpha1.Delegation { return r.s.server.objects[id].asOf(r.seen) }

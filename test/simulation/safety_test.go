@@ -39,6 +39,7 @@ func (h *history) checkSafety() {
 		for i, v := range j.versions[1:] {
 			h.checkChange(j, j.versions[i].delegation, v)
 			h.checkDeadlines(j, j.versions[i].delegation, v)
+			h.checkSummary(j, v.delegation)
 		}
 	}
 }

@@ -4,6 +4,7 @@
 package simulation
 
 import (
+	"strings"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -35,6 +36,16 @@ var summaryScenarios = map[string]func(*world){
 		w.expectSummary("pay", w.get(books, "pay").Status.Question)
 		w.expectMessage(books, "pay", "To reply")
 	},
+}
+
+// checkSummary checks that the summary has no command, and that it explains every Pending or Unknown Delegation.
+func (h *history) checkSummary(j *job, d *v1alpha1.Delegation) {
+	summary := d.Status.Summary
+	needsCause := d.Status.Phase == v1alpha1.PhasePending || d.Status.Phase == v1alpha1.PhaseUnknown
+
+	if strings.Contains(summary, "kubectl") || (needsCause && summary == "") {
+		h.violate(promiseTruth, "%s is %s, and has the summary %q", j, describe(d), summary)
+	}
 }
 
 func (w *world) expectSummary(name, want string) {
