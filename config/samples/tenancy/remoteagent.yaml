@@ -8,5 +8,8 @@ spec:
   allowedNamespaces:
     from: Selector
     selector:
-      matchLabels:
-        agents.example.com/finance: "yes"
+      # Select namespaces by name. A tenant may be able to set any other label on their own namespace.
+      matchExpressions:
+      - key: kubernetes.io/metadata.name
+        operator: In
+        values: [books]

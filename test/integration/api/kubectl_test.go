@@ -146,6 +146,9 @@ func TestTenancySamplesApplyAsTheyAre(t *testing.T) {
 	}
 	ra := &v1alpha1.RemoteAgent{}
 	if err := s.Client.Get(t.Context(), d.AgentKey(), ra); err != nil || ra.Spec.AllowedNamespaces.From != v1alpha1.NamespacesFromSelector {
-		t.Errorf("RemoteAgent %s is open to %+v, error %v", d.AgentKey(), ra.Spec.AllowedNamespaces, err)
+		t.Fatalf("RemoteAgent %s is open to %+v, error %v", d.AgentKey(), ra.Spec.AllowedNamespaces, err)
+	}
+	if got := metav1.FormatLabelSelector(ra.Spec.AllowedNamespaces.Selector); got != "kubernetes.io/metadata.name in (books)" {
+		t.Errorf("the selector is %s, but only a namespace's name is out of its tenant's control", got)
 	}
 }
