@@ -59,6 +59,7 @@ the RemoteAgent's credentials with your permissions.`,
 	c.Flags().StringVar(&a.dir, "save", "", "directory to save the results in; created if missing")
 	c.Flags().BoolVar(&a.overwrite, "overwrite", false, "replace existing files")
 	c.Flags().BoolVar(&a.fromAgent, "from-agent", false, "read the results at the agent instead of in the cluster")
+	c.Flags().BoolVarP(&p.yes, "yes", "y", false, "with --from-agent, connect without asking for confirmation")
 	c.Flags().StringVar(&a.show, "show", "", "print the content of the result with this name")
 	bindChoice(c, &p.format, "output", "o", "print the list for a program", "json", "yaml", "name")
 	p.bindSelector(c)

@@ -17,6 +17,7 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/discovery"
 	"k8s.io/utils/ptr"
@@ -51,7 +52,7 @@ func (p *plugin) check() *cobra.Command {
 	c := &cobra.Command{
 		Use: "check", Short: "Check that the operator is installed and runs", SuggestFor: []string{"status", "doctor"},
 		Long: `Check that the cluster has the CRDs and the admission policies, and that a manager serves the namespace.
-The exit code is 1 if one of them is missing.
+The exit code is 1 if one of them is missing, or if an installed policy doesn't deny violations.
 
 To see a manager at work, the command creates a suspended DelegationSchedule, waits for its status, and deletes it.
 No agent is called.`,
@@ -71,19 +72,23 @@ func (k *checkCommand) run(ctx context.Context, _ []string) error {
 	if err != nil {
 		return err
 	}
-	policies, manager := k.checkPolicies(ctx), finding{no, "a manager needs the CRDs"}
+
+	policies := k.checkPolicies(ctx)
+	approvers := k.checkApproverPolicy(ctx)
+	manager := finding{no, "a manager needs the CRDs"}
 	if crds.answer == yes {
 		manager = k.checkManager(ctx)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	k.printf("%s", screen.Table([][]string{
-		{"CRDs", crds.answer, crds.why}, {"Admission policies", policies.answer, policies.why},
-		{"Manager", manager.answer, manager.why},
-	}))
-	k.printf("%s", k.describeWhoMayReply(ctx))
-	if slices.Contains([]string{crds.answer, policies.answer, manager.answer}, no) {
+
+	k.printf("%s", screen.Table([][]string{crds.row("CRDs"), policies.row("Admission policies"), manager.row("Manager")}))
+	if approvers.why != "" {
+		k.printf("\n%s\n", approvers.why)
+	}
+
+	if slices.Contains([]string{crds.answer, policies.answer, approvers.answer, manager.answer}, no) {
 		return exitError(state.Error)
 	}
 	return nil
@@ -122,7 +127,7 @@ func (k *checkCommand) checkPolicies(ctx context.Context) finding {
 		switch {
 		case client.IgnoreNotFound(err) != nil:
 			return k.probeAuthorPolicy(ctx)
-		case err != nil, !slices.Contains(binding.Spec.ValidationActions, admissionregistrationv1.Deny):
+		case err != nil, !denies(binding):
 			missing = append(missing, name)
 		}
 	}
@@ -132,19 +137,49 @@ func (k *checkCommand) checkPolicies(ctx context.Context) finding {
 	return finding{yes, fmt.Sprintf("all %d are installed and enforced", len(policyNames))}
 }
 
-// describeWhoMayReply returns a paragraph about the optional approver policy; empty if the user may not read it.
-func (k *checkCommand) describeWhoMayReply(ctx context.Context) string {
+// checkApproverPolicy checks the optional approver policy. The finding has no reason if the user can't list policies.
+func (k *checkCommand) checkApproverPolicy(ctx context.Context) finding {
+	policies := &admissionregistrationv1.ValidatingAdmissionPolicyList{}
 	bindings := &admissionregistrationv1.ValidatingAdmissionPolicyBindingList{}
-	if k.client.List(ctx, bindings) != nil {
-		return ""
+
+	err := errors.Join(k.client.List(ctx, policies), k.client.List(ctx, bindings))
+	if err != nil {
+		return finding{answer: unclear}
 	}
-	for _, binding := range bindings.Items {
-		if strings.HasSuffix(binding.Spec.PolicyName, approverPolicyName) {
-			return "\nThe approver policy is installed: only users with the verb approve may reply to questions.\n"
+
+	return judgeApproverPolicy(policies.Items, bindings.Items)
+}
+
+// judgeApproverPolicy accepts an approver policy that is either enforced or absent. Its name may have a prefix.
+func judgeApproverPolicy(
+	policies []admissionregistrationv1.ValidatingAdmissionPolicy,
+	bindings []admissionregistrationv1.ValidatingAdmissionPolicyBinding,
+) finding {
+	installed := sets.New[string]()
+	for _, policy := range policies {
+		if strings.HasSuffix(policy.Name, approverPolicyName) {
+			installed.Insert(policy.Name)
 		}
 	}
-	return "\nThe optional approver policy isn't installed: everybody who may create a Delegation may also approve.\n" +
-		"The chart's value approverPolicy.enabled installs it.\n"
+
+	for _, binding := range bindings {
+		if installed.Has(binding.Spec.PolicyName) && denies(&binding) {
+			return finding{yes, "The approver policy is enforced: only users with the verb approve may reply to questions."}
+		}
+	}
+
+	const consequence = "everybody who may create a Delegation may also approve.\n"
+	if installed.Len() > 0 {
+		return finding{no, "The approver policy isn't enforced: " + consequence +
+			"It needs a ValidatingAdmissionPolicyBinding with Deny in spec.validationActions."}
+	}
+	return finding{yes, "The optional approver policy isn't installed: " + consequence +
+		"To install it, set the chart's approverPolicy.enabled value."}
+}
+
+// denies reports whether a binding rejects violations. With only Warn or Audit, they are admitted.
+func denies(binding *admissionregistrationv1.ValidatingAdmissionPolicyBinding) bool {
+	return slices.Contains(binding.Spec.ValidationActions, admissionregistrationv1.Deny)
 }
 
 // probeAuthorPolicy is the check for users who may not read policies. It makes a dry run in another user's name, which

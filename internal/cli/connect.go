@@ -6,7 +6,7 @@ package cli
 import (
 	"context"
 	"fmt"
-	"time"
+	"slices"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/utils/clock"
@@ -15,74 +15,89 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
-// connection leads from the user's machine to an agent. Its client is the operator's, but it reads the credentials
-// with the user's permissions.
-type connection struct {
-	*agentclient.Client
-	endpoint    v1alpha1.AgentInterface
-	credentials auth.Credentials
-	// card is what the agent's card says; zero if none is read.
-	card v1alpha1.CardStatus
-	// cardRetention is how long the card promises to remember a messageId; 0 without a promise.
-	cardRetention time.Duration
-}
-
-// connectToAgent returns a connection, which the caller has to close. cardTimeout bounds the reading of the card.
+// connectToAgent returns a client for the endpoint in a RemoteAgent's status, once the user has agreed to the plan.
+// It reads the credentials with the user's permissions. It never fetches the agent's card, which could show this
+// machine another endpoint than the one that the manager has checked. The caller must close the client.
 func (p *plugin) connectToAgent(
-	ctx context.Context, ra *v1alpha1.RemoteAgent, cardTimeout time.Duration,
-) (*connection, error) {
-	creds, err := (&auth.Provider{APIReader: p.client, Cluster: p.client, Clock: clock.RealClock{}}).For(ctx, ra)
-	if err == nil {
-		err = creds.Check(ctx)
+	ctx context.Context, ra *v1alpha1.RemoteAgent, plan ...string,
+) (*agentclient.Client, error) {
+	if !hasCurrentEndpoint(ra) {
+		return nil, fmt.Errorf("RemoteAgent %s isn't ready. To see why: %s", ra.Name, p.prompt.Command("agent describe", ra))
 	}
+	if err := p.confirmConnection(ctx, ra, plan); err != nil {
+		return nil, err
+	}
+
+	creds, err := p.loadCredentials(ctx, ra)
 	if err != nil {
 		return nil, fmt.Errorf("credentials of RemoteAgent %s: %w", ra.Name, err)
 	}
-	c, network := &connection{credentials: creds}, agentclient.Network{TLS: creds.TLS}
-	ctx, cancel := context.WithTimeout(ctx, cardTimeout)
-	defer cancel()
-	if c.endpoint, err = c.findEndpoint(ctx, network, ra); err != nil {
-		return nil, err
-	}
-	c.Client, err = agentclient.New(agentclient.Config{
-		Network: network, Interface: c.endpoint, Authorize: creds.Authorize, Renew: creds.Renew, Secrets: creds.Secrets,
-		Extensions: c.card.ActiveExtensions, Header: creds.Header, SessionHeader: string(ra.Spec.SessionHeader),
-		Deduplicates: true, // a message gets the idempotency key, for a proxy in front of the agent
+
+	return agentclient.New(agentclient.Config{
+		Network:       agentclient.Network{TLS: creds.TLS},
+		Interface:     *ra.Status.Endpoint,
+		Authorize:     creds.Authorize,
+		Renew:         creds.Renew,
+		Secrets:       creds.Secrets,
+		Extensions:    ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{}).ActiveExtensions,
+		Header:        creds.Header,
+		SessionHeader: string(ra.Spec.SessionHeader),
+		Deduplicates:  true, // sends the idempotency key, for a proxy in front of the agent
 	})
-	return c, err
 }
 
-// findEndpoint returns where the operator would send the credentials. If the card must be signed, that is the endpoint
-// which the operator verified: a card read here could be forged.
-func (c *connection) findEndpoint(
-	ctx context.Context, network agentclient.Network, ra *v1alpha1.RemoteAgent,
-) (none v1alpha1.AgentInterface, _ error) {
-	switch {
-	case len(ra.Spec.Interfaces) > 0:
-		// The card is optional here, as it is for the operator.
-		card, err := agentclient.FetchCard(ctx, network, ra, c.credentials, agentclient.CardOptions{})
-		if err == nil {
-			c.card = card.Status
-			c.cardRetention = card.RetentionAt(ra.Spec.Interfaces[0])
-		}
-		return ra.Spec.Interfaces[0], nil
-	case ra.Spec.Verification == nil:
-		card, err := agentclient.FetchCard(ctx, network, ra, c.credentials, agentclient.CardOptions{})
-		if err != nil {
-			return none, fmt.Errorf("spec.cardURL of RemoteAgent %s, as seen from this machine: %w", ra.Name, err)
-		}
-		c.card, c.cardRetention = card.Status, card.Retention
-		return agentclient.SelectInterface(card, ra)
-	case ra.Status.Endpoint == nil, ra.Status.ObservedGeneration != ra.Generation,
-		!meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReady):
-		return none, fmt.Errorf("spec.verification: the operator hasn't verified a card for this spec; "+
-			"run kubectl wait --for=condition=Ready -n %s remoteagent/%s", ra.Namespace, ra.Name)
+// hasCurrentEndpoint reports whether the manager has accepted status.endpoint for the current spec. An endpoint that is
+// left from an earlier spec must not receive the new credentials.
+func hasCurrentEndpoint(ra *v1alpha1.RemoteAgent) bool {
+	isCurrent := ra.Status.ObservedGeneration == ra.Generation
+	isReady := meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReady)
+
+	return isCurrent && isReady && ra.Status.Endpoint != nil
+}
+
+// loadCredentials reads a RemoteAgent's credentials. With OAuth2, it also requests a token.
+func (p *plugin) loadCredentials(ctx context.Context, ra *v1alpha1.RemoteAgent) (auth.Credentials, error) {
+	provider := &auth.Provider{APIReader: p.client, Cluster: p.client, Clock: clock.RealClock{}}
+	creds, err := provider.For(ctx, ra)
+	if err != nil {
+		return auth.Credentials{}, err
 	}
-	if d := ra.Status.Deduplication; d != nil && d.Source == v1alpha1.DeduplicationAgentCard && d.Retention != nil {
-		c.cardRetention = d.Retention.Duration
+
+	return creds, creds.Check(ctx)
+}
+
+// confirmConnection names every address that a client from connectToAgent contacts, and asks the user for permission.
+// The RemoteAgent's author chose these addresses, and the manager's egress policy doesn't protect the user's machine.
+// plan tells the user what the command will send.
+func (p *plugin) confirmConnection(ctx context.Context, ra *v1alpha1.RemoteAgent, plan []string) error {
+	endpoint := ra.Status.Endpoint
+
+	p.note("This connects to RemoteAgent %s from this machine, %s:", ra.Name, describeCredentials(ra))
+	if authentication := ra.Spec.Authentication; authentication != nil && authentication.OAuth2 != nil {
+		p.note("  token URL  %s", printableURL(authentication.OAuth2.TokenURL))
 	}
-	c.card = ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{})
-	return *ra.Status.Endpoint, nil
+	p.note("  endpoint   %s (%s %s)", printableURL(endpoint.URL), endpoint.ProtocolBinding, endpoint.ProtocolVersion)
+	for _, line := range plan {
+		p.note("%s", line)
+	}
+
+	return p.askConfirmation(ctx, "Continue?", "nothing was sent")
+}
+
+func describeCredentials(ra *v1alpha1.RemoteAgent) string {
+	hasClientCert := ra.Spec.TLS != nil && ra.Spec.TLS.ClientCertSecretRef != nil
+	hasSecretHeader := slices.ContainsFunc(ra.Spec.Headers, func(h v1alpha1.Header) bool { return h.SecretRef != nil })
+
+	if ra.Spec.Authentication != nil || hasClientCert || hasSecretHeader {
+		return "with its credentials"
+	}
+	return "without credentials"
+}
+
+func printableURL(url string) string {
+	return textutil.CleanLine(egress.PublicURL(url))
 }

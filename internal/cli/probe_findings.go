@@ -32,10 +32,12 @@ type evidence struct {
 	replies finding
 }
 
-// hasOtherContext reports whether a task shows another contextId than was sent. Another spelling is the same one.
-func (e evidence) hasOtherContext(task *wire.Task) bool {
-	return task != nil && task.ContextID != "" &&
-		wire.NormalizeContextID(task.ContextID) != wire.NormalizeContextID(e.contextID)
+// isInOtherContext reports whether a task shows a contextId other than the given one, apart from its spelling.
+func isInOtherContext(task *wire.Task, contextID string) bool {
+	if task == nil || task.ContextID == "" {
+		return false
+	}
+	return wire.NormalizeContextID(task.ContextID) != wire.NormalizeContextID(contextID)
 }
 
 // isListingRefused also counts a 401, since the agent has taken a message with the same credentials.
@@ -43,10 +45,20 @@ func (e evidence) isListingRefused() bool {
 	return e.lookup.Outcome == wire.Refused || e.lookup.Outcome == wire.Unauthorized
 }
 
-// finding is the answer to one question about the agent, with its reason.
+// finding is the answer to one question of agent probe or check, with its reason.
 type finding struct{ answer, why string }
 
-const yes, no, unclear = "yes", "no", "unclear"
+// The answers of a finding.
+const (
+	yes     = "yes"
+	no      = "no"
+	unclear = "unclear"
+)
+
+// row returns the finding as a table row.
+func (f finding) row(question string) []string {
+	return []string{question, f.answer, f.why}
+}
 
 func judgeDeduplication(e evidence) finding {
 	one, two := e.first.Task, e.second.Task
@@ -104,7 +116,7 @@ func judgeHistory(e evidence) finding {
 func judgeContext(e evidence) finding {
 	task := cmp.Or(e.first.Task, e.second.Task)
 	switch refusal := e.contextRefusal; {
-	case refusal != nil && refusal.Outcome == wire.Accepted, refusal == nil && e.hasOtherContext(task):
+	case refusal != nil && refusal.Outcome == wire.Accepted, refusal == nil && isInOtherContext(task, e.contextID):
 		return finding{no, "the agent replaced the contextId with its own"}
 	case refusal != nil && (e.first.Outcome == wire.Accepted || task != nil):
 		return finding{no, "the agent took the message only without a contextId: " + describeExchange(*refusal)}

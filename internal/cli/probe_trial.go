@@ -46,12 +46,17 @@ type trial struct {
 }
 
 // newTrial chooses ids of the same form as the operator's, because some agents accept no others.
-func newTrial(c *agentclient.Client, namespace string, timeout time.Duration) *trial {
+func newTrial(namespace string, timeout time.Duration) *trial {
 	t := &trial{namespace: namespace, timeout: timeout, tasks: sets.New[string]()}
 	t.messageID = uuid.NewString()
 	t.contextID = record.GenerateContextID(namespace, t.messageID)
-	t.client = c.With(agentclient.CallOptions{Session: record.GenerateSession(namespace, t.contextID)})
 	return t
+}
+
+// attach sets the client for the trial's calls.
+func (t *trial) attach(agent *agentclient.Client, endpoint v1alpha1.AgentInterface) {
+	t.client = agent.With(agentclient.CallOptions{Session: record.GenerateSession(t.namespace, t.contextID)})
+	t.canList = agentclient.CanListTasks(endpoint)
 }
 
 // run sends the harmless message twice, looks it up, and tests replies. If the agent doesn't take the contextId, the
@@ -60,7 +65,7 @@ func (t *trial) run(ctx context.Context, questionText string) error {
 	send := func() wire.Result {
 		return t.send(ctx, record.Envelope{MessageID: t.messageID, ContextID: t.contextID}, probeText)
 	}
-	if t.first = send(); t.first.Outcome == wire.Refused || t.hasOtherContext(t.first.Task) {
+	if t.first = send(); t.first.Outcome == wire.Refused || isInOtherContext(t.first.Task, t.contextID) {
 		t.contextRefusal, t.messageID, t.contextID = new(t.first), uuid.NewString(), ""
 		t.first = send()
 	}

@@ -194,7 +194,7 @@ func TestResults(t *testing.T) {
 			if c.missing == 0 {
 				return
 			}
-			fetched := s.Plugin("", "artifacts", "d", "--from-agent", "--save", dir, "--overwrite")
+			fetched := s.Plugin("", "artifacts", "d", "--from-agent", "--yes", "--save", dir, "--overwrite")
 			if files, _ = os.ReadDir(dir); fetched.Code != 0 || len(files) != c.complete+c.missing {
 				t.Errorf("%d files came from the agent, want %d: %+v", len(files), c.complete+c.missing, fetched)
 			}

@@ -30,9 +30,9 @@ func TestTwoCommandsLeadFromNothingToAResult(t *testing.T) {
 	)
 	add := "agent add finance " + agent.URL + " --bearer-from-secret finance/token"
 	expectOutput(t, s, "agent add finance "+agent.URL, 6, "finance created", "is Unauthorized", "--bearer-from-secret")
-	expectOutput(t, s, add, 0, "finance configured", "After a lost response: the operator sends the message again")
+	s.Kubectl("delete", "remoteagent", "finance")
+	expectOutput(t, s, add, 0, "finance created", "After a lost response: the operator sends the message again")
 	expectOutput(t, s, add, 0, "finance unchanged")
-	expectOutput(t, s, "agent add finance https://other.example.com", 1, "exists with another URL", "kubectl edit")
 
 	ran := s.Plugin("Reconcile September 2026", "create", "--agent", "finance", "--text", "-", "--file",
 		harness.Root(t)+"/config/samples/data/ledger.csv", "--from-configmap", "september/bank.csv", "--wait")

@@ -26,6 +26,7 @@ import (
 func TestProbe(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
+	s.StartManager()
 	for _, c := range []struct {
 		name  string
 		flags []string
@@ -68,7 +69,7 @@ func TestProbe(t *testing.T) {
 				s.Create(s.Secret("token", map[string]string{"token": "t0ken"}))
 				ra.Bearer("token", "token")
 			}
-			s.Create(ra.Build())
+			createReadyAgent(s, ra.Build())
 			ran := s.Plugin("", "agent", "probe", c.name, "--yes")
 			if ran.Code != 0 {
 				t.Fatalf("%+v", ran)
@@ -102,8 +103,9 @@ func TestProbe(t *testing.T) {
 func TestProbeReport(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
+	s.StartManager()
 	w := newScreens(t, s)
-	s.Create(s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Build())
+	createReadyAgent(s, s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Build())
 	w.run("probe", 0, "agent", "probe", harness.AgentName, "--yes")
 	w.compare()
 }
@@ -112,6 +114,7 @@ func TestProbeReport(t *testing.T) {
 func TestProbeRecordsOnlyWhatItSaw(t *testing.T) {
 	t.Parallel()
 	shared := cluster.Space(t)
+	shared.StartManager()
 	const no = " No. This is only a test; do nothing."
 	for name, c := range map[string]struct {
 		switches harness.Switches
@@ -169,7 +172,7 @@ func TestProbeRecordsOnlyWhatItSaw(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, agent := shared.In(t), harness.StartScriptedAgent(t, c.switches)
-			s.Create(s.RemoteAgent(agent.URL).Named(name).Build())
+			createReadyAgent(s, s.RemoteAgent(agent.URL).Named(name).Build())
 			requireProbe(t, s.Plugin("", "agent", "probe", name, "--yes", "--apply", "--text", c.text), c.want...)
 			got := s.Kubectl("get", "ra", name, "-o",
 				"jsonpath={.spec.contract.deduplication.mode}/{.spec.contract.taskLookup.mode}/{.spec.contract.contextId}")
@@ -186,6 +189,11 @@ func TestProbeRecordsOnlyWhatItSaw(t *testing.T) {
 	}
 }
 
+func createReadyAgent(s *harness.Space, ra *v1alpha1.RemoteAgent) {
+	s.Create(ra)
+	s.AwaitAgentReady(ra.Name)
+}
+
 func requireProbe(t *testing.T, ran harness.Ran, texts ...string) {
 	t.Helper()
 	for _, text := range texts {
@@ -198,6 +206,7 @@ func requireProbe(t *testing.T, ran harness.Ran, texts ...string) {
 func TestProbeNeverRepliesToARequestForApproval(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
+	s.StartManager()
 	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
 		m := call.Params.Message
 		if m.TaskID != "" {
@@ -215,7 +224,7 @@ func TestProbeNeverRepliesToARequestForApproval(t *testing.T) {
 		history := []any{map[string]any{"messageId": id, "role": "ROLE_USER", "parts": []any{map[string]any{"text": "pay"}}}}
 		return harness.RPCResponse{Result: map[string]any{"id": id, "status": status, "history": history}}
 	})
-	s.Create(s.RemoteAgent("").Endpoint(url).Build())
+	createReadyAgent(s, s.RemoteAgent("").Endpoint(url).Build())
 	requireProbe(t, s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--text", "pay"),
 		"deduplicates by messageId yes", "a reply could approve something", "doesn't propose MessageID")
 }
@@ -223,11 +232,12 @@ func TestProbeNeverRepliesToARequestForApproval(t *testing.T) {
 func TestProbeNamesAttemptTimeoutIfNoResponseComes(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
+	s.StartManager()
 	url := harness.StartRPCAgent(t, func(harness.RPCCall) harness.RPCResponse {
 		<-t.Context().Done()
 		return harness.RPCResponse{Status: http.StatusServiceUnavailable}
 	})
-	s.Create(s.RemoteAgent("").Endpoint(url).Build())
+	createReadyAgent(s, s.RemoteAgent("").Endpoint(url).Build())
 	requireProbe(t, s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--timeout=2s"),
 		"responds before it is done no a response didn't come", "spec.delivery.attemptTimeout")
 }
@@ -236,8 +246,9 @@ func TestProbeNamesAttemptTimeoutIfNoResponseComes(t *testing.T) {
 func TestProbeAsksFirst(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
+	s.StartManager()
 	agent := harness.StartAgent(t)
-	s.Create(s.RemoteAgent(agent.URL).Build())
+	createReadyAgent(s, s.RemoteAgent(agent.URL).Build())
 	for _, input := range []string{"", "n\n", "\n"} {
 		if ran := s.Plugin(input, "agent", "probe", "finance"); ran.Code != 1 || !strings.Contains(ran.Stderr, "nothing was sent") {
 			t.Errorf("%+v", ran)
@@ -270,6 +281,7 @@ func TestProbeAsksFirst(t *testing.T) {
 func TestProbeOfOtherAgents(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
+	s.StartManager()
 	renames := func(call *a2asrv.ExecutorContext) a2a.Event {
 		task := harness.AnswerCompletedTask(call).(*a2a.Task)
 		task.ContextID = "mine"
@@ -277,69 +289,47 @@ func TestProbeOfOtherAgents(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		url  string
-		code int
 		want string
 	}{
-		"reply":   {harness.StartInstantAgent(t, harness.AnswerMessage), 0, "the agent responds without a task"},
-		"task":    {harness.StartInstantAgent(t, harness.AnswerCompletedTask), 0, "deduplicates by messageId no"},
-		"grpc":    {harness.StartInstantGRPCAgent(t, harness.AnswerCompletedTask), 0, "dedup-proxy doesn't speak gRPC"},
-		"renames": {harness.StartInstantAgent(t, renames), 0, "takes the client's contextId unclear"},
-		"down":    {"http://127.0.0.1:1", 1, "spec.cardURL"},
+		"reply":   {harness.StartInstantAgent(t, harness.AnswerMessage), "the agent responds without a task"},
+		"task":    {harness.StartInstantAgent(t, harness.AnswerCompletedTask), "deduplicates by messageId no"},
+		"grpc":    {harness.StartInstantGRPCAgent(t, harness.AnswerCompletedTask), "dedup-proxy doesn't speak gRPC"},
+		"renames": {harness.StartInstantAgent(t, renames), "takes the client's contextId unclear"},
 	} {
-		s.Create(s.RemoteAgent(c.url).Named(name).Build())
+		createReadyAgent(s, s.RemoteAgent(c.url).Named(name).Build())
 		ran := s.Plugin("", "agent", "probe", name, "--yes")
-		if ran.Code != c.code || !strings.Contains(strings.Join(strings.Fields(ran.Output), " "), c.want) {
-			t.Errorf("%s: %d, want %d and %q\n%s", name, ran.Code, c.code, c.want, ran.Output)
+		if ran.Code != 0 || !strings.Contains(strings.Join(strings.Fields(ran.Output), " "), c.want) {
+			t.Errorf("%s: %d, want 0 and %q\n%s", name, ran.Code, c.want, ran.Output)
 		}
 		t.Logf("%s:\n%s", name, ran.Output)
 	}
 }
 
-// Where the card has to be signed, only an endpoint that the operator verified gets the message and the credentials.
-func TestProbeOfAVerifiedAgent(t *testing.T) {
+// Only an endpoint that the manager has accepted for the current spec gets the message and the credentials.
+func TestProbeUsesTheEndpointInTheStatus(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent, other := harness.StartAgent(t), harness.StartAgent(t)
-	ra := s.RemoteAgent(other.URL).With(func(spec *v1alpha1.RemoteAgentSpec) {
-		spec.Verification = &v1alpha1.Verification{JWKSURL: "https://keys.example.com/jwks.json"}
-	}).Build()
+	ra := s.RemoteAgent(other.URL).Build()
 	s.Create(ra)
 	refused := func(when string) {
 		t.Helper()
 		ran := s.Plugin("", "agent", "probe", ra.Name, "--yes")
-		if ran.Code != 1 || !strings.Contains(ran.Stderr, "kubectl wait --for=condition=Ready") {
+		if ran.Code != 1 || !strings.Contains(ran.Stderr, "isn't ready") {
 			t.Errorf("%s: %+v", when, ran)
 		}
 	}
-	refused("nothing is verified")
-	ra.Status.ObservedGeneration = ra.Generation
-	ra.Status.Endpoint = &v1alpha1.AgentInterface{
-		URL:             agent.URL + "/a2a",
-		ProtocolBinding: "JSONRPC",
-		ProtocolVersion: "1.0",
-	}
-	status := func(ready metav1.ConditionStatus) {
-		t.Helper()
-		ra.Status.Conditions = []metav1.Condition{{
-			Type:               v1alpha1.ConditionReady,
-			Status:             ready,
-			Reason:             "Examined",
-			LastTransitionTime: metav1.Now(),
-		}}
-		if err := s.Client.Status().Update(t.Context(), ra); err != nil {
-			t.Fatal(err)
-		}
-	}
-	status(metav1.ConditionFalse)
-	refused("the card that was read last is not signed")
-	status(metav1.ConditionTrue)
+	refused("there is no status")
+	setAgentStatus(t, s, ra, agent.URL+"/a2a", metav1.ConditionFalse)
+	refused("the manager reports a problem")
+	setAgentStatus(t, s, ra, agent.URL+"/a2a", metav1.ConditionTrue)
 	if ran := s.Plugin("", "agent", "probe", ra.Name, "--yes"); ran.Code != 0 || !strings.Contains(ran.Stderr, agent.URL) {
 		t.Errorf("%+v", ran)
 	}
-	s.Kubectl("patch", "ra", ra.Name, "--type=merge", `-p={"spec":{"verification":{"jwksURL":"https://keys.example.com/others.json"}}}`)
+	s.Kubectl("patch", "ra", ra.Name, "--type=merge", `-p={"spec":{"cardURL":"http://127.0.0.1:1"}}`)
 	refused("the spec is another")
 	if len(agent.Ledger()) != 1 || len(other.Ledger()) != 0 {
-		t.Errorf("the agent got %v, and the unverified one %v", agent.Ledger(), other.Ledger())
+		t.Errorf("the agent got %v, and the card's endpoint %v", agent.Ledger(), other.Ledger())
 	}
 }
 
@@ -347,11 +337,12 @@ func TestProbeOfAVerifiedAgent(t *testing.T) {
 func TestProbeOfAnAgentThatMoves(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
+	s.StartManager()
 	moves := func(call *a2asrv.ExecutorContext) a2a.Event {
 		s.Kubectl("patch", "ra", harness.AgentName, "--type=merge", `-p={"spec":{"cardURL":"http://127.0.0.1:1/card.json"}}`)
 		return harness.AnswerCompletedTask(call)
 	}
-	s.Create(s.RemoteAgent(harness.StartInstantAgent(t, moves)).Build())
+	createReadyAgent(s, s.RemoteAgent(harness.StartInstantAgent(t, moves)).Build())
 	ran := s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--apply")
 	if ran.Code != 1 || !strings.Contains(ran.Stderr, "it changed meanwhile") || strings.Contains(ran.Stdout, "resourceVersion") {
 		t.Errorf("%+v", ran)
@@ -361,9 +352,10 @@ func TestProbeOfAnAgentThatMoves(t *testing.T) {
 	}
 }
 
-func TestProbeSendsTheHeadersForTheCardAndForCalls(t *testing.T) {
+func TestProbeSendsTheHeaders(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
+	s.StartManager()
 	agent := harness.StartAgent(t)
 	to, err := url.Parse(agent.URL)
 	if err != nil {
@@ -386,6 +378,7 @@ func TestProbeSendsTheHeadersForTheCardAndForCalls(t *testing.T) {
 		{Name: "X-Tenant", Value: "books"},
 		{Name: "X-Key", SecretRef: &v1alpha1.KeyReference{Name: "gateway", Key: "key"}},
 	}
-	s.Create(s.Secret("gateway", map[string]string{"key": "t0ken"}), ra)
+	s.Create(s.Secret("gateway", map[string]string{"key": "t0ken"}))
+	createReadyAgent(s, ra)
 	requireProbe(t, s.Plugin("", "agent", "probe", ra.Name, "--yes"), "deduplicates by messageId yes")
 }

@@ -1,0 +1,107 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/util/retry"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+)
+
+// deriveContract returns the fields of spec.contract that the evidence decides. MessageID also covers replies, so it
+// needs a trial of them, or the owner's promise. Authoritative is a promise that no trial can show or replace.
+func deriveContract(
+	e evidence, current v1alpha1.Contract, isPromised bool, retention time.Duration,
+) (c v1alpha1.Contract) {
+	first := judgeDeduplication(e).answer
+	switch {
+	case first == no, e.replies.answer == no:
+		c.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationNone}
+	case first == yes && (e.replies.answer == yes || isPromised):
+		c.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationMessageID}
+		c.Deduplication.Retention.Duration = retention
+	}
+
+	switch {
+	case e.lookup.Outcome == wire.Accepted && current.TaskLookup.Mode != v1alpha1.LookupAuthoritative:
+		c.TaskLookup.Mode = v1alpha1.LookupBestEffort
+	case e.isListingRefused(): // a listing without the message still shows whether a context is busy
+		c.TaskLookup.Mode = v1alpha1.LookupNone
+	}
+
+	switch judgeContext(e).answer {
+	case yes:
+		c.ContextID = v1alpha1.ContextIDClient
+	case no:
+		c.ContextID = v1alpha1.ContextIDServer
+	}
+
+	return c
+}
+
+// proposeContract prints the contract's patch, and applies it if the user asked for that.
+func (t *probeCommand) proposeContract(ctx context.Context, ra *v1alpha1.RemoteAgent, c v1alpha1.Contract) error {
+	if c == (v1alpha1.Contract{}) {
+		t.note("No finding is certain enough for spec.contract.")
+		return nil
+	}
+
+	if t.format != "json" && !t.apply {
+		t.printf("# Seen in one trial. Review it, then: kubectl patch remoteagent -n %s %s --type=merge --patch-file FILE\n",
+			ra.Namespace, ra.Name)
+	}
+	patch := map[string]any{"spec": map[string]any{"contract": c}}
+	if err := t.printValue(patch); err != nil || !t.apply {
+		return err
+	}
+
+	err := retry.RetryOnConflict(retry.DefaultRetry, func() error { return t.applyContract(ctx, ra, c) })
+	if err != nil {
+		return err
+	}
+
+	t.note("remoteagent.%s/%s patched", v1alpha1.GroupVersion.Group, ra.Name)
+	return nil
+}
+
+// applyContract merges c into spec.contract. The findings hold only for the spec and the endpoint that were probed, but
+// the manager may have updated the rest of the status since.
+func (t *probeCommand) applyContract(ctx context.Context, probed *v1alpha1.RemoteAgent, c v1alpha1.Contract) error {
+	current := &v1alpha1.RemoteAgent{}
+	if err := t.client.Get(ctx, client.ObjectKeyFromObject(probed), current); err != nil {
+		return err
+	}
+
+	hasSameSpec := current.UID == probed.UID && current.Generation == probed.Generation
+	if !hasSameSpec || !ptr.Equal(current.Status.Endpoint, probed.Status.Endpoint) {
+		return fmt.Errorf("RemoteAgent %s wasn't patched, because it changed meanwhile; probe it again", probed.Name)
+	}
+
+	patch, err := json.Marshal(map[string]any{
+		"metadata": map[string]any{"resourceVersion": current.ResourceVersion},
+		"spec":     map[string]any{"contract": c},
+	})
+	if err != nil {
+		return err
+	}
+	return t.client.Patch(ctx, current, client.RawPatch(types.MergePatchType, patch))
+}
+
+// promisedRetention returns how long the card or the contract promises to remember a messageId, or 0 if neither does.
+func promisedRetention(ra *v1alpha1.RemoteAgent) time.Duration {
+	promise := ptr.Deref(ra.Status.Deduplication, v1alpha1.DeduplicationStatus{})
+	if promise.Mode != v1alpha1.DeduplicationMessageID || promise.Retention == nil {
+		return 0
+	}
+	return promise.Retention.Duration
+}
