@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -20,62 +21,79 @@ import (
 
 func (p *plugin) agent() *cobra.Command {
 	c := &cobra.Command{
-		Use: "agent", Short: "Add, list, describe, probe, limit or share agents",
+		Use:   "agent",
+		Short: "Add, list, describe, probe, limit or share agents",
 		RunE: func(*cobra.Command, []string) error {
 			return errors.New("give add, list, describe, probe or set")
 		},
 	}
-	c.AddCommand(p.addAgent(), p.listAgents(), p.probeAgent(), p.setAgent(), &cobra.Command{
+
+	c.AddCommand(p.addAgent(), p.listAgents(), p.probeAgent(), p.setAgent(), p.describeAgent())
+	return c
+}
+
+func (p *plugin) describeAgent() *cobra.Command {
+	return &cobra.Command{
 		Use:   "describe [NAMESPACE/]REMOTEAGENT",
 		Short: "Show an agent's health and skills, and what happens after a lost response",
-		Long: `Show what the operator knows of an agent. This reads the RemoteAgent and doesn't call the agent.
+		Long: `Show what the operator knows about an agent. This reads the RemoteAgent and doesn't call the agent.
 To test whether the agent deduplicates or lists its tasks, use kubectl delegation agent probe.`,
 		RunE: p.action(1, 1, func(ctx context.Context, args []string) error {
 			ra, err := p.getAgent(ctx, trimKind(args[0]))
 			if err != nil {
 				return err
 			}
+
 			jobs, _, _ := p.listDelegations(ctx, "") // the user may be allowed to read only the agent
 			p.printf("%s", screen.Agent(p.prompt, ra, jobs, p.namespace, time.Now()))
 			return nil
 		}),
 		ValidArgsFunction: p.completeAgents(1),
-	})
-	return c
+	}
 }
 
 func (p *plugin) listAgents() *cobra.Command {
 	c := &cobra.Command{
-		Use: "list", Short: "List agents, with their health and skills", Aliases: []string{"get"},
+		Use:     "list",
+		Short:   "List agents, with their health and skills",
+		Aliases: []string{"get"},
 		Long: `List the RemoteAgents of a namespace. An agent that another team shares with you is in that team's namespace.
-You can list it with -n if its owner has given you the role delegation-operator-agent-viewer.`,
-		RunE: p.action(0, 0, func(ctx context.Context, _ []string) error {
-			list, namespace := &v1alpha1.RemoteAgentList{}, p.namespace
-			if p.allNamespaces {
-				namespace = ""
-			}
-			switch err := p.client.List(ctx, list, client.InNamespace(namespace)); {
-			case apierrors.IsForbidden(err) && p.allNamespaces:
-				return errors.New("you may not list the agents of all namespaces: give the owner's namespace with -n")
-			case err != nil:
-				return err
-			case len(list.Items) == 0:
-				p.note("No agents found. kubectl delegation agent add adds one. For a shared one, give its namespace with -n.")
-			default:
-				p.printf("%s", screen.Agents(list.Items, p.prompt.Namespace))
-			}
-			return nil
-		}),
+You can list it with -n if its owner has given you the delegation-operator-agent-viewer role.`,
+		RunE:              p.action(0, 0, p.printAgents),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
+
 	p.bindAllNamespaces(c)
 	return c
 }
 
-// missingAgentError says that a RemoteAgent doesn't exist.
+func (p *plugin) printAgents(ctx context.Context, _ []string) error {
+	namespace := p.namespace
+	if p.allNamespaces {
+		namespace = metav1.NamespaceAll
+	}
+
+	list := &v1alpha1.RemoteAgentList{}
+	err := p.client.List(ctx, list, client.InNamespace(namespace))
+	if apierrors.IsForbidden(err) && p.allNamespaces {
+		return errors.New("you may not list the agents of all namespaces: give the owner's namespace with -n")
+	}
+	if err != nil {
+		return err
+	}
+	if len(list.Items) == 0 {
+		p.note("No agents found. kubectl delegation agent add adds one. For a shared one, give its namespace with -n.")
+		return nil
+	}
+
+	p.printf("%s", screen.Agents(list.Items, p.prompt.Namespace))
+	return nil
+}
+
+// missingAgentError reports that a RemoteAgent doesn't exist.
 type missingAgentError struct {
 	key client.ObjectKey
-	// similar has the names of the namespace's RemoteAgents that the user may have meant.
+	// similar holds the names of the namespace's RemoteAgents that the user may have meant.
 	similar []string
 }
 
@@ -91,17 +109,30 @@ func (e *missingAgentError) Error() string {
 
 // getAgent reads the RemoteAgent [NAMESPACE/]NAME. If that doesn't exist, the error is a *missingAgentError.
 func (p *plugin) getAgent(ctx context.Context, arg string) (*v1alpha1.RemoteAgent, error) {
-	ra, key := &v1alpha1.RemoteAgent{}, client.ObjectKey{Namespace: p.namespace, Name: arg}
+	key := client.ObjectKey{Namespace: p.namespace, Name: arg}
 	if namespace, name, ok := strings.Cut(arg, "/"); ok {
 		key = client.ObjectKey{Namespace: namespace, Name: name}
 	}
-	err, agents := p.client.Get(ctx, key, ra), &v1alpha1.RemoteAgentList{}
-	if !apierrors.IsNotFound(err) || p.client.List(ctx, agents, client.InNamespace(key.Namespace)) != nil {
+
+	ra := &v1alpha1.RemoteAgent{}
+	err := p.client.Get(ctx, key, ra)
+	if !apierrors.IsNotFound(err) {
 		return ra, err
 	}
-	names := &cobra.Command{SuggestionsMinimumDistance: 2} // cobra has the rule by which it suggests commands
-	for _, other := range agents.Items {
-		names.AddCommand(&cobra.Command{Use: other.Name, Run: func(*cobra.Command, []string) {}})
+
+	agents := &v1alpha1.RemoteAgentList{}
+	if listErr := p.client.List(ctx, agents, client.InNamespace(key.Namespace)); listErr != nil {
+		return ra, err
 	}
-	return nil, &missingAgentError{key, names.SuggestionsFor(key.Name)}
+	return nil, &missingAgentError{key: key, similar: similarAgentNames(key.Name, agents.Items)}
+}
+
+// similarAgentNames finds likely typos in the same way as cobra suggests commands.
+func similarAgentNames(name string, agents []v1alpha1.RemoteAgent) []string {
+	names := &cobra.Command{SuggestionsMinimumDistance: 2}
+	for _, agent := range agents {
+		names.AddCommand(&cobra.Command{Use: agent.Name, Run: func(*cobra.Command, []string) {}})
+	}
+
+	return names.SuggestionsFor(name)
 }

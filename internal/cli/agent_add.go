@@ -40,7 +40,8 @@ const addAgentExample = `  kubectl create secret generic reviewer --from-literal
 func (p *plugin) addAgent() *cobra.Command {
 	a := &addAgentCommand{plugin: p}
 	c := &cobra.Command{
-		Use: "add NAME URL", Short: "Add an agent, and wait until it is ready",
+		Use:   "add NAME URL",
+		Short: "Add an agent, and wait until it is ready",
 		Long: `Create a RemoteAgent, and wait until the operator has read the agent's card and called the agent. URL is
 the agent's base URL, or the URL of its card, as the operator reaches it. If the agent isn't ready, the command says
 why and exits with 6. The RemoteAgent is kept.
@@ -48,7 +49,9 @@ why and exits with 6. The RemoteAgent is kept.
 The command never changes an existing RemoteAgent. Use kubectl edit, or delete it and add it again.
 
 For credentials other than a bearer token, see kubectl explain remoteagent.spec.authentication.`,
-		Example: addAgentExample, RunE: p.action(2, 2, a.run), ValidArgsFunction: cobra.NoFileCompletions,
+		Example:           addAgentExample,
+		RunE:              p.action(2, 2, a.run),
+		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 
 	c.Flags().Func("bearer-from-secret", "authenticate with the token in `SECRET/KEY`", a.setBearer)

@@ -5,19 +5,15 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
-	authorizationv1 "k8s.io/api/authorization/v1"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/discovery"
 	"k8s.io/utils/ptr"
@@ -31,17 +27,8 @@ import (
 // pollInterval is how often a command reads an object while it waits for the operator.
 const pollInterval = 200 * time.Millisecond
 
-// policyNames are the names of the admission policies of every installation, and of their bindings.
-var policyNames = []string{
-	"delegation-operator-author", "delegation-operator-configmaps", "delegation-operator-credentials",
-	"delegation-operator-gitops", "delegation-operator-limits", "delegation-operator-sources",
-	"delegation-operator-status",
-}
-
-const approverPolicyName = "approvers.delegations.a2a.delegation.dev"
-
 // checkCommand is kubectl delegation check. Each of its checks returns a finding whose answer is yes or no, or
-// unclear if the user's rights don't suffice to tell.
+// unclear if the user's permissions are insufficient.
 type checkCommand struct {
 	*plugin
 	managerTimeout time.Duration
@@ -50,14 +37,18 @@ type checkCommand struct {
 func (p *plugin) check() *cobra.Command {
 	k := &checkCommand{plugin: p}
 	c := &cobra.Command{
-		Use: "check", Short: "Check that the operator is installed and runs", SuggestFor: []string{"status", "doctor"},
+		Use:        "check",
+		Short:      "Check that the operator is installed and running",
+		SuggestFor: []string{"status", "doctor"},
 		Long: `Check that the cluster has the CRDs and the admission policies, and that a manager serves the namespace.
 The exit code is 1 if one of them is missing, or if an installed policy doesn't deny violations.
 
 To see a manager at work, the command creates a suspended DelegationSchedule, waits for its status, and deletes it.
 No agent is called.`,
-		RunE: p.action(0, 0, k.run), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE:              p.action(0, 0, k.run),
+		ValidArgsFunction: cobra.NoFileCompletions,
 	}
+
 	c.Flags().DurationVar(&k.managerTimeout, "timeout", screen.SilentManagerGrace, "how long to wait for a manager")
 	return c
 }
@@ -104,111 +95,28 @@ func (k *checkCommand) checkCRDs() (finding, error) {
 	if err != nil {
 		return finding{}, err
 	}
-	missing := []string{"Delegation", "DelegationSchedule", "RemoteAgent"}
+
 	served, err := server.ServerResourcesForGroupVersion(v1alpha1.GroupVersion.String())
 	if client.IgnoreNotFound(err) != nil {
 		return finding{}, err
 	}
+
+	missing := []string{"Delegation", "DelegationSchedule", "RemoteAgent"}
 	for _, resource := range ptr.Deref(served, metav1.APIResourceList{}).APIResources {
 		missing = slices.DeleteFunc(missing, func(kind string) bool { return kind == resource.Kind })
 	}
+
 	if len(missing) > 0 {
 		return finding{no, fmt.Sprintf("the cluster lacks %s; %s", strings.Join(missing, ", "), installAdvice)}, nil
 	}
 	return finding{yes, "the cluster serves " + v1alpha1.GroupVersion.String()}, nil
 }
 
-func (k *checkCommand) checkPolicies(ctx context.Context) finding {
-	var missing []string
-	for _, name := range policyNames {
-		key, binding := client.ObjectKey{Name: name}, &admissionregistrationv1.ValidatingAdmissionPolicyBinding{}
-		err := errors.Join(k.client.Get(ctx, key, &admissionregistrationv1.ValidatingAdmissionPolicy{}),
-			k.client.Get(ctx, key, binding))
-		switch {
-		case client.IgnoreNotFound(err) != nil:
-			return k.probeAuthorPolicy(ctx)
-		case err != nil, !denies(binding):
-			missing = append(missing, name)
-		}
-	}
-	if len(missing) > 0 {
-		return finding{no, fmt.Sprintf("missing or not enforced: %s; %s", strings.Join(missing, ", "), installAdvice)}
-	}
-	return finding{yes, fmt.Sprintf("all %d are installed and enforced", len(policyNames))}
-}
-
-// checkApproverPolicy checks the optional approver policy. The finding has no reason if the user can't list policies.
-func (k *checkCommand) checkApproverPolicy(ctx context.Context) finding {
-	policies := &admissionregistrationv1.ValidatingAdmissionPolicyList{}
-	bindings := &admissionregistrationv1.ValidatingAdmissionPolicyBindingList{}
-
-	err := errors.Join(k.client.List(ctx, policies), k.client.List(ctx, bindings))
-	if err != nil {
-		return finding{answer: unclear}
-	}
-
-	return judgeApproverPolicy(policies.Items, bindings.Items)
-}
-
-// judgeApproverPolicy accepts an approver policy that is either enforced or absent. Its name may have a prefix.
-func judgeApproverPolicy(
-	policies []admissionregistrationv1.ValidatingAdmissionPolicy,
-	bindings []admissionregistrationv1.ValidatingAdmissionPolicyBinding,
-) finding {
-	installed := sets.New[string]()
-	for _, policy := range policies {
-		if strings.HasSuffix(policy.Name, approverPolicyName) {
-			installed.Insert(policy.Name)
-		}
-	}
-
-	for _, binding := range bindings {
-		if installed.Has(binding.Spec.PolicyName) && denies(&binding) {
-			return finding{yes, "The approver policy is enforced: only users with the verb approve may reply to questions."}
-		}
-	}
-
-	const consequence = "everybody who may create a Delegation may also approve.\n"
-	if installed.Len() > 0 {
-		return finding{no, "The approver policy isn't enforced: " + consequence +
-			"It needs a ValidatingAdmissionPolicyBinding with Deny in spec.validationActions."}
-	}
-	return finding{yes, "The optional approver policy isn't installed: " + consequence +
-		"To install it, set the chart's approverPolicy.enabled value."}
-}
-
-// denies reports whether a binding rejects violations. With only Warn or Audit, they are admitted.
-func denies(binding *admissionregistrationv1.ValidatingAdmissionPolicyBinding) bool {
-	return slices.Contains(binding.Spec.ValidationActions, admissionregistrationv1.Deny)
-}
-
-// probeAuthorPolicy is the check for users who may not read policies. It makes a dry run in another user's name, which
-// the policy refuses unless the user is trusted.
-func (k *checkCommand) probeAuthorPolicy(ctx context.Context) finding {
-	s := k.newIdleSchedule()
-	s.Spec.Template.Spec.Author = "system:another-user"
-	switch err := k.client.Create(ctx, s, client.DryRunAll); {
-	case err == nil && !k.isTrusted(ctx):
-		return finding{no, "the author policy isn't enforced; " + installAdvice}
-	case err != nil && strings.Contains(err.Error(), "delegation-operator-author"):
-		return finding{yes, "the author policy is enforced; only an administrator can check the others"}
-	}
-	return finding{unclear, "you can neither read the policies nor test them with a DelegationSchedule"}
-}
-
-// isTrusted reports whether the admission policies exempt the user.
-func (k *checkCommand) isTrusted(ctx context.Context) bool {
-	review := &authorizationv1.SelfSubjectAccessReview{}
-	review.Spec.ResourceAttributes = &authorizationv1.ResourceAttributes{
-		Verb: "trust", Group: v1alpha1.GroupVersion.Group, Resource: "delegations",
-	}
-	return k.client.Create(ctx, review) == nil && review.Status.Allowed
-}
-
 // newIdleSchedule returns a DelegationSchedule that never runs.
 func (k *checkCommand) newIdleSchedule() *v1alpha1.DelegationSchedule {
 	s := &v1alpha1.DelegationSchedule{Spec: v1alpha1.DelegationScheduleSpec{Schedule: "0 0 1 1 *", Suspend: true}}
-	s.Namespace, s.GenerateName = k.namespace, "check-"
+	s.Namespace = k.namespace
+	s.GenerateName = "check-"
 	s.Spec.Template.Spec.AgentRef.Name = "check"
 	s.Spec.Template.Spec.Message.Parts = []v1alpha1.Part{{Text: new("check")}}
 	return s
@@ -218,9 +126,11 @@ func (k *checkCommand) newIdleSchedule() *v1alpha1.DelegationSchedule {
 // manager serves this namespace, nor a manager that runs without leader election.
 func (k *checkCommand) checkManager(ctx context.Context) finding {
 	s := k.newIdleSchedule()
-	if err := k.client.Create(ctx, s); apierrors.IsNotFound(err) {
+	err := k.client.Create(ctx, s)
+	if apierrors.IsNotFound(err) {
 		return finding{no, err.Error()}
-	} else if err != nil {
+	}
+	if err != nil {
 		return finding{unclear, "the test needs to create a DelegationSchedule: " + err.Error() + k.describeLeases(ctx)}
 	}
 	defer func() {
@@ -228,25 +138,29 @@ func (k *checkCommand) checkManager(ctx context.Context) finding {
 			k.note("warning: the suspended DelegationSchedule %s remains: %v", s.Name, err)
 		}
 	}()
+
 	hasStatus := func(ctx context.Context) (bool, error) {
 		err := k.client.Get(ctx, client.ObjectKeyFromObject(s), s)
 		return s.Status.ObservedGeneration > 0, ignoreOutage(err)
 	}
-	switch err := wait.PollUntilContextTimeout(ctx, pollInterval, k.managerTimeout, true, hasStatus); {
-	case err == nil:
+	err = wait.PollUntilContextTimeout(ctx, pollInterval, k.managerTimeout, true, hasStatus)
+	if err == nil {
 		return finding{yes, "a manager responds in namespace " + k.namespace}
-	case apierrors.IsForbidden(err):
+	}
+	if apierrors.IsForbidden(err) {
 		return finding{unclear, err.Error()}
 	}
+
 	return finding{no, fmt.Sprintf("no manager responded in namespace %s within %s%s. Check that its pods run and that "+
 		"it serves this namespace: kubectl get pods -A -l app.kubernetes.io/name=delegation-operator", k.namespace,
 		k.managerTimeout, k.describeLeases(ctx))}
 }
 
-// describeLeases returns a clause for each manager that holds a lease; empty if the user may not list them.
+// describeLeases returns a clause for each manager that holds a lease. It is empty if the user can't list leases.
 func (k *checkCommand) describeLeases(ctx context.Context) (text string) {
 	leases := &coordinationv1.LeaseList{}
 	_ = k.client.List(ctx, leases, client.MatchingFields{"metadata.name": v1alpha1.LeaseName})
+
 	for _, lease := range leases.Items {
 		if renewed := lease.Spec.RenewTime; renewed != nil && ptr.Deref(lease.Spec.HolderIdentity, "") != "" {
 			text += fmt.Sprintf("; the manager in namespace %s last renewed its lease %s ago", lease.Namespace,

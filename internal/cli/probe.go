@@ -33,7 +33,8 @@ type probeCommand struct {
 func (p *plugin) probeAgent() *cobra.Command {
 	t := &probeCommand{plugin: p}
 	c := &cobra.Command{
-		Use: "probe REMOTEAGENT", Short: "Test whether an agent deduplicates, by sending a harmless message twice",
+		Use:   "probe REMOTEAGENT",
+		Short: "Test whether an agent deduplicates, by sending a harmless message twice",
 		Long: `Send one harmless message twice with the same messageId, and report whether the agent deduplicates, keeps
 a history, accepts contextIds, lists its tasks and holds its response. If the agent deduplicates and asks a
 question in plain text, the probe replies no, twice. It cancels its tasks afterwards.
@@ -42,7 +43,8 @@ One trial isn't a guarantee: confirm the findings with the agent's owner.
 The RemoteAgent must be ready. The probe reads its credentials with your permissions, and connects from this machine
 to the endpoint in its status. The manager's egress policy doesn't apply here, so the probe names every address and
 asks before the first request.`,
-		RunE: p.action(1, 1, t.run), ValidArgsFunction: p.completeAgents(1),
+		RunE:              p.action(1, 1, t.run),
+		ValidArgsFunction: p.completeAgents(1),
 	}
 
 	c.Flags().BoolVarP(&p.yes, "yes", "y", false, "don't ask for confirmation")

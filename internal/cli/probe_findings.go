@@ -15,20 +15,21 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
-// evidence has the agent's responses to a probe.
+// evidence holds the agent's responses to a probe.
 type evidence struct {
-	// messageID and contextID were sent. contextID is empty if the agent didn't take it.
+	// messageID and contextID were sent. contextID is empty if the agent didn't accept it.
 	messageID, contextID string
 	// contextRefusal is the response to an earlier message whose contextId the agent refused or replaced.
 	contextRefusal *wire.Result
-	// first and second are the responses to the two copies, poll that to GetTask; zero if the call wasn't made.
+	// first and second are the responses to the two copies, poll to GetTask, and lookup to ListTasks.
+	// Each is zero if the call wasn't made.
 	first, second, poll, lookup wire.Result
 	secondTook                  time.Duration
 	// shownOnce is how often the task's history had the message before the second copy. VoltAgent stores it twice.
 	shownOnce int
-	// canList says that the protocol has ListTasks.
+	// canList is true if the protocol has ListTasks.
 	canList bool
-	// replies says whether the agent deduplicates replies.
+	// replies reports whether the agent deduplicates replies.
 	replies finding
 }
 
@@ -40,7 +41,7 @@ func isInOtherContext(task *wire.Task, contextID string) bool {
 	return wire.NormalizeContextID(task.ContextID) != wire.NormalizeContextID(contextID)
 }
 
-// isListingRefused also counts a 401, since the agent has taken a message with the same credentials.
+// isListingRefused also counts a 401, since the agent has accepted a message with the same credentials.
 func (e evidence) isListingRefused() bool {
 	return e.lookup.Outcome == wire.Refused || e.lookup.Outcome == wire.Unauthorized
 }
@@ -61,24 +62,27 @@ func (f finding) row(question string) []string {
 }
 
 func judgeDeduplication(e evidence) finding {
-	one, two := e.first.Task, e.second.Task
+	first := e.first.Task
+	second := e.second.Task
+	hasBoth := first != nil && second != nil
+
 	switch {
-	case one != nil && two != nil && one.ID != two.ID:
+	case hasBoth && first.ID != second.ID:
 		return finding{no, "the second copy made another task"}
 	case len(e.lookup.OtherTaskIDs) > 0:
 		return finding{no, "the agent lists several tasks that have the message"}
 	case countInHistory(e.poll.Task, e.messageID) > max(e.shownOnce, 1):
 		return finding{no, "the one task added the second copy to its history"}
-	case one != nil && two != nil && countInHistory(e.poll.Task, e.messageID) == 0:
+	case hasBoth && countInHistory(e.poll.Task, e.messageID) == 0:
 		return finding{unclear,
 			"both copies returned the same task, and it shows no messageId: the second may have become part of it"}
-	case one != nil && two != nil && hasStartedOver(one, two):
+	case hasBoth && hasStartedOver(first, second):
 		return finding{no, "the task had ended, and the second copy started it again"}
-	case one != nil && two != nil:
+	case hasBoth:
 		return finding{yes, "both copies returned the same task, one after the other; concurrent copies were not tried"}
 	case e.first.DirectMessage != nil || e.second.DirectMessage != nil:
 		return finding{unclear, "the agent responds without a task, so there are no task ids to compare"}
-	case one == nil && two != nil:
+	case first == nil && second != nil:
 		return finding{unclear, "there was no usable response to the first copy: " + describeExchange(e.first)}
 	}
 	return finding{unclear, "the second copy returned no task: " + describeExchange(e.second)}
@@ -115,10 +119,18 @@ func judgeHistory(e evidence) finding {
 
 func judgeContext(e evidence) finding {
 	task := cmp.Or(e.first.Task, e.second.Task)
-	switch refusal := e.contextRefusal; {
-	case refusal != nil && refusal.Outcome == wire.Accepted, refusal == nil && isInOtherContext(task, e.contextID):
+	refusal := e.contextRefusal
+	accepted := e.first.Outcome == wire.Accepted || task != nil
+
+	replaced := isInOtherContext(task, e.contextID)
+	if refusal != nil {
+		replaced = refusal.Outcome == wire.Accepted
+	}
+
+	switch {
+	case replaced:
 		return finding{no, "the agent replaced the contextId with its own"}
-	case refusal != nil && (e.first.Outcome == wire.Accepted || task != nil):
+	case refusal != nil && accepted:
 		return finding{no, "the agent took the message only without a contextId: " + describeExchange(*refusal)}
 	case task == nil || task.ContextID == "":
 		return finding{unclear, "no task shows a contextId"}
@@ -144,19 +156,22 @@ func judgeLookup(e evidence) finding {
 	return finding{no, "the task exists, and ListTasks didn't show it within a few seconds"}
 }
 
-// queuedResponse is how long a response takes at least that counts as having waited for another task.
+// queuedResponse is the latency from which a response counts as having waited for another task.
 const queuedResponse = 2 * time.Second
 
-// judgeResponse says whether the agent follows the request to respond immediately.
+// judgeResponse reports whether the agent follows the request to respond immediately.
 func judgeResponse(e evidence) finding {
-	one, two := ptr.Deref(e.first.Task, wire.Task{}), ptr.Deref(e.second.Task, wire.Task{})
-	hasWaited := two.ID != one.ID && e.secondTook >= queuedResponse && isDone(ptr.Deref(e.poll.Task, wire.Task{}).State)
+	first := ptr.Deref(e.first.Task, wire.Task{})
+	second := ptr.Deref(e.second.Task, wire.Task{})
+	polled := ptr.Deref(e.poll.Task, wire.Task{})
+	hasWaited := second.ID != first.ID && e.secondTook >= queuedResponse && isDone(polled.State)
+
 	switch {
 	case e.first.Code == wire.CodeTimeout, e.second.Code == wire.CodeTimeout:
 		return finding{no, "a response didn't come within --timeout"}
-	case e.first.DirectMessage != nil, isDone(one.State):
+	case e.first.DirectMessage != nil, isDone(first.State):
 		return finding{no, "the response had the outcome already: the agent holds its response, or was done immediately"}
-	case one.ID == "", one.State.Terminal():
+	case first.ID == "", first.State.Terminal():
 		return finding{unclear, "no response showed the agent at work"}
 	case hasWaited:
 		return finding{no, "the response to the second copy came only when the first task was done"}
@@ -170,9 +185,11 @@ func isDone(state v1alpha1.TaskState) bool {
 }
 
 // judgeReplyCopy compares a task before and after the copy of a reply. The history alone proves nothing: some SDKs
-// store a messageId once, and run it twice. After is nil if the task went on working.
+// store a messageId once, and run it twice. after is nil if the task kept working.
 func judgeReplyCopy(messageID string, before *wire.Task, again wire.Result, after *wire.Task) finding {
 	shown := countInHistory(after, messageID)
+	storedAgain := shown > max(countInHistory(before, messageID), 1)
+
 	switch {
 	case again.Outcome == wire.Refused:
 		return finding{no, "the agent refused the copy of a reply instead of recognizing it: " + describeExchange(again)}
@@ -180,7 +197,7 @@ func judgeReplyCopy(messageID string, before *wire.Task, again wire.Result, afte
 		return finding{unclear, "there was no usable response to the copy of a reply: " + describeExchange(again)}
 	case after == nil:
 		return finding{unclear, "the task couldn't be compared after the copy of a reply"}
-	case shown > max(countInHistory(before, messageID), 1), after.State != before.State, after.Message != before.Message:
+	case storedAgain, after.State != before.State, after.Message != before.Message:
 		return finding{no, "the task took the copy for another reply"}
 	case shown == 0, after.MessageID != before.MessageID:
 		return finding{unclear, "the task doesn't show whether it took the copy for another reply"}
@@ -188,9 +205,9 @@ func judgeReplyCopy(messageID string, before *wire.Task, again wire.Result, afte
 	return finding{yes, "the copy of a reply was accepted and changed nothing"}
 }
 
-func describeExchange(ex wire.Result) string {
-	if ex.Detail == "" {
-		return cmp.Or(ex.Code, string(ex.Outcome))
+func describeExchange(result wire.Result) string {
+	if result.Detail == "" {
+		return cmp.Or(result.Code, string(result.Outcome))
 	}
-	return ex.Code + ", " + textutil.CleanLine(ex.Detail)
+	return result.Code + ", " + textutil.CleanLine(result.Detail)
 }
