@@ -193,8 +193,11 @@ func (p *plugin) printTable(
 	case len(rows) == 0:
 		p.note("No Delegations found in namespace %s.", p.namespace)
 	default:
-		table.AllNamespaces, table.JobsAhead, table.Now = p.allNamespaces, p.countJobsAhead(ctx, rows), time.Now()
-		p.printf("%s", screen.List(p.prompt, rows, table))
+		table.AllNamespaces = p.allNamespaces
+		table.Width = terminalWidth(p.Out)
+		table.JobsAhead = p.countJobsAhead(ctx, rows)
+		table.Now = time.Now()
+		p.printf("%s", screen.List(rows, table))
 	}
 	return nil
 }
@@ -254,27 +257,6 @@ func (p *plugin) exitWithOutcome(ctx context.Context, list []*v1alpha1.Delegatio
 		worst = state.Worst(worst, state.EffectiveExitCode(d, find))
 	}
 	return cmp.Or[error](failure, exitError(worst))
-}
-
-func (p *plugin) describe() *cobra.Command {
-	return &cobra.Command{
-		Use: "describe NAME", Aliases: []string{"tree"},
-		Short:      "Show a job's timeline, with its replies, follow-ups and results",
-		SuggestFor: []string{"describe", "logs"},
-		RunE: p.action(1, 1, func(ctx context.Context, names []string) error {
-			d, err := p.getDelegation(ctx, names[0])
-			if err != nil {
-				return err
-			}
-			list, _, err := p.listDelegations(ctx, "")
-			if err != nil {
-				return err
-			}
-			p.printf("%s", screen.Tree(p.prompt, screen.Conversation(list, d.Name), time.Now()))
-			return nil
-		}),
-		ValidArgsFunction: p.completeDelegations(1, nil),
-	}
 }
 
 func (p *plugin) bindSelector(c *cobra.Command) {

@@ -164,7 +164,7 @@ const example = "" +
 	`  kubectl delegation agent add reviewer https://reviewer.example.com --bearer-from-secret reviewer/token
   git diff | kubectl delegation create --agent reviewer --text 'Review this' --file - --wait > review.md`
 
-const exitCodesHelp = `The exit codes of watch, of --wait and of get --exit-code:
+const exitCodesHelp = `The exit codes of watch, result, --wait and get --exit-code:
 
   0    All jobs completed.
   1    The command failed.

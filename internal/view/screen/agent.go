@@ -20,7 +20,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
-// Agents is the table of RemoteAgents. It names each as --agent does in the given namespace.
+// skillsColumns is the width of the SKILLS column.
+const skillsColumns = 72
+
+// Agents returns the table of RemoteAgents. It names each as --agent does in the given namespace.
 func Agents(list []v1alpha1.RemoteAgent, namespace string) string {
 	rows := [][]string{{"NAME", "STATUS", "SHARED", "SKILLS"}}
 	for i := range list {
@@ -30,14 +33,15 @@ func Agents(list []v1alpha1.RemoteAgent, namespace string) string {
 			skills = append(skills, cmp.Or(skill.Name, skill.ID))
 		}
 		rows = append(rows, []string{
-			nameRemoteAgent(ra, namespace), state.AgentHealth(ra).Label, DescribeSharing(ra),
-			Line(strings.Join(skills, ", "), maxReason),
+			remoteAgentName(ra, namespace), state.AgentHealth(ra).Label, DescribeSharing(ra),
+			Line(strings.Join(skills, ", "), skillsColumns),
 		})
 	}
+
 	return Table(rows)
 }
 
-// DescribeSharing says with which other namespaces an agent is shared.
+// DescribeSharing describes which other namespaces can use an agent.
 func DescribeSharing(ra *v1alpha1.RemoteAgent) string {
 	switch ra.Spec.AllowedNamespaces.From {
 	case v1alpha1.NamespacesFromAll:
@@ -46,10 +50,11 @@ func DescribeSharing(ra *v1alpha1.RemoteAgent) string {
 		selector := metav1.FormatLabelSelector(ra.Spec.AllowedNamespaces.Selector)
 		return "with " + strings.TrimPrefix(selector, corev1.LabelMetadataName+" in ")
 	}
+
 	return "with nobody"
 }
 
-func nameRemoteAgent(ra *v1alpha1.RemoteAgent, namespace string) string {
+func remoteAgentName(ra *v1alpha1.RemoteAgent, namespace string) string {
 	return strings.TrimPrefix(ra.Namespace+"/"+ra.Name, namespace+"/")
 }
 
@@ -63,16 +68,19 @@ func Agent(
 			rows = append(rows, []string{label, text})
 		}
 	}
+
 	card := ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{})
 	add("Agent:", cmp.Or(card.Name, ra.Name), card.Version)
 	if e := ra.Status.Endpoint; e != nil {
 		add("Endpoint:", egress.PublicURL(e.URL), e.ProtocolBinding+" "+e.ProtocolVersion)
 	}
+
 	health := state.AgentHealth(ra)
 	add("Status:", join(": ", health.Label, health.Detail))
 	if last := ra.Status.LastContactTime; !last.IsZero() {
 		add("Last response:", duration.HumanDuration(max(0, now.Sub(last.Time)))+" ago")
 	}
+
 	add("After a lost response:", DescribeLostResponse(ra))
 	add("Jobs:", describeLoad(ra, jobs, namespace))
 	for _, limitation := range ra.Status.Limitations {
@@ -80,13 +88,15 @@ func Agent(
 	}
 
 	create := prompt.Command("create", &metav1.ObjectMeta{Namespace: namespace, Name: "my-task"}) + " --agent " +
-		nameRemoteAgent(ra, namespace) + " --wait"
+		remoteAgentName(ra, namespace) + " --wait"
 	for _, uri := range card.RequiredExtensions {
 		create += " --extension " + state.QuoteForShell(uri)
 	}
+
 	if len(card.Skills) == 0 {
 		add("Example:", create+" --text TEXT")
 	}
+
 	for _, skill := range card.Skills {
 		rows = append(rows, nil)
 		add("Skill:", cmp.Or(skill.Name, skill.ID))
@@ -95,12 +105,14 @@ func Agent(
 		add("Returns:", skill.OutputModes...)
 		add("Example:", create+" --text "+state.QuoteForShell(cmp.Or(cmp.Or(skill.Examples...), "TEXT")))
 	}
+
 	return Table(rows)
 }
 
-// DescribeLostResponse says what the operator does if the response to a message is lost.
+// DescribeLostResponse describes what the operator does if the response to a message is lost.
 func DescribeLostResponse(ra *v1alpha1.RemoteAgent) string {
-	d, lookup := ra.Status.Deduplication, ra.Spec.Contract.TaskLookup.Mode
+	d := ra.Status.Deduplication
+	lookup := ra.Spec.Contract.TaskLookup.Mode
 	switch {
 	case d == nil || ra.Status.Endpoint == nil:
 		return ""
@@ -114,6 +126,7 @@ func DescribeLostResponse(ra *v1alpha1.RemoteAgent) string {
 	case lookup == v1alpha1.LookupAuthoritative:
 		return "the operator looks the task up, and sends the message again if there is none"
 	}
+
 	return "if the agent lists its tasks, the operator tries to look the task up; failing that, it asks you"
 }
 
@@ -123,18 +136,26 @@ func describeLoad(ra *v1alpha1.RemoteAgent, jobs []*v1alpha1.Delegation, namespa
 	if most := ra.EffectiveDelivery().MaxActiveTasks; most > 0 {
 		limit = fmt.Sprintf("the agent runs at most %d", most)
 	}
-	running, queued := 0, 0
+
+	var running, queued int
 	for _, d := range jobs {
-		switch phase := d.Status.Phase; {
-		case d.Spec.Continues != nil, d.AgentKey().Namespace != ra.Namespace, d.AgentKey().Name != ra.Name:
+		usesAgent := d.AgentKey().Namespace == ra.Namespace && d.AgentKey().Name == ra.Name
+		if !usesAgent || d.Spec.Continues != nil {
+			continue
+		}
+
+		phase := d.Status.Phase
+		switch {
 		case phase == v1alpha1.PhaseSending, phase == v1alpha1.PhaseSubmitted, phase == v1alpha1.PhaseWorking:
 			running++
 		case d.Status.Reason() == v1alpha1.ReasonQueued:
 			queued++
 		}
 	}
+
 	if running+queued == 0 {
 		return limit
 	}
+
 	return join("; ", fmt.Sprintf("%d running and %d queued in namespace %s", running, queued, namespace), limit)
 }

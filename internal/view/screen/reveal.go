@@ -13,8 +13,10 @@ import (
 // show. The reader then sees that the text has more than its words. Line breaks and tabs stay.
 func Reveal(text string) string {
 	const controlPictures = 0x2400
+
 	var out strings.Builder
 	out.Grow(len(text))
+
 	var previous rune
 	for _, r := range strings.ReplaceAll(text, "\r\n", "\n") {
 		switch {
@@ -29,6 +31,7 @@ func Reveal(text string) string {
 		}
 		previous = r
 	}
+
 	return out.String()
 }
 
@@ -39,6 +42,12 @@ func isInvisible(r rune) bool {
 
 // shapesCharacter reports whether r only selects the form of the previous character, as in emoji and in Persian.
 func shapesCharacter(previous, r rune) bool {
-	const nonJoiner, joiner, emojiForm = 0x200C, 0x200D, 0xFE0F
-	return (r == nonJoiner || r == joiner || r == emojiForm) && previous > '~' && !isInvisible(previous)
+	const (
+		nonJoiner = 0x200C
+		joiner    = 0x200D
+		emojiForm = 0xFE0F
+	)
+
+	isModifier := r == nonJoiner || r == joiner || r == emojiForm
+	return isModifier && previous > '~' && !isInvisible(previous)
 }

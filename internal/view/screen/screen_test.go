@@ -42,7 +42,7 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-func TestTree(t *testing.T) {
+func TestDescribe(t *testing.T) {
 	asks := delegation("q", "Reconcile").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) {
 		s.TaskID, s.Question = "t-1", "Approve?\nAnswer approve."
 		s.Questions = []v1alpha1.Question{{Number: 1, Time: metav1.NewTime(noon), Preview: s.Question, Digest: "0123456789abcdef"}}
@@ -91,7 +91,7 @@ func TestTree(t *testing.T) {
 			}
 		}))},
 	} {
-		t.Run(c.name, func(t *testing.T) { golden(t, "tree-"+c.name, Tree(here, Conversation(c.all, c.of), noon)) })
+		t.Run(c.name, func(t *testing.T) { golden(t, "describe-"+c.name, describe(c.all, c.of, 80)) })
 	}
 }
 
@@ -110,7 +110,7 @@ func TestOrderOfATreeDoesNotDependOnSeconds(t *testing.T) {
 }
 
 // The first reply is deleted, and Mallory has taken the name of the second. The spec names her for both decisions.
-func TestTreeShowsTheAuthorsThatTheOperatorRecorded(t *testing.T) {
+func TestDescribeShowsTheAuthorsThatTheOperatorRecorded(t *testing.T) {
 	at := metav1.NewTime(noon)
 	job := delegation("x", "Pay").phase(v1alpha1.PhaseInputRequired, "InputRequired", "").with(func(s *v1alpha1.DelegationStatus) {
 		s.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAdopt, TaskID: "t-1", Attempt: 2, Author: "carl", Time: at}
@@ -132,7 +132,7 @@ func TestTreeShowsTheAuthorsThatTheOperatorRecorded(t *testing.T) {
 	}
 	later := delegation("x-reply-2", "yes").continues("x")
 	later.d.Spec.Author = "mallory"
-	golden(t, "tree-record", Tree(here, Conversation(all(job, later), "x"), noon))
+	golden(t, "describe-record", describe(all(job, later), "x", 0))
 }
 
 func TestListHasNoGoodWordForABadState(t *testing.T) {
@@ -146,7 +146,7 @@ func TestListHasNoGoodWordForABadState(t *testing.T) {
 		delegation("held", "").phase(v1alpha1.PhasePending, "Suspended", "spec.suspend holds the message back"),
 		queued("urgent").later(time.Second), queued("batch-1"), queued("batch-2"), delegation("unseen", ""),
 	)
-	golden(t, "list", List(here, list, ListOptions{JobsAhead: state.JobsAhead(list), Now: noon.Add(time.Minute)}))
+	golden(t, "list", List(list, ListOptions{JobsAhead: state.JobsAhead(list), Now: noon.Add(time.Minute)}))
 }
 
 func TestRevealMarksWhatAReaderWouldNotSee(t *testing.T) {
@@ -165,19 +165,30 @@ func TestRevealMarksWhatAReaderWouldNotSee(t *testing.T) {
 	}
 }
 
-// What a table and a tree suggest is right where it is pasted, in another namespace too.
-func TestSuggestions(t *testing.T) {
-	list := all(delegation("q", "Reconcile").phase(v1alpha1.PhaseInputRequired, "InputRequired", ""))
-	for _, c := range []struct{ namespace, want string }{
-		{"books", "kubectl delegation reply q TEXT\n"},
-		{"default", "kubectl delegation reply -n books q TEXT\n"},
-	} {
-		p := state.Prompt{Namespace: c.namespace}
-		for _, got := range []string{List(p, list, ListOptions{AllNamespaces: true, Now: noon}), Tree(p, Conversation(list, "q"), noon)} {
-			if !strings.HasSuffix(got, c.want) {
-				t.Errorf("in namespace %s %q does not end with %q", c.namespace, got, c.want)
+func describe(list []*v1alpha1.Delegation, name string, width int) string {
+	return Describe(here, state.MapByName(list)[name], list, width, noon)
+}
+
+func TestTextFitsTheTerminal(t *testing.T) {
+	text := strings.Repeat("a few words ", 5) + strings.Repeat("語", 40) + " end"
+	list := all(delegation("quarterly-report", text).phase(v1alpha1.PhaseFailed, "Failed", "").
+		with(func(s *v1alpha1.DelegationStatus) { s.StateMessage = text }))
+
+	for width := 40; width <= 100; width++ {
+		table := List(list, ListOptions{Width: width, Now: noon})
+		tree := formatTree(Conversation(list, "quarterly-report"), width, noon)
+		for line := range strings.SplitSeq(table+tree, "\n") {
+			if displayWidth(line) > width {
+				t.Errorf("%q is wider than %d columns", line, width)
 			}
 		}
+		if !strings.Contains(table, "quarterly-report") || strings.Count(tree, "語") != 80 {
+			t.Errorf("text is lost in %d columns:\n%s%s", width, table, tree)
+		}
+	}
+
+	if table := List(list, ListOptions{Wide: true, Width: 80, Now: noon}); !strings.Contains(table, text) {
+		t.Errorf("the wide table is cut:\n%s", table)
 	}
 }
 
@@ -240,7 +251,7 @@ func TestTerminalTexts(t *testing.T) {
 		{"a\x1b[31mred\u202e\nb", 20, "a␛[31mred⟨U+202E⟩ b"},
 		{"e\u0301e\u0301", 2, "e\u0301e\u0301"},
 	} {
-		if got := Line(c.in, c.limit); got != c.want || countColumns(got) > c.limit {
+		if got := Line(c.in, c.limit); got != c.want || displayWidth(got) > c.limit {
 			t.Errorf("%q in %d columns is %q, want %q", c.in, c.limit, got, c.want)
 		}
 	}

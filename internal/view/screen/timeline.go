@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidwall/gjson"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/utils/ptr"
@@ -22,79 +21,77 @@ import (
 
 // Event is one entry of a Delegation's timeline.
 type Event struct {
-	// Time is zero if the status doesn't have it.
+	// Time is zero if the status doesn't record it.
 	Time time.Time
-	// Label is one word, such as "sent". Text has the details in one line, and may be empty.
-	Label, Text string
+	// Label is one word, such as "sent".
+	Label string
+	// Text has the details in one line, and may be empty.
+	Text string
 }
 
-// Timeline returns what has happened to a Delegation, the oldest event first. The questions and replies come from the
-// job's status, because a reply's Delegation can be deleted, and another can take its name.
+// Timeline returns a Delegation's events, oldest first. The questions and replies come from the job's status, because
+// a reply's Delegation can be deleted, and another can take its name.
 func Timeline(d *v1alpha1.Delegation) []Event {
-	st := &d.Status
-	events := []Event{{d.CreationTimestamp.Time, "created", nameAuthor(d.Spec.Author)}}
-	for _, earlier := range st.RetryHistory {
-		events = append(events, Event{earlier.Time.Time, "retried", describeRetry(earlier)})
-	}
-	if retry := record.Read(d).Retry; retry.Request > 0 {
-		request := Event{Label: "decided", Text: nameUser(retry.Author) + " requested a retry"}
-		at := len(events)
-		if retry.Requested { // otherwise the time is that of a later, automatic retry
-			request.Time, at = retry.Started.Truncate(time.Second), max(1, at-1) // like the times of the status
-		}
-		events = slices.Insert(events, at, request)
-	}
-	if st.Attempts > 0 || st.StartTime != nil {
-		first := cmp.Or(st.Delivery.FirstAttemptTime, st.StartTime, &metav1.Time{})
+	status := &d.Status
+	events := []Event{{d.CreationTimestamp.Time, "created", byAuthor(d.Spec.Author)}}
+	events = append(events, retryEvents(d)...)
+
+	if status.Attempts > 0 || status.StartTime != nil {
+		first := cmp.Or(status.Delivery.FirstAttemptTime, status.StartTime, &metav1.Time{})
 		events = append(events, Event{first.Time, "sent", describeDelivery(d)})
 	}
-	for i := range st.Questions {
-		events = append(events, listQuestionEvents(st, i)...)
+	for i := range status.Questions {
+		events = append(events, questionEvents(&status.Questions[i])...)
 	}
-	if done := st.Delivery.Resolution; done != nil {
-		decided := Event{done.Time.Time, "decided", describeResolution(done)}
-		at := slices.IndexFunc(events, func(e Event) bool { return e.Time.After(decided.Time) })
-		events = slices.Insert(events, cmp.Or(max(at, 0), len(events)), decided)
+	if resolution := status.Delivery.Resolution; resolution != nil {
+		events = insertByTime(events, Event{resolution.Time.Time, "decided", describeResolution(resolution)})
 	}
-	if record.IsFinished(d) && st.CompletionTime != nil {
-		events = append(events, Event{st.CompletionTime.Time, "ended",
-			state.Label(d) + " after " + duration.HumanDuration(state.Duration(d, st.CompletionTime.Time))})
+	if end := status.CompletionTime; end != nil && record.IsFinished(d) {
+		elapsed := duration.HumanDuration(state.Duration(d, end.Time))
+		events = append(events, Event{end.Time, "ended", state.Label(d) + " after " + elapsed})
 	}
+
 	for i := range events {
 		events[i].Text = joinLines(events[i].Text)
 	}
+
 	return events
 }
 
-func nameAuthor(author string) string {
-	if author == "" {
-		return ""
+// insertByTime inserts an event before the first later one, but never before the creation.
+func insertByTime(events []Event, event Event) []Event {
+	at := slices.IndexFunc(events, func(e Event) bool { return e.Time.After(event.Time) })
+	if at <= 0 {
+		return append(events, event)
 	}
-	return "by " + author
+
+	return slices.Insert(events, at, event)
 }
 
-func nameUser(author string) string { return cmp.Or(author, "an unnamed user") }
+// retryEvents returns the retries, and the latest request for one.
+func retryEvents(d *v1alpha1.Delegation) []Event {
+	var events []Event
+	for _, earlier := range d.Status.RetryHistory {
+		outcome := join(": ", "after "+string(earlier.Reason), earlier.Message)
+		events = append(events, Event{earlier.Time.Time, "retried", outcome})
+	}
 
-// describeRetry says how a job had ended before a retry.
-func describeRetry(r v1alpha1.RetryRecord) string {
-	return join(": ", "after "+string(r.Reason), r.Message)
+	retry := record.Read(d).Retry
+	if retry.Request == 0 {
+		return events
+	}
+
+	request := Event{Label: "decided", Text: userName(retry.Author) + " requested a retry"}
+	if !retry.Requested { // the recorded time is that of a later, automatic retry
+		return append(events, request)
+	}
+
+	request.Time = retry.Started.Truncate(time.Second) // like the times in the status
+	return slices.Insert(events, max(0, len(events)-1), request)
 }
 
-// describeDelivery says how the message reached the agent if the first attempt wasn't enough.
-func describeDelivery(d *v1alpha1.Delegation) string {
-	var facts []string
-	if d.Status.Attempts > d.Status.Delivery.Retry+1 { // the attempts count on across retries
-		facts = append(facts, fmt.Sprintf("%d attempts", d.Status.Attempts))
-	}
-	if d.Status.RecoveredBy != "" {
-		facts = append(facts, "recovered by "+string(d.Status.RecoveredBy))
-	}
-	return strings.Join(append(facts, TaskWarnings(d)...), ", ")
-}
-
-// listQuestionEvents returns a question and its reply. The text isn't cut, since a question comes at a text's end.
-func listQuestionEvents(st *v1alpha1.DelegationStatus, i int) []Event {
-	q := &st.Questions[i]
+// questionEvents returns a question and its reply. The text isn't cut, since the actual question often comes last.
+func questionEvents(q *v1alpha1.Question) []Event {
 	asked := Event{q.Time.Time, "asked", cmp.Or(q.Preview, "(no text)")}
 	switch {
 	case q.HasExpired():
@@ -102,62 +99,81 @@ func listQuestionEvents(st *v1alpha1.DelegationStatus, i int) []Event {
 	case q.Repeated:
 		asked.Text = "(still) " + asked.Text
 	}
+
 	if q.Reply == nil {
 		return []Event{asked}
 	}
+
 	// The reply's text comes last, so that it can't imitate the author.
-	who := q.Reply.Name + " by " + nameUser(q.Reply.Author)
+	who := q.Reply.Name + " by " + userName(q.Reply.Author)
 	if q.Reply.Time == nil {
 		who += ", not confirmed by the agent"
 	}
+
 	return []Event{asked, {ptr.Deref(q.Reply.Time, metav1.Time{}).Time, "replied", join(": ", who, QuoteReply(q.Reply))}}
 }
 
 // describeResolution reads the status and not the spec, which may have changed since.
 func describeResolution(done *v1alpha1.ResolutionStatus) string {
-	text := fmt.Sprintf("%s chose %s", nameUser(done.Author), done.Action)
+	text := fmt.Sprintf("%s chose %s", userName(done.Author), done.Action)
 	if done.Action == v1alpha1.ResolutionAdopt {
 		text += " for task " + done.TaskID
 	}
+
 	return join(": ", text, done.Note)
 }
 
-// Replies is the table of the replies that agents have accepted at a matching time, the oldest first.
-func Replies(jobs []*v1alpha1.Delegation, namespaces bool, matches func(time.Time) bool) string {
-	var rows [][]string
-	for _, job := range jobs {
-		for _, q := range job.Status.Questions {
-			if q.IsReplied() && matches(q.Reply.Time.Time) {
-				rows = append(rows, []string{
-					q.Reply.Time.UTC().Format(time.RFC3339), formatName(job, namespaces), nameUser(q.Reply.Author),
-					Line(QuoteReply(q.Reply), resultColumns), cmp.Or(Line(q.Preview, maxQuoted), "-"),
-				})
-			}
-		}
+func byAuthor(author string) string {
+	if author == "" {
+		return ""
 	}
-	slices.SortStableFunc(rows, func(a, b []string) int { return strings.Compare(a[0], b[0]) })
-	return Table(slices.Insert(rows, 0, []string{"TIME", "JOB", "AUTHOR", "REPLY", "QUESTION"}))
+
+	return "by " + author
 }
 
-// Fact is a named value.
-type Fact struct{ Name, Value string }
+func userName(author string) string { return cmp.Or(author, "an unnamed user") }
 
-// Metadata returns the entries of the metadata that the agent gave the task, such as its cost. The members of an
-// object have names such as usage.tokens.
-func Metadata(d *v1alpha1.Delegation) []Fact {
-	if d.Status.TaskMetadata == nil {
-		return nil
+// describeDelivery explains how the message reached the agent if the first attempt wasn't enough.
+func describeDelivery(d *v1alpha1.Delegation) string {
+	var facts []string
+	if d.Status.Attempts > d.Status.Delivery.Retry+1 { // attempts accumulate across retries
+		facts = append(facts, fmt.Sprintf("%d attempts", d.Status.Attempts))
 	}
-	return listMembers("", gjson.ParseBytes(d.Status.TaskMetadata.Raw))
+
+	if d.Status.RecoveredBy != "" {
+		facts = append(facts, "recovered by "+string(d.Status.RecoveredBy))
+	}
+
+	return strings.Join(append(facts, TaskWarnings(d)...), ", ")
 }
 
-func listMembers(prefix string, object gjson.Result) (facts []Fact) {
-	for name, value := range object.ForEach {
-		if value.IsObject() {
-			facts = append(facts, listMembers(prefix+name.Str+".", value)...)
-		} else {
-			facts = append(facts, Fact{Line(prefix+name.Str, maxQuoted), Line(value.String(), maxQuoted)})
-		}
+// TaskWarnings reports whether the task may belong to another message, and the state of each duplicate task.
+func TaskWarnings(d *v1alpha1.Delegation) []string {
+	var warnings []string
+	if state.HasUncomparedTask(d) {
+		warnings = append(warnings, "the task is from an earlier Delegation, and the messages can't be compared")
 	}
-	return facts
+
+	for _, task := range d.Status.Delivery.Duplicates {
+		warnings = append(warnings, "duplicate task "+task.TaskID+" "+describeDuplicate(task))
+	}
+
+	return warnings
+}
+
+func describeDuplicate(task v1alpha1.DuplicateTask) string {
+	switch {
+	case task.State == v1alpha1.TaskStateCompleted:
+		return "has completed, so the work may have been done twice"
+	case task.State == v1alpha1.TaskStateCanceled:
+		return "was canceled"
+	case task.State.Terminal():
+		return "has ended without a result"
+	case task.Cancellation == v1alpha1.CancellationAccepted:
+		return "is being canceled"
+	case task.Cancellation == v1alpha1.CancellationRefused:
+		return "couldn't be canceled"
+	}
+
+	return "isn't canceled yet"
 }

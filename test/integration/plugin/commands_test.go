@@ -49,7 +49,7 @@ func TestExitCodes(t *testing.T) {
 		if c.code == 5 {
 			watch = append(watch, "--timeout=2s")
 		}
-		for _, args := range [][]string{{"get", "delegation/" + c.name, "--exit-code"}, watch} {
+		for _, args := range [][]string{{"get", "delegation/" + c.name, "--exit-code"}, {"result", c.name}, watch} {
 			if ran := s.Plugin("", args...); ran.Code != c.code {
 				t.Errorf("kubectl delegation %q: exit code %d, want %d\n%s", args, ran.Code, c.code, ran.Output)
 			}
@@ -72,7 +72,7 @@ func TestSuggestedNamespace(t *testing.T) {
 	t.Parallel()
 	s, other := cluster.Space(t), cluster.Space(t)
 	put(t, s, s.Delegation("asks").Build(), asking())
-	for _, command := range []string{"get", "describe asks", "watch"} {
+	for _, command := range []string{"describe asks", "tree asks", "watch"} {
 		args := append(strings.Fields(command), "-n", s.Namespace)
 		if ran := s.Plugin("", args...); !strings.Contains(ran.Output, "kubectl delegation reply asks TEXT") {
 			t.Errorf("%s in the namespace of the context: %s", command, ran.Output)
@@ -96,7 +96,7 @@ func TestReplyWorksAgainAfterTheFirstReplyIsDeleted(t *testing.T) {
 	}
 	s.Kubectl("delete", "delegation", "first")
 	for command, want := range map[string]string{
-		"get asks": "reply asks TEXT", "describe asks": "reply asks TEXT", "watch asks": "asks: Pay?",
+		"get asks": "asks: Pay?", "describe asks": "reply asks TEXT", "watch asks": "asks: Pay?",
 	} {
 		if ran := s.Plugin("", strings.Fields(command)...); !strings.Contains(ran.Output, want) || strings.Contains(ran.Output, "first") {
 			t.Errorf("%s: want %q, and not the reply that was deleted\n%s", command, want, ran.Output)

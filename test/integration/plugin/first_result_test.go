@@ -40,7 +40,7 @@ func TestTwoCommandsLeadFromNothingToAResult(t *testing.T) {
 	if ran.Code != 0 || created == nil {
 		t.Fatalf("%+v", ran)
 	}
-	report := expectOutput(t, s, "artifacts "+created[1]+" --show "+s.Get(created[1]).Status.Result.Artifact, 0)
+	report := expectOutput(t, s, "result "+created[1], 0)
 	if ran.Stdout != report.Stdout {
 		t.Errorf("standard output has %q, want only the main result %q", ran.Stdout, report.Stdout)
 	}

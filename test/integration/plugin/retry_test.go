@@ -46,12 +46,12 @@ func TestJobThatFailsTwiceAndThenCompletesIsOneSuccess(t *testing.T) {
 	agent := startScripted(t, s)
 	s.Create(retryTwice(batchJob(s, "x", "fail=2")))
 	expectOutput(t, s, "watch", 0, "x Completed")
-	expectOutput(t, s, "get --exit-code", 0, "x finance Completed", "(retry 2)", "kubectl delegation artifacts x")
-	expectOutput(t, s, "artifacts x --show "+harness.ScriptedArtifact, 0, "result of x-retry-2")
+	expectOutput(t, s, "get --exit-code", 0, "x finance Completed", "(retry 2)")
+	expectOutput(t, s, "result x", 0, "result of x-retry-2")
 	agent.RequireTasks("x", "x", "x-retry-1", "x-retry-2")
 	tasks := agent.Tasks("x")
-	if describe := expectOutput(t, s, "describe x", 0, "ended Completed after"); strings.Count(describe.Stdout, "after Failed") != 2 {
-		t.Errorf("want both failures:\n%s", describe.Stdout)
+	if ran := expectOutput(t, s, "describe x", 0, "ended Completed after"); strings.Count(ran.Stdout, "after Failed") != 2 {
+		t.Errorf("want both failures:\n%s", ran.Stdout)
 	}
 	if all := s.Delegations(); len(all) != 1 {
 		t.Errorf("there are %d Delegations", len(all))

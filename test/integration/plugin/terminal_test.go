@@ -165,6 +165,37 @@ func TestWaitAsksTheQuestionAtTheTerminal(t *testing.T) {
 	})
 }
 
+func TestReplyWithOnlyANamePrompts(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	put(t, s, s.Delegation("x").Build(), asking())
+	const prompt = "Your reply (Enter to reply later):"
+
+	piped := startTerminal(t, s, "kubectl delegation reply x | cat")
+	piped.await("To reply: kubectl delegation reply x --digest")
+	piped.requireExit(0)
+
+	postponed := startTerminal(t, s, "kubectl delegation reply x")
+	postponed.answer(prompt, "")
+	postponed.requireExit(3)
+
+	late := startTerminal(t, s, "kubectl delegation reply x")
+	late.await(prompt)
+
+	first := startTerminal(t, s, "kubectl delegation reply x")
+	first.await("asks: Pay?")
+	first.answer(prompt, "only half")
+	first.requireExit(0)
+
+	late.answer("", "all of it")
+	late.await("wasn't sent")
+	late.requireExit(1)
+
+	if text := *s.Get("x-reply-1").Spec.Message.Parts[0].Text; text != "only half" {
+		t.Errorf("the reply is %q", text)
+	}
+}
+
 func TestReplyWithoutADigestAsksOnceAtTheTerminal(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

@@ -1,0 +1,220 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package screen
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/results"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
+)
+
+// Describe returns d's conversation, followed by at most one next step. all must hold the Delegations of d's
+// namespace. Text is wrapped at width columns, unless width is zero.
+func Describe(
+	prompt state.Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation, width int, now time.Time,
+) string {
+	nodes := Conversation(all, d.Name)
+
+	// The step has to match what the tree shows, which has no void claims.
+	byName := state.MapByName(all)
+	for _, n := range nodes {
+		if n.Delegation != nil {
+			byName[n.Name] = n.Delegation
+		}
+	}
+	d = cmp.Or(byName[d.Name], d)
+
+	step := state.NextStep(prompt, d, slices.SortedFunc(maps.Values(byName), state.CompareAge))
+	if isIgnored(d, now) {
+		step = state.Step{
+			Advice:  "Find out why no manager has responded",
+			Command: prompt.Command("check", &metav1.ObjectMeta{Namespace: d.Namespace}),
+		}
+	}
+
+	return formatTree(nodes, width, now) + formatStep(step, width)
+}
+
+// formatStep never wraps the command, so that it can be pasted.
+func formatStep(step state.Step, width int) string {
+	if step.Advice == "" {
+		return ""
+	}
+
+	paragraph := func(text string) string { return "\n" + strings.Join(wrap(joinLines(text), width), "\n") + "\n" }
+	if step.Command == "" {
+		return paragraph(step.Advice + ".")
+	}
+
+	return paragraph(step.Advice+":") + "  " + textutil.CleanLine(step.Command) + "\n"
+}
+
+// formatTree formats a conversation: each Delegation with its message and outcome, and its follow-ups below it.
+func formatTree(nodes []Node, width int, now time.Time) string {
+	var out strings.Builder
+	write := func(prefix, indent, text string) {
+		for _, line := range wrap(text, width-displayWidth(indent)) {
+			out.WriteString(strings.TrimRight(prefix+line, " ") + "\n")
+			prefix = indent
+		}
+	}
+
+	for _, n := range nodes {
+		write(n.branch, n.stem, formatHeading(n, now))
+		for _, fact := range nodeFacts(n, now) {
+			label := fmt.Sprintf("%-9s ", fact.Name)
+			write(n.stem+label, n.stem+strings.Repeat(" ", len(label)), fact.Value)
+		}
+	}
+
+	return out.String()
+}
+
+func formatHeading(n Node, now time.Time) string {
+	d := n.Delegation
+	text := n.Name
+	switch {
+	case d == nil:
+		return text + "  (not found)"
+	case n.Parent != "" && d.Spec.Continues != nil:
+		text = "continues: " + text
+	case n.Parent != "":
+		text = "refines: " + text
+	}
+
+	if n.Repeated {
+		return text + "  (see above)"
+	}
+
+	text += "  " + state.Label(d)
+	if reason := distinctReason(d); reason != "" {
+		text += " (" + Line(reason, maxQuoted) + ")"
+	}
+
+	if !record.IsFinished(d) {
+		text += ", " + duration.HumanDuration(state.Duration(d, now)) + " so far"
+	}
+
+	if n.Parent == "" {
+		return text + "  at " + AgentName(d)
+	}
+
+	others := slices.DeleteFunc(state.Targets(d), func(name string) bool { return name == n.Parent })
+	if len(others) > 0 {
+		text += "  also refines " + strings.Join(others, ", ")
+	}
+
+	return text
+}
+
+// nodeFacts returns the lines below a heading. A reply has few, because its job's timeline shows it.
+func nodeFacts(n Node, now time.Time) []Fact {
+	d := n.Delegation
+	if d == nil || n.Repeated {
+		return nil
+	}
+
+	facts := []Fact{{"message", describeMessage(d)}}
+	add := func(label, text string) {
+		if text != "" {
+			facts = append(facts, Fact{label, Line(text, maxQuoted)})
+		}
+	}
+
+	if state.IsRoutineReply(d) && d.Status.Delivery.Resolution == nil {
+		add("author", d.Spec.Author)
+	} else {
+		facts = append(facts, timelineFacts(d, now)...)
+	}
+
+	if d.Status.TaskID == "" { // the agent responded with a message instead of a task
+		add("response", d.Status.Result.Preview)
+	}
+	add("says", d.Status.StateMessage)
+	if why, _ := state.SplitRemedy(explainStop(d)); why != "" {
+		facts = append(facts, Fact{"why", textutil.CleanLine(why)})
+	}
+
+	for _, fact := range Metadata(d) {
+		add("metadata", fact.Name+": "+fact.Value)
+	}
+	for _, a := range d.Status.Artifacts {
+		if !results.IsMetadata(a) {
+			add("artifact", join(", ", a.Name, Size(a.Size), contentLocation(a)))
+		}
+	}
+
+	if state.HasRepeatedQuestion(d) {
+		add("warning", state.RepeatedQuestionWarning)
+	}
+
+	return facts
+}
+
+func timelineFacts(d *v1alpha1.Delegation, now time.Time) []Fact {
+	var facts []Fact
+	for _, event := range Timeline(d) {
+		at := "--:--:--"
+		if !event.Time.IsZero() {
+			at = Time(event.Time, now)
+		}
+		facts = append(facts, Fact{fmt.Sprintf("%s  %-8s", at, event.Label), event.Text})
+	}
+
+	return facts
+}
+
+// explainStop returns the operator's explanation if a Delegation isn't simply running, asking or completed.
+func explainStop(d *v1alpha1.Delegation) string {
+	if missing := state.DescribeMissingJobResults(d); missing != "" && record.IsFinished(d) {
+		return missing
+	}
+
+	stopped := slices.Contains([]string{"Pending", "Rejected", "Undelivered", "Unknown"}, state.Phase(d))
+	riskyRetry := record.CanRetry(d) && record.NeedsForce(d)
+	needsExplanation := stopped || riskyRetry || state.IsBlocked(d) || distinctReason(d) != ""
+	if !needsExplanation {
+		return ""
+	}
+
+	return readyMessage(d)
+}
+
+// Fact is a named value.
+type Fact struct{ Name, Value string }
+
+// Metadata returns the entries of the metadata that the agent gave the task, such as its cost. The members of an
+// object have names such as usage.tokens.
+func Metadata(d *v1alpha1.Delegation) []Fact {
+	if d.Status.TaskMetadata == nil {
+		return nil
+	}
+
+	return flattenObject("", gjson.ParseBytes(d.Status.TaskMetadata.Raw))
+}
+
+func flattenObject(prefix string, object gjson.Result) (facts []Fact) {
+	for name, value := range object.ForEach {
+		if value.IsObject() {
+			facts = append(facts, flattenObject(prefix+name.Str+".", value)...)
+		} else {
+			facts = append(facts, Fact{Line(prefix+name.Str, maxQuoted), Line(value.String(), maxQuoted)})
+		}
+	}
+
+	return facts
+}

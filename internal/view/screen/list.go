@@ -1,0 +1,158 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package screen
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/duration"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
+)
+
+// SilentManagerGrace is how long the operator may take to react before the plugin warns.
+const SilentManagerGrace = 10 * time.Second
+
+// ListOptions configures a table of Delegations.
+type ListOptions struct {
+	// AllNamespaces adds the NAMESPACE column.
+	AllNamespaces bool
+	// Wide adds the duration, the author and the task, and ignores Width.
+	Wide bool
+	// Width is the terminal's width in columns. Zero means no limit.
+	Width int
+	// JobsAhead is the result of state.JobsAhead.
+	JobsAhead map[*v1alpha1.Delegation]int
+	Now       time.Time
+}
+
+// List returns the table of Delegations.
+func List(list []*v1alpha1.Delegation, options ListOptions) string {
+	rows := [][]string{options.header()}
+	for _, d := range list {
+		rows = append(rows, options.row(d))
+	}
+
+	if options.Width > 0 && !options.Wide {
+		fitLastColumn(rows, options.Width)
+	}
+
+	return Table(rows)
+}
+
+func (o ListOptions) header() []string {
+	cells := []string{"NAME", "AGENT", "STATUS", "AGE"}
+	if o.AllNamespaces {
+		cells = slices.Insert(cells, 0, "NAMESPACE")
+	}
+	if o.Wide {
+		cells = append(cells, "DURATION", "AUTHOR", "TASK")
+	}
+
+	return append(cells, "SUMMARY")
+}
+
+func (o ListOptions) row(d *v1alpha1.Delegation) []string {
+	age := duration.HumanDuration(o.Now.Sub(d.CreationTimestamp.Time))
+	cells := []string{d.Name, AgentName(d), state.Label(d), age}
+	if o.AllNamespaces {
+		cells = slices.Insert(cells, 0, d.Namespace)
+	}
+	if o.Wide {
+		elapsed := duration.HumanDuration(state.Duration(d, o.Now))
+		cells = append(cells, elapsed, cmp.Or(d.Spec.Author, "-"), cmp.Or(d.Status.TaskID, "-"))
+	}
+
+	summary := o.summary(d)
+	if retry := d.Status.Delivery.Retry; retry > 0 {
+		summary = fmt.Sprintf("(retry %d) %s", retry, summary)
+	}
+
+	return append(cells, summary)
+}
+
+func (o ListOptions) summary(d *v1alpha1.Delegation) string {
+	if ahead, queued := o.JobsAhead[d]; queued {
+		return Count(ahead, "job") + " of this namespace before it"
+	}
+	if isIgnored(d, o.Now) {
+		return "no manager has responded"
+	}
+
+	return cmp.Or(activity(d), cause(d), distinctReason(d), "-")
+}
+
+// isIgnored reports whether a manager should have processed a new Delegation by now.
+func isIgnored(d *v1alpha1.Delegation, now time.Time) bool {
+	return d.Status.Phase == "" && !d.Spec.Attempted && now.Sub(d.CreationTimestamp.Time) > SilentManagerGrace
+}
+
+// AgentName returns the name of the RemoteAgent, qualified if it is in another namespace.
+func AgentName(d *v1alpha1.Delegation) string {
+	return strings.TrimPrefix(d.AgentKey().String(), d.Namespace+"/")
+}
+
+func formatName(d *v1alpha1.Delegation, namespaces bool) string {
+	if namespaces {
+		return d.Namespace + "/" + d.Name
+	}
+
+	return d.Name
+}
+
+// Replies returns the table of the replies that agents accepted at a matching time, oldest first.
+func Replies(jobs []*v1alpha1.Delegation, namespaces bool, matches func(time.Time) bool) string {
+	var rows [][]string
+	for _, job := range jobs {
+		for _, q := range job.Status.Questions {
+			if q.IsReplied() && matches(q.Reply.Time.Time) {
+				rows = append(rows, []string{
+					q.Reply.Time.UTC().Format(time.RFC3339), formatName(job, namespaces), userName(q.Reply.Author),
+					Line(QuoteReply(q.Reply), resultColumns), cmp.Or(Line(q.Preview, maxQuoted), "-"),
+				})
+			}
+		}
+	}
+
+	slices.SortStableFunc(rows, func(a, b []string) int { return strings.Compare(a[0], b[0]) })
+	return Table(slices.Insert(rows, 0, []string{"TIME", "JOB", "AUTHOR", "REPLY", "QUESTION"}))
+}
+
+// Artifacts returns the table of a Delegation's results.
+func Artifacts(entries []v1alpha1.ArtifactStatus) string {
+	rows := [][]string{{"NAME", "SIZE", "MEDIA TYPE", "WHERE", "ID"}}
+	for _, a := range entries {
+		rows = append(rows, []string{a.Name, cmp.Or(Size(a.Size), "-"), cmp.Or(a.MediaType, "-"), contentLocation(a),
+			cmp.Or(a.ArtifactID, "-")})
+	}
+
+	return Table(rows)
+}
+
+// contentLocation returns where an artifact's content is stored.
+func contentLocation(a v1alpha1.ArtifactStatus) string {
+	switch {
+	case a.Expired:
+		return "expired"
+	case a.Truncated:
+		return "incomplete"
+	case a.Location != "":
+		return a.Location
+	case a.Text != "":
+		return "status"
+	case a.ConfigMapRef != nil:
+		return "ConfigMap " + a.ConfigMapRef.Name
+	case len(a.Chunks) > 0:
+		return "ConfigMaps, " + Count(len(a.Chunks), "chunk")
+	case a.URL != "":
+		return a.URL
+	}
+
+	return "empty"
+}

@@ -1,0 +1,79 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package screen
+
+import (
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+)
+
+// maxQuoted is the width in columns at which a quoted message is cut.
+const maxQuoted = 160
+
+// describeMessage returns the message's first text and the number of other parts.
+func describeMessage(d *v1alpha1.Delegation) string {
+	if decision := DescribeConfirmation(d); decision != "" {
+		return "“" + Line(decision, maxQuoted) + "”"
+	}
+
+	parts := d.Spec.Message.Parts
+	at := slices.IndexFunc(parts, IsPlainText)
+	if at < 0 {
+		return Count(len(parts), "part")
+	}
+
+	text := "“" + Line(*parts[at].Text, maxQuoted) + "”"
+	if len(parts) > 1 {
+		text += " and " + Count(len(parts)-1, "part")
+	}
+
+	return text
+}
+
+// IsPlainText reports whether a part is a text and not a file.
+func IsPlainText(p v1alpha1.Part) bool { return p.Text != nil && p.Filename == "" }
+
+// DescribeConfirmation returns a reply in ADK's form as "approved" or "rejected: COMMENT". It is empty for other
+// messages.
+func DescribeConfirmation(d *v1alpha1.Delegation) string {
+	var data []string
+	for _, p := range d.Spec.Message.Parts {
+		if p.Data == nil || d.Spec.Continues == nil {
+			return ""
+		}
+		data = append(data, string(p.Data.Raw))
+	}
+
+	decision := forms.ConfirmationSummary(strings.Join(data, " "))
+	if metadata := d.Spec.Message.Metadata; decision != "" && metadata != nil {
+		return join(": ", decision, gjson.GetBytes(metadata.Raw, "comment").Str)
+	}
+
+	return decision
+}
+
+// QuoteReply returns the preview of a reply in quotation marks. It is empty if the job's status has no preview.
+func QuoteReply(r *v1alpha1.Reply) string {
+	const maxPreview = 256 // the operator cuts between characters
+	quote := ""
+	if decision := forms.ConfirmationSummary(r.Preview); decision != "" && len(r.Preview) < maxPreview {
+		quote = "“" + decision + "”"
+	} else if len(r.Preview) > maxPreview-utf8.UTFMax {
+		quote = "“" + r.Preview + "…”"
+	} else if r.Preview != "" {
+		quote = "“" + r.Preview + "”"
+	}
+
+	if r.HasMore {
+		return join(" ", quote, "with metadata or files")
+	}
+
+	return quote
+}
