@@ -17,40 +17,74 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
+const cancelHelp = `Set spec.cancel. The operator stops sending the message, and asks the agent to cancel its task.
+This can't be undone: a canceled job is never retried, even if it had already failed. Queued jobs are canceled first,
+so that none of them starts. Canceling a reply by name only withdraws that reply.`
+
+// cancelCommand is kubectl delegation cancel.
+type cancelCommand struct {
+	jobSelection
+}
+
 func (p *plugin) cancel() *cobra.Command {
+	cmd := &cancelCommand{jobSelection{plugin: p}}
 	c := &cobra.Command{
-		Use: "cancel (NAME... | -l SELECTOR)", Short: "Cancel messages and their tasks",
-		Long: `Set spec.cancel. The operator stops sending the message, and asks the agent to cancel its task.
-A canceled job is never retried, also if it has failed already. Canceling a reply only withdraws the reply.
-It can't be undone. Of several jobs, those that wait are canceled first, so that none of them starts.`,
-		RunE: p.action(0, -1, func(ctx context.Context, names []string) error {
-			list, err := p.findTargets(ctx, names)
-			for _, d := range putWaitingFirst(list) {
-				err = errors.Join(err, p.cancelOne(ctx, d))
-			}
-			if err != nil || !p.wait || p.isDryRun() {
-				return err
-			}
-			return p.awaitEnd(ctx, list)
-		}),
+		Use:               "cancel [NAME...]",
+		Short:             "Cancel jobs and their tasks",
+		Long:              cancelHelp + selectionHelp,
+		Example:           "  kubectl delegation cancel --agent finance --phase Pending",
+		RunE:              p.action(0, -1, cmd.run),
 		ValidArgsFunction: p.completeDelegations(0, compose.CanCancel),
 	}
-	p.bindSelector(c)
+
+	cmd.bindSelection(c)
 	p.bindWrite(c)
-	c.Flags().BoolVar(&p.wait, "wait", false, "wait until they have ended; exit with 0 if all have")
-	c.Flags().DurationVar(&p.timeout, "timeout", 0, "how long to wait at most with --wait; no limit by default")
+	c.Flags().BoolVar(&p.wait, "wait", false, "wait until the jobs have finished; exit with 0 if all have")
+	c.Flags().DurationVar(&p.timeout, "timeout", 0, "time limit for --wait; none by default")
 	return c
 }
 
-// awaitEnd follows canceled Delegations. Any end counts as a success, since an agent may finish a task anyway.
+func (c *cancelCommand) run(ctx context.Context, names []string) error {
+	list, err := c.selectJobs(ctx, names)
+	if err != nil {
+		return err
+	}
+	if len(list) == 0 && c.selector != "" {
+		return errors.New("no job matches; check --selector with kubectl get delegations --show-labels")
+	}
+
+	if len(names) == 0 {
+		// Skip replies, or --phase Pending would withdraw the approval of a job that isn't selected.
+		list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool {
+			return d.Spec.Continues != nil || !compose.CanCancel(d)
+		})
+	}
+	if len(list) == 0 {
+		c.note("Nothing to cancel.")
+		return nil
+	}
+
+	for _, d := range unsentFirst(list) {
+		err = errors.Join(err, c.cancelOne(ctx, d))
+	}
+	if err != nil || !c.wait || c.isDryRun() {
+		return err
+	}
+
+	return c.awaitEnd(ctx, list)
+}
+
+// awaitEnd watches canceled Delegations. Any terminal phase is a success, because a task may complete anyway.
 func (p *plugin) awaitEnd(ctx context.Context, list []*v1alpha1.Delegation) error {
 	ctx, cancel := p.applyTimeout(ctx)
 	defer cancel()
+
 	w := p.newWatcher(p.ErrOut)
 	for _, d := range list {
 		w.names = append(w.names, d.Name)
 	}
 	err := w.follow(ctx, list...)
+
 	isUnfinished := func(d *v1alpha1.Delegation) bool { return !record.IsFinished(d) && !w.isDeleted(d) }
 	if err == nil && !slices.ContainsFunc(w.oldestFirst(), isUnfinished) {
 		return nil
@@ -58,18 +92,19 @@ func (p *plugin) awaitEnd(ctx context.Context, list []*v1alpha1.Delegation) erro
 	return w.conclude(ctx, err)
 }
 
-// putWaitingFirst moves the Delegations that the agent may have to the end. Canceling such a Delegation frees its place
-// and its context, which would start a job that is still to be canceled.
-func putWaitingFirst(list []*v1alpha1.Delegation) []*v1alpha1.Delegation {
-	var waiting, sent []*v1alpha1.Delegation
+// unsentFirst moves the Delegations that the agent may have to the end. Canceling one of those frees its permit and its
+// context, which would start a job that has yet to be canceled.
+func unsentFirst(list []*v1alpha1.Delegation) []*v1alpha1.Delegation {
+	var unsent, sent []*v1alpha1.Delegation
 	for _, d := range list {
 		if state.MayBeAtAgent(d) {
 			sent = append(sent, d)
 		} else {
-			waiting = append(waiting, d)
+			unsent = append(unsent, d)
 		}
 	}
-	return append(waiting, sent...)
+
+	return append(unsent, sent...)
 }
 
 func (p *plugin) cancelOne(ctx context.Context, d *v1alpha1.Delegation) error {
@@ -77,6 +112,7 @@ func (p *plugin) cancelOne(ctx context.Context, d *v1alpha1.Delegation) error {
 		p.note("%s is %s: there is nothing to cancel", d.Name, d.Status.Phase)
 		return nil
 	}
+
 	if state.NeedsDecision(d) {
 		p.note("%s is Unknown, so the operator has no task to cancel. To end it: %s (--adopt TASK | --done | --abandon)",
 			d.Name, p.prompt.Command("resolve", d))

@@ -37,7 +37,7 @@ import (
 // the ConfigMap with its owner. So a crash in between leaves no orphan, and the operator waits for the missing input.
 
 const (
-	// maxFileBytes is what a ConfigMap holds.
+	// maxFileBytes is the capacity of a ConfigMap.
 	maxFileBytes = corev1.MaxSecretSize
 	// maxInlineFileBytes is the schema's limit for a text.
 	maxInlineFileBytes = 256 << 10
@@ -49,7 +49,7 @@ const (
 	urlAdvice = "put it into object storage, and give --url with a link that the agent can read"
 )
 
-// fileDigestSuffix matches the end of a name from nameFileConfigMap.
+// fileDigestSuffix matches the end of a name from fileConfigMapName.
 var fileDigestSuffix = regexp.MustCompile(`-file-[0-9a-f]{24}$`)
 
 // largeFile is a file that needs a ConfigMap.
@@ -59,9 +59,9 @@ type largeFile struct {
 	ref *v1alpha1.KeyReference
 }
 
-// nameFileConfigMap returns DELEGATION-file-DIGEST. Because of the digest, a changed file is a changed spec.message.
+// fileConfigMapName returns DELEGATION-file-DIGEST. Because of the digest, a changed file is a changed spec.message.
 // The operator's ConfigMaps never have such a name.
-func nameFileConfigMap(delegation string, content []byte) string {
+func fileConfigMapName(delegation string, content []byte) string {
 	digest := sha256.Sum256(slices.Concat([]byte(delegation+"/"), content)) // shortened names may be equal
 	return fmt.Sprintf("%s-file-%x", strings.TrimRight(delegation[:min(len(delegation), 200)], ".-"), digest[:12])
 }
@@ -81,17 +81,22 @@ func (d *draft) addFile(ctx context.Context, location string) error {
 
 	part := v1alpha1.Part{Filename: name, MediaType: mediaType, Raw: content}
 	if wire.IsText(part.MediaType, name, content) {
-		part.Text, part.Raw = new(string(content)), nil
+		part.Text = new(string(content))
+		part.Raw = nil
 	}
 	d.Spec.Message.Parts = compose.AppendPart(d.Spec.Message.Parts, part)
+
 	encoded, _ := json.Marshal(part) // it has only strings and bytes
 	if len(content) <= maxInlineFileBytes && d.inlineFilesBytes+len(encoded) <= maxInlineFilesBytes {
 		d.inlineFilesBytes += len(encoded)
 		return nil
 	}
-	file := largeFile{content, &v1alpha1.KeyReference{Key: fileKey}}
+
+	file := largeFile{content: content, ref: &v1alpha1.KeyReference{Key: fileKey}}
 	added := &d.Spec.Message.Parts[len(d.Spec.Message.Parts)-1]
-	added.Text, added.Raw, added.ValueFrom = nil, nil, &v1alpha1.ValueSource{ConfigMapKeyRef: file.ref}
+	added.Text = nil
+	added.Raw = nil
+	added.ValueFrom = &v1alpha1.ValueSource{ConfigMapKeyRef: file.ref}
 	d.files = append(d.files, file)
 	return nil
 }
@@ -102,27 +107,31 @@ func (p *plugin) readFile(ctx context.Context, location string) (name string, co
 		content, err = p.readStdin(ctx)
 		return "", content, err
 	}
+
 	file, err := os.Open(location)
 	if err != nil {
 		return "", nil, err
 	}
 	defer func() { _ = file.Close() }()
+
 	content, err = readLimited(file, "the file")
 	return filepath.Base(location), content, err
 }
 
-// readLimited reads content that has to fit into a ConfigMap. Its errors call the reader subject.
+// readLimited reads content that must fit into a ConfigMap. subject names the reader in errors.
 func readLimited(reader io.Reader, subject string) ([]byte, error) {
-	switch content, err := io.ReadAll(io.LimitReader(reader, maxFileBytes+1)); {
-	case err != nil:
+	content, err := io.ReadAll(io.LimitReader(reader, maxFileBytes+1))
+	if err != nil {
 		return nil, err
-	case len(content) == 0:
-		return nil, errors.New(subject + " is empty")
-	case len(content) > maxFileBytes:
-		return nil, errors.New(subject + " has more than 1 MiB; " + urlAdvice)
-	default:
-		return content, nil
 	}
+
+	if len(content) == 0 {
+		return nil, errors.New(subject + " is empty")
+	}
+	if len(content) > maxFileBytes {
+		return nil, errors.New(subject + " has more than 1 MiB; " + urlAdvice)
+	}
+	return content, nil
 }
 
 // parseURL returns the part for a link. The last segment of its path is the filename.
@@ -132,6 +141,7 @@ func parseURL(text string) (v1alpha1.Part, error) {
 		return v1alpha1.Part{}, errors.New(
 			"write a link that the agent can read, such as https://example.com/ledger.csv; send a local file with --file")
 	}
+
 	_, name := path.Split(link.Path)
 	return v1alpha1.Part{URL: &text, Filename: name, MediaType: compose.GuessMediaType(name)}, nil
 }
@@ -144,24 +154,25 @@ func (d *draft) copyFiles(ctx context.Context, source *v1alpha1.Delegation) erro
 		if ref == nil || ref.Key != fileKey || !fileDigestSuffix.MatchString(ref.Name) {
 			continue
 		}
+
 		stored := &corev1.ConfigMap{}
 		if err := d.client.Get(ctx, client.ObjectKey{Namespace: d.namespace, Name: ref.Name}, stored); err != nil {
 			return fmt.Errorf("read the file %s: %w", part.Filename, err)
 		}
-		d.files = append(d.files, largeFile{readFileContent(stored), ref})
+		d.files = append(d.files, largeFile{content: storedContent(stored), ref: ref})
 	}
 	return nil
 }
 
-// readFileContent also reads a text, which kubectl create configmap stores in data.
-func readFileContent(cm *corev1.ConfigMap) []byte {
+// storedContent returns the file in a ConfigMap. It also reads data, where kubectl create configmap stores text.
+func storedContent(cm *corev1.ConfigMap) []byte {
 	return slices.Concat(cm.BinaryData[fileKey], []byte(cm.Data[fileKey]))
 }
 
 // nameFiles completes the message's references to its large files.
 func (d *draft) nameFiles(delegation string) {
 	for _, file := range d.files {
-		file.ref.Name = nameFileConfigMap(delegation, file.content)
+		file.ref.Name = fileConfigMapName(delegation, file.content)
 	}
 }
 
@@ -172,14 +183,17 @@ func (d *draft) buildConfigMaps(object *v1alpha1.Delegation) (list []*corev1.Con
 		if slices.ContainsFunc(list, func(cm *corev1.ConfigMap) bool { return cm.Name == file.ref.Name }) {
 			continue
 		}
+
 		cm := &corev1.ConfigMap{Immutable: new(true), BinaryData: map[string][]byte{fileKey: file.content}}
-		cm.Namespace, cm.Name, cm.Labels = object.Namespace, file.ref.Name, inherit.Labels(object.Labels, nil)
+		cm.Namespace = object.Namespace
+		cm.Name = file.ref.Name
+		cm.Labels = inherit.Labels(object.Labels, nil)
 		list = append(list, cm)
 	}
 	return list
 }
 
-// checkFiles finds out whether the large files can be stored and sent, before the Delegation is created. An approver
+// checkFiles verifies that the large files can be stored and sent, before the Delegation is created. An approver
 // couldn't even delete a reply that waits for its file. It also warns about files that the agent may ignore.
 func (d *draft) checkFiles(ctx context.Context, object *v1alpha1.Delegation) error {
 	d.warnOfUnacceptedFiles(ctx, object)
@@ -187,9 +201,12 @@ func (d *draft) checkFiles(ctx context.Context, object *v1alpha1.Delegation) err
 	if len(d.files) == 0 {
 		return nil
 	}
-	if _, err := message.Build(object, record.Envelope{}, d.readLargeFile); err != nil || d.dryRun == "client" {
+
+	_, err := message.Build(object, record.Envelope{}, d.readLargeFile)
+	if err != nil || d.dryRun == "client" {
 		return err
 	}
+
 	for _, cm := range d.buildConfigMaps(object) {
 		stored, err := d.findConfigMap(ctx, cm)
 		if stored == nil && err == nil {
@@ -213,13 +230,14 @@ func (d *draft) readLargeFile(from v1alpha1.ValueSource) (message.Value, error) 
 	return message.Value{}, nil
 }
 
-// findConfigMap returns the stored ConfigMap of a file; nil if there is none. It refuses one with other content.
+// findConfigMap returns the stored ConfigMap of a file, or nil if there is none. It fails if the content differs.
 func (d *draft) findConfigMap(ctx context.Context, wanted *corev1.ConfigMap) (*corev1.ConfigMap, error) {
 	stored := &corev1.ConfigMap{}
 	if err := d.client.Get(ctx, client.ObjectKeyFromObject(wanted), stored); err != nil {
 		return nil, client.IgnoreNotFound(err)
 	}
-	if !bytes.Equal(readFileContent(stored), readFileContent(wanted)) {
+
+	if !bytes.Equal(storedContent(stored), storedContent(wanted)) {
 		return nil, fmt.Errorf("the ConfigMap exists with other content: kubectl delete configmap -n %s %s",
 			stored.Namespace, stored.Name)
 	}
@@ -229,7 +247,7 @@ func (d *draft) findConfigMap(ctx context.Context, wanted *corev1.ConfigMap) (*c
 // storeFiles creates the ConfigMaps that a stored Delegation lacks.
 func (d *draft) storeFiles(ctx context.Context, owner *v1alpha1.Delegation) error {
 	for _, cm := range d.buildConfigMaps(owner) {
-		// Without blockOwnerDeletion, for which some clusters demand the right to update the owner's finalizers.
+		// Omit blockOwnerDeletion, for which some clusters require permission to update the owner's finalizers.
 		cm.OwnerReferences = []metav1.OwnerReference{
 			{APIVersion: v1alpha1.GroupVersion.String(), Kind: "Delegation", Name: owner.Name, UID: owner.UID},
 		}
@@ -255,7 +273,9 @@ func (d *draft) storeFile(ctx context.Context, cm *corev1.ConfigMap) error {
 	if client.IgnoreNotFound(err) != nil && !apierrors.IsConflict(err) {
 		return err
 	}
-	if err = d.client.Create(ctx, cm); apierrors.IsAlreadyExists(err) { // the same command runs concurrently
+
+	err = d.client.Create(ctx, cm)
+	if apierrors.IsAlreadyExists(err) { // the same command runs concurrently
 		_, err = d.findConfigMap(ctx, cm)
 	}
 	return err

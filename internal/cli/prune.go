@@ -6,10 +6,8 @@ package cli
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/spf13/cobra"
-	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -18,54 +16,60 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/retention"
 )
 
+const pruneHelp = `Delete finished jobs, with their replies and their results in the cluster.
+A job is kept if an unfinished Delegation needs it, or if Helm, Argo CD or Flux would create it again.`
+
+// pruneCommand is kubectl delegation prune.
+type pruneCommand struct {
+	jobSelection
+}
+
 func (p *plugin) prune() *cobra.Command {
-	var age time.Duration
+	cmd := &pruneCommand{jobSelection{plugin: p}}
 	c := &cobra.Command{
-		Use: "prune --older-than AGE", Short: "Delete old jobs", SuggestFor: []string{"delete", "clean"},
-		Long: `Delete the jobs that have ended more than AGE ago, with their replies and their results in the cluster.
-A job stays if an unfinished Delegation needs it, or if Helm, Argo CD or Flux would create it again.
-To delete a particular job, use kubectl delete delegation NAME.`,
-		Example: "  kubectl delegation prune --older-than 30d", ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: p.action(0, 0, func(ctx context.Context, _ []string) error {
-			return p.pruneOlderThan(ctx, age)
-		}),
+		Use:               "prune [NAME...]",
+		Short:             "Delete finished jobs",
+		SuggestFor:        []string{"delete", "clean"},
+		Long:              pruneHelp + selectionHelp,
+		Example:           "  kubectl delegation prune --older-than 30d",
+		RunE:              p.action(0, -1, cmd.run),
+		ValidArgsFunction: p.completeDelegations(0, record.IsDone),
 	}
-	c.Flags().Func("older-than", "the `AGE` of a job's end, such as 30d", func(text string) (err error) {
-		age, err = parseAge(text)
-		return err
-	})
-	utilruntime.Must(c.MarkFlagRequired("older-than"))
-	p.bindSelector(c)
+
+	cmd.bindSelection(c)
 	p.bindWrite(c)
 	return c
 }
 
-func (p *plugin) pruneOlderThan(ctx context.Context, age time.Duration) error {
-	selected, _, err := p.listDelegations(ctx, p.selector)
+func (p *pruneCommand) run(ctx context.Context, names []string) error {
+	selected, err := p.selectJobs(ctx, names)
 	if err != nil {
 		return err
 	}
 
-	// A dependent counts even if the selector doesn't match it.
-	all := selected
-	if p.selector != "" {
-		all, _, err = p.listDelegations(ctx, "")
-		if err != nil {
-			return err
-		}
+	// A dependent counts even if it isn't selected.
+	all, _, err := p.listDelegations(ctx, "")
+	if err != nil {
+		return err
+	}
+
+	candidates := pruneCandidates(selected, all)
+	if len(candidates) == 0 {
+		p.note("Nothing to prune: no matching job has finished.")
+		return nil
 	}
 
 	index := indexDependents(all)
-	for _, d := range pruneCandidates(selected, all, age) {
+	for _, d := range candidates {
 		err = errors.Join(err, p.pruneOne(ctx, d, index))
 	}
 
 	return err
 }
 
-// pruneCandidates returns the selected Delegations that finished more than age ago. It omits the replies whose job
+// pruneCandidates returns the selected Delegations that have finished. It omits the replies whose job
 // exists, because the manager deletes them with that job.
-func pruneCandidates(selected, all []*v1alpha1.Delegation, age time.Duration) []*v1alpha1.Delegation {
+func pruneCandidates(selected, all []*v1alpha1.Delegation) []*v1alpha1.Delegation {
 	existing := sets.New[client.ObjectKey]()
 	for _, d := range all {
 		existing.Insert(client.ObjectKeyFromObject(d))
@@ -78,9 +82,7 @@ func pruneCandidates(selected, all []*v1alpha1.Delegation, age time.Duration) []
 			continue
 		}
 
-		end := d.Status.CompletionTime
-		old := end != nil && time.Since(end.Time) > age
-		if old && record.IsDone(d) {
+		if d.Status.CompletionTime != nil && record.IsDone(d) {
 			candidates = append(candidates, d)
 		}
 	}
@@ -118,9 +120,9 @@ func (p *plugin) pruneOne(ctx context.Context, d *v1alpha1.Delegation, index ret
 	}
 
 	if p.dryRun != "client" {
-		// Somebody may have retried the job meanwhile.
-		isUnchanged := client.Preconditions{ResourceVersion: &d.ResourceVersion}
-		if err := p.writer.Delete(ctx, d, isUnchanged); client.IgnoreNotFound(err) != nil {
+		// The job may have been retried since it was listed.
+		unchanged := client.Preconditions{ResourceVersion: &d.ResourceVersion}
+		if err := p.writer.Delete(ctx, d, unchanged); client.IgnoreNotFound(err) != nil {
 			return err
 		}
 	}

@@ -24,11 +24,25 @@ import (
 // resolutionPollInterval is how often resolve reads a Delegation while it waits for the operator.
 const resolutionPollInterval = 200 * time.Millisecond
 
+const resolveHelp = `Record your decision about an unfinished Delegation whose message the agent may have.
+First ask the agent's owner about the messageId and the task, which kubectl delegation describe NAME shows.
+
+--adopt and --resend apply to the Unknown phase, and --resend also to the WrongEndpoint reason.
+--done and --abandon end the Delegation without calling the agent. To stop a running task, use cancel instead.
+
+The decision applies to the latest attempt and task, and is recorded in status.delivery. The command waits for the
+operator, and fails if the decision is refused.
+
+With -l, --done applies only to Unknown jobs, and the other decisions only to Unknown or stalled ones.`
+
 // resolveCommand is kubectl delegation resolve.
 type resolveCommand struct {
 	*plugin
-	decision              compose.Decision
-	resend, done, abandon bool
+	decision compose.Decision
+	resend   bool
+	done     bool
+	abandon  bool
+
 	// shouldWait and maxWait are --wait and --timeout. Their defaults differ from those of the other commands.
 	shouldWait bool
 	maxWait    time.Duration
@@ -37,23 +51,16 @@ type resolveCommand struct {
 func (p *plugin) resolve() *cobra.Command {
 	r := &resolveCommand{plugin: p}
 	c := &cobra.Command{
-		Use:   "resolve (NAME... | -l SELECTOR) " + state.ResolveFlags,
-		Short: "Decide about Delegations that are stuck, or whose outcome is unknown",
-		Long: `Record your decision about an unfinished Delegation whose message the agent may have. kubectl delegation describe
-NAME shows the messageId and the task. Ask the agent's owner about them first.
-
---adopt and --resend are for the phase Unknown, and --resend also for a message that went to a WrongEndpoint.
---done and --abandon end the Delegation without calling the agent, so a running task isn't canceled. To stop a task,
-use cancel.
-
-The decision is about the latest attempt and task, and stays on record in status.delivery. The command waits for the
-operator, and fails if the decision is refused. With -l, it skips Delegations that don't need a person.`,
+		Use:     "resolve (NAME... | -l SELECTOR) " + state.ResolveFlags,
+		Short:   "Resolve jobs that are stalled, or whose outcome is unknown",
+		Long:    resolveHelp,
 		Example: "  kubectl delegation resolve refund-4711 --done --note 'The bank statement shows the refund'",
 		RunE:    p.action(0, -1, r.run),
 		ValidArgsFunction: p.completeDelegations(0, func(d *v1alpha1.Delegation) bool {
 			return state.MayBeAtAgent(d) || compose.Decision{Action: v1alpha1.ResolutionResend}.Check(d) == nil
 		}),
 	}
+
 	flags := c.Flags()
 	flags.StringVar(&r.decision.TaskID, "adopt", "", "follow the `TASK` that the agent has for the message, by its id")
 	flags.BoolVar(&r.resend, "resend", false, "send the message again; if the agent has it, the work may be done twice")
@@ -61,8 +68,9 @@ operator, and fails if the decision is refused. With -l, it skips Delegations th
 	flags.BoolVar(&r.abandon, "abandon", false, "give up; ends as Failed, and a retry needs --force")
 	flags.StringVar(&r.decision.Note, "note", "", "a `TEXT` for the record, such as where you have checked")
 	flags.BoolVar(&r.shouldWait, "wait", true, "wait until the operator has carried out the decision")
-	flags.DurationVar(&r.maxWait, "timeout", time.Minute, "how long to wait at most for the operator")
+	flags.DurationVar(&r.maxWait, "timeout", time.Minute, "time limit for --wait")
 	c.MarkFlagsMutuallyExclusive("adopt", "resend", "done", "abandon")
+
 	p.bindSelector(c)
 	p.bindWrite(c)
 	return c
@@ -85,54 +93,71 @@ func (r *resolveCommand) chooseAction(names []string) (v1alpha1.ResolutionAction
 }
 
 func (r *resolveCommand) run(ctx context.Context, names []string) (err error) {
-	if r.decision.Action, err = r.chooseAction(names); err != nil {
+	r.decision.Action, err = r.chooseAction(names)
+	if err != nil {
 		return err
 	}
+
 	list, err := r.findTargets(ctx, names)
-	if err == nil {
-		r.decision.Author, err = compose.CurrentUser(ctx, r.client)
-	}
 	if err != nil {
 		return err
 	}
 	if len(names) == 0 {
-		list = r.keepStuck(list)
+		list = r.eligible(list)
 	}
+
+	r.decision.Author, err = compose.CurrentUser(ctx, r.client)
+	if err != nil {
+		return err
+	}
+
+	var errs []error
 	var written []*v1alpha1.Delegation
 	for _, d := range list {
-		if refusal := r.write(ctx, d); refusal != nil {
-			err = errors.Join(err, refusal)
-		} else {
-			written = append(written, d)
+		if err := r.write(ctx, d); err != nil {
+			errs = append(errs, err)
+			continue
 		}
+		written = append(written, d)
 	}
+
 	deadline := time.Now().Add(r.maxWait)
 	for _, d := range written {
-		err = errors.Join(err, r.reportOutcome(ctx, d, deadline))
+		errs = append(errs, r.reportOutcome(ctx, d, deadline))
 	}
-	return err
+	return errors.Join(errs...)
 }
 
-// keepStuck returns the Delegations that need a person, and that the decision applies to. A selector must not end the
-// healthy jobs of a batch.
-func (r *resolveCommand) keepStuck(list []*v1alpha1.Delegation) []*v1alpha1.Delegation {
+// eligible returns the Delegations that the decision may apply to although the user hasn't named them. A selector must
+// not end the healthy jobs of a batch.
+func (r *resolveCommand) eligible(list []*v1alpha1.Delegation) []*v1alpha1.Delegation {
 	selected := len(list)
 	list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool {
+		// A job can be stalled, for example by an expired token, while its task is still running.
+		if r.done && d.Status.Phase != v1alpha1.PhaseUnknown {
+			return true
+		}
 		return !state.IsStuck(d) || r.decision.Check(d) != nil
 	})
+
 	if skipped := selected - len(list); skipped > 0 {
-		r.note("Skipped %d of %s, which don't wait for this decision.", skipped, screen.Count(selected, "Delegation"))
+		r.note("Skipped %d of %s, which don't need this decision.", skipped, screen.Count(selected, "Delegation"))
 	}
 	return list
 }
 
 func (r *resolveCommand) write(ctx context.Context, d *v1alpha1.Delegation) error {
 	patch, err := r.decision.Apply(d)
-	switch {
-	case err != nil && !record.IsFinished(d) && !state.MayBeAtAgent(d):
-		return fmt.Errorf("%w: %s", err, r.prompt.Command("cancel", d))
-	case err != nil || r.dryRun == "client":
+	if err != nil {
+		unsent := !record.IsFinished(d) && !state.MayBeAtAgent(d)
+		if unsent {
+			return fmt.Errorf("%w: %s", err, r.prompt.Command("cancel", d))
+		}
 		return err
+	}
+
+	if r.dryRun == "client" {
+		return nil
 	}
 	return r.writer.Patch(ctx, d, patch)
 }
@@ -140,11 +165,13 @@ func (r *resolveCommand) write(ctx context.Context, d *v1alpha1.Delegation) erro
 // reportOutcome prints a Delegation as soon as the operator has carried out its resolution.
 func (r *resolveCommand) reportOutcome(ctx context.Context, d *v1alpha1.Delegation, deadline time.Time) error {
 	if r.decision.Action.Ends() && d.Status.TaskID != "" && !d.Status.State.Terminal() {
-		r.note("warning: this doesn't cancel task %s of %s, which may go on at the agent", d.Status.TaskID, d.Name)
+		r.note("warning: this doesn't cancel task %s of %s, which may continue at the agent", d.Status.TaskID, d.Name)
 	}
+
 	if !r.shouldWait || r.isDryRun() {
 		return r.printObject(d, "resolving")
 	}
+
 	d, err := r.awaitOperator(ctx, d, deadline)
 	if err != nil {
 		return err
@@ -161,16 +188,18 @@ func (r *resolveCommand) awaitOperator(
 	err := wait.PollUntilContextCancel(ctx, resolutionPollInterval, true, func(ctx context.Context) (bool, error) {
 		d, err := compose.Find(ctx, r.client, written.Namespace, written.Name)
 		if err == nil && (d == nil || d.UID != written.UID) {
-			r.note("%s was deleted", written.Name) // its end releases a deletion, and starts its time to live
+			r.note("%s was deleted", written.Name) // by a pending deletion or a short TTL
 			return true, nil
 		}
+
 		latest = cmp.Or(d, latest)
-		isCarriedOut, refusal := state.CheckResolution(latest, *written.Spec.Resolution)
-		switch {
-		case refusal != "":
+		applied, refusal := state.CheckResolution(latest, *written.Spec.Resolution)
+		if refusal != "" {
 			return false, fmt.Errorf("%s isn't resolved: %s", latest.Name, refusal)
-		case isCarriedOut || time.Now().Before(deadline):
-			return isCarriedOut, ignoreOutage(err)
+		}
+
+		if applied || time.Now().Before(deadline) {
+			return applied, ignoreOutage(err)
 		}
 		return false, cmp.Or(err, r.explainTimeout(latest))
 	})

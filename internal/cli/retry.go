@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -17,64 +16,73 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 )
 
+const retryHelp = `Set spec.retryRequest of a job that is Failed, Rejected or Undelivered. The operator runs the job
+again in the same Delegation. Jobs that depend on its results continue when it completes.
+
+If two users retry the same failure, the job runs again only once. If the work may have been done, the command
+requires --force. To repeat completed work, use kubectl delegation create --from.
+
+With --wait, the command prints the result only if you name one job.`
+
 // retryCommand is kubectl delegation retry.
 type retryCommand struct {
-	*plugin
-	onlyFailed, force bool
-	author            string
+	jobSelection
+	force  bool
+	author string
 }
 
 func (p *plugin) retry() *cobra.Command {
-	r := &retryCommand{plugin: p}
+	r := &retryCommand{jobSelection: jobSelection{plugin: p}}
 	c := &cobra.Command{
-		Use: "retry (NAME... | -l SELECTOR --failed)", Short: "Run failed jobs again",
-		Long: `Set spec.retryRequest of a job that is Failed, Rejected or Undelivered. The operator runs the job again in
-the same Delegation. Messages that wait for its results continue when it completes.
-
-If two people retry the same failure, the job runs again only once. If the work may have been done, the command
-fails without --force. To repeat completed work, use kubectl delegation create --from.
-
-With --wait, the command prints the result only if you name one job.`,
-		Example: "  kubectl delegation retry -l batch=september --failed",
-		RunE:    p.action(0, -1, r.run), ValidArgsFunction: p.completeDelegations(0, record.CanRetry),
+		Use:               "retry [NAME...]",
+		Short:             "Run failed jobs again",
+		Long:              retryHelp + selectionHelp,
+		Example:           "  kubectl delegation retry --failed --newer-than 12h",
+		RunE:              p.action(0, -1, r.run),
+		ValidArgsFunction: p.completeDelegations(0, record.CanRetry),
 	}
-	c.Flags().BoolVar(&r.onlyFailed, "failed", false, "skip all but the jobs that are Failed, Rejected or Undelivered")
-	c.Flags().BoolVar(&r.force, "force", false, "retry even if the work may have been done, so that it may be done twice")
-	p.bindSelector(c)
+
+	r.bindSelection(c)
 	p.bindWait(c)
 	p.bindWrite(c)
+	c.Flags().BoolVar(&r.force, "force", false, "retry even if the work may have been done, at the risk of repeating it")
 	return c
 }
 
 func (r *retryCommand) run(ctx context.Context, names []string) error {
-	if len(names) == 0 && (strings.TrimSpace(r.selector) == "" || !r.onlyFailed) {
-		return errors.New("give either names, or -l SELECTOR --failed")
-	}
-	list, err := r.findDelegations(ctx, names)
-	if err == nil && r.dryRun != "client" {
-		r.author, err = compose.CurrentUser(ctx, r.client)
-	}
+	list, err := r.selectJobs(ctx, names)
 	if err != nil {
 		return err
 	}
-	list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool { return r.onlyFailed && !record.CanRetry(d) })
-	if len(list) == 0 {
-		r.note("Nothing to retry: no matching job in namespace %s has failed.", r.namespace)
+
+	if len(names) == 0 {
+		list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool { return !record.CanRetry(d) })
 	}
+	if len(list) == 0 {
+		r.note("Nothing to retry: no matching job has failed.")
+		return nil
+	}
+
+	if r.dryRun != "client" {
+		r.author, err = compose.CurrentUser(ctx, r.client)
+		if err != nil {
+			return err
+		}
+	}
+
+	var retried []string
 	for _, d := range list {
 		err = errors.Join(err, r.requestRetry(ctx, d))
+		retried = append(retried, d.Name)
 	}
-	if err != nil || !r.wait || r.isDryRun() || len(list) == 0 {
+	if err != nil || !r.wait || r.isDryRun() {
 		return err
 	}
+
 	if len(names) == 1 {
 		return r.awaitResult(ctx, list[0])
 	}
-	names = nil
-	for _, d := range list {
-		names = append(names, d.Name)
-	}
-	return r.newWatcher(r.ErrOut).run(ctx, names)
+	return r.newWatcher(r.ErrOut).run(ctx, retried)
 }
 
 // requestRetry requests one retry for the failure that the command has read.

@@ -211,9 +211,15 @@ func (dec *decision) mayAdopt(task *wire.Task) bool {
 		return true
 	}
 
-	// If the agent returns no history, take the user's word for it, unless the task could be another namespace's.
+	// If the agent returns no history, take the user's word for it, unless the task could be another job's.
 	hasHistory := len(task.History) > 0 || len(task.OtherTasksHistory) > 0
-	return !hasHistory && !dec.isShared()
+	return !hasHistory && !dec.isShared() && !dec.isInOtherContext(task)
+}
+
+// isInOtherContext reports whether a task is known to be outside the context that the message was sent to.
+func (dec *decision) isInOtherContext(task *wire.Task) bool {
+	sent := wire.NormalizeContextID(dec.envelope.ContextID)
+	return !dec.Agent.ChoosesContextIDs && knownToDiffer(sent, wire.NormalizeContextID(task.ContextID))
 }
 
 // planFailedAdoption returns the update that explains why a task wasn't adopted.
@@ -228,6 +234,10 @@ func (dec *decision) planFailedAdoption(taskID string, poll freshResult) Step {
 
 	switch poll.Outcome {
 	case wire.Accepted:
+		if len(poll.Task.History) == 0 && dec.isInOtherContext(poll.Task) {
+			why := fmt.Sprintf("task %s isn't in this job's context, %s", taskID, dec.envelope.ContextID)
+			return dec.planRefusedResolution(why)
+		}
 		return dec.planRefusedResolution(fmt.Sprintf("task %s doesn't have message %s", taskID, messageID))
 	case wire.Absent, wire.Refused:
 		return dec.planRefusedResolution(fmt.Sprintf("the agent doesn't show task %s (%s)", taskID, poll.Code))
