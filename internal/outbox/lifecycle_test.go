@@ -1147,6 +1147,8 @@ func resolutionRows() []row {
 		w.about("t-5a").Result.Task.History = history
 		return w
 	}
+	elsewhere := adopting()
+	elsewhere.Result.Task.ContextID = "another-context"
 	cited := adopting()
 	cited.Result.Task.OtherTasksHistory = []string{"m-71"}
 	again := decided(v1alpha1.ResolutionResend, "")
@@ -1205,6 +1207,15 @@ func resolutionRows() []row {
 			phase:   v1alpha1.PhaseUnknown,
 			reason:  v1alpha1.ReasonOutcomeUnknown,
 			message: "Decide again",
+		},
+		{
+			name:    "Adopt refuses a task from another context",
+			world:   elsewhere,
+			want:    Wait{},
+			writes:  1,
+			phase:   v1alpha1.PhaseUnknown,
+			reason:  v1alpha1.ReasonOutcomeUnknown,
+			message: "isn't in this job's context",
 		},
 		{
 			name:   "Adopt polls the task first",

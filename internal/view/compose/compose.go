@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package compose builds and writes what people enter on the command line or the web page: Delegations, replies,
+// Package compose builds and writes what users enter in the CLI or the web UI: Delegations, replies,
 // decisions, cancellations and retry requests.
 //
 // To reply, call ReadQuestion, show the question and its warnings, then call its Check, Build and Create. All texts of
@@ -36,6 +36,7 @@ func Complete(d v1alpha1.Delegation, namespace string) (*v1alpha1.Delegation, er
 		d.Spec.AgentRef.Namespace = ""
 	}
 	d.Spec.MessageID = cmp.Or(d.Spec.MessageID, uuid.NewString())
+
 	// The operator checks this too, but only when the message is immutable and the API server has rounded its numbers.
 	skipContent := func(v1alpha1.ValueSource) (message.Value, error) { return message.Value{}, nil }
 	var onlyMessage v1alpha1.Delegation
@@ -46,7 +47,8 @@ func Complete(d v1alpha1.Delegation, namespace string) (*v1alpha1.Delegation, er
 
 // Create creates a Delegation with the client's user as its author.
 func Create(ctx context.Context, c client.Writer, d *v1alpha1.Delegation) (err error) {
-	if d.Spec.Author, err = CurrentUser(ctx, c); err != nil {
+	d.Spec.Author, err = CurrentUser(ctx, c)
+	if err != nil {
 		return err
 	}
 	return c.Create(ctx, d)
@@ -61,7 +63,7 @@ func CurrentUser(ctx context.Context, c client.Writer) (string, error) {
 	return review.Status.UserInfo.Username, nil
 }
 
-// Find returns a Delegation; nil if it doesn't exist.
+// Find returns a Delegation, or nil if it doesn't exist.
 func Find(ctx context.Context, c client.Reader, namespace, name string) (*v1alpha1.Delegation, error) {
 	d := &v1alpha1.Delegation{}
 	if err := c.Get(ctx, client.ObjectKey{Namespace: namespace, Name: name}, d); err != nil {
@@ -73,7 +75,8 @@ func Find(ctx context.Context, c client.Reader, namespace, name string) (*v1alph
 // Refine makes d a refinement of target: it goes to the same agent, and its results are confidential if the target's
 // are.
 func Refine(d, target *v1alpha1.Delegation) {
-	d.Spec.AgentRef, d.Spec.Refines = target.Spec.AgentRef, []v1alpha1.DelegationReference{{Name: target.Name}}
+	d.Spec.AgentRef = target.Spec.AgentRef
+	d.Spec.Refines = []v1alpha1.DelegationReference{{Name: target.Name}}
 	if target.Spec.Output.Store == v1alpha1.OutputBucket {
 		d.Spec.Output.Store = v1alpha1.OutputBucket
 	}
@@ -81,7 +84,8 @@ func Refine(d, target *v1alpha1.Delegation) {
 
 // RefinementName returns TARGET-refine-N with the first N that is free.
 func RefinementName(target string, all []*v1alpha1.Delegation) string {
-	for n, taken := 1, state.MapByName(all); ; n++ {
+	taken := state.MapByName(all)
+	for n := 1; ; n++ {
 		if name := fmt.Sprintf("%s-refine-%d", target, n); taken[name] == nil {
 			return name
 		}
@@ -92,10 +96,14 @@ func RefinementName(target string, all []*v1alpha1.Delegation) string {
 func ReferToConfigMap(text string) (v1alpha1.Part, error) {
 	ref := &v1alpha1.KeyReference{}
 	part := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ConfigMapKeyRef: ref}}
-	if ref.Name, ref.Key, _ = strings.Cut(text, "/"); ref.Name == "" || ref.Key == "" {
+
+	ref.Name, ref.Key, _ = strings.Cut(text, "/")
+	if ref.Name == "" || ref.Key == "" {
 		return part, errors.New("the name or the key is missing; give NAME/KEY, such as september/ledger.csv")
 	}
-	if part.MediaType = GuessMediaType(ref.Key); part.MediaType != "" {
+
+	part.MediaType = GuessMediaType(ref.Key)
+	if part.MediaType != "" {
 		part.Filename = ref.Key
 	}
 	return part, nil
@@ -108,20 +116,21 @@ func ReferToSecret(text string) (v1alpha1.Part, error) {
 	return part, err
 }
 
-// FileCaption returns the text that goes in front of a text file; empty for any other part. Most frameworks pass a text
+// FileCaption returns the text that precedes a text file, or "" for any other part. Most frameworks pass a text
 // to the model without its filename.
 func FileCaption(p v1alpha1.Part) string {
 	name := p.Filename
 	if p.ValueFrom != nil && p.ValueFrom.ArtifactRef != nil {
 		name = p.ValueFrom.ArtifactRef.Name
 	}
+
 	if name == "" || p.Raw != nil || !wire.IsText(cmp.Or(p.MediaType, GuessMediaType(name)), name, nil) {
 		return ""
 	}
 	return "File " + name + ":"
 }
 
-// AppendPart appends a part, and in front of a text file a text with its name.
+// AppendPart appends a part, preceded by its caption if it is a text file.
 func AppendPart(parts []v1alpha1.Part, p v1alpha1.Part) []v1alpha1.Part {
 	if text := FileCaption(p); text != "" {
 		parts = append(parts, v1alpha1.Part{Text: &text})
@@ -130,10 +139,16 @@ func AppendPart(parts []v1alpha1.Part, p v1alpha1.Part) []v1alpha1.Part {
 }
 
 // mediaTypes has the most common media types. Others come from the operating system.
-var mediaTypes = map[string]string{".csv": "text/csv", ".md": "text/markdown", ".txt": "text/plain",
-	".json": "application/json", ".yaml": "application/yaml", ".pdf": "application/pdf"}
+var mediaTypes = map[string]string{
+	".csv":  "text/csv",
+	".md":   "text/markdown",
+	".txt":  "text/plain",
+	".json": "application/json",
+	".yaml": "application/yaml",
+	".pdf":  "application/pdf",
+}
 
-// GuessMediaType returns the media type for a file's name; empty if it isn't known.
+// GuessMediaType returns the media type for a file's name, or "" if it is unknown.
 func GuessMediaType(name string) string {
 	extension := strings.ToLower(filepath.Ext(name))
 	system, _, _ := strings.Cut(mime.TypeByExtension(extension), ";")

@@ -25,22 +25,27 @@ func CanCancel(d *v1alpha1.Delegation) bool { return !d.Status.Phase.Finished() 
 // not prevent its cancellation.
 func Cancel(d *v1alpha1.Delegation) client.Patch {
 	before := d.DeepCopy()
-	before.UID, d.Spec.Cancel = "", true
+	before.UID = ""
+	d.Spec.Cancel = true
 	return client.MergeFrom(before)
 }
 
-// Decision is what a person enters to resolve a Delegation.
+// Decision is what a user enters to resolve a Delegation.
 type Decision struct {
 	Action v1alpha1.ResolutionAction
 	// TaskID is the task to adopt; empty for the other actions.
-	TaskID       string
-	Note, Author string
+	TaskID string
+	// Note and Author are recorded with the decision.
+	Note   string
+	Author string
 }
 
 // buildResolution returns a resolution that names the attempt and the task that d shows.
 func (dec Decision) buildResolution(d *v1alpha1.Delegation) v1alpha1.Resolution {
 	want := record.Read(d).NextResolution(dec.Action)
-	want.TaskID, want.Note, want.Author = cmp.Or(dec.TaskID, want.TaskID), dec.Note, dec.Author
+	want.TaskID = cmp.Or(dec.TaskID, want.TaskID)
+	want.Note = dec.Note
+	want.Author = dec.Author
 	return want
 }
 
@@ -53,35 +58,36 @@ func (dec Decision) Check(d *v1alpha1.Delegation) error {
 }
 
 // Apply checks the decision and sets spec.resolution. It returns a patch that fails if d has changed, so that the
-// decisions of two people are never merged.
+// decisions of two users are never merged.
 func (dec Decision) Apply(d *v1alpha1.Delegation) (client.Patch, error) {
 	if err := dec.Check(d); err != nil {
 		return nil, err
 	}
+
 	patch := client.MergeFromWithOptions(d.DeepCopy(), client.MergeFromWithOptimisticLock{})
 	d.Spec.Resolution = new(dec.buildResolution(d))
 	return patch, nil
 }
 
-// Why no retry is requested. Each text follows the job's name.
+// Errors returned by Retry.Request. Each message follows the job's name.
 var (
 	// ErrInProgress means that the job runs, or that a retry is about to begin.
 	ErrInProgress = errors.New("is in progress and isn't retried")
-	// ErrRetried means that the failure that the person saw isn't the job's latest state.
+	// ErrRetried means that the failure that the user saw isn't the job's latest state.
 	ErrRetried = errors.New("was retried or replaced meanwhile, and isn't retried again")
-	// ErrNeedsForce means that the person has to accept that the work may be done twice.
+	// ErrNeedsForce means that the user has to accept that the work may be done twice.
 	ErrNeedsForce = errors.New("isn't retried, because its work may have been done")
 )
 
-// FailureID returns a text that changes if the job gets a retry, or if another job takes its name.
+// FailureID returns a string that changes if the job is retried, or if another job takes its name.
 func FailureID(d *v1alpha1.Delegation) string {
 	next := record.Read(d).NextRetryRequest()
 	return fmt.Sprintf("%s/%d/%s", d.UID, next.Number, next.MessageID)
 }
 
-// Retry is a person's request to run a failed job again.
+// Retry is a user's request to run a failed job again.
 type Retry struct {
-	// Failure is what FailureID returned for the job that the person saw.
+	// Failure is what FailureID returned for the job that the user saw.
 	Failure string
 	// Force accepts that the work may be done twice.
 	Force  bool
@@ -90,33 +96,39 @@ type Retry struct {
 	Prompt state.Prompt
 }
 
-// Request sets spec.retryRequest, and calls write with the job and the patch. If somebody else's request comes first,
+// Request sets spec.retryRequest, and calls write with the job and the patch. If another user's request comes first,
 // it requests no retry, even if that retry has failed again by now.
 func (r Retry) Request(
 	ctx context.Context, c client.Reader, d *v1alpha1.Delegation, write func(*v1alpha1.Delegation, client.Patch) error,
 ) error {
-	for key := client.ObjectKeyFromObject(d); FailureID(d) == r.Failure; {
+	key := client.ObjectKeyFromObject(d)
+	for FailureID(d) == r.Failure {
 		if err := r.checkRetryable(d); err != nil {
 			return err
 		}
+
 		patch := client.MergeFromWithOptions(d.DeepCopy(), client.MergeFromWithOptimisticLock{})
 		d.Spec.RetryRequest = new(record.Read(d).NextRetryRequest())
-		d.Spec.RetryRequest.Force, d.Spec.RetryRequest.Author = r.Force, r.Author
+		d.Spec.RetryRequest.Force = r.Force
+		d.Spec.RetryRequest.Author = r.Author
 		if err := write(d, patch); !apierrors.IsConflict(err) {
 			return err
 		}
+
 		d = &v1alpha1.Delegation{}
 		if err := c.Get(ctx, key, d); err != nil {
 			return err
 		}
 	}
+
 	return fmt.Errorf("%s %w", d.Name, ErrRetried)
 }
 
-// checkRetryable says why a Delegation gets no retry, and what to do instead.
+// checkRetryable returns an error with the next step if a Delegation can't be retried.
 func (r Retry) checkRetryable(d *v1alpha1.Delegation) error {
 	newJob := &metav1.ObjectMeta{Namespace: d.Namespace, Name: "NEW-NAME"}
 	create := r.Prompt.Command("create", newJob) + " --from " + d.Name
+
 	switch {
 	case d.Spec.Continues != nil:
 		return fmt.Errorf("%s is a reply to one question: reply again, or retry its job %s", d.Name, d.Spec.Continues.Name)

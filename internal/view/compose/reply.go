@@ -23,13 +23,13 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
-// Why a question takes no reply.
+// Errors returned by Question.Check.
 var (
 	// ErrEnded means that the task is finished or being canceled.
 	ErrEnded = errors.New("its task takes no more messages")
 	// ErrNotAsked means that the task doesn't wait for a reply.
 	ErrNotAsked = errors.New("its task has no open question")
-	// ErrChanged means that the task asks something other than what the person read.
+	// ErrChanged means that the task asks something other than what the user read.
 	ErrChanged = errors.New("the question has changed")
 	// ErrReplied means that another reply came first. Question.Reply is that reply.
 	ErrReplied = errors.New("the question has a reply")
@@ -43,7 +43,7 @@ type Question struct {
 	Number int32
 	// Digest identifies the question.
 	Digest string
-	// Repeated says that the task still asks a question to which the agent has accepted a reply.
+	// Repeated is true if the task still asks a question to which the agent has accepted a reply.
 	Repeated bool
 	// FromHistory is true if the agent sent no question, so that Text holds its latest messages instead.
 	FromHistory bool
@@ -51,9 +51,9 @@ type Question struct {
 	Text string
 	// Parts are those of the question, and what the task has produced so far.
 	Parts []Part
-	// Warnings name what is unreadable, changed or truncated. A person has to confirm them before a reply is created.
+	// Warnings name what is unreadable, changed or truncated. The user has to confirm them before a reply is created.
 	Warnings []string
-	// Request says what a reply consists of.
+	// Request specifies what a reply consists of.
 	forms.Request
 	// Reply is the reply that the agent has or may still get; nil if there is none.
 	Reply *v1alpha1.Delegation
@@ -67,16 +67,17 @@ type Part struct {
 	v1alpha1.ArtifactStatus
 	// Content matches the part's digest. It is nil for a link, and if Err is set.
 	Content []byte
-	// Err says why the content is missing.
+	// Err is the reason that the content is missing.
 	Err error
-	// InQuestion says that the question's Text has the content, so that it needn't be shown again. A Request has only
+	// InQuestion is true if the question's Text has the content, so that it needn't be shown again. A Request has only
 	// some members of its part.
 	InQuestion bool
 }
 
 // IsInternal reports whether a part is for programs: the metadata, or the stored request of a form.
 func (p Part) IsInternal() bool {
-	return results.IsMetadata(p.ArtifactStatus) || p.ArtifactID == "" && forms.ByFilename(p.Name) != nil
+	formRequest := p.ArtifactID == "" && forms.ByFilename(p.Name) != nil
+	return formRequest || results.IsMetadata(p.ArtifactStatus)
 }
 
 // ReadQuestion returns the question of a job's task. The name may also be that of a reply to the job.
@@ -93,10 +94,12 @@ func ReadQuestion(
 			return nil, fmt.Errorf("spec.continues of %s: %w", name, err)
 		}
 	}
+
 	stored := d.Status.LatestQuestion()
 	if stored == nil || !state.IsAsking(d) {
 		return &Question{Delegation: d}, nil
 	}
+
 	q := &Question{Delegation: d, Number: stored.Number, Digest: stored.Digest, Repeated: stored.Repeated}
 	q.FromHistory = stored.Fingerprint.History != ""
 	q.readParts(ctx, results.NewReader(c, bucket, namespace), stored)
@@ -112,6 +115,7 @@ func (q *Question) readParts(ctx context.Context, reader *results.Reader, stored
 		if entry.URL == "" {
 			part.Content, part.Err = reader.Read(ctx, entry)
 		}
+
 		switch {
 		case errors.Is(part.Err, results.ErrTruncated):
 			q.warn("%s is truncated: %v", entry.Name, part.Err)
@@ -122,6 +126,7 @@ func (q *Question) readParts(ctx context.Context, reader *results.Reader, stored
 		}
 		q.Parts = append(q.Parts, part)
 	}
+
 	if omitted := stored.OmittedArtifacts; omitted != nil && omitted.Unlisted > 0 {
 		q.warn("parts are missing: %s", omitted.Message)
 	}
@@ -174,40 +179,46 @@ func (q *Question) readRequest() {
 	}
 }
 
-// findReply sets Reply, or else freeName. Everybody tries the same names in the same order, so the API server accepts
+// findReply sets Reply, or else freeName. All clients try the same names in the same order, so the API server accepts
 // only one of two concurrent replies. A reply that failed or was for another question keeps its name.
 func (q *Question) findReply(ctx context.Context, c client.Reader) error {
 	if claim := state.Claim(q.Delegation); claim != nil {
-		if holder, err := Find(ctx, c, q.Delegation.Namespace, claim.Name); err != nil || state.HasClaim(holder, claim) {
+		holder, err := Find(ctx, c, q.Delegation.Namespace, claim.Name)
+		if err != nil || state.HasClaim(holder, claim) {
 			q.Reply = holder
 			return err
 		}
 	}
+
 	for n := 1; ; n++ {
-		q.freeName = makeName(q.Delegation.Name, q.Number, n)
-		if d, err := Find(ctx, c, q.Delegation.Namespace, q.freeName); d == nil || state.IsReplyTo(d, q.Delegation) {
+		q.freeName = replyName(q.Delegation.Name, q.Number, n)
+		d, err := Find(ctx, c, q.Delegation.Namespace, q.freeName)
+		if d == nil || state.IsReplyTo(d, q.Delegation) {
 			q.Reply = d
 			return err
 		}
 	}
 }
 
-// makeName returns NAME-reply-N if n is 1, then NAME-reply-N-2 and so on. It shortens a long name.
-func makeName(name string, number int32, n int) string {
+// replyName returns NAME-reply-N if n is 1, then NAME-reply-N-2 and so on. It shortens a long name.
+func replyName(name string, number int32, n int) string {
 	if len(name) > 220 {
 		sum := sha256.Sum256([]byte(name))
 		name = fmt.Sprintf("%s-%x", strings.TrimRight(name[:200], ".-"), sum[:6])
 	}
+
 	if n == 1 {
 		return fmt.Sprintf("%s-reply-%d", name, number)
 	}
 	return fmt.Sprintf("%s-reply-%d-%d", name, number, n)
 }
 
-// Check returns nil if the question is open and is the one that the person read. An empty digest matches any
+// Check returns nil if the question is open and is the one that the user read. An empty digest matches any
 // question. The error wraps ErrEnded, ErrNotAsked, ErrChanged or ErrReplied, the first that applies.
 func (q *Question) Check(digest string) error {
-	d, phase := q.Delegation, state.Phase(q.Delegation)
+	d := q.Delegation
+	phase := state.Phase(d)
+
 	switch {
 	case record.IsFinished(d):
 		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrEnded)
@@ -218,12 +229,12 @@ func (q *Question) Check(digest string) error {
 	case digest != "" && digest != q.Digest:
 		return fmt.Errorf("%w: %s has no open question with the digest %s", ErrChanged, d.Name, digest)
 	case q.Reply != nil:
-		return q.describeReply()
+		return q.repliedError()
 	}
 	return nil
 }
 
-func (q *Question) describeReply() error {
+func (q *Question) repliedError() error {
 	if author := q.Reply.Spec.Author; author != "" {
 		return fmt.Errorf("%w: %s by %s", ErrReplied, q.Reply.Name, author)
 	}
@@ -258,10 +269,14 @@ func (q *Question) Build(a forms.Answer, d v1alpha1.Delegation) (_ *v1alpha1.Del
 		return nil, errors.New(refusal + "; reply with the text or data that the agent expects")
 	}
 
-	if d.Spec.Message, err = q.Encode(a); err != nil {
+	d.Spec.Message, err = q.Encode(a)
+	if err != nil {
 		return nil, err
 	}
-	d.Name, d.Spec.AgentRef, d.Spec.Author = q.freeName, q.Delegation.Spec.AgentRef, a.Author
+
+	d.Name = q.freeName
+	d.Spec.AgentRef = q.Delegation.Spec.AgentRef
+	d.Spec.Author = a.Author
 	d.Labels = inherit.Labels(q.Delegation.Labels, d.Labels)
 	d.Spec.Continues = &v1alpha1.QuestionReference{Name: q.Delegation.Name, Digest: q.Digest}
 	return Complete(d, q.Delegation.Namespace)
@@ -279,5 +294,5 @@ func (q *Question) Create(ctx context.Context, c client.Client, d *v1alpha1.Dele
 		}
 		d.Name = q.freeName
 	}
-	return q.describeReply()
+	return q.repliedError()
 }

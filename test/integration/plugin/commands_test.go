@@ -150,7 +150,7 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		{"resolve asks --resend", []string{"only for the phase Unknown"}},
 		{"resolve unknown asks --adopt t", []string{"one NAME"}},
 		{"get --phase Failed,Broken", []string{"--phase", "Broken", "Undelivered"}},
-		{"retry -l a=b", []string{"--failed"}},
+		{"retry -A", []string{"no jobs are selected", "--all"}},
 		{"retry done", []string{"done is Completed", "kubectl delegation create NEW-NAME --from done"}},
 		{"retry unknown", []string{"resolve unknown"}},
 		{"create x --from missing", []string{"--from", "not found"}},

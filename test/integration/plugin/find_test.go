@@ -98,6 +98,7 @@ func TestResolveAndCancelBySelector(t *testing.T) {
 	if !strings.HasPrefix(ran.Stdout, "delegation.a2a.delegation.dev/job-5 ") {
 		t.Errorf("want the waiting job to be canceled first:\n%s", ran.Stdout)
 	}
+	expectOutput(t, s, "resolve -l batch=7 --done --dry-run=server", 0, "Skipped 4 of 5", "job-4 resolving")
 	expectOutput(t, s, "resolve -l batch=7 --resend --wait=false", 0, "Skipped 4 of 5")
 	expectOutput(t, s, "resolve -l batch=7 --abandon --wait=false", 0, "Skipped 3 of 5")
 	got := s.Kubectl("get", "dlg", "-o",
@@ -189,6 +190,33 @@ func TestPruneDeletesOnlyOldJobsThatAreNotFromGit(t *testing.T) {
 	expectOutput(t, s, "prune --older-than 1d", 0, "job-1 deleted", "job-4 stays")
 	if left := s.Kubectl("get", "dlg", "-o", "jsonpath={.items[*].metadata.name}"); left != "job-2 job-3 job-4" {
 		t.Errorf("the jobs that are left: %s", left)
+	}
+}
+
+func TestCommandsShareSelectionFlags(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	failed := func(ago time.Duration) v1alpha1.DelegationStatus {
+		return v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseFailed, CompletionTime: new(metav1.NewTime(time.Now().Add(-ago)))}
+	}
+	putBatch(t, s, failed(48*time.Hour), failed(time.Hour))
+	put(t, s, s.ReplyTo("reply", "job-1", harness.AnyDigest, "Yes").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseRejected})
+
+	for flags, want := range map[string]string{
+		"--all":                           "job-1 job-2",
+		"--failed":                        "job-1 job-2",
+		"--agent finance --older-than 1d": "job-1",
+		"-l batch=7 --newer-than 1d":      "job-2",
+		"--agent other":                   "",
+		"--phase Rejected":                "",
+	} {
+		for _, command := range []string{"cancel", "retry --force", "prune"} {
+			ran := expectOutput(t, s, command+" --dry-run=client -o name "+flags, 0)
+			names := strings.Fields(strings.ReplaceAll(ran.Stdout, "delegation.a2a.delegation.dev/", ""))
+			if got := strings.Join(names, " "); got != want {
+				t.Errorf("%s %s selects %q, want %q", command, flags, got, want)
+			}
+		}
 	}
 }
 
