@@ -49,18 +49,17 @@ func Describe(
 	return formatTree(nodes, width, now) + formatStep(step, width)
 }
 
-// formatStep never wraps the command, so that it can be pasted.
+// formatStep never wraps a command, so that it can be pasted.
 func formatStep(step state.Step, width int) string {
-	if step.Advice == "" {
+	advice := joinLines(step.Advice)
+	if advice == "" {
 		return ""
 	}
-
-	paragraph := func(text string) string { return "\n" + strings.Join(wrap(joinLines(text), width), "\n") + "\n" }
-	if step.Command == "" {
-		return paragraph(step.Advice + ".")
+	if step.Command == "" { // the advice may quote a command
+		return "\n" + advice + "\n"
 	}
 
-	return paragraph(step.Advice+":") + "  " + textutil.CleanLine(step.Command) + "\n"
+	return fmt.Sprintf("\n%s\n  %s\n", strings.Join(wrap(advice+":", width), "\n"), textutil.CleanLine(step.Command))
 }
 
 // formatTree formats a conversation: each Delegation with its message and outcome, and its follow-ups below it.
@@ -145,7 +144,7 @@ func nodeFacts(n Node, now time.Time) []Fact {
 		add("response", d.Status.Result.Preview)
 	}
 	add("says", d.Status.StateMessage)
-	if why, _ := state.SplitRemedy(explainStop(d)); why != "" {
+	if why := state.WithoutRemedy(explainStop(d)); why != "" {
 		facts = append(facts, Fact{"why", textutil.CleanLine(why)})
 	}
 

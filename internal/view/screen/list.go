@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
@@ -85,7 +86,7 @@ func (o ListOptions) summary(d *v1alpha1.Delegation) string {
 		return "no manager has responded"
 	}
 
-	return cmp.Or(activity(d), cause(d), distinctReason(d), "-")
+	return cmp.Or(activity(d), conditions.Cause(d.Status.Message()), distinctReason(d), "-")
 }
 
 // isIgnored reports whether a manager should have processed a new Delegation by now.

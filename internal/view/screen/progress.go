@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
@@ -119,14 +120,8 @@ func distinctReason(d *v1alpha1.Delegation) string {
 // readyMessage returns the message of the Ready condition. It omits the long commands of an Unknown Delegation.
 func readyMessage(d *v1alpha1.Delegation) string {
 	if d.Status.Phase == v1alpha1.PhaseUnknown {
-		return cause(d)
+		return conditions.Cause(d.Status.Message())
 	}
 
 	return d.Status.Message()
-}
-
-// cause returns the first sentence of the Ready message, which contains no command.
-func cause(d *v1alpha1.Delegation) string {
-	sentence, _, _ := strings.Cut(d.Status.Message(), ". ")
-	return sentence
 }

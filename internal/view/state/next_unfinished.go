@@ -57,7 +57,7 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 	}
 
 	if record.NeedsIntervention(reason) {
-		return Step{"Fix the cause, and then follow the progress", p.Command("watch", d)}
+		return p.fixStep(d)
 	}
 	return p.watchStep(d)
 }

@@ -6,24 +6,34 @@ package state
 import (
 	"regexp"
 	"strings"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 // commandStart matches where a status message introduces a command.
 var commandStart = regexp.MustCompile(`[:?] kubectl `)
 
-// SplitRemedy splits a status message into its explanation and the command that it suggests, if any. The sentence that
-// introduces the command belongs to neither, unless it is the first.
-func SplitRemedy(message string) (explanation, command string) {
+// WithoutRemedy returns a status message up to the sentence that suggests a command.
+func WithoutRemedy(message string) string {
 	match := commandStart.FindStringIndex(message)
 	if match == nil {
-		return message, ""
+		return message
 	}
 
-	explanation = message[:match[0]]
+	explanation := message[:match[0]]
 	if end := strings.LastIndex(explanation, ". "); end >= 0 {
-		explanation = explanation[:end]
+		return explanation[:end]
 	}
 
-	command, _, _ = strings.Cut("kubectl "+message[match[1]:], ". ")
-	return explanation, command
+	return explanation
+}
+
+// fixStep returns the step for a problem whose remedy only the Ready message knows. It quotes the whole message instead
+// of extracting the command, because the message can contain names that another user chose.
+func (p Prompt) fixStep(d *v1alpha1.Delegation) Step {
+	if message := d.Status.Message(); commandStart.MatchString(message) {
+		return Step{Advice: d.Name + " is stalled: " + message}
+	}
+
+	return Step{"Fix the cause, and then follow the progress", p.Command("watch", d)}
 }
