@@ -21,6 +21,7 @@ import (
 // only for what the oracle can't know.
 func TestScenarios(t *testing.T) {
 	scenarios := maps.Clone(lifecycleScenarios)
+	maps.Copy(scenarios, backfillScenarios)
 	maps.Copy(scenarios, breakerScenarios)
 	maps.Copy(scenarios, deadlineScenarios)
 	maps.Copy(scenarios, questionScenarios)

@@ -1,0 +1,41 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+var backfillScenarios = map[string]func(*world){
+	"backfill runs a missed night once, even after the runs are pruned": func(w *world) {
+		const backfill = "kubectl delegation create -n books --from-schedule report --at 2000-01-%02d"
+
+		a := w.startAgent(platform, "shared", traits{lookup: v1alpha1.LookupNone})
+		a.register()
+		a.scheduleNightly("report", v1alpha1.ConcurrencyAllow)
+
+		// No manager runs during the first night.
+		w.runManagerAt(2, nightlyTime, 40*time.Minute)
+		time.Sleep(time.Minute)
+		w.run(backfill, 1)
+		w.run(backfill, 1)
+		time.Sleep(25 * time.Minute)
+
+		run := w.get(books, nightlyRun("report", 1)+"-backfill")
+		w.expect(run.Status.Phase == v1alpha1.PhaseCompleted, "the backfill is %q", run.Status.Phase)
+		w.expect(run.Spec.MessageID == "report/2000-01-01T02:00Z", "the backfill has messageId %q", run.Spec.MessageID)
+
+		w.run("kubectl delegation prune -n books --all")
+		time.Sleep(time.Minute)
+		w.run(backfill, 1)
+		w.run(backfill, 2)
+		w.expectRemaining()
+
+		// The oracle expects a recent run when the on-call user suspends a schedule.
+		sleepUntilJanuary(3, nightlyTime)
+		w.startManager()
+	},
+}
