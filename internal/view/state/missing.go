@@ -4,49 +4,66 @@
 package state
 
 import (
-	"cmp"
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// maxMissingNames is how many incomplete results a warning names.
+// maxMissingNames limits how many incomplete results a warning names.
 const maxMissingNames = 3
 
-// DescribeMissingJobResults is DescribeMissingResults for the results of a job, with the command that fetches them. If
-// a person has marked the job as done, it names that person and the note.
+// IsResultMissing reports whether a job has completed, but the operator couldn't store everything the agent returned.
+func IsResultMissing(d *v1alpha1.Delegation) bool {
+	return d.Status.Reason() == v1alpha1.ReasonResultMissing
+}
+
+// DescribeMissingJobResults is like DescribeMissingResults, and adds the command that downloads the results. For a job
+// that was marked as done, it reports who did so and why.
 func DescribeMissingJobResults(d *v1alpha1.Delegation) string {
 	if IsMarkedDone(d) && d.Spec.Continues == nil {
 		return "there are no results, because the job was " + Ready(d).Message
 	}
+
 	text := DescribeMissingResults(d.Status.Results)
-	if text != "" && d.Status.TaskID != "" {
-		text += ". To get it from the agent: " + Prompt{}.Command("artifacts", d) + " --from-agent --save " + d.Name
+	if text == "" || d.Status.TaskID == "" {
+		return text
+	}
+	return text + ". To get it from the agent: " + Prompt{}.downloadCommand(d)
+}
+
+// DescribeMissingResults explains which results weren't stored, and why. It returns an empty string if all were.
+func DescribeMissingResults(r v1alpha1.Results) string {
+	names := truncatedNames(r)
+	omitted := r.OmittedArtifacts
+	if len(names) == 0 && omitted == nil {
+		return ""
+	}
+
+	text := "a result is missing"
+	if len(names) > 0 {
+		text += " (" + strings.Join(names, ", ") + ")"
+	}
+	if omitted != nil && omitted.Message != "" {
+		text += ": " + omitted.Message
 	}
 	return text
 }
 
-// DescribeMissingResults says which results the cluster lacks, and why; empty if it has all.
-func DescribeMissingResults(r v1alpha1.Results) string {
+// truncatedNames returns the names of the first few truncated results, followed by "and more" if others are missing.
+func truncatedNames(r v1alpha1.Results) []string {
 	var names []string
 	for _, entry := range r.Artifacts {
 		if entry.Truncated {
 			names = append(names, entry.Name)
 		}
 	}
-	omitted := cmp.Or(r.OmittedArtifacts, &v1alpha1.OmittedArtifacts{})
-	if len(names) == 0 && r.OmittedArtifacts == nil {
-		return ""
+	if len(names) == 0 {
+		return nil
 	}
-	text := "a result is missing"
-	if len(names) > maxMissingNames || len(names) > 0 && omitted.Unlisted > 0 {
-		names = append(names[:min(len(names), maxMissingNames)], "and more")
+
+	hasUnlisted := r.OmittedArtifacts != nil && r.OmittedArtifacts.Unlisted > 0
+	if len(names) > maxMissingNames || hasUnlisted {
+		return append(names[:min(len(names), maxMissingNames)], "and more")
 	}
-	if len(names) > 0 {
-		text += " (" + strings.Join(names, ", ") + ")"
-	}
-	if omitted.Message != "" {
-		text += ": " + omitted.Message
-	}
-	return text
+	return names
 }

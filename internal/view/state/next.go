@@ -4,6 +4,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -23,22 +24,7 @@ type Step struct {
 // NextStep returns the one step that moves a Delegation forward. The step may apply to a related Delegation, such as a
 // stuck reply or a failed dependency, so all should hold the Delegations of d's namespace.
 func NextStep(p Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation) Step {
-	// Dependencies can form a cycle, and a job and its reply refer to each other.
-	byName := MapByName(all)
-	visited := sets.New(d.Name)
-
-	for {
-		next := pendingReply(d, all)
-		if next == nil {
-			next = blocker(d, byName)
-		}
-		if next == nil || visited.Has(next.Name) {
-			break
-		}
-
-		visited.Insert(next.Name)
-		d = next
-	}
+	d = rootCause(d, all)
 
 	switch {
 	case !record.IsFinished(d):
@@ -75,6 +61,22 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 	}
 }
 
+// rootCause follows the chain of Delegations that d is waiting for, and returns its last member.
+func rootCause(d *v1alpha1.Delegation, all []*v1alpha1.Delegation) *v1alpha1.Delegation {
+	byName := MapByName(all)
+	visited := sets.New[string]() // dependencies can form a cycle
+
+	for {
+		visited.Insert(d.Name)
+
+		next := cmp.Or(pendingReply(d, all), blocker(d, byName))
+		if next == nil || visited.Has(next.Name) {
+			return d
+		}
+		d = next
+	}
+}
+
 // pendingReply returns the unfinished reply that a job is waiting for, or nil. The job's status isn't enough, because a
 // reply claims its question only just before it is sent.
 func pendingReply(job *v1alpha1.Delegation, all []*v1alpha1.Delegation) *v1alpha1.Delegation {
@@ -84,7 +86,8 @@ func pendingReply(job *v1alpha1.Delegation, all []*v1alpha1.Delegation) *v1alpha
 
 	var pending []*v1alpha1.Delegation
 	for _, d := range all {
-		if d.Spec.Continues == nil || d.Spec.Continues.Name != job.Name || IsForOtherJob(d, job) {
+		continuesJob := d.Spec.Continues != nil && d.Spec.Continues.Name == job.Name
+		if !continuesJob || IsForOtherJob(d, job) {
 			continue
 		}
 		if NeedsDecision(d) {
@@ -107,16 +110,23 @@ func blocker(d *v1alpha1.Delegation, byName map[string]*v1alpha1.Delegation) *v1
 		return nil
 	}
 
+	if target := d.Spec.Continues; target != nil {
+		if job := byName[target.Name]; job != nil && (isTaskStuck(job) || NeedsDecision(job)) {
+			return job
+		}
+		return nil
+	}
+
 	reason := d.Status.Reason()
-	waiting := reason == v1alpha1.ReasonWaitingForDelegation || reason == v1alpha1.ReasonDependencyFailed
+	if reason != v1alpha1.ReasonWaitingForDelegation && reason != v1alpha1.ReasonDependencyFailed {
+		return nil
+	}
 
 	var blockers []*v1alpha1.Delegation
 	for _, name := range dependencies(d) {
 		other := byName[name]
-		if other == nil || other.Spec.Continues != nil || other.Status.Phase == v1alpha1.PhaseCompleted {
-			continue
-		}
-		if waiting || isTaskStuck(other) {
+		isJob := other != nil && other.Spec.Continues == nil
+		if isJob && other.Status.Phase != v1alpha1.PhaseCompleted {
 			blockers = append(blockers, other)
 		}
 	}

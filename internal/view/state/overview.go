@@ -6,137 +6,129 @@ package state
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file has what the lists of the terminal and of the page have in common.
-
-// tellingReasons say more than the phase that they come with.
-var tellingReasons = []v1alpha1.Reason{
-	v1alpha1.ReasonQueued, v1alpha1.ReasonSuspended, v1alpha1.ReasonCanceling, v1alpha1.ReasonOverdue,
-	v1alpha1.ReasonDeadlineExceeded, v1alpha1.ReasonAbandoned, v1alpha1.ReasonResultMissing,
-}
-
-// Labels returns the words that Label has besides the phases.
-func Labels() []string {
-	labels := []string{v1alpha1.ConditionStalled}
-	for _, reason := range tellingReasons {
-		labels = append(labels, string(reason))
-	}
-	return labels
+// labelReasons are more informative than the phases that they occur in.
+var labelReasons = []v1alpha1.Reason{
+	v1alpha1.ReasonQueued,
+	v1alpha1.ReasonSuspended,
+	v1alpha1.ReasonCanceling,
+	v1alpha1.ReasonOverdue,
+	v1alpha1.ReasonDeadlineExceeded,
+	v1alpha1.ReasonAbandoned,
+	v1alpha1.ReasonResultMissing,
 }
 
 // Label returns one word for the state of a Delegation. It is the phase, unless that would hide a problem or a wait.
 func Label(d *v1alpha1.Delegation) string {
-	switch reason := d.Status.Reason(); {
-	case record.IsRetryPending(d):
-	case slices.Contains(tellingReasons, reason):
+	if record.IsRetryPending(d) {
+		return Phase(d)
+	}
+
+	if reason := d.Status.Reason(); slices.Contains(labelReasons, reason) {
 		return string(reason)
-	case NeedsCorrection(d):
+	}
+	if NeedsCorrection(d) {
 		return v1alpha1.ConditionStalled
 	}
 	return Phase(d)
 }
 
-// IsResultMissing reports whether a job has completed, but the operator couldn't store all that the agent returned.
-func IsResultMissing(d *v1alpha1.Delegation) bool {
-	return d.Status.Reason() == v1alpha1.ReasonResultMissing
-}
-
-// Urgency is the key by which lists are sorted, the lowest first: what waits for a person, what has failed, what is in
-// progress, and what has ended as it should.
-func Urgency(d *v1alpha1.Delegation) int {
-	switch code := ExitCode(d); {
-	case code == Waiting, code == Unknown, NeedsCorrection(d):
-		return 0
-	case code == Done, code == Unsuccessful && d.Status.Reason() == v1alpha1.ReasonCanceled:
-		return 3
-	case code == Unsuccessful, code == ResultMissing:
-		return 1
+// Labels returns the values of Label that aren't phases.
+func Labels() []string {
+	labels := []string{v1alpha1.ConditionStalled}
+	for _, reason := range labelReasons {
+		labels = append(labels, string(reason))
 	}
-	return 2
+	return labels
 }
 
-// IsRoutineReply reports whether a Delegation is a reply that its job shows well enough: the agent has accepted it, or
-// is about to.
+// The values of Urgency.
+const (
+	urgencyNeedsUser = iota
+	urgencyFailed
+	urgencyInProgress
+	urgencyDone
+)
+
+// Urgency returns the sort key for lists. Delegations that need the user have the lowest key, followed by those that
+// failed, are in progress, and ended as intended.
+func Urgency(d *v1alpha1.Delegation) int {
+	code := ExitCode(d)
+	canceled := code == Unsuccessful && d.Status.Reason() == v1alpha1.ReasonCanceled
+
+	switch {
+	case code == Waiting, code == Unknown, NeedsCorrection(d):
+		return urgencyNeedsUser
+	case code == Done, canceled:
+		return urgencyDone
+	case code == Unsuccessful, code == ResultMissing:
+		return urgencyFailed
+	default:
+		return urgencyInProgress
+	}
+}
+
+// IsRoutineReply reports whether d is a reply that needs no row of its own, because the agent has accepted it or is
+// about to.
 func IsRoutineReply(d *v1alpha1.Delegation) bool {
-	return d.Spec.Continues != nil && Urgency(d) >= 2 && !HasStartedTask(d)
+	needsAttention := Urgency(d) < urgencyInProgress || HasStartedTask(d)
+	return d.Spec.Continues != nil && !needsAttention
 }
 
-// HasStartedTask reports whether the agent has responded to a reply with another task than the job's.
-func HasStartedTask(reply *v1alpha1.Delegation) bool {
-	return reply.Status.Reason() == v1alpha1.ReasonOtherTaskStarted
+// CompareAge orders Delegations from oldest to newest. Creation times have a resolution of one second, so names break
+// ties. A numeric suffix is compared by value, which puts x-reply-9 before x-reply-10.
+func CompareAge(a, b *v1alpha1.Delegation) int {
+	const digits = "0123456789"
+
+	return cmp.Or(
+		a.CreationTimestamp.Compare(b.CreationTimestamp.Time),
+		cmp.Compare(a.Namespace, b.Namespace),
+		cmp.Compare(strings.TrimRight(a.Name, digits), strings.TrimRight(b.Name, digits)),
+		cmp.Compare(len(a.Name), len(b.Name)),
+		cmp.Compare(a.Name, b.Name),
+	)
 }
 
-// JobsAhead returns for each queued job how many queued jobs of its namespace go to the same agent before it.
+// JobsAhead returns, for each queued job, how many jobs of its namespace are ahead of it in the agent's queue.
 func JobsAhead(all []*v1alpha1.Delegation) map[*v1alpha1.Delegation]int {
 	type queue struct {
 		namespace string
 		agent     types.NamespacedName
 	}
-	ahead, lengths := map[*v1alpha1.Delegation]int{}, map[queue]int{}
-	for _, d := range slices.SortedFunc(slices.Values(all), compareCreation) {
-		if d.Status.Reason() == v1alpha1.ReasonQueued {
-			q := queue{d.Namespace, d.AgentKey()}
-			ahead[d] = lengths[q]
-			lengths[q]++
+
+	ahead := map[*v1alpha1.Delegation]int{}
+	lengths := map[queue]int{}
+
+	for _, d := range slices.SortedFunc(slices.Values(all), compareQueueOrder) {
+		if d.Status.Reason() != v1alpha1.ReasonQueued {
+			continue
 		}
+
+		key := queue{namespace: d.Namespace, agent: d.AgentKey()}
+		ahead[d] = lengths[key]
+		lengths[key]++
 	}
 	return ahead
 }
 
-// compareCreation is the order of the operator's queue.
-func compareCreation(a, b *v1alpha1.Delegation) int {
+// compareQueueOrder matches the order in which the operator admits jobs.
+func compareQueueOrder(a, b *v1alpha1.Delegation) int {
 	return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
 }
 
-// Duration returns the time from a Delegation's creation to its end, or to now if it hasn't ended.
+// Duration returns the time from a Delegation's creation until it finished, or until now if it is unfinished.
 func Duration(d *v1alpha1.Delegation, now time.Time) time.Duration {
-	if end := d.Status.CompletionTime; end != nil && record.IsFinished(d) {
-		now = end.Time
+	end := now
+	if d.Status.CompletionTime != nil && record.IsFinished(d) {
+		end = d.Status.CompletionTime.Time
 	}
-	return max(0, now.Sub(d.CreationTimestamp.Time))
-}
-
-// Health says whether a RemoteAgent takes work now.
-type Health struct {
-	// Label is one word, such as Ready or Unreachable.
-	Label string
-	// Detail has the cause and the remedy; empty if the agent is well.
-	Detail  string
-	Healthy bool
-}
-
-// unwellLabels name the conditions of a RemoteAgent if they are false, the most basic first.
-var unwellLabels = []struct{ condition, label string }{
-	{v1alpha1.ConditionReady, "NotReady"}, {v1alpha1.ConditionReachable, "Unreachable"},
-	{v1alpha1.ConditionAuthenticated, "Unauthorized"}, {v1alpha1.ConditionContractHonored, "DuplicateTasks"},
-}
-
-// AgentHealth sums up a RemoteAgent's conditions. The condition Ready alone only says that it is configured.
-func AgentHealth(ra *v1alpha1.RemoteAgent) Health {
-	find := func(kind string) *metav1.Condition { return meta.FindStatusCondition(ra.Status.Conditions, kind) }
-	switch {
-	case ra.DeletionTimestamp != nil:
-		return Health{Label: "Deleting", Detail: ptr.Deref(find(v1alpha1.ConditionReconciling), metav1.Condition{}).Message}
-	case ra.Status.ObservedGeneration != ra.Generation:
-		return Health{Label: "Pending", Detail: "the operator hasn't checked this version yet"}
-	}
-	for _, unwell := range unwellLabels {
-		if c := find(unwell.condition); c != nil && c.Status == metav1.ConditionFalse {
-			return Health{Label: unwell.label, Detail: c.Message}
-		}
-	}
-	if ra.Spec.Suspend {
-		return Health{Label: "Suspended", Detail: "no new task starts until the agent is resumed"}
-	}
-	return Health{Label: "Ready", Healthy: true}
+	return max(0, end.Sub(d.CreationTimestamp.Time))
 }

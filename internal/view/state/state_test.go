@@ -221,11 +221,11 @@ func TestCheckResolution(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		name         string
-		want         v1alpha1.Resolution
-		with         func(*v1alpha1.Delegation)
-		isCarriedOut bool
-		refusal      string
+		name    string
+		want    v1alpha1.Resolution
+		with    func(*v1alpha1.Delegation)
+		applied bool
+		refusal string
 	}{
 		{"not seen yet", adopt, func(*v1alpha1.Delegation) {}, false, ""},
 		{"adoption refused", adopt, observe("OutcomeUnknown"), false, "no such task"},
@@ -243,13 +243,13 @@ func TestCheckResolution(t *testing.T) {
 		}, true, ""},
 		{"task found meanwhile", done, func(d *v1alpha1.Delegation) { d.Status.Phase, d.Status.TaskID = v1alpha1.PhaseWorking, "t-1" },
 			false, "it names task none, and the Delegation has task t-1"},
-		{"replaced", done, func(d *v1alpha1.Delegation) { d.Spec.Resolution = &adopt }, false, "somebody has changed spec.resolution meanwhile"},
+		{"replaced", done, func(d *v1alpha1.Delegation) { d.Spec.Resolution = &adopt }, false, "someone else has changed spec.resolution"},
 	} {
 		d := &v1alpha1.Delegation{Status: v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1}}
 		d.Generation, d.Spec.Resolution, d.CreationTimestamp = 2, &c.want, metav1.Unix(1e9, 0)
 		c.with(d)
-		if isCarriedOut, refusal := CheckResolution(d, c.want); isCarriedOut != c.isCarriedOut || refusal != c.refusal {
-			t.Errorf("%s: got %t, %q; want %t, %q", c.name, isCarriedOut, refusal, c.isCarriedOut, c.refusal)
+		if applied, refusal := CheckResolution(d, c.want); applied != c.applied || refusal != c.refusal {
+			t.Errorf("%s: got %t, %q; want %t, %q", c.name, applied, refusal, c.applied, c.refusal)
 		}
 	}
 }
