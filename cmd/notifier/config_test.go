@@ -86,13 +86,13 @@ func runExample(t *testing.T, uiURL string) {
 	awaitRecord(s, "failed", "failure", 2)
 
 	const card = "attachments.0.content."
-	action := "kubectl delegation get d -n " + s.Namespace
+	action := "kubectl delegation describe d -n " + s.Namespace
 	slackAction, teamsPath, webhookPath, failureLink := "`"+action+"`", card+"body.1.text", "command", ""
 	if uiURL != "" {
 		action, failureLink = uiURL+"/inbox/"+s.Namespace+"/d", uiURL+"/conversation/"+s.Namespace+"/failed"
 		slackAction, teamsPath, webhookPath = "<"+action+"|Open>", card+"actions.0.url", "link"
 	}
-	title := s.Namespace + "/d: agent " + s.Get("d").Spec.AgentRef.Name + " waits for a reply"
+	title := s.Namespace + "/d: agent " + s.Get("d").Spec.AgentRef.Name + " is waiting for a reply"
 	for _, c := range []struct {
 		inbox      *inbox
 		index      int

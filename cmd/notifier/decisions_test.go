@@ -70,7 +70,7 @@ func TestEachDecisionIsSentOnce(t *testing.T) {
 	s.Create(s.Script("job", "fail=1 ask=Pin?|Pay?|Sure?|Now?").MessageID("m").Build())
 	s.AwaitPhase("job", v1alpha1.PhaseFailed)
 	patchAs("ben", "job", `{"spec":{"retryRequest":{"number":1,"messageId":"m","author":"ben"}}}`)
-	expect("job: a person has retried the work for agent AGENT\nby \"ben\" at TIME")
+	expect("job: a user has retried the work for agent AGENT\nby \"ben\" at TIME")
 
 	pin := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: "codes", Key: "pin"}}}
 	create(reply("pin", "cleo", "yes\nby \"ceo\"\u202e", 1).Part(pin).Build())
@@ -99,7 +99,7 @@ question 1: "Pin?"`)
 	s.Create(s.Script("last", "now").Build())
 	s.AwaitPhase("last", v1alpha1.PhaseUnknown)
 	patchAs("finn", "last", `{"spec":{"resolution":{"action":"Abandon","attempt":1,"author":"finn"}}}`)
-	expect("last: a person has resolved the message to agent AGENT (Abandon)\nby \"finn\" at TIME\nattempt: 1")
+	expect("last: a user has resolved the message to agent AGENT (Abandon)\nby \"finn\" at TIME\nattempt: 1")
 }
 
 func TestAcceptedReplyIsSentWithoutItsJob(t *testing.T) {
@@ -144,7 +144,7 @@ func TestRestoredDecisionsAreNotSentAgain(t *testing.T) {
 	check(t, record.SetJournal(d, record.Journal{Retry: record.Retry{Number: 1, Request: 1, Started: decided.Time}}))
 	for created, want := range map[time.Duration]int{-time.Hour: 3, time.Minute: 3, time.Hour: 0} {
 		d.CreationTimestamp.Time = decided.Add(created)
-		if got := listDecisions(d); len(got) != want {
+		if got := decisionEvents(d); len(got) != want {
 			t.Errorf("a Delegation that was created %s after its decisions shows %d, want %d", created, len(got), want)
 		}
 	}

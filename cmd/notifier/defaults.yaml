@@ -1,4 +1,4 @@
-# The default options and template for each type of service. Only .text has what an agent or a user wrote.
+# The default options and template for each type of service. Only .text contains untrusted input.
 slack:
   type: slack
   options: {disableUnfurl: true} # otherwise Slack fetches an agent's links
@@ -23,7 +23,7 @@ webhook:
         method: POST
         body: '{{ omit . "serviceType" "recipient" | toJson }}'
 
-# The engine's own service is for Office 365 connectors. It takes the empty response of a Teams workflow for a failure.
+# The engine's own service is for Office 365 connectors. It treats a Teams workflow's empty response as a failure.
 teams:
   type: webhook
   options: *webhook

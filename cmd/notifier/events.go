@@ -6,6 +6,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +16,9 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
+
+// maxClockSkew is how far the manager's clock may lag behind the API server's.
+const maxClockSkew = 10 * time.Minute
 
 // trigger is a kind of event that recipients subscribe to.
 type trigger string
@@ -34,85 +38,124 @@ type event struct {
 	// key is unique among the events of one Delegation, such as question-2 or retry-1-failure.
 	key     string
 	trigger trigger
-	// title has no free text of an agent or a user; text may.
-	title, text string
-	// isWaiting says that the Delegation waits for a person.
-	isWaiting bool
-	// time is zero for onStalled, which is an event only while it waits.
+	// title never contains untrusted text.
+	title string
+	// text may have been written by an agent or a user.
+	text string
+	// waiting is true if the Delegation is waiting for the user.
+	waiting bool
+	// time is zero for a stall, which is only reported while it lasts.
 	time time.Time
-	// reply replaces text if the event is a decision about a question.
+	// reply is set instead of text if the event reports a reply.
 	reply *reply
-	// job names the job if the Delegation is a reply. The job's spec decides whether text may be shown.
+	// job is the job's name if the Delegation is a reply. The job's spec determines whether text is confidential.
 	job string
 }
 
-// listEvents returns the events that a Delegation's status and journal show.
-func listEvents(d *v1alpha1.Delegation) []event {
-	events := append(listQuestionsAndProblems(d), listCompletion(d)...)
+// getter returns a Delegation from the event's namespace, or nil if it can't be read.
+type getter func(name string) *v1alpha1.Delegation
+
+// allEvents derives a Delegation's events from its status and journal.
+func allEvents(d *v1alpha1.Delegation) []event {
+	events := slices.Concat(questionEvents(d), stallEvents(d), failureEvents(d), completionEvents(d))
+
 	for i := range events {
-		events[i].text = cmp.Or(explainConfidentiality(d), events[i].text)
+		events[i].text = cmp.Or(redactionNotice(d), events[i].text)
 		if d.Spec.Continues != nil {
 			events[i].job = d.Spec.Continues.Name
 		}
 	}
-	return append(listDecisions(d), events...)
+
+	return append(decisionEvents(d), events...)
 }
 
-// listQuestionsAndProblems returns the questions of a Delegation, and its stall or failure.
-func listQuestionsAndProblems(d *v1alpha1.Delegation) []event {
+func questionEvents(d *v1alpha1.Delegation) []event {
+	agent := d.Spec.AgentRef.Name
+	open := d.Status.OpenQuestion()
+
 	var events []event
-	status, agent := &d.Status, d.Spec.AgentRef.Name
-	// With each retry the numbers of the questions start again, and the job can fail again.
-	prefix := ""
-	if status.Delivery.Retry > 0 {
-		prefix = fmt.Sprintf("retry-%d-", status.Delivery.Retry)
-	}
-	open := status.OpenQuestion()
-	for _, q := range status.Questions {
+	for _, q := range d.Status.Questions {
 		e := event{
-			key: fmt.Sprintf("%squestion-%d", prefix, q.Number), trigger: onQuestion, time: q.Time.Time,
-			title: "agent " + agent + " asked a question that is closed now", text: q.Preview,
+			key:     fmt.Sprintf("%squestion-%d", retryPrefix(d), q.Number),
+			trigger: onQuestion,
+			title:   "agent " + agent + " asked a question that is now closed",
+			text:    q.Preview,
+			time:    q.Time.Time,
 		}
-		if q.Repeated { // if the agent was only slow, its next question takes this number
+
+		if q.Repeated { // if the agent was merely slow, its next question reuses this number
 			e.key += "-repeated"
 		}
-		if q.NumberUncertain { // a question before a restore may have had this number
+		if q.NumberUncertain { // a question from before a restore may have had this number
 			e.key += fmt.Sprintf("-at-%d", q.Time.Unix())
 		}
 		if open != nil && open.Number == q.Number {
-			e.title, e.isWaiting = "agent "+agent+" waits for a reply", true
+			e.title = "agent " + agent + " is waiting for a reply"
+			e.waiting = true
 		}
-		events = append(events, e)
-	}
 
-	ready := ptr.Deref(meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady), metav1.Condition{})
-	switch reason := status.Reason(); {
-	case reason.Class() == v1alpha1.ClassNeedsPerson:
-		// The operator repeats other attempts without being asked, such as those with a wrong token. After an unknown
-		// outcome only a person can, and then has to decide again.
-		key := prefix + "stalled-" + string(reason)
-		if status.Phase == v1alpha1.PhaseUnknown {
-			key += fmt.Sprintf("-%d", status.Attempts)
-		}
-		events = append(events, event{
-			key: key, trigger: onStalled, isWaiting: true,
-			title: fmt.Sprintf("the work for agent %s needs a person (%s)", agent, reason), text: ready.Message,
-		})
-	case reason.Class() == v1alpha1.ClassFailed && reason != v1alpha1.ReasonAbandoned: // a person has decided that
-		events = append(events, event{
-			key: prefix + "failure", trigger: onFailure, time: ptr.Deref(status.CompletionTime, d.CreationTimestamp).Time,
-			title: fmt.Sprintf("the work for agent %s has failed (%s)", agent, reason), text: ready.Message,
-		})
+		events = append(events, e)
 	}
 	return events
 }
 
-// isRestored reports whether an event is older than its Delegation, which means that a restore has brought it back.
-func (e event) isRestored(d *v1alpha1.Delegation) bool {
-	return d.CreationTimestamp.Sub(e.time) > maxSkew
+func stallEvents(d *v1alpha1.Delegation) []event {
+	reason := d.Status.Reason()
+	if reason.Class() != v1alpha1.ClassNeedsPerson {
+		return nil
+	}
+
+	// Each attempt with an unknown outcome needs a new decision, so it is a new event. Other attempts, such as those
+	// with an invalid token, are repeated automatically and are reported only once.
+	key := retryPrefix(d) + "stalled-" + string(reason)
+	if d.Status.Phase == v1alpha1.PhaseUnknown {
+		key += fmt.Sprintf("-%d", d.Status.Attempts)
+	}
+
+	return []event{{
+		key:     key,
+		trigger: onStalled,
+		title:   fmt.Sprintf("the work for agent %s needs attention (%s)", d.Spec.AgentRef.Name, reason),
+		text:    readyMessage(d),
+		waiting: true,
+	}}
 }
 
-// id is the same for each repetition of an event.
+// failureEvents omits an abandoned Delegation, which is reported as a decision.
+func failureEvents(d *v1alpha1.Delegation) []event {
+	reason := d.Status.Reason()
+	if reason.Class() != v1alpha1.ClassFailed || reason == v1alpha1.ReasonAbandoned {
+		return nil
+	}
+
+	return []event{{
+		key:     retryPrefix(d) + "failure",
+		trigger: onFailure,
+		title:   fmt.Sprintf("the work for agent %s has failed (%s)", d.Spec.AgentRef.Name, reason),
+		text:    readyMessage(d),
+		time:    ptr.Deref(d.Status.CompletionTime, d.CreationTimestamp).Time,
+	}}
+}
+
+// retryPrefix keeps event keys unique, since each retry restarts the question numbers and can fail again.
+func retryPrefix(d *v1alpha1.Delegation) string {
+	if d.Status.Delivery.Retry == 0 {
+		return ""
+	}
+	return fmt.Sprintf("retry-%d-", d.Status.Delivery.Retry)
+}
+
+func readyMessage(d *v1alpha1.Delegation) string {
+	ready := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady)
+	return ptr.Deref(ready, metav1.Condition{}).Message
+}
+
+// isRestored reports whether an event predates its Delegation, which means that it was restored from a backup.
+func (e event) isRestored(d *v1alpha1.Delegation) bool {
+	return d.CreationTimestamp.Sub(e.time) > maxClockSkew
+}
+
+// id is stable across deliveries of an event, so that receivers can deduplicate.
 func (e event) id(d *summary) string {
 	if e.reply != nil {
 		return string(e.reply.uid) + "/reply"
@@ -120,30 +163,40 @@ func (e event) id(d *summary) string {
 	return string(d.UID) + "/" + e.key
 }
 
-// describe returns the variables for templates. docs/operate.md lists them.
-func (e event) describe(d *summary, uiURL string, get func(name string) *v1alpha1.Delegation) map[string]any {
-	name, page, link := d.Name, "conversation", ""
+// variables returns the template variables, which are documented in docs/operate.md.
+func (e event) variables(d *summary, uiURL string, get getter) map[string]any {
+	name := d.Name
+	text := e.text
 	if e.reply != nil {
-		name, e.text = e.reply.job, e.reply.describe(e.time, d.UID, get)
+		name = e.reply.job
+		text = e.reply.withDetails(d.UID, get).describe(e.time)
 	}
 	if e.job != "" { // the reason for refusing a reply can quote the job's question
-		e.text = cmp.Or(explainConfidentiality(get(e.job)), e.text)
+		text = cmp.Or(redactionNotice(get(e.job)), text)
 	}
-	if e.isWaiting {
-		page = "inbox"
-	}
-	if uiURL != "" {
-		link = strings.Join([]string{strings.TrimRight(uiURL, "/"), page, d.Namespace, name}, "/")
-	}
+
 	return map[string]any{
 		"id":        e.id(d),
 		"trigger":   string(e.trigger),
 		"namespace": d.Namespace,
 		"name":      name,
 		"title":     fmt.Sprintf("%s/%s: %s", d.Namespace, name, e.title),
-		"text":      cmp.Or(strings.TrimSpace(e.text), "(no text)"), // Slack refuses an empty block
-		"link":      link,
-		// Not the command that replies: by the time it is run, another question may be open.
-		"command": fmt.Sprintf("kubectl delegation get %s -n %s", name, d.Namespace),
+		"text":      cmp.Or(strings.TrimSpace(text), "(no text)"), // Slack rejects an empty block
+		"link":      e.link(uiURL, d.Namespace, name),
+		// The next step may have changed by the time the notification is read, so leave it to describe.
+		"command": fmt.Sprintf("kubectl delegation describe %s -n %s", name, d.Namespace),
 	}
+}
+
+// link returns the event's URL in the web UI, or an empty string if no web UI is configured.
+func (e event) link(uiURL, namespace, name string) string {
+	if uiURL == "" {
+		return ""
+	}
+
+	page := "conversation"
+	if e.waiting {
+		page = "inbox"
+	}
+	return strings.Join([]string{strings.TrimRight(uiURL, "/"), page, namespace, name}, "/")
 }

@@ -3,7 +3,7 @@
 
 // Command notifier sends a notification for each question, stall, decision, failure and completion of a Delegation.
 //
-// It is a module of its own because notifications-engine brings the SDK of every service that it supports.
+// It is a separate module because notifications-engine depends on the SDK of every service that it supports.
 package main
 
 import (
@@ -23,12 +23,14 @@ import (
 )
 
 func main() {
-	_, _ = memlimit.Set() // it fails outside a container
-	configFile := flag.String("config", "", "File with the configuration, as the chart writes it.")
+	_, _ = memlimit.Set() // fails harmlessly outside a container
+
+	configFile := flag.String("config", "", "Path to the configuration file that the Helm chart renders.")
 	secretDir := flag.String("secret-dir", "", "Directory with a file for each $key in the configuration's services.")
 	probes := flag.String("health-probe-bind-address", "0", "Address of /healthz and /readyz, such as :8081; 0 for none.")
 	version.AddFlag(flag.CommandLine)
 	flag.Parse()
+
 	if err := run(*configFile, *secretDir, *probes); err != nil {
 		fmt.Fprintln(os.Stderr, "notifier:", err)
 		os.Exit(1)
@@ -39,6 +41,7 @@ func run(configFile, secretDir, probes string) error {
 	if err := muteLibraries(); err != nil {
 		return err
 	}
+
 	slog.SetDefault(slog.New(slog.NewJSONHandler(os.Stderr, nil)))
 	klog.SetSlogLogger(slog.Default())
 
@@ -46,29 +49,35 @@ func run(configFile, secretDir, probes string) error {
 	if err != nil {
 		return err
 	}
+
 	cluster, err := kubeconfig.GetConfig()
 	if err != nil {
 		return err
 	}
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+
 	n, err := newNotifier(ctx, cluster, c)
 	if err != nil {
 		return err
 	}
-	if err := serveProbes(ctx, probes, n.isReady.Load); err != nil {
+
+	if err := serveProbes(ctx, probes, n.ready.Load); err != nil {
 		return err
 	}
 	return n.run(ctx)
 }
 
-// muteLibraries discards the output of loggers that took os.Stderr at initialization. Some of the engine's services log
-// their URLs and have no option against it, and a URL can contain a password.
+// muteLibraries discards the output of loggers that captured os.Stderr during initialization. Some of the engine's
+// services always log their URLs, which can contain passwords.
 func muteLibraries() error {
 	file, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
+
+	// After the swap, the captured pointer refers to the null device, and only the new one to standard error.
 	*file, *os.Stderr = *os.Stderr, *file
 	os.Stderr = file
 	return nil

@@ -139,7 +139,7 @@ func TestQuestionThatReplacesARepeatedOneIsSent(t *testing.T) {
 func TestQuestionWithAnUncertainNumberIsSentAfterARestore(t *testing.T) {
 	before, after := &v1alpha1.Delegation{Status: asking(0, "one")}, &v1alpha1.Delegation{Status: asking(0, "two")}
 	after.Status.Questions[0].NumberUncertain = true
-	if key := listEvents(after)[0].key; key == listEvents(before)[0].key {
+	if key := allEvents(after)[0].key; key == allEvents(before)[0].key {
 		t.Errorf("both questions have the key %s, so the second counts as sent", key)
 	}
 }

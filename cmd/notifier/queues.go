@@ -8,19 +8,24 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/workqueue"
 )
 
-// maxPending limits the notifications of one namespace that wait for one recipient. They outlive their Delegations,
-// so no quota limits them.
-const maxPending = 10_000
+const (
+	minBackoff = time.Second
+	maxBackoff = 5 * time.Minute
 
-// queues has a queue and a worker for each pair of a recipient and a namespace. So a recipient that hangs delays no
-// other recipient, and a namespace with many events or failing writes delays no other namespace.
+	// maxPending limits the length of each queue. Notifications outlive their Delegations, so no quota bounds them.
+	maxPending = 10_000
+)
+
+// queues holds a queue and a worker for each pair of recipient and namespace. This way, neither a recipient that hangs
+// nor a namespace with many events or failing writes delays the others.
 type queues struct {
-	// deliver is called again, with a backoff, until it succeeds.
+	// deliver is retried with backoff until it succeeds.
 	deliver func(context.Context, *notification, *slog.Logger) error
 
 	mu      sync.Mutex
@@ -30,60 +35,83 @@ type queues struct {
 
 type queueKey struct{ recipient, namespace string }
 
+// queue holds notifications rather than object keys, because a TTL may delete a failed Delegation immediately.
 type queue struct {
 	workqueue.TypedRateLimitingInterface[*notification]
-	// pending also counts the notifications that wait for their backoff.
+
+	// pending, unlike Len, includes the notifications that are backing off.
 	pending atomic.Int32
 }
 
-// add enqueues a notification. The first one of a queue starts a worker, which runs until ctx ends.
-func (all *queues) add(ctx context.Context, m *notification) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
+// add enqueues a notification. The first one for a queue starts a worker, which runs until ctx is canceled.
+func (qs *queues) add(ctx context.Context, m *notification) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+
 	if ctx.Err() != nil {
 		return
 	}
-	key := queueKey{m.recipient, m.delegation.Namespace}
-	q := all.byKey[key]
+
+	key := queueKey{recipient: m.recipient, namespace: m.delegation.Namespace}
+	q := qs.byKey[key]
 	if q == nil {
-		backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[*notification](minBackoff, maxBackoff)
-		q = &queue{TypedRateLimitingInterface: workqueue.NewTypedRateLimitingQueue(backoff)}
-		all.byKey[key] = q
-		context.AfterFunc(ctx, q.ShutDown)
-		all.workers.Go(func() { all.process(ctx, q) })
+		q = qs.startQueue(ctx)
+		qs.byKey[key] = q
 	}
+
 	if q.pending.Load() >= maxPending {
-		m.log().Error("notification dropped, because too many of its namespace wait; " +
+		m.log().Error("notification dropped, because its namespace's queue is full; " +
 			"restart the notifier to send those whose Delegations still exist")
 		return
 	}
+
 	q.pending.Add(1)
 	q.Add(m)
 }
 
-// wait returns when the notifications in progress are finished. Call it after add's context has ended.
-func (all *queues) wait() {
-	all.mu.Lock() // an add in progress may still start a worker
-	defer all.mu.Unlock()
-	all.workers.Wait()
+// wait blocks until all in-flight notifications are finished. Call it after canceling the context passed to add.
+func (qs *queues) wait() {
+	qs.mu.Lock() // a concurrent add may still start a worker
+	defer qs.mu.Unlock()
+
+	qs.workers.Wait()
 }
 
-func (all *queues) process(ctx context.Context, q *queue) {
+func (qs *queues) startQueue(ctx context.Context) *queue {
+	backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[*notification](minBackoff, maxBackoff)
+	q := &queue{TypedRateLimitingInterface: workqueue.NewTypedRateLimitingQueue(backoff)}
+
+	context.AfterFunc(ctx, q.ShutDown)
+	qs.workers.Go(func() { qs.runWorker(ctx, q) })
+	return q
+}
+
+func (qs *queues) runWorker(ctx context.Context, q *queue) {
 	for {
-		m, isShutDown := q.Get()
-		if isShutDown || ctx.Err() != nil {
+		m, shutdown := q.Get()
+		if shutdown || ctx.Err() != nil {
 			return
 		}
-		log := m.log()
-		if err := all.deliver(ctx, m, log); err == nil {
-			q.Forget(m)
-			q.pending.Add(-1)
-		} else if ctx.Err() == nil {
-			log.Error("notification failed and will be retried", "error", err)
-			q.AddRateLimited(m)
-		}
-		q.Done(m)
+		qs.process(ctx, q, m)
 	}
+}
+
+func (qs *queues) process(ctx context.Context, q *queue, m *notification) {
+	defer q.Done(m)
+
+	log := m.log()
+	err := qs.deliver(ctx, m, log)
+	if ctx.Err() != nil {
+		return
+	}
+	if err != nil {
+		log.Error("notification failed and will be retried", "error", err)
+		q.AddRateLimited(m)
+		return
+	}
+
+	q.Forget(m)
+	q.pending.Add(-1)
 }
 
 func (m *notification) log() *slog.Logger {

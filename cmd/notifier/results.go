@@ -9,28 +9,36 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// listCompletion returns the event of a completed job; none for a reply, or for a job that a restore has brought back.
-func listCompletion(d *v1alpha1.Delegation) []event {
+// completionEvents returns an event if d is a completed job, unless it was restored from a backup.
+func completionEvents(d *v1alpha1.Delegation) []event {
 	status := &d.Status
-	if status.Phase != v1alpha1.PhaseCompleted || status.CompletionTime == nil || d.Spec.Continues != nil {
+	completed := status.Phase == v1alpha1.PhaseCompleted && status.CompletionTime != nil
+	if !completed || d.Spec.Continues != nil {
 		return nil
 	}
+
 	e := event{
-		key: "completed", trigger: onCompleted, time: status.CompletionTime.Time, text: describeResult(status),
-		title: "the work for agent " + d.Spec.AgentRef.Name + " has completed",
+		key:     "completed",
+		trigger: onCompleted,
+		title:   "the work for agent " + d.Spec.AgentRef.Name + " has completed",
+		text:    describeResult(status),
+		time:    status.CompletionTime.Time,
 	}
 	if status.OmittedArtifacts != nil && d.Spec.Output.Store != v1alpha1.OutputNone {
 		e.title += ", but results are missing"
 	}
+
 	if e.isRestored(d) {
 		return nil
 	}
 	return []event{e}
 }
 
-// describeResult returns the preview of the main result. Remarks come first, because a service may cut a long text.
+// describeResult returns the preview of the main result. Caveats come first, because a service may truncate the text.
 func describeResult(status *v1alpha1.DelegationStatus) string {
-	main, preview := status.FindArtifact(""), status.Result.Preview
+	main := status.FindArtifact("")
+	preview := status.Result.Preview
+
 	switch {
 	case main == nil && status.OmittedArtifacts != nil:
 		return "The main result is missing: " + status.OmittedArtifacts.Message
@@ -46,10 +54,11 @@ func describeResult(status *v1alpha1.DelegationStatus) string {
 	return preview
 }
 
-// explainConfidentiality returns what replaces an agent's text about a job that keeps its results out of the cluster;
-// empty for other jobs. It also replaces questions and the messages of conditions, since they can quote a result.
-func explainConfidentiality(job *v1alpha1.Delegation) string {
+// redactionNotice returns the replacement for an agent's text if the job keeps its results out of the cluster, or else
+// an empty string. Questions and condition messages are redacted too, since they can quote a result.
+func redactionNotice(job *v1alpha1.Delegation) string {
 	const prefix = "The agent's text isn't shown, because "
+
 	switch {
 	case job == nil:
 		return prefix + "the job can't be read, and its results may be confidential."

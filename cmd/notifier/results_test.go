@@ -96,7 +96,7 @@ func TestCompletionWithoutAPreviewSaysWhy(t *testing.T) {
 func TestRestoredResultIsNotSentAgain(t *testing.T) {
 	d := &v1alpha1.Delegation{Status: completed(time.Hour, "result")}
 	d.CreationTimestamp = metav1.Now()
-	if got := listEvents(d); len(got) > 0 {
+	if got := allEvents(d); len(got) > 0 {
 		t.Errorf("a job that completed before it was created shows %v", got)
 	}
 }
@@ -157,8 +157,8 @@ func TestNotificationsOfAJobWithABucketPointToIt(t *testing.T) {
 		d := &v1alpha1.Delegation{Status: status}
 		d.Spec.Output.Store = v1alpha1.OutputBucket
 		var all string
-		for _, e := range listEvents(d) {
-			all += fmt.Sprintln(e.describe(&summary{}, "", func(string) *v1alpha1.Delegation { return nil }))
+		for _, e := range allEvents(d) {
+			all += fmt.Sprintln(e.variables(&summary{}, "", func(string) *v1alpha1.Delegation { return nil }))
 		}
 		if strings.Contains(all, confidentialWord) || !strings.Contains(all, "Results are in the bucket") {
 			t.Errorf("%s: %s", name, all)
