@@ -73,5 +73,5 @@ func (s *jobSelection) matches(d *v1alpha1.Delegation) bool {
 
 	// Counted from its creation, a job that waited weeks for an approval would be pruned as soon as it had a result.
 	since := ptr.Deref(d.Status.CompletionTime, d.CreationTimestamp)
-	return (&listFilter{phases: s.filter.phases}).matches(d) && s.filter.matchesAgent(d) && s.filter.matchesTime(since.Time)
+	return s.filter.matchesPhase(d) && s.filter.matchesAgent(d) && s.filter.matchesTime(since.Time)
 }

@@ -1,0 +1,141 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
+)
+
+var errNoDelegations = errors.New("no Delegations found: kubectl get delegations -A --show-labels lists them")
+
+func (p *plugin) bindSelector(c *cobra.Command) {
+	c.Flags().StringVarP(&p.selector, "selector", "l", "", "select Delegations by label, such as month=2026-09")
+}
+
+func (p *plugin) bindAllNamespaces(c *cobra.Command) {
+	c.Flags().BoolVarP(&p.allNamespaces, "all-namespaces", "A", false, "include all namespaces")
+}
+
+var kindPrefix = regexp.MustCompile(`^(dlg|ra|(delegation|remoteagent)s?(\.a2a\.delegation\.dev)?)/`)
+
+// trimKind returns the name in an argument such as delegation/NAME, dlg/NAME or NAME.
+func trimKind(arg string) string { return kindPrefix.ReplaceAllString(arg, "") }
+
+func (p *plugin) getDelegation(ctx context.Context, name string) (*v1alpha1.Delegation, error) {
+	d := &v1alpha1.Delegation{}
+	return d, p.client.Get(ctx, client.ObjectKey{Namespace: p.namespace, Name: trimKind(name)}, d)
+}
+
+// listDelegations also returns the options for a watch that continues the list.
+func (p *plugin) listDelegations(
+	ctx context.Context, selector string,
+) ([]*v1alpha1.Delegation, *client.ListOptions, error) {
+	parsed, err := labels.Parse(selector)
+	if err != nil {
+		return nil, nil, fmt.Errorf("--selector: %w; write KEY=VALUE", err)
+	}
+
+	options := &client.ListOptions{LabelSelector: parsed}
+	if !p.allNamespaces {
+		options.Namespace = p.namespace
+	}
+
+	list := &v1alpha1.DelegationList{}
+	if err := p.client.List(ctx, list, options); err != nil {
+		return nil, nil, err
+	}
+
+	var all []*v1alpha1.Delegation
+	for i := range list.Items {
+		all = append(all, &list.Items[i])
+	}
+
+	options.Raw = &metav1.ListOptions{ResourceVersion: list.ResourceVersion}
+	return all, options, nil
+}
+
+// findDelegations returns the named Delegations, or else those that -l and -A select.
+func (p *plugin) findDelegations(ctx context.Context, names []string) (list []*v1alpha1.Delegation, err error) {
+	if len(names) == 0 {
+		list, _, err = p.listDelegations(ctx, p.selector)
+		return list, err
+	}
+
+	for _, name := range names {
+		d, err := p.getDelegation(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, d)
+	}
+
+	return list, nil
+}
+
+// findTargets returns the Delegations that a command acts on.
+func (p *plugin) findTargets(ctx context.Context, names []string) ([]*v1alpha1.Delegation, error) {
+	if len(names) == 0 && p.selector == "" {
+		return nil, errors.New("NAME or -l SELECTOR is missing")
+	}
+
+	list, err := p.findDelegations(ctx, names)
+	if err == nil && len(list) == 0 {
+		err = fmt.Errorf("--selector: no Delegation in namespace %s matches %q; "+
+			"kubectl get delegations --show-labels lists the labels", p.namespace, p.selector)
+	}
+
+	return list, err
+}
+
+// dropFinishedReplies removes the finished replies that a selector has found together with their jobs. A reply inherits
+// its job's labels, and a rejected one would otherwise decide the exit code of completed work.
+func (p *plugin) dropFinishedReplies(list []*v1alpha1.Delegation) []*v1alpha1.Delegation {
+	if p.selector == "" {
+		return list
+	}
+
+	isSelected := map[client.ObjectKey]bool{}
+	for _, d := range list {
+		isSelected[client.ObjectKeyFromObject(d)] = true
+	}
+
+	return slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool {
+		to := d.Spec.Continues
+		return to != nil && d.Status.Phase.Finished() && isSelected[client.ObjectKey{Namespace: d.Namespace, Name: to.Name}]
+	})
+}
+
+// dropVoidClaims clears the claims of replies that were deleted or ended unaccepted. The operator gives their
+// questions to the next reply.
+func (p *plugin) dropVoidClaims(ctx context.Context, list ...*v1alpha1.Delegation) error {
+	for _, d := range list {
+		claim := state.Claim(d)
+		if claim == nil {
+			continue
+		}
+
+		holder, err := compose.Find(ctx, p.client, d.Namespace, claim.Name)
+		if err != nil {
+			return err
+		}
+		if !state.HasClaim(holder, claim) {
+			d.Status.LatestQuestion().Reply = nil
+		}
+	}
+
+	return nil
+}
