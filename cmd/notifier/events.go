@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -116,7 +114,7 @@ func stallEvents(d *v1alpha1.Delegation) []event {
 		key:     key,
 		trigger: onStalled,
 		title:   fmt.Sprintf("the work for agent %s needs attention (%s)", d.Spec.AgentRef.Name, reason),
-		text:    readyMessage(d),
+		text:    d.Status.Message(),
 		waiting: true,
 	}}
 }
@@ -132,7 +130,7 @@ func failureEvents(d *v1alpha1.Delegation) []event {
 		key:     retryPrefix(d) + "failure",
 		trigger: onFailure,
 		title:   fmt.Sprintf("the work for agent %s has failed (%s)", d.Spec.AgentRef.Name, reason),
-		text:    readyMessage(d),
+		text:    d.Status.Message(),
 		time:    ptr.Deref(d.Status.CompletionTime, d.CreationTimestamp).Time,
 	}}
 }
@@ -143,11 +141,6 @@ func retryPrefix(d *v1alpha1.Delegation) string {
 		return ""
 	}
 	return fmt.Sprintf("retry-%d-", d.Status.Delivery.Retry)
-}
-
-func readyMessage(d *v1alpha1.Delegation) string {
-	ready := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady)
-	return ptr.Deref(ready, metav1.Condition{}).Message
 }
 
 // isRestored reports whether an event predates its Delegation, which means that it was restored from a backup.
