@@ -30,9 +30,9 @@ type listFilter struct {
 }
 
 func (f *listFilter) bind(c *cobra.Command) {
-	c.Flags().Func("phase", "show only these `PHASES` or statuses, such as Failed,Stalled", f.addPhases)
+	c.Flags().Func("phase", "only jobs with these `PHASES` or statuses, such as Failed,Stalled", f.addPhases)
 	utilruntime.Must(c.RegisterFlagCompletionFunc("phase", cobra.FixedCompletions(phaseNames, noFiles)))
-	c.Flags().Func("agent", "show only Delegations for the RemoteAgent `[NAMESPACE/]NAME`", f.setAgent)
+	c.Flags().Func("agent", "only jobs for the RemoteAgent `[NAMESPACE/]NAME`", f.setAgent)
 
 	bindAge := func(to *time.Duration, name, usage string) {
 		c.Flags().Func(name, usage, func(text string) (err error) {
@@ -40,8 +40,8 @@ func (f *listFilter) bind(c *cobra.Command) {
 			return err
 		})
 	}
-	bindAge(&f.olderThan, "older-than", "show only Delegations that were created more than `AGE` ago, such as 30d")
-	bindAge(&f.newerThan, "newer-than", "show only Delegations that were created less than `AGE` ago, such as 12h")
+	bindAge(&f.olderThan, "older-than", "only jobs older than `AGE`, such as 30d")
+	bindAge(&f.newerThan, "newer-than", "only jobs newer than `AGE`, such as 12h")
 }
 
 func (f *listFilter) addPhases(list string) error {

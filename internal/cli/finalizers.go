@@ -51,7 +51,7 @@ You must be allowed to list Leases, Delegations and RemoteAgents in all namespac
 	}
 
 	p.bindAllNamespaces(c)
-	c.Flags().BoolVar(&u.force, "force", false, "include unfinished Delegations and their RemoteAgents; no task is canceled")
+	c.Flags().BoolVar(&u.force, "force", false, "include unfinished jobs and their RemoteAgents; no task is canceled")
 	c.Flags().BoolVarP(&p.yes, "yes", "y", false, "don't ask for confirmation")
 	return c
 }
