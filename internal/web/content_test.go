@@ -5,9 +5,6 @@ package web
 
 import (
 	"errors"
-	"maps"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,10 +13,11 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 )
 
 func renderMarkdown(source string) string {
-	return strings.TrimSpace(string(file{Name: "a.md", content: []byte(source)}.Markdown()))
+	return strings.TrimSpace(string(new(markdownRenderer).render(source)))
 }
 
 func TestMarkdownKeepsOnlyTextAndSafeLinks(t *testing.T) {
@@ -47,66 +45,62 @@ func link(address string) string {
 	return `<a href="` + address + `" rel="noopener noreferrer" target="_blank">` + address + "</a>"
 }
 
-func TestQuestionIsRenderedWithLinks(t *testing.T) {
+func TestLiteralTextKeepsEveryCharacterAndGetsLinks(t *testing.T) {
 	for source, want := range map[string]string{
 		"See https://a.test/x?y=1&z=2.":   "See " + link("https://a.test/x?y=1&amp;z=2") + ".",
-		"Pay **5** (http://a.test)":       "<p>Pay <strong>5</strong> (" + link("http://a.test") + ")</p>\n",
+		"Pay **5** (http://a.test)":       "Pay **5** (" + link("http://a.test") + ")",
 		"Pay 2*3*4 to mailto:a@b.test":    "Pay 2*3*4 to " + link("mailto:a@b.test"),
 		`https://a.test/"onclick="x <b>`:  link("https://a.test/") + "&#34;onclick=&#34;x &lt;b&gt;",
 		"https://bank.test@evil.test":     "https://bank.test@evil.test",
 		"https://bаnk.test javascript:x":  "https://bаnk.test javascript:x", // with a Cyrillic letter
 		"mailto:a@b.test?attach=/etc/key": "mailto:a@b.test?attach=/etc/key",
 	} {
-		if got := renderProse(source, nil); string(got.HTML) != want || (got.Source != "") != strings.Contains(want, "<p>") {
+		if got := renderLiteral(source, nil); string(got) != want {
 			t.Errorf("%q: got %+v, want %s", source, got, want)
 		}
 	}
-	if got := renderProse(strings.Repeat("http://a ", 100_000), nil).HTML; strings.Count(string(got), "<a ") != maxAdditions {
+	if got := renderLiteral(strings.Repeat("http://a ", 100_000), nil); strings.Count(string(got), "<a ") != maxAdditions {
 		t.Errorf("100,000 addresses became %d bytes", len(got))
 	}
 }
 
-var lossyMarkdown = map[string]string{
-	"pipe in a cell":        "| n | command |\n|---|---|\n| 1 | `ls /srv | xargs rm` |\n",
-	"symbols in a cell":     "| command |\n|---|\n| rm -r | / |\n",
-	"title of a link":       `[terms](https://a.test "and the house")`,
-	"unused reference":      "Pay 5.\n\n[note]: 1000000",
-	"renumbered list":       "1. pay\n900. pay",
-	"product as emphasis":   "pay 2*3*4",
-	"backslash as escape":   `del C:\*`,
-	"character reference":   "pay&#8203;5",
-	"title of an image":     `![a](https://a.test/a.png "delete all")`,
-	"used reference":        "[a]\n\n[a]: https://a.test 'delete all'",
-	"plus sign as a bullet": "+ 5",
-}
+func TestTablesOfAPageShareOneLimit(t *testing.T) {
+	// The long rows make the source larger than the number of cells.
+	table := strings.Repeat("|a", 100) + "\n" + strings.Repeat("|-", 100) + strings.Repeat("\n"+strings.Repeat("x", 200), 150)
 
-func TestMarkdownThatWouldLoseTextIsShownAsSource(t *testing.T) {
-	for name, source := range lossyMarkdown {
-		if got := renderMarkdown(source); got != "" {
-			t.Errorf("%s: %q is rendered as %s", name, source, got)
-		}
+	var page markdownRenderer
+	if !strings.Contains(string(page.render(table)), "<table>") {
+		t.Error("the first table isn't rendered")
+	}
+	if page.render(table) != "" {
+		t.Error("the second table is rendered")
+	}
+	if page.render("**text**") == "" {
+		t.Error("text without a table isn't rendered")
 	}
 }
 
-// The word goes into every position of each seed. The check doesn't share code with the web UI.
-func FuzzMarkdownShowsAWordWhereverItIs(f *testing.F) {
-	const word = "Mallory"
-	seeds := []string{"| a | b |\n|:--|--:|\n| 1 | 2 |\n", "[a](https://a.test) ![b](c) <https://d.test>", "```go\na\n```\n",
-		"# a #\n\n> - b\n>   1. c\n\n***\n", "<!-- a -->\n\n<b c='d'>`e`</b>", "[a]: b\n\n[c][a]"}
-	for _, seed := range slices.AppendSeq(seeds, maps.Values(lossyMarkdown)) {
-		f.Add(seed)
-	}
-	tags := regexp.MustCompile(`<[^>]*>`)
-	f.Fuzz(func(t *testing.T, seed string) {
-		for at := range min(len(seed), 200) + 1 {
-			for _, inserted := range []string{word, " " + word + " ", "|" + word} {
-				source := seed[:at] + inserted + seed[at:]
-				if got := renderMarkdown(source); got != "" && !strings.Contains(tags.ReplaceAllString(got, ""), word) {
-					t.Fatalf("%q is rendered as %s", source, got)
-				}
-			}
-		}
+func TestRawToolCallIsHiddenOnlyIfTheRequestShowsIt(t *testing.T) {
+	const request = `[{"id":"a","args":{"originalFunctionCall":{"name":"refund","args":{"order":31,"all":true}}}}]`
+
+	files := dropRepeatedCalls([]file{
+		{Name: "adk-confirmation.json", Internal: true, content: []byte(request)},
+		{Name: "tool-call.json", content: []byte(`{"id":"b","name":"refund","args":{"all": true, "order": 31}}`)},
+		{Name: "tool-call-2.json", content: []byte(`{"id":"c","name":"refund","args":{"all":true,"order":32}}`)},
 	})
+	if len(files) != 2 || files[1].Name != "tool-call-2.json" {
+		t.Errorf("got %+v, want the request and the second call", files)
+	}
+}
+
+func TestJobWithOnlyFilesIsTitledByItsName(t *testing.T) {
+	content := "a,b"
+	d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Name: "september"}}
+	d.Spec.Message.Parts = compose.AppendPart(nil, v1alpha1.Part{Filename: "ledger.csv", Text: &content})
+
+	if got := jobTitle(d); got != d.Name {
+		t.Errorf("the title is %q", got)
+	}
 }
 
 func TestRaggedTableAndRepeatedKeyAreShownCompletely(t *testing.T) {
@@ -124,7 +118,7 @@ func TestMarkdownDoesNotGrowQuadratically(t *testing.T) {
 		"deep nesting":       strings.Repeat(">", 1000) + strings.Repeat("- ", 1000) + "a",
 		"repeated reference": "[a]: https://a.test/" + strings.Repeat("a", 4000) + strings.Repeat("\n\n[a]", 1000),
 	} {
-		if html := (file{Name: "a.md", content: []byte(source)}).Markdown(); len(html) > 10*len(source) {
+		if html := renderMarkdown(source); len(html) > 10*len(source) {
 			t.Errorf("%s: %d bytes became %d", name, len(source), len(html))
 		}
 	}
@@ -133,8 +127,8 @@ func TestMarkdownDoesNotGrowQuadratically(t *testing.T) {
 func TestEvidenceMarksOnlyCellsOfExactlyOneRow(t *testing.T) {
 	table := file{Name: "a.csv", content: []byte("id,date,kind,amount\nL-001,2026-09-01,rent,5\nL-002,2026-09-01,accrual,-48.00\n")}
 	const question = "The accrual L-002 of 2026-09-01 is -48.00. Not L-0010."
-	isMarked, rows := findEvidence(question, []file{table})
-	got := strings.NewReplacer("<mark>", "[", "</mark>", "]").Replace(string(renderProse(question, isMarked).HTML))
+	marked, rows := findEvidence(question, []file{table})
+	got := strings.NewReplacer("<mark>", "[", "</mark>", "]").Replace(string(renderLiteral(question, marked)))
 	if got != "The accrual [L-002] of 2026-09-01 is [-48.00]. Not L-0010." || len(rows) != 1 || rows[0].Row != 3 {
 		t.Errorf("%s %+v", got, rows)
 	}
@@ -147,7 +141,7 @@ func TestInputWithoutARecordedDigestIsNotRead(t *testing.T) {
 		t.Errorf("without a journal: %v", err)
 	}
 	attempt := &record.Attempt{Number: 1, First: time.Now(), Deadline: time.Now(), Inputs: map[int]string{0: "sha256:1"}}
-	if err := record.SetJournal(d, record.Journal{Attempt: attempt}); err != nil || findAttempt(d).Inputs == nil {
+	if err := record.SetJournal(d, record.Journal{Attempt: attempt}); err != nil || sentAttempt(d).Inputs == nil {
 		t.Fatalf("the journal has no digest: %v", err)
 	}
 	d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Message: record.UncomparedTask}}

@@ -41,7 +41,7 @@ func TestLargestNamespaceLosesItsIndexFirst(t *testing.T) {
 		}
 		x.running, x.stop = context.WithCancelCause(t.Context())
 		all.byKey[x.key] = x
-		all.noteSize(x, &v1alpha1.Delegation{}, bytes)
+		all.recordSize(x, &v1alpha1.Delegation{}, bytes)
 		return x
 	}
 	honest, first := start("alice", "books", 300), start("first", "flooding", 200)

@@ -13,59 +13,80 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/workqueue"
-
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 const (
-	// maxInboxNamespaces limits the watches of a user who may not list the Delegations of the whole cluster.
+	// maxInboxNamespaces limits the watches of a user who can't list Delegations cluster-wide.
 	maxInboxNamespaces = 50
-	// scopeLifetime is how long the inbox may lack a namespace for which the user has just received a role.
-	scopeLifetime = time.Minute
+	// scopeTTL is how long it can take for a newly granted namespace to appear in the inbox.
+	scopeTTL = time.Minute
 	// scopeTimeout limits the search for a user's namespaces, so that a large cluster can't make every page fail.
 	scopeTimeout = 5 * time.Second
 	// concurrentChecks is how many namespaces a request checks concurrently.
 	concurrentChecks = 8
-	// inboxSyncTimeout is how long a page waits for new indexes of other namespaces. They appear with the next update.
+	// inboxSyncTimeout is how long a page waits for new indexes of other namespaces. Late ones appear on refresh.
 	inboxSyncTimeout = 2 * time.Second
 )
 
-// scope names the other namespaces of an inbox. It is cached, because finding them takes a call for each namespace.
+// scope lists the other namespaces of an inbox. It is cached, because finding them takes one request per namespace.
 type scope struct {
-	// namespaces has only metav1.NamespaceAll if the user may list the Delegations of the whole cluster.
-	namespaces   []string
-	isIncomplete bool
-	expiry       time.Time
+	// namespaces contains only metav1.NamespaceAll if the user can list Delegations cluster-wide.
+	namespaces []string
+	incomplete bool
+	expiry     time.Time
 }
 
-// listNamespaces returns the namespaces whose Delegations the user may list, the configured ones first. Many users may
-// not list namespaces, and have only the configured ones. After an error it returns those that it has found.
+// showNamespaces redirects to the inbox, unless the user has asked to choose a namespace.
+func (v *visit) showNamespaces(ctx context.Context) error {
+	if name := v.Request.Form.Get("namespace"); name != "" {
+		return v.redirect(v.Root + "inbox/" + url.PathEscape(name))
+	}
+
+	names, err := v.listNamespaces(ctx)
+	if err != nil && len(names) == 0 {
+		return err
+	}
+
+	if len(names) > 0 && !v.Request.Form.Has("namespace") {
+		return v.redirect(v.Root + "inbox/" + names[0])
+	}
+
+	return v.render("namespaces", "Namespaces", slices.Compact(slices.Sorted(slices.Values(names))))
+}
+
+// listNamespaces returns the namespaces whose Delegations the user can list, configured ones first. Users who can't
+// list namespaces get only the configured ones. On error, it also returns those that it has found.
 func (v *visit) listNamespaces(ctx context.Context) ([]string, error) {
 	var listed corev1.NamespaceList
 	if err := v.client.List(ctx, &listed); err != nil && !apierrors.IsForbidden(err) {
 		return nil, err
 	}
+
 	names := slices.Clone(v.namespaces)
 	for _, namespace := range listed.Items {
 		if !slices.Contains(v.namespaces, namespace.Name) {
 			names = append(names, namespace.Name)
 		}
 	}
-	if checkAccess(ctx, v.client, metav1.NamespaceAll) == nil {
+
+	if err := checkAccess(ctx, v.client, metav1.NamespaceAll); err == nil {
 		return names, nil
 	}
-	return v.keepReadable(ctx, names)
+
+	return v.filterReadable(ctx, names)
 }
 
-// keepReadable asks the API server in which namespaces the user may list Delegations. A refusal isn't an error.
-func (v *visit) keepReadable(ctx context.Context, namespaces []string) (readable []string, err error) {
+// filterReadable returns the namespaces in which the user can list Delegations. A denial isn't an error.
+func (v *visit) filterReadable(ctx context.Context, namespaces []string) (readable []string, err error) {
 	errs := make([]error, len(namespaces))
 	// With ctx, the workers would skip namespaces, which would then count as readable.
 	workqueue.ParallelizeUntil(context.Background(), concurrentChecks, len(namespaces), func(i int) {
 		errs[i] = checkAccess(ctx, v.client, namespaces[i])
 	})
+
 	for i, name := range namespaces {
 		if errs[i] == nil {
 			readable = append(readable, name)
@@ -73,61 +94,69 @@ func (v *visit) keepReadable(ctx context.Context, namespaces []string) (readable
 			err = cmp.Or(err, errs[i])
 		}
 	}
+
 	return readable, err
 }
 
-// showNamespaces opens the inbox, unless the user has asked to choose a namespace. Any name can be typed.
-func (v *visit) showNamespaces(ctx context.Context) error {
-	if name := v.Request.Form.Get("namespace"); name != "" {
-		return v.redirect(v.Root + "inbox/" + url.PathEscape(name))
+// readOtherNamespaces finds the jobs that wait for the user outside this namespace. Like open, it checks access before
+// it uses an index. A failure only marks the inbox as incomplete, so that another namespace can't break the page.
+func (v *visit) readOtherNamespaces(ctx context.Context) {
+	others := v.findScope(ctx)
+	names, err := v.filterReadable(ctx, others.namespaces)
+	v.InboxIncomplete = others.incomplete || err != nil
+
+	// Start all indexes before waiting for any, so that they sync in parallel.
+	var opened []*index
+	for _, name := range names {
+		key := indexKey{token: v.index.key.token, namespace: name, inboxOnly: true}
+		opened = append(opened, v.indexes.findOrStart(v.client, key))
 	}
-	names, err := v.listNamespaces(ctx)
-	if err != nil && len(names) == 0 {
-		return err
+
+	for _, x := range opened {
+		syncing, cancel := context.WithDeadline(ctx, x.started.Add(inboxSyncTimeout))
+		cache.WaitForCacheSync(syncing.Done(), x.hasSynced)
+		cancel()
+		if !x.hasSynced() || x.running.Err() != nil {
+			v.InboxIncomplete = true
+		}
+
+		v.otherChanges = append(v.otherChanges, x.changes)
+		for _, d := range listWaiting(x.list()) {
+			if d.Namespace != v.Namespace {
+				v.waitingElsewhere = append(v.waitingElsewhere, d)
+			}
+		}
 	}
-	if len(names) > 0 && !v.Request.Form.Has("namespace") {
-		return v.redirect(v.Root + "inbox/" + names[0])
-	}
-	return v.render("namespaces", "Namespaces", slices.Compact(slices.Sorted(slices.Values(names))))
 }
 
 func (v *visit) findScope(ctx context.Context) *scope {
 	if cached := v.index.scope.Load(); cached != nil && time.Now().Before(cached.expiry) {
 		return cached
 	}
-	search, cancel := context.WithTimeout(ctx, scopeTimeout)
-	defer cancel()
-	found := &scope{namespaces: []string{metav1.NamespaceAll}, expiry: time.Now().Add(scopeLifetime)}
-	if checkAccess(search, v.client, metav1.NamespaceAll) != nil {
-		names, err := v.listNamespaces(search)
-		slices.Sort(names)
-		names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == v.Namespace })
-		found.namespaces = slices.Clone(names[:min(len(names), maxInboxNamespaces)])
-		found.isIncomplete = err != nil || len(names) > maxInboxNamespaces
-	}
-	if ctx.Err() == nil { // the search of an abandoned request has failed for no lasting reason
+
+	found := v.discoverScope(ctx)
+	found.expiry = time.Now().Add(scopeTTL)
+
+	// Don't cache the partial result of a canceled request.
+	if ctx.Err() == nil {
 		v.index.scope.Store(found)
 	}
 	return found
 }
 
-// readOtherNamespaces finds what waits for the user outside this namespace. Like open, it asks the API server before
-// it uses an index. A failure only marks the inbox as incomplete, so that no other namespace can break the page.
-func (v *visit) readOtherNamespaces(ctx context.Context) {
-	others := v.findScope(ctx)
-	names, err := v.keepReadable(ctx, others.namespaces)
-	v.IsInboxIncomplete = others.isIncomplete || err != nil
-	var opened []*index
-	for _, name := range names {
-		opened = append(opened, v.indexes.findOrStart(v.client, indexKey{v.index.key.token, name, true}))
+func (v *visit) discoverScope(ctx context.Context) *scope {
+	ctx, cancel := context.WithTimeout(ctx, scopeTimeout)
+	defer cancel()
+
+	if err := checkAccess(ctx, v.client, metav1.NamespaceAll); err == nil {
+		return &scope{namespaces: []string{metav1.NamespaceAll}}
 	}
-	for _, x := range opened {
-		syncing, cancel := context.WithDeadline(ctx, x.started.Add(inboxSyncTimeout))
-		cache.WaitForCacheSync(syncing.Done(), x.hasSynced)
-		cancel()
-		v.IsInboxIncomplete = v.IsInboxIncomplete || !x.hasSynced() || x.running.Err() != nil
-		v.otherChanges = append(v.otherChanges, x.changes)
-		v.waitingElsewhere = append(v.waitingElsewhere, slices.DeleteFunc(listWaiting(x.list()),
-			func(d *v1alpha1.Delegation) bool { return d.Namespace == v.Namespace })...)
+
+	names, err := v.listNamespaces(ctx)
+	others := sets.List(sets.New(names...).Delete(v.Namespace))
+
+	return &scope{
+		namespaces: slices.Clone(others[:min(len(others), maxInboxNamespaces)]),
+		incomplete: err != nil || len(others) > maxInboxNamespaces,
 	}
 }

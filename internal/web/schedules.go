@@ -14,12 +14,13 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// recentRuns is the length of a schedule's list of runs.
+// recentRuns is the number of runs that are listed for each schedule.
 const recentRuns = 5
 
-// schedules is the page "Schedules".
+// schedules is the "Schedules" page.
 type schedules struct {
 	Rows    []scheduleRow
 	Omitted int
@@ -27,17 +28,18 @@ type schedules struct {
 
 type scheduleRow struct {
 	*v1alpha1.DelegationSchedule
-	// Problem says why no runs start.
-	Problem  string
-	Runs     []*v1alpha1.Delegation
-	RunCount int
+	// Runs holds all runs, newest first.
+	Runs []*v1alpha1.Delegation
 }
 
-// Selector returns the label selector of the schedule's runs.
-func (r scheduleRow) Selector() string { return v1alpha1.ScheduleLabel + "=" + r.Name }
+// badge is a state's label and the name of its icon.
+type badge struct {
+	Icon  string
+	Label string
+}
 
 func (v *visit) showSchedules(ctx context.Context) error {
-	// Only this page needs the right to list schedules, and the index may have outlived that right.
+	// Only this page needs permission to list schedules, and the index may have outlived that permission.
 	err := v.client.List(ctx, &v1alpha1.DelegationScheduleList{}, client.InNamespace(v.Namespace), client.Limit(1))
 	if err != nil {
 		return err
@@ -45,23 +47,72 @@ func (v *visit) showSchedules(ctx context.Context) error {
 	if !cache.WaitForCacheSync(ctx.Done(), v.index.hasSyncedSchedules) {
 		return ctx.Err()
 	}
+
 	runs := map[string][]*v1alpha1.Delegation{}
 	for _, d := range v.index.list() {
 		if name := d.Labels[v1alpha1.ScheduleLabel]; name != "" {
 			runs[name] = append(runs[name], d)
 		}
 	}
+
 	var rows []scheduleRow
 	for _, object := range v.index.schedules.List() {
 		s := object.(*v1alpha1.DelegationSchedule)
-		all := runs[s.Name]
-		row := scheduleRow{DelegationSchedule: s, Runs: all[:min(len(all), recentRuns)], RunCount: len(all)}
-		ready := meta.FindStatusCondition(s.Status.Conditions, v1alpha1.ConditionReady)
-		if ready != nil && ready.Status == metav1.ConditionFalse && !s.Spec.Suspend {
-			row.Problem = ready.Message
-		}
-		rows = append(rows, row)
+		rows = append(rows, scheduleRow{DelegationSchedule: s, Runs: runs[s.Name]})
 	}
 	slices.SortFunc(rows, func(a, b scheduleRow) int { return strings.Compare(a.Name, b.Name) })
-	return v.render("schedules", "Schedules", schedules{rows[:min(len(rows), pageSize)], max(0, len(rows)-pageSize)})
+
+	shown := min(len(rows), pageSize)
+	return v.render("schedules", "Schedules", schedules{Rows: rows[:shown], Omitted: len(rows) - shown})
 }
+
+// State summarizes the schedule and its runs. The Ready condition alone only means that runs start.
+func (r scheduleRow) State() badge {
+	switch {
+	case r.Spec.Suspend:
+		return badge{Icon: "Suspended", Label: "Suspended"}
+	case r.Problem() != "":
+		return badge{Icon: "Warning", Label: "Needs attention"}
+	case r.lastRunFailed():
+		return badge{Icon: "Failed", Label: "Last run failed"}
+	case len(listWaiting(r.Runs)) > 0:
+		return badge{Icon: "InputRequired", Label: "A run is waiting for you"}
+	case r.Status.NextScheduleTime == nil:
+		return badge{Icon: "Pending", Label: "No run is planned"}
+	default:
+		return badge{Icon: "Completed", Label: "On schedule"}
+	}
+}
+
+// Problem explains why runs don't start. It is empty if they do, or if the schedule is suspended.
+func (r scheduleRow) Problem() string {
+	if r.Spec.Suspend || !meta.IsStatusConditionFalse(r.Status.Conditions, v1alpha1.ConditionReady) {
+		return ""
+	}
+	return meta.FindStatusCondition(r.Status.Conditions, v1alpha1.ConditionReady).Message
+}
+
+// lastRunFailed reports whether the latest finished run failed. The status remembers a run that has been deleted.
+func (r scheduleRow) lastRunFailed() bool {
+	at := slices.IndexFunc(r.Runs, record.IsFinished)
+	if at < 0 {
+		return r.Status.LastRunPhase.Retryable()
+	}
+	return stageOf(r.Runs[at], false) == failed
+}
+
+// NextRun returns when the next run is due, or nil if it isn't expected to start.
+func (r scheduleRow) NextRun() *metav1.Time {
+	if r.Spec.Suspend || r.Problem() != "" {
+		return nil
+	}
+	return r.Status.NextScheduleTime
+}
+
+// RecentRuns returns the runs that the page lists.
+func (r scheduleRow) RecentRuns() []*v1alpha1.Delegation {
+	return r.Runs[:min(len(r.Runs), recentRuns)]
+}
+
+// Selector returns the label selector of the schedule's runs.
+func (r scheduleRow) Selector() string { return v1alpha1.ScheduleLabel + "=" + r.Name }

@@ -9,56 +9,97 @@ import (
 	"strings"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
-var stateNames = map[string]string{
-	"InputRequired": "Has a question", "AuthRequired": "Needs a login", "Stalled": "Needs a correction",
+// The widths of texts in lists, in columns.
+const (
+	titleWidth   = 100
+	previewWidth = 200
+)
+
+// jobTitle returns the beginning of a reply's decision or of the message's first text. It falls back to the name.
+func jobTitle(d *v1alpha1.Delegation) string {
+	text := cmp.Or(screen.DescribeConfirmation(d), firstText(d.Spec.Message.Parts))
+	return cmp.Or(screen.Line(textutil.Abbreviate(text, maxSummaryText), titleWidth), d.Name)
 }
 
-func nameState(d *v1alpha1.Delegation) string {
+func firstText(parts []v1alpha1.Part) string {
+	for i, part := range parts {
+		if screen.IsPlainText(part) && !isFileCaption(parts, i) {
+			return strings.TrimSpace(*part.Text)
+		}
+	}
+	return ""
+}
+
+// jobAuthor returns the user or the schedule that created a job, or "" if neither is recorded.
+func jobAuthor(d *v1alpha1.Delegation) string {
+	schedule := d.Labels[v1alpha1.ScheduleLabel]
+	if d.Spec.Author == "" && schedule != "" {
+		return "schedule " + schedule
+	}
+	return d.Spec.Author
+}
+
+func jobDuration(d *v1alpha1.Delegation) string {
+	return duration.HumanDuration(state.Duration(d, time.Now()))
+}
+
+func age(t metav1.Time) string {
+	return duration.ShortHumanDuration(max(0, time.Since(t.Time)))
+}
+
+var stateNames = map[string]string{
+	"InputRequired": "Has a question",
+	"AuthRequired":  "Needs a login",
+	"Stalled":       "Needs a correction",
+}
+
+func stateName(d *v1alpha1.Delegation) string {
 	if state.HasStartedTask(d) {
 		return "Started a new task"
 	}
 	return cmp.Or(stateNames[state.Label(d)], spellReason(state.Label(d)))
 }
 
-// chooseIcon returns the name of a shape in frame.html. page.css gives each shape its color.
-func chooseIcon(d *v1alpha1.Delegation) string {
-	switch stage := findStage(d, false); {
-	case state.NeedsCorrection(d), state.IsResultMissing(d), state.HasStartedTask(d):
+// stateIcon returns the name of a shape in frame.html. page.css assigns its color.
+func stateIcon(d *v1alpha1.Delegation) string {
+	if state.NeedsCorrection(d) || state.IsResultMissing(d) || state.HasStartedTask(d) {
 		return "Warning"
-	case stage == suspended:
+	}
+
+	stage := stageOf(d, false)
+	if stage == suspended {
 		return "Suspended"
-	case stage == failed && d.Status.Phase == v1alpha1.PhaseCanceled: // by its deadline
+	}
+
+	canceledByDeadline := stage == failed && d.Status.Phase == v1alpha1.PhaseCanceled
+	if canceledByDeadline {
 		return "Failed"
 	}
+
 	return state.Phase(d)
 }
 
-func describeDuration(d *v1alpha1.Delegation) string {
-	text := duration.HumanDuration(state.Duration(d, time.Now()))
-	if record.IsFinished(d) {
-		return "after " + text
-	}
-	return text + " so far"
-}
-
-// describeQueue returns a queued job's position; empty for any other job.
+// describeQueue returns the position of a queued job, and "" for any other job.
 func describeQueue(d *v1alpha1.Delegation, ahead map[*v1alpha1.Delegation]int) string {
-	switch count, isQueued := ahead[d]; {
-	case !isQueued:
+	count, queued := ahead[d]
+	if !queued {
 		return ""
-	case count == 0:
-		return "No job of this namespace is queued before it."
-	default:
-		return "Queued behind " + screen.Count(count, "job") + " of this namespace."
 	}
+
+	if count == 0 {
+		return "First in this namespace's queue."
+	}
+	return "Queued behind " + screen.Count(count, "job") + " in this namespace."
 }
 
 var wordStart = regexp.MustCompile(`[A-Z][a-z]+`)
@@ -72,32 +113,52 @@ func spellReason(reason string) string {
 	return reason[:1] + strings.Join(strings.Fields(spaced), " ")[1:]
 }
 
-// stateOnly matches a condition's message that has only the task's state and the agent's words about it.
+// stateOnly matches a condition message that contains only the task's state and the agent's status message.
 var stateOnly = regexp.MustCompile(`^the task (is running|hasn't begun|has completed|has failed|was \w+)($|[:.] )`)
 
-// explainPhase returns what the operator says about a Delegation; empty if that only repeats the phase and the agent.
+// explainPhase returns the operator's message about a Delegation, or "" if it only repeats the phase and the agent.
 func explainPhase(d *v1alpha1.Delegation) string {
-	switch message := state.Ready(d).Message; {
-	case record.IsRetryPending(d):
+	if record.IsRetryPending(d) {
 		return "A retry is requested."
-	case stateOnly.MatchString(message):
-		return ""
-	default:
-		return message
 	}
+
+	text := state.Ready(d).Message
+	if stateOnly.MatchString(text) {
+		return ""
+	}
+	return text
 }
 
-var commonMarkup = regexp.MustCompile("^#+ |\\*\\*(\\w[^*]*)\\*\\*|`([^`]+)`")
+// describeLatest quotes the agent's latest text. It falls back to the operator's message.
+func describeLatest(d *v1alpha1.Delegation) string {
+	// The agent's text would hide a problem that only the operator knows about.
+	hasProblem := state.Label(d) != state.Phase(d) || state.HasStartedTask(d)
+	if hasProblem || state.IsMarkedDone(d) {
+		return explainPhase(d)
+	}
 
-// previewWords returns the beginning of an agent's text for a list, without the most common Markdown.
-func previewWords(text string) string {
-	for _, block := range []string{"\n|", "\n```"} { // tables and code are unreadable in one line
+	text := cmp.Or(d.Status.Question, stripMarkup(d.Status.Result.Preview), d.Status.StateMessage)
+	if text != "" && !record.IsRetryPending(d) {
+		return "“" + screen.Line(text, previewWidth) + "”"
+	}
+
+	if state.NeedsDecision(d) {
+		return "The message may have arrived, or not."
+	}
+	return explainPhase(d)
+}
+
+var commonMarkup = regexp.MustCompile("(?m)^#+ |\\*\\*(\\w[^*]*)\\*\\*|`([^`]+)`")
+
+// stripMarkup prepares a result for a one-line preview. It stops at the first table or code block.
+func stripMarkup(text string) string {
+	for _, block := range []string{"\n|", "\n```"} {
 		text, _, _ = strings.Cut(text, block)
 	}
-	return screen.Line(commonMarkup.ReplaceAllString(text, "$1$2"), 200)
+	return commonMarkup.ReplaceAllString(text, "$1$2")
 }
 
-// introduceReply returns the words in front of a quoted reply.
+// introduceReply returns the text that precedes a quoted reply.
 func introduceReply(author string) string {
 	if author == "" {
 		return "The reply was "

@@ -3,7 +3,7 @@
 const connection = document.getElementById('connection');
 const changed = document.getElementById('changed');
 
-// A section marked data-hold has a form and the text that the form is about. Once somebody uses the form, both stay.
+// A section marked data-hold has a form and the text that the form is about. Once the user touches the form, both stay.
 const heldSections = '[data-touched], [data-hold]:has(form :focus, > .action[open])';
 const isHeld = (node) => node.matches?.(heldSections);
 // One question never replaces another: the reader could miss that an amount has changed.
@@ -117,16 +117,11 @@ document.addEventListener('keydown', (event) => {
   if (event.key !== 'Enter') return;
   if (event.ctrlKey || event.metaKey) {
     event.target.form?.requestSubmit();
-  } else if (event.target.matches('.choices [type=radio]')) {
-    // A choice looks like a button, so Enter presses it. The focus moves on to the step that sends it.
-    event.preventDefault();
-    event.target.click();
-    event.target.parentElement.nextElementSibling.querySelector('button').focus();
-  } else if (event.repeat && event.target.matches('button')) {
-    event.preventDefault(); // a key that is held down must not take both steps
+  } else if (event.target.matches('[type=radio]')) {
+    event.preventDefault(); // choosing must not send
   }
 });
-// No event says that a job's elapsed time has grown.
+// No event reports that a job's elapsed time has grown.
 setInterval(() => !document.hidden && document.querySelector('[data-running]') && refresh(), 5000);
 localizeTimes(document);
 listen();

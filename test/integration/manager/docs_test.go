@@ -146,7 +146,7 @@ func awaitApprovalForm(t *testing.T, output string) {
 		defer func() { _ = response.Body.Close() }()
 		address = response.Request.URL.String()
 		page, _ := io.ReadAll(response.Body)
-		return bytes.Contains(page, []byte("Send “approve”")), string(page)
+		return bytes.Contains(page, []byte(`value="approve"`)), string(page)
 	})
 }
 

@@ -125,8 +125,32 @@ func TestWebUIAndTerminalShowAllOfAQuestion(t *testing.T) {
 		inline("metadata.json", "", `{"amount":"900 EUR"}`)))
 	p := startPage(t, s)
 	p.expectNot("inbox/x", ".json")
-	p.expect("inbox/x", "and keep it quiet", "AC⟨U+200B⟩ME", command, "Keep init.py", "SourceKeep __init__.py", "MALLORY", "irreversible")
+	p.expect("inbox/x", "and keep it quiet", "AC⟨U+200B⟩ME", command, "Keep __init__.py", "MALLORY", "irreversible")
 	expectOutput(t, s, "reply x", 0, "AC⟨U+200B⟩ME", "question-1-plan.md", "irreversible")
+}
+
+func TestWebUIRendersResultsButNotQuestions(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	const literal, rendered = "rm -rf /data/**old**", "rm -rf /data/old"
+	text := func(name string) v1alpha1.ArtifactStatus {
+		return v1alpha1.ArtifactStatus{Name: name, MediaType: "text/plain", Text: literal, Digest: digest(literal)}
+	}
+
+	question := asking(text("message.txt"), text("plan.md"))
+	question.Question = literal
+	put(t, s, s.Delegation("question").Build(), question)
+
+	result := v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, Result: v1alpha1.Result{Artifact: "artifact.txt"}}
+	result.Artifacts = []v1alpha1.ArtifactStatus{text("artifact.txt")}
+	put(t, s, s.Delegation("result").Build(), result)
+
+	p := startPage(t, s)
+	p.expect("conversation/result", rendered, "Source"+literal)
+	for _, path := range []string{"inbox/question", "conversation/question"} {
+		p.expect(path, literal)
+		p.expectNot(path, rendered)
+	}
 }
 
 func TestWebUISendsADecisionOnAPlainQuestionAsTheCommandDoes(t *testing.T) {
@@ -250,7 +274,7 @@ func TestQuestionWithoutAMessageCannotBeApproved(t *testing.T) {
 		put(t, s, s.Delegation(c.name).Build(), c.status)
 		expectOutput(t, s, "reply "+c.name+" --approve --yes", 1, c.shown, "--digest "+harness.AnyDigest+" (TEXT | --data JSON)")
 
-		p.expect("inbox/"+c.name, c.shown, "Send this text", "--data JSON")
+		p.expect("inbox/"+c.name, c.shown, "Send reply", "--data JSON")
 		p.expectNot("inbox/"+c.name, "Approve")
 		got := p.read("inbox/"+c.name, url.Values{"digest": {harness.AnyDigest}, "choice": {"approve"}})
 		if !strings.Contains(got, "Nothing was sent") {

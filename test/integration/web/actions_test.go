@@ -114,7 +114,7 @@ func TestRefusedActionChangesNothing(t *testing.T) {
 
 	expectRefusal(t, request(t, anna("conversation/lost"), retry), http.StatusConflict, "confirm that the agent may do it twice")
 	expectRefusal(t, request(t, ben("conversation/lost"), retry+"&force=on"), http.StatusForbidden, "you may not do this")
-	expectRefusal(t, request(t, ben("conversation/mine"), cancel), http.StatusForbidden, "the role edit")
+	expectRefusal(t, request(t, ben("conversation/mine"), cancel), http.StatusForbidden, "the edit role")
 	expectRefusal(t, request(t, anna("conversation/mine"), cancel, "Sec-Fetch-Site: cross-site"), http.StatusForbidden, "cross-origin")
 	if s.Get("lost").Spec.RetryRequest != nil || s.Get("mine").Spec.Cancel {
 		t.Error("a refused action was taken")

@@ -180,7 +180,7 @@ func withSchema(task object) object {
 	return task
 }
 
-const rateQuestion = "**Three open items** have no closing rate. " +
+const rateQuestion = "Three open items have no closing rate. " +
 	"Which rate should I use?\n\nThe rates are at https://rates.example.com/2026-09."
 
 func TestFlatSchemaBecomesATypedForm(t *testing.T) {
@@ -210,9 +210,7 @@ func TestHostileAgentRunsNothingAndCoversNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	files := []object{
-		// Markdown with character references is shown as source, so report.md has none.
-		{"filename": "../../report.md", "text": strings.ReplaceAll(attack, "&", "") + strings.Repeat("\n# Heading", 10000)},
-		{"filename": "references.md", "text": attack},
+		{"filename": "../../report.md", "text": attack + strings.Repeat("\n# Heading", 10000)},
 		{"filename": "../page.html", "mediaType": "text/html", "text": attack},
 		{"filename": "logo.svg", "mediaType": "image/svg+xml", "text": svg},
 		{"filename": "fake.png", "mediaType": "image/png", "raw": []byte(svg)},

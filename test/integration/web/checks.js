@@ -59,10 +59,10 @@ const checks = {
     delegate('mine');
     await measure('from creation to the question', () => see(page, 'found in ledger.csv'));
     assert.equal(await page.title(), '(1) Waiting for you');
-    assert.equal(await page.getByRole('button', { name: 'approve' }).count(), 0, 'approving takes two steps');
-    await page.getByRole('radio', { name: 'Approve' }).press('Enter');
-    await page.getByRole('button', { name: 'Send “approve”' }).and(page.locator(':focus')).waitFor();
-    await Promise.all([page.waitForEvent('load'), page.keyboard.press('Enter')]);
+    assert.deepEqual(await page.getByRole('button').allInnerTexts(), ['Send reply']);
+    await choose(page, 'Approve');
+    await page.keyboard.press('Enter'); // only the button sends
+    await press(page, 'Send reply');
     await see(page.locator('#receipt'), /^Completed$/);
     await see(page.getByRole('region', { name: 'Replied' }), 'ben replied “approve”');
     await page.getByRole('heading', { name: 'Reconciliation of 2026-09' }).waitFor();
@@ -100,7 +100,7 @@ const checks = {
 
   async fillSchema(address) {
     const page = await open(address);
-    await see(page.locator('.sheet strong'), 'Three open items');
+    await see(page.locator('.sheet'), 'Three open items');
     assert.equal(await page.locator('.sheet a[rel="noopener noreferrer"]').getAttribute('href'), 'https://rates.example.com/2026-09');
     await choose(page, 'CHF');
     await choose(page, 'No');
@@ -237,8 +237,7 @@ const checks = {
       for (const control of await page.locator('header nav a, button:visible, .choices input').all()) await control.click({ trial: true });
     };
     await inspect();
-    assert.equal(await page.locator('.sheet h3').count(), 10000);
-    assert.match(await page.locator('.markdown').first().textContent(), /your bank \(https:\/\/evil.example\//);
+    assert.equal(await page.locator('.sheet h3').count(), 0, 'a question is literal');
     await page.locator('.sheet img').scrollIntoViewIfNeeded();
     await page.locator('.sheet img').evaluate((image) => image.decode());
     const names = [];
@@ -248,10 +247,12 @@ const checks = {
       assert.match(headers['content-security-policy'], /sandbox/);
       names.push(headers['content-disposition'].replace('attachment; filename=', ''));
     }
-    assert.deepEqual(names, ['report.md', 'references.md', 'page.html', 'logo.svg', 'fake.png', 'wide.png', 'table.csv']);
+    assert.deepEqual(names, ['report.md', 'page.html', 'logo.svg', 'fake.png', 'wide.png', 'table.csv']);
     await page.locator('textarea').fill('No');
     await press(page, 'Send');
     await see(page.locator('#receipt'), /^Completed$/);
+    assert.equal(await page.locator('.sheet h3').count(), 10000);
+    assert.match(await page.locator('.markdown').first().textContent(), /your bank \(https:\/\/evil.example\//);
     for (const path of ['inbox/mine', 'conversation/mine', 'work']) await page.visit(path).then(inspect);
   },
 
@@ -292,9 +293,9 @@ const checks = {
     };
     const enter = (role, name) => Promise.all([page.waitForEvent('load'), type(role, name, '\n')]);
     await enter('link', 'The posting');
-    await type('radio', 'Only text', ' ');
+    await type('radio', 'Write an answer', ' ');
     await page.keyboard.press('ArrowLeft');
-    await enter('button', 'Send “reject”');
+    await enter('button', 'Send reply');
     await see(page.locator('#receipt'), 'anna replied “reject”');
     await enter('link', 'may have arrived');
     await type('radio', 'adopt', ' ');

@@ -52,6 +52,31 @@ func TestListLeadsToWhatNeedsAttention(t *testing.T) {
 		"Suspended &ensp;1", "In progress &ensp;2", "queued-2", "Queued behind 1 job", "Completed &ensp;1")
 }
 
+func TestListsShowUserAuthorDurationAndLiteralQuestion(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	job := s.Delegation("mine").With(func(spec *v1alpha1.DelegationSpec) { spec.Author = "admin" })
+	s.put(job, v1alpha1.PhaseInputRequired, v1alpha1.ReasonInputRequired, `"question":"Delete **old**?",`)
+
+	expectInOrder(t, s.linkOf("ben")("work"), "Signed in as ben", "Duration", "Delete **old**?", "so far", "by admin")
+}
+
+func TestScheduleShowsFailedRunsAndPromisesNoBlockedRun(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	for name, ready := range map[string]string{"blocked": "False", "failing": "True"} {
+		s.Create(s.Schedule("30 6 * * *", s.Delegation(name).Build()))
+		s.Kubectl("patch", "delegationschedule", name, "--subresource=status", "--type=merge", "-p",
+			fmt.Sprintf(`{"status":{"nextScheduleTime":"2026-01-02T06:30:00Z","conditions":[
+			{"type":"Ready","status":%q,"reason":"Any","message":"the cause","lastTransitionTime":"2026-01-01T00:00:00Z"}]}}`, ready))
+	}
+	s.put(s.Delegation("failing-1"), v1alpha1.PhaseFailed, v1alpha1.ReasonFailed, "")
+	s.Kubectl("label", "delegation", "failing-1", v1alpha1.ScheduleLabel+"=failing")
+
+	expectInOrder(t, s.linkOf("anna")("schedules"),
+		"blocked Needs attention", "Agent finance the cause", "failing Last run failed", "Next run due", "Failed failing-1")
+}
+
 func TestTimelineHasEarlierFailuresAndTheTaskThatAReplyStarted(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)

@@ -1,0 +1,166 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package web
+
+import (
+	"context"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/internal/view/screen"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
+)
+
+// conversation is the page for a job, its replies and its revisions.
+type conversation struct {
+	First *v1alpha1.Delegation
+	// Job is the job in the URL. If the URL names a reply, it is the job that was replied to.
+	Job *v1alpha1.Delegation
+	// Queue describes the job's position in the queue.
+	Queue string
+	// Action applies to the Delegation in the URL. It may be nil.
+	Action *jobAction
+	Turns  []turn
+	// Omitted counts the messages that don't fit on the page.
+	Omitted int
+	// Revisable is the name of the last completed job.
+	Revisable string
+	// RevisionName is an unused name for a revision of that job.
+	RevisionName string
+}
+
+func (v *visit) showConversation(ctx context.Context) error {
+	named, err := v.getDelegation(ctx, v.Request.PathValue("name"))
+	if err != nil {
+		return err
+	}
+
+	// A revision that was just created may not be in the index yet.
+	all := slices.DeleteFunc(v.index.list(), func(d *v1alpha1.Delegation) bool { return d.Name == named.Name })
+	all = append(all, named)
+
+	summaries := listConversation(all, named.Name)
+	members, omitted, err := v.readMembers(ctx, summaries, named.Name)
+	if err != nil {
+		return err
+	}
+
+	page := conversation{
+		First:     summaries[0],
+		Job:       jobOf(named, members),
+		Queue:     describeQueue(named, state.JobsAhead(all)),
+		Action:    v.permittedAction(ctx, named),
+		Turns:     timeline(members, state.MapByName(listWaiting(all))),
+		Omitted:   omitted,
+		Revisable: lastCompletedJob(members),
+	}
+	page.RevisionName = compose.RefinementName(page.Revisable, all)
+
+	// Load the latest results first, in case the page runs out of room.
+	for i, t := range slices.Backward(page.Turns) {
+		page.Turns[i].Files = v.loadFiles(ctx, t.Delegation, t.Source)
+	}
+
+	return v.render("conversation", jobTitle(page.First), page)
+}
+
+// listConversation returns the jobs of a conversation, oldest first, each followed by its replies.
+func listConversation(all []*v1alpha1.Delegation, name string) []*v1alpha1.Delegation {
+	var tasks [][]*v1alpha1.Delegation
+	taskOf := map[string]int{}
+	for _, n := range screen.Conversation(all, name) {
+		if n.Delegation == nil || n.Repeated {
+			continue
+		}
+
+		task, hasParent := taskOf[n.Parent]
+		if !hasParent || n.Delegation.Spec.Continues == nil {
+			task = len(tasks)
+			tasks = append(tasks, nil)
+		}
+
+		taskOf[n.Name] = task
+		tasks[task] = append(tasks[task], n.Delegation)
+	}
+
+	slices.SortStableFunc(tasks, func(a, b []*v1alpha1.Delegation) int {
+		return a[0].CreationTimestamp.Compare(b[0].CreationTimestamp.Time)
+	})
+	return slices.Concat(tasks...)
+}
+
+// readMembers reads as many complete Delegations as fit on the page, always including the named one.
+func (v *visit) readMembers(
+	ctx context.Context, summaries []*v1alpha1.Delegation, name string,
+) (members []*v1alpha1.Delegation, omitted int, err error) {
+	count := min(len(summaries), pageSize)
+	omitted = len(summaries) - count
+	start := min(omitted, slices.IndexFunc(summaries, func(d *v1alpha1.Delegation) bool { return d.Name == name }))
+
+	loadedBytes := 0
+	for _, summary := range summaries[start : start+count] {
+		if loadedBytes > maxConversationBytes && summary.Name != name {
+			omitted++
+			continue
+		}
+
+		d, err := v.getDelegation(ctx, summary.Name)
+		if apierrors.IsNotFound(err) {
+			continue
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+
+		loadedBytes += estimateBytes(d)
+		members = append(members, d)
+	}
+
+	return members, omitted, nil
+}
+
+// jobOf returns the job among members that d replies to, or else d itself.
+func jobOf(d *v1alpha1.Delegation, members []*v1alpha1.Delegation) *v1alpha1.Delegation {
+	if d.Spec.Continues == nil {
+		return d
+	}
+
+	job := state.MapByName(members)[d.Spec.Continues.Name]
+	if job == nil || job.Spec.Continues != nil {
+		return d
+	}
+	return job
+}
+
+func lastCompletedJob(members []*v1alpha1.Delegation) string {
+	for _, d := range slices.Backward(members) {
+		if d.Spec.Continues == nil && d.Status.Phase == v1alpha1.PhaseCompleted {
+			return d.Name
+		}
+	}
+	return ""
+}
+
+// submitConversation handles a cancellation, a retry or a revision.
+func (v *visit) submitConversation(ctx context.Context) error {
+	name := v.Request.PathValue("name")
+	form := v.Request.PostForm
+
+	var err error
+	if form.Has("action") {
+		err = v.submitAction(ctx, name)
+	} else {
+		name = form.Get("name")
+		err = v.createRevision(ctx, form)
+	}
+	if err != nil {
+		v.refuse(err)
+		return v.showConversation(ctx)
+	}
+
+	return v.redirect(v.Link("conversation", name))
+}

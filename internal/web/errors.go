@@ -1,0 +1,83 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package web
+
+import (
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+)
+
+type errorPage struct {
+	Cause  string
+	Remedy string
+}
+
+// showError responds with an error page instead of the requested one.
+func (v *visit) showError(cause error) {
+	v.status = httpStatus(cause)
+	if v.status == http.StatusUnauthorized {
+		v.w.Header().Set("WWW-Authenticate", "Bearer")
+	}
+
+	title, remedy := explainStatus(v.status)
+	if err := v.render("error", title, errorPage{Cause: cause.Error(), Remedy: remedy}); err != nil {
+		http.Error(v.w, err.Error(), http.StatusInternalServerError)
+	}
+}
+
+func httpStatus(err error) int {
+	var status apierrors.APIStatus
+	if errors.As(err, &status) && status.Status().Code >= http.StatusBadRequest {
+		return int(status.Status().Code)
+	}
+	return http.StatusBadGateway
+}
+
+func explainStatus(status int) (title, remedy string) {
+	switch status {
+	case http.StatusUnauthorized:
+		return "The cluster doesn't accept your login", "It may have expired. Log in again."
+	case http.StatusForbidden:
+		return "You may not read this", "Ask an administrator for the view role in this namespace."
+	case http.StatusNotFound, http.StatusBadRequest:
+		return "Not found", "Check the address. The object may have been deleted."
+	default:
+		return "The cluster can't be read", "Reload the page to try again."
+	}
+}
+
+// refuse records why a form failed, for the page that is rendered next.
+func (v *visit) refuse(err error) {
+	if refusal := describeRefusal(err); refusal != "" {
+		v.status = http.StatusForbidden
+		v.Problem = "Nothing was sent, because you may not do this: " + refusal
+		return
+	}
+
+	v.status = http.StatusConflict
+	v.Problem = "Nothing was sent: " + err.Error()
+
+	var transportErr *url.Error
+	inDoubt := errors.As(err, &transportErr) || apierrors.IsTimeout(err) || apierrors.IsInternalError(err)
+	if inDoubt {
+		v.Problem = "The cluster didn't confirm your input. Check below whether it arrived: " + err.Error()
+	}
+}
+
+// describeRefusal explains a denial by RBAC or an admission policy. It returns "" for any other error.
+func describeRefusal(err error) string {
+	if !apierrors.IsForbidden(err) {
+		return ""
+	}
+
+	if _, reason, byPolicy := strings.Cut(err.Error(), " denied request: "); byPolicy {
+		return reason
+	}
+	return err.Error() + ". Ask an administrator: a reply requires the delegation-operator-approver role, " +
+		"and all other actions require the edit role."
+}

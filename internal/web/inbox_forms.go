@@ -1,0 +1,189 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package web
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
+)
+
+// submitInbox handles a reply or a decision. If it is refused, the user sees the current state and the reason.
+func (v *visit) submitInbox(ctx context.Context) error {
+	name := v.Request.PathValue("name")
+	form := v.Request.PostForm
+
+	submit := v.submitReply
+	if form.Has("resourceVersion") {
+		submit = v.submitDecision
+	}
+
+	if err := submit(ctx, name, form); err != nil {
+		v.refuse(err)
+		return v.showInbox(ctx)
+	}
+
+	return v.redirect(v.Link("inbox", name))
+}
+
+func (v *visit) submitReply(ctx context.Context, name string, form url.Values) error {
+	q, err := compose.ReadQuestion(ctx, v.client, v.bucket, v.Namespace, name)
+	if err != nil {
+		return err
+	}
+
+	if err := q.Check(""); err != nil {
+		return err
+	}
+
+	if form.Get("digest") != q.Digest {
+		v.Request.PostForm = url.Values{"text": form["text"]} // no choice carries over to another question
+		return compose.ErrChanged
+	}
+
+	if len(q.Warnings) > 0 && !form.Has("confirm") {
+		return errors.New("the question is incomplete; confirm that you want to reply anyway")
+	}
+
+	answer, err := parseAnswer(q, form)
+	if err != nil {
+		return err
+	}
+
+	return createReply(ctx, v.client, q, answer)
+}
+
+func parseAnswer(q *compose.Question, form url.Values) (forms.Answer, error) {
+	answer := forms.Answer{
+		Text:     formText(form),
+		Decision: forms.Decision(form.Get("choice")),
+		Values:   fieldValues(q, form),
+	}
+	if answer.Decision != "" {
+		return answer, nil
+	}
+
+	if secret := form.Get("secret"); secret != "" {
+		part, err := compose.ReferToSecret(secret + "/" + form.Get("key"))
+		answer.Message.Parts = []v1alpha1.Part{part}
+		return answer, err
+	}
+
+	needsText := !q.Approval && len(q.Fields) == 0
+	if needsText && answer.Text == "" {
+		return answer, errors.New("the reply is empty; enter some text")
+	}
+
+	return answer, nil
+}
+
+// fieldValues returns the submitted values by field name. The HTML form identifies fields and choices by position,
+// because their names are sanitized for display.
+func fieldValues(q *compose.Question, form url.Values) map[string][]string {
+	values := map[string][]string{}
+	for i, field := range q.Fields {
+		for _, input := range form["field"+strconv.Itoa(i)] {
+			values[field.Name] = append(values[field.Name], parseField(field, input)...)
+		}
+	}
+	return values
+}
+
+func parseField(field forms.Field, input string) []string {
+	at, err := strconv.Atoi(input)
+	isChoice := err == nil && at >= 0 && at < len(field.Choices)
+	if isChoice {
+		return []string{field.Choices[at]}
+	}
+
+	if field.Multiple {
+		return strings.Split(input, "\r\n")
+	}
+	return []string{input}
+}
+
+func formText(form url.Values) string {
+	return strings.TrimSpace(strings.ReplaceAll(form.Get("text"), "\r\n", "\n"))
+}
+
+// dryRunReply checks whether RBAC and the admission policies allow the user to reply.
+func (v *visit) dryRunReply(ctx context.Context, q compose.Question) error {
+	q.Request = forms.Request{}
+	return createReply(ctx, client.NewDryRunClient(v.client), &q, forms.Answer{Text: "dry run"})
+}
+
+func createReply(ctx context.Context, c client.Client, q *compose.Question, answer forms.Answer) error {
+	author, err := compose.CurrentUser(ctx, c)
+	if err != nil {
+		return err
+	}
+	answer.Author = author
+
+	d, err := q.Build(answer, v1alpha1.Delegation{})
+	if err != nil {
+		return err
+	}
+
+	return q.Create(ctx, c, d)
+}
+
+// decisionActions maps the form's values to the resolutions of an Unknown outcome.
+var decisionActions = map[string]v1alpha1.ResolutionAction{
+	"adopt":   v1alpha1.ResolutionAdopt,
+	"resend":  v1alpha1.ResolutionResend,
+	"done":    v1alpha1.ResolutionDone,
+	"abandon": v1alpha1.ResolutionAbandon,
+}
+
+// submitDecision compares resource versions, so that the decision applies to the attempt that the user saw.
+func (v *visit) submitDecision(ctx context.Context, name string, form url.Values) error {
+	d, err := v.getDelegation(ctx, name)
+	if err != nil {
+		return err
+	}
+
+	if d.ResourceVersion != form.Get("resourceVersion") || !state.NeedsDecision(d) {
+		return errors.New("the Delegation has changed since you opened it; read it again")
+	}
+
+	decision := compose.Decision{Action: decisionActions[form.Get("action")], Note: strings.TrimSpace(form.Get("note"))}
+	if decision.Action == v1alpha1.ResolutionAdopt {
+		decision.TaskID = strings.TrimSpace(form.Get("task"))
+		if decision.TaskID == "" {
+			return errors.New("the task id is missing; ask the agent's owner for it")
+		}
+	}
+
+	return resolve(ctx, v.client, d, decision)
+}
+
+// dryRunDecision checks whether RBAC and the admission policies allow the user to decide.
+func (v *visit) dryRunDecision(ctx context.Context, d *v1alpha1.Delegation) error {
+	decision := compose.Decision{Action: v1alpha1.ResolutionAbandon}
+	return resolve(ctx, client.NewDryRunClient(v.client), d.DeepCopy(), decision)
+}
+
+func resolve(ctx context.Context, c client.Client, d *v1alpha1.Delegation, decision compose.Decision) error {
+	author, err := compose.CurrentUser(ctx, c)
+	if err != nil {
+		return err
+	}
+	decision.Author = author
+
+	patch, err := decision.Apply(d)
+	if err != nil {
+		return err
+	}
+
+	return c.Patch(ctx, d, patch)
+}

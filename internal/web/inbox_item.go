@@ -1,0 +1,168 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package web
+
+import (
+	"cmp"
+	"context"
+	"html/template"
+	"slices"
+	"strconv"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
+)
+
+// maxFormControls limits the fields and choices of an agent's form.
+const maxFormControls = 1000
+
+// item is an open question, an unknown outcome, a stalled job, or what became of one of them.
+type item struct {
+	*v1alpha1.Delegation
+	Since           metav1.Time
+	Sent            []file
+	Results         []file
+	NeedsDecision   bool
+	NeedsCorrection bool
+	// Refusal explains why this user can't reply or decide.
+	Refusal string
+
+	// Question is nil unless a question is open.
+	Question     *compose.Question
+	QuestionText template.HTML
+	Evidence     []evidence
+	Files        []file
+
+	// Reply is the latest reply that the agent has received or may still receive.
+	Reply *v1alpha1.Delegation
+	// FailedReply is a later reply that never reached the agent.
+	FailedReply *v1alpha1.Delegation
+}
+
+func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Delegation) (*item, error) {
+	d, err := v.getDelegation(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+
+	it := &item{Delegation: d, NeedsDecision: state.NeedsDecision(d), NeedsCorrection: state.NeedsCorrection(d)}
+	if it.NeedsDecision {
+		it.Refusal = describeRefusal(v.dryRunDecision(ctx, d))
+	} else if !it.NeedsCorrection {
+		q, err := compose.ReadQuestion(ctx, v.client, v.bucket, v.Namespace, name)
+		if err != nil {
+			return nil, err
+		}
+
+		it.Delegation = q.Delegation
+		it.Reply, it.FailedReply = latestReplies(q, all)
+		if q.Check("") == nil {
+			it.Question = q
+		}
+	}
+
+	it.Since = waitingSince(it.Delegation)
+	it.Sent = v.loadFiles(ctx, it.Delegation, sentParts)
+	if it.Question != nil {
+		v.loadQuestion(ctx, it)
+	} else {
+		it.Results = v.loadFiles(ctx, it.Delegation, finalResults)
+	}
+
+	return it, nil
+}
+
+// loadQuestion adds what the user needs to answer the item's open question.
+func (v *visit) loadQuestion(ctx context.Context, it *item) {
+	q := it.Question
+	it.Refusal = cmp.Or(describeRefusal(v.dryRunReply(ctx, *q)), formSizeRefusal(q))
+
+	marked, rows := findEvidence(q.Text, it.Sent)
+	it.Evidence = rows
+	if !isListOfFields(q) {
+		it.QuestionText = renderLiteral(q.Text, marked)
+	}
+
+	files := v.loadFiles(ctx, it.Delegation, strconv.Itoa(int(q.Number)))
+	it.Files = slices.DeleteFunc(files, func(f file) bool {
+		return slices.ContainsFunc(q.Parts, func(p compose.Part) bool { return p.InQuestion && p.Name == f.Name })
+	})
+	it.Results = v.loadRefinedResults(ctx, it.Delegation)
+}
+
+// isListOfFields reports whether the agent wrote no text, in which case the question's text only repeats the form.
+func isListOfFields(q *compose.Question) bool {
+	hasText := slices.ContainsFunc(q.Parts, func(p compose.Part) bool { return p.InQuestion })
+	hasRemarks := len(q.Notes) > 0 || len(q.Warnings) > 0
+	return len(q.Fields) > 0 && !hasText && !hasRemarks
+}
+
+// formSizeRefusal returns a message if the question's form is too large to display, and "" otherwise.
+func formSizeRefusal(q *compose.Question) string {
+	controls := 0
+	for _, field := range q.Fields {
+		controls += max(1, len(field.Choices))
+	}
+
+	if controls <= maxFormControls {
+		return ""
+	}
+	return "The agent's form is too large for this page. Use " + state.Prompt{}.Command("reply", q.Delegation)
+}
+
+// loadRefinedResults returns the results of the tasks that a message refers to.
+func (v *visit) loadRefinedResults(ctx context.Context, d *v1alpha1.Delegation) []file {
+	var files []file
+	for _, ref := range d.Spec.Refines {
+		earlier, err := v.getDelegation(ctx, ref.Name)
+		if err != nil || !refersToTask(d, earlier) {
+			files = append(files, file{Name: ref.Name, Problem: "the task that the message refers to can't be found"})
+			continue
+		}
+
+		files = append(files, v.loadFiles(ctx, earlier, finalResults)...)
+	}
+
+	return files
+}
+
+// refersToTask compares task IDs, because the name of the earlier Delegation may have been reused.
+func refersToTask(d, earlier *v1alpha1.Delegation) bool {
+	return earlier.AgentKey() == d.AgentKey() && slices.Contains(sentAttempt(d).References, earlier.Status.TaskID)
+}
+
+// PreviousReply returns the job's record of the last reply that the agent accepted, or nil.
+func (it *item) PreviousReply() *v1alpha1.Reply {
+	for _, q := range slices.Backward(it.Status.Questions) {
+		if q.IsReplied() {
+			return q.Reply
+		}
+	}
+
+	return nil
+}
+
+// latestReplies returns the values of item.Reply and item.FailedReply. all must be sorted newest first.
+func latestReplies(q *compose.Question, all []*v1alpha1.Delegation) (reply, failedReply *v1alpha1.Delegation) {
+	if q.Reply != nil {
+		return q.Reply, nil // it may not be in the index yet
+	}
+
+	for _, d := range all {
+		namesJob := d.Spec.Continues != nil && d.Spec.Continues.Name == q.Delegation.Name
+		if !namesJob || state.IsForOtherJob(d, q.Delegation) {
+			continue
+		}
+
+		if !state.HasEndedUnaccepted(d) {
+			return d, failedReply
+		}
+		failedReply = cmp.Or(failedReply, d)
+	}
+
+	return nil, failedReply
+}

@@ -1,0 +1,121 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package web
+
+import (
+	"html"
+	"html/template"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+)
+
+// maxAdditions limits the links and highlights that are added to one text.
+const maxAdditions = 500
+
+var (
+	// addressOrToken matches a URL without its trailing punctuation, or else a token.
+	addressOrToken = regexp.MustCompile(`\b(?:https?://|mailto:)[^\s<>"'` + "`" + `]*[\w/=#-]|` + token.String())
+	mailAddress    = regexp.MustCompile(`^mailto:[\w.+-]+@[\w.-]+$`)
+)
+
+// renderLiteral returns HTML that displays every character of a text. It links URLs and highlights the marked tokens.
+func renderLiteral(text string, marked sets.Set[string]) template.HTML {
+	l := linker{marked: marked}
+	l.writeText(text)
+	return template.HTML(l.out.String())
+}
+
+// addLinks links the bare URLs in sanitized HTML.
+func addLinks(safe string) template.HTML {
+	var l linker
+	inLink := false
+
+	for safe != "" {
+		escaped, rest, hasTag := strings.Cut(safe, "<")
+		if inLink {
+			l.out.WriteString(escaped)
+		} else {
+			l.writeText(html.UnescapeString(escaped))
+		}
+		if !hasTag {
+			break
+		}
+
+		var tag string
+		tag, safe, _ = strings.Cut(rest, ">")
+		l.out.WriteString("<" + tag + ">")
+
+		if strings.HasPrefix(tag, "a ") {
+			inLink = true
+		} else if tag == "/a" {
+			inLink = false
+		}
+	}
+
+	return template.HTML(l.out.String())
+}
+
+// linker escapes text, and adds up to maxAdditions links and highlights.
+type linker struct {
+	out       strings.Builder
+	marked    sets.Set[string]
+	additions int
+}
+
+func (l *linker) writeText(text string) {
+	for l.additions < maxAdditions {
+		match := addressOrToken.FindStringIndex(text)
+		if match == nil {
+			break
+		}
+
+		word := text[match[0]:match[1]]
+		opening, closing := l.tags(word)
+		if opening != "" {
+			l.additions++
+		}
+
+		l.out.WriteString(escape(text[:match[0]]) + opening + escape(word) + closing)
+		text = text[match[1]:]
+	}
+
+	l.out.WriteString(escape(text))
+}
+
+func (l *linker) tags(word string) (opening, closing string) {
+	if l.marked.Has(word) {
+		return "<mark>", "</mark>"
+	}
+	return anchorTags(word)
+}
+
+// anchorTags returns the tags of a link to an email address or to an ASCII web host. Anything else gets no tags.
+func anchorTags(link string) (opening, closing string) {
+	host := webHost(link)
+	isASCIIHost := host != "" && !strings.Contains(host, `\`)
+	if !isASCIIHost && !mailAddress.MatchString(link) {
+		return "", ""
+	}
+
+	return `<a href="` + escape(link) + `" rel="noopener noreferrer" target="_blank">`, "</a>"
+}
+
+// webHost returns the host of an HTTP(S) URL without user info, or "". It escapes non-ASCII to expose homoglyphs.
+func webHost(link string) string {
+	u, err := url.Parse(link)
+	if err != nil || u.User != nil {
+		return ""
+	}
+	if u.Scheme != "https" && u.Scheme != "http" {
+		return ""
+	}
+
+	return strings.Trim(strconv.QuoteToASCII(u.Host), `"`)
+}
+
+func escape[T string | []byte](text T) string { return template.HTMLEscapeString(string(text)) }
