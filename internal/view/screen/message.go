@@ -62,10 +62,14 @@ func DescribeConfirmation(d *v1alpha1.Delegation) string {
 // QuoteReply returns the preview of a reply in quotation marks. It is empty if the job's status has no preview.
 func QuoteReply(r *v1alpha1.Reply) string {
 	const maxPreview = 256 // the operator cuts between characters
-	quote := ""
+
+	// An ADK confirmation always has metadata, which marks it as a function response.
 	if decision := forms.ConfirmationSummary(r.Preview); decision != "" && len(r.Preview) < maxPreview {
-		quote = "“" + decision + "”"
-	} else if len(r.Preview) > maxPreview-utf8.UTFMax {
+		return "“" + decision + "”"
+	}
+
+	quote := ""
+	if len(r.Preview) > maxPreview-utf8.UTFMax {
 		quote = "“" + r.Preview + "…”"
 	} else if r.Preview != "" {
 		quote = "“" + r.Preview + "”"
