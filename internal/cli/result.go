@@ -75,7 +75,7 @@ func (p *plugin) printResult(ctx context.Context, job *v1alpha1.Delegation) erro
 	if entry == nil && len(job.Status.Artifacts) == 1 { // a file or a link is never marked as the main result
 		entry = &job.Status.Artifacts[0]
 	}
-	if entry == nil {
+	if entry == nil || entry.Truncated {
 		return p.reportNoMainResult(job)
 	}
 
@@ -88,7 +88,7 @@ func (p *plugin) printResult(ctx context.Context, job *v1alpha1.Delegation) erro
 }
 
 func (p *plugin) reportNoMainResult(job *v1alpha1.Delegation) error {
-	if job.Status.OmittedArtifacts != nil { // printWarnings has reported what is missing
+	if state.DescribeMissingResults(job.Status.Results) != "" { // printWarnings has reported what is missing
 		return exitError(state.ResultMissing)
 	}
 	if len(job.Status.Artifacts) > 0 {

@@ -65,18 +65,19 @@ func formatStep(step state.Step, width int) string {
 // formatTree formats a conversation: each Delegation with its message and outcome, and its follow-ups below it.
 func formatTree(nodes []Node, width int, now time.Time) string {
 	var out strings.Builder
-	write := func(prefix, indent, text string) {
-		for _, line := range wrap(text, width-displayWidth(indent)) {
+	write := func(prefix, indent string, lines []string) {
+		for _, line := range lines {
 			out.WriteString(strings.TrimRight(prefix+line, " ") + "\n")
 			prefix = indent
 		}
 	}
 
 	for _, n := range nodes {
-		write(n.branch, n.stem, formatHeading(n, now))
+		write(n.branch, n.stem, wrap(formatHeading(n, now), width-displayWidth(n.stem)))
 		for _, fact := range nodeFacts(n, now) {
 			label := fmt.Sprintf("%-9s ", fact.Name)
-			write(n.stem+label, n.stem+strings.Repeat(" ", len(label)), fact.Value)
+			indent := n.stem + strings.Repeat(" ", len(label))
+			write(n.stem+label, indent, wrapText(fact.Value, width-displayWidth(indent)))
 		}
 	}
 
@@ -153,7 +154,7 @@ func nodeFacts(n Node, now time.Time) []Fact {
 	}
 	for _, a := range d.Status.Artifacts {
 		if !results.IsMetadata(a) {
-			add("artifact", join(", ", a.Name, Size(a.Size), contentLocation(a)))
+			add("artifact", describeArtifact(a))
 		}
 	}
 
@@ -164,9 +165,18 @@ func nodeFacts(n Node, now time.Time) []Fact {
 	return facts
 }
 
+func describeArtifact(a v1alpha1.ArtifactStatus) string {
+	location := contentLocation(a)
+	if location == inlineLocation {
+		location = ""
+	}
+
+	return join(", ", a.Name, Size(a.Size), location)
+}
+
 func timelineFacts(d *v1alpha1.Delegation, now time.Time) []Fact {
 	var facts []Fact
-	for _, event := range Timeline(d) {
+	for _, event := range rawTimeline(d) {
 		at := "--:--:--"
 		if !event.Time.IsZero() {
 			at = Time(event.Time, now)

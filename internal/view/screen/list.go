@@ -136,6 +136,9 @@ func Artifacts(entries []v1alpha1.ArtifactStatus) string {
 	return Table(rows)
 }
 
+// inlineLocation is the location of content that the Delegation itself holds.
+const inlineLocation = "status"
+
 // contentLocation returns where an artifact's content is stored.
 func contentLocation(a v1alpha1.ArtifactStatus) string {
 	switch {
@@ -146,7 +149,7 @@ func contentLocation(a v1alpha1.ArtifactStatus) string {
 	case a.Location != "":
 		return a.Location
 	case a.Text != "":
-		return "status"
+		return inlineLocation
 	case a.ConfigMapRef != nil:
 		return "ConfigMap " + a.ConfigMapRef.Name
 	case len(a.Chunks) > 0:

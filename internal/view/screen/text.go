@@ -37,6 +37,20 @@ func Cut(s string, limit int) string {
 	return strings.TrimRight(fittingPrefix(s, limit-1), " ") + "…"
 }
 
+// wrapText wraps untrusted text and keeps its line breaks. With a limit below minTextColumns, it returns one line.
+func wrapText(text string, limit int) []string {
+	if limit < minTextColumns {
+		return []string{joinLines(text)}
+	}
+
+	var lines []string
+	for _, line := range strings.Split(strings.TrimSpace(Reveal(text)), "\n") {
+		lines = append(lines, wrap(joinLines(line), limit)...)
+	}
+
+	return lines
+}
+
 // wrap breaks a line into lines of at most limit columns, at spaces where possible. A limit below minTextColumns
 // disables wrapping.
 func wrap(s string, limit int) []string {

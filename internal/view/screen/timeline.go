@@ -32,6 +32,16 @@ type Event struct {
 // Timeline returns a Delegation's events, oldest first. The questions and replies come from the job's status, because
 // a reply's Delegation can be deleted, and another can take its name.
 func Timeline(d *v1alpha1.Delegation) []Event {
+	events := rawTimeline(d)
+	for i := range events {
+		events[i].Text = joinLines(events[i].Text)
+	}
+
+	return events
+}
+
+// rawTimeline returns the events with their original line breaks and control characters.
+func rawTimeline(d *v1alpha1.Delegation) []Event {
 	status := &d.Status
 	events := []Event{{d.CreationTimestamp.Time, "created", byAuthor(d.Spec.Author)}}
 	events = append(events, retryEvents(d)...)
@@ -49,10 +59,6 @@ func Timeline(d *v1alpha1.Delegation) []Event {
 	if end := status.CompletionTime; end != nil && record.IsFinished(d) {
 		elapsed := duration.HumanDuration(state.Duration(d, end.Time))
 		events = append(events, Event{end.Time, "ended", state.Label(d) + " after " + elapsed})
-	}
-
-	for i := range events {
-		events[i].Text = joinLines(events[i].Text)
 	}
 
 	return events

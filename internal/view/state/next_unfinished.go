@@ -47,6 +47,9 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 			return p.abandonStep(d)
 		}
 	case v1alpha1.ReasonObjectNotFound, v1alpha1.ReasonWaitingForObjects:
+		if commandStart.MatchString(d.Status.Message()) {
+			return p.fixStep(d)
+		}
 		if d.Status.Delivery.WaitsFor == v1alpha1.WaitsForAgent {
 			return Step{"Check that the agent exists and is ready", p.kubectl("delegation agent list", d.Namespace, "")}
 		}

@@ -32,7 +32,7 @@ func WithoutRemedy(message string) string {
 // of extracting the command, because the message can contain names that another user chose.
 func (p Prompt) fixStep(d *v1alpha1.Delegation) Step {
 	if message := d.Status.Message(); commandStart.MatchString(message) {
-		return Step{Advice: d.Name + " is stalled: " + message}
+		return Step{Advice: d.Name + " can't continue: " + message}
 	}
 
 	return Step{"Fix the cause, and then follow the progress", p.Command("watch", d)}
