@@ -58,7 +58,8 @@ func TestListsShowUserAuthorDurationAndLiteralQuestion(t *testing.T) {
 	job := s.Delegation("mine").With(func(spec *v1alpha1.DelegationSpec) { spec.Author = "admin" })
 	s.put(job, v1alpha1.PhaseInputRequired, v1alpha1.ReasonInputRequired, `"question":"Delete **old**?",`)
 
-	expectInOrder(t, s.linkOf("ben")("work"), "Signed in as ben", "Duration", "Delete **old**?", "so far", "by admin")
+	expectInOrder(t, s.linkOf("ben")("work"), "Signed in as ben", "State Job Agent Latest Duration Created",
+		"Delete **old**?", "so far", "by admin")
 }
 
 func TestScheduleShowsFailedRunsAndPromisesNoBlockedRun(t *testing.T) {
