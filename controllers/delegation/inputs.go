@@ -95,7 +95,7 @@ func (in *inputReader) readKey(ctx context.Context, kind string, ref *v1alpha1.K
 	content, ok := object.Values[ref.Key]
 	if !ok {
 		return message.Value{}, newInputError(v1alpha1.ReasonObjectNotFound,
-			"key %q of %s %q not found in namespace %s: add it, and the message is sent%s",
+			"key %q of %s %q not found in namespace %s. Add it, and the message is sent%s",
 			ref.Key, kind, ref.Name, namespace, source.Correction(namespace))
 	}
 
@@ -218,7 +218,7 @@ func (in *inputReader) checkCompleted(source *v1alpha1.Delegation, name string) 
 	switch {
 	case source == nil, source.DeletionTimestamp != nil:
 		return newInputError(v1alpha1.ReasonObjectNotFound,
-			"Delegation %q not found in namespace %s: create it, and the message is sent when it completes",
+			"Delegation %q not found in namespace %s. Create it, and the message is sent when it completes",
 			name, in.delegation.Namespace)
 	case source.UID == in.delegation.UID:
 		return newInputError(v1alpha1.ReasonRejected, "it takes its own result: name another Delegation")
@@ -241,11 +241,11 @@ func (in *inputReader) explainObjectError(source auth.Reference, err error) erro
 	switch {
 	case errors.Is(err, auth.ErrUnreadable):
 		return newInputError(v1alpha1.ReasonAccessDenied,
-			"%s %q in namespace %s: the operator is not allowed to read it: %s",
+			"%s %q in namespace %s: the operator is not allowed to read it. To fix this: %s",
 			source.Kind, source.Name, namespace, in.credentials.Grant(auth.SecretReaderRole, namespace))
 	case errors.Is(err, auth.ErrNotFound):
 		return newInputError(v1alpha1.ReasonObjectNotFound,
-			"%s %q not found in namespace %s: create it, and the message is sent%s",
+			"%s %q not found in namespace %s. Create it, and the message is sent%s",
 			source.Kind, source.Name, namespace, source.Creation(namespace))
 	default:
 		return err

@@ -106,7 +106,7 @@ var (
 			"Is the agent up, and its URL right? kubectl get remoteagent -n {agentNamespace} {agent} -o wide")
 
 	textCantAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the agent's tasks can't be listed ({error}). One of them may already have the message or hold its context. "+
+		"the agent's tasks can't be read ({error}). One of them may already have the message or hold its context. "+
 			"The operator keeps trying")
 
 	textCanNeverAsk = newText(v1alpha1.ReasonAgentError, v1alpha1.PhasePending,

@@ -22,7 +22,7 @@ func summaryText(status *v1alpha1.DelegationStatus) string {
 	cause := conditions.Cause(status.Message())
 
 	if strings.HasPrefix(cause, questionPrefix) && status.Question != "" {
-		return status.Question
+		return questionSummary(status.Question)
 	}
 
 	phrase, known := stateWords[status.State]
@@ -36,4 +36,16 @@ func summaryText(status *v1alpha1.DelegationStatus) string {
 		return ""
 	}
 	return status.StateMessage
+}
+
+// questionSummary returns the last line of a long question if that line is what the agent asks, and otherwise the whole
+// question. Models tend to put their findings first.
+func questionSummary(question string) string {
+	question = strings.TrimSpace(question)
+	lastBreak := strings.LastIndexByte(question, '\n')
+
+	if len(question) <= conditions.MaxSummaryBytes || lastBreak < 0 || !strings.HasSuffix(question, "?") {
+		return question
+	}
+	return "… " + question[lastBreak+1:]
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
-// maxSummaryBytes limits a Delegation's status.summary, which kubectl prints in a table.
-const maxSummaryBytes = 120
+// MaxSummaryBytes limits a Delegation's status.summary, which kubectl prints in a table.
+const MaxSummaryBytes = 120
 
 // Cause returns the first sentence of a condition's message. By convention, details and commands come after it.
 func Cause(message string) string {
@@ -20,5 +20,5 @@ func Cause(message string) string {
 
 // Shorten reduces a text to one line that fits into status.summary.
 func Shorten(text string) string {
-	return textutil.Abbreviate(textutil.CleanLine(text), maxSummaryBytes)
+	return textutil.Abbreviate(textutil.CleanLine(text), MaxSummaryBytes)
 }

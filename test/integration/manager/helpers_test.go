@@ -81,6 +81,9 @@ func requirePending(t *testing.T, s *harness.Space, name string, reason v1alpha1
 	if d.Status.Phase != v1alpha1.PhasePending {
 		t.Errorf("phase = %q; want Pending", d.Status.Phase)
 	}
+	if summary := d.Status.Summary; summary == "" || strings.Contains(summary, "kubectl") {
+		t.Errorf("summary = %q; want the cause without a command", summary)
+	}
 	kind := v1alpha1.ConditionStalled
 	if reason == v1alpha1.ReasonWaitingForObjects {
 		kind = v1alpha1.ConditionReconciling
