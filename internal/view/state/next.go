@@ -125,8 +125,13 @@ func blocker(d *v1alpha1.Delegation, byName map[string]*v1alpha1.Delegation) *v1
 	var blockers []*v1alpha1.Delegation
 	for _, name := range dependencies(d) {
 		other := byName[name]
-		isJob := other != nil && other.Spec.Continues == nil
-		if isJob && other.Status.Phase != v1alpha1.PhaseCompleted {
+		if other == nil || other.Spec.Continues != nil {
+			continue
+		}
+
+		// A failure alone doesn't block, since a failed task can be refined.
+		needsRetry := reason == v1alpha1.ReasonDependencyFailed && record.CanRetry(other)
+		if needsRetry || !record.IsFinished(other) {
 			blockers = append(blockers, other)
 		}
 	}
@@ -143,6 +148,8 @@ func isTaskStuck(d *v1alpha1.Delegation) bool {
 	switch d.Status.Reason() {
 	case v1alpha1.ReasonAgentError, v1alpha1.ReasonOverdue, v1alpha1.ReasonCancelRefused:
 		return MayBeAtAgent(d) && d.Status.Phase != v1alpha1.PhaseUnknown
+	case v1alpha1.ReasonAgentFailing: // some agents report a lost task as an internal error
+		return IsAsking(d)
 	default:
 		return false
 	}

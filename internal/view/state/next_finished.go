@@ -5,6 +5,7 @@ package state
 
 import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -43,7 +44,10 @@ func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
 		return Step{}
 	}
 
-	if !record.CanRetry(job) || job.Status.Reason() == v1alpha1.ReasonMessageIDInUse {
+	// Without a task, a retry would reuse the messageId.
+	idUnusable := job.Status.Reason() == v1alpha1.ReasonMessageIDInUse ||
+		job.Status.Delivery.LastError.Code == wire.CodeReplayUnresolved
+	if idUnusable || !record.CanRetry(job) {
 		create := p.kubectl("delegation create", job.Namespace, "NEW-NAME") + " --from " + job.Name
 		return Step{"If the work is still needed, run it as a new job", create}
 	}
@@ -57,7 +61,7 @@ func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
 	}
 
 	// If nothing was sent, the operator itself rejected the spec, and would do so again.
-	if job.Status.Attempts == 0 && job.Status.TaskID == "" {
+	if job.Status.Delivery.State == "" {
 		return Step{Advice: "Create a new job with a corrected spec"}
 	}
 	return Step{"Once the agent accepts such a message, retry the job", retry}

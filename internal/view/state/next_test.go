@@ -26,6 +26,16 @@ func newDelegation(name string, phase v1alpha1.Phase, reason v1alpha1.Reason, op
 	return d
 }
 
+func TestNextStepQuotesOnlyTheRemedy(t *testing.T) {
+	d := newDelegation("x", v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound)
+	d.Status.Conditions[0].Message = "c is missing. Create it: kubectl create configmap c. To give it up: kubectl delegation cancel x"
+
+	want := Step{Advice: "x can't continue. Create it: kubectl create configmap c"}
+	if got := NextStep(Prompt{}, d, nil); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestNextStep(t *testing.T) {
 	task := func(d *v1alpha1.Delegation) {
 		d.Status.TaskID = "t-1"
@@ -68,6 +78,7 @@ func TestNextStep(t *testing.T) {
 		"unknown reply":     {list{asking, reply("Unknown", "OutcomeUnknown")}, "resolve r (--done | --abandon)"},
 		"waiting reply":     {list{asking, reply("Pending", "WaitingForDelegation")}, "watch r"},
 		"lost task":         {list{lost, reply("Pending", "AgentUnreachable")}, "resolve x --abandon"},
+		"task just lost":    {list{job("InputRequired", "AgentFailing", task, question)}, "resolve x --abandon"},
 		"abandoned":         {list{job("Failed", "Abandoned", task)}, "retry x --force"},
 		"failed dependency": {list{job("Failed", "Failed"), newDelegation("y", "Pending", "DependencyFailed", refinesX)}, "retry x"},
 		"cycle":             {list{job("Pending", "WaitingForDelegation", refinesX)}, "watch x"},

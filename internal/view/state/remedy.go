@@ -13,6 +13,9 @@ import (
 // commandStart matches where a status message introduces a command.
 var commandStart = regexp.MustCompile(`[:?] kubectl `)
 
+// endingCommand matches the commands that end a stalled Delegation instead of fixing it.
+var endingCommand = regexp.MustCompile(`kubectl delegation (cancel|resolve) `)
+
 // WithoutRemedy returns a status message up to the sentence that suggests a command.
 func WithoutRemedy(message string) string {
 	match := commandStart.FindStringIndex(message)
@@ -28,11 +31,13 @@ func WithoutRemedy(message string) string {
 	return explanation
 }
 
-// fixStep returns the step for a problem whose remedy only the Ready message knows. It quotes the whole message instead
-// of extracting the command, because the message can contain names that another user chose.
+// fixStep returns the step for a problem whose remedy only the Ready message knows. It quotes the remedy instead of
+// offering it as a command, because the message can contain names that another user chose.
 func (p Prompt) fixStep(d *v1alpha1.Delegation) Step {
-	if message := d.Status.Message(); commandStart.MatchString(message) {
-		return Step{Advice: d.Name + " can't continue: " + message}
+	for sentence := range strings.SplitSeq(d.Status.Message(), ". ") {
+		if commandStart.MatchString(sentence) && !endingCommand.MatchString(sentence) {
+			return Step{Advice: d.Name + " can't continue. " + sentence}
+		}
 	}
 
 	return Step{"Fix the cause, and then follow the progress", p.Command("watch", d)}
