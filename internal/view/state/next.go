@@ -27,6 +27,8 @@ func NextStep(p Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation) Step
 	d = rootCause(d, all)
 
 	switch {
+	case isObsoleteReply(d, all):
+		return Step{"The job has ended without this reply, so cancel the reply", p.Command("cancel", d)}
 	case !record.IsFinished(d):
 		return p.unfinishedStep(d)
 	case d.Spec.Continues != nil:
@@ -153,6 +155,17 @@ func isTaskStuck(d *v1alpha1.Delegation) bool {
 	default:
 		return false
 	}
+}
+
+// isObsoleteReply reports whether d is a reply that stalled before it was sent, and whose job has since finished.
+func isObsoleteReply(d *v1alpha1.Delegation, all []*v1alpha1.Delegation) bool {
+	unsent := d.Status.Phase == v1alpha1.PhasePending && !MayBeAtAgent(d)
+	if d.Spec.Continues == nil || !unsent || isStopping(d) {
+		return false
+	}
+
+	job := MapByName(all)[d.Spec.Continues.Name]
+	return job != nil && record.IsFinished(job) && NeedsCorrection(d)
 }
 
 func isStopping(d *v1alpha1.Delegation) bool {

@@ -36,6 +36,17 @@ func TestNextStepQuotesOnlyTheRemedy(t *testing.T) {
 	}
 }
 
+func TestNextStepCancelsAStalledReplyToAFinishedJob(t *testing.T) {
+	job := newDelegation("x", v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted)
+	reply := newDelegation("r", v1alpha1.PhasePending, v1alpha1.ReasonAgentError)
+	reply.Spec.Continues = &v1alpha1.QuestionReference{Name: "x"}
+
+	step := NextStep(Prompt{Namespace: "books"}, reply, []*v1alpha1.Delegation{job, reply})
+	if want := "kubectl delegation cancel r"; step.Command != want {
+		t.Errorf("got %q, want %q", step.Command, want)
+	}
+}
+
 func TestNextStep(t *testing.T) {
 	task := func(d *v1alpha1.Delegation) {
 		d.Status.TaskID = "t-1"
