@@ -19,10 +19,7 @@ func (p Prompt) unfinishedStep(d *v1alpha1.Delegation) Step {
 	if NeedsDecision(d) {
 		return p.resolveStep(d)
 	}
-	if d.Status.ObservedGeneration != d.Generation || record.IsRetryPending(d) {
-		return p.watchStep(d) // the reason is stale
-	}
-	if isTaskStuck(d) {
+	if isTaskStuck(d) && !hasPendingResolution(d) {
 		return p.abandonStep(d)
 	}
 
@@ -31,6 +28,9 @@ func (p Prompt) unfinishedStep(d *v1alpha1.Delegation) Step {
 		return p.replyStep(d)
 	}
 
+	if d.Status.ObservedGeneration != d.Generation || record.IsRetryPending(d) {
+		return p.watchStep(d) // the reason is stale
+	}
 	return p.stepForReason(d)
 }
 
