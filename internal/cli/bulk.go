@@ -60,10 +60,13 @@ func (s *jobSelection) selectJobs(ctx context.Context, names []string) ([]*v1alp
 }
 
 func (s *jobSelection) hasFilter() bool {
-	byState := s.failed || len(s.filter.phases) > 0
 	byAge := s.filter.olderThan > 0 || s.filter.newerThan > 0
 	byGroup := s.selector != "" || s.filter.agent != ""
-	return byState || byAge || byGroup
+	return s.selectsByState() || byAge || byGroup
+}
+
+func (s *jobSelection) selectsByState() bool {
+	return s.failed || len(s.filter.phases) > 0
 }
 
 func (s *jobSelection) matches(d *v1alpha1.Delegation) bool {

@@ -18,8 +18,8 @@ import (
 )
 
 const cancelHelp = `Set spec.cancel. The operator stops sending the message, and asks the agent to cancel its task.
-This can't be undone: a canceled job is never retried, even if it had already failed. Queued jobs are canceled first,
-so that none of them starts. Canceling a reply by name only withdraws that reply.`
+A canceled job can never be retried, so a job that has already failed is canceled only by name, --failed or --phase.
+Queued jobs are canceled first, so that none of them starts. Canceling a reply by name only withdraws that reply.`
 
 // cancelCommand is kubectl delegation cancel.
 type cancelCommand struct {
@@ -50,14 +50,11 @@ func (c *cancelCommand) run(ctx context.Context, names []string) error {
 		return err
 	}
 	if len(list) == 0 && c.selector != "" {
-		return errors.New("no job matches; check --selector with kubectl get delegations --show-labels")
+		return errors.New("no job matches the flags; check them and --selector with kubectl get delegations --show-labels")
 	}
 
 	if len(names) == 0 {
-		// Skip replies, or --phase Pending would withdraw the approval of a job that isn't selected.
-		list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool {
-			return d.Spec.Continues != nil || !compose.CanCancel(d)
-		})
+		list = slices.DeleteFunc(list, c.skipsInBulk)
 	}
 	if len(list) == 0 {
 		c.note("Nothing to cancel.")
@@ -72,6 +69,17 @@ func (c *cancelCommand) run(ctx context.Context, names []string) error {
 	}
 
 	return c.awaitEnd(ctx, list)
+}
+
+// skipsInBulk reports whether a Delegation is left alone although it matches the flags.
+func (c *cancelCommand) skipsInBulk(d *v1alpha1.Delegation) bool {
+	// Skip replies, or --phase Pending would withdraw the approval of a job that isn't selected.
+	if d.Spec.Continues != nil || !compose.CanCancel(d) {
+		return true
+	}
+
+	// Stopping a batch must not rule out retrying its earlier failures.
+	return record.IsFinished(d) && !c.selectsByState()
 }
 
 // awaitEnd watches canceled Delegations. Any terminal phase is a success, because a task may complete anyway.

@@ -42,7 +42,8 @@ func NewBackfill(schedule *v1alpha1.DelegationSchedule, when string) (*v1alpha1.
 
 func findMissedTime(schedule *v1alpha1.DelegationSchedule, when string) (time.Time, error) {
 	if len(schedule.Status.MissedTimes) == 0 {
-		return time.Time{}, fmt.Errorf("%s has no missed run on record, so a backfill could repeat work", schedule.Name)
+		return time.Time{}, fmt.Errorf("%s has no missed run left to backfill. "+
+			"A suspended schedule records its missed runs when it is resumed", schedule.Name)
 	}
 
 	zone, err := time.LoadLocation(ptr.Deref(schedule.Spec.TimeZone, defaultTimeZone))

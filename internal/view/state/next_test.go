@@ -84,7 +84,7 @@ func TestNextStep(t *testing.T) {
 		"no main result":    {list{job("Completed", "Completed", artifact)}, "artifacts x"},
 		"result missing":    {list{job("Completed", "ResultMissing", task)}, "artifacts x --from-agent --save x"},
 		"history question":  {list{job("InputRequired", "InputRequired", task, question, history)}, "reply x --digest 11"},
-		"rejected reply":    {list{asking, reply("Rejected", "Rejected")}, "reply x TEXT --digest 11"},
+		"rejected reply":    {list{asking, reply("Rejected", "Rejected")}, "reply x --digest 11"},
 		"unsent reply":      {list{asking, reply("Pending", "AgentUnreachable")}, "agent describe finance"},
 		"unknown reply":     {list{asking, reply("Unknown", "OutcomeUnknown")}, "resolve r (--done | --abandon)"},
 		"waiting reply":     {list{asking, reply("Pending", "WaitingForDelegation")}, "watch r"},

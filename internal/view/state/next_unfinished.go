@@ -9,7 +9,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -73,6 +72,7 @@ func (p Prompt) abandonStep(d *v1alpha1.Delegation) Step {
 	return Step{"If the agent has lost the task or won't end it, stop waiting", p.Command("resolve", d) + " --abandon"}
 }
 
+// replyStep returns a command that prompts for the answer. A placeholder would be sent if the user pasted it.
 func (p Prompt) replyStep(job *v1alpha1.Delegation) Step {
 	step := Step{"Reply to the question", p.Command("reply", job)}
 	question := job.Status.LatestQuestion()
@@ -83,22 +83,12 @@ func (p Prompt) replyStep(job *v1alpha1.Delegation) Step {
 	case job.Status.Phase == v1alpha1.PhaseAuthRequired:
 		step.Advice = "Send the credentials"
 		step.Command += " --from-secret SECRET/KEY"
-	case question == nil || acceptsText(question):
-		step.Command += " TEXT"
 	}
 
 	if question != nil {
 		step.Command += " --digest " + question.Digest
 	}
 	return step
-}
-
-// acceptsText reports whether plain text is known to be a valid reply. For other questions, the reply command without
-// an answer shows what the agent expects.
-func acceptsText(q *v1alpha1.Question) bool {
-	isForm := len(q.Artifacts) > 0 && forms.ByFilename(q.Artifacts[0].Name) != nil
-	fromHistory := q.Fingerprint.History != ""
-	return !isForm && !fromHistory
 }
 
 // resolveStep leaves the choice of resolution to the user, since only the agent knows which one is correct.

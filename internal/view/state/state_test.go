@@ -48,7 +48,7 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		}, Blocked, "kubectl delegation describe x"},
 		{"canceled", v1alpha1.PhaseCanceled, nil, Unsuccessful, ""},
 		{"rejected", v1alpha1.PhaseRejected, nil, Unsuccessful, ""},
-		{"asks", v1alpha1.PhaseInputRequired, asked(open), Waiting, "kubectl delegation reply x TEXT --digest 0123456789abcdef"},
+		{"asks", v1alpha1.PhaseInputRequired, asked(open), Waiting, "kubectl delegation reply x --digest 0123456789abcdef"},
 		{
 			"asks for credentials", v1alpha1.PhaseAuthRequired, asked(open), Waiting,
 			"kubectl delegation reply x --from-secret SECRET/KEY --digest 0123456789abcdef",
@@ -56,7 +56,7 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		{"has a reply", v1alpha1.PhaseInputRequired, asked(claimed), Timeout, ""},
 		{
 			"asks again", v1alpha1.PhaseInputRequired, asked(claimed, v1alpha1.Question{Number: 2, Digest: "22"}), Waiting,
-			"kubectl delegation reply x TEXT --digest 22",
+			"kubectl delegation reply x --digest 22",
 		},
 		{"asks, and is to be canceled", v1alpha1.PhaseInputRequired, func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }, Timeout, ""},
 		{"unknown", v1alpha1.PhaseUnknown, nil, Unknown, "kubectl delegation resolve x (--adopt TASK | --resend | --done | --abandon)"},
@@ -79,7 +79,7 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 			Unsuccessful,
 			"kubectl delegation describe x",
 		},
-		{"asks in another namespace", v1alpha1.PhaseInputRequired, elsewhere, Waiting, "kubectl delegation reply -n other x TEXT"},
+		{"asks in another namespace", v1alpha1.PhaseInputRequired, elsewhere, Waiting, "kubectl delegation reply -n other x"},
 		{
 			"asks for credentials in another namespace", v1alpha1.PhaseAuthRequired, elsewhere, Waiting,
 			"kubectl delegation reply -n other x --from-secret SECRET/KEY",

@@ -74,10 +74,10 @@ func TestSuggestedNamespace(t *testing.T) {
 	put(t, s, s.Delegation("asks").Build(), asking())
 	for _, command := range []string{"describe asks", "tree asks", "watch"} {
 		args := append(strings.Fields(command), "-n", s.Namespace)
-		if ran := s.Plugin("", args...); !strings.Contains(ran.Output, "kubectl delegation reply asks TEXT") {
+		if ran := s.Plugin("", args...); !strings.Contains(ran.Output, "kubectl delegation reply asks") {
 			t.Errorf("%s in the namespace of the context: %s", command, ran.Output)
 		}
-		if ran := other.Plugin("", args...); !strings.Contains(ran.Output, "kubectl delegation reply -n "+s.Namespace+" asks TEXT") {
+		if ran := other.Plugin("", args...); !strings.Contains(ran.Output, "kubectl delegation reply -n "+s.Namespace+" asks") {
 			t.Errorf("%s in another namespace: %s", command, ran.Output)
 		}
 	}
@@ -96,7 +96,7 @@ func TestReplyWorksAgainAfterTheFirstReplyIsDeleted(t *testing.T) {
 	}
 	s.Kubectl("delete", "delegation", "first")
 	for command, want := range map[string]string{
-		"get asks": "asks: Pay?", "describe asks": "reply asks TEXT", "watch asks": "asks: Pay?",
+		"get asks": "asks: Pay?", "describe asks": "reply asks", "watch asks": "asks: Pay?",
 	} {
 		if ran := s.Plugin("", strings.Fields(command)...); !strings.Contains(ran.Output, want) || strings.Contains(ran.Output, "first") {
 			t.Errorf("%s: want %q, and not the reply that was deleted\n%s", command, want, ran.Output)

@@ -210,13 +210,23 @@ func TestCommandsShareSelectionFlags(t *testing.T) {
 		"--agent other":                   "",
 		"--phase Rejected":                "",
 	} {
-		for _, command := range []string{"cancel", "retry --force", "prune"} {
+		for _, command := range []string{"cancel --failed", "retry --force", "prune"} {
 			ran := expectOutput(t, s, command+" --dry-run=client -o name "+flags, 0)
 			names := strings.Fields(strings.ReplaceAll(ran.Stdout, "delegation.a2a.delegation.dev/", ""))
 			if got := strings.Join(names, " "); got != want {
 				t.Errorf("%s %s selects %q, want %q", command, flags, got, want)
 			}
 		}
+	}
+}
+
+func TestCancelingABatchLeavesItsFailuresRetryable(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	putBatch(t, s, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseFailed}, asking())
+
+	if ran := expectOutput(t, s, "cancel --all -o name", 0); ran.Stdout != "delegation.a2a.delegation.dev/job-2\n" {
+		t.Errorf("want only the unfinished job to be canceled:\n%s", ran.Stdout)
 	}
 }
 

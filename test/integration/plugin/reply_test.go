@@ -339,7 +339,7 @@ func TestConcurrentRepliesMakeOneDelegation(t *testing.T) {
 	put(t, s, canceled, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCanceled})
 	put(t, s, s.Delegation("pay").Build(), claimedBy(canceled.Name, canceled.UID))
 	requireOutput(t, s, "get pay --exit-code", 3, "asks:")
-	requireOutput(t, s, "describe pay", 0, "reply pay TEXT --digest "+harness.AnyDigest)
+	requireOutput(t, s, "describe pay", 0, "reply pay --digest "+harness.AnyDigest)
 
 	slow, err := compose.ReadQuestion(t.Context(), s.Client, nil, s.Namespace, "pay")
 	if err != nil {
