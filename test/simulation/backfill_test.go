@@ -18,7 +18,7 @@ var backfillScenarios = map[string]func(*world){
 		a.scheduleNightly("report", v1alpha1.ConcurrencyAllow)
 
 		// No manager runs during the first night.
-		w.runManagerAt(2, nightlyTime, 40*time.Minute)
+		w.runManagerAt(2, nightlyTime+5*time.Minute, 40*time.Minute)
 		time.Sleep(time.Minute)
 		w.run(backfill, 1)
 		w.run(backfill, 1)
