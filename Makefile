@@ -149,7 +149,7 @@ test-race: control-plane build ## Run the unit tests of concurrent code and an i
 	CGO_ENABLED=1 go test -race -vet=off -count=1 -skip TestEndlessResponses $(TEST_FLAGS) $(RACE_PACKAGES)
 	go -C test/integration/manager test -vet=off -count=1 -run 'TestStorm$$' -storm-manager=$(abspath $(BIN))/race/manager
 
-SUITES ?= api manager install
+SUITES ?= api security manager install
 
 .PHONY: test-kubernetes
 test-kubernetes: control-plane build $(HELM) ## Run the SUITES of test/integration on K8S, and write the table of docs/contributing/development.md.

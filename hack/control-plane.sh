@@ -4,7 +4,8 @@
 #
 # Links etcd, kube-apiserver, kube-controller-manager and kubectl into bin/k8s. They come from the first source that
 # works: KUBEBUILDER_ASSETS, what is linked already, conda-forge, setup-envtest, a build from source.
-# K8S chooses the Kubernetes version, such as 1.30.
+# K8S chooses the Kubernetes version, such as 1.30. The version of hack/localcluster is always built from source,
+# because conda-forge's etcd is too old for WatchList.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -55,6 +56,7 @@ build_from_source() {
 	hack/heartbeat.sh "building Kubernetes $from_source and etcd from source: 10 minutes" \
 		go -C hack/localcluster build -buildvcs=false -ldflags "$flags" -o "$PWD/bin/from-source/localcluster" .
 	for name in etcd kube-apiserver kube-controller-manager kubectl; do ln -sf localcluster "bin/from-source/$name"; done
+	link "its source" bin/from-source
 }
 
 mkdir -p bin
@@ -62,13 +64,14 @@ if [[ -n ${KUBEBUILDER_ASSETS:-} && -z ${K8S:-} ]]; then
 	link "KUBEBUILDER_ASSETS" "$KUBEBUILDER_ASSETS" || { echo "KUBEBUILDER_ASSETS=$KUBEBUILDER_ASSETS has no etcd, kube-apiserver and kubectl that run" >&2; exit 1; }
 elif grep -qsxF "$kubernetes" bin/k8s/.requested && bin/k8s/etcd --version &>/dev/null && bin/k8s/kube-apiserver --version &>/dev/null; then
 	: # linked before
+elif [[ $from_source. == v$kubernetes.* ]]; then
+	build_from_source
 elif download_from_conda_forge && link conda-forge "bin/conda-forge-$kubernetes/bin"; then
 	:
 elif download_with_setup_envtest && link setup-envtest "$envtest"; then
 	:
-elif [[ -z ${K8S:-} || $from_source. == v$K8S.* ]]; then
+elif [[ -z ${K8S:-} ]]; then
 	build_from_source
-	link "its source" bin/from-source
 else
 	echo "K8S=$K8S: neither conda-forge nor setup-envtest has this version, see $log. Name a version such as 1.30" >&2
 	exit 1

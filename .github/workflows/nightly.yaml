@@ -10,7 +10,19 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-faults, test-bucket, test-library, test-argocd, test-simulation, test-defects, model, fuzz, interop-frameworks INTEROP_FLAGS=, interop-isolated, test-kubernetes K8S=1.30 SUITES=manager]
+        target:
+        - test-faults
+        - test-bucket
+        - test-library
+        - test-argocd
+        - test-simulation
+        - test-defects
+        - model
+        - fuzz
+        - interop-frameworks INTEROP_FLAGS=
+        - interop-isolated
+        - test-kubernetes K8S=1.30 SUITES=manager
+        - test-kubernetes K8S=1.37 # built from hack/localcluster, with a current etcd
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
@@ -34,7 +46,7 @@ jobs:
     - if: matrix.target == 'interop-isolated'
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends iproute2 nginx
     - if: startsWith(matrix.target, 'test-kubernetes')
-      run: apt-get update -qq && apt-get install -y -qq --no-install-recommends tinyproxy-bin
+      run: apt-get update -qq && apt-get install -y -qq --no-install-recommends jq tinyproxy-bin
     - run: make ${{ matrix.target }}
     # go test writes an input that breaks a fuzz target into the package.
     - if: failure() && matrix.target == 'fuzz'
