@@ -13,7 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// prepareDailyWork runs the section Prepare of docs/daily-work.md, with an operator that has a bucket.
+// prepareDailyWork runs the section Prepare of docs/guides/README.md, with an operator that has a bucket.
 func prepareDailyWork(t *testing.T, s3 *s3Server, replace ...string) *harness.Terminal {
 	s := cluster.Space(t)
 	term := s.OpenTerminal(replace...)

@@ -26,7 +26,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
-// TestDailyWork runs each job of docs/daily-work.md, and each example of docs/plugin.md, in a shell and a namespace of
+// TestDailyWork runs each job of docs/guides/README.md, and each example of docs/plugin.md, in a shell and a namespace of
 // its own, with only the section Prepare before it. Of the demo the pages need only the control plane and the operator.
 func TestDailyWork(t *testing.T) {
 	skipIfShort(t)

@@ -22,7 +22,7 @@ import (
 )
 
 // DailyWork is the page of everyday jobs.
-const DailyWork = "docs/daily-work.md"
+const DailyWork = "docs/guides/README.md"
 
 // These jobs of DailyWork need more than the demo has. The bucket's and the notifier's suites run them.
 const (
