@@ -1,4 +1,4 @@
-# A template for the reply to reconcile-2026-09. A reply names its question by a digest, so apply it after the agent
+# A template for the reply to reconcile-2026-09. A reply identifies its question by digest, so apply it after the agent
 # has asked. These commands read the digest and fill it in:
 #
 #   digest=$(kubectl get delegation reconcile-2026-09 --output 'jsonpath={.status.questions[-1].digest}')

@@ -3,7 +3,7 @@
 #   kubectl apply -k config/samples
 #
 # The agent then asks for an approval. The reply is the second step, which approve-2026-09.yaml describes.
-# cardURL names a Service in the namespace default. Patch it if your agent is elsewhere.
+# cardURL points to a Service in the default namespace. Patch it if your agent is elsewhere.
 resources:
 - remoteagent.yaml
 - reconcile-2026-09.yaml

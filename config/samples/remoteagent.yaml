@@ -5,7 +5,7 @@ metadata:
   labels:
     example: month-end
 spec:
-  # The card names the endpoint, and may say that the agent deduplicates. spec.contract overrides that.
+  # The card advertises the endpoint, and may declare that the agent deduplicates. spec.contract overrides that.
   cardURL: http://finance-agent.default.svc
   updates:
     pollInterval: 1s

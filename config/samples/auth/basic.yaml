@@ -1,4 +1,4 @@
-# Authorization: Basic, with a user name and a password
+# Authorization: Basic, with a username and password
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: RemoteAgent
 metadata:

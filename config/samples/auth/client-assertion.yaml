@@ -1,4 +1,4 @@
-# OAuth 2.0 with a ServiceAccount's token in place of a client secret, as for Microsoft Entra
+# OAuth 2.0 with a ServiceAccount token in place of a client secret, as for Microsoft Entra
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: RemoteAgent
 metadata:

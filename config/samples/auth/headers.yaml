@@ -1,4 +1,4 @@
-# Headers for a gateway, such as Cloudflare Access. They work beside any authentication
+# Headers for a gateway, such as Cloudflare Access. They work with any authentication method
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: RemoteAgent
 metadata:

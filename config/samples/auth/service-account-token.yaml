@@ -1,4 +1,4 @@
-# A token of a ServiceAccount, for this agent only
+# A ServiceAccount token that is valid only for this agent
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: RemoteAgent
 metadata:

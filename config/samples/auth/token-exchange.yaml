@@ -1,4 +1,4 @@
-# OAuth 2.0 with the exchange of a ServiceAccount's token, as for Google's workload identity federation
+# OAuth 2.0 token exchange with a ServiceAccount token, as for Google's workload identity federation
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: RemoteAgent
 metadata:

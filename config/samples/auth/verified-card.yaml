@@ -1,4 +1,4 @@
-# A card that has to be signed by a key of the agent's owner (A2A 1.0, section 8.4)
+# A card that must be signed by the agent's owner (A2A 1.0, section 8.4)
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: RemoteAgent
 metadata:

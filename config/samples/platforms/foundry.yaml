@@ -1,5 +1,5 @@
 # Azure AI Foundry. See docs/platforms.md#azure-ai-foundry.
-# Replace the account, the project, the agent, the tenant's id and the client id.
+# Replace the account, project, agent, tenant id and client id.
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: RemoteAgent
 metadata:

@@ -7,9 +7,9 @@ metadata:
 spec:
   cardURL: http://kagent-controller.kagent.svc:8083/agents/kagent/my-agent
   headers:
-  # The owner of the conversations. In its default mode, kagent believes this header.
+  # The owner of the conversations. By default, kagent trusts this header.
   - name: X-User-Id
     value: delegation-operator
   contract:
-    # kagent refuses a contextId that it didn't make.
+    # kagent accepts only contextIds that it generated.
     contextId: Server

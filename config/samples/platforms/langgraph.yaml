@@ -1,5 +1,5 @@
 # LangGraph's Agent Server. See docs/platforms.md#langgraph.
-# Replace the deployment's host, the assistant's id and the key.
+# Replace the deployment host, assistant id and API key.
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: RemoteAgent
 metadata:
@@ -17,7 +17,7 @@ spec:
   - name: LangGraph-A2A-History-Scope
     value: task
   delivery:
-    # Before langgraph-api 0.18 the response comes when the run ends. Allow more than the longest run.
+    # Before langgraph-api 0.18 the server responds only when the run ends, so this must cover the longest run.
     attemptTimeout: 10m
 ---
 apiVersion: v1

@@ -1,5 +1,5 @@
 # Google Vertex AI Agent Engine. See docs/platforms.md#google-vertex-ai-agent-engine.
-# Replace the location, the project's id and number, the engine's id, the pool and the provider.
+# Replace the location, project id and number, engine id, pool and provider.
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: RemoteAgent
 metadata:

@@ -1,4 +1,4 @@
-# One RemoteAgent for several namespaces: the namespace platform has the agent's
+# One RemoteAgent for several namespaces: the platform namespace holds the agent's
 # credentials, and books uses it. See docs/security.md.
 #
 #   kubectl apply -k config/samples/tenancy
