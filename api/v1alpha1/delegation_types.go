@@ -45,9 +45,9 @@ type Delegation struct {
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.contextId) || (has(self.contextId) && self.contextId == oldSelf.contextId)",message="contextId is immutable once set: it is part of the message that may have been sent; create a new Delegation for another conversation",fieldPath=".contextId"
 	// +kubebuilder:validation:XValidation:rule="has(self.acceptedOutputModes) == has(oldSelf.acceptedOutputModes) && (!has(self.acceptedOutputModes) || self.acceptedOutputModes == oldSelf.acceptedOutputModes)",message="acceptedOutputModes is immutable: it is part of the request that may have been sent; create a new Delegation",fieldPath=".acceptedOutputModes"
 	// +kubebuilder:validation:XValidation:rule="has(self.requestMetadata) == has(oldSelf.requestMetadata) && (!has(self.requestMetadata) || self.requestMetadata == oldSelf.requestMetadata)",message="requestMetadata is immutable: it is part of the request that may have been sent; create a new Delegation",fieldPath=".requestMetadata"
-	// +kubebuilder:validation:XValidation:rule="has(self.continues) == has(oldSelf.continues) && (!has(self.continues) || self.continues == oldSelf.continues)",message="continues is immutable: the reply may be with the agent already; create a new Delegation",fieldPath=".continues"
+	// +kubebuilder:validation:XValidation:rule="has(self.continues) == has(oldSelf.continues) && (!has(self.continues) || self.continues == oldSelf.continues)",message="continues is immutable: the reply may already have been sent; create a new Delegation",fieldPath=".continues"
 	// +kubebuilder:validation:XValidation:rule="has(self.refines) == has(oldSelf.refines) && (!has(self.refines) || self.refines == oldSelf.refines)",message="refines is immutable: it is part of the message that may have been sent; create a new Delegation",fieldPath=".refines"
-	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.cancel) || !oldSelf.cancel || (has(self.cancel) && self.cancel)",message="a cancel can't be taken back: the agent may have it already; create a new Delegation",fieldPath=".cancel"
+	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.cancel) || !oldSelf.cancel || (has(self.cancel) && self.cancel)",message="cancel can't be undone: the agent may already have received it; create a new Delegation",fieldPath=".cancel"
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.attempted) || !oldSelf.attempted || (has(self.attempted) && self.attempted)",message="the message may have been sent, and a replaced object would lose the journal of that attempt: use kubectl apply, edit or patch, or create a new Delegation",fieldPath=".attempted"
 	// +kubebuilder:validation:XValidation:rule="has(self.author) == has(oldSelf.author) && (!has(self.author) || self.author == oldSelf.author)",message="author is immutable and can't be added later: it is checked at creation; create a new Delegation",fieldPath=".author"
 	// +kubebuilder:validation:XValidation:rule="!has(oldSelf.output) || !has(oldSelf.output.store) || oldSelf.output.store != 'Bucket' || (has(self.output) && has(self.output.store) && self.output.store == 'Bucket')",message="output.store can't be changed from Bucket, because confidential results could end up in the cluster: keep store: Bucket in the manifest, or create a new Delegation",fieldPath=".output.store"
@@ -89,7 +89,7 @@ func (d *Delegation) AskedAt() time.Time {
 // +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.refines)",message="continues replies to a waiting task and refines follows up a finished task: set one of them"
 // +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.retry)",message="a reply belongs to one question and can't be retried: set retry on the Delegation that asks",fieldPath=".retry"
 // +kubebuilder:validation:XValidation:rule="!has(self.continues) || !has(self.retryRequest)",message="a reply belongs to one question and can't be retried: create a new reply",fieldPath=".retryRequest"
-// +kubebuilder:validation:XValidation:rule="!has(self.attempted) || !self.attempted || has(self.messageId)",message="attempted says that the message may have been sent, which needs its messageId: remove attempted to send a new message, or add the messageId of the Delegation that this is a copy of",fieldPath=".attempted"
+// +kubebuilder:validation:XValidation:rule="!has(self.attempted) || !self.attempted || has(self.messageId)",message="attempted means that the message may have been sent, so it requires messageId: remove attempted to send a new message, or add the messageId of the Delegation that this is a copy of",fieldPath=".attempted"
 type DelegationSpec struct {
 	JobSpec `json:",inline"`
 
@@ -452,7 +452,7 @@ func (a ResolutionAction) Ends() bool { return a == ResolutionDone || a == Resol
 // saw, and the operator ignores it if either has changed since.
 // +kubebuilder:validation:XValidation:rule="self.action != 'Adopt' || has(self.taskId)",message="Adopt needs the id of the agent's task",fieldPath=".taskId"
 // +kubebuilder:validation:XValidation:rule="self.action != 'Resend' || !has(self.taskId)",message="Resend is for a message without a task: set taskId to null",fieldPath=".taskId"
-// +kubebuilder:validation:XValidation:rule="has(self.attempt) || (has(self.taskId) && self.action != 'Adopt')",message="a resolution names the attempt that you have seen: copy status.attempts, or use kubectl delegation resolve",fieldPath=".attempt"
+// +kubebuilder:validation:XValidation:rule="has(self.attempt) || (has(self.taskId) && self.action != 'Adopt')",message="a resolution must specify the attempt that it resolves: copy status.attempts, or use kubectl delegation resolve",fieldPath=".attempt"
 type Resolution struct {
 	// action is the decision. Adopt and Resend apply to the Unknown phase, and Resend also to the WrongEndpoint reason.
 	// With Adopt, the operator tracks the task in taskId as this Delegation's task.

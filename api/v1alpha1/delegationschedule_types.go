@@ -58,7 +58,7 @@ type DelegationScheduleSpec struct {
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
-	// +kubebuilder:validation:XValidation:rule="self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|[0-9A-Za-z*?/,-]+( +[0-9A-Za-z*?/,-]+){4})$')",message="schedule has to be five fields, such as 30 6 * * 1-5, or one of @hourly, @daily, @weekly, @monthly and @yearly; the time zone goes into timeZone, and there is no @every"
+	// +kubebuilder:validation:XValidation:rule="self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|[0-9A-Za-z*?/,-]+( +[0-9A-Za-z*?/,-]+){4})$')",message="schedule must have five fields, such as 30 6 * * 1-5, or be one of @hourly, @daily, @weekly, @monthly and @yearly; the time zone goes into timeZone, and there is no @every"
 	Schedule string `json:"schedule"`
 	// timeZone is an IANA name, such as Europe/Berlin. It defaults to UTC.
 	// If the clocks go back for daylight saving time and repeat a run's time, the job runs twice. If they go forward and
@@ -66,7 +66,7 @@ type DelegationScheduleSpec struct {
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=64
-	// +kubebuilder:validation:XValidation:rule="self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$') && self.lowerAscii() != 'local'",message="timeZone has to be a name of the IANA database, such as Europe/Berlin"
+	// +kubebuilder:validation:XValidation:rule="self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$') && self.lowerAscii() != 'local'",message="timeZone must be an IANA time zone name, such as Europe/Berlin"
 	TimeZone *string `json:"timeZone,omitempty"`
 	// concurrencyPolicy specifies what happens if a run is due while an earlier run is unfinished, which includes
 	// waiting for a reply and being Unknown. Allow starts the new run. Forbid waits for the earlier run.
@@ -144,13 +144,13 @@ type RunMetadata struct {
 	// labels are added to each run. The prefix a2a.delegation.dev is reserved.
 	// +optional
 	// +kubebuilder:validation:MaxProperties=64
-	// +kubebuilder:validation:XValidation:rule="self.all(k, !k.startsWith('a2a.delegation.dev/'))",message="labels that begin with a2a.delegation.dev/ are the operator's"
+	// +kubebuilder:validation:XValidation:rule="self.all(k, !k.startsWith('a2a.delegation.dev/'))",message="labels that begin with a2a.delegation.dev/ are reserved for the operator"
 	// +kubebuilder:validation:XValidation:rule="self.all(k, size(k) <= 317 && size(self[k]) <= 63)",message="a label's key must have at most 317 characters, and its value at most 63"
 	Labels map[string]string `json:"labels,omitempty"`
 	// annotations are added to each run. The prefix a2a.delegation.dev is reserved for the operator.
 	// +optional
 	// +kubebuilder:validation:MaxProperties=64
-	// +kubebuilder:validation:XValidation:rule="self.all(k, !k.startsWith('a2a.delegation.dev/'))",message="annotations that begin with a2a.delegation.dev/ are the operator's"
+	// +kubebuilder:validation:XValidation:rule="self.all(k, !k.startsWith('a2a.delegation.dev/'))",message="annotations that begin with a2a.delegation.dev/ are reserved for the operator"
 	// +kubebuilder:validation:XValidation:rule="self.all(k, size(k) <= 317 && size(self[k]) <= 262144)",message="an annotation's key must have at most 317 characters, and its value at most 262144"
 	Annotations map[string]string `json:"annotations,omitempty"`
 }

@@ -46,10 +46,10 @@ type RemoteAgent struct {
 // RemoteAgentSpec describes an agent.
 //
 // +kubebuilder:validation:XValidation:rule="has(self.cardURL) || (has(self.interfaces) && self.interfaces.size() > 0)",message="set cardURL to the address of the agent's card, or interfaces to the agent's endpoint"
-// +kubebuilder:validation:XValidation:rule="!has(self.tls) || ((!has(self.cardURL) || self.cardURL.startsWith('https:')) && (!has(self.interfaces) || self.interfaces.all(i, i.url.startsWith('https:'))))",message="tls has no meaning for http: give https URLs in cardURL and interfaces, or remove tls"
+// +kubebuilder:validation:XValidation:rule="!has(self.tls) || ((!has(self.cardURL) || self.cardURL.startsWith('https:')) && (!has(self.interfaces) || self.interfaces.all(i, i.url.startsWith('https:'))))",message="tls has no effect on http: use https URLs in cardURL and interfaces, or remove tls"
 // +kubebuilder:validation:XValidation:rule="!has(self.verification) || (has(self.cardURL) && (!has(self.interfaces) || self.interfaces.size() == 0))",message="verification checks the agent's card, but interfaces overrides the endpoint in the card: set cardURL and remove interfaces, or remove verification"
-// +kubebuilder:validation:XValidation:rule="!has(self.headers) || !has(self.authentication) || !self.headers.exists(h, (has(self.authentication.apiKey) ? self.authentication.apiKey.header.lowerAscii().replace('_', '-') == h.name.lowerAscii().replace('_', '-') : h.name.lowerAscii() == 'authorization'))",message="headers has the header that authentication sets, which is apiKey.header or else Authorization: remove it from headers"
-// +kubebuilder:validation:XValidation:rule="!has(self.headers) || !has(self.sessionHeader) || !self.headers.exists(h, h.name.lowerAscii().replace('_', '-') == self.sessionHeader.lowerAscii().replace('_', '-'))",message="headers has the header that sessionHeader names, whose value the operator chooses: remove it from headers"
+// +kubebuilder:validation:XValidation:rule="!has(self.headers) || !has(self.authentication) || !self.headers.exists(h, (has(self.authentication.apiKey) ? self.authentication.apiKey.header.lowerAscii().replace('_', '-') == h.name.lowerAscii().replace('_', '-') : h.name.lowerAscii() == 'authorization'))",message="headers contains the header that authentication sets, which is apiKey.header or else Authorization: remove it from headers"
+// +kubebuilder:validation:XValidation:rule="!has(self.headers) || !has(self.sessionHeader) || !self.headers.exists(h, h.name.lowerAscii().replace('_', '-') == self.sessionHeader.lowerAscii().replace('_', '-'))",message="headers contains the header that sessionHeader names, whose value the operator chooses: remove it from headers"
 // +kubebuilder:validation:XValidation:rule="!has(self.sessionHeader) || !(self.sessionHeader.lowerAscii() == 'authorization' || (has(self.authentication) && has(self.authentication.apiKey) && self.authentication.apiKey.header.lowerAscii().replace('_', '-') == self.sessionHeader.lowerAscii().replace('_', '-')))",message="sessionHeader names a header for credentials, which is Authorization or apiKey.header: name another header"
 type RemoteAgentSpec struct {
 	// cardURL is the URL of the agent card, or a base URL below which the card is at /.well-known/agent-card.json or
@@ -150,7 +150,7 @@ type Header struct {
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=1024
-	// +kubebuilder:validation:XValidation:rule="self.matches('^[ -~]*$')",message="value must be of printable ASCII characters"
+	// +kubebuilder:validation:XValidation:rule="self.matches('^[ -~]*$')",message="value must consist of printable ASCII characters"
 	Value string `json:"value,omitempty"`
 	// secretRef names a confidential value. Surrounding whitespace is ignored.
 	// +optional
@@ -363,7 +363,7 @@ const (
 )
 
 // AllowedNamespaces specifies from which namespaces a RemoteAgent may be used.
-// +kubebuilder:validation:XValidation:rule="(has(self.from) && self.from == 'Selector') == has(self.selector)",message="selector goes with from: Selector, and only with it: set both, or remove selector"
+// +kubebuilder:validation:XValidation:rule="(has(self.from) && self.from == 'Selector') == has(self.selector)",message="selector must be set if and only if from is Selector: set both, or remove selector"
 type AllowedNamespaces struct {
 	// from is Same, All or Selector. The RemoteAgent's own namespace is always allowed.
 	// +optional
@@ -453,7 +453,7 @@ type OAuth2Authentication struct {
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
-	// +kubebuilder:validation:XValidation:rule="self.matches('^[ -~]*$')",message="clientId must be of printable ASCII characters (RFC 6749, appendix A.1)"
+	// +kubebuilder:validation:XValidation:rule="self.matches('^[ -~]*$')",message="clientId must consist of printable ASCII characters (RFC 6749, appendix A.1)"
 	ClientID string `json:"clientId,omitempty"`
 	// clientSecretRef names the client secret for the client credentials grant (RFC 6749, section 4.4).
 	// +optional
@@ -470,7 +470,7 @@ type OAuth2Authentication struct {
 	// With tokenExchange they may replace subject_token_type and requested_token_type, by default jwt and access_token.
 	// +optional
 	// +kubebuilder:validation:MaxProperties=16
-	// +kubebuilder:validation:XValidation:rule="self.all(k, k.matches('^[A-Za-z0-9._-]{1,64}$'))",message="the name of a parameter must be of at most 64 letters, digits, dots, - and _, such as audience"
+	// +kubebuilder:validation:XValidation:rule="self.all(k, k.matches('^[A-Za-z0-9._-]{1,64}$'))",message="the name of a parameter must consist of at most 64 letters, digits, dots, - and _, such as audience"
 	// +kubebuilder:validation:XValidation:rule="self.all(k, !k.matches('(?i)^(grant_type|client_.*|subject_token|scope)$'))",message="the operator sets grant_type, client_*, subject_token and scope: remove the parameter, and use the other fields of oauth2"
 	Parameters map[string]ParameterValue `json:"parameters,omitempty"`
 	// scopes are the scopes to request. If empty, the authorization server's default applies.
@@ -479,7 +479,7 @@ type OAuth2Authentication struct {
 	// +kubebuilder:validation:MaxItems=32
 	// +kubebuilder:validation:items:MinLength=1
 	// +kubebuilder:validation:items:MaxLength=256
-	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!#-\\\\[\\\\]-~]*$')",message="a scope must be of printable ASCII characters without space, double quote and backslash: give several scopes as several items"
+	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!#-\\\\[\\\\]-~]*$')",message="a scope must consist of printable ASCII characters without space, double quote and backslash: give several scopes as several items"
 	Scopes []string `json:"scopes,omitempty"`
 	// clientAuthentication sends the client id and secret in the Authorization header (Basic) or in the body (Post).
 	// It has no effect without clientSecretRef.

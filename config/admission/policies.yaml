@@ -235,14 +235,14 @@ spec:
     reason: Forbidden
     messageExpression: >-
       'the RemoteAgent names a Secret, and ' + request.userInfo.username + ' may not get the Secrets of the namespace '
-      + request.namespace + ': ask an administrator of the namespace for the verb get on secrets'
+      + request.namespace + ': ask an administrator of the namespace for the get verb on secrets'
   - expression: >-
       variables.accounts.all(name, authorizer.group('').resource('serviceaccounts').subresource('token')
       .namespace(request.namespace).name(name).check('create').allowed())
     reason: Forbidden
     messageExpression: >-
       'the RemoteAgent names a ServiceAccount whose token ' + request.userInfo.username + ' may not request: ask an '
-      + 'administrator of the namespace ' + request.namespace + ' for the verb create on serviceaccounts/token'
+      + 'administrator of the namespace ' + request.namespace + ' for the create verb on serviceaccounts/token'
 ---
 # Source: delegation-operator/templates/admission/gitops.yaml
 # Refuses manifests with which Argo CD, Flux or Helm would repeat or lose work. Trusted users aren't exempt, because
@@ -504,7 +504,7 @@ spec:
     expression: >-
       variables.sources.map(s, 'valueFrom.' + s.field + ' names ' + s.resource + '/' + s.name + ', which '
       + request.userInfo.username + ' may not get: remove that part, or ask an administrator of the namespace '
-      + request.namespace + ' for the verb get on it')
+      + request.namespace + ' for the get verb on it')
   - name: canGetAllConfigMaps
     expression: authorizer.group('').resource('configmaps').namespace(request.namespace).check('get').allowed()
   - name: canGetAllSecrets
@@ -516,7 +516,7 @@ spec:
   # With a name such as ../x, the authorizer and the manager might not mean the same object.
   - expression: variables.sources.all(s, s.name.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$'))
     message: >-
-      valueFrom has a name that no object can have: use lower-case letters, digits, - and . to name an object of the
+      valueFrom has an invalid object name: use lower-case letters, digits, - and . to name an object of the
       same namespace
   # Kubernetes' cost limits allow 2 authorizer checks in an expression and 28 in a policy. So a loop is impossible, and
   # only 16 sources are checked by name.
@@ -526,7 +526,7 @@ spec:
       : s.resource == 'secrets' ? variables.canGetAllSecrets : variables.canGetAllDelegations)
     reason: Forbidden
     message: >-
-      more than 16 parts have a valueFrom: use fewer, or ask for the verb get on all objects of their kinds in the
+      more than 16 parts have a valueFrom: use fewer, or ask for the get verb on all objects of their kinds in the
       namespace
   - expression: size(variables.sources) <= 0 || variables.requests[0].check('get').allowed()
     reason: Forbidden

@@ -53,7 +53,7 @@ spec:
     reason: Forbidden
     messageExpression: >-
       request.userInfo.username + ' may not answer for ' + object.spec.continues.name +
-      ': it takes the verb approve on delegations; ask who may, or have somebody run: ' +
+      ': that requires the approve verb on delegations; ask an approver, or have an administrator run: ' +
       'kubectl create rolebinding approvers -n ' + request.namespace +
       ' --clusterrole=delegation-operator-approver --user=' + request.userInfo.username
   - expression: >-
@@ -63,7 +63,7 @@ spec:
     reason: Forbidden
     messageExpression: >-
       request.userInfo.username + ' is an approver, and may create only replies: ' +
-      'ask a user with the role edit to create the job'
+      'ask a user with the edit role to create the job'
   # Otherwise the record of an approval would name no user.
   - expression: "!variables.isReply || oldObject != null || has(object.spec.author)"
     reason: Forbidden

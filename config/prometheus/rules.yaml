@@ -18,8 +18,8 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: '{{ $value }} Delegations in {{ $labels.namespace }} need a person: {{ $labels.reason }}'
-        description: The operator continues after a correction or a decision. The condition Stalled has the command for it.
+        summary: '{{ $value }} Delegations in {{ $labels.namespace }} need intervention: {{ $labels.reason }}'
+        description: They can't continue until a user acts. The Stalled condition gives the command to run.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-delegationneedsperson
     - alert: ScheduleStalled
       expr: max by (namespace, schedule) (a2a_delegation_schedule_stalled) > 0
@@ -37,7 +37,7 @@ spec:
         severity: warning
       annotations:
         summary: RemoteAgent {{ $labels.namespace }}/{{ $labels.agent }} has not been ready for 10 minutes
-        description: No message is sent to it. Its condition Ready says why.
+        description: No messages are sent to it. Its Ready condition gives the cause.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-remoteagentnotready
     - alert: DeliveryStuck
       expr: time() - min by (namespace, agent_namespace, agent) (a2a_delegation_oldest_undelivered_timestamp_seconds) > 900
@@ -46,7 +46,7 @@ spec:
         severity: warning
       annotations:
         summary: A message from {{ $labels.namespace }} to agent {{ $labels.agent_namespace }}/{{ $labels.agent }} was not delivered in {{ $value | humanizeDuration }}
-        description: The operator repeats its attempts. The Delegation waits neither for a person nor for another Delegation.
+        description: The operator keeps retrying. The Delegation isn't waiting for a user or for another Delegation.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-deliverystuck
     - alert: DeliveryDeadlineNear
       expr: min by (namespace, agent_namespace, agent) (a2a_delegation_next_deadline_timestamp_seconds) - time() < 3600
@@ -54,7 +54,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: A message from {{ $labels.namespace }} to agent {{ $labels.agent_namespace }}/{{ $labels.agent }} that was not delivered will be given up within the hour
+        summary: A message from {{ $labels.namespace }} to agent {{ $labels.agent_namespace }}/{{ $labels.agent }} is still undelivered and reaches its deadline within an hour
         description: At spec.deliveryDeadline or spec.notAfter it becomes Undelivered, or Unknown if the agent may have it.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-deliverydeadlinenear
     - alert: ClientCertificateExpires
@@ -63,14 +63,14 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: The client certificate of RemoteAgent {{ $labels.namespace }}/{{ $labels.agent }} ends in {{ $value | humanizeDuration }}
+        summary: The client certificate of RemoteAgent {{ $labels.namespace }}/{{ $labels.agent }} expires in {{ $value | humanizeDuration }}
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-clientcertificateexpires
     - alert: QuestionUnanswered
       expr: time() - min by (namespace, agent_namespace, agent) (a2a_delegation_oldest_question_timestamp_seconds) > 4 * 3600
       labels:
         severity: warning
       annotations:
-        summary: A question of agent {{ $labels.agent_namespace }}/{{ $labels.agent }} in {{ $labels.namespace }} has been open for {{ $value | humanizeDuration }}
+        summary: A question from agent {{ $labels.agent_namespace }}/{{ $labels.agent }} in {{ $labels.namespace }} has been open for {{ $value | humanizeDuration }}
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-questionunanswered
     # A counter's series begins at 1, which increase() misses. So the next three alerts also fire for a new series.
     - alert: DelegationFailed
@@ -95,7 +95,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: Agent {{ $labels.namespace }}/{{ $labels.agent }} made several tasks of one message although it promised to deduplicate
+        summary: Agent {{ $labels.namespace }}/{{ $labels.agent }} created duplicate tasks although it is declared to deduplicate
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-duplicatetasks
     - alert: DigestMismatch
       expr: |
@@ -107,7 +107,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: Agent {{ $labels.agent_namespace }}/{{ $labels.agent }} knows a messageId from {{ $labels.namespace }} with another body
+        summary: Agent {{ $labels.agent_namespace }}/{{ $labels.agent }} has already received a messageId from {{ $labels.namespace }} with a different body
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-digestmismatch
     - alert: CallsQueued
       expr: sum by (namespace, agent) (a2a_delegation_calls_queued) > 100
@@ -115,7 +115,7 @@ spec:
       labels:
         severity: info
       annotations:
-        summary: '{{ $value }} calls to agent {{ $labels.namespace }}/{{ $labels.agent }} wait for a call slot'
+        summary: '{{ $value }} calls to agent {{ $labels.namespace }}/{{ $labels.agent }} are waiting for a call slot'
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-callsqueued
     - alert: ResultsFillEtcd
       # An eighth of etcd's default quota.
@@ -143,7 +143,7 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: No manager of the delegation operator works, or none is scraped
+        summary: No delegation operator manager is active, or none is being scraped
         description: No messages are sent. Tasks continue at the agents, and the next manager follows them.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-operatordown
   - name: dedup-proxy
@@ -153,7 +153,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: 'Senders gave the deduplicating proxy {{ $labels.namespace }}/{{ $labels.job }} other bodies under known messageIds'
+        summary: 'The deduplicating proxy {{ $labels.namespace }}/{{ $labels.job }} received reused messageIds with different bodies'
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-proxydigestmismatch
     - alert: ProxyStoreFails
       expr: sum by (namespace, job) (rate(a2a_dedup_sends_total{result="store_failed"}[5m])) > 0
@@ -161,12 +161,12 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: 'The table of the deduplicating proxy {{ $labels.namespace }}/{{ $labels.job }} is not available: it forwards nothing'
+        summary: 'The table of the deduplicating proxy {{ $labels.namespace }}/{{ $labels.job }} is unavailable, so no messages are forwarded'
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-proxystorefails
     - alert: ProxyOutcomeUnknown
       expr: sum by (namespace, job) (increase(a2a_dedup_sends_total{result="outcome_unknown"}[1h])) > 0
       labels:
         severity: warning
       annotations:
-        summary: 'The deduplicating proxy {{ $labels.namespace }}/{{ $labels.job }} does not know what became of messages'
+        summary: 'The deduplicating proxy {{ $labels.namespace }}/{{ $labels.job }} has messages with an unknown outcome'
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-proxyoutcomeunknown

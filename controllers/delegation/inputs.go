@@ -95,7 +95,7 @@ func (in *inputReader) readKey(ctx context.Context, kind string, ref *v1alpha1.K
 	content, ok := object.Values[ref.Key]
 	if !ok {
 		return message.Value{}, newInputError(v1alpha1.ReasonObjectNotFound,
-			"key %q of %s %q not found in namespace %s. Add it, and the message is sent%s",
+			"key %q of %s %q not found in namespace %s. Add it so that the message can be sent%s",
 			ref.Key, kind, ref.Name, namespace, source.Correction(namespace))
 	}
 
@@ -148,7 +148,7 @@ func (in *inputReader) readResult(ctx context.Context, ref *v1alpha1.ArtifactRef
 	in.resultBytes += max(artifact.Size, 0)
 	if artifact.Location != "" && in.resultBytes > message.MaxBytes {
 		return message.Value{}, fmt.Errorf(
-			"%w: the %s of Delegation %s has %d bytes, and a message may have %d in all; "+
+			"%w: the %s of Delegation %s has %d bytes, but a message is limited to %d; "+
 				"send a url part with a link to %s instead",
 			message.ErrTooLarge, resultName(ref), ref.Delegation, artifact.Size, message.MaxBytes, artifact.Location)
 	}
@@ -218,10 +218,10 @@ func (in *inputReader) checkCompleted(source *v1alpha1.Delegation, name string) 
 	switch {
 	case source == nil, source.DeletionTimestamp != nil:
 		return newInputError(v1alpha1.ReasonObjectNotFound,
-			"Delegation %q not found in namespace %s. Create it, and the message is sent when it completes",
+			"Delegation %q not found in namespace %s. Create it; the message is sent when it completes",
 			name, in.delegation.Namespace)
 	case source.UID == in.delegation.UID:
-		return newInputError(v1alpha1.ReasonRejected, "it takes its own result: name another Delegation")
+		return newInputError(v1alpha1.ReasonRejected, "it refers to its own result: specify another Delegation")
 	case !record.IsFinished(source):
 		return newInputError(v1alpha1.ReasonWaitingForDelegation, "the message is sent when Delegation %s completes", name)
 	case record.CanRetry(source):
@@ -245,7 +245,7 @@ func (in *inputReader) explainObjectError(source auth.Reference, err error) erro
 			source.Kind, source.Name, namespace, in.credentials.Grant(auth.SecretReaderRole, namespace))
 	case errors.Is(err, auth.ErrNotFound):
 		return newInputError(v1alpha1.ReasonObjectNotFound,
-			"%s %q not found in namespace %s. Create it, and the message is sent%s",
+			"%s %q not found in namespace %s. Create it so that the message can be sent%s",
 			source.Kind, source.Name, namespace, source.Creation(namespace))
 	default:
 		return err
@@ -257,11 +257,11 @@ func (in *inputReader) explainResultError(ref *v1alpha1.ArtifactReference, err e
 	switch {
 	case errors.Is(err, results.ErrBucket), errors.Is(err, results.ErrNoBucket):
 		return newInputError(v1alpha1.ReasonResultsNotStored,
-			"%s of Delegation %s can't be read: %v. When that is corrected, the message is sent",
+			"%s of Delegation %s can't be read: %v. The message is sent once that is fixed",
 			resultName(ref), ref.Delegation, err)
 	case apierrors.IsNotFound(err): // a restore may still bring the ConfigMap
 		return newInputError(v1alpha1.ReasonObjectNotFound,
-			"%s of Delegation %s: %v. Restore it, and the message is sent", resultName(ref), ref.Delegation, err)
+			"%s of Delegation %s: %v. The message is sent once you restore it", resultName(ref), ref.Delegation, err)
 	case errors.Is(err, results.ErrChanged), errors.Is(err, results.ErrExpired):
 		return in.explainLostResult(ref, err.Error())
 	default:

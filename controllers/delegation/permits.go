@@ -122,7 +122,7 @@ type queuedError struct {
 	until time.Time
 }
 
-func (*queuedError) Error() string { return "the call waits for the agent's limits" }
+func (*queuedError) Error() string { return "the call is throttled by the agent's limits" }
 
 // acquireSlot takes a call slot, together with the memory for a message. If none is free, it queues the Delegation and
 // returns a *queuedError.

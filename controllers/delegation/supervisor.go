@@ -81,7 +81,7 @@ func (r *Reconciler) supervise(ctx context.Context, rc *reconciliation) error {
 			return err
 		default:
 			failures++
-			loggerFor(ctx, rc.delegation).V(1).Info("a step during the send failed; it is tried again", "error", err)
+			loggerFor(ctx, rc.delegation).V(1).Info("a step during the send failed; retrying", "error", err)
 		}
 	}
 }

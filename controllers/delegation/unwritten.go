@@ -70,7 +70,7 @@ func (rc *reconciliation) explainUnwritten(err error) string {
 		return err.Error()
 	}
 
-	return cmp.Or(rc.state.unwrittenResponse().StoreError, "another call waits for its turn")
+	return cmp.Or(rc.state.unwrittenResponse().StoreError, "another call is queued")
 }
 
 // keepResponse keeps the response in memory, and requeues the Delegation with a growing delay.
@@ -80,7 +80,7 @@ func (r *Reconciler) keepResponse(ctx context.Context, rc *reconciliation, cause
 
 	if rc.state.unwrittenSince.IsZero() {
 		rc.state.unwrittenSince = now
-		loggerFor(ctx, rc.delegation).Info("the outcome of an attempt can't be written; it is tried again", "error", cause)
+		loggerFor(ctx, rc.delegation).Info("the outcome of an attempt can't be written; retrying", "error", cause)
 	}
 	r.Agents.Polls.PollAt(rc.delegation.UID, now)
 

@@ -151,7 +151,7 @@ func (r *Reconciler) writeStatus(ctx context.Context, d *v1alpha1.Delegation) er
 
 // writeStatusWithoutResults salvages a status that the API server has refused. Its ids, phase and reason matter most.
 func (r *Reconciler) writeStatusWithoutResults(ctx context.Context, d *v1alpha1.Delegation, refusal error) error {
-	loggerFor(ctx, d).Error(refusal, "the API server refuses the status; it is written without results")
+	loggerFor(ctx, d).Error(refusal, "the API server rejected the status; writing it without results")
 
 	cause := "the API server refused the status: " + textutil.Truncate(refusal.Error(), maxLoggedBytes)
 	omitted := v1alpha1.Results{OmittedArtifacts: &v1alpha1.OmittedArtifacts{Message: cause}}

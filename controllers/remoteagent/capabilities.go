@@ -71,7 +71,7 @@ func limitations(
 	}
 
 	if endpoint.ProtocolBinding == string(a2a.TransportProtocolGRPC) {
-		add(v1alpha1.LimitationRoundedNumbers, "protocol buffers round numbers in data that no 64-bit float holds, "+
+		add(v1alpha1.LimitationRoundedNumbers, "protocol buffers round numbers in data that don't fit a 64-bit float, "+
 			"such as long account numbers: write these as strings")
 	}
 

@@ -19,7 +19,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
-var errKeyWithdrawn = errors.New("the key that signed the last card isn't trusted any more")
+var errKeyWithdrawn = errors.New("the key that signed the last card is no longer trusted")
 
 // resolveFromCard is resolveEndpoint for an agent without spec.interfaces.
 func (r *Reconciler) resolveFromCard(
@@ -149,7 +149,7 @@ func (r *Reconciler) classifyCardError(agent *v1alpha1.RemoteAgent, err error) (
 	untrusted := false
 	switch {
 	case keysUnavailable:
-		problem.Message += ". Correct spec.verification.jwksURL, or give the keys in a Secret by spec.verification.secretRef"
+		problem.Message += ". Correct spec.verification.jwksURL, or provide the keys in spec.verification.secretRef"
 	case errors.Is(err, agentclient.ErrCardRefused):
 		untrusted = errors.Is(err, errKeyWithdrawn)
 	case agent.Spec.Verification == nil:

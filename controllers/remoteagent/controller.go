@@ -133,7 +133,7 @@ func (r *Reconciler) updateStatusIfChanged(
 func (r *Reconciler) reportInvalidCard(
 	ctx context.Context, agent *v1alpha1.RemoteAgent, oldConditions []metav1.Condition, cause error,
 ) error {
-	message := "the API server refuses what the agent's card says: " + textutil.CleanLine(cause.Error()) +
+	message := "the API server rejected values from the agent's card: " + textutil.CleanLine(cause.Error()) +
 		". Replace spec.cardURL with spec.interfaces"
 
 	agent.Status = v1alpha1.RemoteAgentStatus{ObservedGeneration: agent.Generation, Conditions: oldConditions}

@@ -260,7 +260,7 @@ func TestCardKeys(t *testing.T) {
 		w.serveCard(nil)
 		e.want("AsExpected", endpoint) // the card is unavailable for a while
 		e.trust(cardtest.Set(t, old))
-		e.want("CardUntrusted", "", "isn't trusted any more")
+		e.want("CardUntrusted", "", "is no longer trusted")
 	})
 	t.Run("published keys that were replaced are found immediately", func(t *testing.T) {
 		e := newDiscoverer(t, w, "", true)

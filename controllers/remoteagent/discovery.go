@@ -189,7 +189,7 @@ func (r *Reconciler) runChecks(
 ) (checkResult, error) {
 	// The CRD schema doesn't validate the selector's operators.
 	if _, err := metav1.LabelSelectorAsSelector(agent.Spec.AllowedNamespaces.Selector); err != nil {
-		message := fmt.Sprintf("spec.allowedNamespaces.selector can't be used, correct it: %v", err)
+		message := fmt.Sprintf("spec.allowedNamespaces.selector is invalid: %v", err)
 		return checkResult{problem: &record.Report{Reason: v1alpha1.ReasonInvalidSpec, Message: message}}, nil
 	}
 

@@ -96,13 +96,13 @@ func (r *Reconciler) setContractCondition(
 	}
 
 	r.conditionWriter(status).Set(v1alpha1.ConditionContractHonored, metav1.ConditionTrue,
-		v1alpha1.ReasonAsExpected, "no message became several tasks")
+		v1alpha1.ReasonAsExpected, "no duplicate tasks have been observed")
 	return nil
 }
 
 func duplicatesMessage(duplicated []v1alpha1.Delegation) string {
 	d := &duplicated[0]
-	return fmt.Sprintf("%d messages became several tasks, such as %s of Delegation %s in namespace %s: "+
+	return fmt.Sprintf("%d messages created duplicate tasks, such as %s of Delegation %s in namespace %s: "+
 		"set spec.contract.deduplication.mode to None until the agent deduplicates",
 		len(duplicated), record.Read(d).SentMessageID(), d.Name, d.Namespace)
 }

@@ -213,7 +213,7 @@ func TestSchedules(t *testing.T) {
 		w.reconcileUntil(func() bool {
 			first = w.runs()[0]
 			return first.Spec.Cancel &&
-				strings.Contains(meta.FindStatusCondition(w.s.Status.Conditions, v1alpha1.ConditionReady).Message, "waits for the end of")
+				strings.Contains(meta.FindStatusCondition(w.s.Status.Conditions, v1alpha1.ConditionReady).Message, "is waiting for")
 		})
 		if n := len(w.runs()); n != 1 {
 			t.Fatalf("%d runs while the first is in progress", n)

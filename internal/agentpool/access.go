@@ -161,7 +161,7 @@ func (p *Pool) missingAgent(d *v1alpha1.Delegation) Agent {
 
 	if !d.UsesCrossNamespaceAgent() {
 		agent.Problem.Message = fmt.Sprintf(
-			"spec.agentRef: RemoteAgent %q is not in namespace %s. Create it, and the Delegation continues",
+			"spec.agentRef: RemoteAgent %q is not in namespace %s. The Delegation continues once you create it",
 			key.Name, key.Namespace)
 		return agent
 	}

@@ -129,7 +129,7 @@ func unreachableMessage(operation wire.Operation, result wire.Result) string {
 		return fmt.Sprintf("%s failed (%s): %s", operation, result.Code, result.Detail)
 	}
 
-	return fmt.Sprintf("%s failed (%s). Check that the agent runs, and that its URL is right", operation, result.Code)
+	return fmt.Sprintf("%s failed (%s). Check that the agent is running and its URL is correct", operation, result.Code)
 }
 
 func (h *Health) markReachable(writer conditions.Writer) {

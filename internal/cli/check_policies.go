@@ -76,7 +76,7 @@ func judgeApproverPolicy(
 
 	for _, binding := range bindings {
 		if installed.Has(binding.Spec.PolicyName) && denies(&binding) {
-			return finding{yes, "The approver policy is enforced: only users with the verb approve may reply to questions."}
+			return finding{yes, "The approver policy is enforced: only users with the approve verb may reply to questions."}
 		}
 	}
 

@@ -33,7 +33,7 @@ const exitCodesHelp = `The exit codes of watch, result, --wait and get --exit-co
   0    All jobs completed.
   1    The command failed.
   2    A job failed, was rejected, canceled or abandoned, or its message was not delivered.
-  3    An agent waits for a reply or for credentials.
+  3    An agent is waiting for a reply or for credentials.
   4    The outcome is Unknown, and a user has to resolve it.
   5    A job was still in progress at the timeout. A job is also in progress between its retries.
   6    A user has to correct something first, such as a token, or a job whose result this job needs.

@@ -71,7 +71,7 @@ func (dec jobDecision) planBind(draft *statusDraft, result *CallResult) Step {
 	if unstored && result.hasResults() {
 		draft.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
 			Unlisted: int64(max(len(result.Task.Artifacts), 1)),
-			Message:  "the results couldn't be stored when the agent showed them, and it hasn't shown them since",
+			Message:  "the results couldn't be stored when they arrived, and the agent hasn't returned them since",
 		}
 	}
 	if result.StoreError != "" {
@@ -141,7 +141,7 @@ func (dec jobDecision) applyRefusal(draft *statusDraft, result *CallResult) {
 func (jobDecision) planMarkDone(draft *statusDraft) Step {
 	draft.Result = v1alpha1.Result{}
 	draft.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
-		Message: "a person has marked the job as done, without its results",
+		Message: "a user marked the job as done, without its results",
 	}
 	return nil
 }

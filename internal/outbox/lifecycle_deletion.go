@@ -64,7 +64,7 @@ func (dec jobDecision) planDeletionOfSent() Step {
 // the job.
 func (dec replyDecision) planDeletionOfSent() Step {
 	if dec.hasPassed(dec.deletionDeadline()) {
-		return dec.planOrphan(fmt.Sprintf("its outcome wasn't found out within %s", deletionTimeout))
+		return dec.planOrphan(fmt.Sprintf("its outcome couldn't be determined within %s", deletionTimeout))
 	}
 	return dec.planRecoveryForDeletion()
 }
@@ -101,7 +101,7 @@ func (dec jobDecision) planCancelForDeletion(deadline time.Time) Step {
 	}
 
 	if cancel.Outcome == wire.Absent && dec.hasTaskElsewhere() {
-		return dec.planOrphan("the RemoteAgent names another endpoint now")
+		return dec.planOrphan("the RemoteAgent has moved to another endpoint")
 	}
 	if !cancel.isDefiniteResponse() {
 		return dec.planTaskReport(dec.explainBlockedDeletion(cancel.CallResult, deadline), cancel.untilNext)
@@ -206,6 +206,6 @@ func orphanedEvent(messageID, taskID, why string) *record.Event {
 	return &record.Event{
 		Warning: true,
 		Reason:  "Orphaned",
-		Message: orphan + " may live on at the agent: " + why,
+		Message: orphan + " may still be active at the agent: " + why,
 	}
 }

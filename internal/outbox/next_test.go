@@ -653,7 +653,7 @@ func unknownFor(d time.Duration) *world {
 // withMismatchedTask has an agent that has shown another task under the Delegation's taskId for some time.
 func withMismatchedTask(w *world, call wire.Operation, since time.Duration) *world {
 	w.result(call, wire.Absent).code(wire.CodeTaskMismatch)
-	w.Result.Detail, w.Result.Since = "the agent shows another task", w.Now.Add(-since)
+	w.Result.Detail, w.Result.Since = "the agent returned another task", w.Now.Add(-since)
 	return w
 }
 
@@ -848,7 +848,7 @@ func boundRows() []row {
 			writes: 1,
 			phase:  v1alpha1.PhaseFailed,
 			reason: v1alpha1.ReasonTaskNotFound,
-			check:  names("shows another task"),
+			check:  names("returned another task"),
 		},
 		{
 			name:    "a working Delegation shows that its RemoteAgent doesn't exist",

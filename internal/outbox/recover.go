@@ -95,7 +95,7 @@ func (dec *decision) planRecoveryLookup() Step {
 	}
 
 	if lookup.Outcome == wire.Absent && dec.provesAbsence(lookup) {
-		return dec.planNotAccepted("the agent's tasks don't show the message, and its owner promised that they would")
+		return dec.planNotAccepted("no task has the message, and the agent's contract makes that conclusive")
 	}
 
 	return dec.planResendOrUnknown()
@@ -278,7 +278,7 @@ func (dec *decision) lookupEvidence() string {
 
 	switch {
 	case knownToDiffer(dec.attempt.Endpoint, dec.Agent.Endpoint):
-		return "the attempt went to another endpoint than the RemoteAgent names now"
+		return "the RemoteAgent has moved to another endpoint since the attempt"
 	case result == nil && !dec.canLookUp():
 		return "its contract has no task lookup"
 	case result == nil:
@@ -289,7 +289,7 @@ func (dec *decision) lookupEvidence() string {
 	case result.Operation == wire.ListTasks && result.Outcome == wire.Absent:
 		return result.Detail
 	case result.Outcome == wire.Accepted:
-		return "the task's history doesn't show the message"
+		return "the task's history doesn't contain the message"
 	default:
 		return "the last search failed with " + result.Code
 	}
@@ -360,7 +360,7 @@ func (dec *decision) recoveryMethod() string {
 		return "the agent can't be asked, and only a newer manager can send the message again"
 	case !dec.canLookUp() || dec.wasLookupUnsupported():
 		return "the agent can't be asked, and the message is never sent again automatically. It becomes Unknown by " +
-			dec.attemptEnd().UTC().Format(time.RFC3339) + " unless the response comes"
+			dec.attemptEnd().UTC().Format(time.RFC3339) + " unless the response arrives"
 	default:
 		return "the operator looks the message up among the agent's tasks. The message may still arrive until " +
 			dec.consistencyTime().UTC().Format(time.RFC3339)

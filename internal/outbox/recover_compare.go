@@ -127,7 +127,7 @@ func (dec *decision) mayGetEarlierTask() bool {
 func (dec *decision) originMessage(task *wire.Task) string {
 	if task != nil && dec.isEarlierTask(task) {
 		if dec.showsSameMessage(task) {
-			return "the agent already had the same message, so this Delegation follows the task that exists"
+			return "the agent already had the same message, so this Delegation follows the existing task"
 		}
 		return record.UncomparedTask
 	}

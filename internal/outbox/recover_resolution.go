@@ -228,7 +228,7 @@ func (dec *decision) planFailedAdoption(taskID string, poll freshResult) Step {
 
 	// If several namespaces share the agent, don't reveal whether the task exists.
 	if dec.isShared() && poll.isDefiniteResponse() {
-		why := fmt.Sprintf("the agent shows no task %s that has message %s", taskID, messageID)
+		why := fmt.Sprintf("the agent reports no task %s that has message %s", taskID, messageID)
 		return dec.planRefusedResolution(why)
 	}
 
@@ -240,7 +240,7 @@ func (dec *decision) planFailedAdoption(taskID string, poll freshResult) Step {
 		}
 		return dec.planRefusedResolution(fmt.Sprintf("task %s doesn't have message %s", taskID, messageID))
 	case wire.Absent, wire.Refused:
-		return dec.planRefusedResolution(fmt.Sprintf("the agent doesn't show task %s (%s)", taskID, poll.Code))
+		return dec.planRefusedResolution(fmt.Sprintf("the agent didn't return task %s (%s)", taskID, poll.Code))
 	default:
 		if dec.keepsFailing(poll.CallResult) {
 			return dec.planStillUnknown(dec.explainLastingFailure(textCanNeverAsk, poll.CallResult), poll.untilNext)

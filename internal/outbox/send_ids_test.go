@@ -274,7 +274,7 @@ func TestTenantAdopts(t *testing.T) {
 			phase:   v1alpha1.PhaseUnknown,
 			reason:  v1alpha1.ReasonOutcomeUnknown,
 			message: "Decide again",
-			check:   names("shows no task t-1 that has message " + record.MessageID(w.Delegation)),
+			check:   names("reports no task t-1 that has message " + record.MessageID(w.Delegation)),
 		}
 	}
 	for _, r := range []row{

@@ -57,7 +57,7 @@ func (s *statusDraft) retryAdvice() string {
 // retryAdviceTemplate returns the template for the retry advice, with a warning if a retry may repeat the work.
 func retryAdviceTemplate(needsForce bool) string {
 	if needsForce {
-		return "The work may have been done. To run it again, perhaps for the second time: " + retryCommand + " --force"
+		return "The work may have been done. To run it again anyway: " + retryCommand + " --force"
 	}
 	return "To run it again: " + retryCommand
 }
@@ -66,11 +66,11 @@ func retryAdviceTemplate(needsForce bool) string {
 func (s *statusDraft) resolutionAdvice() string {
 	mayHaveArrived := s.Delivery.State == v1alpha1.DeliveryOpen || s.Delivery.State == v1alpha1.DeliveryAccepted
 	if !mayHaveArrived {
-		return s.decision.fill("To give it up: " + cancelCommand)
+		return s.decision.fill("To cancel it: " + cancelCommand)
 	}
 
 	advice := "If you have checked that the work was done: " + resolveCommand + "--done. " +
-		"To give it up: " + resolveCommand + "--abandon"
+		"To abandon it: " + resolveCommand + "--abandon"
 	if s.Phase == v1alpha1.PhaseUnknown && !s.decision.kind.isWithdrawn() {
 		advice = "To send the message again, which may do the work twice: " + resolveCommand + "--resend. " + advice
 	}

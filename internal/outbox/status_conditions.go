@@ -131,7 +131,7 @@ func (s *statusDraft) setSucceeded(writer conditions.Writer, reason v1alpha1.Rea
 	case s.Phase.Finished():
 		writer.Set(v1alpha1.ConditionSucceeded, metav1.ConditionFalse, reason, message)
 	default:
-		writer.Set(v1alpha1.ConditionSucceeded, metav1.ConditionUnknown, reason, "the Delegation hasn't ended yet")
+		writer.Set(v1alpha1.ConditionSucceeded, metav1.ConditionUnknown, reason, "the Delegation hasn't finished yet")
 	}
 }
 
@@ -167,7 +167,7 @@ func (s *statusDraft) setInputRequired(writer conditions.Writer) {
 	}
 
 	writer.SetIf(open != nil, v1alpha1.ConditionInputRequired, v1alpha1.ReasonInputRequired,
-		"the agent waits for a reply")
+		"the agent is waiting for a reply")
 }
 
 // MarkMissingResults changes the reason of a Completed Delegation to ResultMissing if some of its results couldn't be

@@ -92,7 +92,7 @@ func duplicateTaskEvent(status *v1alpha1.DelegationStatus) *record.Event {
 		Warning: true,
 		Reason:  "DuplicateTask",
 		Message: fmt.Sprintf(
-			"the agent also made task %s of the message, which has task %s; the operator asks the agent to cancel it",
+			"the agent created duplicate task %s for the message of task %s; the operator asks the agent to cancel it",
 			duplicates[len(duplicates)-1].TaskID, status.TaskID),
 	}
 }

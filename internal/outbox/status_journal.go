@@ -107,7 +107,7 @@ func (dec *decision) planEndRestore() Step {
 	if end.Phase == v1alpha1.PhaseCompleted {
 		if !dec.record.IsReply() {
 			draft.OmittedArtifacts = &v1alpha1.OmittedArtifacts{
-				Message: "the status has no results, and the agent can't show them again",
+				Message: "the status has no results, and the agent can't return them again",
 			}
 		} else if isTaskOf(end.Task, dec.Related.Job) {
 			draft.TaskID = end.Task

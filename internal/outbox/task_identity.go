@@ -55,7 +55,7 @@ func (r TaskIdentity) Check(result wire.Result) wire.Result {
 	return wire.Result{
 		Outcome: wire.Absent,
 		Code:    wire.CodeTaskMismatch,
-		Detail: fmt.Sprintf("the agent shows another task under the id %s: "+
+		Detail: fmt.Sprintf("the agent returned another task with the id %s: "+
 			"its contextId is not %q, and its history does not have message %s",
 			result.Task.ID, r.ContextID, r.MessageIDs[0]),
 	}

@@ -49,7 +49,7 @@ func (dec jobDecision) planStorage() Step {
 
 	report := dec.checkPolls()
 	if report == nil {
-		report = dec.explainUnstored(&CallResult{StoreError: "the agent hasn't shown them again"})
+		report = dec.explainUnstored(&CallResult{StoreError: "the agent hasn't returned them again"})
 	}
 	return dec.planTaskReport(inPhase(report, v1alpha1.PhaseWorking), wait)
 }

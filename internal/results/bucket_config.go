@@ -70,7 +70,7 @@ func (c *BucketConfig) Bind(flags *flag.FlagSet) {
 
 	c.UploadHeaders = http.Header{}
 	flags.Func("bucket-upload-header",
-		"NAME=VALUE of a header that the bucket's policy demands of an upload, such as "+
+		"NAME=VALUE of a header that the bucket's policy requires for uploads, such as "+
 			"x-amz-server-side-encryption=aws:kms. Repeatable.",
 		c.setUploadHeader)
 }
@@ -190,7 +190,7 @@ func readProfile() map[string]string {
 func (c BucketConfig) newBucket(setting string, creds *credentials.Credentials, caBundle []byte) (*Bucket, error) {
 	endpoint, err := url.Parse(cmp.Or(c.Endpoint, awsEndpoint))
 	if err != nil || !isValidEndpoint(endpoint) {
-		return nil, fmt.Errorf("%s is invalid: write it like https://s3.example.com", setting)
+		return nil, fmt.Errorf("%s is invalid: use the form https://s3.example.com", setting)
 	}
 
 	lookup, ok := addressingStyles[cmp.Or(c.Addressing, "auto")]

@@ -22,7 +22,7 @@ var (
 	// ErrTruncated means that the content was not stored in full.
 	ErrTruncated = errors.New("the cluster doesn't have the complete content")
 	// ErrChanged means that the stored content doesn't match its status entry.
-	ErrChanged = errors.New("the stored content isn't what the status describes")
+	ErrChanged = errors.New("the stored content doesn't match the status")
 )
 
 // List returns a copy of the result entries. Their names are safe to use as file names, even if the status is forged.

@@ -313,7 +313,7 @@ func explainOmissions(
 	case unread > 0:
 		cause = "the agent's response is too large to be read completely, or the agent only lists the task"
 	default:
-		cause = "it is too large to be kept in the cluster; a bucket for results would keep it"
+		cause = "it is too large to be kept in the cluster; configure a bucket for results of this size"
 	}
 
 	omitted := ptr.Deref(results.OmittedArtifacts, v1alpha1.OmittedArtifacts{})

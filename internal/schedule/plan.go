@@ -50,7 +50,7 @@ const (
 
 	defaultTimeZone = "UTC"
 
-	onScheduleMessage = "runs begin as scheduled"
+	onScheduleMessage = "runs start on schedule"
 )
 
 // Input is the observed state of a schedule.
@@ -238,14 +238,14 @@ func (p *planner) planNextRun() {
 
 	if p.spec.Suspend {
 		p.setConditions(v1alpha1.ReasonScheduleSuspended,
-			"spec.suspend holds back further runs; to resume: %s", p.patchCommand(`"suspend":false`))
+			"spec.suspend is true, so no new runs start; to resume: %s", p.patchCommand(`"suspend":false`))
 		return
 	}
 
 	next := cron.next(p.Now)
 	if next.IsZero() {
 		p.setConditions(v1alpha1.ReasonInvalidSpec,
-			"no day within five years fits the schedule; to correct it: %s", p.command("edit"))
+			"the schedule matches no date in the next five years; to correct it: %s", p.command("edit"))
 		return
 	}
 
@@ -265,13 +265,13 @@ func (p *planner) parseSpec() (cronSchedule, error) {
 	zoneName := ptr.Deref(p.spec.TimeZone, defaultTimeZone)
 	zone, err := time.LoadLocation(zoneName)
 	if err != nil {
-		return cronSchedule{}, fmt.Errorf("no time zone has the name %q; to correct it: %s",
+		return cronSchedule{}, fmt.Errorf("unknown time zone %q; to correct it: %s",
 			zoneName, p.patchCommand(`"timeZone":"Europe/Berlin"`))
 	}
 
 	cron, err := parse(p.spec.Schedule, zone)
 	if err != nil {
-		return cronSchedule{}, fmt.Errorf("the schedule %q can't be read: %w; to correct it: %s",
+		return cronSchedule{}, fmt.Errorf("the schedule %q is invalid: %w; to correct it: %s",
 			p.spec.Schedule, err, p.patchCommand(`"schedule":"30 6 * * 1-5"`))
 	}
 
@@ -319,7 +319,7 @@ func (p *planner) planDueRun(cron cronSchedule, watermark time.Time) {
 
 	if IsSerial(p.Schedule) && len(p.active) > 0 {
 		p.planBlockedRun(due)
-		p.reportHealth(cron, runLabel(due)+" waits for the end of "+p.active[0].Name)
+		p.reportHealth(cron, runLabel(due)+" is waiting for "+p.active[0].Name)
 		return
 	}
 
@@ -336,7 +336,7 @@ func (p *planner) planDueRun(cron cronSchedule, watermark time.Time) {
 
 	if firstDue.Before(due) {
 		previous := cron.last(watermark, due.Add(-time.Second))
-		p.markMissed(firstDue, previous, "a later one begins instead")
+		p.markMissed(firstDue, previous, "a later run starts instead")
 		p.addMissedTimes(cron, watermark, previous)
 	}
 	p.Create = newRun(p.Schedule, due)

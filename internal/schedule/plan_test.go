@@ -238,19 +238,19 @@ func TestDecide(t *testing.T) {
 			name: "a zone that there is not",
 			b:    b(t).cron("0 * * * *", "Europe/Atlantis"),
 			now:  past7,
-			want: want{reason: v1alpha1.ReasonInvalidSpec, message: "no time zone", stalled: true},
+			want: want{reason: v1alpha1.ReasonInvalidSpec, message: "unknown time zone", stalled: true},
 		},
 		{
 			name: "a schedule that can't be read",
 			b:    b(t).cron("61 * * * *", ""),
 			now:  past7,
-			want: want{reason: v1alpha1.ReasonInvalidSpec, message: "can't be read", stalled: true},
+			want: want{reason: v1alpha1.ReasonInvalidSpec, message: "is invalid", stalled: true},
 		},
 		{
 			name: "a day that never comes",
 			b:    b(t).cron("0 0 31 2 *", ""),
 			now:  past7,
-			want: want{reason: v1alpha1.ReasonInvalidSpec, message: "no day within", stalled: true},
+			want: want{reason: v1alpha1.ReasonInvalidSpec, message: "matches no date", stalled: true},
 		},
 
 		{
@@ -265,7 +265,7 @@ func TestDecide(t *testing.T) {
 			b:    b(t).last(h7).policy(forbid),
 			now:  past8,
 			runs: one(h7, v1alpha1.PhaseWorking),
-			want: want{last: h7, next: h9, until: h9, reason: v1alpha1.ReasonScheduled, message: "waits for the end of"},
+			want: want{last: h7, next: h9, until: h9, reason: v1alpha1.ReasonScheduled, message: "is waiting for"},
 		},
 		{
 			name: "Forbid waits up to the deadline",
@@ -342,7 +342,7 @@ func TestDecide(t *testing.T) {
 				last:    h7,
 				next:    h9,
 				reason:  v1alpha1.ReasonScheduled,
-				message: "waits for the end of",
+				message: "is waiting for",
 			},
 		},
 		{
@@ -354,7 +354,7 @@ func TestDecide(t *testing.T) {
 				d.Spec.Cancel = true
 				return []*v1alpha1.Delegation{d}
 			},
-			want: want{last: h7, next: h9, reason: v1alpha1.ReasonScheduled, message: "waits for the end of"},
+			want: want{last: h7, next: h9, reason: v1alpha1.ReasonScheduled, message: "is waiting for"},
 		},
 		{
 			name: "Replace, and the end comes",
@@ -405,7 +405,7 @@ func TestDecide(t *testing.T) {
 func TestScheduleReportsARunThatAsks(t *testing.T) {
 	const (
 		h6, h7, notDue, due = "2026-03-02T06:00Z", "2026-03-02T07:00Z", "2026-03-02T07:30Z", "2026-03-02T08:00:01Z"
-		waits               = "month-20260302-0700z has waited for a reply since 2026-03-02T07:05:00Z"
+		waits               = "month-20260302-0700z has been waiting for a reply since 2026-03-02T07:05:00Z"
 		reply               = "; to reply: kubectl delegation reply -n books month-20260302-0700z "
 	)
 	type runs = []*v1alpha1.Delegation
@@ -427,7 +427,7 @@ func TestScheduleReportsARunThatAsks(t *testing.T) {
 	}{
 		{"Allow", "", notDue, runs{asks}, v1alpha1.ReasonRunAsks, waits + reply + "TEXT"},
 		{"Allow with a run due", "", due, runs{asks}, v1alpha1.ReasonRunAsks, waits + reply + "TEXT"},
-		{"Forbid", forbid, notDue, runs{asks}, v1alpha1.ReasonRunAsks, waits + "; no other run begins until it ends" + reply + "TEXT"},
+		{"Forbid", forbid, notDue, runs{asks}, v1alpha1.ReasonRunAsks, waits + "; no other run starts until it finishes" + reply + "TEXT"},
 		{"Replace with a run due", replace, due, runs{asks}, v1alpha1.ReasonRunAsks, waits + "; the next run cancels it"},
 		{
 			"credentials come from a Secret",
@@ -514,7 +514,7 @@ func TestClockSkewMessageNamesTheFutureTime(t *testing.T) {
 }
 
 func TestEventNamesTheMissedRuns(t *testing.T) {
-	const want = "the run of 2026-03-02T08:00:00Z was missed: a later one begins instead; so were all runs since 2026-03-02T07:00:00Z"
+	const want = "the run of 2026-03-02T08:00:00Z was missed: a later run starts instead; so were all runs since 2026-03-02T07:00:00Z"
 	if events := hourly(t).decide("2026-03-02T09:10Z").Events; len(events) != 1 || events[0].Message != want {
 		t.Errorf("%+v", events)
 	}

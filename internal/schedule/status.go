@@ -39,16 +39,16 @@ func (p *planner) setRunAsksConditions(asking []*record.Summary) {
 		return a.Record.AskedAt().Compare(b.Record.AskedAt())
 	})
 
-	message := fmt.Sprintf("%s has waited for a reply since %s", oldest.Name, formatTime(oldest.Record.AskedAt()))
+	message := fmt.Sprintf("%s has been waiting for a reply since %s", oldest.Name, formatTime(oldest.Record.AskedAt()))
 	if len(asking) > 1 {
-		message += fmt.Sprintf(", the longest of %d runs that ask", len(asking))
+		message += fmt.Sprintf(", the longest of %d waiting runs", len(asking))
 	}
 
 	switch p.spec.ConcurrencyPolicy {
 	case v1alpha1.ConcurrencyForbid:
-		message += "; no other run begins until it ends"
+		message += "; no other run starts until it finishes"
 	case v1alpha1.ConcurrencyReplace:
-		message += "; the next run cancels it and waits for its end"
+		message += "; the next run cancels it and waits for it to finish"
 	}
 
 	replyArgs := "TEXT"

@@ -24,18 +24,18 @@ import (
 // Gauges about RemoteAgents.
 var (
 	readyDesc  = newAgentDesc("agent_ready", "1 if the RemoteAgent is Ready, else 0.")
-	queuedDesc = newAgentDesc("calls_queued", "Calls that wait for a slot at the agent.")
+	queuedDesc = newAgentDesc("calls_queued", "Number of calls waiting for a slot at the agent.")
 )
 
 // Gauges about jobs and their replies.
 var (
-	delegationsDesc = newJobDesc("delegations", "Jobs that exist.", "phase")
-	repliesDesc     = newJobDesc("replies", "Replies that exist.")
-	needsUserDesc   = newJobDesc("needs_person", "Delegations that need a correction or a decision.", "reason")
-	undeliveredDesc = newJobDesc("oldest_undelivered_timestamp_seconds", "Creation of the oldest due message.")
+	delegationsDesc = newJobDesc("delegations", "Number of jobs, by phase.", "phase")
+	repliesDesc     = newJobDesc("replies", "Number of replies.")
+	needsUserDesc   = newJobDesc("needs_person", "Number of Delegations that need intervention.", "reason")
+	undeliveredDesc = newJobDesc("oldest_undelivered_timestamp_seconds", "Creation time of the oldest due message.")
 	deadlineDesc    = newJobDesc("next_deadline_timestamp_seconds", "Next deadline of an undelivered message.")
-	questionDesc    = newJobDesc("oldest_question_timestamp_seconds", "Start of the oldest open question.")
-	storedDesc      = newJobDesc("stored_result_bytes", "Content of results and questions in the cluster.")
+	questionDesc    = newJobDesc("oldest_question_timestamp_seconds", "Time when the oldest open question was asked.")
+	storedDesc      = newJobDesc("stored_result_bytes", "Size of the results and questions stored in the cluster.")
 
 	stalledDesc = prometheus.NewDesc(prefix+"schedule_stalled", "1 if the DelegationSchedule is Stalled, else 0.",
 		[]string{"namespace", "schedule"}, nil)

@@ -36,7 +36,7 @@ var (
 var (
 	attempts   = newCounter("attempts_total", "Attempts to deliver a message.", agentLabels("outcome")...)
 	finished   = newCounter("finished_total", "Jobs that finished.", jobLabels("phase", "class")...)
-	duplicates = newCounter("duplicate_tasks_total", "Extra tasks that an agent made of one message.", agentLabels()...)
+	duplicates = newCounter("duplicate_tasks_total", "Duplicate tasks created by an agent.", agentLabels()...)
 	mismatches = newCounter("digest_mismatches_total", "Messages refused for a reused messageId.", jobLabels()...)
 
 	deliveryDuration = factory.NewHistogramVec(prometheus.HistogramOpts{
@@ -47,7 +47,7 @@ var (
 
 	certificateExpiry = factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: prefix + "client_certificate_expiry_timestamp_seconds",
-		Help: "Expiry of the client certificate.",
+		Help: "Expiration time of the client certificate.",
 	}, agentLabels())
 )
 

@@ -199,11 +199,11 @@ func register(
 
 	self, err := reviewAccessWithRetry(ctx, uncached, opts.namespaceList())
 	if err != nil {
-		return fmt.Errorf("asking the API server for the manager's own rights: %w", err)
+		return fmt.Errorf("checking the manager's permissions: %w", err)
 	}
 	if !self.canWatchSecrets {
-		ctrl.Log.Info("Secrets are not watched, since the operator may not list them: "+
-			"it reads those that it waits for once a minute", "user", self.user)
+		ctrl.Log.Info("Secrets are not watched, because the operator isn't allowed to "+
+			"list them; missing ones are polled once a minute", "user", self.user)
 	}
 
 	agents := agentpool.New(agentpool.Config{

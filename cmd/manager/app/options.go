@@ -34,19 +34,19 @@ type Options struct {
 // Bind registers the flags and sets the options to their defaults.
 func (o *Options) Bind(f *flag.FlagSet) {
 	f.BoolVar(&o.leaderElect, "leader-elect", false,
-		"Let only one replica work. Safety doesn't depend on it.")
+		"Enable leader election. Safety doesn't depend on it.")
 	f.StringVar(&o.leaderElectNamespace, "leader-election-namespace", "",
-		"Namespace of the lease; the pod's if empty.")
+		"Namespace of the Lease. Defaults to the pod's.")
 	f.StringVar(&o.namespaces, "namespaces", "",
-		"Namespaces to work in, separated by commas; all if empty.")
+		"Comma-separated namespaces to watch. Defaults to all.")
 	f.StringVar(&o.probeAddress, "health-probe-bind-address", ":8081",
-		"Address of /healthz and /readyz; 0 for none.")
+		"Address of /healthz and /readyz; 0 to disable.")
 	f.StringVar(&o.pprofAddress, "pprof-bind-address", "",
 		"Address of /debug/pprof/; none if empty. It has no authentication: use loopback, such as 127.0.0.1:6060.")
 	f.IntVar(&o.eventQPS, "event-qps", 10,
-		"Events per second of each type, Normal and Warning. More are dropped.")
+		"Maximum Events per second of each type (Normal, Warning). The rest are dropped.")
 	f.IntVar(&o.maxStreams, "max-streams", 1000,
-		"Open streams of task updates, to all agents; 0 for none. Tasks without a stream are polled more often.")
+		"Maximum task update streams across all agents; 0 to disable. Tasks without a stream are polled more often.")
 
 	o.bindMetrics(f)
 	o.bindPush(f)
@@ -56,7 +56,7 @@ func (o *Options) Bind(f *flag.FlagSet) {
 
 func (o *Options) bindMetrics(f *flag.FlagSet) {
 	f.StringVar(&o.metrics.address, "metrics-bind-address", disabledAddress,
-		"Address of /metrics, such as :8443; 0 for none.")
+		"Address of /metrics, such as :8443; 0 to disable.")
 	f.BoolVar(&o.metrics.secure, "metrics-secure", true,
 		"Serve metrics over HTTPS, to clients that RBAC allows to get /metrics. false needs a loopback address.")
 	f.StringVar(&o.metrics.certDir, "metrics-cert-dir", "",
@@ -65,7 +65,7 @@ func (o *Options) bindMetrics(f *flag.FlagSet) {
 
 func (o *Options) bindPush(f *flag.FlagSet) {
 	f.StringVar(&o.push.address, "push-bind-address", disabledAddress,
-		"Address for push notifications, such as :8444; 0 for none.")
+		"Address for push notifications, such as :8444; 0 to disable.")
 	f.StringVar(&o.push.url, "push-url", "",
 		"URL of --push-bind-address for agents, such as https://push.example.com/a2a.")
 	f.StringVar(&o.push.certDir, "push-cert-dir", "",
@@ -79,20 +79,20 @@ func (o *Options) bindPush(f *flag.FlagSet) {
 
 func (o *Options) bindEgress(f *flag.FlagSet) {
 	f.Func("egress-allow",
-		"CIDR, IP address, host name or wildcard such as *.example.com that agents may be at: "+
-			"an exception to what is denied by default, which is loopback, link-local, metadata services, multicast and "+
-			"unspecified addresses, or to --egress-deny. The most specific entry decides. "+
-			"Separated by commas, or the flag repeated.",
+		"CIDR, IP address, host name or wildcard such as *.example.com that the manager may "+
+			"connect to. Overrides --egress-deny and the default deny list (loopback, link-local, metadata "+
+			"services, multicast and unspecified addresses). The most specific entry wins. "+
+			"Comma-separated or repeated.",
 		appendTo(&o.egress.Allow))
 	f.Func("egress-deny",
-		"The same, for where agents may not be; 0.0.0.0/0,::/0 for everywhere but --egress-allow.",
+		"Destinations to deny, in the format of --egress-allow. 0.0.0.0/0,::/0 denies all that aren't allowed.",
 		appendTo(&o.egress.Deny))
 	f.StringVar(&o.egress.Proxy.URL, "egress-proxy", "",
 		"HTTP proxy for agents, cards, token endpoints and keys, such "+
 			"as http://proxy.example.com:3128; none if empty. HTTPS_PROXY in the environment doesn't apply to them.")
 	f.Func("egress-proxy-exceptions",
 		"Hosts to connect to without --egress-proxy, written as in NO_PROXY, such as "+
-			".svc,.cluster.local,10.0.0.0/8. Separated by commas, or the flag repeated.",
+			".svc,.cluster.local,10.0.0.0/8. Comma-separated or repeated.",
 		appendTo(&o.egress.Proxy.Exceptions))
 	f.StringVar(&o.egress.Proxy.CredentialsDir, "egress-proxy-credentials-dir", "",
 		"Directory with the files username and password for --egress-proxy, reloaded when they change.")

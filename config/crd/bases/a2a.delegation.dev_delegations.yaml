@@ -521,8 +521,8 @@ spec:
                     null'
                   rule: self.action != 'Resend' || !has(self.taskId)
                 - fieldPath: .attempt
-                  message: 'a resolution names the attempt that you have seen: copy
-                    status.attempts, or use kubectl delegation resolve'
+                  message: 'a resolution must specify the attempt that it resolves:
+                    copy status.attempts, or use kubectl delegation resolve'
                   rule: has(self.attempt) || (has(self.taskId) && self.action != 'Adopt')
               retry:
                 description: |-
@@ -637,7 +637,7 @@ spec:
               rule: has(self.requestMetadata) == has(oldSelf.requestMetadata) && (!has(self.requestMetadata)
                 || self.requestMetadata == oldSelf.requestMetadata)
             - fieldPath: .continues
-              message: 'continues is immutable: the reply may be with the agent already;
+              message: 'continues is immutable: the reply may already have been sent;
                 create a new Delegation'
               rule: has(self.continues) == has(oldSelf.continues) && (!has(self.continues)
                 || self.continues == oldSelf.continues)
@@ -647,8 +647,8 @@ spec:
               rule: has(self.refines) == has(oldSelf.refines) && (!has(self.refines)
                 || self.refines == oldSelf.refines)
             - fieldPath: .cancel
-              message: 'a cancel can''t be taken back: the agent may have it already;
-                create a new Delegation'
+              message: 'cancel can''t be undone: the agent may already have received
+                it; create a new Delegation'
               rule: '!has(oldSelf.cancel) || !oldSelf.cancel || (has(self.cancel)
                 && self.cancel)'
             - fieldPath: .attempted
@@ -681,8 +681,8 @@ spec:
                 a new reply'
               rule: '!has(self.continues) || !has(self.retryRequest)'
             - fieldPath: .attempted
-              message: 'attempted says that the message may have been sent, which
-                needs its messageId: remove attempted to send a new message, or add
+              message: 'attempted means that the message may have been sent, so it
+                requires messageId: remove attempted to send a new message, or add
                 the messageId of the Delegation that this is a copy of'
               rule: '!has(self.attempted) || !self.attempted || has(self.messageId)'
           status:

@@ -57,10 +57,10 @@ func patch(ctx context.Context, c client.Client, obj client.Object, now time.Tim
 	}
 
 	decodeError, _, _ := commonFields(obj)
-	message := fmt.Sprintf("%s, so the operator does nothing for this object. "+
+	message := fmt.Sprintf("%s, so the operator ignores this object. "+
 		"Correct the field with kubectl edit, or delete the object", decodeError)
 	if _, ok := obj.(*v1alpha1.Delegation); ok {
-		message += ", which cancels no task"
+		message += ", which doesn't cancel its task"
 	}
 
 	return MarkStalled(ctx, c, obj, v1alpha1.ReasonInvalidSpec, message, now)

@@ -39,7 +39,7 @@ func errorClause(body parsedBody) string {
 func causeClause(req *request, resp response, body parsedBody) string {
 	text := body.text
 	if body.contradicts(resp.status) {
-		text = "the response holds a result although its status isn't a success"
+		text = "the response contains a result although its status isn't a success"
 	}
 	text = req.redact(text, resp.secrets)
 

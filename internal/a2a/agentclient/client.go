@@ -200,7 +200,7 @@ func (c *Client) sendMessage(
 	ctx context.Context, deadline time.Time, req *a2a.SendMessageRequest, options SendOptions,
 ) wire.Result {
 	if req == nil || req.Message == nil {
-		return notBuilt(errors.New("the request holds no message"))
+		return notBuilt(errors.New("the request contains no message"))
 	}
 
 	config := ptr.Deref(req.Config, a2a.SendMessageConfig{})

@@ -146,11 +146,11 @@ func invalidResponseResult(value gjson.Result) wire.Result {
 
 	switch {
 	case has("task"), has("status"):
-		return ambiguous(wire.CodeInvalidResponse, "the response holds a task without a usable id or without a state")
+		return ambiguous(wire.CodeInvalidResponse, "the response contains a task without a usable id or without a state")
 	case has("message"), has("parts"):
-		return ambiguous(wire.CodeInvalidResponse, "the response holds a message that is empty or isn't from the agent")
+		return ambiguous(wire.CodeInvalidResponse, "the response contains a message that is empty or isn't from the agent")
 	default:
-		return ambiguous(wire.CodeInvalidResponse, "the response holds neither a task nor a message")
+		return ambiguous(wire.CodeInvalidResponse, "the response contains neither a task nor a message")
 	}
 }
 

@@ -93,7 +93,7 @@ func usableInterface(
 
 	// Only the RemoteAgent decides where credentials are sent. A card must not redirect them.
 	if usesCredentials(ra) && !isSameOrigin(endpoint, cardURL) {
-		return iface, errors.New("credentials go to the card's own origin only, and this is another")
+		return iface, errors.New("it has a different origin, and credentials are sent only to the card's own origin")
 	}
 
 	return iface, nil
@@ -237,7 +237,7 @@ func validateInterface(iface v1alpha1.AgentInterface) error {
 	case iface.Tenant != "" && iface.ProtocolVersion == legacyVersion:
 		return errors.New("A2A 0.3 has no tenants")
 	case strings.Contains(iface.URL+iface.Tenant, redacted), strings.Contains(iface.URL, url.PathEscape(redacted)):
-		return errors.New("it has a credential, which the status would show")
+		return errors.New("it contains a credential, which the status would expose")
 	case len(iface.Tenant) > maxName:
 		return fmt.Errorf("its tenant is longer than %d bytes", maxName)
 	default:
@@ -289,7 +289,7 @@ func resolveURL(address, binding string, cardURL *url.URL) (*url.URL, error) {
 		return nil, errors.New("its URL has credentials")
 	}
 	if isLoopback(endpoint) && !isLoopback(cardURL) {
-		return nil, errors.New("its URL is of the agent's own machine, which others can't reach")
+		return nil, errors.New("its URL points to the agent's own machine, which others can't reach")
 	}
 
 	// A fragment is never sent, and the API server would reject it in the status.
@@ -300,7 +300,7 @@ func resolveURL(address, binding string, cardURL *url.URL) (*url.URL, error) {
 	// TestSelectInterfaceBehindATLSProxy.
 	if cardURL.Scheme == "https" && endpoint.Scheme == "http" {
 		if port := endpoint.Port(); port != "" && port != "80" {
-			return nil, errors.New("its URL has no TLS, but the card's URL has")
+			return nil, errors.New("its URL has no TLS, unlike the card's URL")
 		}
 		endpoint.Scheme = "https"
 		endpoint.Host = strings.TrimSuffix(endpoint.Host, ":80")

@@ -119,7 +119,7 @@ func TestSelectInterfaceResolvesURLs(t *testing.T) {
 		{"loopback without a scheme", secure, "JSONRPC", "127.0.0.1:8000/a2a", "https://tours.example.com/a2a"},
 		{"localhost over gRPC", plain, "GRPC", "http://localhost:50051", unreachable},
 		{"localhost with credentials", plain, "JSONRPC", "http://me:s3cr3t@localhost", "its URL has credentials"},
-		{"localhost with a redacted secret", plain, "JSONRPC", "http://localhost/ä/" + redacted, "it has a credential"},
+		{"localhost with a redacted secret", plain, "JSONRPC", "http://localhost/ä/" + redacted, "it contains a credential"},
 		{"localhost at the base URL", gateway + wellKnown, "JSONRPC", "http://localhost/tours", gateway},
 		{"localhost next to the card", gateway + "/card.json", "JSONRPC", "http://localhost/tours/a2a", gateway + "/a2a"},
 		{"localhost outside the base URL", gateway + wellKnown, "JSONRPC", "http://localhost/a2a", unreachable},

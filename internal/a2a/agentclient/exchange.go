@@ -21,7 +21,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-var errAttemptExpired = errors.New("the attempt's deadline is over")
+var errAttemptExpired = errors.New("the attempt's deadline has passed")
 
 // response is everything that is known after a request. It is the input of classifyResponse.
 type response struct {

@@ -145,7 +145,7 @@ func decodePage(payload gjson.Result) (tasks []wire.Task, nextToken string, resu
 		task := decodeTask(asObject(value))
 		tasks = append(tasks, task)
 		if task.ID == "" {
-			result = ambiguous(wire.CodeInvalidResponse, "the list holds a task without a usable id")
+			result = ambiguous(wire.CodeInvalidResponse, "the list contains a task without a usable id")
 			return false
 		}
 		return len(tasks) <= maxTasksListed

@@ -33,7 +33,7 @@ var (
 
 	errUserInvalid        = errors.New("is empty, isn't UTF-8, has a control character, or is a user name with a colon")
 	errCertificateInvalid = errors.New("the values aren't a certificate and its private key in PEM")
-	errAuthoritiesInvalid = errors.New("the value has no certificate in PEM that can be read")
+	errAuthoritiesInvalid = errors.New("the value contains no valid PEM certificate")
 )
 
 // Error is a problem that requires user action. All other errors are transient.

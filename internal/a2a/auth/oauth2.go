@@ -35,7 +35,7 @@ import (
 var ErrClientRefused = errors.New("it refuses the client")
 
 var (
-	errTokenEndpoint = errors.New("the token endpoint gave no token")
+	errTokenEndpoint = errors.New("the token endpoint returned no token")
 	errNoAccessToken = errors.New("its response has no access_token, in JSON or as a form (RFC 6749, section 5.1)")
 )
 
@@ -88,7 +88,7 @@ func (p *Provider) requestOAuth2Token(
 			token.TokenType)
 	}
 	if !isHeaderValue(token.AccessToken) {
-		return nil, errors.New("it issued a token that no header can carry")
+		return nil, errors.New("it issued a token that isn't a valid header value")
 	}
 
 	// x/oauth2 computes the expiry from the system clock.

@@ -162,7 +162,7 @@ func (c *tokenCache) refresh() (any, error) {
 		return "", err
 	}
 	if !token.Expiry.IsZero() && !now.Before(token.Expiry) {
-		err := errors.New("the token that was issued has expired already: compare the clocks")
+		err := errors.New("the issued token has already expired: check for clock skew")
 		c.recordFailure(err, now)
 		return "", err
 	}

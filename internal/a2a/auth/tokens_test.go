@@ -342,7 +342,7 @@ func TestTokenEndpointFailures(t *testing.T) {
 		{
 			"a token with a line break",
 			responds("application/json", `{"access_token":"t\r\nX-Admin: true","token_type":"Bearer"}`),
-			[]string{"no header can carry"},
+			[]string{"isn't a valid header value"},
 		},
 		{
 			"a response over 256 KiB",

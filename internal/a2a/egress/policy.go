@@ -110,7 +110,7 @@ func (p *Policy) dialDirect(ctx context.Context, network, host, address string) 
 			target, err := netip.ParseAddrPort(resolved)
 			if err != nil {
 				// Without an address, the kernel would connect to the local machine.
-				return denyHost(host, "leads to no IP address; name a host and a port")
+				return denyHost(host, "resolves to no IP address; specify a host and a port")
 			}
 			return p.checkAddr(host, target.Addr())
 		},

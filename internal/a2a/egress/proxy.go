@@ -70,7 +70,7 @@ func newProxy(config ProxyConfig) (*proxy, error) {
 	}
 	u, err := url.Parse(config.URL)
 	if err != nil || u.Hostname() == "" || defaultPorts[u.Scheme] == "" {
-		return nil, errors.New("--egress-proxy is missing or invalid: write it like http://proxy.example.com:3128")
+		return nil, errors.New("--egress-proxy is missing or invalid: use the form http://proxy.example.com:3128")
 	}
 
 	// httpproxy already exempts localhost and loopback addresses. Subdomains of localhost are equivalent (RFC 6761).

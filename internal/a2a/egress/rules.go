@@ -93,7 +93,7 @@ func parseRule(entry string, denies bool) (rule, error) {
 
 	name := normalizeName(entry)
 	if !namePattern.MatchString(name) || numberPattern.MatchString(name) {
-		return rule{}, fmt.Errorf("%q is invalid: write it like 10.0.0.0/8, 10.0.0.7, example.com or *.example.com, "+
+		return rule{}, fmt.Errorf("%q is invalid: use the form 10.0.0.0/8, 10.0.0.7, example.com or *.example.com, "+
 			"in ASCII and without scheme, port or zone; 0.0.0.0/0,::/0 is every address", entry)
 	}
 	return rule{name: strings.TrimPrefix(name, "*"), denies: denies}, nil

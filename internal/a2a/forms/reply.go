@@ -203,7 +203,7 @@ func (a *Answer) prependTextParts() error {
 // values must clear it first.
 func (a *Answer) setDataParts(metadata object, values ...object) error {
 	if len(a.Message.Parts) > 0 {
-		return answerError("reply", "the agent takes no further parts with it",
+		return answerError("reply", "the agent accepts no additional parts",
 			"leave them out, or write all with --part")
 	}
 

@@ -59,7 +59,7 @@ func structuredInputTag(stored gjson.Result, author string) (object, error) {
 	}
 
 	if strings.HasPrefix(author, "system:serviceaccount:") {
-		return nil, answerError("author", "the agent requires a person's reply, and "+author+" is a ServiceAccount",
+		return nil, answerError("author", "the agent requires a human reply, but "+author+" is a ServiceAccount",
 			"reply with your own credentials")
 	}
 

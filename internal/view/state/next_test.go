@@ -28,7 +28,7 @@ func newDelegation(name string, phase v1alpha1.Phase, reason v1alpha1.Reason, op
 
 func TestNextStepQuotesOnlyTheRemedy(t *testing.T) {
 	d := newDelegation("x", v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound)
-	d.Status.Conditions[0].Message = "c is missing. Create it: kubectl create configmap c. To give it up: kubectl delegation cancel x"
+	d.Status.Conditions[0].Message = "c is missing. Create it: kubectl create configmap c. To cancel it: kubectl delegation cancel x"
 
 	want := Step{Advice: "x can't continue. Create it: kubectl create configmap c"}
 	if got := NextStep(Prompt{}, d, nil); got != want {

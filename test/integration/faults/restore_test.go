@@ -217,7 +217,7 @@ func (w *workload) requireRecovery() {
 
 func (w *workload) requireRunBlocksSchedule() {
 	o := w.AwaitSchedule("nightly", "to hold the next run back", func(o *v1alpha1.DelegationSchedule) bool {
-		return strings.Contains(fmt.Sprint(o.Status.Conditions), "waits for the end of "+w.run)
+		return strings.Contains(fmt.Sprint(o.Status.Conditions), "is waiting for "+w.run)
 	})
 	if runs := w.Runs()["nightly"]; len(runs) != 1 || !metav1.IsControlledBy(&runs[0], o) {
 		w.t.Errorf("the schedule has the runs %+v; want it to own only the restored run", runs)

@@ -118,7 +118,7 @@ func TestAChangedManifestIsRefused(t *testing.T) {
 	}
 	patchSpec(`{"cancel":true}`)(s)
 	text := fmt.Sprintf(`{"apiVersion":%q,"kind":"Delegation","metadata":{"name":"d"},"spec":{"cancel":false}}`, v1alpha1.GroupVersion)
-	refused(t, s, []string{"patch", "delegation", "d", "--type=merge", "-p", text}, "a cancel can't be taken back")
+	refused(t, s, []string{"patch", "delegation", "d", "--type=merge", "-p", text}, "cancel can't be undone")
 	agent.Require("m-71", 1, 1)
 }
 

@@ -116,7 +116,7 @@ func TestSavedArtifactsAreCompleteAndStayInTheDirectory(t *testing.T) {
 	dir = filepath.Join(parent, "bad")
 	ran = s.Plugin("", "artifacts", "bad", "--save", dir)
 	if ran.Code != 1 || !strings.Contains(ran.Stderr, "4 of 5 artifacts not saved") ||
-		strings.Count(ran.Stderr, "isn't what the status describes") != 2 {
+		strings.Count(ran.Stderr, "doesn't match the status") != 2 {
 		t.Errorf("%+v", ran)
 	}
 	if names := list(t, dir); !slices.Equal(names, []string{"fine.txt"}) {

@@ -169,7 +169,7 @@ func TestStructuredQuestionGetsValidReply(t *testing.T) {
 			reply:    inputMessage("approve", `{"approved":true,"region":"eu","replicas":3,"tags":["7"],"ticket":"42"}`, byPerson),
 			refused: map[string]string{
 				"--approve": "field region: it is required", "--approve --choice region=eu --choice replicas=many": "type integer",
-				"--approve --choice region=eu --as system:serviceaccount:ci:bot --as-group system:masters": "requires a person",
+				"--approve --choice region=eu --as system:serviceaccount:ci:bot --as-group system:masters": "requires a human",
 			},
 		},
 		{
@@ -181,7 +181,7 @@ func TestStructuredQuestionGetsValidReply(t *testing.T) {
 		{name: "confirms-adk-tool", args: "--approve", question: confirmation, reply: `"parts":[` + confirmed + `]`,
 			shown: "asks: Refund?\n  |   call   nothing {}\n  call   refund\n           order  7\n",
 			refused: map[string]string{
-				"yes": "--approve | --reject", "--approve --data {}": "no further parts", "--approve --digest=": "it is empty",
+				"yes": "--approve | --reject", "--approve --data {}": "no additional parts", "--approve --digest=": "it is empty",
 			}},
 		{name: "sends-any-part", args: "--part " + confirmed, question: confirmation, reply: `"parts":[` + confirmed + `]`},
 		{

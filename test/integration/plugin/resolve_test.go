@@ -25,7 +25,7 @@ func TestResolve(t *testing.T) {
 	s.Await("x", "to be Unknown again", func(d *v1alpha1.Delegation) bool {
 		return d.Status.Phase == v1alpha1.PhaseUnknown && d.Status.Attempts == 2
 	})
-	expectOutput(t, s, "resolve x --adopt no-such-task", 1, "x isn't resolved: the agent doesn't show task no-such-task")
+	expectOutput(t, s, "resolve x --adopt no-such-task", 1, "x isn't resolved: the agent didn't return task no-such-task")
 	task := agent.Record("m-1").TaskIDs[1]
 	if ran := s.Plugin("", "resolve", "x", "--adopt", task); ran.Code != 0 {
 		t.Fatalf("%+v", ran)

@@ -184,7 +184,7 @@ func TestWebUINeitherShowsAChangedQuestionNorTakesAnUnconfirmedReply(t *testing.
 
 	s.Kubectl("patch", "configmap", "parts", "-p", `{"data":{"invoice":"5 EUR"}}`)
 	for _, path := range []string{"inbox/x", "conversation/x", "file/x/1/invoice.txt"} {
-		p.expect(path, "isn't what the status describes")
+		p.expect(path, "doesn't match the status")
 		p.expectNot(path, "5 EUR")
 	}
 	form := url.Values{"digest": {status.Questions[0].Digest}, "text": {"yes"}}

@@ -198,7 +198,7 @@ func TestApproverPolicy(t *testing.T) {
 		"an approver pretends to restore":       {tryCreate(t, approver, restored), "only the operator writes"},
 		"an administrator restores":             {tryCreate(t, s.Client, restored), ""},
 		"an editor suspends and cancels":        {tryPatch(t, editor, active, `{"spec":{"suspend":true,"cancel":true}}`), ""},
-		"an editor sets a first messageId":      {tryPatch(t, editor, active, `{"spec":{"messageId":"m-1"}}`), "verb approve"},
+		"an editor sets a first messageId":      {tryPatch(t, editor, active, `{"spec":{"messageId":"m-1"}}`), "approve verb"},
 		"an approver sets a first messageId":    {tryPatch(t, approver, active, `{"spec":{"messageId":"m-1"}}`), ""},
 		"the manager sets a first messageId":    {tryPatch(t, manager, active, `{"spec":{"messageId":"m-1"}}`), ""},
 	})

@@ -74,7 +74,7 @@ func TestTemplateCannotSetTheOperatorsLabelsAndAnnotations(t *testing.T) {
 	} {
 		schedule := s.Schedule("@yearly", s.Reconciliation("nightly").Build())
 		schedule.Spec.Template.Metadata = metadata
-		if err := s.Client.Create(t.Context(), schedule, client.DryRunAll); err == nil || !strings.Contains(err.Error(), "are the operator's") {
+		if err := s.Client.Create(t.Context(), schedule, client.DryRunAll); err == nil || !strings.Contains(err.Error(), "are reserved") {
 			t.Errorf("%+v: got the error %v, want a refusal", metadata, err)
 		}
 	}

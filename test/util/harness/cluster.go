@@ -316,7 +316,7 @@ func (s *Space) Shell(commands string) string {
 }
 
 // wayOut matches the sentences that end the message of a Delegation which needs a user.
-var wayOut = regexp.MustCompile(`\. (If you have checked that the work was done|To give it up): .*`)
+var wayOut = regexp.MustCompile(`\. (If you have checked that the work was done|To abandon it|To cancel it): .*`)
 
 // RunRemedy runs the last command in a Delegation's Ready condition, apart from those that give the Delegation up or
 // mark it as done. replace has pairs of old and new text.

@@ -44,7 +44,7 @@ func (s *Space) EnforceApproverPolicy() {
 // AwaitApproverPolicy waits until the approver policy is in force.
 func (s *Space) AwaitApproverPolicy() {
 	s.t.Helper()
-	s.AwaitRefusal(s.newEditor(), s.ReplyTo("probe", "job", AnyDigest, "approve").Build(), "verb approve")
+	s.AwaitRefusal(s.newEditor(), s.ReplyTo("probe", "job", AnyDigest, "approve").Build(), "approve verb")
 }
 
 // AwaitAuthorPolicy waits until the author policy is in force.

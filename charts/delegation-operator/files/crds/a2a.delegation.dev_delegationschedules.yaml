@@ -116,9 +116,9 @@ spec:
                 minLength: 1
                 type: string
                 x-kubernetes-validations:
-                - message: schedule has to be five fields, such as 30 6 * * 1-5, or
-                    one of @hourly, @daily, @weekly, @monthly and @yearly; the time
-                    zone goes into timeZone, and there is no @every
+                - message: schedule must have five fields, such as 30 6 * * 1-5, or
+                    be one of @hourly, @daily, @weekly, @monthly and @yearly; the
+                    time zone goes into timeZone, and there is no @every
                   rule: self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|[0-9A-Za-z*?/,-]+(
                     +[0-9A-Za-z*?/,-]+){4})$')
               startingDeadlineSeconds:
@@ -168,7 +168,7 @@ spec:
                         type: object
                         x-kubernetes-validations:
                         - message: annotations that begin with a2a.delegation.dev/
-                            are the operator's
+                            are reserved for the operator
                           rule: self.all(k, !k.startsWith('a2a.delegation.dev/'))
                         - message: an annotation's key must have at most 317 characters,
                             and its value at most 262144
@@ -182,7 +182,7 @@ spec:
                         type: object
                         x-kubernetes-validations:
                         - message: labels that begin with a2a.delegation.dev/ are
-                            the operator's
+                            reserved for the operator
                           rule: self.all(k, !k.startsWith('a2a.delegation.dev/'))
                         - message: a label's key must have at most 317 characters,
                             and its value at most 63
@@ -581,8 +581,7 @@ spec:
                 minLength: 1
                 type: string
                 x-kubernetes-validations:
-                - message: timeZone has to be a name of the IANA database, such as
-                    Europe/Berlin
+                - message: timeZone must be an IANA time zone name, such as Europe/Berlin
                   rule: self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$')
                     && self.lowerAscii() != 'local'
             required:

@@ -144,8 +144,8 @@ spec:
                         <= 64)
                 type: object
                 x-kubernetes-validations:
-                - message: 'selector goes with from: Selector, and only with it: set
-                    both, or remove selector'
+                - message: 'selector must be set if and only if from is Selector:
+                    set both, or remove selector'
                   rule: (has(self.from) && self.from == 'Selector') == has(self.selector)
               authentication:
                 description: authentication configures the credentials that the operator
@@ -291,7 +291,7 @@ spec:
                         minLength: 1
                         type: string
                         x-kubernetes-validations:
-                        - message: clientId must be of printable ASCII characters
+                        - message: clientId must consist of printable ASCII characters
                             (RFC 6749, appendix A.1)
                           rule: self.matches('^[ -~]*$')
                       clientSecretRef:
@@ -324,8 +324,8 @@ spec:
                         maxProperties: 16
                         type: object
                         x-kubernetes-validations:
-                        - message: the name of a parameter must be of at most 64 letters,
-                            digits, dots, - and _, such as audience
+                        - message: the name of a parameter must consist of at most
+                            64 letters, digits, dots, - and _, such as audience
                           rule: self.all(k, k.matches('^[A-Za-z0-9._-]{1,64}$'))
                         - message: 'the operator sets grant_type, client_*, subject_token
                             and scope: remove the parameter, and use the other fields
@@ -339,7 +339,7 @@ spec:
                           minLength: 1
                           type: string
                           x-kubernetes-validations:
-                          - message: 'a scope must be of printable ASCII characters
+                          - message: 'a scope must consist of printable ASCII characters
                               without space, double quote and backslash: give several
                               scopes as several items'
                             rule: self.matches('^[!#-\\[\\]-~]*$')
@@ -656,7 +656,7 @@ spec:
                       minLength: 1
                       type: string
                       x-kubernetes-validations:
-                      - message: value must be of printable ASCII characters
+                      - message: value must consist of printable ASCII characters
                         rule: self.matches('^[ -~]*$')
                   required:
                   - name
@@ -914,8 +914,8 @@ spec:
                 to the agent's endpoint
               rule: has(self.cardURL) || (has(self.interfaces) && self.interfaces.size()
                 > 0)
-            - message: 'tls has no meaning for http: give https URLs in cardURL and
-                interfaces, or remove tls'
+            - message: 'tls has no effect on http: use https URLs in cardURL and interfaces,
+                or remove tls'
               rule: '!has(self.tls) || ((!has(self.cardURL) || self.cardURL.startsWith(''https:''))
                 && (!has(self.interfaces) || self.interfaces.all(i, i.url.startsWith(''https:''))))'
             - message: 'verification checks the agent''s card, but interfaces overrides
@@ -923,14 +923,14 @@ spec:
                 verification'
               rule: '!has(self.verification) || (has(self.cardURL) && (!has(self.interfaces)
                 || self.interfaces.size() == 0))'
-            - message: 'headers has the header that authentication sets, which is
-                apiKey.header or else Authorization: remove it from headers'
+            - message: 'headers contains the header that authentication sets, which
+                is apiKey.header or else Authorization: remove it from headers'
               rule: '!has(self.headers) || !has(self.authentication) || !self.headers.exists(h,
                 (has(self.authentication.apiKey) ? self.authentication.apiKey.header.lowerAscii().replace(''_'',
                 ''-'') == h.name.lowerAscii().replace(''_'', ''-'') : h.name.lowerAscii()
                 == ''authorization''))'
-            - message: 'headers has the header that sessionHeader names, whose value
-                the operator chooses: remove it from headers'
+            - message: 'headers contains the header that sessionHeader names, whose
+                value the operator chooses: remove it from headers'
               rule: '!has(self.headers) || !has(self.sessionHeader) || !self.headers.exists(h,
                 h.name.lowerAscii().replace(''_'', ''-'') == self.sessionHeader.lowerAscii().replace(''_'',
                 ''-''))'

@@ -51,14 +51,14 @@ spec:
     reason: Forbidden
     messageExpression: >-
       'the RemoteAgent names a Secret, and ' + request.userInfo.username + ' may not get the Secrets of the namespace '
-      + request.namespace + ': ask an administrator of the namespace for the verb get on secrets'
+      + request.namespace + ': ask an administrator of the namespace for the get verb on secrets'
   - expression: >-
       variables.accounts.all(name, authorizer.group('').resource('serviceaccounts').subresource('token')
       .namespace(request.namespace).name(name).check('create').allowed())
     reason: Forbidden
     messageExpression: >-
       'the RemoteAgent names a ServiceAccount whose token ' + request.userInfo.username + ' may not request: ask an '
-      + 'administrator of the namespace ' + request.namespace + ' for the verb create on serviceaccounts/token'
+      + 'administrator of the namespace ' + request.namespace + ' for the create verb on serviceaccounts/token'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
