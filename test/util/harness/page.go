@@ -21,20 +21,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/child"
 )
 
-// DailyWork is the page of everyday jobs.
-const DailyWork = "docs/guides/README.md"
-
-// These jobs of DailyWork need more than the demo has. The bucket's and the notifier's suites run them.
-const (
-	LargeResultJob  = "Send a large document and get a large result"
-	ConfidentialJob = "Keep a prompt and its result confidential"
-	ChannelJob      = "Post the nightly report to a channel"
-)
-
 var (
 	codeBlock    = regexp.MustCompile("(?ms)^```(\\w+)\n(.*?)^```\n(?:```text\n(.*?)^```\n)?")
 	standInPort  = regexp.MustCompile(`127\.0\.0\.1:81\d\d\b`)
-	standInStart = regexp.MustCompile(`(?m)^finance-agent --listen (\S+) .*\n`)
+	standInStart = regexp.MustCompile(`(?m)^\t*finance-agent --listen (\S+) .*\n`)
 )
 
 // Block is a code block of a page.
@@ -68,21 +58,9 @@ func ReadSections(t testing.TB, page string) (sections []Section) {
 	return sections
 }
 
-// ReadJob returns the section of DailyWork with a title.
-func ReadJob(t testing.TB, title string) Section {
-	t.Helper()
-	for _, section := range ReadSections(t, DailyWork) {
-		if section.Title == title {
-			return section
-		}
-	}
-	t.Fatalf("%s has no section %q with code", DailyWork, title)
-	return Section{}
-}
-
 // Terminal is the Bash of a user who follows a page. It has its own directory, namespace and ports.
 type Terminal struct {
-	// Namespace replaces the page's namespace daily. The section Prepare creates it.
+	// Namespace replaces the guides' namespace. PrepareGuide creates it.
 	Namespace string
 
 	t         testing.TB
@@ -96,8 +74,8 @@ type Terminal struct {
 // of the page and the text to use instead.
 func (s *Space) OpenTerminal(replace ...string) *Terminal {
 	s.t.Helper()
-	term := &Terminal{Namespace: s.Namespace + "-daily", t: s.t, addresses: map[string]string{}}
-	term.replacer = strings.NewReplacer(append([]string{"daily", term.Namespace}, replace...)...)
+	term := &Terminal{Namespace: s.Namespace + "-guide", t: s.t, addresses: map[string]string{}}
+	term.replacer = strings.NewReplacer(append([]string{guideNamespace, term.Namespace}, replace...)...)
 
 	ctx, cancel := context.WithTimeout(s.t.Context(), 8*time.Minute)
 	s.t.Cleanup(cancel)
@@ -129,14 +107,6 @@ func (term *Terminal) Localize(text string) string {
 		}
 		return term.addresses[address]
 	}))
-}
-
-// RunJobs runs the sections of DailyWork with these titles.
-func (term *Terminal) RunJobs(titles ...string) {
-	term.t.Helper()
-	for _, title := range titles {
-		term.Run(ReadJob(term.t, title).Blocks...)
-	}
 }
 
 // Run pastes blocks of commands, and requires the output that the page shows below each.

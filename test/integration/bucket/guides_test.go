@@ -13,12 +13,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// prepareDailyWork runs the section Prepare of docs/guides/README.md, with an operator that has a bucket.
-func prepareDailyWork(t *testing.T, s3 *s3Server, replace ...string) *harness.Terminal {
+// prepareGuide opens a terminal for a how-to guide, with an operator that has a bucket.
+func prepareGuide(t *testing.T, s3 *s3Server) *harness.Terminal {
 	s := cluster.Space(t)
-	term := s.OpenTerminal(replace...)
+	term := s.OpenTerminal()
 	s.StartManager(append(s3.flags(s3.url), "--namespaces", term.Namespace)...)
-	term.RunJobs("Prepare")
+	term.PrepareGuide()
 	return term
 }
 
@@ -39,14 +39,15 @@ func testLargeResultJob(t *testing.T, s3 *s3Server) {
 	}))
 	t.Cleanup(card.Close)
 
-	term := prepareDailyWork(t, s3, "https://reader.example.com", card.URL)
-	term.RunJobs(harness.LargeResultJob)
+	term := prepareGuide(t, s3)
+	term.Paste("kubectl delegation agent add reader " + card.URL)
+	term.Follow(harness.ReadGuide(t, harness.LargeResultGuide)...)
 	term.Paste("(( $(wc -c <scans.txt) >= 5000000 ))")
 }
 
 func testConfidentialJob(t *testing.T, s3 *s3Server) {
-	term := prepareDailyWork(t, s3)
-	term.RunJobs(harness.ConfidentialJob)
+	term := prepareGuide(t, s3)
+	term.Follow(harness.ReadGuide(t, harness.ConfidentialGuide)...)
 	visible := term.Paste("kubectl get delegations,configmaps,events -o yaml --field-selector metadata.name!=september")
 	for _, secret := range []string{"takeover target", "Reconciliation of"} {
 		if strings.Contains(visible, secret) {

@@ -14,13 +14,13 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-func TestDailyWorkPostsTheReportToAChannel(t *testing.T) {
+func TestGuidePostsTheReportToAChannel(t *testing.T) {
 	t.Parallel()
-	blocks := harness.ReadJob(t, harness.ChannelJob).Blocks
+	blocks := harness.ReadGuide(t, harness.ChannelGuide)
 	if len(blocks) != 4 {
-		t.Fatalf("the job has %d blocks; want the Secret, the values, the schedule and the post", len(blocks))
+		t.Fatalf("the guide has %d blocks; want the Secret, the values, the run and the post", len(blocks))
 	}
-	secret, values, schedule, post := blocks[0], blocks[1], blocks[2], blocks[3]
+	secret, values, trial, post := blocks[0], blocks[1], blocks[2], blocks[3]
 	var slack inbox
 	env := startInternet(t, func(w http.ResponseWriter, r *http.Request) {
 		if token, channel := r.FormValue("token"), r.FormValue("channel"); token != "xoxb" || channel != "reports" {
@@ -34,10 +34,11 @@ func TestDailyWorkPostsTheReportToAChannel(t *testing.T) {
 	s := cluster.Space(t)
 	term := s.OpenTerminal(harness.OperatorNamespace, s.Namespace, "$SLACK_TOKEN", "xoxb")
 	s.StartManager("--namespaces", term.Namespace)
-	term.RunJobs("Prepare")
+	term.PrepareGuide()
+	term.Follow(harness.ReadGuide(t, "Run a job every night")[:2]...) // creates the schedule
 	term.Run(secret)
 	install(t, s, term.Localize(values.Code), "--set=namespaces={"+term.Namespace+"}")
 	startNotifier(t, s, env...)
-	term.Run(schedule)
+	term.Run(trial)
 	term.RequireLines(slack.await(t, 1)[0], post.Code)
 }
