@@ -16,11 +16,9 @@ SHELL := /usr/bin/env bash
 .DELETE_ON_ERROR:
 
 # RELEASE_GO builds what is audited and released; Go downloads it. Everything else uses the installed Go.
-RELEASE_GO := go$(shell sed -n 's/^ARG BUILDER_IMAGE=.*golang://p' Dockerfile)
-# IMG is the image that docker-build makes, and that deploy and build-installer use for the manager.
+RELEASE_GO := go$(shell sed -n 's/^ARG BUILDER_IMAGE=.*golang:\([0-9.]*\).*/\1/p' Dockerfile)
+# IMG is the image that docker-build makes, and that deploy and build-installer use.
 IMG ?=
-# TARGET is the program in that image: manager, ui, notifier, dedup-proxy or finance-agent.
-TARGET ?= manager
 # CONTAINER_TOOL is docker, podman or buildah. CONTAINER_FLAGS are added to its build command.
 CONTAINER_TOOL ?= docker
 CONTAINER_FLAGS ?=
@@ -37,7 +35,7 @@ TEST_SCOPE ?= $(if $(filter true,$(CI)),,-short -p $$(($$(getconf _NPROCESSORS_O
 # Fewer garbage collections trade memory for CPU time, in the compiler and in the API servers of the tests.
 FEWER_COLLECTIONS := GOGC=400
 TEST_FLAGS ?=
-# make test-cluster runs the images TEST_REPOSITORY/TARGET:TEST_TAG, for each target of the Dockerfile.
+# make test-cluster runs the images TEST_REPOSITORY/manager:TEST_TAG and TEST_REPOSITORY/test-agent:TEST_TAG.
 TEST_REPOSITORY ?= localhost/delegation-operator
 TEST_TAG ?= test
 # FUZZTIME is how long make fuzz gives each target.
@@ -322,19 +320,19 @@ REQUIRED_IMG = $(or $(IMG),$(error name the image, as in make $@ IMG=registry.ex
 
 .PHONY: docker-build
 docker-build: ## Build the image IMG.
-	$(CONTAINER_TOOL) build $(CONTAINER_FLAGS) --target $(TARGET) --tag $(REQUIRED_IMG) .
+	$(CONTAINER_TOOL) build $(CONTAINER_FLAGS) --tag $(REQUIRED_IMG) .
 
 .PHONY: docker-push
 docker-push: ## Push the image IMG.
 	$(CONTAINER_TOOL) push $(REQUIRED_IMG)
 
 .PHONY: build-installer
-build-installer: manifests $(KUSTOMIZE) ## Write dist/install.yaml, with the manager's image IMG.
+build-installer: manifests $(KUSTOMIZE) ## Write dist/install.yaml, with the image IMG.
 	@mkdir -p dist
 	$(KUSTOMIZE) build config/default $(if $(IMG),| sed 's|image: ghcr.io/.*|image: $(IMG)|') > dist/install.yaml
 
 .PHONY: release
-release: $(RELEASE_TOOLS) ## Publish images and chart of TAG to REGISTRY, and write dist/release. See docs/contributing/releasing.md.
+release: $(RELEASE_TOOLS) ## Publish the image and chart of TAG to REGISTRY, and write dist/release. See docs/contributing/releasing.md.
 	GOTOOLCHAIN=$(RELEASE_GO) hack/release.sh "$$TAG"
 
 ##@ Deploy to the cluster of the current kubeconfig

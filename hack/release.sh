@@ -2,15 +2,15 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 #
-# Pushes and signs the images and the chart. Writes the release's files into dist/release and its notes into
+# Pushes and signs the image and the chart. Writes the release's files into dist/release and its notes into
 # dist/notes.md. Run it with make release; make test-release rehearses that with a local registry and key.
 # See docs/contributing/releasing.md.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 PATH=$PWD/bin/tools:$PATH
 
-: "${REGISTRY:?set it to the place for images and chart, such as registry.example.com/team}"
-: "${IMAGES:=manager ui notifier dedup-proxy finance-agent}" "${ARCHITECTURES:=amd64 arm64}"
+: "${REGISTRY:?set it to the place for the image and chart, such as registry.example.com/team}"
+: "${ARCHITECTURES:=amd64 arm64}"
 read -ra buildah_flags <<<"${BUILDAH_FLAGS:-}"
 read -ra cosign_flags <<<"--yes ${COSIGN_FLAGS:-}"
 
@@ -18,13 +18,14 @@ chart=charts/delegation-operator
 out=dist/release
 VERSION=$(yq .version $chart/Chart.yaml)
 export VERSION
+manifest=localhost/manager:$VERSION
 
 fail() { echo "$*" >&2; exit 1; }
 
 check_version() {
 	[[ $1 == "v$VERSION" ]] || fail "the tag is '$1', but $chart/Chart.yaml has the version $VERSION: change one of them"
 	[[ $(yq .appVersion $chart/Chart.yaml) == "$VERSION" ]] || fail "set appVersion in $chart/Chart.yaml to $VERSION"
-	if grep -rE 'image: ghcr.io/delegation-dev/' config examples/dedup-proxy | grep -v "[: ]$VERSION\$"; then
+	if git grep 'image: ghcr.io/delegation-dev/' -- config examples | grep -v "[: ]$VERSION\$"; then
 		fail "set these images to $VERSION; make manifests does it for config/"
 	fi
 }
@@ -63,24 +64,24 @@ build_plugin() {
 
 # buildah 1.28 doesn't set the platform arguments for FROM, and its layer cache mixes up architectures.
 build_image() {
-	buildah manifest rm "localhost/$1:$VERSION" &>/dev/null || true # left by a failed run
-	buildah manifest create "localhost/$1:$VERSION"
+	buildah manifest rm "$manifest" &>/dev/null || true # left by a failed run
+	buildah manifest create "$manifest"
 	for architecture in $ARCHITECTURES; do
-		buildah bud "${buildah_flags[@]}" --target "$1" --platform "linux/$architecture" --manifest "localhost/$1:$VERSION" \
+		buildah bud "${buildah_flags[@]}" --target manager --platform "linux/$architecture" --manifest "$manifest" \
 			--layers=false --build-arg BUILDPLATFORM="linux/$(go env GOHOSTARCH)" --build-arg TARGETPLATFORM="linux/$architecture" \
 			--build-arg VERSION="v$VERSION" --build-arg REVISION="$(git rev-parse HEAD)" .
-		buildah manifest inspect "localhost/$1:$VERSION" | grep "\"architecture\": \"$architecture\"" ||
-			fail "buildah built no $architecture image of $1: try another version of buildah"
+		buildah manifest inspect "$manifest" | grep "\"architecture\": \"$architecture\"" ||
+			fail "buildah built no $architecture image: try another version of buildah"
 	done
 }
 
 publish_image() {
-	local image=$REGISTRY/delegation-operator/$1 sbom
-	buildah manifest push --all --rm --digestfile dist/digest "localhost/$1:$VERSION" "docker://$image:$VERSION"
+	local image=$REGISTRY/delegation-operator/manager sbom
+	buildah manifest push --all --rm --digestfile dist/digest "$manifest" "docker://$image:$VERSION"
 	image+=@$(<dist/digest)
 	cosign sign "${cosign_flags[@]}" --recursive "$image"
 	for architecture in $ARCHITECTURES; do
-		sbom=$out/$1_linux_$architecture.spdx.json
+		sbom=$out/manager_linux_$architecture.spdx.json
 		SYFT_CHECK_FOR_APP_UPDATE=false syft scan "registry:$image" --platform "linux/$architecture" --output "spdx-json=$sbom"
 		cosign attest "${cosign_flags[@]}" --type spdxjson --predicate "$sbom" "$image"
 	done
@@ -102,8 +103,8 @@ mkdir -p $out
 write_notes
 write_manifests
 build_plugin
-for name in $IMAGES; do build_image "$name"; done
+build_image
 # Nothing is published before everything is built.
-for name in $IMAGES; do publish_image "$name"; done
+publish_image
 publish_chart
 sign_files

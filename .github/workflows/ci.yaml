@@ -31,13 +31,16 @@ jobs:
     - run: make cross-compile
   image:
     runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    timeout-minutes: 30
     steps:
     - uses: actions/checkout@v5
       with:
         persist-credentials: false
     - run: make docker-build IMG=manager
-    - run: docker run --rm manager --version
+    - run: |
+        for program in manager kubectl-delegation notifier dedup-proxy finance-agent; do
+          docker run --rm --entrypoint "/$program" manager --version
+        done
   cluster:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
@@ -57,7 +60,7 @@ jobs:
       with:
         cluster_name: kind
     - run: |
-        for target in manager ui notifier dedup-proxy finance-agent test-agent; do
+        for target in manager test-agent; do
           docker build --target "$target" --tag "localhost/delegation-operator/$target:test" .
           kind load docker-image "localhost/delegation-operator/$target:test"
         done

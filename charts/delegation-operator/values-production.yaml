@@ -10,11 +10,11 @@ topologySpreadConstraints:
   maxSkew: 1
   whenUnsatisfiable: ScheduleAnyway
 
-# Only users with the role delegation-operator-approver may reply to an agent's question.
+# Only users with the delegation-operator-approver role may reply to an agent's question.
 approverPolicy:
   enabled: true
 
-# The last two need the Prometheus operator. Add the labels by which your Prometheus selects them.
+# serviceMonitor and prometheusRule require the Prometheus operator. Add the labels that your Prometheus selects.
 metrics:
   enabled: true
 serviceMonitor:
@@ -26,6 +26,6 @@ prometheusRule:
 egress:
   deny: []
 
-# Without a bucket, a result above about 3.5 MiB is missing.
+# Without a bucket, results larger than about 3.5 MiB can't be stored.
 bucket:
   name: ""

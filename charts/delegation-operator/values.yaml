@@ -1,90 +1,97 @@
-# Prefix of the objects' names. Derived from the release's name if empty.
+# Prefix for object names. Defaults to a name derived from the release name.
 fullnameOverride: ""
 
+# Labels to add to all objects and pods. The chart's own labels take precedence.
+commonLabels: {}
+
 image:
-  # Repository of the manager's image.
+  # Image repository. The manager, the web UI and the notifier all use this image.
   repository: ghcr.io/delegation-dev/delegation-operator/manager
-  # The image's tag. The chart's appVersion if empty.
+  # Image tag. Defaults to the chart's appVersion.
   tag: ""
-  # Digest such as sha256:…, which overrides the tag.
+  # Image digest, such as sha256:…. Takes precedence over the tag.
   digest: ""
-  # IfNotPresent, Always or Never; Kubernetes' own choice when empty.
+  # IfNotPresent, Always or Never. If empty, the Kubernetes default applies.
   pullPolicy: ""
 
-# Secrets for pulling the images.
+# Image pull Secrets for all pods.
 imagePullSecrets: []
 
-# Number of manager pods. The leader does the work; all receive push notifications.
+# Number of manager pods. Only the leader reconciles, but every pod receives push notifications.
 replicas: 1
 
 leaderElection:
-  # Lets one of several replicas do the work. Safety does not depend on it.
+  # Enables leader election. Required for more than one replica. The delivery guarantees don't depend on it.
   enabled: true
 
-# How long a stopping manager may wait for the responses to its open sends. Allow the longest attemptTimeout plus 30.
+# How long a terminating manager may wait for in-flight sends. Set it to the longest attemptTimeout plus 30 seconds.
 terminationGracePeriodSeconds: 330
 
 podDisruptionBudget:
   # Creates a PodDisruptionBudget for the manager.
   enabled: false
-  # Number or percentage of replicas that may be evicted. Not 0, which would block node drains.
+  # Number or percentage of replicas that may be evicted. Must not be 0, which would block node drains.
   maxUnavailable: 1
 
-# Spread constraints of the manager's pods. The labelSelector defaults to the manager's.
+# Topology spread constraints for the manager's pods. The labelSelector defaults to those pods.
 topologySpreadConstraints: []
 
-# Existing namespaces to work in, with Roles instead of a ClusterRole. All namespaces if empty.
+# Namespaces to watch. They must exist, and each gets a Role instead of the ClusterRole. Defaults to all namespaces.
 namespaces: []
 
 credentials:
   # Where the manager may read Secrets. Granted: in namespaces that bind delegation-operator-secret-reader-role. All: in
-  # every namespace it works in; it then sees changes immediately.
+  # every watched namespace, which also lets it see changes immediately.
   secrets: Granted
 
 egress:
-  # CIDRs, IP addresses and host names that are exempt from denials. The most specific entry decides.
+  # CIDRs, IP addresses and host names that are exempt from deny rules. The most specific entry wins.
   allow: []
   # CIDRs, IP addresses and host names that the manager must not call.
   deny: []
   proxy:
-    # HTTP proxy for agents, cards, token endpoints and keys, such as http://proxy.example.com:3128. None if empty.
+    # Optional HTTP proxy for agents, agent cards, token endpoints and keys, such as http://proxy.example.com:3128.
     url: ""
-    # Hosts that the manager connects to directly, written as in NO_PROXY. A CIDR matches only URLs with an address.
+    # Hosts that bypass the proxy, in NO_PROXY syntax. A CIDR matches only URLs that contain an IP address.
     exceptions: [.svc, .cluster.local]
-    # Secret in the release's namespace with the keys username and password for the proxy. None if empty.
+    # Optional Secret in the release namespace with the proxy's username and password, under those keys.
     credentialsSecret: ""
 
 bucket:
-  # S3-compatible bucket for large and confidential results. It must exist. None if empty.
+  # Name of an existing S3-compatible bucket for large and confidential results. If empty, no bucket is used.
   name: ""
-  # URL of the bucket's server, such as https://s3.example.com. Amazon S3 if empty.
+  # S3 endpoint, such as https://s3.example.com. Defaults to Amazon S3.
   endpoint: ""
-  # Region of the bucket. If empty, the server is asked for it.
+  # Bucket region. Detected automatically if empty.
   region: ""
   # Addressing style: path for HOST/BUCKET, or virtual for BUCKET.HOST. If empty or auto, it depends on the server.
   addressing: ""
-  # Secret in the release's namespace with accesskey, secretkey and optionally ca.crt. The cloud identity if empty.
+  # Secret in the release namespace with accesskey, secretkey and optionally ca.crt. If empty, the pod's cloud identity
+  # is used.
   credentialsSecret: ""
-  # Headers that the bucket's policy demands of an upload, such as x-amz-server-side-encryption: aws:kms.
+  # Upload headers that the bucket policy requires, such as x-amz-server-side-encryption: aws:kms.
   uploadHeaders: {}
 
 ui:
-  # Runs the web page at port 8080 of a Service, for people without kubectl. Put an OIDC proxy in front of it.
+  # Deploys the web UI, with a Service on port 8080. Put an OIDC proxy in front of it.
   enabled: false
-  # The page's image, with tag or digest. The released image if empty.
-  image: ""
-  # The address at which people open the page, such as https://agents.example.com. Notifications link to it.
+  # External URL of the web UI, such as https://agents.example.com. Notifications link to it.
   url: ""
-  # Namespaces that the page offers to the users who may read them; the value of namespaces if empty. Users can type
-  # other names.
+  # Namespaces that the web UI suggests to users who can read them. Defaults to the top-level namespaces value. Users
+  # can also enter other names.
   namespaces: []
-  # Secret with read-only keys for the bucket, in the format of bucket.credentialsSecret. The cloud identity if empty.
+  # Secret with read-only bucket keys, in the same format as bucket.credentialsSecret. If empty, the pod's cloud
+  # identity is used.
   bucketCredentialsSecret: ""
-  # Existing ServiceAccount whose cloud identity may read the bucket. The namespace's default if empty.
+  # Existing ServiceAccount whose cloud identity can read the bucket. If empty, the default ServiceAccount is used.
   serviceAccountName: ""
-  # Environment variables of the page.
+  # Environment variables for the web UI.
   env: []
-  # Requests and limits of the page.
+  # Additional volumes for the web UI's pod.
+  extraVolumes: []
+  # Additional volume mounts for the web UI's container.
+  extraVolumeMounts: []
+  # Resource requests and limits for the web UI.
   resources:
     requests:
       cpu: 10m
@@ -93,57 +100,60 @@ ui:
       memory: 512Mi
 
 push:
-  # Takes agents' push notifications at port 8444 of a Service.
+  # Receives push notifications from agents, with a Service on port 8444.
   enabled: false
-  # Base URL by which agents reach that Service, such as https://push.example.com/a2a. Needed where push is enabled.
+  # Base URL at which agents reach that Service, such as https://push.example.com/a2a. Required if push is enabled.
   url: ""
-  # Secret with tls.crt and tls.key; plain HTTP when empty, for an Ingress or a Gateway that ends TLS.
+  # Secret with tls.crt and tls.key. If empty, the manager serves plain HTTP, and your Ingress or Gateway must terminate
+  # TLS.
   certSecret: ""
-  # Annotations of the Service.
+  # Annotations for the Service.
   serviceAnnotations: {}
 
 metrics:
-  # Serves metrics over HTTPS at port 8443 of a Service. Readers need the ClusterRole
-  # delegation-operator-metrics-reader.
+  # Serves metrics over HTTPS, with a Service on port 8443. Scrapers need the delegation-operator-metrics-reader
+  # ClusterRole.
   enabled: false
-  # Secret with tls.crt and tls.key. A self-signed certificate if empty.
+  # Secret with tls.crt and tls.key. If empty, the manager uses a self-signed certificate.
   certSecret: ""
-  # Annotations of the Service.
+  # Annotations for the Service.
   serviceAnnotations: {}
 
 serviceMonitor:
-  # Makes a ServiceMonitor for the Prometheus operator. Needs metrics.enabled.
+  # Creates a ServiceMonitor for the Prometheus operator. Requires metrics.enabled.
   enabled: false
-  # Time between scrapes; Prometheus' own when empty.
+  # Scrape interval. Defaults to the global interval of Prometheus.
   interval: ""
-  # Labels by which a Prometheus chooses it.
+  # Additional labels, to match the serviceMonitorSelector of your Prometheus.
   labels: {}
-  # TLS settings of the ServiceMonitor. The default accepts any certificate; with metrics.certSecret, set the CA.
+  # TLS settings for the ServiceMonitor. The default accepts any certificate; with metrics.certSecret, set the CA.
   tlsConfig:
     insecureSkipVerify: true
 
 prometheusRule:
   # Creates the alerts as a PrometheusRule for the Prometheus operator. Enable it in one release per cluster.
   enabled: false
-  # Labels by which a Prometheus chooses it.
+  # Additional labels, to match the ruleSelector of your Prometheus.
   labels: {}
 
 notifier:
   # Runs the notifier, which reports questions, stalls, decisions, failures and results.
   enabled: false
-  # The notifier's image, with tag or digest. The released image if empty.
-  image: ""
-  # Secret in the release's namespace. Services refer to its keys as $key.
+  # Secret in the release namespace. Notification services refer to its keys as $key.
   secret: ""
-  # Options of each service, by TYPE or TYPE.NAME, such as slack or webhook.audit.
+  # Notification services and their options, keyed by TYPE or TYPE.NAME, such as slack or webhook.audit.
   services: {}
-  # Who is notified. Each entry has recipients, and may be limited by triggers, namespaces and a label selector.
+  # Who is notified. Each entry lists recipients, and can filter by triggers, namespaces and a label selector.
   subscriptions: []
-  # Templates that replace the default ones, by the key of their service.
+  # Message templates that override the defaults, with the same keys as services.
   templates: {}
-  # Environment variables of the notifier.
+  # Environment variables for the notifier.
   env: []
-  # Requests and limits of the notifier.
+  # Additional volumes for the notifier's pod.
+  extraVolumes: []
+  # Additional volume mounts for the notifier's container.
+  extraVolumeMounts: []
+  # Resource requests and limits for the notifier.
   resources:
     requests:
       cpu: 10m
@@ -154,45 +164,55 @@ notifier:
 networkPolicy:
   # Creates a NetworkPolicy for the manager.
   enabled: false
-  # Labels of the namespaces that metrics are read from.
+  # Labels of the namespaces that may scrape metrics.
   metricsFrom:
     metrics: enabled
-  # Labels of the namespaces that pushes come from, those of the Ingress or Gateway.
+  # Labels of the namespaces that may send push notifications, usually that of your Ingress or Gateway.
   pushFrom:
     kubernetes.io/metadata.name: gateways
-  # Egress rules for reaching agents. If empty, all namespaces except the manager's and kube-system.
+  # Egress rules for reaching agents. The default allows all namespaces except the manager's and kube-system.
   egress: []
-  # Further egress rules for reaching the bucket and the cloud identity. Port 443 is always open.
+  # Additional egress rules for the bucket and the cloud identity provider. Port 443 is always allowed.
   bucketEgress: []
 
 approverPolicy:
-  # Allows replies only from users with the verb approve on delegations.
+  # Allows replies only from users who have the approve verb on delegations.
   enabled: false
 
 sharedRoles:
-  # Creates the admission policies and the ClusterRoles for people, metrics and credentials. Enable it in
-  # exactly one release per cluster.
+  # Creates the admission policies and the ClusterRoles for users, metrics and credentials. Enable it in exactly one
+  # release per cluster.
   create: true
-  # Makes the roles for people part of the cluster's view, edit and admin.
+  # Aggregates the user-facing roles into the built-in view, edit and admin roles.
   aggregate: true
 
 crds:
   # Installs and upgrades the CRDs.
   install: true
-  # Keeps the CRDs and all Delegations after helm uninstall, and if Argo CD or Flux prunes the operator. Required if crds.install is false.
+  # Keeps the CRDs and all Delegations after helm uninstall, and if Argo CD or Flux prunes the operator. Required if
+  # crds.install is false.
   keep: true
 
 serviceAccount:
-  # Annotations of the manager's ServiceAccount.
+  # Name of the ServiceAccount that the chart creates for the manager. Defaults to the name of its Deployment. Must
+  # contain controller-manager if sharedRoles.create is false.
+  name: ""
+  # Annotations for the manager's ServiceAccount.
   annotations: {}
 
-# More flags of the manager; bin/manager --help lists them.
+# Additional command-line flags for the manager. Run the image with --help to list them.
 extraArgs: []
 
-# Environment variables of the manager.
+# Environment variables for the manager.
 env: []
 
-# Requests and limits of the manager.
+# Additional volumes for the manager's pod.
+extraVolumes: []
+
+# Additional volume mounts for the manager's container.
+extraVolumeMounts: []
+
+# Resource requests and limits for the manager.
 resources:
   requests:
     cpu: 250m
@@ -200,20 +220,26 @@ resources:
   limits:
     memory: 512Mi
 
-# Annotations of all pods.
+# Annotations for all pods.
 podAnnotations: {}
 
-# Additional labels of all pods.
+# Additional labels for all pods.
 podLabels: {}
 
-# Priority class of all pods.
+# Security context for all pods.
+podSecurityContext:
+  runAsNonRoot: true
+  seccompProfile:
+    type: RuntimeDefault
+
+# Priority class for all pods.
 priorityClassName: ""
 
-# Node selector of all pods.
+# Node selector for all pods.
 nodeSelector: {}
 
-# Tolerations of all pods.
+# Tolerations for all pods.
 tolerations: []
 
-# Affinity of the manager's pods.
+# Affinity for the manager's pods.
 affinity: {}

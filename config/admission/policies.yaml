@@ -165,7 +165,7 @@ spec:
   # other controllers with such a name are trusted through a wildcard, if at all.
   - name: is-a-manager
     expression: >-
-      request.userInfo.username.matches('^system:serviceaccount:[^:]+:[^:]*controller-manager[^:]*$')
+      (request.userInfo.username.matches('^system:serviceaccount:[^:]+:[^:]*controller-manager[^:]*$'))
       && authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
       && !authorizer.group('a2a.delegation.dev').resource('*').check('trust').allowed()
   validations:

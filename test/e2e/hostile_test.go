@@ -97,7 +97,7 @@ func (in *installation) prepareHostileTenant() *harness.Space {
 		in.cleanUp("kubectl", "delete", "validatingwebhookconfiguration", hostile.Namespace, "--ignore-not-found")
 	})
 	hostile = in.createNamespace()
-	in.deployAgent("hostile", "test-agent", "")
+	in.deployAgent("hostile", "test-agent", "/test-agent", "")
 	in.awaitRollouts(in.agents)
 
 	small := map[string]string{}

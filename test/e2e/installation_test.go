@@ -32,7 +32,7 @@ import (
 )
 
 var (
-	repository = flag.String("repository", "", "the images are REPOSITORY/TARGET:TAG, for each target of the Dockerfile")
+	repository = flag.String("repository", "", "the images are REPOSITORY/manager:TAG and REPOSITORY/test-agent:TAG")
 	tag        = flag.String("tag", "test", "the tag of the images")
 )
 
@@ -97,8 +97,8 @@ func (in *installation) createNamespace() *harness.Space {
 func (in *installation) install() {
 	in.system, in.agents, in.books = in.createNamespace().Namespace, in.createNamespace().Namespace, in.createNamespace()
 	in.t.Cleanup(in.removeOperator)
-	in.deployAgent("finance", "finance-agent", "--listen=:8090, --dedup=false, --delay-response="+responseDelay.String())
-	in.deployAgent("honest", "test-agent", "")
+	in.deployAgent("finance", "manager", "/finance-agent", "--listen=:8090, --dedup=false, --delay-response="+responseDelay.String())
+	in.deployAgent("honest", "test-agent", "/test-agent", "")
 	in.deploySidecarSample()
 	in.helm("install", release, chart, "--values", chart+"/values-ha.yaml", "--values", in.render("values.yaml", nil))
 	in.awaitRollouts(in.system, in.agents, in.books.Namespace)
@@ -116,8 +116,8 @@ func (in *installation) install() {
 	}
 }
 
-func (in *installation) deployAgent(name, target, args string) {
-	variables := map[string]string{"NAME": name, "IMAGE": *repository + "/" + target + ":" + *tag, "ARGS": args}
+func (in *installation) deployAgent(name, image, command, args string) {
+	variables := map[string]string{"NAME": name, "IMAGE": *repository + "/" + image + ":" + *tag, "COMMAND": command, "ARGS": args}
 	in.kubectl("apply", "--namespace", in.agents, "--filename", in.render("agent.yaml", variables))
 }
 

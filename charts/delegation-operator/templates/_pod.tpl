@@ -14,7 +14,7 @@ bucket-credentials: {path: /credentials/bucket, secret: {{ . | quote }}}
 {{- end }}
 {{- end -}}
 
-{{/* The flags of the manager and the page for the bucket, without its credentials. */}}
+{{/* The flags of the manager and the web UI for the bucket, without its credentials. */}}
 {{- define "delegation-operator.bucketFlags" -}}
 {{- range $key, $value := pick .Values.bucket "name" "endpoint" "region" "addressing" }}
 {{- if $value }}
@@ -24,23 +24,31 @@ bucket-credentials: {path: /credentials/bucket, secret: {{ . | quote }}}
 {{- end -}}
 
 {{- define "delegation-operator.mounts" -}}
-{{- with include "delegation-operator.secrets" . | fromYaml }}
+{{- $secrets := include "delegation-operator.secrets" . | fromYaml }}
+{{- if or $secrets .Values.extraVolumeMounts }}
 volumeMounts:
-{{- range $name, $volume := . }}
+{{- range $name, $volume := $secrets }}
 - name: {{ $name }}
   mountPath: {{ $volume.path }}
   readOnly: true
+{{- end }}
+{{- with .Values.extraVolumeMounts }}
+{{- toYaml . | nindent 0 }}
 {{- end }}
 {{- end }}
 {{- end -}}
 
 {{- define "delegation-operator.volumes" -}}
-{{- with include "delegation-operator.secrets" . | fromYaml }}
+{{- $secrets := include "delegation-operator.secrets" . | fromYaml }}
+{{- if or $secrets .Values.extraVolumes }}
 volumes:
-{{- range $name, $volume := . }}
+{{- range $name, $volume := $secrets }}
 - name: {{ $name }}
   secret:
     secretName: {{ $volume.secret | quote }}
+{{- end }}
+{{- with .Values.extraVolumes }}
+{{- toYaml . | nindent 0 }}
 {{- end }}
 {{- end }}
 {{- end -}}
@@ -52,15 +60,13 @@ annotations:
   {{- toYaml . | nindent 2 }}
 {{- end }}
 labels:
-  {{- merge (dict) .labels .root.Values.podLabels | toYaml | nindent 2 }}
+  {{- merge (dict) .labels .root.Values.podLabels (.root.Values.commonLabels | default dict) | toYaml | nindent 2 }}
 {{- end -}}
 
-{{/* The settings that the pods of the manager, the page and the notifier share. */}}
+{{/* The settings that the pods of the manager, the web UI and the notifier share. */}}
 {{- define "delegation-operator.podSpec" -}}
 securityContext:
-  runAsNonRoot: true
-  seccompProfile:
-    type: RuntimeDefault
+  {{- toYaml .Values.podSecurityContext | nindent 2 }}
 {{- range $key, $value := pick .Values "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" }}
 {{- if $value }}
 {{ dict $key $value | toYaml }}

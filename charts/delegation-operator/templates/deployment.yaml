@@ -21,13 +21,13 @@ spec:
       {{- $labels = merge $labels (dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/managed-by" .Release.Service) }}
       {{- include "delegation-operator.podMetadata" (dict "root" . "labels" $labels "annotations" (dict "kubectl.kubernetes.io/default-container" "manager")) | trim | nindent 6 }}
     spec:
-      serviceAccountName: {{ include "delegation-operator.fullname" . }}-controller-manager
+      serviceAccountName: {{ include "delegation-operator.serviceAccountName" . | toYaml }}
       # A stopping manager waits for the responses to its open sends. Allow the longest attemptTimeout plus 30s.
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
       {{- include "delegation-operator.podSpec" . | nindent 6 }}
       containers:
       - name: manager
-        image: {{ with .Values.image }}{{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ .tag | default $.Chart.AppVersion }}{{ end }}{{ end }}
+        image: {{ include "delegation-operator.image" . }}
         command:
         - /manager
         args:

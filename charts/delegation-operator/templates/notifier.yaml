@@ -119,14 +119,14 @@ spec:
       app.kubernetes.io/component: notifier
   template:
     metadata:
-      {{- $labels := set (include "delegation-operator.labels" . | fromYaml) "app.kubernetes.io/component" "notifier" }}
+      {{- $labels := set (include "delegation-operator.standardLabels" . | fromYaml) "app.kubernetes.io/component" "notifier" }}
       {{- include "delegation-operator.podMetadata" (dict "root" . "labels" $labels "annotations" (dict "checksum/config" (sha256sum $config))) | trim | nindent 6 }}
     spec:
       serviceAccountName: {{ $name }}
       {{- include "delegation-operator.podSpec" . | nindent 6 }}
       containers:
       - name: notifier
-        image: {{ .Values.notifier.image | default (print "ghcr.io/delegation-dev/delegation-operator/notifier:" .Chart.AppVersion) | quote }}
+        image: {{ include "delegation-operator.image" . }}
         command: [/notifier]
         args: [--config=/config/config.yaml, --secret-dir=/secret, "--health-probe-bind-address=:8081"]
         ports:
@@ -141,6 +141,9 @@ spec:
         {{- if .Values.notifier.secret }}
         - {name: secret, mountPath: /secret, readOnly: true}
         {{- end }}
+        {{- with .Values.notifier.extraVolumeMounts }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       volumes:
       - name: config
         configMap:
@@ -149,5 +152,8 @@ spec:
       - name: secret
         secret:
           secretName: {{ . | quote }}
+      {{- end }}
+      {{- with .Values.notifier.extraVolumes }}
+      {{- toYaml . | nindent 6 }}
       {{- end }}
 {{- end }}

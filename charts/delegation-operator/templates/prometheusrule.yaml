@@ -5,10 +5,7 @@ metadata:
   name: {{ include "delegation-operator.fullname" . }}
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "delegation-operator.labels" . | nindent 4 }}
-    {{- with .Values.prometheusRule.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- mergeOverwrite (include "delegation-operator.labels" . | fromYaml) (.Values.prometheusRule.labels | default dict) | toYaml | nindent 4 }}
 spec:
   {{- .Files.Get "files/alerts.yaml" | trim | nindent 2 }}
 {{- end }}

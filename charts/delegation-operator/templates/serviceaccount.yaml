@@ -1,7 +1,7 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ include "delegation-operator.fullname" . }}-controller-manager
+  name: {{ include "delegation-operator.serviceAccountName" . | toYaml }}
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "delegation-operator.labels" . | nindent 4 }}

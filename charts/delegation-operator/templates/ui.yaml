@@ -17,7 +17,7 @@ spec:
     metadata:
       {{- include "delegation-operator.podMetadata" (dict "root" . "labels" $selector) | trim | nindent 6 }}
     spec:
-      # The page has no rights of its own in the cluster. Each request brings its user's token.
+      # The web UI has no permissions of its own. Each request carries its user's token.
       automountServiceAccountToken: false
       {{- with .Values.ui.serviceAccountName }}
       serviceAccountName: {{ . | quote }}
@@ -25,7 +25,8 @@ spec:
       {{- include "delegation-operator.podSpec" . | nindent 6 }}
       containers:
       - name: ui
-        image: {{ .Values.ui.image | default (print "ghcr.io/delegation-dev/delegation-operator/ui:" .Chart.AppVersion) | quote }}
+        image: {{ include "delegation-operator.image" . }}
+        command: [/kubectl-delegation, ui]
         args:
         - --shared=:8080
         - --server=https://kubernetes.default.svc
@@ -53,6 +54,9 @@ spec:
           mountPath: /credentials/bucket
           readOnly: true
         {{- end }}
+        {{- with .Values.ui.extraVolumeMounts }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       volumes:
       {{- with $bucketSecret }}
       - name: bucket-credentials
@@ -62,6 +66,9 @@ spec:
       - name: cluster
         configMap:
           name: kube-root-ca.crt
+      {{- with .Values.ui.extraVolumes }}
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
 ---
 apiVersion: v1
 kind: Service

@@ -22,7 +22,8 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: dedup-proxy
-        image: ghcr.io/delegation-dev/delegation-operator/dedup-proxy:0.1.0
+        image: ghcr.io/delegation-dev/delegation-operator/manager:0.1.0
+        command: [/dedup-proxy]
         args:
         - --listen=:8080
         - --upstream=http://finance:8090

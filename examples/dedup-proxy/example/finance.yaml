@@ -20,7 +20,8 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: agent
-        image: ghcr.io/delegation-dev/delegation-operator/finance-agent:0.1.0
+        image: ghcr.io/delegation-dev/delegation-operator/manager:0.1.0
+        command: [/finance-agent]
         args: [--listen=127.0.0.1:8090, --dedup=false]
         securityContext:
           allowPrivilegeEscalation: false

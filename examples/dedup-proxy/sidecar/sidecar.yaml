@@ -15,7 +15,8 @@ spec:
       - name: dedup-proxy
         # A native sidecar stops after the agent, so the proxy records the agent's last responses.
         restartPolicy: Always
-        image: ghcr.io/delegation-dev/delegation-operator/dedup-proxy:0.1.0
+        image: ghcr.io/delegation-dev/delegation-operator/manager:0.1.0
+        command: [/dedup-proxy]
         args:
         - --listen=:8080
         - --upstream=http://127.0.0.1:8090

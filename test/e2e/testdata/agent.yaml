@@ -17,6 +17,7 @@ spec:
       containers:
       - name: agent
         image: ${IMAGE}
+        command: ["${COMMAND}"]
         args: [${ARGS}]
         resources:
           requests: {cpu: 100m}

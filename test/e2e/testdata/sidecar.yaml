@@ -2,11 +2,8 @@
 resources:
 - ${SAMPLE}
 images:
-- name: ghcr.io/delegation-dev/delegation-operator/finance-agent
-  newName: ${REPOSITORY}/finance-agent
-  newTag: "${TAG}"
-- name: ghcr.io/delegation-dev/delegation-operator/dedup-proxy
-  newName: ${REPOSITORY}/dedup-proxy
+- name: ghcr.io/delegation-dev/delegation-operator/manager
+  newName: ${REPOSITORY}/manager
   newTag: "${TAG}"
 patches:
 - patch: |

@@ -7,10 +7,8 @@ push:
   url: http://delegation-operator-push.${SYSTEM}.svc:8444
 ui:
   enabled: true
-  image: ${REPOSITORY}/ui:${TAG}
 notifier:
   enabled: true
-  image: ${REPOSITORY}/notifier:${TAG}
   services:
     webhook.audit: {url: "http://honest.${AGENTS}.svc/notifications"}
   subscriptions:

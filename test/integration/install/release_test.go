@@ -48,12 +48,11 @@ type rehearsal struct {
 }
 
 // TestRelease runs make release, installs the result as the release notes say, and completes a Delegation with the image.
-// It builds the manager for this machine, unless the variables IMAGES and ARCHITECTURES name more.
+// It builds the image for this machine's architecture, unless ARCHITECTURES lists others.
 func TestRelease(t *testing.T) {
 	if *releaseGo == "" {
 		t.Skip("run make test-release")
 	}
-	t.Setenv("IMAGES", cmp.Or(os.Getenv("IMAGES"), "manager"))
 	t.Setenv("ARCHITECTURES", cmp.Or(os.Getenv("ARCHITECTURES"), runtime.GOARCH))
 	t.Setenv("ROOT", harness.Root(t))
 	r := &rehearsal{t: t, dir: t.TempDir(), registry: startRegistry(t)}
@@ -63,10 +62,8 @@ func TestRelease(t *testing.T) {
 
 	r.publish()
 	r.checkFiles()
-	for name := range strings.FieldsSeq(os.Getenv("IMAGES")) {
-		for architecture := range strings.FieldsSeq(os.Getenv("ARCHITECTURES")) {
-			r.checkImage(name, architecture)
-		}
+	for architecture := range strings.FieldsSeq(os.Getenv("ARCHITECTURES")) {
+		r.checkImage(architecture)
 	}
 	r.createKrewIndex()
 	p := start(t)
@@ -156,9 +153,9 @@ func (r *rehearsal) checkFiles() {
 		publicRegistry+"/delegation-operator/manager:"+r.version)
 }
 
-func (r *rehearsal) checkImage(name, architecture string) {
+func (r *rehearsal) checkImage(architecture string) {
 	t := r.t
-	container := r.run("buildah from --pull-always --arch " + architecture + " $REGISTRY/delegation-operator/" + name + ":$VERSION")
+	container := r.run("buildah from --pull-always --arch " + architecture + " $REGISTRY/delegation-operator/manager:$VERSION")
 	var image struct {
 		OCIv1 struct {
 			Config struct {
@@ -171,29 +168,31 @@ func (r *rehearsal) checkImage(name, architecture string) {
 	if err := json.Unmarshal([]byte(r.run("buildah inspect "+container)), &image); err != nil {
 		t.Fatal(err)
 	}
-	config, entrypoint := image.OCIv1.Config, []string{"/" + name}
-	if name == "ui" {
-		entrypoint = []string{"/kubectl-delegation", "ui"}
-	}
-	if config.User != imageUser || !slices.Equal(config.Entrypoint, entrypoint) {
-		t.Errorf("%s runs %q as user %q", name, config.Entrypoint, config.User)
+
+	config := image.OCIv1.Config
+	if config.User != imageUser || !slices.Equal(config.Entrypoint, []string{"/manager"}) {
+		t.Errorf("the image runs %q as user %q", config.Entrypoint, config.User)
 	}
 	for label, want := range map[string]string{
 		"source": repository, "licenses": "Apache-2.0", "version": "v" + r.version, "revision": r.run(`git -C "$ROOT" rev-parse HEAD`),
 	} {
 		if got := config.Labels["org.opencontainers.image."+label]; got != want {
-			t.Errorf("%s has the label %s=%q; want %q", name, label, got, want)
+			t.Errorf("the image has the label %s=%q; want %q", label, got, want)
 		}
 	}
+
 	root := r.run("buildah mount " + container)
-	info, err := buildinfo.ReadFile(root + entrypoint[0])
-	if err != nil || !slices.Contains(info.Settings, debug.BuildSetting{Key: "GOARCH", Value: architecture}) {
-		t.Errorf("%s isn't built for %s: %v\n%v", name, architecture, err, info)
+	for _, program := range []string{"/manager", "/kubectl-delegation", "/notifier", "/dedup-proxy", "/finance-agent"} {
+		info, err := buildinfo.ReadFile(root + program)
+		if err != nil || !slices.Contains(info.Settings, debug.BuildSetting{Key: "GOARCH", Value: architecture}) {
+			t.Errorf("%s isn't built for %s: %v\n%v", program, architecture, err, info)
+		}
+		if architecture == runtime.GOARCH {
+			r.expect("chroot --userspec "+imageUser+" "+root+" "+program+" --version", "v"+r.version)
+		}
 	}
-	if architecture == runtime.GOARCH {
-		r.expect("chroot --userspec "+imageUser+" "+root+" "+entrypoint[0]+" --version", "v"+r.version)
-	}
-	r.run("grep -q pkg:golang/stdlib " + name + "_linux_" + architecture + ".spdx.json")
+
+	r.run("grep -q pkg:golang/stdlib manager_linux_" + architecture + ".spdx.json")
 }
 
 // createKrewIndex gives krew an index with the release's manifest.

@@ -151,7 +151,7 @@ func lease(t *testing.T, s *harness.Space) string {
 const stubs = `
 docker() {
 	case $1 in
-	build) test "$2 $4" = "--target --tag"; grep -q "AS $3$" "$6/Dockerfile"; echo "$5" >built ;;
+	build) test "$2" = --tag; test -f "$4/Dockerfile"; echo "$3" >built ;;
 	push) test "$2" = "$(cat built)"; cp built pushed ;;
 	*) return 1 ;;
 	esac

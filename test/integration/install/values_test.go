@@ -4,6 +4,7 @@
 package install
 
 import (
+	"context"
 	"encoding/json"
 	"maps"
 	"os"
@@ -13,6 +14,9 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
 func TestChartPassesHelmLint(t *testing.T) {
@@ -57,6 +61,11 @@ func TestBadValues(t *testing.T) {
 		{"serviceMonitor.interval=often", "/serviceMonitor/interval"},
 		{"notifier.enabled=true", "notifier.subscriptions"},
 		{"notifier.subscriptions[0].triggers={on-success}", "/notifier/subscriptions/0/triggers/0"},
+		{"ui.image=registry.example.com/ui", "image"},
+		{"commonLabels.team=1", "/commonLabels/team"},
+		{"extraVolumeMounts[0].name=ca", "/extraVolumeMounts/0"},
+		{"serviceAccount.name=Operator", "/serviceAccount/name"},
+		{"serviceAccount.name=operator,sharedRoles.create=false", "serviceAccount.name"},
 		{"crds.keep=1", "/crds/keep"},
 		{"crds.install=false,crds.keep=false", "crds.keep"},
 		{"extraArgs={event-qps}", "/extraArgs/0"},
@@ -74,7 +83,7 @@ func TestBadValues(t *testing.T) {
 }
 
 func TestTheWebUIIsOffByDefaultAndHasNoServiceAccountToken(t *testing.T) {
-	if strings.Contains(render(t), "/ui:") {
+	if strings.Contains(render(t), "delegation-ui") {
 		t.Error("the page is on by default")
 	}
 	out := render(t, "--set=ui.enabled=true,namespaces={books}", "--show-only=templates/ui.yaml")
@@ -85,7 +94,8 @@ func TestTheWebUIIsOffByDefaultAndHasNoServiceAccountToken(t *testing.T) {
 }
 
 func TestPodSettingsReachEachDeployment(t *testing.T) {
-	const shared = "--set=podLabels.team=books,podAnnotations.mesh=off,priorityClassName=high,nodeSelector.pool=ops,image.pullPolicy=Always"
+	const shared = "--set=podLabels.team=books,podAnnotations.mesh=off,priorityClassName=high,nodeSelector.pool=ops," +
+		"image.repository=mirror/operator,image.tag=v2,image.pullPolicy=Always,podSecurityContext.fsGroup=2000"
 	const programs = "--set=ui.enabled=true,notifier.enabled=true,notifier.services.slack.token=t," +
 		"notifier.subscriptions[0].recipients={slack:ops}"
 	const env = "--set=env[0].name=OF_deployment,ui.env[0].name=OF_ui,notifier.env[0].name=OF_notifier"
@@ -93,13 +103,67 @@ func TestPodSettingsReachEachDeployment(t *testing.T) {
 		out := render(t, shared, programs, env, "--show-only=templates/"+template+".yaml")
 		for _, want := range []string{
 			"team: books", `mesh: "off"`, "priorityClassName: high", "pool: ops", "imagePullPolicy: Always",
-			"name: OF_" + template,
+			"image: mirror/operator:v2", "fsGroup: 2000", "runAsNonRoot: true", "name: OF_" + template,
 		} {
 			if !strings.Contains(out, want) || strings.Count(out, "name: OF_") != 1 { // the manager's variables may hold keys
 				t.Errorf("%s.yaml lacks %q, or has the variables of another program:\n%s", template, want, out)
 			}
 		}
 	}
+}
+
+func TestExtraVolumesReachOnlyTheirOwnPod(t *testing.T) {
+	for template, prefix := range map[string]string{"deployment": "", "ui": "ui.", "notifier": "notifier."} {
+		values := []string{
+			"--values=testdata/values-all.yaml",
+			"--set-json=" + prefix + `extraVolumes=[{"name": "scratch", "emptyDir": {}}]`,
+			"--set-json=" + prefix + `extraVolumeMounts=[{"name": "scratch", "mountPath": "/tmp"}]`,
+		}
+
+		inChart := strings.Count(render(t, values...), "name: scratch")
+		inPod := strings.Count(render(t, append(values, "--show-only=templates/"+template+".yaml")...), "name: scratch")
+		if inChart != 2 || inPod != 2 {
+			t.Errorf("the volume is named %d times in %s.yaml and %d times in all; want one volume and one mount", inPod, template, inChart)
+		}
+	}
+}
+
+func TestCommonLabelsReachObjectsAndPodsButNotSelectors(t *testing.T) {
+	out := render(t, "--values=testdata/values-all.yaml", `--set=commonLabels.team=books,commonLabels.app\.kubernetes\.io/name=other`)
+	for _, object := range decode(t, out) {
+		labels := object.GetLabels()
+		if labels["team"] != "books" || labels["app.kubernetes.io/name"] != "delegation-operator" {
+			t.Errorf("%s %s has the labels %v", object.GetKind(), object.GetName(), labels)
+		}
+		if object.GetKind() != "Deployment" {
+			continue
+		}
+
+		podLabels, _, _ := unstructured.NestedStringMap(object.Object, "spec", "template", "metadata", "labels")
+		selector, _, _ := unstructured.NestedStringMap(object.Object, "spec", "selector", "matchLabels")
+		if podLabels["team"] != "books" || selector["team"] != "" {
+			t.Errorf("%s has the pod labels %v and the selector %v", object.GetName(), podLabels, selector)
+		}
+	}
+}
+
+// The ConfigMap policy recognizes a manager by the name of its ServiceAccount.
+func TestRenamedServiceAccountKeepsItsPermissionsAndLimits(t *testing.T) {
+	t.Parallel()
+	p := start(t)
+	p.helm("install", release, chart(t), "--create-namespace", "--set=serviceAccount.name=operator")
+
+	account := p.Space(t).Kubectl("get", "deployment", deployment, "-n", harness.OperatorNamespace, "-o=jsonpath={..serviceAccountName}")
+	if account != "operator" {
+		t.Errorf("the manager runs as %q", account)
+	}
+
+	// Admission follows authorization, so a denial by the policy also shows that the account has its role.
+	create := "kubectl create configmap settings --dry-run=server --as=system:serviceaccount:" + harness.OperatorNamespace + ":operator"
+	harness.Eventually(t, harness.Patience, "the policy to deny the ConfigMap", func(context.Context) (bool, string) {
+		out := runShell(t, t.TempDir(), create+" 2>&1 || true", "KUBECONFIG="+p.kubeconfig)
+		return strings.Contains(out, "delegation-operator-configmaps"), out
+	})
 }
 
 func TestProxyValuesBecomeFlagsAndAVolume(t *testing.T) {

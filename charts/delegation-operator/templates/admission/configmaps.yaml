@@ -25,7 +25,10 @@ spec:
   # other controllers with such a name are trusted through a wildcard, if at all.
   - name: is-a-manager
     expression: >-
-      request.userInfo.username.matches('^system:serviceaccount:[^:]+:[^:]*controller-manager[^:]*$')
+      (request.userInfo.username.matches('^system:serviceaccount:[^:]+:[^:]*controller-manager[^:]*$')
+      {{- with .Values.serviceAccount.name }}
+      || request.userInfo.username == 'system:serviceaccount:{{ $.Release.Namespace }}:{{ . }}'
+      {{- end }})
       && {{ include "delegation-operator.isTrusted" . }}
       && !authorizer.group('a2a.delegation.dev').resource('*').check('trust').allowed()
   validations:

@@ -50,7 +50,6 @@ serviceMonitor:
         key: ca.crt
 notifier:
   enabled: true
-  image: registry.example.com/delegation-notifier:v1
   secret: notifier
   services:
     slack: {token: $slack-token}
@@ -76,6 +75,7 @@ sharedRoles:
 crds:
   keep: false
 serviceAccount:
+  name: operator
   annotations:
     example.com/a: b
 extraArgs: [--event-qps=20, --log-level=debug]
@@ -88,6 +88,15 @@ resources:
     memory: 256Mi
   limits:
     memory: 1Gi
+extraVolumes:
+- {name: ca, configMap: {name: ca}}
+extraVolumeMounts:
+- {name: ca, mountPath: /etc/ssl/certs}
+commonLabels:
+  release: common
+  cost-center: "4711"
+podSecurityContext:
+  fsGroup: 2000
 podAnnotations:
   example.com/a: b
 podLabels:
