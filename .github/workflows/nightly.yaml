@@ -43,6 +43,8 @@ jobs:
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends spin
     - if: matrix.target == 'test-argocd'
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends iproute2
+    - if: matrix.target == 'test-faults'
+      run: apt-get update -qq && apt-get install -y -qq --no-install-recommends jq prometheus-alertmanager webhook
     - if: matrix.target == 'interop-isolated'
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends iproute2 nginx
     - if: startsWith(matrix.target, 'test-kubernetes')

@@ -1,0 +1,14 @@
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+namespace: alerts
+resources:
+- rbac.yaml
+- receiver.yaml
+- remoteagent.yaml
+configMapGenerator:
+- name: alert-receiver
+  files: [create-jobs.sh, hooks.yaml]
+images:
+- name: alert-receiver
+  newName: registry.example.com/alert-receiver
+  newTag: v1
