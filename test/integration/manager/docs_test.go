@@ -115,8 +115,8 @@ func runReadmeCommands(t *testing.T, o play.Options) {
 	// Without a terminal, create --wait doesn't ask the agent's question. It exits with code 3.
 	const approve = "--wait || test $? = 3\nkubectl delegation reply mine approve --wait\n"
 	dir := t.TempDir()
-	out := inShell(t, o, dir, strings.Replace(begins+commands, "--wait\n", approve, 1))
-	if report, err := os.ReadFile(filepath.Join(dir, ".local", "results", "report.md")); err != nil || len(report) == 0 {
+	out := inShell(t, o, dir, strings.Replace(begins+commands, "--wait\n", approve, 1)+" >report.md")
+	if report, err := os.ReadFile(filepath.Join(dir, "report.md")); err != nil || len(report) == 0 {
 		t.Errorf("the report of the revision: %v\n%s", err, out)
 	}
 }
