@@ -42,6 +42,9 @@ func TestFirstAgent(t *testing.T) {
 				s.AwaitAuthorPolicy()
 				continue
 			}
+			if strings.Contains(block.Code, "kubectl delegation watch") {
+				block.Code = "code=0\n" + strings.TrimSpace(block.Code) + " || code=$?\ntest $code = 3\n"
+			}
 			term.Run(block)
 		}
 	}
