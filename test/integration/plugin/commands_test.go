@@ -274,7 +274,8 @@ func TestHostileTexts(t *testing.T) {
 		}},
 	})
 	for _, args := range []string{
-		"get", "describe evil", "watch evil", "artifacts evil", "artifacts evil -o name", "artifacts evil -o json", "get evil -o json", "get -o json",
+		"get", "describe evil", "watch evil", "artifacts evil", "artifacts evil -o name", "artifacts evil -o json",
+		"get evil -o json", "get -o json",
 		"reply evil yes --dry-run=client", "artifacts evil --save " + t.TempDir(),
 	} {
 		ran := s.Plugin("", strings.Fields(args)...)
