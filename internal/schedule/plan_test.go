@@ -443,7 +443,7 @@ func TestScheduleReportsARunThatAsks(t *testing.T) {
 			notDue,
 			runs{ask(h6, v1alpha1.PhaseInputRequired, "06:05", "07:10"), asks},
 			v1alpha1.ReasonRunAsks,
-			waits + ", the longest of 2 runs",
+			waits + ", the longest of 2 waiting runs",
 		},
 		{"a closed question isn't reported", forbid, notDue, runs{ask(h7, v1alpha1.PhaseWorking, "07:05")}, v1alpha1.ReasonScheduled, ""},
 		{
