@@ -4,7 +4,7 @@
 // A model that follows a script and needs no API key, and the shop that the agents' tools call. README.md has the script.
 //
 //   POST /v1/chat/completions   the model
-//   POST /orders/ID/EVENT       counts an event: a tool reports "shipped" or "refunded", and a person "released"
+//   POST /orders/ID/EVENT       counts an event: a tool reports "shipped" or "refunded", and a user "released"
 //   GET  /orders/ID             the ledger: how often each event has happened; the model counts "asked", "responded"
 //                               and "throttled"
 

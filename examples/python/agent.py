@@ -1,7 +1,7 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 
-"""A shop's agent on the official A2A SDK. It refunds an order after a person has approved that.
+"""A shop's agent on the official A2A SDK. It refunds an order after a user has approved that.
 
 The agent keeps everything that it needs in the task, and the tasks in SQLite. So a question stays open across a
 restart, and the operator finds a task whose response was lost. The agent has no code for deduplication.

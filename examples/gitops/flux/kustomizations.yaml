@@ -60,5 +60,5 @@ spec:
   prune: true
   commonMetadata:
     annotations:
-      # Keeps what a person sets with kubectl. Otherwise Flux would try to undo a cancellation, and every sync would fail.
+      # Keeps what a user sets with kubectl. Otherwise Flux would try to undo a cancellation, and every sync would fail.
       kustomize.toolkit.fluxcd.io/ssa: merge

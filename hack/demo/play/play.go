@@ -109,7 +109,7 @@ func (d *demo) showLostResponse(samples string) {
 }
 
 func (d *demo) showApproval() {
-	d.printTitle("2. The agent asks, and a person replies with the manifest m-72")
+	d.printTitle("2. The agent asks, and a user replies with the manifest m-72")
 	d.printf("%s\n", screen.Line(d.delegation(firstJob).Status.Question, lineWidth))
 
 	d.runSampleCommands("config/samples/" + approval + ".yaml")
