@@ -174,7 +174,11 @@ func (a *addAgentCommand) requireReady(ra *v1alpha1.RemoteAgent) error {
 	}
 
 	a.note("error: RemoteAgent %s is %s: %s", ra.Name, health.Label, health.Detail)
-	if v1alpha1.ReadyReason(ra.Status.Conditions) != v1alpha1.ReasonAccessDenied { // that message has the remedy
+
+	// These messages name the RoleBinding or Secret to create. A new RemoteAgent reports both as WaitingForObjects.
+	reason := v1alpha1.ReadyReason(ra.Status.Conditions)
+	hasRemedy := reason == v1alpha1.ReasonAccessDenied || reason == v1alpha1.ReasonWaitingForObjects
+	if !hasRemedy {
 		a.note("If the URL or --bearer-from-secret is wrong or missing, add the agent again after: "+
 			"kubectl delete remoteagent -n %s %s", ra.Namespace, ra.Name)
 	}
