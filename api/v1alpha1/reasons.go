@@ -40,8 +40,8 @@ const (
 	ClassInProgress Class = "InProgress"
 	// ClassPaused means that nothing is wrong, but the work is waiting for the user. Ready is False.
 	ClassPaused Class = "Paused"
-	// ClassNeedsPerson means that the operator can't continue until the user fixes something. Stalled is True.
-	ClassNeedsPerson Class = "NeedsPerson"
+	// ClassNeedsAttention means that the operator can't continue until the user fixes something. Stalled is True.
+	ClassNeedsAttention Class = "NeedsAttention"
 	// ClassReady means that the object matches its spec. For a Delegation this is final. Ready is True.
 	ClassReady Class = "Ready"
 	// ClassFailed means that a Delegation ended without its result. This is final unless it is retried.
@@ -93,7 +93,7 @@ const (
 	ReasonSuspended Reason = "Suspended"
 )
 
-// Reasons of ClassNeedsPerson.
+// Reasons of ClassNeedsAttention.
 const (
 	// ReasonObjectNotFound means that a RemoteAgent, Secret, ConfigMap, ServiceAccount or Delegation, or one of its
 	// keys, doesn't exist. A RemoteAgent that the namespace isn't allowed to use is treated as missing.
@@ -206,23 +206,23 @@ var reasonClasses = map[Reason]Class{
 	ReasonInputRequired: ClassPaused,
 	ReasonSuspended:     ClassPaused,
 
-	ReasonObjectNotFound:       ClassNeedsPerson,
-	ReasonAccessDenied:         ClassNeedsPerson,
-	ReasonAuthenticationFailed: ClassNeedsPerson,
-	ReasonEgressDenied:         ClassNeedsPerson,
-	ReasonWrongEndpoint:        ClassNeedsPerson,
-	ReasonCardUntrusted:        ClassNeedsPerson,
-	ReasonInvalidSpec:          ClassNeedsPerson,
-	ReasonInputChanged:         ClassNeedsPerson,
-	ReasonJournalInvalid:       ClassNeedsPerson,
-	ReasonDependencyFailed:     ClassNeedsPerson,
-	ReasonOutcomeUnknown:       ClassNeedsPerson,
-	ReasonOverdue:              ClassNeedsPerson,
-	ReasonAgentError:           ClassNeedsPerson,
-	ReasonClockSkew:            ClassNeedsPerson,
-	ReasonRunBlocked:           ClassNeedsPerson,
-	ReasonRunReplaced:          ClassNeedsPerson,
-	ReasonDuplicateTasks:       ClassNeedsPerson,
+	ReasonObjectNotFound:       ClassNeedsAttention,
+	ReasonAccessDenied:         ClassNeedsAttention,
+	ReasonAuthenticationFailed: ClassNeedsAttention,
+	ReasonEgressDenied:         ClassNeedsAttention,
+	ReasonWrongEndpoint:        ClassNeedsAttention,
+	ReasonCardUntrusted:        ClassNeedsAttention,
+	ReasonInvalidSpec:          ClassNeedsAttention,
+	ReasonInputChanged:         ClassNeedsAttention,
+	ReasonJournalInvalid:       ClassNeedsAttention,
+	ReasonDependencyFailed:     ClassNeedsAttention,
+	ReasonOutcomeUnknown:       ClassNeedsAttention,
+	ReasonOverdue:              ClassNeedsAttention,
+	ReasonAgentError:           ClassNeedsAttention,
+	ReasonClockSkew:            ClassNeedsAttention,
+	ReasonRunBlocked:           ClassNeedsAttention,
+	ReasonRunReplaced:          ClassNeedsAttention,
+	ReasonDuplicateTasks:       ClassNeedsAttention,
 
 	ReasonCompleted:         ClassReady,
 	ReasonResultMissing:     ClassReady,

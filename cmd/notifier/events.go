@@ -99,7 +99,7 @@ func questionEvents(d *v1alpha1.Delegation) []event {
 
 func stallEvents(d *v1alpha1.Delegation) []event {
 	reason := d.Status.Reason()
-	if reason.Class() != v1alpha1.ClassNeedsPerson {
+	if reason.Class() != v1alpha1.ClassNeedsAttention {
 		return nil
 	}
 

@@ -12,15 +12,15 @@ spec:
   groups:
   - name: delegation-operator
     rules:
-    - alert: DelegationNeedsPerson
-      expr: max by (namespace, agent_namespace, agent, reason) (a2a_delegation_needs_person) > 0
+    - alert: DelegationNeedsAttention
+      expr: max by (namespace, agent_namespace, agent, reason) (a2a_delegation_needs_attention) > 0
       for: 15m
       labels:
         severity: warning
       annotations:
         summary: '{{ $value }} Delegations in {{ $labels.namespace }} need intervention: {{ $labels.reason }}'
         description: They can't continue until a user acts. The Stalled condition gives the command to run.
-        runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-delegationneedsperson
+        runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-delegationneedsattention
     - alert: ScheduleStalled
       expr: max by (namespace, schedule) (a2a_delegation_schedule_stalled) > 0
       for: 15m

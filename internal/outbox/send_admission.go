@@ -136,7 +136,7 @@ func isStalledOnItsOwn(status *v1alpha1.DelegationStatus) bool {
 	case v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings, v1alpha1.WaitsForOverdueTask:
 		return false
 	default:
-		return status.Reason().Class() == v1alpha1.ClassNeedsPerson
+		return status.Reason().Class() == v1alpha1.ClassNeedsAttention
 	}
 }
 

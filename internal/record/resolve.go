@@ -15,7 +15,7 @@ import (
 // NeedsIntervention reports whether a Delegation with this reason might never finish unless the user intervenes.
 // Waiting for a reply doesn't count.
 func NeedsIntervention(reason v1alpha1.Reason) bool {
-	return reason.Class() == v1alpha1.ClassNeedsPerson ||
+	return reason.Class() == v1alpha1.ClassNeedsAttention ||
 		reason == v1alpha1.ReasonCancelRefused ||
 		reason == v1alpha1.ReasonResultsNotStored
 }

@@ -29,13 +29,13 @@ var (
 
 // Gauges about jobs and their replies.
 var (
-	delegationsDesc = newJobDesc("delegations", "Number of jobs, by phase.", "phase")
-	repliesDesc     = newJobDesc("replies", "Number of replies.")
-	needsUserDesc   = newJobDesc("needs_person", "Number of Delegations that need intervention.", "reason")
-	undeliveredDesc = newJobDesc("oldest_undelivered_timestamp_seconds", "Creation time of the oldest due message.")
-	deadlineDesc    = newJobDesc("next_deadline_timestamp_seconds", "Next deadline of an undelivered message.")
-	questionDesc    = newJobDesc("oldest_question_timestamp_seconds", "Time when the oldest open question was asked.")
-	storedDesc      = newJobDesc("stored_result_bytes", "Size of the results and questions stored in the cluster.")
+	delegationsDesc    = newJobDesc("delegations", "Number of jobs, by phase.", "phase")
+	repliesDesc        = newJobDesc("replies", "Number of replies.")
+	needsAttentionDesc = newJobDesc("needs_attention", "Number of Delegations that need intervention.", "reason")
+	undeliveredDesc    = newJobDesc("oldest_undelivered_timestamp_seconds", "Creation time of the oldest due message.")
+	deadlineDesc       = newJobDesc("next_deadline_timestamp_seconds", "Next deadline of an undelivered message.")
+	questionDesc       = newJobDesc("oldest_question_timestamp_seconds", "Time when the oldest open question was asked.")
+	storedDesc         = newJobDesc("stored_result_bytes", "Size of the results and questions stored in the cluster.")
 
 	stalledDesc = prometheus.NewDesc(prefix+"schedule_stalled", "1 if the DelegationSchedule is Stalled, else 0.",
 		[]string{"namespace", "schedule"}, nil)
@@ -111,7 +111,7 @@ func (*Collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- queuedDesc
 	ch <- delegationsDesc
 	ch <- repliesDesc
-	ch <- needsUserDesc
+	ch <- needsAttentionDesc
 	ch <- undeliveredDesc
 	ch <- deadlineDesc
 	ch <- questionDesc
@@ -211,8 +211,8 @@ func (g gauges) addDelegation(agent types.NamespacedName, d *v1alpha1.Delegation
 
 	g[series{desc: storedDesc, agent: agent, namespace: d.Namespace}] += d.Status.StoredBytes
 
-	if reason := d.Status.Reason(); reason.Class() == v1alpha1.ClassNeedsPerson {
-		g[series{desc: needsUserDesc, agent: agent, namespace: d.Namespace, state: string(reason)}]++
+	if reason := d.Status.Reason(); reason.Class() == v1alpha1.ClassNeedsAttention {
+		g[series{desc: needsAttentionDesc, agent: agent, namespace: d.Namespace, state: string(reason)}]++
 	}
 
 	switch phase {
@@ -255,6 +255,6 @@ func (g gauges) keepEarliest(key series, t time.Time) {
 // isWaitingForOthers reports whether a message is waiting for a user or another Delegation rather than for its agent.
 func isWaitingForOthers(reason v1alpha1.Reason) bool {
 	class := reason.Class()
-	waitingForUser := class == v1alpha1.ClassPaused || class == v1alpha1.ClassNeedsPerson
+	waitingForUser := class == v1alpha1.ClassPaused || class == v1alpha1.ClassNeedsAttention
 	return waitingForUser || reason == v1alpha1.ReasonWaitingForDelegation
 }

@@ -113,8 +113,8 @@ a2a_delegation_delegations{agent="finance",agent_namespace="books",namespace="te
 a2a_delegation_delegations{agent="finance",agent_namespace="books",namespace="team",phase="Sending"} 1
 a2a_delegation_delegations{agent="finance",agent_namespace="books",namespace="team",phase="Unknown"} 1
 a2a_delegation_delegations{agent="finance",agent_namespace="books",namespace="team",phase="Working"} 1
-a2a_delegation_needs_person{agent="",agent_namespace="",namespace="team",reason="ObjectNotFound"} 1
-a2a_delegation_needs_person{agent="finance",agent_namespace="books",namespace="team",reason="OutcomeUnknown"} 2
+a2a_delegation_needs_attention{agent="",agent_namespace="",namespace="team",reason="ObjectNotFound"} 1
+a2a_delegation_needs_attention{agent="finance",agent_namespace="books",namespace="team",reason="OutcomeUnknown"} 2
 a2a_delegation_next_deadline_timestamp_seconds{agent="",agent_namespace="",namespace="team"} 260000
 a2a_delegation_next_deadline_timestamp_seconds{agent="finance",agent_namespace="books",namespace="team"} 1000
 a2a_delegation_oldest_question_timestamp_seconds{agent="audit",agent_namespace="books",namespace="team"} 40

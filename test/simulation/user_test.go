@@ -278,7 +278,7 @@ var advice = regexp.MustCompile(`kubectl (delegation \w+ -n \S+ [\w-]+( TEXT| --
 func findAdvice(d *v1alpha1.Delegation) []string {
 	reason := d.Status.Reason()
 	class := reason.Class()
-	if class != v1alpha1.ClassPaused && class != v1alpha1.ClassNeedsPerson && reason != v1alpha1.ReasonWaitingForContext {
+	if class != v1alpha1.ClassPaused && class != v1alpha1.ClassNeedsAttention && reason != v1alpha1.ReasonWaitingForContext {
 		return nil
 	}
 	return advice.FindAllString(meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady).Message, -1)

@@ -22,7 +22,7 @@ func (p Prompt) unfinishedStep(d *v1alpha1.Delegation) Step {
 		return p.abandonStep(d)
 	}
 
-	needsFix := d.Status.Reason().Class() == v1alpha1.ClassNeedsPerson
+	needsFix := d.Status.Reason().Class() == v1alpha1.ClassNeedsAttention
 	if HasOpenQuestion(d) && !isStopping(d) && !needsFix {
 		return p.replyStep(d)
 	}

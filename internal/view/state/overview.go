@@ -52,7 +52,7 @@ func Labels() []string {
 
 // The values of Urgency.
 const (
-	urgencyNeedsUser = iota
+	urgencyNeedsAttention = iota
 	urgencyFailed
 	urgencyInProgress
 	urgencyDone
@@ -66,7 +66,7 @@ func Urgency(d *v1alpha1.Delegation) int {
 
 	switch {
 	case code == Waiting, code == Unknown, NeedsCorrection(d):
-		return urgencyNeedsUser
+		return urgencyNeedsAttention
 	case code == Done, canceled:
 		return urgencyDone
 	case code == Unsuccessful, code == ResultMissing:

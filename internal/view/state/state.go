@@ -40,7 +40,7 @@ func NeedsCorrection(d *v1alpha1.Delegation) bool {
 	if d.Status.Phase == v1alpha1.PhaseUnknown || HasOpenQuestion(d) {
 		return false
 	}
-	return currentClass(d) == v1alpha1.ClassNeedsPerson
+	return currentClass(d) == v1alpha1.ClassNeedsAttention
 }
 
 // HasUncomparedTask reports whether the task comes from an earlier Delegation whose message may have been different.

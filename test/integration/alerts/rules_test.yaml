@@ -5,23 +5,23 @@ tests:
 - name: a wrong token for a quarter of an hour, reported by two replicas
   interval: 1m
   input_series:
-  - series: a2a_delegation_needs_person{agent_namespace="books",agent="finance",namespace="team",reason="AuthenticationFailed",pod="a"}
+  - series: a2a_delegation_needs_attention{agent_namespace="books",agent="finance",namespace="team",reason="AuthenticationFailed",pod="a"}
     values: 2x30
-  - series: a2a_delegation_needs_person{agent_namespace="books",agent="finance",namespace="team",reason="AuthenticationFailed",pod="b"}
+  - series: a2a_delegation_needs_attention{agent_namespace="books",agent="finance",namespace="team",reason="AuthenticationFailed",pod="b"}
     values: 2x30
   alert_rule_test:
-  - {alertname: DelegationNeedsPerson, eval_time: 14m, exp_alerts: []}
-  - alertname: DelegationNeedsPerson
+  - {alertname: DelegationNeedsAttention, eval_time: 14m, exp_alerts: []}
+  - alertname: DelegationNeedsAttention
     eval_time: 16m
     exp_alerts:
     - exp_labels: {agent_namespace: books, agent: finance, namespace: team, reason: AuthenticationFailed, severity: warning}
 - name: Unknown, and found by a lookup
   interval: 1m
   input_series:
-  - series: a2a_delegation_needs_person{agent_namespace="books",agent="finance",namespace="team",reason="OutcomeUnknown"}
+  - series: a2a_delegation_needs_attention{agent_namespace="books",agent="finance",namespace="team",reason="OutcomeUnknown"}
     values: 1x10 _x20
   alert_rule_test:
-  - {alertname: DelegationNeedsPerson, eval_time: 20m, exp_alerts: []}
+  - {alertname: DelegationNeedsAttention, eval_time: 20m, exp_alerts: []}
 - name: an unavailable and an available agent
   interval: 1m
   input_series:
