@@ -59,10 +59,9 @@ func runExample(t *testing.T, uiURL string) {
 		}
 	}, slices.Collect(maps.Keys(hosts))...)
 
-	page, err := os.ReadFile("../../docs/operate.md")
+	page, err := os.ReadFile("../../docs/operate/notifications.md")
 	check(t, err)
-	_, section, _ := strings.Cut(string(page), "\n## Notifications\n")
-	blocks := regexp.MustCompile("(?s)```\\w+\n(?:\\$ )?(.*?)```").FindAllStringSubmatch(section, 2)
+	blocks := regexp.MustCompile("(?s)```\\w+\n(?:\\$ )?(.*?)```").FindAllStringSubmatch(string(page), 2)
 	local := strings.NewReplacer("delegation-operator-system", s.Namespace, "books", s.Namespace, "payroll", other.Namespace,
 		"smtp.example.com", "127.0.0.1", "587", fmt.Sprint(startSMTP(t, &email)))
 	s.Shell("SLACK_TOKEN=xoxb TEAMS_URL=https://teams.example.com SMTP_PASSWORD=p PAGERDUTY_KEY=key; " + local.Replace(blocks[0][1]))

@@ -156,7 +156,7 @@ func (e event) id(d *summary) string {
 	return string(d.UID) + "/" + e.key
 }
 
-// variables returns the template variables, which are documented in docs/operate.md.
+// variables returns the template variables, which are documented in docs/operate/notifications.md.
 func (e event) variables(d *summary, uiURL string, get getter) map[string]any {
 	name := d.Name
 	text := e.text

@@ -21,7 +21,7 @@ func TestDocumentedProxyMetricsExist(t *testing.T) {
 	for d := range descriptions {
 		registered += d.String()
 	}
-	page, err := os.ReadFile("../../docs/operate.md")
+	page, err := os.ReadFile("../../docs/operate/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package telemetry provides the manager's Prometheus metrics and OpenTelemetry traces. See docs/operate.md.
+// Package telemetry provides the manager's Prometheus metrics and OpenTelemetry traces. See docs/operate/metrics.md.
 //
 // Alerts are commonly routed by the "namespace" label, so it is the namespace of the object that a metric describes.
 // Job metrics identify the RemoteAgent by "agent_namespace" and "agent". Both are empty if it doesn't exist, because

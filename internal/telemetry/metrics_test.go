@@ -72,7 +72,7 @@ func TestDocumentedMetricsMatchTheRegistry(t *testing.T) {
 	}
 }
 
-// The metrics of docs/operate.md are those that there are, with their kinds and labels.
+// The metrics of docs/operate/metrics.md are those that there are, with their kinds and labels.
 func TestDocumentedMetrics(t *testing.T) {
 	exercise(t)
 	registry := prometheus.NewRegistry()
@@ -86,7 +86,7 @@ func TestDocumentedMetrics(t *testing.T) {
 		}
 		want[name] = strings.ToLower(f.GetType().String()) + " | " + strings.Join(names, ", ")
 	}
-	text, err := os.ReadFile("../../docs/operate.md")
+	text, err := os.ReadFile("../../docs/operate/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +96,7 @@ func TestDocumentedMetrics(t *testing.T) {
 		got[m[1]] = m[2] + " | " + m[3]
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("docs/operate.md (-registry +document):\n%s", diff)
+		t.Errorf("docs/operate/metrics.md (-registry +document):\n%s", diff)
 	}
 }
 

@@ -126,10 +126,10 @@ func TestEachAlertHasAScenario(t *testing.T) {
 	}
 }
 
-// readMetrics returns the metrics of docs/operate.md, which other tests compare with what the programs export.
+// readMetrics returns the metrics of docs/operate/metrics.md, which other tests compare with what the programs export.
 func readMetrics(t *testing.T) map[string]bool {
 	t.Helper()
-	text, err := os.ReadFile("../../../docs/operate.md")
+	text, err := os.ReadFile("../../../docs/operate/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,7 +149,7 @@ func requireKnownMetrics(t *testing.T, known map[string]bool, where, expr string
 	t.Helper()
 	for _, name := range ownMetric.FindAllString(expr, -1) {
 		if !known[name] {
-			t.Errorf("%s: docs/operate.md has no metric %q", where, name)
+			t.Errorf("%s: docs/operate/metrics.md has no metric %q", where, name)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// A namespace moves to another cluster by the steps of docs/operate.md, with an agent that keeps nothing by which a second copy
+// A namespace moves to another cluster by the steps of docs/operate/backup.md, with an agent that keeps nothing by which a second copy
 // would be known: what was not sent is sent from there, a task that is at work is followed there, and no message goes twice.
 func TestMoveToAnotherCluster(t *testing.T) {
 	t.Parallel()

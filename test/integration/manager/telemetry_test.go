@@ -62,7 +62,7 @@ func requireMetrics(t *testing.T, s *harness.Space, url string) {
 		with("a2a_delegation_calls_queued", "") + "} 0",
 		`controller_runtime_max_concurrent_reconciles{controller="delegation"} 1000`,
 	}
-	document, err := os.ReadFile(filepath.Join(harness.Root(t), "docs/operate.md"))
+	document, err := os.ReadFile(filepath.Join(harness.Root(t), "docs/operate/metrics.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
