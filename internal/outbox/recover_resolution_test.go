@@ -77,7 +77,7 @@ func TestDoneMarksTheQuestionOfAReplyAsReplied(t *testing.T) {
 }
 
 // The simulation of the manager runs the real commands, for the reasons that its world can cause.
-func TestEveryReasonThatNeedsAPersonSuggestsACommandThatEndsTheJob(t *testing.T) {
+func TestEveryReasonThatNeedsAttentionSuggestsACommandThatEndsTheJob(t *testing.T) {
 	table, err := os.ReadFile("../../api/v1alpha1/reasons.go")
 	reasons := regexp.MustCompile(`Reason(\w+): +ClassNeedsAttention`).FindAllStringSubmatch(string(table), -1)
 	if len(reasons) == 0 {

@@ -367,9 +367,10 @@ func TestAttemptInDoubtOfARevokedNamespaceBecomesUnknown(t *testing.T) {
 	relay := harness.StartRelay(t, agent.URL, nil)
 	held := relay.Hold()
 	relay.LoseAnswers(1)
-	s.owner.Create(s.owner.RemoteAgent("").Endpoint(relay.URL).Deduplicates().OpenTo(nil).Build())
+	const deadline = 30 * time.Second // also the attempt's timeout, so that no replay can precede the revocation
+	s.owner.Create(s.owner.RemoteAgent("").Endpoint(relay.URL).Deduplicates().OpenTo(nil).AttemptTimeout(deadline).Build())
 	s.owner.AwaitAgentReady(harness.AgentName)
-	s.a.Create(s.a.Script("d", "").AgentIn(s.owner.Namespace, harness.AgentName).DeliveryDeadline(30 * time.Second).Build())
+	s.a.Create(s.a.Script("d", "").AgentIn(s.owner.Namespace, harness.AgentName).DeliveryDeadline(deadline).Build())
 	harness.AwaitClosed(t, held.Arrived, "the message to leave the manager")
 
 	s.owner.Kubectl("patch", "remoteagent", harness.AgentName, "--type=merge", "--patch", `{"spec":{"allowedNamespaces":{"from":"Same"}}}`)
