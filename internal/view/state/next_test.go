@@ -27,12 +27,18 @@ func newDelegation(name string, phase v1alpha1.Phase, reason v1alpha1.Reason, op
 }
 
 func TestNextStepQuotesOnlyTheRemedy(t *testing.T) {
-	d := newDelegation("x", v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound)
-	d.Status.Conditions[0].Message = "c is missing. Create it: kubectl create configmap c. To cancel it: kubectl delegation cancel x"
+	for reason, remedy := range map[v1alpha1.Reason]string{
+		v1alpha1.ReasonObjectNotFound:       "Create it: kubectl create configmap c",
+		v1alpha1.ReasonAuthenticationFailed: "Set spec.authentication: kubectl edit remoteagent finance",
+		v1alpha1.ReasonWrongEndpoint:        "Restore the earlier endpoint: kubectl edit remoteagent finance",
+	} {
+		d := newDelegation("x", v1alpha1.PhasePending, reason)
+		d.Status.Conditions[0].Message = "the cause. " + remedy + ". To cancel it: kubectl delegation cancel x"
 
-	want := Step{Advice: "x can't continue. Create it: kubectl create configmap c"}
-	if got := NextStep(Prompt{}, d, nil); got != want {
-		t.Errorf("got %q, want %q", got, want)
+		want := Step{Advice: "x can't continue. " + remedy}
+		if got := NextStep(Prompt{}, d, nil); got != want {
+			t.Errorf("%s: got %q, want %q", reason, got, want)
+		}
 	}
 }
 
@@ -55,6 +61,7 @@ func TestNextStep(t *testing.T) {
 	question := func(d *v1alpha1.Delegation) { d.Status.Questions = []v1alpha1.Question{{Number: 1, Digest: "11"}} }
 	history := func(d *v1alpha1.Delegation) { d.Status.Questions[0].Fingerprint.History = "22" }
 	canceled := func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }
+	agentGone := func(d *v1alpha1.Delegation) { d.Status.Conditions[0].Message = "If it is gone: kubectl delegation resolve x --abandon" }
 	shared := func(d *v1alpha1.Delegation) { d.Spec.AgentRef.Namespace = "platform" }
 	noAgent := func(d *v1alpha1.Delegation) { d.Status.Delivery.WaitsFor = v1alpha1.WaitsForAgent }
 	artifact := func(d *v1alpha1.Delegation) { d.Status.Artifacts = []v1alpha1.ArtifactStatus{{Name: "a.md"}} }
@@ -95,6 +102,8 @@ func TestNextStep(t *testing.T) {
 		"cycle":             {list{job("Pending", "WaitingForDelegation", refinesX)}, "watch x"},
 		"messageId in use":  {list{job("Rejected", "MessageIDInUse")}, "create NEW-NAME --from x"},
 		"rejected spec":     {list{job("Rejected", "Rejected")}, ""},
+		"canceling":         {list{job("Working", "Canceling", task, canceled)}, "watch x"},
+		"cancel is stuck":   {list{job("Working", "Canceling", task, canceled, agentGone)}, "resolve x --abandon"},
 		"canceled":          {list{job("Canceled", "Canceled", canceled)}, ""},
 		"misspelled agent":  {list{job("Pending", "ObjectNotFound", noAgent)}, "agent list"},
 		"suspended agent":   {list{job("Pending", "Suspended")}, "agent set --suspend=false finance"},

@@ -42,7 +42,8 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 	case v1alpha1.ReasonNoProgress:
 		return Step{"If the task is stuck, cancel it", p.Command("cancel", d)}
 	case v1alpha1.ReasonCanceling:
-		if MayBeAtAgent(d) {
+		// Abandoning leaves the task running, so it is only for a cancellation that the operator reports as stuck.
+		if endingCommand.MatchString(d.Status.Message()) {
 			return p.abandonStep(d)
 		}
 	case v1alpha1.ReasonObjectNotFound, v1alpha1.ReasonWaitingForObjects:
@@ -52,8 +53,11 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 		if d.Status.Delivery.WaitsFor == v1alpha1.WaitsForAgent {
 			return Step{"Check that the agent exists and is ready", p.kubectl("delegation agent list", d.Namespace, "")}
 		}
-	case v1alpha1.ReasonAgentUnreachable, v1alpha1.ReasonAgentFailing, v1alpha1.ReasonAgentError,
-		v1alpha1.ReasonAuthenticationFailed, v1alpha1.ReasonEgressDenied, v1alpha1.ReasonWrongEndpoint,
+	case v1alpha1.ReasonAgentError, v1alpha1.ReasonAuthenticationFailed, v1alpha1.ReasonWrongEndpoint:
+		if findRemedy(d) == "" {
+			return p.agentStep(d, "check", "describe")
+		}
+	case v1alpha1.ReasonAgentUnreachable, v1alpha1.ReasonAgentFailing, v1alpha1.ReasonEgressDenied,
 		v1alpha1.ReasonCardUntrusted:
 		return p.agentStep(d, "check", "describe")
 	}

@@ -34,11 +34,20 @@ func WithoutRemedy(message string) string {
 // fixStep returns the step for a problem whose remedy only the Ready message knows. It quotes the remedy instead of
 // offering it as a command, because the message can contain names that another user chose.
 func (p Prompt) fixStep(d *v1alpha1.Delegation) Step {
-	for sentence := range strings.SplitSeq(d.Status.Message(), ". ") {
-		if commandStart.MatchString(sentence) && !endingCommand.MatchString(sentence) {
-			return Step{Advice: d.Name + " can't continue. " + sentence}
-		}
+	if remedy := findRemedy(d); remedy != "" {
+		return Step{Advice: d.Name + " can't continue. " + remedy}
 	}
 
 	return Step{"Fix the cause, and then follow the progress", p.Command("watch", d)}
+}
+
+// findRemedy returns the first sentence of the Ready message whose command fixes the problem, or an empty string.
+func findRemedy(d *v1alpha1.Delegation) string {
+	for sentence := range strings.SplitSeq(d.Status.Message(), ". ") {
+		if commandStart.MatchString(sentence) && !endingCommand.MatchString(sentence) {
+			return sentence
+		}
+	}
+
+	return ""
 }
