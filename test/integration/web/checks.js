@@ -61,7 +61,9 @@ const checks = {
     assert.equal(await page.title(), '(1) Waiting for you');
     assert.deepEqual(await page.getByRole('button').allInnerTexts(), ['Send reply']);
     await choose(page, 'Approve');
-    await page.keyboard.press('Enter'); // only the button sends
+    await page.evaluate(() => document.addEventListener('submit', () => sessionStorage.setItem('submitted', 'yes'), true));
+    await page.keyboard.press('Enter');
+    assert.equal(await page.evaluate(() => sessionStorage.getItem('submitted')), null, 'only the button sends');
     await press(page, 'Send reply');
     await see(page.locator('#receipt'), /^Completed$/);
     await see(page.getByRole('region', { name: 'Replied' }), 'ben replied “approve”');
