@@ -29,7 +29,7 @@ LIBRARY := github.com/delegation-dev/delegation-operator/pkg/idempotency
 # TEST_PACKAGES are what make test runs, and TEST_FLAGS are added to go test. By default make test leaves out the
 # SLOW_SUITES and the slowest integration tests; CI runs everything. The longest suites come first, so that they start first.
 SLOW_SUITES := e2e|interop|performance|integration/(bucket|faults|gitops|install|proxy|web)
-TEST_PACKAGES ?= ./test/integration/manager ./test/integration/security $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/($(SLOW_SUITES))')) $(LIBRARY)/...
+TEST_PACKAGES ?= ./test/integration/manager ./test/integration/security ./test/simulation $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/($(SLOW_SUITES))')) $(LIBRARY)/...
 # The suites wait a lot, so a short run tests one package more than there are CPUs.
 TEST_SCOPE ?= $(if $(filter true,$(CI)),,-short -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
 # Fewer garbage collections trade memory for CPU time, in the compiler and in the API servers of the tests.
