@@ -61,7 +61,9 @@ func TestNextStep(t *testing.T) {
 	question := func(d *v1alpha1.Delegation) { d.Status.Questions = []v1alpha1.Question{{Number: 1, Digest: "11"}} }
 	history := func(d *v1alpha1.Delegation) { d.Status.Questions[0].Fingerprint.History = "22" }
 	canceled := func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }
-	agentGone := func(d *v1alpha1.Delegation) { d.Status.Conditions[0].Message = "If it is gone: kubectl delegation resolve x --abandon" }
+	agentGone := func(d *v1alpha1.Delegation) {
+		d.Status.Conditions[0].Message = "If it is gone: kubectl delegation resolve x --abandon"
+	}
 	shared := func(d *v1alpha1.Delegation) { d.Spec.AgentRef.Namespace = "platform" }
 	noAgent := func(d *v1alpha1.Delegation) { d.Status.Delivery.WaitsFor = v1alpha1.WaitsForAgent }
 	artifact := func(d *v1alpha1.Delegation) { d.Status.Artifacts = []v1alpha1.ArtifactStatus{{Name: "a.md"}} }
