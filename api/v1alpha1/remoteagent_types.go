@@ -479,7 +479,7 @@ type OAuth2Authentication struct {
 	// +kubebuilder:validation:MaxItems=32
 	// +kubebuilder:validation:items:MinLength=1
 	// +kubebuilder:validation:items:MaxLength=256
-	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!#-\\\\[\\\\]-~]*$')",message="a scope must consist of printable ASCII characters without space, double quote and backslash: give several scopes as several items"
+	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!#-\\\\[\\\\]-~]*$')",message="a scope must consist of printable ASCII characters without space, double quote and backslash: list each scope as a separate item"
 	Scopes []string `json:"scopes,omitempty"`
 	// clientAuthentication sends the client id and secret in the Authorization header (Basic) or in the body (Post).
 	// It has no effect without clientSecretRef.

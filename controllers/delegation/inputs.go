@@ -88,7 +88,7 @@ func (in *inputReader) readKey(ctx context.Context, kind string, ref *v1alpha1.K
 
 	if kind == auth.KindSecret && object.HasServiceAccountToken(ref.Key) {
 		return message.Value{}, newInputError(v1alpha1.ReasonRejected,
-			"Secret %q in namespace %s: %v. Create the Delegation again with another Secret in valueFrom.secretKeyRef",
+			"Secret %q in namespace %s: %v. Recreate the Delegation with a different Secret in valueFrom.secretKeyRef",
 			ref.Name, namespace, auth.ErrServiceAccountToken)
 	}
 
@@ -178,11 +178,11 @@ func (in *inputReader) findArtifact(
 		return nil, in.explainLostResult(ref, source.OmittedArtifacts.Message)
 	case artifact == nil:
 		return nil, newInputError(v1alpha1.ReasonRejected,
-			"Delegation %s has no %s. Create this one again with a name from: kubectl delegation artifacts -n %s %[1]s",
+			"Delegation %s has no %s. Recreate this one with a name from: kubectl delegation artifacts -n %s %[1]s",
 			ref.Delegation, resultName(ref), in.delegation.Namespace)
 	case artifact.Truncated: // repeating the work wouldn't help, because the next result would be as large
 		return nil, newInputError(v1alpha1.ReasonRejected,
-			"%s of Delegation %s: %v. Put it into object storage, and create this Delegation again with a url part. "+
+			"%s of Delegation %s: %v. Upload it to object storage, and recreate this Delegation with a url part. "+
 				"To see the cause, and how to get the result: kubectl delegation artifacts -n %s %[2]s",
 			resultName(ref), ref.Delegation, results.ErrTruncated, in.delegation.Namespace)
 	}
@@ -272,7 +272,7 @@ func (in *inputReader) explainResultError(ref *v1alpha1.ArtifactReference, err e
 // explainLostResult rejects a message whose input is gone for good.
 func (in *inputReader) explainLostResult(ref *v1alpha1.ArtifactReference, cause string) error {
 	return newInputError(v1alpha1.ReasonRejected,
-		"%s of Delegation %s: %s. To do that work a second time: kubectl delegation create -n %s NAME --from %[2]s",
+		"%s of Delegation %s: %s. To repeat that work: kubectl delegation create -n %s NAME --from %[2]s",
 		resultName(ref), ref.Delegation, cause, in.delegation.Namespace)
 }
 

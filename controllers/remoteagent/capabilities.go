@@ -45,8 +45,8 @@ func limitations(
 	if card != nil && len(card.RequiredExtensions) > 0 {
 		uris := strings.Join(card.RequiredExtensions, ", ")
 		add(v1alpha1.LimitationExtensionRequired, "the agent's card requires the protocol extension "+uris+". "+
-			"A message is sent only if its Delegation lists it in spec.message.extensions, "+
-			"and has what the extension asks for. "+
+			"Each Delegation must list it in spec.message.extensions, "+
+			"and provide the data that it requires. "+
 			"If the agent accepts messages without it, replace spec.cardURL with spec.interfaces")
 	}
 

@@ -154,7 +154,7 @@ func (r *Reconciler) classifyCardError(agent *v1alpha1.RemoteAgent, err error) (
 		untrusted = errors.Is(err, errKeyWithdrawn)
 	case agent.Spec.Verification == nil:
 		problem.Message += ". Check the scheme, the port and the path of the URL. " +
-			"If the agent has no card, give its endpoint in spec.interfaces instead"
+			"If the agent has no card, specify its endpoint in spec.interfaces instead"
 	case cardInvalid, errors.Is(err, errKeyWithdrawn):
 		problem.Reason = v1alpha1.ReasonCardUntrusted
 		untrusted = true

@@ -74,7 +74,7 @@ func TestLongWaitForASlotIsReportedOnce(t *testing.T) {
 	runRows(t,
 		row{name: "a short wait causes no write", world: queued(time.Second), want: Call{Operation: wire.SendMessage}},
 		row{name: "a long wait has a condition", world: queued(time.Minute), want: Call{Operation: wire.SendMessage}, writes: 1,
-			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentBusy, message: "waiting for its turn"},
+			phase: v1alpha1.PhasePending, reason: v1alpha1.ReasonAgentBusy, message: "waiting for capacity"},
 	)
 }
 

@@ -114,7 +114,7 @@ func TestDeadlinesLimitAttempts(t *testing.T) {
 			writes:  1,
 			phase:   v1alpha1.PhaseSending,
 			reason:  v1alpha1.ReasonRecovering,
-			message: "sent once more",
+			message: "resending the message",
 			check:   sends(2),
 		},
 		row{

@@ -896,7 +896,7 @@ func TestRequestsAndResolutionsApplyToOneRetry(t *testing.T) {
 			writes:  1,
 			phase:   v1alpha1.PhaseSending,
 			reason:  v1alpha1.ReasonRecovering,
-			message: "sent once more",
+			message: "resending the message",
 		},
 	)
 }

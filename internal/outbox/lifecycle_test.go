@@ -388,8 +388,8 @@ func replyRows() []row {
 			writes:  1,
 			phase:   v1alpha1.PhaseUndelivered,
 			reason:  v1alpha1.ReasonUndelivered,
-			message: "no further copy",
-			check:   names("without messageId"),
+			message: "refuses to have it resent",
+			check:   names("without a messageId"),
 		},
 		{
 			name:   "a reply is recovered further if the task still asks before the end of the consistency delay",
@@ -1231,7 +1231,7 @@ func resolutionRows() []row {
 			writes:  1,
 			phase:   v1alpha1.PhaseSending,
 			reason:  v1alpha1.ReasonRecovering,
-			message: "sent once more",
+			message: "resending the message",
 			check:   sends(2),
 		},
 		{
@@ -1240,7 +1240,7 @@ func resolutionRows() []row {
 			want:    Call{Operation: wire.ListTasks},
 			phase:   v1alpha1.PhaseUnknown,
 			reason:  v1alpha1.ReasonRecovering,
-			message: "sent once more",
+			message: "resending the message",
 		},
 		{
 			name:    "Resend for attempt 2 sends attempt 3",
@@ -1249,7 +1249,7 @@ func resolutionRows() []row {
 			writes:  1,
 			phase:   v1alpha1.PhaseSending,
 			reason:  v1alpha1.ReasonRecovering,
-			message: "sent once more",
+			message: "resending the message",
 			check:   sends(3),
 		},
 		{
@@ -1258,7 +1258,7 @@ func resolutionRows() []row {
 			want:    Call{Operation: wire.ListTasks},
 			phase:   v1alpha1.PhaseUnknown,
 			reason:  v1alpha1.ReasonRecovering,
-			message: "sent once more",
+			message: "resending the message",
 		},
 		{
 			name:    "Resend for an attempt that was never made is refused",

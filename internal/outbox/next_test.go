@@ -431,8 +431,8 @@ func recoveryRows() []row {
 			writes:  1,
 			phase:   v1alpha1.PhaseUndelivered,
 			reason:  v1alpha1.ReasonUndelivered,
-			message: "no further copy",
-			check:   names("without messageId"),
+			message: "refuses to have it resent",
+			check:   names("without a messageId"),
 		},
 		{
 			name:   "an attempt in doubt is looked up and not sent again after the agent's retention",
@@ -961,7 +961,7 @@ func wrongEndpointRows() []row {
 			writes:  1,
 			phase:   v1alpha1.PhaseSending,
 			reason:  v1alpha1.ReasonRecovering,
-			message: "sent once more",
+			message: "resending the message",
 			check:   sends(2),
 		},
 		{
@@ -979,7 +979,7 @@ func wrongEndpointRows() []row {
 			writes:  1,
 			phase:   v1alpha1.PhaseSending,
 			reason:  v1alpha1.ReasonRecovering,
-			message: "sent once more",
+			message: "resending the message",
 			check:   sends(3),
 		},
 		{

@@ -111,8 +111,8 @@ func (dec *decision) planRecoveryPoll() Step {
 
 	authoritative := poll.Task != nil && dec.provesAbsence(poll) && !dec.hasLastError(wire.CodeTaskMismatch)
 	if authoritative && dec.lacksMessage(poll.Task) {
-		return dec.planNotAccepted("the task still asks the question that it asked before the attempt, " +
-			"and its history doesn't have the message")
+		return dec.planNotAccepted("the task is still asking the same question, " +
+			"and its history doesn't contain the message")
 	}
 
 	return dec.planResendOrUnknown()

@@ -387,7 +387,7 @@ func TestRepliesAndRetries(t *testing.T) {
 	const closed = v1alpha1.ReasonQuestionClosed
 	fail := func(job *world) *world { return job.polled(taskIn(v1alpha1.TaskStateFailed)).advance() }
 	askAgain := func(job *world) { fail(job).at(retryDue).runTask("t-5b", v1alpha1.TaskStateInputRequired) }
-	// play writes a reply to a job, and then lets the job go on.
+	// play writes a reply to a job, and then lets the job continue.
 	play := func(job *world, reply func(*world), then func(job *world)) *world {
 		w := replyToJob(job)
 		reply(w)

@@ -35,8 +35,8 @@ func (dec *decision) requireLookups() Step {
 		}
 
 		if dec.isBlockedByUnreadableTask(call, result) {
-			const why = "the agent lists a task in the context that derives from this messageId, " +
-				"and doesn't show its message"
+			const why = "the agent lists a task in the context derived from this messageId, " +
+				"but doesn't show its message"
 			return dec.planHoldOrEnd(dec.explain(textEarlierDeliveryUnknown, "why", why))
 		}
 	}

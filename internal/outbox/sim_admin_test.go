@@ -126,7 +126,7 @@ func (s *sim) stopManagers() {
 	}
 }
 
-// startManagers ends an outage. The faults may go on for a while, and another outage may follow.
+// startManagers ends an outage. The faults may continue for a while, and another outage may follow.
 func (s *sim) startManagers() {
 	s.managersStopped, s.server.restored = false, s.server.rev
 	if s.chance(50) {

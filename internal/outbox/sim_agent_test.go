@@ -65,7 +65,7 @@ type simAgentPlan struct {
 	faults int
 }
 
-// simResume is how a task goes on after a reply.
+// simResume is how a task continues after a reply.
 type simResume int
 
 const (

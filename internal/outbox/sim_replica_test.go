@@ -420,7 +420,7 @@ func copyWithUpdate(old *v1alpha1.Delegation, u Update) *v1alpha1.Delegation {
 	return &d
 }
 
-// updated goes on after a write of the Delegation's own status.
+// updated continues after a write of the Delegation's own status.
 func (r *simReplica) updated(sc *simScope, d *v1alpha1.Delegation, u Update, n int) {
 	old, desk := sc.d, r.desk(sc.id)
 	sc.d = d
@@ -922,7 +922,7 @@ func (r *simReplica) reportHeldResponse(sc *simScope, a *simAttempt) {
 	})
 }
 
-// journalled goes on with a send once the API server has responded to the journal write.
+// journalled continues a send once the API server has responded to the journal write.
 func (r *simReplica) journalled(a *simAttempt, written *v1alpha1.Delegation, err error) {
 	if err == nil {
 		r.ownWrite(a.id, written)

@@ -72,7 +72,7 @@ func (s *statusDraft) resolutionAdvice() string {
 	advice := "If you have checked that the work was done: " + resolveCommand + "--done. " +
 		"To abandon it: " + resolveCommand + "--abandon"
 	if s.Phase == v1alpha1.PhaseUnknown && !s.decision.kind.isWithdrawn() {
-		advice = "To send the message again, which may do the work twice: " + resolveCommand + "--resend. " + advice
+		advice = "To resend the message, which may repeat the work: " + resolveCommand + "--resend. " + advice
 	}
 
 	return s.decision.fill(advice)

@@ -31,11 +31,15 @@ const (
 	timeoutAdvice = "The agent didn't respond within spec.delivery.attemptTimeout. Raise that if the agent responds " +
 		"only when its work is done, or limit spec.delivery.maxActiveTasks if it is overloaded: " + editAgentCommand
 
+	// checkAgentAdvice follows a call that didn't reach the agent.
+	checkAgentAdvice = "Check that the agent is running and its URL is correct: " +
+		"kubectl get remoteagent -n {agentNamespace} {agent} -o wide"
+
 	// withNewID is the advice for a messageId that the agent or another Delegation already has.
-	withNewID = "To run this message as further work, recreate this Delegation with another messageId"
+	withNewID = "To send this message as new work, recreate this Delegation with a different messageId"
 
 	// inOtherContext is the advice for a message whose context may never become free.
-	inOtherContext = "Create a new Delegation in another context, after: " + cancelCommand
+	inOtherContext = "To use a different context, cancel this Delegation and create a new one: " + cancelCommand
 )
 
 // Templates for messages that were never sent, or never accepted.
@@ -45,7 +49,7 @@ var (
 
 	textCanceledUnclear = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,
 		"canceled before this Delegation sent the message. "+
-			"The agent may have it from an earlier one. Look there before you create it again")
+			"The agent may have received it from an earlier Delegation, so check the agent before you recreate this one")
 
 	textCanceledRetry = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,
 		"canceled before the retry of its failed task")
@@ -57,10 +61,10 @@ var (
 		"spec.notAfter passed before the agent accepted the message")
 
 	textUndeliveredUnasked = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
-		"{why}. The agent may have it from an earlier Delegation, so a retry looks it up first")
+		"{why}. The agent may have received it from an earlier Delegation, so a retry looks it up first")
 
 	textEarlierDeliveryUnknown = newText(v1alpha1.ReasonEarlierDeliveryUnknown, v1alpha1.PhaseUndelivered,
-		"{why}. An earlier Delegation with this messageId may have sent it, and the agent can't tell")
+		"{why}. An earlier Delegation with this messageId may have sent it, and the agent can't confirm that")
 
 	textRetryScheduled = newText(v1alpha1.ReasonRetrying, v1alpha1.PhasePending,
 		"retry {number} of {limit} begins at {time}, because {failure}")
@@ -78,32 +82,33 @@ var (
 	textMessageIDInUse = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"Delegation {holder} uses messageId {id}. If its message is the same too, deleting it cancels nothing. "+
 			"If this Delegation replaces it, as after a rename, recreate this one "+
-			"with the same messageId when the other is gone. That repeats the work only if the agent can't show its task. "+
+			"with the same messageId when the other is gone. "+
+			"That repeats the work only if the task can't be found at the agent. "+
 			withNewID+". Either way, first run: kubectl delete delegation -n {namespace} {name}")
 
 	textMessageIDInUseElsewhere = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"a Delegation in another namespace uses messageId {id} at the same endpoint. "+withNewID)
 
 	textContextIDInUse = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"another namespace uses contextId {id}. Recreate this Delegation without contextId, or with another")
+		"another namespace uses contextId {id}. Recreate this Delegation without a contextId, or with a different one")
 
 	textOtherBody = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"the agent knows messageId {message} with different content. "+withNewID)
 
 	textMessageIDOfOthers = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"messageId {id} has another namespace's prefix, and the RemoteAgent is shared. "+
-			"Recreate this Delegation with another messageId, or without one")
+			"Recreate this Delegation with a different messageId, or without one")
 
 	textContextIDOfOthers = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"contextId {id} is a version 8 UUID, which the operator reserves for the namespace that it derives from. "+
-			"Recreate this Delegation with another contextId, or without one")
+		"contextId {id} is a version 8 UUID, which is reserved for the namespace that it was derived from. "+
+			"Recreate this Delegation with a different contextId, or without one")
 
 	textSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
 		"spec.suspend is holding the message back. To send it: "+patchCommand+`'{"spec":{"suspend":false}}'`)
 
 	textNoResponse = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the agent doesn't respond ({error}). The message is sent when it does. "+
-			"Is the agent up, and its URL right? kubectl get remoteagent -n {agentNamespace} {agent} -o wide")
+		"the agent isn't responding ({error}). The message will be sent when it responds. "+
+			checkAgentAdvice)
 
 	textCantAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
 		"the agent's tasks can't be read ({error}). One of them may already have the message or hold its context. "+
@@ -119,11 +124,11 @@ var (
 			`'{"spec":{"contract":{"taskLookup":{"mode":"None"}}}}'`)
 
 	textRateLimited = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
-		"the agent is limiting requests ({error}). The message is sent after a pause. "+
+		"the agent is limiting requests ({error}). The operator will retry. "+
 			"If this recurs, set spec.delivery.requestsPerMinute of RemoteAgent {agent} to the agent's limit")
 
 	textCallLimit = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
-		"waiting for its turn to be sent. RemoteAgent {agent} is at its spec.delivery.maxInFlight or its rate "+
+		"waiting for capacity to send the message. RemoteAgent {agent} is at its spec.delivery.maxInFlight or its rate "+
 			"limit, or this namespace has too many or too large messages in flight",
 	).waitingFor(v1alpha1.WaitsForCallSlot)
 
@@ -150,13 +155,13 @@ var (
 
 	textWrongEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
 		"the agent did not act on the message ({detail}). "+
-			"Set the right url or protocolVersion in spec.interfaces of the RemoteAgent, and the message is sent again: "+
-			editAgentCommand+". To send it again without a change: "+resolveCommand+"--resend")
+			"To have it resent, correct the url or protocolVersion in the RemoteAgent's spec.interfaces: "+
+			editAgentCommand+". To resend it anyway: "+resolveCommand+"--resend")
 
 	textWrongCrossNamespaceEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
-		"the agent did not act on the message: RemoteAgent {agent} names a wrong URL or protocol version. "+
-			"The message is sent again when its owner in namespace {agentNamespace} has corrected that. "+
-			"To send it again without a change: "+resolveCommand+"--resend")
+		"the agent did not act on the message: RemoteAgent {agent} has the wrong URL or protocol version. "+
+			"The message will be resent once its owner in namespace {agentNamespace} corrects that. "+
+			"To resend it anyway: "+resolveCommand+"--resend")
 )
 
 // Templates for messages that depend on other Delegations.
@@ -174,15 +179,15 @@ var (
 
 	textNotFound = newText(v1alpha1.ReasonObjectNotFound, v1alpha1.PhasePending,
 		"spec.{field}: Delegation {target} doesn't exist, or is being deleted. "+
-			"Create it, and the message is sent when it {event}")
+			"Create it; the message will be sent when it {event}")
 
 	textNotFoundPerhapsSent = newText(v1alpha1.ReasonObjectNotFound, v1alpha1.PhasePending,
 		"spec.{field}: Delegation {target} doesn't exist, or is being deleted. If an earlier Delegation had this "+
-			"messageId, as before a rebuild, the work may have been done. Create {target}, and the operator looks for "+
-			"the message first, and otherwise sends it when {target} {event}")
+			"messageId, as before a rebuild, the work may have been done. Create {target}. The operator will then look "+
+			"the message up, and if it is new, send it when {target} {event}")
 
 	textRefinesCanceled = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"spec.refines: Delegation {target} was canceled, so nothing follows it")
+		"spec.refines: Delegation {target} was canceled, so it can't be refined")
 
 	textNoTask = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"Delegation {target} ended without a task")
@@ -197,12 +202,13 @@ var (
 		"waiting for Delegation {target} to finish")
 
 	textContextTaken = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
-		"Delegation {other} goes first in the same context. The message is sent when no other task there is unfinished, "+
+		"Delegation {other} is ahead in the same context. "+
+			"The message will be sent when the other tasks there have finished, "+
 			"because an agent could mistake it for a reply")
 
 	textContextBusy = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
 		"the agent has the unfinished task {task} in the same context, and could mistake the message for a reply. "+
-			"The message waits until that task ends, although no Delegation follows it. "+inOtherContext)
+			"The message waits until that task ends, although no Delegation is tracking it. "+inOtherContext)
 
 	textContextHasQuestion = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
 		"Delegation {other} was canceled, but its question is still open at the agent, which could mistake this message "+
@@ -236,7 +242,7 @@ var (
 		"the agent has accepted the reply. Delegation {target} shows the job's progress")
 
 	textReplyStartedTask = newText(v1alpha1.ReasonOtherTaskStarted, v1alpha1.PhaseCompleted,
-		"the agent has started another task for the reply, {task}, which the operator doesn't follow. "+
+		"the agent has started another task for the reply, {task}, which the operator doesn't track. "+
 			"This Delegation has the response as its result, and {target} may keep showing its question. "+
 			"If the work is done: kubectl delegation resolve -n {namespace} {target} --done")
 
@@ -251,10 +257,10 @@ var (
 		"nothing was sent: the task {state}, and is no longer asking the question")
 
 	textTaskNotShown = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
-		"the agent doesn't show the task of Delegation {target}. The reply is sent when the task shows its question again")
+		"the agent can't find the task of Delegation {target}. The reply will be sent if the task and its question reappear")
 
 	textCantVerify = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the task can't be read ({error}). The reply is sent when the agent shows that it still asks the question")
+		"the task can't be read ({error}). The reply will be sent once the agent confirms that the question is still open")
 
 	textSelfApproval = newText(v1alpha1.ReasonSelfApproval, v1alpha1.PhaseRejected,
 		"nothing was sent: RemoteAgent {agent} has spec.preventSelfApproval, so the reply needs a spec.author other than "+
@@ -262,30 +268,30 @@ var (
 
 	textJobWithoutAuthor = newText(v1alpha1.ReasonSelfApproval, v1alpha1.PhaseRejected,
 		"nothing was sent: RemoteAgent {agent} has spec.preventSelfApproval, and Delegation {target} has no spec.author. "+
-			"Create a new job with an author. It repeats the work so far, so first run: "+
+			"Create a new job with an author. That repeats the work done so far, so cancel this one first: "+
 			"kubectl delegation cancel -n {namespace} {target}")
 
 	textTaskBusy = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
-		"the task isn't accepting messages right now ({code}). The reply is sent again")
+		"the task isn't accepting messages right now ({code}). The operator will resend the reply")
 )
 
 // Templates for messages that are being sent, or that the agent may have.
 var (
 	textNotReached = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
-		"the message did not reach the agent ({error}). It is sent again after a pause")
+		"the message did not reach the agent ({error}). The operator will resend it")
 
 	textNotReachedURL = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
-		"the message did not reach the agent ({error}). It is sent again after a pause. "+
-			"Is the agent up, and its URL right? kubectl get remoteagent -n {agentNamespace} {agent} -o wide")
+		"the message did not reach the agent ({error}). The operator will resend it. "+
+			checkAgentAdvice)
 
 	textWrongSecret = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"the agent doesn't accept the operator's credentials ({code}). "+
-			"Correct the Secret that the RemoteAgent names, and it is used immediately{command}")
+			"Correct the Secret that the RemoteAgent references; the change takes effect immediately{command}")
 
 	textWrongToken = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"the agent doesn't accept the operator's credentials ({code}). "+
 			"Configure it to accept tokens of ServiceAccount {account} for audience {audience}, "+
-			"or name another ServiceAccount or audience: "+editAgentCommand)
+			"or specify a different ServiceAccount or audience: "+editAgentCommand)
 
 	textWrongAccessToken = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"the agent doesn't accept the token from the token endpoint, or needs more in spec.headers ({code}). "+
@@ -293,7 +299,7 @@ var (
 			"or correct the scopes and parameters of spec.authentication.oauth2: "+editAgentCommand)
 
 	textNoCredentials = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({code}): the RemoteAgent names none. "+
+		"the agent doesn't accept the operator's credentials ({code}): the RemoteAgent specifies none. "+
 			"Set spec.authentication: "+editAgentCommand)
 
 	textCrossNamespaceCredentials = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
@@ -305,8 +311,8 @@ var (
 			"Correct spec.authentication.oauth2 or its Secret: "+editAgentCommand)
 
 	textEgressDenied = newText(v1alpha1.ReasonEgressDenied, v1alpha1.PhasePending,
-		"the manager's egress policy forbids the connection to the agent. The RemoteAgent's condition has the remedy: "+
-			"kubectl describe remoteagent -n {agentNamespace} {agent}")
+		"the manager's egress policy forbids the connection to the agent. "+
+			"The RemoteAgent's condition explains how to allow it: kubectl describe remoteagent -n {agentNamespace} {agent}")
 
 	textRefused = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"the agent refused the message: {detail}. If the message is wrong, create a new Delegation")
@@ -319,7 +325,7 @@ var (
 			"only its own contextIds, set spec.contract.contextId: Server in RemoteAgent {agent}")
 
 	textInProgress = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhaseSending,
-		"the agent is working on the first copy of the message. It is sent again after a pause")
+		"the agent is still processing an earlier attempt. The operator will resend the message")
 
 	textHeldResponse = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhaseSending,
 		"the agent hasn't responded yet; some agents respond only when the work is done. "+
@@ -344,50 +350,51 @@ var (
 	).waitingFor(v1alpha1.WaitsForAcceptance)
 
 	textReplayLost = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
-		"the agent had the message and doesn't know what became of it. "+
-			"The operator looks it up if it can, and doesn't send it again")
+		"the agent received the message, but doesn't know its outcome. "+
+			"The operator will look it up if possible, and won't resend it")
 
 	textReplayRefused = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
-		"the agent refused a copy of the message ({error}) and may have accepted an earlier one. "+
-			"The operator looks it up if it can")
+		"the agent refused the resent message ({error}), but may have accepted an earlier attempt. "+
+			"The operator will look it up if possible")
 
 	textNeverArrived = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
-		"the agent never accepted the message. It is sent again")
+		"the agent never accepted the message. The operator will resend it")
 
 	textLookupFailed = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
 		"the outcome of attempt {attempt} isn't known: {how}. The last lookup failed: {error}")
 
 	textSourceChange = newText(v1alpha1.ReasonInputChanged, v1alpha1.PhaseSending,
 		"the content of a part changed after an attempt that may have arrived. "+
-			"Restore the content with digest {digest}. A Secret that was created again always counts as changed")
+			"Restore the content with digest {digest}. A recreated Secret always counts as changed")
 
 	textNewerEncoding = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
-		"a newer manager made the first attempt, with encoding {encoding}, so this one can't send an identical copy. "+
+		"a newer manager made the first attempt, with encoding {encoding}, so this one can't replay it. "+
 			"Upgrade the manager again")
 
 	textReplayUnresolved = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
-		"the agent never accepted message {message}, and accepts no further copy of it. "+
-			"Recreate this Delegation without messageId, or with another")
+		"the agent never accepted message {message}, and refuses to have it resent. "+
+			"Recreate this Delegation without a messageId, or with a different one")
 
 	textUnknown = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have message {message}, and the operator can't find out: {evidence}. "+
 			"The message won't be resent automatically. Check the agent, and then decide. "+adoptAdvice)
 
 	textUnknownReply = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
-		"the agent may have reply {message}. Its question is closed, so it is never sent again. "+
+		"the agent may have reply {message}. Its question is closed, so it won't be resent. "+
 			"No other reply is sent to the task until you decide")
 
 	textRefusedResolution = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"{why}. Decide again. "+adoptAdvice)
 
-	textResending = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending, "sent once more, as {author} decided")
+	textResending = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
+		"resending the message, as {author} requested")
 
 	textDone = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted, "marked as done by {author}")
 
 	textAbandoned = newText(v1alpha1.ReasonAbandoned, v1alpha1.PhaseFailed, "abandoned by {author}")
 
 	textJournalBroken = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
-		"{error}. Restore it. Or remove it, and the message is looked up: "+
+		"{error}. Restore it, or remove it to have the message looked up: "+
 			"kubectl annotate delegation -n {namespace} {name} "+v1alpha1.JournalAnnotation+"-")
 
 	textJournalForged = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
@@ -413,14 +420,14 @@ var (
 			"some agents end a task in this way when a tool needs an approval")
 
 	textTaskLost = newText(v1alpha1.ReasonTaskNotFound, v1alpha1.PhaseFailed,
-		"the agent no longer has task {task}{detail}. Only its owner can tell what became of it. "+
+		"the agent no longer has task {task}{detail}. Ask the agent's owner what happened to it. "+
 			"If the agent's platform routes calls by session, the RemoteAgent needs spec.sessionHeader")
 
 	textCantPoll = newText(v1alpha1.ReasonAgentUnreachable, "", "the task can't be polled: {error}")
 
 	textPollErrors = newText(v1alpha1.ReasonAgentError, "",
 		"polls have returned errors for five minutes: {error}. "+
-			"The operator keeps polling. Ask the agent's owner what became of task {task}")
+			"The operator keeps polling. Ask the agent's owner what happened to task {task}")
 
 	textNoProgress = newText(v1alpha1.ReasonNoProgress, "",
 		"the agent has shown no change for an hour, and {state}. "+
@@ -428,10 +435,10 @@ var (
 
 	textCancelFailed = newText(v1alpha1.ReasonCancelRefused, "",
 		"the request to cancel task {task} failed: {error}. "+
-			"The task may continue, and the request is repeated")
+			"The task may still be running, and the operator will retry")
 
 	textCanceling = newText(v1alpha1.ReasonCanceling, "",
-		"the agent doesn't respond to the request to cancel the task. The request is repeated until it does. "+
+		"the agent hasn't responded to the cancellation. The operator will retry until it does. "+
 			"If the agent is gone: "+resolveCommand+"--abandon")
 
 	textCancelAccepted = newText(v1alpha1.ReasonCanceling, "", "the agent was asked to cancel the task")
@@ -452,17 +459,17 @@ var (
 
 	textOverdue = newText(v1alpha1.ReasonOverdue, "",
 		"the job has passed its deadline, and the agent can't be reached to cancel its task. "+
-			"The task may still run, and the operator keeps calling")
+			"The task may still be running, and the operator will retry")
 
 	textTaskElsewhere = newText(v1alpha1.ReasonWrongEndpoint, "",
 		"RemoteAgent {agent} now points to another endpoint, which doesn't know task {task}. "+
 			"Restore the earlier endpoint: "+editAgentCommand)
 
 	textCantCancel = newText(v1alpha1.ReasonAgentUnreachable, "",
-		"task {task} can't be canceled: {error}. The request is repeated until {until}, then the task is left to the agent")
+		"task {task} can't be canceled: {error}. The operator will retry until {until}, and then leave the task running")
 
 	textUnstored = newText(v1alpha1.ReasonResultsNotStored, v1alpha1.PhaseWorking,
-		"the results can't be stored: {detail}. When that is corrected, the Delegation continues")
+		"the results can't be stored: {detail}. The Delegation will continue once that is fixed")
 
 	textQuestion = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
 		questionPrefix+"{number}. "+
@@ -473,7 +480,7 @@ var (
 
 	textRepeatedQuestion = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
 		"the agent still shows a question to which it has accepted a reply. It may be slow, or have started another task, "+
-			"so a further reply may do the work twice. Check first: kubectl delegation describe -n {namespace} {name}. "+
+			"so another reply may repeat the work. Check first: kubectl delegation describe -n {namespace} {name}. "+
 			"To reply again: "+replyCommand)
 )
 

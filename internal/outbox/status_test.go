@@ -98,8 +98,8 @@ func TestRecoveredEvent(t *testing.T) {
 		"":                             "",
 		v1alpha1.RecoveredByResolution: "",
 		v1alpha1.RecoveredByLookup:     "the message was found among the agent's tasks: task t-5a",
-		v1alpha1.RecoveredByReplay: "the identical message was sent again, " +
-			"and the agent responded with what it made of the first copy: task t-5a",
+		v1alpha1.RecoveredByReplay: "the message was resent, " +
+			"and the agent returned the outcome of the earlier attempt: task t-5a",
 	} {
 		got := ""
 		if e := (record.Changes{RecoveredBy: by}).RecoveredEvent(s); e != nil {

@@ -52,7 +52,7 @@ func (r *Record) ExplainRefusedResolution(resolution v1alpha1.Resolution) string
 
 	// The resolution must not be stale.
 	if resolution.Attempt != r.LatestAttempt() {
-		return fmt.Sprintf("it is about attempt %d, and the latest is %d", resolution.Attempt, r.LatestAttempt())
+		return fmt.Sprintf("it refers to attempt %d, and the latest is %d", resolution.Attempt, r.LatestAttempt())
 	}
 	if action.Ends() && resolution.TaskID != r.Status.TaskID {
 		return fmt.Sprintf("it names task %s, and the Delegation has task %s",

@@ -80,7 +80,7 @@ func (r *Record) ExplainRefusedRetry() string {
 
 	request := r.Spec.RetryRequest
 	if request.MessageID != r.SentMessageID() {
-		return fmt.Sprintf("it is about message %s, and the latest one is %s", request.MessageID, r.SentMessageID())
+		return fmt.Sprintf("it refers to message %s, and the latest one is %s", request.MessageID, r.SentMessageID())
 	}
 	if NeedsForce(r.Delegation) && !request.Force {
 		return "the work may have been done, and the request lacks force"

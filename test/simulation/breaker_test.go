@@ -32,7 +32,7 @@ var breakerScenarios = map[string]func(*world){
 		w.expectMessage(books, "pay-00", "InternalServerError")
 
 		time.Sleep(2 * time.Minute)
-		w.expectMessage(books, "pay-02", "waiting for its turn")
+		w.expectMessage(books, "pay-02", "waiting for capacity")
 	},
 	"failing agent costs one job for each pause, and the rest keep their order": func(w *world) {
 		a := w.setUp(traits{blocks: true, lookup: v1alpha1.LookupNone, limits: limitTo(1)})

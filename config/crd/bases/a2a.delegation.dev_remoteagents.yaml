@@ -340,8 +340,8 @@ spec:
                           type: string
                           x-kubernetes-validations:
                           - message: 'a scope must consist of printable ASCII characters
-                              without space, double quote and backslash: give several
-                              scopes as several items'
+                              without space, double quote and backslash: list each
+                              scope as a separate item'
                             rule: self.matches('^[!#-\\[\\]-~]*$')
                         maxItems: 32
                         type: array

@@ -300,7 +300,7 @@ func cardCredentialsAdvice(ra *v1alpha1.RemoteAgent) string {
 	case len(ra.Spec.Interfaces) > 0:
 		return "Set spec.authentication or spec.headers, or remove spec.cardURL"
 	default:
-		return "Set spec.authentication or spec.headers, or give the endpoint in spec.interfaces"
+		return "Set spec.authentication or spec.headers, or specify the endpoint in spec.interfaces"
 	}
 }
 

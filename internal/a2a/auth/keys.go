@@ -152,7 +152,7 @@ func parseSecretKeys(text []byte) (Keys, error) {
 
 	validCount := len(keys) > 0 && len(keys) <= maxKeys
 	if !validCount || slices.ContainsFunc(keys, isUnusable) {
-		return nil, fmt.Errorf("%w: give 1 to %d public signing keys and no private key, as a JWK set or in PEM: "+
+		return nil, fmt.Errorf("%w: provide 1 to %d public signing keys and no private key, as a JWK set or in PEM: "+
 			"P-256, P-384, P-521, Ed25519, or RSA with %d to %d bits", errKeys, maxKeys, minRSABits, maxRSABits)
 	}
 	return keys, nil

@@ -286,7 +286,7 @@ func explainTokenStatus(err *oauth2.RetrieveError, spec *v1alpha1.OAuth2Authenti
 	}
 
 	if status >= http.StatusMultipleChoices && status < http.StatusBadRequest {
-		return fmt.Errorf("%s: redirects are not followed, give its final URL in spec.authentication.oauth2.tokenURL",
+		return fmt.Errorf("%s: redirects are not followed; set the final URL in spec.authentication.oauth2.tokenURL",
 			summary)
 	}
 

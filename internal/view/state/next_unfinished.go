@@ -5,6 +5,7 @@ package state
 
 import (
 	"fmt"
+	"strings"
 
 	"k8s.io/utils/ptr"
 
@@ -47,7 +48,7 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 			return p.abandonStep(d)
 		}
 	case v1alpha1.ReasonObjectNotFound, v1alpha1.ReasonWaitingForObjects:
-		if commandStart.MatchString(d.Status.Message()) {
+		if strings.Contains(d.Status.Message(), commandStart) {
 			return p.fixStep(d)
 		}
 		if d.Status.Delivery.WaitsFor == v1alpha1.WaitsForAgent {

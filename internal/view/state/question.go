@@ -13,7 +13,7 @@ import (
 
 // RepeatedQuestionWarning is shown with a repeated question.
 const RepeatedQuestionWarning = "the agent has accepted a reply to this question, and may be slow or have started " +
-	"another task. A further reply may do the work twice"
+	"another task. Another reply may repeat the work"
 
 // IsAsking reports whether the task is waiting for input or credentials.
 func IsAsking(d *v1alpha1.Delegation) bool {

@@ -10,20 +10,19 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// commandStart matches where a status message introduces a command.
-var commandStart = regexp.MustCompile(`[:?] kubectl `)
+// commandStart introduces a command in a status message.
+const commandStart = ": kubectl "
 
 // endingCommand matches the commands that end a stalled Delegation instead of fixing it.
 var endingCommand = regexp.MustCompile(`kubectl delegation (cancel|resolve) `)
 
 // WithoutRemedy returns a status message up to the sentence that suggests a command.
 func WithoutRemedy(message string) string {
-	match := commandStart.FindStringIndex(message)
-	if match == nil {
+	explanation, _, hasCommand := strings.Cut(message, commandStart)
+	if !hasCommand {
 		return message
 	}
 
-	explanation := message[:match[0]]
 	if end := strings.LastIndex(explanation, ". "); end >= 0 {
 		return explanation[:end]
 	}
@@ -44,7 +43,7 @@ func (p Prompt) fixStep(d *v1alpha1.Delegation) Step {
 // findRemedy returns the first sentence of the Ready message whose command fixes the problem, or an empty string.
 func findRemedy(d *v1alpha1.Delegation) string {
 	for sentence := range strings.SplitSeq(d.Status.Message(), ". ") {
-		if commandStart.MatchString(sentence) && !endingCommand.MatchString(sentence) {
+		if strings.Contains(sentence, commandStart) && !endingCommand.MatchString(sentence) {
 			return sentence
 		}
 	}

@@ -29,7 +29,7 @@ type page struct {
 func startPage(t *testing.T, s *harness.Space) page {
 	process := harness.StartProcess(t, testenv.Binary(t, "kubectl-delegation"), "ui", "--kubeconfig", s.Kubeconfig(), "-n", s.Namespace)
 	var address []string
-	harness.Eventually(t, harness.Patience, "the page's address", func(context.Context) (bool, string) {
+	harness.Eventually(t, harness.Patience, "the web UI's address", func(context.Context) (bool, string) {
 		address = regexp.MustCompile(`(http://\S+)\n`).FindStringSubmatch(process.Output())
 		return address != nil, process.Output()
 	})
@@ -161,7 +161,7 @@ func TestWebUISendsADecisionOnAPlainQuestionAsTheCommandDoes(t *testing.T) {
 	put(t, s, s.Delegation("page").Build(), status)
 	put(t, s, s.Delegation("command").Build(), status)
 	p := startPage(t, s)
-	p.expect("inbox/page", "Approve", "Reject", "A further reply may do the work twice")
+	p.expect("inbox/page", "Approve", "Reject", "Another reply may repeat the work")
 	p.read("inbox/page", url.Values{"digest": {status.Questions[0].Digest}, "choice": {"reject"}, "text": {"late"}})
 	requireOutput(t, s, "reply command late --reject", 0, "created")
 	if got, want := s.Get("page-reply-1").Spec.Message, s.Get("command-reply-1").Spec.Message; !reflect.DeepEqual(got, want) {
