@@ -24,7 +24,7 @@ func (p *plugin) agent() *cobra.Command {
 		Use:   "agent",
 		Short: "Add, list, describe, probe, limit or share agents",
 		RunE: func(*cobra.Command, []string) error {
-			return errors.New("give add, list, describe, probe or set")
+			return errors.New("specify a subcommand: add, list, describe, probe or set")
 		},
 	}
 
@@ -76,13 +76,13 @@ func (p *plugin) printAgents(ctx context.Context, _ []string) error {
 	list := &v1alpha1.RemoteAgentList{}
 	err := p.client.List(ctx, list, client.InNamespace(namespace))
 	if apierrors.IsForbidden(err) && p.allNamespaces {
-		return errors.New("you may not list the agents of all namespaces: give the owner's namespace with -n")
+		return errors.New("you aren't allowed to list agents in all namespaces: specify the owner's namespace with -n")
 	}
 	if err != nil {
 		return err
 	}
 	if len(list.Items) == 0 {
-		p.note("No agents found. kubectl delegation agent add adds one. For a shared one, give its namespace with -n.")
+		p.note("No agents found. Add one with kubectl delegation agent add, or use -n to find a shared one.")
 		return nil
 	}
 

@@ -63,7 +63,7 @@ For credentials other than a bearer token, see kubectl explain remoteagent.spec.
 func (a *addAgentCommand) setBearer(reference string) error {
 	part, err := compose.ReferToSecret(reference)
 	if err != nil {
-		return errors.New("give the Secret's name and its key, such as reviewer/token")
+		return errors.New("specify the Secret's name and key, such as reviewer/token")
 	}
 
 	a.spec.Authentication = &v1alpha1.Authentication{

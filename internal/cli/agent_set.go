@@ -19,7 +19,7 @@ import (
 const setAgentExample = `  kubectl delegation agent set reviewer --max-active-tasks 5
   kubectl delegation agent set reviewer --suspend          # and later --suspend=false
 
-  # The agent's owner promises that copies of a message or a reply do the work once, for three days
+  # Record that the agent deduplicates messages and replies for three days
   kubectl delegation agent set reviewer --deduplicates-for 3d
 
   # Let two teams send it work, and see its skills
@@ -52,8 +52,8 @@ func (p *plugin) setAgent() *cobra.Command {
 	f.Int32Var(&s.maxActiveTasks, "max-active-tasks", 0, "how many tasks may run concurrently; 0 for no limit")
 	f.BoolVar(&s.suspend, "suspend", false, "start no new tasks; running tasks continue")
 	f.StringSliceVar(&s.shareWith, "share-with", nil, "all other `NAMESPACES` that may use the agent; empty for none")
-	f.Func("deduplicates-for", "the `DURATION` for which the agent remembers a messageId; the operator then sends "+
-		"again after a lost response, so a false promise repeats work", func(text string) (err error) {
+	f.Func("deduplicates-for", "the `DURATION` for which the agent remembers a messageId; the operator then resends "+
+		"after a lost response, which repeats work if the agent doesn't deduplicate", func(text string) (err error) {
 		s.retention, err = parseAge(text)
 		return err
 	})

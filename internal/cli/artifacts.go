@@ -52,10 +52,10 @@ func (p *plugin) artifacts() *cobra.Command {
 
 	c.Flags().StringVar(&a.dir, "save", "", "directory to save the results in; created if missing")
 	c.Flags().BoolVar(&a.overwrite, "overwrite", false, "replace existing files")
-	c.Flags().BoolVar(&a.fromAgent, "from-agent", false, "read the results at the agent instead of in the cluster")
+	c.Flags().BoolVar(&a.fromAgent, "from-agent", false, "fetch the results from the agent instead of the cluster")
 	c.Flags().BoolVarP(&p.yes, "yes", "y", false, "with --from-agent, connect without asking for confirmation")
 	c.Flags().StringVar(&a.show, "show", "", "print the content of the result with this name")
-	bindChoice(c, &p.format, "output", "o", "print the list for a program", "json", "yaml", "name")
+	bindChoice(c, &p.format, "output", "o", "print the list in a machine-readable format", "json", "yaml", "name")
 	p.bindSelector(c)
 	c.MarkFlagsMutuallyExclusive("save", "show", "output")
 
@@ -66,14 +66,14 @@ func (a *artifactsCommand) validateFlags(c *cobra.Command, _ []string) error {
 	// Without this check, a script with an empty variable would save nothing and succeed.
 	needsValue := c.Flags().Changed("save") || c.Flags().Changed("show")
 	if needsValue && a.dir == "" && a.show == "" {
-		return errors.New("the value is empty; give a directory to --save, or a name to --show")
+		return errors.New("the value is empty; --save needs a directory, and --show needs a name")
 	}
 
 	if a.show != "" && a.selector != "" {
-		return errors.New("--show prints one result of one job; give its NAME, or use --save with the selector")
+		return errors.New("--show prints one result of one job; specify its NAME, or use --save with the selector")
 	}
 	if a.fromAgent && (a.dir == "" || a.selector != "") {
-		return errors.New("--from-agent saves the results of one job; give its NAME, and a directory to --save")
+		return errors.New("--from-agent saves the results of one job; specify its NAME, and a directory with --save")
 	}
 
 	return nil
@@ -126,7 +126,7 @@ func (a *artifactsCommand) run(ctx context.Context, names []string) error {
 func (a *artifactsCommand) list(d *v1alpha1.Delegation) []v1alpha1.ArtifactStatus {
 	inBackoff := d.Status.Reason() == v1alpha1.ReasonRetrying && d.Status.TaskID != ""
 	if inBackoff || record.IsRetryPending(d) {
-		a.note("%s waits for a retry; these are the results of the task that failed.", d.Name)
+		a.note("%s is waiting for a retry; these are the results of the task that failed.", d.Name)
 	}
 
 	if d.Status.Phase != v1alpha1.PhaseCompleted && a.dir != "" {

@@ -73,7 +73,7 @@ func (a *artifactsCommand) writeFile(name string, content []byte) error {
 	defer func() { _ = root.Close() }()
 
 	if _, err := root.Lstat(name); err == nil && !a.overwrite {
-		return errors.New("the file exists; give --overwrite, or another directory")
+		return errors.New("the file exists; add --overwrite, or choose another directory")
 	}
 
 	temporary := ".part-" + rand.Text()

@@ -43,7 +43,7 @@ func (s *jobSelection) bindSelection(c *cobra.Command) {
 // selectJobs returns the named Delegations, or else those that match the flags.
 func (s *jobSelection) selectJobs(ctx context.Context, names []string) ([]*v1alpha1.Delegation, error) {
 	if len(names) == 0 && !s.all && !s.hasFilter() {
-		return nil, errors.New("no jobs are selected; give NAME or -l SELECTOR, a filter such as --older-than, or --all")
+		return nil, errors.New("no jobs are selected; specify NAME or -l SELECTOR, a filter such as --older-than, or --all")
 	}
 	if len(names) > 0 && s.all {
 		return nil, errors.New("names can't be combined with --all")

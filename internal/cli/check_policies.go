@@ -59,11 +59,11 @@ func (k *checkCommand) checkApproverPolicy(ctx context.Context) finding {
 		return finding{answer: unclear}
 	}
 
-	return judgeApproverPolicy(policies.Items, bindings.Items)
+	return assessApproverPolicy(policies.Items, bindings.Items)
 }
 
-// judgeApproverPolicy accepts an approver policy that is either enforced or absent. Its name may have a prefix.
-func judgeApproverPolicy(
+// assessApproverPolicy accepts an approver policy that is either enforced or absent. Its name may have a prefix.
+func assessApproverPolicy(
 	policies []admissionregistrationv1.ValidatingAdmissionPolicy,
 	bindings []admissionregistrationv1.ValidatingAdmissionPolicyBinding,
 ) finding {

@@ -22,10 +22,10 @@ func TestCheckRequiresThatTheApproverPolicyDenies(t *testing.T) {
 		got         finding
 		answer, why string
 	}{
-		"denies":         {judgeApproverPolicy(installed, bound("Deny", "Audit")), yes, "is enforced"},
-		"only warns":     {judgeApproverPolicy(installed, bound("Warn", "Audit")), no, "isn't enforced"},
-		"has no binding": {judgeApproverPolicy(installed, nil), no, "isn't enforced"},
-		"only a binding": {judgeApproverPolicy(nil, bound("Deny")), yes, "isn't installed"},
+		"denies":         {assessApproverPolicy(installed, bound("Deny", "Audit")), yes, "is enforced"},
+		"only warns":     {assessApproverPolicy(installed, bound("Warn", "Audit")), no, "isn't enforced"},
+		"has no binding": {assessApproverPolicy(installed, nil), no, "isn't enforced"},
+		"only a binding": {assessApproverPolicy(nil, bound("Deny")), yes, "isn't installed"},
 	} {
 		if c.got.answer != c.answer || !strings.Contains(c.got.why, c.why) {
 			t.Errorf("%s: %+v, want %s and %q", name, c.got, c.answer, c.why)

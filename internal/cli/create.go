@@ -26,11 +26,11 @@ import (
 const createHelp = `Create a Delegation, or print its manifest. Without NAME, the name is generated.
 With --wait, the job's main result goes to standard output, and its progress to standard error.
 
-The message has its parts in the order of the flags. Most agents don't see a text file's name, so the plugin puts
+The message's parts follow the order of the flags. Most agents don't see a text file's name, so the plugin puts
 the text "File NAME:" in front of the file.
 
-A file has at most 1 MiB. Above 256 KiB, or if the files add up to 512 KiB, it goes into a ConfigMap that is deleted
-with the Delegation. Put a larger file into object storage, and send a link with --url.
+Files are limited to 1 MiB. Above 256 KiB each, or 512 KiB in total, they are stored in ConfigMaps that are deleted
+with the Delegation. Upload a larger file to object storage, and send a link with --url.
 
 With --message-id, or with NAME and --wait, you can repeat the command. It then finds the existing job and sends
 nothing. That also holds if a ConfigMap that the message refers to has changed.
@@ -42,7 +42,7 @@ For other fields of the spec, edit the output of --dry-run=client -o yaml.`
 const createExample = `  # Pipe a diff in, and the result out
   git diff | kubectl delegation create --agent reviewer --text 'Review this' --file - --wait > review.md
 
-  # Start one job for an event, however often the event arrives
+  # Start one job per event, even if the event is redelivered
   kubectl delegation create --message-id event-4711 --agent finance --text 'Check invoice 4711'
 
   # Send a message with two tables that are in a ConfigMap
@@ -52,13 +52,13 @@ const createExample = `  # Pipe a diff in, and the result out
   # Pass a result on to another agent, and wait. Running this again follows the same Delegation
   kubectl delegation create review-2026-09 --agent audit --from-artifact reconcile-2026-09/report.md --wait
 
-  # Do completed work once more, under a new messageId
+  # Rerun a completed job with a new messageId
   kubectl delegation create reconcile-again --from reconcile-2026-09
 
-  # Make up for a night that a schedule has missed
+  # Backfill a run that a schedule has missed
   kubectl delegation create --from-schedule nightly --at 2026-09-14
 
-  # A manifest for Git. By its messageId the operator finds the task again, if the agent deduplicates or lists tasks
+  # Print a manifest for Git, with a fixed messageId
   kubectl delegation create reconcile-2026-09 --agent finance --text 'Reconcile September 2026' \
     --dry-run=client -o yaml`
 
@@ -74,11 +74,11 @@ func (p *plugin) create() *cobra.Command {
 	}
 
 	f := c.Flags()
-	f.Func("agent", "RemoteAgent that gets the message, as `[NAMESPACE/]NAME`", func(name string) (err error) {
+	f.Func("agent", "RemoteAgent to send the message to, as `[NAMESPACE/]NAME`", func(name string) (err error) {
 		d.Spec.AgentRef.Namespace, d.Spec.AgentRef.Name, err = cache.SplitMetaNamespaceKey(trimKind(name))
 		return err
 	})
-	f.StringVar(&d.Spec.ContextID, "context-id", "", "contextId, the conversation; a new one by default")
+	f.StringVar(&d.Spec.ContextID, "context-id", "", "contextId of the conversation; a new one by default")
 	f.StringVar(&d.schedule, "from-schedule", "", "DelegationSchedule to run now, even if it is suspended or busy")
 	f.Func("at", "backfill the run that --from-schedule missed at `TIME`, a date or RFC 3339", func(text string) error {
 		if text == "" { // an unset variable in a script must not start an extra run
@@ -87,7 +87,7 @@ func (p *plugin) create() *cobra.Command {
 		d.missedTime = text
 		return nil
 	})
-	f.StringVar(&d.from, "from", "", "Delegation whose message and settings to copy, to do its work once more")
+	f.StringVar(&d.from, "from", "", "Delegation to rerun, by copying its message and settings")
 	bindChoice(c, (*string)(&d.Spec.Output.Store), "store", "",
 		"where to keep the results; Bucket keeps them out of the cluster", "ConfigMap", "Bucket", "None")
 	d.bind(c)
@@ -194,7 +194,7 @@ func (d *draft) buildCopy(ctx context.Context) (*v1alpha1.Delegation, error) {
 		return nil, fmt.Errorf("--from: %s; correct it with kubectl edit", source.DecodeError)
 	}
 	if to := source.Spec.Continues; to != nil {
-		return nil, fmt.Errorf("--from: %s is a reply to one question; give its job, %s", source.Name, to.Name)
+		return nil, fmt.Errorf("--from: %s is a reply to one question; specify its job, %s", source.Name, to.Name)
 	}
 
 	if err := d.copyFiles(ctx, source); err != nil {

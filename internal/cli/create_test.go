@@ -65,7 +65,7 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 		},
 		{"--file large.bin", 0, `"parts":[{"filename":"large.bin",`},
 		{"--file tags.txt --file tags.txt", 0, `"},{"text":"File tags.txt:"},{"filename":"tags.txt","mediaType":"text/plain","valueFrom":`},
-		{"--file huge.txt", 1, "object storage, and give --url"},
+		{"--file huge.txt", 1, "object storage, and use --url"},
 		{"--text a" + strings.Repeat(" --file large.bin", 8), 1, "send a url part"},
 		{
 			"--url https://example.com/a/q%203.csv?signature=b.pdf",

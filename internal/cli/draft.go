@@ -77,11 +77,11 @@ func (d *draft) build(ctx context.Context) (*v1alpha1.Delegation, error) {
 	}
 
 	if len(d.Spec.Message.Parts) == 0 {
-		return nil, errors.New("the message is empty; give --text TEXT, --data JSON, --file PATH or --url URL. " +
+		return nil, errors.New("the message is empty; add --text TEXT, --data JSON, --file PATH or --url URL. " +
 			"An argument without a flag is the name of a job")
 	}
 	if d.Spec.AgentRef.Name == "" {
-		return nil, errors.New("--agent is missing; give one that kubectl get remoteagents shows, or NAMESPACE/NAME")
+		return nil, errors.New("--agent is missing; specify a name from kubectl get remoteagents, or NAMESPACE/NAME")
 	}
 
 	d.nameFiles(d.Name)

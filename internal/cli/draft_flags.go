@@ -58,7 +58,7 @@ func (d *draft) bind(c *cobra.Command) {
 	bindPart("from-configmap", "send `NAME/KEY` of a ConfigMap", compose.ReferToConfigMap)
 	bindPart("from-secret", "send `NAME/KEY` of a Secret", compose.ReferToSecret)
 	bindPart("from-artifact", "wait for the main result or a named one, `DELEGATION[/NAME]`, and send it", parseArtifact)
-	bindAdd("part", "send a part exactly as a manifest has it, in `JSON`", func(_ context.Context, value string) error {
+	bindAdd("part", "send a part as written in a manifest, in `JSON`", func(_ context.Context, value string) error {
 		part, err := parsePart(value)
 		s.Message.Parts = append(s.Message.Parts, part)
 		return err
@@ -71,7 +71,7 @@ func (d *draft) bind(c *cobra.Command) {
 	})
 	f.StringArrayVar(&s.Message.Extensions, "extension", nil, "URI of a protocol extension to use; may be repeated")
 
-	f.StringVar(&s.MessageID, "message-id", "", "messageId, which finds the task again after a deletion; new by default")
+	f.StringVar(&s.MessageID, "message-id", "", "messageId, by which a recreated job finds its task; new by default")
 	f.StringArrayVar(&s.AcceptedOutputModes, "accept", nil, "media type that the agent may return; may be repeated")
 	f.StringToStringVar(&d.Labels, "label", nil, "label of the Delegation, `KEY=VALUE`; may be repeated")
 
@@ -94,7 +94,7 @@ func (d *draft) bindLimits(c *cobra.Command) {
 	f := c.Flags()
 	s := &d.Spec
 
-	f.Func("ttl", "delete the job and its results a `DURATION` after its end, such as 30d", func(text string) error {
+	f.Func("ttl", "delete the job and its results `DURATION` after it finishes, such as 30d", func(text string) error {
 		ttl, err := parseAge(text)
 		s.TTLSecondsAfterFinished = new(int32(min(math.Ceil(ttl.Seconds()), math.MaxInt32)))
 		return err
@@ -109,7 +109,7 @@ func (d *draft) bindLimits(c *cobra.Command) {
 	f.Func("retries", "run the job again if its task fails, at most `N` times", func(text string) error {
 		limit, err := strconv.ParseUint(text, 10, 16)
 		if err != nil {
-			return errors.New("give a number, such as 3")
+			return errors.New("specify a number, such as 3")
 		}
 		s.Retry = &v1alpha1.RetryPolicy{Limit: int32(limit)}
 		return nil
@@ -135,7 +135,7 @@ func parseText(text string) (v1alpha1.Part, error) {
 		return v1alpha1.Part{}, errors.New("it is not UTF-8; convert it, for example with iconv")
 	}
 	if len(text) > maxInlineFileBytes {
-		return v1alpha1.Part{}, errors.New("it has more than 256 KiB; attach it with --file")
+		return v1alpha1.Part{}, errors.New("it is larger than 256 KiB; attach it with --file")
 	}
 	return v1alpha1.Part{Text: &text}, nil
 }

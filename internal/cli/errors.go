@@ -44,7 +44,7 @@ func explain(err error) error {
 	case apierrors.IsForbidden(err):
 		return fmt.Errorf("%w\nAsk an admin for %s", err, missingRole(err.Error()))
 	case apierrors.IsConflict(err):
-		return fmt.Errorf("%w: it changed meanwhile; check it, and run the command again", err)
+		return fmt.Errorf("%w: it was modified concurrently; check it, and run the command again", err)
 	}
 	return err
 }

@@ -46,7 +46,7 @@ const (
 	// fileKey is the only key of a file's ConfigMap. A filename may have characters that a key can't have.
 	fileKey = "content"
 	// urlAdvice is the way to send what the cluster can't hold.
-	urlAdvice = "put it into object storage, and give --url with a link that the agent can read"
+	urlAdvice = "upload it to object storage, and use --url with a link that the agent can read"
 )
 
 // fileDigestSuffix matches the end of a name from fileConfigMapName.
@@ -76,7 +76,7 @@ func (d *draft) addFile(ctx context.Context, location string) error {
 	mediaType := compose.GuessMediaType(name)
 	content = d.convertText(mediaType, name, content)
 	if len(content) > maxFileBytes {
-		return errors.New("it has more than 1 MiB as UTF-8; " + urlAdvice)
+		return errors.New("it is larger than 1 MiB as UTF-8; " + urlAdvice)
 	}
 
 	part := v1alpha1.Part{Filename: name, MediaType: mediaType, Raw: content}
@@ -129,7 +129,7 @@ func readLimited(reader io.Reader, subject string) ([]byte, error) {
 		return nil, errors.New(subject + " is empty")
 	}
 	if len(content) > maxFileBytes {
-		return nil, errors.New(subject + " has more than 1 MiB; " + urlAdvice)
+		return nil, errors.New(subject + " is larger than 1 MiB; " + urlAdvice)
 	}
 	return content, nil
 }

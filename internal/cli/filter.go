@@ -75,7 +75,7 @@ func parseAge(text string) (time.Duration, error) {
 	}
 
 	if err != nil || age <= 0 {
-		return 0, errors.New("give a positive duration, such as 30d, 12h or 90m")
+		return 0, errors.New("specify a positive duration, such as 30d, 12h or 90m")
 	}
 
 	return age, nil

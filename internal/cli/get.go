@@ -38,7 +38,7 @@ The summary is shortened to fit the terminal. -o wide shows all of it, and adds 
 const getExample = `  # Which jobs of a batch have failed, and why?
   kubectl delegation get -l batch=september --phase Failed,Unknown
 
-  # What waits for an agent?
+  # Which jobs are waiting for an agent?
   kubectl delegation get --agent finance --phase Pending,Sending
 
   # The runs of a schedule
@@ -95,7 +95,7 @@ func (g *getCommand) run(ctx context.Context, names []string) error {
 	}
 	if g.allNamespaces && *g.output.OutputFormat == "name" {
 		return errors.New("-o name prints no namespaces, so the next command would act on other objects; " +
-			"give -n NAMESPACE instead of -A")
+			"use -n NAMESPACE instead of -A")
 	}
 
 	list, err := g.findDelegations(ctx, names)

@@ -6,7 +6,7 @@ package cli
 // docsURL is the directory of the documentation.
 const docsURL = "https://github.com/delegation-dev/delegation-operator/blob/main/docs/"
 
-const rootHelp = `Hand work to A2A agents, reply to their questions, and fetch their results.
+const rootHelp = `Delegate work to A2A agents, reply to their questions, and fetch their results.
 
 A RemoteAgent describes an agent. A Delegation is one job for that agent, or a reply to one of its questions.
 The plugin stores these objects in the cluster, and the operator's process, the manager, does the rest.
@@ -40,7 +40,7 @@ const exitCodesHelp = `The exit codes of watch, result, --wait and get --exit-co
   7    The job completed, but a result is missing or can't be printed. Don't repeat the work.
   130  The command was interrupted. The job continues.
 
-If several codes apply, the first in the order 1, 2, 4, 6, 3, 5, 7 counts. If a job waits for the result of another
+If several codes apply, the order of precedence is 1, 2, 4, 6, 3, 5, 7. If a job waits for the result of another
 job that needs a user, it has that job's code.`
 
 const completionHelp = `kubectl completes this plugin's commands, and the names of Delegations, agents and schedules.

@@ -23,7 +23,7 @@ import (
 func deriveContract(
 	e evidence, current v1alpha1.Contract, isPromised bool, retention time.Duration,
 ) (c v1alpha1.Contract) {
-	first := judgeDeduplication(e).answer
+	first := assessDeduplication(e).answer
 	switch {
 	case first == no, e.replies.answer == no:
 		c.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationNone}
@@ -39,7 +39,7 @@ func deriveContract(
 		c.TaskLookup.Mode = v1alpha1.LookupNone
 	}
 
-	switch judgeContext(e).answer {
+	switch assessContext(e).answer {
 	case yes:
 		c.ContextID = v1alpha1.ContextIDClient
 	case no:
@@ -84,7 +84,7 @@ func (t *probeCommand) applyContract(ctx context.Context, probed *v1alpha1.Remot
 
 	hasSameSpec := current.UID == probed.UID && current.Generation == probed.Generation
 	if !hasSameSpec || !ptr.Equal(current.Status.Endpoint, probed.Status.Endpoint) {
-		return fmt.Errorf("RemoteAgent %s wasn't patched, because it changed meanwhile; probe it again", probed.Name)
+		return fmt.Errorf("RemoteAgent %s was modified during the probe, so it wasn't patched; probe it again", probed.Name)
 	}
 
 	patch, err := json.Marshal(map[string]any{

@@ -21,11 +21,11 @@ type evidence struct {
 	messageID, contextID string
 	// contextRefusal is the response to an earlier message whose contextId the agent refused or replaced.
 	contextRefusal *wire.Result
-	// first and second are the responses to the two copies, poll to GetTask, and lookup to ListTasks.
+	// first and second are the responses to the two attempts, poll to GetTask, and lookup to ListTasks.
 	// Each is zero if the call wasn't made.
 	first, second, poll, lookup wire.Result
 	secondTook                  time.Duration
-	// shownOnce is how often the task's history had the message before the second copy. VoltAgent stores it twice.
+	// shownOnce is how often the task's history had the message before the second attempt. VoltAgent stores it twice.
 	shownOnce int
 	// canList is true if the protocol has ListTasks.
 	canList bool
@@ -61,31 +61,31 @@ func (f finding) row(question string) []string {
 	return []string{question, f.answer, f.why}
 }
 
-func judgeDeduplication(e evidence) finding {
+func assessDeduplication(e evidence) finding {
 	first := e.first.Task
 	second := e.second.Task
 	hasBoth := first != nil && second != nil
 
 	switch {
 	case hasBoth && first.ID != second.ID:
-		return finding{no, "the second copy made another task"}
+		return finding{no, "resending it created a second task"}
 	case len(e.lookup.OtherTaskIDs) > 0:
 		return finding{no, "the agent lists several tasks that have the message"}
 	case countInHistory(e.poll.Task, e.messageID) > max(e.shownOnce, 1):
-		return finding{no, "the one task added the second copy to its history"}
+		return finding{no, "the task added the resent message to its history"}
 	case hasBoth && countInHistory(e.poll.Task, e.messageID) == 0:
 		return finding{unclear,
-			"both copies returned the same task, and it shows no messageId: the second may have become part of it"}
+			"both attempts returned the same task, but it shows no messageId, so it may have received the message twice"}
 	case hasBoth && hasStartedOver(first, second):
-		return finding{no, "the task had ended, and the second copy started it again"}
+		return finding{no, "the task had ended, and resending the message restarted it"}
 	case hasBoth:
-		return finding{yes, "both copies returned the same task, one after the other; concurrent copies were not tried"}
+		return finding{yes, "both attempts returned the same task; concurrent attempts weren't tested"}
 	case e.first.DirectMessage != nil || e.second.DirectMessage != nil:
 		return finding{unclear, "the agent responds without a task, so there are no task ids to compare"}
 	case first == nil && second != nil:
-		return finding{unclear, "there was no usable response to the first copy: " + describeExchange(e.first)}
+		return finding{unclear, "there was no usable response to the first attempt: " + describeExchange(e.first)}
 	}
-	return finding{unclear, "the second copy returned no task: " + describeExchange(e.second)}
+	return finding{unclear, "the second attempt returned no task: " + describeExchange(e.second)}
 }
 
 // hasStartedOver reports whether a task that had ended is running again, or has another history of the same length.
@@ -105,7 +105,7 @@ func countInHistory(task *wire.Task, messageID string) int {
 	return n
 }
 
-func judgeHistory(e evidence) finding {
+func assessHistory(e evidence) finding {
 	switch {
 	case e.poll.Task == nil:
 		return finding{unclear, "there was no task to read"}
@@ -117,7 +117,7 @@ func judgeHistory(e evidence) finding {
 	return finding{no, "the task's history has other messageIds only"}
 }
 
-func judgeContext(e evidence) finding {
+func assessContext(e evidence) finding {
 	task := cmp.Or(e.first.Task, e.second.Task)
 	refusal := e.contextRefusal
 	accepted := e.first.Outcome == wire.Accepted || task != nil
@@ -131,17 +131,17 @@ func judgeContext(e evidence) finding {
 	case replaced:
 		return finding{no, "the agent replaced the contextId with its own"}
 	case refusal != nil && accepted:
-		return finding{no, "the agent took the message only without a contextId: " + describeExchange(*refusal)}
+		return finding{no, "the agent accepted the message only without a contextId: " + describeExchange(*refusal)}
 	case task == nil || task.ContextID == "":
 		return finding{unclear, "no task shows a contextId"}
 	}
 	return finding{yes, "the task has the contextId that was sent"}
 }
 
-func judgeLookup(e evidence) finding {
+func assessLookup(e evidence) finding {
 	switch {
 	case !e.canList:
-		return finding{no, "the protocol of the endpoint has no ListTasks"}
+		return finding{no, "the endpoint's protocol doesn't support ListTasks"}
 	case e.lookup.Outcome == wire.Accepted:
 		return finding{yes, "ListTasks shows the message"}
 	case e.isListingRefused():
@@ -159,8 +159,8 @@ func judgeLookup(e evidence) finding {
 // queuedResponse is the latency from which a response counts as having waited for another task.
 const queuedResponse = 2 * time.Second
 
-// judgeResponse reports whether the agent follows the request to respond immediately.
-func judgeResponse(e evidence) finding {
+// assessResponse reports whether the agent follows the request to respond immediately.
+func assessResponse(e evidence) finding {
 	first := ptr.Deref(e.first.Task, wire.Task{})
 	second := ptr.Deref(e.second.Task, wire.Task{})
 	polled := ptr.Deref(e.poll.Task, wire.Task{})
@@ -170,11 +170,11 @@ func judgeResponse(e evidence) finding {
 	case e.first.Code == wire.CodeTimeout, e.second.Code == wire.CodeTimeout:
 		return finding{no, "a response didn't come within --timeout"}
 	case e.first.DirectMessage != nil, isDone(first.State):
-		return finding{no, "the response had the outcome already: the agent holds its response, or was done immediately"}
+		return finding{no, "the response already had the outcome: the agent blocks, or finished immediately"}
 	case first.ID == "", first.State.Terminal():
 		return finding{unclear, "no response showed the agent at work"}
 	case hasWaited:
-		return finding{no, "the response to the second copy came only when the first task was done"}
+		return finding{no, "the second response arrived only after the first task had finished"}
 	}
 	return finding{yes, "the response showed a task in progress"}
 }
@@ -184,25 +184,25 @@ func isDone(state v1alpha1.TaskState) bool {
 	return state == v1alpha1.TaskStateCompleted || state.Interrupted()
 }
 
-// judgeReplyCopy compares a task before and after the copy of a reply. The history alone proves nothing: some SDKs
+// assessResentReply compares a task before and after a resent reply. The history alone proves nothing: some SDKs
 // store a messageId once, and run it twice. after is nil if the task kept working.
-func judgeReplyCopy(messageID string, before *wire.Task, again wire.Result, after *wire.Task) finding {
+func assessResentReply(messageID string, before *wire.Task, again wire.Result, after *wire.Task) finding {
 	shown := countInHistory(after, messageID)
 	storedAgain := shown > max(countInHistory(before, messageID), 1)
 
 	switch {
 	case again.Outcome == wire.Refused:
-		return finding{no, "the agent refused the copy of a reply instead of recognizing it: " + describeExchange(again)}
+		return finding{no, "the agent refused a resent reply instead of recognizing it: " + describeExchange(again)}
 	case again.Outcome != wire.Accepted:
-		return finding{unclear, "there was no usable response to the copy of a reply: " + describeExchange(again)}
+		return finding{unclear, "there was no usable response to the resent reply: " + describeExchange(again)}
 	case after == nil:
-		return finding{unclear, "the task couldn't be compared after the copy of a reply"}
+		return finding{unclear, "the task couldn't be compared after the reply was resent"}
 	case storedAgain, after.State != before.State, after.Message != before.Message:
-		return finding{no, "the task took the copy for another reply"}
+		return finding{no, "the task treated the resent reply as a new one"}
 	case shown == 0, after.MessageID != before.MessageID:
-		return finding{unclear, "the task doesn't show whether it took the copy for another reply"}
+		return finding{unclear, "the task doesn't show whether it treated the resent reply as a new one"}
 	}
-	return finding{yes, "the copy of a reply was accepted and changed nothing"}
+	return finding{yes, "the resent reply was accepted and had no effect"}
 }
 
 func describeExchange(result wire.Result) string {

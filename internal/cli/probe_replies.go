@@ -27,7 +27,7 @@ func (t *trial) testReplies(ctx context.Context, questionText string) finding {
 
 		result = t.send(ctx, to, questionText)
 		if result.Task == nil {
-			return finding{unclear, "not tested, since the message of --text made no task: " + describeExchange(result)}
+			return finding{unclear, "not tested, since the --text message created no task: " + describeExchange(result)}
 		}
 	}
 
@@ -65,12 +65,12 @@ func (t *trial) replyTwice(ctx context.Context, asking *wire.Task) finding {
 	before := t.awaitPause(ctx, asking.ID)
 	isCopyHarmless := before != nil && (before.State.Terminal() || asksInPlainText(before))
 	if !isCopyHarmless {
-		return finding{unclear, "no copy was sent, since the task neither ended nor asked again in plain text"}
+		return finding{unclear, "the reply wasn't resent, since the task neither ended nor asked again in plain text"}
 	}
 
 	again := t.send(ctx, to, probeReply)
 	after := t.awaitPause(ctx, asking.ID)
-	verdict := judgeReplyCopy(to.MessageID, before, again, after)
+	verdict := assessResentReply(to.MessageID, before, again, after)
 	if verdict.answer != yes || !before.State.Terminal() {
 		return verdict
 	}

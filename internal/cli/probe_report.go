@@ -26,12 +26,12 @@ func (t *probeCommand) report(ctx context.Context, ra *v1alpha1.RemoteAgent, e e
 	}
 
 	_, _ = fmt.Fprintln(out, screen.Table([][]string{
-		judgeDeduplication(e).row("deduplicates by messageId"),
+		assessDeduplication(e).row("deduplicates by messageId"),
 		e.replies.row("deduplicates replies"),
-		judgeHistory(e).row("keeps the history"),
-		judgeContext(e).row("takes the client's contextId"),
-		judgeLookup(e).row("lists the message"),
-		judgeResponse(e).row("responds before it is done"),
+		assessHistory(e).row("keeps the history"),
+		assessContext(e).row("takes the client's contextId"),
+		assessLookup(e).row("lists the message"),
+		assessResponse(e).row("responds before it is done"),
 	}))
 
 	promised := promisedRetention(ra)
@@ -64,7 +64,7 @@ func (t *probeCommand) repeatCommand(ra *v1alpha1.RemoteAgent) string {
 // explainLostResponse describes how the operator recovers from a lost response, and how to improve that.
 func (t *probeCommand) explainLostResponse(ra *v1alpha1.RemoteAgent, e evidence, c v1alpha1.Contract) []string {
 	recovery := "After a lost response the operator asks you: the job becomes Unknown."
-	if judgeLookup(e).answer == yes {
+	if assessLookup(e).answer == yes {
 		recovery = "After a lost response the operator tries to look the task up, and asks you if that fails."
 	}
 
@@ -73,25 +73,25 @@ func (t *probeCommand) explainLostResponse(ra *v1alpha1.RemoteAgent, e evidence,
 		remedy = "add the pkg/idempotency library to the agent. dedup-proxy doesn't speak gRPC."
 	}
 
-	const safe = "The agent deduplicated in this trial, so the operator can send again after a lost response."
+	const safe = "The agent deduplicated in this trial, so the operator can resend after a lost response."
 	recordPromise := t.prompt.Command("agent set", ra) + " --deduplicates-for DURATION"
 	askRetention := "Next: ask the agent's owner how long it remembers a messageId, and record that: " + recordPromise
 
-	first := judgeDeduplication(e).answer
+	first := assessDeduplication(e).answer
 	switch {
 	case first == no:
-		return []string{"The agent doesn't deduplicate: a second copy of a message runs again. " + recovery,
-			"Next: to let the operator send again, " + remedy}
+		return []string{"The agent doesn't deduplicate: resending a message repeats the work. " + recovery,
+			"Next: to let the operator resend, " + remedy}
 	case first == unclear:
 		return []string{"This trial doesn't show whether the agent deduplicates. " + recovery,
 			"Next: ask the agent's owner whether it deduplicates by messageId, or " + remedy}
 	case e.replies.answer == no:
-		return []string{"The agent deduplicates first messages, but a copy of a reply could answer " +
-			"its next question. " + recovery, "Next: to let the operator send again, " + remedy}
+		return []string{"The agent deduplicates first messages, but a resent reply could answer " +
+			"its next question. " + recovery, "Next: to let the operator resend, " + remedy}
 	case e.replies.answer == yes:
 		return []string{safe, askRetention}
 	case proposesMessageID(c):
-		return []string{safe + " For replies there is only the promise of the card or the contract.", askRetention}
+		return []string{safe + " For replies, the operator relies on the card or the contract.", askRetention}
 	}
 
 	lines := []string{
@@ -117,7 +117,7 @@ func adviseSettings(ra *v1alpha1.RemoteAgent, e evidence) (lines []string) {
 			"again. Set it to BestEffort, unless the agent's owner confirms that tasks are only listed late.")
 	}
 
-	if judgeResponse(e).answer == no {
+	if assessResponse(e).answer == no {
 		lines = append(lines, fmt.Sprintf("The operator waits %s for a response. If the agent's work can take longer, "+
 			"raise spec.delivery.attemptTimeout.", ra.EffectiveDelivery().AttemptTimeout.Duration))
 	}

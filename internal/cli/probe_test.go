@@ -142,7 +142,7 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 			unclear, yes, yes, no, `{"contextId":"Client"}`},
 	} {
 		c.e.messageID, c.e.contextID, c.e.replies.answer = "m", "c", yes
-		got := []string{judgeDeduplication(c.e).answer, judgeHistory(c.e).answer, judgeContext(c.e).answer, judgeLookup(c.e).answer}
+		got := []string{assessDeduplication(c.e).answer, assessHistory(c.e).answer, assessContext(c.e).answer, assessLookup(c.e).answer}
 		if want := []string{c.dedup, c.history, c.context, c.lookup}; !slices.Equal(got, want) {
 			t.Errorf("%s: findings %q, want %q", c.name, got, want)
 		}
@@ -166,8 +166,8 @@ func TestProbeSeesAResponseThatWaitsForAnotherTask(t *testing.T) {
 		poll: inState("t", v1alpha1.TaskStateCompleted),
 	}
 	for took, want := range map[time.Duration]string{time.Millisecond: yes, 5 * time.Second: no} {
-		if e.secondTook = took; judgeResponse(e).answer != want {
-			t.Errorf("a second response after %s: %+v, want %s", took, judgeResponse(e), want)
+		if e.secondTook = took; assessResponse(e).answer != want {
+			t.Errorf("a second response after %s: %+v, want %s", took, assessResponse(e), want)
 		}
 	}
 }

@@ -78,7 +78,7 @@ func (t *trial) run(ctx context.Context, questionText string) error {
 	}
 
 	t.replies = finding{unclear, "not tested, since first messages aren't known to be deduplicated"}
-	if judgeDeduplication(t.evidence).answer == yes {
+	if assessDeduplication(t.evidence).answer == yes {
 		t.replies = t.testReplies(ctx, questionText)
 	}
 	return ctx.Err()

@@ -17,7 +17,7 @@ import (
 )
 
 const pruneHelp = `Delete finished jobs, with their replies and their results in the cluster.
-A job is kept if an unfinished Delegation needs it, or if Helm, Argo CD or Flux would create it again.`
+A job is kept if an unfinished Delegation needs it, or if Helm, Argo CD or Flux would recreate it.`
 
 // pruneCommand is kubectl delegation prune.
 type pruneCommand struct {
@@ -106,7 +106,7 @@ func indexDependents(all []*v1alpha1.Delegation) retention.Index {
 
 func (p *plugin) pruneOne(ctx context.Context, d *v1alpha1.Delegation, index retention.Index) error {
 	if tool := retention.RecreatedBy(d); tool != "" {
-		p.note("%s stays, because %s would create it again: remove its manifest instead", d.Name, tool)
+		p.note("%s is kept, because %s would recreate it: remove its manifest instead", d.Name, tool)
 		return nil
 	}
 
@@ -115,7 +115,7 @@ func (p *plugin) pruneOne(ctx context.Context, d *v1alpha1.Delegation, index ret
 		return err
 	}
 	if dependent != "" {
-		p.note("%s stays until %s has finished", d.Name, dependent)
+		p.note("%s is kept until %s has finished", d.Name, dependent)
 		return nil
 	}
 

@@ -83,7 +83,7 @@ func (p *plugin) reply() *cobra.Command {
 
 func (r *replyCommand) setDigest(digest string) error {
 	if digest == "" { // an unset variable in a script must not approve whatever is asked
-		return errors.New("it is empty; give the digest that kubectl delegation reply NAME shows")
+		return errors.New("it is empty; specify the digest that kubectl delegation reply NAME shows")
 	}
 
 	r.digest = digest
@@ -123,8 +123,8 @@ func (r *replyCommand) validateReply(ctx context.Context, texts []string) error 
 
 	hasSecondName := len(texts) > 0 && (r.approve || r.isDelegation(ctx, texts[0]))
 	if hasSecondName {
-		return fmt.Errorf("nothing was sent: reply takes one NAME, and %q would go to the agent as a text. "+
-			"Reply to each job with its own command, or give the text with --text", texts[0])
+		return fmt.Errorf("nothing was sent: reply takes one NAME, and %q would be sent to the agent as text. "+
+			"Reply to each job with its own command, or pass the text with --text", texts[0])
 	}
 
 	return nil
@@ -258,7 +258,7 @@ func (r *replyCommand) buildReply(
 	if err != nil {
 		textInsteadOfDecision := q.Approval && answer.Decision == "" && answer.Text != ""
 		if textInsteadOfDecision {
-			err = fmt.Errorf("%w. A text isn't a decision: give the flag --approve or --reject", err)
+			err = fmt.Errorf("%w. Text alone isn't a decision: add --approve or --reject", err)
 		}
 		return nil, fmt.Errorf("%w\nTo reply: %s", err, r.suggestReply(q))
 	}

@@ -63,7 +63,7 @@ func (p *plugin) resolve() *cobra.Command {
 
 	flags := c.Flags()
 	flags.StringVar(&r.decision.TaskID, "adopt", "", "follow the `TASK` that the agent has for the message, by its id")
-	flags.BoolVar(&r.resend, "resend", false, "send the message again; if the agent has it, the work may be done twice")
+	flags.BoolVar(&r.resend, "resend", false, "resend the message; this may repeat the work if the agent already has it")
 	flags.BoolVar(&r.done, "done", false, "you have checked that the work was done; ends as Completed, without results")
 	flags.BoolVar(&r.abandon, "abandon", false, "give up; ends as Failed, and a retry needs --force")
 	flags.StringVar(&r.decision.Note, "note", "", "a `TEXT` for the record, such as where you have checked")
@@ -85,9 +85,9 @@ func (r *resolveCommand) chooseAction(names []string) (v1alpha1.ResolutionAction
 	case r.abandon:
 		return v1alpha1.ResolutionAbandon, nil
 	case r.decision.TaskID == "":
-		return "", errors.New("the decision is missing; give one of " + state.ResolveFlags + ", which --help explains")
+		return "", errors.New("the decision is missing; use one of " + state.ResolveFlags + ", which --help explains")
 	case len(names) != 1:
-		return "", errors.New("--adopt: a task belongs to one Delegation; give one NAME, and no --selector")
+		return "", errors.New("--adopt: a task belongs to one Delegation; specify one NAME, without --selector")
 	}
 	return v1alpha1.ResolutionAdopt, nil
 }

@@ -80,7 +80,7 @@ func command(flags *genericclioptions.ConfigFlags, streams genericiooptions.IOSt
 	p := &plugin{IOStreams: streams, flags: flags, output: genericclioptions.NewPrintFlags("").WithTypeSetter(getScheme())}
 	root := &cobra.Command{
 		Use:               "delegation",
-		Short:             "Hand work to A2A agents",
+		Short:             "Delegate work to A2A agents",
 		Long:              rootHelp,
 		Example:           rootExample,
 		Version:           version.String(),
@@ -172,9 +172,9 @@ func (p *plugin) validateArgs(c *cobra.Command, args []string, least, most int) 
 			args[most], c.UseLine())
 	case c.Flags().Changed("selector") && strings.TrimSpace(p.selector) == "":
 		// An unset variable in a script must not select the whole namespace.
-		return errors.New("the selector is empty; give NAME or -l SELECTOR, such as -l month=2026-09")
+		return errors.New("the selector is empty; specify NAME or -l SELECTOR, such as -l month=2026-09")
 	case len(args) > 0 && (p.selector != "" || p.allNamespaces):
-		return errors.New("names can't be combined with -l or -A; give either")
+		return errors.New("names can't be combined with -l or -A")
 	}
 	return nil
 }
@@ -195,7 +195,7 @@ func parseChoice(given string, values []string) (string, error) {
 			return value, nil
 		}
 	}
-	return "", errors.New("give one of " + strings.Join(values, ", "))
+	return "", errors.New("use one of " + strings.Join(values, ", "))
 }
 
 // bindWrite adds the flags of a command that writes objects.

@@ -43,7 +43,7 @@ func terminalWidth(stream io.Writer) int {
 // terminal, so that the last command of a pipeline can still ask them.
 func (p *plugin) readStdin(ctx context.Context) ([]byte, error) {
 	if p.hasReadStdin {
-		return nil, errors.New("standard input can be read only once; give - to one argument")
+		return nil, errors.New("standard input can be read only once; use - for only one argument")
 	}
 
 	p.hasReadStdin = true

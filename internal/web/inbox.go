@@ -83,7 +83,7 @@ func openQueues(delegations []*v1alpha1.Delegation) []queue {
 
 		switch {
 		case state.NeedsDecision(d):
-			entry.Text = "“" + jobTitle(d) + "” may have arrived, or not."
+			entry.Text = "“" + jobTitle(d) + "” may or may not have arrived."
 			unknown = append(unknown, entry)
 		case state.NeedsCorrection(d):
 			entry.Text = explainPhase(d)

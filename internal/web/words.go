@@ -143,7 +143,7 @@ func describeLatest(d *v1alpha1.Delegation) string {
 	}
 
 	if state.NeedsDecision(d) {
-		return "The message may have arrived, or not."
+		return "The message may or may not have arrived."
 	}
 	return explainPhase(d)
 }

@@ -119,7 +119,7 @@ func (e *executor) startTask(ctx context.Context, task *a2a.Task, yield yieldFun
 
 func completeTask(task *a2a.Task, report *finance.Report, yield yieldFunc) {
 	artifacts := []a2a.Event{
-		newArtifactEvent(task, "report.md", "text/markdown", "The findings, for people.", report.Markdown()),
+		newArtifactEvent(task, "report.md", "text/markdown", "The findings, in readable form.", report.Markdown()),
 		newArtifactEvent(task, "report.csv", "text/csv", "Every row of both tables, for programs.", report.CSV()),
 	}
 	for _, artifact := range artifacts {

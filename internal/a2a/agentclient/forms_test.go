@@ -190,7 +190,7 @@ func TestQuestionIsShownAndAnsweredInItsForm(t *testing.T) {
 			task:    askWith(`{"data":` + flatSchema + `}`),
 			preview: "currency\nfinal\nrate",
 			answer:  forms.Answer{Values: map[string][]string{"currency": {"USD"}}},
-			refusal: "give one of CHF, EUR",
+			refusal: "use one of CHF, EUR",
 		},
 		{
 			name:    "a flat schema takes words too",

@@ -223,7 +223,7 @@ func TestSendMessage_unusableResults(t *testing.T) {
 		{"a task and an error", `{"id":$ID,"result":` + working + `,"error":{"code":-32602,"message":"no"}}`, "",
 			"InvalidResponse"},
 		{"the body is empty", ``, "", "InvalidResponse"},
-		{"the body goes on after its end", rpcResult(working) + `{}`, "", "InvalidResponse"},
+		{"the body continues after its end", rpcResult(working) + `{}`, "", "InvalidResponse"},
 		{"the body is an empty object", `{}`, "", "InvalidResponse"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -80,7 +80,7 @@ func (mastra) Read(stored gjson.Result) Request {
 func encodeMastraText(answer *Answer) error {
 	// The tool would treat the string "reject" as true.
 	if answer.Decision != "" {
-		return answerError("decision", "the agent doesn't say how to approve", "give the value as a text or as data")
+		return answerError("decision", "the agent doesn't say how to approve", "provide the value as text or data")
 	}
 
 	return answer.prependTextParts()

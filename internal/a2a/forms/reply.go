@@ -60,7 +60,7 @@ func Read(form Form, content []byte) Request {
 func unreadableRequest(form Form, extension string) Request {
 	remedy := "write the reply yourself with --part"
 	if extension != "" {
-		remedy = "write the payload yourself and give --extension " + extension
+		remedy = "write the payload yourself and add --extension " + extension
 	}
 
 	return Request{
@@ -132,7 +132,7 @@ func (r *Request) validateDecision(decision Decision) error {
 		return answerError("decision", fmt.Sprintf("there is no %q", decision), "approve or reject")
 	}
 	if !r.Approval && len(r.Fields) > 0 {
-		return answerError("decision", "the agent doesn't ask for approval", "give the values that it asks for")
+		return answerError("decision", "the agent doesn't ask for approval", "provide the values that it asks for")
 	}
 	return nil
 }
@@ -147,10 +147,10 @@ func (f Field) normalizeValues(values []string) ([]string, error) {
 
 		if len(f.Choices) > 0 && !slices.Contains(f.Choices, value) {
 			return nil, answerError("field "+f.Name, fmt.Sprintf("there is no choice %q", value),
-				"give one of "+strings.Join(f.Choices, ", "))
+				"use one of "+strings.Join(f.Choices, ", "))
 		}
 		if len(accepted) > 0 && !f.Multiple {
-			return nil, answerError("field "+f.Name, "it has several values", "give one")
+			return nil, answerError("field "+f.Name, "it has several values", "choose one")
 		}
 
 		accepted = append(accepted, value)
@@ -328,7 +328,7 @@ func hasData(part v1alpha1.Part) bool {
 }
 
 func missingFieldError(name string) error {
-	return answerError("field "+name, "it is required", "give a value")
+	return answerError("field "+name, "it is required", "provide a value")
 }
 
 // answerError returns a user-facing error that names the invalid input, the problem and the fix.

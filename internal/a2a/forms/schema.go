@@ -169,7 +169,7 @@ func (s *schemaRequest) propertyValues(answer *Answer, handwritten *apiextension
 
 	if len(input) == 0 && handwritten == nil {
 		return nil, answerError("reply", "the agent asks for structured input",
-			"give the fields' values, or a data part")
+			"provide the fields' values, or a data part")
 	}
 	return input, nil
 }

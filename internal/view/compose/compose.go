@@ -99,7 +99,7 @@ func ReferToConfigMap(text string) (v1alpha1.Part, error) {
 
 	ref.Name, ref.Key, _ = strings.Cut(text, "/")
 	if ref.Name == "" || ref.Key == "" {
-		return part, errors.New("the name or the key is missing; give NAME/KEY, such as september/ledger.csv")
+		return part, errors.New("the name or the key is missing; specify NAME/KEY, such as september/ledger.csv")
 	}
 
 	part.MediaType = GuessMediaType(ref.Key)

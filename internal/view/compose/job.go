@@ -140,12 +140,12 @@ func (r Retry) checkRetryable(d *v1alpha1.Delegation) error {
 	case !record.IsFinished(d):
 		return fmt.Errorf("%s %w", d.Name, ErrInProgress)
 	case !d.Status.Phase.Retryable():
-		return fmt.Errorf("%s is %s, and only a failed job is retried. To do the work once more as a new job: %s", d.Name,
+		return fmt.Errorf("%s is %s, and only a failed job is retried. To rerun it as a new job: %s", d.Name,
 			d.Status.Phase, create)
 	case d.Spec.Cancel:
-		return fmt.Errorf("%s was canceled, which is final. To do the work once more as a new job: %s", d.Name, create)
+		return fmt.Errorf("%s was canceled, which is final. To rerun it as a new job: %s", d.Name, create)
 	case record.NeedsForce(d) && !r.Force:
-		return fmt.Errorf("%s %w (%s). To run it again, perhaps for the second time: %s --force", d.Name, ErrNeedsForce,
+		return fmt.Errorf("%s %w (%s). To retry it anyway: %s --force", d.Name, ErrNeedsForce,
 			state.Ready(d).Reason, r.Prompt.Command("retry", d))
 	}
 	return nil

@@ -344,7 +344,7 @@ func TestProbeOfAnAgentThatMoves(t *testing.T) {
 	}
 	createReadyAgent(s, s.RemoteAgent(harness.StartInstantAgent(t, moves)).Build())
 	ran := s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--apply")
-	if ran.Code != 1 || !strings.Contains(ran.Stderr, "it changed meanwhile") || strings.Contains(ran.Stdout, "resourceVersion") {
+	if ran.Code != 1 || !strings.Contains(ran.Stderr, "was modified during the probe") || strings.Contains(ran.Stdout, "resourceVersion") {
 		t.Errorf("%+v", ran)
 	}
 	if out := s.Kubectl("get", "ra", harness.AgentName, "-o", "jsonpath={.spec.contract.deduplication}"); out != "" {

@@ -259,5 +259,5 @@ func TestCreateFromCopiesMessageAndSettingsButNoOneTimeFields(t *testing.T) {
 		t.Errorf("want a manifest without an author: %+v", ran)
 	}
 	s.Create(s.ReplyTo("reply", "x", harness.AnyDigest, "Yes").Build())
-	expectOutput(t, s, "create other --from reply", 1, "give its job, x")
+	expectOutput(t, s, "create other --from reply", 1, "specify its job, x")
 }
