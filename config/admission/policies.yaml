@@ -183,7 +183,7 @@ spec:
       such as NAME-artifacts or NAME-question-1
 ---
 # Source: delegation-operator/templates/admission/credentials.yaml
-# The manager reads a RemoteAgent's credentials with its own rights, and sends them to an address that the writer of the
+# The manager reads a RemoteAgent's credentials with its own permissions, and sends them to an address that the writer of the
 # RemoteAgent chooses. So the writer must be allowed to get these credentials too.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -454,7 +454,7 @@ spec:
       and hint, traceparent and scheduled-time 512 bytes each
 ---
 # Source: delegation-operator/templates/admission/sources.yaml
-# The manager reads a valueFrom with its own rights. So a user who creates a Delegation or writes a template
+# The manager reads a valueFrom with its own permissions. So a user who creates a Delegation or writes a template
 # must be allowed to get each source. A Delegation's message is immutable, so its updates need no check.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -58,7 +58,7 @@ func testWebUIAndNotifier(in *installation) {
 			Param("token", in.kubectl("create", "token", account, "--namespace", books)).DoRaw(in.t.Context())
 		return string(page), err
 	}
-	in.await("the page to show the question", func() (bool, string) {
+	in.await("the web UI to show the question", func() (bool, string) {
 		page, err := readPage("viewer")
 		return strings.Contains(page, "ADJ-1"), fmt.Sprint(err, page)
 	})

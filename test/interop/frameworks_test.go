@@ -75,7 +75,7 @@ const (
 
 	refusesCancel = "ADK JS and Strands can't cancel a task. " +
 		"The Delegation says so, and follows the task to its end. Stop the work at the agent."
-	mastraIgnoresCancel = "Mastra reports the task as canceled, but lets the model and its tools go on. " +
+	mastraIgnoresCancel = "Mastra reports the task as canceled, but lets the model and its tools continue. " +
 		"Check the effects, and require an approval for a tool that must not run after a cancel."
 	voltHidesTask = "VoltAgent responds only when the task has ended, so the operator has no task id to cancel. Stop the work at the agent."
 

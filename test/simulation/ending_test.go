@@ -28,7 +28,7 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 		w.run("kubectl delegation cancel -n books pay")
 	},
-	"Replace schedule goes on after a question at an agent that can't cancel": func(w *world) {
+	"Replace schedule continues after a question at an agent that can't cancel": func(w *world) {
 		w.setUp(traits{cantCancel: true}).schedule(books, script{Name: "nightly", Work: time.Second, Questions: 1}, v1alpha1.ConcurrencyReplace)
 		time.Sleep(5 * time.Minute)
 	},

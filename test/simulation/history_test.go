@@ -41,7 +41,7 @@ const (
 	promiseUnknown  promise = "a user is asked only if necessary"
 	promiseHarmless promise = "P14, the operator's own behavior makes no message Unknown"
 	promiseRate     promise = "a declared rate limit holds"
-	promiseSchedule promise = "a schedule follows its concurrencyPolicy, and goes on"
+	promiseSchedule promise = "a schedule follows its concurrencyPolicy, and continues"
 	promiseValid    promise = "the API server accepts what the manager writes"
 	promiseScenario promise = "the scenario's expectation"
 )

@@ -380,7 +380,7 @@ var lifecycleScenarios = map[string]func(*world){
 			a.expectTasks(strings.ToLower(string(policy)), completed, completed)
 		}
 	},
-	"Forbid schedule goes on after an outage beyond the deliveryDeadline": func(w *world) {
+	"Forbid schedule continues after an outage beyond the deliveryDeadline": func(w *world) {
 		a := w.setUp(traits{})
 		a.stopGateway(http.StatusTooManyRequests, 3*time.Minute+30*time.Second, false)
 		a.schedule(books, script{Name: "report", Work: time.Second}, v1alpha1.ConcurrencyForbid)

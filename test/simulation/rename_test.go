@@ -32,7 +32,7 @@ var renameScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCanceled)
 		a.expectTasks("pay", v1alpha1.TaskStateCanceled)
 	},
-	"rename of an orphan that creates first goes on": func(w *world) {
+	"rename of an orphan that creates first continues": func(w *world) {
 		a := w.startJobToRename(v1alpha1.DeletionOrphan)
 		a.submitRenamed()
 		time.Sleep(10 * time.Second)
@@ -40,7 +40,7 @@ var renameScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCompleted)
 		a.expectTasks("pay", completed)
 	},
-	"rename of an orphan that deletes first goes on": func(w *world) {
+	"rename of an orphan that deletes first continues": func(w *world) {
 		a := w.startJobToRename(v1alpha1.DeletionOrphan)
 		w.run("kubectl delete delegation -n books pay")
 		a.submitRenamed()

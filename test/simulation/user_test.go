@@ -197,7 +197,7 @@ func (w *world) await(namespace, name string, reasons ...v1alpha1.Reason) bool {
 	return false
 }
 
-// mustAwait is await for a step without which a scenario can't go on.
+// mustAwait is await for a step without which a scenario can't continue.
 func (w *world) mustAwait(namespace, name string, reason v1alpha1.Reason) {
 	isReached := w.await(namespace, name, reason)
 	w.expect(isReached, "%s/%s is %s, and never became %s", namespace, name, describe(w.get(namespace, name)), reason)

@@ -49,7 +49,7 @@ rules:
 - apiGroups: [a2a.delegation.dev]
   resources: [remoteagents]
   verbs: [create, update, patch, delete, deletecollection]
-{{- /* For people who reply to questions. With approverPolicy, a reply requires the verb approve. Large questions are in ConfigMaps. */}}
+{{- /* For users who reply to questions. With approverPolicy, a reply requires the verb approve. Large questions are in ConfigMaps. */}}
 {{ include "delegation-operator.role" (dict "root" . "kind" "ClusterRole" "name" "delegation-operator-approver") -}}
 rules:
 - apiGroups: [a2a.delegation.dev]

@@ -37,7 +37,7 @@ type intervention struct {
 var (
 	longJob    = flow{name: "send", slow: true, begin: begins("d"), objects: []string{"d"}, cut: "d"}
 	deletedJob = flow{name: "send", slow: true, begin: begins("d"), objects: []string{"d"}, deleted: true}
-	// The job of deletedReply goes on asking, so the run doesn't wait for it.
+	// The job of deletedReply keeps asking, so the run doesn't wait for it.
 	deletedReply = flow{
 		name:    "reply",
 		prepare: findFlow("reply").prepare,

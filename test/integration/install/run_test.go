@@ -111,7 +111,7 @@ func TestNotifierChangesOnlyItsAnnotation(t *testing.T) {
 	}
 }
 
-// Two replicas hold one lease. The one that works ends, and the other goes on.
+// Two replicas hold one lease. The one that works ends, and the other continues.
 func TestReplicas(t *testing.T) {
 	t.Parallel()
 	p := start(t)

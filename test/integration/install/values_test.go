@@ -84,7 +84,7 @@ func TestBadValues(t *testing.T) {
 
 func TestTheWebUIIsOffByDefaultAndHasNoServiceAccountToken(t *testing.T) {
 	if strings.Contains(render(t), "delegation-ui") {
-		t.Error("the page is on by default")
+		t.Error("the web UI is on by default")
 	}
 	out := render(t, "--set=ui.enabled=true,namespaces={books}", "--show-only=templates/ui.yaml")
 	if !strings.Contains(out, "automountServiceAccountToken: false") ||

@@ -87,7 +87,7 @@ func awaitApprovalForm(t *testing.T, output string) {
 	t.Helper()
 	words := strings.Fields(output)
 	address := words[len(words)-1]
-	harness.Eventually(t, harness.Patience, "the page to offer the approval", func(context.Context) (bool, string) {
+	harness.Eventually(t, harness.Patience, "the web UI to offer the approval", func(context.Context) (bool, string) {
 		response, err := http.Get(address)
 		if err != nil {
 			t.Fatal(err)

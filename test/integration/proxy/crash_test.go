@@ -111,7 +111,7 @@ func TestProxyKilledAroundTheForwardMakesOneTask(t *testing.T) {
 	}
 }
 
-// The proxy that goes on after a crash is killed as well, at each point.
+// The proxy that continues after a crash is killed as well, at each point.
 func TestProxyKilledTwiceMakesOneTask(t *testing.T) {
 	agent := harness.StartAgent(t, "--dedup=false")
 	for _, one := range []mode{before, late, lost} {

@@ -142,7 +142,7 @@ func (r *agentRelay) ServeHTTP(w http.ResponseWriter, in *http.Request) {
 	}
 }
 
-// detached is a request that goes on without its sender.
+// detached is a request that continues without its sender.
 func detached(in *http.Request) *http.Request {
 	return in.WithContext(context.WithoutCancel(in.Context()))
 }

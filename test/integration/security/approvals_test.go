@@ -183,7 +183,7 @@ func TestUserWithOnlyTheApproverRoleRepliesAndCreatesNoJob(t *testing.T) {
 
 	form := url.Values{"digest": {digestOf("on-page")}, "text": {"Approve"}}
 	page, address := b.StartPlugin("ui", "--as=anna"), regexp.MustCompile(`(http://\S+)\n`)
-	harness.Eventually(t, harness.Patience, "the page's address", func(context.Context) (bool, string) {
+	harness.Eventually(t, harness.Patience, "the web UI's address", func(context.Context) (bool, string) {
 		return address.MatchString(page.Output()), page.Output()
 	})
 	inbox, err := http.Get(address.FindStringSubmatch(page.Output())[1])

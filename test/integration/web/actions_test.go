@@ -30,7 +30,7 @@ func readActionForm(t *testing.T, address string) string {
 	body := request(t, address, "").body
 	match := regexp.MustCompile(`name="action" value="(\w+)">\s*<input type="hidden" name="seen" value="([^"]+)"`).FindStringSubmatch(body)
 	if match == nil {
-		t.Fatalf("the page offers no action: %s", body)
+		t.Fatalf("the web UI offers no action: %s", body)
 	}
 	return url.Values{"action": {match[1]}, "seen": {html.UnescapeString(match[2])}}.Encode()
 }

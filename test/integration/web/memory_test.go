@@ -39,6 +39,6 @@ func TestConcurrentVisitsOfALargeConversationTakeLittleMemory(t *testing.T) {
 	visits.Wait()
 	peak := page.PeakMemory() >> 20
 	if t.Logf("peak memory: %d MiB", peak); peak > 300 {
-		t.Error("the page took more than 300 MiB")
+		t.Error("the web UI took more than 300 MiB")
 	}
 }

@@ -1,5 +1,5 @@
 {{- if .Values.sharedRoles.create }}
-# The manager reads a RemoteAgent's credentials with its own rights, and sends them to an address that the writer of the
+# The manager reads a RemoteAgent's credentials with its own permissions, and sends them to an address that the writer of the
 # RemoteAgent chooses. So the writer must be allowed to get these credentials too.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

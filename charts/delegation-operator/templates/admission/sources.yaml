@@ -1,5 +1,5 @@
 {{- if .Values.sharedRoles.create }}
-# The manager reads a valueFrom with its own rights. So a user who creates a Delegation or writes a template
+# The manager reads a valueFrom with its own permissions. So a user who creates a Delegation or writes a template
 # must be allowed to get each source. A Delegation's message is immutable, so its updates need no check.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
