@@ -701,7 +701,7 @@ func endRows() []row {
 			writes: 1,
 			phase:  v1alpha1.PhaseWorking,
 			reason: v1alpha1.ReasonCanceling,
-			check:  names("doesn't respond"),
+			check:  names("hasn't responded"),
 		},
 		{
 			name:   "a request to cancel without a response is repeated after 5 seconds",
@@ -732,7 +732,7 @@ func endRows() []row {
 			want:    Wait{},
 			phase:   v1alpha1.PhaseWorking,
 			reason:  v1alpha1.ReasonCanceling,
-			message: "doesn't respond",
+			message: "hasn't responded",
 		},
 		{
 			name:    "another task that a poll shows under the taskId isn't canceled",
@@ -740,7 +740,7 @@ func endRows() []row {
 			want:    Wait{},
 			phase:   v1alpha1.PhaseWorking,
 			reason:  v1alpha1.ReasonCanceling,
-			message: "doesn't respond",
+			message: "hasn't responded",
 		},
 		{
 			name:   "a request to cancel that the agent refuses is shown",

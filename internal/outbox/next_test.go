@@ -341,7 +341,7 @@ func sendRows() []row {
 			writes:  1,
 			phase:   v1alpha1.PhaseSending,
 			reason:  v1alpha1.ReasonAgentBusy,
-			message: "first copy",
+			message: "earlier attempt",
 			check:   delivered(metav1.ConditionUnknown),
 		},
 		{
@@ -350,7 +350,7 @@ func sendRows() []row {
 			want:    Call{Operation: wire.SendMessage},
 			phase:   v1alpha1.PhaseSending,
 			reason:  v1alpha1.ReasonAgentBusy,
-			message: "first copy",
+			message: "earlier attempt",
 			check:   sends(2),
 		},
 		{

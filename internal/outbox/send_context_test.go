@@ -55,7 +55,7 @@ func TestMessagesOfAContextAreSerialized(t *testing.T) {
 	})
 	asking := bound(v1alpha1.TaskStateInputRequired)
 	runRows(t,
-		waits("a message waits for a task that asks", withGeneratedID().beside(asking), "Delegation other goes first"),
+		waits("a message waits for a task that asks", withGeneratedID().beside(asking), "Delegation other is ahead"),
 		waits("a message waits for a task that works", withGeneratedID().beside(bound(v1alpha1.TaskStateWorking)), "other"),
 		waits("a message waits for an attempt in doubt",
 			withGeneratedID().beside(newWorld().journalled(1).named("other", time.Minute)), "other"),

@@ -82,7 +82,7 @@ func showsQuestion(number int32, preview string, isRepeated bool) func(*testing.
 				q.Number, s.Question, q.Repeated, number, preview, isRepeated)
 		}
 		ready := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady)
-		if hasWarning := strings.Contains(ready.Message, "may do the work twice"); hasWarning != isRepeated {
+		if hasWarning := strings.Contains(ready.Message, "may repeat the work"); hasWarning != isRepeated {
 			t.Errorf("the condition says %q; want a warning only for a repeated question", ready.Message)
 		}
 	}

@@ -187,7 +187,7 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 		w.run("kubectl delegation cancel -n books pay")
 		time.Sleep(time.Minute)
-		w.expectMessage(books, "report", "in another context")
+		w.expectMessage(books, "report", "a different context")
 		a.expectTasks("report")
 	},
 	"cancellation is sent although polls fail": func(w *world) {

@@ -76,7 +76,7 @@ func activity(d *v1alpha1.Delegation) string {
 	case state.Claim(d) != nil:
 		return "has the reply " + state.Claim(d).Name
 	case state.HasRepeatedQuestion(d):
-		return "still asks after a reply, so another may do the work twice: " + status.Question
+		return "still asks after a reply, so another may repeat the work: " + status.Question
 	case state.IsAsking(d):
 		return "asks: " + cmp.Or(status.Question, "(no text)")
 	case status.Phase == v1alpha1.PhaseCompleted:

@@ -29,7 +29,7 @@ func TestDeliveryDeadlineBeforeTheAgentCouldBeAsked(t *testing.T) {
 		}).Build(),
 	)
 	d := s.AwaitPhase("d", v1alpha1.PhaseUndelivered)
-	if d.Status.Attempts != 0 || !strings.Contains(harness.Ready(d).Message, "may have it") {
+	if d.Status.Attempts != 0 || !strings.Contains(harness.Ready(d).Message, "may have received it") {
 		t.Errorf("%s; want to read that the agent may have the message", harness.Describe(d))
 	}
 	agent := harness.StartAgent(t, "--listen="+address)

@@ -31,7 +31,7 @@ func TestTwoCommandsLeadFromNothingToAResult(t *testing.T) {
 	add := "agent add finance " + agent.URL + " --bearer-from-secret finance/token"
 	expectOutput(t, s, "agent add finance "+agent.URL, 6, "finance created", "is Unauthorized", "--bearer-from-secret")
 	s.Kubectl("delete", "remoteagent", "finance")
-	expectOutput(t, s, add, 0, "finance created", "After a lost response: the operator sends the message again")
+	expectOutput(t, s, add, 0, "finance created", "After a lost response: the operator resends the message")
 	expectOutput(t, s, add, 0, "finance unchanged")
 
 	ran := s.Plugin("Reconcile September 2026", "create", "--agent", "finance", "--text", "-", "--file",

@@ -298,7 +298,7 @@ func TestRepeatedQuestionGetsAReply(t *testing.T) {
 	s.Create(s.Script("x", "now ask=Sure?|Sure?").Build())
 	requireOutput(t, s, "watch x", 3, "asks: Sure?")
 	requireOutput(t, s, "reply x yes --wait", 3, "kubectl delegation describe x")
-	requireOutput(t, s, "reply x really --wait", 0, "may do the work twice")
+	requireOutput(t, s, "reply x really --wait", 0, "may repeat the work")
 	if replies := agent.Ledger().Replies; len(replies) != 2 {
 		t.Errorf("the agent accepted %+v", replies)
 	}

@@ -299,7 +299,7 @@ const checks = {
     await page.keyboard.press('ArrowLeft');
     await enter('button', 'Send reply');
     await see(page.locator('#receipt'), 'anna replied “reject”');
-    await enter('link', 'may have arrived');
+    await enter('link', 'may not have arrived');
     await type('radio', 'adopt', ' ');
     await page.keyboard.press('ArrowUp');
     await enter('button', 'Decide');
