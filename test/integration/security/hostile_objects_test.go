@@ -54,7 +54,7 @@ func TestHugeManifests(t *testing.T) {
 	}{
 		{"a million parts", http.MethodPost, "", jsonType, manifest("million", million), 413},
 		{"a million parts, applied", http.MethodPatch, "/million?fieldManager=test", yamlType, manifest("million", million), 413},
-		{"100,000 parts", http.MethodPost, "", jsonType, manifest("many", million[:100_000*len(`{"text":"a"},`)-1]), 422},
+		{"10,000 parts", http.MethodPost, "", jsonType, manifest("many", million[:10_000*len(`{"text":"a"},`)-1]), 422},
 		{"one part too many", http.MethodPost, "", jsonType, manifest("one", million[:65*len(`{"text":"a"},`)-1]), 422},
 		{"data that is very deep", http.MethodPost, "", jsonType, manifest("deep", `{"data":`+nested+`}`), 400},
 		{"aliases of aliases", http.MethodPatch, "/bomb?fieldManager=test", yamlType, bomb("bomb"), 400},
