@@ -187,7 +187,7 @@ func TestPruneDeletesOnlyOldJobsThatAreNotFromGit(t *testing.T) {
 	s.Kubectl("label", "dlg", "job-4", "kustomize.toolkit.fluxcd.io/name=books")
 	expectOutput(t, s, "prune", 1, "older-than")
 	expectOutput(t, s, "prune --older-than 1d --dry-run=server", 0, "job-1 deleted")
-	expectOutput(t, s, "prune --older-than 1d", 0, "job-1 deleted", "job-4 stays")
+	expectOutput(t, s, "prune --older-than 1d", 0, "job-1 deleted", "job-4 is kept")
 	if left := s.Kubectl("get", "dlg", "-o", "jsonpath={.items[*].metadata.name}"); left != "job-2 job-3 job-4" {
 		t.Errorf("the jobs that are left: %s", left)
 	}
