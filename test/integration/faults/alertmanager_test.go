@@ -65,7 +65,13 @@ func TestAlertmanagerExampleStartsOneTaskPerAlert(t *testing.T) {
 	if strings.Contains(receiver.Output(), "already exists") {
 		t.Error("the deliveries of an alert produced different messages")
 	}
+
 	jobs := finishAlertJobs(t, s, agent)
+	for _, job := range jobs {
+		if got := job.Labels["alertname"]; got != "Disk-full" {
+			t.Errorf("job %s has the label alertname=%q; want Disk-full", job.Name, got)
+		}
+	}
 
 	// Shortening the TTL stands in for waiting a week. The alerts keep firing.
 	receiver.Kill()
@@ -160,7 +166,7 @@ func fireAlerts(t *testing.T, address string, startsAt time.Time, value int) {
 	alerts := make([]map[string]any, firingAlerts)
 	for i := range alerts {
 		alerts[i] = map[string]any{
-			"labels":      map[string]string{"alertname": "DiskFull", "delegate": "true", "node": strconv.Itoa(i), "path": hostileLabel},
+			"labels":      map[string]string{"alertname": "Disk full!", "delegate": "true", "node": strconv.Itoa(i), "path": hostileLabel},
 			"annotations": map[string]string{"value": strconv.Itoa(value)},
 			"startsAt":    startsAt,
 			"endsAt":      startsAt.Add(time.Hour),
