@@ -153,7 +153,7 @@ func (r *Reconciler) classifyCardError(agent *v1alpha1.RemoteAgent, err error) (
 	case errors.Is(err, agentclient.ErrCardRefused):
 		untrusted = errors.Is(err, errKeyWithdrawn)
 	case agent.Spec.Verification == nil:
-		problem.Message += ". Check the scheme, the port and the path of the URL. " +
+		problem.Message += ". Check that the agent is running, and the host, the port and the path of its URL. " +
 			"If the agent has no card, specify its endpoint in spec.interfaces instead"
 	case cardInvalid, errors.Is(err, errKeyWithdrawn):
 		problem.Reason = v1alpha1.ReasonCardUntrusted
@@ -184,7 +184,7 @@ func cardProblem(agent *v1alpha1.RemoteAgent, err error) *record.Report {
 
 	problem := &record.Report{
 		Reason:  v1alpha1.ReasonAgentUnreachable,
-		Message: textutil.CleanLine(err.Error()) + "; it is tried again",
+		Message: textutil.CleanLine(err.Error()) + "; retrying",
 	}
 	if errors.Is(err, agentclient.ErrCardInvalid) {
 		problem.Reason = v1alpha1.ReasonWrongEndpoint

@@ -179,7 +179,7 @@ func (a *addAgentCommand) requireReady(ra *v1alpha1.RemoteAgent) error {
 	reason := v1alpha1.ReadyReason(ra.Status.Conditions)
 	hasRemedy := reason == v1alpha1.ReasonAccessDenied || reason == v1alpha1.ReasonWaitingForObjects
 	if !hasRemedy {
-		a.note("If the URL or --bearer-from-secret is wrong or missing, add the agent again after: "+
+		a.note("If the URL or --bearer-from-secret is wrong or missing, delete the agent and add it again: "+
 			"kubectl delete remoteagent -n %s %s", ra.Namespace, ra.Name)
 	}
 	return exitError(state.Blocked)

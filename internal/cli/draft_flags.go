@@ -47,7 +47,7 @@ func (d *draft) bind(c *cobra.Command) {
 		})
 	}
 
-	bindAdd("text", "send a `TEXT`, or standard input for -", func(ctx context.Context, value string) error {
+	bindAdd("text", "send `TEXT`, or standard input for -", func(ctx context.Context, value string) error {
 		part, err := d.readText(ctx, value)
 		s.Message.Parts = append(s.Message.Parts, part)
 		return err

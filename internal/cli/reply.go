@@ -215,9 +215,9 @@ func (r *replyCommand) readOpenQuestion(ctx context.Context, job, digest string)
 func (r *replyCommand) explainClosed(q *compose.Question, err error) error {
 	switch {
 	case errors.Is(err, compose.ErrEnded):
-		return fmt.Errorf("%w: %s TEXT follows it up with a new task", err, r.prompt.Command("refine", q.Delegation))
+		return fmt.Errorf("%w. To follow up with a new task: %s TEXT", err, r.prompt.Command("refine", q.Delegation))
 	case errors.Is(err, compose.ErrChanged):
-		return fmt.Errorf("%w: %s shows what the agent asks now", err, r.prompt.Command("reply", q.Delegation))
+		return fmt.Errorf("%w. To see the current question: %s", err, r.prompt.Command("reply", q.Delegation))
 	case errors.Is(err, compose.ErrNotAsked):
 		return fmt.Errorf("%w: %s waits for one", err, r.prompt.Command("watch", q.Delegation))
 	case errors.Is(err, compose.ErrReplied):

@@ -66,7 +66,7 @@ func (p *plugin) resolve() *cobra.Command {
 	flags.BoolVar(&r.resend, "resend", false, "resend the message; this may repeat the work if the agent already has it")
 	flags.BoolVar(&r.done, "done", false, "you have checked that the work was done; ends as Completed, without results")
 	flags.BoolVar(&r.abandon, "abandon", false, "give up; ends as Failed, and a retry needs --force")
-	flags.StringVar(&r.decision.Note, "note", "", "a `TEXT` for the record, such as where you have checked")
+	flags.StringVar(&r.decision.Note, "note", "", "`TEXT` for the record, such as where you have checked")
 	flags.BoolVar(&r.shouldWait, "wait", true, "wait until the operator has carried out the decision")
 	flags.DurationVar(&r.maxWait, "timeout", time.Minute, "time limit for --wait")
 	c.MarkFlagsMutuallyExclusive("adopt", "resend", "done", "abandon")

@@ -112,7 +112,7 @@ func command(flags *genericclioptions.ConfigFlags, streams genericiooptions.IOSt
 	)
 
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return fmt.Errorf("%w: %s --help lists the flags", err, c.CommandPath())
+		return fmt.Errorf("%w; see '%s --help'", err, c.CommandPath())
 	})
 	return root
 }

@@ -136,7 +136,7 @@ func (w *watcher) conclude(ctx context.Context, err error) error {
 }
 
 func (w *watcher) reportTimeout() error {
-	w.note("error: timed out after %s; nothing was canceled", w.timeout)
+	w.note("error: timed out after %s; only the wait has stopped", w.timeout)
 	return exitError(state.Timeout)
 }
 

@@ -420,7 +420,7 @@ var (
 			"some agents end a task in this way when a tool needs an approval")
 
 	textTaskLost = newText(v1alpha1.ReasonTaskNotFound, v1alpha1.PhaseFailed,
-		"the agent no longer has task {task}{detail}. Ask the agent's owner what happened to it. "+
+		"the agent no longer has task {task}{detail}. It may have restarted without a persistent task store. "+
 			"If the agent's platform routes calls by session, the RemoteAgent needs spec.sessionHeader")
 
 	textCantPoll = newText(v1alpha1.ReasonAgentUnreachable, "", "the task can't be polled: {error}")

@@ -140,7 +140,7 @@ func (r Retry) checkRetryable(d *v1alpha1.Delegation) error {
 	case !record.IsFinished(d):
 		return fmt.Errorf("%s %w", d.Name, ErrInProgress)
 	case !d.Status.Phase.Retryable():
-		return fmt.Errorf("%s is %s, and only a failed job is retried. To rerun it as a new job: %s", d.Name,
+		return fmt.Errorf("%s is %s, and only failed jobs can be retried. To rerun it as a new job: %s", d.Name,
 			d.Status.Phase, create)
 	case d.Spec.Cancel:
 		return fmt.Errorf("%s was canceled, which is final. To rerun it as a new job: %s", d.Name, create)

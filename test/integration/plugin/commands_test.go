@@ -139,7 +139,7 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		{"create done --agent finance --text a", []string{"already exists", "another name"}},
 		{"reply done a", []string{"refine done"}},
 		{"reply asks --wait", []string{"nothing to send", "reply asks --digest " + harness.AnyDigest}},
-		{"reply asks a --digest " + harness.AnyDigest[:8], []string{"no open question with the digest", "shows what the agent asks now"}},
+		{"reply asks a --digest " + harness.AnyDigest[:8], []string{"no open question with the digest", "To see the current question"}},
 		{"reply asks a --author ben", []string{"--author", "--dry-run=client"}},
 		{"reply asks --approve --reject", []string{"approve", "reject"}},
 		{"reply working a", []string{"watch working"}},
