@@ -9,7 +9,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     # .ci/run installs Debian packages.
     container:
       image: golang:1.26-bookworm
@@ -27,6 +27,8 @@ jobs:
         init-shell: none
     - run: git config --global --add safe.directory "$PWD"
     - run: .ci/run
+    - run: make test-race K8S=1.34
+    - run: make test-kubernetes K8S=1.30 SUITES="api install" # the oldest supported version
     - run: make audit
     - run: make cross-compile
   image:
