@@ -22,9 +22,7 @@ import (
 )
 
 // maxLatency is the longest time from the creation of an honest tenant's Delegation to its arrival at the agent.
-// It detects a message that waits behind the hostile tenant's work. It isn't a measure of speed, because the floods
-// compete with the API server for CPU time; see make bench-crowd for that.
-const maxLatency = 10 * time.Second
+const maxLatency = 2 * time.Second
 
 // hostilePatience limits the wait for the hostile tenant's own work, which the budgets slow down on purpose.
 const hostilePatience = 10 * time.Minute
