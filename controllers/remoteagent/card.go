@@ -153,8 +153,8 @@ func (r *Reconciler) classifyCardError(agent *v1alpha1.RemoteAgent, err error) (
 	case errors.Is(err, agentclient.ErrCardRefused):
 		untrusted = errors.Is(err, errKeyWithdrawn)
 	case agent.Spec.Verification == nil:
-		problem.Message += ". Check that the agent is running, and verify the scheme, host, port and path of its URL. " +
-			"If the agent has no card, specify its endpoint in spec.interfaces instead"
+		problem.Message += ". Check that the agent is running, and verify the scheme, the host, the port and " +
+			"the path of its URL. If the agent has no card, specify its endpoint in spec.interfaces instead"
 	case cardInvalid, errors.Is(err, errKeyWithdrawn):
 		problem.Reason = v1alpha1.ReasonCardUntrusted
 		untrusted = true
