@@ -116,7 +116,8 @@ type DelegationStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
 	Attempts int32 `json:"attempts,omitempty"`
-	// recoveredBy indicates how the operator found the task after the first response was lost.
+	// recoveredBy indicates how the operator found the task after the first response was lost. It is Receipt if a
+	// deleted job sent the message.
 	// +optional
 	RecoveredBy Recovery `json:"recoveredBy,omitempty"`
 	// delivery reports the id under which the message is sent, and the state of its attempts.
@@ -700,7 +701,7 @@ const (
 )
 
 // Recovery indicates how the operator found a task after a lost response.
-// +kubebuilder:validation:Enum=Replay;Lookup;Resolution
+// +kubebuilder:validation:Enum=Replay;Lookup;Resolution;Receipt
 type Recovery string
 
 // The recovery methods.
@@ -711,4 +712,6 @@ const (
 	RecoveredByLookup Recovery = "Lookup"
 	// RecoveredByResolution means that the user specified the task.
 	RecoveredByResolution Recovery = "Resolution"
+	// RecoveredByReceipt means that a deleted job sent the message, and this job continues from its DelegationReceipt.
+	RecoveredByReceipt Recovery = "Receipt"
 )

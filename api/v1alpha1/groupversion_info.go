@@ -3,7 +3,7 @@
 
 // Package v1alpha1 defines the API group a2a.delegation.dev. A Delegation is one job for one A2A agent, or a reply to
 // a job's question. A RemoteAgent specifies where that agent is and what it guarantees. A DelegationSchedule creates
-// Delegations on a schedule.
+// Delegations on a schedule. A DelegationReceipt keeps the messageId of a deleted job used.
 //
 // +kubebuilder:object:generate=true
 // +groupName=a2a.delegation.dev
@@ -26,6 +26,7 @@ var schemeBuilder = runtime.NewSchemeBuilder(func(s *runtime.Scheme) error {
 		&Delegation{}, &DelegationList{},
 		&RemoteAgent{}, &RemoteAgentList{},
 		&DelegationSchedule{}, &DelegationScheduleList{},
+		&DelegationReceipt{}, &DelegationReceiptList{},
 	)
 	metav1.AddToGroupVersion(s, GroupVersion)
 	return nil

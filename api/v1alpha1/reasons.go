@@ -167,6 +167,8 @@ const (
 	ReasonRejected Reason = "Rejected"
 	// ReasonCanceledByAgent means that the agent has canceled the task, although spec.cancel is not set.
 	ReasonCanceledByAgent Reason = "CanceledByAgent"
+	// ReasonCanceledByDeletion means that the task was canceled because an earlier job with this messageId was deleted.
+	ReasonCanceledByDeletion Reason = "CanceledByDeletion"
 	// ReasonTaskNotFound means that the agent no longer has the task.
 	ReasonTaskNotFound Reason = "TaskNotFound"
 	// ReasonDeadlineExceeded means that the task took longer than spec.activeDeadlineSeconds.
@@ -237,6 +239,7 @@ var reasonClasses = map[Reason]Class{
 	ReasonFailed:                 ClassFailed,
 	ReasonRejected:               ClassFailed,
 	ReasonCanceledByAgent:        ClassFailed,
+	ReasonCanceledByDeletion:     ClassFailed,
 	ReasonTaskNotFound:           ClassFailed,
 	ReasonDeadlineExceeded:       ClassFailed,
 	ReasonUndelivered:            ClassFailed,

@@ -26,6 +26,16 @@ rules:
 - apiGroups:
   - a2a.delegation.dev
   resources:
+  - delegationreceipts
+  verbs:
+  - create
+  - delete
+  - get
+  - list
+  - update
+- apiGroups:
+  - a2a.delegation.dev
+  resources:
   - delegations
   verbs:
   - create

@@ -1432,12 +1432,14 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               recoveredBy:
-                description: recoveredBy indicates how the operator found the task
-                  after the first response was lost.
+                description: |-
+                  recoveredBy indicates how the operator found the task after the first response was lost. It is Receipt if a
+                  deleted job sent the message.
                 enum:
                 - Replay
                 - Lookup
                 - Resolution
+                - Receipt
                 type: string
               result:
                 description: |-
