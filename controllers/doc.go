@@ -5,7 +5,7 @@
 // a package, whose Reconciler is the only writer of that kind's status:
 //
 //   - delegation loads the state of a Delegation, asks internal/outbox for the next step, performs that step, and
-//     repeats. Start reading there. A second controller restores the owner references of results.
+//     repeats. Start reading there. The package also restores the owner references of results, and prunes receipts.
 //   - remoteagent checks an agent's credentials and card, selects its endpoint, and reports its health.
 //   - schedule creates the runs of a DelegationSchedule.
 //

@@ -5,6 +5,7 @@ package controllers
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 
@@ -12,6 +13,7 @@ import (
 	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers/delegation"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/recorder"
 	"github.com/delegation-dev/delegation-operator/controllers/remoteagent"
@@ -37,6 +39,8 @@ type Options struct {
 	Tracer *telemetry.Tracer
 	// AuditLog records the decisions of users.
 	AuditLog *slog.Logger
+	// Namespaces are the namespaces that the manager serves. If empty, it serves all.
+	Namespaces []string
 	// EventQPS limits the Events per second of each type, Normal and Warning.
 	EventQPS int
 }
@@ -48,6 +52,12 @@ func Setup(mgr ctrl.Manager, opts Options) error {
 	}
 	if err := cache.IndexRemoteAgents(mgr); err != nil {
 		return err
+	}
+
+	// No controller watches receipts, so nothing else would notice a missing CRD.
+	receipts := v1alpha1.GroupVersion.WithKind("DelegationReceipt")
+	if _, err := mgr.GetRESTMapper().RESTMapping(receipts.GroupKind(), receipts.Version); err != nil {
+		return fmt.Errorf("install the CRDs of this version: %w", err)
 	}
 
 	eventRecorder := recorder.WithRateLimit(mgr.GetEventRecorder("delegation-operator"), opts.EventQPS)
@@ -78,12 +88,18 @@ func Setup(mgr ctrl.Manager, opts Options) error {
 		Agents:    opts.Agents,
 	}
 	resultOwners := &delegation.ResultOwnerReconciler{Client: mgr.GetClient(), APIReader: mgr.GetAPIReader()}
+	receiptPruner := &delegation.ReceiptPruner{
+		Client:     mgr.GetClient(),
+		APIReader:  mgr.GetAPIReader(),
+		Namespaces: opts.Namespaces,
+	}
 
 	return errors.Join(
 		delegations.SetupWithManager(mgr),
 		remoteAgents.SetupWithManager(mgr),
 		schedules.SetupWithManager(mgr),
 		resultOwners.SetupWithManager(mgr),
+		mgr.Add(receiptPruner),
 	)
 }
 

@@ -55,9 +55,14 @@ type DelegationReceiptSpec struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	TaskID string `json:"taskId,omitempty"`
-	// phase is the job's outcome. A job that hadn't ended is Working if it had a task, and otherwise Unknown.
+	// phase is the job's outcome. For a job that hadn't ended, it is Working if the job had a task, Unknown if its
+	// message was in doubt, and Pending if a retry was yet to be sent.
 	// +required
 	Phase Phase `json:"phase"`
+	// reason is the reason for that outcome. It is absent if the job hadn't ended.
+	// +optional
+	// +kubebuilder:validation:MaxLength=1024
+	Reason Reason `json:"reason,omitempty"`
 
 	// journal is the journal from which a later job continues, as JSON.
 	// +required

@@ -129,9 +129,9 @@ func (rc *reconciliation) unfinishedJob() *v1alpha1.Delegation {
 	return job.Record.Delegation
 }
 
-// auditRetryRequest logs a retry if a user has requested it.
+// auditRetryRequest logs a retry if spec.retryRequest has asked for it.
 func (r *Reconciler) auditRetryRequest(rc *reconciliation, retry record.Retry) {
-	if !retry.Requested {
+	if retry.Request == record.Read(rc.delegation).Retry.Request {
 		return
 	}
 

@@ -149,6 +149,8 @@ func (r *Reconciler) runSteps(ctx context.Context, rc *reconciliation) (ctrl.Res
 			err = r.updateJob(ctx, rc, step)
 		case outbox.BeginRetry:
 			err = r.beginRetry(ctx, rc, step)
+		case outbox.ResumeFromReceipt:
+			err = r.resumeFromReceipt(ctx, rc, step)
 		case outbox.ReadObject:
 			err = r.loadFull(ctx, rc)
 

@@ -189,6 +189,11 @@ func (r *Reconciler) loadForSend(ctx context.Context, rc *reconciliation) error 
 		return err
 	}
 
+	rc.related.Receipt, err = r.getReceipt(ctx, d)
+	if err != nil {
+		return err
+	}
+
 	rc.related.SameContext, err = r.listSameContextID(ctx, d, endpoint)
 	if err != nil {
 		return err

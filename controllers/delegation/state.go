@@ -50,6 +50,8 @@ type delegationState struct {
 	deletionSeen time.Time
 	// deletionQueued is when the previous reconcile queued the deleted Delegation for a call, or zero if it didn't.
 	deletionQueued time.Time
+	// receiptDeadline is when a deletion stops waiting for its receipt, or zero if no write of it has failed.
+	receiptDeadline time.Time
 	// reservedContext is the A2A context that the Delegation reserved most recently.
 	reservedContext contextKey
 	// lastDecision is the digest of the Delegation's last line in the audit log.

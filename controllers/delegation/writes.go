@@ -244,17 +244,18 @@ func (r *Reconciler) reloadAfterUpdate(ctx context.Context, rc *reconciliation, 
 	return nil
 }
 
-// syncPushConfig stops the push notifications of a task that has ended, and asks for those of a task that a lookup has
-// found.
+// syncPushConfig stops the push notifications of a task that has ended, and asks for those of a task that a lookup or
+// a receipt has led to.
 func (rc *reconciliation) syncPushConfig(ctx context.Context, old, d *v1alpha1.Delegation) {
 	if d.Status.TaskID == "" || !rc.agent.OffersPush(d) || hasEnded(old) {
 		return
 	}
 
+	found := d.Status.RecoveredBy == v1alpha1.RecoveredByLookup || d.Status.RecoveredBy == v1alpha1.RecoveredByReceipt
 	switch {
 	case hasEnded(d):
 		rc.withSpareSlot(ctx, func(ctx context.Context) { rc.agent.DeletePushConfig(ctx, d, rc.rateLimit()) })
-	case old.Status.TaskID == "" && d.Status.RecoveredBy == v1alpha1.RecoveredByLookup:
+	case old.Status.TaskID == "" && found:
 		rc.withSpareSlot(ctx, func(ctx context.Context) { rc.agent.CreatePushConfig(ctx, d, rc.rateLimit()) })
 	}
 }
@@ -288,6 +289,11 @@ func (r *Reconciler) removeFinalizer(ctx context.Context, rc *reconciliation, st
 		return nil
 	}
 
+	if step.Receipt != nil {
+		if err := r.leaveReceipt(ctx, rc, step.Receipt); err != nil {
+			return err
+		}
+	}
 	if err := r.deleteReplies(ctx, rc.delegation); err != nil {
 		return err
 	}

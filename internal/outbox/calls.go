@@ -61,6 +61,10 @@ type CallResult struct {
 	// FailingSince is the time of the first error response since the call last succeeded, or zero if there was none.
 	FailingSince time.Time
 
+	// unconfirmedSince is the start of the first of the consecutive attempts whose journal write has failed, or zero if
+	// this attempt isn't one of them. None of them was sent.
+	unconfirmedSince time.Time
+
 	// shown summarizes the task in the latest response that included one.
 	shown taskSummary
 	// shownSince is when that summary first appeared.
@@ -179,6 +183,10 @@ func (c Calls) Add(key CallKey, result *CallResult, at time.Time) {
 		result.FailingSince = previous.FailingSince
 	}
 
+	if result.Code == wire.CodeJournalWriteFailed {
+		result.unconfirmedSince = cmp.Or(previous.unconfirmedSince, result.Attempt.Started)
+	}
+
 	result.shown = previous.shown
 	result.shownSince = previous.shownSince
 	if result.Task != nil && summarizeTask(result.Task) != previous.shown {
@@ -261,7 +269,6 @@ func (c Calls) dropPayloadExcept(operation wire.Operation) {
 		kept.Task = nil
 		kept.DirectMessage = nil
 		kept.DirectMessageParts = nil
-		kept.OtherTaskIDs = nil
 		kept.StoreError = ""
 		kept.fromEarlierReconcile = true
 		c[key] = &kept

@@ -28,7 +28,8 @@
 //	lookup     a search for the message among the agent's tasks
 //	bind       to record the id of the agent's task in the status
 //	claim      the entry in a job's status that reserves a question for one reply
-//	rebuild    applying the manifests to an empty cluster, which has neither journals nor statuses
+//	receipt    the record that a deleted job leaves, so that its messageId stays used
+//	rebuild    applying the manifests to an empty cluster, which has no journals, statuses or receipts
 //
 // # Duties of the caller
 //

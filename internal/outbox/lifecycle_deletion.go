@@ -155,17 +155,17 @@ func IsRename(deleted, other *v1alpha1.Delegation) bool {
 		equality.Semantic.DeepEqual(deleted.Spec.RequestMetadata, other.Spec.RequestMetadata)
 }
 
-// planKeepTask plans to remove the finalizer without canceling the task.
+// planKeepTask plans to remove the finalizer without canceling the task. It first recovers an attempt that may still
+// be in flight, so that the receipt can name the task.
 func (dec jobDecision) planKeepTask(why string) Step {
-	// Wait out an attempt in doubt. Otherwise a new Delegation with the same messageId and a different body could reach
-	// the agent first.
-	if dec.record.Delivery != record.Accepted {
-		end := earliest(dec.attempt.Deadline, dec.deletionDeadline())
-		if dec.Now.Before(end) {
-			return Wait{Until: end}
-		}
+	if dec.record.Delivery == record.Accepted || dec.record.Delivery == record.Unknown {
+		return dec.planOrphan(why)
 	}
 
+	end := earliest(dec.attempt.Deadline, dec.deletionDeadline())
+	if dec.Now.Before(end) {
+		return limitWait(dec.planRecovery(), end)
+	}
 	return dec.planOrphan(why)
 }
 

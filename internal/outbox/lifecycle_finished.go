@@ -16,9 +16,12 @@ import (
 // observedGeneration current.
 
 // NextFromSummary returns the next step for a Delegation whose lifecycle is [record.Done]. Most of these need no status
-// update, so a summary is enough. If the status does have to change, the step is [ReadObject]. hasDependents has the
-// same meaning as in [Related], and suspends the TTLs.
+// update, so a summary is enough. If the status has to change or a receipt is due, the step is [ReadObject].
+// hasDependents has the same meaning as in [Related], and suspends the TTLs.
 func NextFromSummary(summary *record.Summary, now time.Time, hasDependents bool) Step {
+	if summary.Deleted && summary.HasFinalizer && summary.LeavesReceipt {
+		return ReadObject{}
+	}
 	if summary.Deleted {
 		return planFinishedDeletion(summary)
 	}
@@ -58,12 +61,16 @@ func HasTTL(summary *record.Summary) bool {
 // planCleanup extends NextFromSummary with the steps that need the whole object.
 func (dec *decision) planCleanup() Step {
 	summary := dec.record.Summarize()
-	step := NextFromSummary(summary, dec.Now, dec.Related.HasDependents)
-
-	if step == (RemoveFinalizer{}) {
-		return dec.planFinalizerRemoval()
+	if summary.Deleted {
+		step := planFinishedDeletion(summary)
+		if step == (RemoveFinalizer{}) {
+			return dec.planFinalizerRemoval()
+		}
+		return step
 	}
-	if summary.Deleted || step == (Delete{}) {
+
+	step := NextFromSummary(summary, dec.Now, dec.Related.HasDependents)
+	if step == (Delete{}) {
 		return step
 	}
 

@@ -100,35 +100,76 @@ func (dec jobDecision) planRetry() Step {
 	case dec.Now.Before(due):
 		draft.applyReport(dec.explainScheduledRetry(draft))
 	default:
-		return dec.planBeginRetry(nil)
+		return dec.planBeginRetry(dec.nextRetry())
 	}
 
 	return dec.planUpdate(draft, Wait{Until: earliest(due, dec.nextDuplicateCancel())})
 }
 
-// planBeginRetry returns the step that advances the journal to the next retry. request is nil for an automatic retry.
-func (dec jobDecision) planBeginRetry(request *v1alpha1.RetryRequest) Step {
+// planRequestedRetry begins the retry that spec.retryRequest asks for. An unresolved messageId is looked up first,
+// because the retry is about to replace it.
+func (dec jobDecision) planRequestedRetry() Step {
+	if dec.record.IsIDUnresolved() {
+		if step := dec.planLookupOnce(dec.recoveryCalls()); step != nil {
+			return step
+		}
+	}
+
+	next := dec.nextRetry()
+	next.Requested = true
+	next.Request = dec.spec.RetryRequest.Number
+	next.Author = dec.spec.RetryRequest.Author
+
+	return dec.planBeginRetry(next)
+}
+
+// requireUsableID turns the resend of an unresolved messageId into a retry, which has the next id.
+func (dec jobDecision) requireUsableID() Step {
+	if !dec.record.IsIDUnresolved() {
+		return nil
+	}
+
+	next := dec.nextRetry()
+	if dec.record.Delivery == record.Resending {
+		next.Requested = true
+		next.Author = dec.status.Delivery.Resolution.Author
+	} else {
+		next.Resends++
+	}
+
+	return dec.planBeginRetry(next)
+}
+
+// nextRetry returns the journal entry for an automatic retry that begins now.
+func (dec jobDecision) nextRetry() record.Retry {
+	next := dec.retry
+	next.Number++
+	next.Started = dec.Now.UTC()
+	next.Requested = false
+	next.EarlierAttempts = max(next.EarlierAttempts+dec.record.AttemptsInRetry(), dec.status.Attempts)
+
+	// The messageId is derived from EarlierTasks.
+	if dec.needsNewID() {
+		next.EarlierTasks++
+	}
+	return next
+}
+
+// needsNewID reports whether the agent couldn't start a task for the latest messageId. If a lookup has just found the
+// task of an unresolved id, the retry keeps that id, and so binds the task.
+func (dec jobDecision) needsNewID() bool {
+	if dec.status.TaskID != "" || dec.record.Predecessor().Task != "" {
+		return true
+	}
+	return dec.record.IsIDUnresolved() && dec.lookupMatch() == nil
+}
+
+// planBeginRetry returns the step that advances the journal to the next retry.
+func (dec jobDecision) planBeginRetry(next record.Retry) Step {
 	// A duplicate that hasn't been canceled may still do the work.
 	if record.HasUncanceledDuplicates(dec.status) {
 		return Wait{Until: dec.nextDuplicateCancel()}
 	}
-
-	next := dec.retry
-	next.Number++
-	next.Started = dec.Now.UTC()
-	next.EarlierAttempts = max(next.EarlierAttempts+dec.record.AttemptsInRetry(), dec.status.Attempts)
-
-	// The messageId is derived from EarlierTasks, so a message that the agent never accepted keeps its ID.
-	if dec.status.TaskID != "" {
-		next.EarlierTasks++
-	}
-
-	next.Requested = request != nil
-	if request != nil {
-		next.Request = request.Number
-		next.Author = request.Author
-	}
-
 	return BeginRetry{Journal: record.Journal{Retry: next, Resolution: dec.status.Delivery.Resolution}}
 }
 
@@ -173,10 +214,12 @@ func (dec jobDecision) planStatusReset() Step {
 func (dec jobDecision) retryHistoryEntry() v1alpha1.RetryRecord {
 	status := dec.status
 
-	// The reason of a job that was kept Pending describes the wait, not the failure.
+	// The reason of an unfinished job describes a wait, not the failure.
 	reason := status.Reason()
 	if status.Phase == v1alpha1.PhasePending && status.State.Terminal() {
 		reason = classifyState(status.State).Reason
+	} else if status.Phase == v1alpha1.PhaseSending {
+		reason = v1alpha1.ReasonOutcomeUnknown
 	}
 
 	lastError := status.Delivery.LastError
@@ -206,7 +249,7 @@ func (dec jobDecision) planRetryLookup() Step {
 
 	lookup := dec.Calls[call.Key()]
 	if lookup != nil && lookup.Task != nil {
-		return dec.planBeginRetry(nil)
+		return dec.planBeginRetry(dec.nextRetry())
 	}
 	return dec.planLookupOnce([]Call{call})
 }

@@ -388,8 +388,7 @@ func replyRows() []row {
 			writes:  1,
 			phase:   v1alpha1.PhaseUndelivered,
 			reason:  v1alpha1.ReasonUndelivered,
-			message: "refuses to have it resent",
-			check:   names("without a messageId"),
+			message: "refuses that messageId",
 		},
 		{
 			name:   "a reply is recovered further if the task still asks before the end of the consistency delay",
@@ -910,12 +909,11 @@ func endRows() []row {
 			reason: "Completed",
 		},
 		{
-			name:   "a deleted Delegation with policy Orphan is kept until the deadline of its attempt in doubt",
+			name:   "a deleted Delegation with policy Orphan looks for the task of its attempt in doubt",
 			world:  flying,
-			want:   Wait{},
+			want:   Call{Operation: wire.ListTasks},
 			phase:  v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering,
-			check:  waits(timeout),
 		},
 		{
 			name:   "a deleted Delegation with policy Orphan loses its finalizer, and its task isn't canceled",
@@ -1399,12 +1397,10 @@ func refusedReplayRows() []row {
 // foundRows are tasks that the lookup before the first attempt found.
 func foundRows() []row {
 	found := func(state v1alpha1.TaskState) *world { return newWorld().task(wire.ListTasks, "t-5a", state, start) }
-	protects := func(want bool) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-		return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
-			w := found(s.State)
-			if record, ok := Next(w.state()).(Update); !ok || record.AddsFinalizer != want {
-				t.Errorf("the next step is %+v, want AddsFinalizer %t", record, want)
-			}
+	protects := func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
+		step := Next(found(s.State).state())
+		if update, ok := step.(Update); !ok || !update.AddsFinalizer {
+			t.Errorf("the next step is %+v, want an Update that adds the finalizer", step)
 		}
 	}
 	return []row{
@@ -1415,16 +1411,16 @@ func foundRows() []row {
 			writes: 1,
 			phase:  v1alpha1.PhaseWorking,
 			reason: "Working",
-			check:  protects(true),
+			check:  protects,
 		},
 		{
-			name:   "a completed task that the lookup before the first attempt finds gets no finalizer",
+			name:   "a completed task that the lookup before the first attempt finds gets a finalizer, for its receipt",
 			world:  found(v1alpha1.TaskStateCompleted),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseCompleted,
 			reason: "Completed",
-			check:  protects(false),
+			check:  protects,
 		},
 	}
 }

@@ -10,7 +10,14 @@ import (
 
 // Next returns the next step for a Delegation.
 func Next(state State) Step {
-	step := newDecision(state).planLifecycle()
+	dec := newDecision(state)
+	step := dec.planLifecycle()
+
+	// However a deletion ends, the messageId stays used.
+	if removal, ok := step.(RemoveFinalizer); ok {
+		removal.Receipt = dec.receipt()
+		return removal
+	}
 
 	// A condition that is in its grace period has to be updated when that period ends.
 	graceEnd := conditions.GraceEnd(state.Delegation.Status.Conditions)
@@ -35,7 +42,7 @@ func (dec *decision) planLifecycle() Step {
 
 	switch dec.record.Lifecycle {
 	case record.RetryRequested:
-		return jobDecision{dec}.planBeginRetry(dec.spec.RetryRequest)
+		return jobDecision{dec}.planRequestedRetry()
 	case record.CancelingDuplicates, record.Done:
 		return limitWait(dec.planCleanup(), dec.nextDuplicateCancel())
 	default:

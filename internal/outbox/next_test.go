@@ -431,8 +431,8 @@ func recoveryRows() []row {
 			writes:  1,
 			phase:   v1alpha1.PhaseUndelivered,
 			reason:  v1alpha1.ReasonUndelivered,
-			message: "refuses to have it resent",
-			check:   names("without a messageId"),
+			message: "refuses that messageId",
+			check:   names("To run it again"),
 		},
 		{
 			name:   "an attempt in doubt is looked up and not sent again after the agent's retention",

@@ -27,11 +27,15 @@ import (
 // A reply knows its task, so it polls that task instead, even at an agent that lists no tasks. At the delivery
 // deadline, a message that the last lookup doesn't find becomes Unknown regardless of the agent.
 
-// maxResends is the number of attempts after which onUnknown: Resend gives up. Each resend may start another task.
+// maxResends is how often onUnknown: Resend repeats a message. Each resend may start another task.
 const maxResends = 5
 
 // planRecovery chooses how to find out whether the agent has the message.
 func (dec *decision) planRecovery() Step {
+	if inherited := dec.record.Predecessor(); inherited.Task != "" {
+		return jobDecision{dec}.planInheritedTask(inherited)
+	}
+
 	if dec.hasPassed(dec.deliveryDeadline()) && !dec.Now.Before(dec.attempt.Deadline) {
 		return dec.planLastLookup()
 	}
@@ -193,7 +197,7 @@ func (dec *decision) planNotAccepted(evidence string) Step {
 	dec.applyAttempt(draft)
 	draft.Delivery.State = v1alpha1.DeliveryNotAccepted
 
-	if dec.hasLastError(wire.CodeReplayUnresolved) {
+	if dec.record.IsIDUnresolved() {
 		// A deduplicating agent that has lost track of a message won't accept it again, so the Delegation ends.
 		draft.applyReport(dec.explain(textReplayUnresolved, "message", dec.envelope.MessageID))
 		return dec.planUpdate(draft, Wait{})
@@ -237,7 +241,7 @@ func (dec *decision) planResendOrUnknown() Step {
 	if dec.record.End != nil {
 		return dec.planEndRestore()
 	}
-	if stillWanted && dec.resendsUnknown() && dec.record.AttemptsInRetry() <= maxResends {
+	if stillWanted && dec.resendsUnknown() && dec.hasResendsLeft() {
 		return dec.planAutomaticResend()
 	}
 
@@ -249,6 +253,15 @@ func (dec *decision) planResendOrUnknown() Step {
 // found, which certainly arrived.
 func (dec *decision) resendsUnknown() bool {
 	return dec.spec.OnUnknown == v1alpha1.UnknownResend && !dec.record.IsFromBackup() && dec.record.FoundAt == ""
+}
+
+// hasResendsLeft reports whether onUnknown: Resend may repeat the message once more. An unresolved messageId has to be
+// replaced, which only a job can do. Those resends are counted across all of the job's retries.
+func (dec *decision) hasResendsLeft() bool {
+	if dec.record.IsIDUnresolved() {
+		return !dec.record.IsReply() && dec.retry.Resends < maxResends
+	}
+	return dec.record.AttemptsInRetry() <= maxResends
 }
 
 func (dec *decision) planAutomaticResend() Step {
@@ -286,6 +299,8 @@ func (dec *decision) lookupEvidence() string {
 	case result.Code == wire.CodeLookupUnsupported:
 		return "it refuses to list its tasks (if it lists them only to known callers, " +
 			"set spec.authentication of the RemoteAgent; otherwise dedup-proxy prevents this for later messages)"
+	case result.Outcome == wire.Absent && len(result.OtherTaskIDs) > 0 && !dec.isShared():
+		return "no task shows the message, but its context has " + strings.Join(result.OtherTaskIDs, ", ")
 	case result.Operation == wire.ListTasks && result.Outcome == wire.Absent:
 		return result.Detail
 	case result.Outcome == wire.Accepted:
@@ -352,6 +367,8 @@ func (dec *decision) explainFailedRecoveryCall(result *CallResult) *record.Repor
 // recoveryMethod describes how the operator finds out the outcome of the attempt.
 func (dec *decision) recoveryMethod() string {
 	switch {
+	case dec.record.Predecessor().Task != "":
+		return "the operator polls the task in the messageId's receipt"
 	case dec.canReplay() && dec.checkReplay() == nil:
 		return "the identical message is sent again"
 	case dec.envelope.TaskID != "":

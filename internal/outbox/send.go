@@ -69,6 +69,9 @@ func (dec *decision) nextAttempt() record.Attempt {
 	// The journal holds only one attempt, so this one also has to represent the earlier ones that are in doubt.
 	attempt.Contract = previous.Contract
 	attempt.Elsewhere = !dec.usedCurrentEndpoint() || dec.hasLastError(wire.CodeTaskMismatch)
+	if !dec.record.IsResendWanted() {
+		attempt.Predecessor = previous.Predecessor
+	}
 	if !maps.Equal(attempt.Inputs, previous.Inputs) {
 		attempt.Inputs = nil
 	}

@@ -69,6 +69,7 @@ func gates() []gate {
 	return []gate{
 		// May the message be sent at all?
 		{firstAttempt, (*decision).requireOwnIDs},
+		{firstAttempt, forJobs(jobDecision.requireNoReceipt)},
 		{unsentAttempts, (*decision).endIfCanceled},
 		{allAttempts, (*decision).endIfPastDeliveryDeadline},
 		{unsentAttempts, (*decision).endIfPastNotAfter},
@@ -81,9 +82,10 @@ func gates() []gate {
 		{firstAttempt, forJobs(jobDecision.requireAdmissionBeforeLookup)},
 
 		// Does the agent already have it? It may after a rebuild from Git, and then none of the remaining gates matter.
-		// A gate that rejects a message because of its targets or its inputs therefore belongs below these two.
+		// A gate that rejects a message because of its targets or its inputs therefore belongs below the lookups.
 		{unsentAttempts, inSendSlot((*decision).requireLookups)},
 		{resendAttempt, (*decision).requireLookupBeforeResend},
+		{resendAttempt, forJobs(jobDecision.requireUsableID)},
 
 		// Is the message ready? From here on, a reply always has a job: requireOpenQuestion checks that, and a reply
 		// without a job counts as withdrawn, so it is neither replayed nor resent.

@@ -20,8 +20,8 @@ const (
 	// same second. It gives each of them time to see the other in the cache.
 	tieBreakWait = 2 * time.Second
 
-	// handoverWait is how long a new Delegation waits for the deletion of one with the same messageId and the Orphan
-	// deletionPolicy. When a manifest is renamed, a GitOps tool may create the new object before deleting the old one.
+	// handoverWait is how long a new Delegation waits for the deletion of one with the same messageId. When a manifest
+	// is renamed, a GitOps tool may create the new object before the old one is gone.
 	handoverWait = 20 * time.Second
 )
 
@@ -44,11 +44,12 @@ func (dec *decision) requireOwnIDs() Step {
 	return dec.planHoldOrEnd(dec.checkContextID())
 }
 
-// mayTakeOver reports whether the messageId belongs to a Delegation in the same namespace that will orphan its task
-// when it is deleted.
+// mayTakeOver reports whether the messageId belongs to a Delegation in the same namespace that is being deleted, or
+// that will orphan its task when it is deleted.
 func (dec *decision) mayTakeOver() bool {
 	return slices.ContainsFunc(dec.messageIDRivals(), func(other *record.Summary) bool {
-		return other.Namespace == dec.Delegation.Namespace && other.DeletionPolicy == v1alpha1.DeletionOrphan
+		handsOver := other.Deleted || other.DeletionPolicy == v1alpha1.DeletionOrphan
+		return handsOver && other.Namespace == dec.Delegation.Namespace
 	})
 }
 

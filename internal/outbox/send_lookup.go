@@ -156,9 +156,20 @@ func (dec *decision) lookupCall() Call {
 		call.Query = dec.refinementQuery()
 	} else {
 		call.Query = dec.lookupQuery(dec.envelope)
+		call.Query.AcceptsOnlyTask = call.Query.OwnsContext && dec.ownsEveryTaskInContext()
 	}
 
 	return call
+}
+
+// ownsEveryTaskInContext reports whether a task in the message's own context can only come from an attempt in
+// doubt. That is because isBlockedByUnreadableTask has seen an empty context before the first attempt, and because no
+// other namespace uses the agent.
+func (dec *decision) ownsEveryTaskInContext() bool {
+	if dec.record.IsUnsent() || dec.isForced() || dec.isShared() {
+		return false
+	}
+	return !dec.Agent.Deduplicates && dec.attempt.Contract.DeduplicatedUntil.IsZero()
 }
 
 // lookupQuery returns the narrowest query that is certain to find a message.

@@ -142,6 +142,7 @@ func (dec *decision) applyAttempt(draft *statusDraft) {
 	draft.Delivery.FirstAttemptTime = stampTime(dec.attempt.First)
 	draft.Delivery.LastAttemptTime = stampTime(dec.attempt.Started)
 	draft.Delivery.NextAttemptTime = nil
+	dec.applyPredecessor(draft)
 }
 
 // planUnstoredResponse handles a direct message, or the response to a reply, that couldn't be stored yet. Only this
@@ -160,10 +161,13 @@ func (dec *decision) planUnstoredResponse(result *CallResult) Step {
 // isn't enough. If two processes try to journal the same number, one of them fails, and that failure proves nothing
 // about the other's attempt.
 func (dec *decision) isForJournaledAttempt(result *CallResult) bool {
-	if dec.attempt == nil || dec.attempt.Holder != dec.Self {
+	if dec.attempt == nil || dec.attempt.Holder != dec.Self || dec.attempt.Number != result.Attempt.Number {
 		return false
 	}
-	return result.Attempt.Number == dec.attempt.Number && result.Attempt.Started.Equal(dec.attempt.Started)
+
+	// The API server may have stored any of a series of unconfirmed journal writes.
+	first := cmp.Or(result.unconfirmedSince, result.Attempt.Started)
+	return !dec.attempt.Started.Before(first) && !dec.attempt.Started.After(result.Attempt.Started)
 }
 
 // isNewOutcome reports whether a SendMessage result adds anything to the status.

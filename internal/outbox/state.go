@@ -82,6 +82,9 @@ type Related struct {
 
 	// SameMessage are the other Delegations with the same endpoint and messageId.
 	SameMessage []*record.Summary
+	// Receipt is the receipt for the agent and the messageId, if [NeedsReceipt] holds and one exists. The caller must
+	// read it from the API server after it has listed SameMessage, because a job that is gone has left its receipt.
+	Receipt *v1alpha1.DelegationReceipt
 	// SameContext are the Delegations in other namespaces with the same endpoint and contextId.
 	SameContext []*record.Summary
 	// InContext are the other Delegations with the same namespace and endpoint that share the message's context. That
@@ -212,10 +215,20 @@ type BeginRetry struct {
 	Journal record.Journal
 }
 
+// ResumeFromReceipt asks the caller to write a deleted job's journal, together with spec.attempted and the finalizer,
+// and to discard State.Calls.
+type ResumeFromReceipt struct {
+	// Journal comes from Related.Receipt.
+	Journal record.Journal
+}
+
 // RemoveFinalizer asks the caller to remove the finalizer, so that the API server deletes the Delegation.
 type RemoveFinalizer struct {
 	// Event is nil if there is nothing to report.
 	Event *record.Event
+	// Receipt, if set, must be stored first, in place of any receipt with the same name. The caller sets its
+	// MessageDigest.
+	Receipt *v1alpha1.DelegationReceipt
 }
 
 // ReadObject asks the caller to read the full Delegation and to call Next. Only NextFromSummary returns it.
@@ -240,14 +253,15 @@ type Wait struct {
 	ForBreaker bool
 }
 
-func (BuildMessage) isStep()     {}
-func (RequestAdmission) isStep() {}
-func (Call) isStep()             {}
-func (Update) isStep()           {}
-func (UpdateJob) isStep()        {}
-func (BeginRetry) isStep()       {}
-func (RemoveFinalizer) isStep()  {}
-func (ReadObject) isStep()       {}
-func (AbortSend) isStep()        {}
-func (Delete) isStep()           {}
-func (Wait) isStep()             {}
+func (BuildMessage) isStep()      {}
+func (RequestAdmission) isStep()  {}
+func (Call) isStep()              {}
+func (Update) isStep()            {}
+func (UpdateJob) isStep()         {}
+func (BeginRetry) isStep()        {}
+func (ResumeFromReceipt) isStep() {}
+func (RemoveFinalizer) isStep()   {}
+func (ReadObject) isStep()        {}
+func (AbortSend) isStep()         {}
+func (Delete) isStep()            {}
+func (Wait) isStep()              {}

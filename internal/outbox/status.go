@@ -61,13 +61,20 @@ func (dec *decision) planUpdate(draft *statusDraft, ifUnchanged Step) Step {
 		return ifUnchanged
 	}
 
-	needsFinalizer := draft.TaskID != "" && !draft.Phase.Finished() && dec.Delegation.DeletionTimestamp == nil
 	return Update{
 		Status:        draft.DelegationStatus,
 		Event:         statusEvent(dec.status, &draft.DelegationStatus),
 		Journal:       dec.journalFor(draft),
-		AddsFinalizer: needsFinalizer && !dec.record.HasFinalizer(),
+		AddsFinalizer: dec.needsFinalizer(draft) && !dec.record.HasFinalizer(),
 	}
+}
+
+// needsFinalizer reports whether a deletion would have to cancel the draft's task, or to leave a receipt for it.
+func (dec *decision) needsFinalizer(draft *statusDraft) bool {
+	if draft.TaskID == "" || dec.Delegation.DeletionTimestamp != nil {
+		return false
+	}
+	return !draft.Phase.Finished() || record.UsesReceipts(dec.Delegation)
 }
 
 // planUpdateWithOutcome returns the Update for a draft that includes the outcome of the last SendMessage call, or nil

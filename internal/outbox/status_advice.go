@@ -37,11 +37,9 @@ func (s *statusDraft) messageWithAdvice(report record.Report) string {
 // retryAdvice tells the user how to retry a failed Delegation. It returns "" if a retry can't help.
 func (s *statusDraft) retryAdvice() string {
 	// A retry has the same spec and, without a task, the same messageId. So it is futile if the operator has rejected
-	// the spec, or if the agent no longer accepts that ID.
+	// the spec, or if the agent knows that ID with different content.
 	specRejected := s.Phase == v1alpha1.PhaseRejected && s.Delivery.State == ""
-	code := s.Delivery.LastError.Code
-	idUnusable := code == wire.CodeReplayUnresolved || code == wire.CodeDigestMismatch
-	if specRejected || idUnusable {
+	if specRejected || s.Delivery.LastError.Code == wire.CodeDigestMismatch {
 		return ""
 	}
 
@@ -71,7 +69,9 @@ func (s *statusDraft) resolutionAdvice() string {
 
 	advice := "If you have checked that the work was done: " + resolveCommand + "--done. " +
 		"To abandon it: " + resolveCommand + "--abandon"
-	if s.Phase == v1alpha1.PhaseUnknown && !s.decision.kind.isWithdrawn() {
+	if rec := s.decision.record; rec.IsReply() && rec.IsIDUnresolved() {
+		advice += ". Then reply again"
+	} else if s.Phase == v1alpha1.PhaseUnknown && !s.decision.kind.isWithdrawn() {
 		advice = "To resend the message, which may repeat the work: " + resolveCommand + "--resend. " + advice
 	}
 

@@ -38,6 +38,9 @@ const (
 	// withNewID is the advice for a messageId that the agent or another Delegation already has.
 	withNewID = "To send this message as new work, recreate this Delegation with a different messageId"
 
+	// recordedOutcome is the message for an outcome that comes from a receipt.
+	recordedOutcome = "the messageId's receipt records the outcome {phase}"
+
 	// inOtherContext is the advice for a message whose context may never become free.
 	inOtherContext = "To use a different context, cancel this Delegation and create a new one: " + cancelCommand
 )
@@ -82,9 +85,14 @@ var (
 	textMessageIDInUse = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"Delegation {holder} uses messageId {id}. If its message is the same too, deleting it cancels nothing. "+
 			"If this Delegation replaces it, as after a rename, recreate this one "+
-			"with the same messageId when the other is gone. "+
-			"That repeats the work only if the task can't be found at the agent. "+
+			"with the same messageId when the other is gone, which doesn't repeat the work. "+
 			withNewID+". Either way, first run: kubectl delete delegation -n {namespace} {name}")
+
+	textReceiptDiffers = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
+		"the deleted job {holder} used messageId {id} for a different message. "+withNewID)
+
+	textReceiptUnusable = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
+		"the deleted job {holder} used messageId {id}, and this job can't continue from its receipt. "+withNewID)
 
 	textMessageIDInUseElsewhere = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"a Delegation in another namespace uses messageId {id} at the same endpoint. "+withNewID)
@@ -372,8 +380,7 @@ var (
 			"Upgrade the manager again")
 
 	textReplayUnresolved = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
-		"the agent never accepted message {message}, and refuses to have it resent. "+
-			"Recreate this Delegation without a messageId, or with a different one")
+		"the agent never accepted message {message}, and refuses that messageId from now on")
 
 	textUnknown = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"the agent may have message {message}, and the operator can't find out: {evidence}. "+
@@ -450,6 +457,9 @@ var (
 
 	textCanceledEarlier = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,
 		"task {task} was canceled before this Delegation found it. "+withNewID)
+
+	textCanceledByDeletion = newText(v1alpha1.ReasonCanceledByDeletion, v1alpha1.PhaseCanceled,
+		"the task was canceled when its job was deleted. "+withNewID)
 
 	textCanceledAtDeadline = newText(v1alpha1.ReasonDeadlineExceeded, v1alpha1.PhaseFailed,
 		"the job has passed its deadline, and {state}")

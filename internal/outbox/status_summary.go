@@ -5,6 +5,7 @@ package outbox
 
 import (
 	"strings"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
@@ -13,7 +14,13 @@ import (
 // setSummary updates status.summary, and must follow every change to the Ready condition. The summary only quotes other
 // status fields, so it never needs a write of its own and reveals nothing that they don't.
 func setSummary(status *v1alpha1.DelegationStatus) {
-	status.Summary = conditions.Shorten(summaryText(status))
+	text := summaryText(status)
+	if status.RecoveredBy == v1alpha1.RecoveredByReceipt {
+		sent := status.Delivery.FirstAttemptTime.UTC().Format(time.RFC3339)
+		text = strings.TrimSuffix("sent by a deleted job at "+sent+": "+text, ": ")
+	}
+
+	status.Summary = conditions.Shorten(text)
 }
 
 // summaryText returns the cause, which is the first sentence of the Ready message. If that only announces a question or

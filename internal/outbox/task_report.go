@@ -130,10 +130,13 @@ func (dec jobDecision) explainEnd(draft *statusDraft) *record.Report {
 	}
 
 	// The outcome of a canceled task depends on who canceled it.
+	inherited := dec.record.Predecessor()
 	switch {
 	case dec.spec.Cancel:
 		report.Reason = v1alpha1.ReasonCanceled
 		return report
+	case inherited.Phase.Finished():
+		return dec.explainRecordedOutcome(inherited)
 	case dec.isOverdue():
 		// This counts as a failure, so that the user can retry the job.
 		return dec.explain(textCanceledAtDeadline, "state", report.Message)

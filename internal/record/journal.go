@@ -78,6 +78,8 @@ type Attempt struct {
 	// DelegationUID is the UID of the Delegation that made this retry's first attempt. A restored Delegation has a new
 	// UID.
 	DelegationUID types.UID `json:"object,omitempty"`
+	// Predecessor is set if a deleted job made the attempt, and this job has taken it over from a receipt.
+	Predecessor *Predecessor `json:"predecessor,omitempty"`
 
 	// First is the time at which this retry's first attempt was journaled.
 	First time.Time `json:"first"`
@@ -134,22 +136,25 @@ type Contract struct {
 type Retry struct {
 	// Number is 1 for the first retry.
 	Number int32 `json:"number"`
-	// EarlierTasks is the number of tasks before this retry.
+	// EarlierTasks is the number of tasks before this retry. It includes those that the agent may have started for a
+	// messageId that it has lost track of.
 	EarlierTasks int32 `json:"earlierTasks,omitempty"`
 	// EarlierAttempts is the number of attempts before this retry.
 	EarlierAttempts int32 `json:"earlierAttempts,omitempty"`
+	// Resends is the number of retries, up to and including this one, that onUnknown: Resend has begun.
+	Resends int32 `json:"resends,omitempty"`
 	// Started is the start time of the retry, from which its delivery deadline is measured.
 	Started time.Time `json:"started"`
 
-	// Requested is true if the retry was requested by a user rather than triggered by spec.retry.
+	// Requested is true if the retry was requested by a user rather than triggered by the job's spec.
 	Requested bool `json:"requested,omitempty"`
 	// Request is the number of the last spec.retryRequest that the operator processed.
 	Request int32 `json:"request,omitempty"`
-	// Author is the author of that request.
+	// Author is the author of the latest request or resolution that has begun a retry.
 	Author string `json:"author,omitempty"`
 }
 
-// IsAutomatic reports whether the retry was triggered by spec.retry.
+// IsAutomatic reports whether the retry was triggered by spec.retry or spec.onUnknown.
 func (r Retry) IsAutomatic() bool {
 	return r.Number > 0 && !r.Requested
 }
@@ -178,20 +183,25 @@ type End struct {
 
 // SetJournal sets the journal annotation on d. The caller is responsible for persisting the object.
 func SetJournal(d *v1alpha1.Delegation, journal Journal) error {
-	text, err := json.Marshal(journalJSON{
-		Format:     journalFormat,
-		Attempt:    journal.Attempt,
-		Retry:      journal.Retry,
-		Resolution: journal.Resolution,
-		End:        journal.End,
-		FoundAt:    journal.FoundAt,
-	})
+	text, err := journal.encode()
 	if err != nil {
 		return fmt.Errorf("journal of %s/%s: %w", d.Namespace, d.Name, err)
 	}
 
-	metav1.SetMetaDataAnnotation(&d.ObjectMeta, v1alpha1.JournalAnnotation, string(text))
+	metav1.SetMetaDataAnnotation(&d.ObjectMeta, v1alpha1.JournalAnnotation, text)
 	return nil
+}
+
+func (j Journal) encode() (string, error) {
+	text, err := json.Marshal(journalJSON{
+		Format:     journalFormat,
+		Attempt:    j.Attempt,
+		Retry:      j.Retry,
+		Resolution: j.Resolution,
+		End:        j.End,
+		FoundAt:    j.FoundAt,
+	})
+	return string(text), err
 }
 
 // Token authorizes one attempt. The A2A client requires a Token, and only [ConfirmWrite] returns a valid one, so the
@@ -232,7 +242,10 @@ func (a *Attempt) matches(other *Attempt) bool {
 // HasNewerJournal reports whether the journal of d has a format that this manager doesn't know, as after a rollback.
 // It parses no JSON if the journal has the current format.
 func HasNewerJournal(d *v1alpha1.Delegation) bool {
-	text := d.Annotations[v1alpha1.JournalAnnotation]
+	return hasNewerFormat(d.Annotations[v1alpha1.JournalAnnotation])
+}
+
+func hasNewerFormat(text string) bool {
 	if text == "" || strings.HasPrefix(text, journalPrefix) {
 		return false
 	}
@@ -252,16 +265,26 @@ func parseJournal(d *v1alpha1.Delegation) (Journal, error) {
 	if !ok {
 		return Journal{}, nil
 	}
-	if HasNewerJournal(d) {
+
+	journal, err := decodeJournal(text, d)
+	if err != nil {
+		return Journal{}, fmt.Errorf("annotation %s: %w", v1alpha1.JournalAnnotation, err)
+	}
+	return journal, nil
+}
+
+// decodeJournal parses a journal, and checks that it is valid for d.
+func decodeJournal(text string, d *v1alpha1.Delegation) (Journal, error) {
+	if hasNewerFormat(text) {
 		return Journal{}, errNewerFormat
 	}
 
 	var parsed journalJSON
 	if err := json.Unmarshal([]byte(text), &parsed); err != nil {
-		return Journal{}, fmt.Errorf("annotation %s: %w", v1alpha1.JournalAnnotation, err)
+		return Journal{}, err
 	}
 	if err := parsed.validate(d); err != nil {
-		return Journal{}, fmt.Errorf("annotation %s: %w", v1alpha1.JournalAnnotation, err)
+		return Journal{}, err
 	}
 
 	return Journal{
@@ -284,6 +307,10 @@ func (j journalJSON) validate(d *v1alpha1.Delegation) error {
 
 	if j.End != nil && !j.End.isValid() {
 		return errors.New("the end has no final phase and reason")
+	}
+
+	if attempt != nil && attempt.Predecessor != nil && !attempt.Predecessor.isValid() {
+		return errors.New("the reason doesn't fit the outcome of the deleted job")
 	}
 
 	retryInvalid := j.Retry != Retry{} && (j.Retry.Number < 1 || d.Spec.Continues != nil)
@@ -310,8 +337,11 @@ func (e *End) isValid() bool {
 		return false
 	}
 
-	class := e.Reason.Class()
-	return class == v1alpha1.ClassReady || class == v1alpha1.ClassFailed
+	return isFinal(e.Reason)
+}
+
+func isFinal(reason v1alpha1.Reason) bool {
+	return reason.Class() == v1alpha1.ClassReady || reason.Class() == v1alpha1.ClassFailed
 }
 
 // fitsStatus reports whether the values that the operator copies to the status would pass API validation. Only a

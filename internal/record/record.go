@@ -16,6 +16,7 @@
 //	ids.go      messageIds, contextIds and sessions, and how they isolate namespaces
 //	resolve.go  whether a user's resolution applies
 //	retry.go    whether a job can be retried
+//	receipt.go  the part of the record that outlives a deleted job
 //	summary.go  the fields that remain available after the manager's cache has stripped a finished Delegation
 //	report.go   status reports, Events and status changes
 package record
@@ -26,6 +27,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // Lifecycle indicates whether a Delegation is finished.
@@ -230,6 +232,12 @@ func (r *Record) HaveAttemptsFailed(number int32) bool {
 		return true
 	}
 	return r.Status.Attempts >= number && r.Status.Delivery.State == v1alpha1.DeliveryNotAccepted
+}
+
+// IsIDUnresolved reports whether the agent has said that it holds the latest messageId, and can't tell what became of
+// the message. It then accepts no message with that id.
+func (r *Record) IsIDUnresolved() bool {
+	return r.Status.Delivery.LastError.Code == wire.CodeReplayUnresolved
 }
 
 // AttemptsInRetry returns the number of attempts in the latest retry.

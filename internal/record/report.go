@@ -73,7 +73,7 @@ func Compare(old, next *v1alpha1.DelegationStatus) Changes {
 	return changes
 }
 
-// RecoveredEvent returns the Event for a task that was recovered by a replay or a lookup, or nil otherwise.
+// RecoveredEvent returns the Event for a task that was recovered by a replay, a lookup or a receipt, or nil.
 func (c Changes) RecoveredEvent(status *v1alpha1.DelegationStatus) *Event {
 	var message string
 	switch c.RecoveredBy {
@@ -84,6 +84,8 @@ func (c Changes) RecoveredEvent(status *v1alpha1.DelegationStatus) *Event {
 		if status.Delivery.FirstAttemptTime == nil {
 			message = "nothing was sent, since the agent already had the messageId"
 		}
+	case v1alpha1.RecoveredByReceipt:
+		message = "nothing was sent, since a deleted job had already sent the message"
 	default:
 		// Either nothing was recovered, or the user adopted the task, which has its own Event.
 		return nil

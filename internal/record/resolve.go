@@ -50,11 +50,19 @@ func (r *Record) ExplainRefusedResolution(resolution v1alpha1.Resolution) string
 		return fmt.Sprintf("%s is only for the phase Unknown", action)
 	}
 
-	// The resolution must not be stale.
+	if action == v1alpha1.ResolutionResend && r.IsReply() && r.IsIDUnresolved() {
+		return "the agent holds the reply's messageId and won't accept it again, so abandon the reply and reply again"
+	}
+
+	return r.explainStaleResolution(resolution)
+}
+
+// explainStaleResolution returns why a resolution is about an earlier situation, or an empty string if it isn't.
+func (r *Record) explainStaleResolution(resolution v1alpha1.Resolution) string {
 	if resolution.Attempt != r.LatestAttempt() {
 		return fmt.Sprintf("it refers to attempt %d, and the latest is %d", resolution.Attempt, r.LatestAttempt())
 	}
-	if action.Ends() && resolution.TaskID != r.Status.TaskID {
+	if resolution.Action.Ends() && resolution.TaskID != r.Status.TaskID {
 		return fmt.Sprintf("it names task %s, and the Delegation has task %s",
 			cmp.Or(resolution.TaskID, "none"), cmp.Or(r.Status.TaskID, "none"))
 	}

@@ -59,6 +59,8 @@ type Summary struct {
 	HasIDFromUID bool
 	// IDUse indicates whether the messageId and the contextId have been used.
 	IDUse IDUse
+	// LeavesReceipt is true if a DelegationReceipt has to be written before the Delegation disappears.
+	LeavesReceipt bool
 	// Session is the value of the session header, if the Delegation has used one.
 	Session string
 
@@ -174,6 +176,7 @@ func (r *Record) Summarize() *Summary {
 	if r.Lifecycle != Done {
 		summary.Record = r
 	}
+	summary.LeavesReceipt = summary.IDUse == IDDelivered && UsesReceipts(d)
 
 	if status.CompletionTime != nil {
 		summary.Completed = status.CompletionTime.Time

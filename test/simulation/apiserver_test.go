@@ -52,6 +52,7 @@ const (
 	delegations  = "delegations"
 	remoteAgents = "remoteagents"
 	schedules    = "delegationschedules"
+	receipts     = "delegationreceipts"
 	configMaps   = "configmaps"
 	leases       = "leases"
 )
@@ -74,7 +75,7 @@ var loadKinds = sync.OnceValue(func() map[string]*kind {
 		"selfsubjectreviews":       {groupVersion: "authentication.k8s.io/v1", name: "SelfSubjectReview"},
 		"selfsubjectaccessreviews": {groupVersion: "authorization.k8s.io/v1", name: "SelfSubjectAccessReview"},
 	}
-	for _, resource := range []string{delegations, remoteAgents, schedules} {
+	for _, resource := range []string{delegations, remoteAgents, schedules, receipts} {
 		crd, props := &apiextensionsv1.CustomResourceDefinition{}, &apiextensions.JSONSchemaProps{}
 		must(yaml.Unmarshal(mustGet(os.ReadFile("../../config/crd/bases/a2a.delegation.dev_"+resource+".yaml")), crd))
 		must(apiextensionsv1.Convert_v1_JSONSchemaProps_To_apiextensions_JSONSchemaProps(crd.Spec.Versions[0].Schema.OpenAPIV3Schema, props, nil))

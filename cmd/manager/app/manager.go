@@ -231,13 +231,14 @@ func register(
 	}
 
 	err = controllers.Setup(mgr, controllers.Options{
-		Clock:    apiClock,
-		Agents:   agents,
-		Budgets:  budgets,
-		Bucket:   bucket,
-		Tracer:   env.Tracer,
-		AuditLog: slog.New(slog.NewJSONHandler(env.AuditLog, nil)),
-		EventQPS: opts.eventQPS,
+		Clock:      apiClock,
+		Agents:     agents,
+		Budgets:    budgets,
+		Bucket:     bucket,
+		Tracer:     env.Tracer,
+		AuditLog:   slog.New(slog.NewJSONHandler(env.AuditLog, nil)),
+		Namespaces: opts.namespaceList(),
+		EventQPS:   opts.eventQPS,
 	})
 	if err != nil {
 		return err

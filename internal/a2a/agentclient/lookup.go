@@ -22,6 +22,8 @@ const (
 	maxScans = 4
 	// maxTasksRead limits how many tasks are read one by one because the listing omits their history.
 	maxTasksRead = 50
+	// maxTasksNamed limits how many tasks an unsuccessful lookup reports to the user.
+	maxTasksNamed = 5
 )
 
 // FindTask searches the histories of the agent's tasks (A2A 1.0, section 3.1.4) for a messageId. It searches the
@@ -250,7 +252,7 @@ func unreadableMatch(match, failure wire.Result) wire.Result {
 // Once there is a match, failures to read the others are ignored.
 func (c *Client) searchCandidates(ctx context.Context, query wire.Query, scan *listingScan) wire.Result {
 	candidates := sortUnique(scan.candidates)
-	historyMissing := query.OwnsContext && len(candidates) > 0
+	historyMissing := false
 	if len(candidates) > maxTasksRead {
 		candidates = candidates[:maxTasksRead]
 		historyMissing = true
@@ -276,18 +278,41 @@ func (c *Client) searchCandidates(ctx context.Context, query wire.Query, scan *l
 	if len(matches) > 0 {
 		return chooseMatch(matches, query.MessageID)
 	}
+	if query.OwnsContext && len(candidates) > 0 {
+		return c.searchOwnContext(ctx, query, candidates)
+	}
 	if historyMissing {
-		return wire.Result{
-			Outcome: wire.Absent,
-			Code:    wire.CodeHistoryMissing,
-			Detail:  "the message is in no task's history, but the agent hides the history of some tasks",
-		}
+		return hiddenHistory()
 	}
 
 	return wire.Result{
 		Outcome: wire.Absent,
 		Code:    wire.CodeMessageNotFound,
 		Detail:  fmt.Sprintf("none of the %d tasks that the agent lists has the message", len(scan.timestamps)),
+	}
+}
+
+// searchOwnContext concludes a lookup in the message's own context, whose tasks don't show the message.
+func (c *Client) searchOwnContext(ctx context.Context, query wire.Query, taskIDs []string) wire.Result {
+	notFound := hiddenHistory()
+	notFound.OtherTaskIDs = taskIDs[:min(len(taskIDs), maxTasksNamed)]
+	if !query.AcceptsOnlyTask || len(taskIDs) > 1 {
+		return notFound
+	}
+
+	only := c.GetTask(ctx, taskIDs[0])
+	showsOtherMessage := only.Task != nil && len(only.Task.UserMessages) > 0
+	if showsOtherMessage || only.Outcome == wire.Absent || only.Outcome == wire.Refused {
+		return notFound
+	}
+	return only
+}
+
+func hiddenHistory() wire.Result {
+	return wire.Result{
+		Outcome: wire.Absent,
+		Code:    wire.CodeHistoryMissing,
+		Detail:  "the message is in no task's history, but the agent hides the history of some tasks",
 	}
 }
 

@@ -56,6 +56,7 @@ type Result struct {
 	// Task is the task that the agent returned, if any. For a refused reply, it is the task that the reply was sent to.
 	Task *Task
 	// OtherTaskIDs holds the ids of duplicate tasks for the same message, or of the new task that a reply started.
+	// For an Absent lookup, it holds some of the tasks in the message's own context.
 	OtherTaskIDs []string
 
 	// DirectMessage is the text of the Message that the agent returned instead of a task, if it did.
@@ -194,4 +195,7 @@ type Query struct {
 	// OwnsContext is true if the contextId is derived from the messageId. Any task in the context may then belong to the
 	// message, whatever its history shows, because an agent may truncate histories silently.
 	OwnsContext bool
+	// AcceptsOnlyTask is true if the only task in that context is a match, unless it shows another user message. Hermes,
+	// AG2 and a2a-dotnet list their tasks without the message that started them.
+	AcceptsOnlyTask bool
 }

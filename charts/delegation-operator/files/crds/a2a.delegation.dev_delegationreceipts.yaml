@@ -107,8 +107,9 @@ spec:
                 maxLength: 200
                 type: string
               phase:
-                description: phase is the job's outcome. A job that hadn't ended is
-                  Working if it had a task, and otherwise Unknown.
+                description: |-
+                  phase is the job's outcome. For a job that hadn't ended, it is Working if the job had a task, Unknown if its
+                  message was in doubt, and Pending if a retry was yet to be sent.
                 enum:
                 - Pending
                 - Sending
@@ -122,6 +123,11 @@ spec:
                 - Rejected
                 - Undelivered
                 - Unknown
+                type: string
+              reason:
+                description: reason is the reason for that outcome. It is absent if
+                  the job hadn't ended.
+                maxLength: 1024
                 type: string
               taskId:
                 description: taskId is the job's latest task. It is absent if the

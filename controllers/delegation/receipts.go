@@ -1,0 +1,117 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package delegation
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/controllers/internal/optimistic"
+	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
+	"github.com/delegation-dev/delegation-operator/internal/message"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
+)
+
+// This file reads and writes DelegationReceipts. They aren't cached, because a cache could miss the receipt of a job
+// that was just deleted, and would grow with their number. Writes therefore must not wait for a cache either.
+
+// receiptTimeout is how long errors in writing a receipt may hold up a deletion.
+const receiptTimeout = 5 * time.Minute
+
+// getReceipt returns the value of outbox.Related.Receipt.
+func (r *Reconciler) getReceipt(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.DelegationReceipt, error) {
+	if !outbox.NeedsReceipt(d) {
+		return nil, nil
+	}
+
+	receipt := &v1alpha1.DelegationReceipt{}
+	key := client.ObjectKey{Namespace: d.Namespace, Name: record.ReceiptName(d)}
+	if err := r.APIReader.Get(ctx, key, receipt); err != nil {
+		return nil, client.IgnoreNotFound(err)
+	}
+
+	return receipt, nil
+}
+
+// resumeFromReceipt performs a ResumeFromReceipt step. The patch conflicts if the job has changed since the decision.
+func (r *Reconciler) resumeFromReceipt(ctx context.Context, rc *reconciliation, step outbox.ResumeFromReceipt) error {
+	d := rc.delegation.DeepCopy()
+	d.Spec.Attempted = true
+	controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
+	if err := record.SetJournal(d, step.Journal); err != nil {
+		return err
+	}
+
+	patch := func() error { return optimistic.Patch(ctx, r.Client, d, rc.delegation) }
+	if err := rc.withWritePermit(ctx, patch); err != nil {
+		return err
+	}
+
+	rc.state.calls = outbox.Calls{}
+	return r.load(ctx, rc)
+}
+
+// leaveReceipt stores the receipt of a deleted job. If that is refused or keeps failing, it emits a warning and returns
+// nil, so that the deletion continues.
+func (r *Reconciler) leaveReceipt(ctx context.Context, rc *reconciliation, receipt *v1alpha1.DelegationReceipt) error {
+	d := rc.delegation
+	if cache.DroppedBytes(d) > 0 {
+		var err error
+		if d, err = cache.GetFull(ctx, r.APIReader, d); err != nil {
+			return err
+		}
+	}
+	receipt.Spec.MessageDigest = message.DigestSpec(d)
+
+	err := rc.withWritePermit(ctx, func() error { return r.storeReceipt(ctx, receipt) })
+	if err == nil {
+		return nil
+	}
+
+	if rc.state.receiptDeadline.IsZero() {
+		rc.state.receiptDeadline = r.Clock.Now().Add(receiptTimeout)
+	}
+	if !isRefusal(err) && r.Clock.Now().Before(rc.state.receiptDeadline) {
+		return fmt.Errorf("writing the receipt: %w", err)
+	}
+
+	r.emitEvent(d, &record.Event{
+		Warning: true,
+		Reason:  "NoReceipt",
+		Message: fmt.Sprintf("a new job with messageId %s may repeat the work, because its receipt can't be written: %s",
+			d.Spec.MessageID, textutil.CleanLine(err.Error())),
+	})
+	return nil
+}
+
+// storeReceipt creates a receipt, or replaces the one that an earlier job with the messageId has left.
+func (r *Reconciler) storeReceipt(ctx context.Context, receipt *v1alpha1.DelegationReceipt) error {
+	// Reading first keeps a full quota from refusing a replacement.
+	stored := &v1alpha1.DelegationReceipt{}
+	err := r.APIReader.Get(ctx, client.ObjectKeyFromObject(receipt), stored)
+	if apierrors.IsNotFound(err) {
+		return r.Client.Create(ctx, receipt, client.DisableReadYourWritesConsistency)
+	}
+	if err != nil {
+		return err
+	}
+
+	stored.Spec = receipt.Spec
+	return r.Client.Update(ctx, stored, client.DisableReadYourWritesConsistency)
+}
+
+// isRefusal reports whether repeating a write is pointless: a quota or a policy forbids it, or its namespace or its CRD
+// is being deleted.
+func isRefusal(err error) bool {
+	denied := apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsBadRequest(err)
+	return denied || apierrors.IsNotFound(err) || apierrors.IsMethodNotSupported(err)
+}

@@ -1,0 +1,138 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package record
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// This file converts between a job's record and its DelegationReceipt, which outlives the job.
+
+// Predecessor is what a deleted job knew about its message.
+type Predecessor struct {
+	// Task is the message's task, or empty if the job had none.
+	Task string `json:"task,omitempty"`
+	// Phase is the job's outcome. It isn't a terminal phase if the job hadn't ended.
+	Phase v1alpha1.Phase `json:"phase"`
+	// Reason is the reason for a terminal Phase, and otherwise empty.
+	Reason v1alpha1.Reason `json:"reason,omitempty"`
+}
+
+func (p *Predecessor) isValid() bool {
+	return !p.Phase.Finished() || isFinal(p.Reason)
+}
+
+// Predecessor returns what the deleted job that sent the latest message knew about it. It returns the zero value if
+// this Delegation has sent the message itself, or hasn't sent it.
+func (r *Record) Predecessor() Predecessor {
+	if r.Attempt == nil || r.Attempt.Predecessor == nil {
+		return Predecessor{}
+	}
+	return *r.Attempt.Predecessor
+}
+
+// UsesReceipts reports whether another Delegation could repeat the work of d by reusing its messageId. That isn't so
+// for a UID, for a reply, whose question is answered only once, or for a run, whose schedule remembers its time.
+func UsesReceipts(d *v1alpha1.Delegation) bool {
+	return d.Spec.Continues == nil && !HasIDFromUID(d) && d.Labels[v1alpha1.ScheduleLabel] == ""
+}
+
+// ReceiptName returns the name of the DelegationReceipt for the agent and the messageId of d.
+func ReceiptName(d *v1alpha1.Delegation) string {
+	const hashBytes = 16
+
+	hash := sha256.Sum256([]byte(d.AgentKey().String() + "/" + d.Spec.MessageID))
+	return hex.EncodeToString(hash[:hashBytes])
+}
+
+// Receipt returns the receipt of a job whose messageId is IDDelivered. The caller sets the message's digest, because
+// the record may lack the message's content.
+func (r *Record) Receipt(outcome Predecessor) *v1alpha1.DelegationReceipt {
+	// Only a time that is out of range can't be encoded. The empty journal then counts as unreadable.
+	journal, _ := r.journalForReceipt(outcome).encode()
+
+	return &v1alpha1.DelegationReceipt{
+		ObjectMeta: metav1.ObjectMeta{Namespace: r.Namespace, Name: ReceiptName(r.Delegation)},
+		Spec: v1alpha1.DelegationReceiptSpec{
+			AgentRef:   r.Spec.AgentRef,
+			MessageID:  r.Spec.MessageID,
+			Delegation: r.Name,
+			TaskID:     outcome.Task,
+			Phase:      outcome.Phase,
+			Reason:     outcome.Reason,
+			Journal:    journal,
+		},
+	}
+}
+
+// journalForReceipt returns the journal without the words of users and agents. It has no resolution either, because a
+// pending Resend must not outlive the job for which it was chosen.
+func (r *Record) journalForReceipt(outcome Predecessor) Journal {
+	journal := Journal{
+		Attempt: r.attemptForReceipt(outcome),
+		Retry:   r.Retry,
+		FoundAt: r.FoundAt,
+	}
+	journal.Retry.Author = ""
+
+	if r.End != nil {
+		journal.End = new(*r.End)
+		journal.End.Message = ""
+	}
+	return journal
+}
+
+// attemptForReceipt returns the attempt that stands for the latest message, or nil if the agent doesn't have that
+// message. The receipt has no status, so any attempt in it counts as possibly sent.
+func (r *Record) attemptForReceipt(outcome Predecessor) *Attempt {
+	if outcome.Task == "" && r.IsUnsent() {
+		return nil
+	}
+
+	attempt := r.Attempt
+	if attempt == nil {
+		// A lookup has found the task.
+		attempt = r.inferAttempt()
+		attempt.Context = &r.Status.ContextID
+	}
+
+	attempt = new(*attempt)
+	attempt.DelegationUID = cmp.Or(attempt.DelegationUID, r.UID)
+	attempt.Predecessor = nil
+	if outcome.Task != "" {
+		// The message is never sent again, so it no longer depends on the jobs that it refines.
+		attempt.References = nil
+	}
+	return attempt
+}
+
+// JournalFromReceipt returns the journal with which d continues from a receipt at the given time. It returns an error
+// if the receipt is invalid, or if a newer manager has written it.
+func JournalFromReceipt(receipt *v1alpha1.DelegationReceipt, d *v1alpha1.Delegation, now time.Time) (Journal, error) {
+	journal, err := decodeJournal(receipt.Spec.Journal, d)
+	if err != nil {
+		return Journal{}, err
+	}
+
+	if journal.Attempt != nil {
+		journal.Attempt.Predecessor = &Predecessor{
+			Task:   receipt.Spec.TaskID,
+			Phase:  receipt.Spec.Phase,
+			Reason: receipt.Spec.Reason,
+		}
+	}
+	if journal.End != nil {
+		// With the recorded time, a TTL would delete d at once.
+		journal.End.Time = now.UTC()
+	}
+
+	return journal, nil
+}
