@@ -92,6 +92,7 @@ func Setup(mgr ctrl.Manager, opts Options) error {
 		Client:     mgr.GetClient(),
 		APIReader:  mgr.GetAPIReader(),
 		Namespaces: opts.Namespaces,
+		Limit:      delegation.MaxReceipts,
 	}
 
 	return errors.Join(

@@ -18,17 +18,16 @@ import (
 )
 
 const (
-	// maxReceipts is how many receipts a namespace keeps. A limit on their age would miss a late rollback in a quiet
+	// MaxReceipts is how many receipts a namespace keeps. A limit on their age would miss a late rollback in a quiet
 	// namespace, and wouldn't bound the size of etcd in a busy one.
-	maxReceipts = 10_000
+	MaxReceipts = 10_000
 	// pruneInterval is the time between two searches for excess receipts.
 	pruneInterval = time.Hour
 	// receiptPageSize is how many receipts are listed with one request.
 	receiptPageSize = 500
 )
 
-// ReceiptPruner deletes the oldest DelegationReceipts of each namespace that has more than 10,000. Only the leader runs
-// it.
+// ReceiptPruner deletes the oldest DelegationReceipts of each namespace that has too many. Only the leader runs it.
 type ReceiptPruner struct {
 	// Client deletes the receipts.
 	Client client.Client
@@ -36,6 +35,8 @@ type ReceiptPruner struct {
 	APIReader client.Reader
 	// Namespaces are the namespaces that the manager serves. If empty, it serves all.
 	Namespaces []string
+	// Limit is how many receipts a namespace keeps.
+	Limit int
 }
 
 // receiptRef is what the pruner remembers of a receipt.
@@ -79,7 +80,7 @@ func (p *ReceiptPruner) prune(ctx context.Context, namespace string) error {
 
 		for i := range page.Items {
 			newest = insertByAge(newest, &page.Items[i])
-			if len(newest) <= maxReceipts {
+			if len(newest) <= p.Limit {
 				continue
 			}
 

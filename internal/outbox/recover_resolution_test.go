@@ -114,3 +114,36 @@ func TestCanceledMessageIsNotAdvisedToBeSentAgain(t *testing.T) {
 		t.Errorf("the advice is %q", advice)
 	}
 }
+
+func TestAnUnresolvedMessageIDIsLookedUpBeforeItIsReplaced(t *testing.T) {
+	tests := map[string]struct {
+		lookup        func(*world)
+		wantMessageID string
+	}{
+		"a forced retry gets the next id if no task has the old one": {
+			lookup:        func(w *world) { w.notFound() },
+			wantMessageID: "m-71-retry-1",
+		},
+		"a forced retry keeps the id of a task that has turned up": {
+			lookup:        func(w *world) { w.task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start) },
+			wantMessageID: "m-71",
+		},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld().deduplicating().recorded(1, wire.Unresolved).resolved(v1alpha1.ResolutionAbandon, "").advance()
+			w.Delegation.Spec.RetryRequest = &v1alpha1.RetryRequest{Number: 1, MessageID: "m-71", Force: true}
+			if step := describeStep(Next(w.state())); step != string(wire.ListTasks) {
+				t.Fatalf("the first step is %s, want a lookup", step)
+			}
+			test.lookup(w)
+
+			got := w.advance().Delegation.Status.Delivery.MessageID
+
+			if got != test.wantMessageID {
+				t.Errorf("the retry has the messageId %s, want %s", got, test.wantMessageID)
+			}
+		})
+	}
+}

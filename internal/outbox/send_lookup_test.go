@@ -4,7 +4,9 @@
 package outbox
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -261,4 +263,79 @@ func TestRetryOfARejectedMessageLooksItUp(t *testing.T) {
 			v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
 		resting("a lookup that keeps failing isn't skipped", failing, v1alpha1.PhasePending, v1alpha1.ReasonAgentFailing),
 	)
+}
+
+func TestWhenTheOnlyTaskInTheContextIsTheJobs(t *testing.T) {
+	tests := map[string]struct {
+		given func(*world)
+		want  bool
+	}{
+		"while an attempt is in doubt": {
+			given: func(w *world) { w.journalled(1) },
+			want:  true,
+		},
+		"not before the first attempt": {
+			given: func(*world) {},
+		},
+		"not in a context that the user has chosen": {
+			given: func(w *world) {
+				w.Delegation.Spec.ContextID = "month"
+				w.journalled(1)
+			},
+		},
+		"not at a shared agent": {
+			given: func(w *world) {
+				w.Agent.Shared = true
+				w.journalled(1)
+			},
+		},
+		"not at an agent that deduplicates": {
+			given: func(w *world) { w.deduplicating().journalled(1) },
+		},
+		"not after a forced retry": {
+			given: func(w *world) {
+				w.inRequestedRetry(v1alpha1.RetryRequest{Number: 1, Force: true})
+				w.journalled(1)
+			},
+		},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld()
+			w.Delegation.Spec.ContextID = ""
+			test.given(w)
+			dec := newDecision(w.state())
+			dec.envelope.ContextID = cmp.Or(dec.envelope.ContextID, record.GenerateContextID("books", "m-71"))
+
+			if got := dec.lookupCall().Query.AcceptsOnlyTask; got != test.want {
+				t.Errorf("the lookup accepts the only task: %t, want %t", got, test.want)
+			}
+		})
+	}
+}
+
+func TestAnUnknownJobNamesTheTasksInItsContext(t *testing.T) {
+	tests := map[string]struct {
+		shared    bool
+		wantNamed bool
+	}{
+		"at its namespace's own agent": {wantNamed: true},
+		"but not at a shared agent":    {shared: true},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld().recorded(1, wire.Ambiguous).at(time.Hour)
+			w.Agent.Shared = test.shared
+			w.add(CallKey{Operation: wire.ListTasks},
+				wire.Result{Outcome: wire.Absent, Code: wire.CodeHistoryMissing, OtherTaskIDs: []string{"t-1", "t-2"}})
+
+			message := w.advance().Delegation.Status.Message()
+
+			if named := strings.Contains(message, "t-1, t-2"); named != test.wantNamed {
+				t.Errorf("the message %q names the tasks: %t, want %t", message, named, test.wantNamed)
+			}
+		})
+	}
 }

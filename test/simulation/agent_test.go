@@ -32,7 +32,13 @@ const (
 	codeMethodNotFound = -32601
 	codeInvalidParams  = -32602
 	codeInternal       = -32603
+	// codeOutcomeUnknown comes with the details by which a deduplicating proxy says that it has lost track of a message.
+	codeOutcomeUnknown = -32000
 )
+
+var outcomeUnknown = fmt.Sprintf(`"error":{"code":%d,"message":"the outcome is unknown","data":[`+
+	`{"@type":"type.googleapis.com/google.rpc.ErrorInfo","reason":"MESSAGE_OUTCOME_UNKNOWN","domain":"a2a.delegation.dev"}]}`,
+	codeOutcomeUnknown)
 
 const sessionHeader = "X-Session"
 
@@ -65,6 +71,8 @@ type traits struct {
 	storesLate bool
 	// asksInHistory makes the agent put a question into the history, word by word, instead of the status message.
 	asksInHistory bool
+	// hidesHistory makes the agent return its tasks without a history.
+	hidesHistory bool
 	// rateLimit is what the gateway enforces. The operator knows only what limits declares.
 	rateLimit    rateLimit
 	deduplicates bool
@@ -125,6 +133,9 @@ type gateway struct {
 	// repeats is how many of the next jobs the gateway forwards twice, and losesResponses how many responses to
 	// messages it drops.
 	repeats, losesResponses int
+	// losesTrack selects the messageIds that the gateway holds without knowing their outcome, as a deduplicating proxy
+	// does after a crash. It may be nil.
+	losesTrack func(messageID string) bool
 	// replacesResponse is the status with which the gateway responds to the next message, after it has forwarded it.
 	replacesResponse int
 }
@@ -227,6 +238,10 @@ func (t *task) encode() map[string]any {
 	now := t.stepAt(time.Now())
 	status := map[string]any{"state": now.state, "timestamp": now.at.UTC().Format(time.RFC3339Nano)}
 	encoded := map[string]any{"id": t.id, "contextId": t.contextID, "status": status, "history": t.history}
+	if t.agent.hidesHistory {
+		delete(encoded, "history")
+	}
+
 	switch now.state {
 	case v1alpha1.TaskStateInputRequired:
 		if t.agent.asksInHistory {
@@ -373,7 +388,8 @@ func (a *agent) recordHarm(r request, status int, response string, lost loss) {
 	timeout := min(cmp.Or(a.limits.AttemptTimeout.Duration, defaultAttemptTimeout), gracePeriod)
 	isLate := a.neverResponds || time.Since(r.at) > timeout-time.Second
 	isLost := lost == requestLost || lost == responseLost
-	isInconclusive := status >= http.StatusInternalServerError || gjson.Get("{"+response+"}", "error.code").Int() == codeInternal
+	code := gjson.Get("{"+response+"}", "error.code").Int()
+	isInconclusive := status >= http.StatusInternalServerError || code == codeInternal || code == codeOutcomeUnknown
 	isHarmed := isLate || isLost || isInconclusive
 
 	a.mu.Lock()
@@ -420,6 +436,9 @@ func (a *agent) forward(c call, lost loss) (status int, response string, _ loss)
 	}
 	if g.fails != nil && g.fails(c) {
 		return http.StatusInternalServerError, "", lost
+	}
+	if isMessage && g.losesTrack != nil && g.losesTrack(c.subject()) {
+		return http.StatusOK, outcomeUnknown, lost
 	}
 	if isMessage && g.losesResponses > 0 {
 		g.losesResponses, lost = g.losesResponses-1, responseLost

@@ -42,6 +42,12 @@ var plantedDefects = []defects.Defect{
 		Statement: "return false, nil",
 	},
 	{
+		Name:      "a deleted job leaves no receipt",
+		File:      "../../controllers/delegation/receipts.go",
+		Function:  "leaveReceipt",
+		Statement: "return nil",
+	},
+	{
 		Name:      "a call's slot wakes nobody",
 		File:      "../../internal/flowcontrol/fair/queue.go",
 		Function:  "TryAcquire",

@@ -27,6 +27,8 @@
 //	breaker_test.go       scenarios in which an agent or a job keeps failing
 //	errors_test.go        scenarios in which a message gets an error response
 //	rename_test.go        scenarios in which a GitOps tool renames a job
+//	receipts_test.go      scenarios in which a deleted job is applied again
+//	recovery_test.go      scenarios in which little shows what became of a message
 //	random_test.go        schedules that the seed invents
 //	defects_test.go       defects that the simulation has to find
 //

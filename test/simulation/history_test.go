@@ -145,17 +145,31 @@ func (h *history) findTask(id string) *task {
 
 var retrySuffix = regexp.MustCompile(`-retry-\d+$`)
 
-// findSender returns the Delegation that has sent a messageId. Only a rename uses a messageId twice, and the first
-// Delegation is then the sender.
-func (h *history) findSender(messageID string) *job {
-	id := retrySuffix.ReplaceAllString(messageID, "")
-	for _, j := range h.jobs {
-		d := j.last()
-		if own := cmp.Or(d.Spec.MessageID, string(d.UID)); id == own || id == d.Namespace+"/"+own {
+// findSender returns the Delegation that made the latest attempt for a messageId before a time. A job that is renamed
+// or applied again shares its messageId with a deleted one.
+func (h *history) findSender(messageID string, at time.Time) *job {
+	candidates := h.listJobsWithID(messageID)
+
+	for _, j := range slices.Backward(candidates) {
+		if attempts := j.listAttempts(); len(attempts) > 0 && !attempts[0].at.After(at) {
 			return j
 		}
 	}
-	panic("no Delegation has the messageId " + messageID)
+	return candidates[0]
+}
+
+// senderOf returns the Delegation whose attempt has started a task.
+func (h *history) senderOf(t *task) *job { return h.findSender(t.messageID, t.began()) }
+
+// listJobsWithID returns the Delegations that have had a messageId, or the id of which it is a retry.
+func (h *history) listJobsWithID(messageID string) []*job {
+	id := retrySuffix.ReplaceAllString(messageID, "")
+
+	return slices.DeleteFunc(slices.Clone(h.jobs), func(j *job) bool {
+		d := j.last()
+		own := cmp.Or(d.Spec.MessageID, string(d.UID))
+		return id != own && id != d.Namespace+"/"+own
+	})
 }
 
 func (j *job) String() string { return j.key.String() }
@@ -212,15 +226,23 @@ func (j *job) agentKey() objectKey {
 	return objectKey{remoteAgents, key.Namespace, key.Name}
 }
 
-// listAttempts returns the writes that have put a new attempt into the journal.
+// listAttempts returns the writes that have put a new attempt into the journal, except for the one that has copied an
+// attempt from a receipt.
 func (j *job) listAttempts() (attempts []*version) {
 	var highest int64
 	for _, v := range j.versions {
-		if n := readAttempt(v.delegation); n > highest {
-			attempts, highest = append(attempts, v), n
+		number := readAttempt(v.delegation)
+		isCopied := highest == 0 && hasInheritedAttempt(v.delegation)
+		if number > highest && !isCopied {
+			attempts = append(attempts, v)
 		}
+		highest = max(highest, number)
 	}
 	return attempts
+}
+
+func hasInheritedAttempt(d *v1alpha1.Delegation) bool {
+	return gjson.Get(d.Annotations[v1alpha1.JournalAnnotation], "predecessor").Exists()
 }
 
 // readAttempt returns the number of the attempt in the journal; zero if there is none.
@@ -237,7 +259,7 @@ func isFollowing(d *v1alpha1.Delegation, t *task) bool {
 // isWrittenOff reports whether a user has forced a retry before a time, while neither a lookup nor deduplication could
 // lead the operator to the message's task. That user has accepted a second task.
 func (h *history) isWrittenOff(t *task, at time.Time) bool {
-	return !t.agent.deduplicates && slices.ContainsFunc(h.findSender(t.messageID).versions, func(v *version) bool {
+	return !t.agent.deduplicates && slices.ContainsFunc(h.findSender(t.messageID, at).versions, func(v *version) bool {
 		isForced := strings.HasSuffix(v.by.command, "--force") && v.at.After(t.began()) && v.at.Before(at)
 		isListed := t.agent.lookup != v1alpha1.LookupNone && t.isVisibleAt(v.at)
 		return isForced && !isListed && v.delegation.Status.TaskID == ""

@@ -95,7 +95,7 @@ func (h *history) checkExpiry(j *job) {
 // rarer as it gets older, and the tasks of its own namespace use up its share of the agent's rate. The bound allows for
 // both, but not for the work of other namespaces.
 func (h *history) checkDelays(t *task) {
-	j := h.findSender(t.messageID)
+	j := h.senderOf(t)
 	for i, s := range t.steps {
 		if s.state == v1alpha1.TaskStateWorking || t.steps[i-1].at.Before(h.recovered()) || t.isRepeated {
 			continue
@@ -134,7 +134,7 @@ func (h *history) countNeighbors(j *job, from, to time.Time) (count int) {
 
 // checkDuplicateIsReported checks that a job shows the second task that a gateway has caused, if the agent lists it.
 func (h *history) checkDuplicateIsReported(t *task) {
-	j := h.findSender(t.messageID)
+	j := h.senderOf(t)
 	if t.agent.limits.RequestsPerMinute > 0 && h.wasDrained(j, t) {
 		return // a draining manager leaves a low rate limit to its successor, and skips the search
 	}

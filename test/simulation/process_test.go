@@ -238,14 +238,21 @@ func (p *process) RoundTrip(r *http.Request) (*http.Response, error) {
 		w.countTowardsCrash(dice)
 		lost = cmp.Or(w.drawJournalLoss(request), faults.drawLoss(dice, faults.apiPercent))
 	}
+	if isWrite && time.Now().Before(faults.apiDownUntil) {
+		lost = requestLost
+	}
 	time.Sleep(dice.between(time.Millisecond, 20*time.Millisecond))
 	var response *http.Response
 	switch {
 	case lost == requestLost:
 	case r.Method == http.MethodPost && request.key.resource == configMaps && time.Now().Before(faults.storeDownUntil):
 		response = request.refuse(apierrors.NewInternalError(errors.New("a webhook is down")))
+	case isWrite && request.key.resource == receipts && faults.receiptError != nil:
+		response = request.refuse(faults.receiptError)
 	default:
-		drawLag := func() time.Duration { return dice.between(faults.maxWatchLag/2, faults.maxWatchLag) }
+		drawLag := func() time.Duration {
+			return max(time.Until(w.readFaults().apiDownUntil), dice.between(faults.maxWatchLag/2, faults.maxWatchLag))
+		}
 		response = w.api.serve(caller{name: p.name}, request, drawLag)
 	}
 	time.Sleep(dice.between(time.Millisecond, 20*time.Millisecond))
@@ -264,7 +271,9 @@ func (w *world) drawJournalLoss(r apiRequest) (lost loss) {
 	w.changeFaults(func(f *faults) {
 		if f.losesJournalResponses > 0 && !r.isStatus &&
 			gjson.GetBytes(r.body, "metadata.annotations").Get(gjson.Escape(v1alpha1.JournalAnnotation)).Exists() {
-			f.losesJournalResponses, lost = f.losesJournalResponses-1, responseLost
+			f.losesJournalResponses--
+			f.apiDownUntil = time.Now().Add(f.downtimeAfterJournalLoss)
+			lost = responseLost
 		}
 	})
 	return lost

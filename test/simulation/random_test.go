@@ -185,7 +185,7 @@ type team struct {
 // habits are the ways in which teams use the operator.
 var habits = []func(team){
 	team.runJobs, team.runJobs, team.converse, team.converse, team.runBatch, team.stopBatch, team.shareContext, team.chainJobs,
-	team.runSchedule, team.leaveQuestions,
+	team.runSchedule, team.leaveQuestions, team.reapplyJob, team.reapplyJob,
 }
 
 func (t team) inventScript(name string) script {
@@ -301,4 +301,25 @@ func (t team) runSchedule() {
 // leaveQuestions creates many jobs whose questions wait for the on-call user.
 func (t team) leaveQuestions() {
 	t.agent.submitBatch(t.namespace, 5+t.IntN(8), script{Name: t.name, Work: time.Millisecond, Questions: 1})
+}
+
+// reapplyJob deletes a job with a messageId at any point of its life, and applies the same manifest again.
+func (t team) reapplyJob() {
+	s := t.inventScript("")
+	options := []option{withMessageID("m-" + s.Name)}
+	if t.chance(50) {
+		options = append(options, orphaning)
+	}
+	if t.chance(30) {
+		options = append(options, withRetries(1))
+	}
+
+	t.agent.submit(t.namespace, s, options...)
+	for range 1 + t.IntN(2) {
+		time.Sleep(t.between(0, pick(t.dice, time.Second, 2*s.Work+time.Second)))
+		if !t.w.deleteAndWait(t.namespace, s.Name) {
+			return
+		}
+		t.agent.submit(t.namespace, s, options...)
+	}
 }

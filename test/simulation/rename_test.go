@@ -24,13 +24,22 @@ var renameScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCompleted)
 		a.expectTasks("pay", completed)
 	},
-	"rename that deletes first finds the canceled task, and doesn't fail": func(w *world) {
+	"rename that deletes first says that the deletion has canceled the task": func(w *world) {
 		a := w.startJobToRename(v1alpha1.DeletionCancel)
 		w.run("kubectl delete delegation -n books pay")
 		time.Sleep(10 * time.Second)
 		a.submitRenamed()
-		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCanceled)
+		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCanceledByDeletion)
 		a.expectTasks("pay", v1alpha1.TaskStateCanceled)
+	},
+	"rename in a rebuilt cluster finds the canceled task, and doesn't fail": func(w *world) {
+		a := w.startJobToRename(v1alpha1.DeletionCancel)
+		w.deleteAndWait(books, "pay")
+		w.deleteReceipts()
+
+		a.submitRenamed()
+
+		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCanceled)
 	},
 	"rename of an orphan that creates first continues": func(w *world) {
 		a := w.startJobToRename(v1alpha1.DeletionOrphan)

@@ -49,7 +49,7 @@ func (h *history) checkSafety() {
 func (h *history) checkArrivals() {
 	sent := map[*job]int{}
 	for _, a := range h.arrivals {
-		j := h.findSender(a.messageID)
+		j := h.findSender(a.messageID, a.at)
 		journalled := slices.DeleteFunc(j.listAttempts(), func(v *version) bool { return v.at.After(a.at) })
 		if sent[j]++; sent[j] > len(journalled) {
 			h.violate(promiseJournal, "%s is sent %d times by %s, with %d attempts", j, sent[j], h.when(a.at), len(journalled))
@@ -64,8 +64,8 @@ func (h *history) checkArrivals() {
 // agent and back, or the crash of a manager that had made an attempt.
 func (h *history) checkUnknown(j *job) {
 	unknown := j.findFirst(func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseUnknown })
-	if unknown == nil {
-		return
+	if unknown == nil || hasInheritedAttempt(unknown.delegation) {
+		return // a deletion may cut an attempt short
 	}
 
 	wasHarmed := slices.ContainsFunc(h.harmed, func(r request) bool {
@@ -94,7 +94,7 @@ func (h *history) checkRate(a *agent) {
 	}
 }
 
-// checkNewTask compares a task with those that began before it.
+// checkNewTask compares a task with those that began before it, whichever Delegation has sent their messages.
 func (h *history) checkNewTask(t *task, earlier []*task) {
 	var running []*job
 	for _, other := range earlier {
@@ -103,12 +103,12 @@ func (h *history) checkNewTask(t *task, earlier []*task) {
 		}
 		if other.messageID == t.messageID {
 			if !t.isRepeated || !other.isRepeated {
-				h.violate(promiseOneTask, "%s has the tasks %s and %s", h.findSender(t.messageID), other.id, t.id)
+				h.violate(promiseOneTask, "%s has the tasks %s and %s", h.senderOf(t), other.id, t.id)
 			}
 			return
 		}
 		// The operator doesn't know the task of a Delegation that has ended, and rival managers don't see each other in time.
-		owner := h.findSender(other.messageID)
+		owner := h.senderOf(other)
 		if d := owner.unfinishedAt(t.began()); d == nil || !isFollowing(d, other) || !other.isOpenAt(t.began()) || h.hasRivalManagers {
 			continue
 		}
@@ -181,7 +181,9 @@ func (h *history) checkEnd(j *job) {
 	case !s.Phase.Finished():
 	case s.Delivery.Resolution != nil && s.Delivery.Resolution.Action.Ends() && s.Delivery.Resolution.Attempt == s.Attempts:
 		// A user has ended it.
-	case s.Reason() == v1alpha1.ReasonMessageIDInUse && h.findSender(s.Delivery.MessageID) != j:
+	case s.Reason() == v1alpha1.ReasonMessageIDInUse && h.findSender(s.Delivery.MessageID, h.end) != j:
+	case t == nil && s.RecoveredBy == v1alpha1.RecoveredByReceipt:
+		h.checkRecordedOutcome(j)
 	case t == nil && (isAccepted || s.Phase == v1alpha1.PhaseCompleted):
 		lie = fmt.Sprintf("it has no task, and the agent has accepted the message: %t", isAccepted)
 	case t == nil:

@@ -33,6 +33,8 @@ func TestScenarios(t *testing.T) {
 	maps.Copy(scenarios, errorScenarios)
 	maps.Copy(scenarios, fairnessScenarios)
 	maps.Copy(scenarios, rateLimitScenarios)
+	maps.Copy(scenarios, receiptScenarios)
+	maps.Copy(scenarios, recoveryScenarios)
 	maps.Copy(scenarios, removalScenarios)
 	maps.Copy(scenarios, renameScenarios)
 	maps.Copy(scenarios, summaryScenarios)

@@ -108,12 +108,18 @@ type faults struct {
 	lossyUntil               time.Time
 	// losesJournalResponses is how many of the next journal writes lose their response.
 	losesJournalResponses int
+	// downtimeAfterJournalLoss is how long the API server is down after it has lost such a response.
+	downtimeAfterJournalLoss time.Duration
+	// Before apiDownUntil every write of a manager is lost, and its watches show nothing.
+	apiDownUntil time.Time
 	// crashIn is the number of writes and messages until the newest manager crashes; zero for never.
 	crashIn int
 	// maxWatchLag is how long a change may take to reach a manager's cache.
 	maxWatchLag time.Duration
 	// Before storeDownUntil the bucket can't be reached, and the API server refuses to create ConfigMaps.
 	storeDownUntil time.Time
+	// receiptError is the API server's response to each write of a receipt, if it isn't nil.
+	receiptError error
 	// Before apiPausedUntil the API server responds to no request of a manager.
 	apiPausedUntil time.Time
 	// calm is when the last fault of a manager, the API server or an agent's connection ends.

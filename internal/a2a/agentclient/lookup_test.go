@@ -483,3 +483,51 @@ func TestPingHasAResponseUnlessTheAgentIsDown(t *testing.T) {
 		}
 	}
 }
+
+func TestFindTaskInTheMessagesOwnContext(t *testing.T) {
+	const otherMessage = `{"id":"t-1","contextId":"c-1","status":{"state":"working"},"history":[{"messageId":"m-2","role":"ROLE_USER"}]}`
+
+	tests := map[string]struct {
+		given       func(*listingAgent, *wire.Query)
+		wantOutcome wire.Outcome
+		wantNamed   []string
+	}{
+		"the only task matches although it has no history": {
+			given:       func(*listingAgent, *wire.Query) {},
+			wantOutcome: wire.Accepted,
+		},
+		"it doesn't match unless the query accepts it": {
+			given:       func(_ *listingAgent, query *wire.Query) { query.AcceptsOnlyTask = false },
+			wantOutcome: wire.Absent,
+			wantNamed:   []string{"t-1"},
+		},
+		"it doesn't match if it shows another message": {
+			given: func(agent *listingAgent, _ *wire.Query) {
+				agent.responses = map[string]string{"GetTask": rpcResult(otherMessage)}
+			},
+			wantOutcome: wire.Absent,
+			wantNamed:   []string{"t-1"},
+		},
+		"neither of two tasks matches": {
+			given: func(agent *listingAgent, _ *wire.Query) {
+				agent.tasks = append(agent.tasks, listedTask{id: "t-2", context: "c-1"})
+			},
+			wantOutcome: wire.Absent,
+			wantNamed:   []string{"t-1", "t-2"},
+		},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			agent := &listingAgent{tasks: []listedTask{{id: "t-1", context: "c-1"}}}
+			query := wire.Query{MessageID: "m-1", ContextID: "c-1", OwnsContext: true, AcceptsOnlyTask: true}
+			test.given(agent, &query)
+
+			result := connect(t, agent.open(t)).FindTask(t.Context(), query)
+
+			if result.Outcome != test.wantOutcome || !slices.Equal(result.OtherTaskIDs, test.wantNamed) {
+				t.Errorf("the lookup is %s and names %q, want %s and %q", result.Outcome, result.OtherTaskIDs, test.wantOutcome, test.wantNamed)
+			}
+		})
+	}
+}

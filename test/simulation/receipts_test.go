@@ -1,0 +1,170 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// ordinary is an agent that neither deduplicates nor lists, so that only a receipt can prevent a second task.
+var ordinary = traits{lookup: v1alpha1.LookupNone}
+
+// receiptScenarios delete a job that has a messageId, and apply it again. The oracle checks that no second task begins.
+var receiptScenarios = map[string]func(*world){
+	"reapplied job gets the result of the earlier task, and says who sent the message": func(w *world) {
+		a := w.setUp(ordinary)
+		a.submitPayment()
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+
+		a.reapplyPayment()
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		summary := w.get(books, "pay").Status.Summary
+		w.expect(strings.HasPrefix(summary, "sent by a deleted job at 2000-01-01T00:00:0"), "the summary is %q", summary)
+	},
+	"reapplied job follows a running task at a shared agent that shows no history": func(w *world) {
+		a := w.setUp(traits{lookup: v1alpha1.LookupNone, hidesHistory: true})
+		a.submitPayment(orphaning)
+		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
+
+		a.reapplyPayment()
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+	},
+	"reapplied job ends with the recorded outcome if the agent responds to its polls with errors": func(w *world) {
+		a := w.setUp(traits{lookup: v1alpha1.LookupNone, reportsLostAsInternal: true})
+		a.submitPayment()
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		a.forgetTasks()
+
+		a.reapplyPayment()
+
+		w.expectPhaseAfter(90*time.Second, "pay", v1alpha1.PhaseCompleted)
+	},
+	"reapplied job stays Unknown until the user resends it": func(w *world) {
+		a := w.setUp(ordinary)
+		a.stopGateway(http.StatusInternalServerError, 10*time.Second, true)
+		a.submitPayment(resendingIfUnknown)
+		w.mustAwait(books, "pay", v1alpha1.ReasonRecovering)
+
+		a.reapplyPayment(resendingIfUnknown)
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
+		a.expectArrivals(1)
+		w.run("kubectl delegation resolve -n books pay --resend")
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		w.expectSummary("pay", "")
+	},
+	"job whose finished task a lookup has found leaves a receipt too": func(w *world) {
+		a := w.setUp(traits{})
+		a.submitPayment()
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		w.deleteAndWait(books, "pay")
+		w.deleteReceipts()
+		a.submitPayment()
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		a.forgetTasks()
+
+		a.reapplyPayment()
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonResultMissing)
+	},
+	"rejected job leaves the receipt of the sent one alone": func(w *world) {
+		a := w.setUp(ordinary)
+		a.submitPayment()
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		w.deleteAndWait(books, "pay")
+		a.submit(books, script{Name: "pay", Work: time.Hour}, withMessageID("m-1"))
+		w.mustAwait(books, "pay", v1alpha1.ReasonMessageIDInUse)
+
+		a.reapplyPayment()
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+	},
+	"deletion outlasts a short failure to write the receipt": func(w *world) {
+		a := w.setUp(ordinary)
+		a.submitPayment()
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		w.failReceipts(errWebhookDown)
+		w.after(time.Minute, func() { w.failReceipts(nil) })
+
+		a.reapplyPayment()
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+	},
+	"deletion gives up on a receipt that keeps failing": deletionEndsDespite(errWebhookDown, 6*time.Minute),
+	"deletion doesn't wait for a receipt that a quota refuses": deletionEndsDespite(
+		apierrors.NewForbidden(objectKey{resource: receipts}.groupResource(), "", errors.New("exceeded quota")), time.Second),
+}
+
+var errWebhookDown = apierrors.NewInternalError(errors.New("a webhook is down"))
+
+func deletionEndsDespite(receiptError error, limit time.Duration) func(*world) {
+	return func(w *world) {
+		w.setUp(ordinary).submitPayment()
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		w.failReceipts(receiptError)
+
+		w.run("kubectl delete delegation -n books pay")
+
+		w.expectPhaseAfter(limit, "pay", "")
+	}
+}
+
+// submitPayment creates the job "pay", which has a messageId and works for a minute.
+func (a *agent) submitPayment(options ...option) {
+	a.submit(books, script{Name: "pay", Work: time.Minute}, append(options, withMessageID("m-1"))...)
+}
+
+func (a *agent) reapplyPayment(options ...option) {
+	a.w.expect(a.w.deleteAndWait(books, "pay"), "the deletion of the job doesn't end")
+	a.submitPayment(options...)
+}
+
+// deleteAndWait deletes a Delegation, and reports whether it is gone within ten minutes.
+func (w *world) deleteAndWait(namespace, name string) bool {
+	w.run("kubectl delete delegation -n %s %s", namespace, name)
+
+	for end := time.Now().Add(10 * time.Minute); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+		if w.get(namespace, name).Name == "" {
+			return true
+		}
+	}
+	return false
+}
+
+func (w *world) deleteReceipts() {
+	all, _ := w.api.list(objectKey{resource: receipts}, "")
+	for _, v := range all {
+		w.run("kubectl delete delegationreceipt -n %s %s", v.key.namespace, v.key.name)
+	}
+}
+
+func (w *world) failReceipts(err error) {
+	w.changeFaults(func(f *faults) { f.receiptError = err })
+}
+
+// checkRecordedOutcome checks that a job which has ended from a receipt, without a task, claims no work that the agent
+// hasn't done.
+func (h *history) checkRecordedOutcome(j *job) {
+	status := &j.last().Status
+	if status.Phase != v1alpha1.PhaseCompleted {
+		return
+	}
+
+	completedAtAgent := slices.ContainsFunc(h.tasks, func(t *task) bool {
+		return t.messageID == status.Delivery.MessageID && t.stepAt(h.end).state == completed
+	})
+	if !completedAtAgent {
+		h.violate(promiseTruth, "%s is Completed from a receipt, but no task of its message has completed", j)
+	}
+}

@@ -1,0 +1,108 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// recoveryScenarios leave an attempt in doubt at an agent that shows little about it.
+var recoveryScenarios = map[string]func(*world){
+	"only task in the job's context is bound although it shows no message": func(w *world) {
+		a := w.setUp(traits{hidesHistory: true})
+		w.run(`kubectl patch remoteagent -n platform shared -p '{"spec":{"allowedNamespaces":{"from":"Same"}}}'`)
+		a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
+
+		a.submit(platform, script{Name: "pay", Work: time.Minute})
+
+		w.mustAwait(platform, "pay", v1alpha1.ReasonCompleted)
+	},
+	"resend of a messageId that the proxy can't resolve uses the next id": func(w *world) {
+		a := w.setUpUnresolvedPayment()
+
+		w.run("kubectl delegation resolve -n books pay --resend")
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		a.expectTasks("pay", completed)
+	},
+	"forced retry of a messageId that the proxy can't resolve uses the next id": func(w *world) {
+		a := w.setUpUnresolvedPayment()
+		w.run("kubectl delegation resolve -n books pay --abandon")
+		w.mustAwait(books, "pay", v1alpha1.ReasonAbandoned)
+
+		w.run("kubectl delegation retry -n books pay --force")
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		a.expectTasks("pay", completed)
+	},
+	"onUnknown Resend replaces an unresolved messageId five times": func(w *world) {
+		a := w.setUp(traits{deduplicates: true, lookup: v1alpha1.LookupNone})
+		a.changeGateway(func(g *gateway) { g.losesTrack = func(string) bool { return true } })
+
+		a.submitPayment(resendingIfUnknown)
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
+		a.expectArrivals(1 + 5)
+		a.changeGateway(func(g *gateway) { g.losesTrack = nil })
+	},
+	"user is told to abandon a reply whose messageId the proxy can't resolve": func(w *world) {
+		a := w.setUp(traits{deduplicates: true})
+		a.submit(books, script{Name: "pay", Work: time.Second, Questions: 1})
+		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+		a.changeGateway(func(g *gateway) { g.losesTrack = func(string) bool { return true } })
+		w.answerQuestionOf("pay")
+		w.mustAwait(books, "pay-reply-1", v1alpha1.ReasonOutcomeUnknown)
+		a.changeGateway(func(g *gateway) { g.losesTrack = nil })
+
+		w.endByAdvice(books, "pay-reply-1", v1alpha1.ReasonOutcomeUnknown)
+
+		w.followAdvice(books, "pay")
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+	},
+	"message is sent although two journal writes in a row are unconfirmed": func(w *world) {
+		a := w.setUp(ordinary)
+		time.Sleep(5 * time.Second)
+		w.restartAPIServerAfterNextJournalWrite(25 * time.Second)
+
+		a.submit(books, script{Name: "pay", Work: time.Second})
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+	},
+	"deletion of an Unknown job with the Orphan policy ends at once": func(w *world) {
+		a := w.setUp(ordinary)
+		a.stopGateway(http.StatusInternalServerError, 10*time.Second, true)
+		a.submitPayment(orphaning)
+		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
+
+		w.run("kubectl delete delegation -n books pay")
+
+		w.expectPhaseAfter(time.Second, "pay", "")
+	},
+}
+
+// setUpUnresolvedPayment returns when the job "pay" is Unknown, because a proxy has lost track of its first messageId.
+func (w *world) setUpUnresolvedPayment() *agent {
+	a := w.setUp(traits{deduplicates: true, lookup: v1alpha1.LookupNone})
+	a.changeGateway(func(g *gateway) {
+		g.losesTrack = func(messageID string) bool { return strings.HasSuffix(messageID, "m-1") }
+	})
+
+	a.submitPayment()
+	w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
+	return a
+}
+
+// restartAPIServerAfterNextJournalWrite makes the API server store that write, and then lose all writes and delay
+// its watches for a duration.
+func (w *world) restartAPIServerAfterNextJournalWrite(downtime time.Duration) {
+	w.disturbFor(downtime + time.Minute)
+	w.changeFaults(func(f *faults) {
+		f.losesJournalResponses = 1
+		f.downtimeAfterJournalLoss = downtime
+	})
+}
