@@ -12,7 +12,7 @@ import (
 // RecreatedBy returns the name of the deployment tool that would recreate an object after its deletion, or "" if there
 // is none. It needs the complete metadata, which the manager's cache doesn't have.
 //
-// The admission policies recognize Argo CD and Flux by the same marks.
+// The gitops admission policy recognizes the same tools by the same marks.
 func RecreatedBy(obj metav1.Object) string {
 	labels := obj.GetLabels()
 	annotations := obj.GetAnnotations()

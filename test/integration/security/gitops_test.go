@@ -4,6 +4,7 @@
 package security
 
 import (
+	"cmp"
 	"context"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/retention"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -30,6 +32,7 @@ func TestManifestsThatRepeatOrLoseWorkAreRefused(t *testing.T) {
 		flux        = labels.Set{"kustomize.toolkit.fluxcd.io/name": "a"}
 		fluxHelm    = labels.Set{"helm.toolkit.fluxcd.io/name": "a"}
 		fluxForce   = labels.Set{"kustomize.toolkit.fluxcd.io/force": "Enabled"}
+		helm        = labels.Set{"meta.helm.sh/release-name": "a"}
 		helmHook    = labels.Set{"helm.sh/hook": "post-install"}
 		deletedHook = labels.Merge(helmHook, labels.Set{"helm.sh/hook-delete-policy": "before-hook-creation,hook-succeeded"})
 	)
@@ -66,6 +69,7 @@ func TestManifestsThatRepeatOrLoseWorkAreRefused(t *testing.T) {
 		"job that Argo CD tracks by label": {tryCreate(t, client.WithFieldOwner(s.Client, "argocd-controller"), job), setID},
 		"job of Flux":                      {create(job, flux, nil), setID},
 		"job of a HelmRelease":             {create(job, fluxHelm, nil), setID},
+		"job of Helm":                      {create(job, nil, helm), setID},
 		"job with a messageId":             {create(withID, flux, nil), ""},
 		"hook of Argo CD":                  {create(job, nil, argoHook), ""},
 		"hook of a HelmRelease":            {create(job, fluxHelm, helmHook), ""},
@@ -88,6 +92,88 @@ func TestManifestsThatRepeatOrLoseWorkAreRefused(t *testing.T) {
 		"hook-succeeded":              {create(job, nil, deletedHook), keepHook},
 		"hook-succeeded with Flux":    {create(job, fluxHelm, deletedHook), keepHook},
 		"hook-succeeded with Argo CD": {create(job, nil, labels.Merge(argo, deletedHook)), ""},
-		"hook-succeeded with Orphan":  {create(orphaning, nil, deletedHook), ""},
+		"hook-succeeded with Orphan":  {create(orphaning, nil, deletedHook), keepHook},
 	})
+}
+
+// The policy refuses a TTL, and the cleanups keep a Delegation, for the same reason: a tool would create it again.
+func TestAdmissionAndRetentionRecognizeTheSameTools(t *testing.T) {
+	const refusal = "would create it again"
+
+	s := cluster.Space(t)
+	newJobWithTTL := func() *v1alpha1.Delegation {
+		job := s.Delegation("job").MessageID("m").Build()
+		job.Spec.TTLSecondsAfterFinished = new(int32(60))
+		return job
+	}
+	s.AwaitRefusal(client.WithFieldOwner(s.Client, "argocd-controller"), newJobWithTTL(), refusal)
+
+	tests := map[string]struct {
+		labels       labels.Set
+		annotations  labels.Set
+		fieldManager string
+		wantTool     string
+	}{
+		"no tool recreates a job without marks": {},
+		"Argo CD tracks by annotation": {
+			annotations: labels.Set{"argocd.argoproj.io/tracking-id": "books"},
+			wantTool:    "Argo CD",
+		},
+		"Argo CD is recognized by its field manager": {
+			fieldManager: "argocd-controller",
+			wantTool:     "Argo CD",
+		},
+		"Flux tracks the objects of a Kustomization": {
+			labels:   labels.Set{"kustomize.toolkit.fluxcd.io/name": "books"},
+			wantTool: "Flux",
+		},
+		"Flux tracks the objects of a HelmRelease": {
+			labels:      labels.Set{"helm.toolkit.fluxcd.io/name": "books"},
+			annotations: labels.Set{"meta.helm.sh/release-name": "books"},
+			wantTool:    "Flux",
+		},
+		"Helm tracks the objects of a release": {
+			annotations: labels.Set{"meta.helm.sh/release-name": "books"},
+			wantTool:    "Helm",
+		},
+		"the managed-by label of helm template isn't a release": {
+			labels: labels.Set{"app.kubernetes.io/managed-by": "Helm"},
+		},
+		"an empty mark doesn't count": {
+			annotations: labels.Set{"argocd.argoproj.io/tracking-id": ""},
+		},
+		"a hook of Argo CD is exempt": {
+			annotations: labels.Set{"argocd.argoproj.io/tracking-id": "books", "argocd.argoproj.io/hook": "PostSync"},
+		},
+		"a hook of a HelmRelease is exempt": {
+			labels:      labels.Set{"helm.toolkit.fluxcd.io/name": "books"},
+			annotations: labels.Set{"helm.sh/hook": "post-install"},
+		},
+		"a hook of Helm is exempt": {
+			annotations: labels.Set{"meta.helm.sh/release-name": "books", "helm.sh/hook": "post-install"},
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			creator := client.WithFieldOwner(s.Client, cmp.Or(tt.fieldManager, "kubectl"))
+			job := newJobWithTTL()
+			job.Labels = tt.labels
+			job.Annotations = tt.annotations
+
+			admission := outcome{err: tryCreate(t, creator, job)}
+			if tt.wantTool != "" {
+				admission.refusal = refusal
+			}
+			requireOutcomes(t, map[string]outcome{"a job with a TTL": admission})
+
+			// The API server adds the managedFields that retention reads.
+			job.Spec.TTLSecondsAfterFinished = nil
+			if err := creator.Create(t.Context(), job, client.DryRunAll); err != nil {
+				t.Fatal(err)
+			}
+			if got := retention.RecreatedBy(job); got != tt.wantTool {
+				t.Errorf("retention recognizes the tool %q; want %q", got, tt.wantTool)
+			}
+		})
+	}
 }
