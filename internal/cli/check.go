@@ -101,7 +101,7 @@ func (k *checkCommand) checkCRDs() (finding, error) {
 		return finding{}, err
 	}
 
-	missing := []string{"Delegation", "DelegationSchedule", "RemoteAgent"}
+	missing := []string{"Delegation", "DelegationReceipt", "DelegationSchedule", "RemoteAgent"}
 	for _, resource := range ptr.Deref(served, metav1.APIResourceList{}).APIResources {
 		missing = slices.DeleteFunc(missing, func(kind string) bool { return kind == resource.Kind })
 	}

@@ -57,7 +57,7 @@ func (p *plugin) resolve() *cobra.Command {
 		Example: "  kubectl delegation resolve refund-4711 --done --note 'The bank statement shows the refund'",
 		RunE:    p.action(0, -1, r.run),
 		ValidArgsFunction: p.completeDelegations(0, func(d *v1alpha1.Delegation) bool {
-			return state.MayBeAtAgent(d) || compose.Decision{Action: v1alpha1.ResolutionResend}.Check(d) == nil
+			return state.MayBeAtAgent(d) || compose.CanResend(d)
 		}),
 	}
 

@@ -24,6 +24,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
+	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
@@ -212,6 +213,7 @@ var templateFuncs = template.FuncMap{
 	"age":             age,
 	"agent":           screen.AgentName,
 	"author":          jobAuthor,
+	"canResend":       compose.CanResend,
 	"confirmation":    screen.DescribeConfirmation,
 	"duration":        jobDuration,
 	"explain":         explainPhase,

@@ -21,6 +21,11 @@ import (
 // CanCancel reports whether spec.cancel has an effect. It stops an unfinished Delegation, and a failed job's retries.
 func CanCancel(d *v1alpha1.Delegation) bool { return !d.Status.Phase.Finished() || record.CanRetry(d) }
 
+// CanResend reports whether the operator would apply the resolution Resend.
+func CanResend(d *v1alpha1.Delegation) bool {
+	return Decision{Action: v1alpha1.ResolutionResend}.Check(d) == nil
+}
+
 // Cancel sets spec.cancel, and returns the patch. The patch has the UID and no resourceVersion: a task's progress must
 // not prevent its cancellation.
 func Cancel(d *v1alpha1.Delegation) client.Patch {

@@ -75,6 +75,8 @@ func TestDescribe(t *testing.T) {
 					phase(v1alpha1.PhasePending, "WaitingForDelegation", "waits for two")),
 		},
 		{"missing-target", "r", all(delegation("r", "More").refines("gone").phase(v1alpha1.PhasePending, "ObjectNotFound", "gone is not there"))},
+		{"receipt", "x", all(delegation("x", "Hello").phase(v1alpha1.PhaseCompleted, "Completed", "").
+			with(func(s *v1alpha1.DelegationStatus) { s.RecoveredBy = v1alpha1.RecoveredByReceipt }))},
 		{"circle", "a", all(delegation("a", "1").continues("b"), delegation("b", "2").continues("a"))},
 		{"results", "x", all(delegation("x", "Hello").phase(v1alpha1.PhaseCompleted, "Completed", "").with(func(s *v1alpha1.DelegationStatus) {
 			at := func(seconds time.Duration) *metav1.Time { return new(metav1.NewTime(noon.Add(seconds * time.Second))) }

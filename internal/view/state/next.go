@@ -33,6 +33,8 @@ func NextStep(p Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation) Step
 		return p.unfinishedStep(d)
 	case d.Spec.Continues != nil:
 		return p.finishedReplyStep(d, all)
+	case d.Status.Phase == v1alpha1.PhaseCompleted && ContinuesFromReceipt(d):
+		return Step{"If the work should be done again, run it as a new job", p.rerunCommand(d)}
 	case d.Status.Phase == v1alpha1.PhaseCompleted:
 		return p.resultStep(d)
 	default:

@@ -38,6 +38,16 @@ func (p Prompt) downloadCommand(d *v1alpha1.Delegation) string {
 	return p.Command("artifacts", d) + " --from-agent --save " + d.Name
 }
 
+// rerunCommand returns the command that sends a job's message under a new messageId.
+func (p Prompt) rerunCommand(job *v1alpha1.Delegation) string {
+	return p.kubectl("delegation create", job.Namespace, "NEW-NAME") + " --from " + job.Name
+}
+
+// ContinuesFromReceipt reports whether a deleted job sent the message, so that d shows that job's task or outcome.
+func ContinuesFromReceipt(d *v1alpha1.Delegation) bool {
+	return d.Status.RecoveredBy == v1alpha1.RecoveredByReceipt
+}
+
 // failureStep returns the step for a job that ended without completing.
 func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
 	if isStopping(job) {
@@ -48,8 +58,7 @@ func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
 	idUnusable := job.Status.Reason() == v1alpha1.ReasonMessageIDInUse ||
 		job.Status.Delivery.LastError.Code == wire.CodeReplayUnresolved
 	if idUnusable || !record.CanRetry(job) {
-		create := p.kubectl("delegation create", job.Namespace, "NEW-NAME") + " --from " + job.Name
-		return Step{"If the work is still needed, run it as a new job", create}
+		return Step{"If the work is still needed, run it as a new job", p.rerunCommand(job)}
 	}
 
 	retry := p.Command("retry", job)

@@ -102,7 +102,8 @@ func (p Prompt) resolveStep(d *v1alpha1.Delegation) Step {
 
 	// A reply has no task to adopt, and can't be resent once its question is closed. Abandoning it allows a new reply.
 	if d.Spec.Continues != nil {
-		return Step{"Check whether the agent received the reply, and then decide", command + " (--done | --abandon)"}
+		const advice = "Check whether the agent received the reply. If it didn't, abandon it and reply again"
+		return Step{advice, command + " (--done | --abandon)"}
 	}
 
 	// Without the context, it is easy to adopt another job's task.

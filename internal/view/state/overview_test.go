@@ -23,6 +23,7 @@ func TestUrgencyPutsUsersFirstAndFailuresBeforeSuccesses(t *testing.T) {
 		{v1alpha1.PhasePending, v1alpha1.ReasonAuthenticationFailed, 0, false},
 		{v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, 1, false},
 		{v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceledByAgent, 1, false},
+		{v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceledByDeletion, 1, false},
 		{v1alpha1.PhaseCompleted, v1alpha1.ReasonResultMissing, 1, false},
 		{v1alpha1.PhaseSending, v1alpha1.ReasonRecovering, 2, true},
 		{v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceled, 3, true},
