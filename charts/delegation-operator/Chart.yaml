@@ -36,3 +36,8 @@ annotations:
       name: delegationschedules.a2a.delegation.dev
       displayName: DelegationSchedule
       description: Creates Delegations on a cron schedule.
+    - kind: DelegationReceipt
+      version: v1alpha1
+      name: delegationreceipts.a2a.delegation.dev
+      displayName: DelegationReceipt
+      description: Records that a deleted job has used a messageId.

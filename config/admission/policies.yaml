@@ -288,17 +288,23 @@ spec:
     expression: variables.isNewManifest && request.resource.resource == 'delegations'
   - name: isFromArgoCD
     expression: >-
-      'argocd.argoproj.io/tracking-id' in variables.annotations
+      variables.annotations[?'argocd.argoproj.io/tracking-id'].orValue('') != ''
       || dyn(object.metadata).?managedFields.orValue([]).exists(e, e.?manager == optional.of('argocd-controller'))
   - name: isFromFlux
     expression: >-
-      'kustomize.toolkit.fluxcd.io/name' in variables.labels || 'helm.toolkit.fluxcd.io/name' in variables.labels
-  # Argo CD and Flux create a missing object again, unless it is a hook.
-  - name: isRecreated
+      variables.labels[?'kustomize.toolkit.fluxcd.io/name'].orValue('') != ''
+      || variables.labels[?'helm.toolkit.fluxcd.io/name'].orValue('') != ''
+  - name: isFromHelm
+    expression: variables.annotations[?'meta.helm.sh/release-name'].orValue('') != ''
+  - name: isHook
     expression: >-
-      (variables.isFromArgoCD || variables.isFromFlux)
-      && !('argocd.argoproj.io/hook' in variables.annotations) && !('helm.sh/hook' in variables.annotations)
-  # Helm deletes such a hook without waiting for the task. Argo CD, which also runs Helm's hooks, does wait.
+      variables.annotations[?'argocd.argoproj.io/hook'].orValue('') != ''
+      || variables.annotations[?'helm.sh/hook'].orValue('') != ''
+  # These tools create a missing object again, unless it is a hook. Keep this in line with retention.RecreatedBy.
+  - name: isRecreated
+    expression: (variables.isFromArgoCD || variables.isFromFlux || variables.isFromHelm) && !variables.isHook
+  # Helm deletes such a hook without waiting for its message to be sent, so deletionPolicy: Orphan doesn't save it.
+  # Argo CD, which also runs Helm's hooks, does wait.
   - name: isDeletedImmediately
     expression: >-
       'helm.sh/hook' in variables.annotations && !variables.isFromArgoCD
@@ -306,14 +312,14 @@ spec:
   validations:
   - expression: "!variables.isRecreated || !has(variables.spec.ttlSecondsAfterFinished)"
     message: >-
-      spec.ttlSecondsAfterFinished would delete this Delegation, Argo CD or Flux would create it again, and the agent
-      might repeat the work: set spec.output.ttlSecondsAfterFinished instead, which deletes only the results
+      spec.ttlSecondsAfterFinished would delete this Delegation, and Argo CD, Flux or Helm would create it again:
+      set spec.output.ttlSecondsAfterFinished instead, which deletes only the results
   # A reply needs no messageId, because it is sent only while the question with its digest is open.
   - expression: >-
       !variables.isNewDelegation || !variables.isRecreated
       || has(variables.spec.messageId) || has(variables.spec.continues)
     message: >-
-      without a messageId, the agent would repeat the work whenever Argo CD or Flux creates this job again:
+      without a messageId, the agent would repeat the work whenever Argo CD, Flux or Helm creates this job again:
       set spec.messageId to a fixed, unique value, such as the output of uuidgen
   - expression: >-
       !variables.isNewManifest
@@ -327,12 +333,10 @@ spec:
     message: >-
       Flux would delete and recreate this object, which cancels or repeats its work:
       remove kustomize.toolkit.fluxcd.io/force from its metadata
-  - expression: >-
-      !variables.isNewDelegation || !variables.isDeletedImmediately
-      || variables.spec.?deletionPolicy.orValue('') == 'Orphan'
+  - expression: "!variables.isNewDelegation || !variables.isDeletedImmediately"
     message: >-
-      Helm would delete this hook immediately, which cancels its task: remove hook-succeeded from the annotation
-      helm.sh/hook-delete-policy, or set spec.deletionPolicy to Orphan
+      Helm would delete this hook immediately, possibly before its message is sent:
+      remove hook-succeeded from the annotation helm.sh/hook-delete-policy
 ---
 # Source: delegation-operator/templates/admission/limits.yaml
 # Refuses what no schema can: deep nesting, which breaks every list of the kind, and large metadata, which the manager
@@ -578,8 +582,8 @@ spec:
     messageExpression: variables.refusals[?15].orValue('')
 ---
 # Source: delegation-operator/templates/admission/status.yaml
-# The manager acts on what a status says, for example by polling its taskId with the agent's credentials. RBAC alone
-# would let a namespace's administrator write a status that names the task of another namespace.
+# The manager acts on what a status or a receipt says, for example by polling its taskId with the agent's credentials.
+# RBAC alone would let a namespace's administrator write one that names the task of another namespace.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -595,13 +599,31 @@ spec:
       resources: [delegations/status, delegationschedules/status, remoteagents/status]
       operations: [UPDATE]
       scope: Namespaced
+    - apiGroups: [a2a.delegation.dev]
+      apiVersions: ["*"]
+      resources: [delegationreceipts]
+      operations: [CREATE, UPDATE]
+      scope: Namespaced
     # Defaults, written out: matchConstraints is atomic, so server-side apply would see them as a conflict.
     matchPolicy: Equivalent
     namespaceSelector: {}
     objectSelector: {}
-  validations:
-  - expression: >-
+  variables:
+  - name: isTrusted
+    expression: >-
       authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
+  - name: isReceipt
+    expression: request.resource.resource == 'delegationreceipts'
+  # After a deletion with --cascade=foreground or orphan, the garbage collector has to remove its finalizer.
+  - name: isFinalizing
+    expression: >-
+      oldObject != null && has(dyn(oldObject.metadata).deletionTimestamp) && dyn(object.spec) == dyn(oldObject.spec)
+  validations:
+  - expression: "!variables.isReceipt || variables.isFinalizing || variables.isTrusted"
+    reason: Forbidden
+    message: >-
+      only the operator writes a receipt. To restore a backup, use a trusted account, such as a cluster administrator
+  - expression: variables.isReceipt || variables.isTrusted
     reason: Forbidden
     message: >-
       only the operator writes a status. To restore a backup, use a trusted account, such as a cluster administrator

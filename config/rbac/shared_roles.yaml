@@ -57,7 +57,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
 - apiGroups: [a2a.delegation.dev]
-  resources: [delegations, delegationschedules, remoteagents]
+  resources: [delegationreceipts, delegations, delegationschedules, remoteagents]
   verbs: [get, list, watch]
 ---
 # Source: delegation-operator/templates/shared_roles.yaml
@@ -97,6 +97,9 @@ rules:
 - apiGroups: [a2a.delegation.dev]
   resources: [remoteagents]
   verbs: [create, update, patch, delete, deletecollection]
+- apiGroups: [a2a.delegation.dev]
+  resources: [delegationreceipts]
+  verbs: [delete, deletecollection]
 ---
 # Source: delegation-operator/templates/shared_roles.yaml
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,4 +1,4 @@
-# An audit policy for kube-apiserver. It records who created, changed, canceled and deleted Delegations and schedules.
+# An audit policy for kube-apiserver. It records who created, changed, canceled and deleted the operator's objects.
 # It isn't an object of the cluster: pass it with --audit-policy-file, or put its rules before those of your own policy.
 apiVersion: audit.k8s.io/v1
 kind: Policy
@@ -18,4 +18,4 @@ rules:
   verbs: [create, update, patch, delete, deletecollection]
   resources:
   - group: a2a.delegation.dev
-    resources: [delegations, delegationschedules, remoteagents]
+    resources: [delegationreceipts, delegations, delegationschedules, remoteagents]

@@ -6,13 +6,14 @@
 
 # API reference
 
-The API version is `{{ $group.GroupVersionString }}`. It has three kinds: [Delegation](#delegation), [RemoteAgent](#remoteagent) and
-[DelegationSchedule](#delegationschedule). [Concepts](concepts.md) explains the terms, and `kubectl explain` shows the same descriptions.
+The API version is `{{ $group.GroupVersionString }}`. It has four kinds: [Delegation](#delegation), [RemoteAgent](#remoteagent),
+[DelegationSchedule](#delegationschedule) and [DelegationReceipt](#delegationreceipt).
+[Concepts](concepts.md) explains the terms, and `kubectl explain` shows the same descriptions.
 
 A field is optional unless it is marked as required. A *duration* is a string such as `90s` or `1h30m`, and a *time* is a string such as
 `2027-01-01T00:00:00Z`. The API server also checks formats and combinations of fields, and its error says what to change.
 {{ $seen := dict }}
-{{- range list "Delegation" "RemoteAgent" "DelegationSchedule" }}
+{{- range list "Delegation" "RemoteAgent" "DelegationSchedule" "DelegationReceipt" }}
 {{- template "object" dict "type" ($group.TypeForKind .) "seen" $seen "isStatus" false }}
 {{- end }}
 {{- end -}}

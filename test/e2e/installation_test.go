@@ -47,7 +47,12 @@ const (
 	patience = 4 * time.Minute
 )
 
-var crds = []string{"delegations.a2a.delegation.dev", "remoteagents.a2a.delegation.dev", "delegationschedules.a2a.delegation.dev"}
+var crds = []string{
+	"delegationreceipts.a2a.delegation.dev",
+	"delegations.a2a.delegation.dev",
+	"delegationschedules.a2a.delegation.dev",
+	"remoteagents.a2a.delegation.dev",
+}
 
 // installation is the chart and its agents in the cluster.
 type installation struct {

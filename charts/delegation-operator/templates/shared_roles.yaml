@@ -28,7 +28,7 @@ rules:
   "labels" (ternary (dict "rbac.authorization.k8s.io/aggregate-to-view" "true") (dict) $aggregate)) -}}
 rules:
 - apiGroups: [a2a.delegation.dev]
-  resources: [delegations, delegationschedules, remoteagents]
+  resources: [delegationreceipts, delegations, delegationschedules, remoteagents]
   verbs: [get, list, watch]
 {{- /* The owner of a shared agent binds it for the teams that use the agent. It shows none of the owner's jobs. */}}
 {{ include "delegation-operator.role" (dict "root" . "kind" "ClusterRole" "name" "delegation-operator-agent-viewer") -}}
@@ -49,6 +49,9 @@ rules:
 - apiGroups: [a2a.delegation.dev]
   resources: [remoteagents]
   verbs: [create, update, patch, delete, deletecollection]
+- apiGroups: [a2a.delegation.dev]
+  resources: [delegationreceipts]
+  verbs: [delete, deletecollection]
 {{- /* For users who reply to questions. With approverPolicy, a reply requires the verb approve. Large questions are in ConfigMaps. */}}
 {{ include "delegation-operator.role" (dict "root" . "kind" "ClusterRole" "name" "delegation-operator-approver") -}}
 rules:

@@ -363,7 +363,8 @@ spec:
                   messageId identifies the message at the agent. If it is empty, the operator sets it to the object's UID before the
                   first attempt. It is immutable once set.
                   Set it in manifests that are kept in Git. The operator then looks for an existing task before the first attempt,
-                  so a rebuilt cluster can find the task again.
+                  so a rebuilt cluster can find the task again. An ID that you set stays used after the job is deleted, because
+                  the operator keeps a DelegationReceipt.
                   A retry that follows an earlier task is sent as `<messageId>-retry-<n>`, where n is the number of earlier tasks.
                   If the RemoteAgent is in another namespace, the operator sends `<namespace>/<messageId>`.
                 maxLength: 200
@@ -602,7 +603,7 @@ spec:
                 description: |-
                   ttlSecondsAfterFinished is how long the operator keeps a finished Delegation before deleting it.
                   By default it is kept forever.
-                  It is refused if Argo CD or Flux tracks the Delegation, because the next sync would create the Delegation again.
+                  It is refused if Argo CD, Flux or Helm tracks the Delegation, because the tool would create the Delegation again.
                 format: int32
                 maximum: 2147483647
                 minimum: 0

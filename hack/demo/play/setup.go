@@ -19,7 +19,8 @@ func (d *demo) setUp() {
 
 	d.kubectl("apply", "--server-side", "-k", filepath.Join(d.Root, "hack/demo/install"))
 	d.kubectl("wait", "crd", "--for=condition=Established", "--timeout=30s",
-		"delegations.a2a.delegation.dev", "remoteagents.a2a.delegation.dev", "delegationschedules.a2a.delegation.dev")
+		"delegations.a2a.delegation.dev", "remoteagents.a2a.delegation.dev", "delegationschedules.a2a.delegation.dev",
+		"delegationreceipts.a2a.delegation.dev")
 
 	d.check(d.programs.Stop(d.ctx, webUI, manager, agent))
 	d.startManager()
@@ -80,6 +81,9 @@ func (d *demo) deleteEarlierDemo() {
 	d.kubectl("delete", "delegationschedules", "--all", "--timeout=60s")
 	d.kubectl("delete", "delegations", "--all", "--timeout=60s")
 	d.kubectl("delete", "remoteagents", selectExample, "--timeout=60s")
+
+	// The samples have fixed messageIds, which the receipts would keep from being sent again.
+	d.kubectl("delete", "delegationreceipts", "--all", "--timeout=60s")
 
 	d.check(d.programs.Stop(d.ctx, agent))
 }

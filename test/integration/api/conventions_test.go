@@ -57,7 +57,10 @@ func visitSchemas(t *testing.T, visit func(path string, s *schema)) {
 			t.Fatal(err)
 		}
 		for _, name := range []string{"spec", "status"} {
-			walk(crd.Spec.Names.Kind+"."+name, new(crd.Spec.Versions[0].Schema.OpenAPIV3Schema.Properties[name]))
+			// A receipt has no status.
+			if s, ok := crd.Spec.Versions[0].Schema.OpenAPIV3Schema.Properties[name]; ok {
+				walk(crd.Spec.Names.Kind+"."+name, &s)
+			}
 		}
 	}
 }

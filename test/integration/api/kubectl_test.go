@@ -29,7 +29,7 @@ func TestPrinterColumns(t *testing.T) {
 	if err := s.Client.Status().Update(t.Context(), d); err != nil {
 		t.Fatal(err)
 	}
-	s.Create(s.RemoteAgent("https://finance.example.com").Build())
+	s.Create(s.RemoteAgent("https://finance.example.com").Build(), s.Receipt("receipt", "m-70"))
 	for _, c := range []struct {
 		name   string
 		args   []string
@@ -61,6 +61,12 @@ func TestPrinterColumns(t *testing.T) {
 			header: "NAME CONFIGURED REACHABLE AUTHENTICATED SUSPEND PROBLEM AGE LAST-CONTACT DEDUPLICATION URL",
 			row:    "finance",
 		},
+		{
+			name:   "DelegationReceipt",
+			args:   []string{"delegationreceipts"},
+			header: "NAME MESSAGE-ID AGENT OUTCOME AGE",
+			row:    "receipt m-70 finance Completed *",
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			out := s.In(t).Kubectl(append([]string{"get"}, c.args...)...)
@@ -76,8 +82,10 @@ func TestPrinterColumns(t *testing.T) {
 			}
 		})
 	}
+
+	// Receipts aren't in the category, so that kubectl delete a2a --all keeps them.
 	if out := s.Kubectl("get", "a2a", "--output=name"); len(strings.Fields(out)) != 2 {
-		t.Errorf("the category a2a shows %q; want both objects", out)
+		t.Errorf("the category a2a shows %q; want only the Delegation and the RemoteAgent", out)
 	}
 }
 

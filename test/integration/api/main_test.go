@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package api tests what the API server accepts, refuses, defaults and shows for the three kinds. No operator runs.
+// Package api tests what the API server accepts, refuses, defaults and shows for the four kinds. No operator runs.
 package api
 
 import (

@@ -156,6 +156,7 @@ func (tm *team) requireJobsOutlive(removeOperator func()) {
 		"crd/delegations.a2a.delegation.dev",
 		"crd/remoteagents.a2a.delegation.dev",
 		"crd/delegationschedules.a2a.delegation.dev",
+		"crd/delegationreceipts.a2a.delegation.dev",
 		"delegation/long",
 	} {
 		if deleted := tm.Kubectl("get", object, "-o=jsonpath={.metadata.deletionTimestamp}"); deleted != "" {

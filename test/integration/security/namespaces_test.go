@@ -35,7 +35,8 @@ func (r tenantRights) grant(resources ...string) {
 
 const (
 	agentRights = "remoteagents,remoteagents/status"
-	otherRights = "delegations,delegations/status,delegations/finalizers,delegationschedules,configmaps,secrets,events.events.k8s.io"
+	otherRights = "delegations,delegations/status,delegations/finalizers,delegationreceipts,delegationschedules," +
+		"configmaps,secrets,events.events.k8s.io"
 )
 
 // startManagerAs returns the manager and the URL of its readiness probe.

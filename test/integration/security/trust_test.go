@@ -73,6 +73,37 @@ func TestAdministratorOfANamespaceIsNotTrusted(t *testing.T) {
 	})
 }
 
+// A receipt decides which task a later job follows, and whether that job is sent at all.
+func TestOnlyTrustedUsersWriteReceipts(t *testing.T) {
+	const (
+		refusal         = "only the operator writes a receipt"
+		changeTask      = `{"spec":{"taskId":"t-of-another"}}`
+		addFinalizer    = `{"metadata":{"finalizers":["example.com/keep"]}}`
+		removeFinalizer = `{"metadata":{"finalizers":null}}`
+	)
+
+	s := cluster.Space(t)
+	tenant := newNamespaceAdmin(t, s, "mallory")
+	manager := as(t, s, managerUser)
+
+	fresh := s.Receipt("fresh", "m-1")
+	stored := s.Receipt("stored", "m-2")
+	deleted := s.Receipt("deleted", "m-3")
+	s.Create(stored, deleted)
+	s.Kubectl("delete", "delegationreceipt", deleted.Name, "--cascade=foreground", "--wait=false")
+	s.AwaitRefusal(tenant, fresh, refusal)
+
+	requireOutcomes(t, map[string]outcome{
+		"a tenant changes the task":                  {tryPatch(t, tenant, stored, changeTask), refusal},
+		"a tenant adds a finalizer":                  {tryPatch(t, tenant, stored, addFinalizer), refusal},
+		"a tenant changes a deleted receipt":         {tryPatch(t, tenant, deleted, changeTask), refusal},
+		"an untrusted user completes a deletion":     {tryPatch(t, tenant, deleted, removeFinalizer), ""},
+		"the manager creates a receipt":              {tryCreate(t, manager, fresh), ""},
+		"the manager replaces a receipt":             {manager.Update(t.Context(), stored.DeepCopy(), client.DryRunAll), ""},
+		"a cluster administrator restores a receipt": {tryCreate(t, s.Client, fresh), ""},
+	})
+}
+
 // The backup has statuses, journals and other users' names.
 func TestTrustedUsersRestoreABackup(t *testing.T) {
 	t.Parallel()

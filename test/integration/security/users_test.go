@@ -76,7 +76,7 @@ func newSpaceWithUsers(t *testing.T) *harness.Space {
 	s.EnforceApproverPolicy()
 	waiting := s.ReplyTo("waiting", "asks", harness.AnyDigest, "approve").Build()
 	waiting.Spec.Suspend = true
-	s.Create(s.RemoteAgent("https://finance.example.com").Build(), s.Reconciliation("asks").Build(), waiting)
+	s.Create(s.RemoteAgent("https://finance.example.com").Build(), s.Reconciliation("asks").Build(), waiting, s.Receipt("used", "m-70"))
 	awaitRight(t, s, "arno", "approve", "delegations")
 	return s
 }
@@ -178,6 +178,16 @@ func TestPermissionsOfUserRoles(t *testing.T) {
 		}, "edda adam arno"},
 		{"create a RemoteAgent", creates(s.RemoteAgent("https://other.example.com").Named("other").Build()), "adam"},
 		{"create a DelegationSchedule", creates(s.Schedule("@daily", s.Reconciliation("daily").Build())), "edda adam arno"},
+		{"read receipts", func(c client.Client) error {
+			return c.List(t.Context(), &v1alpha1.DelegationReceiptList{}, client.InNamespace(s.Namespace))
+		}, "vera edda adam arno"},
+		{"create a receipt", creates(s.Receipt("new", "m-71")), ""},
+		{"change a receipt", func(c client.Client) error {
+			return tryPatch(t, c, s.Receipt("used", "m-70"), `{"spec":{"taskId":"t-forged"}}`)
+		}, ""},
+		{"delete a receipt", func(c client.Client) error {
+			return c.Delete(t.Context(), s.Receipt("used", "m-70"), client.DryRunAll)
+		}, "adam"},
 		{"write a Delegation's status", status, ""},
 		{"write a RemoteAgent's status", agentStatus, ""},
 		{"create a Delegation in another namespace", creates(elsewhere(s.Reconciliation("new").Build())), ""},

@@ -550,7 +550,7 @@ spec:
                         description: |-
                           ttlSecondsAfterFinished is how long the operator keeps a finished Delegation before deleting it.
                           By default it is kept forever.
-                          It is refused if Argo CD or Flux tracks the Delegation, because the next sync would create the Delegation again.
+                          It is refused if Argo CD, Flux or Helm tracks the Delegation, because the tool would create the Delegation again.
                         format: int32
                         maximum: 2147483647
                         minimum: 0

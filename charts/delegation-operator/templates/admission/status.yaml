@@ -1,6 +1,6 @@
 {{- if .Values.sharedRoles.create }}
-# The manager acts on what a status says, for example by polling its taskId with the agent's credentials. RBAC alone
-# would let a namespace's administrator write a status that names the task of another namespace.
+# The manager acts on what a status or a receipt says, for example by polling its taskId with the agent's credentials.
+# RBAC alone would let a namespace's administrator write one that names the task of another namespace.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -16,13 +16,31 @@ spec:
       resources: [delegations/status, delegationschedules/status, remoteagents/status]
       operations: [UPDATE]
       scope: Namespaced
+    - apiGroups: [a2a.delegation.dev]
+      apiVersions: ["*"]
+      resources: [delegationreceipts]
+      operations: [CREATE, UPDATE]
+      scope: Namespaced
     # Defaults, written out: matchConstraints is atomic, so server-side apply would see them as a conflict.
     matchPolicy: Equivalent
     namespaceSelector: {}
     objectSelector: {}
-  validations:
-  - expression: >-
+  variables:
+  - name: isTrusted
+    expression: >-
       {{ include "delegation-operator.isTrusted" . }}
+  - name: isReceipt
+    expression: request.resource.resource == 'delegationreceipts'
+  # After a deletion with --cascade=foreground or orphan, the garbage collector has to remove its finalizer.
+  - name: isFinalizing
+    expression: >-
+      oldObject != null && has(dyn(oldObject.metadata).deletionTimestamp) && dyn(object.spec) == dyn(oldObject.spec)
+  validations:
+  - expression: "!variables.isReceipt || variables.isFinalizing || variables.isTrusted"
+    reason: Forbidden
+    message: >-
+      only the operator writes a receipt. To restore a backup, use a trusted account, such as a cluster administrator
+  - expression: variables.isReceipt || variables.isTrusted
     reason: Forbidden
     message: >-
       only the operator writes a status. To restore a backup, use a trusted account, such as a cluster administrator
