@@ -97,7 +97,8 @@ func workForADay(tm *team) {
 	tm.Kubectl("wait", "--for=delete", "delegation/quick", "delegation/long")
 	tm.merge(quick, long)
 	tm.AwaitPhase("quick", v1alpha1.PhaseCompleted)
-	tm.AwaitPhase("long", v1alpha1.PhaseCanceled)
+	tm.AwaitReason("long", v1alpha1.ReasonCanceledByDeletion)
+	tm.jobs.remove(long) // its work wasn't done, so it would keep the Application Degraded
 
 	tm.jobs.commit(tm.newJob("quick", "changed"))
 	if err := tm.sync(); !strings.Contains(fmt.Sprint(err), "message is immutable") {

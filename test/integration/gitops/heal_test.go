@@ -148,7 +148,7 @@ func TestARevertedRevert(t *testing.T) {
 			s.AwaitGone(d)
 			before := tasks(agent)
 			git.apply(s)
-			again := s.AwaitReason("d", v1alpha1.ReasonCanceled, "before this Delegation found it")
+			again := s.AwaitReason("d", v1alpha1.ReasonCanceledByDeletion)
 			if again.Status.TaskID != d.Status.TaskID {
 				t.Errorf("found task %q; want %q", again.Status.TaskID, d.Status.TaskID)
 			}
