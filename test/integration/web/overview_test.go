@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -87,6 +88,39 @@ func TestTimelineHasEarlierFailuresAndTheTaskThatAReplyStarted(t *testing.T) {
 		v1alpha1.ReasonOtherTaskStarted, `"startTime":"2026-01-01T00:00:00Z",`)
 	expectInOrder(t, s.linkOf("ben")("conversation/mine"), "Working", " so far",
 		"CRM returned 504", "Started a new task", "because of OtherTaskStarted", "cost 3 EUR")
+}
+
+func TestConversationSaysThatADeletedJobSentTheMessage(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.put(s.Delegation("mine"), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, `"attempts":1,"recoveredBy":"Receipt",`)
+
+	expectInOrder(t, s.linkOf("ben")("conversation/mine"), "A deleted job sent the message", "use a new messageId")
+}
+
+func TestInboxOffersAResendOnlyIfItCanWork(t *testing.T) {
+	t.Parallel()
+	tests := map[string]struct {
+		lastError  wire.Code
+		wantResend bool
+	}{
+		"a reply in doubt can be resent":         {lastError: wire.CodeConnectionFailed, wantResend: true},
+		"a reply whose id the agent holds can't": {lastError: wire.CodeReplayUnresolved},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			s := newScene(t)
+			status := fmt.Sprintf(`"attempts":1,"delivery":{"lastError":{"code":%q}},`, tt.lastError)
+			s.put(s.ReplyTo("reply", "mine", harness.AnyDigest, "yes"), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, status)
+
+			page := s.linkOf("anna")("inbox/reply")
+			awaitPage(t, page, "You can then reply again")
+
+			if got := strings.Contains(request(t, page, "").body, `value="resend"`); got != tt.wantResend {
+				t.Errorf("the form offers a resend: %t; want %t", got, tt.wantResend)
+			}
+		})
+	}
 }
 
 func TestAgentThatTakesNoWorkIsNotShownAsReady(t *testing.T) {
