@@ -67,11 +67,12 @@ func TestRestoreFromABackup(t *testing.T) {
 	t.Parallel()
 	done := outcome{v1alpha1.PhaseCompleted, "Completed", ""}
 	for _, c := range []struct {
-		name   string
-		flags  []string
-		status bool
-		want   outcome
-		read   status.Status
+		name      string
+		flags     []string
+		contextID string
+		status    bool
+		want      outcome
+		read      status.Status
 		// received is how often the message came in all.
 		received int
 	}{
@@ -88,8 +89,21 @@ func TestRestoreFromABackup(t *testing.T) {
 			read:     status.CurrentStatus,
 			received: 1,
 		},
-		{name: "without status: an agent that keeps neither", flags: []string{"--dedup=false", "--history=false"},
-			want: outcome{v1alpha1.PhaseUnknown, "OutcomeUnknown", ""}, read: status.FailedStatus, received: 1},
+		{
+			name:     "without status: an agent that keeps neither, in a generated context",
+			flags:    []string{"--dedup=false", "--history=false"},
+			want:     found,
+			read:     status.CurrentStatus,
+			received: 1,
+		},
+		{
+			name:      "without status: an agent that keeps neither, in the user's context",
+			flags:     []string{"--dedup=false", "--history=false"},
+			contextID: "september",
+			want:      outcome{v1alpha1.PhaseUnknown, "OutcomeUnknown", ""},
+			read:      status.FailedStatus,
+			received:  1,
+		},
 		{
 			name:     "without status: an agent that has forgotten the messageId",
 			flags:    []string{"--retention=1s"},
@@ -122,7 +136,7 @@ func TestRestoreFromABackup(t *testing.T) {
 			manager := s.StartManager()
 			ra := s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortConsistencyDelay).Build()
 			// Without a messageId in the manifest: the backup has it anyway.
-			s.Create(ra, s.Reconciliation("d").Build())
+			s.Create(ra, s.Reconciliation("d").ContextID(c.contextID).Build())
 			first := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 			manager.Stop()
 			before := tasks(agent)
