@@ -194,7 +194,7 @@ spec:
 			kubectl delegation agent add legacy http://127.0.0.1:8102
 			kubectl patch remoteagent legacy --type merge \
 				-p '{"spec": {"delivery": {"attemptTimeout": "10s"}, "contract": {"taskLookup": {"consistencyDelay": "1s"}}}}'
-			reconcile transfer --agent legacy`,
+			reconcile transfer --agent legacy --context-id transfers`,
 		firstExitCode: 4,
 		verify:        `kubectl delegation watch transfer`,
 		mostlyIdle:    true,
