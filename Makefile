@@ -171,7 +171,8 @@ test-release: control-plane build $(RELEASE_TOOLS) $(TOOLS)/kubectl-krew ## Rele
 test-browser: control-plane build $(BROWSER_MODULES) ## Run all checks of the web UI in Chromium, and write the screenshots of the docs.
 	CI=true go -C test/integration/web test -vet=off -count=1 -timeout=20m -v -full $(TEST_FLAGS)
 
-# Both simulations begin at SIMULATION_SEED. The manager simulation runs for SIMULATION_TIME.
+# Both simulations begin at SIMULATION_SEED. The manager simulation plays each scenario with 10 seeds, and then random
+# schedules for SIMULATION_TIME.
 SIMULATION_SEED ?= 1
 SIMULATION_TIME ?= 20m
 
@@ -183,6 +184,7 @@ test-simulation: ## Run the simulations of the decision and of the manager side 
 simulate-decision:
 	go test -vet=off -count=1 -timeout=90m -cpu=1 -run 'TestSimulation$$' ./internal/outbox -seed=$(SIMULATION_SEED) -schedules=60000
 simulate-manager:
+	go test -vet=off -count=1 -timeout=90m -run 'TestScenarios$$' ./test/simulation -seed=$(SIMULATION_SEED) -seeds=10
 	go test -vet=off -count=1 -timeout=90m -v -run 'TestRandomSchedules$$' ./test/simulation -seed=$(SIMULATION_SEED) -duration=$(SIMULATION_TIME)
 
 .PHONY: test-defects

@@ -5,8 +5,9 @@
 // memory. It finds the faults that lie between the parts: lost wake-ups, unfair queues, and jobs that never end. The
 // simulation in internal/outbox is much faster, and searches only the decision.
 //
-// A schedule is one run in a bubble of testing/synctest. Its seed decides the delays and faults of the world, but not
-// the manager's own jitter or the order of its goroutines. So a seed usually repeats a failure, with another trace.
+// A schedule is one run in a bubble of testing/synctest. Its seed decides the delays and faults of the world, and the
+// manager's random numbers, but not the order of its goroutines. So a seed usually repeats a failure, perhaps with
+// another trace.
 //
 //	world_test.go         the bubble, the dice and the trace; start here
 //	apiserver_test.go     objects, their history and watches

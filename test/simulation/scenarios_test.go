@@ -39,7 +39,11 @@ func TestScenarios(t *testing.T) {
 	maps.Copy(scenarios, renameScenarios)
 	maps.Copy(scenarios, summaryScenarios)
 	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
-		t.Run(name, func(t *testing.T) { play(t, *seedFlag, scenarios[name]).failIfBroken(t, *seedFlag) })
+		t.Run(name, func(t *testing.T) {
+			for seed := *seedFlag; seed < *seedFlag+*seedsFlag && !t.Failed(); seed++ {
+				play(t, seed, scenarios[name]).failIfBroken(t, seed)
+			}
+		})
 	}
 }
 

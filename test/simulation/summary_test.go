@@ -19,7 +19,6 @@ var summaryScenarios = map[string]func(*world){
 		w.expectSummary("pay", question)
 
 		w.run("kubectl delegation reply -n books pay '%s'", replyTo(question))
-		time.Sleep(time.Second)
 		w.expectSummary("pay", "waiting for the outcome of reply pay-reply-1")
 
 		advice := findAdvice(w.get(books, "pay"))
@@ -32,7 +31,6 @@ var summaryScenarios = map[string]func(*world){
 
 		w.run("kubectl delegation reply -n books pay %s", invalidReply)
 		w.mustAwait(books, "pay-reply-1", v1alpha1.ReasonRejected)
-		time.Sleep(time.Second)
 		w.expectSummary("pay", w.get(books, "pay").Status.Question)
 		w.expectMessage(books, "pay", "To reply")
 	},
@@ -48,7 +46,13 @@ func (h *history) checkSummary(j *job, d *v1alpha1.Delegation) {
 	}
 }
 
+// expectSummary waits up to a second for a summary. It looks often, because the next poll may replace the summary.
 func (w *world) expectSummary(name, want string) {
+	deadline := time.Now().Add(time.Second)
+	for w.get(books, name).Status.Summary != want && time.Now().Before(deadline) {
+		time.Sleep(time.Millisecond)
+	}
+
 	got := w.get(books, name).Status.Summary
 	w.expect(got == want, "the summary of %s is %q; want %q", name, got, want)
 }

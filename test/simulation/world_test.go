@@ -1,12 +1,16 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
+// Without this setting, math/rand ignores Seed.
+//go:debug randseednop=0
+
 package simulation
 
 import (
 	"flag"
 	"fmt"
 	"hash/fnv"
+	globalrand "math/rand"
 	"math/rand/v2"
 	"os"
 	"runtime"
@@ -27,7 +31,8 @@ import (
 )
 
 var (
-	seedFlag  = flag.Uint64("seed", 1, "the seed of the scenarios, and the first seed of the random schedules")
+	seedFlag  = flag.Uint64("seed", 1, "the first seed of the scenarios and of the random schedules")
+	seedsFlag = flag.Uint64("seeds", 1, "with how many seeds TestScenarios plays each scenario")
 	traceFlag = flag.Bool("trace", false, "print the trace of each schedule, also if it keeps all promises")
 )
 
@@ -47,7 +52,6 @@ func TestMain(m *testing.M) {
 	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(-1)
 	debug.SetMemoryLimit(2 << 30)
-	uuid.SetRand(memoryEntropy{})
 	os.Exit(m.Run())
 }
 
@@ -56,13 +60,17 @@ type discardingRegistry struct{ metrics.RegistererGatherer }
 
 func (discardingRegistry) Register(prometheus.Collector) error { return nil }
 
-type memoryEntropy struct{}
+// seedLibraries lets the seed decide the random numbers that a manager gets from its libraries: the jitter of leader
+// election and of informers, and UUIDs. Only the deprecated functions reach the generator that client-go uses.
+func seedLibraries(seed uint64) {
+	globalrand.Seed(int64(seed)) //nolint:staticcheck // See above.
+	uuid.SetRand(seededEntropy{})
+}
 
-func (memoryEntropy) Read(b []byte) (int, error) {
-	for i := range b {
-		b[i] = byte(rand.Uint32())
-	}
-	return len(b), nil
+type seededEntropy struct{}
+
+func (seededEntropy) Read(b []byte) (int, error) {
+	return globalrand.Read(b) //nolint:staticcheck // See seedLibraries.
 }
 
 func must(err error) {
@@ -142,6 +150,7 @@ func play(t *testing.T, seed uint64, scenario func(*world)) outcome {
 		runtime.GC()
 	}
 	loadKinds()
+	seedLibraries(seed)
 	w := &world{seed: seed, rolls: map[string]int{}, faults: faults{maxWatchLag: 20 * time.Millisecond}}
 	synctest.Test(t, func(t *testing.T) {
 		w.t, w.start, w.api = t, time.Now(), newAPIServer(seed, w.log)
