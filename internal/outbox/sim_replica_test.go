@@ -973,8 +973,10 @@ func (r *simReplica) transmit(a *simAttempt) {
 	var result wire.Result
 	receive := r.guard(func() { r.handleResponse(a, agent, result) })
 	transit := min(s.wireDelay(), left-1)
-	if s.seed%3 == 2 && transit > time.Second {
-		// In every third schedule, a gateway gives up on a slow message after a second, and delivers it anyway.
+	if s.seed%3 == 2 && left > time.Second && s.faulty(s.plan.agent.faults/3) {
+		// In every third schedule, a gateway gives up on some messages after a second, and delivers them anyway. It may do
+		// so as late as the attempt's deadline allows, which can be after the consistency delay has passed.
+		transit = pick(s.simDice, s.between(time.Second, left-1), left-1)
 		s.after(time.Second, r.guard(func() { a.end(&wire.Result{Outcome: wire.Ambiguous, Code: "GatewayTimeout", ErrorReturned: true}) }))
 	}
 	s.after(transit, func() {

@@ -40,7 +40,7 @@ var simRules = []struct {
 	{"8 a question has a position", "task_question.go", "numberQuestion",
 		"return v1alpha1.Question{Number: questionCount(dec.status) + 1, Time: *stampTime(result.At)}", promiseQuestion, 2581},
 	{"9 the body is fixed once it may have arrived", "send.go", "hasOtherBody", "return false", promiseOneBody, 1294},
-	{"a quick error permits no automatic resend", "recover_wait.go", "maySendAgainAutomatically", "return false", promiseTruth, 1},
+	{"a quick error permits no automatic resend", "recover_wait.go", "maySendAgainAutomatically", "return false", promiseTruth, 590},
 	{"a message waits for the tasks of its context", "send_context.go", "needsFreeContext", "return false", promiseContext, 284},
 	{"the agent is asked for the tasks of a context", "send_context.go", "requireFreeContextAtAgent", "return nil", promiseContext, 22793},
 }
