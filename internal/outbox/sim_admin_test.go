@@ -205,7 +205,7 @@ func (s *sim) replace(id int, d *v1alpha1.Delegation, b simBackup) {
 	f.born, f.isRestored, f.backedUp = s.elapsed, true, o.asOf(b.rev)
 	f.retries, f.carriedOut = saved.retries, saved.carriedOut
 	f.attempts = slices.DeleteFunc(saved.attempts, func(a *simAttempt) bool { return a.rev == 0 || a.rev > b.rev })
-	f.accepted = slices.DeleteFunc(s.ledger(), func(c *simReceipt) bool { return !slices.Contains(f.attempts, c.message.sentBy) })
+	f.accepted = slices.DeleteFunc(s.ledger(), func(c *simAcceptance) bool { return !slices.Contains(f.attempts, c.message.sentBy) })
 	o.status = nil
 	s.server.put(id, d)
 	if d != nil && s.telling {

@@ -113,7 +113,7 @@ type simAgent struct {
 	p        *simAgentPlan
 	n        int
 	tasks    []*simTask
-	receipts []*simReceipt
+	accepted []*simAcceptance
 	// secret is the oldest version of the credentials that it accepts.
 	secret int
 }
@@ -129,8 +129,8 @@ type simMessage struct {
 	sentBy *simAttempt
 }
 
-// simReceipt records a message that the agent accepted.
-type simReceipt struct {
+// simAcceptance records a message that the agent accepted.
+type simAcceptance struct {
 	message simMessage
 	at      time.Duration
 	// busy is when the agent's response is ready.
@@ -145,7 +145,7 @@ type simReceipt struct {
 }
 
 // isListed reports whether the agent's list of tasks shows the message now.
-func (c *simReceipt) isListed() bool {
+func (c *simAcceptance) isListed() bool {
 	now, p := c.agent.s.elapsed, c.agent.p
 	return c.task != nil && !c.task.gone && p.history && !c.isForgotten && now >= c.task.listed && now < c.at+p.lookupRetention
 }
@@ -169,7 +169,7 @@ func (a *simAgent) receive(m simMessage) (wire.Result, time.Duration) {
 		}
 		return a.lose(fault, a.respond(c)), 0
 	}
-	c := &simReceipt{message: m, at: s.elapsed, agent: a}
+	c := &simAcceptance{message: m, at: s.elapsed, agent: a}
 	if m.task != "" {
 		if result, refused := a.refuses(m); refused {
 			return result, 0
@@ -181,7 +181,7 @@ func (a *simAgent) receive(m simMessage) (wire.Result, time.Duration) {
 		slow = s.between(time.Second, 2*a.p.timeout)
 		c.busy = s.elapsed + slow
 	}
-	a.receipts = append(a.receipts, c)
+	a.accepted = append(a.accepted, c)
 	s.checkAccepted(c)
 	switch {
 	case c.task != nil:
@@ -235,12 +235,12 @@ func (a *simAgent) lose(fault int, result wire.Result) wire.Result {
 	return result
 }
 
-// remembers returns the receipt of a message that a deduplicating agent still knows.
-func (a *simAgent) remembers(m simMessage) *simReceipt {
+// remembers returns the acceptance of a message that a deduplicating agent still knows.
+func (a *simAgent) remembers(m simMessage) *simAcceptance {
 	if !a.p.deduplicates {
 		return nil
 	}
-	for _, c := range a.receipts {
+	for _, c := range a.accepted {
 		if c.message.id == m.id && !c.isForgotten && a.s.elapsed < c.at+a.p.retention {
 			return c
 		}
@@ -262,7 +262,7 @@ func (a *simAgent) refuses(m simMessage) (wire.Result, bool) {
 	return wire.Result{Outcome: wire.Refused, Code: "InternalError", Detail: "the task is busy"}, true
 }
 
-func (a *simAgent) respond(c *simReceipt) wire.Result {
+func (a *simAgent) respond(c *simAcceptance) wire.Result {
 	if c.task == nil {
 		text := "done"
 		return wire.Result{Outcome: wire.Accepted, DirectMessage: &text}
@@ -295,7 +295,7 @@ func (a *simAgent) find(q wire.Query) wire.Result {
 		return wire.Result{Outcome: wire.Ambiguous, Code: "HTTP500"}
 	}
 	code := wire.CodeMessageNotFound
-	for _, c := range a.receipts {
+	for _, c := range a.accepted {
 		switch t := c.task; {
 		case t == nil || t.gone:
 		case q.ContextID != "" && t.context != q.ContextID:

@@ -45,16 +45,16 @@ func (s *sim) excuse(e simException) bool {
 }
 
 // ledger returns all messages that the agents have accepted.
-func (s *sim) ledger() []*simReceipt {
-	var receipts []*simReceipt
+func (s *sim) ledger() []*simAcceptance {
+	var accepted []*simAcceptance
 	for _, a := range s.agents {
-		receipts = append(receipts, a.receipts...)
+		accepted = append(accepted, a.accepted...)
 	}
-	return receipts
+	return accepted
 }
 
-// firstReceipt returns the first message with an id that an agent has accepted, or nil if there is none.
-func (s *sim) firstReceipt(messageID string) *simReceipt {
+// firstAcceptance returns the first message with an id that an agent has accepted, or nil if there is none.
+func (s *sim) firstAcceptance(messageID string) *simAcceptance {
 	for _, c := range s.ledger() {
 		if c.message.id == messageID {
 			return c
@@ -64,13 +64,13 @@ func (s *sim) firstReceipt(messageID string) *simReceipt {
 }
 
 // findNextRetry returns the message of the retry that followed a task; nil if no agent has it.
-func (s *sim) findNextRetry(t *simTask) *simReceipt {
+func (s *sim) findNextRetry(t *simTask) *simAcceptance {
 	id, n := record.SplitMessageID(t.first.id)
-	return s.firstReceipt(id + "-retry-" + strconv.Itoa(int(n)+1))
+	return s.firstAcceptance(id + "-retry-" + strconv.Itoa(int(n)+1))
 }
 
 // checkOneTask is P2: the work of a manifest is done once, by all Delegations that were ever made of it, at all endpoints.
-func (s *sim) checkOneTask(c *simReceipt) {
+func (s *sim) checkOneTask(c *simAcceptance) {
 	m, name := &c.message, s.server.objects[c.message.object].name
 	for _, earlier := range s.ledger() {
 		e := &earlier.message
@@ -83,7 +83,7 @@ func (s *sim) checkOneTask(c *simReceipt) {
 }
 
 // explainSecondTask returns why an agent may get the work of an earlier delivery again.
-func (s *sim) explainSecondTask(earlier, c *simReceipt) simException {
+func (s *sim) explainSecondTask(earlier, c *simAcceptance) simException {
 	id, a := c.message.object, c.message.sentBy
 	f, d := s.facts[id], a.decidedOn
 	isOnRecord := slices.Contains(f.attempts, earlier.message.sentBy)
@@ -110,7 +110,7 @@ func (s *sim) explainSecondTask(earlier, c *simReceipt) simException {
 }
 
 // explainHidden returns why a lookup doesn't find a message of which the Delegation has no record.
-func (s *sim) explainHidden(f *simFacts, c *simReceipt) simException {
+func (s *sim) explainHidden(f *simFacts, c *simAcceptance) simException {
 	switch p := &s.plan.agent; {
 	case c.task == nil || c.task.gone:
 		return exceptForgotten
@@ -129,7 +129,7 @@ func (s *sim) explainHidden(f *simFacts, c *simReceipt) simException {
 }
 
 // explainMissed returns why a Delegation may end although a lookup should find a message.
-func (s *sim) explainMissed(f *simFacts, c *simReceipt) simException {
+func (s *sim) explainMissed(f *simFacts, c *simAcceptance) simException {
 	switch {
 	case len(s.agents) > 1:
 		return exceptOtherEndpoint
@@ -141,10 +141,10 @@ func (s *sim) explainMissed(f *simFacts, c *simReceipt) simException {
 
 // checkReplyNotReused is P9 for a manifest that is applied again: it must not reply to a later question of the same task, even under a new
 // messageId. Only a job that was never created again can't tell such a reply from a new one.
-func (s *sim) checkReplyNotReused(c *simReceipt) {
+func (s *sim) checkReplyNotReused(c *simAcceptance) {
 	t, m := c.task, &c.message
 	isSameJob := m.sentBy.job != nil && t.first.sentBy.decidedOn.UID == m.sentBy.job.UID
-	for _, earlier := range t.a.receipts {
+	for _, earlier := range t.a.accepted {
 		if earlier != c && earlier.task == t && earlier.message.object == m.object &&
 			earlier.message.id != m.id && (!isSameJob || !s.excuse(exceptNewID)) {
 			s.violate(promiseQuestion, "%s has replied to task %s before, and reaches its question %d", m.sentBy.decidedOn.Name, t.id, t.asked)
@@ -154,7 +154,7 @@ func (s *sim) checkReplyNotReused(c *simReceipt) {
 
 // hasUnseenReply reports whether a task has accepted a reply that neither its history nor the cluster shows.
 func (s *sim) hasUnseenReply(t *simTask) bool {
-	return !t.a.p.history && slices.ContainsFunc(t.a.receipts, func(c *simReceipt) bool {
+	return !t.a.p.history && slices.ContainsFunc(t.a.accepted, func(c *simAcceptance) bool {
 		return c.task == t && c.message.task != "" && !slices.Contains(s.facts[c.message.object].attempts, c.message.sentBy)
 	})
 }
@@ -182,7 +182,7 @@ func (s *sim) checkEndKept(a *simAttempt, d *v1alpha1.Delegation) {
 // checkNothingLost runs when a job is about to end as Undelivered. If the agent shows its task, the job has to follow
 // it. If the agent can't tell, the job has to say that an earlier Delegation may have delivered the message.
 func (s *sim) checkNothingLost(id int, old, d *v1alpha1.Delegation) {
-	f, c := s.facts[id], s.firstReceipt(d.Status.Delivery.MessageID)
+	f, c := s.facts[id], s.firstAcceptance(d.Status.Delivery.MessageID)
 	if c == nil || d.Status.Phase != v1alpha1.PhaseUndelivered || d.Spec.Continues != nil || len(d.Spec.Refines) > 0 || s.plan.agent.liar {
 		return
 	}
@@ -214,7 +214,7 @@ func (s *sim) checkOwnResult(w *simWrite, old, d *v1alpha1.Delegation) {
 	case !p.history, f.hasMissedHistory:
 		e = exceptNoHistory
 	case p.respondsWithoutHistory && d.Status.Attempts > 0 &&
-		(!p.promisesDeduplication || s.lackedPromises()) && !s.firstReceipt(t.first.id).isListed():
+		(!p.promisesDeduplication || s.lackedPromises()) && !s.firstAcceptance(t.first.id).isListed():
 		e = exceptForgotten // the agent deduplicates without a promise, and the lookup has said that it has no such message
 	case p.dropsMetadata && (d.Status.Attempts > 0 || w.content.Text == "" || (hasFailed && len(d.Spec.Message.Parts) > 1)):
 		e = exceptNoDigests

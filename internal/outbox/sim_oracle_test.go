@@ -150,7 +150,7 @@ func (s *sim) checkOneBody(a *simAttempt) {
 			if other == a || other.message.id != a.message.id || other.message.body == a.message.body || !other.left {
 				continue
 			}
-			isTaken := other.mayArrive() || slices.ContainsFunc(f.accepted, func(c *simReceipt) bool { return c.message.sentBy == other })
+			isTaken := other.mayArrive() || slices.ContainsFunc(f.accepted, func(c *simAcceptance) bool { return c.message.sentBy == other })
 			if s.server.now(id) != nil && isTaken && !s.plan.agent.liar && !f.hasLostJournal && !slices.Contains(f.forced, a.message.id) {
 				s.violate(promiseOneBody, "%s is sent with body %s and was sent with body %s", a.message.id, a.message.body, other.message.body)
 			}
@@ -308,7 +308,7 @@ func (s *sim) checkResultKept(a *simAttempt) {
 }
 
 // checkAccepted runs when an agent accepts a message that it doesn't remember.
-func (s *sim) checkAccepted(c *simReceipt) {
+func (s *sim) checkAccepted(c *simAcceptance) {
 	id := c.message.object
 	f := s.facts[id]
 	s.checkOneTask(c)
@@ -322,7 +322,7 @@ func (s *sim) checkAccepted(c *simReceipt) {
 
 // checkContextIsFree checks that an agent can't take a message for the reply to another task. Managers that run concurrently don't see
 // each other's attempts in time. A task that no Delegation follows is only seen if the agent lists it with its history.
-func (s *sim) checkContextIsFree(c *simReceipt) {
+func (s *sim) checkContextIsFree(c *simAcceptance) {
 	m, p := c.message, &s.plan.agent
 	isListed := p.lookup != v1alpha1.LookupNone && p.listing == listComplete && p.history
 	isRestored := slices.ContainsFunc(s.facts, func(f *simFacts) bool { return f.isRestored || f.hasLostJournal })
@@ -341,7 +341,7 @@ func (s *sim) checkContextIsFree(c *simReceipt) {
 }
 
 // checkReply checks that a reply reaches the question that it is for, and that no question gets two replies.
-func (s *sim) checkReply(c *simReceipt) {
+func (s *sim) checkReply(c *simAcceptance) {
 	t, f, d := c.task, s.facts[c.message.object], s.server.objects[c.message.object].last()
 	if s.plan.agent.liar || len(f.accepted) > 1 {
 		return
@@ -477,7 +477,7 @@ func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 		s.checkNotTaken(id, d, "Delivered is False")
 	case phase == v1alpha1.PhasePending || phase == v1alpha1.PhaseUndelivered:
 		s.checkNotTaken(id, d, "the phase is "+string(phase))
-	case cond != nil && cond.Status == metav1.ConditionTrue && s.firstReceipt(d.Status.Delivery.MessageID) == nil && d.Spec.Resolution == nil:
+	case cond != nil && cond.Status == metav1.ConditionTrue && s.firstAcceptance(d.Status.Delivery.MessageID) == nil && d.Spec.Resolution == nil:
 		s.violate(promiseTruth, "Delivered of %s is True, and the agent accepted nothing", d.Name)
 	}
 }
@@ -750,7 +750,7 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 	}
 	searched := !s.hasLostTask(d) && p.history &&
 		(d.Spec.Continues != nil || p.listing == listComplete || p.listing == listLagging) && p.lookup != v1alpha1.LookupNone
-	oldest := s.firstReceipt(d.Status.Delivery.MessageID) // a lookup returns its task; if that has another content, a user decides
+	oldest := s.firstAcceptance(d.Status.Delivery.MessageID) // a lookup returns its task; if that has another content, a user decides
 	for _, c := range s.facts[id].accepted {
 		if searched && c.message.id == d.Status.Delivery.MessageID && c.message.content == oldest.message.content &&
 			c.isListed() && c.agent.n == view.endpoint && asked == nil {

@@ -54,8 +54,8 @@ type simFacts struct {
 	backedUp *v1alpha1.Delegation
 	// hasFailedLookup is true if a lookup got no response, and hasMissedHistory if the call for a response's history got none.
 	hasFailedLookup, hasMissedHistory bool
-	// accepted are the receipts of the messages that the agent took.
-	accepted []*simReceipt
+	// accepted are the messages that the agent took.
+	accepted []*simAcceptance
 	attempts []*simAttempt
 	// retries are those that the journal has had, the first one at index 0.
 	retries []simRetry
@@ -103,8 +103,8 @@ func (f *simFacts) mayArrive(messageID string, but *simAttempt) bool {
 	return slices.ContainsFunc(f.attempts, func(a *simAttempt) bool { return a != but && a.message.id == messageID && a.mayArrive() })
 }
 
-// findAccepted returns the first receipt of a message that the agent took, or nil if there is none.
-func (f *simFacts) findAccepted(messageID string) *simReceipt {
+// findAccepted returns the first acceptance of a message, or nil if there is none.
+func (f *simFacts) findAccepted(messageID string) *simAcceptance {
 	for _, c := range f.accepted {
 		if c.message.id == messageID {
 			return c
