@@ -144,6 +144,7 @@ func (s *sim) startManagers() {
 // restoreSnapshot sets etcd back. The objects keep their UIDs.
 func (s *sim) restoreSnapshot(b simBackup) {
 	s.tell("admin", "", "restores the etcd snapshot of revision %d", b.rev)
+	s.restoreReceipts(b)
 	for id, o := range s.server.objects {
 		s.replace(id, o.asOf(b.rev).DeepCopy(), b)
 	}
@@ -153,6 +154,7 @@ func (s *sim) restoreSnapshot(b simBackup) {
 // restoreObjects creates the objects of a backup again, as Velero does. They get new UIDs, and deleted ones are left out.
 func (s *sim) restoreObjects(b simBackup, hasStatus bool) {
 	s.tell("admin", "", "restores the objects of revision %d, with the status: %t", b.rev, hasStatus)
+	s.restoreReceipts(b)
 	for id, o := range s.server.objects {
 		var d *v1alpha1.Delegation
 		if saved := o.asOf(b.rev).DeepCopy(); saved != nil && saved.DeletionTimestamp == nil {
@@ -170,6 +172,7 @@ func (s *sim) restoreObjects(b simBackup, hasStatus bool) {
 // rebuild applies all manifests to an empty cluster.
 func (s *sim) rebuild() {
 	s.tell("admin", "", "rebuilds the cluster from Git")
+	s.restoreReceipts(simBackup{})
 	for id := range s.server.objects {
 		s.replace(id, nil, simBackup{})
 	}

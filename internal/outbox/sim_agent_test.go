@@ -114,6 +114,8 @@ type simAgent struct {
 	n        int
 	tasks    []*simTask
 	accepted []*simAcceptance
+	// unresolved has the messageIds whose outcome a deduplicating agent has lost, and since when it holds them.
+	unresolved map[string]time.Duration
 	// secret is the oldest version of the credentials that it accepts.
 	secret int
 }
@@ -160,6 +162,9 @@ func (a *simAgent) receive(m simMessage) (wire.Result, time.Duration) {
 	if result, ok := a.turnsAway(m, fault); ok {
 		return result, 0
 	}
+	if a.isUnresolved(m.id) {
+		return a.lose(fault, wire.Result{Outcome: wire.Unresolved, Code: wire.CodeReplayUnresolved}), 0
+	}
 	if c := a.remembers(m); c != nil {
 		if a.p.comparesBodies && c.message.body != m.body {
 			return wire.Result{Outcome: wire.Refused, Code: wire.CodeDigestMismatch}, 0
@@ -175,6 +180,13 @@ func (a *simAgent) receive(m simMessage) (wire.Result, time.Duration) {
 			return result, 0
 		}
 		c.task = a.task(m.task)
+	}
+	if a.p.promisesDeduplication && a.p.deduplicates && fault == 4 && s.chance(60) {
+		// The proxy in front of the agent crashes, before or after it has forwarded the message.
+		a.loseOutcome(m.id)
+		if s.chance(50) {
+			return a.lose(fault, wire.Result{}), 0
+		}
 	}
 	slow := time.Duration(0)
 	if fault == 7 {
@@ -246,6 +258,19 @@ func (a *simAgent) remembers(m simMessage) *simAcceptance {
 		}
 	}
 	return nil
+}
+
+func (a *simAgent) loseOutcome(messageID string) {
+	if a.unresolved == nil {
+		a.unresolved = map[string]time.Duration{}
+	}
+	a.unresolved[messageID] = a.s.elapsed
+}
+
+// isUnresolved reports whether the agent holds a messageId and can't tell its outcome.
+func (a *simAgent) isUnresolved(messageID string) bool {
+	since, ok := a.unresolved[messageID]
+	return ok && a.s.elapsed < since+a.p.retention
 }
 
 // refuses is the response to a message that its task doesn't accept now.

@@ -70,12 +70,14 @@ func (s *sim) findNextRetry(t *simTask) *simAcceptance {
 }
 
 // checkOneTask is P2: the work of a manifest is done once, by all Delegations that were ever made of it, at all endpoints.
+// The messageId of a deleted job gets no second task either, whatever the message.
 func (s *sim) checkOneTask(c *simAcceptance) {
 	m, name := &c.message, s.server.objects[c.message.object].name
 	for _, earlier := range s.ledger() {
 		e := &earlier.message
 		isSameWork := e.content.Message == m.content.Message && e.earlierTasks == m.earlierTasks
-		if earlier != c && isSameWork && !s.excuse(s.explainSecondTask(earlier, c)) {
+		isUsedID := e.id == m.id && s.isRemembered(e.sentBy)
+		if earlier != c && (isSameWork || isUsedID) && !s.excuse(s.explainSecondTask(earlier, c)) {
 			s.violate(promiseOneTask, "the agent accepts attempt %d of %s, and accepted attempt %d %s before",
 				m.attempt, name, e.attempt, s.elapsed-earlier.at)
 		}
@@ -86,7 +88,7 @@ func (s *sim) checkOneTask(c *simAcceptance) {
 func (s *sim) explainSecondTask(earlier, c *simAcceptance) simException {
 	id, a := c.message.object, c.message.sentBy
 	f, d := s.facts[id], a.decidedOn
-	isOnRecord := slices.Contains(f.attempts, earlier.message.sentBy)
+	isOnRecord := slices.Contains(f.attempts, earlier.message.sentBy) || s.isRemembered(earlier.message.sentBy)
 	isResent := d.Spec.OnUnknown == v1alpha1.UnknownResend && (earlier.message.sentBy.decidedOn.UID == d.UID || f.hasLostJournal)
 	switch {
 	case s.plan.agent.liar:

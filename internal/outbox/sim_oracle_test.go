@@ -47,6 +47,7 @@ const (
 	promiseDeadline     = "a deadline alone ends no task"
 	promiseContext      = "P13: no message enters a context in which another task is unfinished"
 	promiseSucceeded    = "Succeeded is True exactly for completed work"
+	promiseRealDoubt    = "a process that has sent nothing has no doubt"
 )
 
 // simViolation is a promise that was broken.
@@ -405,6 +406,7 @@ func (s *sim) checkWrite(w *simWrite, old, next *v1alpha1.Delegation, same bool)
 		}
 	case verbRecord, verbJob:
 		s.checkTruth(w.id, next)
+		s.checkDoubtIsReal(w, old, next)
 		s.checkOwnResult(w, old, next)
 		s.checkTaskEnd(w, old, next)
 		s.checkWayOut(next)
@@ -479,6 +481,20 @@ func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 		s.checkNotTaken(id, d, "the phase is "+string(phase))
 	case cond != nil && cond.Status == metav1.ConditionTrue && s.firstAcceptance(d.Status.Delivery.MessageID) == nil && d.Spec.Resolution == nil:
 		s.violate(promiseTruth, "Delivered of %s is True, and the agent accepted nothing", d.Name)
+	}
+}
+
+// checkDoubtIsReal checks that a process doesn't make a message Unknown if all attempts are its own, and none has left.
+func (s *sim) checkDoubtIsReal(w *simWrite, old, d *v1alpha1.Delegation) {
+	f := s.facts[w.id]
+	becomesUnknown := d.Status.Phase == v1alpha1.PhaseUnknown && old.Status.Phase != v1alpha1.PhaseUnknown
+	if !becomesUnknown || f.isRestored || f.hasLostJournal || len(s.replicas) > 1 {
+		return
+	}
+
+	mayHaveLeft := func(a *simAttempt) bool { return a.left || a.Holder != w.by.name }
+	if !slices.ContainsFunc(f.attempts, mayHaveLeft) {
+		s.violate(promiseRealDoubt, "%s makes %s Unknown, and knows that it has sent nothing", w.by.name, d.Name)
 	}
 }
 

@@ -43,6 +43,8 @@ type simReplica struct {
 	// view is what the cache shows of the RemoteAgent.
 	view  int
 	desks []*simDesk
+	// lastWriteFailed is true if its latest write got no response.
+	lastWriteFailed bool
 }
 
 // simDesk is what a replica holds of one Delegation.

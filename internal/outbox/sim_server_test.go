@@ -131,6 +131,7 @@ func (a *simServer) apply(w *simWrite) (*v1alpha1.Delegation, error) {
 	}
 	if next.DeletionTimestamp != nil && len(next.Finalizers) == 0 {
 		a.put(w.id, nil)
+		a.s.noteDeletion(w.id)
 		return &next, nil
 	}
 	a.put(w.id, &next)
@@ -198,6 +199,7 @@ func (a *simServer) remove(id int) error {
 	case d.DeletionTimestamp != nil:
 	case len(d.Finalizers) == 0:
 		a.put(id, nil)
+		a.s.noteDeletion(id)
 	default:
 		next := *d
 		next.DeletionTimestamp = &metav1.Time{Time: a.s.time().Truncate(time.Second)}
@@ -231,9 +233,10 @@ func (a *simServer) request(w *simWrite, done func(*v1alpha1.Delegation, error))
 		s.after(back, receive)
 	}
 	fate := 0
-	if s.faulty(s.plan.apiErrors) {
+	if s.faulty(s.plan.apiErrors) || (r.lastWriteFailed && s.faulty(40)) { // an outage often outlasts the first retry
 		fate = 1 + s.IntN(3)
 	}
+	r.lastWriteFailed = fate != 0
 	switch fate {
 	case 1: // refused, or lost on its way
 		s.after(there, func() { respond(nil, errSimLost) })

@@ -30,13 +30,13 @@ func (s *sim) stage() {
 	switch kind := s.IntN(100); {
 	case kind < 8:
 		s.shareContext()
-	case kind < 30:
+	case kind < 25:
 		s.submit("a", nil)
-	case kind < 65:
+	case kind < 58:
 		s.converse()
-	case kind < 80:
+	case kind < 70:
 		s.refine()
-	case kind < 90:
+	case kind < 80:
 		s.rivals()
 	default:
 		s.reapply()
@@ -265,37 +265,14 @@ func (s *sim) refine() {
 func (s *sim) rivals() {
 	shape := func(d *v1alpha1.Delegation) { d.Spec.MessageID, d.Spec.ContextID = "m-same", "c-same" }
 	s.submit("a", shape)
-	// A rival waits only so long for a stale cache, so the caches have to be fresh.
-	s.plan.lags, s.plan.queues, s.plan.fresh = 0, 0, true
+	s.keepCachesFresh()
 	s.after(s.between(time.Microsecond, s.plan.calm), func() { s.facts[s.submit("b", shape)].shared = true })
 	s.facts[0].shared = true
 }
 
-// reapply deletes a Delegation and applies its manifest again, perhaps with another text or input under the same messageId.
-func (s *sim) reapply() {
-	s.submit("a", func(d *v1alpha1.Delegation) {
-		d.Spec.MessageID, d.Spec.ContextID = "m-a", pick(s.simDice, "", "c-a")
-	})
-	var apply func()
-	apply = func() {
-		if d := s.server.now(0); d != nil {
-			if d.DeletionTimestamp != nil {
-				s.after(20*time.Second, apply)
-			}
-			return
-		}
-		s.extend()
-		id := s.submit("a", func(d *v1alpha1.Delegation) {
-			first := s.facts[0].manifest.DeepCopy()
-			d.Spec.MessageID, d.Spec.ContextID, d.Spec.Message = first.MessageID, first.ContextID, first.Message
-			d.Spec.Message.Parts[0].Text = new(pick(s.simDice, "a", "other"))
-		})
-		s.facts[id].source, s.facts[id].isRestored = pick(s.simDice, 1, 1, 2), true
-	}
-	s.after(s.between(time.Second, s.plan.calm), func() {
-		s.delete(0)()
-		s.after(s.between(10*time.Millisecond, time.Minute), apply)
-	})
+// keepCachesFresh is for a schedule in which Delegations with one messageId coexist. A rival waits only so long for a stale cache.
+func (s *sim) keepCachesFresh() {
+	s.plan.lags, s.plan.queues, s.plan.fresh = 0, 0, true
 }
 
 // meddle plans what a user does to an unfinished Delegation.

@@ -29,6 +29,8 @@ type sim struct {
 	views    []simView
 	replicas []*simReplica
 	facts    []*simFacts
+	// deletions are the jobs that have disappeared, unless a restore has set the cluster back to an earlier time.
+	deletions []simDeletion
 	// calmAt is when the last fault is over.
 	calmAt time.Duration
 	// managersStopped is true if an administrator has stopped all managers.
