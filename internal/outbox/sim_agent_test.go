@@ -331,7 +331,19 @@ func (a *simAgent) find(q wire.Query) wire.Result {
 			return wire.Result{Outcome: wire.Accepted, Task: t.shown(a.s.elapsed)}
 		}
 	}
+	if t := a.onlyTaskIn(q.ContextID); t != nil && q.AcceptsOnlyTask && !a.p.history {
+		return wire.Result{Outcome: wire.Accepted, Task: t.shown(a.s.elapsed)}
+	}
 	return wire.Result{Outcome: wire.Absent, Code: code}
+}
+
+// onlyTaskIn returns the task that the agent lists in a context, or nil if it lists none or several.
+func (a *simAgent) onlyTaskIn(context string) *simTask {
+	listed := slices.DeleteFunc(slices.Clone(a.tasks), func(t *simTask) bool { return t.context != context || t.gone || a.s.elapsed < t.listed })
+	if len(listed) != 1 {
+		return nil
+	}
+	return listed[0]
 }
 
 // findOpen lists a context for an unfinished task of another message.

@@ -213,6 +213,8 @@ func (s *sim) checkOwnResult(w *simWrite, old, d *v1alpha1.Delegation) {
 	}
 	var e simException
 	switch p := &s.plan.agent; {
+	case !p.history && d.Status.RecoveredBy == v1alpha1.RecoveredByLookup:
+		// The only task in the job's context has to be the job's own.
 	case !p.history, f.hasMissedHistory:
 		e = exceptNoHistory
 	case p.respondsWithoutHistory && d.Status.Attempts > 0 &&

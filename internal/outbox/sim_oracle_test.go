@@ -38,8 +38,8 @@ const (
 	promiseQuestion     = "P9: a reply reaches only its question"
 	promiseResult       = "P8: a result in the response to a reply is kept"
 	promiseOnePoller    = "only the job follows its task"
-	promiseNewID        = "a new messageId follows only a task that has ended, or force"
-	promiseRetries      = "every retry is allowed by spec.retry or by one request"
+	promiseNewID        = "a new messageId follows only a task that has ended, an outcome that the agent has lost, or force"
+	promiseRetries      = "every retry is allowed by the spec or by one request"
 	promiseStopped      = "P12: nothing begins after a cancel or a deletion"
 	promiseClass        = "every reason has a class, which is final exactly if the Delegation is finished"
 	promiseOwnResult    = "P4: no result of another message"
@@ -138,6 +138,9 @@ func (s *sim) checkSend(a *simAttempt) {
 	s.checkOneInDoubt(a, d)
 	s.checkInTime(a, d)
 	s.checkNewID(a, d)
+	if record.Read(a.decidedOn).IsIDUnresolved() && a.message.id == a.decidedOn.Status.Delivery.MessageID {
+		s.violate(promiseWayOut, "%s sends %s again, although the agent has said that it can't accept that id", d.Name, a.message.id)
+	}
 	if t, read := s.agents[a.endpoint].task(a.message.task), s.facts[a.id].read; t != nil && read.Repeated {
 		t.isMiscounted = true
 	}
@@ -236,14 +239,14 @@ func (s *sim) checkNewID(a *simAttempt, d *v1alpha1.Delegation) {
 			limit, requests = max(limit, s.facts[id].limit), requests+s.facts[id].requests
 		}
 	}
-	if int(n) > int(limit)+requests {
+	if int(n) > int(limit)+requests+len(f.replaced) {
 		s.violate(promiseRetries, "%s is sent with a limit of %d and %d requests", a.message.id, limit, requests)
 	}
 	if n > 1 {
 		previous = fmt.Sprintf("%s-retry-%d", previous, n-1)
 	}
 	hasEnded := func(t *simTask) bool { return t.history[0] == previous && t.now().state.Terminal() }
-	if !slices.Contains(f.forced, previous) &&
+	if !slices.Contains(f.forced, previous) && !slices.Contains(f.replaced, previous) &&
 		!slices.ContainsFunc(s.agents, func(a *simAgent) bool { return slices.ContainsFunc(a.tasks, hasEnded) }) {
 		s.violate(promiseNewID, "%s sends %s, and no task of %s has ended", d.Name, a.message.id, previous)
 	}
@@ -258,6 +261,8 @@ func (s *sim) checkRetry(id int, old *v1alpha1.Delegation, retry record.Retry) {
 		// The job follows a retry from before a restore.
 	case old.Spec.Cancel || old.DeletionTimestamp != nil:
 		s.violate(promiseStopped, "retry %d of %s begins after it was canceled or deleted", retry.Number, old.Name)
+	case !old.Status.Phase.Finished() && old.Status.TaskID == "":
+		s.checkReplacedID(id, old)
 	case !old.Status.Phase.Finished():
 		if t == nil || t.now().state != v1alpha1.TaskStateFailed || old.Spec.Retry == nil || earlierTasks >= old.Spec.Retry.Limit {
 			s.violate(promiseRetries, "%s is retried with spec.retry %v; it is %s", old.Name, old.Spec.Retry, tellStatus(old))
@@ -271,9 +276,33 @@ func (s *sim) checkRetry(id int, old *v1alpha1.Delegation, retry record.Retry) {
 	default:
 		f.carriedOut = append(f.carriedOut, request.Number)
 	}
+	if messageID := old.Status.Delivery.MessageID; s.wasUnresolved(messageID) && old.Status.TaskID == "" {
+		f.replaced = append(f.replaced, messageID)
+	}
 	// A retry begins again if its journal is removed before the status shows it.
-	f.retries = append(f.retries[:retry.Number-1], simRetry{started: s.time(), isRequested: old.Status.Phase.Finished()})
+	isRequested := old.Status.Phase.Finished() || record.Read(old).Delivery == record.Resending
+	f.retries = append(f.retries[:retry.Number-1], simRetry{started: s.time(), isRequested: isRequested})
 	s.extend()
+}
+
+// checkReplacedID runs when a job without a task begins a retry by itself. That is a resend of a messageId whose outcome the agent has lost.
+func (s *sim) checkReplacedID(id int, d *v1alpha1.Delegation) {
+	f, messageID := s.facts[id], d.Status.Delivery.MessageID
+	isAutomatic := !slices.Contains(f.resent, messageID)
+
+	switch {
+	case !s.wasUnresolved(messageID):
+		s.violate(promiseNewID, "%s replaces %s, whose outcome the agent hasn't lost", d.Name, messageID)
+	case isAutomatic && d.Spec.OnUnknown != v1alpha1.UnknownResend:
+		s.violate(promiseRetries, "%s replaces %s, and nobody has asked for a resend", d.Name, messageID)
+	case isAutomatic && len(f.replaced) >= maxResends+len(f.resent)+f.requests && !f.isRestored && !f.hasLostJournal:
+		s.violate(promiseRetries, "%s replaces %s after it has replaced %v", d.Name, messageID, f.replaced)
+	}
+}
+
+// wasUnresolved reports whether an agent has ever lost the outcome of a messageId.
+func (s *sim) wasUnresolved(messageID string) bool {
+	return slices.ContainsFunc(s.agents, func(a *simAgent) bool { return a.unresolved[messageID] != 0 })
 }
 
 // findLatestID returns the messageId that a request for a retry has to name. An id that was never sent follows the UID in a restore.
@@ -310,10 +339,12 @@ func (s *sim) checkResultKept(a *simAttempt) {
 
 // checkAccepted runs when an agent accepts a message that it doesn't remember.
 func (s *sim) checkAccepted(c *simAcceptance) {
-	id := c.message.object
-	f := s.facts[id]
 	s.checkOneTask(c)
-	f.accepted = append(f.accepted, c)
+	for id, f := range s.facts {
+		if id == c.message.object || slices.Contains(f.attempts, c.message.sentBy) { // a job may have inherited the attempt
+			f.accepted = append(f.accepted, c)
+		}
+	}
 	if c.task != nil {
 		s.checkReply(c)
 		return
@@ -396,6 +427,8 @@ func (s *sim) checkWrite(w *simWrite, old, next *v1alpha1.Delegation, same bool)
 	switch w.verb {
 	case verbRetry:
 		s.checkRetry(w.id, old, w.step.(BeginRetry).Journal.Retry)
+	case verbResume:
+		s.inherit(w.id, w.predecessor)
 	case verbJournal:
 		w.attempt.rev = s.server.rev + 1
 		s.checkStopped(w.attempt, old)
@@ -407,6 +440,7 @@ func (s *sim) checkWrite(w *simWrite, old, next *v1alpha1.Delegation, same bool)
 	case verbRecord, verbJob:
 		s.checkTruth(w.id, next)
 		s.checkDoubtIsReal(w, old, next)
+		s.checkRecordedOutcome(old, next)
 		s.checkOwnResult(w, old, next)
 		s.checkTaskEnd(w, old, next)
 		s.checkWayOut(next)
@@ -572,6 +606,9 @@ func (s *sim) checkFinalizer(w *simWrite, d *v1alpha1.Delegation) {
 	removal, _ := w.step.(RemoveFinalizer)
 	if removal.Event != nil {
 		return
+	}
+	if record.Read(d).Predecessor().Task != "" && d.Status.TaskID == "" && d.Status.Phase.Finished() {
+		return // checkRecordedOutcome has checked that the job has no task to follow
 	}
 	sent := record.Read(d).SentMessageID()
 	if d.Status.TaskID == "" && d.Status.Phase != v1alpha1.PhaseCompleted &&
@@ -773,7 +810,26 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 			return "the agent shows task " + c.task.id
 		}
 	}
+	if t := s.findOnlyTask(id, d); t != nil && asked == nil {
+		return "its own context has only task " + t.id
+	}
 	return ""
+}
+
+// findOnlyTask returns the task that a job has to bind at an agent that lists tasks without their history, or nil if there is none.
+func (s *sim) findOnlyTask(id int, d *v1alpha1.Delegation) *simTask {
+	p, f := &s.plan.agent, s.facts[id]
+	lists := p.lookup != v1alpha1.LookupNone && (p.listing == listComplete || p.listing == listLagging)
+	ownsContext := d.Spec.Continues == nil && d.Spec.ContextID == "" && len(d.Spec.Refines) == 0 && !p.namesContexts
+	if p.history || p.promisesDeduplication || !lists || !ownsContext || len(f.forced) > 0 {
+		return nil
+	}
+
+	t := s.agents[s.view().endpoint].onlyTaskIn(d.Status.ContextID)
+	if t == nil || !slices.Contains(f.attempts, t.first.sentBy) {
+		return nil
+	}
+	return t
 }
 
 // attemptedAfter reports whether an attempt after the n-th was made.

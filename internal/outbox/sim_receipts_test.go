@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file has the jobs that are deleted and created again with the same messageId, and what the cluster has to remember of them.
@@ -87,4 +88,81 @@ func (s *sim) isRemembered(a *simAttempt) bool {
 // restoreReceipts drops what the cluster has learned about deleted jobs since a backup.
 func (s *sim) restoreReceipts(b simBackup) {
 	s.deletions = slices.DeleteFunc(s.deletions, func(d simDeletion) bool { return d.rev > b.rev })
+	s.server.receipts = slices.DeleteFunc(s.server.receipts, func(r simReceipt) bool { return r.rev > b.rev })
+}
+
+// simReceipt is one version of a DelegationReceipt, with the facts about the job that has left it.
+type simReceipt struct {
+	rev    int
+	object *v1alpha1.DelegationReceipt
+	job    simFacts
+}
+
+// receipt returns the latest version of a receipt, or the zero value if there is none.
+func (a *simServer) receipt(name string) simReceipt {
+	for _, r := range slices.Backward(a.receipts) {
+		if r.object.Name == name {
+			return r
+		}
+	}
+	return simReceipt{}
+}
+
+// readReceipt reads the receipt for a job from the API server, if the decision needs it.
+func (r *simReplica) readReceipt(sc *simScope) {
+	if NeedsReceipt(sc.d) {
+		sc.receipt = r.s.server.receipt(record.ReceiptName(sc.d))
+	}
+}
+
+// leaveReceipt stores the receipt of a deleted job, and then continues with its finalizer. If the write fails, the reconcile ends.
+func (r *simReplica) leaveReceipt(sc *simScope, receipt *v1alpha1.DelegationReceipt, then func()) {
+	s := r.s
+	receipt.Spec.MessageDigest = s.body(sc.id, record.Envelope{}).Content.Message
+	failed := s.faulty(s.plan.apiErrors)
+
+	if !failed || s.chance(50) {
+		s.server.rev++
+		s.server.receipts = append(s.server.receipts, simReceipt{rev: s.server.rev, object: receipt, job: *s.facts[sc.id]})
+		s.tell(r.name, sc.d.Name, "leaves the receipt %+v", receipt.Spec)
+	}
+
+	s.mayCrash(r)
+	s.after(s.apiLatency(), r.guard(func() {
+		if failed {
+			r.wrote(sc, &simWrite{verb: verbRemoveFinalizer, id: sc.id}, nil, errSimLost, nil)
+			return
+		}
+		then()
+	}))
+}
+
+// inherit runs when a job resumes from a receipt. From then on, the promises about its own attempts also cover those of the deleted job.
+func (s *sim) inherit(id int, from *simFacts) {
+	f := s.facts[id]
+	f.attempts = slices.Clone(from.attempts)
+	f.accepted = slices.DeleteFunc(s.ledger(), func(c *simAcceptance) bool { return !slices.Contains(f.attempts, c.message.sentBy) })
+	f.retries = slices.Clone(from.retries)
+	f.forced = append(f.forced, from.forced...)
+	f.replaced = append(f.replaced, from.replaced...)
+	f.hasLostJournal = f.hasLostJournal || from.hasLostJournal
+	s.extend()
+}
+
+// checkRecordedOutcome runs when a job ends without binding the task that its receipt names. The agent must lack that task, and the job
+// may complete only if the task has.
+func (s *sim) checkRecordedOutcome(old, d *v1alpha1.Delegation) {
+	inherited := record.Read(d).Predecessor()
+	ends := d.Status.Phase.Finished() && !old.Status.Phase.Finished()
+	if !ends || inherited.Task == "" || d.Status.TaskID != "" || d.Spec.Resolution != nil {
+		return
+	}
+
+	t := s.taskOf(&v1alpha1.Delegation{Status: v1alpha1.DelegationStatus{TaskID: inherited.Task}})
+	if !t.gone && len(s.agents) == 1 {
+		s.violate(promiseFound, "%s ends as %s, and the agent shows task %s of its receipt", d.Name, d.Status.Reason(), t.id)
+	}
+	if d.Status.Phase == v1alpha1.PhaseCompleted && t.now().state != v1alpha1.TaskStateCompleted {
+		s.violate(promiseTruth, "%s completes, and task %s of its receipt is %s", d.Name, t.id, t.now().state)
+	}
 }

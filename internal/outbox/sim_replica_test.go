@@ -313,6 +313,7 @@ func (r *simReplica) act(sc *simScope, n int) {
 		Started:        start.Add(r.started),
 		DeletionSeen:   desk.deletionSeen,
 	}
+	state.Related.Receipt = sc.receipt.object
 	if status := &sc.d.Status; status.TaskID != "" && !status.Phase.Finished() && (!status.State.Terminal() || record.IsStoring(sc.d)) {
 		state.NextPoll = r.nextPoll(sc)
 	}
@@ -401,7 +402,20 @@ func (r *simReplica) write(sc *simScope, step Step, n int) {
 			r.forgetEarlierRetry(sc.id, d)
 			r.act(sc, n+1)
 		}
+	case ResumeFromReceipt:
+		w.verb, w.d, w.predecessor = verbResume, sc.d.DeepCopy(), &sc.receipt.job
+		w.d.Spec.Attempted = true
+		w.d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
+		mustWriteJournal(w.d, a.Journal)
+		then = func(*v1alpha1.Delegation) {
+			r.desk(sc.id).calls = nil
+			r.reload(sc.id, n+1)
+		}
 	case RemoveFinalizer:
+		if a.Receipt != nil {
+			r.leaveReceipt(sc, a.Receipt, func() { r.write(sc, RemoveFinalizer{Event: a.Event}, n) })
+			return
+		}
 		d := sc.d.DeepCopy()
 		d.Finalizers = slices.DeleteFunc(d.Finalizers, func(f string) bool { return f == v1alpha1.DeliveryFinalizer })
 		w.verb, w.d = verbRemoveFinalizer, d
@@ -503,6 +517,7 @@ type simScope struct {
 	agent    Agent
 	endpoint int
 	related  relatedObjects
+	receipt  simReceipt
 	// body is the message as it would be sent now. The decision gets it when it has asked for it.
 	body    Body
 	isBuilt bool
@@ -552,7 +567,12 @@ func (s *sim) body(id int, to record.Envelope) Body {
 		content.Inputs = "v" + strconv.Itoa(version)
 	}
 	content.Text = content.Message + " " + content.Inputs
-	return Body{Digest: strings.Join(append([]string{content.Text, to.ContextID, to.TaskID}, to.References...), "/"), Content: content}
+
+	body := Body{Digest: strings.Join(append([]string{content.Text, to.ContextID, to.TaskID}, to.References...), "/"), Content: content}
+	if content.Inputs != "" {
+		body.Inputs = map[int]string{1: content.Inputs}
+	}
+	return body
 }
 
 // named finds a Delegation in the cache; nil without one. It reports false while a write to it doesn't show.
@@ -596,6 +616,7 @@ func (r *simReplica) relate(sc *simScope) bool {
 			}
 		}
 	}
+	r.readReceipt(sc)
 	if to := address(d, sc.related, sc.agent.ChoosesContextIDs); d.Spec.Continues == nil && to.ContextID != "" {
 		sc.related.InContext = r.listInContext(d, to.ContextID)
 	}

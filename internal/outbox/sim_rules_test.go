@@ -41,6 +41,13 @@ var simRules = []struct {
 		"return v1alpha1.Question{Number: questionCount(dec.status) + 1, Time: *stampTime(result.At)}", promiseQuestion, 2581},
 	{"9 the body is fixed once it may have arrived", "send.go", "hasOtherBody", "return false", promiseOneBody, 1294},
 	{"a quick error permits no automatic resend", "recover_wait.go", "maySendAgainAutomatically", "return false", promiseTruth, 590},
+	{"a messageId stays used after its job is gone", "receipt.go", "requireNoReceipt", "return nil", promiseOneTask, 1},
+	{"an unresolved messageId is replaced", "lifecycle_retry.go", "requireUsableID", "return nil", promiseWayOut, 1},
+	{"the only task in a job's own context is bound", "send_lookup.go", "ownsEveryTaskInContext", "return false", promiseEnds, 1},
+	{
+		"a process knows that its unconfirmed attempts weren't sent", "send_outcome.go", "isForJournaledAttempt",
+		"result.unconfirmedSince = result.Attempt.Started", promiseRealDoubt, 1,
+	},
 	{"a message waits for the tasks of its context", "send_context.go", "needsFreeContext", "return false", promiseContext, 284},
 	{"the agent is asked for the tasks of a context", "send_context.go", "requireFreeContextAtAgent", "return nil", promiseContext, 22793},
 }

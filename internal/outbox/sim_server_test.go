@@ -33,6 +33,7 @@ type simServer struct {
 	// restored is the revision of the last restore. No cache shows an earlier one.
 	restored int
 	objects  []*simObject
+	receipts []simReceipt
 }
 
 type simObject struct {
@@ -77,6 +78,7 @@ const (
 	verbRecord          simVerb = "record"
 	verbJob             simVerb = "job"
 	verbRetry           simVerb = "retry"
+	verbResume          simVerb = "resume"
 	verbPrepare         simVerb = "prepare"
 	verbRemoveFinalizer simVerb = "remove finalizer"
 	verbUser            simVerb = "user"
@@ -95,6 +97,8 @@ type simWrite struct {
 	content wire.Content
 	// attempt is the one that a write of the journal is for.
 	attempt *simAttempt
+	// predecessor is the deleted job from whose receipt a job resumes.
+	predecessor *simFacts
 	// blind leaves the resourceVersion out, which the product never does.
 	blind bool
 	// applied is called when the write was made and its response will arrive.

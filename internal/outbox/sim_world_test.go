@@ -66,6 +66,8 @@ type simFacts struct {
 	carriedOut []int32
 	// forced are the messageIds that a user gave up with force.
 	forced []string
+	// replaced are the messageIds that a retry has replaced after the agent had lost their outcome.
+	replaced []string
 	// limit is the highest that spec.retry.limit has been.
 	limit int32
 	// hasLostJournal is true if a user has removed the journal.
