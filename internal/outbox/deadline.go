@@ -5,7 +5,6 @@ package outbox
 
 import (
 	"fmt"
-	"hash/fnv"
 	"slices"
 	"time"
 
@@ -24,8 +23,6 @@ const (
 	maxRetryAfter = 15 * time.Minute
 	// maxClockSkew is how far the agent's clock may be behind the operator's.
 	maxClockSkew = 5 * time.Minute
-	// jitterSteps is the number of distinct jitter values.
-	jitterSteps = 1024
 )
 
 var (
@@ -94,13 +91,7 @@ func limitWait(step Step, limit time.Time) Step {
 // backoff returns the delay after the latest attempt.
 func (dec *decision) backoff(policy backoff.Policy) time.Duration {
 	delay := policy.AfterFailures(int(dec.record.AttemptsInRetry()))
-
-	// Deriving the jitter from a hash keeps Next deterministic.
-	hash := fnv.New32a()
-	_, _ = fmt.Fprintf(hash, "%s/%d", dec.envelope.MessageID, dec.attempt.Number)
-	fraction := float64(hash.Sum32()%jitterSteps) / jitterSteps
-
-	return backoff.Jitter(delay, fraction)
+	return backoff.Jitter(delay, fmt.Sprintf("%s/%d", dec.envelope.MessageID, dec.attempt.Number))
 }
 
 // hasPassed reports whether t is now or earlier. The zero time never passes.

@@ -10,7 +10,7 @@ package polls
 
 import (
 	"context"
-	"math/rand/v2"
+	"fmt"
 	"sync"
 	"time"
 
@@ -196,7 +196,7 @@ func (p *Planner) add(latest Task) *openTask {
 	now := p.Clock.Now()
 	task := &openTask{
 		Task:       latest,
-		nextPoll:   now.Add(addJitter(latest.minInterval())),
+		nextPoll:   now.Add(p.addJitter(latest.UID, latest.minInterval())),
 		lastChange: now,
 		observed:   observation{state: latest.State, message: latest.Message},
 	}
@@ -230,7 +230,7 @@ func (p *Planner) Polled(uid types.UID, started time.Time, result wire.Result) {
 		task.closeStream()
 	}
 
-	interval := addJitter(task.pollInterval(failed))
+	interval := p.addJitter(uid, task.pollInterval(failed))
 	if !task.lastHint.Before(started) {
 		// A hint arrived during the poll, so the response may predate the change.
 		interval = HintInterval
@@ -335,6 +335,7 @@ func (p *Planner) isTracked(task *openTask) bool {
 	return p.tasks[task.UID] == task
 }
 
-func addJitter(d time.Duration) time.Duration {
-	return backoff.Jitter(d, rand.Float64())
+// addJitter varies a delay from task to task, and from one call to the next.
+func (p *Planner) addJitter(uid types.UID, delay time.Duration) time.Duration {
+	return backoff.Jitter(delay, fmt.Sprintf("%s/%d", uid, p.Clock.Now().UnixNano()))
 }

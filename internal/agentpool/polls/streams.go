@@ -155,7 +155,7 @@ func (p *Planner) scheduleReopen(task *openTask, result wire.Result) {
 	}
 
 	task.streamFailures++
-	delay := addJitter(streamBackoff.AfterFailures(task.streamFailures))
+	delay := p.addJitter(task.UID, streamBackoff.AfterFailures(task.streamFailures))
 	task.streamRetryAt = p.Clock.Now().Add(delay)
 
 	time.AfterFunc(delay, func() {

@@ -5,7 +5,13 @@
 // it. The backoffs of client-go and apimachinery keep their state in memory, and lose it at a restart.
 package backoff
 
-import "time"
+import (
+	"hash/fnv"
+	"time"
+)
+
+// jitterSteps is the number of distinct jitter values.
+const jitterSteps = 1024
 
 // AfterConflict is the controllers' requeue delay after a write conflict. Normally the watch event of the newer version
 // triggers a reconcile sooner.
@@ -39,7 +45,12 @@ func (p Policy) AfterWaiting(elapsed time.Duration) time.Duration {
 	return min(max(elapsed/2, p.Min), p.Max)
 }
 
-// Jitter changes a delay by up to 10 %, to spread out retries that began together. random must be in [0, 1).
-func Jitter(delay time.Duration, random float64) time.Duration {
-	return time.Duration(float64(delay) * (0.9 + random/5))
+// Jitter changes a delay by up to 10 %, to spread out retries that began together. The change comes from a hash
+// of key rather than from a random number, so that a decision and a simulation are repeatable.
+func Jitter(delay time.Duration, key string) time.Duration {
+	hash := fnv.New32a()
+	_, _ = hash.Write([]byte(key))
+	fraction := float64(hash.Sum32()%jitterSteps) / jitterSteps
+
+	return time.Duration(float64(delay) * (0.9 + fraction/5))
 }
