@@ -435,12 +435,13 @@ func (s *sim) checkWrite(w *simWrite, old, next *v1alpha1.Delegation, same bool)
 		s.checkEndKept(w.attempt, old)
 	case verbPrepare:
 		if j := w.step.(Update).Journal; j != nil && j.End != nil {
-			s.checkNothingLost(w.id, old, copyWithUpdate(old, w.step.(Update)))
+			ended := copyWithUpdate(old, w.step.(Update))
+			s.checkNothingLost(w.id, old, ended)
+			s.checkRecordedOutcome(ended)
 		}
 	case verbRecord, verbJob:
 		s.checkTruth(w.id, next)
 		s.checkDoubtIsReal(w, old, next)
-		s.checkRecordedOutcome(old, next)
 		s.checkOwnResult(w, old, next)
 		s.checkTaskEnd(w, old, next)
 		s.checkWayOut(next)
@@ -518,17 +519,17 @@ func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 	}
 }
 
-// checkDoubtIsReal checks that a process doesn't make a message Unknown if all attempts are its own, and none has left.
+// checkDoubtIsReal checks that a process doesn't put a message in doubt if the only attempts are its own unconfirmed journal writes.
 func (s *sim) checkDoubtIsReal(w *simWrite, old, d *v1alpha1.Delegation) {
 	f := s.facts[w.id]
-	becomesUnknown := d.Status.Phase == v1alpha1.PhaseUnknown && old.Status.Phase != v1alpha1.PhaseUnknown
-	if !becomesUnknown || f.isRestored || f.hasLostJournal || len(s.replicas) > 1 {
+	raisesDoubt := d.Status.Delivery.State == v1alpha1.DeliveryOpen && old.Status.Delivery.State != v1alpha1.DeliveryOpen
+	if !raisesDoubt || f.isRestored || f.hasLostJournal || d.Spec.Resolution != nil {
 		return
 	}
 
-	mayHaveLeft := func(a *simAttempt) bool { return a.left || a.Holder != w.by.name }
+	mayHaveLeft := func(a *simAttempt) bool { return a.rev != 0 && (!a.unconfirmed || a.Holder != w.by.name) }
 	if !slices.ContainsFunc(f.attempts, mayHaveLeft) {
-		s.violate(promiseRealDoubt, "%s makes %s Unknown, and knows that it has sent nothing", w.by.name, d.Name)
+		s.violate(promiseRealDoubt, "%s puts %s in doubt, and knows that it has sent nothing", w.by.name, d.Name)
 	}
 }
 
@@ -825,7 +826,7 @@ func (s *sim) findOnlyTask(id int, d *v1alpha1.Delegation) *simTask {
 		return nil
 	}
 
-	t := s.agents[s.view().endpoint].onlyTaskIn(d.Status.ContextID)
+	t := s.agents[s.view().endpoint].onlyTaskIn(record.GenerateContextID(d.Namespace, d.Status.Delivery.MessageID))
 	if t == nil || !slices.Contains(f.attempts, t.first.sentBy) {
 		return nil
 	}

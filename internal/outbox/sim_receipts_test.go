@@ -27,9 +27,8 @@ func (s *sim) reapply() {
 // planReplacement deletes a job at some time. Its successor is created once it is gone, or under another name while it is being deleted.
 func (s *sim) planReplacement(id int) {
 	name := s.server.objects[id].name
-	if s.chance(25) {
+	if s.chance(s.plan.renames) {
 		name += "x"
-		s.keepCachesFresh()
 	}
 
 	s.after(s.between(time.Second, s.plan.calm), func() {
@@ -149,12 +148,11 @@ func (s *sim) inherit(id int, from *simFacts) {
 	s.extend()
 }
 
-// checkRecordedOutcome runs when a job ends without binding the task that its receipt names. The agent must lack that task, and the job
-// may complete only if the task has.
-func (s *sim) checkRecordedOutcome(old, d *v1alpha1.Delegation) {
+// checkRecordedOutcome runs when the journal gets an end. If the job hasn't bound the task that its receipt names, the agent must lack
+// that task, and the job may complete only if the task has.
+func (s *sim) checkRecordedOutcome(d *v1alpha1.Delegation) {
 	inherited := record.Read(d).Predecessor()
-	ends := d.Status.Phase.Finished() && !old.Status.Phase.Finished()
-	if !ends || inherited.Task == "" || d.Status.TaskID != "" || d.Spec.Resolution != nil {
+	if inherited.Task == "" || d.Status.TaskID != "" || d.Spec.Resolution != nil {
 		return
 	}
 

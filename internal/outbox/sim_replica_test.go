@@ -822,6 +822,8 @@ type simAttempt struct {
 	promised bool
 	endpoint int
 	state    simAttemptState
+	// unconfirmed is true if its journal write got no response.
+	unconfirmed bool
 	// left is true if bytes of it were on the wire.
 	left bool
 	// result is the id of the artifact in its response, or empty if there is none.
@@ -958,6 +960,7 @@ func (r *simReplica) journalled(a *simAttempt, written *v1alpha1.Delegation, err
 		}
 		a.end(nil)
 	case err != nil:
+		a.unconfirmed = true
 		a.end(&wire.Result{Outcome: wire.NotSent, Code: wire.CodeJournalWriteFailed, Detail: err.Error()})
 	default:
 		r.s.after(r.s.pause(), r.guard(func() { r.transmit(a) }))
@@ -996,8 +999,8 @@ func (r *simReplica) transmit(a *simAttempt) {
 	var result wire.Result
 	receive := r.guard(func() { r.handleResponse(a, agent, result) })
 	transit := min(s.wireDelay(), left-1)
-	if s.seed%3 == 2 && left > time.Second && s.faulty(s.plan.agent.faults/3) {
-		// In every third schedule, a gateway gives up on some messages after a second, and delivers them anyway. It may do
+	if s.seed%5 == 0 && left > time.Second && s.faulty(s.plan.agent.faults/3) {
+		// In every fifth schedule, a gateway gives up on some messages after a second, and delivers them anyway. It may do
 		// so as late as the attempt's deadline allows, which can be after the consistency delay has passed.
 		transit = pick(s.simDice, s.between(time.Second, left-1), left-1)
 		s.after(time.Second, r.guard(func() { a.end(&wire.Result{Outcome: wire.Ambiguous, Code: "GatewayTimeout", ErrorReturned: true}) }))

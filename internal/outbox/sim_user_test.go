@@ -30,13 +30,17 @@ func (s *sim) stage() {
 	switch kind := s.IntN(100); {
 	case kind < 8:
 		s.shareContext()
-	case kind < 25:
+	case kind < 20:
 		s.submit("a", nil)
-	case kind < 58:
+	case kind < 30:
+		s.keepCachesFresh()
+		s.plan.renames = 50
+		s.reapply()
+	case kind < 65:
 		s.converse()
-	case kind < 70:
-		s.refine()
 	case kind < 80:
+		s.refine()
+	case kind < 90:
 		s.rivals()
 	default:
 		s.reapply()

@@ -219,6 +219,8 @@ type simPlan struct {
 	failures int
 	// readers is how many questions in a hundred a user reads and replies to.
 	readers int
+	// renames is how many successors of a deleted job in a hundred get another name.
+	renames int
 }
 
 func (s *sim) drawPlan() simPlan {
