@@ -339,7 +339,8 @@ func (a *simAgent) find(q wire.Query) wire.Result {
 
 // onlyTaskIn returns the task that the agent lists in a context, or nil if it lists none or several.
 func (a *simAgent) onlyTaskIn(context string) *simTask {
-	listed := slices.DeleteFunc(slices.Clone(a.tasks), func(t *simTask) bool { return t.context != context || t.gone || a.s.elapsed < t.listed })
+	isLeftOut := func(t *simTask) bool { return t.context != context || t.gone || a.s.elapsed < t.listed }
+	listed := slices.DeleteFunc(slices.Clone(a.tasks), isLeftOut)
 	if len(listed) != 1 {
 		return nil
 	}

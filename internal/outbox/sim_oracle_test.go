@@ -285,7 +285,8 @@ func (s *sim) checkRetry(id int, old *v1alpha1.Delegation, retry record.Retry) {
 	s.extend()
 }
 
-// checkReplacedID runs when a job without a task begins a retry by itself. That is a resend of a messageId whose outcome the agent has lost.
+// checkReplacedID runs when a job without a task begins a retry. That has to be a resend of a messageId whose outcome the agent
+// has lost.
 func (s *sim) checkReplacedID(id int, d *v1alpha1.Delegation) {
 	f, messageID := s.facts[id], d.Status.Delivery.MessageID
 	isAutomatic := !slices.Contains(f.resent, messageID)
@@ -514,7 +515,8 @@ func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 		s.checkNotTaken(id, d, "Delivered is False")
 	case phase == v1alpha1.PhasePending || phase == v1alpha1.PhaseUndelivered:
 		s.checkNotTaken(id, d, "the phase is "+string(phase))
-	case cond != nil && cond.Status == metav1.ConditionTrue && s.firstAcceptance(d.Status.Delivery.MessageID) == nil && d.Spec.Resolution == nil:
+	case cond != nil && cond.Status == metav1.ConditionTrue && s.firstAcceptance(d.Status.Delivery.MessageID) == nil &&
+		d.Spec.Resolution == nil:
 		s.violate(promiseTruth, "Delivered of %s is True, and the agent accepted nothing", d.Name)
 	}
 }

@@ -16,26 +16,26 @@ var simRules = []struct {
 	name, file, function, statement, promise string
 	seed                                     uint64
 }{
-	{"1 no replay after a cancel", "job.go", "isWithdrawn", "return false", promiseStopped, 357},
+	{"1 no replay after a cancel", "job.go", "isWithdrawn", "return false", promiseStopped, 368},
 	{
 		"2 a deletion waits from when it is seen", "lifecycle_deletion.go", "deletionDeadline",
 		"dec.DeletionSeen = time.Time{}", promiseDeadline, 184,
 	},
-	{"3 a message is looked up before it is sent", "send_lookup.go", "requireLookups", "return nil", promiseOneTask, 1664},
+	{"3 a message is looked up before it is sent", "send_lookup.go", "requireLookups", "return nil", promiseOneTask, 3059},
 	{
 		"3 a message is looked up before it is Undelivered", "send.go", "planEndAfterLookup",
-		"return dec.planNotSent(report, Wait{})", promiseFound, 313,
+		"return dec.planNotSent(report, Wait{})", promiseFound, 2268,
 	},
 	{"3 the next retry is looked up", "lifecycle_retry.go", "planRetryLookup", "return nil", promiseFound, 1369},
-	{"4 Undelivered admits an earlier delivery", "send.go", "explainUndelivered", "return report", promiseTruth, 2091},
-	{"5 the journal records an end", "status_journal.go", "journalFor", "return nil", promiseForward, 417},
+	{"4 Undelivered admits an earlier delivery", "send.go", "explainUndelivered", "return report", promiseTruth, 2426},
+	{"5 the journal records an end", "status_journal.go", "journalFor", "return nil", promiseForward, 679},
 	{
 		"5 a restored attempt is not resent", "recover.go", "resendsUnknown",
-		"return dec.spec.OnUnknown == v1alpha1.UnknownResend", promiseOneTask, 561,
+		"return dec.spec.OnUnknown == v1alpha1.UnknownResend", promiseOneTask, 628,
 	},
-	{"6 a found task is compared", "recover_compare.go", "checkSameMessage", "return nil", promiseOwnResult, 70},
-	{"7 an attempt keeps its endpoint", "recover_contract.go", "usedCurrentEndpoint", "return true", promiseOneTask, 681},
-	{"7 an attempt keeps its contract", "recover.go", "planRecovery", "dec.attempt.Contract = dec.currentContract()", promiseOneTask, 3048},
+	{"6 a found task is compared", "recover_compare.go", "checkSameMessage", "return nil", promiseOwnResult, 81},
+	{"7 an attempt keeps its endpoint", "recover_contract.go", "usedCurrentEndpoint", "return true", promiseOneTask, 875},
+	{"7 an attempt keeps its contract", "recover.go", "planRecovery", "dec.attempt.Contract = dec.currentContract()", promiseOneTask, 4227},
 	{"7 a task at another endpoint is not lost", "task_health.go", "hasTaskElsewhere", "return false", promiseFound, 44},
 	{"8 a question has a position", "task_question.go", "numberQuestion",
 		"return v1alpha1.Question{Number: questionCount(dec.status) + 1, Time: *stampTime(result.At)}", promiseQuestion, 2581},
