@@ -26,7 +26,7 @@ var simRules = []struct {
 		"3 a message is looked up before it is Undelivered", "send.go", "planEndAfterLookup",
 		"return dec.planNotSent(report, Wait{})", promiseFound, 2268,
 	},
-	{"3 the next retry is looked up", "lifecycle_retry.go", "planRetryLookup", "return nil", promiseFound, 1369},
+	{"3 the next retry is looked up", "lifecycle_retry.go", "planRetryLookup", "return nil", promiseFound, 1880},
 	{"4 Undelivered admits an earlier delivery", "send.go", "explainUndelivered", "return report", promiseTruth, 2426},
 	{"5 the journal records an end", "status_journal.go", "journalFor", "return nil", promiseForward, 679},
 	{
@@ -35,7 +35,7 @@ var simRules = []struct {
 	},
 	{"6 a found task is compared", "recover_compare.go", "checkSameMessage", "return nil", promiseOwnResult, 81},
 	{"7 an attempt keeps its endpoint", "recover_contract.go", "usedCurrentEndpoint", "return true", promiseOneTask, 875},
-	{"7 an attempt keeps its contract", "recover.go", "planRecovery", "dec.attempt.Contract = dec.currentContract()", promiseOneTask, 4227},
+	{"7 an attempt keeps its contract", "recover.go", "planRecovery", "dec.attempt.Contract = dec.currentContract()", promiseOneTask, 4831},
 	{"7 a task at another endpoint is not lost", "task_health.go", "hasTaskElsewhere", "return false", promiseFound, 44},
 	{"8 a question has a position", "task_question.go", "numberQuestion",
 		"return v1alpha1.Question{Number: questionCount(dec.status) + 1, Time: *stampTime(result.At)}", promiseQuestion, 2581},
@@ -49,7 +49,7 @@ var simRules = []struct {
 		"result.unconfirmedSince = result.Attempt.Started", promiseRealDoubt, 720,
 	},
 	{"a message waits for the tasks of its context", "send_context.go", "needsFreeContext", "return false", promiseContext, 284},
-	{"the agent is asked for the tasks of a context", "send_context.go", "requireFreeContextAtAgent", "return nil", promiseContext, 22793},
+	{"the agent is asked for the tasks of a context", "send_context.go", "requireFreeContextAtAgent", "return nil", promiseContext, 1393},
 }
 
 // TestSimulationNeedsEachRule takes one rule after the other out of the source, and checks that the simulation fails.

@@ -28,6 +28,8 @@ func (s *sim) stage() {
 		s.tell("", "", "%+v", s.plan)
 	}
 	switch kind := s.IntN(100); {
+	case kind < 3:
+		s.orphanTaskInContext()
 	case kind < 8:
 		s.shareContext()
 	case kind < 20:
@@ -140,6 +142,20 @@ func (s *sim) shareContext() {
 		}
 		s.after(s.between(time.Millisecond, s.plan.calm), create)
 	}
+}
+
+// orphanTaskInContext deletes a job whose task keeps waiting for a reply, and later creates another job in the same context.
+func (s *sim) orphanTaskInContext() {
+	s.plan.questions = max(s.plan.questions, 1)
+	id := s.submit("a", func(d *v1alpha1.Delegation) {
+		d.Spec.ContextID, d.Spec.DeletionPolicy = "c-shared", v1alpha1.DeletionOrphan
+	})
+
+	s.after(s.between(10*time.Second, time.Minute), s.delete(id))
+	s.after(s.between(time.Minute, 10*time.Minute), func() {
+		s.extend()
+		s.submit("c", func(d *v1alpha1.Delegation) { d.Spec.ContextID = "c-shared" })
+	})
 }
 
 // simMaxReplies bounds a conversation.
