@@ -177,7 +177,7 @@ SIMULATION_SEED ?= 1
 SIMULATION_TIME ?= 20m
 
 .PHONY: test-simulation
-test-simulation: ## Run the simulations of the decision and of the manager side by side, for about 20 minutes.
+test-simulation: ## Run the simulations of the decision and of the manager side by side, for about 30 minutes.
 	@$(MAKE) --no-print-directory --jobs=2 --keep-going simulate-decision simulate-manager
 
 .PHONY: simulate-decision simulate-manager
