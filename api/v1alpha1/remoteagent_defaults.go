@@ -12,6 +12,7 @@ import (
 // default in a later release wouldn't reach existing objects. The doc comments of the fields repeat the values.
 const (
 	defaultAttemptTimeout    = 5 * time.Minute
+	defaultResponseTimeout   = time.Hour
 	defaultMaxInFlight       = 16
 	defaultRequestsPerMinute = 12_000
 
@@ -27,6 +28,17 @@ func (r *RemoteAgent) EffectiveDelivery() Delivery {
 	delivery.MaxInFlight = cmp.Or(delivery.MaxInFlight, defaultMaxInFlight)
 	delivery.RequestsPerMinute = cmp.Or(delivery.RequestsPerMinute, defaultRequestsPerMinute)
 	return delivery
+}
+
+// ResponseTimeout returns how long a message that was written completely awaits its response. It returns zero if the
+// effective attemptTimeout ends that wait: because the field is set, or because a replay can fetch the response.
+func (r *RemoteAgent) ResponseTimeout() time.Duration {
+	dedup := r.Status.Deduplication
+	deduplicates := dedup != nil && dedup.Mode == DeduplicationMessageID && dedup.Retention != nil
+	if deduplicates || r.Spec.Delivery.AttemptTimeout.Duration != 0 {
+		return 0
+	}
+	return defaultResponseTimeout
 }
 
 // EffectiveUpdates returns spec.updates with defaults for the fields that are unset.

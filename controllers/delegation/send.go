@@ -95,7 +95,7 @@ func (r *Reconciler) writeJournal(
 	return token, nil
 }
 
-// transmit puts the message on the wire, and blocks until the agent responds, the attempt's deadline passes or the
+// transmit puts the message on the wire, and blocks until the agent responds, the wait times out or the
 // supervisor aborts the send.
 func (r *Reconciler) transmit(
 	ctx context.Context, rc *reconciliation, call outbox.Call, token record.Token, options agentclient.CallOptions,
@@ -116,8 +116,12 @@ func (r *Reconciler) transmit(
 		rc.permits.releaseResponseMemory()
 	}
 
+	if timeout := rc.agent.ResponseTimeout; timeout > 0 {
+		sendOptions.Wait = &agentclient.ResponseWait{Deadline: r.Clock.Now().Add(timeout)}
+	}
+
 	spanCtx, endSpan := r.Tracer.Call(ctx, d, wire.SendMessage, call.Attempt.Number)
-	sendCtx, endSupervision := r.superviseSend(spanCtx, rc)
+	sendCtx, endSupervision := r.superviseSend(spanCtx, rc, sendOptions.Wait)
 	defer endSupervision()
 
 	response := rc.agent.SendMessage(sendCtx, d, token, request, options, sendOptions)

@@ -6,10 +6,13 @@ package delegation
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"sync"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/controllers/internal/optimistic"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
@@ -20,17 +23,24 @@ import (
 // reconcile of that Delegation can start in the meantime, so a goroutine, the supervisor, performs the steps of
 // outbox.NextWhileSending.
 
-// waitReportTimeout limits a status update by the supervisor. A response that arrives meanwhile has to wait for it.
-const waitReportTimeout = 30 * time.Second
+// supervisorWriteTimeout limits a write by the supervisor. A response that arrives meanwhile has to wait for it.
+const supervisorWriteTimeout = 30 * time.Second
 
 // supervisorInterval is the time between two steps. It grows while they fail. Most steps only read the cache.
 var supervisorInterval = backoff.Policy{Min: time.Second, Max: 30 * time.Second}
 
-var errSendAborted = errors.New("the response is no longer needed")
+var (
+	errSendAborted = errors.New("the response is no longer needed")
+	// errSendTimedOut aborts the send, and makes the client report a timeout.
+	errSendTimedOut = fmt.Errorf("%w: %w", errSendAborted, context.DeadlineExceeded)
+)
 
 // superviseSend starts the supervisor, and returns the context for the send. The caller must call end when the send has
-// returned. Aborting only cancels that context, so a response that arrives at the same moment still counts.
-func (r *Reconciler) superviseSend(ctx context.Context, rc *reconciliation) (_ context.Context, end func()) {
+// returned. Aborting only cancels that context, so a response that arrives at the same moment still counts. wait may
+// be nil.
+func (r *Reconciler) superviseSend(
+	ctx context.Context, rc *reconciliation, wait *agentclient.ResponseWait,
+) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 
 	// During a drain the supervisor begins no lookup, because only the successor could cancel the task.
@@ -47,7 +57,7 @@ func (r *Reconciler) superviseSend(ctx context.Context, rc *reconciliation) (_ c
 	supervisor.state = &delegationState{calls: outbox.Calls{}}
 
 	var running sync.WaitGroup
-	running.Go(func() { cancel(r.supervise(ctx, supervisor)) })
+	running.Go(func() { cancel(r.supervise(ctx, supervisor, wait)) })
 
 	return ctx, func() {
 		cancel(nil)
@@ -56,14 +66,16 @@ func (r *Reconciler) superviseSend(ctx context.Context, rc *reconciliation) (_ c
 
 		rc.outdated = supervisor.delegation.ResourceVersion != rc.delegation.ResourceVersion
 		rc.state.deletionSeen = supervisor.state.deletionSeen
-		if errors.Is(context.Cause(ctx), errSendAborted) {
+
+		// A reply polls its task again, because it passes the content on to its job, and the supervisor has dropped that.
+		if errors.Is(context.Cause(ctx), errSendAborted) && rc.delegation.Spec.Continues == nil {
 			maps.Copy(rc.state.calls, supervisor.state.calls)
 		}
 	}
 }
 
 // supervise performs steps until ctx is canceled. It returns errSendAborted to end the send.
-func (r *Reconciler) supervise(ctx context.Context, rc *reconciliation) error {
+func (r *Reconciler) supervise(ctx context.Context, rc *reconciliation, wait *agentclient.ResponseWait) error {
 	failures := 0
 
 	for {
@@ -73,7 +85,7 @@ func (r *Reconciler) supervise(ctx context.Context, rc *reconciliation) error {
 			return nil
 		}
 
-		err := r.stepWhileSending(ctx, rc)
+		err := r.stepWhileSending(ctx, rc, wait)
 		switch {
 		case err == nil, errors.Is(err, errShutdown):
 			failures = 0
@@ -86,7 +98,7 @@ func (r *Reconciler) supervise(ctx context.Context, rc *reconciliation) error {
 	}
 }
 
-func (r *Reconciler) stepWhileSending(ctx context.Context, rc *reconciliation) error {
+func (r *Reconciler) stepWhileSending(ctx context.Context, rc *reconciliation, wait *agentclient.ResponseWait) error {
 	if err := r.loadWhileSending(ctx, rc); err != nil {
 		return err
 	}
@@ -97,12 +109,20 @@ func (r *Reconciler) stepWhileSending(ctx context.Context, rc *reconciliation) e
 		return nil // a newer manager has taken over
 	}
 
-	switch step := outbox.NextWhileSending(r.decisionInput(rc, time.Time{})).(type) {
+	state := r.decisionInput(rc, time.Time{})
+	state.ResponseDeadline = wait.Until()
+
+	switch step := outbox.NextWhileSending(state).(type) {
 	case outbox.Update:
 		return r.reportWait(ctx, rc, step)
 	case outbox.Call:
 		return r.lookUpWhileSending(ctx, rc, step)
+	case outbox.ExtendDeadline:
+		return r.extendDeadline(ctx, rc, step)
 	case outbox.AbortSend:
+		if step.TimedOut {
+			return errSendTimedOut
+		}
 		return errSendAborted
 	default:
 		return nil
@@ -135,14 +155,8 @@ func (r *Reconciler) reportWait(ctx context.Context, rc *reconciliation, update 
 	d := rc.delegation.DeepCopy()
 	d.Status = update.Status
 
-	write := func() error {
-		// The response must not cut the write short, because it would be unclear whether the write has happened.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), waitReportTimeout)
-		defer cancel()
-
-		return r.writeStatus(ctx, d)
-	}
-	if err := rc.withWritePermit(ctx, write); err != nil {
+	write := func(ctx context.Context) error { return r.writeStatus(ctx, d) }
+	if err := rc.writeWhileSending(ctx, write); err != nil {
 		return err
 	}
 
@@ -150,6 +164,33 @@ func (r *Reconciler) reportWait(ctx context.Context, rc *reconciliation, update 
 	rc.delegation = d
 
 	return nil
+}
+
+// extendDeadline performs an ExtendDeadline step. The write conflicts if another process has acted on the old deadline.
+func (r *Reconciler) extendDeadline(ctx context.Context, rc *reconciliation, step outbox.ExtendDeadline) error {
+	d := rc.delegation.DeepCopy()
+	if err := record.SetJournal(d, step.Journal); err != nil {
+		return err
+	}
+
+	write := func(ctx context.Context) error { return optimistic.Patch(ctx, r.Client, d, rc.delegation) }
+	if err := rc.writeWhileSending(ctx, write); err != nil {
+		return err
+	}
+	rc.delegation = d
+
+	return nil
+}
+
+// writeWhileSending runs write with a write permit. The response doesn't cut the write short, because it would be
+// unclear whether the write has happened.
+func (rc *reconciliation) writeWhileSending(ctx context.Context, write func(context.Context) error) error {
+	return rc.withWritePermit(ctx, func() error {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), supervisorWriteTimeout)
+		defer cancel()
+
+		return write(ctx)
+	})
 }
 
 // lookUpWhileSending performs a Call step in the send's slot.

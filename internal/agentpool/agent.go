@@ -215,6 +215,8 @@ func profileOf(ra *v1alpha1.RemoteAgent) wire.Profile {
 		profile.Retention = dedup.Retention.Duration
 	}
 
+	profile.ResponseTimeout = ra.ResponseTimeout()
+
 	return profile
 }
 

@@ -118,8 +118,20 @@ func adviseSettings(ra *v1alpha1.RemoteAgent, e evidence) (lines []string) {
 	}
 
 	if assessResponse(e).answer == no {
-		lines = append(lines, fmt.Sprintf("The operator waits %s for a response. If the agent's work can take longer, "+
-			"raise spec.delivery.attemptTimeout.", ra.EffectiveDelivery().AttemptTimeout.Duration))
+		lines = append(lines, adviseResponseTime(ra))
 	}
 	return lines
+}
+
+// adviseResponseTime tells how long the work may take at an agent that responds only when it is done.
+func adviseResponseTime(ra *v1alpha1.RemoteAgent) string {
+	attemptTimeout := ra.EffectiveDelivery().AttemptTimeout.Duration
+
+	if timeout := ra.ResponseTimeout(); timeout > 0 {
+		return fmt.Sprintf("The operator waits up to %s for a response, unless the agent deduplicates or "+
+			"spec.delivery.attemptTimeout is set. A manager that stops waits only %s.", timeout, attemptTimeout)
+	}
+
+	return fmt.Sprintf("The operator waits %s for a response. If the agent's work can take longer, "+
+		"raise spec.delivery.attemptTimeout.", attemptTimeout)
 }

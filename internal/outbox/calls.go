@@ -152,6 +152,11 @@ type taskSummary struct {
 	resultSize    int
 }
 
+// isTurnOver reports whether the agent has stopped working on the task, so that a blocking call returns.
+func (s taskSummary) isTurnOver() bool {
+	return s.state.Terminal() || s.state.Interrupted()
+}
+
 func summarizeTask(task *wire.Task) taskSummary {
 	summary := taskSummary{state: task.State, message: task.Message, historyLength: len(task.History)}
 	for _, artifact := range task.Artifacts {

@@ -316,13 +316,21 @@ func (dec *decision) lookupEvidence() string {
 func (dec *decision) lastErrorEvidence() string {
 	lastError := dec.status.Delivery.LastError
 	if lastError.Code == wire.CodeTimeout {
-		return ". " + dec.fill(timeoutAdvice)
+		return ". " + dec.explainTimeout()
 	}
 	if lastError.Message == "" {
 		return ""
 	}
 
 	return ". The last attempt ended with: " + strings.TrimSuffix(lastError.Message, ".")
+}
+
+// explainTimeout returns the sentences about an attempt that has timed out.
+func (dec *decision) explainTimeout() string {
+	if dec.wasExtended() {
+		return slowTimeoutAdvice
+	}
+	return dec.fill(timeoutAdvice)
 }
 
 // explainRecovery returns the report for an attempt in doubt. lastError is the error of the latest attempt.
@@ -332,7 +340,7 @@ func (dec *decision) explainRecovery(lastError v1alpha1.DeliveryError) *record.R
 
 	report := dec.explain(textRecovering, "attempt", fmt.Sprint(dec.attempt.Number), "how", dec.recoveryMethod())
 	if code == wire.CodeTimeout {
-		report.Message = appendSentence(report.Message, dec.fill(timeoutAdvice))
+		report.Message = appendSentence(report.Message, dec.explainTimeout())
 	}
 	if lastError.ResponseTime != nil {
 		report.Message = appendSentence(report.Message, "The last attempt ended with: "+cause)

@@ -44,6 +44,9 @@ func errorCode(result *CallResult) wire.Code {
 func (dec *decision) errorMessage(result *CallResult) string {
 	timedOut := result.Outcome == wire.Ambiguous && result.Code == wire.CodeTimeout
 	if result.Operation == wire.SendMessage && timedOut {
+		if dec.wasExtended() {
+			return "no response within an hour, or before spec.deliveryDeadline"
+		}
 		return "no response within spec.delivery.attemptTimeout of the RemoteAgent"
 	}
 

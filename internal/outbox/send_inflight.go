@@ -22,7 +22,8 @@ const responseGrace = 30 * time.Second
 // NextWhileSending replaces [Next] while the caller's own SendMessage call is in flight. The caller asks periodically,
 // and State.Calls holds only the calls that it has made since the send began.
 //
-// The step is an [Update] that reports the wait, a [Call] that looks the task up, [AbortSend] or [Wait].
+// The step is an [Update] that reports the wait, a [Call] that looks the task up, [ExtendDeadline], [AbortSend] or
+// [Wait].
 func NextWhileSending(state State) Step {
 	dec := newDecision(state)
 
@@ -37,6 +38,13 @@ func NextWhileSending(state State) Step {
 		return Wait{}
 	}
 
+	if dec.isSlowSend() && dec.hasPassed(dec.sendEnd()) {
+		return AbortSend{TimedOut: true}
+	}
+	if step := dec.planExtension(); step != nil {
+		return step
+	}
+
 	if job, ok := dec.kind.(jobDecision); ok && job.mustStopTask() {
 		return job.planStopWhileSending()
 	}
@@ -44,7 +52,19 @@ func NextWhileSending(state State) Step {
 	if dec.Now.Sub(dec.attempt.Started) < ReportWaitAfter {
 		return Wait{}
 	}
-	return dec.planAwaitedResponse(textHeldResponse, Wait{})
+	return dec.planResponseWait()
+}
+
+// planResponseWait reports the wait for a response that is still wanted, and watches over a slow send.
+func (dec *decision) planResponseWait() Step {
+	switch {
+	case dec.ResponseDeadline.IsZero():
+		return dec.planAwaitedResponse(textHeldResponse, Wait{})
+	case dec.isSlowSend():
+		return dec.planAwaitedResponse(textSlowResponse, dec.planSlowSend())
+	default:
+		return dec.planAwaitedResponse(textSlowResponse, Wait{})
+	}
 }
 
 func (dec *decision) hasOwnAttemptInDoubt() bool {
@@ -79,9 +99,8 @@ func (dec jobDecision) planStopWhileSending() Step {
 
 // planAbort ends the send of a task that a lookup has found. If the task is no longer running, the response is on its
 // way, and is worth waiting for: some agents return their results only there.
-func (dec jobDecision) planAbort(found *CallResult) Step {
-	turnOver := found.shown.state.Terminal() || found.shown.state.Interrupted()
-	if turnOver && dec.Now.Sub(found.At) < responseGrace {
+func (dec *decision) planAbort(found *CallResult) Step {
+	if found.shown.isTurnOver() && dec.Now.Sub(found.At) < responseGrace {
 		return Wait{}
 	}
 	return AbortSend{}
@@ -95,6 +114,6 @@ func (dec *decision) planAwaitedResponse(template reportTemplate, ifUnchanged St
 		return ifUnchanged
 	}
 
-	report := dec.explain(template, "time", dec.attempt.Deadline.UTC().Format(time.RFC3339))
+	report := dec.explain(template, "time", dec.sendEnd().UTC().Format(time.RFC3339))
 	return dec.planInDoubt(report, ifUnchanged)
 }

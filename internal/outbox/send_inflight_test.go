@@ -10,6 +10,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // The manager simulation plays the ordinary stops. These are the races that it can't arrange.
@@ -37,6 +38,63 @@ func TestNextWhileSending(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			if got := NextWhileSending(s.world.state()); !reflect.DeepEqual(got, s.want) {
 				t.Errorf("got %#v, want %#v", got, s.want)
+			}
+		})
+	}
+}
+
+func TestSlowSendExtendsItsDeadline(t *testing.T) {
+	tests := map[string]struct {
+		given func(*world)
+		// written is false if the message isn't complete, or the agent's settings allow no longer wait.
+		written bool
+		// wantDeadline counts from the attempt's start. It is zero for no extension.
+		wantDeadline time.Duration
+	}{
+		"a minute before it passes, to five minutes from then": {
+			given:        func(w *world) { w.journalled(1).at(4 * time.Minute) },
+			written:      true,
+			wantDeadline: 9 * time.Minute,
+		},
+		"not earlier": {
+			given:   func(w *world) { w.journalled(1).at(3 * time.Minute) },
+			written: true,
+		},
+		"not beyond the end of the wait": {
+			given:        func(w *world) { w.journalled(1).at(58 * time.Minute) },
+			written:      true,
+			wantDeadline: time.Hour,
+		},
+		"not for a message that is still being written": {
+			given: func(w *world) { w.journalled(1).at(4 * time.Minute) },
+		},
+		"not for the attempt of another process": {
+			given:   func(w *world) { w.journalledBy("manager-2", 2).at(4 * time.Minute) },
+			written: true,
+		},
+		"not after another process has bound the task": {
+			given:   func(w *world) { w.bound(v1alpha1.TaskStateWorking).at(4 * time.Minute) },
+			written: true,
+		},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld()
+			test.given(w)
+			editAttempt(w.Delegation, func(a *record.Attempt) { a.Deadline = start.Add(5 * time.Minute) })
+			state := w.state()
+			if test.written {
+				state.ResponseDeadline = start.Add(time.Hour)
+			}
+
+			var got time.Duration
+			if step, ok := NextWhileSending(state).(ExtendDeadline); ok {
+				got = step.Journal.Attempt.Deadline.Sub(start)
+			}
+
+			if got != test.wantDeadline {
+				t.Errorf("the new deadline is start+%s, want start+%s", got, test.wantDeadline)
 			}
 		})
 	}

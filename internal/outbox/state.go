@@ -34,6 +34,9 @@ type State struct {
 	QueuedSince time.Time
 	// WaitedForSlot is true if the Delegation has ever had to wait for a call slot.
 	WaitedForSlot bool
+	// ResponseDeadline is when the caller's open send ends at the latest, if its message was written completely and
+	// Agent.ResponseTimeout applies. Otherwise it is zero. Only NextWhileSending reads it.
+	ResponseDeadline time.Time
 
 	// Delegation is the object as the caller read it, with its full status. Next doesn't modify it. Until the Body is
 	// built, the message parts may lack their content.
@@ -155,7 +158,7 @@ type Call struct {
 	Resolution *v1alpha1.ResolutionStatus
 	// Envelope holds the ids of the message. It is set for SendMessage and ListContext.
 	Envelope record.Envelope
-	// Timeout limits the duration of SendMessage.
+	// Timeout limits the duration of SendMessage, unless Agent.ResponseTimeout allows more for the response.
 	Timeout time.Duration
 
 	// ForSend is true if the call is SendMessage or leads up to it. The caller acquires the slot for the send first, and
@@ -236,7 +239,17 @@ type ReadObject struct{}
 
 // AbortSend asks the caller to stop waiting for the response to SendMessage, and to call Next with the results of all
 // its calls. Only NextWhileSending returns it.
-type AbortSend struct{}
+type AbortSend struct {
+	// TimedOut is true if the send counts as timed out, rather than as no longer needed.
+	TimedOut bool
+}
+
+// ExtendDeadline asks the caller to replace the journal, and to keep waiting for the response to SendMessage, whether
+// or not the write succeeds. Only NextWhileSending returns it.
+type ExtendDeadline struct {
+	// Journal differs from the current one only in the attempt's deadline.
+	Journal record.Journal
+}
 
 // Delete asks the caller to delete a Delegation whose TTL has expired.
 type Delete struct{}
@@ -263,5 +276,6 @@ func (ResumeFromReceipt) isStep() {}
 func (RemoveFinalizer) isStep()   {}
 func (ReadObject) isStep()        {}
 func (AbortSend) isStep()         {}
+func (ExtendDeadline) isStep()    {}
 func (Delete) isStep()            {}
 func (Wait) isStep()              {}

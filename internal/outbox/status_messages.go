@@ -31,6 +31,9 @@ const (
 	timeoutAdvice = "The agent didn't respond within spec.delivery.attemptTimeout. Raise that if the agent responds " +
 		"only when its work is done, or limit spec.delivery.maxActiveTasks if it is overloaded: " + editAgentCommand
 
+	// slowTimeoutAdvice replaces timeoutAdvice if a higher attemptTimeout wouldn't have helped.
+	slowTimeoutAdvice = "The agent didn't respond within an hour, or before spec.deliveryDeadline"
+
 	// checkAgentAdvice follows a call that didn't reach the agent.
 	checkAgentAdvice = "Check that the agent is running and its URL is correct: " +
 		"kubectl get remoteagent -n {agentNamespace} {agent} -o wide"
@@ -338,6 +341,11 @@ var (
 	textHeldResponse = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhaseSending,
 		"the agent hasn't responded yet; some agents respond only when the work is done. "+
 			"The operator waits until {time}, as set by spec.delivery.attemptTimeout of RemoteAgent {agent}",
+	).waitingFor(v1alpha1.WaitsForResponse)
+
+	textSlowResponse = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhaseSending,
+		"the agent hasn't responded yet; some agents respond only when the work is done. "+
+			"The operator waits until {time} at the latest",
 	).waitingFor(v1alpha1.WaitsForResponse)
 
 	textStopAwaitsLookup = newText(v1alpha1.ReasonCanceling, v1alpha1.PhaseSending,

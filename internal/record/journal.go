@@ -85,7 +85,8 @@ type Attempt struct {
 	First time.Time `json:"first"`
 	// Started is the time at which this attempt was journaled.
 	Started time.Time `json:"started"`
-	// Deadline is the end of this attempt. No part of the message is sent after it.
+	// Deadline is the end of this attempt. The holder may extend it while it awaits the response, but sends no part of
+	// the message after its first value.
 	Deadline time.Time `json:"deadline"`
 
 	// Endpoint is the digest of the destination endpoint.

@@ -566,7 +566,7 @@ proctype Replica(byte r) {
 #endif
 
 	// ------------------------------------------ SendMessage, internal/a2a/agentclient/client.go
-	// expiringConn, exchange.go: the last check of the deadline.
+	// expiringConn, transmission.go: the last check of the deadline.
 	:: atomic { M.step == Fenced && over >= M.number ->
 		printf("replica %d does not send attempt %d: its deadline is over\n", r, M.number);
 		holds(NotSent, M.number) }

@@ -385,8 +385,7 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 // recordHarm notes a message whose response is lost, late or inconclusive. If the operator hangs up early, that is its
 // own doing.
 func (a *agent) recordHarm(r request, status int, response string, lost loss) {
-	timeout := min(cmp.Or(a.limits.AttemptTimeout.Duration, defaultAttemptTimeout), gracePeriod)
-	isLate := a.neverResponds || time.Since(r.at) > timeout-time.Second
+	isLate := a.neverResponds || time.Since(r.at) > a.responseTimeout()-time.Second || a.w.hasOutlastedDrain(r)
 	isLost := lost == requestLost || lost == responseLost
 	code := gjson.Get("{"+response+"}", "error.code").Int()
 	isInconclusive := status >= http.StatusInternalServerError || code == codeInternal || code == codeOutcomeUnknown
@@ -397,6 +396,24 @@ func (a *agent) recordHarm(r request, status int, response string, lost loss) {
 	if isHarmed && r.method == "SendMessage" {
 		a.harmed = append(a.harmed, r)
 	}
+}
+
+// responseTimeout returns how long the operator promises to wait for the response to a message.
+func (t traits) responseTimeout() time.Duration {
+	if t.deduplicates {
+		return cmp.Or(t.limits.AttemptTimeout.Duration, defaultAttemptTimeout)
+	}
+	return cmp.Or(t.limits.AttemptTimeout.Duration, time.Hour)
+}
+
+// hasOutlastedDrain reports whether a request has stayed open from a manager's SIGTERM to the end of its drain.
+func (w *world) hasOutlastedDrain(r request) bool {
+	for _, life := range w.readLifetimes() {
+		if life.terminated.After(r.at.Add(-time.Second)) && time.Since(life.terminated) > defaultAttemptTimeout {
+			return true
+		}
+	}
+	return false
 }
 
 // awaitTask returns the response of a blocking agent, when the task no longer works. The task continues if the

@@ -193,6 +193,9 @@ func (t team) inventScript(name string) script {
 	if t.agent.blocks && t.chance(40) {
 		longest = defaultAttemptTimeout - 10*time.Second
 	}
+	if t.agent.blocks && !t.agent.deduplicates && t.chance(10) {
+		longest = 20 * time.Minute
+	}
 
 	return script{
 		Name: t.name + name, Work: t.between(time.Millisecond, longest),

@@ -67,6 +67,9 @@ func (h *history) checkUnknown(j *job) {
 	if unknown == nil || hasInheritedAttempt(unknown.delegation) {
 		return // a deletion may cut an attempt short
 	}
+	if limit := unknown.delegation.Spec.DeliveryDeadline.Duration; limit > 0 && unknown.at.Sub(j.created()) > limit-time.Second {
+		return // so may the user's own deadline
+	}
 
 	wasHarmed := slices.ContainsFunc(h.harmed, func(r request) bool {
 		return r.subject() == unknown.delegation.Status.Delivery.MessageID && r.at.Before(unknown.at)

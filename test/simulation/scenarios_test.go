@@ -29,6 +29,7 @@ func TestScenarios(t *testing.T) {
 	maps.Copy(scenarios, rollbackScenarios)
 	maps.Copy(scenarios, scheduleScenarios)
 	maps.Copy(scenarios, sendScenarios)
+	maps.Copy(scenarios, slowScenarios)
 	maps.Copy(scenarios, drainScenarios)
 	maps.Copy(scenarios, errorScenarios)
 	maps.Copy(scenarios, fairnessScenarios)

@@ -559,8 +559,9 @@ spec:
                   attemptTimeout:
                     description: |-
                       attemptTimeout limits one attempt, including the response.
-                      If the agent responds only when the work is done, set it higher than the duration of the longest task.
-                      The default is 5m.
+                      If it is unset, an attempt has 5m. But if the agent doesn't deduplicate, a message that was sent completely in that
+                      time waits up to 1h for its response, or until the Delegation's deliveryDeadline.
+                      If you set it and the agent responds only when the work is done, it has to cover the longest task.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:

@@ -16,9 +16,6 @@ spec:
   # Without this header, a task's history repeats the messages of earlier tasks.
   - name: LangGraph-A2A-History-Scope
     value: task
-  delivery:
-    # Before langgraph-api 0.18 the server responds only when the run ends, so this must cover the longest run.
-    attemptTimeout: 10m
 ---
 apiVersion: v1
 kind: Secret

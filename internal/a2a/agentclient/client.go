@@ -104,6 +104,9 @@ type SendOptions struct {
 	//
 	// OnWritten may be called on another goroutine, after SendMessage has returned, or never.
 	OnWritten func()
+
+	// Wait, if set, lets the call outlast the attempt's deadline.
+	Wait *ResponseWait
 }
 
 // Client calls one agent. It is safe for concurrent use. It has no default timeout, so callers set one in the context.
@@ -180,7 +183,8 @@ func (c *Client) Close() {
 // SendMessage sends the message of a journaled attempt (A2A 1.0, section 3.1.1), and asks the agent to respond
 // immediately. It doesn't modify req. An Accepted result has either a Task or a DirectMessage.
 //
-// No byte is sent after the attempt's deadline. The call ends then too, unless its response waits for a Reservation.
+// No byte of the message is sent after the attempt's deadline. The call ends then too, unless options.Wait applies or
+// the response waits for a Reservation.
 func (c *Client) SendMessage(
 	ctx context.Context, token record.Token, req *a2a.SendMessageRequest, options SendOptions,
 ) wire.Result {
@@ -213,6 +217,7 @@ func (c *Client) sendMessage(
 		return classifyEncodingError(err)
 	}
 	encoded.deadline = deadline
+	encoded.wait = options.Wait
 	encoded.onWritten = options.OnWritten
 	if config.PushConfig != nil {
 		encoded.pushToken = config.PushConfig.Token

@@ -51,8 +51,12 @@ type request struct {
 	// confidential is CallOptions.Confidential.
 	confidential bool
 
-	// deadline is the end of a message's attempt. It is zero for idempotent calls.
+	// deadline is the time after which no part of a message is written. It is zero for idempotent calls.
 	deadline time.Time
+	// wait is SendOptions.Wait.
+	wait *ResponseWait
+	// transmission tracks the current round trip of a message. It is nil for idempotent calls.
+	transmission *transmission
 	// pushToken is the push notification token that a message carries, if any.
 	pushToken string
 	// onWritten is SendOptions.OnWritten. If it is nil, the body is kept until the response arrives.
@@ -64,6 +68,14 @@ type request struct {
 // isMessage reports whether the request sends a message, and therefore must not be repeated.
 func (r *request) isMessage() bool {
 	return !r.deadline.IsZero()
+}
+
+// responseDeadline returns when the call with a message ends at the latest.
+func (r *request) responseDeadline() time.Time {
+	if r.wait == nil {
+		return r.deadline
+	}
+	return r.wait.Deadline
 }
 
 // encode builds the request for params, which is one of the SDK's request types. It sets the tenant in params.

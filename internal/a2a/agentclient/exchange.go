@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"runtime/debug"
-	"time"
 
 	"github.com/tidwall/gjson"
 	"sigs.k8s.io/controller-runtime/pkg/log"
@@ -72,7 +71,7 @@ func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (res
 	ctx, budget, cancel := newResponseBudget(ctx, c.options.Reservation)
 	defer cancel()
 	if req.isMessage() {
-		budget.resetTimeout(req.deadline.Sub(c.config.Now()))
+		budget.resetTimeout(req.responseDeadline().Sub(c.config.Now()))
 	}
 
 	resp := c.exchange(ctx, req, budget)
@@ -107,6 +106,12 @@ func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (res
 func (c *Client) exchange(ctx context.Context, req *request, budget *responseBudget) response {
 	if c.attemptExpired(req) {
 		return response{err: errAttemptExpired, code: wire.CodeAttemptExpired}
+	}
+
+	if req.isMessage() {
+		var end func()
+		ctx, end = c.beginTransmission(ctx, req)
+		defer end()
 	}
 
 	history := c.config.History
@@ -195,35 +200,6 @@ func (c *Client) renewCredentials(result wire.Result, rejected http.Header) bool
 	}
 
 	return c.config.Renew(rejected)
-}
-
-// networkUntil returns a network whose connections refuse to write after a deadline. A context isn't enough: a paused
-// process could still write after another one has concluded that the message never arrived.
-func (c *Client) networkUntil(deadline time.Time) Network {
-	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := c.config.Dial(ctx, network, address)
-		if err != nil {
-			return nil, err
-		}
-		return &expiringConn{Conn: conn, deadline: deadline, now: c.config.Now}, nil
-	}
-
-	return Network{TLS: c.config.TLS, DialContext: dial}
-}
-
-// expiringConn checks the clock before every write.
-type expiringConn struct {
-	net.Conn
-	deadline time.Time
-	now      func() time.Time
-}
-
-// Write implements net.Conn.
-func (c *expiringConn) Write(b []byte) (int, error) {
-	if !c.now().Before(c.deadline) {
-		return 0, errAttemptExpired
-	}
-	return c.Conn.Write(b)
 }
 
 // credentialErrorCode returns the code for a failure to obtain credentials.

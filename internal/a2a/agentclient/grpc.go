@@ -39,14 +39,14 @@ func (c *Client) exchangeGRPC(ctx context.Context, req *request, header http.Hea
 	maxBytes := maxResponseBytes
 
 	if req.isMessage() {
-		dialer.network = c.networkUntil(req.deadline)
+		dialer.network = req.transmission.guard(c.config.Network)
 	} else if req.stream != nil {
 		dialer.wrapReader = req.stream.reader
 		codec.maxFields = maxEventFields
 		maxBytes = maxEventBytes
 	}
 
-	conn, err := c.newGRPCClient(codec, dialer)
+	conn, err := c.newGRPCClient(codec, dialer, req.transmission)
 	if err != nil {
 		return response{err: err, code: wire.CodeRequestNotBuilt}
 	}
@@ -100,11 +100,16 @@ func sendAndReceive(call grpc.ClientStream, req *request) error {
 	return call.RecvMsg(req.grpcResponse)
 }
 
-// newGRPCClient returns a client that connects on first use and never retries.
-func (c *Client) newGRPCClient(codec encoding.CodecV2, dialer *grpcDialer) (*grpc.ClientConn, error) {
+// newGRPCClient returns a client that connects on first use and never retries. transmission may be nil.
+func (c *Client) newGRPCClient(
+	codec encoding.CodecV2, dialer *grpcDialer, transmission *transmission,
+) (*grpc.ClientConn, error) {
 	security := insecure.NewCredentials()
 	if c.url.Scheme == "https" {
 		security = credentials.NewTLS(c.config.TLS)
+	}
+	if transmission != nil {
+		security = observedCredentials{TransportCredentials: security, transmission: transmission}
 	}
 
 	options := []grpc.DialOption{

@@ -38,7 +38,14 @@ func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Hea
 	body := bytes.NewReader(req.body)
 	if req.onWritten != nil {
 		req.body = nil
-		trace.WroteRequest = func(httptrace.WroteRequestInfo) {
+	}
+
+	transmission := req.transmission
+	trace.WroteRequest = func(info httptrace.WroteRequestInfo) {
+		if transmission != nil && info.Err == nil {
+			transmission.markWritten(*conn.Load())
+		}
+		if req.onWritten != nil {
 			body.Reset(nil)
 			req.onWritten()
 		}
@@ -54,7 +61,7 @@ func (c *Client) exchangeHTTP(ctx context.Context, req *request, header http.Hea
 	transport := cmp.Or[http.RoundTripper](c.config.Transport, c.calls)
 	if req.isMessage() {
 		// The server may have closed a pooled connection, which would leave the attempt in doubt.
-		singleUse := c.networkUntil(req.deadline).NewTransport()
+		singleUse := transmission.guard(c.config.Network).NewTransport()
 		singleUse.DisableKeepAlives = true
 		defer singleUse.CloseIdleConnections()
 		transport = singleUse

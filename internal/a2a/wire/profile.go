@@ -28,8 +28,11 @@ type Profile struct {
 	// LookupRetention is how long after the first attempt the Lookup guarantee ends.
 	LookupRetention time.Duration
 
-	// AttemptTimeout bounds one attempt.
+	// AttemptTimeout is the time from the start of an attempt to its first deadline.
 	AttemptTimeout time.Duration
+	// ResponseTimeout is how long a message that was written completely awaits its response. Zero means that the wait
+	// ends at the attempt's first deadline.
+	ResponseTimeout time.Duration
 
 	// Credentials is the version of the credentials in use, if any.
 	Credentials string

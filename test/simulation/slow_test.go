@@ -1,0 +1,151 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// slowScenarios have agents that don't deduplicate, and respond later than the default attemptTimeout.
+var slowScenarios = map[string]func(*world){
+	"slow response is awaited at an agent that lists no tasks":  awaitSlowResponse(onlyResponds),
+	"slow response is awaited at an agent that lists its tasks": awaitSlowResponse(traits{blocks: true}),
+	"slow response is awaited at an agent that stores its tasks late": awaitSlowResponse(
+		traits{blocks: true, storesLate: true, lookup: v1alpha1.LookupAuthoritative}),
+
+	"slow response is awaited although another manager sees the attempt": func(w *world) {
+		w.changeFaults(func(f *faults) { f.hasRivalManagers = true })
+		w.startManager()
+
+		awaitSlowResponse(onlyResponds)(w)
+	},
+
+	"slow response is awaited although the deadline can't be extended in time": func(w *world) {
+		w.setUp(onlyResponds).submit(books, script{Name: "pay", Work: 10 * time.Minute})
+		time.Sleep(3 * time.Minute)
+
+		w.disturbFor(4 * time.Minute)
+		w.changeFaults(func(f *faults) { f.apiDownUntil = time.Now().Add(4 * time.Minute) })
+		time.Sleep(7 * time.Minute)
+
+		w.expectWithinSeconds("pay", v1alpha1.ReasonCompleted)
+	},
+
+	"slow response to a reply is awaited": func(w *world) {
+		w.setUp(onlyResponds).submit(books, script{Name: "pay", Work: 8 * time.Minute, Questions: 1})
+		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+
+		w.answerQuestionOf("pay")
+		time.Sleep(8 * time.Minute)
+
+		w.expectWithinSeconds("pay", v1alpha1.ReasonCompleted)
+		for _, j := range w.readHistory().jobs {
+			w.expect(j.last().Status.RecoveredBy == "", "the response to %s was lost", j)
+		}
+	},
+
+	"slow send survives a rollout if it ends within the drain": func(w *world) {
+		old, a := w.setUpLeader(onlyResponds)
+		a.submit(books, script{Name: "pay", Work: 11 * time.Minute})
+		time.Sleep(7 * time.Minute)
+
+		w.restartManager()
+
+		old.expectExitWithin(4*time.Minute + 5*time.Second)
+		w.expectPhaseNow("pay", v1alpha1.PhaseCompleted)
+	},
+
+	"slow send doesn't prolong a drain": func(w *world) {
+		old, a := w.setUpLeader(traits{blocks: true})
+		a.submit(books, script{Name: "pay", Work: 14 * time.Minute})
+		time.Sleep(7 * time.Minute)
+
+		w.restartManager()
+
+		old.expectExitWithin(defaultAttemptTimeout + 21*time.Second)
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+	},
+
+	"slow send is Unknown within five minutes of a crash": func(w *world) {
+		sender := w.startManager()
+		w.startAgent(platform, "shared", onlyResponds).register().submit(books, script{Name: "pay", Work: 20 * time.Minute})
+		time.Sleep(7 * time.Minute)
+		w.expectPhaseNow("pay", v1alpha1.PhaseSending)
+
+		sender.crash()
+		w.startManager()
+		time.Sleep(defaultAttemptTimeout)
+
+		w.expectPhaseNow("pay", v1alpha1.PhaseUnknown)
+	},
+
+	"slow send on a dead connection ends soon after its task": func(w *world) {
+		w.setUp(traits{neverResponds: true}).submit(books, script{Name: "pay", Work: 8 * time.Minute})
+
+		time.Sleep(8*time.Minute + 25*time.Second)
+		w.expectPhaseNow("pay", v1alpha1.PhaseSending)
+
+		time.Sleep(45 * time.Second)
+		w.expectPhaseNow("pay", v1alpha1.PhaseCompleted)
+	},
+
+	"slow reply on a dead connection ends soon after the next question": func(w *world) {
+		w.setUp(traits{neverResponds: true}).submit(books, script{Name: "pay", Work: 8 * time.Minute, Questions: 2})
+		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+
+		w.answerQuestionOf("pay")
+		time.Sleep(9*time.Minute + 15*time.Second)
+
+		questions := w.get(books, "pay").Status.Questions
+		w.expect(len(questions) == 2, "the job shows %d questions; want 2", len(questions))
+	},
+
+	"slow send ends at the deliveryDeadline": func(w *world) {
+		w.setUp(onlyResponds).submit(books, script{Name: "pay", Work: 20 * time.Minute}, func(s *v1alpha1.DelegationSpec) {
+			s.DeliveryDeadline = metav1.Duration{Duration: 12 * time.Minute}
+		})
+
+		time.Sleep(12*time.Minute - 5*time.Second)
+		w.expectPhaseNow("pay", v1alpha1.PhaseSending)
+
+		w.expectWithinSeconds("pay", v1alpha1.ReasonOutcomeUnknown)
+		w.expectMessage(books, "pay", "deliveryDeadline")
+	},
+
+	"slow send ends after an hour": func(w *world) {
+		w.setUp(onlyResponds).submit(books, script{Name: "pay", Work: 70 * time.Minute})
+
+		time.Sleep(time.Hour - 5*time.Second)
+		w.expectPhaseNow("pay", v1alpha1.PhaseSending)
+
+		w.expectWithinSeconds("pay", v1alpha1.ReasonOutcomeUnknown)
+	},
+
+	"slow send ends at an attemptTimeout that is set": func(w *world) {
+		kind := onlyResponds
+		kind.limits.AttemptTimeout.Duration = defaultAttemptTimeout
+		w.setUp(kind).submit(books, script{Name: "pay", Work: 6 * time.Minute})
+
+		time.Sleep(defaultAttemptTimeout)
+
+		w.expectWithinSeconds("pay", v1alpha1.ReasonOutcomeUnknown)
+	},
+}
+
+// awaitSlowResponse runs a task of 20 minutes on the defaults.
+func awaitSlowResponse(kind traits) func(*world) {
+	return func(w *world) {
+		w.setUp(kind).submit(books, script{Name: "pay", Work: 20 * time.Minute})
+
+		time.Sleep(20*time.Minute - 5*time.Second)
+		w.expectPhaseNow("pay", v1alpha1.PhaseSending)
+
+		w.expectWithinSeconds("pay", v1alpha1.ReasonCompleted)
+		w.expect(w.get(books, "pay").Status.RecoveredBy == "", "the response was lost")
+	}
+}
