@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -38,6 +39,8 @@ const mixedWork = 200 * time.Millisecond
 type agent struct {
 	// onMessage receives the first word of each message, except of a retry.
 	onMessage func(name string)
+	// polls counts the GetTask calls.
+	polls atomic.Int64
 
 	mu sync.Mutex
 	// tasks are the polled ones, oldest first.
@@ -101,6 +104,7 @@ func (a *agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case call.Method == "SendMessage":
 		response["result"] = object{"task": a.createTask(b, call.Params.Message.ContextID)}
 	case call.Method == "GetTask":
+		a.polls.Add(1)
 		response["result"] = a.getTask(call.Params.ID)
 	case call.Method == "ListTasks" && b == polled:
 		response["result"] = a.listTasks(call.Params)
@@ -133,10 +137,12 @@ func (a *agent) createTask(b behavior, contextID string) task {
 }
 
 // createMixedTask returns a task that asks a question for the job "ask-…", fails for "fail-…", fails the first time for
-// "retry-…", and otherwise works for mixedWork.
+// "retry-…", works for a duration such as that in "work-2m5s", and otherwise works for mixedWork.
 func (a *agent) createMixedTask(name, contextID string) task {
 	t := a.createTask(behavior(mixedWork.String()), contextID)
-	switch kind, _, _ := strings.Cut(name, "-"); kind {
+	switch kind, rest, _ := strings.Cut(name, "-"); kind {
+	case "work":
+		t = a.createTask(behavior(rest), contextID)
 	case "ask":
 		t = a.getTask(uuid.NewString() + "@ask")
 	case "fail", "retry":

@@ -30,13 +30,15 @@ const (
 	shortestWork      = 20 * time.Second
 	longestWork       = 60 * time.Second
 	requestsPerMinute = 60
+	maxInFlight       = 16
 
 	// slowBatchTimeout leaves time for a lost response to become Unknown.
 	slowBatchTimeout = 20 * time.Minute
 )
 
 // measureAgents runs the same batch at two blocking, rate-limited agents. The operator serves one of them across a
-// rolling restart, and a plain SDK client serves the other. Both mostly wait, so they run side by side.
+// rolling restart, and a plain SDK client serves the other. Both mostly wait, so they run side by side, and so
+// do the long tasks of a third agent.
 func (l *lab) measureAgents() {
 	jobs := l.newSlowJobs()
 	agent, url := l.startBlockingAgent(jobs)
@@ -50,8 +52,8 @@ func (l *lab) measureAgents() {
 		return remoteAgent.Status.Endpoint != nil
 	})
 
-	concurrency := int(remoteAgent.EffectiveDelivery().MaxInFlight)
-	awaitPlainClient := l.startTimed(func() error { return l.runPlainClient(plainURL, jobs, concurrency) })
+	reportLongTasks := l.startLongTasks()
+	awaitPlainClient := l.startTimed(func() error { return l.runPlainClient(plainURL, jobs) })
 	awaitOperator := l.startTimed(func() error { return l.delegateAndApprove(remoteAgent, jobs) })
 
 	l.await("half of the jobs have started", func() bool { return 2*agent.readLedger().started >= len(jobs) })
@@ -66,6 +68,7 @@ func (l *lab) measureAgents() {
 	l.results.add("total time, s", "operator", seconds)
 	l.results.add("total time, s", "plain client", plainSeconds)
 	l.results.add("ratio to the plain client's time", "operator", seconds/plainSeconds)
+	reportLongTasks()
 }
 
 // newSlowJobs returns the same jobs in every run.
@@ -95,11 +98,12 @@ func (l *lab) startBlockingAgent(jobs []slowJob) (agent *blockingAgent, url stri
 	return agent, server.URL
 }
 
-// registerBlockingAgent creates a RemoteAgent that declares the rate limit, and leaves all else at its default.
+// registerBlockingAgent creates a RemoteAgent that declares both limits, and leaves all else at its default.
 func (l *lab) registerBlockingAgent(url string) *v1alpha1.RemoteAgent {
 	ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceDefault, Name: "blocking"}}
 	ra.Spec.Interfaces = []v1alpha1.AgentInterface{{URL: url}}
 	ra.Spec.Delivery.RequestsPerMinute = int32(requestsPerMinute / l.size)
+	ra.Spec.Delivery.MaxInFlight = maxInFlight
 	l.must(l.client.Create(l.ctx, ra))
 
 	return ra
@@ -153,7 +157,7 @@ func (l *lab) delegateAndApprove(ra *v1alpha1.RemoteAgent, jobs []slowJob) error
 
 func (t *tenant) approveQuestions(ctx context.Context) (batchDone bool, err error) {
 	var list v1alpha1.DelegationList
-	if err := t.client.List(ctx, &list); err != nil {
+	if err := t.client.List(ctx, &list, client.InNamespace(t.namespace)); err != nil {
 		return false, err
 	}
 
@@ -185,7 +189,7 @@ func (t *tenant) approveQuestions(ctx context.Context) (batchDone bool, err erro
 }
 
 // runPlainClient makes one request for each message. Like the operator, it limits jobs and approvals separately.
-func (l *lab) runPlainClient(url string, jobs []slowJob, concurrency int) error {
+func (l *lab) runPlainClient(url string, jobs []slowJob) error {
 	endpoint := a2a.NewAgentInterface(url, a2a.TransportProtocolJSONRPC)
 	sdk, err := a2aclient.NewFromEndpoints(l.ctx, []*a2a.AgentInterface{endpoint})
 	if err != nil {
@@ -205,9 +209,9 @@ func (l *lab) runPlainClient(url string, jobs []slowJob, concurrency int) error 
 	}
 
 	var approvals errgroup.Group
-	approvals.SetLimit(concurrency)
+	approvals.SetLimit(maxInFlight)
 
-	err = l.forEach(concurrency, len(jobs), func(i int) error {
+	err = l.forEach(maxInFlight, len(jobs), func(i int) error {
 		task, err := send(jobs[i], "")
 		if err != nil || !jobs[i].needsApproval {
 			return err

@@ -56,6 +56,10 @@ func (l *lab) measureCrowd() {
 		measure()
 		l.stopManager()
 	}
+
+	for _, b := range l.prepareBuilds(withoutFsync) {
+		b.lab.measurePolls(b.path, b.column)
+	}
 }
 
 // isNoisyCacheEmpty reads what a manager's first list would get.

@@ -121,6 +121,26 @@ func (l *lab) startControlPlane(d durability, otherCRDs ...string) {
 	l.must(os.WriteFile(l.kubeconfig, env.KubeConfig, 0o600))
 }
 
+// build is a manager's binary, and the lab that runs it.
+type build struct {
+	column, path string
+	lab          *lab
+}
+
+// prepareBuilds returns bin/manager, and the manager of -against if there is one. That one gets its own control plane,
+// because a manager works as it should only with the CRDs of its own checkout.
+func (l *lab) prepareBuilds(d durability) []build {
+	builds := []build{{"bin/manager", testenv.Binary(l.t, "manager"), l}}
+	if l.against == "" {
+		return builds
+	}
+
+	other := *l
+	other.startControlPlane(d, filepath.Join(filepath.Dir(l.against), "../config/crd/bases"))
+
+	return append(builds, build{"against " + l.against, l.against, &other})
+}
+
 // manager is a running operator.
 type manager struct {
 	*harness.Process

@@ -42,7 +42,8 @@ func main() {
 	var o options
 	flag.Float64Var(&o.size, "size", 1, "factor for the size of each workload, such as 0.1 for a quick run")
 	flag.IntVar(&o.rounds, "rounds", 3, "throughput, proxy: how often to measure")
-	flag.StringVar(&o.against, "against", "", "throughput, proxy: bin/manager or bin/dedup-proxy of another checkout")
+	flag.StringVar(&o.against, "against", "",
+		"throughput, crowd, proxy: bin/manager or bin/dedup-proxy of another checkout")
 	flag.Parse()
 	measure := benchmarks[flag.Arg(0)]
 	if measure == nil || flag.NArg() > 1 || o.size <= 0 || o.rounds <= 0 {

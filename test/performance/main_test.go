@@ -14,7 +14,7 @@ import (
 )
 
 func TestBenchmarksReportResultsAtTinySize(t *testing.T) {
-	for name, rows := range map[string]int{"throughput": 13, "agents": 7, "crowd": 8, "scale": 6, "steady": 6, "proxy": 6} {
+	for name, rows := range map[string]int{"throughput": 13, "agents": 9, "crowd": 10, "scale": 6, "steady": 6, "proxy": 6} {
 		t.Run(name, func(t *testing.T) {
 			program := "manager"
 			if name == "proxy" {

@@ -41,6 +41,7 @@ const (
 type tenant struct {
 	*lab
 	namespace string
+	agent     *agent
 	agentURL  string
 	// text follows the Delegation's name in each message.
 	text string
@@ -56,11 +57,12 @@ func (l *lab) newTenant(namespace string, spec v1alpha1.RemoteAgentSpec, agents 
 		text:  strings.Repeat("Reconcile the accounts of September 2026 with the bank's statement. ", 8),
 		times: map[event]map[string]time.Time{created: {}, received: {}, bound: {}, completed: {}},
 	}
-	server := httptest.NewServer(&agent{onMessage: func(name string) {
+	t.agent = &agent{onMessage: func(name string) {
 		if !t.record(received, name) {
 			l.abort(fmt.Errorf("the agent received the message of %s/%s twice", namespace, name))
 		}
-	}})
+	}}
+	server := httptest.NewServer(t.agent)
 	l.t.Cleanup(server.Close)
 	t.agentURL = server.URL + "/"
 	l.must(l.client.Create(l.ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}))

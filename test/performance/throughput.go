@@ -5,7 +5,6 @@ package main
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -14,7 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
 // writers is the number of concurrent clients that saturates a server.
@@ -36,16 +34,7 @@ var unlimitedAgent = v1alpha1.RemoteAgentSpec{
 // and a trial is compared with the API server's write rate before and after it.
 func (l *lab) measureThroughput() {
 	l.startControlPlane(withFsync)
-	type build struct {
-		column, path string
-		lab          *lab
-	}
-	builds := []build{{"bin/manager", testenv.Binary(l.t, "manager"), l}}
-	if l.against != "" { // a manager works as it should only with the CRDs of its own checkout
-		other := *l
-		other.startControlPlane(withFsync, filepath.Join(filepath.Dir(l.against), "../config/crd/bases"))
-		builds = append(builds, build{"against " + l.against, l.against, &other})
-	}
+	builds := l.prepareBuilds(withFsync)
 	objects := l.createBaseline()
 	l.measureWriteRate(objects) // warms up the API server
 	before := l.measureWriteRate(objects)
