@@ -336,7 +336,8 @@ type Updates struct {
 	// The default is Auto.
 	// +optional
 	Mode UpdateMode `json:"mode,omitempty"`
-	// pollInterval is the initial time between polls of a task. It grows while nothing changes.
+	// pollInterval is the initial time between polls of a task. The interval grows while nothing changes, but for a
+	// running task normally only to 5s. A longer pollInterval is respected.
 	// The default is 2s.
 	// +optional
 	// +kubebuilder:validation:Type=string
@@ -344,6 +345,9 @@ type Updates struct {
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('100ms')",message="pollInterval must be at least 100ms, in hours, minutes and seconds such as 1h30m"
 	PollInterval metav1.Duration `json:"pollInterval,omitzero"`
 	// maxPollInterval is the longest time between polls. It is also the interval while a stream reports on the task.
+	// The interval grows to it while a task waits for a user, and for ten minutes after a poll got an error response.
+	// It stretches toward it if the agent's running tasks would need more than 10 polls a second, or more than a
+	// quarter of spec.delivery.requestsPerMinute.
 	// The default is 60s.
 	// +optional
 	// +kubebuilder:validation:Type=string

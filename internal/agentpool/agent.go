@@ -50,6 +50,8 @@ type Agent struct {
 	updates   v1alpha1.Updates
 	canStream bool
 	canPush   bool
+	// declaredRate is spec.delivery.requestsPerMinute, or zero if that is unset.
+	declaredRate int
 }
 
 // Connect returns the agent of a Delegation, and creates its client if needed. If the agent can't be used,
@@ -183,6 +185,8 @@ func (p *Pool) newAgent(ra *v1alpha1.RemoteAgent) Agent {
 		updates:     ra.EffectiveUpdates(),
 		canStream:   usesStreams(ra),
 		canPush:     usesPush(ra) && !state.hasRefusedPush(revision),
+
+		declaredRate: int(ra.Spec.Delivery.RequestsPerMinute),
 	}
 }
 

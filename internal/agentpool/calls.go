@@ -118,6 +118,8 @@ func (a *Agent) TrackTask(d *v1alpha1.Delegation, jobsQueued, replySending bool)
 		HasStream:    a.canStream,
 		JobsQueued:   jobsQueued,
 		ReplySending: replySending,
+
+		RequestsPerMinute: a.declaredRate,
 	})
 }
 

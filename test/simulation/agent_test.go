@@ -90,6 +90,8 @@ type traits struct {
 	// hasSessions makes a task visible only to requests with the session header that created it.
 	hasSessions bool
 	limits      v1alpha1.Delivery
+	// pollInterval is the RemoteAgent's, or zero for the default.
+	pollInterval time.Duration
 }
 
 func (t traits) String() string {
@@ -117,6 +119,8 @@ type agent struct {
 	allowed, throttled []request
 	// harmed are the messages whose outcome a fault outside the operator has obscured.
 	harmed []request
+	// failedPolls are the times at which a poll got an error response.
+	failedPolls []time.Time
 }
 
 // gateway has the faults of what stands in front of the agent.
@@ -271,6 +275,7 @@ func (w *world) startAgent(namespace, name string, traits traits) *agent {
 func (a *agent) register() *agent {
 	spec := v1alpha1.RemoteAgentSpec{Interfaces: []v1alpha1.AgentInterface{{URL: "http://" + a.address + "/a2a"}}, Delivery: a.limits}
 	spec.AllowedNamespaces.From, spec.Contract.TaskLookup.Mode = v1alpha1.NamespacesFromAll, a.lookup
+	spec.Updates.PollInterval.Duration = a.pollInterval
 	if a.deduplicates {
 		spec.Contract.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationMessageID}
 	}
@@ -353,6 +358,7 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	if retryAfter > 0 {
 		a.w.log(a.key.name, "%s %s exceeds the rate limit", c.method, c.subject())
 		out.Header().Set("Retry-After", strconv.Itoa(int(retryAfter/time.Second)+1))
+		a.recordFailedPoll(c)
 		out.WriteHeader(http.StatusTooManyRequests)
 		return
 	}
@@ -363,11 +369,14 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 		response, lost = a.awaitTask(r.Context(), taskID)
 	}
 	a.recordHarm(arrived, status, response, lost)
+	if status != http.StatusOK || strings.HasPrefix(response, `"error"`) {
+		a.recordFailedPoll(c)
+	}
 	time.Sleep(dice.between(time.Millisecond, 100*time.Millisecond))
 
 	switch {
 	case a.neverResponds && c.method == "SendMessage",
-		a.hangsInPolls && c.method == "GetTask" && strings.HasPrefix(c.subject(), a.key.name):
+		a.hangsInPolls && a.isPoll(c):
 		<-r.Context().Done()
 	case lost != noLoss:
 		a.w.log(a.key.name, "%s %s: %s", c.method, c.subject(), lost)
@@ -380,6 +389,27 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 		out.Header().Set("Content-Type", "application/json")
 		_, _ = fmt.Fprintf(out, `{"jsonrpc":"2.0","id":%s,%s}`, rpc.Get("id").Raw, response)
 	}
+}
+
+// isPoll tells a poll from a ping, which asks for a task that the agent never had.
+func (a *agent) isPoll(c call) bool {
+	return c.method == "GetTask" && strings.HasPrefix(c.subject(), a.key.name)
+}
+
+// recordFailedPoll notes a call that gets an error response, if it is a poll.
+func (a *agent) recordFailedPoll(c call) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.isPoll(c) {
+		a.failedPolls = append(a.failedPolls, time.Now())
+	}
+}
+
+// hasFailedPoll reports whether a poll got an error response during an interval.
+func (a *agent) hasFailedPoll(from, to time.Time) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.ContainsFunc(a.failedPolls, func(at time.Time) bool { return at.After(from) && at.Before(to) })
 }
 
 // recordHarm notes a message whose response is lost, late or inconclusive. If the operator hangs up early, that is its

@@ -18,6 +18,10 @@ const (
 	recoversWithin = 2 * time.Minute
 	// maxPollInterval is the default of a RemoteAgent, with its jitter.
 	maxPollInterval = 66 * time.Second
+	// promptPollInterval is the longest interval of a running task at an agent that can take the polls.
+	promptPollInterval = 5 * time.Second
+	// pollBackoff is how long an error response to a poll lets the intervals grow to maxPollInterval.
+	pollBackoff = 10 * time.Minute
 	// showsWithin is how much later than the poll that is due a change of a task may show in the status.
 	showsWithin = 10 * time.Second
 	// fillsWithin is how long an agent may stay below its task limit while a job is queued.
@@ -91,16 +95,16 @@ func (h *history) checkExpiry(j *job) {
 	}
 }
 
-// checkDelays checks how soon each question and the end of a task have shown in the status. The polls of a task become
-// rarer as it gets older, and the tasks of its own namespace use up its share of the agent's rate. The bound allows for
-// both, but not for the work of other namespaces.
+// checkDelays checks how soon each question and the end of a task have shown in the status. The bound allows for
+// the poll interval, and for the tasks of the job's own namespace, which use up its share of the agent's rate. The work
+// of other namespaces may only stretch the interval.
 func (h *history) checkDelays(t *task) {
 	j := h.senderOf(t)
 	for i, s := range t.steps {
 		if s.state == v1alpha1.TaskStateWorking || t.steps[i-1].at.Before(h.recovered()) || t.isRepeated {
 			continue
 		}
-		due := s.at.Add(min(s.at.Sub(t.began()), maxPollInterval) + showsWithin + 2*h.maxWatchLag)
+		due := s.at.Add(min(s.at.Sub(t.began()), h.longestPollInterval(t, s.at)) + showsWithin + 2*h.maxWatchLag)
 		own := h.countNeighbors(j, t.steps[i-1].at.Add(-maxPollInterval), due)
 		due = due.Add(time.Duration(own*len(namespaces)) * t.agent.timePerPoll())
 		switch d := j.unfinishedAt(due); {
@@ -114,6 +118,28 @@ func (h *history) checkDelays(t *task) {
 	}
 }
 
+// longestPollInterval returns how far apart the polls of a running task may be at a time.
+func (h *history) longestPollInterval(t *task, at time.Time) time.Duration {
+	lastPoll := at.Add(-maxPollInterval) // at the earliest
+	d := h.senderOf(t).at(at)
+	isBound := d != nil && d.Status.TaskID == t.id
+	if !isBound || t.agent.hasFailedPoll(lastPoll.Add(-pollBackoff), at) {
+		return maxPollInterval
+	}
+
+	// The agent's tasks share 10 polls a second, or a quarter of its rate limit.
+	spacing := max(100*time.Millisecond, 2*t.agent.timePerPoll())
+	var shared time.Duration
+	for _, j := range h.jobs {
+		if j.agentKey() == t.agent.key && j.wasUnfinishedDuring(lastPoll, at) {
+			shared += spacing
+		}
+	}
+
+	withJitter := max(promptPollInterval, t.agent.pollInterval, shared) * 11 / 10
+	return min(withJitter, maxPollInterval)
+}
+
 // timePerPoll is the time that one poll takes of the agent's rate limit. Messages may take half of it.
 func (a *agent) timePerPoll() time.Duration {
 	return 2 * time.Minute / time.Duration(cmp.Or(a.limits.RequestsPerMinute, 12_000))
@@ -122,14 +148,19 @@ func (a *agent) timePerPoll() time.Duration {
 // countNeighbors counts the jobs of j's namespace and agent that were unfinished during an interval.
 func (h *history) countNeighbors(j *job, from, to time.Time) (count int) {
 	for _, other := range h.jobs {
-		switch {
-		case other.agentKey() != j.agentKey(), other.key.namespace != j.key.namespace, other.created().After(to):
-		case other.created().Before(from) && other.unfinishedAt(from) == nil:
-		default:
+		isNeighbor := other.agentKey() == j.agentKey() && other.key.namespace == j.key.namespace
+		if isNeighbor && other.wasUnfinishedDuring(from, to) {
 			count++
 		}
 	}
 	return count
+}
+
+func (j *job) wasUnfinishedDuring(from, to time.Time) bool {
+	if j.created().Before(from) {
+		return j.unfinishedAt(from) != nil
+	}
+	return !j.created().After(to)
 }
 
 // checkDuplicateIsReported checks that a job shows the second task that a gateway has caused, if the agent lists it.

@@ -33,6 +33,7 @@ func TestScenarios(t *testing.T) {
 	maps.Copy(scenarios, drainScenarios)
 	maps.Copy(scenarios, errorScenarios)
 	maps.Copy(scenarios, fairnessScenarios)
+	maps.Copy(scenarios, pollScenarios)
 	maps.Copy(scenarios, rateLimitScenarios)
 	maps.Copy(scenarios, receiptScenarios)
 	maps.Copy(scenarios, recoveryScenarios)

@@ -74,7 +74,8 @@ func TestFortyNights(t *testing.T) {
 	}
 
 	play(t, *seedFlag, func(w *world) {
-		a := w.startAgent(platform, "shared", traits{})
+		// Polls every five seconds would take most of the test's CPU time.
+		a := w.startAgent(platform, "shared", traits{pollInterval: time.Minute})
 		a.adjustTask = func(started *task) {
 			night := time.Now().UTC().YearDay()
 			started.willFail = night >= firstFailure && night <= lastFailure

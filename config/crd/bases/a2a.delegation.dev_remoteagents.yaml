@@ -837,6 +837,9 @@ spec:
                   maxPollInterval:
                     description: |-
                       maxPollInterval is the longest time between polls. It is also the interval while a stream reports on the task.
+                      The interval grows to it while a task waits for a user, and for ten minutes after a poll got an error response.
+                      It stretches toward it if the agent's running tasks would need more than 10 polls a second, or more than a
+                      quarter of spec.delivery.requestsPerMinute.
                       The default is 60s.
                     maxLength: 64
                     type: string
@@ -859,7 +862,8 @@ spec:
                     type: string
                   pollInterval:
                     description: |-
-                      pollInterval is the initial time between polls of a task. It grows while nothing changes.
+                      pollInterval is the initial time between polls of a task. The interval grows while nothing changes, but for a
+                      running task normally only to 5s. A longer pollInterval is respected.
                       The default is 2s.
                     maxLength: 64
                     type: string

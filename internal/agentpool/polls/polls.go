@@ -1,8 +1,9 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package polls schedules the polls of open tasks. A task's poll interval grows while the task doesn't change. Polls
-// are subject to the agent's limits, like any other call.
+// Package polls schedules the polls of open tasks. A task's poll interval grows while the task doesn't change. For a
+// running task it stops growing at five seconds, unless the agent has too many of them or has responded to a poll with
+// an error. Polls are subject to the agent's limits, like any other call.
 //
 // Stream events and push notifications are only hints that bring the next poll forward, so a forged, late or duplicate
 // hint costs at most a poll. The schedule isn't persisted: after a restart, every task is polled again.
@@ -49,6 +50,8 @@ type Planner struct {
 	mu sync.Mutex
 	// tasks is keyed by Delegation UID.
 	tasks map[types.UID]*openTask
+	// load decides how often each agent's running tasks may be polled.
+	load agentLoad
 	// streams enforces the stream limits.
 	streams fair.Queue[*openTask]
 	// pausedAgents is the set of agents for which new streams are suspended.
@@ -78,6 +81,8 @@ type Task struct {
 	Client *agentclient.Client
 	// Limiter is the agent's rate limiter, which also applies to opening streams.
 	Limiter *ratelimit.Limiter
+	// RequestsPerMinute is the agent's declared rate limit, or zero if it has none.
+	RequestsPerMinute int
 	// Updates specifies the poll intervals.
 	Updates v1alpha1.Updates
 	// HasStream is true if streaming is enabled for the agent.
@@ -85,7 +90,7 @@ type Task struct {
 	// MaxStreams limits the number of open streams to the agent.
 	MaxStreams int
 
-	// JobsQueued is true if other jobs can't be admitted until one of the agent's tasks ends.
+	// JobsQueued is true if other jobs wait for one of the agent's tasks to end, because of maxActiveTasks.
 	JobsQueued bool
 	// ReplySending is true while a reply to the task's question awaits its response.
 	ReplySending bool
@@ -97,6 +102,11 @@ type Task struct {
 
 func (t *Task) minInterval() time.Duration {
 	return t.Updates.PollInterval.Duration
+}
+
+// isRunning reports whether a task has neither ended nor waits for a user.
+func isRunning(state v1alpha1.TaskState) bool {
+	return !state.Terminal() && !state.Interrupted()
 }
 
 // openTask is the Planner's state for one tracked task.
@@ -156,6 +166,8 @@ func (p *Planner) Track(latest Task) time.Time {
 	}
 	if task.State != latest.State {
 		task.streamRefusedIn = ""
+		p.load.remove(&task.Task)
+		p.load.add(&latest)
 	}
 
 	if latest.RelayedHint != "" && latest.RelayedHint != task.lastRelayedHint {
@@ -191,6 +203,7 @@ func (p *Planner) add(latest Task) *openTask {
 	if p.tasks == nil {
 		p.tasks = map[types.UID]*openTask{}
 		p.pausedAgents = map[types.UID]bool{}
+		p.load = newAgentLoad()
 	}
 
 	now := p.Clock.Now()
@@ -201,6 +214,7 @@ func (p *Planner) add(latest Task) *openTask {
 		observed:   observation{state: latest.State, message: latest.Message},
 	}
 	p.tasks[task.UID] = task
+	p.load.add(&latest)
 
 	if p.hinted[task.UID] {
 		delete(p.hinted, task.UID)
@@ -226,11 +240,14 @@ func (p *Planner) Polled(uid types.UID, started time.Time, result wire.Result) {
 	if !failed {
 		task.observe(result.Task, now)
 	}
+	if result.ErrorReturned {
+		p.load.recordError(task.AgentID, now)
+	}
 	if !wantsStream(task.observed.state) {
 		task.closeStream()
 	}
 
-	interval := p.addJitter(uid, task.pollInterval(failed))
+	interval := p.addJitter(uid, p.pollInterval(task, failed))
 	if !task.lastHint.Before(started) {
 		// A hint arrived during the poll, so the response may predate the change.
 		interval = HintInterval
@@ -247,28 +264,39 @@ func (t *openTask) observe(polled *wire.Task, now time.Time) {
 }
 
 // pollInterval returns the time between the last poll and the next, before jitter.
-func (t *openTask) pollInterval(lastPollFailed bool) time.Duration {
+func (p *Planner) pollInterval(task *openTask, lastPollFailed bool) time.Duration {
 	policy := backoff.Policy{
-		Min: t.minInterval(),
-		Max: max(t.Updates.MaxPollInterval.Duration, t.minInterval()),
+		Min: task.minInterval(),
+		Max: max(task.Updates.MaxPollInterval.Duration, task.minInterval()),
 	}
-	interval := policy.AfterWaiting(t.lastPoll.Sub(t.lastChange))
+	interval := policy.AfterWaiting(task.lastPoll.Sub(task.lastChange))
 
 	if lastPollFailed {
 		return min(interval, maxFailurePause)
 	}
-	if t.ReplySending && !t.observed.state.Interrupted() {
+	if task.observed.state.Interrupted() {
+		return interval
+	}
+	if task.ReplySending {
 		// The agent is working on the reply, and its response is followed by a hint.
 		return policy.Max
 	}
-	if t.JobsQueued && !t.observed.state.Interrupted() {
+	if task.JobsQueued {
 		return policy.Min
 	}
-	if t.streaming() && wantsStream(t.observed.state) {
+	if !isRunning(task.observed.state) {
+		// The task has ended, and is polled only until its results are stored.
+		return interval
+	}
+	if task.streaming() {
 		// The stream delivers a hint when the task changes.
 		return policy.Max
 	}
-	return interval
+	if p.load.isBackingOff(task.AgentID, task.lastPoll) {
+		return interval
+	}
+
+	return min(interval, max(policy.Min, p.load.runningInterval(&task.Task)))
 }
 
 // PollAt overrides the time of the next poll. It does nothing if the Delegation's task isn't tracked.
@@ -327,6 +355,7 @@ func (p *Planner) forget(uid types.UID) {
 	if task, ok := p.tasks[uid]; ok {
 		task.closeStream()
 		delete(p.tasks, uid)
+		p.load.remove(&task.Task)
 	}
 }
 

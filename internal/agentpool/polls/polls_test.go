@@ -51,8 +51,10 @@ func TestPollIntervals(t *testing.T) {
 		polls   []wire.Result
 		seconds []float64
 	}{
-		{"while nothing changes the interval is half of that time, up to the maximum",
-			slices.Repeat([]wire.Result{working}, 11), []float64{2, 2, 2, 3, 4.5, 6.75, 10.1, 15.2, 22.8, 30, 30, 30}},
+		{"while nothing changes the interval is half of that time, up to 5 seconds for a running task",
+			slices.Repeat([]wire.Result{working}, 7), []float64{2, 2, 2, 3, 4.5, 5, 5, 5}},
+		{"the interval of a task that waits for a user grows to the maximum",
+			slices.Repeat([]wire.Result{asking}, 12), []float64{2, 2, 2, 2, 3, 4.5, 6.75, 10.1, 15.2, 22.8, 30, 30, 30}},
 		{"a new state makes polls frequent again", []wire.Result{working, working, working, asking}, []float64{2, 2, 2, 3, 2}},
 		{"a new message makes polls frequent again", []wire.Result{working, working, working, halfDone}, []float64{2, 2, 2, 3, 2}},
 		{"a new timestamp alone doesn't make polls frequent", []wire.Result{working, working, working, later}, []float64{2, 2, 2, 3, 4.5}},

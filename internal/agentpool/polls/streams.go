@@ -58,7 +58,7 @@ func (t *openTask) needsStream() bool {
 // wantsStream reports whether a stream is useful in a task state. An interrupted task changes only in response to a
 // message, and a2a-go v0.3.15 answers a subscription to such a task with TaskNotFound.
 func wantsStream(state v1alpha1.TaskState) bool {
-	return !state.Terminal() && !state.Interrupted()
+	return isRunning(state)
 }
 
 func (p *Planner) mustDelayStream(task *openTask) bool {

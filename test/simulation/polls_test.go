@@ -1,0 +1,58 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// pollScenarios follow running tasks at an agent that neither streams nor pushes.
+var pollScenarios = map[string]func(*world){
+	"the results of tasks of two to three minutes show within seconds": func(w *world) {
+		a := w.setUp(traits{})
+
+		for i := range 12 {
+			a.submit(books, script{Name: fmt.Sprint("pay-", i), Work: 2*time.Minute + time.Duration(i)*5*time.Second})
+		}
+		time.Sleep(5 * time.Minute)
+
+		delays := w.readHistory().resultDelays()
+		if len(delays) != 12 {
+			w.expect(false, "%d results have shown, want 12", len(delays))
+			return
+		}
+		w.expect(delays[6] <= 4*time.Second, "the results are late by %s, want a median of at most 4s", delays)
+		w.expect(delays[11] <= 6*time.Second, "the results are late by %s, want at most 6s", delays)
+	},
+	"polls back off at a rate limit that isn't declared, and leave room for a message": func(w *world) {
+		a := w.setUp(traits{rateLimit: rateLimit{perMinute: 60}})
+		a.submitBatch(books, 12, script{Name: "pay", Work: 9 * time.Minute})
+		time.Sleep(4 * time.Minute)
+
+		_, before := a.listRequests()
+		a.submit(books, script{Name: "late", Work: time.Minute})
+		time.Sleep(4 * time.Minute)
+
+		_, after := a.listRequests()
+		w.expect(len(before) > 0, "the polls have never reached the rate limit")
+		w.expect(len(after) == len(before), "%d more requests were refused, want none", len(after)-len(before))
+	},
+}
+
+// resultDelays returns how long after the end of its task each job was Completed, in ascending order.
+func (h *history) resultDelays() (delays []time.Duration) {
+	for _, t := range h.tasks {
+		shown := h.senderOf(t).findFirst(func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseCompleted })
+		if shown != nil {
+			delays = append(delays, shown.at.Sub(t.stepAt(shown.at).at))
+		}
+	}
+
+	slices.Sort(delays)
+	return delays
+}
