@@ -234,9 +234,9 @@ type WaitsFor string
 
 // What a message waits for before the agent has accepted it.
 const (
-	// WaitsForCallSlot means that the agent's call limit, or the namespace's limit on large messages, has been reached.
+	// WaitsForCallSlot means that the agent's rate limit, or a limit on calls or large messages, has been reached.
 	WaitsForCallSlot WaitsFor = "CallSlot"
-	// WaitsForAdmission means that the job is queued, under the RemoteAgent's maxActiveTasks or at the circuit breaker.
+	// WaitsForAdmission means that the job is in the agent's queue, because of a limit or the circuit breaker.
 	WaitsForAdmission WaitsFor = "Admission"
 	// WaitsForContext means that another task of the message's context is unfinished.
 	WaitsForContext WaitsFor = "Context"
@@ -286,6 +286,11 @@ type DeliveryError struct {
 	// This field is internal to the operator and may change in any release.
 	// +optional
 	ResponseTime *metav1.Time `json:"responseTime,omitempty"`
+	// endTime is when the call of the latest attempt ended, with or without a response. It is set only while the
+	// message is in doubt.
+	// This field is internal to the operator and may change in any release.
+	// +optional
+	EndTime *metav1.Time `json:"endTime,omitempty"`
 }
 
 // LatestQuestion returns the task's most recent question, whether open or not, or nil if there is none.

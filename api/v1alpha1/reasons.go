@@ -123,6 +123,8 @@ const (
 	ReasonOverdue Reason = "Overdue"
 	// ReasonAgentError means that the agent has responded to a message, polls or lookups with errors for five minutes.
 	ReasonAgentError Reason = "AgentError"
+	// ReasonQueueBlocked means that a running task hasn't changed for an hour, and that other jobs are queued behind it.
+	ReasonQueueBlocked Reason = "QueueBlocked"
 	// ReasonClockSkew means that a schedule has recorded a time that is ahead of the manager's clock.
 	ReasonClockSkew Reason = "ClockSkew"
 	// ReasonRunBlocked means that a schedule's due run can't start, because an earlier run needs a user or makes no
@@ -221,6 +223,7 @@ var reasonClasses = map[Reason]Class{
 	ReasonOutcomeUnknown:       ClassNeedsAttention,
 	ReasonOverdue:              ClassNeedsAttention,
 	ReasonAgentError:           ClassNeedsAttention,
+	ReasonQueueBlocked:         ClassNeedsAttention,
 	ReasonClockSkew:            ClassNeedsAttention,
 	ReasonRunBlocked:           ClassNeedsAttention,
 	ReasonRunReplaced:          ClassNeedsAttention,

@@ -13,8 +13,11 @@ import (
 const (
 	defaultAttemptTimeout    = 5 * time.Minute
 	defaultResponseTimeout   = time.Hour
-	defaultMaxInFlight       = 16
 	defaultRequestsPerMinute = 12_000
+
+	// A fault turns each open send Unknown unless the agent deduplicates, so few jobs are at risk at a time.
+	defaultMaxInFlight              = 4
+	defaultMaxInFlightDeduplicating = 16
 
 	defaultUpdateMode      = UpdatesAuto
 	defaultPollInterval    = 2 * time.Second
@@ -25,7 +28,7 @@ const (
 func (r *RemoteAgent) EffectiveDelivery() Delivery {
 	delivery := r.Spec.Delivery
 	delivery.AttemptTimeout.Duration = cmp.Or(delivery.AttemptTimeout.Duration, defaultAttemptTimeout)
-	delivery.MaxInFlight = cmp.Or(delivery.MaxInFlight, defaultMaxInFlight)
+	delivery.MaxInFlight = cmp.Or(delivery.MaxInFlight, r.defaultMaxInFlight())
 	delivery.RequestsPerMinute = cmp.Or(delivery.RequestsPerMinute, defaultRequestsPerMinute)
 	return delivery
 }
@@ -33,12 +36,22 @@ func (r *RemoteAgent) EffectiveDelivery() Delivery {
 // ResponseTimeout returns how long a message that was written completely awaits its response. It returns zero if the
 // effective attemptTimeout ends that wait: because the field is set, or because a replay can fetch the response.
 func (r *RemoteAgent) ResponseTimeout() time.Duration {
-	dedup := r.Status.Deduplication
-	deduplicates := dedup != nil && dedup.Mode == DeduplicationMessageID && dedup.Retention != nil
-	if deduplicates || r.Spec.Delivery.AttemptTimeout.Duration != 0 {
+	if r.deduplicates() || r.Spec.Delivery.AttemptTimeout.Duration != 0 {
 		return 0
 	}
 	return defaultResponseTimeout
+}
+
+func (r *RemoteAgent) defaultMaxInFlight() int32 {
+	if r.deduplicates() {
+		return defaultMaxInFlightDeduplicating
+	}
+	return defaultMaxInFlight
+}
+
+func (r *RemoteAgent) deduplicates() bool {
+	dedup := r.Status.Deduplication
+	return dedup != nil && dedup.Mode == DeduplicationMessageID && dedup.Retention != nil
 }
 
 // EffectiveUpdates returns spec.updates with defaults for the fields that are unset.

@@ -4,6 +4,7 @@
 package delegation
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -13,23 +14,85 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/handler"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/admission"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file tells the admission pool which jobs count against their agent's spec.delivery.maxActiveTasks.
+// This file connects the jobs to their agents' queues. It asks for admission, and tells the queues what the jobs use
+// and how their calls went.
 
-// trackActivity returns an event handler that enqueues nothing, and only keeps the admission pool up to date. The
-// workers start after the handler has seen all Delegations, so the count is complete before the first job is admitted.
-func (r *Reconciler) trackActivity() handler.Funcs {
+// admissions translates the verdict of a queue for the decision.
+var admissions = map[admission.Verdict]outbox.Admission{
+	admission.Admitted:    outbox.Admitted,
+	admission.TaskLimit:   outbox.QueuedForTask,
+	admission.SendLimit:   outbox.QueuedForSend,
+	admission.BreakerOpen: outbox.QueuedForBreaker,
+}
+
+// requestAdmission performs a RequestAdmission step.
+func (r *Reconciler) requestAdmission(rc *reconciliation) {
+	verdict := r.Budgets.Admission.Admit(admissionJob(rc.delegation), rc.agent.Limits)
+	rc.admission = admissions[verdict]
+	rc.permits.admitted = verdict == admission.Admitted
+
+	if verdict != admission.SendLimit {
+		rc.state.sendLimitSince = time.Time{}
+		return
+	}
+	rc.state.sendLimitSince = cmp.Or(rc.state.sendLimitSince, r.Clock.Now())
+	rc.state.wasQueued = true
+}
+
+func admissionJob(d *v1alpha1.Delegation) admission.Job {
+	return admission.Job{
+		Name:     client.ObjectKeyFromObject(d),
+		Agent:    d.AgentKey(),
+		Created:  d.CreationTimestamp.Time,
+		Attempts: record.Read(d).AttemptsInRetry(),
+	}
+}
+
+// informQueue passes the result of a call to the agent's queue, which may hold the namespace's jobs back as a result.
+func (r *Reconciler) informQueue(rc *reconciliation, result *outbox.CallResult) {
+	queue := &r.Budgets.Admission
+	job := admissionJob(rc.delegation)
+
+	if result.Operation == wire.SendMessage && result.Code == wire.CodeTooManyRequests {
+		queue.Pause(job, ratelimit.PauseLength(result.RetryAfter))
+	}
+	if rc.delegation.Spec.Continues != nil {
+		return // replies don't affect the breaker
+	}
+
+	switch {
+	case result.Operation == wire.Ping:
+		rc.ping = result.Result
+		if passed, conclusive := rc.agent.RecordPing(result.Result); conclusive {
+			queue.RecordPing(job, passed)
+		}
+	case result.Operation == wire.SendMessage && result.Outcome == wire.Accepted:
+		rc.agent.ToleratePing(rc.ping)
+		queue.RecordAcceptance(job)
+	case result.Operation == wire.SendMessage && result.IsFailedAttempt():
+		queue.RecordFailure(job, rc.state.failures.Count == 0)
+	case result.Operation == wire.ListTasks && result.Task != nil && rc.state.failures.Count > 0:
+		queue.RecordAcceptance(job) // only the response was lost
+	}
+}
+
+// trackUsage returns an event handler that enqueues nothing, and only keeps the agents' queues up to date. The workers
+// start after the handler has seen all Delegations, so the queues are complete before the first job is admitted.
+func (r *Reconciler) trackUsage() handler.Funcs {
 	return handler.Funcs{
 		CreateFunc: func(_ context.Context, e event.CreateEvent, _ workQueue) {
 			d := e.Object.(*v1alpha1.Delegation)
 
-			r.observeActivity(d)
-			if e.IsInInitialList && mayBeQueued(d) {
-				r.Budgets.Admission.Enqueue(admissionJob(d))
+			r.observeUsage(d)
+			if e.IsInInitialList {
+				r.restoreQueue(d)
 			}
 		},
 
@@ -39,60 +102,73 @@ func (r *Reconciler) trackActivity() handler.Funcs {
 			if isStopped(d) {
 				r.observeStop(e.ObjectOld.(*v1alpha1.Delegation))
 			}
-			r.observeActivity(d)
+			r.observeUsage(d)
 		},
 
 		DeleteFunc: func(_ context.Context, e event.DeleteEvent, _ workQueue) {
 			d := e.Object.(*v1alpha1.Delegation)
 
 			r.observeStop(d)
-			// Observe, unlike Forget, compares versions. A new Delegation with the same name may already be active.
-			r.Budgets.Admission.Observe(admissionJob(d), admission.Activity{ResourceVersion: d.ResourceVersion})
+			// Observe, unlike Forget, compares versions. A new Delegation with the same name may already have started.
+			r.Budgets.Admission.Observe(admissionJob(d), admission.Usage{ResourceVersion: d.ResourceVersion})
 		},
 	}
 }
 
-func admissionJob(d *v1alpha1.Delegation) admission.Job {
-	return admission.Job{Name: client.ObjectKeyFromObject(d), Agent: d.AgentKey(), Created: d.CreationTimestamp.Time}
-}
-
-// mayBeQueued reports whether a Delegation belongs in the admission queue that is rebuilt at startup.
-func mayBeQueued(d *v1alpha1.Delegation) bool {
-	newJob := d.Status.Phase == "" && d.Spec.Continues == nil
-	return newJob || d.Status.Delivery.WaitsFor == v1alpha1.WaitsForAdmission
-}
-
-// observeActivity records whether d counts against its agent's maxActiveTasks.
-func (r *Reconciler) observeActivity(d *v1alpha1.Delegation) {
-	r.Budgets.Admission.Observe(admissionJob(d), r.activityOf(d))
-}
-
-func (r *Reconciler) activityOf(d *v1alpha1.Delegation) admission.Activity {
-	activity := admission.Activity{ResourceVersion: d.ResourceVersion}
-
-	state := r.sharedState(client.ObjectKeyFromObject(d), d.UID)
-	if state != nil && state.excluded.Load() {
-		return activity
+// restoreQueue puts a job of the initial list back where an earlier process had it.
+func (r *Reconciler) restoreQueue(d *v1alpha1.Delegation) {
+	if outbox.IsHeldByBreaker(&d.Status) {
+		r.Budgets.Admission.RestoreOpenBreaker(admissionJob(d))
 	}
-
-	activity.Active = outbox.IsActive(record.Summarize(d))
-
-	return activity
+	r.enqueueIfReady(d)
 }
 
-// presumeActivity counts a job as active after a journal write that may have succeeded. The job's next version shows
-// whether it has.
-func (r *Reconciler) presumeActivity(d *v1alpha1.Delegation, limit time.Duration) {
-	if d.Spec.Continues != nil {
+// enqueueIfReady queues a job that waits only for its agent, ahead of its reconcile.
+func (r *Reconciler) enqueueIfReady(d *v1alpha1.Delegation) {
+	if d.Spec.Continues != nil || d.Spec.Suspend || isStopped(d) {
 		return
 	}
 
-	r.Budgets.Admission.Observe(admissionJob(d), admission.Activity{
-		ResourceVersion: d.ResourceVersion,
-		Active:          true,
-		For:             limit,
-		Presumed:        true,
-	})
+	switch d.Status.Delivery.WaitsFor {
+	case v1alpha1.WaitsForAdmission:
+		r.Budgets.Admission.Enqueue(admissionJob(d))
+	case "", v1alpha1.WaitsForCallSlot, v1alpha1.WaitsForAgent, v1alpha1.WaitsForResumption:
+		if !d.Status.Phase.Finished() && record.Read(d).Delivery == record.Fresh {
+			r.Budgets.Admission.Enqueue(admissionJob(d))
+		}
+	}
+}
+
+// trackAgents returns an event handler that closes the breakers of a RemoteAgent that is deleted, or whose spec has
+// changed, because that may have fixed the cause.
+func (r *Reconciler) trackAgents() handler.Funcs {
+	return handler.Funcs{
+		UpdateFunc: func(_ context.Context, e event.UpdateEvent, _ workQueue) {
+			if e.ObjectOld.GetGeneration() != e.ObjectNew.GetGeneration() {
+				r.Budgets.Admission.ForgetFailures(client.ObjectKeyFromObject(e.ObjectNew))
+			}
+		},
+
+		DeleteFunc: func(_ context.Context, e event.DeleteEvent, _ workQueue) {
+			r.Budgets.Admission.ForgetFailures(client.ObjectKeyFromObject(e.Object))
+		},
+	}
+}
+
+// observeUsage records what d uses of its agent's limits.
+func (r *Reconciler) observeUsage(d *v1alpha1.Delegation) {
+	usage := admission.Usage{ResourceVersion: d.ResourceVersion}
+
+	state := r.sharedState(client.ObjectKeyFromObject(d), d.UID)
+	excluded := state != nil && state.excluded.Load()
+	if !excluded {
+		now := r.Clock.Now()
+		until := outbox.UsageOf(record.Summarize(d))
+		usage.Task = until.TaskUntil.Sub(now)
+		usage.Send = until.SendUntil.Sub(now)
+	}
+
+	r.Budgets.Admission.Observe(admissionJob(d), usage)
 }
 
 // observeExclusion stops counting a job whose namespace may no longer use the agent. Otherwise the agent's owner
@@ -105,7 +181,7 @@ func (r *Reconciler) observeExclusion(ctx context.Context, rc *reconciliation) e
 
 	wasExcluded := rc.state.excluded.Swap(excluded)
 	if excluded || wasExcluded {
-		r.observeActivity(rc.delegation)
+		r.observeUsage(rc.delegation)
 	}
 
 	return nil

@@ -41,8 +41,9 @@ func (r *Reconciler) performCall(ctx context.Context, rc *reconciliation, call o
 		rc.permits.releaseResponseMemory() // nothing of the response is left to store
 	}
 	rc.agent.RecordHealth(call.Operation, result.Result)
-	rc.informBreaker(result)
+	r.informQueue(rc, result)
 	rc.state.failures.Observe(result)
+	rc.admission = outbox.AdmissionUnknown // a breaker may have opened during the call
 	logCall(ctx, rc.delegation, result)
 
 	if rc.outdated {

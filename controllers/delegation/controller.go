@@ -136,11 +136,11 @@ func (r *Reconciler) runSteps(ctx context.Context, rc *reconciliation) (ctrl.Res
 	for range maxSteps {
 		var err error
 
-		switch step := r.decide(rc).(type) {
+		switch step := r.decide(ctx, rc).(type) {
 		case outbox.BuildMessage:
 			err = r.buildMessage(ctx, rc, step)
 		case outbox.RequestAdmission:
-			rc.permits.requestAdmission(rc.delegation, &rc.agent)
+			r.requestAdmission(rc)
 		case outbox.Call:
 			err = r.performCall(ctx, rc, step)
 		case outbox.Update:
@@ -180,19 +180,21 @@ func (r *Reconciler) runSteps(ctx context.Context, rc *reconciliation) (ctrl.Res
 }
 
 // decide returns the next step.
-func (r *Reconciler) decide(rc *reconciliation) outbox.Step {
+func (r *Reconciler) decide(ctx context.Context, rc *reconciliation) outbox.Step {
 	if rc.stripped {
 		return r.decideFromSummary(rc)
 	}
 
-	var nextPoll time.Time
+	input := r.decisionInput(rc)
 	if d := rc.delegation; needsPolls(d) {
-		nextPoll = rc.agent.TrackTask(d, r.Budgets.Admission.HasQueue(d.AgentKey()), r.isReplySending(rc))
+		input.JobsQueued = r.Budgets.Admission.AwaitsTasks(d.AgentKey())
+		input.NextPoll = rc.agent.TrackTask(d, input.JobsQueued, input.Related.ReplySending)
 	}
 
-	rc.consultBreaker()
+	step, gate := outbox.NextWithGate(input)
+	logStep(ctx, rc.delegation, step, gate)
 
-	return outbox.Next(r.decisionInput(rc, nextPoll))
+	return step
 }
 
 // decideFromSummary returns the next step for a finished Delegation, of which the cache keeps only a summary.
@@ -204,7 +206,7 @@ func (r *Reconciler) decideFromSummary(rc *reconciliation) outbox.Step {
 	return outbox.NextFromSummary(record.Summarize(rc.delegation), r.Clock.Now(), rc.related.HasDependents)
 }
 
-func (r *Reconciler) decisionInput(rc *reconciliation, nextPoll time.Time) outbox.State {
+func (r *Reconciler) decisionInput(rc *reconciliation) outbox.State {
 	related := rc.related
 	related.ReplySending = r.isReplySending(rc)
 
@@ -217,15 +219,15 @@ func (r *Reconciler) decisionInput(rc *reconciliation, nextPoll time.Time) outbo
 		Related:        related,
 		Body:           rc.body(),
 		Calls:          rc.state.calls,
-		Admission:      rc.permits.admission,
+		Admission:      rc.admission,
 		Outage:         rc.agent.HasOutage(),
-		BreakerOpen:    rc.permits.breakerOpen,
+		Unreachable:    rc.agent.IsUnreachable(),
 		Failures:       rc.state.failures,
-		NextPoll:       nextPoll,
 		LastTaskUpdate: rc.state.lastTaskUpdate,
 		DeletionSeen:   rc.state.deletionSeen,
 		QueuedSince:    rc.queuedSince(),
-		WaitedForSlot:  rc.state.waitedForSlot,
+		SendLimitSince: rc.state.sendLimitSince,
+		WasQueued:      rc.state.wasQueued,
 		LastStop:       r.lastStop(rc.delegation),
 	}
 }
@@ -247,9 +249,12 @@ func needsPolls(d *v1alpha1.Delegation) bool {
 // returns when to reconcile again if no event comes first.
 func (r *Reconciler) requeueForWait(rc *reconciliation, wait outbox.Wait) ctrl.Result {
 	d := rc.delegation
-	rc.permits.queuedForAdmission = wait.Queued
-	rc.permits.queuedForBreaker = wait.ForBreaker
 	rc.state.queuedSince = time.Time{}
+	if wait.KeepsPlace {
+		rc.permits.waitsFor = admissionPermit
+	} else {
+		rc.state.sendLimitSince = time.Time{}
+	}
 
 	agentUnusable := rc.agent.Problem != nil && !rc.agent.Problem.Transient
 	taskEnded := d.Status.State.Terminal() && !needsPolls(d)
@@ -278,7 +283,7 @@ func (r *Reconciler) requeueForWait(rc *reconciliation, wait outbox.Wait) ctrl.R
 // requeueForCall returns the result of a reconcile that has ended with a queuedError. The Delegation is woken when its
 // turn comes. If it is new or Pending, it is also requeued in time to report a long wait.
 func (r *Reconciler) requeueForCall(rc *reconciliation, until time.Time) ctrl.Result {
-	rc.state.waitedForSlot = true
+	rc.state.wasQueued = true
 	if rc.delegation.DeletionTimestamp != nil {
 		rc.state.deletionQueued = r.Clock.Now()
 	}

@@ -6,6 +6,7 @@ package delegation
 import (
 	"cmp"
 	"context"
+	"reflect"
 
 	"github.com/go-logr/logr"
 	"k8s.io/apimachinery/pkg/types"
@@ -88,6 +89,24 @@ func logCall(ctx context.Context, d *v1alpha1.Delegation, result *outbox.CallRes
 		"outcome", result.Outcome,
 		"code", result.Code,
 		"detail", textutil.Truncate(result.Detail, maxLoggedBytes))
+}
+
+// logStep logs a step at verbosity 2, together with the gate that keeps the message from being sent, if any.
+func logStep(ctx context.Context, d *v1alpha1.Delegation, step outbox.Step, gate string) {
+	const verbosity = 2
+	if !ctrl.LoggerFrom(ctx).V(verbosity).Enabled() {
+		return
+	}
+
+	fields := []any{"step", reflect.TypeOf(step).Name(), "gate", gate}
+	switch step := step.(type) {
+	case outbox.Call:
+		fields = append(fields, "call", step.Operation)
+	case outbox.Wait:
+		fields = append(fields, "until", step.Until)
+	}
+
+	loggerFor(ctx, d).V(verbosity).Info("decided", fields...)
 }
 
 // loggerFor returns the reconcile's logger, with the keys that identify the job in the agent's own log.

@@ -32,7 +32,9 @@ type snapshot struct {
 	outdated bool
 	agent    agentpool.Agent
 	related  outbox.Related
-	state    *delegationState
+	// admission is the result of the latest RequestAdmission step.
+	admission outbox.Admission
+	state     *delegationState
 }
 
 // load takes a new snapshot. If the Delegation is gone or unreadable, it forgets it, and returns an error.

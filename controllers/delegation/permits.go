@@ -16,25 +16,16 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // permits holds what one reconcile has acquired from flow control. A step acquires what it needs, and
-// Reconciler.release returns whatever is left, however the reconcile ends.
-//
-//	permit           needed to                 if none is available
-//	admission        start a task              the reconcile ends, and the job is woken later
-//	call slot        build a message, or call  the same
-//	rate token       make a request            the same before the first call; after it, the reconcile blocks
-//	write permit     write the Delegation      the reconcile blocks
-//	response memory  read a large response     the call blocks
+// Reconciler.release returns whatever is left, however the reconcile ends. Package flowcontrol lists the waits.
 type permits struct {
 	budgets *flowcontrol.Budgets
 	holder  types.NamespacedName
 
-	admission outbox.Admission
-	// breakerOpen is true if the circuit breaker has held the job back.
-	breakerOpen bool
+	// admitted is true if the job has a place in the agent's limits.
+	admitted bool
 	// hadSlot is true if the reconcile has had a call slot.
 	hadSlot bool
 	// hasCalled is true if the reconcile has begun a call to the agent.
@@ -42,27 +33,37 @@ type permits struct {
 	// responses is nil before the first call.
 	responses *agentclient.Reservation
 
-	// A Delegation that is queued keeps its position when the reconcile ends.
-	queuedForAdmission bool
-	queuedForBreaker   bool
-	queuedForCall      bool
-	queuedForRateToken bool // implies queuedForCall
+	// waitsFor is the permit for which the Delegation is queued when the reconcile ends. It keeps its position there,
+	// and the permits that precede that one.
+	waitsFor permit
 }
+
+// permit names one of the permits that a message acquires one after the other.
+type permit int
+
+const (
+	noPermit permit = iota
+	admissionPermit
+	slotPermit
+	ratePermit
+)
 
 // release returns everything that a reconcile holds, except what the Delegation's next reconcile needs.
 func (r *Reconciler) release(rc *reconciliation) {
-	if !rc.permits.queuedForCall {
+	if rc.permits.waitsFor < slotPermit {
 		r.Budgets.ReleaseSlot(rc.name)
 	}
+	if rc.permits.waitsFor < admissionPermit {
+		r.Budgets.Admission.Release(rc.name)
+	}
 	r.Budgets.ReleaseWrite(rc.name)
-	r.releaseAdmission(rc)
 	rc.permits.releaseResponseMemory()
 
 	if rc.state == nil {
 		return // the Delegation wasn't loaded
 	}
 
-	if !rc.permits.queuedForRateToken {
+	if rc.permits.waitsFor < ratePermit {
 		rc.state.releaseRateToken()
 	}
 
@@ -80,42 +81,6 @@ func (r *Reconciler) release(rc *reconciliation) {
 	r.Budgets.ReleaseUnwritten(rc.name)
 }
 
-// releaseAdmission ends the job's admission and its turn at the circuit breaker, unless the job is still queued or will
-// soon try to send. A job that has started a task counts as active without them.
-func (r *Reconciler) releaseAdmission(rc *reconciliation) {
-	if rc.delegation == nil {
-		r.Budgets.Admission.Release(rc.name)
-		return
-	}
-	if rc.permits.queuedForBreaker {
-		r.waitForBreaker(rc)
-		return
-	}
-	if rc.permits.queuedForAdmission {
-		return
-	}
-
-	sendsSoon := rc.permits.queuedForCall ||
-		(rc.agent.Problem == nil && outbox.KeepsAdmission(record.Summarize(rc.delegation)))
-	if sendsSoon {
-		r.Budgets.Admission.LeaveQueue(rc.name)
-		return
-	}
-
-	rc.state.leaveBreaker(rc.name.Name)
-	r.Budgets.Admission.Release(rc.name)
-}
-
-// requestAdmission performs a RequestAdmission step.
-func (p *permits) requestAdmission(d *v1alpha1.Delegation, agent *agentpool.Agent) {
-	admitted := p.budgets.Admission.Admit(admissionJob(d), int(agent.MaxActiveTasks))
-	if admitted {
-		p.admission = outbox.Admitted
-	} else {
-		p.admission = outbox.AdmissionQueued
-	}
-}
-
 // queuedError ends a reconcile whose Delegation waits for a call slot or for the agent's rate limit.
 type queuedError struct {
 	// until is when to decide again even if it isn't woken. Zero means never.
@@ -127,11 +92,12 @@ func (*queuedError) Error() string { return "the call is throttled by the agent'
 // acquireSlot takes a call slot, together with the memory for a message. If none is free, it queues the Delegation and
 // returns a *queuedError.
 func (rc *reconciliation) acquireSlot(slot flowcontrol.Slot, until time.Time) error {
-	rc.permits.queuedForCall = !rc.permits.trySlot(&rc.agent, slot)
-	if rc.permits.queuedForCall {
+	if !rc.permits.trySlot(&rc.agent, slot) {
+		rc.permits.waitsFor = slotPermit
 		return &queuedError{until: until}
 	}
 
+	rc.permits.waitsFor = noPermit
 	rc.permits.hadSlot = true
 
 	return nil
@@ -149,7 +115,8 @@ func (rc *reconciliation) queuedSince() time.Time {
 
 func (p *permits) trySlot(agent *agentpool.Agent, slot flowcontrol.Slot) bool {
 	slot.Agent = agent.UID
-	slot.MaxInFlight = agent.MaxInFlight
+	slot.Limits = agent.Limits
+	slot.Admitted = p.admitted
 
 	return p.budgets.TryAcquireSlot(p.holder, slot)
 }

@@ -41,8 +41,7 @@ func (r *Reconciler) acquireRateToken(rc *reconciliation, priority fair.Priority
 
 	// The Delegation keeps its slot, or it might never have both at once. The next reconcile builds the message again.
 	rc.permits.shrinkSlot(0)
-	rc.permits.queuedForCall = true
-	rc.permits.queuedForRateToken = true
+	rc.permits.waitsFor = ratePermit
 
 	return &queuedError{until: until}
 }
@@ -50,7 +49,7 @@ func (r *Reconciler) acquireRateToken(rc *reconciliation, priority fair.Priority
 // waitOutPause ends a reconcile whose namespace is paused after a 429. It leaves the slot to the other namespaces.
 func (rc *reconciliation) waitOutPause(pauseEnd, until time.Time) error {
 	rc.releaseSlot()
-	rc.permits.queuedForCall = true
+	rc.permits.waitsFor = slotPermit
 
 	if until.IsZero() || pauseEnd.Before(until) {
 		return &queuedError{until: pauseEnd}

@@ -48,11 +48,10 @@ func (r *Reconciler) sendMessage(
 	}
 	if err != nil {
 		// The API server may have stored the attempt anyway, so the decision must learn that it wasn't sent.
-		r.presumeActivity(rc.delegation, call.Timeout)
 		return withJournalFailure(*result, err), nil
 	}
 
-	r.observeActivity(rc.delegation)
+	r.observeUsage(rc.delegation)
 	if rc.delegation.Spec.Continues != nil {
 		r.auditReply(rc, rc.unfinishedJob(), "Sent")
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/breaker"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -36,12 +35,12 @@ type delegationState struct {
 
 	// lastTaskUpdate is when this process last wrote a change of the task's state or state message.
 	lastTaskUpdate time.Time
+	// sendLimitSince is when the job began to wait for admission because of maxInFlight, or zero.
+	sendLimitSince time.Time
 	// queuedSince is when a new or Pending Delegation began to wait for a call, or zero.
 	queuedSince time.Time
-	// waitedForSlot is true if the Delegation has ever been queued for a call slot.
-	waitedForSlot bool
-	// breaker is the circuit breaker at which the job is queued, or nil.
-	breaker *breaker.Breaker
+	// wasQueued is true if the Delegation has ever had one of these waits.
+	wasQueued bool
 	// rateLimit outlives a reconcile only while the Delegation is queued for a rate token. It may be nil.
 	rateLimit *ratelimit.Caller
 	// rateLimitAgent is the RemoteAgent that rateLimit belongs to.
@@ -136,7 +135,6 @@ func (r *Reconciler) forget(name types.NamespacedName) {
 	r.dropStateLocked(name)
 	r.mu.Unlock()
 
-	// This comes last, because a breaker that closes returns its jobs to the admission queue.
 	r.Budgets.Admission.Forget(name)
 }
 
@@ -151,7 +149,6 @@ func (r *Reconciler) dropStateLocked(name types.NamespacedName) {
 	r.Budgets.ReleaseSlot(name)
 	r.Budgets.ReleaseUnwritten(name)
 	r.releaseContext(state)
-	state.leaveBreaker(name.Name)
 	state.releaseRateToken()
 	delete(r.states, name)
 }

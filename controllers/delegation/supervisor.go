@@ -109,7 +109,7 @@ func (r *Reconciler) stepWhileSending(ctx context.Context, rc *reconciliation, w
 		return nil // a newer manager has taken over
 	}
 
-	state := r.decisionInput(rc, time.Time{})
+	state := r.decisionInput(rc)
 	state.ResponseDeadline = wait.Until()
 
 	switch step := outbox.NextWhileSending(state).(type) {

@@ -29,7 +29,7 @@ func (rc *reconciliation) isResponseAtRisk(err error) bool {
 	}
 
 	// A draining manager makes no further call, so it has written all that it can.
-	needsCall := rc.permits.queuedForCall || errors.Is(err, errShutdown)
+	needsCall := rc.permits.waitsFor >= slotPermit || errors.Is(err, errShutdown)
 	if needsCall && rc.isDraining() {
 		return response.StoreError != ""
 	}

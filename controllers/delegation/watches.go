@@ -71,7 +71,8 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager) error {
 		For(&v1alpha1.Delegation{}, builder.WithPredicates(watches.IgnoreNotifier, ignoreFinished)).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(r.mapDependents),
 			builder.WithPredicates(watches.IgnoreInitialList, watches.IgnoreNotifier)).
-		Watches(&v1alpha1.Delegation{}, r.trackActivity()).
+		Watches(&v1alpha1.Delegation{}, r.trackUsage()).
+		Watches(&v1alpha1.RemoteAgent{}, r.trackAgents()).
 		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent),
 			builder.WithPredicates(ignoreHealth)).
 		WatchesMetadata(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.mapSource(auth.KindConfigMap))).
@@ -163,9 +164,15 @@ func withoutHealth(o client.Object) *v1alpha1.RemoteAgent {
 	return ra
 }
 
-// mapAgent returns the Delegations, in all namespaces, that refer to a RemoteAgent.
+// mapAgent returns the Delegations, in all namespaces, that refer to a RemoteAgent. The change may let many jobs start,
+// so it first puts them into the agent's queue.
 func (r *Reconciler) mapAgent(ctx context.Context, o client.Object) []reconcile.Request {
-	return r.listRequests(ctx, metav1.NamespaceAll, cache.ByAgent, client.ObjectKeyFromObject(o).String())
+	delegations := r.listDelegations(ctx, metav1.NamespaceAll, cache.ByAgent, client.ObjectKeyFromObject(o).String())
+	for i := range delegations {
+		r.enqueueIfReady(&delegations[i])
+	}
+
+	return requestsFor(delegations)
 }
 
 // mapNamespace returns the Delegations of a Namespace that use a RemoteAgent in another namespace. The Namespace's
@@ -282,14 +289,23 @@ func (r *Reconciler) listCompetingReplies(ctx context.Context, d *v1alpha1.Deleg
 	return r.listRequests(ctx, d.Namespace, cache.ByContinues, d.Spec.Continues.Name)
 }
 
-// listRequests returns a request for each Delegation under an index key. The list may miss a write of this process,
-// but that write causes an event of its own.
+// listRequests returns a request for each Delegation under an index key.
 func (r *Reconciler) listRequests(ctx context.Context, namespace, index, key string) []reconcile.Request {
+	return requestsFor(r.listDelegations(ctx, namespace, index, key))
+}
+
+// listDelegations lists the Delegations under an index key. The list may miss a write of this process, but that write
+// causes an event of its own.
+func (r *Reconciler) listDelegations(ctx context.Context, namespace, index, key string) []v1alpha1.Delegation {
 	delegations, err := cache.ListDelegations(ctx, r.Client, namespace, index, key)
 	if err != nil {
 		ctrl.LoggerFrom(ctx).Error(err, "Can't list Delegations")
 	}
 
+	return delegations
+}
+
+func requestsFor(delegations []v1alpha1.Delegation) []reconcile.Request {
 	requests := make([]reconcile.Request, len(delegations))
 	for i := range delegations {
 		requests[i].NamespacedName = client.ObjectKeyFromObject(&delegations[i])

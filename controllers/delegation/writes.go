@@ -42,7 +42,7 @@ func (r *Reconciler) updateDelegation(ctx context.Context, rc *reconciliation, u
 	rc.delegation = d
 
 	if old.Status.TaskID == "" && d.Status.TaskID != "" {
-		r.observeActivity(d) // a task that a lookup has found counts against maxActiveTasks too
+		r.observeUsage(d) // a task that a lookup has found counts against maxActiveTasks too
 	}
 	if update.WritesOutcome {
 		rc.state.endSending()

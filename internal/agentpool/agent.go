@@ -22,7 +22,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/breaker"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/admission"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -35,10 +35,8 @@ type Agent struct {
 	UID types.UID
 	// Client is nil if the agent can't be called. Problem then has the cause.
 	Client *agentclient.Client
-	// Breaker is the circuit breaker for the jobs of the Delegation's namespace. It is set if Problem is nil.
-	Breaker *breaker.Breaker
-	// MaxInFlight is the limit for concurrent calls.
-	MaxInFlight int
+	// Limits are the limits for running tasks and open sends.
+	Limits admission.Limits
 	// Recheck is how soon to connect again, because no watch would report a change. Zero means never.
 	Recheck time.Duration
 
@@ -70,7 +68,6 @@ func (p *Pool) Connect(ctx context.Context, d *v1alpha1.Delegation) (Agent, erro
 		return Agent{}, err
 	}
 	if agent.Problem == nil {
-		agent.Breaker = agent.state.ensureBreaker(d.Namespace, ra.Generation)
 		agent.Problem = checkExtensions(ra, d)
 		return agent, nil
 	}
@@ -175,18 +172,28 @@ func (p *Pool) newAgent(ra *v1alpha1.RemoteAgent) Agent {
 	}
 
 	return Agent{
-		Profile:     profileOf(ra),
-		UID:         ra.UID,
-		MaxInFlight: int(ra.EffectiveDelivery().MaxInFlight),
-		pool:        p,
-		state:       state,
-		generation:  ra.Generation,
-		revision:    revision,
-		updates:     ra.EffectiveUpdates(),
-		canStream:   usesStreams(ra),
-		canPush:     usesPush(ra) && !state.hasRefusedPush(revision),
+		Profile:    profileOf(ra),
+		UID:        ra.UID,
+		Limits:     limitsOf(ra),
+		pool:       p,
+		state:      state,
+		generation: ra.Generation,
+		revision:   revision,
+		updates:    ra.EffectiveUpdates(),
+		canStream:  usesStreams(ra),
+		canPush:    usesPush(ra) && !state.hasRefusedPush(revision),
 
 		declaredRate: int(ra.Spec.Delivery.RequestsPerMinute),
+	}
+}
+
+func limitsOf(ra *v1alpha1.RemoteAgent) admission.Limits {
+	delivery := ra.EffectiveDelivery()
+
+	return admission.Limits{
+		Tasks:               int(delivery.MaxActiveTasks),
+		Sends:               int(delivery.MaxInFlight),
+		OneSendPerNamespace: ra.Spec.Delivery.MaxInFlight == 0,
 	}
 }
 
@@ -199,7 +206,6 @@ func profileOf(ra *v1alpha1.RemoteAgent) wire.Profile {
 		ConsistencyDelay:     lookup.ConsistencyDelay.Duration,
 		LookupRetention:      lookup.Retention.Duration,
 		AttemptTimeout:       delivery.AttemptTimeout.Duration,
-		MaxActiveTasks:       delivery.MaxActiveTasks,
 		ChoosesContextIDs:    ra.Spec.Contract.ContextID == v1alpha1.ContextIDServer,
 		Suspended:            ra.Spec.Suspend,
 		HasSessions:          ra.Spec.SessionHeader != "",

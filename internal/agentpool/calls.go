@@ -17,6 +17,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
@@ -113,7 +114,7 @@ func (a *Agent) TrackTask(d *v1alpha1.Delegation, jobsQueued, replySending bool)
 		AgentID:      a.UID,
 		Client:       a.Client,
 		Limiter:      a.state.limiter,
-		MaxStreams:   a.MaxInFlight,
+		MaxStreams:   flowcontrol.MaxShortCalls,
 		Updates:      a.updates,
 		HasStream:    a.canStream,
 		JobsQueued:   jobsQueued,

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -76,6 +77,18 @@ func (p *Pool) CheckHealth(ctx context.Context, ra *v1alpha1.RemoteAgent) {
 	ping := caller.Ping(ctx)
 	agent.RecordHealth(wire.Ping, ping)
 	agent.RecordPing(ping)
+}
+
+// IsUnreachable reports whether the latest call to the agent got no response.
+func (a *Agent) IsUnreachable() bool {
+	if a.state == nil {
+		return false
+	}
+
+	a.state.mu.Lock()
+	defer a.state.mu.Unlock()
+
+	return meta.IsStatusConditionFalse(a.state.health.Conditions, v1alpha1.ConditionReachable)
 }
 
 // RecordHealth records whether a call reached the agent and was authenticated, and enqueues the RemoteAgent.

@@ -24,7 +24,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
-	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/breaker"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 )
 
@@ -91,11 +90,7 @@ type agentState struct {
 	// pushRefusedAt is the Agent.revision at which the agent refused push notifications.
 	pushRefusedAt string
 	health        Health
-	// breakers holds a circuit breaker for each namespace that has used the agent.
-	breakers map[string]*breaker.Breaker
-	// breakersGeneration is the generation of the RemoteAgent whose failures the breakers count.
-	breakersGeneration int64
-	pingHistory        pingHistory
+	pingHistory   pingHistory
 }
 
 // New returns an empty Pool.

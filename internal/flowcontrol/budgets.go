@@ -1,17 +1,6 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package flowcontrol keeps one namespace or one agent from exhausting the manager. Every limited resource has a
-// budget, of which each namespace gets only a share. docs/contributing/limits.md lists the numbers.
-//
-// This package has the budgets of Delegations. Its subpackages have the mechanisms:
-//
-//   - fair is the queue on which all budgets are built.
-//   - admission enforces a RemoteAgent's maxActiveTasks.
-//   - ratelimit enforces a RemoteAgent's requestsPerMinute.
-//   - breaker holds jobs back from a failing agent.
-//   - workers shares a controller's workers among namespaces.
-//   - backoff computes retry delays.
 package flowcontrol
 
 import (
@@ -43,7 +32,7 @@ var errNoWritePermit = errors.New("other writes of the namespace take too long; 
 type Budgets struct {
 	// Wake triggers a reconcile of a Delegation that has been granted the call slot that it was queued for.
 	Wake func(types.NamespacedName)
-	// Admission enforces each agent's spec.delivery.maxActiveTasks.
+	// Admission decides which job starts next at each agent.
 	Admission admission.Pool
 
 	slots     fair.Queue[types.NamespacedName]

@@ -6,12 +6,16 @@ package flowcontrol
 import (
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/admission"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 )
 
 // FreeMessageBytes is the size of the largest message that counts against no memory budget. Such a message never waits
 // for the large messages of other namespaces.
 const FreeMessageBytes = 32 << 10
+
+// MaxShortCalls limits an agent's concurrent polls and lookups, its cancellations, and its streams, each separately.
+const MaxShortCalls = 16
 
 const (
 	// maxCallsPerNamespace keeps unresponsive agents from occupying all workers. It covers all classes.
@@ -45,11 +49,11 @@ const (
 // sendLimits bounds the open sends, each of which occupies a worker. Together they leave a fifth of
 // maxCallsPerNamespace, and a fifth of the Delegation controller's workers, to short calls.
 var sendLimits = map[SlotClass]struct{ perNamespace, total int }{
-	JobSend:   {perNamespace: 120, total: 600},
+	JobSend:   {perNamespace: admission.MaxSendsPerNamespace, total: 600},
 	ReplySend: {perNamespace: 40, total: 200},
 }
 
-// classScope identifies the slots of one class at an agent, in a namespace, or everywhere if it names neither.
+// classScope identifies the slots of one class at an agent, in a namespace, at both, or everywhere if it names neither.
 type classScope struct {
 	class     SlotClass
 	agent     types.UID
@@ -60,10 +64,12 @@ type classScope struct {
 type Slot struct {
 	// Agent is the UID of the RemoteAgent.
 	Agent types.UID
-	// MaxInFlight is the agent's number of slots in each class.
-	MaxInFlight int
-	Class       SlotClass
-	Priority    fair.Priority
+	// Limits are the agent's limits. Replies and replays each get as many slots as it has places for sends.
+	Limits admission.Limits
+	// Admitted is true if the admission queue has already given the job a place for its send.
+	Admitted bool
+	Class    SlotClass
+	Priority fair.Priority
 	// MessageBytes is the memory to reserve for a message, or zero for a call without one.
 	MessageBytes int
 }
@@ -108,20 +114,39 @@ func (s Slot) limits(namespace string) []fair.Limit {
 		{Scope: s.Agent, Permits: fair.Unlimited, Bytes: maxMessageBytesPerAgent},
 		{Scope: namespace, Permits: maxCallsPerNamespace, Bytes: maxMessageBytesPerNamespace},
 		{Permits: fair.Unlimited, Bytes: maxMessageBytes},
-		{Scope: classScope{class: s.Class, agent: s.Agent}, Permits: s.MaxInFlight, Bytes: fair.Unlimited},
 	}
 
 	sends, isSend := sendLimits[s.Class]
 	if !isSend {
-		return limits
+		atAgent := classScope{class: s.Class, agent: s.Agent}
+		return append(limits, fair.Limit{Scope: atAgent, Permits: MaxShortCalls, Bytes: fair.Unlimited})
 	}
 
 	inNamespace := classScope{class: s.Class, namespace: namespace}
-
-	return append(limits,
+	limits = append(limits,
 		fair.Limit{Scope: inNamespace, Permits: sends.perNamespace, Bytes: maxSendBytesPerNamespace},
 		fair.Limit{Scope: classScope{class: s.Class}, Permits: sends.total, Bytes: fair.Unlimited},
 	)
+	if s.Admitted {
+		return limits
+	}
+
+	return append(limits, s.maxInFlight(namespace)...)
+}
+
+// maxInFlight returns the agent's limit for the sends that bypass the admission queue.
+func (s Slot) maxInFlight(namespace string) []fair.Limit {
+	atAgent := fair.Limit{Scope: classScope{class: s.Class, agent: s.Agent}, Permits: s.Limits.Sends, Bytes: fair.Unlimited}
+	ofNamespace := fair.Limit{
+		Scope:   classScope{class: s.Class, agent: s.Agent, namespace: namespace},
+		Permits: fair.Unlimited,
+		Bytes:   fair.Unlimited,
+	}
+	if s.Limits.OneSendPerNamespace {
+		atAgent.UnlessUnused = ofNamespace.Scope
+	}
+
+	return []fair.Limit{atAgent, ofNamespace}
 }
 
 // ShrinkSlot reduces the memory that is reserved with a Delegation's slot.
@@ -145,10 +170,10 @@ func (b *Budgets) ReleaseSlot(name types.NamespacedName) {
 	b.slots.Release(name)
 }
 
-// QueuedCalls returns how many calls to an agent are waiting for a slot.
-func (b *Budgets) QueuedCalls(agent types.UID) int {
-	_, waiting := b.slots.Count(agent)
-	return waiting
+// QueuedCalls returns how many calls to an agent are waiting for admission or for a slot.
+func (b *Budgets) QueuedCalls(name types.NamespacedName, uid types.UID) int {
+	_, waiting := b.slots.Count(uid)
+	return waiting + b.Admission.Queued(name)
 }
 
 // chargedBytes returns how much of a message counts against the budgets. The largest message must fit into an unused

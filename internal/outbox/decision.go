@@ -32,6 +32,9 @@ type decision struct {
 	// crossNamespaceIDs is true if the message may have been sent, and its ids or its journal point to another
 	// namespace. Agent.Problem is then set too, which stops all calls to the agent.
 	crossNamespaceIDs bool
+
+	// gate is the name of the gate that has stopped the message, if any.
+	gate string
 }
 
 // kind is the part of a delivery that differs between jobs and replies. jobDecision and replyDecision implement it.

@@ -10,22 +10,28 @@ import (
 
 // Next returns the next step for a Delegation.
 func Next(state State) Step {
+	step, _ := NextWithGate(state)
+	return step
+}
+
+// NextWithGate is like [Next], but also returns the name of the gate that keeps the message from being sent, or "".
+func NextWithGate(state State) (step Step, gate string) {
 	dec := newDecision(state)
-	step := dec.planLifecycle()
+	step = dec.planLifecycle()
 
 	// However a deletion ends, the messageId stays used.
 	if removal, ok := step.(RemoveFinalizer); ok {
 		removal.Receipt = dec.receipt()
-		return removal
+		step = removal
 	}
 
 	// A condition that is in its grace period has to be updated when that period ends.
 	graceEnd := conditions.GraceEnd(state.Delegation.Status.Conditions)
 	if graceEnd.After(state.Now) {
-		return limitWait(step, graceEnd)
+		step = limitWait(step, graceEnd)
 	}
 
-	return step
+	return step, dec.gate
 }
 
 // planLifecycle dispatches on whether the Delegation is finished.
@@ -77,7 +83,7 @@ func (dec *decision) planUnfinished() Step {
 func (dec *decision) planDelivery() Step {
 	switch dec.record.Delivery {
 	case record.Fresh:
-		return dec.planLongWait(dec.planSend(firstAttempt))
+		return dec.keepPlaceInOutage(dec.planLongWait(dec.planSend(firstAttempt)))
 	case record.Accepted:
 		// Only jobs get this far. A reply is finished as soon as the agent accepts it.
 		return jobDecision{dec}.planTask()

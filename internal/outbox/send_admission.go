@@ -10,19 +10,13 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file decides when a job may start a task alongside the agent's other jobs. An admitted job may run one of the
-// RemoteAgent's spec.delivery.maxActiveTasks tasks. Replies, cancellations, lookups and replays need no admission.
+// This file holds a job back until the agent's queue admits it, and reports why it waits. Replies, cancellations,
+// lookups and replays need no admission. send_usage.go determines how long a job keeps its places after that.
 
-const (
-	// StopPause is how long queued jobs are held back after a job with the same namespace and agent is stopped.
-	StopPause = 5 * time.Second
+// StopPause is how long queued jobs are held back after a job with the same namespace and agent is stopped.
+const StopPause = 5 * time.Second
 
-	// maxAttemptsPerAdmission is the number of failed attempts after which a job loses its admission. The agent may be
-	// refusing only this message, and that must not block the queue.
-	maxAttemptsPerAdmission = 5
-)
-
-// Admission specifies whether a job may start a task at an agent that has a task limit.
+// Admission is the position of a job in its agent's queue.
 type Admission int
 
 const (
@@ -30,22 +24,61 @@ const (
 	AdmissionUnknown Admission = iota
 	// Admitted means that the job may start a task.
 	Admitted
-	// AdmissionQueued means that the job is waiting in the agent's queue.
-	AdmissionQueued
+	// QueuedForTask means that the job waits because of maxActiveTasks.
+	QueuedForTask
+	// QueuedForSend means that the job waits because of maxInFlight, or because a message has just got a 429.
+	QueuedForSend
+	// QueuedForBreaker means that the circuit breaker of the namespace holds the job back.
+	QueuedForBreaker
 )
 
-// requireAdmission holds a job back until it fits within the agent's task limit.
+// requireAdmission holds a job back until it is admitted.
 func (dec jobDecision) requireAdmission() Step {
-	if dec.Agent.MaxActiveTasks == 0 || dec.Admission == Admitted {
+	wait := dec.untilDeadline()
+	wait.KeepsPlace = true
+
+	switch dec.Admission {
+	case Admitted:
 		return nil
-	}
-	if dec.Admission == AdmissionUnknown {
+	case QueuedForTask:
+		return dec.planHold(dec.explain(textQueued), wait)
+	case QueuedForSend:
+		return dec.planWaitForSend(wait)
+	case QueuedForBreaker:
+		return dec.planHold(dec.explainOpenBreaker(), wait)
+	default:
 		return RequestAdmission{}
 	}
+}
 
-	wait := dec.untilDeadline()
-	wait.Queued = true
-	return dec.planHold(dec.explain(textQueued), wait)
+// planWaitForSend reports a wait for maxInFlight only once it is long, so that a fast batch costs no further writes.
+func (dec jobDecision) planWaitForSend(wait Wait) Step {
+	reportTime := dec.SendLimitSince.Add(ReportWaitAfter)
+	if dec.Now.Before(reportTime) {
+		return limitWait(wait, reportTime)
+	}
+
+	if dec.Unreachable {
+		// The jobs ahead keep their places during an outage. Nothing wakes this one when the outage ends.
+		return dec.planHold(dec.explain(textQueuedInOutage), limitWait(wait, dec.Now.Add(ReportWaitAfter)))
+	}
+	return dec.planHold(dec.explain(textSendLimit), wait)
+}
+
+// explainOpenBreaker doesn't name the breaker's pause, so that the job's status is written only once.
+func (dec jobDecision) explainOpenBreaker() *record.Report {
+	report := dec.explain(textBreakerOpen)
+
+	ping := dec.Calls[dec.pingCall().Key()]
+	if ping != nil && ping.IsServerError() {
+		report.Message = appendSentence(report.Message, "The error: "+dec.quoteCodeAndError(ping))
+	}
+	return report
+}
+
+// IsHeldByBreaker reports whether the status shows that the circuit breaker holds a job back.
+func IsHeldByBreaker(status *v1alpha1.DelegationStatus) bool {
+	return status.Delivery.WaitsFor == v1alpha1.WaitsForAdmission && status.Reason() == v1alpha1.ReasonAgentFailing
 }
 
 // requireAdmissionBeforeLookup queues a job ahead of its lookup, so that a long queue doesn't flood the agent with
@@ -53,10 +86,6 @@ func (dec jobDecision) requireAdmission() Step {
 func (dec jobDecision) requireAdmissionBeforeLookup() Step {
 	if dec.Agent.Suspended || dec.waitsFor(v1alpha1.WaitsForContext) {
 		return nil
-	}
-
-	if dec.BreakerOpen && dec.waitsFor(v1alpha1.WaitsForAdmission) {
-		return dec.requireClosedBreaker()
 	}
 
 	step := dec.requireAdmission()
@@ -83,6 +112,18 @@ func (dec jobDecision) requireAdmissionBeforeLookup() Step {
 	return step
 }
 
+// keepPlaceInOutage lets an untried job keep its admission while its ping or its lookup fails. Otherwise the whole
+// queue would call an agent that is down, and would lose its order.
+func (dec *decision) keepPlaceInOutage(step Step) Step {
+	wait, isWait := step.(Wait)
+	if !isWait || !dec.waitsFor(v1alpha1.WaitsForAgent) || dec.Admission != Admitted {
+		return step
+	}
+
+	wait.KeepsPlace = true
+	return wait
+}
+
 // requireStopPauseElapsed prevents a bulk cancel or delete from starting some of the jobs that it is about to stop.
 // Such a command stops the jobs one at a time, and each of them frees capacity or a context for the next. The job stays
 // admitted during the pause.
@@ -91,70 +132,10 @@ func (dec jobDecision) requireStopPauseElapsed() Step {
 	if !dec.Now.Before(pauseEnd) || !dec.wasQueued() {
 		return nil
 	}
-	return Wait{Until: earliest(pauseEnd, dec.untilDeadline().Until), Queued: true}
+	return Wait{Until: earliest(pauseEnd, dec.untilDeadline().Until), KeepsPlace: true}
 }
 
 // wasQueued reports whether the job has been waiting for something that stopping another job can free.
 func (dec jobDecision) wasQueued() bool {
-	return dec.WaitedForSlot || dec.waitsFor(v1alpha1.WaitsForAdmission) || dec.waitsFor(v1alpha1.WaitsForContext)
-}
-
-// IsActive reports whether a Delegation counts against the RemoteAgent's maxActiveTasks: it may have a running task,
-// and doesn't need a user's action.
-func IsActive(summary *record.Summary) bool {
-	rec := summary.Record
-	if summary.Continues != nil || summary.Lifecycle.IsFinished() || rec.IsFinalized() {
-		return false
-	}
-
-	if rec.Lifecycle == record.RetryBegun {
-		// The status still describes the previous task.
-		return rec.AttemptsInRetry() > 0
-	}
-	if rec.Lifecycle == record.RetryRequested || summary.State.Terminal() {
-		return false
-	}
-
-	switch rec.Delivery {
-	case record.Accepted:
-		return summary.OpenQuestion() == nil && !isStalledOnItsOwn(&rec.Status)
-	case record.InDoubt, record.Unreadable:
-		if rec.Status.Attempts < rec.LatestAttempt() {
-			return true // the status predates the attempt
-		}
-		queuedForResend := rec.Status.Delivery.WaitsFor == v1alpha1.WaitsForAdmission
-		return !queuedForResend && !isStalledOnItsOwn(&rec.Status)
-	default:
-		return false
-	}
-}
-
-// isStalledOnItsOwn reports whether a job needs a user's action for a problem that the agent's other jobs don't have.
-// During a problem of the whole agent, the tasks keep running, and the queue would exceed the limit once it is fixed.
-func isStalledOnItsOwn(status *v1alpha1.DelegationStatus) bool {
-	switch status.Delivery.WaitsFor {
-	case v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings, v1alpha1.WaitsForOverdueTask:
-		return false
-	default:
-		return status.Reason().Class() == v1alpha1.ClassNeedsAttention
-	}
-}
-
-// KeepsAdmission reports whether a job stays admitted after a failed attempt, because it is only waiting for the agent
-// to recover. If such jobs lost their admission, the whole queue would call an agent that is down.
-func KeepsAdmission(summary *record.Summary) bool {
-	rec := summary.Record
-	if rec == nil || summary.TaskID != "" || summary.InDoubt {
-		return false
-	}
-	if summary.Stopped || rec.Spec.Suspend {
-		return false
-	}
-
-	switch rec.Status.Delivery.WaitsFor {
-	case v1alpha1.WaitsForCallSlot, v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings:
-		return rec.AttemptsInRetry() < maxAttemptsPerAdmission
-	default:
-		return false
-	}
+	return dec.WasQueued || dec.waitsFor(v1alpha1.WaitsForAdmission) || dec.waitsFor(v1alpha1.WaitsForContext)
 }

@@ -4,7 +4,6 @@
 package outbox
 
 import (
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -37,6 +36,8 @@ const (
 
 // gate is one precondition for an attempt.
 type gate struct {
+	// name identifies the gate in the log.
+	name string
 	// appliesTo selects the attempts that have to pass the gate.
 	appliesTo attemptKind
 	// check returns nil if the precondition holds. Otherwise it returns a step that waits, calls the agent or ends the
@@ -52,6 +53,7 @@ func (dec *decision) planSend(attempt attemptKind) Step {
 			continue
 		}
 		if step := gate.check(dec); step != nil {
+			dec.gate = gate.name
 			return step
 		}
 	}
@@ -68,48 +70,47 @@ func (dec *decision) planSend(attempt attemptKind) Step {
 func gates() []gate {
 	return []gate{
 		// May the message be sent at all?
-		{firstAttempt, (*decision).requireOwnIDs},
-		{firstAttempt, forJobs(jobDecision.requireNoReceipt)},
-		{unsentAttempts, (*decision).endIfCanceled},
-		{allAttempts, (*decision).endIfPastDeliveryDeadline},
-		{unsentAttempts, (*decision).endIfPastNotAfter},
+		{"OwnIDs", firstAttempt, (*decision).requireOwnIDs},
+		{"NoReceipt", firstAttempt, forJobs(jobDecision.requireNoReceipt)},
+		{"NotCanceled", unsentAttempts, (*decision).endIfCanceled},
+		{"DeliveryDeadline", allAttempts, (*decision).endIfPastDeliveryDeadline},
+		{"NotAfter", unsentAttempts, (*decision).endIfPastNotAfter},
 
 		// May it be sent now?
-		{reattempt, (*decision).requireCorrection},
-		{laterAttempts, (*decision).requireKnownEncoding},
-		{allAttempts, (*decision).requireUsableAgent},
-		{allAttempts, (*decision).requireNotSuspended},
-		{firstAttempt, forJobs(jobDecision.requireAdmissionBeforeLookup)},
+		{"Correction", reattempt, (*decision).requireCorrection},
+		{"KnownEncoding", laterAttempts, (*decision).requireKnownEncoding},
+		{"UsableAgent", allAttempts, (*decision).requireUsableAgent},
+		{"NotSuspended", allAttempts, (*decision).requireNotSuspended},
+		{"AdmissionBeforeLookup", firstAttempt, forJobs(jobDecision.requireAdmissionBeforeLookup)},
 
 		// Does the agent already have it? It may after a rebuild from Git, and then none of the remaining gates matter.
 		// A gate that rejects a message because of its targets or its inputs therefore belongs below the lookups.
-		{unsentAttempts, inSendSlot((*decision).requireLookups)},
-		{resendAttempt, (*decision).requireLookupBeforeResend},
-		{resendAttempt, forJobs(jobDecision.requireUsableID)},
+		{"Lookups", unsentAttempts, inSendSlot((*decision).requireLookups)},
+		{"LookupBeforeResend", resendAttempt, (*decision).requireLookupBeforeResend},
+		{"UsableID", resendAttempt, forJobs(jobDecision.requireUsableID)},
 
 		// Is the message ready? From here on, a reply always has a job: requireOpenQuestion checks that, and a reply
 		// without a job counts as withdrawn, so it is neither replayed nor resent.
-		{firstAttempt, forJobs(jobDecision.requireRefinedJobs)},
-		{unsentAttempts, forReplies(replyDecision.requireOpenQuestion)},
-		{resendAttempt, forReplies(replyDecision.requireQuestionForResend)},
-		{allAttempts, forJobs(jobDecision.requireAgentNotSuspended)},
-		{laterAttempts, (*decision).requireBackoffElapsed},
-		{startingAttempts, forJobs(jobDecision.requireNoOutage)},
-		{allAttempts, inSendSlot((*decision).requireBody)},
+		{"RefinedJobs", firstAttempt, forJobs(jobDecision.requireRefinedJobs)},
+		{"OpenQuestion", unsentAttempts, forReplies(replyDecision.requireOpenQuestion)},
+		{"QuestionForResend", resendAttempt, forReplies(replyDecision.requireQuestionForResend)},
+		{"AgentNotSuspended", allAttempts, forJobs(jobDecision.requireAgentNotSuspended)},
+		{"BackoffElapsed", laterAttempts, (*decision).requireBackoffElapsed},
+		{"NoOutage", startingAttempts, forJobs(jobDecision.requireNoOutage)},
+		{"Body", allAttempts, inSendSlot((*decision).requireBody)},
 
 		// Does anything else have to go first?
-		{replayAttempt, forReplies(replyDecision.requireNoOtherClaim)},
-		{allAttempts, forReplies(replyDecision.requireVerifiedQuestion)},
-		{startingAttempts, forReplies(replyDecision.requireClaim)},
-		{allAttempts, (*decision).requireJournalPauseElapsed},
-		{unsentAttempts, forJobs(jobDecision.requireFreeContext)},
-		{unsentAttempts, (*decision).requireFreshLookups},
-		{unsentAttempts, forJobs(jobDecision.requireFreeContextAtAgent)},
-		{startingAttempts, forJobs(jobDecision.requireClosedBreaker)},
-		{startingAttempts, forJobs(jobDecision.requireAdmission)},
-		{startingAttempts, forJobs(jobDecision.requireStopPauseElapsed)},
-		{startingAttempts, forJobs(jobDecision.requireRecentResponse)},
-		{replayAttempt, forJobs(jobDecision.requirePingIfFailing)},
+		{"NoOtherClaim", replayAttempt, forReplies(replyDecision.requireNoOtherClaim)},
+		{"VerifiedQuestion", allAttempts, forReplies(replyDecision.requireVerifiedQuestion)},
+		{"Claim", startingAttempts, forReplies(replyDecision.requireClaim)},
+		{"JournalPauseElapsed", allAttempts, (*decision).requireJournalPauseElapsed},
+		{"FreeContext", unsentAttempts, forJobs(jobDecision.requireFreeContext)},
+		{"FreshLookups", unsentAttempts, (*decision).requireFreshLookups},
+		{"FreeContextAtAgent", unsentAttempts, forJobs(jobDecision.requireFreeContextAtAgent)},
+		{"Admission", startingAttempts, forJobs(jobDecision.requireAdmission)},
+		{"StopPauseElapsed", startingAttempts, forJobs(jobDecision.requireStopPauseElapsed)},
+		{"RecentResponse", startingAttempts, forJobs(jobDecision.requireRecentResponse)},
+		{"PingIfFailing", replayAttempt, forJobs(jobDecision.requirePingIfFailing)},
 	}
 }
 
@@ -161,7 +162,6 @@ func (dec *decision) planHoldOrEnd(problem *record.Report) Step {
 	if problem.Transient && !isNew {
 		// Leave the status alone. Otherwise each edit of the RemoteAgent would clear Stalled, and cause a write to
 		// every job that is waiting for this agent.
-		wait.Queued = dec.waitsFor(v1alpha1.WaitsForAdmission)
 		return wait
 	}
 

@@ -52,6 +52,9 @@ func (dec *decision) planFailedAttempt() Step {
 	draft := dec.newDraft()
 	dec.applyAttempt(draft)
 	dec.applyFailure(draft, result)
+	if draft.Delivery.State == v1alpha1.DeliveryOpen {
+		draft.Delivery.LastError.EndTime = stampTimeRoundedUp(result.At)
+	}
 
 	return dec.planUpdateWithOutcome(draft)
 }
@@ -136,7 +139,10 @@ func (dec *decision) applyAttempt(draft *statusDraft) {
 
 	if draft.Attempts < dec.attempt.Number {
 		draft.Attempts = dec.attempt.Number
-		draft.Delivery.LastError.ResponseTime = nil // the response to an earlier attempt doesn't end this one
+
+		// The end of an earlier attempt doesn't end this one.
+		draft.Delivery.LastError.ResponseTime = nil
+		draft.Delivery.LastError.EndTime = nil
 	}
 
 	draft.Delivery.FirstAttemptTime = stampTime(dec.attempt.First)

@@ -41,24 +41,6 @@ func (dec *decision) hasAgentJustResponded() bool {
 	return false
 }
 
-// requireClosedBreaker holds a job back while the circuit breaker is open. The report doesn't name the pause, so that
-// the job's status is written only once.
-func (dec jobDecision) requireClosedBreaker() Step {
-	if !dec.BreakerOpen {
-		return nil
-	}
-
-	report := dec.explain(textBreakerOpen)
-	ping := dec.Calls[dec.pingCall().Key()]
-	if ping != nil && ping.IsServerError() {
-		report.Message = appendSentence(report.Message, "The error: "+dec.quoteCodeAndError(ping))
-	}
-
-	wait := dec.untilDeadline()
-	wait.ForBreaker = true
-	return dec.planHold(report, wait)
-}
-
 // requireNoOutage holds a job back until a failed ping succeeds. It is a separate, earlier gate so that the message
 // isn't built during the outage.
 func (dec jobDecision) requireNoOutage() Step {

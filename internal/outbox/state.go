@@ -30,10 +30,12 @@ type State struct {
 	// LastStop is when an unfinished job with the same namespace and agent was last canceled or deleted. It is zero if
 	// that hasn't happened.
 	LastStop time.Time
+	// SendLimitSince is when Admission became QueuedForSend.
+	SendLimitSince time.Time
 	// QueuedSince is when a new or Pending Delegation started waiting for a call slot, or zero if it isn't waiting.
 	QueuedSince time.Time
-	// WaitedForSlot is true if the Delegation has ever had to wait for a call slot.
-	WaitedForSlot bool
+	// WasQueued is true if the Delegation has ever had one of these waits.
+	WasQueued bool
 	// ResponseDeadline is when the caller's open send ends at the latest, if its message was written completely and
 	// Agent.ResponseTimeout applies. Otherwise it is zero. Only NextWhileSending reads it.
 	ResponseDeadline time.Time
@@ -49,12 +51,15 @@ type State struct {
 	Body Body
 	// Calls holds the results of earlier Call steps.
 	Calls Calls
-	// Admission is the result of a RequestAdmission step.
+	// Admission is the result of a RequestAdmission step. The caller resets it after each call and each wait, during
+	// which the queue may have withdrawn it.
 	Admission Admission
+	// JobsQueued is true if other jobs wait for one of the agent's tasks to end.
+	JobsQueued bool
+	// Unreachable is true if this process's latest call to the agent got no response.
+	Unreachable bool
 	// Outage is true if the agent has begun to respond to pings with server errors.
 	Outage bool
-	// BreakerOpen is true if the circuit breaker of the namespace and agent holds this job back.
-	BreakerOpen bool
 	// Failures summarizes the failed attempts of the message.
 	Failures Failures
 
@@ -133,8 +138,7 @@ type BuildMessage struct {
 	Until time.Time
 }
 
-// RequestAdmission asks the caller to admit the job under the agent's maxActiveTasks limit or to queue it, and to call
-// Next again with State.Admission.
+// RequestAdmission asks the caller to admit the job or to queue it, and to call Next again with State.Admission.
 type RequestAdmission struct{}
 
 // Call asks the caller to call the agent. SendMessage must be preceded by a journal write. All other operations are
@@ -260,10 +264,8 @@ type Wait struct {
 	Until time.Time
 	// Poll is true if the task must be polled at Until, regardless of its poll interval.
 	Poll bool
-	// Queued is true if the job stays in the agent's admission queue, and must be reconciled once it is admitted.
-	Queued bool
-	// ForBreaker is true if the job must be reconciled once the circuit breaker allows it.
-	ForBreaker bool
+	// KeepsPlace is true if the job stays admitted, or stays in the agent's queue until it is admitted and woken.
+	KeepsPlace bool
 }
 
 func (BuildMessage) isStep()      {}

@@ -30,6 +30,7 @@ var usualWaits = map[v1alpha1.Reason]v1alpha1.WaitsFor{
 	v1alpha1.ReasonEgressDenied:           v1alpha1.WaitsForAgentSettings,
 	v1alpha1.ReasonWrongEndpoint:          v1alpha1.WaitsForAgentSettings,
 	v1alpha1.ReasonNoProgress:             v1alpha1.WaitsForProgress,
+	v1alpha1.ReasonQueueBlocked:           v1alpha1.WaitsForProgress,
 	v1alpha1.ReasonAgentError:             v1alpha1.WaitsForPoll,
 	v1alpha1.ReasonOverdue:                v1alpha1.WaitsForOverdueTask,
 	v1alpha1.ReasonCancelRefused:          v1alpha1.WaitsForCancellation,

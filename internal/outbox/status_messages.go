@@ -143,6 +143,12 @@ var (
 			"limit, or this namespace has too many or too large messages in flight",
 	).waitingFor(v1alpha1.WaitsForCallSlot)
 
+	textSendLimit = textCallLimit.waitingFor(v1alpha1.WaitsForAdmission)
+
+	textQueuedInOutage = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
+		"the agent isn't responding. The job is queued, and will be sent when it responds. "+checkAgentAdvice,
+	).waitingFor(v1alpha1.WaitsForAdmission)
+
 	textQueued = newText(v1alpha1.ReasonQueued, v1alpha1.PhasePending,
 		"queued, because RemoteAgent {agent} has reached its spec.delivery.maxActiveTasks")
 
@@ -447,6 +453,10 @@ var (
 	textNoProgress = newText(v1alpha1.ReasonNoProgress, "",
 		"the agent has shown no change for an hour, and {state}. "+
 			"If the task is stuck: "+cancelCommand)
+
+	textQueueBlocked = newText(v1alpha1.ReasonQueueBlocked, "",
+		"the task has shown no change for an hour, and other jobs are queued behind it. "+
+			"If it is stuck: "+cancelCommand)
 
 	textCancelFailed = newText(v1alpha1.ReasonCancelRefused, "",
 		"the request to cancel task {task} failed: {error}. "+

@@ -89,11 +89,13 @@ func (dec *decision) planLongWait(step Step) Step {
 
 // hasReportedHoldEnded reports whether the status gives a reason that is known to be over without calling the agent.
 func (dec *decision) hasReportedHoldEnded() bool {
+	if dec.waitsFor(v1alpha1.WaitsForAdmission) {
+		return dec.Admission == Admitted
+	}
+
 	switch dec.status.Reason() {
 	case v1alpha1.ReasonSuspended:
 		return dec.checkSuspension() == nil
-	case v1alpha1.ReasonAgentFailing:
-		return dec.waitsFor(v1alpha1.WaitsForAdmission) && !dec.BreakerOpen
 	case v1alpha1.ReasonWaitingForObjects, v1alpha1.ReasonObjectNotFound:
 		return dec.waitsFor(v1alpha1.WaitsForAgent) && dec.Agent.Problem == nil
 	default:

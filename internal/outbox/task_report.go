@@ -76,10 +76,18 @@ func (dec jobDecision) checkTask(draft *statusDraft, state string) *record.Repor
 	case draft.Delivery.Cancellation != "":
 		return dec.explainCancellation(draft, state)
 	case dec.makesNoProgress(draft):
-		return dec.explain(textNoProgress, "state", state)
+		return dec.explainNoProgress(state)
 	default:
 		return nil
 	}
+}
+
+// explainNoProgress asks for the user's attention if the task holds other jobs back, and no deadline will end it.
+func (dec jobDecision) explainNoProgress(state string) *record.Report {
+	if dec.JobsQueued && dec.spec.ActiveDeadlineSeconds == nil {
+		return dec.explain(textQueueBlocked)
+	}
+	return dec.explain(textNoProgress, "state", state)
 }
 
 // planReplyPrompt returns the update that asks for a reply again after the claiming reply has failed, without waiting

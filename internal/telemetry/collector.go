@@ -52,8 +52,8 @@ func newJobDesc(name, help string, labels ...string) *prometheus.Desc {
 // Collector computes gauges directly from the informer stores. Listing through a client would copy the struct of every
 // finished Delegation on each scrape, even with deep copies disabled.
 type Collector struct {
-	// QueuedCalls returns the number of calls that are waiting for a call slot of the RemoteAgent with the given UID.
-	QueuedCalls func(types.UID) int
+	// QueuedCalls returns the number of calls to a RemoteAgent that are waiting for admission or a call slot.
+	QueuedCalls func(types.NamespacedName, types.UID) int
 
 	// mu guards the fields below.
 	mu sync.Mutex
@@ -134,7 +134,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 
 			agentExists[agent] = true
 			values[series{desc: readyDesc, agent: agent}] = readyValue(ra)
-			values[series{desc: queuedDesc, agent: agent}] = int64(c.QueuedCalls(ra.UID))
+			values[series{desc: queuedDesc, agent: agent}] = int64(c.QueuedCalls(agent, ra.UID))
 		}
 	}
 

@@ -69,7 +69,7 @@ func newCollector(t testing.TB) *Collector {
 	reply := delegationTo("finance", v1alpha1.PhaseUnknown, "OutcomeUnknown", 80)
 	reply.Spec.Continues = &v1alpha1.QuestionReference{Name: "job"}
 	return &Collector{
-		QueuedCalls: func(uid types.UID) int { return map[types.UID]int{"finance": 5}[uid] },
+		QueuedCalls: func(_ types.NamespacedName, uid types.UID) int { return map[types.UID]int{"finance": 5}[uid] },
 		agents:      []toolscache.Store{newStore(t, agentIs("finance", metav1.ConditionTrue), agentIs("audit", metav1.ConditionFalse))},
 		schedules:   []toolscache.Store{newStore(t, scheduleIs("daily", "Ready"), scheduleIs("weekly", "Stalled"))},
 		delegations: []toolscache.Store{newStore(t,

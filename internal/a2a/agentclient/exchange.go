@@ -84,7 +84,8 @@ func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (res
 		payload, result = classifyResponse(req, resp, c.config.Now())
 	}
 
-	if resp.status == http.StatusTooManyRequests {
+	// A refused message may only exceed a quota of tokens, which polls don't use. Its sender delays the next messages.
+	if resp.status == http.StatusTooManyRequests && !req.isMessage() {
 		c.options.RateLimit.Pause(result.RetryAfter)
 	}
 	if result.Outcome != wire.Accepted {

@@ -43,8 +43,6 @@ type Profile struct {
 
 	// ChoosesContextIDs is true if the agent, rather than the operator, chooses contextIds.
 	ChoosesContextIDs bool
-	// MaxActiveTasks limits the running tasks. Zero means no limit.
-	MaxActiveTasks int32
 	// Suspended is true if no task may start.
 	Suspended bool
 	// HasSessions is true if each call carries a session header.

@@ -1,24 +1,26 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package admission enforces a RemoteAgent's spec.delivery.maxActiveTasks. A job must be admitted before it starts a
-// task. While the agent is at its limit, jobs are queued: namespaces are served round-robin, and the oldest job of each
-// goes first.
+// Package admission decides which job starts next at each agent. Every job must be admitted before an attempt that may
+// start a task. Replies and replays need no admission.
 //
-// A job counts against the limit while it is admitted, which bridges the time until its attempt is recorded, and while
-// it is active. The state is only in memory. After a restart, the journals and statuses show which jobs are active.
+// An agent has places for running tasks (maxActiveTasks) and for open sends (maxInFlight). An admitted job takes one of
+// each. After that, its journal and its status show what it uses, so a new manager counts the work of the old one.
+//
+// Jobs without a place wait in one lane per namespace, and the lanes are served round-robin. A circuit breaker or a
+// pause after a 429 closes a lane for a while.
+//
+//	admission.go  admitting and releasing jobs; start here
+//	queue.go      the order of the jobs, and the limits
+//	usage.go      counting the jobs that have started
+//	failures.go   the circuit breakers and the pauses
 package admission
 
 import (
-	"cmp"
-	"strings"
 	"sync"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/resourceversion"
-
-	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 )
 
 // Job is a Delegation that starts tasks at an agent.
@@ -26,137 +28,116 @@ type Job struct {
 	Name    types.NamespacedName
 	Agent   types.NamespacedName
 	Created time.Time
+	// Attempts is the number of earlier attempts of the job's message.
+	Attempts int32
 }
 
-// Activity describes whether one version of a job may have a running task.
-type Activity struct {
-	ResourceVersion string
-	Active          bool
-	// For is how much longer the job counts as active if it doesn't change. Zero means indefinitely.
-	For time.Duration
-	// Presumed is true if the Activity stems from an unconfirmed write, so that only a later version can correct it.
-	Presumed bool
+// Limits are the limits of an agent.
+type Limits struct {
+	// Tasks is the number of places for running tasks. Zero means no limit.
+	Tasks int
+	// Sends is the number of places for open sends.
+	Sends int
+	// OneSendPerNamespace lets a namespace without an open send exceed Sends.
+	OneSendPerNamespace bool
 }
 
-// Pool admits the jobs of all agents. It is safe for concurrent use.
+// Verdict is the result of a request for admission.
+type Verdict int
+
+const (
+	// Admitted means that the job may start.
+	Admitted Verdict = iota
+	// TaskLimit means that the job waits for a task to end.
+	TaskLimit
+	// SendLimit means that the job waits for a send to end, or for the end of a pause.
+	SendLimit
+	// BreakerOpen means that the job waits for the circuit breaker of its namespace.
+	BreakerOpen
+)
+
+// Pool holds the queues of all agents. It is safe for concurrent use.
 type Pool struct {
-	// Wake triggers a reconcile of a job. It is called when a queued job is admitted. It is also called for an agent's
-	// active jobs when a queue forms behind them, so that they are polled more often.
+	// Wake triggers a reconcile of a job. It must not use the Pool. It is called for a queued job when that is admitted,
+	// or when its breaker opens or closes. It is called for an agent's running tasks when jobs begin to wait for them.
 	Wake func(types.NamespacedName)
 
-	// mu guards the fields below. The unexported methods expect it to be held.
-	mu    sync.Mutex
-	queue fair.Queue[Job]
-	// jobs holds the jobs that are active, admitted or queued.
-	jobs map[types.NamespacedName]*entry
+	// mu guards the fields below and everything that they point to. The unexported methods expect it to be held.
+	mu sync.Mutex
+	// jobs holds the jobs that are queued or admitted, or that use a place.
+	jobs   map[types.NamespacedName]*entry
+	agents map[types.NamespacedName]*agent
+	// turns holds the lanes that have queued jobs, in round-robin order.
+	turns []*lane
+	// namespaceSends counts the open sends of each namespace, at all agents.
+	namespaceSends map[string]int
 }
 
+// stage is how far a job has come on its way to an attempt.
+type stage int
+
+const (
+	// idle means that the job isn't about to make an attempt. It may have made one.
+	idle stage = iota
+	queued
+	admitted
+)
+
+// entry is what the Pool knows about a job.
 type entry struct {
 	Job
-	Activity
-	admitted bool
-	queued   bool
+	lane  *lane
+	stage stage
+	usage usage
 }
 
-// Admit reports whether a job may start a task, given its agent's limit. If not, the job is queued.
-func (p *Pool) Admit(job Job, limit int) bool {
+// Admit admits a job if it is its turn, and queues it otherwise. A queued job keeps its position until it is released.
+//
+// A job that is already admitted is checked again, because a breaker may have opened or a limit may have been lowered.
+func (p *Pool) Admit(job Job, limits Limits) Verdict {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
 	e := p.ensureEntry(job)
-	used, waiting := p.queue.Count(job.Agent)
+	e.lane.agent.limits = limits
 
-	// An unused admission is revoked if the limit was lowered, or if replies have resumed other tasks.
-	unused := e.admitted && !e.Active
-	if unused && used > limit {
-		p.queue.Release(e.Job)
+	wasAdmitted := e.stage == admitted
+	p.change(e, func() {
+		e.Job = job
+		e.stage = queued
+	})
+	if wasAdmitted && p.obstacle(e.lane) == Admitted {
+		p.admit(e)
 	}
+	p.dispatch(e)
 
-	e.admitted = p.queue.TryAcquire(p.newRequest(e, limit))
-	e.queued = !e.admitted
-	if e.queued && waiting == 0 {
-		p.wakeRunning(job.Agent)
-	}
-
-	return e.admitted
+	return p.verdict(e)
 }
 
-// Observe records the activity of a job, unless a later version is already known. A worker reports its own attempt
-// before the watch does, so that the job is active by the time its admission is released.
-func (p *Pool) Observe(job Job, activity Activity) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-
-	if p.jobs[job.Name] == nil && !activity.Active {
-		return
-	}
-
-	e := p.ensureEntry(job)
-	if e.supersedes(activity) {
-		return
-	}
-
-	e.Activity = activity
-	p.syncQueue(e)
-
-	if activity.Active && activity.For > 0 {
-		expired := activity
-		expired.Active = false
-		time.AfterFunc(activity.For, func() { p.Observe(job, expired) })
-	}
-}
-
-// supersedes reports whether a is more recent than other.
-func (a Activity) supersedes(other Activity) bool {
-	order, err := resourceversion.CompareResourceVersion(a.ResourceVersion, other.ResourceVersion)
-	if err != nil {
-		return false
-	}
-	if order == 0 {
-		return a.Presumed && !other.Presumed
-	}
-
-	return order > 0
-}
-
-// Enqueue adds a job to its agent's queue without admitting any. At startup, it restores the order of the queue before
-// the first call of Admit.
+// Enqueue queues a job that is about to ask for admission. When many jobs become ready at once, that keeps their order
+// from depending on which one is reconciled first. The caller must make sure that the job is reconciled.
 func (p *Pool) Enqueue(job Job) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	e := p.ensureEntry(job)
-	e.queued = !e.Active && !e.admitted
-	p.queue.Enqueue(p.newRequest(e, 0))
-}
-
-// HasQueue reports whether jobs are waiting for admission at an agent.
-func (p *Pool) HasQueue(agent types.NamespacedName) bool {
-	_, waiting := p.queue.Count(agent)
-	return waiting > 0
-}
-
-// LeaveQueue removes a job from the queue. If the job has been admitted, it stays so.
-func (p *Pool) LeaveQueue(name types.NamespacedName) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-
-	if e := p.jobs[name]; e != nil {
-		e.queued = false
-		p.syncQueue(e)
+	if p.jobs[job.Name] == nil {
+		e := p.ensureEntry(job)
+		p.change(e, func() { e.stage = queued })
 	}
 }
 
-// Release removes a job from the queue, or ends its admission. An active job still counts against the limit.
+// Release ends a job's admission, or removes it from the queue. The job keeps the places that [Pool.Observe] has seen.
 func (p *Pool) Release(name types.NamespacedName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	if e := p.jobs[name]; e != nil {
-		e.queued = false
-		e.admitted = false
-		p.syncQueue(e)
+	e := p.jobs[name]
+	if e == nil || e.stage == idle {
+		return
 	}
+
+	p.change(e, func() { e.stage = idle })
+	p.dispatch(nil)
 }
 
 // Forget drops a job that is finished or deleted.
@@ -166,16 +147,32 @@ func (p *Pool) Forget(name types.NamespacedName) {
 
 	if e := p.jobs[name]; e != nil {
 		p.remove(e)
+		p.dispatch(nil)
 	}
+}
+
+// AwaitsTasks reports whether jobs are queued because an agent is at its limit for running tasks.
+func (p *Pool) AwaitsTasks(agent types.NamespacedName) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	a := p.agents[agent]
+	return a != nil && a.awaitsTasks()
+}
+
+// Queued returns the number of jobs that are queued at an agent.
+func (p *Pool) Queued(agent types.NamespacedName) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	if a := p.agents[agent]; a != nil {
+		return a.queued
+	}
+	return 0
 }
 
 // ensureEntry returns the entry of a job, and creates it if needed.
 func (p *Pool) ensureEntry(job Job) *entry {
-	if p.jobs == nil {
-		p.jobs = map[types.NamespacedName]*entry{}
-		p.queue.Compare = compareAge
-	}
-
 	e := p.jobs[job.Name]
 	if e != nil && e.Agent == job.Agent {
 		return e
@@ -184,52 +181,29 @@ func (p *Pool) ensureEntry(job Job) *entry {
 		p.remove(e)
 	}
 
-	e = &entry{Job: job}
+	e = &entry{Job: job, lane: p.ensureLane(job)}
+	e.lane.entries++
 	p.jobs[job.Name] = e
 
 	return e
 }
 
-func compareAge(a, b Job) int {
-	return cmp.Or(a.Created.Compare(b.Created), strings.Compare(a.Name.Name, b.Name.Name))
-}
+// change applies a change to an entry, and updates the counts and the lane. It drops an entry that holds nothing.
+func (p *Pool) change(e *entry, apply func()) {
+	p.subtract(e)
+	apply()
+	p.add(e)
 
-// syncQueue makes the queue agree with a changed entry.
-func (p *Pool) syncQueue(e *entry) {
-	if e.Active || e.admitted {
-		e.queued = false
-		p.queue.Assign(p.newRequest(e, 0))
-		return
-	}
-
-	if !e.queued {
-		p.remove(e)
+	if e.stage == idle && !e.usage.task && !e.usage.send {
+		delete(p.jobs, e.Name)
+		e.lane.entries--
+		p.dropIfUnused(e.lane)
 	}
 }
 
 func (p *Pool) remove(e *entry) {
-	p.queue.Release(e.Job)
-	delete(p.jobs, e.Name)
-}
-
-func (p *Pool) wakeRunning(agent types.NamespacedName) {
-	for _, e := range p.jobs {
-		if e.Agent == agent && !e.queued {
-			p.Wake(e.Name)
-		}
-	}
-}
-
-func (p *Pool) newRequest(e *entry, limit int) fair.Request[Job] {
-	return fair.Request[Job]{
-		Holder:    e.Job,
-		Namespace: e.Name.Namespace,
-		Limits:    []fair.Limit{{Scope: e.Agent, Permits: limit}},
-		Wake: func() {
-			// p.mu is held, as in every call to the queue that can grant a permit.
-			e.queued = false
-			e.admitted = true
-			p.Wake(e.Name)
-		},
-	}
+	p.change(e, func() {
+		e.stage = idle
+		e.usage.clear()
+	})
 }

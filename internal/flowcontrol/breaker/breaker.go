@@ -4,19 +4,10 @@
 // Package breaker implements the circuit breaker that holds jobs back from a failing agent. Each job that is sent to
 // such an agent may become Unknown, so without a breaker one outage could do that to a whole queue.
 //
-//	closed     all jobs are sent; a failed ping, or three failed messages in a row, open the breaker
-//	open       all jobs wait until a pause has elapsed
-//	half-open  one job, the trial, is sent; if it fails, the breaker opens again for twice as long
-//
-// Any accepted job closes the breaker. Unlike a breaker that rejects calls, this one queues the jobs and wakes them.
-// The state is only in memory, so a breaker is closed after a restart.
+// A Breaker only has a state. Package admission keeps one for each namespace and agent, and decides which jobs start.
 package breaker
 
 import (
-	"cmp"
-	"maps"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
@@ -27,172 +18,90 @@ const failureThreshold = 3
 
 var pauses = backoff.Policy{Min: time.Minute, Max: 15 * time.Minute}
 
-type state int
+// State specifies how many jobs a breaker allows.
+type State int
 
 const (
-	closed state = iota
-	open
-	halfOpen
+	// Closed allows all jobs. A failed ping, or three failed messages in a row, open the breaker.
+	Closed State = iota
+	// Open allows no job until a pause has elapsed.
+	Open
+	// HalfOpen allows one job, the trial. If it fails, the breaker opens again for twice as long.
+	HalfOpen
 )
 
-// Job is a Delegation that starts a task.
-type Job struct {
-	Name    string
-	Created time.Time
-	// Failures is the number of earlier attempts of the job's message that have failed.
-	Failures int
-}
-
-// Breaker guards the jobs of one namespace at one agent. It is safe for concurrent use, and its zero value is closed.
+// Breaker guards the jobs of one namespace at one agent. Its zero value is closed. It isn't safe for concurrent use.
 type Breaker struct {
-	// mu guards the fields below. The unexported methods expect it to be held.
-	mu    sync.Mutex
-	state state
 	// failures counts the messages that have failed since one was accepted.
 	failures int
 	// trips counts how often the breaker has opened since it was closed.
-	trips int
-	// pause ends the open state.
-	pause *time.Timer
-	// trial is the name of the job that a half-open breaker allows. It is empty if no job is waiting.
-	trial   string
-	waiters map[string]waiter
+	trips    int
+	pauseEnd time.Time
 }
 
-type waiter struct {
-	Job
-	wake func()
-}
-
-// Allows reports whether a job may be sent.
-func (b *Breaker) Allows(name string) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-
-	return b.state == closed || b.trial == name
-}
-
-// Enqueue queues a job, and calls wake when it may be sent. wake must not use the Breaker.
-func (b *Breaker) Enqueue(job Job, wake func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-
-	if b.state == closed {
-		wake()
-		return
+// State returns the state at the given time.
+func (b *Breaker) State(now time.Time) State {
+	switch {
+	case b.trips == 0:
+		return Closed
+	case now.Before(b.pauseEnd):
+		return Open
+	default:
+		return HalfOpen
 	}
-
-	if b.waiters == nil {
-		b.waiters = map[string]waiter{}
-	}
-	b.waiters[job.Name] = waiter{Job: job, wake: wake}
-	b.chooseTrial()
 }
 
-// Release removes a job from the queue. If the job was the trial, the next one takes over.
-func (b *Breaker) Release(name string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+// PauseEnd returns when an open breaker becomes half-open.
+func (b *Breaker) PauseEnd() time.Time {
+	return b.pauseEnd
+}
 
-	delete(b.waiters, name)
-	if b.trial == name {
-		b.trial = ""
-		b.chooseTrial()
-	}
+// PrefersNewest reports whether the next trial should be the newest job rather than the oldest. The two alternate, so
+// that a batch of bad messages holds back neither the jobs before it nor those after it.
+func (b *Breaker) PrefersNewest() bool {
+	return b.trips%2 == 1
 }
 
 // Reset closes the breaker and forgets all failures.
 func (b *Breaker) Reset() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-
-	b.failures = 0
-	b.close()
+	*b = Breaker{}
 }
 
-// RecordFailure records an attempt with an ambiguous outcome.
-func (b *Breaker) RecordFailure(job Job) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-
-	// Each message counts once, so that one bad message can't hold back the others.
-	if job.Failures == 0 {
-		b.failures++
+// RecordFailedMessage records the first attempt of a message that has had an ambiguous outcome. Later attempts don't
+// count, so that one bad message can't hold back the others.
+func (b *Breaker) RecordFailedMessage(now time.Time) {
+	b.failures++
+	if b.trips == 0 && b.failures >= failureThreshold {
+		b.trip(now)
 	}
-	delete(b.waiters, job.Name)
+}
 
-	reachedThreshold := b.state == closed && b.failures >= failureThreshold
-	if reachedThreshold || b.trial == job.Name {
-		b.trip()
-	}
+// RecordFailedTrial opens a half-open breaker again.
+func (b *Breaker) RecordFailedTrial(now time.Time) {
+	b.trip(now)
 }
 
 // RecordFailedPing opens a closed breaker. It doesn't stop a trial, because some healthy agents fail every ping.
-func (b *Breaker) RecordFailedPing() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-
-	if b.state == closed {
-		b.trip()
+func (b *Breaker) RecordFailedPing(now time.Time) {
+	if b.trips == 0 {
+		b.trip(now)
 	}
 }
 
 // RecordPassedPing closes a breaker that only a failed ping keeps open.
 func (b *Breaker) RecordPassedPing() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-
 	if b.failures < failureThreshold {
-		b.close()
+		*b = Breaker{failures: b.failures}
 	}
 }
 
-// trip opens the breaker, and makes it half-open after the next pause.
-func (b *Breaker) trip() {
-	b.state = open
-	b.trial = ""
+// RestoreOpen opens a breaker that was open in an earlier process, for an unknown reason. Only an accepted job closes it.
+func (b *Breaker) RestoreOpen(now time.Time) {
+	*b = Breaker{failures: failureThreshold}
+	b.trip(now)
+}
+
+func (b *Breaker) trip(now time.Time) {
 	b.trips++
-
-	b.pause = time.AfterFunc(pauses.AfterFailures(b.trips), func() {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-
-		if b.state == open {
-			b.state = halfOpen
-			b.chooseTrial()
-		}
-	})
-}
-
-// chooseTrial wakes the first job in the queue, if the breaker is half-open and has no trial.
-func (b *Breaker) chooseTrial() {
-	if b.state != halfOpen || b.trial != "" || len(b.waiters) == 0 {
-		return
-	}
-
-	first := slices.MinFunc(slices.Collect(maps.Values(b.waiters)), compareWaiters)
-	b.trial = first.Name
-	first.wake()
-}
-
-// close wakes all queued jobs, in order.
-func (b *Breaker) close() {
-	if b.state == closed {
-		return
-	}
-
-	b.state = closed
-	b.trial = ""
-	b.trips = 0
-	b.pause.Stop()
-
-	for _, w := range slices.SortedFunc(maps.Values(b.waiters), compareWaiters) {
-		w.wake()
-	}
-	b.waiters = nil
-}
-
-// compareWaiters puts the oldest job first, but a message that has failed last. It could otherwise fail every trial.
-func compareWaiters(a, b waiter) int {
-	return cmp.Or(cmp.Compare(a.Failures, b.Failures), a.Created.Compare(b.Created), cmp.Compare(a.Name, b.Name))
+	b.pauseEnd = now.Add(pauses.AfterFailures(b.trips))
 }

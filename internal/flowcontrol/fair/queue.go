@@ -57,6 +57,9 @@ type Limit struct {
 	Permits int
 	// Bytes is the maximum sum of their Request.Bytes.
 	Bytes int
+	// UnlessUnused, if set, is the Scope of another of the request's limits. While that scope has no permits, the
+	// request may exceed Permits.
+	UnlessUnused any
 }
 
 // Request asks for a permit, which counts against all of its limits.
@@ -74,9 +77,6 @@ type Request[H comparable] struct {
 
 // Queue grants permits to holders of type H. It is safe for concurrent use, and its zero value is ready to use.
 type Queue[H comparable] struct {
-	// Compare orders the waiting requests of one namespace. If it is nil, they are served in order of arrival.
-	Compare func(a, b H) int
-
 	// mu guards the fields below. The unexported methods expect it to be held.
 	mu      sync.Mutex
 	entries map[H]*entry[H]
@@ -139,16 +139,6 @@ func (q *Queue[H]) Acquire(ctx context.Context, r Request[H]) error {
 	case <-ctx.Done():
 		q.Release(r.Holder)
 		return context.Cause(ctx)
-	}
-}
-
-// Enqueue adds a waiting request, unless its holder is already known. It grants nothing and changes no limit.
-func (q *Queue[H]) Enqueue(r Request[H]) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-
-	if q.entries[r.Holder] == nil {
-		q.replace(q.newEntry(r))
 	}
 }
 
@@ -261,7 +251,7 @@ func (q *Queue[H]) merge(e *entry[H]) *entry[H] {
 
 	keepsPosition := !old.granted && old.Priority == e.Priority && old.Bytes == e.Bytes
 	if keepsPosition {
-		old.Wake = e.Wake
+		old.Request = e.Request
 		return old
 	}
 
@@ -317,7 +307,7 @@ func (q *Queue[H]) grant(own *entry[H]) {
 func (q *Queue[H]) chooseNext() *entry[H] {
 	var next *entry[H]
 	for _, lanes := range q.lanes {
-		i := slices.IndexFunc(lanes, func(l lane[H]) bool { return l[0].fits() })
+		i := slices.IndexFunc(lanes, func(l lane[H]) bool { return q.fits(l[0]) })
 		if i < 0 {
 			continue
 		}
@@ -341,12 +331,7 @@ func (q *Queue[H]) joinLane(e *entry[H]) {
 		return
 	}
 
-	position := len(lanes[i])
-	if q.Compare != nil {
-		byHolder := func(a, b *entry[H]) int { return q.Compare(a.Holder, b.Holder) }
-		position, _ = slices.BinarySearchFunc(lanes[i], e, byHolder)
-	}
-	lanes[i] = slices.Insert(lanes[i], position, e)
+	lanes[i] = append(lanes[i], e)
 }
 
 func (q *Queue[H]) leaveLane(e *entry[H]) {
@@ -379,9 +364,16 @@ func (q *Queue[H]) laneIndex(e *entry[H]) int {
 }
 
 // fits reports whether a waiting request is within all of its limits.
-func (e *entry[H]) fits() bool {
-	isFull := func(s *scope) bool { return s.permits >= s.limit.Permits }
-	return !slices.ContainsFunc(e.scopes, isFull) && e.hasRoomFor(e.Bytes)
+func (q *Queue[H]) fits(e *entry[H]) bool {
+	for i, s := range e.scopes {
+		unless := e.Limits[i].UnlessUnused
+		exempt := unless != nil && q.scopes[unless].permits == 0
+		if s.permits >= s.limit.Permits && !exempt {
+			return false
+		}
+	}
+
+	return e.hasRoomFor(e.Bytes)
 }
 
 func (e *entry[H]) hasRoomFor(bytes int) bool {

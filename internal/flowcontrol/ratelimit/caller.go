@@ -101,12 +101,17 @@ func (c *Caller) IsExhausted() bool {
 	return c.limiter.isExhausted()
 }
 
-// Pause records that the agent has responded with 429. retryAfter is zero if the agent has named no delay.
+// PauseLength returns how long to pause after a 429. retryAfter is zero if the agent has named no delay.
+func PauseLength(retryAfter time.Duration) time.Duration {
+	return min(cmp.Or(retryAfter, defaultPause), maxPause)
+}
+
+// Pause records that the agent has responded with 429 to a request other than a message.
 //
 // The pause applies only to the Caller's namespace, because the refusal may be about that tenant's own quota.
 func (c *Caller) Pause(retryAfter time.Duration) {
 	if c != nil {
-		c.limiter.pause(c.namespace, min(cmp.Or(retryAfter, defaultPause), maxPause))
+		c.limiter.pause(c.namespace, PauseLength(retryAfter))
 	}
 }
 

@@ -978,6 +978,13 @@ spec:
                           Unauthorized or BadGateway. New codes may be added.
                         maxLength: 256
                         type: string
+                      endTime:
+                        description: |-
+                          endTime is when the call of the latest attempt ended, with or without a response. It is set only while the
+                          message is in doubt.
+                          This field is internal to the operator and may change in any release.
+                        format: date-time
+                        type: string
                       message:
                         description: |-
                           message has the details, at most 1 KiB. If the RemoteAgent is in another namespace, it is set only if the agent

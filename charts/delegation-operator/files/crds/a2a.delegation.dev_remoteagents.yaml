@@ -574,10 +574,10 @@ spec:
                     description: |-
                       maxActiveTasks limits the number of running tasks, counted across all namespaces. By default there is no limit.
                       Additional jobs are Queued. Namespaces are served round-robin, and within a namespace the oldest job goes first.
-                      A message that is being sent counts as a running task. A job that needs a user's action doesn't count: one that
-                      asks for input, is Unknown, or is Stalled by a problem of its own rather than of the whole agent. Neither replies
-                      nor jobs that recover are queued, so their tasks can exceed the limit. The limit holds only while a single manager
-                      is active.
+                      A message counts as a running task while it is sent, and for a minute after a call that left it in doubt.
+                      A job that needs a user's action doesn't count: one that asks for input, is Unknown, or is Stalled by errors of
+                      its own rather than of the whole agent. Neither replies nor jobs that recover are queued, so their tasks can
+                      exceed the limit. The limit holds across a rollout of the manager.
                     format: int32
                     maximum: 100000
                     minimum: 1
@@ -587,9 +587,10 @@ spec:
                       rule: self >= 1
                   maxInFlight:
                     description: |-
-                      maxInFlight limits the concurrent calls to the agent. It applies separately to the messages that start a task, to
-                      replies, to cancellations, to all other calls, and to open streams. A message counts until the agent responds.
-                      The default is 16.
+                      maxInFlight limits the jobs that await the agent's response to their message. Additional jobs wait in the same
+                      queue as for maxActiveTasks. Replies have a separate limit of the same size.
+                      The default is 4, or 16 if the agent deduplicates. Under the default, a namespace without an open message may
+                      always send one.
                     format: int32
                     maximum: 1000
                     minimum: 1

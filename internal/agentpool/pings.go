@@ -5,33 +5,9 @@ package agentpool
 
 import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/breaker"
 )
 
-// This file keeps an agent's circuit breakers, and determines what a ping means for them.
-
-// ensureBreaker returns the breaker of a namespace. Each namespace has its own, so that the bad messages of one tenant
-// don't hold back another. A new generation of the RemoteAgent closes them all, because it may have fixed the cause.
-func (s *agentState) ensureBreaker(namespace string, generation int64) *breaker.Breaker {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-
-	if generation > s.breakersGeneration {
-		s.breakersGeneration = generation
-		for _, b := range s.breakers {
-			b.Reset()
-		}
-	}
-
-	if s.breakers == nil {
-		s.breakers = map[string]*breaker.Breaker{}
-	}
-	if s.breakers[namespace] == nil {
-		s.breakers[namespace] = &breaker.Breaker{}
-	}
-
-	return s.breakers[namespace]
-}
+// This file determines whether a ping shows an outage.
 
 // pingHistory tells an outage from an agent that always fails its pings. LiteLLM responds with 500 both for an agent
 // that is down and for some that are healthy.
@@ -59,21 +35,13 @@ func (h *pingHistory) observe(ping wire.Result) (conclusive bool) {
 	return true
 }
 
-// RecordPing passes the result of a ping to the breaker.
-func (a *Agent) RecordPing(ping wire.Result) {
+// RecordPing records a ping, and reports whether the agent has passed it. That means nothing unless it is conclusive.
+func (a *Agent) RecordPing(ping wire.Result) (passed, conclusive bool) {
 	a.state.mu.Lock()
 	defer a.state.mu.Unlock()
 
-	conclusive := a.state.pingHistory.observe(ping)
-	if !conclusive || a.Breaker == nil {
-		return
-	}
-
-	if a.state.pingHistory.lastFailed {
-		a.Breaker.RecordFailedPing()
-	} else {
-		a.Breaker.RecordPassedPing()
-	}
+	conclusive = a.state.pingHistory.observe(ping)
+	return !a.state.pingHistory.lastFailed, conclusive
 }
 
 // ToleratePing records that the agent has accepted a job right after this ping, so its status doesn't mean an outage.
