@@ -13,7 +13,7 @@ import (
 func TestEffectiveSettings(t *testing.T) {
 	seconds := func(n time.Duration) metav1.Duration { return metav1.Duration{Duration: n * time.Second} }
 	defaults := RemoteAgentSpec{
-		Delivery: Delivery{AttemptTimeout: seconds(300), MaxInFlight: 16, RequestsPerMinute: 12_000},
+		Delivery: Delivery{AttemptTimeout: seconds(300), MaxInFlight: 4, RequestsPerMinute: 12_000},
 		Updates:  Updates{Mode: UpdatesAuto, PollInterval: seconds(2), MaxPollInterval: seconds(60)},
 	}
 	custom := RemoteAgentSpec{
@@ -32,5 +32,14 @@ func TestEffectiveSettings(t *testing.T) {
 		if got := ra.EffectiveUpdates(); got != c.want.Updates {
 			t.Errorf("%s: updates is %+v, want %+v", name, got, c.want.Updates)
 		}
+	}
+}
+
+func TestMoreMessagesMayBeInFlightAtAnAgentThatDeduplicates(t *testing.T) {
+	ra := &RemoteAgent{}
+	ra.Status.Deduplication = &DeduplicationStatus{Mode: DeduplicationMessageID}
+
+	if got := ra.EffectiveDelivery().MaxInFlight; got != 16 {
+		t.Errorf("maxInFlight is %d, want 16", got)
 	}
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/admission"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
@@ -232,13 +233,22 @@ func (c *cluster) connectOther(namespace string) *competitor {
 	if err != nil {
 		c.Fatal(err)
 	}
-	return &competitor{Agent: other, permits: permits{budgets: c.Budgets, holder: client.ObjectKeyFromObject(d)}}
+	return &competitor{Agent: other, job: admissionJob(d), permits: permits{budgets: c.Budgets, holder: client.ObjectKeyFromObject(d)}}
 }
 
 // competitor is another Delegation that uses the same agent.
 type competitor struct {
 	agentpool.Agent
+	job     admission.Job
 	permits permits
+}
+
+func (o *competitor) requestAdmission() bool {
+	return o.permits.budgets.Admission.Admit(o.job, o.Limits) == admission.Admitted
+}
+
+func (o *competitor) releaseAdmission() {
+	o.permits.budgets.Admission.Release(o.job.Name)
 }
 
 func (o *competitor) trySlot(messageBytes int) bool {
@@ -290,11 +300,11 @@ func TestMessageKeepsItsSlotOnceTheWaitIsOver(t *testing.T) {
 	d.Spec.MessageID = "needs-a-lookup"
 	c.Create(d)
 	other := c.connectOther(ns)
-	other.trySlot(0)
+	other.requestAdmission()
 	c.reconcile(d)
-	c.Budgets.ReleaseSlot(client.ObjectKey{Namespace: ns, Name: "other"})
+	other.releaseAdmission()
 	<-c.woken
-	other.trySlot(0) // it waits behind the message
+	other.requestAdmission() // it waits behind the message
 
 	c.reconcile(d)
 	if status := c.Read(d).Status; status.Phase != v1alpha1.PhaseCompleted {
@@ -352,7 +362,7 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 			d := fixtures.Delegation(own, owner)
 			c.Create(d)
 			other := c.connectOther(owner)
-			other.trySlot(0)
+			other.requestAdmission()
 			c.reconcile(d)
 			if n := len(agent.received("SendMessage")); n != 0 {
 				t.Fatal("the message was sent without a slot")
@@ -370,8 +380,9 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 			if len(calls) != 1 || calls[0].URL != agent.URL+s.path || calls[0].Authorization != s.token {
 				t.Errorf("sent: %+v; want path %q and token %q", calls, s.path, s.token)
 			}
-			if !other.trySlot(0) {
-				t.Error("the slot wasn't returned")
+			c.observeUsage(c.Read(d)) // as the watch would
+			if !other.requestAdmission() {
+				t.Error("the place wasn't returned")
 			}
 			c.Budgets.ReleaseSlot(client.ObjectKey{Namespace: owner, Name: "other"})
 		})

@@ -74,6 +74,7 @@ func newClusterOf(t *testing.T, mgr ctrl.Manager) *cluster {
 		Agents:    c.Pool,
 		Budgets:   &flowcontrol.Budgets{Wake: func(name types.NamespacedName) { c.woken <- name }},
 	}
+	c.Budgets.Admission.Wake = c.Budgets.Wake
 	c.Agents.Polls.Enqueue = func(name types.NamespacedName, _ time.Duration) { c.woken <- name }
 	return c
 }

@@ -9,6 +9,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/admission"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/workers"
 )
 
@@ -33,16 +34,17 @@ func TestWaitingSendsLeaveRoomForOtherClasses(t *testing.T) {
 		maxInFlight, namespaces int
 		want                    [3]int
 	}{
-		{"at an agent", 16, 2, [3]int{16, 16, 16}},
-		{"in a namespace", 1000, 1, [3]int{120, 40, 40}},
-		{"in the manager", 1000, 10, [3]int{600, 200, 1000}},
+		{"at an agent", 4, 2, [3]int{4, 4, 16}},
+		{"in a namespace", 1000, 1, [3]int{120, 40, 16}},
+		{"in the manager", 1000, 10, [3]int{600, 200, 16}},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			var budgets Budgets
 			var got [3]int
 			for i, class := range []SlotClass{JobSend, ReplySend, ShortCall} {
 				for namespace := range s.namespaces {
-					got[i] += fillSlots(&budgets, fmt.Sprint(namespace), Slot{Agent: "finance", MaxInFlight: s.maxInFlight, Class: class})
+					slot := Slot{Agent: "finance", Limits: admission.Limits{Sends: s.maxInFlight}, Class: class}
+					got[i] += fillSlots(&budgets, fmt.Sprint(namespace), slot)
 				}
 			}
 
@@ -55,12 +57,24 @@ func TestWaitingSendsLeaveRoomForOtherClasses(t *testing.T) {
 
 func TestLargeWaitingSendsLeaveMemoryForOtherReconciles(t *testing.T) {
 	var budgets Budgets
-	slot := Slot{Agent: "finance", MaxInFlight: 1000, Class: JobSend, MessageBytes: 1 << 20}
+	slot := Slot{Agent: "finance", Admitted: true, Class: JobSend, MessageBytes: 1 << 20}
 
 	for _, namespace := range []string{"books", "travel", "sales", "legal"} {
 		bytes := fillSlots(&budgets, namespace, slot) * slot.MessageBytes
 		if bytes != maxSendBytesPerNamespace || bytes >= workers.MaxBytesPerNamespace {
 			t.Errorf("the sends of %s hold %d bytes, want %d", namespace, bytes, maxSendBytesPerNamespace)
 		}
+	}
+}
+
+func TestHangingRepliesOfOneNamespaceBlockNoOtherUnderTheDefault(t *testing.T) {
+	var budgets Budgets
+	reply := Slot{Agent: "finance", Class: ReplySend, Limits: admission.Limits{Sends: 4, OneSendPerNamespace: true}}
+	fillSlots(&budgets, "books", reply)
+
+	started := fillSlots(&budgets, "travel", reply)
+
+	if started != 1 {
+		t.Errorf("the other namespace has started %d replies, want 1", started)
 	}
 }

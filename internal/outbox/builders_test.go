@@ -101,6 +101,7 @@ func newWorld() *world {
 		Started:    start.Add(-2 * time.Hour),
 		Delegation: d,
 		Body:       Body{Digest: digest},
+		Admission:  Admitted,
 		NextPoll:   start.AddDate(1, 0, 0),
 		Agent: Agent{Profile: wire.Profile{
 			Endpoint: "endpoint-1", Lookup: v1alpha1.LookupBestEffort, ConsistencyDelay: consistencyDelay, AttemptTimeout: timeout,

@@ -12,52 +12,90 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-func TestWhatCountsAsARunningTask(t *testing.T) {
-	released := newWorld().bound(v1alpha1.TaskStateWorking).deleted(time.Minute)
-	released.Delegation.Finalizers = []string{"example.com/audit"}
-	unknown := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Minute).advance()
-	invalidAgent := newWorld().bound(v1alpha1.TaskStateWorking)
-	invalidAgent.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonInvalidSpec, WaitsFor: v1alpha1.WaitsForAgent}
-	invalidInput := newWorld().notFound()
-	invalidInput.Body.Problem = &record.Report{Reason: v1alpha1.ReasonInvalidSpec}
-	for name, c := range map[string]struct {
-		world    *world
-		isActive bool
+func TestAQueuedJob(t *testing.T) {
+	tests := map[string]struct {
+		given      func(*world)
+		wantReason v1alpha1.Reason
 	}{
-		"an unsent message":                      {world: newWorld()},
-		"an attempt without an outcome":          {world: newWorld().journalled(1), isActive: true},
-		"an attempt that didn't reach the agent": {world: newWorld().recorded(1, wire.NotSent)},
-		"an Unknown message":                     {world: unknown},
-		"a resend that isn't admitted yet":       {world: unknownFor(0).resolved(v1alpha1.ResolutionResend, "").advance()},
-		"a task whose RemoteAgent is invalid":    {world: invalidAgent.advance(), isActive: true},
-		"an attempt of a job that was Stalled":   {world: invalidInput.advance().journalled(1), isActive: true},
-		"a working task":                         {world: newWorld().bound(v1alpha1.TaskStateWorking), isActive: true},
-		"a task that waits for a reply":          {world: newWorld().bound(v1alpha1.TaskStateInputRequired)},
-		"a completed task":                       {world: newWorld().bound(v1alpha1.TaskStateCompleted)},
-		"a deleted job whose task isn't canceled": {
-			world:    newWorld().bound(v1alpha1.TaskStateWorking).deleted(time.Minute),
-			isActive: true,
+		"reports the task limit at once": {
+			given:      func(w *world) { w.Admission = QueuedForTask },
+			wantReason: v1alpha1.ReasonQueued,
 		},
-		"a deleted job that another finalizer has": {world: released},
-	} {
-		if isActive := IsActive(record.Summarize(c.world.Delegation)); isActive != c.isActive {
-			t.Errorf("%s: active is %t; want %t", name, isActive, c.isActive)
-		}
+		"reports an open breaker at once": {
+			given:      func(w *world) { w.Admission = QueuedForBreaker },
+			wantReason: v1alpha1.ReasonAgentFailing,
+		},
+		"doesn't report a short wait for a send": {
+			given: func(w *world) { w.at(ReportWaitAfter - time.Second) },
+		},
+		"reports a long wait for a send": {
+			given:      func(w *world) { w.at(ReportWaitAfter) },
+			wantReason: v1alpha1.ReasonAgentBusy,
+		},
+		"reports the outage that holds up the jobs ahead of it": {
+			given:      func(w *world) { w.at(ReportWaitAfter).Unreachable = true },
+			wantReason: v1alpha1.ReasonAgentUnreachable,
+		},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld()
+			w.Admission = QueuedForSend
+			w.SendLimitSince = start
+			test.given(w)
+
+			step, status, _ := takeSteps(t, w.state())
+
+			if wait, ok := step.(Wait); !ok || !wait.KeepsPlace {
+				t.Errorf("the next step is %+v, want a Wait that keeps the job's place", step)
+			}
+			if status.Reason() != test.wantReason {
+				t.Errorf("the reason is %q, want %q", status.Reason(), test.wantReason)
+			}
+		})
 	}
 }
 
 func TestWhichWaitingJobKeepsItsAdmission(t *testing.T) {
-	unreachable := func() *v1alpha1.Delegation { return newWorld().recorded(1, wire.NotSent).advance().Delegation }
-	suspended, refusedOften := unreachable(), newWorld()
-	suspended.Spec.Suspend = true
-	for attempt := range int32(5) {
-		refusedOften.recorded(attempt+1, wire.NotSent)
+	tests := map[string]struct {
+		given func(*world)
+		want  bool
+	}{
+		"an untried job at an agent that is down does": {
+			given: func(w *world) { w.result(wire.ListTasks, wire.NotSent) },
+			want:  true,
+		},
+		"a refused message that backs off doesn't": {
+			given: func(w *world) { w.recorded(1, wire.NotSent) },
+		},
+		"a job that waits for an input doesn't": {
+			given: func(w *world) { w.notFound().Body.Problem = &record.Report{Reason: v1alpha1.ReasonInvalidSpec} },
+		},
 	}
-	if d := unreachable(); !KeepsAdmission(record.Summarize(d)) {
-		t.Errorf("a job with the reason %q gives up its admission after one attempt", d.Status.Reason())
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld()
+			test.given(w)
+
+			step, _, _ := takeSteps(t, w.state())
+
+			if wait, ok := step.(Wait); !ok || wait.KeepsPlace != test.want {
+				t.Errorf("the next step is %+v, want a Wait with KeepsPlace %t", step, test.want)
+			}
+		})
 	}
-	if KeepsAdmission(record.Summarize(suspended)) || KeepsAdmission(record.Summarize(refusedOften.Delegation)) {
-		t.Error("a job keeps its admission although it is suspended, or the agent has refused it five times")
+}
+
+func TestAQueuedJobIsNotLookedUp(t *testing.T) {
+	w := newWorld()
+	w.Admission = QueuedForTask
+
+	_, gate := NextWithGate(w.state())
+
+	if gate != "AdmissionBeforeLookup" {
+		t.Errorf("the job stops at the gate %q, want AdmissionBeforeLookup", gate)
 	}
 }
 
@@ -93,7 +131,7 @@ func TestSuspensionHoldsEveryAttemptAndNoLookup(t *testing.T) {
 
 func TestResendWaitsForAdmission(t *testing.T) {
 	w := unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound()
-	w.Agent.MaxActiveTasks, w.Admission = 1, AdmissionQueued
+	w.Admission = QueuedForTask
 	resting("", w, v1alpha1.PhaseSending, v1alpha1.ReasonQueued).run(t)
 }
 
@@ -102,6 +140,6 @@ func TestJobThatWaitsForItsContextAtTheAgentIsNotQueued(t *testing.T) {
 	w := newWorld()
 	w.Delegation.Spec.ContextID = "c-books"
 	w.notFound().add(CallKey{Operation: wire.ListContext}, wire.Result{Outcome: wire.Accepted, OtherTaskIDs: []string{"t-9"}}).advance()
-	w.Agent.MaxActiveTasks, w.Admission = 1, AdmissionQueued
+	w.Admission = QueuedForTask
 	resting("", w, v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext).run(t)
 }

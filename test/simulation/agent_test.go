@@ -45,7 +45,9 @@ const sessionHeader = "X-Session"
 // The defaults of a RemoteAgent.
 const (
 	defaultAttemptTimeout = 5 * time.Minute
-	defaultMaxInFlight    = 16
+	defaultMaxInFlight    = 4
+	// deduplicatingMaxInFlight is the default at an agent that deduplicates.
+	deduplicatingMaxInFlight = 16
 )
 
 // script is what the agent does with a job. It travels as the text of the job's message.
@@ -67,6 +69,10 @@ const invalidReply = "invalid"
 type traits struct {
 	// blocks makes the agent respond to a job or a reply only when the task asks, ends or is canceled.
 	blocks bool
+	// concurrency is how many jobs a blocking agent takes at a time. It refuses another with 503. Zero means any number.
+	concurrency int
+	// worksSerially makes the agent accept every job, but work on only one at a time.
+	worksSerially bool
 	// storesLate makes a blocking agent show a task only from its first question or its end.
 	storesLate bool
 	// asksInHistory makes the agent put a question into the history, word by word, instead of the status message.
@@ -111,9 +117,11 @@ type agent struct {
 	// adjustTask lets a new task deviate from its script. It may be nil, and must be set before register is called.
 	adjustTask func(*task)
 
-	mu       sync.Mutex
-	gateway  gateway
-	tasks    []*task
+	mu      sync.Mutex
+	gateway gateway
+	tasks   []*task
+	// openJobs counts the messages of jobs that await their response.
+	openJobs int
 	arrivals []arrival
 	// allowed and throttled are the requests that the rate limit has let through and refused.
 	allowed, throttled []request
@@ -363,6 +371,14 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 		return
 	}
 
+	if c.method == "SendMessage" && !c.params.Get("message.taskId").Exists() {
+		defer a.countOpenJobs(-1)
+		if open := a.countOpenJobs(1); a.concurrency > 0 && open > a.concurrency {
+			a.refuseOverload(out, c)
+			return
+		}
+	}
+
 	arrived := request{c, time.Now()}
 	status, response, lost := a.forward(c, faults.drawLoss(dice, faults.agentPercent))
 	if taskID := gjson.Get("{"+response+"}", "result.task.id").Str; a.blocks && taskID != "" && lost == noLoss {
@@ -410,6 +426,33 @@ func (a *agent) hasFailedPoll(from, to time.Time) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.ContainsFunc(a.failedPolls, func(at time.Time) bool { return at.After(from) && at.Before(to) })
+}
+
+func (a *agent) countOpenJobs(change int) int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	a.openJobs += change
+	return a.openJobs
+}
+
+// refuseOverload responds to a job beyond the agent's concurrency. That is the operator's own doing, unless a fault has
+// hidden an open send from it.
+func (a *agent) refuseOverload(out http.ResponseWriter, c call) {
+	a.w.log(a.key.name, "refuses %s, because it is working on %d jobs", c.subject(), a.concurrency)
+	if faults := a.w.readFaults(); !faults.calm.IsZero() {
+		a.recordHarm(request{c, time.Now()}, http.StatusServiceUnavailable, "", noLoss)
+	}
+
+	out.WriteHeader(http.StatusServiceUnavailable)
+}
+
+// maxInFlight returns the limit of the agent's RemoteAgent for open sends.
+func (a *agent) maxInFlight() int32 {
+	if a.deduplicates {
+		return cmp.Or(a.limits.MaxInFlight, deduplicatingMaxInFlight)
+	}
+	return cmp.Or(a.limits.MaxInFlight, defaultMaxInFlight)
 }
 
 // recordHarm notes a message whose response is lost, late or inconclusive. If the operator hangs up early, that is its
@@ -565,6 +608,10 @@ func (a *agent) startTask(c call) *task {
 		a.adjustTask(t)
 	}
 	t.resume()
+	if a.worksSerially && len(a.tasks) > 0 {
+		previous := a.tasks[len(a.tasks)-1].steps
+		t.steps[1].at = t.steps[1].at.Add(max(time.Until(previous[len(previous)-1].at), 0))
+	}
 	a.tasks = append(a.tasks, t)
 	a.w.log(a.key.name, "task %s begins for %s, and is %s after %s", t.id, t.Name, t.steps[1].state, t.Work.Round(time.Millisecond))
 	return t

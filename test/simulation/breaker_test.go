@@ -19,9 +19,9 @@ var breakerScenarios = map[string]func(*world){
 		a := w.setUp(traits{blocks: true})
 		time.Sleep(time.Minute)
 		a.stopGateway(http.StatusInternalServerError, 20*time.Second, false)
-		a.submitBatch(books, 5, script{Name: "pay", Work: 2 * time.Minute})
+		a.submitBatch(books, 4, script{Name: "pay", Work: 2 * time.Minute})
 		time.Sleep(90 * time.Second)
-		w.expect(len(a.listStarted()) == 5, "only %q have started", a.listStarted())
+		w.expect(len(a.listStarted()) == 4, "only %q have started", a.listStarted())
 	},
 	"jobs that queue behind blocking sends stop reporting an outage that is over": func(w *world) {
 		a := w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
@@ -32,20 +32,20 @@ var breakerScenarios = map[string]func(*world){
 		w.expectMessage(books, "pay-00", "InternalServerError")
 
 		time.Sleep(2 * time.Minute)
-		w.expectMessage(books, "pay-02", "waiting for capacity")
+		w.expectMessage(books, "pay-01", "waiting for capacity")
 	},
 	"failing agent costs one job for each pause, and the rest keep their order": func(w *world) {
 		a := w.setUp(traits{blocks: true, lookup: v1alpha1.LookupNone, limits: limitTo(1)})
 		a.stopGateway(http.StatusInternalServerError, 6*time.Minute, true)
 		a.submitBatch(books, 9, script{Name: "pay", Work: time.Minute})
-		w.mustAwait(books, "pay-08", v1alpha1.ReasonAgentFailing)
-		version := w.get(books, "pay-08").ResourceVersion
+		w.mustAwait(books, "pay-05", v1alpha1.ReasonAgentFailing)
+		version := w.get(books, "pay-05").ResourceVersion
 		time.Sleep(5 * time.Minute)
-		w.expect(w.get(books, "pay-08").ResourceVersion == version, "a waiting job was written during the trials")
+		w.expect(w.get(books, "pay-05").ResourceVersion == version, "a waiting job was written during the trials")
 
 		time.Sleep(8 * time.Minute)
 		started := a.listStarted()
-		w.expect(slices.Equal(started, []string{"pay-05", "pay-06", "pay-07", "pay-08"}), "%q have started", started)
+		w.expect(slices.Equal(started, []string{"pay-07", "pay-04", "pay-05", "pay-06"}), "%q have started", started)
 	},
 	"no trial is sent while the gateway is down, and a deleted trial is replaced": func(w *world) {
 		a := w.setUp(traits{blocks: true})
@@ -54,8 +54,8 @@ var breakerScenarios = map[string]func(*world){
 		a.submitBatch(books, 3, script{Name: "pay", Work: time.Minute})
 		w.mustAwait(books, "pay-02", v1alpha1.ReasonAgentFailing)
 		a.stopGateway(http.StatusServiceUnavailable, 3*time.Minute, false)
-		w.mustAwait(books, "pay-00", v1alpha1.ReasonAgentUnreachable)
-		w.run("kubectl delete delegation -n books pay-00")
+		w.mustAwait(books, "pay-02", v1alpha1.ReasonAgentUnreachable)
+		w.run("kubectl delete delegation -n books pay-02")
 		w.mustAwait(books, "pay-01", v1alpha1.ReasonCompleted)
 	},
 	"bad messages hold back no other namespace": func(w *world) {
@@ -137,7 +137,7 @@ func outageReleasesNoTask(status int) func(*world) {
 		time.Sleep(9 * time.Minute)
 
 		next := w.get(books, "next")
-		w.expect(next.Status.Reason() == v1alpha1.ReasonQueued, "the next job is %s", describe(next))
+		w.expect(next.Status.Delivery.WaitsFor == v1alpha1.WaitsForAdmission, "the next job is %s", describe(next))
 	}
 }
 

@@ -25,14 +25,14 @@ var plantedDefects = []defects.Defect{
 	},
 	{
 		Name:      "an admission isn't released",
-		File:      "../../controllers/delegation/permits.go",
-		Function:  "releaseAdmission",
+		File:      "../../internal/flowcontrol/admission/admission.go",
+		Function:  "Release",
 		Statement: "return",
 	},
 	{
 		Name:      "a running task doesn't count as active",
 		File:      "../../controllers/delegation/admission.go",
-		Function:  "observeActivity",
+		Function:  "observeUsage",
 		Statement: "return",
 	},
 	{
@@ -61,9 +61,9 @@ var plantedDefects = []defects.Defect{
 	},
 	{
 		Name:      "no queued job is admitted",
-		File:      "../../internal/flowcontrol/fair/queue.go",
-		Function:  "grant",
-		Statement: "if q.Compare != nil && own == nil { return }",
+		File:      "../../internal/flowcontrol/admission/queue.go",
+		Function:  "dispatch",
+		Statement: "if caller == nil { return }",
 	},
 }
 
@@ -216,9 +216,27 @@ var removedRules = []defects.Defect{
 		Statement: "if operation == wire.GetTask { return fair.ForPoll }",
 	},
 	{
-		Name:      "an unconfirmed attempt counts as active",
+		Name:      "a restart keeps the breaker open",
+		File:      "../../internal/outbox/send_admission.go",
+		Function:  "IsHeldByBreaker",
+		Statement: "return false",
+	},
+	{
+		Name:      "the send of another process counts",
+		File:      "../../internal/outbox/send_usage.go",
+		Function:  "usageOfCall",
+		Statement: "return Usage{TaskUntil: deadline.Add(doubtCountsFor)}",
+	},
+	{
+		Name:      "the queue keeps its order in an outage",
+		File:      "../../internal/outbox/send_admission.go",
+		Function:  "keepPlaceInOutage",
+		Statement: "return step",
+	},
+	{
+		Name:      "the queue is in order before its jobs are reconciled",
 		File:      "../../controllers/delegation/admission.go",
-		Function:  "presumeActivity",
+		Function:  "enqueueIfReady",
 		Statement: "return",
 	},
 }

@@ -22,6 +22,7 @@
 //	lifecycle_test.go     scenarios that follow jobs from their creation to their deletion
 //	ending_test.go        scenarios in which a job could get stuck
 //	fairness_test.go      scenarios in which jobs compete for the limits of an agent
+//	queue_test.go         scenarios in which a batch waits in the queue of an ordinary agent
 //	sends_test.go         scenarios in which a send blocks for minutes
 //	drain_test.go         scenarios in which a manager stops or loses its Lease during such sends
 //	ratelimit_test.go     scenarios in which a gateway limits the requests

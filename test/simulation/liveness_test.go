@@ -206,7 +206,7 @@ func (h *history) checkCapacityIsUsed(a *agent) {
 				others = append(others, describe(d))
 			}
 		}
-		isFull := holders >= a.limits.MaxActiveTasks || (a.blocks && sends >= cmp.Or(a.limits.MaxInFlight, defaultMaxInFlight))
+		isFull := holders >= a.limits.MaxActiveTasks || (a.blocks && sends >= a.maxInFlight())
 		switch {
 		case queued == 0 || isFull:
 			freeSince = time.Time{}

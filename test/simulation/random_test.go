@@ -93,6 +93,11 @@ func inventTraits(d dice) traits {
 	}
 	t.storesLate = t.blocks && d.chance(40)
 
+	// A replay, or a task that a successor finds, would let a send exceed the declared limit.
+	if t.blocks && !t.deduplicates && t.lookup == v1alpha1.LookupNone {
+		t.concurrency = int(t.limits.MaxInFlight)
+	}
+
 	if d.chance(35) {
 		t.rateLimit = rateLimit{perMinute: pick[int32](d, 30, 60), evenlySpaced: d.chance(50)}
 		t.limits.RequestsPerMinute = t.rateLimit.perMinute

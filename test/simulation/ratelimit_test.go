@@ -14,7 +14,9 @@ import (
 // rateLimitScenarios put an agent behind a gateway that limits its requests.
 var rateLimitScenarios = map[string]func(*world){
 	"a batch stays within a declared rate limit, and an approval overtakes it": func(w *world) {
-		a := w.setUp(withDeclaredRate(30, traits{blocks: true, lookup: v1alpha1.LookupNone}))
+		limited := withDeclaredRate(30, traits{blocks: true, lookup: v1alpha1.LookupNone})
+		limited.limits.MaxInFlight = 16
+		a := w.setUp(limited)
 		a.submit(books, script{Name: "approve", Work: 50 * time.Second, Questions: 1})
 		w.mustAwait(books, "approve", v1alpha1.ReasonInputRequired)
 		a.submitBatch(books, 30, script{Name: "pay", Work: 40 * time.Second})
@@ -113,9 +115,10 @@ var rateLimitScenarios = map[string]func(*world){
 		attempts := w.get(books, "pay").Status.Attempts
 		w.expect(attempts == 2, "it took %d attempts, want one after the ping and one after Retry-After", attempts)
 	},
-	"a 429 pauses its namespace for a minute, but no cancel and no other namespace": func(w *world) {
+	"a message that gets a 429 delays only the new jobs of its namespace, for a minute": func(w *world) {
 		a := w.setUp(traits{limits: v1alpha1.Delivery{MaxInFlight: 1}})
 		a.submit(books, script{Name: "running", Work: 10 * time.Minute})
+		a.submit(books, script{Name: "asking", Work: time.Second, Questions: 1})
 		time.Sleep(10 * time.Second)
 		hasStarted := func(name string) bool { return slices.Contains(a.listStarted(), name) }
 
@@ -124,8 +127,8 @@ var rateLimitScenarios = map[string]func(*world){
 		a.submit(books, script{Name: "refused", Work: time.Minute})
 		time.Sleep(5 * time.Second)
 		a.submit(books, script{Name: "paused", Work: time.Minute})
-		requests := a.countRequestsDuring(35 * time.Second)
-		w.expect(requests == 0, "the agent got %d requests during the pause", requests)
+		w.answerQuestionOf("asking")
+		w.expectPhaseAfter(35*time.Second, "asking", v1alpha1.PhaseCompleted)
 		w.expect(w.get(books, "paused").Status.Reason() == v1alpha1.ReasonAgentBusy, "the wait isn't reported")
 
 		a.submit(travel, script{Name: "other", Work: time.Minute})

@@ -123,6 +123,9 @@ func (h *history) checkNewTask(t *task, earlier []*task) {
 		if needsAttention(owner.at(t.began())) || needsAttention(owner.at(t.began().Add(-h.maxWatchLag-noticesWithin))) {
 			continue
 		}
+		if noticed := owner.at(t.began().Add(-h.maxWatchLag - noticesWithin)); noticed != nil && isPresumedDead(noticed, t.began()) {
+			continue
+		}
 		// A reply may resume a task beyond the limit.
 		if isAllowed && other.stepAt(t.began()) == other.steps[0] && !slices.Contains(running, owner) {
 			running = append(running, owner)
@@ -131,6 +134,19 @@ func (h *history) checkNewTask(t *task, earlier []*task) {
 	if limit := int(t.agent.limits.MaxActiveTasks); limit > 0 && len(running) >= limit {
 		h.violate(promiseLimit, "task %s begins at %s beside %v with a limit of %d", t.id, h.when(t.began()), running, limit)
 	}
+}
+
+// isPresumedDead reports whether a job has been in doubt for more than a minute since its call ended.
+func isPresumedDead(d *v1alpha1.Delegation, at time.Time) bool {
+	if d.Status.TaskID != "" {
+		return false
+	}
+
+	callEnd := gjson.Get(d.Annotations[v1alpha1.JournalAnnotation], "deadline").Time()
+	if ended := d.Status.Delivery.LastError.EndTime; ended != nil {
+		callEnd = ended.Time
+	}
+	return !at.Before(callEnd.Add(time.Minute))
 }
 
 func (h *history) checkReplies(t *task) {

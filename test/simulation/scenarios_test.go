@@ -34,6 +34,7 @@ func TestScenarios(t *testing.T) {
 	maps.Copy(scenarios, errorScenarios)
 	maps.Copy(scenarios, fairnessScenarios)
 	maps.Copy(scenarios, pollScenarios)
+	maps.Copy(scenarios, queueScenarios)
 	maps.Copy(scenarios, rateLimitScenarios)
 	maps.Copy(scenarios, receiptScenarios)
 	maps.Copy(scenarios, recoveryScenarios)

@@ -19,7 +19,7 @@ var sendScenarios = map[string]func(*world){
 		w.mustAwait(books, "ask-01", v1alpha1.ReasonInputRequired)
 		a.submitBatch(books, 20, script{Name: "report", Work: 2 * time.Minute})
 		time.Sleep(5 * time.Second)
-		w.expect(len(a.listStarted()) == 2+16, "the agent has started %v", a.listStarted())
+		w.expect(len(a.listStarted()) == 2+defaultMaxInFlight, "the agent has started %v", a.listStarted())
 
 		w.answerQuestionOf("ask-00")
 		w.expectWithinSeconds("ask-00", v1alpha1.ReasonCompleted)

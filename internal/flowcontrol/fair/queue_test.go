@@ -60,7 +60,11 @@ func parseRequest(step string, limit int) Request[string] {
 	}
 	r.Namespace = r.Holder[:1]
 	r.Bytes, _ = strconv.Atoi(size)
-	r.Limits = []Limit{{cmp.Or(agent, "finance"), limit, 16}, {r.Namespace, 3, 10}, {nil, Unlimited, 20}}
+	r.Limits = []Limit{
+		{Scope: cmp.Or(agent, "finance"), Permits: limit, Bytes: 16},
+		{Scope: r.Namespace, Permits: 3, Bytes: 10},
+		{Permits: Unlimited, Bytes: 20},
+	}
 	return r
 }
 

@@ -1,0 +1,98 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"testing"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+func TestUsageOf(t *testing.T) {
+	deadline := start.Add(timeout)
+	openCall := Usage{TaskUntil: deadline.Add(time.Minute), SendUntil: deadline}
+	runningTask := Usage{TaskUntil: untilChanged}
+
+	tests := map[string]struct {
+		given func(*world)
+		want  Usage
+	}{
+		"an unsent message doesn't count": {
+			given: func(*world) {},
+		},
+		"an attempt without an outcome is an open send until its deadline": {
+			given: func(w *world) { w.journalled(1) },
+			want:  openCall,
+		},
+		"so is the attempt of another process, whose recovery has begun": {
+			given: func(w *world) { w.journalledBy("other", 1).advance() },
+			want:  openCall,
+		},
+		"so is the attempt of a job whose status still shows that it was Stalled": {
+			given: func(w *world) {
+				w.notFound().Body.Problem = &record.Report{Reason: v1alpha1.ReasonInvalidSpec}
+				w.advance().journalled(1)
+			},
+			want: openCall,
+		},
+		"an attempt in doubt is a task for a minute after its call has ended": {
+			given: func(w *world) { w.recorded(1, wire.Ambiguous) },
+			want:  Usage{TaskUntil: stampTimeRoundedUp(start).Add(time.Minute)},
+		},
+		"a message that the agent says is in progress keeps counting": {
+			given: func(w *world) { w.deduplicating().recorded(1, wire.InProgress) },
+			want:  Usage{TaskUntil: untilChanged, SendUntil: untilChanged},
+		},
+		"an attempt that didn't reach the agent doesn't count": {
+			given: func(w *world) { w.recorded(1, wire.NotSent) },
+		},
+		"an Unknown message doesn't count": {
+			given: func(w *world) { w.lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Minute).advance() },
+		},
+		"a working task counts": {
+			given: func(w *world) { w.bound(v1alpha1.TaskStateWorking) },
+			want:  runningTask,
+		},
+		"a task counts while its RemoteAgent is invalid": {
+			given: func(w *world) {
+				w.bound(v1alpha1.TaskStateWorking)
+				w.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonInvalidSpec, WaitsFor: v1alpha1.WaitsForAgent}
+				w.advance()
+			},
+			want: runningTask,
+		},
+		"a task that waits for a reply doesn't count": {
+			given: func(w *world) { w.bound(v1alpha1.TaskStateInputRequired) },
+		},
+		"a completed task doesn't count": {
+			given: func(w *world) { w.bound(v1alpha1.TaskStateCompleted) },
+		},
+		"a deleted job counts until its task is canceled": {
+			given: func(w *world) { w.bound(v1alpha1.TaskStateWorking).deleted(time.Minute) },
+			want:  runningTask,
+		},
+		"a deleted job that only another finalizer keeps doesn't count": {
+			given: func(w *world) {
+				w.bound(v1alpha1.TaskStateWorking).deleted(time.Minute)
+				w.Delegation.Finalizers = []string{"example.com/audit"}
+			},
+		},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld()
+			test.given(w)
+
+			got := UsageOf(record.Summarize(w.Delegation))
+
+			if !got.TaskUntil.Equal(test.want.TaskUntil) || !got.SendUntil.Equal(test.want.SendUntil) {
+				t.Errorf("the usage is %+v, want %+v", got, test.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,119 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// queueScenarios send batches to ordinary agents. Unless a scenario declares a limit, the settings are the defaults.
+var queueScenarios = map[string]func(*world){
+	"model outage costs a few jobs, and a rollout costs none": func(w *world) {
+		_, a := w.setUpLeader(onlyResponds)
+		time.Sleep(5 * time.Second)
+		a.stopGateway(http.StatusInternalServerError, 50*time.Second, true)
+
+		a.submitBatch(books, 20, script{Name: "pay", Work: time.Second})
+		w.mustAwait(books, "pay-19", v1alpha1.ReasonAgentFailing)
+		failed := len(a.listArrivals())
+		w.expect(failed <= 6, "%d jobs were sent before the breaker opened", failed)
+
+		w.restartManager()
+		time.Sleep(40 * time.Second)
+		a.expectArrivals(failed)
+	},
+	"good job is the first trial behind a batch of bad ones": func(w *world) {
+		a := w.setUp(onlyResponds)
+		a.failCalls(isPoison)
+		a.submitBatch(books, 20, script{Name: "poison"})
+		w.mustAwait(books, "poison-19", v1alpha1.ReasonAgentFailing)
+
+		a.submit(books, script{Name: "good", Work: time.Second})
+
+		w.expectPhaseAfter(70*time.Second, "good", v1alpha1.PhaseCompleted)
+		a.failCalls(nil)
+	},
+	"rollout doesn't overload an agent that takes four jobs at a time": func(w *world) {
+		limited := onlyResponds
+		limited.concurrency = 4
+		_, a := w.setUpLeader(limited)
+		a.submitBatch(books, 12, script{Name: "pay", Work: time.Minute})
+		time.Sleep(10 * time.Second)
+
+		w.restartManager()
+
+		w.expectPhaseAfter(3*time.Minute, "pay-11", v1alpha1.PhaseCompleted)
+	},
+	"agent that works on one message at a time makes no job Unknown": func(w *world) {
+		serial := onlyResponds
+		serial.worksSerially = true
+
+		w.setUp(serial).submitBatch(books, 16, script{Name: "pay", Work: 90 * time.Second})
+
+		w.expectPhaseAfter(25*time.Minute, "pay-15", v1alpha1.PhaseCompleted)
+	},
+	"hanging sends of one namespace block no other": func(w *world) {
+		a := w.setUp(traits{blocks: true})
+		a.submitBatch(books, 6, script{Name: "slow", Work: 4 * time.Minute})
+		time.Sleep(5 * time.Second)
+
+		a.expectPromptStart(travel, "trip")
+	},
+	"jobs start in order after an outage": func(w *world) {
+		a := w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		a.stopGateway(http.StatusServiceUnavailable, 2*time.Minute, false)
+
+		a.submitBatch(books, 6, script{Name: "pay", Work: time.Minute})
+		w.mustAwait(books, "pay-05", v1alpha1.ReasonAgentUnreachable)
+
+		w.mustAwait(books, "pay-05", v1alpha1.ReasonAgentBusy)
+		a.expectStartsInOrder("pay-05")
+	},
+	"jobs start in order when their agent is resumed": func(w *world) {
+		a := w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		w.setSuspend("remoteagent", platform, "shared", true)
+		a.submitBatch(books, 8, script{Name: "pay", Work: time.Second})
+		w.mustAwait(books, "pay-07", v1alpha1.ReasonSuspended)
+
+		w.setSuspend("remoteagent", platform, "shared", false)
+
+		a.expectStartsInOrder("pay-07")
+	},
+	"jobs whose calls an agent's restart has cut stop counting after a minute": func(w *world) {
+		a := w.setUp(traits{blocks: true, limits: limitTo(2)})
+		a.submitBatch(books, 3, script{Name: "pay", Work: time.Minute})
+		time.Sleep(20 * time.Second)
+
+		w.disturbFor(5 * time.Minute)
+		a.forgetTasks()
+
+		time.Sleep(65 * time.Second)
+		a.expectTasks("pay-02", working)
+	},
+	"task without a change needs attention only while jobs are queued behind it": func(w *world) {
+		a := w.setUp(traits{limits: limitTo(1)})
+		a.submit(books, script{Name: "zombie", Work: 24 * time.Hour})
+		time.Sleep(time.Hour)
+		w.mustAwait(books, "zombie", v1alpha1.ReasonNoProgress)
+
+		a.submit(books, script{Name: "next", Work: time.Second})
+
+		w.expectWithinSeconds("zombie", v1alpha1.ReasonQueueBlocked)
+		time.Sleep(time.Minute)
+		a.expectTasks("next")
+		w.endByAdvice(books, "zombie", v1alpha1.ReasonQueueBlocked)
+	},
+}
+
+// expectStartsInOrder waits for the last job of a batch, and checks that the tasks began in the order of their names.
+func (a *agent) expectStartsInOrder(last string) {
+	a.w.mustAwait(books, last, v1alpha1.ReasonCompleted)
+
+	started := a.listStarted()
+	a.w.expect(slices.IsSorted(started), "the tasks began in the order %q", started)
+}
