@@ -37,7 +37,7 @@ func TestEffectiveSettings(t *testing.T) {
 
 func TestMoreMessagesMayBeInFlightAtAnAgentThatDeduplicates(t *testing.T) {
 	ra := &RemoteAgent{}
-	ra.Status.Deduplication = &DeduplicationStatus{Mode: DeduplicationMessageID}
+	ra.Status.Deduplication = &DeduplicationStatus{Mode: DeduplicationMessageID, Retention: &metav1.Duration{Duration: time.Hour}}
 
 	if got := ra.EffectiveDelivery().MaxInFlight; got != 16 {
 		t.Errorf("maxInFlight is %d, want 16", got)

@@ -368,7 +368,7 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 				t.Fatal("the message was sent without a slot")
 			}
 			s.change(ra, secret)
-			c.Budgets.ReleaseSlot(client.ObjectKey{Namespace: owner, Name: "other"})
+			other.releaseAdmission()
 			if name := <-c.woken; name != client.ObjectKeyFromObject(d) {
 				t.Fatalf("%s has the free slot", name)
 			}
@@ -384,7 +384,7 @@ func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 			if !other.requestAdmission() {
 				t.Error("the place wasn't returned")
 			}
-			c.Budgets.ReleaseSlot(client.ObjectKey{Namespace: owner, Name: "other"})
+			other.releaseAdmission()
 		})
 	}
 }

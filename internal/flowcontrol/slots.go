@@ -173,7 +173,7 @@ func (b *Budgets) ReleaseSlot(name types.NamespacedName) {
 // QueuedCalls returns how many calls to an agent are waiting for admission or for a slot.
 func (b *Budgets) QueuedCalls(name types.NamespacedName, uid types.UID) int {
 	_, waiting := b.slots.Count(uid)
-	return waiting + b.Admission.Queued(name)
+	return waiting + b.Admission.QueuedSends(name)
 }
 
 // chargedBytes returns how much of a message counts against the budgets. The largest message must fit into an unused

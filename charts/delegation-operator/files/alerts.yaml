@@ -104,7 +104,7 @@ groups:
     labels:
       severity: info
     annotations:
-      summary: '{{ $value }} calls to agent {{ $labels.namespace }}/{{ $labels.agent }} are waiting for a call slot'
+      summary: '{{ $value }} calls to agent {{ $labels.namespace }}/{{ $labels.agent }} are waiting for capacity'
       runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-callsqueued
   - alert: ResultsFillEtcd
     # An eighth of etcd's default quota.

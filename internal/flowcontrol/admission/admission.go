@@ -160,12 +160,12 @@ func (p *Pool) AwaitsTasks(agent types.NamespacedName) bool {
 	return a != nil && a.awaitsTasks()
 }
 
-// Queued returns the number of jobs that are queued at an agent.
-func (p *Pool) Queued(agent types.NamespacedName) int {
+// QueuedSends returns the number of jobs that are queued at an agent, unless they wait for its tasks to end.
+func (p *Pool) QueuedSends(agent types.NamespacedName) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	if a := p.agents[agent]; a != nil {
+	if a := p.agents[agent]; a != nil && !a.isAtTaskLimit() {
 		return a.queued
 	}
 	return 0

@@ -40,7 +40,7 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 	switch reason {
 	case v1alpha1.ReasonSuspended:
 		return p.resumeStep(d)
-	case v1alpha1.ReasonNoProgress:
+	case v1alpha1.ReasonNoProgress, v1alpha1.ReasonQueueBlocked:
 		return Step{"If the task is stuck, cancel it", p.Command("cancel", d)}
 	case v1alpha1.ReasonCanceling:
 		// Abandoning leaves the task running, so it is only for a cancellation that the operator reports as stuck.
