@@ -49,10 +49,6 @@ type DelegationStatus struct {
 	// have started it. Replays don't move it. It is set once the agent is known to have the message.
 	// +optional
 	StartTime *metav1.Time `json:"startTime,omitempty"`
-	// resumeTime is when the job last stopped waiting for a user or another job. If it is set, spec.deliveryDeadline and
-	// spec.activeDeadlineSeconds don't count the time before it.
-	// +optional
-	ResumeTime *metav1.Time `json:"resumeTime,omitempty"`
 	// completionTime is when the Delegation finished.
 	// +optional
 	CompletionTime *metav1.Time `json:"completionTime,omitempty"`
@@ -183,8 +179,8 @@ type DeliveryStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2147483647
 	Retry int32 `json:"retry,omitempty"`
-	// state is Accepted if the agent has the message, NotAccepted if it has accepted no attempt, and Open if it may
-	// have the message. It is absent before the first attempt.
+	// state is Accepted if the agent has the message, NotAccepted if it has accepted no attempt, and InDoubt if it
+	// may have the message. It is absent before the first attempt.
 	// +optional
 	State DeliveryState `json:"state,omitempty"`
 	// waitsFor records what the Delegation is waiting for. The operator sets it only for waits that affect its next
@@ -205,6 +201,10 @@ type DeliveryStatus struct {
 	// for an unfinished job.
 	// +optional
 	DeadlinePaused bool `json:"deadlinePaused,omitempty"`
+	// resumeTime is when the job last stopped waiting for a user or another job. If it is set, spec.deliveryDeadline and
+	// spec.activeDeadlineSeconds don't count the time before it.
+	// +optional
+	ResumeTime *metav1.Time `json:"resumeTime,omitempty"`
 	// lastError describes why the latest attempt or lookup failed. It is absent once the agent has the message.
 	// +optional
 	LastError DeliveryError `json:"lastError,omitzero"`
@@ -678,13 +678,13 @@ func (s TaskState) Interrupted() bool {
 }
 
 // DeliveryState describes what is known about the delivery of a message. It is empty before the first attempt.
-// +kubebuilder:validation:Enum=Open;NotAccepted;Accepted
+// +kubebuilder:validation:Enum=InDoubt;NotAccepted;Accepted
 type DeliveryState string
 
 // The delivery states.
 const (
-	// DeliveryOpen means that an attempt is in doubt, so the agent may have the message.
-	DeliveryOpen DeliveryState = "Open"
+	// DeliveryInDoubt means that an attempt is in doubt, so the agent may have the message.
+	DeliveryInDoubt DeliveryState = "InDoubt"
 	// DeliveryNotAccepted means that the agent has accepted none of the attempts.
 	DeliveryNotAccepted DeliveryState = "NotAccepted"
 	// DeliveryAccepted means that the agent has the message.

@@ -9,7 +9,7 @@ package v1alpha1
 
 import (
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1"
+	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 )
 
@@ -697,10 +697,6 @@ func (in *DelegationStatus) DeepCopyInto(out *DelegationStatus) {
 		in, out := &in.StartTime, &out.StartTime
 		*out = (*in).DeepCopy()
 	}
-	if in.ResumeTime != nil {
-		in, out := &in.ResumeTime, &out.ResumeTime
-		*out = (*in).DeepCopy()
-	}
 	if in.CompletionTime != nil {
 		in, out := &in.CompletionTime, &out.CompletionTime
 		*out = (*in).DeepCopy()
@@ -812,6 +808,10 @@ func (in *DeliveryStatus) DeepCopyInto(out *DeliveryStatus) {
 	}
 	if in.NextAttemptTime != nil {
 		in, out := &in.NextAttemptTime, &out.NextAttemptTime
+		*out = (*in).DeepCopy()
+	}
+	if in.ResumeTime != nil {
+		in, out := &in.ResumeTime, &out.ResumeTime
 		*out = (*in).DeepCopy()
 	}
 	in.LastError.DeepCopyInto(&out.LastError)

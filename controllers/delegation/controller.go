@@ -185,11 +185,17 @@ func (r *Reconciler) decide(ctx context.Context, rc *reconciliation) outbox.Step
 		return r.decideFromSummary(rc)
 	}
 
-	input := r.decisionInput(rc)
+	// Tracking comes before the decision reads the clock, because it may make a poll due now.
+	var jobsQueued bool
+	var nextPoll time.Time
 	if d := rc.delegation; needsPolls(d) {
-		input.JobsQueued = r.Budgets.Admission.AwaitsTasks(d.AgentKey())
-		input.NextPoll = rc.agent.TrackTask(d, input.JobsQueued, input.Related.ReplySending)
+		jobsQueued = r.Budgets.Admission.AwaitsTasks(d.AgentKey())
+		nextPoll = rc.agent.TrackTask(d, jobsQueued, r.isReplySending(rc))
 	}
+
+	input := r.decisionInput(rc)
+	input.JobsQueued = jobsQueued
+	input.NextPoll = nextPoll
 
 	step, gate := outbox.NextWithGate(input)
 	logStep(ctx, rc.delegation, step, gate)

@@ -14,7 +14,7 @@ import (
 )
 
 // This file pauses a job's deadlines while it waits for a user or another job. Like the deadline of a resumed batch/v1
-// Job, they restart from zero, so status.resumeTime is all that has to be remembered of a wait.
+// Job, they restart from zero, so status.delivery.resumeTime is all that has to be remembered of a wait.
 
 // setDeliveryPause pauses or restarts the delivery deadline, according to what the draft is waiting for.
 func (s *statusDraft) setDeliveryPause() {
@@ -24,7 +24,7 @@ func (s *statusDraft) setDeliveryPause() {
 	paused := awaitsDelivery && (dec.isHeldBySpec() || s.waitsForUnfinishedJob())
 
 	if s.Delivery.DeadlinePaused && !paused {
-		s.ResumeTime = dec.startTime()
+		s.Delivery.ResumeTime = dec.startTime()
 	}
 	s.Delivery.DeadlinePaused = paused
 }
@@ -72,8 +72,8 @@ func (dec jobDecision) activeSince() *metav1.Time {
 		return dec.claimingReplySendTime()
 	}
 
-	if dec.status.StartTime.Before(dec.status.ResumeTime) {
-		return dec.status.ResumeTime
+	if dec.status.StartTime.Before(dec.status.Delivery.ResumeTime) {
+		return dec.status.Delivery.ResumeTime
 	}
 	return dec.status.StartTime
 }
@@ -85,7 +85,7 @@ func (dec jobDecision) isPausedByQuestion() bool {
 	return dec.status.OpenQuestion() != nil && !canceledAsOverdue
 }
 
-// resumeTimeAfterQuestion returns status.resumeTime for an update that closes the open question.
+// resumeTimeAfterQuestion returns status.delivery.resumeTime for an update that closes the open question.
 func (dec jobDecision) resumeTimeAfterQuestion() *metav1.Time {
 	return cmp.Or(dec.claimingReplySendTime(), stampTime(dec.Now))
 }

@@ -202,7 +202,7 @@ func (dec jobDecision) planStatusReset() Step {
 	if dec.attempt != nil {
 		// A restore has dropped the outcome of this attempt, so the agent may have the message.
 		dec.applyAttempt(draft)
-		draft.Delivery.State = v1alpha1.DeliveryOpen
+		draft.Delivery.State = v1alpha1.DeliveryInDoubt
 		report.Phase = v1alpha1.PhaseSending
 	}
 

@@ -278,7 +278,7 @@ func (dec *decision) planUnknown(template reportTemplate) Step {
 
 	draft := dec.newDraft()
 	dec.applyAttempt(draft)
-	draft.Delivery.State = v1alpha1.DeliveryOpen
+	draft.Delivery.State = v1alpha1.DeliveryInDoubt
 	draft.applyReport(dec.explain(template, "message", dec.envelope.MessageID, "evidence", evidence))
 
 	return dec.planUpdate(draft, Wait{})

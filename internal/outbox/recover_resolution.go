@@ -50,7 +50,7 @@ func (dec *decision) planRequestedEnd(resolution *v1alpha1.Resolution) Step {
 
 	if draft.TaskID == "" {
 		dec.applyAttempt(draft)
-		draft.Delivery.State = v1alpha1.DeliveryOpen
+		draft.Delivery.State = v1alpha1.DeliveryInDoubt
 	}
 
 	dec.setResolution(draft, resolution)
@@ -141,7 +141,7 @@ func (dec *decision) planResolutionRestore() Step {
 	if statusLost {
 		// The outcome of the attempt was lost along with the status.
 		dec.applyAttempt(draft)
-		draft.Delivery.State = v1alpha1.DeliveryOpen
+		draft.Delivery.State = v1alpha1.DeliveryInDoubt
 	}
 
 	resolution := draft.Delivery.Resolution

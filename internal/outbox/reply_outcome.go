@@ -214,7 +214,7 @@ func (dec replyDecision) markReplied(job *v1alpha1.Delegation, question *v1alpha
 	jobDec := dec.decisionForJob(job)
 	if jobDec.isPausedByQuestion() && question == job.Status.OpenQuestion() {
 		jobDec.Related.ClaimingReply = dec.record.Summarize()
-		job.Status.ResumeTime = jobDec.resumeTimeAfterQuestion()
+		job.Status.Delivery.ResumeTime = jobDec.resumeTimeAfterQuestion()
 	}
 
 	question.Reply.Time = stampTime(dec.Now)
@@ -249,7 +249,7 @@ func (dec replyDecision) markTaskBusy(draft *statusDraft, result *CallResult) {
 	dec.setNextAttemptTime(draft, result, attemptBackoff)
 
 	report := dec.explain(textTaskBusy, "code", result.Code)
-	if draft.Delivery.State == v1alpha1.DeliveryOpen {
+	if draft.Delivery.State == v1alpha1.DeliveryInDoubt {
 		report.Phase = v1alpha1.PhaseSending
 	}
 	draft.applyReport(report)

@@ -55,7 +55,7 @@ func TestResponseCountsAfterAHandover(t *testing.T) {
 			if !update.WritesOutcome || update.Status.Phase != c.want || len(update.Status.Questions) > 1 {
 				t.Fatalf("got %+v; want an update to %s with at most one question", update, c.want)
 			}
-			if update.Status.Delivery.State == v1alpha1.DeliveryOpen {
+			if update.Status.Delivery.State == v1alpha1.DeliveryInDoubt {
 				t.Error("the attempt is still in doubt")
 			}
 			if c.response.Outcome == wire.Accepted && update.ResultToStore != w.Result {

@@ -16,8 +16,14 @@ import (
 // is done, so such a call is a running task whose id isn't known yet. To stop that task, the operator has to look it
 // up. The call stays open until then, because its response may be the only source of the id.
 
-// responseGrace is how long a response may take after a lookup has shown that the agent's turn is over.
-const responseGrace = 30 * time.Second
+const (
+	// reportSendAfter is how long a response may take before the status shows the send. An agent that responds at once
+	// causes no extra write, and a job at one that is already working on it doesn't look idle.
+	reportSendAfter = 3 * time.Second
+
+	// responseGrace is how long a response may take after a lookup has shown that the agent's turn is over.
+	responseGrace = 30 * time.Second
+)
 
 // NextWhileSending replaces [Next] while the caller's own SendMessage call is in flight. The caller asks periodically,
 // and State.Calls holds only the calls that it has made since the send began.
@@ -49,7 +55,7 @@ func NextWhileSending(state State) Step {
 		return job.planStopWhileSending()
 	}
 
-	if dec.Now.Sub(dec.attempt.Started) < ReportWaitAfter {
+	if dec.Now.Sub(dec.attempt.Started) < reportSendAfter {
 		return Wait{}
 	}
 	return dec.planResponseWait()

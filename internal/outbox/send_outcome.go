@@ -52,7 +52,7 @@ func (dec *decision) planFailedAttempt() Step {
 	draft := dec.newDraft()
 	dec.applyAttempt(draft)
 	dec.applyFailure(draft, result)
-	if draft.Delivery.State == v1alpha1.DeliveryOpen {
+	if draft.Delivery.State == v1alpha1.DeliveryInDoubt {
 		draft.Delivery.LastError.EndTime = stampTimeRoundedUp(result.At)
 	}
 
@@ -184,7 +184,7 @@ func (dec *decision) isNewOutcome(result *CallResult) bool {
 
 	// Another replica, which can't see the response, may have marked the attempt as in doubt. A definite outcome
 	// replaces that. An Unknown message is left alone, though, because the user may have acted on it.
-	if dec.status.Delivery.State != v1alpha1.DeliveryOpen || dec.status.Phase == v1alpha1.PhaseUnknown {
+	if dec.status.Delivery.State != v1alpha1.DeliveryInDoubt || dec.status.Phase == v1alpha1.PhaseUnknown {
 		return false
 	}
 
@@ -202,7 +202,7 @@ func (dec *decision) followsAttemptInDoubt(result *CallResult) bool {
 // attempt, so the delivery stays in doubt for as long as an earlier attempt is.
 func (dec *decision) applyFailure(draft *statusDraft, result *CallResult) {
 	draft.Delivery.LastError = dec.deliveryError(result)
-	draft.Delivery.State = v1alpha1.DeliveryOpen
+	draft.Delivery.State = v1alpha1.DeliveryInDoubt
 	earlierAttemptsFailed := !dec.followsAttemptInDoubt(result)
 
 	switch {
@@ -259,7 +259,7 @@ func (dec *decision) applyFinalRefusal(draft *statusDraft, result *CallResult) {
 	switch {
 	case result.Code == wire.CodeDigestMismatch:
 		draft.applyReport(dec.explain(textOtherBody, "message", dec.envelope.MessageID))
-	case draft.Delivery.State == v1alpha1.DeliveryOpen:
+	case draft.Delivery.State == v1alpha1.DeliveryInDoubt:
 		draft.Delivery.LastError.Code = wire.CodeReplayRefused
 		draft.applyReport(dec.explain(textReplayRefused, "error", dec.describeFailure(result)))
 	case dec.record.IsReply():

@@ -196,22 +196,22 @@ func (s *sim) checkInTime(a *simAttempt, d *v1alpha1.Delegation) {
 
 // countsFrom returns when a deadline that first began at some time has last restarted.
 func countsFrom(began time.Time, status *v1alpha1.DelegationStatus) time.Time {
-	if status.ResumeTime == nil {
+	if status.Delivery.ResumeTime == nil {
 		return began
 	}
-	return latest(began, status.ResumeTime.Time)
+	return latest(began, status.Delivery.ResumeTime.Time)
 }
 
 // checkPause checks that only a wait for a user or another job stops a deadline, and that only the end of a wait restarts it.
 func (s *sim) checkPause(old, next *v1alpha1.Delegation) {
 	reason := next.Status.Reason()
 	waitsForJob := len(next.Spec.Refines) > 0 || reason == v1alpha1.ReasonWaitingForContext || reason == v1alpha1.ReasonWaitingForDelegation
-	mayPause := next.Spec.Continues == nil && next.Status.Delivery.State != v1alpha1.DeliveryOpen && (next.Spec.Suspend || waitsForJob)
+	mayPause := next.Spec.Continues == nil && next.Status.Delivery.State != v1alpha1.DeliveryInDoubt && (next.Spec.Suspend || waitsForJob)
 	if next.Status.Delivery.DeadlinePaused && !old.Status.Delivery.DeadlinePaused && !mayPause {
 		s.violate(promiseInTime, "the deliveryDeadline of %s stops while it is %s", next.Name, reason)
 	}
 
-	restarts := next.Status.ResumeTime != nil && !next.Status.ResumeTime.Equal(old.Status.ResumeTime)
+	restarts := next.Status.Delivery.ResumeTime != nil && !next.Status.Delivery.ResumeTime.Equal(old.Status.Delivery.ResumeTime)
 	hasWaited := old.Status.Delivery.DeadlinePaused || old.Status.OpenQuestion() != nil
 	if restarts && !hasWaited && !record.Read(old).IsFromBackup() {
 		s.violate(promiseInTime, "the deadlines of %s restart, although it wasn't waiting", next.Name)
@@ -524,7 +524,7 @@ func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 // checkDoubtIsReal checks that a process doesn't put a message in doubt if the only attempts are its own unconfirmed journal writes.
 func (s *sim) checkDoubtIsReal(w *simWrite, old, d *v1alpha1.Delegation) {
 	f := s.facts[w.id]
-	raisesDoubt := d.Status.Delivery.State == v1alpha1.DeliveryOpen && old.Status.Delivery.State != v1alpha1.DeliveryOpen
+	raisesDoubt := d.Status.Delivery.State == v1alpha1.DeliveryInDoubt && old.Status.Delivery.State != v1alpha1.DeliveryInDoubt
 	if !raisesDoubt || f.isRestored || f.hasLostJournal || d.Spec.Resolution != nil {
 		return
 	}

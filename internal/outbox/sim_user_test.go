@@ -169,7 +169,8 @@ func (s *sim) react(id int, old, next *v1alpha1.Delegation) {
 			s.reply(next, is)
 		}
 	}
-	if open := v1alpha1.DeliveryOpen; next.Status.Delivery.State == open && old.Status.Delivery.State != open && s.chance(s.plan.meddling/2) {
+	newlyInDoubt := next.Status.Delivery.State == v1alpha1.DeliveryInDoubt && old.Status.Delivery.State != v1alpha1.DeliveryInDoubt
+	if newlyInDoubt && s.chance(s.plan.meddling/2) {
 		s.after(s.between(time.Millisecond, 10*time.Second),
 			pick(s.simDice, s.cancel(0), s.cancel(id), s.delete(id), func() { s.setSource(id, 2) }))
 	}

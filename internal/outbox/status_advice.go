@@ -62,7 +62,7 @@ func retryAdviceTemplate(needsForce bool) string {
 
 // resolutionAdvice tells the user how to end an unfinished Delegation.
 func (s *statusDraft) resolutionAdvice() string {
-	mayHaveArrived := s.Delivery.State == v1alpha1.DeliveryOpen || s.Delivery.State == v1alpha1.DeliveryAccepted
+	mayHaveArrived := s.Delivery.State == v1alpha1.DeliveryInDoubt || s.Delivery.State == v1alpha1.DeliveryAccepted
 	if !mayHaveArrived {
 		return s.decision.fill("To cancel it: " + cancelCommand)
 	}

@@ -141,7 +141,7 @@ func (s *statusDraft) setDelivered(writer conditions.Writer, reason v1alpha1.Rea
 	switch s.Delivery.State {
 	case v1alpha1.DeliveryAccepted:
 		writer.Set(v1alpha1.ConditionDelivered, metav1.ConditionTrue, v1alpha1.ReasonAccepted, s.deliveredMessage())
-	case v1alpha1.DeliveryOpen:
+	case v1alpha1.DeliveryInDoubt:
 		writer.Set(v1alpha1.ConditionDelivered, metav1.ConditionUnknown, reason, "the agent may have the message")
 	default:
 		writer.Set(v1alpha1.ConditionDelivered, metav1.ConditionFalse, reason, "the agent has not accepted the message")
@@ -189,7 +189,7 @@ func MarkMissingResults(delegation *v1alpha1.Delegation) {
 	for _, conditionType := range []string{v1alpha1.ConditionReady, v1alpha1.ConditionSucceeded} {
 		if condition := meta.FindStatusCondition(status.Conditions, conditionType); condition != nil {
 			condition.Reason = string(v1alpha1.ReasonResultMissing)
-			condition.Message = "the work is done, but a result is missing: " + status.OmittedArtifacts.Message
+			condition.Message = "result incomplete: " + status.OmittedArtifacts.Message
 		}
 	}
 	setSummary(status)

@@ -13,7 +13,7 @@ import (
 
 // This file plans the status of a message that has no task yet, because it is either unsent or in doubt.
 
-// ReportWaitAfter is how long a message may wait for a call slot or for its response before the status reports the
+// ReportWaitAfter is how long a message may wait for a call slot or for maxInFlight before the status reports the
 // wait. Reporting shorter waits would add a status update to every Delegation in a batch.
 const ReportWaitAfter = 30 * time.Second
 
@@ -47,9 +47,9 @@ func (dec *decision) planInDoubt(report *record.Report, ifUnchanged Step) Step {
 		draft.Delivery.NextAttemptTime = nextAttemptTime
 	}
 
-	newlyInDoubt := dec.status.Delivery.State != v1alpha1.DeliveryOpen && !dec.record.IsUnsent()
+	newlyInDoubt := dec.status.Delivery.State != v1alpha1.DeliveryInDoubt && !dec.record.IsUnsent()
 	if newlyInDoubt {
-		draft.Delivery.State = v1alpha1.DeliveryOpen
+		draft.Delivery.State = v1alpha1.DeliveryInDoubt
 		draft.Delivery.LastError = v1alpha1.DeliveryError{}
 	}
 

@@ -169,7 +169,7 @@ func (dec jobDecision) setTask(draft *statusDraft, result *CallResult, sentID st
 	draft.StateMessage = dec.stateMessage(task)
 
 	if dec.isPausedByQuestion() && !hasEndOrQuestion(task) {
-		draft.ResumeTime = dec.resumeTimeAfterQuestion()
+		draft.Delivery.ResumeTime = dec.resumeTimeAfterQuestion()
 	}
 
 	if !task.State.Terminal() {

@@ -329,7 +329,7 @@ func (j journalJSON) validate(d *v1alpha1.Delegation) error {
 // isValid reports whether the operator could have written e.
 func (e *End) isValid() bool {
 	states := []v1alpha1.DeliveryState{
-		"", v1alpha1.DeliveryOpen, v1alpha1.DeliveryNotAccepted, v1alpha1.DeliveryAccepted,
+		"", v1alpha1.DeliveryInDoubt, v1alpha1.DeliveryNotAccepted, v1alpha1.DeliveryAccepted,
 	}
 	if !e.Phase.Finished() || !slices.Contains(states, e.Delivery) {
 		return false

@@ -316,8 +316,8 @@ func (r *Record) DeliveryStart() time.Time {
 		// The attempt has ended the wait, but the status doesn't reflect it yet.
 		return r.Attempt.Started
 	}
-	if r.Status.ResumeTime != nil {
-		return r.Status.ResumeTime.Time
+	if r.Status.Delivery.ResumeTime != nil {
+		return r.Status.Delivery.ResumeTime.Time
 	}
 
 	start := cmp.Or(r.Retry.Started, r.CreationTimestamp.Time)

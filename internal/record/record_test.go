@@ -28,7 +28,7 @@ func TestReadNamesTheState(t *testing.T) {
 	)
 	refused := status{Phase: v1alpha1.PhasePending, Attempts: 1, Delivery: sent{State: v1alpha1.DeliveryNotAccepted}}
 	resent := status{Phase: v1alpha1.PhaseSending, Attempts: 1, Delivery: sent{
-		State: v1alpha1.DeliveryOpen, Resolution: &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 1},
+		State: v1alpha1.DeliveryInDoubt, Resolution: &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionResend, Attempt: 1},
 	}}
 	failed := status{Phase: v1alpha1.PhaseFailed, TaskID: "t-1", State: v1alpha1.TaskStateFailed}
 	duplicated := failed

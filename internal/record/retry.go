@@ -33,7 +33,7 @@ func NeedsForce(d *v1alpha1.Delegation) bool {
 	}
 
 	switch status.Delivery.State {
-	case v1alpha1.DeliveryOpen:
+	case v1alpha1.DeliveryInDoubt:
 		return true
 	case v1alpha1.DeliveryAccepted:
 		// A retry is safe only if the agent reported the end of the task, and no duplicate did the work instead.

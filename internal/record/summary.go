@@ -162,7 +162,7 @@ func (r *Record) Summarize() *Summary {
 		Phase:               status.Phase,
 		MessageIDTaken:      messageIDTaken,
 		HasLeftQuestionOpen: HasLeftQuestionOpen(d),
-		InDoubt:             status.Delivery.State == v1alpha1.DeliveryOpen,
+		InDoubt:             status.Delivery.State == v1alpha1.DeliveryInDoubt,
 
 		TaskID:    status.TaskID,
 		ContextID: status.ContextID,

@@ -38,6 +38,7 @@ const (
 	promiseLimit    promise = "maxActiveTasks holds"
 	promiseBusy     promise = "P15, no job is queued below the task limit, or behind one that needs a user"
 	promisePrompt   promise = "a result shows soon after its task ends"
+	promiseVisible  promise = "a running job never looks idle"
 	promiseUnknown  promise = "a user is asked only if necessary"
 	promiseHarmless promise = "P14, the operator's own behavior makes no message Unknown"
 	promiseRate     promise = "a declared rate limit holds"

@@ -24,6 +24,8 @@ const (
 	pollBackoff = 10 * time.Minute
 	// showsWithin is how much later than the poll that is due a change of a task may show in the status.
 	showsWithin = 10 * time.Second
+	// startShowsWithin is how long a job may look idle after the agent has begun its task.
+	startShowsWithin = 6 * time.Second
 	// fillsWithin is how long an agent may stay below its task limit while a job is queued.
 	fillsWithin = 30 * time.Second
 	// runsWithin is how long a schedule that is due every two minutes may create no run.
@@ -38,6 +40,7 @@ func (h *history) checkLiveness() {
 		h.checkRepliesAreRemoved(j)
 	}
 	for _, t := range h.tasks {
+		h.checkStartShows(t)
 		h.checkDelays(t)
 		h.checkDuplicateIsReported(t)
 	}
@@ -95,6 +98,25 @@ func (h *history) checkExpiry(j *job) {
 	}
 }
 
+// checkStartShows checks that a job whose task is running doesn't look idle, even if the agent holds its response.
+func (h *history) checkStartShows(t *task) {
+	due := t.began().Add(startShowsWithin + 2*h.maxWatchLag)
+	isRunning := t.isOpenAt(due) && due.Before(h.end)
+	if t.began().Before(h.recovered()) || t.isRepeated || !isRunning {
+		return
+	}
+
+	j := h.senderOf(t)
+	d := j.unfinishedAt(due)
+	if d == nil || d.DeletionTimestamp != nil {
+		return
+	}
+
+	if d.Status.Phase == "" || d.Status.Phase == v1alpha1.PhasePending {
+		h.violate(promiseVisible, "task %s began at %s, and %s is %s at %s", t.id, h.when(t.began()), j, describe(d), h.when(due))
+	}
+}
+
 // checkDelays checks how soon each question and the end of a task have shown in the status. The bound allows for
 // the poll interval, and for the tasks of the job's own namespace, which use up its share of the agent's rate. The work
 // of other namespaces may only stretch the interval.
@@ -123,7 +145,7 @@ func (h *history) longestPollInterval(t *task, at time.Time) time.Duration {
 	lastPoll := at.Add(-maxPollInterval) // at the earliest
 	d := h.senderOf(t).at(at)
 	isBound := d != nil && d.Status.TaskID == t.id
-	if !isBound || t.agent.hasFailedPoll(lastPoll.Add(-pollBackoff), at) {
+	if !isBound || t.agent.hasFailedPoll(lastPoll.Add(-pollBackoff), at) || h.hasReplyInFlight(d, lastPoll, at) {
 		return maxPollInterval
 	}
 
@@ -138,6 +160,16 @@ func (h *history) longestPollInterval(t *task, at time.Time) time.Duration {
 
 	withJitter := max(promptPollInterval, t.agent.pollInterval, shared) * 11 / 10
 	return min(withJitter, maxPollInterval)
+}
+
+// hasReplyInFlight reports whether a reply to a job was unfinished during an interval. The manager then expects to learn
+// the task's state from that reply's response.
+func (h *history) hasReplyInFlight(d *v1alpha1.Delegation, from, to time.Time) bool {
+	return slices.ContainsFunc(h.jobs, func(reply *job) bool {
+		continues := reply.last().Spec.Continues
+		isOwn := continues != nil && continues.Name == d.Name && reply.last().Namespace == d.Namespace
+		return isOwn && reply.wasUnfinishedDuring(from, to)
+	})
 }
 
 // timePerPoll is the time that one poll takes of the agent's rate limit. Messages may take half of it.

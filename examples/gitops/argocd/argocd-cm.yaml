@@ -47,7 +47,7 @@ data:
         stuck = stuck or (condition.type == "Stalled" and condition.status == "True")
           or condition.reason == "CancelRefused" or condition.reason == "ResultsNotStored"
       end
-      local canEnd = not finished and stuck and (delivery == "Open" or delivery == "Accepted")
+      local canEnd = not finished and stuck and (delivery == "InDoubt" or delivery == "Accepted")
       local actions = {}
       actions["cancel"] = { ["disabled"] = finished or unknown or obj.spec.cancel == true }
       actions["resume"] = { ["disabled"] = finished or obj.spec.suspend ~= true }

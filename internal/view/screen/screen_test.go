@@ -142,7 +142,7 @@ func TestListHasNoGoodWordForABadState(t *testing.T) {
 		return delegation(name, "").phase(v1alpha1.PhasePending, "Queued", "the job is queued")
 	}
 	list := all(
-		delegation("big", "").phase(v1alpha1.PhaseCompleted, "ResultMissing", "the work is done, but a result is missing").
+		delegation("big", "").phase(v1alpha1.PhaseCompleted, "ResultMissing", "result incomplete: it is too large").
 			with(func(s *v1alpha1.DelegationStatus) { s.Result.Preview = "Chapter 1" }),
 		delegation("late", "").phase(v1alpha1.PhaseFailed, "DeadlineExceeded", "the job has passed its deadline"),
 		delegation("held", "").phase(v1alpha1.PhasePending, "Suspended", "spec.suspend holds the message back"),

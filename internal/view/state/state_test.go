@@ -233,7 +233,7 @@ func TestCheckResolution(t *testing.T) {
 		{"another write came first", done, observe("OutcomeUnknown"), false, ""},
 		{"end only in the journal", done, func(d *v1alpha1.Delegation) {
 			journal := record.Read(d).Journal
-			journal.End = &record.End{Phase: v1alpha1.PhaseCompleted, Reason: v1alpha1.ReasonCompleted, Delivery: v1alpha1.DeliveryOpen}
+			journal.End = &record.End{Phase: v1alpha1.PhaseCompleted, Reason: v1alpha1.ReasonCompleted, Delivery: v1alpha1.DeliveryInDoubt}
 			if err := record.SetJournal(d, journal); err != nil || record.Read(d).Delivery != record.EndedLocally {
 				t.Fatal(err, record.Read(d).JournalError)
 			}

@@ -1074,6 +1074,12 @@ spec:
                     - attempt
                     - time
                     type: object
+                  resumeTime:
+                    description: |-
+                      resumeTime is when the job last stopped waiting for a user or another job. If it is set, spec.deliveryDeadline and
+                      spec.activeDeadlineSeconds don't count the time before it.
+                    format: date-time
+                    type: string
                   retry:
                     description: retry is the number of the retry that the status
                       describes. It is absent before the first retry.
@@ -1089,10 +1095,10 @@ spec:
                     type: string
                   state:
                     description: |-
-                      state is Accepted if the agent has the message, NotAccepted if it has accepted no attempt, and Open if it may
-                      have the message. It is absent before the first attempt.
+                      state is Accepted if the agent has the message, NotAccepted if it has accepted no attempt, and InDoubt if it
+                      may have the message. It is absent before the first attempt.
                     enum:
-                    - Open
+                    - InDoubt
                     - NotAccepted
                     - Accepted
                     type: string
@@ -1469,12 +1475,6 @@ spec:
                 required:
                 - artifact
                 type: object
-              resumeTime:
-                description: |-
-                  resumeTime is when the job last stopped waiting for a user or another job. If it is set, spec.deliveryDeadline and
-                  spec.activeDeadlineSeconds don't count the time before it.
-                format: date-time
-                type: string
               retryHistory:
                 description: retryHistory lists the failures that led to the last
                   100 retries, oldest first.
