@@ -309,6 +309,7 @@ func (r *simReplica) act(sc *simScope, n int) {
 		Related:        sc.related.summarize(),
 		Body:           sc.body,
 		Calls:          desk.calls,
+		Admission:      Admitted, // the manager's simulation plays the queue
 		LastTaskUpdate: desk.poll.lastNews,
 		Started:        start.Add(r.started),
 		DeletionSeen:   desk.deletionSeen,
