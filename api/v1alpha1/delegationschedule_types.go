@@ -17,15 +17,17 @@ import (
 // +kubebuilder:subresource:status
 // +kubebuilder:resource:shortName=dls,categories=a2a
 // +kubebuilder:printcolumn:name="Schedule",type=string,JSONPath=`.spec.schedule`
-// +kubebuilder:printcolumn:name="Time-Zone",type=string,JSONPath=`.spec.timeZone`
-// +kubebuilder:printcolumn:name="Suspend",type=boolean,JSONPath=`.spec.suspend`
-// +kubebuilder:printcolumn:name="Last",type=date,JSONPath=`.status.lastScheduleTime`
-// +kubebuilder:printcolumn:name="Last-Phase",type=string,JSONPath=`.status.lastRunPhase`
-// +kubebuilder:printcolumn:name="Next",type=string,JSONPath=`.status.nextLocalTime`
-// +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`
-// +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
+// +kubebuilder:printcolumn:name="Time-Zone",type=string,priority=1,JSONPath=`.spec.timeZone`
+// +kubebuilder:printcolumn:name="Suspend",type=boolean,priority=1,JSONPath=`.spec.suspend`
 // +kubebuilder:printcolumn:name="Agent",type=string,priority=1,JSONPath=`.spec.template.spec.agentRef.name`
 // +kubebuilder:printcolumn:name="Active",type=string,priority=1,JSONPath=`.status.active[*].name`
+// +kubebuilder:printcolumn:name="Next",type=string,priority=1,JSONPath=`.status.nextLocalTime`
+// +kubebuilder:printcolumn:name="Age",type=date,priority=1,JSONPath=`.metadata.creationTimestamp`
+// +kubebuilder:printcolumn:name="Last",type=date,priority=1,JSONPath=`.status.lastScheduleTime`
+// +kubebuilder:printcolumn:name="Last-Phase",type=string,JSONPath=`.status.lastRunPhase`
+// +kubebuilder:printcolumn:name="Ready",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`
+// +kubebuilder:printcolumn:name="Reason",type=string,priority=1,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`
+// +kubebuilder:printcolumn:name="Message",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].message`
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.size() <= 52",message="the name must have at most 52 characters: the time is added to it for the name of each run"
 type DelegationSchedule struct {
 	metav1.TypeMeta `json:",inline"`
@@ -55,10 +57,17 @@ func (s *DelegationSchedule) AgentKey() types.NamespacedName {
 // +kubebuilder:validation:XValidation:rule="has(self.messageIdQualifier) == has(oldSelf.messageIdQualifier) && (!has(self.messageIdQualifier) || self.messageIdQualifier == oldSelf.messageIdQualifier)",message="messageIdQualifier is immutable: a run that is created again would get another messageId, and the agent could do its work twice; create a new DelegationSchedule",fieldPath=".messageIdQualifier"
 type DelegationScheduleSpec struct {
 	// schedule is a five-field cron expression, or @hourly, @daily, @weekly, @monthly or @yearly.
+	// The fields are the minute (0-59), the hour (0-23), the day of the month (1-31), the month (1-12 or JAN-DEC) and
+	// the day of the week (0-6 or SUN-SAT).
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
 	// +kubebuilder:validation:XValidation:rule="self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|[0-9A-Za-z*?/,-]+( +[0-9A-Za-z*?/,-]+){4})$')",message="schedule must have five fields, such as 30 6 * * 1-5, or be one of @hourly, @daily, @weekly, @monthly and @yearly; the time zone goes into timeZone, and there is no @every"
+	// +kubebuilder:validation:XValidation:rule=`self.findAll('[^ ]+').size() != 5 || self.matches(r'(?i)^([^ ]+ +){0}(([*?]|(0*[1-5]?[0-9])\b)(/[0-9]+)?[,-]?)+( |$)')`,message="the first field of schedule is the minute: use 0 to 59"
+	// +kubebuilder:validation:XValidation:rule=`self.findAll('[^ ]+').size() != 5 || self.matches(r'(?i)^([^ ]+ +){1}(([*?]|(0*(1?[0-9]|2[0-3]))\b)(/[0-9]+)?[,-]?)+( |$)')`,message="the second field of schedule is the hour: use 0 to 23"
+	// +kubebuilder:validation:XValidation:rule=`self.findAll('[^ ]+').size() != 5 || self.matches(r'(?i)^([^ ]+ +){2}(([*?]|(0*([1-9]|[12][0-9]|3[01]))\b)(/[0-9]+)?[,-]?)+( |$)')`,message="the third field of schedule is the day of the month: use 1 to 31"
+	// +kubebuilder:validation:XValidation:rule=`self.findAll('[^ ]+').size() != 5 || self.matches(r'(?i)^([^ ]+ +){3}(([*?]|(0*([1-9]|1[0-2])|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)\b)(/[0-9]+)?[,-]?)+( |$)')`,message="the fourth field of schedule is the month: use 1 to 12, or JAN to DEC"
+	// +kubebuilder:validation:XValidation:rule=`self.findAll('[^ ]+').size() != 5 || self.matches(r'(?i)^([^ ]+ +){4}(([*?]|(0*[0-6]|sun|mon|tue|wed|thu|fri|sat)\b)(/[0-9]+)?[,-]?)+( |$)')`,message="the fifth field of schedule is the day of the week: use 0 (Sunday) to 6, or SUN to SAT"
 	Schedule string `json:"schedule"`
 	// timeZone is an IANA name, such as Europe/Berlin. It defaults to UTC.
 	// If the clocks go back for daylight saving time and repeat a run's time, the job runs twice. If they go forward and
@@ -66,7 +75,7 @@ type DelegationScheduleSpec struct {
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=64
-	// +kubebuilder:validation:XValidation:rule="self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$') && self.lowerAscii() != 'local'",message="timeZone must be an IANA time zone name, such as Europe/Berlin"
+	// +kubebuilder:validation:XValidation:rule="self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$') && self.lowerAscii() != 'local' && timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0",message="timeZone must be an IANA time zone name, such as Europe/Berlin"
 	TimeZone *string `json:"timeZone,omitempty"`
 	// concurrencyPolicy specifies what happens if a run is due while an earlier run is unfinished, which includes
 	// waiting for a reply and being Unknown. Allow starts the new run. Forbid waits for the earlier run.
@@ -203,7 +212,8 @@ type DelegationScheduleStatus struct {
 	NextLocalTime string `json:"nextLocalTime,omitempty"`
 	// conditions are Ready, Reconciling and Stalled, following the kstatus conventions of GitOps tools.
 	// Ready means that runs start, not that they succeed. Stalled means that the spec is invalid, the agent is missing,
-	// a due run is blocked by one that needs a user or makes no progress, or a run was replaced before it was sent.
+	// a run needs a user and no later run has completed, a due run is blocked by one that waits for a reply or makes no
+	// progress, or a run was replaced before it was sent.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

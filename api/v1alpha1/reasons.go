@@ -127,8 +127,8 @@ const (
 	ReasonQueueBlocked Reason = "QueueBlocked"
 	// ReasonClockSkew means that a schedule has recorded a time that is ahead of the manager's clock.
 	ReasonClockSkew Reason = "ClockSkew"
-	// ReasonRunBlocked means that a schedule's due run can't start, because an earlier run needs a user or makes no
-	// progress.
+	// ReasonRunBlocked means that a schedule's run needs a user and no later run has completed, or that a due run can't
+	// start because an earlier run waits for a reply or makes no progress.
 	ReasonRunBlocked Reason = "RunBlocked"
 	// ReasonRunReplaced means that a schedule replaced a run before it was sent, and the agent has accepted none since.
 	ReasonRunReplaced Reason = "RunReplaced"

@@ -6,6 +6,7 @@ package schedule
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -39,6 +40,12 @@ func (p *planner) reportHealth(cron cronSchedule, message string) {
 		p.setConditions(v1alpha1.ReasonRunReplaced,
 			"a run was replaced before it was sent, and the agent has accepted none since; to see why: %s",
 			describeCommand(p.lastRun()))
+		return
+	}
+
+	if run := p.unresolvedRun(); run != nil {
+		p.setConditions(v1alpha1.ReasonRunBlocked, "%s: run %s needs a user, and no later run has completed",
+			run.Record.Status.Reason(), run.Name)
 		return
 	}
 
@@ -81,18 +88,60 @@ func (p *planner) nextDueAfter(cron cronSchedule, run *record.Summary) time.Time
 
 // isStuck reports whether a blocking run needs a user or makes no progress.
 func (p *planner) isStuck(run *record.Summary, idleLimit time.Time) bool {
-	reason := run.Record.Status.Reason()
-	if run.Phase == v1alpha1.PhaseUnknown || record.NeedsIntervention(reason) {
+	if needsUser(run) {
 		return true
 	}
 
 	// The Replace policy usually ends these waits by canceling the run.
+	reason := run.Record.Status.Reason()
 	waiting := reason.Class() == v1alpha1.ClassPaused || reason == v1alpha1.ReasonNoProgress
 	if waiting && p.spec.ConcurrencyPolicy == v1alpha1.ConcurrencyForbid {
 		return true
 	}
 
 	return reason != v1alpha1.ReasonWorking && !p.Now.Before(idleLimit)
+}
+
+// needsUser reports whether an unfinished run can't continue without a user. A question doesn't count.
+func needsUser(run *record.Summary) bool {
+	return run.Phase == v1alpha1.PhaseUnknown || record.NeedsIntervention(run.Record.Status.Reason())
+}
+
+// unresolvedRun returns the latest run that needs a user, or nil if there is none or a later run has completed.
+func (p *planner) unresolvedRun() *record.Summary {
+	deletedSuccess := p.deletedSuccessTime()
+
+	for _, run := range slices.Backward(p.Runs) {
+		if run.Created.Before(deletedSuccess) {
+			return nil
+		}
+		if !run.Lifecycle.IsFinished() && needsUser(run) {
+			return run
+		}
+		if run.Phase == v1alpha1.PhaseCompleted {
+			return nil
+		}
+	}
+
+	return nil
+}
+
+// deletedSuccessTime returns status.lastSuccessfulTime if it is all that a TTL or a history limit has left of that run.
+// Otherwise it returns the zero time.
+func (p *planner) deletedSuccessTime() time.Time {
+	success := p.Status.LastSuccessfulTime
+	if success == nil {
+		return time.Time{}
+	}
+
+	exists := slices.ContainsFunc(p.Runs, func(run *record.Summary) bool {
+		return run.Phase == v1alpha1.PhaseCompleted && run.Completed.Equal(success.Time)
+	})
+	if exists {
+		return time.Time{}
+	}
+
+	return success.Time
 }
 
 // isReplacingUnsentRuns reports whether a run was replaced before it was sent, and no later run has reached the agent.

@@ -23,14 +23,16 @@ func TestScheduleStallsBehindAStuckRun(t *testing.T) {
 		{forbid, v1alpha1.ReasonInputRequired, "08:00"},
 		{forbid, v1alpha1.ReasonSuspended, "08:00"},
 		{forbid, v1alpha1.ReasonNoProgress, "08:00"},
-		{forbid, v1alpha1.ReasonOutcomeUnknown, "08:00"},
+		{forbid, v1alpha1.ReasonOutcomeUnknown, "07:59"},
 		{forbid, v1alpha1.ReasonAgentUnreachable, "09:00"},
 		{forbid, v1alpha1.ReasonWaitingForContext, "09:00"},
-		{replace, v1alpha1.ReasonAgentError, "08:00"},
-		{replace, v1alpha1.ReasonCancelRefused, "08:00"},
+		{replace, v1alpha1.ReasonAgentError, "07:59"},
+		{replace, v1alpha1.ReasonCancelRefused, "07:59"},
 		{replace, v1alpha1.ReasonInputRequired, "09:00"},
 		{replace, v1alpha1.ReasonCanceling, "09:00"},
-		{v1alpha1.ConcurrencyAllow, v1alpha1.ReasonAgentError, ""},
+		{v1alpha1.ConcurrencyAllow, v1alpha1.ReasonAgentError, "07:59"},
+		{v1alpha1.ConcurrencyAllow, v1alpha1.ReasonInputRequired, ""},
+		{v1alpha1.ConcurrencyAllow, v1alpha1.ReasonAgentUnreachable, ""},
 	} {
 		t.Run(string(c.policy)+" "+string(c.reason), func(t *testing.T) {
 			b := hourly(t).policy(c.policy).deadline(time.Minute)
@@ -47,6 +49,59 @@ func TestScheduleStallsBehindAStuckRun(t *testing.T) {
 				if got := v1alpha1.ReadyReason(b.s.Status.Conditions); got != want {
 					t.Errorf("the reason at %s is %s; want %s", clock, got, want)
 				}
+			}
+		})
+	}
+}
+
+func TestScheduleIsStalledUntilALaterRunCompletes(t *testing.T) {
+	for name, c := range map[string]struct {
+		// given returns the runs that exist besides the Unknown run of 08:00.
+		given func(b *builder) []*v1alpha1.Delegation
+		want  v1alpha1.Reason
+	}{
+		"a later run that is working leaves it stalled": {
+			given: func(b *builder) []*v1alpha1.Delegation {
+				return []*v1alpha1.Delegation{b.run("2026-03-02T09:00Z", v1alpha1.PhaseWorking)}
+			},
+			want: v1alpha1.ReasonRunBlocked,
+		},
+		"a later run that has failed leaves it stalled": {
+			given: func(b *builder) []*v1alpha1.Delegation {
+				return []*v1alpha1.Delegation{b.run("2026-03-02T09:00Z", v1alpha1.PhaseFailed)}
+			},
+			want: v1alpha1.ReasonRunBlocked,
+		},
+		"an earlier run that completes late leaves it stalled": {
+			given: func(b *builder) []*v1alpha1.Delegation {
+				earlier := b.run("2026-03-02T07:00Z", v1alpha1.PhaseCompleted)
+				earlier.Status.CompletionTime.Time = at(b.t, "2026-03-02T09:10Z")
+				return []*v1alpha1.Delegation{earlier}
+			},
+			want: v1alpha1.ReasonRunBlocked,
+		},
+		"a later run that has completed ends the stall": {
+			given: func(b *builder) []*v1alpha1.Delegation {
+				return []*v1alpha1.Delegation{b.run("2026-03-02T09:00Z", v1alpha1.PhaseCompleted)}
+			},
+			want: v1alpha1.ReasonScheduled,
+		},
+		"a completed run still counts after it is deleted": {
+			given: func(b *builder) []*v1alpha1.Delegation {
+				b.s.Status = b.decide("2026-03-02T09:20Z", b.run("2026-03-02T09:00Z", v1alpha1.PhaseCompleted)).Status
+				return nil
+			},
+			want: v1alpha1.ReasonScheduled,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := hourly(t)
+			runs := append(c.given(b), b.run("2026-03-02T08:00Z", v1alpha1.PhaseUnknown))
+
+			plan := b.decide("2026-03-02T09:30Z", runs...)
+
+			if got := v1alpha1.ReadyReason(plan.Status.Conditions); got != c.want {
+				t.Errorf("the reason is %s; want %s", got, c.want)
 			}
 		})
 	}

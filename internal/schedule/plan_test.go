@@ -321,7 +321,7 @@ func TestDecide(t *testing.T) {
 			b:    b(t).last(h7),
 			now:  past8,
 			runs: one(h7, v1alpha1.PhaseUnknown),
-			want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonScheduled},
+			want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonRunBlocked, stalled: true},
 		},
 		{
 			name: "Forbid, and a user abandoned it",

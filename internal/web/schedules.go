@@ -84,7 +84,7 @@ func (r scheduleRow) State() badge {
 	}
 }
 
-// Problem explains why runs don't start. It is empty if they do, or if the schedule is suspended.
+// Problem explains why the schedule isn't Ready. It is empty if it is, or if the schedule is suspended.
 func (r scheduleRow) Problem() string {
 	if r.Spec.Suspend || !meta.IsStatusConditionFalse(r.Status.Conditions, v1alpha1.ConditionReady) {
 		return ""
@@ -101,7 +101,7 @@ func (r scheduleRow) lastRunFailed() bool {
 	return stageOf(r.Runs[at], false) == failed
 }
 
-// NextRun returns when the next run is due, or nil if it isn't expected to start.
+// NextRun returns when the next run is due, or nil if it may not start.
 func (r scheduleRow) NextRun() *metav1.Time {
 	if r.Spec.Suspend || r.Problem() != "" {
 		return nil

@@ -24,25 +24,12 @@ spec:
       type: string
     - jsonPath: .spec.timeZone
       name: Time-Zone
+      priority: 1
       type: string
     - jsonPath: .spec.suspend
       name: Suspend
+      priority: 1
       type: boolean
-    - jsonPath: .status.lastScheduleTime
-      name: Last
-      type: date
-    - jsonPath: .status.lastRunPhase
-      name: Last-Phase
-      type: string
-    - jsonPath: .status.nextLocalTime
-      name: Next
-      type: string
-    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
-      name: Reason
-      type: string
-    - jsonPath: .metadata.creationTimestamp
-      name: Age
-      type: date
     - jsonPath: .spec.template.spec.agentRef.name
       name: Agent
       priority: 1
@@ -50,6 +37,31 @@ spec:
     - jsonPath: .status.active[*].name
       name: Active
       priority: 1
+      type: string
+    - jsonPath: .status.nextLocalTime
+      name: Next
+      priority: 1
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      priority: 1
+      type: date
+    - jsonPath: .status.lastScheduleTime
+      name: Last
+      priority: 1
+      type: date
+    - jsonPath: .status.lastRunPhase
+      name: Last-Phase
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      priority: 1
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+      name: Message
       type: string
     name: v1alpha1
     schema:
@@ -110,8 +122,10 @@ spec:
                 pattern: ^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$
                 type: string
               schedule:
-                description: schedule is a five-field cron expression, or @hourly,
-                  @daily, @weekly, @monthly or @yearly.
+                description: |-
+                  schedule is a five-field cron expression, or @hourly, @daily, @weekly, @monthly or @yearly.
+                  The fields are the minute (0-59), the hour (0-23), the day of the month (1-31), the month (1-12 or JAN-DEC) and
+                  the day of the week (0-6 or SUN-SAT).
                 maxLength: 256
                 minLength: 1
                 type: string
@@ -121,6 +135,27 @@ spec:
                     time zone goes into timeZone, and there is no @every
                   rule: self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|[0-9A-Za-z*?/,-]+(
                     +[0-9A-Za-z*?/,-]+){4})$')
+                - message: 'the first field of schedule is the minute: use 0 to 59'
+                  rule: self.findAll('[^ ]+').size() != 5 || self.matches(r'(?i)^([^
+                    ]+ +){0}(([*?]|(0*[1-5]?[0-9])\b)(/[0-9]+)?[,-]?)+( |$)')
+                - message: 'the second field of schedule is the hour: use 0 to 23'
+                  rule: self.findAll('[^ ]+').size() != 5 || self.matches(r'(?i)^([^
+                    ]+ +){1}(([*?]|(0*(1?[0-9]|2[0-3]))\b)(/[0-9]+)?[,-]?)+( |$)')
+                - message: 'the third field of schedule is the day of the month: use
+                    1 to 31'
+                  rule: self.findAll('[^ ]+').size() != 5 || self.matches(r'(?i)^([^
+                    ]+ +){2}(([*?]|(0*([1-9]|[12][0-9]|3[01]))\b)(/[0-9]+)?[,-]?)+(
+                    |$)')
+                - message: 'the fourth field of schedule is the month: use 1 to 12,
+                    or JAN to DEC'
+                  rule: self.findAll('[^ ]+').size() != 5 || self.matches(r'(?i)^([^
+                    ]+ +){3}(([*?]|(0*([1-9]|1[0-2])|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)\b)(/[0-9]+)?[,-]?)+(
+                    |$)')
+                - message: 'the fifth field of schedule is the day of the week: use
+                    0 (Sunday) to 6, or SUN to SAT'
+                  rule: self.findAll('[^ ]+').size() != 5 || self.matches(r'(?i)^([^
+                    ]+ +){4}(([*?]|(0*[0-6]|sun|mon|tue|wed|thu|fri|sat)\b)(/[0-9]+)?[,-]?)+(
+                    |$)')
               startingDeadlineSeconds:
                 description: |-
                   startingDeadlineSeconds is how long after its scheduled time a run may still start. By default there is no limit.
@@ -583,7 +618,8 @@ spec:
                 x-kubernetes-validations:
                 - message: timeZone must be an IANA time zone name, such as Europe/Berlin
                   rule: self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$')
-                    && self.lowerAscii() != 'local'
+                    && self.lowerAscii() != 'local' && timestamp('2000-01-01T00:00:00Z').getHours(self)
+                    >= 0
             required:
             - schedule
             - template
@@ -627,7 +663,8 @@ spec:
                 description: |-
                   conditions are Ready, Reconciling and Stalled, following the kstatus conventions of GitOps tools.
                   Ready means that runs start, not that they succeed. Stalled means that the spec is invalid, the agent is missing,
-                  a due run is blocked by one that needs a user or makes no progress, or a run was replaced before it was sent.
+                  a run needs a user and no later run has completed, a due run is blocked by one that waits for a reply or makes no
+                  progress, or a run was replaced before it was sent.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.

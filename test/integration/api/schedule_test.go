@@ -32,6 +32,16 @@ func TestScheduleTimes(t *testing.T) {
 	run(t, []row{
 		{name: "five fields", manifest: scheduled()},
 		{name: "steps, lists, ranges and names", manifest: cron("*/5,7 6-8 1,15 JAN-mar ?")},
+		{name: "the lowest values", manifest: cron("00 0 01 1 0")},
+		{name: "the highest values", manifest: cron("59  23 31 12 6")},
+		{name: "a step beyond the range", manifest: cron("*/90 0-23/48 * * MON-fri")},
+		{name: "minute 60", manifest: cron("60 * * * *"), field: schedule},
+		{name: "hour 24", manifest: cron("0 24 * * *"), field: schedule},
+		{name: "day 0", manifest: cron("0 0 0 * *"), field: schedule},
+		{name: "day 32 in a list", manifest: cron("0 0 1,32,2 * *"), field: schedule},
+		{name: "month 13", manifest: cron("0 0 1 13 *"), field: schedule},
+		{name: "a weekday as the month", manifest: cron("0 0 * MON *"), field: schedule},
+		{name: "a range that ends at weekday 7", manifest: cron("0 0 * * 1-7"), field: schedule},
 		{name: "@hourly", manifest: cron("@hourly")},
 		{name: "@every", manifest: cron("@every 5m"), field: schedule},
 		{name: "an unknown descriptor", manifest: cron("@fortnightly"), field: schedule},
@@ -46,6 +56,7 @@ func TestScheduleTimes(t *testing.T) {
 		{name: "a zone", manifest: zone("Europe/Berlin")},
 		{name: "a long zone", manifest: zone("America/Argentina/ComodRivadavia")},
 		{name: "a zone with an offset", manifest: zone("Etc/GMT+5")},
+		{name: "an unknown zone", manifest: zone("CEST"), field: timeZone},
 		{name: "the machine's zone", manifest: zone("Local"), field: timeZone},
 		{name: "a relative path as zone", manifest: zone("../../etc/passwd"), field: timeZone},
 		{name: "an absolute path as zone", manifest: zone("/etc/localtime"), field: timeZone},
@@ -169,7 +180,7 @@ func TestScheduleDefaults(t *testing.T) {
 		t.Errorf("%+v", o.Spec)
 	}
 	out := s.Kubectl("get", "dls")
-	for _, want := range []string{"NAME", "SCHEDULE", "TIME-ZONE", "SUSPEND", "LAST-PHASE", "NEXT", "REASON", "AGE", "morning", "0 7 * * *"} {
+	for _, want := range []string{"NAME", "SCHEDULE", "LAST-PHASE", "READY", "MESSAGE", "morning", "0 7 * * *"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("kubectl shows no %q:\n%s", want, out)
 		}

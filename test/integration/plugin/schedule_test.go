@@ -46,7 +46,7 @@ func TestManualRunOfSchedule(t *testing.T) {
 	s.AwaitSchedule("nightly", "to see the edit", func(o *v1alpha1.DelegationSchedule) bool {
 		return o.Status.ObservedGeneration == o.Generation
 	})
-	if table := s.Kubectl("get", "dls"); !strings.Contains(table, "-02-29T00:00:00+05:30") {
+	if table := s.Kubectl("get", "dls", "-o", "wide"); !strings.Contains(table, "-02-29T00:00:00+05:30") {
 		t.Errorf("NEXT isn't in the schedule's time zone:\n%s", table)
 	}
 }
