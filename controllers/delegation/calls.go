@@ -58,7 +58,7 @@ func (r *Reconciler) callAgent(ctx context.Context, rc *reconciliation, call out
 	options := agentclient.CallOptions{
 		Reservation:  rc.permits.responseMemory(&r.responseMemory, rc.delegation),
 		RateLimit:    rc.rateLimit(),
-		Confidential: call.Operation != wire.Ping && mayQuoteValueFrom(rc.delegation, rc.related.Job),
+		Confidential: rc.hasConfidentialErrors(call.Operation),
 	}
 	if rc.agent.HasSessions {
 		options.Session = record.Read(rc.delegation).Session(rc.related.Targets)
@@ -85,8 +85,20 @@ func (r *Reconciler) callAgent(ctx context.Context, rc *reconciliation, call out
 	return result, nil
 }
 
+// hasConfidentialErrors reports whether the agent's error may quote something that its readers aren't allowed to see.
+func (rc *reconciliation) hasConfidentialErrors(operation wire.Operation) bool {
+	// A tenant may not read the agent's credentials. The owner's calls count too, because tenants share their pings.
+	// A tenant's task is still polled after the agent is no longer shared.
+	if rc.agent.Shared || rc.delegation.AgentKey().Namespace != rc.delegation.Namespace {
+		return true
+	}
+
+	return operation != wire.Ping && mayQuoteValueFrom(rc.delegation, rc.related.Job)
+}
+
 // mayQuoteValueFrom reports whether an error about d's task may quote a message with valueFrom. job is the job that d
-// replies to, if any. Every earlier reply counts, because the cache drops its message, and it may have been deleted.
+// replies to, if any. Every earlier reply and every refined job counts, because the cache drops its message, and it may
+// have been deleted.
 func mayQuoteValueFrom(d *v1alpha1.Delegation, job *record.Summary) bool {
 	owner := d
 	if d.Spec.Continues != nil {
@@ -94,6 +106,10 @@ func mayQuoteValueFrom(d *v1alpha1.Delegation, job *record.Summary) bool {
 			return true // the job's message is no longer known
 		}
 		owner = job.Record.Delegation
+	}
+
+	if len(owner.Spec.Refines) > 0 {
+		return true
 	}
 
 	hasEarlierReply := slices.ContainsFunc(owner.Status.Questions, func(question v1alpha1.Question) bool {

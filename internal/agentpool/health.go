@@ -70,7 +70,10 @@ func (p *Pool) CheckHealth(ctx context.Context, ra *v1alpha1.RemoteAgent) {
 		return
 	}
 
-	caller := agent.Client.With(agentclient.CallOptions{RateLimit: agent.NewCaller(ra.Namespace)})
+	caller := agent.Client.With(agentclient.CallOptions{
+		RateLimit:    agent.NewCaller(ra.Namespace),
+		Confidential: agent.Shared,
+	})
 	ctx, cancel := caller.WithTimeout(ctx, healthCheckTimeout)
 	defer cancel()
 

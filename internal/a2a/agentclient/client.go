@@ -84,8 +84,8 @@ type CallOptions struct {
 	// Session is sent in Config.SessionHeader, unless either is empty.
 	Session string
 
-	// Confidential is true if the message has content that those who see its errors may not read. The agent's error
-	// text is then cut at its first bracket.
+	// Confidential is true if an error may quote content or credentials that its readers aren't allowed to see. The
+	// agent's error text is then cut at its first bracket.
 	Confidential bool
 
 	// Reservation is acquired before a large response is read. If nil, only the size of each response is limited.

@@ -110,7 +110,7 @@ func TestSecretsStayOutOfLogsStatusAndEvents(t *testing.T) {
 }
 
 // The readers of a Delegation may not be allowed to read its inputs, which an error could quote in an escaped form.
-func TestErrorIsCutOnlyForAMessageWithValueFrom(t *testing.T) {
+func TestErrorIsCutForAMessageWithValueFrom(t *testing.T) {
 	s := cluster.Space(t)
 	s.StartManager()
 	s.Create(s.RemoteAgent("").Endpoint(startLeakingAgent(t, "anonymous", func() string { return "no token" })).Build())
