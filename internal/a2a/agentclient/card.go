@@ -71,7 +71,8 @@ type CardOptions struct {
 // FetchCard fetches a RemoteAgent's card from the first candidate URL that serves one. Cards are limited to 1 MiB,
 // and redirects are not followed.
 //
-// Credentials are sent only after a 401 or 403 response. They are redacted from the card and from errors.
+// Credentials are sent only after a 401 or 403 response, and never to another origin than that of spec.interfaces.
+// They are redacted from the card and from errors.
 //
 // The returned error wraps ErrCardUnavailable, ErrCardInvalid or the error from options.Verify.
 func FetchCard(
@@ -191,7 +192,7 @@ func (r *cardReader) get(ctx context.Context, cardURL *url.URL) ([]byte, error) 
 	hasCredentials := r.creds.Authorize != nil || r.creds.Header != nil
 
 	document, err := r.request(ctx, fetcher, cardURL)
-	if !isAccessDenied(err) || !hasCredentials {
+	if !isAccessDenied(err) || !hasCredentials || isCardHostedElsewhere(r.ra) {
 		return document, err
 	}
 
@@ -207,6 +208,18 @@ func (r *cardReader) get(ctx context.Context, cardURL *url.URL) ([]byte, error) 
 	}
 
 	return r.getAuthorized(ctx, fetcher, cardURL)
+}
+
+// isCardHostedElsewhere reports whether spec.interfaces pins an endpoint at another origin than the card's. The
+// credentials are for that endpoint, and the card's host, such as a catalog, could use them to call it.
+func isCardHostedElsewhere(ra *v1alpha1.RemoteAgent) bool {
+	if len(ra.Spec.Interfaces) == 0 {
+		return false
+	}
+
+	cardURL, cardErr := url.Parse(ra.Spec.CardURL)
+	endpoint, endpointErr := url.Parse(ra.Spec.Interfaces[0].URL)
+	return cardErr != nil || endpointErr != nil || !isSameOrigin(cardURL, endpoint)
 }
 
 // anonymousHeader returns the headers that every card request carries.
@@ -289,6 +302,8 @@ func cardCredentialsAdvice(ra *v1alpha1.RemoteAgent) string {
 	identity := auth.Identify(ra)
 
 	switch {
+	case isCardHostedElsewhere(ra):
+		return "Credentials are sent only to the origin in spec.interfaces, so change or remove spec.cardURL"
 	case identity.Federated:
 		return "Check spec.headers, the scopes and parameters of spec.authentication.oauth2, " +
 			"and the client's permissions at the agent"

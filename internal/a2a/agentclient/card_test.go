@@ -4,6 +4,7 @@
 package agentclient
 
 import (
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -168,6 +170,44 @@ func TestFetchCardFails(t *testing.T) {
 			_, err := FetchCard(t.Context(), c.network, remoteAgent(c.url), auth.Credentials{}, CardOptions{})
 			if !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.wantText) || strings.Contains(err.Error(), "s3cr3t") {
 				t.Errorf("got %v, want %v with %q", err, c.want, c.wantText)
+			}
+		})
+	}
+}
+
+func TestCardHostGetsCredentialsOnlyAtTheOriginOfAPinnedEndpoint(t *testing.T) {
+	for name, c := range map[string]struct {
+		// endpointOrigin defaults to the card's origin.
+		endpointOrigin string
+		wantToken      bool
+	}{
+		"the endpoint's origin gets the token": {wantToken: true},
+		"another host doesn't":                 {endpointOrigin: "http://finance.example.com"},
+		"another port doesn't":                 {endpointOrigin: "http://127.0.0.1:1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var gotToken atomic.Bool
+			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.Header.Get("Authorization") != "" {
+					gotToken.Store(true)
+				}
+				w.WriteHeader(http.StatusUnauthorized)
+			}))
+			t.Cleanup(server.Close)
+			ra := remoteAgent(server.URL + "/card.json")
+			ra.Spec.Interfaces = []v1alpha1.AgentInterface{{URL: cmp.Or(c.endpointOrigin, server.URL) + "/a2a"}}
+			creds := auth.Credentials{Authorize: func(r *http.Request) error {
+				r.Header.Set("Authorization", "Bearer t0ken")
+				return nil
+			}}
+
+			_, err := FetchCard(t.Context(), Network{}, ra, creds, CardOptions{})
+
+			if !errors.Is(err, ErrCardRefused) {
+				t.Errorf("got %v, want %v", err, ErrCardRefused)
+			}
+			if gotToken.Load() != c.wantToken {
+				t.Errorf("the card's host got the token: %t, want %t", gotToken.Load(), c.wantToken)
 			}
 		})
 	}

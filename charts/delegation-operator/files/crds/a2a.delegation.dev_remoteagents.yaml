@@ -454,7 +454,7 @@ spec:
                 description: |-
                   cardURL is the URL of the agent card, or a base URL below which the card is at /.well-known/agent-card.json or
                   /.well-known/agent.json. The operator reads the card every 10 minutes. It sends credentials and headers with that
-                  request only after a 401 or a 403.
+                  request only after a 401 or a 403, and not if interfaces names an endpoint at another origin.
                   Among the card's interfaces it prefers JSONRPC, then HTTP+JSON, then GRPC, and A2A 0.3 last. Any 0.x version in
                   a card means 0.3. A loopback or unspecified HTTP address in a card from another host means the card's origin, if
                   the result is under the card's base URL and verification isn't set.
@@ -616,8 +616,8 @@ spec:
               headers:
                 description: |-
                   headers are sent with every call to the agent, in addition to any authentication.
-                  The operator treats a value from a Secret as a credential. It sends the value only to the origin of cardURL or of
-                  the endpoint in interfaces, and removes the value from responses.
+                  The operator treats a value from a Secret as a credential. It sends the value only to the origin of the endpoint in
+                  interfaces, or else to that of cardURL, and removes the value from responses.
                 items:
                   description: Header is an HTTP header with its value.
                   properties:
