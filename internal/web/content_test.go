@@ -80,6 +80,25 @@ func TestTablesOfAPageShareOneLimit(t *testing.T) {
 	}
 }
 
+func TestMarkupOfAPageSharesOneLimit(t *testing.T) {
+	for name, text := range map[string]string{
+		"emphasis":      strings.Repeat(strings.Repeat("a *b* ", 100)+"\n\n", 150),
+		"nested quotes": strings.Repeat(strings.Repeat(">", 50)+"a\n\n", 300),
+		"nested lists":  strings.Repeat(strings.Repeat("- ", 50)+"a\n\n", 600),
+	} {
+		t.Run(name, func(t *testing.T) {
+			var page markdownRenderer
+
+			if page.render(text) == "" {
+				t.Error("the first result isn't rendered")
+			}
+			if page.render(text) != "" {
+				t.Error("the second result is rendered")
+			}
+		})
+	}
+}
+
 func TestRawToolCallIsHiddenOnlyIfTheRequestShowsIt(t *testing.T) {
 	const request = `[{"id":"a","args":{"originalFunctionCall":{"name":"refund","args":{"order":31,"all":true}}}}]`
 

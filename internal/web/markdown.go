@@ -27,8 +27,12 @@ const (
 	maxTableCellsPerPage  = 20_000
 )
 
+// maxElementsPerPage bounds a page's memory use. One byte of Markdown can become a node of several hundred bytes.
+const maxElementsPerPage = 50_000
+
 // markdownRenderer renders the results on one page.
 type markdownRenderer struct {
+	elements   int
 	tableCells int
 }
 
@@ -36,10 +40,12 @@ type markdownRenderer struct {
 // content, so a bug in one of them isn't exploitable.
 func (m *markdownRenderer) render(text string) template.HTML {
 	cells := m.tableCells + estimateTableCells(text)
-	if cells > maxTableCellsPerPage || !isCheapToParse(text) {
+	elements := m.elements + estimateElements(text)
+	if cells > maxTableCellsPerPage || elements > maxElementsPerPage || !isCheapToParse(text) {
 		return ""
 	}
 	m.tableCells = cells
+	m.elements = elements
 
 	converter := goldmark.New(
 		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
@@ -78,6 +84,25 @@ func estimateTableCells(text string) int {
 	return cells
 }
 
+// estimateElements counts the lines, and the characters that can open a nested block or an inline element.
+func estimateElements(text string) int {
+	elements := 0
+	for line := range strings.Lines(text) {
+		elements += 1 + estimateNesting(line) + countDelimiters(line)
+	}
+
+	return elements
+}
+
+func countDelimiters(line string) int {
+	count := 0
+	for _, delimiter := range "*_[<>`" {
+		count += strings.Count(line, string(delimiter))
+	}
+
+	return count
+}
+
 func isCheapToParse(text string) bool {
 	if strings.Count(text, "\n") > maxLines {
 		return false
@@ -92,9 +117,7 @@ func isCheapToParse(text string) bool {
 		if isBlank(line) {
 			delimiters = 0
 		}
-		for _, delimiter := range "*_[<>`" {
-			delimiters += strings.Count(line, string(delimiter))
-		}
+		delimiters += countDelimiters(line)
 		if delimiters > maxDelimitersPerBlock {
 			return false
 		}
