@@ -22,6 +22,12 @@ serviceMonitor:
 prometheusRule:
   enabled: true
 
+# Without this, any pod can exhaust the manager's memory through its probe and metrics ports.
+# Label the namespace of your Prometheus with metrics=enabled. The manager can then reach ports 443 and 6443 anywhere,
+# and pods in other namespaces. For other agents or an HTTP proxy, set networkPolicy.egress.
+networkPolicy:
+  enabled: true
+
 # Tenants choose their agents' URLs. Deny what they must not reach, such as the addresses of your databases.
 egress:
   deny: []

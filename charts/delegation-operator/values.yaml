@@ -162,7 +162,7 @@ notifier:
       memory: 512Mi
 
 networkPolicy:
-  # Creates a NetworkPolicy for the manager.
+  # Creates NetworkPolicies for the manager and the notifier.
   enabled: false
   # Labels of the namespaces that may scrape metrics.
   metricsFrom:

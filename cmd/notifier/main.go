@@ -27,7 +27,7 @@ func main() {
 
 	configFile := flag.String("config", "", "Path to the configuration file that the Helm chart renders.")
 	secretDir := flag.String("secret-dir", "", "Directory with a file for each $key in the configuration's services.")
-	probes := flag.String("health-probe-bind-address", "0", "Address of /healthz and /readyz, such as :8081; 0 for none.")
+	probes := flag.String("health-probe-bind-address", "0", "Address of /readyz, such as :8081; 0 for none.")
 	version.AddFlag(flag.CommandLine)
 	flag.Parse()
 

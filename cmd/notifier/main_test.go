@@ -119,15 +119,17 @@ func startNotifier(t *testing.T, s *harness.Space, env ...string) *harness.Proce
 	}
 	p := harness.StartProcess(t, "env", args...)
 	awaitLog(t, p, "watching Delegations")
-	for _, probe := range []*corev1.Probe{container.LivenessProbe, container.ReadinessProbe} {
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+probes+probe.HTTPGet.Path, nil)
-		check(t, err)
-		resp, err := http.DefaultClient.Do(req)
-		check(t, err)
-		if check(t, resp.Body.Close()); resp.StatusCode != http.StatusOK {
-			t.Fatalf("%s: %s", probe.HTTPGet.Path, resp.Status)
-		}
+
+	readiness := container.ReadinessProbe.HTTPGet.Path
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+probes+readiness, nil)
+	check(t, err)
+	resp, err := http.DefaultClient.Do(req)
+	check(t, err)
+	check(t, resp.Body.Close())
+	if resp.StatusCode != http.StatusOK {
+		t.Fatalf("%s: %s", readiness, resp.Status)
 	}
+
 	return p
 }
 

@@ -15,7 +15,7 @@ import (
 
 const probeTimeout = 10 * time.Second
 
-// serveProbes serves /healthz and /readyz until the process exits. It does nothing if the address is "0".
+// serveProbes serves /readyz until the process exits. It does nothing if the address is "0".
 func serveProbes(ctx context.Context, address string, ready func() bool) error {
 	if address == "0" {
 		return nil
@@ -27,7 +27,6 @@ func serveProbes(ctx context.Context, address string, ready func() bool) error {
 	}
 
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if !ready() {
 			http.Error(w, "the notifier hasn't listed the Delegations yet", http.StatusServiceUnavailable)
@@ -36,7 +35,7 @@ func serveProbes(ctx context.Context, address string, ready func() bool) error {
 
 	server := &http.Server{Handler: mux, ReadTimeout: probeTimeout, WriteTimeout: probeTimeout}
 	listener = httpserver.Limit(server, listener, httpserver.ProbeLimits)
-	go func() { _ = server.Serve(listener) }() // after an error the liveness probe fails
+	go func() { _ = server.Serve(listener) }() // after an error the readiness probe fails
 
 	return nil
 }

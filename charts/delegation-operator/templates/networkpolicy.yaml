@@ -56,4 +56,21 @@ spec:
         matchExpressions:
         - {key: kubernetes.io/metadata.name, operator: NotIn, values: [{{ .Release.Namespace }}, kube-system]}
   {{- end }}
+{{- if (.Values.notifier).enabled }}
+---
+# The notifier accepts no connections. Its egress is unrestricted, because its recipients can be anywhere.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "delegation-operator.fullname" . }}-notifier
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "delegation-operator.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/instance: {{ .Release.Name }}
+      app.kubernetes.io/component: notifier
+  policyTypes: [Ingress]
+{{- end }}
 {{- end }}

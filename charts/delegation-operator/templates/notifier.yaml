@@ -131,8 +131,6 @@ spec:
         args: [--config=/config/config.yaml, --secret-dir=/secret, "--health-probe-bind-address=:8081"]
         ports:
         - {name: health, containerPort: 8081}
-        livenessProbe:
-          httpGet: {path: /healthz, port: health}
         readinessProbe:
           httpGet: {path: /readyz, port: health}
         {{- include "delegation-operator.container" (dict "root" . "values" .Values.notifier) | nindent 8 }}

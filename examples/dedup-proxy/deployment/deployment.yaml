@@ -39,8 +39,6 @@ spec:
         - {name: a2a, containerPort: 8080}
         - {name: metrics, containerPort: 9090}
         - {name: health, containerPort: 8081}
-        livenessProbe:
-          httpGet: {path: /healthz, port: health}
         readinessProbe:
           httpGet: {path: /readyz, port: health}
         securityContext:

@@ -35,8 +35,6 @@ spec:
           httpGet: {path: /healthz, port: health}
           periodSeconds: 1
           failureThreshold: 60
-        livenessProbe:
-          httpGet: {path: /healthz, port: health}
         readinessProbe:
           httpGet: {path: /readyz, port: health}
         securityContext:

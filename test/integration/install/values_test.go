@@ -15,6 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
@@ -108,6 +109,32 @@ func TestPodSettingsReachEachDeployment(t *testing.T) {
 			if !strings.Contains(out, want) || strings.Count(out, "name: OF_") != 1 { // the manager's variables may hold keys
 				t.Errorf("%s.yaml lacks %q, or has the variables of another program:\n%s", template, want, out)
 			}
+		}
+	}
+}
+
+func TestProductionValuesGiveTheManagerAndTheNotifierANetworkPolicy(t *testing.T) {
+	const notifier = "--set=notifier.enabled=true,notifier.services.slack.token=t,notifier.subscriptions[0].recipients={slack:ops}"
+	objects := decode(t, render(t, "-f", filepath.Join(chart(t), "values-production.yaml"), notifier))
+
+	var selectors []labels.Selector
+	pods := map[string]labels.Set{}
+	for _, u := range objects {
+		switch u.GetKind() {
+		case "NetworkPolicy":
+			selected, _, _ := unstructured.NestedStringMap(u.Object, "spec", "podSelector", "matchLabels")
+			selectors = append(selectors, labels.SelectorFromSet(selected))
+		case "Deployment":
+			pods[u.GetName()], _, _ = unstructured.NestedStringMap(u.Object, "spec", "template", "metadata", "labels")
+		}
+	}
+
+	if len(pods) != 2 {
+		t.Fatalf("got the pods %v, want the manager and the notifier", pods)
+	}
+	for name, pod := range pods {
+		if !slices.ContainsFunc(selectors, func(s labels.Selector) bool { return s.Matches(pod) }) {
+			t.Errorf("%s has the labels %v; the policies select %v", name, pod, selectors)
 		}
 	}
 }
