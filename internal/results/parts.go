@@ -9,9 +9,11 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"iter"
 	"net/url"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
@@ -58,9 +60,9 @@ func Collect(result *wire.Result) []Part {
 	for _, artifact := range task.Artifacts {
 		artifacts = append(artifacts, newParts(artifact.ID, artifact.Name, artifact.Parts)...)
 	}
-	output, steps := separateSteps(artifacts)
+	message := Join(newParts("", "message", task.MessageParts), nil)
+	output, steps := separateSteps(artifacts, trimEnd(concatenate(message)))
 
-	message := Join(newParts("", "message", task.MessageParts))
 	message = dropRepeated(message, slices.Concat(output, steps))
 	metadata := newParts("", "", task.ResultMetadata)
 
@@ -72,7 +74,7 @@ func Collect(result *wire.Result) []Part {
 		return slices.Concat(message, output, steps, metadata)
 	}
 
-	messageOutput, messageSteps := separateSteps(message)
+	messageOutput, messageSteps := separateSteps(message, nil)
 	marked := markMain(output)
 	if !marked {
 		markMain(messageOutput)
@@ -82,7 +84,7 @@ func Collect(result *wire.Result) []Part {
 }
 
 func collectDirectMessage(parts []wire.ArtifactPart) []Part {
-	output, steps := separateSteps(newParts("", "response", parts))
+	output, steps := separateSteps(newParts("", "response", parts), nil)
 	markMain(output)
 	return slices.Concat(output, steps)
 }
@@ -119,8 +121,8 @@ func dropRepeated(message, artifacts []Part) []Part {
 }
 
 // separateSteps splits parts into the model's final output and its intermediate steps, which are thoughts, tool calls
-// and anything that precedes a tool call. Text fragments are joined within each group.
-func separateSteps(parts []Part) (output, steps []Part) {
+// and anything that precedes a tool call. Text fragments are joined within each group; see Join for message.
+func separateSteps(parts []Part, message []byte) (output, steps []Part) {
 	lastCall := -1
 	for i, part := range parts {
 		if part.Kind == wire.PartToolCall || part.Kind == wire.PartToolResult {
@@ -136,7 +138,7 @@ func separateSteps(parts []Part) (output, steps []Part) {
 		}
 	}
 
-	return Join(output), Join(steps)
+	return Join(output, message), Join(steps, nil)
 }
 
 // markMain marks the last prose part as the main result, falling back to the last text of another type, such as JSON or
@@ -183,31 +185,94 @@ func isProse(part Part) bool {
 //
 // Only plain text and Markdown are merged, since two CSV tables, for example, don't form one. Files are never merged,
 // and neither are parts that differ in name or metadata.
-func Join(parts []Part) []Part {
+//
+// message is the text of the task's status message, if any. Fragments that add up to it contain no repetition, which
+// tells the digits of "11" from the repeated answer "1".
+func Join(parts []Part, message []byte) []Part {
 	var joined []Part
-	fragments := 0
-
-	for _, part := range parts {
-		if len(joined) == 0 || !isContinuation(joined[len(joined)-1], part) {
-			// Clip the content, so that appending to it can't overwrite the response buffer.
-			part.Content = slices.Clip(part.Content)
-			joined = append(joined, part)
-			fragments = 1
-			continue
+	for fragments := range runs(parts, isContinuation) {
+		part := fragments[0]
+		if len(fragments) > 1 {
+			part.Content = joinFragments(fragments, message)
 		}
-
-		// A stream may end with a separate artifact that repeats the whole text.
-		// See TestMainResultIsWhatTheModelFinallySaid in test/integration/manager.
-		last := &joined[len(joined)-1]
-		repeatsText := fragments > 1 && part.ArtifactID != last.ArtifactID && bytes.Equal(part.Content, last.Content)
-		if repeatsText {
-			continue
-		}
-
-		last.Content = append(last.Content, part.Content...)
-		fragments++
+		joined = append(joined, part)
 	}
 	return joined
+}
+
+// joinFragments concatenates the fragments of one text. It leaves out an artifact that only repeats the text before it,
+// which is how some agents end a stream.
+func joinFragments(fragments []Part, message []byte) []byte {
+	whole := concatenate(fragments)
+	if repeats(whole, message) {
+		return whole
+	}
+
+	var finished, streamed []byte
+	pieces, remaining := 0, len(fragments)
+
+	for artifact := range runs(fragments, haveSameArtifact) {
+		content := concatenate(artifact)
+		remaining -= len(artifact)
+
+		// A text may begin with two equal words or digits, so a single piece counts as repeated only at the end.
+		if (pieces > 1 || remaining == 0) && repeats(streamed, content) {
+			finished = append(finished, streamed...)
+			streamed = nil
+			pieces = 0
+			continue
+		}
+
+		streamed = append(streamed, content...)
+		pieces += len(artifact)
+	}
+
+	return append(finished, streamed...)
+}
+
+// repeats reports whether repetition is the same as text, which may have more whitespace around it. Additional leading
+// whitespace in repetition marks a next word instead, as in "bye" and " bye".
+func repeats(text, repetition []byte) bool {
+	repetition = trimEnd(repetition)
+	if len(repetition) == 0 {
+		return false
+	}
+
+	before, found := bytes.CutSuffix(trimEnd(text), repetition)
+	return found && len(trimEnd(before)) == 0
+}
+
+func trimEnd(text []byte) []byte {
+	return bytes.TrimRightFunc(text, unicode.IsSpace)
+}
+
+// concatenate returns the contents of the parts in a new buffer.
+func concatenate(parts []Part) []byte {
+	var content []byte
+	for _, part := range parts {
+		content = append(content, part.Content...)
+	}
+	return content
+}
+
+// runs splits parts wherever two neighbors don't belong together.
+func runs(parts []Part, belongTogether func(previous, next Part) bool) iter.Seq[[]Part] {
+	return func(yield func([]Part) bool) {
+		start := 0
+		for end := 1; end <= len(parts); end++ {
+			if end < len(parts) && belongTogether(parts[end-1], parts[end]) {
+				continue
+			}
+			if !yield(parts[start:end]) {
+				return
+			}
+			start = end
+		}
+	}
+}
+
+func haveSameArtifact(previous, next Part) bool {
+	return previous.ArtifactID == next.ArtifactID
 }
 
 func isContinuation(previous, next Part) bool {

@@ -6,6 +6,7 @@ package results
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -192,6 +193,43 @@ func TestCollect(t *testing.T) {
 	})
 }
 
+func TestCollect_keepsAStreamedTextOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		// artifacts has the pieces of each artifact. All artifacts have the same name.
+		artifacts [][]string
+		message   string
+		want      string
+	}{
+		"an answer of one piece is repeated":           {artifacts: [][]string{{"Yes"}, {"Yes"}}, want: "Yes"},
+		"the message repeats the answer too":           {artifacts: [][]string{{"17"}, {"17"}}, message: "17", want: "17"},
+		"the repetition is trimmed":                    {artifacts: [][]string{{"\nAll", " paid", "\n"}, {"All paid"}}, want: "\nAll paid\n"},
+		"the repetition adds a newline":                {artifacts: [][]string{{"All", " paid"}, {"All paid\n"}}, want: "All paid"},
+		"the repetition has pieces of its own":         {artifacts: [][]string{{"All"}, {" paid"}, {"All p", "aid", ""}}, want: "All paid"},
+		"each of two answers is repeated":              {artifacts: [][]string{{"O", "K."}, {"OK."}, {"Pa", "id"}, {"Paid"}}, want: "OK.Paid"},
+		"equal pieces of one artifact are text":        {artifacts: [][]string{{"7", "7"}}, want: "77"},
+		"equal pieces at the start are text":           {artifacts: [][]string{{"7"}, {"7"}, {" rows"}}, want: "77 rows"},
+		"equal pieces that form the message are text":  {artifacts: [][]string{{"7"}, {"7"}}, message: "77", want: "77"},
+		"an equal word after a space is the next word": {artifacts: [][]string{{"bye"}, {" bye"}}, want: "bye bye"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			task := &wire.Task{State: v1alpha1.TaskStateCompleted, MessageParts: messageOf(text(c.message))}
+			for i, pieces := range c.artifacts {
+				streamed := artifact(strconv.Itoa(i), "answer")
+				for _, piece := range pieces {
+					streamed.Parts = append(streamed.Parts, text(piece))
+				}
+				task.Artifacts = append(task.Artifacts, streamed)
+			}
+
+			packed := pack(Collect(&wire.Result{Task: task}), Space{Status: 1 << 20, Entries: maxEntries})
+
+			if diff := cmp.Diff([]string{"answer.txt: " + c.want}, summarize(packed.Artifacts)); diff != "" {
+				t.Error(diff)
+			}
+		})
+	}
+}
+
 // Joining must not write into the response, which is packed again if a ConfigMap is refused.
 func TestJoin_leavesItsInput(t *testing.T) {
 	buffer := []byte("one two")
@@ -199,7 +237,7 @@ func TestJoin_leavesItsInput(t *testing.T) {
 		{ArtifactPart: wire.ArtifactPart{Text: true, Content: buffer[:3]}},
 		{ArtifactPart: wire.ArtifactPart{Text: true, Content: []byte("!!")}},
 	}
-	if joined := Join(parts); string(joined[0].Content) != "one!!" || string(buffer) != "one two" {
+	if joined := Join(parts, nil); string(joined[0].Content) != "one!!" || string(buffer) != "one two" {
 		t.Errorf("joined %q, and the input is %q", joined[0].Content, buffer)
 	}
 }
