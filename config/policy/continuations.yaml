@@ -42,7 +42,7 @@ spec:
   - name: changed
     expression: >-
       (variables.spec.map(k, k) + variables.oldSpec.filter(k, !(k in variables.spec))).filter(k,
-      k == 'deliveryDeadline' && k in variables.spec && k in variables.oldSpec
+      k in ['deliveryDeadline', 'inputTimeout'] && k in variables.spec && k in variables.oldSpec
       ? duration(variables.spec[k]) != duration(variables.oldSpec[k])
       : variables.spec[?k].orValue(false) != variables.oldSpec[?k].orValue(false))
   validations:
@@ -56,6 +56,15 @@ spec:
       ': that requires the approve verb on delegations; ask an approver, or have an administrator run: ' +
       'kubectl create rolebinding approvers -n ' + request.namespace +
       ' --clusterrole=delegation-operator-approver --user=' + request.userInfo.username
+  # Done would let a job succeed without the approval that it awaits, or is about to ask for.
+  - expression: >-
+      !('resolution' in variables.changed) || variables.spec.?resolution.?action.orValue('') != 'Done'
+      || (oldObject != null && oldObject.?status.?phase.orValue('') == 'Unknown') || variables.canApprove
+    reason: Forbidden
+    messageExpression: >-
+      request.userInfo.username + ' may not mark ' + object.metadata.name + ' as done: ' +
+      'unless a job is Unknown, that requires the approve verb on delegations; ' +
+      'cancel or abandon the job, or ask a user who is both an editor and an approver'
   - expression: >-
       variables.isReply || oldObject != null || !variables.canApprove
       || authorizer.group('a2a.delegation.dev').resource('delegations')

@@ -29,6 +29,7 @@ First ask the agent's owner about the messageId and the task, which kubectl dele
 
 --adopt and --resend apply to the Unknown phase, and --resend also to the WrongEndpoint reason.
 --done and --abandon end the Delegation without calling the agent. To stop a running task, use cancel instead.
+With the approver policy, --done also requires the approver role, except for an Unknown job.
 
 The decision applies to the latest attempt and task, and is recorded in status.delivery. The command waits for the
 operator, and fails if the decision is refused.

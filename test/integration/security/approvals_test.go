@@ -21,6 +21,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -144,6 +145,43 @@ func TestEditorWithoutApproveReleasesNothing(t *testing.T) {
 		t.Errorf("the message went to the task that asked: %s", harness.Describe(d))
 	}
 	b.agent.RequireReplies("Pay? Approve")
+}
+
+func TestDoneRequiresApproveUnlessTheJobIsUnknown(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.EnforceApproverPolicy()
+	editor, approvingEditor := newUser(t, s, "edda", "edit"), newUser(t, s, "anna", "edit", "approver")
+
+	jobIn := func(phase v1alpha1.Phase) *v1alpha1.Delegation {
+		job := s.Script(strings.ToLower(string(phase)), "").Build()
+		s.Create(job)
+		s.Kubectl("patch", "delegation", job.Name, "--subresource=status", "--type=merge", "-p", fmt.Sprintf(`{"status":{"phase":%q}}`, phase))
+		return job
+	}
+	resolution := func(action v1alpha1.ResolutionAction, author string) string {
+		return fmt.Sprintf(`{"spec":{"resolution":{"action":%q,"attempt":1,"author":%q}}}`, action, author)
+	}
+
+	asking, working, unknown := jobIn(v1alpha1.PhaseInputRequired), jobIn(v1alpha1.PhaseWorking), jobIn(v1alpha1.PhaseUnknown)
+	doneInAdvance := s.Script("new", "").Build()
+	doneInAdvance.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionDone, Attempt: 1, Author: "edda"}
+	resolved := jobIn(v1alpha1.PhaseCompleted)
+	markDone := client.RawPatch(types.MergePatchType, []byte(resolution("Done", "anna")))
+	if err := approvingEditor.Patch(t.Context(), resolved, markDone); err != nil {
+		t.Fatal(err)
+	}
+
+	const refusal = "requires the approve verb"
+	requireOutcomes(t, map[string]outcome{
+		"an editor can't mark a job that asks":        {tryPatch(t, editor, asking, resolution("Done", "edda")), refusal},
+		"an editor can't mark a job that may yet ask": {tryPatch(t, editor, working, resolution("Done", "edda")), refusal},
+		"an editor can't mark a job in advance":       {tryCreate(t, editor, doneInAdvance), refusal},
+		"an editor marks an Unknown job":              {tryPatch(t, editor, unknown, resolution("Done", "edda")), ""},
+		"an editor abandons a job that asks":          {tryPatch(t, editor, asking, resolution("Abandon", "edda")), ""},
+		"an editor changes a job that is marked":      {tryPatch(t, editor, resolved, `{"spec":{"ttlSecondsAfterFinished":60}}`), ""},
+		"an approver marks a job that asks":           {tryPatch(t, approvingEditor, asking, resolution("Done", "anna")), ""},
+	})
 }
 
 // All messages are there when the manager starts, so that its workers decide about them concurrently.
