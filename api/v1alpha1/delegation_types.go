@@ -204,6 +204,14 @@ type JobSpec struct {
 	// +kubebuilder:validation:Maximum=315360000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
+	// inputTimeout limits each wait for a reply or for credentials, counted from the question's time in
+	// status.questions. By default a job waits forever. After the timeout, the operator rejects replies and ends the job
+	// as it does at activeDeadlineSeconds. A reply that is already being sent postpones the timeout, and may be replayed.
+	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=64
+	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('1s')",message="inputTimeout must be at least 1s, in hours, minutes and seconds such as 1h30m"
+	InputTimeout metav1.Duration `json:"inputTimeout,omitzero"`
 	// ttlSecondsAfterFinished is how long the operator keeps a finished Delegation before deleting it.
 	// By default it is kept forever.
 	// It is refused if Argo CD, Flux or Helm tracks the Delegation, because the tool would create the Delegation again.
@@ -460,6 +468,7 @@ type Resolution struct {
 	// With Resend, it sends the message once more, which may create a second task.
 	// Done confirms that the user has verified that the work was done. The Delegation is Completed, without results.
 	// For a reply, Done also marks the question as replied.
+	// With the approver policy, Done requires the approve verb, except for a job in the Unknown phase.
 	// Abandon gives up. The Delegation is Failed, and a retry must be forced.
 	// Neither Done nor Abandon calls the agent, so a running task continues.
 	// +required

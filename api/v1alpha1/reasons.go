@@ -118,8 +118,8 @@ const (
 	ReasonDependencyFailed Reason = "DependencyFailed"
 	// ReasonOutcomeUnknown means that the agent may have the message, and the operator can't find out.
 	ReasonOutcomeUnknown Reason = "OutcomeUnknown"
-	// ReasonOverdue means that a task has passed spec.activeDeadlineSeconds, and the agent can't be reached to cancel
-	// it.
+	// ReasonOverdue means that a task has passed spec.activeDeadlineSeconds or spec.inputTimeout, and the agent can't be
+	// reached to cancel it.
 	ReasonOverdue Reason = "Overdue"
 	// ReasonAgentError means that the agent has responded to a message, polls or lookups with errors for five minutes.
 	ReasonAgentError Reason = "AgentError"
@@ -173,7 +173,8 @@ const (
 	ReasonCanceledByDeletion Reason = "CanceledByDeletion"
 	// ReasonTaskNotFound means that the agent no longer has the task.
 	ReasonTaskNotFound Reason = "TaskNotFound"
-	// ReasonDeadlineExceeded means that the task took longer than spec.activeDeadlineSeconds.
+	// ReasonDeadlineExceeded means that the task took longer than spec.activeDeadlineSeconds, or waited for input
+	// for longer than spec.inputTimeout.
 	ReasonDeadlineExceeded Reason = "DeadlineExceeded"
 	// ReasonUndelivered means that the agent didn't accept the message before spec.deliveryDeadline or spec.notAfter.
 	ReasonUndelivered Reason = "Undelivered"

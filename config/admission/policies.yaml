@@ -43,7 +43,7 @@ spec:
   - name: changed
     expression: >-
       (variables.spec.map(k, k) + variables.oldSpec.filter(k, !(k in variables.spec))).filter(k,
-      k == 'deliveryDeadline' && k in variables.spec && k in variables.oldSpec
+      k in ['deliveryDeadline', 'inputTimeout'] && k in variables.spec && k in variables.oldSpec
       ? duration(variables.spec[k]) != duration(variables.oldSpec[k])
       : variables.spec[?k].orValue(false) != variables.oldSpec[?k].orValue(false))
   # The schedule for which the request creates an extra run, as kubectl delegation create --from-schedule does; empty if

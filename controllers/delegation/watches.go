@@ -212,15 +212,21 @@ func (r *Reconciler) mapDependents(ctx context.Context, o client.Object) []recon
 	)
 }
 
-// listResumedJob lists the job of d, if d is a reply whose attempt restarts the job's active deadline.
+// listResumedJob lists the job of d, if d is a reply that starts one of the job's timers. An attempt restarts the
+// active deadline, and an Unknown reply no longer postpones the input timeout.
 func (r *Reconciler) listResumedJob(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
-	if d.Spec.Continues == nil || record.Read(d).Delivery != record.InDoubt {
+	if d.Spec.Continues == nil {
+		return nil
+	}
+
+	delivery := record.Read(d).Delivery
+	if delivery != record.InDoubt && delivery != record.Unknown {
 		return nil
 	}
 
 	job, _ := cache.GetDelegation(ctx, r.Client, d.Namespace, d.Spec.Continues.Name,
 		client.DisableReadYourWritesConsistency)
-	if job == nil || job.Spec.ActiveDeadlineSeconds == nil {
+	if job == nil || (job.Spec.ActiveDeadlineSeconds == nil && job.Spec.InputTimeout.Duration == 0) {
 		return nil
 	}
 

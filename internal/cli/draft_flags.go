@@ -106,6 +106,12 @@ func (d *draft) bindLimits(c *cobra.Command) {
 		return err
 	})
 
+	f.Func("input-timeout", "cancel the task if a question has no reply after `DURATION`", func(text string) error {
+		timeout, err := parseAge(text)
+		s.InputTimeout.Duration = timeout
+		return err
+	})
+
 	f.Func("retries", "run the job again if its task fails, at most `N` times", func(text string) error {
 		limit, err := strconv.ParseUint(text, 10, 16)
 		if err != nil {

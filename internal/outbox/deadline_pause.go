@@ -81,8 +81,7 @@ func (dec jobDecision) activeSince() *metav1.Time {
 // isPausedByQuestion reports whether the status has an open question that has stopped the active deadline. A question
 // comes too late for that if the operator has already tried to cancel the overdue task.
 func (dec jobDecision) isPausedByQuestion() bool {
-	canceledAsOverdue := dec.status.Delivery.Cancellation != "" && !dec.spec.Cancel
-	return dec.status.OpenQuestion() != nil && !canceledAsOverdue
+	return dec.status.OpenQuestion() != nil && !dec.isCancelingOverdueTask()
 }
 
 // resumeTimeAfterQuestion returns status.delivery.resumeTime for an update that closes the open question.

@@ -48,6 +48,17 @@ type gate struct {
 // planSend returns the SendMessage call if the message passes all gates. Otherwise it returns the step of the first
 // gate that stops the message.
 func (dec *decision) planSend(attempt attemptKind) Step {
+	step := dec.planGates(attempt)
+
+	// Whatever a reply is waiting for, it has to face the InputTimeout gate again when its question times out.
+	deadline := dec.answerDeadline()
+	if attempt == replayAttempt || dec.hasPassed(deadline) {
+		return step
+	}
+	return limitWait(step, deadline)
+}
+
+func (dec *decision) planGates(attempt attemptKind) Step {
 	for _, gate := range gates() {
 		if gate.appliesTo&attempt == 0 {
 			continue
@@ -75,6 +86,7 @@ func gates() []gate {
 		{"NotCanceled", unsentAttempts, (*decision).endIfCanceled},
 		{"DeliveryDeadline", allAttempts, (*decision).endIfPastDeliveryDeadline},
 		{"NotAfter", unsentAttempts, (*decision).endIfPastNotAfter},
+		{"InputTimeout", startingAttempts, forReplies(replyDecision.requireInputTimeLeft)},
 
 		// May it be sent now?
 		{"Correction", reattempt, (*decision).requireCorrection},

@@ -228,7 +228,7 @@ var (
 			"The message waits until that task ends, although no Delegation is tracking it. "+inOtherContext)
 
 	textContextHasQuestion = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
-		"Delegation {other} was canceled, but its question is still open at the agent, which could mistake this message "+
+		"Delegation {other} has ended, but its question is still open at the agent, which could mistake this message "+
 			"for the reply. "+inOtherContext)
 
 	textOtherAgent = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
@@ -269,6 +269,9 @@ var (
 
 	textJobCanceled = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: Delegation {target} was canceled or deleted")
+
+	textReplyTooLate = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
+		"the question timed out (spec.inputTimeout of Delegation {target}), so nothing was sent")
 
 	textNoQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"nothing was sent: the task {state}, and is no longer asking the question")
@@ -480,13 +483,13 @@ var (
 		"the task was canceled when its job was deleted. "+withNewID)
 
 	textCanceledAtDeadline = newText(v1alpha1.ReasonDeadlineExceeded, v1alpha1.PhaseFailed,
-		"the job has passed its deadline, and {state}")
+		"{cause}, and {state}")
 
 	textTooLong = newText(v1alpha1.ReasonDeadlineExceeded, v1alpha1.PhaseFailed,
-		"the job has passed its deadline, and its task didn't stop")
+		"{cause}, and its task didn't stop")
 
 	textOverdue = newText(v1alpha1.ReasonOverdue, "",
-		"the job has passed its deadline, and the agent can't be reached to cancel its task. "+
+		"{cause}, and the agent can't be reached to cancel its task. "+
 			"The task may still be running, and the operator will retry")
 
 	textTaskElsewhere = newText(v1alpha1.ReasonWrongEndpoint, "",

@@ -79,7 +79,7 @@ func (dec jobDecision) planPoll(heldUpdate *CallResult, wait Wait) Step {
 	poll := dec.lastPoll()
 	outlivedGrace := dec.isAfterOverdueGrace(poll) && poll.Task != nil
 	if outlivedGrace && heldUpdate == nil {
-		return dec.planTaskReport(dec.explain(textTooLong), Wait{})
+		return dec.planTaskReport(dec.explainOverdue(textTooLong), Wait{})
 	}
 
 	if !dec.Now.Before(dec.NextPoll) {

@@ -12,7 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file cancels a task because spec.cancel is set or the active deadline has passed (task_deadline.go). For the
+// This file cancels a task because spec.cancel is set or the task is overdue (task_deadline.go). For the
 // other reasons to cancel one, see lifecycle_deletion.go and task_duplicates.go.
 
 // cancelInterval is the minimum time between two requests to cancel a task.

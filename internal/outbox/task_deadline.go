@@ -12,13 +12,19 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// This file implements spec.activeDeadlineSeconds. A task that is past that deadline is overdue: the operator requests
-// its cancellation, and fails the job if the task is still running after a grace period.
+// This file implements spec.activeDeadlineSeconds. A task that is past that deadline, or past spec.inputTimeout
+// (input_timeout.go), is overdue: the operator requests its cancellation, and fails the job if the task still hasn't
+// ended after a grace period.
 
 // deadlineGrace is how long an overdue task may take to stop.
 const deadlineGrace = time.Minute
 
-// activeDeadline returns when the task becomes overdue, or the zero time if no deadline is running.
+// taskDeadline returns when the task becomes overdue, or the zero time if no deadline is running.
+func (dec jobDecision) taskDeadline() time.Time {
+	return earliest(dec.activeDeadline(), dec.inputDeadline())
+}
+
+// activeDeadline returns when the task has worked for too long, or the zero time if that deadline isn't running.
 func (dec jobDecision) activeDeadline() time.Time {
 	return dec.activeDeadlineFrom(dec.activeSince())
 }
@@ -30,22 +36,32 @@ func (dec jobDecision) activeDeadlineFrom(start *metav1.Time) time.Time {
 	return start.Add(time.Duration(*dec.spec.ActiveDeadlineSeconds) * time.Second)
 }
 
-// isOverdue reports whether the active deadline has passed.
+// isOverdue reports whether the active deadline or the input timeout has passed.
 func (dec jobDecision) isOverdue() bool {
-	return dec.hasPassed(dec.activeDeadline())
+	return dec.hasPassed(dec.taskDeadline())
+}
+
+// isCancelingOverdueTask reports whether the operator has begun to cancel the task without a user's request.
+func (dec jobDecision) isCancelingOverdueTask() bool {
+	return dec.status.Delivery.Cancellation != "" && !dec.spec.Cancel
 }
 
 // planOverdueCancel returns the first request to cancel an overdue task. A poll precedes it, because the task may have
 // been waiting for a user since the last one, for example while no manager was running.
 func (dec jobDecision) planOverdueCancel(cancel Call) Step {
 	poll := dec.lastPoll()
-	if poll == nil || poll.Started.Before(dec.activeDeadline()) {
+	if poll == nil || poll.Started.Before(dec.taskDeadline()) {
 		return Call{Operation: wire.GetTask, TaskID: dec.status.TaskID, Until: dec.nextDeadline()}
 	}
 
 	asks := poll.Outcome == wire.Accepted && poll.shown.state.Interrupted()
 	if asks && !dec.status.State.Interrupted() {
 		return nil // the question isn't in the status yet, for example because it couldn't be stored
+	}
+
+	if dec.hasQuestionTimedOut() && dec.status.Delivery.Cancellation == "" {
+		// Write first. The update conflicts if a reply has claimed the question at the last moment.
+		return dec.planCancellationStatus(v1alpha1.CancellationRequested)
 	}
 	return cancel
 }
@@ -58,7 +74,7 @@ func (dec jobDecision) overdueGraceEnd() time.Time {
 		return time.Time{}
 	}
 
-	graceStart := latest(dec.activeDeadline(), poll.Since)
+	graceStart := latest(dec.taskDeadline(), poll.Since)
 	if cancel := dec.lastCancel(); cancel != nil {
 		graceStart = latest(graceStart, cancel.Since)
 	}
@@ -84,12 +100,12 @@ func (dec jobDecision) isOverdueAndUnreachable() bool {
 	return alreadyReported || dec.isAfterOverdueGrace(poll)
 }
 
-// nextDeadline returns when the operator has to act even if the task doesn't change: at the active deadline, or to
+// nextDeadline returns when the operator has to act even if the task doesn't change: at the task's deadline, or to
 // repeat a cancel request. It returns the zero time if neither is ahead.
 func (dec jobDecision) nextDeadline() time.Time {
 	var next time.Time
 	if !dec.isOverdue() {
-		next = dec.activeDeadline()
+		next = dec.taskDeadline()
 	}
 
 	cancel := dec.lastCancel()

@@ -89,7 +89,7 @@ func (dec jobDecision) planUnusableAgent(wait Wait) Step {
 
 	overdue := dec.record.Delivery == record.Accepted && dec.isOverdue()
 	if overdue && problem.Reason == v1alpha1.ReasonAgentUnreachable {
-		problem = dec.explain(textOverdue)
+		problem = dec.explainOverdue(textOverdue)
 	}
 
 	return dec.planTaskReport(inPhase(problem, dec.status.Phase), wait)

@@ -72,7 +72,7 @@ func (dec jobDecision) checkTask(draft *statusDraft, state string) *record.Repor
 
 	switch {
 	case dec.isOverdueAndUnreachable():
-		return dec.explain(textOverdue)
+		return dec.explainOverdue(textOverdue)
 	case draft.Delivery.Cancellation != "":
 		return dec.explainCancellation(draft, state)
 	case dec.makesNoProgress(draft):
@@ -147,7 +147,7 @@ func (dec jobDecision) explainEnd(draft *statusDraft) *record.Report {
 		return dec.explainRecordedOutcome(inherited)
 	case dec.isOverdue():
 		// This counts as a failure, so that the user can retry the job.
-		return dec.explain(textCanceledAtDeadline, "state", report.Message)
+		return dec.explainOverdue(textCanceledAtDeadline, "state", report.Message)
 	case dec.wasCanceledEarlier(draft):
 		return dec.explain(textCanceledEarlier, "task", draft.TaskID)
 	default:

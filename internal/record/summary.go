@@ -70,7 +70,7 @@ type Summary struct {
 	Completed time.Time
 	// MessageIDTaken is true if the Delegation was Rejected because its messageId belongs to another message.
 	MessageIDTaken bool
-	// HasLeftQuestionOpen is true if the job is Canceled while its task is still waiting for a reply.
+	// HasLeftQuestionOpen is true if the job was canceled or has timed out while its task is still waiting for a reply.
 	HasLeftQuestionOpen bool
 	// InDoubt is true if, according to the status, the agent may or may not have the message.
 	InDoubt bool

@@ -20,8 +20,8 @@ const contextPrefix = "context/"
 type Index func(namespace, key string) ([]v1alpha1.Delegation, error)
 
 // FindDependent returns the name of an unfinished Delegation that needs a finished job, or "" if the job may be
-// removed. A Delegation needs the jobs that it refers to. It also needs a canceled job that has left a question open in
-// its context: without that job it would be sent, and the agent could mistake it for the reply.
+// removed. A Delegation needs the jobs that it refers to. It also needs a job that has left a question open in its
+// context: without that job it would be sent, and the agent could mistake it for the reply.
 func FindDependent(job *v1alpha1.Delegation, index Index) (string, error) {
 	keys := []string{job.Name}
 	if record.HasLeftQuestionOpen(job) {

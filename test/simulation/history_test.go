@@ -35,6 +35,7 @@ const (
 	promiseStop     promise = "P12, nothing begins that a user has stopped"
 	promiseContext  promise = "the messages of a context are serialized"
 	promiseDeadline promise = "deadlines don't count the wait for a user"
+	promiseTimeout  promise = "a question gets either a reply in time or its inputTimeout"
 	promiseLimit    promise = "maxActiveTasks holds"
 	promiseBusy     promise = "P15, no job is queued below the task limit, or behind one that needs a user"
 	promisePrompt   promise = "a result shows soon after its task ends"

@@ -190,7 +190,7 @@ type team struct {
 // habits are the ways in which teams use the operator.
 var habits = []func(team){
 	team.runJobs, team.runJobs, team.converse, team.converse, team.runBatch, team.stopBatch, team.shareContext, team.chainJobs,
-	team.runSchedule, team.leaveQuestions, team.reapplyJob, team.reapplyJob,
+	team.runSchedule, team.leaveQuestions, team.reapplyJob, team.reapplyJob, team.replyAtTheLastMoment,
 }
 
 func (t team) inventScript(name string) script {
@@ -215,7 +215,7 @@ func (t team) submit(s script, options ...option) {
 		option  option
 	}{
 		{40, withMessageID("m-" + s.Name)}, {30, withRetries(1)}, {10, withActiveDeadline(30)}, {5, suspended},
-		{15, withTTL(t.Int32N(60))}, {15, withResultsTimeToLive(t.Int32N(60))},
+		{15, withTTL(t.Int32N(60))}, {15, withResultsTimeToLive(t.Int32N(60))}, {10, withInputTimeout(20 * time.Second)},
 	} {
 		if t.chance(o.percent) {
 			options = append(options, o.option)
@@ -265,6 +265,24 @@ func (t team) converse() {
 		}
 		time.Sleep(30 * time.Second)
 	}
+}
+
+// replyAtTheLastMoment lets a reply race with the job's inputTimeout.
+func (t team) replyAtTheLastMoment() {
+	const timeout = 30 * time.Second
+	s := t.inventScript("")
+	s.Questions = 1
+	t.agent.submit(t.namespace, s, withInputTimeout(timeout))
+	t.w.await(t.namespace, s.Name, v1alpha1.ReasonInputRequired, v1alpha1.ReasonOutcomeUnknown)
+
+	q := t.w.get(t.namespace, s.Name).Status.OpenQuestion()
+	if q == nil {
+		return
+	}
+
+	lead := t.between(-100*time.Millisecond, pick(t.dice, 500*time.Millisecond, 5*time.Second))
+	time.Sleep(time.Until(q.Time.Add(timeout - lead)))
+	t.w.run("kubectl delegation reply -n %s %s '%s' --digest %s", t.namespace, s.Name, replyTo(q.Preview), q.Digest)
 }
 
 // runBatch runs several jobs, and retries those that have failed.

@@ -31,6 +31,7 @@ func (h *history) checkSafety() {
 	for _, j := range h.jobs {
 		for _, attempt := range j.listAttempts() {
 			h.checkAttempt(j, attempt)
+			h.checkReplyIsInTime(j, attempt)
 		}
 		h.checkUnknown(j)
 		h.checkBatch(j)
@@ -39,6 +40,7 @@ func (h *history) checkSafety() {
 		for i, v := range j.versions[1:] {
 			h.checkChange(j, j.versions[i].delegation, v)
 			h.checkDeadlines(j, j.versions[i].delegation, v)
+			h.checkTimeoutSparesReply(j, j.versions[i].delegation, v)
 			h.checkSummary(j, v.delegation)
 		}
 	}
@@ -261,14 +263,14 @@ func (h *history) checkChange(j *job, old *v1alpha1.Delegation, v *version) {
 	}
 }
 
-// checkDeadlines checks that no deadline ends a job that is waiting for a user.
+// checkDeadlines checks that no deadline ends a job that is waiting for a user, before its inputTimeout.
 func (h *history) checkDeadlines(j *job, old *v1alpha1.Delegation, v *version) {
 	d := v.delegation
 
 	question := old.Status.OpenQuestion()
 	awaitsReply := question != nil && question.Reply == nil && old.Status.Delivery.Cancellation == ""
 	isCutShort := d.Status.Delivery.Cancellation != "" || d.Status.Reason() == v1alpha1.ReasonDeadlineExceeded
-	if awaitsReply && isCutShort && !isStopped(d) {
+	if awaitsReply && isCutShort && !isStopped(d) && !hasTimedOut(d, question, v.at) {
 		h.violate(promiseDeadline, "%s is %s at %s, although its question has no reply", j, describe(d), h.when(v.at))
 	}
 

@@ -24,6 +24,7 @@ func TestScenarios(t *testing.T) {
 	maps.Copy(scenarios, backfillScenarios)
 	maps.Copy(scenarios, breakerScenarios)
 	maps.Copy(scenarios, deadlineScenarios)
+	maps.Copy(scenarios, inputTimeoutScenarios)
 	maps.Copy(scenarios, questionScenarios)
 	maps.Copy(scenarios, endingScenarios)
 	maps.Copy(scenarios, rollbackScenarios)

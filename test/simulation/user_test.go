@@ -77,6 +77,10 @@ func withActiveDeadline(seconds int64) option {
 	return func(s *v1alpha1.DelegationSpec) { s.ActiveDeadlineSeconds = &seconds }
 }
 
+func withInputTimeout(timeout time.Duration) option {
+	return func(s *v1alpha1.DelegationSpec) { s.InputTimeout.Duration = timeout }
+}
+
 func withTTL(seconds int32) option {
 	return func(s *v1alpha1.DelegationSpec) { s.TTLSecondsAfterFinished = &seconds }
 }
@@ -230,11 +234,13 @@ func (w *world) beOnCall() {
 		}
 
 		hasSchedules := w.suspendSchedules(time.Since(began) >= schedulesRunFor)
-		unfinished, _ := w.api.list(objectKey{resource: delegations}, "")
-		unfinished = slices.DeleteFunc(unfinished, func(v *version) bool { return hasEnded(v.delegation) })
+		unfinished := w.listUnfinished()
 		if len(unfinished) == 0 && !hasSchedules {
+			// The deletion after a TTL may take minutes, if the agent doesn't cancel a duplicate task.
 			time.Sleep(cleanUpTime)
-			return
+			if len(w.listUnfinished()) == 0 {
+				return
+			}
 		}
 		for _, v := range unfinished {
 			d := w.get(v.key.namespace, v.key.name) // an earlier command of this round may have changed it
@@ -246,6 +252,11 @@ func (w *world) beOnCall() {
 			}
 		}
 	}
+}
+
+func (w *world) listUnfinished() []*version {
+	all, _ := w.api.list(objectKey{resource: delegations}, "")
+	return slices.DeleteFunc(all, func(v *version) bool { return hasEnded(v.delegation) })
 }
 
 func (w *world) hasWorkingTask() bool {

@@ -208,6 +208,18 @@ spec:
                     and seconds such as 1h30m
                   rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                     && duration(self) >= duration('1s')
+              inputTimeout:
+                description: |-
+                  inputTimeout limits each wait for a reply or for credentials, counted from the question's time in
+                  status.questions. By default a job waits forever. After the timeout, the operator rejects replies and ends the job
+                  as it does at activeDeadlineSeconds. A reply that is already being sent postpones the timeout, and may be replayed.
+                maxLength: 64
+                type: string
+                x-kubernetes-validations:
+                - message: inputTimeout must be at least 1s, in hours, minutes and
+                    seconds such as 1h30m
+                  rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
+                    && duration(self) >= duration('1s')
               message:
                 description: |-
                   message is the content to send. It is limited to 1 MiB in the manifest, and to 8 MiB including content from
@@ -469,6 +481,7 @@ spec:
                       With Resend, it sends the message once more, which may create a second task.
                       Done confirms that the user has verified that the work was done. The Delegation is Completed, without results.
                       For a reply, Done also marks the question as replied.
+                      With the approver policy, Done requires the approve verb, except for a job in the Unknown phase.
                       Abandon gives up. The Delegation is Failed, and a retry must be forced.
                       Neither Done nor Abandon calls the agent, so a running task continues.
                     enum:

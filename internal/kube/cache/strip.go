@@ -22,6 +22,10 @@ func stripFinished(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 		Status:      stripStatus(&d.Status),
 		DecodeError: d.DecodeError,
 	}
+	if record.HasLeftQuestionOpen(d) {
+		out.Status.Conditions = d.Status.Conditions // only the reason tells a timeout from other failures
+	}
+
 	shareEqualIDs(out)
 	return out
 }

@@ -19,6 +19,7 @@ func TestDurationRemedy(t *testing.T) {
 	for _, value := range []string{"3d", "30", "1 hour", "-1h", ""} {
 		for field, u := range map[string]*unstructured.Unstructured{
 			"spec.deliveryDeadline":                     delegation(set(value, "spec", "deliveryDeadline")),
+			"spec.inputTimeout":                         delegation(set(value, "spec", "inputTimeout")),
 			"spec.contract.deduplication.retention":     agent(part("mode", "MessageID", "retention", value), "contract", "deduplication"),
 			"spec.contract.taskLookup.consistencyDelay": agent(value, "contract", "taskLookup", "consistencyDelay"),
 			"spec.contract.taskLookup.retention":        agent(value, "contract", "taskLookup", "retention"),

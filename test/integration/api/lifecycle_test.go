@@ -55,6 +55,8 @@ func TestDelegationLifecycleSchema(t *testing.T) {
 		{name: "activeDeadlineSeconds 0", manifest: spec("activeDeadlineSeconds", int64(0)), field: "spec.activeDeadlineSeconds"},
 		{name: "ttlSecondsAfterFinished", manifest: spec("ttlSecondsAfterFinished", int64(0))},
 		{name: "negative ttlSecondsAfterFinished", manifest: spec("ttlSecondsAfterFinished", int64(-1)), field: "spec.ttlSecondsAfterFinished"},
+		{name: "inputTimeout", manifest: spec("inputTimeout", "1s")},
+		{name: "inputTimeout too short", manifest: spec("inputTimeout", "0s"), field: "spec.inputTimeout"},
 		{name: "deliveryDeadline", manifest: spec("deliveryDeadline", "1s")},
 		{name: "deliveryDeadline too short", manifest: spec("deliveryDeadline", "999ms"), field: "spec.deliveryDeadline"},
 		{name: "malformed deliveryDeadline", manifest: spec("deliveryDeadline", "three days"), field: "spec.deliveryDeadline"},

@@ -6,6 +6,7 @@ package plugin
 import (
 	"strings"
 	"testing"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
@@ -193,7 +194,7 @@ func TestManifestForGit(t *testing.T) {
 	s := cluster.Space(t)
 	args := []string{
 		"create", "x", "--agent", "finance", "--text", "Hello", "--data", `{"n": 9007199254740993}`, "--accept", "text/csv",
-		"--label", "month=2026-09", "-o", "yaml", "--ttl", "30d", "--deadline", "15m", "--retries", "3",
+		"--label", "month=2026-09", "-o", "yaml", "--ttl", "30d", "--deadline", "15m", "--input-timeout", "2d", "--retries", "3",
 	}
 	ran := s.Plugin("", append(args, "--dry-run=client")...)
 	if ran.Code != 0 || strings.Contains(ran.Stdout, "status") || strings.Contains(ran.Stdout, "namespace") ||
@@ -210,7 +211,7 @@ func TestManifestForGit(t *testing.T) {
 	s.Shell("cat > x.yaml <<'EOF'\n" + ran.Stdout + "EOF\nkubectl apply -f x.yaml; kubectl apply -f x.yaml")
 	got := s.Get("x")
 	if *got.Spec.TTLSecondsAfterFinished != 30*24*3600 || *got.Spec.ActiveDeadlineSeconds != 900 || got.Spec.Retry.Limit != 3 ||
-		got.Spec.MessageID != d.Spec.MessageID || got.Labels["month"] != "2026-09" ||
+		got.Spec.InputTimeout.Duration != 48*time.Hour || got.Spec.MessageID != d.Spec.MessageID || got.Labels["month"] != "2026-09" ||
 		!strings.Contains(string(got.Spec.Message.Parts[1].Data.Raw), "9007199254740993") {
 		t.Errorf("%+v", got.Spec)
 	}
