@@ -232,7 +232,7 @@ func (h *history) checkCapacityIsUsed(a *agent) {
 				if d.Status.TaskID == "" {
 					sends++
 				}
-			case d.Status.Reason() == v1alpha1.ReasonQueued:
+			case d.Status.Reason() == v1alpha1.ReasonQueued && !d.Spec.Cancel: // a canceled job only awaits its lookup
 				queued++
 			default:
 				others = append(others, describe(d))
