@@ -28,8 +28,6 @@ const (
 
 const (
 	codeUnsupportedOperation = "UnsupportedOperation"
-	codeUnauthenticated      = "Unauthenticated"
-	codePermissionDenied     = "PermissionDenied"
 )
 
 // dedupReasonPrefix starts the error reasons of a deduplicating agent or proxy.
@@ -66,8 +64,8 @@ var protocolErrors = []protocolError{
 	{rpcExtensionRequired, "EXTENSION_SUPPORT_REQUIRED", wire.Refused, "ExtensionSupportRequired"},
 	{rpcVersionNotSupported, "VERSION_NOT_SUPPORTED", wire.WrongEndpoint, "VersionNotSupported"},
 	// The specification assigns no codes to these errors. The values are from the Go SDK.
-	{-31401, "UNAUTHENTICATED", wire.Unauthorized, codeUnauthenticated},
-	{-31403, "UNAUTHORIZED", wire.Unauthorized, codePermissionDenied},
+	{-31401, "UNAUTHENTICATED", wire.Unauthorized, wire.CodeUnauthenticated},
+	{-31403, "UNAUTHORIZED", wire.Unauthorized, wire.CodePermissionDenied},
 	// A deduplicating agent returns these for a messageId that it has seen before.
 	{0, "MESSAGE_IN_PROGRESS", wire.InProgress, wire.CodeInProgress},
 	{0, "MESSAGE_ID_MISMATCH", wire.Refused, wire.CodeDigestMismatch},

@@ -193,7 +193,7 @@ func (c *Client) renewCredentials(result wire.Result, rejected http.Header) bool
 	if result.Outcome != wire.Unauthorized {
 		return false
 	}
-	if result.Code != statusName(http.StatusUnauthorized) && result.Code != codeUnauthenticated {
+	if result.Code != statusName(http.StatusUnauthorized) && result.Code != wire.CodeUnauthenticated {
 		return false
 	}
 	if rejected == nil || c.config.Renew == nil {

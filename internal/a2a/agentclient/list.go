@@ -185,7 +185,7 @@ func pageObject(payload gjson.Result) object {
 func markLookupUnsupported(result wire.Result) wire.Result {
 	switch result.Code {
 	case wire.CodeMethodNotFound, codeUnsupportedOperation, statusName(http.StatusNotImplemented),
-		codeUnauthenticated, codePermissionDenied, statusName(http.StatusForbidden):
+		wire.CodeUnauthenticated, wire.CodePermissionDenied, wire.CodeForbidden:
 		result.Outcome = wire.Refused
 		result.Code = wire.CodeLookupUnsupported
 	}

@@ -27,6 +27,9 @@ const (
 // Codes for a request that the agent refused.
 const (
 	CodeUnauthorized            Code = "Unauthorized"
+	CodeUnauthenticated         Code = "Unauthenticated"
+	CodeForbidden               Code = "Forbidden"
+	CodePermissionDenied        Code = "PermissionDenied"
 	CodeWrongEndpoint           Code = "WrongEndpoint"
 	CodeMethodNotFound          Code = "MethodNotFound"
 	CodeRequestRefused          Code = "RequestRefused"
@@ -40,16 +43,19 @@ const (
 
 // Codes for a call without a usable response.
 const (
-	CodeCanceled          Code = "Canceled" // the caller gave up
-	CodeTimeout           Code = "Timeout"
-	CodeResponseLost      Code = "ResponseLost"
-	CodeResponseTruncated Code = "ResponseTruncated"
-	CodeResponseTooLarge  Code = "ResponseTooLarge"
-	CodeRedirected        Code = "Redirected"
-	CodeInvalidResponse   Code = "InvalidResponse" // it isn't an A2A response to this request
-	CodeTaskMismatch      Code = "ForeignTask"     // it holds a different task than was requested
-	CodeInternalError     Code = "InternalError"
-	CodeServerError       Code = "ServerError"
+	CodeCanceled           Code = "Canceled" // the caller gave up
+	CodeTimeout            Code = "Timeout"
+	CodeResponseLost       Code = "ResponseLost"
+	CodeResponseTruncated  Code = "ResponseTruncated"
+	CodeResponseTooLarge   Code = "ResponseTooLarge"
+	CodeRedirected         Code = "Redirected"
+	CodeInvalidResponse    Code = "InvalidResponse" // it isn't an A2A response to this request
+	CodeTaskMismatch       Code = "ForeignTask"     // it holds a different task than was requested
+	CodeInternalError      Code = "InternalError"
+	CodeServerError        Code = "ServerError"
+	CodeBadGateway         Code = "BadGateway"
+	CodeServiceUnavailable Code = "ServiceUnavailable"
+	CodeGatewayTimeout     Code = "GatewayTimeout"
 )
 
 // Codes for replays and lookups.

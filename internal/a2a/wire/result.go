@@ -65,38 +65,6 @@ type Result struct {
 	DirectMessageParts []ArtifactPart
 }
 
-// IsUnreachable reports whether the agent didn't respond, though a gateway in front of it may have.
-func (r *Result) IsUnreachable() bool {
-	switch r.HTTPStatus {
-	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		// A gateway may add an InternalError, but only the agent returns an error that proves something.
-		if r.Outcome == Ambiguous {
-			return true
-		}
-	}
-
-	switch r.Code {
-	case CodeConnectionFailed, CodeProxyFailed, CodeTLSFailed, CodeHTTP2Unavailable, CodeEgressDenied,
-		CodeTimeout, CodeResponseLost,
-		CodeEndpointNotFound, CodeRedirected, "BadGateway", "ServiceUnavailable", "GatewayTimeout":
-		return true
-	default:
-		return false
-	}
-}
-
-// ServerResponded reports whether any server responded, other than to report an outage or a rate limit.
-func (r *Result) ServerResponded() bool {
-	switch r.Code {
-	case CodeEndpointNotFound, CodeRedirected:
-		return true
-	case CodeCanceled:
-		return false
-	default:
-		return r.Outcome != NotSent && !r.IsUnreachable()
-	}
-}
-
 // IsServerError reports whether the response has a 5xx status that may mean an outage. Neither a 501 nor a
 // TaskNotFound does, because only a running agent returns those.
 func (r *Result) IsServerError() bool {
