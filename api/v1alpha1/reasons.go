@@ -21,7 +21,9 @@ const (
 	ConditionInputRequired = "InputRequired"
 	// ConditionContractHonored of a RemoteAgent is False if it should deduplicate but created duplicate tasks.
 	ConditionContractHonored = "ContractHonored"
-	// ConditionReachable of a RemoteAgent indicates whether the agent responded to the latest call.
+	// ConditionConfigured of a RemoteAgent indicates whether the operator has an endpoint and credentials for it.
+	ConditionConfigured = "Configured"
+	// ConditionReachable of a RemoteAgent indicates whether the latest calls reached the agent.
 	ConditionReachable = "Reachable"
 	// ConditionAuthenticated of a RemoteAgent indicates whether the agent accepted the operator's credentials.
 	ConditionAuthenticated = "Authenticated"
@@ -59,6 +61,8 @@ const (
 	ReasonRecovering Reason = "Recovering"
 	// ReasonAgentUnreachable means that the agent doesn't respond, or that its card can't be fetched. Both are retried.
 	ReasonAgentUnreachable Reason = "AgentUnreachable"
+	// ReasonConnecting means that a RemoteAgent is configured, and that its first ping hasn't returned yet.
+	ReasonConnecting Reason = "Connecting"
 	// ReasonAgentBusy means that the agent is slow to respond, or has asked the operator to retry later.
 	ReasonAgentBusy Reason = "AgentBusy"
 	// ReasonAgentFailing means that the agent responds with errors. The operator repeats the call, or the circuit
@@ -195,6 +199,7 @@ var reasonClasses = map[Reason]Class{
 	ReasonNoProgress:           ClassInProgress,
 	ReasonRecovering:           ClassInProgress,
 	ReasonAgentUnreachable:     ClassInProgress,
+	ReasonConnecting:           ClassInProgress,
 	ReasonAgentBusy:            ClassInProgress,
 	ReasonAgentFailing:         ClassInProgress,
 	ReasonWaitingForObjects:    ClassInProgress,
@@ -258,8 +263,13 @@ func (r Reason) Class() Class { return reasonClasses[r] }
 
 // ReadyReason returns the reason of the Ready condition, or an empty string if the condition isn't set yet.
 func ReadyReason(conditions []metav1.Condition) Reason {
-	if ready := meta.FindStatusCondition(conditions, ConditionReady); ready != nil {
-		return Reason(ready.Reason)
+	return ConditionReason(conditions, ConditionReady)
+}
+
+// ConditionReason returns the reason of a condition, or an empty string if the condition isn't set.
+func ConditionReason(conditions []metav1.Condition, conditionType string) Reason {
+	if condition := meta.FindStatusCondition(conditions, conditionType); condition != nil {
+		return Reason(condition.Reason)
 	}
 	return ""
 }

@@ -16,12 +16,10 @@ import (
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
 // +kubebuilder:resource:shortName=ra,categories=a2a
-// +kubebuilder:printcolumn:name="Configured",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`
-// +kubebuilder:printcolumn:name="Reachable",type=string,JSONPath=`.status.conditions[?(@.type=="Reachable")].status`
-// +kubebuilder:printcolumn:name="Authenticated",type=string,JSONPath=`.status.conditions[?(@.type=="Authenticated")].status`
-// +kubebuilder:printcolumn:name="Suspend",type=boolean,JSONPath=`.spec.suspend`
-// +kubebuilder:printcolumn:name="Problem",type=string,JSONPath=`.status.conditions[?(@.status=="False")].reason`
+// +kubebuilder:printcolumn:name="Ready",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
+// +kubebuilder:printcolumn:name="Message",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].message`
+// +kubebuilder:printcolumn:name="Suspend",type=boolean,priority=1,JSONPath=`.spec.suspend`
 // +kubebuilder:printcolumn:name="Last-Contact",type=date,priority=1,JSONPath=`.status.lastContactTime`
 // +kubebuilder:printcolumn:name="Deduplication",type=string,priority=1,JSONPath=`.status.deduplication.mode`
 // +kubebuilder:printcolumn:name="URL",type=string,priority=1,JSONPath=`.status.endpoint.url`
@@ -586,8 +584,10 @@ type RemoteAgentStatus struct {
 	// +optional
 	LastContactTime metav1.Time `json:"lastContactTime,omitzero"`
 	// conditions describe the configuration and the latest calls.
-	// Ready, Reconciling and Stalled reflect the configuration, following the kstatus conventions of GitOps tools.
+	// Configured is True if the operator has an endpoint and credentials.
 	// Reachable and Authenticated reflect the latest calls.
+	// Ready summarizes these three, and means that jobs can be sent.
+	// Otherwise, Stalled is True if a user has to act, and Reconciling if not, as in an outage.
 	// ContractHonored is False if an agent that should deduplicate has created duplicate tasks.
 	// +optional
 	// +listType=map

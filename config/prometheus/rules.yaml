@@ -37,7 +37,7 @@ spec:
         severity: warning
       annotations:
         summary: RemoteAgent {{ $labels.namespace }}/{{ $labels.agent }} has not been ready for 10 minutes
-        description: No messages are sent to it. Its Ready condition gives the cause.
+        description: Jobs can't be sent to it. Its Ready condition gives the cause.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-remoteagentnotready
     - alert: DeliveryStuck
       expr: time() - min by (namespace, agent_namespace, agent) (a2a_delegation_oldest_undelivered_timestamp_seconds) > 900

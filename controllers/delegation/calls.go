@@ -40,8 +40,8 @@ func (r *Reconciler) performCall(ctx context.Context, rc *reconciliation, call o
 	if !rc.state.calls.HasPayload() {
 		rc.permits.releaseResponseMemory() // nothing of the response is left to store
 	}
-	rc.agent.RecordHealth(call.Operation, result.Result)
 	r.informQueue(rc, result)
+	rc.agent.RecordHealth(call.Operation, result.Result) // after informQueue, which records an outage that a ping shows
 	rc.state.failures.Observe(result)
 	rc.admission = outbox.AdmissionUnknown // a breaker may have opened during the call
 	logCall(ctx, rc.delegation, result)

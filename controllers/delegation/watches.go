@@ -160,6 +160,7 @@ func withoutHealth(o client.Object) *v1alpha1.RemoteAgent {
 	ra.ResourceVersion = ""
 	ra.Status.LastContactTime = metav1.Time{}
 	conditions.RemoveHealth(&ra.Status)
+	conditions.RemoveSummary(&ra.Status)
 
 	return ra
 }

@@ -51,7 +51,7 @@ func (r *Reconciler) supplementFromCard(
 	ctx context.Context, agent *v1alpha1.RemoteAgent, creds auth.Credentials, status *v1alpha1.RemoteAgentStatus,
 ) checkResult {
 	// A ready agent keeps its last card during an outage, which is when its jobs depend on deduplication.
-	if !wasReady(agent) {
+	if !wasConfigured(agent) {
 		status.Card = nil
 		status.Deduplication = deduplication(agent, 0)
 	}
@@ -160,18 +160,18 @@ func (r *Reconciler) classifyCardError(agent *v1alpha1.RemoteAgent, err error) (
 		untrusted = true
 	}
 
-	// A ready agent stays ready while its card or keys are unavailable, unless no valid signature is left.
-	if wasReady(agent) && !untrusted {
+	// An agent stays configured while its card or keys are unavailable, unless no valid signature is left.
+	if wasConfigured(agent) && !untrusted {
 		return checkResult{needsRetry: true}, nil
 	}
 	return checkResult{problem: problem, needsRetry: true}, nil
 }
 
-// wasReady reports whether a RemoteAgent is ready and has an endpoint for its current spec.
-func wasReady(agent *v1alpha1.RemoteAgent) bool {
+// wasConfigured reports whether a RemoteAgent is configured and has an endpoint for its current spec.
+func wasConfigured(agent *v1alpha1.RemoteAgent) bool {
 	return agent.Status.ObservedGeneration == agent.Generation &&
 		agent.Status.Endpoint != nil &&
-		meta.IsStatusConditionTrue(agent.Status.Conditions, v1alpha1.ConditionReady)
+		meta.IsStatusConditionTrue(agent.Status.Conditions, v1alpha1.ConditionConfigured)
 }
 
 // cardProblem converts an error from fetchCard into the reason and message of a condition.

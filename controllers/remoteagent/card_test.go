@@ -51,7 +51,7 @@ func TestCardSupplementsInterfaces(t *testing.T) {
 		next := e.discover()
 
 		status := e.ra.Status
-		ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady)
+		ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionConfigured)
 		if ready.Status != metav1.ConditionTrue || !strings.Contains(ready.Message, step.warning) {
 			t.Fatalf("%s: got %+v, want Ready with the warning %q", step.name, ready, step.warning)
 		}

@@ -6,10 +6,13 @@
 //   - Discovery checks the credentials, fetches the agent's card and selects the endpoint. It runs when its inputs
 //     change, and periodically.
 //   - Health is the outcome of recent calls to the agent, as reported by the agent pool.
+//
+// The Ready condition summarizes both for users. The operator itself reads only Configured, the result of discovery.
 package remoteagent
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -44,6 +47,8 @@ type Reconciler struct {
 	backoff workqueue.TypedRateLimiter[types.NamespacedName]
 	// discoveries maps the name of a RemoteAgent to its latest discovery.
 	discoveries sync.Map
+	// pings maps the name of a RemoteAgent whose health is in doubt to its pingSchedule.
+	pings sync.Map
 }
 
 // Reconcile brings one RemoteAgent up to date.
@@ -75,8 +80,8 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	return r.syncStatus(ctx, agent, blocking)
 }
 
-// syncStatus computes and writes the status, and requeues the agent for its next discovery. blocking lists the
-// Delegations that block the agent's deletion.
+// syncStatus computes and writes the status, and requeues the agent for its next discovery or ping. blocking
+// lists the Delegations that block the agent's deletion.
 func (r *Reconciler) syncStatus(
 	ctx context.Context, agent *v1alpha1.RemoteAgent, blocking []v1alpha1.Delegation,
 ) (ctrl.Result, error) {
@@ -89,27 +94,52 @@ func (r *Reconciler) syncStatus(
 			v1alpha1.ReasonWaitingForDelegation, blockedDeletionMessage(blocking))
 	}
 
-	health := r.Agents.Health(agent)
-	setHealth(status, health)
-	setListingLimitation(status, &agent.Status, health.ListsTasks)
 	if err := r.setContractCondition(ctx, agent, status); err != nil {
 		return ctrl.Result{}, err
 	}
-
-	if err := r.updateStatusIfChanged(ctx, agent, status); err != nil {
+	if err := r.updateWithHealth(ctx, agent, status); err != nil {
 		return optimistic.RequeueIfStale(err)
 	}
 
-	// Unless calls are succeeding, ping the agent after each discovery, so that a wrong token shows up before any job.
-	previous, _ := r.discoveries.Swap(client.ObjectKeyFromObject(agent), latest)
-	if previous != latest && !isHealthy(status) {
-		r.Agents.CheckHealth(ctx, agent)
+	name := client.ObjectKeyFromObject(agent)
+	if previous, _ := r.discoveries.Swap(name, latest); previous != latest {
+		r.pings.Delete(name) // discovery may have found new credentials, so don't wait for the backoff
 	}
 
-	if latest.next.IsZero() {
-		return ctrl.Result{}, nil
+	// The status is written before the ping, so that jobs don't wait for it.
+	nextPing, err := r.pingIfDue(ctx, agent)
+	if err != nil {
+		return optimistic.RequeueIfStale(err)
 	}
-	return ctrl.Result{RequeueAfter: max(latest.next.Sub(r.Clock.Now()), time.Millisecond)}, nil
+
+	return r.requeueAtEarliest(latest.next, nextPing), nil
+}
+
+// requeueAtEarliest ignores zero times.
+func (r *Reconciler) requeueAtEarliest(times ...time.Time) ctrl.Result {
+	times = slices.DeleteFunc(times, time.Time.IsZero)
+	if len(times) == 0 {
+		return ctrl.Result{}
+	}
+
+	next := slices.MinFunc(times, time.Time.Compare)
+	return ctrl.Result{RequeueAfter: max(next.Sub(r.Clock.Now()), time.Millisecond)}
+}
+
+// updateWithHealth adds the agent's health to a status, and writes it.
+func (r *Reconciler) updateWithHealth(
+	ctx context.Context, agent *v1alpha1.RemoteAgent, status *v1alpha1.RemoteAgentStatus,
+) error {
+	health := r.Agents.Health(agent)
+	setHealth(status, health, agentpool.CanPing(agent))
+	setListingLimitation(status, &agent.Status, health.ListsTasks)
+
+	// During a deletion, Reconciling names the Delegations that block it.
+	if isConfigured(status) && agent.DeletionTimestamp == nil {
+		r.conditionWriter(status).Report(summarize(agent, status))
+	}
+
+	return r.updateStatusIfChanged(ctx, agent, status)
 }
 
 func (r *Reconciler) updateStatusIfChanged(
@@ -137,7 +167,7 @@ func (r *Reconciler) reportInvalidCard(
 		". Replace spec.cardURL with spec.interfaces"
 
 	agent.Status = v1alpha1.RemoteAgentStatus{ObservedGeneration: agent.Generation, Conditions: oldConditions}
-	r.conditionWriter(&agent.Status).Report(v1alpha1.ReasonWrongEndpoint, message)
+	r.conditionWriter(&agent.Status).ReportNotConfigured(v1alpha1.ReasonWrongEndpoint, message)
 	return r.Client.Status().Update(ctx, agent)
 }
 
@@ -155,6 +185,7 @@ func (r *Reconciler) wasRecreated(agent *v1alpha1.RemoteAgent) bool {
 func (r *Reconciler) forget(name types.NamespacedName) {
 	r.Agents.ForgetAgent(name, r.lastDiscovery(name).uid)
 	r.discoveries.Delete(name)
+	r.pings.Delete(name)
 	r.backoff.Forget(name)
 	telemetry.ForgetAgent(name)
 }

@@ -153,6 +153,9 @@ func (e *discoverer) discover() time.Duration {
 	if err != nil {
 		e.t.Fatal(err)
 	}
+	if isConfigured(s) {
+		e.r.conditionWriter(s).Report(v1alpha1.ReasonAsExpected, "") // as after a successful ping
+	}
 	e.ra.Status = *s
 	return after
 }
@@ -164,7 +167,7 @@ func (e *discoverer) want(reason, endpoint string, names ...string) {
 	e.clock.SetTime(e.clock.Now().Add(time.Minute))
 	after := e.discover()
 	s := &e.ra.Status
-	ready, got := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady), ""
+	ready, got := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionConfigured), ""
 	if s.Endpoint != nil {
 		got = s.Endpoint.URL
 	}
@@ -505,13 +508,13 @@ func TestDeniedEndpoints(t *testing.T) {
 			ra := &v1alpha1.RemoteAgent{Spec: s.spec}
 			if s.reason == "EgressDenied" { // it was ready before, which doesn't matter
 				ra.Status.Endpoint = &fixtures.AgentSpec("http://finance.example.com").Interfaces[0]
-				ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue}}
+				ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionConfigured, Status: metav1.ConditionTrue}}
 			}
 			status, after, err := r.discover(t.Context(), ra)
 			if err != nil {
 				t.Fatal(err)
 			}
-			ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady)
+			ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionConfigured)
 			if ready.Reason != s.reason || !strings.Contains(ready.Message, s.names) ||
 				(after == initialBackoff) != (s.reason != "AsExpected") {
 				t.Errorf("%+v, refreshed after %s; want %s", ready, after, s.reason)
@@ -532,7 +535,7 @@ func TestDeniedEndpoints(t *testing.T) {
 			if v := r.checkEgress(t.Context(), ra.Status.Endpoint); s.policy != nil && v.problem != nil {
 				t.Errorf("it was denied early: %+v", v.problem)
 			}
-			ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue}}
+			ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionConfigured, Status: metav1.ConditionTrue}}
 			ra.Namespace, ra.Name = "books", "agent"
 			r.Agents.Client = fake.NewClientBuilder().WithScheme(controllertest.NewScheme()).WithObjects(ra).Build()
 			v, err := r.Agents.Connect(t.Context(), fixtures.Delegation("books", ""))
@@ -614,7 +617,7 @@ func TestRemoteAgentReconcile(t *testing.T) {
 		c.Must(err)
 	}
 	c.Must(c.Cached.Get(t.Context(), client.ObjectKeyFromObject(ra), ra))
-	if !meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReady) {
+	if !meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionConfigured) {
 		t.Fatalf("it isn't ready: %+v", ra.Status.Conditions)
 	}
 	if l := ra.Status.Limitations[0]; l.Reason != v1alpha1.LimitationExtensionRequired || !strings.Contains(l.Message, extension) {
@@ -689,7 +692,7 @@ func TestShortNameOfAServiceGetsItsNamespace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		message := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady).Message
+		message := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionConfigured).Message
 		if strings.Contains(message, "finance.books.svc") != isShort {
 			t.Errorf("%s: %s", url, message)
 		}

@@ -53,13 +53,13 @@ type discovery struct {
 
 // checkResult is the result of a discovery, or of one of its checks. The zero value means success.
 type checkResult struct {
-	// problem is the reason why the agent isn't ready, if any.
+	// problem is the reason why the agent isn't configured, if any.
 	problem *record.Report
 	// needsRetry is true if the problem may go away without a change to the RemoteAgent or a watched Secret.
 	needsRetry bool
 	// credentialProblem is true if the problem is with a Secret, a token or a key.
 	credentialProblem bool
-	// warning is appended to the message of the Ready condition, whether or not there is a problem.
+	// warning is appended to the message of the Configured condition, whether or not there is a problem.
 	warning string
 }
 
@@ -117,14 +117,14 @@ func (r *Reconciler) discover(
 
 	switch {
 	case result.problem == nil:
-		message := "configured for " + status.Endpoint.URL + "; see Reachable and Authenticated for calls"
-		r.conditionWriter(status).Report(v1alpha1.ReasonAsExpected, message+result.warning)
+		r.conditionWriter(status).Set(v1alpha1.ConditionConfigured, metav1.ConditionTrue, v1alpha1.ReasonAsExpected,
+			"configured for "+status.Endpoint.URL+result.warning)
 	case agent.DeletionTimestamp != nil:
 		// Keep the last status, because the agent's Secret may simply have been deleted first.
 		status = agent.Status.DeepCopy()
 		status.ObservedGeneration = agent.Generation
 	default:
-		r.conditionWriter(status).Report(result.problem.Reason, result.problem.Message+result.warning)
+		r.conditionWriter(status).ReportNotConfigured(result.problem.Reason, result.problem.Message+result.warning)
 	}
 
 	if agent.Status.ObservedGeneration != agent.Generation {
@@ -151,7 +151,7 @@ func (r *Reconciler) scheduleNext(
 	}
 
 	graceEnd := conditions.GraceEnd(status.Conditions)
-	if graceEnd.IsZero() || agent.DeletionTimestamp != nil {
+	if graceEnd.IsZero() || result.problem == nil || agent.DeletionTimestamp != nil {
 		return delay
 	}
 

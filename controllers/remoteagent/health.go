@@ -26,12 +26,18 @@ const lastContactInterval = time.Minute
 
 // setHealth sets the Reachable and Authenticated conditions from recent calls to the agent. To save writes, it changes
 // lastContactTime only together with a condition, or after lastContactInterval.
-func setHealth(status *v1alpha1.RemoteAgentStatus, health agentpool.Health) {
+func setHealth(status *v1alpha1.RemoteAgentStatus, health agentpool.Health, canPing bool) {
+	// A single failure decides the result of the first ping, and nothing else.
+	connecting := canPing && !meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionReachable)
+	ignoresFailure := health.Failures == 1 && !connecting
+
 	changed := false
 	for _, condition := range health.Conditions {
-		if !meta.IsStatusConditionPresentAndEqual(status.Conditions, condition.Type, condition.Status) {
-			changed = meta.SetStatusCondition(&status.Conditions, condition)
+		if ignoresFailure && condition.Type == v1alpha1.ConditionReachable {
+			continue
 		}
+
+		changed = meta.SetStatusCondition(&status.Conditions, condition) || changed
 	}
 
 	lag := health.LastResponse.Sub(status.LastContactTime.Time)
@@ -43,10 +49,28 @@ func setHealth(status *v1alpha1.RemoteAgentStatus, health agentpool.Health) {
 	}
 }
 
-// isHealthy reports whether the agent responded to the latest call and hasn't rejected the credentials.
-func isHealthy(status *v1alpha1.RemoteAgentStatus) bool {
-	return meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionReachable) &&
-		!meta.IsStatusConditionFalse(status.Conditions, v1alpha1.ConditionAuthenticated)
+func isConfigured(status *v1alpha1.RemoteAgentStatus) bool {
+	return meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionConfigured)
+}
+
+// summarize returns the reason and the message of the Ready condition of a configured agent.
+func summarize(agent *v1alpha1.RemoteAgent, status *v1alpha1.RemoteAgentStatus) (v1alpha1.Reason, string) {
+	for _, conditionType := range []string{v1alpha1.ConditionReachable, v1alpha1.ConditionAuthenticated} {
+		condition := meta.FindStatusCondition(status.Conditions, conditionType)
+		if condition != nil && condition.Status == metav1.ConditionFalse {
+			return v1alpha1.ConditionReason(status.Conditions, conditionType), condition.Message
+		}
+	}
+
+	if agentpool.CanPing(agent) && !meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionReachable) {
+		return v1alpha1.ReasonConnecting, "waiting for the agent's first response"
+	}
+
+	message := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionConfigured).Message
+	if agent.Spec.Suspend {
+		message = "suspended; " + message
+	}
+	return v1alpha1.ReasonAsExpected, message
 }
 
 // setListingLimitation reports the NoTaskListing limitation if the agent refused the latest lookup. listsTasks is nil

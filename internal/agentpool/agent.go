@@ -92,8 +92,9 @@ func (p *Pool) connectTo(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alp
 	agent := p.newAgent(ra)
 	deleting := d.DeletionTimestamp != nil || ra.DeletionTimestamp != nil
 
-	ready := meta.FindStatusCondition(ra.Status.Conditions, v1alpha1.ConditionReady)
-	if ready == nil || ra.Status.ObservedGeneration != ra.Generation {
+	// Ready also reflects the latest calls, and calls must continue during an outage.
+	configured := meta.FindStatusCondition(ra.Status.Conditions, v1alpha1.ConditionConfigured)
+	if configured == nil || ra.Status.ObservedGeneration != ra.Generation {
 		agent.Problem = &record.Report{
 			Reason:    v1alpha1.ReasonWaitingForObjects,
 			Message:   fmt.Sprintf("RemoteAgent %q is being refreshed", ra.Name),
@@ -102,15 +103,15 @@ func (p *Pool) connectTo(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alp
 		return agent, nil
 	}
 
-	if ready.Status != metav1.ConditionTrue || ra.Status.Endpoint == nil {
+	if configured.Status != metav1.ConditionTrue || ra.Status.Endpoint == nil {
 		if last := agent.state.fallbackClient(ra); last != nil && deleting {
 			agent.use(last)
 			return agent, nil
 		}
 
 		agent.Problem = &record.Report{
-			Reason:  v1alpha1.ReadyReason(ra.Status.Conditions),
-			Message: fmt.Sprintf("RemoteAgent %q is not ready: %s", ra.Name, ready.Message),
+			Reason:  v1alpha1.ConditionReason(ra.Status.Conditions, v1alpha1.ConditionConfigured),
+			Message: fmt.Sprintf("RemoteAgent %q is not ready: %s", ra.Name, configured.Message),
 		}
 		return agent, nil
 	}

@@ -49,7 +49,7 @@ func TestLastClientCancelsTasksAfterTheSecretIsDeleted(t *testing.T) {
 			a.ensureState(ra).storeClient(&cachedClient{Client: &agentclient.Client{}, endpoint: digestEndpoint(last)})
 			ra.Spec.Verification, ra.Status.Endpoint = s.verification, s.endpoint
 			meta.SetStatusCondition(&ra.Status.Conditions, metav1.Condition{
-				Type:   v1alpha1.ConditionReady,
+				Type:   v1alpha1.ConditionConfigured,
 				Status: metav1.ConditionFalse,
 				Reason: "ObjectNotFound",
 			})

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -29,6 +28,10 @@ const healthCheckTimeout = 10 * time.Second
 type Health struct {
 	// Conditions holds Reachable and Authenticated, once a call has determined them.
 	Conditions []metav1.Condition
+	// Failures counts the calls in a row that didn't reach the agent.
+	Failures int
+	// Suspect is true after a failure that may concern only that call, until the agent responds to another.
+	Suspect bool
 	// LastResponse is when the agent last responded.
 	LastResponse time.Time
 	// LastDenial is when the egress policy last denied a connection.
@@ -37,6 +40,8 @@ type Health struct {
 	ListsTasks *bool
 
 	generation int64
+	// unreachable is true if the latest call got no response.
+	unreachable bool
 }
 
 // Health returns the health of a RemoteAgent's current generation, or the zero value if there was no call yet.
@@ -62,11 +67,15 @@ func (p *Pool) Health(ra *v1alpha1.RemoteAgent) Health {
 	return health
 }
 
-// CheckHealth pings a ready agent, and records whether it responds and accepts the credentials. It skips an agent with
-// sessions, because the ping would start one.
+// CanPing reports whether CheckHealth may be called for an agent. At an agent with sessions, a ping would start one.
+func CanPing(ra *v1alpha1.RemoteAgent) bool {
+	return ra.Spec.SessionHeader == "" && ra.DeletionTimestamp == nil
+}
+
+// CheckHealth pings a configured agent, and records whether it responds and accepts the credentials.
 func (p *Pool) CheckHealth(ctx context.Context, ra *v1alpha1.RemoteAgent) {
 	agent, err := p.connectTo(ctx, ra, &v1alpha1.Delegation{})
-	if err != nil || agent.Problem != nil || agent.HasSessions {
+	if err != nil || agent.Problem != nil {
 		return
 	}
 
@@ -78,8 +87,8 @@ func (p *Pool) CheckHealth(ctx context.Context, ra *v1alpha1.RemoteAgent) {
 	defer cancel()
 
 	ping := caller.Ping(ctx)
-	agent.RecordHealth(wire.Ping, ping)
 	agent.RecordPing(ping)
+	agent.RecordHealth(wire.Ping, ping)
 }
 
 // IsUnreachable reports whether the latest call to the agent got no response.
@@ -91,7 +100,7 @@ func (a *Agent) IsUnreachable() bool {
 	a.state.mu.Lock()
 	defer a.state.mu.Unlock()
 
-	return meta.IsStatusConditionFalse(a.state.health.Conditions, v1alpha1.ConditionReachable)
+	return a.state.health.unreachable
 }
 
 // RecordHealth records whether a call reached the agent and was authenticated, and enqueues the RemoteAgent.
@@ -108,33 +117,83 @@ func (a *Agent) RecordHealth(operation wire.Operation, result wire.Result) {
 		a.state.health = Health{generation: a.generation}
 	}
 
-	a.state.health.observe(operation, result, a.pool.Clock.Now())
+	a.state.health.observe(operation, result, a.state.pingHistory.hasOutage(), a.pool.Clock.Now())
 }
 
-func (h *Health) observe(operation wire.Operation, result wire.Result, now time.Time) {
+// observe records a call. outage is true if the agent's pings show that its server errors mean an outage.
+func (h *Health) observe(operation wire.Operation, result wire.Result, outage bool, now time.Time) {
 	writer := conditions.Writer{Conditions: &h.Conditions, Generation: h.generation, Now: now}
 
-	switch {
-	case result.IsUnreachable():
-		writer.Set(v1alpha1.ConditionReachable, metav1.ConditionFalse, v1alpha1.ReasonAgentUnreachable,
-			unreachableMessage(operation, result))
+	switch result.Health() {
+	case wire.Down, wire.Misrouted:
+		h.unreachable = true
+		h.markFailed(writer, operation, v1alpha1.ReasonAgentUnreachable, unreachableMessage(operation, result))
 		if result.Code == wire.CodeEgressDenied {
 			h.LastDenial = now
 		}
 
-	case result.Outcome == wire.Accepted, result.Outcome == wire.Absent:
+	case wire.NoCredentials:
+		h.markFailed(writer, operation, v1alpha1.ReasonAgentUnreachable,
+			"credentials unavailable: the operator can't obtain a token for the agent")
+
+	case wire.Unauthenticated, wire.Forbidden:
+		h.observeRefusal(writer, operation, result)
+
+	case wire.Busy:
 		h.markReachable(writer)
-		h.observeListing(operation, result)
+
+	case wire.Up:
+		h.observeResponse(writer, operation, result, outage)
+
+	case wire.NoEvidence:
+	}
+}
+
+func (h *Health) observeResponse(writer conditions.Writer, operation wire.Operation, result wire.Result, outage bool) {
+	if outage && result.IsServerError() {
+		h.unreachable = false
+		h.markFailed(writer, operation, v1alpha1.ReasonAgentFailing,
+			fmt.Sprintf("server error: the agent responds with HTTP %d", result.HTTPStatus))
+		return
+	}
+
+	h.markReachable(writer)
+	h.observeListing(operation, result)
+
+	// Some agents respond to every ping with an error. Without a job, nothing else would show that a new token works.
+	succeeded := result.Outcome == wire.Accepted || result.Outcome == wire.Absent
+	if succeeded || (operation == wire.Ping && result.ErrorReturned) {
 		writer.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "")
+	}
 
-	case result.Outcome == wire.Unauthorized:
-		h.markReachable(writer)
-		writer.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionFalse, v1alpha1.ReasonAuthenticationFailed,
-			"the agent doesn't accept the operator's credentials. Correct spec.authentication or its Secret")
+	// Only a ping can tell whether a server error means an outage.
+	h.Suspect = result.IsServerError() && operation != wire.Ping
+}
 
-	case result.IsErrorResponse(), result.Code == wire.CodeTooManyRequests:
+func (h *Health) observeRefusal(writer conditions.Writer, operation wire.Operation, result wire.Result) {
+	if result.ServerResponded() { // the refusal may be the token endpoint's
 		h.markReachable(writer)
-		h.observeListing(operation, result)
+	}
+
+	// A 403 may concern one message or task. A ping has neither.
+	if result.Health() == wire.Forbidden && operation != wire.Ping {
+		h.Suspect = true
+		return
+	}
+
+	writer.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionFalse, v1alpha1.ReasonAuthenticationFailed,
+		"the agent doesn't accept the operator's credentials. Correct spec.authentication or its Secret")
+}
+
+func (h *Health) markFailed(
+	writer conditions.Writer, operation wire.Operation, reason v1alpha1.Reason, message string,
+) {
+	h.Failures++
+	h.Suspect = true
+
+	// Only pings update the cause. Calls that fail in different ways would each cause a write.
+	if h.Failures == 1 || operation == wire.Ping {
+		writer.Set(v1alpha1.ConditionReachable, metav1.ConditionFalse, reason, message)
 	}
 }
 
@@ -150,6 +209,9 @@ func unreachableMessage(operation wire.Operation, result wire.Result) string {
 
 func (h *Health) markReachable(writer conditions.Writer) {
 	h.LastResponse = writer.Now
+	h.Failures = 0
+	h.Suspect = false
+	h.unreachable = false
 	writer.Set(v1alpha1.ConditionReachable, metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "")
 }
 

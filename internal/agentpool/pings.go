@@ -35,6 +35,10 @@ func (h *pingHistory) observe(ping wire.Result) (conclusive bool) {
 	return true
 }
 
+func (h *pingHistory) hasOutage() bool {
+	return h.everPassed && h.lastFailed
+}
+
 // RecordPing records a ping, and reports whether the agent has passed it. That means nothing unless it is conclusive.
 func (a *Agent) RecordPing(ping wire.Result) (passed, conclusive bool) {
 	a.state.mu.Lock()
@@ -65,5 +69,5 @@ func (a *Agent) HasOutage() bool {
 	a.state.mu.Lock()
 	defer a.state.mu.Unlock()
 
-	return a.state.pingHistory.everPassed && a.state.pingHistory.lastFailed
+	return a.state.pingHistory.hasOutage()
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -152,10 +151,9 @@ func (a *addAgentCommand) awaitStatus(ctx context.Context, key client.ObjectKey)
 			return false, err
 		}
 
-		hasResponded := state.AgentHealth(ra).Healthy &&
-			meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReachable)
-		isDecided := ra.Status.ObservedGeneration == ra.Generation && time.Since(start) > blockedGrace
-		return hasResponded || isDecided || time.Since(start) > a.readyTimeout, nil
+		isConnecting := v1alpha1.ReadyReason(ra.Status.Conditions) == v1alpha1.ReasonConnecting
+		isDecided := ra.Status.ObservedGeneration == ra.Generation && !isConnecting && time.Since(start) > blockedGrace
+		return state.AgentHealth(ra).Healthy || isDecided || time.Since(start) > a.readyTimeout, nil
 	})
 	return ra, err
 }

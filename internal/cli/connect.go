@@ -54,9 +54,9 @@ func (p *plugin) connectToAgent(
 // left from an earlier spec must not receive the new credentials.
 func hasCurrentEndpoint(ra *v1alpha1.RemoteAgent) bool {
 	isCurrent := ra.Status.ObservedGeneration == ra.Generation
-	isReady := meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionReady)
+	isConfigured := meta.IsStatusConditionTrue(ra.Status.Conditions, v1alpha1.ConditionConfigured)
 
-	return isCurrent && isReady && ra.Status.Endpoint != nil
+	return isCurrent && isConfigured && ra.Status.Endpoint != nil
 }
 
 // loadCredentials reads a RemoteAgent's credentials. With OAuth2, it also requests a token.

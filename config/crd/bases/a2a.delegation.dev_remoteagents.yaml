@@ -20,23 +20,18 @@ spec:
   versions:
   - additionalPrinterColumns:
     - jsonPath: .status.conditions[?(@.type=="Ready")].status
-      name: Configured
-      type: string
-    - jsonPath: .status.conditions[?(@.type=="Reachable")].status
-      name: Reachable
-      type: string
-    - jsonPath: .status.conditions[?(@.type=="Authenticated")].status
-      name: Authenticated
-      type: string
-    - jsonPath: .spec.suspend
-      name: Suspend
-      type: boolean
-    - jsonPath: .status.conditions[?(@.status=="False")].reason
-      name: Problem
+      name: Ready
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+      name: Message
+      type: string
+    - jsonPath: .spec.suspend
+      name: Suspend
+      priority: 1
+      type: boolean
     - jsonPath: .status.lastContactTime
       name: Last-Contact
       priority: 1
@@ -1107,8 +1102,10 @@ spec:
               conditions:
                 description: |-
                   conditions describe the configuration and the latest calls.
-                  Ready, Reconciling and Stalled reflect the configuration, following the kstatus conventions of GitOps tools.
+                  Configured is True if the operator has an endpoint and credentials.
                   Reachable and Authenticated reflect the latest calls.
+                  Ready summarizes these three, and means that jobs can be sent.
+                  Otherwise, Stalled is True if a user has to act, and Reconciling if not, as in an outage.
                   ContractHonored is False if an agent that should deduplicate has created duplicate tasks.
                 items:
                   description: Condition contains details for one aspect of the current

@@ -76,7 +76,11 @@ func MarkStalled(
 	*observedGeneration = original.GetGeneration()
 	*conds = slices.DeleteFunc(*conds, func(cond metav1.Condition) bool { return cond.LastTransitionTime.IsZero() })
 	writer := conditions.Writer{Conditions: conds, Generation: original.GetGeneration(), Now: now}
-	writer.Report(reason, message)
+	if _, ok := stalled.(*v1alpha1.RemoteAgent); ok {
+		writer.ReportNotConfigured(reason, message)
+	} else {
+		writer.Report(reason, message)
+	}
 	if d, ok := stalled.(*v1alpha1.Delegation); ok {
 		d.Status.Summary = conditions.Shorten(conditions.Cause(message))
 	}

@@ -21,13 +21,14 @@ type Health struct {
 
 // healthChecks holds the label to display when a condition is False, with the most fundamental condition first.
 var healthChecks = []struct{ conditionType, label string }{
-	{v1alpha1.ConditionReady, "NotReady"},
+	{v1alpha1.ConditionConfigured, "NotReady"},
 	{v1alpha1.ConditionReachable, "Unreachable"},
 	{v1alpha1.ConditionAuthenticated, "Unauthorized"},
+	{v1alpha1.ConditionReady, "NotReady"},
 	{v1alpha1.ConditionContractHonored, "DuplicateTasks"},
 }
 
-// AgentHealth summarizes a RemoteAgent's conditions. The Ready condition alone only means that it is configured.
+// AgentHealth summarizes a RemoteAgent's conditions.
 func AgentHealth(ra *v1alpha1.RemoteAgent) Health {
 	conditions := ra.Status.Conditions
 	if ra.DeletionTimestamp != nil {

@@ -54,11 +54,11 @@ func TestPrinterColumns(t *testing.T) {
 			header: "NAME AGENT PHASE AGE SUMMARY REASON TASK MESSAGE-ID CONTEXT ATTEMPTS",
 			row:    "reconcile finance Working * Reading the ledger AtWork t-1 m-71-retry-1 c-09 2",
 		},
-		{name: "RemoteAgent", args: []string{"ra"}, header: "NAME CONFIGURED REACHABLE AUTHENTICATED SUSPEND PROBLEM AGE", row: "finance"},
+		{name: "RemoteAgent", args: []string{"ra"}, header: "NAME READY AGE MESSAGE", row: "finance"},
 		{
 			name:   "RemoteAgent, wide",
 			args:   []string{"remoteagents", "--output=wide"},
-			header: "NAME CONFIGURED REACHABLE AUTHENTICATED SUSPEND PROBLEM AGE LAST-CONTACT DEDUPLICATION URL",
+			header: "NAME READY AGE MESSAGE SUSPEND LAST-CONTACT DEDUPLICATION URL",
 			row:    "finance",
 		},
 		{

@@ -75,6 +75,7 @@ func mergeWhileAnAgentIsDown(tm *team) {
 	}
 	tm.merge(long, waiting)
 	tm.AwaitReason("waiting", v1alpha1.ReasonAgentUnreachable)
+	tm.AwaitAgentReason("down", v1alpha1.ConditionReady, v1alpha1.ReasonAgentUnreachable)
 	long.Spec.Cancel = true
 	tm.merge(long, next)
 	tm.AwaitPhase("long", v1alpha1.PhaseCanceled)

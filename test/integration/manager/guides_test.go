@@ -185,7 +185,7 @@ spec:
 			kubectl delegation agent add archive http://127.0.0.1:8102
 			kill $!; wait $!
 			reconcile year-end --agent archive
-			kubectl wait remoteagent/archive --for condition=Reachable=False --timeout 2m`,
+			kubectl wait remoteagent/archive --for condition=Ready=False --timeout 2m`,
 		beforeLast: `finance-agent --listen 127.0.0.1:8102 --approval=false &>archive.log &`,
 		mostlyIdle: true,
 	},

@@ -106,7 +106,7 @@ func setAgentStatus(t *testing.T, s *harness.Space, ra *v1alpha1.RemoteAgent, en
 	ra.Status.ObservedGeneration = ra.Generation
 	ra.Status.Endpoint = &v1alpha1.AgentInterface{URL: endpoint, ProtocolBinding: "JSONRPC", ProtocolVersion: "1.0"}
 	ra.Status.Conditions = []metav1.Condition{{
-		Type:               v1alpha1.ConditionReady,
+		Type:               v1alpha1.ConditionConfigured,
 		Status:             ready,
 		Reason:             "Examined",
 		LastTransitionTime: metav1.Now(),

@@ -258,7 +258,7 @@ func TestDescribeAgent(t *testing.T) {
 	w.compare()
 	expectOutput(t, s, "agent describe down", 0, "Status: Unreachable", "ConnectionFailed", "look the task up")
 	table := strings.Join(strings.Fields(s.Kubectl("get", "ra", "down")), " ")
-	if strings.Contains(table, "READY") || !strings.Contains(table, "AgentUnreachable") {
+	if !strings.Contains(table, "down False") || !strings.Contains(table, "ConnectionFailed") {
 		t.Errorf("kubectl get shows an agent that is down as: %s", table)
 	}
 	expectOutput(t, s, "get y --exit-code", 5) // an outage needs no user

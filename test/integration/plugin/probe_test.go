@@ -69,7 +69,7 @@ func TestProbe(t *testing.T) {
 				s.Create(s.Secret("token", map[string]string{"token": "t0ken"}))
 				ra.Bearer("token", "token")
 			}
-			createReadyAgent(s, ra.Build())
+			createConfiguredAgent(s, ra.Build())
 			ran := s.Plugin("", "agent", "probe", c.name, "--yes")
 			if ran.Code != 0 {
 				t.Fatalf("%+v", ran)
@@ -105,7 +105,7 @@ func TestProbeReport(t *testing.T) {
 	s := cluster.Space(t)
 	s.StartManager()
 	w := newScreens(t, s)
-	createReadyAgent(s, s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Build())
+	createConfiguredAgent(s, s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Build())
 	w.run("probe", 0, "agent", "probe", harness.AgentName, "--yes")
 	w.compare()
 }
@@ -172,7 +172,7 @@ func TestProbeRecordsOnlyWhatItSaw(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, agent := shared.In(t), harness.StartScriptedAgent(t, c.switches)
-			createReadyAgent(s, s.RemoteAgent(agent.URL).Named(name).Build())
+			createConfiguredAgent(s, s.RemoteAgent(agent.URL).Named(name).Build())
 			requireProbe(t, s.Plugin("", "agent", "probe", name, "--yes", "--apply", "--text", c.text), c.want...)
 			got := s.Kubectl("get", "ra", name, "-o",
 				"jsonpath={.spec.contract.deduplication.mode}/{.spec.contract.taskLookup.mode}/{.spec.contract.contextId}")
@@ -189,9 +189,9 @@ func TestProbeRecordsOnlyWhatItSaw(t *testing.T) {
 	}
 }
 
-func createReadyAgent(s *harness.Space, ra *v1alpha1.RemoteAgent) {
+func createConfiguredAgent(s *harness.Space, ra *v1alpha1.RemoteAgent) {
 	s.Create(ra)
-	s.AwaitAgentReady(ra.Name)
+	s.AwaitAgentReason(ra.Name, v1alpha1.ConditionConfigured, v1alpha1.ReasonAsExpected)
 }
 
 func requireProbe(t *testing.T, ran harness.Ran, texts ...string) {
@@ -224,7 +224,7 @@ func TestProbeNeverRepliesToARequestForApproval(t *testing.T) {
 		history := []any{map[string]any{"messageId": id, "role": "ROLE_USER", "parts": []any{map[string]any{"text": "pay"}}}}
 		return harness.RPCResponse{Result: map[string]any{"id": id, "status": status, "history": history}}
 	})
-	createReadyAgent(s, s.RemoteAgent("").Endpoint(url).Build())
+	createConfiguredAgent(s, s.RemoteAgent("").Endpoint(url).Build())
 	requireProbe(t, s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--text", "pay"),
 		"deduplicates by messageId yes", "a reply could approve something", "doesn't propose MessageID")
 }
@@ -237,7 +237,7 @@ func TestProbeNamesAttemptTimeoutIfNoResponseComes(t *testing.T) {
 		<-t.Context().Done()
 		return harness.RPCResponse{Status: http.StatusServiceUnavailable}
 	})
-	createReadyAgent(s, s.RemoteAgent("").Endpoint(url).Build())
+	createConfiguredAgent(s, s.RemoteAgent("").Endpoint(url).Build())
 	requireProbe(t, s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--timeout=2s"),
 		"responds before it is done no a response didn't come", "spec.delivery.attemptTimeout")
 }
@@ -248,7 +248,7 @@ func TestProbeAsksFirst(t *testing.T) {
 	s := cluster.Space(t)
 	s.StartManager()
 	agent := harness.StartAgent(t)
-	createReadyAgent(s, s.RemoteAgent(agent.URL).Build())
+	createConfiguredAgent(s, s.RemoteAgent(agent.URL).Build())
 	for _, input := range []string{"", "n\n", "\n"} {
 		if ran := s.Plugin(input, "agent", "probe", "finance"); ran.Code != 1 || !strings.Contains(ran.Stderr, "nothing was sent") {
 			t.Errorf("%+v", ran)
@@ -296,7 +296,7 @@ func TestProbeOfOtherAgents(t *testing.T) {
 		"grpc":    {harness.StartInstantGRPCAgent(t, harness.AnswerCompletedTask), "dedup-proxy doesn't speak gRPC"},
 		"renames": {harness.StartInstantAgent(t, renames), "takes the client's contextId unclear"},
 	} {
-		createReadyAgent(s, s.RemoteAgent(c.url).Named(name).Build())
+		createConfiguredAgent(s, s.RemoteAgent(c.url).Named(name).Build())
 		ran := s.Plugin("", "agent", "probe", name, "--yes")
 		if ran.Code != 0 || !strings.Contains(strings.Join(strings.Fields(ran.Output), " "), c.want) {
 			t.Errorf("%s: %d, want 0 and %q\n%s", name, ran.Code, c.want, ran.Output)
@@ -342,7 +342,7 @@ func TestProbeOfAnAgentThatMoves(t *testing.T) {
 		s.Kubectl("patch", "ra", harness.AgentName, "--type=merge", `-p={"spec":{"cardURL":"http://127.0.0.1:1/card.json"}}`)
 		return harness.AnswerCompletedTask(call)
 	}
-	createReadyAgent(s, s.RemoteAgent(harness.StartInstantAgent(t, moves)).Build())
+	createConfiguredAgent(s, s.RemoteAgent(harness.StartInstantAgent(t, moves)).Build())
 	ran := s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--apply")
 	if ran.Code != 1 || !strings.Contains(ran.Stderr, "was modified during the probe") || strings.Contains(ran.Stdout, "resourceVersion") {
 		t.Errorf("%+v", ran)
@@ -379,6 +379,6 @@ func TestProbeSendsTheHeaders(t *testing.T) {
 		{Name: "X-Key", SecretRef: &v1alpha1.KeyReference{Name: "gateway", Key: "key"}},
 	}
 	s.Create(s.Secret("gateway", map[string]string{"key": "t0ken"}))
-	createReadyAgent(s, ra)
+	createConfiguredAgent(s, ra)
 	requireProbe(t, s.Plugin("", "agent", "probe", ra.Name, "--yes"), "deduplicates by messageId yes")
 }

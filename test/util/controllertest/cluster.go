@@ -147,7 +147,7 @@ func (c *Cluster) MakeReady(ra *v1alpha1.RemoteAgent) {
 	ra.Status.ObservedGeneration = ra.Generation
 	ra.Status.Endpoint = &ra.Spec.Interfaces[0]
 	ra.Status.Conditions = []metav1.Condition{{
-		Type:               v1alpha1.ConditionReady,
+		Type:               v1alpha1.ConditionConfigured,
 		Status:             metav1.ConditionTrue,
 		Reason:             "AsExpected",
 		LastTransitionTime: metav1.Now(),
