@@ -129,6 +129,7 @@ type agent struct {
 	harmed []request
 	// failedPolls are the times at which a poll got an error response.
 	failedPolls []time.Time
+	contacts    []contact
 }
 
 // gateway has the faults of what stands in front of the agent.
@@ -367,6 +368,7 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 		a.w.log(a.key.name, "%s %s exceeds the rate limit", c.method, c.subject())
 		out.Header().Set("Retry-After", strconv.Itoa(int(retryAfter/time.Second)+1))
 		a.recordFailedPoll(c)
+		a.recordContact(c, http.StatusTooManyRequests)
 		out.WriteHeader(http.StatusTooManyRequests)
 		return
 	}
@@ -394,14 +396,18 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	case a.neverResponds && c.method == "SendMessage",
 		a.hangsInPolls && a.isPoll(c):
 		<-r.Context().Done()
+		a.recordContact(c, 0)
 	case lost != noLoss:
+		a.recordContact(c, 0)
 		a.w.log(a.key.name, "%s %s: %s", c.method, c.subject(), lost)
 		panic(http.ErrAbortHandler)
 	case status != http.StatusOK:
 		a.w.log(a.key.name, "%s %s gets %d", c.method, c.subject(), status)
 		a.changeGateway(func(g *gateway) { out.Header().Set("Retry-After", g.retryAfter) })
+		a.recordContact(c, status)
 		out.WriteHeader(status)
 	default:
+		a.recordContact(c, status)
 		out.Header().Set("Content-Type", "application/json")
 		_, _ = fmt.Fprintf(out, `{"jsonrpc":"2.0","id":%s,%s}`, rpc.Get("id").Raw, response)
 	}
@@ -444,6 +450,7 @@ func (a *agent) refuseOverload(out http.ResponseWriter, c call) {
 		a.recordHarm(request{c, time.Now()}, http.StatusServiceUnavailable, "", noLoss)
 	}
 
+	a.recordContact(c, http.StatusServiceUnavailable)
 	out.WriteHeader(http.StatusServiceUnavailable)
 }
 

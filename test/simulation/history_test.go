@@ -43,6 +43,7 @@ const (
 	promiseHarmless promise = "P14, the operator's own behavior makes no message Unknown"
 	promiseRate     promise = "a declared rate limit holds"
 	promiseSchedule promise = "a schedule follows its concurrencyPolicy, and continues"
+	promiseReady    promise = "Ready on a RemoteAgent means that jobs can be sent"
 	promiseValid    promise = "the API server accepts what the manager writes"
 	promiseScenario promise = "the scenario's expectation"
 )

@@ -46,6 +46,7 @@ func (h *history) checkLiveness() {
 	}
 	for _, a := range h.agents {
 		h.checkCapacityIsUsed(a)
+		h.checkReadiness(a)
 	}
 	h.checkSchedulesContinue()
 }

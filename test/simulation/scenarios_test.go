@@ -36,6 +36,7 @@ func TestScenarios(t *testing.T) {
 	maps.Copy(scenarios, pollScenarios)
 	maps.Copy(scenarios, queueScenarios)
 	maps.Copy(scenarios, rateLimitScenarios)
+	maps.Copy(scenarios, readinessScenarios)
 	maps.Copy(scenarios, receiptScenarios)
 	maps.Copy(scenarios, recoveryScenarios)
 	maps.Copy(scenarios, removalScenarios)

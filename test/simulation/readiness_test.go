@@ -1,0 +1,216 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+)
+
+// readyFollowsWithin is how long Ready may lag behind the calls: the longest backoff of the pings, and a status update.
+const readyFollowsWithin = 45 * time.Second
+
+// readinessScenarios check what Ready on a RemoteAgent says.
+var readinessScenarios = map[string]func(*world){
+	"agent is Reconciling during an outage, and Ready again without any job":      failsAfterFirstPing(http.StatusServiceUnavailable),
+	"agent whose pings start to get HTTP 500 is Reconciling until they succeed":   failsAfterFirstPing(http.StatusInternalServerError),
+	"agent that refuses the credentials is Stalled, and Ready when it takes them": failsAfterFirstPing(http.StatusUnauthorized),
+	"agent that forbids even pings is Stalled":                                    failsAfterFirstPing(http.StatusForbidden),
+	"agent that is down from the start is never Ready before it responds": func(w *world) {
+		w.startManager()
+		a := w.startAgent(platform, "shared", traits{})
+		a.stopGateway(http.StatusServiceUnavailable, time.Minute, false)
+
+		a.register()
+		time.Sleep(time.Second)
+		a.expectCondition(v1alpha1.ConditionReconciling)
+
+		time.Sleep(time.Minute + readyFollowsWithin)
+		a.expectCondition(v1alpha1.ConditionReady)
+	},
+	"agent that is never pinged starts as Ready": func(w *world) {
+		a := w.setUp(traits{hasSessions: true})
+
+		time.Sleep(10 * time.Second)
+
+		a.expectCondition(v1alpha1.ConditionReady)
+	},
+	"agent stays Ready while it forbids a message": func(w *world) {
+		a := w.setUp(traits{})
+		a.stopGateway(http.StatusForbidden, time.Minute, true)
+
+		a.submitPayment()
+		w.mustAwait(books, "pay", v1alpha1.ReasonAuthenticationFailed)
+
+		for range 10 {
+			time.Sleep(time.Second)
+			a.expectCondition(v1alpha1.ConditionReady)
+		}
+	},
+}
+
+// failsAfterFirstPing lets one job meet an HTTP status, and cancels the job. Only pings can then show the recovery.
+func failsAfterFirstPing(status int) func(*world) {
+	want := v1alpha1.ConditionStalled
+	if status >= http.StatusInternalServerError {
+		want = v1alpha1.ConditionReconciling
+	}
+
+	return func(w *world) {
+		a := w.setUp(traits{})
+		time.Sleep(time.Minute)
+		a.expectCondition(v1alpha1.ConditionReady)
+
+		a.stopGateway(status, 3*time.Minute, false)
+		a.submitPayment()
+		time.Sleep(time.Minute)
+		a.expectCondition(want)
+
+		w.run(`kubectl patch delegation pay -n books --type=merge -p '{"spec":{"cancel":true}}'`)
+		time.Sleep(2*time.Minute + readyFollowsWithin)
+		a.expectCondition(v1alpha1.ConditionReady)
+	}
+}
+
+// expectCondition expects a condition of the agent's RemoteAgent to be True.
+func (a *agent) expectCondition(conditionType string) {
+	conditions := agentStatus(a.w.readHistory().findVersion(a.key, time.Now())).Conditions
+	a.w.expect(meta.IsStatusConditionTrue(conditions, conditionType), "%s has %+v; want %s", a.key, conditions, conditionType)
+}
+
+// agentStatus returns the status in a version of a RemoteAgent.
+func agentStatus(v *version) v1alpha1.RemoteAgentStatus {
+	var ra v1alpha1.RemoteAgent
+	must(json.Unmarshal(v.text, &ra))
+	return ra.Status
+}
+
+func isAgentReady(v *version) bool {
+	return v != nil && meta.IsStatusConditionTrue(agentStatus(v).Conditions, v1alpha1.ConditionReady)
+}
+
+// contact is how a call to an agent has ended. The status is zero if the caller got no response.
+type contact struct {
+	at     time.Time
+	status int
+	isPing bool
+}
+
+func (a *agent) recordContact(c call, status int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.contacts = append(a.contacts, contact{time.Now(), status, c.subject() == agentclient.PingTaskID})
+}
+
+func (c contact) hasFailed() bool {
+	return c.status != http.StatusOK && c.status != http.StatusTooManyRequests
+}
+
+func (c contact) refusesCredentials() bool {
+	return c.status == http.StatusUnauthorized || (c.status == http.StatusForbidden && c.isPing)
+}
+
+// showsProblem is false for HTTP 500, which some healthy agents return.
+func (c contact) showsProblem() bool {
+	return c.refusesCredentials() || c.status == 0 || c.status > http.StatusNotImplemented
+}
+
+func (a *agent) contactsDuring(from, to time.Time) []contact {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(a.contacts), func(c contact) bool { return c.at.Before(from) || c.at.After(to) })
+}
+
+// checkReadiness compares the Ready condition of a RemoteAgent with the calls that its agent got.
+func (h *history) checkReadiness(a *agent) {
+	var previous *version
+	for _, v := range h.versions {
+		if v.key == a.key {
+			h.checkReadyHasEvidence(a, previous, v)
+			previous = v
+		}
+	}
+
+	h.checkProblemsShow(a)
+	h.checkRecoveryShows(a)
+}
+
+// checkReadyHasEvidence checks that Ready needs a response, that a single failure doesn't end it, and that only refused
+// credentials make an agent Stalled.
+func (h *history) checkReadyHasEvidence(a *agent, previous, v *version) {
+	status := agentStatus(v)
+	if !meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionConfigured) {
+		return
+	}
+
+	contacts := a.contactsDuring(h.start, v.at)
+	refused := slices.ContainsFunc(contacts, contact.refusesCredentials)
+	responded := slices.ContainsFunc(contacts, func(c contact) bool { return !c.showsProblem() })
+	failures := slices.DeleteFunc(contacts, func(c contact) bool { return !c.hasFailed() })
+	endsReady := isAgentReady(previous) && !isAgentReady(v) && agentStatus(previous).ObservedGeneration == status.ObservedGeneration
+
+	switch {
+	case isAgentReady(v) && !responded && !a.hasSessions:
+		h.violate(promiseReady, "%s is Ready at %s, before any response", a.key, h.when(v.at))
+	case meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionStalled) && !refused:
+		h.violate(promiseReady, "%s is Stalled at %s, although it has refused no credentials", a.key, h.when(v.at))
+	case endsReady && !refused && len(failures) < 2:
+		h.violate(promiseReady, "%s stops being Ready at %s, after %d failures", a.key, h.when(v.at), len(failures))
+	}
+}
+
+// checkProblemsShow checks that an agent isn't Ready if its latest calls have all failed.
+func (h *history) checkProblemsShow(a *agent) {
+	contacts := a.contactsDuring(h.start, h.end)
+	for i := 1; i < len(contacts); i++ {
+		from, due := contacts[i-1].at, contacts[i].at.Add(readyFollowsWithin)
+		if due.After(h.end) || !contacts[i].showsProblem() || !h.isOperatorUndisturbed(from, due) {
+			continue
+		}
+
+		recovers := slices.ContainsFunc(a.contactsDuring(from, due), func(c contact) bool { return !c.showsProblem() })
+		if !recovers && isAgentReady(h.findVersion(a.key, due)) {
+			h.violate(promiseReady, "%s is Ready at %s, although all calls since %s have failed", a.key, h.when(due), h.when(from))
+			return
+		}
+	}
+}
+
+// checkRecoveryShows checks that an agent whose calls no longer fail is Ready at the end, even without further jobs.
+func (h *history) checkRecoveryShows(a *agent) {
+	from := h.end.Add(-readyFollowsWithin)
+	last := h.findVersion(a.key, h.end)
+	if last == nil || a.hasSessions || from.Before(h.recovered()) {
+		return
+	}
+
+	if !isAgentReady(last) && !slices.ContainsFunc(a.contactsDuring(from, h.end), contact.hasFailed) {
+		h.violate(promiseReady, "%s isn't Ready at the end: %+v", a.key, agentStatus(last).Conditions)
+	}
+}
+
+// isOperatorUndisturbed reports whether one manager ran throughout an interval, and could write to the API server.
+func (h *history) isOperatorUndisturbed(from, to time.Time) bool {
+	settled := from.Add(-recoversWithin)
+	isRecent := func(at time.Time) bool { return at.After(settled) }
+	if h.hasRivalManagers || slices.ContainsFunc([]time.Time{h.lossyUntil, h.apiDownUntil, h.apiPausedUntil}, isRecent) {
+		return false
+	}
+
+	for _, l := range h.lifetimes {
+		for _, end := range []time.Time{l.terminated, l.crashed} {
+			if isRecent(end) && end.Before(to) {
+				return false
+			}
+		}
+	}
+	return true
+}
