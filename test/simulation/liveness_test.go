@@ -254,12 +254,18 @@ func (h *history) checkCapacityIsUsed(a *agent) {
 	}
 }
 
-// isBusyAtRateLimit reports whether an agent with a rate limit has begun a task during an interval. Such an agent may
-// never reach its task limit, because its tasks can end faster than the next ones may be sent.
+// isBusyAtRateLimit reports whether an agent with a rate limit has begun a task or refused a request during an interval.
+// Such an agent may never reach its task limit, because its tasks can end faster than the next ones may be sent.
 func (h *history) isBusyAtRateLimit(a *agent, from, to time.Time) bool {
-	return a.limits.RequestsPerMinute > 0 && slices.ContainsFunc(h.tasks, func(t *task) bool {
-		return t.agent == a && t.began().After(from) && !t.began().After(to)
-	})
+	if a.limits.RequestsPerMinute == 0 {
+		return false
+	}
+
+	isDuring := func(at time.Time) bool { return at.After(from) && !at.After(to) }
+	_, refused := a.listRequests()
+
+	return slices.ContainsFunc(h.tasks, func(t *task) bool { return t.agent == a && isDuring(t.began()) }) ||
+		slices.ContainsFunc(refused, func(r request) bool { return isDuring(r.at) })
 }
 
 // countsAgainstLimit reports whether an unfinished job may have a task that works, as far as the operator knows, and
