@@ -120,6 +120,7 @@ func (dec *decision) planAwaitedResponse(template reportTemplate, ifUnchanged St
 		return ifUnchanged
 	}
 
-	report := dec.explain(template, "time", dec.sendEnd().UTC().Format(time.RFC3339))
+	end := earliest(dec.sendEnd(), dec.deletionDeadline())
+	report := dec.explain(template, "time", end.UTC().Format(time.RFC3339))
 	return dec.planInDoubt(report, ifUnchanged)
 }

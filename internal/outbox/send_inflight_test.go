@@ -5,8 +5,11 @@ package outbox
 
 import (
 	"reflect"
+	"strings"
 	"testing"
 	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
@@ -97,6 +100,22 @@ func TestSlowSendExtendsItsDeadline(t *testing.T) {
 				t.Errorf("the new deadline is start+%s, want start+%s", got, test.wantDeadline)
 			}
 		})
+	}
+}
+
+func TestDeletedJobReportsWhenItStopsWaitingForItsResponse(t *testing.T) {
+	w := newWorld().journalled(1).at(time.Minute)
+	editAttempt(w.Delegation, func(a *record.Attempt) { a.Deadline = start.Add(5 * time.Minute) })
+	w.Delegation.DeletionTimestamp = &metav1.Time{Time: w.Now}
+	w.Delegation.Spec.DeletionPolicy = v1alpha1.DeletionOrphan
+	state := w.state()
+	state.ResponseDeadline = start.Add(time.Hour)
+
+	update, _ := NextWhileSending(state).(Update)
+
+	want := w.Now.Add(deletionTimeout).UTC().Format(time.RFC3339)
+	if got := update.Status.Message(); !strings.Contains(got, want) {
+		t.Errorf("the message is %q, want one that names %s", got, want)
 	}
 }
 
