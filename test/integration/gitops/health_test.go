@@ -132,12 +132,19 @@ var states = []state{
 	{name: "expired", reason: "EarlierDeliveryUnknown", spec: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &past },
 		agent: finance(), phase: v1alpha1.PhaseUndelivered, argo: degraded, kstatus: status.FailedStatus},
 	{name: "unknown", agent: finance("--dedup=false", "--history=false", "--lose-responses=1"), reason: "OutcomeUnknown",
+		spec:  inChosenContext,
 		phase: v1alpha1.PhaseUnknown, argo: degraded, kstatus: status.FailedStatus, actions: "abandon done resend"},
 	{name: "abandoned", agent: finance("--dedup=false", "--history=false", "--lose-responses=1"), reason: "Abandoned",
+		spec:  inChosenContext,
 		then:  patchSpec(`{"resolution":{"action":"Abandon","attempt":1}}`),
 		phase: v1alpha1.PhaseFailed, argo: degraded, kstatus: status.FailedStatus},
 	{name: "cancel-refused", agent: refusesToCancel, then: patchSpec(`{"cancel":true}`), reason: "CancelRefused",
 		phase: v1alpha1.PhaseWorking, argo: progressing, kstatus: status.InProgressStatus, actions: "abandon done"},
+}
+
+// inChosenContext keeps the operator from taking the only task in the job's context for the job's own.
+func inChosenContext(spec *v1alpha1.DelegationSpec) {
+	spec.ContextID = "september"
 }
 
 // Argo CD and kstatus, which Flux uses, report the expected health for a real object in every phase.

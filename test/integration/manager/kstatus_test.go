@@ -47,7 +47,7 @@ func TestKstatus(t *testing.T) {
 			s := cluster.Space(t)
 			ra := s.RemoteAgent(c.agent(t, s)).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, time.Millisecond).Build()
 			s.StartManager()
-			s.Create(ra, s.Reconciliation("d").Build())
+			s.Create(ra, s.Reconciliation("d").ContextID("september").Build())
 			requireStatus(t, s.AwaitPhase("d", c.phase), c.want)
 			if c.phase != v1alpha1.PhasePending {
 				if err := s.Client.Get(t.Context(), client.ObjectKeyFromObject(ra), ra); err != nil {

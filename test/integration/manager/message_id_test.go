@@ -281,8 +281,7 @@ func TestChangedMessageUnderTheSameMessageIDDoesNotTakeTheOldResult(t *testing.T
 				if !harness.HasReason(d, reason, texts...) || (phase == v1alpha1.PhaseRejected && len(d.Status.Artifacts) > 0) {
 					t.Errorf("pay %s: %s; want reason %s %q", amount, harness.Describe(d), reason, texts)
 				}
-				s.Delete(d)
-				s.AwaitGone(d)
+				s.DeleteWithoutTrace(d)
 			}
 			applyAndDelete("100 EUR", v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted)
 			applyAndDelete("900 EUR", v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse, "another spec.message")

@@ -72,7 +72,7 @@ func TestCrashBeforeTheMessageArrives(t *testing.T) {
 			relay := harness.StartRelay(t, agent.URL, nil)
 			held := relay.Hold()
 			manager := s.StartManager()
-			s.Create(c.remoteAgent(s, relay.URL), s.Reconciliation("d").MessageID("m-1").Build())
+			s.Create(c.remoteAgent(s, relay.URL), s.Reconciliation("d").MessageID("m-1").ContextID("september").Build())
 			harness.AwaitClosed(t, held.Arrived, "the message to be on the wire")
 			manager.Kill()
 			agent.Require("m-1", 0, 0)
@@ -237,8 +237,7 @@ func TestMessageIsLookedUpWhenTheCredentialsAreAcceptedAgain(t *testing.T) {
 			s.Create(s.Secret(name, map[string]string{"token": "old-token"}),
 				s.RemoteAgent(agent.URL).Named(name).Bearer(name, "token").Build(), job.Build())
 			earlier := s.AwaitPhase(name, v1alpha1.PhaseCompleted)
-			s.Delete(earlier)
-			s.AwaitGone(earlier)
+			s.DeleteWithoutTrace(earlier)
 
 			agent.Set(switches)
 			s.Create(job.Build())
@@ -353,7 +352,7 @@ func TestProxyRejectsAReusedMessageID(t *testing.T) {
 	first := s.Reconciliation("d").MessageID("m-1").Build()
 	s.Create(first)
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	s.Kubectl("delete", "delegation", "d")
+	s.DeleteWithoutTrace(first)
 	other := s.Reconciliation("other").MessageID("m-1").Build()
 	other.Spec.Message.Parts = append(other.Spec.Message.Parts, v1alpha1.Part{Text: ptr.To("Leave out bank fees")})
 	s.Create(other)

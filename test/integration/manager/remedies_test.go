@@ -126,7 +126,7 @@ func unknown(t *testing.T, s *harness.Space, flags ...string) *harness.Agent {
 	agent := harness.StartAgent(t, append([]string{"--lose-responses=1", "--dedup=false", "--history=false"}, flags...)...)
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupBestEffort, shortConsistencyDelay).Build(),
-		s.Reconciliation("d").MessageID("m-1").Build())
+		s.Reconciliation("d").MessageID("m-1").ContextID("september").Build())
 	s.AwaitPhase("d", v1alpha1.PhaseUnknown)
 	return agent
 }

@@ -97,7 +97,7 @@ func TestApplyingAManifestAgainSendsNothingAgain(t *testing.T) {
 	}
 }
 
-// A Delegation that is deleted and applied again finds its task, if the agent keeps history.
+// A Delegation that is deleted and applied again finds its task even without a receipt, if the agent keeps history.
 func TestRecreatedDelegationFindsItsTask(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -108,8 +108,7 @@ func TestRecreatedDelegationFindsItsTask(t *testing.T) {
 	})
 	s.Create(s.RemoteAgent(agent.URL).Build(), object.Build())
 	first := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	s.Delete(first)
-	s.AwaitGone(first)
+	s.DeleteWithoutTrace(first)
 	s.Create(object.Build())
 	again := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	if again.Status.TaskID != first.Status.TaskID || again.Status.RecoveredBy != v1alpha1.RecoveredByLookup {

@@ -71,8 +71,7 @@ func TestTenantUsesASharedAgent(t *testing.T) {
 		t.Errorf("the messageId is %q in the spec and %q in the status; want the namespace only in the status",
 			first.Spec.MessageID, first.Status.Delivery.MessageID)
 	}
-	s.a.Delete(first)
-	s.a.AwaitGone(first)
+	s.a.DeleteWithoutTrace(first)
 	s.a.Create(object.Build(), s.a.Reconciliation("minted").AgentIn(s.owner.Namespace, harness.AgentName).Build())
 	again := s.a.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	if again.Status.TaskID != first.Status.TaskID || again.Status.RecoveredBy != v1alpha1.RecoveredByLookup {

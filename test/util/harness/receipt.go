@@ -5,6 +5,7 @@ package harness
 
 import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
@@ -23,4 +24,14 @@ func (s *Space) Receipt(name, messageID string) *v1alpha1.DelegationReceipt {
 			Journal:       "{}",
 		},
 	}
+}
+
+// DeleteWithoutTrace deletes a job, and then the namespace's receipts. As in a rebuilt cluster, only the agent then
+// knows that the job's messageId was used.
+func (s *Space) DeleteWithoutTrace(d *v1alpha1.Delegation) {
+	s.t.Helper()
+
+	s.Delete(d)
+	s.AwaitGone(d)
+	must(s.t, s.Client.DeleteAllOf(s.t.Context(), &v1alpha1.DelegationReceipt{}, client.InNamespace(s.Namespace)))
 }
