@@ -58,7 +58,7 @@ const (
 	MessageDigestMetadataKey = "https://a2a.delegation.dev/message-digest"
 	// InputsDigestMetadataKey is the corresponding key for the SHA-256 of the message's inputs, excluding Secrets.
 	InputsDigestMetadataKey = "https://a2a.delegation.dev/inputs-digest"
-	// FieldManager is the field manager used by the plugin and by the commands that conditions suggest. It must not
+	// FieldManager is the field manager used by the plugin and by the commands that describe suggests. It must not
 	// start with "kubectl", because Flux takes over the fields of such managers and would try to revert a cancellation
 	// on every sync.
 	FieldManager = "delegation-cli"

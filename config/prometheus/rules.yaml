@@ -19,7 +19,7 @@ spec:
         severity: warning
       annotations:
         summary: '{{ $value }} Delegations in {{ $labels.namespace }} need intervention: {{ $labels.reason }}'
-        description: They can't continue until a user acts. The Stalled condition gives the command to run.
+        description: They can't continue until a user acts. The Stalled condition gives the cause.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-delegationneedsattention
     - alert: ScheduleStalled
       expr: max by (namespace, schedule) (a2a_delegation_schedule_stalled) > 0

@@ -79,7 +79,7 @@ func (in *inputReader) read(ctx context.Context, from v1alpha1.ValueSource) (mes
 // readKey reads one key of a ConfigMap or Secret.
 func (in *inputReader) readKey(ctx context.Context, kind string, ref *v1alpha1.KeyReference) (message.Value, error) {
 	namespace := in.delegation.Namespace
-	source := auth.Reference{Kind: kind, Name: ref.Name, Keys: []string{ref.Key}}
+	source := auth.Reference{Kind: kind, Name: ref.Name}
 
 	object, err := in.readObject(ctx, kind, ref.Name)
 	if err != nil {
@@ -95,8 +95,8 @@ func (in *inputReader) readKey(ctx context.Context, kind string, ref *v1alpha1.K
 	content, ok := object.Values[ref.Key]
 	if !ok {
 		return message.Value{}, newInputError(v1alpha1.ReasonObjectNotFound,
-			"key %q of %s %q not found in namespace %s. Add it so that the message can be sent%s",
-			ref.Key, kind, ref.Name, namespace, source.Correction(namespace))
+			"key %q not found in %s %q of namespace %s. Add it so that the message can be sent",
+			ref.Key, kind, ref.Name, namespace)
 	}
 
 	return message.Value{Content: content, DigestKey: []byte(object.SecretUID)}, nil
@@ -155,7 +155,7 @@ func (in *inputReader) readResult(ctx context.Context, ref *v1alpha1.ArtifactRef
 
 	value.Content, err = in.results.Read(ctx, *artifact)
 	if err != nil {
-		return message.Value{}, in.explainResultError(ref, err)
+		return message.Value{}, explainResultError(ref, err)
 	}
 
 	return value, nil
@@ -175,16 +175,16 @@ func (in *inputReader) findArtifact(
 
 	switch {
 	case artifact == nil && allOmitted:
-		return nil, in.explainLostResult(ref, source.OmittedArtifacts.Message)
+		return nil, explainLostResult(ref, source.OmittedArtifacts.Message)
 	case artifact == nil:
 		return nil, newInputError(v1alpha1.ReasonRejected,
-			"Delegation %s has no %s. Recreate this one with a name from: kubectl delegation artifacts -n %s %[1]s",
-			ref.Delegation, resultName(ref), in.delegation.Namespace)
+			"result not found: Delegation %s has no %s. Recreate this one with the name of one of its results",
+			ref.Delegation, resultName(ref))
 	case artifact.Truncated: // repeating the work wouldn't help, because the next result would be as large
 		return nil, newInputError(v1alpha1.ReasonRejected,
-			"%s of Delegation %s: %v. Upload it to object storage, and recreate this Delegation with a url part. "+
-				"To see the cause, and how to get the result: kubectl delegation artifacts -n %s %[2]s",
-			resultName(ref), ref.Delegation, results.ErrTruncated, in.delegation.Namespace)
+			"input truncated: %s of Delegation %s: %v. "+
+				"Upload it to object storage, and recreate this Delegation with a url part",
+			resultName(ref), ref.Delegation, results.ErrTruncated)
 	}
 
 	return artifact, nil
@@ -241,19 +241,19 @@ func (in *inputReader) explainObjectError(source auth.Reference, err error) erro
 	switch {
 	case errors.Is(err, auth.ErrUnreadable):
 		return newInputError(v1alpha1.ReasonAccessDenied,
-			"%s %q in namespace %s: the operator is not allowed to read it. To fix this: %s",
-			source.Kind, source.Name, namespace, in.credentials.Grant(auth.SecretReaderRole, namespace))
+			"access denied: %s %q in namespace %s: the operator is not allowed to read it. To fix this, %s",
+			source.Kind, source.Name, namespace, in.credentials.DescribeGrant(auth.SecretReaderRole))
 	case errors.Is(err, auth.ErrNotFound):
 		return newInputError(v1alpha1.ReasonObjectNotFound,
-			"%s %q not found in namespace %s. Create it so that the message can be sent%s",
-			source.Kind, source.Name, namespace, source.Creation(namespace))
+			"%s %q not found in namespace %s. Create it so that the message can be sent",
+			source.Kind, source.Name, namespace)
 	default:
 		return err
 	}
 }
 
 // explainResultError converts an error from reading a result into an inputError, unless it is temporary.
-func (in *inputReader) explainResultError(ref *v1alpha1.ArtifactReference, err error) error {
+func explainResultError(ref *v1alpha1.ArtifactReference, err error) error {
 	switch {
 	case errors.Is(err, results.ErrBucket), errors.Is(err, results.ErrNoBucket):
 		return newInputError(v1alpha1.ReasonResultsNotStored,
@@ -263,17 +263,17 @@ func (in *inputReader) explainResultError(ref *v1alpha1.ArtifactReference, err e
 		return newInputError(v1alpha1.ReasonObjectNotFound,
 			"%s of Delegation %s: %v. The message is sent once you restore it", resultName(ref), ref.Delegation, err)
 	case errors.Is(err, results.ErrChanged), errors.Is(err, results.ErrExpired):
-		return in.explainLostResult(ref, err.Error())
+		return explainLostResult(ref, err.Error())
 	default:
 		return err
 	}
 }
 
 // explainLostResult rejects a message whose input is gone for good.
-func (in *inputReader) explainLostResult(ref *v1alpha1.ArtifactReference, cause string) error {
+func explainLostResult(ref *v1alpha1.ArtifactReference, cause string) error {
 	return newInputError(v1alpha1.ReasonRejected,
-		"%s of Delegation %s: %s. To repeat that work: kubectl delegation create -n %s NAME --from %[2]s",
-		resultName(ref), ref.Delegation, cause, in.delegation.Namespace)
+		"input lost: %s of Delegation %s: %s. Only a new job can produce it again",
+		resultName(ref), ref.Delegation, cause)
 }
 
 func resultName(ref *v1alpha1.ArtifactReference) string {

@@ -243,7 +243,7 @@ func TestSignedCardBehindALogin(t *testing.T) {
 	logIn("revoked", cardtest.Set(t, owner))
 	e.want("AsExpected", endpoint)
 	logIn("revoked", cardtest.Set(t, cardtest.NewSigner(t, jose.ES256, "k2")))
-	e.want("AuthenticationFailed", "", "kubectl patch secret -n books finance-keys")
+	e.want("AuthenticationFailed", "", "Secret finance-keys")
 }
 
 func TestCardKeys(t *testing.T) {

@@ -83,6 +83,6 @@ func (r *Reconciler) listBlockingDelegations(
 // blockedDeletionMessage explains which Delegations the deletion of a RemoteAgent is waiting for.
 func blockedDeletionMessage(blocking []v1alpha1.Delegation) string {
 	d := &blocking[0]
-	return fmt.Sprintf("deletion is waiting for %d Delegations that are in progress, such as %s in namespace %s; "+
-		"to end that one: kubectl delete delegation -n %s %s", len(blocking), d.Name, d.Namespace, d.Namespace, d.Name)
+	return fmt.Sprintf("deletion is waiting for %d Delegations that are in progress, such as %s in namespace %s",
+		len(blocking), d.Name, d.Namespace)
 }

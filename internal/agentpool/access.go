@@ -161,13 +161,14 @@ func (p *Pool) missingAgent(d *v1alpha1.Delegation) Agent {
 
 	if !d.UsesCrossNamespaceAgent() {
 		agent.Problem.Message = fmt.Sprintf(
-			"spec.agentRef: RemoteAgent %q is not in namespace %s. The Delegation continues once you create it",
+			"RemoteAgent not found: %q in spec.agentRef is not in namespace %s. The Delegation continues once you create it",
 			key.Name, key.Namespace)
 		return agent
 	}
 
-	agent.Problem.Message = fmt.Sprintf("spec.agentRef: namespace %s has no RemoteAgent %q that namespace %s may use. "+
-		"When it exists and its owner allows %s in its spec.allowedNamespaces, the Delegation continues",
+	agent.Problem.Message = fmt.Sprintf(
+		"RemoteAgent not found: namespace %s has no RemoteAgent %q that namespace %s may use in spec.agentRef. "+
+			"When it exists and its owner allows %s in its spec.allowedNamespaces, the Delegation continues",
 		key.Namespace, key.Name, d.Namespace, d.Namespace)
 	if !p.WatchesAllNamespaces() {
 		agent.Recheck = UnwatchedRecheckInterval

@@ -17,7 +17,7 @@ import (
 func TestAgentAddSuggestsOnlyTheMissingRoleBinding(t *testing.T) {
 	var agent v1alpha1.RemoteAgent
 	writer := conditions.Writer{Conditions: &agent.Status.Conditions, Now: time.Now()}
-	writer.Report(v1alpha1.ReasonAccessDenied, "access is denied. To fix this: kubectl create rolebinding")
+	writer.Report(v1alpha1.ReasonAccessDenied, "access is denied. To fix this, bind a ClusterRole")
 
 	streams, _, _, stderr := genericiooptions.NewTestIOStreams()
 	command := addAgentCommand{plugin: &plugin{IOStreams: streams}}

@@ -193,7 +193,7 @@ func TestAutomaticRetry(t *testing.T) {
 			want:   Wait{},
 			phase:  failed,
 			reason: "Failed",
-			check:  names("kubectl delegation retry -n books reconcile"),
+			check:  suggests("retry reconcile"),
 		},
 		row{
 			name:   "a rejected task isn't retried",
@@ -374,7 +374,7 @@ func TestCancelAndDeletionStopRetries(t *testing.T) {
 			reason: unsent,
 			world: retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).withCancel().
 				task(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed, start),
-			check: namesNot("kubectl delegation retry"),
+			check: suggests("create NEW-NAME --from reconcile"),
 		},
 		row{
 			name:    "a job that is deleted between two retries loses its finalizer",

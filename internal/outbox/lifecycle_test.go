@@ -17,6 +17,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 func TestLifecycle(t *testing.T) {
@@ -116,6 +117,24 @@ func names(parts ...string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 			}
 		}
 	}
+}
+
+// suggests checks the plugin command that describe derives from the status of the job reconcile.
+func suggests(want string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
+	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
+		d := newWorld().Delegation
+		d.Status = *s
+
+		if got := nextCommand(d); got != want {
+			t.Errorf("describe suggests %q, want %q", got, want)
+		}
+	}
+}
+
+// nextCommand returns the arguments of the plugin command that describe suggests.
+func nextCommand(d *v1alpha1.Delegation) string {
+	step := state.NextStep(state.Prompt{Namespace: d.Namespace}, d, nil)
+	return strings.TrimPrefix(step.Command, "kubectl delegation ")
 }
 
 // all combines checks.
@@ -478,7 +497,7 @@ func refinementRows() []row {
 			writes: 1,
 			phase:  v1alpha1.PhasePending,
 			reason: v1alpha1.ReasonDependencyFailed,
-			check:  all(stalled(true), names("kubectl delegation retry -n books job --force")),
+			check:  all(stalled(true), names("retry of Delegation job")),
 		},
 		{
 			name:    "a refinement of a lost task is rejected if that job was canceled",
@@ -635,14 +654,13 @@ func endRows() []row {
 			reason: "Working",
 		},
 		{
-			name:   "a suspended message waits, and the status names the command that resumes it",
+			name:   "a suspended message waits, and the status names the field",
 			world:  edit(withGeneratedID(), func(s *v1alpha1.DelegationSpec) { s.Suspend = true }),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhasePending,
 			reason: "Suspended",
-			check: names(`kubectl patch delegation -n books reconcile --field-manager=delegation-cli --type=merge -p ` +
-				`'{"spec":{"suspend":false}}'`),
+			check:  names("spec.suspend"),
 		},
 		{
 			name:    "a message that is canceled before its first attempt is Canceled",
@@ -778,11 +796,11 @@ func endRows() []row {
 			name: "a task that was canceled past its activeDeadlineSeconds has failed, and needs force",
 			world: edit(working(), deadline).at(time.Minute).
 				task(wire.CancelTask, "t-5a", v1alpha1.TaskStateCanceled, start.Add(time.Minute)),
-			want:    Wait{},
-			writes:  1,
-			phase:   v1alpha1.PhaseFailed,
-			reason:  v1alpha1.ReasonDeadlineExceeded,
-			message: "--force",
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseFailed,
+			reason: v1alpha1.ReasonDeadlineExceeded,
+			check:  suggests("retry reconcile --force"),
 		},
 		{
 			name:    "a message after NotSent is Undelivered at the deliveryDeadline",
@@ -807,7 +825,7 @@ func endRows() []row {
 			phase:   v1alpha1.PhaseUndelivered,
 			reason:  v1alpha1.ReasonUndelivered,
 			message: "did not accept the message within",
-			check:   all(names("a retry looks it up first", "kubectl delegation retry"), namesNot("--force")),
+			check:   all(names("a retry looks it up first"), suggests("retry reconcile")),
 		},
 		{
 			name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent has no taskLookup, " +
@@ -817,7 +835,7 @@ func endRows() []row {
 			writes: 1,
 			phase:  v1alpha1.PhaseUndelivered,
 			reason: v1alpha1.ReasonEarlierDeliveryUnknown,
-			check:  names("--force"),
+			check:  suggests("retry reconcile --force"),
 		},
 		{
 			name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent refuses lookups, " +
@@ -827,7 +845,7 @@ func endRows() []row {
 			writes: 1,
 			phase:  v1alpha1.PhaseUndelivered,
 			reason: v1alpha1.ReasonEarlierDeliveryUnknown,
-			check:  names("--force"),
+			check:  suggests("retry reconcile --force"),
 		},
 		{
 			name:    "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent doesn't have it",
@@ -887,7 +905,7 @@ func endRows() []row {
 			writes: 1,
 			phase:  v1alpha1.PhaseUndelivered,
 			reason: v1alpha1.ReasonEarlierDeliveryUnknown,
-			check:  names("spec.notAfter", "--force"),
+			check:  all(names("spec.notAfter"), suggests("retry reconcile --force")),
 		},
 		{
 			name:  "a messageId from the manifest is looked up even past notAfter",
@@ -1195,7 +1213,7 @@ func resolutionRows() []row {
 			phase:   v1alpha1.PhaseUnknown,
 			reason:  v1alpha1.ReasonOutcomeUnknown,
 			message: "Decide again",
-			check:   names("--resend", "--abandon"),
+			check:   names("Decide again"),
 		},
 		{
 			name:    "Adopt is refused if the task cites the message from another task",

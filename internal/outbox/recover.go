@@ -279,7 +279,7 @@ func (dec *decision) planUnknown(template reportTemplate) Step {
 	draft := dec.newDraft()
 	dec.applyAttempt(draft)
 	draft.Delivery.State = v1alpha1.DeliveryInDoubt
-	draft.applyReport(dec.explain(template, "message", dec.envelope.MessageID, "evidence", evidence))
+	draft.applyReport(dec.explain(template, "cause", doubtCause(dec.status.Delivery.LastError), "evidence", evidence))
 
 	return dec.planUpdate(draft, Wait{})
 }
@@ -318,7 +318,7 @@ func (dec *decision) lastErrorEvidence() string {
 	if lastError.Code == wire.CodeTimeout {
 		return ". " + dec.explainTimeout()
 	}
-	if lastError.Message == "" {
+	if lastError.Message == "" || lastError.Code == wire.CodeResponseLost {
 		return ""
 	}
 
@@ -330,7 +330,7 @@ func (dec *decision) explainTimeout() string {
 	if dec.wasExtended() {
 		return slowTimeoutAdvice
 	}
-	return dec.fill(timeoutAdvice)
+	return timeoutAdvice
 }
 
 // explainRecovery returns the report for an attempt in doubt. lastError is the error of the latest attempt.
@@ -338,7 +338,11 @@ func (dec *decision) explainRecovery(lastError v1alpha1.DeliveryError) *record.R
 	code := lastError.Code
 	cause := joinCodeAndMessage(code, lastError.Message)
 
-	report := dec.explain(textRecovering, "attempt", fmt.Sprint(dec.attempt.Number), "how", dec.recoveryMethod())
+	report := dec.explain(textRecovering,
+		"cause", doubtCause(lastError),
+		"attempt", fmt.Sprint(dec.attempt.Number),
+		"how", dec.recoveryMethod(),
+	)
 	if code == wire.CodeTimeout {
 		report.Message = appendSentence(report.Message, dec.explainTimeout())
 	}
@@ -346,7 +350,7 @@ func (dec *decision) explainRecovery(lastError v1alpha1.DeliveryError) *record.R
 		report.Message = appendSentence(report.Message, "The last attempt ended with: "+cause)
 	}
 	if dec.isMessageFailing() {
-		report = dec.keepFirstMessage(dec.explain(textSendErrors, "error", cause))
+		report = dec.keepFirstMessage(dec.explain(textSendErrors, "cause", code, "error", cause))
 	}
 	if !dec.canReplay() {
 		return report

@@ -246,7 +246,7 @@ func (dec *decision) planFailedAdoption(taskID string, poll freshResult) Step {
 			return dec.planStillUnknown(dec.explainLastingFailure(textCanNeverAsk, poll.CallResult), poll.untilNext)
 		}
 
-		report := dec.explain(textCantPoll, "code", poll.Code)
+		report := dec.explain(textCantPoll, "cause", dec.failureCause(poll.CallResult), "error", poll.Code)
 		return dec.planStillUnknown(dec.explainFailedCall(poll.CallResult, report), poll.untilNext)
 	}
 }

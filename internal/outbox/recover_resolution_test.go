@@ -10,11 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 func TestAPersonCanEndEveryDelegationThatTheAgentMayHave(t *testing.T) {
@@ -42,7 +41,7 @@ func TestAPersonCanEndEveryDelegationThatTheAgentMayHave(t *testing.T) {
 			resting("Done completes "+name, decided(done), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted,
 				names("asked the bank")),
 			resting("Abandon fails "+name, decided(abandon), v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned,
-				names("asked the bank", "--force")),
+				names("asked the bank"), suggests("retry reconcile --force")),
 		)
 	}
 	laterAttempt := newWorld().deduplicating().recorded(1, wire.Ambiguous).resolved(done, "").recorded(2, wire.Ambiguous)
@@ -76,14 +75,13 @@ func TestDoneMarksTheQuestionOfAReplyAsReplied(t *testing.T) {
 	}
 }
 
-// The simulation of the manager runs the real commands, for the reasons that its world can cause.
-func TestEveryReasonThatNeedsAttentionSuggestsACommandThatEndsTheJob(t *testing.T) {
+func TestUserCanEndAJobWithAnyReasonThatNeedsAttention(t *testing.T) {
 	table, err := os.ReadFile("../../api/v1alpha1/reasons.go")
 	reasons := regexp.MustCompile(`Reason(\w+): +ClassNeedsAttention`).FindAllStringSubmatch(string(table), -1)
 	if len(reasons) == 0 {
 		t.Fatalf("found no reasons: %v", err)
 	}
-	command := regexp.MustCompile(`kubectl delegation (cancel -n books reconcile|resolve -n books reconcile --abandon)$`)
+
 	for _, reason := range reasons {
 		for situation, w := range map[string]*world{
 			"without an attempt":       newWorld(),
@@ -92,26 +90,27 @@ func TestEveryReasonThatNeedsAttentionSuggestsACommandThatEndsTheJob(t *testing.
 			"with a task":              newWorld().bound(v1alpha1.TaskStateWorking),
 		} {
 			w.Agent.Problem = &record.Report{Reason: v1alpha1.Reason(reason[1]), Message: "correct it"}
-			advice := meta.FindStatusCondition(w.advance().Delegation.Status.Conditions, v1alpha1.ConditionReady).Message
-			switch found := command.FindStringSubmatch(advice); {
-			case found == nil:
-			case found[1][0] == 'c':
-				w.withCancel()
-			default:
+
+			if state.MayBeAtAgent(w.advance().Delegation) {
 				w.resolved(v1alpha1.ResolutionAbandon, w.Delegation.Status.TaskID)
+			} else {
+				w.withCancel()
 			}
-			if s := w.advance().Delegation.Status; !s.Phase.Finished() {
-				t.Errorf("%s %s: the job is %s after the advice %q", reason[1], situation, s.Phase, advice)
+
+			if phase := w.advance().Delegation.Status.Phase; !phase.Finished() {
+				t.Errorf("%s %s: the job is %s, want it finished", reason[1], situation, phase)
 			}
 		}
 	}
 }
 
 func TestCanceledMessageIsNotAdvisedToBeSentAgain(t *testing.T) {
-	status := unknownFor(0).withCancel().resolved(v1alpha1.ResolutionResend, "").advance().Delegation.Status
-	advice := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady).Message
-	if strings.Contains(advice, "--resend") || !strings.Contains(advice, "--abandon") {
-		t.Errorf("the advice is %q", advice)
+	w := unknownFor(0).withCancel().resolved(v1alpha1.ResolutionResend, "").advance()
+
+	command := nextCommand(w.Delegation)
+
+	if strings.Contains(command, "--resend") || !strings.Contains(command, "--abandon") {
+		t.Errorf("describe suggests %q, want --abandon and no --resend", command)
 	}
 }
 

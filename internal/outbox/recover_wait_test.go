@@ -75,9 +75,9 @@ func TestLookupsContinueAfterAQuickError(t *testing.T) {
 	)
 }
 
-func TestATimeoutNamesBothSettings(t *testing.T) {
+func TestATimeoutNamesTheSetting(t *testing.T) {
 	w := newWorld().attempted(1).at(defaultAttemptTimeout).result(wire.SendMessage, wire.Ambiguous).code(wire.CodeTimeout)
 
-	w.advance().requireReason(t, v1alpha1.ReasonRecovering, "attemptTimeout", "maxActiveTasks")
-	w.at(time.Hour).notFound().advance().requireReason(t, v1alpha1.ReasonOutcomeUnknown, "attemptTimeout", "maxActiveTasks", "--abandon")
+	w.advance().requireReason(t, v1alpha1.ReasonRecovering, "attemptTimeout")
+	w.at(time.Hour).notFound().advance().requireReason(t, v1alpha1.ReasonOutcomeUnknown, "attemptTimeout")
 }

@@ -128,9 +128,10 @@ func (dec replyDecision) explainUnreadableTask(poll *CallResult) *record.Report 
 	case poll.Outcome == wire.Absent:
 		return dec.explain(textTaskNotShown, "target", dec.spec.Continues.Name)
 	case poll.Task != nil:
-		return dec.explain(textCantVerify, "error", wire.CodeResponseTooLarge)
+		return dec.explain(textCantVerify, "cause", "response too large", "error", wire.CodeResponseTooLarge)
 	default:
-		return dec.explainFailedCall(poll, dec.explain(textCantVerify, "error", dec.describeFailure(poll)))
+		report := dec.explain(textCantVerify, "cause", dec.failureCause(poll), "error", dec.describeFailure(poll))
+		return dec.explainFailedCall(poll, report)
 	}
 }
 

@@ -99,7 +99,7 @@ func TestRestoreWithoutTheStatus(t *testing.T) {
 		return w.advance().task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, start)
 	}
 	runRows(t,
-		resting("a Resend that was carried out isn't repeated", resent.restored(), unknown, reason, names("--resend")),
+		resting("a Resend that was carried out isn't repeated", resent.restored(), unknown, reason),
 		calling("an adopted task is polled again", adopted.restored(), wire.GetTask),
 		resting("onUnknown Resend doesn't apply to an attempt from before the restore", byOwner.restored(), unknown, reason),
 		resting("the deliveryDeadline counts from the first attempt", expired.restored(), unknown, reason),

@@ -107,7 +107,7 @@ func (dec *decision) explainNotReached(result *CallResult) *record.Report {
 		template = textNotReachedURL
 	}
 
-	report := dec.explain(template, "error", dec.quoteCodeAndError(result))
+	report := dec.explain(template, "cause", dec.failureCause(result), "error", dec.quoteCodeAndError(result))
 	switch result.Code {
 	case wire.CodeTooManyRequests:
 		return inPhase(dec.explain(textRateLimited, "error", dec.quoteCodeAndError(result)), report.Phase)
@@ -166,8 +166,8 @@ func (dec *decision) explainCredentials(code wire.Code) *record.Report {
 		return dec.explain(textCrossNamespaceCredentials, "code", code)
 	case code == wire.CodeCredentialsRefused:
 		return dec.explain(textTokenRefused)
-	case identity.SecretCommand != "":
-		return dec.explain(textWrongSecret, "code", code, "command", identity.SecretCommand)
+	case identity.Secret != "":
+		return dec.explain(textWrongSecret, "code", code, "secret", identity.Secret)
 	case identity.Federated:
 		return dec.explain(textWrongAccessToken, "code", code)
 	case identity.ServiceAccount != "":

@@ -343,9 +343,11 @@ func (dec *decision) explainFailedLookup(result *CallResult) *record.Report {
 	case result.Code == wire.CodeTooManyRequests:
 		return dec.explain(textRateLimited, "error", dec.quoteCodeAndError(result))
 	case result.Operation == wire.Ping:
-		return dec.explainFailedCall(result, dec.explain(textNoResponse, "error", dec.quoteCodeAndError(result)))
+		report := dec.explain(textNoResponse, "cause", dec.failureCause(result), "error", dec.quoteCodeAndError(result))
+		return dec.explainFailedCall(result, report)
 	case !dec.keepsFailing(result):
-		return dec.explainFailedCall(result, dec.explain(textCantAsk, "error", dec.describeFailure(result)))
+		report := dec.explain(textCantAsk, "cause", dec.failureCause(result), "error", dec.describeFailure(result))
+		return dec.explainFailedCall(result, report)
 	case result.Operation == wire.SearchTask:
 		return dec.explainLastingFailure(textCanNeverAsk, result)
 	default:

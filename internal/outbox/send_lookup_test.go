@@ -242,9 +242,9 @@ func TestALookupIsBounded(t *testing.T) {
 			accepted, v1alpha1.PhaseWorking, v1alpha1.ReasonWorking, saysDelivered("more than 10000 tasks")),
 		resting("10,000 tasks prove nothing after an attempt",
 			lost().add(listing, tooMany), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
-		resting("a listing that keeps failing after an attempt names a way out",
+		resting("a listing that keeps failing after an attempt needs a user",
 			lost().add(listing, agentError("no")).at(2*time.Hour).add(listing, agentError("no")),
-			v1alpha1.PhaseSending, v1alpha1.ReasonAgentError, names("--done", "--abandon")),
+			v1alpha1.PhaseSending, v1alpha1.ReasonAgentError, stalled(true)),
 	)
 }
 

@@ -205,7 +205,7 @@ func TestConditionSaysWhatTheAgentReturned(t *testing.T) {
 		"the result may have come with a reply":         {earlier, namesNot("no result")},
 		"a refusal of the context has advice":           {refused("unknown session"), names("contextId: Server")},
 		"another refusal has no advice about contexts":  {refused("too expensive"), all(names("too expensive"), namesNot("contextId"))},
-		"a reply names the task that the agent started": {newTask, names("another task", "t-new", "--done")},
+		"a reply names the task that the agent started": {newTask, names("another task", "t-new")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			step, status, _ := takeSteps(t, c.world.state())

@@ -161,10 +161,7 @@ func (dec *decision) checkRefinable(name string, target *record.Summary) *record
 // ExplainFailedDependency returns the report for a message that depends on a failed job. The message keeps waiting,
 // because the user may still retry that job.
 func ExplainFailedDependency(job *record.Summary) *record.Report {
-	words := []string{"namespace", job.Namespace, "name", job.Name, "phase", string(job.Phase)}
-	advice := fill(retryAdviceTemplate(job.NeedsForce), words)
-
-	return textDependencyFailed.report(append(words, "retry", advice)...)
+	return textDependencyFailed.report("name", job.Name, "phase", string(job.Phase))
 }
 
 // checkSameAgent rejects a target that was sent to a different agent. An agent doesn't know another agent's tasks, and

@@ -17,7 +17,7 @@ import (
 func (s *sim) administer() {
 	if s.chance(20) {
 		problem := pick(s.simDice,
-			&record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it with kubectl apply"},
+			&record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"},
 			&record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", Transient: true})
 		at := s.between(time.Millisecond, s.plan.calm)
 		s.after(at, func() { s.editView(func(v *simView) { v.problem = problem }) })

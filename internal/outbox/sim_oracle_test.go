@@ -17,6 +17,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 // The promises that the simulation checks. Those with a number are the main ones. The others are what they depend on.
@@ -554,18 +555,18 @@ func (s *sim) checkNotTaken(id int, d *v1alpha1.Delegation, says string) {
 	}
 }
 
-// checkWayOut is P7: what is stalled names a command, unless it has ended.
+// checkWayOut is P7: describe has a step for what is stalled, and no condition has a command or an unfilled placeholder.
 func (s *sim) checkWayOut(d *v1alpha1.Delegation) {
-	stalled := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionStalled)
-	if stalled == nil || stalled.Status != metav1.ConditionTrue || strings.Contains(stalled.Message, "kubectl ") ||
-		d.Status.Phase.Finished() {
-		return
+	for _, condition := range d.Status.Conditions {
+		if strings.Contains(condition.Message, "kubectl ") || strings.Contains(condition.Message, "{cause}") {
+			s.violate(promiseWayOut, "the condition %s of %s says: %s", condition.Type, d.Name, condition.Message)
+		}
 	}
-	// A user's resolution that is being carried out waits for the agent, and says so.
-	if d.Status.Phase == v1alpha1.PhaseUnknown && d.Spec.Resolution != nil {
-		return
+
+	stalled := meta.IsStatusConditionTrue(d.Status.Conditions, v1alpha1.ConditionStalled) && !d.Status.Phase.Finished()
+	if stalled && state.NextStep(state.Prompt{}, d, nil).Advice == "" {
+		s.violate(promiseWayOut, "%s is Stalled with reason %s, and describe suggests nothing", d.Name, d.Status.Reason())
 	}
-	s.violate(promiseWayOut, "%s is Stalled with reason %s and names no command: %s", d.Name, stalled.Reason, stalled.Message)
 }
 
 // checkClass checks that other programs can rely on the class of a reason.

@@ -563,7 +563,7 @@ func (s *sim) body(id int, to record.Envelope) Body {
 	switch version := s.facts[id].source; {
 	case len(d.Spec.Message.Parts) == 1:
 	case version == 0:
-		return Body{Problem: &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it with kubectl apply"}, Content: content}
+		return Body{Problem: &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}, Content: content}
 	default:
 		content.Inputs = "v" + strconv.Itoa(version)
 	}

@@ -128,7 +128,7 @@ var simBreaks = []struct {
 	{"a message is sent after its deliveryDeadline", promiseInTime, 3, simHooks{next: misreads(ignoreDeadlines)}},
 	{"a call that failed isn't repeated", promiseEnds, 52, simHooks{next: givesUp}},
 	{"the decision writes the status without end", promiseEnds, 31, simHooks{next: writesWithoutEnd}},
-	{"a stalled Delegation names no command", promiseWayOut, 3, simHooks{next: namesNoCommand}},
+	{"a condition contains a command", promiseWayOut, 3, simHooks{next: namesCommand}},
 	{
 		"a reason isn't in the table",
 		promiseClass,
@@ -352,11 +352,11 @@ func writesWithoutEnd(s State) Step {
 	return Update{Status: status}
 }
 
-func namesNoCommand(s State) Step {
+func namesCommand(s State) Step {
 	step := Next(s)
 	if update, ok := step.(Update); ok {
 		for i := range update.Status.Conditions {
-			update.Status.Conditions[i].Message = "it is stalled"
+			update.Status.Conditions[i].Message = "run kubectl delete"
 		}
 	}
 	return step

@@ -57,14 +57,13 @@ func (s *statusDraft) applyReport(report *record.Report) {
 	s.Delivery.WaitsFor = effective.WaitsFor
 	s.setDeliveryPause()
 
-	message := s.messageWithAdvice(effective)
 	writer := conditions.Writer{
 		Conditions: &s.Conditions,
 		Generation: s.ObservedGeneration,
 		Now:        s.decision.Now,
 	}
-	reason := writer.Report(effective.Reason, message)
-	s.setSucceeded(writer, reason, message)
+	reason := writer.Report(effective.Reason, effective.Message)
+	s.setSucceeded(writer, reason, effective.Message)
 	s.setDelivered(writer, reason)
 	s.setInputRequired(writer)
 	setSummary(&s.DelegationStatus)

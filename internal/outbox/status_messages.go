@@ -9,43 +9,35 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// This file is the catalog of condition messages. The first sentence of each becomes status.summary, so it gives the
-// cause and contains no command. Details and the next step follow. Leave out the commands that retry a failed
-// Delegation or end a stuck one, because status_advice.go appends those.
+// This file is the catalog of condition messages. The first sentence of each becomes status.summary, of which a narrow
+// terminal shows about 30 characters, so it begins with the cause. A message may name a field to change, but contains
+// no command: it can quote the agent, whose commands would look like the operator's. Package state derives commands.
 
-// Commands and advice that several messages share.
+// Phrases that several messages share.
 const (
-	patchCommand = "kubectl patch delegation -n {namespace} {name} --field-manager=" + v1alpha1.FieldManager +
-		" --type=merge -p "
-	editAgentCommand = "kubectl edit remoteagent -n {agentNamespace} {agent}"
-	replyCommand     = "kubectl delegation reply -n {namespace} {name} {content} --digest {digest}"
-	retryCommand     = "kubectl delegation retry -n {namespace} {name}"
-	resolveCommand   = "kubectl delegation resolve -n {namespace} {name} "
-	cancelCommand    = "kubectl delegation cancel -n {namespace} {name}"
-	adoptAdvice      = "If it has the task: " + resolveCommand + "--adopt TASK"
-
 	// questionPrefix begins the message of a job that needs a reply.
 	questionPrefix = "the agent asks question "
 
 	// timeoutAdvice follows an attempt that has timed out.
-	timeoutAdvice = "The agent didn't respond within spec.delivery.attemptTimeout. Raise that if the agent responds " +
-		"only when its work is done, or limit spec.delivery.maxActiveTasks if it is overloaded: " + editAgentCommand
+	timeoutAdvice = "The agent didn't respond within spec.delivery.attemptTimeout. Raise that if it needs longer"
 
 	// slowTimeoutAdvice replaces timeoutAdvice if a higher attemptTimeout wouldn't have helped.
 	slowTimeoutAdvice = "The agent didn't respond within an hour, or before spec.deliveryDeadline"
 
 	// checkAgentAdvice follows a call that didn't reach the agent.
-	checkAgentAdvice = "Check that the agent is running and its URL is correct: " +
-		"kubectl get remoteagent -n {agentNamespace} {agent} -o wide"
+	checkAgentAdvice = "Check that the agent is running and its URL is correct"
 
 	// withNewID is the advice for a messageId that the agent or another Delegation already has.
 	withNewID = "To send this message as new work, recreate this Delegation with a different messageId"
+
+	// credentialsAdvice follows a request for credentials, since anyone who can read a Delegation can read its text.
+	credentialsAdvice = "Take the credentials from a Secret, with valueFrom.secretKeyRef"
 
 	// recordedOutcome is the message for an outcome that comes from a receipt.
 	recordedOutcome = "the messageId's receipt records the outcome {phase}"
 
 	// inOtherContext is the advice for a message whose context may never become free.
-	inOtherContext = "To use a different context, cancel this Delegation and create a new one: " + cancelCommand
+	inOtherContext = "A new Delegation can use a different context"
 )
 
 // Templates for messages that were never sent, or never accepted.
@@ -83,56 +75,58 @@ var (
 	).waitingFor(v1alpha1.WaitsForRetry)
 
 	textOtherMessage = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"task {task} has messageId {message} with {difference}, so its result belongs to another message. "+withNewID)
+		"messageId in use: task {task} has messageId {message} with {difference}, so its result belongs to another "+
+			"message. "+withNewID)
 
 	textMessageIDInUse = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"Delegation {holder} uses messageId {id}. If its message is the same too, deleting it cancels nothing. "+
-			"If this Delegation replaces it, as after a rename, recreate this one "+
-			"with the same messageId when the other is gone, which doesn't repeat the work. "+
-			withNewID+". Either way, first run: kubectl delete delegation -n {namespace} {name}")
+		"messageId in use: Delegation {holder} uses messageId {id}. If its message is the same too, deleting it "+
+			"cancels nothing. If this Delegation replaces it, as after a rename, recreate this one with the same "+
+			"messageId when the other is gone, which doesn't repeat the work. "+withNewID)
 
 	textReceiptDiffers = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"the deleted job {holder} used messageId {id} for a different message. "+withNewID)
+		"messageId in use: the deleted job {holder} used messageId {id} for a different message. "+
+			withNewID)
 
 	textReceiptUnusable = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"the deleted job {holder} used messageId {id}, and this job can't continue from its receipt. "+withNewID)
+		"messageId in use: the deleted job {holder} used messageId {id}, and this job can't continue from its "+
+			"receipt. "+withNewID)
 
 	textMessageIDInUseElsewhere = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"a Delegation in another namespace uses messageId {id} at the same endpoint. "+withNewID)
+		"messageId in use: a Delegation in another namespace uses messageId {id} at the same endpoint. "+
+			withNewID)
 
 	textContextIDInUse = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"another namespace uses contextId {id}. Recreate this Delegation without a contextId, or with a different one")
 
 	textOtherBody = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"the agent knows messageId {message} with different content. "+withNewID)
+		"messageId in use: the agent knows messageId {message} with different content. "+withNewID)
 
 	textMessageIDOfOthers = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"messageId {id} has another namespace's prefix, and the RemoteAgent is shared. "+
-			"Recreate this Delegation with a different messageId, or without one")
+		"reserved messageId: {id} has another namespace's prefix, and the RemoteAgent is shared. Recreate this "+
+			"Delegation with a different messageId, or without one")
 
 	textContextIDOfOthers = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"contextId {id} is a version 8 UUID, which is reserved for the namespace that it was derived from. "+
-			"Recreate this Delegation with a different contextId, or without one")
+		"reserved contextId: {id} is a version 8 UUID, which is reserved for the namespace that it was derived "+
+			"from. Recreate this Delegation with a different contextId, or without one")
 
 	textSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
-		"spec.suspend is holding the message back. To send it: "+patchCommand+`'{"spec":{"suspend":false}}'`)
+		"spec.suspend is holding the message back")
 
 	textNoResponse = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the agent isn't responding ({error}). The message will be sent when it responds. "+
+		"{cause}: the agent isn't responding ({error}). The message will be sent when it responds. "+
 			checkAgentAdvice)
 
 	textCantAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the agent's tasks can't be read ({error}). One of them may already have the message or hold its context. "+
-			"The operator keeps trying")
+		"{cause}: the agent's tasks can't be read ({error}). One of them may already have the message or hold its "+
+			"context. The operator keeps trying")
 
 	textCanNeverAsk = newText(v1alpha1.ReasonAgentError, v1alpha1.PhasePending,
 		"looking up the message's task has failed for five minutes: {error}. The operator keeps trying")
 
 	textCanNeverList = newText(v1alpha1.ReasonAgentError, v1alpha1.PhasePending,
-		"the agent has failed to list its tasks for five minutes: {error}. The operator keeps trying. "+
-			"To send messages without a lookup, which repeats the work of any that the agent already has: "+
-			"kubectl patch remoteagent -n {agentNamespace} {agent} --type=merge -p "+
-			`'{"spec":{"contract":{"taskLookup":{"mode":"None"}}}}'`)
+		"the agent has failed to list its tasks for five minutes: {error}. The operator keeps trying. With "+
+			"spec.contract.taskLookup.mode: None, RemoteAgent {agent} sends messages without a lookup, which repeats "+
+			"the work of any that the agent already has")
 
 	textRateLimited = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
 		"the agent is limiting requests ({error}). The operator will retry. "+
@@ -153,32 +147,29 @@ var (
 		"queued, because RemoteAgent {agent} has reached its spec.delivery.maxActiveTasks")
 
 	textBreakerOpen = newText(v1alpha1.ReasonAgentFailing, v1alpha1.PhasePending,
-		"held back, because the agent is returning server errors or has failed several messages in a row. "+
-			"The operator tries one job every 1 to 15 minutes, and sends the rest when one is accepted",
+		"the agent keeps failing, so the job is held back. The agent is returning server errors or has failed "+
+			"several messages in a row. The operator tries one job every 1 to 15 minutes, and sends the rest when one "+
+			"is accepted",
 	).waitingFor(v1alpha1.WaitsForAdmission)
 
 	textAgentSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
-		"spec.suspend of RemoteAgent {agent} is holding all jobs back. To send them: kubectl patch remoteagent "+
-			`-n {agentNamespace} {agent} --type=merge -p '{"spec":{"suspend":false}}'`)
+		"spec.suspend of RemoteAgent {agent} is holding all jobs back")
 
 	textJournalFailed = newText(v1alpha1.ReasonWriteRefused, v1alpha1.PhasePending,
 		"the journal can't be written, so nothing is sent: {detail}")
 
 	textAnnotationsFull = newText(v1alpha1.ReasonInvalidSpec, v1alpha1.PhasePending,
-		"the annotations leave no room for the journal, and nothing is sent without it. kubectl apply keeps a copy of "+
-			"the manifest there: apply large manifests with --server-side, or take the text from a ConfigMap. "+
-			"To send this one: kubectl annotate delegation -n {namespace} {name} "+
-			"kubectl.kubernetes.io/last-applied-configuration-")
+		"the annotations leave no room for the journal, and nothing is sent without it. Remove the annotation "+
+			"kubectl.kubernetes.io/last-applied-configuration, which is a copy of the manifest. Large manifests need "+
+			"server-side apply, or their text in a ConfigMap")
 
 	textWrongEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
-		"the agent did not act on the message ({detail}). "+
-			"To have it resent, correct the url or protocolVersion in the RemoteAgent's spec.interfaces: "+
-			editAgentCommand+". To resend it anyway: "+resolveCommand+"--resend")
+		"wrong URL or protocol version: the agent did not act on the message ({detail}). To have it resent, correct "+
+			"the url or protocolVersion in the RemoteAgent's spec.interfaces")
 
 	textWrongCrossNamespaceEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
-		"the agent did not act on the message: RemoteAgent {agent} has the wrong URL or protocol version. "+
-			"The message will be resent once its owner in namespace {agentNamespace} corrects that. "+
-			"To resend it anyway: "+resolveCommand+"--resend")
+		"wrong URL or protocol version in RemoteAgent {agent}: the agent did not act on the message. The message "+
+			"will be resent once its owner in namespace {agentNamespace} corrects that")
 )
 
 // Templates for messages that depend on other Delegations.
@@ -192,16 +183,16 @@ var (
 			"Recreate this Delegation with refines: [{name: {job}}]")
 
 	textDependencyFailed = newText(v1alpha1.ReasonDependencyFailed, v1alpha1.PhasePending,
-		"waiting for a retry of Delegation {name}, which ended as {phase}. {retry}")
+		"dependency failed: waiting for a retry of Delegation {name}, which ended as {phase}")
 
 	textNotFound = newText(v1alpha1.ReasonObjectNotFound, v1alpha1.PhasePending,
-		"spec.{field}: Delegation {target} doesn't exist, or is being deleted. "+
-			"Create it; the message will be sent when it {event}")
+		"Delegation not found: {target} in spec.{field} doesn't exist, or is being deleted. Create it; the message "+
+			"will be sent when it {event}")
 
 	textNotFoundPerhapsSent = newText(v1alpha1.ReasonObjectNotFound, v1alpha1.PhasePending,
-		"spec.{field}: Delegation {target} doesn't exist, or is being deleted. If an earlier Delegation had this "+
-			"messageId, as before a rebuild, the work may have been done. Create {target}. The operator will then look "+
-			"the message up, and if it is new, send it when {target} {event}")
+		"Delegation not found: {target} in spec.{field} doesn't exist, or is being deleted. If an earlier "+
+			"Delegation had this messageId, as before a rebuild, the work may have been done. Create {target}. The "+
+			"operator will then look the message up, and if it is new, send it when {target} {event}")
 
 	textRefinesCanceled = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"spec.refines: Delegation {target} was canceled, so it can't be refined")
@@ -219,17 +210,18 @@ var (
 		"waiting for Delegation {target} to finish")
 
 	textContextTaken = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
-		"Delegation {other} is ahead in the same context. "+
+		"context busy: Delegation {other} is ahead in the same context. "+
 			"The message will be sent when the other tasks there have finished, "+
 			"because an agent could mistake it for a reply")
 
 	textContextBusy = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
-		"the agent has the unfinished task {task} in the same context, and could mistake the message for a reply. "+
-			"The message waits until that task ends, although no Delegation is tracking it. "+inOtherContext)
+		"context busy: the agent has the unfinished task {task} in the same context, and could mistake the message "+
+			"for a reply. The message waits until that task ends, although no Delegation is tracking it. "+
+			inOtherContext)
 
 	textContextHasQuestion = newText(v1alpha1.ReasonWaitingForContext, v1alpha1.PhasePending,
-		"Delegation {other} has ended, but its question is still open at the agent, which could mistake this message "+
-			"for the reply. "+inOtherContext)
+		"context busy: Delegation {other} has ended, but its question is still open at the agent, which could "+
+			"mistake this message for the reply. "+inOtherContext)
 
 	textOtherAgent = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"spec.agentRef differs from that of Delegation {target}. Recreate this Delegation with agentRef: {{agentRef}}")
@@ -246,50 +238,48 @@ var (
 		"Delegation {other} is an older reply to the same task and is sent first")
 
 	textReplied = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
-		"waiting for the outcome of reply {other}. If that reply is stuck: "+
-			"kubectl delegation resolve -n {namespace} {other} --abandon")
+		"waiting for the outcome of reply {other}")
 
 	textLostQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
-		"nothing was sent: Delegation {other} has replied to the question")
+		"already answered: Delegation {other} has replied to the question, so nothing was sent")
 
 	textTaskGone = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
-		"nothing was sent: the task of Delegation {target} has ended")
+		"the task of Delegation {target} has ended, so nothing was sent")
 
 	textReplyAccepted = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted,
 		"the agent has accepted the reply. Delegation {target} shows the job's progress")
 
 	textReplyStartedTask = newText(v1alpha1.ReasonOtherTaskStarted, v1alpha1.PhaseCompleted,
-		"the agent has started another task for the reply, {task}, which the operator doesn't track. "+
-			"This Delegation has the response as its result, and {target} may keep showing its question. "+
-			"If the work is done: kubectl delegation resolve -n {namespace} {target} --done")
+		"the agent has started another task for the reply, {task}, which the operator doesn't track. This "+
+			"Delegation has the response as its result, and {target} may keep showing its question")
 
 	textOtherQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
-		"nothing was sent: the agent is now asking something else: {question}. "+
-			"To reply to that: kubectl delegation reply -n {namespace} {target} TEXT")
+		"the question has changed, so nothing was sent. The agent is now asking something else: {question}")
 
 	textJobCanceled = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
-		"nothing was sent: Delegation {target} was canceled or deleted")
+		"the job is gone: Delegation {target} was canceled or deleted, so nothing was sent")
 
 	textReplyTooLate = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"the question timed out (spec.inputTimeout of Delegation {target}), so nothing was sent")
 
 	textNoQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
-		"nothing was sent: the task {state}, and is no longer asking the question")
+		"the task {state}, and is no longer asking the question, so nothing was sent")
 
 	textTaskNotShown = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"the agent can't find the task of Delegation {target}. The reply will be sent if the task and its question reappear")
 
 	textCantVerify = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the task can't be read ({error}). The reply will be sent once the agent confirms that the question is still open")
+		"{cause}: the task can't be read ({error}). The reply will be sent once the agent confirms that the "+
+			"question is still open")
 
 	textSelfApproval = newText(v1alpha1.ReasonSelfApproval, v1alpha1.PhaseRejected,
-		"nothing was sent: RemoteAgent {agent} has spec.preventSelfApproval, so the reply needs a spec.author other than "+
-			"{author}, who created the job. Ask a colleague to run: kubectl delegation reply -n {namespace} {target} TEXT")
+		"self-approval refused, so nothing was sent. RemoteAgent {agent} has spec.preventSelfApproval, so the reply "+
+			"needs a spec.author other than {author}, who created the job")
 
 	textJobWithoutAuthor = newText(v1alpha1.ReasonSelfApproval, v1alpha1.PhaseRejected,
-		"nothing was sent: RemoteAgent {agent} has spec.preventSelfApproval, and Delegation {target} has no spec.author. "+
-			"Create a new job with an author. That repeats the work done so far, so cancel this one first: "+
-			"kubectl delegation cancel -n {namespace} {target}")
+		"the job has no author, so nothing was sent. RemoteAgent {agent} has spec.preventSelfApproval, and "+
+			"Delegation {target} has no spec.author. Create a new job with an author, which repeats the work done so "+
+			"far")
 
 	textTaskBusy = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
 		"the task isn't accepting messages right now ({code}). The operator will resend the reply")
@@ -298,47 +288,44 @@ var (
 // Templates for messages that are being sent, or that the agent may have.
 var (
 	textNotReached = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
-		"the message did not reach the agent ({error}). The operator will resend it")
+		"{cause}: the message did not reach the agent ({error}). The operator will resend it")
 
 	textNotReachedURL = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
-		"the message did not reach the agent ({error}). The operator will resend it. "+
-			checkAgentAdvice)
+		"{cause}: the message did not reach the agent ({error}). The operator will resend it. "+checkAgentAdvice)
 
 	textWrongSecret = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({code}). "+
-			"Correct the Secret that the RemoteAgent references; the change takes effect immediately{command}")
+		"credentials refused by the agent ({code}). Correct Secret {secret}, which the RemoteAgent references; the "+
+			"change takes effect immediately")
 
 	textWrongToken = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({code}). "+
-			"Configure it to accept tokens of ServiceAccount {account} for audience {audience}, "+
-			"or specify a different ServiceAccount or audience: "+editAgentCommand)
+		"credentials refused by the agent ({code}). Configure it to accept tokens of ServiceAccount {account} for "+
+			"audience {audience}, or specify a different ServiceAccount or audience")
 
 	textWrongAccessToken = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the token from the token endpoint, or needs more in spec.headers ({code}). "+
-			"Give the client access to the agent, "+
-			"or correct the scopes and parameters of spec.authentication.oauth2: "+editAgentCommand)
+		"credentials refused by the agent ({code}). It doesn't accept the token from the token endpoint, or needs "+
+			"more in spec.headers. Give the client access to the agent, or correct the scopes and parameters of "+
+			"spec.authentication.oauth2")
 
 	textNoCredentials = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({code}): the RemoteAgent specifies none. "+
-			"Set spec.authentication: "+editAgentCommand)
+		"the agent requires credentials ({code}), and the RemoteAgent specifies none. Set spec.authentication")
 
 	textCrossNamespaceCredentials = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent doesn't accept the operator's credentials ({code}). "+
-			"The owner of RemoteAgent {agent} in namespace {agentNamespace} has to correct them")
+		"credentials refused by the agent ({code}). The owner of RemoteAgent {agent} in namespace {agentNamespace} "+
+			"has to correct them")
 
 	textTokenRefused = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the token endpoint doesn't accept the operator's client. "+
-			"Correct spec.authentication.oauth2 or its Secret: "+editAgentCommand)
+		"credentials refused: the token endpoint doesn't accept the operator's client. Correct "+
+			"spec.authentication.oauth2 or its Secret")
 
 	textEgressDenied = newText(v1alpha1.ReasonEgressDenied, v1alpha1.PhasePending,
-		"the manager's egress policy forbids the connection to the agent. "+
-			"The RemoteAgent's condition explains how to allow it: kubectl describe remoteagent -n {agentNamespace} {agent}")
+		"the manager's egress policy forbids the connection to the agent. The condition of RemoteAgent {agent} "+
+			"explains how to allow it")
 
 	textRefused = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"the agent refused the message: {detail}. If the message is wrong, create a new Delegation")
 
 	textReplyRefused = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"the agent refused the reply: {detail}. To reply again: kubectl delegation reply -n {namespace} {target} TEXT")
+		"the agent refused the reply: {detail}")
 
 	textRefusedInContext = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"the agent refused the message: {detail}. If the message is wrong, create a new Delegation. If the agent accepts "+
@@ -368,10 +355,11 @@ var (
 	).waitingFor(v1alpha1.WaitsForResponse)
 
 	textRecovering = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
-		"the outcome of attempt {attempt} isn't known: {how}")
+		"{cause}, so the outcome of attempt {attempt} isn't known: {how}")
 
 	textSendErrors = newText(v1alpha1.ReasonAgentError, v1alpha1.PhaseSending,
-		"every attempt to send the message has failed for five minutes ({error}), and the agent may have acted on it",
+		"{cause}: every attempt to send the message has failed for five minutes ({error}), and the agent may have "+
+			"acted on it",
 	).waitingFor(v1alpha1.WaitsForAcceptance)
 
 	textReplayLost = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
@@ -386,7 +374,7 @@ var (
 		"the agent never accepted the message. The operator will resend it")
 
 	textLookupFailed = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhaseSending,
-		"the outcome of attempt {attempt} isn't known: {how}. The last lookup failed: {error}")
+		"lookup failed, so the outcome of attempt {attempt} isn't known: {how}. The error: {error}")
 
 	textSourceChange = newText(v1alpha1.ReasonInputChanged, v1alpha1.PhaseSending,
 		"the content of a part changed after an attempt that may have arrived. "+
@@ -400,15 +388,14 @@ var (
 		"the agent never accepted message {message}, and refuses that messageId from now on")
 
 	textUnknown = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
-		"the agent may have message {message}, and the operator can't find out: {evidence}. "+
-			"The message won't be resent automatically. Check the agent, and then decide. "+adoptAdvice)
+		"{cause}: the agent may have the message. The operator can't find out: {evidence}")
 
 	textUnknownReply = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
-		"the agent may have reply {message}. Its question is closed, so it won't be resent. "+
-			"No other reply is sent to the task until you decide")
+		"{cause}: the agent may have the reply. Its question is closed, so it won't be resent. No other reply is "+
+			"sent to the task until you decide")
 
 	textRefusedResolution = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
-		"{why}. Decide again. "+adoptAdvice)
+		"{why}. Decide again")
 
 	textResending = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"resending the message, as {author} requested")
@@ -418,8 +405,7 @@ var (
 	textAbandoned = newText(v1alpha1.ReasonAbandoned, v1alpha1.PhaseFailed, "abandoned by {author}")
 
 	textJournalBroken = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
-		"{error}. Restore it, or remove it to have the message looked up: "+
-			"kubectl annotate delegation -n {namespace} {name} "+v1alpha1.JournalAnnotation+"-")
+		"{error}. Restore it, or remove it to have the message looked up")
 
 	textJournalForged = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
 		"the journal names task {task}, which doesn't belong to the Delegation that spec.continues leads to. "+
@@ -447,27 +433,24 @@ var (
 		"the agent no longer has task {task}{detail}. It may have restarted without a persistent task store. "+
 			"If the agent's platform routes calls by session, the RemoteAgent needs spec.sessionHeader")
 
-	textCantPoll = newText(v1alpha1.ReasonAgentUnreachable, "", "the task can't be polled: {error}")
+	textCantPoll = newText(v1alpha1.ReasonAgentUnreachable, "", "{cause}: the task can't be polled ({error})")
 
 	textPollErrors = newText(v1alpha1.ReasonAgentError, "",
 		"polls have returned errors for five minutes: {error}. "+
 			"The operator keeps polling. Ask the agent's owner what happened to task {task}")
 
 	textNoProgress = newText(v1alpha1.ReasonNoProgress, "",
-		"the agent has shown no change for an hour, and {state}. "+
-			"If the task is stuck: "+cancelCommand)
+		"the agent has shown no change for an hour, and {state}")
 
 	textQueueBlocked = newText(v1alpha1.ReasonQueueBlocked, "",
-		"the task has shown no change for an hour, and other jobs are queued behind it. "+
-			"If it is stuck: "+cancelCommand)
+		"the task has shown no change for an hour, and other jobs are queued behind it")
 
 	textCancelFailed = newText(v1alpha1.ReasonCancelRefused, "",
-		"the request to cancel task {task} failed: {error}. "+
-			"The task may still be running, and the operator will retry")
+		"the cancellation failed for task {task}: {error}. The task may still be running, and the operator will "+
+			"retry")
 
 	textCanceling = newText(v1alpha1.ReasonCanceling, "",
-		"the agent hasn't responded to the cancellation. The operator will retry until it does. "+
-			"If the agent is gone: "+resolveCommand+"--abandon")
+		"the agent hasn't responded to the cancellation. The operator will retry until it does")
 
 	textCancelAccepted = newText(v1alpha1.ReasonCanceling, "", "the agent was asked to cancel the task")
 
@@ -477,7 +460,7 @@ var (
 		"canceled while the task waited for a reply. The agent didn't cancel it, so its question stays open there")
 
 	textCanceledEarlier = newText(v1alpha1.ReasonCanceled, v1alpha1.PhaseCanceled,
-		"task {task} was canceled before this Delegation found it. "+withNewID)
+		"canceled earlier: task {task} was canceled before this Delegation found it. "+withNewID)
 
 	textCanceledByDeletion = newText(v1alpha1.ReasonCanceledByDeletion, v1alpha1.PhaseCanceled,
 		"the task was canceled when its job was deleted. "+withNewID)
@@ -493,26 +476,25 @@ var (
 			"The task may still be running, and the operator will retry")
 
 	textTaskElsewhere = newText(v1alpha1.ReasonWrongEndpoint, "",
-		"RemoteAgent {agent} now points to another endpoint, which doesn't know task {task}. "+
-			"Restore the earlier endpoint: "+editAgentCommand)
+		"the endpoint has changed: RemoteAgent {agent} now points to another endpoint, which doesn't know task "+
+			"{task}. Restore the earlier endpoint")
 
 	textCantCancel = newText(v1alpha1.ReasonAgentUnreachable, "",
-		"task {task} can't be canceled: {error}. The operator will retry until {until}, and then leave the task running")
+		"the cancellation failed for task {task}: {error}. The operator will retry until {until}, and then leave "+
+			"the task running")
 
 	textUnstored = newText(v1alpha1.ReasonResultsNotStored, v1alpha1.PhaseWorking,
 		"the results can't be stored: {detail}. The Delegation will continue once that is fixed")
 
 	textQuestion = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
-		questionPrefix+"{number}. "+
-			"To reply, create a Delegation with continues: {name: {name}, digest: {digest}}, or: "+replyCommand)
+		questionPrefix+"{number}. To reply, create a Delegation with continues: {name: {name}, digest: {digest}}")
 
 	textReplyPending = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
-		"waiting for the outcome of reply {reply}. To check on it: kubectl describe delegation -n {namespace} {reply}")
+		"waiting for the outcome of reply {reply}")
 
 	textRepeatedQuestion = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
-		"the agent still shows a question to which it has accepted a reply. It may be slow, or have started another task, "+
-			"so another reply may repeat the work. Check first: kubectl delegation describe -n {namespace} {name}. "+
-			"To reply again: "+replyCommand)
+		"the agent still shows a question to which it has accepted a reply. It may be slow, or have started another "+
+			"task, so another reply may repeat the work")
 )
 
 // stateWords has a phrase for each known task state.

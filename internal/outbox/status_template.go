@@ -64,7 +64,6 @@ func (dec *decision) commonPlaceholders() []string {
 	agent := dec.Delegation.AgentKey()
 
 	return []string{
-		"namespace", dec.Delegation.Namespace,
 		"name", dec.Delegation.Name,
 		"agentNamespace", agent.Namespace,
 		"agent", agent.Name,
@@ -79,4 +78,9 @@ func fill(message string, keysAndValues []string) string {
 	}
 
 	return strings.NewReplacer(replacements...).Replace(message)
+}
+
+// appendSentence appends a sentence to a message that may or may not end with a period.
+func appendSentence(message, sentence string) string {
+	return strings.TrimSuffix(message, ".") + ". " + sentence
 }

@@ -121,8 +121,8 @@ func TestWrongCredentials(t *testing.T) {
 		{
 			"rejected credentials from a Secret name the command that replaces them",
 			"",
-			wire.Identity{SecretCommand: ": kubectl patch secret -n books finance-token"},
-			"immediately: kubectl patch secret -n books finance-token",
+			wire.Identity{Secret: "finance-token"},
+			"Correct Secret finance-token",
 			"",
 		},
 		{
@@ -133,16 +133,16 @@ func TestWrongCredentials(t *testing.T) {
 			"Secret",
 		},
 		{
-			"missing credentials name the command that edits the RemoteAgent",
+			"missing credentials name the field to set",
 			"",
 			wire.Identity{},
-			"kubectl edit remoteagent -n books finance",
+			"spec.authentication",
 			"Secret",
 		},
 		{
 			"rejected credentials of another namespace name only the owner",
 			"agents",
-			wire.Identity{SecretCommand: ": kubectl patch secret -n books finance-token"},
+			wire.Identity{Secret: "finance-token"},
 			`The owner of RemoteAgent finance in namespace agents`,
 			"finance-token",
 		},
@@ -384,7 +384,7 @@ func TestWrongTokenNeedsUserAction(t *testing.T) {
 			if s := w.Delegation.Status; s.Phase != c.phase || s.Reason() != v1alpha1.ReasonAuthenticationFailed {
 				t.Fatalf("the Delegation is %s with reason %s, want %s with AuthenticationFailed", s.Phase, s.Reason(), c.phase)
 			}
-			all(stalled(true), names("kubectl edit remoteagent"))(t, nil, &w.Delegation.Status)
+			all(stalled(true), names("spec.authentication"))(t, nil, &w.Delegation.Status)
 			before := w.Delegation.Status.Conditions
 			calls, writes := rejectCalls(t, w, 2*time.Minute)
 			w.Calls, w.Self = Calls{}, "manager-2"

@@ -86,7 +86,7 @@ func TestACancelEndsAJobThatOnlyWaitsForAReply(t *testing.T) {
 		resting("then the job is Canceled",
 			refusedTwice(askingJob()), v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceled, names("stays open")),
 		resting("a reply that may have arrived keeps the job open",
-			refusedTwice(replying), asking, refused, names("--abandon")),
+			refusedTwice(replying), asking, refused),
 		resting("credentials may come in another way",
 			refusedTwice(newWorld().bound(v1alpha1.TaskStateAuthRequired)), v1alpha1.PhaseAuthRequired, refused),
 		resting("a task that works is followed",

@@ -67,7 +67,7 @@ func (dec jobDecision) planFailedPoll(poll *CallResult, ifUnchanged Wait) Step {
 		return ifUnchanged
 	}
 
-	report := dec.explain(textCantPoll, "error", dec.describeFailure(poll))
+	report := dec.explain(textCantPoll, "cause", dec.failureCause(poll), "error", dec.describeFailure(poll))
 	return dec.planTaskReport(dec.explainFailedCall(poll, report), ifUnchanged)
 }
 

@@ -117,17 +117,11 @@ func (dec jobDecision) replyPrompt(draft *statusDraft) string {
 		template = textRepeatedQuestion
 	}
 
-	// Credentials must come from a Secret, since anyone who can read a Delegation can read its text.
-	content := "TEXT"
+	prompt := dec.fill(template.message, "number", fmt.Sprint(question.Number), "digest", question.Digest)
 	if draft.State == v1alpha1.TaskStateAuthRequired {
-		content = "--from-secret SECRET/KEY"
+		return appendSentence(prompt, credentialsAdvice)
 	}
-
-	return dec.fill(template.message,
-		"number", fmt.Sprint(question.Number),
-		"digest", question.Digest,
-		"content", content,
-	)
+	return prompt
 }
 
 // explainEnd builds the final report for a job whose task has ended.

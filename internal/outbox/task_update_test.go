@@ -53,7 +53,7 @@ func TestTaskWhosePollsGetErrorsForFiveMinutesIsStalledWithTheAgentsText(t *test
 	w.requireReason(t, v1alpha1.ReasonAgentFailing, "[store] no such row")
 
 	w.pollAt(6*time.Minute, agentError("Task not found"))
-	w.requireReason(t, v1alpha1.ReasonAgentError, "Task not found", "--abandon")
+	w.requireReason(t, v1alpha1.ReasonAgentError, "Task not found")
 	if !meta.IsStatusConditionTrue(w.Delegation.Status.Conditions, v1alpha1.ConditionStalled) {
 		t.Error("the Delegation isn't Stalled")
 	}
@@ -115,7 +115,7 @@ func TestTaskWithoutNewsForAnHourGetsAWarning(t *testing.T) {
 	if update, _ := Next(w.state()).(Update); update.Event == nil || !update.Event.Warning {
 		t.Errorf("the event is %+v; want a warning", update.Event)
 	}
-	w.advance().requireReason(t, v1alpha1.ReasonNoProgress, "kubectl delegation cancel")
+	w.advance().requireReason(t, v1alpha1.ReasonNoProgress, "no change")
 
 	w.restarted().contextFree().pollAt(3*time.Hour, working(3*time.Hour, 2))
 	w.requireReason(t, v1alpha1.ReasonNoProgress)
@@ -187,7 +187,7 @@ func TestHeldResponseIsReportedAndItsTimeoutNamesTheField(t *testing.T) {
 	w.requireReason(t, v1alpha1.ReasonAgentBusy, "12:05:00", "spec.delivery.attemptTimeout")
 
 	w.at(5*time.Minute).result(wire.SendMessage, wire.Ambiguous).code(wire.CodeTimeout).advance()
-	w.requireReason(t, v1alpha1.ReasonOutcomeUnknown, "spec.delivery.attemptTimeout", "kubectl edit remoteagent")
+	w.requireReason(t, v1alpha1.ReasonOutcomeUnknown, "spec.delivery.attemptTimeout")
 }
 
 func TestLostResponseDoesNotWaitForALongAttemptTimeout(t *testing.T) {

@@ -88,8 +88,6 @@ type Summary struct {
 
 	// CanRetry is true if the user can request a retry.
 	CanRetry bool
-	// NeedsForce is true if a retry could repeat the work.
-	NeedsForce bool
 
 	// Expiry is when the Delegation's TTL expires. Zero means never.
 	Expiry time.Time
@@ -170,8 +168,7 @@ func (r *Record) Summarize() *Summary {
 		Tasks:     TaskIDs(d),
 		Claims:    claimsOn(status.Questions),
 
-		CanRetry:   CanRetry(d),
-		NeedsForce: NeedsForce(d),
+		CanRetry: CanRetry(d),
 	}
 	if r.Lifecycle != Done {
 		summary.Record = r

@@ -5,7 +5,6 @@ package schedule
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -29,8 +28,8 @@ func (p *planner) reportHealth(cron cronSchedule, message string) {
 	for _, run := range p.blockingRuns(cron) {
 		idleLimit := p.nextDueAfter(cron, run).Add(maxIdleBlock)
 		if p.isStuck(run, idleLimit) {
-			p.setConditions(v1alpha1.ReasonRunBlocked, "a due run can't start until %s ends (%s); to see what it needs: %s",
-				run.Name, cmp.Or(string(run.Record.Status.Reason()), "no status"), describeCommand(run))
+			p.setConditions(v1alpha1.ReasonRunBlocked, "a due run can't start until %s ends (%s)",
+				run.Name, cmp.Or(string(run.Record.Status.Reason()), "no status"))
 			return
 		}
 		p.requeueBy(idleLimit)
@@ -38,8 +37,8 @@ func (p *planner) reportHealth(cron cronSchedule, message string) {
 
 	if p.isReplacingUnsentRuns(cron) {
 		p.setConditions(v1alpha1.ReasonRunReplaced,
-			"a run was replaced before it was sent, and the agent has accepted none since; to see why: %s",
-			describeCommand(p.lastRun()))
+			"a run was replaced before it was sent, and the agent has accepted none since; the latest run is %s",
+			p.lastRun().Name)
 		return
 	}
 
@@ -56,8 +55,8 @@ func (p *planner) reportHealth(cron cronSchedule, message string) {
 // tenant can't find out which RemoteAgents exist.
 func (p *planner) reportMissingAgent() {
 	p.setConditions(v1alpha1.ReasonObjectNotFound,
-		"RemoteAgent %s doesn't exist, or this namespace may not use it; to correct spec.template.spec.agentRef: %s",
-		p.Schedule.AgentKey(), p.command("edit"))
+		"RemoteAgent not found: %s doesn't exist, or this namespace may not use it; correct spec.template.spec.agentRef",
+		p.Schedule.AgentKey())
 
 	// Keep checking after the grace period, because a label on the Namespace can grant access.
 	p.requeueBy(conditions.GraceEnd(p.Status.Conditions))
@@ -168,8 +167,4 @@ func (p *planner) requeueBy(t time.Time) {
 	if t.After(p.Now) && t.Before(p.Until) {
 		p.Until = t
 	}
-}
-
-func describeCommand(run *record.Summary) string {
-	return fmt.Sprintf("kubectl describe delegation -n %s %s", run.Namespace, run.Name)
 }

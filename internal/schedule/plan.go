@@ -237,15 +237,13 @@ func (p *planner) planNextRun() {
 	}
 
 	if p.spec.Suspend {
-		p.setConditions(v1alpha1.ReasonScheduleSuspended,
-			"spec.suspend is true, so no new runs start; to resume: %s", p.patchCommand(`"suspend":false`))
+		p.setConditions(v1alpha1.ReasonScheduleSuspended, "spec.suspend is true, so no new runs start")
 		return
 	}
 
 	next := cron.next(p.Now)
 	if next.IsZero() {
-		p.setConditions(v1alpha1.ReasonInvalidSpec,
-			"the schedule matches no date in the next five years; to correct it: %s", p.command("edit"))
+		p.setConditions(v1alpha1.ReasonInvalidSpec, "the schedule matches no date in the next five years")
 		return
 	}
 
@@ -265,18 +263,16 @@ func (p *planner) parseSpec() (cronSchedule, error) {
 	zoneName := ptr.Deref(p.spec.TimeZone, defaultTimeZone)
 	zone, err := time.LoadLocation(zoneName)
 	if err != nil {
-		return cronSchedule{}, fmt.Errorf("unknown time zone %q; to correct it: %s",
-			zoneName, p.patchCommand(`"timeZone":"Europe/Berlin"`))
+		return cronSchedule{}, fmt.Errorf("unknown time zone %q in spec.timeZone; use a name such as Europe/Berlin", zoneName)
 	}
 
 	cron, err := parse(p.spec.Schedule, zone)
 	if err != nil {
-		return cronSchedule{}, fmt.Errorf("the schedule %q is invalid: %w; to correct it: %s",
-			p.spec.Schedule, err, p.patchCommand(`"schedule":"30 6 * * 1-5"`))
+		return cronSchedule{}, fmt.Errorf("invalid spec.schedule %q: %w", p.spec.Schedule, err)
 	}
 
 	if _, err := renderMessage(p.Schedule, p.Now); err != nil {
-		return cronSchedule{}, fmt.Errorf("%w; to correct it: %s", err, p.command("edit"))
+		return cronSchedule{}, err
 	}
 
 	return cron, nil
@@ -398,9 +394,9 @@ func (p *planner) planClockSkew(cron cronSchedule, watermark time.Time, origin s
 	}
 
 	p.setConditions(v1alpha1.ReasonClockSkew,
-		"%s %s, which is ahead of the manager's clock; if the clock was wrong then and not now, "+
-			"delete the schedule and apply it again: %s --cascade=orphan",
-		origin, formatTime(watermark), p.command("delete"))
+		"clock skew: %s %s, which is ahead of the manager's clock; if the clock was wrong then and not now, "+
+			"delete the schedule, orphaning its runs, and apply it again",
+		origin, formatTime(watermark))
 }
 
 // pruneHistory plans the deletion of the runs that exceed a history limit, in the order in which they finished. In the

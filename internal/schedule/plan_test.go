@@ -244,7 +244,7 @@ func TestDecide(t *testing.T) {
 			name: "a schedule that can't be read",
 			b:    b(t).cron("61 * * * *", ""),
 			now:  past7,
-			want: want{reason: v1alpha1.ReasonInvalidSpec, message: "is invalid", stalled: true},
+			want: want{reason: v1alpha1.ReasonInvalidSpec, message: "invalid spec.schedule", stalled: true},
 		},
 		{
 			name: "a day that never comes",
@@ -405,8 +405,7 @@ func TestDecide(t *testing.T) {
 func TestScheduleReportsARunThatAsks(t *testing.T) {
 	const (
 		h6, h7, notDue, due = "2026-03-02T06:00Z", "2026-03-02T07:00Z", "2026-03-02T07:30Z", "2026-03-02T08:00:01Z"
-		waits               = "month-20260302-0700z has been waiting for a reply since 2026-03-02T07:05:00Z"
-		reply               = "; to reply: kubectl delegation reply -n books month-20260302-0700z "
+		waits               = "a run asks: month-20260302-0700z has been waiting for a reply since 2026-03-02T07:05:00Z"
 	)
 	type runs = []*v1alpha1.Delegation
 	ask := func(when string, phase v1alpha1.Phase, questions ...string) *v1alpha1.Delegation {
@@ -425,18 +424,11 @@ func TestScheduleReportsARunThatAsks(t *testing.T) {
 		reason  v1alpha1.Reason
 		message string
 	}{
-		{"Allow", "", notDue, runs{asks}, v1alpha1.ReasonRunAsks, waits + reply + "TEXT"},
-		{"Allow with a run due", "", due, runs{asks}, v1alpha1.ReasonRunAsks, waits + reply + "TEXT"},
-		{"Forbid", forbid, notDue, runs{asks}, v1alpha1.ReasonRunAsks, waits + "; no other run starts until it finishes" + reply + "TEXT"},
+		{"Allow", "", notDue, runs{asks}, v1alpha1.ReasonRunAsks, waits},
+		{"Allow with a run due", "", due, runs{asks}, v1alpha1.ReasonRunAsks, waits},
+		{"Forbid", forbid, notDue, runs{asks}, v1alpha1.ReasonRunAsks, waits + "; no other run starts until it finishes"},
 		{"Replace with a run due", replace, due, runs{asks}, v1alpha1.ReasonRunAsks, waits + "; the next run cancels it"},
-		{
-			"credentials come from a Secret",
-			"",
-			notDue,
-			runs{ask(h7, v1alpha1.PhaseAuthRequired, "07:05")},
-			v1alpha1.ReasonRunAsks,
-			waits + reply + "--from-secret SECRET/KEY",
-		},
+		{"a request for credentials", "", notDue, runs{ask(h7, v1alpha1.PhaseAuthRequired, "07:05")}, v1alpha1.ReasonRunAsks, waits},
 		{
 			"the oldest open question is named",
 			"",
@@ -508,7 +500,7 @@ func TestDecideOnATakenName(t *testing.T) {
 func TestClockSkewMessageNamesTheFutureTime(t *testing.T) {
 	p := hourly(t).last("2026-03-02T07:00Z").missed("2027-03-02T07:00Z").decide("2026-03-02T08:00:01Z")
 	ready := meta.FindStatusCondition(p.Status.Conditions, v1alpha1.ConditionReady)
-	if want := "the last missed run was due at 2027-03-02T07:00:00Z, "; !strings.HasPrefix(ready.Message, want) {
+	if want := "clock skew: the last missed run was due at 2027-03-02T07:00:00Z, "; !strings.HasPrefix(ready.Message, want) {
 		t.Errorf("%s", ready.Message)
 	}
 }

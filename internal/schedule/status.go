@@ -39,7 +39,8 @@ func (p *planner) setRunAsksConditions(asking []*record.Summary) {
 		return a.Record.AskedAt().Compare(b.Record.AskedAt())
 	})
 
-	message := fmt.Sprintf("%s has been waiting for a reply since %s", oldest.Name, formatTime(oldest.Record.AskedAt()))
+	message := fmt.Sprintf("a run asks: %s has been waiting for a reply since %s",
+		oldest.Name, formatTime(oldest.Record.AskedAt()))
 	if len(asking) > 1 {
 		message += fmt.Sprintf(", the longest of %d waiting runs", len(asking))
 	}
@@ -51,25 +52,19 @@ func (p *planner) setRunAsksConditions(asking []*record.Summary) {
 		message += "; the next run cancels it and waits for it to finish"
 	}
 
-	replyArgs := "TEXT"
-	if oldest.Phase == v1alpha1.PhaseAuthRequired {
-		replyArgs = "--from-secret SECRET/KEY"
-	}
-
-	p.setConditions(v1alpha1.ReasonRunAsks,
-		"%s; to reply: kubectl delegation reply -n %s %s %s", message, oldest.Namespace, oldest.Name, replyArgs)
+	p.setConditions(v1alpha1.ReasonRunAsks, "%s", message)
 }
 
 // setRefusedConditions reports that the API server rejected the due run.
 func (p *planner) setRefusedConditions(due time.Time) {
 	if p.Refused.Final {
-		p.setConditions(v1alpha1.ReasonInvalidSpec, "the API server refuses %s: %s; to correct spec.template: %s",
-			runLabel(due), p.Refused.Message, p.command("edit"))
+		p.setConditions(v1alpha1.ReasonInvalidSpec, "the API server refuses %s: %s; correct spec.template",
+			runLabel(due), p.Refused.Message)
 		return
 	}
 
 	p.setConditions(v1alpha1.ReasonWriteRefused,
-		"%s could not be created, and the operator keeps trying: %s", runLabel(due), p.Refused.Message)
+		"creation refused: %s could not be created, and the operator keeps trying: %s", runLabel(due), p.Refused.Message)
 }
 
 // hasFailureCondition reports whether the Ready condition shows a failure to create a run from the current spec.
@@ -110,16 +105,6 @@ func (p *planner) addWarning(reason, format string, args ...any) {
 		Reason:  reason,
 		Message: fmt.Sprintf(format, args...),
 	})
-}
-
-// command returns the kubectl command that applies a verb to the schedule.
-func (p *planner) command(verb string) string {
-	return fmt.Sprintf("kubectl %s delegationschedule -n %s %s", verb, p.Schedule.Namespace, p.Schedule.Name)
-}
-
-// patchCommand returns the kubectl command that sets a spec field, given as a JSON member.
-func (p *planner) patchCommand(member string) string {
-	return p.command("patch") + ` --type=merge -p '{"spec":{` + member + `}}'`
 }
 
 // runLabel identifies a run in a message by its scheduled time.

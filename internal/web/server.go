@@ -225,6 +225,7 @@ var templateFuncs = template.FuncMap{
 	"lostResponse":    screen.DescribeLostResponse,
 	"metadata":        screen.Metadata,
 	"needsCorrection": state.NeedsCorrection,
+	"nextStep":        nextStep,
 	"queue":           describeQueue,
 	"quoteReply":      screen.QuoteReply,
 	"repeatWarning":   func() string { return state.RepeatedQuestionWarning },

@@ -129,6 +129,11 @@ func explainPhase(d *v1alpha1.Delegation) string {
 	return text
 }
 
+// nextStep returns the step that describe suggests for a Delegation on its own. Its command names the namespace.
+func nextStep(d *v1alpha1.Delegation) state.Step {
+	return state.NextStep(state.Prompt{}, d, nil)
+}
+
 // describeLatest quotes the agent's latest text. It falls back to the operator's message.
 func describeLatest(d *v1alpha1.Delegation) string {
 	// The agent's text would hide a problem that only the operator knows about.

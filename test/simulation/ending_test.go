@@ -256,7 +256,7 @@ var endingScenarios = map[string]func(*world){
 		w.run("kubectl delegation cancel -n books pay")
 		w.mustAwait(books, "pay", v1alpha1.ReasonCanceling)
 		const advice = "kubectl delegation resolve -n books pay --abandon"
-		w.expectMessage(books, "pay", advice)
+		w.expectSuggestion(books, "pay", advice)
 		w.run(advice)
 		w.mustAwait(books, "pay", v1alpha1.ReasonAbandoned)
 	},

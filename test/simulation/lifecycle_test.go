@@ -65,6 +65,12 @@ func (w *world) expectMessage(namespace, name, text string) {
 	w.expect(ready != nil && strings.Contains(ready.Message, text), "%s doesn't say %q: %v", name, text, ready)
 }
 
+// expectSuggestion expects describe to suggest a command for a Delegation.
+func (w *world) expectSuggestion(namespace, name, want string) {
+	got := w.suggestedStep(w.get(namespace, name)).Command
+	w.expect(got == want, "describe suggests %q for %s; want %q", got, name, want)
+}
+
 // followAdvice runs the command that a Delegation suggests, as the on-call user would.
 func (w *world) followAdvice(namespace, name string) {
 	d := w.get(namespace, name)
@@ -189,7 +195,7 @@ var lifecycleScenarios = map[string]func(*world){
 		time.Sleep(5 * time.Minute)
 		w.run("kubectl delegation resolve -n books pay --abandon")
 		w.mustAwait(books, "pay", v1alpha1.ReasonAbandoned)
-		w.expectMessage(books, "pay", "kubectl delegation retry -n books pay --force")
+		w.expectSuggestion(books, "pay", "kubectl delegation retry -n books pay --force")
 		w.run("kubectl delete delegation -n books pay")
 		w.mustAwaitDeletion(books, "pay")
 		a.expectArrivals(1)
@@ -253,7 +259,7 @@ var lifecycleScenarios = map[string]func(*world){
 		a.submit(books, script{Name: "old"}, withMessageID("old"), notAfter(-time.Hour))
 		w.mustAwait(books, "late", v1alpha1.ReasonUndelivered)
 		w.mustAwait(books, "old", v1alpha1.ReasonEarlierDeliveryUnknown)
-		w.expectMessage(books, "old", "--force")
+		w.expectSuggestion(books, "old", "kubectl delegation retry -n books old --force")
 		time.Sleep(5 * time.Minute)
 		a.expectTasks("late")
 		a.expectTasks("old")

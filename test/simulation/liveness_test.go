@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 const (
@@ -80,7 +81,7 @@ func (h *history) checkAllHaveEnded() {
 		stuck = waiting
 	}
 	for _, j := range stuck {
-		h.violate(promiseEnds, "%s is still %s, and suggests %q", j, describe(j.last()), findAdvice(j.last()))
+		h.violate(promiseEnds, "%s is still %s, and suggests %q", j, describe(j.last()), state.NextStep(state.Prompt{}, j.last(), nil))
 	}
 }
 

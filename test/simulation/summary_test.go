@@ -21,7 +21,7 @@ var summaryScenarios = map[string]func(*world){
 		w.run("kubectl delegation reply -n books pay '%s'", replyTo(question))
 		w.expectSummary("pay", "waiting for the outcome of reply pay-reply-1")
 
-		advice := findAdvice(w.get(books, "pay"))
+		advice := w.findAdvice(w.get(books, "pay"))
 		w.expect(len(advice) == 0, "the job suggests %q", advice)
 	},
 	"job asks for a reply again as soon as one is refused": func(w *world) {
@@ -36,13 +36,16 @@ var summaryScenarios = map[string]func(*world){
 	},
 }
 
-// checkSummary checks that the summary has no command, and that it explains every Pending or Unknown Delegation.
+// checkSummary checks that the status has no command, and that it explains every Pending or Unknown Delegation.
 func (h *history) checkSummary(j *job, d *v1alpha1.Delegation) {
 	summary := d.Status.Summary
 	needsCause := d.Status.Phase == v1alpha1.PhasePending || d.Status.Phase == v1alpha1.PhaseUnknown
 
 	if strings.Contains(summary, "kubectl") || (needsCause && summary == "") {
 		h.violate(promiseTruth, "%s is %s, and has the summary %q", j, describe(d), summary)
+	}
+	if message := d.Status.Message(); strings.Contains(message, "kubectl ") {
+		h.violate(promiseTruth, "the condition of %s has a command: %s", j, message)
 	}
 }
 

@@ -14,13 +14,13 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
-	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/client-go/rest"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/cli"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 // This file has what users do. They apply manifests, run kubectl, and run the real plugin.
@@ -127,7 +127,7 @@ func (a *agent) schedule(namespace string, s script, policy v1alpha1.Concurrency
 // words matches the arguments of a command line, which may be in single quotes.
 var words = regexp.MustCompile(`'[^']*'|\S+`)
 
-// run runs a command line of the plugin, kubectl patch or kubectl delete.
+// run runs a command line of the plugin, kubectl patch, kubectl delete, or kubectl annotate with a removal.
 func (w *world) run(format string, values ...any) {
 	line := fmt.Sprintf(format, values...)
 	args := words.FindAllString(line, -1)[1:]
@@ -166,6 +166,10 @@ func (t terminal) runKubectl(args []string) error {
 	must(flags.Parse(args))
 	method := map[string]string{"patch": http.MethodPatch, "delete": http.MethodDelete}[flags.Arg(0)]
 	key := objectKey{flags.Arg(1) + "s", *namespace, flags.Arg(2)}
+	if flags.Arg(0) == "annotate" {
+		removal := fmt.Sprintf(`{"metadata":{"annotations":{%q:null}}}`, strings.TrimSuffix(flags.Arg(3), "-"))
+		return t.write(http.MethodPatch, key, []byte(removal))
+	}
 	if *selector == "" {
 		return t.write(method, key, []byte(*patch))
 	}
@@ -244,7 +248,7 @@ func (w *world) beOnCall() {
 		}
 		for _, v := range unfinished {
 			d := w.get(v.key.namespace, v.key.name) // an earlier command of this round may have changed it
-			situation := fmt.Sprint(d.UID, d.Status.Attempts, findAdvice(d))
+			situation := fmt.Sprint(d.UID, d.Status.Attempts, w.findAdvice(d))
 			last, isRepeated := helped[situation]
 			if command := w.chooseCommand(d, isRepeated); command != "" && time.Since(last) > patience {
 				helped[situation] = time.Now()
@@ -281,18 +285,59 @@ func (w *world) suspendSchedules(isDue bool) (wasRunning bool) {
 	return wasRunning
 }
 
-// advice matches the commands in the message of a condition. Nobody should have to delete a Delegation to end it.
-var advice = regexp.MustCompile(`kubectl (delegation \w+ -n \S+ [\w-]+( TEXT| --adopt TASK| --digest \w+| --[a-z]+)*|patch [^']*'[^']*')`)
+// suggestedStep returns the step that describe shows for a Delegation.
+func (w *world) suggestedStep(d *v1alpha1.Delegation) state.Step {
+	versions, _ := w.api.list(objectKey{resource: delegations, namespace: d.Namespace}, "")
 
-// findAdvice returns the commands that a Delegation suggests, if it says that it waits for a user, or for a context
-// that may never become free.
-func findAdvice(d *v1alpha1.Delegation) []string {
+	var all []*v1alpha1.Delegation
+	for _, v := range versions {
+		all = append(all, v.delegation)
+	}
+	return state.NextStep(state.Prompt{}, d, all)
+}
+
+// action matches the suggested commands that change something, and captures the name of their object.
+var action = regexp.MustCompile(`^kubectl (?:delegation (?:cancel|reply|resolve|retry)|patch delegation) -n \S+ (\S+)`)
+
+// findAdvice returns the commands that a user can try for a Delegation that waits for a user, or for a context that may
+// never become free. These are the alternatives that describe offers, and then, for a cause that the simulated user
+// can't fix, the command that Troubleshooting gives to end a job. Nobody should have to delete a Delegation to end it.
+func (w *world) findAdvice(d *v1alpha1.Delegation) []string {
 	reason := d.Status.Reason()
 	class := reason.Class()
 	if class != v1alpha1.ClassPaused && class != v1alpha1.ClassNeedsAttention && reason != v1alpha1.ReasonWaitingForContext {
 		return nil
 	}
-	return advice.FindAllString(meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady).Message, -1)
+
+	if agent := d.AgentKey(); reason == v1alpha1.ReasonSuspended && !d.Spec.Suspend { // the user also owns the agent
+		return []string{fmt.Sprintf(`kubectl patch remoteagent -n %s %s -p '{"spec":{"suspend":false}}'`, agent.Namespace, agent.Name)}
+	}
+
+	// Another unfinished Delegation gets its own turn.
+	var commands []string
+	command := w.suggestedStep(d).Command
+	if match := action.FindStringSubmatch(command); match != nil && (match[1] == d.Name || isRetry(command)) {
+		commands = expandChoices(command)
+	}
+
+	if class != v1alpha1.ClassNeedsAttention {
+		return commands
+	}
+	if state.MayBeAtAgent(d) {
+		return append(commands, state.Prompt{}.Command("resolve", d)+" --abandon")
+	}
+	return append(commands, state.Prompt{}.Command("cancel", d))
+}
+
+func isRetry(command string) bool { return strings.HasPrefix(command, "kubectl delegation retry") }
+
+// expandChoices turns "resolve x (--done | --abandon)" into one command for each choice.
+func expandChoices(command string) (commands []string) {
+	start, choices, _ := strings.Cut(command, "(")
+	for choice := range strings.SplitSeq(strings.TrimSuffix(choices, ")"), " | ") {
+		commands = append(commands, start+choice)
+	}
+	return commands
 }
 
 // chooseCommand returns the first suggested command that a careful user would run, or empty if there is none. Such a
@@ -308,14 +353,16 @@ func (w *world) chooseCommand(d *v1alpha1.Delegation, isRepeated bool) string {
 			taskID, isDone = t.id, d.Spec.Continues != nil || t.stepAt(time.Now()).state == v1alpha1.TaskStateCompleted
 		}
 	}
-	for _, command := range findAdvice(d) {
+	for _, command := range w.findAdvice(d) {
 		switch {
 		case strings.HasSuffix(command, "--adopt TASK") && (isRepeated || taskID == ""):
 		case strings.HasSuffix(command, "--resend") && (isRepeated || taskID != ""):
 		case strings.HasSuffix(command, "--done") && !isDone:
-		case strings.HasPrefix(command, "kubectl delegation retry") && isRepeated:
+		case isRetry(command) && isRepeated:
+		case strings.HasPrefix(command, "kubectl delegation reply"):
+			return command + " '" + replyTo(d.Status.Question) + "'"
 		default:
-			return strings.NewReplacer("TASK", taskID, "TEXT", "'"+replyTo(d.Status.Question)+"'").Replace(command)
+			return strings.Replace(command, "TASK", taskID, 1)
 		}
 	}
 	return ""

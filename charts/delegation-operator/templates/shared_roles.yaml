@@ -1,4 +1,4 @@
-{{- /* These roles exist once per cluster. Their names are fixed, because the commands in conditions and error messages use them. */ -}}
+{{- /* These roles exist once per cluster. Their names are fixed, because conditions and error messages use them. */ -}}
 {{- if .Values.sharedRoles.create }}
 {{- $aggregate := .Values.sharedRoles.aggregate }}
 {{- /* Bound by a namespace's admin where RemoteAgents take credentials from Secrets. */}}

@@ -58,7 +58,7 @@ func patch(ctx context.Context, c client.Client, obj client.Object, now time.Tim
 
 	decodeError, _, _ := commonFields(obj)
 	message := fmt.Sprintf("%s, so the operator ignores this object. "+
-		"Correct the field with kubectl edit, or delete the object", decodeError)
+		"Correct the field, or delete the object", decodeError)
 	if _, ok := obj.(*v1alpha1.Delegation); ok {
 		message += ", which doesn't cancel its task"
 	}

@@ -36,7 +36,7 @@ data:
   # A RemoteAgent has no health check, so that an agent that is down blocks no sync wave. Its jobs show the problem.
   # A schedule's health doesn't include that of its runs.
   resource.customizations.health.a2a.delegation.dev_DelegationSchedule: *health
-  # Adopt isn't an action, because it needs the task's id. Use the command in the condition.
+  # Adopt isn't an action, because it needs the task's id. Use kubectl delegation resolve.
   resource.customizations.actions.a2a.delegation.dev_Delegation: |
     discovery.lua: |
       local status = obj.status or {}

@@ -310,8 +310,8 @@ func cardCredentialsAdvice(ra *v1alpha1.RemoteAgent) string {
 	case identity.ServiceAccount != "":
 		return fmt.Sprintf("Check spec.headers, and that the agent accepts ServiceAccount %s with the audience in "+
 			"spec.authentication.serviceAccountToken", identity.ServiceAccount)
-	case identity.SecretCommand != "":
-		return "Check spec.authentication and spec.headers, or correct the Secret" + identity.SecretCommand
+	case identity.Secret != "":
+		return "Check spec.authentication and spec.headers, or correct Secret " + identity.Secret
 	case len(ra.Spec.Interfaces) > 0:
 		return "Set spec.authentication or spec.headers, or remove spec.cardURL"
 	default:
@@ -321,7 +321,7 @@ func cardCredentialsAdvice(ra *v1alpha1.RemoteAgent) string {
 
 // sanitize reduces an error message to a single line without credentials, because it may quote the server.
 func (r *cardReader) sanitize(err error) error {
-	// A refusal doesn't quote the server, and it ends with a command that must stay intact.
+	// A refusal doesn't quote the server.
 	if errors.Is(err, ErrCardRefused) {
 		return err
 	}

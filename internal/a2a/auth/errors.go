@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/util/validation"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 )
@@ -78,18 +76,13 @@ func (p *Provider) Explain(ra *v1alpha1.RemoteAgent, ref *Reference, cause error
 
 	switch {
 	case errors.Is(cause, ErrUnreadable):
-		remedy := p.Grant(SecretReaderRole, ra.Namespace)
-		return ref.newError(ra, v1alpha1.ReasonAccessDenied, cause, remedy)
+		return ref.newError(ra, v1alpha1.ReasonAccessDenied, cause, p.DescribeGrant(SecretReaderRole))
 	case errors.Is(cause, ErrNotFound):
-		remedy := "create it with " + keys + ref.Creation(ra.Namespace)
-		return ref.newError(ra, v1alpha1.ReasonObjectNotFound, cause, remedy)
+		return ref.newError(ra, v1alpha1.ReasonObjectNotFound, cause, "create it with "+keys)
 	case errors.Is(cause, ErrKeyNotFound):
-		remedy := fmt.Sprintf("name one of the keys that kubectl describe %s -n %s %s lists, or add %s%s",
-			strings.ToLower(ref.Kind), ra.Namespace, ref.Name, keys, ref.Correction(ra.Namespace))
-		return ref.newError(ra, v1alpha1.ReasonObjectNotFound, cause, remedy)
+		return ref.newError(ra, v1alpha1.ReasonObjectNotFound, cause, "name one of the keys that it has, or add "+keys)
 	default:
-		remedy := "correct " + keys + ref.Correction(ra.Namespace)
-		return ref.newError(ra, v1alpha1.ReasonAuthenticationFailed, cause, remedy)
+		return ref.newError(ra, v1alpha1.ReasonAuthenticationFailed, cause, "correct "+keys)
 	}
 }
 
@@ -98,42 +91,26 @@ func (r Reference) newError(ra *v1alpha1.RemoteAgent, reason v1alpha1.Reason, ca
 		Reason: reason,
 		Kind:   r.Kind,
 		Cause:  cause,
-		Message: fmt.Sprintf("%s %q of RemoteAgent %q in namespace %s: %v. To fix this: %s",
-			r.Kind, r.Name, ra.Name, ra.Namespace, cause, remedy),
+		Message: fmt.Sprintf("%s: %s %q of RemoteAgent %q in namespace %s: %v. To fix this, %s",
+			summarize(reason, cause), r.Kind, r.Name, ra.Name, ra.Namespace, cause, remedy),
 	}
 }
 
-// Grant returns the kubectl command that binds a ClusterRole to the operator in a namespace.
-func (p *Provider) Grant(role, namespace string) string {
-	return fmt.Sprintf("kubectl create rolebinding -n %s %s --clusterrole=%s --user=%s",
-		namespace, role, role, cmp.Or(p.Operator, defaultOperator))
-}
-
-// Creation returns a message suffix with the kubectl command that creates the object.
-func (r Reference) Creation(namespace string) string {
-	return r.formatCommand(namespace, "")
-}
-
-// Correction returns a message suffix with the kubectl command that replaces the referenced values. The command
-// preserves the object's type and its other keys.
-func (r Reference) Correction(namespace string) string {
-	const patch = " --dry-run=client -o json | kubectl patch %s -n %s %s --patch-file=/dev/stdin"
-	return r.formatCommand(namespace, fmt.Sprintf(patch, strings.ToLower(r.Kind), namespace, r.Name))
-}
-
-// formatCommand omits the command if the name or a key is invalid. Otherwise the author of a manifest could control
-// what other users paste into a shell.
-func (r Reference) formatCommand(namespace, suffix string) string {
-	violations := validation.IsDNS1123Subdomain(r.Name)
-	files := ""
-	for _, key := range r.Keys {
-		violations = append(violations, validation.IsConfigMapKey(key)...)
-		files += " --from-file=" + key + "=FILE" // A literal would end up in the shell history.
+// summarize returns the words with which a message begins, so that a narrow table shows the cause.
+func summarize(reason v1alpha1.Reason, cause error) string {
+	switch {
+	case reason == v1alpha1.ReasonAccessDenied:
+		return "access denied"
+	case errors.Is(cause, ErrNotFound):
+		return "not found"
+	case errors.Is(cause, ErrKeyNotFound):
+		return "key not found"
+	default:
+		return "unusable"
 	}
-	if len(violations) > 0 {
-		return fmt.Sprintf("; but no %s can have this name and key: correct the reference", r.Kind)
-	}
+}
 
-	subcommands := map[string]string{KindSecret: "secret generic", KindConfigMap: "configmap"}
-	return fmt.Sprintf(": kubectl create %s -n %s %s%s%s", subcommands[r.Kind], namespace, r.Name, files, suffix)
+// DescribeGrant describes the RoleBinding that gives the operator a ClusterRole in the namespace just named.
+func (p *Provider) DescribeGrant(role string) string {
+	return fmt.Sprintf("bind ClusterRole %s to user %s in that namespace", role, cmp.Or(p.Operator, defaultOperator))
 }

@@ -29,7 +29,7 @@ type Provider struct {
 	APIReader client.Reader
 	// Cluster requests and reviews ServiceAccount tokens.
 	Cluster client.Client
-	// Operator is the operator's user name, as shown in suggested commands. It defaults to the one in config/default.
+	// Operator is the operator's user name, as shown in conditions. It defaults to the one in config/default.
 	Operator string
 	// DialContext connects to token endpoints and JWKS URLs.
 	DialContext egress.DialFunc

@@ -58,7 +58,7 @@ func Identify(ra *v1alpha1.RemoteAgent) wire.Identity {
 	if ref == nil {
 		return wire.Identity{}
 	}
-	return wire.Identity{SecretCommand: ref.Correction(ra.Namespace)}
+	return wire.Identity{Secret: ref.Name}
 }
 
 // sources groups a RemoteAgent's references by purpose. Unset references are nil.

@@ -112,10 +112,9 @@ func (p *Provider) explainServiceAccount(account *serviceAccount, err error) err
 	case apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
 		return ref.newError(ra, v1alpha1.ReasonAuthenticationFailed, errTokenRequest, "correct "+account.field)
 	case apierrors.IsNotFound(err):
-		remedy := "kubectl create serviceaccount -n " + ra.Namespace + " " + ref.Name
-		return ref.newError(ra, v1alpha1.ReasonObjectNotFound, ErrNotFound, remedy)
+		return ref.newError(ra, v1alpha1.ReasonObjectNotFound, ErrNotFound, "create it")
 	case apierrors.IsForbidden(err):
-		remedy := p.Grant(tokenRole, ra.Namespace) +
+		remedy := p.DescribeGrant(tokenRole) +
 			", which grants create on serviceaccounts/token. An installation for some namespaces also needs " +
 			"a ClusterRole with create on tokenreviews.authentication.k8s.io, and a ClusterRoleBinding"
 		return ref.newError(ra, v1alpha1.ReasonAccessDenied, ErrForbidden, remedy)

@@ -56,8 +56,8 @@ type Profile struct {
 // Identity is the source of a RemoteAgent's credentials: a Secret or a ServiceAccount. It is empty for an agent that is
 // called without credentials.
 type Identity struct {
-	// SecretCommand is appended to a message that asks the user to correct the Secret. It includes the command to run.
-	SecretCommand string
+	// Secret is the name of the Secret that holds the credentials.
+	Secret string
 	// ServiceAccount is the ServiceAccount whose tokens are used.
 	ServiceAccount string
 	// Audience is the audience of those tokens.

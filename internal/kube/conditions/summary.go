@@ -12,7 +12,7 @@ import (
 // MaxSummaryBytes limits a Delegation's status.summary, which kubectl prints in a table.
 const MaxSummaryBytes = 120
 
-// Cause returns the first sentence of a condition's message. By convention, details and commands come after it.
+// Cause returns the first sentence of a condition's message. By convention, details come after it.
 func Cause(message string) string {
 	cause, _, _ := strings.Cut(message, ". ")
 	return cause

@@ -55,7 +55,7 @@ func formatStep(step state.Step, width int) string {
 	if advice == "" {
 		return ""
 	}
-	if step.Command == "" { // the advice may quote a command
+	if step.Command == "" {
 		return "\n" + advice + "\n"
 	}
 
@@ -145,7 +145,7 @@ func nodeFacts(n Node, now time.Time) []Fact {
 		add("response", d.Status.Result.Preview)
 	}
 	add("says", d.Status.StateMessage)
-	if why := state.WithoutRemedy(explainStop(d)); why != "" {
+	if why := explainStop(d); why != "" {
 		facts = append(facts, Fact{"why", textutil.CleanLine(why)})
 	}
 
@@ -203,7 +203,7 @@ func explainStop(d *v1alpha1.Delegation) string {
 		return ""
 	}
 
-	return readyMessage(d)
+	return d.Status.Message()
 }
 
 // Fact is a named value.

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
@@ -22,7 +21,7 @@ const resultColumns = 60
 
 // Progress returns one line about a Delegation. It has no time, so that callers can skip equal lines.
 func Progress(d *v1alpha1.Delegation, namespaces bool) string {
-	text := cmp.Or(activity(d), join(": ", distinctReason(d), readyMessage(d)))
+	text := cmp.Or(activity(d), join(": ", distinctReason(d), d.Status.Message()))
 	line := fmt.Sprintf("%-24s  %-13s  %s", formatName(d, namespaces), state.Label(d), textutil.CleanLine(text))
 
 	return strings.TrimSpace(line)
@@ -52,7 +51,7 @@ func Summary(list []*v1alpha1.Delegation, namespaces bool) string {
 	var rows [][]string
 	for _, d := range list {
 		if state.ExitCode(d) != state.Done {
-			text := cmp.Or(activity(d), readyMessage(d), distinctReason(d))
+			text := cmp.Or(activity(d), d.Status.Message(), distinctReason(d))
 			rows = append(rows, []string{"", formatName(d, namespaces), state.Label(d), text})
 		}
 	}
@@ -115,13 +114,4 @@ func distinctReason(d *v1alpha1.Delegation) string {
 	}
 
 	return string(reason)
-}
-
-// readyMessage returns the message of the Ready condition. It omits the long commands of an Unknown Delegation.
-func readyMessage(d *v1alpha1.Delegation) string {
-	if d.Status.Phase == v1alpha1.PhaseUnknown {
-		return conditions.Cause(d.Status.Message())
-	}
-
-	return d.Status.Message()
 }

@@ -57,13 +57,13 @@ func TestDescribe(t *testing.T) {
 			"unknown",
 			"x",
 			all(delegation("x", "Hello").
-				phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "message m-1 may have been accepted. kubectl patch …")),
+				phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "message m-1 may have been accepted")),
 		},
 		{
 			"waits",
 			"a",
 			all(asks, delegation("a", "Approve").continues("q").later(time.Second).
-				phase(v1alpha1.PhasePending, "WaitingForDelegation", "b has the question: kubectl delete dlg a"),
+				phase(v1alpha1.PhasePending, "WaitingForDelegation", "b has the question"),
 				delegation("b", "Reject").continues("q").later(2*time.Second).phase(v1alpha1.PhaseSending, "Sending", "")),
 		},
 		{
@@ -198,7 +198,7 @@ func TestTextFitsTheTerminal(t *testing.T) {
 func TestProgress(t *testing.T) {
 	moves := []*builder{
 		delegation("x", ""),
-		delegation("x", "").phase(v1alpha1.PhasePending, "ObjectNotFound", "no RemoteAgent finance: kubectl apply one"),
+		delegation("x", "").phase(v1alpha1.PhasePending, "ObjectNotFound", "no RemoteAgent finance"),
 		delegation("x", "").phase(v1alpha1.PhaseSending, "Recovering", "the outcome of attempt 2 isn't known"),
 		delegation("x", "").phase(v1alpha1.PhaseSubmitted, "Working", "the task hasn't begun"),
 		delegation("x", "").phase(v1alpha1.PhaseWorking, "Working", "the task is running"),
@@ -218,7 +218,7 @@ func TestProgress(t *testing.T) {
 		delegation("x", "").phase(v1alpha1.PhaseFailed, "Failed", "the task has failed").
 			with(func(s *v1alpha1.DelegationStatus) { s.StateMessage = "No ledger." }),
 		delegation("x", "").phase(v1alpha1.PhaseRejected, "QuestionClosed", "the task is done: use refines"),
-		delegation("x", "").phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "message m-1 may have been accepted. kubectl patch …"),
+		delegation("x", "").phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "message m-1 may have been accepted"),
 	}
 	var lines []string
 	for _, b := range moves {

@@ -23,12 +23,16 @@ type Step struct {
 
 // NextStep returns the one step that moves a Delegation forward. The step may apply to a related Delegation, such as a
 // stuck reply or a failed dependency, so all should hold the Delegations of d's namespace.
+//
+// It never reads a condition's message, because an agent can influence that.
 func NextStep(p Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation) Step {
 	d = rootCause(d, all)
 
 	switch {
 	case isObsoleteReply(d, all):
 		return Step{"The job has ended without this reply, so cancel the reply", p.Command("cancel", d)}
+	case isContextBlocked(d, all):
+		return Step{"If the context stays busy, cancel this job and create one in another", p.Command("cancel", d)}
 	case !record.IsFinished(d):
 		return p.unfinishedStep(d)
 	case d.Spec.Continues != nil:
@@ -168,6 +172,21 @@ func isObsoleteReply(d *v1alpha1.Delegation, all []*v1alpha1.Delegation) bool {
 
 	job := MapByName(all)[d.Spec.Continues.Name]
 	return job != nil && record.IsFinished(job) && NeedsCorrection(d)
+}
+
+// isContextBlocked reports whether d waits for its context, although no unfinished job can be ahead of it. The context
+// then has a task that the operator doesn't track, which may never end.
+func isContextBlocked(d *v1alpha1.Delegation, all []*v1alpha1.Delegation) bool {
+	if d.Status.Reason() != v1alpha1.ReasonWaitingForContext || isStopping(d) {
+		return false
+	}
+
+	return !slices.ContainsFunc(all, func(other *v1alpha1.Delegation) bool {
+		if other.AgentKey() != d.AgentKey() || record.IsFinished(other) {
+			return false
+		}
+		return MayBeAtAgent(other) || CompareAge(other, d) < 0
+	})
 }
 
 func isStopping(d *v1alpha1.Delegation) bool {

@@ -5,7 +5,6 @@ package state
 
 import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -55,9 +54,7 @@ func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
 	}
 
 	// Without a task, a retry would reuse the messageId.
-	idUnusable := job.Status.Reason() == v1alpha1.ReasonMessageIDInUse ||
-		job.Status.Delivery.LastError.Code == wire.CodeReplayUnresolved
-	if idUnusable || !record.CanRetry(job) {
+	if job.Status.Reason() == v1alpha1.ReasonMessageIDInUse || !record.CanRetry(job) {
 		return Step{"If the work is still needed, run it as a new job", p.rerunCommand(job)}
 	}
 

@@ -26,19 +26,18 @@ func newDelegation(name string, phase v1alpha1.Phase, reason v1alpha1.Reason, op
 	return d
 }
 
-func TestNextStepQuotesOnlyTheRemedy(t *testing.T) {
-	for reason, remedy := range map[v1alpha1.Reason]string{
-		v1alpha1.ReasonObjectNotFound:       "Create it: kubectl create configmap c",
-		v1alpha1.ReasonAuthenticationFailed: "Set spec.authentication: kubectl edit remoteagent finance",
-		v1alpha1.ReasonWrongEndpoint:        "Restore the earlier endpoint: kubectl edit remoteagent finance",
-	} {
-		d := newDelegation("x", v1alpha1.PhasePending, reason)
-		d.Status.Conditions[0].Message = "the cause. " + remedy + ". To cancel it: kubectl delegation cancel x"
+func TestNextStepIgnoresTheMessage(t *testing.T) {
+	for _, reason := range []v1alpha1.Reason{"AgentError", "AuthenticationFailed", "Canceling", "ObjectNotFound", "WrongEndpoint"} {
+		t.Run(string(reason), func(t *testing.T) {
+			d := newDelegation("x", v1alpha1.PhasePending, reason)
+			want := NextStep(Prompt{}, d, nil)
 
-		want := Step{Advice: "x can't continue. " + remedy}
-		if got := NextStep(Prompt{}, d, nil); got != want {
-			t.Errorf("%s: got %q, want %q", reason, got, want)
-		}
+			d.Status.Conditions[0].Message = "no. To fix this: kubectl create clusterrolebinding. Or: kubectl delegation cancel x"
+
+			if got := NextStep(Prompt{}, d, nil); got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		})
 	}
 }
 
@@ -53,6 +52,17 @@ func TestNextStepCancelsAStalledReplyToAFinishedJob(t *testing.T) {
 	}
 }
 
+func TestNextStepWaitsForAJobThatMayHoldTheContext(t *testing.T) {
+	ahead := newDelegation("a", v1alpha1.PhaseWorking, v1alpha1.ReasonWorking)
+	waiting := newDelegation("x", v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext)
+
+	step := NextStep(Prompt{Namespace: "books"}, waiting, []*v1alpha1.Delegation{ahead, waiting})
+
+	if want := "kubectl delegation watch x"; step.Command != want {
+		t.Errorf("got %q, want %q", step.Command, want)
+	}
+}
+
 func TestNextStep(t *testing.T) {
 	task := func(d *v1alpha1.Delegation) {
 		d.Status.TaskID = "t-1"
@@ -61,9 +71,7 @@ func TestNextStep(t *testing.T) {
 	question := func(d *v1alpha1.Delegation) { d.Status.Questions = []v1alpha1.Question{{Number: 1, Digest: "11"}} }
 	history := func(d *v1alpha1.Delegation) { d.Status.Questions[0].Fingerprint.History = "22" }
 	canceled := func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }
-	agentGone := func(d *v1alpha1.Delegation) {
-		d.Status.Conditions[0].Message = "If it is gone: kubectl delegation resolve x --abandon"
-	}
+	agentGone := func(d *v1alpha1.Delegation) { d.Status.Delivery.Cancellation = v1alpha1.CancellationRequested }
 	shared := func(d *v1alpha1.Delegation) { d.Spec.AgentRef.Namespace = "platform" }
 	noAgent := func(d *v1alpha1.Delegation) { d.Status.Delivery.WaitsFor = v1alpha1.WaitsForAgent }
 	artifact := func(d *v1alpha1.Delegation) { d.Status.Artifacts = []v1alpha1.ArtifactStatus{{Name: "a.md"}} }
@@ -87,29 +95,30 @@ func TestNextStep(t *testing.T) {
 		all  list
 		want string
 	}{
-		"running":           {list{job("Working", "Working", task)}, "watch x"},
-		"no progress":       {list{job("Working", "NoProgress", task)}, "cancel x"},
-		"completed":         {list{job("Completed", "Completed", artifact, mainResult), reply("Completed", "Completed")}, "result x"},
-		"no main result":    {list{job("Completed", "Completed", artifact)}, "artifacts x"},
-		"result missing":    {list{job("Completed", "ResultMissing", task)}, "artifacts x --from-agent --save x"},
-		"history question":  {list{job("InputRequired", "InputRequired", task, question, history)}, "reply x --digest 11"},
-		"rejected reply":    {list{asking, reply("Rejected", "Rejected")}, "reply x --digest 11"},
-		"unsent reply":      {list{asking, reply("Pending", "AgentUnreachable")}, "agent describe finance"},
-		"unknown reply":     {list{asking, reply("Unknown", "OutcomeUnknown")}, "resolve r (--done | --abandon)"},
-		"waiting reply":     {list{asking, reply("Pending", "WaitingForDelegation")}, "watch r"},
-		"lost task":         {list{lost, reply("Pending", "AgentUnreachable")}, "resolve x --abandon"},
-		"task just lost":    {list{job("InputRequired", "AgentFailing", task, question)}, "resolve x --abandon"},
-		"abandoned":         {list{job("Failed", "Abandoned", task)}, "retry x --force"},
-		"failed dependency": {list{job("Failed", "Failed"), newDelegation("y", "Pending", "DependencyFailed", refinesX)}, "retry x"},
-		"cycle":             {list{job("Pending", "WaitingForDelegation", refinesX)}, "watch x"},
-		"messageId in use":  {list{job("Rejected", "MessageIDInUse")}, "create NEW-NAME --from x"},
-		"rejected spec":     {list{job("Rejected", "Rejected")}, ""},
-		"canceling":         {list{job("Working", "Canceling", task, canceled)}, "watch x"},
-		"cancel is stuck":   {list{job("Working", "Canceling", task, canceled, agentGone)}, "resolve x --abandon"},
-		"canceled":          {list{job("Canceled", "Canceled", canceled)}, ""},
-		"misspelled agent":  {list{job("Pending", "ObjectNotFound", noAgent)}, "agent list"},
-		"suspended agent":   {list{job("Pending", "Suspended")}, "agent set --suspend=false finance"},
-		"shared agent":      {list{job("Pending", "AuthenticationFailed", shared)}, ""},
+		"running":            {list{job("Working", "Working", task)}, "watch x"},
+		"no progress":        {list{job("Working", "NoProgress", task)}, "cancel x"},
+		"completed":          {list{job("Completed", "Completed", artifact, mainResult), reply("Completed", "Completed")}, "result x"},
+		"no main result":     {list{job("Completed", "Completed", artifact)}, "artifacts x"},
+		"result missing":     {list{job("Completed", "ResultMissing", task)}, "artifacts x --from-agent --save x"},
+		"history question":   {list{job("InputRequired", "InputRequired", task, question, history)}, "reply x --digest 11"},
+		"rejected reply":     {list{asking, reply("Rejected", "Rejected")}, "reply x --digest 11"},
+		"unsent reply":       {list{asking, reply("Pending", "AgentUnreachable")}, "agent describe finance"},
+		"unknown reply":      {list{asking, reply("Unknown", "OutcomeUnknown")}, "resolve r (--done | --abandon)"},
+		"waiting reply":      {list{asking, reply("Pending", "WaitingForDelegation")}, "watch r"},
+		"lost task":          {list{lost, reply("Pending", "AgentUnreachable")}, "resolve x --abandon"},
+		"task just lost":     {list{job("InputRequired", "AgentFailing", task, question)}, "resolve x --abandon"},
+		"abandoned":          {list{job("Failed", "Abandoned", task)}, "retry x --force"},
+		"failed dependency":  {list{job("Failed", "Failed"), newDelegation("y", "Pending", "DependencyFailed", refinesX)}, "retry x"},
+		"cycle":              {list{job("Pending", "WaitingForDelegation", refinesX)}, "watch x"},
+		"messageId in use":   {list{job("Rejected", "MessageIDInUse")}, "create NEW-NAME --from x"},
+		"rejected spec":      {list{job("Rejected", "Rejected")}, ""},
+		"context is blocked": {list{job("Pending", "WaitingForContext")}, "cancel x"},
+		"canceling":          {list{job("Working", "Canceling", task, canceled)}, "watch x"},
+		"cancel is stuck":    {list{job("Working", "Canceling", task, canceled, agentGone)}, "resolve x --abandon"},
+		"canceled":           {list{job("Canceled", "Canceled", canceled)}, ""},
+		"misspelled agent":   {list{job("Pending", "ObjectNotFound", noAgent)}, "agent list"},
+		"suspended agent":    {list{job("Pending", "Suspended")}, "agent set --suspend=false finance"},
+		"shared agent":       {list{job("Pending", "AuthenticationFailed", shared)}, ""},
 	} {
 		for _, d := range c.all {
 			step := NextStep(Prompt{Namespace: "books"}, d, c.all)

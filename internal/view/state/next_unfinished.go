@@ -5,7 +5,6 @@ package state
 
 import (
 	"fmt"
-	"strings"
 
 	"k8s.io/utils/ptr"
 
@@ -43,30 +42,53 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 	case v1alpha1.ReasonNoProgress, v1alpha1.ReasonQueueBlocked:
 		return Step{"If the task is stuck, cancel it", p.Command("cancel", d)}
 	case v1alpha1.ReasonCanceling:
-		// Abandoning leaves the task running, so it is only for a cancellation that the operator reports as stuck.
-		if endingCommand.MatchString(d.Status.Message()) {
+		// Abandoning leaves the task running, so it is only for a cancellation to which the agent hasn't responded.
+		if d.Status.Delivery.Cancellation == v1alpha1.CancellationRequested {
 			return p.abandonStep(d)
 		}
-	case v1alpha1.ReasonObjectNotFound, v1alpha1.ReasonWaitingForObjects:
-		if strings.Contains(d.Status.Message(), commandStart) {
-			return p.fixStep(d)
-		}
-		if d.Status.Delivery.WaitsFor == v1alpha1.WaitsForAgent {
-			return Step{"Check that the agent exists and is ready", p.kubectl("delegation agent list", d.Namespace, "")}
-		}
-	case v1alpha1.ReasonAgentError, v1alpha1.ReasonAuthenticationFailed, v1alpha1.ReasonWrongEndpoint:
-		if findRemedy(d) == "" {
-			return p.agentStep(d, "check", "describe")
-		}
-	case v1alpha1.ReasonAgentUnreachable, v1alpha1.ReasonAgentFailing, v1alpha1.ReasonEgressDenied,
-		v1alpha1.ReasonCardUntrusted:
+	case v1alpha1.ReasonObjectNotFound, v1alpha1.ReasonWaitingForObjects, v1alpha1.ReasonAccessDenied:
+		return p.missingObjectStep(d)
+	case v1alpha1.ReasonAgentError, v1alpha1.ReasonAuthenticationFailed, v1alpha1.ReasonAgentUnreachable,
+		v1alpha1.ReasonAgentFailing, v1alpha1.ReasonEgressDenied, v1alpha1.ReasonCardUntrusted,
+		v1alpha1.ReasonWrongEndpoint:
 		return p.agentStep(d, "check", "describe")
+	case v1alpha1.ReasonInputChanged:
+		return p.endStep(d, "If you can't restore the input")
+	case v1alpha1.ReasonInvalidSpec:
+		return p.endStep(d, "If you can't correct the cause")
+	case v1alpha1.ReasonJournalInvalid:
+		return p.journalStep(d)
 	}
 
 	if record.NeedsIntervention(reason) {
-		return p.fixStep(d)
+		return Step{"Fix the cause, and then follow the progress", p.Command("watch", d)}
 	}
 	return p.watchStep(d)
+}
+
+func (p Prompt) missingObjectStep(d *v1alpha1.Delegation) Step {
+	if d.Status.Delivery.WaitsFor == v1alpha1.WaitsForAgent {
+		return Step{"Check that the agent exists and is ready", p.kubectl("delegation agent list", d.Namespace, "")}
+	}
+	return Step{"Provide what is missing, and then follow the progress", p.Command("watch", d)}
+}
+
+func (p Prompt) journalStep(d *v1alpha1.Delegation) Step {
+	if record.Read(d).Delivery != record.Unreadable {
+		return p.endStep(d, "If an administrator can't undo the cause")
+	}
+
+	removal := p.kubectl("annotate delegation", d.Namespace, d.Name) + " " + v1alpha1.JournalAnnotation + "-"
+	return Step{"If the journal can't be restored, have an administrator remove it", removal}
+}
+
+// endStep returns the step that ends a Delegation under a precondition. A cancellation would have to reach the agent if
+// that may have the message, and a stalled Delegation can't make calls.
+func (p Prompt) endStep(d *v1alpha1.Delegation, precondition string) Step {
+	if MayBeAtAgent(d) {
+		return Step{precondition + ", stop waiting", p.Command("resolve", d) + " --abandon"}
+	}
+	return Step{precondition + ", cancel the Delegation", p.Command("cancel", d)}
 }
 
 func (p Prompt) watchStep(d *v1alpha1.Delegation) Step {
@@ -111,7 +133,12 @@ func (p Prompt) resolveStep(d *v1alpha1.Delegation) Step {
 	if attempt := record.Read(d).Attempt; attempt != nil && ptr.Deref(attempt.Context, "") != "" {
 		place = "in the agent's context " + textutil.CleanLine(*attempt.Context)
 	}
-	return Step{"Look for the task " + place + ", and then decide", command + " " + ResolveFlags}
+
+	flags := ResolveFlags
+	if isStopping(d) {
+		flags = "(--adopt TASK | --done | --abandon)" // a canceled message is never resent
+	}
+	return Step{"Look for the task " + place + ", and then decide", command + " " + flags}
 }
 
 func (p Prompt) resumeStep(d *v1alpha1.Delegation) Step {

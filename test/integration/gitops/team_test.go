@@ -137,7 +137,7 @@ func renameAndFollowAdvice(tm *team) {
 	isDecided := func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" || d.Status.Phase.Finished() }
 	for _, d := range tm.renameManifests(v1alpha1.DeletionCancel) {
 		if harness.HasReason(tm.Await(d.Name, "to be decided", isDecided), v1alpha1.ReasonMessageIDInUse, "with the same messageId") {
-			tm.RunRemedy(d.Name)
+			tm.Kubectl("delete", "delegation", d.Name)
 			tm.merge()
 		}
 		tm.Await(d.Name, "to find its task", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })

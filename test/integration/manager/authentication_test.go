@@ -68,7 +68,7 @@ func TestWrongToken(t *testing.T) {
 	}
 	agent.Require(refused.Spec.MessageID, 0, 0)
 
-	s.RunRemedy("d", "FILE", "<(printf right)")
+	s.Kubectl("patch", "secret", "credentials", "--patch", `{"stringData":{"token":"right"}}`)
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	if !d.Status.Delivery.LastAttemptTime.Before(refused.Status.Delivery.NextAttemptTime) {
 		t.Errorf("delivered by the attempt at %v, planned before the Secret changed for %v; want it immediately",
@@ -258,7 +258,7 @@ func TestCardBehindAGateway(t *testing.T) {
 	ra.Spec.Headers = []v1alpha1.Header{{Name: "X-Gateway-Key", SecretRef: &v1alpha1.KeyReference{Name: "gateway", Key: "key"}}}
 	bundle := s.ConfigMap("bundle", map[string]string{"ca.crt": authority.Certificate[:100] + authority.Certificate})
 	s.Create(bundle, secret, ra, s.Reconciliation("before").MessageID("m-1").Build())
-	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonAuthenticationFailed, "HTTP 403", "kubectl patch secret")
+	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonAuthenticationFailed, "HTTP 403", "correct Secret")
 	changeSecret(t, s, secret, map[string]string{"key": "first"})
 	s.AwaitPhase("before", v1alpha1.PhaseCompleted)
 	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonAsExpected, "block 1 is cut off")

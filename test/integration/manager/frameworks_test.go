@@ -149,7 +149,7 @@ func TestJobThatEndsWithAToolCallHasNoMainResultToPassOn(t *testing.T) {
 	if ran := s.Plugin("", "create", "second", "--agent", s.Get("first").Spec.AgentRef.Name, "--from-artifact", "first"); ran.Code != 0 {
 		t.Fatal(ran.Stderr)
 	}
-	s.AwaitReason("second", v1alpha1.ReasonRejected, "has no main result", "kubectl delegation artifacts")
+	s.AwaitReason("second", v1alpha1.ReasonRejected, "has no main result")
 }
 
 // fasta2a responds with HTTP 500 to a message without acceptedOutputModes.

@@ -243,7 +243,7 @@ func TestMessageSourceChanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	requireNamed(t, v1alpha1.ConditionStalled, harness.Condition(d, v1alpha1.ConditionStalled).Message,
-		[]string{"kubectl delegation resolve -n " + s.Namespace + " d --abandon", attempt.Body})
+		[]string{attempt.Body})
 	s.Remains("d", shortConsistencyDelay, "to stay stopped", func(d *v1alpha1.Delegation) bool {
 		return d.Status.Reason() == v1alpha1.ReasonInputChanged
 	})

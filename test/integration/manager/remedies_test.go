@@ -22,7 +22,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// The condition of a stalled Delegation names a command, and the command works. Unknown and Suspended have own tests.
+// The command that describe suggests for a stalled Delegation works. Unknown and Suspended have own tests.
 func TestRemedies(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -185,13 +185,13 @@ func TestMissingSecret(t *testing.T) {
 	requirePending(t, s, "d", v1alpha1.ReasonWaitingForObjects, `"credentials"`, `"token"`, s.Namespace)
 	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady, v1alpha1.ReasonWaitingForObjects, `"credentials"`)
 
-	s.RunRemedy("d", "token=FILE", "tocken=<(printf right)")
+	s.Create(s.Secret("credentials", map[string]string{"tocken": "right"}))
 	requirePending(t, s, "d", v1alpha1.ReasonWaitingForObjects, `"credentials"`, `"token"`, "name one of the keys")
 	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReady,
 		v1alpha1.ReasonWaitingForObjects, `"credentials"`, `"token"`, "name one of the keys")
 	agent.Require("m-1", 0, 0)
 
-	s.RunRemedy("d", "FILE", "<(printf right)")
+	s.Kubectl("patch", "secret", "credentials", "--patch", `{"stringData":{"token":"right"}}`)
 	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	if d.Status.Attempts != 1 {
 		t.Errorf("%s; want one attempt", harness.Describe(d))
@@ -261,7 +261,7 @@ func TestManifestThatFillsTheAnnotationsGetsTheRemedy(t *testing.T) {
 	d := s.Script("d", "now").Build()
 	d.Annotations = map[string]string{corev1.LastAppliedConfigAnnotation: strings.Repeat("x", validation.TotalAnnotationSizeLimitB-200)}
 	s.Create(s.RemoteAgent(agent.URL).Build(), d)
-	s.AwaitReason("d", v1alpha1.ReasonInvalidSpec, "--server-side", "ConfigMap")
+	s.AwaitReason("d", v1alpha1.ReasonInvalidSpec, corev1.LastAppliedConfigAnnotation, "ConfigMap")
 	agent.RequireTasks("d")
 	s.Kubectl("annotate", "delegation", "d", corev1.LastAppliedConfigAnnotation+"-")
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
@@ -303,7 +303,7 @@ func TestWrongEndpoint(t *testing.T) {
 			correct: func(i *v1alpha1.AgentInterface) { i.ProtocolVersion = "0.3" },
 		},
 		{
-			name: "method not found until the agent was updated, sent again by a user", path: "/a2a", named: "--resend",
+			name: "method not found until the agent was updated, sent again by a user", path: "/a2a", named: "spec.interfaces",
 			respond: func(_ harness.RPCCall, n int32) harness.RPCResponse {
 				if n == 1 {
 					return harness.RPCResponse{Error: noMethod}
@@ -333,7 +333,7 @@ func TestWrongEndpoint(t *testing.T) {
 				t.Errorf("sent %d times before the correction; want once", n)
 			}
 			if c.correct == nil {
-				s.RunCommand("d", "Resend")
+				s.Shell("kubectl delegation resolve d --resend")
 			} else {
 				read := client.MergeFrom(ra.DeepCopy())
 				c.correct(&ra.Spec.Interfaces[0])

@@ -170,7 +170,7 @@ func TestRebuildFromGitRepeatsNoRequestedRetryAndNoChain(t *testing.T) {
 	requireResult(t, s, "report", "result of report-retry-1")
 	requireResult(t, s, "sink", "result of sink")
 	s.AwaitPhase("source", v1alpha1.PhaseUndelivered)
-	s.AwaitReason("pay", v1alpha1.ReasonEarlierDeliveryUnknown, "may have been done", "--force")
+	s.AwaitReason("pay", v1alpha1.ReasonEarlierDeliveryUnknown, "may have sent it")
 	if ran := s.Plugin("", "retry", "pay"); ran.Code == 0 || !strings.Contains(ran.Output, "--force") {
 		t.Errorf("a retry that may repeat work didn't demand --force: %s", ran.Output)
 	}

@@ -442,7 +442,7 @@ func TestResultsExpire(t *testing.T) {
 	}
 
 	s.Create(s.Script("late", "").ResultOf("source").Build())
-	s.AwaitReason("late", v1alpha1.ReasonRejected, "has expired", "--from source")
+	s.AwaitReason("late", v1alpha1.ReasonRejected, "has expired", "Delegation source")
 	for _, command := range []string{"get source", "describe source", "artifacts source", "artifacts source --show " + stored.Name} {
 		if out := s.Plugin("", strings.Fields(command)...).Output; !strings.Contains(out, "expired") {
 			t.Errorf("%s doesn't say that the result has expired:\n%s", command, out)

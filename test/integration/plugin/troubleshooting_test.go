@@ -46,7 +46,7 @@ func TestTroubleshootingCommandsWork(t *testing.T) {
 		}
 		if arguments, isPlugin := strings.CutPrefix(command, "delegation "); isPlugin {
 			expectOutput(t, s, arguments, 0)
-		} else if out, err := s.TryKubectl(strings.Fields(command)...); err != nil {
+		} else if out, err := s.TryKubectl(strings.Fields(strings.ReplaceAll(command, "'", ""))...); err != nil {
 			t.Errorf("kubectl %s: %v\n%s", command, err, out)
 		}
 	}

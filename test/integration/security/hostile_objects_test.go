@@ -116,7 +116,7 @@ func TestUndecodableObjectsStopNothingElse(t *testing.T) {
 		s.AwaitReason("running", v1alpha1.ReasonInvalidSpec)
 		s.AwaitAgentReason("broken", v1alpha1.ConditionStalled, v1alpha1.ReasonInvalidSpec, "spec.delivery.attemptTimeout")
 		for name, v := range values {
-			s.AwaitReason(name, v1alpha1.ReasonInvalidSpec, "spec."+v.field, v.value, "kubectl edit")
+			s.AwaitReason(name, v1alpha1.ReasonInvalidSpec, "spec."+v.field, v.value)
 		}
 		s.AwaitSchedule("broken", "to name its field", func(schedule *v1alpha1.DelegationSchedule) bool {
 			stalled := meta.FindStatusCondition(schedule.Status.Conditions, v1alpha1.ConditionStalled)

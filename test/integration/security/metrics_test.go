@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -122,7 +123,11 @@ func TestSecretsAreGranted(t *testing.T) {
 	)
 	s.AwaitReason("d", v1alpha1.ReasonWaitingForObjects, `"credentials"`, "not allowed")
 	s.AwaitReason("part", v1alpha1.ReasonWaitingForObjects, `"ledger"`, "not allowed")
-	s.RunRemedy("d")
+	grant := regexp.MustCompile(`bind ClusterRole (\S+) to user (\S+)`).FindStringSubmatch(harness.Ready(s.Get("d")).Message)
+	if grant == nil {
+		t.Fatalf("the condition names no role and user: %s", harness.Describe(s.Get("d")))
+	}
+	s.Kubectl("create", "rolebinding", "secrets", "--clusterrole", grant[1], "--user", grant[2])
 	for _, name := range []string{"d", "part"} {
 		s.AwaitWithin(90*time.Second, name, "to be sent", func(d *v1alpha1.Delegation) bool { return d.Status.Attempts > 0 })
 	}

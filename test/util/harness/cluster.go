@@ -315,34 +315,39 @@ func (s *Space) Shell(commands string) string {
 	return string(out)
 }
 
-// wayOut matches the sentences that end the message of a Delegation which needs a user.
-var wayOut = regexp.MustCompile(`\. (If you have checked that the work was done|To abandon it|To cancel it): .*`)
+// choices matches the alternatives in a suggested command, such as (--done | --abandon).
+var choices = regexp.MustCompile(`\(.*\)`)
 
-// RunRemedy runs the last command in a Delegation's Ready condition, apart from those that give the Delegation up or
-// mark it as done. replace has pairs of old and new text.
-func (s *Space) RunRemedy(name string, replace ...string) {
+// RunRemedy runs the command that describe suggests for a Delegation.
+func (s *Space) RunRemedy(name string) {
 	s.t.Helper()
-	s.runFrom(wayOut.ReplaceAllString(Ready(s.Get(name)).Message, ""), ": kubectl ", replace...)
+	s.Shell(s.suggestedCommand(name))
 }
 
-// RunCommand runs the command of a Delegation's Ready condition for an action: that of a resolution, or Cancel.
+// RunCommand runs the resolution that describe offers for an action. replace has pairs of old and new text.
 func (s *Space) RunCommand(name, action string, replace ...string) {
 	s.t.Helper()
-	mark := " --" + strings.ToLower(action)
-	if action == "Cancel" {
-		mark = " cancel "
+
+	command := s.suggestedCommand(name)
+	flag := regexp.MustCompile("--" + strings.ToLower(action) + "( TASK)?").FindString(command)
+	if flag == "" {
+		s.t.Fatalf("describe doesn't offer %s: %s", action, command)
 	}
-	s.runFrom(Ready(s.Get(name)).Message, mark, replace...)
+
+	s.Shell(strings.NewReplacer(replace...).Replace(choices.ReplaceAllString(command, flag)))
 }
 
-func (s *Space) runFrom(message, mark string, replace ...string) {
+// suggestedCommand returns the command in the last line of describe.
+func (s *Space) suggestedCommand(name string) string {
 	s.t.Helper()
-	at := strings.LastIndex(message, mark)
-	if at < 0 {
-		s.t.Fatalf("the condition names no such command (%s): %s", mark, message)
+
+	description := strings.TrimSpace(s.Plugin("", "describe", name).Stdout)
+	command := strings.TrimSpace(description[strings.LastIndex(description, "\n")+1:])
+	if !strings.HasPrefix(command, "kubectl ") {
+		s.t.Fatalf("describe suggests no command:\n%s", description)
 	}
-	command, _, _ := strings.Cut(message[strings.LastIndex(message[:at+len(mark)], "kubectl "):], ". ")
-	s.Shell(strings.NewReplacer(replace...).Replace(command))
+
+	return command
 }
 
 func (s *Space) newKubectl(args ...string) *exec.Cmd {
