@@ -274,12 +274,13 @@ func (dec *decision) planAutomaticResend() Step {
 
 // planUnknown returns the Update that makes the message Unknown, with the evidence that the user needs to resolve it.
 func (dec *decision) planUnknown(template reportTemplate) Step {
+	cause := doubtCause(dec.status.Delivery.LastError)
 	evidence := dec.lookupEvidence() + dec.lastErrorEvidence()
 
 	draft := dec.newDraft()
 	dec.applyAttempt(draft)
 	draft.Delivery.State = v1alpha1.DeliveryInDoubt
-	draft.applyReport(dec.explain(template, "cause", doubtCause(dec.status.Delivery.LastError), "evidence", evidence))
+	draft.applyReport(dec.explain(template, "cause", cause, "message", dec.envelope.MessageID, "evidence", evidence))
 
 	return dec.planUpdate(draft, Wait{})
 }

@@ -93,7 +93,8 @@ func (dec *decision) applyMismatch(draft *statusDraft, result *CallResult, misma
 	if dec.mayHaveStartedSecondTask(result) {
 		evidence := "task " + result.Task.ID + " has the messageId, but isn't known to have this content"
 		draft.Delivery.State = v1alpha1.DeliveryInDoubt
-		draft.applyReport(dec.explain(textUnknown, "cause", "messageId in use", "evidence", evidence))
+		draft.applyReport(dec.explain(textUnknown,
+			"cause", "messageId in use", "message", dec.envelope.MessageID, "evidence", evidence))
 		return
 	}
 

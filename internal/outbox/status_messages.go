@@ -388,11 +388,11 @@ var (
 		"the agent never accepted message {message}, and refuses that messageId from now on")
 
 	textUnknown = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
-		"{cause}: the agent may have the message. The operator can't find out: {evidence}")
+		"{cause}: the agent may have the message. The operator can't find out what became of {message}: {evidence}")
 
 	textUnknownReply = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
-		"{cause}: the agent may have the reply. Its question is closed, so it won't be resent. No other reply is "+
-			"sent to the task until you decide")
+		"{cause}: the agent may have the reply. The question is closed, so {message} won't be resent. "+
+			"No other reply is sent to the task until you decide")
 
 	textRefusedResolution = newText(v1alpha1.ReasonOutcomeUnknown, v1alpha1.PhaseUnknown,
 		"{why}. Decide again")

@@ -22,7 +22,7 @@ type stall struct {
 	given func(*agent)
 	// wantCommand is part of the command that describe suggests.
 	wantCommand string
-	// fix is what the user does after a command that only shows the cause. It may be nil.
+	// fix is what else has to happen, such as the correction after a command that only shows the cause. It may be nil.
 	fix func(*agent)
 	// want is the job's reason afterwards.
 	want v1alpha1.Reason
@@ -78,11 +78,15 @@ var stalls = map[v1alpha1.Reason]stall{
 	},
 	v1alpha1.ReasonJournalInvalid: {
 		given: func(a *agent) {
-			a.startPayment()
+			a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
+			a.failCalls(func(c call) bool { return c.method == "ListTasks" })
+			a.submit(platform, script{Name: "pay", Work: 5 * time.Minute})
+			a.w.mustAwait(platform, "pay", v1alpha1.ReasonAgentFailing)
 			a.w.run(`kubectl patch delegation -n platform pay -p '{"metadata":{"annotations":{%q:"{"}}}'`, v1alpha1.JournalAnnotation)
 		},
 		wantCommand: "annotate",
-		want:        v1alpha1.ReasonWorking,
+		fix:         func(a *agent) { a.failCalls(nil) },
+		want:        v1alpha1.ReasonCompleted,
 	},
 	v1alpha1.ReasonDependencyFailed: {
 		given: func(a *agent) {
@@ -96,10 +100,10 @@ var stalls = map[v1alpha1.Reason]stall{
 		agent: traits{lookup: v1alpha1.LookupNone},
 		given: func(a *agent) {
 			a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
-			a.submit(platform, script{Name: "pay"})
+			a.submit(platform, script{Name: "pay", Work: 15 * time.Minute})
 		},
 		wantCommand: "--adopt",
-		want:        v1alpha1.ReasonCompleted,
+		want:        v1alpha1.ReasonWorking,
 	},
 	v1alpha1.ReasonOverdue: {
 		given: func(a *agent) {
