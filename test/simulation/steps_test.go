@@ -11,8 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/validation"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
@@ -56,9 +54,9 @@ var stalls = map[v1alpha1.Reason]stall{
 	},
 	v1alpha1.ReasonInvalidSpec: {
 		given: func(a *agent) {
-			a.submit(platform, script{Name: "pay"}, suspended)
-			a.w.run(`kubectl patch delegation -n platform pay -p '{"metadata":{"annotations":{"copy":%q}},"spec":{"suspend":false}}'`,
-				strings.Repeat("x", validation.TotalAnnotationSizeLimitB-200))
+			a.submit(platform, script{Name: "pay"}, func(s *v1alpha1.DelegationSpec) {
+				s.Message.Parts = append(s.Message.Parts, v1alpha1.Part{}) // a part without content is invalid
+			})
 		},
 		wantCommand: "cancel",
 		want:        v1alpha1.ReasonCanceled,
