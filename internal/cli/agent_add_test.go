@@ -25,7 +25,7 @@ func TestAgentAddSuggestsOnlyTheMissingRoleBinding(t *testing.T) {
 		t.Fatal("the agent counts as ready")
 	}
 
-	if got := stderr.String(); !strings.Contains(got, "create rolebinding") || strings.Contains(got, "delete") {
+	if got := stderr.String(); !strings.Contains(got, "bind a ClusterRole") || strings.Contains(got, "delete") {
 		t.Errorf("want only the RoleBinding as a remedy:\n%s", got)
 	}
 }

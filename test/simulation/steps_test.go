@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
@@ -52,10 +54,19 @@ var stalls = map[v1alpha1.Reason]stall{
 		fix:         func(a *agent) { a.changeGateway(func(g *gateway) { g.downUntil = time.Now() }) },
 		want:        v1alpha1.ReasonCompleted,
 	},
+	v1alpha1.ReasonWrongEndpoint: {
+		given: func(a *agent) {
+			a.stopGateway(http.StatusPermanentRedirect, 10*time.Second, true)
+			a.submit(platform, script{Name: "pay"})
+			time.Sleep(time.Minute)
+		},
+		wantCommand: "--resend",
+		want:        v1alpha1.ReasonCompleted,
+	},
 	v1alpha1.ReasonInvalidSpec: {
 		given: func(a *agent) {
 			a.submit(platform, script{Name: "pay"}, func(s *v1alpha1.DelegationSpec) {
-				s.Message.Parts = append(s.Message.Parts, v1alpha1.Part{}) // a part without content is invalid
+				s.Message.Metadata = &apiextensionsv1.JSON{Raw: []byte(`{"imprecise":12345678901234567890}`)}
 			})
 		},
 		wantCommand: "cancel",
@@ -131,10 +142,9 @@ var stalls = map[v1alpha1.Reason]stall{
 
 // unsimulated lists the reasons that need a user and have no stall, with what covers them instead.
 var unsimulated = map[v1alpha1.Reason]string{
-	v1alpha1.ReasonAccessDenied:   "the simulated API server has no RBAC; see test/integration/security",
-	v1alpha1.ReasonEgressDenied:   "the simulation replaces the network; see test/integration/security",
+	v1alpha1.ReasonAccessDenied:   "the simulated API server has no RBAC; see TestSecretsAreGranted",
+	v1alpha1.ReasonEgressDenied:   "the simulation replaces the network; see test/integration/manager",
 	v1alpha1.ReasonCardUntrusted:  "the simulated agents have no card; see test/integration/manager",
-	v1alpha1.ReasonWrongEndpoint:  "the simulated agents respond at any path; see TestWrongEndpoint",
 	v1alpha1.ReasonClockSkew:      "only a schedule has it",
 	v1alpha1.ReasonRunBlocked:     "only a schedule has it",
 	v1alpha1.ReasonRunReplaced:    "only a schedule has it",

@@ -20,6 +20,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/cli"
+	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
@@ -293,7 +294,7 @@ func (w *world) suggestedStep(d *v1alpha1.Delegation) state.Step {
 	for _, v := range versions {
 		all = append(all, v.delegation)
 	}
-	return state.NextStep(state.Prompt{}, d, all)
+	return screen.NextStep(state.Prompt{}, d, all)
 }
 
 // action matches the suggested commands that change something, and captures the name of their object.

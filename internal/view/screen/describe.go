@@ -27,18 +27,7 @@ import (
 func Describe(
 	prompt state.Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation, width int, now time.Time,
 ) string {
-	nodes := Conversation(all, d.Name)
-
-	// The step has to match what the tree shows, which has no void claims.
-	byName := state.MapByName(all)
-	for _, n := range nodes {
-		if n.Delegation != nil {
-			byName[n.Name] = n.Delegation
-		}
-	}
-	d = cmp.Or(byName[d.Name], d)
-
-	step := state.NextStep(prompt, d, slices.SortedFunc(maps.Values(byName), state.CompareAge))
+	step := NextStep(prompt, d, all)
 	if isIgnored(d, now) {
 		step = state.Step{
 			Advice:  "Find out why no manager has responded",
@@ -46,7 +35,21 @@ func Describe(
 		}
 	}
 
-	return formatTree(nodes, width, now) + formatStep(step, width)
+	return formatTree(Conversation(all, d.Name), width, now) + formatStep(step, width)
+}
+
+// NextStep returns the step that Describe shows for a Delegation to which a manager has responded.
+func NextStep(prompt state.Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation) state.Step {
+	// The step has to match what the tree shows, which has no void claims.
+	byName := state.MapByName(all)
+	for _, n := range Conversation(all, d.Name) {
+		if n.Delegation != nil {
+			byName[n.Name] = n.Delegation
+		}
+	}
+	d = cmp.Or(byName[d.Name], d)
+
+	return state.NextStep(prompt, d, slices.SortedFunc(maps.Values(byName), state.CompareAge))
 }
 
 // formatStep never wraps a command, so that it can be pasted.

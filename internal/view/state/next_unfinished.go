@@ -49,9 +49,10 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 	case v1alpha1.ReasonObjectNotFound, v1alpha1.ReasonWaitingForObjects, v1alpha1.ReasonAccessDenied:
 		return p.missingObjectStep(d)
 	case v1alpha1.ReasonAgentError, v1alpha1.ReasonAuthenticationFailed, v1alpha1.ReasonAgentUnreachable,
-		v1alpha1.ReasonAgentFailing, v1alpha1.ReasonEgressDenied, v1alpha1.ReasonCardUntrusted,
-		v1alpha1.ReasonWrongEndpoint:
+		v1alpha1.ReasonAgentFailing, v1alpha1.ReasonEgressDenied, v1alpha1.ReasonCardUntrusted:
 		return p.agentStep(d, "check", "describe")
+	case v1alpha1.ReasonWrongEndpoint:
+		return p.endpointStep(d)
 	case v1alpha1.ReasonInputChanged:
 		return p.endStep(d, "If you can't restore the input")
 	case v1alpha1.ReasonInvalidSpec:
@@ -71,6 +72,17 @@ func (p Prompt) missingObjectStep(d *v1alpha1.Delegation) Step {
 		return Step{"Check that the agent exists and is ready", p.kubectl("delegation agent list", d.Namespace, "")}
 	}
 	return Step{"Provide what is missing, and then follow the progress", p.Command("watch", d)}
+}
+
+// endpointStep offers a resend if the agent didn't act on the message. Correcting the RemoteAgent resends it too.
+func (p Prompt) endpointStep(d *v1alpha1.Delegation) Step {
+	rec := record.Read(d)
+	if rec.ExplainRefusedResolution(rec.NextResolution(v1alpha1.ResolutionResend)) != "" {
+		return p.agentStep(d, "check", "describe")
+	}
+
+	const advice = "Have the RemoteAgent's endpoint corrected. If the agent was fixed instead, resend the message"
+	return Step{advice, p.Command("resolve", d) + " --resend"}
 }
 
 func (p Prompt) journalStep(d *v1alpha1.Delegation) Step {

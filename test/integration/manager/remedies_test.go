@@ -333,7 +333,7 @@ func TestWrongEndpoint(t *testing.T) {
 				t.Errorf("sent %d times before the correction; want once", n)
 			}
 			if c.correct == nil {
-				s.Shell("kubectl delegation resolve d --resend")
+				s.RunCommand("d", "Resend")
 			} else {
 				read := client.MergeFrom(ra.DeepCopy())
 				c.correct(&ra.Spec.Interfaces[0])
