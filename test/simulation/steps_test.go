@@ -22,7 +22,7 @@ type stall struct {
 	given func(*agent)
 	// wantCommand is part of the command that describe suggests.
 	wantCommand string
-	// fix is what else has to happen, such as the correction after a command that only shows the cause. It may be nil.
+	// fix is what the user does after a command that only shows the cause. It may be nil.
 	fix func(*agent)
 	// want is the job's reason afterwards.
 	want v1alpha1.Reason
@@ -86,15 +86,14 @@ var stalls = map[v1alpha1.Reason]stall{
 		want:        v1alpha1.ReasonAbandoned,
 	},
 	v1alpha1.ReasonJournalInvalid: {
+		agent: traits{blocks: true, storesLate: true},
 		given: func(a *agent) {
 			a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
-			a.failCalls(func(c call) bool { return c.method == "ListTasks" })
-			a.submit(platform, script{Name: "pay", Work: 5 * time.Minute})
-			a.w.mustAwait(platform, "pay", v1alpha1.ReasonAgentFailing)
+			a.submit(platform, script{Name: "pay", Work: 10 * time.Second})
+			a.w.mustAwait(platform, "pay", v1alpha1.ReasonRecovering)
 			a.w.run(`kubectl patch delegation -n platform pay -p '{"metadata":{"annotations":{%q:"{"}}}'`, v1alpha1.JournalAnnotation)
 		},
 		wantCommand: "annotate",
-		fix:         func(a *agent) { a.failCalls(nil) },
 		want:        v1alpha1.ReasonCompleted,
 	},
 	v1alpha1.ReasonDependencyFailed: {
