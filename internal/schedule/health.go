@@ -28,8 +28,8 @@ func (p *planner) reportHealth(cron cronSchedule, message string) {
 	for _, run := range p.blockingRuns(cron) {
 		idleLimit := p.nextDueAfter(cron, run).Add(maxIdleBlock)
 		if p.isStuck(run, idleLimit) {
-			p.setConditions(v1alpha1.ReasonRunBlocked, "a due run can't start until %s ends (%s)",
-				run.Name, cmp.Or(string(run.Record.Status.Reason()), "no status"))
+			p.setConditions(v1alpha1.ReasonRunBlocked, "%s: a due run can't start until %s ends",
+				cmp.Or(string(run.Record.Status.Reason()), "no status"), run.Name)
 			return
 		}
 		p.requeueBy(idleLimit)
