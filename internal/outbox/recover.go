@@ -300,8 +300,8 @@ func (dec *decision) lookupEvidence() string {
 	case result.Code == wire.CodeLookupUnsupported:
 		return "it refuses to list its tasks (if it lists them only to known callers, " +
 			"set spec.authentication of the RemoteAgent; otherwise dedup-proxy prevents this for later messages)"
-	case result.Outcome == wire.Absent && len(result.OtherTaskIDs) > 0 && !dec.isShared():
-		return "no task shows the message, but its context has " + strings.Join(result.OtherTaskIDs, ", ")
+	case len(result.CandidateTaskIDs) > 0 && !dec.isShared():
+		return "no task shows the message, but its context has " + strings.Join(result.CandidateTaskIDs, ", ")
 	case result.Operation == wire.ListTasks && result.Outcome == wire.Absent:
 		return result.Detail
 	case result.Outcome == wire.Accepted:

@@ -329,7 +329,7 @@ func TestAnUnknownJobNamesTheTasksInItsContext(t *testing.T) {
 			w := newWorld().recorded(1, wire.Ambiguous).at(time.Hour)
 			w.Agent.Shared = test.shared
 			w.add(CallKey{Operation: wire.ListTasks},
-				wire.Result{Outcome: wire.Absent, Code: wire.CodeHistoryMissing, OtherTaskIDs: []string{"t-1", "t-2"}})
+				wire.Result{Outcome: wire.Absent, Code: wire.CodeHistoryMissing, CandidateTaskIDs: []string{"t-1", "t-2"}})
 
 			message := w.advance().Delegation.Status.Message()
 

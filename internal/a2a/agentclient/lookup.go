@@ -295,7 +295,7 @@ func (c *Client) searchCandidates(ctx context.Context, query wire.Query, scan *l
 // searchOwnContext concludes a lookup in the message's own context, whose tasks don't show the message.
 func (c *Client) searchOwnContext(ctx context.Context, query wire.Query, taskIDs []string) wire.Result {
 	notFound := hiddenHistory()
-	notFound.OtherTaskIDs = taskIDs[:min(len(taskIDs), maxTasksNamed)]
+	notFound.CandidateTaskIDs = taskIDs[:min(len(taskIDs), maxTasksNamed)]
 	if !query.AcceptsOnlyTask || len(taskIDs) > 1 {
 		return notFound
 	}

@@ -525,7 +525,7 @@ func TestFindTaskInTheMessagesOwnContext(t *testing.T) {
 
 			result := connect(t, agent.open(t)).FindTask(t.Context(), query)
 
-			if result.Outcome != test.wantOutcome || !slices.Equal(result.OtherTaskIDs, test.wantNamed) {
+			if result.Outcome != test.wantOutcome || !slices.Equal(result.CandidateTaskIDs, test.wantNamed) {
 				t.Errorf("the lookup is %s and names %q, want %s and %q", result.Outcome, result.OtherTaskIDs, test.wantOutcome, test.wantNamed)
 			}
 		})

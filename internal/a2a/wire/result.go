@@ -56,8 +56,9 @@ type Result struct {
 	// Task is the task that the agent returned, if any. For a refused reply, it is the task that the reply was sent to.
 	Task *Task
 	// OtherTaskIDs holds the ids of duplicate tasks for the same message, or of the new task that a reply started.
-	// For an Absent lookup, it holds some of the tasks in the message's own context.
 	OtherTaskIDs []string
+	// CandidateTaskIDs holds some of the tasks in the message's own context, if a lookup finds that none shows it.
+	CandidateTaskIDs []string
 
 	// DirectMessage is the text of the Message that the agent returned instead of a task, if it did.
 	DirectMessage *string

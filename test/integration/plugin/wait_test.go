@@ -108,7 +108,7 @@ func TestWaitFailsIfAnEarlierDelegationHadAnotherMessage(t *testing.T) {
 	s.Plugin("", strings.Fields(step+"First")...)
 	s.Kubectl("delete", "dlg", "x")
 	expectOutput(t, s, step+"Second", 2, "Rejected")
-	expectOutput(t, s, "describe x", 0, "another spec.message")
+	expectOutput(t, s, "describe x", 0, "for a different message")
 }
 
 func TestCreatedMessageIsUndeliveredAfterAnOutage(t *testing.T) {
