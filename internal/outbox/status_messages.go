@@ -294,8 +294,7 @@ var (
 		"{cause}: the message did not reach the agent ({error}). The operator will resend it. "+checkAgentAdvice)
 
 	textWrongSecret = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"credentials refused by the agent ({code}). Correct Secret {secret}, which the RemoteAgent references; the "+
-			"change takes effect immediately")
+		"credentials refused by the agent ({code}). Correct Secret {secret}, which the RemoteAgent references")
 
 	textWrongToken = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"credentials refused by the agent ({code}). Configure it to accept tokens of ServiceAccount {account} for "+
