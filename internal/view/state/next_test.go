@@ -117,6 +117,7 @@ func TestNextStep(t *testing.T) {
 		"cancel is stuck":    {list{job("Working", "Canceling", task, canceled, agentGone)}, "resolve x --abandon"},
 		"canceled":           {list{job("Canceled", "Canceled", canceled)}, ""},
 		"misspelled agent":   {list{job("Pending", "ObjectNotFound", noAgent)}, "agent list"},
+		"access denied":      {list{job("Pending", "AccessDenied", noAgent)}, "watch x"},
 		"suspended agent":    {list{job("Pending", "Suspended")}, "agent set --suspend=false finance"},
 		"shared agent":       {list{job("Pending", "AuthenticationFailed", shared)}, ""},
 	} {
