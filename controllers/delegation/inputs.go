@@ -221,7 +221,7 @@ func (in *inputReader) checkCompleted(source *v1alpha1.Delegation, name string) 
 			"Delegation %q not found in namespace %s. Create it; the message is sent when it completes",
 			name, in.delegation.Namespace)
 	case source.UID == in.delegation.UID:
-		return newInputError(v1alpha1.ReasonRejected, "it refers to its own result: specify another Delegation")
+		return newInputError(v1alpha1.ReasonRejected, "the job refers to its own result: specify another Delegation")
 	case !record.IsFinished(source):
 		return newInputError(v1alpha1.ReasonWaitingForDelegation, "the message is sent when Delegation %s completes", name)
 	case record.CanRetry(source):

@@ -107,7 +107,13 @@ func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMe
 // explainBuildError returns the report for an error that the user must see, and nil for a temporary error.
 func explainBuildError(err error) *record.Report {
 	if input, ok := errors.AsType[*inputError](err); ok {
-		return &record.Report{Reason: input.Reason, Phase: input.Phase, Message: err.Error()}
+		report := &record.Report{Reason: input.Reason, Phase: input.Phase, Message: input.Message}
+
+		// The field goes last, so that a narrow table shows the cause.
+		if part, ok := errors.AsType[*message.PartError](err); ok {
+			report.Message += " (" + part.Field + ")"
+		}
+		return report
 	}
 	if errors.Is(err, message.ErrTooLarge) || errors.Is(err, message.ErrInvalid) {
 		return &record.Report{Reason: v1alpha1.ReasonInvalidSpec, Message: err.Error()}

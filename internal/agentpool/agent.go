@@ -77,8 +77,8 @@ func (p *Pool) Connect(ctx context.Context, d *v1alpha1.Delegation) (Agent, erro
 	if d.UsesCrossNamespaceAgent() {
 		// The original message may name objects in the owner's namespace.
 		agent.Problem.Message = fmt.Sprintf(
-			"RemoteAgent %q in namespace %s can't be used now (%s): ask its owner to check its conditions",
-			ra.Name, ra.Namespace, agent.Problem.Reason)
+			"%s: RemoteAgent %q in namespace %s can't be used now; ask its owner to check its conditions",
+			agent.Problem.Reason, ra.Name, ra.Namespace)
 	}
 
 	return agent, nil
@@ -111,7 +111,7 @@ func (p *Pool) connectTo(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alp
 
 		agent.Problem = &record.Report{
 			Reason:  v1alpha1.ConditionReason(ra.Status.Conditions, v1alpha1.ConditionConfigured),
-			Message: fmt.Sprintf("RemoteAgent %q is not ready: %s", ra.Name, configured.Message),
+			Message: fmt.Sprintf("%s (reported by RemoteAgent %q)", configured.Message, ra.Name),
 		}
 		return agent, nil
 	}

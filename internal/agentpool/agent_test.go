@@ -62,6 +62,26 @@ func TestLastClientCancelsTasksAfterTheSecretIsDeleted(t *testing.T) {
 	}
 }
 
+func TestProblemBeginsWithTheCauseThatTheRemoteAgentReports(t *testing.T) {
+	ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Name: "finance"}}
+	meta.SetStatusCondition(&ra.Status.Conditions, metav1.Condition{
+		Type:    v1alpha1.ConditionConfigured,
+		Status:  metav1.ConditionFalse,
+		Reason:  string(v1alpha1.ReasonCardUntrusted),
+		Message: "the agent card is not signed",
+	})
+
+	agent, err := New(Config{}).connectTo(t.Context(), ra, &v1alpha1.Delegation{})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	const want = `the agent card is not signed (reported by RemoteAgent "finance")`
+	if agent.Problem == nil || agent.Problem.Message != want {
+		t.Errorf("got the problem %+v, want the message %q", agent.Problem, want)
+	}
+}
+
 // A ping that began before a caller asked says nothing about the agent now.
 func TestCallersShareOnlyPingsThatBeginAfterTheyAsk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

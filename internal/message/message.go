@@ -83,6 +83,17 @@ type Message struct {
 	InputBytes int
 }
 
+// PartError is an error in one part of a message.
+type PartError struct {
+	// Field is the path of the part, such as spec.message.parts[1].
+	Field string
+	// Err is the underlying error.
+	Err error
+}
+
+func (e *PartError) Error() string { return e.Field + ": " + e.Err.Error() }
+func (e *PartError) Unwrap() error { return e.Err }
+
 // Build builds the message of a Delegation, addressed as the envelope specifies. The returned error wraps ErrInvalid,
 // ErrTooLarge or an error from source, and names the offending field.
 //
@@ -91,7 +102,7 @@ func Build(d *v1alpha1.Delegation, envelope record.Envelope, source Source) (*Me
 	builder := partsBuilder{source: source, hmacs: map[int][]byte{}}
 	for i, spec := range d.Spec.Message.Parts {
 		if err := builder.add(spec); err != nil {
-			return nil, fmt.Errorf("spec.message.parts[%d]: %w", i, err)
+			return nil, &PartError{Field: fmt.Sprintf("spec.message.parts[%d]", i), Err: err}
 		}
 	}
 

@@ -56,7 +56,7 @@ func AsError(err error) *Error {
 		return authErr
 	}
 	if denial, ok := errors.AsType[*egress.Denial](err); ok {
-		return &Error{Reason: v1alpha1.ReasonEgressDenied, Message: denial.Error(), Cause: denial}
+		return &Error{Reason: v1alpha1.ReasonEgressDenied, Message: "egress denied: " + denial.Error(), Cause: denial}
 	}
 	return nil
 }
