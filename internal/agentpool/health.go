@@ -182,7 +182,7 @@ func (h *Health) observeRefusal(writer conditions.Writer, operation wire.Operati
 	}
 
 	writer.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionFalse, v1alpha1.ReasonAuthenticationFailed,
-		"the agent doesn't accept the operator's credentials. Correct spec.authentication or its Secret")
+		"credentials refused by the agent. Correct spec.authentication or its Secret")
 }
 
 func (h *Health) markFailed(
@@ -197,14 +197,13 @@ func (h *Health) markFailed(
 	}
 }
 
-// unreachableMessage omits the agent's own words, which may be about another namespace's message. The detail of a proxy
-// failure is the manager's own text, and has the remedy.
 func unreachableMessage(operation wire.Operation, result wire.Result) string {
+	failure := fmt.Sprintf("%s: %s ended with %s", wire.Cause(result.Code, result.Detail), operation, result.Code)
 	if result.Code == wire.CodeProxyFailed {
-		return fmt.Sprintf("%s failed (%s): %s", operation, result.Code, result.Detail)
+		return failure + ": " + result.Detail
 	}
 
-	return fmt.Sprintf("%s failed (%s). Check that the agent is running and its URL is correct", operation, result.Code)
+	return failure + ". Check that the agent is running and its URL is correct"
 }
 
 func (h *Health) markReachable(writer conditions.Writer) {

@@ -59,7 +59,7 @@ func (dec jobDecision) hasQuestionTimedOut() bool {
 func (dec jobDecision) explainOverdue(template reportTemplate, keysAndValues ...string) *record.Report {
 	cause := "the job has passed its deadline"
 	if dec.hasQuestionTimedOut() {
-		cause = "the job got no reply within spec.inputTimeout"
+		cause = "no reply came within spec.inputTimeout"
 	}
 	return dec.explain(template, append(keysAndValues, "cause", cause)...)
 }

@@ -334,12 +334,12 @@ var (
 		"the agent is still processing an earlier attempt. The operator will resend the message")
 
 	textHeldResponse = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhaseSending,
-		"the agent hasn't responded yet; some agents respond only when the work is done. "+
+		"awaiting the response; some agents respond only when the work is done. "+
 			"The operator waits until {time}, as set by spec.delivery.attemptTimeout of RemoteAgent {agent}",
 	).waitingFor(v1alpha1.WaitsForResponse)
 
 	textSlowResponse = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhaseSending,
-		"the agent hasn't responded yet; some agents respond only when the work is done. "+
+		"awaiting the response; some agents respond only when the work is done. "+
 			"The operator waits until {time} at the latest",
 	).waitingFor(v1alpha1.WaitsForResponse)
 

@@ -1,0 +1,51 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package wire
+
+import (
+	"cmp"
+	"strings"
+)
+
+// This file has the few words with which a condition about a failed call begins.
+
+// connectionCauses describes the failures that keep a request from reaching the agent.
+var connectionCauses = map[Code]string{
+	CodeConnectionFailed: "connection failed",
+	CodeTLSFailed:        "TLS handshake failed",
+	CodeProxyFailed:      "proxy connection failed",
+	CodeEndpointNotFound: "endpoint not found",
+}
+
+// responseCauses describes the failures that leave the outcome of a request in doubt.
+var responseCauses = map[Code]string{
+	CodeResponseLost:      "response lost",
+	CodeTimeout:           "response timed out",
+	CodeResponseTruncated: "response truncated",
+	CodeResponseTooLarge:  "response too large",
+	CodeInvalidResponse:   "invalid response",
+	CodeRedirected:        "request redirected",
+	CodeReplayRefused:     "replay refused",
+	CodeReplayUnresolved:  "outcome lost by the agent",
+}
+
+// Cause returns a short phrase for a failed call, such as "connection refused". It never quotes detail, which is the
+// call's error text. Codes without a phrase, such as BadGateway, stand for themselves.
+func Cause(code Code, detail string) string {
+	if code == CodeConnectionFailed {
+		for _, dialError := range []string{"connection refused", "no such host"} {
+			if strings.Contains(detail, dialError) {
+				return dialError
+			}
+		}
+	}
+
+	return cmp.Or(connectionCauses[code], responseCauses[code], code, "call failed")
+}
+
+// ResponseCause is Cause for the codes that describe what happened to a response. It returns false for all others.
+func ResponseCause(code Code) (string, bool) {
+	cause, ok := responseCauses[code]
+	return cause, ok
+}
