@@ -136,7 +136,11 @@ func (s Slot) limits(namespace string) []fair.Limit {
 
 // maxInFlight returns the agent's limit for the sends that bypass the admission queue.
 func (s Slot) maxInFlight(namespace string) []fair.Limit {
-	atAgent := fair.Limit{Scope: classScope{class: s.Class, agent: s.Agent}, Permits: s.Limits.Sends, Bytes: fair.Unlimited}
+	atAgent := fair.Limit{
+		Scope:   classScope{class: s.Class, agent: s.Agent},
+		Permits: s.Limits.Sends,
+		Bytes:   fair.Unlimited,
+	}
 	ofNamespace := fair.Limit{
 		Scope:   classScope{class: s.Class, agent: s.Agent, namespace: namespace},
 		Permits: fair.Unlimited,

@@ -95,7 +95,8 @@ func (b *Breaker) RecordPassedPing() {
 	}
 }
 
-// RestoreOpen opens a breaker that was open in an earlier process, for an unknown reason. Only an accepted job closes it.
+// RestoreOpen opens a breaker that was open in an earlier process, for an unknown reason. Only an accepted job
+// closes it.
 func (b *Breaker) RestoreOpen(now time.Time) {
 	*b = Breaker{failures: failureThreshold}
 	b.trip(now)
