@@ -512,6 +512,8 @@ func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 		s.violate(promiseTruth, "%s has task %s, which doesn't have message %s", d.Name, t.id, d.Status.Delivery.MessageID)
 	case s.plan.agent.liar, phase == v1alpha1.PhasePending && d.Status.State.Terminal():
 	case s.isForcedRetry(id, d):
+	case s.facts[id].hasLostJournal && s.facts[id].isRestored && d.Status.Reason() == v1alpha1.ReasonRetrying:
+		// Neither a journal nor a status has recorded the retry. As after a rebuild, only the next lookup can show its task.
 	case cond != nil && cond.Status == metav1.ConditionFalse:
 		s.checkNotTaken(id, d, "Delivered is False")
 	case phase == v1alpha1.PhasePending || phase == v1alpha1.PhaseUndelivered:
