@@ -740,7 +740,9 @@ func (s *sim) unexplained(id int, d *v1alpha1.Delegation) string {
 		return s.unexplainedUnknown(id, d, view)
 	}
 	again := d.Status.Delivery.Resolution != nil && d.Status.Delivery.Resolution.Action == v1alpha1.ResolutionResend
-	if d.Status.TaskID == "" && s.left(d) < -time.Minute && !again {
+	// A deleted job has sent the message, so it can't become Undelivered while the job waits for an input to compare.
+	wasSentBefore := NeedsReceipt(d) && s.server.receipt(record.ReceiptName(d)).object != nil
+	if d.Status.TaskID == "" && s.left(d) < -time.Minute && !again && !wasSentBefore {
 		return "its deliveryDeadline has passed"
 	}
 	switch d.Status.Phase {
