@@ -130,11 +130,18 @@ func (dec jobDecision) planInheritedTask(inherited record.Predecessor) Step {
 		return step
 	}
 
-	if poll.Outcome == wire.Accepted && dec.Body.NotBuilt {
-		return BuildMessage{}
-	}
-	if poll.Outcome == wire.Accepted && dec.mayInherit(poll.Task) {
-		return dec.planBind(dec.newDraft(), poll.CallResult)
+	if poll.Outcome == wire.Accepted {
+		if dec.Body.NotBuilt {
+			return BuildMessage{}
+		}
+
+		// If a lookup had found the task, the receipt has no digests of the inputs, and only the task shows a change.
+		if mismatch := dec.checkSameMessage(poll.Task); mismatch != nil {
+			return dec.planMismatch(poll.CallResult, mismatch)
+		}
+		if dec.mayInherit(poll.Task) {
+			return dec.planBind(dec.newDraft(), poll.CallResult)
+		}
 	}
 
 	// Some agents report a missing task as an internal error. There is no need to find out if the outcome is known.

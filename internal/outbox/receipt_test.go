@@ -239,6 +239,15 @@ func TestAJobThatHasResumedFromAReceipt(t *testing.T) {
 			},
 			wantReason: v1alpha1.ReasonTaskNotFound,
 		},
+		"doesn't take the outcome of a task that had other inputs": {
+			earlierState: v1alpha1.TaskStateCompleted,
+			poll: func(w *world) {
+				editAttempt(w.Delegation, func(a *record.Attempt) { a.Body = "" }) // a lookup had found the task
+				w.Body.Content.Inputs = "pay Bob"
+				w.shown(wire.GetTask, wire.Content{Inputs: "pay Alice"})
+			},
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
 		"doesn't bind a task of a shared agent that could be another tenant's": {
 			earlierState: v1alpha1.TaskStateWorking,
 			poll: func(w *world) {
