@@ -228,7 +228,6 @@ func (r *Reconciler) decisionInput(rc *reconciliation) outbox.State {
 		Admission:      rc.admission,
 		Outage:         rc.agent.HasOutage(),
 		Unreachable:    rc.agent.IsUnreachable(),
-		ListingRefused: rc.agent.HasRefusedListing(),
 		Failures:       rc.state.failures,
 		LastTaskUpdate: rc.state.lastTaskUpdate,
 		DeletionSeen:   rc.state.deletionSeen,

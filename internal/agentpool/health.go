@@ -10,7 +10,6 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -102,19 +101,6 @@ func (a *Agent) IsUnreachable() bool {
 	defer a.state.mu.Unlock()
 
 	return a.state.health.unreachable
-}
-
-// HasRefusedListing reports whether the agent refused the latest listing of its tasks since the RemoteAgent changed.
-func (a *Agent) HasRefusedListing() bool {
-	if a.state == nil {
-		return false
-	}
-
-	a.state.mu.Lock()
-	defer a.state.mu.Unlock()
-
-	health := &a.state.health
-	return health.generation == a.generation && !ptr.Deref(health.ListsTasks, true)
 }
 
 // RecordHealth records whether a call reached the agent and was authenticated, and enqueues the RemoteAgent.

@@ -93,12 +93,6 @@ func (dec *decision) planRecoveryLookup() Step {
 		return dec.planRecoveryEnd()
 	}
 
-	// During a rollout, each of the old manager's open sends would spend a request to learn the same. The lookup that
-	// decides about Unknown is still made.
-	if dec.ListingRefused && dec.Now.Before(dec.recoveryEndWithoutLookup()) {
-		return dec.planRecoveryEnd()
-	}
-
 	lookup, step := dec.planConsistentRead(dec.lookupCall())
 	if step != nil {
 		return step

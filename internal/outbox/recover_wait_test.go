@@ -57,35 +57,6 @@ func TestAQuickErrorEndsTheAttempt(t *testing.T) {
 	)
 }
 
-func TestRecoveryAtAnAgentThatHasRefusedAListing(t *testing.T) {
-	tests := map[string]struct {
-		given      func(*world)
-		wantLookup bool
-	}{
-		"makes no lookup while the attempt may be open": {
-			given: func(w *world) { w.at(time.Minute) },
-		},
-		"looks the message up before it becomes Unknown": {
-			given:      func(w *world) { w.at(defaultAttemptTimeout) },
-			wantLookup: true,
-		},
-	}
-
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			w := newWorld().attempted(1).restarted().advance()
-			w.ListingRefused = true
-			test.given(w)
-
-			step := Next(w.advance().state())
-
-			if call, _ := step.(Call); (call.Operation == wire.ListTasks) != test.wantLookup {
-				t.Errorf("the step is %#v; want a lookup: %t", step, test.wantLookup)
-			}
-		})
-	}
-}
-
 func TestLookupsContinueAfterAQuickError(t *testing.T) {
 	const phase, reason = v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
 	const early, late = 2 * time.Minute, defaultAttemptTimeout + consistencyDelay

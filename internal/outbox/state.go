@@ -58,8 +58,6 @@ type State struct {
 	JobsQueued bool
 	// Unreachable is true if this process's latest call to the agent got no response.
 	Unreachable bool
-	// ListingRefused is true if the agent has refused this process's latest listing of its tasks, for any Delegation.
-	ListingRefused bool
 	// Outage is true if the agent has begun to respond to pings with server errors.
 	Outage bool
 	// Failures summarizes the failed attempts of the message.
