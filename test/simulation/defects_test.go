@@ -228,7 +228,7 @@ var removedRules = []defects.Defect{
 		Statement: "return Usage{TaskUntil: deadline.Add(doubtCountsFor)}",
 	},
 	{
-		Name:      "the queue keeps its order in an outage",
+		Name:      "only the head of the queue tries an agent that is down",
 		File:      "../../internal/outbox/send_admission.go",
 		Function:  "keepPlaceInOutage",
 		Statement: "return step",

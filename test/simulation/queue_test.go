@@ -74,6 +74,16 @@ var queueScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay-05", v1alpha1.ReasonAgentBusy)
 		a.expectStartsInOrder("pay-05")
 	},
+	"only the jobs at the head of the queue try an agent that is down": func(w *world) {
+		a := w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		a.stopGateway(http.StatusServiceUnavailable, 2*time.Minute, false)
+
+		a.submitBatch(books, 6, script{Name: "pay"})
+		time.Sleep(time.Minute)
+
+		last := w.get(books, "pay-05").Status
+		w.expect(last.Delivery.WaitsFor == v1alpha1.WaitsForAdmission, "pay-05 has left the queue: %s", last.Message())
+	},
 	"jobs start in order when their agent is resumed": func(w *world) {
 		a := w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
 		w.setSuspend("remoteagent", platform, "shared", true)

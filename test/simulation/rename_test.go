@@ -67,6 +67,20 @@ var renameScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCompleted)
 		a.expectTasks("pay", failed, completed)
 	},
+	"job without a receipt finds the task of its predecessor's retry": func(w *world) {
+		a := w.setUp(traits{})
+		a.submit(books, script{Name: "pay", Work: time.Minute, Failures: 1}, withMessageID("m-1"), withRetries(1), orphaning)
+		w.mustAwait(books, "pay", v1alpha1.ReasonRetrying)
+		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
+		spec := v1alpha1.DelegationSpec{JobSpec: w.get(books, "pay").Spec.JobSpec, MessageID: "m-1"}
+
+		w.deleteAndWait(books, "pay")
+		w.deleteReceipts()
+		w.create(delegations, books, "pay-2026", nil, spec)
+
+		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCompleted)
+		a.expectTasks("pay", failed, completed)
+	},
 	"copy with another message is no rename, so the deletion cancels the task": func(w *world) {
 		a := w.startJobToRename(v1alpha1.DeletionCancel)
 		a.submit(books, script{Name: "corrected"}, withMessageID("m-1"))
