@@ -137,11 +137,11 @@ func (a *agent) createTask(b behavior, contextID string) task {
 }
 
 // createMixedTask returns a task that asks a question for the job "ask-…", fails for "fail-…", fails the first time for
-// "retry-…", works for a duration such as that in "work-2m5s", and otherwise works for mixedWork.
+// "retry-…", works for a duration such as that in "long-2m5s", and otherwise works for mixedWork.
 func (a *agent) createMixedTask(name, contextID string) task {
 	t := a.createTask(behavior(mixedWork.String()), contextID)
 	switch kind, rest, _ := strings.Cut(name, "-"); kind {
-	case "work":
+	case "long":
 		t = a.createTask(behavior(rest), contextID)
 	case "ask":
 		t = a.getTask(uuid.NewString() + "@ask")

@@ -25,7 +25,7 @@ func (l *lab) startLongTasks() (report func()) {
 	work := map[string]time.Duration{}
 	for i := range longTaskCount {
 		duration := l.scaleTime(shortestLongTask + time.Duration(i)*longTaskStep).Round(time.Millisecond)
-		work["work-"+duration.String()] = duration
+		work["long-"+duration.String()] = duration
 	}
 	names := slices.Collect(maps.Keys(work))
 
