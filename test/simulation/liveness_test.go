@@ -131,6 +131,7 @@ func (h *history) checkDelays(t *task) {
 		due := s.at.Add(min(s.at.Sub(t.began()), h.longestPollInterval(t, s.at)) + showsWithin + 2*h.maxWatchLag)
 		own := h.countNeighbors(j, t.steps[i-1].at.Add(-maxPollInterval), due)
 		due = due.Add(time.Duration(own*len(namespaces)) * t.agent.timePerPoll())
+		due = due.Add(h.lastRolloutBetween(s.at, due).Sub(s.at)) // a new manager begins its poll schedule anew
 		switch d := j.unfinishedAt(due); {
 		case d == nil, !isFollowing(d, t), d.DeletionTimestamp != nil, t.isForgottenAt(due), due.After(h.end), t.stepAt(due) != s:
 		case d.Status.TaskID == "" && h.isWrittenOff(t, due):
@@ -140,6 +141,17 @@ func (h *history) checkDelays(t *task) {
 			h.violate(promisePrompt, "task %s is %s at %s, and %s is still %s at %s", t.id, s.state, h.when(s.at), j, describe(d), h.when(due))
 		}
 	}
+}
+
+// lastRolloutBetween returns when a manager was last terminated during an interval, or its start if none was.
+func (h *history) lastRolloutBetween(from, to time.Time) time.Time {
+	last := from
+	for _, l := range h.lifetimes {
+		if l.terminated.After(last) && l.terminated.Before(to) {
+			last = l.terminated
+		}
+	}
+	return last
 }
 
 // longestPollInterval returns how far apart the polls of a running task may be at a time.
