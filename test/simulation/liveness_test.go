@@ -80,9 +80,23 @@ func (h *history) checkAllHaveEnded() {
 	if len(stuck) == 0 {
 		stuck = waiting
 	}
+	stuck = slices.DeleteFunc(stuck, h.isStarvedByRivals)
+
 	for _, j := range stuck {
 		h.violate(promiseEnds, "%s is still %s, and suggests %q", j, describe(j.last()), state.NextStep(state.Prompt{}, j.last(), nil))
 	}
+}
+
+// isStarvedByRivals reports whether a job still waits because managers without leader election each use the whole rate
+// limit, so that the agent keeps refusing one of them. Such a job ends at its deliveryDeadline.
+func (h *history) isStarvedByRivals(j *job) bool {
+	if !h.hasRivalManagers || j.last().Status.Reason() != v1alpha1.ReasonAgentBusy {
+		return false
+	}
+
+	return slices.ContainsFunc(h.agents, func(a *agent) bool {
+		return a.key == j.agentKey() && h.isBusyAtRateLimit(a, h.end.Add(-time.Minute), h.end)
+	})
 }
 
 // checkExpiry checks that both TTLs have taken effect. They wait for other jobs, so all of those must have ended.
