@@ -32,6 +32,7 @@ var queueScenarios = map[string]func(*world){
 		a.failCalls(isPoison)
 		a.submitBatch(books, 20, script{Name: "poison"})
 		w.mustAwait(books, "poison-19", v1alpha1.ReasonAgentFailing)
+		time.Sleep(time.Second) // within one second of creationTimestamp, the name decides which job is newer
 
 		a.submit(books, script{Name: "good", Work: time.Second})
 
