@@ -67,6 +67,7 @@ var queueScenarios = map[string]func(*world){
 	},
 	"jobs start in order after an outage": func(w *world) {
 		a := w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		time.Sleep(5 * time.Second) // jobs that wait for the agent's discovery race for the first place
 		a.stopGateway(http.StatusServiceUnavailable, 2*time.Minute, false)
 
 		a.submitBatch(books, 6, script{Name: "pay", Work: time.Minute})
