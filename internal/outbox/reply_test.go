@@ -140,7 +140,8 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 		}, true},
 		"it waits for a reply whose response was lost": {func(other *v1alpha1.Delegation) {
 			journalled(other)
-			other.Status.Attempts, other.Status.Delivery.State = 1, v1alpha1.DeliveryInDoubt
+			other.Status.Attempts = 1
+			other.Status.Delivery.State = v1alpha1.DeliveryInDoubt
 		}, true},
 		"it waits for a reply with a reattempt after a failed one": {func(other *v1alpha1.Delegation) {
 			journalled(other)

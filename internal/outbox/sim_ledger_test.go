@@ -184,7 +184,8 @@ func (s *sim) checkEndKept(a *simAttempt, d *v1alpha1.Delegation) {
 // checkNothingLost runs when a job is about to end as Undelivered. If the agent shows its task, the job has to follow
 // it. If the agent can't tell, the job has to say that an earlier Delegation may have delivered the message.
 func (s *sim) checkNothingLost(id int, old, d *v1alpha1.Delegation) {
-	f, c := s.facts[id], s.firstAcceptance(d.Status.Delivery.MessageID)
+	f := s.facts[id]
+	c := s.firstAcceptance(d.Status.Delivery.MessageID)
 	if c == nil || d.Status.Phase != v1alpha1.PhaseUndelivered || d.Spec.Continues != nil || len(d.Spec.Refines) > 0 || s.plan.agent.liar {
 		return
 	}

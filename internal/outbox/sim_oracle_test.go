@@ -289,7 +289,8 @@ func (s *sim) checkRetry(id int, old *v1alpha1.Delegation, retry record.Retry) {
 // checkReplacedID runs when a job without a task begins a retry. That has to be a resend of a messageId whose outcome the agent
 // has lost.
 func (s *sim) checkReplacedID(id int, d *v1alpha1.Delegation) {
-	f, messageID := s.facts[id], d.Status.Delivery.MessageID
+	f := s.facts[id]
+	messageID := d.Status.Delivery.MessageID
 	isAutomatic := !slices.Contains(f.resent, messageID)
 
 	switch {
@@ -826,7 +827,8 @@ func (s *sim) unexplainedUnknown(id int, d *v1alpha1.Delegation, view simView) s
 
 // findOnlyTask returns the task that a job has to bind at an agent that lists tasks without their history, or nil if there is none.
 func (s *sim) findOnlyTask(id int, d *v1alpha1.Delegation) *simTask {
-	p, f := &s.plan.agent, s.facts[id]
+	p := &s.plan.agent
+	f := s.facts[id]
 	lists := p.lookup != v1alpha1.LookupNone && (p.listing == listComplete || p.listing == listLagging)
 	ownsContext := d.Spec.Continues == nil && d.Spec.ContextID == "" && len(d.Spec.Refines) == 0 && !p.namesContexts
 	if p.history || p.promisesDeduplication || !lists || !ownsContext || len(f.forced) > 0 {

@@ -49,7 +49,9 @@ func (s *sim) createSuccessor(predecessor int, name string) {
 	s.extend()
 	id := s.submit(name, func(d *v1alpha1.Delegation) {
 		first := s.facts[0].manifest.DeepCopy()
-		d.Spec.MessageID, d.Spec.ContextID, d.Spec.Message = first.MessageID, first.ContextID, first.Message
+		d.Spec.MessageID = first.MessageID
+		d.Spec.ContextID = first.ContextID
+		d.Spec.Message = first.Message
 		d.Spec.Message.Parts[0].Text = new(pick(s.simDice, "a", "a", "a", "other"))
 	})
 
@@ -57,7 +59,8 @@ func (s *sim) createSuccessor(predecessor int, name string) {
 	f.source = pick(s.simDice, 1, 1, 1, 2)
 	f.isRestored = true
 	if name != s.server.objects[predecessor].name {
-		f.shared, s.facts[predecessor].shared = true, true
+		f.shared = true
+		s.facts[predecessor].shared = true
 	}
 
 	if len(s.facts) < simMaxLives && s.chance(40) {

@@ -404,7 +404,9 @@ func (r *simReplica) write(sc *simScope, step Step, n int) {
 			r.act(sc, n+1)
 		}
 	case ResumeFromReceipt:
-		w.verb, w.d, w.predecessor = verbResume, sc.d.DeepCopy(), &sc.receipt.job
+		w.verb = verbResume
+		w.d = sc.d.DeepCopy()
+		w.predecessor = &sc.receipt.job
 		w.d.Spec.Attempted = true
 		w.d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 		mustWriteJournal(w.d, a.Journal)

@@ -293,7 +293,9 @@ func (s *sim) rivals() {
 
 // keepCachesFresh is for a schedule in which Delegations with one messageId coexist. A rival waits only so long for a stale cache.
 func (s *sim) keepCachesFresh() {
-	s.plan.lags, s.plan.queues, s.plan.fresh = 0, 0, true
+	s.plan.lags = 0
+	s.plan.queues = 0
+	s.plan.fresh = true
 }
 
 // meddle plans what a user does to an unfinished Delegation.

@@ -209,7 +209,8 @@ func joinFragments(fragments []Part, message []byte) []byte {
 	}
 
 	var finished, streamed []byte
-	pieces, remaining := 0, len(fragments)
+	pieces := 0
+	remaining := len(fragments)
 
 	for artifact := range runs(fragments, haveSameArtifact) {
 		content := concatenate(artifact)

@@ -171,7 +171,8 @@ func (h *history) checkReadyHasEvidence(a *agent, previous, v *version) {
 func (h *history) checkProblemsShow(a *agent) {
 	contacts := a.contactsDuring(h.start, h.end)
 	for i := 1; i < len(contacts); i++ {
-		from, due := contacts[i-1].at, contacts[i].at.Add(readyFollowsWithin)
+		from := contacts[i-1].at
+		due := contacts[i].at.Add(readyFollowsWithin)
 		if due.After(h.end) || !contacts[i].showsProblem() || !h.isOperatorUndisturbed(from, due) {
 			continue
 		}
