@@ -150,7 +150,7 @@ func (h *history) checkDelays(t *task) {
 		case d == nil, !isFollowing(d, t), d.DeletionTimestamp != nil, t.isForgottenAt(due), due.After(h.end), t.stepAt(due) != s:
 		case d.Status.TaskID == "" && h.isWrittenOff(t, due):
 		case d.Status.State == s.state && (s.state.Terminal() || len(d.Status.Questions) > i/2):
-		case isUnstored(d) && s.at.Before(h.storeDownUntil.Add(recoversWithin)):
+		case h.hasUnstoredResults(d, due) && s.at.Before(h.storeDownUntil.Add(recoversWithin)):
 		default:
 			h.violate(promisePrompt, "task %s is %s at %s, and %s is still %s at %s", t.id, s.state, h.when(s.at), j, describe(d), h.when(due))
 		}
@@ -193,11 +193,25 @@ func (h *history) longestPollInterval(t *task, at time.Time) time.Duration {
 // hasReplyInFlight reports whether a reply to a job was unfinished during an interval. The manager then expects to learn
 // the task's state from that reply's response.
 func (h *history) hasReplyInFlight(d *v1alpha1.Delegation, from, to time.Time) bool {
-	return slices.ContainsFunc(h.jobs, func(reply *job) bool {
-		continues := reply.last().Spec.Continues
-		isOwn := continues != nil && continues.Name == d.Name && reply.last().Namespace == d.Namespace
-		return isOwn && reply.wasUnfinishedDuring(from, to)
+	return slices.ContainsFunc(h.repliesTo(d), func(reply *job) bool { return reply.wasUnfinishedDuring(from, to) })
+}
+
+// hasUnstoredResults reports whether a job's results wait for the store. If they came in the response to a reply, that
+// reply reports the wait.
+func (h *history) hasUnstoredResults(d *v1alpha1.Delegation, at time.Time) bool {
+	return isUnstored(d) || slices.ContainsFunc(h.repliesTo(d), func(reply *job) bool {
+		unfinished := reply.unfinishedAt(at)
+		return unfinished != nil && isUnstored(unfinished)
 	})
+}
+
+func (h *history) repliesTo(d *v1alpha1.Delegation) (replies []*job) {
+	for _, j := range h.jobs {
+		if j.isReply() && j.key.namespace == d.Namespace && j.last().Spec.Continues.Name == d.Name {
+			replies = append(replies, j)
+		}
+	}
+	return replies
 }
 
 // timePerPoll is the time that one poll takes of the agent's rate limit. Messages may take half of it.
@@ -266,7 +280,7 @@ func (h *history) checkCapacityIsUsed(a *agent) {
 				others = append(others, describe(d))
 			}
 		}
-		isFull := holders >= a.limits.MaxActiveTasks || (a.blocks && sends >= a.maxInFlight())
+		isFull := holders >= a.limits.MaxActiveTasks || sends >= a.maxInFlight()
 		switch {
 		case queued == 0 || isFull:
 			freeSince = time.Time{}

@@ -198,7 +198,7 @@ func (t team) inventScript(name string) script {
 	if t.agent.blocks && t.chance(40) {
 		longest = defaultAttemptTimeout - 10*time.Second
 	}
-	if t.agent.blocks && !t.agent.deduplicates && t.chance(10) {
+	if t.agent.mayOutlastAnAttempt() && t.chance(10) {
 		longest = 20 * time.Minute
 	}
 
@@ -206,6 +206,13 @@ func (t team) inventScript(name string) script {
 		Name: t.name + name, Work: t.between(time.Millisecond, longest),
 		Questions: pick(t.dice, 0, 0, 0, 1), Failures: pick(t.dice, 0, 0, 0, 1), HasLargeResult: t.chance(30),
 	}
+}
+
+// mayOutlastAnAttempt reports whether the agent may block beyond an attempt's deadline, and still keep its contract.
+// Authoritative promises that the task is listed soon after that deadline.
+func (t traits) mayOutlastAnAttempt() bool {
+	listsTooLate := t.storesLate && t.lookup == v1alpha1.LookupAuthoritative
+	return t.blocks && !t.deduplicates && !listsTooLate
 }
 
 // submit creates a job with random settings in addition to the options.
