@@ -182,14 +182,14 @@ test-simulation: ## Run the simulations of the decision and of the manager side 
 
 .PHONY: simulate-decision simulate-manager
 simulate-decision:
-	go test -vet=off -count=1 -timeout=90m -cpu=1 -run 'TestSimulation$$' ./internal/outbox -seed=$(SIMULATION_SEED) -schedules=60000
+	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=90m -cpu=1 -run 'TestSimulation$$' ./internal/outbox -seed=$(SIMULATION_SEED) -schedules=60000
 simulate-manager:
-	go test -vet=off -count=1 -timeout=90m -run 'TestScenarios$$' ./test/simulation -seed=$(SIMULATION_SEED) -seeds=10
-	go test -vet=off -count=1 -timeout=90m -v -run 'TestRandomSchedules$$' ./test/simulation -seed=$(SIMULATION_SEED) -duration=$(SIMULATION_TIME)
+	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=90m -run 'TestScenarios$$' ./test/simulation -seed=$(SIMULATION_SEED) -seeds=10
+	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=90m -v -run 'TestRandomSchedules$$' ./test/simulation -seed=$(SIMULATION_SEED) -duration=$(SIMULATION_TIME)
 
 .PHONY: test-defects
 test-defects: ## Plant one defect after the other in the source, and require a simulation to find it.
-	go test -vet=off -count=1 -timeout=30m -v -run 'Needs?EachRule|FindEachDefect' ./internal/outbox ./test/simulation -plant-defects
+	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=30m -v -run 'Needs?EachRule|FindEachDefect' ./internal/outbox ./test/simulation -plant-defects
 
 .PHONY: fuzz
 fuzz: ## Give each fuzz target FUZZTIME of what agents, card servers and token endpoints may answer.
