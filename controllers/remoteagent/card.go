@@ -15,6 +15,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -190,6 +191,9 @@ func cardProblem(agent *v1alpha1.RemoteAgent, err error) *record.Report {
 		problem.Reason = v1alpha1.ReasonWrongEndpoint
 	}
 
+	if _, ok := errors.AsType[*net.OpError](err); ok {
+		problem.Message = wire.Cause(wire.CodeConnectionFailed, err.Error()) + ": " + problem.Message
+	}
 	if dnsErr, ok := errors.AsType[*net.DNSError](err); ok && !strings.Contains(dnsErr.Name, ".") {
 		problem.Message += fmt.Sprintf(". The manager resolves %s in its own namespace: for a Service of this namespace, "+
 			"write %[1]s.%s.svc", dnsErr.Name, agent.Namespace)

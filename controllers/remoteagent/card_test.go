@@ -66,3 +66,17 @@ func TestCardSupplementsInterfaces(t *testing.T) {
 		}
 	}
 }
+
+func TestMessageForAnUnreachableCardBeginsWithTheCause(t *testing.T) {
+	server := newCardServer(t)
+	e := newDiscoverer(t, server, "", false)
+	e.ra.Spec.Verification = nil
+	server.Close()
+
+	e.discover()
+
+	configured := meta.FindStatusCondition(e.ra.Status.Conditions, v1alpha1.ConditionConfigured)
+	if want := "connection refused: "; !strings.HasPrefix(configured.Message, want) {
+		t.Errorf("the message is %q, want it to begin with %q", configured.Message, want)
+	}
+}

@@ -10,12 +10,15 @@ import (
 
 // This file has the few words with which a condition about a failed call begins.
 
-// connectionCauses describes the failures that keep a request from reaching the agent.
+// connectionCauses describes the failures on the way to the agent.
 var connectionCauses = map[Code]string{
-	CodeConnectionFailed: "connection failed",
-	CodeTLSFailed:        "TLS handshake failed",
-	CodeProxyFailed:      "proxy connection failed",
-	CodeEndpointNotFound: "endpoint not found",
+	CodeConnectionFailed:   "connection failed",
+	CodeBadGateway:         "bad gateway",
+	CodeServiceUnavailable: "service unavailable",
+	CodeGatewayTimeout:     "gateway timeout",
+	CodeTLSFailed:          "TLS handshake failed",
+	CodeProxyFailed:        "proxy connection failed",
+	CodeEndpointNotFound:   "endpoint not found",
 }
 
 // responseCauses describes the failures that leave the outcome of a request in doubt.
@@ -31,7 +34,7 @@ var responseCauses = map[Code]string{
 }
 
 // Cause returns a short phrase for a failed call, such as "connection refused". It never quotes detail, which is the
-// call's error text. Codes without a phrase, such as BadGateway, stand for themselves.
+// call's error text. Codes without a phrase, such as InvalidParams, stand for themselves.
 func Cause(code Code, detail string) string {
 	if code == CodeConnectionFailed {
 		for _, dialError := range []string{"connection refused", "no such host"} {
