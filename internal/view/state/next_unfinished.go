@@ -49,7 +49,7 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 	case v1alpha1.ReasonObjectNotFound, v1alpha1.ReasonWaitingForObjects:
 		return p.missingObjectStep(d)
 	case v1alpha1.ReasonAccessDenied:
-		return Step{"Have an administrator grant the access, and then follow the progress", p.Command("watch", d)}
+		return Step{"Have an administrator grant the access. Within a minute, the job continues", p.Command("watch", d)}
 	case v1alpha1.ReasonAgentError, v1alpha1.ReasonAuthenticationFailed, v1alpha1.ReasonAgentUnreachable,
 		v1alpha1.ReasonAgentFailing, v1alpha1.ReasonEgressDenied, v1alpha1.ReasonCardUntrusted:
 		return p.agentStep(d, "check", "describe")

@@ -356,6 +356,9 @@ func TestSwappedCard(t *testing.T) {
 		evil, old := o.received("/evil"), o.received("/a2a")
 		return evil == 0 && old <= before+1, fmt.Sprintf("%d calls to the forged endpoint, %d to the old endpoint (%d before)", evil, old, before)
 	})
+	if shown := s.RunRemedy("later"); !strings.Contains(shown, "signature") {
+		t.Errorf("the step that describe suggests doesn't show the cause:\n%s", shown)
+	}
 
 	o.serve(good)
 	reread(t, s, keys)

@@ -120,6 +120,10 @@ func TestEgressDenied(t *testing.T) {
 			if calls := relay.Calls(); len(calls) != 0 {
 				t.Errorf("the agent was called: %v", calls)
 			}
+			if shown := s.RunRemedy("d"); !strings.Contains(shown, "egress denied") {
+				t.Errorf("the step that describe suggests doesn't show the cause:\n%s", shown)
+			}
+
 			manager.Kill()
 			s.StartManager()
 			s.AwaitPhase("d", v1alpha1.PhaseCompleted)

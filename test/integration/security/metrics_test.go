@@ -20,6 +20,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -123,11 +124,17 @@ func TestSecretsAreGranted(t *testing.T) {
 	)
 	s.AwaitReason("d", v1alpha1.ReasonWaitingForObjects, `"credentials"`, "not allowed")
 	s.AwaitReason("part", v1alpha1.ReasonWaitingForObjects, `"ledger"`, "not allowed")
+	s.AwaitWithin(conditions.MissingGrace+harness.Patience, "d", "to be stalled", func(d *v1alpha1.Delegation) bool {
+		return d.Status.Reason() == v1alpha1.ReasonAccessDenied
+	})
+
 	grant := regexp.MustCompile(`bind ClusterRole (\S+) to user (\S+)`).FindStringSubmatch(harness.Ready(s.Get("d")).Message)
 	if grant == nil {
 		t.Fatalf("the condition names no role and user: %s", harness.Describe(s.Get("d")))
 	}
 	s.Kubectl("create", "rolebinding", "secrets", "--clusterrole", grant[1], "--user", grant[2])
+	s.Shell("until " + s.SuggestedCommand("d") + "; do echo still stalled; done")
+
 	for _, name := range []string{"d", "part"} {
 		s.AwaitWithin(90*time.Second, name, "to be sent", func(d *v1alpha1.Delegation) bool { return d.Status.Attempts > 0 })
 	}

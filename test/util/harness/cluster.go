@@ -318,17 +318,17 @@ func (s *Space) Shell(commands string) string {
 // choices matches the alternatives in a suggested command, such as (--done | --abandon).
 var choices = regexp.MustCompile(`\(.*\)`)
 
-// RunRemedy runs the command that describe suggests for a Delegation.
-func (s *Space) RunRemedy(name string) {
+// RunRemedy runs the command that describe suggests for a Delegation, and returns its output.
+func (s *Space) RunRemedy(name string) string {
 	s.t.Helper()
-	s.Shell(s.suggestedCommand(name))
+	return s.Shell(s.SuggestedCommand(name))
 }
 
 // RunCommand runs the resolution that describe offers for an action. replace has pairs of old and new text.
 func (s *Space) RunCommand(name, action string, replace ...string) {
 	s.t.Helper()
 
-	command := s.suggestedCommand(name)
+	command := s.SuggestedCommand(name)
 	flag := regexp.MustCompile("--" + strings.ToLower(action) + "( TASK)?").FindString(command)
 	if flag == "" {
 		s.t.Fatalf("describe doesn't offer %s: %s", action, command)
@@ -337,8 +337,8 @@ func (s *Space) RunCommand(name, action string, replace ...string) {
 	s.Shell(strings.NewReplacer(replace...).Replace(choices.ReplaceAllString(command, flag)))
 }
 
-// suggestedCommand returns the command in the last line of describe.
-func (s *Space) suggestedCommand(name string) string {
+// SuggestedCommand returns the command in the last line of describe.
+func (s *Space) SuggestedCommand(name string) string {
 	s.t.Helper()
 
 	description := strings.TrimSpace(s.Plugin("", "describe", name).Stdout)
