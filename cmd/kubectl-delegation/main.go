@@ -12,7 +12,6 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/go-logr/logr"
-	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	_ "k8s.io/client-go/plugin/pkg/client/auth" // clusters that want their vendor's tokens
 	"sigs.k8s.io/controller-runtime/pkg/log"
@@ -29,5 +28,5 @@ func run() int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	streams := genericiooptions.IOStreams{In: os.Stdin, Out: os.Stdout, ErrOut: os.Stderr}
-	return cli.Run(ctx, os.Args[1:], genericclioptions.NewConfigFlags(true), streams)
+	return cli.Run(ctx, os.Args[1:], cli.NewConfigFlags(), streams)
 }

@@ -33,7 +33,7 @@ func (p *plugin) agent() *cobra.Command {
 }
 
 func (p *plugin) describeAgent() *cobra.Command {
-	return &cobra.Command{
+	c := &cobra.Command{
 		Use:   "describe [NAMESPACE/]REMOTEAGENT",
 		Short: "Show an agent's health and skills, and what happens after a lost response",
 		Long: `Show what the operator knows about an agent. This reads the RemoteAgent and doesn't call the agent.
@@ -43,6 +43,9 @@ To test whether the agent deduplicates or lists its tasks, use kubectl delegatio
 			if err != nil {
 				return err
 			}
+			if p.isForProgram() {
+				return p.printObject(ra)
+			}
 
 			jobs, _, _ := p.listDelegations(ctx, "") // the user may be allowed to read only the agent
 			p.printf("%s", screen.Agent(p.prompt, ra, jobs, p.namespace, time.Now()))
@@ -50,6 +53,9 @@ To test whether the agent deduplicates or lists its tasks, use kubectl delegatio
 		}),
 		ValidArgsFunction: p.completeAgents(1),
 	}
+
+	p.bindReport(c)
+	return c
 }
 
 func (p *plugin) listAgents() *cobra.Command {
@@ -64,6 +70,7 @@ You can list it with -n if its owner has given you the delegation-operator-agent
 	}
 
 	p.bindAllNamespaces(c)
+	p.bindReport(c)
 	return c
 }
 
@@ -81,12 +88,20 @@ func (p *plugin) printAgents(ctx context.Context, _ []string) error {
 	if err != nil {
 		return err
 	}
+
+	if p.isForProgram() {
+		var agents []*v1alpha1.RemoteAgent
+		for i := range list.Items {
+			agents = append(agents, &list.Items[i])
+		}
+		return printObjects(p, "RemoteAgent", agents)
+	}
 	if len(list.Items) == 0 {
 		p.note("No agents found. Add one with kubectl delegation agent add, or use -n to find a shared one.")
 		return nil
 	}
 
-	p.printf("%s", screen.Agents(list.Items, p.prompt.Namespace))
+	p.printTable(screen.Agents(list.Items, p.prompt.Namespace))
 	return nil
 }
 

@@ -83,7 +83,7 @@ func (a *addAgentCommand) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	err = a.printObject(ra, operation)
+	err = a.printWritten(ra, operation)
 	if err != nil || a.isDryRun() {
 		return err
 	}

@@ -32,7 +32,7 @@ const artifactsLong = `List the results of the latest task, and the attachments 
 To print only the main result, use kubectl delegation result.
 
 --save verifies their digests and writes them to a directory. Links are never fetched. If a result can't be saved, the
-others still are, and the exit code is 1. With -l, results are named DELEGATION/NAME. Results in a bucket are read with
+others still are, and the exit code is 1. For several jobs, results are named DELEGATION/NAME. Results in a bucket are read with
 your own AWS_* variables or AWS profile; AWS_ENDPOINT_URL selects a server other than AWS.
 
 --from-agent saves a result that was too large for the cluster. It connects to the agent from this machine, and reads
@@ -41,13 +41,12 @@ the RemoteAgent's credentials with your permissions.`
 func (p *plugin) artifacts() *cobra.Command {
 	a := &artifactsCommand{plugin: p}
 	c := &cobra.Command{
-		Use:               "artifacts (NAME | -l SELECTOR)",
+		Use:               "artifacts [NAME...]",
 		Short:             "List or save all files that a job returned",
 		Long:              artifactsLong,
 		Example:           "  kubectl delegation artifacts reconcile-2026-09 --save results",
-		PreRunE:           a.validateFlags,
-		RunE:              p.action(0, 1, a.run),
-		ValidArgsFunction: p.completeDelegations(1, nil),
+		RunE:              p.action(0, -1, a.run),
+		ValidArgsFunction: p.completeDelegations(0, nil),
 	}
 
 	c.Flags().StringVar(&a.dir, "save", "", "directory to save the results in; created if missing")
@@ -55,33 +54,31 @@ func (p *plugin) artifacts() *cobra.Command {
 	c.Flags().BoolVar(&a.fromAgent, "from-agent", false, "fetch the results from the agent instead of the cluster")
 	c.Flags().BoolVarP(&p.yes, "yes", "y", false, "with --from-agent, connect without asking for confirmation")
 	c.Flags().StringVar(&a.show, "show", "", "print the content of the result with this name")
-	bindChoice(c, &p.format, "output", "o", "print the list in a machine-readable format", "json", "yaml", "name")
-	p.bindSelector(c)
+	p.bindSelection(c)
+	p.bindReport(c)
+
 	c.MarkFlagsMutuallyExclusive("save", "show", "output")
+	markFlagRequires(c, "overwrite", "save")
+	markFlagRequires(c, "from-agent", "save")
+	markFlagRequires(c, "yes", "from-agent")
 
 	return c
 }
 
-func (a *artifactsCommand) validateFlags(c *cobra.Command, _ []string) error {
-	// Without this check, a script with an empty variable would save nothing and succeed.
-	needsValue := c.Flags().Changed("save") || c.Flags().Changed("show")
-	if needsValue && a.dir == "" && a.show == "" {
-		return errors.New("the value is empty; --save needs a directory, and --show needs a name")
-	}
-
-	if a.show != "" && a.selector != "" {
-		return errors.New("--show prints one result of one job; specify its NAME, or use --save with the selector")
-	}
-	if a.fromAgent && (a.dir == "" || a.selector != "") {
-		return errors.New("--from-agent saves the results of one job; specify its NAME, and a directory with --save")
-	}
-
-	return nil
-}
-
 func (a *artifactsCommand) run(ctx context.Context, names []string) error {
-	targets, err := a.findTargets(ctx, names)
-	if err != nil {
+	single := len(names) == 1
+	if a.show != "" && !single {
+		return errors.New("--show prints one result of one job; specify its NAME, or use --save for several jobs")
+	}
+	if a.fromAgent && !single {
+		return errors.New("--from-agent saves the results of one job; specify its NAME")
+	}
+	if a.dir != "" && a.allNamespaces {
+		return errors.New("--save can't tell the jobs of different namespaces apart; use -n NAMESPACE instead of -A")
+	}
+
+	targets, err := a.selectTargets(ctx, names)
+	if err != nil || (len(targets) == 0 && !a.isForProgram()) {
 		return err
 	}
 
@@ -89,36 +86,43 @@ func (a *artifactsCommand) run(ctx context.Context, names []string) error {
 		return a.saveFromAgent(ctx, targets[0])
 	}
 
-	all := []v1alpha1.ArtifactStatus{}
-	for _, d := range targets {
-		for _, e := range a.list(d) {
-			if len(names) == 0 {
-				e.Name = d.Name + "/" + e.Name
-			}
-			all = append(all, e)
-		}
-	}
-
+	all := a.listAll(targets, single)
 	switch {
 	case a.dir != "":
 		return cmp.Or(a.saveStored(ctx, all), checkAllListed(targets))
 	case a.show != "":
 		return a.printOne(ctx, targets[0], all)
-	case a.format == "name":
-		for _, e := range all {
-			a.printf("%s\n", e.Name)
-		}
-	case a.format != "":
-		return a.printValue(all)
+	case a.isForProgram():
+		return printList(a.plugin, all, func(e v1alpha1.ArtifactStatus) string { return e.Name })
 	case len(all) > 0:
-		a.printf("%s", screen.Artifacts(all))
-		job := targets[0]
-		if main := job.Status.Result.Artifact; len(names) == 1 && main != "" && isCompletedJob(job) {
-			a.note("To print the main result, %s: %s", main, a.prompt.Command("result", job))
-		}
+		a.printTable(screen.Artifacts(all))
+		a.suggestResult(targets[0], single)
 	}
 
 	return nil
+}
+
+func (a *artifactsCommand) suggestResult(job *v1alpha1.Delegation, single bool) {
+	if main := job.Status.Result.Artifact; single && main != "" && isCompletedJob(job) {
+		a.note("To print the main result, %s: %s", main, a.prompt.Command("result", job))
+	}
+}
+
+// listAll returns the results of jobs. Unless the user has named a single job, their names begin with their job's.
+func (a *artifactsCommand) listAll(jobs []*v1alpha1.Delegation, single bool) (all []v1alpha1.ArtifactStatus) {
+	for _, d := range jobs {
+		for _, e := range a.list(d) {
+			if !single {
+				e.Name = d.Name + "/" + e.Name
+			}
+			if a.allNamespaces {
+				e.Name = d.Namespace + "/" + e.Name
+			}
+			all = append(all, e)
+		}
+	}
+
+	return all
 }
 
 // list returns a job's results, and its questions' attachments with a prefix such as "question-1-". It warns about

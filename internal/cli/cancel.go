@@ -21,81 +21,70 @@ const cancelHelp = `Set spec.cancel. The operator stops sending the message, and
 A canceled job can never be retried, so a job that has already failed is canceled only by name, --failed or --phase.
 Queued jobs are canceled first, so that none of them starts. Canceling a reply by name only withdraws that reply.`
 
-// cancelCommand is kubectl delegation cancel.
-type cancelCommand struct {
-	jobSelection
-}
-
 func (p *plugin) cancel() *cobra.Command {
-	cmd := &cancelCommand{jobSelection{plugin: p}}
 	c := &cobra.Command{
 		Use:               "cancel [NAME...]",
 		Short:             "Cancel jobs and their tasks",
-		Long:              cancelHelp + selectionHelp,
+		Long:              cancelHelp,
 		Example:           "  kubectl delegation cancel --agent finance --phase Pending",
-		RunE:              p.action(0, -1, cmd.run),
+		RunE:              p.action(0, -1, p.runCancel),
 		ValidArgsFunction: p.completeDelegations(0, compose.CanCancel),
 	}
 
-	cmd.bindSelection(c)
+	p.bindSelection(c)
+	p.bindWait(c, "wait until the jobs have finished; exit with 0 if all have")
 	p.bindWrite(c)
-	c.Flags().BoolVar(&p.wait, "wait", false, "wait until the jobs have finished; exit with 0 if all have")
-	c.Flags().DurationVar(&p.timeout, "timeout", 0, "time limit for --wait; none by default")
 	return c
 }
 
-func (c *cancelCommand) run(ctx context.Context, names []string) error {
-	list, err := c.selectJobs(ctx, names)
-	if err != nil {
+func (p *plugin) runCancel(ctx context.Context, names []string) error {
+	list, err := p.selectTargets(ctx, names)
+	if len(list) == 0 {
 		return err
-	}
-	if len(list) == 0 && c.selector != "" {
-		return errors.New("no job matches the flags; check them and --selector with kubectl get delegations --show-labels")
 	}
 
 	if len(names) == 0 {
-		list = slices.DeleteFunc(list, c.skipsInBulk)
+		list = slices.DeleteFunc(list, p.isSparedInBulk)
 	}
 	if len(list) == 0 {
-		c.note("Nothing to cancel.")
+		p.note("Nothing to cancel.")
 		return nil
 	}
 
 	for _, d := range unsentFirst(list) {
-		err = errors.Join(err, c.cancelOne(ctx, d))
+		err = errors.Join(err, p.cancelOne(ctx, d))
 	}
-	if err != nil || !c.wait || c.isDryRun() {
+	if err != nil || !p.wait || p.isDryRun() {
 		return err
 	}
 
-	return c.awaitEnd(ctx, list)
+	return p.awaitEnd(ctx, list, len(names) == 1)
 }
 
-// skipsInBulk reports whether a Delegation is left alone although it matches the flags.
-func (c *cancelCommand) skipsInBulk(d *v1alpha1.Delegation) bool {
+// isSparedInBulk reports whether cancel leaves a Delegation alone although it matches the flags.
+func (p *plugin) isSparedInBulk(d *v1alpha1.Delegation) bool {
 	// Skip replies, or --phase Pending would withdraw the approval of a job that isn't selected.
 	if d.Spec.Continues != nil || !compose.CanCancel(d) {
 		return true
 	}
 
 	// Stopping a batch must not rule out retrying its earlier failures.
-	return record.IsFinished(d) && !c.selectsByState()
+	return record.IsFinished(d) && !p.selection.selectsByState()
 }
 
 // awaitEnd watches canceled Delegations. Any terminal phase is a success, because a task may complete anyway.
-func (p *plugin) awaitEnd(ctx context.Context, list []*v1alpha1.Delegation) error {
+func (p *plugin) awaitEnd(ctx context.Context, list []*v1alpha1.Delegation, single bool) error {
 	ctx, cancel := p.applyTimeout(ctx)
 	defer cancel()
 
 	w := p.newWatcher(p.ErrOut)
-	for _, d := range list {
-		w.names = append(w.names, d.Name)
-	}
+	w.single = single
+	w.restrictTo(list...)
 	err := w.follow(ctx, list...)
 
 	isUnfinished := func(d *v1alpha1.Delegation) bool { return !record.IsFinished(d) && !w.isDeleted(d) }
 	if err == nil && !slices.ContainsFunc(w.oldestFirst(), isUnfinished) {
-		return nil
+		return w.printLastStates()
 	}
 	return w.conclude(ctx, err)
 }
@@ -135,5 +124,5 @@ func (p *plugin) patch(ctx context.Context, object client.Object, patch client.P
 			return err
 		}
 	}
-	return p.printObject(object, operation)
+	return p.printWritten(object, operation)
 }

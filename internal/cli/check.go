@@ -50,6 +50,7 @@ No agent is called.`,
 	}
 
 	c.Flags().DurationVar(&k.managerTimeout, "timeout", screen.SilentManagerGrace, "how long to wait for a manager")
+	p.bindReport(c)
 	return c
 }
 
@@ -74,15 +75,36 @@ func (k *checkCommand) run(ctx context.Context, _ []string) error {
 		return ctx.Err()
 	}
 
-	k.printf("%s", screen.Table([][]string{crds.row("CRDs"), policies.row("Admission policies"), manager.row("Manager")}))
-	if approvers.why != "" {
-		k.printf("\n%s\n", approvers.why)
+	rows := [][]string{crds.row("CRDs"), policies.row("Admission policies"), manager.row("Manager")}
+	if err := k.printFindings(rows, approvers); err != nil {
+		return err
 	}
 
 	if slices.Contains([]string{crds.answer, policies.answer, approvers.answer, manager.answer}, no) {
 		return exitError(state.Error)
 	}
 	return nil
+}
+
+// printFindings prints the rows of the required parts, and then the finding about the optional approver policy.
+func (k *checkCommand) printFindings(rows [][]string, approvers finding) error {
+	if !k.isForProgram() {
+		k.printf("%s", screen.Table(rows))
+		if approvers.why != "" {
+			k.printf("\n%s\n", approvers.why)
+		}
+		return nil
+	}
+
+	if approvers.why != "" {
+		rows = append(rows, approvers.row("Approver policy"))
+	}
+
+	var items []map[string]string
+	for _, row := range rows {
+		items = append(items, map[string]string{"name": row[0], "ok": row[1], "message": row[2]})
+	}
+	return printList(k.plugin, items, func(item map[string]string) string { return item["name"] })
 }
 
 // checkCRDs uses discovery, which every user may read.

@@ -9,11 +9,13 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/client-go/tools/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -62,6 +64,12 @@ const createExample = `  # Pipe a diff in, and the result out
   kubectl delegation create reconcile-2026-09 --agent finance --text 'Reconcile September 2026' \
     --dry-run=client -o yaml`
 
+// flagsBesideSpec are the flags of create that still have an effect with --from or --from-schedule.
+var flagsBesideSpec = []string{
+	"from", "from-schedule", "at", "message-id", "label", "wait", "timeout", "dry-run",
+	"output", "template", "allow-missing-template-keys", "show-managed-fields",
+}
+
 func (p *plugin) create() *cobra.Command {
 	d := &draft{plugin: p}
 	c := &cobra.Command{
@@ -80,30 +88,24 @@ func (p *plugin) create() *cobra.Command {
 	})
 	f.StringVar(&d.Spec.ContextID, "context-id", "", "contextId of the conversation; a new one by default")
 	f.StringVar(&d.schedule, "from-schedule", "", "DelegationSchedule to run now, even if it is suspended or busy")
-	f.Func("at", "backfill the run that --from-schedule missed at `TIME`, a date or RFC 3339", func(text string) error {
-		if text == "" { // an unset variable in a script must not start an extra run
-			return errors.New("the time is empty")
-		}
-		d.missedTime = text
-		return nil
-	})
+	f.StringVar(&d.missedTime, "at", "", "backfill the run that --from-schedule missed at `TIME`, a date or RFC 3339")
 	f.StringVar(&d.from, "from", "", "Delegation to rerun, by copying its message and settings")
 	bindChoice(c, (*string)(&d.Spec.Output.Store), "store", "",
 		"where to keep the results; Bucket keeps them out of the cluster", "ConfigMap", "Bucket", "None")
 	d.bind(c)
 	d.bindLimits(c)
 
-	specFlags := []string{
-		"agent", "context-id", "text", "data", "file", "url", "from-configmap", "from-secret",
-		"from-artifact", "part", "metadata", "extension", "accept", "store", "ttl", "deadline", "retries",
-	}
-	for _, flag := range specFlags {
-		c.MarkFlagsMutuallyExclusive("from-schedule", flag)
-		c.MarkFlagsMutuallyExclusive("from", flag)
-	}
+	// A run or a copy takes its spec from its source.
+	f.VisitAll(func(flag *pflag.Flag) {
+		if !slices.Contains(flagsBesideSpec, flag.Name) {
+			c.MarkFlagsMutuallyExclusive("from-schedule", flag.Name)
+			c.MarkFlagsMutuallyExclusive("from", flag.Name)
+		}
+	})
 	c.MarkFlagsMutuallyExclusive("from-schedule", "label")
 	c.MarkFlagsMutuallyExclusive("from-schedule", "from")
 	c.MarkFlagsMutuallyExclusive("at", "message-id")
+	markFlagRequires(c, "at", "from-schedule")
 
 	utilruntime.Must(c.RegisterFlagCompletionFunc("from", p.completeDelegations(0, nil)))
 	utilruntime.Must(c.RegisterFlagCompletionFunc("agent", p.completeAgents(0)))
@@ -112,9 +114,6 @@ func (p *plugin) create() *cobra.Command {
 }
 
 func (d *draft) submitJob(ctx context.Context, args []string) error {
-	if d.missedTime != "" && d.schedule == "" {
-		return errors.New("--at requires --from-schedule")
-	}
 	if d.missedTime != "" && len(args) > 0 {
 		return errors.New("a backfill is named after its time, so that it runs only once; omit NAME")
 	}
@@ -138,25 +137,18 @@ func (d *draft) generateName() string {
 	return fmt.Sprintf("%s-%x", strings.TrimRight(prefix[:min(len(prefix), 40)], ".-"), digest[:6])
 }
 
-// checkAgentName refuses an agent's name that looks mistyped, because spec.agentRef can't be corrected later. Any other
-// missing agent only causes a warning, since the Delegation waits for its agent.
+// checkAgentName refuses an agent's name that is probably mistyped, because spec.agentRef can't be corrected later.
 func (d *draft) checkAgentName(ctx context.Context) error {
 	if d.Spec.AgentRef.Name == "" || d.dryRun == "client" {
 		return nil
 	}
 
 	key := client.ObjectKey{Namespace: cmp.Or(d.Spec.AgentRef.Namespace, d.namespace), Name: d.Spec.AgentRef.Name}
-	_, err := d.getAgent(ctx, key.String())
-	missing, ok := errors.AsType[*missingAgentError](err)
-	if !ok {
-		return nil // users of a shared agent may not be allowed to read it
+	missing, err := d.checkAgentFlag(ctx, key.String())
+	if missing != nil {
+		d.note("warning: %v. The job waits for it.", missing)
 	}
-	if len(missing.similar) > 0 {
-		return fmt.Errorf("--agent: %w", missing)
-	}
-
-	d.note("warning: %v. The job waits for it.", missing)
-	return nil
+	return err
 }
 
 // buildRun returns an extra run of a schedule, or the backfill of a missed one.

@@ -97,7 +97,7 @@ func (d *draft) finish(ctx context.Context, object *v1alpha1.Delegation, operati
 	if err := d.storeFiles(ctx, object); err != nil {
 		return err
 	}
-	if err := d.printObject(object, operation); err != nil || !d.wait {
+	if err := d.printWritten(object, operation); err != nil || !d.wait {
 		return err
 	}
 	return d.awaitResult(ctx, object)
@@ -110,7 +110,7 @@ func (d *draft) printDryRun(object *v1alpha1.Delegation, operation string) error
 	}
 
 	for _, cm := range d.buildConfigMaps(object) {
-		if err := d.printObject(cm, operation); err != nil {
+		if err := d.printWritten(cm, operation); err != nil {
 			return err
 		}
 		if *d.output.OutputFormat == "yaml" {
@@ -121,7 +121,7 @@ func (d *draft) printDryRun(object *v1alpha1.Delegation, operation string) error
 	if len(d.files) > 0 && d.isForProgram() {
 		d.note("note: apply this with --server-side. A ConfigMap from a manifest isn't deleted with its Delegation.")
 	}
-	return d.printObject(object, operation)
+	return d.printWritten(object, operation)
 }
 
 // followExisting makes create repeatable: it accepts the Delegation that already has this name and message.

@@ -29,7 +29,7 @@ func (d *draft) bind(c *cobra.Command) {
 	s := &d.Spec
 
 	bindAdd := func(name, usage string, add func(context.Context, string) error) {
-		f.Func(name, usage+"; may be repeated", func(value string) error {
+		f.Func(name, usage+repeatable, func(value string) error {
 			d.partFlags = append(d.partFlags, func(ctx context.Context) error {
 				if err := add(ctx, value); err != nil {
 					return fmt.Errorf("--%s %q: %w", name, screen.Line(value, 60), err)
@@ -69,22 +69,24 @@ func (d *draft) bind(c *cobra.Command) {
 		s.Message.Metadata = part.Data
 		return err
 	})
-	f.StringArrayVar(&s.Message.Extensions, "extension", nil, "URI of a protocol extension to use; may be repeated")
+	f.StringArrayVar(&s.Message.Extensions, "extension", nil, "URI of a protocol extension to use"+repeatable)
 
 	f.StringVar(&s.MessageID, "message-id", "", "messageId, by which a recreated job finds its task; new by default")
-	f.StringArrayVar(&s.AcceptedOutputModes, "accept", nil, "media type that the agent may return; may be repeated")
-	f.StringToStringVar(&d.Labels, "label", nil, "label of the Delegation, `KEY=VALUE`; may be repeated")
+	f.StringArrayVar(&s.AcceptedOutputModes, "accept", nil, "media type that the agent may return"+repeatable)
+	f.StringToStringVar(&d.Labels, "label", nil, "label of the Delegation, `KEY=VALUE`"+repeatable)
 
 	utilruntime.Must(c.RegisterFlagCompletionFunc("from-artifact", d.completeDelegations(0, nil)))
-	d.bindWait(c)
+	d.bindWait(c, awaitResultUsage)
 	d.bindWrite(c)
 
-	c.PreRunE = func(c *cobra.Command, _ []string) error {
+	c.PreRunE = func(c *cobra.Command, args []string) error {
 		for _, add := range d.partFlags {
 			if err := add(c.Context()); err != nil {
 				return err
 			}
 		}
+
+		d.warnOfUnreadInput(args)
 		return nil
 	}
 }
@@ -137,6 +139,9 @@ func (p *plugin) readText(ctx context.Context, text string) (v1alpha1.Part, erro
 
 // parseText refuses invalid bytes. JSON would replace them, and the agent would get a different text.
 func parseText(text string) (v1alpha1.Part, error) {
+	if isBlank(text) {
+		return v1alpha1.Part{}, errors.New("it is empty")
+	}
 	if !utf8.ValidString(text) {
 		return v1alpha1.Part{}, errors.New("it is not UTF-8; convert it, for example with iconv")
 	}

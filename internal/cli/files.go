@@ -103,7 +103,7 @@ func (d *draft) addFile(ctx context.Context, location string) error {
 
 // readFile returns the name and the content of a file. Standard input has no name.
 func (p *plugin) readFile(ctx context.Context, location string) (name string, content []byte, err error) {
-	if location == stdinArgument {
+	if location == stdinArgument || location == "/dev/stdin" {
 		content, err = p.readStdin(ctx)
 		return "", content, err
 	}

@@ -6,13 +6,11 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/types"
-	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
@@ -23,11 +21,9 @@ import (
 // getCommand implements kubectl delegation get.
 type getCommand struct {
 	*plugin
-	filter   listFilter
 	exitCode bool
 	follow   bool
 	replies  bool
-	wide     bool
 }
 
 const getLong = `List Delegations: first those that need attention, then failed, running and completed ones.
@@ -55,68 +51,45 @@ func (p *plugin) get() *cobra.Command {
 		Short:             "List Delegations, most urgent first",
 		Long:              getLong,
 		Example:           getExample,
-		PreRun:            g.parseWide,
 		RunE:              p.action(0, -1, g.run),
 		ValidArgsFunction: p.completeDelegations(0, nil),
 	}
 
-	p.bindSelector(c)
-	p.bindAllNamespaces(c)
-	p.output.AddFlags(c)
-	g.filter.bind(c)
-	utilruntime.Must(c.RegisterFlagCompletionFunc("agent", p.completeAgents(0)))
+	p.bindSelection(c)
+	p.bindReport(c)
 
 	f := c.Flags()
 	f.BoolVar(&g.exitCode, "exit-code", false, "exit with the code of their outcome; see kubectl delegation exit-codes")
 	f.BoolVarP(&g.follow, "watch", "w", false, "follow them, as kubectl delegation watch does")
 	f.BoolVar(&g.replies, "replies", false, "list who replied what to the jobs' questions, and when")
 
-	for _, flag := range []string{"phase", "exit-code", "output"} {
-		c.MarkFlagsMutuallyExclusive("replies", flag)
-	}
-	for _, flag := range []string{"phase", "agent", "replies", "older-than", "newer-than", "output"} {
-		c.MarkFlagsMutuallyExclusive("watch", flag)
-	}
+	c.MarkFlagsMutuallyExclusive("replies", "exit-code")
+	c.MarkFlagsMutuallyExclusive("replies", "watch")
 
 	return c
 }
 
-// parseWide consumes -o wide, which the object printers don't support.
-func (g *getCommand) parseWide(*cobra.Command, []string) {
-	g.wide = *g.output.OutputFormat == "wide"
-	if g.wide {
-		*g.output.OutputFormat = ""
-	}
-}
-
 func (g *getCommand) run(ctx context.Context, names []string) error {
 	if g.follow {
-		return g.newWatcher(g.Out).run(ctx, names)
-	}
-	if g.allNamespaces && *g.output.OutputFormat == "name" {
-		return errors.New("-o name prints no namespaces, so the next command would act on other objects; " +
-			"use -n NAMESPACE instead of -A")
+		return g.runWatch(ctx, names)
 	}
 
-	list, err := g.findDelegations(ctx, names)
+	group, err := g.findGroup(ctx, names)
 	if err != nil {
 		return err
 	}
-
-	list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool { return !g.filter.matchesAgent(d) })
-	if g.replies { // the age filters apply to the time of each reply
-		g.printf("%s", screen.Replies(list, g.allNamespaces, g.filter.matchesTime))
-		return nil
+	if g.replies {
+		return g.printReplies(group)
 	}
-	if g.exitCode && len(list) == 0 { // otherwise a mistyped label or agent would report success
+	if g.exitCode && len(group) == 0 { // otherwise a mistyped label would report success
 		return errNoDelegations
 	}
 
-	list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool { return !g.filter.matches(d) })
+	list := g.narrow(group)
 	if g.isForProgram() {
-		err = g.printObjects(list, len(names) == 1)
+		err = g.printDelegations(list, len(names) == 1)
 	} else {
-		err = g.printTable(ctx, list, len(names) > 0)
+		err = g.printByUrgency(ctx, list, len(names) > 0)
 	}
 	if err != nil || !g.exitCode {
 		return err
@@ -125,8 +98,31 @@ func (g *getCommand) run(ctx context.Context, names []string) error {
 	return g.exitWithOutcome(ctx, g.dropFinishedReplies(list))
 }
 
-// printTable prints the most urgent Delegations first.
-func (g *getCommand) printTable(ctx context.Context, list []*v1alpha1.Delegation, allReplies bool) error {
+// printReplies lists the replies to a group of jobs. The flags for age apply to the time of each reply.
+func (g *getCommand) printReplies(group []*v1alpha1.Delegation) error {
+	jobs := slices.DeleteFunc(group, func(d *v1alpha1.Delegation) bool { return !g.selection.matchesState(d) })
+	replies := slices.DeleteFunc(screen.AcceptedReplies(jobs), func(r screen.AcceptedReply) bool {
+		return !g.selection.matchesTime(r.Time.Time)
+	})
+	if len(jobs) == 0 {
+		g.warnOfNoMatch()
+	}
+
+	if g.isForProgram() {
+		return printList(g.plugin, replies, func(r screen.AcceptedReply) string {
+			return qualifiedName("Delegation", r.Name)
+		})
+	}
+
+	g.printTable(screen.Replies(replies, g.allNamespaces))
+	return nil
+}
+
+// printByUrgency prints a table with the most urgent Delegations first.
+func (g *getCommand) printByUrgency(ctx context.Context, list []*v1alpha1.Delegation, allReplies bool) error {
+	if len(list) == 0 {
+		return nil
+	}
 	if err := g.dropVoidClaims(ctx, list...); err != nil {
 		return err
 	}
@@ -136,16 +132,12 @@ func (g *getCommand) printTable(ctx context.Context, list []*v1alpha1.Delegation
 		rows = slices.DeleteFunc(rows, state.IsRoutineReply)
 	}
 	if len(rows) == 0 {
-		scope := "namespace " + g.namespace
-		if g.allNamespaces {
-			scope = "any namespace"
-		}
-		g.note("No Delegations found in %s.", scope)
+		g.warnOfNoMatch()
 		return nil
 	}
 
 	slices.SortStableFunc(rows, func(a, b *v1alpha1.Delegation) int { return state.Urgency(a) - state.Urgency(b) })
-	g.printf("%s", screen.List(rows, screen.ListOptions{
+	g.printTable(screen.List(rows, screen.ListOptions{
 		AllNamespaces: g.allNamespaces,
 		Wide:          g.wide,
 		Width:         terminalWidth(g.Out),
@@ -174,28 +166,6 @@ func (p *plugin) countJobsAhead(ctx context.Context, rows []*v1alpha1.Delegation
 
 	others := slices.DeleteFunc(all, func(d *v1alpha1.Delegation) bool { return isRow[d.UID] })
 	return state.JobsAhead(slices.Concat(rows, others))
-}
-
-func (p *plugin) printObjects(list []*v1alpha1.Delegation, oneName bool) error {
-	if oneName && len(list) == 1 {
-		return p.printObject(list[0], "")
-	}
-
-	if *p.output.OutputFormat == "name" { // the name printer doesn't accept lists
-		var err error
-		for _, d := range list {
-			err = errors.Join(err, p.printObject(d, ""))
-		}
-		return err
-	}
-
-	all := &v1alpha1.DelegationList{Items: []v1alpha1.Delegation{}}
-	for _, d := range list {
-		d.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("Delegation"))
-		all.Items = append(all.Items, *d)
-	}
-
-	return p.printObject(all, "")
 }
 
 // exitWithOutcome returns the most severe exit code of the Delegations.

@@ -18,10 +18,34 @@ import (
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
+
+// NewConfigFlags returns kubectl's global flags. Unlike in kubectl, they work together with the ServiceAccount of a pod.
+func NewConfigFlags() *genericclioptions.ConfigFlags {
+	flags := genericclioptions.NewConfigFlags(true)
+
+	// Without a kubeconfig, client-go uses the ServiceAccount only if no flag such as --request-timeout has changed its
+	// default configuration. See https://github.com/kubernetes/kubernetes/issues/93474.
+	return flags.WithWrapConfigFn(func(config *rest.Config) *rest.Config {
+		hasServer := *flags.APIServer != "" || config.Host != clientcmd.ClusterDefaults.Server
+		pod, err := rest.InClusterConfig()
+		if hasServer || err != nil {
+			return config
+		}
+
+		pod.Timeout = config.Timeout
+		pod.Impersonate = config.Impersonate
+		if *flags.BearerToken != "" {
+			pod.BearerToken = *flags.BearerToken
+			pod.BearerTokenFile = ""
+		}
+		return pod
+	})
+}
 
 // connect creates the client. It sends no request.
 func (p *plugin) connect() error {

@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/spf13/cobra"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -21,14 +20,6 @@ import (
 )
 
 var errNoDelegations = errors.New("no Delegations found: kubectl get delegations -A --show-labels lists them")
-
-func (p *plugin) bindSelector(c *cobra.Command) {
-	c.Flags().StringVarP(&p.selector, "selector", "l", "", "select Delegations by label, such as month=2026-09")
-}
-
-func (p *plugin) bindAllNamespaces(c *cobra.Command) {
-	c.Flags().BoolVarP(&p.allNamespaces, "all-namespaces", "A", false, "include all namespaces")
-}
 
 var kindPrefix = regexp.MustCompile(`^(dlg|ra|(delegation|remoteagent)s?(\.a2a\.delegation\.dev)?)/`)
 
@@ -71,7 +62,7 @@ func (p *plugin) listDelegations(
 // findDelegations returns the named Delegations, or else those that -l and -A select.
 func (p *plugin) findDelegations(ctx context.Context, names []string) (list []*v1alpha1.Delegation, err error) {
 	if len(names) == 0 {
-		list, _, err = p.listDelegations(ctx, p.selector)
+		list, _, err = p.listDelegations(ctx, p.selection.labels)
 		return list, err
 	}
 
@@ -86,25 +77,10 @@ func (p *plugin) findDelegations(ctx context.Context, names []string) (list []*v
 	return list, nil
 }
 
-// findTargets returns the Delegations that a command acts on.
-func (p *plugin) findTargets(ctx context.Context, names []string) ([]*v1alpha1.Delegation, error) {
-	if len(names) == 0 && p.selector == "" {
-		return nil, errors.New("NAME or -l SELECTOR is missing")
-	}
-
-	list, err := p.findDelegations(ctx, names)
-	if err == nil && len(list) == 0 {
-		err = fmt.Errorf("--selector: no Delegation in namespace %s matches %q; "+
-			"kubectl get delegations --show-labels lists the labels", p.namespace, p.selector)
-	}
-
-	return list, err
-}
-
 // dropFinishedReplies removes the finished replies that a selector has found together with their jobs. A reply inherits
 // its job's labels, and a rejected one would otherwise decide the exit code of completed work.
 func (p *plugin) dropFinishedReplies(list []*v1alpha1.Delegation) []*v1alpha1.Delegation {
-	if p.selector == "" {
+	if p.selection.labels == "" && p.selection.agent == "" {
 		return list
 	}
 

@@ -42,7 +42,9 @@ One trial isn't a guarantee: confirm the findings with the agent's owner.
 
 The RemoteAgent must be ready. The probe reads its credentials with your permissions, and connects from this machine
 to the endpoint in its status. The manager's egress policy doesn't apply here, so the probe names every address and
-asks before the first request.`,
+asks before the first request.
+
+With -o, the command prints only the patch for the RemoteAgent, and its report goes to standard error.`,
 		RunE:              p.action(1, 1, t.run),
 		ValidArgsFunction: p.completeAgents(1),
 	}
@@ -51,8 +53,8 @@ asks before the first request.`,
 	c.Flags().BoolVar(&t.apply, "apply", false, "write the findings into spec.contract")
 	c.Flags().StringVar(&t.questionText, "text", "",
 		"a harmless message that makes the agent ask a question, to test replies; it is sent once")
-	bindChoice(c, &p.format, "output", "o", "print only the patch, and the report to standard error", "yaml", "json")
 	c.Flags().DurationVar(&t.callTimeout, "timeout", defaultProbeTimeout, "how long to wait for each response or question")
+	p.bindReport(c)
 	return c
 }
 

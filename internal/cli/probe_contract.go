@@ -9,10 +9,13 @@ import (
 	"fmt"
 	"time"
 
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
@@ -56,12 +59,7 @@ func (t *probeCommand) proposeContract(ctx context.Context, ra *v1alpha1.RemoteA
 		return nil
 	}
 
-	if t.format != "json" && !t.apply {
-		t.printf("# Seen in one trial. Review it, then: kubectl patch remoteagent -n %s %s --type=merge --patch-file FILE\n",
-			ra.Namespace, ra.Name)
-	}
-	patch := map[string]any{"spec": map[string]any{"contract": c}}
-	if err := t.printValue(patch); err != nil || !t.apply {
+	if err := t.printPatch(ra, c); err != nil || !t.apply {
 		return err
 	}
 
@@ -72,6 +70,29 @@ func (t *probeCommand) proposeContract(ctx context.Context, ra *v1alpha1.RemoteA
 
 	t.note("remoteagent.%s/%s patched", v1alpha1.GroupVersion.Group, ra.Name)
 	return nil
+}
+
+// printPatch prints the merge patch that records a contract. The printers of -o require it to name its object.
+func (t *probeCommand) printPatch(ra *v1alpha1.RemoteAgent, c v1alpha1.Contract) error {
+	contract, err := runtime.DefaultUnstructuredConverter.ToUnstructured(&c)
+	if err != nil {
+		return err
+	}
+	patch := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{"contract": contract}}}
+
+	if t.isForProgram() {
+		patch.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("RemoteAgent"))
+		patch.SetName(ra.Name)
+		return t.printObject(patch)
+	}
+
+	if !t.apply {
+		t.printf("# Seen in one trial. Review it, then: kubectl patch remoteagent -n %s %s --type=merge --patch-file FILE\n",
+			ra.Namespace, ra.Name)
+	}
+	text, err := yaml.Marshal(patch.Object)
+	t.printf("%s", text)
+	return err
 }
 
 // applyContract merges c into spec.contract. The findings hold only for the spec and the endpoint that were probed, but

@@ -21,7 +21,7 @@ import (
 // report prints the findings, the contract that follows from them, and what to do next.
 func (t *probeCommand) report(ctx context.Context, ra *v1alpha1.RemoteAgent, e evidence) error {
 	out := t.Out
-	if t.format != "" {
+	if t.isForProgram() {
 		out = t.ErrOut
 	}
 

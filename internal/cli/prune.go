@@ -6,6 +6,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -19,31 +20,25 @@ import (
 const pruneHelp = `Delete finished jobs, with their replies and their results in the cluster.
 A job is kept if an unfinished Delegation needs it, or if Helm, Argo CD or Flux would recreate it.`
 
-// pruneCommand is kubectl delegation prune.
-type pruneCommand struct {
-	jobSelection
-}
-
 func (p *plugin) prune() *cobra.Command {
-	cmd := &pruneCommand{jobSelection{plugin: p}}
 	c := &cobra.Command{
 		Use:               "prune [NAME...]",
 		Short:             "Delete finished jobs",
 		SuggestFor:        []string{"delete", "clean"},
-		Long:              pruneHelp + selectionHelp,
+		Long:              pruneHelp,
 		Example:           "  kubectl delegation prune --older-than 30d",
-		RunE:              p.action(0, -1, cmd.run),
+		RunE:              p.action(0, -1, p.runPrune),
 		ValidArgsFunction: p.completeDelegations(0, record.IsDone),
 	}
 
-	cmd.bindSelection(c)
+	p.bindSelection(c)
 	p.bindWrite(c)
 	return c
 }
 
-func (p *pruneCommand) run(ctx context.Context, names []string) error {
-	selected, err := p.selectJobs(ctx, names)
-	if err != nil {
+func (p *plugin) runPrune(ctx context.Context, names []string) error {
+	selected, err := p.selectTargets(ctx, names)
+	if len(selected) == 0 {
 		return err
 	}
 
@@ -57,6 +52,12 @@ func (p *pruneCommand) run(ctx context.Context, names []string) error {
 	if len(candidates) == 0 {
 		p.note("Nothing to prune: no matching job has finished.")
 		return nil
+	}
+
+	for _, d := range selected {
+		if len(names) > 0 && !slices.Contains(candidates, d) {
+			p.note("%s is kept, because it isn't a finished job", d.Name)
+		}
 	}
 
 	index := indexDependents(all)
@@ -126,5 +127,5 @@ func (p *plugin) pruneOne(ctx context.Context, d *v1alpha1.Delegation, index ret
 			return err
 		}
 	}
-	return p.printObject(d, "deleted")
+	return p.printWritten(d, "deleted")
 }

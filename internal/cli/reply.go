@@ -71,23 +71,14 @@ func (p *plugin) reply() *cobra.Command {
 	f := c.Flags()
 	f.BoolVar(&r.approve, "approve", false, "approve the agent's request")
 	f.BoolVar(&r.reject, "reject", false, "reject the agent's request; TEXT is the reason")
-	f.StringArrayVar(&r.choices, "choice", nil, "VALUE, or FIELD=VALUE if there are several fields; may be repeated")
-	f.Func("digest", "reply only to the question with this `DIGEST`", r.setDigest)
+	f.StringArrayVar(&r.choices, "choice", nil, "VALUE, or FIELD=VALUE if there are several fields"+repeatable)
+	f.StringVar(&r.digest, "digest", "", "reply only to the question with this `DIGEST`")
 	f.StringVar(&r.Spec.Author, "author", "", "with --dry-run=client, the `ACCOUNT` that will apply the manifest")
-	f.BoolVar(&r.yes, "yes", false, "don't ask, even if a part of the question is unreadable, changed or truncated")
+	f.BoolVarP(&r.yes, "yes", "y", false, "don't ask, even if a part of the question is unreadable, changed or truncated")
 	c.MarkFlagsMutuallyExclusive("approve", "reject")
 	r.bind(c)
 
 	return c
-}
-
-func (r *replyCommand) setDigest(digest string) error {
-	if digest == "" { // an unset variable in a script must not approve whatever is asked
-		return errors.New("it is empty; specify the digest that kubectl delegation reply NAME shows")
-	}
-
-	r.digest = digest
-	return nil
 }
 
 func (r *replyCommand) run(ctx context.Context, args []string) error {
@@ -270,12 +261,15 @@ func (r *replyCommand) buildReply(
 func (r *replyCommand) readAnswer(
 	ctx context.Context, q *compose.Question, texts []string,
 ) (a forms.Answer, err error) {
-	text, err := r.readText(ctx, cmp.Or(texts...))
-	if err != nil {
-		return a, fmt.Errorf("TEXT: %w", err)
+	a = forms.Answer{Message: r.Spec.Message, Values: url.Values{}}
+	if len(texts) > 0 {
+		text, err := r.readText(ctx, texts[0])
+		if err != nil {
+			return a, fmt.Errorf("TEXT: %w", err)
+		}
+		a.Text = *text.Text
 	}
 
-	a = forms.Answer{Message: r.Spec.Message, Text: *text.Text, Values: url.Values{}}
 	// A leading --text is the same as TEXT.
 	if parts := a.Message.Parts; a.Text == "" && beginsWithText(parts) {
 		a.Text = *parts[0].Text

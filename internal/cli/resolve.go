@@ -34,7 +34,7 @@ With the approver policy, --done also requires the approver role, except for an 
 The decision applies to the latest attempt and task, and is recorded in status.delivery. The command waits for the
 operator, and fails if the decision is refused.
 
-With -l, --done applies only to Unknown jobs, and the other decisions only to Unknown or stalled ones.`
+Without names, --done applies only to Unknown jobs, and the other decisions only to Unknown or stalled ones.`
 
 // resolveCommand is kubectl delegation resolve.
 type resolveCommand struct {
@@ -52,7 +52,7 @@ type resolveCommand struct {
 func (p *plugin) resolve() *cobra.Command {
 	r := &resolveCommand{plugin: p}
 	c := &cobra.Command{
-		Use:     "resolve (NAME... | -l SELECTOR) " + state.ResolveFlags,
+		Use:     "resolve [NAME...] " + state.ResolveFlags,
 		Short:   "Resolve jobs that are stalled, or whose outcome is unknown",
 		Long:    resolveHelp,
 		Example: "  kubectl delegation resolve refund-4711 --done --note 'The bank statement shows the refund'",
@@ -71,8 +71,9 @@ func (p *plugin) resolve() *cobra.Command {
 	flags.BoolVar(&r.shouldWait, "wait", true, "wait until the operator has carried out the decision")
 	flags.DurationVar(&r.maxWait, "timeout", time.Minute, "time limit for --wait")
 	c.MarkFlagsMutuallyExclusive("adopt", "resend", "done", "abandon")
+	markFlagRequires(c, "timeout", "wait")
 
-	p.bindSelector(c)
+	p.bindSelection(c)
 	p.bindWrite(c)
 	return c
 }
@@ -88,7 +89,7 @@ func (r *resolveCommand) chooseAction(names []string) (v1alpha1.ResolutionAction
 	case r.decision.TaskID == "":
 		return "", errors.New("the decision is missing; use one of " + state.ResolveFlags + ", which --help explains")
 	case len(names) != 1:
-		return "", errors.New("--adopt: a task belongs to one Delegation; specify one NAME, without --selector")
+		return "", errors.New("--adopt: a task belongs to one Delegation; specify one NAME")
 	}
 	return v1alpha1.ResolutionAdopt, nil
 }
@@ -99,8 +100,8 @@ func (r *resolveCommand) run(ctx context.Context, names []string) (err error) {
 		return err
 	}
 
-	list, err := r.findTargets(ctx, names)
-	if err != nil {
+	list, err := r.selectTargets(ctx, names)
+	if len(list) == 0 {
 		return err
 	}
 	if len(names) == 0 {
@@ -170,14 +171,14 @@ func (r *resolveCommand) reportOutcome(ctx context.Context, d *v1alpha1.Delegati
 	}
 
 	if !r.shouldWait || r.isDryRun() {
-		return r.printObject(d, "resolving")
+		return r.printWritten(d, "resolving")
 	}
 
 	d, err := r.awaitOperator(ctx, d, deadline)
 	if err != nil {
 		return err
 	}
-	return r.printObject(d, "resolved")
+	return r.printWritten(d, "resolved")
 }
 
 // awaitOperator returns the Delegation after the operator has carried out its resolution. It reads the Delegation at

@@ -26,32 +26,32 @@ With --wait, the command prints the result only if you name one job.`
 
 // retryCommand is kubectl delegation retry.
 type retryCommand struct {
-	jobSelection
+	*plugin
 	force  bool
 	author string
 }
 
 func (p *plugin) retry() *cobra.Command {
-	r := &retryCommand{jobSelection: jobSelection{plugin: p}}
+	r := &retryCommand{plugin: p}
 	c := &cobra.Command{
 		Use:               "retry [NAME...]",
 		Short:             "Run failed jobs again",
-		Long:              retryHelp + selectionHelp,
+		Long:              retryHelp,
 		Example:           "  kubectl delegation retry --failed --newer-than 12h",
 		RunE:              p.action(0, -1, r.run),
 		ValidArgsFunction: p.completeDelegations(0, record.CanRetry),
 	}
 
-	r.bindSelection(c)
-	p.bindWait(c)
+	p.bindSelection(c)
+	p.bindWait(c, awaitResultUsage)
 	p.bindWrite(c)
 	c.Flags().BoolVar(&r.force, "force", false, "retry even if the work may have been done, at the risk of repeating it")
 	return c
 }
 
 func (r *retryCommand) run(ctx context.Context, names []string) error {
-	list, err := r.selectJobs(ctx, names)
-	if err != nil {
+	list, err := r.selectTargets(ctx, names)
+	if len(list) == 0 {
 		return err
 	}
 
@@ -70,10 +70,8 @@ func (r *retryCommand) run(ctx context.Context, names []string) error {
 		}
 	}
 
-	var retried []string
 	for _, d := range list {
 		err = errors.Join(err, r.requestRetry(ctx, d))
-		retried = append(retried, d.Name)
 	}
 	if err != nil || !r.wait || r.isDryRun() {
 		return err
@@ -82,7 +80,16 @@ func (r *retryCommand) run(ctx context.Context, names []string) error {
 	if len(names) == 1 {
 		return r.awaitResult(ctx, list[0])
 	}
-	return r.newWatcher(r.ErrOut).run(ctx, retried)
+	return r.awaitAll(ctx, list)
+}
+
+func (r *retryCommand) awaitAll(ctx context.Context, list []*v1alpha1.Delegation) error {
+	ctx, cancel := r.applyTimeout(ctx)
+	defer cancel()
+
+	w := r.newWatcher(r.ErrOut)
+	w.restrictTo(list...)
+	return w.conclude(ctx, w.follow(ctx, list...))
 }
 
 // requestRetry requests one retry for the failure that the command has read.

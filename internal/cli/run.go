@@ -34,10 +34,11 @@ type plugin struct {
 
 	flags  *genericclioptions.ConfigFlags
 	output *genericclioptions.PrintFlags
-	// format is -o of the commands that print something other than objects.
-	format        string
+	// wide is true for -o wide, which the object printers don't support.
+	wide          bool
+	noHeaders     bool
 	dryRun        string
-	selector      string
+	selection     selection
 	allNamespaces bool
 	yes           bool
 	// wait and timeout are --wait and --timeout.
@@ -57,8 +58,7 @@ type plugin struct {
 func Run(
 	ctx context.Context, args []string, flags *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams,
 ) int {
-	root := command(flags, streams)
-	root.SetArgs(args)
+	root := command(args, flags, streams)
 
 	err := root.ExecuteContext(ctx)
 	if err == nil {
@@ -76,7 +76,7 @@ func Run(
 	return int(state.Error)
 }
 
-func command(flags *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams) *cobra.Command {
+func command(commandLine []string, flags *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams) *cobra.Command {
 	p := &plugin{IOStreams: streams, flags: flags, output: genericclioptions.NewPrintFlags("").WithTypeSetter(getScheme())}
 	root := &cobra.Command{
 		Use:               "delegation",
@@ -90,6 +90,9 @@ func command(flags *genericclioptions.ConfigFlags, streams genericiooptions.IOSt
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 	}
 
+	root.PersistentPreRunE = func(c *cobra.Command, args []string) error { return p.checkInput(c, args, commandLine) }
+
+	root.SetArgs(commandLine)
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetIn(streams.In)
 	root.SetOut(streams.Out)
@@ -150,8 +153,7 @@ func (p *plugin) action(
 			return err
 		}
 
-		p.output.OutputFlagSpecified = p.isForProgram
-		if _, err := p.output.ToPrinter(); err != nil {
+		if err := p.parseOutput(c); err != nil {
 			return err
 		}
 		if err := p.connect(); err != nil {
@@ -170,13 +172,14 @@ func (p *plugin) validateArgs(c *cobra.Command, args []string, least, most int) 
 	case most >= 0 && len(args) > most:
 		return fmt.Errorf("unexpected argument %q; quote texts that contain spaces, and see --help: %s",
 			args[most], c.UseLine())
-	case c.Flags().Changed("selector") && strings.TrimSpace(p.selector) == "":
-		// An unset variable in a script must not select the whole namespace.
-		return errors.New("the selector is empty; specify NAME or -l SELECTOR, such as -l month=2026-09")
-	case len(args) > 0 && (p.selector != "" || p.allNamespaces):
-		return errors.New("names can't be combined with -l or -A")
+	case len(args) > 0 && p.selectsWithoutNames():
+		return errors.New("names can't be combined with -l, -A or --all")
 	}
 	return nil
+}
+
+func (p *plugin) selectsWithoutNames() bool {
+	return p.selection.labels != "" || p.selection.all || p.allNamespaces
 }
 
 // bindChoice adds a flag that takes one of the given values.
@@ -205,10 +208,10 @@ func (p *plugin) bindWrite(c *cobra.Command) {
 }
 
 // bindWait adds --wait and --timeout.
-func (p *plugin) bindWait(c *cobra.Command) {
-	c.Flags().BoolVar(&p.wait, "wait", false,
-		"wait for the job and print its result; on a terminal, reply to its questions. See kubectl delegation exit-codes")
+func (p *plugin) bindWait(c *cobra.Command, usage string) {
+	c.Flags().BoolVar(&p.wait, "wait", false, usage)
 	c.Flags().DurationVar(&p.timeout, "timeout", 0, "time limit for --wait; none by default")
+	markFlagRequires(c, "timeout", "wait")
 }
 
 func (p *plugin) isDryRun() bool { return p.dryRun == "client" || p.dryRun == "server" }

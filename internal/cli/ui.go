@@ -50,19 +50,16 @@ a job, you need the edit role.`,
 	c.Flags().StringVar(&u.sharedAddress, "shared", "",
 		"serve many users at this address, such as :8080, behind a login proxy; each request needs its own bearer token")
 	c.Flags().StringSliceVar(&u.namespaces, "namespaces", nil,
-		"additional namespaces for the inbox, for users who may read them but may not list namespaces")
+		"additional namespaces for the inbox, for users who may read them but may not list namespaces"+repeatable)
 
 	bucketFlags := flag.NewFlagSet("", flag.ContinueOnError)
 	u.bucket.Bind(bucketFlags)
 	c.Flags().AddGoFlagSet(bucketFlags)
+	bucketFlags.VisitAll(func(f *flag.Flag) { markFlagRequires(c, f.Name, "shared") })
 	return c
 }
 
 func (u *uiCommand) run(ctx context.Context) error {
-	if u.sharedAddress == "" && u.bucket.Name != "" {
-		return errors.New("--bucket-name needs --shared: on your own machine, set the AWS_* variables")
-	}
-
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", cmp.Or(u.sharedAddress, "127.0.0.1:0"))
 	if err != nil {
 		return err

@@ -13,6 +13,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
+const awaitResultUsage = "wait for the job and print its result, or with -o the job itself; " +
+	"on a terminal, reply to its questions. See kubectl delegation exit-codes"
+
 // awaitResult implements --wait. It follows a job, or a reply and then its job, and lets the user answer each question
 // at the terminal. Then it prints the job's main result. Nothing else goes to standard output.
 func (p *plugin) awaitResult(ctx context.Context, d *v1alpha1.Delegation) error {
@@ -21,6 +24,7 @@ func (p *plugin) awaitResult(ctx context.Context, d *v1alpha1.Delegation) error 
 
 	w := p.newWatcher(p.ErrOut)
 	w.interactive = p.canAsk()
+	w.single = true
 
 	job, err := w.followToJob(ctx, d)
 	for err == nil && w.shouldAsk(job) {
@@ -57,7 +61,7 @@ func isCompleted(outcome error) bool {
 // followToJob follows a Delegation until it has finished or needs attention, and returns its last state. If it is a
 // reply and the agent accepts it, the watcher continues with the reply's job.
 func (w *watcher) followToJob(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
-	w.names = []string{d.Name}
+	w.restrictTo(d)
 	if err := w.follow(ctx, d); err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -33,8 +34,10 @@ type watcher struct {
 	progress io.Writer
 	// interactive is true if the caller prompts with each question, so the progress lines omit it.
 	interactive bool
-	// names selects Delegations. If it is empty, all are selected.
-	names []string
+	// single is true if the user has asked for one Delegation, so that -o prints an object instead of a list.
+	single bool
+	// only restricts the watcher to some Delegations. If it is nil, all that match -l are selected, even new ones.
+	only sets.Set[client.ObjectKey]
 
 	// seen holds the last known state of each Delegation, including deleted ones.
 	seen map[client.ObjectKey]*v1alpha1.Delegation
@@ -72,41 +75,55 @@ func (p *plugin) watch() *cobra.Command {
 		Long: `Show each change of Delegations until all have finished or need attention. Then list those that
 didn't complete. For more than five Delegations, show their counts by phase.
 
-The command also waits while an agent is down, so set --timeout in scripts. See kubectl delegation exit-codes.`,
-		Example: "  kubectl delegation watch -l batch=september",
-		RunE: p.action(0, -1, func(ctx context.Context, names []string) error {
-			return p.newWatcher(p.Out).run(ctx, names)
-		}),
+The command also waits while an agent is down, so set --timeout in scripts. See kubectl delegation exit-codes.
+With -o, it prints the Delegations when it ends. Flags other than -l select the jobs that match when it begins.`,
+		Example:           "  kubectl delegation watch -l batch=september",
+		RunE:              p.action(0, -1, p.runWatch),
 		ValidArgsFunction: p.completeDelegations(0, nil),
 	}
 
-	p.bindSelector(c)
-	p.bindAllNamespaces(c)
+	p.bindSelection(c)
+	p.bindReport(c)
 	c.Flags().DurationVar(&p.timeout, "timeout", 0, "maximum time to watch; no limit by default")
 
 	return c
 }
 
-func (w *watcher) run(ctx context.Context, names []string) error {
-	ctx, cancel := w.applyTimeout(ctx)
+func (p *plugin) runWatch(ctx context.Context, names []string) error {
+	ctx, cancel := p.applyTimeout(ctx)
 	defer cancel()
 
-	targets, err := w.findDelegations(ctx, names)
+	targets, err := p.findGroup(ctx, names)
+	if hasTimedOut(ctx) {
+		return p.reportTimeout()
+	}
 	if err != nil {
-		if hasTimedOut(ctx) {
-			return w.reportTimeout()
-		}
 		return err
 	}
+
+	// An exit code of 0 would tell a script that its jobs have completed.
+	targets = slices.DeleteFunc(targets, func(d *v1alpha1.Delegation) bool { return !p.selection.matchesStateAndAge(d) })
 	if len(targets) == 0 {
 		return errNoDelegations
 	}
 
-	for _, name := range names {
-		w.names = append(w.names, trimKind(name))
+	w := p.newWatcher(p.Out)
+	w.single = len(names) == 1
+	if len(names) > 0 || p.selection.hasFilter() {
+		w.restrictTo(targets...)
 	}
 
 	return w.conclude(ctx, w.follow(ctx, targets...))
+}
+
+// restrictTo replaces the selected Delegations.
+func (w *watcher) restrictTo(targets ...*v1alpha1.Delegation) {
+	w.only = sets.New[client.ObjectKey]()
+	for _, d := range targets {
+		w.only.Insert(client.ObjectKeyFromObject(d))
+	}
+
+	maps.DeleteFunc(w.rows, func(key client.ObjectKey, _ watchRow) bool { return !w.only.Has(key) })
 }
 
 // applyTimeout returns a context that ends after --timeout.
@@ -128,6 +145,10 @@ func (w *watcher) conclude(ctx context.Context, err error) error {
 
 	list, codes := w.outcomes()
 	w.printSummary(list)
+	if err := w.printLastStates(); err != nil {
+		return err
+	}
+
 	if err != nil && w.blockedSince.IsZero() {
 		return w.reportTimeout()
 	}
@@ -135,15 +156,22 @@ func (w *watcher) conclude(ctx context.Context, err error) error {
 	return exitError(state.Worst(codes...))
 }
 
-func (w *watcher) reportTimeout() error {
-	w.note("error: timed out after %s; only the wait has stopped", w.timeout)
+// printLastStates prints the selected Delegations if the user has chosen a format with -o.
+func (w *watcher) printLastStates() error {
+	if !w.isForProgram() {
+		return nil
+	}
+	return w.printDelegations(w.oldestFirst(), w.single)
+}
+
+func (p *plugin) reportTimeout() error {
+	p.note("error: timed out after %s; only the wait has stopped", p.timeout)
 	return exitError(state.Timeout)
 }
 
 // follow shows the progress of the selected Delegations until all have settled.
 func (w *watcher) follow(ctx context.Context, targets ...*v1alpha1.Delegation) error {
 	w.changedAt = time.Now()
-	maps.DeleteFunc(w.rows, func(key client.ObjectKey, _ watchRow) bool { return !slices.Contains(w.names, key.Name) })
 	defer w.endCountsLine()
 
 	for _, d := range targets {
@@ -155,7 +183,7 @@ func (w *watcher) follow(ctx context.Context, targets ...*v1alpha1.Delegation) e
 
 // listAndWatch returns true when all have settled, and false if the caller should try again.
 func (w *watcher) listAndWatch(ctx context.Context) (bool, error) {
-	list, options, err := w.listDelegations(ctx, w.selector)
+	list, options, err := w.listDelegations(ctx, w.selection.labels)
 	if err != nil {
 		return false, ignoreOutage(err)
 	}
@@ -219,7 +247,7 @@ func (w *watcher) record(d *v1alpha1.Delegation, deleted bool) {
 	previous := w.seen[key]
 	w.seen[key] = d
 
-	selected := len(w.names) == 0 || slices.Contains(w.names, d.Name)
+	selected := w.only == nil || w.only.Has(key)
 	if !selected {
 		return
 	}

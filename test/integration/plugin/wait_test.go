@@ -49,6 +49,36 @@ func TestWaitEndsIfOnlyAUserCanContinue(t *testing.T) {
 	expectOutput(t, s, step, 0)
 }
 
+func TestWaitPrintsTheFinishedJob(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Build())
+
+	ran := s.Plugin("", "create", "--agent=finance", "--text=Hello", "--wait", "-o", "jsonpath={.status.phase}")
+
+	if ran.Code != 0 || ran.Stdout != "Completed" {
+		t.Errorf("got %+v, want exit code 0 and the phase Completed", ran)
+	}
+}
+
+func TestWatchFollowsOnlyTheJobsThatMatch(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager()
+	s.Create(
+		s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Build(),
+		s.Delegation("selected").Build(),
+		s.Delegation("stuck").Agent("missing").Build(),
+	)
+
+	ran := s.Plugin("", "watch", "--agent=finance", "-o", "jsonpath={.items[*].metadata.name}")
+
+	if ran.Code != 0 || ran.Stdout != "selected" {
+		t.Errorf("got %+v, want exit code 0 and only the selected job", ran)
+	}
+}
+
 // endGracePeriod pretends that a Delegation has waited for a missing object for long.
 func endGracePeriod(s *harness.Space, name string) {
 	s.AwaitReason(name, v1alpha1.ReasonWaitingForObjects)

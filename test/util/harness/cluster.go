@@ -291,7 +291,12 @@ func (s *Space) plugin(input string, stdout, stderr *bytes.Buffer, args []string
 	s.t.Helper()
 	testenv.Binary(s.t, "kubectl-delegation") // fails if it isn't built
 	cmd := s.newKubectl(append([]string{"delegation"}, args...)...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), stdout, stderr
+	cmd.Stdout = stdout
+	cmd.Stderr = stderr
+	if input != "" {
+		cmd.Stdin = strings.NewReader(input)
+	}
+
 	if err := cmd.Run(); cmd.ProcessState.ExitCode() < 0 { // not started, or timed out
 		s.t.Fatalf("kubectl delegation %q: %v: %s%s", args, err, stdout, stderr)
 	}
