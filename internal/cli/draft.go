@@ -48,6 +48,8 @@ func (d *draft) submit(ctx context.Context) error {
 		return err
 	}
 
+	d.warnIfResultIsReadable(object, object)
+
 	if !d.isDryRun() {
 		// Only a manifest needs a generated messageId. The operator knows that one of its own was never sent before, so a
 		// retry after an outage needs no --force.

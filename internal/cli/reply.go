@@ -254,6 +254,7 @@ func (r *replyCommand) buildReply(
 		return nil, fmt.Errorf("%w\nTo reply: %s", err, r.suggestReply(q))
 	}
 
+	r.warnIfResultIsReadable(reply, q.Delegation)
 	return reply, r.checkFiles(ctx, reply)
 }
 
