@@ -571,6 +571,9 @@ type ArtifactStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=512
 	Location string `json:"location,omitempty"`
+	// server is where the manager reached the bucket of location. It is absent for Amazon S3 with default settings.
+	// +optional
+	Server BucketServer `json:"server,omitzero"`
 	// url is where the content is, if the agent returned a link. The operator doesn't follow it.
 	// +optional
 	// +kubebuilder:validation:MaxLength=16384
@@ -581,6 +584,22 @@ type ArtifactStatus struct {
 	// expired is true if the operator has deleted the content after spec.output.ttlSecondsAfterFinished.
 	// +optional
 	Expired bool `json:"expired,omitempty"`
+}
+
+// BucketServer describes how to reach an S3-compatible bucket.
+type BucketServer struct {
+	// endpoint is the URL of the server. It is absent for Amazon S3, and may be reachable only inside the cluster.
+	// +optional
+	// +kubebuilder:validation:MaxLength=512
+	Endpoint string `json:"endpoint,omitempty"`
+	// region is the region of the bucket. If it is absent, the server reports it.
+	// +optional
+	// +kubebuilder:validation:MaxLength=256
+	Region string `json:"region,omitempty"`
+	// addressing is path for HOST/BUCKET, or virtual for BUCKET.HOST. If it is absent or auto, it depends on the server.
+	// +optional
+	// +kubebuilder:validation:MaxLength=16
+	Addressing string `json:"addressing,omitempty"`
 }
 
 // ArtifactChunk is a piece of an artifact's content.

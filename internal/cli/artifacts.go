@@ -32,8 +32,10 @@ const artifactsLong = `List the results of the latest task, and the attachments 
 To print only the main result, use kubectl delegation result.
 
 --save verifies their digests and writes them to a directory. Links are never fetched. If a result can't be saved, the
-others still are, and the exit code is 1. For several jobs, results are named DELEGATION/NAME. Results in a bucket are read with
-your own AWS_* variables or AWS profile; AWS_ENDPOINT_URL selects a server other than AWS.
+others still are, and the exit code is 1. For several jobs, results are named DELEGATION/NAME.
+
+Results in a bucket are read with your own AWS_* variables or AWS profile, from the server that the manager used.
+AWS_ENDPOINT_URL overrides that server.
 
 --from-agent saves a result that was too large for the cluster. It connects to the agent from this machine, and reads
 the RemoteAgent's credentials with your permissions.`
@@ -163,7 +165,7 @@ func (a *artifactsCommand) printOne(ctx context.Context, d *v1alpha1.Delegation,
 		return fmt.Errorf("--show: %s has no %q; %s lists the names", d.Name, a.show, a.prompt.Command("artifacts", d))
 	}
 
-	content, err := results.NewReader(a.client, results.OpenUserBucket(), a.namespace).Read(ctx, all[at])
+	content, err := results.NewReader(a.client, a.openBucket(), a.namespace).Read(ctx, all[at])
 	if err != nil {
 		return err
 	}

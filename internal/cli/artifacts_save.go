@@ -18,7 +18,7 @@ import (
 
 // saveStored saves the results that are stored in the cluster or the bucket.
 func (a *artifactsCommand) saveStored(ctx context.Context, entries []v1alpha1.ArtifactStatus) error {
-	bucket := results.OpenUserBucket()
+	bucket := a.openBucket()
 	var reader *results.Reader
 	return a.save(entries, func(i int) ([]byte, error) {
 		if i == 0 || path.Dir(entries[i].Name) != path.Dir(entries[i-1].Name) {

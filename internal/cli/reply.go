@@ -17,7 +17,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
-	"github.com/delegation-dev/delegation-operator/internal/results"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
@@ -189,7 +188,7 @@ func (r *replyCommand) replyFromFlags(ctx context.Context, q *compose.Question, 
 }
 
 func (r *replyCommand) readQuestion(ctx context.Context, job string) (*compose.Question, error) {
-	return compose.ReadQuestion(ctx, r.client, results.OpenUserBucket(), r.namespace, job)
+	return compose.ReadQuestion(ctx, r.client, r.openBucket(), r.namespace, job)
 }
 
 // readOpenQuestion returns an error unless the job's question accepts a reply. An empty digest matches any question.

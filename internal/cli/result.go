@@ -107,7 +107,7 @@ func (p *plugin) printArtifact(ctx context.Context, job *v1alpha1.Delegation, en
 		return p.printContent(entry.URL+"\n", "")
 	}
 
-	content, err := results.NewReader(p.client, results.OpenUserBucket(), job.Namespace).Read(ctx, *entry)
+	content, err := results.NewReader(p.client, p.openBucket(), job.Namespace).Read(ctx, *entry)
 	if err != nil {
 		return err
 	}
@@ -121,6 +121,11 @@ func (p *plugin) printArtifact(ctx context.Context, job *v1alpha1.Delegation, en
 	}
 
 	return p.printContent(strings.TrimSuffix(string(content), "\n")+"\n", "")
+}
+
+// openBucket returns the bucket, with the user's own credentials.
+func (p *plugin) openBucket() *results.Bucket {
+	return results.OpenUserBucket(nil)
 }
 
 // printWarnings prints the caveats about a job's result that the exit code doesn't convey.

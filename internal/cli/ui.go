@@ -91,7 +91,8 @@ func (u *uiCommand) newLocalHandler(ctx context.Context, host string) (http.Hand
 		return nil, err
 	}
 
-	handler, address, err := web.NewLocal(ctx, u.client, append([]string{u.namespace}, u.namespaces...), host)
+	namespaces := append([]string{u.namespace}, u.namespaces...)
+	handler, address, err := web.NewLocal(ctx, u.client, u.openBucket(), namespaces, host)
 	if err != nil {
 		return nil, err
 	}

@@ -45,14 +45,16 @@ var (
 type Bucket struct {
 	// name is empty when the user's own credentials are used, in which case any bucket may be read.
 	name          string
+	server        v1alpha1.BucketServer
 	client        minio.Core
 	uploadHeaders uploadHeaders
 	breaker       Breaker
 
-	// remedy is appended to the error message of a failed request.
-	remedy string
-	// configErr is set if the client could not be created.
-	configErr error
+	// user is set by OpenUserBucket. Such a Bucket has no client of its own, because each entry names its server.
+	user *userBuckets
+	// outageRemedy and refusalRemedy are appended to the error message of a failed request.
+	outageRemedy  string
+	refusalRemedy string
 }
 
 // upload writes the parts whose entries have a location. entries[i] must describe parts[i].
@@ -99,9 +101,23 @@ func (b *Bucket) readContent(ctx context.Context, namespace string, entry v1alph
 			ErrChanged, entry.Location, namespace)
 	}
 
-	return b.request(ctx, object.bucket, entry.Size, func(ctx context.Context) ([]byte, error) {
-		return b.getObject(ctx, object, entry)
+	source, err := b.sourceOf(entry)
+	if err != nil {
+		return nil, err
+	}
+
+	return source.request(ctx, object.bucket, entry.Size, func(ctx context.Context) ([]byte, error) {
+		return source.getObject(ctx, object, entry)
 	})
+}
+
+// sourceOf returns the Bucket to read an entry from. A configured Bucket ignores the entry's server, so that a forged
+// status can't redirect the credentials of the manager or the shared web UI.
+func (b *Bucket) sourceOf(entry v1alpha1.ArtifactStatus) (*Bucket, error) {
+	if b.user == nil {
+		return b, nil
+	}
+	return b.user.open(entry.Server)
 }
 
 // mayRead reports whether the object belongs to the namespace and is consistent with the entry, which may be forged.
@@ -139,10 +155,6 @@ func (b *Bucket) getObject(ctx context.Context, object objectRef, entry v1alpha1
 func (b *Bucket) request(
 	ctx context.Context, bucket string, size int64, send func(context.Context) ([]byte, error),
 ) ([]byte, error) {
-	if b.configErr != nil {
-		return nil, b.configErr
-	}
-
 	allowed, lastErr := b.breaker.begin(b.name)
 	if !allowed {
 		return nil, lastErr
@@ -182,7 +194,12 @@ func (b *Bucket) recordOutcome(bucket string, err error) error {
 	if err != nil && !errors.Is(err, ErrChanged) {
 		status := minio.ToErrorResponse(err).StatusCode
 		isOutage = status == 0 || status >= http.StatusInternalServerError
-		err = fmt.Errorf("%w %s %s%s", ErrBucket, bucket, failureMessage(err), b.remedy)
+
+		remedy := b.refusalRemedy
+		if isOutage {
+			remedy = b.outageRemedy
+		}
+		err = fmt.Errorf("%w %s %s%s", ErrBucket, bucket, failureMessage(err), remedy)
 	}
 
 	b.breaker.end(b.name, err, isOutage)
@@ -207,11 +224,8 @@ func failureMessage(err error) string {
 	return "can't be reached: " + err.Error()
 }
 
-// locationPrefix returns the common prefix of a Delegation's locations. It is empty if no bucket is configured.
+// locationPrefix returns the common prefix of a Delegation's locations.
 func (b *Bucket) locationPrefix(d *v1alpha1.Delegation) string {
-	if b == nil {
-		return ""
-	}
 	return "s3://" + b.name + "/" + d.Namespace + "/" + d.Name + "/"
 }
 

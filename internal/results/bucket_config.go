@@ -22,7 +22,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
-	"gopkg.in/ini.v1"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 const awsEndpoint = "https://s3.amazonaws.com"
@@ -51,8 +52,11 @@ type BucketConfig struct {
 	// UploadHeaders are added to each upload.
 	UploadHeaders http.Header
 	// Dial opens connections. If nil, the default dialer is used and HTTPS_PROXY is honored.
-	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	Dial DialFunc
 }
+
+// DialFunc opens a connection, like [net.Dialer.DialContext].
+type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Bind registers the bucket flags.
 func (c *BucketConfig) Bind(flags *flag.FlagSet) {
@@ -125,66 +129,6 @@ func (c BucketConfig) loadCredentials() (*credentials.Credentials, []byte, error
 	return credentials.New(provider), caBundle, nil
 }
 
-// OpenUserBucket returns a Bucket that reads with the user's own AWS_* environment variables and AWS profile.
-// Configuration errors are deferred until content is read, since most results aren't in a bucket.
-func OpenUserBucket() *Bucket {
-	bucket, err := openUserBucket()
-	if err != nil {
-		return &Bucket{configErr: err}
-	}
-
-	endpoint := bucket.client.EndpointURL().String()
-	bucket.remedy = "; the plugin reads it at " + endpoint + " with your own credentials: " +
-		"set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, and check AWS_ENDPOINT_URL and AWS_REGION"
-	return bucket
-}
-
-func openUserBucket() (*Bucket, error) {
-	profile := readProfile()
-	config := BucketConfig{
-		Endpoint:   cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), profile["endpoint_url"]),
-		Region:     cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), profile["region"]),
-		Addressing: profile["s3.addressing_style"],
-	}
-
-	var caBundle []byte
-	caFile := cmp.Or(os.Getenv("AWS_CA_BUNDLE"), profile["ca_bundle"])
-	if caFile != "" {
-		var err error
-		caBundle, err = os.ReadFile(caFile)
-		if err != nil {
-			return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
-		}
-	}
-
-	providers := []credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}}
-	return config.newBucket("AWS_ENDPOINT_URL", credentials.NewChainCredentials(providers), caBundle)
-}
-
-// readProfile returns the user's profile from the AWS config file, or nil if the file can't be loaded. The settings
-// that are nested under s3 get the prefix "s3.".
-func readProfile() map[string]string {
-	home, _ := os.UserHomeDir() // Without a home directory, the file is simply not found.
-	path := cmp.Or(os.Getenv("AWS_CONFIG_FILE"), filepath.Join(home, ".aws", "config"))
-
-	file, err := ini.LoadSources(ini.LoadOptions{AllowNestedValues: true}, path)
-	if err != nil {
-		return nil
-	}
-
-	section := cmp.Or(os.Getenv("AWS_PROFILE"), "default")
-	if section != "default" {
-		section = "profile " + section
-	}
-
-	profile := file.Section(section).KeysHash()
-	for _, setting := range file.Section(section).Key("s3").NestedValues() {
-		name, value, _ := strings.Cut(setting, "=")
-		profile["s3."+strings.TrimSpace(name)] = strings.TrimSpace(value)
-	}
-	return profile
-}
-
 // newBucket creates the S3 client. setting is the flag or variable that specifies the endpoint. Errors mention it
 // instead of the URL, which may contain a password.
 func (c BucketConfig) newBucket(setting string, creds *credentials.Credentials, caBundle []byte) (*Bucket, error) {
@@ -216,8 +160,14 @@ func (c BucketConfig) newBucket(setting string, creds *credentials.Credentials, 
 		return nil, fmt.Errorf("%s: %w", setting, err)
 	}
 
+	server := v1alpha1.BucketServer{Region: c.Region, Addressing: c.Addressing}
+	if c.Endpoint != "" {
+		server.Endpoint = endpoint.Scheme + "://" + endpoint.Host
+	}
+
 	return &Bucket{
 		name:          c.Name,
+		server:        server,
 		client:        *client,
 		uploadHeaders: uploadHeaders(c.UploadHeaders),
 	}, nil

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 func TestBucketAddressingStyle(t *testing.T) {
@@ -36,6 +38,7 @@ func TestBucketAddressingStyle(t *testing.T) {
 			t.Fatal(err)
 		}
 
+		openUserBucket := func() (*Bucket, error) { return OpenUserBucket(nil).sourceOf(v1alpha1.ArtifactStatus{}) }
 		for program, open := range map[string]func() (*Bucket, error){"manager": config.Open, "plugin": openUserBucket} {
 			bucket, err := open()
 			if err != nil {

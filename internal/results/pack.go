@@ -39,6 +39,8 @@ type Space struct {
 	OmitContent bool
 	// BucketPrefix is the prefix of all bucket locations. It is empty if there is no bucket.
 	BucketPrefix string
+	// BucketServer is recorded with each bucket location.
+	BucketServer v1alpha1.BucketServer
 	// Confidential is true if all content except questions must go to the bucket.
 	Confidential bool
 }
@@ -46,6 +48,11 @@ type Space struct {
 // needsBucket reports whether a part must stay out of the cluster. Questions are exempt so that users can reply.
 func (s Space) needsBucket(part Part) bool {
 	return s.Confidential && !part.question
+}
+
+func (s Space) assignToBucket(entry *v1alpha1.ArtifactStatus) {
+	entry.Location = objectLocation(s.BucketPrefix, entry.Digest)
+	entry.Server = s.BucketServer
 }
 
 // Pack distributes the parts over the space. It returns the status, the ConfigMaps, and the part for each entry.
@@ -150,7 +157,7 @@ func newEntries(parts []Part, space Space) []v1alpha1.ArtifactStatus {
 		}
 
 		if space.needsBucket(part) && entry.Size > 0 {
-			entry.Location = objectLocation(space.BucketPrefix, entry.Digest)
+			space.assignToBucket(&entry)
 		} else if len(part.Content) <= maxInline && isPlain(part) && !space.OmitContent {
 			entry.Text = string(part.Content)
 		}
@@ -217,7 +224,7 @@ func markOverflow(entry *v1alpha1.ArtifactStatus, space Space) {
 		entry.Truncated = true
 		return
 	}
-	entry.Location = objectLocation(space.BucketPrefix, entry.Digest)
+	space.assignToBucket(entry)
 }
 
 // fittingEntries returns the number of leading entries that fit in the status, and the bytes that they leave free.

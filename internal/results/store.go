@@ -184,8 +184,9 @@ func (s *Store) write(
 	if returned.Confidential && s.Bucket == nil {
 		return v1alpha1.Results{}, nil, ErrNoBucket
 	}
-	if !dest.space.OmitContent {
+	if s.Bucket != nil && !dest.space.OmitContent {
 		dest.space.BucketPrefix = s.Bucket.locationPrefix(d)
+		dest.space.BucketServer = s.Bucket.server
 		dest.space.Confidential = returned.Confidential
 	}
 

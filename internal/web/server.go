@@ -62,10 +62,12 @@ type server struct {
 //
 // The URL works only once, because other users of the machine can see a browser's arguments. It redirects to a secret
 // path. A cookie wouldn't be safe, because all ports of a host share it.
-func NewLocal(ctx context.Context, c client.WithWatch, namespaces []string, host string) (http.Handler, string, error) {
+func NewLocal(
+	ctx context.Context, c client.WithWatch, bucket *results.Bucket, namespaces []string, host string,
+) (http.Handler, string, error) {
 	s := &server{
 		connect:    func(string) (client.WithWatch, error) { return c, nil },
-		bucket:     results.OpenUserBucket(),
+		bucket:     bucket,
 		namespaces: namespaces,
 	}
 

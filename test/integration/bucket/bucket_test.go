@@ -36,7 +36,7 @@ func TestBucket(t *testing.T) {
 		t.Skip("run make test-bucket")
 	}
 	s3 := startS3(t)
-	s3.logIn(t)
+	logIn(t)
 	for _, step := range []struct {
 		name string
 		run  func(*testing.T, *s3Server)
@@ -103,7 +103,7 @@ func testLargeResults(t *testing.T, s3 *s3Server) {
 	l.AwaitReason("after-huge", v1alpha1.ReasonInvalidSpec, "has 20971520 bytes", "url part")
 	t.Logf("the manager took at most %d MiB", manager.PeakMemory()/mib)
 
-	for _, name := range []string{"AWS_ENDPOINT_URL", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"} {
+	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"} {
 		t.Setenv(name, "")
 	}
 	home := t.TempDir()
@@ -111,7 +111,7 @@ func testLargeResults(t *testing.T, s3 *s3Server) {
 	t.Setenv("AWS_CONFIG_FILE", filepath.Join(home, "config"))
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", filepath.Join(home, "credentials"))
 	check(t, os.WriteFile(filepath.Join(home, "config"), []byte("[profile work]\nendpoint_url = "+s3.url), 0o600))
-	if ran := l.Plugin("", "artifacts", "large", "--show", "part-0.txt"); ran.Code == 0 || !strings.Contains(ran.Stderr, "HTTP 403") ||
+	if ran := l.Plugin("", "artifacts", "large", "--show", "part-0.txt"); ran.Code == 0 ||
 		!strings.Contains(ran.Stderr, "set AWS_ACCESS_KEY_ID") {
 		t.Errorf("without credentials the plugin says %.300q; want what to set", ran.Output)
 	}

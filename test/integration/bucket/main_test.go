@@ -119,9 +119,8 @@ func (s *s3Server) list(t *testing.T, prefix string) (locations []string) {
 	return locations
 }
 
-// logIn gives the plugin the user's credentials.
-func (s *s3Server) logIn(t *testing.T) {
-	t.Setenv("AWS_ENDPOINT_URL", s.url)
+// logIn gives the plugin the user's credentials. It learns the endpoint from the cluster.
+func logIn(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", accessKey)
 	t.Setenv("AWS_SECRET_ACCESS_KEY", secretKey)
 }

@@ -810,6 +810,27 @@ spec:
                         It derives from the part's filename or the artifact's name.
                       maxLength: 253
                       type: string
+                    server:
+                      description: server is where the manager reached the bucket
+                        of location. It is absent for Amazon S3 with default settings.
+                      properties:
+                        addressing:
+                          description: addressing is path for HOST/BUCKET, or virtual
+                            for BUCKET.HOST. If it is absent or auto, it depends on
+                            the server.
+                          maxLength: 16
+                          type: string
+                        endpoint:
+                          description: endpoint is the URL of the server. It is absent
+                            for Amazon S3, and may be reachable only inside the cluster.
+                          maxLength: 512
+                          type: string
+                        region:
+                          description: region is the region of the bucket. If it is
+                            absent, the server reports it.
+                          maxLength: 256
+                          type: string
+                      type: object
                     size:
                       description: size is the size of the content in bytes.
                       format: int64
@@ -1293,6 +1314,29 @@ spec:
                               artifact's name.
                             maxLength: 253
                             type: string
+                          server:
+                            description: server is where the manager reached the bucket
+                              of location. It is absent for Amazon S3 with default
+                              settings.
+                            properties:
+                              addressing:
+                                description: addressing is path for HOST/BUCKET, or
+                                  virtual for BUCKET.HOST. If it is absent or auto,
+                                  it depends on the server.
+                                maxLength: 16
+                                type: string
+                              endpoint:
+                                description: endpoint is the URL of the server. It
+                                  is absent for Amazon S3, and may be reachable only
+                                  inside the cluster.
+                                maxLength: 512
+                                type: string
+                              region:
+                                description: region is the region of the bucket. If
+                                  it is absent, the server reports it.
+                                maxLength: 256
+                                type: string
+                            type: object
                           size:
                             description: size is the size of the content in bytes.
                             format: int64
