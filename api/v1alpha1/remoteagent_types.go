@@ -580,6 +580,9 @@ type RemoteAgentStatus struct {
 	// deduplication is the effective guarantee, from the spec or the card.
 	// +optional
 	Deduplication *DeduplicationStatus `json:"deduplication,omitempty"`
+	// missingAccess is set while the manager isn't allowed to read a Secret that the RemoteAgent references.
+	// +optional
+	MissingAccess MissingAccess `json:"missingAccess,omitzero"`
 	// lastContactTime is when the agent last responded to a call. It may be a minute behind.
 	// +optional
 	LastContactTime metav1.Time `json:"lastContactTime,omitzero"`
@@ -599,6 +602,18 @@ type RemoteAgentStatus struct {
 // HasLimitation reports whether the agent is known to lack a feature.
 func (s *RemoteAgentStatus) HasLimitation(reason LimitationReason) bool {
 	return slices.ContainsFunc(s.Limitations, func(l Limitation) bool { return l.Reason == reason })
+}
+
+// MissingAccess identifies a permission that the manager lacks. Unlike a condition, it never quotes the agent.
+type MissingAccess struct {
+	// user is the manager's user name, as the API server reports it.
+	// +optional
+	// +kubebuilder:validation:MaxLength=1024
+	User string `json:"user,omitempty"`
+	// secretName is the Secret, in the RemoteAgent's namespace, on which that user needs the get verb.
+	// +optional
+	// +kubebuilder:validation:MaxLength=253
+	SecretName string `json:"secretName,omitempty"`
 }
 
 // CardStatus summarizes an agent card.

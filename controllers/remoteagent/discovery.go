@@ -59,6 +59,8 @@ type checkResult struct {
 	needsRetry bool
 	// credentialProblem is true if the problem is with a Secret, a token or a key.
 	credentialProblem bool
+	// missingAccess is set if the problem is that the manager may not read a Secret.
+	missingAccess v1alpha1.MissingAccess
 	// warning is appended to the message of the Configured condition, whether or not there is a problem.
 	warning string
 }
@@ -114,6 +116,7 @@ func (r *Reconciler) discover(
 	if err != nil {
 		return nil, 0, err
 	}
+	status.MissingAccess = result.missingAccess
 
 	switch {
 	case result.problem == nil:
@@ -272,11 +275,15 @@ func (r *Reconciler) classifyAuthError(err error) checkResult {
 		return checkResult{problem: problem, needsRetry: true}
 	}
 
-	return checkResult{
+	result := checkResult{
 		problem:           agentpool.ExplainAuth(authErr),
 		needsRetry:        !r.isWatched(authErr),
 		credentialProblem: true,
 	}
+	if errors.Is(authErr, auth.ErrUnreadable) {
+		result.missingAccess = v1alpha1.MissingAccess{User: r.Agents.Credentials.Operator, SecretName: authErr.Name}
+	}
+	return result
 }
 
 // isWatched reports whether fixing the cause of an error produces a watch event.

@@ -42,6 +42,8 @@ type Error struct {
 	Message string
 	// Kind is the kind of the unusable object. It is empty if the problem doesn't concern an object.
 	Kind string
+	// Name is the name of that object.
+	Name string
 	// Cause is the underlying error, if any.
 	Cause error
 }
@@ -90,6 +92,7 @@ func (r Reference) newError(ra *v1alpha1.RemoteAgent, reason v1alpha1.Reason, ca
 	return &Error{
 		Reason: reason,
 		Kind:   r.Kind,
+		Name:   r.Name,
 		Cause:  cause,
 		Message: fmt.Sprintf("%s: %s %q of RemoteAgent %q in namespace %s: %v. To fix this, %s",
 			summarize(reason, cause), r.Kind, r.Name, ra.Name, ra.Namespace, cause, remedy),

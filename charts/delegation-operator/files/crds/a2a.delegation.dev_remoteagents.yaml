@@ -1276,6 +1276,21 @@ spec:
                 x-kubernetes-list-map-keys:
                 - reason
                 x-kubernetes-list-type: map
+              missingAccess:
+                description: missingAccess is set while the manager isn't allowed
+                  to read a Secret that the RemoteAgent references.
+                properties:
+                  secretName:
+                    description: secretName is the Secret, in the RemoteAgent's namespace,
+                      on which that user needs the get verb.
+                    maxLength: 253
+                    type: string
+                  user:
+                    description: user is the manager's user name, as the API server
+                      reports it.
+                    maxLength: 1024
+                    type: string
+                type: object
               observedGeneration:
                 description: observedGeneration is the generation that this status
                   describes. It is -1 until the operator writes the status.
