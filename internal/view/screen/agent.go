@@ -127,7 +127,7 @@ func DescribeLostResponse(ra *v1alpha1.RemoteAgent) string {
 		return "the operator looks the task up, and resends the message if there is none"
 	}
 
-	return "if the agent lists its tasks, the operator tries to look the task up; failing that, it asks you"
+	return "the operator tries to look the task up; failing that, it asks you"
 }
 
 // describeLoad counts the agent's running and queued jobs among those of one namespace.

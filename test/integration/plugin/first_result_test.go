@@ -69,7 +69,7 @@ func TestAgentAddReportsOnlyWhatItHasObserved(t *testing.T) {
 	defer legacy.Close()
 
 	const advice = "For production, put dedup-proxy in front"
-	expectOutput(t, s, "agent add untested "+agent.URL, 0, "if the agent lists its tasks", "hasn't tested", "agent probe", advice)
+	expectOutput(t, s, "agent add untested "+agent.URL, 0, "tries to look the task up", "hasn't tested", "agent probe", advice)
 	expectOutput(t, s, "agent add archive "+legacy.URL, 0, "the job becomes Unknown", "can't list tasks", advice)
 }
 
