@@ -28,17 +28,22 @@ func (p *plugin) connectToAgent(
 	if !hasCurrentEndpoint(ra) {
 		return nil, fmt.Errorf("RemoteAgent %s isn't ready. To see why: %s", ra.Name, p.prompt.Command("agent describe", ra))
 	}
-	if err := p.confirmConnection(ctx, ra, plan); err != nil {
+
+	forwards, err := p.planPortForwards(ctx, ra)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.confirmConnection(ctx, ra, forwards, plan); err != nil {
 		return nil, err
 	}
 
-	creds, err := p.loadCredentials(ctx, ra)
+	creds, err := p.loadCredentials(ctx, ra, forwards.dial)
 	if err != nil {
 		return nil, fmt.Errorf("credentials of RemoteAgent %s: %w", ra.Name, err)
 	}
 
 	return agentclient.New(agentclient.Config{
-		Network:       agentclient.Network{TLS: creds.TLS},
+		Network:       agentclient.Network{TLS: creds.TLS, DialContext: forwards.dial},
 		Interface:     *ra.Status.Endpoint,
 		Authorize:     creds.Authorize,
 		Renew:         creds.Renew,
@@ -60,8 +65,10 @@ func hasCurrentEndpoint(ra *v1alpha1.RemoteAgent) bool {
 }
 
 // loadCredentials reads a RemoteAgent's credentials. With OAuth2, it also requests a token.
-func (p *plugin) loadCredentials(ctx context.Context, ra *v1alpha1.RemoteAgent) (auth.Credentials, error) {
-	provider := &auth.Provider{APIReader: p.client, Cluster: p.client, Clock: clock.RealClock{}}
+func (p *plugin) loadCredentials(
+	ctx context.Context, ra *v1alpha1.RemoteAgent, dial egress.DialFunc,
+) (auth.Credentials, error) {
+	provider := &auth.Provider{APIReader: p.client, Cluster: p.client, DialContext: dial, Clock: clock.RealClock{}}
 	creds, err := provider.For(ctx, ra)
 	if err != nil {
 		return auth.Credentials{}, err
@@ -73,7 +80,9 @@ func (p *plugin) loadCredentials(ctx context.Context, ra *v1alpha1.RemoteAgent) 
 // confirmConnection names every address that a client from connectToAgent contacts, and asks the user for permission.
 // The RemoteAgent's author chose these addresses, and the manager's egress policy doesn't protect the user's machine.
 // plan tells the user what the command will send.
-func (p *plugin) confirmConnection(ctx context.Context, ra *v1alpha1.RemoteAgent, plan []string) error {
+func (p *plugin) confirmConnection(
+	ctx context.Context, ra *v1alpha1.RemoteAgent, forwards portForwards, plan []string,
+) error {
 	endpoint := ra.Status.Endpoint
 
 	p.note("This connects to RemoteAgent %s from this machine, %s:", ra.Name, describeCredentials(ra))
@@ -81,6 +90,9 @@ func (p *plugin) confirmConnection(ctx context.Context, ra *v1alpha1.RemoteAgent
 		p.note("  token URL  %s", printableURL(authentication.OAuth2.TokenURL))
 	}
 	p.note("  endpoint   %s (%s %s)", printableURL(endpoint.URL), endpoint.ProtocolBinding, endpoint.ProtocolVersion)
+	for _, forward := range forwards {
+		p.note("It reaches %s through a port-forward to pod %s, port %d.", forward.address, forward.pod, forward.port)
+	}
 	for _, line := range plan {
 		p.note("%s", line)
 	}
@@ -89,13 +101,17 @@ func (p *plugin) confirmConnection(ctx context.Context, ra *v1alpha1.RemoteAgent
 }
 
 func describeCredentials(ra *v1alpha1.RemoteAgent) string {
-	hasClientCert := ra.Spec.TLS != nil && ra.Spec.TLS.ClientCertSecretRef != nil
-	hasSecretHeader := slices.ContainsFunc(ra.Spec.Headers, func(h v1alpha1.Header) bool { return h.SecretRef != nil })
-
-	if ra.Spec.Authentication != nil || hasClientCert || hasSecretHeader {
+	if hasCredentials(ra) {
 		return "with its credentials"
 	}
 	return "without credentials"
+}
+
+func hasCredentials(ra *v1alpha1.RemoteAgent) bool {
+	hasClientCert := ra.Spec.TLS != nil && ra.Spec.TLS.ClientCertSecretRef != nil
+	hasSecretHeader := slices.ContainsFunc(ra.Spec.Headers, func(h v1alpha1.Header) bool { return h.SecretRef != nil })
+
+	return ra.Spec.Authentication != nil || hasClientCert || hasSecretHeader
 }
 
 func printableURL(url string) string {

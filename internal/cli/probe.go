@@ -42,7 +42,7 @@ One trial isn't a guarantee: confirm the findings with the agent's owner.
 
 The RemoteAgent must be ready. The probe reads its credentials with your permissions, and connects from this machine
 to the endpoint in its status. The manager's egress policy doesn't apply here, so the probe names every address and
-asks before the first request.
+asks before the first request. It reaches a Service of the cluster through a port-forward.
 
 With -o, the command prints only the patch for the RemoteAgent, and its report goes to standard error.`,
 		RunE:              p.action(1, 1, t.run),
