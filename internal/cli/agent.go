@@ -22,7 +22,7 @@ import (
 func (p *plugin) agent() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "agent",
-		Short: "Add, list, describe, probe, limit or share agents",
+		Short: "Add, list, describe, probe or change agents",
 		RunE: func(*cobra.Command, []string) error {
 			return errors.New("specify a subcommand: add, list, describe, probe or set")
 		},

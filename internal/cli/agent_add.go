@@ -5,7 +5,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -14,30 +13,28 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
-	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 // addAgentCommand is kubectl delegation agent add.
 type addAgentCommand struct {
-	*plugin
-	spec         v1alpha1.RemoteAgentSpec
-	readyTimeout time.Duration
+	agentConnection
 }
 
-const addAgentExample = `  kubectl create secret generic reviewer --from-literal token=TOKEN
+const addAgentExample = "" +
+	`  kubectl delegation agent add reviewer https://reviewer.example.com --bearer-from-file token.txt
+
+  # With a token that is already in a Secret
   kubectl delegation agent add reviewer https://reviewer.example.com --bearer-from-secret reviewer/token
 
   # A manifest for Git, or to add other credentials and limits to
   kubectl delegation agent add reviewer https://reviewer.example.com --dry-run=client -o yaml`
 
 func (p *plugin) addAgent() *cobra.Command {
-	a := &addAgentCommand{plugin: p}
+	a := &addAgentCommand{agentConnection{plugin: p}}
 	c := &cobra.Command{
 		Use:   "add NAME URL",
 		Short: "Add an agent, and wait until it is ready",
@@ -45,7 +42,10 @@ func (p *plugin) addAgent() *cobra.Command {
 the agent's base URL, or the URL of its card, as the operator reaches it. If the agent isn't ready, the command says
 why and exits with 6. The RemoteAgent is kept.
 
-The command never changes an existing RemoteAgent. Use kubectl edit, or delete it and add it again.
+--bearer-from-file stores the token in a Secret that is deleted with the RemoteAgent. If the manager isn't allowed to
+read the token's Secret, the command asks whether to grant it access to that one Secret.
+
+The command never changes an existing RemoteAgent. Use kubectl delegation agent set.
 
 For credentials other than a bearer token, see kubectl explain remoteagent.spec.authentication.`,
 		Example:           addAgentExample,
@@ -53,34 +53,27 @@ For credentials other than a bearer token, see kubectl explain remoteagent.spec.
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 
-	c.Flags().Func("bearer-from-secret", "authenticate with the token in `SECRET/KEY`", a.setBearer)
-	c.Flags().DurationVar(&a.readyTimeout, "timeout", 45*time.Second, "how long to wait for the operator")
-	p.bindWrite(c)
+	a.bindFlags(c)
 	return c
 }
 
-func (a *addAgentCommand) setBearer(reference string) error {
-	part, err := compose.ReferToSecret(reference)
-	if err != nil {
-		return errors.New("specify the Secret's name and key, such as reviewer/token")
-	}
-
-	a.spec.Authentication = &v1alpha1.Authentication{
-		Bearer: &v1alpha1.BearerAuthentication{SecretRef: *part.ValueFrom.SecretKeyRef},
-	}
-	return nil
-}
-
 func (a *addAgentCommand) run(ctx context.Context, args []string) error {
-	ra := &v1alpha1.RemoteAgent{Spec: a.spec}
+	ra := &v1alpha1.RemoteAgent{}
 	ra.Name = trimKind(args[0])
 	ra.Spec.CardURL = args[1]
 	if a.dryRun != "client" || a.hasNamespaceFlag {
 		ra.Namespace = a.namespace
 	}
 
+	if err := a.applyBearer(ctx, ra); err != nil {
+		return err
+	}
+
 	ra, operation, err := a.createAgent(ctx, ra)
 	if err != nil {
+		return err
+	}
+	if err := a.storeToken(ctx, ra); err != nil {
 		return err
 	}
 	err = a.printWritten(ra, operation)
@@ -88,11 +81,7 @@ func (a *addAgentCommand) run(ctx context.Context, args []string) error {
 		return err
 	}
 
-	ra, err = a.awaitStatus(ctx, client.ObjectKeyFromObject(ra))
-	if err != nil {
-		return err
-	}
-	err = a.requireReady(ra)
+	ra, err = a.awaitReady(ctx, client.ObjectKeyFromObject(ra))
 	if err != nil || a.isForProgram() {
 		return err
 	}
@@ -127,9 +116,9 @@ func (a *addAgentCommand) createAgent(
 	if existing.DeletionTimestamp != nil {
 		return nil, "", fmt.Errorf("RemoteAgent %s is being deleted; try again when it is gone", ra.Name)
 	}
-	if !hasSameURLAndCredentials(&existing.Spec, &ra.Spec) {
+	if !hasSameURLAndCredentials(&existing.Spec, &ra.Spec) || a.replacesToken {
 		return nil, "", fmt.Errorf("RemoteAgent %s exists with another URL or other credentials. "+
-			"To change it: kubectl edit remoteagent -n %s %[1]s", ra.Name, ra.Namespace)
+			"To change it, use %s", ra.Name, a.prompt.Command("agent set", ra))
 	}
 	return existing, "unchanged", nil
 }
@@ -137,50 +126,6 @@ func (a *addAgentCommand) createAgent(
 func hasSameURLAndCredentials(a, b *v1alpha1.RemoteAgentSpec) bool {
 	hasSameURL := a.CardURL == b.CardURL && slices.Equal(a.Interfaces, b.Interfaces)
 	return hasSameURL && equality.Semantic.DeepEqual(a.Authentication, b.Authentication)
-}
-
-// awaitStatus returns the RemoteAgent once the agent has responded to the manager, or the time is up. The user may just
-// have fixed the problem that the status reports, so a problem ends the wait only after blockedGrace.
-func (a *addAgentCommand) awaitStatus(ctx context.Context, key client.ObjectKey) (*v1alpha1.RemoteAgent, error) {
-	var ra *v1alpha1.RemoteAgent
-	start := time.Now()
-
-	err := wait.PollUntilContextCancel(ctx, pollInterval, true, func(ctx context.Context) (bool, error) {
-		ra = &v1alpha1.RemoteAgent{}
-		if err := a.client.Get(ctx, key, ra); err != nil {
-			return false, err
-		}
-
-		isConnecting := v1alpha1.ReadyReason(ra.Status.Conditions) == v1alpha1.ReasonConnecting
-		isDecided := ra.Status.ObservedGeneration == ra.Generation && !isConnecting && time.Since(start) > blockedGrace
-		return state.AgentHealth(ra).Healthy || isDecided || time.Since(start) > a.readyTimeout, nil
-	})
-	return ra, err
-}
-
-// requireReady explains why a RemoteAgent isn't ready, and returns the exit code as an error.
-func (a *addAgentCommand) requireReady(ra *v1alpha1.RemoteAgent) error {
-	if ra.Status.ObservedGeneration != ra.Generation {
-		a.note("error: no manager has checked RemoteAgent %s within %s. To find the cause: %s", ra.Name, a.readyTimeout,
-			a.suggestCheck())
-		return exitError(state.Timeout)
-	}
-
-	health := state.AgentHealth(ra)
-	if health.Healthy {
-		return nil
-	}
-
-	a.note("error: RemoteAgent %s is %s: %s", ra.Name, health.Label, health.Detail)
-
-	// These messages name the RoleBinding or Secret to create. A new RemoteAgent reports both as WaitingForObjects.
-	reason := v1alpha1.ReadyReason(ra.Status.Conditions)
-	hasRemedy := reason == v1alpha1.ReasonAccessDenied || reason == v1alpha1.ReasonWaitingForObjects
-	if !hasRemedy {
-		a.note("If the URL or --bearer-from-secret is wrong or missing, delete the agent and add it again: "+
-			"kubectl delete remoteagent -n %s %s", ra.Namespace, ra.Name)
-	}
-	return exitError(state.Blocked)
 }
 
 // recommendDeduplication prints what is known about an agent that doesn't promise to deduplicate, and the remedy.

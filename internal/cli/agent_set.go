@@ -5,6 +5,8 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +21,10 @@ import (
 const setAgentExample = `  kubectl delegation agent set reviewer --max-active-tasks 5
   kubectl delegation agent set reviewer --suspend          # and later --suspend=false
 
+  # Replace the token, or move the agent to another address
+  kubectl delegation agent set reviewer --bearer-from-file token.txt
+  kubectl delegation agent set reviewer --url https://reviewer.example.org
+
   # Record that the agent deduplicates messages and replies for three days
   kubectl delegation agent set reviewer --deduplicates-for 3d
 
@@ -28,10 +34,11 @@ const setAgentExample = `  kubectl delegation agent set reviewer --max-active-ta
 
 // setAgentCommand is kubectl delegation agent set.
 type setAgentCommand struct {
-	*plugin
+	agentConnection
 	// changed reports whether the user has given a flag.
 	changed func(flag string) bool
 
+	url            string
 	suspend        bool
 	maxActiveTasks int32
 	shareWith      []string
@@ -39,16 +46,20 @@ type setAgentCommand struct {
 }
 
 func (p *plugin) setAgent() *cobra.Command {
-	s := &setAgentCommand{plugin: p}
+	s := &setAgentCommand{agentConnection: agentConnection{plugin: p}}
 	c := &cobra.Command{
-		Use:               "set REMOTEAGENT",
-		Short:             "Limit, suspend or share an agent, or record that it deduplicates",
+		Use:   "set REMOTEAGENT",
+		Short: "Change an agent's URL, token, limit or sharing, or suspend it",
+		Long: `Change a RemoteAgent. After a change of the URL or the token, the command waits until the agent is ready, and
+offers to grant the manager access to the token, as agent add does. A token replaces any other spec.authentication.
+The command asks before it lets existing credentials go to another host.`,
 		Example:           setAgentExample,
 		RunE:              p.action(1, 1, s.run),
 		ValidArgsFunction: p.completeAgents(1),
 	}
 
 	f := c.Flags()
+	f.StringVar(&s.url, "url", "", "the agent's base `URL`, or the URL of its card")
 	f.Int32Var(&s.maxActiveTasks, "max-active-tasks", 0, "how many tasks may run concurrently; 0 for no limit")
 	f.BoolVar(&s.suspend, "suspend", false, "start no new tasks; running tasks continue")
 	f.StringSliceVar(&s.shareWith, "share-with", nil, "all other `NAMESPACES` that may use the agent"+emptyMeansNone+repeatable)
@@ -57,20 +68,83 @@ func (p *plugin) setAgent() *cobra.Command {
 		s.retention, err = parseAge(text)
 		return err
 	})
-	c.MarkFlagsOneRequired("max-active-tasks", "suspend", "share-with", "deduplicates-for")
-	p.bindWrite(c)
+	s.bindFlags(c)
+	c.MarkFlagsOneRequired("url", "bearer-from-file", "bearer-from-secret", "max-active-tasks", "suspend", "share-with",
+		"deduplicates-for")
 
 	s.changed = f.Changed
 	return c
 }
 
 func (s *setAgentCommand) run(ctx context.Context, args []string) error {
-	ra, err := s.getAgent(ctx, trimKind(args[0]))
+	changesConnection := s.changed("url") || s.hasBearer()
+	if s.changed("timeout") && !changesConnection {
+		return errors.New("--timeout applies only to a change of the URL or the token")
+	}
+
+	before, err := s.getAgent(ctx, trimKind(args[0]))
 	if err != nil {
 		return err
 	}
-	patch := client.MergeFromWithOptions(ra.DeepCopy(), client.MergeFromWithOptimisticLock{})
 
+	ra := before.DeepCopy()
+	if err := s.applyURL(ra); err != nil {
+		return err
+	}
+	if err := s.applyBearer(ctx, ra); err != nil {
+		return err
+	}
+	if err := s.confirmNewOrigin(ctx, before, ra); err != nil {
+		return err
+	}
+	s.applySettings(ra)
+
+	if err := s.storeToken(ctx, ra); err != nil {
+		return err
+	}
+	err = s.patch(ctx, ra, client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{}), "configured")
+	if err != nil || s.isDryRun() || !changesConnection {
+		return err
+	}
+
+	_, err = s.awaitReady(ctx, client.ObjectKeyFromObject(ra))
+	return err
+}
+
+func (s *setAgentCommand) applyURL(ra *v1alpha1.RemoteAgent) error {
+	if !s.changed("url") {
+		return nil
+	}
+	if len(ra.Spec.Interfaces) > 0 {
+		return fmt.Errorf("--url doesn't change the endpoint in spec.interfaces. Use kubectl edit remoteagent -n %s %s",
+			ra.Namespace, ra.Name)
+	}
+
+	ra.Spec.CardURL = s.url
+	return nil
+}
+
+// confirmNewOrigin asks before credentials that this command doesn't replace go to another host.
+func (s *setAgentCommand) confirmNewOrigin(ctx context.Context, before, after *v1alpha1.RemoteAgent) error {
+	kept := after.DeepCopy()
+	if s.hasBearer() {
+		kept.Spec.Authentication = nil
+	}
+
+	from := credentialOrigin(before)
+	to := credentialOrigin(after)
+	if from == to || !hasCredentials(kept) {
+		return nil
+	}
+
+	s.note("The operator will send the credentials of RemoteAgent %s to %s instead of %s.", after.Name, to, from)
+	if s.isDryRun() {
+		return nil
+	}
+	return s.askConfirmation(ctx, "Continue?", "nothing was changed")
+}
+
+func (s *setAgentCommand) applySettings(ra *v1alpha1.RemoteAgent) {
 	if s.changed("max-active-tasks") {
 		ra.Spec.Delivery.MaxActiveTasks = s.maxActiveTasks
 	}
@@ -88,8 +162,6 @@ func (s *setAgentCommand) run(ctx context.Context, args []string) error {
 		ra.Spec.AllowedNamespaces = allowedNamespaces(s.shareWith)
 		s.note("%s was shared %s, and is now shared %s.", ra.Name, before, screen.DescribeSharing(ra))
 	}
-
-	return s.patch(ctx, ra, patch, "configured")
 }
 
 // allowedNamespaces selects namespaces by name, because a tenant may be able to set any other label.

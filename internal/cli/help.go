@@ -25,7 +25,7 @@ An administrator sets up the following with values of the operator's Helm chart:
 The guides, also for upgrading and uninstalling: ` + docsURL
 
 const rootExample = "" +
-	`  kubectl delegation agent add reviewer https://reviewer.example.com --bearer-from-secret reviewer/token
+	`  kubectl delegation agent add reviewer https://reviewer.example.com --bearer-from-file token.txt
   git diff | kubectl delegation create --agent reviewer --text 'Review this' --file - --wait > review.md`
 
 const exitCodesHelp = `The exit codes of watch, result, --wait and get --exit-code:

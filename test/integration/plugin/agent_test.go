@@ -33,7 +33,7 @@ func TestAgentAddNeverChangesARemoteAgent(t *testing.T) {
 		s.Create(ra)
 		setAgentStatus(t, s, ra, vendorA, metav1.ConditionFalse)
 
-		expectOutput(t, s, "agent add "+name+" "+c.args, 1, "exists with another URL or other credentials", "kubectl edit")
+		expectOutput(t, s, "agent add "+name+" "+c.args, 1, "exists with another URL or other credentials", "agent set")
 		if generation := s.Kubectl("get", "ra", name, "-o", "jsonpath={.metadata.generation}"); generation != "1" {
 			t.Errorf("%s was changed: its generation is %s", name, generation)
 		}
@@ -114,5 +114,27 @@ func setAgentStatus(t *testing.T, s *harness.Space, ra *v1alpha1.RemoteAgent, en
 
 	if err := s.Client.Status().Update(t.Context(), ra); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestAgentSetAsksBeforeCredentialsGoToAnotherHost(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		flags string
+		code  int
+		want  string
+	}{
+		"another host needs consent": {"--url https://b.example.com", 1, "nothing was changed"},
+		"--yes gives it":             {"--url https://b.example.com --yes", 5, "configured"},
+		"another path needs none":    {"--url https://a.example.com/v2", 5, "configured"},
+		"a new token needs none":     {"--url https://b.example.com --bearer-from-secret b/token", 5, "configured"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := cluster.Space(t)
+			s.Create(s.RemoteAgent("https://a.example.com").Bearer("a", "token").Named("a").Build())
+
+			expectOutput(t, s, "agent set a --timeout 1ms "+c.flags, c.code, c.want)
+		})
 	}
 }
