@@ -29,7 +29,7 @@ func (p *plugin) connectToAgent(
 		return nil, fmt.Errorf("RemoteAgent %s isn't ready. To see why: %s", ra.Name, p.prompt.Command("agent describe", ra))
 	}
 
-	forwards, err := p.planPortForwards(ctx, ra)
+	forwards, err := p.planPortForwards(ctx, agentURLs(ra)...)
 	if err != nil {
 		return nil, err
 	}
@@ -53,6 +53,15 @@ func (p *plugin) connectToAgent(
 		SessionHeader: string(ra.Spec.SessionHeader),
 		Deduplicates:  true, // sends the idempotency key, for a proxy in front of the agent
 	})
+}
+
+// agentURLs returns the addresses that a client of a RemoteAgent contacts.
+func agentURLs(ra *v1alpha1.RemoteAgent) []string {
+	urls := []string{ra.Status.Endpoint.URL}
+	if authentication := ra.Spec.Authentication; authentication != nil && authentication.OAuth2 != nil {
+		urls = append(urls, authentication.OAuth2.TokenURL)
+	}
+	return urls
 }
 
 // hasCurrentEndpoint reports whether the manager has accepted status.endpoint for the current spec. An endpoint that is

@@ -27,7 +27,6 @@ import (
 	"k8s.io/streaming/pkg/httpstream"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 )
 
@@ -48,14 +47,18 @@ type portForward struct {
 
 type portForwards []portForward
 
-// planPortForwards returns a port-forward for each of a RemoteAgent's URLs that names a Service whose host name this
-// machine can't resolve. It contacts only the API server and DNS.
-func (p *plugin) planPortForwards(ctx context.Context, ra *v1alpha1.RemoteAgent) (portForwards, error) {
-	urls := []string{ra.Status.Endpoint.URL}
-	if authentication := ra.Spec.Authentication; authentication != nil && authentication.OAuth2 != nil {
-		urls = append(urls, authentication.OAuth2.TokenURL)
+// dialService connects to the address of a Service, through a port-forward if this machine needs one.
+func (p *plugin) dialService(ctx context.Context, network, address string) (net.Conn, error) {
+	forwards, err := p.planPortForwards(ctx, "//"+address)
+	if err != nil {
+		return nil, err
 	}
+	return forwards.dial(ctx, network, address)
+}
 
+// planPortForwards returns a port-forward for each URL that names a Service whose host name this machine can't resolve.
+// It contacts only the API server and DNS.
+func (p *plugin) planPortForwards(ctx context.Context, urls ...string) (portForwards, error) {
 	var forwards portForwards
 	for _, text := range urls {
 		u, err := url.Parse(text)
@@ -95,7 +98,7 @@ func (p *plugin) planPortForward(ctx context.Context, key client.ObjectKey, u *u
 		return portForward{}, err
 	}
 	if len(service.Spec.Selector) == 0 {
-		return portForward{}, errors.New("its Service selects no pods; run this command in a pod")
+		return portForward{}, errors.New("its Service selects no pods")
 	}
 
 	pods := &corev1.PodList{}
