@@ -136,8 +136,8 @@ func (p *plugin) getAgent(ctx context.Context, arg string) (*v1alpha1.RemoteAgen
 	}
 
 	agents := &v1alpha1.RemoteAgentList{}
-	if listErr := p.client.List(ctx, agents, client.InNamespace(key.Namespace)); listErr != nil {
-		return ra, err
+	if listErr := p.client.List(ctx, agents, client.InNamespace(key.Namespace)); apierrors.IsNotFound(listErr) {
+		return ra, err // the CRD is missing
 	}
 	return nil, &missingAgentError{key: key, similar: similarAgentNames(key.Name, agents.Items)}
 }

@@ -62,7 +62,8 @@ The command asks before it lets existing credentials go to another host.`,
 	f.StringVar(&s.url, "url", "", "the agent's base `URL`, or the URL of its card")
 	f.Int32Var(&s.maxActiveTasks, "max-active-tasks", 0, "how many tasks may run concurrently; 0 for no limit")
 	f.BoolVar(&s.suspend, "suspend", false, "start no new tasks; running tasks continue")
-	f.StringSliceVar(&s.shareWith, "share-with", nil, "all other `NAMESPACES` that may use the agent"+emptyMeansNone+repeatable)
+	f.StringSliceVar(&s.shareWith, "share-with", nil,
+		"all other `NAMESPACES` that may use the agent"+emptyMeansNone+repeatable)
 	f.Func("deduplicates-for", "the `DURATION` for which the agent remembers a messageId; the operator then resends "+
 		"after a lost response, which repeats work if the agent doesn't deduplicate", func(text string) (err error) {
 		s.retention, err = parseAge(text)

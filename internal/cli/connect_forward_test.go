@@ -66,7 +66,7 @@ func (w *serviceWorld) plan(t *testing.T) (portForwards, error) {
 	p := &plugin{client: cluster.Build(), flags: genericclioptions.NewConfigFlags(false)}
 
 	ra := &v1alpha1.RemoteAgent{Status: v1alpha1.RemoteAgentStatus{Endpoint: &v1alpha1.AgentInterface{URL: w.url}}}
-	return p.planPortForwards(t.Context(), ra)
+	return p.planPortForwards(t.Context(), agentURLs(ra)...)
 }
 
 func TestPlanPortForwards(t *testing.T) {

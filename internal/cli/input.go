@@ -35,6 +35,9 @@ func markFlagRequires(c *cobra.Command, flag, required string) {
 
 // checkInput runs before each command. commandLine is what the command's flags and arguments were parsed from.
 func (p *plugin) checkInput(c *cobra.Command, args, commandLine []string) error {
+	if c.Name() == cobra.ShellCompRequestCmd {
+		return nil // the line is still being typed
+	}
 	if slices.ContainsFunc(args, isBlank) {
 		return fmt.Errorf("an argument is empty: %s", c.UseLine())
 	}

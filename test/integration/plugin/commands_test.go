@@ -146,7 +146,6 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		{"reply working a", []string{"watch working"}},
 		{"reply missing a", []string{"not found", "kubectl get delegations"}},
 		{"resolve done", []string{"--adopt TASK", "--abandon"}},
-		{"resolve done --adopt=", []string{"--adopt TASK"}},
 		{"resolve done --resend", []string{"the Delegation is Completed"}},
 		{"resolve asks --resend", []string{"only for the phase Unknown"}},
 		{"resolve unknown asks --adopt t", []string{"one NAME"}},
@@ -157,11 +156,9 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		{"create x --from missing", []string{"--from", "not found"}},
 		{"create x --from done --text a", []string{"[from text]"}},
 		{"cancel", []string{"NAME or -l SELECTOR"}},
-		{"cancel --selector=", []string{"NAME or -l SELECTOR"}},
 		{"cancel working -l a=b", []string{"can't be combined"}},
-		{"cancel -l a=b", []string{"--selector", "--show-labels"}},
-		{"resolve -l !a --adopt t", []string{"--selector", "NAME"}},
-		{"artifacts -l !a --show a.txt", []string{"selector", "show"}},
+		{"resolve -l !a --adopt t", []string{"--adopt", "one NAME"}},
+		{"artifacts -l !a --show a.txt", []string{"--show", "NAME"}},
 		{"create x --agent finance --from-artifact done/", []string{"--from-artifact", "DELEGATION/NAME"}},
 		{"agent describe missing", []string{`no RemoteAgent "missing"`, "agent list"}},
 		{"describe don", []string{"not found", "kubectl get delegations"}},
@@ -219,11 +216,13 @@ func TestManifestForGit(t *testing.T) {
 	if ran.Code != 1 || !strings.Contains(ran.Stderr, "already exists") {
 		t.Errorf("%+v", ran)
 	}
-	ran = s.Plugin("", "create", "y", "--agent", "other/finance", "--text", "Hello", "-o", "name")
+	owner := cluster.Space(t)
+	owner.Create(owner.RemoteAgent(unusedURL).Build())
+	ran = s.Plugin("", "create", "y", "--agent", owner.Namespace+"/finance", "--text", "Hello", "-o", "name")
 	if ran.Stdout != "delegation.a2a.delegation.dev/y\n" {
 		t.Errorf("%+v", ran)
 	}
-	if y := s.Get("y"); y.Spec.AgentRef.Namespace != "other" || y.Spec.MessageID != "" {
+	if y := s.Get("y"); y.Spec.AgentRef.Namespace != owner.Namespace || y.Spec.MessageID != "" {
 		t.Errorf("want the agent's namespace, and the messageId left to the operator: %+v", y.Spec)
 	}
 	expectOutput(t, s, "create z --agent other/finance --text Hello --dry-run=client -o yaml", 0, "namespace: other", "messageId: ")

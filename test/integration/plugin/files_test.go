@@ -85,6 +85,7 @@ func TestAgentGetsLargeFilesAndLinksAfterAnInterruptedCreate(t *testing.T) {
 func TestEachDelegationOwnsItsLargeFile(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
+	s.Create(s.RemoteAgent(unusedURL).Build())
 	file := " --file " + writeInput(t, "ledger.csv", largeText)
 	const create = "create x --agent finance --message-id m --label team=books,app.kubernetes.io/instance=git"
 	requireOutput(t, s, create+file, 0, "x created")
@@ -123,6 +124,7 @@ func TestRefinementOfAConfidentialJobIsConfidential(t *testing.T) {
 func TestManifestWithALargeFileCanBeApplied(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
+	s.Create(s.RemoteAgent(unusedURL).Build())
 	create := "create x --agent finance --message-id m --file " + writeInput(t, "ledger.csv", largeText)
 	expectOutput(t, s, create+" --dry-run=server", 0, "configmap/x-file-", "x created (server dry run)")
 	manifest := expectOutput(t, s, create+" --dry-run=client -o yaml", 0, "--server-side").Stdout

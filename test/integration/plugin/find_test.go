@@ -61,8 +61,8 @@ func TestFindFailuresOfABatch(t *testing.T) {
 	w.run("summary", 2, "watch")
 	w.run("phase", 0, "get", "--phase", "Failed,Unknown")
 	w.compare()
-	if ran := expectOutput(t, s, "get job-1 --phase failed -o name", 0); ran.Output != "" {
-		t.Errorf("a completed Delegation is listed as failed: %s", ran.Output)
+	if ran := expectOutput(t, s, "get job-1 --phase failed -o name", 0); ran.Stdout != "" {
+		t.Errorf("a completed Delegation is listed as failed: %s", ran.Stdout)
 	}
 	for selector, want := range map[string]string{"status.phase=Failed": "job-2", "spec.agentRef.name=audit": "job-1"} {
 		if got := s.Kubectl("get", "dlg", "--field-selector", selector, "-o", "jsonpath={.items[*].metadata.name}"); got != want {
@@ -199,6 +199,7 @@ func TestCommandsShareSelectionFlags(t *testing.T) {
 	failed := func(ago time.Duration) v1alpha1.DelegationStatus {
 		return v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseFailed, CompletionTime: new(metav1.NewTime(time.Now().Add(-ago)))}
 	}
+	s.Create(s.RemoteAgent(unusedURL).Named("other").Build())
 	putBatch(t, s, failed(48*time.Hour), failed(time.Hour))
 	put(t, s, s.ReplyTo("reply", "job-1", harness.AnyDigest, "Yes").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseRejected})
 

@@ -89,6 +89,7 @@ func TestAgentAddSaysWhyAnAgentIsNotReady(t *testing.T) {
 func TestStandardInputBecomesAPart(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
+	s.Create(s.RemoteAgent(unusedURL).Build())
 	for name, c := range map[string]struct {
 		input string
 		check func(v1alpha1.Part) bool
@@ -113,6 +114,7 @@ func TestStandardInputBecomesAPart(t *testing.T) {
 func TestGeneratedNameRepeatsOnlyWithTheMessageID(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
+	s.Create(s.RemoteAgent(unusedURL).Build())
 	const create = "create --agent finance --text Hello"
 	expectOutput(t, s, create, 0, "created")
 	expectOutput(t, s, create, 0, "created")
@@ -168,6 +170,7 @@ func TestRetryWaitsForTheNewResult(t *testing.T) {
 func TestCheckAndWaitNoticeAMissingManager(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
+	s.Create(s.RemoteAgent(unusedURL).Build())
 	s.AwaitAuthorPolicy()
 	wait := s.StartPlugin("create", "--agent", "finance", "--text", "Hello", "--wait")
 	expectOutput(t, s, "check --timeout 1s", 1, "CRDs yes", "Admission policies yes all 7", "Manager no no manager responded")
@@ -199,9 +202,10 @@ func TestCheckDoesNotBlameThePolicyForATrustedUser(t *testing.T) {
 func TestGetSelectsWhatKubectlDeletes(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	for _, args := range []string{"a --agent finance", "b --agent audit", "c --agent shared/audit"} {
-		expectOutput(t, s, "create --text Hello "+args, 0)
-	}
+	shared := s.Delegation("c").Agent("audit").Build()
+	shared.Spec.AgentRef.Namespace = "shared"
+	s.Create(s.Delegation("a").Build(), s.Delegation("b").Agent("audit").Build(), shared)
+
 	for flags, want := range map[string]string{
 		"--agent audit":                    "b c",
 		"--agent shared/audit":             "c",

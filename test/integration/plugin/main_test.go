@@ -16,6 +16,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
+// unusedURL is the address of an agent that a test needs to exist, but never calls.
+const unusedURL = "http://127.0.0.1:1"
+
 var (
 	config  *rest.Config
 	cluster *harness.Cluster

@@ -173,7 +173,11 @@ func TestProbeRecordsOnlyWhatItSaw(t *testing.T) {
 			t.Parallel()
 			s, agent := shared.In(t), harness.StartScriptedAgent(t, c.switches)
 			createConfiguredAgent(s, s.RemoteAgent(agent.URL).Named(name).Build())
-			requireProbe(t, s.Plugin("", "agent", "probe", name, "--yes", "--apply", "--text", c.text), c.want...)
+			args := []string{"agent", "probe", name, "--yes", "--apply"}
+			if c.text != "" {
+				args = append(args, "--text", c.text)
+			}
+			requireProbe(t, s.Plugin("", args...), c.want...)
 			got := s.Kubectl("get", "ra", name, "-o",
 				"jsonpath={.spec.contract.deduplication.mode}/{.spec.contract.taskLookup.mode}/{.spec.contract.contextId}")
 			if got != c.contract {

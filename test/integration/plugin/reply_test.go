@@ -181,7 +181,7 @@ func TestStructuredQuestionGetsValidReply(t *testing.T) {
 		{name: "confirms-adk-tool", args: "--approve", question: confirmation, reply: `"parts":[` + confirmed + `]`,
 			shown: "asks: Refund?\n  |   call   nothing {}\n  call   refund\n           order  7\n",
 			refused: map[string]string{
-				"yes": "--approve | --reject", "--approve --data {}": "no additional parts", "--approve --digest=": "it is empty",
+				"yes": "--approve | --reject", "--approve --data {}": "no additional parts", "--approve --digest=": "--digest is empty",
 			}},
 		{name: "sends-any-part", args: "--part " + confirmed, question: confirmation, reply: `"parts":[` + confirmed + `]`},
 		{

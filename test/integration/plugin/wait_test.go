@@ -24,13 +24,15 @@ func TestWaitEndsIfOnlyAUserCanContinue(t *testing.T) {
 	s.Create(s.RemoteAgent(url).Build(), s.Secret("token", map[string]string{"token": "wrong"}),
 		s.RemoteAgent(locked.URL).Named("locked").Bearer("token", "token").Build(),
 		s.RemoteAgent(url).Named("no-secret").Bearer("missing", "token").Build())
+	s.Create(s.Delegation("earlier").Agent("removed").Build())
+
 	waits := map[string]*harness.Process{}
-	for _, agent := range []string{"misspelled", "locked", "no-secret"} {
+	for _, agent := range []string{"removed", "locked", "no-secret"} {
 		waits[agent] = s.StartPlugin("create", agent, "--agent", agent, "--text", "Hello", "--wait")
 	}
 	const step = "create x --agent finance --from-configmap september/ledger.csv --wait -o name"
 	expectOutput(t, s, step+" --timeout 2s", 5) // the ConfigMap may only be applied later
-	for _, name := range []string{"x", "misspelled", "no-secret"} {
+	for _, name := range []string{"x", "removed", "no-secret"} {
 		endGracePeriod(s, name)
 	}
 	expectOutput(t, s, step, 6, "did not complete", "september")
@@ -91,6 +93,7 @@ func endGracePeriod(s *harness.Space, name string) {
 func TestRepeatedCreateFollowsOnlyTheSameMessage(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
+	s.Create(s.RemoteAgent(unusedURL).Build(), s.RemoteAgent(unusedURL).Named("other").Build())
 	const step = `create x --agent finance --data {"z":1.0,"a":[9007199254740993,null,"<"]} --from-artifact extract/invoices.csv`
 	expectOutput(t, s, step, 0, "created")
 	want := v1alpha1.ArtifactReference{Delegation: "extract", Name: "invoices.csv"}
