@@ -123,7 +123,7 @@ func (g *getCommand) printByUrgency(ctx context.Context, list []*v1alpha1.Delega
 	if len(list) == 0 {
 		return nil
 	}
-	if err := g.dropVoidClaims(ctx, list...); err != nil {
+	if err := g.refreshClaims(ctx, list...); err != nil {
 		return err
 	}
 
@@ -170,11 +170,11 @@ func (p *plugin) countJobsAhead(ctx context.Context, rows []*v1alpha1.Delegation
 
 // exitWithOutcome returns the most severe exit code of the Delegations.
 func (p *plugin) exitWithOutcome(ctx context.Context, list []*v1alpha1.Delegation) error {
-	failure := p.dropVoidClaims(ctx, list...)
+	failure := p.refreshClaims(ctx, list...)
 	find := func(namespace, name string) *v1alpha1.Delegation {
 		d, err := compose.Find(ctx, p.client, namespace, name)
 		if d != nil {
-			err = p.dropVoidClaims(ctx, d)
+			err = p.refreshClaims(ctx, d)
 		}
 		failure = cmp.Or(failure, err)
 		return d

@@ -115,3 +115,19 @@ func (p *plugin) dropVoidClaims(ctx context.Context, list ...*v1alpha1.Delegatio
 
 	return nil
 }
+
+// refreshClaims drops the void claims, and then gives each open question to its pending reply, if it has one.
+func (p *plugin) refreshClaims(ctx context.Context, list ...*v1alpha1.Delegation) error {
+	if err := p.dropVoidClaims(ctx, list...); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(list, state.HasOpenQuestion) {
+		return nil
+	}
+
+	all, _, _ := p.listDelegations(ctx, "") // the user may be allowed to read only the named jobs
+	for _, d := range list {
+		*d = *state.WithPendingReply(d, all)
+	}
+	return nil
+}

@@ -41,6 +41,8 @@ type watcher struct {
 
 	// seen holds the last known state of each Delegation, including deleted ones.
 	seen map[client.ObjectKey]*v1alpha1.Delegation
+	// replies holds the unfinished replies that exist, whether or not they are selected.
+	replies map[client.ObjectKey]*v1alpha1.Delegation
 	// rows has an entry for each selected Delegation.
 	rows map[client.ObjectKey]watchRow
 	// blockedSince is when all had settled with at least one blocked, and zero otherwise.
@@ -64,6 +66,7 @@ func (p *plugin) newWatcher(progress io.Writer) *watcher {
 		plugin:   p,
 		progress: progress,
 		seen:     map[client.ObjectKey]*v1alpha1.Delegation{},
+		replies:  map[client.ObjectKey]*v1alpha1.Delegation{},
 		rows:     map[client.ObjectKey]watchRow{},
 	}
 }
@@ -232,6 +235,7 @@ func ignoreOutage(err error) error {
 
 // replace records a complete list. Delegations that it lacks are marked as deleted.
 func (w *watcher) replace(list []*v1alpha1.Delegation) {
+	clear(w.replies)
 	for key := range w.rows {
 		w.record(w.seen[key], true)
 	}
@@ -247,6 +251,11 @@ func (w *watcher) record(d *v1alpha1.Delegation, deleted bool) {
 	previous := w.seen[key]
 	w.seen[key] = d
 
+	delete(w.replies, key)
+	if state.IsUnfinishedReply(d) && !deleted {
+		w.replies[key] = d
+	}
+
 	selected := w.only == nil || w.only.Has(key)
 	if !selected {
 		return
@@ -258,8 +267,13 @@ func (w *watcher) record(d *v1alpha1.Delegation, deleted bool) {
 	}
 }
 
+// find returns the last known state of a Delegation, including its pending reply, or nil.
 func (w *watcher) find(namespace, name string) *v1alpha1.Delegation {
-	return w.seen[client.ObjectKey{Namespace: namespace, Name: name}]
+	d := w.seen[client.ObjectKey{Namespace: namespace, Name: name}]
+	if d == nil || !state.HasOpenQuestion(d) {
+		return d
+	}
+	return state.WithPendingReply(d, slices.Collect(maps.Values(w.replies)))
 }
 
 func (w *watcher) isDeleted(d *v1alpha1.Delegation) bool {
@@ -268,7 +282,7 @@ func (w *watcher) isDeleted(d *v1alpha1.Delegation) bool {
 
 func (w *watcher) oldestFirst() (list []*v1alpha1.Delegation) {
 	for key := range w.rows {
-		list = append(list, w.seen[key])
+		list = append(list, w.find(key.Namespace, key.Name))
 	}
 
 	slices.SortFunc(list, state.CompareAge)

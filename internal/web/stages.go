@@ -71,7 +71,7 @@ func answeredJobs(all []*v1alpha1.Delegation) sets.Set[*v1alpha1.Delegation] {
 			}
 		}
 
-		if isPendingReply(d) {
+		if state.IsUnfinishedReply(d) {
 			job := byKey[client.ObjectKey{Namespace: d.Namespace, Name: d.Spec.Continues.Name}]
 			if job != nil && state.IsReplyTo(d, job) {
 				answered.Insert(job)
@@ -108,9 +108,5 @@ func listWaiting(all []*v1alpha1.Delegation) []*v1alpha1.Delegation {
 
 // isNeededByInbox reports whether a Delegation waits for a user, or is a reply that ends such a wait.
 func isNeededByInbox(d *v1alpha1.Delegation) bool {
-	return stageOf(d, false) == waiting || isPendingReply(d)
-}
-
-func isPendingReply(d *v1alpha1.Delegation) bool {
-	return d.Spec.Continues != nil && !record.IsFinished(d)
+	return stageOf(d, false) == waiting || state.IsUnfinishedReply(d)
 }

@@ -103,8 +103,7 @@ func (t *conversationTree) withoutVoidClaim(d *v1alpha1.Delegation) *v1alpha1.De
 
 	d = d.DeepCopy()
 	claim := state.Claim(d)
-	unconfirmed := claim != nil && claim.Time == nil
-	if unconfirmed && !state.HasClaim(t.byName[claim.Name], claim) {
+	if state.HasPendingReply(d) && !state.HasClaim(t.byName[claim.Name], claim) {
 		d.Status.LatestQuestion().Reply = nil
 	}
 

@@ -72,6 +72,8 @@ func activity(d *v1alpha1.Delegation) string {
 		return ""
 	case record.IsRetryPending(d):
 		return "a retry is requested"
+	case state.HasPendingReply(d):
+		return "reply pending: " + state.Claim(d).Name
 	case state.Claim(d) != nil:
 		return "has the reply " + state.Claim(d).Name
 	case state.HasRepeatedQuestion(d):

@@ -52,7 +52,8 @@ func ExitCode(d *v1alpha1.Delegation) Code {
 	}
 }
 
-// EffectiveExitCode is like ExitCode, but a waiting job inherits the code of any dependency that needs the user.
+// EffectiveExitCode is like ExitCode, but a waiting job inherits the code of any dependency or pending reply that
+// needs the user.
 func EffectiveExitCode(d *v1alpha1.Delegation, find Finder) Code {
 	return effectiveExitCode(d, find, sets.New[string]())
 }
@@ -64,6 +65,9 @@ func effectiveExitCode(d *v1alpha1.Delegation, find Finder, visited sets.Set[str
 	visited.Insert(d.Name)
 
 	code := ExitCode(d)
+	if HasPendingReply(d) {
+		return Worst(code, pendingReplyCode(d, find))
+	}
 	if d.Status.Reason() != v1alpha1.ReasonWaitingForDelegation || d.Spec.Continues != nil {
 		return code
 	}
@@ -75,6 +79,15 @@ func effectiveExitCode(d *v1alpha1.Delegation, find Finder, visited sets.Set[str
 		}
 	}
 	return code
+}
+
+func pendingReplyCode(job *v1alpha1.Delegation, find Finder) Code {
+	claim := Claim(job)
+	reply := find(job.Namespace, claim.Name)
+	if !HasClaim(reply, claim) || record.IsFinished(reply) {
+		return Timeout
+	}
+	return ExitCode(reply)
 }
 
 // Worst returns the most severe of the codes, or Done if there are none.

@@ -40,12 +40,48 @@ func Claim(job *v1alpha1.Delegation) *v1alpha1.Reply {
 	return question.Reply
 }
 
+// HasPendingReply reports whether a job's question has a reply that the agent isn't known to have accepted.
+func HasPendingReply(job *v1alpha1.Delegation) bool {
+	claim := Claim(job)
+	return claim != nil && claim.Time == nil
+}
+
+// WithPendingReply returns a copy of the job in which the oldest unfinished reply among the candidates has claimed the
+// open question. Without such a reply, it returns the job. The operator records a claim only just before it sends the
+// reply, so the question looks unanswered while the agent is down.
+func WithPendingReply(job *v1alpha1.Delegation, candidates []*v1alpha1.Delegation) *v1alpha1.Delegation {
+	if !HasOpenQuestion(job) {
+		return job
+	}
+
+	var pending []*v1alpha1.Delegation
+	for _, d := range candidates {
+		answersJob := d.Namespace == job.Namespace && IsReplyTo(d, job) && !IsForOtherJob(d, job)
+		if answersJob && !record.IsFinished(d) {
+			pending = append(pending, d)
+		}
+	}
+	if len(pending) == 0 {
+		return job
+	}
+
+	reply := slices.MinFunc(pending, CompareAge)
+	job = job.DeepCopy()
+	job.Status.LatestQuestion().Reply = &v1alpha1.Reply{Name: reply.Name, UID: reply.UID}
+	return job
+}
+
 // HasClaim reports whether a claim is still valid. holder is the Delegation that the claim names, or nil if it is gone.
 func HasClaim(holder *v1alpha1.Delegation, claim *v1alpha1.Reply) bool {
 	if holder == nil || holder.UID != claim.UID {
 		return false
 	}
 	return !HasEndedUnaccepted(holder)
+}
+
+// IsUnfinishedReply reports whether d is a reply that the agent may still receive.
+func IsUnfinishedReply(d *v1alpha1.Delegation) bool {
+	return d.Spec.Continues != nil && !record.IsFinished(d)
 }
 
 // IsReplyTo reports whether d is a reply to a job's latest question, and hasn't failed.
