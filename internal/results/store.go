@@ -288,6 +288,9 @@ func mainEntry(entries []v1alpha1.ArtifactStatus, parts []Part, main int) *v1alp
 	return nil
 }
 
+// CauseUnread explains the omission of results that the A2A client couldn't read from the agent.
+const CauseUnread = "the agent's response is too large to be read completely, or the agent only lists the task"
+
 // explainOmissions returns the results with an explanation of any missing content.
 func explainOmissions(
 	results v1alpha1.Results, d *v1alpha1.Delegation, returned Returned, refusal error,
@@ -312,7 +315,7 @@ func explainOmissions(
 	case d.Spec.Output.Store == v1alpha1.OutputNone:
 		cause = "spec.output.store is None"
 	case unread > 0:
-		cause = "the agent's response is too large to be read completely, or the agent only lists the task"
+		cause = CauseUnread
 	default:
 		cause = "it is too large to be kept in the cluster; configure a bucket for results of this size"
 	}

@@ -195,7 +195,7 @@ func timelineFacts(d *v1alpha1.Delegation, now time.Time) []Fact {
 
 // explainStop returns the operator's explanation if a Delegation isn't simply running, asking or completed.
 func explainStop(d *v1alpha1.Delegation) string {
-	if missing := state.DescribeMissingJobResults(d); missing != "" && record.IsFinished(d) {
+	if missing := state.ExplainMissingJobResults(d); missing != "" && record.IsFinished(d) {
 		return missing
 	}
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
 // maxMissingNames limits how many incomplete results a warning names.
@@ -17,18 +18,30 @@ func IsResultMissing(d *v1alpha1.Delegation) bool {
 	return d.Status.Reason() == v1alpha1.ReasonResultMissing
 }
 
-// DescribeMissingJobResults is like DescribeMissingResults, and adds the command that downloads the results. For a job
-// that was marked as done, it reports who did so and why.
+// DescribeMissingJobResults is like ExplainMissingJobResults, and adds the command that downloads the results.
 func DescribeMissingJobResults(d *v1alpha1.Delegation) string {
-	if IsMarkedDone(d) && d.Spec.Continues == nil {
-		return "there are no results, because the job was " + Ready(d).Message
-	}
-
-	text := DescribeMissingResults(d.Status.Results)
-	if text == "" || d.Status.TaskID == "" {
+	text := ExplainMissingJobResults(d)
+	if text == "" || IsMarkedDone(d) || !canDownload(d) {
 		return text
 	}
 	return text + ". To get it from the agent: " + Prompt{}.downloadCommand(d)
+}
+
+// ExplainMissingJobResults is like DescribeMissingResults. For a job that was marked as done, it reports who did so and
+// why.
+func ExplainMissingJobResults(d *v1alpha1.Delegation) string {
+	if IsMarkedDone(d) && d.Spec.Continues == nil {
+		return "there are no results, because the job was " + Ready(d).Message
+	}
+	return DescribeMissingResults(d.Status.Results)
+}
+
+// canDownload reports whether the plugin may be able to fetch results that the cluster lacks. It has the operator's
+// A2A client, so it can't read a response that the operator couldn't.
+func canDownload(d *v1alpha1.Delegation) bool {
+	omitted := d.Status.OmittedArtifacts
+	onlyUnread := omitted != nil && omitted.Message == results.CauseUnread && omitted.Truncated == 0
+	return d.Status.TaskID != "" && !onlyUnread
 }
 
 // DescribeMissingResults explains which results weren't stored, and why. It returns an empty string if all were.

@@ -6,6 +6,7 @@ package state
 import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // resultStep returns the step that retrieves the results of a completed Delegation.
@@ -16,8 +17,11 @@ func (p Prompt) resultStep(d *v1alpha1.Delegation) Step {
 	}
 
 	incomplete := IsResultMissing(d) || status.HasExpired() || DescribeMissingResults(status.Results) != ""
-	if incomplete && status.TaskID != "" {
+	if incomplete && canDownload(d) {
 		return Step{"Download the results, if the agent still has them", p.downloadCommand(d)}
+	}
+	if incomplete && status.TaskID != "" {
+		return Step{Advice: "Ask the agent's owner for the results of task " + textutil.CleanLine(status.TaskID)}
 	}
 	if !hasStoredResults(d) {
 		return Step{}

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
 type option = func(*v1alpha1.Delegation)
@@ -72,6 +73,10 @@ func TestNextStep(t *testing.T) {
 	history := func(d *v1alpha1.Delegation) { d.Status.Questions[0].Fingerprint.History = "22" }
 	canceled := func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }
 	agentGone := func(d *v1alpha1.Delegation) { d.Status.Delivery.Cancellation = v1alpha1.CancellationRequested }
+	sendHangs := func(d *v1alpha1.Delegation) { d.Status.Delivery.WaitsFor = v1alpha1.WaitsForResponse }
+	unread := func(d *v1alpha1.Delegation) {
+		d.Status.OmittedArtifacts = &v1alpha1.OmittedArtifacts{Unlisted: 1, Message: results.CauseUnread}
+	}
 	shared := func(d *v1alpha1.Delegation) { d.Spec.AgentRef.Namespace = "platform" }
 	noAgent := func(d *v1alpha1.Delegation) { d.Status.Delivery.WaitsFor = v1alpha1.WaitsForAgent }
 	artifact := func(d *v1alpha1.Delegation) { d.Status.Artifacts = []v1alpha1.ArtifactStatus{{Name: "a.md"}} }
@@ -95,31 +100,33 @@ func TestNextStep(t *testing.T) {
 		all  list
 		want string
 	}{
-		"running":            {list{job("Working", "Working", task)}, "watch x"},
-		"no progress":        {list{job("Working", "NoProgress", task)}, "cancel x"},
-		"completed":          {list{job("Completed", "Completed", artifact, mainResult), reply("Completed", "Completed")}, "result x"},
-		"no main result":     {list{job("Completed", "Completed", artifact)}, "artifacts x"},
-		"result missing":     {list{job("Completed", "ResultMissing", task)}, "artifacts x --from-agent --save x"},
-		"history question":   {list{job("InputRequired", "InputRequired", task, question, history)}, "reply x --digest 11"},
-		"rejected reply":     {list{asking, reply("Rejected", "Rejected")}, "reply x --digest 11"},
-		"unsent reply":       {list{asking, reply("Pending", "AgentUnreachable")}, "agent describe finance"},
-		"unknown reply":      {list{asking, reply("Unknown", "OutcomeUnknown")}, "resolve r (--done | --abandon)"},
-		"waiting reply":      {list{asking, reply("Pending", "WaitingForDelegation")}, "watch r"},
-		"lost task":          {list{lost, reply("Pending", "AgentUnreachable")}, "resolve x --abandon"},
-		"task just lost":     {list{job("InputRequired", "AgentFailing", task, question)}, "resolve x --abandon"},
-		"abandoned":          {list{job("Failed", "Abandoned", task)}, "retry x --force"},
-		"failed dependency":  {list{job("Failed", "Failed"), newDelegation("y", "Pending", "DependencyFailed", refinesX)}, "retry x"},
-		"cycle":              {list{job("Pending", "WaitingForDelegation", refinesX)}, "watch x"},
-		"messageId in use":   {list{job("Rejected", "MessageIDInUse")}, "create NEW-NAME --from x"},
-		"rejected spec":      {list{job("Rejected", "Rejected")}, ""},
-		"context is blocked": {list{job("Pending", "WaitingForContext")}, "cancel x"},
-		"canceling":          {list{job("Working", "Canceling", task, canceled)}, "watch x"},
-		"cancel is stuck":    {list{job("Working", "Canceling", task, canceled, agentGone)}, "resolve x --abandon"},
-		"canceled":           {list{job("Canceled", "Canceled", canceled)}, ""},
-		"misspelled agent":   {list{job("Pending", "ObjectNotFound", noAgent)}, "agent list"},
-		"access denied":      {list{job("Pending", "AccessDenied", noAgent)}, "watch x"},
-		"suspended agent":    {list{job("Pending", "Suspended")}, "agent set --suspend=false finance"},
-		"shared agent":       {list{job("Pending", "AuthenticationFailed", shared)}, ""},
+		"running":             {list{job("Working", "Working", task)}, "watch x"},
+		"no progress":         {list{job("Working", "NoProgress", task)}, "cancel x"},
+		"completed":           {list{job("Completed", "Completed", artifact, mainResult), reply("Completed", "Completed")}, "result x"},
+		"no main result":      {list{job("Completed", "Completed", artifact)}, "artifacts x"},
+		"result missing":      {list{job("Completed", "ResultMissing", task)}, "artifacts x --from-agent --save x"},
+		"response too large":  {list{job("Completed", "ResultMissing", task, unread)}, ""},
+		"history question":    {list{job("InputRequired", "InputRequired", task, question, history)}, "reply x --digest 11"},
+		"rejected reply":      {list{asking, reply("Rejected", "Rejected")}, "reply x --digest 11"},
+		"unsent reply":        {list{asking, reply("Pending", "AgentUnreachable")}, "agent describe finance"},
+		"unknown reply":       {list{asking, reply("Unknown", "OutcomeUnknown")}, "resolve r (--done | --abandon)"},
+		"waiting reply":       {list{asking, reply("Pending", "WaitingForDelegation")}, "watch r"},
+		"lost task":           {list{lost, reply("Pending", "AgentUnreachable")}, "resolve x --abandon"},
+		"task just lost":      {list{job("InputRequired", "AgentFailing", task, question)}, "resolve x --abandon"},
+		"abandoned":           {list{job("Failed", "Abandoned", task)}, "retry x --force"},
+		"failed dependency":   {list{job("Failed", "Failed"), newDelegation("y", "Pending", "DependencyFailed", refinesX)}, "retry x"},
+		"cycle":               {list{job("Pending", "WaitingForDelegation", refinesX)}, "watch x"},
+		"messageId in use":    {list{job("Rejected", "MessageIDInUse")}, "create NEW-NAME --from x"},
+		"rejected spec":       {list{job("Rejected", "Rejected")}, ""},
+		"context is blocked":  {list{job("Pending", "WaitingForContext")}, "cancel x"},
+		"canceling":           {list{job("Working", "Canceling", task, canceled)}, "watch x"},
+		"cancel is stuck":     {list{job("Working", "Canceling", task, canceled, agentGone)}, "resolve x --abandon"},
+		"canceled send hangs": {list{job("Sending", "Canceling", canceled, sendHangs)}, "resolve x --abandon"},
+		"canceled":            {list{job("Canceled", "Canceled", canceled)}, ""},
+		"misspelled agent":    {list{job("Pending", "ObjectNotFound", noAgent)}, "agent list"},
+		"access denied":       {list{job("Pending", "AccessDenied", noAgent)}, "watch x"},
+		"suspended agent":     {list{job("Pending", "Suspended")}, "agent set --suspend=false finance"},
+		"shared agent":        {list{job("Pending", "AuthenticationFailed", shared)}, ""},
 	} {
 		for _, d := range c.all {
 			step := NextStep(Prompt{Namespace: "books"}, d, c.all)

@@ -42,10 +42,7 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 	case v1alpha1.ReasonNoProgress, v1alpha1.ReasonQueueBlocked:
 		return Step{"If the task is stuck, cancel it", p.Command("cancel", d)}
 	case v1alpha1.ReasonCanceling:
-		// Abandoning leaves the task running, so it is only for a cancellation to which the agent hasn't responded.
-		if d.Status.Delivery.Cancellation == v1alpha1.CancellationRequested {
-			return p.abandonStep(d)
-		}
+		return p.cancelingStep(d)
 	case v1alpha1.ReasonObjectNotFound, v1alpha1.ReasonWaitingForObjects:
 		return p.missingObjectStep(d)
 	case v1alpha1.ReasonAccessDenied:
@@ -65,6 +62,19 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 
 	if record.NeedsIntervention(reason) {
 		return Step{"Fix the cause, and then follow the progress", p.Command("watch", d)}
+	}
+	return p.watchStep(d)
+}
+
+// cancelingStep suggests abandoning only while the agent doesn't respond, because that leaves the task running.
+func (p Prompt) cancelingStep(d *v1alpha1.Delegation) Step {
+	delivery := d.Status.Delivery
+	if delivery.Cancellation == v1alpha1.CancellationRequested {
+		return p.abandonStep(d)
+	}
+	if delivery.WaitsFor == v1alpha1.WaitsForResponse {
+		const advice = "If you can't wait for the agent's response, stop waiting. The agent may continue the work"
+		return Step{advice, p.Command("resolve", d) + " --abandon"}
 	}
 	return p.watchStep(d)
 }
