@@ -183,7 +183,7 @@ func describeArtifact(a v1alpha1.ArtifactStatus) string {
 func timelineFacts(d *v1alpha1.Delegation, now time.Time) []Fact {
 	var facts []Fact
 	for _, event := range rawTimeline(d) {
-		at := "--:--:--"
+		at := fmt.Sprintf("%-*s", len(Time(now, now)), "--:--:--")
 		if !event.Time.IsZero() {
 			at = Time(event.Time, now)
 		}

@@ -232,9 +232,9 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-func TestTimeHasTheDateUnlessItIsToday(t *testing.T) {
-	now := time.Date(2026, 10, 2, 0, 30, 0, 0, time.FixedZone("Berlin", 2*60*60))
-	for ago, want := range map[time.Duration]string{time.Minute: "00:29:00", time.Hour: "2026-10-01 23:30:00"} {
+func TestTimeHasTheZoneAndOmitsTodaysDate(t *testing.T) {
+	now := time.Date(2026, 10, 2, 0, 30, 0, 0, time.FixedZone("CEST", 2*60*60))
+	for ago, want := range map[time.Duration]string{time.Minute: "00:29:00 CEST", time.Hour: "2026-10-01 23:30:00 CEST"} {
 		if got := Time(now.Add(-ago).UTC(), now); got != want {
 			t.Errorf("%s ago is %q, want %q", ago, got, want)
 		}

@@ -157,14 +157,14 @@ func join(separator string, texts ...string) string {
 	return strings.Join(slices.DeleteFunc(slices.Clone(texts), func(s string) bool { return s == "" }), separator)
 }
 
-// Time formats a time in the user's time zone. It omits today's date.
+// Time formats a time in the user's time zone, which it names. It omits today's date.
 func Time(at, now time.Time) string {
 	at = at.In(now.Location())
 	if at.Format(time.DateOnly) != now.Format(time.DateOnly) {
-		return at.Format(time.DateTime)
+		return at.Format(time.DateTime + " MST")
 	}
 
-	return at.Format(time.TimeOnly)
+	return at.Format(time.TimeOnly + " MST")
 }
 
 // Size formats a number of bytes, such as "1.5 KiB". It returns an empty string for zero.

@@ -44,7 +44,7 @@ function morph(old, fresh) {
   }
 }
 
-const timeOptions = { month: 'short', day: 'numeric', hour: 'numeric', minute: 'numeric' };
+const timeOptions = { month: 'short', day: 'numeric', hour: 'numeric', minute: 'numeric', timeZoneName: 'short' };
 const timeFormat = new Intl.DateTimeFormat(undefined, timeOptions);
 const timelineFormat = new Intl.DateTimeFormat(undefined, { ...timeOptions, second: 'numeric' });
 

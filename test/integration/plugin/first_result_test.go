@@ -36,7 +36,7 @@ func TestTwoCommandsLeadFromNothingToAResult(t *testing.T) {
 
 	ran := s.Plugin("Reconcile September 2026", "create", "--agent", "finance", "--text", "-", "--file",
 		harness.Root(t)+"/config/samples/data/ledger.csv", "--from-configmap", "september/bank.csv", "--wait")
-	created := regexp.MustCompile(`/(finance-\w+) created\n(?s:.*)\d\d:\d\d:\d\d  finance-\w+ +Completed`).FindStringSubmatch(ran.Stderr)
+	created := regexp.MustCompile(`/(finance-\w+) created\n(?s:.*)\d\d:\d\d:\d\d \S+  finance-\w+ +Completed`).FindStringSubmatch(ran.Stderr)
 	if ran.Code != 0 || created == nil {
 		t.Fatalf("%+v", ran)
 	}

@@ -62,7 +62,7 @@ var (
 	ages   = regexp.MustCompile(` [0-9]+s `)
 	pins   = regexp.MustCompile(`--digest [0-9a-f]{16}`)
 	times  = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
-	clocks = regexp.MustCompile(`\b\d\d:\d\d:\d\d `)
+	clocks = regexp.MustCompile(`\b\d\d:\d\d:\d\d \S+ `)
 	spans  = regexp.MustCompile(`(after|,) \d+s\b`)
 	ports  = regexp.MustCompile(`127\.0\.0\.1:[0-9]+`)
 )
@@ -79,14 +79,14 @@ func (w *screens) settled(text string) string {
 	text = ages.ReplaceAllStringFunc(text, func(age string) string { return " 9s" + strings.Repeat(" ", max(1, len(age)-3)) })
 	text = pins.ReplaceAllString(text, "--digest 0123456789abcdef")
 	text = times.ReplaceAllString(text, "2026-10-01T12:00:00Z")
-	text = clocks.ReplaceAllString(text, "12:00:00 ")
+	text = clocks.ReplaceAllString(text, "12:00:00 UTC ")
 	text = spans.ReplaceAllString(text, "$1 9s")
 	text = ports.ReplaceAllString(text, "127.0.0.1:8090")
 	return strings.ReplaceAll(text, w.s.Namespace, "books")
 }
 
 // moving are lines about what passes by: which of them are seen depends on how fast the machine is.
-var moving = regexp.MustCompile(`(?m)^[\d:]+ +\S+ +(Pending|Sending|Submitted|Working)\b.*\n`)
+var moving = regexp.MustCompile(`(?m)^[\d:]+ \S+ +\S+ +(Pending|Sending|Submitted|Working)\b.*\n`)
 
 // compare holds the screens against their files, or writes these.
 func (w *screens) compare() {

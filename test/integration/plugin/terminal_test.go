@@ -92,7 +92,7 @@ func TestWatchOfManyJobsRewritesOneLineOfCounts(t *testing.T) {
 	tty := startTerminal(t, s, "kubectl delegation watch")
 	tty.await("5 of 6 finished: 5 Completed, 1 Working")
 	s.Kubectl("patch", "dlg", "job-1", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Failed"}}`)
-	want := regexp.MustCompile(`^(\r\x1b\[K\d\d:\d\d:\d\d  [^\r\n]+){2}\r\n1 of 6 did not complete:\r\n +job-1 +Failed`)
+	want := regexp.MustCompile(`^(\r\x1b\[K\d\d:\d\d:\d\d \S+  [^\r\n]+){2}\r\n1 of 6 did not complete:\r\n +job-1 +Failed`)
 	if shown := tty.requireExit(2); !want.MatchString(shown) {
 		t.Errorf("the terminal shows %q", shown)
 	}

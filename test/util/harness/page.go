@@ -137,10 +137,10 @@ func AwaitListener(t testing.TB, address string) {
 }
 
 // RequireLines requires that each line that a page shows begins a line of the output. The number of spaces doesn't
-// matter, … matches any text, and 15:04:05 matches any time.
+// matter, … matches any text, and 15:04:05 UTC matches any time in any zone.
 func (term *Terminal) RequireLines(output, shown string) {
 	term.t.Helper()
-	wildcards := strings.NewReplacer("…", ".*", "15:04:05", `\d\d:\d\d:\d\d`)
+	wildcards := strings.NewReplacer("…", ".*", "15:04:05 +UTC", `\d\d:\d\d:\d\d \S+`)
 	for line := range strings.Lines(term.Localize(shown)) {
 		pattern := wildcards.Replace(strings.Join(strings.Fields(regexp.QuoteMeta(line)), " +"))
 		if !regexp.MustCompile(`(?m)^ *` + pattern).MatchString(output) {
