@@ -4,37 +4,134 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 )
 
+const describeLong = `Show a job's timeline with its replies, follow-ups and artifacts, and suggest the next step.
+For a schedule, show its state, its next time and its latest runs. Agents and receipts can be described too.
+
+KIND is delegation, schedule, agent or receipt, or kubectl's name for one of them. Without KIND, they are tried in
+that order.`
+
 func (p *plugin) describe() *cobra.Command {
 	return &cobra.Command{
-		Use:               "describe NAME",
+		Use:               "describe [KIND/]NAME",
 		Aliases:           []string{"tree"},
-		Short:             "Show a job's history, and what to do next",
-		Long:              "Show a job's timeline with its replies, follow-ups and artifacts, and suggest the next step.",
+		Short:             "Show a job or a schedule, and what to do next",
+		Long:              describeLong,
+		Example:           "  kubectl delegation describe schedule/nightly",
 		SuggestFor:        []string{"logs", "status"},
 		RunE:              p.action(1, 1, p.runDescribe),
-		ValidArgsFunction: p.completeDelegations(1, nil),
+		ValidArgsFunction: p.completeDescribed,
 	}
 }
 
-func (p *plugin) runDescribe(ctx context.Context, names []string) error {
-	d, err := p.getDelegation(ctx, names[0])
+func (p *plugin) completeDescribed(
+	c *cobra.Command, args []string, prefix string,
+) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, noFiles
+	}
+
+	jobs, _ := p.completeDelegations(1, nil)(c, args, prefix)
+	schedules, _ := p.completeSchedules()(c, args, prefix)
+	return append(jobs, schedules...), noFiles
+}
+
+func (p *plugin) runDescribe(ctx context.Context, args []string) error {
+	object, err := p.findObject(ctx, args[0])
 	if err != nil {
 		return err
 	}
 
-	all, _, err := p.listDelegations(ctx, "")
-	if err != nil {
-		return err
-	}
+	all, _, listErr := p.listDelegations(ctx, "")
+	width := terminalWidth(p.Out)
+	now := time.Now()
 
-	p.printf("%s", screen.Describe(p.prompt, d, all, terminalWidth(p.Out), time.Now()))
+	switch object := object.(type) {
+	case *v1alpha1.Delegation:
+		if listErr != nil {
+			return listErr
+		}
+		p.printf("%s", screen.Describe(p.prompt, object, all, width, now))
+	case *v1alpha1.DelegationSchedule:
+		if err := cmp.Or(listErr, p.refreshClaims(ctx, all...)); err != nil {
+			return err
+		}
+		p.printf("%s", screen.Schedule(p.prompt, object, all, width, now))
+	case *v1alpha1.RemoteAgent: // the user may be allowed to read only the agent
+		p.printf("%s", screen.Agent(p.prompt, object, all, p.namespace, now))
+	case *v1alpha1.DelegationReceipt:
+		p.printf("%s", screen.Receipt(object, now))
+	}
 	return nil
+}
+
+// describedKind is a kind that describe can show.
+type describedKind struct {
+	// object is empty, and receives what is found.
+	object client.Object
+	// names are the singular names of the kind. The first is for messages.
+	names []string
+}
+
+// describedKinds returns the kinds in the order in which a bare name is looked up.
+func describedKinds() []describedKind {
+	return []describedKind{
+		{&v1alpha1.Delegation{}, []string{"delegation", "dlg"}},
+		{&v1alpha1.DelegationSchedule{}, []string{"schedule", "delegationschedule", "dls"}},
+		{&v1alpha1.RemoteAgent{}, []string{"agent", "remoteagent", "ra"}},
+		{&v1alpha1.DelegationReceipt{}, []string{"receipt", "delegationreceipt"}},
+	}
+}
+
+// hasName accepts what kubectl does: any case, the plural, and a suffix with the API group.
+func (k describedKind) hasName(name string) bool {
+	name = strings.TrimSuffix(strings.ToLower(name), "."+v1alpha1.GroupVersion.Group)
+	return slices.Contains(k.names, name) || slices.Contains(k.names, strings.TrimSuffix(name, "s"))
+}
+
+// findObject reads the object [KIND/]NAME.
+func (p *plugin) findObject(ctx context.Context, arg string) (client.Object, error) {
+	kindName, name, hasKind := strings.Cut(arg, "/")
+	if !hasKind {
+		return p.findObjectOfAnyKind(ctx, arg)
+	}
+
+	for _, kind := range describedKinds() {
+		if kind.hasName(kindName) {
+			return kind.object, p.client.Get(ctx, client.ObjectKey{Namespace: p.namespace, Name: name}, kind.object)
+		}
+	}
+	return nil, fmt.Errorf("can't describe the kind %q: write delegation, schedule, agent or receipt", kindName)
+}
+
+func (p *plugin) findObjectOfAnyKind(ctx context.Context, name string) (client.Object, error) {
+	var searched []string
+	for _, kind := range describedKinds() {
+		err := p.client.Get(ctx, client.ObjectKey{Namespace: p.namespace, Name: name}, kind.object)
+
+		switch {
+		case apierrors.IsNotFound(err):
+			searched = append(searched, kind.names[0]+"s")
+		case apierrors.IsForbidden(err) && len(searched) > 0: // an approver may read only Delegations
+		default:
+			return kind.object, err
+		}
+	}
+
+	return nil, fmt.Errorf("%q not found in namespace %s (searched %s): kubectl get a2a lists the names; "+
+		"-n selects another namespace", name, p.namespace, strings.Join(searched, ", "))
 }

@@ -80,7 +80,7 @@ var getScheme = sync.OnceValue(func() *runtime.Scheme {
 // newClient returns a client that knows the few kinds in use, and so needs no discovery.
 func newClient(config *rest.Config) (client.WithWatch, error) {
 	m := meta.NewDefaultRESTMapper(nil)
-	for _, kind := range []string{"Delegation", "DelegationSchedule", "RemoteAgent"} {
+	for _, kind := range []string{"Delegation", "DelegationReceipt", "DelegationSchedule", "RemoteAgent"} {
 		m.Add(v1alpha1.GroupVersion.WithKind(kind), meta.RESTScopeNamespace)
 	}
 	for _, kind := range []string{"ConfigMap", "Pod", "Secret", "Service", "ServiceAccount"} {

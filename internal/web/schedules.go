@@ -9,12 +9,12 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 )
 
 // recentRuns is the number of runs that are listed for each schedule.
@@ -101,12 +101,12 @@ func (r scheduleRow) lastRunFailed() bool {
 	return stageOf(r.Runs[at], false) == failed
 }
 
-// NextRun returns when the next run is due, or nil if it may not start.
-func (r scheduleRow) NextRun() *metav1.Time {
-	if r.Spec.Suspend || r.Problem() != "" {
-		return nil
+// NextRun returns when the next run is due, or "" if it may not start.
+func (r scheduleRow) NextRun() string {
+	if r.Problem() != "" {
+		return ""
 	}
-	return r.Status.NextScheduleTime
+	return screen.NextRun(r.DelegationSchedule)
 }
 
 // RecentRuns returns the runs that the page lists.

@@ -212,6 +212,18 @@ func explainStop(d *v1alpha1.Delegation) string {
 // Fact is a named value.
 type Fact struct{ Name, Value string }
 
+// formatFacts returns a table of the facts that have a value.
+func formatFacts(facts []Fact) string {
+	var rows [][]string
+	for _, fact := range facts {
+		if fact.Value != "" {
+			rows = append(rows, []string{fact.Name + ":", fact.Value})
+		}
+	}
+
+	return Table(rows)
+}
+
 // Metadata returns the entries of the metadata that the agent gave the task, such as its cost. The members of an
 // object have names such as usage.tokens.
 func Metadata(d *v1alpha1.Delegation) []Fact {

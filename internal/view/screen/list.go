@@ -96,7 +96,15 @@ func isIgnored(d *v1alpha1.Delegation, now time.Time) bool {
 
 // AgentName returns the name of the RemoteAgent, qualified if it is in another namespace.
 func AgentName(d *v1alpha1.Delegation) string {
-	return strings.TrimPrefix(d.AgentKey().String(), d.Namespace+"/")
+	return qualifiedAgentName(d.Spec.AgentRef, d.Namespace)
+}
+
+func qualifiedAgentName(ref v1alpha1.AgentReference, namespace string) string {
+	if ref.Namespace == "" || ref.Namespace == namespace {
+		return ref.Name
+	}
+
+	return ref.Namespace + "/" + ref.Name
 }
 
 func formatName(d *v1alpha1.Delegation, namespaces bool) string {

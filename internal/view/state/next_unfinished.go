@@ -13,6 +13,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
+// resumeFlags make kubectl patch unset spec.suspend.
+const resumeFlags = " --field-manager=" + v1alpha1.FieldManager + ` --type=merge -p '{"spec":{"suspend":false}}'`
+
 // unfinishedStep returns the step for an unfinished Delegation that isn't waiting for another one.
 func (p Prompt) unfinishedStep(d *v1alpha1.Delegation) Step {
 	if NeedsDecision(d) {
@@ -170,8 +173,7 @@ func (p Prompt) resumeStep(d *v1alpha1.Delegation) Step {
 		return p.agentStep(d, "resume", "set --suspend=false")
 	}
 
-	const flags = " --field-manager=" + v1alpha1.FieldManager + ` --type=merge -p '{"spec":{"suspend":false}}'`
-	return Step{"Resume the Delegation", p.kubectl("patch delegation", d.Namespace, d.Name) + flags}
+	return Step{"Resume the Delegation", p.kubectl("patch delegation", d.Namespace, d.Name) + resumeFlags}
 }
 
 // agentStep returns a step on d's RemoteAgent. A tenant usually has no access to an agent in another namespace.

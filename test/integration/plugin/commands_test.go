@@ -233,11 +233,12 @@ func TestCompletion(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.Create(s.RemoteAgent("https://finance.example.com").Build())
+	s.Create(s.Schedule("@daily", s.Delegation("nightly").Build()))
 	put(t, s, s.Delegation("done").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted})
 	put(t, s, s.Delegation("asks").Build(), asking())
 	put(t, s, s.Delegation("unknown").Build(), v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1})
 	for _, c := range []struct{ args, want string }{
-		{"describe,", "asks,done,unknown"}, {"describe,d", "done"}, {"describe,done,", ""}, {"watch,done,", "asks,unknown"},
+		{"describe,", "asks,done,unknown,nightly"}, {"describe,d", "done"}, {"describe,done,", ""}, {"watch,done,", "asks,unknown"},
 		{"reply,", "asks"}, {"cancel,", "asks,unknown"},
 		{"resolve,", "asks,unknown"}, {"create,x,--agent,", "finance"}, {"agent,probe,", "finance"},
 		{"get,--agent,", "finance"}, {"list,a", "asks"}, {"create,--from-artifact,d", "done"},

@@ -1,0 +1,56 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"slices"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// NextScheduleStep returns the one step for a schedule. runs holds its runs, newest first, and all holds the
+// Delegations of its namespace.
+func NextScheduleStep(p Prompt, s *v1alpha1.DelegationSchedule, runs, all []*v1alpha1.Delegation) Step {
+	if s.Status.ObservedGeneration != s.Generation {
+		return Step{"If no manager responds, find out why", p.kubectl("delegation check", s.Namespace, "")}
+	}
+
+	reason := v1alpha1.ReadyReason(s.Status.Conditions)
+	if reason == v1alpha1.ReasonInvalidSpec || reason == v1alpha1.ReasonObjectNotFound {
+		return Step{"Correct the schedule", p.kubectl("edit delegationschedule", s.Namespace, s.Name)}
+	}
+
+	if run := runToActOn(runs, reason); run != nil {
+		return NextStep(p, run, all)
+	}
+	if s.Spec.Suspend {
+		return Step{"Resume the schedule", p.kubectl("patch delegationschedule", s.Namespace, s.Name) + resumeFlags}
+	}
+	if reason == v1alpha1.ReasonClockSkew || reason == v1alpha1.ReasonWriteRefused {
+		return Step{} // the remedy depends on the cause, which the condition gives
+	}
+	if len(runs) > 0 {
+		return NextStep(p, runs[0], all)
+	}
+
+	create := p.kubectl("delegation create", s.Namespace, "") + " --from-schedule " + s.Name
+	return Step{"To test the schedule, start an extra run", create}
+}
+
+// runToActOn returns the oldest run that needs the user or holds up the schedule, or nil.
+func runToActOn(runs []*v1alpha1.Delegation, reason v1alpha1.Reason) *v1alpha1.Delegation {
+	for _, run := range slices.Backward(runs) {
+		if Urgency(run) == urgencyNeedsAttention {
+			return run
+		}
+	}
+
+	for _, run := range slices.Backward(runs) {
+		if reason == v1alpha1.ReasonRunBlocked && !record.IsFinished(run) {
+			return run
+		}
+	}
+	return nil
+}

@@ -1,0 +1,52 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package plugin
+
+import (
+	"strings"
+	"testing"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+func TestDescribeFindsEveryKind(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.Create(
+		s.Delegation("twin").Build(),
+		s.Schedule("@hourly", s.Delegation("twin").Build()),
+		s.Schedule("@daily", s.Delegation("nightly").Build()),
+		s.RemoteAgent("https://finance.example.com").Build(),
+		&v1alpha1.DelegationReceipt{
+			ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: "abc"},
+			Spec: v1alpha1.DelegationReceiptSpec{
+				AgentRef:      v1alpha1.AgentReference{Name: "finance"},
+				MessageID:     "m-1",
+				MessageDigest: strings.Repeat("0", 64),
+				Delegation:    "gone",
+				Phase:         v1alpha1.PhaseCompleted,
+				Journal:       "{}",
+			},
+		},
+	)
+
+	for arg, want := range map[string]string{
+		"twin":          "twin Pending",
+		"schedule/twin": "Cron: @hourly",
+		"nightly":       "Cron: @daily",
+		"dls/nightly":   "Cron: @daily",
+		"delegationschedule.a2a.delegation.dev/nightly": "Cron: @daily",
+		"finance":              "Agent: finance",
+		"remoteagents/finance": "Agent: finance",
+		"abc":                  "Deleted job: gone",
+	} {
+		expectOutput(t, s, "describe "+arg, 0, want)
+	}
+
+	expectOutput(t, s, "describe typo", 1, `"typo" not found`, "delegations, schedules, agents, receipts")
+	expectOutput(t, s, "describe delegation/nightly", 1, `"nightly" not found`)
+	expectOutput(t, s, "describe pod/nightly", 1, `can't describe the kind "pod"`)
+}
