@@ -20,13 +20,26 @@ const maxAdditions = 500
 var (
 	// addressOrToken matches a URL without its trailing punctuation, or else a token.
 	addressOrToken = regexp.MustCompile(`\b(?:https?://|mailto:)[^\s<>"'` + "`" + `]*[\w/=#-]|` + token.String())
-	mailAddress    = regexp.MustCompile(`^mailto:[\w.+-]+@[\w.-]+$`)
+	// tableLines matches two or more lines of a Markdown table, or of one that is drawn with ASCII or box characters.
+	tableLines  = regexp.MustCompile(`(?m)(?:^[ \t]*(?:[|│┌├└]|\+[-=]).*\n?){2,}`)
+	mailAddress = regexp.MustCompile(`^mailto:[\w.+-]+@[\w.-]+$`)
 )
 
 // renderLiteral returns HTML that displays every character of a text. It links URLs and highlights the marked tokens.
+// Tables get an element of their own, so that they can scroll while the other lines wrap.
 func renderLiteral(text string, marked sets.Set[string]) template.HTML {
 	l := linker{marked: marked}
-	l.writeText(text)
+
+	written := 0
+	for _, table := range tableLines.FindAllStringIndex(text, maxAdditions) {
+		l.writeText(text[written:table[0]])
+		l.out.WriteString(`<span class="table" tabindex="0" role="group" aria-label="Table">`)
+		l.writeText(text[table[0]:table[1]])
+		l.out.WriteString("</span>")
+		written = table[1]
+	}
+
+	l.writeText(text[written:])
 	return template.HTML(l.out.String())
 }
 

@@ -161,7 +161,7 @@ func TestWebUISendsADecisionOnAPlainQuestionAsTheCommandDoes(t *testing.T) {
 	put(t, s, s.Delegation("page").Build(), status)
 	put(t, s, s.Delegation("command").Build(), status)
 	p := startPage(t, s)
-	p.expect("inbox/page", "Approve", "Reject", "Another reply may repeat the work")
+	p.expect("inbox/page", "the word “approve”", "the word “reject”", "Another reply may repeat the work")
 	p.read("inbox/page", url.Values{"digest": {status.Questions[0].Digest}, "choice": {"reject"}, "text": {"late"}})
 	requireOutput(t, s, "reply command late --reject", 0, "created")
 	if got, want := s.Get("page-reply-1").Spec.Message, s.Get("command-reply-1").Spec.Message; !reflect.DeepEqual(got, want) {
@@ -275,7 +275,7 @@ func TestQuestionWithoutAMessageCannotBeApproved(t *testing.T) {
 		expectOutput(t, s, "reply "+c.name+" --approve --yes", 1, c.shown, "--digest "+harness.AnyDigest+" (TEXT | --data JSON)")
 
 		p.expect("inbox/"+c.name, c.shown, "Send reply", "--data JSON")
-		p.expectNot("inbox/"+c.name, "Approve")
+		p.expectNot("inbox/"+c.name, "the word “approve”")
 		got := p.read("inbox/"+c.name, url.Values{"digest": {harness.AnyDigest}, "choice": {"approve"}})
 		if !strings.Contains(got, "Nothing was sent") {
 			t.Errorf("%s: the web UI didn't refuse the approval:\n%s", c.name, got)

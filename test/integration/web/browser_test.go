@@ -224,6 +224,32 @@ func TestHostileAgentRunsNothingAndCoversNothing(t *testing.T) {
 	s.browse("withstandAgent", s.webUIOf("anna"))
 }
 
+const tableQuestion = `I found 3 unused volumes, none of which has been mounted in the last 90 days:
+
+| volume | size    | storage class | last used by          |
+|--------|---------|---------------|-----------------------|
+| pv-a   | 100 GiB | standard      | shop/postgres-0       |
+| pv-b   | 20 GiB  | fast          | shop/search-indexer-2 |
+| pv-c   | 1 TiB   | archive       | books/ledger-export   |
+
+Which should I delete?`
+
+// This check also writes screenshots to .local/screenshots.
+func TestTablesAndSchedulesAreReadableOnDesktopAndPhone(t *testing.T) {
+	needFullRun(t)
+	s := newScene(t)
+	s.StartManager()
+	s.startScripted("finance", task("INPUT_REQUIRED", tableQuestion, nil))
+	s.ask(s.Delegation("volumes").With(titled("Clean up unused volumes")))
+
+	cleanup := s.Schedule("0 2 * * *", s.Delegation("cleanup").Build())
+	cleanup.Spec.TimeZone = new("Europe/Berlin")
+	s.Create(cleanup)
+	s.Kubectl("label", "delegation", "volumes", v1alpha1.ScheduleLabel+"=cleanup")
+
+	s.browse("readOnDesktopAndPhone", s.webUIOf("anna"))
+}
+
 // The same scene makes the screenshots of the docs.
 func TestPagesAreAccessibleAndWorkWithoutJavaScript(t *testing.T) {
 	needFullRun(t)

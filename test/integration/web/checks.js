@@ -268,6 +268,31 @@ const checks = {
     }
   },
 
+  async readOnDesktopAndPhone(address) {
+    const page = await open(address, { timezoneId: 'America/New_York' });
+    const photograph = async (name) => {
+      for (const [device, width] of [['desktop', 1280], ['phone', 390]]) {
+        await page.setViewportSize({ width, height: 800 });
+        await page.screenshot({ path: `../../../.local/screenshots/${name}-${device}.png` });
+        assert.equal(await scrollsSideways(page), false, `${name} on the ${device}`);
+      }
+    };
+
+    await page.visit('inbox/volumes');
+    await photograph('question');
+    const table = page.getByRole('group', { name: 'Table' });
+    assert.match(await table.evaluate((t) => getComputedStyle(t).fontFamily), /monospace/);
+    assert.ok(await table.evaluate((t) => t.scrollWidth > t.clientWidth), 'a wide table scrolls on a phone');
+    assert.equal(await page.locator('fieldset :is(textarea, input)').first().getAttribute('name'), 'text');
+    assert.deepEqual(await page.locator('.choices label').allInnerTexts(), ['Send my text', 'Send the word “approve”', 'Send the word “reject”']);
+    assert.deepEqual(await findViolations(page), []);
+
+    await page.visit('schedules');
+    await see(page, '02:00 Europe/Berlin');
+    await see(page.locator('.runs time'), /GMT-[45]/);
+    await photograph('schedules');
+  },
+
   async checkAccessibility(address) {
     const page = await open(address);
     const paths = ['inbox', 'inbox/reconcile-final', 'inbox/trial-balance', 'inbox/reconcile', 'inbox/revalue', 'inbox/missing', 'work',
@@ -295,7 +320,7 @@ const checks = {
     };
     const enter = (role, name) => Promise.all([page.waitForEvent('load'), type(role, name, '\n')]);
     await enter('link', 'The posting');
-    await type('radio', 'Write an answer', ' ');
+    await type('radio', 'Send my text', ' ');
     await page.keyboard.press('ArrowLeft');
     await enter('button', 'Send reply');
     await see(page.locator('#receipt'), 'anna replied “reject”');
