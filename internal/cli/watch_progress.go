@@ -119,6 +119,9 @@ func (w *watcher) printSummary(list []*v1alpha1.Delegation) {
 		// A completed job needs no hint in a batch, or if --wait is about to print its result.
 		needsHint := d.Status.Phase != v1alpha1.PhaseCompleted || (single && !w.wait)
 		next := state.SuggestCommand(w.prompt, d)
+		if state.HasPendingReply(d) { // describe shows what holds the reply up
+			next = w.prompt.Command("describe", d)
+		}
 		if needsHint && next != "" && !w.isForProgram() {
 			w.note("%s: %s", d.Name, next)
 		}

@@ -30,7 +30,9 @@ func summarize(object any) {
 		o.Spec.RequestMetadata = nil
 		summarizeStatus(&o.Status)
 	case *v1alpha1.DelegationSchedule:
+		generation := o.Generation
 		o.ObjectMeta = identity(o)
+		o.Generation = generation
 		o.Spec.Template = v1alpha1.DelegationTemplate{Spec: v1alpha1.JobSpec{AgentRef: o.Spec.Template.Spec.AgentRef}}
 		o.Status.Active = nil
 	case *v1alpha1.RemoteAgent: // the index only counts its changes

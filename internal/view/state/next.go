@@ -54,8 +54,6 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 	switch {
 	case HasRepeatedQuestion(d), isTaskStuck(d), NeedsCorrection(d), IsResultMissing(d), HasStartedTask(d):
 		return p.Command("describe", d)
-	case HasPendingReply(d):
-		return p.Command("describe", d)
 	case HasOpenQuestion(d):
 		return p.replyStep(d).Command
 	case NeedsDecision(d):
