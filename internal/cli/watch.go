@@ -164,7 +164,13 @@ func (w *watcher) printLastStates() error {
 	if !w.isForProgram() {
 		return nil
 	}
-	return w.printDelegations(w.oldestFirst(), w.single)
+
+	// Programs get the stored objects, without the claims that find adds.
+	var stored []*v1alpha1.Delegation
+	for _, d := range w.oldestFirst() {
+		stored = append(stored, w.seen[client.ObjectKeyFromObject(d)])
+	}
+	return w.printDelegations(stored, w.single)
 }
 
 func (p *plugin) reportTimeout() error {

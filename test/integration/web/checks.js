@@ -260,7 +260,7 @@ const checks = {
 
   async takeScreenshots(address) {
     const page = await open(address);
-    for (const [name, path, height] of [['inbox', 'inbox/reconcile-final', 740], ['conversation', 'conversation/reconcile', 900]]) {
+    for (const [name, path, height] of [['inbox', 'inbox/reconcile-final', 800], ['conversation', 'conversation/reconcile', 900]]) {
       await page.setViewportSize({ width: 1280, height });
       await page.visit(path);
       await see(page, 'Live');
