@@ -26,7 +26,7 @@ KIND is delegation, schedule, agent or receipt, or kubectl's name for one of the
 that order.`
 
 func (p *plugin) describe() *cobra.Command {
-	return &cobra.Command{
+	c := &cobra.Command{
 		Use:               "describe [KIND/]NAME",
 		Aliases:           []string{"tree"},
 		Short:             "Show a job or a schedule, and what to do next",
@@ -36,6 +36,9 @@ func (p *plugin) describe() *cobra.Command {
 		RunE:              p.action(1, 1, p.runDescribe),
 		ValidArgsFunction: p.completeDescribed,
 	}
+
+	p.bindReport(c)
+	return c
 }
 
 func (p *plugin) completeDescribed(
@@ -54,6 +57,9 @@ func (p *plugin) runDescribe(ctx context.Context, args []string) error {
 	object, err := p.findObject(ctx, args[0])
 	if err != nil {
 		return err
+	}
+	if p.isForProgram() {
+		return p.printObject(object)
 	}
 
 	all, _, listErr := p.listDelegations(ctx, "")
