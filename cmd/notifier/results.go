@@ -65,7 +65,7 @@ func redactionNotice(job *v1alpha1.Delegation) string {
 	case job.Spec.Output.Store == v1alpha1.OutputNone:
 		return prefix + "spec.output.store is None. Only the agent has the results."
 	case job.Spec.Output.Store == v1alpha1.OutputBucket:
-		return prefix + "spec.output.store is Bucket. Results are in the bucket, and the job's status has their locations."
+		return prefix + "spec.output.store is Bucket. Any results are in the bucket, where the job's status points."
 	}
 	return ""
 }

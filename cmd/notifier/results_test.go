@@ -160,7 +160,7 @@ func TestNotificationsOfAJobWithABucketPointToIt(t *testing.T) {
 		for _, e := range allEvents(d) {
 			all += fmt.Sprintln(e.variables(&summary{}, "", func(string) *v1alpha1.Delegation { return nil }))
 		}
-		if strings.Contains(all, confidentialWord) || !strings.Contains(all, "Results are in the bucket") {
+		if strings.Contains(all, confidentialWord) || !strings.Contains(all, "results are in the bucket") {
 			t.Errorf("%s: %s", name, all)
 		}
 	}

@@ -27,13 +27,13 @@ that order.`
 
 func (p *plugin) describe() *cobra.Command {
 	c := &cobra.Command{
-		Use:               "describe [KIND/]NAME",
+		Use:               "describe ([KIND/]NAME | KIND NAME)",
 		Aliases:           []string{"tree"},
 		Short:             "Show a job or a schedule, and what to do next",
 		Long:              describeLong,
 		Example:           "  kubectl delegation describe schedule/nightly",
 		SuggestFor:        []string{"logs", "status"},
-		RunE:              p.action(1, 1, p.runDescribe),
+		RunE:              p.action(1, 2, p.runDescribe),
 		ValidArgsFunction: p.completeDescribed,
 	}
 
@@ -54,7 +54,7 @@ func (p *plugin) completeDescribed(
 }
 
 func (p *plugin) runDescribe(ctx context.Context, args []string) error {
-	object, err := p.findObject(ctx, args[0])
+	object, err := p.findObject(ctx, strings.Join(args, "/"))
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -69,12 +70,23 @@ func (p *plugin) findDelegations(ctx context.Context, names []string) (list []*v
 	for _, name := range names {
 		d, err := p.getDelegation(ctx, name)
 		if err != nil {
-			return nil, err
+			return nil, p.explainNotFound(ctx, name, err)
 		}
 		list = append(list, d)
 	}
 
 	return list, nil
+}
+
+// explainNotFound points to the runs of a schedule whose name the user has given instead of a job's.
+func (p *plugin) explainNotFound(ctx context.Context, name string, err error) error {
+	schedule := &v1alpha1.DelegationSchedule{}
+	key := client.ObjectKey{Namespace: p.namespace, Name: name}
+	if !apierrors.IsNotFound(err) || p.client.Get(ctx, key, schedule) != nil {
+		return err
+	}
+
+	return fmt.Errorf("%s is a schedule, not a job. To list its runs: %s", name, p.prompt.Command("describe", schedule))
 }
 
 // dropFinishedReplies removes the finished replies that a selector has found together with their jobs. A reply inherits

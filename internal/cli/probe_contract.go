@@ -27,8 +27,9 @@ func deriveContract(
 	e evidence, current v1alpha1.Contract, isPromised bool, retention time.Duration,
 ) (c v1alpha1.Contract) {
 	first := assessDeduplication(e).answer
+	repeatsWork := first == no || e.replies.answer == no
 	switch {
-	case first == no, e.replies.answer == no:
+	case repeatsWork && isPromised: // otherwise None is the default, and would override the card of a proxy added later
 		c.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationNone}
 	case first == yes && (e.replies.answer == yes || isPromised):
 		c.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationMessageID}

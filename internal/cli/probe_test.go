@@ -45,7 +45,7 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 			`{"deduplication":{"mode":"MessageID","retention":"1h0m0s"},"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`,
 		},
 		{"two tasks", evidence{first: answered("t", "c"), second: answered("u", "c"), poll: answered("t", "c"), lookup: several, canList: true},
-			no, no, yes, yes, `{"deduplication":{"mode":"None"},"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`},
+			no, no, yes, yes, `{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`},
 		{
 			"a second task is listed only",
 			evidence{
@@ -59,10 +59,10 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 			yes,
 			yes,
 			yes,
-			`{"deduplication":{"mode":"None"},"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`,
+			`{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`,
 		},
 		{"twice in one task", evidence{first: answered("t", "c"), second: answered("t", "c"), poll: answered("t", "c", "m", "m")},
-			no, yes, yes, no, `{"deduplication":{"mode":"None"},"contextId":"Client"}`},
+			no, yes, yes, no, `{"contextId":"Client"}`},
 		{
 			"one copy is stored twice",
 			evidence{first: answered("t", "c"), shownOnce: 2, second: answered("t", "c"), poll: answered("t", "c", "m", "m")},

@@ -210,9 +210,10 @@ func (r *replyCommand) explainClosed(q *compose.Question, err error) error {
 		return fmt.Errorf("%w. To see the current question: %s", err, r.prompt.Command("reply", q.Delegation))
 	case errors.Is(err, compose.ErrNotAsked):
 		return fmt.Errorf("%w: %s waits for one", err, r.prompt.Command("watch", q.Delegation))
+	case errors.Is(err, compose.ErrReplied) && isUnsent(q.Reply):
+		return fmt.Errorf("%w. It hasn't been sent yet. To withdraw it: %s", err, r.prompt.Command("cancel", q.Reply))
 	case errors.Is(err, compose.ErrReplied):
-		return fmt.Errorf("%w. If that reply is stuck, %s shows how to end it",
-			err, r.prompt.Command("describe", q.Delegation))
+		return fmt.Errorf("%w. To see its state: %s", err, r.prompt.Command("describe", q.Delegation))
 	}
 
 	return err

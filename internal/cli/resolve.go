@@ -151,8 +151,7 @@ func (r *resolveCommand) eligible(list []*v1alpha1.Delegation) []*v1alpha1.Deleg
 func (r *resolveCommand) write(ctx context.Context, d *v1alpha1.Delegation) error {
 	patch, err := r.decision.Apply(d)
 	if err != nil {
-		unsent := !record.IsFinished(d) && !state.MayBeAtAgent(d)
-		if unsent {
+		if isUnsent(d) {
 			return fmt.Errorf("%w: %s", err, r.prompt.Command("cancel", d))
 		}
 		return err
@@ -162,6 +161,10 @@ func (r *resolveCommand) write(ctx context.Context, d *v1alpha1.Delegation) erro
 		return nil
 	}
 	return r.writer.Patch(ctx, d, patch)
+}
+
+func isUnsent(d *v1alpha1.Delegation) bool {
+	return !record.IsFinished(d) && !state.MayBeAtAgent(d)
 }
 
 // reportOutcome prints a Delegation as soon as the operator has carried out its resolution.

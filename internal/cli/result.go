@@ -41,7 +41,7 @@ func isCompletedJob(d *v1alpha1.Delegation) bool {
 func (p *plugin) runResult(ctx context.Context, names []string) error {
 	job, err := p.getDelegation(ctx, names[0])
 	if err != nil {
-		return err
+		return p.explainNotFound(ctx, names[0], err)
 	}
 	if !isCompletedJob(job) {
 		return p.reportNoResult(ctx, job)

@@ -143,7 +143,13 @@ func bearerToken(r *http.Request) string {
 
 // protect rejects cross-site form submissions and sets the security headers.
 func protect(next http.HandlerFunc) http.Handler {
-	checked := http.NewCrossOriginProtection().Handler(http.MaxBytesHandler(next, maxFormBytes))
+	// Over plain HTTP, a browser doesn't say where a form comes from.
+	protection := http.NewCrossOriginProtection()
+	protection.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "Nothing was sent, because this looks like a cross-origin request. "+
+			"The web UI accepts only its own forms, over HTTPS or from localhost.", http.StatusForbidden)
+	}))
+	checked := protection.Handler(http.MaxBytesHandler(next, maxFormBytes))
 
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()

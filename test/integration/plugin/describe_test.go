@@ -38,6 +38,7 @@ func TestDescribeFindsEveryKind(t *testing.T) {
 		"schedule/twin": "Cron: @hourly",
 		"nightly":       "Cron: @daily",
 		"dls/nightly":   "Cron: @daily",
+		"dls nightly":   "Cron: @daily",
 		"delegationschedule.a2a.delegation.dev/nightly": "Cron: @daily",
 		"finance":              "Agent: finance",
 		"remoteagents/finance": "Agent: finance",
@@ -46,6 +47,7 @@ func TestDescribeFindsEveryKind(t *testing.T) {
 		expectOutput(t, s, "describe "+arg, 0, want)
 	}
 
+	expectOutput(t, s, "result nightly", 1, "nightly is a schedule", "describe nightly")
 	expectOutput(t, s, "describe typo", 1, `"typo" not found`, "delegations, schedules, agents, receipts")
 	expectOutput(t, s, "describe delegation/nightly", 1, `"nightly" not found`)
 	expectOutput(t, s, "describe pod/nightly", 1, `can't describe the kind "pod"`)

@@ -42,7 +42,6 @@ func TestProbe(t *testing.T) {
 			[]string{"--dedup=false"},
 			[]string{
 				"The agent doesn't deduplicate", "agent probe forgetful --apply", "dedup-proxy", "deduplicates by messageId no",
-				"mode: None",
 			},
 			2,
 		},
@@ -142,30 +141,30 @@ func TestProbeRecordsOnlyWhatItSaw(t *testing.T) {
 		},
 		"like-kagent": {
 			switches: harness.Switches{Deduplicate: true, RepeatReplies: true, RefuseContexts: true, ListError: harness.UnauthenticatedError},
-			text:     "job ask=Color?|Size?", contract: "None/None/Server", replies: []string{"Color?" + no, "Size?" + no},
+			text:     "job ask=Color?|Size?", contract: "/None/Server", replies: []string{"Color?" + no, "Size?" + no},
 			want: []string{
 				"deduplicates by messageId yes", "deduplicates replies no", "could answer its next question", "only without a contextId",
 				"lists the message no the agent lists no tasks to this caller", "set spec.authentication",
 			},
 		},
 		"refuses-the-copy-of-a-reply": {
-			switches: harness.Switches{Deduplicate: true, RepeatReplies: true}, text: "job ask=Color?", contract: "None/BestEffort/Client",
+			switches: harness.Switches{Deduplicate: true, RepeatReplies: true}, text: "job ask=Color?", contract: "/BestEffort/Client",
 			want: []string{"deduplicates replies no"}, replies: []string{"Color?" + no},
 		},
 		"replaces-contexts": {
-			switches: harness.Switches{ReplaceContexts: true}, text: "job ask=Color?", contract: "None/BestEffort/Server",
+			switches: harness.Switches{ReplaceContexts: true}, text: "job ask=Color?", contract: "/BestEffort/Server",
 			want: []string{"replaced the contextId", "lists the message yes", "deduplicates replies unclear not tested"},
 		},
 		"lists-nothing": {
-			switches: harness.Switches{ListNothing: true}, contract: "None/BestEffort/Client",
+			switches: harness.Switches{ListNothing: true}, contract: "/BestEffort/Client",
 			want: []string{"lists the message no", "the job becomes Unknown"},
 		},
 		"lists-behind-a-gateway": {
-			switches: harness.Switches{ListStatus: http.StatusUnauthorized}, contract: "None/None/Client",
+			switches: harness.Switches{ListStatus: http.StatusUnauthorized}, contract: "/None/Client",
 			want: []string{"lists the message no"},
 		},
 		"holds-its-response": {
-			switches: harness.Switches{Script: "now"}, contract: "None/BestEffort/Client",
+			switches: harness.Switches{Script: "now"}, contract: "/BestEffort/Client",
 			want: []string{"responds before it is done no", "waits 10s", "spec.delivery.attemptTimeout"},
 		},
 	} {

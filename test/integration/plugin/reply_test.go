@@ -353,7 +353,7 @@ func TestConcurrentRepliesMakeOneDelegation(t *testing.T) {
 	if err := slow.Create(t.Context(), s.Client, second); !errors.Is(err, compose.ErrReplied) || slow.Reply.Spec.Author != "anna" {
 		t.Errorf("the second reply: %v", err)
 	}
-	requireOutput(t, s, "reply pay --reject", 1, "has a reply: pay-reply-1-2 by anna")
+	requireOutput(t, s, "reply pay --reject", 1, "has a reply: pay-reply-1-2 by anna", "cancel pay-reply-1-2")
 	if names := strings.Fields(s.Kubectl("get", "dlg", "-o", "name")); len(names) != 3 {
 		t.Errorf("there are %q", names)
 	}
