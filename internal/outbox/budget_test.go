@@ -25,11 +25,11 @@ func TestMessageIsBuiltOnlyWhenNothingElseHoldsItBack(t *testing.T) {
 		},
 		"a canceled message":                   {withGeneratedID().withCancel(), false},
 		"a message to an unusable agent":       {unusable, false},
-		"a message before its lookup":          {newWorld(), false},
+		"a message before its lookup":          {oldWorld(), false},
 		"a message during its backoff":         {withGeneratedID().sendNext(wire.NotSent).advance(), false},
 		"a message after its backoff":          {withGeneratedID().sendNext(wire.NotSent).advance().at(time.Minute), true},
-		"a message whose task has been found":  {newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), true},
-		"a message whose task is being polled": {newWorld().bound(v1alpha1.TaskStateWorking), false},
+		"a message whose task has been found":  {oldWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start), true},
+		"a message whose task is being polled": {oldWorld().bound(v1alpha1.TaskStateWorking), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.world.Body = Body{NotBuilt: true}
@@ -84,7 +84,7 @@ func TestResultsThatCannotBeStored(t *testing.T) {
 		return w
 	}
 	completed := func(w *world) *world { return w.polled(taskIn(v1alpha1.TaskStateCompleted)) }
-	working := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking) }
+	working := func() *world { return oldWorld().bound(v1alpha1.TaskStateWorking) }
 	waiting := func() *world { return unstored(completed(working()), "the webhook is down").advance() }
 	overdue := waiting().withSpec(func(s *v1alpha1.DelegationSpec) { s.ActiveDeadlineSeconds = new(int64(1)) }).at(time.Hour)
 	overdue.Delegation.Status.Delivery.Cancellation = v1alpha1.CancellationRefused

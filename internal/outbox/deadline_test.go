@@ -16,7 +16,7 @@ import (
 
 // overdueJob has a task whose activeDeadlineSeconds passed while no manager ran. A manager starts after a day.
 func overdueJob() *world {
-	w := newWorld().bound(v1alpha1.TaskStateWorking).at(24 * time.Hour).restarted()
+	w := oldWorld().bound(v1alpha1.TaskStateWorking).at(24 * time.Hour).restarted()
 	w.Delegation.Spec.ActiveDeadlineSeconds = new(int64(60))
 	return w
 }
@@ -69,7 +69,7 @@ func TestADeadlineAloneEndsNoTask(t *testing.T) {
 
 func TestDeletionWaitsFromWhenThisProcessSawIt(t *testing.T) {
 	deleted := func(after time.Duration) *world {
-		w := newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(24 * time.Hour).restarted()
+		w := oldWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(24 * time.Hour).restarted()
 		w.DeletionSeen, w.Now = w.Now, w.Now.Add(after)
 		return w
 	}
@@ -88,14 +88,14 @@ func TestDeletionWaitsFromWhenThisProcessSawIt(t *testing.T) {
 func TestDeadlinesLimitAttempts(t *testing.T) {
 	resent := expiring(unknownFor(time.Second), time.Minute).notFound().notFound()
 	resent.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 1}
-	source := expiring(newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous), time.Hour).at(time.Minute)
+	source := expiring(oldWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous), time.Hour).at(time.Minute)
 	source.Body.Digest = "sha256:other"
 	queued := edited(expiring(withGeneratedID(), time.Hour), func(d *v1alpha1.Delegation) {
 		d.Spec.NotAfter = &metav1.Time{Time: start.Add(time.Minute)}
 	})
-	forgotten := expiring(newWorld().deduplicating().recorded(1, wire.Ambiguous), time.Hour).at(3 * time.Second)
+	forgotten := expiring(oldWorld().deduplicating().recorded(1, wire.Ambiguous), time.Hour).at(3 * time.Second)
 	forgotten.Agent.Retention = 10 * time.Minute
-	progress := newWorld().deduplicating().recorded(1, wire.InProgress).at(time.Hour)
+	progress := oldWorld().deduplicating().recorded(1, wire.InProgress).at(time.Hour)
 	progress.Agent.Retention = 10 * time.Minute
 	begins := func(by time.Duration) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 		return func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
@@ -104,7 +104,7 @@ func TestDeadlinesLimitAttempts(t *testing.T) {
 			}
 		}
 	}
-	overdue := expiring(newWorld().lookup(v1alpha1.LookupNone), time.Hour).recorded(1, wire.Ambiguous).at(time.Hour)
+	overdue := expiring(oldWorld().lookup(v1alpha1.LookupNone), time.Hour).recorded(1, wire.Ambiguous).at(time.Hour)
 	overdue.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 	runRows(t,
 		row{
@@ -119,7 +119,7 @@ func TestDeadlinesLimitAttempts(t *testing.T) {
 		},
 		row{
 			name:   "an identical message isn't sent again after the deliveryDeadline",
-			world:  expiring(newWorld().deduplicating().recorded(1, wire.Ambiguous), 5*time.Second).at(10 * time.Second),
+			world:  expiring(oldWorld().deduplicating().recorded(1, wire.Ambiguous), 5*time.Second).at(10 * time.Second),
 			want:   Wait{},
 			phase:  v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering,
@@ -127,7 +127,7 @@ func TestDeadlinesLimitAttempts(t *testing.T) {
 		},
 		row{
 			name: "a lookup past the deliveryDeadline waits for its interval",
-			world: expiring(newWorld().recorded(1, wire.Ambiguous), 5*time.Second).at(6*time.Second).
+			world: expiring(oldWorld().recorded(1, wire.Ambiguous), 5*time.Second).at(6*time.Second).
 				result(wire.ListTasks, wire.Absent),
 			want:   Wait{},
 			phase:  v1alpha1.PhaseSending,
@@ -193,7 +193,7 @@ func TestActiveDeadlineOfAnOpenQuestionFollowsItsReply(t *testing.T) {
 func TestRetryOfARefinedJobDoesNotPauseTheDeadlineOfAnAttemptedRefinement(t *testing.T) {
 	retried := jobIn(v1alpha1.TaskStateWorking)
 
-	w := newWorld().journalled(1).recorded(1, wire.Unauthorized)
+	w := oldWorld().journalled(1).recorded(1, wire.Unauthorized)
 	w.Delegation.Spec.Refines = []v1alpha1.DelegationReference{{Name: retried.Name}}
 	w.Delegation.Spec.DeliveryDeadline = metav1.Duration{Duration: time.Minute}
 	w.Related.Refined = []*v1alpha1.Delegation{retried}

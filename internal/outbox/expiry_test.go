@@ -17,7 +17,7 @@ import (
 
 // jobWithResults returns a completed job whose results live for a minute, some time after its end.
 func jobWithResults(elapsed time.Duration) State {
-	state := newWorld().bound(v1alpha1.TaskStateCompleted).state()
+	state := oldWorld().bound(v1alpha1.TaskStateCompleted).state()
 	s, key := &state.Delegation.Status, v1alpha1.KeyReference{Name: "d-artifacts", Key: "large"}
 	s.Result, s.StateMessage = v1alpha1.Result{Artifact: "small", Preview: "done"}, "done"
 	s.Artifacts = []v1alpha1.ArtifactStatus{
@@ -99,7 +99,7 @@ func TestResultsAreKept(t *testing.T) {
 }
 
 func TestExpiredMessageIsNotLeftInACondition(t *testing.T) {
-	w := newWorld().journalled(1).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start)
+	w := oldWorld().journalled(1).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start)
 	w.Result.Task.Message = "The salaries are attached."
 	w.write()
 	dropPreviews(&w.Delegation.Status)

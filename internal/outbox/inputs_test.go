@@ -22,7 +22,7 @@ func TestJournalNamesInputsOnlyIfEveryAttemptInDoubtHadThem(t *testing.T) {
 		"the attempt in doubt had the same inputs":        {wire.Ambiguous, current, current},
 		"the inputs of the attempt in doubt aren't known": {wire.Ambiguous, nil, nil},
 	} {
-		w := newWorld().deduplicating().recorded(1, c.outcome).at(time.Hour)
+		w := oldWorld().deduplicating().recorded(1, c.outcome).at(time.Hour)
 		editAttempt(w.Delegation, func(a *record.Attempt) { a.Inputs = c.earlier })
 		w.Body.Inputs = current
 		step, _, _ := takeSteps(t, w.state())

@@ -11,100 +11,10 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
-
-// retryDue is when the retry of a task begins that has failed at start: after the backoff, rounded up to a second.
-var retryDue = start.Add(31 * time.Second).Truncate(time.Second).Sub(start)
-
-// retryingJob is a job that may be retried so many times. Its agent has no lookup, so a message is sent without another
-// call.
-func retryingJob(limit int32) *world {
-	w := expiring(newWorld(), time.Hour).lookup(v1alpha1.LookupNone)
-	w.Delegation.Spec.Retry = &v1alpha1.RetryPolicy{Limit: limit, Backoff: metav1.Duration{Duration: 30 * time.Second}}
-	return w
-}
-
-// sendNext writes the journal of the attempt that is the next step. The attempt has the outcome.
-func (w *world) sendNext(outcome wire.Outcome) *world {
-	call := Next(w.advance().state()).(Call)
-	switch call.Operation {
-	case wire.GetTask:
-		call = Next(w.verified().advance().state()).(Call)
-	case wire.Ping:
-		call = Next(w.pinged().state()).(Call)
-	}
-	call.Attempt.Started, call.Attempt.Deadline = w.Now, w.Now.Add(call.Timeout)
-	mustWriteJournal(w.Delegation, record.Journal{Attempt: &call.Attempt, Retry: call.Retry, Resolution: call.Resolution})
-	w.Delegation.Finalizers, w.Delegation.Spec.Attempted = []string{v1alpha1.DeliveryFinalizer}, true
-	w.result(wire.SendMessage, outcome).Result.Attempt = call.Attempt
-	return w
-}
-
-// runTask makes the next attempt, and writes the task with which the agent responds.
-func (w *world) runTask(id string, state v1alpha1.TaskState) *world {
-	w.sendNext(wire.Accepted).Result.Task = &wire.Task{ID: id, State: state}
-	if state.Interrupted() {
-		w.Result.Task.Message = firstQuestion // an empty question would wait for a poll
-	}
-	return w.advance()
-}
-
-// requestRetry requests the next retry as a client does.
-func (w *world) requestRetry(changes ...func(*v1alpha1.RetryRequest)) *world {
-	request := record.Read(w.Delegation).NextRetryRequest()
-	for _, change := range changes {
-		change(&request)
-	}
-	w.Delegation.Spec.RetryRequest = &request
-	w.Delegation.Generation++
-	return w
-}
-
-func withForce(r *v1alpha1.RetryRequest) { r.Force = true }
-
-// planBeginRetry writes the retry that is the next step into the journal, and leaves the status as it is.
-func (w *world) planBeginRetry() *world {
-	mustWriteJournal(w.Delegation, Next(w.state()).(BeginRetry).Journal)
-	w.Calls = nil
-	return w
-}
-
-func (w *world) withSpec(change func(*v1alpha1.DelegationSpec)) *world {
-	change(&w.Delegation.Spec)
-	return w
-}
-
-func (w *world) withCancel() *world {
-	return w.withSpec(func(s *v1alpha1.DelegationSpec) { s.Cancel = true })
-}
-
-func (w *world) withNotAfter(after time.Duration) *world {
-	return w.withSpec(func(s *v1alpha1.DelegationSpec) { s.NotAfter = &metav1.Time{Time: start.Add(after)} })
-}
-
-// failedJob has one failed task, and no retry is left.
-func failedJob() *world { return retryingJob(0).runTask("t-5a", v1alpha1.TaskStateFailed) }
-
-// jobBeforeRetry has one failed task, and waits for its retry.
-func jobBeforeRetry() *world { return retryingJob(2).runTask("t-5a", v1alpha1.TaskStateFailed) }
-
-// jobWithLostTask has failed because the agent denies its task.
-func jobWithLostTask() *world {
-	w := retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).at(time.Minute).result(wire.GetTask, wire.Absent)
-	w.Result.Since = start
-	return w.advance()
-}
-
-// undeliveredJob has made one attempt, which didn't reach the agent. The agent has no lookup, so a retry needs force.
-func undeliveredJob() *world {
-	return retryingJob(2).sendNext(wire.NotSent).advance().at(time.Hour).advance()
-}
 
 func sendsMessage(id string, attempt int32) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
 	return func(t *testing.T, step Step, s *v1alpha1.DelegationStatus) {
@@ -122,21 +32,6 @@ func beginsRetry(want record.Retry) func(*testing.T, Step, *v1alpha1.DelegationS
 		if begin.Journal.Retry.Started = (time.Time{}); begin.Journal.Retry != want {
 			t.Errorf("the retry is %+v, want %+v", begin.Journal.Retry, want)
 		}
-	}
-}
-
-func isUnfinished(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
-	if s.CompletionTime != nil ||
-		!meta.IsStatusConditionPresentAndEqual(s.Conditions, v1alpha1.ConditionSucceeded, metav1.ConditionUnknown) ||
-		!meta.IsStatusConditionTrue(s.Conditions, v1alpha1.ConditionReconciling) {
-		t.Errorf("the job doesn't look unfinished: completed at %v, with conditions %+v", s.CompletionTime, s.Conditions)
-	}
-}
-
-func runRows(t *testing.T, rows ...row) {
-	t.Helper()
-	for _, r := range rows {
-		t.Run(r.name, r.run)
 	}
 }
 
@@ -848,7 +743,7 @@ func TestRetryNeedsForceIfADuplicateHasCompleted(t *testing.T) {
 func TestRequestsAndResolutionsApplyToOneRetry(t *testing.T) {
 	// requested is Undelivered again after request 1, and has lost its journal.
 	requested := func(number int32, generation int64) *world {
-		return edited(newWorld(), func(d *v1alpha1.Delegation) {
+		return edited(oldWorld(), func(d *v1alpha1.Delegation) {
 			d.Generation, d.Spec.RetryRequest = generation, &v1alpha1.RetryRequest{Number: number, MessageID: "m-71"}
 			d.Status = v1alpha1.DelegationStatus{
 				Phase:              v1alpha1.PhaseUndelivered,
@@ -859,7 +754,7 @@ func TestRequestsAndResolutionsApplyToOneRetry(t *testing.T) {
 	}
 	// decided has a user's Resend, and the first attempt of its retry is Unknown.
 	decided := func(attempt int32) *world {
-		w := newWorld().lookup(v1alpha1.LookupNone).at(timeout)
+		w := oldWorld().lookup(v1alpha1.LookupNone).at(timeout)
 		mustWriteJournal(w.Delegation, record.Journal{
 			Retry: record.Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1, Started: start},
 		})
@@ -906,7 +801,7 @@ func TestNoRetryAfterACompletedDuplicateOrACancel(t *testing.T) {
 	duplicated.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{
 		{TaskID: "t-5b", Cancellation: v1alpha1.CancellationRefused, State: v1alpha1.TaskStateCompleted},
 	}
-	canceled := newWorld().bound(v1alpha1.TaskStateWorking).withCancel().polled(taskIn(v1alpha1.TaskStateCanceled)).advance()
+	canceled := oldWorld().bound(v1alpha1.TaskStateWorking).withCancel().polled(taskIn(v1alpha1.TaskStateCanceled)).advance()
 	mustWriteJournal(canceled.Delegation, record.Journal{Retry: record.Retry{Number: 1, EarlierTasks: 1, Started: start}})
 	runRows(t,
 		resting("no automatic retry follows if a duplicate has completed",

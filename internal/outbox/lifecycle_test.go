@@ -6,18 +6,15 @@ package outbox
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
-	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 func TestLifecycle(t *testing.T) {
@@ -30,7 +27,7 @@ func TestLifecycle(t *testing.T) {
 		resolutionRows(),
 		duplicateRows(),
 		foundRows(),
-		refusedReplayRows(),
+		refusedReplayRows(), deletionRows(),
 	} {
 		for _, r := range rows {
 			t.Run(r.name, r.run)
@@ -38,121 +35,10 @@ func TestLifecycle(t *testing.T) {
 	}
 }
 
-// jobIn is a job whose task is in a state.
-func jobIn(state v1alpha1.TaskState) *v1alpha1.Delegation {
-	w := newWorld()
-	w.Delegation.Name, w.Delegation.UID = "job", "uid-job"
-	w.bound(state)
-	return w.Delegation
-}
-
-// replyTo is a Delegation that continues a task in a state. It has no messageId, so it isn't looked up first, and it
-// has polled the task.
-func replyTo(state v1alpha1.TaskState) *world {
-	w := withGeneratedID()
-	w.Delegation.Spec.ContextID = ""
-	w.Related.Job = jobIn(state)
-	w.Delegation.Spec.Continues = nameLatestQuestion(w.Related.Job)
-	return w.verified()
-}
-
-// nameLatestQuestion returns the spec.continues of a user who has read the job's latest question.
-func nameLatestQuestion(job *v1alpha1.Delegation) *v1alpha1.QuestionReference {
-	if q := job.Status.LatestQuestion(); q != nil {
-		return &v1alpha1.QuestionReference{Name: job.Name, Digest: q.Digest}
-	}
-	return &v1alpha1.QuestionReference{Name: job.Name, Digest: "cccccccccccccccc"}
-}
-
-// readAgain makes the reply one to the job's latest question.
-func (w *world) readAgain() *world {
-	w.Delegation.Spec.Continues = nameLatestQuestion(w.Related.Job)
-	return w
-}
-
-// claimedBy gives the job's latest question to a reply.
-func (w *world) claimedBy(reply *v1alpha1.Delegation) *world {
-	w.Related.Job.Status.LatestQuestion().Reply = &v1alpha1.Reply{Name: reply.Name, UID: reply.UID}
-	w.Related.Replier = reply
-	return w
-}
-
-func (w *world) claimed() *world { return w.claimedBy(w.Delegation) }
-
 // marked has the job's mark that the agent accepted the reply with the claim.
 func (w *world) marked() *world {
 	w.Related.Job.Status.LatestQuestion().Reply.Time = stampTime(start)
 	return w
-}
-
-// askedAgain adds a further question to the job.
-func (w *world) askedAgain() *world {
-	s := &w.Related.Job.Status
-	next := v1alpha1.Question{Number: questionCount(s) + 1}
-	next.Digest = digestQuestion(s.TaskID, &next)
-	s.Questions = append(s.Questions, next)
-	return w
-}
-
-func (w *world) besideReply(other *v1alpha1.Delegation) *world {
-	w.Related.Replies = append(w.Related.Replies, other)
-	return w
-}
-
-// otherReply is an older reply to the same question.
-func otherReply(phase v1alpha1.Phase) *v1alpha1.Delegation {
-	return &v1alpha1.Delegation{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "other", UID: "uid-0"},
-		Spec:       v1alpha1.DelegationSpec{Continues: nameLatestQuestion(jobIn(v1alpha1.TaskStateInputRequired))},
-		Status:     v1alpha1.DelegationStatus{Phase: phase},
-	}
-}
-
-func names(parts ...string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
-		ready := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady)
-		for _, part := range parts {
-			if ready == nil || !strings.Contains(ready.Message, part) {
-				t.Errorf("the Ready condition doesn't contain %q: %+v", part, ready)
-			}
-		}
-	}
-}
-
-// suggests checks the plugin command that describe derives from the status of the job reconcile.
-func suggests(want string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
-		d := newWorld().Delegation
-		d.Status = *s
-
-		if got := nextCommand(d); got != want {
-			t.Errorf("describe suggests %q, want %q", got, want)
-		}
-	}
-}
-
-// nextCommand returns the arguments of the plugin command that describe suggests.
-func nextCommand(d *v1alpha1.Delegation) string {
-	step := state.NextStep(state.Prompt{Namespace: d.Namespace}, d, nil)
-	return strings.TrimPrefix(step.Command, "kubectl delegation ")
-}
-
-// all combines checks.
-func all(checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus)) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-	return func(t *testing.T, step Step, s *v1alpha1.DelegationStatus) {
-		for _, check := range checks {
-			check(t, step, s)
-		}
-	}
-}
-
-func namesNot(part string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
-		if ready := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady); ready == nil ||
-			strings.Contains(ready.Message, part) {
-			t.Errorf("the Ready condition contains %q: %+v", part, ready)
-		}
-	}
 }
 
 func continuationRows() []row {
@@ -539,28 +425,13 @@ func refinementRows() []row {
 	}
 }
 
-// rival is a Delegation whose messageId another one has too. The other one was created so much later.
-func rival(after time.Duration, change func(*v1alpha1.Delegation)) *world {
-	w := newWorld().result(wire.ListTasks, wire.Absent)
-	w.Delegation.CreationTimestamp = metav1.Time{Time: start}
-	other := w.Delegation.DeepCopy()
-	other.UID, other.Name, other.CreationTimestamp = "uid-0", "other", metav1.Time{Time: start.Add(after)}
-	if change != nil {
-		change(other)
-	}
-	w.Related.SameMessage = []*v1alpha1.Delegation{other}
-	return w
-}
-
-func sent(d *v1alpha1.Delegation) { d.Status.Attempts = 1 }
-
 func rivalRows() []row {
 	never := func(d *v1alpha1.Delegation) {
 		d.Status.Phase = v1alpha1.PhaseUndelivered
 		d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse}}
 	}
 	tie := rival(0, func(d *v1alpha1.Delegation) { d.Name = "second" })
-	taken := newWorld().result(wire.ListTasks, wire.Absent)
+	taken := oldWorld().result(wire.ListTasks, wire.Absent)
 	other := taken.Delegation.DeepCopy()
 	other.UID, other.Namespace, other.CreationTimestamp = "uid-0", "elsewhere", metav1.Time{Time: start.Add(-time.Hour)}
 	sent(other)
@@ -614,7 +485,7 @@ func endRows() []row {
 	delivery := func(s *v1alpha1.DelegationSpec) { s.DeliveryDeadline.Duration = time.Hour }
 	ttl := func(s *v1alpha1.DelegationSpec) { s.TTLSecondsAfterFinished = ptr.To[int32](60) }
 	notAfter := func(s *v1alpha1.DelegationSpec) { s.NotAfter = &metav1.Time{Time: start} }
-	working := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking) }
+	working := func() *world { return oldWorld().bound(v1alpha1.TaskStateWorking) }
 	asked := edit(working(), cancel).result(wire.CancelTask, wire.Accepted)
 	unanswered := edit(working(), cancel).result(wire.CancelTask, wire.Ambiguous).code(wire.CodeTimeout)
 	canceling := func() *world { // after a request that the agent didn't respond to
@@ -627,14 +498,14 @@ func endRows() []row {
 	accepted.write()
 	accepted.Calls = nil
 	orphan := edit(working().deleted(0), func(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan })
-	flying := edit(newWorld().recorded(1, wire.Ambiguous).deleted(0), func(s *v1alpha1.DelegationSpec) {
+	flying := edit(oldWorld().recorded(1, wire.Ambiguous).deleted(0), func(s *v1alpha1.DelegationSpec) {
 		s.DeletionPolicy = v1alpha1.DeletionOrphan
 	})
-	anyContext := newWorld()
+	anyContext := oldWorld()
 	anyContext.Delegation.Spec.ContextID, anyContext.Agent.ChoosesContextIDs = "", true
 	nowhere := withGeneratedID()
 	nowhere.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
-	withoutSource := newWorld().deduplicating().recorded(1, wire.Ambiguous).deleted(0)
+	withoutSource := oldWorld().deduplicating().recorded(1, wire.Ambiguous).deleted(0)
 	withoutSource.Body.Digest = "sha256:other"
 	return []row{
 		{
@@ -673,7 +544,7 @@ func endRows() []row {
 		},
 		{
 			name:    "a message that is canceled after NotSent is Canceled",
-			world:   edit(newWorld().recorded(1, wire.NotSent), cancel),
+			world:   edit(oldWorld().recorded(1, wire.NotSent), cancel),
 			want:    Wait{},
 			writes:  1,
 			phase:   v1alpha1.PhaseCanceled,
@@ -682,7 +553,7 @@ func endRows() []row {
 		},
 		{
 			name:   "a message that is canceled with an attempt in doubt is recovered first",
-			world:  edit(newWorld().recorded(1, wire.Ambiguous), cancel),
+			world:  edit(oldWorld().recorded(1, wire.Ambiguous), cancel),
 			want:   Call{Operation: wire.ListTasks},
 			phase:  v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering,
@@ -804,7 +675,7 @@ func endRows() []row {
 		},
 		{
 			name:    "a message after NotSent is Undelivered at the deliveryDeadline",
-			world:   edit(created(newWorld().recorded(1, wire.NotSent)), delivery).at(time.Hour),
+			world:   edit(created(oldWorld().recorded(1, wire.NotSent)), delivery).at(time.Hour),
 			want:    Wait{},
 			writes:  1,
 			phase:   v1alpha1.PhaseUndelivered,
@@ -813,13 +684,13 @@ func endRows() []row {
 		},
 		{
 			name:  "a messageId from the manifest is looked up at the deliveryDeadline",
-			world: edit(created(newWorld()), delivery).at(time.Hour),
+			world: edit(created(oldWorld()), delivery).at(time.Hour),
 			want:  Call{Operation: wire.ListTasks},
 		},
 		{
 			name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent is down, " +
 				"and a retry needs no force",
-			world:   edit(created(newWorld()), delivery).at(time.Hour).result(wire.ListTasks, wire.NotSent),
+			world:   edit(created(oldWorld()), delivery).at(time.Hour).result(wire.ListTasks, wire.NotSent),
 			want:    Wait{},
 			writes:  1,
 			phase:   v1alpha1.PhaseUndelivered,
@@ -830,7 +701,7 @@ func endRows() []row {
 		{
 			name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent has no taskLookup, " +
 				"and a retry needs force",
-			world:  edit(created(newWorld().lookup(v1alpha1.LookupNone)), delivery).at(time.Hour),
+			world:  edit(created(oldWorld().lookup(v1alpha1.LookupNone)), delivery).at(time.Hour),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseUndelivered,
@@ -840,7 +711,7 @@ func endRows() []row {
 		{
 			name: "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent refuses lookups, " +
 				"and a retry needs force",
-			world:  edit(created(newWorld()), delivery).at(time.Hour).result(wire.ListTasks, wire.Refused),
+			world:  edit(created(oldWorld()), delivery).at(time.Hour).result(wire.ListTasks, wire.Refused),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseUndelivered,
@@ -849,7 +720,7 @@ func endRows() []row {
 		},
 		{
 			name:    "a messageId from the manifest is Undelivered at the deliveryDeadline if the agent doesn't have it",
-			world:   edit(created(newWorld()), delivery).at(time.Hour).result(wire.ListTasks, wire.Absent),
+			world:   edit(created(oldWorld()), delivery).at(time.Hour).result(wire.ListTasks, wire.Absent),
 			want:    Wait{},
 			writes:  1,
 			phase:   v1alpha1.PhaseUndelivered,
@@ -874,7 +745,7 @@ func endRows() []row {
 		},
 		{
 			name:   "a message with an attempt in doubt is Unknown at the deliveryDeadline",
-			world:  edit(created(newWorld().recorded(1, wire.Ambiguous)), delivery).at(time.Hour).notFound(),
+			world:  edit(created(oldWorld().recorded(1, wire.Ambiguous)), delivery).at(time.Hour).notFound(),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseUnknown,
@@ -900,7 +771,7 @@ func endRows() []row {
 		},
 		{
 			name:   "a messageId from the manifest past notAfter needs force for a retry if the agent has no taskLookup",
-			world:  edit(newWorld().lookup(v1alpha1.LookupNone), notAfter),
+			world:  edit(oldWorld().lookup(v1alpha1.LookupNone), notAfter),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseUndelivered,
@@ -909,19 +780,19 @@ func endRows() []row {
 		},
 		{
 			name:  "a messageId from the manifest is looked up even past notAfter",
-			world: edit(newWorld(), notAfter),
+			world: edit(oldWorld(), notAfter),
 			want:  Call{Operation: wire.ListTasks},
 		},
 		{
 			name:   "a finished Delegation is kept for ttlSecondsAfterFinished",
-			world:  edit(newWorld().bound(v1alpha1.TaskStateCompleted), ttl),
+			world:  edit(oldWorld().bound(v1alpha1.TaskStateCompleted), ttl),
 			want:   Wait{},
 			phase:  v1alpha1.PhaseCompleted,
 			reason: "Completed",
 		},
 		{
 			name:   "a finished Delegation is deleted after ttlSecondsAfterFinished",
-			world:  edit(newWorld().bound(v1alpha1.TaskStateCompleted), ttl).at(time.Minute),
+			world:  edit(oldWorld().bound(v1alpha1.TaskStateCompleted), ttl).at(time.Minute),
 			want:   Delete{},
 			phase:  v1alpha1.PhaseCompleted,
 			reason: "Completed",
@@ -941,201 +812,6 @@ func endRows() []row {
 			reason: "Working",
 		},
 	}
-}
-
-func stalled(want bool) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
-		if got := meta.IsStatusConditionTrue(s.Conditions, v1alpha1.ConditionStalled); got != want {
-			t.Errorf("Stalled is %t, want %t", got, want)
-		}
-	}
-}
-
-func deletionRows() []row {
-	gone := newWorld().deleted(0)
-	orphaned := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
-		if r, ok := a.(RemoveFinalizer); ok && r.Event == nil {
-			t.Error("no Event names what may still run at the agent")
-		}
-	}
-	joined := func(after time.Duration, change func(*v1alpha1.Delegation)) *world {
-		w := newWorld().bound(v1alpha1.TaskStateWorking)
-		other := w.Delegation.DeepCopy()
-		other.UID, other.Name = "uid-2", "other"
-		editAttempt(other, func(a *record.Attempt) { a.First = start.Add(after) })
-		change(other)
-		w.Related.SameTask = []*v1alpha1.Delegation{other}
-		return w.deleted(0)
-	}
-	deleted := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(time.Minute) }
-	asIs := func(*v1alpha1.Delegation) {}
-	going := func(d *v1alpha1.Delegation) { d.DeletionTimestamp = &metav1.Time{Time: start} }
-	done := func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseFailed }
-	cancels := func(name string, w *world) row {
-		return row{
-			name:   name,
-			world:  w,
-			want:   Call{Operation: wire.CancelTask},
-			phase:  v1alpha1.PhaseWorking,
-			reason: "Working",
-		}
-	}
-	return []row{
-		{
-			name:   "a deleted Delegation doesn't cancel a task that another Delegation made",
-			world:  joined(-time.Second, asIs),
-			want:   RemoveFinalizer{},
-			phase:  v1alpha1.PhaseWorking,
-			reason: "Working",
-		},
-		cancels("a deleted Delegation cancels its task even if another Delegation joined it later", joined(time.Second, asIs)),
-		cancels("a deleted Delegation cancels a task that another Delegation made if that one is being deleted too",
-			joined(-time.Second, going)),
-		cancels("a deleted Delegation cancels a task that another Delegation made if that one has finished",
-			joined(-time.Second, done)),
-		{name: "a deleted Delegation without a finalizer needs no step", world: gone, want: Wait{}},
-		{
-			name:    "a deleted Delegation loses its finalizer after NotSent",
-			world:   newWorld().recorded(1, wire.NotSent).deleted(0),
-			want:    RemoveFinalizer{},
-			phase:   v1alpha1.PhaseSending,
-			reason:  v1alpha1.ReasonAgentUnreachable,
-			message: "NotSentReason",
-		},
-		{
-			name:   "a deleted Delegation cancels its working task",
-			world:  newWorld().bound(v1alpha1.TaskStateWorking).deleted(0),
-			want:   Call{Operation: wire.CancelTask},
-			phase:  v1alpha1.PhaseWorking,
-			reason: "Working",
-		},
-		{
-			name:   "a deleted Delegation loses its finalizer after the agent accepted the request to cancel",
-			world:  newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Accepted),
-			want:   RemoveFinalizer{},
-			phase:  v1alpha1.PhaseWorking,
-			reason: "Working",
-		},
-		{
-			name:   "a deleted Delegation loses its finalizer after the agent refused to cancel",
-			world:  newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Refused),
-			want:   RemoveFinalizer{},
-			phase:  v1alpha1.PhaseWorking,
-			reason: "Working",
-		},
-		{
-			name: "a deleted Delegation repeats a request to cancel without a response",
-			world: newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Ambiguous).
-				at(cancelInterval),
-			want:   Call{Operation: wire.CancelTask},
-			phase:  v1alpha1.PhaseWorking,
-			reason: "Working",
-		},
-		{
-			name:   "a deleted Delegation waits while the agent shows another task under the taskId",
-			world:  withMismatchedTask(deleted(), wire.CancelTask, 10*time.Second),
-			want:   Wait{},
-			writes: 1,
-			phase:  v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonAgentFailing,
-		},
-		{
-			name:   "a deleted Delegation loses its finalizer if the agent shows another task under the taskId for a minute",
-			world:  withMismatchedTask(deleted(), wire.CancelTask, time.Minute),
-			want:   RemoveFinalizer{},
-			phase:  v1alpha1.PhaseWorking,
-			reason: "Working",
-		},
-		{
-			name:   "a deleted Delegation loses its finalizer with an Event after five minutes",
-			world:  newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(deletionTimeout + time.Second),
-			want:   RemoveFinalizer{},
-			phase:  v1alpha1.PhaseWorking,
-			reason: "Working",
-			check:  orphaned,
-		},
-		{
-			name:   "a deleted Delegation with an attempt in doubt is recovered first",
-			world:  newWorld().journalledBy("other", 1).deleted(0),
-			want:   Call{Operation: wire.ListTasks},
-			writes: 1,
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering,
-		},
-		{
-			name:   "a deleted Unknown Delegation loses its finalizer with an Event",
-			world:  unknownFor(time.Second).deleted(0),
-			want:   RemoveFinalizer{},
-			phase:  v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown,
-			check:  orphaned,
-		},
-		{
-			name:   "a deleted Delegation with an unreadable journal is looked up",
-			world:  deletedWith("x", v1alpha1.LookupBestEffort),
-			want:   Call{Operation: wire.ListTasks},
-			writes: 1,
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering,
-		},
-		{
-			name:   "a deleted Delegation with an unreadable journal loses its finalizer with an Event if the agent has no taskLookup",
-			world:  deletedWith(`{"number":"1"}`, v1alpha1.LookupNone),
-			want:   RemoveFinalizer{},
-			writes: 1,
-			phase:  v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown,
-			check:  orphaned,
-		},
-		{
-			name: "a deleted Delegation with an unreadable journal loses its finalizer with an Event " +
-				"if the agent is down for five minutes",
-			world:   deletedWith(`{}`, v1alpha1.LookupBestEffort).at(deletionTimeout).result(wire.ListTasks, wire.NotSent),
-			want:    RemoveFinalizer{},
-			phase:   v1alpha1.PhaseSending,
-			reason:  v1alpha1.ReasonJournalInvalid,
-			message: "Restore it",
-			check:   orphaned,
-		},
-		{
-			name:   "a deleted Delegation with an unreadable journal cancels its known task",
-			world:  spoiled(newWorld().bound(v1alpha1.TaskStateWorking)).deleted(0),
-			want:   Call{Operation: wire.CancelTask},
-			phase:  v1alpha1.PhaseWorking,
-			reason: "Working",
-		},
-		{
-			name:   "a deleted reply with an unreadable journal is recovered before it loses its finalizer",
-			world:  deletedReply(),
-			want:   Call{Operation: wire.GetTask},
-			writes: 1,
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering,
-		},
-		{
-			name:   "a deleted finished Delegation loses its finalizer",
-			world:  newWorld().bound(v1alpha1.TaskStateCompleted).deleted(0),
-			want:   RemoveFinalizer{},
-			phase:  v1alpha1.PhaseCompleted,
-			reason: "Completed",
-		},
-	}
-}
-
-// deletedWith is a deleted Delegation whose journal was replaced before. The status shows that already.
-func deletedWith(journal string, lookup v1alpha1.LookupMode) *world {
-	return withJournal(newWorld().lookup(lookup).journalled(1), journal)
-}
-
-// deletedReply is a deleted reply to a question, with an unreadable journal.
-func deletedReply() *world {
-	return withJournal(replyTo(v1alpha1.TaskStateInputRequired).claimed().journalled(1), "x")
-}
-
-func withJournal(w *world, journal string) *world {
-	w.Delegation.Annotations[v1alpha1.JournalAnnotation] = journal
-	w.write()
-	return w.deleted(0)
 }
 
 // searchesAllTime: the message may have been sent long before the Delegation was created.
@@ -1181,11 +857,11 @@ func resolutionRows() []row {
 	}
 	resending := func(after time.Duration) *world {
 		w := unknownFor(0)
-		w.Delegation.Status = newWorld().recorded(1, wire.Ambiguous).Delegation.Status
+		w.Delegation.Status = oldWorld().recorded(1, wire.Ambiguous).Delegation.Status
 		w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 		return w.at(after).result(wire.ListTasks, wire.Absent)
 	}
-	spent := newWorld().lookup(v1alpha1.LookupNone).recorded(6, wire.Ambiguous).at(time.Hour)
+	spent := oldWorld().lookup(v1alpha1.LookupNone).recorded(6, wire.Ambiguous).at(time.Hour)
 	spent.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 	return []row{
 		{
@@ -1322,14 +998,14 @@ func TestDuplicatesStayWithinTheBoundOfTheAPI(t *testing.T) {
 }
 
 func duplicateRows() []row {
-	bound := func() *world { return newWorld().deduplicating().journalled(2) }
+	bound := func() *world { return oldWorld().deduplicating().journalled(2) }
 	two := bound().task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
 	two.attempt(2).Result.OtherTaskIDs = []string{"t-5b", "t-5a"}
-	late := newWorld().bound(v1alpha1.TaskStateWorking).task(wire.SendMessage, "t-5b", v1alpha1.TaskStateWorking, start)
-	canceled := newWorld().bound(v1alpha1.TaskStateCompleted)
+	late := oldWorld().bound(v1alpha1.TaskStateWorking).task(wire.SendMessage, "t-5b", v1alpha1.TaskStateWorking, start)
+	canceled := oldWorld().bound(v1alpha1.TaskStateCompleted)
 	canceled.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
 	canceled.result(wire.CancelTask, wire.Accepted).about("t-5b")
-	stubborn := newWorld().bound(v1alpha1.TaskStateWorking)
+	stubborn := oldWorld().bound(v1alpha1.TaskStateWorking)
 	stubborn.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
 	stubborn.result(wire.CancelTask, wire.Ambiguous).about("t-5b")
 	asks := func(t *testing.T, a Step, s *v1alpha1.DelegationStatus) {
@@ -1377,7 +1053,7 @@ func duplicateRows() []row {
 // refusedReplayRows are replays that an agent refused although it may have taken the first.
 func refusedReplayRows() []row {
 	refused := func(lookup v1alpha1.LookupMode, reason string) *world {
-		w := newWorld().lookup(lookup).deduplicating().recorded(1, wire.Ambiguous).journalled(2).
+		w := oldWorld().lookup(lookup).deduplicating().recorded(1, wire.Ambiguous).journalled(2).
 			result(wire.SendMessage, wire.Refused).attempt(2)
 		w.Result.Code = reason
 		return w
@@ -1414,7 +1090,7 @@ func refusedReplayRows() []row {
 
 // foundRows are tasks that the lookup before the first attempt found.
 func foundRows() []row {
-	found := func(state v1alpha1.TaskState) *world { return newWorld().task(wire.ListTasks, "t-5a", state, start) }
+	found := func(state v1alpha1.TaskState) *world { return oldWorld().task(wire.ListTasks, "t-5a", state, start) }
 	protects := func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
 		step := Next(found(s.State).state())
 		if update, ok := step.(Update); !ok || !update.AddsFinalizer {
@@ -1439,6 +1115,177 @@ func foundRows() []row {
 			phase:  v1alpha1.PhaseCompleted,
 			reason: "Completed",
 			check:  protects,
+		},
+	}
+}
+
+func deletionRows() []row {
+	gone := oldWorld().deleted(0)
+	orphaned := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
+		if r, ok := a.(RemoveFinalizer); ok && r.Event == nil {
+			t.Error("no Event names what may still run at the agent")
+		}
+	}
+	joined := func(after time.Duration, change func(*v1alpha1.Delegation)) *world {
+		w := oldWorld().bound(v1alpha1.TaskStateWorking)
+		other := w.Delegation.DeepCopy()
+		other.UID, other.Name = "uid-2", "other"
+		editAttempt(other, func(a *record.Attempt) { a.First = start.Add(after) })
+		change(other)
+		w.Related.SameTask = []*v1alpha1.Delegation{other}
+		return w.deleted(0)
+	}
+	deleted := func() *world { return oldWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(time.Minute) }
+	asIs := func(*v1alpha1.Delegation) {}
+	going := func(d *v1alpha1.Delegation) { d.DeletionTimestamp = &metav1.Time{Time: start} }
+	done := func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseFailed }
+	cancels := func(name string, w *world) row {
+		return row{
+			name:   name,
+			world:  w,
+			want:   Call{Operation: wire.CancelTask},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		}
+	}
+	return []row{
+		{
+			name:   "a deleted Delegation doesn't cancel a task that another Delegation made",
+			world:  joined(-time.Second, asIs),
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		cancels("a deleted Delegation cancels its task even if another Delegation joined it later", joined(time.Second, asIs)),
+		cancels("a deleted Delegation cancels a task that another Delegation made if that one is being deleted too",
+			joined(-time.Second, going)),
+		cancels("a deleted Delegation cancels a task that another Delegation made if that one has finished",
+			joined(-time.Second, done)),
+		{name: "a deleted Delegation without a finalizer needs no step", world: gone, want: Wait{}},
+		{
+			name:    "a deleted Delegation loses its finalizer after NotSent",
+			world:   oldWorld().recorded(1, wire.NotSent).deleted(0),
+			want:    RemoveFinalizer{},
+			phase:   v1alpha1.PhaseSending,
+			reason:  v1alpha1.ReasonAgentUnreachable,
+			message: "NotSentReason",
+		},
+		{
+			name:   "a deleted Delegation cancels its working task",
+			world:  oldWorld().bound(v1alpha1.TaskStateWorking).deleted(0),
+			want:   Call{Operation: wire.CancelTask},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a deleted Delegation loses its finalizer after the agent accepted the request to cancel",
+			world:  oldWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Accepted),
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a deleted Delegation loses its finalizer after the agent refused to cancel",
+			world:  oldWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Refused),
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name: "a deleted Delegation repeats a request to cancel without a response",
+			world: oldWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Ambiguous).
+				at(cancelInterval),
+			want:   Call{Operation: wire.CancelTask},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a deleted Delegation waits while the agent shows another task under the taskId",
+			world:  withMismatchedTask(deleted(), wire.CancelTask, 10*time.Second),
+			want:   Wait{},
+			writes: 1,
+			phase:  v1alpha1.PhaseWorking,
+			reason: v1alpha1.ReasonAgentFailing,
+		},
+		{
+			name:   "a deleted Delegation loses its finalizer if the agent shows another task under the taskId for a minute",
+			world:  withMismatchedTask(deleted(), wire.CancelTask, time.Minute),
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a deleted Delegation loses its finalizer with an Event after five minutes",
+			world:  oldWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(deletionTimeout + time.Second),
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+			check:  orphaned,
+		},
+		{
+			name:   "a deleted Delegation with an attempt in doubt is recovered first",
+			world:  oldWorld().journalledBy("other", 1).deleted(0),
+			want:   Call{Operation: wire.ListTasks},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:   "a deleted Unknown Delegation loses its finalizer with an Event",
+			world:  unknownFor(time.Second).deleted(0),
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+			check:  orphaned,
+		},
+		{
+			name:   "a deleted Delegation with an unreadable journal is looked up",
+			world:  deletedWith("x", v1alpha1.LookupBestEffort),
+			want:   Call{Operation: wire.ListTasks},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:   "a deleted Delegation with an unreadable journal loses its finalizer with an Event if the agent has no taskLookup",
+			world:  deletedWith(`{"number":"1"}`, v1alpha1.LookupNone),
+			want:   RemoveFinalizer{},
+			writes: 1,
+			phase:  v1alpha1.PhaseUnknown,
+			reason: v1alpha1.ReasonOutcomeUnknown,
+			check:  orphaned,
+		},
+		{
+			name: "a deleted Delegation with an unreadable journal loses its finalizer with an Event " +
+				"if the agent is down for five minutes",
+			world:   deletedWith(`{}`, v1alpha1.LookupBestEffort).at(deletionTimeout).result(wire.ListTasks, wire.NotSent),
+			want:    RemoveFinalizer{},
+			phase:   v1alpha1.PhaseSending,
+			reason:  v1alpha1.ReasonJournalInvalid,
+			message: "Restore it",
+			check:   orphaned,
+		},
+		{
+			name:   "a deleted Delegation with an unreadable journal cancels its known task",
+			world:  spoiled(oldWorld().bound(v1alpha1.TaskStateWorking)).deleted(0),
+			want:   Call{Operation: wire.CancelTask},
+			phase:  v1alpha1.PhaseWorking,
+			reason: "Working",
+		},
+		{
+			name:   "a deleted reply with an unreadable journal is recovered before it loses its finalizer",
+			world:  deletedReply(),
+			want:   Call{Operation: wire.GetTask},
+			writes: 1,
+			phase:  v1alpha1.PhaseSending,
+			reason: v1alpha1.ReasonRecovering,
+		},
+		{
+			name:   "a deleted finished Delegation loses its finalizer",
+			world:  oldWorld().bound(v1alpha1.TaskStateCompleted).deleted(0),
+			want:   RemoveFinalizer{},
+			phase:  v1alpha1.PhaseCompleted,
+			reason: "Completed",
 		},
 	}
 }

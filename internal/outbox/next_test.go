@@ -4,13 +4,10 @@
 package outbox
 
 import (
-	"fmt"
 	"maps"
-	"strings"
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -18,82 +15,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// row is one line of the state machine's table.
-type row struct {
-	name  string
-	world *world
-	// want is the first step that isn't an Update. Only its type and a Call's operation are compared.
-	want Step
-	// writes is the number of Updates before that step.
-	writes int
-	phase  v1alpha1.Phase
-	reason v1alpha1.Reason
-	// ignoresStatus is true if phase and reason aren't compared.
-	ignoresStatus bool
-	// message is a part of the message of Ready. It tells situations with the same reason apart.
-	message string
-	// check tests what the other fields don't cover.
-	check func(*testing.T, Step, *v1alpha1.DelegationStatus)
-}
-
-// calling returns a row that applies all pending writes to the Delegation, and then expects a Call. It expects no
-// particular phase or reason.
-func calling(
-	name string,
-	w *world,
-	operation wire.Operation,
-	checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus),
-) row {
-	return row{name: name, world: w.advance(), want: Call{Operation: operation}, ignoresStatus: true, check: all(checks...)}
-}
-
-// resting returns a row that applies all pending writes to the Delegation, and then expects a Wait.
-func resting(
-	name string,
-	w *world,
-	phase v1alpha1.Phase,
-	reason v1alpha1.Reason,
-	checks ...func(*testing.T, Step, *v1alpha1.DelegationStatus),
-) row {
-	return row{name: name, world: w.advance(), want: Wait{}, phase: phase, reason: reason, check: all(checks...)}
-}
-
-func (r row) run(t *testing.T) {
-	step, status, writes := takeSteps(t, r.world.state())
-	if got, want := describeStep(step), describeStep(r.want); got != want {
-		t.Errorf("the next step is %s %.300s, want %s", got, fmt.Sprintf("%+v", step), want)
-	}
-	if call, ok := step.(Call); ok && !call.Until.IsZero() && !call.Until.After(r.world.Now) {
-		t.Errorf("the call may only begin until %s, so it is never made", call.Until)
-	}
-	if writes != r.writes {
-		t.Errorf("%d status writes, want %d", writes, r.writes)
-	}
-	if !r.ignoresStatus && status.Phase != r.phase {
-		t.Errorf("phase %q, want %q", status.Phase, r.phase)
-	}
-	if !r.ignoresStatus && status.Reason() != r.reason {
-		t.Errorf("reason %q, want %q", status.Reason(), r.reason)
-	}
-	if r.message != "" {
-		names(r.message)(t, step, &status)
-	}
-	if r.check != nil {
-		r.check(t, step, &status)
-	}
-}
-
-// describeStep returns the operation of a Call, and the type of any other step.
-func describeStep(s Step) string {
-	if call, ok := s.(Call); ok {
-		return string(call.Operation)
-	}
-	return strings.TrimPrefix(fmt.Sprintf("%T", s), "outbox.")
-}
-
 func TestNext(t *testing.T) {
 	for _, rows := range [][]row{
-		unsentRows(), sendRows(), wrongEndpointRows(), recoveryRows(), boundRows(), deletionRows(),
+		unsentRows(), sendRows(), wrongEndpointRows(), recoveryRows(), boundRows(),
 	} {
 		for _, r := range rows {
 			t.Run(r.name, r.run)
@@ -101,46 +25,8 @@ func TestNext(t *testing.T) {
 	}
 }
 
-func sends(n int32) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-	return func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
-		if s, ok := a.(Call); ok && s.Attempt.Number != n {
-			t.Errorf("attempt %d, want %d", s.Attempt.Number, n)
-		}
-	}
-}
-
-func waits(d time.Duration) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-	return func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
-		if w, ok := a.(Wait); ok && !w.Until.Equal(start.Add(d)) {
-			t.Errorf("waits until start+%s, want start+%s", w.Until.Sub(start), d)
-		}
-	}
-}
-
-func delivered(want metav1.ConditionStatus) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
-		if c := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionDelivered); c == nil || c.Status != want {
-			t.Errorf("Delivered is %+v, want %s", c, want)
-		}
-	}
-}
-
-func recovered(by v1alpha1.Recovery) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
-		if s.RecoveredBy != by {
-			t.Errorf("recoveredBy %q, want %q", s.RecoveredBy, by)
-		}
-	}
-}
-
-func withGeneratedID() *world {
-	w := newWorld()
-	w.Delegation.Spec.MessageID = ""
-	return w
-}
-
 func unsentRows() []row {
-	noAgent, noBody := newWorld(), withGeneratedID()
+	noAgent, noBody := oldWorld(), withGeneratedID()
 	unconfirmed := withGeneratedID().result(wire.SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
 	failed := withGeneratedID().result(wire.SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed)
 	failed.Result.Since = failed.Now.Add(-journalWritePause)
@@ -155,24 +41,24 @@ func unsentRows() []row {
 		},
 		{
 			name:  "a messageId from the manifest is looked up before it is sent",
-			world: newWorld(),
+			world: oldWorld(),
 			want:  Call{Operation: wire.ListTasks},
 		},
 		{
 			name:  "a messageId from the manifest is sent if the lookup doesn't find it",
-			world: newWorld().result(wire.ListTasks, wire.Absent),
+			world: oldWorld().result(wire.ListTasks, wire.Absent),
 			want:  Call{Operation: wire.SendMessage},
 			check: sends(1),
 		},
 		{
 			name:  "a messageId from the manifest is sent if the agent refuses the lookup",
-			world: newWorld().result(wire.ListTasks, wire.Refused),
+			world: oldWorld().result(wire.ListTasks, wire.Refused),
 			want:  Call{Operation: wire.SendMessage},
 			check: sends(1),
 		},
 		{
 			name:   "a messageId from the manifest isn't sent while its lookup fails",
-			world:  newWorld().result(wire.ListTasks, wire.Ambiguous),
+			world:  oldWorld().result(wire.ListTasks, wire.Ambiguous),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhasePending,
@@ -180,7 +66,7 @@ func unsentRows() []row {
 		},
 		{
 			name:   "a messageId from the manifest isn't sent while the agent is down, and the status doesn't name taskLookup",
-			world:  newWorld().result(wire.ListTasks, wire.NotSent),
+			world:  oldWorld().result(wire.ListTasks, wire.NotSent),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhasePending,
@@ -189,7 +75,7 @@ func unsentRows() []row {
 		},
 		{
 			name:   "a task that the lookup before the first attempt finds is bound, and nothing is sent",
-			world:  newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start),
+			world:  oldWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseWorking,
@@ -236,7 +122,7 @@ func sendRows() []row {
 	reply := out(wire.Accepted)
 	text := "done"
 	reply.Result.DirectMessage, reply.Result.DirectMessageParts = &text, []wire.ArtifactPart{{Content: []byte(text)}}
-	earlier := newWorld().deduplicating().journalled(2).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
+	earlier := oldWorld().deduplicating().journalled(2).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
 	return []row{
 		{
 			name:   "a task in the response is bound",
@@ -285,7 +171,7 @@ func sendRows() []row {
 		},
 		{
 			name:    "NotSent is sent again after the backoff",
-			world:   newWorld().recorded(1, wire.NotSent).at(3 * time.Second),
+			world:   oldWorld().recorded(1, wire.NotSent).at(3 * time.Second),
 			want:    Call{Operation: wire.SendMessage},
 			phase:   v1alpha1.PhaseSending,
 			reason:  v1alpha1.ReasonAgentUnreachable,
@@ -346,7 +232,7 @@ func sendRows() []row {
 		},
 		{
 			name:    "InProgress is sent again after the backoff, even if the agent doesn't promise to deduplicate",
-			world:   newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.InProgress).at(3 * time.Second),
+			world:   oldWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.InProgress).at(3 * time.Second),
 			want:    Call{Operation: wire.SendMessage},
 			phase:   v1alpha1.PhaseSending,
 			reason:  v1alpha1.ReasonAgentBusy,
@@ -366,7 +252,7 @@ func sendRows() []row {
 }
 
 func newCredentials() *world {
-	w := newWorld().recorded(1, wire.Unauthorized).at(time.Second)
+	w := oldWorld().recorded(1, wire.Unauthorized).at(time.Second)
 	w.Agent.Credentials = "secret-2"
 	return w
 }
@@ -380,18 +266,18 @@ func moved(outcome wire.Outcome) *world {
 
 func recoveryRows() []row {
 	ambiguous := func(w *world) *world { return w.recorded(1, wire.Ambiguous) }
-	moved := ambiguous(newWorld().lookup(v1alpha1.LookupAuthoritative)).at(2*time.Minute).result(wire.ListTasks, wire.Absent)
+	moved := ambiguous(oldWorld().lookup(v1alpha1.LookupAuthoritative)).at(2*time.Minute).result(wire.ListTasks, wire.Absent)
 	moved.Agent.Endpoint = "endpoint-2"
-	lost := newWorld().recorded(1, wire.Ambiguous)
+	lost := oldWorld().recorded(1, wire.Ambiguous)
 	delete(lost.Delegation.Annotations, v1alpha1.JournalAnnotation)
 	lost.at(2*time.Minute).result(wire.ListTasks, wire.Absent)
-	unreadable := newWorld()
+	unreadable := oldWorld()
 	unreadable.Delegation.Annotations = map[string]string{v1alpha1.JournalAnnotation: "{"}
-	unknown := func() *world { return newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous) }
+	unknown := func() *world { return oldWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous) }
 	return []row{
 		{
 			name:   "a deduplicating agent gets the identical message again after a lost response",
-			world:  ambiguous(newWorld().deduplicating()).at(3 * time.Second),
+			world:  ambiguous(oldWorld().deduplicating()).at(3 * time.Second),
 			want:   Call{Operation: wire.SendMessage},
 			phase:  v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering,
@@ -399,7 +285,7 @@ func recoveryRows() []row {
 		},
 		{
 			name:   "the identical message waits for a backoff after a lost response",
-			world:  ambiguous(newWorld().deduplicating()),
+			world:  ambiguous(oldWorld().deduplicating()),
 			want:   Wait{},
 			phase:  v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering,
@@ -407,7 +293,7 @@ func recoveryRows() []row {
 		},
 		{
 			name:   "a message that a deduplicating agent lost track of is looked up",
-			world:  newWorld().deduplicating().recorded(1, wire.Unresolved).at(3 * time.Second),
+			world:  oldWorld().deduplicating().recorded(1, wire.Unresolved).at(3 * time.Second),
 			want:   Call{Operation: wire.ListTasks},
 			writes: 1,
 			phase:  v1alpha1.PhaseSending,
@@ -415,7 +301,7 @@ func recoveryRows() []row {
 		},
 		{
 			name: "a message that a deduplicating agent lost track of is Unknown if a BestEffort lookup doesn't find it",
-			world: newWorld().deduplicating().recorded(1, wire.Unresolved).at(timeout+consistencyDelay).
+			world: oldWorld().deduplicating().recorded(1, wire.Unresolved).at(timeout+consistencyDelay).
 				result(wire.ListTasks, wire.Absent),
 			want:   Wait{},
 			writes: 1,
@@ -425,7 +311,7 @@ func recoveryRows() []row {
 		},
 		{
 			name: "a message that a deduplicating agent lost track of is Undelivered if an Authoritative lookup doesn't find it",
-			world: newWorld().deduplicating().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Unresolved).
+			world: oldWorld().deduplicating().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Unresolved).
 				at(timeout+consistencyDelay).result(wire.ListTasks, wire.Absent),
 			want:    Wait{},
 			writes:  1,
@@ -436,7 +322,7 @@ func recoveryRows() []row {
 		},
 		{
 			name:   "an attempt in doubt is looked up and not sent again after the agent's retention",
-			world:  ambiguous(newWorld().deduplicating()).at(72 * time.Hour),
+			world:  ambiguous(oldWorld().deduplicating()).at(72 * time.Hour),
 			want:   Call{Operation: wire.ListTasks},
 			writes: 1,
 			phase:  v1alpha1.PhaseSending,
@@ -444,7 +330,7 @@ func recoveryRows() []row {
 		},
 		{
 			name: "a task in the response to a replay is bound as recovered by replay",
-			world: ambiguous(newWorld().deduplicating()).journalled(2).
+			world: ambiguous(oldWorld().deduplicating()).journalled(2).
 				task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start).attempt(2),
 			want:   Wait{},
 			writes: 1,
@@ -454,14 +340,14 @@ func recoveryRows() []row {
 		},
 		{
 			name:   "an attempt in doubt is looked up if the agent doesn't deduplicate",
-			world:  ambiguous(newWorld()),
+			world:  ambiguous(oldWorld()),
 			want:   Call{Operation: wire.ListTasks},
 			phase:  v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering,
 		},
 		{
 			name:   "a task that the lookup of an attempt in doubt finds is bound",
-			world:  ambiguous(newWorld()).task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start),
+			world:  ambiguous(oldWorld()).task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseWorking,
@@ -470,7 +356,7 @@ func recoveryRows() []row {
 		},
 		{
 			name:   "a message that isn't found before the consistency delay is looked up again",
-			world:  ambiguous(newWorld()).at(time.Second).result(wire.ListTasks, wire.Absent),
+			world:  ambiguous(oldWorld()).at(time.Second).result(wire.ListTasks, wire.Absent),
 			want:   Wait{},
 			phase:  v1alpha1.PhaseSending,
 			reason: v1alpha1.ReasonRecovering,
@@ -478,7 +364,7 @@ func recoveryRows() []row {
 		},
 		{
 			name:   "a message that isn't found after the consistency delay is Unknown",
-			world:  ambiguous(newWorld()).at(timeout+consistencyDelay).result(wire.ListTasks, wire.Absent),
+			world:  ambiguous(oldWorld()).at(timeout+consistencyDelay).result(wire.ListTasks, wire.Absent),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseUnknown,
@@ -487,7 +373,7 @@ func recoveryRows() []row {
 		},
 		{
 			name: "a message that an Authoritative lookup doesn't find is sent again",
-			world: ambiguous(newWorld().lookup(v1alpha1.LookupAuthoritative)).at(timeout+consistencyDelay).
+			world: ambiguous(oldWorld().lookup(v1alpha1.LookupAuthoritative)).at(timeout+consistencyDelay).
 				result(wire.ListTasks, wire.Absent),
 			want:   Call{Operation: wire.SendMessage},
 			writes: 1,
@@ -505,7 +391,7 @@ func recoveryRows() []row {
 		},
 		{
 			name:   "a lookup that fails is repeated, even after an hour",
-			world:  ambiguous(newWorld()).at(time.Hour).result(wire.ListTasks, wire.NotSent),
+			world:  ambiguous(oldWorld()).at(time.Hour).result(wire.ListTasks, wire.NotSent),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseSending,
@@ -513,7 +399,7 @@ func recoveryRows() []row {
 		},
 		{
 			name:   "an attempt in doubt is Unknown after its deadline if the agent can't list tasks",
-			world:  ambiguous(newWorld()).at(timeout).result(wire.ListTasks, wire.Refused),
+			world:  ambiguous(oldWorld()).at(timeout).result(wire.ListTasks, wire.Refused),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseUnknown,
@@ -529,7 +415,7 @@ func recoveryRows() []row {
 		},
 		{
 			name:   "an attempt in doubt of another process isn't Unknown before its deadline",
-			world:  newWorld().lookup(v1alpha1.LookupNone).journalledBy("other", 1),
+			world:  oldWorld().lookup(v1alpha1.LookupNone).journalledBy("other", 1),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseSending,
@@ -538,7 +424,7 @@ func recoveryRows() []row {
 		},
 		{
 			name:   "an attempt of a process that crashed is looked up",
-			world:  newWorld().journalledBy("other", 1),
+			world:  oldWorld().journalledBy("other", 1),
 			want:   Call{Operation: wire.ListTasks},
 			writes: 1,
 			phase:  v1alpha1.PhaseSending,
@@ -546,13 +432,13 @@ func recoveryRows() []row {
 		},
 		{
 			name:  "an attempt of a process that crashed is sent again after a pause if the agent deduplicates",
-			world: newWorld().deduplicating().journalledBy("other", 1).at(3 * time.Second),
+			world: oldWorld().deduplicating().journalledBy("other", 1).at(3 * time.Second),
 			want:  Call{Operation: wire.SendMessage},
 			check: sends(2),
 		},
 		{
 			name:   "NotSent doesn't end the recovery of an earlier attempt whose response was lost",
-			world:  ambiguous(newWorld().deduplicating()).journalled(2).result(wire.SendMessage, wire.NotSent).attempt(2),
+			world:  ambiguous(oldWorld().deduplicating()).journalled(2).result(wire.SendMessage, wire.NotSent).attempt(2),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseSending,
@@ -599,14 +485,14 @@ func recoveryRows() []row {
 		},
 		{
 			name:   "a finished Delegation ignores an unreadable journal",
-			world:  spoiled(newWorld().bound(v1alpha1.TaskStateCompleted)),
+			world:  spoiled(oldWorld().bound(v1alpha1.TaskStateCompleted)),
 			want:   Wait{},
 			phase:  v1alpha1.PhaseCompleted,
 			reason: "Completed",
 		},
 		{
 			name:   "a Delegation with a task ignores an unreadable journal",
-			world:  spoiled(newWorld().bound(v1alpha1.TaskStateWorking)),
+			world:  spoiled(oldWorld().bound(v1alpha1.TaskStateWorking)),
 			want:   Wait{},
 			phase:  v1alpha1.PhaseWorking,
 			reason: "Working",
@@ -623,13 +509,8 @@ func recoveryRows() []row {
 	}
 }
 
-func spoiled(w *world) *world {
-	w.Delegation.Annotations = map[string]string{v1alpha1.JournalAnnotation: "{"}
-	return w
-}
-
 func historyMissing() *world {
-	w := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(timeout+consistencyDelay).
+	w := oldWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(timeout+consistencyDelay).
 		result(wire.ListTasks, wire.Absent)
 	w.Result.Code = wire.CodeHistoryMissing
 	return w
@@ -637,29 +518,15 @@ func historyMissing() *world {
 
 // removedJournal had an unreadable journal, which the user removed as the status advises.
 func removedJournal() *world {
-	w := spoiled(newWorld().journalled(1))
+	w := spoiled(oldWorld().journalled(1))
 	w.write()
 	w.Delegation.Annotations = nil
 	return w
 }
 
-func unknownFor(d time.Duration) *world {
-	w := newWorld().recorded(1, wire.Ambiguous).at(timeout+consistencyDelay).result(wire.ListTasks, wire.Absent)
-	w.write()
-	w.Calls = nil
-	return w.at(timeout + consistencyDelay + d)
-}
-
-// withMismatchedTask has an agent that has shown another task under the Delegation's taskId for some time.
-func withMismatchedTask(w *world, call wire.Operation, since time.Duration) *world {
-	w.result(call, wire.Absent).code(wire.CodeTaskMismatch)
-	w.Result.Detail, w.Result.Since = "the agent returned another task", w.Now.Add(-since)
-	return w
-}
-
 func boundRows() []row {
 	later := start.Add(time.Minute)
-	working := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour) }
+	working := func() *world { return oldWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour) }
 	failing := func(o wire.Outcome, since time.Duration) *world {
 		w := working().result(wire.GetTask, o)
 		w.Result.Since = w.Now.Add(-since)
@@ -674,8 +541,8 @@ func boundRows() []row {
 	away.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	refreshing := working()
 	refreshing.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", Transient: true}
-	done := newWorld().bound(v1alpha1.TaskStateCompleted).at(time.Hour)
-	edited := newWorld().bound(v1alpha1.TaskStateCompleted)
+	done := oldWorld().bound(v1alpha1.TaskStateCompleted).at(time.Hour)
+	edited := oldWorld().bound(v1alpha1.TaskStateCompleted)
 	edited.Delegation.Generation = 2
 	return []row{
 		{
@@ -712,7 +579,7 @@ func boundRows() []row {
 		},
 		{
 			name: "a task that works again after its question is Working",
-			world: newWorld().bound(v1alpha1.TaskStateInputRequired).
+			world: oldWorld().bound(v1alpha1.TaskStateInputRequired).
 				task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, later),
 			want:   Wait{},
 			writes: 1,
@@ -875,7 +742,7 @@ func boundRows() []row {
 		},
 		{
 			name: "a finished Delegation ignores a later poll",
-			world: newWorld().bound(v1alpha1.TaskStateCompleted).
+			world: oldWorld().bound(v1alpha1.TaskStateCompleted).
 				task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, later),
 			want:   Wait{},
 			phase:  v1alpha1.PhaseCompleted,
@@ -909,18 +776,18 @@ func wrongEndpointRows() []row {
 	}
 	readyAgain := change(sent(), notReady)
 	readyAgain.write()
-	readyAgain.Agent = newWorld().Agent
+	readyAgain.Agent = oldWorld().Agent
 	resentOnce := change(sent(), resend(1))
 	resentOnce.write()
 	resentOnce.recorded(2, wire.WrongEndpoint)
 	deadline := change(sent(), func(w *world) {
 		w.Delegation.CreationTimestamp, w.Delegation.Spec.DeliveryDeadline.Duration = metav1.Time{Time: start}, time.Hour
 	})
-	open := newWorld().recorded(1, wire.Ambiguous).journalled(2).result(wire.SendMessage, wire.WrongEndpoint).attempt(2)
-	crossNamespace := newWorld()
+	open := oldWorld().recorded(1, wire.Ambiguous).journalled(2).result(wire.SendMessage, wire.WrongEndpoint).attempt(2)
+	crossNamespace := oldWorld()
 	crossNamespace.Delegation.Spec.AgentRef = v1alpha1.AgentReference{Name: "finance", Namespace: "agents"}
 	crossNamespace.journalled(1).result(wire.SendMessage, wire.WrongEndpoint)
-	responded := func() *world { return newWorld().journalled(1).result(wire.SendMessage, wire.WrongEndpoint) }
+	responded := func() *world { return oldWorld().journalled(1).result(wire.SendMessage, wire.WrongEndpoint) }
 
 	const pending, reason = v1alpha1.PhasePending, v1alpha1.ReasonWrongEndpoint
 	return []row{
@@ -1125,8 +992,8 @@ func anHour(t *testing.T, w *world, outcome wire.Outcome, retryAfter time.Durati
 // TestTwoManagersDontCorrectEachOther plays two managers whose calls get different responses. Each write of one wakes the other.
 // If each wrote what only its own last call showed, they would never stop.
 func TestTwoManagersDontCorrectEachOther(t *testing.T) {
-	canceled := edited(newWorld().bound(v1alpha1.TaskStateWorking), func(d *v1alpha1.Delegation) { d.Spec.Cancel = true })
-	adopting := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour)
+	canceled := edited(oldWorld().bound(v1alpha1.TaskStateWorking), func(d *v1alpha1.Delegation) { d.Spec.Cancel = true })
+	adopting := oldWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour)
 	adopting.write()
 	adopting.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-9", Attempt: 1}
 	unreachable := wire.Result{Outcome: wire.NotSent, Code: "ConnectionFailed"}
@@ -1138,7 +1005,7 @@ func TestTwoManagersDontCorrectEachOther(t *testing.T) {
 		first, second wire.Result
 	}{
 		{"two managers write at most twice if only one can poll the task",
-			newWorld().bound(v1alpha1.TaskStateWorking), CallKey{wire.GetTask, "t-5a"},
+			oldWorld().bound(v1alpha1.TaskStateWorking), CallKey{wire.GetTask, "t-5a"},
 			wire.Result{Outcome: wire.Accepted}, unreachable},
 		{"two managers write at most twice if their requests to cancel fail in different ways",
 			canceled, CallKey{wire.CancelTask, "t-5a"},
@@ -1181,7 +1048,7 @@ func TestTwoManagersDontCorrectEachOther(t *testing.T) {
 // that binds the task conflicts.
 func TestFoundTaskIsNeverForgotten(t *testing.T) {
 	for _, isCanceled := range []bool{false, true} {
-		w := newWorld().at(time.Second)
+		w := oldWorld().at(time.Second)
 		w.Delegation.Spec.Cancel = isCanceled
 		if call, ok := Next(w.state()).(Call); !ok || call.Operation != wire.ListTasks {
 			t.Fatalf("the first step is %+v, want ListTasks", Next(w.state()))
@@ -1198,7 +1065,7 @@ func TestFoundTaskIsNeverForgotten(t *testing.T) {
 }
 
 func TestDeletionWaitsForDuplicateTasks(t *testing.T) {
-	w := newWorld().bound(v1alpha1.TaskStateCompleted)
+	w := oldWorld().bound(v1alpha1.TaskStateCompleted)
 	w.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-duplicate"}}
 	w.deleted(0).at(time.Second)
 	w.Calls = Calls{}
@@ -1220,9 +1087,9 @@ func TestDeletionWaitsForDuplicateTasks(t *testing.T) {
 // delay deadlines.
 func TestCallsThatWaitForASlotHaveAnEnd(t *testing.T) {
 	seconds := int64(60)
-	open := newWorld().bound(v1alpha1.TaskStateWorking).at(10 * time.Second)
+	open := oldWorld().bound(v1alpha1.TaskStateWorking).at(10 * time.Second)
 	open.Delegation.Spec.ActiveDeadlineSeconds, open.NextPoll = &seconds, open.Now
-	unsent := newWorld()
+	unsent := oldWorld()
 	unsent.Delegation.CreationTimestamp.Time, unsent.Delegation.Spec.DeliveryDeadline.Duration = start, time.Hour
 	for name, w := range map[string]*world{"a poll": open, "a lookup": unsent} {
 		if call, ok := Next(w.state()).(Call); !ok || call.Until.IsZero() {
@@ -1234,7 +1101,7 @@ func TestCallsThatWaitForASlotHaveAnEnd(t *testing.T) {
 // TestNoPauseForAnUnreachableAgentExceeds30Seconds plays an outage of an hour. Nothing wakes a Delegation when its agent is back.
 func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 	verifying := replyToJob(askingJob())
-	duplicate := newWorld().bound(v1alpha1.TaskStateCompleted)
+	duplicate := oldWorld().bound(v1alpha1.TaskStateCompleted)
 	duplicate.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
 	adopting := unknownFor(0).withSpec(func(s *v1alpha1.DelegationSpec) {
 		s.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: "t-5a", Attempt: 1}
@@ -1242,12 +1109,12 @@ func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 	for name, w := range map[string]*world{
 		"attempts":                         withGeneratedID(),
 		"replays after a lost response":    withGeneratedID().deduplicating().recorded(1, wire.Ambiguous),
-		"lookups before the first attempt": newWorld(),
-		"lookups after a lost response":    newWorld().recorded(1, wire.Ambiguous),
+		"lookups before the first attempt": oldWorld(),
+		"lookups after a lost response":    oldWorld().recorded(1, wire.Ambiguous),
 		"polls that look for a reply":      replyToJob(askingJob()).sendNext(wire.Ambiguous).advance(),
 		"polls that verify a question":     verifying,
 		"polls of a task to adopt":         adopting,
-		"requests to cancel a task":        newWorld().bound(v1alpha1.TaskStateWorking).withCancel(),
+		"requests to cancel a task":        oldWorld().bound(v1alpha1.TaskStateWorking).withCancel(),
 		"requests to cancel a duplicate":   duplicate,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -1285,14 +1152,14 @@ func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 }
 
 func TestNoCallIsMadeWhileTheRemoteAgentHasAProblem(t *testing.T) {
-	duplicate := newWorld().bound(v1alpha1.TaskStateCompleted)
+	duplicate := oldWorld().bound(v1alpha1.TaskStateCompleted)
 	duplicate.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
 	for name, w := range map[string]*world{
-		"no lookup before the next attempt": newWorld().recorded(1, wire.NotSent).at(time.Minute).restarted(),
-		"no lookup at the deliveryDeadline": expiring(newWorld(), time.Hour).at(time.Hour),
+		"no lookup before the next attempt": oldWorld().recorded(1, wire.NotSent).at(time.Minute).restarted(),
+		"no lookup at the deliveryDeadline": expiring(oldWorld(), time.Hour).at(time.Hour),
 		"no lookup of an Unknown message":   unknownFor(time.Hour),
 		"no poll of a task to adopt":        unknownFor(0).resolved(v1alpha1.ResolutionAdopt, "t-5a"),
-		"no cancel after a deletion":        newWorld().bound(v1alpha1.TaskStateWorking).deleted(0),
+		"no cancel after a deletion":        oldWorld().bound(v1alpha1.TaskStateWorking).deleted(0),
 		"no cancel of a duplicate":          duplicate,
 	} {
 		t.Run(name, row{world: w.withAgentProblem().advance(), want: Wait{}, ignoresStatus: true}.run)

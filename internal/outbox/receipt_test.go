@@ -34,7 +34,7 @@ func receiptOf(t *testing.T, w *world) *v1alpha1.DelegationReceipt {
 
 // reapplied returns the world of a new job, a day later, that has the messageId and the message of a receipt.
 func reapplied() *world {
-	w := newWorld().at(24 * time.Hour)
+	w := oldWorld().at(24 * time.Hour)
 	w.Delegation.UID = "uid-2"
 	w.Delegation.CreationTimestamp = *stampTime(w.Now)
 	w.Body.Content.Message = payHundred
@@ -99,7 +99,7 @@ func TestWhichDeletedDelegationsLeaveAReceipt(t *testing.T) {
 
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld()
+			w := oldWorld()
 			test.given(w)
 
 			var phase v1alpha1.Phase
@@ -115,7 +115,7 @@ func TestWhichDeletedDelegationsLeaveAReceipt(t *testing.T) {
 }
 
 func TestAReceiptHasNoWordsOfAUser(t *testing.T) {
-	w := newWorld().recorded(1, wire.Ambiguous)
+	w := oldWorld().recorded(1, wire.Ambiguous)
 	w.Delegation.Spec.Resolution = &v1alpha1.Resolution{
 		Action:  v1alpha1.ResolutionAbandon,
 		Attempt: 1,
@@ -177,7 +177,7 @@ func TestAJobWithTheMessageIDOfAReceipt(t *testing.T) {
 
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			deleted := newWorld().bound(v1alpha1.TaskStateCompleted)
+			deleted := oldWorld().bound(v1alpha1.TaskStateCompleted)
 			editAttempt(deleted.Delegation, func(a *record.Attempt) { a.Inputs = map[int]string{0: "sha256:100"} })
 			receipt := receiptOf(t, deleted)
 			w := reapplied()
@@ -194,13 +194,6 @@ func TestAJobWithTheMessageIDOfAReceipt(t *testing.T) {
 			}
 		})
 	}
-}
-
-// inRequestedRetry makes the job's latest retry one that a request has begun, and that has no attempt yet.
-func (w *world) inRequestedRetry(request v1alpha1.RetryRequest) {
-	w.Delegation.Spec.RetryRequest = &request
-	w.Delegation.Status.Delivery.Retry = 1
-	mustWriteJournal(w.Delegation, record.Journal{Retry: record.Retry{Number: 1, Started: w.Now, Requested: true, Request: 1}})
 }
 
 func TestAJobThatHasResumedFromAReceipt(t *testing.T) {
@@ -260,7 +253,7 @@ func TestAJobThatHasResumedFromAReceipt(t *testing.T) {
 
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			w := resumed(t, receiptOf(t, newWorld().bound(test.earlierState)))
+			w := resumed(t, receiptOf(t, oldWorld().bound(test.earlierState)))
 			test.poll(w)
 
 			status := w.advance().Delegation.Status
@@ -273,7 +266,7 @@ func TestAJobThatHasResumedFromAReceipt(t *testing.T) {
 }
 
 func TestARecordedOutcomeDoesNotExpireTheNewJobAtOnce(t *testing.T) {
-	deleted := newWorld().recorded(1, wire.Ambiguous).resolved(v1alpha1.ResolutionDone, "").advance()
+	deleted := oldWorld().recorded(1, wire.Ambiguous).resolved(v1alpha1.ResolutionDone, "").advance()
 
 	w := resumed(t, receiptOf(t, deleted)).advance()
 

@@ -4,11 +4,8 @@
 package outbox
 
 import (
-	"strings"
 	"testing"
 	"time"
-
-	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
@@ -17,7 +14,7 @@ import (
 
 // paying is a job whose message has an input.
 func paying() *world {
-	w := newWorld()
+	w := oldWorld()
 	w.Body.Content = wire.Content{Message: "pay 900", Inputs: "invoice 2", Text: "text 900"}
 	w.Delegation.Spec.Message.Parts = []v1alpha1.Part{{ValueFrom: &v1alpha1.ValueSource{}}}
 	return w
@@ -25,24 +22,6 @@ func paying() *world {
 
 func withParts(parts ...v1alpha1.Part) *world {
 	return paying().withSpec(func(s *v1alpha1.DelegationSpec) { s.Message.Parts = parts })
-}
-
-// shown makes a call the only one that was made. It shows a task that has completed a day ago, with the message.
-func (w *world) shown(operation wire.Operation, content wire.Content, changes ...func(*wire.Task)) *world {
-	task := w.task(operation, "t-5a", v1alpha1.TaskStateCompleted, start.AddDate(0, 0, -1)).Result.Task
-	task.History, task.UserMessages = []string{"m-71"}, []wire.UserMessage{{ID: "m-71", Content: content}}
-	for _, change := range changes {
-		change(task)
-	}
-	return w
-}
-
-func saysDelivered(part string) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
-		if c := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionDelivered); c == nil || !strings.Contains(c.Message, part) {
-			t.Errorf("Delivered is %+v, want a message with %q", c, part)
-		}
-	}
 }
 
 func TestAFoundTaskIsCompared(t *testing.T) {
@@ -116,9 +95,9 @@ func TestResponseNeedsAHistoryIfItMayBeAnEarlierTask(t *testing.T) {
 		world *world
 		want  bool
 	}{
-		"it does at a deduplicating agent without lookups":          {newWorld().deduplicating().lookup(v1alpha1.LookupNone), true},
-		"it doesn't after a lookup that found nothing":              {newWorld().notFound(), false},
-		"it does if the agent may deduplicate what it doesn't list": {newWorld().deduplicating().notFound(), true},
+		"it does at a deduplicating agent without lookups":          {oldWorld().deduplicating().lookup(v1alpha1.LookupNone), true},
+		"it doesn't after a lookup that found nothing":              {oldWorld().notFound(), false},
+		"it does if the agent may deduplicate what it doesn't list": {oldWorld().deduplicating().notFound(), true},
 		"it doesn't for an id from the UID":                         {withGeneratedID().deduplicating(), false},
 	} {
 		if call, _ := Next(c.world.state()).(Call); call.Operation != wire.SendMessage || call.NeedsHistory != c.want {

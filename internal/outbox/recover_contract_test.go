@@ -25,45 +25,45 @@ func TestAnAttemptKeepsItsEndpointAndContract(t *testing.T) {
 		change(&w.Agent)
 		return w
 	}
-	withoutJournal := lost(newWorld().deduplicating())
+	withoutJournal := lost(oldWorld().deduplicating())
 	withoutJournal.Delegation.Annotations = nil
-	replayed := lost(newWorld().deduplicating()).sendNext(wire.Ambiguous).advance()
+	replayed := lost(oldWorld().deduplicating()).sendNext(wire.Ambiguous).advance()
 	forgetsLater := func(a *Agent) { a.Retention, a.LookupRetention = 2*retention, 2*retention }
 	forgetsEarlier := func(a *Agent) { a.Retention, a.LookupRetention = time.Minute, time.Minute }
 	runRows(t,
-		calling("no replay goes to another endpoint", lost(newWorld().deduplicating()).pointedAt("endpoint-2"), wire.ListTasks),
-		calling("a later promise to deduplicate permits no replay", lost(newWorld()).deduplicating(), wire.ListTasks),
+		calling("no replay goes to another endpoint", lost(oldWorld().deduplicating()).pointedAt("endpoint-2"), wire.ListTasks),
+		calling("a later promise to deduplicate permits no replay", lost(oldWorld()).deduplicating(), wire.ListTasks),
 		calling("a withdrawn promise permits no replay",
-			changed(lost(newWorld().deduplicating()), func(a *Agent) { a.Deduplicates = false }), wire.ListTasks),
+			changed(lost(oldWorld().deduplicating()), func(a *Agent) { a.Deduplicates = false }), wire.ListTasks),
 		calling("a longer retention doesn't apply to an earlier attempt",
-			changed(lost(newWorld().deduplicating()), forgetsLater).at(retention), wire.ListTasks),
+			changed(lost(oldWorld().deduplicating()), forgetsLater).at(retention), wire.ListTasks),
 		calling("a shorter retention applies to an earlier attempt",
-			changed(lost(newWorld().deduplicating()), forgetsEarlier), wire.ListTasks),
+			changed(lost(oldWorld().deduplicating()), forgetsEarlier), wire.ListTasks),
 		calling("a replay doesn't extend the retention", replayed.at(retention), wire.ListTasks),
 		calling("a lost journal permits no replay", withoutJournal, wire.ListTasks),
-		resting("a later promise to list all tasks proves nothing", lost(newWorld()).lookup(authoritative).notFound(), unknown, reason),
+		resting("a later promise to list all tasks proves nothing", lost(oldWorld()).lookup(authoritative).notFound(), unknown, reason),
 		resting("a lookup after the retention of the attempt proves nothing",
-			changed(lost(newWorld().lookup(authoritative)), forgetsLater).at(retention).notFound(), unknown, reason),
+			changed(lost(oldWorld().lookup(authoritative)), forgetsLater).at(retention).notFound(), unknown, reason),
 		resting("a lookup after today's retention proves nothing",
-			changed(lost(newWorld().lookup(authoritative)), forgetsEarlier).notFound(), unknown, reason),
+			changed(lost(oldWorld().lookup(authoritative)), forgetsEarlier).notFound(), unknown, reason),
 		calling("an attempt that certainly failed fixes no contract",
 			withGeneratedID().recorded(1, wire.NotSent).at(time.Hour).deduplicating().sendNext(wire.Ambiguous).
 				advance().at(2*time.Hour),
 			wire.SendMessage),
 		calling("InProgress permits no replay after the retention",
-			changed(newWorld().deduplicating().recorded(1, wire.InProgress), forgetsEarlier).at(2*time.Minute), wire.ListTasks),
-		calling("InProgress permits no replay an hour later", newWorld().recorded(1, wire.InProgress).at(time.Hour), wire.ListTasks),
+			changed(oldWorld().deduplicating().recorded(1, wire.InProgress), forgetsEarlier).at(2*time.Minute), wire.ListTasks),
+		calling("InProgress permits no replay an hour later", oldWorld().recorded(1, wire.InProgress).at(time.Hour), wire.ListTasks),
 	)
 }
 
 func TestACallSaysNothingAboutAnotherEndpoint(t *testing.T) {
 	poll, absent := CallKey{wire.GetTask, "t-5a"}, wire.Result{Outcome: wire.Absent}
-	denied := newWorld().bound(v1alpha1.TaskStateWorking).pointedAt("endpoint-2").add(poll, absent).advance().
+	denied := oldWorld().bound(v1alpha1.TaskStateWorking).pointedAt("endpoint-2").add(poll, absent).advance().
 		at(time.Hour).pointedAt("endpoint-1")
-	open := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(time.Hour)
+	open := oldWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(time.Hour)
 	runRows(t,
 		calling("a message is looked up again before it is sent to a corrected endpoint",
-			newWorld().notFound().pointedAt("endpoint-2"), wire.ListTasks),
+			oldWorld().notFound().pointedAt("endpoint-2"), wire.ListTasks),
 		calling("a lookup at another endpoint doesn't prove that an attempt never arrived",
 			open.pointedAt("endpoint-2").notFound().pointedAt("endpoint-1"), wire.ListTasks),
 		resting("polls at another endpoint don't count for a lost task",
@@ -81,18 +81,18 @@ func TestTaskThatAnotherEndpointDoesNotKnow(t *testing.T) {
 		w.pointedAt("endpoint-2").at(time.Hour).result(wire.GetTask, wire.Absent).Result.Since = start
 		return w
 	}
-	found := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
-	foundElsewhere := newWorld().recorded(1, wire.NotSent)
+	found := oldWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
+	foundElsewhere := oldWorld().recorded(1, wire.NotSent)
 	editAttempt(foundElsewhere.Delegation, func(a *record.Attempt) { a.Endpoint = "endpoint-2" })
 	foundElsewhere.task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
 	runRows(t,
 		resting("a task that an attempt has made is Stalled",
-			denied(newWorld().bound(v1alpha1.TaskStateWorking)),
+			denied(oldWorld().bound(v1alpha1.TaskStateWorking)),
 			v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint, stalled(true)),
 		resting("a task that a lookup has found is Stalled",
 			denied(found), v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint, stalled(true)),
 		resting("the job continues at the earlier endpoint",
-			denied(newWorld().bound(v1alpha1.TaskStateWorking)).advance().pointedAt("endpoint-1").
+			denied(oldWorld().bound(v1alpha1.TaskStateWorking)).advance().pointedAt("endpoint-1").
 				polled(taskIn(v1alpha1.TaskStateWorking)),
 			v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
 		resting("a task that a lookup has found is Stalled at the endpoint of a failed attempt",
@@ -102,7 +102,7 @@ func TestTaskThatAnotherEndpointDoesNotKnow(t *testing.T) {
 
 func TestTheBodyIsFixedOnceAnAttemptMayHaveArrived(t *testing.T) {
 	changed := func(outcome wire.Outcome) *world {
-		w := newWorld().deduplicating().recorded(1, outcome).at(time.Hour)
+		w := oldWorld().deduplicating().recorded(1, outcome).at(time.Hour)
 		w.Body.Digest = "sha256:other"
 		return w
 	}
@@ -122,9 +122,9 @@ func TestTheBodyIsFixedOnceAnAttemptMayHaveArrived(t *testing.T) {
 }
 
 func TestLookupsAndPromisesHoldOnlyForOneCaller(t *testing.T) {
-	rotated := newWorld().notFound()
+	rotated := oldWorld().notFound()
 	rotated.Calls[CallKey{Operation: wire.ListTasks}].Credentials, rotated.Agent.Credentials = "1", "2"
-	refusedEarlier := newWorld().result(wire.ListTasks, wire.Refused)
+	refusedEarlier := oldWorld().result(wire.ListTasks, wire.Refused)
 	refusedEarlier.Calls.DropPayload()
 	asOther := func(w *world) *world {
 		w.Agent.Caller = "another caller"
@@ -134,9 +134,9 @@ func TestLookupsAndPromisesHoldOnlyForOneCaller(t *testing.T) {
 		calling("a lookup with earlier credentials is repeated", rotated, wire.ListTasks),
 		calling("a lookup that was refused in an earlier reconcile is repeated before the attempt", refusedEarlier, wire.ListTasks),
 		calling("another caller sends no replay",
-			asOther(newWorld().deduplicating().recorded(1, wire.Ambiguous).at(time.Hour)), wire.ListTasks),
+			asOther(oldWorld().deduplicating().recorded(1, wire.Ambiguous).at(time.Hour)), wire.ListTasks),
 		resting("another caller's lookup proves nothing",
-			asOther(newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(time.Hour).notFound()),
+			asOther(oldWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(time.Hour).notFound()),
 			v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
 	)
 }
@@ -144,8 +144,8 @@ func TestLookupsAndPromisesHoldOnlyForOneCaller(t *testing.T) {
 func TestAbsenceIsProofOnlyIfNothingSuggestsAnArrival(t *testing.T) {
 	const authoritative = v1alpha1.LookupAuthoritative
 	const consistent = timeout + consistencyDelay
-	lost := newWorld().lookup(authoritative).recorded(1, wire.Ambiguous).at(consistent)
-	responded := newWorld().lookup(authoritative).journalled(1).result(wire.SendMessage, wire.Accepted)
+	lost := oldWorld().lookup(authoritative).recorded(1, wire.Ambiguous).at(consistent)
+	responded := oldWorld().lookup(authoritative).journalled(1).result(wire.SendMessage, wire.Accepted)
 	responded.Result.DirectMessage = new("paid")
 	lostReply := func(changes ...func(*wire.Task)) *world {
 		return replyToJob(askingJob(changes...)).lookup(authoritative).sendNext(wire.Ambiguous).advance().at(consistent)

@@ -18,11 +18,11 @@ import (
 
 func TestAPersonCanEndEveryDelegationThatTheAgentMayHave(t *testing.T) {
 	const done, abandon = v1alpha1.ResolutionDone, v1alpha1.ResolutionAbandon
-	working := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking) }
+	working := func() *world { return oldWorld().bound(v1alpha1.TaskStateWorking) }
 	for name, build := range map[string]func() *world{
 		"an Unknown message":            func() *world { return unknownFor(0) },
-		"an attempt in doubt":           func() *world { return newWorld().deduplicating().recorded(1, wire.Ambiguous) },
-		"an unreadable journal":         func() *world { return spoiled(newWorld().journalled(1)) },
+		"an attempt in doubt":           func() *world { return oldWorld().deduplicating().recorded(1, wire.Ambiguous) },
+		"an unreadable journal":         func() *world { return spoiled(oldWorld().journalled(1)) },
 		"a running task":                working,
 		"a task without a usable agent": func() *world { return working().withAgentProblem() },
 		"a task that asks":              func() *world { return askingJob() },
@@ -44,13 +44,13 @@ func TestAPersonCanEndEveryDelegationThatTheAgentMayHave(t *testing.T) {
 				names("asked the bank"), suggests("retry reconcile --force")),
 		)
 	}
-	laterAttempt := newWorld().deduplicating().recorded(1, wire.Ambiguous).resolved(done, "").recorded(2, wire.Ambiguous)
+	laterAttempt := oldWorld().deduplicating().recorded(1, wire.Ambiguous).resolved(done, "").recorded(2, wire.Ambiguous)
 	runRows(t,
 		resting("a resolution from before the task was found is ignored",
 			working().resolved(abandon, ""), v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
 		resting("a resolution of an earlier attempt is ignored",
 			laterAttempt, v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
-		resting("a message that the agent doesn't have isn't done", newWorld().recorded(1, wire.NotSent).resolved(done, ""),
+		resting("a message that the agent doesn't have isn't done", oldWorld().recorded(1, wire.NotSent).resolved(done, ""),
 			v1alpha1.PhaseSending, v1alpha1.ReasonAgentUnreachable),
 		resting("an abandoned job isn't retried without force",
 			unknownFor(0).resolved(abandon, "").advance().requestRetry(), v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned),
@@ -84,10 +84,10 @@ func TestUserCanEndAJobWithAnyReasonThatNeedsAttention(t *testing.T) {
 
 	for _, reason := range reasons {
 		for situation, w := range map[string]*world{
-			"without an attempt":       newWorld(),
-			"after a failed attempt":   newWorld().recorded(1, wire.NotSent),
-			"with an attempt in doubt": newWorld().recorded(1, wire.Ambiguous),
-			"with a task":              newWorld().bound(v1alpha1.TaskStateWorking),
+			"without an attempt":       oldWorld(),
+			"after a failed attempt":   oldWorld().recorded(1, wire.NotSent),
+			"with an attempt in doubt": oldWorld().recorded(1, wire.Ambiguous),
+			"with a task":              oldWorld().bound(v1alpha1.TaskStateWorking),
 		} {
 			w.Agent.Problem = &record.Report{Reason: v1alpha1.Reason(reason[1]), Message: "correct it"}
 
@@ -131,7 +131,7 @@ func TestAnUnresolvedMessageIDIsLookedUpBeforeItIsReplaced(t *testing.T) {
 
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld().deduplicating().recorded(1, wire.Unresolved).resolved(v1alpha1.ResolutionAbandon, "").advance()
+			w := oldWorld().deduplicating().recorded(1, wire.Unresolved).resolved(v1alpha1.ResolutionAbandon, "").advance()
 			w.Delegation.Spec.RetryRequest = &v1alpha1.RetryRequest{Number: 1, MessageID: "m-71", Force: true}
 			if step := describeStep(Next(w.state())); step != string(wire.ListTasks) {
 				t.Fatalf("the first step is %s, want a lookup", step)

@@ -9,16 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 )
-
-const defaultAttemptTimeout = 5 * time.Minute
-
-// attempted journals attempt n with the default attemptTimeout.
-func (w *world) attempted(n int32) *world {
-	editAttempt(w.journalled(n).Delegation, func(a *record.Attempt) { a.Deadline = start.Add(defaultAttemptTimeout) })
-	return w
-}
 
 // erredAfter records an error response to the first attempt.
 func (w *world) erredAfter(elapsed time.Duration) *world {
@@ -35,24 +26,24 @@ func TestAQuickErrorEndsTheAttempt(t *testing.T) {
 	sending := func(name string, w *world) row {
 		return resting(name, w, v1alpha1.PhaseSending, v1alpha1.ReasonRecovering)
 	}
-	withoutLookup := func() *world { return newWorld().lookup(v1alpha1.LookupNone) }
+	withoutLookup := func() *world { return oldWorld().lookup(v1alpha1.LookupNone) }
 	resends := func(spec *v1alpha1.DelegationSpec) { spec.OnUnknown = v1alpha1.UnknownResend }
 
 	runRows(t,
-		sending("the consistency delay still applies", newWorld().erredAfter(quick).at(consistencyDelay).notFound()),
-		unknown("it counts from the response", newWorld().erredAfter(quick).at(settled).notFound()),
-		unknown("after a restart", newWorld().erredAfter(quick).at(settled).restarted().notFound()),
+		sending("the consistency delay still applies", oldWorld().erredAfter(quick).at(consistencyDelay).notFound()),
+		unknown("it counts from the response", oldWorld().erredAfter(quick).at(settled).notFound()),
+		unknown("after a restart", oldWorld().erredAfter(quick).at(settled).restarted().notFound()),
 		unknown("after another manager has reported the attempt",
-			newWorld().attempted(1).advance().erredAfter(quick).at(settled).notFound()),
+			oldWorld().attempted(1).advance().erredAfter(quick).at(settled).notFound()),
 		unknown("without lookups there is nothing to wait for", withoutLookup().erredAfter(quick).at(quick+time.Second)),
 
-		sending("a late error", newWorld().erredAfter(late).at(settled).notFound()),
+		sending("a late error", oldWorld().erredAfter(late).at(settled).notFound()),
 		sending("a late error without lookups", withoutLookup().erredAfter(late).at(settled)),
-		sending("a lost connection", newWorld().attempted(1).result(wire.SendMessage, wire.Ambiguous).advance().at(settled).notFound()),
-		sending("the error of an earlier attempt", newWorld().erredAfter(quick).attempted(2).at(settled).restarted().notFound()),
+		sending("a lost connection", oldWorld().attempted(1).result(wire.SendMessage, wire.Ambiguous).advance().at(settled).notFound()),
+		sending("the error of an earlier attempt", oldWorld().erredAfter(quick).attempted(2).at(settled).restarted().notFound()),
 
-		sending("Authoritative", newWorld().lookup(v1alpha1.LookupAuthoritative).erredAfter(quick).at(settled).notFound()),
-		sending("onUnknown: Resend", newWorld().withSpec(resends).erredAfter(quick).at(settled).notFound()),
+		sending("Authoritative", oldWorld().lookup(v1alpha1.LookupAuthoritative).erredAfter(quick).at(settled).notFound()),
+		sending("onUnknown: Resend", oldWorld().withSpec(resends).erredAfter(quick).at(settled).notFound()),
 		sending("onUnknown: Resend without lookups", withoutLookup().withSpec(resends).erredAfter(quick).at(settled)),
 	)
 }
@@ -60,7 +51,7 @@ func TestAQuickErrorEndsTheAttempt(t *testing.T) {
 func TestLookupsContinueAfterAQuickError(t *testing.T) {
 	const phase, reason = v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
 	const early, late = 2 * time.Minute, defaultAttemptTimeout + consistencyDelay
-	unknown := func() *world { return newWorld().erredAfter(time.Second).at(early).notFound().advance() }
+	unknown := func() *world { return oldWorld().erredAfter(time.Second).at(early).notFound().advance() }
 
 	resent := unknown().at(early + 10*time.Second)
 	resent.Calls.DropPayload()
@@ -76,7 +67,7 @@ func TestLookupsContinueAfterAQuickError(t *testing.T) {
 }
 
 func TestATimeoutNamesTheSetting(t *testing.T) {
-	w := newWorld().attempted(1).at(defaultAttemptTimeout).result(wire.SendMessage, wire.Ambiguous).code(wire.CodeTimeout)
+	w := oldWorld().attempted(1).at(defaultAttemptTimeout).result(wire.SendMessage, wire.Ambiguous).code(wire.CodeTimeout)
 
 	w.advance().requireReason(t, v1alpha1.ReasonRecovering, "attemptTimeout")
 	w.at(time.Hour).notFound().advance().requireReason(t, v1alpha1.ReasonOutcomeUnknown, "attemptTimeout")

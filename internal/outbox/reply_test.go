@@ -203,20 +203,6 @@ func TestRepliesDoNotWaitForEachOther(t *testing.T) {
 	}
 }
 
-// replyToJob is a new reply to a job. Both share the job's Delegation, so the reply sees what becomes of it.
-func replyToJob(job *world) *world {
-	w := withGeneratedID()
-	w.Now, w.Delegation.Name, w.Related.Job = job.Now, "reply", job.Delegation
-	w.Delegation.Spec.ContextID, w.Delegation.Spec.Continues = "", nameLatestQuestion(job.Delegation)
-	return w.verified()
-}
-
-// respondedWith makes the next attempt, to which the agent responds with the task.
-func (w *world) respondedWith(t *wire.Task) *world {
-	w.sendNext(wire.Accepted).Result.Task = t
-	return w
-}
-
 func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 	const completed, working = v1alpha1.TaskStateCompleted, v1alpha1.TaskStateWorking
 	for _, c := range []struct {

@@ -14,35 +14,19 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// restored is the Delegation after a restore that drops the status and gives the object a new UID.
-func (w *world) restored() *world {
-	d := w.Delegation
-	d.UID, d.CreationTimestamp, d.Status = "uid-restored", *stampTime(w.Now), v1alpha1.DelegationStatus{}
-	return w.restarted()
-}
-
-func (w *world) resolved(action v1alpha1.ResolutionAction, task string) *world {
-	w.Delegation.Spec.Resolution = &v1alpha1.Resolution{
-		Action:  action,
-		TaskID:  task,
-		Attempt: record.Read(w.Delegation).LatestAttempt(),
-	}
-	return w
-}
-
 func TestEndThatTheAgentCannotShowOutlivesTheStatus(t *testing.T) {
-	direct := newWorld().lookup(v1alpha1.LookupNone).sendNext(wire.Accepted)
+	direct := oldWorld().lookup(v1alpha1.LookupNone).sendNext(wire.Accepted)
 	direct.Result.DirectMessage = new("paid")
 	for name, w := range map[string]*world{
 		"a canceled message":               withGeneratedID().withCancel(),
-		"an undelivered message":           expiring(newWorld(), time.Second).at(time.Second).notFound(),
-		"a message that the agent refused": newWorld().lookup(v1alpha1.LookupNone).sendNext(wire.Refused),
+		"an undelivered message":           expiring(oldWorld(), time.Second).at(time.Second).notFound(),
+		"a message that the agent refused": oldWorld().lookup(v1alpha1.LookupNone).sendNext(wire.Refused),
 		"a message whose id is in use":     rival(-time.Hour, nil),
 		"an abandoned message":             unknownFor(0).resolved(v1alpha1.ResolutionAbandon, ""),
 		"a message that is marked as done": unknownFor(0).resolved(v1alpha1.ResolutionDone, ""),
-		"an abandoned task": newWorld().bound(v1alpha1.TaskStateWorking).
+		"an abandoned task": oldWorld().bound(v1alpha1.TaskStateWorking).
 			resolved(v1alpha1.ResolutionAbandon, "t-5a"),
-		"a task that is marked as done": newWorld().bound(v1alpha1.TaskStateWorking).
+		"a task that is marked as done": oldWorld().bound(v1alpha1.TaskStateWorking).
 			resolved(v1alpha1.ResolutionDone, "t-5a"),
 		"a lost task":       jobWithLostTask(),
 		"a direct response": direct,
@@ -76,22 +60,22 @@ func TestRestoredReplyNamesTheTaskThatHasIt(t *testing.T) {
 }
 
 func TestEndWithoutATaskHoldsNoMessageID(t *testing.T) {
-	other := expiring(newWorld(), time.Second).at(time.Second).notFound().advance().restored().Delegation
-	w := newWorld().at(time.Hour).notFound()
+	other := expiring(oldWorld(), time.Second).at(time.Second).notFound().advance().restored().Delegation
+	w := oldWorld().at(time.Hour).notFound()
 	w.Delegation.CreationTimestamp.Time, w.Related.SameMessage = w.Now, []*v1alpha1.Delegation{other}
 	calling("", w, wire.SendMessage).run(t)
 }
 
 func TestRestoreWithoutTheStatus(t *testing.T) {
 	const unknown, reason = v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
-	open := func() *world { return newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour) }
+	open := func() *world { return oldWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour) }
 	resent := open().advance().resolved(v1alpha1.ResolutionResend, "").sendNext(wire.Ambiguous).advance().at(2 * time.Hour)
 	adopted := open().advance().resolved(v1alpha1.ResolutionAdopt, "t-5a").polled(taskIn(v1alpha1.TaskStateWorking)).advance()
 	byOwner := open().withSpec(func(s *v1alpha1.DelegationSpec) { s.OnUnknown = v1alpha1.UnknownResend })
-	expired := expiring(newWorld().deduplicating().lookup(v1alpha1.LookupNone), time.Hour).recorded(1, wire.Ambiguous).
+	expired := expiring(oldWorld().deduplicating().lookup(v1alpha1.LookupNone), time.Hour).recorded(1, wire.Ambiguous).
 		at(time.Hour)
 	working := func(history ...wire.UserMessage) *world {
-		w := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour)
+		w := oldWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour)
 		w.Delegation.Spec.ActiveDeadlineSeconds = new(int64(60))
 		w = w.restored().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start)
 		found := w.Calls[CallKey{Operation: wire.ListTasks}].Task
@@ -118,7 +102,7 @@ func TestEditedJournalDoesNotBlockADeletion(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour).advance()
+			w := oldWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour).advance()
 			journal, _ := readJournal(w.Delegation)
 			edit(&journal)
 			mustWriteJournal(w.Delegation, journal)
@@ -131,20 +115,20 @@ func TestEditedJournalDoesNotBlockADeletion(t *testing.T) {
 }
 
 func TestTimeToLiveWaitsForDependents(t *testing.T) {
-	w := newWorld().bound(v1alpha1.TaskStateCompleted).at(time.Hour)
+	w := oldWorld().bound(v1alpha1.TaskStateCompleted).at(time.Hour)
 	w.Delegation.Spec.TTLSecondsAfterFinished, w.Related.HasDependents = new(int32(60)), true
 	resting("", w, v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted).run(t)
 }
 
 func TestFoundTaskIsNotSentAgainAfterARestoreWithoutStatus(t *testing.T) {
-	w := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start).advance().restored().at(time.Hour).
+	w := oldWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start).advance().restored().at(time.Hour).
 		notFound()
 	runRows(t, resting("the agent has forgotten the task", w, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown))
 }
 
 func TestFoundTaskCountsAsNoAttempt(t *testing.T) {
 	found := func(state v1alpha1.TaskState) *world {
-		return newWorld().task(wire.ListTasks, "t-5a", state, start.Add(time.Second)).advance()
+		return oldWorld().task(wire.ListTasks, "t-5a", state, start.Add(time.Second)).advance()
 	}
 	canceled := found(v1alpha1.TaskStateCanceled).lookup(v1alpha1.LookupNone)
 	abandoned := found(v1alpha1.TaskStateWorking)
@@ -166,7 +150,7 @@ func TestFoundTaskCountsAsNoAttempt(t *testing.T) {
 
 func TestRecoveryAfterARestoreOrAChangeOfEndpoint(t *testing.T) {
 	restored := func(edit func(*record.Journal)) *world {
-		w := newWorld().journalledBy("other", 1).at(time.Hour)
+		w := oldWorld().journalledBy("other", 1).at(time.Hour)
 		journal, _ := readJournal(w.Delegation)
 		edit(&journal)
 		mustWriteJournal(w.Delegation, journal)
@@ -203,16 +187,16 @@ func TestRecoveryAfterARestoreOrAChangeOfEndpoint(t *testing.T) {
 			t.Error("the response isn't compared with the task's history")
 		}
 	}
-	corrected := newWorld().result(wire.ListTasks, wire.Absent)
+	corrected := oldWorld().result(wire.ListTasks, wire.Absent)
 	corrected.Result.Endpoint = "endpoint-2"
-	moved := newWorld().journalled(1).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
+	moved := oldWorld().journalled(1).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
 	moved.Agent.Endpoint = "endpoint-2"
 	keepsJournal := func(t *testing.T, _ Step, _ *v1alpha1.DelegationStatus) {
 		if j := Next(moved.state()).(Update).Journal; j != nil {
 			t.Errorf("the journal says that the task was found at %s", j.FoundAt)
 		}
 	}
-	canceled := newWorld().bound(v1alpha1.TaskStateWorking).result(wire.CancelTask, wire.Ambiguous)
+	canceled := oldWorld().bound(v1alpha1.TaskStateWorking).result(wire.CancelTask, wire.Ambiguous)
 	canceled.Calls.Add(CallKey{wire.GetTask, "t-5a"}, &CallResult{Result: wire.Result{Outcome: wire.Absent}}, start)
 	canceled.Agent.Endpoint, canceled.Delegation.Spec.Cancel = "endpoint-2", true
 	runRows(t,
@@ -258,7 +242,7 @@ func TestRecoveryAfterARestoreOrAChangeOfEndpoint(t *testing.T) {
 		},
 		row{
 			name:  "the response of an agent that may deduplicate without saying so needs its history",
-			world: newWorld().lookup(v1alpha1.LookupNone),
+			world: oldWorld().lookup(v1alpha1.LookupNone),
 			want:  Call{Operation: wire.SendMessage},
 			check: needsHistory,
 		},

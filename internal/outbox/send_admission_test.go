@@ -26,120 +26,170 @@ func TestAQueuedJob(t *testing.T) {
 			wantReason: v1alpha1.ReasonAgentFailing,
 		},
 		"doesn't report a short wait for a send": {
-			given: func(w *world) { w.at(ReportWaitAfter - time.Second) },
+			given: func(w *world) { w.SetClock(ReportWaitAfter - time.Second) },
 		},
 		"reports a long wait for a send": {
-			given:      func(w *world) { w.at(ReportWaitAfter) },
+			given:      func(w *world) { w.SetClock(ReportWaitAfter) },
 			wantReason: v1alpha1.ReasonAgentBusy,
 		},
 		"reports the outage that holds up the jobs ahead of it": {
-			given:      func(w *world) { w.at(ReportWaitAfter).Unreachable = true },
+			given: func(w *world) {
+				w.SetClock(ReportWaitAfter)
+				w.Unreachable = true
+			},
 			wantReason: v1alpha1.ReasonAgentUnreachable,
 		},
 	}
 
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld()
+			w := newWorld(t)
 			w.Admission = QueuedForSend
 			w.SendLimitSince = start
 			test.given(w)
 
-			step, status, _ := takeSteps(t, w.state())
+			got := w.Decide()
 
-			if wait, ok := step.(Wait); !ok || !wait.KeepsPlace {
-				t.Errorf("the next step is %+v, want a Wait that keeps the job's place", step)
+			if !got.Wait.KeepsPlace {
+				t.Errorf("the next step is %+v, want a Wait that keeps the job's place", got.Step)
 			}
-			if status.Reason() != test.wantReason {
-				t.Errorf("the reason is %q, want %q", status.Reason(), test.wantReason)
-			}
+			expectEqual(t, "the reason", got.Status.Reason(), test.wantReason)
 		})
 	}
 }
 
 func TestWhichWaitingJobKeepsItsAdmission(t *testing.T) {
 	tests := map[string]struct {
-		given func(*world)
-		want  bool
+		given          func(*world)
+		wantKeepsPlace bool
 	}{
-		"an untried job at an agent that is down does": {
-			given: func(w *world) { w.result(wire.ListTasks, wire.NotSent) },
-			want:  true,
+		"an untried job at an agent that is down keeps it": {
+			given:          func(w *world) { w.Respond(wire.ListTasks, wire.NotSent) },
+			wantKeepsPlace: true,
 		},
-		"a refused message that backs off doesn't": {
-			given: func(w *world) { w.recorded(1, wire.NotSent) },
+		"a refused message that backs off loses it": {
+			given: func(w *world) { w.RecordAttempt(1, wire.NotSent) },
 		},
-		"a job that waits for an input doesn't": {
-			given: func(w *world) { w.notFound().Body.Problem = &record.Report{Reason: v1alpha1.ReasonInvalidSpec} },
+		"a job that waits for an input loses it": {
+			given: func(w *world) {
+				w.FindNothing()
+				w.Body.Problem = &record.Report{Reason: v1alpha1.ReasonInvalidSpec}
+			},
 		},
 	}
 
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld()
+			w := newWorld(t)
 			test.given(w)
 
-			step, _, _ := takeSteps(t, w.state())
+			got := w.Decide()
 
-			if wait, ok := step.(Wait); !ok || wait.KeepsPlace != test.want {
-				t.Errorf("the next step is %+v, want a Wait with KeepsPlace %t", step, test.want)
-			}
+			expectEqual(t, "the next step", describeStep(got.Step), "Wait")
+			expectEqual(t, "KeepsPlace", got.Wait.KeepsPlace, test.wantKeepsPlace)
 		})
 	}
 }
 
 func TestAQueuedJobIsNotLookedUp(t *testing.T) {
-	w := newWorld()
+	w := newWorld(t)
 	w.Admission = QueuedForTask
 
 	_, gate := NextWithGate(w.state())
 
-	if gate != "AdmissionBeforeLookup" {
-		t.Errorf("the job stops at the gate %q, want AdmissionBeforeLookup", gate)
-	}
+	expectEqual(t, "the gate that stops the job", gate, "AdmissionBeforeLookup")
 }
 
 func TestNoTaskIsStartedAtASuspendedAgent(t *testing.T) {
-	w := withGeneratedID()
+	w := newWorld(t)
+	w.UseGeneratedMessageID()
 	w.Agent.Suspended = true
-	resting("", w, v1alpha1.PhasePending, v1alpha1.ReasonSuspended).run(t)
+
+	w.Expect(testCase{
+		wantPhase:  v1alpha1.PhasePending,
+		wantReason: v1alpha1.ReasonSuspended,
+	})
 }
 
 func TestSuspensionHoldsEveryAttemptAndNoLookup(t *testing.T) {
-	for who, suspend := range map[string]func(*world){
-		"job":   func(w *world) { w.Delegation.Spec.Suspend = true },
-		"agent": func(w *world) { w.Agent.Suspended = true },
-	} {
-		held := func(w *world) *world {
-			suspend(w)
-			return w
-		}
-		open := func() *world { return newWorld().deduplicating().recorded(1, wire.Ambiguous).at(time.Hour) }
-		runRows(t,
-			resting(who+": a reattempt",
-				held(newWorld().recorded(1, wire.NotSent).at(time.Hour)),
-				v1alpha1.PhasePending, v1alpha1.ReasonSuspended),
-			calling(who+": a lookup replaces the replay", held(open()), wire.ListTasks),
-			resting(who+": the replay waits if the lookup finds nothing",
-				held(open().notFound()), v1alpha1.PhaseSending, v1alpha1.ReasonSuspended),
-			resting(who+": a resend",
-				held(unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound()),
-				v1alpha1.PhaseSending, v1alpha1.ReasonSuspended),
-		)
+	suspensions := map[string]func(*world){
+		"a suspended job":   func(w *world) { w.Suspend() },
+		"a suspended agent": func(w *world) { w.Agent.Suspended = true },
+	}
+
+	for name, suspend := range suspensions {
+		t.Run(name, func(t *testing.T) {
+			runCases(t, map[string]testCase{
+				"holds a reattempt back": {
+					given: func(w *world) {
+						w.RecordAttempt(1, wire.NotSent)
+						w.SetClock(time.Hour)
+						suspend(w)
+					},
+					wantPhase:  v1alpha1.PhasePending,
+					wantReason: v1alpha1.ReasonSuspended,
+				},
+				"gets a lookup instead of a replay": {
+					given: func(w *world) {
+						w.EnableDeduplication()
+						w.RecordAttempt(1, wire.Ambiguous)
+						w.SetClock(time.Hour)
+						suspend(w)
+					},
+					wantCall: wire.ListTasks,
+				},
+				"holds the replay back if the lookup finds nothing": {
+					given: func(w *world) {
+						w.EnableDeduplication()
+						w.RecordAttempt(1, wire.Ambiguous)
+						w.SetClock(time.Hour)
+						w.FindNothing()
+						suspend(w)
+					},
+					wantPhase:  v1alpha1.PhaseSending,
+					wantReason: v1alpha1.ReasonSuspended,
+				},
+				"holds a resend back": {
+					given: func(w *world) {
+						w.StayUnknownFor(0)
+						w.Resolve(v1alpha1.ResolutionResend)
+						w.FindNothing()
+						suspend(w)
+					},
+					wantPhase:  v1alpha1.PhaseSending,
+					wantReason: v1alpha1.ReasonSuspended,
+				},
+			})
+		})
 	}
 }
 
 func TestResendWaitsForAdmission(t *testing.T) {
-	w := unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound()
+	w := newWorld(t)
+	w.StayUnknownFor(0)
+	w.Resolve(v1alpha1.ResolutionResend)
+	w.FindNothing()
+
 	w.Admission = QueuedForTask
-	resting("", w, v1alpha1.PhaseSending, v1alpha1.ReasonQueued).run(t)
+
+	w.Expect(testCase{
+		wantPhase:  v1alpha1.PhaseSending,
+		wantReason: v1alpha1.ReasonQueued,
+	})
 }
 
 // Two such jobs would hand one admission back and forth forever, and each round would cost calls and writes.
 func TestJobThatWaitsForItsContextAtTheAgentIsNotQueued(t *testing.T) {
-	w := newWorld()
+	w := newWorld(t)
 	w.Delegation.Spec.ContextID = "c-books"
-	w.notFound().add(CallKey{Operation: wire.ListContext}, wire.Result{Outcome: wire.Accepted, OtherTaskIDs: []string{"t-9"}}).advance()
+	w.FindNothing()
+	findTaskInContext(w, "t-9")
+	w.Settle()
+
 	w.Admission = QueuedForTask
-	resting("", w, v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext).run(t)
+
+	w.Expect(testCase{
+		wantPhase:  v1alpha1.PhasePending,
+		wantReason: v1alpha1.ReasonWaitingForContext,
+	})
 }

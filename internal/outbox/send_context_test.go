@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -14,153 +15,388 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// named returns the world's Delegation as another one, which was created so much later.
-func (w *world) named(name string, later time.Duration) *v1alpha1.Delegation {
-	d := w.Delegation.DeepCopy()
-	d.Name, d.UID, d.CreationTimestamp.Time = name, types.UID("uid-"+name), d.CreationTimestamp.Add(later)
-	return d
-}
-
-func (w *world) beside(others ...*v1alpha1.Delegation) *world {
-	w.Related.InContext = others
-	return w
-}
-
-// inOwnContext leaves the context to the operator.
-func (w *world) inOwnContext() *world {
-	return w.withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = "" })
-}
-
-func waitingInContext() *world {
-	return withGeneratedID().beside(newWorld().bound(v1alpha1.TaskStateWorking).named("first", -time.Hour)).advance()
-}
-
 func TestMessagesOfAContextAreSerialized(t *testing.T) {
-	waits := func(name string, w *world, message string) row {
-		return resting(name, w, v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext, names(message))
-	}
-	bound := func(state v1alpha1.TaskState) *v1alpha1.Delegation {
-		return newWorld().bound(state).named("other", time.Minute)
-	}
-	older := func(w *world) *v1alpha1.Delegation { return w.advance().named("other", -time.Minute) }
-	suspended := func() *world {
-		return withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) { s.Suspend = true })
-	}
-	withoutInput := withGeneratedID()
-	withoutInput.Body.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
-	owner := suspended().named("other", time.Minute)
-	owner.Spec.ContextID = ""
-	intruder := withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) {
-		s.ContextID = address(owner, relatedObjects{}, false).ContextID
+	runCases(t, map[string]testCase{
+		"waits for a task that asks": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				addTaskToContext(w, v1alpha1.TaskStateInputRequired)
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonWaitingForContext,
+			wantMessage: []string{"Delegation other is ahead"},
+		},
+		"waits for a task that works": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				addTaskToContext(w, v1alpha1.TaskStateWorking)
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonWaitingForContext,
+			wantMessage: []string{"other"},
+		},
+		"waits for an attempt in doubt": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				other := w.Another()
+				other.JournalAttempt(1)
+				addToContext(w, other, "other", time.Minute)
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonWaitingForContext,
+			wantMessage: []string{"other"},
+		},
+		"waits for an Unknown message": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				other := w.Another()
+				other.StayUnknownFor(0)
+				addToContext(w, other, "other", time.Minute)
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonWaitingForContext,
+			wantMessage: []string{"other"},
+		},
+		"waits after a failed attempt too": {
+			given: func(w *world) {
+				w.RecordAttempt(1, wire.NotSent)
+				w.SetClock(time.Minute)
+				addTaskToContext(w, v1alpha1.TaskStateInputRequired)
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonWaitingForContext,
+			wantMessage: []string{"other"},
+		},
+		"waits for an older message that is ready": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				addToContext(w, readyMessage(w), "other", -time.Minute)
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonWaitingForContext,
+			wantMessage: []string{"other"},
+		},
+		"waits for the message before it in the queue": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				addTaskToContext(w, v1alpha1.TaskStateInputRequired)
+				addToContext(w, queuedMessage(w), "second", -2*time.Minute)
+				addToContext(w, queuedMessage(w), "third", -time.Minute)
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonWaitingForContext,
+			wantMessage: []string{"third"},
+		},
+		"waits for the message that its context was generated for, even if that is suspended": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				other := readyMessage(w)
+				other.Suspend()
+				other.UseGeneratedContextID()
+				addToContext(w, other, "other", time.Minute)
+				w.Delegation.Spec.ContextID = address(other.Delegation, relatedObjects{}, false).ContextID
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonWaitingForContext,
+			wantMessage: []string{"other"},
+		},
+		"doesn't wait for a task that has ended": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				addTaskToContext(w, v1alpha1.TaskStateFailed)
+			},
+			wantCall: wire.SendMessage,
+		},
+		"doesn't wait for an abandoned attempt": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				other := w.Another()
+				other.StayUnknownFor(0)
+				other.Resolve(v1alpha1.ResolutionAbandon)
+				other.Settle()
+				addToContext(w, other, "other", -time.Minute)
+			},
+			wantCall: wire.SendMessage,
+		},
+		"doesn't wait for a younger message": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				addToContext(w, readyMessage(w), "other", time.Minute)
+			},
+			wantCall: wire.SendMessage,
+		},
+		"doesn't wait for a suspended message": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				other := readyMessage(w)
+				other.Suspend()
+				other.Settle()
+				addToContext(w, other, "other", -time.Minute)
+			},
+			wantCall: wire.SendMessage,
+		},
+		"doesn't wait for a message that lacks an input": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				other := readyMessage(w)
+				other.RemoveInput()
+				other.Settle()
+				addToContext(w, other, "other", -time.Minute)
+			},
+			wantCall: wire.SendMessage,
+		},
+		"never holds back the replay of an attempt in doubt": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.SetClock(time.Minute)
+				addTaskToContext(w, v1alpha1.TaskStateInputRequired)
+			},
+			wantCall: wire.SendMessage,
+		},
 	})
-	asking := bound(v1alpha1.TaskStateInputRequired)
-	runRows(t,
-		waits("a message waits for a task that asks", withGeneratedID().beside(asking), "Delegation other is ahead"),
-		waits("a message waits for a task that works", withGeneratedID().beside(bound(v1alpha1.TaskStateWorking)), "other"),
-		waits("a message waits for an attempt in doubt",
-			withGeneratedID().beside(newWorld().journalled(1).named("other", time.Minute)), "other"),
-		waits("a message waits for an Unknown one", withGeneratedID().beside(unknownFor(0).named("other", time.Minute)), "other"),
-		waits("a message whose attempt has failed waits too",
-			newWorld().recorded(1, wire.NotSent).at(time.Minute).beside(asking), "other"),
-		waits("a message waits for an older message that is ready",
-			withGeneratedID().beside(withGeneratedID().named("other", -time.Minute)), "other"),
-		waits("a message waits for the one before it in the queue",
-			withGeneratedID().
-				beside(asking, waitingInContext().named("second", -2*time.Minute), waitingInContext().named("third", -time.Minute)),
-			"third"),
-		waits("a message waits for the one that its context was generated for, even if that is suspended",
-			intruder.beside(owner), "other"),
-		calling("a task that has ended holds nothing back",
-			withGeneratedID().beside(bound(v1alpha1.TaskStateFailed)), wire.SendMessage),
-		calling("an abandoned attempt holds nothing back",
-			withGeneratedID().beside(older(unknownFor(0).resolved(v1alpha1.ResolutionAbandon, ""))), wire.SendMessage),
-		calling("a younger message holds nothing back",
-			withGeneratedID().beside(withGeneratedID().named("other", time.Minute)), wire.SendMessage),
-		calling("a suspended message holds nothing back", withGeneratedID().beside(older(suspended())), wire.SendMessage),
-		calling("a message that waits for an input holds nothing back",
-			withGeneratedID().beside(older(withoutInput)), wire.SendMessage),
-		calling("a replay of an attempt in doubt never waits",
-			newWorld().deduplicating().recorded(1, wire.Ambiguous).at(time.Minute).beside(asking), wire.SendMessage),
-	)
 }
 
 func TestContextIsListedAtTheAgent(t *testing.T) {
-	unlisted := func(w *world) *world {
-		delete(w.Calls, CallKey{Operation: wire.ListContext})
-		return w
-	}
-	listed := func(w *world, result wire.Result) *world { return w.add(CallKey{Operation: wire.ListContext}, result) }
-	generated := func(w *world) *world { return unlisted(w.inOwnContext()) }
-	open := wire.Result{Outcome: wire.Accepted, OtherTaskIDs: []string{"t-orphan"}}
-	unreadable := wire.Result{Outcome: wire.Accepted, OtherTaskIDs: []string{"t-orphan"}, Code: wire.CodeHistoryMissing}
-	failed := wire.Result{Outcome: wire.Ambiguous, Code: "HTTP500"}
-	earlierReconcile, lookedUpEarlier := withGeneratedID(), newWorld().notFound()
-	lookedUpEarlier.Calls.DropPayload()
-	earlierReconcile.Calls.DropPayload()
-	waited := listed(withGeneratedID(), open).advance()
-	waited.Calls.DropPayload()
-	const pending, waiting = v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext
-	runRows(t,
-		calling("a context that the spec names is listed",
-			unlisted(withGeneratedID()), wire.ListContext, func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
-				if call, _ := step.(Call); !call.NeedsFreeContext || call.Envelope.ContextID != "c-recon-09" {
-					t.Errorf("the listing doesn't reserve its context: %+v", call)
-				}
-			}),
-		calling("a generated context is listed if the lookup is from an earlier reconcile",
-			generated(lookedUpEarlier), wire.ListContext),
-		calling("a listing of an earlier reconcile is repeated", earlierReconcile, wire.ListContext),
-		resting("an unfinished task holds the message back", listed(withGeneratedID(), open), pending, waiting, names("t-orphan")),
-		calling("that context is listed again", waited.at(time.Minute), wire.ListContext),
-		resting("a listing that keeps failing stalls the message", listed(listed(withGeneratedID(), failed).at(time.Hour), failed),
-			pending, v1alpha1.ReasonAgentError, stalled(true), names("taskLookup", "repeats the work")),
-		calling("an agent that lists no tasks holds nothing back",
-			listed(withGeneratedID(), wire.Result{Outcome: wire.Refused, Code: wire.CodeLookupUnsupported}),
-			wire.SendMessage),
-		calling("nor does an agent that refuses the listing otherwise",
-			listed(withGeneratedID(), wire.Result{Outcome: wire.Refused, Code: "InvalidParams"}), wire.SendMessage),
-		calling("an agent without lookups isn't asked", unlisted(withGeneratedID().lookup(v1alpha1.LookupNone)), wire.Ping),
-		calling("a context that derives from the UID isn't listed", generated(withGeneratedID()), wire.Ping),
-		calling("that context is listed for a retry, since others may have used it after the end",
-			unlisted(withGeneratedID().inOwnContext().withNotAfter(0).advance().requestRetry().planBeginRetry().contextFree()),
-			wire.ListContext),
-		calling("that context is listed if the spec names it", unlisted(withGeneratedID().withSpec(func(s *v1alpha1.DelegationSpec) {
-			s.ContextID = record.GenerateContextID("books", "uid-1")
-		})), wire.ListContext),
-		calling("a generated context isn't listed again if the lookup found it empty",
-			generated(newWorld().notFound()), wire.SendMessage),
-		calling("a generated context is listed if the lookup found a task in it",
-			generated(newWorld().deduplicating().result(wire.ListTasks, wire.Absent).code(wire.CodeHistoryMissing)), wire.ListContext),
-		calling("a task that may be the message's own is recovered by a replay",
-			listed(newWorld().deduplicating().notFound(), unreadable), wire.SendMessage),
-		resting("that task holds back a message with a new id",
-			listed(withGeneratedID().deduplicating(), unreadable), pending, waiting),
-	)
-}
-
-func TestOnlyTheNextMessagesOfAQueueAreWoken(t *testing.T) {
-	var queue []*v1alpha1.Delegation
-	for i, name := range []string{"a", "b", "c", "d"} {
-		queue = append(queue, waitingInContext().named(name, time.Duration(i)*time.Minute))
-	}
-	got := NextInContext(record.Summarize(queue[1]), summarize(queue...))
-	if len(got) != 2 || got[0].UID != queue[0].UID || got[1].UID != queue[2].UID {
-		t.Errorf("a change of b wakes %d messages, want a and c", len(got))
-	}
+	runCases(t, map[string]testCase{
+		"lists and reserves a context that the spec names": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				forgetListing(w)
+			},
+			wantCall:      wire.ListContext,
+			wantContextID: "c-recon-09",
+			check: func(t *testing.T, got observed) {
+				expectEqual(t, "NeedsFreeContext", got.Call.NeedsFreeContext, true)
+			},
+		},
+		"lists a generated context if the lookup is from an earlier reconcile": {
+			given: func(w *world) {
+				w.UseGeneratedContextID()
+				w.FindNothing()
+				w.EndReconcile()
+				forgetListing(w)
+			},
+			wantCall: wire.ListContext,
+		},
+		"repeats a listing from an earlier reconcile": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.EndReconcile()
+			},
+			wantCall: wire.ListContext,
+		},
+		"waits for an unfinished task": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				findTaskInContext(w, "t-orphan")
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonWaitingForContext,
+			wantMessage: []string{"t-orphan"},
+		},
+		"lists a context with an unfinished task again": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				findTaskInContext(w, "t-orphan")
+				w.Settle()
+				w.EndReconcile()
+				w.SetClock(time.Minute)
+			},
+			wantCall: wire.ListContext,
+		},
+		"stalls if the listing keeps failing": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.AddCall(wire.ListContext, wire.Result{Outcome: wire.Ambiguous, Code: "HTTP500"})
+				w.SetClock(time.Hour)
+				w.AddCall(wire.ListContext, wire.Result{Outcome: wire.Ambiguous, Code: "HTTP500"})
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonAgentError,
+			wantStalled: new(true),
+			wantMessage: []string{"taskLookup", "repeats the work"},
+		},
+		"sends if the agent lists no tasks": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.AddCall(wire.ListContext, wire.Result{Outcome: wire.Refused, Code: wire.CodeLookupUnsupported})
+			},
+			wantCall: wire.SendMessage,
+		},
+		"sends if the agent refuses the listing for another reason": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.AddCall(wire.ListContext, wire.Result{Outcome: wire.Refused, Code: "InvalidParams"})
+			},
+			wantCall: wire.SendMessage,
+		},
+		"doesn't ask an agent without lookups": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.SetLookup(v1alpha1.LookupNone)
+				forgetListing(w)
+			},
+			wantCall: wire.Ping,
+		},
+		"doesn't list a context that derives from the UID": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.UseGeneratedContextID()
+				forgetListing(w)
+			},
+			wantCall: wire.Ping,
+		},
+		"lists a context that derives from the UID for a retry, since others may have used it after the end": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.UseGeneratedContextID()
+				w.SetNotAfter(0)
+				w.Settle()
+				w.RequestRetry()
+				w.JournalRetry()
+			},
+			wantCall: wire.ListContext,
+		},
+		"lists a context that derives from the UID if the spec names it": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.Delegation.Spec.ContextID = record.GenerateContextID("books", "uid-1")
+				forgetListing(w)
+			},
+			wantCall: wire.ListContext,
+		},
+		"doesn't list a generated context that the lookup found empty": {
+			given: func(w *world) {
+				w.UseGeneratedContextID()
+				w.FindNothing()
+				forgetListing(w)
+			},
+			wantCall: wire.SendMessage,
+		},
+		"lists a generated context in which the lookup found a task": {
+			given: func(w *world) {
+				w.UseGeneratedContextID()
+				w.EnableDeduplication()
+				w.Respond(wire.ListTasks, wire.Absent)
+				w.Result.Code = wire.CodeHistoryMissing
+				forgetListing(w)
+			},
+			wantCall: wire.ListContext,
+		},
+		"recovers a task that may be the message's own by a replay": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.FindNothing()
+				findTaskInContext(w, "t-orphan")
+				w.Result.Code = wire.CodeHistoryMissing
+			},
+			wantCall: wire.SendMessage,
+		},
+		"waits for a task without a history if the messageId is new": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.EnableDeduplication()
+				findTaskInContext(w, "t-orphan")
+				w.Result.Code = wire.CodeHistoryMissing
+			},
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonWaitingForContext,
+		},
+	})
 }
 
 func TestMessageWaitsForAnyUnfinishedTaskInItsContext(t *testing.T) {
-	found := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance().named("younger", time.Minute)
-	listed := func(w *world, code wire.Code) *world {
-		return w.notFound().
-			add(CallKey{Operation: wire.ListContext}, wire.Result{Outcome: wire.Accepted, Code: code, OtherTaskIDs: []string{"t-other"}})
+	runCases(t, map[string]testCase{
+		"waits for a task that a younger Delegation has found": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				other := w.Another()
+				other.FindTask("t-5a", v1alpha1.TaskStateWorking)
+				other.Settle()
+				addToContext(w, other, "younger", time.Minute)
+			},
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonWaitingForContext,
+		},
+		"waits for another message's task at an agent that deduplicates": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.FindNothing()
+				findTaskInContext(w, "t-other")
+			},
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonWaitingForContext,
+		},
+		"waits for a task without a history at an agent that doesn't deduplicate": {
+			given: func(w *world) {
+				w.FindNothing()
+				findTaskInContext(w, "t-other")
+				w.Result.Code = wire.CodeHistoryMissing
+			},
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonWaitingForContext,
+		},
+	})
+}
+
+func TestOnlyTheNextMessagesOfAQueueAreWoken(t *testing.T) {
+	w := newWorld(t)
+	for i, name := range []string{"a", "b", "c", "d"} {
+		addToContext(w, queuedMessage(w), name, time.Duration(i)*time.Minute)
 	}
-	waiting := func(name string, w *world) row {
-		return resting(name, w, v1alpha1.PhasePending, v1alpha1.ReasonWaitingForContext)
+	queue := summarize(w.Related.InContext...)
+
+	var woken []types.UID
+	for _, message := range NextInContext(queue[1], queue) {
+		woken = append(woken, message.UID)
 	}
-	runRows(t,
-		waiting("a task that a younger Delegation has found", withGeneratedID().beside(found)),
-		waiting("another message's task at an agent that deduplicates", listed(newWorld().deduplicating(), "")),
-		waiting("a task without a history at an agent that doesn't deduplicate", listed(newWorld(), wire.CodeHistoryMissing)),
-	)
+
+	if want := []types.UID{"uid-a", "uid-c"}; !slices.Equal(woken, want) {
+		t.Errorf("a change of b wakes %v, want %v", woken, want)
+	}
+}
+
+// addToContext puts another Delegation into the context of w. It was created so much later than the default job.
+func addToContext(w, other *world, name string, later time.Duration) {
+	other.Rename(name)
+	other.Delegation.CreationTimestamp.Time = other.Delegation.CreationTimestamp.Add(later)
+	w.Related.InContext = append(w.Related.InContext, other.Delegation)
+}
+
+// addTaskToContext puts a younger job named "other" into the context of w. Its task is in a state.
+func addTaskToContext(w *world, state v1alpha1.TaskState) {
+	other := w.Another()
+	other.BindTask(state)
+	addToContext(w, other, "other", time.Minute)
+}
+
+// readyMessage returns another job that nothing holds back.
+func readyMessage(w *world) *world {
+	other := w.Another()
+	other.UseGeneratedMessageID()
+
+	return other
+}
+
+// queuedMessage returns another job whose status shows that it waits for its context.
+func queuedMessage(w *world) *world {
+	first := w.Another()
+	first.BindTask(v1alpha1.TaskStateWorking)
+
+	queued := readyMessage(w)
+	addToContext(queued, first, "first", -time.Hour)
+	queued.Settle()
+
+	return queued
+}
+
+// findTaskInContext adds a listing of the context that shows an unfinished task.
+func findTaskInContext(w *world, taskID string) {
+	w.AddCall(wire.ListContext, wire.Result{Outcome: wire.Accepted, OtherTaskIDs: []string{taskID}})
+}
+
+// forgetListing drops the listing of the context that a world has by default.
+func forgetListing(w *world) {
+	delete(w.Calls, CallKey{Operation: wire.ListContext})
 }

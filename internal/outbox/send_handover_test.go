@@ -15,7 +15,7 @@ import (
 // handedOver is a job whose send is still open in this process, while a successor has begun the recovery. The
 // successor's lookup has found the task, unless that is nil.
 func handedOver(found *wire.Task) *world {
-	w := newWorld().journalled(1).at(5 * time.Second).restarted().advance()
+	w := oldWorld().journalled(1).at(5 * time.Second).restarted().advance()
 	if found != nil {
 		w.add(CallKey{Operation: wire.ListTasks}, wire.Result{Outcome: wire.Accepted, Task: found}).advance()
 	}
@@ -78,7 +78,7 @@ func TestLateResponseDoesNotReplaceANewerQuestion(t *testing.T) {
 
 // The successor's replay has returned with InProgress, but the draining manager's send is still open.
 func TestCancelAfterAReplayWaitsForTheFirstResponse(t *testing.T) {
-	w := newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(2, wire.InProgress)
+	w := oldWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(2, wire.InProgress)
 	editAttempt(w.Delegation, func(a *record.Attempt) { a.Deadline = a.Started.Add(5 * time.Minute) })
 	w.Delegation.Spec.Cancel = true
 

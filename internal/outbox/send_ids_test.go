@@ -20,7 +20,7 @@ import (
 
 // tenant makes the Delegation one of namespace tenant to a RemoteAgent of namespace books, with ids as given.
 func tenant(messageID, contextID string) *world {
-	w := newWorld().result(wire.ListTasks, wire.Absent)
+	w := oldWorld().result(wire.ListTasks, wire.Absent)
 	w.Agent.Shared = true
 	d := w.Delegation
 	d.Namespace, d.Spec.AgentRef = "tenant", v1alpha1.AgentReference{Name: "finance", Namespace: "books"}
@@ -217,7 +217,7 @@ func TestTenantRivals(t *testing.T) {
 		},
 		{name: "a message is sent if the agent has refused the other namespace's credentials", want: Call{Operation: wire.SendMessage},
 			world: against(owner("m-1", "c-1"), func(d *v1alpha1.Delegation) {
-				refused := newWorld().recorded(1, wire.Unauthorized).Delegation
+				refused := oldWorld().recorded(1, wire.Unauthorized).Delegation
 				d.Annotations, d.Status = refused.Annotations, refused.Status
 			}).at(2 * tieBreakWait)},
 		{name: "the owner's message without a namespace is rejected if another RemoteAgent at the endpoint has sent its ids",
@@ -233,7 +233,7 @@ func TestTenantRivals(t *testing.T) {
 // TestRivalsOfOtherNamespacesAreNotNamed checks that the status doesn't name the Delegation of another namespace
 // that has the messageId.
 func TestRivalsOfOtherNamespacesAreNotNamed(t *testing.T) {
-	w := newWorld()
+	w := oldWorld()
 	other := w.Delegation.DeepCopy()
 	other.Namespace, other.Name, other.UID, other.Status.Attempts = "secret-space", "secret-name", "uid-0", 1
 	w.Related.SameMessage = []*v1alpha1.Delegation{other}

@@ -20,7 +20,7 @@ import (
 func TestNextWhileSending(t *testing.T) {
 	cancel := func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }
 	found := func(state v1alpha1.TaskState) *world {
-		w := edited(newWorld().journalled(1), cancel)
+		w := edited(oldWorld().journalled(1), cancel)
 		w.add(CallKey{Operation: wire.ListTasks}, wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-5a", State: state}})
 		w.Calls.DropListedContent()
 		return w
@@ -34,9 +34,9 @@ func TestNextWhileSending(t *testing.T) {
 		{"a running task ends the send", found(v1alpha1.TaskStateWorking), AbortSend{}},
 		{"the response for a completed task is awaited", found(v1alpha1.TaskStateCompleted), Wait{}},
 		{"the response for a completed task is overdue", found(v1alpha1.TaskStateCompleted).at(responseGrace), AbortSend{}},
-		{"another process has bound the task", edited(newWorld().bound(v1alpha1.TaskStateWorking), cancel), Wait{}},
-		{"another process has replayed the message", edited(newWorld().journalledBy("manager-2", 2), cancel), Wait{}},
-		{"another process has reported the attempt", newWorld().recorded(1, wire.Ambiguous).at(time.Minute), Wait{}},
+		{"another process has bound the task", edited(oldWorld().bound(v1alpha1.TaskStateWorking), cancel), Wait{}},
+		{"another process has replayed the message", edited(oldWorld().journalledBy("manager-2", 2), cancel), Wait{}},
+		{"another process has reported the attempt", oldWorld().recorded(1, wire.Ambiguous).at(time.Minute), Wait{}},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			if got := NextWhileSending(s.world.state()); !reflect.DeepEqual(got, s.want) {
@@ -83,7 +83,7 @@ func TestSlowSendExtendsItsDeadline(t *testing.T) {
 
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld()
+			w := oldWorld()
 			test.given(w)
 			editAttempt(w.Delegation, func(a *record.Attempt) { a.Deadline = start.Add(5 * time.Minute) })
 			state := w.state()
@@ -104,7 +104,7 @@ func TestSlowSendExtendsItsDeadline(t *testing.T) {
 }
 
 func TestDeletedJobReportsWhenItStopsWaitingForItsResponse(t *testing.T) {
-	w := newWorld().journalled(1).at(time.Minute)
+	w := oldWorld().journalled(1).at(time.Minute)
 	editAttempt(w.Delegation, func(a *record.Attempt) { a.Deadline = start.Add(5 * time.Minute) })
 	w.Delegation.DeletionTimestamp = &metav1.Time{Time: w.Now}
 	w.Delegation.Spec.DeletionPolicy = v1alpha1.DeletionOrphan
@@ -122,7 +122,7 @@ func TestDeletedJobReportsWhenItStopsWaitingForItsResponse(t *testing.T) {
 // dedup-proxy responds to a replay with InProgress immediately, so no send is open when the deadline passes.
 func TestActiveDeadlineBetweenReplays(t *testing.T) {
 	inProgress := func(after time.Duration) *world {
-		w := newWorld().deduplicating().recorded(1, wire.InProgress).at(after)
+		w := oldWorld().deduplicating().recorded(1, wire.InProgress).at(after)
 		w.Calls = Calls{}
 		return edited(w, func(d *v1alpha1.Delegation) { d.Spec.ActiveDeadlineSeconds = new(int64(20)) })
 	}

@@ -15,11 +15,11 @@ import (
 )
 
 func TestOutcomeOfAnAttempt(t *testing.T) {
-	lost := newWorld().journalledBy("other", 1).result(wire.SendMessage, wire.NotSent)
-	deleted := newWorld().journalledBy("other", 1).result(wire.SendMessage, wire.NotSent).deleted(0)
+	lost := oldWorld().journalledBy("other", 1).result(wire.SendMessage, wire.NotSent)
+	deleted := oldWorld().journalledBy("other", 1).result(wire.SendMessage, wire.NotSent).deleted(0)
 	// Another replica recorded the attempt as open before the response came.
-	noted := newWorld().recorded(1, wire.Ambiguous).result(wire.SendMessage, wire.Refused)
-	held := newWorld().journalledBy("other", 1)
+	noted := oldWorld().recorded(1, wire.Ambiguous).result(wire.SendMessage, wire.Refused)
+	held := oldWorld().journalledBy("other", 1)
 	held.Delegation.Status = v1alpha1.DelegationStatus{
 		Phase: v1alpha1.PhasePending,
 		Conditions: []metav1.Condition{
@@ -27,10 +27,10 @@ func TestOutcomeOfAnAttempt(t *testing.T) {
 		},
 	}
 	held.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
-	changed := newWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, wire.NotSent).
+	changed := oldWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, wire.NotSent).
 		journalledBy("other", 2).at(time.Minute).at(timeout + consistencyDelay).notFound()
 	changed.Body.Digest = "sha256:other"
-	refused := newWorld().deduplicating().recorded(1, wire.Ambiguous).journalled(2).
+	refused := oldWorld().deduplicating().recorded(1, wire.Ambiguous).journalled(2).
 		result(wire.SendMessage, wire.Refused).code(wire.CodeDigestMismatch).attempt(2)
 	refused.write()
 	named := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
@@ -38,7 +38,7 @@ func TestOutcomeOfAnAttempt(t *testing.T) {
 			t.Error("no Event names what may still run at the agent")
 		}
 	}
-	direct := newWorld().journalled(1).result(wire.SendMessage, wire.Accepted)
+	direct := oldWorld().journalled(1).result(wire.SendMessage, wire.Accepted)
 	direct.Result.DirectMessage, direct.Result.StoreError = new("paid"), "the webhook is down"
 	toReply := replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateCompleted, withDraft("report")))
 	toReply.Result.StoreError = direct.Result.StoreError
@@ -122,7 +122,7 @@ func TestOutcomeOfAnAttempt(t *testing.T) {
 
 // unreachable has a failed lookup in its status.
 func unreachable() *world {
-	w := newWorld().recorded(1, wire.Ambiguous).result(wire.ListTasks, wire.NotSent)
+	w := oldWorld().recorded(1, wire.Ambiguous).result(wire.ListTasks, wire.NotSent)
 	w.write()
 	return w
 }
@@ -130,11 +130,11 @@ func unreachable() *world {
 // TestOutcomeOnAStaleDelegation has decisions on an object that doesn't show this process's own writes. In
 // test/model that is STALE_OWN.
 func TestOutcomeOnAStaleDelegation(t *testing.T) {
-	replaced := newWorld().lookup(v1alpha1.LookupNone).journalled(1).result(wire.SendMessage, wire.NotSent).
+	replaced := oldWorld().lookup(v1alpha1.LookupNone).journalled(1).result(wire.SendMessage, wire.NotSent).
 		code(wire.CodeJournalWriteFailed)
 	replaced.Result.Attempt.Started = start.Add(time.Second)
 	own := withGeneratedID().journalled(1).result(wire.SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed).notFound()
-	otherProcess := newWorld().deduplicating().journalledBy("other", 1)
+	otherProcess := oldWorld().deduplicating().journalledBy("other", 1)
 	runRows(t,
 		row{
 			name:   "a failed journal write proves nothing about another attempt with the same number",
@@ -179,7 +179,7 @@ func TestDropSnapshotsKeepsOnlyTheResponseToTheMessage(t *testing.T) {
 
 func TestConditionSaysWhatTheAgentReturned(t *testing.T) {
 	ended := func(parts ...wire.ArtifactPart) *world {
-		w := newWorld().bound(v1alpha1.TaskStateWorking).task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, start)
+		w := oldWorld().bound(v1alpha1.TaskStateWorking).task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, start)
 		w.Result.Task.Artifacts = []wire.Artifact{{Parts: parts}}
 		return w
 	}

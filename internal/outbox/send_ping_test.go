@@ -12,41 +12,109 @@ import (
 )
 
 func TestAJobGoesOnlyToAnAgentThatHasJustResponded(t *testing.T) {
-	ready := func() *world {
-		w := withGeneratedID().lookup(v1alpha1.LookupNone)
-		w.Calls = nil
-		return w
-	}
-	down := func(w *world) *world {
-		return w.add(CallKey{Operation: wire.Ping}, wire.Result{Outcome: wire.Ambiguous, Code: "ServiceUnavailable"})
-	}
-	inNextReconcile := func(w *world) *world {
-		w.advance().Calls.DropPayload()
-		w.Body = Body{NotBuilt: true}
-		return w.at(time.Hour)
-	}
-	earlier := ready().pinged()
-	earlier.Calls.DropPayload()
-	resending := func() *world {
-		return ready().recorded(1, wire.Ambiguous).at(time.Minute).advance().resolved(v1alpha1.ResolutionResend, "")
-	}
-	refused := ready().recorded(1, wire.NotSent)
-	refused.Delegation.Status.Delivery.LastError.Code = wire.CodeTooManyRequests
-	runRows(t,
-		calling("a ping precedes the first attempt", ready(), wire.Ping),
-		calling("any response to it is enough",
-			ready().add(CallKey{Operation: wire.Ping}, agentError("no such task")), wire.SendMessage),
-		calling("a ping of an earlier reconcile isn't", earlier, wire.Ping),
-		calling("a lookup replaces the ping", newWorld().notFound(), wire.SendMessage),
-		resting("a job waits without an attempt",
-			down(ready()), v1alpha1.PhasePending, v1alpha1.ReasonAgentUnreachable, names("ServiceUnavailable")),
-		calling("its message isn't built meanwhile", inNextReconcile(down(ready())), wire.Ping),
-		calling("a ping precedes a reattempt", ready().recorded(1, wire.NotSent).restarted().at(time.Minute), wire.Ping),
-		calling("but not after a 429", refused.restarted().at(time.Minute), wire.SendMessage),
-		resting("a job waits if its ping gets a 429",
-			ready().add(CallKey{Operation: wire.Ping}, wire.Result{Outcome: wire.NotSent, Code: wire.CodeTooManyRequests}),
-			v1alpha1.PhasePending, v1alpha1.ReasonAgentBusy, names("requestsPerMinute")),
-		resting("a resend waits too", down(resending()), v1alpha1.PhaseSending, v1alpha1.ReasonAgentUnreachable),
-		calling("a replay needs no ping", ready().deduplicating().recorded(1, wire.Ambiguous).at(time.Minute), wire.SendMessage),
-	)
+	runCases(t, map[string]testCase{
+		"pings the agent before the first attempt": {
+			given:    needPing,
+			wantCall: wire.Ping,
+		},
+		"sends after any response to the ping": {
+			given: func(w *world) {
+				needPing(w)
+				w.AddCall(wire.Ping, agentError("no such task"))
+			},
+			wantCall: wire.SendMessage,
+		},
+		"repeats a ping from an earlier reconcile": {
+			given: func(w *world) {
+				needPing(w)
+				w.Ping()
+				w.EndReconcile()
+			},
+			wantCall: wire.Ping,
+		},
+		"needs no ping after a lookup": {
+			given:    func(w *world) { w.FindNothing() },
+			wantCall: wire.SendMessage,
+		},
+		"waits without an attempt while the agent is down": {
+			given: func(w *world) {
+				needPing(w)
+				failPing(w)
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonAgentUnreachable,
+			wantMessage: []string{"ServiceUnavailable"},
+		},
+		"doesn't build the message while the agent is down": {
+			given: func(w *world) {
+				needPing(w)
+				failPing(w)
+				w.Settle()
+				w.EndReconcile()
+				w.Body = Body{NotBuilt: true}
+				w.SetClock(time.Hour)
+			},
+			wantCall: wire.Ping,
+		},
+		"pings the agent before a reattempt": {
+			given: func(w *world) {
+				needPing(w)
+				w.RecordAttempt(1, wire.NotSent)
+				w.Restart()
+				w.SetClock(time.Minute)
+			},
+			wantCall: wire.Ping,
+		},
+		"needs no ping for a reattempt after a 429": {
+			given: func(w *world) {
+				needPing(w)
+				w.RecordAttempt(1, wire.NotSent)
+				w.Delegation.Status.Delivery.LastError.Code = wire.CodeTooManyRequests
+				w.Restart()
+				w.SetClock(time.Minute)
+			},
+			wantCall: wire.SendMessage,
+		},
+		"waits if the ping gets a 429": {
+			given: func(w *world) {
+				needPing(w)
+				w.AddCall(wire.Ping, wire.Result{Outcome: wire.NotSent, Code: wire.CodeTooManyRequests})
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonAgentBusy,
+			wantMessage: []string{"requestsPerMinute"},
+		},
+		"holds a resend back while the agent is down": {
+			given: func(w *world) {
+				needPing(w)
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.SetClock(time.Minute)
+				w.Settle()
+				w.Resolve(v1alpha1.ResolutionResend)
+				failPing(w)
+			},
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonAgentUnreachable,
+		},
+		"needs no ping for a replay": {
+			given: func(w *world) {
+				needPing(w)
+				w.EnableDeduplication()
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.SetClock(time.Minute)
+			},
+			wantCall: wire.SendMessage,
+		},
+	})
+}
+
+// needPing leaves the job without any other call that would show that the agent is up.
+func needPing(w *world) {
+	w.UseGeneratedMessageID()
+	w.SetLookup(v1alpha1.LookupNone)
+	w.ForgetCalls()
+}
+
+func failPing(w *world) {
+	w.AddCall(wire.Ping, wire.Result{Outcome: wire.Ambiguous, Code: "ServiceUnavailable"})
 }

@@ -85,7 +85,7 @@ func TestUsageOf(t *testing.T) {
 
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld()
+			w := oldWorld()
 			test.given(w)
 
 			got := UsageOf(record.Summarize(w.Delegation))

@@ -15,13 +15,13 @@ import (
 
 // jobInSession is a job without a contextId, whose task is in a context that the agent has chosen.
 func jobInSession() *v1alpha1.Delegation {
-	w := newWorld()
+	w := oldWorld()
 	w.Delegation.Spec.ContextID, w.Agent.HasSessions, w.Agent.ChoosesContextIDs = "", true, true
 	return w.bound(v1alpha1.TaskStateCompleted).Delegation
 }
 
 func refinementInSession(target *v1alpha1.Delegation, messageID string) *world {
-	w := newWorld()
+	w := oldWorld()
 	w.Delegation.Spec = v1alpha1.DelegationSpec{MessageID: messageID}
 	w.Delegation.Spec.Refines = []v1alpha1.DelegationReference{{Name: target.Name}}
 	w.Related.Refined, w.Agent.HasSessions = []*v1alpha1.Delegation{target}, true
@@ -82,7 +82,7 @@ func TestSessionsKeepConversationsAndNamespacesApart(t *testing.T) {
 		t.Error("different conversations share a session")
 	}
 
-	forged := newWorld().bound(v1alpha1.TaskStateWorking).Delegation
+	forged := oldWorld().bound(v1alpha1.TaskStateWorking).Delegation
 	forged.Namespace, forged.Status.Delivery.Session = "payroll", books
 	editAttempt(forged, func(a *record.Attempt) { a.Session = books })
 	if readSession(forged, relatedObjects{}) == books {

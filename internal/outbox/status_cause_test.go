@@ -48,7 +48,7 @@ func TestSummaryBeginsWithTheCause(t *testing.T) {
 
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld()
+			w := oldWorld()
 			test.given(w)
 
 			got := w.advance().Delegation.Status.Summary

@@ -31,7 +31,7 @@ func TestUnknownEncodingIsNeverSent(t *testing.T) {
 		return w.at(time.Hour)
 	}
 	notFound := func(w *world) *world { return rollBack(w, wire.Ambiguous).result(wire.ListTasks, wire.Absent) }
-	byOwner, byUser := notFound(newWorld()), notFound(newWorld())
+	byOwner, byUser := notFound(oldWorld()), notFound(oldWorld())
 	byOwner.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 	byUser.write()
 	byUser.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 1}
@@ -50,16 +50,16 @@ func TestUnknownEncodingIsNeverSent(t *testing.T) {
 	}
 	for _, r := range []row{
 		lookedUp("an attempt in doubt is looked up although the agent deduplicates",
-			rollBack(newWorld().deduplicating(), wire.Ambiguous)),
-		lookedUp("an attempt in progress is looked up", rollBack(newWorld(), wire.InProgress)),
-		held("a message that isn't found waits for the newer manager", notFound(newWorld().deduplicating()), 1),
-		held("a message that never arrived waits", notFound(newWorld().lookup(v1alpha1.LookupAuthoritative)), 2),
-		held("a message that didn't leave waits", rollBack(newWorld(), wire.NotSent), 1),
+			rollBack(oldWorld().deduplicating(), wire.Ambiguous)),
+		lookedUp("an attempt in progress is looked up", rollBack(oldWorld(), wire.InProgress)),
+		held("a message that isn't found waits for the newer manager", notFound(oldWorld().deduplicating()), 1),
+		held("a message that never arrived waits", notFound(oldWorld().lookup(v1alpha1.LookupAuthoritative)), 2),
+		held("a message that didn't leave waits", rollBack(oldWorld(), wire.NotSent), 1),
 		held("onUnknown Resend waits", byOwner, 1),
 		held("a user's Resend waits", byUser, 2),
 		{
 			name:   "a message that no manager could send again is Unknown",
-			world:  notFound(newWorld()),
+			world:  notFound(oldWorld()),
 			want:   Wait{},
 			writes: 1,
 			phase:  v1alpha1.PhaseUnknown,
@@ -111,7 +111,7 @@ func TestJournalAloneSendsNoReply(t *testing.T) {
 	} {
 		for _, deduplicates := range []bool{false, true} {
 			t.Run(c.name, func(t *testing.T) {
-				w := newWorld().at(2*timeout + consistencyDelay)
+				w := oldWorld().at(2*timeout + consistencyDelay)
 				if deduplicates {
 					w.deduplicating()
 				}
@@ -162,12 +162,12 @@ func TestRecoveryFollowsTheJournal(t *testing.T) {
 		delete(w.Delegation.Annotations, v1alpha1.JournalAnnotation)
 		return w
 	}
-	old := newWorld().deduplicating().recorded(1, wire.Ambiguous)
+	old := oldWorld().deduplicating().recorded(1, wire.Ambiguous)
 	old.Delegation.Status.Delivery.FirstAttemptTime = &metav1.Time{Time: start.Add(-time.Hour)}
 	old.Agent.Retention = 30 * time.Minute
-	moved := newWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous)
+	moved := oldWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous)
 	editAttempt(moved.Delegation, func(a *record.Attempt) { a.Number, a.Elsewhere = 2, true })
-	again := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(timeout)
+	again := oldWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(timeout)
 	again.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 	again.Agent.Endpoint = "endpoint-2"
 	again.pinged()
@@ -181,11 +181,11 @@ func TestRecoveryFollowsTheJournal(t *testing.T) {
 			t.Errorf("the next call is %+v, want ListTasks in all contexts", a)
 		}
 	}
-	named := newWorld().lookup(v1alpha1.LookupBestEffort).journalledBy("other", 1)
+	named := oldWorld().lookup(v1alpha1.LookupBestEffort).journalledBy("other", 1)
 	named.Agent.ChoosesContextIDs = true
-	late := newWorld().lookup(v1alpha1.LookupBestEffort).journalledBy("other", 1)
+	late := oldWorld().lookup(v1alpha1.LookupBestEffort).journalledBy("other", 1)
 	editAttempt(late.Delegation, func(a *record.Attempt) { a.Context = ptr.To("") })
-	replaced := newWorld().at(time.Hour)
+	replaced := oldWorld().at(time.Hour)
 	replaced.Delegation.Spec.Attempted = true
 	// Another replica has written that the attempt is open before the response came.
 	misdirected := replyToJob(askingJob()).deduplicating().sendNext(wire.Ambiguous)
@@ -225,7 +225,7 @@ func TestRecoveryFollowsTheJournal(t *testing.T) {
 		},
 		row{
 			name:   "a message whose journal was removed after NotSent is looked up, since there may have been another attempt",
-			world:  dropped(newWorld().recorded(1, wire.NotSent)).at(time.Hour).restarted(),
+			world:  dropped(oldWorld().recorded(1, wire.NotSent)).at(time.Hour).restarted(),
 			want:   Call{Operation: wire.ListTasks},
 			writes: 1,
 			phase:  v1alpha1.PhaseSending,

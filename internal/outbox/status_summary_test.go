@@ -28,7 +28,7 @@ func TestSummaryOfATask(t *testing.T) {
 		{name: "a bucket", state: v1alpha1.TaskStateFailed, store: v1alpha1.OutputBucket, message: "The total is 42"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := newWorld().bound(v1alpha1.TaskStateSubmitted)
+			w := oldWorld().bound(v1alpha1.TaskStateSubmitted)
 			w.Delegation.Spec.Output.Store = c.store
 			task := &wire.Task{ID: w.Delegation.Status.TaskID, State: c.state, Message: c.message}
 			task.MessageParts = []wire.ArtifactPart{{Text: true, Content: []byte(c.message)}}

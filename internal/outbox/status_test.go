@@ -147,7 +147,7 @@ func TestWrongCredentials(t *testing.T) {
 			"finance-token",
 		},
 	} {
-		w := newWorld()
+		w := oldWorld()
 		w.Delegation.Spec.AgentRef.Name, w.Delegation.Spec.AgentRef.Namespace = "finance", c.namespace
 		w.Agent.Identity = c.identity
 		decision := newDecision(w.state())
@@ -160,7 +160,7 @@ func TestWrongCredentials(t *testing.T) {
 
 func TestLastErrorHidesDetailsOfAnotherNamespace(t *testing.T) {
 	const unavailable, detail = wire.CodeCredentialsUnavailable, "ServiceAccount robot has no token"
-	sent := func() *world { return newWorld().journalled(1).result(wire.SendMessage, wire.NotSent) }
+	sent := func() *world { return oldWorld().journalled(1).result(wire.SendMessage, wire.NotSent) }
 	for _, c := range []struct {
 		name                       string
 		world                      *world
@@ -170,7 +170,7 @@ func TestLastErrorHidesDetailsOfAnotherNamespace(t *testing.T) {
 		{"a tenant sees only the code after an attempt", sent(), "agents", unavailable, ""},
 		{
 			"a tenant sees only the code after a lookup",
-			newWorld().result(wire.ListTasks, wire.NotSent),
+			oldWorld().result(wire.ListTasks, wire.NotSent),
 			"agents",
 			unavailable,
 			"",
@@ -201,16 +201,16 @@ func TestLastErrorHidesDetailsOfAnotherNamespace(t *testing.T) {
 // situations is a Delegation in each phase.
 var situations = map[v1alpha1.Phase]func() *world{
 	"":                          withGeneratedID,
-	v1alpha1.PhasePending:       func() *world { return newWorld().recorded(1, wire.Unauthorized) },
-	v1alpha1.PhaseSending:       func() *world { return newWorld().recorded(1, wire.Ambiguous) },
-	v1alpha1.PhaseSubmitted:     func() *world { return newWorld().bound(v1alpha1.TaskStateSubmitted) },
-	v1alpha1.PhaseWorking:       func() *world { return newWorld().bound(v1alpha1.TaskStateWorking) },
-	v1alpha1.PhaseInputRequired: func() *world { return newWorld().bound(v1alpha1.TaskStateInputRequired) },
-	v1alpha1.PhaseAuthRequired:  func() *world { return newWorld().bound(v1alpha1.TaskStateAuthRequired) },
-	v1alpha1.PhaseCompleted:     func() *world { return newWorld().bound(v1alpha1.TaskStateCompleted) },
-	v1alpha1.PhaseCanceled:      func() *world { return newWorld().bound(v1alpha1.TaskStateCanceled) },
-	v1alpha1.PhaseFailed:        func() *world { return newWorld().bound(v1alpha1.TaskStateFailed) },
-	v1alpha1.PhaseRejected:      func() *world { return newWorld().recorded(1, wire.Refused) },
+	v1alpha1.PhasePending:       func() *world { return oldWorld().recorded(1, wire.Unauthorized) },
+	v1alpha1.PhaseSending:       func() *world { return oldWorld().recorded(1, wire.Ambiguous) },
+	v1alpha1.PhaseSubmitted:     func() *world { return oldWorld().bound(v1alpha1.TaskStateSubmitted) },
+	v1alpha1.PhaseWorking:       func() *world { return oldWorld().bound(v1alpha1.TaskStateWorking) },
+	v1alpha1.PhaseInputRequired: func() *world { return oldWorld().bound(v1alpha1.TaskStateInputRequired) },
+	v1alpha1.PhaseAuthRequired:  func() *world { return oldWorld().bound(v1alpha1.TaskStateAuthRequired) },
+	v1alpha1.PhaseCompleted:     func() *world { return oldWorld().bound(v1alpha1.TaskStateCompleted) },
+	v1alpha1.PhaseCanceled:      func() *world { return oldWorld().bound(v1alpha1.TaskStateCanceled) },
+	v1alpha1.PhaseFailed:        func() *world { return oldWorld().bound(v1alpha1.TaskStateFailed) },
+	v1alpha1.PhaseRejected:      func() *world { return oldWorld().recorded(1, wire.Refused) },
 	v1alpha1.PhaseUndelivered: func() *world {
 		w := withGeneratedID()
 		w.Delegation.Spec.NotAfter = stampTime(start.Add(-time.Hour))
@@ -252,7 +252,7 @@ func TestSucceeded(t *testing.T) {
 // generation.
 func TestConditionsFollowAnEditOfAFinishedDelegation(t *testing.T) {
 	for _, state := range []v1alpha1.TaskState{v1alpha1.TaskStateCompleted, v1alpha1.TaskStateFailed} {
-		w := newWorld().bound(state).at(time.Hour)
+		w := oldWorld().bound(state).at(time.Hour)
 		want := roundTrip(t, w.Delegation.Status)
 		w.Delegation.Generation, want.ObservedGeneration = 2, 2
 		for i := range want.Conditions {
@@ -290,13 +290,13 @@ func TestMissingObjectStallsAfterTheGracePeriod(t *testing.T) {
 		{"the job of a reply", noJob, v1alpha1.PhasePending, v1alpha1.ReasonObjectNotFound},
 		{
 			"a permission during a recovery",
-			withoutAgent(newWorld().recorded(1, wire.Ambiguous), v1alpha1.ReasonAccessDenied),
+			withoutAgent(oldWorld().recorded(1, wire.Ambiguous), v1alpha1.ReasonAccessDenied),
 			v1alpha1.PhaseSending,
 			v1alpha1.ReasonAccessDenied,
 		},
 		{
 			"the Secret for a working task",
-			withoutAgent(newWorld().bound(v1alpha1.TaskStateWorking), v1alpha1.ReasonObjectNotFound),
+			withoutAgent(oldWorld().bound(v1alpha1.TaskStateWorking), v1alpha1.ReasonObjectNotFound),
 			v1alpha1.PhaseWorking,
 			v1alpha1.ReasonObjectNotFound,
 		},
@@ -333,7 +333,7 @@ func TestMessageIsSentWhenItsMissingObjectAppears(t *testing.T) {
 // becomes Stalled and stays so, also across a restart of the manager. Only attempts and the times of lookups before the
 // first attempt are written then.
 func TestWrongTokenNeedsUserAction(t *testing.T) {
-	working := func() *world { return newWorld().bound(v1alpha1.TaskStateWorking) }
+	working := func() *world { return oldWorld().bound(v1alpha1.TaskStateWorking) }
 	withDigest := replyTo(v1alpha1.TaskStateInputRequired).claimed()
 	for _, c := range []struct {
 		name      string
@@ -343,19 +343,19 @@ func TestWrongTokenNeedsUserAction(t *testing.T) {
 		isQuiet   bool
 	}{
 		{"the first attempt", withGeneratedID().inOwnContext(), wire.SendMessage, v1alpha1.PhasePending, false},
-		{"the lookup before the first attempt", newWorld(), wire.ListTasks, v1alpha1.PhasePending, false},
+		{"the lookup before the first attempt", oldWorld(), wire.ListTasks, v1alpha1.PhasePending, false},
 		{"the listing of a context", withGeneratedID(), wire.ListContext, v1alpha1.PhasePending, false},
 		{"the poll before a reply", withDigest, wire.GetTask, v1alpha1.PhasePending, true},
 		{
 			"a replay after a lost response",
-			newWorld().deduplicating().recorded(1, wire.Ambiguous),
+			oldWorld().deduplicating().recorded(1, wire.Ambiguous),
 			wire.SendMessage,
 			v1alpha1.PhaseSending,
 			false,
 		},
 		{
 			"the lookup after a lost response",
-			newWorld().recorded(1, wire.Ambiguous),
+			oldWorld().recorded(1, wire.Ambiguous),
 			wire.ListTasks,
 			v1alpha1.PhaseSending,
 			true,
@@ -441,7 +441,7 @@ func rejectCalls(t *testing.T, w *world, until time.Duration) (calls []wire.Oper
 }
 
 func TestEditOfTheRemoteAgentDoesNotClearStalled(t *testing.T) {
-	w := newWorld()
+	w := oldWorld()
 	w.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonCardUntrusted, Message: "the card isn't signed"}
 	w.advance()
 	w.Agent.Problem = &record.Report{

@@ -15,9 +15,9 @@ func TestNothingIsSentAfterACancelOrDeletion(t *testing.T) {
 	const unknown, reason = v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
 	// open may have reached an agent that deduplicates, so a replay would follow.
 	open := func(lookup v1alpha1.LookupMode) *world {
-		return newWorld().deduplicating().lookup(lookup).recorded(1, wire.Ambiguous).at(timeout + consistencyDelay)
+		return oldWorld().deduplicating().lookup(lookup).recorded(1, wire.Ambiguous).at(timeout + consistencyDelay)
 	}
-	byOwner := newWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Minute)
+	byOwner := oldWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Minute)
 	byOwner.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 	decided := func() *world { return unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound() }
 	runRows(t,
@@ -41,7 +41,7 @@ func TestNothingIsSentAfterACancelOrDeletion(t *testing.T) {
 			reason: reason,
 		},
 		calling("an agent that asks for the message again gets no replay",
-			newWorld().recorded(1, wire.InProgress).at(time.Minute).withCancel(), wire.ListTasks),
+			oldWorld().recorded(1, wire.InProgress).at(time.Minute).withCancel(), wire.ListTasks),
 		resting("onUnknown Resend sends no replay", byOwner.withCancel(), unknown, reason),
 		resting("a user's Resend is refused", decided().withCancel(), unknown, reason, names("was canceled")),
 		resting("a user's Resend from before the cancel sends no replay", decided().advance().withCancel(), unknown, reason),
@@ -88,8 +88,8 @@ func TestACancelEndsAJobThatOnlyWaitsForAReply(t *testing.T) {
 		resting("a reply that may have arrived keeps the job open",
 			refusedTwice(replying), asking, refused),
 		resting("credentials may come in another way",
-			refusedTwice(newWorld().bound(v1alpha1.TaskStateAuthRequired)), v1alpha1.PhaseAuthRequired, refused),
+			refusedTwice(oldWorld().bound(v1alpha1.TaskStateAuthRequired)), v1alpha1.PhaseAuthRequired, refused),
 		resting("a task that works is followed",
-			refusedTwice(newWorld().bound(v1alpha1.TaskStateWorking)), v1alpha1.PhaseWorking, refused),
+			refusedTwice(oldWorld().bound(v1alpha1.TaskStateWorking)), v1alpha1.PhaseWorking, refused),
 	)
 }

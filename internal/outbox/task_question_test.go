@@ -16,89 +16,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-const firstQuestion, nextQuestion = "Which account?", "Which month?"
-
-// askingTask is task t-5a with a question, and without a timestamp.
-func askingTask(text string, changes ...func(*wire.Task)) *wire.Task {
-	t := &wire.Task{
-		ID: "t-5a", State: v1alpha1.TaskStateInputRequired, Message: text, MessageID: "q-1",
-		MessageParts: []wire.ArtifactPart{{Text: true, Content: []byte(text)}},
-	}
-	for _, change := range changes {
-		change(t)
-	}
-	return t
-}
-
-func withDraft(text string) func(*wire.Task) {
-	return func(t *wire.Task) {
-		t.Artifacts = []wire.Artifact{{Parts: []wire.ArtifactPart{{Text: true, Content: []byte(text)}}}}
-	}
-}
-
-func withTime(after time.Duration) func(*wire.Task) {
-	return func(t *wire.Task) { t.Timestamp = start.Add(after) }
-}
-
-func withOtherID(t *wire.Task) { t.MessageID = "q-2" }
-
-func withoutMessage(t *wire.Task) { t.Message, t.MessageID, t.MessageParts = "", "", nil }
-
-func taskIn(state v1alpha1.TaskState, changes ...func(*wire.Task)) *wire.Task {
-	return askingTask("", append(changes, withoutMessage, func(t *wire.Task) { t.State = state })...)
-}
-
-// askingJob is a job with retries whose task asks the first question.
-func askingJob(changes ...func(*wire.Task)) *world {
-	w := retryingJob(2)
-	w.Delegation.Name, w.Delegation.UID = "job", "uid-job"
-	w.sendNext(wire.Accepted).Result.Task = askingTask(firstQuestion, changes...)
-	return w.advance()
-}
-
-// polled makes a poll that shows the task the only call that was made.
-func (w *world) polled(t *wire.Task) *world {
-	w.result(wire.GetTask, wire.Accepted).about(t.ID).Result.Task = t
-	return w
-}
-
-// repliedJob is an askingJob whose reply the agent has accepted at start. The response showed the same question.
-func repliedJob(changes ...func(*wire.Task)) *world {
-	job := askingJob(changes...)
-	replyToJob(job).respondedWith(askingTask(firstQuestion, changes...)).advance()
-	return job
-}
-
-// repeatingJob is a repliedJob whose task has still asked the same 30 seconds later.
-func repeatingJob() *world {
-	return repliedJob().at(repeatAfter).polled(askingTask(firstQuestion)).advance()
-}
-
-// showsQuestion checks the number of the latest question, and the preview of the open one.
-func showsQuestion(number int32, preview string, isRepeated bool) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-	return func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
-		if q := s.LatestQuestion(); q.Number != number || s.Question != preview || q.Repeated != isRepeated {
-			t.Errorf("question %d is %q, repeated: %t; want %d, %q, %t",
-				q.Number, s.Question, q.Repeated, number, preview, isRepeated)
-		}
-		ready := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady)
-		if hasWarning := strings.Contains(ready.Message, "may repeat the work"); hasWarning != isRepeated {
-			t.Errorf("the condition says %q; want a warning only for a repeated question", ready.Message)
-		}
-	}
-}
-
-// jobRow is a job that waits after so many writes, and whose reason is its phase.
-func jobRow(
-	name string,
-	w *world,
-	writes int,
-	phase v1alpha1.Phase,
-	check func(*testing.T, Step, *v1alpha1.DelegationStatus),
-) row {
-	return row{name: name, world: w, want: Wait{}, writes: writes, phase: phase, reason: reasonOfPhase(phase), check: check}
-}
-
 func TestQuestionWithoutAReply(t *testing.T) {
 	const asks = v1alpha1.PhaseInputRequired
 	first := showsQuestion(1, firstQuestion, false)
@@ -266,26 +183,6 @@ func TestJobWaitsForTheResponseToAReply(t *testing.T) {
 	)
 }
 
-// withHistory gives a task a history of user messages: the job's, and the replies.
-func withHistory(replies ...string) func(*wire.Task) {
-	return func(t *wire.Task) {
-		t.History = append([]string{"m-71"}, replies...)
-		for _, id := range t.History {
-			t.UserMessages = append(t.UserMessages, wire.UserMessage{ID: id})
-		}
-	}
-}
-
-// rebuiltJob has found a task that asks, and hasn't seen it begin.
-func rebuiltJob(changes ...func(*wire.Task)) *world {
-	w := newWorld()
-	w.Delegation.Name, w.Delegation.UID = "job", "uid-job"
-	return w.add(CallKey{Operation: wire.ListTasks}, wire.Result{
-		Outcome: wire.Accepted,
-		Task:    askingTask(firstQuestion, changes...),
-	}).advance()
-}
-
 func TestAQuestionHasAPosition(t *testing.T) {
 	const asks = v1alpha1.PhaseInputRequired
 	isUncertain := func(want bool) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
@@ -332,7 +229,7 @@ func TestDigestOfAQuestionCoversItsPosition(t *testing.T) {
 	if digestOf(askingJob()) == digestOf(rebuiltJob()) {
 		t.Error("a question without a position has the digest of the first one")
 	}
-	later := newWorld().at(time.Hour).
+	later := oldWorld().at(time.Hour).
 		add(CallKey{Operation: wire.ListTasks}, wire.Result{Outcome: wire.Accepted, Task: askingTask(firstQuestion)})
 	if digestOf(rebuiltJob()) == digestOf(later.advance()) {
 		t.Error("a question without a position has the same digest after each rebuild")
@@ -395,7 +292,7 @@ func TestQuestionsWithoutTimestamps(t *testing.T) {
 		}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld().bound(v1alpha1.TaskStateWorking)
+			w := oldWorld().bound(v1alpha1.TaskStateWorking)
 			w.Delegation.Status.StateTime = nil
 			poll(w, input, "q1", "pay?")
 			c.play(w)
@@ -404,15 +301,4 @@ func TestQuestionsWithoutTimestamps(t *testing.T) {
 			}
 		})
 	}
-}
-
-// reasonOfPhase returns the reason of a task that has no problem in a phase.
-func reasonOfPhase(phase v1alpha1.Phase) v1alpha1.Reason {
-	switch phase {
-	case v1alpha1.PhaseSubmitted:
-		return v1alpha1.ReasonWorking
-	case v1alpha1.PhaseAuthRequired:
-		return v1alpha1.ReasonInputRequired
-	}
-	return v1alpha1.Reason(phase)
 }

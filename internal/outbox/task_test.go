@@ -87,7 +87,7 @@ func TestTaskRecordCheck(t *testing.T) {
 
 // TestRecordTask checks which contextId is on record. Agents may replace the one that was sent.
 func TestRecordTask(t *testing.T) {
-	unnamed := newWorld().journalled(1).task(wire.SendMessage, "1", v1alpha1.TaskStateWorking, start)
+	unnamed := oldWorld().journalled(1).task(wire.SendMessage, "1", v1alpha1.TaskStateWorking, start)
 	unnamed.Result.Task.ContextID = ""
 	unnamed.write()
 	reply := replyTo(v1alpha1.TaskStateInputRequired)
@@ -99,7 +99,7 @@ func TestRecordTask(t *testing.T) {
 		{
 			"the contextId that the agent returned is on record",
 			"c-recon-09",
-			newWorld().bound(v1alpha1.TaskStateWorking),
+			oldWorld().bound(v1alpha1.TaskStateWorking),
 			"m-71",
 		},
 		{"the contextId that was sent is on record if the agent returned none", "c-recon-09", unnamed, "m-71"},
@@ -115,12 +115,6 @@ func TestRecordTask(t *testing.T) {
 	if to := address(continuationOf(unnamed.Delegation), relatedObjects{Job: unnamed.Delegation}, false); to.ContextID != "c-recon-09" {
 		t.Errorf("a reply is sent with context %q, want the context of the first message", to.ContextID)
 	}
-}
-
-func continuationOf(d *v1alpha1.Delegation) *v1alpha1.Delegation {
-	out := withGeneratedID().Delegation
-	out.Spec.ContextID, out.Spec.Continues = "", &v1alpha1.QuestionReference{Name: d.Name}
-	return out
 }
 
 func TestDuplicateTaskIsReportedWithItsState(t *testing.T) {
@@ -147,7 +141,7 @@ func TestDuplicateTaskIsReportedWithItsState(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld().bound(v1alpha1.TaskStateCompleted)
+			w := oldWorld().bound(v1alpha1.TaskStateCompleted)
 			c.want.TaskID, w.Delegation.Status.Delivery.Duplicates = "t-5b", []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
 			w.add(CallKey{wire.CancelTask, "t-5b"}, wire.Result{
 				Outcome: c.outcome,
@@ -162,24 +156,24 @@ func TestDuplicateTaskIsReportedWithItsState(t *testing.T) {
 
 func TestCancelsAndPollsOfABoundTask(t *testing.T) {
 	cancel := func(w *world) *world { return edited(w, func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }) }
-	other := cancel(newWorld().bound(v1alpha1.TaskStateWorking)).result(wire.CancelTask, wire.Accepted)
+	other := cancel(oldWorld().bound(v1alpha1.TaskStateWorking)).result(wire.CancelTask, wire.Accepted)
 	other.about("t-5b")
-	gone := newWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Accepted)
+	gone := oldWorld().bound(v1alpha1.TaskStateWorking).deleted(0).result(wire.CancelTask, wire.Accepted)
 	gone.about("t-5b")
-	lost := cancel(newWorld().bound(v1alpha1.TaskStateWorking)).result(wire.CancelTask, wire.Refused)
+	lost := cancel(oldWorld().bound(v1alpha1.TaskStateWorking)).result(wire.CancelTask, wire.Refused)
 	lost.write()
 	lost.at(time.Hour).result(wire.GetTask, wire.Absent)
 	lost.Result.Since = lost.Now.Add(-time.Minute)
-	back := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour)
+	back := oldWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour)
 	back.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
 	back.write()
 	back.Agent.Problem = nil
 	back.result(wire.GetTask, wire.Accepted)
-	failing := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour).result(wire.GetTask, wire.NotSent)
+	failing := oldWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour).result(wire.GetTask, wire.NotSent)
 	failing.Result.Since = failing.Now.Add(-time.Minute)
 	failing.write()
 	failing.Result.Code = "HTTP502"
-	listedTwice := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start)
+	listedTwice := oldWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start)
 	listedTwice.Result.OtherTaskIDs = []string{"t-5a"}
 	found := jobBeforeRetry().at(retryDue).advance().task(wire.ListTasks, "t-5b", v1alpha1.TaskStateWorking, start).advance()
 	runRows(t,
@@ -227,7 +221,7 @@ func TestCancelsAndPollsOfABoundTask(t *testing.T) {
 }
 
 func TestUnstoredResultsWaitForAnUnusableAgentWithoutATimer(t *testing.T) {
-	w := newWorld().bound(v1alpha1.TaskStateWorking).task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, start)
+	w := oldWorld().bound(v1alpha1.TaskStateWorking).task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, start)
 	w.Result.StoreError = "the bucket is down"
 	w.advance().restarted().withAgentProblem().at(time.Minute).NextPoll = start
 	if step, _, _ := takeSteps(t, w.state()); step != (Wait{}) {
@@ -236,7 +230,7 @@ func TestUnstoredResultsWaitForAnUnusableAgentWithoutATimer(t *testing.T) {
 }
 
 func TestALateResponseForTheBoundTaskBringsItsDuplicates(t *testing.T) {
-	w := newWorld().bound(v1alpha1.TaskStateWorking).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start)
+	w := oldWorld().bound(v1alpha1.TaskStateWorking).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start)
 	w.Result.OtherTaskIDs = []string{"t-5b"}
 	w.Delegation.Status.RecoveredBy = v1alpha1.RecoveredByLookup
 

@@ -27,25 +27,8 @@ func showing(task wire.Task) wire.Result {
 	return wire.Result{Outcome: wire.Accepted, Task: &task}
 }
 
-func agentError(text string) wire.Result {
-	return wire.Result{Outcome: wire.Ambiguous, Code: "InternalError", Detail: "HTTP 200, JSON-RPC error -32603: " + text}
-}
-
-func (w *world) requireReason(t *testing.T, reason v1alpha1.Reason, texts ...string) {
-	t.Helper()
-	ready := meta.FindStatusCondition(w.Delegation.Status.Conditions, v1alpha1.ConditionReady)
-	if ready.Reason != string(reason) {
-		t.Fatalf("%s after the start the reason is %s (%s); want %s", w.Now.Sub(start), ready.Reason, ready.Message, reason)
-	}
-	for _, text := range texts {
-		if !strings.Contains(ready.Message, text) {
-			t.Errorf("the message lacks %q: %s", text, ready.Message)
-		}
-	}
-}
-
 func TestTaskWhosePollsGetErrorsForFiveMinutesIsStalledWithTheAgentsText(t *testing.T) {
-	w := newWorld().bound(v1alpha1.TaskStateWorking).contextFree()
+	w := oldWorld().bound(v1alpha1.TaskStateWorking).contextFree()
 	w.pollAt(time.Minute, agentError("[store] no such row"))
 	w.requireReason(t, v1alpha1.ReasonAgentFailing, "[store] no such row")
 
@@ -69,7 +52,7 @@ func TestTaskWhosePollsGetErrorsForFiveMinutesIsStalledWithTheAgentsText(t *test
 }
 
 func TestPollsThatFailInSeveralWaysAlsoStallTheTask(t *testing.T) {
-	w := newWorld().bound(v1alpha1.TaskStateWorking).contextFree()
+	w := oldWorld().bound(v1alpha1.TaskStateWorking).contextFree()
 	for after := time.Minute; after <= 7*time.Minute; after += 20 * time.Second {
 		w.pollAt(after, agentError("replica 2 has no database")).pollAt(after+10*time.Second, wire.Result{Outcome: wire.Absent})
 	}
@@ -77,7 +60,7 @@ func TestPollsThatFailInSeveralWaysAlsoStallTheTask(t *testing.T) {
 }
 
 func TestFoundTaskOfAnotherDelegationIsNoDuplicate(t *testing.T) {
-	w := newWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start)
+	w := oldWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start)
 	w.Result.OtherTaskIDs = []string{"t-follow-up", "t-copy"}
 	w.Related.InContext = []*v1alpha1.Delegation{{Status: v1alpha1.DelegationStatus{TaskID: "t-follow-up"}}}
 	if got := w.advance().Delegation.Status.Delivery.Duplicates; len(got) != 1 || got[0].TaskID != "t-copy" {
@@ -87,7 +70,7 @@ func TestFoundTaskOfAnotherDelegationIsNoDuplicate(t *testing.T) {
 
 func TestOutageOfAnAgentNeedsNoUserAction(t *testing.T) {
 	for _, code := range []wire.Code{wire.CodeTimeout, "BadGateway", "ServiceUnavailable"} {
-		w, outage := newWorld().bound(v1alpha1.TaskStateWorking).contextFree(), wire.Result{Outcome: wire.Ambiguous, Code: code}
+		w, outage := oldWorld().bound(v1alpha1.TaskStateWorking).contextFree(), wire.Result{Outcome: wire.Ambiguous, Code: code}
 		w.pollAt(time.Minute, outage).pollAt(time.Hour, outage)
 		w.requireReason(t, v1alpha1.ReasonAgentUnreachable)
 
@@ -106,7 +89,7 @@ func TestTaskWithoutNewsForAnHourGetsAWarning(t *testing.T) {
 			Artifacts: []wire.Artifact{text},
 		})
 	}
-	w := newWorld().bound(v1alpha1.TaskStateWorking).contextFree()
+	w := oldWorld().bound(v1alpha1.TaskStateWorking).contextFree()
 	w.pollAt(time.Minute, working(time.Minute, 1)).pollAt(time.Hour, working(time.Hour, 2)).
 		pollAt(119*time.Minute, working(119*time.Minute, 2))
 	w.requireReason(t, v1alpha1.ReasonWorking)
@@ -136,19 +119,19 @@ func askingAt(text string, at time.Time, history ...string) wire.Result {
 }
 
 func TestQuestionThatWaitsForTheUserGetsNoWarning(t *testing.T) {
-	w, question := newWorld().bound(v1alpha1.TaskStateWorking).contextFree(), askingAt("Which account?", start.Add(time.Minute))
+	w, question := oldWorld().bound(v1alpha1.TaskStateWorking).contextFree(), askingAt("Which account?", start.Add(time.Minute))
 	w.pollAt(time.Minute, question).pollAt(48*time.Hour, question).requireReason(t, v1alpha1.ReasonInputRequired)
 }
 
 func TestQuestionWithATimeBeforeTheLastStateIsShownIfPollsKeepShowingIt(t *testing.T) {
-	w, question := newWorld().bound(v1alpha1.TaskStateWorking).contextFree(), askingAt("Which account?",
+	w, question := oldWorld().bound(v1alpha1.TaskStateWorking).contextFree(), askingAt("Which account?",
 		start.Add(-9*time.Hour), "m-71")
 	w.pollAt(time.Minute, question).requireReason(t, v1alpha1.ReasonWorking)
 	w.pollAt(time.Minute+oldQuestionAfter, question).requireReason(t, v1alpha1.ReasonInputRequired)
 }
 
 func TestEarlierQuestionOfALaggingReplicaIsNotAskedAgain(t *testing.T) {
-	w, question := newWorld().bound(v1alpha1.TaskStateWorking).contextFree(), askingAt("Pay 4711?",
+	w, question := oldWorld().bound(v1alpha1.TaskStateWorking).contextFree(), askingAt("Pay 4711?",
 		start.Add(time.Minute), "m-71")
 	w.pollAt(time.Minute, question)
 	w.pollAt(2*time.Minute, showing(wire.Task{State: v1alpha1.TaskStateWorking, Timestamp: start.Add(2 * time.Minute)}))
@@ -164,7 +147,7 @@ func TestAgentThatRespondsToACancelWithAnErrorIsQuoted(t *testing.T) {
 		"after a deletion":  func(w *world) { w.deleted(time.Minute) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld().bound(v1alpha1.TaskStateWorking).at(time.Minute)
+			w := oldWorld().bound(v1alpha1.TaskStateWorking).at(time.Minute)
 			stop(w)
 			for i := range 3 {
 				w.at(time.Duration(1+i) * time.Minute)
@@ -180,7 +163,7 @@ func TestAgentThatRespondsToACancelWithAnErrorIsQuoted(t *testing.T) {
 }
 
 func TestHeldResponseIsReportedAndItsTimeoutNamesTheField(t *testing.T) {
-	w := newWorld().lookup(v1alpha1.LookupNone).journalled(1).at(ReportWaitAfter)
+	w := oldWorld().lookup(v1alpha1.LookupNone).journalled(1).at(ReportWaitAfter)
 	editAttempt(w.Delegation, func(a *record.Attempt) { a.Deadline = start.Add(5 * time.Minute) })
 	update, _ := NextWhileSending(w.state()).(Update)
 	applyUpdate(w.Delegation, update)
@@ -192,7 +175,7 @@ func TestHeldResponseIsReportedAndItsTimeoutNamesTheField(t *testing.T) {
 
 func TestLostResponseDoesNotWaitForALongAttemptTimeout(t *testing.T) {
 	patient := func() *world {
-		w := newWorld().lookup(v1alpha1.LookupNone).journalled(1)
+		w := oldWorld().lookup(v1alpha1.LookupNone).journalled(1)
 		editAttempt(w.Delegation, func(a *record.Attempt) { a.Deadline = start.Add(5 * time.Minute) })
 		return w
 	}
