@@ -7,198 +7,475 @@ import (
 	"testing"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// overdueJob has a task whose activeDeadlineSeconds passed while no manager ran. A manager starts after a day.
-func overdueJob() *world {
-	w := oldWorld().bound(v1alpha1.TaskStateWorking).at(24 * time.Hour).restarted()
-	w.Delegation.Spec.ActiveDeadlineSeconds = new(int64(60))
-	return w
-}
-
-// contacted adds a request to cancel and a poll, a time after the start of the process, and makes the writes.
-func (w *world) contacted(after time.Duration, cancel wire.Outcome, poll wire.Result) *world {
-	w.Now = w.Started.Add(after)
-	return w.add(CallKey{wire.CancelTask, "t-5a"}, wire.Result{Outcome: cancel}).add(CallKey{wire.GetTask, "t-5a"}, poll).advance()
+func TestATaskPastItsActiveDeadline(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"is canceled": {
+			given: func(w *world) {
+				reachActiveDeadline(w)
+				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking)
+			},
+			wantWrites: new(0),
+			wantCall:   wire.CancelTask,
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+		},
+		"fails once it is canceled, and needs force for a retry": {
+			given: func(w *world) {
+				reachActiveDeadline(w)
+				w.RespondWithTask(wire.CancelTask, "t-5a", v1alpha1.TaskStateCanceled)
+				w.Result.Task.Timestamp = w.Now
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseFailed,
+			wantReason:  v1alpha1.ReasonDeadlineExceeded,
+			wantCommand: "retry reconcile --force",
+		},
+	})
 }
 
 func TestADeadlineAloneEndsNoTask(t *testing.T) {
-	const working = v1alpha1.PhaseWorking
-	shows := func(state v1alpha1.TaskState) wire.Result {
-		return wire.Result{Outcome: wire.Accepted, Task: taskIn(state)}
-	}
-	works, down := shows(v1alpha1.TaskStateWorking), wire.Result{Outcome: wire.NotSent}
-	asked := func() *world { return overdueJob().contacted(0, wire.Accepted, works) }
-	unreachable := func() *world {
-		return overdueJob().contacted(0, wire.NotSent, down).contacted(deadlineGrace, wire.NotSent, down)
-	}
-	unready := overdueJob()
-	unready.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentUnreachable, Message: "no card"}
-	runRows(t,
-		calling("an overdue task is polled before it is canceled", overdueJob(), wire.GetTask),
-		resting("a task that has completed meanwhile is Completed",
-			overdueJob().contacted(0, wire.Refused, shows(v1alpha1.TaskStateCompleted)), v1alpha1.PhaseCompleted,
-			v1alpha1.ReasonCompleted),
-		resting("the grace period starts with the first call",
-			asked(), working, v1alpha1.ReasonCanceling, waits(24*time.Hour+deadlineGrace)),
-		resting("a poll from within the grace period doesn't fail the job",
-			asked().at(25*time.Hour), working, v1alpha1.ReasonCanceling),
-		resting("a task that still works after the grace period fails",
-			asked().contacted(deadlineGrace, wire.Accepted, works), v1alpha1.PhaseFailed,
-			v1alpha1.ReasonDeadlineExceeded),
-		resting("a task at an unreachable agent is Stalled and not Failed",
-			unreachable(), working, v1alpha1.ReasonOverdue, stalled(true)),
-		resting("a task at an agent that isn't ready is Stalled and not Failed",
-			unready, working, v1alpha1.ReasonOverdue, stalled(true)),
-		resting("a restart doesn't clear Stalled",
-			unreachable().restarted().contacted(0, wire.NotSent, down), working, v1alpha1.ReasonOverdue),
-		resting("another kind of failure doesn't clear Stalled",
-			unreachable().contacted(time.Hour, wire.Ambiguous, down), working, v1alpha1.ReasonOverdue),
-		resting("a poll that reaches the agent clears Stalled",
-			unreachable().contacted(time.Hour, wire.Accepted, works), working, v1alpha1.ReasonCanceling),
-		resting("an overdue task completes when its agent is back",
-			unreachable().contacted(time.Hour, wire.Refused, shows(v1alpha1.TaskStateCompleted)),
-			v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
-	)
+	runCases(t, map[string]testCase{
+		"polls an overdue task before it cancels it": {
+			given:    restartWithOverdueTask,
+			wantCall: wire.GetTask,
+		},
+		"completes a task that has completed meanwhile": {
+			given: func(w *world) {
+				restartWithOverdueTask(w)
+				cancelAndPoll(w, wire.Refused, v1alpha1.TaskStateCompleted)
+			},
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+		},
+		"starts the grace period with the first call": {
+			given: func(w *world) {
+				restartWithOverdueTask(w)
+				cancelAndPoll(w, wire.Accepted, v1alpha1.TaskStateWorking)
+			},
+			wantPhase:     v1alpha1.PhaseWorking,
+			wantReason:    v1alpha1.ReasonCanceling,
+			wantWaitUntil: 24*time.Hour + deadlineGrace,
+		},
+		"doesn't fail the job on a poll from within the grace period": {
+			given: func(w *world) {
+				restartWithOverdueTask(w)
+				cancelAndPoll(w, wire.Accepted, v1alpha1.TaskStateWorking)
+				w.SetClock(25 * time.Hour)
+			},
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonCanceling,
+		},
+		"fails a task that still works after the grace period": {
+			given: func(w *world) {
+				restartWithOverdueTask(w)
+				cancelAndPoll(w, wire.Accepted, v1alpha1.TaskStateWorking)
+				w.Now = w.Started.Add(deadlineGrace)
+				cancelAndPoll(w, wire.Accepted, v1alpha1.TaskStateWorking)
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonDeadlineExceeded,
+		},
+		"stalls a task at an unreachable agent instead of failing it": {
+			given:       stallOverdueTask,
+			wantPhase:   v1alpha1.PhaseWorking,
+			wantReason:  v1alpha1.ReasonOverdue,
+			wantStalled: new(true),
+		},
+		"stalls a task at an agent that isn't ready instead of failing it": {
+			given: func(w *world) {
+				restartWithOverdueTask(w)
+				w.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonAgentUnreachable, Message: "no card"}
+			},
+			wantPhase:   v1alpha1.PhaseWorking,
+			wantReason:  v1alpha1.ReasonOverdue,
+			wantStalled: new(true),
+		},
+		"stays Stalled after a restart": {
+			given: func(w *world) {
+				stallOverdueTask(w)
+				w.Restart()
+				failCancelAndPoll(w, wire.NotSent)
+			},
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonOverdue,
+		},
+		"stays Stalled after another kind of failure": {
+			given: func(w *world) {
+				stallOverdueTask(w)
+				w.Now = w.Started.Add(time.Hour)
+				failCancelAndPoll(w, wire.Ambiguous)
+			},
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonOverdue,
+		},
+		"clears Stalled when a poll reaches the agent": {
+			given: func(w *world) {
+				stallOverdueTask(w)
+				w.Now = w.Started.Add(time.Hour)
+				cancelAndPoll(w, wire.Accepted, v1alpha1.TaskStateWorking)
+			},
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonCanceling,
+		},
+		"completes an overdue task when its agent is back": {
+			given: func(w *world) {
+				stallOverdueTask(w)
+				w.Now = w.Started.Add(time.Hour)
+				cancelAndPoll(w, wire.Refused, v1alpha1.TaskStateCompleted)
+			},
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+		},
+	})
 }
 
-func TestDeletionWaitsFromWhenThisProcessSawIt(t *testing.T) {
-	deleted := func(after time.Duration) *world {
-		w := oldWorld().bound(v1alpha1.TaskStateWorking).deleted(0).at(24 * time.Hour).restarted()
-		w.DeletionSeen, w.Now = w.Now, w.Now.Add(after)
-		return w
-	}
-	runRows(t,
-		calling("a task is canceled although the deletion is a day old", deleted(0), wire.CancelTask),
-		row{
-			name:   "the Delegation loses its finalizer five minutes later",
-			world:  deleted(deletionTimeout),
-			want:   RemoveFinalizer{},
-			phase:  v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonWorking,
+func TestAtTheDeliveryDeadline(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"a message that didn't reach the agent is Undelivered": {
+			given: func(w *world) {
+				w.RecordAttempt(1, wire.NotSent)
+				reachDeliveryDeadline(w)
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUndelivered,
+			wantReason:  v1alpha1.ReasonUndelivered,
+			wantMessage: []string{"did not accept the message within"},
 		},
-	)
+		"a message with an attempt in doubt is Unknown": {
+			given: func(w *world) {
+				w.RecordAttempt(1, wire.Ambiguous)
+				reachDeliveryDeadline(w)
+				w.FindNothing()
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		"a reply without an attempt is Undelivered": {
+			given: func(w *world) {
+				w.ReplyToTaskIn(v1alpha1.TaskStateWorking)
+				w.Delegation.Spec.MessageID = "m-72"
+				reachDeliveryDeadline(w)
+				w.Respond(wire.SearchTask, wire.Absent)
+				w.SetCallTask("t-5a")
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUndelivered,
+			wantReason:  v1alpha1.ReasonUndelivered,
+			wantMessage: []string{"did not accept the message within"},
+		},
+	})
+}
+
+func TestAMessageIDFromTheManifestAtTheDeliveryDeadline(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"is looked up": {
+			given:      reachDeliveryDeadline,
+			wantWrites: new(0),
+			wantCall:   wire.ListTasks,
+		},
+		"is Undelivered if the agent doesn't have it": {
+			given: func(w *world) {
+				reachDeliveryDeadline(w)
+				w.Respond(wire.ListTasks, wire.Absent)
+			},
+			wantWrites:       new(1),
+			wantPhase:        v1alpha1.PhaseUndelivered,
+			wantReason:       v1alpha1.ReasonUndelivered,
+			wantMessage:      []string{"did not accept the message within"},
+			wantNotInMessage: []string{"earlier"},
+		},
+		"needs no force for a retry if the agent is down": {
+			given: func(w *world) {
+				reachDeliveryDeadline(w)
+				w.Respond(wire.ListTasks, wire.NotSent)
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUndelivered,
+			wantReason:  v1alpha1.ReasonUndelivered,
+			wantMessage: []string{"did not accept the message within", "a retry looks it up first"},
+			wantCommand: "retry reconcile",
+		},
+		"needs force for a retry if the agent has no taskLookup": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupNone)
+				reachDeliveryDeadline(w)
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUndelivered,
+			wantReason:  v1alpha1.ReasonEarlierDeliveryUnknown,
+			wantCommand: "retry reconcile --force",
+		},
+		"needs force for a retry if the agent refuses lookups": {
+			given: func(w *world) {
+				reachDeliveryDeadline(w)
+				w.Respond(wire.ListTasks, wire.Refused)
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUndelivered,
+			wantReason:  v1alpha1.ReasonEarlierDeliveryUnknown,
+			wantCommand: "retry reconcile --force",
+		},
+	})
+}
+
+func TestAMessagePastNotAfter(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"isn't sent": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.SetNotAfter(0)
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUndelivered,
+			wantReason:  v1alpha1.ReasonUndelivered,
+			wantMessage: []string{"spec.notAfter"},
+		},
+		"is Undelivered even if its RemoteAgent doesn't exist": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.RemoveAgent()
+				w.SetNotAfter(0)
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUndelivered,
+			wantReason:  v1alpha1.ReasonUndelivered,
+			wantMessage: []string{"spec.notAfter"},
+		},
+		"is looked up if its messageId is from the manifest": {
+			given:      func(w *world) { w.SetNotAfter(0) },
+			wantWrites: new(0),
+			wantCall:   wire.ListTasks,
+		},
+		"needs force for a retry if its messageId is from the manifest and the agent has no taskLookup": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupNone)
+				w.SetNotAfter(0)
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUndelivered,
+			wantReason:  v1alpha1.ReasonEarlierDeliveryUnknown,
+			wantMessage: []string{"spec.notAfter"},
+			wantCommand: "retry reconcile --force",
+		},
+	})
 }
 
 func TestDeadlinesLimitAttempts(t *testing.T) {
-	resent := expiring(unknownFor(time.Second), time.Minute).notFound().notFound()
-	resent.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 1}
-	source := expiring(oldWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous), time.Hour).at(time.Minute)
-	source.Body.Digest = "sha256:other"
-	queued := edited(expiring(withGeneratedID(), time.Hour), func(d *v1alpha1.Delegation) {
-		d.Spec.NotAfter = &metav1.Time{Time: start.Add(time.Minute)}
+	runCases(t, map[string]testCase{
+		"sends a user's Resend even after the deliveryDeadline": {
+			given: func(w *world) {
+				w.StayUnknownFor(time.Second)
+				w.SetDeliveryDeadline(time.Minute)
+				w.FindNothing()
+				w.FindNothing()
+				w.Resolve(v1alpha1.ResolutionResend)
+			},
+			wantWrites:  new(1),
+			wantCall:    wire.SendMessage,
+			wantPhase:   v1alpha1.PhaseSending,
+			wantReason:  v1alpha1.ReasonRecovering,
+			wantAttempt: 2,
+			wantMessage: []string{"resending the message"},
+		},
+		"sends nothing for onUnknown Resend after the deliveryDeadline": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupNone)
+				w.SetDeliveryDeadline(time.Hour)
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.SetClock(time.Hour)
+				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		"sends no replay after the deliveryDeadline": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.SetDeliveryDeadline(5 * time.Second)
+				w.SetClock(10 * time.Second)
+			},
+			wantWrites:    new(0),
+			wantPhase:     v1alpha1.PhaseSending,
+			wantReason:    v1alpha1.ReasonRecovering,
+			wantWaitUntil: timeout,
+		},
+		"keeps the interval between lookups after the deliveryDeadline": {
+			given: func(w *world) {
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.SetDeliveryDeadline(5 * time.Second)
+				w.SetClock(6 * time.Second)
+				w.Respond(wire.ListTasks, wire.Absent)
+			},
+			wantWrites:    new(0),
+			wantPhase:     v1alpha1.PhaseSending,
+			wantReason:    v1alpha1.ReasonRecovering,
+			wantWaitUntil: 9 * time.Second,
+		},
+		"waits until the deliveryDeadline if an input has changed": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.SetLookup(v1alpha1.LookupNone)
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.SetDeliveryDeadline(time.Hour)
+				w.SetClock(time.Minute)
+				w.ChangeInput()
+			},
+			wantWrites:    new(1),
+			wantPhase:     v1alpha1.PhaseSending,
+			wantReason:    v1alpha1.ReasonInputChanged,
+			wantWaitUntil: time.Hour,
+		},
+		"lets a first attempt wait for a slot only until notAfter": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.SetDeliveryDeadline(time.Hour)
+				w.SetNotAfter(time.Minute)
+			},
+			wantWrites: new(0),
+			wantCall:   wire.SendMessage,
+			check:      callMayBeginUntil(time.Minute),
+		},
+		"lets a replay wait for a slot only within the agent's retention": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.SetDeliveryDeadline(time.Hour)
+				w.SetClock(3 * time.Second)
+				w.Agent.Retention = 10 * time.Minute
+			},
+			wantWrites: new(0),
+			wantCall:   wire.SendMessage,
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonRecovering,
+			check:      callMayBeginUntil(10*time.Minute - timeout),
+		},
+		"doesn't replay a message that was InProgress after the agent's retention": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.RecordAttempt(1, wire.InProgress)
+				w.SetClock(time.Hour)
+				w.Agent.Retention = 10 * time.Minute
+			},
+			wantWrites: new(1),
+			wantCall:   wire.ListTasks,
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonRecovering,
+		},
 	})
-	forgotten := expiring(oldWorld().deduplicating().recorded(1, wire.Ambiguous), time.Hour).at(3 * time.Second)
-	forgotten.Agent.Retention = 10 * time.Minute
-	progress := oldWorld().deduplicating().recorded(1, wire.InProgress).at(time.Hour)
-	progress.Agent.Retention = 10 * time.Minute
-	begins := func(by time.Duration) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-		return func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
-			if s, ok := a.(Call); ok && !s.Until.Equal(start.Add(by)) {
-				t.Errorf("the call may begin until start+%s, want start+%s", s.Until.Sub(start), by)
-			}
-		}
-	}
-	overdue := expiring(oldWorld().lookup(v1alpha1.LookupNone), time.Hour).recorded(1, wire.Ambiguous).at(time.Hour)
-	overdue.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
-	runRows(t,
-		row{
-			name:    "the user's Resend is sent even after the deliveryDeadline",
-			world:   resent,
-			want:    Call{Operation: wire.SendMessage},
-			writes:  1,
-			phase:   v1alpha1.PhaseSending,
-			reason:  v1alpha1.ReasonRecovering,
-			message: "resending the message",
-			check:   sends(2),
-		},
-		row{
-			name:   "an identical message isn't sent again after the deliveryDeadline",
-			world:  expiring(oldWorld().deduplicating().recorded(1, wire.Ambiguous), 5*time.Second).at(10 * time.Second),
-			want:   Wait{},
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering,
-			check:  waits(timeout),
-		},
-		row{
-			name: "a lookup past the deliveryDeadline waits for its interval",
-			world: expiring(oldWorld().recorded(1, wire.Ambiguous), 5*time.Second).at(6*time.Second).
-				result(wire.ListTasks, wire.Absent),
-			want:   Wait{},
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering,
-			check:  waits(9 * time.Second),
-		},
-		row{
-			name:   "a message whose source changed waits until the deliveryDeadline",
-			world:  source,
-			want:   Wait{},
-			writes: 1,
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonInputChanged,
-			check:  waits(time.Hour),
-		},
-		row{
-			name:  "a first attempt that waits for a slot has to begin before notAfter",
-			world: queued,
-			want:  Call{Operation: wire.SendMessage},
-			check: begins(time.Minute),
-		},
-		row{
-			name:   "an identical message that waits for a slot has to begin within the agent's retention",
-			world:  forgotten,
-			want:   Call{Operation: wire.SendMessage},
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering,
-			check:  begins(10*time.Minute - timeout),
-		},
-		row{
-			name:   "InProgress isn't sent again after the agent's retention",
-			world:  progress,
-			want:   Call{Operation: wire.ListTasks},
-			writes: 1,
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering,
-		},
-		resting("onUnknown Resend sends nothing after the deliveryDeadline",
-			overdue, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
-	)
 }
 
 // Some agents keep showing the question until they have done the work that its reply approves.
 func TestActiveDeadlineOfAnOpenQuestionFollowsItsReply(t *testing.T) {
-	for outcome, runs := range map[wire.Outcome]bool{wire.Ambiguous: true, wire.NotSent: false} {
-		reply := replyToJob(askingJob()).at(time.Hour).sendNext(outcome).advance()
-		job := reply.Related.Job
-		job.Spec.ActiveDeadlineSeconds = new(int64(60))
+	tests := map[string]struct {
+		replyOutcome wire.Outcome
+		wantDeadline time.Time
+	}{
+		"runs from a reply that may have arrived": {
+			replyOutcome: wire.Ambiguous,
+			wantDeadline: start.Add(time.Hour + time.Minute).Truncate(time.Second),
+		},
+		"doesn't run after a reply that didn't reach the agent": {
+			replyOutcome: wire.NotSent,
+		},
+	}
 
-		var want time.Time
-		if runs {
-			want = start.Add(time.Hour + time.Minute).Truncate(time.Second)
-		}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			reply := newWorld(t)
+			job := reply.ReplyToQuestion().Delegation
+			reply.SetClock(time.Hour)
+			reply.Send(test.replyOutcome)
+			reply.Settle()
+			job.Spec.ActiveDeadlineSeconds = new(int64(60))
 
-		related := Related{ClaimingReply: record.Summarize(reply.Delegation)}
-		dec := jobDecision{newDecision(State{Now: start.Add(2 * time.Hour), Delegation: job, Related: related})}
-		if got := dec.activeDeadline(); !got.Equal(want) {
-			t.Errorf("after a reply that is %s, the deadline is %s, want %s", outcome, got, want)
-		}
+			got := jobDecision{newDecision(State{
+				Now:        start.Add(2 * time.Hour),
+				Delegation: job,
+				Related:    Related{ClaimingReply: record.Summarize(reply.Delegation)},
+			})}.activeDeadline()
+
+			if !got.Equal(test.wantDeadline) {
+				t.Errorf("the deadline is %s, want %s", got, test.wantDeadline)
+			}
+		})
 	}
 }
 
 func TestRetryOfARefinedJobDoesNotPauseTheDeadlineOfAnAttemptedRefinement(t *testing.T) {
-	retried := jobIn(v1alpha1.TaskStateWorking)
+	w := newWorld(t)
+	w.RecordAttempt(1, wire.Unauthorized)
+	w.Refine(w.JobWithTask(v1alpha1.TaskStateWorking))
+	w.Delegation.Spec.DeliveryDeadline.Duration = time.Minute
 
-	w := oldWorld().journalled(1).recorded(1, wire.Unauthorized)
-	w.Delegation.Spec.Refines = []v1alpha1.DelegationReference{{Name: retried.Name}}
-	w.Delegation.Spec.DeliveryDeadline = metav1.Duration{Duration: time.Minute}
-	w.Related.Refined = []*v1alpha1.Delegation{retried}
+	deadline := newDecision(w.state()).deliveryDeadline()
 
-	if newDecision(w.state()).deliveryDeadline().IsZero() {
+	if deadline.IsZero() {
 		t.Error("the delivery deadline is paused, although the refinement no longer waits for the job")
+	}
+}
+
+func reachDeliveryDeadline(w *world) {
+	w.SetDeliveryDeadline(time.Hour)
+	w.SetClock(time.Hour)
+}
+
+// reachActiveDeadline lets a task work for all of its activeDeadlineSeconds.
+func reachActiveDeadline(w *world) {
+	w.t.Helper()
+
+	w.BindTask(v1alpha1.TaskStateWorking)
+	w.Delegation.Spec.ActiveDeadlineSeconds = new(int64(60))
+	w.SetClock(time.Minute)
+}
+
+// restartWithOverdueTask lets the active deadline pass while no manager runs, and starts one after a day.
+func restartWithOverdueTask(w *world) {
+	w.t.Helper()
+
+	reachActiveDeadline(w)
+	w.SetClock(24 * time.Hour)
+	w.Restart()
+}
+
+// stallOverdueTask is like restartWithOverdueTask for an agent that is unreachable throughout the grace period.
+func stallOverdueTask(w *world) {
+	w.t.Helper()
+
+	restartWithOverdueTask(w)
+	failCancelAndPoll(w, wire.NotSent)
+
+	w.Now = w.Started.Add(deadlineGrace)
+	failCancelAndPoll(w, wire.NotSent)
+}
+
+// cancelAndPoll adds a cancel request and a poll that shows the task in a state, and applies the writes.
+func cancelAndPoll(w *world, cancelOutcome wire.Outcome, state v1alpha1.TaskState) {
+	w.t.Helper()
+
+	w.AddTaskCall(wire.CancelTask, "t-5a", wire.Result{Outcome: cancelOutcome})
+	w.AddTaskCall(wire.GetTask, "t-5a", wire.Result{Outcome: wire.Accepted, Task: taskIn(state)})
+	w.Settle()
+}
+
+// failCancelAndPoll is like cancelAndPoll for a poll that doesn't reach the agent.
+func failCancelAndPoll(w *world, cancelOutcome wire.Outcome) {
+	w.t.Helper()
+
+	w.AddTaskCall(wire.CancelTask, "t-5a", wire.Result{Outcome: cancelOutcome})
+	w.AddTaskCall(wire.GetTask, "t-5a", wire.Result{Outcome: wire.NotSent})
+	w.Settle()
+}
+
+func callMayBeginUntil(want time.Duration) func(*testing.T, observed) {
+	return func(t *testing.T, got observed) {
+		t.Helper()
+		expectEqual(t, "the time from start until which the call may begin", got.Call.Until.Sub(start), want)
 	}
 }

@@ -4,7 +4,6 @@
 package outbox
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -15,109 +14,154 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// jobWithResults returns a completed job whose results live for a minute, some time after its end.
-func jobWithResults(elapsed time.Duration) State {
-	state := oldWorld().bound(v1alpha1.TaskStateCompleted).state()
-	s, key := &state.Delegation.Status, v1alpha1.KeyReference{Name: "d-artifacts", Key: "large"}
-	s.Result, s.StateMessage = v1alpha1.Result{Artifact: "small", Preview: "done"}, "done"
-	s.Artifacts = []v1alpha1.ArtifactStatus{
+func TestResultsAreMarkedBeforeTheirConfigMapsAreForgotten(t *testing.T) {
+	w := newWorld(t)
+	completeWithExpiringResults(w, time.Minute)
+
+	// The first write drops the texts and marks the stored artifacts.
+	want := w.Delegation.Status.DeepCopy()
+	small := &want.Artifacts[0]
+	large := &want.Artifacts[1]
+	copied := &want.Artifacts[2]
+	split := &want.Questions[0].Artifacts[0]
+	want.Result.Preview = ""
+	want.StateMessage = ""
+	want.Questions[0].Preview = ""
+	want.StoredBytes = 5300
+	small.Text = ""
+	small.Expired = true
+	large.Expired = true
+	copied.Expired = true
+	split.Expired = true
+
+	writeExpiry(w)
+
+	if diff := cmp.Diff(want, &w.Delegation.Status); diff != "" {
+		t.Errorf("unexpected status after the first write (-want +got):\n%s", diff)
+	}
+
+	// The second write forgets their ConfigMaps.
+	want.StoredBytes = 0
+	large.ConfigMapRef = nil
+	copied.ConfigMapRef = nil
+	split.Chunks = nil
+
+	writeExpiry(w)
+
+	if diff := cmp.Diff(want, &w.Delegation.Status); diff != "" {
+		t.Errorf("unexpected status after the second write (-want +got):\n%s", diff)
+	}
+	expectEqual(t, "the next step", nextStep[Wait](w), Wait{})
+	expectEqual(t, "HasTTL", HasTTL(record.Summarize(w.Delegation)), false)
+}
+
+func TestExpiryThatHasBegunIsCompletedWithoutTheTimeToLive(t *testing.T) {
+	w := newWorld(t)
+	completeWithExpiringResults(w, time.Minute)
+	writeExpiry(w)
+
+	w.Delegation.Spec.Output.TTLSecondsAfterFinished = nil
+	w.Delegation.Generation++
+	writeExpiry(w)
+
+	expectEqual(t, "status.storedBytes", w.Delegation.Status.StoredBytes, 0)
+}
+
+func TestResultsAreKept(t *testing.T) {
+	t.Run("until their TTL ends", func(t *testing.T) {
+		w := newWorld(t)
+		completeWithExpiringResults(w, 59*time.Second)
+		w.Delegation.Spec.TTLSecondsAfterFinished = new(int32(3600))
+
+		if diff := cmp.Diff(Wait{Until: w.Now.Add(time.Second)}, nextStep[Wait](w)); diff != "" {
+			t.Errorf("unexpected next step (-want +got):\n%s", diff)
+		}
+	})
+
+	t.Run("while another Delegation needs them", func(t *testing.T) {
+		w := newWorld(t)
+		completeWithExpiringResults(w, time.Hour)
+		w.Related.HasDependents = true
+
+		expectEqual(t, "the next step", nextStep[Wait](w), Wait{})
+	})
+
+	t.Run("forever without a TTL", func(t *testing.T) {
+		w := newWorld(t)
+		completeWithExpiringResults(w, time.Hour)
+		w.Delegation.Spec.Output.TTLSecondsAfterFinished = nil
+
+		expectEqual(t, "the next step", nextStep[Wait](w), Wait{})
+	})
+}
+
+func TestExpiredMessageIsNotLeftInACondition(t *testing.T) {
+	w := newWorld(t)
+	w.JournalAttempt(1)
+	w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted)
+	w.Result.Task.Message = "The salaries are attached."
+	w.WriteOnce()
+
+	dropPreviews(&w.Delegation.Status)
+
+	for _, condition := range w.Delegation.Status.Conditions {
+		expectOmits(t, "the message of "+condition.Type, condition.Message, "salaries")
+	}
+}
+
+func TestResultsExpireWhileTheAgentFailsToCancelADuplicate(t *testing.T) {
+	w := newWorld(t)
+	completeWithExpiringResults(w, time.Minute)
+	w.AddDuplicate("t-copy")
+	failedCancel := &CallResult{Operation: wire.CancelTask, At: w.Now, Result: wire.Result{Outcome: wire.Ambiguous}}
+	w.Calls = Calls{CallKey{wire.CancelTask, "t-copy"}: failedCancel}
+
+	writeExpiry(w)
+	writeExpiry(w)
+
+	expectEqual(t, "the wait for the next cancel request", nextStep[Wait](w), Wait{Until: w.Now.Add(maxBackoff)})
+}
+
+// completeWithExpiringResults completes a job with every kind of result and a TTL of a minute, and lets time pass.
+func completeWithExpiringResults(w *world, elapsed time.Duration) {
+	w.t.Helper()
+
+	w.BindTask(v1alpha1.TaskStateCompleted)
+	w.Delegation.Spec.Output.TTLSecondsAfterFinished = new(int32(60))
+
+	key := v1alpha1.KeyReference{Name: "d-artifacts", Key: "large"}
+	split := v1alpha1.ArtifactStatus{
+		Name:   "split",
+		Size:   300,
+		Chunks: []v1alpha1.ArtifactChunk{{ConfigMapRef: v1alpha1.KeyReference{Name: "d-question-1"}, Size: 300}},
+	}
+
+	status := &w.Delegation.Status
+	status.Result = v1alpha1.Result{Artifact: "small", Preview: "done"}
+	status.StateMessage = "done"
+	status.Artifacts = []v1alpha1.ArtifactStatus{
 		{Name: "small", Size: 4, Digest: "sha256:s", Text: "done"},
 		{Name: "large", Size: 5000, Digest: "sha256:l", ConfigMapRef: &key},
 		{Name: "copy", Size: 5000, Digest: "sha256:l", ConfigMapRef: &key},
 		{Name: "link", URL: "https://example.com"},
 		{Name: "never-stored", Size: 1 << 30, Truncated: true},
 	}
-	s.Questions = []v1alpha1.Question{
-		{Number: 1, Preview: "Pay?", Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{
-			{
-				Name:   "split",
-				Size:   300,
-				Chunks: []v1alpha1.ArtifactChunk{{ConfigMapRef: v1alpha1.KeyReference{Name: "d-question-1"}, Size: 300}},
-			},
-		}}},
+	status.Questions = []v1alpha1.Question{
+		{Number: 1, Preview: "Pay?", Results: v1alpha1.Results{Artifacts: []v1alpha1.ArtifactStatus{split}}},
 	}
-	s.StoredBytes, state.Now = s.ComputeStoredBytes(), s.CompletionTime.Add(elapsed)
-	state.Delegation.Spec.Output.TTLSecondsAfterFinished = new(int32(60))
-	return state
+	status.StoredBytes = status.ComputeStoredBytes()
+
+	w.Now = status.CompletionTime.Add(elapsed)
 }
 
-func mustExpire(t *testing.T, state State) *v1alpha1.DelegationStatus {
-	t.Helper()
-	u, _ := Next(state).(Update)
-	if !u.DeletesExpired {
-		t.Fatalf("the next step is %+v, want a write of the expiry", Next(state))
-	}
-	state.Delegation.Status = u.Status
-	return &u.Status
-}
+// writeExpiry applies the next step, which must be an Update that deletes expired results.
+func writeExpiry(w *world) {
+	w.t.Helper()
 
-func TestResultsAreMarkedBeforeTheirConfigMapsAreForgotten(t *testing.T) {
-	state := jobWithResults(time.Minute)
-	want := state.Delegation.Status.DeepCopy()
-	want.Result.Preview, want.StateMessage, want.Questions[0].Preview, want.Artifacts[0].Text = "", "", "", ""
-	large, copied, split := &want.Artifacts[1], &want.Artifacts[2], &want.Questions[0].Artifacts[0]
-	want.Artifacts[0].Expired, large.Expired, copied.Expired, split.Expired, want.StoredBytes = true, true, true, true, 5300
-	if diff := cmp.Diff(want, mustExpire(t, state)); diff != "" {
-		t.Errorf("first write: %s", diff)
+	update := nextStep[Update](w)
+	if !update.DeletesExpired {
+		w.t.Fatalf("the next step is %+v, want one that deletes expired results", update)
 	}
-	large.ConfigMapRef, copied.ConfigMapRef, split.Chunks, want.StoredBytes = nil, nil, nil, 0
-	if diff := cmp.Diff(want, mustExpire(t, state)); diff != "" {
-		t.Errorf("second write: %s", diff)
-	}
-	if step := Next(state); step != (Wait{}) || HasTTL(record.Summarize(state.Delegation)) {
-		t.Errorf("the next step is %+v, and more passes are wanted: %t", step, HasTTL(record.Summarize(state.Delegation)))
-	}
-}
 
-func TestExpiryThatHasBegunIsCompletedWithoutTheTimeToLive(t *testing.T) {
-	state := jobWithResults(time.Minute)
-	mustExpire(t, state)
-	state.Delegation.Spec.Output.TTLSecondsAfterFinished = nil
-	state.Delegation.Generation++
-	if s := mustExpire(t, state); s.StoredBytes != 0 {
-		t.Errorf("%d bytes are left", s.StoredBytes)
-	}
-}
-
-func TestResultsAreKept(t *testing.T) {
-	early, needed, unlimited := jobWithResults(59*time.Second), jobWithResults(time.Hour), jobWithResults(time.Hour)
-	early.Delegation.Spec.TTLSecondsAfterFinished = new(int32(3600))
-	needed.Related.HasDependents = true
-	unlimited.Delegation.Spec.Output.TTLSecondsAfterFinished = nil
-	for name, c := range map[string]struct {
-		state State
-		want  Step
-	}{
-		"until their TTL ends":                {early, Wait{Until: early.Now.Add(time.Second)}},
-		"while another Delegation needs them": {needed, Wait{}},
-		"forever without a TTL":               {unlimited, Wait{}},
-	} {
-		if diff := cmp.Diff(c.want, Next(c.state)); diff != "" {
-			t.Errorf("%s: %s", name, diff)
-		}
-	}
-}
-
-func TestExpiredMessageIsNotLeftInACondition(t *testing.T) {
-	w := oldWorld().journalled(1).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted, start)
-	w.Result.Task.Message = "The salaries are attached."
-	w.write()
-	dropPreviews(&w.Delegation.Status)
-	for _, condition := range w.Delegation.Status.Conditions {
-		if strings.Contains(condition.Message, "salaries") {
-			t.Errorf("%s still says %q", condition.Type, condition.Message)
-		}
-	}
-}
-
-func TestResultsExpireWhileTheAgentFailsToCancelADuplicate(t *testing.T) {
-	state := jobWithResults(time.Minute)
-	state.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-copy"}}
-	failed := &CallResult{Operation: wire.CancelTask, At: state.Now, Result: wire.Result{Outcome: wire.Ambiguous}}
-	state.Calls = Calls{CallKey{wire.CancelTask, "t-copy"}: failed}
-	mustExpire(t, state)
-	mustExpire(t, state)
-	if step, want := Next(state), (Wait{Until: state.Now.Add(maxBackoff)}); step != want {
-		t.Errorf("the next step is %+v, want a wait for the next cancellation", step)
-	}
+	w.Apply(update)
 }

@@ -4,9 +4,9 @@
 package outbox
 
 import (
+	"fmt"
 	"os"
 	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -16,102 +16,338 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
-func TestAPersonCanEndEveryDelegationThatTheAgentMayHave(t *testing.T) {
-	const done, abandon = v1alpha1.ResolutionDone, v1alpha1.ResolutionAbandon
-	working := func() *world { return oldWorld().bound(v1alpha1.TaskStateWorking) }
-	for name, build := range map[string]func() *world{
-		"an Unknown message":            func() *world { return unknownFor(0) },
-		"an attempt in doubt":           func() *world { return oldWorld().deduplicating().recorded(1, wire.Ambiguous) },
-		"an unreadable journal":         func() *world { return spoiled(oldWorld().journalled(1)) },
-		"a running task":                working,
-		"a task without a usable agent": func() *world { return working().withAgentProblem() },
-		"a task that asks":              func() *world { return askingJob() },
-		"a task whose results can't be stored": func() *world {
-			w := working().task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, start)
-			w.Result.StoreError = "the bucket is down"
-			return w.advance()
+func TestTheAdoptResolution(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"polls the task first": {
+			given: func(w *world) {
+				w.StayUnknownFor(time.Second)
+				w.ResolveTask(v1alpha1.ResolutionAdopt, "t-5a")
+			},
+			wantWrites: new(0),
+			wantCall:   wire.GetTask,
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
 		},
-	} {
-		decided := func(action v1alpha1.ResolutionAction) *world {
-			w := build()
-			w.resolved(action, w.Delegation.Status.TaskID).Delegation.Spec.Resolution.Note = "asked the bank"
-			return w
-		}
-		runRows(t,
-			resting("Done completes "+name, decided(done), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted,
-				names("asked the bank")),
-			resting("Abandon fails "+name, decided(abandon), v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned,
-				names("asked the bank"), suggests("retry reconcile --force")),
-		)
+		"binds a task whose history has the message": {
+			given: func(w *world) {
+				pollTaskToAdopt(w)
+				w.Result.Task.History = []string{"m-71"}
+			},
+			wantWrites:      new(1),
+			wantPhase:       v1alpha1.PhaseWorking,
+			wantReason:      v1alpha1.ReasonWorking,
+			wantRecoveredBy: new(v1alpha1.RecoveredByResolution),
+		},
+		"binds a task that shows no history": {
+			given:      pollTaskToAdopt,
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+		},
+		"is refused if the task's history has only other messages": {
+			given: func(w *world) {
+				pollTaskToAdopt(w)
+				w.Result.Task.History = []string{"m-1"}
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUnknown,
+			wantReason:  v1alpha1.ReasonOutcomeUnknown,
+			wantMessage: []string{"Decide again"},
+		},
+		"is refused if the task cites the message from another task": {
+			given: func(w *world) {
+				pollTaskToAdopt(w)
+				w.Result.Task.OtherTasksHistory = []string{"m-71"}
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUnknown,
+			wantReason:  v1alpha1.ReasonOutcomeUnknown,
+			wantMessage: []string{"Decide again"},
+		},
+		"is refused if the task is in another context": {
+			given: func(w *world) {
+				pollTaskToAdopt(w)
+				w.Result.Task.ContextID = "another-context"
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUnknown,
+			wantReason:  v1alpha1.ReasonOutcomeUnknown,
+			wantMessage: []string{"isn't in this job's context"},
+		},
+	})
+}
+
+func TestTheResendResolution(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"sends the message once more": {
+			given: func(w *world) {
+				w.StayUnknownFor(time.Second)
+				w.Resolve(v1alpha1.ResolutionResend)
+				w.FindNothing()
+			},
+			wantWrites:  new(1),
+			wantCall:    wire.SendMessage,
+			wantPhase:   v1alpha1.PhaseSending,
+			wantReason:  v1alpha1.ReasonRecovering,
+			wantAttempt: 2,
+			wantMessage: []string{"resending the message"},
+		},
+		"is carried out only once, for the attempt that it names": {
+			given:       becomeUnknownAgainAfterResend,
+			wantWrites:  new(0),
+			wantCall:    wire.ListTasks,
+			wantPhase:   v1alpha1.PhaseUnknown,
+			wantReason:  v1alpha1.ReasonRecovering,
+			wantMessage: []string{"resending the message"},
+		},
+		"sends attempt 3 if it names attempt 2": {
+			given: func(w *world) {
+				becomeUnknownAgainAfterResend(w)
+				w.Delegation.Spec.Resolution.Attempt = 2
+				w.FindNothing()
+			},
+			wantWrites:  new(1),
+			wantCall:    wire.SendMessage,
+			wantPhase:   v1alpha1.PhaseSending,
+			wantReason:  v1alpha1.ReasonRecovering,
+			wantAttempt: 3,
+			wantMessage: []string{"resending the message"},
+		},
+		"is refused if it names an attempt that was never made": {
+			given: func(w *world) {
+				becomeUnknownAgainAfterResend(w)
+				w.Delegation.Spec.Resolution.Attempt = 3
+			},
+			wantWrites:  new(1),
+			wantCall:    wire.ListTasks,
+			wantPhase:   v1alpha1.PhaseUnknown,
+			wantReason:  v1alpha1.ReasonOutcomeUnknown,
+			wantMessage: []string{"Decide again"},
+		},
+	})
+}
+
+func TestTheOnUnknownResendPolicy(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"waits for a backoff": {
+			given: func(w *world) {
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.SetClock(3 * time.Second)
+				w.Respond(wire.ListTasks, wire.Absent)
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonRecovering,
+		},
+		"sends the message again without a resolution": {
+			given: func(w *world) {
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.SetClock(time.Hour)
+				w.Respond(wire.ListTasks, wire.Absent)
+			},
+			wantWrites:  new(0),
+			wantCall:    wire.SendMessage,
+			wantPhase:   v1alpha1.PhaseSending,
+			wantReason:  v1alpha1.ReasonRecovering,
+			wantAttempt: 2,
+		},
+		"gives up after 6 attempts": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupNone)
+				w.RecordAttempt(6, wire.Ambiguous)
+				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.SetClock(time.Hour)
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+	})
+}
+
+func TestUserCanEndEveryDelegationThatTheAgentMayHave(t *testing.T) {
+	situations := map[string]func(w *world){
+		"an Unknown message": func(w *world) { w.StayUnknownFor(0) },
+		"an attempt in doubt": func(w *world) {
+			w.EnableDeduplication()
+			w.RecordAttempt(1, wire.Ambiguous)
+		},
+		"an unreadable journal": func(w *world) {
+			w.JournalAttempt(1)
+			w.CorruptJournal()
+		},
+		"a running task": func(w *world) { w.BindTask(v1alpha1.TaskStateWorking) },
+		"a task without a usable agent": func(w *world) {
+			w.BindTask(v1alpha1.TaskStateWorking)
+			w.BreakAgent()
+		},
+		"a task that asks": func(w *world) { w.AskQuestion() },
+		"a task whose results can't be stored": func(w *world) {
+			w.BindTask(v1alpha1.TaskStateWorking)
+			w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted)
+			w.Result.StoreError = "the bucket is down"
+			w.Settle()
+		},
 	}
-	laterAttempt := oldWorld().deduplicating().recorded(1, wire.Ambiguous).resolved(done, "").recorded(2, wire.Ambiguous)
-	runRows(t,
-		resting("a resolution from before the task was found is ignored",
-			working().resolved(abandon, ""), v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
-		resting("a resolution of an earlier attempt is ignored",
-			laterAttempt, v1alpha1.PhaseSending, v1alpha1.ReasonRecovering),
-		resting("a message that the agent doesn't have isn't done", oldWorld().recorded(1, wire.NotSent).resolved(done, ""),
-			v1alpha1.PhaseSending, v1alpha1.ReasonAgentUnreachable),
-		resting("an abandoned job isn't retried without force",
-			unknownFor(0).resolved(abandon, "").advance().requestRetry(), v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned),
-		calling("a forced retry looks the abandoned message up first",
-			withGeneratedID().recorded(1, wire.Ambiguous).resolved(abandon, "").advance().requestRetry(withForce),
-			wire.ListTasks),
-	)
+
+	for name, situation := range situations {
+		t.Run(name, func(t *testing.T) {
+			runCases(t, map[string]testCase{
+				"Done completes the job": {
+					given: func(w *world) {
+						situation(w)
+						resolveWithNote(w, v1alpha1.ResolutionDone, "asked the bank")
+					},
+					wantPhase:   v1alpha1.PhaseCompleted,
+					wantReason:  v1alpha1.ReasonCompleted,
+					wantMessage: []string{"asked the bank"},
+				},
+				"Abandon fails the job": {
+					given: func(w *world) {
+						situation(w)
+						resolveWithNote(w, v1alpha1.ResolutionAbandon, "asked the bank")
+					},
+					wantPhase:   v1alpha1.PhaseFailed,
+					wantReason:  v1alpha1.ReasonAbandoned,
+					wantMessage: []string{"asked the bank"},
+					wantCommand: "retry reconcile --force",
+				},
+			})
+		})
+	}
+}
+
+func TestAResolutionIsIgnored(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"if it is from before the task was found": {
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateWorking)
+				w.Resolve(v1alpha1.ResolutionAbandon)
+			},
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+		},
+		"if it names an earlier attempt": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.Resolve(v1alpha1.ResolutionDone)
+				w.RecordAttempt(2, wire.Ambiguous)
+			},
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonRecovering,
+		},
+		"if the agent doesn't have the message": {
+			given: func(w *world) {
+				w.RecordAttempt(1, wire.NotSent)
+				w.Resolve(v1alpha1.ResolutionDone)
+			},
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonAgentUnreachable,
+		},
+	})
+}
+
+func TestAnAbandonedJob(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"isn't retried without force": {
+			given: func(w *world) {
+				w.StayUnknownFor(0)
+				w.Resolve(v1alpha1.ResolutionAbandon)
+				w.Settle()
+				w.RequestRetry()
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonAbandoned,
+		},
+		"is looked up before a forced retry": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.Resolve(v1alpha1.ResolutionAbandon)
+				w.Settle()
+				w.ForceRetry()
+			},
+			wantCall: wire.ListTasks,
+		},
+	})
 }
 
 func TestDoneMarksTheQuestionOfAReplyAsReplied(t *testing.T) {
-	for action, want := range map[v1alpha1.ResolutionAction]bool{
-		v1alpha1.ResolutionDone:    true,
-		v1alpha1.ResolutionAbandon: false,
-	} {
-		w := replyToJob(askingJob()).claimed().recorded(1, wire.Ambiguous).at(time.Second).resolved(action, "").advance()
-		s := &w.Delegation.Status
-		if got := w.Related.Job.Status.LatestQuestion().IsReplied(); got != want || !s.Phase.Finished() ||
-			s.Delivery.Resolution == nil {
-			t.Errorf("after %s the question is replied: %t, and the reply is %s with the resolution %v",
-				action, got, s.Phase, s.Delivery.Resolution)
-		}
+	tests := map[string]struct {
+		action      v1alpha1.ResolutionAction
+		wantReplied bool
+	}{
+		"Done marks the question":          {action: v1alpha1.ResolutionDone, wantReplied: true},
+		"Abandon leaves the question open": {action: v1alpha1.ResolutionAbandon, wantReplied: false},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.ReplyToQuestion()
+			w.ClaimQuestion()
+			w.RecordAttempt(1, wire.Ambiguous)
+			w.SetClock(time.Second)
+
+			w.Resolve(test.action)
+			w.Settle()
+
+			expectEqual(t, "whether the question is replied", w.Related.Job.Status.LatestQuestion().IsReplied(), test.wantReplied)
+			if phase := w.Delegation.Status.Phase; !phase.Finished() {
+				t.Errorf("the reply is %s, want it finished", phase)
+			}
+			if w.Delegation.Status.Delivery.Resolution == nil {
+				t.Errorf("the status has no resolution, want %s", test.action)
+			}
+		})
 	}
 }
 
 func TestUserCanEndAJobWithAnyReasonThatNeedsAttention(t *testing.T) {
-	table, err := os.ReadFile("../../api/v1alpha1/reasons.go")
-	reasons := regexp.MustCompile(`Reason(\w+): +ClassNeedsAttention`).FindAllStringSubmatch(string(table), -1)
-	if len(reasons) == 0 {
-		t.Fatalf("found no reasons: %v", err)
+	situations := map[string]func(w *world){
+		"without an attempt":       func(*world) {},
+		"after a failed attempt":   func(w *world) { w.RecordAttempt(1, wire.NotSent) },
+		"with an attempt in doubt": func(w *world) { w.RecordAttempt(1, wire.Ambiguous) },
+		"with a task":              func(w *world) { w.BindTask(v1alpha1.TaskStateWorking) },
 	}
 
-	for _, reason := range reasons {
-		for situation, w := range map[string]*world{
-			"without an attempt":       oldWorld(),
-			"after a failed attempt":   oldWorld().recorded(1, wire.NotSent),
-			"with an attempt in doubt": oldWorld().recorded(1, wire.Ambiguous),
-			"with a task":              oldWorld().bound(v1alpha1.TaskStateWorking),
-		} {
-			w.Agent.Problem = &record.Report{Reason: v1alpha1.Reason(reason[1]), Message: "correct it"}
+	for _, reason := range reasonsThatNeedAttention(t) {
+		for name, situation := range situations {
+			t.Run(fmt.Sprintf("%s %s", reason, name), func(t *testing.T) {
+				w := newWorld(t)
+				situation(w)
+				w.Agent.Problem = &record.Report{Reason: reason, Message: "correct it"}
+				w.Settle()
 
-			if state.MayBeAtAgent(w.advance().Delegation) {
-				w.resolved(v1alpha1.ResolutionAbandon, w.Delegation.Status.TaskID)
-			} else {
-				w.withCancel()
-			}
+				if state.MayBeAtAgent(w.Delegation) {
+					w.ResolveTask(v1alpha1.ResolutionAbandon, w.Delegation.Status.TaskID)
+				} else {
+					w.Cancel()
+				}
+				w.Settle()
 
-			if phase := w.advance().Delegation.Status.Phase; !phase.Finished() {
-				t.Errorf("%s %s: the job is %s, want it finished", reason[1], situation, phase)
-			}
+				if phase := w.Delegation.Status.Phase; !phase.Finished() {
+					t.Errorf("the job is %s, want it finished", phase)
+				}
+			})
 		}
 	}
 }
 
 func TestCanceledMessageIsNotAdvisedToBeSentAgain(t *testing.T) {
-	w := unknownFor(0).withCancel().resolved(v1alpha1.ResolutionResend, "").advance()
+	w := newWorld(t)
+	w.StayUnknownFor(0)
+	w.Cancel()
+	w.Resolve(v1alpha1.ResolutionResend)
+	w.Settle()
 
 	command := nextCommand(w.Delegation)
 
-	if strings.Contains(command, "--resend") || !strings.Contains(command, "--abandon") {
-		t.Errorf("describe suggests %q, want --abandon and no --resend", command)
-	}
+	expectContains(t, "the suggested command", command, "--abandon")
+	expectOmits(t, "the suggested command", command, "--resend")
 }
 
 func TestAnUnresolvedMessageIDIsLookedUpBeforeItIsReplaced(t *testing.T) {
@@ -120,29 +356,81 @@ func TestAnUnresolvedMessageIDIsLookedUpBeforeItIsReplaced(t *testing.T) {
 		wantMessageID string
 	}{
 		"a forced retry gets the next id if no task has the old one": {
-			lookup:        func(w *world) { w.notFound() },
+			lookup:        func(w *world) { w.FindNothing() },
 			wantMessageID: "m-71-retry-1",
 		},
 		"a forced retry keeps the id of a task that has turned up": {
-			lookup:        func(w *world) { w.task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start) },
+			lookup:        func(w *world) { w.FindTask("t-5a", v1alpha1.TaskStateWorking) },
 			wantMessageID: "m-71",
 		},
 	}
 
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			w := oldWorld().deduplicating().recorded(1, wire.Unresolved).resolved(v1alpha1.ResolutionAbandon, "").advance()
+			w := newWorld(t)
+			w.EnableDeduplication()
+			w.RecordAttempt(1, wire.Unresolved)
+			w.Resolve(v1alpha1.ResolutionAbandon)
+			w.Settle()
+
 			w.Delegation.Spec.RetryRequest = &v1alpha1.RetryRequest{Number: 1, MessageID: "m-71", Force: true}
-			if step := describeStep(Next(w.state())); step != string(wire.ListTasks) {
-				t.Fatalf("the first step is %s, want a lookup", step)
-			}
+			expectEqual(t, "the first call", nextStep[Call](w).Operation, wire.ListTasks)
+
 			test.lookup(w)
+			w.Settle()
 
-			got := w.advance().Delegation.Status.Delivery.MessageID
-
-			if got != test.wantMessageID {
-				t.Errorf("the retry has the messageId %s, want %s", got, test.wantMessageID)
-			}
+			expectEqual(t, "the retry's messageId", w.Delegation.Status.Delivery.MessageID, test.wantMessageID)
 		})
 	}
+}
+
+// pollTaskToAdopt has a user adopt a task for an Unknown job. The poll shows that task working, without a history.
+func pollTaskToAdopt(w *world) {
+	w.t.Helper()
+
+	w.StayUnknownFor(time.Second)
+	w.ResolveTask(v1alpha1.ResolutionAdopt, "t-5a")
+
+	w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking)
+	w.SetCallTask("t-5a")
+}
+
+// becomeUnknownAgainAfterResend carries out a Resend of attempt 1, and leaves attempt 2 Unknown too.
+func becomeUnknownAgainAfterResend(w *world) {
+	w.t.Helper()
+
+	w.StayUnknownFor(time.Second)
+	w.Resolve(v1alpha1.ResolutionResend)
+	w.WriteOnce()
+
+	w.JournalAttempt(2)
+	w.SetClock(time.Hour)
+	w.Delegation.Status.Phase = v1alpha1.PhaseUnknown
+	w.Delegation.Status.Attempts = 2
+}
+
+// resolveWithNote resolves the latest attempt, and names the job's task if it has one.
+func resolveWithNote(w *world, action v1alpha1.ResolutionAction, note string) {
+	w.ResolveTask(action, w.Delegation.Status.TaskID)
+	w.Delegation.Spec.Resolution.Note = note
+}
+
+// reasonsThatNeedAttention reads the reasons from the API's source, so that a new one is tested too.
+func reasonsThatNeedAttention(t *testing.T) []v1alpha1.Reason {
+	t.Helper()
+
+	source, err := os.ReadFile("../../api/v1alpha1/reasons.go")
+	if err != nil {
+		t.Fatalf("reading the reasons: %v", err)
+	}
+
+	var reasons []v1alpha1.Reason
+	for _, match := range regexp.MustCompile(`Reason(\w+): +ClassNeedsAttention`).FindAllSubmatch(source, -1) {
+		reasons = append(reasons, v1alpha1.Reason(match[1]))
+	}
+	if len(reasons) == 0 {
+		t.Fatal("reasons.go lists no reason with ClassNeedsAttention")
+	}
+
+	return reasons
 }

@@ -187,6 +187,46 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 	})
 }
 
+func TestATaskThatIsFoundBeforeTheFirstAttemptGetsAFinalizer(t *testing.T) {
+	addsFinalizer := func(t *testing.T, got observed) {
+		if len(got.Updates) == 0 || !got.Updates[0].AddsFinalizer {
+			t.Errorf("the writes are %+v, want the first to add the finalizer", got.Updates)
+		}
+	}
+
+	runCases(t, map[string]testCase{
+		"a working task gets one": {
+			given:      func(w *world) { w.FindTask("t-5a", v1alpha1.TaskStateWorking) },
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+			check:      addsFinalizer,
+		},
+		"a completed task gets one, for its receipt": {
+			given:      func(w *world) { w.FindTask("t-5a", v1alpha1.TaskStateCompleted) },
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+			check:      addsFinalizer,
+		},
+	})
+}
+
+// The message may have been sent long before the Delegation was created.
+func TestTheLookupBeforeTheFirstAttemptHasNoTimeLimit(t *testing.T) {
+	w := newWorld(t)
+	w.UseGeneratedContextID()
+	w.Agent.ChoosesContextIDs = true
+
+	w.Expect(testCase{
+		wantWrites: new(0),
+		wantCall:   wire.ListTasks,
+		check: func(t *testing.T, got observed) {
+			expectEqual(t, "the lookup's earliest time", got.Call.Query.After, time.Time{})
+		},
+	})
+}
+
 func TestLookupAtAnAgentThatNamesItsContexts(t *testing.T) {
 	runCases(t, map[string]testCase{
 		"searches back to the creation of the object for an id from the UID": {

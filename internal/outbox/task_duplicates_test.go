@@ -1,0 +1,76 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+)
+
+func TestASecondTaskOfTheMessage(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"is canceled, and the first stays bound": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.JournalAttempt(2)
+				w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking)
+				w.Result.Attempt.Number = 2
+				w.Result.OtherTaskIDs = []string{"t-5b", "t-5a"}
+			},
+			wantWrites:     new(1),
+			wantCall:       wire.CancelTask,
+			wantPhase:      v1alpha1.PhaseWorking,
+			wantReason:     v1alpha1.ReasonWorking,
+			wantCallTaskID: "t-5b",
+			wantTaskID:     new("t-5a"),
+		},
+		"is canceled if it arrives in a late response": {
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.SendMessage, "t-5b", v1alpha1.TaskStateWorking)
+			},
+			wantWrites:     new(1),
+			wantCall:       wire.CancelTask,
+			wantPhase:      v1alpha1.PhaseWorking,
+			wantReason:     v1alpha1.ReasonWorking,
+			wantCallTaskID: "t-5b",
+			wantTaskID:     new("t-5a"),
+		},
+		"doesn't delay the polls of the first if it can't be canceled": {
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateWorking)
+				w.AddDuplicate("t-5b")
+				w.Respond(wire.CancelTask, wire.Ambiguous)
+				w.SetCallTask("t-5b")
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+		},
+		"is canceled only once": {
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateCompleted)
+				w.AddDuplicate("t-5b")
+				w.Respond(wire.CancelTask, wire.Accepted)
+				w.SetCallTask("t-5b")
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+		},
+	})
+}
+
+func TestDuplicatesStayWithinTheBoundOfTheAPI(t *testing.T) {
+	status := &statusDraft{}
+
+	for i := range 1000 {
+		status.addDuplicate(fmt.Sprint("t-", i))
+	}
+
+	expectEqual(t, "the number of duplicates", len(status.Delivery.Duplicates), 100)
+}
