@@ -12,96 +12,278 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// paying is a job whose message has an input.
-func paying() *world {
-	w := oldWorld()
-	w.Body.Content = wire.Content{Message: "pay 900", Inputs: "invoice 2", Text: "text 900"}
-	w.Delegation.Spec.Message.Parts = []v1alpha1.Part{{ValueFrom: &v1alpha1.ValueSource{}}}
-	return w
-}
-
-func withParts(parts ...v1alpha1.Part) *world {
-	return paying().withSpec(func(s *v1alpha1.DelegationSpec) { s.Message.Parts = parts })
-}
-
 func TestAFoundTaskIsCompared(t *testing.T) {
-	same, other := paying().Body.Content, wire.Content{Message: "pay 100"}
-	otherInputs, otherText := wire.Content{Message: same.Message, Inputs: "invoice 1"}, wire.Content{Text: "text 100"}
-	bound := func(name string, w *world, origin string) row {
-		return resting(name, w, v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, saysDelivered(origin))
+	runPaymentCases(t, map[string]testCase{
+		"a task with the same digests is bound": {
+			given:                func(w *world) { showOldTaskWith(w, wire.ListTasks, w.Body.Content) },
+			wantPhase:            v1alpha1.PhaseCompleted,
+			wantReason:           v1alpha1.ReasonCompleted,
+			wantDeliveredMessage: "already had the same message",
+		},
+		"a task with another spec.message is refused": {
+			given:       func(w *world) { showOldTaskWith(w, wire.ListTasks, wire.Content{Message: "pay 100"}) },
+			wantPhase:   v1alpha1.PhaseRejected,
+			wantReason:  v1alpha1.ReasonMessageIDInUse,
+			wantMessage: []string{"another spec.message"},
+			wantTaskID:  new(""),
+		},
+		"a task with other inputs is refused": {
+			given: func(w *world) {
+				showOldTaskWith(w, wire.ListTasks, wire.Content{Message: "pay 900", Inputs: "invoice 1"})
+			},
+			wantPhase:   v1alpha1.PhaseRejected,
+			wantReason:  v1alpha1.ReasonMessageIDInUse,
+			wantMessage: []string{"other inputs"},
+			wantTaskID:  new(""),
+		},
+		"a working task with other inputs is refused": {
+			given: func(w *world) {
+				showOldTaskWith(w, wire.ListTasks, wire.Content{Message: "pay 900", Inputs: "invoice 1"})
+				w.Result.Task.State = v1alpha1.TaskStateWorking
+			},
+			wantPhase:   v1alpha1.PhaseRejected,
+			wantReason:  v1alpha1.ReasonMessageIDInUse,
+			wantMessage: []string{"other inputs"},
+			wantTaskID:  new(""),
+		},
+		"the inputs of a failed task aren't compared, since its retry may have read others": {
+			given: func(w *world) {
+				showOldTaskWith(w, wire.ListTasks, wire.Content{Message: "pay 900", Inputs: "invoice 1"})
+				w.Result.Task.State = v1alpha1.TaskStateFailed
+			},
+			wantCall:      wire.ListTasks,
+			wantMessageID: "m-71-retry-1",
+		},
+		"the digests don't show that a Secret is the same": {
+			given: func(w *world) {
+				w.Delegation.Spec.Message.Parts[0].ValueFrom.SecretKeyRef = &v1alpha1.KeyReference{}
+				showOldTaskWith(w, wire.ListTasks, w.Body.Content)
+			},
+			wantPhase:            v1alpha1.PhaseCompleted,
+			wantReason:           v1alpha1.ReasonCompleted,
+			wantDeliveredMessage: record.UncomparedTask,
+		},
+		"a task that can't be compared is bound, and the condition says so": {
+			given:                func(w *world) { showOldTaskWith(w, wire.ListTasks, wire.Content{}) },
+			wantPhase:            v1alpha1.PhaseCompleted,
+			wantReason:           v1alpha1.ReasonCompleted,
+			wantDeliveredMessage: record.UncomparedTask,
+		},
+		"the response of a deduplicating agent is compared": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.JournalAttempt(1)
+				showOldTaskWith(w, wire.SendMessage, wire.Content{Message: "pay 100"})
+			},
+			wantPhase:   v1alpha1.PhaseRejected,
+			wantReason:  v1alpha1.ReasonMessageIDInUse,
+			wantMessage: []string{"another spec.message"},
+			wantTaskID:  new(""),
+		},
+		"a new task is bound although the agent has rewritten the text": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.JournalAttempt(1)
+				showOldTaskWith(w, wire.SendMessage, wire.Content{Text: "text 100"})
+				w.Result.Task.Timestamp = start.Add(time.Second)
+			},
+			wantPhase:            v1alpha1.PhaseCompleted,
+			wantReason:           v1alpha1.ReasonCompleted,
+			wantDeliveredMessage: "the agent has the message",
+		},
+	})
+}
+
+func TestAFoundTaskWithoutDigestsIsComparedByItsText(t *testing.T) {
+	runPaymentCases(t, map[string]testCase{
+		"a task with another text is refused": {
+			given:       func(w *world) { showOldTaskWith(w, wire.ListTasks, wire.Content{Text: "text 100"}) },
+			wantPhase:   v1alpha1.PhaseRejected,
+			wantReason:  v1alpha1.ReasonMessageIDInUse,
+			wantMessage: []string{"another text"},
+			wantTaskID:  new(""),
+		},
+		"a task with the same text is bound": {
+			given: func(w *world) {
+				w.Delegation.Spec.Message.Parts = []v1alpha1.Part{{Text: new("900")}}
+				showOldTaskWith(w, wire.ListTasks, wire.Content{Text: "text 900"})
+			},
+			wantPhase:            v1alpha1.PhaseCompleted,
+			wantReason:           v1alpha1.ReasonCompleted,
+			wantDeliveredMessage: "already had the same message",
+		},
+		"the same text doesn't show that the other parts are the same": {
+			given:                func(w *world) { showOldTaskWith(w, wire.ListTasks, wire.Content{Text: "text 900"}) },
+			wantPhase:            v1alpha1.PhaseCompleted,
+			wantReason:           v1alpha1.ReasonCompleted,
+			wantDeliveredMessage: record.UncomparedTask,
+		},
+		"a failed task with another text is refused if the message has no inputs": {
+			given: func(w *world) {
+				w.Delegation.Spec.Message.Parts = nil
+				showOldTaskWith(w, wire.ListTasks, wire.Content{Text: "text 100"})
+				w.Result.Task.State = v1alpha1.TaskStateFailed
+			},
+			wantPhase:   v1alpha1.PhaseRejected,
+			wantReason:  v1alpha1.ReasonMessageIDInUse,
+			wantMessage: []string{"another text"},
+			wantTaskID:  new(""),
+		},
+	})
+}
+
+func TestAFoundTaskIsComparedWhileAnAttemptIsInDoubt(t *testing.T) {
+	runPaymentCases(t, map[string]testCase{
+		"a mismatch is Unknown": {
+			given: func(w *world) {
+				stayInDoubtUntil(w, time.Minute)
+				showOldTaskWith(w, wire.ListTasks, wire.Content{Message: "pay 100"})
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+			wantTaskID: new(""),
+		},
+		"inputs that have changed after the attempt aren't compared": {
+			given: func(w *world) {
+				stayInDoubtUntil(w, time.Minute)
+				w.ChangeInput()
+				showOldTaskWith(w, wire.ListTasks, wire.Content{Message: "pay 900", Inputs: "invoice 1"})
+				w.Result.Task.Timestamp = start.Add(time.Second)
+			},
+			wantPhase:            v1alpha1.PhaseCompleted,
+			wantReason:           v1alpha1.ReasonCompleted,
+			wantDeliveredMessage: "the agent has the message",
+		},
+		"a task with another text isn't bound if it is older than the attempt": {
+			given: func(w *world) {
+				stayInDoubtUntil(w, time.Minute)
+				showOldTaskWith(w, wire.ListTasks, wire.Content{Text: "text 100"})
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		"a mismatch in the response to a replay is Unknown": {
+			given: func(w *world) {
+				stayInDoubtUntil(w, time.Minute)
+				w.JournalAttempt(2)
+				showOldTaskWith(w, wire.SendMessage, wire.Content{Message: "pay 100"})
+				w.Result.Attempt.Number = 2
+				w.SetLookup(v1alpha1.LookupNone)
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		"a mismatch in a late response to an earlier attempt is Unknown": {
+			given: func(w *world) {
+				w.JournalAttempt(2)
+				showOldTaskWith(w, wire.SendMessage, wire.Content{Message: "pay 100"})
+				w.SetLookup(v1alpha1.LookupNone)
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+	})
+}
+
+func TestATaskToAdoptIsCompared(t *testing.T) {
+	adoptTaskWith := func(w *world, content wire.Content) {
+		stayInDoubtUntil(w, time.Hour)
+		w.FindNothing()
+		w.Settle()
+
+		w.ResolveTask(v1alpha1.ResolutionAdopt, "t-5a")
+		showOldTaskWith(w, wire.GetTask, content)
 	}
-	refused := func(name string, w *world, why string) row {
-		return resting(name, w, v1alpha1.PhaseRejected, v1alpha1.ReasonMessageIDInUse, names(why), hasTaskID(""))
-	}
-	sent := func() *world { return paying().deduplicating().journalled(1) }
-	open := func() *world { return paying().recorded(1, wire.Ambiguous).at(time.Minute) }
-	changed := open()
-	changed.Body.Digest = "sha256:other"
-	adopting := func() *world {
-		return open().at(time.Hour).notFound().advance().resolved(v1alpha1.ResolutionAdopt, "t-5a")
-	}
-	unbuilt := adopting().shown(wire.GetTask, other)
-	unbuilt.Body = Body{NotBuilt: true}
-	const unknown, reason = v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
-	runRows(t,
-		bound("a task with the same digests is bound", paying().shown(wire.ListTasks, same), "already had the same message"),
-		refused("a task with another spec.message is refused", paying().shown(wire.ListTasks, other), "another spec.message"),
-		refused("a task with other inputs is refused", paying().shown(wire.ListTasks, otherInputs), "other inputs"),
-		refused("a task without digests is refused if its text differs", paying().shown(wire.ListTasks, otherText), "another text"),
-		bound("a task without digests is bound if its text is the same",
-			withParts(v1alpha1.Part{Text: new("900")}).shown(wire.ListTasks, wire.Content{Text: same.Text}),
-			"already had the same message"),
-		bound("a text doesn't show that the other parts are the same",
-			paying().shown(wire.ListTasks, wire.Content{Text: same.Text}), record.UncomparedTask),
-		bound("the digests don't show that a Secret is the same",
-			withParts(v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{}}}).
-				shown(wire.ListTasks, same),
-			record.UncomparedTask),
-		bound("a task that can't be compared is bound, and the condition says so",
-			paying().shown(wire.ListTasks, wire.Content{}), record.UncomparedTask),
-		refused("the response of a deduplicating agent is compared", sent().shown(wire.SendMessage, other), "another spec.message"),
-		bound("a new task is bound although the agent has rewritten the text",
-			sent().shown(wire.SendMessage, otherText, withTime(time.Second)),
-			"the agent has the message"),
-		resting("a mismatch is Unknown if an attempt is in doubt", open().shown(wire.ListTasks, other), unknown, reason, hasTaskID("")),
-		bound("inputs that have changed after the attempt aren't compared",
-			changed.shown(wire.ListTasks, otherInputs, withTime(time.Second)),
-			"the agent has the message"),
-		calling("the inputs of a failed task aren't compared, since its retry may have read others",
-			paying().shown(wire.ListTasks, otherInputs, func(t *wire.Task) { t.State = v1alpha1.TaskStateFailed }),
-			wire.ListTasks, looksFor("m-71-retry-1")),
-		resting("Adopt is refused if the digests differ",
-			adopting().shown(wire.GetTask, other), unknown, reason, names("Decide again")),
-		row{name: "Adopt builds the message to compare it", world: unbuilt, want: BuildMessage{}, phase: unknown, reason: reason},
-		resting("Adopt overrules a text that differs",
-			adopting().shown(wire.GetTask, otherText), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
-		refused("the inputs of a working task are compared",
-			paying().shown(wire.ListTasks, otherInputs, func(t *wire.Task) { t.State = v1alpha1.TaskStateWorking }), "other inputs"),
-		refused("the text of a failed task is compared if the message has no inputs",
-			paying().withSpec(func(s *v1alpha1.DelegationSpec) { s.Message.Parts = nil }).
-				shown(wire.ListTasks, otherText, func(t *wire.Task) { t.State = v1alpha1.TaskStateFailed }), "another text"),
-		resting("a task with another text isn't bound if it is older than the attempt in doubt",
-			open().shown(wire.ListTasks, otherText), unknown, reason),
-		resting("a mismatch in the response to a replay is Unknown",
-			open().journalled(2).shown(wire.SendMessage, other).attempt(2).lookup(v1alpha1.LookupNone),
-			unknown, reason),
-		resting("a mismatch in a late response is Unknown if a later attempt is in doubt",
-			paying().journalled(2).shown(wire.SendMessage, other).lookup(v1alpha1.LookupNone), unknown, reason),
-	)
+
+	runPaymentCases(t, map[string]testCase{
+		"Adopt is refused if the digests differ": {
+			given:       func(w *world) { adoptTaskWith(w, wire.Content{Message: "pay 100"}) },
+			wantPhase:   v1alpha1.PhaseUnknown,
+			wantReason:  v1alpha1.ReasonOutcomeUnknown,
+			wantMessage: []string{"Decide again"},
+		},
+		"Adopt builds the message to compare it": {
+			given: func(w *world) {
+				adoptTaskWith(w, wire.Content{Message: "pay 100"})
+				w.Body = Body{NotBuilt: true}
+			},
+			wantWrites: new(0),
+			wantStep:   BuildMessage{},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		"Adopt overrules a text that differs": {
+			given:      func(w *world) { adoptTaskWith(w, wire.Content{Text: "text 100"}) },
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+		},
+	})
 }
 
 func TestResponseNeedsAHistoryIfItMayBeAnEarlierTask(t *testing.T) {
-	for name, c := range map[string]struct {
-		world *world
+	tests := map[string]struct {
+		given func(w *world)
 		want  bool
 	}{
-		"it does at a deduplicating agent without lookups":          {oldWorld().deduplicating().lookup(v1alpha1.LookupNone), true},
-		"it doesn't after a lookup that found nothing":              {oldWorld().notFound(), false},
-		"it does if the agent may deduplicate what it doesn't list": {oldWorld().deduplicating().notFound(), true},
-		"it doesn't for an id from the UID":                         {withGeneratedID().deduplicating(), false},
-	} {
-		if call, _ := Next(c.world.state()).(Call); call.Operation != wire.SendMessage || call.NeedsHistory != c.want {
-			t.Errorf("%s: the next step is %+v", name, call)
-		}
+		"it does at a deduplicating agent without lookups": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.SetLookup(v1alpha1.LookupNone)
+			},
+			want: true,
+		},
+		"it doesn't after a lookup that found nothing": {
+			given: func(w *world) { w.FindNothing() },
+		},
+		"it does if the agent may deduplicate what it doesn't list": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.FindNothing()
+			},
+			want: true,
+		},
+		"it doesn't for an id from the UID": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.UseGeneratedMessageID()
+			},
+		},
 	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			test.given(w)
+
+			call := nextStep[Call](w)
+
+			expectEqual(t, "the call", call.Operation, wire.SendMessage)
+			expectEqual(t, "NeedsHistory", call.NeedsHistory, test.want)
+		})
+	}
+}
+
+// runPaymentCases is like runCases for a job whose message has one input, and the content below.
+func runPaymentCases(t *testing.T, cases map[string]testCase) {
+	t.Helper()
+
+	for name, c := range cases {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.Body.Content = wire.Content{Message: "pay 900", Inputs: "invoice 2", Text: "text 900"}
+			w.Delegation.Spec.Message.Parts = []v1alpha1.Part{{ValueFrom: &v1alpha1.ValueSource{}}}
+
+			w.Expect(c)
+		})
+	}
+}
+
+// showOldTaskWith makes a call that returns a task which completed a day ago. Its message has the job's id, and the content.
+func showOldTaskWith(w *world, operation wire.Operation, content wire.Content) {
+	w.RespondWithTask(operation, "t-5a", v1alpha1.TaskStateCompleted)
+
+	task := w.Result.Task
+	task.Timestamp = start.AddDate(0, 0, -1)
+	task.History = []string{"m-71"}
+	task.UserMessages = []wire.UserMessage{{ID: "m-71", Content: content}}
 }

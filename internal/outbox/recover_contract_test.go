@@ -12,162 +12,398 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// pointedAt has a RemoteAgent that names an endpoint now.
-func (w *world) pointedAt(endpoint string) *world {
-	w.Agent.Endpoint = endpoint
-	return w
+func TestAReplayNeedsTheEndpointAndContractOfTheAttempt(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"no replay goes to another endpoint": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				stayInDoubtUntil(w, time.Hour)
+				w.MoveAgent("endpoint-2")
+			},
+			wantCall: wire.ListTasks,
+		},
+		"a later promise to deduplicate permits no replay": {
+			given: func(w *world) {
+				stayInDoubtUntil(w, time.Hour)
+				w.EnableDeduplication()
+			},
+			wantCall: wire.ListTasks,
+		},
+		"a withdrawn promise permits no replay": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				stayInDoubtUntil(w, time.Hour)
+				w.Agent.Deduplicates = false
+			},
+			wantCall: wire.ListTasks,
+		},
+		"a longer retention doesn't apply to an earlier attempt": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				stayInDoubtUntil(w, retention)
+				changeRetentions(w, 2*retention)
+			},
+			wantCall: wire.ListTasks,
+		},
+		"a shorter retention applies to an earlier attempt": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				stayInDoubtUntil(w, time.Hour)
+				changeRetentions(w, time.Minute)
+			},
+			wantCall: wire.ListTasks,
+		},
+		"a replay doesn't extend the retention": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				stayInDoubtUntil(w, time.Hour)
+				w.Send(wire.Ambiguous)
+				w.Settle()
+
+				w.SetClock(retention)
+			},
+			wantCall: wire.ListTasks,
+		},
+		"a lost journal permits no replay": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				stayInDoubtUntil(w, time.Hour)
+				w.RemoveJournal()
+			},
+			wantCall: wire.ListTasks,
+		},
+		"an attempt that certainly failed fixes no contract": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.RecordAttempt(1, wire.NotSent)
+
+				w.SetClock(time.Hour)
+				w.EnableDeduplication()
+				w.Send(wire.Ambiguous)
+				w.Settle()
+
+				w.SetClock(2 * time.Hour)
+			},
+			wantCall: wire.SendMessage,
+		},
+		"InProgress permits no replay after the retention": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.RecordAttempt(1, wire.InProgress)
+				changeRetentions(w, time.Minute)
+				w.SetClock(2 * time.Minute)
+			},
+			wantCall: wire.ListTasks,
+		},
+		"InProgress permits no replay an hour later": {
+			given: func(w *world) {
+				w.RecordAttempt(1, wire.InProgress)
+				w.SetClock(time.Hour)
+			},
+			wantCall: wire.ListTasks,
+		},
+	})
 }
 
-func TestAnAttemptKeepsItsEndpointAndContract(t *testing.T) {
-	const authoritative, unknown, reason = v1alpha1.LookupAuthoritative, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
-	lost := func(w *world) *world { return w.recorded(1, wire.Ambiguous).at(time.Hour) }
-	changed := func(w *world, change func(*Agent)) *world {
-		change(&w.Agent)
-		return w
+func TestALookupProvesNothingBeyondTheContractOfTheAttempt(t *testing.T) {
+	tests := map[string]func(w *world){
+		"after a later promise to list all tasks": func(w *world) {
+			stayInDoubtUntil(w, time.Hour)
+			w.SetLookup(v1alpha1.LookupAuthoritative)
+			w.FindNothing()
+		},
+		"after the retention of the attempt": func(w *world) {
+			w.SetLookup(v1alpha1.LookupAuthoritative)
+			stayInDoubtUntil(w, retention)
+			changeRetentions(w, 2*retention)
+			w.FindNothing()
+		},
+		"after today's retention": func(w *world) {
+			w.SetLookup(v1alpha1.LookupAuthoritative)
+			stayInDoubtUntil(w, time.Hour)
+			changeRetentions(w, time.Minute)
+			w.FindNothing()
+		},
 	}
-	withoutJournal := lost(oldWorld().deduplicating())
-	withoutJournal.Delegation.Annotations = nil
-	replayed := lost(oldWorld().deduplicating()).sendNext(wire.Ambiguous).advance()
-	forgetsLater := func(a *Agent) { a.Retention, a.LookupRetention = 2*retention, 2*retention }
-	forgetsEarlier := func(a *Agent) { a.Retention, a.LookupRetention = time.Minute, time.Minute }
-	runRows(t,
-		calling("no replay goes to another endpoint", lost(oldWorld().deduplicating()).pointedAt("endpoint-2"), wire.ListTasks),
-		calling("a later promise to deduplicate permits no replay", lost(oldWorld()).deduplicating(), wire.ListTasks),
-		calling("a withdrawn promise permits no replay",
-			changed(lost(oldWorld().deduplicating()), func(a *Agent) { a.Deduplicates = false }), wire.ListTasks),
-		calling("a longer retention doesn't apply to an earlier attempt",
-			changed(lost(oldWorld().deduplicating()), forgetsLater).at(retention), wire.ListTasks),
-		calling("a shorter retention applies to an earlier attempt",
-			changed(lost(oldWorld().deduplicating()), forgetsEarlier), wire.ListTasks),
-		calling("a replay doesn't extend the retention", replayed.at(retention), wire.ListTasks),
-		calling("a lost journal permits no replay", withoutJournal, wire.ListTasks),
-		resting("a later promise to list all tasks proves nothing", lost(oldWorld()).lookup(authoritative).notFound(), unknown, reason),
-		resting("a lookup after the retention of the attempt proves nothing",
-			changed(lost(oldWorld().lookup(authoritative)), forgetsLater).at(retention).notFound(), unknown, reason),
-		resting("a lookup after today's retention proves nothing",
-			changed(lost(oldWorld().lookup(authoritative)), forgetsEarlier).notFound(), unknown, reason),
-		calling("an attempt that certainly failed fixes no contract",
-			withGeneratedID().recorded(1, wire.NotSent).at(time.Hour).deduplicating().sendNext(wire.Ambiguous).
-				advance().at(2*time.Hour),
-			wire.SendMessage),
-		calling("InProgress permits no replay after the retention",
-			changed(oldWorld().deduplicating().recorded(1, wire.InProgress), forgetsEarlier).at(2*time.Minute), wire.ListTasks),
-		calling("InProgress permits no replay an hour later", oldWorld().recorded(1, wire.InProgress).at(time.Hour), wire.ListTasks),
-	)
+
+	for name, given := range tests {
+		t.Run(name, testCase{given: given, wantPhase: v1alpha1.PhaseUnknown, wantReason: v1alpha1.ReasonOutcomeUnknown}.run)
+	}
 }
 
 func TestACallSaysNothingAboutAnotherEndpoint(t *testing.T) {
-	poll, absent := CallKey{wire.GetTask, "t-5a"}, wire.Result{Outcome: wire.Absent}
-	denied := oldWorld().bound(v1alpha1.TaskStateWorking).pointedAt("endpoint-2").add(poll, absent).advance().
-		at(time.Hour).pointedAt("endpoint-1")
-	open := oldWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(time.Hour)
-	runRows(t,
-		calling("a message is looked up again before it is sent to a corrected endpoint",
-			oldWorld().notFound().pointedAt("endpoint-2"), wire.ListTasks),
-		calling("a lookup at another endpoint doesn't prove that an attempt never arrived",
-			open.pointedAt("endpoint-2").notFound().pointedAt("endpoint-1"), wire.ListTasks),
-		resting("polls at another endpoint don't count for a lost task",
-			denied.add(poll, absent), v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint),
-		calling("a reply is looked up again at a corrected endpoint",
-			replyToJob(askingJob()).restarted().add(CallKey{wire.SearchTask, "t-5a"}, absent).pointedAt("endpoint-2").
-				verified(),
-			wire.SearchTask),
-		calling("a context is listed again at a corrected endpoint", withGeneratedID().pointedAt("endpoint-2"), wire.ListContext),
-	)
+	runCases(t, map[string]testCase{
+		"a message is looked up again before it is sent to a corrected endpoint": {
+			given: func(w *world) {
+				w.FindNothing()
+				w.MoveAgent("endpoint-2")
+			},
+			wantCall: wire.ListTasks,
+		},
+		"a lookup at another endpoint doesn't prove that an attempt never arrived": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupAuthoritative)
+				stayInDoubtUntil(w, time.Hour)
+
+				w.MoveAgent("endpoint-2")
+				w.FindNothing()
+				w.MoveAgent("endpoint-1")
+			},
+			wantCall: wire.ListTasks,
+		},
+		"polls at another endpoint don't count for a lost task": {
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateWorking)
+				w.MoveAgent("endpoint-2")
+				w.AddTaskCall(wire.GetTask, "t-5a", wire.Result{Outcome: wire.Absent})
+				w.Settle()
+
+				w.SetClock(time.Hour)
+				w.MoveAgent("endpoint-1")
+				w.AddTaskCall(wire.GetTask, "t-5a", wire.Result{Outcome: wire.Absent})
+			},
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWrongEndpoint,
+		},
+		"a reply is looked up again at a corrected endpoint": {
+			given: func(w *world) {
+				w.ReplyToQuestion()
+				w.Restart()
+				w.AddTaskCall(wire.SearchTask, "t-5a", wire.Result{Outcome: wire.Absent})
+
+				w.MoveAgent("endpoint-2")
+				w.VerifyQuestion()
+			},
+			wantCall: wire.SearchTask,
+		},
+		"a context is listed again at a corrected endpoint": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.MoveAgent("endpoint-2")
+			},
+			wantCall: wire.ListContext,
+		},
+	})
 }
 
 func TestTaskThatAnotherEndpointDoesNotKnow(t *testing.T) {
-	denied := func(w *world) *world {
-		w.pointedAt("endpoint-2").at(time.Hour).result(wire.GetTask, wire.Absent).Result.Since = start
-		return w
+	denyAtNewEndpoint := func(w *world) {
+		w.MoveAgent("endpoint-2")
+		w.SetClock(time.Hour)
+		w.Respond(wire.GetTask, wire.Absent)
+		w.RepeatOutcomeFor(time.Hour)
 	}
-	found := oldWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
-	foundElsewhere := oldWorld().recorded(1, wire.NotSent)
-	editAttempt(foundElsewhere.Delegation, func(a *record.Attempt) { a.Endpoint = "endpoint-2" })
-	foundElsewhere.task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
-	runRows(t,
-		resting("a task that an attempt has made is Stalled",
-			denied(oldWorld().bound(v1alpha1.TaskStateWorking)),
-			v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint, stalled(true)),
-		resting("a task that a lookup has found is Stalled",
-			denied(found), v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint, stalled(true)),
-		resting("the job continues at the earlier endpoint",
-			denied(oldWorld().bound(v1alpha1.TaskStateWorking)).advance().pointedAt("endpoint-1").
-				polled(taskIn(v1alpha1.TaskStateWorking)),
-			v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
-		resting("a task that a lookup has found is Stalled at the endpoint of a failed attempt",
-			denied(foundElsewhere), v1alpha1.PhaseWorking, v1alpha1.ReasonWrongEndpoint),
-	)
+
+	runCases(t, map[string]testCase{
+		"a task that an attempt has made is Stalled": {
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateWorking)
+				denyAtNewEndpoint(w)
+			},
+			wantPhase:   v1alpha1.PhaseWorking,
+			wantReason:  v1alpha1.ReasonWrongEndpoint,
+			wantStalled: new(true),
+		},
+		"a task that a lookup has found is Stalled": {
+			given: func(w *world) {
+				w.FindTask("t-5a", v1alpha1.TaskStateWorking)
+				w.Settle()
+				denyAtNewEndpoint(w)
+			},
+			wantPhase:   v1alpha1.PhaseWorking,
+			wantReason:  v1alpha1.ReasonWrongEndpoint,
+			wantStalled: new(true),
+		},
+		"a task that a lookup has found is Stalled at the endpoint of a failed attempt": {
+			given: func(w *world) {
+				w.RecordAttempt(1, wire.NotSent)
+				w.EditAttempt(func(a *record.Attempt) { a.Endpoint = "endpoint-2" })
+				w.FindTask("t-5a", v1alpha1.TaskStateWorking)
+				w.Settle()
+
+				denyAtNewEndpoint(w)
+			},
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWrongEndpoint,
+		},
+		"the job continues at the earlier endpoint": {
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateWorking)
+				denyAtNewEndpoint(w)
+				w.Settle()
+
+				w.MoveAgent("endpoint-1")
+				w.Poll(taskIn(v1alpha1.TaskStateWorking))
+			},
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+		},
+	})
 }
 
 func TestTheBodyIsFixedOnceAnAttemptMayHaveArrived(t *testing.T) {
-	changed := func(outcome wire.Outcome) *world {
-		w := oldWorld().deduplicating().recorded(1, outcome).at(time.Hour)
-		w.Body.Digest = "sha256:other"
-		return w
+	changeInputAfter := func(w *world, outcome wire.Outcome) {
+		w.EnableDeduplication()
+		w.RecordAttempt(1, outcome)
+		w.SetClock(time.Hour)
+		w.ChangeInput()
 	}
-	resent := unknownFor(0).resolved(v1alpha1.ResolutionResend, "").notFound()
-	resent.Body.Digest = "sha256:other"
-	runRows(t,
-		calling("the new body is sent after an attempt that certainly failed", changed(wire.NotSent), wire.SendMessage),
-		calling("an attempt in doubt is looked up", changed(wire.Ambiguous), wire.ListTasks),
-		resting("an attempt in doubt that isn't found waits for the earlier body",
-			changed(wire.Ambiguous).notFound(), v1alpha1.PhaseSending, v1alpha1.ReasonInputChanged),
-		resting("an attempt in doubt that is found completes",
-			changed(wire.Ambiguous).task(wire.ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start),
-			v1alpha1.PhaseCompleted,
-			v1alpha1.ReasonCompleted),
-		resting("the user's Resend waits for the earlier body", resent, v1alpha1.PhaseSending, v1alpha1.ReasonInputChanged),
-	)
+
+	runCases(t, map[string]testCase{
+		"the new body is sent after an attempt that certainly failed": {
+			given:    func(w *world) { changeInputAfter(w, wire.NotSent) },
+			wantCall: wire.SendMessage,
+		},
+		"an attempt in doubt is looked up": {
+			given:    func(w *world) { changeInputAfter(w, wire.Ambiguous) },
+			wantCall: wire.ListTasks,
+		},
+		"an attempt in doubt that isn't found waits for the earlier body": {
+			given: func(w *world) {
+				changeInputAfter(w, wire.Ambiguous)
+				w.FindNothing()
+			},
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonInputChanged,
+		},
+		"an attempt in doubt that is found completes": {
+			given: func(w *world) {
+				changeInputAfter(w, wire.Ambiguous)
+				w.FindTask("t-5a", v1alpha1.TaskStateCompleted)
+			},
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+		},
+		"the user's Resend waits for the earlier body": {
+			given: func(w *world) {
+				w.StayUnknownFor(0)
+				w.ChangeInput()
+				w.Resolve(v1alpha1.ResolutionResend)
+				w.FindNothing()
+			},
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonInputChanged,
+		},
+	})
 }
 
 func TestLookupsAndPromisesHoldOnlyForOneCaller(t *testing.T) {
-	rotated := oldWorld().notFound()
-	rotated.Calls[CallKey{Operation: wire.ListTasks}].Credentials, rotated.Agent.Credentials = "1", "2"
-	refusedEarlier := oldWorld().result(wire.ListTasks, wire.Refused)
-	refusedEarlier.Calls.DropPayload()
-	asOther := func(w *world) *world {
-		w.Agent.Caller = "another caller"
-		return w
-	}
-	runRows(t,
-		calling("a lookup with earlier credentials is repeated", rotated, wire.ListTasks),
-		calling("a lookup that was refused in an earlier reconcile is repeated before the attempt", refusedEarlier, wire.ListTasks),
-		calling("another caller sends no replay",
-			asOther(oldWorld().deduplicating().recorded(1, wire.Ambiguous).at(time.Hour)), wire.ListTasks),
-		resting("another caller's lookup proves nothing",
-			asOther(oldWorld().lookup(v1alpha1.LookupAuthoritative).recorded(1, wire.Ambiguous).at(time.Hour).notFound()),
-			v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
-	)
+	runCases(t, map[string]testCase{
+		"a lookup with earlier credentials is repeated": {
+			given: func(w *world) {
+				w.FindNothing()
+				w.Result.Credentials = "1"
+				w.Agent.Credentials = "2"
+			},
+			wantCall: wire.ListTasks,
+		},
+		"a lookup that was refused in an earlier reconcile is repeated before the attempt": {
+			given: func(w *world) {
+				w.Respond(wire.ListTasks, wire.Refused)
+				w.EndReconcile()
+			},
+			wantCall: wire.ListTasks,
+		},
+		"another caller sends no replay": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				stayInDoubtUntil(w, time.Hour)
+				w.Agent.Caller = "another caller"
+			},
+			wantCall: wire.ListTasks,
+		},
+		"another caller's lookup proves nothing": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupAuthoritative)
+				stayInDoubtUntil(w, time.Hour)
+				w.Agent.Caller = "another caller"
+				w.FindNothing()
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+	})
 }
 
 func TestAbsenceIsProofOnlyIfNothingSuggestsAnArrival(t *testing.T) {
-	const authoritative = v1alpha1.LookupAuthoritative
-	const consistent = timeout + consistencyDelay
-	lost := oldWorld().lookup(authoritative).recorded(1, wire.Ambiguous).at(consistent)
-	responded := oldWorld().lookup(authoritative).journalled(1).result(wire.SendMessage, wire.Accepted)
-	responded.Result.DirectMessage = new("paid")
-	lostReply := func(changes ...func(*wire.Task)) *world {
-		return replyToJob(askingJob(changes...)).lookup(authoritative).sendNext(wire.Ambiguous).advance().at(consistent)
+	loseReply := func(w *world, questionChanges ...func(*wire.Task)) {
+		w.ReplyToQuestion(questionChanges...)
+		w.SetLookup(v1alpha1.LookupAuthoritative)
+		w.Send(wire.Ambiguous)
+		w.Settle()
+
+		w.SetClock(timeout + consistencyDelay)
 	}
-	asked := withTime(0)
-	unchanged := askingTask(firstQuestion, asked, withHistory())
-	unknown := func(name string, w *world) row {
-		return resting(name, w, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown)
-	}
-	runRows(t,
-		calling("a lookup that began before the consistency delay is repeated",
-			lost.notFound().begunAt(consistent-time.Second), wire.ListTasks),
-		resting("a message that got a direct response before a restore isn't sent again",
-			responded.advance().restored().at(time.Hour).notFound(),
-			v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted),
-		calling("a reply is sent again if the task is unchanged", lostReply(asked).polled(unchanged), wire.SendMessage),
-		calling("a poll that began before the consistency delay is repeated",
-			lostReply(asked).polled(unchanged).begunAt(consistent-time.Second), wire.GetTask),
-		unknown("a reply is Unknown if the question has another timestamp",
-			lostReply(asked).polled(askingTask(firstQuestion, withTime(time.Second), withHistory()))),
-		unknown("a reply is Unknown if the question had no timestamp", lostReply().polled(askingTask(firstQuestion, withHistory()))),
-		unknown("a reply is Unknown if the task works",
-			lostReply(asked).polled(taskIn(v1alpha1.TaskStateWorking, asked, withHistory()))),
-	)
+
+	runCases(t, map[string]testCase{
+		"a lookup that began before the consistency delay is repeated": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupAuthoritative)
+				stayInDoubtUntil(w, timeout+consistencyDelay)
+				w.FindNothing()
+				w.Result.Started = w.Now.Add(-time.Second)
+			},
+			wantCall: wire.ListTasks,
+		},
+		"a message that got a direct response before a restore isn't sent again": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupAuthoritative)
+				w.JournalAttempt(1)
+				w.Respond(wire.SendMessage, wire.Accepted)
+				w.Result.DirectMessage = new("paid")
+				w.Settle()
+
+				w.RestoreWithoutStatus()
+				w.SetClock(time.Hour)
+				w.FindNothing()
+			},
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+		},
+		"a reply is sent again if the task is unchanged": {
+			given: func(w *world) {
+				loseReply(w, withTime(0))
+				w.Poll(askingTask(firstQuestion, withTime(0), withHistory()))
+			},
+			wantCall: wire.SendMessage,
+		},
+		"a poll that began before the consistency delay is repeated": {
+			given: func(w *world) {
+				loseReply(w, withTime(0))
+				w.Poll(askingTask(firstQuestion, withTime(0), withHistory()))
+				w.Result.Started = w.Now.Add(-time.Second)
+			},
+			wantCall: wire.GetTask,
+		},
+		"a reply is Unknown if the question has another timestamp": {
+			given: func(w *world) {
+				loseReply(w, withTime(0))
+				w.Poll(askingTask(firstQuestion, withTime(time.Second), withHistory()))
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		"a reply is Unknown if the question had no timestamp": {
+			given: func(w *world) {
+				loseReply(w)
+				w.Poll(askingTask(firstQuestion, withHistory()))
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		"a reply is Unknown if the task works": {
+			given: func(w *world) {
+				loseReply(w, withTime(0))
+				w.Poll(taskIn(v1alpha1.TaskStateWorking, withTime(0), withHistory()))
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+	})
+}
+
+// changeRetentions sets how long the agent promises to deduplicate messages, and to list their tasks.
+func changeRetentions(w *world, duration time.Duration) {
+	w.Agent.Retention = duration
+	w.Agent.LookupRetention = duration
 }

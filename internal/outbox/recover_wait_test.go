@@ -11,64 +11,240 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// erredAfter records an error response to the first attempt.
-func (w *world) erredAfter(elapsed time.Duration) *world {
-	w.attempted(1).at(elapsed).result(wire.SendMessage, wire.Ambiguous).Result.ErrorReturned = true
-	return w.advance()
-}
+const (
+	// quickErrorTime and lateErrorTime are when the agent returns an error: soon enough to end the attempt, or too late.
+	quickErrorTime = 2 * time.Second
+	lateErrorTime  = 11 * time.Second
+
+	// afterErrorDelay is more than the consistency delay after either error, and long before the attempt's deadline.
+	afterErrorDelay = 80 * time.Second
+)
 
 func TestAQuickErrorEndsTheAttempt(t *testing.T) {
-	const quick, late, settled = 2 * time.Second, 11 * time.Second, 80 * time.Second
+	runCases(t, map[string]testCase{
+		"the consistency delay still applies": {
+			given: func(w *world) {
+				returnErrorAfter(w, quickErrorTime)
+				w.SetClock(consistencyDelay)
+				w.FindNothing()
+			},
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonRecovering,
+		},
+		"the consistency delay counts from the response": {
+			given: func(w *world) {
+				returnErrorAfter(w, quickErrorTime)
+				w.SetClock(afterErrorDelay)
+				w.FindNothing()
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		"the error counts after a restart": {
+			given: func(w *world) {
+				returnErrorAfter(w, quickErrorTime)
+				w.SetClock(afterErrorDelay)
+				w.Restart()
+				w.FindNothing()
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		"the error counts after another manager has reported the attempt": {
+			given: func(w *world) {
+				journalLongAttempt(w, 1)
+				w.Settle()
 
-	unknown := func(name string, w *world) row {
-		return resting(name, w, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown)
+				returnErrorAfter(w, quickErrorTime)
+				w.SetClock(afterErrorDelay)
+				w.FindNothing()
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		"without lookups there is nothing to wait for": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupNone)
+				returnErrorAfter(w, quickErrorTime)
+				w.SetClock(quickErrorTime + time.Second)
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+	})
+}
+
+func TestRecoveryWaitsForTheDeadlineOfTheAttempt(t *testing.T) {
+	tests := map[string]func(w *world){
+		"after a late error": func(w *world) {
+			returnErrorAfter(w, lateErrorTime)
+			w.SetClock(afterErrorDelay)
+			w.FindNothing()
+		},
+		"after a late error without lookups": func(w *world) {
+			w.SetLookup(v1alpha1.LookupNone)
+			returnErrorAfter(w, lateErrorTime)
+			w.SetClock(afterErrorDelay)
+		},
+		"after a lost connection": func(w *world) {
+			journalLongAttempt(w, 1)
+			w.Respond(wire.SendMessage, wire.Ambiguous)
+			w.Settle()
+
+			w.SetClock(afterErrorDelay)
+			w.FindNothing()
+		},
+		"after a quick error of an earlier attempt": func(w *world) {
+			returnErrorAfter(w, quickErrorTime)
+			journalLongAttempt(w, 2)
+
+			w.SetClock(afterErrorDelay)
+			w.Restart()
+			w.FindNothing()
+		},
+		"after a quick error if the lookup is Authoritative": func(w *world) {
+			w.SetLookup(v1alpha1.LookupAuthoritative)
+			returnErrorAfter(w, quickErrorTime)
+			w.SetClock(afterErrorDelay)
+			w.FindNothing()
+		},
+		"after a quick error if onUnknown is Resend": func(w *world) {
+			w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+			returnErrorAfter(w, quickErrorTime)
+			w.SetClock(afterErrorDelay)
+			w.FindNothing()
+		},
+		"after a quick error without lookups if onUnknown is Resend": func(w *world) {
+			w.SetLookup(v1alpha1.LookupNone)
+			w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+			returnErrorAfter(w, quickErrorTime)
+			w.SetClock(afterErrorDelay)
+		},
 	}
-	sending := func(name string, w *world) row {
-		return resting(name, w, v1alpha1.PhaseSending, v1alpha1.ReasonRecovering)
+
+	for name, given := range tests {
+		t.Run(name, testCase{given: given, wantPhase: v1alpha1.PhaseSending, wantReason: v1alpha1.ReasonRecovering}.run)
 	}
-	withoutLookup := func() *world { return oldWorld().lookup(v1alpha1.LookupNone) }
-	resends := func(spec *v1alpha1.DelegationSpec) { spec.OnUnknown = v1alpha1.UnknownResend }
-
-	runRows(t,
-		sending("the consistency delay still applies", oldWorld().erredAfter(quick).at(consistencyDelay).notFound()),
-		unknown("it counts from the response", oldWorld().erredAfter(quick).at(settled).notFound()),
-		unknown("after a restart", oldWorld().erredAfter(quick).at(settled).restarted().notFound()),
-		unknown("after another manager has reported the attempt",
-			oldWorld().attempted(1).advance().erredAfter(quick).at(settled).notFound()),
-		unknown("without lookups there is nothing to wait for", withoutLookup().erredAfter(quick).at(quick+time.Second)),
-
-		sending("a late error", oldWorld().erredAfter(late).at(settled).notFound()),
-		sending("a late error without lookups", withoutLookup().erredAfter(late).at(settled)),
-		sending("a lost connection", oldWorld().attempted(1).result(wire.SendMessage, wire.Ambiguous).advance().at(settled).notFound()),
-		sending("the error of an earlier attempt", oldWorld().erredAfter(quick).attempted(2).at(settled).restarted().notFound()),
-
-		sending("Authoritative", oldWorld().lookup(v1alpha1.LookupAuthoritative).erredAfter(quick).at(settled).notFound()),
-		sending("onUnknown: Resend", oldWorld().withSpec(resends).erredAfter(quick).at(settled).notFound()),
-		sending("onUnknown: Resend without lookups", withoutLookup().withSpec(resends).erredAfter(quick).at(settled)),
-	)
 }
 
 func TestLookupsContinueAfterAQuickError(t *testing.T) {
-	const phase, reason = v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
-	const early, late = 2 * time.Minute, defaultAttemptTimeout + consistencyDelay
-	unknown := func() *world { return oldWorld().erredAfter(time.Second).at(early).notFound().advance() }
-
-	resent := unknown().at(early + 10*time.Second)
-	resent.Calls.DropPayload()
-	resent.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 1}
-
-	runRows(t,
-		resting("frequently at first", unknown(), phase, reason, waits(early+maxBackoff)),
-		resting("rarely after the deadline", unknown().at(late).notFound(), phase, reason, waits(late+unknownLookupInterval)),
-		resting("rarely if the agent refuses them", unknown().result(wire.ListTasks, wire.Refused),
-			phase, reason, waits(early+unknownLookupInterval)),
-		calling("once more before a Resend", resent, wire.ListTasks),
+	const (
+		unknownSince  = 2 * time.Minute
+		afterDeadline = defaultAttemptTimeout + consistencyDelay
 	)
+	becomeUnknown := func(w *world) {
+		returnErrorAfter(w, time.Second)
+		w.SetClock(unknownSince)
+		w.FindNothing()
+		w.Settle()
+	}
+
+	runCases(t, map[string]testCase{
+		"frequently at first": {
+			given:         becomeUnknown,
+			wantWaitUntil: unknownSince + maxBackoff,
+			wantPhase:     v1alpha1.PhaseUnknown,
+			wantReason:    v1alpha1.ReasonOutcomeUnknown,
+		},
+		"rarely after the deadline": {
+			given: func(w *world) {
+				becomeUnknown(w)
+				w.SetClock(afterDeadline)
+				w.FindNothing()
+			},
+			wantWaitUntil: afterDeadline + unknownLookupInterval,
+			wantPhase:     v1alpha1.PhaseUnknown,
+			wantReason:    v1alpha1.ReasonOutcomeUnknown,
+		},
+		"rarely if the agent refuses them": {
+			given: func(w *world) {
+				becomeUnknown(w)
+				w.Respond(wire.ListTasks, wire.Refused)
+			},
+			wantWaitUntil: unknownSince + unknownLookupInterval,
+			wantPhase:     v1alpha1.PhaseUnknown,
+			wantReason:    v1alpha1.ReasonOutcomeUnknown,
+		},
+		"once more before a Resend": {
+			given: func(w *world) {
+				becomeUnknown(w)
+				w.EndReconcile()
+
+				w.SetClock(unknownSince + 10*time.Second)
+				w.Resolve(v1alpha1.ResolutionResend)
+			},
+			wantCall: wire.ListTasks,
+		},
+	})
 }
 
 func TestATimeoutNamesTheSetting(t *testing.T) {
-	w := oldWorld().attempted(1).at(defaultAttemptTimeout).result(wire.SendMessage, wire.Ambiguous).code(wire.CodeTimeout)
+	w := newWorld(t)
+	journalLongAttempt(w, 1)
 
-	w.advance().requireReason(t, v1alpha1.ReasonRecovering, "attemptTimeout")
-	w.at(time.Hour).notFound().advance().requireReason(t, v1alpha1.ReasonOutcomeUnknown, "attemptTimeout")
+	timeOutLongAttempt(w)
+	w.ExpectReason(v1alpha1.ReasonRecovering, "attemptTimeout")
+
+	w.SetClock(time.Hour)
+	w.FindNothing()
+	w.Settle()
+	w.ExpectReason(v1alpha1.ReasonOutcomeUnknown, "attemptTimeout")
+}
+
+func TestLostResponseDoesNotWaitForALongAttemptTimeout(t *testing.T) {
+	w := newWorld(t)
+	w.SetLookup(v1alpha1.LookupNone)
+	journalLongAttempt(w, 1)
+	w.Respond(wire.SendMessage, wire.Ambiguous)
+	w.Result.Code = wire.CodeResponseLost
+	w.Settle()
+
+	w.SetClock(ReportWaitAfter)
+	w.Settle()
+
+	w.ExpectReason(v1alpha1.ReasonOutcomeUnknown)
+}
+
+// The manager that made the attempt may still be waiting for the response.
+func TestSuccessorWaitsForALongAttemptTimeout(t *testing.T) {
+	w := newWorld(t)
+	w.SetLookup(v1alpha1.LookupNone)
+	journalLongAttempt(w, 1)
+	w.Restart()
+	w.Settle()
+
+	w.SetClock(4 * time.Minute)
+	w.Settle()
+
+	w.ExpectReason(v1alpha1.ReasonRecovering)
+}
+
+// journalLongAttempt journals an attempt with the API's default attemptTimeout.
+func journalLongAttempt(w *world, number int32) {
+	w.t.Helper()
+
+	w.JournalAttempt(number)
+	w.SetAttemptDeadline(defaultAttemptTimeout)
+}
+
+// timeOutLongAttempt records that the attempt of journalLongAttempt got no response before its deadline.
+func timeOutLongAttempt(w *world) {
+	w.t.Helper()
+
+	w.SetClock(defaultAttemptTimeout)
+	w.Respond(wire.SendMessage, wire.Ambiguous)
+	w.Result.Code = wire.CodeTimeout
+	w.Settle()
+}
+
+// returnErrorAfter records an error response to a first attempt with the API's default attemptTimeout.
+func returnErrorAfter(w *world, elapsed time.Duration) {
+	w.t.Helper()
+
+	journalLongAttempt(w, 1)
+
+	w.SetClock(elapsed)
+	w.Respond(wire.SendMessage, wire.Ambiguous)
+	w.Result.ErrorReturned = true
+	w.Settle()
 }

@@ -9,83 +9,134 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// handedOver is a job whose send is still open in this process, while a successor has begun the recovery. The
-// successor's lookup has found the task, unless that is nil.
-func handedOver(found *wire.Task) *world {
-	w := oldWorld().journalled(1).at(5 * time.Second).restarted().advance()
-	if found != nil {
-		w.add(CallKey{Operation: wire.ListTasks}, wire.Result{Outcome: wire.Accepted, Task: found}).advance()
+func TestResponseCountsAfterAHandover(t *testing.T) {
+	tests := map[string]struct {
+		// found is the task that the successor's lookup has found, if any.
+		found     *wire.Task
+		response  wire.Result
+		wantPhase v1alpha1.Phase
+	}{
+		"a result completes the job": {
+			response:  wire.Result{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateCompleted, withDraft("report"))},
+			wantPhase: v1alpha1.PhaseCompleted,
+		},
+		"a result completes a task that was found": {
+			found:     taskIn(v1alpha1.TaskStateWorking),
+			response:  wire.Result{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateCompleted, withDraft("report"))},
+			wantPhase: v1alpha1.PhaseCompleted,
+		},
+		"a question is shown": {
+			response:  wire.Result{Outcome: wire.Accepted, Task: askingTask("Pay?")},
+			wantPhase: v1alpha1.PhaseInputRequired,
+		},
+		"a question of a task that was found is shown": {
+			found:     taskIn(v1alpha1.TaskStateWorking),
+			response:  wire.Result{Outcome: wire.Accepted, Task: askingTask("Pay?")},
+			wantPhase: v1alpha1.PhaseInputRequired,
+		},
+		"a question that was found without its text isn't counted twice": {
+			found:     askingTask("", withoutMessage),
+			response:  wire.Result{Outcome: wire.Accepted, Task: askingTask("Pay?")},
+			wantPhase: v1alpha1.PhaseInputRequired,
+		},
+		"a direct message completes the job": {
+			response:  wire.Result{Outcome: wire.Accepted, DirectMessage: new("paid")},
+			wantPhase: v1alpha1.PhaseCompleted,
+		},
+		"a direct message completes a job whose placeholder task was found": {
+			found:     taskIn(v1alpha1.TaskStateWorking),
+			response:  wire.Result{Outcome: wire.Accepted, DirectMessage: new("paid")},
+			wantPhase: v1alpha1.PhaseCompleted,
+		},
+		"a refusal ends the job": {
+			response:  wire.Result{Outcome: wire.Refused},
+			wantPhase: v1alpha1.PhaseRejected,
+		},
+		"a 429 ends the doubt": {
+			response:  wire.Result{Outcome: wire.NotSent, RetryAfter: time.Minute},
+			wantPhase: v1alpha1.PhaseSending,
+		},
 	}
 
-	w.Self = self
-	return w.at(20 * time.Second)
-}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			handOverDuringSend(w, test.found)
+			w.Respond(wire.SendMessage, test.response.Outcome)
+			w.Result.Result = test.response
 
-func TestResponseCountsAfterAHandover(t *testing.T) {
-	var (
-		working  = taskIn(v1alpha1.TaskStateWorking)
-		result   = wire.Result{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateCompleted, withDraft("report"))}
-		question = wire.Result{Outcome: wire.Accepted, Task: askingTask("Pay?")}
-		message  = wire.Result{Outcome: wire.Accepted, DirectMessage: new("paid")}
-	)
-	for _, c := range []struct {
-		name     string
-		found    *wire.Task
-		response wire.Result
-		want     v1alpha1.Phase
-	}{
-		{"a result", nil, result, v1alpha1.PhaseCompleted},
-		{"a result of a task that was found", working, result, v1alpha1.PhaseCompleted},
-		{"a question", nil, question, v1alpha1.PhaseInputRequired},
-		{"a question of a task that was found", working, question, v1alpha1.PhaseInputRequired},
-		{"the text of a question that was found", askingTask("", withoutMessage), question, v1alpha1.PhaseInputRequired},
-		{"a direct message", nil, message, v1alpha1.PhaseCompleted},
-		{"a direct message whose placeholder task was found", working, message, v1alpha1.PhaseCompleted},
-		{"a refusal", nil, wire.Result{Outcome: wire.Refused}, v1alpha1.PhaseRejected},
-		{"a 429", nil, wire.Result{Outcome: wire.NotSent, RetryAfter: time.Minute}, v1alpha1.PhaseSending},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			w := handedOver(c.found).result(wire.SendMessage, c.response.Outcome)
-			w.Result.Result = c.response
+			update := nextStep[Update](w)
 
-			update, _ := Next(w.state()).(Update)
-			if !update.WritesOutcome || update.Status.Phase != c.want || len(update.Status.Questions) > 1 {
-				t.Fatalf("got %+v; want an update to %s with at most one question", update, c.want)
+			expectEqual(t, "WritesOutcome", update.WritesOutcome, true)
+			expectEqual(t, "the phase", update.Status.Phase, test.wantPhase)
+			if questions := update.Status.Questions; len(questions) > 1 {
+				t.Errorf("the questions are %+v, want at most one", questions)
 			}
 			if update.Status.Delivery.State == v1alpha1.DeliveryInDoubt {
-				t.Error("the attempt is still in doubt")
+				t.Error("the attempt is still in doubt, want the response to decide it")
 			}
-			if c.response.Outcome == wire.Accepted && update.ResultToStore != w.Result {
-				t.Error("the content of the response isn't stored")
+			if test.response.Outcome == wire.Accepted {
+				expectEqual(t, "the result to store", update.ResultToStore, w.Result)
 			}
 		})
 	}
 }
 
 func TestLateResponseDoesNotReplaceANewerQuestion(t *testing.T) {
-	for _, late := range []*wire.Task{askingTask("Pay?"), taskIn(v1alpha1.TaskStateWorking)} {
-		w := handedOver(askingTask("Ship?", withOtherID))
-		w.result(wire.SendMessage, wire.Accepted).Result.Task = late
+	tests := map[string]*wire.Task{
+		"with an earlier question": askingTask("Pay?"),
+		"with a working task":      taskIn(v1alpha1.TaskStateWorking),
+	}
 
-		if got := w.advance().Delegation.Status.Question; got != "Ship?" {
-			t.Errorf("after a late response in the state %s, the question is %q", late.State, got)
-		}
+	for name, late := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			handOverDuringSend(w, askingTask("Ship?", withOtherID))
+
+			w.Respond(wire.SendMessage, wire.Accepted)
+			w.Result.Task = late
+			w.Settle()
+
+			expectEqual(t, "the question", w.Delegation.Status.Question, "Ship?")
+		})
 	}
 }
 
 // The successor's replay has returned with InProgress, but the draining manager's send is still open.
 func TestCancelAfterAReplayWaitsForTheFirstResponse(t *testing.T) {
-	w := oldWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(2, wire.InProgress)
-	editAttempt(w.Delegation, func(a *record.Attempt) { a.Deadline = a.Started.Add(5 * time.Minute) })
-	w.Delegation.Spec.Cancel = true
+	w := newWorld(t)
+	w.EnableDeduplication()
+	w.SetLookup(v1alpha1.LookupNone)
+	w.RecordAttempt(2, wire.InProgress)
+	w.SetAttemptDeadline(5 * time.Minute)
+	w.Cancel()
 
-	if got := w.at(4 * time.Minute).advance().Delegation.Status.Phase; got != v1alpha1.PhaseSending {
-		t.Errorf("before the attempt's deadline the job is %s, want Sending", got)
+	w.SetClock(4 * time.Minute)
+	w.Settle()
+	expectEqual(t, "the phase before the attempt's deadline", w.Delegation.Status.Phase, v1alpha1.PhaseSending)
+
+	w.SetClock(6 * time.Minute)
+	w.Settle()
+	expectEqual(t, "the phase after the attempt's deadline", w.Delegation.Status.Phase, v1alpha1.PhaseUnknown)
+}
+
+// handOverDuringSend makes a job whose send is still open in this process, while a successor has begun the recovery.
+// The successor's lookup has found the task, unless that is nil.
+func handOverDuringSend(w *world, found *wire.Task) {
+	w.t.Helper()
+
+	w.JournalAttempt(1)
+	w.SetClock(5 * time.Second)
+	w.Restart()
+	w.Settle()
+
+	if found != nil {
+		w.AddCall(wire.ListTasks, wire.Result{Outcome: wire.Accepted, Task: found})
+		w.Settle()
 	}
-	if got := w.at(6 * time.Minute).advance().Delegation.Status.Phase; got != v1alpha1.PhaseUnknown {
-		t.Errorf("after the attempt's deadline the job is %s, want Unknown", got)
-	}
+
+	w.Self = self
+	w.SetClock(20 * time.Second)
 }

@@ -11,205 +11,586 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
+func TestNextStepAfterAnAcceptedAttempt(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"binds the task in the response": {
+			given: func(w *world) {
+				endFirstAttempt(w, wire.Accepted)
+				w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateSubmitted)
+			},
+			wantWrites:      new(1),
+			wantPhase:       v1alpha1.PhaseSubmitted,
+			wantReason:      v1alpha1.ReasonWorking,
+			wantRecoveredBy: new(v1alpha1.Recovery("")),
+		},
+		"finishes in one write if the task has finished": {
+			given: func(w *world) {
+				endFirstAttempt(w, wire.Accepted)
+				w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted)
+			},
+			wantWrites:    new(1),
+			wantPhase:     v1alpha1.PhaseCompleted,
+			wantReason:    v1alpha1.ReasonCompleted,
+			wantDelivered: metav1.ConditionTrue,
+		},
+		"finishes after a direct response": {
+			given: func(w *world) {
+				endFirstAttempt(w, wire.Accepted)
+				w.Result.DirectMessage = new("done")
+				w.Result.DirectMessageParts = []wire.ArtifactPart{{Content: []byte("done")}}
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseCompleted,
+			wantReason:  v1alpha1.ReasonCompleted,
+			wantMessage: []string{"without a task"},
+		},
+		"binds the task in a late response to an earlier attempt": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.JournalAttempt(2)
+				w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking)
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+		},
+	})
+}
+
+func TestNextStepAfterAFailedAttempt(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"NotSent waits for a backoff": {
+			given:         func(w *world) { endFirstAttempt(w, wire.NotSent) },
+			wantWrites:    new(1),
+			wantPhase:     v1alpha1.PhaseSending,
+			wantReason:    v1alpha1.ReasonAgentUnreachable,
+			wantMessage:   []string{"NotSentReason"},
+			wantDelivered: metav1.ConditionFalse,
+		},
+		"NotSent is sent again after the backoff": {
+			given: func(w *world) {
+				w.RecordAttempt(1, wire.NotSent)
+				w.SetClock(3 * time.Second)
+			},
+			wantWrites:  new(0),
+			wantCall:    wire.SendMessage,
+			wantAttempt: 2,
+			wantPhase:   v1alpha1.PhaseSending,
+			wantReason:  v1alpha1.ReasonAgentUnreachable,
+			wantMessage: []string{"NotSentReason"},
+		},
+		"NotSent is sent immediately to a corrected URL": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.RecordAttempt(1, wire.NotSent)
+				w.SetClock(time.Millisecond)
+				w.MoveAgent("endpoint-2")
+				w.FindContextFree()
+			},
+			wantWrites:  new(0),
+			wantCall:    wire.SendMessage,
+			wantPhase:   v1alpha1.PhaseSending,
+			wantReason:  v1alpha1.ReasonAgentUnreachable,
+			wantMessage: []string{"NotSentReason"},
+		},
+		"Refused ends the Delegation as Rejected": {
+			given:         func(w *world) { endFirstAttempt(w, wire.Refused) },
+			wantWrites:    new(1),
+			wantPhase:     v1alpha1.PhaseRejected,
+			wantReason:    v1alpha1.ReasonRejected,
+			wantMessage:   []string{"the agent refused the message"},
+			wantDelivered: metav1.ConditionFalse,
+		},
+		"Unauthorized waits for new credentials": {
+			given:         func(w *world) { endFirstAttempt(w, wire.Unauthorized) },
+			wantWrites:    new(1),
+			wantPhase:     v1alpha1.PhasePending,
+			wantReason:    v1alpha1.ReasonAuthenticationFailed,
+			wantDelivered: metav1.ConditionFalse,
+		},
+		"Unauthorized is sent again immediately with new credentials": {
+			given: func(w *world) {
+				w.RecordAttempt(1, wire.Unauthorized)
+				w.SetClock(time.Second)
+				w.Agent.Credentials = "secret-2"
+			},
+			wantWrites: new(0),
+			wantCall:   wire.SendMessage,
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonAuthenticationFailed,
+		},
+		"InProgress waits for a backoff": {
+			given:         func(w *world) { endFirstAttempt(w, wire.InProgress) },
+			wantWrites:    new(1),
+			wantPhase:     v1alpha1.PhaseSending,
+			wantReason:    v1alpha1.ReasonAgentBusy,
+			wantMessage:   []string{"earlier attempt"},
+			wantDelivered: metav1.ConditionUnknown,
+		},
+		"InProgress is sent again after the backoff, even if the agent doesn't promise to deduplicate": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupNone)
+				w.RecordAttempt(1, wire.InProgress)
+				w.SetClock(3 * time.Second)
+			},
+			wantWrites:  new(0),
+			wantCall:    wire.SendMessage,
+			wantAttempt: 2,
+			wantPhase:   v1alpha1.PhaseSending,
+			wantReason:  v1alpha1.ReasonAgentBusy,
+			wantMessage: []string{"earlier attempt"},
+		},
+		"InProgress is looked up and not sent to another URL": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.RecordAttempt(1, wire.InProgress)
+				w.SetClock(time.Millisecond)
+				w.MoveAgent("endpoint-2")
+			},
+			wantWrites: new(1),
+			wantCall:   wire.ListTasks,
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonRecovering,
+		},
+		"Unresolved is looked up and not sent again": {
+			given:         func(w *world) { endFirstAttempt(w, wire.Unresolved) },
+			wantWrites:    new(2),
+			wantCall:      wire.ListTasks,
+			wantPhase:     v1alpha1.PhaseSending,
+			wantReason:    v1alpha1.ReasonRecovering,
+			wantDelivered: metav1.ConditionUnknown,
+		},
+	})
+}
+
+// WrongEndpoint means that the agent didn't act on the message, because the RemoteAgent names a wrong URL or version.
+func TestMessageToAWrongEndpointWaitsForACorrection(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"shows the agent's response and the field to correct": {
+			given: func(w *world) {
+				w.JournalAttempt(1)
+				w.Respond(wire.SendMessage, wire.WrongEndpoint)
+			},
+			wantWrites:    new(1),
+			wantPhase:     v1alpha1.PhasePending,
+			wantReason:    v1alpha1.ReasonWrongEndpoint,
+			wantMessage:   []string{"the detail", "spec.interfaces"},
+			wantDelivered: metav1.ConditionFalse,
+		},
+		"doesn't show the response of another namespace's agent": {
+			given: func(w *world) {
+				w.Delegation.Spec.AgentRef = v1alpha1.AgentReference{Name: "finance", Namespace: "agents"}
+				w.JournalAttempt(1)
+				w.Respond(wire.SendMessage, wire.WrongEndpoint)
+			},
+			wantWrites:       new(1),
+			wantPhase:        v1alpha1.PhasePending,
+			wantReason:       v1alpha1.ReasonWrongEndpoint,
+			wantNotInMessage: []string{"the detail"},
+		},
+		"isn't sent again by a timer": {
+			given:      waitAnHourAtWrongEndpoint,
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonWrongEndpoint,
+		},
+		"isn't sent again with new credentials": {
+			given: func(w *world) {
+				waitAnHourAtWrongEndpoint(w)
+				w.Agent.Credentials = "secret-2"
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonWrongEndpoint,
+		},
+		"says why its RemoteAgent isn't ready": {
+			given: func(w *world) {
+				waitAnHourAtWrongEndpoint(w)
+				w.Agent = Agent{}
+				w.BreakAgent()
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonAgentUnreachable,
+			wantMessage: []string{"correct it"},
+		},
+		"keeps waiting if its RemoteAgent is ready again but not corrected": {
+			given: func(w *world) {
+				waitAnHourAtWrongEndpoint(w)
+				ready := w.Agent
+
+				w.Agent = Agent{}
+				w.BreakAgent()
+				w.WriteOnce()
+
+				w.Agent = ready
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonWrongEndpoint,
+			wantMessage: []string{"the detail"},
+		},
+		"waits again after the resend that the user requested": {
+			given:       resendToWrongEndpoint,
+			wantWrites:  new(0),
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonWrongEndpoint,
+			wantMessage: []string{"spec.interfaces"},
+		},
+	})
+}
+
+func TestMessageToAWrongEndpointStopsWaiting(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"is sent again to a corrected URL": {
+			given: func(w *world) {
+				waitAnHourAtWrongEndpoint(w)
+				w.MoveAgent("endpoint-2")
+				w.FindContextFree()
+			},
+			wantWrites:  new(0),
+			wantCall:    wire.SendMessage,
+			wantAttempt: 2,
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonWrongEndpoint,
+		},
+		"is sent again in a corrected version": {
+			given: func(w *world) {
+				waitAnHourAtWrongEndpoint(w)
+				w.Agent.Version = "0.3"
+			},
+			wantWrites:  new(0),
+			wantCall:    wire.SendMessage,
+			wantAttempt: 2,
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonWrongEndpoint,
+		},
+		"is sent again if the user decides so": {
+			given: func(w *world) {
+				waitAnHourAtWrongEndpoint(w)
+				w.Resolve(v1alpha1.ResolutionResend)
+			},
+			wantWrites:  new(1),
+			wantCall:    wire.SendMessage,
+			wantAttempt: 2,
+			wantPhase:   v1alpha1.PhaseSending,
+			wantReason:  v1alpha1.ReasonRecovering,
+			wantMessage: []string{"resending the message"},
+		},
+		"is sent a third time if the user decides so again": {
+			given: func(w *world) {
+				resendToWrongEndpoint(w)
+				w.Resolve(v1alpha1.ResolutionResend)
+			},
+			wantWrites:  new(1),
+			wantCall:    wire.SendMessage,
+			wantAttempt: 3,
+			wantPhase:   v1alpha1.PhaseSending,
+			wantReason:  v1alpha1.ReasonRecovering,
+			wantMessage: []string{"resending the message"},
+		},
+		"ends at the delivery deadline": {
+			given: func(w *world) {
+				waitAnHourAtWrongEndpoint(w)
+				w.SetDeliveryDeadline(time.Hour)
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUndelivered,
+			wantReason:  v1alpha1.ReasonUndelivered,
+			wantMessage: []string{"did not accept the message within"},
+		},
+		"loses its finalizer when it is deleted": {
+			given: func(w *world) {
+				waitAnHourAtWrongEndpoint(w)
+				w.DeleteAt(time.Hour)
+			},
+			wantWrites: new(0),
+			wantStep:   RemoveFinalizer{},
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonWrongEndpoint,
+		},
+		"is looked up if an earlier attempt is in doubt": {
+			given: func(w *world) {
+				w.RecordAttempt(1, wire.Ambiguous)
+				endSecondAttempt(w, wire.WrongEndpoint)
+			},
+			wantWrites:    new(1),
+			wantCall:      wire.ListTasks,
+			wantPhase:     v1alpha1.PhaseSending,
+			wantReason:    v1alpha1.ReasonRecovering,
+			wantDelivered: metav1.ConditionUnknown,
+		},
+	})
+}
+
 func TestOutcomeOfAnAttempt(t *testing.T) {
-	lost := oldWorld().journalledBy("other", 1).result(wire.SendMessage, wire.NotSent)
-	deleted := oldWorld().journalledBy("other", 1).result(wire.SendMessage, wire.NotSent).deleted(0)
-	// Another replica recorded the attempt as open before the response came.
-	noted := oldWorld().recorded(1, wire.Ambiguous).result(wire.SendMessage, wire.Refused)
-	held := oldWorld().journalledBy("other", 1)
-	held.Delegation.Status = v1alpha1.DelegationStatus{
-		Phase: v1alpha1.PhasePending,
-		Conditions: []metav1.Condition{
-			{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: "ObjectNotFound"},
+	runCases(t, map[string]testCase{
+		"a failed journal write proves nothing about the attempt of another process": {
+			given: func(w *world) {
+				w.JournalAttemptBy("other", 1)
+				w.Respond(wire.SendMessage, wire.NotSent)
+			},
+			wantWrites:    new(1),
+			wantCall:      wire.ListTasks,
+			wantPhase:     v1alpha1.PhaseSending,
+			wantReason:    v1alpha1.ReasonRecovering,
+			wantDelivered: metav1.ConditionUnknown,
 		},
-	}
-	held.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"}
-	changed := oldWorld().deduplicating().lookup(v1alpha1.LookupNone).recorded(1, wire.NotSent).
-		journalledBy("other", 2).at(time.Minute).at(timeout + consistencyDelay).notFound()
-	changed.Body.Digest = "sha256:other"
-	refused := oldWorld().deduplicating().recorded(1, wire.Ambiguous).journalled(2).
-		result(wire.SendMessage, wire.Refused).code(wire.CodeDigestMismatch).attempt(2)
-	refused.write()
-	named := func(t *testing.T, a Step, _ *v1alpha1.DelegationStatus) {
-		if r, ok := a.(RemoveFinalizer); ok && r.Event == nil {
-			t.Error("no Event names what may still run at the agent")
-		}
-	}
-	direct := oldWorld().journalled(1).result(wire.SendMessage, wire.Accepted)
-	direct.Result.DirectMessage, direct.Result.StoreError = new("paid"), "the webhook is down"
-	toReply := replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateCompleted, withDraft("report")))
-	toReply.Result.StoreError = direct.Result.StoreError
-	runRows(t,
-		row{
-			name:   "a failed journal write proves nothing about the attempt of another process",
-			world:  lost,
-			want:   Call{Operation: wire.ListTasks},
-			writes: 1,
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering,
-			check:  delivered(metav1.ConditionUnknown),
+		"a failed journal write doesn't remove the finalizer of a deleted Delegation with an attempt of another process": {
+			given: func(w *world) {
+				w.JournalAttemptBy("other", 1)
+				w.Respond(wire.SendMessage, wire.NotSent)
+				w.DeleteAt(0)
+			},
+			wantWrites: new(1),
+			wantCall:   wire.ListTasks,
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonRecovering,
 		},
-		row{
-			name:   "a failed journal write doesn't remove the finalizer of a deleted Delegation with an attempt of another process",
-			world:  deleted,
-			want:   Call{Operation: wire.ListTasks},
-			writes: 1,
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering,
+		"an outcome is written even if another replica wrote that the attempt is in doubt": {
+			given: func(w *world) {
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.Respond(wire.SendMessage, wire.Refused)
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseRejected,
+			wantReason:  v1alpha1.ReasonRejected,
+			wantMessage: []string{"the agent refused the message"},
 		},
-		row{
-			name:    "an outcome is written even if another replica wrote that the attempt is in doubt",
-			world:   noted,
-			want:    Wait{},
-			writes:  1,
-			phase:   v1alpha1.PhaseRejected,
-			reason:  v1alpha1.ReasonRejected,
-			message: "the agent refused the message",
+		"an attempt in doubt isn't shown as undelivered if its RemoteAgent doesn't exist": {
+			given: func(w *world) {
+				w.Delegation.Status.Phase = v1alpha1.PhasePending
+				w.Delegation.Status.Conditions = []metav1.Condition{
+					{Type: v1alpha1.ConditionDelivered, Status: metav1.ConditionFalse, Reason: "ObjectNotFound"},
+				}
+				w.JournalAttemptBy("other", 1)
+				w.RemoveAgent()
+			},
+			wantWrites:    new(1),
+			wantPhase:     v1alpha1.PhaseSending,
+			wantReason:    v1alpha1.ReasonWaitingForObjects,
+			wantMessage:   []string{"create it"},
+			wantDelivered: metav1.ConditionUnknown,
 		},
-		row{
-			name:    "an attempt in doubt isn't shown as undelivered if its RemoteAgent doesn't exist",
-			world:   held,
-			want:    Wait{},
-			writes:  1,
-			phase:   v1alpha1.PhaseSending,
-			reason:  v1alpha1.ReasonWaitingForObjects,
-			message: "create it",
-			check:   delivered(metav1.ConditionUnknown),
+		"an attempt in doubt isn't shown as undelivered if an input has changed": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.SetLookup(v1alpha1.LookupNone)
+				w.RecordAttempt(1, wire.NotSent)
+				w.JournalAttemptBy("other", 2)
+
+				w.SetClock(timeout + consistencyDelay)
+				w.FindNothing()
+				w.ChangeInput()
+			},
+			wantWrites:    new(1),
+			wantPhase:     v1alpha1.PhaseSending,
+			wantReason:    v1alpha1.ReasonInputChanged,
+			wantDelivered: metav1.ConditionUnknown,
 		},
-		row{
-			name:   "an attempt in doubt isn't shown as undelivered if its source changed",
-			world:  changed,
-			want:   Wait{},
-			writes: 1,
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonInputChanged,
-			check:  delivered(metav1.ConditionUnknown),
+		"a deleted Delegation whose replay was refused loses its finalizer with an Event if an earlier attempt is in doubt": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.RecordAttempt(1, wire.Ambiguous)
+
+				endSecondAttempt(w, wire.Refused)
+				w.Result.Code = wire.CodeDigestMismatch
+				w.WriteOnce()
+
+				w.DeleteAt(0)
+			},
+			wantWrites:     new(0),
+			wantStep:       RemoveFinalizer{},
+			wantFinalEvent: true,
+			wantPhase:      v1alpha1.PhaseRejected,
+			wantReason:     v1alpha1.ReasonMessageIDInUse,
+			wantMessage:    []string{"different content"},
 		},
-		row{
-			name:    "a deleted Delegation whose replay was refused loses its finalizer with an Event if an earlier attempt is in doubt",
-			world:   refused.deleted(0),
-			want:    RemoveFinalizer{},
-			phase:   v1alpha1.PhaseRejected,
-			reason:  v1alpha1.ReasonMessageIDInUse,
-			message: "different content",
-			check:   named,
+		"a lookup that fails in another way isn't written again": {
+			given: func(w *world) {
+				recordFailedLookup(w)
+				w.Respond(wire.ListTasks, wire.Ambiguous)
+				w.Result.Code = "BadGateway"
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonAgentUnreachable,
 		},
-		row{
-			name:   "a lookup that fails in another way isn't written again",
-			world:  unreachable().result(wire.ListTasks, wire.Ambiguous).code("BadGateway"),
-			want:   Wait{},
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonAgentUnreachable,
+		"a lookup that works doesn't overwrite the failed lookup of another replica": {
+			given: func(w *world) {
+				recordFailedLookup(w)
+				w.Respond(wire.ListTasks, wire.Absent)
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonAgentUnreachable,
 		},
-		row{
-			name:   "a lookup that works doesn't overwrite the failed lookup of another replica",
-			world:  unreachable().result(wire.ListTasks, wire.Absent),
-			want:   Wait{},
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonAgentUnreachable,
+		"a late NotSent doesn't send an Unknown message again": {
+			given: func(w *world) {
+				w.StayUnknownFor(0)
+				w.Respond(wire.SendMessage, wire.NotSent)
+				w.FindNothing()
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
 		},
-		resting("a late NotSent doesn't send an Unknown message again", unknownFor(0).result(wire.SendMessage, wire.NotSent).notFound(),
-			v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown),
-		resting("a direct response that can't be stored keeps the attempt in doubt",
-			direct, v1alpha1.PhaseSending, v1alpha1.ReasonResultsNotStored),
-		resting("a response to a reply that can't be stored keeps the attempt in doubt",
-			toReply, v1alpha1.PhaseSending, v1alpha1.ReasonResultsNotStored),
-	)
+	})
 }
 
-// unreachable has a failed lookup in its status.
-func unreachable() *world {
-	w := oldWorld().recorded(1, wire.Ambiguous).result(wire.ListTasks, wire.NotSent)
-	w.write()
-	return w
-}
-
-// TestOutcomeOnAStaleDelegation has decisions on an object that doesn't show this process's own writes. In
-// test/model that is STALE_OWN.
+// These decisions see an object that doesn't show this process's own writes. In test/model that is STALE_OWN.
 func TestOutcomeOnAStaleDelegation(t *testing.T) {
-	replaced := oldWorld().lookup(v1alpha1.LookupNone).journalled(1).result(wire.SendMessage, wire.NotSent).
-		code(wire.CodeJournalWriteFailed)
-	replaced.Result.Attempt.Started = start.Add(time.Second)
-	own := withGeneratedID().journalled(1).result(wire.SendMessage, wire.NotSent).code(wire.CodeJournalWriteFailed).notFound()
-	otherProcess := oldWorld().deduplicating().journalledBy("other", 1)
-	runRows(t,
-		row{
-			name:   "a failed journal write proves nothing about another attempt with the same number",
-			world:  replaced,
-			want:   Wait{},
-			writes: 1,
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering,
-			check:  delivered(metav1.ConditionUnknown),
+	runCases(t, map[string]testCase{
+		"a failed journal write proves nothing about another attempt with the same number": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupNone)
+				w.JournalAttempt(1)
+				failJournalWrite(w)
+				w.Result.Attempt.Started = start.Add(time.Second)
+			},
+			wantWrites:    new(1),
+			wantPhase:     v1alpha1.PhaseSending,
+			wantReason:    v1alpha1.ReasonRecovering,
+			wantDelivered: metav1.ConditionUnknown,
 		},
-		row{
-			name:   "an attempt counts as not sent if its journal write returned an error, even if the journal has it",
-			world:  own,
-			want:   Wait{},
-			writes: 1,
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonWriteRefused,
-			check:  delivered(metav1.ConditionFalse),
+		"an attempt counts as not sent if its journal write returned an error, even if the journal has it": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.JournalAttempt(1)
+				failJournalWrite(w)
+				w.FindNothing()
+			},
+			wantWrites:    new(1),
+			wantPhase:     v1alpha1.PhaseSending,
+			wantReason:    v1alpha1.ReasonWriteRefused,
+			wantDelivered: metav1.ConditionFalse,
 		},
-		row{
-			name:   "an attempt of another process gets time before a replay is sent",
-			world:  otherProcess,
-			want:   Wait{},
-			writes: 1,
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering,
+		"an attempt of another process gets time before a replay is sent": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.JournalAttemptBy("other", 1)
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonRecovering,
 		},
-	)
-}
-
-func TestDropSnapshotsKeepsOnlyTheResponseToTheMessage(t *testing.T) {
-	sent, polled := CallKey{Operation: wire.SendMessage}, CallKey{wire.GetTask, "t-5a"}
-	calls := Calls{}
-	for _, key := range []CallKey{sent, polled} {
-		calls.Add(key, &CallResult{Result: wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-5a"}}}, start)
-	}
-	calls.DropSnapshots()
-	if calls[sent].Task == nil || calls[polled].Task != nil {
-		t.Errorf("the response has task %v and the poll has task %v, want only the first", calls[sent].Task, calls[polled].Task)
-	}
+	})
 }
 
 func TestConditionSaysWhatTheAgentReturned(t *testing.T) {
-	ended := func(parts ...wire.ArtifactPart) *world {
-		w := oldWorld().bound(v1alpha1.TaskStateWorking).task(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted, start)
+	completeWith := func(w *world, parts ...wire.ArtifactPart) {
+		w.BindTask(v1alpha1.TaskStateWorking)
+		w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted)
 		w.Result.Task.Artifacts = []wire.Artifact{{Parts: parts}}
-		return w
 	}
-	earlier := ended()
-	earlier.Delegation.Status.Artifacts = []v1alpha1.ArtifactStatus{{Name: "receipt"}}
-	refused := func(detail string) *world {
-		w := withGeneratedID()
-		w.Delegation.Spec.ContextID = ""
-		w.advance().pinged().sendNext(wire.Refused).Result.Detail = detail
-		return w
+	refuseWith := func(w *world, detail string) {
+		w.UseGeneratedMessageID()
+		w.UseGeneratedContextID()
+		w.Settle()
+		w.Ping()
+
+		w.Send(wire.Refused)
+		w.Result.Detail = detail
 	}
-	newTask := replyToJob(askingJob()).sendNext(wire.Accepted)
-	newTask.Result.Task, newTask.Result.DirectMessage, newTask.Result.OtherTaskIDs = nil, new("booked"), []string{"t-new"}
-	newTask.Related.Job.Status.Questions[0].Reply.Time = stampTime(start) // the job has the response already
-	for name, c := range map[string]struct {
-		world *world
-		check func(*testing.T, Step, *v1alpha1.DelegationStatus)
+
+	tests := map[string]struct {
+		given            func(w *world)
+		wantMessage      []string
+		wantNotInMessage []string
 	}{
-		"a task with a blank text has no result": {ended(wire.ArtifactPart{Content: []byte("\n")}), names("no result")},
-		"a link is a result": {
-			ended(wire.ArtifactPart{URL: "https://example.com/a"}), namesNot("no result"),
+		"a task with a blank text has no result": {
+			given:       func(w *world) { completeWith(w, wire.ArtifactPart{Content: []byte("\n")}) },
+			wantMessage: []string{"no result"},
 		},
-		"the result may have come with a reply":         {earlier, namesNot("no result")},
-		"a refusal of the context has advice":           {refused("unknown session"), names("contextId: Server")},
-		"another refusal has no advice about contexts":  {refused("too expensive"), all(names("too expensive"), namesNot("contextId"))},
-		"a reply names the task that the agent started": {newTask, names("another task", "t-new")},
-	} {
+		"a link is a result": {
+			given:            func(w *world) { completeWith(w, wire.ArtifactPart{URL: "https://example.com/a"}) },
+			wantNotInMessage: []string{"no result"},
+		},
+		"the result may have come with a reply": {
+			given: func(w *world) {
+				completeWith(w)
+				w.Delegation.Status.Artifacts = []v1alpha1.ArtifactStatus{{Name: "receipt"}}
+			},
+			wantNotInMessage: []string{"no result"},
+		},
+		"a refusal of the context has advice": {
+			given:       func(w *world) { refuseWith(w, "unknown session") },
+			wantMessage: []string{"contextId: Server"},
+		},
+		"another refusal has no advice about contexts": {
+			given:            func(w *world) { refuseWith(w, "too expensive") },
+			wantMessage:      []string{"too expensive"},
+			wantNotInMessage: []string{"contextId"},
+		},
+		"a reply names the task that the agent started": {
+			given: func(w *world) {
+				w.ReplyToQuestion()
+				w.Send(wire.Accepted)
+				w.Result.DirectMessage = new("booked")
+				w.Result.OtherTaskIDs = []string{"t-new"}
+				w.MarkQuestionReplied()
+			},
+			wantMessage: []string{"another task", "t-new"},
+		},
+	}
+
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			step, status, _ := takeSteps(t, c.world.state())
-			c.check(t, step, &status)
+			w := newWorld(t)
+			test.given(w)
+
+			status := w.Decide().Status
+
+			ready := requireCondition(t, &status, v1alpha1.ConditionReady)
+			expectContains(t, "the message", ready.Message, test.wantMessage...)
+			expectOmits(t, "the message", ready.Message, test.wantNotInMessage...)
 		})
 	}
+}
+
+// endFirstAttempt makes the first attempt of a message with a generated id. The outcome isn't written yet.
+func endFirstAttempt(w *world, outcome wire.Outcome) {
+	w.t.Helper()
+
+	w.UseGeneratedMessageID()
+	w.JournalAttempt(1)
+	w.Respond(wire.SendMessage, outcome)
+}
+
+// endSecondAttempt makes the second attempt. The outcome isn't written yet.
+func endSecondAttempt(w *world, outcome wire.Outcome) {
+	w.t.Helper()
+
+	w.JournalAttempt(2)
+	w.Respond(wire.SendMessage, outcome)
+	w.Result.Attempt.Number = 2
+}
+
+func waitAnHourAtWrongEndpoint(w *world) {
+	w.t.Helper()
+
+	w.UseGeneratedMessageID()
+	w.RecordAttempt(1, wire.WrongEndpoint)
+	w.SetClock(time.Hour)
+}
+
+// resendToWrongEndpoint has the user resend the message without correcting the RemoteAgent.
+func resendToWrongEndpoint(w *world) {
+	w.t.Helper()
+
+	waitAnHourAtWrongEndpoint(w)
+	w.Resolve(v1alpha1.ResolutionResend)
+	w.WriteOnce()
+
+	w.RecordAttempt(2, wire.WrongEndpoint)
+}
+
+// recordFailedLookup writes to the status that the lookup of an attempt in doubt didn't reach the agent.
+func recordFailedLookup(w *world) {
+	w.t.Helper()
+
+	w.RecordAttempt(1, wire.Ambiguous)
+	w.Respond(wire.ListTasks, wire.NotSent)
+	w.WriteOnce()
 }

@@ -4,183 +4,279 @@
 package outbox
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// pollAt adds a poll of the task at a time after the start, and writes what follows from it.
-func (w *world) pollAt(after time.Duration, ex wire.Result) *world {
-	w.Calls.DropPayload()
-	return w.at(after).add(CallKey{wire.GetTask, "t-5a"}, ex).advance()
+func TestNextStepAfterAPollOfARunningTask(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"a working task waits for its next poll": {
+			given:      workForAnHour,
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+		},
+		"a poll without news isn't written": {
+			given: func(w *world) {
+				workForAnHour(w)
+				pollState(w, v1alpha1.TaskStateWorking, start.Add(time.Minute))
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+		},
+		"a question is written with the reference that a reply needs": {
+			given: func(w *world) {
+				workForAnHour(w)
+				pollState(w, v1alpha1.TaskStateInputRequired, start.Add(time.Minute))
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseInputRequired,
+			wantReason:  v1alpha1.ReasonInputRequired,
+			wantMessage: []string{"continues: {name: reconcile, digest: "},
+		},
+		"a request for credentials is written with the advice to use a Secret": {
+			given: func(w *world) {
+				workForAnHour(w)
+				pollState(w, v1alpha1.TaskStateAuthRequired, start.Add(time.Minute))
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseAuthRequired,
+			wantReason:  v1alpha1.ReasonInputRequired,
+			wantMessage: []string{"valueFrom.secretKeyRef"},
+		},
+		"a task that works again after its question is Working": {
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateInputRequired)
+				pollState(w, v1alpha1.TaskStateWorking, start.Add(time.Minute))
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+		},
+		"a poll that shows another taskId isn't written": {
+			given: func(w *world) {
+				workForAnHour(w)
+				pollState(w, v1alpha1.TaskStateCompleted, start.Add(time.Minute))
+				w.Result.Task.ID = "t-other"
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+		},
+		"an unknown task state counts as Working": {
+			given: func(w *world) {
+				workForAnHour(w)
+				pollState(w, "completed", start.Add(time.Minute))
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+		},
+	})
 }
 
-func showing(task wire.Task) wire.Result {
-	task.ID = "t-5a"
-	return wire.Result{Outcome: wire.Accepted, Task: &task}
+func TestNextStepAfterAPollThatMayBeStale(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"ignores an older timestamp": {
+			given: func(w *world) {
+				workForAnHour(w)
+				pollState(w, v1alpha1.TaskStateInputRequired, start.Add(-time.Second))
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+		},
+		"accepts an older timestamp if only the one on record is far in the future": {
+			given: func(w *world) {
+				workForAnHour(w)
+				w.Delegation.Status.StateTime = &metav1.MicroTime{Time: start.AddDate(1, 0, 0)}
+				pollState(w, v1alpha1.TaskStateInputRequired, start.Add(time.Minute))
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonInputRequired,
+		},
+		"ignores an older timestamp if both are far in the future": {
+			given: func(w *world) {
+				workForAnHour(w)
+				w.Delegation.Status.StateTime = &metav1.MicroTime{Time: start.AddDate(1, 0, 0)}
+				pollState(w, v1alpha1.TaskStateInputRequired, start.AddDate(0, 6, 0))
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+		},
+		"ignores a return to Submitted without a timestamp": {
+			given: func(w *world) {
+				workForAnHour(w)
+				pollState(w, v1alpha1.TaskStateSubmitted, time.Time{})
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+		},
+		"accepts a completed task with an older timestamp": {
+			given: func(w *world) {
+				workForAnHour(w)
+				pollState(w, v1alpha1.TaskStateCompleted, start.Add(-time.Hour))
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+		},
+		"accepts a failed task without a timestamp": {
+			given: func(w *world) {
+				workForAnHour(w)
+				pollState(w, v1alpha1.TaskStateFailed, time.Time{})
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailed,
+		},
+	})
 }
 
-func TestTaskWhosePollsGetErrorsForFiveMinutesIsStalledWithTheAgentsText(t *testing.T) {
-	w := oldWorld().bound(v1alpha1.TaskStateWorking).contextFree()
-	w.pollAt(time.Minute, agentError("[store] no such row"))
-	w.requireReason(t, v1alpha1.ReasonAgentFailing, "[store] no such row")
-
-	w.pollAt(6*time.Minute-time.Second, agentError("request 80 has failed"))
-	w.requireReason(t, v1alpha1.ReasonAgentFailing, "[store] no such row")
-
-	w.pollAt(6*time.Minute, agentError("Task not found"))
-	w.requireReason(t, v1alpha1.ReasonAgentError, "Task not found")
-	if !meta.IsStatusConditionTrue(w.Delegation.Status.Conditions, v1alpha1.ConditionStalled) {
-		t.Error("the Delegation isn't Stalled")
+func TestNextStepAfterTheTaskHasEnded(t *testing.T) {
+	endTaskAs := func(state v1alpha1.TaskState) func(*world) {
+		return func(w *world) {
+			workForAnHour(w)
+			pollState(w, state, start.Add(time.Minute))
+		}
 	}
 
-	// Other words, an outage and a restart cause no write.
-	w.pollAt(7*time.Minute, agentError("request 81 has failed"))
-	w.pollAt(8*time.Minute, wire.Result{Outcome: wire.NotSent, Code: wire.CodeConnectionFailed})
-	w.restarted().contextFree().pollAt(9*time.Minute, agentError("request 82 has failed"))
-	w.requireReason(t, v1alpha1.ReasonAgentError, "Task not found")
-
-	w.pollAt(10*time.Minute, showing(wire.Task{State: v1alpha1.TaskStateWorking}))
-	w.requireReason(t, v1alpha1.ReasonWorking)
-}
-
-func TestPollsThatFailInSeveralWaysAlsoStallTheTask(t *testing.T) {
-	w := oldWorld().bound(v1alpha1.TaskStateWorking).contextFree()
-	for after := time.Minute; after <= 7*time.Minute; after += 20 * time.Second {
-		w.pollAt(after, agentError("replica 2 has no database")).pollAt(after+10*time.Second, wire.Result{Outcome: wire.Absent})
-	}
-	w.requireReason(t, v1alpha1.ReasonAgentError, "no database")
-}
-
-func TestFoundTaskOfAnotherDelegationIsNoDuplicate(t *testing.T) {
-	w := oldWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start)
-	w.Result.OtherTaskIDs = []string{"t-follow-up", "t-copy"}
-	w.Related.InContext = []*v1alpha1.Delegation{{Status: v1alpha1.DelegationStatus{TaskID: "t-follow-up"}}}
-	if got := w.advance().Delegation.Status.Delivery.Duplicates; len(got) != 1 || got[0].TaskID != "t-copy" {
-		t.Errorf("the duplicates are %+v; want only t-copy", got)
-	}
-}
-
-func TestOutageOfAnAgentNeedsNoUserAction(t *testing.T) {
-	for _, code := range []wire.Code{wire.CodeTimeout, "BadGateway", "ServiceUnavailable"} {
-		w, outage := oldWorld().bound(v1alpha1.TaskStateWorking).contextFree(), wire.Result{Outcome: wire.Ambiguous, Code: code}
-		w.pollAt(time.Minute, outage).pollAt(time.Hour, outage)
-		w.requireReason(t, v1alpha1.ReasonAgentUnreachable)
-
-		w.pollAt(time.Hour+time.Second, agentError("starting"))
-		w.requireReason(t, v1alpha1.ReasonAgentFailing, "starting")
-	}
-}
-
-func TestTaskWithoutNewsForAnHourGetsAWarning(t *testing.T) {
-	working := func(after time.Duration, words int) wire.Result {
-		text := wire.Artifact{Parts: []wire.ArtifactPart{{Content: []byte(strings.Repeat("word ", words))}}}
-		// Some agents put the current time on each response. That isn't news.
-		return showing(wire.Task{
-			State:     v1alpha1.TaskStateWorking,
-			Timestamp: start.Add(after),
-			Artifacts: []wire.Artifact{text},
-		})
-	}
-	w := oldWorld().bound(v1alpha1.TaskStateWorking).contextFree()
-	w.pollAt(time.Minute, working(time.Minute, 1)).pollAt(time.Hour, working(time.Hour, 2)).
-		pollAt(119*time.Minute, working(119*time.Minute, 2))
-	w.requireReason(t, v1alpha1.ReasonWorking)
-
-	w.at(2*time.Hour).add(CallKey{wire.GetTask, "t-5a"}, working(2*time.Hour, 2))
-	if update, _ := Next(w.state()).(Update); update.Event == nil || !update.Event.Warning {
-		t.Errorf("the event is %+v; want a warning", update.Event)
-	}
-	w.advance().requireReason(t, v1alpha1.ReasonNoProgress, "no change")
-
-	w.restarted().contextFree().pollAt(3*time.Hour, working(3*time.Hour, 2))
-	w.requireReason(t, v1alpha1.ReasonNoProgress)
-
-	w.pollAt(4*time.Hour, working(4*time.Hour, 3))
-	w.requireReason(t, v1alpha1.ReasonWorking)
-}
-
-func askingAt(text string, at time.Time, history ...string) wire.Result {
-	task := wire.Task{
-		State: v1alpha1.TaskStateInputRequired, Timestamp: at, Message: text, History: history,
-		MessageParts: []wire.ArtifactPart{{Text: true, Content: []byte(text)}},
-	}
-	for _, id := range history {
-		task.UserMessages = append(task.UserMessages, wire.UserMessage{ID: id})
-	}
-	return showing(task)
-}
-
-func TestQuestionThatWaitsForTheUserGetsNoWarning(t *testing.T) {
-	w, question := oldWorld().bound(v1alpha1.TaskStateWorking).contextFree(), askingAt("Which account?", start.Add(time.Minute))
-	w.pollAt(time.Minute, question).pollAt(48*time.Hour, question).requireReason(t, v1alpha1.ReasonInputRequired)
+	runCases(t, map[string]testCase{
+		"a completed task ends the Delegation as Completed": {
+			given:      endTaskAs(v1alpha1.TaskStateCompleted),
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+		},
+		"a failed task ends the Delegation as Failed": {
+			given:      endTaskAs(v1alpha1.TaskStateFailed),
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailed,
+		},
+		"a rejected task ends the Delegation as Rejected": {
+			given:      endTaskAs(v1alpha1.TaskStateRejected),
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseRejected,
+			wantReason: v1alpha1.ReasonRejected,
+		},
+		"a canceled task ends the Delegation as Canceled": {
+			given:      endTaskAs(v1alpha1.TaskStateCanceled),
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseCanceled,
+			wantReason: v1alpha1.ReasonCanceledByAgent,
+		},
+		"a finished Delegation causes no call and no write": {
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateCompleted)
+				w.SetClock(time.Hour)
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+		},
+		"a finished Delegation ignores a later poll": {
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateCompleted)
+				pollState(w, v1alpha1.TaskStateWorking, start.Add(time.Minute))
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+		},
+		"a finished Delegation notes the generation of an edited spec": {
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateCompleted)
+				w.Delegation.Generation = 2
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+		},
+	})
 }
 
 func TestQuestionWithATimeBeforeTheLastStateIsShownIfPollsKeepShowingIt(t *testing.T) {
-	w, question := oldWorld().bound(v1alpha1.TaskStateWorking).contextFree(), askingAt("Which account?",
-		start.Add(-9*time.Hour), "m-71")
-	w.pollAt(time.Minute, question).requireReason(t, v1alpha1.ReasonWorking)
-	w.pollAt(time.Minute+oldQuestionAfter, question).requireReason(t, v1alpha1.ReasonInputRequired)
+	w := newPolledWorld(t)
+	question := questionResult("Which account?", withTime(-9*time.Hour), withHistory())
+
+	pollAndSettle(w, time.Minute, question)
+	w.ExpectReason(v1alpha1.ReasonWorking)
+
+	pollAndSettle(w, time.Minute+oldQuestionAfter, question)
+	w.ExpectReason(v1alpha1.ReasonInputRequired)
 }
 
 func TestEarlierQuestionOfALaggingReplicaIsNotAskedAgain(t *testing.T) {
-	w, question := oldWorld().bound(v1alpha1.TaskStateWorking).contextFree(), askingAt("Pay 4711?",
-		start.Add(time.Minute), "m-71")
-	w.pollAt(time.Minute, question)
-	w.pollAt(2*time.Minute, showing(wire.Task{State: v1alpha1.TaskStateWorking, Timestamp: start.Add(2 * time.Minute)}))
-	w.pollAt(3*time.Minute, question).pollAt(30*time.Minute, question).requireReason(t, v1alpha1.ReasonWorking)
+	w := newPolledWorld(t)
+	first := questionResult("Pay 4711?", withTime(time.Minute), withHistory())
+	pollAndSettle(w, time.Minute, first)
+	pollAndSettle(w, 2*time.Minute, pollResult(taskIn(v1alpha1.TaskStateWorking, withTime(2*time.Minute))))
 
-	next := askingAt("Pay 4712?", start, "m-71", "m-reply")
-	w.pollAt(31*time.Minute, next).pollAt(32*time.Minute, next).requireReason(t, v1alpha1.ReasonInputRequired, "question 2")
+	pollAndSettle(w, 3*time.Minute, first)
+	pollAndSettle(w, 30*time.Minute, first)
+	w.ExpectReason(v1alpha1.ReasonWorking)
+
+	// A new question counts although its timestamp is even older.
+	second := questionResult("Pay 4712?", withTime(0), withHistory("m-reply"))
+	pollAndSettle(w, 31*time.Minute, second)
+	pollAndSettle(w, 32*time.Minute, second)
+	w.ExpectReason(v1alpha1.ReasonInputRequired, "question 2")
 }
 
-func TestAgentThatRespondsToACancelWithAnErrorIsQuoted(t *testing.T) {
-	for name, stop := range map[string]func(*world){
-		"after spec.cancel": func(w *world) { w.Delegation.Spec.Cancel = true },
-		"after a deletion":  func(w *world) { w.deleted(time.Minute) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := oldWorld().bound(v1alpha1.TaskStateWorking).at(time.Minute)
-			stop(w)
-			for i := range 3 {
-				w.at(time.Duration(1+i) * time.Minute)
-				if call, _ := Next(w.state()).(Call); call.Operation != wire.CancelTask {
-					t.Fatalf("the next step is %+v; want a request to cancel", Next(w.state()))
-				}
-				w.add(CallKey{wire.CancelTask, "t-5a"},
-					agentError(fmt.Sprintf("Cancellation is not supported (request %d)", i))).advance()
-				w.requireReason(t, v1alpha1.ReasonCancelRefused, "Cancellation is not supported (request 0)")
-			}
-		})
-	}
+// workForAnHour binds a working task with the timestamp start, and lets an hour pass.
+func workForAnHour(w *world) {
+	w.t.Helper()
+
+	w.BindTask(v1alpha1.TaskStateWorking)
+	w.SetClock(time.Hour)
 }
 
-func TestHeldResponseIsReportedAndItsTimeoutNamesTheField(t *testing.T) {
-	w := oldWorld().lookup(v1alpha1.LookupNone).journalled(1).at(ReportWaitAfter)
-	editAttempt(w.Delegation, func(a *record.Attempt) { a.Deadline = start.Add(5 * time.Minute) })
-	update, _ := NextWhileSending(w.state()).(Update)
-	applyUpdate(w.Delegation, update)
-	w.requireReason(t, v1alpha1.ReasonAgentBusy, "12:05:00", "spec.delivery.attemptTimeout")
-
-	w.at(5*time.Minute).result(wire.SendMessage, wire.Ambiguous).code(wire.CodeTimeout).advance()
-	w.requireReason(t, v1alpha1.ReasonOutcomeUnknown, "spec.delivery.attemptTimeout")
+// pollState makes a poll that shows the task in a state, with the agent's timestamp.
+func pollState(w *world, state v1alpha1.TaskState, timestamp time.Time) {
+	w.RespondWithTask(wire.GetTask, "t-5a", state)
+	w.Result.Task.Timestamp = timestamp
 }
 
-func TestLostResponseDoesNotWaitForALongAttemptTimeout(t *testing.T) {
-	patient := func() *world {
-		w := oldWorld().lookup(v1alpha1.LookupNone).journalled(1)
-		editAttempt(w.Delegation, func(a *record.Attempt) { a.Deadline = start.Add(5 * time.Minute) })
-		return w
-	}
-	patient().result(wire.SendMessage, wire.Ambiguous).code(wire.CodeResponseLost).advance().
-		at(ReportWaitAfter).advance().requireReason(t, v1alpha1.ReasonOutcomeUnknown)
-	// The manager that made the attempt may still wait for the response.
-	patient().restarted().advance().at(4*time.Minute).advance().requireReason(t, v1alpha1.ReasonRecovering)
+// newPolledWorld returns a job with a working task, for a series of pollAndSettle.
+func newPolledWorld(t *testing.T) *world {
+	t.Helper()
+
+	w := newWorld(t)
+	w.BindTask(v1alpha1.TaskStateWorking)
+	w.FindContextFree()
+
+	return w
+}
+
+// pollAndSettle polls the task in a new reconcile, at an offset from start, and applies the writes that follow.
+func pollAndSettle(w *world, after time.Duration, result wire.Result) {
+	w.t.Helper()
+
+	w.EndReconcile()
+	w.SetClock(after)
+	w.AddTaskCall(wire.GetTask, "t-5a", result)
+	w.Settle()
+}
+
+// pollResult returns the result of a call that shows the task.
+func pollResult(task *wire.Task) wire.Result {
+	return wire.Result{Outcome: wire.Accepted, Task: task}
+}
+
+// questionResult returns the result of a poll that shows a question without a messageId.
+func questionResult(text string, changes ...func(*wire.Task)) wire.Result {
+	task := askingTask(text, changes...)
+	task.MessageID = ""
+
+	return pollResult(task)
 }
