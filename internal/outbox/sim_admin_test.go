@@ -13,205 +13,280 @@ import (
 
 // This file is what administrators do: they edit the RemoteAgent, stop the managers, and restore or rebuild the cluster.
 
-// administer plans the administrators' part of a schedule.
-func (s *sim) administer() {
+// simMinOutage is longer than any call to the API server or the agent that a stopped manager has left behind.
+const simMinOutage = 2 * time.Minute
+
+// planAdministration schedules the administrators' part.
+func (s *sim) planAdministration() {
 	if s.chance(20) {
-		problem := pick(s.simDice,
-			&record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"},
-			&record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", Transient: true})
-		at := s.between(time.Millisecond, s.plan.calm)
-		s.after(at, func() { s.editView(func(v *simView) { v.problem = problem }) })
-		s.after(at+s.between(time.Second, 10*time.Minute), func() { s.editView(func(v *simView) { v.problem = nil }) })
+		s.planRemoteAgentProblem()
 	}
 	if s.chance(10) {
-		s.after(s.between(time.Millisecond, s.plan.calm), s.rotateCredentials)
+		s.duringFaults(time.Millisecond, s.rotateCredentials)
 	}
 	if s.chance(10) {
-		s.after(s.between(100*time.Millisecond, s.plan.calm), s.moveAgent)
+		s.duringFaults(100*time.Millisecond, s.moveAgent)
 	}
-	switch {
-	case s.chance(10):
-		s.views[0].promisesNothing = true
-		s.after(s.between(100*time.Millisecond, s.plan.calm), s.upgradeAgent)
-	case s.chance(5):
-		s.after(s.between(100*time.Millisecond, s.plan.calm), func() { s.editView(func(v *simView) { v.promisesNothing = true }) })
+
+	if s.chance(10) {
+		s.remoteAgents[0].promisesNothing = true
+		s.duringFaults(100*time.Millisecond, s.upgradeAgent)
+	} else if s.chance(5) {
+		s.duringFaults(100*time.Millisecond, s.withdrawPromises)
 	}
+
 	if s.chance(50) {
 		s.planOutage()
 	}
 }
 
+// duringFaults schedules an event after a random delay that is no longer than the period of faults.
+func (s *sim) duringFaults(minDelay time.Duration, run func()) {
+	s.after(s.between(minDelay, s.plan.faultPeriod), run)
+}
+
+// planRemoteAgentProblem makes the RemoteAgent unusable for a while.
+func (s *sim) planRemoteAgentProblem() {
+	problem := simPick(s,
+		&record.Report{Reason: v1alpha1.ReasonObjectNotFound, Message: "create it"},
+		&record.Report{Reason: v1alpha1.ReasonWaitingForObjects, Message: "wait", Transient: true},
+	)
+	begins := s.between(time.Millisecond, s.plan.faultPeriod)
+	ends := begins + s.between(time.Second, 10*time.Minute)
+
+	s.after(begins, func() {
+		s.editRemoteAgent(func(remote *simRemoteAgent) { remote.problem = problem })
+	})
+	s.after(ends, func() {
+		s.editRemoteAgent(func(remote *simRemoteAgent) { remote.problem = nil })
+	})
+}
+
 // rotateCredentials has the agent reject the credentials. The RemoteAgent gets the new ones later.
 func (s *sim) rotateCredentials() {
-	for _, a := range s.agents {
-		a.secret++
+	for _, agent := range s.agents {
+		agent.oldestCredentials++
 	}
-	s.after(s.between(time.Second, 30*time.Minute), func() { s.editView(func(v *simView) { v.credentials = s.agents[0].secret }) })
+
+	s.after(s.between(time.Second, 30*time.Minute), func() {
+		s.editRemoteAgent(func(remote *simRemoteAgent) { remote.credentials = s.agents[0].oldestCredentials })
+	})
 }
 
 // moveAgent points the RemoteAgent at another endpoint, which doesn't know the tasks, and perhaps back again.
 func (s *sim) moveAgent() {
 	if len(s.agents) == 1 {
-		s.agents = append(s.agents, &simAgent{s: s, p: &s.plan.agent, n: 1, secret: s.agents[0].secret})
+		s.agents = append(s.agents, &simAgent{
+			sim:               s,
+			plan:              &s.plan.agent,
+			endpoint:          1,
+			oldestCredentials: s.agents[0].oldestCredentials,
+		})
 	}
-	s.editView(func(v *simView) { v.endpoint = 1 })
+	s.editRemoteAgent(func(remote *simRemoteAgent) { remote.endpoint = 1 })
+
 	if s.chance(50) {
-		s.after(s.between(time.Second, 15*time.Minute), func() { s.editView(func(v *simView) { v.endpoint = 0 }) })
+		s.after(s.between(time.Second, 15*time.Minute), func() {
+			s.editRemoteAgent(func(remote *simRemoteAgent) { remote.endpoint = 0 })
+		})
 	}
 }
 
 // upgradeAgent adds promises to the contract. The agent keeps them only for the messages that it gets from now on.
 func (s *sim) upgradeAgent() {
-	for _, c := range s.ledger() {
-		c.isForgotten = true
+	for _, acceptance := range s.ledger() {
+		acceptance.forgotten = true
 	}
-	s.editView(func(v *simView) { v.promisesNothing = false })
+	s.editRemoteAgent(func(remote *simRemoteAgent) { remote.promisesNothing = false })
 }
 
-// simBackup is the cluster at a revision, with what the oracle knew of each Delegation then.
-type simBackup struct {
-	rev   int
-	facts []simFacts
+func (s *sim) withdrawPromises() {
+	s.editRemoteAgent(func(remote *simRemoteAgent) { remote.promisesNothing = true })
 }
 
-func (s *sim) takeBackup() simBackup {
-	s.tell("admin", "", "takes a backup of revision %d", s.server.rev)
-	b := simBackup{rev: s.server.rev}
-	for _, f := range s.facts {
-		b.facts = append(b.facts, simFacts{
-			retries:    slices.Clone(f.retries),
-			carriedOut: slices.Clone(f.carriedOut),
-			attempts:   slices.Clone(f.attempts),
-		})
-	}
-	return b
-}
-
-// simMinOutage is longer than any call to the API server or the agent that a stopped manager has left behind.
-const simMinOutage = 2 * time.Minute
-
-// planOutage stops all managers for minutes or days. In most outages the cluster is restored or rebuilt.
+// planOutage stops all managers for minutes or days, some time after a backup.
 func (s *sim) planOutage() {
+	backupAfter := s.between(100*time.Millisecond, s.plan.faultPeriod)
+	stopAfter := backupAfter + s.between(time.Millisecond, 10*time.Minute)
+	restartAfter := stopAfter + simPick(s, simMinOutage, s.between(simMinOutage, time.Hour), s.between(time.Hour, 5*24*time.Hour))
+	s.plan.end = max(s.plan.end, s.elapsed+restartAfter+simRestTime)
+
 	var backup simBackup
-	at := s.between(100*time.Millisecond, s.plan.calm)
-	s.after(at, func() { backup = s.takeBackup() })
-	at += s.between(time.Millisecond, 10*time.Minute)
-	s.after(at, s.stopManagers)
-	at += pick(s.simDice, simMinOutage, s.between(simMinOutage, time.Hour), s.between(time.Hour, 5*24*time.Hour))
-	s.plan.end = max(s.plan.end, s.elapsed+at+simRestTime)
-	s.after(at, func() {
-		if s.chance(20) { // a planned move to another cluster
-			backup = s.takeBackup()
-		}
-		switch kind := s.IntN(9); {
-		case kind < 2:
-			s.restoreSnapshot(backup)
-		case kind < 5:
-			s.restoreObjects(backup, kind == 2)
-		case kind < 7:
-			s.rebuild()
-		}
-		if s.chance(10) { // the new cluster names a wrong endpoint
-			s.moveAgent()
-		}
+	s.after(backupAfter, func() { backup = s.takeBackup() })
+	s.after(stopAfter, s.stopManagers)
+	s.after(restartAfter, func() {
+		s.recoverCluster(backup)
 		s.startManagers()
 	})
 }
 
+// recoverCluster restores or rebuilds the cluster after most outages.
+func (s *sim) recoverCluster(backup simBackup) {
+	if s.chance(20) { // a planned move to another cluster
+		backup = s.takeBackup()
+	}
+
+	switch s.IntN(9) {
+	case 0, 1:
+		s.restoreSnapshot(backup)
+	case 2:
+		s.restoreObjects(backup, true)
+	case 3, 4:
+		s.restoreObjects(backup, false)
+	case 5, 6:
+		s.rebuild()
+	}
+
+	if s.chance(10) { // the new cluster names a wrong endpoint
+		s.moveAgent()
+	}
+}
+
 func (s *sim) stopManagers() {
-	s.tell("admin", "", "stops all managers")
+	s.trace("admin", "", "stops all managers")
+
 	s.managersStopped = true
-	for _, r := range s.replicas {
-		r.up = false
+	for _, replica := range s.replicas {
+		replica.up = false
 	}
 }
 
 // startManagers ends an outage. The faults may continue for a while, and another outage may follow.
 func (s *sim) startManagers() {
-	s.managersStopped, s.server.restored = false, s.server.rev
+	s.managersStopped = false
+	s.server.restoredRevision = s.server.revision
+
 	if s.chance(50) {
-		s.calmAt = max(s.calmAt, s.elapsed+s.between(time.Second, 5*time.Minute))
+		s.faultsEnd = max(s.faultsEnd, s.elapsed+s.between(time.Second, 5*time.Minute))
 	}
-	s.plan.end = max(s.plan.end, s.calmAt+simRestTime, s.elapsed+2*simRestTime)
-	for _, r := range s.replicas {
-		s.after(s.between(time.Millisecond, time.Second), r.boot)
-	}
+	s.plan.end = max(s.plan.end, s.faultsEnd+simRestTime, s.elapsed+2*simRestTime)
+
+	s.bootReplicas()
 	if s.chance(15) {
 		s.planOutage()
 	}
 }
 
-// restoreSnapshot sets etcd back. The objects keep their UIDs.
-func (s *sim) restoreSnapshot(b simBackup) {
-	s.tell("admin", "", "restores the etcd snapshot of revision %d", b.rev)
-	s.restoreReceipts(b)
-	for id, o := range s.server.objects {
-		s.replace(id, o.asOf(b.rev).DeepCopy(), b)
+// simBackup is the cluster at a revision, with the facts about each Delegation then. The zero value is an empty cluster.
+type simBackup struct {
+	revision int
+	facts    []simFacts
+}
+
+func (s *sim) takeBackup() simBackup {
+	s.trace("admin", "", "takes a backup of revision %d", s.server.revision)
+
+	backup := simBackup{revision: s.server.revision}
+	for _, facts := range s.facts {
+		backup.facts = append(backup.facts, simFacts{
+			retries:         slices.Clone(facts.retries),
+			grantedRequests: slices.Clone(facts.grantedRequests),
+			attempts:        slices.Clone(facts.attempts),
+		})
 	}
-	s.applyMissing(s.chance(50))
+	return backup
+}
+
+// restoreSnapshot sets etcd back. The objects keep their UIDs.
+func (s *sim) restoreSnapshot(backup simBackup) {
+	s.trace("admin", "", "restores the etcd snapshot of revision %d", backup.revision)
+
+	s.restoreReceipts(backup)
+	for id, object := range s.server.objects {
+		s.replace(id, object.asOf(backup.revision).DeepCopy(), backup)
+	}
+
+	hasManifests := s.chance(50)
+	s.applyMissing(hasManifests)
 }
 
 // restoreObjects creates the objects of a backup again, as Velero does. They get new UIDs, and deleted ones are left out.
-func (s *sim) restoreObjects(b simBackup, hasStatus bool) {
-	s.tell("admin", "", "restores the objects of revision %d, with the status: %t", b.rev, hasStatus)
-	s.restoreReceipts(b)
-	for id, o := range s.server.objects {
-		var d *v1alpha1.Delegation
-		if saved := o.asOf(b.rev).DeepCopy(); saved != nil && saved.DeletionTimestamp == nil {
-			d = s.newObject(o.name, saved.Spec)
-			d.Annotations, d.Finalizers = saved.Annotations, saved.Finalizers
-			if hasStatus {
-				d.Status = saved.Status
-			}
+func (s *sim) restoreObjects(backup simBackup, withStatus bool) {
+	s.trace("admin", "", "restores the objects of revision %d, with the status: %t", backup.revision, withStatus)
+
+	s.restoreReceipts(backup)
+	for id, object := range s.server.objects {
+		saved := object.asOf(backup.revision).DeepCopy()
+		if saved == nil || saved.DeletionTimestamp != nil {
+			s.replace(id, nil, backup)
+			continue
 		}
-		s.replace(id, d, b)
+
+		restored := s.newObject(object.name, saved.Spec)
+		restored.Annotations = saved.Annotations
+		restored.Finalizers = saved.Finalizers
+		if withStatus {
+			restored.Status = saved.Status
+		}
+		s.replace(id, restored, backup)
 	}
-	s.applyMissing(s.chance(50))
+
+	hasManifests := s.chance(50)
+	s.applyMissing(hasManifests)
 }
 
 // rebuild applies all manifests to an empty cluster.
 func (s *sim) rebuild() {
-	s.tell("admin", "", "rebuilds the cluster from Git")
+	s.trace("admin", "", "rebuilds the cluster from Git")
+
 	s.restoreReceipts(simBackup{})
 	for id := range s.server.objects {
 		s.replace(id, nil, simBackup{})
 	}
+
 	s.applyMissing(true)
 }
 
 // applyMissing applies the manifests that the cluster lacks, if Git or a schedule has them. Some come after the managers have started.
 func (s *sim) applyMissing(hasManifests bool) {
-	for id, f := range s.facts {
-		name := s.server.objects[id].name
+	for id := range s.facts {
 		apply := func() {
-			if hasManifests && !f.isDeleted && s.byName(name) == nil {
-				spec := f.manifest.DeepCopy()
-				spec.Suspend = f.eager
-				s.replace(id, s.newObject(name, *spec), simBackup{})
+			if hasManifests {
+				s.applyIfMissing(id)
 			}
 		}
+
 		if s.chance(70) {
 			apply()
-			continue
+		} else {
+			s.after(s.between(100*time.Millisecond, time.Minute), apply)
 		}
-		s.after(s.between(100*time.Millisecond, time.Minute), apply)
 	}
 }
 
-// replace puts another version of a Delegation into the API server, or none. The oracle forgets what happened to it after the backup.
-func (s *sim) replace(id int, d *v1alpha1.Delegation, b simBackup) {
-	f, o := s.facts[id], s.server.objects[id]
-	var saved simFacts
-	if id < len(b.facts) && d != nil {
-		saved = b.facts[id]
+func (s *sim) applyIfMissing(id int) {
+	facts := s.facts[id]
+	name := s.server.nameOf(id)
+	if facts.deleted || s.server.byName(name) != nil {
+		return
 	}
-	f.born, f.isRestored, f.backedUp = s.elapsed, true, o.asOf(b.rev)
-	f.retries, f.carriedOut = saved.retries, saved.carriedOut
-	f.attempts = slices.DeleteFunc(saved.attempts, func(a *simAttempt) bool { return a.rev == 0 || a.rev > b.rev })
-	f.accepted = slices.DeleteFunc(s.ledger(), func(c *simAcceptance) bool { return !slices.Contains(f.attempts, c.message.sentBy) })
-	o.status = nil
+
+	spec := facts.manifest.DeepCopy()
+	spec.Suspend = facts.createdSuspended
+	s.replace(id, s.newObject(name, *spec), simBackup{})
+}
+
+// replace puts another version of a Delegation into the API server, or none. Its facts lose what happened after the backup.
+func (s *sim) replace(id int, d *v1alpha1.Delegation, backup simBackup) {
+	object := s.server.objects[id]
+	var saved simFacts
+	if id < len(backup.facts) && d != nil {
+		saved = backup.facts[id]
+	}
+	isNotInBackup := func(attempt *simAttempt) bool { return attempt.revision == 0 || attempt.revision > backup.revision }
+
+	facts := s.facts[id]
+	facts.createdAt = s.elapsed
+	facts.restored = true
+	facts.backedUp = object.asOf(backup.revision)
+	facts.retries = saved.retries
+	facts.grantedRequests = saved.grantedRequests
+	facts.attempts = slices.DeleteFunc(saved.attempts, isNotInBackup)
+	facts.accepted = s.acceptancesOf(facts.attempts)
+
+	object.statusJSON = nil
 	s.server.put(id, d)
-	if d != nil && s.telling {
-		s.tell("admin", d.Name, "has the UID %s, %s, journal %s", d.UID, tellStatus(d), d.Annotations[v1alpha1.JournalAnnotation])
+	if d != nil {
+		s.trace("admin", d.Name, "has the UID %s, %s, journal %s", d.UID, simFormatStatus(d), d.Annotations[v1alpha1.JournalAnnotation])
 	}
 }

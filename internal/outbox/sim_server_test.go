@@ -12,6 +12,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -26,73 +27,111 @@ var (
 	errSimLost     = errors.New("no response")
 )
 
-// simServer is the API server: every version of every object, under one count of revisions as in etcd.
+// simServer is the API server. It has every version of every object, with one revision counter as in etcd.
 type simServer struct {
-	s   *sim
-	rev int
-	// restored is the revision of the last restore. No cache shows an earlier one.
-	restored int
-	objects  []*simObject
-	receipts []simReceipt
+	sim      *sim
+	revision int
+	// restoredRevision is the revision of the last restore. No cache shows an earlier one.
+	restoredRevision int
+	objects          []*simObject
+	receipts         []simReceipt
 }
 
+// simObject is the history of one Delegation.
 type simObject struct {
 	name     string
 	versions []simVersion
-	// status is the latest status as JSON.
-	status []byte
+	// statusJSON is the latest status that was written.
+	statusJSON []byte
 }
 
-// simVersion is an object from a revision on; nil once it is gone. Versions are never changed.
+// simVersion is a Delegation from a revision on. Versions are never changed.
 type simVersion struct {
-	rev int
-	d   *v1alpha1.Delegation
+	revision int
+	// delegation is nil once the object is gone.
+	delegation *v1alpha1.Delegation
 }
 
-func (o *simObject) asOf(rev int) *v1alpha1.Delegation {
-	for i := len(o.versions) - 1; i >= 0; i-- {
-		if o.versions[i].rev <= rev {
-			return o.versions[i].d
+// asOf returns the Delegation at a revision, or nil if it didn't exist then.
+func (o *simObject) asOf(revision int) *v1alpha1.Delegation {
+	for _, version := range slices.Backward(o.versions) {
+		if version.revision <= revision {
+			return version.delegation
 		}
 	}
 	return nil
 }
 
-// last is the latest version that there was, also of an object that is gone.
-func (o *simObject) last() *v1alpha1.Delegation {
-	for i := len(o.versions) - 1; i >= 0; i-- {
-		if d := o.versions[i].d; d != nil {
+// lastKnown returns the latest version that there was, also of an object that is gone.
+func (o *simObject) lastKnown() *v1alpha1.Delegation {
+	for _, version := range slices.Backward(o.versions) {
+		if version.delegation != nil {
+			return version.delegation
+		}
+	}
+	return nil
+}
+
+// hasVersion reports whether the Delegation has met a condition at any time.
+func (o *simObject) hasVersion(matches func(*v1alpha1.Delegation) bool) bool {
+	return slices.ContainsFunc(o.versions, func(version simVersion) bool {
+		return version.delegation != nil && matches(version.delegation)
+	})
+}
+
+// current returns a Delegation as it is now, or nil if it is gone.
+func (srv *simServer) current(id int) *v1alpha1.Delegation {
+	return srv.objects[id].asOf(srv.revision)
+}
+
+// byName returns the Delegation that has a name now, or nil if there is none.
+func (srv *simServer) byName(name string) *v1alpha1.Delegation {
+	for id, object := range srv.objects {
+		if d := srv.current(id); object.name == name && d != nil {
 			return d
 		}
 	}
 	return nil
 }
 
-func (a *simServer) now(id int) *v1alpha1.Delegation { return a.objects[id].asOf(a.rev) }
+// jobOf returns the Delegation that a reply continues, or nil if there is none.
+func (srv *simServer) jobOf(d *v1alpha1.Delegation) *v1alpha1.Delegation {
+	if !simIsReply(d) {
+		return nil
+	}
+	return srv.byName(d.Spec.Continues.Name)
+}
+
+func (srv *simServer) idOf(uid types.UID) int {
+	return slices.IndexFunc(srv.objects, func(object *simObject) bool { return object.lastKnown().UID == uid })
+}
+
+func (srv *simServer) nameOf(id int) string {
+	return srv.objects[id].name
+}
 
 // simVerb is what a write is for.
 type simVerb string
 
 const (
-	verbJournal         simVerb = "journal"
-	verbRecord          simVerb = "record"
-	verbJob             simVerb = "job"
-	verbRetry           simVerb = "retry"
-	verbResume          simVerb = "resume"
-	verbPrepare         simVerb = "prepare"
-	verbRemoveFinalizer simVerb = "remove finalizer"
-	verbUser            simVerb = "user"
+	simVerbJournal         simVerb = "journal"
+	simVerbRecord          simVerb = "record"
+	simVerbJob             simVerb = "job"
+	simVerbRetry           simVerb = "retry"
+	simVerbResume          simVerb = "resume"
+	simVerbPrepare         simVerb = "prepare"
+	simVerbRemoveFinalizer simVerb = "remove finalizer"
+	simVerbUser            simVerb = "user"
 )
 
 // simWrite is one request that changes an object. Its resourceVersion has to be the current one.
 type simWrite struct {
-	verb simVerb
-	id   int
-	by   *simReplica
-	// d is the object as it is to be.
-	d *v1alpha1.Delegation
-	// step that the write carries out; nil for a user's.
-	step Step
+	verb    simVerb
+	id      int
+	desired *v1alpha1.Delegation
+	// replica makes the write, to carry out step. Both are nil for a user's write.
+	replica *simReplica
+	step    Step
 	// content is what could be read of the message.
 	content wire.Content
 	// attempt is the one that a write of the journal is for.
@@ -101,169 +140,222 @@ type simWrite struct {
 	predecessor *simFacts
 	// blind leaves the resourceVersion out, which the product never does.
 	blind bool
-	// applied is called when the write was made and its response will arrive.
-	applied func()
+	// onApplied is called when the write was made and its response will arrive.
+	onApplied func()
 }
 
-// apply makes a write, as the storage does it: compare, admit, swap.
-func (a *simServer) apply(w *simWrite) (*v1alpha1.Delegation, error) {
-	old := a.now(w.id)
-	switch {
-	case old == nil:
+// simWriteFault is what goes wrong with a write.
+type simWriteFault int
+
+const (
+	simWriteNoFault simWriteFault = iota
+	// simWriteRequestLost is refused, or lost on its way.
+	simWriteRequestLost
+	// simWriteResponseLost is made, and the response is lost.
+	simWriteResponseLost
+	// simWriteAppliedLate is made after the client has given up.
+	simWriteAppliedLate
+)
+
+// request sends a replica's write. The response may be an error although the write was made, or is made later.
+func (srv *simServer) request(write *simWrite, done func(*v1alpha1.Delegation, error)) {
+	s := srv.sim
+	requestLatency := s.apiLatency()
+	responseLatency := s.apiLatency()
+
+	var written *v1alpha1.Delegation
+	err := errSimLost // unless the server's response arrives
+	receive := write.replica.guard(func() { done(written, err) })
+	respond := func() { s.after(responseLatency, receive) }
+	applyUnnoticed := func() { _, _ = srv.apply(write) }
+
+	fault := srv.drawFault(write.replica)
+	write.replica.lastWriteFailed = fault != simWriteNoFault
+
+	switch fault {
+	case simWriteNoFault:
+		s.after(requestLatency, func() {
+			written, err = srv.apply(write)
+			if err == nil && write.onApplied != nil {
+				write.onApplied()
+			}
+			write.replica.mayCrash()
+			respond()
+		})
+	case simWriteRequestLost:
+		s.after(requestLatency, respond)
+	case simWriteResponseLost:
+		s.after(requestLatency, func() {
+			applyUnnoticed()
+			respond()
+		})
+	case simWriteAppliedLate:
+		s.after(requestLatency, respond)
+		s.after(requestLatency+responseLatency+s.between(time.Millisecond, 10*time.Second), applyUnnoticed)
+	}
+}
+
+func (srv *simServer) drawFault(replica *simReplica) simWriteFault {
+	s := srv.sim
+
+	fails := s.faulty(s.plan.apiErrorPercent)
+	if !fails && replica.lastWriteFailed {
+		fails = s.faulty(40) // an outage often outlasts the first retry
+	}
+	if !fails {
+		return simWriteNoFault
+	}
+
+	return simPick(s, simWriteRequestLost, simWriteResponseLost, simWriteAppliedLate)
+}
+
+// apply makes a write as the storage does: compare, validate, swap.
+func (srv *simServer) apply(write *simWrite) (*v1alpha1.Delegation, error) {
+	old := srv.current(write.id)
+	if old == nil {
 		return nil, errSimGone
-	case !w.blind && w.d.ResourceVersion != old.ResourceVersion:
+	}
+	if !write.blind && write.desired.ResourceVersion != old.ResourceVersion {
 		return nil, errSimConflict
 	}
-	next := *old
-	var text []byte
-	if w.verb == verbRecord || w.verb == verbJob {
-		next.Status, text = throughJSON(&w.d.Status)
-	} else {
-		// Nothing but text changes here, so that no round trip is needed.
-		next.Spec, next.Annotations, next.Finalizers = w.d.Spec, w.d.Annotations, w.d.Finalizers
-		if !admitted(old, &next) {
-			return nil, errSimInvalid
-		}
-		if changed(&old.Spec, &next.Spec) {
-			next.Generation++
-		}
+
+	update := srv.updateObject
+	if write.verb == simVerbRecord || write.verb == simVerbJob {
+		update = srv.updateStatus
 	}
-	a.s.checkWrite(w, old, &next, text != nil && bytes.Equal(text, a.objects[w.id].status))
-	a.s.react(w.id, old, &next)
-	if text != nil {
-		a.objects[w.id].status = text
+	next, err := update(write, old)
+	if err != nil {
+		return nil, err
 	}
+
+	srv.sim.react(write.id, old, next)
+
 	if next.DeletionTimestamp != nil && len(next.Finalizers) == 0 {
-		a.put(w.id, nil)
-		a.s.noteDeletion(w.id)
-		return &next, nil
+		srv.purge(write.id)
+	} else {
+		srv.put(write.id, next)
 	}
-	a.put(w.id, &next)
+	return next, nil
+}
+
+// updateStatus checks and returns the result of a write to the status subresource. The status goes through JSON, which truncates
+// times to seconds and drops empty fields.
+func (srv *simServer) updateStatus(write *simWrite, old *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
+	next := *old
+	next.Status = v1alpha1.DelegationStatus{}
+
+	statusJSON, err := json.Marshal(&write.desired.Status)
+	if err == nil {
+		err = json.Unmarshal(statusJSON, &next.Status)
+	}
+	if err != nil {
+		srv.sim.abort(err)
+		return nil, err
+	}
+
+	object := srv.objects[write.id]
+	changesNothing := bytes.Equal(statusJSON, object.statusJSON)
+	srv.sim.checkWrite(write, old, &next, changesNothing)
+
+	object.statusJSON = statusJSON
 	return &next, nil
 }
 
-// throughJSON is a status as the API server gives it back: times in whole seconds, empty fields gone.
-func throughJSON(s *v1alpha1.DelegationStatus) (v1alpha1.DelegationStatus, []byte) {
-	text, err := json.Marshal(s)
-	var out v1alpha1.DelegationStatus
-	if err == nil {
-		err = json.Unmarshal(text, &out)
+// updateObject checks and returns the result of a write to the spec and the metadata. JSON would lose nothing of what changes there.
+func (srv *simServer) updateObject(write *simWrite, old *v1alpha1.Delegation) (*v1alpha1.Delegation, error) {
+	next := *old
+	next.Spec = write.desired.Spec
+	next.Annotations = write.desired.Annotations
+	next.Finalizers = write.desired.Finalizers
+
+	if !simIsValidUpdate(old, &next) {
+		return nil, errSimInvalid
 	}
-	if err != nil {
-		panic(err)
+	if simSpecChanged(&old.Spec, &next.Spec) {
+		next.Generation++
 	}
-	return out, text
+
+	srv.sim.checkWrite(write, old, &next, false)
+	return &next, nil
 }
 
-// admitted is the CRD's own validation of a change.
-func admitted(old, next *v1alpha1.Delegation) bool {
-	o, n := &old.Spec, &next.Spec
-	switch {
-	case o.MessageID != "" && n.MessageID != o.MessageID, o.ContextID != "" && n.ContextID != o.ContextID:
-		return false
-	case o.Cancel && !n.Cancel:
+// simIsValidUpdate mirrors the validation of the CRD and the API server.
+func simIsValidUpdate(old, next *v1alpha1.Delegation) bool {
+	changesMessageID := old.Spec.MessageID != "" && next.Spec.MessageID != old.Spec.MessageID
+	changesContextID := old.Spec.ContextID != "" && next.Spec.ContextID != old.Spec.ContextID
+	if changesMessageID || changesContextID {
 		return false
 	}
-	return old.DeletionTimestamp == nil || len(next.Finalizers) <= len(old.Finalizers)
+
+	revokesCancel := old.Spec.Cancel && !next.Spec.Cancel
+	addsFinalizerTooLate := old.DeletionTimestamp != nil && len(next.Finalizers) > len(old.Finalizers)
+	return !revokesCancel && !addsFinalizerTooLate
 }
 
-// changed compares what may change in a spec.
-func changed(o, n *v1alpha1.DelegationSpec) bool {
-	return o.MessageID != n.MessageID || o.ContextID != n.ContextID || o.Suspend != n.Suspend || o.Cancel != n.Cancel ||
-		o.Attempted != n.Attempted || !ptr.Equal(o.Resolution, n.Resolution) ||
-		!ptr.Equal(o.Retry, n.Retry) || !ptr.Equal(o.RetryRequest, n.RetryRequest)
+// simSpecChanged compares the fields of a spec that may change.
+func simSpecChanged(old, next *v1alpha1.DelegationSpec) bool {
+	sameIDs := old.MessageID == next.MessageID && old.ContextID == next.ContextID
+	sameFlags := old.Suspend == next.Suspend && old.Cancel == next.Cancel && old.Attempted == next.Attempted
+	sameRetries := ptr.Equal(old.Retry, next.Retry) && ptr.Equal(old.RetryRequest, next.RetryRequest)
+	sameRequests := sameRetries && ptr.Equal(old.Resolution, next.Resolution)
+
+	return !sameIDs || !sameFlags || !sameRequests
 }
 
 // put stores a version and sends it to the watches.
-func (a *simServer) put(id int, d *v1alpha1.Delegation) {
-	a.rev++
+func (srv *simServer) put(id int, d *v1alpha1.Delegation) {
+	srv.revision++
 	if d != nil {
-		d.ResourceVersion = strconv.Itoa(a.rev)
+		d.ResourceVersion = strconv.Itoa(srv.revision)
 	}
-	o := a.objects[id]
-	o.versions = append(o.versions, simVersion{rev: a.rev, d: d})
-	for _, r := range a.s.replicas {
-		r.publish(id, a.rev)
+
+	object := srv.objects[id]
+	object.versions = append(object.versions, simVersion{revision: srv.revision, delegation: d})
+
+	for _, replica := range srv.sim.replicas {
+		replica.publish(id, srv.revision)
 	}
 }
 
-// create stores a new object and returns its number.
-func (a *simServer) create(d *v1alpha1.Delegation) int {
-	a.objects = append(a.objects, &simObject{name: d.Name})
-	a.put(len(a.objects)-1, d)
-	return len(a.objects) - 1
+// create stores a new object and returns its id.
+func (srv *simServer) create(d *v1alpha1.Delegation) int {
+	id := len(srv.objects)
+	srv.objects = append(srv.objects, &simObject{name: d.Name})
+	srv.put(id, d)
+	return id
 }
 
-// remove deletes an object, or marks it where a finalizer holds it.
-func (a *simServer) remove(id int) error {
-	d := a.now(id)
-	switch {
-	case d == nil:
-		return errSimGone
-	case d.DeletionTimestamp != nil:
-	case len(d.Finalizers) == 0:
-		a.put(id, nil)
-		a.s.noteDeletion(id)
-	default:
-		next := *d
-		next.DeletionTimestamp = &metav1.Time{Time: a.s.time().Truncate(time.Second)}
-		next.Generation++
-		a.put(id, &next)
+// remove deletes an object, or marks it if it has a finalizer.
+func (srv *simServer) remove(id int) {
+	d := srv.current(id)
+	if d == nil || d.DeletionTimestamp != nil {
+		return
 	}
-	return nil
+	if len(d.Finalizers) == 0 {
+		srv.purge(id)
+		return
+	}
+
+	marked := *d
+	marked.DeletionTimestamp = &metav1.Time{Time: srv.sim.now().Truncate(time.Second)}
+	marked.Generation++
+	srv.put(id, &marked)
 }
 
-// edit is a user's change, made on the current version.
-func (a *simServer) edit(id int, change func(*v1alpha1.Delegation)) bool {
-	d := a.now(id)
+// purge makes a deleted object disappear.
+func (srv *simServer) purge(id int) {
+	srv.put(id, nil)
+	srv.sim.noteDeletion(id)
+}
+
+// edit makes a user's change to the current version, and reports whether it was accepted.
+func (srv *simServer) edit(id int, change func(*v1alpha1.Delegation)) bool {
+	d := srv.current(id).DeepCopy()
 	if d == nil {
 		return false
 	}
-	d = d.DeepCopy()
+
 	change(d)
-	_, err := a.apply(&simWrite{verb: verbUser, id: id, d: d})
+	_, err := srv.apply(&simWrite{verb: simVerbUser, id: id, desired: d})
 	return err == nil
-}
-
-// request sends a replica's write. What comes back may be an error although the write was made, or is made later.
-func (a *simServer) request(w *simWrite, done func(*v1alpha1.Delegation, error)) {
-	s, r := a.s, w.by
-	there, back := s.apiLatency(), s.apiLatency()
-	var written *v1alpha1.Delegation
-	var failure error
-	receive := r.guard(func() { done(written, failure) })
-	respond := func(d *v1alpha1.Delegation, err error) {
-		written, failure = d, err
-		s.after(back, receive)
-	}
-	fate := 0
-	if s.faulty(s.plan.apiErrors) || (r.lastWriteFailed && s.faulty(40)) { // an outage often outlasts the first retry
-		fate = 1 + s.IntN(3)
-	}
-	r.lastWriteFailed = fate != 0
-	switch fate {
-	case 1: // refused, or lost on its way
-		s.after(there, func() { respond(nil, errSimLost) })
-	case 2: // made, and the response is lost
-		s.after(there, func() { _, _ = a.apply(w); respond(nil, errSimLost) })
-	case 3: // given up by the client, and made after that
-		s.after(there, func() { respond(nil, errSimLost) })
-		s.after(there+back+s.between(time.Millisecond, 10*time.Second), func() { _, _ = a.apply(w) })
-	default:
-		s.after(there, func() {
-			d, err := a.apply(w)
-			if err == nil && w.applied != nil {
-				w.applied()
-			}
-			s.mayCrash(r)
-			respond(d, err)
-		})
-	}
-}
-
-// holdsAttempt reports whether a text was in the journal of an object at any time.
-func (a *simServer) holdsAttempt(id int, text string) bool {
-	return slices.ContainsFunc(a.objects[id].versions, func(v simVersion) bool {
-		return v.d != nil && v.d.Annotations[v1alpha1.JournalAnnotation] == text
-	})
 }

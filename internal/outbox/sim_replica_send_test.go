@@ -1,0 +1,372 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"errors"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// simAttempt is one attempt to send a message.
+type simAttempt struct {
+	record.Attempt
+
+	// id identifies the Delegation, and decidedOn is its version that the decision saw.
+	id        int
+	decidedOn *v1alpha1.Delegation
+	// job is the job of a reply, as the API server had it when the attempt was about to be written.
+	job     *v1alpha1.Delegation
+	call    Call
+	message simMessage
+
+	replica     *simReplica
+	incarnation int
+	agent       *simAgent
+	// expectsDeduplication is true if the contract promised it.
+	expectsDeduplication bool
+
+	state simAttemptState
+	// journal is the annotation with the attempt.
+	journal string
+	// revision is the one that got the journal; 0 if none did.
+	revision int
+	// unconfirmed is true if its journal write got no response.
+	unconfirmed bool
+	// transmitted is true if bytes of it were on the wire.
+	transmitted bool
+	// artifactID names the artifact in its response, or is empty if there is none.
+	artifactID string
+	// done continues the reconcile. It is nil once the attempt has an outcome.
+	done func(*CallResult)
+}
+
+type simAttemptState int
+
+const (
+	// simAttemptQueued: nothing is in the journal.
+	simAttemptQueued simAttemptState = iota
+	// simAttemptConfirmed: the journal has it, and the process may send.
+	simAttemptConfirmed
+	// simAttemptInTransit: bytes are on the wire.
+	simAttemptInTransit
+	// simAttemptOver: the agent has acted on it, or it will never be sent.
+	simAttemptOver
+)
+
+// mayArrive reports whether the message may still arrive.
+func (a *simAttempt) mayArrive() bool {
+	switch a.state {
+	case simAttemptInTransit:
+		return true
+	case simAttemptConfirmed:
+		return a.replica.isRunning(a.incarnation) && a.replica.sim.now().Before(a.Deadline)
+	default:
+		return false
+	}
+}
+
+// numberInRetry is 1 for the first attempt of a job, and for the first of each retry.
+func (a *simAttempt) numberInRetry() int32 {
+	return a.Number - a.call.Retry.EarlierAttempts
+}
+
+// end reports the first outcome of the attempt to its reconcile. The result is nil if the attempt wasn't journaled.
+func (a *simAttempt) end(result *wire.Result) {
+	if a.state != simAttemptInTransit {
+		a.state = simAttemptOver
+	}
+
+	done := a.done
+	if done == nil {
+		return
+	}
+	a.done = nil
+
+	if result == nil {
+		done(nil)
+		return
+	}
+	done(&CallResult{Attempt: a.Attempt, EarlierFailed: a.call.EarlierFailed, Result: *result})
+}
+
+// sendIfCurrent sends a message, unless what the decision saw is out of date. The replica then decides again.
+func (r *simReplica) sendIfCurrent(scope *simScope, call Call, steps int, done func(*CallResult)) {
+	s := r.sim
+	if s.elapsed-scope.readAt > MaxStateAge {
+		r.reload(scope.id, steps+1)
+		return
+	}
+
+	cachedJob := scope.related.job
+	if cachedJob == nil {
+		r.send(scope, call, done)
+		return
+	}
+
+	// A reply reads its job from the API server.
+	r.after(s.apiLatency(), func() {
+		job := s.server.byName(cachedJob.Name)
+		if job != nil && job.ResourceVersion == cachedJob.ResourceVersion {
+			r.send(scope, call, done)
+			return
+		}
+
+		scope.related.job = job
+		scope.related.claimingReply = simClaimingReply(job, s.server.byName)
+		r.takeStep(scope, steps+1)
+	})
+}
+
+// send writes the journal, and then sends what it permits.
+func (r *simReplica) send(scope *simScope, call Call, done func(*CallResult)) {
+	s := r.sim
+	if call.NeedsFreeContext {
+		isFree := r.reserveContext(scope, call.Envelope)
+		if !isFree {
+			done(nil)
+			return
+		}
+	}
+
+	memory := r.memory(scope.id)
+	memory.sending = true
+	memory.sentBody = scope.body
+
+	attempt := r.newAttempt(scope, call, done)
+	write := r.newJournalWrite(scope, attempt)
+	attempt.journal = write.desired.Annotations[v1alpha1.JournalAnnotation]
+	s.facts[scope.id].attempts = append(s.facts[scope.id].attempts, attempt)
+
+	if s.hooks.beforeSend != nil {
+		s.hooks.beforeSend(attempt)
+	}
+	if s.hooks.sendFirst {
+		attempt.state = simAttemptConfirmed
+		r.transmit(attempt)
+		return
+	}
+
+	s.server.request(write, func(written *v1alpha1.Delegation, err error) {
+		r.handleJournalResponse(scope, attempt, written, err)
+	})
+}
+
+// reserveContext reads a context again right before an attempt, and reports whether it is free. Other attempts stay out of it until the
+// cache shows this one's journal.
+func (r *simReplica) reserveContext(scope *simScope, envelope record.Envelope) bool {
+	for id, memory := range r.memories {
+		if id != scope.id && memory.reservedContext == envelope.ContextID {
+			return false
+		}
+	}
+	r.memory(scope.id).reservedContext = envelope.ContextID
+
+	others := r.jobsInContext(scope.delegation, envelope.ContextID)
+	return ContextBlocker(record.Read(scope.delegation), envelope, simSummarize(others)) == nil
+}
+
+func (r *simReplica) newAttempt(scope *simScope, call Call, done func(*CallResult)) *simAttempt {
+	s := r.sim
+	attempt := &simAttempt{
+		Attempt:              call.Attempt,
+		id:                   scope.id,
+		decidedOn:            scope.delegation,
+		job:                  s.server.jobOf(scope.delegation),
+		call:                 call,
+		replica:              r,
+		incarnation:          r.incarnation,
+		agent:                s.agents[scope.endpoint],
+		expectsDeduplication: scope.agent.Deduplicates,
+		done:                 done,
+	}
+	attempt.Started = s.now().UTC()
+	attempt.Deadline = attempt.Started.Add(call.Timeout)
+
+	attempt.message = simMessage{
+		id:          call.Envelope.MessageID,
+		contextID:   call.Envelope.ContextID,
+		taskID:      call.Envelope.TaskID,
+		bodyDigest:  scope.body.Digest,
+		content:     scope.body.Content,
+		credentials: s.remoteAgents[r.remoteAgentVersion].credentials,
+		sentBy:      attempt,
+	}
+	return attempt
+}
+
+func (r *simReplica) newJournalWrite(scope *simScope, attempt *simAttempt) *simWrite {
+	call := attempt.call
+	desired := scope.delegation.DeepCopy()
+	desired.Spec.MessageID = record.MessageID(desired)
+	desired.Spec.Attempted = true
+	if len(desired.Finalizers) == 0 {
+		desired.Finalizers = []string{v1alpha1.DeliveryFinalizer}
+	}
+	r.sim.setJournal(desired, record.Journal{Attempt: new(attempt.Attempt), Retry: call.Retry, Resolution: call.Resolution})
+
+	write := r.newWrite(scope, simVerbJournal, call, desired)
+	write.attempt = attempt
+	write.blind = r.sim.hooks.blindJournal
+	write.onApplied = func() { attempt.state = simAttemptConfirmed }
+	return write
+}
+
+// handleJournalResponse continues a send once the API server has responded to the journal write.
+func (r *simReplica) handleJournalResponse(scope *simScope, attempt *simAttempt, written *v1alpha1.Delegation, err error) {
+	s := r.sim
+	if err == nil {
+		scope.delegation = written
+		r.noteOwnWrite(attempt.id, written)
+		r.after(attempt.call.Timeout/2, func() { r.reportHeldResponse(scope, attempt) })
+		_, err = record.ConfirmWrite(written, "", attempt.Attempt)
+	}
+
+	switch {
+	case err == nil:
+		r.after(s.pause(), func() { r.transmit(attempt) })
+	case errors.Is(err, errSimConflict), errors.Is(err, errSimGone):
+		s.trace(r.name, s.server.nameOf(attempt.id), "attempt %d is not journalled: %v", attempt.Number, err)
+		attempt.end(nil)
+	default:
+		attempt.unconfirmed = true
+		attempt.end(&wire.Result{Outcome: wire.NotSent, Code: wire.CodeJournalWriteFailed, Detail: err.Error()})
+	}
+}
+
+// reportHeldResponse writes that the agent hasn't responded yet.
+func (r *simReplica) reportHeldResponse(scope *simScope, attempt *simAttempt) {
+	if attempt.done == nil {
+		return
+	}
+
+	dec := newDecision(State{
+		Now:        r.sim.now(),
+		Self:       attempt.Holder,
+		Delegation: scope.delegation,
+		Agent:      scope.agent,
+		Related:    scope.related.summarize(),
+	})
+	update, isUpdate := dec.planAwaitedResponse(textHeldResponse, nil).(Update)
+	if !isUpdate || !dec.hasOwnAttemptInDoubt() {
+		return
+	}
+
+	// An outcome that arrives during the write has to wait for it.
+	var outcome *CallResult
+	done := attempt.done
+	attempt.done = func(result *CallResult) { outcome = result }
+
+	write := r.newWrite(scope, simVerbRecord, update, simWithUpdate(scope.delegation, update))
+	r.sim.server.request(write, func(written *v1alpha1.Delegation, err error) {
+		if err == nil {
+			r.noteOwnWrite(scope.id, written)
+			scope.delegation = written
+		}
+
+		if outcome != nil {
+			done(outcome)
+			return
+		}
+		attempt.done = done
+	})
+}
+
+// transmit writes the message to the wire, unless the attempt's deadline is over. Nothing comes between this check and the write.
+func (r *simReplica) transmit(attempt *simAttempt) {
+	s := r.sim
+	timeLeft := attempt.Deadline.Sub(s.now())
+	if timeLeft <= 0 {
+		attempt.end(&wire.Result{Outcome: wire.NotSent, Code: "AttemptExpired", Detail: "the deadline is over"})
+		return
+	}
+
+	s.checkSend(attempt)
+	attempt.state = simAttemptInTransit
+	attempt.transmitted = true
+	r.mayCrash()
+
+	// In every fifth schedule, a gateway gives up on some messages after a second, and delivers them anyway. It may do so as late as
+	// the attempt's deadline allows, which can be after the consistency delay has passed.
+	longestTransit := timeLeft - time.Nanosecond
+	transit := min(s.wireDelay(), longestTransit)
+	gatewayMayGiveUp := s.seed%5 == 0 && timeLeft > time.Second
+	if gatewayMayGiveUp && s.faulty(s.plan.agent.faultPercent/3) {
+		transit = simPick(s, s.between(time.Second, longestTransit), longestTransit)
+		r.after(time.Second, func() {
+			attempt.end(&wire.Result{Outcome: wire.Ambiguous, Code: "GatewayTimeout", ErrorReturned: true})
+		})
+	}
+
+	r.deliverAfter(transit, attempt)
+	r.after(timeLeft, func() { attempt.end(&wire.Result{Outcome: wire.Ambiguous, Code: "Timeout", Detail: "no response"}) })
+}
+
+// deliverAfter carries a message to the agent, even if the process ends meanwhile, and the response back.
+func (r *simReplica) deliverAfter(transit time.Duration, attempt *simAttempt) {
+	s := r.sim
+	var response wire.Result
+	receive := r.guard(func() { r.handleResponse(attempt, response) })
+
+	s.after(transit, func() {
+		var delay time.Duration
+		response, delay = attempt.agent.receive(attempt.message)
+		attempt.state = simAttemptOver
+		s.trace("agent", s.server.nameOf(attempt.id), "gets %s, attempt %d: %s", attempt.message.id, attempt.Number, simFormatOutcome(response))
+
+		s.after(delay+s.wireDelay(), receive)
+	})
+}
+
+// handleResponse takes the agent's response. As in the product, a second call may add the task's history, its state or duplicate tasks.
+func (r *simReplica) handleResponse(attempt *simAttempt, result wire.Result) {
+	r.mayCrash()
+	if attempt.done == nil || !r.up {
+		return
+	}
+
+	message := &attempt.message
+	if result.Task != nil && knownToDiffer(result.Task.ID, message.taskID) { // as package agent decodes it
+		result = wire.Result{Outcome: wire.Ambiguous, Code: wire.CodeTaskMismatch}
+	}
+	if attempt.call.NeedsHistory && result.Task != nil && len(result.Task.UserMessages) == 0 {
+		r.fetchHistory(attempt, result.Task)
+	}
+
+	switch {
+	case result.Task != nil && len(result.Task.Artifacts) > 0:
+		attempt.artifactID = result.Task.Artifacts[0].ID
+		r.memory(attempt.id).attemptWithResult = attempt
+	case result.Outcome == wire.Refused && message.taskID != "":
+		result.Task = attempt.agent.getTask(message.taskID).Task
+	case result.Outcome == wire.Accepted && result.Task != nil && attempt.looksForDuplicates():
+		found := attempt.agent.listTasks(wire.Query{MessageID: message.id, ContextID: message.contextID})
+		if found.Task != nil {
+			result.OtherTaskIDs = append(found.OtherTaskIDs, found.Task.ID)
+		}
+	}
+	attempt.end(&result)
+}
+
+// looksForDuplicates reports whether the attempt replays a job's message, and so can show that the agent doesn't deduplicate.
+func (a *simAttempt) looksForDuplicates() bool {
+	isReplay := a.expectsDeduplication && a.numberInRetry() > 1
+	return isReplay && a.message.taskID == "" && a.message.contextID != ""
+}
+
+// fetchHistory adds the history to a task, unless the call fails or the task has changed its state.
+func (r *simReplica) fetchHistory(attempt *simAttempt, task *wire.Task) {
+	s := r.sim
+	polled := attempt.agent.getTask(task.ID).Task
+
+	isSameState := polled != nil && polled.State == task.State
+	if !isSameState || s.faulty(s.plan.callErrorPercent) {
+		s.facts[attempt.id].missedHistory = true
+		return
+	}
+	task.UserMessages = polled.UserMessages
+}
