@@ -13,35 +13,74 @@ import (
 )
 
 func TestReader(t *testing.T) {
-	cases := map[string]struct {
+	const limit = 16
+
+	tests := map[string]struct {
 		stream string
-		// want has the data of each call, including the one that returns wantErr.
+		// want has the data of each call to Next, including the call that returns wantErr.
 		want    []string
 		wantErr error
 	}{
-		"LF":                        {"data: a\n\ndata:b\n\n", []string{"a", "b", ""}, io.EOF},
-		"CR LF":                     {"data: a\r\ndata: b\r\n\r\n", []string{"a\nb", ""}, io.EOF},
-		"CR":                        {"data: a\r\rdata: b\r\r", []string{"a", "b", ""}, io.EOF},
-		"comments and other fields": {": ping\n\nevent: x\ndata: a\n\n", []string{"a", ""}, io.EOF},
-		"an unterminated event":     {"data: a\n\ndata: b", []string{"a", "b"}, io.EOF},
-		"a long line":               {strings.Repeat(":", 20), []string{""}, ErrTooLarge},
-		"a long event":              {strings.Repeat("data: a\n", 10), []string{""}, ErrTooLarge},
+		"a line may end with LF": {
+			stream:  "data: a\n\ndata:b\n\n",
+			want:    []string{"a", "b", ""},
+			wantErr: io.EOF,
+		},
+		"a line may end with CR LF": {
+			stream:  "data: a\r\ndata: b\r\n\r\n",
+			want:    []string{"a\nb", ""},
+			wantErr: io.EOF,
+		},
+		"a line may end with CR": {
+			stream:  "data: a\r\rdata: b\r\r",
+			want:    []string{"a", "b", ""},
+			wantErr: io.EOF,
+		},
+		"comments and other fields are skipped": {
+			stream:  ": ping\n\nevent: x\ndata: a\n\n",
+			want:    []string{"a", ""},
+			wantErr: io.EOF,
+		},
+		"an unterminated event is returned with the error": {
+			stream:  "data: a\n\ndata: b",
+			want:    []string{"a", "b"},
+			wantErr: io.EOF,
+		},
+		"a line over the limit is an error": {
+			stream:  strings.Repeat(":", 20),
+			want:    []string{""},
+			wantErr: ErrTooLarge,
+		},
+		"an event over the limit is an error": {
+			stream:  strings.Repeat("data: a\n", 10),
+			want:    []string{""},
+			wantErr: ErrTooLarge,
+		},
 	}
-	for name, tc := range cases {
+
+	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			reader := NewReader(iotest.OneByteReader(strings.NewReader(tc.stream)), 16)
+			reader := NewReader(iotest.OneByteReader(strings.NewReader(tc.stream)), limit)
 
-			var got []string
-			var err error
-			for err == nil {
-				var data string
-				data, err = reader.Next()
-				got = append(got, data)
+			got, err := readUntilError(reader)
+
+			if !slices.Equal(got, tc.want) {
+				t.Errorf("got the events %q, want %q", got, tc.want)
 			}
-
-			if !slices.Equal(got, tc.want) || !errors.Is(err, tc.wantErr) {
-				t.Errorf("got %q and %v, want %q and %v", got, err, tc.want, tc.wantErr)
+			if !errors.Is(err, tc.wantErr) {
+				t.Errorf("got error %v, want %v", err, tc.wantErr)
 			}
 		})
+	}
+}
+
+func readUntilError(reader *Reader) ([]string, error) {
+	var events []string
+	for {
+		data, err := reader.Next()
+		events = append(events, data)
+		if err != nil {
+			return events, err
+		}
 	}
 }
