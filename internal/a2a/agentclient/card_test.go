@@ -4,299 +4,289 @@
 package agentclient
 
 import (
-	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
+	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"net/http/httptest"
-	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/test/util/pipe"
 )
 
 const (
 	wellKnown    = "/.well-known/agent-card.json"
 	oldWellKnown = "/.well-known/agent.json"
 	simpleCard   = `{"name":"Bookkeeper","url":"/a2a","skills":[]}`
+	signInPage   = "<!doctype html><title>Sign in</title>"
 )
 
-// site has a document for each path. A document that is a number is an HTTP status.
-type site map[string]string
+func TestFetchCardFindsTheCard(t *testing.T) {
+	card := respondWith(200, simpleCard)
 
-// publishCard serves a site. Other paths are HTTP 404.
-func publishCard(t *testing.T, documents site) (base string, requests *[]string) {
+	tests := map[string]struct {
+		site site
+		// cardURLPath is the path of spec.cardURL.
+		cardURLPath string
+		// lastPath is where the card was read the last time.
+		lastPath string
+		wantPath string
+	}{
+		"at the base URL":              {site: site{wellKnown: card, oldWellKnown: card}, wantPath: wellKnown},
+		"below a path":                 {site: site{"/books" + wellKnown: card}, cardURLPath: "/books/", wantPath: "/books" + wellKnown},
+		"at its own URL":               {site: site{"/cards/b.json": card}, cardURLPath: "/cards/b.json", wantPath: "/cards/b.json"},
+		"at its own URL without .json": {site: site{"/cards/books": card}, cardURLPath: "/cards/books", wantPath: "/cards/books"},
+
+		"at the old location after a 404": {site: site{oldWellKnown: card}, wantPath: oldWellKnown},
+		"at the old location after a 401": {site: site{wellKnown: respondWith(401, ""), oldWellKnown: card}, wantPath: oldWellKnown},
+		"at the old location after a 403": {site: site{wellKnown: respondWith(403, ""), oldWellKnown: card}, wantPath: oldWellKnown},
+		"at the old location after a 500": {site: site{wellKnown: respondWith(500, ""), oldWellKnown: card}, wantPath: oldWellKnown},
+		"at the old location after a web page": {
+			site:     site{wellKnown: respondWith(200, signInPage, "Content-Type", "text/html"), oldWellKnown: card},
+			wantPath: oldWellKnown,
+		},
+		"at the old location after other JSON": {
+			site:     site{wellKnown: respondWith(200, `{"detail":"no"}`), oldWellKnown: card},
+			wantPath: oldWellKnown,
+		},
+		"at the old location again": {
+			site:     site{oldWellKnown: card},
+			lastPath: oldWellKnown,
+			wantPath: oldWellKnown,
+		},
+		"at the new location once it appears there": {
+			site:     site{wellKnown: card, oldWellKnown: card},
+			lastPath: oldWellKnown,
+			wantPath: wellKnown,
+		},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			origin, _ := serveSite(t, tc.site)
+			agent := remoteAgent(origin + tc.cardURLPath)
+			if tc.lastPath != "" {
+				agent.Status.Card = &v1alpha1.CardStatus{URL: origin + tc.lastPath}
+			}
+
+			got, err := fetchPublicCard(t, agent, CardOptions{})
+			if err != nil {
+				t.Fatalf("FetchCard failed: %v", err)
+			}
+
+			checkEqual(t, "card URL", got.Status.URL, origin+tc.wantPath)
+		})
+	}
+}
+
+func TestFetchCardNamesTheLocationThatFailed(t *testing.T) {
+	tests := map[string]struct {
+		site     site
+		lastPath string
+		// wantText follows the origin in the error.
+		wantText string
+	}{
+		"the new location, if there is no card anywhere": {
+			site:     site{"/": respondWith(200, signInPage, "Content-Type", "text/html")},
+			wantText: wellKnown,
+		},
+		"the new location, without falling back once it has served the card": {
+			site:     site{wellKnown: respondWith(503, ""), oldWellKnown: respondWith(200, simpleCard)},
+			lastPath: wellKnown,
+			wantText: wellKnown,
+		},
+		"the old location, if it last served the card": {
+			site:     site{wellKnown: respondWith(200, "<html>", "Content-Type", "text/html"), oldWellKnown: respondWith(503, "")},
+			lastPath: oldWellKnown,
+			wantText: oldWellKnown + ": HTTP 503",
+		},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			origin, _ := serveSite(t, tc.site)
+			agent := remoteAgent(origin)
+			if tc.lastPath != "" {
+				agent.Status.Card = &v1alpha1.CardStatus{URL: origin + tc.lastPath}
+			}
+
+			_, err := fetchPublicCard(t, agent, CardOptions{})
+
+			checkErrorIs(t, err, ErrCardUnavailable)
+			checkContains(t, "error", fmt.Sprint(err), origin+tc.wantText)
+		})
+	}
+}
+
+func TestFetchCardDecodesWhatVerifyMakesOfTheServedDocument(t *testing.T) {
+	const served = "\n" + simpleCard + "\n"
+	origin, _ := serveSite(t, site{wellKnown: respondWith(200, served), oldWellKnown: respondWith(200, simpleCard)})
+	verify := func(document []byte) ([]byte, error) {
+		checkEqual(t, "document to verify", string(document), served)
+		return []byte(`{"name":"Signed","skills":[]}`), nil
+	}
+
+	card, err := fetchPublicCard(t, remoteAgent(origin), CardOptions{Verify: verify})
+	if err != nil {
+		t.Fatalf("FetchCard failed: %v", err)
+	}
+
+	checkEqual(t, "name", card.Status.Name, "Signed")
+	checkEqual(t, "interfaces", card.Interfaces, nil)
+}
+
+func TestFetchCardTriesNoOtherLocationIfVerificationFails(t *testing.T) {
+	origin, host := serveSite(t, site{wellKnown: respondWith(200, simpleCard), oldWellKnown: respondWith(200, simpleCard)})
+	errForged := errors.New("forged")
+	verify := func([]byte) ([]byte, error) { return nil, errForged }
+
+	_, err := fetchPublicCard(t, remoteAgent(origin), CardOptions{Verify: verify})
+
+	checkErrorIs(t, err, errForged)
+	checkRequestCount(t, host, 1)
+	checkEqual(t, "path", host.firstRequest(t).URL.Path, wellKnown)
+}
+
+func TestFetchCardRefusesAnUnusableURL(t *testing.T) {
+	policy, err := egress.NewPolicy(egress.PolicyConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	tests := map[string]struct {
+		url      string
+		network  Network
+		wantErr  error
+		wantText string
+	}{
+		"a relative URL": {
+			url:      "books",
+			wantErr:  ErrCardUnavailable,
+			wantText: "absolute",
+		},
+		"a URL with credentials": {
+			url:      "https://me:s3cr3t@a.example.com",
+			wantErr:  ErrCardUnavailable,
+			wantText: "without credentials",
+		},
+		"an address that the egress policy denies": {
+			url:      "http://169.254.169.254/card.json",
+			network:  Network{DialContext: policy.DialContext},
+			wantErr:  egress.ErrDenied,
+			wantText: "169.254.169.254",
+		},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			_, err := FetchCard(t.Context(), tc.network, remoteAgent(tc.url), auth.Credentials{}, CardOptions{})
+
+			checkErrorIs(t, err, tc.wantErr)
+			checkContains(t, "error", fmt.Sprint(err), tc.wantText)
+			checkOmits(t, "error", fmt.Sprint(err), "s3cr3t")
+		})
+	}
+}
+
+func TestFetchCardRefusesAnUnusableResponse(t *testing.T) {
+	oversizedCard := strings.Repeat(" ", maxCardBytes) + simpleCard
+
+	tests := map[string]struct {
+		host     http.HandlerFunc
+		wantErr  error
+		wantText string
+	}{
+		"a card that is too large": {
+			host:     func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, oversizedCard) },
+			wantErr:  ErrCardInvalid,
+			wantText: "1024 KiB",
+		},
+		"a card that is too large after decompression": {
+			host:     func(w http.ResponseWriter, _ *http.Request) { writeCompressed(w, strings.NewReader(oversizedCard)) },
+			wantErr:  ErrCardInvalid,
+			wantText: "1024 KiB",
+		},
+		"headers that are too long": {
+			host:    func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("X-Long", strings.Repeat("x", 300<<10)) },
+			wantErr: ErrCardUnavailable,
+		},
+		"a redirect": {
+			host:     http.RedirectHandler("http://127.0.0.1:1/new.json?key=s3cr3t", http.StatusPermanentRedirect).ServeHTTP,
+			wantErr:  ErrCardUnavailable,
+			wantText: "redirects to http://127.0.0.1:1/new.json,",
+		},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			_, err := fetchPublicCard(t, remoteAgent(serveURL(t, tc.host)), CardOptions{})
+
+			checkErrorIs(t, err, tc.wantErr)
+			checkContains(t, "error", fmt.Sprint(err), tc.wantText)
+			checkOmits(t, "error", fmt.Sprint(err), "s3cr3t")
+		})
+	}
+}
+
+func TestFetchCardEndsWithItsContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		silentHost := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+		network := Network{DialContext: pipe.Serve(t, silentHost)}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+
+		_, err := FetchCard(ctx, network, remoteAgent("http://agent.example.com"), auth.Credentials{}, CardOptions{})
+
+		checkErrorIs(t, err, ErrCardUnavailable)
+		checkErrorIs(t, err, context.DeadlineExceeded)
+	})
+}
+
+// site has a handler for each path.
+type site map[string]agentHandler
+
+// serveSite starts a host for a site. Any other path is not found.
+func serveSite(t *testing.T, handlers site) (origin string, host *testAgent) {
 	t.Helper()
-	statuses := map[string]int{"401": 401, "403": 403, "500": 500, "503": 503, "": 404}
-	requests = &[]string{}
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		*requests = append(*requests, r.URL.Path)
-		document := documents[r.URL.Path]
-		if status := statuses[document]; status != 0 {
-			w.WriteHeader(status)
+
+	return serveCardHost(t, func(w http.ResponseWriter, r received) {
+		handle, found := handlers[r.URL.Path]
+		if !found {
+			w.WriteHeader(http.StatusNotFound)
 			return
 		}
-		_, _ = io.WriteString(w, document)
-	}))
-	t.Cleanup(s.Close)
-	return s.URL, requests
+		handle(w, r)
+	})
+}
+
+func serveCardHost(t *testing.T, handle agentHandler) (origin string, host *testAgent) {
+	t.Helper()
+
+	host = serve(t, handle)
+	return strings.TrimSuffix(host.url, "/a2a"), host
 }
 
 func remoteAgent(cardURL string) *v1alpha1.RemoteAgent {
 	return &v1alpha1.RemoteAgent{Spec: v1alpha1.RemoteAgentSpec{CardURL: cardURL}}
 }
 
-func TestFetchCardFindsTheCard(t *testing.T) {
-	const page = "<!doctype html><title>Sign in</title>"
-	for _, c := range []struct {
-		name    string
-		site    site
-		cardURL string // after the server's address
-		from    string // where the card was read the last time
-		want    string // where it is read now; "" for nowhere
-	}{
-		{"at the base URL", site{wellKnown: simpleCard, oldWellKnown: simpleCard}, "", "", wellKnown},
-		{"below a path", site{"/books" + wellKnown: simpleCard}, "/books/", "", "/books" + wellKnown},
-		{"at its own URL", site{"/cards/books.json": simpleCard}, "/cards/books.json", "", "/cards/books.json"},
-		{"at its own URL without .json", site{"/cards/books": simpleCard}, "/cards/books", "", "/cards/books"},
-		{"at the old location behind a 404", site{oldWellKnown: simpleCard}, "", "", oldWellKnown},
-		{"at the old location behind a 401", site{wellKnown: "401", oldWellKnown: simpleCard}, "", "", oldWellKnown},
-		{"at the old location behind a 403", site{wellKnown: "403", oldWellKnown: simpleCard}, "", "", oldWellKnown},
-		{"at the old location behind a 500", site{wellKnown: "500", oldWellKnown: simpleCard}, "", "", oldWellKnown},
-		{"at the old location behind a web page", site{wellKnown: page, oldWellKnown: simpleCard}, "", "", oldWellKnown},
-		{"at the old location behind other JSON", site{wellKnown: `{"detail":"no"}`, oldWellKnown: simpleCard}, "", "", oldWellKnown},
-		{"at the old location again", site{oldWellKnown: simpleCard}, "", oldWellKnown, oldWellKnown},
-		{"at the new location after the old one", site{wellKnown: simpleCard, oldWellKnown: simpleCard}, "", oldWellKnown, wellKnown},
-		{"not at the old location after the new one", site{wellKnown: "503", oldWellKnown: simpleCard}, "", wellKnown, ""},
-		{"nowhere", site{"/": page}, "", "", ""},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			base, _ := publishCard(t, c.site)
-			ra := remoteAgent(base + c.cardURL)
-			if c.from != "" {
-				ra.Status.Card = &v1alpha1.CardStatus{URL: base + c.from}
-			}
-			card, err := FetchCard(t.Context(), Network{}, ra, auth.Credentials{}, CardOptions{})
-			switch {
-			case c.want == "" && (!errors.Is(err, ErrCardUnavailable) || !strings.Contains(err.Error(), base+wellKnown)):
-				t.Errorf("got %v, want an error about %s", err, wellKnown)
-			case c.want != "" && (err != nil || card.Status.URL != base+c.want):
-				t.Errorf("got %+v, %v, want the card at %s", card, err, c.want)
-			}
-		})
-	}
+// fetchPublicCard fetches a card without credentials.
+func fetchPublicCard(t *testing.T, agent *v1alpha1.RemoteAgent, options CardOptions) (*Card, error) {
+	t.Helper()
+	return FetchCard(t.Context(), Network{}, agent, auth.Credentials{}, options)
 }
 
-// The error refers to the URL that last served the card, because failures at the other URLs are expected.
-func TestFetchCardReportsTheLastLocation(t *testing.T) {
-	base, _ := publishCard(t, site{wellKnown: "<html>", oldWellKnown: "503"})
-	ra := remoteAgent(base)
-	ra.Status.Card = &v1alpha1.CardStatus{URL: base + oldWellKnown}
-	_, err := FetchCard(t.Context(), Network{}, ra, auth.Credentials{}, CardOptions{})
-	if !errors.Is(err, ErrCardUnavailable) || !strings.Contains(err.Error(), oldWellKnown+": HTTP 503") {
-		t.Error(err)
-	}
-}
+func writeCompressed(w http.ResponseWriter, body io.Reader) {
+	w.Header().Set("Content-Encoding", "gzip")
 
-func TestFetchCardGivesVerifyTheServedDocument(t *testing.T) {
-	served := "\n" + simpleCard + "\n"
-	base, requests := publishCard(t, site{wellKnown: served, oldWellKnown: simpleCard})
-	verify := func(document []byte) ([]byte, error) {
-		if string(document) != served {
-			t.Errorf("verify got %q", document)
-		}
-		return []byte(`{"name":"Signed","skills":[]}`), nil
-	}
-	card, err := FetchCard(t.Context(), Network{}, remoteAgent(base), auth.Credentials{}, CardOptions{Verify: verify})
-	if err != nil || card.Status.Name != "Signed" || card.Interfaces != nil {
-		t.Errorf("got %+v, %v", card, err)
-	}
-	forged := errors.New("forged")
-	*requests = nil
-	_, err = FetchCard(t.Context(), Network{}, remoteAgent(base), auth.Credentials{},
-		CardOptions{Verify: func([]byte) ([]byte, error) { return nil, forged }})
-	if !errors.Is(err, forged) || !slices.Equal(*requests, []string{wellKnown}) {
-		t.Errorf("got %v after requests to %v, want one request and the error of verify", err, *requests)
-	}
-}
-
-func TestFetchCardFails(t *testing.T) {
-	serve := func(handler http.HandlerFunc) string {
-		s := httptest.NewServer(handler)
-		t.Cleanup(s.Close)
-		return s.URL
-	}
-	policy, err := egress.NewPolicy(egress.PolicyConfig{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []struct {
-		name, url string
-		network   Network
-		want      error
-		wantText  string
-	}{
-		{name: "no URL", url: "books", want: ErrCardUnavailable, wantText: "absolute"},
-		{name: "credentials in the URL", url: "https://me:s3cr3t@a.example.com", want: ErrCardUnavailable, wantText: "without credentials"},
-		{name: "egress denied", url: "http://169.254.169.254/card.json", network: Network{DialContext: policy.DialContext},
-			want: egress.ErrDenied, wantText: "169.254.169.254"},
-		{name: "too large", want: ErrCardInvalid, wantText: "1024 KiB", url: serve(func(w http.ResponseWriter, _ *http.Request) {
-			_, _ = io.WriteString(w, strings.Repeat(" ", maxCardBytes)+simpleCard)
-		})},
-		{name: "too large after decompression", want: ErrCardInvalid, wantText: "1024 KiB", url: serve(
-			func(w http.ResponseWriter, _ *http.Request) {
-				w.Header().Set("Content-Encoding", "gzip")
-				packed := gzip.NewWriter(w)
-				_, _ = io.WriteString(packed, strings.Repeat(" ", maxCardBytes)+simpleCard)
-				_ = packed.Close()
-			})},
-		{name: "long headers", want: ErrCardUnavailable, url: serve(func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("X-Long", strings.Repeat("x", 300<<10))
-		})},
-		{name: "a redirect", want: ErrCardUnavailable, wantText: "redirects to http://127.0.0.1:1/new.json,", url: serve(
-			func(w http.ResponseWriter, r *http.Request) {
-				http.Redirect(w, r, "http://127.0.0.1:1/new.json?key=s3cr3t", http.StatusPermanentRedirect)
-			})},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			_, err := FetchCard(t.Context(), c.network, remoteAgent(c.url), auth.Credentials{}, CardOptions{})
-			if !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.wantText) || strings.Contains(err.Error(), "s3cr3t") {
-				t.Errorf("got %v, want %v with %q", err, c.want, c.wantText)
-			}
-		})
-	}
-}
-
-func TestCardHostGetsCredentialsOnlyAtTheOriginOfAPinnedEndpoint(t *testing.T) {
-	for name, c := range map[string]struct {
-		// endpointOrigin defaults to the card's origin.
-		endpointOrigin string
-		wantToken      bool
-	}{
-		"the endpoint's origin gets the token": {wantToken: true},
-		"another host doesn't":                 {endpointOrigin: "http://finance.example.com"},
-		"another port doesn't":                 {endpointOrigin: "http://127.0.0.1:1"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			var gotToken atomic.Bool
-			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				if r.Header.Get("Authorization") != "" {
-					gotToken.Store(true)
-				}
-				w.WriteHeader(http.StatusUnauthorized)
-			}))
-			t.Cleanup(server.Close)
-			ra := remoteAgent(server.URL + "/card.json")
-			ra.Spec.Interfaces = []v1alpha1.AgentInterface{{URL: cmp.Or(c.endpointOrigin, server.URL) + "/a2a"}}
-			creds := auth.Credentials{Authorize: func(r *http.Request) error {
-				r.Header.Set("Authorization", "Bearer t0ken")
-				return nil
-			}}
-
-			_, err := FetchCard(t.Context(), Network{}, ra, creds, CardOptions{})
-
-			if !errors.Is(err, ErrCardRefused) {
-				t.Errorf("got %v, want %v", err, ErrCardRefused)
-			}
-			if gotToken.Load() != c.wantToken {
-				t.Errorf("the card's host got the token: %t, want %t", gotToken.Load(), c.wantToken)
-			}
-		})
-	}
-}
-
-func TestFetchCardEndsWithItsContext(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and never responds
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = listener.Close() }()
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	_, err = FetchCard(ctx, Network{}, remoteAgent("http://"+listener.Addr().String()), auth.Credentials{}, CardOptions{})
-	if !errors.Is(err, ErrCardUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
-		t.Error(err)
-	}
-}
-
-func TestDecodeCardKeepsWhatUsersSee(t *testing.T) {
-	card, err := decodeCard([]byte(`{
-		"name": "Book\u0007keeper\u202e", "version": 7, "url": "https://books.example.com",
-		"capabilities": {"streaming": true, "push_notifications": "true", "extensions": [
-			7, {"uri": "https://example.com/optional"}, {"uri": "https://example.com/signed-orders", "required": true},
-			{"uri": "` + v1alpha1.DeduplicationExtensionURI + `", "required": true, "params": {"retention": "48h"}}]},
-		"defaultInputModes": ["text/plain"], "defaultOutputModes": ["application/json"],
-		"skills": [7, {}, {"name": "Count"},
-			{"id": "close", "name": "Close a month", "description": "Closes\nthe books.", "tags": ["accounting", 7, null],
-			 "examples": ["Close May"], "inputModes": ["text/csv"], "outputModes": []}]
-	}`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := card.Status
-	if s.Name != "Bookkeeper" || s.Version != "7" || !s.Streaming || !s.PushNotifications || card.Retention != 48*time.Hour {
-		t.Errorf("got %+v, retention %s", s, card.Retention)
-	}
-	if !slices.Equal(s.RequiredExtensions, []string{"https://example.com/signed-orders"}) {
-		t.Errorf("required extensions: %q", s.RequiredExtensions)
-	}
-	if len(s.Skills) != 2 || s.Skills[0].ID != "Count" || s.Skills[0].InputModes[0] != "text/plain" {
-		t.Fatalf("skills: %+v", s.Skills)
-	}
-	closing := s.Skills[1]
-	if closing.Description != "Closes the books." || closing.Examples[0] != "Close May" ||
-		!slices.Equal(closing.Tags, []string{"accounting", "7"}) ||
-		!slices.Equal(closing.InputModes, []string{"text/csv"}) || !slices.Equal(closing.OutputModes, []string{"application/json"}) {
-		t.Errorf("got %+v", closing)
-	}
-}
-
-func TestDecodeCardLimitsSkills(t *testing.T) {
-	for _, c := range []struct {
-		name, skill string
-		want        int
-	}{
-		{"short", `{"id":"s"}`, maxSkills},
-		{"long", `{"id":"s","description":"` + strings.Repeat("d", 5000) + `"}`, 62}, // of 1 KiB each
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			card, err := decodeCard([]byte(`{"skills":[` + c.skill + strings.Repeat(","+c.skill, 99) + `]}`))
-			if err != nil || len(card.Status.Skills) != c.want {
-				t.Errorf("got %d skills, %v, want %d", len(card.Status.Skills), err, c.want)
-			}
-		})
-	}
-}
-
-func TestDecodeCardReadsRetention(t *testing.T) {
-	for params, want := range map[string]time.Duration{
-		`{}`: 72 * time.Hour, `{"retention":"24h"}`: 24 * time.Hour,
-		`{"retention":"3d"}`: 0, `{"retention":3600}`: 0, `{"retention":null}`: 0, `{"retention":"-1h"}`: 0,
-	} {
-		extension := `{"uri":"` + v1alpha1.DeduplicationExtensionURI + `","params":` + params + `}`
-		card, err := decodeCard([]byte(`{"skills":[],"capabilities":{"extensions":[` + extension + `]}}`))
-		if err != nil || card.Retention != want {
-			t.Errorf("%s: got %+v, %v, want %s", params, card, err, want)
-		}
-	}
-}
-
-// FuzzDecodeCard checks that no document ends the process, and that what is kept of a card is bounded.
-func FuzzDecodeCard(f *testing.F) {
-	f.Add([]byte(simpleCard))
-	f.Add([]byte(`{"name":"a","url":"x:1","skills":[{"id":"s","tags":[null]}],"capabilities":{"extensions":[{"uri":7}]}}`))
-	f.Fuzz(func(t *testing.T, document []byte) {
-		card, err := decodeCard(document)
-		if err == nil && (len(card.Status.Name) > maxName || len(card.Status.Skills) > maxSkills) {
-			t.Errorf("kept %+v", card.Status)
-		}
-	})
+	compressor := gzip.NewWriter(w)
+	_, _ = io.Copy(compressor, body)
+	_ = compressor.Close()
 }

@@ -8,81 +8,100 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-	"github.com/tidwall/gjson"
-
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-func agentSays(id, part string) string {
-	return fmt.Sprintf(`{"messageId":%q,"role":"agent","parts":[%s]}`, id, part)
-}
+const (
+	// inputRequired is the status of a task that asks without a status message.
+	inputRequired = `"status":{"state":"input-required"}`
+	thoughtPart   = `{"text":"Let me see.","metadata":{"thought":true}}`
+)
 
-func decodeWithHistory(members string, messages ...string) wire.Result {
-	return decodeTaskResult(gjson.Parse(`{"id":"t",`+members+`,"history":[`+strings.Join(messages, ",")+`]}`), "t")
-}
-
-const bareQuestion = `"status":{"state":"input-required"}`
-
-func TestMessageFromHistory(t *testing.T) {
-	const joined = "Shelf 44 is empty."
-	history := []string{
-		agentSays("a", `"Which shelf?"`),
+func TestAgentsLastTurnStandsInForAMissingStatusMessage(t *testing.T) {
+	const lastTurn = "Shelf 44 is empty."
+	history := historyOf(
+		agentMessage("a", `"Which shelf?"`),
 		`{"messageId":"m-2","role":"user","parts":["The last."]}`,
-		agentSays("b", `{"text":"Let me see.","metadata":{"thought":true}}`),
-		agentSays("c", `"Shelf "`),
-		agentSays("c", `"Shelf "`),
-		agentSays("d", `"4"`),
-		agentSays("e", `"4"`),
+		agentMessage("b", thoughtPart),
+		agentMessage("c", `"Shelf "`),
+		agentMessage("c", `"Shelf "`),
+		agentMessage("d", `"4"`),
+		agentMessage("e", `"4"`),
 		`{"role":"agent","taskId":"other","parts":["Hello."]}`,
-		agentSays("f", `" is empty."`),
+		agentMessage("f", `" is empty."`),
+	)
+
+	tests := map[string]struct {
+		members     string
+		wantMessage string
+	}{
+		"in a question":                    {members: inputRequired, wantMessage: lastTurn},
+		"in a question with an artifact":   {members: inputRequired + `,"artifacts":[{"parts":["Draft"]}]`, wantMessage: lastTurn},
+		"in a request for credentials":     {members: `"status":{"state":"auth-required"}`, wantMessage: lastTurn},
+		"in a result":                      {members: `"status":{"state":"completed"}`, wantMessage: lastTurn},
+		"in a failure with an artifact":    {members: `"status":{"state":"failed"},"artifacts":[{"parts":["Draft"]}]`, wantMessage: lastTurn},
+		"not in a running task":            {members: `"status":{"state":"working"}`},
+		"not in a canceled task":           {members: `"status":{"state":"canceled"}`},
+		"not in a question with a message": {members: `"status":{"state":"input-required","message":"Refill?"}`, wantMessage: "Refill?"},
 	}
 
-	for _, c := range []struct{ name, members, want string }{
-		{"a question", bareQuestion, joined},
-		{"a request for credentials", `"status":{"state":"auth-required"}`, joined},
-		{"a result", `"status":{"state":"completed"}`, joined},
-		{"a failure", `"status":{"state":"failed"},"artifacts":[{"parts":["Draft"]}]`, joined},
-		{"a running task", `"status":{"state":"working"}`, ""},
-		{"a canceled task", `"status":{"state":"canceled"}`, ""},
-		{"a question with a message", `"status":{"state":"input-required","message":"Refill?"}`, "Refill?"},
-		{"a question with an artifact", bareQuestion + `,"artifacts":[{"parts":["Draft"]}]`, joined},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			task := decodeWithHistory(c.members, history...).Task
-			if task.Message != c.want || task.MessageFromHistory != (c.want == joined) {
-				t.Errorf("got %q, from the history: %t; want %q", task.Message, task.MessageFromHistory, c.want)
-			}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			task := decodeMembers(t, tc.members, history)
+
+			checkEqual(t, "message", task.Message, tc.wantMessage)
+			checkEqual(t, "MessageFromHistory", task.MessageFromHistory, tc.wantMessage == lastTurn)
 		})
 	}
 }
 
 func TestArtifactIsTheQuestionIfTheLastTurnAddsNothing(t *testing.T) {
-	for _, part := range []string{`"Refill?"`, `" "`, `{"text":"Let me see.","metadata":{"thought":true}}`} {
-		task := decodeWithHistory(bareQuestion+`,"artifacts":[{"parts":["Refill?"]}]`, agentSays("a", part)).Task
-		if task.Message != "Refill?" || task.MessageFromHistory {
-			t.Errorf("%s: got %+v, want the artifact as the question", part, task)
-		}
+	lastTurns := map[string]string{
+		"it repeats the artifact": `"Refill?"`,
+		"it is blank":             `" "`,
+		"it is a thought":         thoughtPart,
+	}
+
+	for name, part := range lastTurns {
+		t.Run(name, func(t *testing.T) {
+			task := decodeMembers(t, inputRequired, `"artifacts":[{"parts":["Refill?"]}]`, historyOf(agentMessage("a", part)))
+
+			checkEqual(t, "message", task.Message, "Refill?")
+			checkEqual(t, "MessageFromHistory", task.MessageFromHistory, false)
+		})
 	}
 }
 
-func TestMessageFromHistory_ignoresIDsMetadataAndMemberOrder(t *testing.T) {
-	first := decodeWithHistory(bareQuestion, agentSays("a", `{"data":{"tool":"order","count":2},"metadata":{"trace":"x"}}`))
-	second := decodeWithHistory(bareQuestion, agentSays("b", `{"data":{"count":2,"tool":"order"},"metadata":{"trace":"y"}}`))
+func TestQuestionFromHistoryIgnoresIDsMetadataAndMemberOrder(t *testing.T) {
+	first := decodeMembers(t, inputRequired, historyOf(agentMessage("a", `{"data":{"tool":"order","count":2},"metadata":{"trace":"x"}}`)))
+	second := decodeMembers(t, inputRequired, historyOf(agentMessage("b", `{"data":{"count":2,"tool":"order"},"metadata":{"trace":"y"}}`)))
 
-	if diff := cmp.Diff(first.Task.MessageParts, second.Task.MessageParts); diff != "" || !first.Task.MessageFromHistory {
-		t.Errorf("got %+v, and then a difference of %q", first.Task, diff)
-	}
+	checkEqual(t, "MessageFromHistory", first.MessageFromHistory, true)
+	checkEqual(t, "parts of the second question", second.MessageParts, first.MessageParts)
 }
 
 func TestJoinedPreviewMasksASecretThatSpansFragments(t *testing.T) {
-	for _, result := range []wire.Result{
-		decodeWithHistory(bareQuestion, agentSays("a", `"Use open-"`), agentSays("b", `"sesame?"`)),
-		decodeWithHistory(bareQuestion + `,"artifacts":[{"parts":["Use open-","sesame?"]}]`),
-	} {
-		maskAcrossParts(&result, []string{"open-sesame"})
-		if got, want := result.Task.Message, "Use ***********?"; got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
+	fragments := map[string]string{
+		"in the history": historyOf(agentMessage("a", `"Use open-"`), agentMessage("b", `"sesame?"`)),
+		"in an artifact": `"artifacts":[{"parts":["Use open-","sesame?"]}],"history":[]`,
 	}
+
+	for name, members := range fragments {
+		t.Run(name, func(t *testing.T) {
+			result := wire.Result{Outcome: wire.Accepted, Task: decodeMembers(t, inputRequired, members)}
+
+			maskAcrossParts(&result, []string{"open-sesame"})
+
+			checkEqual(t, "preview", result.Task.Message, "Use ***********?")
+		})
+	}
+}
+
+// historyOf returns the history member of a task.
+func historyOf(messages ...string) string {
+	return `"history":[` + strings.Join(messages, ",") + `]`
+}
+
+func agentMessage(id, part string) string {
+	return fmt.Sprintf(`{"messageId":%q,"role":"agent","parts":[%s]}`, id, part)
 }

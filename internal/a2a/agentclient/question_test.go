@@ -5,39 +5,40 @@ package agentclient
 
 import (
 	"fmt"
+	"strings"
 	"testing"
-
-	"github.com/tidwall/gjson"
-
-	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 )
 
-func TestPartsOfAQuestionCoverStructuredRequest(t *testing.T) {
-	for name, message := range map[string]string{
-		"hitl request": `{"parts":[{"text":"Allow?"}],"metadata":{"` + forms.HITLExtension + `":{%s}}}`,
-		"input schema": `{"parts":[{"data":{%s},"metadata":{"` + forms.StructuredInputExtension + `":{"type":"input_schema"}}}]}`,
-		"input id":     `{"parts":[{"data":{},"metadata":{"` + forms.StructuredInputExtension + `":{"type":"input_schema",%s}}}]}`,
-	} {
-		t.Run(name, func(t *testing.T) {
-			parts := func(members string) string {
-				task := `{"id":"t","status":{"state":"input-required","message":` + fmt.Sprintf(message, members) + `}}`
-				return fmt.Sprint(decodeTaskResult(gjson.Parse(task), "t").Task.MessageParts)
-			}
-			first := parts(`"id":9007199254740992,"args":{"a":1,"b":2}`)
-			if parts(`"args":{"b":2, "a":1},"id":9007199254740992`) != first {
-				t.Error("the order of members changes the parts")
-			}
-			if parts(`"id":9007199254740993,"args":{"a":1,"b":2}`) == first {
-				t.Error("another id has the same parts")
-			}
-		})
-	}
+// The id distinguishes a question from the next one with the same words.
+func TestQuestionHasTheIDOfItsMessage(t *testing.T) {
+	task := decodeMembers(t, `"status":{"state":"input-required","message":{"messageId":"q-2","parts":[{"text":"Allow?"}]}}`)
+
+	checkEqual(t, "message id", task.MessageID, "q-2")
 }
 
-// The id tells a question from the next one with the same words.
-func TestQuestionHasTheIDOfItsMessage(t *testing.T) {
-	const task = `{"id":"t","status":{"state":"input-required","message":{"messageId":"q-2","parts":[{"text":"Allow?"}]}}}`
-	if got := decodeTaskResult(gjson.Parse(task), "t").Task.MessageID; got != "q-2" {
-		t.Errorf("the id is %q, want q-2", got)
+func TestQuestionWithoutAMessageIsItsLastArtifact(t *testing.T) {
+	task := decodeMembers(t, inputRequired, `"artifacts":[
+		{"artifactId":"0","name":"notes","parts":[{"text":"Earlier"}]},
+		{"artifactId":"1","name":"draft","parts":[{"text":"Hm.","metadata":{"adk_thought":true}},{"text":"Which "},{"text":"account?"}]}]`)
+
+	checkEqual(t, "preview", task.Message, "Which account?")
+}
+
+func TestPreviewOfLongCallsHasTheirNumberAndMarksTheGap(t *testing.T) {
+	const adkConfirmation = `{"metadata":{"adk_type":"function_call"},"data":{"id":%q,"name":"adk_request_confirmation",
+		"args":{"originalFunctionCall":{"id":"inner","name":%q,"args":%s},"toolConfirmation":{"hint":"","confirmed":false}}}}`
+	longArguments := `{"script":"` + strings.Repeat("x", 2*maxPreview) + `"}`
+	parts := []string{
+		fmt.Sprintf(adkConfirmation, "a", "run", longArguments),
+		fmt.Sprintf(adkConfirmation, "b", "wipe", `{}`),
+		fmt.Sprintf(adkConfirmation, "c", "run", longArguments),
 	}
+
+	task := decodeMembers(t, `"status":{"state":"input-required","message":{"parts":[`+strings.Join(parts, ",")+`]}}`)
+
+	if want := "Approve 3 calls: run "; !strings.HasPrefix(task.Message, want) {
+		t.Errorf("preview is %q, want it to start with %q", task.Message, want)
+	}
+	checkContains(t, "preview", task.Message, "bytes left out")
+	checkAtMost(t, "bytes in the preview", len(task.Message), maxPreview)
 }

@@ -23,22 +23,84 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// slowAgent is a server with TLS in a bubble. Over HTTP/2 it hangs up on a client that doesn't acknowledge its pings.
-type slowAgent struct {
-	*testAgent
-	requests atomic.Int32
+func TestResponseWaitOutlastsTheAttemptOnceTheMessageIsWritten(t *testing.T) {
+	const (
+		attemptTimeout = 5 * time.Minute
+		responseWait   = time.Hour
+		stall          = 10 * time.Minute
+	)
+
+	protocols := map[string]tlsProtocol{
+		"HTTP1": {alpn: "http/1.1", binding: withREST},
+		"HTTP2": {alpn: "h2", binding: withREST},
+		"gRPC":  {alpn: "h2", binding: withGRPC},
+	}
+	tests := map[string]struct {
+		agent        http.HandlerFunc
+		wantDuration time.Duration
+		wantOutcome  wire.Outcome
+		wantWritten  bool
+	}{
+		"a response after the attempt's deadline counts": {
+			agent:        respondAfter(20*time.Minute, http.StatusForbidden),
+			wantDuration: 20 * time.Minute,
+			wantOutcome:  wire.Unauthorized,
+			wantWritten:  true,
+		},
+		"the wait ends at its own deadline": {
+			agent:        respondAfter(2*responseWait, http.StatusForbidden),
+			wantDuration: responseWait,
+			wantOutcome:  wire.Ambiguous,
+			wantWritten:  true,
+		},
+		"a late 401 doesn't repeat the message": {
+			agent:        respondAfter(20*time.Minute, http.StatusUnauthorized),
+			wantDuration: 20 * time.Minute,
+			wantOutcome:  wire.NotSent,
+			wantWritten:  true,
+		},
+		"a message that isn't written completely ends at the attempt's deadline": {
+			agent:        func(http.ResponseWriter, *http.Request) { time.Sleep(stall) },
+			wantDuration: attemptTimeout,
+			wantOutcome:  wire.Ambiguous,
+		},
+	}
+
+	for protocolName, protocol := range protocols {
+		for name, tc := range tests {
+			t.Run(protocolName+"/"+name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					agent, requests := serveTLSInMemory(t, protocol, tc.agent)
+					start := time.Now()
+					token := tokenUntil(t, start.Add(attemptTimeout))
+					wait := &ResponseWait{Deadline: start.Add(responseWait)}
+
+					result := connect(t, agent).SendMessage(t.Context(), token, newLargeMessage(), SendOptions{Wait: wait})
+
+					checkEqual(t, "duration", time.Since(start).Truncate(time.Minute), tc.wantDuration)
+					checkEqual(t, "outcome", result.Outcome, tc.wantOutcome)
+					checkEqual(t, "start of the wait", !wait.Until().IsZero(), tc.wantWritten)
+					checkEqual(t, "number of requests", requests.Load(), 1)
+
+					time.Sleep(stall) // a bubble can't end while the handler sleeps
+				})
+			})
+		}
+	}
 }
 
-type slowProtocol struct {
+type tlsProtocol struct {
 	alpn    string
 	binding func(*Config)
 }
 
-func serveSlowly(t *testing.T, protocol slowProtocol, handle http.HandlerFunc) *slowAgent {
+// serveTLSInMemory starts an agent for tests in virtual time, and counts its requests without reading them.
+// Over HTTP/2, it hangs up on a client that doesn't acknowledge its pings.
+func serveTLSInMemory(t *testing.T, protocol tlsProtocol, handle http.HandlerFunc) (*testAgent, *atomic.Int32) {
 	t.Helper()
-	a := &slowAgent{}
-	listener := bufconn.Listen(1 << 16)
 
+	requests := &atomic.Int32{}
+	listener := bufconn.Listen(1 << 16)
 	server := &httptest.Server{
 		Listener: listener,
 		TLS:      &tls.Config{NextProtos: []string{protocol.alpn}},
@@ -46,7 +108,7 @@ func serveSlowly(t *testing.T, protocol slowProtocol, handle http.HandlerFunc) *
 			ReadHeaderTimeout: time.Minute,
 			HTTP2:             &http.HTTP2Config{SendPingTimeout: 10 * time.Second},
 			Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				a.requests.Add(1)
+				requests.Add(1)
 				handle(w, r)
 			}),
 		},
@@ -56,17 +118,14 @@ func serveSlowly(t *testing.T, protocol slowProtocol, handle http.HandlerFunc) *
 
 	roots := x509.NewCertPool()
 	roots.AddCert(server.Certificate())
-	a.testAgent = &testAgent{
-		url: "https://example.com",
-		configure: func(c *Config) {
-			c.TLS = &tls.Config{RootCAs: roots, Time: func() time.Time { return server.Certificate().NotBefore }}
-			c.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
-			c.Renew = func(http.Header) bool { return true }
-			protocol.binding(c)
-		},
+	configure := func(c *Config) {
+		c.TLS = &tls.Config{RootCAs: roots, Time: func() time.Time { return server.Certificate().NotBefore }}
+		c.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
+		c.Renew = func(http.Header) bool { return true }
+		protocol.binding(c)
 	}
 
-	return a
+	return &testAgent{url: "https://example.com", configure: configure}, requests
 }
 
 // respondAfter reads the request, and responds with a status after a delay.
@@ -82,70 +141,10 @@ func respondAfter(delay time.Duration, status int) http.HandlerFunc {
 	}
 }
 
-// Each message has five minutes to be written, and may wait an hour for its response.
-func TestSendMessage_responseWait(t *testing.T) {
-	protocols := map[string]slowProtocol{
-		"HTTP1": {alpn: "http/1.1", binding: withREST},
-		"HTTP2": {alpn: "h2", binding: withREST},
-		"gRPC":  {alpn: "h2", binding: withGRPC},
-	}
-	rules := map[string]struct {
-		agent       http.HandlerFunc
-		wantEnd     time.Duration
-		wantOutcome wire.Outcome
-		wantWritten bool
-	}{
-		"a response after the attempt's deadline counts": {
-			agent:       respondAfter(20*time.Minute, http.StatusForbidden),
-			wantEnd:     20 * time.Minute,
-			wantOutcome: wire.Unauthorized,
-			wantWritten: true,
-		},
-		"the wait ends at its own deadline": {
-			agent:       respondAfter(2*time.Hour, http.StatusForbidden),
-			wantEnd:     time.Hour,
-			wantOutcome: wire.Ambiguous,
-			wantWritten: true,
-		},
-		"a late 401 doesn't repeat the message": {
-			agent:       respondAfter(20*time.Minute, http.StatusUnauthorized),
-			wantEnd:     20 * time.Minute,
-			wantOutcome: wire.NotSent,
-			wantWritten: true,
-		},
-		"a message that isn't written completely ends at the attempt's deadline": {
-			agent:       func(http.ResponseWriter, *http.Request) { time.Sleep(10 * time.Minute) },
-			wantEnd:     5 * time.Minute,
-			wantOutcome: wire.Ambiguous,
-		},
-	}
+// newLargeMessage returns a message that exceeds all buffers, so that it is only written if the agent reads it.
+func newLargeMessage() *a2a.SendMessageRequest {
+	request := newMessage("")
+	request.Message.Parts = append(request.Message.Parts, a2a.NewTextPart(strings.Repeat("x", 2<<20)))
 
-	for protocolName, protocol := range protocols {
-		for name, rule := range rules {
-			t.Run(protocolName+"/"+name, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					agent := serveSlowly(t, protocol, rule.agent)
-					request := newMessage("")
-					request.Message.Parts = append(request.Message.Parts, a2a.NewTextPart(strings.Repeat("x", 2<<20))) // exceeds all buffers
-					start := time.Now()
-					token := tokenUntil(t, start.Add(5*time.Minute))
-					wait := &ResponseWait{Deadline: start.Add(time.Hour)}
-
-					result := connect(t, agent.testAgent).SendMessage(t.Context(), token, request, SendOptions{Wait: wait})
-
-					if took := time.Since(start).Truncate(time.Minute); took != rule.wantEnd || result.Outcome != rule.wantOutcome {
-						t.Errorf("got %+v after %s; want %s after %s", result, took, rule.wantOutcome, rule.wantEnd)
-					}
-					if written := !wait.Until().IsZero(); written != rule.wantWritten {
-						t.Errorf("the message counts as written: %t; want %t", written, rule.wantWritten)
-					}
-					if count := agent.requests.Load(); count != 1 {
-						t.Errorf("the agent got %d requests; want 1", count)
-					}
-
-					time.Sleep(10 * time.Minute) // a bubble can't end while the handler sleeps
-				})
-			})
-		}
-	}
+	return request
 }

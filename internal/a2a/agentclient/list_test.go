@@ -1,0 +1,70 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package agentclient
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+)
+
+// An agent that caps historyLength is asked for less, and the client remembers that for the next lookup.
+func TestHistoryLength(t *testing.T) {
+	tests := map[string]struct {
+		maxHistory int
+		messages   int
+		wantCode   string
+		// wantLengths has the historyLength of each request in two lookups.
+		wantLengths []int
+	}{
+		"a history below the cap is complete": {
+			maxHistory:  100,
+			messages:    3,
+			wantCode:    "MessageNotFound",
+			wantLengths: []int{1000, 100, 100},
+		},
+		"a history that reaches the cap may lack the message": {
+			maxHistory:  10,
+			messages:    10,
+			wantCode:    "HistoryMissing",
+			wantLengths: []int{1000, 100, 10, 10, 10, 10},
+		},
+		"the length is omitted if the agent refuses each one": {
+			maxHistory:  1,
+			messages:    3,
+			wantCode:    "HistoryMissing",
+			wantLengths: []int{1000, 100, 10, 0, 0, 0, 0},
+		},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			task := listedTask{id: "t-1"}
+			for i := range tc.messages {
+				task.history = append(task.history, fmt.Sprint("r-", i))
+			}
+			agent := &listingAgent{tasks: []listedTask{task}, maxHistory: tc.maxHistory}
+			client := agent.connect(t)
+
+			for range 2 {
+				checkOutcome(t, client.FindTask(t.Context(), messageQuery), wire.Absent, tc.wantCode)
+			}
+
+			checkEqual(t, "requested lengths", agent.historyLengths, tc.wantLengths)
+		})
+	}
+}
+
+func TestPageWithTooManyTasksIsIncompleteAndTakesLittleMemory(t *testing.T) {
+	tasks := strings.Repeat(`{"id":"t"},`, 3*maxTasksListed) + `{"id":"t"}`
+	client := connect(t, serveBody(t, 200, rpcResult(`{"tasks":[`+tasks+`]}`)))
+
+	var result wire.Result
+	allocated := allocatedBy(func() { result = client.FindTask(t.Context(), messageQuery) })
+
+	checkOutcome(t, result, wire.Absent, "ListingIncomplete")
+	checkAtMost(t, "allocated MiB", allocated>>20, 500)
+}
