@@ -1,0 +1,38 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package forms_test
+
+import (
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+)
+
+func TestOnlyAPlainConfirmationIsDescribedInWords(t *testing.T) {
+	const (
+		start     = `{"id":"a","name":"adk_request_confirmation","response":{"confirmed":`
+		approval  = start + "true}}"
+		rejection = start + "false}}"
+	)
+
+	tests := map[string]struct {
+		data string
+		want string
+	}{
+		"an approval has a summary":           {data: approval, want: "approved"},
+		"two rejections have a summary":       {data: rejection + " " + rejection, want: "rejected"},
+		"mixed decisions have none":           {data: rejection + " " + approval},
+		"a reply that is cut off has none":    {data: rejection + " " + start},
+		"an approval with a payload has none": {data: start + `true,"payload":{"amount":900}}}`},
+		"an empty reply has none":             {data: ""},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			if got := forms.ConfirmationSummary(tc.data); got != tc.want {
+				t.Errorf("got the summary %q, want %q", got, tc.want)
+			}
+		})
+	}
+}
