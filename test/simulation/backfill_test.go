@@ -25,8 +25,9 @@ var backfillScenarios = map[string]func(*world){
 		time.Sleep(25 * time.Minute)
 
 		run := w.get(books, nightlyRun("report", 1)+"-backfill")
-		w.expect(run.Status.Phase == v1alpha1.PhaseCompleted, "the backfill is %q", run.Status.Phase)
-		w.expect(run.Spec.MessageID == "report/2000-01-01T02:00Z", "the backfill has messageId %q", run.Spec.MessageID)
+		w.expect(run.Status.Phase == v1alpha1.PhaseCompleted, "the backfill is %q; want Completed", run.Status.Phase)
+		const wantID = "report/2000-01-01T02:00Z"
+		w.expect(run.Spec.MessageID == wantID, "the backfill has messageId %q; want %q", run.Spec.MessageID, wantID)
 
 		w.run("kubectl delegation prune -n books --all")
 		time.Sleep(time.Minute)

@@ -5,7 +5,6 @@ package simulation
 
 import (
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
@@ -18,15 +17,18 @@ var breakerScenarios = map[string]func(*world){
 	"short outage with HTTP 500 makes no job Unknown": func(w *world) {
 		a := w.setUp(traits{blocks: true})
 		time.Sleep(time.Minute)
-		a.stopGateway(http.StatusInternalServerError, 20*time.Second, false)
+		a.stopGateway(http.StatusInternalServerError, 20*time.Second)
+
 		a.submitBatch(books, 4, script{Name: "pay", Work: 2 * time.Minute})
 		time.Sleep(90 * time.Second)
-		w.expect(len(a.listStarted()) == 4, "only %q have started", a.listStarted())
+
+		a.expectStartedTasks(4)
 	},
 	"jobs that queue behind blocking sends stop reporting an outage that is over": func(w *world) {
 		a := w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
 		time.Sleep(time.Minute)
-		a.stopGateway(http.StatusInternalServerError, 20*time.Second, false)
+		a.stopGateway(http.StatusInternalServerError, 20*time.Second)
+
 		a.submitBatch(books, 3, script{Name: "pay", Work: 3 * time.Minute})
 		w.mustAwait(books, "pay-02", v1alpha1.ReasonAgentFailing)
 		w.expectMessage(books, "pay-00", "InternalServerError")
@@ -36,64 +38,71 @@ var breakerScenarios = map[string]func(*world){
 	},
 	"failing agent costs one job for each pause, and the rest keep their order": func(w *world) {
 		a := w.setUp(traits{blocks: true, lookup: v1alpha1.LookupNone, limits: limitTo(1)})
-		a.stopGateway(http.StatusInternalServerError, 6*time.Minute, true)
+		a.refuseMessages(http.StatusInternalServerError, 6*time.Minute)
+
 		a.submitBatch(books, 9, script{Name: "pay", Work: time.Minute})
 		w.mustAwait(books, "pay-05", v1alpha1.ReasonAgentFailing)
-		version := w.get(books, "pay-05").ResourceVersion
-		time.Sleep(5 * time.Minute)
-		w.expect(w.get(books, "pay-05").ResourceVersion == version, "a waiting job was written during the trials")
+		w.expectNoWriteDuring(5*time.Minute, "pay-05")
 
 		time.Sleep(8 * time.Minute)
-		started := a.listStarted()
-		w.expect(slices.Equal(started, []string{"pay-07", "pay-04", "pay-05", "pay-06"}), "%q have started", started)
+		a.expectStartOrder("pay-07", "pay-04", "pay-05", "pay-06")
 	},
 	"no trial is sent while the gateway is down, and a deleted trial is replaced": func(w *world) {
 		a := w.setUp(traits{blocks: true})
 		time.Sleep(time.Minute)
-		a.stopGateway(http.StatusInternalServerError, time.Minute, false)
+		a.stopGateway(http.StatusInternalServerError, time.Minute)
 		a.submitBatch(books, 3, script{Name: "pay", Work: time.Minute})
 		w.mustAwait(books, "pay-02", v1alpha1.ReasonAgentFailing)
-		a.stopGateway(http.StatusServiceUnavailable, 3*time.Minute, false)
+
+		a.stopGateway(http.StatusServiceUnavailable, 3*time.Minute)
 		w.mustAwait(books, "pay-02", v1alpha1.ReasonAgentUnreachable)
+
 		w.run("kubectl delete delegation -n books pay-02")
 		w.mustAwait(books, "pay-01", v1alpha1.ReasonCompleted)
 	},
 	"bad messages hold back no other namespace": func(w *world) {
 		a := w.setUp(traits{blocks: true, lookup: v1alpha1.LookupNone, limits: limitTo(1)})
 		a.failCalls(isPoison)
+
 		a.submitBatch(books, 6, script{Name: "poison"})
 		w.mustAwait(books, "poison-05", v1alpha1.ReasonAgentFailing)
+
 		a.expectPromptStart(travel, "trip")
 		a.failCalls(nil)
 	},
 	"resends that wait for the breaker leave their capacity to its trial": func(w *world) {
 		a := w.setUp(traits{blocks: true, lookup: v1alpha1.LookupNone, limits: limitTo(3)})
-		a.stopGateway(http.StatusInternalServerError, time.Minute, true)
-		a.submitBatch(books, 5, script{Name: "pay", Work: time.Minute}, func(s *v1alpha1.DelegationSpec) {
-			s.OnUnknown = v1alpha1.UnknownResend
-		})
+		a.refuseMessages(http.StatusInternalServerError, time.Minute)
+
+		a.submitBatch(books, 5, script{Name: "pay", Work: time.Minute}, resendingIfUnknown)
 	},
 	"lost responses open no breaker if the tasks are found": func(w *world) {
 		a := w.setUp(traits{})
 		w.disturbFor(time.Minute)
 		a.changeGateway(func(g *gateway) { g.losesResponses = 4 })
+
 		a.submitBatch(books, 4, script{Name: "pay", Work: time.Minute})
 		w.mustAwait(books, "pay-00", v1alpha1.ReasonWorking)
+
 		a.expectPromptStart(books, "next")
 	},
 	"agent that fails every ping needs only one trial": func(w *world) {
 		a := w.setUp(traits{blocks: true, lookup: v1alpha1.LookupNone})
 		a.failCalls(func(c call) bool { return c.subject() == agentclient.PingTaskID })
+
 		a.submit(books, script{Name: "first", Work: 2 * time.Minute})
 		w.mustAwait(books, "first", v1alpha1.ReasonCompleted)
+
 		a.expectPromptStart(travel, "trip")
 	},
 	"message that always fails doesn't block the queue": func(w *world) {
 		a := w.setUp(traits{blocks: true, deduplicates: true, limits: limitTo(1)})
 		a.failCalls(isPoison)
+
 		a.submit(books, script{Name: "poison"})
 		w.mustAwait(books, "poison", v1alpha1.ReasonRecovering)
 		w.expectMessage(books, "poison", "InternalServerError")
+
 		time.Sleep(5 * time.Minute)
 		w.mustAwait(books, "poison", v1alpha1.ReasonAgentError)
 		a.expectPromptStart(books, "next")
@@ -103,9 +112,11 @@ var breakerScenarios = map[string]func(*world){
 		a.submit(books, script{Name: "broken", Work: time.Hour})
 		w.mustAwait(books, "broken", v1alpha1.ReasonWorking)
 		taskID := w.get(books, "broken").Status.TaskID
+
 		a.failCalls(func(c call) bool { return c.subject() == taskID })
 		w.mustAwait(books, "broken", v1alpha1.ReasonAgentFailing)
 		w.expectMessage(books, "broken", "InternalServerError")
+
 		time.Sleep(5 * time.Minute)
 		w.mustAwait(books, "broken", v1alpha1.ReasonAgentError)
 		a.expectPromptStart(books, "next")
@@ -116,6 +127,7 @@ var breakerScenarios = map[string]func(*world){
 		a := w.setUp(traits{})
 		a.submitBatch(books, 10, script{Name: "old", Work: time.Hour})
 		w.mustAwait(books, "old-09", v1alpha1.ReasonWorking)
+
 		w.users.Go(func() {
 			for i := range 10 {
 				w.run("kubectl delegation cancel -n books old-%02d", i)
@@ -123,6 +135,7 @@ var breakerScenarios = map[string]func(*world){
 			}
 		})
 		time.Sleep(3 * time.Second)
+
 		a.expectPromptStart(books, "new")
 	},
 }
@@ -133,11 +146,13 @@ func outageReleasesNoTask(status int) func(*world) {
 		a.submit(books, script{Name: "long", Work: 15 * time.Minute})
 		w.mustAwait(books, "long", v1alpha1.ReasonWorking)
 		a.submit(books, script{Name: "next", Work: time.Minute})
-		a.stopGateway(status, 10*time.Minute, false)
+
+		a.stopGateway(status, 10*time.Minute)
 		time.Sleep(9 * time.Minute)
 
 		next := w.get(books, "next")
-		w.expect(next.Status.Delivery.WaitsFor == v1alpha1.WaitsForAdmission, "the next job is %s", describe(next))
+		isQueued := next.Status.Delivery.WaitsFor == v1alpha1.WaitsForAdmission
+		w.expect(isQueued, "the next job is %s; want it to wait for admission", describe(next))
 	}
 }
 
@@ -154,5 +169,6 @@ func isPoison(c call) bool {
 func (a *agent) expectPromptStart(namespace, name string) {
 	a.submit(namespace, script{Name: name, Work: time.Minute})
 	time.Sleep(showsWithin)
-	a.w.expect(slices.Contains(a.listStarted(), name), "%s is still %s", name, describe(a.w.get(namespace, name)))
+
+	a.w.expect(a.hasStarted(name), "%s is still %s; want its task to have begun", name, describe(a.w.get(namespace, name)))
 }

@@ -6,8 +6,6 @@ package simulation
 import (
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
@@ -15,14 +13,17 @@ import (
 var deadlineScenarios = map[string]func(*world){
 	"active deadline restarts with each late approval": func(w *world) {
 		w.setUp(traits{blocks: true}).submit(books, script{Name: "pay", Work: 2 * time.Minute, Questions: 2}, withActiveDeadline(150))
+
 		for range 2 {
 			w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 			time.Sleep(time.Hour)
 			w.answerQuestionOf("pay")
+
 			time.Sleep(30 * time.Second)
 			w.restartManager()
 			time.Sleep(2 * time.Minute)
 		}
+
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 	},
 	"active deadline runs during the blocking send of a reply": func(w *world) {
@@ -36,7 +37,7 @@ var deadlineScenarios = map[string]func(*world){
 	},
 	"active deadline spares a task that asked while no manager ran": func(w *world) {
 		manager := w.startManager()
-		a := w.startAgent(platform, "shared", traits{}).register()
+		a := w.startSharedAgent(traits{})
 		a.submit(books, script{Name: "pay", Work: time.Minute, Questions: 1}, withActiveDeadline(120))
 		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
 
@@ -60,6 +61,7 @@ var deadlineScenarios = map[string]func(*world){
 		time.Sleep(time.Hour)
 		w.restartManager()
 		w.answerQuestionOf("draft")
+
 		for name := range waits {
 			w.mustAwait(books, name, v1alpha1.ReasonCompleted)
 		}
@@ -68,12 +70,11 @@ var deadlineScenarios = map[string]func(*world){
 		a := w.setUp(traits{blocks: true})
 		w.setSuspend("remoteagent", platform, "shared", true)
 		a.submit(books, script{Name: "pay", Work: time.Minute}, withDeliveryDeadline(10*time.Minute))
-		a.submit(books, script{Name: "dated"}, func(s *v1alpha1.DelegationSpec) {
-			s.NotAfter = &metav1.Time{Time: time.Now().Add(10 * time.Minute)}
-		})
+		a.submit(books, script{Name: "dated"}, notAfter(10*time.Minute))
 
 		time.Sleep(time.Hour)
 		w.expectWithinSeconds("dated", v1alpha1.ReasonUndelivered)
+
 		w.setSuspend("remoteagent", platform, "shared", false)
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 	},
@@ -88,6 +89,7 @@ var deadlineScenarios = map[string]func(*world){
 		time.Sleep(time.Minute)
 		w.restartManager()
 		time.Sleep(55 * time.Second)
+
 		w.expectWithinSeconds("pay", v1alpha1.ReasonQueued)
 		w.expectWithinSeconds("pay", v1alpha1.ReasonUndelivered)
 	},

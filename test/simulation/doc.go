@@ -10,15 +10,19 @@
 // another trace.
 //
 //	world_test.go         the bubble, the dice and the trace; start here
-//	apiserver_test.go     objects, their history and watches
-//	agent_test.go         an A2A agent behind a gateway, and its ledger
+//	apiserver_test.go     objects and their history; apiserver_http_test.go has requests and watches
+//	agent_test.go         an A2A agent
+//	task_test.go          the tasks in its ledger
+//	gateway_test.go       the gateway in front of it, and its faults
 //	throttle_test.go      the rate limit of that gateway
 //	process_test.go       a manager's process: its connections, their faults, its restart and its crash
-//	user_test.go          what users do, and the on-call user who follows the advice of conditions
+//	user_test.go          what users do
+//	oncall_test.go        the on-call user, who follows the advice of conditions
 //	history_test.go       what the oracle sees: the API server's history and the agents' ledgers
 //	safety_test.go        the oracle for what must never happen
 //	liveness_test.go      the oracle for what must happen in time
 //	scenarios_test.go     the test of short schedules that are written by hand
+//	expectations_test.go  the checks that these scenarios share
 //	lifecycle_test.go     scenarios that follow jobs from their creation to their deletion
 //	ending_test.go        scenarios in which a job could get stuck
 //	fairness_test.go      scenarios in which jobs compete for the limits of an agent

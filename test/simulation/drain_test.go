@@ -28,7 +28,7 @@ var drainScenarios = map[string]func(*world){
 		old.sigterm() // no SIGKILL follows, as with a raised grace period
 		w.startReplica()
 		old.expectExitWithin(14 * time.Minute)
-		w.expectPhaseNow("long", v1alpha1.PhaseCompleted)
+		w.expectPhase("long", v1alpha1.PhaseCompleted)
 	},
 
 	"a manager without open sends exits immediately": func(w *world) {
@@ -58,7 +58,7 @@ var drainScenarios = map[string]func(*world){
 		w.restartManager()
 		w.run("kubectl delegation cancel -n books unwanted")
 		time.Sleep(15 * time.Second)
-		w.expectPhaseNow("unwanted", v1alpha1.PhaseCanceled)
+		w.expectPhase("unwanted", v1alpha1.PhaseCanceled)
 		old.expectExitWithin(time.Second)
 	},
 
@@ -70,7 +70,7 @@ var drainScenarios = map[string]func(*world){
 
 		old.terminate()
 		old.expectExitWithin(20 * time.Second)
-		w.expectPhaseNow("kept", v1alpha1.PhaseCompleted)
+		w.expectPhase("kept", v1alpha1.PhaseCompleted)
 		w.startReplica()
 	},
 
@@ -78,7 +78,8 @@ var drainScenarios = map[string]func(*world){
 		w.changeFaults(func(f *faults) { f.hasRivalManagers = true })
 		w.startManager()
 		a := w.setUp(onlyResponds)
-		a.stopGateway(http.StatusTooManyRequests, time.Minute, true)
+		a.refuseMessages(http.StatusTooManyRequests, time.Minute)
+
 		a.submit(books, script{Name: "pay", Work: time.Minute})
 	},
 
@@ -90,8 +91,8 @@ var drainScenarios = map[string]func(*world){
 
 		w.pauseAPIServer(20 * time.Second)
 		time.Sleep(time.Minute)
-		w.expectPhaseNow("during", v1alpha1.PhaseCompleted)
-		w.expectPhaseNow("after", v1alpha1.PhaseCompleted)
+		w.expectPhase("during", v1alpha1.PhaseCompleted)
+		w.expectPhase("after", v1alpha1.PhaseCompleted)
 		w.expect(leader.alive.Err() == nil, "the leader has exited")
 	},
 
@@ -104,13 +105,13 @@ var drainScenarios = map[string]func(*world){
 		w.pauseAPIServer(14 * time.Second)
 		w.disturbFor(3 * time.Minute)
 		takeover := []byte(`{"spec":{"holderIdentity":"other","leaseDurationSeconds":60}}`)
-		must(terminal{w, caller{name: "user"}}.write(http.MethodPatch, objectKey{leases, platform, v1alpha1.LeaseName}, takeover))
+		must(w.newTerminal("").write(http.MethodPatch, objectKey{leases, platform, v1alpha1.LeaseName}, takeover))
 		time.Sleep(20 * time.Second)
 
 		a.submit(books, script{Name: "new", Work: time.Second})
 		old.expectExitWithin(35 * time.Second)
-		w.expectPhaseNow("open", v1alpha1.PhaseCompleted)
-		w.expectPhaseNow("new", "")
+		w.expectPhase("open", v1alpha1.PhaseCompleted)
+		w.expectPhase("new", "")
 	},
 }
 
@@ -125,32 +126,28 @@ func rollOutDuringSends(kind traits) func(*world) {
 		old, a := w.setUpLeader(kind)
 		a.submit(books, script{Name: "approved", Work: work, Questions: 1})
 		w.mustAwait(books, "approved", v1alpha1.ReasonInputRequired)
-		w.run("%s", w.chooseCommand(w.get(books, "approved"), false))
+		w.followAdvice(books, "approved")
 		a.submit(books, script{Name: "asks", Work: work, Questions: 1})
-		a.submit(books, script{Name: "ends", Work: work}, func(s *v1alpha1.DelegationSpec) { s.OnUnknown = v1alpha1.UnknownResend })
+		a.submit(books, script{Name: "ends", Work: work}, resendingIfUnknown)
 		time.Sleep(10 * time.Second)
 
 		w.restartManager()
 		a.submit(books, script{Name: "new", Work: time.Second})
 		time.Sleep(10 * time.Second)
-		w.expectPhaseNow("new", v1alpha1.PhaseCompleted)
+		w.expectPhase("new", v1alpha1.PhaseCompleted)
 
 		old.expectExitWithin(work - 15*time.Second)
-		w.expectPhaseNow("approved", v1alpha1.PhaseCompleted)
-		w.expectPhaseNow("asks", v1alpha1.PhaseInputRequired)
-		w.expectPhaseNow("ends", v1alpha1.PhaseCompleted)
-		w.expect(len(a.listStarted()) == 4, "the agent has started %q; want each job once", a.listStarted())
+		w.expectPhase("approved", v1alpha1.PhaseCompleted)
+		w.expectPhase("asks", v1alpha1.PhaseInputRequired)
+		w.expectPhase("ends", v1alpha1.PhaseCompleted)
+		a.expectStartedTasks(4)
 	}
 }
 
 // setUpLeader is setUp with leader election.
 func (w *world) setUpLeader(kind traits) (*process, *agent) {
-	return w.startReplica(), w.startAgent(platform, "shared", kind).register()
-}
-
-func (w *world) expectPhaseNow(name string, want v1alpha1.Phase) {
-	d := w.get(books, name)
-	w.expect(d.Status.Phase == want, "%s is %s; want the phase %q", name, describe(d), want)
+	leader := w.startReplica()
+	return leader, w.startSharedAgent(kind)
 }
 
 // expectExitWithin waits until the process has ended.

@@ -5,66 +5,71 @@ package simulation
 
 import (
 	"net/http"
-	"slices"
 	"strings"
 	"time"
-
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// endingScenarios show that every job ends, and that a stop starts nothing.
+// endingScenarios show that every job ends, and that a stop starts nothing. Many of them only set a situation up, and
+// leave the check to the oracle.
 var endingScenarios = map[string]func(*world){
 	"adoption of a lost task names a way out": func(w *world) {
 		a := w.setUp(traits{lookup: v1alpha1.LookupNone, reportsLostAsInternal: true})
-		a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
+		a.loseNextResponse()
 		a.submit(books, script{Name: "pay", Work: time.Hour})
 		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
+
 		a.forgetTasks()
 	},
 	"canceled job that asks ends at an agent that can't cancel": func(w *world) {
-		w.setUp(traits{cantCancel: true}).submit(books, script{Name: "pay", Work: time.Second, Questions: 1})
-		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+		a := w.setUp(traits{cantCancel: true})
+		a.awaitQuestion()
+
 		w.run("kubectl delegation cancel -n books pay")
 	},
 	"Replace schedule continues after a question at an agent that can't cancel": func(w *world) {
-		w.setUp(traits{cantCancel: true}).schedule(books, script{Name: "nightly", Work: time.Second, Questions: 1}, v1alpha1.ConcurrencyReplace)
+		a := w.setUp(traits{cantCancel: true})
+
+		a.schedule(books, script{Name: "nightly", Work: time.Second, Questions: 1}, v1alpha1.ConcurrencyReplace)
 		time.Sleep(5 * time.Minute)
 	},
 	"user can end a job whose task the agent has lost": func(w *world) {
 		a := w.setUp(traits{reportsLostAsInternal: true, limits: limitTo(1)})
 		a.submit(books, script{Name: "first", Work: time.Hour}, withActiveDeadline(20))
 		w.mustAwait(books, "first", v1alpha1.ReasonWorking)
+
 		a.forgetTasks()
 		a.submit(books, script{Name: "second", Work: time.Second})
 	},
 	"reply ends if the agent has lost its task": func(w *world) {
 		a := w.setUp(traits{reportsLostAsInternal: true})
-		a.submit(books, script{Name: "pay", Work: time.Second, Questions: 1})
-		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+		a.awaitQuestion()
 		a.forgetTasks()
-		w.run("kubectl delegation reply -n books pay '%s'", replyTo(w.get(books, "pay").Status.Question))
+
+		w.answerQuestionOf("pay")
 	},
 	"reply reaches the retry of a job whose task the agent has lost": func(w *world) {
 		a := w.setUp(traits{reportsLostAsInternal: true})
-		a.submit(books, script{Name: "pay", Work: time.Second, Questions: 1})
-		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+		a.awaitQuestion()
 		a.forgetTasks()
+
 		w.run("kubectl delegation resolve -n books pay --abandon")
 		w.mustAwait(books, "pay", v1alpha1.ReasonAbandoned)
+
 		w.run("kubectl delegation retry -n books pay --force")
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
-		w.run("kubectl delegation reply -n books pay '%s'", replyTo(w.get(books, "pay").Status.Question))
+
+		w.answerQuestionOf("pay")
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 	},
 	"reply in doubt ends if its job is deleted": func(w *world) {
 		a := w.setUp(traits{})
-		a.submit(books, script{Name: "pay", Work: time.Second, Questions: 1})
-		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
-		a.stopGateway(http.StatusBadGateway, 10*time.Second, true)
-		w.run("kubectl delegation reply -n books pay '%s'", replyTo(w.get(books, "pay").Status.Question))
+		a.awaitQuestion()
+		a.refuseMessages(http.StatusBadGateway, 10*time.Second)
+		w.answerQuestionOf("pay")
 		w.mustAwait(books, "pay-reply-1", v1alpha1.ReasonRecovering)
+
 		w.run("kubectl delete delegation -n books pay")
 	},
 	"job doesn't count against the task limit while its results can't be stored": func(w *world) {
@@ -72,6 +77,7 @@ var endingScenarios = map[string]func(*world){
 		w.stopStore(3 * time.Minute)
 		a.submit(books, script{Name: "secret", Work: time.Second}, inBucket)
 		w.mustAwait(books, "secret", v1alpha1.ReasonResultsNotStored)
+
 		a.submit(books, script{Name: "plain", Work: time.Second})
 	},
 	"end that was seen survives an outage of the store and a restart of the agent": func(w *world) {
@@ -79,16 +85,21 @@ var endingScenarios = map[string]func(*world){
 		w.stopStore(3 * time.Minute)
 		a.submit(books, script{Name: "secret", Work: time.Second}, inBucket)
 		w.mustAwait(books, "secret", v1alpha1.ReasonResultsNotStored)
+
 		a.forgetTasks()
 	},
 	"canceling a batch starts none of it": func(w *world) {
-		w.setUp(traits{limits: limitTo(2)}).submitBatch(books, 20, script{Name: "pay", Work: time.Hour})
+		a := w.setUp(traits{limits: limitTo(2)})
+		a.submitBatch(books, 20, script{Name: "pay", Work: time.Hour})
 		w.mustAwait(books, "pay-19", v1alpha1.ReasonQueued)
+
 		w.run("kubectl delegation cancel -n books -l batch=pay")
 	},
 	"deleting a batch starts none of it": func(w *world) {
-		w.setUp(traits{limits: limitTo(2)}).submitBatch(books, 20, script{Name: "pay", Work: time.Hour})
+		a := w.setUp(traits{limits: limitTo(2)})
+		a.submitBatch(books, 20, script{Name: "pay", Work: time.Hour})
 		w.mustAwait(books, "pay-19", v1alpha1.ReasonQueued)
+
 		w.run("kubectl delete delegation -n books -l batch=pay")
 	},
 	"canceling a draft doesn't send its refinement": func(w *world) {
@@ -96,86 +107,100 @@ var endingScenarios = map[string]func(*world){
 		a.submit(books, script{Name: "draft", Work: time.Hour})
 		a.submit(books, script{Name: "publish", Work: time.Second}, refining("draft"))
 		w.mustAwait(books, "draft", v1alpha1.ReasonWorking)
+
 		w.run("kubectl delegation cancel -n books draft")
 	},
 	"suspended job gets no reattempt": func(w *world) {
 		a := w.setUp(traits{})
-		a.stopGateway(http.StatusTooManyRequests, time.Minute, true)
+		a.refuseMessages(http.StatusTooManyRequests, time.Minute)
 		a.submit(books, script{Name: "pay", Work: time.Second})
 		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
+
 		w.setSuspend("delegation", books, "pay", true)
 	},
 	"suspended RemoteAgent gets no replay": func(w *world) {
 		a := w.setUp(traits{deduplicates: true})
-		a.stopGateway(http.StatusServiceUnavailable, time.Minute, true)
+		a.refuseMessages(http.StatusServiceUnavailable, time.Minute)
 		a.submit(books, script{Name: "pay", Work: time.Second})
 		time.Sleep(5 * time.Second)
+
 		w.setSuspend("remoteagent", platform, "shared", true)
 	},
 	"short outage of a gateway needs no user": func(w *world) {
 		a := w.setUp(traits{})
 		time.Sleep(5 * time.Second)
-		a.stopGateway(http.StatusServiceUnavailable, 10*time.Second, false)
+		a.stopGateway(http.StatusServiceUnavailable, 10*time.Second)
+
 		a.submit(books, script{Name: "pay", Work: time.Second})
 	},
 	"job reports the second task of a repeated message": func(w *world) {
 		a := w.setUp(traits{})
 		a.changeGateway(func(g *gateway) { g.repeats = 1 })
+
 		a.submit(books, script{Name: "pay", Work: 8 * time.Second})
 	},
 	"job that waits for its retry keeps its position in the context": func(w *world) {
 		a := w.setUp(traits{})
 		a.submit(books, script{Name: "open", Work: 4 * time.Second, Failures: 1}, inContext("month"), withRetries(1))
 		w.mustAwait(books, "open", v1alpha1.ReasonWorking)
+
 		a.submit(books, script{Name: "close", Work: time.Second}, inContext("month"))
+
 		w.mustAwait(books, "open", v1alpha1.ReasonCompleted)
 		w.mustAwait(books, "close", v1alpha1.ReasonCompleted)
-		w.expect(slices.Equal(a.listStarted(), []string{"open", "open", "close"}), "the tasks began in the order %v", a.listStarted())
+		a.expectStartOrder("open", "open", "close")
 	},
 	"refused reply makes way for its correction": func(w *world) {
-		w.setUp(traits{}).submit(books, script{Name: "pay", Work: time.Second, Questions: 1})
-		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+		a := w.setUp(traits{})
+		a.awaitQuestion()
 		question := w.get(books, "pay").Status.Question
 		w.run("kubectl delegation reply -n books pay %s", invalidReply)
 		time.Sleep(30 * time.Second)
+
 		w.run("kubectl delegation reply -n books pay '%s'", replyTo(question))
-		time.Sleep(30 * time.Second)
-		w.expect(w.get(books, "pay").Status.Phase == v1alpha1.PhaseCompleted, "after the corrected reply the job is %s",
-			describe(w.get(books, "pay")))
+
+		w.expectPhaseAfter(30*time.Second, "pay", v1alpha1.PhaseCompleted)
 	},
 	"job that has run into its deadline can be retried": func(w *world) {
 		a := w.setUp(traits{})
 		a.submit(books, script{Name: "slow", Work: time.Hour}, withActiveDeadline(5))
 		w.mustAwait(books, "slow", v1alpha1.ReasonDeadlineExceeded)
+
 		w.run("kubectl delegation retry -n books slow --force")
 		time.Sleep(30 * time.Second)
-		w.expect(len(a.listStarted()) == 2, "after the retry request the agent has the tasks of %v", a.listStarted())
+
+		a.expectStartedTasks(2)
 	},
 	"jobs wait while their failed source is replaced": func(w *world) {
 		a := w.setUp(traits{})
 		a.submit(books, script{Name: "books", Work: time.Second, Failures: 9})
 		a.submit(books, script{Name: "audit", Work: time.Second}, withResultOf("books"))
 		w.mustAwait(books, "audit", v1alpha1.ReasonDependencyFailed)
+
 		// Another finalizer makes the deletion last long enough for the waiting job to see it.
 		w.run(`kubectl patch delegation -n books books -p '{"metadata":{"finalizers":["example.com/backup"]}}'`)
 		w.run("kubectl delete delegation -n books books")
 		time.Sleep(5 * time.Second)
 		w.run(`kubectl patch delegation -n books books -p '{"metadata":{"finalizers":null}}'`)
 		a.submit(books, script{Name: "books", Work: time.Second})
-		w.expect(w.await(books, "audit", v1alpha1.ReasonCompleted), "after its source was replaced the job is %s",
-			describe(w.get(books, "audit")))
+
+		w.mustAwait(books, "audit", v1alpha1.ReasonCompleted)
 	},
 	"messages of a context go in the order of their names within a second": func(w *world) {
 		a := w.setUp(traits{})
+
 		a.submitBatch(books, 12, script{Name: "step", Work: 3 * time.Second}, inContext("month"))
-		w.mustAwait(books, "step-11", v1alpha1.ReasonCompleted)
-		w.expect(len(a.listStarted()) == 12 && slices.IsSorted(a.listStarted()), "the tasks began in the order %v", a.listStarted())
+
+		a.expectStartsInOrder("step-11")
+		a.expectStartedTasks(12)
 	},
 	"older job that is resumed doesn't enter a context together with a newer one": func(w *world) {
 		a := w.setUp(traits{lookup: v1alpha1.LookupNone})
+
 		for _, name := range strings.Split("abcdefghijklmnop", "") { // the race takes only milliseconds
 			a.submitBatch(books, 2, script{Name: name, Work: time.Second}, inContext(name), suspended)
 			w.mustAwait(books, name+"-01", v1alpha1.ReasonSuspended)
+
 			w.setSuspend("delegation", books, name+"-01", false)
 			w.setSuspend("delegation", books, name+"-00", false)
 		}
@@ -185,8 +210,10 @@ var endingScenarios = map[string]func(*world){
 		a.submit(books, script{Name: "pay", Work: time.Second, Questions: 1}, inContext("month"))
 		a.submit(books, script{Name: "report"}, inContext("month"))
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+
 		w.run("kubectl delegation cancel -n books pay")
 		time.Sleep(time.Minute)
+
 		w.expectMessage(books, "report", "a different context")
 		a.expectTasks("report")
 	},
@@ -194,14 +221,18 @@ var endingScenarios = map[string]func(*world){
 		a := w.setUp(traits{failsPolls: true})
 		a.submit(books, script{Name: "pay", Work: time.Hour})
 		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
+
 		w.run("kubectl delegation cancel -n books pay")
+
 		w.mustAwait(books, "pay", v1alpha1.ReasonCanceled)
 	},
 	"cancellation is sent although polls hang": func(w *world) {
 		a := w.setUp(traits{hangsInPolls: true})
 		a.submit(books, script{Name: "pay", Work: time.Hour})
 		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
+
 		w.run("kubectl delegation cancel -n books pay")
+
 		w.mustAwait(books, "pay", v1alpha1.ReasonCanceled)
 	},
 	"namespace that may no longer use the agent doesn't count against the task limit": func(w *world) {
@@ -210,17 +241,21 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "long", v1alpha1.ReasonWorking)
 		a.submit(platform, script{Name: "own", Work: time.Second})
 		w.mustAwait(platform, "own", v1alpha1.ReasonQueued)
+
 		w.run(`kubectl patch remoteagent -n platform shared -p '{"spec":{"allowedNamespaces":{"from":"Same"}}}'`)
+
 		w.mustAwait(platform, "own", v1alpha1.ReasonCompleted)
 	},
 	"job that is marked as done has no results for its dependents": func(w *world) {
 		a := w.setUp(traits{lookup: v1alpha1.LookupNone})
-		a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
+		a.loseNextResponse()
 		w.disturbFor(time.Minute)
 		a.submit(books, script{Name: "refund", Work: time.Second})
 		a.submit(books, script{Name: "audit"}, withResultOf("refund"))
 		w.mustAwait(books, "refund", v1alpha1.ReasonOutcomeUnknown)
+
 		w.run("kubectl delegation resolve -n books refund --done --note 'the bank has it'")
+
 		w.mustAwait(books, "refund", v1alpha1.ReasonCompleted)
 		w.mustAwait(books, "audit", v1alpha1.ReasonRejected)
 		w.expectMessage(books, "audit", "marked the job as done")
@@ -229,55 +264,77 @@ var endingScenarios = map[string]func(*world){
 	// The on-call user runs the command that each of these conditions suggests.
 	"user ends a job with wrong credentials": func(w *world) {
 		a := w.setUp(traits{})
-		a.stopGateway(http.StatusUnauthorized, 5*time.Minute, false)
+		a.stopGateway(http.StatusUnauthorized, 5*time.Minute)
 		a.submit(books, script{Name: "pay"})
+
 		w.endByAdvice(books, "pay", v1alpha1.ReasonAuthenticationFailed)
 	},
 	"user resends a message that went to a wrong endpoint": func(w *world) {
 		a := w.setUp(traits{})
-		a.stopGateway(http.StatusPermanentRedirect, 10*time.Second, true)
+		a.refuseMessages(http.StatusPermanentRedirect, 10*time.Second)
 		a.submit(books, script{Name: "pay", Work: time.Second})
 		time.Sleep(time.Minute)
+
 		w.endByAdvice(books, "pay", v1alpha1.ReasonWrongEndpoint)
+
 		a.expectTasks("pay", completed)
 	},
 	"user ends an overdue job whose agent is gone": func(w *world) {
 		a := w.setUp(traits{})
 		a.submit(books, script{Name: "pay", Work: time.Hour}, withActiveDeadline(30))
 		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
-		a.stopGateway(http.StatusServiceUnavailable, 10*time.Minute, false)
+		a.stopGateway(http.StatusServiceUnavailable, 10*time.Minute)
+
 		w.endByAdvice(books, "pay", v1alpha1.ReasonOverdue)
 	},
 	"user ends a canceled job whose agent is gone": func(w *world) {
+		const advice = "kubectl delegation resolve -n books pay --abandon"
+
 		a := w.setUp(traits{})
 		a.submit(books, script{Name: "pay", Work: time.Hour})
 		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
-		a.stopGateway(http.StatusServiceUnavailable, 10*time.Minute, false)
+		a.stopGateway(http.StatusServiceUnavailable, 10*time.Minute)
+
 		w.run("kubectl delegation cancel -n books pay")
 		w.mustAwait(books, "pay", v1alpha1.ReasonCanceling)
-		const advice = "kubectl delegation resolve -n books pay --abandon"
 		w.expectSuggestion(books, "pay", advice)
+
 		w.run(advice)
 		w.mustAwait(books, "pay", v1alpha1.ReasonAbandoned)
 	},
 	"user ends a job while its message gets no response": func(w *world) {
-		limits := v1alpha1.Delivery{AttemptTimeout: metav1.Duration{Duration: time.Hour}}
-		w.setUp(traits{neverResponds: true, lookup: v1alpha1.LookupNone, limits: limits}).submit(books, script{Name: "pay", Work: time.Hour})
+		silent := traits{neverResponds: true, lookup: v1alpha1.LookupNone}
+		silent.limits.AttemptTimeout.Duration = time.Hour
+		a := w.setUp(silent)
+		a.submit(books, script{Name: "pay", Work: time.Hour})
 		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
+
 		w.run("kubectl delegation resolve -n books pay --abandon")
+
 		w.mustAwait(books, "pay", v1alpha1.ReasonAbandoned)
 	},
 	"user ends a job whose RemoteAgent doesn't exist": func(w *world) {
 		w.startManager()
-		w.startAgent(platform, "shared", traits{}).submit(platform, script{Name: "pay"})
+		unregistered := w.startAgent(platform, "shared", traits{})
+		unregistered.submit(platform, script{Name: "pay"})
+
 		w.endByAdvice(platform, "pay", v1alpha1.ReasonObjectNotFound)
 	},
+}
+
+// awaitQuestion submits the job "pay", which asks once after a second, and waits for that question.
+func (a *agent) awaitQuestion() {
+	a.submit(books, script{Name: "pay", Work: time.Second, Questions: 1})
+	a.w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 }
 
 // endByAdvice waits for a reason, runs the command that it suggests, and expects the Delegation to end soon.
 func (w *world) endByAdvice(namespace, name string, reason v1alpha1.Reason) {
 	w.mustAwait(namespace, name, reason)
+
 	w.followAdvice(namespace, name)
 	time.Sleep(30 * time.Second)
-	w.expect(hasEnded(w.get(namespace, name)), "after the advice for %s the job is %s", reason, describe(w.get(namespace, name)))
+
+	d := w.get(namespace, name)
+	w.expect(hasEnded(d), "after the advice for %s the job is %s; want it to have ended", reason, describe(d))
 }

@@ -14,8 +14,8 @@ import (
 var errorScenarios = map[string]func(*world){
 	"quick error lets a user resend after a minute, even across a crash": func(w *world) {
 		manager := w.startManager()
-		a := w.startAgent(platform, "shared", traits{blocks: true}).register()
-		a.stopGateway(http.StatusInternalServerError, 30*time.Second, true)
+		a := w.startSharedAgent(traits{blocks: true})
+		a.refuseMessages(http.StatusInternalServerError, 30*time.Second)
 		a.submit(books, script{Name: "pay", Work: 2 * time.Minute})
 		w.mustAwait(books, "pay", v1alpha1.ReasonRecovering)
 
@@ -59,10 +59,4 @@ func (a *agent) submitBehindError(status int, awaited v1alpha1.Reason) {
 	a.changeGateway(func(g *gateway) { g.replacesResponse = status })
 	a.submit(books, script{Name: "pay", Work: 3 * time.Minute})
 	a.w.mustAwait(books, "pay", awaited)
-}
-
-func (w *world) expectPhaseAfter(wait time.Duration, name string, phase v1alpha1.Phase) {
-	time.Sleep(wait)
-	d := w.get(books, name)
-	w.expect(d.Status.Phase == phase, "%s is %s, want %s", name, describe(d), phase)
 }

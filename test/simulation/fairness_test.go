@@ -12,26 +12,40 @@ import (
 // fairnessScenarios let jobs compete for the limits of an agent.
 var fairnessScenarios = map[string]func(*world){
 	"waiting questions delay no result of another namespace": func(w *world) {
-		a := w.setUp(traits{limits: v1alpha1.Delivery{RequestsPerMinute: 60}})
-		a.submitBatch(books, 100, script{Name: "approve", Work: time.Millisecond, Questions: 1})
-		time.Sleep(10 * time.Minute)
+		a := w.setUpWaitingQuestions()
+
 		a.submit(travel, script{Name: "quick", Work: 200 * time.Millisecond})
+
 		w.mustAwait(travel, "quick", v1alpha1.ReasonCompleted)
 	},
 	"waiting questions delay no result of their own namespace": func(w *world) {
-		a := w.setUp(traits{limits: v1alpha1.Delivery{RequestsPerMinute: 60}})
-		a.submitBatch(books, 100, script{Name: "approve", Work: time.Millisecond, Questions: 1})
-		time.Sleep(10 * time.Minute)
+		a := w.setUpWaitingQuestions()
+
 		began := time.Now()
 		a.submit(books, script{Name: "quick", Work: 200 * time.Millisecond})
+
 		w.mustAwait(books, "quick", v1alpha1.ReasonCompleted)
-		w.expect(time.Since(began) < 2*showsWithin, "the result shows after %s", time.Since(began))
+		took := time.Since(began)
+		w.expect(took < 2*showsWithin, "the result shows after %s; want less than %s", took, 2*showsWithin)
 	},
 	"maxActiveTasks holds if the response to a journal write is lost": func(w *world) {
-		w.changeFaults(func(f *faults) { f.losesJournalResponses, f.maxWatchLag = 1, 5*time.Second })
+		w.changeFaults(func(f *faults) {
+			f.losesJournalResponses = 1
+			f.maxWatchLag = 5 * time.Second
+		})
 		w.disturbFor(time.Minute)
 		a := w.setUp(traits{limits: limitTo(1)})
 		time.Sleep(30 * time.Second)
+
 		a.submitBatch(books, 3, script{Name: "pay", Work: time.Minute})
 	},
+}
+
+// setUpWaitingQuestions leaves 100 questions of the namespace books open at an agent that takes one request a second.
+func (w *world) setUpWaitingQuestions() *agent {
+	a := w.setUp(traits{limits: v1alpha1.Delivery{RequestsPerMinute: 60}})
+	a.submitBatch(books, 100, script{Name: "approve", Work: time.Millisecond, Questions: 1})
+	time.Sleep(10 * time.Minute)
+
+	return a
 }

@@ -60,8 +60,9 @@ func (v violation) String() string { return string(v.promise) + ": " + v.text }
 // history is the evidence of a schedule that has ended.
 type history struct {
 	faults
-	start, end time.Time
-	versions   []*version
+	start    time.Time
+	end      time.Time
+	versions []*version
 	// jobs has all Delegations, also replies and deleted ones, in the order of their creation.
 	jobs     []*job
 	agents   []*agent
@@ -82,29 +83,51 @@ type job struct {
 }
 
 func (w *world) readHistory() *history {
-	w.api.mu.Lock()
-	h := &history{faults: w.readFaults(), start: w.start, end: time.Now(), versions: w.api.history, agents: w.agents, invalid: w.api.invalid}
-	w.api.mu.Unlock()
-	h.lifetimes = w.readLifetimes()
-	byUID := map[types.UID]*job{}
-	for _, v := range h.versions {
-		if v.delegation == nil {
-			continue
-		}
-		if v.event == watch.Added {
-			byUID[v.delegation.UID] = &job{key: v.key}
-			h.jobs = append(h.jobs, byUID[v.delegation.UID])
-		}
-		byUID[v.delegation.UID].versions = append(byUID[v.delegation.UID].versions, v)
+	h := &history{
+		faults:    w.readFaults(),
+		start:     w.start,
+		end:       time.Now(),
+		agents:    w.listAgents(),
+		lifetimes: w.readLifetimes(),
 	}
+
+	w.api.mu.Lock()
+	h.versions = w.api.history
+	h.invalid = w.api.invalid
+	w.api.mu.Unlock()
+	h.jobs = groupIntoJobs(h.versions)
+
 	for _, a := range h.agents {
-		h.tasks = append(h.tasks, a.listTasks(func(*task) bool { return true })...)
+		h.tasks = append(h.tasks, a.listTasks(anyTask)...)
+
 		a.mu.Lock()
 		h.arrivals = append(h.arrivals, a.arrivals...)
 		h.harmed = append(h.harmed, a.harmed...)
 		a.mu.Unlock()
 	}
+
 	return h
+}
+
+// groupIntoJobs returns the lifecycles of all Delegations, in the order of their creation.
+func groupIntoJobs(versions []*version) []*job {
+	var jobs []*job
+	byUID := map[types.UID]*job{}
+
+	for _, v := range versions {
+		if v.delegation == nil {
+			continue
+		}
+
+		uid := v.delegation.UID
+		if v.event == watch.Added {
+			byUID[uid] = &job{key: v.key}
+			jobs = append(jobs, byUID[uid])
+		}
+		byUID[uid].versions = append(byUID[uid].versions, v)
+	}
+
+	return jobs
 }
 
 // brokenPromises returns the promises that a schedule has broken.
@@ -124,18 +147,16 @@ func (h *history) when(at time.Time) string { return fmt.Sprintf("%.3fs", at.Sub
 // findVersion returns an object as it was at a time; nil if it didn't exist.
 func (h *history) findVersion(key objectKey, at time.Time) *version {
 	for _, v := range slices.Backward(h.versions) {
-		if v.key == key && !v.at.After(at) {
-			return nilIfDeleted(v)
+		if v.key != key || v.at.After(at) {
+			continue
 		}
+
+		if v.event == watch.Deleted {
+			return nil
+		}
+		return v
 	}
 	return nil
-}
-
-func nilIfDeleted(v *version) *version {
-	if v.event == watch.Deleted {
-		return nil
-	}
-	return v
 }
 
 // findTask returns a task of the ledgers, or nil if there is none.
@@ -185,9 +206,14 @@ func (j *job) last() *v1alpha1.Delegation { return j.versions[len(j.versions)-1]
 // at returns the Delegation as it was at a time; nil if it didn't exist.
 func (j *job) at(at time.Time) *v1alpha1.Delegation {
 	for _, v := range slices.Backward(j.versions) {
-		if !v.at.After(at) {
-			return cmp.Or(nilIfDeleted(v), &version{}).delegation
+		if v.at.After(at) {
+			continue
 		}
+
+		if v.event == watch.Deleted {
+			return nil
+		}
+		return v.delegation
 	}
 	return nil
 }
@@ -208,18 +234,33 @@ func (j *job) findFirst(matches func(*v1alpha1.Delegation) bool) *version {
 	return nil
 }
 
+// inPhase returns a matcher for findFirst.
+func inPhase(phase v1alpha1.Phase) func(*v1alpha1.Delegation) bool {
+	return func(d *v1alpha1.Delegation) bool { return d.Status.Phase == phase }
+}
+
 // needsAt reports whether j is unfinished at a time, and refines a source or takes its result. It leaves out a job that
 // the manager may not have seen in that state.
 func (j *job) needsAt(source *job, at time.Time) bool {
 	d := j.unfinishedAt(at)
-	if d == nil || d.Namespace != source.key.namespace || d.Spec.RetryRequest != nil || j.created().After(source.created()) {
+	if d == nil || d.Namespace != source.key.namespace {
 		return false
 	}
-	takesResult := func(p v1alpha1.Part) bool {
-		return p.ValueFrom != nil && p.ValueFrom.ArtifactRef != nil && p.ValueFrom.ArtifactRef.Delegation == source.key.name
+
+	mayBeUnseen := d.Spec.RetryRequest != nil || j.created().After(source.created())
+	if mayBeUnseen {
+		return false
 	}
-	return slices.Contains(d.Spec.Refines, v1alpha1.DelegationReference{Name: source.key.name}) ||
-		slices.ContainsFunc(d.Spec.Message.Parts, takesResult)
+
+	refines := slices.Contains(d.Spec.Refines, v1alpha1.DelegationReference{Name: source.key.name})
+	return refines || takesResultOf(d, source.key.name)
+}
+
+func takesResultOf(d *v1alpha1.Delegation, source string) bool {
+	return slices.ContainsFunc(d.Spec.Message.Parts, func(part v1alpha1.Part) bool {
+		isArtifact := part.ValueFrom != nil && part.ValueFrom.ArtifactRef != nil
+		return isArtifact && part.ValueFrom.ArtifactRef.Delegation == source
+	})
 }
 
 func (j *job) isReply() bool { return j.last().Spec.Continues != nil }
@@ -244,13 +285,18 @@ func (j *job) listAttempts() (attempts []*version) {
 	return attempts
 }
 
+// journalField returns a member of a Delegation's journal.
+func journalField(d *v1alpha1.Delegation, path string) gjson.Result {
+	return gjson.Get(d.Annotations[v1alpha1.JournalAnnotation], path)
+}
+
 func hasInheritedAttempt(d *v1alpha1.Delegation) bool {
-	return gjson.Get(d.Annotations[v1alpha1.JournalAnnotation], "predecessor").Exists()
+	return journalField(d, "predecessor").Exists()
 }
 
 // readAttempt returns the number of the attempt in the journal; zero if there is none.
 func readAttempt(d *v1alpha1.Delegation) int64 {
-	return gjson.Get(d.Annotations[v1alpha1.JournalAnnotation], "number").Int()
+	return journalField(d, "number").Int()
 }
 
 // isFollowing reports whether a task belongs to the Delegation's latest retry. The Delegation may not know it yet.
@@ -262,10 +308,19 @@ func isFollowing(d *v1alpha1.Delegation, t *task) bool {
 // isWrittenOff reports whether a user has forced a retry before a time, while neither a lookup nor deduplication could
 // lead the operator to the message's task. That user has accepted a second task.
 func (h *history) isWrittenOff(t *task, at time.Time) bool {
-	return !t.agent.deduplicates && slices.ContainsFunc(h.findSender(t.messageID, at).versions, func(v *version) bool {
-		isForced := strings.HasSuffix(v.by.command, "--force") && v.at.After(t.began()) && v.at.Before(at)
+	if t.agent.deduplicates {
+		return false
+	}
+
+	return slices.ContainsFunc(h.findSender(t.messageID, at).versions, func(v *version) bool {
+		isForced := strings.HasSuffix(v.by.command, "--force")
+		isDuringTask := v.at.After(t.began()) && v.at.Before(at)
+		if !isForced || !isDuringTask {
+			return false
+		}
+
 		isListed := t.agent.lookup != v1alpha1.LookupNone && t.isVisibleAt(v.at)
-		return isForced && !isListed && v.delegation.Status.TaskID == ""
+		return !isListed && v.delegation.Status.TaskID == ""
 	})
 }
 
@@ -273,26 +328,30 @@ func isStopped(d *v1alpha1.Delegation) bool { return d.Spec.Cancel || d.Deletion
 
 // hasEnded reports whether a Delegation is finished, and has nothing left to do about a deletion or a request.
 func hasEnded(d *v1alpha1.Delegation) bool {
-	return d.Status.Phase.Finished() && d.DeletionTimestamp == nil && d.Status.ObservedGeneration == d.Generation
+	hasPendingRequest := d.DeletionTimestamp != nil || d.Status.ObservedGeneration != d.Generation
+	return d.Status.Phase.Finished() && !hasPendingRequest
 }
 
 // isSuspended reads spec.suspend of an object of any kind.
-func isSuspended(v *version) bool { return v != nil && gjson.GetBytes(v.text, "spec.suspend").Bool() }
+func isSuspended(v *version) bool { return v != nil && v.field("spec.suspend").Bool() }
 
 // describe returns the phase and the reason of a Delegation, and what users have done to it.
 func describe(d *v1alpha1.Delegation) string {
 	text := cmp.Or(string(d.Status.Phase), "new")
-	if reason := d.Status.Reason(); reason != "" && string(reason) != text {
-		text += "/" + string(reason)
+	if reason := string(d.Status.Reason()); reason != "" && reason != text {
+		text += "/" + reason
 	}
-	for _, mark := range []struct {
-		isSet bool
-		text  string
-	}{{d.Spec.Suspend, "suspended"}, {d.Spec.Cancel, "canceled"}, {d.DeletionTimestamp != nil, "deleted"}} {
-		if mark.isSet {
-			text += ", " + mark.text
-		}
+
+	if d.Spec.Suspend {
+		text += ", suspended"
 	}
+	if d.Spec.Cancel {
+		text += ", canceled"
+	}
+	if d.DeletionTimestamp != nil {
+		text += ", deleted"
+	}
+
 	return text
 }
 
@@ -303,43 +362,64 @@ func describeChange(old, v *version) string {
 		return "is gone"
 	case v.key.resource == "namespaces":
 		return ""
-	case old == nil && v.delegation != nil:
-		return "is created " + describeSpec(v)
+	case v.delegation != nil:
+		return describeDelegationChange(old, v)
 	case old == nil:
 		return "is created"
 	case v.key.resource == leases:
-		const path = "spec.holderIdentity"
-		if gjson.GetBytes(v.text, path).Str != gjson.GetBytes(old.text, path).Str {
-			return "changes hands"
-		}
-		return ""
-	case v.delegation == nil:
-		const path = `status.conditions.#(type=="Ready").reason`
-		if reason := gjson.GetBytes(v.text, path).Str; reason != gjson.GetBytes(old.text, path).Str {
-			return "is " + reason
-		}
-		return ""
+		return describeLeaseChange(old, v)
+	default:
+		return describeReadyChange(old, v)
+	}
+}
+
+func describeDelegationChange(old, v *version) string {
+	switch {
+	case old == nil:
+		return "is created " + describeSpec(v)
 	case readAttempt(v.delegation) > readAttempt(old.delegation):
-		return fmt.Sprint("has attempt ", readAttempt(v.delegation), " in its journal")
+		return fmt.Sprintf("has attempt %d in its journal", readAttempt(v.delegation))
 	case describe(v.delegation) != describe(old.delegation):
 		return "is " + describe(v.delegation)
+	default:
+		return "is written"
 	}
-	return "is written"
+}
+
+func describeLeaseChange(old, v *version) string {
+	const holder = "spec.holderIdentity"
+	if v.field(holder).Str == old.field(holder).Str {
+		return ""
+	}
+	return "changes hands"
+}
+
+func describeReadyChange(old, v *version) string {
+	const reason = `status.conditions.#(type=="Ready").reason`
+	if v.field(reason).Str == old.field(reason).Str {
+		return ""
+	}
+	return "is " + v.field(reason).Str
 }
 
 // describeSpec returns the members of a Delegation's spec that have no default.
 func describeSpec(v *version) string {
 	var members []string
-	for name, value := range gjson.GetBytes(v.text, "spec").ForEach {
+	for name, value := range v.field("spec").ForEach {
 		switch name.Str {
 		case "deletionPolicy", "deliveryDeadline", "onUnknown":
+			continue
 		case "agentRef":
 			members = append(members, "agent="+value.Get("name").Str)
 		case "message":
-			members = append(members, "text="+value.Get("parts.0.text").Str, value.Get("parts.1.valueFrom").Raw)
+			members = append(members, "text="+value.Get("parts.0.text").Str)
+			if source := value.Get("parts.1.valueFrom"); source.Exists() {
+				members = append(members, source.Raw)
+			}
 		default:
 			members = append(members, name.Str+"="+value.Raw)
 		}
 	}
-	return strings.Join(slices.DeleteFunc(members, func(m string) bool { return m == "" }), " ")
+
+	return strings.Join(members, " ")
 }

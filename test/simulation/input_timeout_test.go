@@ -47,7 +47,7 @@ var inputTimeoutScenarios = map[string]func(*world){
 	},
 	"input timeout rejects a reply that no manager saw in time": func(w *world) {
 		manager := w.startManager()
-		a := w.startAgent(platform, "shared", traits{cantCancel: true}).register()
+		a := w.startSharedAgent(traits{cantCancel: true})
 		deadline := a.awaitTimedQuestion()
 
 		manager.crash()
@@ -64,7 +64,7 @@ var inputTimeoutScenarios = map[string]func(*world){
 		a := w.setUp(traits{})
 		deadline := a.awaitTimedQuestion()
 		time.Sleep(time.Until(deadline) - time.Minute)
-		a.stopGateway(http.StatusTooManyRequests, time.Minute, true)
+		a.refuseMessages(http.StatusTooManyRequests, time.Minute)
 
 		w.answerQuestionOf("pay")
 		time.Sleep(time.Until(deadline))
@@ -76,7 +76,7 @@ var inputTimeoutScenarios = map[string]func(*world){
 		a := w.setUp(traits{deduplicates: true})
 		deadline := a.awaitTimedQuestion()
 		time.Sleep(time.Until(deadline) - 10*time.Second)
-		a.stopGateway(http.StatusServiceUnavailable, 2*time.Minute, true)
+		a.refuseMessages(http.StatusServiceUnavailable, 2*time.Minute)
 
 		w.answerQuestionOf("pay")
 
@@ -86,7 +86,7 @@ var inputTimeoutScenarios = map[string]func(*world){
 		a := w.setUp(traits{cantCancel: true})
 		deadline := a.awaitTimedQuestion()
 		time.Sleep(time.Until(deadline) - 5*time.Second)
-		a.stopGateway(http.StatusServiceUnavailable, 5*time.Second, true)
+		a.refuseMessages(http.StatusServiceUnavailable, 5*time.Second)
 		w.answerQuestionOf("pay")
 		w.mustAwait(books, firstReply, v1alpha1.ReasonOutcomeUnknown)
 		time.Sleep(time.Until(deadline))
@@ -161,7 +161,8 @@ func (h *history) checkReplyIsInTime(j *job, attempt *version) {
 		return
 	}
 
-	isReplay := t.agent.deduplicates && readAttempt(d) > 1 && d.Status.Delivery.State != v1alpha1.DeliveryNotAccepted
+	mayHaveArrived := readAttempt(d) > 1 && d.Status.Delivery.State != v1alpha1.DeliveryNotAccepted
+	isReplay := t.agent.deduplicates && mayHaveArrived
 	if !isReplay && hasTimedOut(asker.delegation, status.LatestQuestion(), attempt.at.Add(-journalWriteTime)) {
 		h.violate(promiseTimeout, "%s gets attempt %d at %s, after the timeout", j, readAttempt(d), h.when(attempt.at))
 	}
@@ -171,11 +172,14 @@ func (h *history) checkReplyIsInTime(j *job, attempt *version) {
 // sent, or after the agent has accepted that reply.
 func (h *history) checkTimeoutSparesReply(j *job, old *v1alpha1.Delegation, v *version) {
 	d := v.delegation
-	beginsToCancel := old.Status.Delivery.Cancellation == "" && d.Status.Delivery.Cancellation != ""
-	isCutShort := beginsToCancel || (old.Status.Delivery.Cancellation == "" && d.Status.Reason() == v1alpha1.ReasonDeadlineExceeded)
-	hasOtherCause := isStopped(d) || d.Spec.ActiveDeadlineSeconds != nil || old.Status.Phase.Finished()
+	wasEnding := old.Status.Delivery.Cancellation != "" || old.Status.Phase.Finished()
+	hasOtherCause := isStopped(d) || d.Spec.ActiveDeadlineSeconds != nil
+	if wasEnding || hasOtherCause || !isCutShort(d) {
+		return
+	}
+
 	question := d.Status.LatestQuestion()
-	if !isCutShort || hasOtherCause || question == nil || question.Reply == nil {
+	if question == nil || question.Reply == nil {
 		return
 	}
 

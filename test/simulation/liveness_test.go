@@ -40,15 +40,18 @@ func (h *history) checkLiveness() {
 		h.checkExpiry(j)
 		h.checkRepliesAreRemoved(j)
 	}
+
 	for _, t := range h.tasks {
 		h.checkStartShows(t)
 		h.checkDelays(t)
 		h.checkDuplicateIsReported(t)
 	}
+
 	for _, a := range h.agents {
 		h.checkCapacityIsUsed(a)
 		h.checkReadiness(a)
 	}
+
 	h.checkSchedulesContinue()
 }
 
@@ -65,24 +68,24 @@ func (h *history) recovered() time.Time {
 func (h *history) checkAllHaveEnded() {
 	var stuck, waiting []*job
 	for _, j := range h.jobs {
-		switch d := j.at(h.end); {
-		case d == nil || hasEnded(d):
-		case slices.Contains([]v1alpha1.Reason{
-			v1alpha1.ReasonQueued,
-			v1alpha1.ReasonWaitingForContext,
-			v1alpha1.ReasonWaitingForDelegation,
-		}, d.Status.Reason()):
+		d := j.at(h.end)
+		if d == nil || hasEnded(d) {
+			continue
+		}
+
+		switch d.Status.Reason() {
+		case v1alpha1.ReasonQueued, v1alpha1.ReasonWaitingForContext, v1alpha1.ReasonWaitingForDelegation:
 			waiting = append(waiting, j)
 		default:
 			stuck = append(stuck, j)
 		}
 	}
+
 	if len(stuck) == 0 {
 		stuck = waiting
 	}
-	stuck = slices.DeleteFunc(stuck, h.isStarvedByRivals)
 
-	for _, j := range stuck {
+	for _, j := range slices.DeleteFunc(stuck, h.isStarvedByRivals) {
 		h.violate(promiseEnds, "%s is still %s, and suggests %q", j, describe(j.last()), state.NextStep(state.Prompt{}, j.last(), nil))
 	}
 }
@@ -102,23 +105,34 @@ func (h *history) isStarvedByRivals(j *job) bool {
 // checkExpiry checks that both TTLs have taken effect. They wait for other jobs, so all of those must have ended.
 func (h *history) checkExpiry(j *job) {
 	d := j.at(h.end)
-	if d == nil || slices.ContainsFunc(h.jobs, func(other *job) bool { return other.unfinishedAt(h.end.Add(-cleanUpTime)) != nil }) {
+	if d == nil || h.hasUnfinishedJobAt(h.end.Add(-cleanUpTime)) {
 		return
 	}
-	hasConfigMap := h.findVersion(objectKey{configMaps, d.Namespace, d.Name + "-artifacts"}, h.end) != nil
-	switch {
-	case d.Spec.TTLSecondsAfterFinished != nil:
+
+	if d.Spec.TTLSecondsAfterFinished != nil {
 		h.violate(promiseResults, "%s still exists after its TTL", j)
-	case d.Spec.Output.TTLSecondsAfterFinished != nil && (d.Status.StoredBytes > 0 || hasConfigMap):
+		return
+	}
+
+	hasConfigMap := h.findVersion(objectKey{configMaps, d.Namespace, d.Name + "-artifacts"}, h.end) != nil
+	hasResults := d.Status.StoredBytes > 0 || hasConfigMap
+	if hasResults && d.Spec.Output.TTLSecondsAfterFinished != nil {
 		h.violate(promiseResults, "%s still has its results after their TTL", j)
 	}
 }
 
+func (h *history) hasUnfinishedJobAt(at time.Time) bool {
+	return slices.ContainsFunc(h.jobs, func(j *job) bool { return j.unfinishedAt(at) != nil })
+}
+
 // checkStartShows checks that a job whose task is running doesn't look idle, even if the agent holds its response.
 func (h *history) checkStartShows(t *task) {
+	if t.isRepeated || t.began().Before(h.recovered()) {
+		return
+	}
+
 	due := t.began().Add(startShowsWithin + 2*h.maxWatchLag)
-	isRunning := t.isOpenAt(due) && due.Before(h.end)
-	if t.began().Before(h.recovered()) || t.isRepeated || !isRunning {
+	if !t.isOpenAt(due) || !due.Before(h.end) {
 		return
 	}
 
@@ -133,28 +147,64 @@ func (h *history) checkStartShows(t *task) {
 	}
 }
 
-// checkDelays checks how soon each question and the end of a task have shown in the status. The bound allows for
-// the poll interval, and for the tasks of the job's own namespace, which use up its share of the agent's rate. The work
-// of other namespaces may only stretch the interval.
+// checkDelays checks how soon each question and the end of a task have shown in the status.
 func (h *history) checkDelays(t *task) {
-	j := h.senderOf(t)
+	if t.isRepeated {
+		return
+	}
+
 	for i, s := range t.steps {
-		if s.state == v1alpha1.TaskStateWorking || t.steps[i-1].at.Before(h.recovered()) || t.isRepeated {
-			continue
-		}
-		due := s.at.Add(min(s.at.Sub(t.began()), h.longestPollInterval(t, s.at)) + showsWithin + 2*h.maxWatchLag)
-		own := h.countNeighbors(j, t.steps[i-1].at.Add(-maxPollInterval), due)
-		due = due.Add(time.Duration(own*len(namespaces)) * t.agent.timePerPoll())
-		due = due.Add(h.lastRolloutBetween(s.at, due).Sub(s.at)) // a new manager begins its poll schedule anew
-		switch d := j.unfinishedAt(due); {
-		case d == nil, !isFollowing(d, t), d.DeletionTimestamp != nil, t.isForgottenAt(due), due.After(h.end), t.stepAt(due) != s:
-		case d.Status.TaskID == "" && h.isWrittenOff(t, due):
-		case d.Status.State == s.state && (s.state.Terminal() || len(d.Status.Questions) > i/2):
-		case h.hasUnstoredResults(d, due) && s.at.Before(h.storeDownUntil.Add(recoversWithin)):
-		default:
-			h.violate(promisePrompt, "task %s is %s at %s, and %s is still %s at %s", t.id, s.state, h.when(s.at), j, describe(d), h.when(due))
+		if s.state != working && !t.steps[i-1].at.Before(h.recovered()) {
+			h.checkStepShows(t, i)
 		}
 	}
+}
+
+// checkStepShows checks that the step with an index is in the status when it is due.
+func (h *history) checkStepShows(t *task, index int) {
+	s := t.steps[index]
+	due := h.whenStepIsDue(t, index)
+	isStillCurrent := t.stepAt(due) == s && !t.isForgottenAt(due)
+	if !isStillCurrent || due.After(h.end) {
+		return
+	}
+
+	j := h.senderOf(t)
+	d := j.unfinishedAt(due)
+	if d == nil || !h.isExpectedToReport(d, t, due) {
+		return
+	}
+
+	earlierQuestions := index / 2 // work precedes each question
+	isShown := d.Status.State == s.state && (s.state.Terminal() || len(d.Status.Questions) > earlierQuestions)
+	waitsForStore := h.hasUnstoredResults(d, due) && s.at.Before(h.storeDownUntil.Add(recoversWithin))
+	if !isShown && !waitsForStore {
+		h.violate(promisePrompt, "task %s is %s at %s, and %s is still %s at %s", t.id, s.state, h.when(s.at), j, describe(d), h.when(due))
+	}
+}
+
+// whenStepIsDue returns by when the step with an index has to show. The bound allows for the poll interval, and for the
+// tasks of the job's own namespace, which use up its share of the agent's rate. The work of other namespaces may only
+// stretch the interval.
+func (h *history) whenStepIsDue(t *task, index int) time.Time {
+	changed := t.steps[index].at
+	pollInterval := min(changed.Sub(t.began()), h.longestPollInterval(t, changed))
+	due := changed.Add(pollInterval + showsWithin + 2*h.maxWatchLag)
+
+	workBegan := t.steps[index-1].at
+	neighbors := h.countNeighbors(h.senderOf(t), workBegan.Add(-maxPollInterval), due)
+	due = due.Add(time.Duration(neighbors*len(namespaces)) * t.agent.timePerPoll())
+
+	// A new manager begins its poll schedule anew.
+	return due.Add(h.lastRolloutBetween(changed, due).Sub(changed))
+}
+
+// isExpectedToReport reports whether an unfinished Delegation has to show the changes of a task at a time.
+func (h *history) isExpectedToReport(d *v1alpha1.Delegation, t *task, at time.Time) bool {
+	if !isFollowing(d, t) || d.DeletionTimestamp != nil {
+		return false
+	}
+	return d.Status.TaskID != "" || !h.isWrittenOff(t, at)
 }
 
 // lastRolloutBetween returns when a manager was last terminated during an interval, or its start if none was.
@@ -173,7 +223,8 @@ func (h *history) longestPollInterval(t *task, at time.Time) time.Duration {
 	lastPoll := at.Add(-maxPollInterval) // at the earliest
 	d := h.senderOf(t).at(at)
 	isBound := d != nil && d.Status.TaskID == t.id
-	if !isBound || t.agent.hasFailedPoll(lastPoll.Add(-pollBackoff), at) || h.hasReplyInFlight(d, lastPoll, at) {
+	isBackingOff := t.agent.hasFailedPoll(lastPoll.Add(-pollBackoff), at)
+	if !isBound || isBackingOff || h.hasReplyInFlight(d, lastPoll, at) {
 		return maxPollInterval
 	}
 
@@ -205,9 +256,10 @@ func (h *history) hasUnstoredResults(d *v1alpha1.Delegation, at time.Time) bool 
 	})
 }
 
-func (h *history) repliesTo(d *v1alpha1.Delegation) (replies []*job) {
+func (h *history) repliesTo(d *v1alpha1.Delegation) []*job {
+	var replies []*job
 	for _, j := range h.jobs {
-		if j.isReply() && j.key.namespace == d.Namespace && j.last().Spec.Continues.Name == d.Name {
+		if isReplyTo(j.last(), d) {
 			replies = append(replies, j)
 		}
 	}
@@ -239,22 +291,34 @@ func (j *job) wasUnfinishedDuring(from, to time.Time) bool {
 
 // checkDuplicateIsReported checks that a job shows the second task that a gateway has caused, if the agent lists it.
 func (h *history) checkDuplicateIsReported(t *task) {
+	if !t.isRepeated {
+		return
+	}
+
 	j := h.senderOf(t)
 	if t.agent.limits.RequestsPerMinute > 0 && h.wasDrained(j, t) {
 		return // a draining manager leaves a low rate limit to its successor, and skips the search
 	}
 
-	d := j.last()
-	canBeSeen := t.agent.lookup != v1alpha1.LookupNone && !t.began().Before(h.recovered()) && t.forgottenAt.IsZero()
-	if t.isRepeated && canBeSeen && d.Status.TaskID == t.id && len(d.Status.Delivery.Duplicates) == 0 {
-		h.violate(promiseTruth, "%s/%s doesn't report the second task of a repeated message", d.Namespace, d.Name)
+	isListed := t.agent.lookup != v1alpha1.LookupNone && t.forgottenAt.IsZero()
+	if !isListed || t.began().Before(h.recovered()) {
+		return
+	}
+
+	status := &j.last().Status
+	if status.TaskID == t.id && len(status.Delivery.Duplicates) == 0 {
+		h.violate(promiseTruth, "%s doesn't report the second task of a repeated message", j)
 	}
 }
 
 // wasDrained reports whether a manager that had sent a job got SIGTERM before the job's task was bound.
 func (h *history) wasDrained(j *job, t *task) bool {
 	bound := j.findFirst(func(d *v1alpha1.Delegation) bool { return d.Status.TaskID == t.id })
-	return bound != nil && slices.ContainsFunc(j.listAttempts(), func(attempt *version) bool {
+	if bound == nil {
+		return false
+	}
+
+	return slices.ContainsFunc(j.listAttempts(), func(attempt *version) bool {
 		terminated := h.lifetimes[attempt.by.name].terminated
 		return !terminated.IsZero() && terminated.Before(bound.at)
 	})
@@ -262,37 +326,61 @@ func (h *history) wasDrained(j *job, t *task) bool {
 
 // checkCapacityIsUsed looks for a time in which jobs were queued although the agent was below its limits.
 func (h *history) checkCapacityIsUsed(a *agent) {
+	if a.limits.MaxActiveTasks == 0 {
+		return
+	}
+
 	var freeSince time.Time
-	for at := h.recovered(); a.limits.MaxActiveTasks > 0 && at.Before(h.end); at = at.Add(2 * time.Second) {
-		var queued, holders, sends int32
-		var others []string
-		for _, j := range h.jobs {
-			switch d := j.unfinishedAt(at); {
-			case d == nil, j.isReply(), j.agentKey() != a.key:
-			case countsAgainstLimit(d):
-				holders++
-				if d.Status.TaskID == "" {
-					sends++
-				}
-			case d.Status.Reason() == v1alpha1.ReasonQueued && !d.Spec.Cancel: // a canceled job only awaits its lookup
-				queued++
-			default:
-				others = append(others, describe(d))
-			}
-		}
-		isFull := holders >= a.limits.MaxActiveTasks || sends >= a.maxInFlight()
+	for at := h.recovered(); at.Before(h.end); at = at.Add(2 * time.Second) {
+		usage := h.usageAt(a, at)
+		isFull := usage.active >= a.limits.MaxActiveTasks || usage.sending >= a.maxInFlight()
+
 		switch {
-		case queued == 0 || isFull:
+		case usage.queued == 0 || isFull:
 			freeSince = time.Time{}
-		case freeSince.IsZero(), h.isBusyAtRateLimit(a, freeSince, at):
+		case freeSince.IsZero() || h.isBusyAtRateLimit(a, freeSince, at):
 			freeSince = at
 		case at.Sub(freeSince) > fillsWithin:
-			slices.Sort(others)
+			slices.Sort(usage.others)
 			h.violate(promiseBusy, "%s has had free capacity and a queue from %s to %s; its other jobs are %q",
-				a.key, h.when(freeSince), h.when(at), slices.Compact(others))
+				a.key, h.when(freeSince), h.when(at), slices.Compact(usage.others))
 			return
 		}
 	}
+}
+
+// agentUsage counts the unfinished jobs of an agent, without replies.
+type agentUsage struct {
+	// active are the jobs that count against the task limit.
+	active int32
+	// sending are the active jobs that have no task yet.
+	sending int32
+	queued  int32
+	// others describes the jobs that are neither active nor queued.
+	others []string
+}
+
+func (h *history) usageAt(a *agent, at time.Time) agentUsage {
+	var usage agentUsage
+	for _, j := range h.jobs {
+		d := j.unfinishedAt(at)
+		if d == nil || j.isReply() || j.agentKey() != a.key {
+			continue
+		}
+
+		switch {
+		case countsAgainstLimit(d):
+			usage.active++
+			if d.Status.TaskID == "" {
+				usage.sending++
+			}
+		case d.Status.Reason() == v1alpha1.ReasonQueued && !d.Spec.Cancel: // a canceled job only awaits its lookup
+			usage.queued++
+		default:
+			usage.others = append(usage.others, describe(d))
+		}
+	}
+	return usage
 }
 
 // isBusyAtRateLimit reports whether an agent with a rate limit has begun a task or refused a request during an interval.
@@ -303,49 +391,69 @@ func (h *history) isBusyAtRateLimit(a *agent, from, to time.Time) bool {
 	}
 
 	isDuring := func(at time.Time) bool { return at.After(from) && !at.After(to) }
-	_, refused := a.listRequests()
+	_, throttled := a.listRequests()
 
-	return slices.ContainsFunc(h.tasks, func(t *task) bool { return t.agent == a && isDuring(t.began()) }) ||
-		slices.ContainsFunc(refused, func(r request) bool { return isDuring(r.at) })
+	hasBegunTask := slices.ContainsFunc(h.tasks, func(t *task) bool { return t.agent == a && isDuring(t.began()) })
+	hasThrottled := slices.ContainsFunc(throttled, func(r request) bool { return isDuring(r.at) })
+	return hasBegunTask || hasThrottled
 }
 
 // countsAgainstLimit reports whether an unfinished job may have a task that works, as far as the operator knows, and
 // doesn't need a user.
 func countsAgainstLimit(d *v1alpha1.Delegation) bool {
-	if readAttempt(d) > int64(d.Status.Attempts) {
+	status := &d.Status
+	if readAttempt(d) > int64(status.Attempts) {
 		return true // the status predates the attempt
 	}
-	heldByBreaker := d.Status.Reason() == v1alpha1.ReasonAgentFailing && d.Status.Delivery.WaitsFor == v1alpha1.WaitsForAdmission
-	if needsAttention(d) || heldByBreaker {
+
+	isHeldByBreaker := status.Reason() == v1alpha1.ReasonAgentFailing && status.Delivery.WaitsFor == v1alpha1.WaitsForAdmission
+	if needsAttention(d) || isHeldByBreaker {
 		return false
 	}
-	if s := &d.Status; s.TaskID != "" {
-		return !s.State.Terminal() && s.OpenQuestion() == nil && !isUnstored(d)
+
+	if status.TaskID == "" {
+		return readAttempt(d) > 0 && status.Reason() != v1alpha1.ReasonQueued
 	}
-	return readAttempt(d) > 0 && d.Status.Reason() != v1alpha1.ReasonQueued
+
+	hasTaskEnded := status.State.Terminal() || isUnstored(d)
+	return !hasTaskEnded && status.OpenQuestion() == nil
 }
 
 // needsAttention reports whether a job is stalled by a problem of its own, rather than of its agent.
 func needsAttention(d *v1alpha1.Delegation) bool {
-	return d != nil && (d.Status.Phase == v1alpha1.PhaseUnknown || d.Status.Reason() == v1alpha1.ReasonAgentError)
+	if d == nil {
+		return false
+	}
+	return d.Status.Phase == v1alpha1.PhaseUnknown || d.Status.Reason() == v1alpha1.ReasonAgentError
 }
 
 // checkSchedulesContinue checks that each schedule had recently created a run when the on-call user suspended it.
 func (h *history) checkSchedulesContinue() {
 	for _, v := range h.versions {
-		if v.key.resource != schedules || v.event != watch.Modified || v.by.command == "" {
+		isChangedByUser := v.event == watch.Modified && !v.by.isManager()
+		if v.key.resource != schedules || !isChangedByUser {
 			continue
 		}
-		latest := &job{versions: []*version{{delegation: &v1alpha1.Delegation{}}}}
-		for _, j := range h.jobs {
-			if j.last().Labels[v1alpha1.ScheduleLabel] == v.key.name && j.created().Before(v.at) {
-				latest = j
-			}
-		}
-		// A run that is slow, queued or waiting for the on-call user may hold up the next one.
-		d := latest.unfinishedAt(v.at)
-		if v.at.Sub(latest.created()) > runsWithin && d == nil && latest.unfinishedAt(v.at.Add(-runsWithin/2)) == nil {
+
+		if h.hasStoppedRunning(v.key.name, v.at) {
 			h.violate(promiseSchedule, "%s has created no run in the %s before %s", v.key, runsWithin, h.when(v.at))
 		}
 	}
+}
+
+// hasStoppedRunning reports whether the latest run of a schedule was created long before a time, and can't have held up
+// the next one by being slow, queued or waiting for the on-call user.
+func (h *history) hasStoppedRunning(schedule string, at time.Time) bool {
+	var latest *job
+	for _, j := range h.jobs {
+		if j.last().Labels[v1alpha1.ScheduleLabel] == schedule && j.created().Before(at) {
+			latest = j
+		}
+	}
+	if latest == nil {
+		return false // a scenario may change a schedule before its first run
+	}
+
+	mayHoldUpNext := latest.unfinishedAt(at) != nil || latest.unfinishedAt(at.Add(-runsWithin/2)) != nil
+	return !mayHoldUpNext && at.Sub(latest.created()) > runsWithin
 }

@@ -47,7 +47,7 @@ var pollScenarios = map[string]func(*world){
 // resultDelays returns how long after the end of its task each job was Completed, in ascending order.
 func (h *history) resultDelays() (delays []time.Duration) {
 	for _, t := range h.tasks {
-		shown := h.senderOf(t).findFirst(func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseCompleted })
+		shown := h.senderOf(t).findFirst(inPhase(v1alpha1.PhaseCompleted))
 		if shown != nil {
 			delays = append(delays, shown.at.Sub(t.stepAt(shown.at).at))
 		}

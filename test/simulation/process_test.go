@@ -34,7 +34,10 @@ const bucketAddress = "192.0.2.100:9000"
 // gracePeriod is the terminationGracePeriodSeconds of the chart.
 const gracePeriod = 325 * time.Second
 
-var errKilled = errors.New("the process was killed")
+var (
+	errKilled      = errors.New("the process was killed")
+	errWebhookDown = apierrors.NewInternalError(errors.New("a webhook is down"))
+)
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
@@ -56,7 +59,10 @@ type process struct {
 }
 
 // lifetime is when a process got SIGTERM, and when it crashed. A time is zero if the event hasn't happened.
-type lifetime struct{ terminated, crashed time.Time }
+type lifetime struct {
+	terminated time.Time
+	crashed    time.Time
+}
 
 func (p *process) recordTime(event *time.Time) {
 	p.w.mu.Lock()
@@ -85,30 +91,35 @@ func (w *world) startProcess(electsLeader bool) *process {
 	p := &process{w: w, electsLeader: electsLeader, started: make(chan struct{})}
 	p.alive, p.end = context.WithCancel(context.Background())
 	p.running, p.sigterm = context.WithCancel(p.alive)
+
 	w.mu.Lock()
 	w.processes = append(w.processes, p)
 	p.name = fmt.Sprint("manager-", len(w.processes))
 	w.mu.Unlock()
 
 	w.log(p.name, "starts")
-	w.managers.Go(func() {
-		defer p.end()
-		err := p.run()
-		if p.alive.Err() == nil {
-			w.log(p.name, "exits with the error %v", err)
-		}
-		if p.running.Err() != nil {
-			return
-		}
-
-		// Only a replica that has lost its Lease may end by itself. The kubelet restarts it.
-		mayEnd := electsLeader && !w.readFaults().calm.IsZero()
-		w.expect(mayEnd, "%s has ended: %v", p.name, err)
-		if mayEnd {
-			w.startReplica()
-		}
-	})
+	w.managers.Go(p.supervise)
 	return p
+}
+
+// supervise runs the manager, and acts as the kubelet if it exits without a signal.
+func (p *process) supervise() {
+	defer p.end()
+
+	err := p.run()
+	if p.alive.Err() == nil {
+		p.w.log(p.name, "exits with the error %v", err)
+	}
+	if p.running.Err() != nil {
+		return
+	}
+
+	// Only a replica that has lost its Lease may end by itself.
+	mayEnd := p.electsLeader && p.w.hasBeenDisturbed()
+	p.w.expect(mayEnd, "%s has ended: %v", p.name, err)
+	if mayEnd {
+		p.w.startReplica()
+	}
 }
 
 // run is the manager's main function.
@@ -116,7 +127,8 @@ func (p *process) run() error {
 	markStarted := sync.OnceFunc(func() { close(p.started) })
 	defer markStarted()
 
-	options, flags := &app.Options{}, flag.NewFlagSet("manager", flag.PanicOnError)
+	options := &app.Options{}
+	flags := flag.NewFlagSet("manager", flag.PanicOnError)
 	options.Bind(flags)
 	must(flags.Parse([]string{
 		"--health-probe-bind-address=0",
@@ -126,6 +138,7 @@ func (p *process) run() error {
 		"--leader-election-namespace=" + platform,
 		fmt.Sprint("--leader-elect=", p.electsLeader),
 	}))
+
 	mgr, err := app.NewManager(options, app.Environment{Cluster: newRESTConfig(p), Network: p, AuditLog: io.Discard})
 	if err != nil {
 		return err
@@ -151,6 +164,7 @@ func (p *process) terminate() {
 	p.w.log(p.name, "gets SIGTERM")
 	p.recordTime(&p.lifetime.terminated)
 	p.sigterm()
+
 	p.w.managers.Go(func() {
 		select {
 		case <-p.alive.Done():
@@ -180,7 +194,11 @@ func (w *world) restartManager() (successor *process) {
 }
 
 func newRESTConfig(transport http.RoundTripper) *rest.Config {
-	return &rest.Config{Host: "http://kubernetes", Transport: transport, ContentConfig: rest.ContentConfig{ContentType: "application/json"}}
+	return &rest.Config{
+		Host:          "http://kubernetes",
+		Transport:     transport,
+		ContentConfig: rest.ContentConfig{ContentType: "application/json"},
+	}
 }
 
 // kill ends the process once it has started. Before that the manager only reads, and if its context ended,
@@ -203,10 +221,14 @@ func (p *process) crash() {
 // random time would nearly always hit an idle manager.
 func (w *world) countTowardsCrash(d dice) {
 	delay := d.between(time.Microsecond, 40*time.Millisecond)
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.faults.crashIn--; w.faults.crashIn == 0 {
-		time.AfterFunc(delay, w.processes[len(w.processes)-1].crash)
+
+	w.faults.crashIn--
+	if w.faults.crashIn == 0 {
+		newest := w.processes[len(w.processes)-1]
+		time.AfterFunc(delay, newest.crash)
 	}
 }
 
@@ -220,44 +242,34 @@ func (p *process) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := cmp.Or(p.alive.Err(), r.Context().Err()); err != nil {
 		return nil, err
 	}
-	w, request, faults := p.w, parseRequest(r), p.w.readFaults()
+
+	request := parseRequest(r)
 	if request.key.resource == "" || request.key.resource == "events" {
 		// The cache holds a mutex during discovery, so that must take no time. Nobody reads Events.
-		return w.api.serve(caller{name: p.name}, request, nil), nil
+		return p.w.api.serve(caller{name: p.name}, request, nil), nil
 	}
-	if time.Now().Before(faults.apiPausedUntil) {
-		select {
-		case <-time.After(time.Until(faults.apiPausedUntil)):
-		case <-r.Context().Done():
-			return nil, r.Context().Err()
-		}
+
+	faults := p.w.readFaults()
+	if err := sleepUntil(r.Context(), faults.apiPausedUntil); err != nil {
+		return nil, err
 	}
-	dice, lost := w.newDice(p.name, r.Method, r.URL.Path), noLoss
-	isWrite := r.Method != http.MethodGet && request.key.namespace != "" && request.key.resource != leases
-	if isWrite {
-		w.countTowardsCrash(dice)
-		lost = cmp.Or(w.drawJournalLoss(request), faults.drawLoss(dice, faults.apiPercent))
+
+	dice := p.w.newDice(p.name, r.Method, r.URL.Path)
+	lost := noLoss
+	if isExposedToFaults(request) {
+		p.w.countTowardsCrash(dice)
+		lost = p.w.drawWriteLoss(request, faults, dice)
 	}
-	if isWrite && time.Now().Before(faults.apiDownUntil) {
-		lost = requestLost
-	}
-	time.Sleep(dice.between(time.Millisecond, 20*time.Millisecond))
+
 	var response *http.Response
-	switch {
-	case lost == requestLost:
-	case r.Method == http.MethodPost && request.key.resource == configMaps && time.Now().Before(faults.storeDownUntil):
-		response = request.refuse(apierrors.NewInternalError(errors.New("a webhook is down")))
-	case isWrite && request.key.resource == receipts && faults.receiptError != nil:
-		response = request.refuse(faults.receiptError)
-	default:
-		drawLag := func() time.Duration {
-			return max(time.Until(w.readFaults().apiDownUntil), dice.between(faults.maxWatchLag/2, faults.maxWatchLag))
-		}
-		response = w.api.serve(caller{name: p.name}, request, drawLag)
+	time.Sleep(dice.between(time.Millisecond, 20*time.Millisecond))
+	if lost != requestLost {
+		response = p.callAPIServer(request, faults, dice)
 	}
 	time.Sleep(dice.between(time.Millisecond, 20*time.Millisecond))
+
 	if lost != noLoss {
-		w.log(p.name, "%s of %s: %s", r.Method, request.key, lost)
+		p.w.log(p.name, "%s of %s: %s", r.Method, request.key, lost)
 		return nil, errors.New("no response")
 	}
 	if p.alive.Err() != nil {
@@ -266,25 +278,77 @@ func (p *process) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, nil
 }
 
+// sleepUntil returns immediately if a time has passed.
+func sleepUntil(ctx context.Context, end time.Time) error {
+	if !time.Now().Before(end) {
+		return nil
+	}
+
+	select {
+	case <-time.After(time.Until(end)):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// isExposedToFaults reports whether a request writes a namespaced object other than a Lease.
+func isExposedToFaults(r apiRequest) bool {
+	return r.Method != http.MethodGet && r.key.namespace != "" && r.key.resource != leases
+}
+
+// callAPIServer serves a request that has arrived, unless a fault makes the API server refuse it.
+func (p *process) callAPIServer(r apiRequest, faults faults, d dice) *http.Response {
+	createsConfigMap := r.Method == http.MethodPost && r.key.resource == configMaps
+	if createsConfigMap && time.Now().Before(faults.storeDownUntil) {
+		return r.refuse(errWebhookDown)
+	}
+
+	writesReceipt := isExposedToFaults(r) && r.key.resource == receipts
+	if writesReceipt && faults.receiptError != nil {
+		return r.refuse(faults.receiptError)
+	}
+
+	drawLag := func() time.Duration {
+		downtime := time.Until(p.w.readFaults().apiDownUntil)
+		return max(downtime, d.between(faults.maxWatchLag/2, faults.maxWatchLag))
+	}
+	return p.w.api.serve(caller{name: p.name}, r, drawLag)
+}
+
+// drawWriteLoss returns what is lost of a write. It always draws, so that one fault doesn't shift the later numbers.
+func (w *world) drawWriteLoss(r apiRequest, faults faults, d dice) loss {
+	journalLoss := w.drawJournalLoss(r)
+	randomLoss := faults.drawLoss(d, faults.apiPercent)
+
+	if time.Now().Before(faults.apiDownUntil) {
+		return requestLost
+	}
+	return cmp.Or(journalLoss, randomLoss)
+}
+
 // drawJournalLoss loses the response to a write of the journal, if a scenario has asked for that.
-func (w *world) drawJournalLoss(r apiRequest) (lost loss) {
-	w.changeFaults(func(f *faults) {
-		if f.losesJournalResponses > 0 && !r.isStatus &&
-			gjson.GetBytes(r.body, "metadata.annotations").Get(gjson.Escape(v1alpha1.JournalAnnotation)).Exists() {
-			f.losesJournalResponses--
-			f.apiDownUntil = time.Now().Add(f.downtimeAfterJournalLoss)
-			lost = responseLost
-		}
-	})
-	return lost
+func (w *world) drawJournalLoss(r apiRequest) loss {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	if w.faults.losesJournalResponses == 0 || !writesJournal(r) {
+		return noLoss
+	}
+
+	w.faults.losesJournalResponses--
+	w.faults.apiDownUntil = time.Now().Add(w.faults.downtimeAfterJournalLoss)
+	return responseLost
+}
+
+func writesJournal(r apiRequest) bool {
+	annotations := gjson.GetBytes(r.body, "metadata.annotations")
+	return !r.isStatus && annotations.Get(gjson.Escape(v1alpha1.JournalAnnotation)).Exists()
 }
 
 // DialContext is the way to the agents.
 func (p *process) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	p.w.mu.Lock()
-	agents := p.w.agents
-	p.w.mu.Unlock()
-	for _, a := range agents {
+	for _, a := range p.w.listAgents() {
 		if a.address == address {
 			return p.connect(ctx, a.dial, network, address)
 		}
@@ -306,8 +370,9 @@ func (p *process) connect(ctx context.Context, dial dialFunc, network, address s
 	if err != nil {
 		return nil, err
 	}
+
 	context.AfterFunc(p.alive, func() { _ = conn.Close() })
-	return processConn{conn, p}, nil
+	return processConn{Conn: conn, p: p}, nil
 }
 
 // processConn writes nothing after a crash, also before it has been closed.
@@ -331,6 +396,7 @@ func serveBucket(w *world) dialFunc {
 		if time.Now().Before(w.readFaults().storeDownUntil) {
 			panic(http.ErrAbortHandler)
 		}
+
 		w.log("store", "%s %.40s", r.Method, r.URL.Path)
 		out.Header().Set("ETag", `"stored"`)
 	}))

@@ -27,12 +27,14 @@ var questionScenarios = map[string]func(*world){
 
 func (w *world) answerQuestionsInHistory(beforeReply func()) {
 	w.setUp(traits{blocks: true, asksInHistory: true}).submit(books, script{Name: "pay", Work: 2 * time.Minute, Questions: 2})
+
 	for range 2 {
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 		beforeReply()
 		w.answerQuestionOf("pay")
 		time.Sleep(2*time.Minute + time.Second)
 	}
+
 	w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 }
 

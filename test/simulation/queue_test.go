@@ -16,16 +16,16 @@ var queueScenarios = map[string]func(*world){
 	"model outage costs a few jobs, and a rollout costs none": func(w *world) {
 		_, a := w.setUpLeader(onlyResponds)
 		time.Sleep(5 * time.Second)
-		a.stopGateway(http.StatusInternalServerError, 50*time.Second, true)
+		a.refuseMessages(http.StatusInternalServerError, 50*time.Second)
 
 		a.submitBatch(books, 20, script{Name: "pay", Work: time.Second})
 		w.mustAwait(books, "pay-19", v1alpha1.ReasonAgentFailing)
-		failed := len(a.listArrivals())
-		w.expect(failed <= 6, "%d jobs were sent before the breaker opened", failed)
+		sent := len(a.listArrivals())
+		w.expect(sent <= 6, "%d jobs were sent before the breaker opened; want at most 6", sent)
 
 		w.restartManager()
 		time.Sleep(40 * time.Second)
-		a.expectArrivals(failed)
+		a.expectArrivals(sent)
 	},
 	"good job is the first trial behind a batch of bad ones": func(w *world) {
 		a := w.setUp(onlyResponds)
@@ -68,7 +68,7 @@ var queueScenarios = map[string]func(*world){
 	"jobs start in order after an outage": func(w *world) {
 		a := w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
 		time.Sleep(5 * time.Second) // jobs that wait for the agent's discovery race for the first place
-		a.stopGateway(http.StatusServiceUnavailable, 2*time.Minute, false)
+		a.stopGateway(http.StatusServiceUnavailable, 2*time.Minute)
 
 		a.submitBatch(books, 6, script{Name: "pay", Work: time.Minute})
 		w.mustAwait(books, "pay-05", v1alpha1.ReasonAgentUnreachable)
@@ -78,7 +78,7 @@ var queueScenarios = map[string]func(*world){
 	},
 	"only the jobs at the head of the queue try an agent that is down": func(w *world) {
 		a := w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
-		a.stopGateway(http.StatusServiceUnavailable, 2*time.Minute, false)
+		a.stopGateway(http.StatusServiceUnavailable, 2*time.Minute)
 
 		a.submitBatch(books, 6, script{Name: "pay"})
 		time.Sleep(time.Minute)
@@ -127,5 +127,5 @@ func (a *agent) expectStartsInOrder(last string) {
 	a.w.mustAwait(books, last, v1alpha1.ReasonCompleted)
 
 	started := a.listStarted()
-	a.w.expect(slices.IsSorted(started), "the tasks began in the order %q", started)
+	a.w.expect(slices.IsSorted(started), "the tasks began in the order %q; want that of their names", started)
 }

@@ -20,16 +20,27 @@ var (
 
 // TestRandomSchedules plays the schedules of consecutive seeds, until one breaks a promise.
 func TestRandomSchedules(t *testing.T) {
-	count := *schedulesFlag
-	if testing.Short() {
-		count = max(count/10, 1)
-	}
-	began, played := time.Now(), 0
-	for ; !t.Failed() && (time.Since(began) < *durationFlag || (*durationFlag == 0 && played < count)); played++ {
+	began := time.Now()
+	played := 0
+
+	for !t.Failed() && needsMoreSchedules(played, time.Since(began)) {
 		seed := *seedFlag + uint64(played)
 		play(t, seed, inventSchedule).failIfBroken(t, seed)
+		played++
 	}
+
 	t.Logf("%d schedules, %.1f per second", played, float64(played)/time.Since(began).Seconds())
+}
+
+func needsMoreSchedules(played int, elapsed time.Duration) bool {
+	switch {
+	case *durationFlag != 0:
+		return elapsed < *durationFlag
+	case testing.Short():
+		return played < max(*schedulesFlag/10, 1)
+	default:
+		return played < *schedulesFlag
+	}
 }
 
 // stormTime is how long faults may begin, and users may start work.
@@ -40,7 +51,9 @@ func inventSchedule(w *world) {
 	d := w.newDice("schedule")
 	isOrdinaryDay := d.chance(30)
 	hasStorm := !isOrdinaryDay && d.chance(60)
-	w.changeFaults(func(f *faults) { f.maxWatchLag = pick(d, 20*time.Millisecond, 20*time.Millisecond, 2*time.Second) })
+	maxWatchLag := pick(d, 20*time.Millisecond, 20*time.Millisecond, 2*time.Second)
+	w.changeFaults(func(f *faults) { f.maxWatchLag = maxWatchLag })
+
 	agents := []*agent{w.startAgent(platform, "shared", inventTraits(d))}
 	if d.chance(25) {
 		agents = append(agents, w.startAgent(travel, "own", inventTraits(d)))
@@ -51,6 +64,7 @@ func inventSchedule(w *world) {
 			w.planIncidents(w.newDice("incidents", a.key), a)
 		}
 	}
+
 	switch {
 	case hasStorm:
 		w.planStorm(w.newDice("storm"), agents)
@@ -59,17 +73,35 @@ func inventSchedule(w *world) {
 	default: // a restart reconciles everything, and so hides a lost wake-up
 		w.startManager()
 	}
-	for i := range 1 + d.IntN(3) {
-		t := team{w: w, dice: w.newDice("team", i), agent: pick(d, agents...), namespace: pick(d, namespaces...), name: string(rune('a' + i))}
-		start := d.between(time.Minute, stormTime)
-		if hasStorm && d.chance(15) {
-			start += stormTime + recoversWithin
-		}
-		w.after(start-time.Minute, func() { pick(t.dice, habits...)(t) })
-	}
+
+	w.planTeams(d, agents, hasStorm)
+
 	time.Sleep(stormTime)
 	if d.chance(25) {
 		time.Sleep(10 * time.Minute) // the on-call user comes late, so a job that needs attention has time to block others
+	}
+}
+
+// planTeams lets each team follow one habit. A few begin only when the managers have recovered from a storm.
+func (w *world) planTeams(d dice, agents []*agent, hasStorm bool) {
+	for i := range 1 + d.IntN(3) {
+		t := team{
+			w:         w,
+			dice:      w.newDice("team", i),
+			agent:     pick(d, agents...),
+			namespace: pick(d, namespaces...),
+			name:      string(rune('a' + i)),
+		}
+
+		delay := d.between(0, stormTime-time.Minute)
+		if hasStorm && d.chance(15) {
+			delay += stormTime + recoversWithin
+		}
+
+		w.after(delay, func() {
+			habit := pick(t.dice, habits...)
+			habit(t)
+		})
 	}
 }
 
@@ -89,7 +121,10 @@ func inventTraits(d dice) traits {
 		reportsLostAsInternal: d.chance(20),
 		hasSessions:           d.chance(25),
 		lookup:                pick(d, v1alpha1.LookupBestEffort, v1alpha1.LookupBestEffort, v1alpha1.LookupAuthoritative, v1alpha1.LookupNone),
-		limits:                v1alpha1.Delivery{MaxActiveTasks: pick[int32](d, 0, 0, 1, 2), MaxInFlight: pick[int32](d, 0, 0, 1)},
+		limits: v1alpha1.Delivery{
+			MaxActiveTasks: pick[int32](d, 0, 0, 1, 2),
+			MaxInFlight:    pick[int32](d, 0, 0, 1),
+		},
 	}
 	t.storesLate = t.blocks && d.chance(40)
 
@@ -126,18 +161,23 @@ func (w *world) planRestarts(d dice) {
 // planIncidents plans the trouble that must delay no other work.
 func (w *world) planIncidents(d dice, a *agent) {
 	// An agent that forgets its tasks would break a contract to deduplicate or to list them all.
-	if d.chance(25) && !a.deduplicates && a.lookup != v1alpha1.LookupAuthoritative {
+	mayForget := !a.deduplicates && a.lookup != v1alpha1.LookupAuthoritative
+	if d.chance(25) && mayForget {
 		w.after(d.between(0, stormTime), a.forgetTasks)
 	}
+
 	if d.chance(10) {
 		w.after(d.between(0, stormTime), func() { a.changeGateway(func(g *gateway) { g.repeats++ }) })
 	}
+
 	if d.chance(20) && a.key.namespace == platform {
 		duration := d.between(time.Minute, stormTime)
 		w.after(d.between(0, time.Minute), func() { w.stopStore(duration) })
 	}
+
 	if d.chance(15) { // the on-call user resumes it
-		w.after(d.between(time.Minute+time.Second, stormTime), func() { w.setSuspend("remoteagent", a.key.namespace, a.key.name, true) })
+		delay := d.between(time.Minute+time.Second, stormTime)
+		w.after(delay, func() { w.setSuspend("remoteagent", a.key.namespace, a.key.name, true) })
 	}
 }
 
@@ -151,46 +191,72 @@ func (w *world) planStorm(d dice, agents []*agent) {
 		f.lossyUntil = time.Now().Add(stormTime)
 		f.hasRivalManagers = hasRival
 	})
+
 	for _, a := range agents {
 		if d.chance(50) {
-			status := pick(d, http.StatusServiceUnavailable, http.StatusTooManyRequests)
-			duration := d.between(5*time.Second, 2*time.Minute)
-			refusesOnlyMessages := d.chance(50)
-			w.after(d.between(0, time.Minute), func() { a.stopGateway(status, duration, refusesOnlyMessages) })
+			w.planOutage(d, a)
 		}
 	}
+
 	if hasRival {
 		w.startManager()
 	}
 	w.users.Go(func() {
 		for range d.IntN(3) {
-			w.changeFaults(func(f *faults) { f.crashIn = 1 + d.IntN(15) })
-			p := w.startManager()
-			select {
-			case <-p.alive.Done():
-			case <-time.After(d.between(time.Minute, 2*time.Minute)):
-				p.crash()
-			}
+			w.runManagerUntilCrash(d)
 			time.Sleep(d.between(time.Second, 30*time.Second))
 		}
+
 		w.changeFaults(func(f *faults) { f.crashIn = 0 })
 		w.disturbFor(0)
 		w.startManager()
 	})
 }
 
+func (w *world) planOutage(d dice, a *agent) {
+	status := pick(d, http.StatusServiceUnavailable, http.StatusTooManyRequests)
+	duration := d.between(5*time.Second, 2*time.Minute)
+	refusesOnlyMessages := d.chance(50)
+
+	w.after(d.between(0, time.Minute), func() { a.beginOutage(status, duration, refusesOnlyMessages) })
+}
+
+// runManagerUntilCrash crashes a new manager during one of its first writes, or after a minute or two if it is idle.
+func (w *world) runManagerUntilCrash(d dice) {
+	w.changeFaults(func(f *faults) { f.crashIn = 1 + d.IntN(15) })
+	p := w.startManager()
+
+	select {
+	case <-p.alive.Done():
+	case <-time.After(d.between(time.Minute, 2*time.Minute)):
+		p.crash()
+	}
+}
+
 // team is some users of one namespace. The names of their objects begin with the team's name.
 type team struct {
 	dice
-	w               *world
-	agent           *agent
-	namespace, name string
+	w         *world
+	agent     *agent
+	namespace string
+	name      string
 }
 
-// habits are the ways in which teams use the operator.
+// habits are the ways in which teams use the operator. One that is listed twice is twice as likely.
 var habits = []func(team){
-	team.runJobs, team.runJobs, team.converse, team.converse, team.runBatch, team.stopBatch, team.shareContext, team.chainJobs,
-	team.runSchedule, team.leaveQuestions, team.reapplyJob, team.reapplyJob, team.replyAtTheLastMoment,
+	team.runJobs,
+	team.runJobs,
+	team.converse,
+	team.converse,
+	team.runBatch,
+	team.stopBatch,
+	team.shareContext,
+	team.chainJobs,
+	team.runSchedule,
+	team.leaveQuestions,
+	team.reapplyJob,
+	team.reapplyJob,
+	team.replyAtTheLastMoment,
 }
 
 func (t team) inventScript(name string) script {
@@ -203,8 +269,11 @@ func (t team) inventScript(name string) script {
 	}
 
 	return script{
-		Name: t.name + name, Work: t.between(time.Millisecond, longest),
-		Questions: pick(t.dice, 0, 0, 0, 1), Failures: pick(t.dice, 0, 0, 0, 1), HasLargeResult: t.chance(30),
+		Name:           t.name + name,
+		Work:           t.between(time.Millisecond, longest),
+		Questions:      pick(t.dice, 0, 0, 0, 1),
+		Failures:       pick(t.dice, 0, 0, 0, 1),
+		HasLargeResult: t.chance(30),
 	}
 }
 
@@ -217,26 +286,38 @@ func (t traits) mayOutlastAnAttempt() bool {
 
 // submit creates a job with random settings in addition to the options.
 func (t team) submit(s script, options ...option) {
-	for _, o := range []struct {
+	extras := []struct {
 		percent int
 		option  option
 	}{
-		{40, withMessageID("m-" + s.Name)}, {30, withRetries(1)}, {10, withActiveDeadline(30)}, {5, suspended},
-		{15, withTTL(t.Int32N(60))}, {15, withResultsTimeToLive(t.Int32N(60))}, {10, withInputTimeout(20 * time.Second)},
-	} {
-		if t.chance(o.percent) {
-			options = append(options, o.option)
+		{percent: 40, option: withMessageID("m-" + s.Name)},
+		{percent: 30, option: withRetries(1)},
+		{percent: 10, option: withActiveDeadline(30)},
+		{percent: 5, option: suspended},
+		{percent: 15, option: withTTL(t.Int32N(60))},
+		{percent: 15, option: withResultsTimeToLive(t.Int32N(60))},
+		{percent: 10, option: withInputTimeout(20 * time.Second)},
+	}
+	for _, extra := range extras {
+		if t.chance(extra.percent) {
+			options = append(options, extra.option)
 		}
 	}
+
 	t.agent.submit(t.namespace, s, options...)
 }
 
 // mayInterfere perhaps cancels, deletes, abandons or suspends a job a little later.
 func (t team) mayInterfere(name string) {
-	command := pick(t.dice, "kubectl delegation cancel -n %s %s",
-		"kubectl delete delegation -n %s %s", "kubectl delegation resolve -n %s %s --abandon",
-		`kubectl patch delegation -n %s %s -p '{"spec":{"suspend":true}}'`)
-	if delay := t.between(0, pick(t.dice, 3*time.Second, time.Minute)); t.chance(45) {
+	command := pick(t.dice,
+		"kubectl delegation cancel -n %s %s",
+		"kubectl delete delegation -n %s %s",
+		"kubectl delegation resolve -n %s %s --abandon",
+		`kubectl patch delegation -n %s %s -p '{"spec":{"suspend":true}}'`,
+	)
+	delay := t.between(0, pick(t.dice, 3*time.Second, time.Minute))
+
+	if t.chance(45) {
 		t.w.after(delay, func() { t.w.run(command, t.namespace, name) })
 	}
 }
@@ -260,18 +341,30 @@ func (t team) converse() {
 	s.Questions = 1 + t.IntN(2)
 	t.submit(s)
 	t.mayInterfere(s.Name)
+
 	for range s.Questions {
-		if !t.w.await(t.namespace, s.Name, v1alpha1.ReasonInputRequired, v1alpha1.ReasonCanceled, v1alpha1.ReasonOutcomeUnknown) {
+		hasPaused := t.w.await(t.namespace, s.Name, v1alpha1.ReasonInputRequired, v1alpha1.ReasonCanceled, v1alpha1.ReasonOutcomeUnknown)
+		if !hasPaused {
 			return
 		}
-		q := t.w.get(t.namespace, s.Name).Status.OpenQuestion()
-		for i := 0; q != nil && i < pick(t.dice, 1, 1, 2); i++ {
-			t.w.after(t.between(0, pick(t.dice, time.Second, 30*time.Second)), func() {
-				t.w.run("kubectl delegation reply -n %s %s '%s' --digest %s", t.namespace, s.Name, replyTo(q.Preview), q.Digest)
-			})
+
+		if question := t.w.get(t.namespace, s.Name).Status.OpenQuestion(); question != nil {
+			t.planReplies(s.Name, question)
 		}
 		time.Sleep(30 * time.Second)
 	}
+}
+
+// planReplies lets one or two users reply to a question.
+func (t team) planReplies(name string, question *v1alpha1.Question) {
+	for i := 0; i < pick(t.dice, 1, 1, 2); i++ {
+		delay := t.between(0, pick(t.dice, time.Second, 30*time.Second))
+		t.w.after(delay, func() { t.reply(name, question) })
+	}
+}
+
+func (t team) reply(name string, question *v1alpha1.Question) {
+	t.w.run("kubectl delegation reply -n %s %s '%s' --digest %s", t.namespace, name, replyTo(question.Preview), question.Digest)
 }
 
 // replyAtTheLastMoment lets a reply race with the job's inputTimeout.
@@ -282,27 +375,34 @@ func (t team) replyAtTheLastMoment() {
 	t.agent.submit(t.namespace, s, withInputTimeout(timeout))
 	t.w.await(t.namespace, s.Name, v1alpha1.ReasonInputRequired, v1alpha1.ReasonOutcomeUnknown)
 
-	q := t.w.get(t.namespace, s.Name).Status.OpenQuestion()
-	if q == nil {
+	question := t.w.get(t.namespace, s.Name).Status.OpenQuestion()
+	if question == nil {
 		return
 	}
 
 	lead := t.between(-100*time.Millisecond, pick(t.dice, 500*time.Millisecond, 5*time.Second))
-	time.Sleep(time.Until(q.Time.Add(timeout - lead)))
-	t.w.run("kubectl delegation reply -n %s %s '%s' --digest %s", t.namespace, s.Name, replyTo(q.Preview), q.Digest)
+	time.Sleep(time.Until(question.Time.Add(timeout - lead)))
+	t.reply(s.Name, question)
 }
 
 // runBatch runs several jobs, and retries those that have failed.
 func (t team) runBatch() {
-	t.agent.submitBatch(t.namespace, 3+t.IntN(3), t.inventScript(""), pick(t.dice, nil, []option{inBucket})...)
+	count := 3 + t.IntN(3)
+	s := t.inventScript("")
+	options := pick(t.dice, nil, []option{inBucket})
+	t.agent.submitBatch(t.namespace, count, s, options...)
+
 	time.Sleep(t.between(10*time.Second, time.Minute))
 	t.w.run("kubectl delegation retry -n %s -l batch=%s --failed", t.namespace, t.name)
 }
 
 func (t team) stopBatch() {
-	t.agent.submitBatch(t.namespace, 4+t.IntN(4), script{Name: t.name, Work: t.between(30*time.Second, time.Minute)})
+	count := 4 + t.IntN(4)
+	t.agent.submitBatch(t.namespace, count, script{Name: t.name, Work: t.between(30*time.Second, time.Minute)})
+
 	time.Sleep(t.between(time.Second, 20*time.Second))
-	t.w.run(pick(t.dice, "kubectl delegation cancel -n %s -l batch=%s", "kubectl delete delegation -n %s -l batch=%s"), t.namespace, t.name)
+	command := pick(t.dice, "kubectl delegation cancel -n %s -l batch=%s", "kubectl delete delegation -n %s -l batch=%s")
+	t.w.run(command, t.namespace, t.name)
 }
 
 func (t team) shareContext() {
@@ -317,12 +417,19 @@ func (t team) shareContext() {
 // held back for longer than the first one's TTL.
 func (t team) chainJobs() {
 	first := t.inventScript("0")
-	var ofFirst, ofSecond []option
+
+	var firstOptions, secondOptions []option
 	if t.chance(40) {
-		ofFirst, ofSecond = []option{withTTL(5)}, []option{suspended}
+		firstOptions = []option{withTTL(5)}
+		secondOptions = []option{suspended}
 	}
-	t.submit(t.inventScript("1"), append(ofSecond, pick(t.dice, refining, withResultOf)(first.Name))...)
-	t.submit(first, ofFirst...)
+
+	second := t.inventScript("1")
+	dependingOn := pick(t.dice, refining, withResultOf)
+	secondOptions = append(secondOptions, dependingOn(first.Name))
+
+	t.submit(second, secondOptions...)
+	t.submit(first, firstOptions...)
 	t.mayInterfere(first.Name)
 }
 
@@ -350,9 +457,11 @@ func (t team) reapplyJob() {
 	t.agent.submit(t.namespace, s, options...)
 	for range 1 + t.IntN(2) {
 		time.Sleep(t.between(0, pick(t.dice, time.Second, 2*s.Work+time.Second)))
-		if !t.w.deleteAndWait(t.namespace, s.Name) {
+		isGone := t.w.deleteAndWait(t.namespace, s.Name)
+		if !isGone {
 			return
 		}
+
 		t.agent.submit(t.namespace, s, options...)
 	}
 }

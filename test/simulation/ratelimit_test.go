@@ -5,7 +5,6 @@ package simulation
 
 import (
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -22,25 +21,27 @@ var rateLimitScenarios = map[string]func(*world){
 		a.submitBatch(books, 30, script{Name: "pay", Work: 40 * time.Second})
 		time.Sleep(10 * time.Second)
 
-		w.run("kubectl delegation reply -n books approve '%s'", replyTo(w.get(books, "approve").Status.Question))
+		w.answerQuestionOf("approve")
 		time.Sleep(15 * time.Second)
-		w.expect(len(a.listTasks(func(t *task) bool { return len(t.replies) > 0 })) == 1, "the approval waits behind the batch")
+		approved := a.listTasks(func(t *task) bool { return len(t.replies) > 0 })
+		w.expect(len(approved) == 1, "%d tasks have a reply; want the approval to overtake the batch", len(approved))
 
 		time.Sleep(4 * time.Minute)
+		a.expectStartedTasks(31)
 		allowed, throttled := a.listRequests()
-		w.expect(len(a.listStarted()) == 31 && len(throttled) == 0,
-			"%d jobs began, %d requests were refused", len(a.listStarted()), len(throttled))
-		w.expect(len(allowed) <= 72, "32 messages took %d requests, want about two each", len(allowed))
+		w.expect(len(throttled) == 0, "%d requests were refused; want none", len(throttled))
+		w.expect(len(allowed) <= 72, "32 messages took %d requests; want about two each", len(allowed))
 	},
 	"a task is polled rarely while its reply awaits the response": func(w *world) {
 		a := w.setUp(traits{blocks: true})
 		a.submit(books, script{Name: "approve", Work: 50 * time.Second, Questions: 1})
 		w.mustAwait(books, "approve", v1alpha1.ReasonInputRequired)
-		w.run("kubectl delegation reply -n books approve '%s'", replyTo(w.get(books, "approve").Status.Question))
 
+		w.answerQuestionOf("approve")
 		time.Sleep(5 * time.Second)
+
 		requests := a.countRequestsDuring(40 * time.Second)
-		w.expect(requests <= 1, "the agent got %d requests while it worked on the reply", requests)
+		w.expect(requests <= 1, "the agent got %d requests while it worked on the reply; want at most 1", requests)
 	},
 	"a cancel overtakes the polls that wait for the rate limit": func(w *world) {
 		limited := withDeclaredRate(30, traits{})
@@ -50,21 +51,25 @@ var rateLimitScenarios = map[string]func(*world){
 		time.Sleep(4 * time.Minute)
 
 		w.run("kubectl delegation cancel -n books pay-19")
+
 		began := time.Now()
 		w.mustAwait(books, "pay-19", v1alpha1.ReasonCanceled)
-		w.expect(time.Since(began) < 6*time.Second, "the cancel took %s, want the time of two requests", time.Since(began))
+		took := time.Since(began)
+		w.expect(took < 6*time.Second, "the cancel took %s; want the time of two requests", took)
 	},
 	"waiting for the rate limit counts against no timeout": func(w *world) {
 		a := w.setUp(withDeclaredRate(1, traits{}))
 		time.Sleep(5 * time.Second) // only a job without a status reports the wait, so the RemoteAgent has to be ready
 		a.changeGateway(func(g *gateway) { g.repeats = 1 })
+
 		a.submit(books, script{Name: "pay", Work: 15 * time.Minute}, withMessageID("pay"))
 		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
 		w.expect(!w.get(books, "pay").Spec.Attempted, "the journal was written before the wait")
 
+		// The duplicate is found and canceled.
 		time.Sleep(10 * time.Minute)
-		open := a.listTasks(func(t *task) bool { return t.isOpenAt(time.Now()) })
-		w.expect(len(a.listStarted()) == 2 && len(open) == 1, "%d tasks are open, want the duplicate to be found and canceled", len(open))
+		a.expectStartedTasks(2)
+		a.expectOpenTasks(1)
 	},
 	"a bulk delete at a low rate limit orphans no task": func(w *world) {
 		limited := withDeclaredRate(4, traits{lookup: v1alpha1.LookupNone})
@@ -75,19 +80,21 @@ var rateLimitScenarios = map[string]func(*world){
 
 		w.run("kubectl delete delegation -n books -l batch=pay")
 		time.Sleep(10 * time.Minute)
-		open := a.listTasks(func(t *task) bool { return t.isOpenAt(time.Now()) })
-		w.expect(len(a.listStarted()) == 15 && len(open) == 0, "%d of %d tasks are still open", len(open), len(a.listStarted()))
+
+		a.expectStartedTasks(15)
+		a.expectOpenTasks(0)
 	},
 	"a bulk delete at a low rate limit ends although the agent is down": func(w *world) {
 		a := w.setUp(withDeclaredRate(30, traits{}))
 		a.submitBatch(books, 10, script{Name: "pay", Work: time.Hour})
 		time.Sleep(3 * time.Minute)
 
-		a.stopGateway(http.StatusServiceUnavailable, 15*time.Minute, false)
+		a.stopGateway(http.StatusServiceUnavailable, 15*time.Minute)
 		w.run("kubectl delete delegation -n books -l batch=pay")
 		time.Sleep(10 * time.Minute)
+
 		left, _ := w.api.list(objectKey{resource: delegations}, "")
-		w.expect(len(left) == 0, "%d jobs still exist", len(left))
+		w.expect(len(left) == 0, "%d jobs still exist; want none", len(left))
 	},
 	"a draining manager and its successor stay within the rate limit together": func(w *world) {
 		_, a := w.setUpLeader(withDeclaredRate(30, traits{blocks: true, storesLate: true}))
@@ -100,45 +107,50 @@ var rateLimitScenarios = map[string]func(*world){
 	"no message is sent if its time ends between the ping and its turn": func(w *world) {
 		a := w.setUp(withDeclaredRate(1, traits{}))
 		time.Sleep(3 * time.Minute)
+
 		a.submit(books, script{Name: "bid", Work: time.Minute}, notAfter(30*time.Second))
 
-		time.Sleep(2 * time.Minute)
-		bid := w.get(books, "bid")
-		w.expect(bid.Status.Phase == v1alpha1.PhaseUndelivered && len(a.listStarted()) == 0, "the job is %s", describe(bid))
+		w.expectPhaseAfter(2*time.Minute, "bid", v1alpha1.PhaseUndelivered)
+		a.expectStartedTasks(0)
 	},
 	"a job gets through a rate limit that isn't declared": func(w *world) {
 		a := w.setUp(traits{blocks: true, rateLimit: rateLimit{perMinute: 6, evenlySpaced: true}})
 		time.Sleep(time.Minute)
+
 		a.submit(books, script{Name: "pay", Work: time.Minute})
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 		attempts := w.get(books, "pay").Status.Attempts
-		w.expect(attempts == 2, "it took %d attempts, want one after the ping and one after Retry-After", attempts)
+		w.expect(attempts == 2, "it took %d attempts; want one after the ping and one after Retry-After", attempts)
 	},
 	"a message that gets a 429 delays only the new jobs of its namespace, for a minute": func(w *world) {
 		a := w.setUp(traits{limits: v1alpha1.Delivery{MaxInFlight: 1}})
 		a.submit(books, script{Name: "running", Work: 10 * time.Minute})
 		a.submit(books, script{Name: "asking", Work: time.Second, Questions: 1})
 		time.Sleep(10 * time.Second)
-		hasStarted := func(name string) bool { return slices.Contains(a.listStarted(), name) }
 
 		a.changeGateway(func(g *gateway) { g.retryAfter = "300" })
-		a.stopGateway(http.StatusTooManyRequests, 5*time.Second, true)
+		a.refuseMessages(http.StatusTooManyRequests, 5*time.Second)
 		a.submit(books, script{Name: "refused", Work: time.Minute})
 		time.Sleep(5 * time.Second)
+
+		// A new job waits, but a reply doesn't.
 		a.submit(books, script{Name: "paused", Work: time.Minute})
 		w.answerQuestionOf("asking")
 		w.expectPhaseAfter(35*time.Second, "asking", v1alpha1.PhaseCompleted)
-		w.expect(w.get(books, "paused").Status.Reason() == v1alpha1.ReasonAgentBusy, "the wait isn't reported")
+		w.expectReason("paused", v1alpha1.ReasonAgentBusy)
 
+		// Neither does another namespace, or a cancel.
 		a.submit(travel, script{Name: "other", Work: time.Minute})
 		w.run("kubectl delegation cancel -n books running")
 		time.Sleep(5 * time.Second)
-		w.expect(hasStarted("other"), "the other namespace is paused")
-		w.expect(w.get(books, "running").Status.Reason() == v1alpha1.ReasonCanceled, "the cancel is paused")
+		w.expect(a.hasStarted("other"), "the job of the other namespace hasn't begun")
+		w.expectReason("running", v1alpha1.ReasonCanceled)
 
+		// After a minute, only the refused job still waits.
 		time.Sleep(20 * time.Second)
-		w.expect(hasStarted("paused") && !hasStarted("refused"), "after the pause, these jobs have begun: %s", a.listStarted())
+		w.expect(a.hasStarted("paused"), "the new job hasn't begun after the pause")
+		w.expect(!a.hasStarted("refused"), "the refused job has begun before its Retry-After")
 	},
 }
 

@@ -27,7 +27,7 @@ var readinessScenarios = map[string]func(*world){
 	"agent that is down from the start is never Ready before it responds": func(w *world) {
 		w.startManager()
 		a := w.startAgent(platform, "shared", traits{})
-		a.stopGateway(http.StatusServiceUnavailable, time.Minute, false)
+		a.stopGateway(http.StatusServiceUnavailable, time.Minute)
 
 		a.register()
 		time.Sleep(time.Second)
@@ -45,7 +45,7 @@ var readinessScenarios = map[string]func(*world){
 	},
 	"agent stays Ready while it forbids a message": func(w *world) {
 		a := w.setUp(traits{})
-		a.stopGateway(http.StatusForbidden, time.Minute, true)
+		a.refuseMessages(http.StatusForbidden, time.Minute)
 
 		a.submitPayment()
 		w.mustAwait(books, "pay", v1alpha1.ReasonAuthenticationFailed)
@@ -69,7 +69,7 @@ func failsAfterFirstPing(status int) func(*world) {
 		time.Sleep(time.Minute)
 		a.expectCondition(v1alpha1.ConditionReady)
 
-		a.stopGateway(status, 3*time.Minute, false)
+		a.stopGateway(status, 3*time.Minute)
 		a.submitPayment()
 		time.Sleep(time.Minute)
 		a.expectCondition(want)
@@ -88,9 +88,9 @@ func (a *agent) expectCondition(conditionType string) {
 
 // agentStatus returns the status in a version of a RemoteAgent.
 func agentStatus(v *version) v1alpha1.RemoteAgentStatus {
-	var ra v1alpha1.RemoteAgent
-	must(json.Unmarshal(v.text, &ra))
-	return ra.Status
+	var remoteAgent v1alpha1.RemoteAgent
+	must(json.Unmarshal(v.text, &remoteAgent))
+	return remoteAgent.Status
 }
 
 func isAgentReady(v *version) bool {
@@ -107,7 +107,7 @@ type contact struct {
 func (a *agent) recordContact(c call, status int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.contacts = append(a.contacts, contact{time.Now(), status, c.subject() == agentclient.PingTaskID})
+	a.contacts = append(a.contacts, contact{at: time.Now(), status: status, isPing: c.subject() == agentclient.PingTaskID})
 }
 
 func (c contact) hasFailed() bool {
@@ -115,7 +115,8 @@ func (c contact) hasFailed() bool {
 }
 
 func (c contact) refusesCredentials() bool {
-	return c.status == http.StatusUnauthorized || (c.status == http.StatusForbidden && c.isPing)
+	forbidsPing := c.status == http.StatusForbidden && c.isPing
+	return c.status == http.StatusUnauthorized || forbidsPing
 }
 
 // showsProblem is false for HTTP 500, which some healthy agents return.
@@ -155,7 +156,8 @@ func (h *history) checkReadyHasEvidence(a *agent, previous, v *version) {
 	refused := slices.ContainsFunc(contacts, contact.refusesCredentials)
 	responded := slices.ContainsFunc(contacts, func(c contact) bool { return !c.showsProblem() })
 	failures := slices.DeleteFunc(contacts, func(c contact) bool { return !c.hasFailed() })
-	endsReady := isAgentReady(previous) && !isAgentReady(v) && agentStatus(previous).ObservedGeneration == status.ObservedGeneration
+	hasSameSpec := previous != nil && agentStatus(previous).ObservedGeneration == status.ObservedGeneration
+	endsReady := isAgentReady(previous) && !isAgentReady(v) && hasSameSpec
 
 	switch {
 	case isAgentReady(v) && !responded && !a.hasSessions:

@@ -28,8 +28,9 @@ var receiptScenarios = map[string]func(*world){
 		a.reapplyPayment()
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		const want = "sent by a deleted job at 2000-01-01T00:00:0"
 		summary := w.get(books, "pay").Status.Summary
-		w.expect(strings.HasPrefix(summary, "sent by a deleted job at 2000-01-01T00:00:0"), "the summary is %q", summary)
+		w.expect(strings.HasPrefix(summary, want), "the summary is %q; want it to begin with %q", summary, want)
 	},
 	"reapplied job follows a running task at a shared agent that shows no history": func(w *world) {
 		a := w.setUp(traits{lookup: v1alpha1.LookupNone, hidesHistory: true})
@@ -52,7 +53,7 @@ var receiptScenarios = map[string]func(*world){
 	},
 	"reapplied job stays Unknown until the user resends it": func(w *world) {
 		a := w.setUp(ordinary)
-		a.stopGateway(http.StatusInternalServerError, 10*time.Second, true)
+		a.refuseMessages(http.StatusInternalServerError, 10*time.Second)
 		a.submitPayment(resendingIfUnknown)
 		w.mustAwait(books, "pay", v1alpha1.ReasonRecovering)
 
@@ -60,7 +61,9 @@ var receiptScenarios = map[string]func(*world){
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
 		a.expectArrivals(1)
+
 		w.run("kubectl delegation resolve -n books pay --resend")
+
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 		w.expectSummary("pay", "")
 	},
@@ -70,6 +73,7 @@ var receiptScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 		w.deleteAndWait(books, "pay")
 		w.deleteReceipts()
+
 		a.submitPayment()
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 		a.forgetTasks()
@@ -106,8 +110,6 @@ var receiptScenarios = map[string]func(*world){
 		apierrors.NewForbidden(objectKey{resource: receipts}.groupResource(), "", errors.New("exceeded quota")), time.Second),
 }
 
-var errWebhookDown = apierrors.NewInternalError(errors.New("a webhook is down"))
-
 func deletionEndsDespite(receiptError error, limit time.Duration) func(*world) {
 	return func(w *world) {
 		w.setUp(ordinary).submitPayment()
@@ -126,7 +128,9 @@ func (a *agent) submitPayment(options ...option) {
 }
 
 func (a *agent) reapplyPayment(options ...option) {
-	a.w.expect(a.w.deleteAndWait(books, "pay"), "the deletion of the job doesn't end")
+	isGone := a.w.deleteAndWait(books, "pay")
+	a.w.expect(isGone, "the deletion of the job doesn't end")
+
 	a.submitPayment(options...)
 }
 

@@ -16,7 +16,7 @@ var recoveryScenarios = map[string]func(*world){
 	"only task in the job's context is bound although it shows no message": func(w *world) {
 		a := w.setUp(traits{hidesHistory: true})
 		w.run(`kubectl patch remoteagent -n platform shared -p '{"spec":{"allowedNamespaces":{"from":"Same"}}}'`)
-		a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
+		a.loseNextResponse()
 
 		a.submit(platform, script{Name: "pay", Work: time.Minute})
 
@@ -75,7 +75,7 @@ var recoveryScenarios = map[string]func(*world){
 	},
 	"deletion of an Unknown job with the Orphan policy ends at once": func(w *world) {
 		a := w.setUp(ordinary)
-		a.stopGateway(http.StatusInternalServerError, 10*time.Second, true)
+		a.refuseMessages(http.StatusInternalServerError, 10*time.Second)
 		a.submitPayment(orphaning)
 		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
 

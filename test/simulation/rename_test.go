@@ -14,23 +14,28 @@ import (
 var renameScenarios = map[string]func(*world){
 	"rename that creates first cancels nothing, and its advice finds the task": func(w *world) {
 		a := w.startJobToRename(v1alpha1.DeletionCancel)
+
 		a.submitRenamed()
 		w.run("kubectl delete delegation -n books pay")
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonMessageIDInUse)
 		w.expectMessage(books, "pay-2026", "with the same messageId")
+
 		w.run("kubectl delete delegation -n books pay-2026")
 		time.Sleep(10 * time.Second)
 		a.submitRenamed()
+
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCompleted)
 		a.expectTasks("pay", completed)
 	},
 	"rename that deletes first says that the deletion has canceled the task": func(w *world) {
 		a := w.startJobToRename(v1alpha1.DeletionCancel)
+
 		w.run("kubectl delete delegation -n books pay")
 		time.Sleep(10 * time.Second)
 		a.submitRenamed()
+
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCanceledByDeletion)
-		a.expectTasks("pay", v1alpha1.TaskStateCanceled)
+		a.expectTasks("pay", canceled)
 	},
 	"rename in a rebuilt cluster finds the canceled task, and doesn't fail": func(w *world) {
 		a := w.startJobToRename(v1alpha1.DeletionCancel)
@@ -43,36 +48,36 @@ var renameScenarios = map[string]func(*world){
 	},
 	"rename of an orphan that creates first continues": func(w *world) {
 		a := w.startJobToRename(v1alpha1.DeletionOrphan)
+
 		a.submitRenamed()
 		time.Sleep(10 * time.Second)
 		w.run("kubectl delete delegation -n books pay")
+
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCompleted)
 		a.expectTasks("pay", completed)
 	},
 	"rename of an orphan that deletes first continues": func(w *world) {
 		a := w.startJobToRename(v1alpha1.DeletionOrphan)
+
 		w.run("kubectl delete delegation -n books pay")
 		a.submitRenamed()
+
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCompleted)
 		a.expectTasks("pay", completed)
 	},
 	"rename during a retry finds the task of that retry": func(w *world) {
-		a, s := w.setUp(traits{}), script{Name: "pay", Work: time.Minute, Failures: 1}
-		a.submit(books, s, withMessageID("m-1"), withRetries(1), orphaning)
-		w.mustAwait(books, "pay", v1alpha1.ReasonRetrying)
-		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
-		spec := v1alpha1.DelegationSpec{JobSpec: w.get(books, "pay").Spec.JobSpec, MessageID: "m-1"}
+		a := w.setUp(traits{})
+		spec := a.startRetryToRename()
+
 		w.run("kubectl delete delegation -n books pay")
 		w.create(delegations, books, "pay-2026", nil, spec)
+
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCompleted)
 		a.expectTasks("pay", failed, completed)
 	},
 	"job without a receipt finds the task of its predecessor's retry": func(w *world) {
 		a := w.setUp(traits{})
-		a.submit(books, script{Name: "pay", Work: time.Minute, Failures: 1}, withMessageID("m-1"), withRetries(1), orphaning)
-		w.mustAwait(books, "pay", v1alpha1.ReasonRetrying)
-		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
-		spec := v1alpha1.DelegationSpec{JobSpec: w.get(books, "pay").Spec.JobSpec, MessageID: "m-1"}
+		spec := a.startRetryToRename()
 
 		w.deleteAndWait(books, "pay")
 		w.deleteReceipts()
@@ -85,13 +90,17 @@ var renameScenarios = map[string]func(*world){
 		a := w.startJobToRename(v1alpha1.DeletionCancel)
 		a.submit(books, script{Name: "corrected"}, withMessageID("m-1"))
 		w.mustAwait(books, "corrected", v1alpha1.ReasonMessageIDInUse)
+
 		w.run("kubectl delete delegation -n books pay")
+
 		w.mustAwaitDeletion(books, "pay")
-		a.expectTasks("pay", v1alpha1.TaskStateCanceled)
+		a.expectTasks("pay", canceled)
 	},
 	"copy of an orphan that stays is rejected": func(w *world) {
 		a := w.startJobToRename(v1alpha1.DeletionOrphan)
+
 		a.submitRenamed()
+
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonMessageIDInUse)
 		a.expectArrivals(1)
 	},
@@ -108,4 +117,13 @@ func (w *world) startJobToRename(policy v1alpha1.DeletionPolicy) *agent {
 
 func (a *agent) submitRenamed() {
 	a.w.create(delegations, books, "pay-2026", nil, v1alpha1.DelegationSpec{JobSpec: a.newJob(jobToRename), MessageID: "m-1"})
+}
+
+// startRetryToRename waits until the retry of the orphaning job "pay" works, and returns the spec for its new name.
+func (a *agent) startRetryToRename() v1alpha1.DelegationSpec {
+	a.submit(books, script{Name: "pay", Work: time.Minute, Failures: 1}, withMessageID("m-1"), withRetries(1), orphaning)
+	a.w.mustAwait(books, "pay", v1alpha1.ReasonRetrying)
+	a.w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
+
+	return v1alpha1.DelegationSpec{JobSpec: a.w.get(books, "pay").Spec.JobSpec, MessageID: "m-1"}
 }

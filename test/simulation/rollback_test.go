@@ -82,7 +82,7 @@ const rollbackDuration = 15 * time.Minute
 func (w *world) rollBack(job string) (upgrade func()) {
 	setJournal := func(text string) {
 		patch := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:%q}}}`, v1alpha1.JournalAnnotation, text)
-		must(terminal{w, caller{name: "user"}}.write(http.MethodPatch, objectKey{delegations, books, job}, patch))
+		must(w.newTerminal("").write(http.MethodPatch, objectKey{delegations, books, job}, patch))
 	}
 
 	original := w.get(books, job).Annotations[v1alpha1.JournalAnnotation]

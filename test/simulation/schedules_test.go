@@ -45,7 +45,7 @@ var scheduleScenarios = map[string]func(*world){
 	},
 	"schedule is stalled when an outage has blocked a due run for an hour": func(w *world) {
 		a := w.setUp(traits{})
-		a.stopGateway(http.StatusTooManyRequests, 70*time.Minute, false)
+		a.stopGateway(http.StatusTooManyRequests, 70*time.Minute)
 		a.schedule(books, script{Name: "report", Work: time.Minute}, v1alpha1.ConcurrencyForbid)
 
 		sleepUntilJanuary(1, 69*time.Minute)
@@ -100,7 +100,8 @@ func TestFortyNights(t *testing.T) {
 			w.expectNightlyRuns("serial", today)
 
 			phase := w.getSchedule("default").Status.LastRunPhase
-			w.expect(phase == nightlyPhase("default", today, today), "on day %d, lastRunPhase is %q", today, phase)
+			want := nightlyPhase("default", today, today)
+			w.expect(phase == want, "on day %d, lastRunPhase is %q; want %q", today, phase, want)
 		}
 
 		w.expectStalls("default")
@@ -131,7 +132,9 @@ func (w *world) expectNightlyRuns(schedule string, today int) {
 		want := nightlyPhase(schedule, night, today)
 
 		w.expect(status.Phase == want, "on day %d, %s is %q; want %q", today, name, status.Phase, want)
-		w.expect(want != v1alpha1.PhaseCompleted || status.StoredBytes > 0, "on day %d, %s has no result", today, name)
+		if want == v1alpha1.PhaseCompleted {
+			w.expect(status.StoredBytes > 0, "on day %d, %s has no result", today, name)
+		}
 	}
 }
 

@@ -4,7 +4,6 @@
 package simulation
 
 import (
-	"fmt"
 	"strings"
 	"time"
 
@@ -19,10 +18,11 @@ var sendScenarios = map[string]func(*world){
 		w.mustAwait(books, "ask-01", v1alpha1.ReasonInputRequired)
 		a.submitBatch(books, 20, script{Name: "report", Work: 2 * time.Minute})
 		time.Sleep(5 * time.Second)
-		w.expect(len(a.listStarted()) == 2+defaultMaxInFlight, "the agent has started %v", a.listStarted())
+		a.expectStartedTasks(2 + defaultMaxInFlight)
 
 		w.answerQuestionOf("ask-00")
 		w.expectWithinSeconds("ask-00", v1alpha1.ReasonCompleted)
+
 		for _, name := range []string{"ask-01", "report-19", "report-00"} {
 			w.run("kubectl delegation cancel -n books %s", name)
 			w.expectWithinSeconds(name, v1alpha1.ReasonCanceled)
@@ -36,115 +36,138 @@ var sendScenarios = map[string]func(*world){
 		a.submitBatch(books, 4, script{Name: "report", Work: 40 * time.Second})
 		time.Sleep(3 * time.Minute)
 
-		after, _ := a.listRequests()
 		a.expectArrivals(4)
-		w.expect(len(after)-len(before) == 2*4, "4 jobs took %d requests", len(after)-len(before))
+		after, _ := a.listRequests()
+		requests := len(after) - len(before)
+		w.expect(requests == 2*4, "4 jobs took %d requests; want two each", requests)
 	},
 	"blocking replies to large tasks don't wait for each other": func(w *world) {
 		a := w.setUp(traits{blocks: true})
-		document := v1alpha1.Part{Text: new(strings.Repeat("x", 150_000))}
-		a.submitBatch(books, 2, script{Name: "review", Work: time.Minute, Questions: 1}, func(s *v1alpha1.DelegationSpec) {
-			s.Message.Parts = append(s.Message.Parts, document, document)
-		})
+		a.submitBatch(books, 2, script{Name: "review", Work: time.Minute, Questions: 1}, withLargeDocuments)
 
-		for i := range 2 {
-			name := fmt.Sprintf("review-%02d", i)
+		for _, name := range []string{"review-00", "review-01"} {
 			w.mustAwait(books, name, v1alpha1.ReasonInputRequired)
 			w.answerQuestionOf(name)
 		}
 		time.Sleep(10 * time.Second)
+
 		a.expectArrivals(4)
 	},
 	"deletion stops the task of a blocking send": func(w *world) {
 		a := w.startBlockingSend(traits{})
+
 		w.run("kubectl delete delegation -n books pay")
 		time.Sleep(10 * time.Second)
-		a.expectTasks("pay", v1alpha1.TaskStateCanceled)
+
+		a.expectTasks("pay", canceled)
 	},
 	"deletion with the Orphan policy leaves a blocking send open": func(w *world) {
-		a := w.startBlockingSend(traits{}, func(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan })
+		a := w.startBlockingSend(traits{}, orphaning)
+
 		w.run("kubectl delete delegation -n books pay")
+
 		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
 		w.mustAwaitDeletion(books, "pay")
 		a.expectTasks("pay", completed)
 	},
 	"deletion gives up on a send that gets no response": func(w *world) {
-		kind := traits{neverResponds: true, lookup: v1alpha1.LookupNone}
-		kind.limits.AttemptTimeout.Duration = time.Hour
-		w.startBlockingSend(kind)
+		silent := traits{neverResponds: true, lookup: v1alpha1.LookupNone}
+		silent.limits.AttemptTimeout.Duration = time.Hour
+		w.startBlockingSend(silent)
+
 		w.run("kubectl delete delegation -n books pay")
 		w.expectWithinSeconds("pay", v1alpha1.ReasonCanceling)
+
 		time.Sleep(5 * time.Minute)
-		w.expectWithinSeconds("pay", "")
+		w.expectWithinSeconds("pay", "") // the job is gone
 	},
 	"active deadline runs during a blocking send": func(w *world) {
 		a := w.startBlockingSend(traits{deduplicates: true}, withActiveDeadline(60))
+
 		time.Sleep(50 * time.Second)
-		a.expectTasks("pay", v1alpha1.TaskStateWorking)
+		a.expectTasks("pay", working)
+
 		time.Sleep(5 * time.Second)
 		w.expectWithinSeconds("pay", v1alpha1.ReasonDeadlineExceeded)
-		a.expectTasks("pay", v1alpha1.TaskStateCanceled)
+		a.expectTasks("pay", canceled)
 	},
 	"canceled send stays open while lookups don't find its task": func(w *world) {
 		w.startBlockingSend(traits{storesLate: true})
+
 		w.run("kubectl delegation cancel -n books pay")
 		w.expectWithinSeconds("pay", v1alpha1.ReasonCanceling)
 		w.expectMessage(books, "pay", "looks for it")
+
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
-		w.expect(w.get(books, "pay").Status.RecoveredBy == "", "the response was lost")
+		recoveredBy := w.get(books, "pay").Status.RecoveredBy
+		w.expect(recoveredBy == "", "the task was recovered by %s; want it from the response", recoveredBy)
 	},
 	"canceled send stays open at an agent that lists no tasks": func(w *world) {
 		w.startBlockingSend(traits{lookup: v1alpha1.LookupNone})
+
 		w.run("kubectl delegation cancel -n books pay")
 		w.expectWithinSeconds("pay", v1alpha1.ReasonCanceling)
 		w.expectMessage(books, "pay", "waits for the response")
+
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 	},
 	"cancel stops a task whose reply is blocking": func(w *world) {
-		w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}}).
-			submit(books, script{Name: "pay", Work: 2 * time.Minute, Questions: 1})
+		a := w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		a.submit(books, script{Name: "pay", Work: 2 * time.Minute, Questions: 1})
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 		w.answerQuestionOf("pay")
 		time.Sleep(5 * time.Second)
+
 		w.run("kubectl delegation cancel -n books pay")
+
 		w.expectWithinSeconds("pay", v1alpha1.ReasonCanceled)
 	},
 	"cancel stops a task whose send a draining manager holds": func(w *world) {
 		w.startBlockingSend(traits{deduplicates: true})
 		w.restartManager()
 		time.Sleep(10 * time.Second)
+
 		w.run("kubectl delegation cancel -n books pay")
+
 		w.expectWithinSeconds("pay", v1alpha1.ReasonCanceled)
 	},
 	"replay doesn't restart the active deadline": func(w *world) {
 		w.startBlockingSend(traits{deduplicates: true}, withActiveDeadline(60))
 		time.Sleep(30 * time.Second)
+
 		w.restartManager()
 		time.Sleep(25 * time.Second)
-		w.expect(readAttempt(w.get(books, "pay")) == 2, "the successor hasn't replayed the message")
+
+		attempt := readAttempt(w.get(books, "pay"))
+		w.expect(attempt == 2, "the journal has attempt %d; want 2, the successor's replay", attempt)
 		w.expectWithinSeconds("pay", v1alpha1.ReasonDeadlineExceeded)
 	},
 	"draining manager leaves the status of an open send to its successor": func(w *world) {
+		const nextLookup = 25 * time.Second // the successor reports a change only then
 		w.startBlockingSend(traits{storesLate: true})
-		w.restartManager()
-		expectNoWrites := func() {
-			time.Sleep(25 * time.Second) // the successor reports a change after its next lookup
-			version := w.get(books, "pay").ResourceVersion
-			time.Sleep(45 * time.Second)
-			w.expect(w.get(books, "pay").ResourceVersion == version, "the job was written while nothing happened")
-		}
 
-		expectNoWrites()
+		w.restartManager()
+		time.Sleep(nextLookup)
+		w.expectNoWriteDuring(45*time.Second, "pay")
+
 		w.run("kubectl delegation cancel -n books pay")
-		expectNoWrites()
+		time.Sleep(nextLookup)
+		w.expectNoWriteDuring(45*time.Second, "pay")
 	},
 	"active deadline runs while a draining manager holds the send": func(w *world) {
 		w.startBlockingSend(traits{}, withActiveDeadline(60))
 		time.Sleep(30 * time.Second)
+
 		w.restartManager()
 		time.Sleep(25 * time.Second)
+
 		w.expectWithinSeconds("pay", v1alpha1.ReasonDeadlineExceeded)
 	},
+}
+
+func withLargeDocuments(s *v1alpha1.DelegationSpec) {
+	document := v1alpha1.Part{Text: new(strings.Repeat("x", 150_000))}
+	s.Message.Parts = append(s.Message.Parts, document, document)
 }
 
 // startBlockingSend submits the job "pay", which takes three minutes at a blocking agent, and waits for five seconds.
@@ -156,15 +179,4 @@ func (w *world) startBlockingSend(kind traits, options ...option) *agent {
 	a.expectArrivals(1)
 
 	return a
-}
-
-func (w *world) answerQuestionOf(job string) {
-	w.run("kubectl delegation reply -n books %s '%s'", job, replyTo(w.get(books, job).Status.Question))
-}
-
-// expectWithinSeconds expects a job to get a reason within ten seconds.
-func (w *world) expectWithinSeconds(job string, reason v1alpha1.Reason) {
-	began := time.Now()
-	w.mustAwait(books, job, reason)
-	w.expect(time.Since(began) <= 10*time.Second, "%s took %s to become %q", job, time.Since(began), reason)
 }

@@ -6,8 +6,6 @@ package simulation
 import (
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
@@ -57,7 +55,7 @@ var slowScenarios = map[string]func(*world){
 		w.restartManager()
 
 		old.expectExitWithin(4*time.Minute + 5*time.Second)
-		w.expectPhaseNow("pay", v1alpha1.PhaseCompleted)
+		w.expectPhase("pay", v1alpha1.PhaseCompleted)
 	},
 
 	"slow send doesn't prolong a drain": func(w *world) {
@@ -73,25 +71,25 @@ var slowScenarios = map[string]func(*world){
 
 	"slow send is Unknown within five minutes of a crash": func(w *world) {
 		sender := w.startManager()
-		w.startAgent(platform, "shared", onlyResponds).register().submit(books, script{Name: "pay", Work: 20 * time.Minute})
+		w.startSharedAgent(onlyResponds).submit(books, script{Name: "pay", Work: 20 * time.Minute})
 		time.Sleep(7 * time.Minute)
-		w.expectPhaseNow("pay", v1alpha1.PhaseSending)
+		w.expectPhase("pay", v1alpha1.PhaseSending)
 
 		sender.crash()
 		w.startManager()
 		time.Sleep(defaultAttemptTimeout)
 
-		w.expectPhaseNow("pay", v1alpha1.PhaseUnknown)
+		w.expectPhase("pay", v1alpha1.PhaseUnknown)
 	},
 
 	"slow send on a dead connection ends soon after its task": func(w *world) {
 		w.setUp(traits{neverResponds: true}).submit(books, script{Name: "pay", Work: 8 * time.Minute})
 
 		time.Sleep(8*time.Minute + 25*time.Second)
-		w.expectPhaseNow("pay", v1alpha1.PhaseSending)
+		w.expectPhase("pay", v1alpha1.PhaseSending)
 
 		time.Sleep(45 * time.Second)
-		w.expectPhaseNow("pay", v1alpha1.PhaseCompleted)
+		w.expectPhase("pay", v1alpha1.PhaseCompleted)
 	},
 
 	"slow reply on a dead connection ends soon after the next question": func(w *world) {
@@ -106,12 +104,10 @@ var slowScenarios = map[string]func(*world){
 	},
 
 	"slow send ends at the deliveryDeadline": func(w *world) {
-		w.setUp(onlyResponds).submit(books, script{Name: "pay", Work: 20 * time.Minute}, func(s *v1alpha1.DelegationSpec) {
-			s.DeliveryDeadline = metav1.Duration{Duration: 12 * time.Minute}
-		})
+		w.setUp(onlyResponds).submit(books, script{Name: "pay", Work: 20 * time.Minute}, withDeliveryDeadline(12*time.Minute))
 
 		time.Sleep(12*time.Minute - 5*time.Second)
-		w.expectPhaseNow("pay", v1alpha1.PhaseSending)
+		w.expectPhase("pay", v1alpha1.PhaseSending)
 
 		w.expectWithinSeconds("pay", v1alpha1.ReasonOutcomeUnknown)
 		w.expectMessage(books, "pay", "deliveryDeadline")
@@ -121,7 +117,7 @@ var slowScenarios = map[string]func(*world){
 		w.setUp(onlyResponds).submit(books, script{Name: "pay", Work: 70 * time.Minute})
 
 		time.Sleep(time.Hour - 5*time.Second)
-		w.expectPhaseNow("pay", v1alpha1.PhaseSending)
+		w.expectPhase("pay", v1alpha1.PhaseSending)
 
 		w.expectWithinSeconds("pay", v1alpha1.ReasonOutcomeUnknown)
 	},
@@ -143,7 +139,7 @@ func awaitSlowResponse(kind traits) func(*world) {
 		w.setUp(kind).submit(books, script{Name: "pay", Work: 20 * time.Minute})
 
 		time.Sleep(20*time.Minute - 5*time.Second)
-		w.expectPhaseNow("pay", v1alpha1.PhaseSending)
+		w.expectPhase("pay", v1alpha1.PhaseSending)
 
 		w.expectWithinSeconds("pay", v1alpha1.ReasonCompleted)
 		w.expect(w.get(books, "pay").Status.RecoveredBy == "", "the response was lost")

@@ -47,7 +47,7 @@ var stalls = map[v1alpha1.Reason]stall{
 	},
 	v1alpha1.ReasonAuthenticationFailed: {
 		given: func(a *agent) {
-			a.stopGateway(http.StatusUnauthorized, 10*time.Minute, true)
+			a.refuseMessages(http.StatusUnauthorized, 10*time.Minute)
 			a.submit(platform, script{Name: "pay"})
 		},
 		wantCommand: "agent describe",
@@ -56,7 +56,7 @@ var stalls = map[v1alpha1.Reason]stall{
 	},
 	v1alpha1.ReasonWrongEndpoint: {
 		given: func(a *agent) {
-			a.stopGateway(http.StatusPermanentRedirect, 10*time.Second, true)
+			a.refuseMessages(http.StatusPermanentRedirect, 10*time.Second)
 			a.submit(platform, script{Name: "pay"})
 			time.Sleep(time.Minute)
 		},
@@ -76,9 +76,10 @@ var stalls = map[v1alpha1.Reason]stall{
 		agent: traits{deduplicates: true},
 		given: func(a *agent) {
 			a.w.writeLedger(http.MethodPost, "first")
-			a.failCalls(func(c call) bool { return c.method == "SendMessage" })
+			a.failCalls(call.isMessage)
 			a.submit(platform, script{Name: "pay"}, withLedger)
 			a.w.mustAwait(platform, "pay", v1alpha1.ReasonRecovering)
+
 			a.w.writeLedger(http.MethodPatch, "second")
 			a.w.restartManager()
 		},
@@ -88,7 +89,7 @@ var stalls = map[v1alpha1.Reason]stall{
 	v1alpha1.ReasonJournalInvalid: {
 		agent: traits{blocks: true, storesLate: true},
 		given: func(a *agent) {
-			a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
+			a.loseNextResponse()
 			a.submit(platform, script{Name: "pay", Work: 10 * time.Second})
 			a.w.mustAwait(platform, "pay", v1alpha1.ReasonRecovering)
 			a.w.run(`kubectl patch delegation -n platform pay -p '{"metadata":{"annotations":{%q:"{"}}}'`, v1alpha1.JournalAnnotation)
@@ -107,7 +108,7 @@ var stalls = map[v1alpha1.Reason]stall{
 	v1alpha1.ReasonOutcomeUnknown: {
 		agent: traits{lookup: v1alpha1.LookupNone},
 		given: func(a *agent) {
-			a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
+			a.loseNextResponse()
 			a.submit(platform, script{Name: "pay", Work: 15 * time.Minute})
 		},
 		wantCommand: "--adopt",
@@ -116,7 +117,7 @@ var stalls = map[v1alpha1.Reason]stall{
 	v1alpha1.ReasonOverdue: {
 		given: func(a *agent) {
 			a.startPayment(withActiveDeadline(60))
-			a.stopGateway(http.StatusServiceUnavailable, 15*time.Minute, false)
+			a.stopGateway(http.StatusServiceUnavailable, 15*time.Minute)
 		},
 		wantCommand: "--abandon",
 		want:        v1alpha1.ReasonAbandoned,
@@ -171,9 +172,14 @@ func TestSuggestedStepMovesTheJob(t *testing.T) {
 
 func TestEveryReasonThatNeedsAUserHasAStall(t *testing.T) {
 	table, err := os.ReadFile("../../api/v1alpha1/reasons.go")
-	matches := regexp.MustCompile(`Reason(\w+): +Class(NeedsAttention|Paused)`).FindAllStringSubmatch(string(table), -1)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	needsUser := regexp.MustCompile(`Reason(\w+): +Class(NeedsAttention|Paused)`)
+	matches := needsUser.FindAllStringSubmatch(string(table), -1)
 	if len(matches) == 0 {
-		t.Fatalf("found no reasons: %v", err)
+		t.Fatalf("nothing in reasons.go matches %s", needsUser)
 	}
 
 	for _, match := range matches {
@@ -209,6 +215,6 @@ func withLedger(s *v1alpha1.DelegationSpec) {
 // writeLedger creates or patches the ConfigMap that withLedger references.
 func (w *world) writeLedger(method, content string) {
 	manifest := `{"metadata":{"name":"ledger"},"data":{"ledger.csv":"` + content + `"}}`
-	t := terminal{w, caller{name: "user", command: "kubectl apply ledger " + content}}
+	t := w.newTerminal("kubectl apply ledger " + content)
 	must(t.write(method, objectKey{configMaps, platform, "ledger"}, []byte(manifest)))
 }

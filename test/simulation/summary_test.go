@@ -22,7 +22,7 @@ var summaryScenarios = map[string]func(*world){
 		w.expectSummary("pay", "waiting for the outcome of reply pay-reply-1")
 
 		advice := w.findAdvice(w.get(books, "pay"))
-		w.expect(len(advice) == 0, "the job suggests %q", advice)
+		w.expect(len(advice) == 0, "the job suggests %q; want no command", advice)
 	},
 	"job asks for a reply again as soon as one is refused": func(w *world) {
 		w.setUp(traits{}).submit(books, script{Name: "pay", Work: time.Second, Questions: 1})
@@ -41,8 +41,11 @@ func (h *history) checkSummary(j *job, d *v1alpha1.Delegation) {
 	summary := d.Status.Summary
 	needsCause := d.Status.Phase == v1alpha1.PhasePending || d.Status.Phase == v1alpha1.PhaseUnknown
 
-	if strings.Contains(summary, "kubectl") || (needsCause && summary == "") {
-		h.violate(promiseTruth, "%s is %s, and has the summary %q", j, describe(d), summary)
+	if needsCause && summary == "" {
+		h.violate(promiseTruth, "%s is %s, and has no summary", j, describe(d))
+	}
+	if strings.Contains(summary, "kubectl") {
+		h.violate(promiseTruth, "the summary of %s has a command: %s", j, summary)
 	}
 	if message := d.Status.Message(); strings.Contains(message, "kubectl ") {
 		h.violate(promiseTruth, "the condition of %s has a command: %s", j, message)

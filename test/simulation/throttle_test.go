@@ -26,16 +26,20 @@ type request struct {
 
 // nextAllowed returns from when the limit allows another request after those that it has allowed.
 func (l rateLimit) nextAllowed(allowed []request) time.Time {
-	switch count := len(allowed); {
-	case l.perMinute == 0 || count == 0:
+	count := len(allowed)
+	if l.perMinute == 0 || count == 0 {
 		return time.Time{}
-	case l.evenlySpaced:
-		return allowed[count-1].at.Add(time.Minute / time.Duration(l.perMinute))
-	case count < int(l.perMinute):
-		return time.Time{}
-	default:
-		return allowed[count-int(l.perMinute)].at.Truncate(time.Minute).Add(time.Minute)
 	}
+
+	if l.evenlySpaced {
+		return allowed[count-1].at.Add(time.Minute / time.Duration(l.perMinute))
+	}
+	if count < int(l.perMinute) {
+		return time.Time{}
+	}
+
+	oldestCounted := allowed[count-int(l.perMinute)]
+	return oldestCounted.at.Truncate(time.Minute).Add(time.Minute)
 }
 
 // throttle counts a call against the rate limit. It returns how long the caller has to wait; zero if the call passes.
@@ -43,11 +47,13 @@ func (a *agent) throttle(c call) (retryAfter time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	if next := a.rateLimit.nextAllowed(a.allowed); next.After(time.Now()) {
-		a.throttled = append(a.throttled, request{c, time.Now()})
-		return time.Until(next)
+	r := request{call: c, at: time.Now()}
+	if next := a.rateLimit.nextAllowed(a.allowed); next.After(r.at) {
+		a.throttled = append(a.throttled, r)
+		return next.Sub(r.at)
 	}
-	a.allowed = append(a.allowed, request{c, time.Now()})
+
+	a.allowed = append(a.allowed, r)
 	return 0
 }
 

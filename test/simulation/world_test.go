@@ -41,10 +41,12 @@ func TestMain(m *testing.M) {
 	ctrl.SetLogger(logr.Discard())
 	klog.SetLogger(logr.Discard())
 	metrics.Registry = discardingRegistry{metrics.Registry}
+
 	// The second handler sleeps until a millisecond after the last error, which may be in the future of a new bubble.
 	utilruntime.ErrorHandlers = utilruntime.ErrorHandlers[:1]
 	// A controller would recover from a panic, and nobody would notice it.
 	utilruntime.PanicHandlers = append(utilruntime.PanicHandlers, crashOnPanic)
+
 	must(os.Setenv("AWS_ACCESS_KEY_ID", "key"))
 	must(os.Setenv("AWS_SECRET_ACCESS_KEY", "secret"))
 
@@ -52,6 +54,7 @@ func TestMain(m *testing.M) {
 	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(-1)
 	debug.SetMemoryLimit(2 << 30)
+
 	os.Exit(m.Run())
 }
 
@@ -73,6 +76,8 @@ func (seededEntropy) Read(b []byte) (int, error) {
 	return globalrand.Read(b) //nolint:staticcheck // See seedLibraries.
 }
 
+// must panics at a defect of the simulation itself. It serves the simulated servers and managers, which run in their own
+// goroutines, where t.Fatal isn't allowed.
 func must(err error) {
 	if err != nil {
 		panic(err)
@@ -84,8 +89,12 @@ func mustGet[T any](value T, err error) T {
 	return value
 }
 
-// The shared agent belongs to the namespace platform.
-const platform, books, travel = "platform", "books", "travel"
+// The namespaces of a world. The shared agent belongs to platform.
+const (
+	platform = "platform"
+	books    = "books"
+	travel   = "travel"
+)
 
 var namespaces = []string{platform, books, travel}
 
@@ -98,7 +107,8 @@ type world struct {
 	// bucket is the connection to the S3 server.
 	bucket dialFunc
 	// users and managers count the goroutines that have to end before the bubble does.
-	users, managers sync.WaitGroup
+	users    sync.WaitGroup
+	managers sync.WaitGroup
 
 	mu         sync.Mutex
 	faults     faults
@@ -112,8 +122,9 @@ type world struct {
 // faults says what goes wrong in a world, and for how long.
 type faults struct {
 	// apiPercent and agentPercent say how many requests in a hundred are lost, or lose their response, before lossyUntil.
-	apiPercent, agentPercent int
-	lossyUntil               time.Time
+	apiPercent   int
+	agentPercent int
+	lossyUntil   time.Time
 	// losesJournalResponses is how many of the next journal writes lose their response.
 	losesJournalResponses int
 	// downtimeAfterJournalLoss is how long the API server is down after it has lost such a response.
@@ -145,35 +156,61 @@ type outcome struct {
 // play runs a scenario in a bubble. Then the on-call user takes over until all work has ended, and the oracle checks
 // the history.
 func play(t *testing.T, seed uint64, scenario func(*world)) outcome {
-	var memory runtime.MemStats
-	if runtime.ReadMemStats(&memory); memory.HeapAlloc > 128<<20 {
-		runtime.GC()
-	}
+	t.Helper()
+
+	collectGarbageIfNeeded()
 	loadKinds()
 	seedLibraries(seed)
+
 	w := &world{seed: seed, rolls: map[string]int{}, faults: faults{maxWatchLag: 20 * time.Millisecond}}
 	synctest.Test(t, func(t *testing.T) {
-		w.t, w.start, w.api = t, time.Now(), newAPIServer(seed, w.log)
-		w.bucket = serveBucket(w)
-		for _, namespace := range namespaces {
-			w.create("namespaces", "", namespace, nil, nil)
-		}
+		w.startCluster(t)
+
 		scenario(w)
 		w.users.Wait()
 		w.beOnCall()
+
 		for _, v := range brokenPromises(w.readHistory()) {
 			w.report(v)
 		}
-		for _, p := range w.processes {
-			p.kill()
-		}
-		w.managers.Wait()
-		time.Sleep(5 * time.Minute) // time stops when this function returns, and some goroutines still sleep
+
+		w.shutDown()
 	})
+
 	if *traceFlag {
 		t.Logf("seed %d\n%s", seed, strings.Join(w.trace, "\n"))
 	}
-	return outcome{w.trace, w.violations}
+	return outcome{trace: w.trace, violations: w.violations}
+}
+
+// collectGarbageIfNeeded runs between schedules, because a collection during one would reorder its goroutines.
+func collectGarbageIfNeeded() {
+	var memory runtime.MemStats
+	runtime.ReadMemStats(&memory)
+	if memory.HeapAlloc > 128<<20 {
+		runtime.GC()
+	}
+}
+
+// startCluster starts the API server and the bucket, and creates the namespaces. t is that of the bubble.
+func (w *world) startCluster(t *testing.T) {
+	w.t = t
+	w.start = time.Now()
+	w.api = newAPIServer(w.seed, w.log)
+	w.bucket = serveBucket(w)
+
+	for _, namespace := range namespaces {
+		w.create("namespaces", "", namespace, nil, nil)
+	}
+}
+
+func (w *world) shutDown() {
+	for _, p := range w.processes {
+		p.kill()
+	}
+	w.managers.Wait()
+
+	time.Sleep(5 * time.Minute) // time stops when the bubble's function returns, and some goroutines still sleep
 }
 
 // log adds a line to the trace.
@@ -194,7 +231,7 @@ func (w *world) report(v violation) {
 // expect reports a violation unless an expectation of a scenario holds.
 func (w *world) expect(holds bool, format string, args ...any) {
 	if !holds {
-		w.report(violation{promiseScenario, fmt.Sprintf(format, args...)})
+		w.report(violation{promise: promiseScenario, text: fmt.Sprintf(format, args...)})
 	}
 }
 
@@ -219,6 +256,8 @@ func (w *world) disturbFor(duration time.Duration) {
 	})
 }
 
+func (w *world) hasBeenDisturbed() bool { return !w.readFaults().calm.IsZero() }
+
 // stopStore makes the bucket and the ConfigMaps fail for a duration.
 func (w *world) stopStore(duration time.Duration) {
 	w.log("store", "fails for %s", duration.Round(time.Second))
@@ -238,10 +277,13 @@ type dice struct{ *rand.Rand }
 // newDice returns dice that depend on the seed, on their purpose, and on how often that purpose has come up. With one
 // generator for all purposes, two goroutines that run at the same instant would swap their numbers.
 func (w *world) newDice(purpose ...any) dice {
-	key, hash := fmt.Sprintln(purpose...), fnv.New64a()
+	key := fmt.Sprintln(purpose...)
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.rolls[key]++
+
+	hash := fnv.New64a()
 	_, _ = fmt.Fprint(hash, key, w.rolls[key])
 	return dice{rand.New(rand.NewPCG(w.seed, hash.Sum64()))}
 }

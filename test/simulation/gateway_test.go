@@ -1,0 +1,361 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+)
+
+// This file is the gateway in front of an agent: its faults, and its record of what they did to each call.
+
+var outcomeUnknown = fmt.Sprintf(`"error":{"code":%d,"message":"the outcome is unknown","data":[`+
+	`{"@type":"type.googleapis.com/google.rpc.ErrorInfo","reason":"MESSAGE_OUTCOME_UNKNOWN","domain":"a2a.delegation.dev"}]}`,
+	codeOutcomeUnknown)
+
+// gateway has the faults of what stands in front of the agent.
+type gateway struct {
+	// From downSince until downUntil the gateway responds with status, and the agent gets nothing.
+	status    int
+	downSince time.Time
+	downUntil time.Time
+	// retryAfter is the Retry-After header of these responses, if any.
+	retryAfter string
+	// refusesOnlyMessages limits that outage to SendMessage.
+	refusesOnlyMessages bool
+	// fails selects the calls that get a 500 instead of reaching the agent. It may be nil.
+	fails func(call) bool
+	// repeats is how many of the next jobs the gateway forwards twice.
+	repeats int
+	// losesResponses is how many of the next responses to messages the gateway drops.
+	losesResponses int
+	// losesTrack selects the messageIds that the gateway holds without knowing their outcome, as a deduplicating proxy
+	// does after a crash. It may be nil.
+	losesTrack func(messageID string) bool
+	// replacesResponse is the status with which the gateway responds to the next message, after it has forwarded it.
+	replacesResponse int
+}
+
+func (g *gateway) isDownFor(c call) bool {
+	isAffected := c.isMessage() || !g.refusesOnlyMessages
+	return isAffected && time.Now().Before(g.downUntil)
+}
+
+func (g *gateway) hasLostTrackOf(c call) bool {
+	return c.isMessage() && g.losesTrack != nil && g.losesTrack(c.subject())
+}
+
+// arrival is a message that has reached the gateway.
+type arrival struct {
+	messageID string
+	at        time.Time
+	isReply   bool
+	// downSince is since when the gateway had responded to everything with 503; zero if it was up.
+	downSince time.Time
+}
+
+// gatewayResponse is what becomes of a call.
+type gatewayResponse struct {
+	status int
+	// member is the result or the error of the JSON-RPC response, with its name.
+	member string
+	lost   loss
+}
+
+// field returns the value at a path in the JSON-RPC response.
+func (r gatewayResponse) field(path string) gjson.Result { return gjson.Get("{"+r.member+"}", path) }
+
+func (r gatewayResponse) isError() bool {
+	return r.status != http.StatusOK || strings.HasPrefix(r.member, `"error"`)
+}
+
+// isInconclusive reports whether the response leaves open what the agent has done.
+func (r gatewayResponse) isInconclusive() bool {
+	if r.status >= http.StatusInternalServerError {
+		return true
+	}
+
+	code := r.field("error.code").Int()
+	return code == codeInternal || code == codeOutcomeUnknown
+}
+
+func (a *agent) changeGateway(change func(*gateway)) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	change(&a.gateway)
+}
+
+// loseNextResponse makes the gateway forward the next message, and drop its response.
+func (a *agent) loseNextResponse() {
+	a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
+}
+
+// stopGateway makes the gateway respond to every request with an HTTP status for a duration.
+func (a *agent) stopGateway(status int, duration time.Duration) {
+	a.beginOutage(status, duration, false)
+}
+
+// refuseMessages is stopGateway for messages only.
+func (a *agent) refuseMessages(status int, duration time.Duration) {
+	a.beginOutage(status, duration, true)
+}
+
+func (a *agent) beginOutage(status int, duration time.Duration, refusesOnlyMessages bool) {
+	a.w.log(a.key.name, "responds with %d for %s; only to messages: %t", status, duration.Round(time.Second), refusesOnlyMessages)
+	a.w.disturbFor(duration)
+
+	a.changeGateway(func(g *gateway) {
+		g.status = status
+		g.downSince = time.Now()
+		g.downUntil = time.Now().Add(duration)
+		g.refusesOnlyMessages = refusesOnlyMessages
+	})
+}
+
+// ServeHTTP takes a call through the rate limit, the network and the gateway to the agent, and back.
+func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return
+	}
+	rpc := gjson.ParseBytes(body)
+	c := call{method: rpc.Get("method").Str, params: rpc.Get("params"), session: r.Header.Get(sessionHeader)}
+
+	retryAfter := a.throttle(c)
+	dice := a.w.newDice(a.key, c.method, c.subject())
+	faults := a.w.readFaults()
+	if c.isMessage() {
+		a.w.countTowardsCrash(dice)
+	}
+	time.Sleep(dice.between(time.Millisecond, 100*time.Millisecond))
+
+	if retryAfter > 0 {
+		a.refuseThrottled(out, c, retryAfter)
+		return
+	}
+
+	if c.isJob() {
+		openJobs := a.countOpenJobs(1)
+		defer a.countOpenJobs(-1)
+		if a.concurrency > 0 && openJobs > a.concurrency {
+			a.refuseOverload(out, c)
+			return
+		}
+	}
+
+	response := a.exchange(r.Context(), c, faults.drawLoss(dice, faults.agentPercent))
+	time.Sleep(dice.between(time.Millisecond, 100*time.Millisecond))
+
+	if a.hangsIn(c) {
+		<-r.Context().Done()
+		a.recordContact(c, 0)
+		return
+	}
+	a.respond(out, c, rpc.Get("id").Raw, response)
+}
+
+// exchange forwards a call, waits for the response of a blocking agent, and records what has gone wrong.
+func (a *agent) exchange(ctx context.Context, c call, lost loss) gatewayResponse {
+	arrived := request{call: c, at: time.Now()}
+	response := a.forward(c, lost)
+
+	taskID := response.field("result.task.id").Str
+	deliversTask := taskID != "" && response.lost == noLoss
+	if a.blocks && deliversTask {
+		response.member, response.lost = a.awaitTask(ctx, taskID)
+	}
+
+	a.recordHarm(arrived, response)
+	if response.isError() {
+		a.recordFailedPoll(c)
+	}
+	return response
+}
+
+// hangsIn reports whether the agent keeps the connection of a call open without a response.
+func (a *agent) hangsIn(c call) bool {
+	if c.isMessage() {
+		return a.neverResponds
+	}
+	return a.hangsInPolls && a.isPoll(c)
+}
+
+func (a *agent) respond(out http.ResponseWriter, c call, rpcID string, response gatewayResponse) {
+	if response.lost != noLoss {
+		a.recordContact(c, 0)
+		a.w.log(a.key.name, "%s %s: %s", c.method, c.subject(), response.lost)
+		panic(http.ErrAbortHandler)
+	}
+
+	a.recordContact(c, response.status)
+	if response.status != http.StatusOK {
+		a.w.log(a.key.name, "%s %s gets %d", c.method, c.subject(), response.status)
+		a.changeGateway(func(g *gateway) { out.Header().Set("Retry-After", g.retryAfter) })
+		out.WriteHeader(response.status)
+		return
+	}
+
+	out.Header().Set("Content-Type", "application/json")
+	_, _ = fmt.Fprintf(out, `{"jsonrpc":"2.0","id":%s,%s}`, rpcID, response.member)
+}
+
+func (a *agent) refuseThrottled(out http.ResponseWriter, c call, retryAfter time.Duration) {
+	a.w.log(a.key.name, "%s %s exceeds the rate limit", c.method, c.subject())
+	a.recordFailedPoll(c)
+	a.recordContact(c, http.StatusTooManyRequests)
+
+	out.Header().Set("Retry-After", strconv.Itoa(int(retryAfter/time.Second)+1))
+	out.WriteHeader(http.StatusTooManyRequests)
+}
+
+// refuseOverload responds to a job beyond the agent's concurrency. That is the operator's own doing, unless a fault has
+// hidden an open send from it.
+func (a *agent) refuseOverload(out http.ResponseWriter, c call) {
+	a.w.log(a.key.name, "refuses %s, because it is working on %d jobs", c.subject(), a.concurrency)
+	if a.w.hasBeenDisturbed() {
+		a.recordHarm(request{call: c, at: time.Now()}, gatewayResponse{status: http.StatusServiceUnavailable})
+	}
+
+	a.recordContact(c, http.StatusServiceUnavailable)
+	out.WriteHeader(http.StatusServiceUnavailable)
+}
+
+func (a *agent) countOpenJobs(change int) int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	a.openJobs += change
+	return a.openJobs
+}
+
+// forward applies the gateway's faults to a call, and passes it to the agent unless they stop it.
+func (a *agent) forward(c call, lost loss) gatewayResponse {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	if c.isMessage() {
+		a.recordArrival(c)
+	}
+
+	g := &a.gateway
+	switch {
+	case g.isDownFor(c) || lost == requestLost:
+		return gatewayResponse{status: g.status, lost: lost}
+	case g.fails != nil && g.fails(c):
+		return gatewayResponse{status: http.StatusInternalServerError, lost: lost}
+	case g.hasLostTrackOf(c):
+		return gatewayResponse{status: http.StatusOK, member: outcomeUnknown, lost: lost}
+	}
+
+	member := encodeMember(a.deliver(c))
+
+	if c.isMessage() && g.losesResponses > 0 {
+		g.losesResponses--
+		lost = responseLost
+	}
+	if c.isMessage() && g.replacesResponse != 0 {
+		replaced := gatewayResponse{status: g.replacesResponse, lost: lost}
+		g.replacesResponse = 0
+		return replaced
+	}
+	return gatewayResponse{status: http.StatusOK, member: member, lost: lost}
+}
+
+// deliver passes a call to the agent, twice if the gateway repeats it.
+func (a *agent) deliver(c call) (result any, code int) {
+	if !c.isJob() || a.gateway.repeats == 0 {
+		return a.handle(c)
+	}
+
+	a.w.log(a.key.name, "the gateway repeats message %s", c.subject())
+	a.gateway.repeats--
+
+	earlierTasks := len(a.tasks)
+	a.handle(c)
+	result, code = a.handle(c)
+
+	if started := a.tasks[earlierTasks:]; len(started) == 2 {
+		started[0].isRepeated = true
+		started[1].isRepeated = true
+	}
+	return result, code
+}
+
+func encodeMember(result any, code int) string {
+	if code != 0 {
+		return fmt.Sprintf(`"error":{"code":%d,"message":"the agent refuses"}`, code)
+	}
+	return `"result":` + string(mustGet(json.Marshal(result)))
+}
+
+// recordArrival notes a message. The caller holds the mutex.
+func (a *agent) recordArrival(c call) {
+	arrived := arrival{messageID: c.subject(), at: time.Now(), isReply: c.isReply()}
+
+	g := &a.gateway
+	isDownForAll := g.isDownFor(c) && !g.refusesOnlyMessages
+	if isDownForAll && g.status == http.StatusServiceUnavailable {
+		arrived.downSince = g.downSince
+	}
+
+	a.arrivals = append(a.arrivals, arrived)
+}
+
+// recordFailedPoll notes a call that gets an error response, if it is a poll.
+func (a *agent) recordFailedPoll(c call) {
+	if !a.isPoll(c) {
+		return
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.failedPolls = append(a.failedPolls, time.Now())
+}
+
+// hasFailedPoll reports whether a poll got an error response during an interval.
+func (a *agent) hasFailedPoll(from, to time.Time) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.ContainsFunc(a.failedPolls, func(at time.Time) bool { return at.After(from) && at.Before(to) })
+}
+
+// recordHarm notes a message whose response is lost, late or inconclusive. If the operator hangs up early, that is its
+// own doing.
+func (a *agent) recordHarm(r request, response gatewayResponse) {
+	if !r.isMessage() {
+		return
+	}
+
+	hasTimedOut := time.Since(r.at) > a.responseTimeout()-time.Second
+	isLate := a.neverResponds || hasTimedOut || a.w.hasOutlastedDrain(r)
+	isLost := response.lost == requestLost || response.lost == responseLost
+	isHarmed := isLate || isLost || response.isInconclusive()
+	if !isHarmed {
+		return
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.harmed = append(a.harmed, r)
+}
+
+// hasOutlastedDrain reports whether a request has stayed open from a manager's SIGTERM to the end of its drain.
+func (w *world) hasOutlastedDrain(r request) bool {
+	for _, life := range w.readLifetimes() {
+		wasOpenAtSIGTERM := life.terminated.After(r.at.Add(-time.Second))
+		if wasOpenAtSIGTERM && time.Since(life.terminated) > defaultAttemptTimeout {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,161 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// This file has the tasks in an agent's ledger.
+
+const (
+	working   = v1alpha1.TaskStateWorking
+	completed = v1alpha1.TaskStateCompleted
+	failed    = v1alpha1.TaskStateFailed
+	canceled  = v1alpha1.TaskStateCanceled
+)
+
+// script is what the agent does with a job. It travels as the text of the job's message.
+type script struct {
+	Name string `json:"name"`
+	// Work is how long the task works before each question, and before its end.
+	Work      time.Duration `json:"work"`
+	Questions int           `json:"questions,omitempty"`
+	// Failures is how many of the job's first tasks fail.
+	Failures int `json:"failures,omitempty"`
+	// HasLargeResult makes the result too large for the status, so that it needs a store.
+	HasLargeResult bool `json:"large,omitempty"`
+}
+
+type task struct {
+	script
+	agent     *agent
+	id        string
+	contextID string
+	messageID string
+	session   string
+	willFail  bool
+	// isRepeated is true if the gateway has made two tasks of the message, and this is one of them.
+	isRepeated bool
+	history    []json.RawMessage
+	// steps are the changes of the state. The last one may be in the future.
+	steps   []step
+	replies []reply
+	// forgottenAt is when the agent lost the task; zero if it still has it.
+	forgottenAt time.Time
+	// interrupted is closed when the task is canceled or forgotten.
+	interrupted chan struct{}
+}
+
+type step struct {
+	state v1alpha1.TaskState
+	at    time.Time
+}
+
+// reply is a reply that the agent has accepted.
+type reply struct {
+	messageID string
+	text      string
+	// question is the one that was open when the reply arrived.
+	question string
+}
+
+func (t *task) began() time.Time { return t.steps[0].at }
+
+func (t *task) lastStep() step { return t.steps[len(t.steps)-1] }
+
+// stepAt returns the step in which the task is at a time; the zero value if it hasn't begun.
+func (t *task) stepAt(at time.Time) step {
+	for _, s := range slices.Backward(t.steps) {
+		if !s.at.After(at) {
+			return s
+		}
+	}
+	return step{}
+}
+
+func (t *task) isForgottenAt(at time.Time) bool {
+	return !t.forgottenAt.IsZero() && !at.Before(t.forgottenAt)
+}
+
+// isOpenAt reports whether the task works or asks.
+func (t *task) isOpenAt(at time.Time) bool {
+	state := t.stepAt(at).state
+	hasBegun := state != ""
+	return hasBegun && !state.Terminal() && !t.isForgottenAt(at)
+}
+
+// isVisibleAt reports whether polls and lookups show the task.
+func (t *task) isVisibleAt(at time.Time) bool {
+	isStored := !t.agent.storesLate || t.stepAt(at) != t.steps[0]
+	return isStored && !t.isForgottenAt(at)
+}
+
+func (t *task) hasMessage(id string) bool {
+	return t.messageID == id || slices.ContainsFunc(t.replies, func(r reply) bool { return r.messageID == id })
+}
+
+func (t *task) question() string { return fmt.Sprintf("question %d of %s", len(t.replies)+1, t.id) }
+
+func (t *task) result() string {
+	if t.HasLargeResult {
+		return "result of " + t.id + strings.Repeat(".", 3000)
+	}
+	return "result of " + t.id
+}
+
+// resume lets the task work until its next question or its end.
+func (t *task) resume() {
+	next := completed
+	switch {
+	case len(t.replies) < t.Questions:
+		next = v1alpha1.TaskStateInputRequired
+	case t.willFail:
+		next = failed
+	}
+
+	now := time.Now()
+	t.steps = append(t.steps, step{state: working, at: now}, step{state: next, at: now.Add(t.Work)})
+}
+
+// interrupt stops the work of an open task, and wakes the calls that wait for it.
+func (t *task) interrupt() {
+	now := time.Now()
+	if !t.isOpenAt(now) {
+		return
+	}
+
+	t.steps = slices.DeleteFunc(t.steps, func(s step) bool { return s.at.After(now) })
+	close(t.interrupted)
+}
+
+// encode returns the task as the agent shows it now.
+func (t *task) encode() map[string]any {
+	current := t.stepAt(time.Now())
+	status := map[string]any{"state": current.state, "timestamp": current.at.UTC().Format(time.RFC3339Nano)}
+	encoded := map[string]any{"id": t.id, "contextId": t.contextID, "status": status}
+	if !t.agent.hidesHistory {
+		encoded["history"] = t.history
+	}
+
+	asks := current.state == v1alpha1.TaskStateInputRequired
+	switch {
+	case asks && t.agent.asksInHistory:
+		encoded["history"] = slices.Concat(t.history, oneMessagePerWord(t.question()))
+	case asks:
+		status["message"] = map[string]any{"messageId": t.question(), "role": "ROLE_AGENT", "parts": textParts(t.question())}
+	case current.state == completed:
+		encoded["artifacts"] = []any{map[string]any{"artifactId": "result", "parts": textParts(t.result())}}
+	}
+
+	return encoded
+}
+
+func textParts(text string) []any { return []any{map[string]any{"text": text}} }
