@@ -13,17 +13,18 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
 	clocktesting "k8s.io/utils/clock/testing"
@@ -33,362 +34,339 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/cardtest"
 )
 
-func jwkText(t *testing.T, k jose.JSONWebKey) string {
-	t.Helper()
-	text, err := json.Marshal(k)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
-func TestKeys(t *testing.T) {
-	a, b := cardtest.NewSigner(t, jose.ES256, "a"), cardtest.NewSigner(t, jose.RS256, "b")
-	own, secret := a.JWK(), jose.JSONWebKey{Key: []byte("s3cr3t-s3cr3t-s3cr3t-s3cr3t-s3cr3"), KeyID: "h"}
-	own.Key = a.Private
-	encrypting, narrowed, odd := a.JWK(), b.JWK(), a.JWK()
-	encrypting.Use, narrowed.Algorithm, odd.Algorithm = "enc", "PS256", "RS256"
-	small, err := ecdsa.GenerateKey(elliptic.P224(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	der, err := x509.MarshalPKIXPublicKey(small.Public())
-	if err != nil {
-		t.Fatal(err)
-	}
-	pkcs8, err := x509.MarshalPKCS8PrivateKey(a.Private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	block := func(kind string, der []byte) string {
-		return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
-	}
-	setOf := func(texts ...string) string { return `{"keys":[` + strings.Join(texts, ",") + `]}` }
-	const weak = `{"kty":"RSA",` +
+func TestUnusableKeysAreRejectedInASecretAndSkippedInAPublishedSet(t *testing.T) {
+	const rejected = -1
+	const shortRSAKey = `{"kty":"RSA",` +
 		`"n":"sXchDaQebHnPiGvyDOAT4saGEUetSyo9MKLOoWFsueri23bOdgWp4Dy1WlUzewbgBHod5pcM9H95GQRV3JDXbo` +
 		`IRROSBigeC5yjU1hGzHHyXss8UDprecbAYxknTcQkhslANGRUZmdTOQ5qTRsLAt6BTYuyvVRdhS8exSZEy_c4","e":"AQAB"}`
-	const refused = -1
-	const future = `{"kty":"XYZ","x":"AA"}`
-	for _, c := range []struct {
-		name, text string
-		// written and published are how many keys are read, from a Secret and from a URL; refused for an error.
-		written, published int
+	ec := cardtest.NewSigner(t, jose.ES256, "a")
+	rsa := cardtest.NewSigner(t, jose.RS256, "b")
+
+	tests := map[string]struct {
+		text string
+		// The number of keys that are read, or rejected.
+		wantFromSecret int
+		wantFromURL    int
 	}{
-		{"a set", setOf(jwkText(t, a.JWK()), jwkText(t, b.JWK())), 2, 2},
-		{"a key alone", jwkText(t, a.JWK()), 1, 1},
-		{"PEM", a.PEM(t), 1, refused},
-		{"two in PEM, with words between", "# one\n" + a.PEM(t) + "\n# two\n" + b.PEM(t), 2, refused},
-		{"a narrowed key", setOf(jwkText(t, narrowed)), 1, 1},
-		{"a private key in the set", setOf(jwkText(t, own)), refused, 0},
-		{"a private key next to a public one", setOf(jwkText(t, b.JWK()), jwkText(t, own)), refused, 1},
-		{"a symmetric key", setOf(jwkText(t, secret)), refused, 0},
-		{"a key for encryption", setOf(jwkText(t, encrypting)), refused, 0},
-		{"a key of another algorithm", setOf(jwkText(t, odd)), refused, 0},
-		{"a key that is too short", setOf(weak), refused, 0},
-		{"a key of the future next to one of today", setOf(future, jwkText(t, a.JWK())), refused, 1},
-		{"a private key in PEM", block("PRIVATE KEY", pkcs8), refused, refused},
-		{"a certificate's label", block("CERTIFICATE", der), refused, refused},
-		{"another curve", block("PUBLIC KEY", der), refused, refused},
-		{"cut PEM", a.PEM(t) + strings.TrimSuffix(b.PEM(t), "-----END PUBLIC KEY-----\n"), refused, refused},
-		{"an empty set", setOf(), refused, 0},
-		{"too many keys", setOf(strings.Split(strings.Repeat(jwkText(t, a.JWK())+"\n", 65), "\n")[:65]...), refused, refused},
-		{"no list of keys", `{"keys":null}`, refused, refused},
-		{"another object", `{"status":"ok"}`, refused, refused},
-		{"no JSON", "<html>", refused, refused},
-		{"nothing", "", refused, refused},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			for how, parse := range map[string]func([]byte) (Keys, error){"written": parseSecretKeys, "published": parsePublishedKeys} {
-				want := map[string]int{"written": c.written, "published": c.published}[how]
-				got, err := parse([]byte(c.text))
-				if len(got) != max(want, 0) || errors.Is(err, errKeys) != (want == refused) {
-					t.Errorf("%s: %d keys, %v; want %d", how, len(got), err, want)
+		"a JWK set":                  {text: jwkSet(t, ec.JWK(), rsa.JWK()), wantFromSecret: 2, wantFromURL: 2},
+		"a single JWK":               {text: toJSON(t, ec.JWK()), wantFromSecret: 1, wantFromURL: 1},
+		"a PEM key":                  {text: ec.PEM(t), wantFromSecret: 1, wantFromURL: rejected},
+		"two PEM keys with comments": {text: "# one\n" + ec.PEM(t) + "\n# two\n" + rsa.PEM(t), wantFromSecret: 2, wantFromURL: rejected},
+		"a key that is restricted to one algorithm": {
+			text:           jwkSet(t, jose.JSONWebKey{Key: rsa.Private.Public(), KeyID: "b", Algorithm: "PS256"}),
+			wantFromSecret: 1,
+			wantFromURL:    1,
+		},
+		"a private key": {
+			text:           jwkSet(t, jose.JSONWebKey{Key: ec.Private, KeyID: "a"}),
+			wantFromSecret: rejected,
+		},
+		"a private key next to a public one": {
+			text:           jwkSet(t, rsa.JWK(), jose.JSONWebKey{Key: ec.Private, KeyID: "a"}),
+			wantFromSecret: rejected,
+			wantFromURL:    1,
+		},
+		"a symmetric key": {
+			text:           jwkSet(t, jose.JSONWebKey{Key: []byte("s3cr3t-s3cr3t-s3cr3t-s3cr3t-s3cr3"), KeyID: "h"}),
+			wantFromSecret: rejected,
+		},
+		"a key for encryption": {
+			text:           jwkSet(t, jose.JSONWebKey{Key: ec.Private.Public(), KeyID: "a", Use: "enc"}),
+			wantFromSecret: rejected,
+		},
+		"a key that doesn't fit its algorithm": {
+			text:           jwkSet(t, jose.JSONWebKey{Key: ec.Private.Public(), KeyID: "a", Algorithm: "RS256"}),
+			wantFromSecret: rejected,
+		},
+		"a key that is too short": {text: jwkSet(t, json.RawMessage(shortRSAKey)), wantFromSecret: rejected},
+		"a key of an unknown type next to a known one": {
+			text:           jwkSet(t, json.RawMessage(`{"kty":"XYZ","x":"AA"}`), ec.JWK()),
+			wantFromSecret: rejected,
+			wantFromURL:    1,
+		},
+		"a private key in PEM":                 {text: privateKeyPEM(t, ec), wantFromSecret: rejected, wantFromURL: rejected},
+		"a PEM block labeled as a certificate": {text: p224KeyPEM(t, "CERTIFICATE"), wantFromSecret: rejected, wantFromURL: rejected},
+		"an unsupported curve":                 {text: p224KeyPEM(t, "PUBLIC KEY"), wantFromSecret: rejected, wantFromURL: rejected},
+		"truncated PEM": {
+			text:           ec.PEM(t) + strings.TrimSuffix(rsa.PEM(t), "-----END PUBLIC KEY-----\n"),
+			wantFromSecret: rejected,
+			wantFromURL:    rejected,
+		},
+		"too many keys":  {text: jwkSet(t, slices.Repeat([]any{ec.JWK()}, 65)...), wantFromSecret: rejected, wantFromURL: rejected},
+		"an empty set":   {text: `{"keys":[]}`, wantFromSecret: rejected},
+		"a null set":     {text: `{"keys":null}`, wantFromSecret: rejected, wantFromURL: rejected},
+		"another object": {text: `{"status":"ok"}`, wantFromSecret: rejected, wantFromURL: rejected},
+		"HTML":           {text: "<html>", wantFromSecret: rejected, wantFromURL: rejected},
+		"an empty text":  {text: "", wantFromSecret: rejected, wantFromURL: rejected},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			expectKeys := func(source string, parse func([]byte) (Keys, error), want int) {
+				t.Helper()
+
+				keys, err := parse([]byte(tc.text))
+
+				if wantErr := want == rejected; errors.Is(err, errKeys) != wantErr {
+					t.Errorf("from %s: error = %v, want a rejection: %t", source, err, wantErr)
 				}
-				if strings.Contains(fmt.Sprint(err), "s3cr3t") {
-					t.Errorf("%s: the error shows the key: %v", how, err)
+				if len(keys) != max(want, 0) {
+					t.Errorf("from %s: got %d keys, want %d", source, len(keys), max(want, 0))
 				}
+				expectNoSecret(t, fmt.Sprint(err))
 			}
+
+			expectKeys("a Secret", parseSecretKeys, tc.wantFromSecret)
+			expectKeys("a URL", parsePublishedKeys, tc.wantFromURL)
 		})
 	}
 }
 
-// A key that its owner has for one algorithm does not verify another.
 func TestKeyVerifiesOnlyItsAlgorithm(t *testing.T) {
-	pss, pkcs := cardtest.NewSigner(t, jose.PS256, "k"), cardtest.NewSigner(t, jose.RS256, "k")
-	narrowed := pss.JWK()
-	narrowed.Algorithm = "PS256"
-	trusted := keys(t, jwkText(t, narrowed))
-	if _, err := verifyCard(cardtest.With(t, plain, pss.Entry(t, plain, nil)), trusted); err != nil {
-		t.Errorf("PS256: %v", err)
-	}
-	if _, err := verifyCard(cardtest.With(t, plain, pkcs.Entry(t, plain, nil)), trusted); !errors.Is(err, errInvalid) {
-		t.Errorf("RS256: %v", err)
-	}
+	pss := cardtest.NewSigner(t, jose.PS256, "k")
+	pkcs := cardtest.NewSigner(t, jose.RS256, "k")
+	restricted := pss.JWK()
+	restricted.Algorithm = "PS256"
+	trusted := parseKeys(t, toJSON(t, restricted))
+
+	_, pssErr := verifyCard(pss.Signed(t, plainCard), trusted)
+	_, pkcsErr := verifyCard(pkcs.Signed(t, plainCard), trusted)
+
+	requireError(t, pssErr, nil)
+	requireError(t, pkcsErr, errInvalid)
 }
 
-// The keys of cards come from the RemoteAgent's own namespace, and their errors read like those of credentials.
-func TestPublicKeys(t *testing.T) {
-	s := cardtest.NewSigner(t, jose.ES256, "k1")
-	ra := bearer()
-	ra.Spec.Authentication = nil
-	ra.Spec.Verification = &v1alpha1.Verification{SecretRef: &v1alpha1.KeyReference{Name: "finance-token", Key: "token"}}
-	if refs := References(ra); len(refs) != 1 || refs[0].Name != "finance-token" || refs[0].Kind != KindSecret {
-		t.Errorf("references %+v", refs)
-	}
-	for _, c := range []struct {
-		name, namespace, key, value string
-		want                        error
-		reason                      v1alpha1.Reason
+func TestPublicKeysFromASecret(t *testing.T) {
+	signer := cardtest.NewSigner(t, jose.ES256, "k1")
+	ra := agentWithSpec(v1alpha1.RemoteAgentSpec{Verification: &v1alpha1.Verification{SecretRef: new(keyRef("token"))}})
+
+	t.Run("references the Secret", func(t *testing.T) {
+		got := References(ra)
+
+		if len(got) != 1 {
+			t.Fatalf("References() = %+v, want one", got)
+		}
+		if got[0].Kind != KindSecret || got[0].Name != "finance-token" {
+			t.Errorf("reference = %+v, want the Secret finance-token", got[0])
+		}
+	})
+
+	tests := map[string]struct {
+		secret     *corev1.Secret
+		wantKeys   int
+		wantErr    error
+		wantReason v1alpha1.Reason
 	}{
-		{"a JWK set", "books", "token", cardtest.Set(t, s), nil, ""},
-		{"PEM", "books", "token", s.PEM(t), nil, ""},
-		{"no keys", "books", "token", "s3cr3t", errKeys, v1alpha1.ReasonAuthenticationFailed},
-		{"another key of the Secret", "books", "Token", s.PEM(t), ErrKeyNotFound, v1alpha1.ReasonObjectNotFound},
-		{"another namespace", "hr", "token", s.PEM(t), ErrNotFound, v1alpha1.ReasonObjectNotFound},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			k := newProvider(secret(c.namespace, "finance-token", map[string]string{c.key: c.value}))
-			keys, err := k.PublicKeys(t.Context(), ra, Credentials{})
-			if !errors.Is(err, c.want) || (len(keys) == 1) != (c.want == nil) {
-				t.Fatalf("%v, %v", keys, err)
+		"reads a JWK set":    {secret: tokenSecret(cardtest.Set(t, signer)), wantKeys: 1},
+		"reads PEM":          {secret: tokenSecret(signer.PEM(t)), wantKeys: 1},
+		"rejects other text": {secret: tokenSecret("s3cr3t"), wantErr: errKeys, wantReason: v1alpha1.ReasonAuthenticationFailed},
+		"ignores another key of the Secret": {
+			secret:     secret("books", "finance-token", map[string]string{"Token": signer.PEM(t)}),
+			wantErr:    ErrKeyNotFound,
+			wantReason: v1alpha1.ReasonObjectNotFound,
+		},
+		"ignores a Secret in another namespace": {
+			secret:     secret("hr", "finance-token", map[string]string{"token": signer.PEM(t)}),
+			wantErr:    ErrNotFound,
+			wantReason: v1alpha1.ReasonObjectNotFound,
+		},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			keys, err := newProvider(tc.secret).PublicKeys(t.Context(), ra, Credentials{})
+
+			requireError(t, err, tc.wantErr)
+			if len(keys) != tc.wantKeys {
+				t.Errorf("got %d keys, want %d", len(keys), tc.wantKeys)
 			}
-			if err == nil {
+			if tc.wantErr == nil {
 				return
 			}
-			p := explained(err)
-			if p == nil || p.Reason != c.reason || p.Kind != KindSecret || strings.Contains(p.Message, "s3cr3t") {
-				t.Errorf("explained %+v", p)
+
+			got := requireExplanation(t, err)
+			if got.Reason != tc.wantReason || got.Kind != KindSecret {
+				t.Errorf("got %s for a %s, want %s for a Secret", got.Reason, got.Kind, tc.wantReason)
 			}
+			expectNoSecret(t, got.Message)
 		})
 	}
 }
 
-// publisher serves a key set by HTTPS.
-type publisher struct {
-	*httptest.Server
-	asked atomic.Int32
-
-	mu     sync.Mutex
-	answer http.HandlerFunc
-}
-
-func publish(t *testing.T, text string) *publisher {
-	t.Helper()
-	p := &publisher{}
-	p.serve(text)
-	p.Server = httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		p.asked.Add(1)
-		p.mu.Lock()
-		answer := p.answer
-		p.mu.Unlock()
-		answer(w, r)
-	}))
-	t.Cleanup(p.Close)
-	return p
-}
-
-func (p *publisher) serve(text string) {
-	p.set(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(text)) })
-}
-
-func (p *publisher) set(answer http.HandlerFunc) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.answer = answer
-}
-
-// remoteAgent trusts the keys of the publisher.
-func (p *publisher) remoteAgent() *v1alpha1.RemoteAgent {
-	ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "finance", UID: "uid-1"}}
-	ra.Spec.Verification = &v1alpha1.Verification{JWKSURL: p.URL}
-	return ra
-}
-
-// authority is the publisher's certificate in PEM.
-func (p *publisher) authority() []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.Certificate().Raw})
-}
-
-// keySet is a set of one key, and the key as it is read.
-func keySet(t *testing.T) (string, Keys) {
-	t.Helper()
-	public, _, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: public, KeyID: "k"}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	keys, err := parsePublishedKeys(text)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text), keys
-}
-
-func thumbprints(keys Keys) []string {
-	var all []string
-	for _, k := range keys {
-		all = append(all, keyThumbprint(k))
-	}
-	return all
-}
-
-// same reports whether two sets of one key or none are of the same key.
-func same(a, b Keys) bool { return slices.Equal(thumbprints(a), thumbprints(b)) }
-
-// Keys are kept for 10 minutes, and fetched again before for a card that they don't verify, at most once in 10 seconds.
-func TestPublishedKeys(t *testing.T) {
-	oldText, old := keySet(t)
-	newText, renewed := keySet(t)
-	p := publish(t, oldText)
+// Keys are cached for 10 minutes. A card that they don't verify has them fetched earlier, at most once in 10 seconds.
+func TestPublishedKeysAreCached(t *testing.T) {
+	oldSet, oldKeys := newKeySet(t)
+	newSet, newKeys := newKeySet(t)
+	server := newKeyServer(t, oldSet)
 	start := time.Date(2026, 9, 1, 0, 0, 0, 0, time.UTC)
-	clock := clocktesting.NewFakePassiveClock(start)
-	k := &Provider{Clock: clock}
-	for _, c := range []struct {
-		name  string
-		after time.Duration
-		renew bool
-		serve string
-		want  Keys
-		asked int32
+	fakeClock := clocktesting.NewFakePassiveClock(start)
+	provider := &Provider{Clock: fakeClock}
+
+	// Each step continues from the one before.
+	steps := []struct {
+		name         string
+		at           time.Duration
+		publish      string
+		unknownKey   bool
+		want         Keys
+		wantErr      error
+		wantRequests int32
 	}{
-		{"the first time", 0, false, "", old, 1},
-		{"again", time.Second, false, newText, old, 1},
-		{"for an unknown key, too soon", 9 * time.Second, true, "", old, 1},
-		{"without need", 11 * time.Second, false, "", old, 1},
-		{"for an unknown key", 11 * time.Second, true, "", renewed, 2},
-		{"for an unknown key, too soon again", 20 * time.Second, true, oldText, renewed, 2},
-		{"before they are old", 11*time.Second + 10*time.Minute - time.Millisecond, false, "", renewed, 2},
-		{"when they are old", 11*time.Second + 10*time.Minute, false, "", old, 3},
-		{"when there are none any more", time.Hour, false, "{}", nil, 4},
-		{"too soon after that", time.Hour + time.Second, false, newText, nil, 4},
-		{"later", time.Hour + 10*time.Second, false, "", renewed, 5},
-		{"when all were withdrawn", 2 * time.Hour, false, `{"keys":[]}`, Keys{}, 6},
-		{"a minute after that", 2*time.Hour + time.Minute, false, newText, Keys{}, 6},
-		{"for a card that none verifies", 2*time.Hour + time.Minute, true, "", renewed, 7},
-	} {
-		if c.serve != "" {
-			p.serve(c.serve)
+		{name: "first use", want: oldKeys, wantRequests: 1},
+		{name: "after a rotation", at: time.Second, publish: newSet, want: oldKeys, wantRequests: 1},
+		{name: "unknown key within 10s", at: 9 * time.Second, unknownKey: true, want: oldKeys, wantRequests: 1},
+		{name: "known key after 10s", at: 11 * time.Second, want: oldKeys, wantRequests: 1},
+		{name: "unknown key after 10s", at: 11 * time.Second, unknownKey: true, want: newKeys, wantRequests: 2},
+		{name: "unknown key within the next 10s", at: 20 * time.Second, publish: oldSet, unknownKey: true, want: newKeys, wantRequests: 2},
+		{name: "just before expiry", at: 11*time.Second + 10*time.Minute - time.Millisecond, want: newKeys, wantRequests: 2},
+		{name: "at expiry", at: 11*time.Second + 10*time.Minute, want: oldKeys, wantRequests: 3},
+		{name: "invalid set", at: time.Hour, publish: "{}", wantErr: ErrKeysUnavailable, wantRequests: 4},
+		{name: "within 10s of the failure", at: time.Hour + time.Second, publish: newSet, wantErr: ErrKeysUnavailable, wantRequests: 4},
+		{name: "10s after the failure", at: time.Hour + 10*time.Second, want: newKeys, wantRequests: 5},
+		{name: "all keys withdrawn", at: 2 * time.Hour, publish: `{"keys":[]}`, wantRequests: 6},
+		{name: "a minute after the withdrawal", at: 2*time.Hour + time.Minute, publish: newSet, wantRequests: 6},
+		{name: "unknown key after the withdrawal", at: 2*time.Hour + time.Minute, unknownKey: true, want: newKeys, wantRequests: 7},
+	}
+	for _, step := range steps {
+		fakeClock.SetTime(start.Add(step.at))
+		if step.publish != "" {
+			server.publish(step.publish)
 		}
-		clock.SetTime(start.Add(c.after))
 		maxAge := maxKeyAge
-		if c.renew {
+		if step.unknownKey {
 			maxAge = minKeyAge
 		}
-		got, err := k.loadKeys(t.Context(), p.remoteAgent(), p.authority(), maxAge)
-		if !same(got, c.want) || errors.Is(err, ErrKeysUnavailable) != (c.want == nil) || p.asked.Load() != c.asked {
-			t.Errorf("%s: %v, %v, after %d requests; want %v after %d",
-				c.name, thumbprints(got), err, p.asked.Load(), thumbprints(c.want), c.asked)
+
+		keys, err := provider.loadKeys(t.Context(), server.remoteAgent(), server.authority(), maxAge)
+
+		if !errors.Is(err, step.wantErr) {
+			t.Errorf("%s: error = %v, want %v", step.name, err, step.wantErr)
+		}
+		if diff := cmp.Diff(thumbprints(step.want), thumbprints(keys)); diff != "" {
+			t.Errorf("%s: unexpected keys (-want +got):\n%s", step.name, diff)
+		}
+		if got := server.requests.Load(); got != step.wantRequests {
+			t.Errorf("%s: got %d requests in all, want %d", step.name, got, step.wantRequests)
 		}
 	}
 }
 
-// Nothing is shared between RemoteAgents, nor between what one of them trusted before and trusts now.
 func TestKeySetsAreNotShared(t *testing.T) {
-	text, _ := keySet(t)
-	p := publish(t, text)
-	k := &Provider{Clock: clock.RealClock{}}
-	get := func(uid types.UID, path string, authorities []byte, want int32) {
+	keySet, _ := newKeySet(t)
+	server := newKeyServer(t, keySet)
+	provider := &Provider{Clock: clock.RealClock{}}
+	load := func(uid types.UID, path string, authorities []byte) {
 		t.Helper()
-		ra := p.remoteAgent()
+
+		ra := server.remoteAgent()
 		ra.UID = uid
 		ra.Spec.Verification.JWKSURL += path
-		if _, err := k.PublicKeys(t.Context(), ra, Credentials{Authorities: authorities}); err != nil || p.asked.Load() != want {
-			t.Errorf("%v, after %d requests; want %d", err, p.asked.Load(), want)
-		}
+		_, err := provider.PublicKeys(t.Context(), ra, Credentials{Authorities: authorities})
+		requireError(t, err, nil)
 	}
-	get("uid-1", "", p.authority(), 1)
-	get("uid-1", "", p.authority(), 1)
-	get("uid-2", "", p.authority(), 2)
-	get("uid-1", "", p.authority(), 2)
-	get("uid-1", "/other", p.authority(), 3)
-	get("uid-1", "", p.authority(), 4)
-	get("uid-1", "", append(p.authority(), p.authority()...), 5)
-	k.Forget("uid-1")
-	get("uid-2", "", p.authority(), 5)
-	get("uid-1", "", p.authority(), 6)
+
+	load("uid-1", "", server.authority())
+	load("uid-1", "", server.authority())
+	server.expectRequests(t, 1)
+
+	// Another RemoteAgent has its own cache.
+	load("uid-2", "", server.authority())
+	server.expectRequests(t, 2)
+	load("uid-1", "", server.authority())
+	server.expectRequests(t, 2)
+
+	// Each change of the URL or the CAs empties the cache.
+	load("uid-1", "/other", server.authority())
+	server.expectRequests(t, 3)
+	load("uid-1", "", server.authority())
+	server.expectRequests(t, 4)
+	load("uid-1", "", append(server.authority(), server.authority()...))
+	server.expectRequests(t, 5)
+
+	// Forget affects one RemoteAgent.
+	provider.Forget("uid-1")
+	load("uid-2", "", server.authority())
+	server.expectRequests(t, 5)
+	load("uid-1", "", server.authority())
+	server.expectRequests(t, 6)
 }
 
-// An invalid or unreachable key set has its own error.
-func TestUnavailableKeySets(t *testing.T) {
-	elsewhere := publish(t, "{}")
-	redirect := http.RedirectHandler(elsewhere.URL, http.StatusFound)
-	for name, answer := range map[string]http.HandlerFunc{
-		"not found": http.NotFound,
-		"an error":  func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) },
-		"HTML":      func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("<html>")) },
-		"no end": func(w http.ResponseWriter, _ *http.Request) {
-			for line := []byte(strings.Repeat(" ", 4096)); ; {
-				if _, err := w.Write(line); err != nil {
-					return
-				}
-			}
-		},
-		"a redirect":                 redirect.ServeHTTP,
+func TestKeysAreUnavailableAfterABadResponse(t *testing.T) {
+	redirectTarget := newKeyServer(t, "{}")
+
+	tests := map[string]http.HandlerFunc{
+		"status 404":                 http.NotFound,
+		"status 500":                 func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) },
+		"HTML":                       respondWith("text/html", "<html>"),
+		"an endless body":            respondEndlessly,
+		"a redirect to another host": http.RedirectHandler(redirectTarget.URL, http.StatusFound).ServeHTTP,
 		"a redirect on its own host": http.RedirectHandler("/other", http.StatusFound).ServeHTTP,
-	} {
+	}
+	for name, handler := range tests {
 		t.Run(name, func(t *testing.T) {
-			p := publish(t, "")
-			p.set(answer)
-			uncached := &Provider{Clock: clock.RealClock{}}
-			keys, err := uncached.PublicKeys(t.Context(), p.remoteAgent(), Credentials{Authorities: p.authority()})
-			if keys != nil || !errors.Is(err, ErrKeysUnavailable) {
-				t.Errorf("%v, %v", keys, err)
+			server := newKeyServer(t, "")
+			server.setHandler(handler)
+			provider := &Provider{Clock: clock.RealClock{}}
+
+			keys, err := provider.PublicKeys(t.Context(), server.remoteAgent(), Credentials{Authorities: server.authority()})
+
+			requireError(t, err, ErrKeysUnavailable)
+			if keys != nil {
+				t.Errorf("keys = %v, want none", keys)
 			}
-			if p.asked.Load() != 1 {
-				t.Errorf("%d requests", p.asked.Load())
-			}
+			server.expectRequests(t, 1)
+			redirectTarget.expectRequests(t, 0)
 		})
 	}
-	if elsewhere.asked.Load() != 0 {
-		t.Error("the redirect was followed")
-	}
 }
 
-// Keys aren't fetched from denied addresses, or without TLS.
-func TestDeniedKeySets(t *testing.T) {
-	text, _ := keySet(t)
-	p := publish(t, text)
-	get := func(url string, authorities []byte, dial egress.DialFunc) error {
-		ra := p.remoteAgent()
-		ra.Spec.Verification.JWKSURL = url
-		provider := &Provider{Clock: clock.RealClock{}, DialContext: dial}
-		_, err := provider.PublicKeys(t.Context(), ra, Credentials{Authorities: authorities})
-		return err
-	}
-	err := get(p.URL, p.authority(), (*egress.Policy)(nil).DialContext)
-	if !errors.Is(err, egress.ErrDenied) || !errors.Is(err, ErrKeysUnavailable) {
-		t.Errorf("loopback: %v", err)
-	}
-	for _, u := range []string{
-		"",
-		"http://finance.example.com/jwks.json",
-		"/jwks.json",
-		"https://a:b@finance.example.com",
-		"file:///etc/keys",
+func TestEgressPolicyAppliesToKeySets(t *testing.T) {
+	keySet, _ := newKeySet(t)
+	server := newKeyServer(t, keySet)
+	var defaultPolicy *egress.Policy
+	provider := &Provider{Clock: clock.RealClock{}, DialContext: defaultPolicy.DialContext}
+
+	_, err := provider.PublicKeys(t.Context(), server.remoteAgent(), Credentials{Authorities: server.authority()})
+
+	requireError(t, err, egress.ErrDenied)
+	requireError(t, err, ErrKeysUnavailable)
+	server.expectRequests(t, 0)
+}
+
+func TestKeysAreFetchedOnlyOverTrustedHTTPS(t *testing.T) {
+	keySet, _ := newKeySet(t)
+	server := newKeyServer(t, keySet)
+
+	for name, jwksURL := range map[string]string{
+		"an empty URL":          "",
+		"plain HTTP":            "http://finance.example.com/jwks.json",
+		"a relative URL":        "/jwks.json",
+		"a URL with a password": "https://a:b@finance.example.com",
+		"a file":                "file:///etc/keys",
+		"an untrusted CA":       server.URL,
 	} {
-		if err := get(u, nil, nil); !errors.Is(err, ErrKeysUnavailable) {
-			t.Errorf("%q: %v", u, err)
-		}
-	}
-	if err := get(p.URL, nil, nil); !errors.Is(err, ErrKeysUnavailable) {
-		t.Errorf("an untrusted authority: %v", err)
-	}
-	if p.asked.Load() != 0 {
-		t.Errorf("%d requests", p.asked.Load())
+		t.Run(name, func(t *testing.T) {
+			ra := server.remoteAgent()
+			ra.Spec.Verification.JWKSURL = jwksURL
+			provider := &Provider{Clock: clock.RealClock{}}
+
+			_, err := provider.PublicKeys(t.Context(), ra, Credentials{})
+
+			requireError(t, err, ErrKeysUnavailable)
+			server.expectRequests(t, 0)
+		})
 	}
 }
 
-// FuzzKeys requires of published keys and of those that somebody wrote down: keys or ErrKeys, no more than 64, each with a
-// name of its own, and no part of the text in an error.
+// FuzzKeys checks that any text yields either at most 64 keys with thumbprints, or a short error that doesn't quote it.
 func FuzzKeys(f *testing.F) {
-	s := cardtest.NewSigner(f, jose.ES256, "k1")
-	f.Add([]byte(cardtest.Set(f, s)))
-	f.Add([]byte(cardtest.Set(f, s, cardtest.NewSigner(f, jose.EdDSA, ""))))
+	signer := cardtest.NewSigner(f, jose.ES256, "k1")
 	for _, text := range []string{
-		``, `null`, `{"keys":[null,7,{}]}`, `{"keys":[{"kty":"oct","k":"czNjcjN0"}]}`, `{"kty":"EC","crv":"P-256","x":"s3cr3t","y":"AA"}`,
+		cardtest.Set(f, signer),
+		cardtest.Set(f, signer, cardtest.NewSigner(f, jose.EdDSA, "")),
+		``,
+		`null`,
+		`{"keys":[null,7,{}]}`,
+		`{"keys":[{"kty":"oct","k":"czNjcjN0"}]}`,
+		`{"kty":"EC","crv":"P-256","x":"s3cr3t","y":"AA"}`,
 		`{"kty":"RSA","n":"AQAB","e":"AQAB"}`,
 		`{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo","d":"s3cr3t"}`,
 		"-----BEGIN PUBLIC KEY-----\ns3cr3t\n-----END PUBLIC KEY-----\n",
@@ -397,23 +375,144 @@ func FuzzKeys(f *testing.F) {
 	} {
 		f.Add([]byte(text))
 	}
+
 	f.Fuzz(func(t *testing.T, text []byte) {
-		for name, parse := range map[string]func([]byte) (Keys, error){"written": parseSecretKeys, "published": parsePublishedKeys} {
-			got, err := parse(text)
-			switch {
-			case err != nil:
-				if !errors.Is(err, errKeys) || got != nil || strings.Contains(err.Error(), "s3cr3t") || len(err.Error()) > 256 {
-					t.Errorf("%s: %v, %v", name, got, err)
-				}
-			case len(got) == 0 && name == "written" || len(got) > 64:
-				t.Errorf("%s: %d keys", name, len(got))
-			default:
-				for _, sum := range thumbprints(got) {
-					if len(sum) != 43 {
-						t.Errorf("%s: thumbprint %q", name, sum)
-					}
-				}
-			}
+		keys, err := parsePublishedKeys(text)
+		expectKeysOrSafeError(t, keys, err)
+
+		keys, err = parseSecretKeys(text)
+		expectKeysOrSafeError(t, keys, err)
+		if err == nil && len(keys) == 0 {
+			t.Error("got no keys from a Secret, want keys or an error")
 		}
 	})
+}
+
+func expectKeysOrSafeError(t *testing.T, keys Keys, err error) {
+	t.Helper()
+
+	if err != nil {
+		requireError(t, err, errKeys)
+		expectNoSecret(t, err.Error())
+		if keys != nil || len(err.Error()) > 256 {
+			t.Errorf("got %v and the error %q, want no keys and at most 256 bytes", keys, err)
+		}
+		return
+	}
+
+	if len(keys) > 64 {
+		t.Errorf("got %d keys, want at most 64", len(keys))
+	}
+	for _, thumbprint := range thumbprints(keys) {
+		if len(thumbprint) != 43 {
+			t.Errorf("thumbprint = %q, want 256 bits in base64url", thumbprint)
+		}
+	}
+}
+
+// keyServer serves a key set over HTTPS.
+type keyServer struct {
+	*httptest.Server
+	requests atomic.Int32
+	handler  atomic.Pointer[http.HandlerFunc]
+}
+
+func newKeyServer(t *testing.T, keySet string) *keyServer {
+	t.Helper()
+
+	s := &keyServer{}
+	s.publish(keySet)
+	s.Server = httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.requests.Add(1)
+		s.handler.Load().ServeHTTP(w, r)
+	}))
+	t.Cleanup(s.Close)
+	return s
+}
+
+func (s *keyServer) publish(keySet string) {
+	s.setHandler(respondWith("text/plain", keySet))
+}
+
+func (s *keyServer) setHandler(handler http.HandlerFunc) {
+	s.handler.Store(&handler)
+}
+
+// remoteAgent returns a RemoteAgent that trusts the server's keys.
+func (s *keyServer) remoteAgent() *v1alpha1.RemoteAgent {
+	return agentWithSpec(v1alpha1.RemoteAgentSpec{Verification: &v1alpha1.Verification{JWKSURL: s.URL}})
+}
+
+// authority returns the server's certificate in PEM.
+func (s *keyServer) authority() []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})
+}
+
+func (s *keyServer) expectRequests(t *testing.T, want int32) {
+	t.Helper()
+
+	if got := s.requests.Load(); got != want {
+		t.Errorf("the key server got %d requests, want %d", got, want)
+	}
+}
+
+func respondEndlessly(w http.ResponseWriter, _ *http.Request) {
+	for {
+		if _, err := io.WriteString(w, strings.Repeat(" ", 4096)); err != nil {
+			return
+		}
+	}
+}
+
+// newKeySet returns a JWK set with one new key, as text and parsed.
+func newKeySet(t *testing.T) (string, Keys) {
+	t.Helper()
+
+	public, _, err := ed25519.GenerateKey(rand.Reader)
+	requireError(t, err, nil)
+
+	text := jwkSet(t, jose.JSONWebKey{Key: public, KeyID: "k"})
+	keys, err := parsePublishedKeys([]byte(text))
+	requireError(t, err, nil)
+	return text, keys
+}
+
+func jwkSet(t *testing.T, keys ...any) string {
+	t.Helper()
+	return toJSON(t, map[string]any{"keys": keys})
+}
+
+func toJSON(t *testing.T, value any) string {
+	t.Helper()
+
+	text, err := json.Marshal(value)
+	requireError(t, err, nil)
+	return string(text)
+}
+
+func privateKeyPEM(t *testing.T, signer cardtest.Signer) string {
+	t.Helper()
+
+	der, err := x509.MarshalPKCS8PrivateKey(signer.Private)
+	requireError(t, err, nil)
+	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
+}
+
+func p224KeyPEM(t *testing.T, label string) string {
+	t.Helper()
+
+	key, err := ecdsa.GenerateKey(elliptic.P224(), rand.Reader)
+	requireError(t, err, nil)
+
+	der, err := x509.MarshalPKIXPublicKey(key.Public())
+	requireError(t, err, nil)
+	return string(pem.EncodeToMemory(&pem.Block{Type: label, Bytes: der}))
+}
+
+func thumbprints(keys Keys) []string {
+	var all []string
+	for _, k := range keys {
+		all = append(all, keyThumbprint(k))
+	}
+	return all
 }
