@@ -19,145 +19,204 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/nameserver"
 )
 
-// startProxy runs a proxy that reads a request, calls respond and closes the connection. It returns the URL.
-func startProxy(t *testing.T, respond func(net.Conn, *http.Request)) string {
-	t.Helper()
-	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+func TestRulesHoldBehindAProxy(t *testing.T) {
+	// The proxy is on loopback, which the rules deny. It echoes the request into the tunnel, in one packet with its response.
+	proxyURL := startProxy(t, func(conn net.Conn, req *http.Request) {
+		_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\n"+req.Method+" "+req.RequestURI)
+	})
+	resolver := nameserver.Start(t, nameserver.Names{
+		"public.example.":  {{"203.0.113.7"}},
+		"mixed.example.":   {{"203.0.113.7", "169.254.169.254"}},
+		"private.example.": {{"10.0.0.7"}},
+		"agent.localhost.": {{"127.0.0.1"}},
+	}).Resolver()
+
+	tests := map[string]struct {
+		allow       []string
+		deny        []string
+		wantAllowed []string
+		wantDenied  []string
+	}{
+		"the defaults apply": {
+			wantAllowed: []string{"public.example", "unresolved.example", "203.0.113.7", "2001:db8::1"},
+			wantDenied: []string{
+				"mixed.example", "169.254.169.254", "::ffff:169.254.169.254", "2852039166", "127.0.0.1", "agent.localhost",
+				"169.254.169.②⑤④", "2001:db8::1%eth0", "169.254.169.254:80",
+			},
+		},
+		"denied ranges and names apply": {
+			deny:        []string{"10.0.0.0/8", "*.denied.example"},
+			wantAllowed: []string{"public.example", "unresolved.example"},
+			wantDenied:  []string{"private.example", "10.0.0.7", "unresolved.denied.example"},
+		},
+		"only the exceptions pass if everything is denied": {
+			allow:       []string{"203.0.113.0/24", "*.allowed.example"},
+			deny:        []string{"0.0.0.0/0", "::/0"},
+			wantAllowed: []string{"public.example", "unresolved.allowed.example"},
+			wantDenied:  []string{"private.example", "unresolved.example"},
+		},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			policy := newTestPolicy(t, PolicyConfig{Allow: tc.allow, Deny: tc.deny, Resolver: resolver, Proxy: ProxyConfig{URL: proxyURL}})
+
+			expectAllowed(t, policy, tc.wantAllowed)
+			for _, host := range tc.wantAllowed {
+				expectTunnel(t, policy, net.JoinHostPort(host, "443"))
+			}
+
+			expectDenied(t, policy, tc.wantDenied)
+			for _, host := range tc.wantDenied {
+				expectDialDenied(t, policy, host, "443")
+			}
+		})
+	}
+}
+
+func TestProxyIsUsedExceptForItsExceptionsAndLoopback(t *testing.T) {
+	p, err := newProxy(ProxyConfig{URL: "http://proxy", Exceptions: []string{".svc,10.0.0.0/8", "example.com:443"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = listener.Close() })
+
+	direct := []string{"a.b.svc", "A.B.SVC.", "10.0.0.7", "example.com", "a.example.com", "LOCALHOST.", "a.localhost", "127.0.0.2", "::1"}
+	for _, host := range direct {
+		if p.isUsedFor(host, "443") {
+			t.Errorf("isUsedFor(%s, 443) = true, want false", host)
+		}
+	}
+
+	for _, host := range []string{"a.b", "a.svc.example.org", "11.0.0.7", "example.com"} {
+		if !p.isUsedFor(host, "80") {
+			t.Errorf("isUsedFor(%s, 80) = false, want true", host)
+		}
+	}
+}
+
+func TestFailedConnectIsExplainedWithoutQuotingTheProxy(t *testing.T) {
+	tests := map[string]struct {
+		response string
+		want     string
+	}{
+		"status 403":          {response: "HTTP/1.1 403 echo\r\n\r\necho", want: "HTTP 403: an administrator has to allow the host"},
+		"status 407":          {response: "HTTP/1.1 407 echo\r\n\r\necho", want: "HTTP 407: an administrator has to correct the Secret"},
+		"status 502":          {response: "HTTP/1.1 502 echo\r\n\r\necho", want: "HTTP 502: check the URL"},
+		"a closed connection": {response: "", want: "no HTTP response"},
+		"another protocol":    {response: "echo\r\n", want: "no HTTP response"},
+		"an endless header": {
+			response: "HTTP/1.1 200 OK\r\n" + strings.Repeat("A: echo\r\n", MaxHeaderBytes) + "\r\n",
+			want:     "no HTTP response",
+		},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			proxyURL := startProxy(t, func(conn net.Conn, _ *http.Request) { _, _ = io.WriteString(conn, tc.response) })
+
+			expectProxyError(t.Context(), t, policyBehind(t, proxyURL), tc.want)
+		})
+	}
+}
+
+func TestConnectToASilentProxyEndsWithItsContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	proxyURL := startProxy(t, func(conn net.Conn, _ *http.Request) {
+		cancel()
+		_, _ = io.Copy(io.Discard, conn)
+	})
+
+	expectProxyError(ctx, t, policyBehind(t, proxyURL), "didn't respond")
+}
+
+func TestHTTPSProxyIsUsedOnlyIfItsCertificateIsTrusted(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.StartTLS()
+	defer server.Close()
+	policy := policyBehind(t, server.URL)
+
+	expectProxyError(t.Context(), t, policy, "certificate")
+
+	trustingDialer := &tls.Dialer{Config: server.Client().Transport.(*http.Transport).TLSClientConfig}
+	policy.proxy.dial = trustingDialer.DialContext
+	expectProxyError(t.Context(), t, policy, "HTTP 404")
+}
+
+func TestInvalidProxyFlagsAreRejected(t *testing.T) {
+	for name, config := range map[string]ProxyConfig{
+		"a URL without a scheme":          {URL: "proxy:3128"},
+		"a SOCKS proxy":                   {URL: "socks5://proxy"},
+		"a URL with a password":           {URL: "http://user:hunter2@proxy"},
+		"a malformed URL with a password": {URL: "http://user:hunter2%@proxy"},
+		"exceptions without a proxy":      {Exceptions: []string{".svc"}},
+		"an empty credentials directory":  {URL: "http://proxy", CredentialsDir: t.TempDir()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := NewPolicy(PolicyConfig{Proxy: config})
+
+			if err == nil || !strings.HasPrefix(err.Error(), "--egress-proxy") {
+				t.Fatalf("NewPolicy() = %v, want an error that begins with the flag", err)
+			}
+			if strings.Contains(err.Error(), "hunter2") {
+				t.Errorf("NewPolicy() = %q, want no password in the error", err)
+			}
+		})
+	}
+}
+
+// startProxy runs a proxy that reads a request, calls respond and closes the connection. It returns the URL.
+func startProxy(t *testing.T, respond func(net.Conn, *http.Request)) string {
+	t.Helper()
+
+	l := listen(t, "127.0.0.1")
 	go func() {
 		for {
-			conn, err := listener.Accept()
+			conn, err := l.Accept()
 			if err != nil {
 				return
 			}
-			if req, err := http.ReadRequest(bufio.NewReader(conn)); err == nil {
+
+			req, err := http.ReadRequest(bufio.NewReader(conn))
+			if err == nil {
 				respond(conn, req)
 			}
 			_ = conn.Close()
 		}
 	}()
-	return "http://" + listener.Addr().String()
+
+	return "http://" + l.Addr().String()
 }
 
-// The proxy is on loopback, which the rules deny. Its greeting arrives in one packet with its response.
-func TestRulesHoldBehindAProxy(t *testing.T) {
-	via := ProxyConfig{URL: startProxy(t, func(conn net.Conn, req *http.Request) {
-		_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\n"+req.Method+" "+req.RequestURI)
-	})}
-	names := nameserver.Start(t, nameserver.Names{
-		"public.example.": {{"203.0.113.7"}}, "mixed.example.": {{"203.0.113.7", "169.254.169.254"}},
-		"private.example.": {{"10.0.0.7"}}, "agent.localhost.": {{"127.0.0.1"}},
-	}).Resolver()
-	for name, c := range map[string]struct{ allow, deny, allowed, denied string }{
-		"defaults": {
-			allowed: "public.example unresolved.example 203.0.113.7 2001:db8::1",
-			denied: "mixed.example 169.254.169.254 ::ffff:169.254.169.254 2852039166 127.0.0.1 agent.localhost " +
-				"169.254.169.②⑤④ 2001:db8::1%eth0 169.254.169.254:80",
-		},
-		"some denials": {
-			deny:    "10.0.0.0/8 *.denied.example",
-			allowed: "public.example unresolved.example", denied: "private.example 10.0.0.7 unresolved.denied.example",
-		},
-		"everything denied with exceptions": {
-			deny: "0.0.0.0/0 ::/0", allow: "203.0.113.0/24 *.allowed.example",
-			allowed: "public.example unresolved.allowed.example", denied: "private.example unresolved.example",
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			p := policy(t, PolicyConfig{Allow: lists(c.allow), Deny: lists(c.deny), Resolver: names, Proxy: via})
-			holds(t, p, c.allowed, c.denied)
-			for _, host := range lists(c.allowed) {
-				address := net.JoinHostPort(host, "443")
-				conn, err := p.DialContext(t.Context(), "tcp", address)
-				if err != nil {
-					t.Fatalf("%s: %v", host, err)
-				}
-				if greeting, _ := io.ReadAll(conn); string(greeting) != "CONNECT "+address {
-					t.Errorf("%s: read %q from the tunnel", host, greeting)
-				}
-				_ = conn.Close()
-			}
-			for _, host := range lists(c.denied) {
-				if _, err := p.DialContext(t.Context(), "tcp", net.JoinHostPort(host, "443")); !errors.Is(err, ErrDenied) {
-					t.Errorf("%s is not denied: %v", host, err)
-				}
-			}
-		})
-	}
-}
-
-func TestProxyExceptions(t *testing.T) {
-	p, err := newProxy(ProxyConfig{URL: "http://proxy", Exceptions: []string{".svc,10.0.0.0/8", "example.com:443"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, host := range lists("a.b.svc A.B.SVC. 10.0.0.7 example.com a.example.com LOCALHOST. a.localhost 127.0.0.2 ::1") {
-		if p.isUsedFor(host, "443") {
-			t.Errorf("%s goes through the proxy", host)
-		}
-	}
-	for _, host := range lists("a.b a.svc.example.org 11.0.0.7 example.com") {
-		if !p.isUsedFor(host, "80") {
-			t.Errorf("%s doesn't go through the proxy", host)
-		}
-	}
-}
-
-func requireProxyError(ctx context.Context, t *testing.T, p *Policy, want string) {
+func policyBehind(t *testing.T, proxyURL string) *Policy {
 	t.Helper()
-	_, err := p.DialContext(ctx, "tcp", "203.0.113.7:443")
-	if !errors.As(err, new(*ProxyError)) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "echo") {
-		t.Errorf("got %v; want a ProxyError with %q and without the proxy's words", err, want)
+	return newTestPolicy(t, PolicyConfig{Proxy: ProxyConfig{URL: proxyURL}})
+}
+
+// expectTunnel checks that an address is dialed through a proxy that echoes the request.
+func expectTunnel(t *testing.T, policy *Policy, address string) {
+	t.Helper()
+
+	conn, err := policy.DialContext(t.Context(), "tcp", address)
+	if err != nil {
+		t.Fatalf("DialContext(%s) = %v, want a connection", address, err)
+	}
+	defer func() { _ = conn.Close() }()
+
+	got, _ := io.ReadAll(conn)
+	if want := "CONNECT " + address; string(got) != want {
+		t.Errorf("read %q from the tunnel, want %q", got, want)
 	}
 }
 
-func TestFailedConnect(t *testing.T) {
-	behind := func(url string) *Policy { return policy(t, PolicyConfig{Proxy: ProxyConfig{URL: url}}) }
-	for name, c := range map[string]struct{ response, want string }{
-		"403":            {"HTTP/1.1 403 echo\r\n\r\necho", "HTTP 403: an administrator has to allow the host"},
-		"407":            {"HTTP/1.1 407 echo\r\n\r\necho", "HTTP 407: an administrator has to correct the Secret"},
-		"502":            {"HTTP/1.1 502 echo\r\n\r\necho", "HTTP 502: check the URL"},
-		"closed":         {"", "no HTTP response"},
-		"not HTTP":       {"echo\r\n", "no HTTP response"},
-		"endless header": {"HTTP/1.1 200 OK\r\n" + strings.Repeat("A: echo\r\n", MaxHeaderBytes) + "\r\n", "no HTTP response"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			url := startProxy(t, func(conn net.Conn, _ *http.Request) { _, _ = io.WriteString(conn, c.response) })
-			requireProxyError(t.Context(), t, behind(url), c.want)
-		})
-	}
-	t.Run("no response until the context ends", func(t *testing.T) {
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		url := startProxy(t, func(conn net.Conn, _ *http.Request) {
-			cancel()
-			_, _ = io.Copy(io.Discard, conn)
-		})
-		requireProxyError(ctx, t, behind(url), "didn't respond")
-	})
-	t.Run("HTTPS proxy responds only once its certificate is trusted", func(t *testing.T) {
-		server := httptest.NewUnstartedServer(http.NotFoundHandler())
-		server.Config.ErrorLog = log.New(io.Discard, "", 0)
-		server.StartTLS()
-		defer server.Close()
-		p := behind(server.URL)
-		requireProxyError(t.Context(), t, p, "certificate")
-		p.proxy.dial = (&tls.Dialer{Config: server.Client().Transport.(*http.Transport).TLSClientConfig}).DialContext
-		requireProxyError(t.Context(), t, p, "HTTP 404")
-	})
-}
+// expectProxyError checks the error of a connection. It must not quote the proxy, whose text is always "echo".
+func expectProxyError(ctx context.Context, t *testing.T, policy *Policy, want string) {
+	t.Helper()
 
-func TestInvalidProxyFlags(t *testing.T) {
-	for _, c := range []ProxyConfig{
-		{URL: "proxy:3128"}, {URL: "socks5://proxy"}, {URL: "http://user:hunter2@proxy"}, {URL: "http://user:hunter2%@proxy"},
-		{Exceptions: []string{".svc"}}, {URL: "http://proxy", CredentialsDir: t.TempDir()},
-	} {
-		_, err := NewPolicy(PolicyConfig{Proxy: c})
-		if err == nil || !strings.HasPrefix(err.Error(), "--egress-proxy") || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%+v: %v; want an error that names the flag and no password", c, err)
-		}
+	_, err := policy.DialContext(ctx, "tcp", "203.0.113.7:443")
+	if _, ok := errors.AsType[*ProxyError](err); !ok {
+		t.Fatalf("DialContext() = %v, want a ProxyError", err)
+	}
+	if !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "echo") {
+		t.Errorf("DialContext() = %q, want %q and none of the proxy's text", err, want)
 	}
 }
