@@ -16,61 +16,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// schedule is a Planner on a fake clock, and the running task whose interval a test checks.
-type schedule struct {
-	*Planner
-	clock *clocktesting.FakePassiveClock
-	task  Task
-}
-
-func newSchedule() *schedule {
-	clock := clocktesting.NewFakePassiveClock(time.Unix(0, 0))
-	s := &schedule{Planner: &Planner{Clock: clock}, clock: clock, task: polledTask("reconcile", "t-1")}
-	s.Track(s.task)
-
-	return s
-}
-
-func (s *schedule) wait(d time.Duration) {
-	s.clock.SetTime(s.clock.Now().Add(d))
-}
-
-// trackOthers tracks the tasks other-0, other-1 and so on.
-func (s *schedule) trackOthers(count int, agent types.UID, state v1alpha1.TaskState) {
-	for i := range count {
-		other := polledTask(fmt.Sprint("other-", i), fmt.Sprint("t-other-", i))
-		other.AgentID = agent
-		other.State = state
-		s.Track(other)
-	}
-}
-
-// failOtherPoll lets the poll of another task fail, and then forgets that task.
-func (s *schedule) failOtherPoll(agent types.UID, result wire.Result) {
-	s.trackOthers(1, agent, v1alpha1.TaskStateWorking)
-	s.Polled("other-0", s.clock.Now(), result)
-	s.Forget("other-0")
-}
-
-// expectInterval polls the task without a change, and checks the time until its next poll, allowing for jitter.
-func (s *schedule) expectInterval(t *testing.T, want time.Duration) {
-	t.Helper()
-
-	s.Track(s.task)
-	s.Polled(s.task.UID, s.clock.Now(), wire.Result{Outcome: wire.Accepted, Task: &wire.Task{State: s.task.State}})
-
-	got := s.Track(s.task).Sub(s.clock.Now())
-	if (got - want).Abs() > want/10 {
-		t.Errorf("the next poll is after %s, want %s", got, want)
-	}
-}
-
-func tooManyRequests() wire.Result {
-	return wire.Result{Outcome: wire.NotSent, HTTPStatus: http.StatusTooManyRequests, ErrorReturned: true}
-}
-
 func TestIntervalOfATaskThatHasRunForAnHour(t *testing.T) {
-	for name, c := range map[string]struct {
+	for name, tc := range map[string]struct {
 		given func(*schedule)
 		want  time.Duration
 	}{
@@ -168,9 +115,9 @@ func TestIntervalOfATaskThatHasRunForAnHour(t *testing.T) {
 			s := newSchedule()
 			s.wait(time.Hour)
 
-			c.given(s)
+			tc.given(s)
 
-			s.expectInterval(t, c.want)
+			s.expectInterval(t, tc.want)
 		})
 	}
 }
@@ -183,4 +130,62 @@ func TestTenThousandRunningTasksBackOffFromTheStart(t *testing.T) {
 		s.expectInterval(t, min(max(age/2, minPoll), maxPoll))
 		s.wait(time.Second)
 	}
+}
+
+// schedule is a Planner on a fake clock, and the running task whose interval a test checks.
+type schedule struct {
+	*Planner
+	clock *clocktesting.FakePassiveClock
+	task  Task
+}
+
+func newSchedule() *schedule {
+	fakeClock := clocktesting.NewFakePassiveClock(time.Unix(0, 0))
+	s := &schedule{Planner: &Planner{Clock: fakeClock}, clock: fakeClock, task: polledTask("reconcile", "t-1")}
+	s.Track(s.task)
+
+	return s
+}
+
+func (s *schedule) wait(d time.Duration) {
+	s.clock.SetTime(s.clock.Now().Add(d))
+}
+
+// untilNextPoll returns the time until the next poll of the task.
+func (s *schedule) untilNextPoll() time.Duration {
+	return s.Track(s.task).Sub(s.clock.Now())
+}
+
+// trackOthers tracks the tasks other-0, other-1 and so on.
+func (s *schedule) trackOthers(count int, agent types.UID, state v1alpha1.TaskState) {
+	for i := range count {
+		other := polledTask(fmt.Sprint("other-", i), fmt.Sprint("t-other-", i))
+		other.AgentID = agent
+		other.State = state
+		s.Track(other)
+	}
+}
+
+// failOtherPoll lets the poll of another task fail, and then forgets that task.
+func (s *schedule) failOtherPoll(agent types.UID, result wire.Result) {
+	s.trackOthers(1, agent, v1alpha1.TaskStateWorking)
+	s.Polled("other-0", s.clock.Now(), result)
+	s.Forget("other-0")
+}
+
+// expectInterval polls the task without a change, and checks the time until its next poll, allowing for jitter.
+func (s *schedule) expectInterval(t *testing.T, want time.Duration) {
+	t.Helper()
+
+	s.Track(s.task)
+	s.Polled(s.task.UID, s.clock.Now(), wire.Result{Outcome: wire.Accepted, Task: &wire.Task{State: s.task.State}})
+
+	got := s.untilNextPoll()
+	if (got - want).Abs() > want/10 {
+		t.Errorf("the next poll is after %s, want %s", got, want)
+	}
+}
+
+func tooManyRequests() wire.Result {
+	return wire.Result{Outcome: wire.NotSent, HTTPStatus: http.StatusTooManyRequests, ErrorReturned: true}
 }
