@@ -17,133 +17,153 @@ import (
 	"time"
 
 	"github.com/go-logr/logr"
+	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
 	"github.com/delegation-dev/delegation-operator/test/util/child"
 	"github.com/delegation-dev/delegation-operator/test/util/pki"
 )
 
-const patience = 30 * time.Second
+const timeout = 30 * time.Second
 
-// certificate writes a certificate of a serial number, and its key, as a kubelet would replace them.
-func certificate(t *testing.T, dir string, serial int64) {
-	t.Helper()
-	pki.New(t, "push").Issue(t, "push.example.com", func(c *x509.Certificate) { c.SerialNumber = big.NewInt(serial) }).Write(t, dir, "tls")
-}
-
-// start runs a server until the test ends, and returns its address.
-func start(t *testing.T, certDir string) string {
-	t.Helper()
-	address, err := child.FreeAddress(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &push.Server{
-		Address: address,
-		CertDir: certDir,
-		Log:     logr.Discard(),
-		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.WriteHeader(http.StatusAccepted)
-		}),
-	}
-	if s.NeedLeaderElection() {
-		t.Error("the server waits to be elected")
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- s.Start(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		select {
-		case err := <-ended:
-			if err != nil {
-				t.Error(err)
-			}
-		case <-time.After(patience):
-			t.Error("the server does not end")
-		}
-	})
-	within(t, func() bool {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-		if err == nil {
-			_ = conn.Close()
-		}
-		return err == nil
-	})
-	return address
-}
-
-func within(t *testing.T, holds func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("waited %s in vain", patience)
-		}
+func TestServerRunsWithoutBeingTheLeader(t *testing.T) {
+	if new(push.Server).NeedLeaderElection() {
+		t.Error("NeedLeaderElection() = true, want false")
 	}
 }
 
-func TestCertificatesAreReadAgain(t *testing.T) {
+func TestServerReloadsItsCertificate(t *testing.T) {
 	dir := t.TempDir()
-	certificate(t, dir, 1)
-	address := start(t, dir)
-	serial := func() int64 {
-		// The test checks only which certificate is served.
-		dialer := &tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}
-		conn, err := dialer.DialContext(t.Context(), "tcp", address)
-		if err != nil {
-			return 0
-		}
-		defer func() { _ = conn.Close() }()
-		return conn.(*tls.Conn).ConnectionState().PeerCertificates[0].SerialNumber.Int64()
-	}
-	within(t, func() bool { return serial() == 1 })
-	certificate(t, dir, 2)
-	within(t, func() bool { return serial() == 2 })
+	writeCertificate(t, dir, 1)
+	address := startServer(t, dir)
+	waitFor(t, "the first certificate", func() bool { return servedSerial(t, address) == 1 })
+
+	writeCertificate(t, dir, 2)
+
+	waitFor(t, "the second certificate", func() bool { return servedSerial(t, address) == 2 })
 }
 
-func TestPlainHTTP(t *testing.T) {
-	address := start(t, "")
+func TestServerWithoutACertificateServesPlainHTTP(t *testing.T) {
+	address := startServer(t, "")
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+address+"/", http.NoBody)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	_ = resp.Body.Close()
+
 	if resp.StatusCode != http.StatusAccepted {
-		t.Errorf("status %d", resp.StatusCode)
+		t.Errorf("status = %d, want 202", resp.StatusCode)
 	}
 }
 
-// The server disconnects a client that sends its headers slowly.
-func TestASlowSenderIsCutOff(t *testing.T) {
-	address := start(t, "")
-	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", address)
+func TestServerDisconnectsAClientThatSendsItsHeaderSlowly(t *testing.T) {
+	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", startServer(t, ""))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
+	if err := conn.SetReadDeadline(time.Now().Add(timeout)); err != nil {
+		t.Fatal(err)
+	}
+
 	if _, err := io.WriteString(conn, "POST / HTTP/1.1\r\nHost: a\r\nX-"); err != nil {
 		t.Fatal(err)
 	}
-	if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
-		t.Fatal(err)
-	}
+
 	// Only the end of the connection matters, not the response.
-	if _, err := io.ReadAll(conn); errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("the connection was still open after %s", patience)
+	_, err = io.ReadAll(conn)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the connection is still open after %s, want it closed", timeout)
 	}
 }
 
-func TestServersThatCantStart(t *testing.T) {
-	for _, s := range []*push.Server{
-		{Address: "127.0.0.1:-1", Log: logr.Discard()},
-		{Address: "127.0.0.1:0", CertDir: t.TempDir(), Log: logr.Discard()},
+func TestServerFailsToStart(t *testing.T) {
+	for name, server := range map[string]*push.Server{
+		"with an invalid port":                {Address: "127.0.0.1:-1", Log: logr.Discard()},
+		"with an empty certificate directory": {Address: "127.0.0.1:0", CertDir: t.TempDir(), Log: logr.Discard()},
 	} {
-		if err := s.Start(t.Context()); err == nil {
-			t.Errorf("%+v starts", s)
-		}
+		t.Run(name, func(t *testing.T) {
+			if err := server.Start(t.Context()); err == nil {
+				t.Error("Start() = nil, want an error")
+			}
+		})
 	}
+}
+
+// startServer runs a server until the test ends, and returns its address.
+func startServer(t *testing.T, certDir string) string {
+	t.Helper()
+
+	address, err := child.FreeAddress(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &push.Server{
+		Address: address,
+		CertDir: certDir,
+		Log:     logr.Discard(),
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusAccepted) }),
+	}
+
+	stopped := make(chan error, 1)
+	go func() { stopped <- server.Start(t.Context()) }()
+	t.Cleanup(func() {
+		select {
+		case err := <-stopped:
+			if err != nil {
+				t.Errorf("Start() = %v, want nil", err)
+			}
+		case <-time.After(timeout):
+			t.Errorf("the server still runs %s after its context ended", timeout)
+		}
+	})
+
+	waitFor(t, "the server to listen", func() bool {
+		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", address)
+		if err != nil {
+			return false
+		}
+		_ = conn.Close()
+		return true
+	})
+	return address
+}
+
+func waitFor(t *testing.T, what string, condition func() bool) {
+	t.Helper()
+
+	err := wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, timeout, true, func(context.Context) (bool, error) {
+		return condition(), nil
+	})
+	if err != nil {
+		t.Fatalf("waiting for %s: %v", what, err)
+	}
+}
+
+// writeCertificate writes a certificate and its key, as a kubelet would replace them.
+func writeCertificate(t *testing.T, dir string, serial int64) {
+	t.Helper()
+
+	setSerial := func(c *x509.Certificate) { c.SerialNumber = big.NewInt(serial) }
+	pki.New(t, "push").Issue(t, "push.example.com", setSerial).Write(t, dir, "tls")
+}
+
+// servedSerial returns the serial number of the server's certificate, or 0 if the handshake fails.
+func servedSerial(t *testing.T, address string) int64 {
+	t.Helper()
+
+	// The test checks only which certificate is served.
+	dialer := &tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}
+	conn, err := dialer.DialContext(t.Context(), "tcp", address)
+	if err != nil {
+		return 0
+	}
+	defer func() { _ = conn.Close() }()
+
+	return conn.(*tls.Conn).ConnectionState().PeerCertificates[0].SerialNumber.Int64()
 }

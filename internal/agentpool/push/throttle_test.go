@@ -17,17 +17,27 @@ import (
 
 func TestChattyAgentCausesFewWritesAndItsLastPushIsPassedOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const pushes = 1200 // in one minute
 		var throttle push.Throttle
-		var pushes, writes, passedOn atomic.Int32
-		for range 1200 { // one minute
-			time.Sleep(50 * time.Millisecond)
-			pushes.Add(1)
-			throttle.Plan("books", mine, func() { writes.Add(1); passedOn.Store(pushes.Load()) })
+		var received, writes, passedOn atomic.Int32
+		write := func() {
+			writes.Add(1)
+			passedOn.Store(received.Load())
+		}
+
+		for range pushes {
+			time.Sleep(time.Minute / pushes)
+			received.Add(1)
+			throttle.Plan("books", knownUID, write)
 		}
 		time.Sleep(15 * time.Second)
 		synctest.Wait()
-		if writes.Load() > 9 || passedOn.Load() != pushes.Load() {
-			t.Errorf("%d writes passed on %d of %d pushes; want at most 9 writes for all", writes.Load(), passedOn.Load(), pushes.Load())
+
+		if got := writes.Load(); got > 9 {
+			t.Errorf("got %d writes, want at most 9", got)
+		}
+		if got := passedOn.Load(); got != pushes {
+			t.Errorf("the last write followed push %d, want push %d", got, pushes)
 		}
 	})
 }
@@ -35,15 +45,20 @@ func TestChattyAgentCausesFewWritesAndItsLastPushIsPassedOn(t *testing.T) {
 func TestPushesOfOneNamespaceDelayNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var throttle push.Throttle
-		var flooding, other atomic.Int32
+		var floodingWrites, otherWrites atomic.Int32
 		for i := range 1000 {
-			throttle.Plan("flooding", types.UID(fmt.Sprint(i)), func() { flooding.Add(1) })
+			throttle.Plan("flooding", types.UID(fmt.Sprint(i)), func() { floodingWrites.Add(1) })
 		}
-		throttle.Plan("other", mine, func() { other.Add(1) })
+
+		throttle.Plan("other", knownUID, func() { otherWrites.Add(1) })
 		time.Sleep(time.Second)
 		synctest.Wait()
-		if flooding.Load() > 110 || other.Load() != 1 {
-			t.Errorf("%d and %d writes in the first second; want at most 110, and 1", flooding.Load(), other.Load())
+
+		if got := floodingWrites.Load(); got > 110 {
+			t.Errorf("the flooding namespace got %d writes in a second, want at most 110", got)
+		}
+		if got := otherWrites.Load(); got != 1 {
+			t.Errorf("the other namespace got %d writes, want 1", got)
 		}
 	})
 }
