@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -14,7 +15,10 @@ import (
 	"weak"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/google/go-cmp/cmp"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/clock"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
@@ -57,7 +61,9 @@ func TestWrittenMessageIsCollectedWhileTheAgentHangs(t *testing.T) {
 				if content.Value() != nil {
 					t.Error("the parts are still reachable")
 				}
-				if result := <-done; result.Code != wire.CodeTimeout {
+
+				result := <-done
+				if result.Code != wire.CodeTimeout {
 					t.Errorf("got %s %s, want the call to hang until its deadline", result.Outcome, result.Code)
 				}
 			})
@@ -71,8 +77,15 @@ func TestOnlyRetainedMessageIsResentWithoutPushOffer(t *testing.T) {
 		wantRequests int32
 		wantOutcome  wire.Outcome
 	}{
-		"retained": {wantRequests: 2, wantOutcome: wire.Refused},
-		"dropped":  {options: agentclient.SendOptions{OnWritten: func() {}}, wantRequests: 1, wantOutcome: wire.NotSent},
+		"a retained message is sent again": {
+			wantRequests: 2,
+			wantOutcome:  wire.Refused,
+		},
+		"a dropped message is reported as not sent": {
+			options:      agentclient.SendOptions{OnWritten: func() {}},
+			wantRequests: 1,
+			wantOutcome:  wire.NotSent,
+		},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -89,15 +102,107 @@ func TestOnlyRetainedMessageIsResentWithoutPushOffer(t *testing.T) {
 				t.Errorf("got %s after %d requests, want %s after %d", got.Outcome, requests.Load(), tc.wantOutcome, tc.wantRequests)
 			}
 			if len(request.Message.Parts) != 1 || request.Config != nil {
-				t.Errorf("the caller's request was modified: %+v", request)
+				t.Errorf("the caller's request is %+v, want it unchanged", request)
 			}
 		})
 	}
 }
 
+func TestPushOfferLeavesTheOriginalRequestUnchanged(t *testing.T) {
+	offer := &a2a.PushConfig{URL: "https://push.example.com/6f0c"}
+	request := &a2a.SendMessageRequest{
+		Message: &a2a.Message{ID: "m-1"},
+		Config:  &a2a.SendMessageConfig{AcceptedOutputModes: []string{"text/csv"}},
+	}
+
+	got := withPush(request, offer)
+
+	want := &a2a.SendMessageConfig{AcceptedOutputModes: []string{"text/csv"}, PushConfig: offer}
+	if diff := cmp.Diff(want, got.Config); diff != "" {
+		t.Errorf("unexpected configuration (-want +got):\n%s", diff)
+	}
+	if got.Message != request.Message {
+		t.Errorf("Message = %p, want the original %p", got.Message, request.Message)
+	}
+	if request.Config.PushConfig != nil {
+		t.Errorf("the original request has the offer %+v, want none", request.Config.PushConfig)
+	}
+}
+
+func TestAgentThatRefusedPush(t *testing.T) {
+	tests := map[string]struct {
+		change    func(*v1alpha1.RemoteAgent)
+		wantOffer bool
+	}{
+		"gets no further offer": {
+			change: func(*v1alpha1.RemoteAgent) {},
+		},
+		"gets an offer when its card changes": {
+			change:    func(ra *v1alpha1.RemoteAgent) { ra.Status.Card.Version = "1.0.1" },
+			wantOffer: true,
+		},
+		"gets an offer when its RemoteAgent is recreated": {
+			change:    func(ra *v1alpha1.RemoteAgent) { ra.UID = "uid-2" },
+			wantOffer: true,
+		},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{UID: "uid-1", Generation: 1}}
+			ra.Spec.Updates.Mode = v1alpha1.UpdatesAuto
+			ra.Status.Card = &v1alpha1.CardStatus{PushNotifications: true, Version: "1.0.0"}
+			pool := New(Config{})
+			agent, _ := pool.connectTo(t.Context(), ra, &v1alpha1.Delegation{})
+			agent.recordRefusedPush(t.Context())
+
+			tc.change(ra)
+			agent, _ = pool.connectTo(t.Context(), ra, &v1alpha1.Delegation{})
+
+			if agent.canPush != tc.wantOffer {
+				t.Errorf("canPush = %t, want %t", agent.canPush, tc.wantOffer)
+			}
+		})
+	}
+}
+
+// A ping that began before a caller asked says nothing about the agent now.
+func TestCallersShareOnlyPingsThatBeginAfterTheyAsk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		// The agent takes a second to respond. It is up for the first ping, and down afterward.
+		var pings atomic.Int32
+		agent := newServedAgent(t, false, func(w http.ResponseWriter, _ *http.Request) {
+			time.Sleep(time.Second)
+			number := pings.Add(1)
+			if number > 1 {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+		})
+		agent.pool.Clock = clock.RealClock{}
+
+		foundUp := make([]bool, 5)
+		var callers sync.WaitGroup
+		for i := range foundUp {
+			callers.Go(func() {
+				result := agent.Ping(t.Context(), agentclient.CallOptions{})
+				foundUp[i] = result.ServerResponded()
+			})
+			time.Sleep(time.Millisecond)
+		}
+		callers.Wait()
+
+		if diff := cmp.Diff([]bool{true, false, false, false, false}, foundUp); diff != "" {
+			t.Errorf("callers that found the agent up (-want +got):\n%s", diff)
+		}
+		if got := pings.Load(); got != 2 {
+			t.Errorf("got %d pings, want one for the first caller and one for all others", got)
+		}
+	})
+}
+
 // newServedAgent returns an Agent whose calls go to an in-memory server.
 func newServedAgent(t *testing.T, canPush bool, handler http.HandlerFunc) *Agent {
 	t.Helper()
+
 	client, err := agentclient.New(agentclient.Config{
 		Network:   agentclient.Network{DialContext: pipe.Serve(t, handler)},
 		Interface: v1alpha1.AgentInterface{URL: "http://finance.example.com/a2a"},
@@ -114,6 +219,7 @@ func newServedAgent(t *testing.T, canPush bool, handler http.HandlerFunc) *Agent
 
 func newToken(t *testing.T) record.Token {
 	t.Helper()
+
 	d := &v1alpha1.Delegation{}
 	d.ResourceVersion = "1"
 	attempt := record.Attempt{Number: 1, Holder: "test", Deadline: time.Now().Add(time.Minute), Body: "sha256:0"}
