@@ -67,20 +67,33 @@ func TestAnAcceptedJobClosesTheBreakerAndWakesTheQueue(t *testing.T) {
 	})
 }
 
-func TestWhatAPassedPingCloses(t *testing.T) {
+func TestAnAcceptedTrialOpensTheLaneBeforeItIsReleased(t *testing.T) {
+	inBubble(t, Limits{Sends: 4}, func(f *fixture) {
+		f.fail("a1", "a2", "a3")
+		f.request("a4", "a5")
+		f.sleep(time.Minute)
+		f.expectVerdict("a5", Admitted)
+
+		f.RecordAcceptance(f.job("a5"))
+
+		f.expectVerdict("a4", Admitted)
+	})
+}
+
+func TestAPassedPing(t *testing.T) {
 	tests := map[string]struct {
 		open func(*fixture)
 		want Verdict
 	}{
-		"a breaker that a failed ping has opened": {
+		"closes a breaker that a failed ping has opened": {
 			open: func(f *fixture) { f.RecordPing(f.job("a1"), false) },
 			want: Admitted,
 		},
-		"not one that failed messages have opened": {
+		"doesn't close one that failed messages have opened": {
 			open: func(f *fixture) { f.fail("a1", "a2", "a3") },
 			want: BreakerOpen,
 		},
-		"not one that was open before a restart": {
+		"doesn't close one that was open before a restart": {
 			open: func(f *fixture) { f.RestoreOpenBreaker(f.job("a1")) },
 			want: BreakerOpen,
 		},
