@@ -9,17 +9,33 @@ import (
 	"time"
 )
 
-func TestPausesGrowFromMinToMax(t *testing.T) {
-	const s = time.Second
-	p := Policy{Min: 2 * s, Max: 30 * s}
-	for failures, want := range map[int]time.Duration{0: 2 * s, 1: 2 * s, 2: 4 * s, 4: 16 * s, 5: 30 * s, math.MaxInt: 30 * s} {
-		if got := p.AfterFailures(failures); got != want {
-			t.Errorf("after %d failures: %s, want %s", failures, got, want)
+func TestPauseDoublesWithEachFailureFromMinToMax(t *testing.T) {
+	policy := Policy{Min: 2 * time.Second, Max: 30 * time.Second}
+
+	for failures, want := range map[int]time.Duration{
+		0:           2 * time.Second,
+		1:           2 * time.Second,
+		2:           4 * time.Second,
+		4:           16 * time.Second,
+		5:           30 * time.Second,
+		math.MaxInt: 30 * time.Second,
+	} {
+		if got := policy.AfterFailures(failures); got != want {
+			t.Errorf("AfterFailures(%d) = %s, want %s", failures, got, want)
 		}
 	}
-	for elapsed, want := range map[time.Duration]time.Duration{0: 2 * s, 10 * s: 5 * s, time.Hour: 30 * s} {
-		if got := p.AfterWaiting(elapsed); got != want {
-			t.Errorf("after waiting for %s: %s, want %s", elapsed, got, want)
+}
+
+func TestPauseIsHalfOfTheElapsedTimeFromMinToMax(t *testing.T) {
+	policy := Policy{Min: 2 * time.Second, Max: 30 * time.Second}
+
+	for elapsed, want := range map[time.Duration]time.Duration{
+		0:                2 * time.Second,
+		10 * time.Second: 5 * time.Second,
+		time.Hour:        30 * time.Second,
+	} {
+		if got := policy.AfterWaiting(elapsed); got != want {
+			t.Errorf("AfterWaiting(%s) = %s, want %s", elapsed, got, want)
 		}
 	}
 }
