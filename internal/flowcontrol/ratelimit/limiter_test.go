@@ -6,6 +6,7 @@ package ratelimit
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -17,71 +18,72 @@ import (
 // interval is the time between two requests at a limit of 60 per minute.
 const interval = time.Minute / 54
 
-func spend(t *testing.T, caller *Caller) time.Time {
-	t.Helper()
-	if err := caller.Spend(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	return time.Now()
-}
-
 func TestRequestsStayWithinTheLimit(t *testing.T) {
 	for _, limit := range []int{1, 30, 600, 601, 12_000} {
-		synctest.Test(t, func(t *testing.T) {
-			caller := NewLimiter(limit).NewCaller("books")
-			times := []time.Time{time.Now()} // the last request of the previous leader
-			for range 3 * limit {
-				times = append(times, spend(t, caller))
-			}
-
-			for i := 1; i < len(times); i++ {
-				if i >= limit && times[i].Sub(times[i-limit]) <= time.Minute {
-					t.Fatalf("limit %d: request %d is one too many for its minute", limit, i)
-				}
-				if gap := times[i].Sub(times[i-1]); limit <= maxEvenLimit && gap <= time.Minute/time.Duration(limit) {
-					t.Fatalf("limit %d: request %d follows after only %s", limit, i, gap)
-				}
-			}
-			if took := time.Since(times[0]); (took - 200*time.Second).Abs() > 2*time.Second {
-				t.Errorf("limit %d: three minutes' worth of requests took %s, want 200s", limit, took)
-			}
-		})
-	}
-}
-
-func TestTokenThatIsNotSpentImmediately(t *testing.T) {
-	cases := map[string]func(t *testing.T, holder, other *Caller) (got, want time.Duration){
-		"counts from its request": func(t *testing.T, holder, other *Caller) (got, want time.Duration) {
-			time.Sleep(time.Second)
-			sent := spend(t, holder)
-			return spend(t, other).Sub(sent), interval
-		},
-		"expires, and its holder needs another": func(t *testing.T, holder, other *Caller) (got, want time.Duration) {
-			granted := time.Now()
-			spend(t, other)
-			return spend(t, holder).Sub(granted), 2 * interval
-		},
-		"is passed on when it is released": func(t *testing.T, holder, other *Caller) (got, want time.Duration) {
-			granted := time.Now()
-			holder.Release()
-			return spend(t, other).Sub(granted), 0
-		},
-	}
-	for name, play := range cases {
-		t.Run(name, func(t *testing.T) {
+		t.Run(fmt.Sprint(limit, " per minute"), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				limiter := NewLimiter(60)
-				holder := limiter.NewCaller("books")
-				if err := holder.Acquire(t.Context(), fair.ForMessage); err != nil {
-					t.Fatal(err)
+				caller := NewLimiter(limit).NewCaller("books")
+				times := []time.Time{time.Now()} // the last request of the previous leader
+
+				for range 3 * limit {
+					times = append(times, spend(t, caller))
 				}
 
-				if got, want := play(t, holder, limiter.NewCaller("travel")); got != want {
-					t.Errorf("the request was made after %s, want %s", got, want)
+				requireAtMost(t, times, limit, time.Minute)
+				if limit <= maxEvenLimit {
+					requireAtMost(t, times, 1, time.Minute/time.Duration(limit))
+				}
+				if took := time.Since(times[0]); (took - 200*time.Second).Abs() > 2*time.Second {
+					t.Errorf("three minutes' worth of requests took %s, want 200s", took)
 				}
 			})
 		})
 	}
+}
+
+func TestTokenThatIsSpentLateCountsFromItsRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limiter := NewLimiter(60)
+		holder := newTokenHolder(t, limiter)
+
+		time.Sleep(time.Second)
+		first := spend(t, holder)
+		second := spend(t, limiter.NewCaller("travel"))
+
+		if got := second.Sub(first); got != interval {
+			t.Errorf("the next request followed after %s, want %s", got, interval)
+		}
+	})
+}
+
+func TestUnspentTokenExpiresAndItsHolderNeedsAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limiter := NewLimiter(60)
+		holder := newTokenHolder(t, limiter)
+		granted := time.Now()
+
+		spend(t, limiter.NewCaller("travel"))
+		spent := spend(t, holder)
+
+		if got := spent.Sub(granted); got != 2*interval {
+			t.Errorf("the holder's request was made after %s, want %s", got, 2*interval)
+		}
+	})
+}
+
+func TestReleasedTokenIsPassedOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limiter := NewLimiter(60)
+		holder := newTokenHolder(t, limiter)
+		granted := time.Now()
+
+		holder.Release()
+		spent := spend(t, limiter.NewCaller("travel"))
+
+		if got := spent.Sub(granted); got != 0 {
+			t.Errorf("the other request was made after %s, want no delay", got)
+		}
+	})
 }
 
 func TestUrgentCallersGoFirst(t *testing.T) {
@@ -112,22 +114,68 @@ func TestTimeoutStopsDuringTheWaitForAToken(t *testing.T) {
 		second := spend(t, caller)
 		<-ctx.Done()
 
-		if left := time.Since(second); left != 20*time.Second || !errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
-			t.Errorf("the second request had %s and ended with %q, want 20s and a timeout", left, context.Cause(ctx))
+		if got := time.Since(second); got != 20*time.Second {
+			t.Errorf("the second request had %s, want 20s", got)
+		}
+		if err := context.Cause(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Cause() = %v, want %v", err, context.DeadlineExceeded)
 		}
 	})
 }
 
 func TestPauseFollowsRetryAfter(t *testing.T) {
-	for retryAfter, want := range map[time.Duration]time.Duration{0: defaultPause, 10 * time.Second: 10 * time.Second, time.Hour: maxPause} {
-		synctest.Test(t, func(t *testing.T) {
-			limiter := NewLimiter(60)
-			limiter.NewCaller("books").Pause(retryAfter)
-			limiter.NewCaller("books").Pause(time.Second) // doesn't shorten the pause
+	tests := map[string]struct {
+		retryAfter time.Duration
+		want       time.Duration
+	}{
+		"the default applies without a value": {want: defaultPause},
+		"a short value is respected":          {retryAfter: 10 * time.Second, want: 10 * time.Second},
+		"a long value is capped":              {retryAfter: time.Hour, want: maxPause},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				limiter := NewLimiter(60)
 
-			if got := limiter.NewCaller("books").RemainingPause(); got != want {
-				t.Errorf("Retry-After %s pauses for %s, want %s", retryAfter, got, want)
-			}
+				limiter.NewCaller("books").Pause(tc.retryAfter)
+				limiter.NewCaller("books").Pause(time.Second) // doesn't shorten the pause
+
+				if got := limiter.NewCaller("books").RemainingPause(); got != tc.want {
+					t.Errorf("RemainingPause() = %s, want %s", got, tc.want)
+				}
+			})
 		})
+	}
+}
+
+// spend waits for a token, and returns the time of the request.
+func spend(t *testing.T, caller *Caller) time.Time {
+	t.Helper()
+
+	if err := caller.Spend(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return time.Now()
+}
+
+// newTokenHolder returns a caller that has acquired a token and hasn't spent it.
+func newTokenHolder(t *testing.T, limiter *Limiter) *Caller {
+	t.Helper()
+
+	holder := limiter.NewCaller("books")
+	if err := holder.Acquire(t.Context(), fair.ForMessage); err != nil {
+		t.Fatal(err)
+	}
+	return holder
+}
+
+// requireAtMost checks that no window contains more than limit requests.
+func requireAtMost(t *testing.T, times []time.Time, limit int, window time.Duration) {
+	t.Helper()
+
+	for i := limit; i < len(times); i++ {
+		if span := times[i].Sub(times[i-limit]); span <= window {
+			t.Fatalf("requests %d to %d were made within %s, want at most %d in %s", i-limit, i, span, limit, window)
+		}
 	}
 }
