@@ -14,60 +14,112 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 )
 
-type fakeBudgetedReconciler struct {
-	bytes     int
-	postponed sync.Map
-}
-
-func (f *fakeBudgetedReconciler) EstimateReconcileBytes(types.NamespacedName) int { return f.bytes }
-func (f *fakeBudgetedReconciler) ReleaseWhilePostponed(name types.NamespacedName) {
-	f.postponed.Store(name, true)
-}
-
 func TestNamespaceWhoseReconcilesHangLeavesWorkersForOthers(t *testing.T) {
-	const workers, objects = 8, 20
-	for name, c := range map[string]struct{ bytes, running int }{
-		"small objects get a quarter of the workers": {0, workers / workerShares},
-		"large objects get fewer":                    {MaxBytesPerNamespace, 1},
-	} {
+	const (
+		workerCount = 8
+		objects     = 20
+	)
+
+	tests := map[string]struct {
+		objectBytes int
+		wantRunning int
+	}{
+		"small objects get a quarter of the workers": {wantRunning: workerCount / workerShares},
+		"large objects get fewer":                    {objectBytes: MaxBytesPerNamespace, wantRunning: 1},
+	}
+	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var mu sync.Mutex
-				reconciles, webhook := map[string]int{}, make(chan struct{})
-				reconciler := &fakeBudgetedReconciler{bytes: c.bytes}
-				work := FairOptions(workers, reconciler).NewQueue("", workqueue.DefaultTypedControllerRateLimiter[ctrl.Request]()).(*fairQueue)
-				defer work.ShutDown()
-				for range workers {
-					go func() {
-						for req, _, isOver := work.GetWithPriority(); !isOver; req, _, isOver = work.GetWithPriority() {
-							mu.Lock()
-							reconciles[req.Namespace]++
-							mu.Unlock()
-							if req.Namespace == "hangs" {
-								<-webhook
-							}
-							work.Done(req)
-						}
-					}()
-				}
-				for _, namespace := range []string{"hangs", "other"} {
-					for n := range objects {
-						work.Add(ctrl.Request{NamespacedName: types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(n)}})
+				reconciler := newFakeReconciler(tc.objectBytes)
+				queue := startWorkers(t, workerCount, reconciler)
+
+				for _, namespace := range []string{hangingNamespace, "other"} {
+					for i := range objects {
+						queue.Add(ctrl.Request{NamespacedName: types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(i)}})
 						synctest.Wait()
 					}
 				}
 
-				if synctest.Wait(); reconciles["hangs"] != c.running || reconciles["other"] != objects {
-					t.Errorf("reconciles: %v, want %d that hang and all of the other namespace", reconciles, c.running)
+				reconciler.expectStarted(t, hangingNamespace, tc.wantRunning)
+				reconciler.expectStarted(t, "other", objects)
+				last := types.NamespacedName{Namespace: hangingNamespace, Name: fmt.Sprint(objects - 1)}
+				if _, ok := reconciler.postponed.Load(last); !ok {
+					t.Errorf("ReleaseWhilePostponed wasn't called for %s, which waits for a worker", last)
 				}
-				if _, ok := reconciler.postponed.Load(types.NamespacedName{Namespace: "hangs", Name: fmt.Sprint(objects - 1)}); !ok {
-					t.Error("an object that waits for its reconcile keeps its slot at the agent")
-				}
-				close(webhook)
-				if synctest.Wait(); reconciles["hangs"] != objects {
-					t.Errorf("%d of %d objects got their reconcile", reconciles["hangs"], objects)
-				}
+
+				close(reconciler.resume)
+				synctest.Wait()
+
+				reconciler.expectStarted(t, hangingNamespace, objects)
 			})
 		})
 	}
+}
+
+const hangingNamespace = "hangs"
+
+// fakeReconciler counts the reconciles of each namespace. Those of hangingNamespace block until resume is closed.
+type fakeReconciler struct {
+	objectBytes int
+	resume      chan struct{}
+	postponed   sync.Map
+
+	mu      sync.Mutex
+	started map[string]int
+}
+
+func newFakeReconciler(objectBytes int) *fakeReconciler {
+	return &fakeReconciler{objectBytes: objectBytes, resume: make(chan struct{}), started: map[string]int{}}
+}
+
+func (r *fakeReconciler) EstimateReconcileBytes(types.NamespacedName) int {
+	return r.objectBytes
+}
+
+func (r *fakeReconciler) ReleaseWhilePostponed(name types.NamespacedName) {
+	r.postponed.Store(name, true)
+}
+
+func (r *fakeReconciler) reconcile(req ctrl.Request) {
+	r.mu.Lock()
+	r.started[req.Namespace]++
+	r.mu.Unlock()
+
+	if req.Namespace == hangingNamespace {
+		<-r.resume
+	}
+}
+
+func (r *fakeReconciler) expectStarted(t *testing.T, namespace string, want int) {
+	t.Helper()
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	if got := r.started[namespace]; got != want {
+		t.Errorf("%d reconciles have started in the namespace %q, want %d", got, namespace, want)
+	}
+}
+
+// startWorkers returns a queue whose workers run until the test ends.
+func startWorkers(t *testing.T, count int, reconciler *fakeReconciler) *fairQueue {
+	t.Helper()
+
+	queue := FairOptions(count, reconciler).NewQueue("", workqueue.DefaultTypedControllerRateLimiter[ctrl.Request]()).(*fairQueue)
+	t.Cleanup(queue.ShutDown)
+
+	for range count {
+		go func() {
+			for {
+				req, _, shutDown := queue.GetWithPriority()
+				if shutDown {
+					return
+				}
+
+				reconciler.reconcile(req)
+				queue.Done(req)
+			}
+		}()
+	}
+	return queue
 }
