@@ -15,48 +15,102 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 )
 
+const responseBytes = 1 << 20
+
 func TestBudgetOfUnwrittenResponses(t *testing.T) {
-	var budgets Budgets
-	count := 0
-	fill := func(namespace string, canBeFetched bool) (bytes int) {
-		for ; budgets.ReserveUnwritten(types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(count)}, 1<<20, canBeFetched); count++ {
-			bytes += 1 << 20
-		}
-		return bytes
+	tests := map[string]struct {
+		given     func(*Budgets)
+		fetchable bool
+		wantBytes int
+	}{
+		"responses that a poll can fetch get half of the namespace's share": {
+			given:     func(*Budgets) {},
+			fetchable: true,
+			wantBytes: maxUnwrittenPerNamespace / 2,
+		},
+		"other responses get the rest of the share": {
+			given:     func(b *Budgets) { fillUnwritten(b, "books", "earlier", true) },
+			wantBytes: maxUnwrittenPerNamespace / 2,
+		},
+		"a release frees its bytes": {
+			given: func(b *Budgets) {
+				for _, namespace := range []string{"travel", "sales", "legal", "hr", "books"} {
+					fillUnwritten(b, namespace, "earlier", false)
+				}
+				b.ReleaseUnwritten(types.NamespacedName{Namespace: "travel", Name: "earlier-0"})
+			},
+			wantBytes: responseBytes,
+		},
 	}
-	if got := fill("books", true); got != maxUnwrittenPerNamespace/2 {
-		t.Errorf("responses that a poll can fetch got %d bytes, want half of the share", got)
-	}
-	if got := fill("books", false); got != maxUnwrittenPerNamespace/2 {
-		t.Errorf("the other responses got %d bytes, want the rest of the share", got)
-	}
-	if got := fill("travel", false) + fill("sales", false) + fill("legal", false); got != maxUnwritten-maxUnwrittenPerNamespace {
-		t.Errorf("the other namespaces got %d bytes, want the rest of the budget", got)
-	}
-	budgets.ReleaseUnwritten(types.NamespacedName{Namespace: "books", Name: "0"})
-	if got := fill("legal", false); got != 1<<20 {
-		t.Errorf("a release has freed %d bytes", got)
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			var budgets Budgets
+			tc.given(&budgets)
+
+			got := fillUnwritten(&budgets, "books", "job", tc.fetchable)
+
+			if got != tc.wantBytes {
+				t.Errorf("reserved %d bytes, want %d", got, tc.wantBytes)
+			}
+		})
 	}
 }
 
-func TestWritesOfANamespaceAreLimited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var budgets Budgets
-		await := func(namespace string, n int) error {
-			return budgets.AcquireWrite(t.Context(), types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(n)}, fair.ForMessage)
+func TestOtherNamespacesGetTheRestOfTheBudgetOfUnwrittenResponses(t *testing.T) {
+	var budgets Budgets
+	fillUnwritten(&budgets, "books", "job", false)
+
+	var got int
+	for _, namespace := range []string{"travel", "sales", "legal"} {
+		got += fillUnwritten(&budgets, namespace, "job", false)
+	}
+
+	if want := maxUnwritten - maxUnwrittenPerNamespace; got != want {
+		t.Errorf("reserved %d bytes, want %d", got, want)
+	}
+}
+
+func TestWhileAllWritesOfANamespaceHang(t *testing.T) {
+	tests := map[string]struct {
+		namespace string
+		oneEnds   bool
+		wantErr   error
+	}{
+		"another namespace gets a permit":             {namespace: "travel"},
+		"a further write times out":                   {namespace: "books", wantErr: errNoWritePermit},
+		"a further write gets a permit when one ends": {namespace: "books", oneEnds: true},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var budgets Budgets
+				for i := range maxWritesPerNamespace {
+					hanging := types.NamespacedName{Namespace: "books", Name: fmt.Sprint(i)}
+					if err := budgets.AcquireWrite(t.Context(), hanging, fair.ForMessage); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if tc.oneEnds {
+					time.AfterFunc(time.Second, func() { budgets.ReleaseWrite(types.NamespacedName{Namespace: "books", Name: "0"}) })
+				}
+
+				err := budgets.AcquireWrite(t.Context(), types.NamespacedName{Namespace: tc.namespace, Name: "further"}, fair.ForMessage)
+
+				if !errors.Is(err, tc.wantErr) {
+					t.Errorf("AcquireWrite() = %v, want %v", err, tc.wantErr)
+				}
+			})
+		})
+	}
+}
+
+// fillUnwritten reserves responses for prefix-0, prefix-1 and so on until one is refused, and returns their total size.
+func fillUnwritten(budgets *Budgets, namespace, prefix string, fetchable bool) int {
+	for count := 0; ; count++ {
+		name := types.NamespacedName{Namespace: namespace, Name: fmt.Sprintf("%s-%d", prefix, count)}
+		reserved := budgets.ReserveUnwritten(name, responseBytes, fetchable)
+		if !reserved {
+			return count * responseBytes
 		}
-		for n := range maxWritesPerNamespace {
-			_ = await("books", n)
-		}
-		if err := await("travel", 0); err != nil {
-			t.Errorf("another namespace: %v", err)
-		}
-		if err := await("books", 100); !errors.Is(err, errNoWritePermit) {
-			t.Errorf("a further write while all others hang: %v", err)
-		}
-		time.AfterFunc(time.Second, func() { budgets.ReleaseWrite(types.NamespacedName{Namespace: "books", Name: "0"}) })
-		if err := await("books", 101); err != nil {
-			t.Errorf("a further write after one has ended: %v", err)
-		}
-	})
+	}
 }

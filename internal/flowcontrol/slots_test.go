@@ -13,43 +13,40 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/workers"
 )
 
-// fillSlots starts calls that get no response until one has to queue, and returns how many it has started.
-func fillSlots(budgets *Budgets, namespace string, slot Slot) int {
-	budgets.Wake = func(types.NamespacedName) {}
-
-	for started := 0; ; started++ {
-		name := types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(slot, started)}
-		if !budgets.TryAcquireSlot(name, slot) {
-			return started
-		}
-		if slot.MessageBytes > 0 {
-			budgets.ReleaseMessage(name, slot.MessageBytes)
-		}
-	}
-}
-
 func TestWaitingSendsLeaveRoomForOtherClasses(t *testing.T) {
-	for _, s := range []struct {
-		name                    string
-		maxInFlight, namespaces int
-		want                    [3]int
+	type slots struct {
+		jobs       int
+		replies    int
+		shortCalls int
+	}
+
+	tests := map[string]struct {
+		maxInFlight int
+		namespaces  int
+		want        slots
 	}{
-		{"at an agent", 4, 2, [3]int{4, 4, 16}},
-		{"in a namespace", 1000, 1, [3]int{120, 40, 16}},
-		{"in the manager", 1000, 10, [3]int{600, 200, 16}},
-	} {
-		t.Run(s.name, func(t *testing.T) {
+		"at an agent":    {maxInFlight: 4, namespaces: 2, want: slots{jobs: 4, replies: 4, shortCalls: 16}},
+		"in a namespace": {maxInFlight: 1000, namespaces: 1, want: slots{jobs: 120, replies: 40, shortCalls: 16}},
+		"in the manager": {maxInFlight: 1000, namespaces: 10, want: slots{jobs: 600, replies: 200, shortCalls: 16}},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			var budgets Budgets
-			var got [3]int
-			for i, class := range []SlotClass{JobSend, ReplySend, ShortCall} {
-				for namespace := range s.namespaces {
-					slot := Slot{Agent: "finance", Limits: admission.Limits{Sends: s.maxInFlight}, Class: class}
-					got[i] += fillSlots(&budgets, fmt.Sprint(namespace), slot)
+			fillClass := func(class SlotClass) (started int) {
+				slot := Slot{Agent: "finance", Limits: admission.Limits{Sends: tc.maxInFlight}, Class: class}
+				for namespace := range tc.namespaces {
+					started += fillSlots(&budgets, fmt.Sprint(namespace), slot)
 				}
+				return started
 			}
 
-			if got != s.want {
-				t.Errorf("jobs, replies and short calls got %v slots, want %v", got, s.want)
+			var got slots
+			got.jobs = fillClass(JobSend)
+			got.replies = fillClass(ReplySend)
+			got.shortCalls = fillClass(ShortCall)
+
+			if got != tc.want {
+				t.Errorf("got the slots %+v, want %+v", got, tc.want)
 			}
 		})
 	}
@@ -76,5 +73,21 @@ func TestHangingRepliesOfOneNamespaceBlockNoOtherUnderTheDefault(t *testing.T) {
 
 	if started != 1 {
 		t.Errorf("the other namespace has started %d replies, want 1", started)
+	}
+}
+
+// fillSlots starts calls that get no response until one has to queue, and returns how many it has started.
+func fillSlots(budgets *Budgets, namespace string, slot Slot) int {
+	budgets.Wake = func(types.NamespacedName) {}
+
+	for started := 0; ; started++ {
+		name := types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(slot, started)}
+		acquired := budgets.TryAcquireSlot(name, slot)
+		if !acquired {
+			return started
+		}
+		if slot.MessageBytes > 0 {
+			budgets.ReleaseMessage(name, slot.MessageBytes)
+		}
 	}
 }
