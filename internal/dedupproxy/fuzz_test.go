@@ -22,7 +22,7 @@ import (
 // FuzzCall checks that the proxy finds or refuses every message that encoding/json finds.
 func FuzzCall(f *testing.F) {
 	const msg = `{"messageId":"m","role":"ROLE_USER","taskId":"t","parts":[{"text":"x"}]}`
-	for _, body := range []string{
+	bodies := []string{
 		``,
 		`null`,
 		`[]`,
@@ -37,86 +37,174 @@ func FuzzCall(f *testing.F) {
 		`{"message":` + msg + `,"message":{}}`,
 		`{"message":{"messageId":"m","MESSAGEID":""}}`,
 		`{"message":{"messageId":"m","task_id":"t","contextId":7}}`,
-	} {
-		for _, path := range []string{"/", "/a2a/acme/message:send", "/message:stream", "/%6Dessage%3Asend", "/x%2Fmessage:send"} {
+	}
+	paths := []string{"/", "/a2a/acme/message:send", "/message:stream", "/%6Dessage%3Asend", "/x%2Fmessage:send"}
+	for _, body := range bodies {
+		for _, path := range paths {
 			f.Add(path, []byte(body))
 		}
 	}
+
 	f.Fuzz(func(t *testing.T, path string, body []byte) {
-		u, err := url.ParseRequestURI(path)
+		target, err := url.ParseRequestURI(path)
 		if err != nil {
 			return
 		}
 		config := Config{MaxRequest: 1 << 20, Principal: func(*http.Request) (string, error) { return "anonymous", nil }}
 		proxy := &Proxy{Config: config, memory: newMemory(config)}
-		q := proxy.newCall(&http.Request{Method: http.MethodPost, URL: u, Body: io.NopCloser(bytes.NewReader(body))})
-		err = q.read(httptest.NewRecorder())
-		if id := readMessageID(u, body); err == nil && id != "" && (q.messageID == "" || q.content == "") {
-			t.Errorf("message %q passes unread", id)
+		c := proxy.newCall(&http.Request{Method: http.MethodPost, URL: target, Body: io.NopCloser(bytes.NewReader(body))})
+
+		if err := c.read(httptest.NewRecorder()); err != nil {
+			return
+		}
+
+		foundMessage := c.messageID != "" && c.content != ""
+		if id := referenceMessageID(target, body); id != "" && !foundMessage {
+			t.Errorf("message %q passes unread, want it found or refused", id)
 		}
 	})
 }
 
-func readMessageID(u *url.URL, body []byte) string {
-	type object = map[string]json.RawMessage
-	var params, msg object
-	var id string
-	switch {
-	case strings.HasSuffix(u.Path, "/message:send"), strings.HasSuffix(u.Path, "/message:stream"):
-		_ = json.Unmarshal(body, &params)
-	default:
-		var envelope object
-		var method string
-		_ = json.Unmarshal(body, &envelope)
-		if json.Unmarshal(envelope["method"], &method) != nil ||
-			!slices.Contains([]string{methodSend, methodStream, "message/send", "message/stream"}, method) {
-			return ""
-		}
-		_ = json.Unmarshal(envelope["params"], &params)
-	}
-	_ = json.Unmarshal(params["message"], &msg)
-	_ = json.Unmarshal(msg["messageId"], &id)
-	return id
-}
-
-var responses = []struct {
-	id, body string
-	status   int
-	want     wire.Outcome
+// classifiedResponses are responses with the outcome that they prove. They also seed FuzzProof.
+var classifiedResponses = map[string]struct {
+	requestID string
+	status    int
+	body      string
+	want      wire.Outcome
 }{
-	{`1`, `{"id":1,"result":{"task":{"id":"t"}},"error":null}`, 200, wire.Accepted},
-	{`1`, `{"id":1.0,"result":{"artifactUpdate":{"taskId":"t"}}}`, 200, wire.Accepted},
-	{`9007199254740993`, `{"id":9007199254740992,"result":{"task":{"id":"t"}}}`, 200, wire.Accepted},
-	{`null`, `{"id":null,"result":{"message":{"messageId":"r","parts":[]}}}`, 200, wire.Accepted},
-	{`1`, `{"id":1,"result":{"kind":"task","id":"t","status":{"state":"working"}}}`, 200, wire.Accepted},
-	{`1`, `{"id":1,"result":{"kind":"artifact-update","taskId":"t"}}`, 200, wire.Accepted},
-	{`1`, `{"id":1,"result":{"kind":"message","parts":[]}}`, 200, wire.Accepted},
-	{`1`, `{"id":2,"result":{"task":{"id":"t"}}}`, 200, wire.Ambiguous},
-	{`1`, `{"id":1,"result":{"task":{"id":"t"}}}`, 402, wire.Ambiguous},
-	{`1`, `{"id":1,"result":{"task":{"id":7},"message":{}}}`, 200, wire.Ambiguous},
-	{`1`, `{"id":1,"error":{"code":-32603}}`, 402, wire.Ambiguous},
-	{`1`, `{"id":null,"error":{"code":-32700}}`, 200, wire.Refused},
+	"a task beside a null error is accepted": {
+		requestID: `1`,
+		status:    http.StatusOK,
+		body:      `{"id":1,"result":{"task":{"id":"t"}},"error":null}`,
+		want:      wire.Accepted,
+	},
+	"the id may be spelled as a float": {
+		requestID: `1`,
+		status:    http.StatusOK,
+		body:      `{"id":1.0,"result":{"artifactUpdate":{"taskId":"t"}}}`,
+		want:      wire.Accepted,
+	},
+	"the id may be rounded to a float": {
+		requestID: `9007199254740993`,
+		status:    http.StatusOK,
+		body:      `{"id":9007199254740992,"result":{"task":{"id":"t"}}}`,
+		want:      wire.Accepted,
+	},
+	"the id may be null": {
+		requestID: `null`,
+		status:    http.StatusOK,
+		body:      `{"id":null,"result":{"message":{"messageId":"r","parts":[]}}}`,
+		want:      wire.Accepted,
+	},
+	"a task of A2A 0.3 is accepted": {
+		requestID: `1`,
+		status:    http.StatusOK,
+		body:      `{"id":1,"result":{"kind":"task","id":"t","status":{"state":"working"}}}`,
+		want:      wire.Accepted,
+	},
+	"an artifact update of A2A 0.3 is accepted": {
+		requestID: `1`,
+		status:    http.StatusOK,
+		body:      `{"id":1,"result":{"kind":"artifact-update","taskId":"t"}}`,
+		want:      wire.Accepted,
+	},
+	"a message of A2A 0.3 is accepted": {
+		requestID: `1`,
+		status:    http.StatusOK,
+		body:      `{"id":1,"result":{"kind":"message","parts":[]}}`,
+		want:      wire.Accepted,
+	},
+	"the response to another request proves nothing": {
+		requestID: `1`,
+		status:    http.StatusOK,
+		body:      `{"id":2,"result":{"task":{"id":"t"}}}`,
+		want:      wire.Ambiguous,
+	},
+	"a task with an error status proves nothing": {
+		requestID: `1`,
+		status:    http.StatusPaymentRequired,
+		body:      `{"id":1,"result":{"task":{"id":"t"}}}`,
+		want:      wire.Ambiguous,
+	},
+	"a malformed result proves nothing": {
+		requestID: `1`,
+		status:    http.StatusOK,
+		body:      `{"id":1,"result":{"task":{"id":7},"message":{}}}`,
+		want:      wire.Ambiguous,
+	},
+	"an internal error proves nothing despite its status": {
+		requestID: `1`,
+		status:    http.StatusPaymentRequired,
+		body:      `{"id":1,"error":{"code":-32603}}`,
+		want:      wire.Ambiguous,
+	},
+	"a parse error without an id is a refusal": {
+		requestID: `1`,
+		status:    http.StatusOK,
+		body:      `{"id":null,"error":{"code":-32700}}`,
+		want:      wire.Refused,
+	},
 }
 
 func TestResponseProvesOutcomeOnlyOfItsOwnRequest(t *testing.T) {
-	for _, r := range responses {
-		c := &call{request: request{rpcID: gjson.Parse(r.id), messageID: "m"}}
-		if got := c.classify(r.status, r.body).Outcome; got != r.want {
-			t.Errorf("%d %s for request %s: got %s, want %s", r.status, r.body, r.id, got, r.want)
-		}
+	for name, tc := range classifiedResponses {
+		t.Run(name, func(t *testing.T) {
+			got := newSendCall(tc.requestID).classify(tc.status, tc.body)
+
+			if got.Outcome != tc.want {
+				t.Errorf("the outcome is %s, want %s", got.Outcome, tc.want)
+			}
+		})
 	}
 }
 
 // FuzzProof checks that a response counts as accepted only if it is successful and the proxy can replay it.
 func FuzzProof(f *testing.F) {
-	for _, r := range responses {
-		f.Add(r.id, r.status, r.body)
+	for _, seed := range classifiedResponses {
+		f.Add(seed.requestID, seed.status, seed.body)
 	}
-	f.Fuzz(func(t *testing.T, id string, status int, body string) {
-		got := (&call{request: request{rpcID: gjson.Parse(id), messageID: "m"}}).classify(status, body)
-		canReplay := got.binding.TaskID != "" || json.Valid(got.binding.Message)
-		if canReplay != (got.Outcome == wire.Accepted) || canReplay && status/100 != 2 {
-			t.Errorf("%+v for HTTP %d", got, status)
+
+	f.Fuzz(func(t *testing.T, requestID string, status int, body string) {
+		got := newSendCall(requestID).classify(status, body)
+
+		accepted := got.Outcome == wire.Accepted
+		replayable := got.binding.TaskID != "" || json.Valid(got.binding.Message)
+		if accepted != replayable {
+			t.Errorf("%+v: accepted is %t and replayable is %t, want them to agree", got, accepted, replayable)
+		}
+		if replayable && status/100 != 2 {
+			t.Errorf("%+v is replayable after HTTP %d, want that only after a 2xx", got, status)
 		}
 	})
+}
+
+func newSendCall(requestID string) *call {
+	return &call{request: request{rpcID: gjson.Parse(requestID), messageID: "m"}}
+}
+
+// referenceMessageID returns the messageId that an agent on encoding/json would find in a request, if any.
+func referenceMessageID(target *url.URL, body []byte) string {
+	params := body
+	isRESTSend := strings.HasSuffix(target.Path, "/message:send") || strings.HasSuffix(target.Path, "/message:stream")
+	if !isRESTSend {
+		method := referenceString(referenceMember(body, "method"))
+		if !slices.Contains([]string{methodSend, methodStream, "message/send", "message/stream"}, method) {
+			return ""
+		}
+		params = referenceMember(body, "params")
+	}
+
+	return referenceString(referenceMember(referenceMember(params, "message"), "messageId"))
+}
+
+func referenceMember(data []byte, name string) []byte {
+	var members map[string]json.RawMessage
+	_ = json.Unmarshal(data, &members)
+	return members[name]
+}
+
+func referenceString(data []byte) string {
+	var text string
+	_ = json.Unmarshal(data, &text)
+	return text
 }
