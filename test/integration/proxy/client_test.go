@@ -6,151 +6,151 @@
 package proxy
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"strings"
-	"testing"
 	"time"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
-	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
 const clientTimeout = 20 * time.Second
 
-// message is what a client sends.
+// message is an A2A message in its JSON form.
 type message map[string]any
 
-func words(id, text string) message {
-	return message{"messageId": id, "role": "ROLE_USER", "contextId": "c-" + id, "parts": []any{map[string]any{"text": text}}}
+func textMessage(id, text string) message {
+	return newMessage(id, map[string]any{"text": text})
 }
 
-// reconcile is a message that the finance agent works on and comes to an end with.
-func reconcile(id string) message {
-	m := words(id, "")
-	m["parts"] = []any{map[string]any{"data": map[string]any{
+// reconcileMessage returns a request that the finance agent completes.
+func reconcileMessage(id string) message {
+	return newMessage(id, map[string]any{"data": map[string]any{
 		"ledger": "entry_id,date,account,counterparty,reference,description,kind,amount\n",
 		"bank":   "line_id,date,counterparty,reference,description,amount\n",
-	}}}
-	return m
+	}})
 }
 
-// way is how a message is sent.
-type way struct {
-	name   string
-	rpc    bool
-	stream bool
+func newMessage(id string, part map[string]any) message {
+	return message{"messageId": id, "role": "ROLE_USER", "contextId": "c-" + id, "parts": []any{part}}
 }
 
-var ways = []way{{"JSONRPC", true, false}, {"HTTP+JSON", false, false}, {"JSONRPC, stream", true, true}, {"HTTP+JSON, stream", false, true}}
-
-// answer is what a client makes of a response: a task, a reason to try again, or something final.
-type answer struct {
-	task  string
-	again bool
-	said  string
+// operation is an A2A operation that sends a message, in one protocol binding.
+type operation struct {
+	name string
+	path string
+	// method is the JSON-RPC method. It is empty for HTTP+JSON.
+	method string
 }
 
-// send makes one attempt. An error of the network is a reason to try again.
-func (w way) send(ctx context.Context, base string, m message, headers ...string) answer {
-	method, path := "SendMessage", "/rest/message:send"
-	if w.stream {
-		method, path = "SendStreamingMessage", "/rest/message:stream"
-	}
-	var body any = map[string]any{"message": m, "configuration": map[string]any{"returnImmediately": true}}
-	if w.rpc {
-		path, body = "/a2a", map[string]any{"jsonrpc": "2.0", "id": 1, "method": method, "params": body}
+var (
+	rpcSend    = operation{name: "JSON-RPC", path: "/a2a", method: "SendMessage"}
+	rpcStream  = operation{name: "JSON-RPC stream", path: "/a2a", method: "SendStreamingMessage"}
+	restSend   = operation{name: "HTTP+JSON", path: "/rest/message:send"}
+	restStream = operation{name: "HTTP+JSON stream", path: "/rest/message:stream"}
+	operations = []operation{rpcSend, restSend, rpcStream, restStream}
+)
+
+// send makes one attempt without credentials.
+func (op operation) send(ctx context.Context, proxyURL string, msg message) result {
+	return op.sendAs(ctx, proxyURL, msg, "")
+}
+
+// sendAs makes one attempt with a bearer token, unless that is empty.
+func (op operation) sendAs(ctx context.Context, proxyURL string, msg message, token string) result {
+	var body any = map[string]any{"message": msg, "configuration": map[string]any{"returnImmediately": true}}
+	if op.method != "" {
+		body = map[string]any{"jsonrpc": "2.0", "id": 1, "method": op.method, "params": body}
 	}
 	data, err := json.Marshal(body)
 	if err != nil {
-		return answer{said: err.Error()}
+		return result{text: err.Error()}
 	}
-	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, base+path, bytes.NewReader(data))
-	if err != nil {
-		return answer{said: err.Error()}
+
+	header := http.Header{}
+	header.Set("Content-Type", "application/json")
+	header.Set("A2A-Version", "1.0")
+	if token != "" {
+		header.Set("Authorization", "Bearer "+token)
 	}
-	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("A2A-Version", "1.0")
-	for i := 0; i+1 < len(headers); i += 2 {
-		req.Header.Set(headers[i], headers[i+1])
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return answer{again: true, said: err.Error()}
-	}
-	defer func() { _ = resp.Body.Close() }()
-	return read(resp)
+
+	return post(ctx, proxyURL+op.path, header, string(data))
 }
 
-func read(resp *http.Response) answer {
-	text, err := readEvent(resp)
-	if err != nil {
-		return answer{again: true, said: err.Error()}
-	}
-	var got struct {
-		Task   struct{ ID string }
-		Result struct{ Task struct{ ID string } }
-	}
-	if err := json.Unmarshal([]byte(text), &got); err != nil {
-		return answer{again: resp.StatusCode >= 500, said: fmt.Sprintf("%d %q", resp.StatusCode, text)}
-	}
-	return answer{
-		task:  got.Task.ID + got.Result.Task.ID,
-		again: resp.StatusCode >= 500 || strings.Contains(text, dedup.ReasonInProgress),
-		said:  fmt.Sprintf("%d %s", resp.StatusCode, text),
-	}
+// result is what a client learns from one attempt.
+type result struct {
+	// status is 0 if no complete response arrived.
+	status int
+	// text is the response's body or first event, or else the client's error.
+	text      string
+	taskID    string
+	retryable bool
 }
 
-// readEvent reads a whole response, or the first event of a stream.
-func readEvent(resp *http.Response) (string, error) {
-	if !strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream") {
-		data, err := io.ReadAll(resp.Body)
-		return string(data), err
-	}
-	var all []byte
-	chunk := make([]byte, 4096)
-	for {
-		n, err := resp.Body.Read(chunk)
-		all = append(all, chunk[:n]...)
-		if _, data, found := strings.Cut(string(all), "data:"); found {
-			if event, _, whole := strings.Cut(data, "\n\n"); whole {
-				return event, nil
-			}
-		}
-		if err != nil {
-			return "", fmt.Errorf("stream without an event: %w", err)
-		}
-	}
-}
+func (r result) String() string { return fmt.Sprintf("status %d: %s", r.status, r.text) }
 
-// require fails the test unless the agent made one task of a message, and it is the one that a client was told of.
-func require(t *testing.T, agent *harness.Agent, id, task string) {
-	t.Helper()
-	r := agent.Record(id)
-	if r.Accepted != 1 || len(r.TaskIDs) != 1 || r.TaskIDs[0] != task || r.Bodies != 1 {
-		t.Errorf("%s, and the client was told %q", r, task)
-	}
-}
-
-func contains(text string, all ...string) bool {
-	for _, one := range all {
-		if !strings.Contains(text, one) {
+func (r result) mentions(texts ...string) bool {
+	for _, text := range texts {
+		if !strings.Contains(r.text, text) {
 			return false
 		}
 	}
 	return true
 }
 
-func writeFile(t *testing.T, path, text string) {
-	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
+// post makes one attempt. A network error is retryable.
+func post(ctx context.Context, address string, header http.Header, body string) result {
+	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
+	defer cancel()
+
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(body))
+	if err != nil {
+		return result{text: err.Error()}
+	}
+	req.Header = header
+
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return result{text: err.Error(), retryable: true}
+	}
+	defer func() { _ = resp.Body.Close() }()
+
+	text, err := readBodyOrFirstEvent(resp)
+	if err != nil {
+		return result{text: err.Error(), retryable: true}
+	}
+
+	return result{
+		status:    resp.StatusCode,
+		text:      text,
+		taskID:    gjson.Get(text, "task.id").Str + gjson.Get(text, "result.task.id").Str,
+		retryable: resp.StatusCode >= http.StatusInternalServerError || strings.Contains(text, dedup.ReasonInProgress),
+	}
+}
+
+func readBodyOrFirstEvent(resp *http.Response) (string, error) {
+	if !strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream") {
+		data, err := io.ReadAll(resp.Body)
+		return string(data), err
+	}
+
+	var received []byte
+	chunk := make([]byte, 4096)
+	for {
+		n, err := resp.Body.Read(chunk)
+		received = append(received, chunk[:n]...)
+
+		_, data, _ := strings.Cut(string(received), "data:")
+		if event, _, complete := strings.Cut(data, "\n\n"); complete {
+			return event, nil
+		}
+		if err != nil {
+			return "", fmt.Errorf("stream without an event: %w", err)
+		}
 	}
 }

@@ -14,41 +14,34 @@ import (
 	"os"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/test/util/need"
 	"github.com/delegation-dev/delegation-operator/test/util/postgres"
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
-// server is nil where PostgreSQL is not installed.
-var server *postgres.Server
+// postgresServer is nil if PostgreSQL is not installed. The tests that need it are then skipped.
+var postgresServer *postgres.Server
 
 func TestMain(m *testing.M) {
 	testenv.RaiseParallelism(8)
-	os.Exit(runAll(m))
+	os.Exit(runWithPostgres(m))
 }
 
-func runAll(m *testing.M) int {
-	var err error
-	server, err = postgres.New(context.Background())
-	if err != nil && !errors.Is(err, postgres.ErrMissing) { // the tests that need it are skipped
+func runWithPostgres(m *testing.M) int {
+	server, err := postgres.New(context.Background())
+	if errors.Is(err, postgres.ErrMissing) {
+		return m.Run()
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
+
+	postgresServer = server
 	code := m.Run()
-	if server != nil {
-		if err := server.Close(); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return max(code, 1)
-		}
+
+	if err := server.Close(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return max(code, 1)
 	}
 	return code
-}
-
-// database returns the URL of an empty database.
-func database(t *testing.T) string {
-	t.Helper()
-	if server == nil {
-		need.Installed(t, postgres.ErrMissing)
-	}
-	return server.Database(t)
 }
