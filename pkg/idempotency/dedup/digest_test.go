@@ -14,142 +14,193 @@ import (
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
-func digestOf(t *testing.T, wire string) string {
-	t.Helper()
-	var msg a2a.Message
-	if err := json.Unmarshal([]byte(wire), &msg); err != nil {
-		t.Fatalf("test message: %v", err)
-	}
-	digest, err := dedup.Digest(&msg)
-	if err != nil {
-		t.Fatalf("Digest: %v", err)
-	}
-	return digest
-}
-
-const base = `{"messageId":"m","role":"ROLE_USER","contextId":"c","parts":[{"text":"a<b"},{"data":{"x":1,"y":[2,{"b":1,"a":2}]}}]}`
+const baseMessage = `{"messageId":"m","role":"ROLE_USER","contextId":"c",` +
+	`"parts":[{"text":"a<b"},{"data":{"x":1,"y":[2,{"b":1,"a":2}]}}]}`
 
 func TestDigestIgnoresSpellingAndEnvelope(t *testing.T) {
-	for name, wire := range map[string]string{
-		"other id":         strings.Replace(base, `"m"`, `"n"`, 1),
-		"role":             strings.Replace(base, "ROLE_USER", "ROLE_AGENT", 1),
-		"message metadata": strings.Replace(base, `"role"`, `"metadata":{"trace":"1"},"role"`, 1),
-		"extensions":       strings.Replace(base, `"role"`, `"extensions":["u"],"role"`, 1),
-		"order of members": `{"contextId":"c",` +
+	messages := map[string]string{
+		"the messageId":            baseWith(`"m"`, `"n"`),
+		"the role":                 baseWith("ROLE_USER", "ROLE_AGENT"),
+		"the message's metadata":   baseWith(`"role"`, `"metadata":{"trace":"1"},"role"`),
+		"extensions":               baseWith(`"role"`, `"extensions":["u"],"role"`),
+		"an unknown member":        baseWith(`"role"`, `"kind":"message","role"`),
+		"empty members":            baseWith(`"role"`, `"taskId":"","referenceTaskIds":[],"role"`),
+		"empty members of a part":  baseWith(`{"text":"a<b"}`, `{"text":"a<b","metadata":{},"filename":""}`),
+		"the spelling of a number": baseWith(`"x":1`, `"x":1.0e0`),
+		"escapes":                  baseWith(`a<b`, `\u0061\u003cb`),
+		"white space":              strings.ReplaceAll(baseMessage, `,`, " ,\n"),
+		"the order of members": `{"contextId":"c",` +
 			`"parts":[{"text":"a<b"},{"data":{"y":[2,{"a":2,"b":1}],"x":1}}],"messageId":"m","role":"ROLE_USER"}`,
-		"spelling of a number":   strings.Replace(base, `"x":1`, `"x":1.0e0`, 1),
-		"escapes":                strings.Replace(base, `a<b`, `\u0061\u003cb`, 1),
-		"empty members":          strings.Replace(base, `"role"`, `"taskId":"","referenceTaskIds":[],"role"`, 1),
-		"empty part metadata":    strings.Replace(base, `{"text":"a<b"}`, `{"text":"a<b","metadata":{},"filename":""}`, 1),
-		"white space around it":  strings.ReplaceAll(base, `,`, " ,\n"),
-		"unknown message member": strings.Replace(base, `"role"`, `"kind":"message","role"`, 1),
-	} {
-		if got, want := digestOf(t, wire), digestOf(t, base); got != want {
-			t.Errorf("%s: digest changed", name)
-		}
+	}
+	for name, message := range messages {
+		t.Run(name, func(t *testing.T) {
+			wantDigest(t, digestOf(t, message), digestOf(t, baseMessage))
+		})
 	}
 }
 
 func TestDigestChangesWithTheBody(t *testing.T) {
-	for name, wire := range map[string]string{
-		"text":           strings.Replace(base, `a<b`, `a<c`, 1),
-		"data":           strings.Replace(base, `"x":1`, `"x":2`, 1),
-		"type of a part": strings.Replace(base, `{"text":"a<b"}`, `{"raw":"YTxi"}`, 1),
-		"filename":       strings.Replace(base, `"text":"a<b"`, `"text":"a<b","filename":"f"`, 1),
-		"media type":     strings.Replace(base, `"text":"a<b"`, `"text":"a<b","mediaType":"text/csv"`, 1),
-		"part metadata":  strings.Replace(base, `"text":"a<b"`, `"text":"a<b","metadata":{"k":"v"}`, 1),
-		"order of parts": `{"messageId":"m","role":"ROLE_USER","contextId":"c","parts":[{"data":{"x":1,"y":[2,{"b":1,"a":2}]}},{"text":"a<b"}]}`,
-		"context":        strings.Replace(base, `"c"`, `"d"`, 1),
-		"task":           strings.Replace(base, `"role"`, `"taskId":"t","role"`, 1),
-		"references":     strings.Replace(base, `"role"`, `"referenceTaskIds":["t"],"role"`, 1),
-	} {
-		if digestOf(t, wire) == digestOf(t, base) {
-			t.Errorf("%s: digest did not change", name)
-		}
+	messages := map[string]string{
+		"a text":             baseWith(`a<b`, `a<c`),
+		"data":               baseWith(`"x":1`, `"x":2`),
+		"the type of a part": baseWith(`{"text":"a<b"}`, `{"raw":"YTxi"}`),
+		"a filename":         baseWith(`"text":"a<b"`, `"text":"a<b","filename":"f"`),
+		"a media type":       baseWith(`"text":"a<b"`, `"text":"a<b","mediaType":"text/csv"`),
+		"a part's metadata":  baseWith(`"text":"a<b"`, `"text":"a<b","metadata":{"k":"v"}`),
+		"the context":        baseWith(`"c"`, `"d"`),
+		"the task":           baseWith(`"role"`, `"taskId":"t","role"`),
+		"references":         baseWith(`"role"`, `"referenceTaskIds":["t"],"role"`),
+		"the order of parts": `{"messageId":"m","role":"ROLE_USER","contextId":"c",` +
+			`"parts":[{"data":{"x":1,"y":[2,{"b":1,"a":2}]}},{"text":"a<b"}]}`,
+	}
+	for name, message := range messages {
+		t.Run(name, func(t *testing.T) {
+			if got := digestOf(t, message); got == digestOf(t, baseMessage) {
+				t.Errorf("the digest is still %s, want another one", got)
+			}
+		})
 	}
 }
 
 // A digest outlives the process that made it, so its value must not change from release to release.
 func TestDigestIsStable(t *testing.T) {
-	const want = "sha256:a77e45586f53869fdc49f35efe7ac5036968f64de9ddb658c6fe063a4ac90225"
-	if got := digestOf(t, base); got != want {
-		t.Errorf("digest is %s, want %s", got, want)
-	}
+	wantDigest(t, digestOf(t, baseMessage), "sha256:a77e45586f53869fdc49f35efe7ac5036968f64de9ddb658c6fe063a4ac90225")
 }
 
-// A message built in the process has the digest of the same message read off the wire.
-func TestDigestOfGoValues(t *testing.T) {
-	type inner struct{ B, A int }
-	msg := a2a.NewMessage(a2a.MessageRoleUser, a2a.NewDataPart(inner{B: 1, A: 2}), a2a.NewRawPart([]byte("x")))
-	got, err := dedup.Digest(msg)
+func TestDigestOfGoValuesIsThatOfTheirJSON(t *testing.T) {
+	type unsorted struct {
+		B int
+		A int
+	}
+	message := a2a.NewMessage(a2a.MessageRoleUser, a2a.NewDataPart(unsorted{B: 1, A: 2}), a2a.NewRawPart([]byte("x")))
+
+	got, err := dedup.Digest(message)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := digestOf(t, `{"messageId":"m","role":"ROLE_USER","parts":[{"data":{"A":2,"B":1}},{"raw":"eA=="}]}`); got != want {
-		t.Errorf("digest is %s, want %s", got, want)
-	}
-	if _, err := dedup.Digest(a2a.NewMessage(a2a.MessageRoleUser, a2a.NewDataPart(func() {}))); err == nil {
-		t.Error("no error for content without a JSON form")
+
+	wantDigest(t, got, digestOf(t, messageWith(`"parts":[{"data":{"A":2,"B":1}},{"raw":"eA=="}]`)))
+}
+
+func TestDigestRefusesContentWithoutJSONForm(t *testing.T) {
+	message := a2a.NewMessage(a2a.MessageRoleUser, a2a.NewDataPart(func() {}))
+
+	digest, err := dedup.Digest(message)
+
+	if err == nil {
+		t.Errorf("got the digest %s, want an error", digest)
 	}
 }
 
-// The proxy digests the bytes of the wire and an agent what the SDK read from them: a message that comes
-// once by each way is one message.
+// The proxy digests the bytes of a request, and an agent digests what the SDK has decoded from them. Both must
+// recognize the same message.
 func TestDigestJSONAgreesWithDigest(t *testing.T) {
-	for name, wire := range map[string]string{
-		"base":       base,
-		"text":       `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"ünï\u2028<&>\u0000 \ud83d\ude02"}]}`,
-		"empty text": `{"messageId":"m","role":"ROLE_USER","parts":[{"text":""}]}`,
-		"raw":        `{"messageId":"m","role":"ROLE_USER","parts":[{"raw":"/+8=","mediaType":"a/b","filename":"f"}]}`,
-		"url":        `{"messageId":"m","role":"ROLE_USER","parts":[{"url":"https://x/?a=1&b=<2>"}]}`,
-		"data object": `{"messageId":"m","role":"ROLE_USER",` +
-			`"parts":[{"data":{"b":[1.50,-0,1e21,1e-7,123456789012345678],"a":{"y":null,"x":true}}}]}`,
-		"data array":         `{"messageId":"m","role":"ROLE_USER","parts":[{"data":[[],{},"",null,false]}]}`,
-		"data string":        `{"messageId":"m","role":"ROLE_USER","parts":[{"data":"s"}]}`,
-		"data number":        `{"messageId":"m","role":"ROLE_USER","parts":[{"data":100000000000000000000000}]}`,
-		"metadata of a part": `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"x","metadata":{"k":[1,{"b":1,"a":2}]}}]}`,
-		"all members": `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"x"}],` +
-			`"taskId":"t","contextId":"c<","referenceTaskIds":["b","a&"]}`,
-		"nulls": `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"x","metadata":null,` +
-			`"filename":null,"url":null}],"taskId":null,"contextId":null,"referenceTaskIds":null}`,
-		"empty members": `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"x","metadata":{},` +
-			`"filename":"","mediaType":"","url":""}],"taskId":"","contextId":"","referenceTaskIds":[]}`,
-		"no parts":            `{"messageId":"m","role":"ROLE_USER","parts":[]}`,
-		"names in UTF-16":     `{"messageId":"m","role":"ROLE_USER","parts":[{"data":{"\ufb33":1,"\ud83d\ude00":2,"<":3}}]}`,
-		"several parts":       `{"messageId":"m","role":"ROLE_USER","parts":[{"text":"x"},{"raw":""},{"url":"u"},{"data":0}]}`,
-		"spelling of a float": `{"messageId":"m","role":"ROLE_USER","parts":[{"data":0.1000000000000000055511151231257827}]}`,
-	} {
-		fromWire, err := dedup.DigestJSON(json.RawMessage(wire))
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
-			continue
-		}
-		if fromSDK := digestOf(t, wire); fromSDK != fromWire {
-			t.Errorf("%s: %s off the wire, %s by the SDK", name, fromWire, fromSDK)
-		}
+	messages := map[string]string{
+		"the base message":        baseMessage,
+		"text with escapes":       messageWith(`"parts":[{"text":"ünï\u2028<&>\u0000 \ud83d\ude02"}]`),
+		"empty text":              messageWith(`"parts":[{"text":""}]`),
+		"a file":                  messageWith(`"parts":[{"raw":"/+8=","mediaType":"a/b","filename":"f"}]`),
+		"a URL":                   messageWith(`"parts":[{"url":"https://x/?a=1&b=<2>"}]`),
+		"an object":               messageWith(`"parts":[{"data":{"b":[1.50,-0,1e21,1e-7,123456789012345678],"a":{"y":null,"x":true}}}]`),
+		"an array":                messageWith(`"parts":[{"data":[[],{},"",null,false]}]`),
+		"a string":                messageWith(`"parts":[{"data":"s"}]`),
+		"a large number":          messageWith(`"parts":[{"data":100000000000000000000000}]`),
+		"a long float":            messageWith(`"parts":[{"data":0.1000000000000000055511151231257827}]`),
+		"a part's metadata":       messageWith(`"parts":[{"text":"x","metadata":{"k":[1,{"b":1,"a":2}]}}]`),
+		"no parts":                messageWith(`"parts":[]`),
+		"several parts":           messageWith(`"parts":[{"text":"x"},{"raw":""},{"url":"u"},{"data":0}]`),
+		"names sorted as UTF-16":  messageWith(`"parts":[{"data":{"\ufb33":1,"\ud83d\ude00":2,"<":3}}]`),
+		"all members of the body": messageWith(`"parts":[{"text":"x"}],"taskId":"t","contextId":"c<","referenceTaskIds":["b","a&"]`),
+		"null members": messageWith(`"parts":[{"text":"x","metadata":null,"filename":null,"url":null}],` +
+			`"taskId":null,"contextId":null,"referenceTaskIds":null`),
+		"empty members": messageWith(`"parts":[{"text":"x","metadata":{},"filename":"","mediaType":"","url":""}],` +
+			`"taskId":"","contextId":"","referenceTaskIds":[]`),
+	}
+	for name, message := range messages {
+		t.Run(name, func(t *testing.T) {
+			got, err := dedup.DigestJSON([]byte(message))
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			wantDigest(t, got, digestOf(t, message))
+		})
 	}
 }
 
 func TestDigestJSONRefusesInvalidOrAmbiguousMessages(t *testing.T) {
-	for _, wire := range []string{
-		``, `null`, `[]`, `{} {}`, `{"taskId":7}`, `{"referenceTaskIds":[1]}`, `{"parts":["x"]}`,
-		`{"taskId":"t","taskId":"u"}`, `{"parts":[{"data":{"a":1,"\u0061":2}}]}`,
-		`{"parts":[{"text":"\ud800"}]}`, "{\"parts\":[{\"text\":\"\xff\"}]}", `{"parts":[{"data":1e400}]}`,
-		`{"parts":[{"data":` + strings.Repeat("[", 20_000) + strings.Repeat("]", 20_000) + `}]}`,
-	} {
-		if _, err := dedup.DigestJSON([]byte(wire)); err == nil || !strings.HasPrefix(err.Error(), "message") {
-			t.Errorf("%.60s: got error %v", wire, err)
-		}
+	messages := map[string]string{
+		"nothing":                        ``,
+		"null":                           `null`,
+		"an array":                       `[]`,
+		"two values":                     `{} {}`,
+		"a number as taskId":             `{"taskId":7}`,
+		"a number as reference":          `{"referenceTaskIds":[1]}`,
+		"a string as part":               `{"parts":["x"]}`,
+		"a duplicate member":             `{"taskId":"t","taskId":"u"}`,
+		"an escaped duplicate in data":   `{"parts":[{"data":{"a":1,"\u0061":2}}]}`,
+		"a lone surrogate":               `{"parts":[{"text":"\ud800"}]}`,
+		"invalid UTF-8":                  "{\"parts\":[{\"text\":\"\xff\"}]}",
+		"a number beyond float64":        `{"parts":[{"data":1e400}]}`,
+		"data that is nested too deeply": `{"parts":[{"data":` + strings.Repeat("[", 20_000) + strings.Repeat("]", 20_000) + `}]}`,
+	}
+	for name, message := range messages {
+		t.Run(name, func(t *testing.T) {
+			_, err := dedup.DigestJSON([]byte(message))
+
+			if err == nil || !strings.HasPrefix(err.Error(), "message") {
+				t.Errorf(`got error %v, want one that starts with "message"`, err)
+			}
+		})
 	}
 }
 
 func TestDigestOfManySmallValuesNeedsLittleMemory(t *testing.T) {
+	const maxFactor = 50
 	message := []byte(`{"parts":[{"data":[` + strings.Repeat("0,", 200_000) + `0]}]}`)
+
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	_, err := dedup.DigestJSON(message)
 	runtime.ReadMemStats(&after)
-	if factor := (after.TotalAlloc - before.TotalAlloc) / uint64(len(message)); err != nil || factor > 50 {
-		t.Errorf("allocated %d times the message's size; error %v", factor, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if factor := (after.TotalAlloc - before.TotalAlloc) / uint64(len(message)); factor > maxFactor {
+		t.Errorf("allocated %d times the message's size, want at most %d", factor, maxFactor)
+	}
+}
+
+// baseWith returns baseMessage with the first occurrence of a text replaced.
+func baseWith(text, replacement string) string {
+	return strings.Replace(baseMessage, text, replacement, 1)
+}
+
+// messageWith returns a message with an id, a role and the given members.
+func messageWith(members string) string {
+	return `{"messageId":"m","role":"ROLE_USER",` + members + `}`
+}
+
+// digestOf decodes a message with the SDK and digests the result, as an agent does.
+func digestOf(t *testing.T, messageJSON string) string {
+	t.Helper()
+
+	var message a2a.Message
+	if err := json.Unmarshal([]byte(messageJSON), &message); err != nil {
+		t.Fatalf("decoding the message: %v", err)
+	}
+
+	digest, err := dedup.Digest(&message)
+	if err != nil {
+		t.Fatalf("digesting the message: %v", err)
+	}
+	return digest
+}
+
+func wantDigest(t *testing.T, got, want string) {
+	t.Helper()
+	if got != want {
+		t.Errorf("the digest is %s, want %s", got, want)
 	}
 }

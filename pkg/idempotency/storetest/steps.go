@@ -15,40 +15,69 @@ import (
 
 // Steps tests a [steps.Store].
 func Steps(t *testing.T, store steps.Store) {
-	ctx := t.Context()
-	record := func(task a2a.TaskID, step steps.Step) steps.Step {
-		t.Helper()
-		return callConcurrently(t, func() (steps.Step, error) { return store.Record(ctx, task, step) })
-	}
+	s := stepsSuite{store: store}
 
-	// The first name, input and result win.
+	t.Run("the first name, input and result win", s.testFirstWriteWins)
+	t.Run("a step is identified by its task and number", s.testIdentity)
+	t.Run("Delete affects only the given task", s.testDelete)
+}
+
+type stepsSuite struct{ store steps.Store }
+
+func (s stepsSuite) testFirstWriteWins(t *testing.T) {
+	const task = "contended"
+
 	begun := callConcurrently(t, func() (steps.Step, error) {
-		return store.Record(ctx, "task", steps.Step{Number: 10, Name: rand.Text(), Input: randomJSON()})
+		return s.store.Record(t.Context(), task, newStep(10))
 	})
 	wantEqual(t, "unfinished step has a result", begun.Result != nil, false)
 
 	finished := callConcurrently(t, func() (steps.Step, error) {
-		step := steps.Step{Number: 10, Name: "other", Input: randomJSON(), Result: randomJSON()}
-		return store.Record(ctx, "task", step)
+		return s.store.Record(t.Context(), task, newFinishedStep(10))
 	})
 	wantEqual(t, "finished step has a result", finished.Result != nil, true)
 
 	want := begun
 	want.Result = finished.Result
-	wantEqual(t, "replayed step", record("task", begun), want)
+	wantEqual(t, "replayed step", s.record(t, task, begun), want)
+}
 
-	// A step is identified by its task and number.
-	fresh := steps.Step{Number: 10, Name: "fresh", Input: randomJSON()}
-	wantEqual(t, "step of another task", record("other", fresh), fresh)
+func (s stepsSuite) testIdentity(t *testing.T) {
+	s.record(t, "task", newFinishedStep(10))
 
-	ninth := steps.Step{Number: 9, Name: "ninth", Input: randomJSON()}
-	wantEqual(t, "step with another number", record("task", ninth).Name, ninth.Name)
+	sameNumber := newStep(10)
+	wantEqual(t, "step of another task", s.record(t, "other", sameNumber), sameNumber)
 
-	// Delete affects only the given task.
-	wantError(t, "Delete", store.Delete(ctx, "other"), nil)
-	wantEqual(t, "step after Delete of another task", record("task", fresh), finished)
-	wantError(t, "Delete", store.Delete(ctx, "task"), nil)
-	wantEqual(t, "step after Delete", record("task", fresh), fresh)
+	otherNumber := newStep(9)
+	wantEqual(t, "step with another number", s.record(t, "task", otherNumber).Name, otherNumber.Name)
+}
+
+func (s stepsSuite) testDelete(t *testing.T) {
+	kept := s.record(t, "kept", newFinishedStep(10))
+	s.record(t, "deleted", newFinishedStep(10))
+
+	wantError(t, "Delete", s.store.Delete(t.Context(), "deleted"), nil)
+
+	fresh := newStep(10)
+	wantEqual(t, "step of the deleted task", s.record(t, "deleted", fresh), fresh)
+	wantEqual(t, "step of another task", s.record(t, "kept", fresh), kept)
+}
+
+// record returns the step that concurrent calls of Record agree on.
+func (s stepsSuite) record(t *testing.T, task a2a.TaskID, step steps.Step) steps.Step {
+	t.Helper()
+	return callConcurrently(t, func() (steps.Step, error) { return s.store.Record(t.Context(), task, step) })
+}
+
+// newStep returns an unfinished step with a random name and input.
+func newStep(number int) steps.Step {
+	return steps.Step{Number: number, Name: rand.Text(), Input: randomJSON()}
+}
+
+func newFinishedStep(number int) steps.Step {
+	step := newStep(number)
+	step.Result = randomJSON()
+	return step
 }
 
 func randomJSON() []byte { return fmt.Appendf(nil, "%q", rand.Text()) }
