@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -24,117 +25,114 @@ import (
 
 // The agents of this file respond in the shapes that the servers of agent frameworks were seen to use.
 
-// startRPCAgent serves a card of one A2A version. respond returns the member result or error of each response, or ""
-// for HTTP 500.
-func startRPCAgent(t *testing.T, version string, respond func(method string, params gjson.Result) string) string {
-	t.Helper()
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		if r.Method == http.MethodGet {
-			_, _ = fmt.Fprintf(w, `{"name":"clerk","url":"/","protocolVersion":%q}`, version)
-			return
-		}
-		body, _ := io.ReadAll(r.Body)
-		call := gjson.ParseBytes(body)
-		member := respond(call.Get("method").Str, call.Get("params"))
-		if member == "" {
-			w.WriteHeader(http.StatusInternalServerError)
-			return
-		}
-		_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,%s}`, call.Get("id").Raw, member)
-	}))
-	t.Cleanup(server.Close)
-	return server.URL
-}
+// The parts of a model's turn, as ADK marks them.
+const (
+	adkThought  = `{"text":"I could pay it twice.","metadata":{"adk_thought":true}}`
+	adkRemark   = `{"text":"Let me look it up."}`
+	adkToolCall = `{"data":{"name":"find","args":{"invoice":"4711"}},` +
+		`"metadata":{"adk_type":"function_call","adk_is_long_running":false}}`
+	adkToolResult = `{"data":{"name":"find","response":{"paid":true}},"metadata":{"adk_type":"function_response"}}`
+	adkFinalText  = `{"text":"It is paid."}`
+)
 
-func completedTask(artifacts ...string) string {
-	return `"result":{"id":"t-1","status":{"state":"completed"},"artifacts":[` + strings.Join(artifacts, ",") + `]}`
-}
-
-func artifactOf(id string, parts ...string) string {
-	return fmt.Sprintf(`{"artifactId":"7f1a3b52-64c1-4d52-9c38-0c8b4a8f%04s","parts":[%s]}`, id, strings.Join(parts, ","))
+// Each task is keyed by the name of its job, and finally says "It is paid."
+var frameworkTasks = map[string]struct {
+	task string
+	// wantArtifacts are the first names in status.artifacts. The first of them is the main result.
+	wantArtifacts []string
+}{
+	"adk-thought": {
+		task:          completedTask(artifactOf("1", adkThought, adkFinalText)),
+		wantArtifacts: []string{"artifact.txt", "thought.txt"},
+	},
+	"adk-go-tool": {
+		task:          completedTask(artifactOf("1", adkRemark, adkToolCall, adkToolResult, adkFinalText)),
+		wantArtifacts: []string{"artifact.txt", "artifact-2.txt", "tool-call.json", "tool-result.json"},
+	},
+	"adk-js-tool": {
+		task: completedTask(
+			artifactOf("1", adkRemark, adkToolCall),
+			artifactOf("2", adkToolResult),
+			artifactOf("3", adkThought, adkFinalText),
+		),
+		wantArtifacts: []string{"artifact.txt", "artifact-2.txt", "tool-call.json", "tool-result.json", "thought.txt"},
+	},
+	"kagent-tool": {
+		task: strings.ReplaceAll(
+			completedTask(artifactOf("1", adkThought, adkRemark, adkToolCall, adkToolResult, adkFinalText, adkThought)),
+			"adk_", "kagent_",
+		),
+		wantArtifacts: []string{"artifact.txt", "thought.txt"},
+	},
+	"many-tool-calls": {
+		task:          completedTask(artifactOf("1", append(slices.Repeat([]string{adkToolCall, adkToolResult}, 600), adkFinalText)...)),
+		wantArtifacts: []string{"artifact.txt"},
+	},
+	"artifact-per-word": {
+		task:          completedTask(artifactPerChunk("It", " is", " paid", ".")...),
+		wantArtifacts: []string{"current_result.txt"},
+	},
+	"complete-text-after-the-words": {
+		task:          completedTask(artifactPerChunk("It", " is", " paid", ".", "It is paid.")...),
+		wantArtifacts: []string{"current_result.txt"},
+	},
+	"numbered-pieces": {
+		task: completedTask(artifactOf("1",
+			`{"text":"It","metadata":{"chunk":0}}`,
+			adkThought,
+			`{"text":" is","metadata":{"chunk":1}}`,
+			`{"text":" paid.","metadata":{"usage":{"tokens":3}}}`,
+		)),
+		wantArtifacts: []string{"artifact.txt", "thought.txt"},
+	},
+	"a-model-that-reasons": {
+		task:          completedTask(artifactOf("1", `{"text":"It is paid.","metadata":{"model_type":"reasoning"}}`)),
+		wantArtifacts: []string{"artifact.txt"},
+	},
+	"data-after-the-text": {
+		task:          completedTask(artifactOf("1", adkFinalText, `{"data":{"tokens":7}}`)),
+		wantArtifacts: []string{"artifact.txt", "artifact.json"},
+	},
+	"two-agents-in-turn": {
+		task: completedTask(artifactByAuthor("writer", adkRemark), artifactByAuthor("editor", adkFinalText)),
+	},
 }
 
 func TestMainResultIsWhatTheModelFinallySaid(t *testing.T) {
 	t.Parallel()
-	const (
-		thought  = `{"text":"I could pay it twice.","metadata":{"adk_thought":true}}`
-		remark   = `{"text":"Let me look it up."}`
-		call     = `{"data":{"name":"find","args":{"invoice":"4711"}},"metadata":{"adk_type":"function_call","adk_is_long_running":false}}`
-		response = `{"data":{"name":"find","response":{"paid":true}},"metadata":{"adk_type":"function_response"}}`
-		final    = `{"text":"It is paid."}`
-	)
-	var words []string
-	for i, word := range []string{"It", " is", " paid", "."} {
-		words = append(words, fmt.Sprintf(`{"artifactId":"w-%d","name":"current_result","parts":[{"text":%q}]}`, i, word))
+	const wantResult = "It is paid."
+	shared := cluster.Space(t)
+	shared.StartManager()
+	nextAgent := harness.StartScriptedAgent(t, harness.Switches{})
+	shared.Create(shared.RemoteAgent(nextAgent.URL).Named("next").Build())
+
+	for name, tc := range frameworkTasks { // all at once, so that the jobs run concurrently
+		url := startRPCAgent(t, "0.3", func(string, gjson.Result) string { return tc.task })
+		mainResult := resultOf(name, "")
+		shared.Create(
+			shared.RemoteAgent(url).Named(name).Build(),
+			shared.Delegation(name).Agent(name).Build(),
+			shared.Script("after-"+name, "now").Agent("next").Part(mainResult).Build(),
+		)
 	}
-	byAgent := func(name, part string) string {
-		return fmt.Sprintf(`{"artifactId":%q,"metadata":{"adk_author":%[1]q},"parts":[%s]}`, name, part)
-	}
-	kagent := strings.NewReplacer("adk_", "kagent_").Replace
-	s := cluster.Space(t)
-	s.StartManager()
-	next := harness.StartScriptedAgent(t, harness.Switches{})
-	s.Create(s.RemoteAgent(next.URL).Named("next").Build())
-	cases := []struct {
-		name, task string
-		// names are the first ones in status.artifacts. The first of them is the main result.
-		names []string
-	}{
-		{"adk-thought", completedTask(artifactOf("1", thought, final)), []string{"artifact.txt", "thought.txt"}},
-		{"adk-go-tool", completedTask(artifactOf("1", remark, call, response, final)),
-			[]string{"artifact.txt", "artifact-2.txt", "tool-call.json", "tool-result.json"}},
-		{"adk-js-tool", completedTask(artifactOf("1", remark, call), artifactOf("2", response), artifactOf("3", thought, final)),
-			[]string{"artifact.txt", "artifact-2.txt", "tool-call.json", "tool-result.json", "thought.txt"}},
-		{
-			"kagent-tool",
-			kagent(completedTask(artifactOf("1", thought, remark, call, response, final, thought))),
-			[]string{"artifact.txt", "thought.txt"},
-		},
-		{
-			"many-tool-calls",
-			completedTask(artifactOf("1", append(slices.Repeat([]string{call, response}, 600), final)...)),
-			[]string{"artifact.txt"},
-		},
-		{"artifact-per-word", completedTask(words...), []string{"current_result.txt"}},
-		{
-			"complete-text-after-the-words",
-			completedTask(append(words, `{"artifactId":"all","name":"current_result","parts":[`+final+`]}`)...),
-			[]string{"current_result.txt"},
-		},
-		{
-			"numbered-pieces",
-			completedTask(artifactOf("1", `{"text":"It","metadata":{"chunk":0}}`, thought, `{"text":" is","metadata":{"chunk":1}}`,
-				`{"text":" paid.","metadata":{"usage":{"tokens":3}}}`)),
-			[]string{"artifact.txt", "thought.txt"},
-		},
-		{
-			"a-model-that-reasons",
-			completedTask(artifactOf("1", `{"text":"It is paid.","metadata":{"model_type":"reasoning"}}`)),
-			[]string{"artifact.txt"},
-		},
-		{"data-after-the-text", completedTask(artifactOf("1", final, `{"data":{"tokens":7}}`)), []string{"artifact.txt", "artifact.json"}},
-		{"two-agents-in-turn", completedTask(byAgent("writer", remark), byAgent("editor", final)), nil},
-	}
-	for _, c := range cases {
-		url := startRPCAgent(t, "0.3", func(string, gjson.Result) string { return c.task })
-		main := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ArtifactRef: &v1alpha1.ArtifactReference{Delegation: c.name}}}
-		s.Create(s.RemoteAgent(url).Named(c.name).Build(), s.Delegation(c.name).Agent(c.name).Build(),
-			s.Script("after-"+c.name, "now").Agent("next").Part(main).Build())
-	}
-	for _, c := range cases {
-		got := s.AwaitPhase(c.name, v1alpha1.PhaseCompleted).Status
-		var names []string
-		for _, e := range got.Artifacts[:min(len(c.names), len(got.Artifacts))] {
-			names = append(names, e.Name)
-		}
-		if got.Result.Preview != "It is paid." || !slices.Equal(names, c.names) || (c.names != nil && got.Result.Artifact != c.names[0]) {
-			t.Errorf("%s: the result is %+v, and the artifacts begin with %q; want %q", c.name, got.Result, names, c.names)
-		}
-		s.AwaitPhase("after-"+c.name, v1alpha1.PhaseCompleted)
-		if parts := next.Tasks("after-" + c.name)[0].Parts; parts[1] != "It is paid." {
-			t.Errorf("%s: the next agent got %q", c.name, parts)
-		}
+
+	for name, tc := range frameworkTasks {
+		t.Run(name, func(t *testing.T) {
+			s := shared.In(t)
+
+			d := s.AwaitPhase(name, v1alpha1.PhaseCompleted)
+			if got := d.Status.Result.Preview; got != wantResult {
+				t.Errorf("result.preview = %q; want %q", got, wantResult)
+			}
+			if tc.wantArtifacts != nil {
+				requireLeadingArtifacts(t, d, tc.wantArtifacts)
+			}
+
+			s.AwaitPhase("after-"+name, v1alpha1.PhaseCompleted)
+			if got := nextAgent.Tasks("after-" + name)[0].Parts[1]; got != wantResult {
+				t.Errorf("the next agent got %q; want %q", got, wantResult)
+			}
+		})
 	}
 }
 
@@ -146,9 +144,9 @@ func TestJobThatEndsWithAToolCallHasNoMainResultToPassOn(t *testing.T) {
 		return completedTask(artifactOf("1", `{"text":"Let me pay."}`, `{"data":{"name":"pay"},"metadata":{"adk_type":"function_call"}}`))
 	})
 	s.Create(s.RemoteAgent(url).Build(), s.Delegation("first").Build())
-	if ran := s.Plugin("", "create", "second", "--agent", s.Get("first").Spec.AgentRef.Name, "--from-artifact", "first"); ran.Code != 0 {
-		t.Fatal(ran.Stderr)
-	}
+
+	requirePluginSucceeds(t, s, "create", "second", "--agent", harness.AgentName, "--from-artifact", "first")
+
 	s.AwaitReason("second", v1alpha1.ReasonRejected, "has no main result")
 }
 
@@ -163,7 +161,9 @@ func TestAgentThatRequiresOutputModesGetsThem(t *testing.T) {
 		}
 		return completedTask()
 	})
+
 	s.Create(s.RemoteAgent(url).Build(), s.Delegation("d").Build())
+
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 }
 
@@ -180,11 +180,13 @@ func TestCardIsRequestedWithTheProtocolVersion(t *testing.T) {
 		_, _ = io.WriteString(w, card)
 	}))
 	t.Cleanup(server.Close)
-	ra := s.RemoteAgent(server.URL).Build()
-	s.Create(ra)
-	s.AwaitAgentReady(ra.Name)
-	if got := s.Kubectl("get", "remoteagent", ra.Name, "-o", "jsonpath={.status.endpoint.protocolVersion}"); got != "1.0" {
-		t.Errorf("the operator speaks %q; want 1.0", got)
+
+	s.Create(s.RemoteAgent(server.URL).Build())
+
+	s.AwaitAgentReady(harness.AgentName)
+	version := s.Kubectl("get", "remoteagent", harness.AgentName, "-o", "jsonpath={.status.endpoint.protocolVersion}")
+	if version != "1.0" {
+		t.Errorf("status.endpoint.protocolVersion = %q; want 1.0", version)
 	}
 }
 
@@ -202,35 +204,42 @@ func TestAgentThatCannotCancelIsQuoted(t *testing.T) {
 	})
 	s.Create(s.RemoteAgent(url).Build(), s.Delegation("d").Build())
 	s.AwaitReason("d", v1alpha1.ReasonWorking, "The quota is used up")
-	s.Kubectl("patch", "delegation", "d", "--type=merge", "-p", `{"spec":{"cancel":true}}`)
+
+	s.Patch("d", `{"spec":{"cancel":true}}`)
+
 	s.AwaitReason("d", v1alpha1.ReasonCancelRefused, "Cancellation is not supported")
 }
 
 // VoltAgent and fasta2a respond only when the work is done.
 func TestAgentThatHoldsItsResponseNeedsNoSetting(t *testing.T) {
 	t.Parallel()
+	const reportedAsBusyAfter = 30 * time.Second
 	s := cluster.Space(t)
 	s.StartManager()
-	done := make(chan struct{})
-	finish := sync.OnceFunc(func() { close(done) })
+	workDone := make(chan struct{})
 	url := startRPCAgent(t, "0.3", func(method string, _ gjson.Result) string {
 		if method == "message/send" {
-			<-done
+			<-workDone
 		}
 		return completedTask(artifactOf("1", `{"text":"Slow, but done."}`))
 	})
-	t.Cleanup(finish)
+	finishWork := sync.OnceFunc(func() { close(workDone) })
+	t.Cleanup(finishWork)
+
 	s.Create(s.RemoteAgent(url).AttemptTimeout(0).Build(), s.Delegation("d").Build())
 	s.AwaitJournal("d")
 	s.Kubectl("label", "delegation", "d", "edited=meanwhile")
-	const reportsAfter = 30 * time.Second
-	s.AwaitWithin(reportsAfter+harness.Patience, "d", "to say that it waits", func(d *v1alpha1.Delegation) bool {
+
+	s.AwaitWithin(reportedAsBusyAfter+harness.Patience, "d", "to report a busy agent", func(d *v1alpha1.Delegation) bool {
 		return d.Status.Phase == v1alpha1.PhaseSending && d.Status.Reason() == v1alpha1.ReasonAgentBusy
 	})
-	finish()
-	got := s.AwaitPhase("d", v1alpha1.PhaseCompleted).Status
-	if got.Attempts != 1 || got.RecoveredBy != "" || got.Result.Preview != "Slow, but done." {
-		t.Errorf("the status is %+v; want the result of one attempt", got)
+
+	finishWork()
+
+	d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
+	requireFirstAttemptSucceeded(t, d)
+	if got := d.Status.Result.Preview; got != "Slow, but done." {
+		t.Errorf("result.preview = %q; want the text of the held response", got)
 	}
 }
 
@@ -239,44 +248,147 @@ func TestLookupCancelsNoFollowUpThatRepeatsTheMessage(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager()
-	task := func(id, state, context string, age time.Duration, messages ...string) string {
-		var history []map[string]any
-		for _, message := range messages {
-			history = append(history, map[string]any{"messageId": message, "taskId": id, "role": "ROLE_USER"})
-		}
-		text, _ := json.Marshal(map[string]any{"id": id, "contextId": context, "history": history,
-			"status": map[string]any{"state": state, "timestamp": time.Now().Add(-age)}})
-		return string(text)
-	}
-	var mu sync.Mutex
-	var context string
-	var canceled []string
-	url := startRPCAgent(t, "1.0", func(method string, params gjson.Result) string {
-		mu.Lock()
-		defer mu.Unlock()
-		if method == "ListTasks" {
-			context = params.Get("contextId").Str
-		}
-		tasks := map[string]string{
-			"first":     task("first", "completed", context, time.Minute, "m-1"),
-			"duplicate": task("duplicate", "working", context, time.Second, "m-1"),
-			"follow-up": task("follow-up", "working", context, time.Hour, "m-1", "m-2"),
-		}
-		switch id := params.Get("id").Str; method {
-		case "ListTasks":
-			return `"result":{"tasks":[` + tasks["follow-up"] + "," + tasks["duplicate"] + "," + tasks["first"] + `]}`
-		case "CancelTask":
-			canceled = append(canceled, id)
-			return `"result":` + task(id, "canceled", context, 0)
-		default:
-			return `"result":` + tasks[id]
-		}
-	})
+	agent := &sharedHistoryAgent{tasks: []sharedHistoryTask{
+		{id: "follow-up", state: "working", age: time.Hour, messageIDs: []string{"m-1", "m-2"}},
+		{id: "duplicate", state: "working", age: time.Second, messageIDs: []string{"m-1"}},
+		{id: "first", state: "completed", age: time.Minute, messageIDs: []string{"m-1"}},
+	}}
+	url := startRPCAgent(t, "1.0", agent.respond)
+
 	s.Create(s.RemoteAgent(url).Build(), s.Delegation("d").MessageID("m-1").Build())
+
 	d := s.Await("d", "to have canceled its duplicates", record.IsDone)
-	mu.Lock()
-	defer mu.Unlock()
-	if d.Status.TaskID != "first" || !slices.Equal(canceled, []string{"duplicate"}) {
-		t.Errorf("the job has task %q, and %q were canceled; want first, and only the duplicate", d.Status.TaskID, canceled)
+	if d.Status.TaskID != "first" {
+		t.Errorf("taskId = %q; want first", d.Status.TaskID)
 	}
+	if diff := cmp.Diff([]string{"duplicate"}, agent.canceledTasks()); diff != "" {
+		t.Errorf("unexpected canceled tasks (-want +got):\n%s", diff)
+	}
+}
+
+// requireLeadingArtifacts checks the first names in status.artifacts, and that the first one is the main result.
+func requireLeadingArtifacts(t *testing.T, d *v1alpha1.Delegation, want []string) {
+	t.Helper()
+	var names []string
+	for _, artifact := range d.Status.Artifacts {
+		names = append(names, artifact.Name)
+	}
+
+	if diff := cmp.Diff(want, names[:min(len(want), len(names))]); diff != "" {
+		t.Errorf("unexpected first artifacts (-want +got):\n%s", diff)
+	}
+	if got := d.Status.Result.Artifact; got != want[0] {
+		t.Errorf("result.artifact = %q; want %q", got, want[0])
+	}
+}
+
+// startRPCAgent serves a card of one A2A version. respond returns the member result or error of each response, or ""
+// for HTTP 500.
+func startRPCAgent(t *testing.T, version string, respond func(method string, params gjson.Result) string) string {
+	t.Helper()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if r.Method == http.MethodGet {
+			_, _ = fmt.Fprintf(w, `{"name":"clerk","url":"/","protocolVersion":%q}`, version)
+			return
+		}
+
+		body, _ := io.ReadAll(r.Body)
+		call := gjson.ParseBytes(body)
+		member := respond(call.Get("method").Str, call.Get("params"))
+		if member == "" {
+			w.WriteHeader(http.StatusInternalServerError)
+			return
+		}
+
+		_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,%s}`, call.Get("id").Raw, member)
+	}))
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+// completedTask returns the result member of a response.
+func completedTask(artifacts ...string) string {
+	return `"result":{"id":"t-1","status":{"state":"completed"},"artifacts":[` + strings.Join(artifacts, ",") + `]}`
+}
+
+// artifactOf returns an artifact without a name, whose id is a UUID.
+func artifactOf(idSuffix string, parts ...string) string {
+	return fmt.Sprintf(`{"artifactId":"7f1a3b52-64c1-4d52-9c38-0c8b4a8f%04s","parts":[%s]}`, idSuffix, strings.Join(parts, ","))
+}
+
+// artifactPerChunk returns one artifact for each text, all with the same name.
+func artifactPerChunk(texts ...string) []string {
+	var artifacts []string
+	for i, text := range texts {
+		artifacts = append(artifacts, fmt.Sprintf(`{"artifactId":"w-%d","name":"current_result","parts":[{"text":%q}]}`, i, text))
+	}
+	return artifacts
+}
+
+func artifactByAuthor(author, part string) string {
+	return fmt.Sprintf(`{"artifactId":%q,"metadata":{"adk_author":%q},"parts":[%s]}`, author, author, part)
+}
+
+// sharedHistoryAgent has the same tasks in whichever context the operator lists.
+type sharedHistoryAgent struct {
+	tasks []sharedHistoryTask
+
+	mu        sync.Mutex
+	contextID string
+	canceled  []string
+}
+
+func (a *sharedHistoryAgent) respond(method string, params gjson.Result) string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	id := params.Get("id").Str
+
+	switch method {
+	case "ListTasks":
+		a.contextID = params.Get("contextId").Str
+		var tasks []string
+		for _, task := range a.tasks {
+			tasks = append(tasks, task.encode(a.contextID))
+		}
+		return `"result":{"tasks":[` + strings.Join(tasks, ",") + `]}`
+	case "CancelTask":
+		a.canceled = append(a.canceled, id)
+		return `"result":` + sharedHistoryTask{id: id, state: "canceled"}.encode(a.contextID)
+	}
+
+	for _, task := range a.tasks {
+		if task.id == id {
+			return `"result":` + task.encode(a.contextID)
+		}
+	}
+	return `"error":{"code":-32001,"message":"no such task"}`
+}
+
+func (a *sharedHistoryAgent) canceledTasks() []string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.Clone(a.canceled)
+}
+
+type sharedHistoryTask struct {
+	id         string
+	state      string
+	age        time.Duration
+	messageIDs []string
+}
+
+func (t sharedHistoryTask) encode(contextID string) string {
+	var history []map[string]any
+	for _, messageID := range t.messageIDs {
+		history = append(history, map[string]any{"messageId": messageID, "taskId": t.id, "role": "ROLE_USER"})
+	}
+
+	text, _ := json.Marshal(map[string]any{
+		"id":        t.id,
+		"contextId": contextID,
+		"history":   history,
+		"status":    map[string]any{"state": t.state, "timestamp": time.Now().Add(-t.age)},
+	})
+	return string(text)
 }

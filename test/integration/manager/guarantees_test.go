@@ -4,12 +4,20 @@
 package manager
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
-	"os"
+	"io"
+	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -17,123 +25,206 @@ import (
 
 var update = flag.Bool("update", false, "write the table of docs/contributing/promises.md from what the test sees")
 
-// promise is an agent's behavior and the contract in its RemoteAgent.
-type promise struct {
-	name  string
-	flags []string
-	mode  v1alpha1.LookupMode
+// guaranteeColumn is an agent's behavior and the contract in its RemoteAgent.
+type guaranteeColumn struct {
+	name       string
+	agentFlags []string
+	lookup     v1alpha1.LookupMode
 }
 
-var promises = []promise{
-	{name: "`deduplication: MessageID`", mode: v1alpha1.LookupBestEffort},
-	{name: "`taskLookup: Authoritative`", flags: []string{"--dedup=false"}, mode: v1alpha1.LookupAuthoritative},
-	{name: "`taskLookup: BestEffort`, history kept", flags: []string{"--dedup=false"}, mode: v1alpha1.LookupBestEffort},
-	{name: "`taskLookup: BestEffort`, no history", flags: []string{"--dedup=false", "--history=false"}, mode: v1alpha1.LookupBestEffort},
-	{name: "`taskLookup: None`", flags: []string{"--dedup=false"}, mode: v1alpha1.LookupNone},
+var guaranteeColumns = []guaranteeColumn{
+	{
+		name:   "`deduplication: MessageID`",
+		lookup: v1alpha1.LookupBestEffort,
+	},
+	{
+		name:       "`taskLookup: Authoritative`",
+		agentFlags: []string{"--dedup=false"},
+		lookup:     v1alpha1.LookupAuthoritative,
+	},
+	{
+		name:       "`taskLookup: BestEffort`, history kept",
+		agentFlags: []string{"--dedup=false"},
+		lookup:     v1alpha1.LookupBestEffort,
+	},
+	{
+		name:       "`taskLookup: BestEffort`, no history",
+		agentFlags: []string{"--dedup=false", "--history=false"},
+		lookup:     v1alpha1.LookupBestEffort,
+	},
+	{
+		name:       "`taskLookup: None`",
+		agentFlags: []string{"--dedup=false"},
+		lookup:     v1alpha1.LookupNone,
+	},
 }
 
-// fault is what goes wrong with the first attempt.
-type fault struct {
-	name  string
-	flags []string
-	// crash kills the operator while the message is on the wire; the message arrives.
-	crash bool
+// guaranteeRow is what goes wrong with the first attempt.
+type guaranteeRow struct {
+	name       string
+	agentFlags []string
+	// killManager kills the manager while the message is in flight. The message arrives.
+	killManager bool
 }
 
-var faults = []fault{
+var guaranteeRows = []guaranteeRow{
 	{name: "nothing"},
-	{name: "lost response", flags: []string{"--lose-responses=1"}},
-	{name: "503 after acceptance", flags: []string{"--fail-after-accept=1"}},
-	{name: "503 before acceptance", flags: []string{"--reject-first-with=503:1"}},
-	{name: "429", flags: []string{"--reject-first-with=429:1:1"}},
-	{name: "401 once", flags: []string{"--reject-first-with=401:1"}},
-	{name: "400", flags: []string{"--reject-first-with=400:1"}},
-	{name: "manager killed while sending", crash: true},
+	{name: "lost response", agentFlags: []string{"--lose-responses=1"}},
+	{name: "503 after acceptance", agentFlags: []string{"--fail-after-accept=1"}},
+	{name: "503 before acceptance", agentFlags: []string{"--reject-first-with=503:1"}},
+	{name: "429", agentFlags: []string{"--reject-first-with=429:1:1"}},
+	{name: "401 once", agentFlags: []string{"--reject-first-with=401:1"}},
+	{name: "400", agentFlags: []string{"--reject-first-with=400:1"}},
+	{name: "manager killed while sending", killManager: true},
 }
 
 // TestGuarantees runs each contract against each fault, and compares the outcomes with docs/contributing/promises.md.
 func TestGuarantees(t *testing.T) {
 	t.Parallel()
-	cells := make([]string, len(promises)*len(faults))
+	cells := make([][]string, len(guaranteeRows))
+
 	t.Run("run", func(t *testing.T) {
-		for i, p := range promises {
-			for j, f := range faults {
-				t.Run(p.name+"/"+f.name, func(t *testing.T) {
+		for i, row := range guaranteeRows {
+			cells[i] = make([]string, len(guaranteeColumns))
+			for j, column := range guaranteeColumns {
+				t.Run(column.name+"/"+row.name, func(t *testing.T) {
 					t.Parallel()
-					cells[i*len(faults)+j] = guarantee(t, p, f)
+					cells[i][j] = observeGuarantee(t, row, column)
 				})
 			}
 		}
 	})
-	compareGuarantees(t, cells)
+
+	requireDocumentedGuarantees(t, formatGuarantees(cells))
 }
 
-// guarantee runs one cell and says what a user sees.
-func guarantee(t *testing.T, p promise, f fault) string {
+// observeGuarantee returns one cell of the table.
+//
+// Many cells wait for the end of an attempt, so the timeout starts short. But an attempt that runs out of time on a busy
+// machine is a second fault, which the cell isn't about. Such a run is repeated with twice the timeout.
+func observeGuarantee(t *testing.T, row guaranteeRow, column guaranteeColumn) string {
+	t.Helper()
+	for timeout := shortAttempt; timeout < harness.Patience; timeout *= 2 {
+		d, record, inTime := runGuarantee(t, row, column, timeout)
+		if !inTime {
+			t.Logf("an attempt didn't fit into %s: %s", timeout, harness.Describe(d))
+			continue
+		}
+
+		if len(record.TaskIDs) > 1 || record.Bodies > 1 {
+			t.Errorf("%s; want at most one task and one body", record)
+		}
+
+		cell := fmt.Sprintf("%s, %d sent, %d task", d.Status.Phase, record.Received, len(record.TaskIDs))
+		if d.Status.RecoveredBy != "" {
+			cell += ", " + string(d.Status.RecoveredBy)
+		}
+		return cell
+	}
+
+	t.Fatal("an attempt ran out of time with every timeout")
+	return ""
+}
+
+// runGuarantee sends one message, and returns what the operator and the agent know about it in the end. inTime is true
+// if every attempt reached the agent and ended well before its deadline.
+func runGuarantee(
+	t *testing.T, row guaranteeRow, column guaranteeColumn, attemptTimeout time.Duration,
+) (d *v1alpha1.Delegation, record harness.Record, inTime bool) {
+	t.Helper()
 	s := cluster.Space(t)
-	agent := harness.StartAgent(t, append(append([]string{}, p.flags...), f.flags...)...)
-	relay := harness.StartRelay(t, agent.URL, nil)
+	agent := harness.StartAgent(t, slices.Concat(column.agentFlags, row.agentFlags)...)
+	timer := &attemptTimer{space: s, delegation: "d", margin: attemptTimeout / 3}
+	relay := harness.StartRelay(t, agent.URL, nil, timer.around)
 	manager := s.StartManager()
 	var held *harness.HeldMessage
-	if f.crash {
+	if row.killManager {
 		held = relay.Hold()
 	}
+
 	s.Create(
-		s.RemoteAgent(relay.URL).AttemptTimeout(shortAttempt).Lookup(p.mode, shortConsistencyDelay).Build(),
+		s.RemoteAgent(relay.URL).AttemptTimeout(attemptTimeout).Lookup(column.lookup, shortConsistencyDelay).Build(),
 		s.Reconciliation("d").Build(),
 	)
-	if f.crash {
-		harness.AwaitClosed(t, held.Arrived, "the message to be on the wire")
+	if row.killManager {
+		harness.AwaitClosed(t, held.Arrived, "the message to be in flight")
 		manager.Kill()
 		held.Forward(t)
-		s.StartManager()
+		manager = s.StartManager()
 	}
-	d := s.Await("d", "to end, or to be Unknown", func(d *v1alpha1.Delegation) bool {
-		return d.Status.Phase.Finished() || d.Status.Phase == v1alpha1.PhaseUnknown
+
+	d = s.AwaitWithin(attemptTimeout+harness.Patience, "d", "to finish or become Unknown", func(d *v1alpha1.Delegation) bool {
+		expired := d.Status.Delivery.LastError.Code == "AttemptExpired" // further attempts might never fit either
+		return isFinishedOrUnknown(d) || expired
 	})
-	r := agent.Record(d.Spec.MessageID)
-	if len(r.TaskIDs) > 1 || r.Bodies > 1 {
-		t.Errorf("%s", r)
-	}
-	cell := fmt.Sprintf("%s, %d sent, %d task", d.Status.Phase, r.Received, len(r.TaskIDs))
-	if d.Status.RecoveredBy != "" {
-		cell += ", " + string(d.Status.RecoveredBy)
-	}
-	return cell
+	record = agent.Record(d.Spec.MessageID)
+	manager.Kill() // frees the machine for a repetition
+
+	return d, record, timer.timely.Load() >= decodedJournal(t, d).Number
 }
 
-const tableBegin, tableEnd = "<!-- begin: written by TestGuarantees -->\n", "<!-- end -->\n"
+// attemptTimer counts the messages of a Delegation that are responded to at least margin before their attempt's deadline.
+type attemptTimer struct {
+	space      *harness.Space
+	delegation string
+	margin     time.Duration
+	timely     atomic.Int32
+}
 
-func compareGuarantees(t *testing.T, cells []string) {
-	t.Helper()
+func (a *attemptTimer) around(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(bytes.NewReader(body))
+
+		if gjson.GetBytes(body, "method").Str == harness.SendMessage {
+			stored := readStoredMessage(r.Context(), a.space, a.delegation)
+			defer a.countIfTimely(stored.journal.Deadline) // deferred, because a lost response aborts the handler
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func (a *attemptTimer) countIfTimely(deadline time.Time) {
+	if time.Until(deadline) > a.margin {
+		a.timely.Add(1)
+	}
+}
+
+// formatGuarantees returns the cells as a Markdown table.
+func formatGuarantees(cells [][]string) string {
 	var table strings.Builder
 	table.WriteString("| what goes wrong |")
-	for _, p := range promises {
-		table.WriteString(" " + p.name + " |")
+	for _, column := range guaranteeColumns {
+		table.WriteString(" " + column.name + " |")
 	}
-	table.WriteString("\n|---|" + strings.Repeat("---|", len(promises)) + "\n")
-	for j, f := range faults {
-		table.WriteString("| " + f.name + " |")
-		for i := range promises {
-			table.WriteString(" " + cells[i*len(faults)+j] + " |")
-		}
-		table.WriteString("\n")
+	table.WriteString("\n|---|" + strings.Repeat("---|", len(guaranteeColumns)) + "\n")
+
+	for i, row := range guaranteeRows {
+		table.WriteString("| " + row.name + " | " + strings.Join(cells[i], " | ") + " |\n")
 	}
-	path := filepath.Join(harness.Root(t), "docs", "contributing", "promises.md")
-	doc, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
+	return table.String()
+}
+
+// requireDocumentedGuarantees compares the table with the documented one, or replaces that if -update is set.
+func requireDocumentedGuarantees(t *testing.T, table string) {
+	t.Helper()
+	const (
+		path        = "docs/contributing/promises.md"
+		beginMarker = "<!-- begin: written by TestGuarantees -->\n"
+		endMarker   = "<!-- end -->\n"
+	)
+	before, rest, foundBegin := strings.Cut(readRepositoryFile(t, path), beginMarker)
+	documented, after, foundEnd := strings.Cut(rest, endMarker)
+	if !foundBegin || !foundEnd {
+		t.Fatalf("%s lacks the markers of the table", path)
 	}
-	before, rest, found := strings.Cut(string(doc), tableBegin)
-	written, after, ended := strings.Cut(rest, tableEnd)
-	switch {
-	case !found || !ended:
-		t.Fatalf("%s has no place for the table", path)
-	case *update:
-		if err := os.WriteFile(path, []byte(before+tableBegin+table.String()+tableEnd+after), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	case written != table.String():
-		t.Errorf("the table of docs/contributing/promises.md is not what was seen; write it with -update. Seen:\n%s", table.String())
+
+	if *update {
+		writeFile(t, filepath.Join(harness.Root(t), path), before+beginMarker+table+endMarker+after)
+		return
+	}
+
+	if diff := cmp.Diff(documented, table); diff != "" {
+		t.Errorf("the table of %s differs from the outcomes; -update rewrites it (-documented +seen):\n%s", path, diff)
 	}
 }

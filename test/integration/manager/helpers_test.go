@@ -4,6 +4,8 @@
 package manager
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -21,7 +23,8 @@ import (
 // This file has the helpers that the tests of several features use.
 
 const (
-	// shortAttempt includes the journal write, so it has to outlast a stall of the API server.
+	// shortAttempt is for tests that have to wait for the end of an attempt. It includes the journal write, so a busy
+	// machine can use it up: the test must then either get the same result later, or repeat itself with a longer timeout.
 	shortAttempt          = 6 * time.Second
 	shortConsistencyDelay = 2 * time.Second
 )
@@ -32,12 +35,15 @@ const quietPeriod = 2 * time.Second
 // startScripted returns a namespace with a manager and a scripted agent that is Ready.
 func startScripted(t *testing.T, switches harness.Switches) (*harness.Space, *harness.ScriptedAgent, *harness.Process) {
 	t.Helper()
-	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, switches)
-	ra := s.RemoteAgent(agent.URL)
+	s := cluster.Space(t)
+	agent := harness.StartScriptedAgent(t, switches)
+
+	remoteAgent := s.RemoteAgent(agent.URL)
 	if switches.Deduplicate {
-		ra.Deduplicates()
+		remoteAgent.Deduplicates()
 	}
-	s.Create(ra.Build())
+	s.Create(remoteAgent.Build())
+
 	manager := s.StartManager()
 	s.AwaitAgentReady(harness.AgentName)
 	return s, agent, manager
@@ -48,26 +54,95 @@ func provingAgent(s *harness.Space, agent *harness.ScriptedAgent) *harness.Remot
 	return s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Lookup(v1alpha1.LookupAuthoritative, shortConsistencyDelay)
 }
 
+// singleSlotAgent begins a RemoteAgent that is sent one message at a time, so that a held message makes the others queue.
+func singleSlotAgent(s *harness.Space, url string) *harness.RemoteAgentBuilder {
+	return s.RemoteAgent(url).
+		AttemptTimeout(harness.Patience).
+		Lookup(v1alpha1.LookupNone, shortConsistencyDelay).
+		With(func(spec *v1alpha1.RemoteAgentSpec) { spec.Delivery.MaxInFlight = 1 })
+}
+
 // respondWithTask responds to any call with a task in a state.
 func respondWithTask(call harness.RPCCall, id string, state v1alpha1.TaskState) harness.RPCResponse {
-	task := map[string]any{"id": id, "contextId": "c-" + id, "status": map[string]any{"state": state}}
+	return taskResponseTo(call, map[string]any{"id": id, "contextId": "c-" + id, "status": map[string]any{"state": state}})
+}
+
+// taskResponseTo returns a task in the shape that the call's method requires.
+func taskResponseTo(call harness.RPCCall, task map[string]any) harness.RPCResponse {
 	if call.Method == harness.SendMessage {
 		return harness.RPCResponse{Result: map[string]any{"task": task}}
 	}
 	return harness.RPCResponse{Result: task}
 }
 
-// requireStatus checks the status that kstatus, and so Flux, computes for an object.
-func requireStatus(t *testing.T, o client.Object, want status.Status) {
+// awaitTaskInStatus waits until the status of a Delegation names its task.
+func awaitTaskInStatus(t *testing.T, s *harness.Space, name string) *v1alpha1.Delegation {
 	t.Helper()
-	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(o)
+	return s.Await(name, "to have a task", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
+}
+
+func isFinishedOrUnknown(d *v1alpha1.Delegation) bool {
+	return d.Status.Phase.Finished() || d.Status.Phase == v1alpha1.PhaseUnknown
+}
+
+// updateStoredObject writes an object that the test has created and changed.
+func updateStoredObject(t *testing.T, s *harness.Space, object client.Object) {
+	t.Helper()
+	if err := s.Client.Update(t.Context(), object); err != nil {
+		t.Fatalf("updating %s: %v", object.GetName(), err)
+	}
+}
+
+// requirePluginSucceeds runs kubectl delegation, and returns its standard output.
+func requirePluginSucceeds(t *testing.T, s *harness.Space, args ...string) string {
+	t.Helper()
+	ran := s.Plugin("", args...)
+	if ran.Code != 0 {
+		t.Fatalf("kubectl delegation %q exited with %d; want 0:\n%s", args, ran.Code, ran.Output)
+	}
+	return ran.Stdout
+}
+
+// decodedJournal returns the latest attempt of a Delegation.
+func decodedJournal(t *testing.T, d *v1alpha1.Delegation) harness.Journal {
+	t.Helper()
+	journal, err := harness.ReadJournal(d)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return journal
+}
+
+func writeFile(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// readRepositoryFile reads a file by its path in the repository.
+func readRepositoryFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(harness.Root(t), path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// requireStatus checks the status that kstatus, and so Flux, computes for an object.
+func requireStatus(t *testing.T, object client.Object, want status.Status) {
+	t.Helper()
+	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(object)
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	got, err := status.Compute(&unstructured.Unstructured{Object: content})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if got.Status != want {
 		t.Errorf("kstatus reads %s (%s); want %s", got.Status, got.Message, want)
 	}
@@ -78,29 +153,48 @@ func requireStatus(t *testing.T, o client.Object, want status.Status) {
 func requirePending(t *testing.T, s *harness.Space, name string, reason v1alpha1.Reason, named ...string) *v1alpha1.Delegation {
 	t.Helper()
 	d := s.AwaitReason(name, reason, named...)
+
 	if d.Status.Phase != v1alpha1.PhasePending {
 		t.Errorf("phase = %q; want Pending", d.Status.Phase)
 	}
 	if summary := d.Status.Summary; summary == "" || strings.Contains(summary, "kubectl") {
 		t.Errorf("summary = %q; want the cause without a command", summary)
 	}
-	kind := v1alpha1.ConditionStalled
+
+	conditionType := v1alpha1.ConditionStalled
 	if reason == v1alpha1.ReasonWaitingForObjects {
-		kind = v1alpha1.ConditionReconciling
+		conditionType = v1alpha1.ConditionReconciling
 	}
-	requireNamed(t, kind, harness.Condition(d, kind).Message, named)
+	requireNamed(t, conditionType, harness.Condition(d, conditionType).Message, named)
 	return d
 }
 
-func requireNamed(t *testing.T, where, message string, named []string) {
+func requirePendingWithoutAttempt(t *testing.T, d *v1alpha1.Delegation) {
 	t.Helper()
-	for _, name := range named {
+	if d.Status.Phase != v1alpha1.PhasePending || d.Status.Attempts != 0 {
+		t.Errorf("%s has %s; want Pending without an attempt", d.Name, harness.Describe(d))
+	}
+}
+
+// requireReadyReason checks the reason of the Ready condition, and that its message contains the texts.
+func requireReadyReason(t *testing.T, d *v1alpha1.Delegation, reason v1alpha1.Reason, texts ...string) {
+	t.Helper()
+	if !harness.HasReason(d, reason, texts...) {
+		t.Errorf("%s has %s; want the reason %s with %q", d.Name, harness.Describe(d), reason, texts)
+	}
+}
+
+// requireNamed checks that the message of a condition contains each name.
+func requireNamed(t *testing.T, conditionType, message string, names []string) {
+	t.Helper()
+	for _, name := range names {
 		if !strings.Contains(message, name) {
-			t.Errorf("condition %s does not name %s: %q", where, name, message)
+			t.Errorf("condition %s has the message %q; want it to name %s", conditionType, message, name)
 		}
 	}
 }
 
+// requireResult waits until a Delegation is Completed, and checks that one of its artifacts has the text.
 func requireResult(t *testing.T, s *harness.Space, name, want string) {
 	t.Helper()
 	results := s.AwaitPhase(name, v1alpha1.PhaseCompleted).Status.Artifacts

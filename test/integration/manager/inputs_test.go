@@ -17,18 +17,16 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-func resultOf(delegation, name string) v1alpha1.Part {
-	return v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ArtifactRef: &v1alpha1.ArtifactReference{Delegation: delegation, Name: name}}}
-}
-
 func TestChainContinuesAfterARequestedRetryOfItsSource(t *testing.T) {
 	t.Parallel()
 	s, agent, _ := startScripted(t, harness.Switches{})
+
 	s.Create(
 		s.Script("extract", "fail=1").MessageID("e").Build(),
-		s.Script("check", "").MessageID("c").Part(resultOf("extract", harness.ScriptedArtifact)).Build(),
-		s.Script("report", "").MessageID("r").Part(resultOf("check", harness.ScriptedArtifact)).Build(),
+		s.Script("check", "").MessageID("c").ResultOf("extract").Build(),
+		s.Script("report", "").MessageID("r").ResultOf("check").Build(),
 	)
+
 	waiting := s.AwaitReason("check", v1alpha1.ReasonDependencyFailed)
 	if waiting.Status.Phase != v1alpha1.PhasePending {
 		t.Errorf("%s; want the phase Pending", harness.Describe(waiting))
@@ -36,6 +34,7 @@ func TestChainContinuesAfterARequestedRetryOfItsSource(t *testing.T) {
 	requireStatus(t, waiting, status.FailedStatus)
 
 	writeRetryRequest(s, "extract", v1alpha1.RetryRequest{Number: 1, MessageID: "e"})
+
 	s.AwaitPhase("report", v1alpha1.PhaseCompleted)
 	agent.RequireTasks("check", "c")
 	agent.RequireTasks("report", "r")
@@ -44,70 +43,115 @@ func TestChainContinuesAfterARequestedRetryOfItsSource(t *testing.T) {
 
 func TestUnusableInputRejectsTheMessage(t *testing.T) {
 	t.Parallel()
-	s, agent, _ := startScripted(t, harness.Switches{})
-	s.Create(s.Script("huge", "size=5242880").Build(), s.Script("canceled", "hold").Build())
-	s.Patch("canceled", `{"spec":{"cancel":true}}`)
-	for name, part := range map[string]v1alpha1.Part{
-		"after-cancel": resultOf("canceled", harness.ScriptedArtifact),
-		"truncated":    resultOf("huge", harness.ScriptedArtifact),
-		"misnamed":     resultOf("huge", "other.txt"),
-		"itself":       resultOf("itself", harness.ScriptedArtifact),
-	} {
-		s.Create(s.Script(name, "").Part(part).Build())
-		d := s.AwaitPhase(name, v1alpha1.PhaseRejected)
-		if !harness.HasReason(d, v1alpha1.ReasonRejected, "spec.message.parts[") || d.Spec.Attempted {
-			t.Errorf("%s: %s", name, harness.Describe(d))
-		}
-		agent.RequireTasks(name)
+	shared, agent, _ := startScripted(t, harness.Switches{})
+	shared.Create(shared.Script("huge", "size=5242880").Build(), shared.Script("canceled", "hold").Build())
+	shared.Patch("canceled", `{"spec":{"cancel":true}}`)
+
+	tests := map[string]struct {
+		job   string
+		input v1alpha1.Part
+	}{
+		"the result of a canceled job": {
+			job:   "after-cancel",
+			input: resultOf("canceled", harness.ScriptedArtifact),
+		},
+		"a truncated result": {
+			job:   "truncated",
+			input: resultOf("huge", harness.ScriptedArtifact),
+		},
+		"an artifact that the source doesn't have": {
+			job:   "misnamed",
+			input: resultOf("huge", "other.txt"),
+		},
+		"the job's own result": {
+			job:   "itself",
+			input: resultOf("itself", harness.ScriptedArtifact),
+		},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			s := shared.In(t)
+
+			s.Create(s.Script(tc.job, "").Part(tc.input).Build())
+
+			d := s.AwaitPhase(tc.job, v1alpha1.PhaseRejected)
+			requireReadyReason(t, d, v1alpha1.ReasonRejected, "spec.message.parts[")
+			if d.Spec.Attempted {
+				t.Error("spec.attempted is true; want no attempt")
+			}
+			agent.RequireTasks(tc.job)
+		})
 	}
 }
 
-// The ConfigMap is missing, and then lacks a key.
-func TestMissingMessageSource(t *testing.T) {
+func TestMessageWaitsForAMissingConfigMapAndKey(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
 	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(),
-		s.Delegation("d").FileFrom("september", "ledger.csv").FileFrom("september", "bank.csv").MessageID("m-1").Build())
+
+	s.Create(
+		s.RemoteAgent(agent.URL).Build(),
+		s.Delegation("d").FileFrom("september", "ledger.csv").FileFrom("september", "bank.csv").MessageID("m-1").Build(),
+	)
+
 	requirePending(t, s, "d", v1alpha1.ReasonWaitingForObjects, `"september"`, s.Namespace, "parts[1]")
+
 	source := s.ConfigMap("september", map[string]string{"ledger.csv": harness.LedgerTable})
 	s.Create(source)
+
 	requirePending(t, s, "d", v1alpha1.ReasonWaitingForObjects, `"september"`, `"bank.csv"`, "parts[2]")
 	agent.Require("m-1", 0, 0)
+
 	source.Data["bank.csv"] = harness.BankTable
-	if err := s.Client.Update(t.Context(), source); err != nil {
-		t.Fatal(err)
-	}
+	updateStoredObject(t, s, source)
+
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	agent.Require("m-1", 1, 1)
 }
 
 func TestMessageWithManyAttachmentsIsSentThroughASlowAPIServer(t *testing.T) {
 	t.Parallel()
-	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, harness.Switches{})
+	const (
+		configMaps  = 20
+		readLatency = 100 * time.Millisecond
+	)
+	s := cluster.Space(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{})
 	var reads atomic.Int32
 	s.StartManagerBehind(s.StartAPIProxy(func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if strings.Contains(r.URL.Path, "/configmaps/invoices-") {
 				reads.Add(1)
-				time.Sleep(100 * time.Millisecond)
+				time.Sleep(readLatency)
 			}
 			next.ServeHTTP(w, r)
 		})
 	}))
-	const objects = 20
-	d := s.Script("invoices", "now")
-	for n := range objects {
+
+	job := s.Script("invoices", "now")
+	for n := range configMaps {
 		name := fmt.Sprint("invoices-", n)
 		s.Create(s.ConfigMap(name, map[string]string{"front": "invoice", "back": "terms"}))
-		d.FileFrom(name, "front").FileFrom(name, "back")
+		job.FileFrom(name, "front").FileFrom(name, "back")
 	}
 	s.Create(s.RemoteAgent(agent.URL).Build())
 	s.AwaitAgentReady(harness.AgentName)
-	s.Create(d.Build())
+
+	s.Create(job.Build())
+
 	s.AwaitPhase("invoices", v1alpha1.PhaseCompleted)
-	if parts := agent.Tasks("invoices")[0].Parts; len(parts) != 1+2*objects || reads.Load() != objects {
-		t.Errorf("the agent got %d parts after %d reads of %d ConfigMaps", len(parts), reads.Load(), objects)
+	const wantParts = 1 + 2*configMaps
+	if got := len(agent.Tasks("invoices")[0].Parts); got != wantParts {
+		t.Errorf("the agent got %d parts; want %d", got, wantParts)
 	}
+	if got := reads.Load(); got != configMaps {
+		t.Errorf("the manager made %d reads; want one for each of the %d ConfigMaps", got, configMaps)
+	}
+}
+
+// resultOf returns a part that takes an artifact of a Delegation, or its main result if artifact is empty.
+func resultOf(delegation, artifact string) v1alpha1.Part {
+	reference := &v1alpha1.ArtifactReference{Delegation: delegation, Name: artifact}
+	return v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ArtifactRef: reference}}
 }

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -21,74 +22,69 @@ import (
 
 func TestCardsThatNeverArriveHoldUpNoOtherNamespace(t *testing.T) {
 	t.Parallel()
-	s, other := cluster.Space(t), cluster.Space(t)
+	hostile := cluster.Space(t)
+	honest := cluster.Space(t)
 	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 	t.Cleanup(silent.Close)
-	s.StartManager("--namespaces", s.Namespace+","+other.Namespace)
-	url := harness.StartInstantAgent(t, harness.AnswerCompletedTask)
-	s.Create(s.RemoteAgent(url).Build())
-	s.AwaitAgentReady(harness.AgentName)
+	hostile.StartManager("--namespaces", hostile.Namespace+","+honest.Namespace)
+	agentURL := harness.StartInstantAgent(t, harness.AnswerCompletedTask)
+	hostile.Create(hostile.RemoteAgent(agentURL).Build())
+	hostile.AwaitAgentReady(harness.AgentName) // so the manager is running
+
 	for i := range 40 {
-		s.Create(s.RemoteAgent(silent.URL).Named(fmt.Sprint("silent-", i)).Build())
+		hostile.Create(hostile.RemoteAgent(silent.URL).Named(fmt.Sprint("silent-", i)).Build())
 	}
-	other.Create(other.RemoteAgent(url).Build(), other.Delegation("d").Build())
-	other.AwaitPhase("d", v1alpha1.PhaseCompleted)
-}
+	honest.Create(honest.RemoteAgent(agentURL).Build(), honest.Delegation("d").Build())
 
-// memoryLimit is the manager's limit in the chart.
-const memoryLimit = 512 << 20
-
-// startNeighbors starts one manager for a hostile and an honest namespace. requireUnharmed checks the honest one, and the memory.
-func startNeighbors(t *testing.T) (hostile *harness.Space, start func(), requireUnharmed func()) {
-	hostile, honest := cluster.Space(t), cluster.Space(t)
-	honest.Create(
-		honest.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build(),
-		honest.ConfigMap("input", map[string]string{"file": "text"}),
-	)
-	var manager *harness.Process
-	start = func() { manager = hostile.StartManager("--namespaces", hostile.Namespace+","+honest.Namespace) }
-	return hostile, start, func() {
-		t.Helper()
-		honest.Create(honest.Script("honest", "now size=300000").FileFrom("input", "file").Build())
-		honest.AwaitPhase("honest", v1alpha1.PhaseCompleted)
-		peak := manager.PeakMemory()
-		if t.Logf("peak memory: %d MiB", peak>>20); peak > memoryLimit {
-			t.Errorf("the manager took %d MiB", peak>>20)
-		}
-	}
+	honest.AwaitPhase("d", v1alpha1.PhaseCompleted)
 }
 
 func TestResponsesWithMillionsOfValuesStopNobody(t *testing.T) {
 	t.Parallel()
-	s, start, requireUnharmed := startNeighbors(t)
-	const task = `"result":{"task":{"id":"t","status":{"state":"TASK_STATE_COMPLETED"`
-	bombs := []struct {
-		name, head, value, tail string
-		reason                  v1alpha1.Reason
+	const (
+		size          = 30 << 20
+		unclosedState = `"result":{"task":{"id":"t","status":{"state":"TASK_STATE_COMPLETED"`
+	)
+	// Each response consists of the prefix, millions of copies of the value, and the suffix.
+	responses := map[string]struct {
+		prefix     string
+		value      string
+		suffix     string
+		wantReason v1alpha1.Reason
 	}{
-		{"error", `"error":{"code":-32602,"message":"no","data":[`, `0,`, `0]}`, v1alpha1.ReasonRejected},
-		{"metadata", task + `},"metadata":{"a":[`, `{},`, `{}]}}}`, v1alpha1.ReasonResultMissing},
-		{"parts", task + `,"message":{"parts":[`, `"",`, `""]}}}}`, v1alpha1.ReasonResultMissing},
+		"error": {
+			prefix:     `"error":{"code":-32602,"message":"no","data":[`,
+			value:      `0,`,
+			suffix:     `0]}`,
+			wantReason: v1alpha1.ReasonRejected,
+		},
+		"metadata": {
+			prefix:     unclosedState + `},"metadata":{"a":[`,
+			value:      `{},`,
+			suffix:     `{}]}}}`,
+			wantReason: v1alpha1.ReasonResultMissing,
+		},
+		"parts": {
+			prefix:     unclosedState + `,"message":{"parts":[`,
+			value:      `"",`,
+			suffix:     `""]}}}}`,
+			wantReason: v1alpha1.ReasonResultMissing,
+		},
 	}
-	for _, b := range bombs {
-		var packed bytes.Buffer
-		packer, _ := gzip.NewWriterLevel(&packed, gzip.BestSpeed)
-		_, _ = io.WriteString(packer, `{"jsonrpc":"2.0",`+b.head+strings.Repeat(b.value, 30<<20/len(b.value))+b.tail+`}`)
-		_ = packer.Close()
-		agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Encoding", "gzip")
-			_, _ = w.Write(packed.Bytes())
-		}))
-		t.Cleanup(agent.Close)
+	s, startManager, requireUnharmed := startNeighbors(t)
+	for name, response := range responses {
+		values := strings.Repeat(response.value, size/len(response.value))
+		url := serveCompressedResponse(t, `{"jsonrpc":"2.0",`+response.prefix+values+response.suffix+`}`)
 		s.Create(
-			s.RemoteAgent(agent.URL).Named(b.name).Endpoint(agent.URL).
-				Lookup(v1alpha1.LookupNone, shortConsistencyDelay).AttemptTimeout(2*time.Minute).Build(),
-			s.Delegation(b.name).Agent(b.name).Build(),
+			s.RemoteAgent(url).Named(name).Endpoint(url).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).AttemptTimeout(2*time.Minute).Build(),
+			s.Delegation(name).Agent(name).Build(),
 		)
 	}
-	start()
-	for _, b := range bombs {
-		s.AwaitReason(b.name, b.reason)
+
+	startManager()
+
+	for name, response := range responses {
+		s.AwaitReason(name, response.wantReason)
 	}
 	requireUnharmed()
 }
@@ -96,95 +92,170 @@ func TestResponsesWithMillionsOfValuesStopNobody(t *testing.T) {
 func TestBacklogOfLargeMessagesStopsNobody(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	const count = 15
-	s, start, requireUnharmed := startNeighbors(t)
+	const jobsPerKind = 15
+	s, startManager, requireUnharmed := startNeighbors(t)
 	agent := harness.StartScriptedAgent(t, harness.Switches{})
 	agent.Down()
-	s.Create(s.RemoteAgent(agent.URL).Endpoint(agent.URL).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build(),
-		s.ConfigMap("large", map[string]string{"file": strings.Repeat("2026-09-01,4711,12.50\n", 40_000)}))
-	for n := range 2 * count {
-		d := s.Script(fmt.Sprint("backlog-", n), "now")
+	s.Create(
+		s.RemoteAgent(agent.URL).Endpoint(agent.URL).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build(),
+		s.ConfigMap("large", map[string]string{"file": strings.Repeat("2026-09-01,4711,12.50\n", 40_000)}),
+	)
+
+	largeJob := func(name string) *harness.DelegationBuilder {
+		job := s.Script(name, "now")
 		for range 8 {
-			d.FileFrom("large", "file")
+			job.FileFrom("large", "file")
 		}
-		if n >= count {
-			d.Suspended()
-		}
-		s.Create(d.Build())
+		return job
 	}
-	start()
-	for n := range count {
-		s.AwaitReason(fmt.Sprint("backlog-", n), v1alpha1.ReasonAgentUnreachable)
-		s.AwaitReason(fmt.Sprint("backlog-", count+n), v1alpha1.ReasonSuspended)
+	for n := range jobsPerKind {
+		s.Create(largeJob(fmt.Sprint("waiting-", n)).Build(), largeJob(fmt.Sprint("suspended-", n)).Suspended().Build())
+	}
+
+	startManager()
+
+	for n := range jobsPerKind {
+		s.AwaitReason(fmt.Sprint("waiting-", n), v1alpha1.ReasonAgentUnreachable)
+		s.AwaitReason(fmt.Sprint("suspended-", n), v1alpha1.ReasonSuspended)
 	}
 	requireUnharmed()
 }
 
-// hanging blocks one kind of write to one Delegation until release is closed.
-type hanging struct {
-	write   harness.Write
-	name    string
-	reached chan struct{}
-	release chan struct{}
-	// givenUp is set if the manager canceled a blocked write.
-	givenUp atomic.Bool
-}
-
-func hang(write harness.Write, name string) *hanging {
-	return &hanging{write: write, name: name, reached: make(chan struct{}, 1), release: make(chan struct{})}
-}
-
-func (h *hanging) around(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if write, ok := harness.WriteOf(r); ok && write == h.write && strings.Contains(r.URL.Path+"/", "/delegations/"+h.name+"/") {
-			select {
-			case h.reached <- struct{}{}:
-			default:
-			}
-			select {
-			case <-h.release:
-			case <-r.Context().Done():
-				h.givenUp.Store(true)
-				return
-			}
-		}
-		next.ServeHTTP(w, r)
-	})
-}
-
-// await waits until a write hangs.
-func (h *hanging) await(t *testing.T) {
-	t.Helper()
-	select {
-	case <-h.reached:
-	case <-time.After(harness.Patience):
-		t.Fatalf("no %+v to %s", h.write, h.name)
-	}
-}
-
-// A slow write to one Delegation doesn't delay other Delegations.
-func TestHangingWriteHoldsUpNoOther(t *testing.T) {
+func TestHangingWriteHoldsUpNoOtherDelegation(t *testing.T) {
 	t.Parallel()
-	for name, write := range map[string]harness.Write{"journal write": harness.AmendDelegation, "status write": harness.UpdateStatus} {
+	tests := map[string]harness.Write{
+		"journal write": harness.AmendDelegation,
+		"status write":  harness.UpdateStatus,
+	}
+	for name, write := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s, h := cluster.Space(t), hang(write, "held")
+			s := cluster.Space(t)
 			agent := harness.StartAgent(t)
-			s.StartManagerBehind(s.StartAPIProxy(h.around))
-			s.Create(s.RemoteAgent(agent.URL).Build())
+			blocker := newWriteBlocker(write, "held")
+			s.StartManagerBehind(s.StartAPIProxy(blocker.around))
+			s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(harness.Patience).Build())
 			s.AwaitAgentReady(harness.AgentName)
 			s.Create(s.Reconciliation("held").Build())
-			h.await(t)
+			blocker.awaitBlocked(t)
+
 			s.Create(s.Reconciliation("free").Build())
+
 			s.AwaitPhase("free", v1alpha1.PhaseCompleted)
-			if d := s.Get("held"); d.Status.TaskID != "" || h.givenUp.Load() {
-				t.Errorf("the write did not hang all the time: %s", harness.Describe(d))
+			if held := s.Get("held"); held.Status.TaskID != "" {
+				t.Errorf("%s; want no task while the write hangs", harness.Describe(held))
 			}
-			close(h.release)
-			d := s.AwaitPhase("held", v1alpha1.PhaseCompleted)
-			if r := agent.Record(d.Spec.MessageID); r.Received != 1 {
-				t.Errorf("%s; want it once", r)
+			if blocker.abandoned.Load() {
+				t.Error("the manager gave the write up; want it to hang until the other Delegation is Completed")
+			}
+
+			blocker.release()
+
+			held := s.AwaitPhase("held", v1alpha1.PhaseCompleted)
+			if record := agent.Record(held.Spec.MessageID); record.Received != 1 {
+				t.Errorf("%s; want it received once", record)
 			}
 		})
 	}
 }
+
+// memoryLimit is the manager's limit in the chart.
+const memoryLimit = 512 << 20
+
+// startNeighbors prepares a hostile and an honest namespace. startManager starts one manager for both. requireUnharmed
+// checks that a job in the honest namespace completes, and that the manager has stayed within its memory limit.
+func startNeighbors(t *testing.T) (hostile *harness.Space, startManager, requireUnharmed func()) {
+	t.Helper()
+	hostile = cluster.Space(t)
+	honest := cluster.Space(t)
+	honestAgent := harness.StartScriptedAgent(t, harness.Switches{})
+	honest.Create(honest.RemoteAgent(honestAgent.URL).Build(), honest.ConfigMap("input", map[string]string{"file": "text"}))
+
+	var manager *harness.Process
+	startManager = func() {
+		manager = hostile.StartManager("--namespaces", hostile.Namespace+","+honest.Namespace)
+	}
+
+	requireUnharmed = func() {
+		t.Helper()
+		honest.Create(honest.Script("honest", "now size=300000").FileFrom("input", "file").Build())
+		honest.AwaitPhase("honest", v1alpha1.PhaseCompleted)
+
+		peak := manager.PeakMemory()
+		t.Logf("peak memory: %d MiB", peak>>20)
+		if peak > memoryLimit {
+			t.Errorf("the manager used %d MiB; want at most %d", peak>>20, memoryLimit>>20)
+		}
+	}
+	return hostile, startManager, requireUnharmed
+}
+
+// serveCompressedResponse responds to every request with the body in gzip encoding, and returns the URL.
+func serveCompressedResponse(t *testing.T, body string) string {
+	t.Helper()
+	var compressed bytes.Buffer
+	writer, err := gzip.NewWriterLevel(&compressed, gzip.BestSpeed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, _ = io.WriteString(writer, body) // writes to a buffer don't fail
+	_ = writer.Close()
+
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Encoding", "gzip")
+		_, _ = w.Write(compressed.Bytes())
+	}))
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+// writeBlocker blocks one kind of write to one Delegation until it is released.
+type writeBlocker struct {
+	write      harness.Write
+	delegation string
+
+	blockedOnce sync.Once
+	blocked     chan struct{}
+	released    chan struct{}
+	// abandoned is true if the manager canceled a blocked write.
+	abandoned atomic.Bool
+}
+
+func newWriteBlocker(write harness.Write, delegation string) *writeBlocker {
+	return &writeBlocker{
+		write:      write,
+		delegation: delegation,
+		blocked:    make(chan struct{}),
+		released:   make(chan struct{}),
+	}
+}
+
+func (b *writeBlocker) around(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !b.matches(r) {
+			next.ServeHTTP(w, r)
+			return
+		}
+
+		b.blockedOnce.Do(func() { close(b.blocked) })
+		select {
+		case <-b.released:
+			next.ServeHTTP(w, r)
+		case <-r.Context().Done():
+			b.abandoned.Store(true)
+		}
+	})
+}
+
+func (b *writeBlocker) matches(r *http.Request) bool {
+	write, isWrite := harness.WriteOf(r)
+	isForDelegation := strings.Contains(r.URL.Path+"/", "/delegations/"+b.delegation+"/")
+	return isWrite && write == b.write && isForDelegation
+}
+
+func (b *writeBlocker) awaitBlocked(t *testing.T) {
+	t.Helper()
+	harness.AwaitClosed(t, b.blocked, fmt.Sprintf("the write %+v to %s", b.write, b.delegation))
+}
+
+func (b *writeBlocker) release() { close(b.released) }

@@ -12,61 +12,28 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// An agent without timestamps asks one question after the other. Each gets one reply, the second too.
-func TestQuestionsWithoutTimestamps(t *testing.T) {
+func TestEachQuestionOfAnAgentWithoutTimestampsGetsOneReply(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	questions := []string{"Which ledger?", "Which currency?"}
-	var mu sync.Mutex
-	var replies []string
-	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
-		mu.Lock()
-		defer mu.Unlock()
-		if call.Method == harness.SendMessage && call.Params.Message.TaskID != "" {
-			replies = append(replies, call.Params.Message.Parts[0].Text)
-		}
-		status := map[string]any{"state": "TASK_STATE_COMPLETED"}
-		if n := len(replies); n < len(questions) {
-			status = map[string]any{"state": "TASK_STATE_INPUT_REQUIRED", "message": map[string]any{
-				"messageId": "q", "role": "ROLE_AGENT", "parts": []any{map[string]any{"text": questions[n]}},
-			}}
-		}
-		task := map[string]any{"id": "t-1", "contextId": "c-1", "status": status}
-		switch call.Method {
-		case harness.SendMessage:
-			return harness.RPCResponse{Result: map[string]any{"task": task}}
-		case "GetTask":
-			return harness.RPCResponse{Result: task}
-		}
-		return harness.RPCResponse{Error: map[string]any{"code": -32601, "message": "no such method"}}
-	})
+	agent := &questionnaireAgent{questions: []string{"Which ledger?", "Which currency?"}}
+	url := harness.StartRPCAgent(t, agent.respond)
 	s.StartManager()
 	s.Create(s.RemoteAgent(url).Endpoint(url).Build(), s.Delegation("d").Build())
-	asks := func(question string, n int32) {
-		t.Helper()
-		s.Await("d", "to ask "+question, func(d *v1alpha1.Delegation) bool {
-			return d.Status.Question == question && d.Status.LatestQuestion().Number == n
-		})
-	}
-	reply := func(text string) {
-		t.Helper()
-		if ran := s.Plugin("", "reply", "d", text); ran.Code != 0 {
-			t.Fatal(ran.Output)
-		}
-	}
-	asks(questions[0], 1)
-	reply("main")
-	asks(questions[1], 2)
-	reply("EUR")
+
+	awaitQuestionText(t, s, "d", 1, "Which ledger?")
+	requirePluginSucceeds(t, s, "reply", "d", "main")
+	awaitQuestionText(t, s, "d", 2, "Which currency?")
+	requirePluginSucceeds(t, s, "reply", "d", "EUR")
+
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-	mu.Lock()
-	defer mu.Unlock()
-	if want := []string{"main", "EUR"}; !slices.Equal(replies, want) {
-		t.Errorf("the agent got %q; want %q", replies, want)
+	if diff := cmp.Diff([]string{"main", "EUR"}, agent.receivedReplies()); diff != "" {
+		t.Errorf("unexpected replies at the agent (-want +got):\n%s", diff)
 	}
 }
 
@@ -75,24 +42,33 @@ func TestQuestions(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := startResultAgent(t, func() string {
-		return `"status":{"state":"TASK_STATE_INPUT_REQUIRED","message":{"messageId":"m","role":"ROLE_AGENT","parts":[` + textPart(20<<10) +
-			`,{"text":" Book them?"},{"data":{"callId":"c-81"}}]}},"artifacts":[{"artifactId":"draft","name":"draft.csv","parts":[{"text":"1,2"}]}]`
+		parts := textPart(20<<10) + `,{"text":" Book them?"},{"data":{"callId":"c-81"}}`
+		return `"status":{"state":"TASK_STATE_INPUT_REQUIRED","message":{"messageId":"m","role":"ROLE_AGENT","parts":[` + parts + `]}},` +
+			`"artifacts":[{"artifactId":"draft","name":"draft.csv","parts":[{"text":"1,2"}]}]`
 	})
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.url).Endpoint(agent.url).Build(), s.Delegation("d").Build())
 	s.AwaitPhase("d", v1alpha1.PhaseWorking)
+
 	agent.finish()
-	d := s.AwaitPhase("d", v1alpha1.PhaseInputRequired)
-	if q := d.Status.Question; !strings.Contains(q, "bytes left out") || !strings.HasSuffix(q, "Book them?\n"+`{"callId":"c-81"}`) {
-		t.Errorf("the preview is %q", q)
+
+	preview := s.AwaitPhase("d", v1alpha1.PhaseInputRequired).Status.Question
+	if !strings.Contains(preview, "bytes left out") {
+		t.Errorf("status.question = %q; want it to say that bytes are left out", preview)
 	}
-	for name, end := range map[string]string{
+	if wantEnd := "Book them?\n" + `{"callId":"c-81"}`; !strings.HasSuffix(preview, wantEnd) {
+		t.Errorf("status.question = %q; want it to end with %q", preview, wantEnd)
+	}
+
+	wantEnds := map[string]string{
 		"question-1-message.txt":  "Book them?",
 		"question-1-message.json": `{"callId":"c-81"}`,
 		"question-1-draft.csv":    "1,2",
-	} {
-		if shown := s.Plugin("", "artifacts", "d", "--show", name); !strings.HasSuffix(shown.Stdout, end) {
-			t.Errorf("%s: %.500s", name, shown.Output)
+	}
+	for artifact, wantEnd := range wantEnds {
+		shown := requirePluginSucceeds(t, s, "artifacts", "d", "--show", artifact)
+		if !strings.HasSuffix(shown, wantEnd) {
+			t.Errorf("%s is %.500q; want it to end with %q", artifact, shown, wantEnd)
 		}
 	}
 }
@@ -104,11 +80,14 @@ func TestTimestampsCauseFewPollsAndDoNotHideARepeatedQuestion(t *testing.T) {
 	agents := map[string]*harness.ScriptedAgent{}
 	for name, script := range map[string]string{"repeats": "now ask=Account?|Account?", "works": "hold ask=Go?"} {
 		agents[name] = harness.StartScriptedAgent(t, harness.Switches{Stamp: true})
-		s.Create(s.RemoteAgent(agents[name].URL).Named(name).Poll(200*time.Millisecond, 5*time.Second).Build(),
-			s.Script(name, script).Agent(name).Build())
+		s.Create(
+			s.RemoteAgent(agents[name].URL).Named(name).Poll(200*time.Millisecond, 5*time.Second).Build(),
+			s.Script(name, script).Agent(name).Build(),
+		)
 	}
 	s.StartManager()
 	agents["works"].Release("works")
+
 	pollsBefore := map[string]int{}
 	for name, agent := range agents {
 		s.AwaitPhase(name, v1alpha1.PhaseInputRequired)
@@ -117,148 +96,269 @@ func TestTimestampsCauseFewPollsAndDoNotHideARepeatedQuestion(t *testing.T) {
 		pollsBefore[name] = agent.Ledger().Calls["GetTask"]
 	}
 	replied := time.Now()
+
 	question := s.AwaitPhase("repeats", v1alpha1.PhaseInputRequired).Status.OpenQuestion()
-	if question == nil || question.Number != 2 || !question.Repeated || question.Preview != "Account?" {
-		t.Fatalf("the open question is %+v; want the first one again, as number 2", question)
+	if question == nil {
+		t.Fatal("no question is open; want the first one again")
 	}
+	if question.Number != 2 || question.Preview != "Account?" {
+		t.Fatalf("the open question is %q, number %d; want the first one again, as number 2", question.Preview, question.Number)
+	}
+	if !question.Repeated {
+		t.Error("repeated is false; want true")
+	}
+
 	for name, agent := range agents {
-		if polls, elapsed := agent.Ledger().Calls["GetTask"]-pollsBefore[name], time.Since(replied); polls > int(elapsed.Seconds()) {
+		polls := agent.Ledger().Calls["GetTask"] - pollsBefore[name]
+		if elapsed := time.Since(replied); polls > int(elapsed.Seconds()) {
 			t.Errorf("the task of %s was polled %d times in %s; want at most one poll a second", name, polls, elapsed)
 		}
 	}
 
 	s.Create(s.ReplyTo("correction", "repeats", question.Digest, "4711").Agent("repeats").Build())
+
 	s.AwaitPhase("repeats", v1alpha1.PhaseCompleted)
 	if replies := agents["repeats"].Ledger().Replies; len(replies) != 2 || replies[1].Text != "4711" {
 		t.Errorf("the agent accepted the replies %+v; want the first one and the correction", replies)
 	}
 }
 
+// Everybody has read the question "Pay 100?". No other amount may be approved, and this one only once.
+func TestOneReplyPerQuestion(t *testing.T) {
+	t.Parallel()
+
+	t.Run("one of two simultaneous replies is rejected", func(t *testing.T) {
+		t.Parallel()
+		s, agent, approvalBy := startPaymentQuestion(t)
+
+		s.Create(approvalBy("anna"), approvalBy("ben"))
+
+		winner := s.Await("d", "to ask again", asksAgain).Status.Questions[0].Reply.Name
+		loser := "anna"
+		if winner == "anna" {
+			loser = "ben"
+		}
+		requireReplyLostTo(t, s, loser, winner)
+		agent.requireApproved(t, 100)
+	})
+
+	t.Run("a reply from a stale page is rejected", func(t *testing.T) {
+		t.Parallel()
+		s, agent, approvalBy := startPaymentQuestion(t)
+		s.Create(approvalBy("anna"))
+		s.Await("d", "to ask again", asksAgain)
+
+		s.Create(approvalBy("ben"))
+
+		requireReplyLostTo(t, s, "ben", "anna")
+		agent.requireApproved(t, 100)
+	})
+
+	t.Run("a reply isn't sent if the question has changed without a new timestamp", func(t *testing.T) {
+		t.Parallel()
+		s, agent, approvalBy := startPaymentQuestion(t)
+		agent.askFor(9000)
+
+		s.Create(approvalBy("anna"))
+
+		requireQuestionReplacedBy(t, s, "anna", "Pay 9000?")
+		s.Await("d", "to show the new question", func(d *v1alpha1.Delegation) bool { return d.Status.Question == "Pay 9000?" })
+		agent.requireApproved(t)
+	})
+
+	t.Run("a refused reply isn't sent again if the question has changed", func(t *testing.T) {
+		t.Parallel()
+		s, agent, approvalBy := startPaymentQuestion(t)
+		agent.failNextReply(paymentReplyFault{status: http.StatusTooManyRequests, nextAmount: 9000})
+
+		s.Create(approvalBy("anna"))
+
+		requireQuestionReplacedBy(t, s, "anna", "Pay 9000?")
+		agent.requireApproved(t)
+	})
+
+	t.Run("a reply whose response is lost counts once", func(t *testing.T) {
+		t.Parallel()
+		s, agent, approvalBy := startPaymentQuestion(t)
+		agent.failNextReply(paymentReplyFault{status: http.StatusBadGateway, accepted: true})
+
+		s.Create(approvalBy("anna"))
+
+		s.AwaitPhase("anna", v1alpha1.PhaseCompleted)
+		agent.requireApproved(t, 100)
+	})
+
+	t.Run("a lost reply becomes Unknown if the question has changed", func(t *testing.T) {
+		t.Parallel()
+		s, agent, approvalBy := startPaymentQuestion(t)
+		agent.failNextReply(paymentReplyFault{status: http.StatusBadGateway, nextAmount: 9000})
+
+		s.Create(approvalBy("anna"))
+
+		s.AwaitPhase("anna", v1alpha1.PhaseUnknown)
+		agent.requireApproved(t)
+	})
+}
+
 // asksAgain reports whether the job's task has asked its second question.
 func asksAgain(d *v1alpha1.Delegation) bool { return len(d.Status.Questions) == 2 }
 
-// askingAgent has one task, which asks for twice the amount after each reply. Its timestamp never changes.
-type askingAgent struct {
+func awaitQuestionText(t *testing.T, s *harness.Space, name string, number int32, text string) {
+	t.Helper()
+	s.Await(name, fmt.Sprintf("to ask %q as question %d", text, number), func(d *v1alpha1.Delegation) bool {
+		return d.Status.Question == text && d.Status.LatestQuestion().Number == number
+	})
+}
+
+// requireReplyLostTo waits until a reply is rejected, and checks that it names the reply that was sent instead.
+func requireReplyLostTo(t *testing.T, s *harness.Space, reply, winner string) {
+	t.Helper()
+	d := s.AwaitPhase(reply, v1alpha1.PhaseRejected)
+	requireNamed(t, v1alpha1.ConditionReady, harness.Ready(d).Message, []string{winner})
+}
+
+// requireQuestionReplacedBy waits until a reply reports that its question is closed, and checks that it quotes the new one.
+func requireQuestionReplacedBy(t *testing.T, s *harness.Space, reply, question string) {
+	t.Helper()
+	d := s.AwaitReason(reply, v1alpha1.ReasonQuestionClosed)
+	requireNamed(t, v1alpha1.ConditionReady, harness.Ready(d).Message, []string{question})
+}
+
+// inputRequiredStatus returns the status of a task that asks a question. Its message always has the same id.
+func inputRequiredStatus(question string) map[string]any {
+	return map[string]any{
+		"state": v1alpha1.TaskStateInputRequired,
+		"message": map[string]any{
+			"messageId": "q",
+			"role":      "ROLE_AGENT",
+			"parts":     []any{map[string]any{"text": question}},
+		},
+	}
+}
+
+// questionnaireAgent has one task, which asks its questions in turn and then completes. It sends no timestamps.
+type questionnaireAgent struct {
+	questions []string
+
+	mu      sync.Mutex
+	replies []string
+}
+
+func (a *questionnaireAgent) respond(call harness.RPCCall) harness.RPCResponse {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if call.Method != harness.SendMessage && call.Method != "GetTask" {
+		return harness.RPCResponse{Error: map[string]any{"code": -32601, "message": "no such method"}}
+	}
+
+	if message := call.Params.Message; message.TaskID != "" {
+		a.replies = append(a.replies, message.Parts[0].Text)
+	}
+
+	status := map[string]any{"state": v1alpha1.TaskStateCompleted}
+	if answered := len(a.replies); answered < len(a.questions) {
+		status = inputRequiredStatus(a.questions[answered])
+	}
+	return taskResponseTo(call, map[string]any{"id": "t-1", "contextId": "c-1", "status": status})
+}
+
+func (a *questionnaireAgent) receivedReplies() []string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.Clone(a.replies)
+}
+
+// startPaymentQuestion runs the job "d" until it asks "Pay 100?". No poll is due after that. approvalBy builds a reply
+// to this question.
+func startPaymentQuestion(t *testing.T) (s *harness.Space, agent *paymentAgent, approvalBy func(name string) *v1alpha1.Delegation) {
+	t.Helper()
+	s = cluster.Space(t)
+	agent = &paymentAgent{amount: 100}
+	url := harness.StartRPCAgent(t, agent.respond)
+	s.StartManager()
+
+	s.Create(
+		s.RemoteAgent(url).Endpoint(url).Deduplicates().Poll(pollIntervalBeyondTest, pollIntervalBeyondTest).Build(),
+		s.Delegation("d").Build(),
+	)
+	question := s.AwaitPhase("d", v1alpha1.PhaseInputRequired).Status.Questions[0]
+
+	return s, agent, func(name string) *v1alpha1.Delegation {
+		return s.ReplyTo(name, "d", question.Digest, "approve").Build()
+	}
+}
+
+// paymentAgent has one task, which asks for twice the amount after each reply. Its timestamp never changes.
+type paymentAgent struct {
 	mu      sync.Mutex
 	amount  int
 	history []any
 	// approved are the amounts that got a reply.
-	approved []int
-	// onReply may change the agent, and returns the HTTP status that takes the place of the first reply's response.
-	onReply func(accept func()) int
+	approved  []int
+	nextFault *paymentReplyFault
 }
 
-func (a *askingAgent) respond(call harness.RPCCall) harness.RPCResponse {
+// paymentReplyFault is what goes wrong with one reply.
+type paymentReplyFault struct {
+	// status is the HTTP status that takes the place of the response.
+	status int
+	// accepted is true if the agent accepts the reply nevertheless. Otherwise it goes on to ask for nextAmount.
+	accepted   bool
+	nextAmount int
+}
+
+func (a *paymentAgent) respond(call harness.RPCCall) harness.RPCResponse {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	accept := func() {
-		a.history = append(a.history, map[string]any{"messageId": call.Params.Message.MessageID, "role": "ROLE_USER"})
-		a.approved, a.amount = append(a.approved, a.amount), 2*a.amount
+
+	isReply := call.Params.Message.TaskID != ""
+	if isReply && a.nextFault != nil {
+		return a.fail(call)
 	}
-	if fault := a.onReply; call.Params.Message.TaskID != "" && fault != nil {
-		a.onReply = nil
-		return harness.RPCResponse{Status: fault(accept)}
-	} else if call.Params.Message.TaskID != "" {
-		accept()
+	if isReply {
+		a.accept(call)
 	}
-	task := map[string]any{"id": "t-1", "contextId": "c-1", "history": slices.Clone(a.history), "status": map[string]any{
-		"state": v1alpha1.TaskStateInputRequired, "timestamp": "2026-01-01T00:00:00Z",
-		"message": map[string]any{
-			"messageId": "q",
-			"role":      "ROLE_AGENT",
-			"parts":     []any{map[string]any{"text": fmt.Sprintf("Pay %d?", a.amount)}},
-		},
-	}}
-	if call.Method == harness.SendMessage {
-		return harness.RPCResponse{Result: map[string]any{"task": task}}
-	}
-	return harness.RPCResponse{Result: task}
+
+	status := inputRequiredStatus(fmt.Sprintf("Pay %d?", a.amount))
+	status["timestamp"] = "2026-01-01T00:00:00Z"
+	return taskResponseTo(call, map[string]any{"id": "t-1", "contextId": "c-1", "history": slices.Clone(a.history), "status": status})
 }
 
-// Everybody has read the question "Pay 100?". No other amount may be approved, and this one only once.
-func TestOneReplyPerQuestion(t *testing.T) {
-	t.Parallel()
-	type scene struct {
-		*harness.Space
-		reply func(name string) *v1alpha1.Delegation
+func (a *paymentAgent) accept(reply harness.RPCCall) {
+	a.history = append(a.history, map[string]any{"messageId": reply.Params.Message.MessageID, "role": "ROLE_USER"})
+	a.approved = append(a.approved, a.amount)
+	a.amount *= 2
+}
+
+func (a *paymentAgent) fail(reply harness.RPCCall) harness.RPCResponse {
+	fault := a.nextFault
+	a.nextFault = nil
+
+	if fault.accepted {
+		a.accept(reply)
+	} else {
+		a.amount = fault.nextAmount
 	}
-	requireClosed := func(t *testing.T, s scene, name, open string) {
-		t.Helper()
-		if d := s.AwaitReason(name, v1alpha1.ReasonQuestionClosed); !strings.Contains(harness.Ready(d).Message, open) {
-			t.Errorf("%s; want it to show %q", harness.Describe(d), open)
-		}
-	}
-	requireLost := func(t *testing.T, s scene, name, winner string) {
-		t.Helper()
-		if d := s.AwaitPhase(name, v1alpha1.PhaseRejected); !strings.Contains(harness.Ready(d).Message, winner) {
-			t.Errorf("%s; want it to name the reply %s", harness.Describe(d), winner)
-		}
-	}
-	for _, c := range []struct {
-		name     string
-		prepare  func(*askingAgent)
-		play     func(*testing.T, scene)
-		approved []int
-	}{
-		{name: "two users reply at the same time", approved: []int{100}, play: func(t *testing.T, s scene) {
-			s.Create(s.reply("anna"), s.reply("ben"))
-			d := s.Await("d", "to ask again", asksAgain)
-			winner := d.Status.Questions[0].Reply.Name
-			requireLost(t, s, map[string]string{"anna": "ben", "ben": "anna"}[winner], winner)
-		}},
-		{name: "a stale page replies", approved: []int{100}, play: func(t *testing.T, s scene) {
-			s.Create(s.reply("anna"))
-			s.Await("d", "to ask again", asksAgain)
-			s.Create(s.reply("ben"))
-			requireLost(t, s, "ben", "anna")
-		}},
-		{name: "the agent changes its question without a new timestamp", prepare: func(a *askingAgent) { a.amount = 9000 },
-			play: func(t *testing.T, s scene) {
-				s.Create(s.reply("anna"))
-				requireClosed(t, s, "anna", "Pay 9000?")
-				s.Await("d", "to show the new question", func(d *v1alpha1.Delegation) bool { return d.Status.Question == "Pay 9000?" })
-			}},
-		{name: "the question changes between two attempts",
-			prepare: func(a *askingAgent) {
-				a.onReply = func(func()) int { a.amount = 9000; return http.StatusTooManyRequests }
-			},
-			play: func(t *testing.T, s scene) {
-				s.Create(s.reply("anna"))
-				requireClosed(t, s, "anna", "Pay 9000?")
-			}},
-		{name: "the response to a reply is lost", approved: []int{100},
-			prepare: func(a *askingAgent) { a.onReply = func(accept func()) int { accept(); return http.StatusBadGateway } },
-			play: func(_ *testing.T, s scene) {
-				s.Create(s.reply("anna"))
-				s.AwaitPhase("anna", v1alpha1.PhaseCompleted)
-			}},
-		{name: "a reply is lost and the question changes",
-			prepare: func(a *askingAgent) { a.onReply = func(func()) int { a.amount = 9000; return http.StatusBadGateway } },
-			play: func(_ *testing.T, s scene) {
-				s.Create(s.reply("anna"))
-				s.AwaitPhase("anna", v1alpha1.PhaseUnknown)
-			}},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			s, agent := cluster.Space(t), &askingAgent{amount: 100}
-			url := harness.StartRPCAgent(t, agent.respond)
-			s.StartManager()
-			s.Create(s.RemoteAgent(url).Endpoint(url).Deduplicates().Poll(10*time.Minute, 10*time.Minute).Build(), s.Delegation("d").Build())
-			read := s.AwaitPhase("d", v1alpha1.PhaseInputRequired).Status.Questions[0]
-			if c.prepare != nil {
-				agent.mu.Lock()
-				c.prepare(agent)
-				agent.mu.Unlock()
-			}
-			c.play(t, scene{s, func(name string) *v1alpha1.Delegation {
-				return s.ReplyTo(name, "d", read.Digest, "approve").Build()
-			}})
-			agent.mu.Lock()
-			defer agent.mu.Unlock()
-			if !slices.Equal(agent.approved, c.approved) {
-				t.Errorf("the agent got approvals of %v; want %v", agent.approved, c.approved)
-			}
-		})
+	return harness.RPCResponse{Status: fault.status}
+}
+
+func (a *paymentAgent) askFor(amount int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.amount = amount
+}
+
+func (a *paymentAgent) failNextReply(fault paymentReplyFault) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.nextFault = &fault
+}
+
+func (a *paymentAgent) requireApproved(t *testing.T, want ...int) {
+	t.Helper()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !slices.Equal(a.approved, want) {
+		t.Errorf("the agent got approvals of %v; want %v", a.approved, want)
 	}
 }
