@@ -24,3 +24,29 @@ func TestContextIDsAreDistinctUUIDs(t *testing.T) {
 		}
 	}
 }
+
+func TestSplitMessageID(t *testing.T) {
+	tests := map[string]struct {
+		sent             string
+		wantID           string
+		wantEarlierTasks int32
+	}{
+		"an id without a suffix has no earlier task": {sent: "m-71", wantID: "m-71"},
+		"the suffix counts the earlier tasks":        {sent: "m-71-retry-12", wantID: "m-71", wantEarlierTasks: 12},
+		"a suffix needs a number":                    {sent: "no-retry-today", wantID: "no-retry-today"},
+		"only the last suffix counts":                {sent: "no-retry-today-retry-1", wantID: "no-retry-today", wantEarlierTasks: 1},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			id, earlierTasks := SplitMessageID(test.sent)
+
+			if id != test.wantID {
+				t.Errorf("the id is %q, want %q", id, test.wantID)
+			}
+			if earlierTasks != test.wantEarlierTasks {
+				t.Errorf("the number of earlier tasks is %d, want %d", earlierTasks, test.wantEarlierTasks)
+			}
+		})
+	}
+}
