@@ -4,809 +4,663 @@
 package outbox
 
 import (
-	"math"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 	"unicode/utf8"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-func sendsMessage(id string, attempt int32) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-	return func(t *testing.T, step Step, s *v1alpha1.DelegationStatus) {
-		call, _ := step.(Call)
-		if call.Envelope.MessageID != id || s.Delivery.MessageID != id || call.Attempt.Number != attempt {
-			t.Errorf("attempt %d sends message %q, and the status has %q; want attempt %d of %s",
-				call.Attempt.Number, call.Envelope.MessageID, s.Delivery.MessageID, attempt, id)
-		}
-	}
-}
-
-func beginsRetry(want record.Retry) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-	return func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
-		begin, _ := step.(BeginRetry)
-		if begin.Journal.Retry.Started = (time.Time{}); begin.Journal.Retry != want {
-			t.Errorf("the retry is %+v, want %+v", begin.Journal.Retry, want)
-		}
-	}
-}
-
 func TestAutomaticRetry(t *testing.T) {
-	const failed, pending, scheduled = v1alpha1.PhaseFailed, v1alpha1.PhasePending, v1alpha1.ReasonRetrying
-	polled := func(state v1alpha1.TaskState) *world {
-		return retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).task(wire.GetTask, "t-5a", state, start)
-	}
-	limit := func(n int32) func(*v1alpha1.DelegationSpec) {
-		return func(s *v1alpha1.DelegationSpec) { s.Retry.Limit = n }
-	}
-	duplicate := jobBeforeRetry().at(retryDue).result(wire.CancelTask, wire.NotSent).about("t-5b")
-	duplicate.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-5b"}}
-	runRows(t,
-		row{
-			name:    "the write that sees a failed task makes the job Pending, not Failed",
-			world:   polled(v1alpha1.TaskStateFailed),
-			want:    Wait{},
-			writes:  1,
-			phase:   pending,
-			reason:  scheduled,
-			message: "begins at",
-			check:   all(waits(retryDue), isUnfinished, stalled(false), names("retry 1 of 2", "the task has failed")),
+	runCases(t, map[string]testCase{
+		"the write that sees a failed task makes the job Pending, not Failed": {
+			given: func(w *world) {
+				w.AllowRetries(2)
+				w.RunTask("t-5a", v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed)
+			},
+			wantWrites:     new(1),
+			wantWaitUntil:  retryDue,
+			wantPhase:      v1alpha1.PhasePending,
+			wantReason:     v1alpha1.ReasonRetrying,
+			wantMessage:    []string{"begins at", "retry 1 of 2", "the task has failed"},
+			wantStalled:    new(false),
+			wantUnfinished: true,
 		},
-		row{
-			name:    "the retry begins in the journal after the backoff",
-			world:   jobBeforeRetry().at(retryDue),
-			want:    BeginRetry{},
-			phase:   pending,
-			reason:  scheduled,
-			message: "begins at",
-			check:   beginsRetry(record.Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1}),
+		"the retry begins in the journal after the backoff": {
+			given: func(w *world) {
+				w.FailWithRetriesLeft()
+				w.SetClock(retryDue)
+			},
+			wantWrites:  new(0),
+			wantStep:    BeginRetry{},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonRetrying,
+			wantMessage: []string{"begins at"},
+			check:       beginsRetry(record.Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1}),
 		},
-		row{
-			name:   "the retry has a new messageId, and its attempts count on",
-			world:  jobBeforeRetry().at(retryDue).advance().pinged(),
-			want:   Call{Operation: wire.SendMessage},
-			phase:  pending,
-			reason: v1alpha1.ReasonRetrying,
-			check:  sendsMessage("m-71-retry-1", 2),
+		"the retry has a new messageId, and its attempts count on": {
+			given: func(w *world) {
+				beginAutomaticRetry(w)
+				w.Ping()
+			},
+			wantWrites:          new(0),
+			wantCall:            wire.SendMessage,
+			wantAttempt:         2,
+			wantMessageID:       "m-71-retry-1",
+			wantStatusMessageID: "m-71-retry-1",
+			wantPhase:           v1alpha1.PhasePending,
+			wantReason:          v1alpha1.ReasonRetrying,
 		},
-		row{
-			name:   "the retry looks its messageId up first, since a rebuilt cluster may have sent it",
-			world:  jobBeforeRetry().lookup(v1alpha1.LookupBestEffort).at(retryDue).advance(),
-			want:   Call{Operation: wire.ListTasks},
-			phase:  pending,
-			reason: v1alpha1.ReasonRetrying,
-			check:  looksFor("m-71-retry-1"),
+		"the retry looks its messageId up first, since a rebuilt cluster may have sent it": {
+			given: func(w *world) {
+				w.FailWithRetriesLeft()
+				w.SetLookup(v1alpha1.LookupBestEffort)
+				w.SetClock(retryDue)
+				w.Settle()
+			},
+			wantWrites:    new(0),
+			wantCall:      wire.ListTasks,
+			wantMessageID: "m-71-retry-1",
+			wantPhase:     v1alpha1.PhasePending,
+			wantReason:    v1alpha1.ReasonRetrying,
 		},
-		row{
-			name: "the job is Failed when the task of its last retry fails",
-			world: retryingJob(1).runTask("t-5a", v1alpha1.TaskStateFailed).at(retryDue).
-				runTask("t-5b", v1alpha1.TaskStateFailed),
-			want:   Wait{},
-			phase:  failed,
-			reason: "Failed",
-			check:  suggests("retry reconcile"),
+		"spec.suspend holds the message of a retry back": {
+			given: func(w *world) {
+				w.FailWithRetriesLeft()
+				w.Suspend()
+				w.SetClock(retryDue)
+				w.Settle()
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonSuspended,
 		},
-		row{
-			name:   "a rejected task isn't retried",
-			world:  polled(v1alpha1.TaskStateRejected),
-			want:   Wait{},
-			writes: 1,
-			phase:  v1alpha1.PhaseRejected,
-			reason: "Rejected",
+		"the retry waits until a duplicate task is canceled": {
+			given: func(w *world) {
+				w.FailWithRetriesLeft()
+				w.AddDuplicate("t-5b")
+				w.SetClock(retryDue)
+				w.Respond(wire.CancelTask, wire.NotSent)
+				w.SetCallTask("t-5b")
+			},
+			wantWrites:    new(0),
+			wantWaitUntil: retryDue + maxBackoff,
+			wantPhase:     v1alpha1.PhasePending,
+			wantReason:    v1alpha1.ReasonRetrying,
+			wantMessage:   []string{"begins at"},
 		},
-		row{
-			name:   "a task that the agent canceled isn't retried",
-			world:  polled(v1alpha1.TaskStateCanceled),
-			want:   Wait{},
-			writes: 1,
-			phase:  v1alpha1.PhaseCanceled,
-			reason: v1alpha1.ReasonCanceledByAgent,
+		"the TTL doesn't run between two retries": {
+			given: func(w *world) {
+				w.FailWithRetriesLeft()
+				w.Delegation.Spec.TTLSecondsAfterFinished = new(int32(0))
+				w.SetClock(time.Second)
+			},
+			wantWrites:  new(0),
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonRetrying,
+			wantMessage: []string{"begins at"},
 		},
-		row{
-			name:   "a task that the agent lost isn't retried",
-			world:  jobWithLostTask().at(time.Hour),
-			want:   Wait{},
-			phase:  failed,
-			reason: v1alpha1.ReasonTaskNotFound,
+		"activeDeadlineSeconds counts from the start of each task": {
+			given: func(w *world) {
+				w.FailWithRetriesLeft()
+				w.Delegation.Spec.ActiveDeadlineSeconds = new(int64(60))
+				w.SetClock(time.Hour)
+				w.RunTask("t-5b", v1alpha1.TaskStateWorking)
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
 		},
-		row{
-			name:    "an undelivered message isn't retried",
-			world:   undeliveredJob().at(2 * time.Hour),
-			want:    Wait{},
-			phase:   v1alpha1.PhaseUndelivered,
-			reason:  v1alpha1.ReasonEarlierDeliveryUnknown,
-			message: "did not accept the message within",
+	})
+}
+
+func TestOnlyAFailedTaskIsRetriedAutomatically(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"a rejected task isn't retried": {
+			given: func(w *world) {
+				w.AllowRetries(2)
+				w.RunTask("t-5a", v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateRejected)
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseRejected,
+			wantReason: v1alpha1.ReasonRejected,
 		},
-		row{
-			name:   "a limit that is lowered before the retry makes the job Failed",
-			world:  jobBeforeRetry().withSpec(limit(0)),
-			want:   Wait{},
-			writes: 1,
-			phase:  failed,
-			reason: "Failed",
+		"a task that the agent canceled isn't retried": {
+			given: func(w *world) {
+				w.AllowRetries(2)
+				w.RunTask("t-5a", v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateCanceled)
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseCanceled,
+			wantReason: v1alpha1.ReasonCanceledByAgent,
 		},
-		row{
-			name:   "a policy that is removed before the retry makes the job Failed",
-			want:   Wait{},
-			writes: 1,
-			phase:  failed,
-			reason: "Failed",
-			world:  jobBeforeRetry().withSpec(func(s *v1alpha1.DelegationSpec) { s.Retry = nil }),
+		"a task that the agent lost isn't retried": {
+			given: func(w *world) {
+				w.LoseTask()
+				w.SetClock(time.Hour)
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonTaskNotFound,
 		},
-		row{
-			name:   "a limit that is raised doesn't reopen a Failed job",
-			world:  failedJob().withSpec(limit(5)).at(time.Hour),
-			want:   Wait{},
-			phase:  failed,
-			reason: "Failed",
+		"an undelivered message isn't retried": {
+			given: func(w *world) {
+				w.EndUndelivered()
+				w.SetClock(2 * time.Hour)
+			},
+			wantWrites:  new(0),
+			wantPhase:   v1alpha1.PhaseUndelivered,
+			wantReason:  v1alpha1.ReasonEarlierDeliveryUnknown,
+			wantMessage: []string{"did not accept the message within"},
 		},
-		row{
-			name:   "the task of a requested retry counts for the limit",
-			want:   Wait{},
-			phase:  failed,
-			reason: "Failed",
-			world:  failedJob().withSpec(limit(1)).requestRetry().runTask("t-5b", v1alpha1.TaskStateFailed),
+		"a failed task isn't retried if a duplicate has completed": {
+			given: func(w *world) {
+				w.FailWithRetriesLeft()
+				addCompletedDuplicate(w)
+				w.SetClock(retryDue)
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailed,
 		},
-		row{
-			name:   "spec.suspend holds the message of a retry back",
-			want:   Wait{},
-			phase:  pending,
-			reason: v1alpha1.ReasonSuspended,
-			world:  jobBeforeRetry().withSpec(func(s *v1alpha1.DelegationSpec) { s.Suspend = true }).at(retryDue).advance(),
+	})
+}
+
+func TestRetryLimit(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"the job is Failed when the task of its last retry fails": {
+			given: func(w *world) {
+				w.AllowRetries(1)
+				w.RunTask("t-5a", v1alpha1.TaskStateFailed)
+				w.SetClock(retryDue)
+				w.RunTask("t-5b", v1alpha1.TaskStateFailed)
+			},
+			wantWrites:  new(0),
+			wantPhase:   v1alpha1.PhaseFailed,
+			wantReason:  v1alpha1.ReasonFailed,
+			wantCommand: "retry reconcile",
 		},
-		row{
-			name:    "the retry waits until a duplicate task is canceled",
-			world:   duplicate,
-			want:    Wait{},
-			phase:   pending,
-			reason:  scheduled,
-			message: "begins at",
-			check:   waits(retryDue + maxBackoff),
+		"a limit that is lowered before the retry makes the job Failed": {
+			given: func(w *world) {
+				w.FailWithRetriesLeft()
+				w.Delegation.Spec.Retry.Limit = 0
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailed,
 		},
-		row{
-			name:    "the TTL doesn't run between two retries",
-			want:    Wait{},
-			phase:   pending,
-			reason:  scheduled,
-			message: "begins at",
-			world: jobBeforeRetry().
-				withSpec(func(s *v1alpha1.DelegationSpec) { s.TTLSecondsAfterFinished = new(int32(0)) }).at(time.Second),
+		"a policy that is removed before the retry makes the job Failed": {
+			given: func(w *world) {
+				w.FailWithRetriesLeft()
+				w.Delegation.Spec.Retry = nil
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailed,
 		},
-		row{
-			name:   "activeDeadlineSeconds counts from the start of each task",
-			want:   Wait{},
-			phase:  v1alpha1.PhaseWorking,
-			reason: "Working",
-			world: jobBeforeRetry().withSpec(func(s *v1alpha1.DelegationSpec) { s.ActiveDeadlineSeconds = new(int64(60)) }).
-				at(time.Hour).runTask("t-5b", v1alpha1.TaskStateWorking),
+		"a limit that is raised doesn't reopen a Failed job": {
+			given: func(w *world) {
+				w.FailForGood()
+				w.Delegation.Spec.Retry.Limit = 5
+				w.SetClock(time.Hour)
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailed,
 		},
-	)
+		"the task of a requested retry counts for the limit": {
+			given: func(w *world) {
+				w.FailForGood()
+				w.Delegation.Spec.Retry.Limit = 1
+				w.RequestRetry()
+				w.RunTask("t-5b", v1alpha1.TaskStateFailed)
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailed,
+		},
+	})
 }
 
 func TestJobThatFailsTwiceAndCompletes(t *testing.T) {
-	w := retryingJob(2).withSpec(func(s *v1alpha1.DelegationSpec) { s.ContextID = "" }).runTask("t-1", v1alpha1.TaskStateFailed)
-	w.at(time.Minute).runTask("t-2", v1alpha1.TaskStateFailed).at(2*time.Minute).runTask("t-3", v1alpha1.TaskStateCompleted)
-	s := w.Delegation.Status
-	if s.Phase != v1alpha1.PhaseCompleted || s.TaskID != "t-3" || s.Delivery.MessageID != "m-71-retry-2" ||
-		s.ContextID != record.GenerateContextID("books", "m-71-retry-2") ||
-		s.Delivery.Retry != 2 || s.Attempts != 3 || s.RecoveredBy != "" {
-		t.Errorf("the status is %+v", s)
-	}
-	want := []v1alpha1.RetryRecord{
+	w := newWorld(t)
+	w.AllowRetries(2)
+	w.UseGeneratedContextID()
+
+	w.RunTask("t-1", v1alpha1.TaskStateFailed)
+	w.SetClock(time.Minute)
+	w.RunTask("t-2", v1alpha1.TaskStateFailed)
+	w.SetClock(2 * time.Minute)
+	w.RunTask("t-3", v1alpha1.TaskStateCompleted)
+
+	status := w.Delegation.Status
+	expectEqual(t, "the phase", status.Phase, v1alpha1.PhaseCompleted)
+	expectEqual(t, "status.taskId", status.TaskID, "t-3")
+	expectEqual(t, "status.contextId", status.ContextID, record.GenerateContextID("books", "m-71-retry-2"))
+	expectEqual(t, "status.delivery.messageId", status.Delivery.MessageID, "m-71-retry-2")
+	expectEqual(t, "status.delivery.retry", status.Delivery.Retry, 2)
+	expectEqual(t, "status.attempts", status.Attempts, 3)
+	expectEqual(t, "status.recoveredBy", status.RecoveredBy, "")
+
+	wantHistory := []v1alpha1.RetryRecord{
 		{MessageID: "m-71", TaskID: "t-1", Reason: "Failed", Time: *stampTime(start.Add(time.Minute))},
 		{MessageID: "m-71-retry-1", TaskID: "t-2", Reason: "Failed", Time: *stampTime(start.Add(2 * time.Minute))},
 	}
-	if !slices.Equal(s.RetryHistory, want) {
-		t.Errorf("the history is %+v, want %+v", s.RetryHistory, want)
+	if diff := cmp.Diff(wantHistory, status.RetryHistory); diff != "" {
+		t.Errorf("unexpected retry history (-want +got):\n%s", diff)
 	}
 }
 
 func TestRetryHistoryKeepsTheBeginningOfTheFailure(t *testing.T) {
-	w := failedJob()
-	w.Delegation.Status.StateMessage = "no column line_id" + strings.Repeat("ä", 256)
-	w.requestRetry().runTask("t-5a", v1alpha1.TaskStateCompleted)
+	const beginning = "no column line_id"
+	w := newWorld(t)
+	w.FailForGood()
+	w.Delegation.Status.StateMessage = beginning + strings.Repeat("ä", 256)
+
+	w.RequestRetry()
+	w.RunTask("t-5a", v1alpha1.TaskStateCompleted)
+
 	got := w.Delegation.Status.RetryHistory[0].Message
-	if !strings.HasPrefix(got, "no column line_id") || len(got) > 256 || !utf8.ValidString(got) {
-		t.Errorf("the message in the history is %q", got)
+	if !strings.HasPrefix(got, beginning) {
+		t.Errorf("the message is %q, want it to begin with %q", got, beginning)
+	}
+	if len(got) > 256 {
+		t.Errorf("the message has %d bytes, want at most 256", len(got))
+	}
+	if !utf8.ValidString(got) {
+		t.Errorf("the message is %q, want valid UTF-8", got)
 	}
 }
 
 func TestRetryHistoryKeepsTheLatestEntries(t *testing.T) {
-	w := failedJob()
+	w := newWorld(t)
+	w.FailForGood()
+
 	for range maxRetryHistory + 1 {
-		w.requestRetry().runTask("t-5a", v1alpha1.TaskStateFailed)
+		w.RequestRetry()
+		w.RunTask("t-5a", v1alpha1.TaskStateFailed)
 	}
-	if history := w.Delegation.Status.RetryHistory; len(history) != maxRetryHistory || history[0].MessageID != "m-71-retry-1" {
-		t.Errorf("the history has %d entries from %+v", len(history), history[0])
+
+	history := w.Delegation.Status.RetryHistory
+	if len(history) != maxRetryHistory {
+		t.Fatalf("the history has %d entries, want %d", len(history), maxRetryHistory)
 	}
+	expectEqual(t, "the oldest messageId", history[0].MessageID, "m-71-retry-1")
 }
 
-func TestCancelAndDeletionStopRetries(t *testing.T) {
-	const canceled, unsent = v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceled
-	retryWorks := func() *world { return jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateWorking) }
-	cancelsRetry := func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
-		if call, _ := step.(Call); call.Operation != wire.CancelTask || call.TaskID != "t-5b" {
-			t.Errorf("the next call is %+v, want CancelTask of t-5b", call)
-		}
-	}
-	runRows(t,
-		row{
-			name:    "a job that is canceled between two retries is Canceled",
-			world:   jobBeforeRetry().withCancel().at(retryDue),
-			want:    Wait{},
-			writes:  1,
-			phase:   canceled,
-			reason:  unsent,
-			message: "canceled before",
-			check:   stalled(false),
+func TestCancelStopsRetries(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"a job that is canceled between two retries is Canceled": {
+			given: func(w *world) {
+				w.FailWithRetriesLeft()
+				w.Cancel()
+				w.SetClock(retryDue)
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseCanceled,
+			wantReason:  v1alpha1.ReasonCanceled,
+			wantMessage: []string{"canceled before"},
+			wantStalled: new(false),
 		},
-		row{
-			name:    "a job that is canceled after the journal write of its retry sends nothing",
-			world:   jobBeforeRetry().at(retryDue).planBeginRetry().withCancel(),
-			want:    Wait{},
-			writes:  2,
-			phase:   canceled,
-			reason:  unsent,
-			message: "canceled before",
+		"a job that is canceled after the journal write of its retry sends nothing": {
+			given: func(w *world) {
+				w.FailWithRetriesLeft()
+				w.SetClock(retryDue)
+				w.JournalRetry()
+				w.Cancel()
+			},
+			wantWrites:  new(2),
+			wantPhase:   v1alpha1.PhaseCanceled,
+			wantReason:  v1alpha1.ReasonCanceled,
+			wantMessage: []string{"canceled before"},
 		},
-		row{
-			name:   "a job that is canceled during a retry cancels the task of that retry",
-			world:  retryWorks().withCancel(),
-			want:   Call{Operation: wire.CancelTask},
-			phase:  v1alpha1.PhaseWorking,
-			reason: "Working",
-			check:  cancelsRetry,
+		"a job that is canceled during a retry cancels the task of that retry": {
+			given: func(w *world) {
+				w.RunRetry(v1alpha1.TaskStateWorking)
+				w.Cancel()
+			},
+			wantWrites:     new(0),
+			wantCall:       wire.CancelTask,
+			wantCallTaskID: "t-5b",
+			wantPhase:      v1alpha1.PhaseWorking,
+			wantReason:     v1alpha1.ReasonWorking,
 		},
-		row{
-			name:   "a task that fails after a cancel isn't retried",
-			want:   Wait{},
-			writes: 2,
-			phase:  canceled,
-			reason: unsent,
-			world: retryingJob(2).runTask("t-5a", v1alpha1.TaskStateWorking).withCancel().
-				task(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed, start),
-			check: suggests("create NEW-NAME --from reconcile"),
+		"a task that fails after a cancel isn't retried": {
+			given: func(w *world) {
+				w.AllowRetries(2)
+				w.RunTask("t-5a", v1alpha1.TaskStateWorking)
+				w.Cancel()
+				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed)
+			},
+			wantWrites:  new(2),
+			wantPhase:   v1alpha1.PhaseCanceled,
+			wantReason:  v1alpha1.ReasonCanceled,
+			wantCommand: "create NEW-NAME --from reconcile",
 		},
-		row{
-			name:    "a job that is deleted between two retries loses its finalizer",
-			world:   jobBeforeRetry().deleted(0).at(retryDue),
-			want:    RemoveFinalizer{},
-			phase:   v1alpha1.PhasePending,
-			reason:  v1alpha1.ReasonRetrying,
-			message: "begins at",
+		"a canceled job ignores a retry in its journal": {
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateWorking)
+				w.Cancel()
+				w.Poll(taskIn(v1alpha1.TaskStateCanceled))
+				w.Settle()
+				w.SetJournal(record.Journal{Retry: record.Retry{Number: 1, EarlierTasks: 1, Started: start}})
+			},
+			wantPhase:  v1alpha1.PhaseCanceled,
+			wantReason: v1alpha1.ReasonCanceled,
+			wantTaskID: new("t-5a"),
 		},
-		row{
-			name:   "a job that is deleted after the journal write of its retry loses its finalizer",
-			world:  jobBeforeRetry().at(retryDue).planBeginRetry().deleted(retryDue),
-			want:   RemoveFinalizer{},
-			writes: 1,
-			phase:  v1alpha1.PhasePending,
-			reason: v1alpha1.ReasonRetrying,
+	})
+}
+
+func TestDeletionStopsRetries(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"a job that is deleted between two retries loses its finalizer": {
+			given: func(w *world) {
+				w.FailWithRetriesLeft()
+				w.DeleteAt(0)
+				w.SetClock(retryDue)
+			},
+			wantWrites:  new(0),
+			wantStep:    RemoveFinalizer{},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonRetrying,
+			wantMessage: []string{"begins at"},
 		},
-		row{
-			name:   "a job that is deleted during a retry cancels the task of that retry",
-			world:  retryWorks().deleted(retryDue),
-			want:   Call{Operation: wire.CancelTask},
-			phase:  v1alpha1.PhaseWorking,
-			reason: "Working",
-			check:  cancelsRetry,
+		"a job that is deleted after the journal write of its retry loses its finalizer": {
+			given: func(w *world) {
+				w.FailWithRetriesLeft()
+				w.SetClock(retryDue)
+				w.JournalRetry()
+				w.DeleteAt(retryDue)
+			},
+			wantWrites: new(1),
+			wantStep:   RemoveFinalizer{},
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonRetrying,
 		},
-		row{
-			name:   "a deleted job ignores a request for a retry",
-			world:  failedJob().requestRetry().deleted(0),
-			want:   RemoveFinalizer{},
-			phase:  v1alpha1.PhaseFailed,
-			reason: "Failed",
+		"a job that is deleted during a retry cancels the task of that retry": {
+			given: func(w *world) {
+				w.RunRetry(v1alpha1.TaskStateWorking)
+				w.DeleteAt(retryDue)
+			},
+			wantWrites:     new(0),
+			wantCall:       wire.CancelTask,
+			wantCallTaskID: "t-5b",
+			wantPhase:      v1alpha1.PhaseWorking,
+			wantReason:     v1alpha1.ReasonWorking,
 		},
-	)
+		"a deleted job ignores a request for a retry": {
+			given: func(w *world) {
+				w.FailForGood()
+				w.RequestRetry()
+				w.DeleteAt(0)
+			},
+			wantWrites: new(0),
+			wantStep:   RemoveFinalizer{},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailed,
+		},
+	})
 }
 
 func TestNotAfterStopsAutomaticRetries(t *testing.T) {
-	const undelivered = v1alpha1.PhaseUndelivered
-	begun := func() *world { return jobBeforeRetry().withNotAfter(time.Minute).at(retryDue).advance() }
-	runRows(t,
-		row{
-			name:   "a task fails for good if its retry would begin after notAfter",
-			want:   Wait{},
-			phase:  v1alpha1.PhaseFailed,
-			reason: "Failed",
-			world:  retryingJob(2).withNotAfter(10*time.Second).runTask("t-5a", v1alpha1.TaskStateFailed),
-		},
-		row{
-			name:   "a job is Failed if notAfter passes before its retry begins",
-			world:  jobBeforeRetry().withNotAfter(time.Minute).at(time.Minute),
-			want:   Wait{},
-			writes: 1,
-			phase:  v1alpha1.PhaseFailed,
-			reason: "Failed",
-		},
-		row{
-			name:   "a retry that has begun isn't sent after notAfter",
-			world:  begun().at(time.Minute),
-			want:   Wait{},
-			writes: 1,
-			phase:  undelivered,
-			reason: v1alpha1.ReasonEarlierDeliveryUnknown,
-		},
-		row{
-			name:    "a retry that didn't reach the agent isn't sent again after notAfter",
-			world:   begun().sendNext(wire.NotSent).advance().at(time.Minute),
-			want:    Wait{},
-			writes:  1,
-			phase:   undelivered,
-			reason:  v1alpha1.ReasonEarlierDeliveryUnknown,
-			message: "spec.notAfter",
-		},
-		row{
-			name:   "a retry that the agent may have is recovered after notAfter",
-			world:  begun().deduplicating().sendNext(wire.Ambiguous).advance().at(time.Minute),
-			want:   Call{Operation: wire.SendMessage},
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering,
-			check:  sendsMessage("m-71-retry-1", 3),
-		},
-		row{
-			name:   "a requested retry is sent after notAfter",
-			world:  failedJob().withNotAfter(time.Minute).at(time.Hour).requestRetry().advance().pinged(),
-			want:   Call{Operation: wire.SendMessage},
-			phase:  v1alpha1.PhasePending,
-			reason: v1alpha1.ReasonRetrying,
-		},
-	)
-}
-
-func TestRequestedRetry(t *testing.T) {
-	retried := func(name string, w *world, id string, attempt int32) row {
-		return row{
-			name:   name,
-			world:  w.advance().pinged(),
-			want:   Call{Operation: wire.SendMessage},
-			phase:  v1alpha1.PhasePending,
-			reason: v1alpha1.ReasonRetrying,
-			check:  all(sendsMessage(id, attempt), isUnfinished),
-		}
+	const notAfter = time.Minute
+	beginRetryInTime := func(w *world) {
+		w.FailWithRetriesLeft()
+		w.SetNotAfter(notAfter)
+		w.SetClock(retryDue)
+		w.Settle()
 	}
-	manyAttempts := retryingJob(0).recorded(20, wire.Refused)
-	manyAttempts.Delegation.Status.Phase = v1alpha1.PhaseUndelivered
-	manyAttempts.Delegation.Status.Delivery.State = v1alpha1.DeliveryNotAccepted
-	byAnna := func(r *v1alpha1.RetryRequest) { r.Author = "anna" }
-	runRows(t,
-		row{
-			name:   "the journal records the request and its author",
-			world:  failedJob().requestRetry(byAnna),
-			want:   BeginRetry{},
-			phase:  v1alpha1.PhaseFailed,
-			reason: "Failed",
-			check: beginsRetry(record.Retry{
-				Number:          1,
-				EarlierTasks:    1,
-				EarlierAttempts: 1,
-				Requested:       true,
-				Request:         1,
-				Author:          "anna",
-			}),
-		},
-		retried("a failed task is followed by a new messageId", failedJob().requestRetry(), "m-71-retry-1", 2),
-		retried("a rejected task is followed by a new messageId",
-			retryingJob(0).runTask("t-5a", v1alpha1.TaskStateRejected).requestRetry(), "m-71-retry-1", 2),
-		retried("a lost task is followed by a new messageId with force",
-			jobWithLostTask().requestRetry(withForce), "m-71-retry-1", 2),
-		retried("a refused message keeps its messageId",
-			retryingJob(0).sendNext(wire.Refused).advance().requestRetry(), "m-71", 2),
-		retried("an undelivered message keeps its messageId, and its deadline starts again",
-			undeliveredJob().requestRetry(withForce), "m-71", 2),
-		retried("a message that an earlier Delegation may have sent keeps its messageId with force",
-			retryingJob(0).at(time.Hour).advance().requestRetry(withForce), "m-71", 1),
-		retried("the messageId counts tasks, not retries",
-			undeliveredJob().requestRetry(withForce).runTask("t-5a", v1alpha1.TaskStateRejected).requestRetry(),
-			"m-71-retry-1", 3),
-		retried("a request wins against the TTL",
-			failedJob().withSpec(func(s *v1alpha1.DelegationSpec) { s.TTLSecondsAfterFinished = new(int32(0)) }).
-				requestRetry(), "m-71-retry-1", 2),
-		row{
-			name:    "a request is carried out once, even if the messageId is still the latest",
-			want:    Wait{},
-			phase:   v1alpha1.PhaseRejected,
-			reason:  v1alpha1.ReasonRejected,
-			message: "the agent refused the message",
-			world:   undeliveredJob().requestRetry(withForce).sendNext(wire.Refused).advance(),
-		},
-		row{
-			name:    "an automatic retry doesn't forget the last request",
-			want:    BeginRetry{},
-			phase:   v1alpha1.PhasePending,
-			reason:  v1alpha1.ReasonRetrying,
-			message: "begins at",
-			world: undeliveredJob().requestRetry(byAnna, withForce).runTask("t-5a", v1alpha1.TaskStateFailed).
-				at(2 * time.Hour),
-			check: beginsRetry(record.Retry{Number: 2, EarlierTasks: 1, EarlierAttempts: 2, Request: 1, Author: "anna"}),
-		},
-		row{
-			name:    "the backoff of a retry's attempts starts again",
-			want:    Wait{},
-			phase:   v1alpha1.PhaseSending,
-			reason:  v1alpha1.ReasonAgentUnreachable,
-			message: "NotSentReason",
-			world:   manyAttempts.requestRetry().sendNext(wire.NotSent).advance(),
-			check: func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
-				if wait, _ := step.(Wait); wait.Until.Sub(start) > 3*time.Second {
-					t.Errorf("the second attempt of the retry is after %s", wait.Until.Sub(start))
-				}
+
+	runCases(t, map[string]testCase{
+		"a task fails for good if its retry would begin after notAfter": {
+			given: func(w *world) {
+				w.AllowRetries(2)
+				w.SetNotAfter(10 * time.Second)
+				w.RunTask("t-5a", v1alpha1.TaskStateFailed)
 			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailed,
 		},
-	)
-}
-
-func TestRefusedRetryRequest(t *testing.T) {
-	earlierID := func(r *v1alpha1.RetryRequest) { r.MessageID = "m-71" }
-	replayInDoubt := retryingJob(0).deduplicating().sendNext(wire.Ambiguous).advance().at(time.Minute).
-		sendNext(wire.Refused).code(wire.CodeDigestMismatch).advance()
-	edited := failedJob()
-	mustWriteJournal(edited.Delegation, record.Journal{Retry: record.Retry{Number: math.MaxInt32, Started: start}})
-	edited.Delegation.Status.Delivery.Retry = math.MaxInt32
-	for _, c := range []struct {
-		name  string
-		world *world
-		why   string
-	}{
-		{"the number in an edited journal doesn't overflow", edited.requestRetry(), "too many retries"},
-		{
-			"a request about an earlier messageId is refused",
-			failedJob().requestRetry().runTask("t-5b", v1alpha1.TaskStateFailed).requestRetry(earlierID),
-			"the latest one is m-71-retry-1",
+		"a job is Failed if notAfter passes before its retry begins": {
+			given: func(w *world) {
+				w.FailWithRetriesLeft()
+				w.SetNotAfter(notAfter)
+				w.SetClock(notAfter)
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailed,
 		},
-		{"a lost task needs force", jobWithLostTask().requestRetry(), "lacks force"},
-		{
-			"a message that an earlier Delegation may have sent needs force",
-			retryingJob(0).at(time.Hour).advance().requestRetry(),
-			"lacks force",
+		"a retry that has begun isn't sent after notAfter": {
+			given: func(w *world) {
+				beginRetryInTime(w)
+				w.SetClock(notAfter)
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseUndelivered,
+			wantReason: v1alpha1.ReasonEarlierDeliveryUnknown,
 		},
-		{"a message with an attempt in doubt needs force", replayInDoubt.requestRetry(), "lacks force"},
-		{
-			"a messageId that another Delegation uses needs force",
-			rival(-time.Hour, nil).advance().requestRetry(),
-			"lacks force",
+		"a retry that didn't reach the agent isn't sent again after notAfter": {
+			given: func(w *world) {
+				beginRetryInTime(w)
+				w.Send(wire.NotSent)
+				w.Settle()
+				w.SetClock(notAfter)
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUndelivered,
+			wantReason:  v1alpha1.ReasonEarlierDeliveryUnknown,
+			wantMessage: []string{"spec.notAfter"},
 		},
-		{"a canceled job isn't retried", failedJob().withCancel().requestRetry(withForce), "canceled"},
-		{
-			"a completed job isn't retried",
-			retryingJob(0).runTask("t-5a", v1alpha1.TaskStateCompleted).requestRetry(withForce),
-			"Completed",
+		"a retry that the agent may have is recovered after notAfter": {
+			given: func(w *world) {
+				beginRetryInTime(w)
+				w.EnableDeduplication()
+				w.Send(wire.Ambiguous)
+				w.Settle()
+				w.SetClock(notAfter)
+			},
+			wantWrites:          new(0),
+			wantCall:            wire.SendMessage,
+			wantAttempt:         3,
+			wantMessageID:       "m-71-retry-1",
+			wantStatusMessageID: "m-71-retry-1",
+			wantPhase:           v1alpha1.PhaseSending,
+			wantReason:          v1alpha1.ReasonRecovering,
 		},
-		{"a reply isn't retried", replyTo(v1alpha1.TaskStateCompleted).advance().requestRetry(withForce), "Rejected"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			d := c.world.Delegation
-			if record.IsRetryPending(d) || !record.IsFinished(d) {
-				t.Error("the job counts as unfinished")
-			}
-			u, _ := Next(c.world.state()).(Update)
-			if e := u.Event; e == nil || !e.Warning || e.Reason != "RetryRefused" ||
-				!strings.Contains(e.Message, c.why) || u.Status.Phase != d.Status.Phase {
-				t.Errorf("the phase becomes %q with the Event %+v, want a RetryRefused with %q", u.Status.Phase, e, c.why)
-			}
-			if step := Next(c.world.advance().state()); step != (Wait{}) {
-				t.Errorf("the step after the Event is %+v, want a Wait", step)
-			}
-		})
-	}
-}
-
-func TestRequestAfterARefusedOneHasTheNextNumber(t *testing.T) {
-	w := jobWithLostTask().requestRetry().advance()
-	if got, want := record.Read(w.Delegation).NextRetryRequest(), (v1alpha1.RetryRequest{Number: 2, MessageID: "m-71"}); got != want {
-		t.Errorf("the next request is %+v, want %+v", got, want)
-	}
-}
-
-func TestJobIsUnfinishedWhileItsRetryIsPending(t *testing.T) {
-	for name, w := range map[string]*world{
-		"after the request":       failedJob().requestRetry(),
-		"after the journal write": failedJob().requestRetry().planBeginRetry(),
-		"after the journal write, although the request was removed": failedJob().requestRetry().planBeginRetry().
-			withSpec(func(s *v1alpha1.DelegationSpec) { s.RetryRequest = nil }),
-	} {
-		if d := w.Delegation; d.Status.Phase != v1alpha1.PhaseFailed || !record.IsRetryPending(d) ||
-			record.IsFinished(d) || record.IsDone(d) {
-			t.Errorf("%s: the job is %s; pending %t, over %t, done %t",
-				name, d.Status.Phase, record.IsRetryPending(d), record.IsFinished(d), record.IsDone(d))
-		}
-	}
-}
-
-// A crash or a restore leaves a status that is older than the journal, or none.
-func TestJournalAheadOfStatus(t *testing.T) {
-	restored := func(status v1alpha1.DelegationStatus) *world {
-		w := jobBeforeRetry().deduplicating().at(retryDue).runTask("t-5b", v1alpha1.TaskStateWorking).at(time.Hour)
-		w.Delegation.Status = status
-		return w
-	}
-	asked := retryingJob(2).runTask("t-5a", v1alpha1.TaskStateInputRequired)
-	asked.task(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed, start).advance()
-	asked.Delegation.Status.Artifacts = []v1alpha1.ArtifactStatus{{Name: "log"}}
-	forgetsTask := func(t *testing.T, _ Step, s *v1alpha1.DelegationStatus) {
-		if s.TaskID != "" || s.State != "" || s.Delivery.State != "" || s.Questions != nil || s.Artifacts != nil ||
-			s.StartTime != nil || s.Delivery.Retry != 1 {
-			t.Errorf("the status still describes the earlier task: %+v", s)
-		}
-	}
-	resends := func(name string, status v1alpha1.DelegationStatus) row {
-		return calling(name, restored(status).at(time.Minute), wire.SendMessage, sendsMessage("m-71-retry-1", 3))
-	}
-	withoutDeduplication := restored(undeliveredJob().Delegation.Status).at(2 * time.Minute)
-	withoutDeduplication.Agent.Deduplicates = false
-	completed := retryingJob(0).runTask("t-5a", v1alpha1.TaskStateCompleted).Delegation.Status
-	runRows(t,
-		row{
-			name:   "the status forgets the earlier task, its questions and its results",
-			world:  asked.at(retryDue).planBeginRetry().pinged(),
-			want:   Call{Operation: wire.SendMessage},
-			writes: 1,
-			phase:  v1alpha1.PhasePending,
-			reason: v1alpha1.ReasonRetrying,
-			check:  forgetsTask,
+		"a requested retry is sent after notAfter": {
+			given: func(w *world) {
+				w.FailForGood()
+				w.SetNotAfter(notAfter)
+				w.SetClock(time.Hour)
+				w.RequestRetry()
+				w.Settle()
+				w.Ping()
+			},
+			wantWrites: new(0),
+			wantCall:   wire.SendMessage,
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonRetrying,
 		},
-		resends("a job without a status recovers the message of its latest retry", v1alpha1.DelegationStatus{}),
-		resends("a job with the status of its failed task recovers the message of its latest retry",
-			failedJob().Delegation.Status),
-		row{
-			name:   "failed attempts in an older status don't prove that the retry's attempt failed",
-			world:  withoutDeduplication,
-			want:   Wait{},
-			writes: 2,
-			phase:  v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown,
-		},
-		row{
-			name:   "a Completed job never changes, whatever its journal says",
-			world:  restored(completed),
-			want:   Wait{},
-			phase:  v1alpha1.PhaseCompleted,
-			reason: "Completed",
-		},
-	)
-}
-
-func TestRetryWithALostJournal(t *testing.T) {
-	withoutJournal := func(w *world) *world {
-		w.Delegation.Annotations, w.Calls = nil, nil
-		return w
-	}
-	lostResponse := func() *world { return jobBeforeRetry().at(retryDue).sendNext(wire.Ambiguous).advance() }
-	older := lostResponse()
-	older.Delegation.Annotations = jobBeforeRetry().Delegation.Annotations
-	failedAgain := func() *world {
-		return withoutJournal(undeliveredJob().requestRetry(withForce).runTask("t-5a", v1alpha1.TaskStateRejected))
-	}
-	runRows(t,
-		calling("the lookup has the messageId that the status shows",
-			withoutJournal(lostResponse()).lookup(v1alpha1.LookupBestEffort), wire.ListTasks,
-			looksFor("m-71-retry-1")),
-		calling("a journal that is older than the status counts as lost",
-			older.lookup(v1alpha1.LookupBestEffort), wire.ListTasks, looksFor("m-71-retry-1")),
-		row{
-			name:   "a retry may have been sent although the status shows no attempt of it",
-			world:  withoutJournal(jobBeforeRetry().at(retryDue).advance()),
-			want:   Wait{},
-			writes: 1,
-			phase:  v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown,
-		},
-		row{
-			name:    "the next retry counts on from the status",
-			want:    BeginRetry{},
-			phase:   v1alpha1.PhasePending,
-			reason:  v1alpha1.ReasonRetrying,
-			message: "begins at",
-			world:   withoutJournal(jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateFailed)).at(time.Hour),
-			check:   beginsRetry(record.Retry{Number: 2, EarlierTasks: 2, EarlierAttempts: 2}),
-		},
-		row{
-			name:   "a request that was carried out isn't carried out again",
-			world:  failedAgain(),
-			want:   Wait{},
-			phase:  v1alpha1.PhaseRejected,
-			reason: "Rejected",
-		},
-		row{
-			name:   "a restore doesn't open that request again",
-			want:   Wait{},
-			writes: 1,
-			phase:  v1alpha1.PhaseRejected,
-			reason: "Rejected",
-			world:  edited(failedAgain(), func(d *v1alpha1.Delegation) { d.Generation = 1 }),
-		},
-		row{
-			name:   "a new request is carried out",
-			world:  failedAgain().requestRetry(),
-			want:   BeginRetry{},
-			phase:  v1alpha1.PhaseRejected,
-			reason: "Rejected",
-		},
-	)
+	})
 }
 
 func TestRetryAndAnotherDelegationWithItsMessageID(t *testing.T) {
-	withRival := func(w *world, other *world) *world {
-		other.Delegation.UID, other.Delegation.Name = "uid-2", "other"
-		w.Related.SameMessage = []*v1alpha1.Delegation{other.Delegation}
-		return w
-	}
-	younger := func() *world {
-		w := retryingJob(0).at(time.Minute)
-		w.Delegation.CreationTimestamp.Time = w.Now
-		return w
-	}
-	inUse := func(name string, w *world) row {
-		return row{
-			name:   name,
-			world:  w.advance(),
-			want:   Wait{},
-			phase:  v1alpha1.PhaseRejected,
-			reason: v1alpha1.ReasonMessageIDInUse,
-		}
-	}
-	runRows(t,
-		inUse("a job that ended without a task doesn't take its messageId back, even with force",
-			withRival(undeliveredJob().requestRetry(withForce), younger())),
-		inUse("a messageId is in use while the retry of its job is pending",
-			withRival(younger(), undeliveredJob().requestRetry(withForce))),
-		inUse("a messageId stays in use if a later retry of its job was refused",
-			withRival(younger(), failedJob().requestRetry().sendNext(wire.Refused).advance())),
-		row{
-			name:   "a job that had a task keeps its messageId",
-			world:  withRival(failedJob().requestRetry(), younger()).advance().pinged(),
-			want:   Call{Operation: wire.SendMessage},
-			phase:  v1alpha1.PhasePending,
-			reason: v1alpha1.ReasonRetrying,
+	runCases(t, map[string]testCase{
+		"a job that ended without a task doesn't take its messageId back, even with force": {
+			given: func(w *world) {
+				w.EndUndelivered()
+				w.ForceRetry()
+
+				other := w.Another()
+				createAMinuteLater(other)
+				addJobWithSameMessageID(w, other)
+			},
+			wantPhase:  v1alpha1.PhaseRejected,
+			wantReason: v1alpha1.ReasonMessageIDInUse,
 		},
-	)
+		"a messageId is in use while the retry of its job is pending": {
+			given: func(w *world) {
+				other := w.Another()
+				other.EndUndelivered()
+				other.ForceRetry()
+
+				createAMinuteLater(w)
+				addJobWithSameMessageID(w, other)
+			},
+			wantPhase:  v1alpha1.PhaseRejected,
+			wantReason: v1alpha1.ReasonMessageIDInUse,
+		},
+		"a messageId stays in use if a later retry of its job was refused": {
+			given: func(w *world) {
+				other := w.Another()
+				other.FailForGood()
+				other.RequestRetry()
+				other.Send(wire.Refused)
+				other.Settle()
+
+				createAMinuteLater(w)
+				addJobWithSameMessageID(w, other)
+			},
+			wantPhase:  v1alpha1.PhaseRejected,
+			wantReason: v1alpha1.ReasonMessageIDInUse,
+		},
+		"a job that had a task keeps its messageId": {
+			given: func(w *world) {
+				w.FailForGood()
+				w.RequestRetry()
+
+				other := w.Another()
+				createAMinuteLater(other)
+				addJobWithSameMessageID(w, other)
+
+				w.Settle()
+				w.Ping()
+			},
+			wantWrites: new(0),
+			wantCall:   wire.SendMessage,
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonRetrying,
+		},
+	})
 }
 
 func TestRefinementOfARetriedJob(t *testing.T) {
-	refining := func(job *world) *world {
-		w := withGeneratedID().
-			withSpec(func(s *v1alpha1.DelegationSpec) { s.Refines = []v1alpha1.DelegationReference{{Name: "reconcile"}} })
-		w.Related.Refined = []*v1alpha1.Delegation{job.Delegation}
-		return w
+	refineAnotherJob := func(w *world) *world {
+		job := w.Another()
+		w.UseGeneratedMessageID()
+		w.Refine(job.Delegation)
+
+		return job
 	}
-	waiting := func(name string, job *world, reason v1alpha1.Reason, message string) row {
-		return row{
-			name:    name,
-			world:   refining(job),
-			want:    Wait{},
-			writes:  1,
-			phase:   v1alpha1.PhasePending,
-			reason:  reason,
-			message: message,
-		}
-	}
-	runRows(t,
-		waiting("a refinement waits between two retries",
-			jobBeforeRetry(), v1alpha1.ReasonWaitingForDelegation, "to finish"),
-		waiting("a refinement waits while a retry is requested",
-			failedJob().requestRetry(), v1alpha1.ReasonWaitingForDelegation, "to finish"),
-		waiting("a refinement waits for a retry of a job without a task",
-			undeliveredJob(), v1alpha1.ReasonDependencyFailed, "waiting for a retry"),
-		row{
-			name:    "a refinement waits for a retry only until its own deadline",
-			world:   expiring(refining(undeliveredJob()), time.Hour).at(time.Hour),
-			want:    Wait{},
-			writes:  1,
-			phase:   v1alpha1.PhaseUndelivered,
-			reason:  v1alpha1.ReasonUndelivered,
-			message: "did not accept the message within",
+
+	runCases(t, map[string]testCase{
+		"a refinement waits between two retries": {
+			given: func(w *world) {
+				job := refineAnotherJob(w)
+				job.FailWithRetriesLeft()
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonWaitingForDelegation,
+			wantMessage: []string{"to finish"},
 		},
-		row{
-			name:  "a refinement refers to the task of the last retry",
-			world: refining(jobBeforeRetry().at(retryDue).runTask("t-5b", v1alpha1.TaskStateCompleted)),
-			want:  Call{Operation: wire.SendMessage},
-			check: func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
-				if call, _ := step.(Call); !slices.Equal(call.Envelope.References, []string{"t-5b"}) {
-					t.Errorf("the refinement refers to %q, want t-5b", call.Envelope.References)
+		"a refinement waits while a retry is requested": {
+			given: func(w *world) {
+				job := refineAnotherJob(w)
+				job.FailForGood()
+				job.RequestRetry()
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonWaitingForDelegation,
+			wantMessage: []string{"to finish"},
+		},
+		"a refinement waits for a retry of a job without a task": {
+			given: func(w *world) {
+				job := refineAnotherJob(w)
+				job.EndUndelivered()
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonDependencyFailed,
+			wantMessage: []string{"waiting for a retry"},
+		},
+		"a refinement waits for a retry only until its own deadline": {
+			given: func(w *world) {
+				job := refineAnotherJob(w)
+				job.EndUndelivered()
+				w.SetDeliveryDeadline(time.Hour)
+				w.SetClock(time.Hour)
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUndelivered,
+			wantReason:  v1alpha1.ReasonUndelivered,
+			wantMessage: []string{"did not accept the message within"},
+		},
+		"a refinement refers to the task of the last retry": {
+			given: func(w *world) {
+				job := refineAnotherJob(w)
+				job.RunRetry(v1alpha1.TaskStateCompleted)
+			},
+			wantWrites: new(0),
+			wantCall:   wire.SendMessage,
+			check: func(t *testing.T, got observed) {
+				if diff := cmp.Diff([]string{"t-5b"}, got.Call.Envelope.References); diff != "" {
+					t.Errorf("unexpected references (-want +got):\n%s", diff)
 				}
 			},
 		},
-	)
+	})
 }
 
-func TestSplitMessageID(t *testing.T) {
-	for _, c := range []struct {
-		sent, messageID string
-		earlierTasks    int32
-	}{
-		{"m-71", "m-71", 0},
-		{"m-71-retry-12", "m-71", 12},
-		{"no-retry-today", "no-retry-today", 0},
-		{"no-retry-today-retry-1", "no-retry-today", 1},
-	} {
-		if id, n := record.SplitMessageID(c.sent); id != c.messageID || n != c.earlierTasks {
-			t.Errorf("%s is %s after %d tasks, want %s after %d", c.sent, id, n, c.messageID, c.earlierTasks)
-		}
-	}
+// beginAutomaticRetry runs a task that fails, and begins the first retry. That retry has no attempt yet.
+func beginAutomaticRetry(w *world) {
+	w.t.Helper()
+
+	w.FailWithRetriesLeft()
+	w.SetClock(retryDue)
+	w.Settle()
 }
 
-func TestRetryNeedsForceIfADuplicateHasCompleted(t *testing.T) {
-	d := failedJob().Delegation
-	d.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{
+// addCompletedDuplicate lists a second task of the message, which completed before it could be canceled.
+func addCompletedDuplicate(w *world) {
+	w.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{
 		{TaskID: "t-5b", Cancellation: v1alpha1.CancellationRefused, State: v1alpha1.TaskStateCompleted},
 	}
-	if !record.NeedsForce(d) {
-		t.Error("the retry needs no force")
-	}
 }
 
-func TestRequestsAndResolutionsApplyToOneRetry(t *testing.T) {
-	// requested is Undelivered again after request 1, and has lost its journal.
-	requested := func(number int32, generation int64) *world {
-		return edited(oldWorld(), func(d *v1alpha1.Delegation) {
-			d.Generation, d.Spec.RetryRequest = generation, &v1alpha1.RetryRequest{Number: number, MessageID: "m-71"}
-			d.Status = v1alpha1.DelegationStatus{
-				Phase:              v1alpha1.PhaseUndelivered,
-				Delivery:           v1alpha1.DeliveryStatus{MessageID: "m-71", Retry: 1},
-				ObservedGeneration: 2,
-			}
-		})
-	}
-	// decided has a user's Resend, and the first attempt of its retry is Unknown.
-	decided := func(attempt int32) *world {
-		w := oldWorld().lookup(v1alpha1.LookupNone).at(timeout)
-		mustWriteJournal(w.Delegation, record.Journal{
-			Retry: record.Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1, Started: start},
-		})
-		w.journalledBy("other", 2).advance()
-		w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: attempt}
-		return w.pinged()
-	}
-	runRows(t,
-		row{
-			name:  "a request isn't carried out again if the journal was removed",
-			world: requested(1, 2),
-			want:  Wait{},
-			phase: v1alpha1.PhaseUndelivered,
-		},
-		row{
-			name:  "a new request is carried out if the journal was removed",
-			world: requested(2, 3),
-			want:  BeginRetry{},
-			phase: v1alpha1.PhaseUndelivered,
-		},
-		row{
-			name:    "a resolution of an earlier attempt doesn't apply to the message of a retry",
-			world:   decided(1),
-			want:    Wait{},
-			writes:  1,
-			phase:   v1alpha1.PhaseUnknown,
-			reason:  v1alpha1.ReasonOutcomeUnknown,
-			message: "Decide again",
-		},
-		row{
-			name:    "a resolution that names the attempt applies to the message of a retry",
-			world:   decided(2),
-			want:    Call{Operation: wire.SendMessage},
-			writes:  1,
-			phase:   v1alpha1.PhaseSending,
-			reason:  v1alpha1.ReasonRecovering,
-			message: "resending the message",
-		},
-	)
+// createAMinuteLater makes the job a new one that is a minute younger than a job after AllowRetries.
+func createAMinuteLater(w *world) {
+	w.AllowRetries(0)
+	w.SetClock(time.Minute)
+	w.Delegation.CreationTimestamp.Time = w.Now
 }
 
-func TestNoRetryAfterACompletedDuplicateOrACancel(t *testing.T) {
-	duplicated := jobBeforeRetry().at(retryDue)
-	duplicated.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{
-		{TaskID: "t-5b", Cancellation: v1alpha1.CancellationRefused, State: v1alpha1.TaskStateCompleted},
+func addJobWithSameMessageID(w, other *world) {
+	other.Delegation.Name = "other"
+	other.Delegation.UID = "uid-2"
+	w.Related.SameMessage = []*v1alpha1.Delegation{other.Delegation}
+}
+
+// beginsRetry checks the retry that a BeginRetry writes to the journal, except for its time.
+func beginsRetry(want record.Retry) func(*testing.T, observed) {
+	return func(t *testing.T, got observed) {
+		t.Helper()
+
+		begin, _ := got.Step.(BeginRetry)
+		retry := begin.Journal.Retry
+		retry.Started = time.Time{}
+
+		expectEqual(t, "the retry", retry, want)
 	}
-	canceled := oldWorld().bound(v1alpha1.TaskStateWorking).withCancel().polled(taskIn(v1alpha1.TaskStateCanceled)).advance()
-	mustWriteJournal(canceled.Delegation, record.Journal{Retry: record.Retry{Number: 1, EarlierTasks: 1, Started: start}})
-	runRows(t,
-		resting("no automatic retry follows if a duplicate has completed",
-			duplicated, v1alpha1.PhaseFailed, v1alpha1.ReasonFailed),
-		resting("a canceled job ignores a retry in its journal",
-			canceled, v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceled, hasTaskID("t-5a")),
-	)
 }

@@ -14,254 +14,411 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
+// A terminal outcome that only the journal records is restored from it, without a call.
 func TestEndThatTheAgentCannotShowOutlivesTheStatus(t *testing.T) {
-	direct := oldWorld().lookup(v1alpha1.LookupNone).sendNext(wire.Accepted)
-	direct.Result.DirectMessage = new("paid")
-	for name, w := range map[string]*world{
-		"a canceled message":               withGeneratedID().withCancel(),
-		"an undelivered message":           expiring(oldWorld(), time.Second).at(time.Second).notFound(),
-		"a message that the agent refused": oldWorld().lookup(v1alpha1.LookupNone).sendNext(wire.Refused),
-		"a message whose id is in use":     rival(-time.Hour, nil),
-		"an abandoned message":             unknownFor(0).resolved(v1alpha1.ResolutionAbandon, ""),
-		"a message that is marked as done": unknownFor(0).resolved(v1alpha1.ResolutionDone, ""),
-		"an abandoned task": oldWorld().bound(v1alpha1.TaskStateWorking).
-			resolved(v1alpha1.ResolutionAbandon, "t-5a"),
-		"a task that is marked as done": oldWorld().bound(v1alpha1.TaskStateWorking).
-			resolved(v1alpha1.ResolutionDone, "t-5a"),
-		"a lost task":       jobWithLostTask(),
-		"a direct response": direct,
-		"a rejected reply":  replyTo(v1alpha1.TaskStateCompleted),
-		"a completed reply": replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateWorking)),
-	} {
+	tests := map[string]func(w *world){
+		"a canceled message": func(w *world) {
+			w.UseGeneratedMessageID()
+			w.Cancel()
+		},
+		"an undelivered message": func(w *world) {
+			w.SetDeliveryDeadline(time.Second)
+			w.SetClock(time.Second)
+			w.FindNothing()
+		},
+		"a message that the agent refused": func(w *world) {
+			w.SetLookup(v1alpha1.LookupNone)
+			w.Send(wire.Refused)
+		},
+		"a message whose id is in use": func(w *world) {
+			w.ShareMessageID(-time.Hour)
+		},
+		"an abandoned message": func(w *world) {
+			w.StayUnknownFor(0)
+			w.Resolve(v1alpha1.ResolutionAbandon)
+		},
+		"a message that is marked as done": func(w *world) {
+			w.StayUnknownFor(0)
+			w.Resolve(v1alpha1.ResolutionDone)
+		},
+		"an abandoned task": func(w *world) {
+			w.BindTask(v1alpha1.TaskStateWorking)
+			w.ResolveTask(v1alpha1.ResolutionAbandon, "t-5a")
+		},
+		"a task that is marked as done": func(w *world) {
+			w.BindTask(v1alpha1.TaskStateWorking)
+			w.ResolveTask(v1alpha1.ResolutionDone, "t-5a")
+		},
+		"a lost task": func(w *world) {
+			w.LoseTask()
+		},
+		"a direct response": func(w *world) {
+			w.SetLookup(v1alpha1.LookupNone)
+			w.Send(wire.Accepted)
+			w.Result.DirectMessage = new("paid")
+		},
+		"a rejected reply": func(w *world) {
+			w.ReplyToTaskIn(v1alpha1.TaskStateCompleted)
+		},
+		"a completed reply": func(w *world) {
+			w.ReplyToQuestion()
+			w.SendAndReceive(taskIn(v1alpha1.TaskStateWorking))
+		},
+	}
+
+	for name, end := range tests {
 		t.Run(name+" ends as before, without a call", func(t *testing.T) {
-			before := w.advance().Delegation.Status
+			w := newWorld(t)
+			end(w)
+			w.Settle()
+			before := w.Delegation.Status
+
 			w.Related = relatedObjects{Job: w.Related.Job}
-			step, after, _ := takeSteps(t, w.at(time.Hour).restored().state())
-			if step != (Wait{}) || !after.Phase.Finished() || after.Phase != before.Phase ||
-				after.Reason() != before.Reason() ||
-				after.Delivery.State != before.Delivery.State || !after.CompletionTime.Equal(before.CompletionTime) {
-				t.Errorf("the next step is %+v, and the status is\n%+v\nwant\n%+v", step, after, before)
+			w.SetClock(time.Hour)
+			w.RestoreWithoutStatus()
+			got := w.Decide()
+
+			expectEqual[Step](t, "the next step", got.Step, Wait{})
+			expectEqual(t, "whether the phase is terminal", got.Status.Phase.Finished(), true)
+			expectEqual(t, "the phase", got.Status.Phase, before.Phase)
+			expectEqual(t, "the reason", got.Status.Reason(), before.Reason())
+			expectEqual(t, "status.delivery.state", got.Status.Delivery.State, before.Delivery.State)
+			if !got.Status.CompletionTime.Equal(before.CompletionTime) {
+				t.Errorf("the completion time is %v, want %v", got.Status.CompletionTime, before.CompletionTime)
 			}
 		})
 	}
 }
 
 func TestRestoredReplyNamesTheTaskThatHasIt(t *testing.T) {
-	w := replyToJob(askingJob()).respondedWith(taskIn(v1alpha1.TaskStateWorking)).advance()
-	journal, _ := readJournal(w.Delegation)
-	journal.Attempt = nil // a lookup has found the reply
-	mustWriteJournal(w.Delegation, journal)
-	w.Delegation.Spec.Attempted, w.Delegation.Finalizers = false, nil
-	job, earlier := &w.Related.Job.Status, w.Delegation.Status.TaskID
-	job.RetryHistory, job.TaskID = []v1alpha1.RetryRecord{{TaskID: earlier}}, "t-retry"
-	if _, after, _ := takeSteps(t, w.restored().state()); after.TaskID != earlier {
-		t.Errorf("the reply names task %q, want %s", after.TaskID, earlier)
-	}
+	w := newWorld(t)
+	job := w.ReplyToQuestion()
+	w.SendAndReceive(taskIn(v1alpha1.TaskStateWorking))
+	w.Settle()
+
+	// A reply that a lookup has found has no attempt.
+	journal := w.Journal()
+	journal.Attempt = nil
+	w.SetJournal(journal)
+	w.Delegation.Spec.Attempted = false
+	w.Delegation.Finalizers = nil
+
+	job.Delegation.Status.RetryHistory = []v1alpha1.RetryRecord{{TaskID: "t-5a"}}
+	job.Delegation.Status.TaskID = "t-retry"
+	w.RestoreWithoutStatus()
+
+	expectEqual(t, "the reply's task", w.Decide().Status.TaskID, "t-5a")
 }
 
 func TestEndWithoutATaskHoldsNoMessageID(t *testing.T) {
-	other := expiring(oldWorld(), time.Second).at(time.Second).notFound().advance().restored().Delegation
-	w := oldWorld().at(time.Hour).notFound()
-	w.Delegation.CreationTimestamp.Time, w.Related.SameMessage = w.Now, []*v1alpha1.Delegation{other}
-	calling("", w, wire.SendMessage).run(t)
+	undelivered := newWorld(t)
+	undelivered.SetDeliveryDeadline(time.Second)
+	undelivered.SetClock(time.Second)
+	undelivered.FindNothing()
+	undelivered.Settle()
+	undelivered.RestoreWithoutStatus()
+
+	w := newWorld(t)
+	w.SetClock(time.Hour)
+	w.Delegation.CreationTimestamp.Time = w.Now
+	w.Related.SameMessage = []*v1alpha1.Delegation{undelivered.Delegation}
+	w.FindNothing()
+
+	w.Expect(testCase{wantCall: wire.SendMessage})
 }
 
 func TestRestoreWithoutTheStatus(t *testing.T) {
-	const unknown, reason = v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown
-	open := func() *world { return oldWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour) }
-	resent := open().advance().resolved(v1alpha1.ResolutionResend, "").sendNext(wire.Ambiguous).advance().at(2 * time.Hour)
-	adopted := open().advance().resolved(v1alpha1.ResolutionAdopt, "t-5a").polled(taskIn(v1alpha1.TaskStateWorking)).advance()
-	byOwner := open().withSpec(func(s *v1alpha1.DelegationSpec) { s.OnUnknown = v1alpha1.UnknownResend })
-	expired := expiring(oldWorld().deduplicating().lookup(v1alpha1.LookupNone), time.Hour).recorded(1, wire.Ambiguous).
-		at(time.Hour)
-	working := func(history ...wire.UserMessage) *world {
-		w := oldWorld().bound(v1alpha1.TaskStateWorking).at(time.Hour)
-		w.Delegation.Spec.ActiveDeadlineSeconds = new(int64(60))
-		w = w.restored().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start)
-		found := w.Calls[CallKey{Operation: wire.ListTasks}].Task
-		found.UserMessages = append([]wire.UserMessage{{ID: w.Delegation.Spec.MessageID}}, history...)
-		return w.advance().task(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking, start)
+	loseResponse := func(w *world) {
+		w.SetLookup(v1alpha1.LookupNone)
+		w.RecordAttempt(1, wire.Ambiguous)
+		w.SetClock(time.Hour)
 	}
-	runRows(t,
-		resting("a Resend that was carried out isn't repeated", resent.restored(), unknown, reason),
-		calling("an adopted task is polled again", adopted.restored(), wire.GetTask),
-		resting("onUnknown Resend doesn't apply to an attempt from before the restore", byOwner.restored(), unknown, reason),
-		resting("the deliveryDeadline counts from the first attempt", expired.restored(), unknown, reason),
-		calling("activeDeadlineSeconds counts from the attempt", working(), wire.CancelTask),
-		resting("activeDeadlineSeconds restarts if the task has had a reply",
-			working(wire.UserMessage{ID: "reply"}), v1alpha1.PhaseWorking, v1alpha1.ReasonWorking),
-	)
+	restoreOverdueTask := func(w *world, history []wire.UserMessage) {
+		w.BindTask(v1alpha1.TaskStateWorking)
+		w.Delegation.Spec.ActiveDeadlineSeconds = new(int64(60))
+		w.SetClock(time.Hour)
+		w.RestoreWithoutStatus()
+
+		w.FindTask("t-5a", v1alpha1.TaskStateWorking)
+		w.Result.Task.UserMessages = history
+		w.Settle()
+		w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking)
+	}
+
+	runCases(t, map[string]testCase{
+		"a Resend that was carried out isn't repeated": {
+			given: func(w *world) {
+				loseResponse(w)
+				w.Settle()
+
+				w.Resolve(v1alpha1.ResolutionResend)
+				w.Send(wire.Ambiguous)
+				w.Settle()
+
+				w.SetClock(2 * time.Hour)
+				w.RestoreWithoutStatus()
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		"an adopted task is polled again": {
+			given: func(w *world) {
+				loseResponse(w)
+				w.Settle()
+
+				w.ResolveTask(v1alpha1.ResolutionAdopt, "t-5a")
+				w.Poll(taskIn(v1alpha1.TaskStateWorking))
+				w.Settle()
+
+				w.RestoreWithoutStatus()
+			},
+			wantCall: wire.GetTask,
+		},
+		"onUnknown Resend doesn't apply to an attempt from before the restore": {
+			given: func(w *world) {
+				loseResponse(w)
+				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.RestoreWithoutStatus()
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		"the deliveryDeadline counts from the first attempt": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.SetDeliveryDeadline(time.Hour)
+				loseResponse(w)
+				w.RestoreWithoutStatus()
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+		"activeDeadlineSeconds counts from the attempt": {
+			given:    func(w *world) { restoreOverdueTask(w, []wire.UserMessage{{ID: "m-71"}}) },
+			wantCall: wire.CancelTask,
+		},
+		"activeDeadlineSeconds restarts if the task has had a reply": {
+			given:      func(w *world) { restoreOverdueTask(w, []wire.UserMessage{{ID: "m-71"}, {ID: "reply"}}) },
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+		},
+		"a task that a lookup found isn't sent again if the agent has forgotten it": {
+			given: func(w *world) {
+				w.FindTask("t-5a", v1alpha1.TaskStateCompleted)
+				w.Settle()
+
+				w.RestoreWithoutStatus()
+				w.SetClock(time.Hour)
+				w.FindNothing()
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+	})
 }
 
 func TestEditedJournalDoesNotBlockADeletion(t *testing.T) {
-	abandon := &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon, Attempt: 1, Time: *stampTime(start)}
-	for name, edit := range map[string]func(*record.Journal){
-		"an Abandon without an end": func(j *record.Journal) { j.Resolution = abandon },
-		"an Unknown end without an Abandon": func(j *record.Journal) {
-			j.End = &record.End{Phase: v1alpha1.PhaseUnknown, Time: start, Reason: v1alpha1.ReasonAbandoned}
+	tests := map[string]func(*record.Journal){
+		"an Abandon without an end": func(journal *record.Journal) {
+			journal.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionAbandon, Attempt: 1, Time: *stampTime(start)}
 		},
-	} {
+		"an Unknown end without an Abandon": func(journal *record.Journal) {
+			journal.End = &record.End{Phase: v1alpha1.PhaseUnknown, Time: start, Reason: v1alpha1.ReasonAbandoned}
+		},
+	}
+
+	for name, edit := range tests {
 		t.Run(name, func(t *testing.T) {
-			w := oldWorld().lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Hour).advance()
-			journal, _ := readJournal(w.Delegation)
+			w := newWorld(t)
+			w.SetLookup(v1alpha1.LookupNone)
+			w.RecordAttempt(1, wire.Ambiguous)
+			w.SetClock(time.Hour)
+			w.Settle()
+
+			journal := w.Journal()
 			edit(&journal)
-			mustWriteJournal(w.Delegation, journal)
-			step, _, _ := takeSteps(t, w.advance().deleted(0).state())
-			if _, ok := step.(RemoveFinalizer); !ok {
-				t.Errorf("the next step is %+v, want a Release", step)
-			}
+			w.SetJournal(journal)
+			w.Settle()
+			w.DeleteAt(0)
+
+			expectEqual(t, "the next step", describeStep(w.Decide().Step), "RemoveFinalizer")
 		})
 	}
 }
 
 func TestTimeToLiveWaitsForDependents(t *testing.T) {
-	w := oldWorld().bound(v1alpha1.TaskStateCompleted).at(time.Hour)
-	w.Delegation.Spec.TTLSecondsAfterFinished, w.Related.HasDependents = new(int32(60)), true
-	resting("", w, v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted).run(t)
-}
+	w := newWorld(t)
+	w.BindTask(v1alpha1.TaskStateCompleted)
+	w.Delegation.Spec.TTLSecondsAfterFinished = new(int32(60))
+	w.Related.HasDependents = true
 
-func TestFoundTaskIsNotSentAgainAfterARestoreWithoutStatus(t *testing.T) {
-	w := oldWorld().task(wire.ListTasks, "t-5a", v1alpha1.TaskStateCompleted, start).advance().restored().at(time.Hour).
-		notFound()
-	runRows(t, resting("the agent has forgotten the task", w, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown))
+	w.SetClock(time.Hour)
+
+	w.Expect(testCase{wantPhase: v1alpha1.PhaseCompleted, wantReason: v1alpha1.ReasonCompleted})
 }
 
 func TestFoundTaskCountsAsNoAttempt(t *testing.T) {
-	found := func(state v1alpha1.TaskState) *world {
-		return oldWorld().task(wire.ListTasks, "t-5a", state, start.Add(time.Second)).advance()
+	findTaskFromTheFuture := func(w *world, state v1alpha1.TaskState) {
+		w.FindTask("t-5a", state)
+		w.Result.Task.Timestamp = start.Add(time.Second)
+		w.Settle()
 	}
-	canceled := found(v1alpha1.TaskStateCanceled).lookup(v1alpha1.LookupNone)
-	abandoned := found(v1alpha1.TaskStateWorking)
-	abandoned.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAbandon, TaskID: "t-5a"}
-	foundAgain := found(v1alpha1.TaskStateWorking).restored().
-		task(wire.ListTasks, "t-5a", v1alpha1.TaskStateWorking, start).advance()
-	foundAgain.Delegation.Spec.Resolution = &v1alpha1.Resolution{
-		Action: v1alpha1.ResolutionAbandon, TaskID: "t-5a", Attempt: foundAgain.Delegation.Status.Attempts,
-	}
-	runRows(t,
-		resting("a task that is found canceled needs no user action, whatever the agent's clock says",
-			canceled, v1alpha1.PhaseCanceled,
-			v1alpha1.ReasonCanceled, names("before this Delegation found it")),
-		resting("a resolution without an attempt applies", abandoned, v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned),
-		resting("a resolution that copies status.attempts applies after the status was lost",
-			foundAgain, v1alpha1.PhaseFailed, v1alpha1.ReasonAbandoned),
-	)
+
+	runCases(t, map[string]testCase{
+		"a task that is found canceled needs no user action, whatever the agent's clock says": {
+			given: func(w *world) {
+				findTaskFromTheFuture(w, v1alpha1.TaskStateCanceled)
+				w.SetLookup(v1alpha1.LookupNone)
+			},
+			wantPhase:   v1alpha1.PhaseCanceled,
+			wantReason:  v1alpha1.ReasonCanceled,
+			wantMessage: []string{"before this Delegation found it"},
+		},
+		"a resolution without an attempt applies": {
+			given: func(w *world) {
+				findTaskFromTheFuture(w, v1alpha1.TaskStateWorking)
+				w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAbandon, TaskID: "t-5a"}
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonAbandoned,
+		},
+		"a resolution that copies status.attempts applies after the status was lost": {
+			given: func(w *world) {
+				findTaskFromTheFuture(w, v1alpha1.TaskStateWorking)
+				w.RestoreWithoutStatus()
+				w.FindTask("t-5a", v1alpha1.TaskStateWorking)
+				w.Settle()
+
+				w.Delegation.Spec.Resolution = &v1alpha1.Resolution{
+					Action:  v1alpha1.ResolutionAbandon,
+					TaskID:  "t-5a",
+					Attempt: w.Delegation.Status.Attempts,
+				}
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonAbandoned,
+		},
+	})
 }
 
-func TestRecoveryAfterARestoreOrAChangeOfEndpoint(t *testing.T) {
-	restored := func(edit func(*record.Journal)) *world {
-		w := oldWorld().journalledBy("other", 1).at(time.Hour)
-		journal, _ := readJournal(w.Delegation)
-		edit(&journal)
-		mustWriteJournal(w.Delegation, journal)
-		return w
-	}
-	isOpenInFirstWrite := func(w *world) func(*testing.T, Step, *v1alpha1.DelegationStatus) {
-		return func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
-			first := Next(w.state()).(Update).Status
-			delivered(metav1.ConditionUnknown)(t, step, &first)
-		}
-	}
-	retried := restored(func(j *record.Journal) { j.Retry = record.Retry{Number: 1, Started: start} })
-	adopted := restored(func(j *record.Journal) {
-		j.Resolution = &v1alpha1.ResolutionStatus{
-			Action:  v1alpha1.ResolutionAdopt,
-			TaskID:  "t-5a",
-			Attempt: 1,
-			Time:    *stampTime(start),
-		}
-	})
-	found := func() *world {
-		w := restored(func(j *record.Journal) { *j = record.Journal{FoundAt: "endpoint-1"} })
-		w.Delegation.CreationTimestamp, w.Delegation.Spec.OnUnknown = metav1.Time{Time: start}, v1alpha1.UnknownResend
+func TestRecoveryAfterARestore(t *testing.T) {
+	restoreFoundTask := func(w *world) {
+		w.Delegation.CreationTimestamp = metav1.Time{Time: start}
+		w.Delegation.Finalizers = []string{v1alpha1.DeliveryFinalizer}
+		w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
 		w.Agent.ChoosesContextIDs = true
-		return w
+		w.SetJournal(record.Journal{FoundAt: "endpoint-1"})
+		w.SetClock(time.Hour)
 	}
-	searchesAllTasks := func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
-		if call, _ := step.(Call); !call.Query.After.IsZero() {
-			t.Errorf("the lookup leaves out tasks before %s", call.Query.After)
+	firstWriteIsInDoubt := func(t *testing.T, got observed) {
+		if len(got.Updates) == 0 {
+			t.Fatal("nothing is written, want a write")
 		}
+
+		condition := requireCondition(t, &got.Updates[0].Status, v1alpha1.ConditionDelivered)
+		expectEqual(t, "Delivered in the first write", condition.Status, metav1.ConditionUnknown)
 	}
-	needsHistory := func(t *testing.T, step Step, _ *v1alpha1.DelegationStatus) {
-		if call, _ := step.(Call); !call.NeedsHistory {
-			t.Error("the response isn't compared with the task's history")
-		}
-	}
-	corrected := oldWorld().result(wire.ListTasks, wire.Absent)
-	corrected.Result.Endpoint = "endpoint-2"
-	moved := oldWorld().journalled(1).task(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking, start)
-	moved.Agent.Endpoint = "endpoint-2"
-	keepsJournal := func(t *testing.T, _ Step, _ *v1alpha1.DelegationStatus) {
-		if j := Next(moved.state()).(Update).Journal; j != nil {
-			t.Errorf("the journal says that the task was found at %s", j.FoundAt)
-		}
-	}
-	canceled := oldWorld().bound(v1alpha1.TaskStateWorking).result(wire.CancelTask, wire.Ambiguous)
-	canceled.Calls.Add(CallKey{wire.GetTask, "t-5a"}, &CallResult{Result: wire.Result{Outcome: wire.Absent}}, start)
-	canceled.Agent.Endpoint, canceled.Delegation.Spec.Cancel = "endpoint-2", true
-	runRows(t,
-		row{
-			name:   "a restored retry with an attempt is never shown as undelivered",
-			world:  retried,
-			want:   Call{Operation: wire.ListTasks},
-			writes: 2,
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering,
-			check:  isOpenInFirstWrite(retried),
+
+	runCases(t, map[string]testCase{
+		"a restored retry with an attempt is never shown as undelivered": {
+			given: func(w *world) {
+				w.SetJournal(record.Journal{Retry: record.Retry{Number: 1, Started: start}})
+				w.JournalAttemptBy("other", 1)
+				w.SetClock(time.Hour)
+			},
+			wantWrites: new(2),
+			wantCall:   wire.ListTasks,
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonRecovering,
+			check:      firstWriteIsInDoubt,
 		},
-		row{
-			name:   "a restored adoption is never shown as undelivered",
-			world:  adopted,
-			want:   Call{Operation: wire.ListTasks},
-			writes: 1,
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering,
-			check:  isOpenInFirstWrite(adopted),
+		"a restored adoption is never shown as undelivered": {
+			given: func(w *world) {
+				w.JournalAttemptBy("other", 1)
+				journal := w.Journal()
+				journal.Resolution = &v1alpha1.ResolutionStatus{
+					Action:  v1alpha1.ResolutionAdopt,
+					TaskID:  "t-5a",
+					Attempt: 1,
+					Time:    *stampTime(start),
+				}
+				w.SetJournal(journal)
+				w.SetClock(time.Hour)
+			},
+			wantWrites: new(1),
+			wantCall:   wire.ListTasks,
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonRecovering,
+			check:      firstWriteIsInDoubt,
 		},
-		row{
-			name:   "a task that was found before a restore is looked up among tasks of any age",
-			world:  found(),
-			want:   Call{Operation: wire.ListTasks},
-			writes: 1,
-			phase:  v1alpha1.PhaseSending,
-			reason: v1alpha1.ReasonRecovering,
-			check:  searchesAllTasks,
+		"a task that was found before a restore is looked up among tasks of any age": {
+			given:      restoreFoundTask,
+			wantWrites: new(1),
+			wantCall:   wire.ListTasks,
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonRecovering,
+			check: func(t *testing.T, got observed) {
+				if after := got.Call.Query.After; !after.IsZero() {
+					t.Errorf("the lookup leaves out tasks before %s, want no limit", after)
+				}
+			},
 		},
-		row{
-			name:   "onUnknown Resend doesn't apply to a task that was found before a restore",
-			world:  found().result(wire.ListTasks, wire.Absent),
-			want:   Wait{},
-			writes: 1,
-			phase:  v1alpha1.PhaseUnknown,
-			reason: v1alpha1.ReasonOutcomeUnknown,
+		"onUnknown Resend doesn't apply to a task that was found before a restore": {
+			given: func(w *world) {
+				restoreFoundTask(w)
+				w.Respond(wire.ListTasks, wire.Absent)
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
 		},
-		row{
-			name:  "a message is looked up again when the RemoteAgent names another endpoint",
-			world: corrected,
-			want:  Call{Operation: wire.ListTasks},
+		"the response of an agent that may deduplicate without saying so needs its history": {
+			given:      func(w *world) { w.SetLookup(v1alpha1.LookupNone) },
+			wantWrites: new(0),
+			wantCall:   wire.SendMessage,
+			check: func(t *testing.T, got observed) {
+				expectEqual(t, "NeedsHistory", got.Call.NeedsHistory, true)
+			},
 		},
-		row{
-			name:  "the response of an agent that may deduplicate without saying so needs its history",
-			world: oldWorld().lookup(v1alpha1.LookupNone),
-			want:  Call{Operation: wire.SendMessage},
-			check: needsHistory,
+	})
+}
+
+func TestRecoveryAfterAChangeOfEndpoint(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"a message is looked up again when the RemoteAgent names another endpoint": {
+			given: func(w *world) {
+				w.Respond(wire.ListTasks, wire.Absent)
+				w.Result.Endpoint = "endpoint-2"
+			},
+			wantWrites: new(0),
+			wantCall:   wire.ListTasks,
 		},
-		row{
-			name:   "the task of a response stays with the endpoint of the attempt",
-			world:  moved,
-			want:   Wait{},
-			writes: 1,
-			phase:  v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonWorking,
-			check:  keepsJournal,
+		"the task of a response stays with the endpoint of the attempt": {
+			given: func(w *world) {
+				w.JournalAttempt(1)
+				w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking)
+				w.MoveAgent("endpoint-2")
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+			check: func(t *testing.T, got observed) {
+				for _, update := range got.Updates {
+					expectEqual(t, "the journal of the write", update.Journal, nil)
+				}
+			},
 		},
-		row{
-			name:   "a failed cancellation at another endpoint is written once",
-			world:  canceled,
-			want:   Wait{},
-			writes: 1,
-			phase:  v1alpha1.PhaseWorking,
-			reason: v1alpha1.ReasonWrongEndpoint,
+		"a failed cancellation at another endpoint is written once": {
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateWorking)
+				w.Cancel()
+				w.Respond(wire.CancelTask, wire.Ambiguous)
+				w.Calls.Add(CallKey{wire.GetTask, "t-5a"}, &CallResult{Result: wire.Result{Outcome: wire.Absent}}, start)
+				w.MoveAgent("endpoint-2")
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWrongEndpoint,
 		},
-	)
+	})
 }

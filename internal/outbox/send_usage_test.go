@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -25,59 +27,76 @@ func TestUsageOf(t *testing.T) {
 			given: func(*world) {},
 		},
 		"an attempt without an outcome is an open send until its deadline": {
-			given: func(w *world) { w.journalled(1) },
+			given: func(w *world) { w.JournalAttempt(1) },
 			want:  openCall,
 		},
-		"so is the attempt of another process, whose recovery has begun": {
-			given: func(w *world) { w.journalledBy("other", 1).advance() },
-			want:  openCall,
-		},
-		"so is the attempt of a job whose status still shows that it was Stalled": {
+		"the attempt of another process is an open send after its recovery has begun": {
 			given: func(w *world) {
-				w.notFound().Body.Problem = &record.Report{Reason: v1alpha1.ReasonInvalidSpec}
-				w.advance().journalled(1)
+				w.JournalAttemptBy("other", 1)
+				w.Settle()
+			},
+			want: openCall,
+		},
+		"an attempt is an open send while the status still shows Stalled": {
+			given: func(w *world) {
+				w.FindNothing()
+				w.Body.Problem = &record.Report{Reason: v1alpha1.ReasonInvalidSpec}
+				w.Settle()
+				w.JournalAttempt(1)
 			},
 			want: openCall,
 		},
 		"an attempt in doubt is a task for a minute after its call has ended": {
-			given: func(w *world) { w.recorded(1, wire.Ambiguous) },
+			given: func(w *world) { w.RecordAttempt(1, wire.Ambiguous) },
 			want:  Usage{TaskUntil: stampTimeRoundedUp(start).Add(time.Minute)},
 		},
 		"a message that the agent says is in progress keeps counting": {
-			given: func(w *world) { w.deduplicating().recorded(1, wire.InProgress) },
-			want:  Usage{TaskUntil: untilChanged, SendUntil: untilChanged},
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.RecordAttempt(1, wire.InProgress)
+			},
+			want: Usage{TaskUntil: untilChanged, SendUntil: untilChanged},
 		},
 		"an attempt that didn't reach the agent doesn't count": {
-			given: func(w *world) { w.recorded(1, wire.NotSent) },
+			given: func(w *world) { w.RecordAttempt(1, wire.NotSent) },
 		},
 		"an Unknown message doesn't count": {
-			given: func(w *world) { w.lookup(v1alpha1.LookupNone).recorded(1, wire.Ambiguous).at(time.Minute).advance() },
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupNone)
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.SetClock(time.Minute)
+				w.Settle()
+			},
 		},
 		"a working task counts": {
-			given: func(w *world) { w.bound(v1alpha1.TaskStateWorking) },
+			given: func(w *world) { w.BindTask(v1alpha1.TaskStateWorking) },
 			want:  runningTask,
 		},
 		"a task counts while its RemoteAgent is invalid": {
 			given: func(w *world) {
-				w.bound(v1alpha1.TaskStateWorking)
+				w.BindTask(v1alpha1.TaskStateWorking)
 				w.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonInvalidSpec, WaitsFor: v1alpha1.WaitsForAgent}
-				w.advance()
+				w.Settle()
 			},
 			want: runningTask,
 		},
 		"a task that waits for a reply doesn't count": {
-			given: func(w *world) { w.bound(v1alpha1.TaskStateInputRequired) },
+			given: func(w *world) { w.BindTask(v1alpha1.TaskStateInputRequired) },
 		},
 		"a completed task doesn't count": {
-			given: func(w *world) { w.bound(v1alpha1.TaskStateCompleted) },
+			given: func(w *world) { w.BindTask(v1alpha1.TaskStateCompleted) },
 		},
 		"a deleted job counts until its task is canceled": {
-			given: func(w *world) { w.bound(v1alpha1.TaskStateWorking).deleted(time.Minute) },
-			want:  runningTask,
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateWorking)
+				w.DeleteAt(time.Minute)
+			},
+			want: runningTask,
 		},
 		"a deleted job that only another finalizer keeps doesn't count": {
 			given: func(w *world) {
-				w.bound(v1alpha1.TaskStateWorking).deleted(time.Minute)
+				w.BindTask(v1alpha1.TaskStateWorking)
+				w.DeleteAt(time.Minute)
 				w.Delegation.Finalizers = []string{"example.com/audit"}
 			},
 		},
@@ -85,13 +104,13 @@ func TestUsageOf(t *testing.T) {
 
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			w := oldWorld()
+			w := newWorld(t)
 			test.given(w)
 
 			got := UsageOf(record.Summarize(w.Delegation))
 
-			if !got.TaskUntil.Equal(test.want.TaskUntil) || !got.SendUntil.Equal(test.want.SendUntil) {
-				t.Errorf("the usage is %+v, want %+v", got, test.want)
+			if diff := cmp.Diff(test.want, got); diff != "" {
+				t.Errorf("unexpected usage (-want +got):\n%s", diff)
 			}
 		})
 	}

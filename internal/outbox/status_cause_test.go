@@ -13,10 +13,16 @@ import (
 
 func TestSummaryBeginsWithTheCause(t *testing.T) {
 	fail := func(w *world, operation wire.Operation, outcome wire.Outcome, code wire.Code, detail string) {
-		w.result(operation, outcome).code(code)
+		w.Respond(operation, outcome)
+		w.Result.Code = code
 		for _, result := range w.Calls {
 			result.Detail = detail
 		}
+	}
+	failAttempt := func(w *world, outcome wire.Outcome, code wire.Code, detail string) {
+		w.JournalAttempt(1)
+		w.SetAttemptDeadline(defaultAttemptTimeout)
+		fail(w, wire.SendMessage, outcome, code, detail)
 	}
 
 	tests := map[string]struct {
@@ -25,18 +31,20 @@ func TestSummaryBeginsWithTheCause(t *testing.T) {
 	}{
 		"a message that can't connect names the dial error": {
 			given: func(w *world) {
-				fail(w.attempted(1), wire.SendMessage, wire.NotSent, wire.CodeConnectionFailed, "dial tcp: connect: connection refused")
+				failAttempt(w, wire.NotSent, wire.CodeConnectionFailed, "dial tcp: connect: connection refused")
 			},
 			want: "connection refused: ",
 		},
 		"a message in doubt names what happened to the response": {
-			given: func(w *world) { fail(w.attempted(1), wire.SendMessage, wire.Ambiguous, wire.CodeResponseLost, "EOF") },
+			given: func(w *world) { failAttempt(w, wire.Ambiguous, wire.CodeResponseLost, "EOF") },
 			want:  "response lost, ",
 		},
 		"an Unknown job names what happened to the response": {
 			given: func(w *world) {
-				fail(w.attempted(1), wire.SendMessage, wire.Ambiguous, wire.CodeResponseLost, "EOF")
-				w.advance().at(time.Hour).notFound()
+				failAttempt(w, wire.Ambiguous, wire.CodeResponseLost, "EOF")
+				w.Settle()
+				w.SetClock(time.Hour)
+				w.FindNothing()
 			},
 			want: "response lost: the agent may have the message",
 		},
@@ -48,11 +56,12 @@ func TestSummaryBeginsWithTheCause(t *testing.T) {
 
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			w := oldWorld()
+			w := newWorld(t)
 			test.given(w)
 
-			got := w.advance().Delegation.Status.Summary
+			w.Settle()
 
+			got := w.Delegation.Status.Summary
 			if !strings.HasPrefix(got, test.want) {
 				t.Errorf("the summary is %q, want it to begin with %q", got, test.want)
 			}

@@ -11,99 +11,258 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// taskSaying is a task that waits for input, and has the text only in its history, after the given replies.
+func TestQuestionFromHistoryWaitsForAPoll(t *testing.T) {
+	responses := map[string]func(*wire.Task){
+		"a response without a message records no question":                 withoutMessage,
+		"a response with the text only in its history records no question": onlyInHistory,
+	}
+	for name, response := range responses {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+
+			w.AskQuestion(response)
+
+			expectEqual(t, "status.taskId", w.Delegation.Status.TaskID, "t-5a")
+			expectEqual(t, "the number of questions", len(w.Delegation.Status.Questions), 0)
+		})
+	}
+
+	t.Run("the response to a reply records no next question", func(t *testing.T) {
+		w := newWorld(t)
+		askInHistory(w)
+
+		w.ReceiveReply(taskSaying(nextQuestion, "r-1"))
+
+		question := w.Delegation.Status.LatestQuestion()
+		expectEqual(t, "the number of the latest question", question.Number, 1)
+		expectEqual(t, "IsReplied", question.IsReplied(), true)
+	})
+}
+
+func TestQuestionFromHistory(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"the same text isn't written again": {
+			given: func(w *world) {
+				askInHistory(w)
+				w.Poll(askingTask(firstQuestion, onlyInHistory, withTime(time.Second)))
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonInputRequired,
+			check:      showsLatestQuestion(shownQuestion{number: 1, preview: firstQuestion}),
+		},
+		"a poll without the history isn't written": {
+			given: func(w *world) {
+				askInHistory(w)
+				w.Poll(taskIn(v1alpha1.TaskStateInputRequired))
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonInputRequired,
+			check:      showsLatestQuestion(shownQuestion{number: 1, preview: firstQuestion}),
+		},
+		"the history doesn't replace a message": {
+			given: func(w *world) {
+				w.AskQuestion()
+				w.Poll(taskSaying("Thinking"))
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonInputRequired,
+			check:      showsLatestQuestion(shownQuestion{number: 1, preview: firstQuestion}),
+		},
+		"the history doesn't replace an artifact": {
+			given: func(w *world) {
+				w.AskQuestion(withoutMessage, withDraft("one"))
+				w.Poll(taskSaying("Thinking"))
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonInputRequired,
+			check:      showsLatestQuestion(shownQuestion{number: 1}),
+		},
+		"a message replaces the text from the history": {
+			given: func(w *world) {
+				askInHistory(w)
+				w.Poll(askingTask(nextQuestion))
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonInputRequired,
+			check:      showsLatestQuestion(shownQuestion{number: 1, preview: nextQuestion}),
+		},
+		"the question has no preview if results go to a bucket": {
+			given: func(w *world) {
+				w.AskQuestion(withoutMessage)
+				w.Delegation.Spec.Output.Store = v1alpha1.OutputBucket
+				w.Poll(taskSaying(firstQuestion))
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonInputRequired,
+			check:      showsLatestQuestion(shownQuestion{number: 1}),
+		},
+		"a poll that lags behind the reply doesn't reopen the question": {
+			given: func(w *world) {
+				askInHistory(w)
+				w.ReceiveReply(taskIn(v1alpha1.TaskStateInputRequired))
+				w.Poll(taskSaying(firstQuestion))
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseWorking,
+			wantReason: v1alpha1.ReasonWorking,
+			check:      showsLatestQuestion(shownQuestion{number: 1}),
+		},
+		"the same text after the reply is the next question": {
+			given: func(w *world) {
+				askInHistory(w)
+				w.ReceiveReply(taskIn(v1alpha1.TaskStateInputRequired))
+				w.Poll(taskSaying(firstQuestion, "r-1"))
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonInputRequired,
+			check:      showsLatestQuestion(shownQuestion{number: 2, preview: firstQuestion}),
+		},
+		"a message after the reply is the next question": {
+			given: func(w *world) {
+				askInHistory(w)
+				w.ReceiveReply(taskIn(v1alpha1.TaskStateInputRequired))
+				w.Poll(askingTask(nextQuestion))
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonInputRequired,
+			check:      showsLatestQuestion(shownQuestion{number: 2, preview: nextQuestion}),
+		},
+		"a question in the history may follow one with a message": {
+			given: func(w *world) {
+				askAndReceiveReply(w)
+				w.Poll(taskSaying(nextQuestion, "r-1"))
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonInputRequired,
+			check:      showsLatestQuestion(shownQuestion{number: 2, preview: nextQuestion}),
+		},
+	})
+}
+
+func TestArtifactsDoNotHideAQuestionFromHistory(t *testing.T) {
+	withOutput := withDraft("ls output")
+
+	runCases(t, map[string]testCase{
+		"a poll adds the text": {
+			given: func(w *world) {
+				w.AskQuestion(withoutMessage, withOutput)
+				w.Poll(askingTask(firstQuestion, withHistory(), onlyInHistory, withOutput))
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonInputRequired,
+			check:      showsLatestQuestion(shownQuestion{number: 1, preview: firstQuestion}),
+		},
+		"a poll without the history keeps the text": {
+			given: func(w *world) {
+				w.AskQuestion(onlyInHistory, withOutput)
+				w.Poll(taskIn(v1alpha1.TaskStateInputRequired, withOutput))
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonInputRequired,
+			check:      showsLatestQuestion(shownQuestion{number: 1, preview: firstQuestion}),
+		},
+		"a poll without the artifacts isn't written": {
+			given: func(w *world) {
+				w.AskQuestion(onlyInHistory, withOutput)
+				w.Poll(taskSaying(firstQuestion))
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonInputRequired,
+			check:      showsLatestQuestion(shownQuestion{number: 1, preview: firstQuestion}),
+		},
+		"the next turn is the next question": {
+			given: func(w *world) {
+				w.AskQuestion(onlyInHistory, withOutput)
+				w.ReceiveReply(taskIn(v1alpha1.TaskStateInputRequired, withOutput))
+				w.Poll(askingTask(nextQuestion, withHistory("r-1"), onlyInHistory, withOutput))
+			},
+			wantWrites: new(1),
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonInputRequired,
+			check:      showsLatestQuestion(shownQuestion{number: 2, preview: nextQuestion}),
+		},
+		"a reply to the artifact alone is rejected": {
+			given: func(w *world) {
+				w.ReplyToQuestion(withoutMessage, withOutput)
+				w.Poll(askingTask(firstQuestion, withHistory(), onlyInHistory, withOutput))
+			},
+			wantPhase:   v1alpha1.PhaseRejected,
+			wantReason:  v1alpha1.ReasonQuestionClosed,
+			wantMessage: []string{"asking something else"},
+		},
+	})
+}
+
+func TestReplyToAQuestionFromHistory(t *testing.T) {
+	replyToHistory := func(w *world) {
+		job := w.Another()
+		askInHistory(job)
+		w.ReplyTo(job)
+	}
+
+	runCases(t, map[string]testCase{
+		"the reply is sent if the text is the same": {
+			given: func(w *world) {
+				replyToHistory(w)
+				w.Poll(taskSaying(firstQuestion))
+			},
+			wantCall: wire.SendMessage,
+		},
+		"the history doesn't invalidate a reply to a message": {
+			given: func(w *world) {
+				w.ReplyToQuestion()
+				w.Poll(taskSaying("Thinking"))
+			},
+			wantCall: wire.SendMessage,
+		},
+		"the reply is rejected if the text has changed": {
+			given: func(w *world) {
+				replyToHistory(w)
+				w.Poll(taskSaying(nextQuestion))
+			},
+			wantPhase:   v1alpha1.PhaseRejected,
+			wantReason:  v1alpha1.ReasonQuestionClosed,
+			wantMessage: []string{"asking something else"},
+		},
+		"the reply is rejected if the same text follows another reply": {
+			given: func(w *world) {
+				replyToHistory(w)
+				w.Poll(taskSaying(firstQuestion, "r-1"))
+			},
+			wantPhase:   v1alpha1.PhaseRejected,
+			wantReason:  v1alpha1.ReasonQuestionClosed,
+			wantMessage: []string{"asking something else"},
+		},
+	})
+}
+
+// askInHistory makes the Delegation a job that has recorded the first question from its task's history.
+func askInHistory(job *world) {
+	job.t.Helper()
+
+	job.AskQuestion(withoutMessage)
+	job.Poll(taskSaying(firstQuestion))
+	job.Settle()
+}
+
+// taskSaying returns a task that waits for input, and has the text only in its history, after the given replies.
 func taskSaying(text string, replies ...string) *wire.Task {
 	return askingTask(text, withHistory(replies...), onlyInHistory)
 }
 
-func onlyInHistory(t *wire.Task) {
-	t.MessageID = ""
-	t.MessageFromHistory = true
-}
-
-// jobAskingInHistory is a job that has recorded the first question from its task's history.
-func jobAskingInHistory() *world {
-	return askingJob(withoutMessage).polled(taskSaying(firstQuestion)).advance()
-}
-
-func TestQuestionFromHistoryWaitsForAPoll(t *testing.T) {
-	for _, response := range []func(*wire.Task){withoutMessage, onlyInHistory} {
-		if status := askingJob(response).Delegation.Status; status.TaskID == "" || len(status.Questions) > 0 {
-			t.Errorf("got task %q with %+v; want a bound task without a question", status.TaskID, status.Questions)
-		}
-	}
-
-	job := jobAskingInHistory()
-	replyToJob(job).respondedWith(taskSaying(nextQuestion, "r-1")).advance()
-	if question := job.Delegation.Status.LatestQuestion(); question.Number != 1 || !question.IsReplied() {
-		t.Errorf("got %+v; want the first question with its reply", question)
-	}
-}
-
-func TestQuestionFromHistory(t *testing.T) {
-	const asks = v1alpha1.PhaseInputRequired
-	first := showsQuestion(1, firstQuestion, false)
-	second := showsQuestion(2, nextQuestion, false)
-	replied := func() *world {
-		job := jobAskingInHistory()
-		replyToJob(job).respondedWith(askingTask("", withoutMessage)).advance()
-		return job
-	}
-	confidential := askingJob(withoutMessage)
-	confidential.Delegation.Spec.Output.Store = v1alpha1.OutputBucket
-
-	runRows(t,
-		jobRow("the same text isn't written again",
-			jobAskingInHistory().polled(askingTask(firstQuestion, onlyInHistory, withTime(time.Second))), 0, asks, first),
-		jobRow("a poll without the history isn't written", jobAskingInHistory().polled(askingTask("", withoutMessage)), 0, asks, first),
-		jobRow("it doesn't replace a message", askingJob().polled(taskSaying("Thinking")), 0, asks, first),
-		jobRow("it doesn't replace an artifact",
-			askingJob(withoutMessage, withDraft("one")).polled(taskSaying("Thinking")), 0, asks, showsQuestion(1, "", false)),
-		jobRow("a message replaces it", jobAskingInHistory().polled(askingTask(nextQuestion)), 1, asks, showsQuestion(1, nextQuestion, false)),
-		jobRow("it has no preview if results go to a bucket",
-			confidential.polled(taskSaying(firstQuestion)), 1, asks, showsQuestion(1, "", false)),
-		jobRow("a poll that lags behind the reply doesn't reopen it",
-			replied().polled(taskSaying(firstQuestion)), 0, v1alpha1.PhaseWorking, showsQuestion(1, "", false)),
-		jobRow("the same text after the reply is the next question",
-			replied().polled(taskSaying(firstQuestion, "r-1")), 1, asks, showsQuestion(2, firstQuestion, false)),
-		jobRow("a message after the reply is the next question", replied().polled(askingTask(nextQuestion)), 1, asks, second),
-		jobRow("it may follow a question with a message", repliedJob().polled(taskSaying(nextQuestion, "r-1")), 1, asks, second),
-	)
-}
-
-func TestArtifactsDoNotHideAQuestionFromHistory(t *testing.T) {
-	const asks = v1alpha1.PhaseInputRequired
-	output := withDraft("ls output")
-	saying := func(text string, replies ...string) *wire.Task {
-		return askingTask(text, withHistory(replies...), onlyInHistory, output)
-	}
-	asking := func() *world { return askingJob(onlyInHistory, output) }
-	replied := asking()
-	replyToJob(replied).respondedWith(askingTask("", withoutMessage, output)).advance()
-	first := showsQuestion(1, firstQuestion, false)
-
-	runRows(t,
-		jobRow("a poll adds the words", askingJob(withoutMessage, output).polled(saying(firstQuestion)), 1, asks, first),
-		jobRow("a poll without the history keeps them", asking().polled(askingTask("", withoutMessage, output)), 0, asks, first),
-		jobRow("a poll without the artifacts isn't written", asking().polled(taskSaying(firstQuestion)), 0, asks, first),
-		jobRow("the next turn is the next question",
-			replied.polled(saying(nextQuestion, "r-1")), 1, asks, showsQuestion(2, nextQuestion, false)),
-		resting("a reply to the artifact alone is rejected", replyToJob(askingJob(withoutMessage, output)).polled(saying(firstQuestion)),
-			v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, names("asking something else")),
-	)
-}
-
-func TestReplyToAQuestionFromHistory(t *testing.T) {
-	rejected := func(name string, w *world) row {
-		return resting(name, w, v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, names("asking something else"))
-	}
-
-	runRows(t,
-		calling("it is sent if the text is the same", replyToJob(jobAskingInHistory()).polled(taskSaying(firstQuestion)), wire.SendMessage),
-		calling("the history doesn't invalidate a reply to a message", replyToJob(askingJob()).polled(taskSaying("Thinking")), wire.SendMessage),
-		rejected("it is rejected if the text has changed",
-			replyToJob(jobAskingInHistory()).polled(taskSaying(nextQuestion))),
-		rejected("it is rejected if the same text follows another reply",
-			replyToJob(jobAskingInHistory()).polled(taskSaying(firstQuestion, "r-1"))),
-	)
+func onlyInHistory(task *wire.Task) {
+	task.MessageID = ""
+	task.MessageFromHistory = true
 }
