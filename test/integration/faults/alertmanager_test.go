@@ -55,7 +55,8 @@ func TestAlertmanagerExampleStartsOneTaskPerAlert(t *testing.T) {
 
 	receiver := example.startReceiver()
 	for _, authorization := range []string{"", "Bearer ", "Bearer wrong"} {
-		if code := postJSON(t, example.address+"/hooks/alerts", authorization, struct{}{}); code != http.StatusUnauthorized {
+		code := postJSON(t, example.address+"/hooks/alerts", authorization, struct{}{})
+		if code != http.StatusUnauthorized {
 			t.Errorf("Authorization %q: HTTP %d; want 401", authorization, code)
 		}
 	}
@@ -88,8 +89,11 @@ func TestAlertmanagerExampleStartsOneTaskPerAlert(t *testing.T) {
 	}
 
 	ledger := agent.Ledger()
-	if len(ledger.Tasks) != firingAlerts || ledger.MostRunning != 2 {
-		t.Errorf("%d tasks, up to %d at a time; want %d, up to 2", len(ledger.Tasks), ledger.MostRunning, firingAlerts)
+	if len(ledger.Tasks) != firingAlerts {
+		t.Errorf("%d tasks; want %d", len(ledger.Tasks), firingAlerts)
+	}
+	if ledger.MostRunning != 2 {
+		t.Errorf("up to %d tasks ran at a time; want 2", ledger.MostRunning)
 	}
 	for _, task := range ledger.Tasks {
 		if got := gjson.Get(task.Parts[1], "labels.path").Str; got != hostileLabel {
@@ -110,6 +114,7 @@ type alertExample struct {
 }
 
 func applyAlertExample(t *testing.T, s *harness.Space, agentURL string) *alertExample {
+	t.Helper()
 	e := &alertExample{t: t, space: s, dir: t.TempDir(), address: harness.FreeAddress(t)}
 	s.Shell(fmt.Sprintf(`set -e; cd %q; cp %q/examples/alertmanager/* .
 		sed -i -E -e 's|namespace: alerts|namespace: %s|' \
@@ -173,7 +178,8 @@ func fireAlerts(t *testing.T, address string, startsAt time.Time, value int) {
 		}
 	}
 
-	if code := postJSON(t, address+"/api/v2/alerts", "", alerts); code != http.StatusOK {
+	code := postJSON(t, address+"/api/v2/alerts", "", alerts)
+	if code != http.StatusOK {
 		t.Fatalf("Alertmanager responded with HTTP %d", code)
 	}
 }

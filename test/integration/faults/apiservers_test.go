@@ -25,33 +25,37 @@ import (
 // that the managers act on stale data, and finally kills one.
 func TestTwoAPIServers(t *testing.T) {
 	t.Parallel()
+	const (
+		rounds       = 4
+		jobsPerRound = 10
+		lag          = 2 * time.Second
+	)
 	p := startPlane(t)
-	const rounds, perRound, blind = 4, 10, 2 * time.Second
-	c := contracts[0]
 	s := harness.NewCluster(p.admin).Space(t)
 	agent := harness.StartAgent(t, "--delay=500ms")
-	relay := harness.StartRelay(t, agent.URL, nil, losing(7))
+	relay := harness.StartRelay(t, agent.URL, nil, loseEveryNthResponse(t, 7))
 	second, address := p.secondServer(t)
 	s.StartManager()
 	s.StartManagerAt("https://" + address)
-	s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(attemptTimeout).Poll(poll, poll).Lookup(c.lookup, consistencyDelay).Build())
+	s.Create(remoteAgentFor(s, relay.URL, messageIDContract).Build())
 	s.AwaitAgentReady(harness.AgentName)
-	first := func(sig syscall.Signal) { signal(t, p.pid(t, "kube-apiserver"), sig) }
+
+	signalFirst := func(sig syscall.Signal) { signal(t, p.pid(t, "kube-apiserver"), sig) }
+	jobs := &batch{space: s}
 	for round := range rounds {
-		for i := range perRound {
-			n := round*perRound + i
-			s.Create(s.Reconciliation(fmt.Sprintf("d%d", n)).MessageID(fmt.Sprintf("%s.d%d", s.Namespace, n)).Build())
-		}
-		stop := second.Signal
+		jobs.create(jobsPerRound)
+
+		signalServer := second.Signal
 		if round%2 == 1 {
-			stop = first
+			signalServer = signalFirst
 		}
-		stop(syscall.SIGSTOP)
-		time.Sleep(blind) // the server falls this far behind
-		stop(syscall.SIGCONT)
+		signalServer(syscall.SIGSTOP)
+		time.Sleep(lag) // the server falls this far behind
+		signalServer(syscall.SIGCONT)
 	}
 	second.Kill()
-	results.add("two API servers, a manager at each/"+c.name, verifyMany(t, s, agent, c, rounds*perRound))
+
+	results.add("two API servers, a manager at each/"+messageIDContract.name, jobs.verify(t, agent, messageIDContract))
 }
 
 // secondServer starts a copy of the API server on another port.
@@ -63,6 +67,7 @@ func (p *plane) secondServer(t *testing.T) (server *harness.Process, address str
 		t.Fatal(err)
 	}
 	address = "localhost:" + port // the name in the certificate
+
 	args := p.commandLine(t, "kube-apiserver")
 	for i, arg := range args {
 		if strings.HasPrefix(arg, "--secure-port=") {
@@ -70,14 +75,16 @@ func (p *plane) secondServer(t *testing.T) (server *harness.Process, address str
 		}
 	}
 	server = harness.StartProcess(t, filepath.Join(testenv.Assets(t), "kube-apiserver"), args[1:]...)
+
 	config := rest.CopyConfig(p.admin)
 	config.Host = "https://" + address
-	client, err := discovery.NewDiscoveryClientForConfig(config)
+	discoveryClient, err := discovery.NewDiscoveryClientForConfig(config)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	harness.Eventually(t, harness.Patience, "the second API server to be ready", func(ctx context.Context) (bool, string) {
-		answer, err := client.RESTClient().Get().AbsPath("/readyz").DoRaw(ctx)
+		answer, err := discoveryClient.RESTClient().Get().AbsPath("/readyz").DoRaw(ctx)
 		return err == nil, fmt.Sprintf("%s %v", answer, err)
 	})
 	return server, address

@@ -28,13 +28,17 @@ import (
 // deleted, so only its messageId can prevent a second task.
 func TestRedeliveredEventsMakeOneTaskEachDespiteCrashes(t *testing.T) {
 	t.Parallel()
-	events, kills := 30, 2
+	events := 30
+	kills := 2
 	if *full {
-		events, kills = 1000, 10
+		events = 1000
+		kills = 10
 	}
+
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
 	s.Create(s.RemoteAgent(agent.URL).AttemptTimeout(attemptTimeout).Build())
+
 	name := func(i int) string { return fmt.Sprintf("event-%d", i) }
 	deliver := func(i int) {
 		d := s.Reconciliation(name(i)).MessageID(name(i)).Build()
@@ -45,10 +49,10 @@ func TestRedeliveredEventsMakeOneTaskEachDespiteCrashes(t *testing.T) {
 
 	var deliveries sync.WaitGroup
 	defer deliveries.Wait()
-	batch := events / kills
-	for first := 0; first < events; first += batch {
+	eventsPerKill := events / kills
+	for first := 0; first < events; first += eventsPerKill {
 		manager := s.StartManager()
-		for i := first; i < first+batch; i++ {
+		for i := first; i < first+eventsPerKill; i++ {
 			deliveries.Go(func() { deliver(i) })
 			deliveries.Go(func() { deliver(i) })
 		}
@@ -56,12 +60,15 @@ func TestRedeliveredEventsMakeOneTaskEachDespiteCrashes(t *testing.T) {
 		manager.Kill()
 		deliveries.Wait()
 	}
+
 	s.StartManager()
 	for i := range events {
-		if d := s.AwaitPhase(name(i), v1alpha1.PhaseCompleted); i%10 == 0 {
+		d := s.AwaitPhase(name(i), v1alpha1.PhaseCompleted)
+		if i%10 == 0 {
 			s.Delete(d)
 		}
 	}
+
 	for i := range events {
 		if i%10 == 0 {
 			s.AwaitGone(s.Delegation(name(i)).Build())
@@ -73,9 +80,12 @@ func TestRedeliveredEventsMakeOneTaskEachDespiteCrashes(t *testing.T) {
 	for i := range events {
 		bound[name(i)] = s.AwaitPhase(name(i), v1alpha1.PhaseCompleted).Status.TaskID
 	}
-	tasks, requests := 0, 0
+
+	tasks := 0
+	requests := 0
 	for id, r := range agent.Ledger() {
-		tasks, requests = tasks+r.Accepted, requests+r.Received
+		tasks += r.Accepted
+		requests += r.Received
 		if len(r.TaskIDs) != 1 || r.TaskIDs[0] != bound[id] {
 			t.Errorf("%s; want only the Delegation's task %q", r, bound[id])
 		}
@@ -92,13 +102,15 @@ func TestEventRecipesMakeOneTaskEvenAfterDeletion(t *testing.T) {
 	agent := harness.StartAgent(t, "--dedup=false")
 	s.Create(s.RemoteAgent(agent.URL).Build())
 	s.StartManager()
+
 	runRecipes(t, s, agent, readRecipes(t), "")
 }
 
 // A tenant only names the agent's namespace. Its ids stay as the page has them.
 func TestEventRecipesWorkAtASharedAgent(t *testing.T) {
 	t.Parallel()
-	owner, tenant := cluster.Space(t), cluster.Space(t)
+	owner := cluster.Space(t)
+	tenant := cluster.Space(t)
 	agent := harness.StartAgent(t, "--dedup=false")
 	owner.Create(owner.RemoteAgent(agent.URL).OpenTo(nil).Build())
 	owner.StartManager("--namespaces", owner.Namespace+","+tenant.Namespace)
@@ -106,6 +118,7 @@ func TestEventRecipesWorkAtASharedAgent(t *testing.T) {
 		"--agent finance", "--agent "+owner.Namespace+"/finance",
 		"agentRef: {name: finance}", "agentRef: {name: finance, namespace: "+owner.Namespace+"}",
 	).Replace(readRecipes(t))
+
 	runRecipes(t, tenant, agent, page, tenant.Namespace+"/")
 }
 
@@ -121,67 +134,102 @@ func readRecipes(t *testing.T) string {
 // runRecipes runs each recipe of the page three times, and deletes its Delegation before the last time. The agent must
 // receive each message once, with the prefix in front of its id.
 func runRecipes(t *testing.T, s *harness.Space, agent *harness.Agent, page, prefix string) {
-	const text = "$(false)\"\nsuspend: true"
-	signature := hmac.New(sha256.New, []byte("key"))
-	signature.Write([]byte(text))
-	env := fmt.Sprintf(`export KUBECONFIG=%q PATH="$(dirname %q):%s:$PATH"
-		SECRET=key SIGNATURE=sha256=%x GITHUB_REPOSITORY_ID=1 GITHUB_RUN_ID=2 TEXT='%s'; printf %%s "$TEXT" >event.json; `,
-		s.Kubeconfig(), testenv.Binary(t, "kubectl-delegation"), testenv.Assets(t), signature.Sum(nil), text)
+	t.Helper()
+	env := recipeEnvironment(t, s)
 	blocks := regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(page, -1)
-	query := func(block int, path string) gjson.Result {
-		content, err := yaml.YAMLToJSONStrict([]byte(blocks[block][1]))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return gjson.GetBytes(content, path)
-	}
-	webhook, step := blocks[0][1], query(3, "spec.templates.0.resource")
+	webhook := blocks[0][1]
+	githubStep := queryYAML(t, blocks[1][1], "0.run").Str
+	trigger := queryYAML(t, blocks[2][1], "spec.triggers.0.template.k8s")
+	workflowStep := queryYAML(t, blocks[3][1], "spec.templates.0.resource")
+
 	for _, forgery := range []string{"echo >>event.json", "SIGNATURE=", "SIGNATURE=sha256=; openssl() { false; }"} {
-		if out := s.Shell(env + forgery + "; ! (" + webhook + ")"); !strings.Contains(out, "invalid signature") {
-			t.Errorf("after %s the webhook printed %s", forgery, out)
+		out := s.Shell(env + forgery + "; ! (" + webhook + ")")
+		if !strings.Contains(out, "invalid signature") {
+			t.Errorf("after %s the webhook printed %q; want an invalid signature", forgery, out)
 		}
 	}
-	event := fmt.Sprintf(`{"body": {"issue": {"id": 3456789012, "title": %q}}}`, text)
-	manifest := strings.NewReplacer("{{workflow.uid}}", "0a-1b", "{{=toJson(workflow.parameters.text)}}", strconv.Quote(text)).
-		Replace(step.Get("manifest").Str)
-	for _, recipe := range []string{
-		webhook, query(1, "0.run").Str, renderTrigger(query(2, "spec.triggers.0.template.k8s"), event),
-		"kubectl " + step.Get("action").Str + " -f - <<'EOF'\n" + manifest + "EOF",
-	} {
-		_, name, _ := strings.Cut(strings.Fields(s.Shell(env + recipe))[0], "/")
-		redeliver := func() *v1alpha1.Delegation {
-			s.Shell(env + recipe)
-			return s.Await(name, "a task", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
-		}
-		if got := s.Shell("kubectl get delegation " + name + " -o jsonpath={.spec.message.parts[-1].text}"); got != text {
-			t.Errorf("text = %q; want %q", got, text)
-		}
-		d := redeliver()
-		s.Delete(d)
-		s.AwaitGone(d)
-		redeliver()
+
+	event := fmt.Sprintf(`{"body": {"issue": {"id": 3456789012, "title": %q}}}`, hostileText)
+	for _, recipe := range []string{webhook, githubStep, renderTrigger(trigger, event), renderWorkflowStep(workflowStep)} {
+		name := deliverThreeTimes(t, s, env+recipe)
 		agent.Require(prefix+name, 1, 1)
 	}
+
 	if n := len(agent.Ledger()); n != len(blocks) {
 		t.Errorf("%d messages; want one for each of %d recipes", n, len(blocks))
 	}
-	// Argo reads the conditions as label selectors.
-	for condition, want := range map[string]v1alpha1.Phase{
-		"successCondition": v1alpha1.PhaseCompleted,
-		"failureCondition": v1alpha1.PhaseRejected,
-	} {
-		selector, err := labels.Parse(step.Get(condition).Str)
-		if err != nil || !selector.Matches(labels.Set{"status.phase": string(want)}) || selector.Matches(labels.Set{"status.phase": "Working"}) {
-			t.Errorf("%s is %v (%v); want it to match %s and not Working", condition, selector, err, want)
-		}
+	requireCondition(t, workflowStep.Get("successCondition").Str, v1alpha1.PhaseCompleted)
+	requireCondition(t, workflowStep.Get("failureCondition").Str, v1alpha1.PhaseRejected)
+}
+
+// hostileText breaks a recipe that doesn't quote the event's text for the shell, JSON or YAML.
+const hostileText = "$(false)\"\nsuspend: true"
+
+// recipeEnvironment returns shell commands that provide the programs and the signed event that the recipes expect.
+func recipeEnvironment(t *testing.T, s *harness.Space) string {
+	t.Helper()
+	signature := hmac.New(sha256.New, []byte("key"))
+	signature.Write([]byte(hostileText))
+
+	return fmt.Sprintf(`export KUBECONFIG=%q PATH="$(dirname %q):%s:$PATH"
+		SECRET=key SIGNATURE=sha256=%x GITHUB_REPOSITORY_ID=1 GITHUB_RUN_ID=2 TEXT='%s'; printf %%s "$TEXT" >event.json; `,
+		s.Kubeconfig(), testenv.Binary(t, "kubectl-delegation"), testenv.Assets(t), signature.Sum(nil), hostileText)
+}
+
+// deliverThreeTimes runs a recipe twice, deletes its Delegation, and runs it again. It returns the Delegation's name.
+func deliverThreeTimes(t *testing.T, s *harness.Space, recipe string) string {
+	t.Helper()
+	_, name, _ := strings.Cut(strings.Fields(s.Shell(recipe))[0], "/")
+	got := s.Shell("kubectl get delegation " + name + " -o jsonpath={.spec.message.parts[-1].text}")
+	if got != hostileText {
+		t.Errorf("text = %q; want %q", got, hostileText)
 	}
+
+	s.Shell(recipe)
+	d := s.Await(name, "a task", hasTask)
+
+	s.Delete(d)
+	s.AwaitGone(d)
+	s.Shell(recipe)
+	s.Await(name, "a task", hasTask)
+
+	return name
+}
+
+// requireCondition checks a condition of an Argo workflow, which reads it as a label selector.
+func requireCondition(t *testing.T, condition string, want v1alpha1.Phase) {
+	t.Helper()
+	selector, err := labels.Parse(condition)
+	requireNoError(t, err)
+
+	if !selector.Matches(labels.Set{"status.phase": string(want)}) {
+		t.Errorf("%q doesn't match the phase %s", condition, want)
+	}
+	if selector.Matches(labels.Set{"status.phase": "Working"}) {
+		t.Errorf("%q matches a job that is still Working", condition)
+	}
+}
+
+func queryYAML(t *testing.T, text, path string) gjson.Result {
+	t.Helper()
+	content, err := yaml.YAMLToJSONStrict([]byte(text))
+	requireNoError(t, err)
+
+	return gjson.GetBytes(content, path)
+}
+
+// renderWorkflowStep returns the command that a resource template of Argo Workflows runs.
+func renderWorkflowStep(step gjson.Result) string {
+	variables := strings.NewReplacer("{{workflow.uid}}", "0a-1b", "{{=toJson(workflow.parameters.text)}}", strconv.Quote(hostileText))
+	return "kubectl " + step.Get("action").Str + " -f - <<'EOF'\n" + variables.Replace(step.Get("manifest").Str) + "EOF"
 }
 
 // renderTrigger returns commands that do what a Kubernetes trigger of Argo Events does with an event.
 func renderTrigger(trigger gjson.Result, event string) string {
 	object := trigger.Get("source.resource").Raw
 	for _, parameter := range trigger.Get("parameters").Array() {
-		old, value := gjson.Get(object, parameter.Get("dest").Str), gjson.Get(event, parameter.Get("src.dataKey").Str).String()
+		old := gjson.Get(object, parameter.Get("dest").Str)
+		value := gjson.Get(event, parameter.Get("src.dataKey").Str).String()
 		if parameter.Get("operation").Str == "append" {
 			value = old.Str + value
 		}

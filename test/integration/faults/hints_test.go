@@ -21,53 +21,54 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// rarely is the longest poll interval with hints. If a crash loses the hints, the next poll continues the run.
-const rarely = 8 * poll
+// maxPollWithHints is the longest poll interval with hints. If a crash loses the hints, the next poll continues the run.
+const maxPollWithHints = 8 * poll
 
 // TestCrashWithStreamsAndPushes kills the manager around the send and the write that binds the task. A hint may arrive before the response
 // is recorded, or at a manager that never saw the response.
 func TestCrashWithStreamsAndPushes(t *testing.T) {
 	agents := newAgents(t)
+
 	t.Run("plans", func(t *testing.T) {
-		for _, name := range []string{"send", "reply"} {
-			f := &flows[slices.IndexFunc(flows, func(f flow) bool { return f.name == name })]
+		for _, f := range []flow{findFlow("send"), findFlow("reply")} {
 			for _, c := range contracts {
-				if !*full && !f.quickHinted(c) {
+				isQuick := f.plan(c) == "send/MessageID" || f.plan(c) == "reply/None"
+				if !*full && !isQuick {
 					continue
 				}
-				t.Run(f.name+"/"+c.name, func(t *testing.T) {
+
+				t.Run(f.plan(c), func(t *testing.T) {
 					t.Parallel()
-					f.crashHinted(t, agents.of(f, c), c)
+					f.crashHinted(t, agents.of(&f, c), c)
 				})
 			}
 		}
 	})
 }
 
-// quickHinted reports whether a plan runs without -full.
-func (f *flow) quickHinted(c contract) bool {
-	return f.name == "send" && c.deduplicates || f.name == "reply" && c.name == "None"
-}
-
+// crashHinted plays a flow with hints, first without a crash, and then with one at the send or at the next write.
 func (f *flow) crashHinted(t *testing.T, agent *harness.Agent, c contract) {
-	plan := "hints: " + f.name + "/" + c.name
+	t.Helper()
+	plan := "hints: " + f.plan(c)
 	plain := f.playWithFault(t, agent, c, nil, fault{hints: true, agent: streamFirst})
+
 	ref := &reference{phases: plain.end(), sites: plain.script.record()}
-	results.add(plan, plain.verify(ref, nil))
+	results.add(plan, plain.verify(ref))
 	plain.requireHints()
-	plain.quiet()
-	sent := slices.Index(ref.sites, agentSite(harness.SendMessage)) + 1
-	for _, n := range []int{sent, sent + 1} {
+	plain.requireQuiet()
+
+	send := slices.Index(ref.sites, agentSite(harness.SendMessage)) + 1
+	for _, call := range []int{send, send + 1} {
 		for _, m := range []mode{before, lost, after} {
-			t.Run(fmt.Sprintf("%d %s/%s", n, ref.sites[n-1], m), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%d %s/%s", call, ref.sites[call-1], m), func(t *testing.T) {
 				t.Parallel()
-				crashes := []crash{{n, m}}
-				r := f.playWithFault(t, agent, c, crashes, fault{hints: true})
+				r := f.playWithFault(t, agent, c, []crash{{call: call, mode: m}}, fault{hints: true})
+
 				// Hints reveal intermediate states that the run without faults may have missed.
-				r.allowed = len(f.objects)
-				results.add(plan, r.verify(ref, crashes))
+				r.allowedExtraWrites = len(f.objects)
+				results.add(plan, r.verify(ref))
 				if r.script.pending() > 0 {
-					t.Errorf("%s: the run has fewer calls than without faults", r.describe(crashes))
+					r.errorf("the run has fewer calls than without faults")
 				}
 			})
 		}
@@ -81,7 +82,7 @@ func streamFirst(r *run) harness.Around {
 	return func(next http.Handler) http.Handler {
 		next = holdPolls(r.t, subscribed)(next)
 		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-			if site, _ := agentCall(r.t)(req); site == agentSite("SubscribeToTask") {
+			if isAgentCall(r.t, req, "SubscribeToTask") {
 				release()
 			}
 			next.ServeHTTP(w, req)
@@ -96,11 +97,13 @@ func (r *run) enableHints(ra *harness.RemoteAgentBuilder) {
 	if err := os.WriteFile(key, bytes.Repeat([]byte("k"), 32), 0o600); err != nil {
 		r.t.Fatal(err)
 	}
+
 	address := harness.FreeAddress(r.t)
 	front := httptest.NewServer(r.countPushes(httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: address})))
 	r.t.Cleanup(front.Close)
+
 	r.flags = []string{"--push-bind-address=" + address, "--push-url=" + front.URL, "--push-key-file=" + key}
-	ra.Mode(v1alpha1.UpdatesAuto).Poll(poll, rarely)
+	ra.Mode(v1alpha1.UpdatesAuto).Poll(poll, maxPollWithHints)
 }
 
 // countPushes counts the pushes that the managers accept.
@@ -119,9 +122,13 @@ func (r *run) countPushes(next *httputil.ReverseProxy) http.Handler {
 // requireHints checks that a run used both streams and pushes, and deleted the job's push configuration.
 func (r *run) requireHints() {
 	r.t.Helper()
-	if n := r.relay.Calls()["SubscribeToTask"]; n == 0 || r.pushes.Load() == 0 {
-		r.t.Errorf("%s: %d streams and %d pushes; want at least one of each", r.describe(nil), n, r.pushes.Load())
+	if r.relay.Calls()["SubscribeToTask"] == 0 {
+		r.errorf("no stream was opened; want at least one")
 	}
+	if r.pushes.Load() == 0 {
+		r.errorf("no push was accepted; want at least one")
+	}
+
 	harness.Eventually(r.t, harness.Patience, "the push configuration to be deleted", func(context.Context) (bool, string) {
 		calls := r.relay.Calls()
 		return calls["DeleteTaskPushNotificationConfig"] == 1, fmt.Sprint(calls)

@@ -44,6 +44,7 @@ func watch(t testing.TB, namespace string) *history {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	// Without a version the watch fails if the API server's cache lags behind etcd.
 	fromCache := &client.ListOptions{Raw: &metav1.ListOptions{ResourceVersion: "0"}}
 	w, err := c.Watch(t.Context(), &v1alpha1.DelegationList{}, client.InNamespace(namespace), fromCache)
@@ -51,6 +52,7 @@ func watch(t testing.TB, namespace string) *history {
 		t.Fatal(err)
 	}
 	t.Cleanup(w.Stop)
+
 	h := &history{last: map[string]*v1alpha1.Delegation{}, changed: time.Now(), event: make(chan struct{}, 1)}
 	go func() {
 		for e := range w.ResultChan() {
@@ -68,7 +70,10 @@ func (h *history) add(d *v1alpha1.Delegation) {
 	if old := h.last[d.Name]; old != nil && old.UID == d.UID {
 		h.compare(old, d)
 	}
-	h.last[d.Name], h.changed = d, time.Now()
+
+	h.last[d.Name] = d
+	h.changed = time.Now()
+
 	select {
 	case h.event <- struct{}{}:
 	default:
@@ -78,38 +83,62 @@ func (h *history) add(d *v1alpha1.Delegation) {
 // compare checks that a status never goes backwards (P5), that ids change only with a retry, and that no attempt is
 // journalled after a cancel or a deletion.
 func (h *history) compare(old, d *v1alpha1.Delegation) {
-	was, is := &old.Status, &d.Status
-	back := func(what string, from, to any) {
-		h.broken = append(h.broken, fmt.Sprintf("%s: %s went from %v to %v", d.Name, what, from, to))
+	h.compareJournals(old, d)
+	h.compareStatuses(old, d)
+}
+
+func (h *history) compareJournals(old, d *v1alpha1.Delegation) {
+	was, _ := harness.ReadJournal(old) // empty without an attempt
+	is, _ := harness.ReadJournal(d)
+	if is.Number > was.Number && h.isWithdrawn(old) {
+		h.forbid(d, "after a cancel or a deletion, the journal's attempt", was.Number, is.Number)
 	}
-	before, _ := harness.ReadJournal(old) // empty without an attempt
-	after, _ := harness.ReadJournal(d)
-	if after.Number > before.Number && h.isWithdrawn(old) {
-		back("after a cancel or a deletion, the journal's attempt", before.Number, after.Number)
-	}
+
 	// The attempts of one retry share the time of the first one. They have one body once one may have arrived (P4).
-	mayHaveArrived := was.Attempts < before.Number || was.Delivery.State != v1alpha1.DeliveryNotAccepted
-	if mayHaveArrived && before.Body != "" && after.Body != "" && before.First.Equal(after.First) && before.Body != after.Body {
-		back("the digest of the body", before.Body, after.Body)
+	isSameRetry := was.First.Equal(is.First)
+	mayHaveArrived := old.Status.Attempts < was.Number || old.Status.Delivery.State != v1alpha1.DeliveryNotAccepted
+	bodyChanged := was.Body != "" && is.Body != "" && was.Body != is.Body
+	if isSameRetry && mayHaveArrived && bodyChanged {
+		h.forbid(d, "the digest of the body", was.Body, is.Body)
 	}
+}
+
+func (h *history) compareStatuses(old, d *v1alpha1.Delegation) {
+	was := &old.Status
+	is := &d.Status
+	outcomeChanged := is.Phase != was.Phase || is.State != was.State
+	looksUnsent := is.Phase == v1alpha1.PhasePending || is.Phase == v1alpha1.PhaseSending
+
 	switch {
 	case is.Attempts < was.Attempts:
-		back("attempts", was.Attempts, is.Attempts)
+		h.forbid(d, "attempts", was.Attempts, is.Attempts)
 	case old.Spec.MessageID != "" && d.Spec.MessageID != old.Spec.MessageID:
-		back("messageId", old.Spec.MessageID, d.Spec.MessageID)
+		h.forbid(d, "messageId", old.Spec.MessageID, d.Spec.MessageID)
 	case was.Phase == "": // the first status of a restored Delegation may show any retry
 	case is.Delivery.Retry != was.Delivery.Retry:
-		isRequested := was.Phase == v1alpha1.PhaseFailed && d.Spec.RetryRequest != nil
-		if is.Delivery.Retry != was.Delivery.Retry+1 || (!isRequested && !isRetryScheduled(was)) {
-			back("retries of a job that was "+string(was.Phase), was.Delivery.Retry, is.Delivery.Retry)
+		if !isNextRetry(old, d) {
+			h.forbid(d, "retries of a job that was "+string(was.Phase), was.Delivery.Retry, is.Delivery.Retry)
 		}
-	case was.Phase.Finished() && (is.Phase != was.Phase || is.State != was.State):
-		back("a finished phase", was.Phase, is.Phase)
+	case was.Phase.Finished() && outcomeChanged:
+		h.forbid(d, "a finished phase", was.Phase, is.Phase)
 	case was.TaskID != "" && is.TaskID != was.TaskID:
-		back("taskId", was.TaskID, is.TaskID)
-	case was.TaskID != "" && (is.Phase == v1alpha1.PhasePending || is.Phase == v1alpha1.PhaseSending) && !isRetryScheduled(is):
-		back("the phase of a task", was.Phase, is.Phase)
+		h.forbid(d, "taskId", was.TaskID, is.TaskID)
+	case was.TaskID != "" && looksUnsent && !isRetryScheduled(is):
+		h.forbid(d, "the phase of a task", was.Phase, is.Phase)
 	}
+}
+
+// forbid records a forbidden transition.
+func (h *history) forbid(d *v1alpha1.Delegation, what string, from, to any) {
+	h.broken = append(h.broken, fmt.Sprintf("%s: %s went from %v to %v", d.Name, what, from, to))
+}
+
+// isNextRetry reports whether d shows the retry that was requested or scheduled after old.
+func isNextRetry(old, d *v1alpha1.Delegation) bool {
+	isRequested := old.Status.Phase == v1alpha1.PhaseFailed && d.Spec.RetryRequest != nil
+	isDue := isRequested || isRetryScheduled(&old.Status)
+
+	return isDue && d.Status.Delivery.Retry == old.Status.Delivery.Retry+1
 }
 
 // isWithdrawn reports whether a user has canceled or deleted d, or the job that it replies to.

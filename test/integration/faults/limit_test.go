@@ -18,17 +18,22 @@ import (
 func TestLimitOfActiveTasksHoldsDespiteCrashes(t *testing.T) {
 	t.Parallel()
 	const limit = 5
-	jobs, kills := 45, 2
+	jobs := 45
+	kills := 2
 	if *full {
-		jobs, kills = 1000, 10
+		jobs = 1000
+		kills = 10
 	}
+
 	spaces := []*harness.Space{cluster.Space(t), cluster.Space(t), cluster.Space(t)}
-	owner, agent := spaces[0], harness.StartScriptedAgent(t, harness.Switches{Deduplicate: true})
-	ra := owner.RemoteAgent(agent.URL).OpenTo(nil).Deduplicates().AttemptTimeout(attemptTimeout).Poll(100*time.Millisecond, time.Hour).
-		With(func(spec *v1alpha1.RemoteAgentSpec) {
-			spec.Delivery.MaxActiveTasks, spec.Delivery.RequestsPerMinute = limit, 240_000
-		}).Build()
+	owner := spaces[0]
+	agent := harness.StartScriptedAgent(t, harness.Switches{Deduplicate: true})
+	ra := owner.RemoteAgent(agent.URL).OpenTo(nil).Deduplicates().AttemptTimeout(attemptTimeout).
+		Poll(100*time.Millisecond, time.Hour).Build()
+	ra.Spec.Delivery.MaxActiveTasks = limit
+	ra.Spec.Delivery.RequestsPerMinute = 240_000
 	owner.Create(ra)
+
 	start := func() *harness.Process {
 		return owner.StartManager("--namespaces", spaces[0].Namespace+","+spaces[1].Namespace+","+spaces[2].Namespace)
 	}
@@ -47,20 +52,26 @@ func TestLimitOfActiveTasksHoldsDespiteCrashes(t *testing.T) {
 			return started >= kill*jobs/(kills+1), fmt.Sprint(started, " tasks")
 		})
 		manager.Kill()
-		if last := spaces[2].Get(name(jobs - 1)); last.Status.Reason() == v1alpha1.ReasonQueued && !last.Spec.Attempted {
+
+		last := spaces[2].Get(name(jobs - 1))
+		if last.Status.Reason() == v1alpha1.ReasonQueued && !last.Spec.Attempted {
 			queuedVersions[last.ResourceVersion] = true
 		}
 	}
+
 	start()
 	for i := range jobs {
 		spaces[spaceOf(i)].AwaitPhase(name(i), v1alpha1.PhaseCompleted)
 	}
 
 	ledger := agent.Ledger()
-	if len(ledger.Tasks) != jobs || ledger.MostRunning > limit {
-		t.Errorf("the agent has %d tasks, of which %d ran concurrently; want %d and at most %d",
-			len(ledger.Tasks), ledger.MostRunning, jobs, limit)
+	if len(ledger.Tasks) != jobs {
+		t.Fatalf("the agent has %d tasks; want %d", len(ledger.Tasks), jobs)
 	}
+	if ledger.MostRunning > limit {
+		t.Errorf("%d tasks ran concurrently; want at most %d", ledger.MostRunning, limit)
+	}
+
 	shares := map[string]int{}
 	for _, task := range ledger.Tasks[:jobs*2/3] {
 		team, _, _ := strings.Cut(task.Job, "-")
@@ -68,9 +79,10 @@ func TestLimitOfActiveTasksHoldsDespiteCrashes(t *testing.T) {
 	}
 	for team := range spaces {
 		if share := shares[fmt.Sprint("team", team)]; share < jobs/9 {
-			t.Errorf("namespace %d has only %d of the first %d tasks", team, share, jobs*2/3)
+			t.Errorf("namespace %d has only %d of the first %d tasks; want at least %d", team, share, jobs*2/3, jobs/9)
 		}
 	}
+
 	if len(queuedVersions) > 1 {
 		t.Errorf("the last job was written %d times while it was queued; want once", len(queuedVersions))
 	}

@@ -26,7 +26,18 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	code := testenv.Run(m, func(c *rest.Config) { cluster, config = harness.NewCluster(c), c })
+	code := testenv.Run(m, func(c *rest.Config) {
+		config = c
+		cluster = harness.NewCluster(c)
+	})
+
 	fmt.Print(results.table())
 	os.Exit(code)
+}
+
+func requireNoError(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

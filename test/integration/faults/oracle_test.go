@@ -37,122 +37,178 @@ func (r *run) end() map[string]v1alpha1.Phase {
 }
 
 // verify compares the end of a run with the reference and the agent's ledger.
-func (r *run) verify(ref *reference, crashes []crash) row {
-	out := row{}
-	complain := func(format string, args ...any) {
-		r.t.Errorf("%s: %s", r.describe(crashes), fmt.Sprintf(format, args...))
-	}
+func (r *run) verify(ref *reference) row {
+	r.t.Helper()
 	for _, step := range r.history.stepsBack() {
-		complain("%s", step)
+		r.errorf("%s", step)
 	}
-	end := r.end()
-	for _, name := range slices.Sorted(slices.Values(r.flow.objects)) {
-		switch phase := end[name]; {
-		case phase == ref.phases[name]: // as it should be
-		case ref.phases[name] == v1alpha1.PhaseUnknown && phase == v1alpha1.PhaseCompleted && name == r.flow.cut:
-			// The crash came in place of the lost response, and the manager was still fast enough to record it.
-		case phase == v1alpha1.PhaseUnknown && name == r.flow.cut && r.contract.canStayUnknown:
-			out.unknown++
-		case phase == v1alpha1.PhaseInputRequired && name != r.flow.cut && end[r.flow.cut] == v1alpha1.PhaseUnknown:
-		default:
-			out.lost++
-			complain("%s ends %q; without faults it ends %q", name, phase, ref.phases[name])
+
+	var result row
+	r.verifyPhases(ref, &result)
+	r.verifyLedger(&result)
+
+	if r.taskToCancel != "" {
+		state := r.agent.TaskState(r.taskToCancel)
+		if state != string(v1alpha1.TaskStateCanceled) {
+			result.lost++
+			r.errorf("the task ends in state %s; want it canceled", state)
 		}
 	}
-	r.verifyLedger(&out, complain)
-	if r.task != "" {
-		if state := r.agent.TaskState(r.task); state != string(v1alpha1.TaskStateCanceled) {
-			out.lost++
-			complain("the task ends in state %s", state)
-		}
+
+	result.extraWrites = max(0, r.script.mutations()-r.preparationWrites-len(ref.sites))
+	allowed := r.allowedExtraWrites + writesPerCrash*len(r.crashes)
+	if result.extraWrites > allowed {
+		r.errorf("%d mutating calls more than without faults; want at most %d", result.extraWrites, allowed)
 	}
-	out.extraWrites = max(0, r.script.mutations()-r.started-len(ref.sites))
-	if allowed := r.allowed + writesPerCrash*len(crashes); out.extraWrites > allowed {
-		complain("%d mutating calls more than without faults; %d are allowed: %s",
-			out.extraWrites, allowed, strings.Join(r.script.record(), ", "))
-	}
-	return out
+
+	return result
 }
 
-// verifyLedger is P2, P3 and P4 as the agent sees them.
-func (r *run) verifyLedger(out *row, complain func(string, ...any)) {
+// verifyPhases checks that each object ends as it does without faults, or as the contract allows.
+func (r *run) verifyPhases(ref *reference, result *row) {
+	r.t.Helper()
+	phases := r.end()
+	for _, name := range slices.Sorted(slices.Values(r.flow.objects)) {
+		got := phases[name]
+		want := ref.phases[name]
+		isCut := name == r.flow.cut
+
+		switch {
+		case got == want:
+		case isCut && got == v1alpha1.PhaseCompleted && want == v1alpha1.PhaseUnknown:
+			// The crash came in place of the lost response, and the manager was still fast enough to record it.
+		case isCut && got == v1alpha1.PhaseUnknown && r.contract.canStayUnknown:
+			result.unknown++
+		case !isCut && got == v1alpha1.PhaseInputRequired && phases[r.flow.cut] == v1alpha1.PhaseUnknown:
+			// The job keeps asking, because its reply may not have arrived.
+		default:
+			result.lost++
+			r.errorf("%s ends %q; without faults it ends %q", name, got, want)
+		}
+	}
+}
+
+// verifyLedger checks the promises P2, P3 and P4 as the agent sees them.
+func (r *run) verifyLedger(result *row) {
+	r.t.Helper()
 	ledger := r.agent.Ledger()
+	for id, record := range ledger {
+		if strings.HasPrefix(id, r.message("")) {
+			r.verifyMessage(id, record, result)
+		}
+	}
+
+	if r.flow.cut == "" {
+		return
+	}
+
+	d := r.find(r.flow.cut)
+	if d.Spec.Continues == nil {
+		r.verifyTasks(d, ledger)
+	} else if d.Status.Phase == v1alpha1.PhaseCompleted {
+		r.verifyReply(d)
+	}
+}
+
+// verifyMessage checks that a message belongs to the flow, and that it was neither repeated nor changed.
+func (r *run) verifyMessage(id string, record harness.Record, result *row) {
+	r.t.Helper()
 	ids := []string{r.message("d"), r.message("a"), r.message("r")}
 	for n := range r.flow.retries {
 		ids = append(ids, fmt.Sprintf("%s-retry-%d", r.message("d"), n+1))
 	}
-	for id, record := range ledger {
-		if !strings.HasPrefix(id, r.message("")) {
-			continue
-		}
-		out.tasks += record.Accepted
-		switch {
-		case !slices.Contains(ids, id):
-			out.duplicates += record.Accepted
-			complain("the flow has no such message: %s", record)
-		case record.Accepted > 1:
-			out.duplicates += record.Accepted - 1
-			complain("%s", record)
-		case record.Bodies > 1:
-			complain("%s", record)
-		case !r.contract.deduplicates && record.Received > 1 && r.contract.canStayUnknown:
-			complain("an agent that does not deduplicate got a message again: %s", record)
-		}
-	}
-	if r.flow.cut == "" {
-		return
-	}
-	switch d := r.find(r.flow.cut); {
-	case d.Spec.Continues == nil:
-		r.verifyTasks(d, ledger, complain)
-	case d.Status.Phase == v1alpha1.PhaseCompleted:
-		r.verifyReply(d, complain)
+	mustSendOnce := !r.contract.deduplicates && r.contract.canStayUnknown
+
+	result.tasks += record.Accepted
+	switch {
+	case !slices.Contains(ids, id):
+		result.duplicates += record.Accepted
+		r.errorf("the flow has no such message: %s", record)
+	case record.Accepted > 1:
+		result.duplicates += record.Accepted - 1
+		r.errorf("%s; want at most one task", record)
+	case record.Bodies > 1:
+		r.errorf("%s; want one body", record)
+	case mustSendOnce && record.Received > 1:
+		r.errorf("an agent that does not deduplicate got a message again: %s", record)
 	}
 }
 
 // verifyTasks checks that a job names the task that the agent made of each of its messages.
-func (r *run) verifyTasks(job *v1alpha1.Delegation, ledger map[string]harness.Record, complain func(string, ...any)) {
-	s := &job.Status
-	lost := int(r.flow.retries) - len(s.RetryHistory) // only the status has the records of earlier retries
-	if s.Delivery.Retry != r.flow.retries || lost < 0 || (lost > 0 && !r.isRestored) {
-		complain("%d retries with the history %v; want %d", s.Delivery.Retry, s.RetryHistory, r.flow.retries)
+func (r *run) verifyTasks(job *v1alpha1.Delegation, ledger map[string]harness.Record) {
+	r.t.Helper()
+	if job.Status.Delivery.Retry != r.flow.retries {
+		r.errorf("%d retries; want %d", job.Status.Delivery.Retry, r.flow.retries)
 	}
-	for n, named := range append(s.RetryHistory, v1alpha1.RetryRecord{MessageID: s.Delivery.MessageID, TaskID: s.TaskID}) {
+
+	// Only the status has the records of earlier retries, so a restore may lose them.
+	earlier := job.Status.RetryHistory
+	missing := int(r.flow.retries) - len(earlier)
+	isLostInRestore := missing > 0 && r.isRestored
+	if missing != 0 && !isLostInRestore {
+		r.errorf("the retry history is %v; want %d records", earlier, r.flow.retries)
+	}
+
+	current := v1alpha1.RetryRecord{MessageID: job.Status.Delivery.MessageID, TaskID: job.Status.TaskID}
+	for i, record := range append(earlier, current) {
 		id := job.Spec.MessageID
-		if n += lost; n > 0 {
-			id += fmt.Sprintf("-retry-%d", n)
+		if retry := missing + i; retry > 0 {
+			id += fmt.Sprintf("-retry-%d", retry)
 		}
-		if named.MessageID != id || (named.TaskID != "" && !slices.Contains(ledger[id].TaskIDs, named.TaskID)) {
-			complain("the status names task %q of message %q, but the agent has: %s", named.TaskID, named.MessageID, ledger[id])
+
+		if record.MessageID != id {
+			r.errorf("the status names message %q; want %q", record.MessageID, id)
+		}
+		if record.TaskID != "" && !slices.Contains(ledger[id].TaskIDs, record.TaskID) {
+			r.errorf("the status names task %q, but the agent has: %s", record.TaskID, ledger[id])
 		}
 	}
 }
 
 // verifyReply checks that the job's task has a completed reply once, and that the job's only question names it.
 // A restored job may never see that question, or the reply to it.
-func (r *run) verifyReply(reply *v1alpha1.Delegation, complain func(string, ...any)) {
+func (r *run) verifyReply(reply *v1alpha1.Delegation) {
+	r.t.Helper()
 	job := r.find(reply.Spec.Continues.Name)
 	want := []string{job.Spec.MessageID, reply.Spec.MessageID}
 	if got := r.agent.TaskMessages(job.Status.TaskID); !slices.Equal(got, want) {
-		complain("the task has the messages %q; want %q", got, want)
+		r.errorf("the task has the messages %q; want %q", got, want)
 	}
+
 	if r.isRestored {
 		return
 	}
-	if q := job.Status.Questions; len(q) != 1 || !q[0].IsReplied() || q[0].Reply.UID != reply.UID {
-		complain("the job has the questions %+v; want a single question, marked as replied by %s", q, reply.Name)
+
+	questions := job.Status.Questions
+	if len(questions) != 1 {
+		r.errorf("the job has the questions %+v; want one", questions)
+		return
+	}
+	if !questions[0].IsReplied() || questions[0].Reply.UID != reply.UID {
+		r.errorf("the job's question is %+v; want it marked as replied by %s", questions[0], reply.Name)
 	}
 }
 
-func (r *run) describe(crashes []crash) string {
-	text := r.flow.name + "/" + r.contract.name
-	for _, c := range crashes {
-		text += "/" + c.String()
+// errorf fails the test with a description of the run.
+func (r *run) errorf(format string, args ...any) {
+	r.t.Helper()
+	r.t.Errorf("%s\n%s", fmt.Sprintf(format, args...), r.describe())
+}
+
+// describe returns the run's plan, its objects and its mutating calls.
+func (r *run) describe() string {
+	plan := r.flow.plan(r.contract)
+	for _, c := range r.crashes {
+		plan += "/" + c.String()
 	}
+
+	lines := []string{plan}
 	for _, name := range r.flow.objects {
 		if d := r.find(name); d != nil {
-			text += "\n\t" + harness.Describe(d)
+			lines = append(lines, harness.Describe(d))
 		}
 	}
-	return text + "\n\tcalls: " + strings.Join(r.script.record(), ", ") + "\n\t"
+	lines = append(lines, "calls: "+strings.Join(r.script.record(), ", "))
+
+	return strings.Join(lines, "\n\t")
 }

@@ -29,14 +29,19 @@ func startPlane(t *testing.T) *plane {
 	t.Helper()
 	dir := t.TempDir()
 	p := &plane{options: controlplane.Options{
-		StateDir: dir, Assets: testenv.Assets(t), Kubeconfig: filepath.Join(dir, "kubeconfig"), ExitWithCaller: true, Out: t.Output(),
+		StateDir:       dir,
+		Assets:         testenv.Assets(t),
+		Kubeconfig:     filepath.Join(dir, "kubeconfig"),
+		ExitWithCaller: true,
+		Out:            t.Output(),
 	}}
 	t.Cleanup(func() { _ = controlplane.Down(context.WithoutCancel(t.Context()), p.options) })
 	p.start(t)
-	var err error
-	if p.admin, err = clientcmd.BuildConfigFromFlags("", p.options.Kubeconfig); err != nil {
-		t.Fatal(err)
-	}
+
+	admin, err := clientcmd.BuildConfigFromFlags("", p.options.Kubeconfig)
+	requireNoError(t, err)
+	p.admin = admin
+
 	return p
 }
 
@@ -65,6 +70,7 @@ func (p *plane) commandLine(t *testing.T, program string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var args []string
 	for arg := range bytes.SplitSeq(bytes.TrimSuffix(text, []byte{0}), []byte{0}) {
 		args = append(args, string(arg))

@@ -4,7 +4,6 @@
 package faults
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -15,29 +14,27 @@ import (
 // the same disk.
 func TestPowerLoss(t *testing.T) {
 	t.Parallel()
+	const (
+		outages        = 3
+		jobsPerRound   = 10
+		outageDuration = time.Second
+	)
 	p := startPlane(t)
-	const count, cuts, outage = 40, 3, time.Second
-	c := contracts[0]
 	s := harness.NewCluster(p.admin).Space(t)
 	agent := harness.StartAgent(t, "--delay=500ms")
-	relay := harness.StartRelay(t, agent.URL, nil, losing(7))
+	relay := harness.StartRelay(t, agent.URL, nil, loseEveryNthResponse(t, 7))
 	s.StartManager()
-	s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(attemptTimeout).Poll(poll, poll).Lookup(c.lookup, consistencyDelay).Build())
+	s.Create(remoteAgentFor(s, relay.URL, messageIDContract).Build())
 	s.AwaitAgentReady(harness.AgentName)
-	create := func(from, to int) {
-		for n := from; n < to; n++ {
-			s.Create(s.Reconciliation(fmt.Sprintf("d%d", n)).MessageID(fmt.Sprintf("%s.d%d", s.Namespace, n)).Build())
-		}
-	}
-	const part = count / (cuts + 1)
-	for cut := range cuts {
-		create(cut*part, (cut+1)*part)
-		if err := p.options.Stop(t.Context(), "etcd", "kube-apiserver"); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(outage)
+
+	jobs := &batch{space: s}
+	for range outages {
+		jobs.create(jobsPerRound)
+		requireNoError(t, p.options.Stop(t.Context(), "etcd", "kube-apiserver"))
+		time.Sleep(outageDuration)
 		p.start(t)
 	}
-	create(cuts*part, count)
-	results.add("power loss, etcd synced/"+c.name, verifyMany(t, s, agent, c, count))
+	jobs.create(jobsPerRound)
+
+	results.add("power loss, etcd synced/"+messageIDContract.name, jobs.verify(t, agent, messageIDContract))
 }

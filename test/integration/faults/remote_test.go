@@ -20,15 +20,47 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
+// TestBadAgentResponses responds to the first message with each fault, under each contract.
+func TestBadAgentResponses(t *testing.T) {
+	agents := newAgents(t)
+	send := findFlow("send")
+
+	t.Run("faults", func(t *testing.T) {
+		for _, response := range remoteFaults {
+			if !*full && !response.quick {
+				continue
+			}
+
+			for _, c := range contracts {
+				t.Run(response.name+"/"+c.name, func(t *testing.T) {
+					t.Parallel()
+					r := send.playWithFault(t, agents.of(&send, c), c, nil, fault{agent: response.once})
+
+					want := response.wantPhase(c)
+					r.allowedExtraWrites = 8
+					result := r.verify(&reference{
+						phases: map[string]v1alpha1.Phase{"d": want},
+						sites:  send.reference(t, r.agent, c).sites,
+					})
+					if want == v1alpha1.PhaseUnknown {
+						result.unknown++
+					}
+					results.add("agent: "+response.name, result)
+				})
+			}
+		}
+	})
+}
+
 // proof is what a response proves about a message, under any contract.
 type proof int
 
 // The proofs.
 const (
-	open     proof = iota // it may have been accepted
-	accepted              // it was accepted
-	refused               // it was refused for good
-	again                 // it wasn't accepted and may be sent again
+	inDoubt     proof = iota // it may have been accepted
+	accepted                 // it was accepted
+	refused                  // it was refused for good
+	notAccepted              // it wasn't accepted and may be sent again
 )
 
 // remoteFault is a bad response to the first message.
@@ -37,84 +69,60 @@ type remoteFault struct {
 	// reached is whether the agent gets the message.
 	reached bool
 	proves  proof
-	// answer writes the response. If the agent was reached, the recorder has its original response.
-	answer func(w http.ResponseWriter, call []byte, original *httptest.ResponseRecorder)
-	quick  bool
+	// respond is nil if there is no response until the manager hangs up.
+	respond responder
+	// quick is whether the fault runs without -full.
+	quick bool
 }
 
 var remoteFaults = []remoteFault{
-	{name: "reset before acceptance", answer: reset, quick: true},
-	{name: "reset after acceptance", reached: true, answer: reset, quick: true},
-	{name: "closed without a response", reached: true, answer: hangUp},
-	{name: "truncated response", reached: true, answer: half},
-	{name: "timeout", reached: true, answer: func(http.ResponseWriter, []byte, *httptest.ResponseRecorder) {
-		time.Sleep(attemptTimeout + time.Second)
-	}},
-	{name: "500", answer: status(http.StatusInternalServerError), quick: true},
-	{name: "500 after acceptance", reached: true, answer: status(http.StatusInternalServerError)},
-	{name: "502 after acceptance", reached: true, answer: status(http.StatusBadGateway)},
-	{name: "503 with Retry-After", answer: retryAfter(http.StatusServiceUnavailable, "1")},
-	{name: "504 after acceptance", reached: true, answer: status(http.StatusGatewayTimeout)},
-	{name: "202", reached: true, answer: status(http.StatusAccepted)},
-	{name: "204", reached: true, answer: status(http.StatusNoContent)},
-	{name: "a redirect", answer: redirect},
-	{name: "a web page", reached: true, answer: body("text/html", "<html>hello</html>")},
-	{name: "no JSON", reached: true, answer: body("application/json", "{")},
-	{name: "an empty task", reached: true, answer: result(`{"task":{}}`), quick: true},
-	{name: "an empty result", reached: true, answer: result(`null`)},
+	{name: "reset before acceptance", respond: reset, quick: true},
+	{name: "reset after acceptance", reached: true, respond: reset, quick: true},
+	{name: "closed without a response", reached: true, respond: hangUp},
+	{name: "truncated response", reached: true, respond: truncate},
+	{name: "timeout", reached: true},
+	{name: "500", respond: status(http.StatusInternalServerError), quick: true},
+	{name: "500 after acceptance", reached: true, respond: status(http.StatusInternalServerError)},
+	{name: "502 after acceptance", reached: true, respond: status(http.StatusBadGateway)},
+	{name: "503 with Retry-After", respond: retryAfter(http.StatusServiceUnavailable, "1")},
+	{name: "504 after acceptance", reached: true, respond: status(http.StatusGatewayTimeout)},
+	{name: "202", reached: true, respond: status(http.StatusAccepted)},
+	{name: "204", reached: true, respond: status(http.StatusNoContent)},
+	{name: "a redirect", respond: redirect},
+	{name: "a web page", reached: true, respond: body("text/html", "<html>hello</html>")},
+	{name: "no JSON", reached: true, respond: body("application/json", "{")},
+	{name: "an empty task", reached: true, respond: rpcResult(`{"task":{}}`), quick: true},
+	{name: "an empty result", reached: true, respond: rpcResult(`null`)},
 	{
 		name:    "wrong JSON-RPC id",
 		reached: true,
-		answer: body("application/json",
+		respond: body("application/json",
 			`{"jsonrpc":"2.0","id":"other","result":{"task":{"id":"t","contextId":"c","status":{"state":"TASK_STATE_WORKING"}}}}`),
 	},
-	{name: "an internal error", reached: true, answer: failure(-32603)},
-	{name: "a response without end", reached: true, answer: endless},
-	{name: "gzip bomb", reached: true, answer: bomb},
-	{name: "state names of A2A 0.3", reached: true, proves: accepted, answer: respondWithOldStates},
-	{name: "103 Early Hints", reached: true, proves: accepted, answer: respondAfterEarlyHints},
-	{name: "429 with seconds", proves: again, answer: retryAfter(http.StatusTooManyRequests, "1"), quick: true},
-	{name: "429 with a date", proves: again, answer: retryAfterDate},
-	{name: "401 once", proves: again, answer: status(http.StatusUnauthorized)},
-	{name: "400", proves: refused, answer: status(http.StatusBadRequest)},
-	{name: "invalid params", proves: refused, answer: failure(-32602)},
+	{name: "an internal error", reached: true, respond: rpcError(-32603)},
+	{name: "a response without end", reached: true, respond: endless},
+	{name: "gzip bomb", reached: true, respond: gzipBomb},
+	{name: "state names of A2A 0.3", reached: true, proves: accepted, respond: respondWithOldStates},
+	{name: "103 Early Hints", reached: true, proves: accepted, respond: respondAfterEarlyHints},
+	{name: "429 with seconds", proves: notAccepted, respond: retryAfter(http.StatusTooManyRequests, "1"), quick: true},
+	{name: "429 with a date", proves: notAccepted, respond: retryAfterDate},
+	{name: "401 once", proves: notAccepted, respond: status(http.StatusUnauthorized)},
+	{name: "400", proves: refused, respond: status(http.StatusBadRequest)},
+	{name: "invalid params", proves: refused, respond: rpcError(-32602)},
 }
 
-// TestBadAgentResponses responds to the first message with each fault, under each contract.
-func TestBadAgentResponses(t *testing.T) {
-	agents := newAgents(t)
-	send := &flows[0]
-	t.Run("faults", func(t *testing.T) {
-		for _, wrong := range remoteFaults {
-			if !*full && !wrong.quick {
-				continue
-			}
-			for _, c := range contracts {
-				t.Run(wrong.name+"/"+c.name, func(t *testing.T) {
-					t.Parallel()
-					end := wrong.end(c)
-					r := send.playWithFault(t, agents.of(send, c), c, nil, fault{agent: wrong.once})
-					r.allowed = 8
-					ref := &reference{phases: map[string]v1alpha1.Phase{"d": end}, sites: send.reference(t, r.agent, c).sites}
-					out := r.verify(ref, nil)
-					if end == v1alpha1.PhaseUnknown {
-						out.unknown++
-					}
-					results.add("agent: "+wrong.name, out)
-				})
-			}
-		}
-	})
-}
-
-// end returns the expected final phase.
-func (f *remoteFault) end(c contract) v1alpha1.Phase {
-	switch {
-	case f.proves == refused:
+// wantPhase returns the expected final phase.
+func (f *remoteFault) wantPhase(c contract) v1alpha1.Phase {
+	if f.proves == refused {
 		return v1alpha1.PhaseRejected
-	case f.proves == open && (c.lookup == v1alpha1.LookupNone || c.canStayUnknown && !f.reached):
+	}
+
+	cannotProveAbsence := c.canStayUnknown && !f.reached
+	staysInDoubt := c.lookup == v1alpha1.LookupNone || cannotProveAbsence
+	if f.proves == inDoubt && staysInDoubt {
 		return v1alpha1.PhaseUnknown
 	}
+
 	return v1alpha1.PhaseCompleted
 }
 
@@ -128,18 +136,29 @@ func (f *remoteFault) once(*run) harness.Around {
 				return // the manager gave up
 			}
 			r.Body = io.NopCloser(bytes.NewReader(call))
-			if !bytes.Contains(call, []byte(`"`+harness.SendMessage+`"`)) || !done.CompareAndSwap(false, true) {
+
+			isFirstMessage := bytes.Contains(call, []byte(`"`+harness.SendMessage+`"`)) && done.CompareAndSwap(false, true)
+			if !isFirstMessage {
 				next.ServeHTTP(w, r)
 				return
 			}
+
 			original := httptest.NewRecorder()
 			if f.reached {
 				next.ServeHTTP(original, r)
 			}
-			f.answer(w, call, original)
+
+			if f.respond == nil {
+				<-r.Context().Done()
+				return
+			}
+			f.respond(w, call, original)
 		})
 	}
 }
+
+// responder writes a response to a call. If the agent was reached, the recorder has its original response.
+type responder func(w http.ResponseWriter, call []byte, original *httptest.ResponseRecorder)
 
 func reset(http.ResponseWriter, []byte, *httptest.ResponseRecorder) { panic(http.ErrAbortHandler) }
 
@@ -149,18 +168,18 @@ func hangUp(w http.ResponseWriter, _ []byte, _ *httptest.ResponseRecorder) {
 	}
 }
 
-func half(w http.ResponseWriter, _ []byte, original *httptest.ResponseRecorder) {
+func truncate(w http.ResponseWriter, _ []byte, original *httptest.ResponseRecorder) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", fmt.Sprint(original.Body.Len()))
 	_, _ = w.Write(original.Body.Bytes()[:original.Body.Len()/2])
 	panic(http.ErrAbortHandler)
 }
 
-func status(code int) func(http.ResponseWriter, []byte, *httptest.ResponseRecorder) {
+func status(code int) responder {
 	return func(w http.ResponseWriter, _ []byte, _ *httptest.ResponseRecorder) { w.WriteHeader(code) }
 }
 
-func retryAfter(code int, value string) func(http.ResponseWriter, []byte, *httptest.ResponseRecorder) {
+func retryAfter(code int, value string) responder {
 	return func(w http.ResponseWriter, _ []byte, _ *httptest.ResponseRecorder) {
 		w.Header().Set("Retry-After", value)
 		w.WriteHeader(code)
@@ -178,7 +197,7 @@ func redirect(w http.ResponseWriter, _ []byte, _ *httptest.ResponseRecorder) {
 	w.WriteHeader(http.StatusFound)
 }
 
-func body(kind, text string) func(http.ResponseWriter, []byte, *httptest.ResponseRecorder) {
+func body(kind, text string) responder {
 	return func(w http.ResponseWriter, _ []byte, _ *httptest.ResponseRecorder) {
 		w.Header().Set("Content-Type", kind)
 		_, _ = io.WriteString(w, text)
@@ -192,13 +211,13 @@ func reply(w http.ResponseWriter, call []byte, member, value string) {
 	body("application/json", fmt.Sprintf(`{"jsonrpc":"2.0","id":%s,%q:%s}`, request.ID, member, value))(w, call, nil)
 }
 
-func result(value string) func(http.ResponseWriter, []byte, *httptest.ResponseRecorder) {
+func rpcResult(value string) responder {
 	return func(w http.ResponseWriter, call []byte, _ *httptest.ResponseRecorder) {
 		reply(w, call, "result", value)
 	}
 }
 
-func failure(code int) func(http.ResponseWriter, []byte, *httptest.ResponseRecorder) {
+func rpcError(code int) responder {
 	return func(w http.ResponseWriter, call []byte, _ *httptest.ResponseRecorder) {
 		reply(w, call, "error", fmt.Sprintf(`{"code":%d,"message":"no"}`, code))
 	}
@@ -206,18 +225,22 @@ func failure(code int) func(http.ResponseWriter, []byte, *httptest.ResponseRecor
 
 func endless(w http.ResponseWriter, _ []byte, _ *httptest.ResponseRecorder) {
 	w.Header().Set("Content-Type", "application/json")
-	for chunk := bytes.Repeat([]byte(" "), 1<<20); ; {
+
+	chunk := bytes.Repeat([]byte(" "), 1<<20)
+	for {
 		if _, err := w.Write(chunk); err != nil {
 			return
 		}
 	}
 }
 
-func bomb(w http.ResponseWriter, _ []byte, _ *httptest.ResponseRecorder) {
+func gzipBomb(w http.ResponseWriter, _ []byte, _ *httptest.ResponseRecorder) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Encoding", "gzip")
 	z := gzip.NewWriter(w)
-	for chunk, n := bytes.Repeat([]byte(" "), 1<<20), 0; n < 256; n++ {
+
+	chunk := bytes.Repeat([]byte(" "), 1<<20)
+	for range 256 {
 		if _, err := z.Write(chunk); err != nil {
 			return
 		}

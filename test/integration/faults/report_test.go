@@ -14,9 +14,25 @@ import (
 
 // row sums up the runs of one plan.
 type row struct {
-	plan                          string
-	runs, tasks, duplicates, lost int
-	unknown, extraWrites          int
+	runs        int
+	tasks       int
+	duplicates  int
+	lost        int
+	unknown     int
+	extraWrites int
+}
+
+func (r *row) add(other row) {
+	r.runs += other.runs
+	r.tasks += other.tasks
+	r.duplicates += other.duplicates
+	r.lost += other.lost
+	r.unknown += other.unknown
+	r.extraWrites = max(r.extraWrites, other.extraWrites)
+}
+
+func (r *row) format(plan string) string {
+	return fmt.Sprintf("%s\t%d\t%d\t%d\t%d\t%d\t%d", plan, r.runs, r.tasks, r.duplicates, r.lost, r.unknown, r.extraWrites)
 }
 
 // report collects rows; runs end in any order.
@@ -27,20 +43,17 @@ type report struct {
 
 var results = &report{rows: map[string]*row{}}
 
-func (r *report) add(plan string, o row) {
+// add records the result of one run.
+func (r *report) add(plan string, result row) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	sum := r.rows[plan]
-	if sum == nil {
-		sum = &row{plan: plan}
-		r.rows[plan] = sum
+
+	if r.rows[plan] == nil {
+		r.rows[plan] = &row{}
 	}
-	sum.runs++
-	sum.tasks += o.tasks
-	sum.duplicates += o.duplicates
-	sum.lost += o.lost
-	sum.unknown += o.unknown
-	sum.extraWrites = max(sum.extraWrites, o.extraWrites)
+
+	result.runs = 1
+	r.rows[plan].add(result)
 }
 
 // table formats the report. Duplicates are tasks beyond a message's first. Lost Delegations didn't end as their
@@ -49,18 +62,18 @@ func (r *report) table() string {
 	if len(r.rows) == 0 {
 		return ""
 	}
+
 	var out strings.Builder
 	w := tabwriter.NewWriter(&out, 0, 0, 2, ' ', 0)
 	_, _ = fmt.Fprintln(w, "PLAN\tRUNS\tTASKS\tDUPLICATES\tLOST\tUNKNOWN\tEXTRA WRITES")
+
 	var total row
 	for _, plan := range slices.Sorted(maps.Keys(r.rows)) {
-		s := r.rows[plan]
-		_, _ = fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\n", s.plan, s.runs, s.tasks, s.duplicates, s.lost, s.unknown, s.extraWrites)
-		total.runs, total.tasks, total.duplicates = total.runs+s.runs, total.tasks+s.tasks, total.duplicates+s.duplicates
-		total.lost, total.unknown, total.extraWrites = total.lost+s.lost, total.unknown+s.unknown, max(total.extraWrites, s.extraWrites)
+		_, _ = fmt.Fprintln(w, r.rows[plan].format(plan))
+		total.add(*r.rows[plan])
 	}
-	_, _ = fmt.Fprintf(w, "all\t%d\t%d\t%d\t%d\t%d\t%d\n",
-		total.runs, total.tasks, total.duplicates, total.lost, total.unknown, total.extraWrites)
+	_, _ = fmt.Fprintln(w, total.format("all"))
+
 	if err := w.Flush(); err != nil {
 		return err.Error()
 	}

@@ -22,9 +22,11 @@ func TestRestartDelaysEachWaitingJobByOneLookup(t *testing.T) {
 	if *full {
 		count = 1000
 	}
+
 	s := cluster.Space(t)
 	agent := harness.StartScriptedAgent(t, harness.Switches{SendStatus: http.StatusTooManyRequests})
 	s.Create(s.RemoteAgent(agent.URL).Build())
+
 	name := func(n int) string { return fmt.Sprint("job-", n) }
 	create := func(from, to int) {
 		for n := from; n < to; n++ {
@@ -35,6 +37,7 @@ func TestRestartDelaysEachWaitingJobByOneLookup(t *testing.T) {
 			s.Create(job.Build())
 		}
 	}
+
 	// The agent has refused only a few jobs, because each 429 pauses the calls. The others arrive while no manager runs.
 	const refusedJobs = 10
 	manager := s.StartManager()
@@ -42,6 +45,7 @@ func TestRestartDelaysEachWaitingJobByOneLookup(t *testing.T) {
 	for n := range refusedJobs {
 		s.AwaitAttempt(name(n))
 	}
+
 	manager.Stop()
 	create(refusedJobs, count)
 	agent.Set(harness.Switches{})
@@ -53,21 +57,24 @@ func TestRestartDelaysEachWaitingJobByOneLookup(t *testing.T) {
 			return d.Status.Phase == v1alpha1.PhaseCompleted
 		})
 	}
+
 	after := agent.Ledger()
 	for _, task := range after.Tasks {
 		if n := after.Lookups[task.ContextID] - before.Lookups[task.ContextID]; n != listsPerJob {
 			t.Errorf("%s caused %d calls of ListTasks after the restart; want %d", task.Job, n, listsPerJob)
 		}
 	}
+
 	want := map[string]int{"ListTasks": listsPerJob * count, harness.SendMessage: count}
 	for method, calls := range after.Calls {
 		calls -= before.Calls[method]
 		t.Logf("%d jobs caused %d calls of %s after the restart", count, calls, method)
 		isSharedPing := method == harness.Ping && calls <= count // only a job that waits after its lookup needs one
 		if calls != want[method] && !isSharedPing {
-			t.Errorf("want %d calls of %s", want[method], method)
+			t.Errorf("%d calls of %s; want %d", calls, method, want[method])
 		}
 	}
+
 	if len(after.Tasks) != count {
 		t.Errorf("the agent started %d tasks; want %d", len(after.Tasks), count)
 	}

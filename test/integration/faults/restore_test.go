@@ -30,7 +30,8 @@ func TestRestoredEtcdSnapshotRepeatsNoWork(t *testing.T) {
 	p := startPlane(t)
 	w := startWorkload(t, harness.NewCluster(p.admin).Space(t))
 
-	data, snapshot := filepath.Join(p.options.StateDir, "etcd"), filepath.Join(t.TempDir(), "snapshot")
+	data := filepath.Join(p.options.StateDir, "etcd")
+	snapshot := filepath.Join(t.TempDir(), "snapshot")
 	harness.PausePID(t, p.pid(t, "etcd"))
 	err := os.CopyFS(snapshot, os.DirFS(data))
 	signal(t, p.pid(t, "etcd"), syscall.SIGCONT)
@@ -61,6 +62,7 @@ func TestRestoreWithVelerosDefaultsRepeatsNoWork(t *testing.T) {
 	for _, kind := range []string{"Delegation", "DelegationSchedule", "RemoteAgent"} {
 		kinds = append(kinds, v1alpha1.GroupVersion.WithKind(kind))
 	}
+
 	var backup []unstructured.Unstructured
 	for _, kind := range kinds {
 		list := &unstructured.UnstructuredList{}
@@ -80,6 +82,7 @@ func TestRestoreWithVelerosDefaultsRepeatsNoWork(t *testing.T) {
 		// The RemoteAgent is gone already unless it has a finalizer.
 		_, _ = w.TryKubectl("patch", "remoteagent", name, "--type=merge", "-p", `{"metadata":{"finalizers":null}}`)
 	}
+
 	w.StartManager()
 	for _, o := range backup {
 		delete(o.Object, "status")
@@ -106,8 +109,9 @@ type workload struct {
 	*harness.Space
 	t       *testing.T
 	manager *harness.Process
+	agent   *harness.ScriptedAgent
 	// busy refuses all messages until the backup is made.
-	agent, busy *harness.ScriptedAgent
+	busy *harness.ScriptedAgent
 	// ids has the UID that each Delegation had before the restore. It is the default messageId.
 	ids map[string]string
 	// run is the name of the schedule's unfinished run.
@@ -120,10 +124,13 @@ type workload struct {
 func startWorkload(t *testing.T, s *harness.Space) *workload {
 	t.Helper()
 	w := &workload{
-		Space: s, t: t, ids: map[string]string{},
+		Space: s,
+		t:     t,
+		ids:   map[string]string{},
 		agent: harness.StartScriptedAgent(t, harness.Switches{}),
 		busy:  harness.StartScriptedAgent(t, harness.Switches{SendStatus: http.StatusTooManyRequests}),
 	}
+
 	// Only the status records that an attempt was refused. Without it, a refused message is sent only if a lookup proves
 	// that it hasn't arrived.
 	s.Create(s.RemoteAgent(w.agent.URL).Build(),
@@ -131,6 +138,16 @@ func startWorkload(t *testing.T, s *harness.Space) *workload {
 	w.createScheduleWithRun()
 	w.manager = s.StartManager()
 	s.AwaitAgentReady(busyAgentName)
+
+	w.createJobs()
+	w.advanceJobs()
+	w.lateReply = s.Reply("reply-2", "asking", "Yes to 2").MessageID("reply-2")
+
+	return w
+}
+
+func (w *workload) createJobs() {
+	s := w.Space
 	for _, b := range []*harness.DelegationBuilder{
 		s.Script("finished", fmt.Sprint("now size=", resultSize)),
 		s.Script("failed", "fail=9").Retry(1, time.Second),
@@ -151,18 +168,22 @@ func startWorkload(t *testing.T, s *harness.Space) *workload {
 		s.Create(d)
 		w.ids[d.Name] = string(d.UID)
 	}
-	s.Create(s.Reply("reply-1", "asking", "Yes to 1").MessageID("reply-1").Build())
+}
+
+// advanceJobs brings each job into the state that it is named after.
+func (w *workload) advanceJobs() {
+	w.Create(w.Reply("reply-1", "asking", "Yes to 1").MessageID("reply-1").Build())
 	w.awaitPhase(v1alpha1.PhaseWorking, "working", "canceled", w.run)
 	for _, name := range []string{"refused", "canceled-unsent", "canceled-later"} {
-		s.AwaitAttempt(name)
+		w.AwaitAttempt(name)
 	}
+
 	w.cancel("canceled", "canceled-unsent")
+
 	w.awaitPhase(v1alpha1.PhaseCompleted, "finished", "retried", "reply-1")
 	w.awaitPhase(v1alpha1.PhaseFailed, "failed", "retried-later")
 	w.awaitPhase(v1alpha1.PhaseUndelivered, "undelivered")
-	s.AwaitQuestion("asking", 2)
-	w.lateReply = s.Reply("reply-2", "asking", "Yes to 2").MessageID("reply-2")
-	return w
+	w.AwaitQuestion("asking", 2)
 }
 
 // createScheduleWithRun creates a Forbid schedule that is due each minute, and a run of it that began an hour ago.
@@ -170,6 +191,7 @@ func (w *workload) createScheduleWithRun() {
 	o := w.Schedule("* * * * *", w.Script("nightly", "hold").Build())
 	o.Spec.ConcurrencyPolicy = v1alpha1.ConcurrencyForbid
 	w.Create(o)
+
 	at := time.Now().Add(-time.Hour)
 	run, err := schedule.NewManualRun(o, "manual", "nightly", at)
 	requireNoError(w.t, err)
@@ -186,6 +208,7 @@ func (w *workload) continueAfterBackup() {
 	w.resume("unsent", "unsent-without-id")
 	w.Create(w.lateReply.Build())
 	w.runPlugin("retry", "retried-later")
+
 	w.AwaitReason("retried-later", v1alpha1.ReasonCompleted)
 	w.awaitPhase(v1alpha1.PhaseCompleted, "working", "unsent", "unsent-without-id", "refused", "reply-2")
 	w.AwaitQuestion("asking", 3)
@@ -199,6 +222,7 @@ func (w *workload) requireRecovery() {
 	if later.Status.Phase == v1alpha1.PhaseFailed { // the old status was restored
 		w.runPlugin("retry", "retried-later")
 	}
+
 	w.AwaitReason("retried-later", v1alpha1.ReasonCompleted)
 	w.awaitPhase(v1alpha1.PhaseCompleted,
 		"finished", "retried", "working", "unsent", "unsent-without-id", "chained", "refused", "reply-1", "reply-2")
@@ -240,6 +264,7 @@ func (w *workload) requireLedgers() {
 	w.busy.RequireTasks("undelivered")
 	w.busy.RequireTasks("canceled-unsent")
 	w.agent.RequireReplies("Read? Yes to 1", "Pay-10? Yes to 2", "Pay-90000? No")
+
 	result := "result of " + w.ids["finished"] + strings.Repeat("x", resultSize)
 	if tasks := w.agent.Tasks("chained"); len(tasks) != 1 || tasks[0].Parts[1] != result {
 		w.t.Errorf("the chained job has the tasks %.200v; want one, with the complete result of the finished job", tasks)
@@ -269,14 +294,8 @@ func (w *workload) resume(names ...string) {
 
 func (w *workload) runPlugin(args ...string) {
 	w.t.Helper()
-	if ran := w.Plugin("", args...); ran.Code != 0 {
+	ran := w.Plugin("", args...)
+	if ran.Code != 0 {
 		w.t.Fatalf("kubectl delegation %q: %s", args, ran.Output)
-	}
-}
-
-func requireNoError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

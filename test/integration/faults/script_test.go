@@ -34,13 +34,13 @@ const (
 
 func (m mode) String() string { return [...]string{"unharmed", "before", "response lost", "after"}[m] }
 
-// crash kills the manager at its n-th mutating call since it was started, or since the flow began.
+// crash kills the manager at a mutating call, counted from 1 since it was started, or since the flow began.
 type crash struct {
-	n    int
+	call int
 	mode mode
 }
 
-func (c crash) String() string { return fmt.Sprintf("call %d, %s", c.n, c.mode) }
+func (c crash) String() string { return fmt.Sprintf("call %d, %s", c.call, c.mode) }
 
 // script counts the mutating calls of the managers of one run and carries out its crashes, one manager each.
 type script struct {
@@ -52,9 +52,9 @@ type script struct {
 	sites    []string
 	kill     func()
 	crashed  chan struct{}
-	// loseAnswers is the number of responses to messages that are dropped without a crash.
-	loseAnswers int
-	calls       int
+	// responsesToLose is the number of responses to messages that are dropped without a crash.
+	responsesToLose int
+	calls           int
 }
 
 func newScript(crashes []crash) *script {
@@ -65,7 +65,10 @@ func newScript(crashes []crash) *script {
 func (s *script) begin(kill func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.kill, s.seen, s.counting = kill, 0, true
+
+	s.kill = kill
+	s.seen = 0
+	s.counting = true
 }
 
 // isCounting reports whether the preparation is over, and the manager is alive.
@@ -96,30 +99,36 @@ func (s *script) mutations() int {
 	return s.calls
 }
 
+// hit counts a mutating call, and returns how the manager dies at it.
 func (s *script) hit(site string) mode {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.calls++
 	if !s.counting {
 		return unharmed
 	}
+
 	s.seen++
 	s.sites = append(s.sites, site)
-	if len(s.crashes) == 0 || s.crashes[0].n != s.seen {
+	if len(s.crashes) == 0 || s.crashes[0].call != s.seen {
 		return unharmed
 	}
-	m := s.crashes[0].mode
-	s.crashes, s.counting = s.crashes[1:], false
-	return m
+
+	due := s.crashes[0]
+	s.crashes = s.crashes[1:]
+	s.counting = false
+
+	return due.mode
 }
 
 func (s *script) loses() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.loseAnswers == 0 {
+	if s.responsesToLose == 0 {
 		return false
 	}
-	s.loseAnswers--
+	s.responsesToLose--
 	return true
 }
 
@@ -132,7 +141,9 @@ func (s *script) around(name func(*http.Request) (string, bool)) harness.Around 
 				next.ServeHTTP(w, r)
 				return
 			}
-			switch s.hit(site) {
+
+			m := s.hit(site)
+			switch m {
 			case before:
 				s.crash()
 				panic(http.ErrAbortHandler)
@@ -162,8 +173,16 @@ func (s *script) crash() {
 
 // apiCall names a write to the API server. No decision depends on Events, or on a RemoteAgent's last contact.
 func apiCall(r *http.Request) (string, bool) {
-	w, ok := harness.WriteOf(r)
-	return "API " + w.Verb + " " + w.Resource, ok && w.Resource != "events" && w.Resource != "remoteagents/status"
+	write, isWrite := harness.WriteOf(r)
+	isIgnored := write.Resource == "events" || write.Resource == "remoteagents/status"
+
+	return "API " + write.Verb + " " + write.Resource, isWrite && !isIgnored
+}
+
+// isAgentCall reports whether a request calls an A2A method.
+func isAgentCall(t testing.TB, r *http.Request, method string) bool {
+	site, _ := agentCall(t)(r)
+	return site == agentSite(method)
 }
 
 func agentSite(method string) string { return "agent " + method }
@@ -176,6 +195,7 @@ func agentCall(t testing.TB) func(*http.Request) (string, bool) {
 			return "", false // the manager is gone
 		}
 		r.Body = io.NopCloser(bytes.NewReader(body))
+
 		var call struct {
 			Method string
 			Params struct{ ID string }
@@ -183,6 +203,7 @@ func agentCall(t testing.TB) func(*http.Request) (string, bool) {
 		if len(body) > 0 && json.Unmarshal(body, &call) != nil {
 			t.Errorf("not JSON: %.200s", body)
 		}
+
 		name := harness.CallName(call.Method, call.Params.ID)
 		return agentSite(name), name == harness.SendMessage || strings.HasPrefix(name, "Cancel")
 	}

@@ -37,29 +37,30 @@ type watchFilter struct {
 	http.ResponseWriter
 	rest   []byte
 	events chan event
-	// clear is set for an error response, which passes unchanged.
-	clear bool
+	// failed is set for an error response, which passes unchanged.
+	failed bool
 }
 
 // WriteHeader implements http.ResponseWriter.
 func (l *watchFilter) WriteHeader(code int) {
-	l.clear = code != http.StatusOK
+	l.failed = code != http.StatusOK
 	l.ResponseWriter.WriteHeader(code)
 	_ = http.NewResponseController(l.ResponseWriter).Flush() // the manager may be gone
 }
 
 // Write implements http.ResponseWriter.
 func (l *watchFilter) Write(p []byte) (int, error) {
-	if l.clear {
+	if l.failed {
 		return l.ResponseWriter.Write(p)
 	}
+
 	l.rest = append(l.rest, p...)
 	for {
 		i := bytes.IndexByte(l.rest, '\n')
 		if i < 0 {
 			return len(p), nil
 		}
-		l.events <- event{bytes.Clone(l.rest[:i+1]), time.Now()}
+		l.events <- event{line: bytes.Clone(l.rest[:i+1]), at: time.Now()}
 		l.rest = l.rest[i+1:]
 	}
 }
@@ -75,9 +76,11 @@ func through(show func(events <-chan event, send func([]byte), end func())) harn
 				next.ServeHTTP(w, r)
 				return
 			}
+
 			ctx, end := context.WithCancel(r.Context())
 			defer end()
 			l := &watchFilter{ResponseWriter: w, events: make(chan event, 4096)}
+
 			shown := make(chan struct{})
 			control := http.NewResponseController(w)
 			go func() {
@@ -95,6 +98,7 @@ func through(show func(events <-chan event, send func([]byte), end func())) harn
 				close(l.events)
 				<-shown
 			}()
+
 			r = r.Clone(ctx)
 			r.Header.Del("Accept-Encoding") // the filter needs uncompressed lines
 			next.ServeHTTP(l, r)
@@ -124,29 +128,37 @@ func late(lag time.Duration) harness.Around {
 func skipping(window time.Duration) harness.Around {
 	return through(func(events <-chan event, send func([]byte), _ func()) {
 		for first := range events {
-			batch := []event{first}
-			for end := time.After(window); ; {
-				select {
-				case e, ok := <-events:
-					if ok {
-						batch = append(batch, e)
-						continue
-					}
-				case <-end:
-				}
-				break
-			}
+			collected := append([]event{first}, collect(events, window)...)
+
 			last := map[string]int{}
-			for i, e := range batch {
+			for i, e := range collected {
 				last[e.key()] = i
 			}
-			for i, e := range batch {
+
+			for i, e := range collected {
 				if key := e.key(); key == "" || last[key] == i {
 					send(e.line)
 				}
 			}
 		}
 	})
+}
+
+// collect returns the events that arrive within a window.
+func collect(events <-chan event, window time.Duration) []event {
+	var collected []event
+	end := time.After(window)
+	for {
+		select {
+		case e, ok := <-events:
+			if !ok {
+				return collected
+			}
+			collected = append(collected, e)
+		case <-end:
+			return collected
+		}
+	}
 }
 
 // expiring ends each watch with 410 after n changes, as a compaction does. The manager has to list again.
@@ -157,11 +169,13 @@ func expiring(n int) harness.Around {
 		changes := 0
 		for e := range events {
 			if e.key() != "" {
-				if changes++; changes > n {
-					send(gone)
-					end()
-					return
-				}
+				changes++
+			}
+
+			if changes > n {
+				send(gone)
+				end()
+				return
 			}
 			send(e.line)
 		}
