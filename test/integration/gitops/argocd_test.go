@@ -35,10 +35,15 @@ func TestArgoCD(t *testing.T) {
 	}
 	c := newOwnedCluster(t)
 	stop := startArgoCD(t, c.Space(t))
+
 	t.Run("situations", func(t *testing.T) {
 		for name, situation := range map[string]func(*team){
-			"blocked": mergeWhileAnAgentIsDown, "rename": renameAndFollowAdvice, "rename with Orphan first": renameWithOrphanFirst,
-			"ttl": refuseTimeToLive, "day": workForADay, "actions": runActions,
+			"an agent that is down blocks no commit":            mergeWhileAnAgentIsDown,
+			"a rename repeats no work":                          renameAndFollowAdvice,
+			"a rename with Orphan first keeps the tasks":        renameWithOrphanFirst,
+			"a TTL is refused for jobs and allowed for results": refuseTimeToLive,
+			"everyday changes repeat no work":                   workForADay,
+			"each action takes effect":                          runActions,
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
@@ -46,8 +51,9 @@ func TestArgoCD(t *testing.T) {
 			})
 		}
 	})
+
 	parent := t
-	t.Run("rebuild", func(t *testing.T) {
+	t.Run("a rebuild sends no message again", func(t *testing.T) {
 		rebuildFromGit(newArgoTeam(t, c.Space(t)), func() *harness.Space {
 			stop()
 			c.rebuild()
@@ -55,9 +61,11 @@ func TestArgoCD(t *testing.T) {
 			return c.Space(t)
 		})
 	})
-	t.Run("uninstall", func(t *testing.T) {
+
+	t.Run("jobs outlive the operator", func(t *testing.T) {
 		tm := newArgoTeam(t, c.Space(t))
-		applyExample(t, tm.Space, "argocd/operator.yaml", "https://github.com/delegation-dev/delegation-operator", "file://"+harness.Root(t))
+		applyExample(t, tm.Space, "argocd/operator.yaml",
+			"https://github.com/delegation-dev/delegation-operator", "file://"+harness.Root(t))
 		must(t, awaitSync(t, tm.Space, "delegation-operator", harness.Root(t)))
 		tm.requireJobsOutlive(func() { tm.Kubectl("delete", "application", "delegation-operator", "--namespace=argocd") })
 	})
@@ -65,9 +73,11 @@ func TestArgoCD(t *testing.T) {
 
 // mergeWhileAnAgentIsDown has the jobs in a later sync wave than the RemoteAgents, as many teams do.
 func mergeWhileAnAgentIsDown(tm *team) {
-	long, next := tm.newJob("long", "hold"), tm.newJob("next", "")
+	long := tm.newJob("long", "hold")
+	next := tm.newJob("next", "")
 	tm.merge(long)
 	tm.AwaitPhase("long", v1alpha1.PhaseWorking)
+
 	tm.agents.commit(tm.RemoteAgent("http://127.0.0.1:9").Named("down").Build())
 	waiting := tm.Script("waiting", "").MessageID("m-waiting").Agent("down").Build()
 	for _, d := range []*v1alpha1.Delegation{long, next, waiting} {
@@ -76,8 +86,10 @@ func mergeWhileAnAgentIsDown(tm *team) {
 	tm.merge(long, waiting)
 	tm.AwaitReason("waiting", v1alpha1.ReasonAgentUnreachable)
 	tm.AwaitAgentReason("down", v1alpha1.ConditionReady, v1alpha1.ReasonAgentUnreachable)
+
 	long.Spec.Cancel = true
 	tm.merge(long, next)
+
 	tm.AwaitPhase("long", v1alpha1.PhaseCanceled)
 	tm.AwaitPhase("next", v1alpha1.PhaseCompleted)
 	tm.requireOneTask("long", a2a.TaskStateCanceled)
@@ -86,7 +98,8 @@ func mergeWhileAnAgentIsDown(tm *team) {
 
 // workForADay replies by commit, decides with the plugin, prunes, reverts, and edits a message by mistake.
 func workForADay(tm *team) {
-	quick, long := tm.newJob("quick", ""), tm.newJob("long", "hold")
+	quick := tm.newJob("quick", "")
+	long := tm.newJob("long", "hold")
 	tm.merge(quick, long, tm.newJob("canceled", "hold"), tm.newJob("fails", "fail=1"), tm.newJob("asks", "ask=Pay?"))
 	tm.cancelAndRetry("canceled", "fails")
 	tm.mergeReply("asks")
@@ -96,25 +109,24 @@ func workForADay(tm *team) {
 	tm.jobs.remove(quick, long)
 	tm.merge()
 	tm.Kubectl("wait", "--for=delete", "delegation/quick", "delegation/long")
+
 	tm.merge(quick, long)
 	tm.AwaitPhase("quick", v1alpha1.PhaseCompleted)
 	tm.AwaitReason("long", v1alpha1.ReasonCanceledByDeletion)
 	tm.jobs.remove(long) // its work wasn't done, so it would keep the Application Degraded
 
 	tm.jobs.commit(tm.newJob("quick", "changed"))
-	if err := tm.sync(); !strings.Contains(fmt.Sprint(err), "message is immutable") {
-		tm.t.Errorf("the sync of a changed message ended with %v", err)
-	}
+	tm.requireSyncError("message is immutable")
+
 	tm.merge(quick, tm.newJob("next", ""))
 	tm.AwaitPhase("next", v1alpha1.PhaseCompleted)
 	tm.Kubectl("wait", "--for=jsonpath={.status.health.status}=Healthy", "--namespace=argocd", "application/"+tm.Namespace)
 
-	for job, state := range map[string]a2a.TaskState{
-		"quick": a2a.TaskStateCompleted, "long": a2a.TaskStateCanceled, "canceled": a2a.TaskStateCanceled,
-		"asks": a2a.TaskStateCompleted, "next": a2a.TaskStateCompleted,
-	} {
-		tm.requireOneTask(job, state)
-	}
+	tm.requireOneTask("quick", a2a.TaskStateCompleted)
+	tm.requireOneTask("long", a2a.TaskStateCanceled)
+	tm.requireOneTask("canceled", a2a.TaskStateCanceled)
+	tm.requireOneTask("asks", a2a.TaskStateCompleted)
+	tm.requireOneTask("next", a2a.TaskStateCompleted)
 	tm.agent.RequireTasks("fails", "m-fails", "m-fails-retry-1")
 	tm.agent.RequireReplies("Pay? yes")
 }
@@ -123,8 +135,10 @@ func workForADay(tm *team) {
 func (tm *team) cancelAndRetry(running, failing string) {
 	tm.AwaitPhase(running, v1alpha1.PhaseWorking)
 	tm.AwaitPhase(failing, v1alpha1.PhaseFailed)
+
 	tm.Kubectl("delegation", "cancel", running)
 	tm.Kubectl("delegation", "retry", failing)
+
 	tm.AwaitPhase(running, v1alpha1.PhaseCanceled)
 	tm.AwaitReason(failing, v1alpha1.ReasonCompleted)
 }
@@ -134,6 +148,7 @@ func runActions(tm *team) {
 	lossy := harness.StartScriptedAgent(tm.t, harness.Switches{DropResponses: true})
 	tm.agents.commit(tm.RemoteAgent(lossy.URL).Named("lossy").AttemptTimeout(shortAttempt).
 		Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build())
+
 	tm.agent.Down()
 	for _, name := range []string{"resend", "done", "abandon"} {
 		tm.jobs.commit(tm.Script(name, "").MessageID("m-" + name).Agent("lossy").Build())
@@ -141,29 +156,36 @@ func runActions(tm *team) {
 	tm.merge(tm.newJob("cancel", "hold"), tm.newJob("resume", ""))
 	tm.Patch("resume", `{"spec":{"suspend":true}}`) // not in Git, or self-healing would undo the action
 	tm.agent.Up()
-	actions := map[string]struct{ before, after v1alpha1.Reason }{
-		"cancel":  {v1alpha1.ReasonWorking, v1alpha1.ReasonCanceled},
-		"resume":  {v1alpha1.ReasonSuspended, v1alpha1.ReasonCompleted},
-		"resend":  {v1alpha1.ReasonOutcomeUnknown, v1alpha1.ReasonCompleted},
-		"done":    {v1alpha1.ReasonOutcomeUnknown, v1alpha1.ReasonCompleted},
-		"abandon": {v1alpha1.ReasonOutcomeUnknown, v1alpha1.ReasonAbandoned},
+
+	actions := map[string]struct {
+		before v1alpha1.Reason
+		after  v1alpha1.Reason
+	}{
+		"cancel":  {before: v1alpha1.ReasonWorking, after: v1alpha1.ReasonCanceled},
+		"resume":  {before: v1alpha1.ReasonSuspended, after: v1alpha1.ReasonCompleted},
+		"resend":  {before: v1alpha1.ReasonOutcomeUnknown, after: v1alpha1.ReasonCompleted},
+		"done":    {before: v1alpha1.ReasonOutcomeUnknown, after: v1alpha1.ReasonCompleted},
+		"abandon": {before: v1alpha1.ReasonOutcomeUnknown, after: v1alpha1.ReasonAbandoned},
 	}
 	for name, reasons := range actions {
 		tm.AwaitReason(name, reasons.before)
 	}
+
+	cli := "HOME=$PWD " + findTool(tm.t, "argocd") + " --server=127.0.0.1:8080 --plaintext"
 	lossy.Set(harness.Switches{})
 	for name, reasons := range actions {
-		tm.Shell(fmt.Sprintf("HOME=$PWD %s --server=127.0.0.1:8080 --plaintext app actions run %s %s --kind=Delegation --resource-name=%[3]s",
-			findTool(tm.t, "argocd"), tm.Namespace, name))
+		tm.Shell(fmt.Sprintf("%s app actions run %s %s --kind=Delegation --resource-name=%s", cli, tm.Namespace, name, name))
 		tm.AwaitReason(name, reasons.after)
 	}
+
 	tm.merge()
 	lossy.RequireTasks("done", tm.Get("done").Spec.MessageID)
 }
 
 // rebuildFromGit loses the cluster of a team. replaceCluster returns a space in an empty one.
 func rebuildFromGit(tm *team, replaceCluster func() *harness.Space) {
-	first, second := tm.newJob("first", ""), tm.newJob("second", "")
+	first := tm.newJob("first", "")
+	second := tm.newJob("second", "")
 	second.Spec.Refines = []v1alpha1.DelegationReference{{Name: "first"}}
 	tm.merge(first, second, tm.newJob("done", ""), tm.newJob("long", "hold"), tm.newJob("asks", "ask=Pay?"), tm.newJob("open", "ask=Pay?"),
 		tm.newJob("fails", "fail=1"), tm.newJob("canceled", "hold"))
@@ -171,6 +193,7 @@ func rebuildFromGit(tm *team, replaceCluster func() *harness.Space) {
 	tm.AwaitPhase("second", v1alpha1.PhaseCompleted)
 	tm.jobs.remove(first)
 	tm.mergeReply("asks")
+
 	want := map[string]v1alpha1.Reason{
 		"done":         v1alpha1.ReasonCompleted,
 		"long":         v1alpha1.ReasonWorking,
@@ -190,21 +213,25 @@ func rebuildFromGit(tm *team, replaceCluster func() *harness.Space) {
 	tm.Namespace = namespace
 	tm.merge()
 	tm.StartManager()
+
 	for name, reason := range want {
 		tm.AwaitReason(name, reason)
 	}
 	tm.AwaitReason("second", v1alpha1.ReasonWaitingForObjects, "the work may have been done")
 	if now := tm.agent.Ledger().Calls[harness.SendMessage]; now != sends {
-		tm.t.Errorf("the agent got %d messages from the new cluster", now-sends)
+		tm.t.Errorf("the agent got %d messages from the new cluster; want none", now-sends)
 	}
 }
 
 func newArgoTeam(t *testing.T, s *harness.Space) *team {
+	t.Helper()
 	tm := newTeam(t, s, "delegations")
 	tm.Shell("git init --quiet --initial-branch=main " + tm.root)
 	tm.sync = func() error {
-		tm.Shell("cd " + tm.root + " && git add . && git -c user.name=test -c user.email=test@example.com commit --allow-empty --message=change")
-		applyExample(t, tm.Space, "argocd/application.yaml", "https://git.example.com/finance.git", "file://"+tm.root, "finance", tm.Namespace)
+		tm.Shell("cd " + tm.root + " && git add . && " +
+			"git -c user.name=test -c user.email=test@example.com commit --allow-empty --message=change")
+		applyExample(t, tm.Space, "argocd/application.yaml",
+			"https://git.example.com/finance.git", "file://"+tm.root, "finance", tm.Namespace)
 		return awaitSync(t, tm.Space, tm.Namespace, tm.root)
 	}
 	return tm
@@ -215,27 +242,41 @@ func awaitSync(t *testing.T, s *harness.Space, application, repository string) (
 	t.Helper()
 	head := strings.TrimSpace(s.Shell("git -C " + repository + " rev-parse HEAD"))
 	s.Kubectl("annotate", "--overwrite", "--namespace=argocd", "application/"+application, "argocd.argoproj.io/refresh=normal")
+
 	harness.Eventually(t, 2*time.Minute, "Argo CD to apply "+head, func(context.Context) (bool, string) {
-		var status struct {
-			Sync           struct{ Revision, Status string }
-			Conditions     []struct{ Message string }
-			OperationState struct {
-				Phase, Message string
-				SyncResult     struct{ Revision string }
-			}
-		}
-		// The status may be empty.
-		_ = json.Unmarshal([]byte(s.Kubectl("get", "--namespace=argocd", "application/"+application, "-o=jsonpath={.status}")), &status)
-		if operation := status.OperationState; operation.SyncResult.Revision == head && strings.Contains(operation.Message, "Retrying") {
+		var got applicationStatus
+		text := s.Kubectl("get", "--namespace=argocd", "application/"+application, "-o=jsonpath={.status}")
+		_ = json.Unmarshal([]byte(text), &got) // the status may be empty
+
+		operation := got.OperationState
+		if operation.SyncResult.Revision == head && strings.Contains(operation.Message, "Retrying") {
 			failure = errors.New(operation.Message)
 		}
-		return failure != nil || (status.Sync.Revision == head && status.Sync.Status == "Synced"), fmt.Sprintf("%+v", status)
+
+		isSynced := got.Sync.Revision == head && got.Sync.Status == "Synced"
+		return isSynced || failure != nil, fmt.Sprintf("%+v", got)
 	})
+
 	return failure
+}
+
+// applicationStatus is the part of an Application's status that decides or explains a sync.
+type applicationStatus struct {
+	Sync struct {
+		Revision string
+		Status   string
+	}
+	Conditions     []struct{ Message string }
+	OperationState struct {
+		Phase      string
+		Message    string
+		SyncResult struct{ Revision string }
+	}
 }
 
 // startArgoCD runs the processes of Argo CD against a cluster, until the test ends or stop is called.
 func startArgoCD(t *testing.T, s *harness.Space) (stop func()) {
+	t.Helper()
 	need.OnlyLoopback(t) // Argo CD opens ports on all addresses
 	defineKinds(s, "argocd", "argoproj.io/v1alpha1/Application/applications", "argoproj.io/v1alpha1/AppProject/appprojects",
 		"argoproj.io/v1alpha1/ApplicationSet/applicationsets")
@@ -245,18 +286,29 @@ func startArgoCD(t *testing.T, s *harness.Space) (stop func()) {
 
 	home := t.TempDir()
 	env := []string{
-		"KUBECONFIG=" + s.Kubeconfig(), "HOME=" + home, "TMPDIR=" + home, "PATH=" + filepath.Dir(findTool(t, "helm")) + ":" + os.Getenv("PATH"),
-		"ARGOCD_FAKE_IN_CLUSTER=true", "ARGOCD_GPG_ENABLED=false", "ARGOCD_SSH_DATA_PATH=" + home, "ARGOCD_TLS_DATA_PATH=" + home,
-		"ARGOCD_PLUGINSOCKFILEPATH=" + home, "ARGOCD_ASK_PASS_SOCK=" + filepath.Join(home, "ask.sock"),
+		"KUBECONFIG=" + s.Kubeconfig(),
+		"HOME=" + home,
+		"TMPDIR=" + home,
+		"PATH=" + filepath.Dir(findTool(t, "helm")) + ":" + os.Getenv("PATH"),
+		"ARGOCD_FAKE_IN_CLUSTER=true",
+		"ARGOCD_GPG_ENABLED=false",
+		"ARGOCD_SSH_DATA_PATH=" + home,
+		"ARGOCD_TLS_DATA_PATH=" + home,
+		"ARGOCD_PLUGINSOCKFILEPATH=" + home,
+		"ARGOCD_ASK_PASS_SOCK=" + filepath.Join(home, "ask.sock"),
 	}
+
 	processes := []*harness.Process{harness.StartProcess(t, findTool(t, "redis-server"), "--save", "")}
 	const repoServer = " --repo-server=127.0.0.1:8081 --repo-server-plaintext"
 	for name, flags := range map[string]string{
-		"repo-server": "--disable-tls", "application-controller": repoServer, "server": "--insecure --disable-auth" + repoServer,
+		"repo-server":            "--disable-tls",
+		"application-controller": repoServer,
+		"server":                 "--insecure --disable-auth" + repoServer,
 	} {
 		command := []string{"ARGOCD_BINARY_NAME=argocd-" + name, findTool(t, "argocd"), "--redis=127.0.0.1:6379", "--loglevel=warn"}
 		processes = append(processes, harness.StartProcess(t, "env", slices.Concat(env, command, strings.Fields(flags))...))
 	}
+
 	harness.Eventually(t, harness.Patience, "the repository server", func(ctx context.Context) (bool, string) {
 		connection, err := new(net.Dialer).DialContext(ctx, "tcp", "127.0.0.1:8081")
 		return err == nil && connection.Close() == nil, fmt.Sprint(err)

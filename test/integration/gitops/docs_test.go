@@ -4,7 +4,6 @@
 package gitops
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"os"
@@ -22,19 +21,23 @@ import (
 func TestAPIServerAcceptsDocumentedManifests(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
+
 	for _, page := range []string{"README.md", "docs/gitops.md", "docs/security.md"} {
-		objects := documents(t, strings.Join(blocks(readFile(t, page), "yaml"), "---\n"))
-		if len(objects) == 0 {
-			t.Errorf("%s has no manifest", page)
-		}
-		for _, o := range objects {
-			o.SetNamespace(s.Namespace)
-			err := s.Client.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(o),
-				client.FieldOwner("docs"), client.DryRunAll)
-			if err != nil {
-				t.Errorf("%s: %s %s: %v", page, o.GetKind(), o.GetName(), err)
+		t.Run(page, func(t *testing.T) {
+			objects := documents(t, strings.Join(blocks(readFile(t, page), "yaml"), "---\n"))
+			if len(objects) == 0 {
+				t.Fatal("the page has no manifest")
 			}
-		}
+
+			for _, o := range objects {
+				o.SetNamespace(s.Namespace)
+				configuration := client.ApplyConfigurationFromUnstructured(o)
+				err := s.Client.Apply(t.Context(), configuration, client.FieldOwner("docs"), client.DryRunAll)
+				if err != nil {
+					t.Errorf("%s %s is refused: %v", o.GetKind(), o.GetName(), err)
+				}
+			}
+		})
 	}
 }
 
@@ -47,7 +50,7 @@ func readFile(t *testing.T, path string) string {
 	return string(text)
 }
 
-// blocks are the code blocks of a page in a language.
+// blocks returns the code blocks of a page in a language.
 func blocks(page, language string) []string {
 	var out []string
 	for _, rest := range strings.Split(page, "```"+language+"\n")[1:] {
@@ -57,18 +60,21 @@ func blocks(page, language string) []string {
 	return out
 }
 
-// documents are the objects of a YAML text.
+// documents returns the objects of a YAML text.
 func documents(t *testing.T, text string) []*unstructured.Unstructured {
 	t.Helper()
-	var out []*unstructured.Unstructured
-	decoder := utilyaml.NewYAMLOrJSONDecoder(bytes.NewReader([]byte(text)), 4096)
+	var objects []*unstructured.Unstructured
+	decoder := utilyaml.NewYAMLOrJSONDecoder(strings.NewReader(text), 4096)
 	for {
 		o := &unstructured.Unstructured{}
-		if err := decoder.Decode(&o.Object); errors.Is(err, io.EOF) {
-			return out
-		} else if err != nil {
+		err := decoder.Decode(&o.Object)
+		if errors.Is(err, io.EOF) {
+			return objects
+		}
+		if err != nil {
 			t.Fatalf("%v in\n%s", err, text)
 		}
-		out = append(out, o)
+
+		objects = append(objects, o)
 	}
 }

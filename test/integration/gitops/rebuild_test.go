@@ -6,7 +6,6 @@ package gitops
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -14,32 +13,142 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// outcome is what a Delegation says after the cluster was rebuilt.
-type outcome struct {
-	phase       v1alpha1.Phase
-	reason      v1alpha1.Reason
-	recoveredBy v1alpha1.Recovery
+// etcd is lost, and the manifests are applied to an empty cluster. An agent that deduplicates or keeps the history has
+// the same tasks before and after. All cases share the two clusters, because a cluster is slow to start.
+func TestRebuildFromGit(t *testing.T) {
+	t.Parallel()
+	c := newOwnedCluster(t)
+	sites := make([]*site, len(rebuilds))
+	for i, tc := range rebuilds {
+		sites[i] = newSite(t, c.Space(t), tc)
+	}
+
+	manager := sites[0].space.StartManager("--namespaces", "")
+	for _, site := range sites {
+		site.finishWork()
+	}
+	manager.Stop()
+
+	c.rebuild()
+	for _, site := range sites {
+		site.moveTo(c.Space(t))
+	}
+	sites[0].space.StartManager("--namespaces", "")
+
+	for _, site := range sites {
+		t.Run(site.name, func(t *testing.T) {
+			for name, want := range site.want {
+				requireOutcome(t, site.space.In(t), name, want)
+			}
+			site.requireLedger(t)
+		})
+	}
 }
 
-var (
-	found     = outcome{v1alpha1.PhaseCompleted, "Completed", v1alpha1.RecoveredByLookup}
-	sentAgain = outcome{v1alpha1.PhaseCompleted, "Completed", ""}
-)
+// A running task is found as well, and followed to its end.
+func TestRebuildWhileATaskRuns(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t, "--dedup=false", "--delay=10m")
+	git := newRepository(t)
+	git.commit(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("reconcile").MessageID("m-71").Build())
+	git.apply(s)
+	manager := s.StartManager()
+	original := s.Await("reconcile", "to be bound", hasTask)
+	manager.Kill()
+	before := tasks(agent)
+
+	wipe(t, s, original)
+	git.apply(s)
+	s.StartManager()
+
+	rebuilt := s.Await("reconcile", "to be found", hasTask)
+	requireNewObjectWithSameTask(t, original, rebuilt)
+	if rebuilt.Status.RecoveredBy != v1alpha1.RecoveredByLookup {
+		t.Errorf("recoveredBy = %q; want %q", rebuilt.Status.RecoveredBy, v1alpha1.RecoveredByLookup)
+	}
+	requireTasks(t, agent, before)
+
+	agent.CancelTask(original.Status.TaskID)
+	s.AwaitPhase("reconcile", v1alpha1.PhaseCanceled)
+}
 
 // rebuild is one agent whose work is in Git.
 type rebuild struct {
-	name  string
-	flags []string
+	name       string
+	agentFlags []string
 	// work is the content of the repository, except for the RemoteAgent.
 	work func(*harness.Space) []client.Object
 	// edit is a commit after the work was done.
 	edit func(*v1alpha1.DelegationSpec)
-	// want is what each Delegation says in the new cluster.
+	// want is the outcome of each Delegation in the new cluster.
 	want map[string]outcome
-	// received is how often the agent gets each message in the new cluster.
-	received map[string]int
-	// more is how many tasks the new cluster makes: none where the page on guarantees promises it.
-	more int
+	// wantReceived is how often the agent gets each known message from the new cluster.
+	wantReceived map[string]int
+	// wantNewTasks is how many tasks the new cluster starts.
+	wantNewTasks int
+}
+
+var rebuilds = []rebuild{
+	{
+		name: "finds a conversation at an agent that deduplicates and keeps the history",
+		work: conversation,
+		want: map[string]outcome{"reconcile": found, "approve": found, "revise": found},
+	},
+	{
+		name:       "finds a conversation at an agent that only keeps the history",
+		agentFlags: []string{"--dedup=false"},
+		work:       conversation,
+		want:       map[string]outcome{"reconcile": found, "approve": found, "revise": found},
+	},
+	{
+		name:         "sends the message again to an agent that only deduplicates",
+		agentFlags:   []string{"--history=false"},
+		work:         single,
+		want:         map[string]outcome{"reconcile": completed},
+		wantReceived: map[string]int{"m-71": 1},
+	},
+	{
+		name:       "finds a conversation at an agent that has forgotten the messageId and keeps the history",
+		agentFlags: []string{"--retention=1s"},
+		work:       conversation,
+		want:       map[string]outcome{"reconcile": found, "approve": found, "revise": found},
+	},
+	{
+		name:       "sends no expired job to an agent that has forgotten the messageId",
+		agentFlags: []string{"--retention=1s", "--history=false"},
+		work:       single,
+		edit:       expire,
+		want:       map[string]outcome{"reconcile": undelivered},
+	},
+	{
+		name:       "finds an expired job at an agent that only keeps the history",
+		agentFlags: []string{"--dedup=false"},
+		work:       single,
+		edit:       expire,
+		want:       map[string]outcome{"reconcile": found},
+	},
+	{
+		name:       "sends nothing if the generated context has a task without history",
+		agentFlags: []string{"--dedup=false", "--history=false"},
+		work:       single,
+		want:       map[string]outcome{"reconcile": undelivered},
+	},
+	// The guide warns of these two.
+	{
+		name:         "repeats a job without notAfter at an agent that keeps nothing",
+		agentFlags:   []string{"--dedup=false", "--history=false"},
+		work:         inOwnContext,
+		want:         map[string]outcome{"reconcile": completed},
+		wantReceived: map[string]int{"m-71": 1},
+		wantNewTasks: 1,
+	},
+	{
+		name:         "repeats a job without a messageId",
+		work:         withoutMessageID,
+		want:         map[string]outcome{"reconcile": completed},
+		wantNewTasks: 1,
+	},
 }
 
 // conversation is a job that asks a question, and a revision of its result.
@@ -69,140 +178,78 @@ func withoutMessageID(s *harness.Space) []client.Object {
 	return []client.Object{s.Reconciliation("reconcile").Build()}
 }
 
-var rebuilds = []rebuild{
-	{name: "an agent that deduplicates and keeps the history", work: conversation,
-		want: map[string]outcome{"reconcile": found, "approve": found, "revise": found}},
-	{name: "an agent that only keeps the history", flags: []string{"--dedup=false"}, work: conversation,
-		want: map[string]outcome{"reconcile": found, "approve": found, "revise": found}},
-	{name: "an agent that only deduplicates", flags: []string{"--history=false"}, work: single,
-		want: map[string]outcome{"reconcile": sentAgain}, received: map[string]int{"m-71": 1}},
-	{name: "an agent that has forgotten the messageId and keeps the history", flags: []string{"--retention=1s"}, work: conversation,
-		want: map[string]outcome{"reconcile": found, "approve": found, "revise": found}},
-	{name: "an agent that has forgotten the messageId, with notAfter", flags: []string{"--retention=1s", "--history=false"}, work: single,
-		edit: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &past },
-		want: map[string]outcome{"reconcile": {v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown, ""}}},
-	{name: "an agent that only keeps the history, with notAfter", flags: []string{"--dedup=false"}, work: single,
-		edit: func(d *v1alpha1.DelegationSpec) { d.NotAfter = &past },
-		want: map[string]outcome{"reconcile": found}},
-	{
-		name:  "an agent that lists a task without history in the generated context",
-		flags: []string{"--dedup=false", "--history=false"},
-		work:  single,
-		want:  map[string]outcome{"reconcile": {v1alpha1.PhaseUndelivered, v1alpha1.ReasonEarlierDeliveryUnknown, ""}},
-	},
-	// What the guide warns of.
-	{name: "an agent that knows nothing any more, without notAfter", flags: []string{"--dedup=false", "--history=false"}, work: inOwnContext,
-		want: map[string]outcome{"reconcile": sentAgain}, received: map[string]int{"m-71": 1}, more: 1},
-	{name: "a manifest without messageId", work: withoutMessageID,
-		want: map[string]outcome{"reconcile": sentAgain}, more: 1},
+// site is the namespace, the agent and the repository of one rebuild.
+type site struct {
+	rebuild
+	space *harness.Space
+	agent *harness.Agent
+	git   *repository
+	// before is the agent's ledger when the first cluster is lost.
+	before map[string]harness.Record
 }
 
-// Rebuild from Git: etcd is gone, the manifests are applied to an empty cluster. With a deduplicating agent and with one that
-// only keeps history, the tasks at the agent are the same before and after, by count and by id.
-func TestRebuildFromGit(t *testing.T) {
-	t.Parallel()
-	c := newOwnedCluster(t)
-	type site struct {
-		rebuild
-		agent  *harness.Agent
-		git    *repository
-		before map[string]harness.Record
-	}
-	sites := make([]*site, 0, len(rebuilds))
-	spaces := make([]*harness.Space, 0, len(rebuilds))
-	for _, r := range rebuilds {
-		s := c.Space(t)
-		x := &site{rebuild: r, agent: harness.StartAgent(t, r.flags...), git: newRepository(t)}
-		// The retention of the card is in force; the time an attempt may take has to be below it.
-		x.git.commit(append(r.work(s), s.RemoteAgent(x.agent.URL).AttemptTimeout(shortAttempt).Build())...)
-		x.git.apply(s)
-		sites, spaces = append(sites, x), append(spaces, s)
-	}
-	manager := spaces[0].StartManager("--namespaces", "")
-	for i, x := range sites {
-		if _, hasReply := x.want["approve"]; hasReply {
-			x.git.commit(approval(spaces[i]))
-			x.git.apply(spaces[i])
-		}
-		for name := range x.want {
-			spaces[i].AwaitPhase(name, v1alpha1.PhaseCompleted)
-		}
-		if x.edit != nil {
-			d := x.work(spaces[i])[0].(*v1alpha1.Delegation)
-			x.edit(&d.Spec)
-			x.git.commit(d)
-			x.git.apply(spaces[i])
-		}
-		x.before = x.agent.Ledger()
-	}
-	manager.Stop()
-	c.rebuild()
-	for i, x := range sites {
-		// The namespace keeps its name, because a generated contextId derives from that name.
-		name := spaces[i].Namespace
-		spaces[i] = c.Space(t)
-		spaces[i].Kubectl("create", "namespace", name)
-		spaces[i].Namespace = name
-		x.git.apply(spaces[i])
-	}
-	spaces[0].StartManager("--namespaces", "")
-	for i, x := range sites {
-		t.Run(x.name, func(t *testing.T) {
-			s := spaces[i].In(t)
-			for name, want := range x.want {
-				d := s.AwaitWithin(time.Minute, name, "to settle", settled)
-				if got := (outcome{d.Status.Phase, d.Status.Reason(), d.Status.RecoveredBy}); got != want {
-					t.Errorf("%s: %+v; want %+v: %s", name, got, want, harness.Describe(d))
-				}
-			}
-			requireLedger(t, x.before, x.agent.Ledger(), x.received, x.more)
-		})
-	}
-}
-
-// requireLedger compares what the agent saw before and after: the same tasks of the same messages, and no message again but
-// where it is said.
-func requireLedger(t *testing.T, before, after map[string]harness.Record, received map[string]int, more int) {
+func newSite(t *testing.T, s *harness.Space, tc rebuild) *site {
 	t.Helper()
-	made := 0
-	for id, now := range after {
-		was := before[id]
-		made += now.Accepted - was.Accepted
-		if more == 0 && !slices.Equal(was.TaskIDs, now.TaskIDs) {
-			t.Errorf("message %s: tasks %q before and %q after", id, was.TaskIDs, now.TaskIDs)
+	agent := harness.StartAgent(t, tc.agentFlags...)
+	git := newRepository(t)
+
+	// The card's retention applies, and an attempt has to be shorter.
+	git.commit(append(tc.work(s), s.RemoteAgent(agent.URL).AttemptTimeout(shortAttempt).Build())...)
+	git.apply(s)
+
+	return &site{rebuild: tc, space: s, agent: agent, git: git}
+}
+
+// finishWork completes all Delegations in the first cluster.
+func (s *site) finishWork() {
+	if _, hasReply := s.want["approve"]; hasReply {
+		s.git.commit(approval(s.space))
+		s.git.apply(s.space)
+	}
+	for name := range s.want {
+		s.space.AwaitPhase(name, v1alpha1.PhaseCompleted)
+	}
+
+	if s.edit != nil {
+		d := s.work(s.space)[0].(*v1alpha1.Delegation)
+		s.edit(&d.Spec)
+		s.git.commit(d)
+		s.git.apply(s.space)
+	}
+
+	s.before = s.agent.Ledger()
+}
+
+// moveTo applies the repository to another cluster. The namespace keeps its name, because a generated contextId derives
+// from that name.
+func (s *site) moveTo(space *harness.Space) {
+	space.Kubectl("create", "namespace", s.space.Namespace)
+	space.Namespace = s.space.Namespace
+	s.space = space
+
+	s.git.apply(space)
+}
+
+// requireLedger checks what the agent has received from the new cluster.
+func (s *site) requireLedger(t *testing.T) {
+	t.Helper()
+	newTasks := 0
+	for id, now := range s.agent.Ledger() {
+		was, isKnown := s.before[id]
+		newTasks += now.Accepted - was.Accepted
+
+		if s.wantNewTasks == 0 && !slices.Equal(was.TaskIDs, now.TaskIDs) {
+			t.Errorf("message %s has the tasks %q; want %q as before", id, now.TaskIDs, was.TaskIDs)
 		}
-		if _, known := before[id]; known && now.Received-was.Received != received[id] {
-			t.Errorf("message %s came %d times more; want %d", id, now.Received-was.Received, received[id])
+		if received := now.Received - was.Received; isKnown && received != s.wantReceived[id] {
+			t.Errorf("message %s came %d times more; want %d", id, received, s.wantReceived[id])
 		}
 		if now.Bodies > 1 {
-			t.Errorf("%s", now)
+			t.Errorf("%s; want one body", now)
 		}
 	}
-	if made != more {
-		t.Errorf("%d further tasks; want %d", made, more)
-	}
-}
 
-// A running task is found as well, and followed to its end.
-func TestRebuildWhileATaskRuns(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--dedup=false", "--delay=10m")
-	git := newRepository(t)
-	git.commit(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("reconcile").MessageID("m-71").Build())
-	git.apply(s)
-	manager := s.StartManager()
-	first := s.Await("reconcile", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
-	manager.Kill()
-	before := tasks(agent)
-	wipe(t, s, first)
-	git.apply(s)
-	s.StartManager()
-	again := s.Await("reconcile", "to be found", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
-	if again.UID == first.UID || again.Status.TaskID != first.Status.TaskID || again.Status.RecoveredBy != v1alpha1.RecoveredByLookup {
-		t.Errorf("%s", harness.Describe(again))
+	if newTasks != s.wantNewTasks {
+		t.Errorf("%d further tasks; want %d", newTasks, s.wantNewTasks)
 	}
-	requireTasks(t, agent, before)
-	agent.CancelTask(first.Status.TaskID)
-	s.AwaitPhase("reconcile", v1alpha1.PhaseCanceled)
 }

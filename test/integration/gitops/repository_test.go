@@ -4,23 +4,17 @@
 package gitops
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/tools/clientcmd"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/yaml"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/test/util/controlplane"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
-	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
 // repository is a directory of manifests, as Git has them: without a status and without what the operator wrote.
@@ -71,6 +65,7 @@ func manifest(t *testing.T, o client.Object) map[string]any {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var content struct {
 		APIVersion string         `json:"apiVersion"`
 		Kind       string         `json:"kind"`
@@ -79,6 +74,7 @@ func manifest(t *testing.T, o client.Object) map[string]any {
 	if err := yaml.Unmarshal(longForm.ReplaceAll(text, []byte(": $1$2\n")), &content); err != nil {
 		t.Fatal(err)
 	}
+
 	metadata := metav1.ObjectMeta{Name: o.GetName(), Annotations: o.GetAnnotations()}
 	return map[string]any{"apiVersion": content.APIVersion, "kind": content.Kind, "metadata": metadata, "spec": content.Spec}
 }
@@ -87,85 +83,4 @@ func manifest(t *testing.T, o client.Object) map[string]any {
 func (r *repository) apply(s *harness.Space) string {
 	r.t.Helper()
 	return s.Kubectl("apply", "--server-side", "--field-manager=gitops", "-f", r.dir)
-}
-
-// ownedCluster is a control plane of one test, which can lose its etcd.
-type ownedCluster struct {
-	*harness.Cluster
-	t       *testing.T
-	options controlplane.Options
-}
-
-func newOwnedCluster(t *testing.T) *ownedCluster {
-	t.Helper()
-	c := &ownedCluster{t: t}
-	t.Cleanup(func() { c.down(context.WithoutCancel(t.Context())) })
-	c.rebuild()
-	return c
-}
-
-// rebuild brings up a control plane without any object, in place of the one that was there.
-func (c *ownedCluster) rebuild() {
-	c.t.Helper()
-	c.down(c.t.Context())
-	dir := c.t.TempDir()
-	c.options = controlplane.Options{
-		StateDir:       dir,
-		Assets:         testenv.AssetsWithControllers(c.t),
-		Kubeconfig:     filepath.Join(dir, "kubeconfig"),
-		ExitWithCaller: true,
-		UnsafeNoFsync:  true,
-		Out:            c.t.Output(),
-	}
-	if err := controlplane.Up(c.t.Context(), c.options); err != nil {
-		c.t.Fatal(err)
-	}
-	config, err := clientcmd.BuildConfigFromFlags("", c.options.Kubeconfig)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.Cluster = harness.NewCluster(config)
-}
-
-func (c *ownedCluster) down(ctx context.Context) {
-	if c.options.StateDir == "" {
-		return
-	}
-	if err := controlplane.Down(ctx, c.options); err != nil {
-		c.t.Error(err)
-	}
-	c.options.StateDir = ""
-}
-
-// tasks is what the agent has made of each message.
-func tasks(agent *harness.Agent) map[string][]string {
-	out := map[string][]string{}
-	for id, r := range agent.Ledger() {
-		out[id] = r.TaskIDs
-	}
-	return out
-}
-
-// requireTasks requires the agent to have the very tasks that it had before, and each message with one body.
-func requireTasks(t *testing.T, agent *harness.Agent, before map[string][]string) {
-	t.Helper()
-	if diff := cmp.Diff(before, tasks(agent)); diff != "" {
-		t.Errorf("the agent's tasks, -before +after:\n%s", diff)
-	}
-	for _, r := range agent.Ledger() {
-		if r.Bodies > 1 {
-			t.Errorf("%s", r)
-		}
-	}
-}
-
-func settled(d *v1alpha1.Delegation) bool {
-	return (d.Status.Phase.Finished() || d.Status.Phase == v1alpha1.PhaseUnknown) && d.Status.ObservedGeneration == d.Generation
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -16,24 +16,30 @@ import (
 // A schedule is healthy while it needs no user.
 func TestHealthOfASchedule(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		reason  v1alpha1.Reason
-		argo    string
-		kstatus status.Status
+	const generation = 2
+	tests := map[v1alpha1.Reason]struct {
+		suspend     bool
+		wantArgo    string
+		wantKstatus status.Status
 	}{
-		{v1alpha1.ReasonScheduled, healthy, status.CurrentStatus},
-		{v1alpha1.ReasonRunAsks, healthy, status.CurrentStatus},
-		{v1alpha1.ReasonScheduleSuspended, suspended, status.CurrentStatus},
-		{v1alpha1.ReasonWriteRefused, progressing, status.InProgressStatus},
-		{v1alpha1.ReasonRunBlocked, degraded, status.FailedStatus},
-	} {
-		t.Run(string(c.reason), func(t *testing.T) {
-			s := &v1alpha1.DelegationSchedule{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "s", Generation: 2}}
-			s.Spec.Suspend, s.Status.ObservedGeneration = c.reason == v1alpha1.ReasonScheduleSuspended, 2
-			conditions.Writer{Conditions: &s.Status.Conditions, Generation: 2}.Report(c.reason, "the details")
-			requireHealth(t, "DelegationSchedule", s, c.argo, c.kstatus)
-			s.Generation++
-			requireHealth(t, "DelegationSchedule", s, progressing, status.InProgressStatus)
+		v1alpha1.ReasonScheduled:         {wantArgo: healthy, wantKstatus: status.CurrentStatus},
+		v1alpha1.ReasonRunAsks:           {wantArgo: healthy, wantKstatus: status.CurrentStatus},
+		v1alpha1.ReasonScheduleSuspended: {suspend: true, wantArgo: suspended, wantKstatus: status.CurrentStatus},
+		v1alpha1.ReasonWriteRefused:      {wantArgo: progressing, wantKstatus: status.InProgressStatus},
+		v1alpha1.ReasonRunBlocked:        {wantArgo: degraded, wantKstatus: status.FailedStatus},
+	}
+	for reason, tc := range tests {
+		t.Run(string(reason), func(t *testing.T) {
+			schedule := &v1alpha1.DelegationSchedule{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "s", Generation: generation}}
+			schedule.Spec.Suspend = tc.suspend
+			schedule.Status.ObservedGeneration = generation
+			conditions.Writer{Conditions: &schedule.Status.Conditions, Generation: generation}.Report(reason, "the details")
+
+			requireHealth(t, "DelegationSchedule", schedule, tc.wantArgo, tc.wantKstatus)
+
+			// An edit makes the status stale.
+			schedule.Generation++
+			requireHealth(t, "DelegationSchedule", schedule, progressing, status.InProgressStatus)
 		})
 	}
 }

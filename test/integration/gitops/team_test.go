@@ -21,20 +21,31 @@ type team struct {
 	t     *testing.T
 	agent *harness.ScriptedAgent
 	// root is the repository. agents and jobs are directories in it.
-	root         string
-	agents, jobs *repository
+	root   string
+	agents *repository
+	jobs   *repository
 	// sync has the tool apply the repository, and returns the tool's error.
 	sync func() error
 }
 
 // newTeam starts a manager and an agent, and commits the RemoteAgent into a directory of a new repository.
 func newTeam(t *testing.T, s *harness.Space, agentsDirectory string) *team {
-	tm := &team{Space: s, t: t, agent: harness.StartScriptedAgent(t, harness.Switches{}), root: t.TempDir()}
-	tm.agents, tm.jobs = &repository{t, filepath.Join(tm.root, agentsDirectory)}, &repository{t, filepath.Join(tm.root, "delegations")}
+	t.Helper()
+	root := t.TempDir()
+	tm := &team{
+		Space:  s,
+		t:      t,
+		agent:  harness.StartScriptedAgent(t, harness.Switches{}),
+		root:   root,
+		agents: &repository{t: t, dir: filepath.Join(root, agentsDirectory)},
+		jobs:   &repository{t: t, dir: filepath.Join(root, "delegations")},
+	}
 	must(t, os.MkdirAll(tm.agents.dir, 0o700))
 	must(t, os.MkdirAll(tm.jobs.dir, 0o700))
+
 	tm.agents.commit(s.RemoteAgent(tm.agent.URL).Build())
 	s.StartManager()
+
 	return tm
 }
 
@@ -60,6 +71,7 @@ func (tm *team) mergeReply(job string, flags ...string) {
 	if ran.Code != 0 {
 		tm.t.Fatal(ran.Output)
 	}
+
 	must(tm.t, os.WriteFile(filepath.Join(tm.jobs.dir, "reply.yaml"), []byte(ran.Stdout), 0o600))
 	tm.merge()
 	tm.AwaitPhase(job, v1alpha1.PhaseCompleted)
@@ -78,7 +90,9 @@ func applyExample(t *testing.T, s *harness.Space, file string, replace ...string
 	t.Helper()
 	cmd := s.Command("bash", "-c", "kubectl apply -f -")
 	cmd.Stdin = strings.NewReader(strings.NewReplacer(replace...).Replace(readFile(t, "examples/gitops/"+file)))
-	if out, err := cmd.CombinedOutput(); err != nil {
+
+	out, err := cmd.CombinedOutput()
+	if err != nil {
 		t.Fatalf("%s: %v: %s", file, err, out)
 	}
 }
@@ -108,10 +122,12 @@ func (tm *team) renameManifests(policy v1alpha1.DeletionPolicy) []*v1alpha1.Dele
 	tm.merge(jobs...)
 	tm.AwaitPhase("running", v1alpha1.PhaseWorking)
 	tm.AwaitPhase("finished", v1alpha1.PhaseCompleted)
+
 	for _, d := range jobs {
 		d.Spec.DeletionPolicy = policy
 	}
 	tm.merge(jobs...)
+
 	for _, d := range jobs {
 		tm.jobs.remove(d)
 		d.Name += "-2026"
@@ -126,6 +142,7 @@ func renameWithOrphanFirst(tm *team) {
 	tm.renameManifests(v1alpha1.DeletionOrphan)
 	tm.AwaitPhase("finished-2026", v1alpha1.PhaseCompleted)
 	tm.AwaitPhase("running-2026", v1alpha1.PhaseWorking)
+
 	tm.agent.Release("running")
 	tm.AwaitPhase("running-2026", v1alpha1.PhaseCompleted)
 	tm.requireOneTask("running", a2a.TaskStateCompleted)
@@ -134,24 +151,56 @@ func renameWithOrphanFirst(tm *team) {
 
 // renameAndFollowAdvice renames without precautions, and then does what the conditions say.
 func renameAndFollowAdvice(tm *team) {
-	isDecided := func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" || d.Status.Phase.Finished() }
-	for _, d := range tm.renameManifests(v1alpha1.DeletionCancel) {
-		if harness.HasReason(tm.Await(d.Name, "to be decided", isDecided), v1alpha1.ReasonMessageIDInUse, "with the same messageId") {
-			tm.Kubectl("delete", "delegation", d.Name)
+	isDecided := func(d *v1alpha1.Delegation) bool { return hasTask(d) || d.Status.Phase.Finished() }
+
+	for _, job := range tm.renameManifests(v1alpha1.DeletionCancel) {
+		d := tm.Await(job.Name, "to be decided", isDecided)
+		if harness.HasReason(d, v1alpha1.ReasonMessageIDInUse, "with the same messageId") {
+			tm.Kubectl("delete", "delegation", job.Name)
 			tm.merge()
 		}
-		tm.Await(d.Name, "to find its task", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
+		tm.Await(job.Name, "to find its task", hasTask)
 	}
+
 	tm.agent.RequireTasks("running", "m-running")
 	tm.requireOneTask("finished", a2a.TaskStateCompleted)
+}
+
+// refuseTimeToLive tries a TTL for the job, which the tool would undo, and then one for its results.
+func refuseTimeToLive(tm *team) {
+	d := tm.newJob("pay", "")
+	d.Spec.TTLSecondsAfterFinished = new(int32(1))
+	tm.jobs.commit(d)
+	tm.requireSyncError("spec.output.ttlSecondsAfterFinished")
+
+	d.Spec.TTLSecondsAfterFinished = nil
+	d.Spec.Output.TTLSecondsAfterFinished = new(int32(1))
+	tm.merge(d)
+	tm.Await("pay", "to lose its results", func(d *v1alpha1.Delegation) bool {
+		return len(d.Status.Artifacts) > 0 && d.Status.Artifacts[0].Expired
+	})
+
+	tm.merge()
+	tm.requireOneTask("pay", a2a.TaskStateCompleted)
+}
+
+// requireSyncError requires the tool to fail to apply the repository.
+func (tm *team) requireSyncError(want string) {
+	tm.t.Helper()
+	err := tm.sync()
+	if err == nil || !strings.Contains(err.Error(), want) {
+		tm.t.Errorf("the sync ended with %v; want an error with %q", err, want)
+	}
 }
 
 // requireJobsOutlive removes the operator, and requires the CRDs and a running job to stay.
 func (tm *team) requireJobsOutlive(removeOperator func()) {
 	tm.merge(tm.newJob("long", "hold"))
 	tm.AwaitPhase("long", v1alpha1.PhaseWorking)
+
 	removeOperator()
 	tm.Kubectl("wait", "--for=delete", "--namespace="+harness.OperatorNamespace, "deployment/delegation-operator-controller-manager")
+
 	for _, object := range []string{
 		"crd/delegations.a2a.delegation.dev",
 		"crd/remoteagents.a2a.delegation.dev",
