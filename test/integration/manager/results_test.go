@@ -8,14 +8,12 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"encoding/base64"
-	"encoding/json"
 	"fmt"
 	"io/fs"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -25,10 +23,6 @@ import (
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
-	admissionv1 "k8s.io/api/admissionregistration/v1"
-	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
@@ -36,167 +30,114 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// resultAgent works on one task until finish is called. Then the task has the members that result returns.
-type resultAgent struct {
-	url    string
-	finish func()
-}
-
-func startResultAgent(t *testing.T, result func() string) resultAgent {
-	t.Helper()
-	var isFinished atomic.Bool
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var call struct{ ID, Method string }
-		if json.NewDecoder(r.Body).Decode(&call) != nil {
-			w.WriteHeader(http.StatusBadRequest)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		if call.Method == "ListTasks" {
-			_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%q,"result":{"tasks":[]}}`, call.ID)
-			return
-		}
-		task := `"status":{"state":"TASK_STATE_WORKING"}`
-		if isFinished.Load() {
-			task = result()
-		}
-		task = `{"id":"t-1","contextId":"c-1",` + task + `}`
-		if call.Method == "SendMessage" {
-			task = `{"task":` + task + `}`
-		}
-		_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%q,"result":%s}`, call.ID, task)
-	}))
-	t.Cleanup(server.Close)
-	return resultAgent{url: server.URL, finish: func() { isFinished.Store(true) }}
-}
-
-// completedWith returns the members of a completed task with one artifact per part, which is named like its file.
-func completedWith(parts ...string) func() string {
-	return func() string {
-		var artifacts []string
-		for i, part := range parts {
-			artifacts = append(artifacts, fmt.Sprintf(`{"artifactId":"a-%d","name":"part-%d","parts":[%s]}`, i, i, part))
-		}
-		return `"status":{"state":"TASK_STATE_COMPLETED"},"artifacts":[` + strings.Join(artifacts, ",") + `]`
-	}
-}
-
-func textPart(n int) string {
-	return fmt.Sprintf(`{"text":%q}`, strings.Repeat("all paid ", n/9+1)[:n])
-}
-
-func filePart(n int, letter string) string {
-	content := base64.StdEncoding.EncodeToString([]byte(strings.Repeat(letter+"\x00", n/2)))
-	return fmt.Sprintf(`{"raw":%q,"mediaType":"application/zip"}`, content)
-}
-
-func repeatPart(n int, part string) []string {
-	var parts []string
-	for range n {
-		parts = append(parts, part)
-	}
-	return parts
-}
-
-func tinyContent(i int) []byte { return []byte{0, byte(i >> 8), byte(i)} }
-
-// tinyFiles returns a completed task with n different files in one artifact.
-func tinyFiles(n int) func() string {
-	return func() string {
-		var parts []string
-		for i := range n {
-			parts = append(parts, fmt.Sprintf(`{"raw":%q,"filename":"%d"}`, base64.StdEncoding.EncodeToString(tinyContent(i)), i))
-		}
-		return `"status":{"state":"TASK_STATE_COMPLETED"},"artifacts":[{"artifactId":"scans","parts":[` + strings.Join(parts, ",") + `]}]`
-	}
-}
-
 // The operator stores each result or marks it as missing. The plugin checks each file against its digest.
 func TestResults(t *testing.T) {
 	t.Parallel()
-	const mib = 1 << 20
-	for _, c := range []struct {
-		name   string
-		result func() string
+	const (
+		kib = 1 << 10
+		mib = 1 << 20
+	)
+	tests := map[string]struct {
+		result        func() string
+		secondManager bool
 		// meanwhile happens while the agent works.
 		meanwhile func(t *testing.T, s *harness.Space)
-		managers  int
-		// complete is how many results can be saved, missing how many are marked or aren't listed.
-		complete, missing int
-		// message is in status.omittedArtifacts.
-		message string
+		wantSaved int
+		// wantMissing is how many results are marked as truncated or aren't listed.
+		wantMissing int
+		// wantMessage is in status.omittedArtifacts.
+		wantMessage string
 	}{
-		{name: "500 parts", result: completedWith(repeatPart(500, textPart(50))...), complete: 500},
-		{name: "a part with metadata", result: completedWith(`{"text":"Paid.","metadata":{"cost":1}}`), complete: 2},
-		{name: "1 MiB of text", result: completedWith(textPart(mib)), complete: 1},
-		{name: "3 MiB of files", result: completedWith(filePart(mib, "a"), filePart(mib, "b"), filePart(mib, "c")), complete: 3},
-		{
-			name: "5 MiB of files",
-			result: completedWith(filePart(mib, "a"), filePart(mib, "b"),
-				filePart(mib, "c"), filePart(mib, "d"), filePart(mib, "e")),
-			complete: 3,
-			missing:  2,
-			message:  "too large",
+		"500 parts are stored": {
+			result:    completedWith(slices.Repeat([]string{textPart(50)}, 500)...),
+			wantSaved: 500,
 		},
-		{name: "the final message", result: func() string {
-			return `"status":{"state":"TASK_STATE_COMPLETED","message":{"messageId":"m","role":"ROLE_AGENT","parts":[` + textPart(300<<10) + `]}}`
-		}, complete: 1},
-		{
-			name:      "a quota of no ConfigMap",
-			result:    completedWith(textPart(10), textPart(50<<10), filePart(5<<10, "a")),
-			meanwhile: limitConfigMaps(0),
-			complete:  2,
-			missing:   1,
-			message:   "exceeded quota",
+		"the metadata of a part is a result of its own": {
+			result:    completedWith(`{"text":"Paid.","metadata":{"cost":1}}`),
+			wantSaved: 2,
 		},
-		{
-			name:      "a quota of one ConfigMap",
-			result:    completedWith(textPart(10), filePart(600<<10, "a"), filePart(600<<10, "b")),
-			meanwhile: limitConfigMaps(1),
-			complete:  2,
-			missing:   1,
-			message:   "exceeded quota",
+		"1 MiB of text is stored": {
+			result:    completedWith(textPart(mib)),
+			wantSaved: 1,
 		},
-		{name: "a policy against ConfigMaps", result: completedWith(textPart(10), filePart(600<<10, "a")), meanwhile: forbidConfigMaps,
-			complete: 1, missing: 1, message: "an owner's label"},
-		{name: "a namespace that is being deleted", result: completedWith(textPart(10), filePart(600<<10, "a")), meanwhile: deleteNamespace,
-			complete: 1, missing: 1, message: "being terminated"},
-		{name: "two managers", result: differing(), managers: 2, complete: 3},
-	} {
-		t.Run(c.name, func(t *testing.T) {
+		"3 MiB of files are stored": {
+			result:    completedWith(filePart(mib, "a"), filePart(mib, "b"), filePart(mib, "c")),
+			wantSaved: 3,
+		},
+		"files beyond 3 MiB are missing": {
+			result:      completedWith(filePart(mib, "a"), filePart(mib, "b"), filePart(mib, "c"), filePart(mib, "d"), filePart(mib, "e")),
+			wantSaved:   3,
+			wantMissing: 2,
+			wantMessage: "too large",
+		},
+		"the final message is a result": {
+			result:    completedWithMessage(textPart(300 * kib)),
+			wantSaved: 1,
+		},
+		"a quota of no ConfigMap leaves what fits into the status": {
+			result:      completedWith(textPart(10), textPart(50*kib), filePart(5*kib, "a")),
+			meanwhile:   limitConfigMaps(0),
+			wantSaved:   2,
+			wantMissing: 1,
+			wantMessage: "exceeded quota",
+		},
+		"a quota of one ConfigMap leaves one large file": {
+			result:      completedWith(textPart(10), filePart(600*kib, "a"), filePart(600*kib, "b")),
+			meanwhile:   limitConfigMaps(1),
+			wantSaved:   2,
+			wantMissing: 1,
+			wantMessage: "exceeded quota",
+		},
+		"a policy against ConfigMaps is quoted for the missing file": {
+			result:      completedWith(textPart(10), filePart(600*kib, "a")),
+			meanwhile:   forbidConfigMaps,
+			wantSaved:   1,
+			wantMissing: 1,
+			wantMessage: "an owner's label",
+		},
+		"a namespace that is being deleted takes no large file": {
+			result:      completedWith(textPart(10), filePart(600*kib, "a")),
+			meanwhile:   deleteNamespace,
+			wantSaved:   1,
+			wantMissing: 1,
+			wantMessage: "being terminated",
+		},
+		"two managers that see different results store one of them": {
+			result:        completedWithChangingFiles(),
+			secondManager: true,
+			wantSaved:     3,
+		},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := cluster.Space(t)
-			agent := startResultAgent(t, c.result)
-			for range max(c.managers, 1) {
+			agent := startResultAgent(t, tc.result)
+			s.StartManager()
+			if tc.secondManager {
 				s.StartManager()
 			}
 			s.Create(s.RemoteAgent(agent.url).Endpoint(agent.url).Build(), s.Delegation("d").Build())
 			s.AwaitPhase("d", v1alpha1.PhaseWorking)
-			if c.meanwhile != nil {
-				c.meanwhile(t, s)
+			if tc.meanwhile != nil {
+				tc.meanwhile(t, s)
 			}
+
 			agent.finish()
-			d := s.AwaitPhase("d", v1alpha1.PhaseCompleted)
+
+			requireOmittedResults(t, s.AwaitPhase("d", v1alpha1.PhaseCompleted), tc.wantMissing, tc.wantMessage)
+
 			dir := filepath.Join(t.TempDir(), "results")
 			saved := s.Plugin("", "artifacts", "d", "--save", dir)
-			files, err := os.ReadDir(dir)
-			if err != nil {
-				t.Fatal(err)
+			if n := countSavedFiles(t, dir); n != tc.wantSaved {
+				t.Errorf("%d files are saved; want %d:\n%.2000s", n, tc.wantSaved, saved.Stderr)
 			}
-			omitted := v1alpha1.OmittedArtifacts{}
-			if d.Status.OmittedArtifacts != nil {
-				omitted = *d.Status.OmittedArtifacts
-			}
-			if len(files) != c.complete || int(omitted.Truncated)+int(omitted.Unlisted) != c.missing ||
-				!strings.Contains(omitted.Message, c.message) {
-				t.Errorf("%d files are saved, want %d; omitted: %+v, want %d\n%.2000s", len(files), c.complete, omitted, c.missing, saved.Stderr)
-			}
-			if c.missing == 0 {
-				return
-			}
-			fetched := s.Plugin("", "artifacts", "d", "--from-agent", "--yes", "--save", dir, "--overwrite")
-			if files, _ = os.ReadDir(dir); fetched.Code != 0 || len(files) != c.complete+c.missing {
-				t.Errorf("%d files came from the agent, want %d: %+v", len(files), c.complete+c.missing, fetched)
+
+			if tc.wantMissing > 0 {
+				requirePluginSucceeds(t, s, "artifacts", "d", "--from-agent", "--yes", "--save", dir, "--overwrite")
+				if n := countSavedFiles(t, dir); n != tc.wantSaved+tc.wantMissing {
+					t.Errorf("%d files came from the agent; want %d", n, tc.wantSaved+tc.wantMissing)
+				}
 			}
 		})
 	}
@@ -205,110 +146,40 @@ func TestResults(t *testing.T) {
 // The status lists the first parts and more.zip, which has all others. The plugin saves it like any other result.
 func TestPartsThatTheStatusCannotListAreOneZipFile(t *testing.T) {
 	t.Parallel()
-	for _, n := range []int{1001, 30_000} {
-		t.Run(fmt.Sprint(n, " parts"), func(t *testing.T) {
+	for _, parts := range []int{1001, 30_000} {
+		t.Run(fmt.Sprint(parts, " parts"), func(t *testing.T) {
 			t.Parallel()
 			s := cluster.Space(t)
-			agent := startResultAgent(t, tinyFiles(n))
+			agent := startResultAgent(t, completedWithTinyFiles(parts))
 			agent.finish()
 			s.StartManager()
+
 			s.Create(s.RemoteAgent(agent.url).Endpoint(agent.url).Build(), s.Delegation("d").Build())
-			got := s.AwaitPhase("d", v1alpha1.PhaseCompleted).Status
-			listed := len(got.Artifacts) - 1
-			if listed < 1 || got.Artifacts[listed].Name != "more.zip" || got.OmittedArtifacts != nil {
-				t.Fatalf("%d entries, omitted: %+v; want some parts, more.zip, and nothing omitted", listed+1, got.OmittedArtifacts)
+
+			status := s.AwaitPhase("d", v1alpha1.PhaseCompleted).Status
+			listed := len(status.Artifacts) - 1
+			if listed < 1 || status.Artifacts[listed].Name != "more.zip" {
+				t.Fatalf("the %d results are %.500v; want some parts, and then more.zip", len(status.Artifacts), status.Artifacts)
 			}
+			if status.OmittedArtifacts != nil {
+				t.Fatalf("omittedArtifacts = %+v; want none", status.OmittedArtifacts)
+			}
+
 			dir := t.TempDir()
-			if saved := s.Plugin("", "artifacts", "d", "--save", dir); saved.Code != 0 {
-				t.Fatalf("exit code %d: %.2000s", saved.Code, saved.Stderr)
-			}
+			requirePluginSucceeds(t, s, "artifacts", "d", "--save", dir)
 			archive, err := zip.OpenReader(filepath.Join(dir, "more.zip"))
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer func() { _ = archive.Close() }()
-			if listed+len(archive.File) != n {
-				t.Errorf("%d parts are listed and %d are in more.zip; want %d together", listed, len(archive.File), n)
+
+			if listed+len(archive.File) != parts {
+				t.Errorf("%d parts are listed and %d are in more.zip; want %d together", listed, len(archive.File), parts)
 			}
-			for i := range n {
-				from := os.DirFS(dir)
-				if i >= listed {
-					from = archive
-				}
-				if content, err := fs.ReadFile(from, strconv.Itoa(i)); err != nil || !bytes.Equal(content, tinyContent(i)) {
-					t.Fatalf("part %d is %q (%v); want %q", i, content, err, tinyContent(i))
-				}
-			}
+			requireTinyFiles(t, os.DirFS(dir), 0, listed)
+			requireTinyFiles(t, archive, listed, parts)
 		})
 	}
-}
-
-// differing returns different results on each call.
-func differing() func() string {
-	var calls atomic.Int32
-	return func() string {
-		letter := string('a' + calls.Add(1)%26)
-		return completedWith(filePart(700<<10, letter), filePart(600<<10, letter+letter), textPart(10))()
-	}
-}
-
-// limitConfigMaps sets a quota of ConfigMaps.
-func limitConfigMaps(limit int64) func(*testing.T, *harness.Space) {
-	return func(_ *testing.T, s *harness.Space) { s.SetQuota("configmaps", limit, s.ConfigMap("probe", nil)) }
-}
-
-// forbidConfigMaps has a policy refuse ConfigMaps in a namespace, with the status that policies use by default: Invalid.
-func forbidConfigMaps(t *testing.T, s *harness.Space) {
-	t.Helper()
-	enforcePolicy(t, s, "false", "configmaps")
-}
-
-// enforcePolicy has a policy check new objects in a namespace. The expression has to refuse an empty ConfigMap.
-func enforcePolicy(t *testing.T, s *harness.Space, expression string, resources ...string) {
-	t.Helper()
-	policy := &admissionv1.ValidatingAdmissionPolicy{}
-	policy.Name = "company-rule." + s.Namespace
-	rule := admissionv1.NamedRuleWithOperations{}
-	rule.Operations = []admissionv1.OperationType{admissionv1.Create}
-	rule.APIGroups, rule.APIVersions, rule.Resources = []string{"*"}, []string{"*"}, resources
-	policy.Spec.MatchConstraints = &admissionv1.MatchResources{ResourceRules: []admissionv1.NamedRuleWithOperations{rule}}
-	policy.Spec.Validations = []admissionv1.Validation{{Expression: expression, Message: "no ConfigMaps without an owner's label"}}
-	binding := &admissionv1.ValidatingAdmissionPolicyBinding{}
-	binding.Name, binding.Spec.PolicyName = policy.Name, policy.Name
-	binding.Spec.ValidationActions = []admissionv1.ValidationAction{admissionv1.Deny}
-	binding.Spec.MatchResources = &admissionv1.MatchResources{NamespaceSelector: &metav1.LabelSelector{
-		MatchLabels: map[string]string{corev1.LabelMetadataName: s.Namespace},
-	}}
-	s.Create(policy, binding)
-	t.Cleanup(func() {
-		for _, o := range []client.Object{binding, policy} {
-			if err := s.Client.Delete(context.Background(), o); err != nil {
-				t.Error(err)
-			}
-		}
-	})
-	probe := &corev1.ConfigMap{}
-	probe.Namespace, probe.GenerateName = s.Namespace, "probe-"
-	harness.Eventually(t, harness.Patience, "the policy to be in force", func(ctx context.Context) (bool, string) {
-		err := s.Client.Create(ctx, probe.DeepCopy())
-		return apierrors.IsInvalid(err), fmt.Sprint(err)
-	})
-}
-
-// deleteNamespace leaves the namespace Terminating: no namespace controller runs.
-func deleteNamespace(t *testing.T, s *harness.Space) {
-	t.Helper()
-	ns := &corev1.Namespace{}
-	ns.Name = s.Namespace
-	if err := s.Client.Delete(t.Context(), ns); err != nil {
-		t.Fatal(err)
-	}
-	probe := &corev1.ConfigMap{}
-	probe.Namespace, probe.GenerateName = s.Namespace, "probe-"
-	harness.Eventually(t, harness.Patience, "the namespace to take nothing new", func(ctx context.Context) (bool, string) {
-		err := s.Client.Create(ctx, probe.DeepCopy())
-		return apierrors.IsForbidden(err), fmt.Sprint(err)
-	})
 }
 
 // A result of 20 MiB ends a task over each binding. The manager needs memory for one such response at a time.
@@ -321,7 +192,7 @@ func TestLargeResults(t *testing.T) {
 		// maxGrowth is how much more memory the manager may take: about 120 MiB, and room for a late garbage collection.
 		maxGrowth = 200 << 20
 	)
-	content := strings.Repeat("all paid ", size/9+1)[:size]
+	content := resultText(size)
 	complete := func(call *a2asrv.ExecutorContext) a2a.Event {
 		task := a2a.NewSubmittedTask(call, call.Message)
 		task.Status.State = a2a.TaskStateCompleted
@@ -331,31 +202,48 @@ func TestLargeResults(t *testing.T) {
 		}
 		return task
 	}
-	s := cluster.Space(t)
-	manager := s.StartManager()
-	s.Create(s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Build(), s.Delegation("first").Build())
-	s.AwaitPhase("first", v1alpha1.PhaseCompleted)
-	before := manager.PeakMemory()
-	for name, url := range map[string]string{
+
+	shared := cluster.Space(t)
+	manager := shared.StartManager()
+	shared.Create(shared.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Build(), shared.Delegation("first").Build())
+	shared.AwaitPhase("first", v1alpha1.PhaseCompleted)
+	memoryBefore := manager.PeakMemory()
+
+	bindings := map[string]string{
 		"json-rpc": harness.StartInstantAgent(t, complete),
 		"grpc":     harness.StartInstantGRPCAgent(t, complete),
-	} {
-		agent := s.RemoteAgent(url).AttemptTimeout(patience).Build()
-		agent.Name = name
-		s.Create(agent, s.Delegation(name).Agent(name).Build())
-		got := s.AwaitWithin(patience, name, "to be completed", func(d *v1alpha1.Delegation) bool {
-			return d.Status.Phase == v1alpha1.PhaseCompleted
-		}).Status
-		a := got.Artifacts
-		if len(a) != 2 || a[0].Text != "al" || a[0].Truncated || !a[1].Truncated ||
-			a[1].Size != size || !strings.HasPrefix(a[1].Text, "all paid ") {
-			t.Errorf("%s: artifacts: %.500v", name, a)
-		}
 	}
-	if grown := manager.PeakMemory() - before; grown > maxGrowth {
-		t.Errorf("the manager grew by %d MiB", grown>>20)
-	} else {
-		t.Logf("the manager grew by %d MiB", grown>>20)
+	for name, url := range bindings {
+		t.Run(name, func(t *testing.T) {
+			s := shared.In(t)
+
+			s.Create(s.RemoteAgent(url).Named(name).AttemptTimeout(patience).Build(), s.Delegation(name).Agent(name).Build())
+
+			d := s.AwaitWithin(patience, name, "to be completed", func(d *v1alpha1.Delegation) bool {
+				return d.Status.Phase == v1alpha1.PhaseCompleted
+			})
+			results := d.Status.Artifacts
+			if len(results) != 2 {
+				t.Fatalf("the results are %.500v; want two", results)
+			}
+			if small := results[0]; small.Text != "al" || small.Truncated {
+				t.Errorf(`the small result is %+v; want all of "al"`, small)
+			}
+
+			large := results[1]
+			if !large.Truncated || large.Size != size {
+				t.Errorf("the large result has truncated=%t and size=%d; want true and %d", large.Truncated, large.Size, size)
+			}
+			if !strings.HasPrefix(large.Text, "all paid ") {
+				t.Errorf("the large result begins with %.40q; want the start of its text", large.Text)
+			}
+		})
+	}
+
+	growth := manager.PeakMemory() - memoryBefore
+	t.Logf("the manager grew by %d MiB", growth>>20)
+	if growth > maxGrowth {
+		t.Errorf("the manager grew by %d MiB; want at most %d", growth>>20, maxGrowth>>20)
 	}
 }
 
@@ -365,176 +253,187 @@ func TestUnusedConfigMapsAreDeleted(t *testing.T) {
 	s := cluster.Space(t)
 	d := s.Delegation("d").Build()
 	s.Create(s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Build(), d)
-	unused, foreign := s.ConfigMap("d-artifacts", map[string]string{"a": "b"}), s.ConfigMap("d-artifacts-2", map[string]string{"a": "b"})
+
+	unused := s.ConfigMap("d-artifacts", map[string]string{"a": "b"})
 	if err := controllerutil.SetControllerReference(d, unused, s.Client.Scheme()); err != nil {
 		t.Fatal(err)
 	}
+	foreign := s.ConfigMap("d-artifacts-2", map[string]string{"a": "b"})
 	s.Create(unused, foreign)
+
 	s.StartManager()
+
 	s.AwaitPhase("d", v1alpha1.PhaseCompleted)
 	s.AwaitGone(unused)
 	if err := s.Client.Get(t.Context(), client.ObjectKeyFromObject(foreign), foreign); err != nil {
-		t.Errorf("the ConfigMap of somebody else: %v", err)
+		t.Errorf("reading somebody else's ConfigMap: %v; want it to stay", err)
 	}
 }
 
-// An agent may respond with a message instead of a task.
-func TestDirectReply(t *testing.T) {
+func TestMessageInsteadOfATaskCompletesTheJob(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
 	s.StartManager()
+
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Message("ping", "ping").Build())
-	if d := s.AwaitPhase("ping", v1alpha1.PhaseCompleted); d.Status.Result.Preview == "" || d.Status.TaskID != "" {
-		t.Errorf("unexpected status: %s", harness.Describe(d))
+
+	d := s.AwaitPhase("ping", v1alpha1.PhaseCompleted)
+	requireBoundToTask(t, d, "")
+	if d.Status.Result.Preview == "" {
+		t.Errorf("%s; want a preview of the agent's message", harness.Describe(d))
 	}
 }
 
+// The subtests run in order.
 func TestResultsExpire(t *testing.T) {
 	t.Parallel()
-	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, harness.Switches{})
-	deleting := make(chan struct{})
-	noteDeletion := sync.OnceFunc(func() { close(deleting) })
-	first := s.StartManagerBehind(s.StartAPIProxy(func(next http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.Method == http.MethodDelete && strings.Contains(r.URL.Path, "/configmaps/") {
-				noteDeletion()
-				http.Error(w, "the test refuses it", http.StatusInternalServerError)
-				return
-			}
-			next.ServeHTTP(w, r)
-		})
-	}))
+	s := cluster.Space(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{})
+	refuseDeletions, deletionTried := refuseConfigMapDeletions()
+	firstManager := s.StartManagerBehind(s.StartAPIProxy(refuseDeletions))
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Script("sink", "").ResultOf("source").Suspended().Build())
 	s.AwaitReason("sink", v1alpha1.ReasonSuspended)
+
 	source := s.Script("source", "size=5000").MessageID("m").Build()
 	source.Spec.Output.TTLSecondsAfterFinished = new(int32(0))
 	s.Create(source)
 	stored := *s.AwaitPhase("source", v1alpha1.PhaseCompleted).Status.FindArtifact("")
 
-	// The results wait for the job that needs them.
-	s.Remains("source", quietPeriod, "has its results", func(d *v1alpha1.Delegation) bool {
-		return !d.Status.HasExpired() && d.Status.StoredBytes > 5000
-	})
-	s.Patch("sink", `{"spec":{"suspend":false}}`)
-	s.AwaitPhase("sink", v1alpha1.PhaseCompleted)
-	requireInput(t, agent, "sink", "result of m"+strings.Repeat("x", 5000))
+	t.Run("the results wait for the job that needs them", func(t *testing.T) {
+		s := s.In(t)
+		s.Remains("source", quietPeriod, "has its results", func(d *v1alpha1.Delegation) bool {
+			return !d.Status.HasExpired() && d.Status.StoredBytes > 5000
+		})
 
-	// The manager dies between the mark and the deletion. The next one deletes, even without the TTL.
-	select {
-	case <-deleting:
-	case <-time.After(harness.Patience):
-		t.Fatalf("the manager deletes no ConfigMap: %s", harness.Describe(s.Get("source")))
-	}
-	first.Kill()
-	if !s.Get("source").Status.HasExpired() {
-		t.Error("the manager deletes a ConfigMap before it has marked the result")
-	}
+		s.Patch("sink", `{"spec":{"suspend":false}}`)
+
+		s.AwaitPhase("sink", v1alpha1.PhaseCompleted)
+		requireInput(t, agent, "sink", "result of m"+strings.Repeat("x", 5000))
+	})
+
+	harness.AwaitClosed(t, deletionTried, "the manager to delete a ConfigMap")
+	firstManager.Kill()
+
+	t.Run("a result is marked before its ConfigMap is deleted", func(t *testing.T) {
+		if d := s.In(t).Get("source"); !d.Status.HasExpired() {
+			t.Errorf("the results are %+v; want them expired", d.Status.Results)
+		}
+	})
+
 	s.Patch("source", `{"spec":{"output":{"ttlSecondsAfterFinished":null}}}`)
 	s.StartManager()
-	d := s.Await("source", "to store nothing", func(d *v1alpha1.Delegation) bool { return d.Status.StoredBytes == 0 })
-	if e := d.Status.FindArtifact(""); !e.Expired || e.Size != stored.Size || e.Digest != stored.Digest ||
-		d.Status.Result.Preview != "" || d.Status.Phase != v1alpha1.PhaseCompleted {
-		t.Errorf("the status after the expiry: %+v", d.Status)
-	}
-	if left := s.Kubectl("get", "configmaps", "-o", "name"); strings.Contains(left, stored.ConfigMapRef.Name) {
-		t.Errorf("the ConfigMap is left: %s", left)
-	}
 
-	s.Create(s.Script("late", "").ResultOf("source").Build())
-	s.AwaitReason("late", v1alpha1.ReasonRejected, "has expired", "Delegation source")
-	for _, command := range []string{"get source", "describe source", "artifacts source", "artifacts source --show " + stored.Name} {
-		if out := s.Plugin("", strings.Fields(command)...).Output; !strings.Contains(out, "expired") {
-			t.Errorf("%s doesn't say that the result has expired:\n%s", command, out)
+	t.Run("the next manager deletes a marked result even without the TTL", func(t *testing.T) {
+		s := s.In(t)
+
+		d := s.Await("source", "to store nothing", func(d *v1alpha1.Delegation) bool { return d.Status.StoredBytes == 0 })
+
+		requireOnlyDescriptionLeft(t, d, stored)
+		if left := s.Kubectl("get", "configmaps", "-o", "name"); strings.Contains(left, stored.ConfigMapRef.Name) {
+			t.Errorf("the ConfigMaps are %q; want %s to be gone", left, stored.ConfigMapRef.Name)
 		}
-	}
+	})
+
+	t.Run("a job that needs an expired result is rejected", func(t *testing.T) {
+		s := s.In(t)
+
+		s.Create(s.Script("late", "").ResultOf("source").Build())
+
+		s.AwaitReason("late", v1alpha1.ReasonRejected, "has expired", "Delegation source")
+	})
+
+	t.Run("the plugin says that the result has expired", func(t *testing.T) {
+		for _, command := range []string{"get source", "describe source", "artifacts source", "artifacts source --show " + stored.Name} {
+			if output := s.In(t).Plugin("", strings.Fields(command)...).Output; !strings.Contains(output, "expired") {
+				t.Errorf("%s doesn't say that the result has expired:\n%s", command, output)
+			}
+		}
+	})
+
 	agent.RequireTasks("source", "m")
 }
 
 // A restore may bring a ConfigMap after its Delegation, and brings it without an owner.
 func TestJobWaitsForResultsThatAreRestoredLate(t *testing.T) {
 	t.Parallel()
-	s, agent := cluster.Space(t), harness.StartScriptedAgent(t, harness.Switches{})
+	s := cluster.Space(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{})
 	s.StartManager()
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Script("source", "size=5000").Build())
 	source := s.AwaitPhase("source", v1alpha1.PhaseCompleted)
-	cm := s.ConfigMap(source.Status.FindArtifact("").ConfigMapRef.Name, nil)
-	if err := s.Client.Get(t.Context(), client.ObjectKeyFromObject(cm), cm); err != nil {
+
+	results := s.ConfigMap(source.Status.FindArtifact("").ConfigMapRef.Name, nil)
+	if err := s.Client.Get(t.Context(), client.ObjectKeyFromObject(results), results); err != nil {
 		t.Fatal(err)
 	}
-	s.Delete(cm)
+	s.Delete(results)
+
 	s.Create(s.Script("sink", "").ResultOf("source").Build())
-	s.AwaitReason("sink", v1alpha1.ReasonWaitingForObjects, cm.Name)
 
-	cm.UID, cm.ResourceVersion, cm.OwnerReferences = "", "", nil
-	s.Create(cm)
+	s.AwaitReason("sink", v1alpha1.ReasonWaitingForObjects, results.Name)
+
+	results.UID = ""
+	results.ResourceVersion = ""
+	results.OwnerReferences = nil
+	s.Create(results)
+
 	s.AwaitPhase("sink", v1alpha1.PhaseCompleted)
-	s.Kubectl("wait", "configmap/"+cm.Name, "--for=jsonpath={.metadata.ownerReferences[0].uid}="+string(source.UID))
-}
-
-// breakConfigMaps has the API server call a webhook that is down for each new ConfigMap of a namespace.
-func breakConfigMaps(t *testing.T, s *harness.Space) (repair func()) {
-	hook := &admissionv1.ValidatingWebhookConfiguration{
-		ObjectMeta: metav1.ObjectMeta{Name: s.Namespace},
-		Webhooks: []admissionv1.ValidatingWebhook{{
-			Name: "down.example.com", SideEffects: new(admissionv1.SideEffectClassNone), AdmissionReviewVersions: []string{"v1"},
-			ClientConfig:      admissionv1.WebhookClientConfig{URL: new("https://127.0.0.1:1/")},
-			NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: s.Namespace}},
-			Rules: []admissionv1.RuleWithOperations{{
-				Operations: []admissionv1.OperationType{admissionv1.Create},
-				Rule:       admissionv1.Rule{APIGroups: []string{""}, APIVersions: []string{"v1"}, Resources: []string{"configmaps"}},
-			}},
-		}},
-	}
-	s.Create(hook)
-	harness.Eventually(t, harness.Patience, "the webhook to be called", func(context.Context) (bool, string) {
-		output, err := s.TryKubectl("create", "configmap", "probe", "--dry-run=server")
-		return err != nil, output
-	})
-	return func() { s.Delete(hook) }
+	s.Kubectl("wait", "configmap/"+results.Name, "--for=jsonpath={.metadata.ownerReferences[0].uid}="+string(source.UID))
 }
 
 func TestResultsWaitForAWebhookThatIsDown(t *testing.T) {
 	t.Parallel()
-	s, start, requireUnharmed := startNeighbors(t)
-	long := strings.Repeat("x", 3000) // too long for the status
-	agent, forgetful := harness.StartScriptedAgent(t, harness.Switches{}), harness.StartScriptedAgent(t, harness.Switches{})
+	const size = 3000 // too long for the status
+	s, startManager, requireUnharmed := startNeighbors(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{})
+	forgetful := harness.StartScriptedAgent(t, harness.Switches{})
 	once := harness.StartScriptedAgent(t, harness.Switches{ResultOnlyInResponse: true})
-	direct := harness.StartInstantAgent(t, func(*a2asrv.ExecutorContext) a2a.Event {
-		return a2a.NewMessage(a2a.MessageRoleAgent, a2a.NewTextPart(long))
+	directURL := harness.StartInstantAgent(t, func(*a2asrv.ExecutorContext) a2a.Event {
+		return a2a.NewMessage(a2a.MessageRoleAgent, a2a.NewTextPart(strings.Repeat("x", size)))
 	})
-	repair := breakConfigMaps(t, s)
+	repairWebhook := breakConfigMaps(t, s)
+
 	deleted := s.Delegation("deleted").Agent("direct").Build()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.RemoteAgent(forgetful.URL).Named("forgetful").Build(),
-		s.RemoteAgent(once.URL).Named("once").Build(), s.RemoteAgent(direct).Named("direct").Build(),
-		s.Script("polled", "size=3000").Build(), s.Script("forgotten", "now size=3000").Agent("forgetful").Build(),
+	s.Create(
+		s.RemoteAgent(agent.URL).Build(),
+		s.RemoteAgent(forgetful.URL).Named("forgetful").Build(),
+		s.RemoteAgent(once.URL).Named("once").Build(),
+		s.RemoteAgent(directURL).Named("direct").Build(),
+		s.Script("polled", "size=3000").Build(),
+		s.Script("forgotten", "now size=3000").Agent("forgetful").Build(),
 		s.Script("asks", "now ask=Pay? size=3000").Agent("once").Build(),
-		s.Delegation("direct").Agent("direct").Build(), deleted)
-	start()
+		s.Delegation("direct").Agent("direct").Build(),
+		deleted,
+	)
+	startManager()
 	s.Create(s.Reply("reply", "asks", "Yes").Agent("once").Build())
-	for name, hasTask := range map[string]bool{"polled": true, "forgotten": true, "reply": false, "direct": false, "deleted": false} {
-		if d := s.AwaitReason(name, v1alpha1.ReasonResultsNotStored, "down.example.com"); (d.Status.TaskID != "") != hasTask {
-			t.Errorf("%s has the task %q", name, d.Status.TaskID)
+
+	// Every job waits and names the webhook. That harms no other namespace, and blocks no deletion.
+	wantTask := map[string]bool{"polled": true, "forgotten": true, "reply": false, "direct": false, "deleted": false}
+	for name, want := range wantTask {
+		d := s.AwaitReason(name, v1alpha1.ReasonResultsNotStored, "down.example.com")
+		if hasTask := d.Status.TaskID != ""; hasTask != want {
+			t.Errorf("%s has the task %q; want a task: %t", name, d.Status.TaskID, want)
 		}
 	}
 	requireUnharmed()
 	s.Delete(deleted)
 	s.AwaitGone(deleted)
 
+	// Meanwhile one agent forgets its task and becomes unusable.
 	forgetful.Forget()
 	s.Patch("forgotten", `{"spec":{"cancel":true}}`) // the task has ended, and the agent would only deny it
 	s.Kubectl("patch", "remoteagent", "forgetful", "--type=merge",
 		"-p", `{"spec":{"authentication":{"bearer":{"secretRef":{"name":"missing","key":"token"}}}}}`)
 	s.AwaitAgentReason("forgetful", v1alpha1.ConditionReady, v1alpha1.ReasonWaitingForObjects)
-	repair()
+
+	repairWebhook()
 
 	for _, name := range []string{"polled", "forgotten", "asks", "direct"} {
 		d := s.AwaitPhase(name, v1alpha1.PhaseCompleted)
-		entries := d.Status.Artifacts
-		if len(entries) == 0 || entries[0].Size < int64(len(long)) ||
-			d.Status.OmittedArtifacts != nil || d.Status.Attempts != 1 {
-			t.Errorf("%s has the results %+v after %d attempts", name, d.Status.Results, d.Status.Attempts)
-		}
+		requireWholeResult(t, d, size)
+		requireAttemptCount(t, d, 1)
 	}
 	s.AwaitPhase("reply", v1alpha1.PhaseCompleted)
 	once.RequireReplies("Pay? Yes")
@@ -543,61 +442,51 @@ func TestResultsWaitForAWebhookThatIsDown(t *testing.T) {
 func TestResultThatARestartLosesIsMarkedAsMissing(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	agent := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
+	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
 		task := map[string]any{"id": "t-1", "status": map[string]any{"state": "TASK_STATE_COMPLETED"}}
-		if call.Method != "SendMessage" {
-			return harness.RPCResponse{Result: task}
+		if call.Method == harness.SendMessage {
+			task["artifacts"] = []any{map[string]any{"artifactId": "a", "parts": []any{map[string]any{"text": strings.Repeat("x", 3000)}}}}
 		}
-		task["artifacts"] = []any{map[string]any{"artifactId": "a", "parts": []any{map[string]any{"text": strings.Repeat("x", 3000)}}}}
-		return harness.RPCResponse{Result: map[string]any{"task": task}}
+		return taskResponseTo(call, task)
 	})
 	breakConfigMaps(t, s)
-	s.Create(s.RemoteAgent(agent).Endpoint(agent).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build(), s.Delegation("once").Build())
+	s.Create(s.RemoteAgent(url).Endpoint(url).Lookup(v1alpha1.LookupNone, shortConsistencyDelay).Build(), s.Delegation("once").Build())
 	manager := s.StartManager()
 	s.AwaitReason("once", v1alpha1.ReasonResultsNotStored)
+
 	manager.Kill()
 	s.StartManager()
+
 	if d := s.AwaitPhase("once", v1alpha1.PhaseCompleted); d.Status.OmittedArtifacts == nil {
-		t.Errorf("the status doesn't say that the result is missing: %+v", d.Status)
+		t.Errorf("the results are %+v; want omittedArtifacts", d.Status.Results)
 	}
 }
 
-// LangGraph's Agent Server shows the question and the result only in its responses to messages. A poll has no artifacts,
-// and says the same sentence about each completed task.
+// A poll sees the end of the task before the response to the reply arrives.
 func TestJobKeepsTheResultThatOnlyTheResponseToItsReplyHas(t *testing.T) {
 	t.Parallel()
-	const result = "Invoice 4711 is paid"
 	s := cluster.Space(t)
-	var messages atomic.Int32
-	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
-		status := map[string]any{"state": v1alpha1.TaskStateInputRequired}
-		task := map[string]any{"id": "run-1", "contextId": "thread-1", "status": status}
-		if call.Method != harness.SendMessage {
-			if messages.Load() > 1 {
-				status["state"] = v1alpha1.TaskStateCompleted
-				status["message"] = map[string]any{
-					"messageId": rand.Text(), "role": "ROLE_AGENT", "parts": []any{map[string]any{"text": "The task has succeeded"}},
-				}
-			}
-			return harness.RPCResponse{Result: task}
-		}
-		part := map[string]any{"data": map[string]any{"value": "Pay invoice 4711?"}}
-		if messages.Add(1) > 1 {
-			status["state"], part = v1alpha1.TaskStateCompleted, map[string]any{"text": result}
-			time.Sleep(time.Second) // so that a poll sees the end before this response arrives
-		}
-		status["timestamp"] = time.Now().UTC()
-		task["artifacts"] = []any{map[string]any{"artifactId": rand.Text(), "parts": []any{part}}}
-		return harness.RPCResponse{Result: map[string]any{"task": task}}
-	})
-	ra := s.RemoteAgent("").Endpoint(url).Poll(200*time.Millisecond, 200*time.Millisecond).Build()
-	ra.Spec.Contract.ContextID = "Server"
-	s.Create(ra, s.Delegation("pay").Build())
+	agent := &responseOnlyAgent{result: "Invoice 4711 is paid", mayRespond: make(chan struct{})}
+	url := harness.StartRPCAgent(t, agent.respond)
+	respondToReply := sync.OnceFunc(func() { close(agent.mayRespond) })
+	defer respondToReply()
+
+	remoteAgent := s.RemoteAgent("").Endpoint(url).AttemptTimeout(harness.Patience).Poll(200*time.Millisecond, 200*time.Millisecond).Build()
+	remoteAgent.Spec.Contract.ContextID = "Server"
+	s.Create(remoteAgent, s.Delegation("pay").Build())
 	s.StartManager()
 	s.AwaitPhase("pay", v1alpha1.PhaseInputRequired)
+
 	s.Create(s.Reply("approve", "pay", "Yes").Build())
+	// The second poll shows that the operator has dealt with the first.
+	harness.Eventually(t, harness.Patience, "two polls that see the end of the task", func(context.Context) (bool, string) {
+		polls := agent.pollsAfterEnd.Load()
+		return polls >= 2, fmt.Sprintf("%d polls, and %s", polls, harness.Describe(s.Get("pay")))
+	})
+	respondToReply()
+
 	s.AwaitPhase("approve", v1alpha1.PhaseCompleted)
-	requireResult(t, s, "pay", result)
+	requireResult(t, s, "pay", agent.result)
 }
 
 func TestPollsWithoutArtifactsKeepTheResultFromTheResponseToAReply(t *testing.T) {
@@ -605,10 +494,139 @@ func TestPollsWithoutArtifactsKeepTheResultFromTheResponseToAReply(t *testing.T)
 	s, agent, _ := startScripted(t, harness.Switches{ResultOnlyInResponse: true})
 	s.Create(s.Script("pay", "hold ask=Pay?").MessageID("m").Build())
 	agent.Release("pay")
+
 	s.Create(s.Reply("approve", "pay", "Yes").Build())
 	if reply := s.AwaitPhase("approve", v1alpha1.PhaseCompleted); reply.Status.State != v1alpha1.TaskStateWorking {
 		t.Fatalf("the response to the reply had the state %s; want a task that works", reply.Status.State)
 	}
 	agent.Release("pay")
+
 	requireResult(t, s, "pay", "result of m")
+}
+
+// requireOmittedResults checks how many results the status reports as missing, and why.
+func requireOmittedResults(t *testing.T, d *v1alpha1.Delegation, want int, wantMessage string) {
+	t.Helper()
+	var omitted v1alpha1.OmittedArtifacts
+	if d.Status.OmittedArtifacts != nil {
+		omitted = *d.Status.OmittedArtifacts
+	}
+
+	if got := int(omitted.Truncated) + int(omitted.Unlisted); got != want {
+		t.Errorf("%d results are missing; want %d: %+v", got, want, omitted)
+	}
+	if !strings.Contains(omitted.Message, wantMessage) {
+		t.Errorf("omittedArtifacts has the message %q; want %q in it", omitted.Message, wantMessage)
+	}
+}
+
+// requireWholeResult checks that the first result has at least a size, and that nothing is omitted.
+func requireWholeResult(t *testing.T, d *v1alpha1.Delegation, minSize int64) {
+	t.Helper()
+	if results := d.Status.Artifacts; len(results) == 0 || results[0].Size < minSize {
+		t.Errorf("%s has the results %+v; want one of at least %d bytes", d.Name, results, minSize)
+	}
+	if omitted := d.Status.OmittedArtifacts; omitted != nil {
+		t.Errorf("%s has the omittedArtifacts %+v; want none", d.Name, omitted)
+	}
+}
+
+// requireOnlyDescriptionLeft checks that a completed job keeps the size and the digest of an expired result, and no preview.
+func requireOnlyDescriptionLeft(t *testing.T, d *v1alpha1.Delegation, stored v1alpha1.ArtifactStatus) {
+	t.Helper()
+	if d.Status.Phase != v1alpha1.PhaseCompleted {
+		t.Errorf("phase = %s; want Completed", d.Status.Phase)
+	}
+	if preview := d.Status.Result.Preview; preview != "" {
+		t.Errorf("preview = %q; want none", preview)
+	}
+
+	result := d.Status.FindArtifact("")
+	if !result.Expired {
+		t.Errorf("the result is %+v; want it expired", result)
+	}
+	if result.Size != stored.Size || result.Digest != stored.Digest {
+		t.Errorf("the result has the size %d and the digest %s; want %d and %s", result.Size, result.Digest, stored.Size, stored.Digest)
+	}
+}
+
+// requireTinyFiles checks the files of completedWithTinyFiles, from the number first up to but excluding end.
+func requireTinyFiles(t *testing.T, files fs.FS, first, end int) {
+	t.Helper()
+	for i := first; i < end; i++ {
+		got, err := fs.ReadFile(files, strconv.Itoa(i))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if want := tinyContent(i); !bytes.Equal(got, want) {
+			t.Fatalf("part %d is %q; want %q", i, got, want)
+		}
+	}
+}
+
+func countSavedFiles(t *testing.T, dir string) int {
+	t.Helper()
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return len(files)
+}
+
+// refuseConfigMapDeletions returns middleware for an API proxy, and a channel that closes at the first refusal.
+func refuseConfigMapDeletions() (harness.Around, <-chan struct{}) {
+	tried := make(chan struct{})
+	noteDeletion := sync.OnceFunc(func() { close(tried) })
+
+	around := func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodDelete && strings.Contains(r.URL.Path, "/configmaps/") {
+				noteDeletion()
+				http.Error(w, "the test refuses it", http.StatusInternalServerError)
+				return
+			}
+			next.ServeHTTP(w, r)
+		})
+	}
+	return around, tried
+}
+
+// responseOnlyAgent shows its question and its result only in its responses to messages, like LangGraph's Agent Server.
+// A poll has no artifacts, and says the same sentence about each completed task.
+type responseOnlyAgent struct {
+	result string
+	// mayRespond holds the response to the reply back until it is closed. The task is already completed then.
+	mayRespond    chan struct{}
+	messages      atomic.Int32
+	pollsAfterEnd atomic.Int32
+}
+
+func (a *responseOnlyAgent) respond(call harness.RPCCall) harness.RPCResponse {
+	status := map[string]any{"state": v1alpha1.TaskStateInputRequired}
+	task := map[string]any{"id": "run-1", "contextId": "thread-1", "status": status}
+
+	if call.Method == harness.SendMessage {
+		part := map[string]any{"data": map[string]any{"value": "Pay invoice 4711?"}}
+		isReply := a.messages.Add(1) > 1
+		if isReply {
+			<-a.mayRespond
+			status["state"] = v1alpha1.TaskStateCompleted
+			part = map[string]any{"text": a.result}
+		}
+
+		status["timestamp"] = time.Now().UTC()
+		task["artifacts"] = []any{map[string]any{"artifactId": rand.Text(), "parts": []any{part}}}
+		return taskResponseTo(call, task)
+	}
+
+	if hasReply := a.messages.Load() > 1; hasReply {
+		a.pollsAfterEnd.Add(1)
+		status["state"] = v1alpha1.TaskStateCompleted
+		status["message"] = map[string]any{
+			"messageId": rand.Text(),
+			"role":      "ROLE_AGENT",
+			"parts":     []any{map[string]any{"text": "The task has succeeded"}},
+		}
+	}
+	return taskResponseTo(call, task)
 }

@@ -36,8 +36,9 @@ type platform struct {
 	// name is that of the sample and of its RemoteAgent.
 	name string
 	// cardPath and endpointPath are escaped.
-	cardPath, endpointPath string
-	binding                a2a.TransportProtocol
+	cardPath     string
+	endpointPath string
+	binding      a2a.TransportProtocol
 	// tokenPath is the path of the token endpoint, if there is one.
 	tokenPath string
 	// checkTokenRequest returns what is wrong with the form of a token request, or "".
@@ -88,6 +89,8 @@ func (foundryAgent) ListTasks(context.Context, *a2a.ListTasksRequest) (*a2a.List
 const (
 	agentCoreRuntime = "/runtimes/arn%3Aaws%3Abedrock-agentcore%3Aus-west-2%3A111122223333%3Aruntime%2Fmy_agent-a1b2c3d4e5/invocations/"
 	agentCoreSession = "X-Amzn-Bedrock-AgentCore-Runtime-Session-Id"
+
+	agentCoreMinSessionLength = 33
 )
 
 var agentCore = platform{
@@ -95,33 +98,41 @@ var agentCore = platform{
 	cardPath:     agentCoreRuntime + ".well-known/agent-card.json",
 	endpointPath: agentCoreRuntime,
 	binding:      a2a.TransportProtocolJSONRPC,
-	admit: func(p *standIn, w http.ResponseWriter, r *http.Request) a2asrv.RequestHandler {
-		if !p.isTokenOf(r.Context(), bearerOf(r), "agentcore-client", "agentcore-my-agent") {
-			return p.refuse(w, http.StatusUnauthorized, "no valid JWT")
-		}
-		call, session := readCall(r), r.Header.Get(agentCoreSession)
-		fail := func(status, code int, text string) a2asrv.RequestHandler {
-			p.refusals = append(p.refusals, text)
-			respondJSON(w, status, map[string]any{
-				"jsonrpc": "2.0",
-				"id":      call.Get("id").Value(),
-				"error":   map[string]any{"code": code, "message": text},
-			})
-			return nil
-		}
-		switch {
-		case !strings.HasPrefix(r.URL.EscapedPath(), agentCoreRuntime):
-			return fail(http.StatusNotFound, -32051, "Resource not found")
-		case session == "":
-			return taskStore{standIn: p, session: uuid.NewString()}
-		case len(session) < 33:
-			return fail(http.StatusBadRequest, -32052, "Validation error")
-		case r.Method == http.MethodPost && p.isFirst(session+call.Get("method").Str) && !p.hasTasks(session):
-			// The session starts slowly enough for the first call of each method to meet the conflict.
-			return fail(http.StatusConflict, -32054, "Session operation in progress, please retry")
-		}
-		return taskStore{standIn: p, session: session}
-	},
+	admit:        admitToAgentCore,
+}
+
+func admitToAgentCore(p *standIn, w http.ResponseWriter, r *http.Request) a2asrv.RequestHandler {
+	if !p.isTokenOf(r.Context(), bearerOf(r), "agentcore-client", "agentcore-my-agent") {
+		return p.refuse(w, http.StatusUnauthorized, "no valid JWT")
+	}
+
+	call := readCall(r)
+	fail := func(status, code int, text string) a2asrv.RequestHandler {
+		p.refusals = append(p.refusals, text)
+		respondJSON(w, status, map[string]any{
+			"jsonrpc": "2.0",
+			"id":      call.Get("id").Value(),
+			"error":   map[string]any{"code": code, "message": text},
+		})
+		return nil
+	}
+
+	session := r.Header.Get(agentCoreSession)
+	switch {
+	case !strings.HasPrefix(r.URL.EscapedPath(), agentCoreRuntime):
+		return fail(http.StatusNotFound, -32051, "Resource not found")
+	case session == "":
+		return taskStore{standIn: p, session: uuid.NewString()}
+	case len(session) < agentCoreMinSessionLength:
+		return fail(http.StatusBadRequest, -32052, "Validation error")
+	}
+
+	// The session starts slowly enough for the first call of each method to meet the conflict.
+	isFirstCall := r.Method == http.MethodPost && p.markSeen(session+call.Get("method").Str)
+	if isFirstCall && !p.hasTasks(session) {
+		return fail(http.StatusConflict, -32054, "Session operation in progress, please retry")
+	}
+	return taskStore{standIn: p, session: session}
 }
 
 var vertex = platform{
@@ -159,10 +170,15 @@ var langGraph = platform{
 		if r.Header.Get("X-Api-Key") != "replace-me-with-the-key" {
 			return p.refuse(w, http.StatusForbidden, "no API key")
 		}
-		if readCall(r).Get("params.historyLength").Int() > 10 {
-			return langGraphAgent{taskStore: taskStore{standIn: p}, err: a2a.NewError(a2a.ErrInvalidParams, "historyLength cannot exceed 10")}
+
+		agent := langGraphAgent{
+			taskStore:   taskStore{standIn: p},
+			isTaskScope: r.Header.Get("LangGraph-A2A-History-Scope") == "task",
 		}
-		return langGraphAgent{taskStore: taskStore{standIn: p}, isTaskScope: r.Header.Get("LangGraph-A2A-History-Scope") == "task"}
+		if readCall(r).Get("params.historyLength").Int() > 10 {
+			agent.readErr = a2a.NewError(a2a.ErrInvalidParams, "historyLength cannot exceed 10")
+		}
+		return agent
 	},
 }
 
@@ -170,26 +186,31 @@ var langGraph = platform{
 type langGraphAgent struct {
 	taskStore
 	isTaskScope bool
-	// err is the response to a read.
-	err error
+	// readErr is the response to a read, if it is set.
+	readErr error
 }
 
 func (a langGraphAgent) SendMessage(_ context.Context, req *a2a.SendMessageRequest) (a2a.SendMessageResult, error) {
-	m := req.Message
-	if m.ContextID != "" && uuid.Validate(m.ContextID) != nil {
+	message := req.Message
+	if message.ContextID != "" && uuid.Validate(message.ContextID) != nil {
 		return nil, a.note("Invalid thread ID", a2a.NewError(a2a.ErrInvalidParams, "Failed to create run: Invalid thread ID"))
 	}
-	data, _ := m.Parts[0].Data().(map[string]any)
-	if m.TaskID != "" && m.Parts[0].Text() == "" && data["resume"] == nil {
+
+	isReply := message.TaskID != ""
+	data, _ := message.Parts[0].Data().(map[string]any)
+	hasResumeValue := message.Parts[0].Text() != "" || data["resume"] != nil
+	if isReply && !hasResumeValue {
 		return nil, a.note("no resume value", a2a.ErrInvalidParams)
 	}
-	task, err := a.accept(m)
+
+	task, err := a.accept(message)
 	if err != nil {
 		return nil, err
 	}
 	task.finishWork()
+
 	response := a.view(task.Task)
-	if m.TaskID != "" {
+	if isReply {
 		task.Artifacts = nil // only the response to a reply has the result
 	}
 	return response, nil
@@ -197,7 +218,7 @@ func (a langGraphAgent) SendMessage(_ context.Context, req *a2a.SendMessageReque
 
 func (a langGraphAgent) GetTask(ctx context.Context, req *a2a.GetTaskRequest) (*a2a.Task, error) {
 	task, err := a.taskStore.GetTask(ctx, req)
-	if err = cmp.Or(a.err, err); err != nil {
+	if err := cmp.Or(a.readErr, err); err != nil {
 		return nil, err
 	}
 	return a.view(*task), nil
@@ -205,9 +226,10 @@ func (a langGraphAgent) GetTask(ctx context.Context, req *a2a.GetTaskRequest) (*
 
 func (a langGraphAgent) ListTasks(ctx context.Context, req *a2a.ListTasksRequest) (*a2a.ListTasksResponse, error) {
 	list, err := a.taskStore.ListTasks(ctx, req)
-	if err = cmp.Or(a.err, err); err != nil {
+	if err := cmp.Or(a.readErr, err); err != nil {
 		return nil, err
 	}
+
 	for i, task := range list.Tasks {
 		if task.Status.State == a2a.TaskStateInputRequired { // the list shows the state of the run, which has ended
 			task.Status = a2a.TaskStatus{State: a2a.TaskStateCompleted, Timestamp: task.Status.Timestamp}
@@ -224,22 +246,32 @@ func (a langGraphAgent) view(task a2a.Task) *a2a.Task {
 		task.Status.Message = nil
 		task.Artifacts = []*a2a.Artifact{{ID: "interrupt", Name: "Interrupt", Parts: a2a.ContentParts{a2a.NewDataPart(interrupt)}}}
 	}
+
+	if !a.isTaskScope {
+		task.History = slices.Concat(a.repeatEarlierHistory(&task), task.History)
+	}
+	return &task
+}
+
+// repeatEarlierHistory returns the messages of the context's earlier tasks, labeled as those of the given task.
+func (a langGraphAgent) repeatEarlierHistory(task *a2a.Task) []*a2a.Message {
 	var repeated []*a2a.Message
 	for _, earlier := range a.tasks {
-		if earlier.ID == task.ID || a.isTaskScope {
+		if earlier.ID == task.ID {
 			break
 		}
-		for _, m := range earlier.History {
-			if earlier.ContextID == task.ContextID {
-				relabeled := *m
-				relabeled.TaskID = task.ID
-				repeated = append(repeated, &relabeled)
-				a.refusals = append(a.refusals, "repeated history")
-			}
+		if earlier.ContextID != task.ContextID {
+			continue
+		}
+
+		for _, message := range earlier.History {
+			relabeled := *message
+			relabeled.TaskID = task.ID
+			repeated = append(repeated, &relabeled)
+			a.refusals = append(a.refusals, "repeated history")
 		}
 	}
-	task.History = slices.Concat(repeated, task.History)
-	return &task
+	return repeated
 }
 
 var kagent = platform{
@@ -259,17 +291,20 @@ var kagent = platform{
 type kagentAgent struct{ taskStore }
 
 func (a kagentAgent) SendMessage(ctx context.Context, req *a2a.SendMessageRequest) (a2a.SendMessageResult, error) {
-	m := req.Message
-	if err := a.checkContext(m.ContextID); err != nil {
+	message := req.Message
+	if err := a.checkContext(message.ContextID); err != nil {
 		return nil, err
 	}
-	if a.isFirst(m.ID) {
+
+	isFirstAttempt := a.markSeen(message.ID)
+	if isFirstAttempt {
 		return nil, a.note("KAGENT_SEND_NOT_ACCEPTED",
 			a2a.NewError(a2a.ErrUnsupportedOperation, "input was not accepted; retry after the session becomes available").
 				WithErrorInfoMeta(map[string]string{"reason": "KAGENT_SEND_NOT_ACCEPTED", "retryAfterMs": "100"}))
 	}
+
 	for _, task := range a.tasks {
-		if m.TaskID == "" && task.History[0].ID == m.ID {
+		if message.TaskID == "" && task.History[0].ID == message.ID {
 			return new(task.Task), nil
 		}
 	}
@@ -306,19 +341,23 @@ type standIn struct {
 	// refusals says why requests were refused, and notes each repeated history.
 	refusals []string
 	seen     map[string]bool
-	// losesNext loses the response to the next message that arrives. The network is then down until the test repairs it.
-	losesNext, isDown bool
+	// losesNext loses the response to the next message that arrives, and sets isDown.
+	losesNext bool
+	// isDown drops every connection until the test resets it.
+	isDown bool
 }
 
 func (p *standIn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	response := httptest.NewRecorder()
 	isLost, isHeld := p.serve(response, r)
+
 	if isHeld {
 		<-r.Context().Done()
 	}
 	if isLost {
 		panic(http.ErrAbortHandler)
 	}
+
 	maps.Copy(w.Header(), response.Header())
 	w.WriteHeader(response.Code)
 	_, _ = response.Body.WriteTo(w) // the manager may be gone
@@ -328,15 +367,21 @@ func (p *standIn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (p *standIn) serve(w http.ResponseWriter, r *http.Request) (isLost, isHeld bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if p.isDown {
 		return true, false
 	}
-	before := len(p.arrivals)
+
+	arrivalsBefore := len(p.arrivals)
 	p.route(w, r)
-	if p.losesNext && len(p.arrivals) > before {
-		p.losesNext, p.isDown = false, true
+	hasMessageArrived := len(p.arrivals) > arrivalsBefore
+	if !p.losesNext || !hasMessageArrived {
+		return false, false
 	}
-	return p.isDown, p.isDown && p.name == langGraph.name
+
+	p.losesNext = false
+	p.isDown = true
+	return true, p.name == langGraph.name
 }
 
 func (p *standIn) route(w http.ResponseWriter, r *http.Request) {
@@ -345,16 +390,15 @@ func (p *standIn) route(w http.ResponseWriter, r *http.Request) {
 		p.issueToken(w, r)
 		return
 	}
+
 	agent := p.admit(p, w, r)
+	if agent == nil {
+		return
+	}
+
 	switch {
-	case agent == nil:
 	case r.Method == http.MethodGet && path == p.cardPath:
-		origin := "https://" + r.Host
-		if r.TLS == nil {
-			origin = "http://" + r.Host
-		}
-		endpoint := a2a.NewAgentInterface(origin+p.endpointPath, p.binding)
-		respondJSON(w, http.StatusOK, a2a.AgentCard{Name: p.name, SupportedInterfaces: []*a2a.AgentInterface{endpoint}})
+		p.serveCard(w, r)
 	case p.binding == a2a.TransportProtocolHTTPJSON:
 		http.StripPrefix(p.endpointPath, a2asrv.NewRESTHandler(agent)).ServeHTTP(w, r)
 	case r.Method == http.MethodPost && path == p.endpointPath:
@@ -362,6 +406,16 @@ func (p *standIn) route(w http.ResponseWriter, r *http.Request) {
 	default:
 		http.NotFound(w, r)
 	}
+}
+
+func (p *standIn) serveCard(w http.ResponseWriter, r *http.Request) {
+	origin := "https://" + r.Host
+	if r.TLS == nil {
+		origin = "http://" + r.Host
+	}
+
+	endpoint := a2a.NewAgentInterface(origin+p.endpointPath, p.binding)
+	respondJSON(w, http.StatusOK, a2a.AgentCard{Name: p.name, SupportedInterfaces: []*a2a.AgentInterface{endpoint}})
 }
 
 func (p *standIn) issueToken(w http.ResponseWriter, r *http.Request) {
@@ -375,12 +429,17 @@ func (p *standIn) issueToken(w http.ResponseWriter, r *http.Request) {
 
 // checkForm requires exactly the given fields, and a ServiceAccount's token in tokenField as the only credential.
 func (p *standIn) checkForm(r *http.Request, tokenField, account, audience string, fields map[string]string) string {
-	if r.ParseForm() != nil || r.Header.Get("Authorization") != "" {
-		return "not a form, or a second credential"
+	if err := r.ParseForm(); err != nil {
+		return "not a form"
+	}
+
+	if r.Header.Get("Authorization") != "" {
+		return "a second credential"
 	}
 	if !p.isTokenOf(r.Context(), r.PostForm.Get(tokenField), account, audience) {
 		return "invalid " + tokenField
 	}
+
 	others := maps.Clone(r.PostForm)
 	others.Del(tokenField)
 	for name, want := range fields {
@@ -389,6 +448,7 @@ func (p *standIn) checkForm(r *http.Request, tokenField, account, audience strin
 		}
 		others.Del(name)
 	}
+
 	if len(others) > 0 {
 		return fmt.Sprint("unknown fields ", slices.Sorted(maps.Keys(others)))
 	}
@@ -398,8 +458,12 @@ func (p *standIn) checkForm(r *http.Request, tokenField, account, audience strin
 // isTokenOf asks the API server, which checks the signature, the expiry and the audience.
 func (p *standIn) isTokenOf(ctx context.Context, token, account, audience string) bool {
 	review := &authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{audience}}}
-	return p.space.Client.Create(ctx, review) == nil && review.Status.Authenticated &&
-		review.Status.User.Username == "system:serviceaccount:"+p.space.Namespace+":"+account
+	if err := p.space.Client.Create(ctx, review); err != nil {
+		return false
+	}
+
+	username := "system:serviceaccount:" + p.space.Namespace + ":" + account
+	return review.Status.Authenticated && review.Status.User.Username == username
 }
 
 func (p *standIn) refuse(w http.ResponseWriter, status int, why string) a2asrv.RequestHandler {
@@ -414,10 +478,11 @@ func (p *standIn) note(why string, err error) error {
 	return err
 }
 
-// isFirst reports whether this is the first call with the key.
-func (p *standIn) isFirst(key string) bool {
-	defer func() { p.seen[key] = true }()
-	return !p.seen[key]
+// markSeen records a key, and reports whether it is new.
+func (p *standIn) markSeen(key string) (isNew bool) {
+	isNew = !p.seen[key]
+	p.seen[key] = true
+	return isNew
 }
 
 func (p *standIn) hasTasks(session string) bool {
@@ -457,16 +522,19 @@ type standInTask struct {
 
 // finishWork asks or completes. The result names the last message.
 func (t *standInTask) finishWork() {
+	if t.Status.State != a2a.TaskStateWorking {
+		return
+	}
+
 	last := t.History[len(t.History)-1]
-	switch {
-	case t.Status.State != a2a.TaskStateWorking:
-	case last.Parts[0].Text() == askingMessage:
+	if last.Parts[0].Text() == askingMessage {
 		t.setState(a2a.TaskStateInputRequired)
 		t.Status.Message = a2a.NewMessage(a2a.MessageRoleAgent, a2a.NewTextPart(standInQuestion))
-	default:
-		t.setState(a2a.TaskStateCompleted)
-		t.Artifacts = []*a2a.Artifact{{ID: "result", Parts: a2a.ContentParts{a2a.NewTextPart("result of " + last.ID)}}}
+		return
 	}
+
+	t.setState(a2a.TaskStateCompleted)
+	t.Artifacts = []*a2a.Artifact{{ID: "result", Parts: a2a.ContentParts{a2a.NewTextPart("result of " + last.ID)}}}
 }
 
 func (t *standInTask) setState(state a2a.TaskState) {
@@ -489,19 +557,38 @@ func (s taskStore) find(id a2a.TaskID) (*standInTask, error) {
 	return nil, s.note("no such task in this session", a2a.ErrTaskNotFound)
 }
 
-func (s taskStore) accept(m *a2a.Message) (task *standInTask, err error) {
-	s.arrivals = append(s.arrivals, m.ID)
-	if m.TaskID == "" {
-		task = &standInTask{a2a.Task{ID: a2a.TaskID(rand.Text()), ContextID: cmp.Or(m.ContextID, uuid.NewString())}, s.session}
-		s.tasks = append(s.tasks, task)
-	} else if task, err = s.find(m.TaskID); err != nil {
+// accept adds a message to its task, which then works.
+func (s taskStore) accept(message *a2a.Message) (*standInTask, error) {
+	s.arrivals = append(s.arrivals, message.ID)
+	task, err := s.taskFor(message)
+	if err != nil {
 		return nil, err
-	} else if task.Status.State != a2a.TaskStateInputRequired {
+	}
+
+	message.ContextID = task.ContextID
+	task.History = append(task.History, message)
+	task.setState(a2a.TaskStateWorking)
+	return task, nil
+}
+
+// taskFor returns a new task for a first message, and the task that asks for a reply.
+func (s taskStore) taskFor(message *a2a.Message) (*standInTask, error) {
+	if message.TaskID == "" {
+		task := &standInTask{
+			Task:    a2a.Task{ID: a2a.TaskID(rand.Text()), ContextID: cmp.Or(message.ContextID, uuid.NewString())},
+			session: s.session,
+		}
+		s.tasks = append(s.tasks, task)
+		return task, nil
+	}
+
+	task, err := s.find(message.TaskID)
+	if err != nil {
+		return nil, err
+	}
+	if task.Status.State != a2a.TaskStateInputRequired {
 		return nil, s.note("no question", a2a.ErrUnsupportedOperation)
 	}
-	m.ContextID = task.ContextID
-	task.History = append(task.History, m)
-	task.setState(a2a.TaskStateWorking)
 	return task, nil
 }
 
@@ -518,6 +605,7 @@ func (s taskStore) GetTask(_ context.Context, req *a2a.GetTaskRequest) (*a2a.Tas
 	if err != nil {
 		return nil, err
 	}
+
 	task.finishWork()
 	return new(task.Task), nil
 }
@@ -525,7 +613,8 @@ func (s taskStore) GetTask(_ context.Context, req *a2a.GetTaskRequest) (*a2a.Tas
 func (s taskStore) ListTasks(_ context.Context, req *a2a.ListTasksRequest) (*a2a.ListTasksResponse, error) {
 	list := &a2a.ListTasksResponse{Tasks: []*a2a.Task{}}
 	for _, task := range s.tasks {
-		if task.session == s.session && (req.ContextID == "" || req.ContextID == task.ContextID) {
+		matchesContext := req.ContextID == "" || req.ContextID == task.ContextID
+		if task.session == s.session && matchesContext {
 			listed := task.Task
 			listed.Artifacts = nil
 			list.Tasks = append(list.Tasks, &listed)

@@ -4,11 +4,8 @@
 package manager
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -22,110 +19,41 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-const (
-	subscribeToTask = "SubscribeToTask"
-	// rarely is longer than any test waits, so only a stream can bring an update in time.
-	rarely = 10 * time.Minute
-)
-
-// streamProxy is a proxy for an agent's streams.
-type streamProxy struct {
-	*httptest.Server
-	t     *testing.T
-	proxy http.Handler
-	mu    sync.Mutex
-	// replace handles subscriptions instead of the agent. calls counts the JSON-RPC methods.
-	replace func(w http.ResponseWriter, r *http.Request, id string)
-	calls   map[string]int
-}
-
-func newStreamProxy(t *testing.T, agent string) *streamProxy {
-	t.Helper()
-	target, err := url.Parse(agent)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := &streamProxy{t: t, calls: map[string]int{}, proxy: &httputil.ReverseProxy{
-		Rewrite: func(r *httputil.ProxyRequest) {
-			r.SetURL(target)
-			r.Out.Host = r.In.Host // the card then names the proxy
-		},
-		FlushInterval: -1,
-		ErrorHandler:  func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
-	}}
-	d.Server = httptest.NewServer(d)
-	t.Cleanup(func() {
-		d.CloseClientConnections()
-		d.Close()
-	})
-	return d
-}
-
-// ServeHTTP implements http.Handler.
-func (d *streamProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	body, err := io.ReadAll(r.Body)
-	if err != nil {
-		return
-	}
-	var call struct{ ID, Method string }
-	_ = json.Unmarshal(body, &call) // a request for the card has no method
-	d.mu.Lock()
-	d.calls[call.Method]++
-	replace := d.replace
-	d.mu.Unlock()
-	if call.Method == subscribeToTask && replace != nil {
-		replace(w, r, call.ID)
-		return
-	}
-	r.Body = io.NopCloser(bytes.NewReader(body))
-	d.proxy.ServeHTTP(w, r)
-}
-
-func (d *streamProxy) called(method string) int {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.calls[method]
-}
-
-func (d *streamProxy) await(method string, n int) {
-	d.t.Helper()
-	harness.Eventually(d.t, harness.Patience, fmt.Sprintf("%d calls of %s", n, method), func(context.Context) (bool, string) {
-		got := d.called(method)
-		return got >= n, fmt.Sprint(got)
-	})
-}
+const subscribeToTask = "SubscribeToTask"
 
 // A stream updates the status long before the next poll, and costs no extra write.
 func TestStreamUpdatesTheStatus(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		name string
-		mode v1alpha1.UpdateMode
-		hand bool
-	}{
-		{"card offers streaming", v1alpha1.UpdatesAuto, false},
-		{"without a card", v1alpha1.UpdatesSubscribe, true},
-	} {
-		t.Run(c.name, func(t *testing.T) {
+	tests := map[string]func(s *harness.Space, url string) *harness.RemoteAgentBuilder{
+		"Auto subscribes if the card offers streaming": func(s *harness.Space, url string) *harness.RemoteAgentBuilder {
+			return s.RemoteAgent(url).Mode(v1alpha1.UpdatesAuto)
+		},
+		"Subscribe needs no card": func(s *harness.Space, url string) *harness.RemoteAgentBuilder {
+			return s.RemoteAgent("").Endpoint(url + "/a2a").Mode(v1alpha1.UpdatesSubscribe)
+		},
+	}
+	for name, remoteAgent := range tests {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := cluster.Space(t)
-			d := newStreamProxy(t, harness.StartAgent(t, "--delay=6s").URL)
-			proxy := s.StartAPIProxy()
-			s.StartManagerBehind(proxy)
-			ra := s.RemoteAgent(d.URL).Mode(c.mode).Poll(rarely, rarely)
-			if c.hand {
-				ra.Endpoint(d.URL + "/a2a")
-			}
-			s.Create(ra.Build())
+			streams := startStreamProxy(t, harness.StartAgent(t, "--delay=6s").URL, nil)
+			apiProxy := s.StartAPIProxy()
+			s.StartManagerBehind(apiProxy)
+			s.Create(withoutPolls(remoteAgent(s, streams.URL)).Build())
 			s.AwaitAgentReady(harness.AgentName)
+
 			s.Create(s.Reconciliation("d").MessageID("m-1").Build())
+
 			s.AwaitPhase("d", v1alpha1.PhaseCompleted)
-			// Journal; bound, working, finished. A busy machine may miss the state working.
-			if n := proxy.DelegationWrites(); n[harness.AmendDelegation] != 1 || n[harness.UpdateStatus] > 3 || len(n) != 2 {
-				t.Errorf("the writes are %v; want the journal, and at most 3 of the status", n)
+			streams.requireSubscriptions(t, 1)
+
+			writes := apiProxy.DelegationWrites()
+			if len(writes) != 2 || writes[harness.AmendDelegation] != 1 {
+				t.Errorf("the writes are %v; want one of the journal, and otherwise only the status", writes)
 			}
-			if n := d.called(subscribeToTask); n != 1 {
-				t.Errorf("%d subscriptions, want 1", n)
+			// The status is written for bound, working and finished. A busy machine may miss the state working.
+			if n := writes[harness.UpdateStatus]; n > 3 {
+				t.Errorf("the status was written %d times; want at most 3", n)
 			}
 		})
 	}
@@ -135,86 +63,173 @@ func TestStreamUpdatesTheStatus(t *testing.T) {
 func TestPollHasNoStreams(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	d := newStreamProxy(t, harness.StartAgent(t, "--delay=1s").URL)
+	streams := startStreamProxy(t, harness.StartAgent(t, "--delay=1s").URL, nil)
 	s.StartManager()
-	s.Create(s.RemoteAgent(d.URL).Poll(rarely, rarely).Build(), s.Reconciliation("d").MessageID("m-1").Build())
-	s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
+
+	s.Create(withoutPolls(s.RemoteAgent(streams.URL)).Build(), s.Reconciliation("d").MessageID("m-1").Build())
+
+	awaitTaskInStatus(t, s, "d")
 	s.Remains("d", 5*time.Second, "not to be finished", func(d *v1alpha1.Delegation) bool { return !d.Status.Phase.Finished() })
-	if n := d.called(subscribeToTask); n != 0 {
-		t.Errorf("%d subscriptions, want none", n)
-	}
+	streams.requireSubscriptions(t, 0)
 }
 
 // Forged, repeated, late or reordered events cause polls, but no write.
 func TestStreamEventsAreNotBelieved(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	d := newStreamProxy(t, harness.StartAgent(t, "--delay=10m").URL)
+	streams := startStreamProxy(t, harness.StartAgent(t, "--delay=10m").URL, streamForgedEvents)
+	apiProxy := s.StartAPIProxy()
+	s.StartManagerBehind(apiProxy)
+	s.Create(streamOnlyAgent(s, streams.URL), s.Reconciliation("d").MessageID("m-1").Build())
+	awaitTaskInStatus(t, s, "d")
+	streams.awaitCalls(t, "GetTask", 2) // the first poll may change the status
+	writesBefore := apiProxy.DelegationWrites()
 
-	d.replace = func(w http.ResponseWriter, r *http.Request, id string) {
-		w.Header().Set("Content-Type", "text/event-stream")
-		states := []string{"COMPLETED", "WORKING", "SUBMITTED", "COMPLETED", "INPUT_REQUIRED", "SUBMITTED", "FAILED", "WORKING"}
-		tick := time.NewTicker(20 * time.Millisecond)
-		defer tick.Stop()
-		for i := 0; r.Context().Err() == nil; i++ {
-			_, _ = fmt.Fprintf(w,
-				`data: {"jsonrpc":"2.0","id":%q,"result":{"statusUpdate":{"taskId":"x","contextId":"x",`+
-					`"status":{"state":"TASK_STATE_%s","timestamp":"2020-01-01T00:00:00Z"}}}}`+"\n\n",
-				id, states[i%len(states)])
-			w.(http.Flusher).Flush()
-			<-tick.C
-		}
+	began := time.Now()
+	streams.awaitCalls(t, "GetTask", streams.countCalls("GetTask")+13)
 
+	if elapsed := time.Since(began); elapsed < 3*time.Second {
+		t.Errorf("13 polls within %s; want at most four a second", elapsed)
 	}
-	proxy := s.StartAPIProxy()
-	s.StartManagerBehind(proxy)
-	s.Create(s.RemoteAgent(d.URL).Mode(v1alpha1.UpdatesAuto).Poll(rarely, rarely).Build(), s.Reconciliation("d").MessageID("m-1").Build())
-	s.Await("d", "to be bound", func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
-	d.await("GetTask", 2) // the first poll may change the status
-	before := proxy.DelegationWrites()
-	// Fifty events come each second, and the operator polls at most four times a second.
-	began, polls := time.Now(), d.called("GetTask")
-	if d.await("GetTask", polls+13); time.Since(began) < 3*time.Second {
-		t.Errorf("13 polls within %s", time.Since(began))
+	if writes := apiProxy.DelegationWrites(); !maps.Equal(writes, writesBefore) {
+		t.Errorf("the writes to Delegations are %v; want %v, as before the events", writes, writesBefore)
 	}
-	if after := proxy.DelegationWrites(); !maps.Equal(before, after) {
-		t.Errorf("writes to Delegations: %v; before the events %v", after, before)
-	}
-	if got := s.Get("d"); got.Status.Phase.Finished() {
-		t.Errorf("a forged event changed the status: %s", harness.Describe(got))
+	if d := s.Get("d"); d.Status.Phase.Finished() {
+		t.Errorf("%s; want no forged event to finish it", harness.Describe(d))
 	}
 }
 
-// The stream breaks. The operator subscribes again and misses no change.
-func TestStreamGoesOnAfterACrash(t *testing.T) {
+func TestBrokenStreamIsOpenedAgainAndMissesNoChange(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--delay=10m")
-	d := newStreamProxy(t, agent.URL)
+	streams := startStreamProxy(t, agent.URL, nil)
 	s.StartManager()
-	s.Create(s.RemoteAgent(d.URL).Mode(v1alpha1.UpdatesAuto).Poll(rarely, rarely).Build(), s.Reconciliation("d").MessageID("m-1").Build())
-	d.await(subscribeToTask, 1)
-	d.CloseClientConnections()
-	d.await(subscribeToTask, 2)
+	s.Create(streamOnlyAgent(s, streams.URL), s.Reconciliation("d").MessageID("m-1").Build())
+	streams.awaitCalls(t, subscribeToTask, 1)
+
+	streams.CloseClientConnections()
+	streams.awaitCalls(t, subscribeToTask, 2)
 	agent.CancelTask(s.Get("d").Status.TaskID)
-	s.AwaitPhase("d", v1alpha1.PhaseCanceled)
-	if got := s.Get("d"); got.Status.Attempts != 1 {
-		t.Errorf("%d attempts, want 1", got.Status.Attempts)
-	}
+
+	requireAttemptCount(t, s.AwaitPhase("d", v1alpha1.PhaseCanceled), 1)
 }
 
-// The agent restarts during a stream. The operator subscribes to its next task.
-func TestStreamsOfARestartedAgent(t *testing.T) {
+func TestAgentThatRestartsDuringAStreamStreamsItsNextTask(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	listen := "--listen=" + harness.FreeAddress(t)
-	first := harness.StartAgent(t, "--delay=10m", listen)
-	d := newStreamProxy(t, first.URL)
+	agent := harness.StartAgent(t, "--delay=10m", listen)
+	streams := startStreamProxy(t, agent.URL, nil)
 	s.StartManager()
-	s.Create(s.RemoteAgent(d.URL).Mode(v1alpha1.UpdatesAuto).Poll(rarely, rarely).Build(), s.Reconciliation("lost").Build())
-	d.await(subscribeToTask, 1)
-	first.Kill()
+	s.Create(streamOnlyAgent(s, streams.URL), s.Reconciliation("lost").Build())
+	streams.awaitCalls(t, subscribeToTask, 1)
+
+	agent.Kill()
 	harness.StartAgent(t, "--delay=2s", listen)
 	s.Create(s.Reconciliation("next").Build())
+
 	s.AwaitPhase("next", v1alpha1.PhaseCompleted)
+}
+
+// withoutPolls makes the poll interval longer than any test waits.
+func withoutPolls(remoteAgent *harness.RemoteAgentBuilder) *harness.RemoteAgentBuilder {
+	return remoteAgent.Poll(pollIntervalBeyondTest, pollIntervalBeyondTest)
+}
+
+// streamOnlyAgent returns a RemoteAgent at which only a stream can bring an update in time.
+func streamOnlyAgent(s *harness.Space, url string) *v1alpha1.RemoteAgent {
+	return withoutPolls(s.RemoteAgent(url)).Mode(v1alpha1.UpdatesAuto).Build()
+}
+
+// subscriptionHandler responds to the SubscribeToTask call with an id.
+type subscriptionHandler func(w http.ResponseWriter, r *http.Request, callID string)
+
+// streamForgedEvents sends fifty events a second about another task, in no sensible order.
+func streamForgedEvents(w http.ResponseWriter, r *http.Request, callID string) {
+	const event = `data: {"jsonrpc":"2.0","id":%q,"result":{"statusUpdate":{"taskId":"x","contextId":"x",` +
+		`"status":{"state":"TASK_STATE_%s","timestamp":"2020-01-01T00:00:00Z"}}}}` + "\n\n"
+	states := []string{"COMPLETED", "WORKING", "SUBMITTED", "COMPLETED", "INPUT_REQUIRED", "SUBMITTED", "FAILED", "WORKING"}
+	ticker := time.NewTicker(20 * time.Millisecond)
+	defer ticker.Stop()
+
+	w.Header().Set("Content-Type", "text/event-stream")
+	for i := 0; r.Context().Err() == nil; i++ {
+		_, _ = fmt.Fprintf(w, event, callID, states[i%len(states)])
+		w.(http.Flusher).Flush()
+		<-ticker.C
+	}
+}
+
+// streamProxy is a proxy for an agent's streams. It counts the calls of each JSON-RPC method.
+type streamProxy struct {
+	*httptest.Server
+	agent     http.Handler
+	subscribe subscriptionHandler
+
+	mu    sync.Mutex
+	calls map[string]int
+}
+
+// startStreamProxy runs a proxy until the test ends. Unless subscribe is nil, it handles subscriptions instead of the agent.
+func startStreamProxy(t *testing.T, agentURL string, subscribe subscriptionHandler) *streamProxy {
+	t.Helper()
+	target, err := url.Parse(agentURL)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	agent := &httputil.ReverseProxy{
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.SetURL(target)
+			r.Out.Host = r.In.Host // the card then names the proxy
+		},
+		FlushInterval: -1,
+		ErrorHandler:  func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
+	}
+
+	proxy := &streamProxy{agent: agent, subscribe: subscribe, calls: map[string]int{}}
+	proxy.Server = httptest.NewServer(proxy)
+	t.Cleanup(func() {
+		proxy.CloseClientConnections()
+		proxy.Close()
+	})
+	return proxy
+}
+
+// ServeHTTP implements http.Handler.
+func (p *streamProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	call := readCall(r)
+	method := call.Get("method").Str
+
+	p.mu.Lock()
+	p.calls[method]++
+	p.mu.Unlock()
+
+	if method == subscribeToTask && p.subscribe != nil {
+		p.subscribe(w, r, call.Get("id").Str)
+		return
+	}
+	p.agent.ServeHTTP(w, r)
+}
+
+func (p *streamProxy) countCalls(method string) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.calls[method]
+}
+
+func (p *streamProxy) awaitCalls(t *testing.T, method string, want int) {
+	t.Helper()
+	harness.Eventually(t, harness.Patience, fmt.Sprintf("%d calls of %s", want, method), func(context.Context) (bool, string) {
+		got := p.countCalls(method)
+		return got >= want, fmt.Sprint(got)
+	})
+}
+
+func (p *streamProxy) requireSubscriptions(t *testing.T, want int) {
+	t.Helper()
+	if got := p.countCalls(subscribeToTask); got != want {
+		t.Errorf("%d subscriptions; want %d", got, want)
+	}
 }

@@ -5,7 +5,6 @@ package manager
 
 import (
 	"encoding/json"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -20,79 +19,124 @@ import (
 func TestUpgradeAndRollbackWithMessagesInFlight(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	const current = ""
-	next := buildNextRelease(t)
-	s, agent := cluster.Space(t), harness.StartAgent(t)
+	const currentRelease = "" // the harness's default
+	nextRelease := buildNextRelease(t)
+	f := startUpgradeFixture(t)
+
+	// After the upgrade, the new manager replays both messages in their old encoding.
+	f.killManagerWithMessagesInFlight(t, "old-arrived", "old-lost")
+	f.startManager(nextRelease)
+
+	f.requireRecoveredOnce(t, "old-arrived", v1alpha1.RecoveredByReplay, 2)
+	f.requireRecoveredOnce(t, "old-lost", v1alpha1.RecoveredByReplay, 1)
+
+	// After the rollback, the old manager can only look messages up, because it doesn't know their encoding.
+	f.killManagerWithMessagesInFlight(t, "new-arrived", "new-lost")
+	f.startManager(currentRelease)
+
+	f.requireRecoveredOnce(t, "new-arrived", v1alpha1.RecoveredByLookup, 1)
+	f.space.AwaitReason("new-lost", v1alpha1.ReasonJournalInvalid, "a newer manager")
+	f.agent.Require("new-lost", 0, 0)
+
+	// A second upgrade delivers the message that has waited.
+	f.manager.Stop()
+	f.startManager(nextRelease)
+
+	f.requireRecoveredOnce(t, "new-lost", v1alpha1.RecoveredByReplay, 1)
+}
+
+// upgradeFixture is a manager that sends through a relay to an agent that deduplicates.
+type upgradeFixture struct {
+	space   *harness.Space
+	agent   *harness.Agent
+	relay   *harness.Relay
+	manager *harness.Process
+}
+
+func startUpgradeFixture(t *testing.T) *upgradeFixture {
+	t.Helper()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t)
 	relay := harness.StartRelay(t, agent.URL, nil)
+
 	s.Create(s.RemoteAgent(relay.URL).AttemptTimeout(15*time.Second).Lookup(v1alpha1.LookupBestEffort, time.Second).Build())
-	manager := s.StartManager()
-	send := func(name string) *harness.HeldMessage {
-		held := relay.Hold()
-		s.Create(s.Reconciliation(name).MessageID(name).Build())
-		harness.AwaitClosed(t, held.Arrived, name+" to be on the wire")
-		return held
-	}
-	switchTo := func(binary, prefix string) {
-		arrived := send(prefix + "-arrived")
-		send(prefix + "-lost")
-		manager.Kill()
-		arrived.Forward(t)
-		s.ManagerBinary = binary
-		manager = s.StartManager()
-	}
-	requireOneTask := func(name string, by v1alpha1.Recovery, received int) {
-		t.Helper()
-		if d := s.AwaitPhase(name, v1alpha1.PhaseCompleted); d.Status.RecoveredBy != by {
-			t.Errorf("%s was recovered by %q; want %q", name, d.Status.RecoveredBy, by)
-		}
-		agent.Require(name, received, 1) // also fails if the bodies differ
-	}
+	return &upgradeFixture{space: s, agent: agent, relay: relay, manager: s.StartManager()}
+}
 
-	switchTo(next, "old")
-	requireOneTask("old-arrived", v1alpha1.RecoveredByReplay, 2)
-	requireOneTask("old-lost", v1alpha1.RecoveredByReplay, 1)
+func (f *upgradeFixture) startManager(binary string) {
+	f.space.ManagerBinary = binary
+	f.manager = f.space.StartManager()
+}
 
-	switchTo(current, "new")
-	requireOneTask("new-arrived", v1alpha1.RecoveredByLookup, 1)
-	s.AwaitReason("new-lost", v1alpha1.ReasonJournalInvalid, "a newer manager")
-	agent.Require("new-lost", 0, 0)
+// killManagerWithMessagesInFlight creates two jobs, and lets only the first one's message reach the agent.
+func (f *upgradeFixture) killManagerWithMessagesInFlight(t *testing.T, arriving, lost string) {
+	t.Helper()
+	held := f.sendAndHold(t, arriving)
+	f.sendAndHold(t, lost)
 
-	manager.Stop()
-	s.ManagerBinary = next
-	s.StartManager()
-	requireOneTask("new-lost", v1alpha1.RecoveredByReplay, 1)
+	f.manager.Kill()
+	held.Forward(t)
+}
+
+func (f *upgradeFixture) sendAndHold(t *testing.T, name string) *harness.HeldMessage {
+	t.Helper()
+	held := f.relay.Hold()
+	f.space.Create(f.space.Reconciliation(name).MessageID(name).Build())
+	harness.AwaitClosed(t, held.Arrived, name+" to be on the wire")
+	return held
+}
+
+// requireRecoveredOnce requires a job to complete with one task, and all copies of its message to have the same body.
+func (f *upgradeFixture) requireRecoveredOnce(t *testing.T, name string, by v1alpha1.Recovery, received int) {
+	t.Helper()
+	requireRecoveredBy(t, f.space.AwaitPhase(name, v1alpha1.PhaseCompleted), by)
+	f.agent.Require(name, received, 1)
 }
 
 // buildNextRelease builds a manager with one more encoding, which adds metadata to messages.
 func buildNextRelease(t *testing.T) string {
 	t.Helper()
-	dir, root, overlay := t.TempDir(), harness.Root(t), map[string]string{}
-	write := func(name string, content []byte) string {
-		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, content, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
+	dir := t.TempDir()
+	root := harness.Root(t)
+	insertions := []struct {
+		file  string
+		after string
+		code  string
+	}{
+		{
+			file:  "internal/record/journal.go",
+			after: "const LatestEncoding = ",
+			code:  "1 + ",
+		},
+		{
+			file:  "internal/message/message.go",
+			after: "setDigestMetadata(request.Message, content)",
+			code:  `; if envelope.Encoding == record.LatestEncoding { request.Message.SetMeta("release", "next") }`,
+		},
 	}
-	insert := func(file, after, code string) {
-		path := filepath.Join(root, file)
-		source, err := os.ReadFile(path)
-		head, tail, isFound := strings.Cut(string(source), after)
-		if !isFound {
-			t.Fatalf("%s doesn't contain %q (%v)", file, after, err)
+
+	replacements := map[string]string{}
+	for _, insertion := range insertions {
+		head, tail, found := strings.Cut(readRepositoryFile(t, insertion.file), insertion.after)
+		if !found {
+			t.Fatalf("%s doesn't contain %q", insertion.file, insertion.after)
 		}
-		overlay[path] = write(filepath.Base(file), []byte(head+after+code+tail))
+
+		changed := filepath.Join(dir, filepath.Base(insertion.file))
+		writeFile(t, changed, head+insertion.after+insertion.code+tail)
+		replacements[filepath.Join(root, insertion.file)] = changed
 	}
-	insert("internal/record/journal.go", "const LatestEncoding = ", "1 + ")
-	insert("internal/message/message.go", "setDigestMetadata(request.Message, content)",
-		`; if envelope.Encoding == record.LatestEncoding { request.Message.SetMeta("release", "next") }`)
-	config, err := json.Marshal(map[string]any{"Replace": overlay})
+
+	overlay, err := json.Marshal(map[string]any{"Replace": replacements})
 	if err != nil {
 		t.Fatal(err)
 	}
-	build := exec.CommandContext(t.Context(), "go", "-C", root, "build", "-overlay", write("overlay.json", config), "-o", dir, "./cmd/manager")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	overlayPath := filepath.Join(dir, "overlay.json")
+	writeFile(t, overlayPath, string(overlay))
+
+	build := exec.CommandContext(t.Context(), "go", "-C", root, "build", "-overlay", overlayPath, "-o", dir, "./cmd/manager")
+	if output, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("building the next release: %v\n%s", err, output)
 	}
 	return filepath.Join(dir, "manager")
 }
