@@ -22,7 +22,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Signer is somebody who signs cards.
+// Signer signs agent cards with one key.
 type Signer struct {
 	Algorithm jose.SignatureAlgorithm
 	Private   crypto.Signer
@@ -30,8 +30,8 @@ type Signer struct {
 	ID string
 }
 
-// madeRSA is made once, since it takes long.
-var madeRSA = sync.OnceValues(func() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) })
+// sharedRSAKey is generated once, because that is slow.
+var sharedRSAKey = sync.OnceValues(func() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) })
 
 // NewSigner makes a key for an algorithm.
 func NewSigner(t testing.TB, algorithm jose.SignatureAlgorithm, id string) Signer {
@@ -48,11 +48,12 @@ func NewSigner(t testing.TB, algorithm jose.SignatureAlgorithm, id string) Signe
 	case jose.EdDSA:
 		_, s.Private, err = ed25519.GenerateKey(rand.Reader)
 	default:
-		s.Private, err = madeRSA()
+		s.Private, err = sharedRSAKey()
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return s
 }
 
@@ -72,11 +73,12 @@ func (s Signer) PEM(t testing.TB) string {
 // Set is a JWK set of the public keys.
 func Set(t testing.TB, signers ...Signer) string {
 	t.Helper()
-	var s jose.JSONWebKeySet
-	for _, one := range signers {
-		s.Keys = append(s.Keys, one.JWK())
+	var set jose.JSONWebKeySet
+	for _, signer := range signers {
+		set.Keys = append(set.Keys, signer.JWK())
 	}
-	text, err := json.Marshal(s)
+
+	text, err := json.Marshal(set)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -93,20 +95,20 @@ func Canonicalize(t testing.TB, text string) []byte {
 	return canonical
 }
 
-// Entry is an AgentCardSignature over a payload, with more in the protected header.
+// Entry returns an AgentCardSignature over a payload. header is added to the protected header.
 func (s Signer) Entry(t testing.TB, payload string, header map[jose.HeaderKey]any) map[string]any {
 	t.Helper()
-	canonical := Canonicalize(t, payload)
 	options := &jose.SignerOptions{ExtraHeaders: map[jose.HeaderKey]any{"typ": "JOSE"}}
 	for name, value := range header {
 		options.ExtraHeaders[name] = value
 	}
 	key := jose.JSONWebKey{Key: s.Private, KeyID: s.ID}
-	made, err := jose.NewSigner(jose.SigningKey{Algorithm: s.Algorithm, Key: key}, options)
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: s.Algorithm, Key: key}, options)
 	if err != nil {
 		t.Fatal(err)
 	}
-	jws, err := made.Sign(canonical)
+
+	jws, err := signer.Sign(Canonicalize(t, payload))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,11 +116,12 @@ func (s Signer) Entry(t testing.TB, payload string, header map[jose.HeaderKey]an
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	protected, value, _ := strings.Cut(compact, "..")
 	return map[string]any{"protected": protected, "signature": value}
 }
 
-// With is a card and its signatures, as a server gives it out.
+// With returns a card with its signatures, as a server sends it.
 func With(t testing.TB, card string, entries ...map[string]any) []byte {
 	t.Helper()
 	text, err := json.Marshal(entries)
@@ -128,7 +131,7 @@ func With(t testing.TB, card string, entries ...map[string]any) []byte {
 	return []byte(strings.TrimSuffix(strings.TrimSpace(card), "}") + `,"signatures":` + string(text) + `}`)
 }
 
-// Signed is a card with one signature over it as it stands.
+// Signed returns a card with one signature over its current content.
 func (s Signer) Signed(t testing.TB, card string) []byte {
 	t.Helper()
 	return With(t, card, s.Entry(t, card, nil))
