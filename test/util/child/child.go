@@ -28,6 +28,7 @@ func FreeAddress(ctx context.Context) (string, error) {
 			continue
 		}
 		reservations.Store(address, reservation)
+
 		// A listener as the probe would outlive its Close in any child process that is between fork and exec.
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 		if errors.Is(err, syscall.ECONNREFUSED) {
@@ -37,5 +38,6 @@ func FreeAddress(ctx context.Context) (string, error) {
 			_ = conn.Close() // nothing was written
 		}
 	}
+
 	return "", errors.Join(errors.New("found no free port"), ctx.Err())
 }
