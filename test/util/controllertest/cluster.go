@@ -122,6 +122,7 @@ func (c *Cluster) NewNamespace(labels ...string) string {
 	for i := 0; i < len(labels); i += 2 {
 		ns.Labels[labels[i]] = labels[i+1]
 	}
+
 	c.Create(ns)
 	return ns.Name
 }
@@ -136,6 +137,7 @@ func (c *Cluster) NewAgent(namespace, url string, change func(*v1alpha1.RemoteAg
 	if change != nil {
 		change(&ra.Spec)
 	}
+
 	c.Create(ra)
 	c.MakeReady(ra)
 	return ra
@@ -186,6 +188,7 @@ func Start(t *testing.T, mgr ctrl.Manager) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- mgr.Start(ctx) }()
+
 	t.Cleanup(func() {
 		cancel()
 		if err := <-ended; err != nil {
@@ -215,9 +218,11 @@ func AllowLoopback(t *testing.T) *egress.Policy {
 // Eventually polls until isDone returns true, and fails the test after 30 seconds.
 func Eventually(t *testing.T, isDone func() bool) {
 	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !isDone(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("waited 30 s in vain")
+	deadline := time.Now().Add(30 * time.Second)
+	for !isDone() {
+		if time.Now().After(deadline) {
+			t.Fatal("the condition is still false after 30s")
 		}
+		time.Sleep(10 * time.Millisecond)
 	}
 }
