@@ -59,10 +59,12 @@ func Up(ctx context.Context, o Options) error {
 		return err
 	}
 	defer func() { _ = lock.Close() }()
+
 	// The servers present one certificate, the clients the other.
 	if err := errors.Join(o.ensureCertificate("localhost"), o.ensureCertificate("admin", "system:masters")); err != nil {
 		return err
 	}
+
 	err = o.startAll(ctx)
 	if err != nil && strings.Contains(err.Error(), "address already in use") {
 		o.printf("another process took a port: trying other ports")
@@ -71,6 +73,7 @@ func Up(ctx context.Context, o Options) error {
 	if err != nil {
 		return errors.Join(err, o.stopAll(context.WithoutCancel(ctx)))
 	}
+
 	kubeconfig, err := filepath.Abs(o.Kubeconfig)
 	o.printf("the control plane is up: export KUBECONFIG=%s", kubeconfig)
 	return err
@@ -83,9 +86,11 @@ func Down(ctx context.Context, o Options) error {
 		return err
 	}
 	defer func() { _ = lock.Close() }()
+
 	if err := o.stopAll(ctx); err != nil {
 		return err
 	}
+
 	o.printf("the control plane is down")
 	return errors.Join(os.RemoveAll(o.Kubeconfig), os.RemoveAll(o.StateDir))
 }
@@ -99,7 +104,10 @@ func (o Options) startAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	etcdPort, peerPort, apiPort := ports[0], ports[1], ports[2]
+	etcdPort := ports[0]
+	peerPort := ports[1]
+	apiPort := ports[2]
+
 	api, err := o.writeKubeconfig("https://localhost:" + apiPort)
 	if err != nil {
 		return err
@@ -107,52 +115,85 @@ func (o Options) startAll(ctx context.Context) error {
 	isServed := func(path string) func(context.Context) bool {
 		return func(ctx context.Context) bool { return api.Get().AbsPath(path).Do(ctx).Error() == nil }
 	}
-	serverCert, serverKey := o.path("localhost.crt"), o.path("localhost.key")
-	adminCert, adminKey := o.path("admin.crt"), o.path("admin.key")
 
-	// etcd requires a client certificate; otherwise every user of the machine could bypass RBAC.
-	if err := o.ensureRunning(etcd,
-		"--data-dir="+o.path("etcd"), fmt.Sprint("--unsafe-no-fsync=", o.UnsafeNoFsync), "--enable-grpc-gateway=false",
-		"--listen-client-urls=https://127.0.0.1:"+etcdPort, "--advertise-client-urls=https://localhost:"+etcdPort,
-		"--cert-file="+serverCert, "--key-file="+serverKey, "--client-cert-auth", "--trusted-ca-file="+adminCert,
-		"--listen-peer-urls=https://127.0.0.1:"+peerPort, "--peer-cert-file="+serverCert, "--peer-key-file="+serverKey,
-		"--peer-client-cert-auth", "--peer-trusted-ca-file="+adminCert,
-	); err != nil {
+	if err := o.ensureRunning(etcd, o.etcdArgs(etcdPort, peerPort)...); err != nil {
 		return err
 	}
-	if err := o.ensureRunning(apiServer,
-		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--secure-port="+apiPort,
-		"--endpoint-reconciler-type=none", // Endpoints can't hold a loopback address
-		"--tls-cert-file="+serverCert, "--tls-private-key-file="+serverKey,
-		"--client-ca-file="+adminCert, "--authorization-mode=RBAC",
-		"--etcd-servers=https://localhost:"+etcdPort,
-		"--etcd-cafile="+serverCert, "--etcd-certfile="+adminCert, "--etcd-keyfile="+adminKey,
-		"--service-account-issuer=https://kubernetes.default.svc",
-		"--service-account-key-file="+serverKey, "--service-account-signing-key-file="+serverKey,
-		"--service-cluster-ip-range=10.0.0.0/24", "--allow-privileged",
-	); err != nil {
+	if err := o.ensureRunning(apiServer, o.apiServerArgs(apiPort, etcdPort)...); err != nil {
 		return err
 	}
 	if err := o.Await(ctx, isServed("/readyz"), apiServer, etcd); err != nil {
 		return err
 	}
+
 	if _, err := os.Stat(filepath.Join(o.Assets, controllerManager)); os.IsNotExist(err) {
 		o.printf("no %s in %s: garbage collection and namespace deletion will not happen", controllerManager, o.Assets)
 		return nil
 	}
-	if err := o.ensureRunning(controllerManager,
-		"--kubeconfig="+o.Kubeconfig, "--leader-elect=false", "--secure-port=0", "--root-ca-file="+serverCert,
-		"--use-service-account-credentials", "--service-account-private-key-file="+serverKey,
-	); err != nil {
+	if err := o.ensureRunning(controllerManager, o.controllerManagerArgs()...); err != nil {
 		return err
 	}
 	return o.Await(ctx, isServed("/api/v1/namespaces/default/serviceaccounts/default"), controllerManager)
+}
+
+// etcdArgs requires a client certificate; otherwise every user of the machine could bypass RBAC.
+func (o Options) etcdArgs(clientPort, peerPort string) []string {
+	return []string{
+		"--data-dir=" + o.path("etcd"),
+		fmt.Sprint("--unsafe-no-fsync=", o.UnsafeNoFsync),
+		"--enable-grpc-gateway=false",
+		"--listen-client-urls=https://127.0.0.1:" + clientPort,
+		"--advertise-client-urls=https://localhost:" + clientPort,
+		"--cert-file=" + o.path("localhost.crt"),
+		"--key-file=" + o.path("localhost.key"),
+		"--client-cert-auth",
+		"--trusted-ca-file=" + o.path("admin.crt"),
+		"--listen-peer-urls=https://127.0.0.1:" + peerPort,
+		"--peer-cert-file=" + o.path("localhost.crt"),
+		"--peer-key-file=" + o.path("localhost.key"),
+		"--peer-client-cert-auth",
+		"--peer-trusted-ca-file=" + o.path("admin.crt"),
+	}
+}
+
+func (o Options) apiServerArgs(port, etcdPort string) []string {
+	return []string{
+		"--bind-address=127.0.0.1",
+		"--advertise-address=127.0.0.1",
+		"--secure-port=" + port,
+		"--endpoint-reconciler-type=none", // Endpoints can't hold a loopback address
+		"--tls-cert-file=" + o.path("localhost.crt"),
+		"--tls-private-key-file=" + o.path("localhost.key"),
+		"--client-ca-file=" + o.path("admin.crt"),
+		"--authorization-mode=RBAC",
+		"--etcd-servers=https://localhost:" + etcdPort,
+		"--etcd-cafile=" + o.path("localhost.crt"),
+		"--etcd-certfile=" + o.path("admin.crt"),
+		"--etcd-keyfile=" + o.path("admin.key"),
+		"--service-account-issuer=https://kubernetes.default.svc",
+		"--service-account-key-file=" + o.path("localhost.key"),
+		"--service-account-signing-key-file=" + o.path("localhost.key"),
+		"--service-cluster-ip-range=10.0.0.0/24",
+		"--allow-privileged",
+	}
+}
+
+func (o Options) controllerManagerArgs() []string {
+	return []string{
+		"--kubeconfig=" + o.Kubeconfig,
+		"--leader-elect=false",
+		"--secure-port=0",
+		"--root-ca-file=" + o.path("localhost.crt"),
+		"--use-service-account-credentials",
+		"--service-account-private-key-file=" + o.path("localhost.key"),
+	}
 }
 
 func (o Options) ensureRunning(name string, args ...string) error {
 	if o.PID(name) != 0 {
 		return nil
 	}
+
 	o.printf("starting %s, log %s", name, o.path(name+".log"))
 	if err := o.Start(name, filepath.Join(o.Assets, name), args...); err != nil {
 		return fmt.Errorf("%w: run `make control-plane`", err)
@@ -172,6 +213,7 @@ func (o Options) ensurePorts(ctx context.Context) ([]string, error) {
 		_, port, _ := strings.Cut(address, ":")
 		ports = append(ports, port)
 	}
+
 	return ports, os.WriteFile(o.path("ports"), []byte(strings.Join(ports, " ")), 0o600)
 }
 
@@ -180,6 +222,7 @@ func (o Options) ensureCertificate(name string, groups ...string) error {
 	if _, err := os.Stat(o.path(name + ".crt")); err == nil {
 		return nil
 	}
+
 	keyPEM, _, err := keyutil.LoadOrGenerateKeyFile(o.path(name + ".key"))
 	if err != nil {
 		return err
@@ -188,6 +231,7 @@ func (o Options) ensureCertificate(name string, groups ...string) error {
 	if err != nil {
 		return err
 	}
+
 	signed, err := cert.NewSelfSignedCACert(cert.Config{CommonName: name, Organization: groups}, key.(crypto.Signer))
 	if err != nil {
 		return err
@@ -203,11 +247,13 @@ func (o Options) writeKubeconfig(server string) (rest.Interface, error) {
 	file.Contexts[name] = &clientcmdapi.Context{Cluster: name, AuthInfo: "admin"}
 	file.Clusters[name] = &clientcmdapi.Cluster{Server: server, CertificateAuthority: o.path("localhost.crt")}
 	file.AuthInfos["admin"] = &clientcmdapi.AuthInfo{
-		ClientCertificate: o.path("admin.crt"), ClientKey: o.path("admin.key"),
+		ClientCertificate: o.path("admin.crt"),
+		ClientKey:         o.path("admin.key"),
 	}
 	if err := errors.Join(clientcmdapi.FlattenConfig(file), clientcmd.WriteToFile(*file, o.Kubeconfig)); err != nil {
 		return nil, err
 	}
+
 	config, err := clientcmd.BuildConfigFromFlags("", o.Kubeconfig)
 	if err != nil {
 		return nil, err

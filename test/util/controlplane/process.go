@@ -29,6 +29,7 @@ func (o Options) Start(name, path string, args ...string) error {
 		return err
 	}
 	defer func() { _ = pidFile.Close() }()
+
 	output, err := os.Create(o.path(name + ".log"))
 	if err != nil {
 		return err
@@ -36,15 +37,19 @@ func (o Options) Start(name, path string, args ...string) error {
 	defer func() { _ = output.Close() }()
 
 	cmd := exec.Command(path, args...) //nolint:noctx // the program outlives its caller
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = pidFile, output, output
+	cmd.Stdin = pidFile
+	cmd.Stdout = output
+	cmd.Stderr = output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // Ctrl-C in the terminal doesn't reach it
 	if o.ExitWithCaller {
 		child.SignalWhenOrphaned(cmd.SysProcAttr, syscall.SIGKILL)
 	}
+
 	if err := cmd.Start(); err != nil {
 		return err
 	}
 	go func() { _ = cmd.Wait() }()
+
 	return os.WriteFile(pidFile.Name(), fmt.Appendln(nil, cmd.Process.Pid), 0o600)
 }
 
@@ -55,7 +60,9 @@ func (o Options) PID(name string) (pid int) {
 		return 0
 	}
 	defer func() { _ = pidFile.Close() }()
-	if errors.Is(syscall.Flock(int(pidFile.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+
+	err = syscall.Flock(int(pidFile.Fd()), syscall.LOCK_SH|syscall.LOCK_NB)
+	if errors.Is(err, syscall.EWOULDBLOCK) {
 		_, _ = fmt.Fscan(pidFile, &pid)
 	}
 	return pid
@@ -88,8 +95,10 @@ func (o Options) Stop(ctx context.Context, names ...string) error {
 		if pid == 0 {
 			continue
 		}
+
 		o.printf("stopping %s", name)
 		killErr := syscall.Kill(pid, syscall.SIGKILL)
+
 		hasEnded := func(context.Context) (bool, error) { return o.PID(name) == 0, nil }
 		if err := wait.PollUntilContextTimeout(ctx, pollInterval, 30*time.Second, true, hasEnded); err != nil {
 			return fmt.Errorf("stopping %s (pid %d): %w", name, pid, errors.Join(killErr, err))
@@ -103,6 +112,7 @@ func (o Options) lockFile(name string) (*os.File, error) {
 	if err := os.MkdirAll(o.StateDir, 0o700); err != nil {
 		return nil, err
 	}
+
 	file, err := os.OpenFile(o.path(name), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
