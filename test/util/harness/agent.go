@@ -69,7 +69,8 @@ type Record struct {
 	Accepted  int      // tasks that the agent created for it
 	TaskIDs   []string // their ids
 	// Only the agents of test/interop count the calls of their executor, and the streams opened for the tasks.
-	Executed, Subscribed int
+	Executed   int
+	Subscribed int
 }
 
 func (r Record) String() string {
@@ -81,6 +82,7 @@ func (r Record) String() string {
 func (a *Agent) Ledger() map[string]Record {
 	var list []Record
 	a.Request(http.MethodGet, "/admin/ledger", "", &list)
+
 	records := map[string]Record{}
 	for _, r := range list {
 		other := records[r.MessageID]
@@ -115,8 +117,14 @@ func (a *Agent) AwaitReceived(messageID string, n int) {
 func (a *Agent) Require(messageID string, received, tasks int) {
 	a.t.Helper()
 	r := a.Record(messageID)
-	if r.Received != received || r.Accepted != tasks || len(r.TaskIDs) != tasks || r.Bodies > 1 {
-		a.t.Errorf("%s; want %d received, %d tasks", r, received, tasks)
+	if r.Received != received {
+		a.t.Errorf("%s; want it received %d times", r, received)
+	}
+	if r.Accepted != tasks || len(r.TaskIDs) != tasks {
+		a.t.Errorf("%s, accepted %d times; want %d tasks", r, r.Accepted, tasks)
+	}
+	if r.Bodies > 1 {
+		a.t.Errorf("%s; want the same body each time", r)
 	}
 }
 
@@ -139,7 +147,10 @@ func (a *Agent) CancelTask(id string) { a.callTask("CancelTask", id) }
 // agentTask has the fields of a task that tests read.
 type agentTask struct {
 	Status  struct{ State string }
-	History []struct{ MessageID, Role string }
+	History []struct {
+		MessageID string
+		Role      string
+	}
 }
 
 func (a *Agent) callTask(method, id string) agentTask {
@@ -148,7 +159,8 @@ func (a *Agent) callTask(method, id string) agentTask {
 		Error  any
 	}
 	call := fmt.Sprintf(`{"jsonrpc":"2.0","id":"1","method":%q,"params":{"id":%q}}`, method, id)
-	if a.Request(http.MethodPost, "/a2a", call, &response); response.Error != nil {
+	a.Request(http.MethodPost, "/a2a", call, &response)
+	if response.Error != nil {
 		a.t.Fatalf("%s %s: %v", method, id, response.Error)
 	}
 	return response.Result
@@ -158,6 +170,7 @@ func (a *Agent) callTask(method, id string) agentTask {
 func (a *Agent) Request(method, path, body string, into any) {
 	ctx, cancel := context.WithTimeout(context.Background(), Patience) // t.Context has ended during cleanups
 	defer cancel()
+
 	request, err := http.NewRequestWithContext(ctx, method, a.URL+path, strings.NewReader(body))
 	must(a.t, err)
 	request.Header.Set("Content-Type", "application/json")
@@ -165,9 +178,11 @@ func (a *Agent) Request(method, path, body string, into any) {
 	if a.Token != "" {
 		request.Header.Set("Authorization", "Bearer "+a.Token)
 	}
+
 	response, err := http.DefaultClient.Do(request)
 	must(a.t, err)
 	defer func() { _ = response.Body.Close() }()
+
 	if response.StatusCode >= http.StatusMultipleChoices {
 		a.t.Fatalf("%s %s: %s", method, path, response.Status)
 	}
@@ -224,32 +239,37 @@ func StartInstantGRPCEndpoint(t testing.TB, answer Answer) string {
 
 func instantCard(url string, binding a2a.TransportProtocol) http.Handler {
 	return a2asrv.NewStaticAgentCardHandler(&a2a.AgentCard{
-		Name: "Instant agent", Version: "1.0.0",
+		Name:                "Instant agent",
+		Version:             "1.0.0",
 		SupportedInterfaces: []*a2a.AgentInterface{a2a.NewAgentInterface(url, binding)},
 	})
 }
 
 // RPCCall is one JSON-RPC request to an agent.
 type RPCCall struct {
-	// Path is that of the URL, Method the name of the call.
-	Path   string `json:"-"`
+	// Path is the path of the URL.
+	Path string `json:"-"`
+	// Method is the name of the call.
 	Method string
 	ID     string
 	Params struct {
 		// ID is the task's in a call about a task.
 		ID      string
 		Message struct {
-			MessageID, ContextID, TaskID string
-			Parts                        []struct{ Text string }
+			MessageID string
+			ContextID string
+			TaskID    string
+			Parts     []struct{ Text string }
 		}
 	}
 }
 
 // RPCResponse is the response to a call: a JSON-RPC envelope with Result or Error, or else a bare HTTP Status.
 type RPCResponse struct {
-	Status        int
-	Header        http.Header
-	Result, Error any
+	Status int
+	Header http.Header
+	Result any
+	Error  any
 }
 
 // StartRPCAgent runs an agent whose responses the test writes, and returns the base URL. Calls may be concurrent.
@@ -263,29 +283,34 @@ func StartRPCAgent(t testing.TB, respond func(RPCCall) RPCResponse) string {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		var response RPCResponse
+
 		switch CallName(call.Method, call.Params.ID) {
 		case "ListTasks":
-			response.Error = rpcError{-32601, "no such method"}
+			RPCResponse{Error: errNoSuchMethod}.write(w, call.ID)
 		case Ping:
-			response.Error = errNoSuchTask
+			RPCResponse{Error: errNoSuchTask}.write(w, call.ID)
 		default:
-			response = respond(call)
+			respond(call).write(w, call.ID)
 		}
-		maps.Copy(w.Header(), response.Header)
-		envelope := map[string]any{"jsonrpc": "2.0", "id": call.ID}
-		switch {
-		case response.Error != nil:
-			envelope["error"] = response.Error
-		case response.Result != nil:
-			envelope["result"] = response.Result
-		default:
-			w.WriteHeader(response.Status)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(envelope) // the manager may be gone
 	}))
+}
+
+func (r RPCResponse) write(w http.ResponseWriter, callID string) {
+	maps.Copy(w.Header(), r.Header)
+
+	envelope := map[string]any{"jsonrpc": "2.0", "id": callID}
+	switch {
+	case r.Error != nil:
+		envelope["error"] = r.Error
+	case r.Result != nil:
+		envelope["result"] = r.Result
+	default:
+		w.WriteHeader(r.Status)
+		return
+	}
+
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(envelope) // the manager may be gone
 }
 
 func serveHTTP(t testing.TB, handler http.Handler) (url string) {
@@ -297,6 +322,7 @@ func serveHTTP(t testing.TB, handler http.Handler) (url string) {
 func serveGRPC(t testing.TB, server *grpc.Server) (url string) {
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	must(t, err)
+
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(server.Stop)
 	return "http://" + listener.Addr().String()

@@ -34,6 +34,7 @@ func (s *Space) Wipe() {
 		must(s.t, client.IgnoreNotFound(s.Client.Delete(s.t.Context(), &d)))
 		s.AwaitGone(&d)
 	}
+
 	must(s.t, s.Client.DeleteAllOf(s.t.Context(), &corev1.ConfigMap{}, client.InNamespace(s.Namespace)))
 }
 
@@ -43,9 +44,14 @@ func (s *Space) Restore(backup []v1alpha1.Delegation, withStatus bool) {
 	for _, saved := range backup {
 		d := saved.DeepCopy()
 		d.ObjectMeta = metav1.ObjectMeta{
-			Namespace: s.Namespace, Name: d.Name, Labels: d.Labels, Annotations: d.Annotations, Finalizers: d.Finalizers,
+			Namespace:   s.Namespace,
+			Name:        d.Name,
+			Labels:      d.Labels,
+			Annotations: d.Annotations,
+			Finalizers:  d.Finalizers,
 		}
 		s.Create(d)
+
 		if withStatus {
 			saved.Status.DeepCopyInto(&d.Status)
 			must(s.t, s.Client.Status().Update(s.t.Context(), d))

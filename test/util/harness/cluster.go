@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -75,6 +76,7 @@ func NewCluster(config *rest.Config) *Cluster { return NewClusterWith(config, In
 func NewClusterWith(config *rest.Config, manifests string) *Cluster {
 	// controller-runtime warns if no logger is set.
 	log.SetLogger(logr.Discard())
+
 	config = rest.CopyConfig(config)
 	// Tests poll often; a rate limit would delay them.
 	config.QPS = -1
@@ -84,12 +86,14 @@ func NewClusterWith(config *rest.Config, manifests string) *Cluster {
 // install applies the manifests and requests a token of the manager's ServiceAccount.
 func (c *Cluster) install(t testing.TB) error {
 	var err error
-	if c.admin, err = client.NewWithWatch(c.config, client.Options{Scheme: Scheme}); err != nil {
+	c.admin, err = client.NewWithWatch(c.config, client.Options{Scheme: Scheme})
+	if err != nil {
 		return err
 	}
 	if c.manifests == Nothing {
 		return nil
 	}
+
 	s := &Space{t: t, Cluster: c, Client: c.admin, Namespace: metav1.NamespaceDefault}
 	manifests := filepath.Join(Root(t), filepath.FromSlash(c.manifests))
 	s.installApproverPolicy()
@@ -97,6 +101,7 @@ func (c *Cluster) install(t testing.TB) error {
 	if out, err := s.TryKubectl("apply", "--server-side", "--force-conflicts", "-k", manifests); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
+
 	s.awaitKinds()
 	s.AwaitAuthorPolicy()
 	c.token, err = c.tokenOf(t, OperatorNamespace, serviceAccount)
@@ -105,8 +110,7 @@ func (c *Cluster) install(t testing.TB) error {
 
 // tokenOf requests a token of a ServiceAccount.
 func (c *Cluster) tokenOf(t testing.TB, namespace, name string) (string, error) {
-	account := &corev1.ServiceAccount{}
-	account.Namespace, account.Name = namespace, name
+	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}
 	request := &authenticationv1.TokenRequest{}
 	if err := c.admin.SubResource("token").Create(t.Context(), account, request); err != nil {
 		return "", fmt.Errorf("token of the ServiceAccount %s/%s: %w", namespace, name, err)
@@ -133,6 +137,7 @@ func (c *Cluster) Space(t testing.TB) *Space {
 	if c.err != nil {
 		t.Fatalf("preparing the cluster: %v", c.err)
 	}
+
 	ns := &corev1.Namespace{}
 	ns.GenerateName = "test-"
 	must(t, c.admin.Create(t.Context(), ns))
@@ -144,6 +149,7 @@ func (s *Space) GrantTokens() {
 	s.t.Helper()
 	s.Kubectl("create", "rolebinding", "tokens", "--clusterrole=delegation-operator-serviceaccount-token-role",
 		"--serviceaccount="+OperatorNamespace+":"+serviceAccount)
+
 	Eventually(s.t, Patience, "the role to be in force", func(context.Context) (bool, string) {
 		out, err := s.TryKubectl("auth", "can-i", "create", "serviceaccounts", "--subresource=token",
 			"--as=system:serviceaccount:"+OperatorNamespace+":"+serviceAccount)
@@ -181,6 +187,7 @@ func (s *Space) kubeconfig(server string, ca []byte, user *clientcmdapi.AuthInfo
 	config.Contexts[name] = &clientcmdapi.Context{Cluster: name, AuthInfo: name, Namespace: s.Namespace}
 	config.Clusters[name] = &clientcmdapi.Cluster{Server: server, CertificateAuthorityData: ca}
 	config.AuthInfos[name] = user
+
 	path := filepath.Join(s.t.TempDir(), "kubeconfig")
 	must(s.t, clientcmd.WriteToFile(*config, path))
 	return path
@@ -229,22 +236,25 @@ func (s *Space) startManager(server string, ca []byte, flags []string, env ...st
 func (s *Space) StartDeployment(namespace, name string, flags ...string) *Process {
 	s.t.Helper()
 	s.awaitKinds()
-	d := &appsv1.Deployment{}
-	must(s.t, s.Client.Get(s.t.Context(), client.ObjectKey{Namespace: namespace, Name: name}, d))
-	pod := d.Spec.Template.Spec
-	c := pod.Containers[0]
-	if len(pod.Containers) != 1 || len(c.Command) != 1 || c.Command[0] != "/manager" ||
-		len(c.Env) > 0 || len(c.VolumeMounts) > 0 {
+
+	deployment := &appsv1.Deployment{}
+	must(s.t, s.Client.Get(s.t.Context(), client.ObjectKey{Namespace: namespace, Name: name}, deployment))
+	pod := deployment.Spec.Template.Spec
+	container := pod.Containers[0]
+	runsOnlyManager := len(pod.Containers) == 1 && slices.Equal(container.Command, []string{"/manager"})
+	needsKubelet := len(container.Env) > 0 || len(container.VolumeMounts) > 0
+	if !runsOnlyManager || needsKubelet {
 		s.t.Fatalf("can't run this pod as a plain process: %v", pod)
 	}
+
 	token, err := s.tokenOf(s.t, namespace, pod.ServiceAccountName)
 	must(s.t, err)
-	args := append([]string{}, c.Args...)
-	args = append(args,
+	localFlags := []string{
 		"--kubeconfig", s.kubeconfig(s.config.Host, s.config.CAData, &clientcmdapi.AuthInfo{Token: token}),
 		"--leader-election-namespace", namespace,
-		"--health-probe-bind-address", FreeAddress(s.t))
-	return StartProcess(s.t, testenv.Binary(s.t, "manager"), append(args, flags...)...)
+		"--health-probe-bind-address", FreeAddress(s.t),
+	}
+	return StartProcess(s.t, testenv.Binary(s.t, "manager"), slices.Concat(container.Args, localFlags, flags)...)
 }
 
 // Kubectl runs kubectl as an administrator in the namespace and returns what it printed.
@@ -265,7 +275,8 @@ func (s *Space) TryKubectl(args ...string) (string, error) {
 
 // Ran is the result of a command of the kubectl plugin.
 type Ran struct {
-	Stdout, Stderr string
+	Stdout string
+	Stderr string
 	// Output has both streams.
 	Output string
 	Code   int
@@ -297,7 +308,8 @@ func (s *Space) plugin(input string, stdout, stderr *bytes.Buffer, args []string
 		cmd.Stdin = strings.NewReader(input)
 	}
 
-	if err := cmd.Run(); cmd.ProcessState.ExitCode() < 0 { // not started, or timed out
+	err := cmd.Run()
+	if cmd.ProcessState.ExitCode() < 0 { // not started, or timed out
 		s.t.Fatalf("kubectl delegation %q: %v: %s%s", args, err, stdout, stderr)
 	}
 	return cmd.ProcessState.ExitCode()
@@ -313,6 +325,7 @@ func (s *Space) Shell(commands string) string {
 	s.t.Helper()
 	cmd := s.Command("bash", "-c", commands)
 	cmd.Dir = s.t.TempDir()
+
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		s.t.Fatalf("%s: %v\n%s", commands, err, out)
@@ -363,6 +376,7 @@ func (s *Space) newKubectl(args ...string) *exec.Cmd {
 func (s *Space) Command(program string, args ...string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(s.t.Context(), Patience)
 	s.t.Cleanup(cancel)
+
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+s.Kubeconfig(),
 		"PATH="+testenv.Assets(s.t)+":"+filepath.Join(Root(s.t), "bin")+":"+os.Getenv("PATH"))

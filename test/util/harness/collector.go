@@ -45,7 +45,8 @@ func findAttribute(attributes []*commonpb.KeyValue, name string) string {
 
 // StartCollector runs a collector until the test ends.
 func StartCollector(t testing.TB) *Collector {
-	c, server := &Collector{t: t}, grpc.NewServer()
+	c := &Collector{t: t}
+	server := grpc.NewServer()
 	collectorpb.RegisterTraceServiceServer(server, c)
 	c.URL = serveGRPC(t, server)
 	return c
@@ -57,6 +58,7 @@ func (c *Collector) Export(
 ) (*collectorpb.ExportTraceServiceResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for _, process := range r.ResourceSpans {
 		instance := findAttribute(process.Resource.Attributes, "service.instance.id")
 		for _, scope := range process.ScopeSpans {
@@ -81,9 +83,10 @@ func (c *Collector) AwaitSpan(name string) Span {
 	var found Span
 	Eventually(c.t, Patience, "a span "+name, func(context.Context) (bool, string) {
 		names := ""
-		for _, s := range c.Spans() {
-			if names += " " + s.Name; s.Name == name {
-				found = s
+		for _, span := range c.Spans() {
+			names += " " + span.Name
+			if span.Name == name {
+				found = span
 				return true, names
 			}
 		}

@@ -36,8 +36,9 @@ type DelegationBuilder struct{ d *v1alpha1.Delegation }
 // Delegation begins a Delegation with one text part.
 func (s *Space) Delegation(name string) *DelegationBuilder {
 	d := &v1alpha1.Delegation{}
-	d.APIVersion, d.Kind = v1alpha1.GroupVersion.String(), "Delegation"
-	d.Namespace, d.Name = s.Namespace, name
+	d.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("Delegation"))
+	d.Namespace = s.Namespace
+	d.Name = name
 	d.Spec.AgentRef.Name = AgentName
 	return (&DelegationBuilder{d}).Text("Reconcile September 2026")
 }
@@ -174,9 +175,11 @@ type RemoteAgentBuilder struct{ ra *v1alpha1.RemoteAgent }
 // RemoteAgent begins a RemoteAgent with a card at url. Its tasks are polled often, without streams or pushes.
 func (s *Space) RemoteAgent(url string) *RemoteAgentBuilder {
 	ra := &v1alpha1.RemoteAgent{}
-	ra.APIVersion, ra.Kind = v1alpha1.GroupVersion.String(), "RemoteAgent"
-	ra.Namespace, ra.Name = s.Namespace, AgentName
+	ra.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("RemoteAgent"))
+	ra.Namespace = s.Namespace
+	ra.Name = AgentName
 	ra.Spec.CardURL = url
+
 	return (&RemoteAgentBuilder{ra}).
 		AttemptTimeout(10*time.Second).
 		Mode(v1alpha1.UpdatesPoll).
@@ -213,7 +216,8 @@ func (b *RemoteAgentBuilder) AttemptTimeout(d time.Duration) *RemoteAgentBuilder
 // Deduplicates declares deduplication by messageId, whatever the card says.
 func (b *RemoteAgentBuilder) Deduplicates() *RemoteAgentBuilder {
 	b.ra.Spec.Contract.Deduplication = &v1alpha1.Deduplication{
-		Mode: v1alpha1.DeduplicationMessageID, Retention: metav1.Duration{Duration: 72 * time.Hour},
+		Mode:      v1alpha1.DeduplicationMessageID,
+		Retention: metav1.Duration{Duration: 72 * time.Hour},
 	}
 	return b
 }
@@ -236,7 +240,9 @@ func (b *RemoteAgentBuilder) Bearer(secret, key string) *RemoteAgentBuilder {
 // ServiceAccountToken takes tokens of a ServiceAccount, for an audience.
 func (b *RemoteAgentBuilder) ServiceAccountToken(account, audience string) *RemoteAgentBuilder {
 	b.ra.Spec.Authentication = &v1alpha1.Authentication{ServiceAccountToken: &v1alpha1.ServiceAccountTokenAuthentication{
-		ServiceAccountName: account, Audience: audience, Expiration: metav1.Duration{Duration: time.Hour},
+		ServiceAccountName: account,
+		Audience:           audience,
+		Expiration:         metav1.Duration{Duration: time.Hour},
 	}}
 	return b
 }
@@ -252,7 +258,8 @@ func (b *RemoteAgentBuilder) OpenTo(labels map[string]string) *RemoteAgentBuilde
 	b.ra.Spec.AllowedNamespaces = v1alpha1.AllowedNamespaces{From: v1alpha1.NamespacesFromAll}
 	if labels != nil {
 		b.ra.Spec.AllowedNamespaces = v1alpha1.AllowedNamespaces{
-			From: v1alpha1.NamespacesFromSelector, Selector: &metav1.LabelSelector{MatchLabels: labels},
+			From:     v1alpha1.NamespacesFromSelector,
+			Selector: &metav1.LabelSelector{MatchLabels: labels},
 		}
 	}
 	return b
@@ -269,11 +276,10 @@ func (b *RemoteAgentBuilder) Build() *v1alpha1.RemoteAgent { return b.ra.DeepCop
 
 // Schedule builds a DelegationSchedule with d as its template.
 func (s *Space) Schedule(cron string, d *v1alpha1.Delegation) *v1alpha1.DelegationSchedule {
-	out := &v1alpha1.DelegationSchedule{}
-	out.Namespace, out.Name = s.Namespace, d.Name
-	out.Spec.Schedule = cron
-	out.Spec.Template.Spec = *d.Spec.JobSpec.DeepCopy()
-	return out
+	schedule := &v1alpha1.DelegationSchedule{ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: d.Name}}
+	schedule.Spec.Schedule = cron
+	schedule.Spec.Template.Spec = *d.Spec.JobSpec.DeepCopy()
+	return schedule
 }
 
 // OnceSoon returns a yearly cron expression that fires in 15 to 75 seconds, and that time.
@@ -319,8 +325,14 @@ func ReadJournal(d *v1alpha1.Delegation) (Journal, error) {
 // context, the task and the references from j.
 func ForgeJournal(d *v1alpha1.Delegation, j Journal) *v1alpha1.Delegation {
 	past := time.Now().Add(-time.Hour).UTC()
-	j.Number, j.Holder, j.Endpoint, j.Body = 1, "somebody", "endpoint", "sha256:body"
-	j.First, j.Started, j.Deadline = past, past, past
+	j.Number = 1
+	j.Holder = "somebody"
+	j.Endpoint = "endpoint"
+	j.Body = "sha256:body"
+	j.First = past
+	j.Started = past
+	j.Deadline = past
+
 	text, err := json.Marshal(j)
 	if err != nil {
 		panic(err) // strings and times always have a JSON form

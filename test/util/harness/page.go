@@ -29,7 +29,8 @@ var (
 
 // Block is a code block of a page.
 type Block struct {
-	Language, Code string
+	Language string
+	Code     string
 	// Output is the text block that follows immediately, if there is one.
 	Output string
 }
@@ -45,11 +46,12 @@ func ReadSections(t testing.TB, page string) (sections []Section) {
 	t.Helper()
 	content, err := os.ReadFile(filepath.Join(Root(t), page))
 	must(t, err)
+
 	for _, text := range strings.Split(string(content), "\n## ")[1:] {
 		section := Section{}
 		section.Title, _, _ = strings.Cut(text, "\n")
-		for _, m := range codeBlock.FindAllStringSubmatch(text, -1) {
-			section.Blocks = append(section.Blocks, Block{Language: m[1], Code: m[2], Output: m[3]})
+		for _, match := range codeBlock.FindAllStringSubmatch(text, -1) {
+			section.Blocks = append(section.Blocks, Block{Language: match[1], Code: match[2], Output: match[3]})
 		}
 		if len(section.Blocks) > 0 {
 			sections = append(sections, section)
@@ -77,26 +79,40 @@ func (s *Space) OpenTerminal(replace ...string) *Terminal {
 	term := &Terminal{Namespace: s.Namespace + "-guide", t: s.t, addresses: map[string]string{}}
 	term.replacer = strings.NewReplacer(append([]string{guideNamespace, term.Namespace}, replace...)...)
 
-	ctx, cancel := context.WithTimeout(s.t.Context(), 8*time.Minute)
-	s.t.Cleanup(cancel)
+	term.startShell()
+	term.Paste(fmt.Sprintf("ln -s %q/{bin,config,hack} .; mkdir .local; cp %q .local/kubeconfig",
+		Root(s.t), s.Kubeconfig()))
+	return term
+}
+
+// startShell runs Bash in an empty directory. When the test ends, it kills Bash and its background jobs.
+func (term *Terminal) startShell() {
+	t := term.t
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	t.Cleanup(cancel)
+
 	shell := exec.CommandContext(ctx, "bash", "-euo", "pipefail")
-	shell.Dir = s.t.TempDir()
+	shell.Dir = t.TempDir()
 	shell.Env = append(os.Environ(), "TMPDIR="+shell.Dir, "KUBECACHEDIR="+filepath.Join(shell.Dir, "cache"))
 	shell.Env = append(shell.Env, "GOGC=800") // a short kubectl command spends much of its time collecting garbage
 	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	child.SignalWhenOrphaned(shell.SysProcAttr, syscall.SIGKILL)
 	shell.Cancel = func() error { return syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }
+
 	stdin, err := shell.StdinPipe()
-	must(s.t, err)
+	must(t, err)
 	stdout, err := shell.StdoutPipe()
-	must(s.t, err)
+	must(t, err)
 	shell.Stderr = shell.Stdout
-	must(s.t, shell.Start())
-	s.t.Cleanup(func() { _, _ = shell.Cancel(), shell.Wait() })
-	term.stdin, term.output = stdin, bufio.NewScanner(stdout)
-	term.Paste(fmt.Sprintf("ln -s %q/{bin,config,hack} .; mkdir .local; cp %q .local/kubeconfig",
-		Root(s.t), s.Kubeconfig()))
-	return term
+	term.stdin = stdin
+	term.output = bufio.NewScanner(stdout)
+
+	must(t, shell.Start())
+	t.Cleanup(func() {
+		_ = shell.Cancel()
+		_ = shell.Wait()
+	})
 }
 
 // Localize returns a text of a page with the terminal's namespace, ports and replacements.
@@ -116,14 +132,28 @@ func (term *Terminal) Run(blocks ...Block) {
 		if block.Language != "sh" {
 			term.t.Fatalf("this %s block is neither a command nor its output:\n%s", block.Language, block.Code)
 		}
-		code, output := term.Localize(block.Code), ""
-		// On a busy machine, the next command could otherwise run before a stand-in agent listens.
-		for at := standInStart.FindStringSubmatchIndex(code); at != nil; at = standInStart.FindStringSubmatchIndex(code) {
-			output += term.Paste(code[:at[1]])
-			AwaitListener(term.t, code[at[2]:at[3]])
-			code = code[at[1]:]
+
+		output := term.pasteAndAwaitAgents(term.Localize(block.Code))
+		term.RequireLines(output, block.Output)
+	}
+}
+
+// pasteAndAwaitAgents is Paste, but waits after each command that starts a stand-in agent. On a busy machine, the next
+// command could otherwise run before the agent listens.
+func (term *Terminal) pasteAndAwaitAgents(commands string) string {
+	term.t.Helper()
+	var output string
+	for {
+		match := standInStart.FindStringSubmatchIndex(commands)
+		if match == nil {
+			return output + term.Paste(commands)
 		}
-		term.RequireLines(output+term.Paste(code), block.Output)
+		endOfLine := match[1]
+		address := commands[match[2]:match[3]]
+
+		output += term.Paste(commands[:endOfLine])
+		AwaitListener(term.t, address)
+		commands = commands[endOfLine:]
 	}
 }
 
@@ -155,15 +185,19 @@ func (term *Terminal) Paste(commands string) string {
 	const end = "end-of-block"
 	// Bash reads its commands from stdin, so no command may read from there.
 	_, _ = fmt.Fprintf(term.stdin, "{ :\n%s\n} </dev/null\necho %s\n", commands, end)
+
+	start := time.Now()
 	var output strings.Builder
-	for start := time.Now(); term.output.Scan(); {
+	for term.output.Scan() {
 		rest, isEnd := strings.CutSuffix(term.output.Text(), end)
-		if output.WriteString(rest); isEnd {
+		output.WriteString(rest)
+		if isEnd {
 			term.t.Logf("%s\nprinted in %s:\n%s", commands, time.Since(start), &output)
 			return output.String()
 		}
 		output.WriteString("\n")
 	}
+
 	term.t.Fatalf("%s\nfailed:\n%s", commands, &output)
 	return ""
 }

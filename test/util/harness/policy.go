@@ -27,6 +27,7 @@ func (s *Space) installApproverPolicy() {
 	must(s.t, err)
 	manifests := strings.ReplaceAll(string(text), ": approvers.", ": labeled.approvers.") + // the binding is last
 		"  matchResources: {namespaceSelector: {matchLabels: {" + approverLabel + ": enforced}}}\n"
+
 	path := filepath.Join(s.t.TempDir(), "policy.yaml")
 	must(s.t, os.WriteFile(path, []byte(manifests), 0o600))
 	s.Kubectl("apply", "-f", path)
@@ -64,6 +65,7 @@ func (s *Space) newEditor() client.Client {
 		RoleRef:    rbacv1.RoleRef{Kind: "ClusterRole", Name: "delegation-operator-edit"},
 		Subjects:   []rbacv1.Subject{{Kind: rbacv1.UserKind, Name: user}},
 	})))
+
 	config := rest.CopyConfig(s.config)
 	config.Impersonate.UserName = user
 	c, err := client.New(config, client.Options{Scheme: Scheme})

@@ -38,18 +38,22 @@ func startProcess(t testing.TB, env []string, path string, args []string) *Proce
 	t.Helper()
 	logFile, err := os.Create(filepath.Join(t.TempDir(), "output"))
 	must(t, err)
+
 	cmd := exec.Command(path, args...) //nolint:noctx // t.Context ends before the cleanups, which may need the process
-	cmd.Stdout, cmd.Stderr = logFile, logFile
+	cmd.Stdout = logFile
+	cmd.Stderr = logFile
 	// make test raises GOGC, but tests measure the memory that the programs take with the default.
 	cmd.Env = append(append(os.Environ(), "GOGC="), env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	child.SignalWhenOrphaned(cmd.SysProcAttr, syscall.SIGKILL)
 	must(t, cmd.Start())
+
 	p := &Process{t: t, name: filepath.Base(path), cmd: cmd, logFile: logFile, ended: make(chan struct{})}
 	go func() {
 		_ = cmd.Wait() // ExitCode has the result
 		close(p.ended)
 	}()
+
 	t.Cleanup(func() {
 		p.Kill()
 		if t.Failed() {
@@ -65,6 +69,7 @@ func startServer(t testing.TB, path string, args ...string) (p *Process, url str
 	t.Helper()
 	addressFile := filepath.Join(t.TempDir(), "address")
 	p = StartProcess(t, path, slices.Concat(args, []string{"--address-file", addressFile})...)
+
 	Eventually(t, Patience, p.name+" to listen", func(context.Context) (bool, string) {
 		if !p.Running() {
 			t.Fatalf("%s ended before it listened", p.name)
@@ -125,6 +130,7 @@ func (p *Process) Signal(s syscall.Signal) {
 	if !p.Running() {
 		return
 	}
+
 	if err := syscall.Kill(-p.cmd.Process.Pid, s); err != nil && !errors.Is(err, syscall.ESRCH) {
 		p.t.Errorf("sending %v to %s: %v", s, p.name, err)
 	}
@@ -154,6 +160,7 @@ func (p *Process) Pause() { PausePID(p.t, p.cmd.Process.Pid) }
 // PausePID sends SIGSTOP and waits until every thread has stopped; kill(2) returns earlier. It needs Linux.
 func PausePID(t testing.TB, pid int) {
 	must(t, syscall.Kill(pid, syscall.SIGSTOP))
+
 	Eventually(t, Patience, fmt.Sprintf("process %d to stop", pid), func(context.Context) (bool, string) {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 		for _, thread := range threads {
@@ -172,6 +179,7 @@ func (p *Process) Resume() { p.Signal(syscall.SIGCONT) }
 func (p *Process) PeakMemory() int64 {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
 	must(p.t, err)
+
 	_, value, _ := strings.Cut(string(status), "VmHWM:")
 	var kib int64
 	_, err = fmt.Sscan(value, &kib)

@@ -34,6 +34,7 @@ func newServer(t testing.TB, handler http.Handler, around []Around) *httptest.Se
 	for _, wrap := range around {
 		handler = wrap(handler)
 	}
+
 	server := httptest.NewUnstartedServer(handler)
 	t.Cleanup(func() {
 		server.CloseClientConnections()
@@ -91,6 +92,7 @@ func StartRelay(t testing.TB, agentURL string, onRequest func(), around ...Aroun
 			onRequest()
 		}
 	}
+
 	server.Start()
 	r.URL = server.URL
 	return r
@@ -109,31 +111,43 @@ func (r *Relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		return // the manager was killed
 	}
 	req.Body = io.NopCloser(bytes.NewReader(body))
+	method := r.countCall(body)
+	if method != SendMessage {
+		r.forward(w, req)
+		return
+	}
+
+	if held := r.held.Swap(nil); held != nil {
+		close(held.Arrived)
+		select {
+		case <-held.released:
+			defer close(held.done)
+		case <-r.t.Context().Done():
+			return
+		}
+	}
+
+	losesResponse := r.toLose.Add(-1) >= 0
+	if losesResponse {
+		r.forward(httptest.NewRecorder(), req)
+		panic(http.ErrAbortHandler)
+	}
+	r.forward(w, req)
+}
+
+// countCall counts a JSON-RPC call, and returns its method.
+func (r *Relay) countCall(body []byte) string {
 	var call struct {
 		Method string
 		Params struct{ ID string }
 	}
-	if json.Unmarshal(body, &call) == nil && call.Method != "" {
+	err := json.Unmarshal(body, &call)
+	if err == nil && call.Method != "" {
 		r.mu.Lock()
+		defer r.mu.Unlock()
 		r.calls[CallName(call.Method, call.Params.ID)]++
-		r.mu.Unlock()
 	}
-	if call.Method == SendMessage {
-		if held := r.held.Swap(nil); held != nil {
-			close(held.Arrived)
-			select {
-			case <-held.released:
-				defer close(held.done)
-			case <-r.t.Context().Done():
-				return
-			}
-		}
-		if r.toLose.Add(-1) >= 0 {
-			r.forward(httptest.NewRecorder(), req)
-			panic(http.ErrAbortHandler)
-		}
-	}
-	r.forward(w, req)
+	return call.Method
 }
 
 // forward lets a request reach the agent even if its sender has died. Only a stream ends with its reader.
@@ -159,8 +173,9 @@ func (r *Relay) LoseAnswers(n int) { r.toLose.Store(int64(n)) }
 // HeldMessage is a message that has left the manager and hasn't reached the agent.
 type HeldMessage struct {
 	// Arrived closes when the relay has the message.
-	Arrived        chan struct{}
-	released, done chan struct{}
+	Arrived  chan struct{}
+	released chan struct{}
+	done     chan struct{}
 }
 
 // Hold delays the next message until Forward is called.
@@ -222,12 +237,16 @@ func (s *Space) StartAPIProxy(around ...Around) *APIProxy {
 	transport, err := rest.TransportFor(rest.AnonymousClientConfig(s.config)) // the manager's token passes through
 	must(s.t, err)
 	p := &APIProxy{transport: transport, writes: map[Write]int{}}
+
 	proxy := newReverseProxy(s.t, s.config.Host)
-	proxy.Transport, proxy.FlushInterval = p, -1 // watches need each write flushed
+	proxy.Transport = p
+	proxy.FlushInterval = -1 // watches need each write flushed
 	server := newServer(s.t, proxy, around)
 	server.EnableHTTP2 = true
 	server.StartTLS()
-	p.url, p.Cut = server.URL, server.CloseClientConnections
+
+	p.url = server.URL
+	p.Cut = server.CloseClientConnections
 	p.ca = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	return p
 }
@@ -238,16 +257,19 @@ func (p *APIProxy) RoundTrip(r *http.Request) (*http.Response, error) {
 	if !isWrite {
 		return p.transport.RoundTrip(r)
 	}
+
 	p.inFlight.RLock()
 	resp, err := p.transport.RoundTrip(r)
 	if err != nil || resp.StatusCode >= http.StatusBadRequest {
 		p.inFlight.RUnlock()
 		return resp, err
 	}
+
 	p.mu.Lock()
 	p.writes[write]++
 	p.mu.Unlock()
 	p.inFlight.RUnlock()
+
 	if written, ok := p.withheld.LoadAndDelete(write); ok {
 		close(written.(chan struct{}))
 		<-r.Context().Done()

@@ -24,22 +24,26 @@ func (s *Space) WithLooseSchemas(store func()) {
 		"remoteagents":        s.RemoteAgent("?").Named("probe").Build(),
 		"delegationschedules": s.Schedule("?", s.Delegation("probe").Build()),
 	}
+
 	for resource, probe := range probes {
 		crd := &unstructured.Unstructured{}
 		crd.SetAPIVersion("apiextensions.k8s.io/v1")
 		crd.SetKind("CustomResourceDefinition")
 		must(s.t, s.Client.Get(s.t.Context(), client.ObjectKey{Name: resource + "." + v1alpha1.GroupVersion.Group}, crd))
+
 		loose := crd.DeepCopy()
 		removeLimits(loose.Object["spec"])
 		s.changeSchema(crd, loose, probe, true)
 		defer s.changeSchema(loose, crd, probe, false)
 	}
+
 	store()
 }
 
 func (s *Space) changeSchema(from, to *unstructured.Unstructured, probe client.Object, isAccepted bool) {
 	s.t.Helper()
 	must(s.t, s.Client.Patch(s.t.Context(), to.DeepCopy(), client.MergeFrom(from)))
+
 	Eventually(s.t, Patience, "the schema of "+to.GetName()+" to change", func(ctx context.Context) (bool, string) {
 		err := s.Client.Create(ctx, probe.DeepCopyObject().(client.Object), client.DryRunAll)
 		return (err == nil) == isAccepted, fmt.Sprint(err)

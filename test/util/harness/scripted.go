@@ -65,8 +65,10 @@ type Switches struct {
 	ListStatus int
 	// ListNothing makes ListTasks show no task.
 	ListNothing bool
-	// RefuseContexts refuses a first message that has a contextId. ReplaceContexts gives its task another one.
-	RefuseContexts, ReplaceContexts bool
+	// RefuseContexts refuses a first message that has a contextId.
+	RefuseContexts bool
+	// ReplaceContexts gives each task another contextId than its message has.
+	ReplaceContexts bool
 	// Script is the script of a message that has only prose: one whose first word begins with a capital letter.
 	Script string
 	// NoList makes ListTasks an unknown method.
@@ -108,22 +110,37 @@ type ScriptLedger struct {
 
 // StartedTask is the ledger's entry for one task.
 type StartedTask struct {
-	Job, ID, MessageID, ContextID string
-	// Parts has the content of each text or raw part of the message. References has its referenceTaskIds.
-	Parts, References []string
+	Job       string
+	ID        string
+	MessageID string
+	ContextID string
+	// Parts has the content of each text or raw part of the message.
+	Parts []string
+	// References has the referenceTaskIds of the message.
+	References []string
 	// State is the current state. It is TASK_STATE_CANCELED only after CancelTask.
 	State a2a.TaskState
 }
 
 // AcceptedReply is the ledger's entry for one reply, with the question that it reached.
-type AcceptedReply struct{ Job, TaskID, MessageID, Question, Text string }
+type AcceptedReply struct {
+	Job       string
+	TaskID    string
+	MessageID string
+	Question  string
+	Text      string
+}
 
 // StartScriptedAgent runs a ScriptedAgent until the test ends.
 func StartScriptedAgent(t testing.TB, switches Switches) *ScriptedAgent {
 	a := &ScriptedAgent{
-		URL: "http://" + FreeAddress(t), t: t, switches: switches,
-		accepted: map[string]*scriptedTask{}, ledger: ScriptLedger{Calls: map[string]int{}, Lookups: map[string]int{}},
+		URL:      "http://" + FreeAddress(t),
+		t:        t,
+		switches: switches,
+		accepted: map[string]*scriptedTask{},
+		ledger:   ScriptLedger{Calls: map[string]int{}, Lookups: map[string]int{}},
 	}
+
 	a.Up()
 	t.Cleanup(func() {
 		a.Down()
@@ -146,9 +163,11 @@ func (a *ScriptedAgent) Down() { _ = a.server.Close() }
 func (a *ScriptedAgent) Up() {
 	listener, err := new(net.ListenConfig).Listen(a.t.Context(), "tcp", strings.TrimPrefix(a.URL, "http://"))
 	must(a.t, err)
+
 	mux := http.NewServeMux()
 	mux.Handle(a2asrv.WellKnownAgentCardPath, instantCard(a.URL+"/a2a", a2a.TransportProtocolJSONRPC))
 	mux.HandleFunc("/", a.serveRPC)
+
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: Patience}
 	a.server = server
 	go func() { _ = server.Serve(listener) }()
@@ -189,9 +208,13 @@ func (a *ScriptedAgent) Release(job string) {
 func (a *ScriptedAgent) Ledger() ScriptLedger {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	l := a.ledger
-	return ScriptLedger{slices.Clone(l.Tasks), slices.Clone(l.Replies), maps.Clone(l.Calls), maps.Clone(l.Lookups),
-		l.MostRunning}
+	return ScriptLedger{
+		Tasks:       slices.Clone(a.ledger.Tasks),
+		Replies:     slices.Clone(a.ledger.Replies),
+		Calls:       maps.Clone(a.ledger.Calls),
+		Lookups:     maps.Clone(a.ledger.Lookups),
+		MostRunning: a.ledger.MostRunning,
+	}
 }
 
 // Tasks returns the tasks that the agent has started for a job, the oldest first.
@@ -206,6 +229,7 @@ func (a *ScriptedAgent) RequireTasks(job string, messageIDs ...string) {
 	for _, task := range a.Tasks(job) {
 		got = append(got, task.MessageID)
 	}
+
 	if !slices.Equal(got, messageIDs) {
 		a.t.Errorf("the agent started tasks of %s for the messages %q; want %q", job, got, messageIDs)
 	}
@@ -218,6 +242,7 @@ func (a *ScriptedAgent) RequireReplies(want ...string) {
 	for _, reply := range a.Ledger().Replies {
 		got = append(got, reply.Question+" "+reply.Text)
 	}
+
 	if !slices.Equal(got, want) {
 		a.t.Errorf("the agent accepted the replies %q; want %q", got, want)
 	}
@@ -228,8 +253,10 @@ type scriptedTask struct {
 	contextID string
 	job       string
 	script    map[string]string
-	// number counts the tasks of the job, from 1. entry is the task's index in the ledger.
-	number, entry int
+	// number counts the tasks of the job, from 1.
+	number int
+	// entry is the task's index in the ledger.
+	entry int
 	// questions are those that have no reply yet.
 	questions []string
 	history   []*a2a.Message
@@ -257,7 +284,14 @@ type rpcError struct {
 	Message string `json:"message"`
 }
 
-var errNoSuchTask = &rpcError{-32001, "no such task"}
+var (
+	errNoSuchTask    = &rpcError{Code: -32001, Message: "no such task"}
+	errTaskEnded     = &rpcError{Code: -32002, Message: "the task has ended"}
+	errNotCancelable = &rpcError{Code: -32002, Message: "not cancelable"}
+	errNoQuestion    = &rpcError{Code: -32004, Message: "the task asks no question"}
+	errNoSuchMethod  = &rpcError{Code: -32601, Message: "no such method"}
+	errNoSuchContext = &rpcError{Code: -32602, Message: "no such context"}
+)
 
 func (a *ScriptedAgent) serveRPC(w http.ResponseWriter, r *http.Request) {
 	var call struct {
@@ -269,9 +303,11 @@ func (a *ScriptedAgent) serveRPC(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.ledger.Calls[CallName(call.Method, string(call.Params.ID))]++
+
 	isSend := call.Method == "SendMessage"
 	if isSend && a.switches.SendStatus != 0 {
 		w.WriteHeader(a.switches.SendStatus)
@@ -282,6 +318,7 @@ func (a *ScriptedAgent) serveRPC(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(a.switches.ListStatus)
 		return
 	}
+
 	envelope := map[string]any{"jsonrpc": "2.0", "id": call.ID}
 	if isList && a.switches.ListError != "" {
 		envelope["error"] = json.RawMessage(a.switches.ListError)
@@ -290,6 +327,7 @@ func (a *ScriptedAgent) serveRPC(w http.ResponseWriter, r *http.Request) {
 	} else {
 		envelope["result"] = result
 	}
+
 	if isSend && a.switches.DropResponses {
 		panic(http.ErrAbortHandler)
 	}
@@ -300,38 +338,61 @@ func (a *ScriptedAgent) serveRPC(w http.ResponseWriter, r *http.Request) {
 func (a *ScriptedAgent) call(method string, params scriptedParams) (any, *rpcError) {
 	switch {
 	case method == "SendMessage" && !a.switches.NoSend:
-		task, failure := a.accept(params.Message)
-		if failure != nil {
-			return nil, failure
-		}
-		return map[string]any{"task": a.view(task, params.Message.TaskID != "")}, nil
+		return a.sendMessage(params.Message)
 	case method == "ListTasks" && !a.switches.NoList:
-		a.ledger.Lookups[params.ContextID]++
-		tasks := []*a2a.Task{}
-		for _, task := range a.tasks {
-			if !a.switches.ListNothing && (params.ContextID == "" || params.ContextID == task.contextID) {
-				view := a.view(task, false)
-				view.Artifacts = nil
-				tasks = append(tasks, view)
-			}
-		}
-		return map[string]any{"tasks": tasks, "nextPageToken": ""}, nil
-	case method != "GetTask" && method != "CancelTask":
-		return nil, &rpcError{-32601, "no such method"}
+		return a.listTasks(params.ContextID), nil
+	case method == "GetTask":
+		return a.getTask(params.ID)
+	case method == "CancelTask":
+		return a.cancelTask(params.ID)
+	default:
+		return nil, errNoSuchMethod
 	}
-	task := a.find(params.ID)
+}
+
+func (a *ScriptedAgent) sendMessage(m *a2a.Message) (any, *rpcError) {
+	task, failure := a.accept(m)
+	if failure != nil {
+		return nil, failure
+	}
+	return map[string]any{"task": a.view(task, m.TaskID != "")}, nil
+}
+
+func (a *ScriptedAgent) listTasks(contextID string) any {
+	a.ledger.Lookups[contextID]++
+
+	tasks := []*a2a.Task{}
+	for _, task := range a.tasks {
+		inContext := contextID == "" || contextID == task.contextID
+		if inContext && !a.switches.ListNothing {
+			view := a.view(task, false)
+			view.Artifacts = nil
+			tasks = append(tasks, view)
+		}
+	}
+	return map[string]any{"tasks": tasks, "nextPageToken": ""}
+}
+
+func (a *ScriptedAgent) getTask(id a2a.TaskID) (any, *rpcError) {
+	task := a.find(id)
 	if task == nil {
 		return nil, errNoSuchTask
 	}
-	if method == "CancelTask" {
-		if task.status.State.Terminal() {
-			return nil, &rpcError{-32002, "the task has ended"}
-		}
-		if a.switches.RefuseCancel {
-			return nil, &rpcError{-32002, "not cancelable"}
-		}
-		a.setState(task, a2a.TaskStateCanceled)
+	return a.view(task, false), nil
+}
+
+func (a *ScriptedAgent) cancelTask(id a2a.TaskID) (any, *rpcError) {
+	task := a.find(id)
+	switch {
+	case task == nil:
+		return nil, errNoSuchTask
+	case task.status.State.Terminal():
+		return nil, errTaskEnded
+	case a.switches.RefuseCancel:
+		return nil, errNotCancelable
 	}
+
+	a.setState(task, a2a.TaskStateCanceled)
 	return a.view(task, false), nil
 }
 
@@ -343,11 +404,14 @@ func (a *ScriptedAgent) find(id a2a.TaskID) *scriptedTask {
 }
 
 func (a *ScriptedAgent) accept(m *a2a.Message) (*scriptedTask, *rpcError) {
-	if task := a.accepted[m.ID]; task != nil && a.switches.Deduplicate && (m.TaskID == "" || !a.switches.RepeatReplies) {
+	isFirstMessage := m.TaskID == ""
+	deduplicates := a.switches.Deduplicate && (isFirstMessage || !a.switches.RepeatReplies)
+	if task := a.accepted[m.ID]; task != nil && deduplicates {
 		return task, nil
 	}
-	if a.switches.RefuseContexts && m.TaskID == "" && m.ContextID != "" {
-		return nil, &rpcError{-32602, "no such context"}
+
+	if a.switches.RefuseContexts && isFirstMessage && m.ContextID != "" {
+		return nil, errNoSuchContext
 	}
 	return a.startOrContinue(m)
 }
@@ -360,18 +424,25 @@ func (a *ScriptedAgent) startOrContinue(m *a2a.Message) (*scriptedTask, *rpcErro
 			task = other
 		}
 	}
+
 	switch {
 	case task == nil && m.TaskID == "":
 		task = a.startTask(m)
 	case task == nil:
 		return nil, errNoSuchTask
 	case task.status.State != a2a.TaskStateInputRequired:
-		return nil, &rpcError{-32004, "the task asks no question"}
+		return nil, errNoQuestion
 	default:
-		reply := AcceptedReply{task.job, string(task.id), m.ID, task.questions[0], m.Parts[0].Text()}
-		a.ledger.Replies = append(a.ledger.Replies, reply)
+		a.ledger.Replies = append(a.ledger.Replies, AcceptedReply{
+			Job:       task.job,
+			TaskID:    string(task.id),
+			MessageID: m.ID,
+			Question:  task.questions[0],
+			Text:      m.Parts[0].Text(),
+		})
 		task.questions = task.questions[1:]
 	}
+
 	task.history = append(task.history, m)
 	a.accepted[m.ID] = task
 	a.beginWork(task)
@@ -379,21 +450,22 @@ func (a *ScriptedAgent) startOrContinue(m *a2a.Message) (*scriptedTask, *rpcErro
 }
 
 func (a *ScriptedAgent) startTask(m *a2a.Message) *scriptedTask {
-	task := &scriptedTask{
-		id: a2a.TaskID("task-" + rand.Text()), contextID: cmp.Or(m.ContextID, rand.Text()),
-		script: map[string]string{}, number: 1, entry: len(a.ledger.Tasks),
-	}
 	job, script, _ := strings.Cut(m.Parts[0].Text(), " ")
-	if a.switches.Script != "" && job != strings.ToLower(job) {
+	isProse := job != strings.ToLower(job)
+	if isProse && a.switches.Script != "" {
 		script = a.switches.Script
+	}
+
+	task := &scriptedTask{
+		id:        a2a.TaskID("task-" + rand.Text()),
+		contextID: cmp.Or(m.ContextID, rand.Text()),
+		job:       job,
+		script:    parseScript(script),
+		number:    1,
+		entry:     len(a.ledger.Tasks),
 	}
 	if a.switches.ReplaceContexts {
 		task.contextID = rand.Text()
-	}
-	task.job = job
-	for word := range strings.FieldsSeq(script) {
-		key, value, _ := strings.Cut(word, "=")
-		task.script[key] = value
 	}
 	if task.has("ask") {
 		task.questions = strings.Split(task.script["ask"], "|")
@@ -403,15 +475,31 @@ func (a *ScriptedAgent) startTask(m *a2a.Message) *scriptedTask {
 			task.number++
 		}
 	}
-	entry := StartedTask{Job: job, ID: string(task.id), MessageID: m.ID, ContextID: task.contextID}
+
+	a.tasks = append(a.tasks, task)
+	a.ledger.Tasks = append(a.ledger.Tasks, newLedgerEntry(task, m))
+	return task
+}
+
+// parseScript returns the values of a script's words. A word without "=" has an empty value.
+func parseScript(script string) map[string]string {
+	values := map[string]string{}
+	for word := range strings.FieldsSeq(script) {
+		key, value, _ := strings.Cut(word, "=")
+		values[key] = value
+	}
+	return values
+}
+
+func newLedgerEntry(task *scriptedTask, m *a2a.Message) StartedTask {
+	entry := StartedTask{Job: task.job, ID: string(task.id), MessageID: m.ID, ContextID: task.contextID}
 	for _, part := range m.Parts {
 		entry.Parts = append(entry.Parts, part.Text()+string(part.Raw()))
 	}
 	for _, id := range m.ReferenceTasks {
 		entry.References = append(entry.References, string(id))
 	}
-	a.tasks, a.ledger.Tasks = append(a.tasks, task), append(a.ledger.Tasks, entry)
-	return task
+	return entry
 }
 
 func (a *ScriptedAgent) beginWork(task *scriptedTask) {
@@ -460,6 +548,7 @@ func (a *ScriptedAgent) setState(task *scriptedTask, state a2a.TaskState) {
 	now := time.Now().UTC()
 	task.status = a2a.TaskStatus{State: state, Timestamp: &now}
 	a.ledger.Tasks[task.entry].State = state
+
 	running := 0
 	for _, entry := range a.ledger.Tasks {
 		if entry.State == a2a.TaskStateWorking {
@@ -475,6 +564,7 @@ func (a *ScriptedAgent) view(task *scriptedTask, isResponseToReply bool) *a2a.Ta
 		now := time.Now().UTC()
 		view.Status.Timestamp = &now
 	}
+
 	hasResult := task.status.State == a2a.TaskStateCompleted
 	if a.switches.ResultOnlyInResponse {
 		hasResult = isResponseToReply

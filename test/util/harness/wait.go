@@ -54,10 +54,12 @@ func Eventually(t testing.TB, limit time.Duration, what string, check Check) {
 // Throughout requires a check to keep succeeding for a duration.
 func Throughout(t testing.TB, duration time.Duration, what string, check Check) {
 	t.Helper()
-	for end := time.Now().Add(duration); time.Now().Before(end); time.Sleep(pollInterval) {
+	end := time.Now().Add(duration)
+	for time.Now().Before(end) {
 		if ok, saw := check(t.Context()); !ok {
 			t.Fatalf("expected for %s: %s; seen: %s", duration, what, saw)
 		}
+		time.Sleep(pollInterval)
 	}
 }
 
@@ -106,12 +108,15 @@ func (s *Space) SetQuota(counted string, limit int64, probe client.Object) {
 	count := func(n int64) corev1.ResourceList {
 		return corev1.ResourceList{corev1.ResourceName("count/" + counted): *resource.NewQuantity(n, resource.DecimalSI)}
 	}
+
 	quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: counted}}
 	quota.Spec.Hard = count(limit)
 	s.Create(quota)
+
 	for _, used := range []int64{limit, 0} { // only a refusal proves that the API server's cache has the quota
 		quota.Status = corev1.ResourceQuotaStatus{Hard: count(limit), Used: count(used)}
 		must(s.t, s.Client.Status().Update(s.t.Context(), quota))
+
 		Eventually(s.t, Patience, "the quota to be in force", func(ctx context.Context) (bool, string) {
 			err := s.Client.Create(ctx, probe.DeepCopyObject().(client.Object), client.DryRunAll)
 			return strings.Contains(fmt.Sprint(err), "exceeded quota") == (used == limit), fmt.Sprint(err)
@@ -139,10 +144,11 @@ func (s *Space) Runs() map[string][]v1alpha1.Delegation {
 	list := &v1alpha1.DelegationList{}
 	isRun := client.HasLabels{v1alpha1.ScheduleLabel}
 	must(s.t, s.Client.List(s.t.Context(), list, client.InNamespace(s.Namespace), isRun))
+
 	runs := map[string][]v1alpha1.Delegation{}
 	for _, d := range list.Items {
-		of := d.Labels[v1alpha1.ScheduleLabel]
-		runs[of] = append(runs[of], d)
+		schedule := d.Labels[v1alpha1.ScheduleLabel]
+		runs[schedule] = append(runs[schedule], d)
 	}
 	return runs
 }
@@ -202,8 +208,12 @@ func HasReason(d *v1alpha1.Delegation, reason v1alpha1.Reason, texts ...string) 
 }
 
 func matches(c *metav1.Condition, reason v1alpha1.Reason, texts []string) bool {
-	return c != nil && c.Reason == string(reason) &&
-		!slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(c.Message, text) })
+	if c == nil || c.Reason != string(reason) {
+		return false
+	}
+
+	isMissing := func(text string) bool { return !strings.Contains(c.Message, text) }
+	return !slices.ContainsFunc(texts, isMissing)
 }
 
 // AwaitJournal waits until a Delegation has a journal, and returns it.
@@ -261,6 +271,7 @@ func (s *Space) AwaitManagerStart() {
 	awaitObject(s, Patience, AgentName, "to have a status", func(ra *v1alpha1.RemoteAgent) (bool, string) {
 		return len(ra.Status.Conditions) > 0, "no conditions"
 	})
+
 	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second))) // a creationTimestamp counts in seconds
 }
 
@@ -331,21 +342,29 @@ func watchVersions[T client.Object](s *Space, list client.ObjectList, name strin
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), Patience)
 	s.t.Cleanup(cancel)
+
 	// Version 0 starts from the API server's cache. An unset version fails if that cache lags behind etcd.
 	watcher, err := s.admin.Watch(ctx, list, client.InNamespace(s.Namespace),
 		client.MatchingFields{"metadata.name": name}, &client.ListOptions{Raw: &metav1.ListOptions{ResourceVersion: "0"}})
 	must(s.t, err)
 	s.t.Cleanup(watcher.Stop)
+
 	return func(isLast func(T) bool) (versions []T) {
 		s.t.Helper()
 		var last T
 		for event := range watcher.ResultChan() {
-			if o, ok := event.Object.(T); ok {
-				if versions, last = append(versions, o), o; isLast(o) {
-					return versions
-				}
+			version, ok := event.Object.(T)
+			if !ok {
+				continue
+			}
+
+			last = version
+			versions = append(versions, version)
+			if isLast(version) {
+				return versions
 			}
 		}
+
 		s.t.Fatalf("the watch of %s ended after %d versions; the last one: %+v", name, len(versions), last)
 		return nil
 	}
