@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package nameserver gives tests a name server of their own, whose answers may change from one question to the next.
+// Package nameserver runs a DNS server for tests, whose answers may change from one query to the next.
 package nameserver
 
 import (
@@ -38,20 +38,25 @@ func Start(t testing.TB, names Names) *Server {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
+
 	s := &Server{address: conn.LocalAddr().String(), names: names, lookups: map[string]int{}}
-	go func() {
-		query := make([]byte, maxQuery)
-		for {
-			n, from, err := conn.ReadFrom(query)
-			if err != nil {
-				return
-			}
-			if out, err := s.answer(query[:n]); err == nil {
-				_, _ = conn.WriteTo(out, from) // the client asks again
-			}
-		}
-	}()
+	go s.serve(conn)
 	return s
+}
+
+// serve answers queries until the connection is closed.
+func (s *Server) serve(conn net.PacketConn) {
+	query := make([]byte, maxQuery)
+	for {
+		n, from, err := conn.ReadFrom(query)
+		if err != nil {
+			return
+		}
+
+		if response, err := s.answer(query[:n]); err == nil {
+			_, _ = conn.WriteTo(response, from) // the client asks again
+		}
+	}
 }
 
 // Resolver asks this server only.
@@ -69,36 +74,50 @@ func (s *Server) Lookups(name string) int {
 }
 
 func (s *Server) answer(query []byte) ([]byte, error) {
-	var m dnsmessage.Message
-	if err := m.Unpack(query); err != nil {
+	var message dnsmessage.Message
+	if err := message.Unpack(query); err != nil {
 		return nil, err
 	}
-	q := m.Questions[0]
-	m.Response, m.Additionals = true, nil
-	addrs, known := s.take(strings.ToLower(q.Name.String()), q.Type)
+	question := message.Questions[0]
+	message.Response = true
+	message.Additionals = nil
+
+	addresses, known := s.nextAddresses(strings.ToLower(question.Name.String()), question.Type)
 	if !known {
-		m.RCode = dnsmessage.RCodeNameError
+		message.RCode = dnsmessage.RCodeNameError
 	}
-	for _, text := range addrs {
-		head := dnsmessage.ResourceHeader{Name: q.Name, Type: q.Type, Class: q.Class}
-		switch a := netip.MustParseAddr(text); {
-		case a.Is4() && q.Type == dnsmessage.TypeA:
-			m.Answers = append(m.Answers, dnsmessage.Resource{Header: head, Body: &dnsmessage.AResource{A: a.As4()}})
-		case a.Is6() && q.Type == dnsmessage.TypeAAAA:
-			m.Answers = append(m.Answers, dnsmessage.Resource{Header: head, Body: &dnsmessage.AAAAResource{AAAA: a.As16()}})
+
+	header := dnsmessage.ResourceHeader{Name: question.Name, Type: question.Type, Class: question.Class}
+	for _, address := range addresses {
+		if body := recordBody(netip.MustParseAddr(address), question.Type); body != nil {
+			message.Answers = append(message.Answers, dnsmessage.Resource{Header: header, Body: body})
 		}
 	}
-	return m.Pack()
+	return message.Pack()
 }
 
-// take returns the next set of a name. A lookup asks for A once, and for AAAA at the same time, so A moves on.
-func (s *Server) take(name string, kind dnsmessage.Type) ([]string, bool) {
+// recordBody returns an address as a record of a type, or nil if it belongs to another address family.
+func recordBody(address netip.Addr, kind dnsmessage.Type) dnsmessage.ResourceBody {
+	switch {
+	case address.Is4() && kind == dnsmessage.TypeA:
+		return &dnsmessage.AResource{A: address.As4()}
+	case address.Is6() && kind == dnsmessage.TypeAAAA:
+		return &dnsmessage.AAAAResource{AAAA: address.As16()}
+	default:
+		return nil
+	}
+}
+
+// nextAddresses returns the next set of a name. A lookup queries A and AAAA concurrently, so only A advances.
+func (s *Server) nextAddresses(name string, kind dnsmessage.Type) ([]string, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	sets := s.names[name]
 	if len(sets) == 0 {
 		return nil, false
 	}
+
 	set := sets[min(s.lookups[name], len(sets)-1)]
 	if kind == dnsmessage.TypeA {
 		s.lookups[name]++
