@@ -14,13 +14,14 @@ import (
 // install every program. A nil error does nothing.
 func Installed(t testing.TB, err error) {
 	t.Helper()
-	switch {
-	case err == nil:
-	case os.Getenv("CI") == "true":
-		t.Fatal(err)
-	default:
-		t.Skip(err)
+	if err == nil {
+		return
 	}
+
+	if os.Getenv("CI") == "true" {
+		t.Fatal(err)
+	}
+	t.Skip(err)
 }
 
 // OnlyLoopback fails the test unless loopback is the only network interface that is up.
