@@ -26,7 +26,8 @@ type Pair struct {
 	// TLS is the pair as servers and clients of this process use it, with its Leaf.
 	TLS tls.Certificate
 	// Certificate and Key are the same in PEM.
-	Certificate, Key string
+	Certificate string
+	Key         string
 }
 
 // Authority issues certificates.
@@ -49,36 +50,46 @@ func (a *Authority) Pool() *x509.CertPool {
 // Issue returns a certificate for a host name or an IP address, or for a client of that name. change may add to it.
 func (a *Authority) Issue(t testing.TB, name string, change ...func(*x509.Certificate)) Pair {
 	t.Helper()
-	c := &x509.Certificate{
-		Subject: pkix.Name{CommonName: name}, KeyUsage: x509.KeyUsageDigitalSignature,
+	template := &x509.Certificate{
+		Subject:     pkix.Name{CommonName: name},
+		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	if ip := net.ParseIP(name); ip != nil {
-		c.IPAddresses = []net.IP{ip}
+		template.IPAddresses = []net.IP{ip}
 	} else {
-		c.DNSNames = []string{name}
+		template.DNSNames = []string{name}
 	}
-	for _, f := range change {
-		f(c)
+
+	for _, apply := range change {
+		apply(template)
 	}
-	return sign(t, a, c)
+	return sign(t, a, template)
 }
 
-func sign(t testing.TB, by *Authority, c *x509.Certificate) Pair {
+// sign returns a certificate with a new key. It is self-signed if issuer is nil.
+func sign(t testing.TB, issuer *Authority, template *x509.Certificate) Pair {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.NotBefore, c.NotAfter, c.BasicConstraintsValid = time.Now().Add(-time.Hour), time.Now().Add(time.Hour), true
-	parent, signer := c, any(key)
-	if by != nil {
-		parent, signer = by.TLS.Leaf, by.TLS.PrivateKey
+
+	template.NotBefore = time.Now().Add(-time.Hour)
+	template.NotAfter = time.Now().Add(time.Hour)
+	template.BasicConstraintsValid = true
+
+	parent := template
+	var signer any = key
+	if issuer != nil {
+		parent = issuer.TLS.Leaf
+		signer = issuer.TLS.PrivateKey
 	}
-	der, err := x509.CreateCertificate(rand.Reader, c, parent, key.Public(), signer)
+	der, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signer)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	keyPEM, err := keyutil.MarshalPrivateKeyToPEM(key)
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +98,8 @@ func sign(t testing.TB, by *Authority, c *x509.Certificate) Pair {
 		Certificate: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})),
 		Key:         string(keyPEM),
 	}
-	if p.TLS, err = tls.X509KeyPair([]byte(p.Certificate), []byte(p.Key)); err != nil {
+	p.TLS, err = tls.X509KeyPair([]byte(p.Certificate), []byte(p.Key))
+	if err != nil {
 		t.Fatal(err)
 	}
 	return p
@@ -96,8 +108,8 @@ func sign(t testing.TB, by *Authority, c *x509.Certificate) Pair {
 // Write keeps the pair as NAME.crt and NAME.key in a directory. It replaces each file atomically.
 func (p Pair) Write(t testing.TB, dir, name string) {
 	t.Helper()
-	for end, text := range map[string]string{".key": p.Key, ".crt": p.Certificate} {
-		file := filepath.Join(dir, name+end)
+	for extension, text := range map[string]string{".key": p.Key, ".crt": p.Certificate} {
+		file := filepath.Join(dir, name+extension)
 		if err := os.WriteFile(file+".new", []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
