@@ -49,53 +49,80 @@ func Start(t testing.TB) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { _ = s.Close() })
 	return s
 }
 
 // New is Start for a TestMain: the caller closes the server. It returns ErrMissing if PostgreSQL is not installed.
 func New(ctx context.Context) (*Server, error) {
-	initdb, err := exec.LookPath("initdb")
-	if debian, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb"); len(debian) > 0 {
-		initdb = slices.Max(debian)
-	} else if err != nil {
-		return nil, ErrMissing
-	}
-	s := &Server{}
-	// Not t.TempDir: the path of a socket must be shorter than 108 bytes.
-	if s.dir, err = os.MkdirTemp("", "delegation-postgres-"); err != nil {
+	binDir, err := findBinDir()
+	if err != nil {
 		return nil, err
 	}
-	attributes := &syscall.SysProcAttr{}
-	child.SignalWhenOrphaned(attributes, syscall.SIGQUIT)
-	if os.Geteuid() == 0 { // PostgreSQL refuses to run as root
-		const unprivileged = 65534
-		attributes.Credential = &syscall.Credential{Uid: unprivileged, Gid: unprivileged}
-		if err := os.Chown(s.dir, unprivileged, unprivileged); err != nil {
-			return nil, err
-		}
+
+	// Not t.TempDir: the path of a socket must be shorter than 108 bytes.
+	dir, err := os.MkdirTemp("", "delegation-postgres-")
+	if err != nil {
+		return nil, err
+	}
+	attributes, err := prepareUser(dir)
+	if err != nil {
+		return nil, err
 	}
 	newCommand := func(ctx context.Context, program string, args ...string) *exec.Cmd {
-		cmd := exec.CommandContext(ctx, filepath.Join(filepath.Dir(initdb), program), append(args, "-D", "data")...)
-		cmd.Dir, cmd.SysProcAttr = s.dir, attributes
+		cmd := exec.CommandContext(ctx, filepath.Join(binDir, program), append(args, "-D", "data")...)
+		cmd.Dir = dir
+		cmd.SysProcAttr = attributes
 		return cmd
 	}
-	cmd := newCommand(ctx, "initdb", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
-	if output, err := cmd.CombinedOutput(); err != nil {
-		return nil, errors.Join(fmt.Errorf("initdb: %w: %s", err, output), os.RemoveAll(s.dir))
+
+	initdb := newCommand(ctx, "initdb", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
+	if output, err := initdb.CombinedOutput(); err != nil {
+		return nil, errors.Join(fmt.Errorf("initdb: %w: %s", err, output), os.RemoveAll(dir))
 	}
+
 	var output strings.Builder
-	s.cmd = newCommand(context.Background(), "postgres", "-k", s.dir,
+	s := &Server{dir: dir}
+	s.cmd = newCommand(context.Background(), "postgres", "-k", dir,
 		"--listen_addresses=", "--max_connections=200", "--log_min_messages=fatal", "--fsync=off")
 	s.cmd.Stderr = &output
 	if err := s.cmd.Start(); err != nil {
-		return nil, errors.Join(err, os.RemoveAll(s.dir))
+		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
+
 	isReady := func(ctx context.Context) (bool, error) { return s.exec(ctx, "SELECT") == nil, nil }
 	if err := wait.PollUntilContextTimeout(ctx, 20*time.Millisecond, time.Minute, true, isReady); err != nil {
 		return nil, errors.Join(s.Close(), fmt.Errorf("waiting for PostgreSQL: %w: %s", err, &output))
 	}
 	return s, nil
+}
+
+// findBinDir returns the directory of PostgreSQL's programs. Debian keeps them out of the PATH.
+func findBinDir() (string, error) {
+	if debian, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb"); len(debian) > 0 {
+		return filepath.Dir(slices.Max(debian)), nil
+	}
+
+	initdb, err := exec.LookPath("initdb")
+	if err != nil {
+		return "", ErrMissing
+	}
+	return filepath.Dir(initdb), nil
+}
+
+// prepareUser returns the attributes of the server's processes. PostgreSQL refuses to run as root, so in that case
+// they run as an unprivileged user, who becomes the owner of dir.
+func prepareUser(dir string) (*syscall.SysProcAttr, error) {
+	attributes := &syscall.SysProcAttr{}
+	child.SignalWhenOrphaned(attributes, syscall.SIGQUIT)
+	if os.Geteuid() != 0 {
+		return attributes, nil
+	}
+
+	const unprivileged = 65534
+	attributes.Credential = &syscall.Credential{Uid: unprivileged, Gid: unprivileged}
+	return attributes, os.Chown(dir, unprivileged, unprivileged)
 }
 
 // Close ends the server immediately and removes its data.
@@ -125,6 +152,7 @@ func (s *Server) exec(ctx context.Context, statement string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
+
 	_, err = db.ExecContext(ctx, statement)
 	return err
 }
