@@ -40,8 +40,10 @@ func Run(m *testing.M, setup func(*rest.Config), flags ...string) int {
 		fmt.Fprintf(os.Stderr, "starting the test control plane: %v\n", err)
 		return 1
 	}
+
 	setup(environment.Config)
 	code := m.Run()
+
 	if err := environment.Stop(); err != nil {
 		fmt.Fprintf(os.Stderr, "stopping the test control plane: %v\n", err)
 		return max(code, 1)
@@ -53,6 +55,7 @@ func Run(m *testing.M, setup func(*rest.Config), flags ...string) int {
 // but tests that involve other processes wait much more than they compute.
 func RaiseParallelism(n int) {
 	flag.Parse()
+
 	isSet := false
 	flag.Visit(func(f *flag.Flag) { isSet = isSet || f.Name == "test.parallel" })
 	if !isSet {
@@ -66,6 +69,7 @@ func Start(etcd *envtest.Etcd, flags ...string) (*envtest.Environment, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	environment := &envtest.Environment{
 		ControlPlane:             envtest.ControlPlane{Etcd: etcd},
 		UseExistingCluster:       new(false),
@@ -76,11 +80,13 @@ func Start(etcd *envtest.Etcd, flags ...string) (*envtest.Environment, error) {
 		ControlPlaneStartTimeout: time.Minute,
 		ControlPlaneStopTimeout:  time.Minute,
 	}
+
 	// Without an address of its own, the API server doesn't start in a network namespace that has only loopback.
 	for _, flag := range append(flags, "advertise-address=127.0.0.1", "endpoint-reconciler-type=none") {
 		name, value, _ := strings.Cut(flag, "=")
 		environment.ControlPlane.GetAPIServer().Configure().Set(name, value)
 	}
+
 	if _, err := environment.Start(); err != nil {
 		return nil, errors.Join(err, environment.Stop())
 	}
@@ -113,6 +119,7 @@ func Binary(t testing.TB, name string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	path := filepath.Join(root, "bin", name)
 	if _, err := os.Stat(path); err != nil {
 		t.Fatalf("%v: run `make build`", err)
@@ -126,11 +133,13 @@ func Root() (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	// Tests run in their package's directory, inside the repository. A go.mod may be that of a nested module.
 	for {
 		if _, err := os.Stat(filepath.Join(dir, "PROJECT")); err == nil {
 			return dir, nil
 		}
+
 		parent := filepath.Dir(dir)
 		if parent == dir {
 			return "", errors.New("no file PROJECT above the working directory")
@@ -144,6 +153,7 @@ func findAssets() (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	assets := filepath.Join(root, "bin", "k8s")
 	for _, name := range []string{"etcd", "kube-apiserver"} {
 		if _, err := os.Stat(filepath.Join(assets, name)); err != nil {
