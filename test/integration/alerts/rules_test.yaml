@@ -2,7 +2,7 @@
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
-- name: a wrong token for a quarter of an hour, reported by two replicas
+- name: a wrong token fires one alert after 15 minutes, even if two replicas report it
   interval: 1m
   input_series:
   - series: a2a_delegation_needs_attention{agent_namespace="books",agent="finance",namespace="team",reason="AuthenticationFailed",pod="a"}
@@ -15,14 +15,14 @@ tests:
     eval_time: 16m
     exp_alerts:
     - exp_labels: {agent_namespace: books, agent: finance, namespace: team, reason: AuthenticationFailed, severity: warning}
-- name: Unknown, and found by a lookup
+- name: an unknown outcome that a lookup resolves within 15 minutes fires no alert
   interval: 1m
   input_series:
   - series: a2a_delegation_needs_attention{agent_namespace="books",agent="finance",namespace="team",reason="OutcomeUnknown"}
     values: 1x10 _x20
   alert_rule_test:
   - {alertname: DelegationNeedsAttention, eval_time: 20m, exp_alerts: []}
-- name: an unavailable and an available agent
+- name: only an agent that is not ready for 10 minutes fires an alert
   interval: 1m
   input_series:
   - series: a2a_delegation_agent_ready{namespace="books",agent="finance"}
@@ -35,7 +35,7 @@ tests:
     eval_time: 11m
     exp_alerts:
     - exp_labels: {namespace: books, agent: finance, severity: warning}
-- name: created at the epoch and not delivered, to be given up 80 minutes later
+- name: a message from minute 0 with a deadline at minute 80 is first stuck, then near its deadline
   interval: 1m
   input_series:
   - series: a2a_delegation_oldest_undelivered_timestamp_seconds{agent_namespace="books",agent="finance",namespace="team"}
@@ -53,7 +53,7 @@ tests:
     eval_time: 27m
     exp_alerts:
     - exp_labels: {agent_namespace: books, agent: finance, namespace: team, severity: warning}
-- name: a certificate of a week less an hour, and one of a year
+- name: only a certificate that expires within a week fires an alert
   interval: 1m
   input_series:
   - series: a2a_delegation_client_certificate_expiry_timestamp_seconds{namespace="books",agent="finance"}
@@ -66,7 +66,7 @@ tests:
     eval_time: 70m
     exp_alerts:
     - exp_labels: {namespace: books, agent: finance, severity: warning}
-- name: counters that count once
+- name: a single increment of a counter fires its alert
   interval: 1m
   input_series:
   - series: a2a_delegation_duplicate_tasks_total{namespace="books",agent="finance"}
@@ -101,7 +101,7 @@ tests:
     eval_time: 10m
     exp_alerts:
     - exp_labels: {namespace: agents, job: proxy, severity: warning}
-- name: a table that fails, and one that failed
+- name: only a store that keeps failing fires an alert
   interval: 1m
   input_series:
   - series: a2a_dedup_sends_total{namespace="agents",job="proxy",result="store_failed"}
@@ -114,7 +114,7 @@ tests:
     eval_time: 12m
     exp_alerts:
     - exp_labels: {namespace: agents, job: proxy, severity: critical}
-- name: more than an agent takes
+- name: only more than 100 queued calls fire an alert
   interval: 1m
   input_series:
   - series: a2a_delegation_calls_queued{namespace="books",agent="finance"}
@@ -159,7 +159,7 @@ tests:
     exp_alerts:
     - exp_labels: {job: first, severity: warning}
   - {alertname: DelegationsPileUp, eval_time: 25m, exp_alerts: []}
-- name: the manager goes away
+- name: a manager that disappears fires an alert
   interval: 1m
   input_series:
   - series: controller_runtime_max_concurrent_reconciles{controller="delegation"}
@@ -170,7 +170,7 @@ tests:
     eval_time: 20m
     exp_alerts:
     - exp_labels: {controller: delegation, severity: critical}
-- name: a question gets its reply after five hours
+- name: a question fires an alert after four hours, until the reply
   interval: 1m
   input_series:
   - series: a2a_delegation_oldest_question_timestamp_seconds{agent_namespace="books",agent="finance",namespace="team"}
@@ -182,7 +182,7 @@ tests:
     exp_alerts:
     - exp_labels: {agent_namespace: books, agent: finance, namespace: team, severity: warning}
   - {alertname: QuestionUnanswered, eval_time: 302m, exp_alerts: []}
-- name: the first and the second failed job, among other Delegations
+- name: each failed job fires an alert, and other Delegations fire none
   interval: 1m
   input_series:
   - series: a2a_delegation_finished_total{agent_namespace="books",agent="finance",namespace="team",class="Failed",phase="Failed"}
@@ -207,7 +207,7 @@ tests:
     exp_alerts:
     - exp_labels: {agent_namespace: books, agent: finance, namespace: team, severity: warning}
   - {alertname: DelegationFailed, eval_time: 180m, exp_alerts: []}
-- name: a schedule stalls and recovers
+- name: a stalled schedule fires an alert until it recovers
   interval: 1m
   input_series:
   - series: a2a_delegation_schedule_stalled{namespace="team",schedule="nightly"}
