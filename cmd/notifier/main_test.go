@@ -5,20 +5,13 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
-	"encoding/json"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
-	"net/http/httptest"
-	"net/textproto"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -27,7 +20,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
-	"k8s.io/client-go/util/cert"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -43,10 +35,11 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
+
 	os.Exit(testenv.Run(m, func(c *rest.Config) { cluster = harness.NewCluster(c) }))
 }
 
-func check(t *testing.T, err error) {
+func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -56,81 +49,148 @@ func check(t *testing.T, err error) {
 func writeFile(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "file")
-	check(t, os.WriteFile(path, []byte(text), 0o600))
+	must(t, os.WriteFile(path, []byte(text), 0o600))
 	return path
+}
+
+// startWithWebhook runs a notifier in a new namespace, with one webhook that accepts all notifications.
+func startWithWebhook(t *testing.T) (*harness.Space, *inbox) {
+	t.Helper()
+	s := cluster.Space(t)
+	webhook := startWebhook(t, nil)
+
+	subscribe(t, s, webhook)
+	startNotifier(t, s)
+	return s, webhook
+}
+
+// subscribe installs a notifier that sends the questions, stalls and failures of the test's namespace to the webhooks.
+func subscribe(t *testing.T, s *harness.Space, webhooks ...*inbox) {
+	t.Helper()
+	subscribeTo(t, s, "on-question, on-stalled, on-failure", webhooks...)
+}
+
+// subscribeTo is subscribe for other triggers. The recipients are named w0, w1 and so on.
+func subscribeTo(t *testing.T, s *harness.Space, triggers string, webhooks ...*inbox) {
+	t.Helper()
+	var services, recipients string
+	for i, webhook := range webhooks {
+		services += fmt.Sprintf("webhook.w%d: {url: '%s/?sig=password'},", i, webhook.url)
+		recipients += fmt.Sprintf("w%d,", i)
+	}
+
+	install(t, s, fmt.Sprintf(`namespaces: [%s]
+notifier:
+  enabled: true
+  services: {%s}
+  subscriptions: [{recipients: [%s], triggers: [%s]}]`, s.Namespace, services, recipients, triggers))
 }
 
 // install applies the notifier's part of the chart in the test's namespace.
 func install(t *testing.T, s *harness.Space, values string, flags ...string) {
 	t.Helper()
-	helm := exec.Command("../../bin/tools/helm", append([]string{
-		"template", "../../charts/delegation-operator", "--show-only=templates/notifier.yaml", "--namespace=" + s.Namespace,
-		"--set=fullnameOverride=" + s.Namespace, "--values=" + writeFile(t, values),
-	}, flags...)...)
+	args := []string{
+		"template", "../../charts/delegation-operator",
+		"--show-only=templates/notifier.yaml",
+		"--namespace=" + s.Namespace,
+		"--set=fullnameOverride=" + s.Namespace,
+		"--values=" + writeFile(t, values),
+	}
+	helm := exec.Command("../../bin/tools/helm", append(args, flags...)...)
 	helm.Stderr = t.Output()
 	manifests, err := helm.Output()
-	check(t, err)
+	must(t, err)
+
 	s.Kubectl("apply", "--server-side", "-f", writeFile(t, string(manifests)))
 }
 
 // startNotifier runs the installed Deployment as a process, with its arguments, volumes and rights.
 func startNotifier(t *testing.T, s *harness.Space, env ...string) *harness.Process {
 	t.Helper()
-	get := func(name string, o client.Object) {
-		check(t, s.Client.Get(t.Context(), client.ObjectKey{Namespace: s.Namespace, Name: name}, o))
-	}
 	var deployment appsv1.Deployment
-	get(s.Namespace+"-notifier", &deployment)
-	pod, root := deployment.Spec.Template.Spec, t.TempDir()
-	for i, volume := range pod.Volumes {
-		var configMap corev1.ConfigMap
-		var secret corev1.Secret
-		if volume.Secret != nil {
-			get(volume.Secret.SecretName, &secret)
-		} else {
-			get(volume.ConfigMap.Name, &configMap)
-		}
-		dir := filepath.Join(root, pod.Containers[0].VolumeMounts[i].MountPath)
-		check(t, os.MkdirAll(dir, 0o700))
-		for key, value := range configMap.Data {
-			check(t, os.WriteFile(filepath.Join(dir, key), []byte(value), 0o600))
-		}
-		for key, value := range secret.Data {
-			check(t, os.WriteFile(filepath.Join(dir, key), value, 0o600))
-		}
-	}
+	must(t, s.Client.Get(t.Context(), client.ObjectKey{Namespace: s.Namespace, Name: s.Namespace + "-notifier"}, &deployment))
+	pod := deployment.Spec.Template.Spec
+	container := pod.Containers[0]
+	root := mountVolumes(t, s, pod)
 
 	account := "system:serviceaccount:" + s.Namespace + ":" + pod.ServiceAccountName
 	awaitRights(t, s, account)
 	awaitWatchCache(t, s)
-	path := s.Kubeconfig()
-	kubeconfig, err := clientcmd.LoadFromFile(path)
-	check(t, err)
-	for _, user := range kubeconfig.AuthInfos {
-		user.Impersonate = account
-	}
-	check(t, clientcmd.WriteToFile(*kubeconfig, path))
 
-	args := slices.Concat(env, []string{"RUN_NOTIFIER=1", os.Args[0], "--kubeconfig=" + path})
-	container, probes := pod.Containers[0], harness.FreeAddress(t)
-	toLocal := strings.NewReplacer("=/", "="+root+"/", fmt.Sprintf("=:%d", container.Ports[0].ContainerPort), "="+probes)
+	probeAddress := harness.FreeAddress(t)
+	toLocal := strings.NewReplacer(
+		"=/", "="+root+"/",
+		fmt.Sprintf("=:%d", container.Ports[0].ContainerPort), "="+probeAddress,
+	)
+	args := slices.Concat(env, []string{"RUN_NOTIFIER=1", os.Args[0], "--kubeconfig=" + kubeconfigOf(t, s, account)})
 	for _, arg := range container.Args {
 		args = append(args, toLocal.Replace(arg))
 	}
-	p := harness.StartProcess(t, "env", args...)
-	awaitLog(t, p, "watching Delegations")
+	process := harness.StartProcess(t, "env", args...)
 
-	readiness := container.ReadinessProbe.HTTPGet.Path
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+probes+readiness, nil)
-	check(t, err)
-	resp, err := http.DefaultClient.Do(req)
-	check(t, err)
-	check(t, resp.Body.Close())
-	if resp.StatusCode != http.StatusOK {
-		t.Fatalf("%s: %s", readiness, resp.Status)
+	awaitLog(t, process, "watching Delegations")
+	requireOK(t, "http://"+probeAddress+container.ReadinessProbe.HTTPGet.Path)
+	return process
+}
+
+// mountVolumes writes the volumes of a pod below a temporary directory, and returns that directory.
+func mountVolumes(t *testing.T, s *harness.Space, pod corev1.PodSpec) string {
+	t.Helper()
+	root := t.TempDir()
+	for i, volume := range pod.Volumes {
+		dir := filepath.Join(root, pod.Containers[0].VolumeMounts[i].MountPath)
+		must(t, os.MkdirAll(dir, 0o700))
+
+		for name, content := range readVolume(t, s, volume) {
+			must(t, os.WriteFile(filepath.Join(dir, name), content, 0o600))
+		}
+	}
+	return root
+}
+
+// readVolume returns the files of a Secret or ConfigMap volume.
+func readVolume(t *testing.T, s *harness.Space, volume corev1.Volume) map[string][]byte {
+	t.Helper()
+	if volume.Secret != nil {
+		var secret corev1.Secret
+		must(t, s.Client.Get(t.Context(), client.ObjectKey{Namespace: s.Namespace, Name: volume.Secret.SecretName}, &secret))
+		return secret.Data
 	}
 
-	return p
+	var configMap corev1.ConfigMap
+	must(t, s.Client.Get(t.Context(), client.ObjectKey{Namespace: s.Namespace, Name: volume.ConfigMap.Name}, &configMap))
+	files := map[string][]byte{}
+	for name, content := range configMap.Data {
+		files[name] = []byte(content)
+	}
+	return files
+}
+
+// kubeconfigOf returns the path of a kubeconfig that impersonates a user.
+func kubeconfigOf(t *testing.T, s *harness.Space, user string) string {
+	t.Helper()
+	path := s.Kubeconfig()
+	kubeconfig, err := clientcmd.LoadFromFile(path)
+	must(t, err)
+
+	for _, authInfo := range kubeconfig.AuthInfos {
+		authInfo.Impersonate = user
+	}
+	must(t, clientcmd.WriteToFile(*kubeconfig, path))
+	return path
+}
+
+func requireOK(t *testing.T, url string) {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
+	must(t, err)
+	response, err := http.DefaultClient.Do(request)
+	must(t, err)
+	must(t, response.Body.Close())
+
+	if response.StatusCode != http.StatusOK {
+		t.Fatalf("GET %s: %s, want 200 OK", url, response.Status)
+	}
 }
 
 // awaitRights waits for the chart's last Role and RoleBinding. The API server learns of each kind in order.
@@ -138,8 +198,12 @@ func awaitRights(t *testing.T, s *harness.Space, user string) {
 	t.Helper()
 	harness.Eventually(t, harness.Patience, "the notifier's rights", func(ctx context.Context) (bool, string) {
 		review := &authorizationv1.SubjectAccessReview{Spec: authorizationv1.SubjectAccessReviewSpec{
-			User: user, ResourceAttributes: &authorizationv1.ResourceAttributes{
-				Verb: "update", Resource: "configmaps", Namespace: s.Namespace, Name: s.Namespace + "-notifier-state",
+			User: user,
+			ResourceAttributes: &authorizationv1.ResourceAttributes{
+				Verb:      "update",
+				Resource:  "configmaps",
+				Namespace: s.Namespace,
+				Name:      s.Namespace + "-notifier-state",
 			},
 		}}
 		err := s.Client.Create(ctx, review)
@@ -151,23 +215,33 @@ func awaitRights(t *testing.T, s *harness.Space, user string) {
 func awaitWatchCache(t *testing.T, s *harness.Space) {
 	t.Helper()
 	harness.Eventually(t, harness.Patience, "the API server's cache", func(ctx context.Context) (bool, string) {
-		var versions [2][]string
-		for i, from := range []string{"", "0"} {
-			list := &v1alpha1.DelegationList{}
-			err := s.Client.List(ctx, list, &client.ListOptions{
-				Namespace: s.Namespace,
-				Raw:       &metav1.ListOptions{ResourceVersion: from},
-			})
-			if err != nil {
-				return false, err.Error()
-			}
-			for _, d := range list.Items {
-				versions[i] = append(versions[i], d.ResourceVersion)
-			}
-			slices.Sort(versions[i])
+		stored, err := listVersions(ctx, s, "")
+		if err != nil {
+			return false, err.Error()
 		}
-		return slices.Equal(versions[0], versions[1]), fmt.Sprint(versions)
+		cached, err := listVersions(ctx, s, "0")
+		if err != nil {
+			return false, err.Error()
+		}
+
+		return slices.Equal(stored, cached), fmt.Sprintf("versions %v in etcd, %v in the cache", stored, cached)
 	})
+}
+
+// listVersions lists the namespace's Delegations at a resource version, and returns their own versions, sorted.
+func listVersions(ctx context.Context, s *harness.Space, resourceVersion string) ([]string, error) {
+	list := &v1alpha1.DelegationList{}
+	options := &client.ListOptions{Namespace: s.Namespace, Raw: &metav1.ListOptions{ResourceVersion: resourceVersion}}
+	if err := s.Client.List(ctx, list, options); err != nil {
+		return nil, err
+	}
+
+	var versions []string
+	for _, d := range list.Items {
+		versions = append(versions, d.ResourceVersion)
+	}
+	slices.Sort(versions)
+	return versions, nil
 }
 
 func awaitLog(t *testing.T, p *harness.Process, text string) {
@@ -178,114 +252,4 @@ func awaitLog(t *testing.T, p *harness.Process, text string) {
 		}
 		return strings.Contains(p.Output(), text), "other lines"
 	})
-}
-
-// inbox has what one receiver accepted.
-type inbox struct {
-	url      string
-	mu       sync.Mutex
-	messages []string
-}
-
-func (i *inbox) add(message string) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.messages = append(i.messages, message)
-}
-
-// await returns all messages as soon as there are n.
-func (i *inbox) await(t *testing.T, n int) []string {
-	t.Helper()
-	var messages []string
-	harness.Eventually(t, harness.Patience, fmt.Sprint(n, " notifications"), func(context.Context) (bool, string) {
-		i.mu.Lock()
-		defer i.mu.Unlock()
-		messages = slices.Clone(i.messages)
-		return len(messages) >= n, fmt.Sprint(messages)
-	})
-	return messages
-}
-
-// require waits for exactly these messages, in any order.
-func (i *inbox) require(t *testing.T, want ...string) {
-	t.Helper()
-	got := i.await(t, len(want))
-	slices.Sort(got)
-	if !slices.Equal(got, slices.Sorted(slices.Values(want))) {
-		t.Fatalf("got the notifications %q, want %q", got, want)
-	}
-}
-
-// startWebhook keeps each notification as NAME/EVENT. If respond isn't nil, it chooses the HTTP status.
-func startWebhook(t *testing.T, respond func(r *http.Request, message string) int) *inbox {
-	i := &inbox{}
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var body struct{ ID, Name string }
-		text, _ := io.ReadAll(r.Body)
-		_ = json.Unmarshal(text, &body) // an invalid body shows as a wrong message
-		message, status := body.Name+"/"+filepath.Base(body.ID), http.StatusOK
-		if respond != nil {
-			status = respond(r, message)
-		}
-		if status == http.StatusOK {
-			i.add(message)
-		}
-		w.WriteHeader(status)
-	}))
-	t.Cleanup(server.Close)
-	i.url = server.URL
-	return i
-}
-
-// startInternet serves HTTPS for the hosts behind a proxy, since PagerDuty's address can't be configured. It returns
-// the environment that leads there.
-func startInternet(t *testing.T, handler http.HandlerFunc, hosts ...string) []string {
-	chain, key, err := cert.GenerateSelfSignedCertKey(hosts[0], nil, hosts)
-	check(t, err)
-	pair, err := tls.X509KeyPair(chain, key)
-	check(t, err)
-	server := httptest.NewUnstartedServer(handler)
-	server.TLS = &tls.Config{Certificates: []tls.Certificate{pair}}
-	server.StartTLS()
-	t.Cleanup(server.Close)
-	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		from, _, err := http.NewResponseController(w).Hijack()
-		if err != nil {
-			return
-		}
-		defer func() { _ = from.Close() }()
-		to, err := net.Dial("tcp", server.Listener.Addr().String())
-		if err != nil {
-			return
-		}
-		_, _ = io.WriteString(from, "HTTP/1.1 200 OK\r\n\r\n")
-		go func() { _, _ = io.Copy(to, from); _ = to.Close() }()
-		_, _ = io.Copy(from, to)
-	}))
-	t.Cleanup(proxy.Close)
-	return []string{"HTTPS_PROXY=" + proxy.URL, "SSL_CERT_FILE=" + writeFile(t, string(chain))}
-}
-
-// startSMTP returns the port of a mail server.
-func startSMTP(t *testing.T, i *inbox) int {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	t.Cleanup(func() { _ = listener.Close() })
-	go func() {
-		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-			smtp := textproto.NewConn(conn)
-			_ = smtp.PrintfLine("220 ready")
-			for line, err := smtp.ReadLine(); err == nil && line != "QUIT"; line, err = smtp.ReadLine() {
-				if line == "DATA" {
-					_ = smtp.PrintfLine("354 go on")
-					mail, _ := smtp.ReadDotBytes()
-					i.add(string(mail))
-				}
-				_ = smtp.PrintfLine("250 ok")
-			}
-			_ = smtp.PrintfLine("221 bye")
-			_ = smtp.Close()
-		}
-	}()
-	return listener.Addr().(*net.TCPAddr).Port
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -19,131 +18,121 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-func completed(age time.Duration, result string) v1alpha1.DelegationStatus {
-	s := reporting(v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted)
-	s.CompletionTime = new(metav1.NewTime(time.Now().Add(-age)))
-	s.Result = v1alpha1.Result{Artifact: "report.txt", Preview: result}
-	s.Artifacts = []v1alpha1.ArtifactStatus{{Name: "report.txt", Size: int64(len(result)), Text: result}}
-	return s
-}
-
-// subscribeToBodies keeps the whole request of each notification.
-func subscribeToBodies(t *testing.T, s *harness.Space, triggers string) *inbox {
-	i := &inbox{}
-	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body) // an incomplete body shows as a wrong message
-		i.add(string(body))
-	}))
-	t.Cleanup(server.Close)
-	install(t, s,
-		fmt.Sprintf("namespaces: [%s]\nui: {url: 'https://ui.example.com'}\n"+
-			"notifier: {enabled: true, services: {webhook.w: {url: '%s'}}, subscriptions: [{recipients: [w], triggers: [%s]}]}",
-			s.Namespace, server.URL, triggers))
-	return i
-}
+const confidentialWord = "Nightingale"
 
 func TestCompletedJobIsSentOnceWithItsResultAndALink(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	setStatus(t, s, "history", completed(time.Minute, "from before the subscription"))
+	setStatus(t, s, "history", backdated(completed("from before the subscription"), time.Minute))
 	webhook := subscribeToBodies(t, s, "on-completed")
-	notifier := startNotifier(t, s)
+	process := startNotifier(t, s)
 	s.StartManager()
-	remote := s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build()
-	s.Create(remote)
-	count := 0
-	expect := func(name, remark, text string) {
-		t.Helper()
-		count++
-		got := gjson.GetMany(webhook.await(t, count)[count-1], "title", "link", "text")
-		title := fmt.Sprintf("%s/%s: the work for agent %s has completed%s", s.Namespace, name, remote.Name, remark)
-		if got[0].Str != title || got[1].Str != "https://ui.example.com/conversation/"+s.Namespace+"/"+name || got[2].Str != text {
-			t.Fatalf("got %q, want the title %q and the text %q", got, title, text)
-		}
-	}
+	agent := harness.StartScriptedAgent(t, harness.Switches{})
+	s.Create(s.RemoteAgent(agent.URL).Build())
+	conversations := "https://ui.example.com/conversation/" + s.Namespace
 
+	t.Log("A job is sent with its result, and its reply isn't sent")
 	s.Create(s.Script("asks", "ask=Sure?").MessageID("a").Build())
 	s.Create(s.Reply("reply", "asks", "yes").Build())
-	expect("asks", "", "result of a")
+	checkJSON(t, webhook.at(t, 0), map[string]string{
+		"title": s.Namespace + "/asks: the work for agent finance has completed",
+		"link":  conversations + "/asks",
+		"text":  "result of a",
+	})
 	s.AwaitPhase("reply", v1alpha1.PhaseCompleted)
 	awaitRecord(s, "asks", "completed", 1)
-	notifier.Stop()
 
+	t.Log("A job that completes while the notifier is down is sent later, with the beginning of its long result")
+	process.Stop()
 	s.Create(s.Script("long", "now size=2000").MessageID("b").Build())
 	s.AwaitPhase("long", v1alpha1.PhaseCompleted)
 	startNotifier(t, s)
-	expect("long", "", "The result has 2011 bytes. Its beginning:\nresult of b"+strings.Repeat("x", 1013))
+	checkJSON(t, webhook.at(t, 1), map[string]string{
+		"title": s.Namespace + "/long: the work for agent finance has completed",
+		"link":  conversations + "/long",
+		"text":  "The result has 2011 bytes. Its beginning:\nresult of b" + strings.Repeat("x", 1013),
+	})
 
+	t.Log("A result that is too large to store is reported as incomplete")
 	s.Create(s.Script("huge", "now size=5000000").MessageID("c").Build())
-	expect("huge", ", but results are missing",
-		"The result has 5000011 bytes and wasn't stored completely. Its beginning:\nresult of c"+strings.Repeat("x", 1013))
+	checkJSON(t, webhook.at(t, 2), map[string]string{
+		"title": s.Namespace + "/huge: the work for agent finance has completed, but results are missing",
+		"link":  conversations + "/huge",
+		"text":  "The result has 5000011 bytes and wasn't stored completely. Its beginning:\nresult of c" + strings.Repeat("x", 1013),
+	})
 }
 
 func TestCompletionWithoutAPreviewSaysWhy(t *testing.T) {
-	for want, status := range map[string]v1alpha1.DelegationStatus{
-		"The job has no main result. Other results: 0.": {},
-		"The main result is missing: too large": {Results: v1alpha1.Results{
-			OmittedArtifacts: &v1alpha1.OmittedArtifacts{Message: "too large"},
-		}},
-		"The result report.txt has 0 bytes and no preview.": completed(0, ""),
-	} {
-		if got := describeResult(&status); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
+	tests := map[string]struct {
+		status v1alpha1.DelegationStatus
+		want   string
+	}{
+		"counts the other results if there is no main result": {
+			want: "The job has no main result. Other results: 0.",
+		},
+		"gives the reason for an omitted result": {
+			status: v1alpha1.DelegationStatus{
+				Results: v1alpha1.Results{OmittedArtifacts: &v1alpha1.OmittedArtifacts{Message: "too large"}},
+			},
+			want: "The main result is missing: too large",
+		},
+		"gives the name and size of an empty result": {
+			status: completed(""),
+			want:   "The result report.txt has 0 bytes and no preview.",
+		},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			if got := describeResult(&tc.status); got != tc.want {
+				t.Errorf("describeResult() = %q, want %q", got, tc.want)
+			}
+		})
 	}
 }
 
 func TestRestoredResultIsNotSentAgain(t *testing.T) {
-	d := &v1alpha1.Delegation{Status: completed(time.Hour, "result")}
+	d := &v1alpha1.Delegation{Status: backdated(completed("result"), time.Hour)}
 	d.CreationTimestamp = metav1.Now()
+
 	if got := allEvents(d); len(got) > 0 {
-		t.Errorf("a job that completed before it was created shows %v", got)
+		t.Errorf("a job that completed before it was created has the events %v, want none", got)
 	}
-}
-
-const confidentialWord = "Nightingale"
-
-// leakyStatuses have the confidential word wherever an agent's text can be.
-func leakyStatuses() map[string]v1alpha1.DelegationStatus {
-	statuses := map[string]v1alpha1.DelegationStatus{
-		"completed": completed(0, confidentialWord),
-		"failed":    failed(0),
-		"stalled":   reporting(v1alpha1.PhasePending, v1alpha1.ReasonAuthenticationFailed),
-		"asks":      asking(0, confidentialWord, confidentialWord),
-	}
-	statuses["asks"].Questions[0].Reply = &v1alpha1.Reply{Name: "deleted", UID: "deleted", Time: new(metav1.Now())}
-	statuses["asks"].Questions[1].Digest = harness.AnyDigest
-	for _, status := range statuses {
-		for i := range status.Conditions {
-			status.Conditions[i].Message = confidentialWord
-		}
-	}
-	return statuses
 }
 
 func TestNoNotificationHasAWordOfAConfidentialResult(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	webhook := subscribeToBodies(t, s, "")
-	notifier := startNotifier(t, s)
-	statuses := leakyStatuses()
-	for name, status := range statuses {
-		s.Create(s.Delegation(name).With(func(spec *v1alpha1.DelegationSpec) { spec.Output.Store = v1alpha1.OutputNone }).Build())
+	process := startNotifier(t, s)
+
+	storeNothing := func(spec *v1alpha1.DelegationSpec) { spec.Output.Store = v1alpha1.OutputNone }
+	for name, status := range leakyStatuses() {
+		s.Create(s.Delegation(name).With(storeNothing).Build())
 		setStatus(t, s, name, status)
 	}
+
 	// A reply has the default store, and its failure quotes the question of its job.
-	refused := statuses["failed"]
-	refused.Phase, refused.Delivery.RepliesTo = v1alpha1.PhaseRejected, v1alpha1.QuestionPosition{Number: 2, TaskID: "t-1"}
+	refused := leakyStatuses()["failed"]
+	refused.Phase = v1alpha1.PhaseRejected
+	refused.Delivery.RepliesTo = v1alpha1.QuestionPosition{Number: 2, TaskID: "t-1"}
 	for name, job := range map[string]string{"refused": "asks", "orphan": "gone"} {
 		s.Create(s.ReplyTo(name, job, harness.AnyDigest, "yes").Build())
 		setStatus(t, s, name, refused)
 	}
-	setStatus(t, s, "last", completed(0, "public"))
+	setStatus(t, s, "last", completed("public"))
 
-	bodies := webhook.await(t, 11)
+	const wantNotifications = 11
+	bodies := webhook.await(t, wantNotifications)
+	if got := gjson.Get(bodies[wantNotifications-1], "text").Str; got != "public" {
+		t.Errorf("the last notification has the text %q, want %q", got, "public")
+	}
+
 	all := strings.Join(bodies, "\n")
-	if strings.Contains(all+notifier.Output(), confidentialWord) || gjson.Get(bodies[10], "text").Str != "public" {
-		t.Errorf("want only the last result in the notifications and the log:\n%s", all)
+	if strings.Contains(all, confidentialWord) {
+		t.Errorf("a notification has the word %q:\n%s", confidentialWord, all)
+	}
+	if strings.Contains(process.Output(), confidentialWord) {
+		t.Errorf("the log has the word %q", confidentialWord)
 	}
 	for _, want := range append(allTriggers, "Only the agent has the results") {
 		if !strings.Contains(all, string(want)) {
@@ -153,47 +142,61 @@ func TestNoNotificationHasAWordOfAConfidentialResult(t *testing.T) {
 }
 
 func TestNotificationsOfAJobWithABucketPointToIt(t *testing.T) {
+	findNothing := func(string) *v1alpha1.Delegation { return nil }
 	for name, status := range leakyStatuses() {
-		d := &v1alpha1.Delegation{Status: status}
-		d.Spec.Output.Store = v1alpha1.OutputBucket
-		var all string
-		for _, e := range allEvents(d) {
-			all += fmt.Sprintln(e.variables(&summary{}, "", func(string) *v1alpha1.Delegation { return nil }))
-		}
-		if strings.Contains(all, confidentialWord) || !strings.Contains(all, "results are in the bucket") {
-			t.Errorf("%s: %s", name, all)
-		}
+		t.Run(name, func(t *testing.T) {
+			d := &v1alpha1.Delegation{Status: status}
+			d.Spec.Output.Store = v1alpha1.OutputBucket
+
+			var got string
+			for _, e := range allEvents(d) {
+				got += fmt.Sprintln(e.variables(&summary{}, "", findNothing))
+			}
+
+			if strings.Contains(got, confidentialWord) {
+				t.Errorf("a notification has the word %q:\n%s", confidentialWord, got)
+			}
+			if want := "results are in the bucket"; !strings.Contains(got, want) {
+				t.Errorf("no notification has %q:\n%s", want, got)
+			}
+		})
 	}
 }
 
-func TestSelectorNarrowsASubscriptionWithinItsNamespaces(t *testing.T) {
-	t.Parallel()
-	s, other := cluster.Space(t), cluster.Space(t)
-	selecting, all := startWebhook(t, nil), startWebhook(t, nil)
-	install(t, s, fmt.Sprintf(`namespaces: [%[1]s, %[2]s]
+// leakyStatuses have the confidential word wherever an agent's text can be.
+func leakyStatuses() map[string]v1alpha1.DelegationStatus {
+	asks := asking(confidentialWord, confidentialWord)
+	asks.Questions[0].Reply = &v1alpha1.Reply{Name: "deleted", UID: "deleted", Time: new(metav1.Now())}
+	asks.Questions[1].Digest = harness.AnyDigest
+
+	statuses := map[string]v1alpha1.DelegationStatus{
+		"completed": completed(confidentialWord),
+		"failed":    failed(),
+		"stalled":   reporting(v1alpha1.PhasePending, v1alpha1.ReasonAuthenticationFailed),
+		"asks":      asks,
+	}
+	for _, status := range statuses {
+		for i := range status.Conditions {
+			status.Conditions[i].Message = confidentialWord
+		}
+	}
+	return statuses
+}
+
+// subscribeToBodies installs a notifier, and returns an inbox that keeps the whole request body of each notification.
+func subscribeToBodies(t *testing.T, s *harness.Space, triggers string) *inbox {
+	t.Helper()
+	webhook := &inbox{}
+	webhook.url = serve(t, func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body) // an incomplete body shows as a wrong message
+		webhook.add(string(body))
+	})
+
+	install(t, s, fmt.Sprintf(`namespaces: [%s]
+ui: {url: 'https://ui.example.com'}
 notifier:
   enabled: true
-  services: {webhook.selecting: {url: '%[3]s'}, webhook.all: {url: '%[4]s'}}
-  subscriptions:
-  - {recipients: [selecting], namespaces: [%[1]s], selector: 'team in (audit, tax)'}
-  - {recipients: [selecting], namespaces: [%[1]s], selector: 'team=tax'}
-  - {recipients: [selecting], namespaces: [%[2]s], selector: 'team=sales'}
-  - {recipients: [all]}`, s.Namespace, other.Namespace, selecting.url, all.url))
-	startNotifier(t, s)
-	complete := func(s *harness.Space, name, team string) {
-		d := s.Delegation(name).Build()
-		d.Labels = map[string]string{"team": team}
-		s.Create(d)
-		setStatus(t, s, name, completed(0, "result"))
-	}
-	complete(other, "foreign-tax", "tax")
-	complete(other, "foreign-last", "sales")
-	setStatus(t, s, "unlabeled", completed(0, "result"))
-	complete(s, "sales", "sales")
-	complete(s, "tax", "tax")
-	complete(s, "last", "audit")
-	all.await(t, 6)
-	awaitRecord(other, "foreign-last", "completed", 2)
-	awaitRecord(s, "last", "completed", 2)
-	selecting.require(t, "foreign-last/completed", "tax/completed", "last/completed")
+  services: {webhook.w: {url: '%s'}}
+  subscriptions: [{recipients: [w], triggers: [%s]}]`, s.Namespace, webhook.url, triggers))
+	return webhook
 }
