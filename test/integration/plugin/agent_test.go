@@ -4,11 +4,15 @@
 package plugin
 
 import (
+	"context"
+	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
+	"strings"
 	"testing"
 
+	"github.com/tidwall/gjson"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -18,25 +22,126 @@ import (
 // A merge would send one agent's token to another agent.
 func TestAgentAddNeverChangesARemoteAgent(t *testing.T) {
 	t.Parallel()
-	s := cluster.Space(t)
-	const vendorA, vendorB = "https://a.example.com", "https://b.example.com"
+	const (
+		vendorA = "https://a.example.com"
+		vendorB = "https://b.example.com"
+	)
 
-	for name, c := range map[string]struct {
-		existing *harness.RemoteAgentBuilder
-		args     string
+	tests := map[string]struct {
+		given func(existing *harness.RemoteAgentBuilder)
+		args  string
 	}{
-		"other-url":      {s.RemoteAgent(vendorA).Bearer("a", "token"), vendorB},
-		"other-token":    {s.RemoteAgent(vendorA), vendorA + " --bearer-from-secret a/token"},
-		"other-endpoint": {s.RemoteAgent("").Endpoint(vendorA).With(func(spec *v1alpha1.RemoteAgentSpec) { spec.CardURL = vendorB }), vendorB},
-	} {
-		ra := c.existing.Named(name).Build()
-		s.Create(ra)
-		setAgentStatus(t, s, ra, vendorA, metav1.ConditionFalse)
+		"another URL is refused": {
+			given: func(existing *harness.RemoteAgentBuilder) { existing.Bearer("a", "token") },
+			args:  vendorB,
+		},
+		"another token is refused": {
+			args: vendorA + " --bearer-from-secret a/token",
+		},
+		"the same card is refused if the endpoint is another": {
+			given: func(existing *harness.RemoteAgentBuilder) {
+				existing.Endpoint(vendorA).With(func(spec *v1alpha1.RemoteAgentSpec) { spec.CardURL = vendorB })
+			},
+			args: vendorB,
+		},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			s := cluster.Space(t)
+			existing := s.RemoteAgent(vendorA)
+			if tc.given != nil {
+				tc.given(existing)
+			}
+			ra := existing.Build()
+			s.Create(ra)
+			setAgentStatus(t, s, ra, vendorA, metav1.ConditionFalse)
 
-		expectOutput(t, s, "agent add "+name+" "+c.args, 1, "exists with another URL or other credentials", "agent set")
-		if generation := s.Kubectl("get", "ra", name, "-o", "jsonpath={.metadata.generation}"); generation != "1" {
-			t.Errorf("%s was changed: its generation is %s", name, generation)
-		}
+			expectOutput(t, s, "agent add "+ra.Name+" "+tc.args, exitError, "exists with another URL or other credentials", "agent set")
+
+			expectEqual(t, "generation", s.Kubectl("get", "ra", ra.Name, "-o", "jsonpath={.metadata.generation}"), "1")
+		})
+	}
+}
+
+func TestAgentAddReportsOnlyWhatItHasObserved(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager()
+	const advice = "For production, put dedup-proxy in front"
+
+	t.Run("a lookup is reported as untested", func(t *testing.T) {
+		url := harness.StartScriptedAgent(t, harness.Switches{}).URL
+
+		expectOutput(t, s.In(t), "agent add untested "+url, exitSuccess,
+			"tries to look the task up", "hasn't tested", "agent probe", advice)
+	})
+
+	t.Run("an agent of A2A 0.3 can't list tasks", func(t *testing.T) {
+		url := startLegacyAgent(t)
+
+		expectOutput(t, s.In(t), "agent add archive "+url, exitSuccess, "the job becomes Unknown", "can't list tasks", advice)
+	})
+}
+
+func TestAgentAddPrintsAManifestForGit(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	const add = "agent add finance " + unusedURL + " --bearer-from-secret finance/token"
+
+	ran := expectOutput(t, s, add+" --dry-run=client -o yaml", exitSuccess, "kind: RemoteAgent", "key: token")
+
+	expectLacks(t, ran.Stdout, "status", "namespace")
+}
+
+func TestAgentAddSaysWhyAnAgentIsNotReady(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	add := "agent add finance http://" + harness.FreeAddress(t)
+
+	expectOutput(t, s, add+" --timeout 1s", exitInProgress, "no manager", "kubectl delegation check")
+
+	s.StartManager()
+	expectOutput(t, s, add, exitNeedsCorrection, "is NotReady", "refused", "the port")
+}
+
+func TestAgentSetAsksBeforeCredentialsGoToAnotherHost(t *testing.T) {
+	t.Parallel()
+
+	// No manager runs, so the wait after a change times out.
+	tests := map[string]struct {
+		flags      string
+		wantCode   int
+		wantOutput string
+	}{
+		"another host needs consent": {
+			flags:      "--url https://b.example.com",
+			wantCode:   exitError,
+			wantOutput: "nothing was changed",
+		},
+		"--yes gives consent": {
+			flags:      "--url https://b.example.com --yes",
+			wantCode:   exitInProgress,
+			wantOutput: "configured",
+		},
+		"another path needs no consent": {
+			flags:      "--url https://a.example.com/v2",
+			wantCode:   exitInProgress,
+			wantOutput: "configured",
+		},
+		"a new token needs no consent": {
+			flags:      "--url https://b.example.com --bearer-from-secret b/token",
+			wantCode:   exitInProgress,
+			wantOutput: "configured",
+		},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := cluster.Space(t)
+			s.Create(s.RemoteAgent("https://a.example.com").Bearer("a", "token").Named("a").Build())
+
+			expectOutput(t, s, "agent set a --timeout 1ms "+tc.flags, tc.wantCode, tc.wantOutput)
+		})
 	}
 }
 
@@ -56,85 +161,106 @@ func TestCommandsNameEveryAddressAndAskBeforeTheFirstRequest(t *testing.T) {
 	}}
 	s.Create(s.Secret("oauth", map[string]string{"secret": "s3cret"}), ra)
 	setAgentStatus(t, s, ra, local.URL+"/rpc", metav1.ConditionTrue)
-	putBatch(t, s, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, TaskID: "1"})
+	createBatch(t, s, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, TaskID: "1"})
 
 	for _, command := range []string{"agent probe " + ra.Name, "artifacts job-1 --from-agent --save " + t.TempDir()} {
-		expectOutput(t, s, command, 1, local.URL+"/token", local.URL+"/rpc", "nothing was sent")
+		expectOutput(t, s, command, exitError, local.URL+"/token", local.URL+"/rpc", "nothing was sent")
 	}
 }
 
-func TestFromAgentChecksTheTask(t *testing.T) {
+func TestTeamFindsASharedAgentWithTheViewerRole(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		state       v1alpha1.TaskState
-		contextID   string
-		code, files int
-		want        string
-	}{
-		"completed":  {v1alpha1.TaskStateCompleted, "mine", 0, 1, "5 bytes"},
-		"unfinished": {v1alpha1.TaskStateWorking, "mine", 0, 1, "warning: the task is in TASK_STATE_WORKING"},
-		"reused-id":  {v1alpha1.TaskStateCompleted, "theirs", 1, 0, "belongs to another job"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := cluster.Space(t)
-			url := harness.StartRPCAgent(t, func(harness.RPCCall) harness.RPCResponse {
-				return harness.RPCResponse{Result: map[string]any{
-					"id":        "1",
-					"contextId": c.contextID,
-					"status":    map[string]any{"state": c.state},
-					"artifacts": []any{map[string]any{"artifactId": "a", "parts": []any{map[string]any{"text": "draft"}}}},
-				}}
-			})
-			ra := s.RemoteAgent("http://127.0.0.1:1").Build() // the card must not be needed
-			s.Create(ra)
-			setAgentStatus(t, s, ra, url, metav1.ConditionTrue)
-			putBatch(t, s, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking, TaskID: "1", ContextID: "mine"})
+	owner := cluster.Space(t)
+	team := cluster.Space(t)
+	owner.StartManager()
+	owner.Create(owner.RemoteAgent(harness.StartAgent(t).URL).Build())
+	owner.AwaitAgentReady("finance")
 
-			dir := t.TempDir()
-			expectOutput(t, s, "artifacts job-1 --from-agent --yes --save "+dir, c.code, c.want)
-			if files, _ := os.ReadDir(dir); len(files) != c.files {
-				t.Errorf("%d files were saved, want %d", len(files), c.files)
-			}
-		})
-	}
+	list := "agent list --as ann -n " + owner.Namespace
+	expectOutput(t, team, list, exitError, "the role delegation-operator-agent-viewer")
+
+	owner.Kubectl("create", "rolebinding", "users", "--clusterrole=delegation-operator-agent-viewer", "--user=ann")
+	harness.Eventually(t, harness.Patience, "the role to apply", func(context.Context) (bool, string) {
+		ran := team.Plugin("", strings.Fields(list)...)
+		return ran.Code == 0, ran.Output
+	})
+
+	expectOutput(t, team, list, exitSuccess, owner.Namespace+"/finance Ready", "Reconcile a month")
+	expectOutput(t, team, "agent describe --as ann "+owner.Namespace+"/finance", exitSuccess, "Skill: Reconcile a month")
+	expectOutput(t, team, "get --as ann -n "+owner.Namespace, exitError, "forbidden")
 }
 
-// setAgentStatus writes a RemoteAgent's status in place of a manager.
-func setAgentStatus(t *testing.T, s *harness.Space, ra *v1alpha1.RemoteAgent, endpoint string, ready metav1.ConditionStatus) {
+func TestAgentDescribeNeedsOnlyTheStatus(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t)
+	const closedPort = "http://127.0.0.1:1"
+	s.Create(
+		s.RemoteAgent(agent.URL).Build(),
+		s.RemoteAgent(closedPort).Endpoint(closedPort).Named("down").Build(),
+	)
+	expectOutput(t, s, "agent describe finance", exitSuccess, "hasn't checked")
+
+	manager := s.StartManager()
+	s.AwaitAgentReady("finance")
+	s.Create(s.Delegation("y").Agent("down").Build())
+	s.AwaitAgentReason("finance", v1alpha1.ConditionAuthenticated, v1alpha1.ReasonAsExpected)
+	s.AwaitAgentReason("down", v1alpha1.ConditionReachable, v1alpha1.ReasonAgentUnreachable)
+	manager.Kill()
+	agent.Kill()
+
+	t.Run("a ready agent is described in full", func(t *testing.T) {
+		screens := newScreens(t, s.In(t))
+
+		screens.run("describe", exitSuccess, "agent", "describe", "finance")
+
+		screens.compare()
+	})
+
+	t.Run("an agent that is down is shown with the cause", func(t *testing.T) {
+		s := s.In(t)
+
+		expectOutput(t, s, "agent describe down", exitSuccess, "Status: Unreachable", "ConnectionFailed", "look the task up")
+		expectContains(t, collapseSpaces(s.Kubectl("get", "ra", "down")), "down False", "ConnectionFailed")
+	})
+
+	t.Run("an outage needs no user", func(t *testing.T) {
+		expectOutput(t, s.In(t), "get y --exit-code", exitInProgress)
+	})
+
+	t.Run("the example for another namespace names the agent's", func(t *testing.T) {
+		shared := s.Namespace + "/finance"
+
+		expectOutput(t, cluster.Space(t), "agent describe "+shared, exitSuccess, "create my-task --agent "+shared)
+	})
+
+	t.Run("the card's example is quoted for the shell", func(t *testing.T) {
+		s := s.In(t)
+		s.Kubectl("patch", "ra", "finance", "--subresource=status", "--type=merge", "-p",
+			`{"status":{"card":{"skills":[{"id":"a","examples":["it's $(false)'; false"]}]}}}`)
+
+		ran := expectOutput(t, s, "agent describe finance", exitSuccess)
+
+		_, example, _ := strings.Cut(ran.Stdout, "--text ")
+		expectEqual(t, "argument", strings.TrimSpace(s.Shell("printf %s "+example)), "it's $(false)'; false")
+	})
+}
+
+// startLegacyAgent runs an agent of A2A 0.3 that knows no task, and returns its URL.
+func startLegacyAgent(t *testing.T) string {
 	t.Helper()
-	ra.Status.ObservedGeneration = ra.Generation
-	ra.Status.Endpoint = &v1alpha1.AgentInterface{URL: endpoint, ProtocolBinding: "JSONRPC", ProtocolVersion: "1.0"}
-	ra.Status.Conditions = []metav1.Condition{{
-		Type:               v1alpha1.ConditionConfigured,
-		Status:             ready,
-		Reason:             "Examined",
-		LastTransitionTime: metav1.Now(),
-	}}
 
-	if err := s.Client.Status().Update(t.Context(), ra); err != nil {
-		t.Fatal(err)
-	}
-}
+	legacy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if r.Method == http.MethodGet {
+			_, _ = fmt.Fprint(w, `{"name":"Archive","url":"/rpc","protocolVersion":"0.3.0"}`)
+			return
+		}
 
-func TestAgentSetAsksBeforeCredentialsGoToAnotherHost(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		flags string
-		code  int
-		want  string
-	}{
-		"another host needs consent": {"--url https://b.example.com", 1, "nothing was changed"},
-		"--yes gives it":             {"--url https://b.example.com --yes", 5, "configured"},
-		"another path needs none":    {"--url https://a.example.com/v2", 5, "configured"},
-		"a new token needs none":     {"--url https://b.example.com --bearer-from-secret b/token", 5, "configured"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := cluster.Space(t)
-			s.Create(s.RemoteAgent("https://a.example.com").Bearer("a", "token").Named("a").Build())
+		request, _ := io.ReadAll(r.Body)
+		_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,"error":{"code":-32001,"message":"not found"}}`, gjson.GetBytes(request, "id").Raw)
+	}))
+	t.Cleanup(legacy.Close)
 
-			expectOutput(t, s, "agent set a --timeout 1ms "+c.flags, c.code, c.want)
-		})
-	}
+	return legacy.URL
 }

@@ -4,135 +4,269 @@
 package plugin
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-func digest(s string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(s))) }
-
-// Results are put together and checked, and stay in the directory whatever the agent calls them.
 func TestSavedArtifactsAreCompleteAndStayInTheDirectory(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	text := func(id, name, content string) v1alpha1.ArtifactStatus {
-		return v1alpha1.ArtifactStatus{ArtifactID: id, Name: name, Text: content, Size: int64(len(content)), Digest: digest(content)}
-	}
-	first := s.ConfigMap("x-artifacts", map[string]string{"a.chunk-1": "one,", "whole.txt": "whole"})
-	first.BinaryData = map[string][]byte{"raw": {0xff, 0}}
-	s.Create(first, s.ConfigMap("x-artifacts-2", map[string]string{"a.chunk-2": "two"}))
-	at := func(name, key string) v1alpha1.KeyReference { return v1alpha1.KeyReference{Name: name, Key: key} }
-	chunk := func(name, key, content string) v1alpha1.ArtifactChunk {
-		return v1alpha1.ArtifactChunk{ConfigMapRef: at(name, key), Size: int64(len(content)), Digest: digest(content)}
-	}
-	whole, raw, forged := at("x-artifacts", "whole.txt"), at("x-artifacts", "raw"), at("x-artifacts", "whole.txt")
-	good := []v1alpha1.ArtifactStatus{
-		text("1", "../../escape.txt", "a"), text("2", "/etc/passwd", "b"), text("3", "report.md", "c"), text("5", ".bashrc", "e"),
-		text("6", "..", "f"), text("7", "link", "g"), text("8", "con.txt", "h"),
-		{ArtifactID: "9", Name: "whole.txt", ConfigMapRef: &whole, Size: 5, Digest: digest("whole")},
-		{ArtifactID: "10", Name: "raw.bin", ConfigMapRef: &raw, Size: 2, Digest: digest("\xff\x00")},
-		{ArtifactID: "11", Name: "chunks.csv", Size: 7, Digest: digest("one,two"), Chunks: []v1alpha1.ArtifactChunk{
-			chunk("x-artifacts", "a.chunk-1", "one,"), chunk("x-artifacts-2", "a.chunk-2", "two"),
-		}},
-		{ArtifactID: "12", Name: "elsewhere", URL: "https://example.com/file"}, text("report.md", "3", "another's name is its id"),
-	}
-	put(t, s, s.Delegation("good").Build(), v1alpha1.DelegationStatus{
-		Phase:   v1alpha1.PhaseCompleted,
-		Results: v1alpha1.Results{Artifacts: good},
-	})
+	createArtifactConfigMaps(s)
+	createWithStatus(t, s, s.Delegation("job").Build(), completedWith(variedArtifacts()...))
+
 	parent := t.TempDir()
 	dir := filepath.Join(parent, "results")
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	// A link that leads out, where a file is to be.
-	outside := filepath.Join(parent, "outside")
-	if err := os.Symlink(outside, filepath.Join(dir, "link")); err != nil {
+	// This link has the name of an artifact, and leads out of the directory.
+	if err := os.Symlink(filepath.Join(parent, "outside"), filepath.Join(dir, "link")); err != nil {
 		t.Fatal(err)
-	}
-	ran := s.Plugin("", "artifacts", "good", "--save", dir)
-	if ran.Code != 1 || !strings.Contains(ran.Stderr, "link is not saved") ||
-		!strings.Contains(ran.Stdout, "elsewhere  not fetched: https://example.com/file") {
-		t.Errorf("%+v", ran)
-	}
-	for name, want := range map[string]string{
-		"escape.txt": "a", "passwd": "b", "report.md": "c", "artifact.bashrc": "e", "artifact": "f", "artifact-con.txt": "h",
-		"whole.txt": "whole", "raw.bin": "\xff\x00", "chunks.csv": "one,two", "3": "another's name is its id",
-	} {
-		if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || string(got) != want {
-			t.Errorf("%s holds %q, want %q (%v)", name, got, want, err)
-		}
-	}
-	if names := list(t, parent); !slices.Equal(names, []string{"results"}) {
-		t.Errorf("something was written outside: %q", names)
-	}
-	if names := list(t, dir); len(names) != 11 {
-		t.Errorf("the directory holds %q", names)
-	}
-	if ran := s.Plugin("", "artifacts", "good", "--save", dir); ran.Code != 1 || !strings.Contains(ran.Stderr, "--overwrite") {
-		t.Errorf("%+v", ran)
-	}
-	if ran := s.Plugin("", "artifacts", "good", "--save", dir, "--overwrite"); ran.Code != 0 {
-		t.Errorf("%+v", ran)
-	}
-	if names := list(t, parent); !slices.Equal(names, []string{"results"}) {
-		t.Errorf("something was written through a link: %q", names)
-	}
-	for show, want := range map[string]string{"report.md": "c", "3": "another's name is its id", "chunks.csv": "one,two"} {
-		if ran := s.Plugin("", "artifacts", "good", "--show", show); ran.Stdout != want {
-			t.Errorf("--show %s: %+v", show, ran)
-		}
 	}
 
-	bad := []v1alpha1.ArtifactStatus{
-		text("1", "fine.txt", "fine"),
-		{ArtifactID: "2", Name: "forged.txt", ConfigMapRef: &forged, Size: 5, Digest: digest("other")},
-		{ArtifactID: "3", Name: "cut.txt", Size: 9, Digest: digest("truncated"), Truncated: true},
-		{
-			ArtifactID: "4",
-			Name:       "half.csv",
-			Size:       7,
-			Digest:     digest("one,two"),
-			Chunks:     []v1alpha1.ArtifactChunk{chunk("x-artifacts", "a.chunk-1", "one,")},
-		},
-		{
-			ArtifactID: "5",
-			Name:       "gone.csv",
-			Size:       7,
-			Digest:     digest("one,two"),
-			Chunks:     []v1alpha1.ArtifactChunk{chunk("x-artifacts-3", "a.chunk-1", "one,two")},
-		},
+	ran := requireOutput(t, s, "artifacts job --save "+dir, exitError)
+
+	expectContains(t, ran.Stderr, "link is not saved")
+	expectContains(t, ran.Stdout, "elsewhere  not fetched: https://example.com/file")
+	wantFiles := map[string]string{
+		"escape.txt":       "a",
+		"passwd":           "b",
+		"report.md":        "c",
+		"artifact.bashrc":  "e",
+		"artifact":         "f",
+		"artifact-con.txt": "h",
+		"whole.txt":        "whole",
+		"raw.bin":          "\xff\x00",
+		"chunks.csv":       "one,two",
+		"3":                "another's name is its id",
 	}
-	put(t, s, s.Delegation("bad").Build(), v1alpha1.DelegationStatus{
-		Phase:   v1alpha1.PhaseCompleted,
-		Results: v1alpha1.Results{Artifacts: bad},
+	for name, want := range wantFiles {
+		expectEqual(t, "content of "+name, readFile(t, filepath.Join(dir, name)), want)
+	}
+	expectEqual(t, "number of files besides the link", len(fileNames(t, dir))-1, len(wantFiles))
+	expectEqual(t, "content of the parent directory", fileNames(t, parent), []string{"results"})
+
+	t.Run("existing files need --overwrite", func(t *testing.T) {
+		ran := expectOutput(t, s.In(t), "artifacts job --save "+dir, exitError)
+
+		expectContains(t, ran.Stderr, "--overwrite")
 	})
-	dir = filepath.Join(parent, "bad")
-	ran = s.Plugin("", "artifacts", "bad", "--save", dir)
-	if ran.Code != 1 || !strings.Contains(ran.Stderr, "4 of 5 artifacts not saved") ||
-		strings.Count(ran.Stderr, "doesn't match the status") != 2 {
-		t.Errorf("%+v", ran)
+
+	t.Run("--overwrite doesn't write through a link", func(t *testing.T) {
+		expectOutput(t, s.In(t), "artifacts job --overwrite --save "+dir, exitSuccess)
+
+		expectEqual(t, "content of the parent directory", fileNames(t, parent), []string{"results"})
+	})
+
+	t.Run("--show takes the name of the saved file", func(t *testing.T) {
+		for _, name := range []string{"report.md", "3", "chunks.csv"} {
+			ran := s.In(t).Plugin("", "artifacts", "job", "--show", name)
+
+			expectEqual(t, "content of "+name, ran.Stdout, wantFiles[name])
+		}
+	})
+}
+
+func TestArtifactsThatDifferFromTheStatusAreNotSaved(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	createArtifactConfigMaps(s)
+	createWithStatus(t, s, s.Delegation("job").Build(), completedWith(
+		withID("1", textArtifact("fine.txt", "fine")),
+		v1alpha1.ArtifactStatus{
+			ArtifactID:   "2",
+			Name:         "forged.txt",
+			ConfigMapRef: &v1alpha1.KeyReference{Name: "x-artifacts", Key: "whole.txt"},
+			Size:         5,
+			Digest:       digest("other"),
+		},
+		v1alpha1.ArtifactStatus{ArtifactID: "3", Name: "cut.txt", Size: 9, Digest: digest("truncated"), Truncated: true},
+		withID("4", chunkedArtifact("half.csv", "one,two", chunk("x-artifacts", "a.chunk-1", "one,"))),
+		withID("5", chunkedArtifact("gone.csv", "one,two", chunk("x-artifacts-3", "a.chunk-1", "one,two"))),
+	))
+	dir := filepath.Join(t.TempDir(), "results")
+
+	ran := expectOutput(t, s, "artifacts job --save "+dir, exitError)
+
+	expectContains(t, ran.Stderr, "4 of 5 artifacts not saved")
+	expectCount(t, ran.Stderr, "doesn't match the status", 2)
+	expectEqual(t, "saved files", fileNames(t, dir), []string{"fine.txt"})
+}
+
+func TestArtifactsOfABatchAreSavedInADirectoryPerJob(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	damaged := textArtifact("a.txt", "two")
+	damaged.Text = "bad"
+	createBatch(t, s,
+		completedWith(textArtifact("a.txt", "one")),
+		completedWith(damaged),
+		inPhase(v1alpha1.PhaseFailed),
+		completedWith(textArtifact("a.txt", "four")),
+	)
+	dir := t.TempDir()
+
+	expectOutput(t, s, "artifacts -l batch=7 -o name", exitSuccess, "job-1/a.txt job-2/a.txt job-4/a.txt")
+	expectOutput(t, s, "artifacts -l batch=7 --save "+dir, exitError, "job-2/a.txt is not saved", "job-3 has no artifacts")
+
+	expectEqual(t, "file of job-1", readFile(t, filepath.Join(dir, "job-1", "a.txt")), "one")
+	expectEqual(t, "file of job-4", readFile(t, filepath.Join(dir, "job-4", "a.txt")), "four")
+}
+
+func TestFromAgentChecksTheTask(t *testing.T) {
+	t.Parallel()
+
+	tests := map[string]struct {
+		state      v1alpha1.TaskState
+		contextID  string
+		wantCode   int
+		wantOutput string
+		wantFiles  int
+	}{
+		"a completed task is saved": {
+			state:      v1alpha1.TaskStateCompleted,
+			contextID:  "mine",
+			wantOutput: "5 bytes",
+			wantFiles:  1,
+		},
+		"an unfinished task is saved with a warning": {
+			state:      v1alpha1.TaskStateWorking,
+			contextID:  "mine",
+			wantOutput: "warning: the task is in TASK_STATE_WORKING",
+			wantFiles:  1,
+		},
+		"a task of another context is refused": {
+			state:      v1alpha1.TaskStateCompleted,
+			contextID:  "theirs",
+			wantCode:   exitError,
+			wantOutput: "belongs to another job",
+		},
 	}
-	if names := list(t, dir); !slices.Equal(names, []string{"fine.txt"}) {
-		t.Errorf("what is not as described was written: %q", names)
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := cluster.Space(t)
+			url := harness.StartRPCAgent(t, func(harness.RPCCall) harness.RPCResponse {
+				return harness.RPCResponse{Result: map[string]any{
+					"id":        "1",
+					"contextId": tc.contextID,
+					"status":    map[string]any{"state": tc.state},
+					"artifacts": []any{map[string]any{"artifactId": "a", "parts": []any{map[string]any{"text": "draft"}}}},
+				}}
+			})
+			ra := s.RemoteAgent(unusedURL).Build() // the card must not be needed
+			s.Create(ra)
+			setAgentStatus(t, s, ra, url, metav1.ConditionTrue)
+			createBatch(t, s, v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseWorking, TaskID: "1", ContextID: "mine"})
+			dir := t.TempDir()
+
+			expectOutput(t, s, "artifacts job-1 --from-agent --yes --save "+dir, tc.wantCode, tc.wantOutput)
+
+			expectEqual(t, "number of saved files", len(fileNames(t, dir)), tc.wantFiles)
+		})
 	}
 }
 
-func list(t *testing.T, dir string) []string {
-	t.Helper()
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		t.Fatal(err)
+func TestWatchAndWebUIWarnOfAMissingResult(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	const (
+		cause = "it is too large to be kept in the cluster"
+		fetch = "truncated --from-agent --save truncated"
+	)
+	createCompleted := func(name string, artifact v1alpha1.ArtifactStatus, omitted *v1alpha1.OmittedArtifacts) {
+		status := completedWith(artifact)
+		status.TaskID = "t"
+		status.StartTime = new(metav1.Now())
+		status.OmittedArtifacts = omitted
+		createWithStatus(t, s, s.Delegation(name).Build(), status)
 	}
-	var names []string
-	for _, e := range entries {
-		names = append(names, e.Name())
+	large := v1alpha1.ArtifactStatus{Name: "report.pdf", Size: 5 << 20, Truncated: true}
+	createCompleted("truncated", large, &v1alpha1.OmittedArtifacts{Truncated: 1, Message: cause})
+	createCompleted("unlisted", textArtifact("a.txt", "a"), &v1alpha1.OmittedArtifacts{Unlisted: 1, Message: cause})
+	createCompleted("stored", textArtifact("a.txt", "a"), nil)
+
+	t.Run("watch warns once for each job", func(t *testing.T) {
+		ran := expectOutput(t, s.In(t), "watch", exitSuccess,
+			"truncated: a result is missing (report.pdf): "+cause, fetch, "unlisted: a result is missing: "+cause)
+
+		expectCount(t, ran.Stderr, "warning", 2)
+	})
+
+	t.Run("saving incomplete results fails", func(t *testing.T) {
+		expectOutput(t, s.In(t), "artifacts unlisted --save "+t.TempDir(), exitError, "aren't saved")
+	})
+
+	t.Run("the web UI warns only of what is missing", func(t *testing.T) {
+		ui := startWebUI(t, s.In(t))
+
+		for _, page := range []string{"inbox/", "conversation/"} {
+			ui.expect(page+"truncated", "Warning: a result is missing (report.pdf): "+cause, fetch)
+			ui.expectNot(page+"stored", "is missing")
+		}
+	})
+}
+
+// variedArtifacts returns artifacts with hostile names, and one for each kind of storage.
+func variedArtifacts() []v1alpha1.ArtifactStatus {
+	return []v1alpha1.ArtifactStatus{
+		withID("1", textArtifact("../../escape.txt", "a")),
+		withID("2", textArtifact("/etc/passwd", "b")),
+		withID("3", textArtifact("report.md", "c")),
+		withID("5", textArtifact(".bashrc", "e")),
+		withID("6", textArtifact("..", "f")),
+		withID("7", textArtifact("link", "g")),
+		withID("8", textArtifact("con.txt", "h")),
+		{
+			ArtifactID:   "9",
+			Name:         "whole.txt",
+			ConfigMapRef: &v1alpha1.KeyReference{Name: "x-artifacts", Key: "whole.txt"},
+			Size:         5,
+			Digest:       digest("whole"),
+		},
+		{
+			ArtifactID:   "10",
+			Name:         "raw.bin",
+			ConfigMapRef: &v1alpha1.KeyReference{Name: "x-artifacts", Key: "raw"},
+			Size:         2,
+			Digest:       digest("\xff\x00"),
+		},
+		withID("11", chunkedArtifact("chunks.csv", "one,two",
+			chunk("x-artifacts", "a.chunk-1", "one,"),
+			chunk("x-artifacts-2", "a.chunk-2", "two"),
+		)),
+		{ArtifactID: "12", Name: "elsewhere", URL: "https://example.com/file"},
+		withID("report.md", textArtifact("3", "another's name is its id")),
 	}
-	return names
+}
+
+func createArtifactConfigMaps(s *harness.Space) {
+	first := s.ConfigMap("x-artifacts", map[string]string{"a.chunk-1": "one,", "whole.txt": "whole"})
+	first.BinaryData = map[string][]byte{"raw": {0xff, 0}}
+	second := s.ConfigMap("x-artifacts-2", map[string]string{"a.chunk-2": "two"})
+
+	s.Create(first, second)
+}
+
+func withID(id string, artifact v1alpha1.ArtifactStatus) v1alpha1.ArtifactStatus {
+	artifact.ArtifactID = id
+	return artifact
+}
+
+func chunkedArtifact(name, content string, chunks ...v1alpha1.ArtifactChunk) v1alpha1.ArtifactStatus {
+	return v1alpha1.ArtifactStatus{Name: name, Size: int64(len(content)), Digest: digest(content), Chunks: chunks}
+}
+
+func chunk(configMap, key, content string) v1alpha1.ArtifactChunk {
+	return v1alpha1.ArtifactChunk{
+		ConfigMapRef: v1alpha1.KeyReference{Name: configMap, Key: key},
+		Size:         int64(len(content)),
+		Digest:       digest(content),
+	}
 }

@@ -4,65 +4,90 @@
 package plugin
 
 import (
-	"os"
 	"path/filepath"
-	"strings"
+	"regexp"
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// samples reads a file of config/samples/data.
-func sample(t *testing.T, name string) string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(harness.Root(t), "config", "samples", "data", name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
-// The worked example from its first message to its revision, with the plugin alone. What it shows is in the documentation.
-func TestConversation(t *testing.T) {
+// This is the worked example of the documentation, which shows these screens.
+func TestPluginAloneLeadsFromTheFirstMessageToARevision(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t, "--lose-responses=1", "--delay=2s")
 	s.StartManager()
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.ConfigMap("september", map[string]string{
-		"ledger.csv": sample(t, "ledger.csv"), "bank.csv": sample(t, "bank.csv"),
-	}))
+	s.Create(s.RemoteAgent(agent.URL).Build())
+	createSeptember(t, s)
 	s.AwaitAgentReady(harness.AgentName)
-	w := newScreens(t, s)
-	w.run("create", 0, "create", "reconcile-2026-09", "--agent", "finance", "--message-id", "m-71", "--text", "Reconcile September 2026",
-		"--from-configmap", "september/ledger.csv", "--from-configmap", "september/bank.csv")
-	w.run("watch", 3, "watch", "reconcile-2026-09")
-	w.run("reply", 0, "reply", "reconcile-2026-09", "Approved by the controller", "--wait")
-	if d := s.AwaitPhase("reconcile-2026-09", v1alpha1.PhaseCompleted); d.Status.RecoveredBy != v1alpha1.RecoveredByReplay {
-		t.Errorf("%s", harness.Describe(d))
-	}
-	// A second answer to a question that has one is not made by accident, nor one to a task that is done.
-	w.run("refused", 1, "reply", "reconcile-2026-09", "Approve")
-	w.run("refine", 0, "refine", "reconcile-2026-09", "Leave out bank fees", "--name", "revise-2026-09", "--wait")
-	w.run("get", 0, "get")
-	w.run("describe-job", 0, "describe", "revise-2026-09")
+	screens := newScreens(t, s)
+
+	screens.run("create", exitSuccess, "create", "reconcile-2026-09", "--agent", "finance", "--message-id", "m-71",
+		"--text", "Reconcile September 2026", "--from-configmap", "september/ledger.csv", "--from-configmap", "september/bank.csv")
+	screens.run("watch", exitQuestion, "watch", "reconcile-2026-09")
+	screens.run("reply", exitSuccess, "reply", "reconcile-2026-09", "Approved by the controller", "--wait")
+
+	job := s.AwaitPhase("reconcile-2026-09", v1alpha1.PhaseCompleted)
+	expectEqual(t, "recovery of the lost response", job.Status.RecoveredBy, v1alpha1.RecoveredByReplay)
+
+	// The completed job takes no second reply, but it can be refined.
+	screens.run("refused", exitError, "reply", "reconcile-2026-09", "Approve")
+	screens.run("refine", exitSuccess, "refine", "reconcile-2026-09", "Leave out bank fees", "--name", "revise-2026-09", "--wait")
+	screens.run("get", exitSuccess, "get")
+	screens.run("describe-job", exitSuccess, "describe", "revise-2026-09")
+
+	listed := screens.run("artifacts", exitSuccess, "artifacts", "reconcile-2026-09")
+	expectContains(t, listed.Stdout, "report.md")
+
 	dir := filepath.Join(t.TempDir(), "results")
-	saved := w.run("artifacts", 0, "artifacts", "reconcile-2026-09")
-	if !strings.Contains(saved.Stdout, "report.md") {
-		t.Errorf("no report: %s", saved.Stdout)
-	}
-	if ran := s.Plugin("", "artifacts", "reconcile-2026-09", "--save", dir); ran.Code != 0 {
-		t.Errorf("%+v", ran)
-	}
-	report, err := os.ReadFile(filepath.Join(dir, "report.md"))
-	if err != nil || !strings.HasPrefix(string(report), "# Reconciliation of 2026-09") {
-		t.Errorf("the saved report is %q, %v", report, err)
-	}
+	expectOutput(t, s, "artifacts reconcile-2026-09 --save "+dir, exitSuccess)
+	expectPrefix(t, readFile(t, filepath.Join(dir, "report.md")), "# Reconciliation of 2026-09")
+
 	agent.Require("m-71", 2, 1)
-	w.compare()
-	// kubectl's own wait does as well.
+	screens.compare()
+
+	// kubectl's own wait works for the job, the reply and the refinement.
 	out := s.Kubectl("wait", "--for=condition=Succeeded", "delegation", "--all", "--timeout=30s")
-	if strings.Count(out, "condition met") != 3 {
-		t.Errorf("kubectl wait: %s", out)
+	expectCount(t, out, "condition met", 3)
+}
+
+func TestTwoCommandsLeadFromNothingToAResult(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t, "--bearer-token=s3cret", "--approval=false")
+	s.StartManager()
+	s.Create(
+		s.Secret("finance", map[string]string{"token": "s3cret"}),
+		s.ConfigMap("september", map[string]string{"bank.csv": sample(t, "bank.csv")}),
+	)
+
+	// The first attempt lacks the token.
+	expectOutput(t, s, "agent add finance "+agent.URL, exitNeedsCorrection, "finance created", "is Unauthorized", "--bearer-from-secret")
+	s.Kubectl("delete", "remoteagent", "finance")
+
+	add := "agent add finance " + agent.URL + " --bearer-from-secret finance/token"
+	expectOutput(t, s, add, exitSuccess, "finance created", "After a lost response: the operator resends the message")
+	expectOutput(t, s, add, exitSuccess, "finance unchanged")
+
+	ran := s.Plugin("Reconcile September 2026", "create", "--agent", "finance", "--text", "-", "--file",
+		harness.Root(t)+"/config/samples/data/ledger.csv", "--from-configmap", "september/bank.csv", "--wait")
+	requireExitCode(t, ran, exitSuccess)
+
+	progress := regexp.MustCompile(`/(finance-\w+) created\n(?s:.*)\d\d:\d\d:\d\d \S+  finance-\w+ +Completed`)
+	created := progress.FindStringSubmatch(ran.Stderr)
+	if created == nil {
+		t.Fatalf("standard error doesn't match %s:\n%s", progress, ran.Stderr)
 	}
+	result := expectOutput(t, s, "result "+created[1], exitSuccess)
+	expectEqual(t, "standard output of create --wait", ran.Stdout, result.Stdout)
+
+	t.Run("a mistyped agent gets a suggestion and no job", func(t *testing.T) {
+		s := s.In(t)
+
+		expectOutput(t, s, "create --agent finanse --text Hello", exitError, "did you mean finance?")
+		expectOutput(t, s, "agent describe fniance", exitError, "did you mean finance?")
+
+		expectEqual(t, "number of Delegations", len(s.Delegations()), 1)
+	})
 }

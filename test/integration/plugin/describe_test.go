@@ -33,7 +33,7 @@ func TestDescribeFindsEveryKind(t *testing.T) {
 		},
 	)
 
-	for arg, want := range map[string]string{
+	wantOutput := map[string]string{
 		"twin":          "twin Pending",
 		"schedule/twin": "Cron: @hourly",
 		"nightly":       "Cron: @daily",
@@ -43,12 +43,26 @@ func TestDescribeFindsEveryKind(t *testing.T) {
 		"finance":              "Agent: finance",
 		"remoteagents/finance": "Agent: finance",
 		"abc":                  "Deleted job: gone",
-	} {
-		expectOutput(t, s, "describe "+arg, 0, want)
+	}
+	for arg, want := range wantOutput {
+		t.Run(arg, func(t *testing.T) {
+			expectOutput(t, s.In(t), "describe "+arg, exitSuccess, want)
+		})
 	}
 
-	expectOutput(t, s, "result nightly", 1, "nightly is a schedule", "describe nightly")
-	expectOutput(t, s, "describe typo", 1, `"typo" not found`, "delegations, schedules, agents, receipts")
-	expectOutput(t, s, "describe delegation/nightly", 1, `"nightly" not found`)
-	expectOutput(t, s, "describe pod/nightly", 1, `can't describe the kind "pod"`)
+	t.Run("result points to describe for a schedule", func(t *testing.T) {
+		expectOutput(t, s.In(t), "result nightly", exitError, "nightly is a schedule", "describe nightly")
+	})
+
+	t.Run("an unknown name lists the kinds that were searched", func(t *testing.T) {
+		expectOutput(t, s.In(t), "describe typo", exitError, `"typo" not found`, "delegations, schedules, agents, receipts")
+	})
+
+	t.Run("a kind limits the search", func(t *testing.T) {
+		expectOutput(t, s.In(t), "describe delegation/nightly", exitError, `"nightly" not found`)
+	})
+
+	t.Run("a foreign kind is refused", func(t *testing.T) {
+		expectOutput(t, s.In(t), "describe pod/nightly", exitError, `can't describe the kind "pod"`)
+	})
 }

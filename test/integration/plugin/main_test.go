@@ -26,5 +26,8 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	os.Exit(testenv.Run(m, func(c *rest.Config) { config, cluster = c, harness.NewCluster(c) }))
+	os.Exit(testenv.Run(m, func(c *rest.Config) {
+		config = c
+		cluster = harness.NewCluster(c)
+	}))
 }

@@ -13,29 +13,44 @@ import (
 
 func TestJobShowsAReplyThatHasNotClaimedItsQuestion(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		replyPhase v1alpha1.Phase
-		wantCode   int
-		want       string
+
+	tests := map[string]struct {
+		replyPhase     v1alpha1.Phase
+		wantCode       int
+		wantOutput     string
+		wantSuggestion bool
 	}{
-		"an unsent reply keeps the job in progress": {v1alpha1.PhasePending, 5, "reply pending: answer"},
-		"an Unknown reply needs the user":           {v1alpha1.PhaseUnknown, 4, "reply pending: answer"},
-		"a rejected reply leaves the question open": {v1alpha1.PhaseRejected, 3, "asks: Pay?"},
-	} {
+		"an unsent reply keeps the job in progress": {
+			replyPhase: v1alpha1.PhasePending,
+			wantCode:   exitInProgress,
+			wantOutput: "reply pending: answer",
+		},
+		"an Unknown reply needs the user": {
+			replyPhase: v1alpha1.PhaseUnknown,
+			wantCode:   exitUnknown,
+			wantOutput: "reply pending: answer",
+		},
+		"a rejected reply leaves the question open": {
+			replyPhase:     v1alpha1.PhaseRejected,
+			wantCode:       exitQuestion,
+			wantOutput:     "asks: Pay?",
+			wantSuggestion: true,
+		},
+	}
+	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := cluster.Space(t)
-			put(t, s, s.Delegation("pay").Build(), asking())
+			createWithStatus(t, s, s.Delegation("pay").Build(), asking())
 			reply := s.Delegation("answer").Build()
 			reply.Spec.Continues = &v1alpha1.QuestionReference{Name: "pay", Digest: harness.AnyDigest}
-			put(t, s, reply, v1alpha1.DelegationStatus{Phase: c.replyPhase})
+			createWithStatus(t, s, reply, inPhase(tc.replyPhase))
 
-			expectOutput(t, s, "get pay --exit-code", c.wantCode, c.want)
-			watch := expectOutput(t, s, "watch pay --timeout=3s", c.wantCode, c.want)
+			expectOutput(t, s, "get pay --exit-code", tc.wantCode, tc.wantOutput)
+			watch := expectOutput(t, s, "watch pay --timeout=3s", tc.wantCode, tc.wantOutput)
 
-			isOpen := c.replyPhase == v1alpha1.PhaseRejected
-			if suggested := strings.Contains(watch.Output, "delegation reply"); suggested != isOpen {
-				t.Errorf("watch suggests a reply: %t, want %t\n%s", suggested, isOpen, watch.Output)
+			if suggested := strings.Contains(watch.Output, "delegation reply"); suggested != tc.wantSuggestion {
+				t.Errorf("watch suggests a reply: %t, want %t\n%s", suggested, tc.wantSuggestion, watch.Output)
 			}
 		})
 	}

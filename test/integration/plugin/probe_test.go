@@ -9,7 +9,6 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"strings"
 	"testing"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
@@ -22,187 +21,222 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// A probe tells how real agents differ, says what it made, and leaves nothing that runs.
-func TestProbe(t *testing.T) {
+func TestProbeTellsHowAgentsDifferAndLeavesNothingRunning(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager()
-	for _, c := range []struct {
-		name  string
+
+	tests := map[string]struct {
+		agent string
 		flags []string
-		want  []string
-		tasks int
+		token string
+		// wantReport is compared without regard to alignment, and wantPatch literally.
+		wantReport []string
+		wantPatch  []string
+		wantTasks  int
 	}{
-		{"finance", []string{"--bearer-token=t0ken"}, []string{
-			"deduplicates by messageId yes", "keeps the history yes", "takes the client's contextId yes",
-			"lists the message yes", "mode: MessageID", "retention: 72h0m0s",
-		}, 1},
-		{
-			"forgetful",
-			[]string{"--dedup=false"},
-			[]string{
+		"an agent that deduplicates gets the mode MessageID": {
+			agent: "finance",
+			flags: []string{"--bearer-token=t0ken"},
+			token: "t0ken",
+			wantReport: []string{
+				"deduplicates by messageId yes",
+				"keeps the history yes",
+				"takes the client's contextId yes",
+				"lists the message yes",
+			},
+			wantPatch: []string{"mode: MessageID", "retention: 72h0m0s"},
+			wantTasks: 1,
+		},
+		"an agent that doesn't deduplicate needs the proxy": {
+			agent: "forgetful",
+			flags: []string{"--dedup=false"},
+			wantReport: []string{
 				"The agent doesn't deduplicate", "agent probe forgetful --apply", "dedup-proxy", "deduplicates by messageId no",
 			},
-			2,
+			wantTasks: 2,
 		},
-		{"lying", []string{"--duplicate-tasks"}, []string{"deduplicates by messageId no", "mode: None"}, 2},
-		{
-			"blind",
-			[]string{"--history=false"},
-			[]string{
+		"a false claim to deduplicate gets the mode None": {
+			agent:      "lying",
+			flags:      []string{"--duplicate-tasks"},
+			wantReport: []string{"deduplicates by messageId no"},
+			wantPatch:  []string{"mode: None"},
+			wantTasks:  2,
+		},
+		"deduplication is unclear without a history": {
+			agent: "blind",
+			flags: []string{"--history=false"},
+			wantReport: []string{
 				"doesn't show whether the agent deduplicates",
 				"deduplicates by messageId unclear",
 				"keeps the history no",
 				"lists the message no",
 			},
-			1,
+			wantTasks: 1,
 		},
-		{"lossy", []string{"--lose-responses=1"}, []string{"deduplicates by messageId unclear", "lists the message yes"}, 1},
-		{"unlisted", []string{"--status-for=ListTasks:501:-1"}, []string{"lists the message no", "taskLookup:\n      mode: None"}, 1},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			agent := harness.StartAgent(t, c.flags...)
-			ra := s.RemoteAgent(agent.URL).Named(c.name)
-			if strings.Contains(strings.Join(c.flags, " "), "bearer") {
-				agent.Token = "t0ken"
-				s.Create(s.Secret("token", map[string]string{"token": "t0ken"}))
+		"deduplication is unclear after a lost response": {
+			agent:      "lossy",
+			flags:      []string{"--lose-responses=1"},
+			wantReport: []string{"deduplicates by messageId unclear", "lists the message yes"},
+			wantTasks:  1,
+		},
+		"an agent without ListTasks gets no lookup": {
+			agent:      "unlisted",
+			flags:      []string{"--status-for=ListTasks:501:-1"},
+			wantReport: []string{"lists the message no"},
+			wantPatch:  []string{"taskLookup:\n      mode: None"},
+			wantTasks:  1,
+		},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			s := s.In(t)
+			agent := harness.StartAgent(t, tc.flags...)
+			ra := s.RemoteAgent(agent.URL).Named(tc.agent)
+			if tc.token != "" {
+				agent.Token = tc.token
+				s.Create(s.Secret("token", map[string]string{"token": tc.token}))
 				ra.Bearer("token", "token")
 			}
 			createConfiguredAgent(s, ra.Build())
-			ran := s.Plugin("", "agent", "probe", c.name, "--yes")
-			if ran.Code != 0 {
-				t.Fatalf("%+v", ran)
-			}
-			flat := ran.Stdout + strings.Join(strings.Fields(ran.Stdout), " ")
-			for _, want := range c.want {
-				if !strings.Contains(flat, want) {
-					t.Errorf("%q is missing:\n%s", want, ran.Output)
+
+			ran := s.Plugin("", "agent", "probe", tc.agent, "--yes")
+
+			expectReport(t, ran, tc.wantReport...)
+			expectContains(t, ran.Stdout, tc.wantPatch...)
+
+			tasks := probedTasks(t, agent)
+			expectEqual(t, "number of tasks", len(tasks), tc.wantTasks)
+			expectContains(t, ran.Stderr, tasks...)
+			for _, task := range tasks {
+				if state := v1alpha1.TaskState(agent.TaskState(task)); !state.Terminal() {
+					t.Errorf("task %s is left in %s, want a terminal state", task, state)
 				}
-			}
-			made := 0
-			for id, record := range agent.Ledger() {
-				if uuid.Validate(id) != nil || record.Received != 2 || record.Bodies != 1 {
-					t.Errorf("%s", record)
-				}
-				for _, task := range record.TaskIDs {
-					made++
-					if state := agent.TaskState(task); !v1alpha1.TaskState(state).Terminal() || !strings.Contains(ran.Stderr, task) {
-						t.Errorf("task %s is left in %s, or is not named:\n%s", task, state, ran.Stderr)
-					}
-				}
-			}
-			if made != c.tasks {
-				t.Errorf("%d tasks were made, want %d", made, c.tasks)
 			}
 		})
 	}
 }
 
 // An agent on the Go SDK's defaults lists no tasks to an anonymous caller.
-func TestProbeReport(t *testing.T) {
+func TestProbeReportsOnAnAgentWithTheDefaultsOfTheSDK(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager()
-	w := newScreens(t, s)
+	screens := newScreens(t, s)
 	createConfiguredAgent(s, s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Build())
-	w.run("probe", 0, "agent", "probe", harness.AgentName, "--yes")
-	w.compare()
+
+	screens.run("probe", exitSuccess, "agent", "probe", harness.AgentName, "--yes")
+
+	screens.compare()
 }
 
-// The contract that a probe records has only what the agent showed.
 func TestProbeRecordsOnlyWhatItSaw(t *testing.T) {
 	t.Parallel()
 	shared := cluster.Space(t)
 	shared.StartManager()
-	const no = " No. This is only a test; do nothing."
-	for name, c := range map[string]struct {
+	const refusal = " No. This is only a test; do nothing."
+
+	tests := map[string]struct {
 		switches harness.Switches
 		text     string
-		// contract is the recorded deduplication, lookup and owner of contextIds.
-		contract      string
-		want, replies []string
+		// wantContract is the recorded deduplication, lookup and owner of contextIds.
+		wantContract string
+		wantReport   []string
+		wantReplies  []string
 	}{
-		"asks-nothing": {
-			switches: harness.Switches{Deduplicate: true}, contract: "/BestEffort/Client",
-			want: []string{
+		"no deduplication is recorded without a question": {
+			switches:     harness.Switches{Deduplicate: true},
+			wantContract: "/BestEffort/Client",
+			wantReport: []string{
 				"deduplicates by messageId yes",
 				"deduplicates replies unclear not tested",
 				"--text TEXT",
 				"responds before it is done yes",
 			},
 		},
-		"deduplicates-replies": {
-			switches: harness.Switches{Deduplicate: true}, text: "job ask=Color?|Size?", contract: "MessageID/BestEffort/Client",
-			want: []string{"deduplicates replies yes", "The agent deduplicated in this trial"}, replies: []string{"Color?" + no},
+		"deduplication is recorded if it covers replies": {
+			switches:     harness.Switches{Deduplicate: true},
+			text:         "job ask=Color?|Size?",
+			wantContract: "MessageID/BestEffort/Client",
+			wantReport:   []string{"deduplicates replies yes", "The agent deduplicated in this trial"},
+			wantReplies:  []string{"Color?" + refusal},
 		},
-		"deduplicates-the-last-reply": {
-			switches: harness.Switches{Deduplicate: true, Script: "ask=What?"}, contract: "MessageID/BestEffort/Client",
-			want: []string{"deduplicates replies yes"}, replies: []string{"What?" + no},
+		"deduplication of the last reply counts": {
+			switches:     harness.Switches{Deduplicate: true, Script: "ask=What?"},
+			wantContract: "MessageID/BestEffort/Client",
+			wantReport:   []string{"deduplicates replies yes"},
+			wantReplies:  []string{"What?" + refusal},
 		},
-		"like-kagent": {
-			switches: harness.Switches{Deduplicate: true, RepeatReplies: true, RefuseContexts: true, ListError: harness.UnauthenticatedError},
-			text:     "job ask=Color?|Size?", contract: "/None/Server", replies: []string{"Color?" + no, "Size?" + no},
-			want: []string{
+		"an agent like kagent gets neither deduplication nor a lookup": {
+			switches: harness.Switches{
+				Deduplicate:    true,
+				RepeatReplies:  true,
+				RefuseContexts: true,
+				ListError:      harness.UnauthenticatedError,
+			},
+			text:         "job ask=Color?|Size?",
+			wantContract: "/None/Server",
+			wantReport: []string{
 				"deduplicates by messageId yes", "deduplicates replies no", "could answer its next question", "only without a contextId",
 				"lists the message no the agent lists no tasks to this caller", "set spec.authentication",
 			},
+			wantReplies: []string{"Color?" + refusal, "Size?" + refusal},
 		},
-		"refuses-the-copy-of-a-reply": {
-			switches: harness.Switches{Deduplicate: true, RepeatReplies: true}, text: "job ask=Color?", contract: "/BestEffort/Client",
-			want: []string{"deduplicates replies no"}, replies: []string{"Color?" + no},
+		"refusing the copy of a reply is no deduplication": {
+			switches:     harness.Switches{Deduplicate: true, RepeatReplies: true},
+			text:         "job ask=Color?",
+			wantContract: "/BestEffort/Client",
+			wantReport:   []string{"deduplicates replies no"},
+			wantReplies:  []string{"Color?" + refusal},
 		},
-		"replaces-contexts": {
-			switches: harness.Switches{ReplaceContexts: true}, text: "job ask=Color?", contract: "/BestEffort/Server",
-			want: []string{"replaced the contextId", "lists the message yes", "deduplicates replies unclear not tested"},
+		"an agent that replaces contextIds owns them": {
+			switches:     harness.Switches{ReplaceContexts: true},
+			text:         "job ask=Color?",
+			wantContract: "/BestEffort/Server",
+			wantReport:   []string{"replaced the contextId", "lists the message yes", "deduplicates replies unclear not tested"},
 		},
-		"lists-nothing": {
-			switches: harness.Switches{ListNothing: true}, contract: "/BestEffort/Client",
-			want: []string{"lists the message no", "the job becomes Unknown"},
+		"an empty list keeps the lookup": {
+			switches:     harness.Switches{ListNothing: true},
+			wantContract: "/BestEffort/Client",
+			wantReport:   []string{"lists the message no", "the job becomes Unknown"},
 		},
-		"lists-behind-a-gateway": {
-			switches: harness.Switches{ListStatus: http.StatusUnauthorized}, contract: "/None/Client",
-			want: []string{"lists the message no"},
+		"a gateway that refuses the list turns the lookup off": {
+			switches:     harness.Switches{ListStatus: http.StatusUnauthorized},
+			wantContract: "/None/Client",
+			wantReport:   []string{"lists the message no"},
 		},
-		"holds-its-response": {
-			switches: harness.Switches{Script: "now"}, contract: "/BestEffort/Client",
-			want: []string{"responds before it is done no", "waits 10s", "spec.delivery.attemptTimeout"},
+		"an agent that holds its response may need a longer timeout": {
+			switches:     harness.Switches{Script: "now"},
+			wantContract: "/BestEffort/Client",
+			wantReport:   []string{"responds before it is done no", "waits 10s", "spec.delivery.attemptTimeout"},
 		},
-	} {
+	}
+	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s, agent := shared.In(t), harness.StartScriptedAgent(t, c.switches)
-			createConfiguredAgent(s, s.RemoteAgent(agent.URL).Named(name).Build())
-			args := []string{"agent", "probe", name, "--yes", "--apply"}
-			if c.text != "" {
-				args = append(args, "--text", c.text)
+			s := shared.In(t)
+			agent := harness.StartScriptedAgent(t, tc.switches)
+			agentName := "agent-" + uuid.NewString()[:8] // the rows share a namespace and its manager
+			createConfiguredAgent(s, s.RemoteAgent(agent.URL).Named(agentName).Build())
+			args := []string{"agent", "probe", agentName, "--yes", "--apply"}
+			if tc.text != "" {
+				args = append(args, "--text", tc.text)
 			}
-			requireProbe(t, s.Plugin("", args...), c.want...)
-			got := s.Kubectl("get", "ra", name, "-o",
+
+			ran := s.Plugin("", args...)
+
+			expectReport(t, ran, tc.wantReport...)
+			contract := s.Kubectl("get", "ra", agentName, "-o",
 				"jsonpath={.spec.contract.deduplication.mode}/{.spec.contract.taskLookup.mode}/{.spec.contract.contextId}")
-			if got != c.contract {
-				t.Errorf("the contract is %s, want %s", got, c.contract)
-			}
-			agent.RequireReplies(c.replies...)
+			expectEqual(t, "contract", contract, tc.wantContract)
+
+			agent.RequireReplies(tc.wantReplies...)
 			for _, task := range agent.Ledger().Tasks {
 				if !task.State.Terminal() {
-					t.Errorf("a task is left: %+v", task)
+					t.Errorf("task %s is left in %s, want a terminal state", task.ID, task.State)
 				}
 			}
 		})
-	}
-}
-
-func createConfiguredAgent(s *harness.Space, ra *v1alpha1.RemoteAgent) {
-	s.Create(ra)
-	s.AwaitAgentReason(ra.Name, v1alpha1.ConditionConfigured, v1alpha1.ReasonAsExpected)
-}
-
-func requireProbe(t *testing.T, ran harness.Ran, texts ...string) {
-	t.Helper()
-	for _, text := range texts {
-		if ran.Code != 0 || !strings.Contains(strings.Join(strings.Fields(ran.Stdout), " "), text) {
-			t.Errorf("exit code %d, want 0 and %q:\n%s", ran.Code, text, ran.Output)
-		}
 	}
 }
 
@@ -211,25 +245,30 @@ func TestProbeNeverRepliesToARequestForApproval(t *testing.T) {
 	s := cluster.Space(t)
 	s.StartManager()
 	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
-		m := call.Params.Message
-		if m.TaskID != "" {
-			t.Errorf("the probe replied: %+v", m)
+		message := call.Params.Message
+		if message.TaskID != "" {
+			t.Errorf("the probe replied with %+v, want no reply", message)
 		}
-		// The task has the id of its message, so the agent deduplicates.
-		id := m.MessageID + call.Params.ID
+
 		status := map[string]any{"state": "TASK_STATE_INPUT_REQUIRED", "message": map[string]any{
-			"messageId": "question", "role": "ROLE_AGENT",
-			"parts": []any{map[string]any{"text": "Pay?"}, map[string]any{"data": map[string]any{"name": "adk_request_confirmation"}}},
+			"messageId": "question",
+			"role":      "ROLE_AGENT",
+			"parts":     []any{map[string]any{"text": "Pay?"}, map[string]any{"data": map[string]any{"name": "adk_request_confirmation"}}},
 		}}
 		if call.Method == "CancelTask" {
 			status = map[string]any{"state": "TASK_STATE_CANCELED"}
 		}
+
+		// The task has the id of its message, so the agent deduplicates.
+		id := message.MessageID + call.Params.ID
 		history := []any{map[string]any{"messageId": id, "role": "ROLE_USER", "parts": []any{map[string]any{"text": "pay"}}}}
 		return harness.RPCResponse{Result: map[string]any{"id": id, "status": status, "history": history}}
 	})
 	createConfiguredAgent(s, s.RemoteAgent("").Endpoint(url).Build())
-	requireProbe(t, s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--text", "pay"),
-		"deduplicates by messageId yes", "a reply could approve something", "doesn't propose MessageID")
+
+	ran := s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--text", "pay")
+
+	expectReport(t, ran, "deduplicates by messageId yes", "a reply could approve something", "doesn't propose MessageID")
 }
 
 func TestProbeNamesAttemptTimeoutIfNoResponseComes(t *testing.T) {
@@ -241,70 +280,103 @@ func TestProbeNamesAttemptTimeoutIfNoResponseComes(t *testing.T) {
 		return harness.RPCResponse{Status: http.StatusServiceUnavailable}
 	})
 	createConfiguredAgent(s, s.RemoteAgent("").Endpoint(url).Build())
-	requireProbe(t, s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--timeout=2s"),
-		"responds before it is done no a response didn't come", "spec.delivery.attemptTimeout")
+
+	ran := s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--timeout=2s")
+
+	expectReport(t, ran, "responds before it is done no a response didn't come", "spec.delivery.attemptTimeout")
 }
 
-// Nothing goes out without a yes, and the patch is the user's to apply.
-func TestProbeAsksFirst(t *testing.T) {
+func TestProbeSendsAndAppliesNothingWithoutConsent(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager()
 	agent := harness.StartAgent(t)
 	createConfiguredAgent(s, s.RemoteAgent(agent.URL).Build())
-	for _, input := range []string{"", "n\n", "\n"} {
-		if ran := s.Plugin(input, "agent", "probe", "finance"); ran.Code != 1 || !strings.Contains(ran.Stderr, "nothing was sent") {
-			t.Errorf("%+v", ran)
+
+	t.Run("only a yes sends the message", func(t *testing.T) {
+		for _, input := range []string{"", "n\n", "\n"} {
+			ran := s.In(t).Plugin(input, "agent", "probe", "finance")
+
+			requireExitCode(t, ran, exitError)
+			expectContains(t, ran.Stderr, "nothing was sent")
 		}
-	}
-	if records := agent.Ledger(); len(records) != 0 {
-		t.Errorf("the agent got %v", records)
-	}
-	ran := s.Plugin("y\n", "agent", "probe", "finance", "-o", "yaml")
-	if ran.Code != 0 || !strings.Contains(ran.Stderr, "deduplicates") || strings.Contains(ran.Stdout, "deduplicates") {
-		t.Fatalf("%+v", ran)
-	}
-	s.Shell("cat > p.yaml <<'EOF'\n" + ran.Stdout + "EOF\nkubectl patch ra finance --type=merge --patch-file p.yaml --dry-run=server")
-	if out := s.Kubectl("get", "ra", "finance", "-o", "jsonpath={.spec.contract.deduplication}"); out != "" {
-		t.Errorf("it was applied unasked: %s", out)
-	}
-	if ran := s.Plugin("", "agent", "probe", "finance", "--yes", "--apply"); ran.Code != 0 {
-		t.Fatalf("%+v", ran)
-	}
-	expectOutput(t, s, "agent set finance --deduplicates-for 1d", 0, "configured")
-	out := s.Kubectl("get", "ra", "finance",
-		"-o", "jsonpath={.spec.contract.deduplication.mode} {.spec.contract.deduplication.retention} "+
-			"{.spec.contract.taskLookup.consistencyDelay}")
-	if out != "MessageID 24h0m0s 1m0s" {
-		t.Errorf("the contract is %s", out)
-	}
+
+		expectEqual(t, "number of messages", len(agent.Ledger()), 0)
+	})
+
+	t.Run("-o yaml prints a valid patch and doesn't apply it", func(t *testing.T) {
+		s := s.In(t)
+
+		ran := s.Plugin("y\n", "agent", "probe", "finance", "-o", "yaml")
+
+		requireExitCode(t, ran, exitSuccess)
+		expectContains(t, ran.Stderr, "deduplicates")
+		expectLacks(t, ran.Stdout, "deduplicates")
+		s.Kubectl("patch", "ra", "finance", "--type=merge", "--patch-file", writeInput(t, "patch.yaml", ran.Stdout), "--dry-run=server")
+		expectEqual(t, "deduplication", recordedDeduplication(s), "")
+	})
+
+	t.Run("--apply records a contract that agent set can adjust", func(t *testing.T) {
+		s := s.In(t)
+
+		requireOutput(t, s, "agent probe finance --yes --apply", exitSuccess)
+		expectOutput(t, s, "agent set finance --deduplicates-for 1d", exitSuccess, "configured")
+
+		contract := s.Kubectl("get", "ra", "finance",
+			"-o", "jsonpath={.spec.contract.deduplication.mode} {.spec.contract.deduplication.retention} "+
+				"{.spec.contract.taskLookup.consistencyDelay}")
+		expectEqual(t, "contract", contract, "MessageID 24h0m0s 1m0s")
+	})
 }
 
-// Agents on the SDK answer otherwise than the finance agent.
-func TestProbeOfOtherAgents(t *testing.T) {
+func TestProbeUnderstandsAgentsOnTheSDK(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager()
-	renames := func(call *a2asrv.ExecutorContext) a2a.Event {
+	answerInOwnContext := func(call *a2asrv.ExecutorContext) a2a.Event {
 		task := harness.AnswerCompletedTask(call).(*a2a.Task)
 		task.ContextID = "mine"
 		return task
 	}
-	for name, c := range map[string]struct {
-		url  string
-		want string
+
+	tests := map[string]struct {
+		agent      string
+		start      func(testing.TB, harness.Answer) string
+		answer     harness.Answer
+		wantOutput string
 	}{
-		"reply":   {harness.StartInstantAgent(t, harness.AnswerMessage), "the agent responds without a task"},
-		"task":    {harness.StartInstantAgent(t, harness.AnswerCompletedTask), "deduplicates by messageId no"},
-		"grpc":    {harness.StartInstantGRPCAgent(t, harness.AnswerCompletedTask), "dedup-proxy doesn't speak gRPC"},
-		"renames": {harness.StartInstantAgent(t, renames), "takes the client's contextId unclear"},
-	} {
-		createConfiguredAgent(s, s.RemoteAgent(c.url).Named(name).Build())
-		ran := s.Plugin("", "agent", "probe", name, "--yes")
-		if ran.Code != 0 || !strings.Contains(strings.Join(strings.Fields(ran.Output), " "), c.want) {
-			t.Errorf("%s: %d, want 0 and %q\n%s", name, ran.Code, c.want, ran.Output)
-		}
-		t.Logf("%s:\n%s", name, ran.Output)
+		"a message is no task": {
+			agent:      "reply",
+			start:      harness.StartInstantAgent,
+			answer:     harness.AnswerMessage,
+			wantOutput: "the agent responds without a task",
+		},
+		"a task for each copy is no deduplication": {
+			agent:      "task",
+			start:      harness.StartInstantAgent,
+			answer:     harness.AnswerCompletedTask,
+			wantOutput: "deduplicates by messageId no",
+		},
+		"the proxy is no remedy for gRPC": {
+			agent:      "grpc",
+			start:      harness.StartInstantGRPCAgent,
+			answer:     harness.AnswerCompletedTask,
+			wantOutput: "dedup-proxy doesn't speak gRPC",
+		},
+		"a task in the agent's own context leaves the contextId unclear": {
+			agent:      "renames",
+			start:      harness.StartInstantAgent,
+			answer:     answerInOwnContext,
+			wantOutput: "takes the client's contextId unclear",
+		},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			s := s.In(t)
+			createConfiguredAgent(s, s.RemoteAgent(tc.start(t, tc.answer)).Named(tc.agent).Build())
+
+			expectOutput(t, s, "agent probe --yes "+tc.agent, exitSuccess, tc.wantOutput)
+		})
 	}
 }
 
@@ -312,32 +384,34 @@ func TestProbeOfOtherAgents(t *testing.T) {
 func TestProbeUsesTheEndpointInTheStatus(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	agent, other := harness.StartAgent(t), harness.StartAgent(t)
+	agent := harness.StartAgent(t)
+	other := harness.StartAgent(t)
 	ra := s.RemoteAgent(other.URL).Build()
 	s.Create(ra)
-	refused := func(when string) {
+	probe := "agent probe --yes " + ra.Name
+	expectRefusal := func() {
 		t.Helper()
-		ran := s.Plugin("", "agent", "probe", ra.Name, "--yes")
-		if ran.Code != 1 || !strings.Contains(ran.Stderr, "isn't ready") {
-			t.Errorf("%s: %+v", when, ran)
-		}
+		ran := expectOutput(t, s, probe, exitError)
+		expectContains(t, ran.Stderr, "isn't ready")
 	}
-	refused("there is no status")
+
+	expectRefusal() // there is no status yet
+
 	setAgentStatus(t, s, ra, agent.URL+"/a2a", metav1.ConditionFalse)
-	refused("the manager reports a problem")
+	expectRefusal()
+
 	setAgentStatus(t, s, ra, agent.URL+"/a2a", metav1.ConditionTrue)
-	if ran := s.Plugin("", "agent", "probe", ra.Name, "--yes"); ran.Code != 0 || !strings.Contains(ran.Stderr, agent.URL) {
-		t.Errorf("%+v", ran)
-	}
+	ran := expectOutput(t, s, probe, exitSuccess)
+	expectContains(t, ran.Stderr, agent.URL)
+
 	s.Kubectl("patch", "ra", ra.Name, "--type=merge", `-p={"spec":{"cardURL":"http://127.0.0.1:1"}}`)
-	refused("the spec is another")
-	if len(agent.Ledger()) != 1 || len(other.Ledger()) != 0 {
-		t.Errorf("the agent got %v, and the card's endpoint %v", agent.Ledger(), other.Ledger())
-	}
+	expectRefusal() // the status is that of an earlier spec
+
+	expectEqual(t, "messages at the status's endpoint", len(agent.Ledger()), 1)
+	expectEqual(t, "messages at the card's endpoint", len(other.Ledger()), 0)
 }
 
-// What was seen of one endpoint is not written down for another.
-func TestProbeOfAnAgentThatMoves(t *testing.T) {
+func TestProbeRecordsNothingIfTheAgentMovesMeanwhile(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager()
@@ -346,25 +420,76 @@ func TestProbeOfAnAgentThatMoves(t *testing.T) {
 		return harness.AnswerCompletedTask(call)
 	}
 	createConfiguredAgent(s, s.RemoteAgent(harness.StartInstantAgent(t, moves)).Build())
-	ran := s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--apply")
-	if ran.Code != 1 || !strings.Contains(ran.Stderr, "was modified during the probe") || strings.Contains(ran.Stdout, "resourceVersion") {
-		t.Errorf("%+v", ran)
-	}
-	if out := s.Kubectl("get", "ra", harness.AgentName, "-o", "jsonpath={.spec.contract.deduplication}"); out != "" {
-		t.Errorf("the contract of the new endpoint is that of the old one: %s", out)
-	}
+
+	ran := expectOutput(t, s, "agent probe finance --yes --apply", exitError)
+
+	expectContains(t, ran.Stderr, "was modified during the probe")
+	expectLacks(t, ran.Stdout, "resourceVersion")
+	expectEqual(t, "deduplication", recordedDeduplication(s), "")
 }
 
 func TestProbeSendsTheHeaders(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager()
-	agent := harness.StartAgent(t)
-	to, err := url.Parse(agent.URL)
+	ra := s.RemoteAgent(startGateway(t, harness.StartAgent(t).URL)).Build()
+	ra.Spec.Headers = []v1alpha1.Header{
+		{Name: "X-Tenant", Value: "books"},
+		{Name: "X-Key", SecretRef: &v1alpha1.KeyReference{Name: "gateway", Key: "key"}},
+	}
+	s.Create(s.Secret("gateway", map[string]string{"key": "t0ken"}))
+	createConfiguredAgent(s, ra)
+
+	ran := s.Plugin("", "agent", "probe", ra.Name, "--yes")
+
+	expectReport(t, ran, "deduplicates by messageId yes")
+}
+
+func createConfiguredAgent(s *harness.Space, ra *v1alpha1.RemoteAgent) {
+	s.Create(ra)
+	s.AwaitAgentReason(ra.Name, v1alpha1.ConditionConfigured, v1alpha1.ReasonAsExpected)
+}
+
+// expectReport checks that a probe has succeeded, and that its report has the texts, however they are aligned.
+func expectReport(t *testing.T, ran harness.Ran, texts ...string) {
+	t.Helper()
+
+	requireExitCode(t, ran, exitSuccess)
+	expectContains(t, collapseSpaces(ran.Stdout), texts...)
+}
+
+func recordedDeduplication(s *harness.Space) string {
+	return s.Kubectl("get", "ra", harness.AgentName, "-o", "jsonpath={.spec.contract.deduplication}")
+}
+
+// probedTasks checks that each message has a UUID and arrived twice with the same body. It returns the ids of the tasks.
+func probedTasks(t *testing.T, agent *harness.Agent) []string {
+	t.Helper()
+
+	var tasks []string
+	for id, record := range agent.Ledger() {
+		if err := uuid.Validate(id); err != nil {
+			t.Errorf("the messageId %q is no UUID: %v", id, err)
+		}
+		expectEqual(t, "number of copies of "+id, record.Received, 2)
+		expectEqual(t, "number of distinct bodies of "+id, record.Bodies, 1)
+
+		tasks = append(tasks, record.TaskIDs...)
+	}
+
+	return tasks
+}
+
+// startGateway runs a gateway in front of an agent, and returns its URL. It requires the headers X-Tenant and X-Key.
+func startGateway(t *testing.T, agentURL string) string {
+	t.Helper()
+
+	target, err := url.Parse(agentURL)
 	if err != nil {
 		t.Fatal(err)
 	}
-	proxy := httputil.NewSingleHostReverseProxy(to)
+	proxy := httputil.NewSingleHostReverseProxy(target)
+
 	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.Header.Get("X-Tenant") != "books" || r.Header.Get("X-Key") != "t0ken":
@@ -376,12 +501,6 @@ func TestProbeSendsTheHeaders(t *testing.T) {
 		}
 	}))
 	t.Cleanup(gateway.Close)
-	ra := s.RemoteAgent(gateway.URL).Build()
-	ra.Spec.Headers = []v1alpha1.Header{
-		{Name: "X-Tenant", Value: "books"},
-		{Name: "X-Key", SecretRef: &v1alpha1.KeyReference{Name: "gateway", Key: "key"}},
-	}
-	s.Create(s.Secret("gateway", map[string]string{"key": "t0ken"}))
-	createConfiguredAgent(s, ra)
-	requireProbe(t, s.Plugin("", "agent", "probe", ra.Name, "--yes"), "deduplicates by messageId yes")
+
+	return gateway.URL
 }

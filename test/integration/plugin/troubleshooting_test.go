@@ -5,7 +5,6 @@ package plugin
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -19,48 +18,75 @@ import (
 // Each command of docs/troubleshooting.md runs against a job in a phase that the command is meant for.
 func TestTroubleshootingCommandsWork(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile(filepath.Join(harness.Root(t), "docs/troubleshooting.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var commands []string
-	for _, match := range regexp.MustCompile("(?m)(?:^|`)kubectl ([^`#\n]+)").FindAllSubmatch(page, -1) {
-		commands = append(commands, strings.TrimSpace(string(match[1])))
-	}
-	slices.Sort(commands)
-	// This one needs a manager, which would change the jobs below. Other tests run it.
-	const check = "delegation check"
-
 	s := cluster.Space(t)
 	s.Create(s.RemoteAgent("https://finance.example.com").Build(), s.Secret("login", map[string]string{"token": "s3cret"}))
-	for n, command := range slices.Compact(commands) {
-		if command == check {
-			continue
+
+	for n, command := range troubleshootingCommands(t) {
+		if command == "delegation check" {
+			continue // it needs a manager, which would change the jobs; check_test.go runs it
 		}
-		name := fmt.Sprint("job-", n)
-		put(t, s, s.Delegation(name).Build(), statusFor(command))
-		command = strings.NewReplacer("ra NAME", "ra finance", "NAMESPACE", s.Namespace, "NAME", name, "AGENT", "finance",
-			"TASK", "t-1", "SECRET/KEY", "login/token").Replace(command)
-		if strings.HasPrefix(command, "delegation resolve ") {
-			command += " --wait=false" // no manager runs
-		}
-		if arguments, isPlugin := strings.CutPrefix(command, "delegation "); isPlugin {
-			expectOutput(t, s, arguments, 0)
-		} else if out, err := s.TryKubectl(strings.Fields(strings.ReplaceAll(command, "'", ""))...); err != nil {
-			t.Errorf("kubectl %s: %v\n%s", command, err, out)
-		}
+
+		t.Run(command, func(t *testing.T) {
+			s := s.In(t)
+			job := fmt.Sprint("job-", n)
+			createWithStatus(t, s, s.Delegation(job).Build(), statusFor(command))
+			placeholders := strings.NewReplacer(
+				"ra NAME", "ra finance",
+				"NAMESPACE", s.Namespace,
+				"NAME", job,
+				"AGENT", "finance",
+				"TASK", "t-1",
+				"SECRET/KEY", "login/token",
+			)
+
+			expectKubectlSucceeds(t, s, placeholders.Replace(command))
+		})
 	}
 }
 
+// troubleshootingCommands returns the arguments of each distinct kubectl command on the page.
+func troubleshootingCommands(t *testing.T) []string {
+	t.Helper()
+
+	page := readFile(t, filepath.Join(harness.Root(t), "docs/troubleshooting.md"))
+	var commands []string
+	for _, match := range regexp.MustCompile("(?m)(?:^|`)kubectl ([^`#\n]+)").FindAllStringSubmatch(page, -1) {
+		commands = append(commands, strings.TrimSpace(match[1]))
+	}
+
+	slices.Sort(commands)
+	return slices.Compact(commands)
+}
+
+func expectKubectlSucceeds(t *testing.T, s *harness.Space, command string) {
+	t.Helper()
+
+	if strings.HasPrefix(command, "delegation resolve ") {
+		command += " --wait=false" // no manager runs
+	}
+	if arguments, isPlugin := strings.CutPrefix(command, "delegation "); isPlugin {
+		expectOutput(t, s, arguments, exitSuccess)
+		return
+	}
+
+	out, err := s.TryKubectl(strings.Fields(strings.ReplaceAll(command, "'", ""))...)
+	if err != nil {
+		t.Errorf("kubectl %s: %v\n%s", command, err, out)
+	}
+}
+
+// statusFor returns the status of a job that a command is meant for.
 func statusFor(command string) v1alpha1.DelegationStatus {
 	hasWord := func(word string) bool { return slices.Contains(strings.Fields(command), word) }
+
 	switch {
 	case hasWord("resolve"):
-		return v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: 1}
+		return unknownAfter(1)
 	case hasWord("retry"):
 		return v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseFailed, State: v1alpha1.TaskStateFailed, TaskID: "t-1"}
 	case hasWord("reply"), hasWord("cancel"):
 		return asking()
+	default:
+		return v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, State: v1alpha1.TaskStateCompleted, TaskID: "t-1"}
 	}
-	return v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, State: v1alpha1.TaskStateCompleted, TaskID: "t-1"}
 }
