@@ -56,10 +56,12 @@ const checks = {
     const page = await open(address);
     await see(page, 'Nothing is waiting');
     await see(page, 'Live');
+
     delegate('mine');
     await measure('from creation to the question', () => see(page, 'found in ledger.csv'));
     assert.equal(await page.title(), '(1) Waiting for you');
     assert.deepEqual(await page.getByRole('button').allInnerTexts(), ['Send reply']);
+
     await choose(page, 'Approve');
     await page.evaluate(() => document.addEventListener('submit', () => sessionStorage.setItem('submitted', 'yes'), true));
     await page.keyboard.press('Enter');
@@ -73,7 +75,12 @@ const checks = {
 
   async cancelAndRetry(editor, approver) {
     const [page, reader] = await Promise.all([open(editor), open(approver, { javaScriptEnabled: false })]);
-    for (const [name, verb, before, after] of [['running', 'Cancel', 'Working', 'Canceled'], ['failed', 'Retry', 'Failed', 'Completed']]) {
+    const actions = [
+      { name: 'running', verb: 'Cancel', before: 'Working', after: 'Canceled' },
+      { name: 'failed', verb: 'Retry', before: 'Failed', after: 'Completed' },
+    ];
+
+    for (const { name, verb, before, after } of actions) {
       await reader.visit(`conversation/${name}`);
       await see(reader, before);
       assert.equal(await reader.locator('form').count(), 0);
@@ -147,15 +154,18 @@ const checks = {
     await text.pressSequentially('Let me ');
     const position = await text.boundingBox();
     assert.ok(await page.evaluate(() => scrollY) > 0);
+
     delegate('another');
     kubectl('delegation', 'reply', 'mine', 'reject');
     await see(page, 'This has changed');
     await page.locator('[id$="/another"]').waitFor();
     assert.deepEqual(await text.boundingBox(), position);
+
     await page.keyboard.type('check');
     assert.equal(await text.inputValue(), 'Let me check');
     await page.keyboard.press('Control+Enter');
     await see(page, /Nothing was sent.*You wrote: Let me check/);
+
     await page.route('**', (route) => route.abort());
     delegate('unseen');
     await see(page, 'Offline. Last update');
@@ -194,7 +204,9 @@ const checks = {
       await press(page, 'Decide');
       await see(page, 'Nothing was sent: the Delegation has changed');
       assert.equal(getSpec(action).resolution, undefined);
-      const want = JSON.parse(kubectl('delegation', 'resolve', action, `--${action}`, ...task, '--note', 'I have asked', '--dry-run=server', '-o', 'json'));
+
+      const want = JSON.parse(kubectl('delegation', 'resolve', action, `--${action}`, ...task,
+        '--note', 'I have asked', '--dry-run=server', '-o', 'json'));
       await choose(page, action);
       await press(page, 'Decide');
       assert.deepEqual(getSpec(action).resolution, { ...want.spec.resolution, author: 'anna' });
@@ -209,14 +221,17 @@ const checks = {
       return getSpec(name).message;
     };
     const findPayload = (message) => message.metadata[message.extensions[0]];
+
     await page.getByRole('row', { name: 'name "web-0"' }).waitFor();
     assert.doesNotMatch(await page.innerText('main'), /\.json/);
     await page.getByLabel('Comment').fill('Not today');
     await choose(page, 'Reject');
     assert.deepEqual(findPayload(await send('mine-reply-1')).approvals, [{ id: 'call-7', approved: false, rejection_reason: 'Not today' }]);
+
     await choose(page, 'west');
     await page.getByRole('textbox', { name: 'How many?' }).fill('0');
     assert.deepEqual(findPayload(await send('mine-reply-2')).answers, [{ answer: ['west'] }, { answer: ['0'] }]);
+
     await page.getByLabel('Secret').fill('login');
     await page.getByLabel('Key').fill('token');
     assert.deepEqual((await send('mine-reply-3')).parts[0].valueFrom.secretKeyRef, { name: 'login', key: 'token' });
@@ -232,16 +247,22 @@ const checks = {
       await page.locator('details').evaluateAll((all) => all.forEach((details) => { details.open = true; }));
       assert.equal(await page.locator('main :is(script, style, link, base, meta, iframe, [style], [onerror], [onclick])').count(), 0);
       assert.equal(await page.locator('.sheet :is(form, input, button, svg, h1, h2, [id], img:not([src$="wide.png"]))').count(), 0);
-      assert.equal(await page.locator('a:not([href^="./"], [href^="?"], [href^="#"], :is([href^="https://evil.example/"], [href^="http://127.0.0.1:"])[rel~=noreferrer][rel~=noopener])').count(), 0);
+
+      const localLink = '[href^="./"], [href^="?"], [href^="#"]';
+      const isolatedLink = ':is([href^="https://evil.example/"], [href^="http://127.0.0.1:"])[rel~=noreferrer][rel~=noopener]';
+      assert.equal(await page.locator(`a:not(${localLink}, ${isolatedLink})`).count(), 0);
+
       assert.doesNotMatch(await page.content(), /[\u202a-\u202e\u2066-\u2069]/);
       assert.equal(await scrollsSideways(page), false);
       // A trial click fails if another element covers its target.
       for (const control of await page.locator('header nav a, button:visible, .choices input').all()) await control.click({ trial: true });
     };
+
     await inspect();
     assert.equal(await page.locator('.sheet h3').count(), 0, 'a question is literal');
     await page.locator('.sheet img').scrollIntoViewIfNeeded();
     await page.locator('.sheet img').evaluate((image) => image.decode());
+
     const names = [];
     for (const link of await page.locator('a[download]').evaluateAll((all) => all.map((a) => a.href))) {
       const headers = (await page.request.get(link)).headers();
@@ -250,6 +271,7 @@ const checks = {
       names.push(headers['content-disposition'].replace('attachment; filename=', ''));
     }
     assert.deepEqual(names, ['report.md', 'page.html', 'logo.svg', 'fake.png', 'wide.png', 'table.csv']);
+
     await page.locator('textarea').fill('No');
     await press(page, 'Send');
     await see(page.locator('#receipt'), /^Completed$/);
@@ -284,7 +306,8 @@ const checks = {
     assert.match(await table.evaluate((t) => getComputedStyle(t).fontFamily), /monospace/);
     assert.ok(await table.evaluate((t) => t.scrollWidth > t.clientWidth), 'a wide table scrolls on a phone');
     assert.equal(await page.locator('fieldset :is(textarea, input)').first().getAttribute('name'), 'text');
-    assert.deepEqual(await page.locator('.choices label').allInnerTexts(), ['Send my text', 'Send the word “approve”', 'Send the word “reject”']);
+    assert.deepEqual(await page.locator('.choices label').allInnerTexts(),
+      ['Send my text', 'Send the word “approve”', 'Send the word “reject”']);
     assert.deepEqual(await findViolations(page), []);
 
     await page.visit('schedules');
@@ -319,18 +342,22 @@ const checks = {
       await page.keyboard.type(keys);
     };
     const enter = (role, name) => Promise.all([page.waitForEvent('load'), type(role, name, '\n')]);
+
     await enter('link', 'The posting');
     await type('radio', 'Send my text', ' ');
     await page.keyboard.press('ArrowLeft');
     await enter('button', 'Send reply');
     await see(page.locator('#receipt'), 'anna replied “reject”');
+
     await enter('link', 'may not have arrived');
     await type('radio', 'adopt', ' ');
     await page.keyboard.press('ArrowUp');
     await enter('button', 'Decide');
     await see(page, 'Decided: Abandon');
+
     await enter('link', 'Agents');
     await see(page, /Not ready|Unreachable/);
+
     await enter('link', 'Schedules');
     await enter('link', 'remind');
     await tabTo(page, page.getByText('Cancel this job'));
@@ -345,6 +372,7 @@ const checks = {
     await type('searchbox', 'Title', 'september');
     await enter('button', 'Search');
     assert.equal(await page.locator('td a').count(), 2);
+
     await enter('link', /^Reconcile September 2026$/);
     await type('textbox', 'What should change?', 'Leave out bank fees');
     await enter('button', 'Ask for a revision');

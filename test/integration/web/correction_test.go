@@ -4,30 +4,22 @@
 package web
 
 import (
-	"context"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// awaitPage waits until a page has all the texts.
-func awaitPage(t *testing.T, url string, texts ...string) {
-	t.Helper()
-	harness.Eventually(t, harness.Patience, url+" to show "+strings.Join(texts, ", "), func(context.Context) (bool, string) {
-		body := request(t, url, "").body
-		return !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(body, text) }), body
-	})
-}
-
 func TestInboxShowsAWrongTokenUntilItIsCorrected(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
 	s.StartManager()
-	s.Create(s.Secret("credentials", map[string]string{"token": "wrong"}),
+	s.Create(
+		s.Secret("credentials", map[string]string{"token": "wrong"}),
 		s.RemoteAgent(harness.StartAgent(t, "--bearer-token=right").URL).Bearer("credentials", "token").Build(),
-		s.Reconciliation("mine").Build())
+		s.Reconciliation("mine").Build(),
+	)
+
 	inbox := request(t, s.webUIOf("anna"), "").url
 	awaitPage(t, inbox, `aria-label="Needs a correction"`, "<h3>Authentication failed</h3>", "credentials")
 	awaitPage(t, strings.Replace(inbox, "/inbox/", "/conversation/", 1)+"/mine", "See what to correct")

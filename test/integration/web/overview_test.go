@@ -6,60 +6,77 @@ package web
 import (
 	"context"
 	"fmt"
-	"regexp"
+	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// put creates a Delegation with a status. more has further members of the status. It needs a scene without a manager.
-func (s scene) put(b *harness.DelegationBuilder, phase v1alpha1.Phase, reason v1alpha1.Reason, more string) {
-	d := b.Build()
-	s.Create(d)
-	s.Kubectl("patch", "dlg", d.Name, "--subresource=status", "--type=merge",
-		"-p", fmt.Sprintf(`{"status":{"observedGeneration":1,"phase":%q,%s
-		"conditions":[{"type":"Ready","status":"False","reason":%q,"message":"because of %[3]s","lastTransitionTime":"2026-01-01T00:00:00Z"}]}}`,
-			phase, more, reason))
-}
+func TestWorkIsFilteredAndSplitIntoPages(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	for i := range 102 {
+		s.Create(s.Delegation(fmt.Sprint("run-", i)).Build())
+	}
+	s.Kubectl("patch", "dlg", "run-0", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Completed"}}`)
+	s.Kubectl("label", "dlg", "run-1", "run-2", "batch=september")
+	work := s.linkOf("anna")("work")
 
-// expectInOrder checks the text of a page.
-func expectInOrder(t *testing.T, address string, texts ...string) {
-	t.Helper()
-	page := strings.Join(strings.Fields(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(request(t, address, "").body, " ")), " ")
-	rest, isFound := page, false
-	for _, text := range texts {
-		if _, rest, isFound = strings.Cut(rest, text); !isFound {
-			t.Fatalf("the page lacks %q, or shows it too early: %s", text, page)
-		}
+	tests := map[string]struct {
+		query        string
+		wantRows     int
+		wantNextPage bool
+	}{
+		"a page has 100 rows":                  {wantRows: 100, wantNextPage: true},
+		"the last page has the rest":           {query: "page=2", wantRows: 2},
+		"a page after the last is empty":       {query: "page=3", wantRows: 0},
+		"the state filters":                    {query: "show=Completed", wantRows: 1},
+		"the filter applies before the paging": {query: "show=In+progress&page=2", wantRows: 1},
+		"the search ignores case":              {query: "q=RUN-10", wantRows: 3},
+		"the agent filters":                    {query: "agent=other", wantRows: 0},
+		"a label filters":                      {query: "label=batch%3Dseptember", wantRows: 2},
+		"filters combine":                      {query: "label=batch%3Dseptember&q=run-1", wantRows: 1},
+		"an invalid selector matches nothing":  {query: "label=%3D%3D", wantRows: 0},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			got := request(t, work+"?"+tc.query, "")
+
+			expectEqual(t, "number of rows", countRows(got), tc.wantRows)
+			expectEqual(t, "presence of a next page", strings.Contains(got.body, "Next page"), tc.wantNextPage)
+		})
 	}
 }
 
 func TestListLeadsToWhatNeedsAttention(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
-	s.put(s.Delegation("late"), v1alpha1.PhaseCanceled, v1alpha1.ReasonDeadlineExceeded, `"stateMessage":"Stopped",`)
-	s.put(s.Delegation("lost"), v1alpha1.PhaseCompleted, v1alpha1.ReasonResultMissing, "")
-	s.put(s.Delegation("held"), v1alpha1.PhasePending, v1alpha1.ReasonSuspended, "")
-	s.put(s.Delegation("queued-1"), v1alpha1.PhasePending, v1alpha1.ReasonQueued, "")
-	s.put(s.Delegation("queued-2"), v1alpha1.PhasePending, v1alpha1.ReasonQueued, "")
-	s.put(s.Delegation("well"), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, "")
-	s.put(s.ReplyTo("well-reply-1", "well", harness.AnyDigest, "yes"), v1alpha1.PhaseCompleted, v1alpha1.ReasonAccepted, "")
-	expectInOrder(t, s.linkOf("ben")("work"), "All&ensp;6", "State", "Failed &ensp;2",
-		"Result missing", "Deadline exceeded", "because of DeadlineExceeded",
-		"Suspended &ensp;1", "In progress &ensp;2", "queued-2", "Queued behind 1 job", "Completed &ensp;1")
+	s.createWithStatus(s.Delegation("late"), v1alpha1.PhaseCanceled, v1alpha1.ReasonDeadlineExceeded, `"stateMessage":"Stopped",`)
+	s.createWithStatus(s.Delegation("lost"), v1alpha1.PhaseCompleted, v1alpha1.ReasonResultMissing, "")
+	s.createWithStatus(s.Delegation("held"), v1alpha1.PhasePending, v1alpha1.ReasonSuspended, "")
+	s.createWithStatus(s.Delegation("queued-1"), v1alpha1.PhasePending, v1alpha1.ReasonQueued, "")
+	s.createWithStatus(s.Delegation("queued-2"), v1alpha1.PhasePending, v1alpha1.ReasonQueued, "")
+	s.createWithStatus(s.Delegation("well"), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, "")
+	s.createWithStatus(s.ReplyTo("well-reply-1", "well", harness.AnyDigest, "yes"), v1alpha1.PhaseCompleted, v1alpha1.ReasonAccepted, "")
+
+	expectPageText(t, s.linkOf("ben")("work"),
+		"All&ensp;6", "State",
+		"Failed &ensp;2", "Result missing", "Deadline exceeded", "because of DeadlineExceeded",
+		"Suspended &ensp;1",
+		"In progress &ensp;2", "queued-2", "Queued behind 1 job",
+		"Completed &ensp;1")
 }
 
 func TestListsShowUserAuthorDurationAndLiteralQuestion(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
 	job := s.Delegation("mine").With(func(spec *v1alpha1.DelegationSpec) { spec.Author = "admin" })
-	s.put(job, v1alpha1.PhaseInputRequired, v1alpha1.ReasonInputRequired, `"question":"Delete **old**?",`)
+	s.createWithStatus(job, v1alpha1.PhaseInputRequired, v1alpha1.ReasonInputRequired, `"question":"Delete **old**?",`)
 
-	expectInOrder(t, s.linkOf("ben")("work"), "Signed in as ben", "State Job Agent Latest Duration Created",
+	expectPageText(t, s.linkOf("ben")("work"), "Signed in as ben", "State Job Agent Latest Duration Created",
 		"Delete **old**?", "so far", "by admin")
 }
 
@@ -73,30 +90,32 @@ func TestScheduleShowsFailedRunsAndPromisesNoBlockedRun(t *testing.T) {
 			"nextLocalTime":"2026-01-02T06:30:00Z","observedGeneration":1,"conditions":[
 			{"type":"Ready","status":%q,"reason":"Any","message":"the cause","lastTransitionTime":"2026-01-01T00:00:00Z"}]}}`, ready))
 	}
-	s.put(s.Delegation("failing-1"), v1alpha1.PhaseFailed, v1alpha1.ReasonFailed, "")
+	s.createWithStatus(s.Delegation("failing-1"), v1alpha1.PhaseFailed, v1alpha1.ReasonFailed, "")
 	s.Kubectl("label", "delegation", "failing-1", v1alpha1.ScheduleLabel+"=failing")
 
-	expectInOrder(t, s.linkOf("anna")("schedules"),
-		"blocked Needs attention", "Agent finance the cause", "failing Last run failed", "Next run due 2026-01-02 06:30 UTC", "Failed failing-1")
+	expectPageText(t, s.linkOf("anna")("schedules"),
+		"blocked Needs attention", "Agent finance the cause",
+		"failing Last run failed", "Next run due 2026-01-02 06:30 UTC", "Failed failing-1")
 }
 
 func TestTimelineHasEarlierFailuresAndTheTaskThatAReplyStarted(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
-	s.put(s.Delegation("mine"), v1alpha1.PhaseWorking, v1alpha1.ReasonWorking, `"taskMetadata":{"cost":"3 EUR"},
+	s.createWithStatus(s.Delegation("mine"), v1alpha1.PhaseWorking, v1alpha1.ReasonWorking, `"taskMetadata":{"cost":"3 EUR"},
 		"retryHistory":[{"messageId":"m","reason":"Failed","message":"CRM returned 504","time":"2026-01-01T00:00:00Z"}],`)
-	s.put(s.ReplyTo("mine-reply-1", "mine", harness.AnyDigest, "yes"), v1alpha1.PhaseCompleted,
+	s.createWithStatus(s.ReplyTo("mine-reply-1", "mine", harness.AnyDigest, "yes"), v1alpha1.PhaseCompleted,
 		v1alpha1.ReasonOtherTaskStarted, `"startTime":"2026-01-01T00:00:00Z",`)
-	expectInOrder(t, s.linkOf("ben")("conversation/mine"), "Working", " so far",
+
+	expectPageText(t, s.linkOf("ben")("conversation/mine"), "Working", " so far",
 		"CRM returned 504", "Started a new task", "because of OtherTaskStarted", "cost 3 EUR")
 }
 
 func TestConversationSaysThatADeletedJobSentTheMessage(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
-	s.put(s.Delegation("mine"), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, `"attempts":1,"recoveredBy":"Receipt",`)
+	s.createWithStatus(s.Delegation("mine"), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, `"attempts":1,"recoveredBy":"Receipt",`)
 
-	expectInOrder(t, s.linkOf("ben")("conversation/mine"), "A deleted job sent the message", "use a new messageId")
+	expectPageText(t, s.linkOf("ben")("conversation/mine"), "A deleted job sent the message", "use a new messageId")
 }
 
 func TestInboxOffersAResendOnlyIfItCanWork(t *testing.T) {
@@ -112,7 +131,8 @@ func TestInboxOffersAResendOnlyIfItCanWork(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newScene(t)
 			status := fmt.Sprintf(`"attempts":1,"delivery":{"lastError":{"code":%q}},`, tt.lastError)
-			s.put(s.ReplyTo("reply", "mine", harness.AnyDigest, "yes"), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, status)
+			reply := s.ReplyTo("reply", "mine", harness.AnyDigest, "yes")
+			s.createWithStatus(reply, v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, status)
 
 			page := s.linkOf("anna")("inbox/reply")
 			awaitPage(t, page, "You can then reply again")
@@ -132,31 +152,45 @@ func TestAgentThatTakesNoWorkIsNotShownAsReady(t *testing.T) {
 	s.Kubectl("patch", "ra", "paused", "--type=merge", "-p", `{"spec":{"suspend":true}}`)
 	agents := s.linkOf("anna")("agents")
 	awaitPage(t, agents, "</svg>Suspended", "</svg>Ready")
-	expectInOrder(t, agents, "paused Suspended", "finance Ready", "Skills", "After a lost response the operator")
+	expectPageText(t, agents, "paused Suspended", "finance Ready", "Skills", "After a lost response the operator")
 }
 
 func TestInboxCoversTheNamespacesThatTheUserMayRead(t *testing.T) {
 	t.Parallel()
-	home, other, foreign := newScene(t), newScene(t), scene{cluster.Space(t), t}
+	home := newScene(t)
+	other := newScene(t)
+	foreign := scene{Space: cluster.Space(t), t: t} // ben has no role here
 	for _, s := range []scene{other, foreign} {
-		s.put(s.Delegation("mine"), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, "")
+		s.createWithStatus(s.Delegation("mine"), v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, "")
 	}
 	home.Kubectl("create", "clusterrolebinding", home.Namespace, "--clusterrole", viewer, "--user", "auditor")
 	root, _ := home.startWebUI("--shared=127.0.0.1:0", "--namespaces", home.Namespace+","+other.Namespace+","+foreign.Namespace)
-	await := func(header string, wantsOther, wantsForeign bool) {
+	ben := bearer("ben")
+	auditor := bearer("auditor")
+
+	awaitInbox := func(user string, want ...string) {
 		t.Helper()
-		harness.Eventually(t, harness.Patience, "the inbox", func(context.Context) (bool, string) {
-			body := request(t, root+"inbox/"+home.Namespace, "", header).body
-			return strings.Contains(body, "inbox/"+other.Namespace+"/mine") == wantsOther &&
-				strings.Contains(body, "inbox/"+foreign.Namespace+"/mine") == wantsForeign, body
+		harness.Eventually(t, harness.Patience, fmt.Sprint("the inbox to cover ", want), func(context.Context) (bool, string) {
+			body := request(t, root+"inbox/"+home.Namespace, "", user).body
+
+			var got []string
+			for _, namespace := range []string{other.Namespace, foreign.Namespace} {
+				if strings.Contains(body, "inbox/"+namespace+"/mine") {
+					got = append(got, namespace)
+				}
+			}
+
+			return slices.Equal(got, want), body
 		})
 	}
-	ben, auditor := "Authorization: Bearer "+issueToken("ben", time.Hour), "Authorization: Bearer "+issueToken("auditor", time.Hour)
-	await(ben, true, false)
-	await(auditor, true, true)
 
-	foreign.Kubectl("patch", "dlg", "mine", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Completed","conditions":null}}`)
-	await(auditor, true, false)
+	awaitInbox(ben, other.Namespace)
+	awaitInbox(auditor, other.Namespace, foreign.Namespace)
+
+	foreign.Kubectl("patch", "dlg", "mine", "--subresource=status", "--type=merge", "-p",
+		`{"status":{"phase":"Completed","conditions":null}}`)
+	awaitInbox(auditor, other.Namespace)
+
 	other.Kubectl("delete", "rolebinding", "ben-"+approver)
-	await(ben, false, false)
+	awaitInbox(ben)
 }

@@ -4,7 +4,7 @@
 package web
 
 import (
-	"context"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -24,17 +24,17 @@ func TestWebUIShowsARetriedJobAsOneSuccess(t *testing.T) {
 		spec.Retry = &v1alpha1.RetryPolicy{Limit: 2, Backoff: metav1.Duration{Duration: time.Second}}
 	}).Build())
 	s.AwaitPhase("mine", v1alpha1.PhaseCompleted)
-	base, _, _ := strings.Cut(request(t, s.webUIOf("anna"), "").url, "inbox/")
+	link := s.linkOf("anna")
+
 	for query, want := range map[string]int{"": 1, "show=Completed": 1, "show=Failed": 0} {
-		if got := strings.Count(request(t, base+"work/"+s.Namespace+"?"+query, "").body, `<tr id="row-`); got != want {
-			t.Errorf("%q: %d rows, want %d", query, got, want)
-		}
+		list := request(t, link("work")+"?"+query, "")
+		expectEqual(t, "number of rows of "+list.url, countRows(list), want)
 	}
-	body := request(t, base+"conversation/"+s.Namespace+"/mine", "").body
-	if strings.Count(body, "Retried</span> after Failed") != 2 ||
-		!strings.Contains(body, "-retry-2") || strings.Contains(body, "icon Failed") {
-		t.Errorf("want two earlier failures and the result of the last one:\n%s", body)
-	}
+
+	conversation := request(t, link("conversation/mine"), "")
+	expectResponse(t, conversation, http.StatusOK, "-retry-2")
+	expectEqual(t, "number of earlier failures", strings.Count(conversation.body, "Retried</span> after Failed"), 2)
+	expectLacks(t, conversation, "icon Failed")
 }
 
 func TestWebUITakesAReplyToTheFirstQuestionOfEachTask(t *testing.T) {
@@ -46,24 +46,25 @@ func TestWebUITakesAReplyToTheFirstQuestionOfEachTask(t *testing.T) {
 		spec.Retry = &v1alpha1.RetryPolicy{Limit: 1, Backoff: metav1.Duration{Duration: time.Second}}
 	}).Build())
 	inbox := request(t, s.webUIOf("anna"), "").url
+
 	for retries := range int32(2) {
 		d := s.Await("mine", "to ask", func(d *v1alpha1.Delegation) bool {
 			return d.Status.Delivery.Retry == retries && d.Status.Phase == v1alpha1.PhaseInputRequired
 		})
 		digest := d.Status.Questions[0].Digest
-		harness.Eventually(t, harness.Patience, "the inbox to show the question", func(context.Context) (bool, string) {
-			body := request(t, inbox, "").body
-			return strings.Contains(body, digest), body
-		})
+		awaitPage(t, inbox, digest)
+
 		request(t, inbox+"/mine", "text=yes&digest="+digest)
 	}
+
 	s.AwaitPhase("mine", v1alpha1.PhaseCompleted)
 	s.AwaitPhase("mine-reply-1-2", v1alpha1.PhaseCompleted)
-	body := request(t, strings.Replace(inbox, "/inbox/", "/conversation/", 1)+"/mine", "").body
-	for _, turn := range []string{"mine/sent", "mine-reply-1/sent", "mine/1", "mine-reply-1-2/sent", "mine/result"} {
-		var isFound bool
-		if _, body, isFound = strings.Cut(body, `id="turn-`+turn+`"`); !isFound {
-			t.Fatalf("the conversation lacks %s, or shows it too early", turn)
-		}
-	}
+	conversation := request(t, strings.Replace(inbox, "/inbox/", "/conversation/", 1)+"/mine", "")
+	expectInOrder(t, conversation.body,
+		`id="turn-mine/sent"`,
+		`id="turn-mine-reply-1/sent"`,
+		`id="turn-mine/1"`,
+		`id="turn-mine-reply-1-2/sent"`,
+		`id="turn-mine/result"`,
+	)
 }
