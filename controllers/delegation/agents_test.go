@@ -4,11 +4,13 @@
 package delegation
 
 import (
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -18,94 +20,145 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/fixtures"
 )
 
-func TestConnectExplainsWhyAnAgentIsUnusable(t *testing.T) {
-	const extension = "https://orders.example.com/signed/v2"
-	c := newCluster(t)
-	// Each case has a RemoteAgent in the namespace owner, which another namespace may use, and a Delegation of that one.
-	for _, s := range []struct {
-		name   string
-		change func(*v1alpha1.RemoteAgent, *v1alpha1.Delegation)
-		// reason is why the agent can't be used; empty if it can. The message to the user has to name some words, and no others.
-		reason       v1alpha1.Reason
-		names, hides string
-	}{
-		{"a Delegation may use an agent of another namespace", func(*v1alpha1.RemoteAgent, *v1alpha1.Delegation) {}, "", "", ""},
-		{"it may not after the owner withdrew the permission", func(ra *v1alpha1.RemoteAgent, _ *v1alpha1.Delegation) {
+const signedOrdersExtension = "https://orders.example.com/signed/v2"
+
+func TestConnectAcceptsAUsableAgent(t *testing.T) {
+	shared := newCluster(t)
+
+	cases := map[string]func(*v1alpha1.RemoteAgent, *v1alpha1.Delegation){
+		"a Delegation may use a shared agent of another namespace": func(*v1alpha1.RemoteAgent, *v1alpha1.Delegation) {},
+		"an accepted task stays reachable after the permission is withdrawn": func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
 			ra.Spec.AllowedNamespaces.From = v1alpha1.NamespacesFromSame
-		}, "ObjectNotFound", "spec.allowedNamespaces", ""},
-		{"an accepted task is still in reach after that", func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
-			ra.Spec.AllowedNamespaces.From, d.Status.TaskID = v1alpha1.NamespacesFromSame, "t-1"
-		}, "", "", ""},
-		{"the owner learns what is wrong with the agent", func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
-			ra.Spec.Authentication, d.Namespace = fixtures.BearerFrom("vault", "token"), ra.Namespace
-		}, "ObjectNotFound", "vault", ""},
-		{"others only learn the reason", func(ra *v1alpha1.RemoteAgent, _ *v1alpha1.Delegation) {
-			ra.Spec.Authentication = fixtures.BearerFrom("vault", "token")
-		}, "ObjectNotFound", "ask its owner", "vault"},
-		{"a message without an extension that the agent requires isn't sent", func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
-			ra.Status.Card, d.Spec.Message.Extensions = &v1alpha1.CardStatus{RequiredExtensions: []string{extension}}, []string{"other"}
-		}, v1alpha1.ReasonInvalidSpec, extension, ""},
-		{"a message with the extension is sent", func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
-			ra.Status.Card = &v1alpha1.CardStatus{RequiredExtensions: []string{extension}}
-			d.Spec.Message.Extensions = []string{extension}
-		}, "", "", ""},
-		{"the task of a message in doubt is found without the extension", func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
-			ra.Status.Card = &v1alpha1.CardStatus{RequiredExtensions: []string{extension}}
+			d.Status.TaskID = "t-1"
+		},
+		"a message with the required extension is sent": func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
+			ra.Status.Card = &v1alpha1.CardStatus{RequiredExtensions: []string{signedOrdersExtension}}
+			d.Spec.Message.Extensions = []string{signedOrdersExtension}
+		},
+		"a message in doubt is looked up without the required extension": func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
+			ra.Status.Card = &v1alpha1.CardStatus{RequiredExtensions: []string{signedOrdersExtension}}
 			d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
-		}, "", "", ""},
-	} {
-		t.Run(s.name, func(t *testing.T) {
-			ra := c.NewAgent(c.NewNamespace(), "http://127.0.0.1:1", func(spec *v1alpha1.RemoteAgentSpec) {
-				spec.AllowedNamespaces.From = v1alpha1.NamespacesFromAll
-			})
-			d := fixtures.Delegation(c.NewNamespace(), ra.Namespace)
-			s.change(ra, d)
-			card := ra.Status.Card
-			c.Update(ra)
-			ra.Status.Card = card
-			c.MakeReady(ra)
-			v, err := c.Agents.Connect(t.Context(), d)
-			switch {
-			case err != nil:
-				t.Fatal(err)
-			case (v.Problem == nil) != (s.reason == "") ||
-				(v.Client == nil) != (s.reason != "" && s.reason != v1alpha1.ReasonInvalidSpec):
-				t.Fatalf("problem %+v, client %p; want %q", v.Problem, v.Client, s.reason)
-			case v.Problem == nil && !v.Shared && ra.Spec.AllowedNamespaces.From == v1alpha1.NamespacesFromAll:
-				t.Error("the agent isn't known to be shared")
-			case v.Problem != nil && (v.Problem.Reason != s.reason || !strings.Contains(v.Problem.Message, s.names)):
-				t.Errorf("%+v; want %s, which names %s", v.Problem, s.reason, s.names)
-			case s.hides != "" && strings.Contains(v.Problem.Message, s.hides):
-				t.Errorf("%q tells another namespace of %s", v.Problem.Message, s.hides)
+		},
+	}
+	for name, given := range cases {
+		t.Run(name, func(t *testing.T) {
+			agent, ra := shared.forSubtest(t).connectToSharedAgent(given)
+
+			if agent.Problem != nil {
+				t.Fatalf("got the problem %+v, want none", agent.Problem)
+			}
+			if agent.Client == nil {
+				t.Error("the agent has no client")
+			}
+			if ra.Spec.AllowedNamespaces.From == v1alpha1.NamespacesFromAll && !agent.Shared {
+				t.Error("the agent isn't marked as shared")
 			}
 		})
 	}
 }
 
-// Otherwise a Delegation would tell which RemoteAgents other namespaces have.
+func TestConnectExplainsWhyAnAgentIsUnusable(t *testing.T) {
+	shared := newCluster(t)
+
+	cases := map[string]struct {
+		given         func(*v1alpha1.RemoteAgent, *v1alpha1.Delegation)
+		wantReason    v1alpha1.Reason
+		wantInMessage string
+		wantHidden    string
+		wantClient    bool
+	}{
+		"another namespace can't use the agent after the permission is withdrawn": {
+			given: func(ra *v1alpha1.RemoteAgent, _ *v1alpha1.Delegation) {
+				ra.Spec.AllowedNamespaces.From = v1alpha1.NamespacesFromSame
+			},
+			wantReason:    v1alpha1.ReasonObjectNotFound,
+			wantInMessage: "spec.allowedNamespaces",
+		},
+		"the owner learns which Secret is missing": {
+			given: func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
+				ra.Spec.Authentication = fixtures.BearerFrom("vault", "token")
+				d.Namespace = ra.Namespace
+			},
+			wantReason:    v1alpha1.ReasonObjectNotFound,
+			wantInMessage: "vault",
+		},
+		"another namespace learns only the reason": {
+			given: func(ra *v1alpha1.RemoteAgent, _ *v1alpha1.Delegation) {
+				ra.Spec.Authentication = fixtures.BearerFrom("vault", "token")
+			},
+			wantReason:    v1alpha1.ReasonObjectNotFound,
+			wantInMessage: "ask its owner",
+			wantHidden:    "vault",
+		},
+		"a message without the required extension isn't sent": {
+			given: func(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) {
+				ra.Status.Card = &v1alpha1.CardStatus{RequiredExtensions: []string{signedOrdersExtension}}
+				d.Spec.Message.Extensions = []string{"other"}
+			},
+			wantReason:    v1alpha1.ReasonInvalidSpec,
+			wantInMessage: signedOrdersExtension,
+			wantClient:    true,
+		},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			agent, _ := shared.forSubtest(t).connectToSharedAgent(tc.given)
+
+			if hasClient := agent.Client != nil; hasClient != tc.wantClient {
+				t.Errorf("the agent has a client: %t, want %t", hasClient, tc.wantClient)
+			}
+
+			problem := agent.Problem
+			if problem == nil || problem.Reason != tc.wantReason {
+				t.Fatalf("got the problem %+v, want the reason %s", problem, tc.wantReason)
+			}
+			if !strings.Contains(problem.Message, tc.wantInMessage) {
+				t.Errorf("the message is %q, want it to contain %q", problem.Message, tc.wantInMessage)
+			}
+			if tc.wantHidden != "" && strings.Contains(problem.Message, tc.wantHidden) {
+				t.Errorf("the message %q reveals %q", problem.Message, tc.wantHidden)
+			}
+		})
+	}
+}
+
+// Otherwise a Delegation would reveal which RemoteAgents other namespaces have.
 func TestForbiddenAgentsLookLikeMissingOnes(t *testing.T) {
 	c := newCluster(t)
-	forbidden, empty, own := c.NewNamespace(), c.NewNamespace(), c.NewNamespace()
-	c.NewAgent(forbidden, "http://127.0.0.1:1", nil)
+	fakeClock := clocktesting.NewFakeClock(time.Now())
+	c.Clock = fakeClock
+
+	forbidden := c.NewNamespace()
+	empty := c.NewNamespace()
+	own := c.NewNamespace()
+	c.NewAgent(forbidden, unusedURL, nil)
 	// No watch tells a manager of some namespaces about the others.
 	c.Agents.Namespaces = []string{forbidden, empty, own}
-	status, now := map[string]string{}, clocktesting.NewFakeClock(time.Now())
-	c.Clock = now
-	for _, ns := range []string{forbidden, empty} {
-		d := fixtures.Delegation(own, ns)
-		d.Name = ns
+
+	reported := map[string]string{}
+	for _, agentNamespace := range []string{forbidden, empty} {
+		d := fixtures.Delegation(own, agentNamespace)
+		d.Name = agentNamespace
 		c.Create(d)
+
 		c.reconcile(d)
-		now.Step(conditions.MissingGrace)
-		if again := c.reconcile(d).RequeueAfter; again != agentpool.UnwatchedRecheckInterval {
-			t.Errorf("the RemoteAgent is looked for again after %s, want %s", again, agentpool.UnwatchedRecheckInterval)
+		fakeClock.Step(conditions.MissingGrace)
+		result := c.reconcile(d)
+
+		if result.RequeueAfter != agentpool.UnwatchedRecheckInterval {
+			t.Errorf("RequeueAfter is %s, want %s", result.RequeueAfter, agentpool.UnwatchedRecheckInterval)
 		}
 		for _, condition := range c.Read(d).Status.Conditions {
-			status[ns] += strings.ReplaceAll(condition.Type+" "+condition.Reason+" "+condition.Message+"\n", ns, "AGENTS")
+			line := fmt.Sprintln(condition.Type, condition.Reason, condition.Message)
+			reported[agentNamespace] += strings.ReplaceAll(line, agentNamespace, "AGENTS")
 		}
 	}
-	if status[forbidden] != status[empty] || !strings.Contains(status[empty], "ObjectNotFound") {
-		t.Errorf("forbidden:\n%s\nmissing:\n%s", status[forbidden], status[empty])
+
+	if diff := cmp.Diff(reported[empty], reported[forbidden]); diff != "" {
+		t.Errorf("the conditions differ (-missing +forbidden):\n%s", diff)
+	}
+	if !strings.Contains(reported[empty], "ObjectNotFound") {
+		t.Errorf("the conditions are %q, want the reason ObjectNotFound", reported[empty])
 	}
 }
 
@@ -113,22 +166,47 @@ func TestForbiddenAgentsLookLikeMissingOnes(t *testing.T) {
 func TestWorkersShareAClient(t *testing.T) {
 	c := newCluster(t)
 	ns := c.NewNamespace()
-	c.NewAgent(ns, "http://127.0.0.1:1", nil)
+	c.NewAgent(ns, unusedURL, nil)
+
 	clients := make([]*agentclient.Client, 16)
-	var workers sync.WaitGroup
+	var group sync.WaitGroup
 	for i := range clients {
-		workers.Go(func() {
-			v, err := c.Agents.Connect(t.Context(), fixtures.Delegation(ns, ""))
-			if err != nil || v.Problem != nil {
-				t.Error(err, v.Problem)
+		group.Go(func() {
+			agent, err := c.Agents.Connect(t.Context(), fixtures.Delegation(ns, ""))
+			if err != nil || agent.Problem != nil {
+				t.Errorf("worker %d got the error %v and the problem %+v, want neither", i, err, agent.Problem)
 			}
-			clients[i] = v.Client
+			clients[i] = agent.Client
 		})
 	}
-	workers.Wait()
+	group.Wait()
+
+	if clients[0] == nil {
+		t.Fatal("worker 0 has no client")
+	}
 	for i, got := range clients {
-		if got == nil || got != clients[0] {
-			t.Fatalf("worker %d has another client than worker 0: %p, %p", i, got, clients[0])
+		if got != clients[0] {
+			t.Errorf("worker %d has the client %p, want that of worker 0, %p", i, got, clients[0])
 		}
 	}
+}
+
+// connectToSharedAgent connects a Delegation to a RemoteAgent of another namespace that all may use, after a change to both.
+func (c *cluster) connectToSharedAgent(change func(*v1alpha1.RemoteAgent, *v1alpha1.Delegation)) (agentpool.Agent, *v1alpha1.RemoteAgent) {
+	c.Helper()
+
+	ra := c.NewAgent(c.NewNamespace(), unusedURL, func(spec *v1alpha1.RemoteAgentSpec) {
+		spec.AllowedNamespaces.From = v1alpha1.NamespacesFromAll
+	})
+	d := fixtures.Delegation(c.NewNamespace(), ra.Namespace)
+	change(ra, d)
+
+	card := ra.Status.Card // Update resets the status.
+	c.Update(ra)
+	ra.Status.Card = card
+	c.MakeReady(ra)
+
+	agent, err := c.Agents.Connect(c.Context(), d)
+	c.Must(err)
+	return agent, ra
 }

@@ -4,12 +4,12 @@
 package delegation
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"log/slog"
-	"net/http"
-	"net/http/httptest"
+	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,119 +30,139 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/fixtures"
 )
 
-// finish creates a finished Delegation with all fields, and returns it as the API server has it.
-func (c *cluster) finish(ns string) *v1alpha1.Delegation {
-	c.Helper()
-	d, all := fixtures.Delegation(ns, ""), fixtures.Completed()
-	d.Labels, d.Annotations, d.Finalizers = all.Labels, all.Annotations, append(all.Finalizers, "example.com/kept")
-	c.Create(d)
-	d.Status = all.Status
-	d.Status.ObservedGeneration = d.Generation
-	c.UpdateStatus(d)
-	return c.Read(d)
-}
-
-// cached returns what the cache has of a Delegation.
-func (c *cluster) cached(d *v1alpha1.Delegation) *v1alpha1.Delegation {
-	c.Helper()
-	out := &v1alpha1.Delegation{}
-	c.Must(c.Client.Get(c.Context(), client.ObjectKeyFromObject(d), out))
-	return out
-}
-
 func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
-	c := newCluster(t)
-	for _, s := range []struct {
-		name   string
-		write  func(*v1alpha1.Delegation)
-		change func(*v1alpha1.Delegation)
+	shared := newCluster(t)
+
+	cases := map[string]struct {
+		given      func(*cluster, *v1alpha1.Delegation)
+		wantChange func(*v1alpha1.Delegation)
 	}{
-		{"after an edit of the spec", func(d *v1alpha1.Delegation) {
-			d.Spec.Suspend = true
-			c.Update(d)
+		"after an edit of the spec": {
+			given: func(c *cluster, d *v1alpha1.Delegation) {
+				d.Spec.Suspend = true
+				c.Update(d)
+			},
+			wantChange: func(d *v1alpha1.Delegation) {
+				d.Spec.Suspend = true
+				d.Generation = 2
+				d.Status.ObservedGeneration = 2
+				for i := range d.Status.Conditions {
+					d.Status.Conditions[i].ObservedGeneration = 2
+				}
+			},
+		},
+		"after a deletion": {
+			given:      func(c *cluster, d *v1alpha1.Delegation) { c.Must(c.Client.Delete(c.Context(), d)) },
+			wantChange: func(d *v1alpha1.Delegation) { d.Finalizers = []string{"example.com/kept"} },
+		},
+		"when another task of the message is found": {
+			given: func(c *cluster, d *v1alpha1.Delegation) {
+				c.NewAgent(d.Namespace, startAgent(c.T).URL, nil)
+
+				late := &outbox.CallResult{
+					Attempt: record.Attempt{Number: 1},
+					Result:  wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "task-1"}},
+				}
+				state := c.ensureState(client.ObjectKeyFromObject(d), d.UID)
+				state.calls.Add(outbox.CallKey{Operation: wire.SendMessage}, late, time.Now())
+			},
+			wantChange: func(d *v1alpha1.Delegation) {
+				d.Status.Delivery.Duplicates = append(d.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{
+					TaskID:       "task-1",
+					Cancellation: v1alpha1.CancellationAccepted,
+					State:        v1alpha1.TaskStateWorking,
+				})
+			},
+		},
+		"when no write is due": {
+			given:      func(*cluster, *v1alpha1.Delegation) {},
+			wantChange: func(*v1alpha1.Delegation) {},
+		},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			c := shared.forSubtest(t)
+			d := c.createFinished()
+			want := d.DeepCopy()
+			tc.wantChange(want)
+			tc.given(c, d)
+
 			c.reconcile(d)
-		}, func(want *v1alpha1.Delegation) {
-			want.Spec.Suspend, want.Generation, want.Status.ObservedGeneration = true, 2, 2
-			for i := range want.Status.Conditions {
-				want.Status.Conditions[i].ObservedGeneration = 2
+
+			got := c.Read(d)
+			if got.DeletionTimestamp != nil {
+				want.Generation = got.Generation
 			}
-		}},
-		{"after a deletion", func(d *v1alpha1.Delegation) {
-			c.Must(c.Client.Delete(t.Context(), d))
-			c.reconcile(d)
-		}, func(want *v1alpha1.Delegation) { want.Finalizers = []string{"example.com/kept"} }},
-		{"when another task of the message is found", func(d *v1alpha1.Delegation) {
-			c.NewAgent(d.Namespace, startAgent(t, nil).URL, nil)
-			late := wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "task-1"}}
-			key := outbox.CallKey{Operation: wire.SendMessage}
-			result := &outbox.CallResult{Attempt: record.Attempt{Number: 1}, Result: late}
-			c.ensureState(client.ObjectKeyFromObject(d), d.UID).calls.Add(key, result, time.Now())
-			c.reconcile(d)
-		}, func(want *v1alpha1.Delegation) {
-			want.Status.Delivery.Duplicates = append(want.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{
-				TaskID:       "task-1",
-				Cancellation: v1alpha1.CancellationAccepted,
-				State:        v1alpha1.TaskStateWorking,
-			})
-		}},
-		{"when nothing is to be written", func(d *v1alpha1.Delegation) { c.reconcile(d) }, func(*v1alpha1.Delegation) {}},
-	} {
-		t.Run(s.name, func(t *testing.T) {
-			want := c.finish(c.NewNamespace())
-			s.write(want.DeepCopy())
-			is := c.Read(want)
-			s.change(want)
 			ignored := cmpopts.IgnoreFields(metav1.ObjectMeta{},
 				"ResourceVersion", "ManagedFields", "DeletionTimestamp", "DeletionGracePeriodSeconds")
-			if is.DeletionTimestamp != nil {
-				want.Generation = is.Generation
+			if diff := cmp.Diff(want, got, ignored); diff != "" {
+				t.Errorf("unexpected Delegation (-want +got):\n%s", diff)
 			}
-			if diff := cmp.Diff(want, is, ignored); diff != "" {
-				t.Error(diff)
-			}
-			if len(is.ManagedFields) < len(want.ManagedFields) {
-				t.Errorf("%d managers of fields are left of %d", len(is.ManagedFields), len(want.ManagedFields))
+			if len(got.ManagedFields) < len(want.ManagedFields) {
+				t.Errorf("%d field managers are left, want at least %d", len(got.ManagedFields), len(want.ManagedFields))
 			}
 		})
 	}
 }
 
 func TestFinishedDelegationsInTheCache(t *testing.T) {
-	c := newCluster(t)
-	d := c.finish(c.NewNamespace())
+	shared := newCluster(t)
+
 	t.Run("a write that was decided on an older version conflicts", func(t *testing.T) {
-		old := c.cached(d)
+		c := shared.forSubtest(t)
+		d := c.createFinished()
+		stale := c.readCached(d)
 		c.touch(d)
-		if _, err := cache.GetFull(t.Context(), c.APIReader, old); !apierrors.IsConflict(err) {
-			t.Errorf("error %v, want a conflict", err)
+
+		_, err := cache.GetFull(t.Context(), c.APIReader, stale)
+
+		if !apierrors.IsConflict(err) {
+			t.Errorf("got the error %v, want a conflict", err)
 		}
 	})
-	t.Run("one that needs nothing costs no call and no state", func(t *testing.T) {
+
+	t.Run("one that needs nothing costs no request and no state", func(t *testing.T) {
+		c := shared.forSubtest(t)
+		d := c.createFinished()
 		c.ensureState(client.ObjectKeyFromObject(d), d.UID)
-		apiReader := c.APIReader
-		c.APIReader = nil // a call would panic
+		c.APIReader = forbiddenReader{t: t}
+
 		c.reconcile(d)
-		c.APIReader = apiReader
+
 		if len(c.states) > 0 {
-			t.Errorf("remembered: %v", c.states)
+			t.Errorf("the reconciler keeps the states %v, want none", c.states)
 		}
 	})
+
 	t.Run("one that needs a write counts as large, since the cache doesn't know its size", func(t *testing.T) {
-		d = c.Read(d)
+		c := shared.forSubtest(t)
+		d := c.createFinished()
 		d.Status.ObservedGeneration = 0
 		c.UpdateStatus(d)
-		c.cached(d)
-		if bytes := c.EstimateReconcileBytes(client.ObjectKeyFromObject(d)); bytes < workers.MaxBytesPerNamespace/100 {
-			t.Errorf("its reconcile counts with %d bytes, so that a namespace may hold hundreds concurrently", bytes)
+		c.readCached(d)
+
+		got := c.EstimateReconcileBytes(client.ObjectKeyFromObject(d))
+
+		if got < workers.MaxBytesPerNamespace/100 {
+			t.Errorf("the estimate is %d bytes, want at least %d", got, workers.MaxBytesPerNamespace/100)
 		}
 	})
-	t.Run("one that a user reopens is whole again", func(t *testing.T) {
-		d = c.Read(d)
-		for phase, isWhole := range map[v1alpha1.Phase]bool{v1alpha1.PhaseWorking: true, v1alpha1.PhaseCompleted: false} {
+
+	t.Run("one that a user reopens is whole until it finishes again", func(t *testing.T) {
+		c := shared.forSubtest(t)
+		d := c.createFinished()
+
+		for _, phase := range []v1alpha1.Phase{v1alpha1.PhaseWorking, v1alpha1.PhaseCompleted} {
 			d.Status.Phase = phase
 			c.UpdateStatus(d)
-			if got := c.cached(d); (got.Status.Artifacts != nil) != isWhole || (got.Spec.Message.Parts != nil) != isWhole {
-				t.Errorf("%s: %+v; want the whole object: %t", phase, got, isWhole)
+
+			cached := c.readCached(d)
+			want := phase == v1alpha1.PhaseWorking
+			if got := cached.Status.Artifacts != nil; got != want {
+				t.Errorf("%s: the artifacts are cached: %t, want %t", phase, got, want)
+			}
+			if got := cached.Spec.Message.Parts != nil; got != want {
+				t.Errorf("%s: the message is cached: %t, want %t", phase, got, want)
 			}
 		}
 	})
@@ -151,69 +171,89 @@ func TestFinishedDelegationsInTheCache(t *testing.T) {
 // The cache drops two fields of the other kinds, which no write may erase.
 func TestStatusWriteKeepsFieldsThatTheCacheDrops(t *testing.T) {
 	c := newCluster(t)
-	ra := c.NewAgent(c.NewNamespace(), "http://127.0.0.1:1", nil)
+	ra := c.NewAgent(c.NewNamespace(), unusedURL, nil)
 	ra.Annotations = map[string]string{corev1.LastAppliedConfigAnnotation: "{}", "note": "kept"}
 	c.Update(ra)
+
 	cached := &v1alpha1.RemoteAgent{}
 	c.Must(c.Client.Get(t.Context(), client.ObjectKeyFromObject(ra), cached))
 	if cached.Annotations != nil || cached.ManagedFields != nil {
-		t.Errorf("cached: %v, %v", cached.Annotations, cached.ManagedFields)
+		t.Errorf("the cache has the annotations %v and the managed fields %v, want neither", cached.Annotations, cached.ManagedFields)
 	}
+
 	cached.Status.Conditions[0].Message = "another"
 	c.UpdateStatus(cached)
-	is := &v1alpha1.RemoteAgent{}
-	c.Must(c.Admin.Get(t.Context(), client.ObjectKeyFromObject(ra), is))
-	if diff := cmp.Diff(ra.Annotations, is.Annotations); diff != "" || len(is.ManagedFields) == 0 {
-		t.Errorf("after a write of the status: managed fields %v; %s", is.ManagedFields, diff)
+
+	stored := &v1alpha1.RemoteAgent{}
+	c.Must(c.Admin.Get(t.Context(), client.ObjectKeyFromObject(ra), stored))
+	if diff := cmp.Diff(ra.Annotations, stored.Annotations); diff != "" {
+		t.Errorf("unexpected annotations (-want +got):\n%s", diff)
+	}
+	if len(stored.ManagedFields) == 0 {
+		t.Error("the status write erased the managed fields")
 	}
 }
 
 func TestLargeContentIsNotCachedAndIsSentWhole(t *testing.T) {
 	c := newCluster(t)
-	var sent atomic.Int64
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		sent.Store(max(sent.Load(), r.ContentLength))
-		readCall(r).respond(w, `{"task":{"id":"task-1","status":{"state":"TASK_STATE_WORKING"}}}`)
-	}))
-	defer server.Close()
-	ns, large := c.NewNamespace(), strings.Repeat("x", 200_000)
-	c.NewAgent(ns, server.URL, func(s *v1alpha1.RemoteAgentSpec) { s.Contract.TaskLookup.Mode = v1alpha1.LookupNone })
+	ns := c.NewNamespace()
+	agent := startAgent(t)
+	c.NewAgent(ns, agent.URL, func(spec *v1alpha1.RemoteAgentSpec) { spec.Contract.TaskLookup.Mode = v1alpha1.LookupNone })
+
+	large := strings.Repeat("x", 200_000)
 	d := fixtures.Delegation(ns, "")
-	d.Annotations, d.Spec.Message.Parts[0].Text = map[string]string{"note": large}, &large
+	d.Annotations = map[string]string{"note": large}
+	d.Spec.Message.Parts[0].Text = &large
 	d.Spec.RequestMetadata = &apiextensionsv1.JSON{Raw: []byte(`{"note":"` + large + `"}`)}
-	s := &v1alpha1.DelegationSchedule{ObjectMeta: d.ObjectMeta, Spec: v1alpha1.DelegationScheduleSpec{Schedule: "0 0 * * *"}}
-	s.Spec.Template.Spec, s.Spec.Template.Metadata.Annotations = d.Spec.JobSpec, d.Annotations
-	for _, o := range []client.Object{d, s} {
-		c.Create(o.DeepCopyObject().(client.Object))
-		cached := o.DeepCopyObject().(client.Object)
-		c.Must(c.Client.Get(t.Context(), client.ObjectKeyFromObject(o), cached))
-		if text, _ := json.Marshal(cached); len(text) > cache.MaxContentBytes {
-			t.Errorf("the cache holds %d bytes of a %T", len(text), o)
-		}
-	}
+
+	schedule := &v1alpha1.DelegationSchedule{ObjectMeta: d.ObjectMeta}
+	schedule.Spec.Schedule = "0 0 * * *"
+	schedule.Spec.Template.Spec = d.Spec.JobSpec
+	schedule.Spec.Template.Metadata.Annotations = d.Annotations
+
+	c.Create(d.DeepCopy(), schedule.DeepCopy())
+	c.expectSmallInCache(d.DeepCopy())
+	c.expectSmallInCache(schedule)
 
 	c.reconcile(d)
 
-	if is := c.Read(d); is.Status.TaskID == "" || sent.Load() < int64(2*len(large)) {
-		t.Errorf("the agent got %d bytes, and the status is %+v", sent.Load(), is.Status)
-	} else if *is.Spec.Message.Parts[0].Text != large || is.Annotations["note"] != large {
-		t.Error("a write has erased what the cache lacks")
+	sent := agent.received("SendMessage")
+	if len(sent) == 0 {
+		t.Fatal("the message wasn't sent")
+	}
+	wantBytes := int64(2 * len(large))
+	if got := sent[0].ContentLength; got < wantBytes {
+		t.Errorf("the agent received %d bytes, want at least %d", got, wantBytes)
+	}
+
+	stored := c.Read(d)
+	if stored.Status.TaskID == "" {
+		t.Errorf("the status is %+v, want a task ID", stored.Status)
+	}
+	if *stored.Spec.Message.Parts[0].Text != large {
+		t.Error("a write changed the text, which the cache lacks")
+	}
+	if stored.Annotations["note"] != large {
+		t.Error("a write changed the annotation, which the cache lacks")
 	}
 }
 
 func TestReplyToAFinishedJobIsLoggedWithItsQuestion(t *testing.T) {
-	c, log := newCluster(t), &strings.Builder{}
+	c := newCluster(t)
+	log := &strings.Builder{}
 	c.AuditLog = slog.New(slog.NewJSONHandler(log, nil))
-	job := c.finish(c.NewNamespace())
-	c.NewAgent(job.Namespace, startAgent(t, nil).URL, nil)
+
+	job := c.createFinished()
+	c.NewAgent(job.Namespace, startAgent(t).URL, nil)
 	reply := fixtures.Delegation(job.Namespace, "")
-	reply.Name, reply.Spec.Continues = "late", &v1alpha1.QuestionReference{Name: job.Name, Digest: "cccccccccccccccc"}
+	reply.Name = "late"
+	reply.Spec.Continues = &v1alpha1.QuestionReference{Name: job.Name, Digest: "cccccccccccccccc"}
 	c.Create(reply)
 
 	c.reconcile(reply)
 
-	if !strings.Contains(log.String(), `"question":"Which account?"`) {
-		t.Errorf("the reply is %s, and the log has: %s", c.Read(reply).Status.Phase, log)
+	if want := `"question":"Which account?"`; !strings.Contains(log.String(), want) {
+		t.Errorf("the reply is %s, and the log lacks %s:\n%s", c.Read(reply).Status.Phase, want, log)
 	}
 }
 
@@ -222,13 +262,62 @@ func TestStrippingKeepsTheContextKeys(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := fixtures.Completed()
 			change(d)
+
 			stripped, err := cache.TrimDelegation(d.DeepCopy())
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if diff := cmp.Diff(contextKeys(d), contextKeys(stripped.(*v1alpha1.Delegation))); diff != "" {
-				t.Errorf("-whole +stripped: %s", diff)
+				t.Errorf("the context keys differ (-whole +stripped):\n%s", diff)
 			}
 		})
 	}
+}
+
+// createFinished creates a finished Delegation with all fields in a new namespace, and returns it as the API server has it.
+func (c *cluster) createFinished() *v1alpha1.Delegation {
+	c.Helper()
+
+	completed := fixtures.Completed()
+	d := fixtures.Delegation(c.NewNamespace(), "")
+	d.Labels = completed.Labels
+	d.Annotations = completed.Annotations
+	d.Finalizers = slices.Concat(completed.Finalizers, []string{"example.com/kept"})
+	c.Create(d)
+
+	d.Status = completed.Status
+	d.Status.ObservedGeneration = d.Generation
+	c.UpdateStatus(d)
+	return c.Read(d)
+}
+
+// expectSmallInCache overwrites an object with the cache's copy, and checks its size.
+func (c *cluster) expectSmallInCache(o client.Object) {
+	c.Helper()
+
+	c.Must(c.Client.Get(c.Context(), client.ObjectKeyFromObject(o), o))
+	encoded, err := json.Marshal(o)
+	c.Must(err)
+
+	if len(encoded) > cache.MaxContentBytes {
+		c.Errorf("the cache holds %d bytes of a %T, want at most %d", len(encoded), o, cache.MaxContentBytes)
+	}
+}
+
+// forbiddenReader fails its test on any read.
+type forbiddenReader struct {
+	t *testing.T
+}
+
+// Get implements client.Reader.
+func (r forbiddenReader) Get(_ context.Context, key client.ObjectKey, o client.Object, _ ...client.GetOption) error {
+	r.t.Errorf("unexpected read of the %T %s", o, key)
+	return errors.ErrUnsupported
+}
+
+// List implements client.Reader.
+func (r forbiddenReader) List(_ context.Context, list client.ObjectList, _ ...client.ListOption) error {
+	r.t.Errorf("unexpected read of a %T", list)
+	return errors.ErrUnsupported
 }

@@ -4,41 +4,60 @@
 package delegation
 
 import (
+	"slices"
 	"testing"
 
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/util/fixtures"
 )
 
-// A deletion cancels the task, unless another Delegation has it too.
+// A deletion cancels the task, unless another Delegation has it too. So the others are loaded only after a deletion.
 func TestDelegationsWithTheSameTask(t *testing.T) {
 	c := newCluster(t)
 	ns := c.NewNamespace()
-	c.NewAgent(ns, "http://127.0.0.1:1", nil)
-	var deleted *v1alpha1.Delegation
-	for name, task := range map[string]string{"first": "t-1", "second": "t-1", "third": "t-3"} {
-		d := fixtures.Delegation(ns, "")
-		d.Name, d.Finalizers = name, []string{v1alpha1.DeliveryFinalizer}
-		c.Create(d)
-		d.Status.Phase, d.Status.TaskID = v1alpha1.PhaseWorking, task
-		c.UpdateStatus(d)
-		if name == "second" {
-			deleted = d
-		}
+	c.NewAgent(ns, unusedURL, nil)
+	c.createWithTask(ns, "first", "t-1")
+	second := c.createWithTask(ns, "second", "t-1")
+	c.createWithTask(ns, "third", "t-3")
+
+	if got := c.namesWithSameTask(second); len(got) > 0 {
+		t.Errorf("loaded %q before the deletion, want none", got)
 	}
-	find := func() []*record.Summary {
-		p := &reconciliation{name: client.ObjectKeyFromObject(deleted)}
-		c.Must(c.load(t.Context(), p))
-		return p.related.SameTask
+
+	c.Must(c.Client.Delete(t.Context(), second))
+
+	want := []string{"first"}
+	if got := c.namesWithSameTask(second); !slices.Equal(got, want) {
+		t.Errorf("loaded %q after the deletion, want %q", got, want)
 	}
-	if got := find(); got != nil {
-		t.Errorf("%d were read before the deletion, which is needless", len(got))
+}
+
+func (c *cluster) createWithTask(namespace, name, taskID string) *v1alpha1.Delegation {
+	c.Helper()
+
+	d := fixtures.Delegation(namespace, "")
+	d.Name = name
+	d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
+	c.Create(d)
+
+	d.Status.Phase = v1alpha1.PhaseWorking
+	d.Status.TaskID = taskID
+	c.UpdateStatus(d)
+	return d
+}
+
+// namesWithSameTask returns the names of the Delegations that a reconcile of d loads because they share its task.
+func (c *cluster) namesWithSameTask(d *v1alpha1.Delegation) []string {
+	c.Helper()
+
+	rc := &reconciliation{name: client.ObjectKeyFromObject(d)}
+	c.Must(c.load(c.Context(), rc))
+
+	var names []string
+	for _, other := range rc.related.SameTask {
+		names = append(names, other.Name)
 	}
-	c.Must(c.Client.Delete(t.Context(), deleted))
-	if got := find(); len(got) != 1 || got[0].Name != "first" {
-		t.Errorf("found %v, want first", got)
-	}
+	return names
 }

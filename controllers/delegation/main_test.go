@@ -5,16 +5,13 @@ package delegation
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
-	"net/http"
-	"net/http/httptest"
 	"os"
-	"sync"
 	"testing"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	utilcache "k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/client-go/tools/events"
@@ -23,32 +20,40 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
 	"github.com/delegation-dev/delegation-operator/test/util/controllertest"
 )
 
 func TestMain(m *testing.M) { os.Exit(controllertest.Run(m)) }
 
+// unusedURL is the address of an agent that a test never calls.
+const unusedURL = "http://127.0.0.1:1"
+
 // cluster has a reconciler on a real API server. Tests call it, and no controller does.
 type cluster struct {
 	*controllertest.Cluster
 	*Reconciler
-	// beforeWrite is called before each write of the reconciler. If it returns an error, that is the result of the write.
+	*hooks
+	// woken receives the Delegations that the reconciler asks to reconcile again.
+	woken chan types.NamespacedName
+}
+
+// hooks let a test intercept the reconciler's requests to the API server.
+type hooks struct {
+	// beforeWrite is called before each patch and status update. If it returns an error, the write fails with it.
 	beforeWrite func() error
 	// beforeRead is called before the reconciler reads a Delegation from the cache.
 	beforeRead func(name string)
-	// woken has the Delegations that the reconciler is to look at again.
-	woken chan types.NamespacedName
 }
 
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
+
 	mgr := controllertest.NewManager(t)
 	if err := indexContexts(mgr); err != nil {
 		t.Fatal(err)
 	}
+
 	c := newClusterOf(t, mgr)
 	controllertest.Start(t, mgr)
 	return c
@@ -57,16 +62,16 @@ func newCluster(t *testing.T) *cluster {
 // newClusterOf returns a cluster whose manager isn't started.
 func newClusterOf(t *testing.T, mgr ctrl.Manager) *cluster {
 	t.Helper()
+
 	c := &cluster{
-		Cluster:     controllertest.NewCluster(t, mgr),
-		woken:       make(chan types.NamespacedName, 100),
-		beforeWrite: func() error { return nil },
-		beforeRead:  func(string) {},
+		Cluster: controllertest.NewCluster(t, mgr),
+		hooks:   &hooks{beforeWrite: allowWrite, beforeRead: func(string) {}},
+		woken:   make(chan types.NamespacedName, 100),
 	}
 	c.Reconciler = &Reconciler{
 		AuditLog:  slog.New(slog.DiscardHandler),
 		lastStops: utilcache.NewExpiring(),
-		Client:    &hookedClient{mgr.GetClient(), c},
+		Client:    &hookedClient{Client: mgr.GetClient(), hooks: c.hooks},
 		APIReader: mgr.GetAPIReader(),
 		Recorder:  events.NewFakeRecorder(100),
 		Clock:     clock.RealClock{},
@@ -74,28 +79,114 @@ func newClusterOf(t *testing.T, mgr ctrl.Manager) *cluster {
 		Agents:    c.Pool,
 		Budgets:   &flowcontrol.Budgets{Wake: func(name types.NamespacedName) { c.woken <- name }},
 	}
+
 	c.Budgets.Admission.Wake = c.Budgets.Wake
 	c.Agents.Polls.Enqueue = func(name types.NamespacedName, _ time.Duration) { c.woken <- name }
 	return c
 }
 
-// hookedClient calls beforeWrite before each patch and each write of a status, and beforeRead before each read of a Delegation.
+// forSubtest returns the same cluster with helpers that fail t. Faults that the subtest injects end with it.
+func (c *cluster) forSubtest(t *testing.T) *cluster {
+	apiReader := c.APIReader
+	t.Cleanup(func() {
+		c.beforeWrite = allowWrite
+		c.APIReader = apiReader
+	})
+
+	base := *c.Cluster
+	base.T = t
+	return &cluster{Cluster: &base, Reconciler: c.Reconciler, hooks: c.hooks, woken: c.woken}
+}
+
+// reconcile runs one reconcile of a Delegation.
+func (c *cluster) reconcile(d *v1alpha1.Delegation) ctrl.Result {
+	c.Helper()
+
+	result, err := c.Reconcile(c.Context(), requestFor(d))
+	c.Must(err)
+	return result
+}
+
+func requestFor(d *v1alpha1.Delegation) ctrl.Request {
+	return ctrl.Request{NamespacedName: client.ObjectKeyFromObject(d)}
+}
+
+// nextWoken waits for the next Delegation that the reconciler asks to reconcile again.
+func (c *cluster) nextWoken() types.NamespacedName {
+	c.Helper()
+
+	controllertest.Eventually(c.T, func() bool { return len(c.woken) > 0 })
+	return <-c.woken
+}
+
+// touch changes a Delegation as another client does, so that a write based on an earlier read conflicts.
+func (c *cluster) touch(d *v1alpha1.Delegation) {
+	c.Helper()
+	c.annotate(d, "touched", time.Now().String())
+}
+
+func (c *cluster) annotate(d *v1alpha1.Delegation, key, value string) {
+	c.Helper()
+
+	patch := fmt.Sprintf(`{"metadata":{"annotations":{%q:%q}}}`, key, value)
+	c.Must(c.Cached.Patch(c.Context(), d.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(patch))))
+}
+
+// readCached returns the cache's copy of a Delegation, once that includes the test's writes.
+func (c *cluster) readCached(d *v1alpha1.Delegation) *v1alpha1.Delegation {
+	c.Helper()
+
+	cached := &v1alpha1.Delegation{}
+	c.Must(c.Client.Get(c.Context(), client.ObjectKeyFromObject(d), cached))
+	return cached
+}
+
+// interceptWrites calls intercept before each of the reconciler's next n writes.
+func (c *cluster) interceptWrites(n int, intercept func() error) {
+	c.beforeWrite = func() error {
+		if n == 0 {
+			return nil
+		}
+
+		n--
+		return intercept()
+	}
+}
+
+// causeConflicts makes the reconciler's next n writes of a Delegation conflict.
+func (c *cluster) causeConflicts(n int, d *v1alpha1.Delegation) {
+	c.interceptWrites(n, func() error {
+		c.touch(d)
+		return nil
+	})
+}
+
+// refuseNextWrite makes the API server reject the reconciler's next write as invalid.
+func (c *cluster) refuseNextWrite(d *v1alpha1.Delegation) {
+	c.interceptWrites(1, func() error {
+		return apierrors.NewInvalid(v1alpha1.GroupVersion.WithKind("Delegation").GroupKind(), d.Name, nil)
+	})
+}
+
+func allowWrite() error { return nil }
+
+// hookedClient is a client that calls hooks.
 type hookedClient struct {
 	client.Client
-	c *cluster
+	hooks *hooks
 }
 
 // Get implements client.Reader.
 func (h *hookedClient) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
 	if _, ok := o.(*v1alpha1.Delegation); ok {
-		h.c.beforeRead(key.Name)
+		h.hooks.beforeRead(key.Name)
 	}
 	return h.Client.Get(ctx, key, o, opts...)
 }
 
 // Patch implements client.Writer.
 func (h *hookedClient) Patch(ctx context.Context, o client.Object, patch client.Patch, opts ...client.PatchOption) error {
-	if err := h.c.beforeWrite(); err != nil {
+	if err := h.hooks.beforeWrite(); err != nil {
 		return err
 	}
 	return h.Client.Patch(ctx, o, patch, opts...)
@@ -103,100 +194,18 @@ func (h *hookedClient) Patch(ctx context.Context, o client.Object, patch client.
 
 // Status implements client.StatusClient.
 func (h *hookedClient) Status() client.SubResourceWriter {
-	return &hookedStatus{h.Client.Status(), h.c}
+	return &hookedStatus{SubResourceWriter: h.Client.Status(), hooks: h.hooks}
 }
 
 type hookedStatus struct {
 	client.SubResourceWriter
-	c *cluster
+	hooks *hooks
 }
 
 // Update implements client.SubResourceWriter.
 func (h *hookedStatus) Update(ctx context.Context, o client.Object, opts ...client.SubResourceUpdateOption) error {
-	if err := h.c.beforeWrite(); err != nil {
+	if err := h.hooks.beforeWrite(); err != nil {
 		return err
 	}
 	return h.SubResourceWriter.Update(ctx, o, opts...)
-}
-
-// reconcile runs one reconcile of a Delegation.
-func (c *cluster) reconcile(d *v1alpha1.Delegation) ctrl.Result {
-	c.Helper()
-	result, err := c.Reconcile(c.Context(), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(d)})
-	c.Must(err)
-	return result
-}
-
-// agentCall is a JSON-RPC call to an agent.
-type agentCall struct {
-	Method string
-	ID     json.RawMessage
-	Params struct{ ID string }
-	// URL and Authorization are those of the HTTP request.
-	URL, Authorization string `json:"-"`
-}
-
-// respond writes a JSON-RPC response with a result.
-func (call agentCall) respond(w http.ResponseWriter, result string) {
-	w.Header().Set("Content-Type", "application/json")
-	_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,"result":%s}`, call.ID, result)
-}
-
-func readCall(r *http.Request) agentCall {
-	call := agentCall{URL: "http://" + r.Host + r.URL.Path, Authorization: r.Header.Get("Authorization")}
-	if err := json.NewDecoder(r.Body).Decode(&call); err != nil {
-		panic(err)
-	}
-	if call.Params.ID == agentclient.PingTaskID {
-		call.Method = string(wire.Ping)
-	}
-	return call
-}
-
-// testAgent accepts each message with a task that it works on. It keeps the calls.
-type testAgent struct {
-	*httptest.Server
-	mu    sync.Mutex
-	calls []agentCall
-}
-
-// startAgent starts an agent that calls a function before each response; nil for none.
-func startAgent(t *testing.T, before func(agentCall)) *testAgent {
-	t.Helper()
-	return startAgentIn(t, v1alpha1.TaskStateWorking, before)
-}
-
-// startAgentIn starts an agent whose task is in a state.
-func startAgentIn(t *testing.T, state v1alpha1.TaskState, before func(agentCall)) *testAgent {
-	t.Helper()
-	a := &testAgent{}
-	a.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		call := readCall(r)
-		a.mu.Lock()
-		a.calls = append(a.calls, call)
-		a.mu.Unlock()
-		if before != nil {
-			before(call)
-		}
-		task := `{"id":"task-1","contextId":"context-1","status":{"state":"` + string(state) + `"}}`
-		if call.Method == "SendMessage" {
-			task = `{"task":` + task + `}`
-		}
-		call.respond(w, task)
-	}))
-	t.Cleanup(a.Close)
-	return a
-}
-
-// received returns the calls of a method.
-func (a *testAgent) received(method string) []agentCall {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	var calls []agentCall
-	for _, call := range a.calls {
-		if call.Method == method {
-			calls = append(calls, call)
-		}
-	}
-	return calls
 }
