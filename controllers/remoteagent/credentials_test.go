@@ -27,73 +27,106 @@ import (
 
 func TestServiceAccountTokens(t *testing.T) {
 	const audience = "https://finance.example.com"
-	c := controllertest.StartCluster(t)
-	newAgent := func(audience string, hasAccount bool) (*v1alpha1.RemoteAgent, *corev1.ServiceAccount) {
-		ns := c.NewNamespace()
-		ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "finance", UID: types.UID(ns)}}
-		ra.Spec.Authentication = &v1alpha1.Authentication{ServiceAccountToken: &v1alpha1.ServiceAccountTokenAuthentication{
-			ServiceAccountName: "robot", Audience: audience, Expiration: metav1.Duration{Duration: 10 * time.Minute},
-		}}
-		account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "robot"}}
-		if hasAccount {
-			c.Create(account)
-		}
-		return ra, account
-	}
-	check := func(t *testing.T, provider *auth.Provider, ra *v1alpha1.RemoteAgent) (auth.Credentials, error) {
-		creds, err := provider.For(t.Context(), ra)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return creds, creds.Check(t.Context())
-	}
+	shared := controllertest.StartCluster(t)
+
 	t.Run("the agent gets a token of its ServiceAccount for its audience", func(t *testing.T) {
-		ra, _ := newAgent(audience, true)
-		creds, err := check(t, c.Pool.Credentials, ra)
+		c := forSubtest(t, shared)
+		account := createServiceAccount(c)
+		credentials := credentialsFor(c, c.Pool.Credentials, account.Namespace, audience)
 		request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, audience, nil)
-		if err := errors.Join(err, creds.Authorize(request)); err != nil {
-			t.Fatal(err)
-		}
-		token, _ := strings.CutPrefix(request.Header.Get("Authorization"), "Bearer ")
+
+		c.Must(credentials.Check(t.Context()))
+		c.Must(credentials.Authorize(request))
+
+		token := strings.TrimPrefix(request.Header.Get("Authorization"), "Bearer ")
 		review := &authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{audience}}}
 		c.Must(c.Admin.Create(t.Context(), review))
-		if want := "system:serviceaccount:" + ra.Namespace + ":robot"; !review.Status.Authenticated || review.Status.User.Username != want {
-			t.Errorf("the token is of %+v, want %s", review.Status, want)
+
+		want := "system:serviceaccount:" + account.Namespace + ":robot"
+		if !review.Status.Authenticated || review.Status.User.Username != want {
+			t.Errorf("the review of the token is %+v, want it to authenticate %s", review.Status, want)
 		}
 	})
-	t.Run("a missing ServiceAccount is named", func(t *testing.T) {
-		ra, _ := newAgent(audience, false)
-		_, err := check(t, c.Pool.Credentials, ra)
-		p := agentpool.ExplainAuth(err)
-		if p == nil || p.Reason != v1alpha1.ReasonObjectNotFound || !strings.Contains(p.Message, `ServiceAccount "robot"`) ||
-			!(&Reconciler{Agents: c.Pool}).classifyAuthError(err).needsRetry {
-			t.Errorf("%v, explained %+v", err, p)
+
+	t.Run("a missing ServiceAccount is named and retried", func(t *testing.T) {
+		c := forSubtest(t, shared)
+		r := &Reconciler{Agents: c.Pool}
+
+		err := credentialsFor(c, c.Pool.Credentials, c.NewNamespace(), audience).Check(t.Context())
+
+		problem := agentpool.ExplainAuth(err)
+		if problem == nil || problem.Reason != v1alpha1.ReasonObjectNotFound {
+			t.Fatalf("the error %v is explained as %+v, want ObjectNotFound", err, problem)
+		}
+		if want := `ServiceAccount "robot"`; !strings.Contains(problem.Message, want) {
+			t.Errorf("the message is %q, want it to contain %q", problem.Message, want)
+		}
+		if !r.classifyAuthError(err).needsRetry {
+			t.Errorf("the error %v isn't retried", err)
 		}
 	})
+
 	t.Run("no agent gets a token that the API server accepts", func(t *testing.T) {
-		_, account := newAgent("", true)
-		own := &authenticationv1.TokenRequest{}
-		c.Must(c.Admin.SubResource("token").Create(t.Context(), account, own))
-		ra, _ := newAgent(own.Spec.Audiences[0], true)
-		creds, err := check(t, c.Pool.Credentials, ra)
-		if !errors.Is(err, auth.ErrAudience) {
-			t.Errorf("a token for %s: %v; want %v", own.Spec.Audiences[0], err, auth.ErrAudience)
+		c := forSubtest(t, shared)
+		account := createServiceAccount(c)
+		defaulted := &authenticationv1.TokenRequest{}
+		c.Must(c.Admin.SubResource("token").Create(t.Context(), account, defaulted))
+		apiServerAudience := defaulted.Spec.Audiences[0]
+
+		credentials := credentialsFor(c, c.Pool.Credentials, account.Namespace, apiServerAudience)
+
+		if err := credentials.Check(t.Context()); !errors.Is(err, auth.ErrAudience) {
+			t.Errorf("Check() = %v, want %v", err, auth.ErrAudience)
 		}
 		request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)
-		if err := creds.Authorize(request); !errors.Is(err, auth.ErrAudience) {
-			t.Errorf("a request is authorized with it: %v", err)
+		if err := credentials.Authorize(request); !errors.Is(err, auth.ErrAudience) {
+			t.Errorf("Authorize() = %v, want %v", err, auth.ErrAudience)
 		}
 	})
+
 	t.Run("if the operator may not request tokens, the message explains how to permit it", func(t *testing.T) {
-		ra, _ := newAgent(audience, true)
-		as := rest.CopyConfig(controllertest.Config)
-		as.Impersonate.UserName = "system:serviceaccount:" + ra.Namespace + ":stranger"
-		weak, err := client.New(as, client.Options{Scheme: c.Admin.Scheme()})
+		c := forSubtest(t, shared)
+		account := createServiceAccount(c)
+		config := rest.CopyConfig(controllertest.Config)
+		config.Impersonate.UserName = "system:serviceaccount:" + account.Namespace + ":stranger"
+		unprivileged, err := client.New(config, client.Options{Scheme: c.Admin.Scheme()})
 		c.Must(err)
-		_, err = check(t, &auth.Provider{APIReader: c.Admin, Cluster: weak, Clock: clock.RealClock{}}, ra)
-		p := agentpool.ExplainAuth(err)
-		if !errors.Is(err, auth.ErrForbidden) || p == nil || !strings.Contains(p.Message, "serviceaccounts/token") {
-			t.Errorf("%v, explained %+v", err, p)
+		provider := &auth.Provider{APIReader: c.Admin, Cluster: unprivileged, Clock: clock.RealClock{}}
+
+		err = credentialsFor(c, provider, account.Namespace, audience).Check(t.Context())
+
+		if !errors.Is(err, auth.ErrForbidden) {
+			t.Errorf("Check() = %v, want %v", err, auth.ErrForbidden)
+		}
+		if problem := agentpool.ExplainAuth(err); problem == nil || !strings.Contains(problem.Message, "serviceaccounts/token") {
+			t.Errorf("the error is explained as %+v, want it to name serviceaccounts/token", problem)
 		}
 	})
+}
+
+// createServiceAccount creates the ServiceAccount "robot" in a new namespace.
+func createServiceAccount(c *controllertest.Cluster) *corev1.ServiceAccount {
+	c.Helper()
+
+	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: c.NewNamespace(), Name: "robot"}}
+	c.Create(account)
+	return account
+}
+
+// credentialsFor returns the credentials of a RemoteAgent that uses tokens of the ServiceAccount "robot".
+func credentialsFor(c *controllertest.Cluster, provider *auth.Provider, namespace, audience string) auth.Credentials {
+	c.Helper()
+
+	ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "finance", UID: types.UID(namespace)}}
+	ra.Spec.Authentication = &v1alpha1.Authentication{
+		ServiceAccountToken: &v1alpha1.ServiceAccountTokenAuthentication{
+			ServiceAccountName: "robot",
+			Audience:           audience,
+			Expiration:         metav1.Duration{Duration: 10 * time.Minute},
+		},
+	}
+
+	credentials, err := provider.For(c.Context(), ra)
+	c.Must(err)
+	return credentials
 }
