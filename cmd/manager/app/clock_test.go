@@ -12,27 +12,40 @@ import (
 )
 
 func TestClockFollowsOnlyADateWithinFiveMinutes(t *testing.T) {
-	for _, c := range []struct{ ahead, want time.Duration }{
-		{4 * time.Minute, 4 * time.Minute}, {-4 * time.Minute, -4 * time.Minute},
-		{6 * time.Minute, 0}, {-6 * time.Minute, 0}, {365 * 24 * time.Hour, 0},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			var clock serverClock
-			resp, err := clock.wrap(newTransport(func(*http.Request) (*http.Response, error) {
-				date := time.Now().Add(c.ahead).UTC().Format(http.TimeFormat)
-				return &http.Response{Header: http.Header{"Date": {date}}, Body: http.NoBody}, nil
-			})).RoundTrip(httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/api", nil))
-			if err != nil {
-				t.Fatal(err)
-			}
-			_ = resp.Body.Close()
-			if got := time.Until(clock.Now()); (got - c.want).Abs() > time.Second {
-				t.Errorf("a date that is %s ahead corrects the clock by %s, want %s", c.ahead, got, c.want)
-			}
+	cases := map[string]struct {
+		serverAhead    time.Duration
+		wantCorrection time.Duration
+	}{
+		"follows a server that is four minutes ahead":  {serverAhead: 4 * time.Minute, wantCorrection: 4 * time.Minute},
+		"follows a server that is four minutes behind": {serverAhead: -4 * time.Minute, wantCorrection: -4 * time.Minute},
+		"ignores a server that is six minutes ahead":   {serverAhead: 6 * time.Minute},
+		"ignores a server that is six minutes behind":  {serverAhead: -6 * time.Minute},
+		"ignores a server that is a year ahead":        {serverAhead: 365 * 24 * time.Hour},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var clock serverClock
+				transport := clock.wrap(serverAheadBy(tc.serverAhead))
+
+				resp, err := transport.RoundTrip(httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/api", nil))
+				if err != nil {
+					t.Fatal(err)
+				}
+				_ = resp.Body.Close()
+
+				if got := time.Until(clock.Now()); (got - tc.wantCorrection).Abs() > time.Second {
+					t.Errorf("the clock is corrected by %s, want %s", got, tc.wantCorrection)
+				}
+			})
 		})
 	}
 }
 
-func newTransport(roundTrip func(*http.Request) (*http.Response, error)) http.RoundTripper {
-	return wrappingTransport{roundTrip: roundTrip}
+// serverAheadBy returns a transport whose responses have a Date that is ahead of the local time.
+func serverAheadBy(offset time.Duration) http.RoundTripper {
+	return wrappingTransport{roundTrip: func(*http.Request) (*http.Response, error) {
+		date := time.Now().Add(offset).UTC().Format(http.TimeFormat)
+		return &http.Response{Header: http.Header{"Date": {date}}, Body: http.NoBody}, nil
+	}}
 }

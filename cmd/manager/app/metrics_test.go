@@ -9,33 +9,74 @@ import (
 	"testing"
 )
 
-// Metrics without a question about who reads them stay on the machine, and a certificate that is missing is not made up.
 func TestMetricsFlags(t *testing.T) {
-	for _, c := range []struct {
-		name, args, address string
-		secure              bool
-		want                error
+	cases := map[string]struct {
+		args        string
+		wantAddress string
+		wantSecure  bool
+		wantErr     error
 	}{
-		{"none", "", "0", false, nil},
-		{"none, by hand", "--metrics-bind-address=0 --metrics-secure=false", "0", false, nil},
-		{"all addresses", "--metrics-bind-address=:8443", ":8443", true, nil},
-		{"loopback", "--metrics-bind-address=127.0.0.1:8443", "127.0.0.1:8443", true, nil},
-		{"plain on loopback", "--metrics-bind-address=127.0.0.1:8080 --metrics-secure=false", "127.0.0.1:8080", false, nil},
-		{"plain on loopback of IPv6", "--metrics-bind-address=[::1]:8080 --metrics-secure=false", "[::1]:8080", false, nil},
-		{"plain on all addresses", "--metrics-bind-address=:8080 --metrics-secure=false", "", false, errPlainMetrics},
-		{"plain on another address", "--metrics-bind-address=10.0.0.1:8080 --metrics-secure=false", "", false, errPlainMetrics},
-		{"plain on a name", "--metrics-bind-address=localhost:8080 --metrics-secure=false", "", false, errPlainMetrics},
-		{"plain on what is no address", "--metrics-bind-address=8080 --metrics-secure=false", "", false, errPlainMetrics},
-		{
-			"a directory without a certificate",
-			"--metrics-bind-address=:8443 --metrics-cert-dir=" + t.TempDir(), "", false, fs.ErrNotExist,
+		"metrics are off by default": {
+			wantAddress: "0",
 		},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			got, err := parse(t, c.args).metrics.server()
-			if !errors.Is(err, c.want) || got.BindAddress != c.address ||
-				got.SecureServing != c.secure || (got.FilterProvider != nil) != c.secure {
-				t.Errorf("%+v, error %v; want address %q, secure %t, error %v", got, err, c.address, c.secure, c.want)
+		"metrics can be turned off explicitly": {
+			args:        "--metrics-bind-address=0 --metrics-secure=false",
+			wantAddress: "0",
+		},
+		"metrics on all addresses are secure by default": {
+			args:        "--metrics-bind-address=:8443",
+			wantAddress: ":8443",
+			wantSecure:  true,
+		},
+		"metrics on loopback are secure by default": {
+			args:        "--metrics-bind-address=127.0.0.1:8443",
+			wantAddress: "127.0.0.1:8443",
+			wantSecure:  true,
+		},
+		"plain HTTP is allowed on IPv4 loopback": {
+			args:        "--metrics-bind-address=127.0.0.1:8080 --metrics-secure=false",
+			wantAddress: "127.0.0.1:8080",
+		},
+		"plain HTTP is allowed on IPv6 loopback": {
+			args:        "--metrics-bind-address=[::1]:8080 --metrics-secure=false",
+			wantAddress: "[::1]:8080",
+		},
+		"plain HTTP is refused on all addresses": {
+			args:    "--metrics-bind-address=:8080 --metrics-secure=false",
+			wantErr: errPlainMetrics,
+		},
+		"plain HTTP is refused on another address": {
+			args:    "--metrics-bind-address=10.0.0.1:8080 --metrics-secure=false",
+			wantErr: errPlainMetrics,
+		},
+		"plain HTTP is refused on a host name": {
+			args:    "--metrics-bind-address=localhost:8080 --metrics-secure=false",
+			wantErr: errPlainMetrics,
+		},
+		"plain HTTP is refused on a malformed address": {
+			args:    "--metrics-bind-address=8080 --metrics-secure=false",
+			wantErr: errPlainMetrics,
+		},
+		"a missing certificate is an error": {
+			args:    "--metrics-bind-address=:8443 --metrics-cert-dir=" + t.TempDir(),
+			wantErr: fs.ErrNotExist,
+		},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			got, err := parseFlags(t, tc.args).metrics.server()
+
+			if !errors.Is(err, tc.wantErr) {
+				t.Errorf("got the error %v, want %v", err, tc.wantErr)
+			}
+			if got.BindAddress != tc.wantAddress {
+				t.Errorf("BindAddress = %q, want %q", got.BindAddress, tc.wantAddress)
+			}
+			if got.SecureServing != tc.wantSecure {
+				t.Errorf("SecureServing = %t, want %t", got.SecureServing, tc.wantSecure)
+			}
+			if hasFilter := got.FilterProvider != nil; hasFilter != tc.wantSecure {
+				t.Errorf("requests are authorized: %t, want %t", hasFilter, tc.wantSecure)
 			}
 		})
 	}
