@@ -4,8 +4,7 @@
 package message
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,50 +17,56 @@ import (
 // A message that is on its way carries the digest of the release that sent it first. A new release that computes another
 // one would stop every such Delegation, so the canonical form and its digest are written down here and must never change.
 func TestGoldenDigests(t *testing.T) {
-	withMetadata := delegation(text("a"))
-	withMetadata.Spec.Message.Metadata = object(`{"b":1.10,"a":{"d":1234567890123456789,"c":[]}}`)
-	cases := []struct {
-		name      string
-		d         *v1alpha1.Delegation
-		canonical string
-		digest    string
+	cases := map[string]struct {
+		delegation *v1alpha1.Delegation
+		canonical  string
+		want       string
 	}{
-		{
-			"a text", delegation(text("Reconcile September 2026")),
-			`{"parts":[{"text":"Reconcile September 2026"}],"contextId":"c-recon-09"}`,
-			"sha256:c328042b19d1ccb257337779b6a52bb959e1a70cde8cc96a3e15d55079fbdf61",
-		}, {
-			"metadata of a part", delegation(v1alpha1.Part{Text: new("a"), Metadata: object(`{"id": 1}`)}),
-			`{"parts":[{"text":"a","metadata":{"id":1}}],"contextId":"c-recon-09"}`,
-			"sha256:e1fcfa3ecaf3aa0dfc5558316317aa0d4c23b972b927cb0be1784a601ff96722",
-		}, {
-			"an empty text", delegation(text("")),
-			`{"parts":[{"text":""}],"contextId":"c-recon-09"}`,
-			"sha256:b78caddd442952ca5574f9c83fbbcde5aa0e7e68d8da3d0ba0d77a0891d938f3",
-		}, {
-			"characters that JSON escapes", delegation(text("<a> & \"b\"\n\u2028€")),
-			`{"parts":[{"text":"\u003ca\u003e \u0026 \"b\"\n\u2028€"}],"contextId":"c-recon-09"}`,
-			"sha256:4b936bf2727664984700a109e6a64a2a8e028b24702202892f25b14ca6a1903c",
-		}, {
-			"data", delegation(data(`{"period": "2026-09", "account": 1234567890123456789, "rate": 1.10, "open": null}`)),
-			`{"parts":[{"data":{"account":1234567890123456789,"open":null,"period":"2026-09","rate":1.10}}],"contextId":"c-recon-09"}`,
-			"sha256:767fe4d1409ce15b1541a2006a218cdc7685b169cf228c20a56d0139dbeebd0d",
-		}, {
-			"a URL", delegation(named(url("https://files.example.com/a.pdf"), "application/pdf", "a.pdf")),
-			`{"parts":[{"url":"https://files.example.com/a.pdf","mediaType":"application/pdf","filename":"a.pdf"}],` +
+		"a text": {
+			delegation: delegation(text("Reconcile September 2026")),
+			canonical:  `{"parts":[{"text":"Reconcile September 2026"}],"contextId":"c-recon-09"}`,
+			want:       "sha256:c328042b19d1ccb257337779b6a52bb959e1a70cde8cc96a3e15d55079fbdf61",
+		},
+		"metadata of a part": {
+			delegation: delegation(v1alpha1.Part{Text: new("a"), Metadata: object(`{"id": 1}`)}),
+			canonical:  `{"parts":[{"text":"a","metadata":{"id":1}}],"contextId":"c-recon-09"}`,
+			want:       "sha256:e1fcfa3ecaf3aa0dfc5558316317aa0d4c23b972b927cb0be1784a601ff96722",
+		},
+		"an empty text": {
+			delegation: delegation(text("")),
+			canonical:  `{"parts":[{"text":""}],"contextId":"c-recon-09"}`,
+			want:       "sha256:b78caddd442952ca5574f9c83fbbcde5aa0e7e68d8da3d0ba0d77a0891d938f3",
+		},
+		"characters that JSON escapes": {
+			delegation: delegation(text("<a> & \"b\"\n\u2028€")),
+			canonical:  `{"parts":[{"text":"\u003ca\u003e \u0026 \"b\"\n\u2028€"}],"contextId":"c-recon-09"}`,
+			want:       "sha256:4b936bf2727664984700a109e6a64a2a8e028b24702202892f25b14ca6a1903c",
+		},
+		"data": {
+			delegation: delegation(data(`{"period": "2026-09", "account": 1234567890123456789, "rate": 1.10, "open": null}`)),
+			canonical: `{"parts":[{"data":{"account":1234567890123456789,"open":null,"period":"2026-09","rate":1.10}}],` +
 				`"contextId":"c-recon-09"}`,
-			"sha256:4a7626d77dd071104fd0ec77d12f9c592f8e97ebf922046e7d2692478da25064",
-		}, {
-			"raw", delegation(raw(0, 1, 0xff)),
-			`{"parts":[{"raw":"AAH/"}],"contextId":"c-recon-09"}`,
-			"sha256:6b957560803c7f36299337d850bab9da64148b551782ffb48419e42c9bb7c4d1",
-		}, {
-			"metadata", withMetadata,
-			`{"parts":[{"text":"a"}],"contextId":"c-recon-09","metadata":{"a":{"c":[],"d":1234567890123456789},"b":1.10}}`,
-			"sha256:eb0dd02d2ec7db69d0fac1b05b3ed8726c15553e9d6d91b6d3b2c46332ae1071",
-		}, {
-			"all that there is", ledger(),
-			`{"parts":[{"text":"Reconcile September 2026 \u003cnow\u003e \u0026 for ever"},` +
+			want: "sha256:767fe4d1409ce15b1541a2006a218cdc7685b169cf228c20a56d0139dbeebd0d",
+		},
+		"a URL": {
+			delegation: delegation(named(url("https://files.example.com/a.pdf"), "application/pdf", "a.pdf")),
+			canonical: `{"parts":[{"url":"https://files.example.com/a.pdf","mediaType":"application/pdf","filename":"a.pdf"}],` +
+				`"contextId":"c-recon-09"}`,
+			want: "sha256:4a7626d77dd071104fd0ec77d12f9c592f8e97ebf922046e7d2692478da25064",
+		},
+		"raw": {
+			delegation: delegation(raw(0, 1, 0xff)),
+			canonical:  `{"parts":[{"raw":"AAH/"}],"contextId":"c-recon-09"}`,
+			want:       "sha256:6b957560803c7f36299337d850bab9da64148b551782ffb48419e42c9bb7c4d1",
+		},
+		"metadata": {
+			delegation: withMetadata(delegation(text("a")), `{"b":1.10,"a":{"d":1234567890123456789,"c":[]}}`),
+			canonical:  `{"parts":[{"text":"a"}],"contextId":"c-recon-09","metadata":{"a":{"c":[],"d":1234567890123456789},"b":1.10}}`,
+			want:       "sha256:eb0dd02d2ec7db69d0fac1b05b3ed8726c15553e9d6d91b6d3b2c46332ae1071",
+		},
+		"every field": {
+			delegation: ledger(),
+			canonical: `{"parts":[{"text":"Reconcile September 2026 \u003cnow\u003e \u0026 for ever"},` +
 				`{"data":{"account":1234567890123456789,"open":null,"period":"2026-09","rate":1.10}},` +
 				`{"url":"https://files.example.com/statement.pdf","mediaType":"application/pdf","filename":"statement.pdf"},` +
 				`{"raw":"AAH/","mediaType":"application/octet-stream"},` +
@@ -71,17 +76,16 @@ func TestGoldenDigests(t *testing.T) {
 				`"metadata":{"https://example.com/limit":1.10,"https://example.com/priority":7},` +
 				`"extensions":["https://example.com/ext/v1","https://example.com/ext/v2"],` +
 				`"acceptedOutputModes":["text/plain","application/json"]}`,
-			"sha256:5e1a5114ee1c9e7f95ce6816521191b4216bbde88981899b18a5ad1a14d282b8",
+			want: "sha256:5e1a5114ee1c9e7f95ce6816521191b4216bbde88981899b18a5ad1a14d282b8",
 		},
 	}
-	for _, c := range cases {
-		t.Run(c.name, func(t *testing.T) {
-			sum := sha256.Sum256([]byte(c.canonical))
-			if want := "sha256:" + hex.EncodeToString(sum[:]); want != c.digest {
-				t.Errorf("%s is the digest of the canonical form, and not %s", want, c.digest)
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			if got := sha256Of(tc.canonical); got != tc.want {
+				t.Errorf("the canonical form has the digest %s, want %s", got, tc.want)
 			}
-			if got := builtWithoutDigests(t, c.d, ledgerContents).Digest; got != c.digest {
-				t.Errorf("the digest is %s, want %s", got, c.digest)
+			if got := mustBuildWithoutDigests(t, tc.delegation, ledgerContents).Digest; got != tc.want {
+				t.Errorf("the message has the digest %s, want %s", got, tc.want)
 			}
 		})
 	}
@@ -93,46 +97,81 @@ func TestGoldenDigestWithTasks(t *testing.T) {
 		canonical = `{"parts":[{"text":"a"}],"taskId":"t-5a","contextId":"c-recon-09","referenceTaskIds":["t-1","t-2"]}`
 		want      = "sha256:f8cafe60d6c84cd661a8e63d2adf183f6942b99c141ab624e51c79ccf09ff398"
 	)
-	req := builtWithoutDigests(t, delegation(text("a")), nil).Request
-	req.Message.TaskID, req.Message.ReferenceTasks = "t-5a", []a2a.TaskID{"t-1", "t-2"}
-	got, err := digestBody(req, nil)
-	sum := sha256.Sum256([]byte(canonical))
-	if err != nil || got != want || got != "sha256:"+hex.EncodeToString(sum[:]) {
-		t.Errorf("the digest is %s with error %v, want %s", got, err, want)
+
+	request := mustBuildWithoutDigests(t, delegation(text("a")), nil).Request
+	request.Message.TaskID = "t-5a"
+	request.Message.ReferenceTasks = []a2a.TaskID{"t-1", "t-2"}
+
+	if got := sha256Of(canonical); got != want {
+		t.Errorf("the canonical form has the digest %s, want %s", got, want)
+	}
+	if got := mustDigestBody(t, request); got != want {
+		t.Errorf("the message has the digest %s, want %s", got, want)
 	}
 }
 
-// The digest doesn't depend on how a manifest spells the content.
 func TestEquivalentManifestsHaveOneDigest(t *testing.T) {
+	inputs := contents{"text": "a,b", "bytes": "\xff"}
 	plain := func() *v1alpha1.Delegation { return delegation(data(`{"a":{"x":1,"y":[1,2]},"b":1.10}`)) }
-	withMetadata := func(s string) *v1alpha1.Delegation {
+	plainWith := func(change func(*v1alpha1.Delegation)) *v1alpha1.Delegation {
 		d := plain()
-		d.Spec.Message.Metadata = object(s)
+		change(d)
 		return d
 	}
-	emptyLists := plain()
-	emptyLists.Spec.Message.Extensions, emptyLists.Spec.AcceptedOutputModes = []string{}, []string{}
-	suspended := plain()
-	suspended.Name, suspended.UID, suspended.Generation = "another", "uid-2", 7
-	suspended.Spec.AgentRef.Name, suspended.Spec.MessageID = "another", "m-72"
-	cases := []struct {
-		name string
-		a, b *v1alpha1.Delegation
+
+	cases := map[string]struct {
+		first  *v1alpha1.Delegation
+		second *v1alpha1.Delegation
 	}{
-		{"key order and spaces in data", plain(), delegation(data("\n{ \"b\": 1.10,\t\"a\": {\"y\": [1, 2], \"x\": 1}} "))},
-		{"key order in metadata", withMetadata(`{"k":1,"l":{"m":1,"n":2}}`), withMetadata(`{"l":{"n":2,"m":1},"k":1}`)},
-		{"how a character is written", delegation(data(`{"a":"\u20ac/"}`)), delegation(data(`{"a":"€\/"}`))},
-		{"empty metadata and none", plain(), withMetadata(`{}`)},
-		{"empty lists and none", plain(), emptyLists},
-		{"where a text comes from", delegation(text("a,b")), delegation(source("text"))},
-		{"where bytes come from", delegation(raw(0xff)), delegation(source("bytes"))},
-		{"what is not in the message", plain(), suspended},
+		"key order and spacing in data are ignored": {
+			first:  plain(),
+			second: delegation(data("\n{ \"b\": 1.10,\t\"a\": {\"y\": [1, 2], \"x\": 1}} ")),
+		},
+		"key order in metadata is ignored": {
+			first:  withMetadata(plain(), `{"k":1,"l":{"m":1,"n":2}}`),
+			second: withMetadata(plain(), `{"l":{"n":2,"m":1},"k":1}`),
+		},
+		"the escaping of a character is ignored": {
+			first:  delegation(data(`{"a":"\u20ac/"}`)),
+			second: delegation(data(`{"a":"€\/"}`)),
+		},
+		"empty metadata equals none": {
+			first:  plain(),
+			second: withMetadata(plain(), `{}`),
+		},
+		"empty lists equal none": {
+			first: plain(),
+			second: plainWith(func(d *v1alpha1.Delegation) {
+				d.Spec.Message.Extensions = []string{}
+				d.Spec.AcceptedOutputModes = []string{}
+			}),
+		},
+		"the source of a text is ignored": {
+			first:  delegation(text("a,b")),
+			second: delegation(fromConfigMap("text")),
+		},
+		"the source of bytes is ignored": {
+			first:  delegation(raw(0xff)),
+			second: delegation(fromConfigMap("bytes")),
+		},
+		"fields outside the message are ignored": {
+			first: plain(),
+			second: plainWith(func(d *v1alpha1.Delegation) {
+				d.Name = "another"
+				d.UID = "uid-2"
+				d.Generation = 7
+				d.Spec.AgentRef.Name = "another"
+				d.Spec.MessageID = "m-72"
+			}),
+		},
 	}
-	c := contents{"text": "a,b", "bytes": "\xff"}
-	for _, row := range cases {
-		t.Run(row.name, func(t *testing.T) {
-			if a, b := builtWithoutDigests(t, row.a, c).Digest, builtWithoutDigests(t, row.b, c).Digest; a != b {
-				t.Errorf("%s and %s differ", a, b)
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			first := mustBuildWithoutDigests(t, tc.first, inputs).Digest
+			second := mustBuildWithoutDigests(t, tc.second, inputs).Digest
+
+			if first != second {
+				t.Errorf("the digests are %s and %s, want them equal", first, second)
 			}
 		})
 	}
@@ -145,13 +184,15 @@ func TestDigestDoesNotDependOnTheMessageID(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if m.Request.Message.ID != id {
 			t.Errorf("the messageId is %q, want %q", m.Request.Message.ID, id)
 		}
 		digests[m.Digest] = true
 	}
+
 	if len(digests) != 1 {
-		t.Errorf("%d digests of one body", len(digests))
+		t.Errorf("one body has %d digests, want 1", len(digests))
 	}
 }
 
@@ -166,49 +207,57 @@ func TestEveryChangeAltersTheDigest(t *testing.T) {
 		"references":          func(r *a2a.SendMessageRequest) { r.Message.ReferenceTasks = []a2a.TaskID{"t-5a", "t-5b"} },
 		"order of references": func(r *a2a.SendMessageRequest) { r.Message.ReferenceTasks = []a2a.TaskID{"t-5b", "t-5a"} },
 		"no extensions":       func(r *a2a.SendMessageRequest) { r.Message.Extensions = nil },
-		"order of extensions": func(r *a2a.SendMessageRequest) { swap(r.Message.Extensions) },
+		"order of extensions": func(r *a2a.SendMessageRequest) { swapFirstTwo(r.Message.Extensions) },
 		"no modes":            func(r *a2a.SendMessageRequest) { r.Config.AcceptedOutputModes = nil },
-		"order of modes":      func(r *a2a.SendMessageRequest) { swap(r.Config.AcceptedOutputModes) },
+		"order of modes":      func(r *a2a.SendMessageRequest) { swapFirstTwo(r.Config.AcceptedOutputModes) },
 		"modes as extensions": func(r *a2a.SendMessageRequest) { r.Message.Extensions = append(r.Message.Extensions, "text/plain") },
 		"no metadata":         func(r *a2a.SendMessageRequest) { r.Message.Metadata = nil },
 		"a metadata value":    func(r *a2a.SendMessageRequest) { r.Message.Metadata["https://example.com/priority"] = "7" },
 		"a metadata key":      func(r *a2a.SendMessageRequest) { r.Message.Metadata["b"] = nil },
 		"request metadata":    func(r *a2a.SendMessageRequest) { r.Metadata = map[string]any{"tier": "gold"} },
-		"order of parts":      func(r *a2a.SendMessageRequest) { swap(r.Message.Parts) },
+		"order of parts":      func(r *a2a.SendMessageRequest) { swapFirstTwo(r.Message.Parts) },
 		"a part less":         func(r *a2a.SendMessageRequest) { r.Message.Parts = r.Message.Parts[1:] },
 		"a part twice":        func(r *a2a.SendMessageRequest) { r.Message.Parts = append(r.Message.Parts, r.Message.Parts[0]) },
 		"media type":          func(r *a2a.SendMessageRequest) { r.Message.Parts[0].MediaType = "text/markdown" },
 		"filename":            func(r *a2a.SendMessageRequest) { r.Message.Parts[0].Filename = "text/markdown" },
 	}
+
 	for name, content := range map[string]a2a.PartContent{
-		"text": a2a.Text("YQ=="), "text with a space": a2a.Text("YQ== "), "empty text": a2a.Text(""),
-		"raw": a2a.Raw("a"), "another raw": a2a.Raw("b"), "url": a2a.URL("YQ=="),
-		"data text": a2a.Data{Value: "YQ=="}, "data null": a2a.Data{}, "data object": a2a.Data{Value: map[string]any{"text": "YQ=="}},
+		"text":              a2a.Text("YQ=="),
+		"text with a space": a2a.Text("YQ== "),
+		"empty text":        a2a.Text(""),
+		"raw":               a2a.Raw("a"),
+		"another raw":       a2a.Raw("b"),
+		"url":               a2a.URL("YQ=="),
+		"data text":         a2a.Data{Value: "YQ=="},
+		"data null":         a2a.Data{},
+		"data object":       a2a.Data{Value: map[string]any{"text": "YQ=="}},
 	} {
 		changes["content: "+name] = func(r *a2a.SendMessageRequest) { r.Message.Parts[0].Content = content }
 	}
+
 	// Numbers are compared as they are written: a float64 can't tell the first two apart.
 	for _, number := range []string{"1234567890123456788", "1234567890123456789", "1.1", "1.10"} {
 		changes["number "+number] = func(r *a2a.SendMessageRequest) {
-			r.Message.Parts[0] = built(t, delegation(data(`{"n":`+number+`}`)), nil).Request.Message.Parts[0]
+			r.Message.Parts[0] = mustBuild(t, delegation(data(`{"n":`+number+`}`)), nil).Request.Message.Parts[0]
 		}
 	}
+
 	seen := map[string]string{}
 	for name, change := range changes {
-		req := built(t, ledger(), ledgerContents).Request
+		req := mustBuild(t, ledger(), ledgerContents).Request
 		change(req)
-		got, err := digestBody(req, nil)
-		if err != nil {
-			t.Fatalf("%s: %v", name, err)
-		}
+
+		got := mustDigestBody(t, req)
+
 		if other, ok := seen[got]; ok {
 			t.Errorf("%q and %q have the same digest", name, other)
 		}
 		if !strings.HasPrefix(got, "sha256:") || len(got) != len("sha256:")+64 {
-			t.Errorf("%s: %q is no SHA-256", name, got)
+			t.Errorf("%s: %q isn't a SHA-256 digest", name, got)
 		}
 		seen[got] = name
 	}
 }
 
-func swap[T any](s []T) { s[0], s[1] = s[1], s[0] }
+func swapFirstTwo[T any](s []T) { slices.Reverse(s[:2]) }
