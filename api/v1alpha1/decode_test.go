@@ -20,29 +20,77 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
+func TestUndecodableFieldsAreLeftOutOfAList(t *testing.T) {
+	const document = `{"items": [
+		{
+			"metadata": {"name": "broken"},
+			"spec": {"deliveryDeadline": "3d", "message": {"parts": [{"data": {"n":9007199254740993}}]}},
+			"status": {"taskId": "t", "startTime": "soon"}
+		},
+		{"spec": {"message": {"parts": [{"text": "a"}, {"raw": "?"}]}}},
+		{"metadata": {"name": "intact"}}
+	]}`
+
+	var list DelegationList
+	check(t, kubejson.Unmarshal([]byte(document), &list))
+
+	wantErrors := []string{
+		`spec.deliveryDeadline has the invalid value "3d"`,
+		`spec.message.parts[1].raw has the invalid value "?"`,
+		"",
+	}
+	for i, want := range wantErrors {
+		if got := list.Items[i].DecodeError; got != want {
+			t.Errorf("item %d has the DecodeError %q, want %q", i, got, want)
+		}
+	}
+
+	broken := list.Items[0]
+	if broken.Name != "broken" || broken.Status.TaskID != "t" {
+		t.Errorf("got the name %q and the task %q, want broken and t", broken.Name, broken.Status.TaskID)
+	}
+	const wantData = `{"n":9007199254740993}`
+	if got := string(broken.Spec.Message.Parts[0].Data.Raw); got != wantData {
+		t.Errorf("the data is %s, want %s", got, wantData)
 	}
 }
 
-func TestUndecodableFieldsAreLeftOutOfAList(t *testing.T) {
-	var list DelegationList
-	check(t, kubejson.Unmarshal([]byte(`{"items":[{"metadata":{"name":"broken"},"status":{"taskId":"t","startTime":"soon"},
-		"spec":{"deliveryDeadline":"3d","message":{"parts":[{"data":{"n":9007199254740993}}]}}},
-		{"spec":{"message":{"parts":[{"text":"a"},{"raw":"?"}]}}}, {"metadata":{"name":"intact"}}]}`), &list))
-	for i, want := range []string{
-		`spec.deliveryDeadline has the invalid value "3d"`, `spec.message.parts[1].raw has the invalid value "?"`, "",
+// FuzzSchemas tries a text on every spec field, as a string and as a number. Go must decode what the schema accepts.
+func FuzzSchemas(f *testing.F) {
+	const alphabet = "0123456789+-.,:=eEtTzZhms \n"
+	random := rand.New(rand.NewPCG(1, 2))
+	for _, seed := range []string{
+		"1", "100.00000001", "1e2", "3000000000", "9223372036854775808", "1h30m", "2562048h", "1.5µs", "YQ==", "YWJj\nYQ", "-_-_",
+		"2030-01-01T00:00:00Z", "2030-01-01t00:00:00z", "2030-02-30T23:59:60.123456+24:00", "2030-01-01T00:00:00.123456-23:59",
 	} {
-		if got := list.Items[i].DecodeError; got != want {
-			t.Errorf("item %d has the DecodeError %q; want %q", i, got, want)
+		f.Add(seed)
+		for range 10 {
+			changed := []byte(seed)
+			changed[random.IntN(len(changed))] = alphabet[random.IntN(len(alphabet))]
+			f.Add(string(changed))
 		}
 	}
-	if d := list.Items[0]; d.Name != "broken" || d.Status.TaskID != "t" ||
-		string(d.Spec.Message.Parts[0].Data.Raw) != `{"n":9007199254740993}` {
-		t.Errorf("other fields are lost: %+v", d)
+
+	fields := listScalarFields(f)
+	if len(fields) == 0 {
+		f.Fatal("found no fields")
 	}
+
+	f.Fuzz(func(t *testing.T, text string) {
+		values := []any{text}
+		var number any
+		if _, err := strconv.ParseFloat(text, 64); err == nil && kubejson.Unmarshal([]byte(text), &number) == nil {
+			values = append(values, number)
+		}
+
+		for _, field := range fields {
+			for _, value := range values {
+				if field.isAccepted(value) && field.decode(value) != "" {
+					t.Errorf("the schema of %s accepts %#v, which Go can't decode", field.path, value)
+				}
+			}
+		}
+	})
 }
 
 // scalarField is a field of a CRD that Go can't fill with just any string.
@@ -62,15 +110,17 @@ func listScalarFields(t testing.TB) (fields []scalarField) {
 				walk(path+"."+name, field, func(v any) string { return decode(map[string]any{name: v}) })
 			}
 		}
+
 		switch {
 		case s.Items != nil:
 			walk(path+"[]", *s.Items.Schema, func(v any) string { return decode([]any{v}) })
 		case s.AdditionalProperties != nil:
 			walk(path+"{}", *s.AdditionalProperties.Schema, func(v any) string { return decode(map[string]any{"key": v}) })
 		case s.Type != "object" && s.Type != "boolean" && decode("?") != "":
-			fields = append(fields, scalarField{path, newValidator(t, &s), decode})
+			fields = append(fields, scalarField{path: path, isAccepted: newValidator(t, &s), decode: decode})
 		}
 	}
+
 	for resource, decode := range map[string]func(any) string{
 		"delegations":         func(v any) string { return decodeAs[Delegation](v).DecodeError },
 		"remoteagents":        func(v any) string { return decodeAs[RemoteAgent](v).DecodeError },
@@ -80,6 +130,7 @@ func listScalarFields(t testing.TB) (fields []scalarField) {
 		check(t, err)
 		var crd apiextensionsv1.CustomResourceDefinition
 		check(t, yaml.Unmarshal(text, &crd))
+
 		var root apiextensions.JSONSchemaProps
 		check(t, apiextensionsv1.Convert_v1_JSONSchemaProps_To_apiextensions_JSONSchemaProps(
 			crd.Spec.Versions[0].Schema.OpenAPIV3Schema, &root, nil))
@@ -99,9 +150,11 @@ func newValidator(t testing.TB, s *apiextensions.JSONSchemaProps) func(any) bool
 	const costLimit = 1_000_000
 	openAPI, _, err := validation.NewSchemaValidator(s)
 	check(t, err)
+
 	shape, err := structural.NewStructural(s)
 	check(t, err)
 	rules := cel.NewValidator(shape, false, costLimit)
+
 	return func(value any) bool {
 		if !openAPI.Validate(value).IsValid() {
 			return false
@@ -111,37 +164,9 @@ func newValidator(t testing.TB, s *apiextensions.JSONSchemaProps) func(any) bool
 	}
 }
 
-// FuzzSchemas tries a text on every spec field, as a string and as a number. Go must decode what the schema accepts.
-func FuzzSchemas(f *testing.F) {
-	const alphabet = "0123456789+-.,:=eEtTzZhms \n"
-	random := rand.New(rand.NewPCG(1, 2))
-	for _, seed := range []string{
-		"1", "100.00000001", "1e2", "3000000000", "9223372036854775808", "1h30m", "2562048h", "1.5µs", "YQ==", "YWJj\nYQ", "-_-_",
-		"2030-01-01T00:00:00Z", "2030-01-01t00:00:00z", "2030-02-30T23:59:60.123456+24:00", "2030-01-01T00:00:00.123456-23:59",
-	} {
-		f.Add(seed)
-		for range 10 {
-			changed := []byte(seed)
-			changed[random.IntN(len(changed))] = alphabet[random.IntN(len(alphabet))]
-			f.Add(string(changed))
-		}
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
-	fields := listScalarFields(f)
-	if len(fields) == 0 {
-		f.Fatal("found no fields")
-	}
-	f.Fuzz(func(t *testing.T, text string) {
-		values := []any{text}
-		var number any
-		if _, err := strconv.ParseFloat(text, 64); err == nil && kubejson.Unmarshal([]byte(text), &number) == nil {
-			values = append(values, number)
-		}
-		for _, field := range fields {
-			for _, value := range values {
-				if field.isAccepted(value) && field.decode(value) != "" {
-					t.Errorf("the schema of %s accepts %#v, which Go can't decode", field.path, value)
-				}
-			}
-		}
-	})
 }

@@ -37,15 +37,18 @@ func TestReasonsInUseAreThoseOfTheTable(t *testing.T) {
 			users = append(users, p.ImportPath)
 		}
 	}
+
 	packages := listPackages(t, append([]string{"-export", "-deps"}, users...)...)
 	c := &reasonChecker{t: t, files: token.NewFileSet(), produced: map[Reason]bool{}}
 	c.importer = importer.ForCompiler(c.files, "gc", func(path string) (io.ReadCloser, error) {
 		return os.Open(packages[path].Export)
 	})
+
 	c.checkConstants()
 	for _, path := range users {
 		c.checkPackage(packages[path])
 	}
+
 	for reason := range reasonClasses {
 		if !c.produced[reason] {
 			t.Errorf("the table has the reason %s, but no program reports it", reason)
@@ -59,15 +62,18 @@ func TestTroubleshootingListsEachReasonThatNeedsUserAction(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	isListed := map[Reason]bool{}
 	for _, row := range regexp.MustCompile("(?m)^\\| (`[^|]+`) \\|").FindAllSubmatch(page, -1) {
 		for name := range strings.SplitSeq(string(row[1]), ", ") {
 			reason := Reason(strings.Trim(name, "`"))
-			if isListed[reason] = true; reason.Class() == "" {
+			isListed[reason] = true
+			if reason.Class() == "" {
 				t.Errorf("%s explains %s, which reasonClasses in reasons.go doesn't have: remove the entry", file, reason)
 			}
 		}
 	}
+
 	for reason, class := range reasonClasses {
 		if !isListed[reason] && class != ClassInProgress && class != ClassReady {
 			t.Errorf("%s doesn't say what to do about %s: add a row to one of its tables", file, reason)
@@ -77,19 +83,25 @@ func TestTroubleshootingListsEachReasonThatNeedsUserAction(t *testing.T) {
 
 // listedPackage is a part of the output of go list.
 type listedPackage struct {
-	ImportPath, Dir, Export string
-	GoFiles, Deps           []string
+	ImportPath string
+	Dir        string
+	Export     string
+	GoFiles    []string
+	Deps       []string
 }
 
 // listPackages runs go list, and returns the packages by their import paths.
 func listPackages(t *testing.T, args ...string) map[string]listedPackage {
 	t.Helper()
+
 	cmd := exec.Command("go", append([]string{"list", "-json=ImportPath,Dir,Export,GoFiles,Deps"}, args...)...)
-	cmd.Dir, cmd.Stderr = repository, os.Stderr
+	cmd.Dir = repository
+	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}
+
 	packages := map[string]listedPackage{}
 	for decoder := json.NewDecoder(bytes.NewReader(out)); decoder.More(); {
 		var p listedPackage
@@ -119,6 +131,7 @@ func (c *reasonChecker) checkConstants() {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	for _, name := range api.Scope().Names() {
 		if value, ok := api.Scope().Lookup(name).(*types.Const); ok && isReason(value.Type()) {
 			if Reason(constant.StringVal(value.Val())).Class() == "" {
@@ -137,10 +150,12 @@ func (c *reasonChecker) checkPackage(p listedPackage) {
 		}
 		files = append(files, file)
 	}
+
 	c.info = &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}
 	if _, err := (&types.Config{Importer: c.importer}).Check(p.ImportPath, c.files, files, c.info); err != nil {
 		c.t.Fatal(err)
 	}
+
 	for _, file := range files {
 		ast.PreorderStack(file, nil, func(node ast.Node, parents []ast.Node) bool {
 			switch node := node.(type) {
@@ -164,6 +179,7 @@ func (c *reasonChecker) checkValue(e ast.Expr, parent ast.Node) {
 	if !typed.IsValue() || !isReason(typed.Type) {
 		return
 	}
+
 	if named, ok := c.findObject(e).(*types.Const); ok && isReason(named.Type()) && named.Pkg().Path() == apiPath {
 		switch parent.(type) {
 		case *ast.BinaryExpr, *ast.CaseClause:
@@ -172,10 +188,12 @@ func (c *reasonChecker) checkValue(e ast.Expr, parent ast.Node) {
 		}
 		return
 	}
+
 	_, isConcatenation := e.(*ast.BinaryExpr)
 	call, isCall := e.(*ast.CallExpr)
 	isConversion := isCall && c.info.Types[call.Fun].IsType()
-	if isConcatenation || isConversion || (typed.Value != nil && constant.StringVal(typed.Value) != "") {
+	isOtherConstant := typed.Value != nil && constant.StringVal(typed.Value) != ""
+	if isConcatenation || isConversion || isOtherConstant {
 		c.t.Errorf("%s: %s is used as a reason: use a constant of the table", c.files.Position(e.Pos()), types.ExprString(e))
 	}
 }
@@ -186,10 +204,12 @@ func (c *reasonChecker) checkWrite(target, value ast.Expr) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	field, _, _ := types.LookupFieldOrMethod(metav1.Scope().Lookup("Condition").Type(), false, nil, "Reason")
 	if c.findObject(target) != field {
 		return
 	}
+
 	inner := value
 	for _, wrapper := range []string{"intern", "string"} {
 		if call, ok := inner.(*ast.CallExpr); ok && types.ExprString(call.Fun) == wrapper {

@@ -21,17 +21,23 @@ func TestEffectiveSettings(t *testing.T) {
 		Updates:  Updates{Mode: UpdatesPoll, PollInterval: seconds(5), MaxPollInterval: seconds(6)},
 	}
 
-	for name, c := range map[string]struct{ spec, want RemoteAgentSpec }{
-		"nothing set":    {want: defaults},
-		"everything set": {spec: custom, want: custom},
+	for name, c := range map[string]struct {
+		spec RemoteAgentSpec
+		want RemoteAgentSpec
+	}{
+		"unset fields get their defaults": {want: defaults},
+		"set fields are kept":             {spec: custom, want: custom},
 	} {
-		ra := &RemoteAgent{Spec: c.spec}
-		if got := ra.EffectiveDelivery(); got != c.want.Delivery {
-			t.Errorf("%s: delivery is %+v, want %+v", name, got, c.want.Delivery)
-		}
-		if got := ra.EffectiveUpdates(); got != c.want.Updates {
-			t.Errorf("%s: updates is %+v, want %+v", name, got, c.want.Updates)
-		}
+		t.Run(name, func(t *testing.T) {
+			ra := &RemoteAgent{Spec: c.spec}
+
+			if got := ra.EffectiveDelivery(); got != c.want.Delivery {
+				t.Errorf("EffectiveDelivery() = %+v, want %+v", got, c.want.Delivery)
+			}
+			if got := ra.EffectiveUpdates(); got != c.want.Updates {
+				t.Errorf("EffectiveUpdates() = %+v, want %+v", got, c.want.Updates)
+			}
+		})
 	}
 }
 
