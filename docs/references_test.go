@@ -31,25 +31,15 @@ var (
 
 func TestLinksAndPageMentionsHaveTargets(t *testing.T) {
 	files := readTextFiles(t)
-	check := func(source, dir, link string) {
-		file, anchor, _ := strings.Cut(link, "#")
-		target := source
-		if file != "" {
-			target = path.Join(dir, file)
-		}
-		if _, err := fs.Stat(repository, target); err != nil {
-			t.Errorf("%s refers to %s, which doesn't exist", source, link)
-		} else if anchor != "" && !hasAnchor(files[target], anchor) {
-			t.Errorf("%s refers to %s, but the page has no such heading", source, link)
-		}
-	}
+
 	for name, text := range files {
 		for _, m := range pageMention.FindAllStringSubmatch(text, -1) {
-			check(name, ".", m[1])
+			expectTarget(t, files, name, ".", m[1])
 		}
+
 		if path.Ext(name) == ".md" {
 			for _, m := range relativeLink.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
-				check(name, path.Dir(name), m[1])
+				expectTarget(t, files, name, path.Dir(name), m[1])
 			}
 		}
 	}
@@ -63,6 +53,7 @@ func TestCitedTestsExist(t *testing.T) {
 			declared[m[1]] = true
 		}
 	}
+
 	for name, text := range files {
 		if path.Ext(name) != ".md" {
 			continue
@@ -78,6 +69,7 @@ func TestCitedTestsExist(t *testing.T) {
 // A user can do nothing with the name of a test, except where it is the evidence for a promise.
 func TestOnlyPagesWithPromisesNameTests(t *testing.T) {
 	allowed := []string{"docs/contributing/promises.md", "docs/contributing/development.md", "test/integration/security/README.md"}
+
 	for name, text := range readTextFiles(t) {
 		if path.Ext(name) != ".md" || slices.Contains(allowed, name) || strings.Contains(name, "/testdata/") {
 			continue
@@ -85,6 +77,25 @@ func TestOnlyPagesWithPromisesNameTests(t *testing.T) {
 		for _, test := range citedTest.FindAllString(text, -1) {
 			t.Errorf("%s names %s: remove the name, because only %s may name tests", name, test, strings.Join(allowed, ", "))
 		}
+	}
+}
+
+// expectTarget checks that a link in the source file, relative to dir, leads to an existing file and heading.
+func expectTarget(t *testing.T, files map[string]string, source, dir, link string) {
+	t.Helper()
+
+	file, anchor, _ := strings.Cut(link, "#")
+	target := source
+	if file != "" {
+		target = path.Join(dir, file)
+	}
+
+	if _, err := fs.Stat(repository, target); err != nil {
+		t.Errorf("%s refers to %s, which doesn't exist", source, link)
+		return
+	}
+	if anchor != "" && !hasAnchor(files[target], anchor) {
+		t.Errorf("%s refers to %s, but the page has no such heading", source, link)
 	}
 }
 
@@ -99,6 +110,7 @@ func hasAnchor(page, anchor string) bool {
 // readTextFiles returns the repository's text files by path, without build output and downloads.
 func readTextFiles(t *testing.T) map[string]string {
 	t.Helper()
+
 	files := map[string]string{}
 	err := fs.WalkDir(repository, ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
@@ -109,6 +121,7 @@ func readTextFiles(t *testing.T) map[string]string {
 		case !entry.Type().IsRegular():
 			return nil
 		}
+
 		content, err := fs.ReadFile(repository, name)
 		if utf8.Valid(content) {
 			files[name] = string(content)
