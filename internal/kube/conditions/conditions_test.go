@@ -29,16 +29,20 @@ func TestClassDecidesTheConditions(t *testing.T) {
 			t.Run(string(reason+" after "+previous), func(t *testing.T) {
 				var all []metav1.Condition
 				Writer{Conditions: &all, Generation: 1, Now: start}.Report(previous, "before")
+
 				Writer{Conditions: &all, Generation: 2, Now: start}.Report(reason, "now")
+
 				var got []string
-				for _, c := range all {
-					got = append(got, c.Type+"="+string(c.Status))
-					if c.Reason != string(reason) || c.Message != "now" || c.ObservedGeneration != 2 {
-						t.Errorf("the condition is outdated: %+v", c)
+				for _, condition := range all {
+					got = append(got, condition.Type+"="+string(condition.Status))
+
+					isCurrent := condition.Reason == string(reason) && condition.Message == "now" && condition.ObservedGeneration == 2
+					if !isCurrent {
+						t.Errorf("got %+v, want the reason, message and generation of the second report", condition)
 					}
 				}
 				if !slices.Equal(got, want) {
-					t.Errorf("got %q, want %q", got, want)
+					t.Errorf("got the conditions %q, want %q", got, want)
 				}
 			})
 		}
@@ -47,45 +51,73 @@ func TestClassDecidesTheConditions(t *testing.T) {
 
 func TestGracePeriodOfMissingObjects(t *testing.T) {
 	const (
-		waiting, working = v1alpha1.ReasonWaitingForObjects, v1alpha1.ReasonWorking
-		object, denied   = v1alpha1.ReasonObjectNotFound, v1alpha1.ReasonAccessDenied
+		waiting  = v1alpha1.ReasonWaitingForObjects
+		working  = v1alpha1.ReasonWorking
+		notFound = v1alpha1.ReasonObjectNotFound
+		denied   = v1alpha1.ReasonAccessDenied
 	)
 	type step struct {
-		second            int
-		reported, written v1alpha1.Reason
-		// end is the second at which the grace period ends; 0 if there is none.
-		end int
+		second int
+		report v1alpha1.Reason
+		want   v1alpha1.Reason
+		// wantGraceEnd is the second at which the grace period ends; 0 if there is none.
+		wantGraceEnd int
 	}
-	for name, steps := range map[string][]step{
+
+	cases := map[string][]step{
 		"a missing object needs the user after a minute": {
-			{0, object, waiting, 60}, {59, object, waiting, 60}, {60, object, object, 0}, {61, object, object, 0},
+			{second: 0, report: notFound, want: waiting, wantGraceEnd: 60},
+			{second: 59, report: notFound, want: waiting, wantGraceEnd: 60},
+			{second: 60, report: notFound, want: notFound},
+			{second: 61, report: notFound, want: notFound},
 		},
 		"the minute starts again after long progress": {
-			{0, working, working, 0}, {3600, object, waiting, 3660}, {3659, object, waiting, 3660}, {3660, object, object, 0},
+			{second: 0, report: working, want: working},
+			{second: 3600, report: notFound, want: waiting, wantGraceEnd: 3660},
+			{second: 3659, report: notFound, want: waiting, wantGraceEnd: 3660},
+			{second: 3660, report: notFound, want: notFound},
 		},
 		"the minute starts again after a correction": {
-			{0, object, waiting, 60}, {60, object, object, 0}, {70, working, working, 0}, {80, object, waiting, 140},
+			{second: 0, report: notFound, want: waiting, wantGraceEnd: 60},
+			{second: 60, report: notFound, want: notFound},
+			{second: 70, report: working, want: working},
+			{second: 80, report: notFound, want: waiting, wantGraceEnd: 140},
 		},
 		"the minute doesn't start again for another missing object": {
-			{0, object, waiting, 60}, {30, object, waiting, 60}, {50, denied, waiting, 60}, {60, denied, denied, 0},
+			{second: 0, report: notFound, want: waiting, wantGraceEnd: 60},
+			{second: 30, report: notFound, want: waiting, wantGraceEnd: 60},
+			{second: 50, report: denied, want: waiting, wantGraceEnd: 60},
+			{second: 60, report: denied, want: denied},
 		},
 		"a stalled object stays stalled if another object is missing": {
-			{0, denied, waiting, 60}, {60, denied, denied, 0}, {70, object, object, 0},
+			{second: 0, report: denied, want: waiting, wantGraceEnd: 60},
+			{second: 60, report: denied, want: denied},
+			{second: 70, report: notFound, want: notFound},
 		},
 		"wrong credentials need the user immediately": {
-			{0, object, waiting, 60}, {1, v1alpha1.ReasonAuthenticationFailed, v1alpha1.ReasonAuthenticationFailed, 0},
+			{second: 0, report: notFound, want: waiting, wantGraceEnd: 60},
+			{second: 1, report: v1alpha1.ReasonAuthenticationFailed, want: v1alpha1.ReasonAuthenticationFailed},
 		},
-	} {
+	}
+	for name, steps := range cases {
 		t.Run(name, func(t *testing.T) {
 			var all []metav1.Condition
-			at := func(second int) time.Time { return start.Add(time.Duration(second) * time.Second) }
 			for _, s := range steps {
-				got := Writer{Conditions: &all, Now: at(s.second)}.Report(s.reported, "the remedy")
-				if got != s.written || v1alpha1.ReadyReason(all) != s.written || all[0].Message != "the remedy" {
-					t.Fatalf("second %d: got %s and %+v, want %s", s.second, got, all, s.written)
+				got := Writer{Conditions: &all, Now: atSecond(s.second)}.Report(s.report, "the remedy")
+
+				if got != s.want {
+					t.Fatalf("second %d: Report() = %s, want %s", s.second, got, s.want)
 				}
-				if end := GraceEnd(all); end.IsZero() != (s.end == 0) || (s.end != 0 && !end.Equal(at(s.end))) {
-					t.Fatalf("second %d: the grace period ends at %s, want second %d", s.second, end, s.end)
+				if v1alpha1.ReadyReason(all) != s.want || all[0].Message != "the remedy" {
+					t.Fatalf("second %d: the conditions are %+v, want %s with the reported message", s.second, all, s.want)
+				}
+
+				var wantEnd time.Time
+				if s.wantGraceEnd != 0 {
+					wantEnd = atSecond(s.wantGraceEnd)
+				}
+				if end := GraceEnd(all); !end.Equal(wantEnd) {
+					t.Fatalf("second %d: the grace period ends at %s, want %s", s.second, end, wantEnd)
 				}
 			}
 		})
@@ -95,13 +127,20 @@ func TestGracePeriodOfMissingObjects(t *testing.T) {
 // Every change of a condition is a write to the API server, which keeps no fractions of a second.
 func TestRepeatedReportChangesNothing(t *testing.T) {
 	for _, reason := range []v1alpha1.Reason{v1alpha1.ReasonWorking, v1alpha1.ReasonObjectNotFound, v1alpha1.ReasonFailed} {
-		var all []metav1.Condition
-		Writer{Conditions: &all, Now: start.Add(time.Millisecond)}.Report(reason, "the message")
-		before := slices.Clone(all)
-		Writer{Conditions: &all, Now: start.Add(time.Second)}.Report(reason, "the message")
-		if diff := cmp.Diff(before, all); diff != "" || !all[0].LastTransitionTime.Time.Equal(start) {
-			t.Errorf("%s: %+v\n%s", reason, all, diff)
-		}
+		t.Run(string(reason), func(t *testing.T) {
+			var all []metav1.Condition
+			Writer{Conditions: &all, Now: start.Add(time.Millisecond)}.Report(reason, "the message")
+			before := slices.Clone(all)
+
+			Writer{Conditions: &all, Now: start.Add(time.Second)}.Report(reason, "the message")
+
+			if diff := cmp.Diff(before, all); diff != "" {
+				t.Errorf("the conditions changed (-before +after):\n%s", diff)
+			}
+			if got := all[0].LastTransitionTime.Time; !got.Equal(start) {
+				t.Errorf("the transition time is %s, want %s", got, start)
+			}
+		})
 	}
 }
 
@@ -113,4 +152,8 @@ func TestMessagesHaveNoControlCharacters(t *testing.T) {
 			t.Errorf("%s has the message %q, want %q", c.Type, c.Message, want)
 		}
 	}
+}
+
+func atSecond(second int) time.Time {
+	return start.Add(time.Duration(second) * time.Second)
 }
