@@ -11,15 +11,29 @@ import (
 )
 
 func TestOnlyLabelsWithoutAnEffectOnOtherToolsAreInherited(t *testing.T) {
-	for key, want := range map[string]bool{
-		"team": true, "owner": true, "example.com/cost-center": true, "app.kubernetes.io/name": true, "app.kubernetes.io/part-of": true,
-		"a2a.delegation.dev/schedule": false, "app.kubernetes.io/instance": false, "argocd.argoproj.io/instance": false,
-		"kustomize.toolkit.fluxcd.io/name": false, "helm.toolkit.fluxcd.io/namespace": false, "reconcile.fluxcd.io/watch": false,
-		"applyset.kubernetes.io/part-of": false, "kapp.k14s.io/app": false, "objectset.rio.cattle.io/hash": false,
-		"velero.io/restore-name": false, "grafana_dashboard": false, "workflows.argoproj.io/configmap-type": false,
-	} {
+	cases := map[string]bool{
+		"team":                      true,
+		"owner":                     true,
+		"example.com/cost-center":   true,
+		"app.kubernetes.io/name":    true,
+		"app.kubernetes.io/part-of": true,
+
+		"a2a.delegation.dev/schedule":          false,
+		"app.kubernetes.io/instance":           false,
+		"argocd.argoproj.io/instance":          false,
+		"kustomize.toolkit.fluxcd.io/name":     false,
+		"helm.toolkit.fluxcd.io/namespace":     false,
+		"reconcile.fluxcd.io/watch":            false,
+		"applyset.kubernetes.io/part-of":       false,
+		"kapp.k14s.io/app":                     false,
+		"objectset.rio.cattle.io/hash":         false,
+		"velero.io/restore-name":               false,
+		"grafana_dashboard":                    false,
+		"workflows.argoproj.io/configmap-type": false,
+	}
+	for key, want := range cases {
 		if _, got := Labels(map[string]string{key: "x"}, nil)[key]; got != want {
-			t.Errorf("%s is inherited: %t; want %t", key, got, want)
+			t.Errorf("%s is inherited: %t, want %t", key, got, want)
 		}
 	}
 }
@@ -29,9 +43,16 @@ func TestOwnLabelsWinAndDoNotCountTowardsTheLimit(t *testing.T) {
 	for i := range 1000 {
 		owner[fmt.Sprintf("l-%03d", i)] = "inherited"
 	}
+
 	got := Labels(owner, map[string]string{"l-000": "own", "grafana_dashboard": "own"})
-	if len(got) != maxLabels+1 || got["l-000"] != "own" || got["grafana_dashboard"] != "own" || got["l-063"] != "inherited" {
-		t.Errorf("got %v", got)
+
+	if len(got) != maxLabels+1 {
+		t.Errorf("got %d labels, want %d", len(got), maxLabels+1)
+	}
+	for key, want := range map[string]string{"l-000": "own", "grafana_dashboard": "own", "l-063": "inherited"} {
+		if got[key] != want {
+			t.Errorf("the label %s is %q, want %q", key, got[key], want)
+		}
 	}
 }
 
