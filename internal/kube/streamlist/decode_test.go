@@ -15,49 +15,74 @@ import (
 	"sigs.k8s.io/json"
 )
 
-func decodeNamed(text []byte) (runtime.Object, error) {
-	o := &metav1.PartialObjectMetadata{}
-	if json.UnmarshalCaseSensitivePreserveInts(text, o) != nil || o.Name == "" {
-		return nil, errors.New("the object has no name")
+const item = `{"metadata":{"name":"a"}}`
+
+func TestDecodeListAcceptsCompleteLists(t *testing.T) {
+	cases := map[string]struct {
+		body      string
+		wantItems int
+	}{
+		"empty items":                       {body: `{"items":[]}`},
+		"null items":                        {body: `{"items":null}`},
+		"two items":                         {body: `{"items":[` + item + `,` + item + "]}\n", wantItems: 2},
+		"duplicate names and invalid UTF-8": {body: `{"items":[{"x":1,"x":2,"metadata":{"name":"a` + "\xff" + `"}}]}`, wantItems: 1},
 	}
-	return o, nil
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			list, err := decodeList(iotest.OneByteReader(strings.NewReader(tc.body)), decodeNamed)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			if len(list.Items) != tc.wantItems {
+				t.Errorf("got %d items, want %d", len(list.Items), tc.wantItems)
+			}
+		})
+	}
 }
 
-func TestDecodeListAcceptsOnlyCompleteLists(t *testing.T) {
-	const item, invalid = `{"metadata":{"name":"a"}}`, -1
-	for _, c := range []struct {
-		name, text string
-		want       int
-	}{
-		{"empty items", `{"items":[]}`, 0},
-		{"null items", `{"items":null}`, 0},
-		{"two items", `{"items":[` + item + `,` + item + "]}\n", 2},
-		{"duplicate names and invalid UTF-8", `{"items":[{"x":1,"x":2,"metadata":{"name":"a` + "\xff" + `"}}]}`, 1},
-		{"undecodable item", `{"items":[` + item + `,{}]}`, invalid},
-		{"cut off in an item", `{"items":[{"metadata":{"na`, invalid},
-		{"cut off between items", `{"items":[` + item + `,`, invalid},
-		{"cut off after the items", `{"items":[` + item + `]`, invalid},
-		{"text after the list", `{}{`, invalid},
-		{"empty body", "", invalid},
-		{"HTML", "<html>", invalid},
-		{"items is an object", `{"items":{}}`, invalid},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			list, err := decodeList(iotest.OneByteReader(strings.NewReader(c.text)), decodeNamed)
-			if (err != nil) != (c.want == invalid) || err == nil && len(list.Items) != c.want {
-				t.Errorf("got %+v, %v; want %d items", list, err, c.want)
+func TestDecodeListRejectsInvalidLists(t *testing.T) {
+	cases := map[string]string{
+		"undecodable item":        `{"items":[` + item + `,{}]}`,
+		"cut off in an item":      `{"items":[{"metadata":{"na`,
+		"cut off between items":   `{"items":[` + item + `,`,
+		"cut off after the items": `{"items":[` + item + `]`,
+		"text after the list":     `{}{`,
+		"empty body":              "",
+		"HTML":                    "<html>",
+		"items is an object":      `{"items":{}}`,
+	}
+	for name, body := range cases {
+		t.Run(name, func(t *testing.T) {
+			list, err := decodeList(iotest.OneByteReader(strings.NewReader(body)), decodeNamed)
+
+			if err == nil {
+				t.Errorf("got the list %+v, want an error", list)
 			}
 		})
 	}
 }
 
 func TestDecodeListDoesNotBufferTheBody(t *testing.T) {
-	text := `{"items":[` + strings.Repeat(`{"x":"`+strings.Repeat("x", 8<<10)+`"},`, 4000) + `{}]}`
+	body := `{"items":[` + strings.Repeat(`{"x":"`+strings.Repeat("x", 8<<10)+`"},`, 4000) + `{}]}`
 	var before, after goruntime.MemStats
+
 	goruntime.ReadMemStats(&before)
-	_, err := decodeList(strings.NewReader(text), func([]byte) (runtime.Object, error) { return nil, nil })
+	_, err := decodeList(strings.NewReader(body), func([]byte) (runtime.Object, error) { return nil, nil })
 	goruntime.ReadMemStats(&after)
-	if allocated := int(after.TotalAlloc - before.TotalAlloc); err != nil || allocated > len(text)/8 {
-		t.Errorf("%d bytes allocated for a body of %d, error %v", allocated, len(text), err)
+	if err != nil {
+		t.Fatal(err)
 	}
+
+	if allocated := int(after.TotalAlloc - before.TotalAlloc); allocated > len(body)/8 {
+		t.Errorf("%d bytes were allocated for a body of %d, want at most an eighth", allocated, len(body))
+	}
+}
+
+func decodeNamed(text []byte) (runtime.Object, error) {
+	o := &metav1.PartialObjectMetadata{}
+	if json.UnmarshalCaseSensitivePreserveInts(text, o) != nil || o.Name == "" {
+		return nil, errors.New("the object has no name")
+	}
+	return o, nil
 }

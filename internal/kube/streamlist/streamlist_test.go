@@ -35,89 +35,278 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
+// timeout is long enough for a busy machine.
+const timeout = time.Minute
+
 var config *rest.Config
 
 func TestMain(m *testing.M) { os.Exit(testenv.Run(m, func(c *rest.Config) { config = c })) }
 
-// timeout is long enough for a busy machine.
-const timeout = time.Minute
+func TestInformer(t *testing.T) {
+	t.Parallel()
+	const (
+		objects   = 70
+		smallPage = 40
+	)
 
-// view is an informer of the ConfigMaps of a namespace.
-type view struct {
-	informer toolscache.SharedIndexInformer
-	// decoded is how many objects of a list came by streaming.
-	decoded atomic.Int32
+	cases := map[string]struct {
+		pageSize     int64
+		configure    func(*rest.Config)
+		wantStreamed bool
+	}{
+		"streams a list": {
+			pageSize:     defaultPageSize,
+			configure:    Wrap,
+			wantStreamed: true,
+		},
+		"streams pages after a list that breaks off": {
+			pageSize:     smallPage,
+			configure:    interceptList(1, cutOff),
+			wantStreamed: true,
+		},
+		"recovers from a second page that breaks off": {
+			pageSize:     smallPage,
+			configure:    interceptSecondPage(cutOff),
+			wantStreamed: true,
+		},
+		"recovers from pages that expire": {
+			pageSize:     smallPage,
+			configure:    interceptSecondPage(expired),
+			wantStreamed: true,
+		},
+		"recovers from an API server that is unavailable at first": {
+			pageSize:     defaultPageSize,
+			configure:    interceptList(1, unavailable),
+			wantStreamed: true,
+		},
+		"streams for a client that prefers protobuf": {
+			pageSize: smallPage,
+			configure: func(c *rest.Config) {
+				Wrap(c)
+				c.AcceptContentTypes = runtime.ContentTypeProtobuf + "," + runtime.ContentTypeJSON
+			},
+			wantStreamed: true,
+		},
+		"falls back for a client that isn't wrapped": {
+			pageSize:  smallPage,
+			configure: func(*rest.Config) {},
+		},
+		"falls back for a response that isn't JSON": {
+			pageSize: smallPage,
+			configure: func(c *rest.Config) {
+				Wrap(c)
+				c.ContentType = runtime.ContentTypeProtobuf
+				c.AcceptContentTypes = runtime.ContentTypeProtobuf
+			},
+		},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ns := newNamespace(t)
+			for i := range objects {
+				ns.create(t, fmt.Sprintf("early-%02d", i))
+			}
+			ns.waitForWatchCache(t)
+
+			informer := startInformer(t, ns.name, tc.pageSize, tc.configure)
+
+			informer.waitFor(t, ns.configMaps)
+			streamed := informer.streamed.Load()
+			if tc.wantStreamed && streamed < objects {
+				t.Errorf("%d objects were streamed, want at least %d", streamed, objects)
+			}
+			if !tc.wantStreamed && streamed > 0 {
+				t.Errorf("%d objects were streamed, want none", streamed)
+			}
+
+			ns.create(t, "late")
+			informer.waitFor(t, ns.configMaps)
+
+			ns.delete(t, "early-07")
+			informer.waitFor(t, ns.configMaps)
+		})
+	}
 }
 
-// watch starts an informer that lists in pages, and whose client has gone through prepare.
-func watch(t *testing.T, namespace string, page int64, prepare func(*rest.Config)) *view {
+func TestOnlyTheNewestVersionIsReadInPages(t *testing.T) {
+	t.Parallel()
+	var requests []metav1.ListOptions
+	twoPages := &toolscache.ListWatch{ListWithContextFunc: func(_ context.Context, options metav1.ListOptions) (runtime.Object, error) {
+		requests = append(requests, options)
+
+		page := &corev1.ConfigMapList{Items: make([]corev1.ConfigMap, 2)}
+		page.ResourceVersion = "7"
+		if options.Continue == "" && options.Limit > 0 {
+			page.Continue = "more"
+		}
+		return page, nil
+	}}
+	lister := toolscache.ToListerWatcherWithContext(newListWatch(twoPages, nil, 2))
+
+	if _, err := lister.ListWithContext(t.Context(), metav1.ListOptions{ResourceVersion: "0", Limit: 500}); err != nil {
+		t.Fatal(err)
+	}
+	newest, err := lister.ListWithContext(t.Context(), metav1.ListOptions{Limit: 500})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	list := newest.(*internalversion.List)
+	if len(list.Items) != 4 {
+		t.Errorf("got %d objects, want 4", len(list.Items))
+	}
+	if list.ResourceVersion != "7" || list.Continue != "" {
+		t.Errorf("got the version %q and the continue token %q, want 7 and none", list.ResourceVersion, list.Continue)
+	}
+
+	want := []metav1.ListOptions{{ResourceVersion: "0"}, {Limit: 2}, {Limit: 2, Continue: "more"}}
+	if diff := cmp.Diff(want, requests); diff != "" {
+		t.Errorf("unexpected requests (-want +got):\n%s", diff)
+	}
+}
+
+// testNamespace creates and deletes ConfigMaps, and remembers their names.
+type testNamespace struct {
+	name       string
+	client     kubernetes.Interface
+	configMaps []string
+}
+
+func newNamespace(t *testing.T) *testNamespace {
 	t.Helper()
+
+	client := newClient(t, config)
+	generated := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-"}}
+	ns, err := client.CoreV1().Namespaces().Create(t.Context(), generated, metav1.CreateOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &testNamespace{name: ns.Name, client: client}
+}
+
+func (n *testNamespace) create(t *testing.T, name string) {
+	t.Helper()
+
+	configMap := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name}, Data: map[string]string{"name": name}}
+	if _, err := n.client.CoreV1().ConfigMaps(n.name).Create(t.Context(), configMap, metav1.CreateOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	n.configMaps = append(n.configMaps, name)
+}
+
+func (n *testNamespace) delete(t *testing.T, name string) {
+	t.Helper()
+
+	if err := n.client.CoreV1().ConfigMaps(n.name).Delete(t.Context(), name, metav1.DeleteOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	n.configMaps = slices.DeleteFunc(n.configMaps, func(other string) bool { return other == name })
+}
+
+// waitForWatchCache waits until the API server's cache, which serves an informer's first list, has all ConfigMaps.
+func (n *testNamespace) waitForWatchCache(t *testing.T) {
+	t.Helper()
+
+	err := wait.PollUntilContextTimeout(t.Context(), 5*time.Millisecond, timeout, true, func(ctx context.Context) (bool, error) {
+		cached, err := n.client.CoreV1().ConfigMaps(n.name).List(ctx, metav1.ListOptions{ResourceVersion: "0"})
+		return err == nil && len(cached.Items) == len(n.configMaps), err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// testInformer is an informer of the ConfigMaps of a namespace.
+type testInformer struct {
+	toolscache.SharedIndexInformer
+	// streamed counts the objects that the streaming decoder has read.
+	streamed atomic.Int32
+}
+
+func startInformer(t *testing.T, namespace string, pageSize int64, configure func(*rest.Config)) *testInformer {
+	t.Helper()
+
 	c := rest.CopyConfig(config)
-	prepare(c)
-	restClient := kubernetes.NewForConfigOrDie(c).CoreV1().RESTClient()
-	lw := toolscache.NewListWatchFromClient(restClient, "configmaps", namespace, fields.Everything())
-	v := &view{}
-	decode := func(text []byte) (runtime.Object, error) {
-		v.decoded.Add(1)
-		o := &corev1.ConfigMap{}
-		return o, json.UnmarshalCaseSensitivePreserveInts(text, o)
-	}
-	v.informer = toolscache.NewSharedIndexInformer(newListWatch(lw, decode, page), &corev1.ConfigMap{}, 0, toolscache.Indexers{})
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		v.informer.RunWithContext(ctx)
-	}()
-	t.Cleanup(func() { cancel(); <-ended })
-	return v
+	configure(c)
+	lw := toolscache.NewListWatchFromClient(newClient(t, c).CoreV1().RESTClient(), "configmaps", namespace, fields.Everything())
+
+	informer := &testInformer{}
+	streaming := newListWatch(lw, informer.decode, pageSize)
+	informer.SharedIndexInformer = toolscache.NewSharedIndexInformer(streaming, &corev1.ConfigMap{}, 0, toolscache.Indexers{})
+
+	var running wait.Group
+	running.StartWithContext(t.Context(), informer.RunWithContext)
+	t.Cleanup(running.Wait)
+	return informer
 }
 
-// await waits until the informer holds exactly these objects.
-func (v *view) await(t *testing.T, want ...string) {
+func (i *testInformer) decode(text []byte) (runtime.Object, error) {
+	i.streamed.Add(1)
+
+	configMap := &corev1.ConfigMap{}
+	return configMap, json.UnmarshalCaseSensitivePreserveInts(text, configMap)
+}
+
+// waitFor waits until the informer has synced and holds exactly these ConfigMaps.
+func (i *testInformer) waitFor(t *testing.T, want []string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	if !toolscache.WaitForCacheSync(ctx.Done(), v.informer.HasSynced) {
-		t.Fatal("the informer didn't sync")
-	}
-	for deadline := time.Now().Add(timeout); ; time.Sleep(5 * time.Millisecond) {
-		got := []string{}
-		for _, o := range v.informer.GetStore().List() {
-			got = append(got, o.(*corev1.ConfigMap).Data["is"])
+
+	var got []string
+	err := wait.PollUntilContextTimeout(t.Context(), 5*time.Millisecond, timeout, true, func(context.Context) (bool, error) {
+		got = nil
+		for _, o := range i.GetStore().List() {
+			got = append(got, o.(*corev1.ConfigMap).Data["name"])
 		}
 		slices.Sort(got)
-		if slices.Equal(got, want) {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("it holds %q; want %q", got, want)
-		}
+		return i.HasSynced() && slices.Equal(got, want), nil
+	})
+	if err != nil {
+		t.Fatalf("the informer (synced: %t) holds %q, want %q", i.HasSynced(), got, want)
 	}
 }
 
-// interceptList passes the n-th list request to do.
-func interceptList(n int32, do func(http.RoundTripper, *http.Request) (*http.Response, error)) func(*rest.Config) {
-	asked := atomic.Int32{}
+func newClient(t *testing.T, c *rest.Config) kubernetes.Interface {
+	t.Helper()
+
+	client, err := kubernetes.NewForConfig(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return client
+}
+
+// interceptor handles a request in place of the next transport.
+type interceptor func(next http.RoundTripper, r *http.Request) (*http.Response, error)
+
+// interceptList wraps a client, and intercepts its n-th list request.
+func interceptList(n int32, intercept interceptor) func(*rest.Config) {
 	return func(c *rest.Config) {
-		c.Wrap(func(next http.RoundTripper) http.RoundTripper {
-			return roundTripper(func(r *http.Request) (*http.Response, error) {
-				if r.URL.Query().Get("watch") == "" && asked.Add(1) == n {
-					return do(next, r)
-				}
-				return next.RoundTrip(r)
-			})
-		})
+		addInterceptor(c, n, intercept)
 		Wrap(c)
 	}
 }
 
-func failFirstList(c *rest.Config) {
-	var hasFailed atomic.Bool
+// interceptSecondPage fails the request for the whole list, so that the informer reads pages, and intercepts the second one.
+func interceptSecondPage(intercept interceptor) func(*rest.Config) {
+	return func(c *rest.Config) {
+		addInterceptor(c, 1, unavailable)
+		addInterceptor(c, 3, intercept)
+		Wrap(c)
+	}
+}
+
+func addInterceptor(c *rest.Config, n int32, intercept interceptor) {
+	var lists atomic.Int32
 	c.Wrap(func(next http.RoundTripper) http.RoundTripper {
 		return roundTripper(func(r *http.Request) (*http.Response, error) {
-			if !hasFailed.Swap(true) {
-				return unavailable(next, r)
+			if r.URL.Query().Has("watch") {
+				return next.RoundTrip(r)
+			}
+
+			count := lists.Add(1)
+			if count == n {
+				return intercept(next, r)
 			}
 			return next.RoundTrip(r)
 		})
@@ -157,104 +346,4 @@ func unavailable(_ http.RoundTripper, r *http.Request) (*http.Response, error) {
 		Header:     http.Header{"Content-Type": {"application/json"}},
 		Body:       io.NopCloser(strings.NewReader("{}")),
 	}, nil
-}
-
-func TestInformer(t *testing.T) {
-	t.Parallel()
-	const page = 40
-	protobuf := func(c *rest.Config) {
-		Wrap(c)
-		c.ContentType, c.AcceptContentTypes = runtime.ContentTypeProtobuf, runtime.ContentTypeProtobuf
-	}
-	preferProtobuf := func(c *rest.Config) {
-		Wrap(c)
-		c.AcceptContentTypes = runtime.ContentTypeProtobuf + "," + runtime.ContentTypeJSON
-	}
-	// inPages makes the first request fail, which asks for the whole list.
-	inPages := func(then func(*rest.Config)) func(*rest.Config) {
-		return func(c *rest.Config) { failFirstList(c); then(c) }
-	}
-	for _, c := range []struct {
-		name     string
-		page     int64
-		prepare  func(*rest.Config)
-		streamed bool
-	}{
-		{"a list", defaultPageSize, Wrap, true},
-		{"pages after a list that breaks off", page, interceptList(1, cutOff), true},
-		{"a second page that breaks off", page, inPages(interceptList(3, cutOff)), true},
-		{"pages that become too old", page, inPages(interceptList(3, expired)), true},
-		{"a client that prefers protobuf", page, preferProtobuf, true},
-		{"an API server that is unavailable at first", defaultPageSize, interceptList(1, unavailable), true},
-		{"a client that was not prepared", page, func(*rest.Config) {}, false},
-		{"a response that is not JSON", page, protobuf, false},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			client := kubernetes.NewForConfigOrDie(config).CoreV1()
-			generated := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-"}}
-			ns, err := client.Namespaces().Create(t.Context(), generated, metav1.CreateOptions{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			maps, want := client.ConfigMaps(ns.Name), []string{}
-			create := func(name string) {
-				t.Helper()
-				cm := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name}, Data: map[string]string{"is": name}}
-				if _, err := maps.Create(t.Context(), cm, metav1.CreateOptions{}); err != nil {
-					t.Fatal(err)
-				}
-				want = append(want, name)
-			}
-			for i := range 70 {
-				create(fmt.Sprintf("early-%02d", i))
-			}
-			// An informer's first list comes from the API server's cache, which follows the writes with a delay.
-			if err := wait.PollUntilContextTimeout(t.Context(), 5*time.Millisecond, timeout, true, func(ctx context.Context) (bool, error) {
-				cached, err := maps.List(ctx, metav1.ListOptions{ResourceVersion: "0"})
-				return err == nil && len(cached.Items) == len(want), err
-			}); err != nil {
-				t.Fatal(err)
-			}
-			v := watch(t, ns.Name, c.page, c.prepare)
-			v.await(t, want...)
-			if got := v.decoded.Load(); (got >= 70) != c.streamed || (got == 0) == c.streamed {
-				t.Errorf("%d objects came by streaming; want all: %v", got, c.streamed)
-			}
-			create("late")
-			v.await(t, want...)
-			if err := maps.Delete(t.Context(), "early-07", metav1.DeleteOptions{}); err != nil {
-				t.Fatal(err)
-			}
-			v.await(t, slices.Delete(want, 7, 8)...)
-		})
-	}
-}
-
-func TestOnlyTheNewestVersionIsReadInPages(t *testing.T) {
-	t.Parallel()
-	var asked []metav1.ListOptions
-	lw := &toolscache.ListWatch{ListWithContextFunc: func(_ context.Context, options metav1.ListOptions) (runtime.Object, error) {
-		asked = append(asked, options)
-		page := &corev1.ConfigMapList{Items: make([]corev1.ConfigMap, 2)}
-		page.ResourceVersion = "7"
-		if options.Continue == "" && options.Limit > 0 {
-			page.Continue = "more"
-		}
-		return page, nil
-	}}
-	lister := toolscache.ToListerWatcherWithContext(newListWatch(lw, nil, 2))
-	if _, err := lister.ListWithContext(t.Context(), metav1.ListOptions{ResourceVersion: "0", Limit: 500}); err != nil {
-		t.Fatal(err)
-	}
-	list, err := lister.ListWithContext(t.Context(), metav1.ListOptions{Limit: 500})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := list.(*internalversion.List); len(got.Items) != 4 || got.ResourceVersion != "7" || got.Continue != "" {
-		t.Errorf("got %d objects at version %q, continue %q", len(got.Items), got.ResourceVersion, got.Continue)
-	}
-	if want := []metav1.ListOptions{{ResourceVersion: "0"}, {Limit: 2}, {Limit: 2, Continue: "more"}}; !cmp.Equal(asked, want) {
-		t.Errorf("asked for %+v; want %+v", asked, want)
-	}
 }
