@@ -21,85 +21,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-func agentIs(name string, status metav1.ConditionStatus) *v1alpha1.RemoteAgent {
-	ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: name, UID: types.UID(name)}}
-	ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: status}}
-	return ra
-}
-
-func scheduleIs(name, condition string) *v1alpha1.DelegationSchedule {
-	schedule := &v1alpha1.DelegationSchedule{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: name}}
-	schedule.Status.Conditions = []metav1.Condition{{Type: condition, Status: metav1.ConditionTrue}}
-	return schedule
-}
-
-// delegationTo is a Delegation of the namespace team, created so many seconds after the epoch.
-func delegationTo(agent string, phase v1alpha1.Phase, reason string, created int64) *v1alpha1.Delegation {
-	d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: "team", CreationTimestamp: metav1.Unix(created, 0)}}
-	d.Spec.AgentRef = v1alpha1.AgentReference{Namespace: "books", Name: agent}
-	d.Spec.DeliveryDeadline.Duration = 72 * time.Hour
-	d.Status.Phase = phase
-	if phase == v1alpha1.PhaseCompleted {
-		d.Status.StoredBytes = 3000
-	}
-	d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: reason}}
-	return d
-}
-
-// askedAt returns a Delegation whose agent asked at these times.
-func askedAt(phase v1alpha1.Phase, times ...int64) *v1alpha1.Delegation {
-	d := delegationTo("finance", phase, "", 1)
-	for _, at := range times {
-		d.Status.Questions = append(d.Status.Questions, v1alpha1.Question{Time: metav1.Unix(at, 0)})
-	}
-	return d
-}
-
-func newStore(t testing.TB, objects ...any) toolscache.Store {
-	store := toolscache.NewStore(func(o any) (string, error) { return fmt.Sprintf("%p", o), nil })
-	if err := store.Replace(objects, ""); err != nil {
-		t.Fatal(err)
-	}
-	return store
-}
-
-func newCollector(t testing.TB) *Collector {
-	expires := delegationTo("finance", v1alpha1.PhasePending, "AgentUnreachable", 700)
-	expires.Spec.NotAfter = new(metav1.Unix(1000, 0))
-	reply := delegationTo("finance", v1alpha1.PhaseUnknown, "OutcomeUnknown", 80)
-	reply.Spec.Continues = &v1alpha1.QuestionReference{Name: "job"}
-	return &Collector{
-		QueuedCalls: func(_ types.NamespacedName, uid types.UID) int { return map[types.UID]int{"finance": 5}[uid] },
-		agents:      []toolscache.Store{newStore(t, agentIs("finance", metav1.ConditionTrue), agentIs("audit", metav1.ConditionFalse))},
-		schedules:   []toolscache.Store{newStore(t, scheduleIs("daily", "Ready"), scheduleIs("weekly", "Stalled"))},
-		delegations: []toolscache.Store{newStore(t,
-			delegationTo("finance", v1alpha1.PhasePending, "Suspended", 100),
-			delegationTo("finance", v1alpha1.PhasePending, "WaitingForDelegation", 200),
-			delegationTo("finance", v1alpha1.PhaseSending, "AgentUnreachable", 500),
-			expires,
-			reply,
-			delegationTo("finance", v1alpha1.PhaseCompleted, "Completed", 50),
-			delegationTo("finance", v1alpha1.PhaseCompleted, "Completed", 60),
-			delegationTo("finance", v1alpha1.PhaseUnknown, "OutcomeUnknown", 70),
-			delegationTo("made-up-1", "", "", 900),
-			delegationTo("made-up-2", v1alpha1.PhasePending, "ObjectNotFound", 800),
-		), newStore(t,
-			askedAt(v1alpha1.PhaseInputRequired, 10, 300),
-			askedAt(v1alpha1.PhaseInputRequired, 400),
-			askedAt(v1alpha1.PhaseWorking, 20),
-			delegationTo("audit", v1alpha1.PhaseAuthRequired, "", 40),
-		)},
-	}
-}
-
-// scrape returns the metrics output without comments.
-func scrape(collectors ...prometheus.Collector) string {
-	registry, page := prometheus.NewPedanticRegistry(), httptest.NewRecorder()
-	registry.MustRegister(collectors...)
-	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(page, httptest.NewRequest("GET", "/", nil))
-	return regexp.MustCompile("#.*\n").ReplaceAllString(page.Body.String(), "")
-}
-
 func TestGaugesAreComputedFromTheStores(t *testing.T) {
 	const want = `a2a_delegation_agent_ready{agent="audit",namespace="books"} 0
 a2a_delegation_agent_ready{agent="finance",namespace="books"} 1
@@ -128,19 +49,25 @@ a2a_delegation_stored_result_bytes{agent="",agent_namespace="",namespace="team"}
 a2a_delegation_stored_result_bytes{agent="audit",agent_namespace="books",namespace="team"} 0
 a2a_delegation_stored_result_bytes{agent="finance",agent_namespace="books",namespace="team"} 6000
 `
+
 	if diff := cmp.Diff(want, scrape(newCollector(t))); diff != "" {
-		t.Error(diff)
+		t.Errorf("unexpected metrics (-want +got):\n%s", diff)
 	}
 }
 
 func TestGaugesCountFromTheStartOfARetry(t *testing.T) {
 	between := delegationTo("finance", v1alpha1.PhasePending, "Retrying", 10)
+	between.Status.TaskID = "t-1"
+
 	retrying := delegationTo("finance", v1alpha1.PhasePending, "Retrying", 20)
-	between.Status.TaskID, retrying.Status.Delivery.Retry = "t-1", 1
+	retrying.Status.Delivery.Retry = 1
 	retrying.Annotations = map[string]string{v1alpha1.JournalAnnotation: `{"retry":{"number":1,"started":"1970-01-01T00:10:00Z"}}`}
+
 	c := newCollector(t)
 	c.delegations = []toolscache.Store{newStore(t, between, retrying)}
+
 	page := scrape(c)
+
 	for _, want := range []string{
 		`oldest_undelivered_timestamp_seconds{agent="finance",agent_namespace="books",namespace="team"} 600` + "\n",
 		`next_deadline_timestamp_seconds{agent="finance",agent_namespace="books",namespace="team"} 259800` + "\n",
@@ -153,13 +80,105 @@ func TestGaugesCountFromTheStartOfARetry(t *testing.T) {
 
 // BenchmarkScrape is one scrape with 100,000 finished Delegations.
 func BenchmarkScrape(b *testing.B) {
-	c, objects := newCollector(b), make([]any, 100_000)
+	c := newCollector(b)
+	objects := make([]any, 100_000)
 	for i := range objects {
 		objects[i] = delegationTo("finance", v1alpha1.PhaseCompleted, "Completed", int64(i))
 	}
 	c.delegations = append(c.delegations, newStore(b, objects...))
+
 	b.ReportAllocs()
 	for b.Loop() {
 		scrape(c)
 	}
+}
+
+func newCollector(t testing.TB) *Collector {
+	t.Helper()
+
+	expires := delegationTo("finance", v1alpha1.PhasePending, "AgentUnreachable", 700)
+	expires.Spec.NotAfter = new(metav1.Unix(1000, 0))
+
+	reply := delegationTo("finance", v1alpha1.PhaseUnknown, "OutcomeUnknown", 80)
+	reply.Spec.Continues = &v1alpha1.QuestionReference{Name: "job"}
+
+	return &Collector{
+		QueuedCalls: func(_ types.NamespacedName, uid types.UID) int { return map[types.UID]int{"finance": 5}[uid] },
+		agents: []toolscache.Store{newStore(t,
+			agentWithReady("finance", metav1.ConditionTrue),
+			agentWithReady("audit", metav1.ConditionFalse),
+		)},
+		schedules: []toolscache.Store{newStore(t, scheduleWith("daily", "Ready"), scheduleWith("weekly", "Stalled"))},
+		delegations: []toolscache.Store{newStore(t,
+			delegationTo("finance", v1alpha1.PhasePending, "Suspended", 100),
+			delegationTo("finance", v1alpha1.PhasePending, "WaitingForDelegation", 200),
+			delegationTo("finance", v1alpha1.PhaseSending, "AgentUnreachable", 500),
+			expires,
+			reply,
+			delegationTo("finance", v1alpha1.PhaseCompleted, "Completed", 50),
+			delegationTo("finance", v1alpha1.PhaseCompleted, "Completed", 60),
+			delegationTo("finance", v1alpha1.PhaseUnknown, "OutcomeUnknown", 70),
+			delegationTo("made-up-1", "", "", 900),
+			delegationTo("made-up-2", v1alpha1.PhasePending, "ObjectNotFound", 800),
+		), newStore(t,
+			askedAt(v1alpha1.PhaseInputRequired, 10, 300),
+			askedAt(v1alpha1.PhaseInputRequired, 400),
+			askedAt(v1alpha1.PhaseWorking, 20),
+			delegationTo("audit", v1alpha1.PhaseAuthRequired, "", 40),
+		)},
+	}
+}
+
+// scrape returns the metrics output without comments.
+func scrape(collectors ...prometheus.Collector) string {
+	registry := prometheus.NewPedanticRegistry()
+	registry.MustRegister(collectors...)
+
+	page := httptest.NewRecorder()
+	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(page, httptest.NewRequest("GET", "/", nil))
+	return regexp.MustCompile("#.*\n").ReplaceAllString(page.Body.String(), "")
+}
+
+func agentWithReady(name string, status metav1.ConditionStatus) *v1alpha1.RemoteAgent {
+	ra := &v1alpha1.RemoteAgent{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: name, UID: types.UID(name)}}
+	ra.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: status}}
+	return ra
+}
+
+func scheduleWith(name, condition string) *v1alpha1.DelegationSchedule {
+	schedule := &v1alpha1.DelegationSchedule{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: name}}
+	schedule.Status.Conditions = []metav1.Condition{{Type: condition, Status: metav1.ConditionTrue}}
+	return schedule
+}
+
+// delegationTo is a Delegation of the namespace team, created so many seconds after the epoch.
+func delegationTo(agent string, phase v1alpha1.Phase, reason string, created int64) *v1alpha1.Delegation {
+	d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: "team", CreationTimestamp: metav1.Unix(created, 0)}}
+	d.Spec.AgentRef = v1alpha1.AgentReference{Namespace: "books", Name: agent}
+	d.Spec.DeliveryDeadline.Duration = 72 * time.Hour
+	d.Status.Phase = phase
+	if phase == v1alpha1.PhaseCompleted {
+		d.Status.StoredBytes = 3000
+	}
+	d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: reason}}
+	return d
+}
+
+// askedAt returns a Delegation whose agent asked at these times.
+func askedAt(phase v1alpha1.Phase, times ...int64) *v1alpha1.Delegation {
+	d := delegationTo("finance", phase, "", 1)
+	for _, at := range times {
+		d.Status.Questions = append(d.Status.Questions, v1alpha1.Question{Time: metav1.Unix(at, 0)})
+	}
+	return d
+}
+
+func newStore(t testing.TB, objects ...any) toolscache.Store {
+	t.Helper()
+
+	store := toolscache.NewStore(func(o any) (string, error) { return fmt.Sprintf("%p", o), nil })
+	if err := store.Replace(objects, ""); err != nil {
+		t.Fatal(err)
+	}
+	return store
 }

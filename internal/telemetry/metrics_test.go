@@ -23,91 +23,75 @@ import (
 
 var finance = types.NamespacedName{Namespace: "books", Name: "finance"}
 
-// exercise makes a series of each metric.
-func exercise(t *testing.T) {
-	d := delegationTo("finance", v1alpha1.PhaseRejected, "MessageIDInUse", 0)
-	d.Status.Delivery.LastError.Code = wire.CodeDigestMismatch
-	d.Status.Delivery.State, d.Status.Delivery.Duplicates = v1alpha1.DeliveryAccepted, make([]v1alpha1.DuplicateTask, 2)
-	CountChanges(finance, &v1alpha1.Delegation{}, d, time.Unix(90, 0))
-	CountChanges(finance, d, d, time.Unix(99, 0))
-	CountAttempt(finance, wire.Refused)
-	SetClientCertificateExpiry(finance, time.Unix(1, 0))
-	Pushes.WithLabelValues("202").Inc()
-	DroppedEvents.WithLabelValues("Normal").Inc()
-	t.Cleanup(func() { ForgetAgent(finance) })
-}
-
 func TestChangesAreCountedOnce(t *testing.T) {
-	exercise(t)
+	recordAllMetrics(t)
+
 	const want = `a2a_delegation_digest_mismatches_total{agent="finance",agent_namespace="books",namespace="team"} 1
 a2a_delegation_duplicate_tasks_total{agent="finance",namespace="books"} 2
 a2a_delegation_finished_total{agent="finance",agent_namespace="books",class="Failed",namespace="team",phase="Rejected"} 1
 `
 	if diff := cmp.Diff(want, scrape(finished, duplicates, mismatches)); diff != "" {
-		t.Error(diff)
+		t.Errorf("unexpected metrics (-want +got):\n%s", diff)
 	}
 }
 
-func gathered(t *testing.T, r prometheus.Gatherer) map[string]*dto.MetricFamily {
-	t.Helper()
-	families, err := r.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
-	byName := map[string]*dto.MetricFamily{}
-	for _, f := range families {
-		byName[f.GetName()] = f
-	}
-	return byName
-}
+func TestMetricsPassThePrometheusLinter(t *testing.T) {
+	recordAllMetrics(t)
 
-func TestDocumentedMetricsMatchTheRegistry(t *testing.T) {
-	exercise(t)
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(metrics.Registry.(*prometheus.Registry))
 	registry.MustRegister(newCollector(t))
+
 	problems, err := testutil.GatherAndLint(registry)
+
 	if err != nil || len(problems) > 0 {
-		t.Errorf("%v, %v", problems, err)
+		t.Errorf("got the problems %v and the error %v, want neither", problems, err)
 	}
 }
 
-// The metrics of docs/operate/metrics.md are those that there are, with their kinds and labels.
+// docs/operate/metrics.md lists exactly the registered metrics, with their types and labels.
 func TestDocumentedMetrics(t *testing.T) {
-	exercise(t)
+	recordAllMetrics(t)
+
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(metrics.Registry.(*prometheus.Registry))
 	registry.MustRegister(newCollector(t))
+
 	want := map[string]string{}
-	for name, f := range gathered(t, registry) {
+	for name, f := range gatherByName(t, registry) {
 		var names []string
 		for _, l := range f.GetMetric()[0].GetLabel() {
 			names = append(names, l.GetName())
 		}
 		want[name] = strings.ToLower(f.GetType().String()) + " | " + strings.Join(names, ", ")
 	}
+
 	text, err := os.ReadFile("../../docs/operate/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := map[string]string{}
 	tableRow := regexp.MustCompile("(?m)^\\| `(a2a_delegation_[a-z0-9_]+)` \\| ([a-z]+) \\| ([a-z_, ]*) \\|")
 	for _, m := range tableRow.FindAllStringSubmatch(string(text), -1) {
 		got[m[1]] = m[2] + " | " + m[3]
 	}
+
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("docs/operate/metrics.md (-registry +document):\n%s", diff)
 	}
 }
 
-// What was counted for an agent goes with it, and nothing else does.
 func TestForgetDropsOneAgentsMetrics(t *testing.T) {
-	exercise(t)
+	recordAllMetrics(t)
+
 	other := types.NamespacedName{Namespace: "audit", Name: "finance"}
 	CountAttempt(other, wire.Accepted)
 	t.Cleanup(func() { ForgetAgent(other) })
+
 	ForgetAgent(finance)
-	for name, f := range gathered(t, metrics.Registry) {
+
+	for name, f := range gatherByName(t, metrics.Registry) {
 		for _, m := range f.GetMetric() {
 			for _, l := range m.GetLabel() {
 				if strings.HasPrefix(name, prefix) && l.GetValue() == finance.Namespace {
@@ -119,4 +103,34 @@ func TestForgetDropsOneAgentsMetrics(t *testing.T) {
 	if n := testutil.CollectAndCount(attempts); n != 1 {
 		t.Errorf("%d series of attempts, want that of the other agent", n)
 	}
+}
+
+// recordAllMetrics creates a series of each metric.
+func recordAllMetrics(t *testing.T) {
+	d := delegationTo("finance", v1alpha1.PhaseRejected, "MessageIDInUse", 0)
+	d.Status.Delivery.LastError.Code = wire.CodeDigestMismatch
+	d.Status.Delivery.State = v1alpha1.DeliveryAccepted
+	d.Status.Delivery.Duplicates = make([]v1alpha1.DuplicateTask, 2)
+
+	CountChanges(finance, &v1alpha1.Delegation{}, d, time.Unix(90, 0))
+	CountChanges(finance, d, d, time.Unix(99, 0))
+	CountAttempt(finance, wire.Refused)
+	SetClientCertificateExpiry(finance, time.Unix(1, 0))
+	Pushes.WithLabelValues("202").Inc()
+	DroppedEvents.WithLabelValues("Normal").Inc()
+	t.Cleanup(func() { ForgetAgent(finance) })
+}
+
+func gatherByName(t *testing.T, r prometheus.Gatherer) map[string]*dto.MetricFamily {
+	t.Helper()
+	families, err := r.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	byName := map[string]*dto.MetricFamily{}
+	for _, f := range families {
+		byName[f.GetName()] = f
+	}
+	return byName
 }

@@ -4,6 +4,7 @@
 package telemetry
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -15,61 +16,102 @@ import (
 )
 
 func TestNewReadsTheEnvironment(t *testing.T) {
-	for _, c := range []struct{ name, value, wantError string }{
-		{"OTEL_EXPORTER_OTLP_ENDPOINT", "", ""},
-		{"OTEL_SDK_DISABLED", "true", ""},
-		{"OTEL_TRACES_EXPORTER", "none", ""},
-		{"OTEL_EXPORTER_OTLP_ENDPOINT", "collector:4318", "set a URL"},
-		{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "http://user:secret@collector", "without credentials"},
-		{"OTEL_EXPORTER_OTLP_PROTOCOL", "http/json", "set http/protobuf or grpc"},
-		{"OTEL_RESOURCE_ATTRIBUTES", "team", "key=value"},
-	} {
-		t.Run(c.name+"="+c.value, func(t *testing.T) {
+	cases := map[string]struct {
+		variable string
+		value    string
+		wantErr  string
+	}{
+		"tracing is off without an endpoint":    {variable: "OTEL_EXPORTER_OTLP_ENDPOINT"},
+		"tracing is off if the SDK is disabled": {variable: "OTEL_SDK_DISABLED", value: "true"},
+		"tracing is off without an exporter":    {variable: "OTEL_TRACES_EXPORTER", value: "none"},
+		"the endpoint must be a URL": {
+			variable: "OTEL_EXPORTER_OTLP_ENDPOINT",
+			value:    "collector:4318",
+			wantErr:  "set a URL",
+		},
+		"the endpoint must have no credentials": {
+			variable: "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT",
+			value:    "http://user:secret@collector",
+			wantErr:  "without credentials",
+		},
+		"the protocol must be supported": {
+			variable: "OTEL_EXPORTER_OTLP_PROTOCOL",
+			value:    "http/json",
+			wantErr:  "set http/protobuf or grpc",
+		},
+		"a resource attribute must have a value": {
+			variable: "OTEL_RESOURCE_ATTRIBUTES",
+			value:    "team",
+			wantErr:  "key=value",
+		},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
 			t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://collector:4318")
-			t.Setenv(c.name, c.value)
+			t.Setenv(tc.variable, tc.value)
+
 			tracer, err := NewTracer(t.Context())
-			if tracer != nil || (err == nil) != (c.wantError == "") || err != nil && !strings.Contains(err.Error(), c.wantError) {
-				t.Errorf("tracer %v, error %v; want no tracer and error %q", tracer, err, c.wantError)
+
+			if tracer != nil {
+				t.Errorf("got the tracer %v, want none", tracer)
+			}
+			if tc.wantErr == "" && err != nil {
+				t.Errorf("unexpected error: %v", err)
+			}
+			if !strings.Contains(fmt.Sprint(err), tc.wantErr) {
+				t.Errorf("got the error %v, want it to contain %q", err, tc.wantErr)
 			}
 		})
 	}
 }
 
 func TestSampledSpansAreExportedOverHTTP(t *testing.T) {
-	const creator = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331"
-	for _, c := range []struct {
-		name, sampler, annotation string
-		isExported                bool
+	const (
+		alwaysOn  = "parentbased_always_on"
+		alwaysOff = "parentbased_always_off"
+		creator   = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331"
+	)
+
+	cases := map[string]struct {
+		sampler      string
+		traceparent  string
+		wantExported bool
 	}{
-		{"new trace", "parentbased_always_on", "", true},
-		{"new trace that isn't sampled", "parentbased_always_off", "", false},
-		{"invalid annotation", "parentbased_always_on", "invalid", true},
-		{"creator samples", "parentbased_always_off", creator + "-01", true},
-		{"creator doesn't sample", "parentbased_always_on", creator + "-00", false},
-	} {
-		t.Run(c.name, func(t *testing.T) {
+		"a sampled new trace is exported":               {sampler: alwaysOn, wantExported: true},
+		"an unsampled new trace isn't exported":         {sampler: alwaysOff},
+		"an invalid annotation starts a new trace":      {sampler: alwaysOn, traceparent: "invalid", wantExported: true},
+		"a trace that the creator samples is exported":  {sampler: alwaysOff, traceparent: creator + "-01", wantExported: true},
+		"a trace that the creator drops isn't exported": {sampler: alwaysOn, traceparent: creator + "-00"},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
 			var received strings.Builder
 			collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				_, _ = io.Copy(&received, r.Body)
 			}))
 			t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", collector.URL)
-			t.Setenv("OTEL_TRACES_SAMPLER", c.sampler)
+			t.Setenv("OTEL_TRACES_SAMPLER", tc.sampler)
+
 			tracer, err := NewTracer(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
 			d := &v1alpha1.Delegation{}
-			d.Annotations = map[string]string{v1alpha1.TraceparentAnnotation: c.annotation}
+			d.Annotations = map[string]string{v1alpha1.TraceparentAnnotation: tc.traceparent}
+
 			tracer.StartTrace(t.Context(), d).End()
-			_, end := tracer.Call(t.Context(), d, wire.SendMessage, 1)
-			end(wire.Result{Outcome: wire.Refused, Detail: "the agent's words"})
+			_, endCall := tracer.Call(t.Context(), d, wire.SendMessage, 1)
+			endCall(wire.Result{Outcome: wire.Refused, Detail: "the agent's words"})
 			if err := tracer.Shutdown(t.Context()); err != nil {
 				t.Error(err)
 			}
 			collector.Close()
-			got := received.String()
-			if strings.Contains(got, "SendMessage") != c.isExported || strings.Contains(got, "the agent's words") {
-				t.Errorf("the collector received %q", got)
+
+			if got := strings.Contains(received.String(), "SendMessage"); got != tc.wantExported {
+				t.Errorf("the span is exported: %t, want %t", got, tc.wantExported)
+			}
+			if strings.Contains(received.String(), "the agent's words") {
+				t.Errorf("the export reveals the agent's error text: %q", received.String())
 			}
 		})
 	}
