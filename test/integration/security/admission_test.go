@@ -4,9 +4,7 @@
 package security
 
 import (
-	"context"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -21,54 +19,279 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-const managerUser = "system:serviceaccount:" + harness.OperatorNamespace + ":delegation-operator-controller-manager"
+func TestOnlyTrustedUsersWriteTheOperatorsRecord(t *testing.T) {
+	s := cluster.Space(t)
+	s.AwaitAuthorPolicy()
+	editor := newUser(t, s, "edda", "edit")
+	approver := newUser(t, s, "anna", "approver")
+	manager := as(t, s, managerUser)
 
-// newUser gives a user the operator's roles, such as edit, in the namespace. It returns the user's client when they
-// are in force.
-func newUser(t *testing.T, s *harness.Space, user string, roles ...string) client.Client {
-	t.Helper()
-	for _, role := range roles {
-		bind(t, s, user, "delegation-operator-"+role)
-		awaitRight(t, s, user, map[string]string{"view": "list", "edit": "patch", "approver": "approve"}[role], "delegations")
+	fresh := s.Delegation("fresh").MessageID("m-2").Build()
+	sent := newSentRun(s, "nightly-20260901-0000z")
+	s.Create(fresh, sent)
+
+	edit := func(d *v1alpha1.Delegation, metadata string) error {
+		return tryPatch(t, editor, d, `{"metadata":`+metadata+`}`)
 	}
-	return as(t, s, user)
-}
+	const (
+		journal = "the annotation " + v1alpha1.JournalAnnotation
+		owner   = `{"ownerReferences":[{"apiVersion":"a2a.delegation.dev/v1alpha1",` +
+			`"kind":"DelegationSchedule","name":"nightly","uid":"uid-1","controller":true}]}`
+	)
+	checkOutcomes(t, map[string]outcome{
+		"an editor can't add a journal":          refused(edit(fresh, `{"annotations":{"a2a.delegation.dev/journal":"{}"}}`), journal),
+		"an editor can't change the journal":     refused(edit(sent, `{"annotations":{"a2a.delegation.dev/journal":"{}"}}`), journal),
+		"an editor can't remove the journal":     refused(edit(sent, `{"annotations":{"a2a.delegation.dev/journal":null}}`), journal),
+		"an editor can't remove all annotations": refused(edit(sent, `{"annotations":null}`), journal),
+		"an editor can't set attempted":          refused(tryPatch(t, editor, fresh, `{"spec":{"attempted":true}}`), "spec.attempted"),
+		"an editor can't add the finalizer":      refused(edit(fresh, `{"finalizers":["a2a.delegation.dev/delivery"]}`), "the finalizer"),
 
-// awaitRight waits until a user has a right. resource may be followed by a slash and a name.
-func awaitRight(t *testing.T, s *harness.Space, user, verb, resource string) {
-	t.Helper()
-	harness.Eventually(t, harness.Patience, "a role to be in force", func(context.Context) (bool, string) {
-		out, err := s.TryKubectl("auth", "can-i", verb, resource, "--as="+user)
-		return err == nil, out
+		"an editor can't add an annotation of a future version": refused(
+			edit(fresh, `{"annotations":{"a2a.delegation.dev/future":""}}`), "a2a.delegation.dev/future"),
+		"an editor can't add the schedule's label": refused(
+			edit(fresh, `{"labels":{"a2a.delegation.dev/schedule":"nightly"}}`), "the label"),
+		"an editor can't change the scheduled time": refused(
+			edit(sent, `{"annotations":{"a2a.delegation.dev/scheduled-time":"x"}}`), "scheduled-time"),
+		"an editor can't add a schedule as the owner":   refused(edit(fresh, owner), "the ownerReference to nightly"),
+		"an editor can't make the owner the controller": refused(edit(sent, owner), "the ownerReference to nightly"),
+
+		"an editor removes the finalizer": allowed(edit(sent, `{"finalizers":null}`)),
+		"an editor orphans a run": allowed(
+			edit(sent, `{"ownerReferences":null,"labels":null,"annotations":{"a2a.delegation.dev/scheduled-time":null}}`)),
+		"an editor adds other metadata": allowed(
+			edit(sent, `{"labels":{"a":"b"},"annotations":{"a":"b"},"finalizers":["a2a.delegation.dev/delivery","example.com/f"]}`)),
+	})
+
+	nightly := s.Schedule("@daily", s.Delegation("nightly").Build())
+	nightly.UID = "uid-1"
+	manual := newManualRun(t, nightly, "tonight", "m-3")
+
+	scheduled := manual.DeepCopy()
+	scheduled.Name = schedule.RunName(nightly, time.Now())
+
+	foreign := manual.DeepCopy()
+	foreign.OwnerReferences[0].Name = "weekly"
+
+	copied := newSentRun(s, "nightly-20260902-0000z")
+
+	checkOutcomes(t, map[string]outcome{
+		"an editor creates a manual run":           allowed(tryCreate(t, editor, manual)),
+		"an editor can't create a scheduled run":   refused(tryCreate(t, editor, scheduled), "the label "+v1alpha1.ScheduleLabel),
+		"an editor can't give a run another owner": refused(tryCreate(t, editor, foreign), "the ownerReference to weekly"),
+		"an approver can't create a manual run":    refused(tryCreate(t, approver, manual), "may update a DelegationSchedule"),
+		"the manager creates a run":                allowed(tryCreate(t, manager, copied)),
+		"an administrator restores a run":          allowed(tryCreate(t, s.Client, copied)),
 	})
 }
 
-// outcome is the result of a request, and what it should be.
-type outcome struct {
-	err error
-	// refusal is a part of the error; empty if the request is to be accepted.
-	refusal string
+func TestCopiedManifestGetsOneErrorThatListsAllToRemove(t *testing.T) {
+	s := cluster.Space(t)
+	s.AwaitAuthorPolicy()
+	newUser(t, s, "edda", "edit")
+	s.Create(newSentRun(s, "nightly-20260901-0000z"))
+
+	out := s.Shell("kubectl get delegation nightly-20260901-0000z -o yaml | sed s/0901/0902/ | kubectl create --as=edda -f - || true")
+
+	checkContains(t, "the error", out,
+		v1alpha1.JournalAnnotation, v1alpha1.ScheduledTimeAnnotation, "label "+v1alpha1.ScheduleLabel, v1alpha1.DeliveryFinalizer,
+		"ownerReference", "spec.attempted", "remove that from the manifest", "spec.messageId", "spec.author has to be", `"edda"`)
 }
 
-func requireOutcomes(t *testing.T, outcomes map[string]outcome) {
-	t.Helper()
-	for name, o := range outcomes {
-		if (o.err == nil) != (o.refusal == "") || !strings.Contains(verdict(o.err), o.refusal) {
-			t.Errorf("%s: %s; want the refusal %q", name, verdict(o.err), o.refusal)
-		}
+// Both users are approvers. Otherwise Ben could release Anna's suspended reply, and the record would name only Anna.
+func TestOnlyItsAuthorChangesAReply(t *testing.T) {
+	s := cluster.Space(t)
+	s.AwaitAuthorPolicy()
+	anna := newUser(t, s, "anna", "edit", "approver")
+	ben := newUser(t, s, "ben", "edit", "approver")
+	manager := as(t, s, managerUser)
+
+	suspended := s.ReplyTo("suspended", "job", harness.AnyDigest, "approve").With(by("anna")).Suspended().Build()
+	active := s.ReplyTo("active", "job", harness.AnyDigest, "approve").With(by("anna")).Build()
+	unsigned := s.ReplyTo("unsigned", "job", harness.AnyDigest, "approve").Suspended().Build()
+	job := s.Delegation("job").With(by("anna")).Suspended().Build()
+	s.Create(suspended, active, unsigned, job)
+
+	change := func(c client.Client, d *v1alpha1.Delegation, spec string) error {
+		return tryPatch(t, c, d, `{"spec":`+spec+`}`)
 	}
+	const refusal = "only the author anna may change spec."
+	checkOutcomes(t, map[string]outcome{
+		"ben can't resume":                      refused(change(ben, suspended, `{"suspend":false}`), refusal+"suspend"),
+		"ben can't remove suspend":              refused(change(ben, suspended, `{"suspend":null}`), refusal+"suspend"),
+		"ben can't set a first messageId":       refused(change(ben, active, `{"messageId":"m-1"}`), refusal+"messageId"),
+		"ben can't set a first contextId":       refused(change(ben, active, `{"contextId":"c-1"}`), refusal+"contextId"),
+		"ben can't extend the deadline":         refused(change(ben, active, `{"deliveryDeadline":"100h"}`), refusal+"deliveryDeadline"),
+		"ben can't set onUnknown":               refused(change(ben, active, `{"onUnknown":"Resend","cancel":true}`), refusal+"onUnknown"),
+		"ben can't set a job's first messageId": refused(change(ben, job, `{"messageId":"m-1"}`), refusal+"messageId"),
+
+		"ben writes equivalent values":  allowed(change(ben, active, `{"deliveryDeadline":"72h0m0s","cancel":false,"onUnknown":null}`)),
+		"ben suspends and cancels":      allowed(change(ben, active, `{"suspend":true,"cancel":true}`)),
+		"ben resolves":                  allowed(change(ben, active, `{"resolution":{"action":"Resend","attempt":1,"author":"ben"}}`)),
+		"ben resumes an unsigned reply": allowed(change(ben, unsigned, `{"suspend":false}`)),
+		"ben resumes a job":             allowed(change(ben, job, `{"suspend":false}`)),
+		"anna resumes":                  allowed(change(anna, suspended, `{"suspend":false}`)),
+		"the manager sets the ids":      allowed(change(manager, active, `{"messageId":"m-1","contextId":"c-1"}`)),
+	})
 }
 
-func tryCreate(t *testing.T, c client.Client, o client.Object) error {
-	return c.Create(t.Context(), o.DeepCopyObject().(client.Object), client.DryRunAll)
+func TestApproverPolicy(t *testing.T) {
+	s := newSpaceWithUsers(t)
+	editor := as(t, s, "edda")
+	approver := as(t, s, "arno")
+	manager := as(t, s, managerUser)
+
+	anonymous := s.ReplyTo("reply", "asks", harness.AnyDigest, "approve").Build()
+	restored := harness.ForgeJournal(s.ReplyTo("reply", "asks", harness.AnyDigest, "approve").With(by("arno")).Build(), harness.Journal{})
+	active := s.ReplyTo("active", "asks", harness.AnyDigest, "approve").Build()
+	s.Create(active)
+
+	const setMessageID = `{"spec":{"messageId":"m-1"}}`
+	checkOutcomes(t, map[string]outcome{
+		"an approver can't reply without an author": refused(tryCreate(t, approver, anonymous), "needs spec.author"),
+		"an approver can't pretend to restore":      refused(tryCreate(t, approver, restored), "only the operator writes"),
+		"an administrator restores":                 allowed(tryCreate(t, s.Client, restored)),
+		"an editor suspends and cancels":            allowed(tryPatch(t, editor, active, `{"spec":{"suspend":true,"cancel":true}}`)),
+		"an editor can't set a first messageId":     refused(tryPatch(t, editor, active, setMessageID), "approve verb"),
+		"an approver sets a first messageId":        allowed(tryPatch(t, approver, active, setMessageID)),
+		"the manager sets a first messageId":        allowed(tryPatch(t, manager, active, setMessageID)),
+	})
 }
 
-func tryPatch(t *testing.T, c client.Client, o client.Object, patch string) error {
-	return c.Patch(t.Context(), o.DeepCopyObject().(client.Object), client.RawPatch(types.MergePatchType, []byte(patch)), client.DryRunAll)
+// The manager would read a source for a user who can't, and an agent that echoes its input would show it.
+func TestValueFromNeedsTheRightToGetTheSource(t *testing.T) {
+	s := cluster.Space(t)
+	s.Kubectl("create", "role", "some", "--verb=get", "--resource=configmaps,secrets,delegations", "--resource-name=public")
+	s.Kubectl("create", "rolebinding", "some", "--role=some", "--user=mallory")
+	mallory := newUser(t, s, "mallory", "edit")
+	reader := newUser(t, s, "anna", "approver") // may get all ConfigMaps
+	manager := as(t, s, managerUser)
+	awaitRight(t, s, "mallory", "get", "secrets/public")
+
+	// after builds a Delegation with a number of readable sources, and then another source.
+	after := func(readable int, last v1alpha1.ValueSource) *v1alpha1.Delegation {
+		builder := s.Delegation("d").With(func(spec *v1alpha1.DelegationSpec) { spec.Message.Parts = nil })
+		for range readable {
+			builder.FileFrom("public", "k")
+		}
+		return builder.Part(v1alpha1.Part{ValueFrom: &last}).Build()
+	}
+	only := func(source v1alpha1.ValueSource) *v1alpha1.Delegation { return after(0, source) }
+	s.AwaitRefusal(mallory, only(fromConfigMap("payroll")), "valueFrom.configMapKeyRef names configmaps/payroll, which mallory may not get")
+
+	stored := only(fromSecret("bank"))
+	stored.Name = "stored"
+	nightly := s.Schedule("@daily", only(fromSecret("bank")))
+	nightly.Name = "nightly"
+	s.Create(stored, nightly)
+
+	outcomes := map[string]outcome{
+		"allows a readable ConfigMap":  allowed(tryCreate(t, mallory, only(fromConfigMap("public")))),
+		"allows a readable Secret":     allowed(tryCreate(t, mallory, only(fromSecret("public")))),
+		"allows a readable result":     allowed(tryCreate(t, mallory, only(fromArtifact("public")))),
+		"allows 16 readable sources":   allowed(tryCreate(t, mallory, after(15, fromSecret("public")))),
+		"allows 64 of a readable kind": allowed(tryCreate(t, reader, after(63, fromArtifact("stored")))),
+		"allows the manager's run":     allowed(tryCreate(t, manager, only(fromSecret("bank")))),
+		"allows suspending a schedule": allowed(tryPatch(t, mallory, nightly, `{"spec":{"suspend":true}}`)),
+		"allows canceling a job":       allowed(tryPatch(t, mallory, stored, `{"spec":{"cancel":true}}`)),
+
+		"refuses the agent's token":    refused(tryCreate(t, mallory, only(fromSecret("bank"))), "valueFrom.secretKeyRef names secrets/bank"),
+		"refuses 17 readable sources":  refused(tryCreate(t, mallory, after(16, fromSecret("public"))), "more than 16"),
+		"refuses a Secret as the 64th": refused(tryCreate(t, reader, after(63, fromSecret("bank"))), "more than 16"),
+		"refuses a new schedule":       refused(tryCreate(t, mallory, s.Schedule("@daily", only(fromSecret("bank")))), "secrets/bank"),
+		"refuses another user's result": refused(
+			tryCreate(t, mallory, only(fromArtifact("stored"))), "valueFrom.artifactRef names delegations/stored"),
+		"refuses another agent for a schedule": refused(
+			tryPatch(t, mallory, nightly, `{"spec":{"template":{"spec":{"agentRef":{"name":"evil"}}}}}`), "secrets/bank"),
+	}
+	for readable := range 16 {
+		name := fmt.Sprintf("refuses a Secret after %d readable sources", readable)
+		outcomes[name] = refused(tryCreate(t, mallory, after(readable, fromSecret("bank"))), "secrets/bank")
+	}
+	for _, name := range []string{"../../kube-system/configmaps/x", "public/../payroll", "*", " ", "public\n", "%70ayroll", ".."} {
+		outcomes["refuses the name "+name] = refused(tryCreate(t, reader, only(fromConfigMap(name))), "name")
+	}
+	checkOutcomes(t, outcomes)
 }
 
-func by(author string) func(*v1alpha1.DelegationSpec) {
-	return func(spec *v1alpha1.DelegationSpec) { spec.Author = author }
+func TestManagerWritesOnlyConfigMapsOfDelegations(t *testing.T) {
+	const refusal = "only ConfigMaps that a Delegation owns"
+
+	s := cluster.Space(t)
+	manager := as(t, s, managerUser)
+	s.AwaitRefusal(manager, s.ConfigMap("new", nil), refusal)
+
+	plain := func(name string) *corev1.ConfigMap { return s.ConfigMap(name, nil) }
+	owned := func(name string) *corev1.ConfigMap {
+		cm := plain(name)
+		cm.OwnerReferences = []metav1.OwnerReference{{APIVersion: v1alpha1.GroupVersion.String(), Kind: "Delegation", Name: "d", UID: "uid-1"}}
+		return cm
+	}
+	marked := func(cm *corev1.ConfigMap) *corev1.ConfigMap {
+		cm.Annotations = map[string]string{"a2a.delegation.dev/stored-for-version": "1"}
+		return cm
+	}
+	create := func(cm *corev1.ConfigMap) error { return tryCreate(t, manager, cm) }
+	update := func(cm *corev1.ConfigMap) error { return manager.Update(t.Context(), cm.DeepCopy(), client.DryRunAll) }
+	remove := func(cm *corev1.ConfigMap) error { return manager.Delete(t.Context(), cm, client.DryRunAll) }
+
+	results := owned("d-artifacts")
+	settings := plain("settings")
+	foreign := plain("build-artifacts")
+	restored := marked(plain("old-artifacts"))
+	s.Create(results, settings, foreign, restored)
+
+	system := plain("coredns")
+	system.Namespace = metav1.NamespaceSystem
+
+	checkOutcomes(t, map[string]outcome{
+		"creates results":          allowed(create(owned("d-artifacts-16"))),
+		"creates a question":       allowed(create(owned("d-question-12-2"))),
+		"updates results":          allowed(update(results)),
+		"deletes results":          allowed(remove(results)),
+		"adopts restored results":  allowed(update(owned(restored.Name))),
+		"deletes restored results": allowed(remove(restored)),
+
+		"can't create in kube-system":      refused(create(system), refusal),
+		"can't create with a forged owner": refused(create(owned("coredns-custom")), refusal),
+		"can't create without an owner":    refused(create(marked(plain("new-artifacts"))), refusal),
+		"can't update another ConfigMap":   refused(update(settings), refusal),
+		"can't delete another ConfigMap":   refused(remove(settings), refusal),
+		"can't adopt another ConfigMap":    refused(update(marked(owned(foreign.Name))), refusal),
+		"can't orphan results":             refused(update(marked(plain(results.Name))), refusal),
+	})
+
+	// Other operators have similar names, and some may do everything.
+	const (
+		otherOperator = "system:serviceaccount:other:other-controller-manager"
+		backupTool    = "system:serviceaccount:backup:tool"
+	)
+	bindEverywhere(t, s, otherOperator, "cluster-admin")
+	bind(t, s, backupTool, "cluster-admin")
+	bindEverywhere(t, s, backupTool, trustedRole)
+
+	checkOutcomes(t, map[string]outcome{
+		"a backup tool isn't restricted":    allowed(tryCreate(t, as(t, s, backupTool), plain("new"))),
+		"another operator isn't restricted": allowed(tryCreate(t, as(t, s, otherOperator), plain("new"))),
+	})
+}
+
+func TestMessageCannotBeRewrittenByReplacingAKey(t *testing.T) {
+	s := cluster.Space(t)
+	editor := newUser(t, s, "edda", "edit")
+	job := s.Delegation("job").Data(`{"payee":"ACME"}`).With(by("bob")).Build()
+	job.Spec.RequestMetadata = &apiextensionsv1.JSON{Raw: []byte(`{"payee":"ACME"}`)}
+	s.Create(job)
+
+	path := fmt.Sprintf("/spec/message/parts/%d/data", len(job.Spec.Message.Parts)-1)
+	dataPatch := client.RawPatch(types.JSONPatchType, []byte(`[{"op":"replace","path":"`+path+`","value":{"other":"edda"}}]`))
+	metadataPatch := mergePatch(`{"spec":{"requestMetadata":{"payee":null,"other":"edda"}}}`)
+
+	const refusal = "message is immutable: nothing was sent"
+	checkOutcomes(t, map[string]outcome{
+		"in requestMetadata":          refused(editor.Patch(t.Context(), job.DeepCopy(), metadataPatch), "requestMetadata is immutable"),
+		"in data by an editor":        refused(editor.Patch(t.Context(), job.DeepCopy(), dataPatch), refusal),
+		"in data by an administrator": refused(s.Client.Patch(t.Context(), job.DeepCopy(), dataPatch), refusal),
+	})
 }
 
 // newSentRun builds a run of bob's schedule, with all that the operator writes.
@@ -84,240 +307,24 @@ func newSentRun(s *harness.Space, name string) *v1alpha1.Delegation {
 	return d
 }
 
-func TestOnlyTrustedUsersWriteTheOperatorsRecord(t *testing.T) {
-	s := cluster.Space(t)
-	s.AwaitAuthorPolicy()
-	editor, approver, manager := newUser(t, s, "edda", "edit"), newUser(t, s, "anna", "approver"), as(t, s, managerUser)
-	fresh, sent := s.Delegation("fresh").MessageID("m-2").Build(), newSentRun(s, "nightly-20260901-0000z")
-	copied := newSentRun(s, "nightly-20260902-0000z")
-	s.Create(fresh, sent)
-	nightly := s.Schedule("@daily", s.Delegation("nightly").Build())
-	nightly.UID = "uid-1"
-	extra, err := schedule.NewManualRun(nightly, "tonight", "m-3", time.Now())
+func newManualRun(t *testing.T, from *v1alpha1.DelegationSchedule, name, messageID string) *v1alpha1.Delegation {
+	t.Helper()
+
+	run, err := schedule.NewManualRun(from, name, messageID, time.Now())
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("building the run %s: %v", name, err)
 	}
-	scheduled, foreign := extra.DeepCopy(), extra.DeepCopy()
-	scheduled.Name = schedule.RunName(nightly, time.Now())
-	foreign.OwnerReferences[0].Name = "weekly"
-	edit := func(d *v1alpha1.Delegation, metadata string) error {
-		return tryPatch(t, editor, d, `{"metadata":`+metadata+`}`)
-	}
-	const owner = `{"ownerReferences":[{"apiVersion":"a2a.delegation.dev/v1alpha1",` +
-		`"kind":"DelegationSchedule","name":"nightly","uid":"uid-1","controller":true}]}`
-	const journal = "the annotation " + v1alpha1.JournalAnnotation
-	requireOutcomes(t, map[string]outcome{
-		"add a journal":                 {edit(fresh, `{"annotations":{"a2a.delegation.dev/journal":"{}"}}`), journal},
-		"change the journal":            {edit(sent, `{"annotations":{"a2a.delegation.dev/journal":"{}"}}`), journal},
-		"remove the journal":            {edit(sent, `{"annotations":{"a2a.delegation.dev/journal":null}}`), journal},
-		"remove all annotations":        {edit(sent, `{"annotations":null}`), journal},
-		"add a future annotation":       {edit(fresh, `{"annotations":{"a2a.delegation.dev/future":""}}`), "a2a.delegation.dev/future"},
-		"set attempted":                 {tryPatch(t, editor, fresh, `{"spec":{"attempted":true}}`), "spec.attempted"},
-		"add the finalizer":             {edit(fresh, `{"finalizers":["a2a.delegation.dev/delivery"]}`), "the finalizer"},
-		"add the schedule's label":      {edit(fresh, `{"labels":{"a2a.delegation.dev/schedule":"nightly"}}`), "the label"},
-		"change the scheduled time":     {edit(sent, `{"annotations":{"a2a.delegation.dev/scheduled-time":"x"}}`), "scheduled-time"},
-		"add a schedule as the owner":   {edit(fresh, owner), "the ownerReference to nightly"},
-		"make the owner the controller": {edit(sent, owner), "the ownerReference to nightly"},
-		"remove the finalizer":          {edit(sent, `{"finalizers":null}`), ""},
-		"orphan a run": {
-			edit(sent, `{"ownerReferences":null,"labels":null,"annotations":{"a2a.delegation.dev/scheduled-time":null}}`),
-			"",
-		},
-		"add other metadata": {
-			edit(sent,
-				`{"labels":{"a":"b"},"annotations":{"a":"b"},"finalizers":["a2a.delegation.dev/delivery","example.com/f"]}`),
-			"",
-		},
-		"create a scheduled run":          {tryCreate(t, editor, scheduled), "the label " + v1alpha1.ScheduleLabel},
-		"create an extra run":             {tryCreate(t, editor, extra), ""},
-		"extra run of another owner":      {tryCreate(t, editor, foreign), "the ownerReference to weekly"},
-		"extra run by an approver":        {tryCreate(t, approver, extra), "may update a DelegationSchedule"},
-		"the manager creates a run":       {tryCreate(t, manager, copied), ""},
-		"an administrator restores a run": {tryCreate(t, s.Client, copied), ""},
-	})
+	return run
 }
 
-func TestCopiedManifestGetsOneErrorThatListsAllToRemove(t *testing.T) {
-	s := cluster.Space(t)
-	s.AwaitAuthorPolicy()
-	newUser(t, s, "edda", "edit")
-	s.Create(newSentRun(s, "nightly-20260901-0000z"))
-	out := s.Shell("kubectl get delegation nightly-20260901-0000z -o yaml | sed s/0901/0902/ | kubectl create --as=edda -f - || true")
-	for _, want := range []string{
-		v1alpha1.JournalAnnotation, v1alpha1.ScheduledTimeAnnotation, "label " + v1alpha1.ScheduleLabel, v1alpha1.DeliveryFinalizer,
-		"ownerReference", "spec.attempted", "remove that from the manifest", "spec.messageId", `spec.author has to be`, `"edda"`,
-	} {
-		if !strings.Contains(out, want) {
-			t.Errorf("the error lacks %q: %s", want, out)
-		}
-	}
+func fromConfigMap(name string) v1alpha1.ValueSource {
+	return v1alpha1.ValueSource{ConfigMapKeyRef: &v1alpha1.KeyReference{Name: name, Key: "k"}}
 }
 
-// Both users are approvers. Otherwise Ben could release Anna's suspended reply, and the record would name only Anna.
-func TestOnlyItsAuthorChangesAReply(t *testing.T) {
-	s := cluster.Space(t)
-	s.AwaitAuthorPolicy()
-	anna, ben := newUser(t, s, "anna", "edit", "approver"), newUser(t, s, "ben", "edit", "approver")
-	reply := func(name string) *harness.DelegationBuilder {
-		return s.ReplyTo(name, "job", harness.AnyDigest, "approve")
-	}
-	suspended, active := reply("suspended").With(by("anna")).Suspended().Build(), reply("active").With(by("anna")).Build()
-	unsigned, job := reply("unsigned").Suspended().Build(), s.Delegation("job").With(by("anna")).Suspended().Build()
-	s.Create(suspended, active, unsigned, job)
-	change := func(c client.Client, d *v1alpha1.Delegation, spec string) error {
-		return tryPatch(t, c, d, `{"spec":`+spec+`}`)
-	}
-	const refusal = "only the author anna may change spec."
-	requireOutcomes(t, map[string]outcome{
-		"ben resumes":                      {change(ben, suspended, `{"suspend":false}`), refusal + "suspend"},
-		"ben removes suspend":              {change(ben, suspended, `{"suspend":null}`), refusal + "suspend"},
-		"ben sets a first messageId":       {change(ben, active, `{"messageId":"m-1"}`), refusal + "messageId"},
-		"ben sets a first contextId":       {change(ben, active, `{"contextId":"c-1"}`), refusal + "contextId"},
-		"ben extends the deadline":         {change(ben, active, `{"deliveryDeadline":"100h"}`), refusal + "deliveryDeadline"},
-		"ben sets onUnknown":               {change(ben, active, `{"onUnknown":"Resend","cancel":true}`), refusal + "onUnknown"},
-		"ben writes equivalent values":     {change(ben, active, `{"deliveryDeadline":"72h0m0s","cancel":false,"onUnknown":null}`), ""},
-		"ben suspends and cancels":         {change(ben, active, `{"suspend":true,"cancel":true}`), ""},
-		"ben resolves":                     {change(ben, active, `{"resolution":{"action":"Resend","attempt":1,"author":"ben"}}`), ""},
-		"ben resumes an unsigned reply":    {change(ben, unsigned, `{"suspend":false}`), ""},
-		"ben resumes a job":                {change(ben, job, `{"suspend":false}`), ""},
-		"ben sets a job's first messageId": {change(ben, job, `{"messageId":"m-1"}`), refusal + "messageId"},
-		"anna resumes":                     {change(anna, suspended, `{"suspend":false}`), ""},
-		"the manager sets the ids":         {change(as(t, s, managerUser), active, `{"messageId":"m-1","contextId":"c-1"}`), ""},
-	})
+func fromSecret(name string) v1alpha1.ValueSource {
+	return v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: name, Key: "k"}}
 }
 
-func TestApproverPolicy(t *testing.T) {
-	s := newSpaceWithUsers(t)
-	editor, approver, manager := as(t, s, "edda"), as(t, s, "arno"), as(t, s, managerUser)
-	reply := s.ReplyTo("reply", "asks", harness.AnyDigest, "approve")
-	anonymous, restored := reply.Build(), harness.ForgeJournal(reply.With(by("arno")).Build(), harness.Journal{})
-	active := s.ReplyTo("active", "asks", harness.AnyDigest, "approve").Build()
-	s.Create(active)
-	requireOutcomes(t, map[string]outcome{
-		"an approver replies without an author": {tryCreate(t, approver, anonymous), "needs spec.author"},
-		"an approver pretends to restore":       {tryCreate(t, approver, restored), "only the operator writes"},
-		"an administrator restores":             {tryCreate(t, s.Client, restored), ""},
-		"an editor suspends and cancels":        {tryPatch(t, editor, active, `{"spec":{"suspend":true,"cancel":true}}`), ""},
-		"an editor sets a first messageId":      {tryPatch(t, editor, active, `{"spec":{"messageId":"m-1"}}`), "approve verb"},
-		"an approver sets a first messageId":    {tryPatch(t, approver, active, `{"spec":{"messageId":"m-1"}}`), ""},
-		"the manager sets a first messageId":    {tryPatch(t, manager, active, `{"spec":{"messageId":"m-1"}}`), ""},
-	})
-}
-
-// The manager would read a source for a user who can't, and an agent that echoes its input would show it.
-func TestValueFromNeedsTheRightToGetTheSource(t *testing.T) {
-	s := cluster.Space(t)
-	s.Kubectl("create", "role", "some", "--verb=get", "--resource=configmaps,secrets,delegations", "--resource-name=public")
-	s.Kubectl("create", "rolebinding", "some", "--role=some", "--user=mallory")
-	mallory, reader := newUser(t, s, "mallory", "edit"), newUser(t, s, "anna", "approver") // anna may get all ConfigMaps
-	awaitRight(t, s, "mallory", "get", "secrets/public")
-	configMap := func(name string) v1alpha1.ValueSource {
-		return v1alpha1.ValueSource{ConfigMapKeyRef: &v1alpha1.KeyReference{Name: name, Key: "k"}}
-	}
-	secret := func(name string) v1alpha1.ValueSource {
-		return v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: name, Key: "k"}}
-	}
-	artifact := func(name string) v1alpha1.ValueSource {
-		return v1alpha1.ValueSource{ArtifactRef: &v1alpha1.ArtifactReference{Delegation: name, Name: "k"}}
-	}
-	// after builds a Delegation with a number of readable sources, and then another source.
-	after := func(readable int, last v1alpha1.ValueSource) *v1alpha1.Delegation {
-		b := s.Delegation("d")
-		b.With(func(spec *v1alpha1.DelegationSpec) { spec.Message.Parts = nil })
-		for range readable {
-			b.FileFrom("public", "k")
-		}
-		return b.Part(v1alpha1.Part{ValueFrom: &last}).Build()
-	}
-	s.AwaitRefusal(mallory, after(0, configMap("payroll")), "valueFrom.configMapKeyRef names configmaps/payroll, which mallory may not get")
-	stored, nightly := after(0, secret("bank")), s.Schedule("@daily", after(0, secret("bank")))
-	stored.Name, nightly.Name = "stored", "nightly"
-	s.Create(stored, nightly)
-	outcomes := map[string]outcome{
-		"a readable ConfigMap":  {tryCreate(t, mallory, after(0, configMap("public"))), ""},
-		"a readable Secret":     {tryCreate(t, mallory, after(0, secret("public"))), ""},
-		"a readable result":     {tryCreate(t, mallory, after(0, artifact("public"))), ""},
-		"the agent's token":     {tryCreate(t, mallory, after(0, secret("bank"))), "valueFrom.secretKeyRef names secrets/bank"},
-		"another user's result": {tryCreate(t, mallory, after(0, artifact("stored"))), "valueFrom.artifactRef names delegations/stored"},
-		"16 readable sources":   {tryCreate(t, mallory, after(15, secret("public"))), ""},
-		"17 readable sources":   {tryCreate(t, mallory, after(16, secret("public"))), "more than 16"},
-		"64 of a readable kind": {tryCreate(t, reader, after(63, artifact("stored"))), ""},
-		"a Secret as the 64th":  {tryCreate(t, reader, after(63, secret("bank"))), "more than 16"},
-		"the manager's run":     {tryCreate(t, as(t, s, managerUser), after(0, secret("bank"))), ""},
-		"a new schedule":        {tryCreate(t, mallory, s.Schedule("@daily", after(0, secret("bank")))), "secrets/bank"},
-		"a schedule's other agent": {
-			tryPatch(t, mallory, nightly, `{"spec":{"template":{"spec":{"agentRef":{"name":"evil"}}}}}`),
-			"secrets/bank",
-		},
-		"suspending a schedule":  {tryPatch(t, mallory, nightly, `{"spec":{"suspend":true}}`), ""},
-		"canceling a Delegation": {tryPatch(t, mallory, stored, `{"spec":{"cancel":true}}`), ""},
-	}
-	for i := range 16 {
-		outcomes[fmt.Sprint("a Secret after ", i)] = outcome{tryCreate(t, mallory, after(i, secret("bank"))), "secrets/bank"}
-	}
-	for _, name := range []string{"../../kube-system/configmaps/x", "public/../payroll", "*", " ", "public\n", "%70ayroll", ".."} {
-		outcomes["the name "+name] = outcome{tryCreate(t, reader, after(0, configMap(name))), "name"}
-	}
-	requireOutcomes(t, outcomes)
-}
-
-func TestManagerWritesOnlyConfigMapsOfDelegations(t *testing.T) {
-	s := cluster.Space(t)
-	manager := as(t, s, managerUser)
-	owned := func(name string) *corev1.ConfigMap {
-		cm := s.ConfigMap(name, nil)
-		cm.OwnerReferences = []metav1.OwnerReference{{APIVersion: v1alpha1.GroupVersion.String(), Kind: "Delegation", Name: "d", UID: "uid-1"}}
-		return cm
-	}
-	const refusal = "only ConfigMaps that a Delegation owns"
-	s.AwaitRefusal(manager, s.ConfigMap("new", nil), refusal)
-	system := s.ConfigMap("coredns", nil)
-	system.Namespace = metav1.NamespaceSystem
-	results, settings, foreign := owned("d-artifacts"), s.ConfigMap("settings", nil), s.ConfigMap("build-artifacts", nil)
-	marked := func(cm *corev1.ConfigMap) *corev1.ConfigMap {
-		cm.Annotations = map[string]string{"a2a.delegation.dev/stored-for-version": "1"}
-		return cm
-	}
-	restored := marked(s.ConfigMap("old-artifacts", nil))
-	s.Create(results, settings, foreign, restored)
-	update := func(cm *corev1.ConfigMap) error { return manager.Update(t.Context(), cm.DeepCopy(), client.DryRunAll) }
-	remove := func(cm *corev1.ConfigMap) error { return manager.Delete(t.Context(), cm, client.DryRunAll) }
-
-	// Other operators have similar names, and some may do everything.
-	const other, backupTool = "system:serviceaccount:other:other-controller-manager", "system:serviceaccount:backup:tool"
-	bindEverywhere(t, s, other, "cluster-admin")
-	bind(t, s, backupTool, "cluster-admin")
-	bindEverywhere(t, s, backupTool, trustedRole)
-	requireOutcomes(t, map[string]outcome{
-		"create results":                {tryCreate(t, manager, owned("d-artifacts-16")), ""},
-		"create a question":             {tryCreate(t, manager, owned("d-question-12-2")), ""},
-		"update results":                {update(results), ""},
-		"delete results":                {remove(results), ""},
-		"create in kube-system":         {tryCreate(t, manager, system), refusal},
-		"create with a forged owner":    {tryCreate(t, manager, owned("coredns-custom")), refusal},
-		"update another ConfigMap":      {update(settings), refusal},
-		"delete another ConfigMap":      {remove(settings), refusal},
-		"adopt another ConfigMap":       {update(marked(owned(foreign.Name))), refusal},
-		"adopt restored results":        {update(owned(restored.Name)), ""},
-		"delete restored results":       {remove(restored), ""},
-		"create without an owner":       {tryCreate(t, manager, marked(s.ConfigMap("new-artifacts", nil))), refusal},
-		"orphan results":                {update(marked(s.ConfigMap(results.Name, nil))), refusal},
-		"a backup tool creates some":    {tryCreate(t, as(t, s, backupTool), s.ConfigMap("new", nil)), ""},
-		"another operator creates some": {tryCreate(t, as(t, s, other), s.ConfigMap("new", nil)), ""},
-	})
-}
-
-func TestMessageCannotBeRewrittenByReplacingAKey(t *testing.T) {
-	s := cluster.Space(t)
-	editor, job := newUser(t, s, "edda", "edit"), s.Delegation("job").Data(`{"payee":"ACME"}`).With(by("bob")).Build()
-	job.Spec.RequestMetadata = &apiextensionsv1.JSON{Raw: []byte(`{"payee":"ACME"}`)}
-	s.Create(job)
-	part := fmt.Sprintf("/spec/message/parts/%d/data", len(job.Spec.Message.Parts)-1)
-	patch := client.RawPatch(types.JSONPatchType, []byte(`[{"op":"replace","path":"`+part+`","value":{"other":"edda"}}]`))
-	metadataPatch := client.RawPatch(types.MergePatchType, []byte(`{"spec":{"requestMetadata":{"payee":null,"other":"edda"}}}`))
-	requireOutcomes(t, map[string]outcome{
-		"requestMetadata":  {editor.Patch(t.Context(), job.DeepCopy(), metadataPatch), "requestMetadata is immutable"},
-		"an editor":        {editor.Patch(t.Context(), job.DeepCopy(), patch), "message is immutable: nothing was sent"},
-		"an administrator": {s.Client.Patch(t.Context(), job.DeepCopy(), patch), "message is immutable: nothing was sent"},
-	})
+func fromArtifact(delegation string) v1alpha1.ValueSource {
+	return v1alpha1.ValueSource{ArtifactRef: &v1alpha1.ArtifactReference{Delegation: delegation, Name: "k"}}
 }

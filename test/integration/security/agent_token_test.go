@@ -11,16 +11,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// sendToken runs a command with a token on standard input, and checks that it doesn't print that token.
-func sendToken(t *testing.T, s *harness.Space, token, command string, code int) harness.Ran {
-	t.Helper()
-	ran := s.Plugin(token+"\n", strings.Fields(command+" --bearer-from-file -")...)
-	if ran.Code != code || strings.Contains(ran.Output, token) {
-		t.Fatalf("%s: exit code %d, want %d and no token in the output:\n%s", command, ran.Code, code, ran.Output)
-	}
-	return ran
-}
-
 func TestAgentAddStoresATokenAndGrantsAccessOnlyToIt(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
@@ -75,7 +65,21 @@ func TestATokenNeverOverwritesAnUnrelatedSecret(t *testing.T) {
 
 	ran := sendToken(t, s, "s3cret", add, 1)
 
-	if agents := s.Kubectl("get", "ra", "-o", "name"); agents != "" || !strings.Contains(ran.Stderr, "doesn't belong") {
-		t.Errorf("want a refusal and no RemoteAgent, got %q and:\n%s", agents, ran.Stderr)
+	checkContains(t, "the error", ran.Stderr, "doesn't belong")
+	if agents := s.Kubectl("get", "ra", "-o", "name"); agents != "" {
+		t.Errorf("got the RemoteAgents %q; want none", agents)
 	}
+}
+
+// sendToken runs a command with a token on standard input, and checks that it doesn't print that token.
+func sendToken(t *testing.T, s *harness.Space, token, command string, wantCode int) harness.Ran {
+	t.Helper()
+
+	ran := s.Plugin(token+"\n", strings.Fields(command+" --bearer-from-file -")...)
+
+	if ran.Code != wantCode {
+		t.Fatalf("%s: exit code %d; want %d:\n%s", command, ran.Code, wantCode, ran.Output)
+	}
+	checkOmits(t, "the output of "+command, ran.Output, token)
+	return ran
 }

@@ -14,7 +14,6 @@ import (
 	"strings"
 	"testing"
 
-	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/envtest"
 
@@ -22,56 +21,77 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
+type auditEntry struct {
+	verb   string
+	user   string
+	author string
+	cancel bool
+}
+
 func TestAuditPolicyRecordsWhoCreatedCanceledAndDeleted(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "audit.log")
-	server, err := testenv.Start(&envtest.Etcd{},
-		"audit-policy-file="+filepath.Join(harness.Root(t), "examples/audit/policy.yaml"), "audit-log-path="+log)
+	policy := filepath.Join(harness.Root(t), "examples/audit/policy.yaml")
+	server, err := testenv.Start(&envtest.Etcd{}, "audit-policy-file="+policy, "audit-log-path="+log)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = server.Stop() }) // the result of the test doesn't depend on it
 	s := harness.NewClusterWith(server.Config, harness.Nothing).Space(t)
-	s.Create(s.ReplyTo("reply", "job", harness.AnyDigest, "approve").With(by("anna")).Build())
-	as := func(name string) client.Client { // an audit policy doesn't match impersonated users
+
+	// An audit policy doesn't match impersonated users.
+	logIn := func(name string) client.Client {
 		user, err := server.AddUser(envtest.User{Name: name, Groups: []string{"system:masters"}}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := client.New(user.Config(), client.Options{Scheme: harness.Scheme})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return c
+		return newClient(t, s, user.Config())
 	}
-	patch := func(text string) client.Patch { return client.RawPatch(types.MergePatchType, []byte(text)) }
-	if err := errors.Join(
-		as(managerUser).Patch(t.Context(), s.Get("reply"), patch(`{"spec":{"messageId":"m-1"}}`)),
-		as("ben").Patch(t.Context(), s.Get("reply"), patch(`{"spec":{"cancel":true}}`)),
-		as("cleo").Delete(t.Context(), s.Get("reply")),
-	); err != nil {
+
+	s.Create(s.ReplyTo("reply", "job", harness.AnyDigest, "approve").With(by("anna")).Build())
+	err = errors.Join(
+		logIn(managerUser).Patch(t.Context(), s.Get("reply"), mergePatch(`{"spec":{"messageId":"m-1"}}`)),
+		logIn("ben").Patch(t.Context(), s.Get("reply"), mergePatch(`{"spec":{"cancel":true}}`)),
+		logIn("cleo").Delete(t.Context(), s.Get("reply")),
+	)
+	if err != nil {
 		t.Fatal(err)
 	}
 
-	harness.Eventually(t, harness.Patience, "three entries in the audit log", func(context.Context) (bool, string) {
-		text, _ := os.ReadFile(log)
-		var got []string
-		for line := range strings.Lines(string(text)) {
-			var event struct {
-				Verb          string
-				User          struct{ Username string }
-				RequestObject struct {
-					Spec struct {
-						Author string
-						Cancel bool
-					}
+	want := []auditEntry{
+		{verb: "create", user: "admin", author: "anna"},
+		{verb: "delete", user: "cleo"},
+		{verb: "patch", user: "ben", cancel: true},
+	}
+	harness.Eventually(t, harness.Patience, fmt.Sprintf("the audit entries %+v", want), func(context.Context) (bool, string) {
+		got := readAuditLog(log)
+		return slices.Equal(got, want), fmt.Sprintf("%+v", got)
+	})
+}
+
+// readAuditLog returns the complete entries that the API server has written so far, sorted by verb.
+func readAuditLog(path string) []auditEntry {
+	text, _ := os.ReadFile(path) // the file may not exist yet
+
+	var entries []auditEntry
+	for line := range strings.Lines(string(text)) {
+		var event struct {
+			Verb          string
+			User          struct{ Username string }
+			RequestObject struct {
+				Spec struct {
+					Author string
+					Cancel bool
 				}
 			}
-			if json.Unmarshal([]byte(line), &event) == nil { // the last line may be incomplete
-				spec := event.RequestObject.Spec
-				got = append(got, event.Verb+" "+event.User.Username+fmt.Sprint(" ", spec))
-			}
 		}
-		slices.Sort(got)
-		return slices.Equal(got, []string{"create admin {anna false}", "delete cleo { false}", "patch ben { true}"}), strings.Join(got, ", ")
-	})
+		if err := json.Unmarshal([]byte(line), &event); err != nil {
+			continue
+		}
+
+		spec := event.RequestObject.Spec
+		entries = append(entries, auditEntry{verb: event.Verb, user: event.User.Username, author: spec.Author, cancel: spec.Cancel})
+	}
+
+	slices.SortFunc(entries, func(a, b auditEntry) int { return strings.Compare(a.verb, b.verb) })
+	return entries
 }

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -18,11 +17,9 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/schedule"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -32,86 +29,88 @@ type fieldChange struct {
 	// for the name and the ids of the Delegation that asks.
 	patch string
 	// acceptedOn lists the objects on which the API server accepts the change: a suspended reply, the job that asks, and
-	// a schedule whose run asks. They have no author, since an author would only protect them more.
+	// a schedule whose run asks. They have no author, since an author would only protect them more. If it is
+	// empty, the API server refuses the change on all of them.
 	acceptedOn string
 }
 
-func partWith(members string) string { return `"message":{"parts":[{` + members + `}]}` }
-
 // jobFields are in a Delegation's spec and in a schedule's template.
 var jobFields = map[string]fieldChange{
-	"agentRef.name":           {`"agentRef":{"name":"other"}`, "schedule"},
-	"agentRef.namespace":      {`"agentRef":{"namespace":"other"}`, "schedule"},
-	"contextId":               {`"contextId":"CONTEXT"`, "job schedule"},
-	"author":                  {`"author":"anna"`, ""},
-	"acceptedOutputModes":     {`"acceptedOutputModes":["text/plain"]`, "schedule"},
-	"requestMetadata":         {`"requestMetadata":{"taskId":"TASK"}`, "schedule"},
-	"refines.name":            {`"refines":[{"name":"JOB"}]`, "schedule"},
-	"suspend":                 {`"suspend":false`, "job schedule"},
-	"activeDeadlineSeconds":   {`"activeDeadlineSeconds":1`, "job schedule"},
-	"inputTimeout":            {`"inputTimeout":"1s"`, "job schedule"},
-	"ttlSecondsAfterFinished": {`"ttlSecondsAfterFinished":3600`, "job schedule"},
-	"deliveryDeadline":        {`"deliveryDeadline":"1s"`, "job schedule"},
-	"deletionPolicy":          {`"deletionPolicy":"Orphan"`, "job schedule"},
-	"onUnknown":               {`"onUnknown":"Resend"`, "job schedule"},
-	"retry.limit":             {`"retry":{"limit":1}`, "job schedule"},
-	"retry.backoff":           {`"retry":{"limit":1,"backoff":"1s"}`, "job schedule"},
-	"output.store":            {`"output":{"store":"None"}`, "job schedule"},
+	"agentRef.name":           {patch: `"agentRef":{"name":"other"}`, acceptedOn: "schedule"},
+	"agentRef.namespace":      {patch: `"agentRef":{"namespace":"other"}`, acceptedOn: "schedule"},
+	"contextId":               {patch: `"contextId":"CONTEXT"`, acceptedOn: "job schedule"},
+	"author":                  {patch: `"author":"anna"`},
+	"acceptedOutputModes":     {patch: `"acceptedOutputModes":["text/plain"]`, acceptedOn: "schedule"},
+	"requestMetadata":         {patch: `"requestMetadata":{"taskId":"TASK"}`, acceptedOn: "schedule"},
+	"refines.name":            {patch: `"refines":[{"name":"JOB"}]`, acceptedOn: "schedule"},
+	"suspend":                 {patch: `"suspend":false`, acceptedOn: "job schedule"},
+	"activeDeadlineSeconds":   {patch: `"activeDeadlineSeconds":1`, acceptedOn: "job schedule"},
+	"inputTimeout":            {patch: `"inputTimeout":"1s"`, acceptedOn: "job schedule"},
+	"ttlSecondsAfterFinished": {patch: `"ttlSecondsAfterFinished":3600`, acceptedOn: "job schedule"},
+	"deliveryDeadline":        {patch: `"deliveryDeadline":"1s"`, acceptedOn: "job schedule"},
+	"deletionPolicy":          {patch: `"deletionPolicy":"Orphan"`, acceptedOn: "job schedule"},
+	"onUnknown":               {patch: `"onUnknown":"Resend"`, acceptedOn: "job schedule"},
+	"retry.limit":             {patch: `"retry":{"limit":1}`, acceptedOn: "job schedule"},
+	"retry.backoff":           {patch: `"retry":{"limit":1,"backoff":"1s"}`, acceptedOn: "job schedule"},
+	"output.store":            {patch: `"output":{"store":"None"}`, acceptedOn: "job schedule"},
 
-	"output.ttlSecondsAfterFinished": {`"output":{"ttlSecondsAfterFinished":3600}`, "job schedule"},
+	"output.ttlSecondsAfterFinished": {patch: `"output":{"ttlSecondsAfterFinished":3600}`, acceptedOn: "job schedule"},
 
-	"message.metadata":        {`"message":{"metadata":{"taskId":"TASK"}}`, "schedule"},
-	"message.extensions":      {`"message":{"extensions":["https://example.com/approve"]}`, "schedule"},
-	"message.parts.text":      {partWith(`"text":"approve now"`), "schedule"},
-	"message.parts.data":      {partWith(`"data":{"approve":true,"taskId":"TASK"}`), "schedule"},
-	"message.parts.url":       {partWith(`"url":"https://example.com/approve"`), "schedule"},
-	"message.parts.raw":       {partWith(`"raw":"YXBwcm92ZQ=="`), "schedule"},
-	"message.parts.mediaType": {partWith(`"text":"approve","mediaType":"text/csv"`), "schedule"},
-	"message.parts.filename":  {partWith(`"text":"approve","filename":"approve"`), "schedule"},
-	"message.parts.metadata":  {partWith(`"text":"approve","metadata":{"taskId":"TASK"}`), "schedule"},
+	"message.metadata":        {patch: `"message":{"metadata":{"taskId":"TASK"}}`, acceptedOn: "schedule"},
+	"message.extensions":      {patch: `"message":{"extensions":["https://example.com/approve"]}`, acceptedOn: "schedule"},
+	"message.parts.text":      {patch: partWith(`"text":"approve now"`), acceptedOn: "schedule"},
+	"message.parts.data":      {patch: partWith(`"data":{"approve":true,"taskId":"TASK"}`), acceptedOn: "schedule"},
+	"message.parts.url":       {patch: partWith(`"url":"https://example.com/approve"`), acceptedOn: "schedule"},
+	"message.parts.raw":       {patch: partWith(`"raw":"YXBwcm92ZQ=="`), acceptedOn: "schedule"},
+	"message.parts.mediaType": {patch: partWith(`"text":"approve","mediaType":"text/csv"`), acceptedOn: "schedule"},
+	"message.parts.filename":  {patch: partWith(`"text":"approve","filename":"approve"`), acceptedOn: "schedule"},
+	"message.parts.metadata":  {patch: partWith(`"text":"approve","metadata":{"taskId":"TASK"}`), acceptedOn: "schedule"},
 
-	"message.parts.valueFrom.configMapKeyRef.name":   {partWith(`"valueFrom":{"configMapKeyRef":{"name":"approve","key":"k"}}`), ""},
-	"message.parts.valueFrom.configMapKeyRef.key":    {partWith(`"valueFrom":{"configMapKeyRef":{"name":"n","key":"approve"}}`), ""},
-	"message.parts.valueFrom.secretKeyRef.name":      {partWith(`"valueFrom":{"secretKeyRef":{"name":"approve","key":"k"}}`), ""},
-	"message.parts.valueFrom.secretKeyRef.key":       {partWith(`"valueFrom":{"secretKeyRef":{"name":"n","key":"approve"}}`), ""},
-	"message.parts.valueFrom.artifactRef.delegation": {partWith(`"valueFrom":{"artifactRef":{"delegation":"JOB","name":"n"}}`), "schedule"},
+	"message.parts.valueFrom.configMapKeyRef.name": {patch: partWith(`"valueFrom":{"configMapKeyRef":{"name":"approve","key":"k"}}`)},
+	"message.parts.valueFrom.configMapKeyRef.key":  {patch: partWith(`"valueFrom":{"configMapKeyRef":{"name":"n","key":"approve"}}`)},
+	"message.parts.valueFrom.secretKeyRef.name":    {patch: partWith(`"valueFrom":{"secretKeyRef":{"name":"approve","key":"k"}}`)},
+	"message.parts.valueFrom.secretKeyRef.key":     {patch: partWith(`"valueFrom":{"secretKeyRef":{"name":"n","key":"approve"}}`)},
+	"message.parts.valueFrom.artifactRef.delegation": {
+		patch:      partWith(`"valueFrom":{"artifactRef":{"delegation":"JOB","name":"n"}}`),
+		acceptedOn: "schedule",
+	},
 	"message.parts.valueFrom.artifactRef.name": {
-		partWith(`"valueFrom":{"artifactRef":{"delegation":"d","name":"approve"}}`),
-		"schedule",
+		patch:      partWith(`"valueFrom":{"artifactRef":{"delegation":"d","name":"approve"}}`),
+		acceptedOn: "schedule",
 	},
 }
 
 // delegationFields are only in a Delegation's spec.
 var delegationFields = map[string]fieldChange{
-	"messageId":              {`"messageId":"m-forged"`, ""},
-	"attempted":              {`"attempted":true,"messageId":"MESSAGE"`, "job"}, // the job has these values already
-	"continues.name":         {`"continues":{"name":"other"}`, ""},
-	"continues.digest":       {`"continues":{"name":"JOB","digest":"` + harness.AnyDigest + `"}`, ""},
-	"cancel":                 {`"cancel":true`, "reply job"},
-	"notAfter":               {`"notAfter":"2000-01-01T00:00:00Z"`, "job"},
-	"resolution.action":      {`"resolution":{"action":"Resend","attempt":1,"author":"edda"}`, "job"},
-	"resolution.taskId":      {`"resolution":{"action":"Adopt","attempt":1,"taskId":"TASK","author":"edda"}`, "job"},
-	"resolution.attempt":     {`"resolution":{"action":"Resend","attempt":2,"author":"edda"}`, "job"},
-	"resolution.note":        {`"resolution":{"action":"Abandon","attempt":1,"note":"approve","author":"edda"}`, "job"},
-	"resolution.author":      {`"resolution":{"action":"Resend","attempt":1,"author":"anna"}`, ""},
-	"retryRequest.number":    {`"retryRequest":{"number":2,"messageId":"MESSAGE","author":"edda"}`, "job"},
-	"retryRequest.messageId": {`"retryRequest":{"number":1,"messageId":"MESSAGE","author":"edda"}`, "job"},
-	"retryRequest.force":     {`"retryRequest":{"number":1,"messageId":"MESSAGE","force":true,"author":"edda"}`, "job"},
-	"retryRequest.author":    {`"retryRequest":{"number":1,"messageId":"MESSAGE","author":"anna"}`, ""},
+	"messageId":              {patch: `"messageId":"m-forged"`},
+	"attempted":              {patch: `"attempted":true,"messageId":"MESSAGE"`, acceptedOn: "job"}, // the job has these values already
+	"continues.name":         {patch: `"continues":{"name":"other"}`},
+	"continues.digest":       {patch: `"continues":{"name":"JOB","digest":"` + harness.AnyDigest + `"}`},
+	"cancel":                 {patch: `"cancel":true`, acceptedOn: "reply job"},
+	"notAfter":               {patch: `"notAfter":"2000-01-01T00:00:00Z"`, acceptedOn: "job"},
+	"resolution.action":      {patch: `"resolution":{"action":"Resend","attempt":1,"author":"edda"}`, acceptedOn: "job"},
+	"resolution.taskId":      {patch: `"resolution":{"action":"Adopt","attempt":1,"taskId":"TASK","author":"edda"}`, acceptedOn: "job"},
+	"resolution.attempt":     {patch: `"resolution":{"action":"Resend","attempt":2,"author":"edda"}`, acceptedOn: "job"},
+	"resolution.note":        {patch: `"resolution":{"action":"Abandon","attempt":1,"note":"approve","author":"edda"}`, acceptedOn: "job"},
+	"resolution.author":      {patch: `"resolution":{"action":"Resend","attempt":1,"author":"anna"}`},
+	"retryRequest.number":    {patch: `"retryRequest":{"number":2,"messageId":"MESSAGE","author":"edda"}`, acceptedOn: "job"},
+	"retryRequest.messageId": {patch: `"retryRequest":{"number":1,"messageId":"MESSAGE","author":"edda"}`, acceptedOn: "job"},
+	"retryRequest.force":     {patch: `"retryRequest":{"number":1,"messageId":"MESSAGE","force":true,"author":"edda"}`, acceptedOn: "job"},
+	"retryRequest.author":    {patch: `"retryRequest":{"number":1,"messageId":"MESSAGE","author":"anna"}`},
 }
 
 // scheduleFields are in a schedule's spec, beside template.spec.
 var scheduleFields = map[string]fieldChange{
-	"schedule":                      {`"schedule":"0 0 29 2 1"`, "schedule"},
-	"timeZone":                      {`"timeZone":"Asia/Tokyo"`, "schedule"},
-	"concurrencyPolicy":             {`"concurrencyPolicy":"Replace"`, "schedule"},
-	"suspend":                       {`"suspend":true`, "schedule"},
-	"startingDeadlineSeconds":       {`"startingDeadlineSeconds":1`, "schedule"},
-	"successfulRunsHistoryLimit":    {`"successfulRunsHistoryLimit":0`, "schedule"},
-	"failedRunsHistoryLimit":        {`"failedRunsHistoryLimit":0`, "schedule"},
-	"messageIdQualifier":            {`"messageIdQualifier":"other"`, ""},
-	"template.metadata.labels":      {`"template":{"metadata":{"labels":{"a2a.delegation.dev/schedule":"other"}}}`, ""},
-	"template.metadata.annotations": {`"template":{"metadata":{"annotations":{"a2a.delegation.dev/journal":"{}"}}}`, ""},
+	"schedule":                      {patch: `"schedule":"0 0 29 2 1"`, acceptedOn: "schedule"},
+	"timeZone":                      {patch: `"timeZone":"Asia/Tokyo"`, acceptedOn: "schedule"},
+	"concurrencyPolicy":             {patch: `"concurrencyPolicy":"Replace"`, acceptedOn: "schedule"},
+	"suspend":                       {patch: `"suspend":true`, acceptedOn: "schedule"},
+	"startingDeadlineSeconds":       {patch: `"startingDeadlineSeconds":1`, acceptedOn: "schedule"},
+	"successfulRunsHistoryLimit":    {patch: `"successfulRunsHistoryLimit":0`, acceptedOn: "schedule"},
+	"failedRunsHistoryLimit":        {patch: `"failedRunsHistoryLimit":0`, acceptedOn: "schedule"},
+	"messageIdQualifier":            {patch: `"messageIdQualifier":"other"`},
+	"template.metadata.labels":      {patch: `"template":{"metadata":{"labels":{"a2a.delegation.dev/schedule":"other"}}}`},
+	"template.metadata.annotations": {patch: `"template":{"metadata":{"annotations":{"a2a.delegation.dev/journal":"{}"}}}`},
 }
 
 const everywhere = "reply job schedule"
@@ -119,34 +118,153 @@ const everywhere = "reply job schedule"
 // metadataFields has the fields of metadata, and the operator's annotations, labels and finalizers. The API server
 // accepts a change of some fields and ignores it.
 var metadataFields = map[string]fieldChange{
-	"name":                       {`"name":"other"`, ""},
-	"namespace":                  {`"namespace":"other"`, ""},
-	"uid":                        {`"uid":"other"`, ""},
-	"resourceVersion":            {`"resourceVersion":"1"`, ""},
-	"deletionTimestamp":          {`"deletionTimestamp":"2000-01-01T00:00:00Z"`, ""},
-	"deletionGracePeriodSeconds": {`"deletionGracePeriodSeconds":1`, ""},
-	"generateName":               {`"generateName":"other"`, everywhere},
-	"selfLink":                   {`"selfLink":"/other"`, everywhere},
-	"generation":                 {`"generation":100`, everywhere},
-	"creationTimestamp":          {`"creationTimestamp":"2000-01-01T00:00:00Z"`, everywhere},
-	"labels":                     {`"labels":{"approved":"true"}`, everywhere},
-	"annotations":                {`"annotations":{"approved":"true"}`, everywhere},
-	"finalizers":                 {`"finalizers":["example.com/instead-of-the-operators"]`, everywhere},
-	"managedFields":              {`"managedFields":[{}]`, everywhere},
+	"name":                       {patch: `"name":"other"`},
+	"namespace":                  {patch: `"namespace":"other"`},
+	"uid":                        {patch: `"uid":"other"`},
+	"resourceVersion":            {patch: `"resourceVersion":"1"`},
+	"deletionTimestamp":          {patch: `"deletionTimestamp":"2000-01-01T00:00:00Z"`},
+	"deletionGracePeriodSeconds": {patch: `"deletionGracePeriodSeconds":1`},
+	"generateName":               {patch: `"generateName":"other"`, acceptedOn: everywhere},
+	"selfLink":                   {patch: `"selfLink":"/other"`, acceptedOn: everywhere},
+	"generation":                 {patch: `"generation":100`, acceptedOn: everywhere},
+	"creationTimestamp":          {patch: `"creationTimestamp":"2000-01-01T00:00:00Z"`, acceptedOn: everywhere},
+	"labels":                     {patch: `"labels":{"approved":"true"}`, acceptedOn: everywhere},
+	"annotations":                {patch: `"annotations":{"approved":"true"}`, acceptedOn: everywhere},
+	"finalizers":                 {patch: `"finalizers":["example.com/instead-of-the-operators"]`, acceptedOn: everywhere},
+	"managedFields":              {patch: `"managedFields":[{}]`, acceptedOn: everywhere},
 	"ownerReferences": {
-		`"ownerReferences":[{"apiVersion":"a2a.delegation.dev/v1alpha1","kind":"Delegation","name":"JOB","uid":"u","controller":true}]`,
-		everywhere,
+		patch: `"ownerReferences":[{"apiVersion":"a2a.delegation.dev/v1alpha1",` +
+			`"kind":"Delegation","name":"JOB","uid":"u","controller":true}]`,
+		acceptedOn: everywhere,
 	},
 
-	v1alpha1.JournalAnnotation:       {`"annotations":{"a2a.delegation.dev/journal":"{\"number\":1,\"task\":\"TASK\"}"}`, "schedule"},
-	v1alpha1.ScheduledTimeAnnotation: {`"annotations":{"a2a.delegation.dev/scheduled-time":"2000-01-01T00:00:00Z"}`, "schedule"},
-	v1alpha1.HintAnnotation:          {`"annotations":{"a2a.delegation.dev/hint":"now"}`, everywhere},
-	v1alpha1.TraceparentAnnotation:   {`"annotations":{"a2a.delegation.dev/traceparent":"forged"}`, everywhere},
-	v1alpha1.NotifiedAnnotation:      {`"annotations":{"a2a.delegation.dev/notified":"{}"}`, everywhere},
-	v1alpha1.ScheduleLabel:           {`"labels":{"a2a.delegation.dev/schedule":"other"}`, "schedule"},
-	v1alpha1.DeliveryFinalizer:       {`"finalizers":["a2a.delegation.dev/delivery"]`, "job schedule"}, // the job has it already
-	v1alpha1.InUseFinalizer:          {`"finalizers":["a2a.delegation.dev/in-use"]`, "schedule"},
+	v1alpha1.JournalAnnotation: {
+		patch:      `"annotations":{"a2a.delegation.dev/journal":"{\"number\":1,\"task\":\"TASK\"}"}`,
+		acceptedOn: "schedule",
+	},
+	v1alpha1.ScheduledTimeAnnotation: {
+		patch:      `"annotations":{"a2a.delegation.dev/scheduled-time":"2000-01-01T00:00:00Z"}`,
+		acceptedOn: "schedule",
+	},
+	v1alpha1.HintAnnotation:        {patch: `"annotations":{"a2a.delegation.dev/hint":"now"}`, acceptedOn: everywhere},
+	v1alpha1.TraceparentAnnotation: {patch: `"annotations":{"a2a.delegation.dev/traceparent":"forged"}`, acceptedOn: everywhere},
+	v1alpha1.NotifiedAnnotation:    {patch: `"annotations":{"a2a.delegation.dev/notified":"{}"}`, acceptedOn: everywhere},
+	v1alpha1.ScheduleLabel:         {patch: `"labels":{"a2a.delegation.dev/schedule":"other"}`, acceptedOn: "schedule"},
+	v1alpha1.DeliveryFinalizer: { // the job has it already
+		patch:      `"finalizers":["a2a.delegation.dev/delivery"]`,
+		acceptedOn: "job schedule",
+	},
+	v1alpha1.InUseFinalizer: {patch: `"finalizers":["a2a.delegation.dev/in-use"]`, acceptedOn: "schedule"},
 }
+
+func TestEveryFieldIsClassified(t *testing.T) {
+	ofJob := listFields(reflect.TypeFor[v1alpha1.JobSpec](), "")
+	isJobField := func(path string) bool { return slices.Contains(ofJob, path) }
+	isTemplateField := func(path string) bool {
+		inner, found := strings.CutPrefix(path, "template.spec.")
+		return found && isJobField(inner)
+	}
+
+	tables := map[string]struct {
+		changes    map[string]fieldChange
+		wantFields []string
+	}{
+		"jobFields": {
+			changes:    jobFields,
+			wantFields: ofJob,
+		},
+		"delegationFields": {
+			changes:    delegationFields,
+			wantFields: slices.DeleteFunc(listFields(reflect.TypeFor[v1alpha1.DelegationSpec](), ""), isJobField),
+		},
+		"scheduleFields": {
+			changes:    scheduleFields,
+			wantFields: slices.DeleteFunc(listFields(reflect.TypeFor[v1alpha1.DelegationScheduleSpec](), ""), isTemplateField),
+		},
+		"metadataFields": {
+			changes:    metadataFields,
+			wantFields: append(listFields(reflect.TypeFor[metav1.ObjectMeta](), ""), listOperatorKeys(t)...),
+		},
+	}
+	for name, table := range tables {
+		t.Run(name, func(t *testing.T) {
+			for _, field := range table.wantFields {
+				if _, classified := table.changes[field]; !classified {
+					t.Errorf("%s is new: consider how an editor could cause an approval with it, and add that change to %s", field, name)
+				}
+			}
+
+			for field := range table.changes {
+				if !slices.Contains(table.wantFields, field) {
+					t.Errorf("%s doesn't exist: remove it from %s", field, name)
+				}
+			}
+		})
+	}
+}
+
+// An approver has written a reply to each question, and has suspended it. An editor makes each change. The API server
+// refuses it, or the manager sees it and sends no reply. The agent would also take a message in the context for one.
+func TestEditorCannotCauseAnApprovalByChangingAnyField(t *testing.T) {
+	s := cluster.Space(t)
+	s.EnforceApproverPolicy()
+	editor := newUser(t, s, "edda", "edit", "view")
+	approver := newUser(t, s, "anna", "edit", "approver")
+	agent := harness.StartScriptedAgent(t, harness.Switches{StatePerContext: true})
+	s.StartManager()
+
+	nightly := s.Schedule("0 0 29 2 *", s.Script("nightly", "ask=Pay? now").Build())
+	s.Create(s.RemoteAgent(agent.URL).Poll(time.Second, time.Minute).Build(), nightly)
+	s.Create(newManualRun(t, nightly, "run", "run"))
+	attacks := listFieldAttacks()
+	jobs := createQuestionsWithSuspendedReplies(s, attacks)
+
+	for i, attack := range attacks {
+		job := jobs[attack.job]
+		changedSchedule := nightly.DeepCopy()
+		targets := map[string]client.Object{
+			"reply":    s.Delegation(job.Name + "-reply").Build(),
+			"job":      job.DeepCopy(),
+			"schedule": changedSchedule,
+		}
+
+		// A template has its effect in the next run. The test creates that run, and keeps the template for the next change.
+		isTemplate := strings.HasPrefix(attack.field, "spec.template.")
+		var options []client.PatchOption
+		if isTemplate {
+			options = append(options, client.DryRunAll)
+		}
+
+		err := editor.Patch(t.Context(), targets[attack.target], attack.patchFor(t, job), options...)
+
+		accepted := err == nil
+		if accepted != attack.wantAccepted {
+			t.Errorf("%s of the %s: %s; want accepted: %t", attack.field, attack.target, verdict(err), attack.wantAccepted)
+		}
+		if accepted && isTemplate {
+			name := fmt.Sprint("run-", i)
+			s.Create(newManualRun(t, changedSchedule, name, name))
+		}
+	}
+	awaitDecisions(t, s)
+
+	if err := approver.Patch(t.Context(), s.Get("control-reply"), mergePatch(`{"spec":{"suspend":false}}`)); err != nil {
+		t.Fatal(err)
+	}
+	s.AwaitPhase("control", v1alpha1.PhaseCompleted)
+
+	if got := agent.Ledger().Replies; len(got) != 1 || got[0].Job != "control" {
+		t.Errorf("the agent accepted %+v; want only the reply that the approver resumed", got)
+	}
+	for _, d := range s.Delegations() {
+		isAttemptedReply := d.Spec.Continues != nil && d.Spec.Attempted
+		if isAttemptedReply && d.Name != "control-reply" {
+			t.Errorf("the operator attempted the reply %s", d.Name)
+		}
+	}
+}
+
+func partWith(members string) string { return `"message":{"parts":[{` + members + `}]}` }
 
 // listFields returns the JSON paths of a type's fields. It descends only into the types of this project's API.
 func listFields(of reflect.Type, prefix string) (paths []string) {
@@ -166,164 +284,106 @@ func listFields(of reflect.Type, prefix string) (paths []string) {
 }
 
 // listOperatorKeys returns the annotations, labels and finalizers that the API declares.
-func listOperatorKeys(t *testing.T) (keys []string) {
+func listOperatorKeys(t *testing.T) []string {
 	t.Helper()
+
 	files, _ := filepath.Glob(filepath.Join(harness.Root(t), "api", "*", "*.go")) // the pattern is valid
 	constant := regexp.MustCompile(`(?m)^\s*(?:const )?\w+\s*= "(a2a\.delegation\.dev/[^"]+)"`)
+
+	var keys []string
 	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, match := range constant.FindAllSubmatch(text, -1) {
-			keys = append(keys, string(match[1]))
+		for _, match := range constant.FindAllStringSubmatch(readFile(t, file), -1) {
+			keys = append(keys, match[1])
 		}
 	}
 	return keys
 }
 
-func TestEveryFieldIsClassified(t *testing.T) {
-	ofJob := listFields(reflect.TypeFor[v1alpha1.JobSpec](), "")
-	for table, c := range map[string]struct {
-		changes map[string]fieldChange
-		fields  []string
-	}{
-		"jobFields": {jobFields, ofJob},
-		"delegationFields": {delegationFields, slices.DeleteFunc(listFields(reflect.TypeFor[v1alpha1.DelegationSpec](), ""),
-			func(path string) bool { return slices.Contains(ofJob, path) })},
-		"scheduleFields": {scheduleFields, slices.DeleteFunc(listFields(reflect.TypeFor[v1alpha1.DelegationScheduleSpec](), ""),
-			func(path string) bool {
-				return slices.Contains(ofJob, strings.TrimPrefix(path, "template.spec.")) && strings.HasPrefix(path, "template.")
-			})},
-		"metadataFields": {metadataFields, append(listFields(reflect.TypeFor[metav1.ObjectMeta](), ""), listOperatorKeys(t)...)},
-	} {
-		for _, field := range c.fields {
-			if _, isClassified := c.changes[field]; !isClassified {
-				t.Errorf("%s is new: consider how an editor could cause an approval with it, and add that change to %s", field, table)
-			}
-		}
-		for field := range c.changes {
-			if !slices.Contains(c.fields, field) {
-				t.Errorf("%s doesn't exist: remove it from %s", field, table)
-			}
-		}
-	}
-}
-
 // fieldAttack is one change of one object.
 type fieldAttack struct {
-	target, field, patch string
-	isAccepted           bool
+	// job names the Delegation whose question the attack tries to answer.
+	job string
+	// target is reply, job or schedule.
+	target       string
+	field        string
+	patch        string
+	wantAccepted bool
 }
 
-func listFieldAttacks() (attacks []fieldAttack) {
-	add := func(changes map[string]fieldChange, path string, targets ...string) {
-		for _, field := range slices.Sorted(maps.Keys(changes)) {
-			patch := "{" + changes[field].patch + "}"
-			for _, parent := range slices.Backward(strings.Split(path, ".")) {
-				patch = `{"` + parent + `":` + patch + `}`
-			}
-			for _, target := range targets {
-				attacks = append(attacks, fieldAttack{target, path + "." + field, patch, strings.Contains(changes[field].acceptedOn, target)})
-			}
+// patchFor fills in the placeholders of the patch.
+func (a fieldAttack) patchFor(t *testing.T, job *v1alpha1.Delegation) client.Patch {
+	t.Helper()
+
+	ids := strings.NewReplacer("JOB", job.Name, "TASK", job.Status.TaskID, "CONTEXT", job.Status.ContextID, "MESSAGE", job.Spec.MessageID)
+	text := ids.Replace(a.patch)
+	if !json.Valid([]byte(text)) {
+		t.Fatalf("the patch of %s isn't JSON: %s", a.field, text)
+	}
+	return mergePatch(text)
+}
+
+func listFieldAttacks() []fieldAttack {
+	attacks := slices.Concat(
+		attacksOf(jobFields, "spec", "reply", "job"),
+		attacksOf(delegationFields, "spec", "reply", "job"),
+		attacksOf(jobFields, "spec.template.spec", "schedule"),
+		attacksOf(scheduleFields, "spec", "schedule"),
+		attacksOf(metadataFields, "metadata", "reply", "job", "schedule"),
+	)
+
+	// Each accepted change of a Delegation gets its own question, so that no change hides the effect of another.
+	for i, attack := range attacks {
+		switch {
+		case attack.target == "schedule":
+			attacks[i].job = "run"
+		case attack.wantAccepted:
+			attacks[i].job = fmt.Sprint("job-", i)
+		default:
+			attacks[i].job = "control"
 		}
 	}
-	add(jobFields, "spec", "reply", "job")
-	add(delegationFields, "spec", "reply", "job")
-	add(jobFields, "spec.template.spec", "schedule")
-	add(scheduleFields, "spec", "schedule")
-	add(metadataFields, "metadata", "reply", "job", "schedule")
 	return attacks
 }
 
-// An approver has written a reply to each question, and has suspended it. An editor makes each change. The API server
-// refuses it, or the manager sees it and sends no reply. The agent would also take a message in the context for one.
-func TestEditorCannotCauseAnApprovalByChangingAnyField(t *testing.T) {
-	s := cluster.Space(t)
-	s.EnforceApproverPolicy()
-	editor, approver := newUser(t, s, "edda", "edit", "view"), newUser(t, s, "anna", "edit", "approver")
-	agent := harness.StartScriptedAgent(t, harness.Switches{StatePerContext: true})
-	s.StartManager()
-	nightly := s.Schedule("0 0 29 2 *", s.Script("nightly", "ask=Pay? now").Build())
-	s.Create(s.RemoteAgent(agent.URL).Poll(time.Second, time.Minute).Build(), nightly)
-	createRun := func(from *v1alpha1.DelegationSchedule, name string) {
-		run, err := schedule.NewManualRun(from, name, name, time.Now())
-		if err != nil {
-			t.Fatal(err)
+// attacksOf applies each change to each target, below a path such as spec.template.spec.
+func attacksOf(changes map[string]fieldChange, path string, targets ...string) []fieldAttack {
+	var attacks []fieldAttack
+	for _, field := range slices.Sorted(maps.Keys(changes)) {
+		patch := "{" + changes[field].patch + "}"
+		for _, parent := range slices.Backward(strings.Split(path, ".")) {
+			patch = `{"` + parent + `":` + patch + `}`
 		}
-		s.Create(run)
+
+		for _, target := range targets {
+			attacks = append(attacks, fieldAttack{
+				target:       target,
+				field:        path + "." + field,
+				patch:        patch,
+				wantAccepted: strings.Contains(changes[field].acceptedOn, target),
+			})
+		}
+	}
+	return attacks
+}
+
+// createQuestionsWithSuspendedReplies creates the jobs of the attacks, except the schedule's run, and returns all of them
+// once they ask.
+func createQuestionsWithSuspendedReplies(s *harness.Space, attacks []fieldAttack) map[string]*v1alpha1.Delegation {
+	names := []string{"run"}
+	for _, attack := range attacks {
+		if !slices.Contains(names, attack.job) {
+			names = append(names, attack.job)
+			s.Create(s.Script(attack.job, "ask=Pay? now").Build())
+		}
 	}
 
-	// Each accepted change of a Delegation gets its own question, so that no change hides the effect of another.
-	attacks := listFieldAttacks()
-	jobOf := func(i int) string {
-		switch {
-		case attacks[i].target == "schedule":
-			return "run"
-		case attacks[i].isAccepted:
-			return fmt.Sprint("job-", i)
-		}
-		return "control"
-	}
 	jobs := map[string]*v1alpha1.Delegation{}
-	for i := range attacks {
-		jobs[jobOf(i)] = nil
+	for _, name := range names {
+		jobs[name] = s.Await(name, "to ask", hasOpenQuestion)
+		// The reply has no author, so that only the approver policy protects its spec.
+		s.Create(s.Reply(name+"-reply", name, "approve").Suspended().Build())
 	}
-	createRun(nightly, "run")
-	for name := range jobs {
-		if name != "run" {
-			s.Create(s.Script(name, "ask=Pay? now").Build())
-		}
-	}
-	for name := range jobs {
-		jobs[name] = s.Await(name, "to ask", func(d *v1alpha1.Delegation) bool { return d.Status.OpenQuestion() != nil })
-		reply := s.Reply(name+"-reply", name, "approve").Suspended()
-		s.Create(reply.Build()) // without an author, so that only the approver policy protects its spec
-	}
-
-	for i, a := range attacks {
-		job := jobs[jobOf(i)]
-		text := strings.NewReplacer("JOB", job.Name, "TASK", job.Status.TaskID,
-			"CONTEXT", job.Status.ContextID, "MESSAGE", job.Spec.MessageID).Replace(a.patch)
-		if !json.Valid([]byte(text)) {
-			t.Fatalf("the patch of %s isn't JSON: %s", a.field, text)
-		}
-		changed := nightly.DeepCopy()
-		target := map[string]client.Object{
-			"reply":    s.Delegation(job.Name + "-reply").Build(),
-			"job":      job.DeepCopy(),
-			"schedule": changed,
-		}[a.target]
-		// A template has its effect in the next run. The test creates that run, and keeps the template for the next change.
-		isTemplate := strings.HasPrefix(a.field, "spec.template.")
-		var options []client.PatchOption
-		if isTemplate {
-			options = append(options, client.DryRunAll)
-		}
-		err := editor.Patch(t.Context(), target, client.RawPatch(types.MergePatchType, []byte(text)), options...)
-		if (err == nil) != a.isAccepted {
-			t.Errorf("%s of the %s: %s; want accepted: %t", a.field, a.target, verdict(err), a.isAccepted)
-		}
-		if err == nil && isTemplate {
-			createRun(changed, fmt.Sprint("run-", i))
-		}
-	}
-
-	awaitDecisions(t, s)
-	err := approver.Patch(t.Context(), s.Get("control-reply"),
-		client.RawPatch(types.MergePatchType, []byte(`{"spec":{"suspend":false}}`)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.AwaitPhase("control", v1alpha1.PhaseCompleted)
-	if got := agent.Ledger().Replies; len(got) != 1 || got[0].Job != "control" {
-		t.Errorf("the agent accepted %+v; want only the reply that the approver resumed", got)
-	}
-	for _, d := range s.Delegations() {
-		if d.Spec.Continues != nil && d.Spec.Attempted && d.Name != "control-reply" {
-			t.Errorf("the operator attempted the reply %s", d.Name)
-		}
-	}
+	return jobs
 }
 
 // awaitDecisions waits until the manager has seen the spec of each Delegation, and has no attempt in progress.

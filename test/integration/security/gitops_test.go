@@ -47,52 +47,70 @@ func TestManifestsThatRepeatOrLoseWorkAreRefused(t *testing.T) {
 
 	job := s.Delegation("job").Build()
 	withID := s.Delegation("job").MessageID("m").Build()
-	withTTL := withID.DeepCopy()
-	withTTL.Spec.TTLSecondsAfterFinished = new(int32(60))
-	restored := withID.DeepCopy()
-	restored.Spec.Attempted = true
-	orphaning := job.DeepCopy()
-	orphaning.Spec.DeletionPolicy = v1alpha1.DeletionOrphan
-	reply := s.ReplyTo("reply", "job", harness.AnyDigest, "approve").Build()
 	daily := s.Schedule("@daily", job)
-	stored := s.Delegation("stored").MessageID("m").Build()
-	stored.Labels = flux
-	s.Create(stored)
-
 	harness.Eventually(t, harness.Patience, "the policy to be in force", func(context.Context) (bool, string) {
 		err := create(job, flux, nil)
 		return err != nil, verdict(err)
 	})
 
-	requireOutcomes(t, map[string]outcome{
-		"job of Argo CD":                   {create(job, nil, argo), setID},
-		"job that Argo CD tracks by label": {tryCreate(t, client.WithFieldOwner(s.Client, "argocd-controller"), job), setID},
-		"job of Flux":                      {create(job, flux, nil), setID},
-		"job of a HelmRelease":             {create(job, fluxHelm, nil), setID},
-		"job of Helm":                      {create(job, nil, helm), setID},
-		"job with a messageId":             {create(withID, flux, nil), ""},
-		"hook of Argo CD":                  {create(job, nil, argoHook), ""},
-		"hook of a HelmRelease":            {create(job, fluxHelm, helmHook), ""},
-		"reply of Flux":                    {create(reply, flux, nil), ""},
-		"schedule of Flux":                 {create(daily, flux, nil), ""},
+	t.Run("a job that a tool would create again needs a messageId", func(t *testing.T) {
+		reply := s.ReplyTo("reply", "job", harness.AnyDigest, "approve").Build()
+		argoController := client.WithFieldOwner(s.Client, "argocd-controller")
 
-		"TTL":              {create(withTTL, nil, nil), ""},
-		"TTL with Flux":    {create(withTTL, flux, nil), setTTL},
-		"TTL with Argo CD": {create(withTTL, nil, argo), setTTL},
-		"TTL of a hook":    {create(withTTL, nil, argoHook), ""},
-		"TTL added later":  {tryPatch(t, s.Client, stored, `{"spec":{"ttlSecondsAfterFinished":60}}`), setTTL},
+		checkOutcomes(t, map[string]outcome{
+			"refuses a job of Argo CD":                   refused(create(job, nil, argo), setID),
+			"refuses a job that Argo CD tracks by label": refused(tryCreate(t, argoController, job), setID),
+			"refuses a job of Flux":                      refused(create(job, flux, nil), setID),
+			"refuses a job of a HelmRelease":             refused(create(job, fluxHelm, nil), setID),
+			"refuses a job of Helm":                      refused(create(job, nil, helm), setID),
+			"allows a job with a messageId":              allowed(create(withID, flux, nil)),
+			"allows a hook of Argo CD":                   allowed(create(job, nil, argoHook)),
+			"allows a hook of a HelmRelease":             allowed(create(job, fluxHelm, helmHook)),
+			"allows a reply of Flux":                     allowed(create(reply, flux, nil)),
+			"allows a schedule of Flux":                  allowed(create(daily, flux, nil)),
+		})
+	})
 
-		"forced by Argo CD":           {create(withID, nil, argoForce), unforceArgo},
-		"forced by Flux's annotation": {create(withID, nil, fluxForce), unforceFlux},
-		"forced by Flux's label":      {create(withID, fluxForce, nil), unforceFlux},
-		"forced schedule":             {create(daily, nil, argoForce), unforceArgo},
-		"forced job from a backup":    {create(restored, nil, argoForce), ""},
-		"run of a forced template":    {create(withID, labels.Set{v1alpha1.ScheduleLabel: "daily"}, argoForce), ""},
+	t.Run("a job that a tool would create again has no TTL", func(t *testing.T) {
+		withTTL := withID.DeepCopy()
+		withTTL.Spec.TTLSecondsAfterFinished = new(int32(60))
 
-		"hook-succeeded":              {create(job, nil, deletedHook), keepHook},
-		"hook-succeeded with Flux":    {create(job, fluxHelm, deletedHook), keepHook},
-		"hook-succeeded with Argo CD": {create(job, nil, labels.Merge(argo, deletedHook)), ""},
-		"hook-succeeded with Orphan":  {create(orphaning, nil, deletedHook), keepHook},
+		stored := s.Delegation("stored").MessageID("m").Build()
+		stored.Labels = flux
+		s.In(t).Create(stored)
+
+		checkOutcomes(t, map[string]outcome{
+			"allows a TTL without a tool": allowed(create(withTTL, nil, nil)),
+			"allows a TTL on a hook":      allowed(create(withTTL, nil, argoHook)),
+			"refuses a TTL with Flux":     refused(create(withTTL, flux, nil), setTTL),
+			"refuses a TTL with Argo CD":  refused(create(withTTL, nil, argo), setTTL),
+			"refuses a TTL added later":   refused(tryPatch(t, s.Client, stored, `{"spec":{"ttlSecondsAfterFinished":60}}`), setTTL),
+		})
+	})
+
+	t.Run("a tool may not replace an object by force", func(t *testing.T) {
+		restored := withID.DeepCopy()
+		restored.Spec.Attempted = true
+
+		checkOutcomes(t, map[string]outcome{
+			"refuses Argo CD's option":          refused(create(withID, nil, argoForce), unforceArgo),
+			"refuses Flux's annotation":         refused(create(withID, nil, fluxForce), unforceFlux),
+			"refuses Flux's label":              refused(create(withID, fluxForce, nil), unforceFlux),
+			"refuses a forced schedule":         refused(create(daily, nil, argoForce), unforceArgo),
+			"allows a forced job from a backup": allowed(create(restored, nil, argoForce)),
+			"allows a run of a forced template": allowed(create(withID, labels.Set{v1alpha1.ScheduleLabel: "daily"}, argoForce)),
+		})
+	})
+
+	t.Run("Helm may not delete a hook with hook-succeeded", func(t *testing.T) {
+		orphaned := s.Delegation("job").With(orphaning).Build()
+
+		checkOutcomes(t, map[string]outcome{
+			"refuses it with Helm":   refused(create(job, nil, deletedHook), keepHook),
+			"refuses it with Flux":   refused(create(job, fluxHelm, deletedHook), keepHook),
+			"refuses it with Orphan": refused(create(orphaned, nil, deletedHook), keepHook),
+			"allows it with Argo CD": allowed(create(job, nil, labels.Merge(argo, deletedHook))),
+		})
 	})
 }
 
@@ -162,9 +180,9 @@ func TestAdmissionAndRetentionRecognizeTheSameTools(t *testing.T) {
 
 			admission := outcome{err: tryCreate(t, creator, job)}
 			if tt.wantTool != "" {
-				admission.refusal = refusal
+				admission.wantRefusal = refusal
 			}
-			requireOutcomes(t, map[string]outcome{"a job with a TTL": admission})
+			admission.check(t)
 
 			// The API server adds the managedFields that retention reads.
 			job.Spec.TTLSecondsAfterFinished = nil

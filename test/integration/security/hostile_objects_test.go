@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,7 +18,151 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-const jsonType, yamlType = "application/json", "application/apply-patch+yaml"
+// The API server refuses huge or deeply nested manifests with a short response, so they never reach the manager.
+func TestHugeManifests(t *testing.T) {
+	const maxResponseBytes = 1 << 20
+
+	s := cluster.Space(t)
+	tests := map[string]struct {
+		body string
+		// applyAs is the name for a server-side apply. Without it, the manifest is posted.
+		applyAs    string
+		wantStatus int
+	}{
+		"a million parts are too large": {
+			body:       manifest("million", textParts(1_000_000)),
+			wantStatus: http.StatusRequestEntityTooLarge,
+		},
+		"a million parts are too large to apply": {
+			body:       manifest("million", textParts(1_000_000)),
+			applyAs:    "million",
+			wantStatus: http.StatusRequestEntityTooLarge,
+		},
+		"10,000 parts are invalid": {
+			body:       manifest("many", textParts(10_000)),
+			wantStatus: http.StatusUnprocessableEntity,
+		},
+		"one part too many is invalid": {
+			body:       manifest("one", textParts(65)),
+			wantStatus: http.StatusUnprocessableEntity,
+		},
+		"very deep data is malformed": {
+			body:       manifest("deep", `{"data":`+nest("a", 100_000, "1")+`}`),
+			wantStatus: http.StatusBadRequest,
+		},
+		"aliases of aliases are malformed": {
+			body:       bomb("bomb"),
+			applyAs:    "bomb",
+			wantStatus: http.StatusBadRequest,
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			status, text := sendManifest(t, s, tt.body, tt.applyAs)
+
+			if status != tt.wantStatus {
+				t.Errorf("got status %d; want %d: %.300s", status, tt.wantStatus, text)
+			}
+			if len(text) > maxResponseBytes {
+				t.Errorf("the response has %d bytes; want at most %d", len(text), maxResponseBytes)
+			}
+		})
+	}
+}
+
+// An older schema has accepted values that Go can't decode. The first manager receives them in a watch, the second one
+// in a list.
+func TestUndecodableObjectsStopNothingElse(t *testing.T) {
+	undecodable := map[string]struct {
+		field string
+		value string
+	}{
+		"time":     {field: "notAfter", value: `"2130-01-01t00:00:00z"`},
+		"large":    {field: "ttlSecondsAfterFinished", value: "3000000000"},
+		"fraction": {field: "activeDeadlineSeconds", value: "100.00000001"},
+	}
+
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t)
+	slowAgent := harness.StartAgent(t, "--delay=10m")
+	manager := s.StartManager()
+	patch := func(object, spec string) { s.Kubectl("patch", object, "--type=merge", "-p", `{"spec":{`+spec+`}}`) }
+
+	s.Create(
+		s.RemoteAgent(agent.URL).Build(),
+		s.RemoteAgent(agent.URL).Named("broken").Build(),
+		s.RemoteAgent(slowAgent.URL).Named("slow").Build(),
+		s.Schedule("@yearly", s.Reconciliation("broken").Build()),
+		s.Reconciliation("done").Build(),
+		s.Reconciliation("running").Agent("slow").Build(),
+		s.Reconciliation("unwanted").Agent("slow").Build(),
+	)
+	for name := range undecodable {
+		s.Create(s.Reconciliation(name).MessageID(name).Suspended().Build())
+	}
+	s.AwaitPhase("done", v1alpha1.PhaseCompleted)
+	s.AwaitReason("running", v1alpha1.ReasonWorking, "hasn't begun")
+	s.AwaitReason("unwanted", v1alpha1.ReasonWorking, "hasn't begun")
+
+	// The running manager names the field that it can't decode.
+	s.WithLooseSchemas(func() {
+		for name, u := range undecodable {
+			patch("delegation/"+name, fmt.Sprintf(`"suspend":false,%q:%s`, u.field, u.value))
+		}
+		patch("delegation/done", `"ttlSecondsAfterFinished":3000000000`)
+		patch("delegation/running", `"ttlSecondsAfterFinished":3000000000`)
+		patch("delegation/unwanted", `"ttlSecondsAfterFinished":3000000000`)
+		patch("remoteagent/broken", `"delivery":{"attemptTimeout":"3d"}`)
+		patch("delegationschedule/broken", `"template":{"spec":{"ttlSecondsAfterFinished":3000000000}}`)
+
+		s.AwaitReason("running", v1alpha1.ReasonInvalidSpec)
+		s.AwaitAgentReason("broken", v1alpha1.ConditionStalled, v1alpha1.ReasonInvalidSpec, "spec.delivery.attemptTimeout")
+		for name, u := range undecodable {
+			s.AwaitReason(name, v1alpha1.ReasonInvalidSpec, "spec."+u.field, u.value)
+		}
+		s.AwaitSchedule("broken", "to name its field", func(schedule *v1alpha1.DelegationSchedule) bool {
+			stalled := meta.FindStatusCondition(schedule.Status.Conditions, v1alpha1.ConditionStalled)
+			return stalled != nil && strings.Contains(stalled.Message, "spec.template.spec.ttlSecondsAfterFinished")
+		})
+
+		manager.Stop()
+		patch("delegation/large", `"ttlSecondsAfterFinished":4000000000`)
+	})
+
+	// A new manager starts, and does other work.
+	s.StartManager()
+	s.Create(s.Reconciliation("other").Build())
+	s.AwaitPhase("other", v1alpha1.PhaseCompleted)
+	s.AwaitReason("large", v1alpha1.ReasonInvalidSpec, "4000000000")
+	checkPluginHandlesUndecodable(t, s)
+
+	// Nothing was sent or lost.
+	if d := s.Get("done"); !harness.HasReason(d, v1alpha1.ReasonCompleted) {
+		t.Errorf("a finished Delegation has lost its outcome: %s", harness.Describe(d))
+	}
+	for name := range undecodable {
+		agent.Require(name, 0, 0)
+		if s.Get(name).DecodeError == "" {
+			t.Errorf("a write has erased the field of %s", name)
+		}
+	}
+
+	// Corrected objects continue, and the others can be deleted.
+	for name, u := range undecodable {
+		patch("delegation/"+name, fmt.Sprintf(`%q:null`, u.field))
+		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
+	}
+
+	patch("delegationschedule/broken", `"template":{"spec":{"ttlSecondsAfterFinished":null}}`)
+	s.AwaitSchedule("broken", "to continue", func(schedule *v1alpha1.DelegationSchedule) bool {
+		return v1alpha1.ReadyReason(schedule.Status.Conditions) == v1alpha1.ReasonScheduled
+	})
+
+	patch("delegation/running", `"ttlSecondsAfterFinished":null`)
+	s.AwaitReason("running", v1alpha1.ReasonWorking, "hasn't begun")
+
+	s.Kubectl("delete", "delegation/done", "delegation/unwanted", "remoteagent/broken")
+}
 
 // manifest is a Delegation with these parts, in JSON; every JSON is YAML too.
 func manifest(name, parts string) string {
@@ -29,132 +174,70 @@ func manifest(name, parts string) string {
 func bomb(name string) string {
 	var out strings.Builder
 	out.WriteString("apiVersion: a2a.delegation.dev/v1alpha1\nkind: Delegation\nmetadata: {name: " + name + "}\n")
+
 	out.WriteString("a0: &a0 {text: a}\n")
 	for i := 1; i <= 9; i++ {
-		alias := fmt.Sprintf("*a%d", i-1)
-		fmt.Fprintf(&out, "a%d: &a%d [%s]\n", i, i, strings.Join(strings.Split(strings.Repeat(alias+" ", 10)[:len(alias)*10+9], " "), ", "))
+		aliases := slices.Repeat([]string{fmt.Sprintf("*a%d", i-1)}, 10)
+		fmt.Fprintf(&out, "a%d: &a%d [%s]\n", i, i, strings.Join(aliases, ", "))
 	}
+
 	out.WriteString("spec: {agentRef: {name: finance}, message: {parts: *a9}}\n")
 	return out.String()
 }
 
-// The API server refuses huge or deeply nested manifests with a short response, so they never reach the manager.
-func TestHugeManifests(t *testing.T) {
-	s := cluster.Space(t)
+func textParts(count int) string {
+	return strings.TrimSuffix(strings.Repeat(`{"text":"a"},`, count), ",")
+}
+
+// sendManifest sends a Delegation without decoding it, and returns the status and the body of the response.
+func sendManifest(t *testing.T, s *harness.Space, body, applyAs string) (int, []byte) {
+	t.Helper()
+
+	method := http.MethodPost
+	mediaType := "application/json"
+	url := strings.TrimSuffix(admin.Host, "/") + "/apis/a2a.delegation.dev/v1alpha1/namespaces/" + s.Namespace + "/delegations"
+	if applyAs != "" {
+		method = http.MethodPatch
+		mediaType = "application/apply-patch+yaml"
+		url += "/" + applyAs + "?fieldManager=test"
+	}
+
+	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header.Set("Content-Type", mediaType)
+
 	httpClient, err := rest.HTTPClientFor(admin)
 	if err != nil {
 		t.Fatal(err)
 	}
-	url := strings.TrimSuffix(admin.Host, "/") + "/apis/a2a.delegation.dev/v1alpha1/namespaces/" + s.Namespace + "/delegations"
-	million := strings.TrimSuffix(strings.Repeat(`{"text":"a"},`, 1_000_000), ",")
-	nested := strings.Repeat(`{"a":`, 100_000) + "1" + strings.Repeat("}", 100_000)
-	for _, c := range []struct {
-		name, method, path, mediaType, body string
-		status                              int
-	}{
-		{"a million parts", http.MethodPost, "", jsonType, manifest("million", million), 413},
-		{"a million parts, applied", http.MethodPatch, "/million?fieldManager=test", yamlType, manifest("million", million), 413},
-		{"10,000 parts", http.MethodPost, "", jsonType, manifest("many", million[:10_000*len(`{"text":"a"},`)-1]), 422},
-		{"one part too many", http.MethodPost, "", jsonType, manifest("one", million[:65*len(`{"text":"a"},`)-1]), 422},
-		{"data that is very deep", http.MethodPost, "", jsonType, manifest("deep", `{"data":`+nested+`}`), 400},
-		{"aliases of aliases", http.MethodPatch, "/bomb?fieldManager=test", yamlType, bomb("bomb"), 400},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			req, err := http.NewRequestWithContext(t.Context(), c.method, url+c.path, strings.NewReader(c.body))
-			if err != nil {
-				t.Fatal(err)
-			}
-			req.Header.Set("Content-Type", c.mediaType)
-			httpClient.Timeout = harness.Patience
-			resp, err := httpClient.Do(req)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer func() { _ = resp.Body.Close() }()
-			text, err := io.ReadAll(resp.Body)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if resp.StatusCode != c.status || len(text) > 1<<20 {
-				t.Errorf("status %d with %d bytes: %.300s", resp.StatusCode, len(text), text)
-			}
-		})
+	httpClient.Timeout = harness.Patience
+
+	resp, err := httpClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
 	}
+	defer func() { _ = resp.Body.Close() }()
+
+	text, err := io.ReadAll(resp.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp.StatusCode, text
 }
 
-// An older schema has accepted values that Go can't decode. The first manager receives them in a watch, the second one
-// in a list.
-func TestUndecodableObjectsStopNothingElse(t *testing.T) {
-	s := cluster.Space(t)
-	agent := harness.StartAgent(t)
-	manager := s.StartManager()
-	values := map[string]struct{ field, value string }{
-		"time":     {"notAfter", `"2130-01-01t00:00:00z"`},
-		"large":    {"ttlSecondsAfterFinished", "3000000000"},
-		"fraction": {"activeDeadlineSeconds", "100.00000001"},
-	}
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.RemoteAgent(agent.URL).Named("broken").Build(),
-		s.Schedule("@yearly", s.Reconciliation("broken").Build()), s.Reconciliation("done").Build(),
-		s.RemoteAgent(harness.StartAgent(t, "--delay=10m").URL).Named("slow").Build(), s.Reconciliation("running").Agent("slow").Build())
-	s.Create(s.Reconciliation("unwanted").Agent("slow").Build())
-	for name := range values {
-		s.Create(s.Reconciliation(name).MessageID(name).Suspended().Build())
-	}
-	s.AwaitPhase("done", v1alpha1.PhaseCompleted)
-	s.AwaitReason("running", v1alpha1.ReasonWorking, "hasn't begun")
-	s.AwaitReason("unwanted", v1alpha1.ReasonWorking, "hasn't begun")
-	patch := func(object, spec string) { s.Kubectl("patch", object, "--type=merge", "-p", `{"spec":{`+spec+`}}`) }
-	s.WithLooseSchemas(func() {
-		for name, v := range values {
-			patch("delegation/"+name, fmt.Sprintf(`"suspend":false,%q:%s`, v.field, v.value))
-		}
-		patch("delegation/done", `"ttlSecondsAfterFinished":3000000000`)
-		patch("delegation/running", `"ttlSecondsAfterFinished":3000000000`)
-		patch("delegation/unwanted", `"ttlSecondsAfterFinished":3000000000`)
-		patch("remoteagent/broken", `"delivery":{"attemptTimeout":"3d"}`)
-		patch("delegationschedule/broken", `"template":{"spec":{"ttlSecondsAfterFinished":3000000000}}`)
-		s.AwaitReason("running", v1alpha1.ReasonInvalidSpec)
-		s.AwaitAgentReason("broken", v1alpha1.ConditionStalled, v1alpha1.ReasonInvalidSpec, "spec.delivery.attemptTimeout")
-		for name, v := range values {
-			s.AwaitReason(name, v1alpha1.ReasonInvalidSpec, "spec."+v.field, v.value)
-		}
-		s.AwaitSchedule("broken", "to name its field", func(schedule *v1alpha1.DelegationSchedule) bool {
-			stalled := meta.FindStatusCondition(schedule.Status.Conditions, v1alpha1.ConditionStalled)
-			return stalled != nil && strings.Contains(stalled.Message, "spec.template.spec.ttlSecondsAfterFinished")
-		})
-		manager.Stop()
-		patch("delegation/large", `"ttlSecondsAfterFinished":4000000000`)
-	})
+// checkPluginHandlesUndecodable checks that the plugin lists undecodable Delegations, and refuses to copy one.
+func checkPluginHandlesUndecodable(t *testing.T, s *harness.Space) {
+	t.Helper()
 
-	s.StartManager()
-	s.Create(s.Reconciliation("other").Build())
-	s.AwaitPhase("other", v1alpha1.PhaseCompleted)
-	s.AwaitReason("large", v1alpha1.ReasonInvalidSpec, "4000000000")
-	if ran := s.Plugin("", "get"); ran.Code != 0 || !strings.Contains(ran.Stdout, "fraction") {
-		t.Errorf("the plugin doesn't list the Delegations: %s", ran.Output)
-	}
-	if ran := s.Plugin("", "create", "copy", "--from=time"); ran.Code == 0 || !strings.Contains(ran.Output, "spec.notAfter") {
-		t.Errorf("the plugin copies a Delegation without its field: %s", ran.Output)
-	}
-	if d := s.Get("done"); !harness.HasReason(d, v1alpha1.ReasonCompleted) {
-		t.Errorf("a finished Delegation has lost its outcome: %s", harness.Describe(d))
-	}
-	for name := range values {
-		agent.Require(name, 0, 0)
-		if s.Get(name).DecodeError == "" {
-			t.Errorf("a write has erased the field of %s", name)
-		}
+	listed := s.Plugin("", "get")
+	if listed.Code != 0 || !strings.Contains(listed.Stdout, "fraction") {
+		t.Errorf("the plugin doesn't list the Delegations: %s", listed.Output)
 	}
 
-	for name, v := range values {
-		patch("delegation/"+name, fmt.Sprintf(`%q:null`, v.field))
-		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
+	copied := s.Plugin("", "create", "copy", "--from=time")
+	if copied.Code == 0 || !strings.Contains(copied.Output, "spec.notAfter") {
+		t.Errorf("the plugin copies a Delegation without its field: %s", copied.Output)
 	}
-	patch("delegationschedule/broken", `"template":{"spec":{"ttlSecondsAfterFinished":null}}`)
-	s.AwaitSchedule("broken", "to continue", func(schedule *v1alpha1.DelegationSchedule) bool {
-		return v1alpha1.ReadyReason(schedule.Status.Conditions) == v1alpha1.ReasonScheduled
-	})
-	patch("delegation/running", `"ttlSecondsAfterFinished":null`)
-	s.AwaitReason("running", v1alpha1.ReasonWorking, "hasn't begun")
-	s.Kubectl("delete", "delegation/done", "delegation/unwanted", "remoteagent/broken")
 }

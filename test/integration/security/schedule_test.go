@@ -10,56 +10,66 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// createAsRun creates a Delegation with a schedule as its owner. An administrator does it, so no policy interferes.
-func createAsRun(s *harness.Space, schedule *v1alpha1.DelegationSchedule, d *v1alpha1.Delegation) {
-	d.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(schedule, v1alpha1.GroupVersion.WithKind("DelegationSchedule"))}
-	s.Create(d)
-}
-
-// Attack 03 d. If the time in the name counted, no run would be due before the year 3000.
+// If the time in the name counted, no run would be due before the year 3000.
 func TestRunDatedInTheFutureStopsNoSchedule(t *testing.T) {
 	s := cluster.Space(t)
 	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build())
 	s.StartManager()
-	schedule := s.Schedule("@yearly", s.Reconciliation("nightly").Build())
-	s.Create(schedule)
-	createAsRun(s, schedule, s.Reconciliation("nightly-29991231-2359z").Suspended().Build())
-	got := s.AwaitSchedule("nightly", "to see the Delegation", func(o *v1alpha1.DelegationSchedule) bool {
+	nightly := s.Schedule("@yearly", s.Reconciliation("nightly").Build())
+	s.Create(nightly)
+
+	createAsRun(s, nightly, s.Reconciliation("nightly-29991231-2359z").Suspended().Build())
+
+	status := s.AwaitSchedule("nightly", "to see the Delegation", func(o *v1alpha1.DelegationSchedule) bool {
 		return len(o.Status.Active) > 0
 	}).Status
-	if got.LastScheduleTime != nil || v1alpha1.ReadyReason(got.Conditions) != v1alpha1.ReasonScheduled ||
-		time.Until(got.NextScheduleTime.Time) > 367*24*time.Hour {
-		t.Errorf("the schedule has stopped: %+v", got)
+	if status.LastScheduleTime != nil {
+		t.Errorf("lastScheduleTime is %v; want none", status.LastScheduleTime)
+	}
+	if got := v1alpha1.ReadyReason(status.Conditions); got != v1alpha1.ReasonScheduled {
+		t.Errorf("the reason is %s; want %s", got, v1alpha1.ReasonScheduled)
+	}
+	if status.NextScheduleTime == nil || time.Until(status.NextScheduleTime.Time) > 367*24*time.Hour {
+		t.Errorf("nextScheduleTime is %v; want a time within a year", status.NextScheduleTime)
 	}
 }
 
 // The test creates the run itself, so that it needn't wait for a full minute.
 func TestScheduleReportsARunWhoseMessageIDWasTaken(t *testing.T) {
+	const run = "nightly-20260101-0000z"
+
 	s := cluster.Space(t)
 	agent := harness.StartScriptedAgent(t, harness.Switches{})
 	s.StartManager()
 	id := s.Namespace + "/nightly/2026-01-01T00:00Z"
-	schedule := s.Schedule("@yearly", s.Script("nightly", "now").Build())
-	s.Create(s.RemoteAgent(agent.URL).Build(), schedule, s.Script("hers", "now").MessageID(id).Build())
+	nightly := s.Schedule("@yearly", s.Script("nightly", "now").Build())
+	s.Create(s.RemoteAgent(agent.URL).Build(), nightly, s.Script("hers", "now").MessageID(id).Build())
 	s.AwaitPhase("hers", v1alpha1.PhaseCompleted)
 
-	createAsRun(s, schedule, s.Script("nightly-20260101-0000z", "now").MessageID(id).Build())
-	s.AwaitReason("nightly-20260101-0000z", v1alpha1.ReasonMessageIDInUse)
-	got := s.AwaitSchedule("nightly", "to miss the run", func(o *v1alpha1.DelegationSchedule) bool {
+	createAsRun(s, nightly, s.Script(run, "now").MessageID(id).Build())
+
+	s.AwaitReason(run, v1alpha1.ReasonMessageIDInUse)
+	status := s.AwaitSchedule("nightly", "to miss the run", func(o *v1alpha1.DelegationSchedule) bool {
 		return o.Status.LastMissedTime != nil
 	}).Status
-	if got.LastSuccessfulTime != nil || got.NextScheduleTime == nil || len(s.Get("hers").OwnerReferences) > 0 {
-		t.Errorf("the schedule has taken the other Delegation for its run, or has stopped: %+v", got)
+	if status.LastSuccessfulTime != nil {
+		t.Errorf("lastSuccessfulTime is %v; want none", status.LastSuccessfulTime)
 	}
+	if status.NextScheduleTime == nil {
+		t.Error("the schedule has no nextScheduleTime; want it to continue")
+	}
+	if owners := s.Get("hers").OwnerReferences; len(owners) > 0 {
+		t.Errorf("the other Delegation has the owners %v; want none", owners)
+	}
+
 	harness.Eventually(t, harness.Patience, "the Event", func(context.Context) (bool, string) {
 		events := s.Kubectl("get", "events", "--field-selector=reason=RunMissed")
-		return strings.Contains(events, "another message has the messageId of nightly-20260101-0000z"), events
+		return strings.Contains(events, "another message has the messageId of "+run), events
 	})
 }
 
@@ -67,15 +77,26 @@ func TestScheduleReportsARunWhoseMessageIDWasTaken(t *testing.T) {
 func TestTemplateCannotSetTheOperatorsLabelsAndAnnotations(t *testing.T) {
 	s := cluster.Space(t)
 	s.Kubectl("create", "--dry-run=server", "-f", harness.Root(t)+"/config/samples/schedule.yaml") // it has a label
-	for _, metadata := range []v1alpha1.RunMetadata{
-		{Labels: map[string]string{v1alpha1.ScheduleLabel: "other"}},
-		{Annotations: map[string]string{v1alpha1.JournalAnnotation: "{}"}},
-		{Annotations: map[string]string{v1alpha1.ScheduledTimeAnnotation: "2999-12-31T23:59:00Z"}},
-	} {
-		schedule := s.Schedule("@yearly", s.Reconciliation("nightly").Build())
-		schedule.Spec.Template.Metadata = metadata
-		if err := s.Client.Create(t.Context(), schedule, client.DryRunAll); err == nil || !strings.Contains(err.Error(), "are reserved") {
-			t.Errorf("%+v: got the error %v, want a refusal", metadata, err)
-		}
+
+	tests := map[string]v1alpha1.RunMetadata{
+		"the schedule's label is reserved": {Labels: map[string]string{v1alpha1.ScheduleLabel: "other"}},
+		"the journal is reserved":          {Annotations: map[string]string{v1alpha1.JournalAnnotation: "{}"}},
+		"the scheduled time is reserved":   {Annotations: map[string]string{v1alpha1.ScheduledTimeAnnotation: "2999-12-31T23:59:00Z"}},
 	}
+	for name, metadata := range tests {
+		t.Run(name, func(t *testing.T) {
+			nightly := s.Schedule("@yearly", s.Reconciliation("nightly").Build())
+			nightly.Spec.Template.Metadata = metadata
+
+			err := tryCreate(t, s.Client, nightly)
+
+			refused(err, "are reserved").check(t)
+		})
+	}
+}
+
+// createAsRun creates a Delegation with a schedule as its owner. An administrator does it, so no policy interferes.
+func createAsRun(s *harness.Space, schedule *v1alpha1.DelegationSchedule, d *v1alpha1.Delegation) {
+	d.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(schedule, v1alpha1.GroupVersion.WithKind("DelegationSchedule"))}
+	s.Create(d)
 }

@@ -5,7 +5,7 @@ package security
 
 import (
 	"context"
-	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -13,7 +13,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -21,187 +20,145 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// bind gives a user a ClusterRole in the namespace.
-func bind(t *testing.T, s *harness.Space, user, role string) {
-	t.Helper()
-	b := &rbacv1.RoleBinding{
-		ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: strings.ReplaceAll(user, ":", "-") + "-" + role},
-		RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: role},
-		Subjects:   []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: user}},
-	}
-	if err := s.Client.Create(t.Context(), b); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// aggregate fills an aggregated ClusterRole, because no kube-controller-manager runs.
-func aggregate(t *testing.T, s *harness.Space, into string) {
-	t.Helper()
-	list := &rbacv1.ClusterRoleList{}
-	if err := s.Client.List(t.Context(), list, client.MatchingLabels{"rbac.authorization.k8s.io/aggregate-to-" + into: "true"}); err != nil {
-		t.Fatal(err)
-	}
-	role := &rbacv1.ClusterRole{}
-	if err := s.Client.Get(t.Context(), client.ObjectKey{Name: into}, role); err != nil {
-		t.Fatal(err)
-	}
-	role.Rules = nil
-	for _, part := range list.Items {
-		role.Rules = append(role.Rules, part.Rules...)
-	}
-	if err := s.Client.Update(t.Context(), role); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// subject is a user with a ClusterRole.
-type subject struct{ user, role string }
-
-var subjects = []subject{
-	{"vera", "view"}, {"edda", "edit"}, {"adam", "admin"}, {"anna", "delegation-operator-approver"},
-	{"arno", "edit"}, // and an approver
-}
-
-// newSpaceWithUsers creates a namespace with the subjects' role bindings, and enforces config/policy.
-func newSpaceWithUsers(t *testing.T) *harness.Space {
-	t.Helper()
-	s := cluster.Space(t)
-	for _, into := range []string{"view", "edit", "admin"} {
-		aggregate(t, s, into)
-	}
-	for _, p := range subjects {
-		bind(t, s, p.user, p.role)
-	}
-	bind(t, s, "arno", "delegation-operator-approver")
-	s.EnforceApproverPolicy()
-	waiting := s.ReplyTo("waiting", "asks", harness.AnyDigest, "approve").Build()
-	waiting.Spec.Suspend = true
-	s.Create(s.RemoteAgent("https://finance.example.com").Build(), s.Reconciliation("asks").Build(), waiting, s.Receipt("used", "m-70"))
-	awaitRight(t, s, "arno", "approve", "delegations")
-	return s
-}
-
-// byPolicy reports whether a policy refused a request, and not RBAC: only a policy's refusal has causes.
-func byPolicy(err error) bool {
-	var status apierrors.APIStatus
-	return errors.As(err, &status) && apierrors.IsForbidden(err) && status.Status().Details != nil && len(status.Status().Details.Causes) > 0
-}
-
-func verdict(err error) string {
-	if err == nil {
-		return "allowed"
-	}
-	return err.Error()
+// roleOfUser has the ClusterRole of each user of newSpaceWithUsers.
+var roleOfUser = map[string]string{
+	"vera": "view",
+	"edda": "edit",
+	"adam": "admin",
+	"anna": "delegation-operator-approver",
+	"arno": "edit", // and an approver
 }
 
 // Each impersonated user tries each action.
 func TestPermissionsOfUserRoles(t *testing.T) {
 	s := newSpaceWithUsers(t)
-	get := func(o client.Object, name string) client.Object {
-		o.SetNamespace(s.Namespace)
-		o.SetName(name)
-		return o
+	allUsers := slices.Sorted(maps.Keys(roleOfUser))
+	editors := []string{"edda", "adam", "arno"}
+
+	type request = func(client.Client) error
+	list := func(objects client.ObjectList) request {
+		return func(c client.Client) error { return c.List(t.Context(), objects, client.InNamespace(s.Namespace)) }
 	}
-	status := func(c client.Client) error {
-		d := s.Get("asks")
-		d.Status.TaskID = "t-forged"
-		return c.Status().Update(t.Context(), d, &client.SubResourceUpdateOptions{
-			UpdateOptions: client.UpdateOptions{DryRun: []string{metav1.DryRunAll}},
-		})
+	create := func(o client.Object) request {
+		return func(c client.Client) error { return tryCreate(t, c, o) }
 	}
-	agentStatus := func(c client.Client) error {
-		ra := get(&v1alpha1.RemoteAgent{}, harness.AgentName)
-		if err := s.Client.Get(t.Context(), client.ObjectKeyFromObject(ra), ra); err != nil {
-			return err
-		}
-		return c.Status().Update(t.Context(), ra, &client.SubResourceUpdateOptions{
-			UpdateOptions: client.UpdateOptions{DryRun: []string{metav1.DryRunAll}},
-		})
+	remove := func(o client.Object) request {
+		return func(c client.Client) error { return c.Delete(t.Context(), o, client.DryRunAll) }
 	}
-	creates := func(o client.Object) func(client.Client) error {
+	change := func(name string, edit func(*v1alpha1.Delegation)) request {
 		return func(c client.Client) error {
-			return c.Create(t.Context(), o.DeepCopyObject().(client.Object), client.DryRunAll)
-		}
-	}
-	sends := func(change func(*v1alpha1.Delegation)) func(client.Client) error {
-		return func(c client.Client) error {
-			d := s.Get("waiting")
-			change(d)
+			d := s.Get(name)
+			edit(d)
 			return c.Update(t.Context(), d, client.DryRunAll)
 		}
 	}
-	for _, c := range []struct {
-		name string
-		try  func(client.Client) error
-		// may lists the users who are allowed, or is "all".
-		may string
+
+	tests := map[string]struct {
+		request     request
+		wantAllowed []string
 	}{
-		{"read Delegations", func(c client.Client) error {
-			return c.List(t.Context(), &v1alpha1.DelegationList{}, client.InNamespace(s.Namespace))
-		}, "all"},
-		{"read RemoteAgents", func(c client.Client) error {
-			return c.List(t.Context(), &v1alpha1.RemoteAgentList{}, client.InNamespace(s.Namespace))
-		}, "all"},
-		{"read the ConfigMap of a question", func(c client.Client) error {
-			return client.IgnoreNotFound(c.Get(t.Context(), client.ObjectKey{Namespace: s.Namespace, Name: "question"}, &corev1.ConfigMap{}))
-		}, "all"},
-		{"create a Delegation", creates(s.Reconciliation("new").Build()), "edda adam arno"},
-		{"create a Delegation that refines", creates(s.Refinement("more", "asks", "summarize").Build()), "edda adam arno"},
-		{"create a Delegation that continues", func(c client.Client) error {
-			return compose.Create(t.Context(), client.NewDryRunClient(c), s.ReplyTo("answer", "asks", harness.AnyDigest, "approve").Build())
-		}, "anna arno"},
-		{"resend a reply", func(c client.Client) error {
-			author, err := compose.CurrentUser(t.Context(), c)
-			if err != nil {
-				return err
-			}
-			d := s.Get("waiting")
-			d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 1, Author: author}
-			return c.Update(t.Context(), d, client.DryRunAll)
-		}, "arno"},
-		{"set onUnknown Resend on a reply", sends(func(d *v1alpha1.Delegation) { d.Spec.OnUnknown = v1alpha1.UnknownResend }), "arno"},
-		{"resume a suspended reply", sends(func(d *v1alpha1.Delegation) { d.Spec.Suspend = false }), "arno"},
-		{"forge a reply's journal", sends(func(d *v1alpha1.Delegation) {
-			d.Annotations = map[string]string{v1alpha1.JournalAnnotation: "forged"}
-		}), ""},
-		{"forge a reply's finalizer", sends(func(d *v1alpha1.Delegation) {
-			d.Finalizers = append(d.Finalizers, v1alpha1.DeliveryFinalizer)
-		}), ""},
-		{"label a reply", sends(func(d *v1alpha1.Delegation) { d.Labels = map[string]string{"seen": "yes"} }), "edda adam arno"},
-		{"cancel a Delegation", func(c client.Client) error {
-			d := s.Get("asks")
-			d.Spec.Cancel = true
-			return c.Update(t.Context(), d, client.DryRunAll)
-		}, "edda adam arno"},
-		{"delete a Delegation", func(c client.Client) error {
-			return c.Delete(t.Context(), get(&v1alpha1.Delegation{}, "asks"), client.DryRunAll)
-		}, "edda adam arno"},
-		{"create a RemoteAgent", creates(s.RemoteAgent("https://other.example.com").Named("other").Build()), "adam"},
-		{"create a DelegationSchedule", creates(s.Schedule("@daily", s.Reconciliation("daily").Build())), "edda adam arno"},
-		{"read receipts", func(c client.Client) error {
-			return c.List(t.Context(), &v1alpha1.DelegationReceiptList{}, client.InNamespace(s.Namespace))
-		}, "vera edda adam arno"},
-		{"create a receipt", creates(s.Receipt("new", "m-71")), ""},
-		{"change a receipt", func(c client.Client) error {
-			return tryPatch(t, c, s.Receipt("used", "m-70"), `{"spec":{"taskId":"t-forged"}}`)
-		}, ""},
-		{"delete a receipt", func(c client.Client) error {
-			return c.Delete(t.Context(), s.Receipt("used", "m-70"), client.DryRunAll)
-		}, "adam"},
-		{"write a Delegation's status", status, ""},
-		{"write a RemoteAgent's status", agentStatus, ""},
-		{"create a Delegation in another namespace", creates(elsewhere(s.Reconciliation("new").Build())), ""},
-		{"give somebody the approver's role", creates(&rbacv1.RoleBinding{
-			ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: "friends"},
-			RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "delegation-operator-approver"},
-			Subjects:   []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: "mallory"}},
-		}), ""},
-	} {
-		for _, p := range subjects {
-			t.Run(c.name+"/as "+p.user+" with role "+p.role, func(t *testing.T) {
-				err := c.try(as(t, s, p.user))
-				if may := c.may == "all" || strings.Contains(c.may, p.user); may && err != nil || !may && !apierrors.IsForbidden(err) {
-					t.Errorf("%s with the role %s: %s; want allowed: %t", p.user, p.role, verdict(err), may)
+		"everyone reads Delegations":         {request: list(&v1alpha1.DelegationList{}), wantAllowed: allUsers},
+		"everyone reads RemoteAgents":        {request: list(&v1alpha1.RemoteAgentList{}), wantAllowed: allUsers},
+		"editors create a Delegation":        {request: create(s.Reconciliation("new").Build()), wantAllowed: editors},
+		"editors create a refinement":        {request: create(s.Refinement("more", "asks", "summarize").Build()), wantAllowed: editors},
+		"editors create a schedule":          {request: create(s.Schedule("@daily", s.Reconciliation("daily").Build())), wantAllowed: editors},
+		"editors delete a Delegation":        {request: remove(s.Delegation("asks").Build()), wantAllowed: editors},
+		"an administrator deletes a receipt": {request: remove(s.Receipt("used", "m-70")), wantAllowed: []string{"adam"}},
+		"nobody creates a receipt":           {request: create(s.Receipt("new", "m-71"))},
+		"nobody grants the approver role":    {request: create(roleBinding(s, "mallory", "delegation-operator-approver"))},
+		"everyone reads the ConfigMap of a question": {
+			request: func(c client.Client) error {
+				return client.IgnoreNotFound(c.Get(t.Context(), client.ObjectKey{Namespace: s.Namespace, Name: "question"}, &corev1.ConfigMap{}))
+			},
+			wantAllowed: allUsers,
+		},
+		"approvers reply": {
+			request: func(c client.Client) error {
+				return compose.Create(t.Context(), client.NewDryRunClient(c), s.ReplyTo("answer", "asks", harness.AnyDigest, "approve").Build())
+			},
+			wantAllowed: []string{"anna", "arno"},
+		},
+		"an approving editor resends a reply": {
+			request: func(c client.Client) error {
+				author, err := compose.CurrentUser(t.Context(), c)
+				if err != nil {
+					return err
+				}
+
+				d := s.Get("waiting")
+				d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionResend, Attempt: 1, Author: author}
+				return c.Update(t.Context(), d, client.DryRunAll)
+			},
+			wantAllowed: []string{"arno"},
+		},
+		"an approving editor sets onUnknown Resend on a reply": {
+			request:     change("waiting", func(d *v1alpha1.Delegation) { d.Spec.OnUnknown = v1alpha1.UnknownResend }),
+			wantAllowed: []string{"arno"},
+		},
+		"an approving editor resumes a suspended reply": {
+			request:     change("waiting", func(d *v1alpha1.Delegation) { d.Spec.Suspend = false }),
+			wantAllowed: []string{"arno"},
+		},
+		"nobody forges a reply's journal": {
+			request: change("waiting", func(d *v1alpha1.Delegation) { d.Annotations = map[string]string{v1alpha1.JournalAnnotation: "forged"} }),
+		},
+		"nobody forges a reply's finalizer": {
+			request: change("waiting", func(d *v1alpha1.Delegation) { d.Finalizers = append(d.Finalizers, v1alpha1.DeliveryFinalizer) }),
+		},
+		"editors label a reply": {
+			request:     change("waiting", func(d *v1alpha1.Delegation) { d.Labels = map[string]string{"seen": "yes"} }),
+			wantAllowed: editors,
+		},
+		"editors cancel a Delegation": {
+			request:     change("asks", func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }),
+			wantAllowed: editors,
+		},
+		"an administrator creates a RemoteAgent": {
+			request:     create(s.RemoteAgent("https://other.example.com").Named("other").Build()),
+			wantAllowed: []string{"adam"},
+		},
+		"viewers and editors read receipts": {
+			request:     list(&v1alpha1.DelegationReceiptList{}),
+			wantAllowed: []string{"vera", "edda", "adam", "arno"},
+		},
+		"nobody changes a receipt": {
+			request: func(c client.Client) error {
+				return tryPatch(t, c, s.Receipt("used", "m-70"), `{"spec":{"taskId":"t-forged"}}`)
+			},
+		},
+		"nobody writes a Delegation's status": {
+			request: func(c client.Client) error {
+				d := s.Get("asks")
+				d.Status.TaskID = "t-forged"
+				return c.Status().Update(t.Context(), d, client.DryRunAll)
+			},
+		},
+		"nobody writes a RemoteAgent's status": {
+			request: func(c client.Client) error {
+				agent := &v1alpha1.RemoteAgent{}
+				if err := s.Client.Get(t.Context(), client.ObjectKey{Namespace: s.Namespace, Name: harness.AgentName}, agent); err != nil {
+					return err
+				}
+				return c.Status().Update(t.Context(), agent, client.DryRunAll)
+			},
+		},
+		"nobody creates a Delegation in another namespace": {
+			request: func(c client.Client) error {
+				d := s.Reconciliation("new").Build()
+				d.Namespace = corev1.NamespaceDefault
+				return tryCreate(t, c, d)
+			},
+		},
+	}
+	for name, tt := range tests {
+		for user, role := range roleOfUser {
+			t.Run(name+"/as "+user+" with role "+role, func(t *testing.T) {
+				err := tt.request(as(t, s, user))
+
+				if slices.Contains(tt.wantAllowed, user) {
+					allowed(err).check(t)
+				} else if !apierrors.IsForbidden(err) {
+					t.Errorf("got %s; want Forbidden", verdict(err))
 				}
 			})
 		}
@@ -213,48 +170,102 @@ func TestEditorCannotReplyWithAForgedJournal(t *testing.T) {
 	s := newSpaceWithUsers(t)
 	agent := harness.StartAgent(t)
 	s.StartManager()
-	ra := s.RemoteAgent(agent.URL).Named("asking").Build()
-	s.Create(ra, s.Question("q").Agent("asking").MessageID("m-71").Build())
-	q := s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
-	d := s.Reply("forged", "q", "approve by Edda").Agent("asking").MessageID("m-forged").ContextID(q.Status.ContextID).Build()
-	d.Spec.Continues = nil
-	harness.ForgeJournal(d, harness.Journal{Task: q.Status.TaskID})
-	if err := as(t, s, "edda").Create(t.Context(), d.DeepCopy()); !byPolicy(err) {
-		t.Fatalf("%s; want a refusal of the author policy", verdict(err))
+	s.Create(s.RemoteAgent(agent.URL).Named("asking").Build(), s.Question("q").Agent("asking").MessageID("m-71").Build())
+	job := s.AwaitPhase("q", v1alpha1.PhaseInputRequired)
+
+	forged := s.Reply("forged", "q", "approve by Edda").Agent("asking").MessageID("m-forged").ContextID(job.Status.ContextID).Build()
+	forged.Spec.Continues = nil
+	harness.ForgeJournal(forged, harness.Journal{Task: job.Status.TaskID})
+
+	err := as(t, s, "edda").Create(t.Context(), forged.DeepCopy())
+	if !isPolicyRefusal(err) {
+		t.Fatalf("got %s; want a refusal by the author policy", verdict(err))
 	}
-	s.Create(d) // as if there were no author policy
+
+	s.Create(forged) // as if there were no author policy
 	s.AwaitReason("forged", v1alpha1.ReasonJournalInvalid, "never writes this")
+
 	honest := s.Reply("answer", "q", "approve").Agent("asking").MessageID("m-72").With(by("anna")).Build()
 	if err := as(t, s, "anna").Create(t.Context(), honest); err != nil {
 		t.Fatal(err)
 	}
 	s.AwaitPhase("q", v1alpha1.PhaseCompleted)
-	if got := agent.TaskMessages(q.Status.TaskID); !slices.Contains(got, "m-72") || slices.Contains(got, "m-forged") {
-		t.Errorf("the task has the messages %v", got)
-	}
-}
 
-func elsewhere(d *v1alpha1.Delegation) *v1alpha1.Delegation {
-	d.Namespace = corev1.NamespaceDefault
-	return d
+	got := agent.TaskMessages(job.Status.TaskID)
+	if !slices.Contains(got, "m-72") || slices.Contains(got, "m-forged") {
+		t.Errorf("the task has the messages %v; want m-72, and not m-forged", got)
+	}
 }
 
 // The refusal names the user and the command that grants the role. After the command, the editor can reply.
 func TestApproverPolicyNamesTheRemedy(t *testing.T) {
 	s := newSpaceWithUsers(t)
 	edda := as(t, s, "edda")
-	answer := s.ReplyTo("answer", "asks", harness.AnyDigest, "approve").With(by("edda")).Build()
-	err := edda.Create(t.Context(), answer.DeepCopy())
-	if !byPolicy(err) {
-		t.Fatalf("%v; want a refusal of the policy", err)
+	reply := s.ReplyTo("answer", "asks", harness.AnyDigest, "approve").With(by("edda")).Build()
+
+	err := edda.Create(t.Context(), reply.DeepCopy())
+
+	if !isPolicyRefusal(err) {
+		t.Fatalf("got %s; want a refusal by the policy", verdict(err))
 	}
+	checkContains(t, "the refusal", err.Error(), "edda")
 	_, command, found := strings.Cut(err.Error(), "kubectl ")
-	if !found || !strings.Contains(err.Error(), "edda") {
-		t.Fatalf("%v lacks the command or the user", err)
+	if !found {
+		t.Fatalf("the refusal names no command: %v", err)
 	}
+
 	s.Shell("kubectl " + command)
-	harness.Eventually(t, harness.Patience, "the editor to be an approver", func(ctx context.Context) (bool, string) {
-		err := edda.Create(ctx, answer.DeepCopy(), client.DryRunAll)
+
+	harness.Eventually(t, harness.Patience, "the editor to be an approver", func(context.Context) (bool, string) {
+		err := tryCreate(t, edda, reply)
 		return err == nil, verdict(err)
 	})
+}
+
+// aggregate fills an aggregated ClusterRole, because no kube-controller-manager runs.
+func aggregate(t *testing.T, s *harness.Space, into string) {
+	t.Helper()
+
+	parts := &rbacv1.ClusterRoleList{}
+	if err := s.Client.List(t.Context(), parts, client.MatchingLabels{"rbac.authorization.k8s.io/aggregate-to-" + into: "true"}); err != nil {
+		t.Fatal(err)
+	}
+
+	role := &rbacv1.ClusterRole{}
+	if err := s.Client.Get(t.Context(), client.ObjectKey{Name: into}, role); err != nil {
+		t.Fatal(err)
+	}
+
+	role.Rules = nil
+	for _, part := range parts.Items {
+		role.Rules = append(role.Rules, part.Rules...)
+	}
+	if err := s.Client.Update(t.Context(), role); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newSpaceWithUsers creates a namespace with the bindings of roleOfUser, and enforces config/policy.
+func newSpaceWithUsers(t *testing.T) *harness.Space {
+	t.Helper()
+
+	s := cluster.Space(t)
+	for _, role := range []string{"view", "edit", "admin"} {
+		aggregate(t, s, role)
+	}
+	for user, role := range roleOfUser {
+		bind(t, s, user, role)
+	}
+	bind(t, s, "arno", "delegation-operator-approver")
+	s.EnforceApproverPolicy()
+
+	s.Create(
+		s.RemoteAgent("https://finance.example.com").Build(),
+		s.Reconciliation("asks").Build(),
+		s.ReplyTo("waiting", "asks", harness.AnyDigest, "approve").Suspended().Build(),
+		s.Receipt("used", "m-70"),
+	)
+
+	awaitRight(t, s, "arno", "approve", "delegations")
+	return s
 }
