@@ -23,63 +23,28 @@ type schema = apiextensionsv1.JSONSchemaProps
 // A rule on the selector limits its two collections.
 var kubernetesTypes = regexp.MustCompile(`\.conditions\[\]\.|\.allowedNamespaces\.selector\.`)
 
-// visitSchemas calls visit for each schema in the spec and status of the generated CRDs, except kubernetesTypes.
-// A path ends in [] for the items of a list, and in {} for the values of a map.
-func visitSchemas(t *testing.T, visit func(path string, s *schema)) {
-	t.Helper()
-	var walk func(path string, s *schema)
-	walk = func(path string, s *schema) {
-		if kubernetesTypes.MatchString(path) {
-			return
-		}
-		visit(path, s)
-		for name, field := range s.Properties {
-			walk(path+"."+name, &field)
-		}
-		if s.Items != nil {
-			walk(path+"[]", s.Items.Schema)
-		}
-		if s.AdditionalProperties != nil {
-			walk(path+"{}", s.AdditionalProperties.Schema)
-		}
-	}
-	files, err := filepath.Glob(filepath.Join(harness.Root(t), "config", "crd", "bases", "*.yaml"))
-	if err != nil || len(files) == 0 {
-		t.Fatalf("found no CRDs: %v", err)
-	}
-	for _, file := range files {
-		var crd apiextensionsv1.CustomResourceDefinition
-		text, err := os.ReadFile(file)
-		if err == nil {
-			err = yaml.Unmarshal(text, &crd)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, name := range []string{"spec", "status"} {
-			// A receipt has no status.
-			if s, ok := crd.Spec.Versions[0].Schema.OpenAPIV3Schema.Properties[name]; ok {
-				walk(crd.Spec.Names.Kind+"."+name, &s)
-			}
-		}
-	}
-}
-
 func TestEveryFieldHasBounds(t *testing.T) {
 	// controller-gen has no marker for the values of a map, so a rule on the map limits them. TestScheduleTemplate shows it.
 	limitedByRule := regexp.MustCompile(`\.template\.metadata\.(labels|annotations)\{\}$`)
 	// A schema can't limit free-form JSON. The size of the request limits it in a spec, and the operator in a status.
 	freeForm := regexp.MustCompile(`\.message\.(metadata|parts\[\]\.(data|metadata))$|\.spec\.requestMetadata$|\.status\.taskMetadata$`)
+
 	visitSchemas(t, func(path string, s *schema) {
+		if limitedByRule.MatchString(path) || freeForm.MatchString(path) {
+			return
+		}
+
+		isFreeText := s.Type == "string" && len(s.Enum) == 0 && s.Format != "date-time"
+		isMap := s.Type == "object" && len(s.Properties) == 0
+		isNumber := s.Type == "integer" || s.Type == "number"
 		switch {
-		case limitedByRule.MatchString(path), freeForm.MatchString(path):
-		case s.Type == "string" && s.MaxLength == nil && len(s.Enum) == 0 && s.Format != "date-time":
+		case isFreeText && s.MaxLength == nil:
 			t.Errorf("the string %s has no maxLength", path)
 		case s.Type == "array" && s.MaxItems == nil:
 			t.Errorf("the list %s has no maxItems", path)
-		case s.Type == "object" && len(s.Properties) == 0 && s.MaxProperties == nil:
+		case isMap && s.MaxProperties == nil:
 			t.Errorf("the map %s has no maxProperties", path)
-		case (s.Type == "integer" || s.Type == "number") && (s.Minimum == nil || s.Maximum == nil):
+		case isNumber && (s.Minimum == nil || s.Maximum == nil):
 			t.Errorf("the number %s lacks a minimum or a maximum", path)
 		}
 	})
@@ -110,4 +75,50 @@ func TestEveryDescriptionBeginsWithTheJSONName(t *testing.T) {
 			t.Errorf("the description of %s must be sentences that begin with %q: %q", path, name, s.Description)
 		}
 	})
+}
+
+// visitSchemas calls visit for each schema in the spec and status of the generated CRDs, except kubernetesTypes.
+// A path ends in [] for the items of a list, and in {} for the values of a map.
+func visitSchemas(t *testing.T, visit func(path string, s *schema)) {
+	t.Helper()
+
+	files, err := filepath.Glob(filepath.Join(harness.Root(t), "config", "crd", "bases", "*.yaml"))
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found no CRDs: %v", err)
+	}
+
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var crd apiextensionsv1.CustomResourceDefinition
+		if err := yaml.Unmarshal(text, &crd); err != nil {
+			t.Fatal(err)
+		}
+
+		for _, name := range []string{"spec", "status"} {
+			// A receipt has no status.
+			if s, ok := crd.Spec.Versions[0].Schema.OpenAPIV3Schema.Properties[name]; ok {
+				walkSchema(crd.Spec.Names.Kind+"."+name, &s, visit)
+			}
+		}
+	}
+}
+
+func walkSchema(path string, s *schema, visit func(path string, s *schema)) {
+	if kubernetesTypes.MatchString(path) {
+		return
+	}
+	visit(path, s)
+
+	for name, field := range s.Properties {
+		walkSchema(path+"."+name, &field, visit)
+	}
+	if s.Items != nil {
+		walkSchema(path+"[]", s.Items.Schema, visit)
+	}
+	if s.AdditionalProperties != nil {
+		walkSchema(path+"{}", s.AdditionalProperties.Schema, visit)
+	}
 }

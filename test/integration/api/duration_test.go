@@ -4,6 +4,7 @@
 package api
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -12,43 +13,49 @@ import (
 
 // An invalid duration is refused with an example of a valid one.
 func TestDurationRemedy(t *testing.T) {
-	agent := func(value any, path ...string) *unstructured.Unstructured {
-		return remoteAgent(set(value, append([]string{"spec"}, path...)...))
-	}
 	s := cluster.Space(t)
+	deduplicating := set("MessageID", "spec", "contract", "deduplication", "mode")
+
 	for _, value := range []string{"3d", "30", "1 hour", "-1h", ""} {
 		for field, u := range map[string]*unstructured.Unstructured{
-			"spec.deliveryDeadline":                     delegation(set(value, "spec", "deliveryDeadline")),
-			"spec.inputTimeout":                         delegation(set(value, "spec", "inputTimeout")),
-			"spec.contract.deduplication.retention":     agent(part("mode", "MessageID", "retention", value), "contract", "deduplication"),
-			"spec.contract.taskLookup.consistencyDelay": agent(value, "contract", "taskLookup", "consistencyDelay"),
-			"spec.contract.taskLookup.retention":        agent(value, "contract", "taskLookup", "retention"),
-			"spec.delivery.attemptTimeout":              agent(value, "delivery", "attemptTimeout"),
-			"spec.updates.pollInterval":                 agent(value, "updates", "pollInterval"),
-			"spec.updates.maxPollInterval":              agent(value, "updates", "maxPollInterval"),
+			"spec.deliveryDeadline":                     delegation(),
+			"spec.inputTimeout":                         delegation(),
+			"spec.contract.deduplication.retention":     remoteAgent(deduplicating),
+			"spec.contract.taskLookup.consistencyDelay": remoteAgent(),
+			"spec.contract.taskLookup.retention":        remoteAgent(),
+			"spec.delivery.attemptTimeout":              remoteAgent(),
+			"spec.updates.pollInterval":                 remoteAgent(),
+			"spec.updates.maxPollInterval":              remoteAgent(),
 		} {
-			if cause := requireRefused(t, try(t, s, u), field); !strings.Contains(cause.Message, "such as 1h30m") {
-				t.Errorf("%s: %q: %s", field, value, cause.Message)
-			}
+			t.Run(fmt.Sprintf("refuses %q in %s", value, field), func(t *testing.T) {
+				set(value, strings.Split(field, ".")...)(u)
+
+				err := tryCreate(t, s, u)
+
+				checkContains(t, "the refusal", requireRefused(t, err, field).Message, "such as 1h30m")
+			})
 		}
 	}
 }
 
 func TestValuesThatGoCannotDecodeAreRefused(t *testing.T) {
 	s := cluster.Space(t)
-	for _, c := range []struct {
-		field string
-		value any
-		text  string
+	tests := map[string]struct {
+		field       string
+		value       any
+		wantMessage string
 	}{
-		{"ttlSecondsAfterFinished", int64(3000000000), "2147483647"},
-		{"ttlSecondsAfterFinished", 100.00000001, "whole number"},
-		{"notAfter", "2030-01-01t00:00:00z", "should match"},
-		{"deliveryDeadline", "9999999999h", "such as 1h30m"},
-	} {
-		err := try(t, s, delegation(set(c.value, "spec", c.field)))
-		if requireRefused(t, err, "spec."+c.field); !strings.Contains(err.Error(), c.text) {
-			t.Errorf("%s: %v: %v", c.field, c.value, err)
-		}
+		"an integer above 32 bits":  {field: "ttlSecondsAfterFinished", value: int64(3000000000), wantMessage: "2147483647"},
+		"a fraction as an integer":  {field: "ttlSecondsAfterFinished", value: 100.00000001, wantMessage: "whole number"},
+		"a time in lower case":      {field: "notAfter", value: "2030-01-01t00:00:00z", wantMessage: "should match"},
+		"a duration that overflows": {field: "deliveryDeadline", value: "9999999999h", wantMessage: "such as 1h30m"},
+	}
+	for name, tt := range tests {
+		t.Run("refuses "+name, func(t *testing.T) {
+			err := tryCreate(t, s, delegation(set(tt.value, "spec", tt.field)))
+
+			requireRefused(t, err, "spec."+tt.field)
+			checkContains(t, "the refusal", err.Error(), tt.wantMessage)
+		})
 	}
 }

@@ -6,6 +6,7 @@ package api
 import (
 	"context"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,74 +20,74 @@ import (
 func TestPrinterColumns(t *testing.T) {
 	s := cluster.Space(t)
 	d := s.Delegation("reconcile").MessageID("m-71").Build()
-	s.Create(d)
-	d.Status.Phase, d.Status.TaskID, d.Status.ContextID, d.Status.Attempts = v1alpha1.PhaseWorking, "t-1", "c-09", 2
+	s.Create(d, s.RemoteAgent("https://finance.example.com").Build(), s.Receipt("receipt", "m-70"))
+
+	d.Status.Phase = v1alpha1.PhaseWorking
+	d.Status.TaskID = "t-1"
+	d.Status.ContextID = "c-09"
+	d.Status.Attempts = 2
 	d.Status.Summary = "Reading the ledger"
 	d.Status.Delivery.MessageID = "m-71-retry-1"
-	d.Status.Conditions = []metav1.Condition{{
-		Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "AtWork", LastTransitionTime: metav1.Now(),
-	}}
+	d.Status.Conditions = notReady("AtWork")
 	if err := s.Client.Status().Update(t.Context(), d); err != nil {
 		t.Fatal(err)
 	}
-	s.Create(s.RemoteAgent("https://finance.example.com").Build(), s.Receipt("receipt", "m-70"))
-	for _, c := range []struct {
-		name   string
-		args   []string
-		header string
-		row    string
+
+	tests := map[string]struct {
+		wantHeader string
+		// wantRow is the beginning of the row. An asterisk matches any word.
+		wantRow string
 	}{
-		{
-			name:   "Delegation",
-			args:   []string{"delegations"},
-			header: "NAME AGENT PHASE AGE SUMMARY",
-			row:    "reconcile finance Working * Reading the ledger",
+		"get delegations": {
+			wantHeader: "NAME AGENT PHASE AGE SUMMARY",
+			wantRow:    "reconcile finance Working * Reading the ledger",
 		},
-		{
-			name:   "Delegation, short name",
-			args:   []string{"dlg"},
-			header: "NAME AGENT PHASE AGE SUMMARY",
-			row:    "reconcile finance Working * Reading the ledger",
+		"get dlg": {
+			wantHeader: "NAME AGENT PHASE AGE SUMMARY",
+			wantRow:    "reconcile finance Working * Reading the ledger",
 		},
-		{
-			name:   "Delegation, wide",
-			args:   []string{"dlg", "--output=wide"},
-			header: "NAME AGENT PHASE AGE SUMMARY REASON TASK MESSAGE-ID CONTEXT ATTEMPTS",
-			row:    "reconcile finance Working * Reading the ledger AtWork t-1 m-71-retry-1 c-09 2",
+		"get dlg --output=wide": {
+			wantHeader: "NAME AGENT PHASE AGE SUMMARY REASON TASK MESSAGE-ID CONTEXT ATTEMPTS",
+			wantRow:    "reconcile finance Working * Reading the ledger AtWork t-1 m-71-retry-1 c-09 2",
 		},
-		{name: "RemoteAgent", args: []string{"ra"}, header: "NAME READY AGE MESSAGE", row: "finance"},
-		{
-			name:   "RemoteAgent, wide",
-			args:   []string{"remoteagents", "--output=wide"},
-			header: "NAME READY AGE MESSAGE SUSPEND LAST-CONTACT DEDUPLICATION URL",
-			row:    "finance",
+		"get ra": {
+			wantHeader: "NAME READY AGE MESSAGE",
+			wantRow:    "finance",
 		},
-		{
-			name:   "DelegationReceipt",
-			args:   []string{"delegationreceipts"},
-			header: "NAME MESSAGE-ID AGENT OUTCOME AGE",
-			row:    "receipt m-70 finance Completed *",
+		"get remoteagents --output=wide": {
+			wantHeader: "NAME READY AGE MESSAGE SUSPEND LAST-CONTACT DEDUPLICATION URL",
+			wantRow:    "finance",
 		},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			out := s.In(t).Kubectl(append([]string{"get"}, c.args...)...)
+		"get delegationreceipts": {
+			wantHeader: "NAME MESSAGE-ID AGENT OUTCOME AGE",
+			wantRow:    "receipt m-70 finance Completed *",
+		},
+	}
+	for command, tt := range tests {
+		t.Run(command, func(t *testing.T) {
+			out := s.In(t).Kubectl(strings.Fields(command)...)
+
 			lines := strings.Split(strings.TrimSpace(out), "\n")
-			if len(lines) != 2 || strings.Join(strings.Fields(lines[0]), " ") != c.header {
-				t.Fatalf("kubectl shows\n%s\nwant the columns %s", out, c.header)
+			if len(lines) != 2 {
+				t.Fatalf("kubectl shows\n%s\nwant a header and one row", out)
 			}
-			got, want := strings.Fields(lines[1]), strings.Fields(c.row)
-			for i := range want {
-				if i >= len(got) || want[i] != "*" && got[i] != want[i] {
-					t.Fatalf("kubectl shows the row %q; want %q", got, want)
-				}
+			if got := collapseSpace(lines[0]); got != tt.wantHeader {
+				t.Errorf("the header is %q; want %q", got, tt.wantHeader)
+			}
+			if !rowBeginsWith(lines[1], tt.wantRow) {
+				t.Errorf("the row is %q; want %q", lines[1], tt.wantRow)
 			}
 		})
 	}
 
-	// Receipts aren't in the category, so that kubectl delete a2a --all keeps them.
-	if out := s.Kubectl("get", "a2a", "--output=name"); len(strings.Fields(out)) != 2 {
-		t.Errorf("the category a2a shows %q; want only the Delegation and the RemoteAgent", out)
-	}
+	// Otherwise kubectl delete a2a --all would delete them.
+	t.Run("the a2a category omits receipts", func(t *testing.T) {
+		out := s.In(t).Kubectl("get", "a2a", "--output=name")
+
+		if len(strings.Fields(out)) != 2 {
+			t.Errorf("the category shows %q; want only the Delegation and the RemoteAgent", out)
+		}
+	})
 }
 
 func TestKubectlExplain(t *testing.T) {
@@ -96,30 +97,30 @@ func TestKubectlExplain(t *testing.T) {
 		out, err := s.TryKubectl("explain", "delegation.spec.messageId")
 		return err == nil, out
 	})
-	out := strings.Join(strings.Fields(s.Kubectl("explain", "delegation.spec.messageId")), " ")
-	for _, want := range []string{"FIELD: messageId <string>", "messageId identifies the message at the agent", "is immutable"} {
-		if !strings.Contains(out, want) {
-			t.Errorf("kubectl explain lacks %q: %s", want, out)
-		}
-	}
+
+	out := collapseSpace(s.Kubectl("explain", "delegation.spec.messageId"))
+
+	checkContains(t, "the explanation", out, "FIELD: messageId <string>", "messageId identifies the message at the agent", "is immutable")
 }
 
 // The samples apply unchanged, client-side and server-side, also repeatedly.
 func TestSamplesApplyAsTheyAre(t *testing.T) {
 	s := cluster.Space(t)
 	samples := filepath.Join(harness.Root(t), "config", "samples")
-	for _, args := range [][]string{{"apply"}, {"apply"}, {"apply", "--server-side", "--force-conflicts"}} {
-		s.Kubectl(append(args, "-k", samples)...)
+
+	s.Kubectl("apply", "-k", samples)
+	s.Kubectl("apply", "-k", samples)
+	s.Kubectl("apply", "--server-side", "--force-conflicts", "-k", samples)
+
+	reconcile := s.Get("reconcile-2026-09").Spec
+	if reconcile.MessageID != "m-71" || reconcile.ContextID != "c-recon-09" {
+		t.Errorf("reconcile-2026-09 has messageId %q and contextId %q; want m-71 and c-recon-09", reconcile.MessageID, reconcile.ContextID)
 	}
-	named := s.Get("reconcile-2026-09")
-	if named.Spec.MessageID != "m-71" || named.Spec.ContextID != "c-recon-09" {
-		t.Errorf("reconcile-2026-09 has messageId %q and contextId %q", named.Spec.MessageID, named.Spec.ContextID)
+	if got := len(reconcile.Message.Parts); got != 3 {
+		t.Errorf("reconcile-2026-09 has %d parts; want the text and two tables", got)
 	}
-	if len(named.Spec.Message.Parts) != 3 {
-		t.Errorf("reconcile-2026-09 has %d parts; want the text and two tables", len(named.Spec.Message.Parts))
-	}
-	if minted := s.Get("revise-2026-09"); minted.Spec.MessageID != "" {
-		t.Errorf("revise-2026-09 brings messageId %q; want it left to the operator", minted.Spec.MessageID)
+	if got := s.Get("revise-2026-09").Spec.MessageID; got != "" {
+		t.Errorf("revise-2026-09 has messageId %q; want it left to the operator", got)
 	}
 }
 
@@ -145,18 +146,37 @@ func TestKustomizeComponentRewritesReferences(t *testing.T) {
 // These samples create their own namespaces.
 func TestTenancySamplesApplyAsTheyAre(t *testing.T) {
 	s := cluster.Space(t)
-	for _, args := range [][]string{{"apply"}, {"apply", "--server-side", "--force-conflicts"}} {
-		s.Kubectl(append(args, "-k", filepath.Join(harness.Root(t), "config", "samples", "tenancy"))...)
-	}
+	samples := filepath.Join(harness.Root(t), "config", "samples", "tenancy")
+
+	s.Kubectl("apply", "-k", samples)
+	s.Kubectl("apply", "--server-side", "--force-conflicts", "-k", samples)
+
 	d := &v1alpha1.Delegation{}
 	if err := s.Client.Get(t.Context(), client.ObjectKey{Namespace: "books", Name: "status-2026-09"}, d); err != nil {
 		t.Fatal(err)
 	}
-	ra := &v1alpha1.RemoteAgent{}
-	if err := s.Client.Get(t.Context(), d.AgentKey(), ra); err != nil || ra.Spec.AllowedNamespaces.From != v1alpha1.NamespacesFromSelector {
-		t.Fatalf("RemoteAgent %s is open to %+v, error %v", d.AgentKey(), ra.Spec.AllowedNamespaces, err)
+	agent := &v1alpha1.RemoteAgent{}
+	if err := s.Client.Get(t.Context(), d.AgentKey(), agent); err != nil {
+		t.Fatal(err)
 	}
-	if got := metav1.FormatLabelSelector(ra.Spec.AllowedNamespaces.Selector); got != "kubernetes.io/metadata.name in (books)" {
+
+	allowed := agent.Spec.AllowedNamespaces
+	if allowed.From != v1alpha1.NamespacesFromSelector {
+		t.Fatalf("RemoteAgent %s is open to %+v; want a selector", d.AgentKey(), allowed)
+	}
+	if got := metav1.FormatLabelSelector(allowed.Selector); got != "kubernetes.io/metadata.name in (books)" {
 		t.Errorf("the selector is %s, but only a namespace's name is out of its tenant's control", got)
 	}
+}
+
+func rowBeginsWith(row, pattern string) bool {
+	got := strings.Fields(row)
+	want := strings.Fields(pattern)
+	return len(got) >= len(want) && slices.EqualFunc(got[:len(want)], want, func(got, want string) bool { return want == "*" || got == want })
+}
+
+func collapseSpace(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+func notReady(reason string) []metav1.Condition {
+	return []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: reason, LastTransitionTime: metav1.Now()}}
 }

@@ -12,51 +12,54 @@ import (
 
 func TestVerificationSchema(t *testing.T) {
 	const of = "spec.verification"
-	ref := part("name", "finance-keys", "key", "jwks.json")
+	ref := object("name", "finance-keys", "key", "jwks.json")
 	with := func(pairs ...any) *unstructured.Unstructured {
-		return remoteAgent(set(part(pairs...), "spec", "verification"))
+		return remoteAgent(set(object(pairs...), "spec", "verification"))
 	}
 	published := func(url string) *unstructured.Unstructured { return with("jwksURL", url) }
-	interfaces := set([]any{part("url", "https://finance.example.com/a2a")}, "spec", "interfaces")
-	verification := set(part("secretRef", ref), "spec", "verification")
-	run(t, []row{
+	interfaces := set([]any{object("url", "https://finance.example.com/a2a")}, "spec", "interfaces")
+	verification := set(object("secretRef", ref), "spec", "verification")
+
+	checkManifests(t, []row{
 		{name: "keys in a Secret", manifest: with("secretRef", ref)},
 		{name: "published keys", manifest: published("https://finance.example.com/.well-known/jwks.json")},
 		{name: "a card by http", manifest: remoteAgent(verification, set("http://finance.example.com", "spec", "cardURL"))},
-		{name: "no key source", manifest: with(), field: of},
-		{name: "two key sources", manifest: with("secretRef", ref, "jwksURL", "https://finance.example.com/jwks.json"), field: of},
-		{name: "no key of the Secret", manifest: with("secretRef", part("name", "finance-keys")), field: of + ".secretRef.key"},
-		{name: "keys by http", manifest: published("http://finance.example.com/jwks.json"), field: of + ".jwksURL"},
-		{name: "a relative jwksURL", manifest: published("/jwks.json"), field: of + ".jwksURL"},
-		{name: "a jwksURL with credentials", manifest: published("https://a:b@finance.example.com/jwks.json"), field: of + ".jwksURL"},
+		{name: "no key source", manifest: with(), invalid: of},
+		{name: "two key sources", manifest: with("secretRef", ref, "jwksURL", "https://finance.example.com/jwks.json"), invalid: of},
+		{name: "no key of the Secret", manifest: with("secretRef", object("name", "finance-keys")), invalid: of + ".secretRef.key"},
+		{name: "keys by http", manifest: published("http://finance.example.com/jwks.json"), invalid: of + ".jwksURL"},
+		{name: "a relative jwksURL", manifest: published("/jwks.json"), invalid: of + ".jwksURL"},
+		{name: "a jwksURL with credentials", manifest: published("https://a:b@finance.example.com/jwks.json"), invalid: of + ".jwksURL"},
 		{
 			name:     "a jwksURL that is too long",
 			manifest: published("https://finance.example.com/" + strings.Repeat("a", 2048)),
-			field:    of + ".jwksURL",
+			invalid:  of + ".jwksURL",
 		},
-		{name: "explicit interfaces with a card", manifest: remoteAgent(verification, interfaces), field: "spec"},
-		{name: "explicit interfaces without a card", manifest: remoteAgent(verification, interfaces, unset("spec", "cardURL")), field: "spec"},
+		{name: "explicit interfaces with a card", manifest: remoteAgent(verification, interfaces), invalid: "spec"},
+		{
+			name:     "explicit interfaces without a card",
+			manifest: remoteAgent(verification, interfaces, unset("spec", "cardURL")),
+			invalid:  "spec",
+		},
 	})
 }
 
 // The messages of the rules name the fields and what to do.
 func TestVerificationRemedy(t *testing.T) {
 	s := cluster.Space(t)
-	interfaces := set([]any{part("url", "https://finance.example.com/a2a")}, "spec", "interfaces")
-	verification := set(part("jwksURL", "https://finance.example.com/jwks.json"), "spec", "verification")
-	for _, c := range []struct {
-		manifest *unstructured.Unstructured
-		field    string
-		words    []string
-	}{
-		{remoteAgent(set(part(), "spec", "verification")), "spec.verification", []string{"exactly one", "secretRef", "jwksURL"}},
-		{remoteAgent(verification, interfaces), "spec", []string{"remove interfaces", "remove verification", "cardURL"}},
-	} {
-		cause := requireRefused(t, try(t, s, c.manifest), c.field)
-		for _, word := range c.words {
-			if !strings.Contains(cause.Message, word) {
-				t.Errorf("%q does not say %s", cause.Message, word)
-			}
-		}
-	}
+
+	t.Run("names the key sources", func(t *testing.T) {
+		err := tryCreate(t, s, remoteAgent(set(object(), "spec", "verification")))
+
+		checkContains(t, "the refusal", requireRefused(t, err, "spec.verification").Message, "exactly one", "secretRef", "jwksURL")
+	})
+
+	t.Run("names both ways out of a conflict with interfaces", func(t *testing.T) {
+		err := tryCreate(t, s, remoteAgent(
+			set("https://finance.example.com/jwks.json", "spec", "verification", "jwksURL"),
+			set([]any{object("url", "https://finance.example.com/a2a")}, "spec", "interfaces"),
+		))
+
+		checkContains(t, "the refusal", requireRefused(t, err, "spec").Message, "remove interfaces", "remove verification", "cardURL")
+	})
 }
