@@ -7,21 +7,112 @@ import (
 	"fmt"
 	"regexp"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 func TestContextIDsAreDistinctUUIDs(t *testing.T) {
 	uuid := regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
 	seen := map[string]bool{}
+
 	for _, namespace := range []string{"books", "tenant", "tenant-2"} {
 		for _, kind := range []string{"message", "context"} {
 			for n := range 50 {
 				id := makeContextID(namespace, kind, fmt.Sprint(n))
-				if !uuid.MatchString(id) || seen[id] || isContextOf("tenant", id) != (namespace == "tenant") {
-					t.Fatalf("%s %d of %s has the contextId %s, want a new version 8 UUID of that namespace", kind, n, namespace, id)
+
+				if !uuid.MatchString(id) {
+					t.Fatalf("the contextId is %s, want a version 8 UUID", id)
 				}
+				if seen[id] {
+					t.Fatalf("%s %d of %s has the contextId %s, want one that nothing else has", kind, n, namespace, id)
+				}
+				want := namespace == "tenant"
+				if got := isContextOf("tenant", id); got != want {
+					t.Fatalf("isContextOf(tenant) = %t for a contextId of %s, want %t", got, namespace, want)
+				}
+
 				seen[id] = true
 			}
 		}
+	}
+}
+
+func TestEnvelope(t *testing.T) {
+	cases := map[string]struct {
+		attempt *Attempt
+		targets Targets
+		want    Envelope
+	}{
+		"a new message gets a context that is derived from its messageId": {
+			want: Envelope{MessageID: "m-1", ContextID: GenerateContextID("books", "m-1"), Encoding: LatestEncoding},
+		},
+		"a refinement inherits the context of its first target": {
+			targets: Targets{Refined: []*Summary{{TaskID: "t-1", ContextID: "c-1"}, {TaskID: "t-2", ContextID: "c-2"}}},
+			want:    Envelope{MessageID: "m-1", ContextID: "c-1", References: []string{"t-1", "t-2"}, Encoding: LatestEncoding},
+		},
+		"an attempt pins the context": {
+			attempt: &Attempt{Number: 1, Context: new("pinned")},
+			want:    Envelope{MessageID: "m-1", ContextID: "pinned", Encoding: 1},
+		},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			r := Read(newJob())
+			r.Attempt = tc.attempt
+
+			got := r.Envelope(tc.targets, false)
+
+			if diff := cmp.Diff(tc.want, got); diff != "" {
+				t.Errorf("envelope (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestSessionOfAJobWithoutAContextIsDerivedFromItsMessageID(t *testing.T) {
+	got := Read(newJob()).Session(Targets{})
+
+	if want := GenerateSession("books", GenerateContextID("books", "m-1")); got != want {
+		t.Errorf("the session is %s, want %s", got, want)
+	}
+}
+
+func TestNamespaceMayUseOnlyItsOwnGeneratedContexts(t *testing.T) {
+	for owner, want := range map[string]bool{"books": true, "payroll": false} {
+		if got := MayUseContextID(newJob(), GenerateContextID(owner, "m-1")); got != want {
+			t.Errorf("books may use a context of %s: %t, want %t", owner, got, want)
+		}
+	}
+}
+
+func TestOtherContextsOfARetriedJob(t *testing.T) {
+	cases := map[string]struct {
+		phase v1alpha1.Phase
+		want  []string
+	}{
+		"a completed job has only used the earlier context": {
+			phase: v1alpha1.PhaseCompleted,
+			want:  []string{GenerateContextID("books", "m-1")},
+		},
+		"a failed job may have been retried again after a backup": {
+			phase: v1alpha1.PhaseFailed,
+			want:  []string{GenerateContextID("books", "m-1"), GenerateContextID("books", "m-1-retry-2")},
+		},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			job := &Summary{Namespace: "books", MessageID: "m-1", SentMessageID: "m-1-retry-1", Phase: tc.phase}
+
+			got, _ := job.OtherContexts()
+
+			if diff := cmp.Diff(tc.want, got); diff != "" {
+				t.Errorf("contexts (-want +got):\n%s", diff)
+			}
+		})
 	}
 }
 

@@ -14,6 +14,20 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
+func TestRecoveryIsAChangeOnlyOnce(t *testing.T) {
+	recovered := &v1alpha1.DelegationStatus{RecoveredBy: v1alpha1.RecoveredByLookup}
+
+	first := Compare(&v1alpha1.DelegationStatus{}, recovered)
+	second := Compare(recovered, recovered)
+
+	if first.RecoveredBy != v1alpha1.RecoveredByLookup {
+		t.Errorf("the first write reports the recovery %q, want %q", first.RecoveredBy, v1alpha1.RecoveredByLookup)
+	}
+	if second.RecoveredBy != "" {
+		t.Errorf("the second write reports the recovery %q, want none", second.RecoveredBy)
+	}
+}
+
 func TestCompare(t *testing.T) {
 	sending := statusWithReason(v1alpha1.PhaseSending, v1alpha1.ReasonRecovering)
 	unknown := statusWithReason(v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown)
