@@ -4,6 +4,8 @@
 package schedule
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -27,6 +29,14 @@ func TestBackfillAcceptsOnlyMissedRuns(t *testing.T) {
 		if _, err := NewBackfill(b.s, when); (err == nil) != want {
 			t.Errorf("%s: got error %v, want accepted = %t", when, err, want)
 		}
+	}
+}
+
+func TestBackfillExplainsThatNoRunWasMissed(t *testing.T) {
+	_, err := NewBackfill(hourly(t).s, "2026-03-02")
+
+	if want := "month has no missed run left to backfill"; !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("the error is %v, want it to contain %q", err, want)
 	}
 }
 

@@ -4,7 +4,6 @@
 package schedule
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -16,16 +15,34 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// at reads a time, such as 2026-03-29T02:30Z or with an offset.
-func at(t *testing.T, s string) time.Time {
+// The full hours of the day on which the schedule of hourly is created, and the seconds after two of them.
+const (
+	threeAM = "2026-03-02T03:00Z"
+	fourAM  = "2026-03-02T04:00Z"
+	fiveAM  = "2026-03-02T05:00Z"
+	sixAM   = "2026-03-02T06:00Z"
+	sevenAM = "2026-03-02T07:00Z"
+	eightAM = "2026-03-02T08:00Z"
+	nineAM  = "2026-03-02T09:00Z"
+
+	justAfterSeven = "2026-03-02T07:00:01Z"
+	justAfterEight = "2026-03-02T08:00:01Z"
+)
+
+// at parses a time with or without seconds, such as 2026-03-29T02:30Z.
+func at(t *testing.T, text string) time.Time {
 	t.Helper()
-	out, err := time.Parse("2006-01-02T15:04Z07:00", s)
-	if err != nil {
-		if out, err = time.Parse(time.RFC3339, s); err != nil {
-			t.Fatal(err)
-		}
+
+	if parsed, err := time.Parse("2006-01-02T15:04Z07:00", text); err == nil {
+		return parsed
 	}
-	return out
+
+	parsed, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	return parsed
 }
 
 // builder builds a schedule of each full hour, made on 2026-03-02 at 06:30.
@@ -36,13 +53,14 @@ type builder struct {
 
 func hourly(t *testing.T) *builder {
 	t.Helper()
-	text := "Reconcile"
+
 	s := &v1alpha1.DelegationSchedule{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "month", UID: "u-1", Generation: 1}}
 	s.CreationTimestamp = metav1.NewTime(at(t, "2026-03-02T06:30Z"))
 	s.Spec.Schedule = "0 * * * *"
 	s.Spec.Template.Spec.AgentRef.Name = "finance"
-	s.Spec.Template.Spec.Message.Parts = []v1alpha1.Part{{Text: &text}}
-	return &builder{t, s}
+	s.Spec.Template.Spec.Message.Parts = []v1alpha1.Part{{Text: new("Reconcile")}}
+
+	return &builder{t: t, s: s}
 }
 
 func (b *builder) cron(schedule, zone string) *builder {
@@ -79,7 +97,13 @@ func (b *builder) deadline(d time.Duration) *builder {
 }
 
 func (b *builder) history(successful, failed int32) *builder {
-	b.s.Spec.SuccessfulRunsHistoryLimit, b.s.Spec.FailedRunsHistoryLimit = &successful, &failed
+	b.s.Spec.SuccessfulRunsHistoryLimit = &successful
+	b.s.Spec.FailedRunsHistoryLimit = &failed
+	return b
+}
+
+func (b *builder) suspend() *builder {
+	b.s.Spec.Suspend = true
 	return b
 }
 
@@ -92,7 +116,9 @@ func (b *builder) with(change func(*v1alpha1.DelegationSchedule)) *builder {
 func (b *builder) run(s string, phase v1alpha1.Phase) *v1alpha1.Delegation {
 	when := at(b.t, s)
 	d := newRun(b.s, when)
-	d.UID, d.CreationTimestamp = types.UID("uid-"+d.Name), metav1.NewTime(when)
+	d.UID = types.UID("uid-" + d.Name)
+	d.CreationTimestamp = metav1.NewTime(when)
+
 	d.Status.Phase = phase
 	if phase.Finished() {
 		d.Status.CompletionTime = ptr.To(metav1.NewTime(when.Add(10 * time.Minute)))
@@ -118,10 +144,24 @@ func abandoned(d *v1alpha1.Delegation) *v1alpha1.Delegation {
 	return d
 }
 
-func names(runs []*record.Summary) string {
-	out := []string{}
-	for _, r := range runs {
-		out = append(out, r.Name)
+func names(runs []*record.Summary) []string {
+	var out []string
+	for _, run := range runs {
+		out = append(out, run.Name)
 	}
-	return fmt.Sprint(out)
+	return out
+}
+
+// askingRun returns a run with a question for each time of day, such as 07:05.
+func (b *builder) askingRun(when string, phase v1alpha1.Phase, askedAt ...string) *v1alpha1.Delegation {
+	run := b.run(when, phase)
+	for _, clock := range askedAt {
+		question := v1alpha1.Question{Time: metav1.NewTime(at(b.t, "2026-03-02T"+clock+"Z"))}
+		run.Status.Questions = append(run.Status.Questions, question)
+	}
+	return run
+}
+
+func oneRun(when string, phase v1alpha1.Phase) func(*builder) []*v1alpha1.Delegation {
+	return func(b *builder) []*v1alpha1.Delegation { return []*v1alpha1.Delegation{b.run(when, phase)} }
 }

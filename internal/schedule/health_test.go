@@ -12,38 +12,91 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
+// The next run is due at 08:00.
 func TestScheduleStallsBehindAStuckRun(t *testing.T) {
-	for _, c := range []struct {
+	cases := map[string]struct {
 		policy v1alpha1.ConcurrencyPolicy
 		reason v1alpha1.Reason
-		// stalledFrom is empty if the schedule never stalls. The next run is due at 08:00.
-		stalledFrom string
+		// wantStalledFrom is empty if the schedule never stalls.
+		wantStalledFrom string
 	}{
-		{forbid, v1alpha1.ReasonWorking, ""},
-		{forbid, v1alpha1.ReasonInputRequired, "08:00"},
-		{forbid, v1alpha1.ReasonSuspended, "08:00"},
-		{forbid, v1alpha1.ReasonNoProgress, "08:00"},
-		{forbid, v1alpha1.ReasonOutcomeUnknown, "07:59"},
-		{forbid, v1alpha1.ReasonAgentUnreachable, "09:00"},
-		{forbid, v1alpha1.ReasonWaitingForContext, "09:00"},
-		{replace, v1alpha1.ReasonAgentError, "07:59"},
-		{replace, v1alpha1.ReasonCancelRefused, "07:59"},
-		{replace, v1alpha1.ReasonInputRequired, "09:00"},
-		{replace, v1alpha1.ReasonCanceling, "09:00"},
-		{v1alpha1.ConcurrencyAllow, v1alpha1.ReasonAgentError, "07:59"},
-		{v1alpha1.ConcurrencyAllow, v1alpha1.ReasonInputRequired, ""},
-		{v1alpha1.ConcurrencyAllow, v1alpha1.ReasonAgentUnreachable, ""},
-	} {
-		t.Run(string(c.policy)+" "+string(c.reason), func(t *testing.T) {
-			b := hourly(t).policy(c.policy).deadline(time.Minute)
-			run := b.run("2026-03-02T07:00Z", v1alpha1.PhaseWorking)
-			run.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: string(c.reason)}}
+		"Forbid never stalls behind a working run": {policy: forbid, reason: v1alpha1.ReasonWorking},
+		"Forbid stalls behind a question when a run is due": {
+			policy:          forbid,
+			reason:          v1alpha1.ReasonInputRequired,
+			wantStalledFrom: "08:00",
+		},
+		"Forbid stalls behind a suspended run when a run is due": {
+			policy:          forbid,
+			reason:          v1alpha1.ReasonSuspended,
+			wantStalledFrom: "08:00",
+		},
+		"Forbid stalls behind a run without progress when a run is due": {
+			policy:          forbid,
+			reason:          v1alpha1.ReasonNoProgress,
+			wantStalledFrom: "08:00",
+		},
+		"Forbid stalls at once behind an unknown outcome": {
+			policy:          forbid,
+			reason:          v1alpha1.ReasonOutcomeUnknown,
+			wantStalledFrom: "07:59",
+		},
+		"Forbid stalls behind an unreachable agent when a second run is due": {
+			policy:          forbid,
+			reason:          v1alpha1.ReasonAgentUnreachable,
+			wantStalledFrom: "09:00",
+		},
+		"Forbid stalls behind a busy context when a second run is due": {
+			policy:          forbid,
+			reason:          v1alpha1.ReasonWaitingForContext,
+			wantStalledFrom: "09:00",
+		},
+		"Replace stalls at once behind an agent error": {
+			policy:          replace,
+			reason:          v1alpha1.ReasonAgentError,
+			wantStalledFrom: "07:59",
+		},
+		"Replace stalls at once behind a refused cancellation": {
+			policy:          replace,
+			reason:          v1alpha1.ReasonCancelRefused,
+			wantStalledFrom: "07:59",
+		},
+		"Replace stalls behind a question when a second run is due": {
+			policy:          replace,
+			reason:          v1alpha1.ReasonInputRequired,
+			wantStalledFrom: "09:00",
+		},
+		"Replace stalls behind a cancellation when a second run is due": {
+			policy:          replace,
+			reason:          v1alpha1.ReasonCanceling,
+			wantStalledFrom: "09:00",
+		},
+		"Allow stalls at once behind an agent error": {
+			policy:          v1alpha1.ConcurrencyAllow,
+			reason:          v1alpha1.ReasonAgentError,
+			wantStalledFrom: "07:59",
+		},
+		"Allow never stalls behind a question": {
+			policy: v1alpha1.ConcurrencyAllow,
+			reason: v1alpha1.ReasonInputRequired,
+		},
+		"Allow never stalls behind an unreachable agent": {
+			policy: v1alpha1.ConcurrencyAllow,
+			reason: v1alpha1.ReasonAgentUnreachable,
+		},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			b := hourly(t).policy(tc.policy).deadline(time.Minute)
+			run := b.run(sevenAM, v1alpha1.PhaseWorking)
+			run.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: string(tc.reason)}}
 
 			for _, clock := range []string{"07:59", "08:00", "08:02", "08:59", "09:00", "09:30"} {
 				b.s.Status = b.decide("2026-03-02T"+clock+"Z", run).Status
 
 				want := v1alpha1.ReasonScheduled
-				if c.stalledFrom != "" && clock >= c.stalledFrom {
+				if tc.wantStalledFrom != "" && clock >= tc.wantStalledFrom {
 					want = v1alpha1.ReasonRunBlocked
 				}
 				if got := v1alpha1.ReadyReason(b.s.Status.Conditions); got != want {
@@ -109,7 +162,8 @@ func TestScheduleIsStalledUntilALaterRunCompletes(t *testing.T) {
 
 func TestUnsentRunThatAUserCanceledStallsNoSchedule(t *testing.T) {
 	b := hourly(t).policy(replace)
-	plan := b.decide("2026-03-02T08:00Z", b.run("2026-03-02T07:00Z", v1alpha1.PhaseCanceled))
+
+	plan := b.decide(eightAM, b.run(sevenAM, v1alpha1.PhaseCanceled))
 	if got := v1alpha1.ReadyReason(plan.Status.Conditions); got != v1alpha1.ReasonScheduled {
 		t.Errorf("the reason is %s; want Scheduled", got)
 	}

@@ -12,7 +12,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 const (
@@ -20,142 +19,66 @@ const (
 	replace = v1alpha1.ConcurrencyReplace
 )
 
-// want is what a plan has; names are those of runs by their times.
-type want struct {
-	create, last, missed, next, until, event string
-	reason                                   v1alpha1.Reason
-	// message is a substring of the Ready condition's message.
-	message string
-	cancel  []string
-	stalled bool
-}
-
-func (w want) require(t *testing.T, b *builder, p Plan) {
-	t.Helper()
-	create := ""
-	if p.Create != nil {
-		when, _ := timeOf(b.s, record.Summarize(p.Create))
-		create = when.Format(messageIDTimeLayout)
-	}
-	var cancel []string
-	for _, run := range p.Cancel {
-		when, _ := timeOf(b.s, run)
-		cancel = append(cancel, when.Format(messageIDTimeLayout))
-	}
-	event := ""
-	if len(p.Events) > 0 {
-		event = p.Events[0].Reason
-	}
-	ready := meta.FindStatusCondition(p.Status.Conditions, v1alpha1.ConditionReady)
-	if ready == nil {
-		t.Fatal("no condition Ready")
-	}
-	for _, c := range []struct{ what, got, want string }{
-		{"create", create, w.create},
-		{"lastScheduleTime", short(p.Status.LastScheduleTime), w.last},
-		{"lastMissedTime", short(p.Status.LastMissedTime), w.missed},
-		{"nextScheduleTime", short(p.Status.NextScheduleTime), w.next},
-		{"reason", ready.Reason, string(w.reason)},
-		{"event", event, w.event},
-		{"cancel", strings.Join(cancel, " "), strings.Join(w.cancel, " ")},
-	} {
-		if c.got != c.want {
-			t.Errorf("%s is %q; want %q", c.what, c.got, c.want)
-		}
-	}
-	if !strings.Contains(ready.Message, w.message) {
-		t.Errorf("the message %q lacks %q", ready.Message, w.message)
-	}
-	if w.until != "" && !p.Until.Equal(at(t, w.until)) {
-		t.Errorf("until %s; want %s", formatTime(p.Until), w.until)
-	}
-	stalled := meta.IsStatusConditionTrue(p.Status.Conditions, v1alpha1.ConditionStalled)
-	if stalled != w.stalled || stalled == (ready.Status == metav1.ConditionTrue) {
-		t.Errorf("stalled %t, ready %s: %s", stalled, ready.Status, ready.Message)
-	}
-}
-
-func short(m *metav1.Time) string {
-	if m == nil {
-		return ""
-	}
-	return m.UTC().Format(messageIDTimeLayout)
-}
-
-// One situation a row: when a run begins, and when not.
 func TestDecide(t *testing.T) {
-	const h6, h7, h8, h9 = "2026-03-02T06:00Z", "2026-03-02T07:00Z", "2026-03-02T08:00Z", "2026-03-02T09:00Z"
-	const past7, past8 = "2026-03-02T07:00:01Z", "2026-03-02T08:00:01Z"
-	b := hourly
-	for _, c := range []struct {
-		name string
-		b    *builder
-		now  string
-		runs func(*builder) []*v1alpha1.Delegation
-		want want
+	cases := map[string]struct {
+		schedule *builder
+		now      string
+		runs     func(*builder) []*v1alpha1.Delegation
+		want     wantPlan
 	}{
-		{
-			name: "not due yet",
-			b:    b(t),
-			now:  "2026-03-02T06:59Z",
-			want: want{next: h7, until: h7, reason: v1alpha1.ReasonScheduled},
+		"waits until a run is due": {
+			schedule: hourly(t),
+			now:      "2026-03-02T06:59Z",
+			want:     wantPlan{next: sevenAM, until: sevenAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "due at the second",
-			b:    b(t),
-			now:  h7,
-			want: want{create: h7, next: h8, until: h8, reason: v1alpha1.ReasonScheduled},
+		"creates a run in the second in which it is due": {
+			schedule: hourly(t),
+			now:      sevenAM,
+			want:     wantPlan{create: sevenAM, next: eightAM, until: eightAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "the run is there: it has begun",
-			b:    b(t),
-			now:  past7,
-			runs: one(h7, v1alpha1.PhaseWorking),
-			want: want{last: h7, next: h8, until: h8, reason: v1alpha1.ReasonScheduled},
+		"records a run that exists": {
+			schedule: hourly(t),
+			now:      justAfterSeven,
+			runs:     oneRun(sevenAM, v1alpha1.PhaseWorking),
+			want:     wantPlan{last: sevenAM, next: eightAM, until: eightAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "on record, and the run is gone: never again",
-			b:    b(t).last(h7),
-			now:  past7,
-			want: want{last: h7, next: h8, reason: v1alpha1.ReasonScheduled},
+		"doesn't repeat a recorded run that was deleted": {
+			schedule: hourly(t).last(sevenAM),
+			now:      justAfterSeven,
+			want:     wantPlan{last: sevenAM, next: eightAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "on record, the run is gone, an old one is left",
-			b:    b(t).last(h7),
-			now:  past7,
-			runs: one(h6, v1alpha1.PhaseFailed),
-			want: want{last: h7, next: h8, reason: v1alpha1.ReasonScheduled},
+		"doesn't repeat a deleted run if an older one is left": {
+			schedule: hourly(t).last(sevenAM),
+			now:      justAfterSeven,
+			runs:     oneRun(sixAM, v1alpha1.PhaseFailed),
+			want:     wantPlan{last: sevenAM, next: eightAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "before the creation: a rebuilt cluster does not catch up",
-			b:    b(t).created(past7),
-			now:  "2026-03-02T07:00:02Z",
-			want: want{next: h8, reason: v1alpha1.ReasonScheduled},
+		"doesn't catch up on runs from before its creation": {
+			schedule: hourly(t).created(justAfterSeven),
+			now:      "2026-03-02T07:00:02Z",
+			want:     wantPlan{next: eightAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "the clock was set back",
-			b:    b(t).last(h7),
-			now:  "2026-03-02T06:55Z",
-			want: want{last: h7, next: h7, reason: v1alpha1.ReasonScheduled},
+		"doesn't repeat a run after the clock was set back": {
+			schedule: hourly(t).last(sevenAM),
+			now:      "2026-03-02T06:55Z",
+			want:     wantPlan{last: sevenAM, next: sevenAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "far back: stopped, and not repeated",
-			b:    b(t).last(h9),
-			now:  past7,
-			want: want{
-				last:    h9,
+		"stalls if the last run is far ahead of the clock": {
+			schedule: hourly(t).last(nineAM),
+			now:      justAfterSeven,
+			want: wantPlan{
+				last:    nineAM,
 				next:    "2026-03-02T10:00Z",
 				until:   "2026-03-02T08:50Z",
 				reason:  v1alpha1.ReasonClockSkew,
 				stalled: true,
 			},
 		},
-		{
-			name: "missed while the clock was ahead: stopped, and told",
-			b:    b(t).last(h7).missed("2027-03-02T07:00Z"),
-			now:  past8,
-			want: want{
-				last:    h7,
+		"stalls if a missed run is far ahead of the clock": {
+			schedule: hourly(t).last(sevenAM).missed("2027-03-02T07:00Z"),
+			now:      justAfterEight,
+			want: wantPlan{
+				last:    sevenAM,
 				missed:  "2027-03-02T07:00Z",
 				next:    "2027-03-02T08:00Z",
 				until:   "2027-03-02T06:50Z",
@@ -163,390 +86,429 @@ func TestDecide(t *testing.T) {
 				stalled: true,
 			},
 		},
-		{
-			name: "created far ahead of the clock",
-			b:    b(t).created(h9),
-			now:  past7,
-			want: want{
+		"stalls if its creation is far ahead of the clock": {
+			schedule: hourly(t).created(nineAM),
+			now:      justAfterSeven,
+			want: wantPlan{
 				next:    "2026-03-02T10:00Z",
 				until:   "2026-03-02T08:50Z",
 				reason:  v1alpha1.ReasonClockSkew,
 				stalled: true,
 			},
 		},
-		{
-			name: "several are late: the latest",
-			b:    b(t),
-			now:  "2026-03-02T09:10Z",
-			want: want{
-				create: h9,
-				missed: h8,
+		"creates only the latest of several late runs": {
+			schedule: hourly(t),
+			now:      "2026-03-02T09:10Z",
+			want: wantPlan{
+				create: nineAM,
+				missed: eightAM,
 				next:   "2026-03-02T10:00Z",
 				event:  EventRunMissed,
 				reason: v1alpha1.ReasonScheduled,
 			},
 		},
-		{
-			name: "years are late: the latest",
-			b:    b(t).created("1990-01-01T00:00Z"),
-			now:  "2026-03-02T09:10Z",
-			want: want{
-				create: h9,
-				missed: h8,
+		"creates only the latest run after years": {
+			schedule: hourly(t).created("1990-01-01T00:00Z"),
+			now:      "2026-03-02T09:10Z",
+			want: wantPlan{
+				create: nineAM,
+				missed: eightAM,
 				next:   "2026-03-02T10:00Z",
 				event:  EventRunMissed,
 				reason: v1alpha1.ReasonScheduled,
 			},
 		},
-		{
-			name: "in its deadline",
-			b:    b(t).deadline(time.Minute),
-			now:  "2026-03-02T07:01Z",
-			want: want{create: h7, next: h8, reason: v1alpha1.ReasonScheduled},
+		"creates a run within its starting deadline": {
+			schedule: hourly(t).deadline(time.Minute),
+			now:      "2026-03-02T07:01Z",
+			want:     wantPlan{create: sevenAM, next: eightAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "past its deadline",
-			b:    b(t).deadline(time.Minute),
-			now:  "2026-03-02T07:01:01Z",
-			want: want{missed: h7, next: h8, event: EventRunMissed, reason: v1alpha1.ReasonScheduled},
+		"misses a run after its starting deadline": {
+			schedule: hourly(t).deadline(time.Minute),
+			now:      "2026-03-02T07:01:01Z",
+			want:     wantPlan{missed: sevenAM, next: eightAM, event: EventRunMissed, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "missed, and told of once",
-			b:    b(t).deadline(time.Minute).missed(h7),
-			now:  "2026-03-02T07:02Z",
-			want: want{missed: h7, next: h8, reason: v1alpha1.ReasonScheduled},
+		"reports a missed run once": {
+			schedule: hourly(t).deadline(time.Minute).missed(sevenAM),
+			now:      "2026-03-02T07:02Z",
+			want:     wantPlan{missed: sevenAM, next: eightAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "missed, and the deadline was prolonged since",
-			b:    b(t).deadline(time.Hour).missed(h7),
-			now:  "2026-03-02T07:02Z",
-			want: want{missed: h7, next: h8, reason: v1alpha1.ReasonScheduled},
+		"doesn't start a missed run after the deadline was extended": {
+			schedule: hourly(t).deadline(time.Hour).missed(sevenAM),
+			now:      "2026-03-02T07:02Z",
+			want:     wantPlan{missed: sevenAM, next: eightAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "a status from a backup: only the latest firing, in its deadline",
-			b:    b(t).created("2020-01-01T00:00Z").deadline(time.Minute),
-			now:  "2026-03-02T07:30Z",
-			want: want{missed: h7, next: h8, event: EventRunMissed, reason: v1alpha1.ReasonScheduled},
+		"considers only the latest run after a restore of an old status": {
+			schedule: hourly(t).created("2020-01-01T00:00Z").deadline(time.Minute),
+			now:      "2026-03-02T07:30Z",
+			want:     wantPlan{missed: sevenAM, next: eightAM, event: EventRunMissed, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "suspended",
-			b:    b(t).with(func(s *v1alpha1.DelegationSchedule) { s.Spec.Suspend = true }),
-			now:  past7,
-			want: want{reason: v1alpha1.ReasonScheduleSuspended},
+		"creates nothing while it is suspended": {
+			schedule: hourly(t).suspend(),
+			now:      justAfterSeven,
+			want:     wantPlan{reason: v1alpha1.ReasonScheduleSuspended},
 		},
-		{
-			name: "a zone that there is not",
-			b:    b(t).cron("0 * * * *", "Europe/Atlantis"),
-			now:  past7,
-			want: want{reason: v1alpha1.ReasonInvalidSpec, message: "unknown time zone", stalled: true},
+		"stalls on an unknown time zone": {
+			schedule: hourly(t).cron("0 * * * *", "Europe/Atlantis"),
+			now:      justAfterSeven,
+			want:     wantPlan{reason: v1alpha1.ReasonInvalidSpec, message: "unknown time zone", stalled: true},
 		},
-		{
-			name: "a schedule that can't be read",
-			b:    b(t).cron("61 * * * *", ""),
-			now:  past7,
-			want: want{reason: v1alpha1.ReasonInvalidSpec, message: "invalid spec.schedule", stalled: true},
+		"stalls on an invalid cron expression": {
+			schedule: hourly(t).cron("61 * * * *", ""),
+			now:      justAfterSeven,
+			want:     wantPlan{reason: v1alpha1.ReasonInvalidSpec, message: "invalid spec.schedule", stalled: true},
 		},
-		{
-			name: "a day that never comes",
-			b:    b(t).cron("0 0 31 2 *", ""),
-			now:  past7,
-			want: want{reason: v1alpha1.ReasonInvalidSpec, message: "matches no date", stalled: true},
+		"stalls on a date that never comes": {
+			schedule: hourly(t).cron("0 0 31 2 *", ""),
+			now:      justAfterSeven,
+			want:     wantPlan{reason: v1alpha1.ReasonInvalidSpec, message: "matches no date", stalled: true},
 		},
-
-		{
-			name: "Allow",
-			b:    b(t).last(h7),
-			now:  past8,
-			runs: one(h7, v1alpha1.PhaseWorking),
-			want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonScheduled},
+		"Allow creates a run beside an active one": {
+			schedule: hourly(t).last(sevenAM),
+			now:      justAfterEight,
+			runs:     oneRun(sevenAM, v1alpha1.PhaseWorking),
+			want:     wantPlan{create: eightAM, last: sevenAM, next: nineAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "Forbid waits",
-			b:    b(t).last(h7).policy(forbid),
-			now:  past8,
-			runs: one(h7, v1alpha1.PhaseWorking),
-			want: want{last: h7, next: h9, until: h9, reason: v1alpha1.ReasonScheduled, message: "is waiting for"},
+		"Forbid waits for the active run": {
+			schedule: hourly(t).last(sevenAM).policy(forbid),
+			now:      justAfterEight,
+			runs:     oneRun(sevenAM, v1alpha1.PhaseWorking),
+			want:     wantPlan{last: sevenAM, next: nineAM, until: nineAM, reason: v1alpha1.ReasonScheduled, message: "is waiting for"},
 		},
-		{
-			name: "Forbid waits up to the deadline",
-			b:    b(t).last(h7).policy(forbid).deadline(time.Minute),
-			now:  past8,
-			runs: one(h7, v1alpha1.PhaseWorking),
-			want: want{last: h7, next: h9, until: "2026-03-02T08:01:01Z", reason: v1alpha1.ReasonScheduled},
+		"Forbid waits until the starting deadline": {
+			schedule: hourly(t).last(sevenAM).policy(forbid).deadline(time.Minute),
+			now:      justAfterEight,
+			runs:     oneRun(sevenAM, v1alpha1.PhaseWorking),
+			want:     wantPlan{last: sevenAM, next: nineAM, until: "2026-03-02T08:01:01Z", reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "Forbid, and the end comes",
-			b:    b(t).last(h7).policy(forbid),
-			now:  "2026-03-02T08:20Z",
-			runs: one(h7, v1alpha1.PhaseFailed),
-			want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonScheduled},
+		"Forbid creates the run once the earlier one has ended": {
+			schedule: hourly(t).last(sevenAM).policy(forbid),
+			now:      "2026-03-02T08:20Z",
+			runs:     oneRun(sevenAM, v1alpha1.PhaseFailed),
+			want:     wantPlan{create: eightAM, last: sevenAM, next: nineAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "Forbid, and the run of the time is there",
-			b:    b(t).policy(forbid),
-			now:  past8,
-			runs: one(h8, v1alpha1.PhaseWorking),
-			want: want{last: h8, next: h9, reason: v1alpha1.ReasonScheduled},
+		"Forbid doesn't wait for the due run itself": {
+			schedule: hourly(t).policy(forbid),
+			now:      justAfterEight,
+			runs:     oneRun(eightAM, v1alpha1.PhaseWorking),
+			want:     wantPlan{last: eightAM, next: nineAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "Forbid, and the outcome is unknown",
-			b:    b(t).last(h7).policy(forbid),
-			now:  past8,
-			runs: one(h7, v1alpha1.PhaseUnknown),
-			want: want{last: h7, next: h9, reason: v1alpha1.ReasonRunBlocked, stalled: true},
+		"Forbid stalls behind an unknown outcome": {
+			schedule: hourly(t).last(sevenAM).policy(forbid),
+			now:      justAfterEight,
+			runs:     oneRun(sevenAM, v1alpha1.PhaseUnknown),
+			want:     wantPlan{last: sevenAM, next: nineAM, reason: v1alpha1.ReasonRunBlocked, stalled: true},
 		},
-		{
-			name: "Forbid, the outcome is unknown, and the deadline passes",
-			b:    b(t).last(h7).policy(forbid).deadline(time.Minute),
-			now:  "2026-03-02T08:01:02Z",
-			runs: one(h7, v1alpha1.PhaseUnknown),
-			want: want{
-				last:    h7,
-				missed:  h8,
-				next:    h9,
+		"Forbid misses a run whose deadline passes behind an unknown outcome": {
+			schedule: hourly(t).last(sevenAM).policy(forbid).deadline(time.Minute),
+			now:      "2026-03-02T08:01:02Z",
+			runs:     oneRun(sevenAM, v1alpha1.PhaseUnknown),
+			want: wantPlan{
+				last:    sevenAM,
+				missed:  eightAM,
+				next:    nineAM,
 				event:   EventRunMissed,
 				reason:  v1alpha1.ReasonRunBlocked,
 				stalled: true,
 			},
 		},
-		{
-			name: "Forbid, the outcome is unknown, and the deadline has passed",
-			b:    b(t).last(h7).missed(h8).policy(forbid).deadline(time.Minute),
-			now:  "2026-03-02T08:59:02Z",
-			runs: one(h7, v1alpha1.PhaseUnknown),
-			want: want{last: h7, missed: h8, next: h9, reason: v1alpha1.ReasonRunBlocked, stalled: true},
+		"Forbid stays stalled after it has missed a run behind an unknown outcome": {
+			schedule: hourly(t).last(sevenAM).missed(eightAM).policy(forbid).deadline(time.Minute),
+			now:      "2026-03-02T08:59:02Z",
+			runs:     oneRun(sevenAM, v1alpha1.PhaseUnknown),
+			want:     wantPlan{last: sevenAM, missed: eightAM, next: nineAM, reason: v1alpha1.ReasonRunBlocked, stalled: true},
 		},
-		{
-			name: "Allow, and the outcome is unknown",
-			b:    b(t).last(h7),
-			now:  past8,
-			runs: one(h7, v1alpha1.PhaseUnknown),
-			want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonRunBlocked, stalled: true},
+		"Allow stalls on an unknown outcome, but creates the run": {
+			schedule: hourly(t).last(sevenAM),
+			now:      justAfterEight,
+			runs:     oneRun(sevenAM, v1alpha1.PhaseUnknown),
+			want:     wantPlan{create: eightAM, last: sevenAM, next: nineAM, reason: v1alpha1.ReasonRunBlocked, stalled: true},
 		},
-		{
-			name: "Forbid, and a user abandoned it",
-			b:    b(t).last(h7).policy(forbid),
-			now:  past8,
+		"Forbid creates the run once a user has abandoned the earlier one": {
+			schedule: hourly(t).last(sevenAM).policy(forbid),
+			now:      justAfterEight,
 			runs: func(b *builder) []*v1alpha1.Delegation {
-				return []*v1alpha1.Delegation{abandoned(b.run(h7, ""))}
+				return []*v1alpha1.Delegation{abandoned(b.run(sevenAM, ""))}
 			},
-			want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonScheduled},
+			want: wantPlan{create: eightAM, last: sevenAM, next: nineAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "Replace cancels and waits",
-			b:    b(t).last(h7).policy(replace),
-			now:  past8,
-			runs: one(h7, v1alpha1.PhaseWorking),
-			want: want{
-				cancel:  []string{h7},
-				last:    h7,
-				next:    h9,
+		"Replace cancels the active run and waits": {
+			schedule: hourly(t).last(sevenAM).policy(replace),
+			now:      justAfterEight,
+			runs:     oneRun(sevenAM, v1alpha1.PhaseWorking),
+			want: wantPlan{
+				cancel:  []string{sevenAM},
+				last:    sevenAM,
+				next:    nineAM,
 				reason:  v1alpha1.ReasonScheduled,
 				message: "is waiting for",
 			},
 		},
-		{
-			name: "Replace has canceled and waits",
-			b:    b(t).last(h7).policy(replace),
-			now:  past8,
+		"Replace doesn't cancel a run twice": {
+			schedule: hourly(t).last(sevenAM).policy(replace),
+			now:      justAfterEight,
 			runs: func(b *builder) []*v1alpha1.Delegation {
-				d := b.run(h7, v1alpha1.PhaseWorking)
+				d := b.run(sevenAM, v1alpha1.PhaseWorking)
 				d.Spec.Cancel = true
 				return []*v1alpha1.Delegation{d}
 			},
-			want: want{last: h7, next: h9, reason: v1alpha1.ReasonScheduled, message: "is waiting for"},
+			want: wantPlan{last: sevenAM, next: nineAM, reason: v1alpha1.ReasonScheduled, message: "is waiting for"},
 		},
-		{
-			name: "Replace, and the end comes",
-			b:    b(t).last(h7).policy(replace),
-			now:  past8,
-			runs: one(h7, v1alpha1.PhaseCanceled),
-			want: want{create: h8, last: h7, next: h9, reason: v1alpha1.ReasonScheduled},
+		"Replace creates the run once the earlier one is canceled": {
+			schedule: hourly(t).last(sevenAM).policy(replace),
+			now:      justAfterEight,
+			runs:     oneRun(sevenAM, v1alpha1.PhaseCanceled),
+			want:     wantPlan{create: eightAM, last: sevenAM, next: nineAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "Replace does not cancel the run of the time itself",
-			b:    b(t).policy(replace),
-			now:  past8,
-			runs: one(h8, v1alpha1.PhaseWorking),
-			want: want{last: h8, next: h9, reason: v1alpha1.ReasonScheduled},
+		"Replace doesn't cancel the due run itself": {
+			schedule: hourly(t).policy(replace),
+			now:      justAfterEight,
+			runs:     oneRun(eightAM, v1alpha1.PhaseWorking),
+			want:     wantPlan{last: eightAM, next: nineAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "Replace cancels nothing while nothing is due",
-			b:    b(t).last(h7).policy(replace),
-			now:  past7,
-			runs: one(h7, v1alpha1.PhaseWorking),
-			want: want{last: h7, next: h8, reason: v1alpha1.ReasonScheduled},
+		"Replace cancels nothing while nothing is due": {
+			schedule: hourly(t).last(sevenAM).policy(replace),
+			now:      justAfterSeven,
+			runs:     oneRun(sevenAM, v1alpha1.PhaseWorking),
+			want:     wantPlan{last: sevenAM, next: eightAM, reason: v1alpha1.ReasonScheduled},
 		},
-		{
-			name: "Replace, suspended",
-			b:    b(t).last(h7).policy(replace).with(func(s *v1alpha1.DelegationSchedule) { s.Spec.Suspend = true }),
-			now:  past8,
-			runs: one(h7, v1alpha1.PhaseWorking),
-			want: want{last: h7, reason: v1alpha1.ReasonScheduleSuspended},
+		"Replace cancels nothing while it is suspended": {
+			schedule: hourly(t).last(sevenAM).policy(replace).suspend(),
+			now:      justAfterEight,
+			runs:     oneRun(sevenAM, v1alpha1.PhaseWorking),
+			want:     wantPlan{last: sevenAM, reason: v1alpha1.ReasonScheduleSuspended},
 		},
-		{
-			name: "Replace, and the outcome is unknown",
-			b:    b(t).last(h7).policy(replace),
-			now:  past8,
-			runs: one(h7, v1alpha1.PhaseUnknown),
-			want: want{cancel: []string{h7}, last: h7, next: h9, reason: v1alpha1.ReasonRunBlocked, stalled: true},
+		"Replace cancels a run with an unknown outcome and stalls": {
+			schedule: hourly(t).last(sevenAM).policy(replace),
+			now:      justAfterEight,
+			runs:     oneRun(sevenAM, v1alpha1.PhaseUnknown),
+			want:     wantPlan{cancel: []string{sevenAM}, last: sevenAM, next: nineAM, reason: v1alpha1.ReasonRunBlocked, stalled: true},
 		},
-	} {
-		t.Run(c.name, func(t *testing.T) {
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
 			var runs []*v1alpha1.Delegation
-			if c.runs != nil {
-				runs = c.runs(c.b)
+			if tc.runs != nil {
+				runs = tc.runs(tc.schedule)
 			}
-			c.want.require(t, c.b, c.b.decide(c.now, runs...))
+
+			plan := tc.schedule.decide(tc.now, runs...)
+
+			checkPlan(t, tc.schedule, plan, tc.want)
 		})
 	}
 }
 
 func TestScheduleReportsARunThatAsks(t *testing.T) {
 	const (
-		h6, h7, notDue, due = "2026-03-02T06:00Z", "2026-03-02T07:00Z", "2026-03-02T07:30Z", "2026-03-02T08:00:01Z"
-		waits               = "a run asks: month-20260302-0700z has been waiting for a reply since 2026-03-02T07:05:00Z"
+		notDue = "2026-03-02T07:30Z"
+		waits  = "a run asks: month-20260302-0700z has been waiting for a reply since 2026-03-02T07:05:00Z"
 	)
 	type runs = []*v1alpha1.Delegation
-	ask := func(when string, phase v1alpha1.Phase, questions ...string) *v1alpha1.Delegation {
-		run := hourly(t).run(when, phase)
-		for _, clock := range questions {
-			run.Status.Questions = append(run.Status.Questions, v1alpha1.Question{Time: metav1.NewTime(at(t, "2026-03-02T"+clock+"Z"))})
-		}
-		return run
-	}
-	asks := ask(h7, v1alpha1.PhaseInputRequired, "07:05")
-	for _, c := range []struct {
-		name    string
-		policy  v1alpha1.ConcurrencyPolicy
-		now     string
-		runs    runs
-		reason  v1alpha1.Reason
-		message string
+
+	cases := map[string]struct {
+		policy      v1alpha1.ConcurrencyPolicy
+		now         string
+		runs        runs
+		wantReason  v1alpha1.Reason
+		wantMessage string
 	}{
-		{"Allow", "", notDue, runs{asks}, v1alpha1.ReasonRunAsks, waits},
-		{"Allow with a run due", "", due, runs{asks}, v1alpha1.ReasonRunAsks, waits},
-		{"Forbid", forbid, notDue, runs{asks}, v1alpha1.ReasonRunAsks, waits + "; no other run starts until it finishes"},
-		{"Replace with a run due", replace, due, runs{asks}, v1alpha1.ReasonRunAsks, waits + "; the next run cancels it"},
-		{"a request for credentials", "", notDue, runs{ask(h7, v1alpha1.PhaseAuthRequired, "07:05")}, v1alpha1.ReasonRunAsks, waits},
-		{
-			"the oldest open question is named",
-			"",
-			notDue,
-			runs{ask(h6, v1alpha1.PhaseInputRequired, "06:05", "07:10"), asks},
-			v1alpha1.ReasonRunAsks,
-			waits + ", the longest of 2 waiting runs",
+		"Allow reports the question": {
+			now:         notDue,
+			runs:        runs{hourly(t).askingRun(sevenAM, v1alpha1.PhaseInputRequired, "07:05")},
+			wantReason:  v1alpha1.ReasonRunAsks,
+			wantMessage: waits,
 		},
-		{"a closed question isn't reported", forbid, notDue, runs{ask(h7, v1alpha1.PhaseWorking, "07:05")}, v1alpha1.ReasonScheduled, ""},
-		{
-			"an Unknown blocker takes precedence",
-			forbid,
-			due,
-			runs{ask(h6, v1alpha1.PhaseUnknown), asks},
-			v1alpha1.ReasonRunBlocked,
-			"",
+		"Allow reports the question while a run is due": {
+			now:         justAfterEight,
+			runs:        runs{hourly(t).askingRun(sevenAM, v1alpha1.PhaseInputRequired, "07:05")},
+			wantReason:  v1alpha1.ReasonRunAsks,
+			wantMessage: waits,
 		},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			p := hourly(t).policy(c.policy).decide(c.now, c.runs...)
-			ready := meta.FindStatusCondition(p.Status.Conditions, v1alpha1.ConditionReady)
-			if ready.Reason != string(c.reason) || !strings.HasPrefix(ready.Message, c.message) {
-				t.Errorf("%s: %s\nwant %s: %s", ready.Reason, ready.Message, c.reason, c.message)
+		"Forbid adds that no other run starts": {
+			policy:      forbid,
+			now:         notDue,
+			runs:        runs{hourly(t).askingRun(sevenAM, v1alpha1.PhaseInputRequired, "07:05")},
+			wantReason:  v1alpha1.ReasonRunAsks,
+			wantMessage: waits + "; no other run starts until it finishes",
+		},
+		"Replace adds that the next run cancels it": {
+			policy:      replace,
+			now:         justAfterEight,
+			runs:        runs{hourly(t).askingRun(sevenAM, v1alpha1.PhaseInputRequired, "07:05")},
+			wantReason:  v1alpha1.ReasonRunAsks,
+			wantMessage: waits + "; the next run cancels it",
+		},
+		"a request for credentials counts as a question": {
+			now:         notDue,
+			runs:        runs{hourly(t).askingRun(sevenAM, v1alpha1.PhaseAuthRequired, "07:05")},
+			wantReason:  v1alpha1.ReasonRunAsks,
+			wantMessage: waits,
+		},
+		"the oldest open question is named": {
+			now: notDue,
+			runs: runs{
+				hourly(t).askingRun(sixAM, v1alpha1.PhaseInputRequired, "06:05", "07:10"),
+				hourly(t).askingRun(sevenAM, v1alpha1.PhaseInputRequired, "07:05"),
+			},
+			wantReason:  v1alpha1.ReasonRunAsks,
+			wantMessage: waits + ", the longest of 2 waiting runs",
+		},
+		"a closed question isn't reported": {
+			policy:     forbid,
+			now:        notDue,
+			runs:       runs{hourly(t).askingRun(sevenAM, v1alpha1.PhaseWorking, "07:05")},
+			wantReason: v1alpha1.ReasonScheduled,
+		},
+		"an Unknown blocker takes precedence": {
+			policy: forbid,
+			now:    justAfterEight,
+			runs: runs{
+				hourly(t).askingRun(sixAM, v1alpha1.PhaseUnknown),
+				hourly(t).askingRun(sevenAM, v1alpha1.PhaseInputRequired, "07:05"),
+			},
+			wantReason: v1alpha1.ReasonRunBlocked,
+		},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			plan := hourly(t).policy(tc.policy).decide(tc.now, tc.runs...)
+
+			ready := readyCondition(t, plan)
+			if ready.Reason != string(tc.wantReason) {
+				t.Errorf("the reason is %s, want %s", ready.Reason, tc.wantReason)
 			}
-			if c.reason == v1alpha1.ReasonRunAsks && (ready.Status != metav1.ConditionTrue || len(p.Status.Conditions) != 1) {
-				t.Errorf("want only Ready=True: %+v", p.Status.Conditions)
+			if !strings.HasPrefix(ready.Message, tc.wantMessage) {
+				t.Errorf("the message is %q, want the prefix %q", ready.Message, tc.wantMessage)
+			}
+			isOnlyReady := ready.Status == metav1.ConditionTrue && len(plan.Status.Conditions) == 1
+			if tc.wantReason == v1alpha1.ReasonRunAsks && !isOnlyReady {
+				t.Errorf("the conditions are %+v, want only Ready=True", plan.Status.Conditions)
 			}
 		})
 	}
 }
 
-func one(when string, phase v1alpha1.Phase) func(*builder) []*v1alpha1.Delegation {
-	return func(b *builder) []*v1alpha1.Delegation { return []*v1alpha1.Delegation{b.run(when, phase)} }
-}
-
-// A schedule that is being deleted begins nothing and removes nothing.
-func TestDecideOnADeletedSchedule(t *testing.T) {
-	b := hourly(t).history(0, 0).last("2026-03-02T07:00Z")
+func TestDeletedScheduleCreatesAndDeletesNothing(t *testing.T) {
+	b := hourly(t).history(0, 0).last(sevenAM)
 	b.s.DeletionTimestamp = &metav1.Time{Time: at(t, "2026-03-02T07:30Z")}
-	p := b.decide("2026-03-02T08:00:01Z", b.run("2026-03-02T05:00Z", v1alpha1.PhaseCompleted))
-	if p.Create != nil || len(p.Delete) > 0 || !p.Until.IsZero() {
-		t.Errorf("%+v", p)
+
+	plan := b.decide(justAfterEight, b.run(fiveAM, v1alpha1.PhaseCompleted))
+
+	checkCreates(t, plan, false)
+	checkDeletes(t, plan)
+	if !plan.Until.IsZero() {
+		t.Errorf("the plan holds until %s, want no time", plan.Until)
 	}
 }
 
-// Another Delegation has the name of the run.
-func TestDecideOnATakenName(t *testing.T) {
-	b := hourly(t)
-	in := Input{Now: at(t, "2026-03-02T07:00:01Z"), Schedule: b.s, Taken: b.run("2026-03-02T07:00Z", v1alpha1.PhaseWorking)}
-	want{last: "2026-03-02T07:00Z", next: "2026-03-02T08:00Z", reason: v1alpha1.ReasonScheduled}.require(t, b, Decide(in))
-	other := "Something else"
-	in.Taken.Spec.Message.Parts = []v1alpha1.Part{{Text: &other}}
-	want{
-		last:   "2026-03-02T07:00Z",
-		next:   "2026-03-02T08:00Z",
-		event:  EventOtherBody,
-		reason: v1alpha1.ReasonScheduled,
-	}.require(t, b, Decide(in))
-	in.Taken.Spec.MessageID = "m-71"
-	want{
-		missed: "2026-03-02T07:00Z",
-		next:   "2026-03-02T08:00Z",
-		event:  EventRunMissed,
-		reason: v1alpha1.ReasonScheduled,
-	}.require(t, b, Decide(in))
+func TestAnotherDelegationHasTheNameOfTheRun(t *testing.T) {
+	cases := map[string]struct {
+		given func(taken *v1alpha1.Delegation)
+		want  wantPlan
+	}{
+		"the same message counts as the run": {
+			given: func(*v1alpha1.Delegation) {},
+			want:  wantPlan{last: sevenAM, next: eightAM, reason: v1alpha1.ReasonScheduled},
+		},
+		"another body counts as the run, and is reported": {
+			given: func(taken *v1alpha1.Delegation) {
+				taken.Spec.Message.Parts = []v1alpha1.Part{{Text: new("Something else")}}
+			},
+			want: wantPlan{last: sevenAM, next: eightAM, event: EventOtherBody, reason: v1alpha1.ReasonScheduled},
+		},
+		"another messageId means that the run is missed": {
+			given: func(taken *v1alpha1.Delegation) {
+				taken.Spec.Message.Parts = []v1alpha1.Part{{Text: new("Something else")}}
+				taken.Spec.MessageID = "m-71"
+			},
+			want: wantPlan{missed: sevenAM, next: eightAM, event: EventRunMissed, reason: v1alpha1.ReasonScheduled},
+		},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			b := hourly(t)
+			taken := b.run(sevenAM, v1alpha1.PhaseWorking)
+			tc.given(taken)
+
+			plan := Decide(Input{Now: at(t, justAfterSeven), Schedule: b.s, Taken: taken})
+
+			checkPlan(t, b, plan, tc.want)
+		})
+	}
 }
 
-// The message reports which recorded time is ahead of the clock.
 func TestClockSkewMessageNamesTheFutureTime(t *testing.T) {
-	p := hourly(t).last("2026-03-02T07:00Z").missed("2027-03-02T07:00Z").decide("2026-03-02T08:00:01Z")
-	ready := meta.FindStatusCondition(p.Status.Conditions, v1alpha1.ConditionReady)
-	if want := "clock skew: the last missed run was due at 2027-03-02T07:00:00Z, "; !strings.HasPrefix(ready.Message, want) {
-		t.Errorf("%s", ready.Message)
+	plan := hourly(t).last(sevenAM).missed("2027-03-02T07:00Z").decide(justAfterEight)
+
+	const want = "clock skew: the last missed run was due at 2027-03-02T07:00:00Z, "
+	if got := readyCondition(t, plan).Message; !strings.HasPrefix(got, want) {
+		t.Errorf("the message is %q, want the prefix %q", got, want)
 	}
 }
 
 func TestEventNamesTheMissedRuns(t *testing.T) {
 	const want = "the run of 2026-03-02T08:00:00Z was missed: a later run starts instead; so were all runs since 2026-03-02T07:00:00Z"
-	if events := hourly(t).decide("2026-03-02T09:10Z").Events; len(events) != 1 || events[0].Message != want {
-		t.Errorf("%+v", events)
+
+	events := hourly(t).decide("2026-03-02T09:10Z").Events
+
+	if len(events) != 1 || events[0].Message != want {
+		t.Errorf("the events are %+v, want one with the message %q", events, want)
 	}
 }
 
-// The API server refuses the run.
-func TestDecideOnARefusedRun(t *testing.T) {
+func TestFinalRefusalOfARunStallsTheSchedule(t *testing.T) {
 	b := hourly(t)
-	in := Input{Now: at(t, "2026-03-02T07:00:01Z"), Schedule: b.s, Refused: &Refusal{Message: "label", Final: true}}
-	want{
-		next:    "2026-03-02T08:00Z",
-		reason:  v1alpha1.ReasonInvalidSpec,
-		message: "the API server refuses",
-		stalled: true,
-	}.require(t, b, Decide(in))
-	in.Refused.Final = false
-	p := Decide(in)
-	if p.Create != nil || !meta.IsStatusConditionTrue(p.Status.Conditions, v1alpha1.ConditionReconciling) {
-		t.Errorf("%+v", p.Status.Conditions)
+
+	plan := Decide(Input{Now: at(t, justAfterSeven), Schedule: b.s, Refused: &Refusal{Message: "label", Final: true}})
+
+	checkPlan(t, b, plan, wantPlan{next: eightAM, reason: v1alpha1.ReasonInvalidSpec, message: "the API server refuses", stalled: true})
+}
+
+func TestTemporaryRefusalOfARunLeavesTheScheduleReconciling(t *testing.T) {
+	plan := Decide(Input{Now: at(t, justAfterSeven), Schedule: hourly(t).s, Refused: &Refusal{Message: "label"}})
+
+	checkCreates(t, plan, false)
+	if !meta.IsStatusConditionTrue(plan.Status.Conditions, v1alpha1.ConditionReconciling) {
+		t.Errorf("the conditions are %+v, want Reconciling=True", plan.Status.Conditions)
 	}
 }
 
 func TestEditOfTheTimesCountsFromTheEdit(t *testing.T) {
-	const ran, edited = "2026-03-03T06:00Z", "2026-03-03T12:00Z"
-	for _, c := range []struct{ name, schedule, zone, next string }{
-		{"a time that has passed today is tomorrow", "0 9 * * *", "", "2026-03-04T09:00Z"},
-		{"another zone does the same", "0 6 * * *", "America/New_York", "2026-03-04T11:00Z"},
-		{"a time that is still to come is today", "0 13 * * *", "", "2026-03-03T13:00Z"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
+	const (
+		ran    = "2026-03-03T06:00Z"
+		edited = "2026-03-03T12:00Z"
+	)
+
+	cases := map[string]struct {
+		cron     string
+		zone     string
+		wantNext string
+	}{
+		"a time that has passed today is tomorrow":           {cron: "0 9 * * *", wantNext: "2026-03-04T09:00Z"},
+		"a time that has passed in the new zone is tomorrow": {cron: "0 6 * * *", zone: "America/New_York", wantNext: "2026-03-04T11:00Z"},
+		"a time that is still to come is today":              {cron: "0 13 * * *", wantNext: "2026-03-03T13:00Z"},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
 			b := hourly(t).cron("0 6 * * *", "").last(ran)
 			b.s.Status = b.decide("2026-03-03T07:00Z").Status
-			b.cron(c.schedule, c.zone)
+
+			b.cron(tc.cron, tc.zone)
 			for _, now := range []string{edited, "2026-03-03T12:30Z"} {
-				p := b.decide(now)
-				want{last: ran, next: c.next, reason: v1alpha1.ReasonScheduled}.require(t, b, p)
-				b.s.Status = p.Status
+				plan := b.decide(now)
+				checkPlan(t, b, plan, wantPlan{last: ran, next: tc.wantNext, reason: v1alpha1.ReasonScheduled})
+				b.s.Status = plan.Status
 			}
-			if p := b.decide(c.next); p.Create == nil || short(p.Status.LastEditTime) != edited {
-				t.Errorf("the next run is %v, and the edit was at %s", p.Create, short(p.Status.LastEditTime))
+
+			plan := b.decide(tc.wantNext)
+			checkCreates(t, plan, true)
+			if got := formatMinute(plan.Status.LastEditTime); got != edited {
+				t.Errorf("lastEditTime is %s, want %s", got, edited)
 			}
 		})
 	}
@@ -555,41 +517,54 @@ func TestEditOfTheTimesCountsFromTheEdit(t *testing.T) {
 func TestOtherEditsSkipNoRun(t *testing.T) {
 	b := hourly(t)
 	b.s.Status = b.decide("2026-03-02T06:45Z").Status
+
 	b.s.Generation++
-	if p := b.cron("0 * * * *", "UTC").policy(forbid).decide("2026-03-02T07:10Z"); p.Create == nil {
-		t.Errorf("the run that was due is skipped: %+v", p.Status)
-	}
+	plan := b.cron("0 * * * *", "UTC").policy(forbid).decide("2026-03-02T07:10Z")
+
+	checkCreates(t, plan, true)
 }
 
-func TestRunDatedAfterItsCreationIsNotTheLastRun(t *testing.T) {
-	const h7, h8 = "2026-03-02T07:00Z", "2026-03-02T08:00Z"
+func TestRunDatedLongAfterItsCreationIsNotTheLastRun(t *testing.T) {
 	b := hourly(t)
 	future := b.run("2036-03-02T07:00Z", v1alpha1.PhaseWorking)
 	future.CreationTimestamp = metav1.NewTime(at(t, "2026-03-02T06:40Z"))
-	want{create: h7, next: h8, reason: v1alpha1.ReasonScheduled}.require(t, b, b.decide(h7, future))
 
-	early := b.run(h7, v1alpha1.PhaseWorking) // the manager's clock was a little ahead of the API server's
+	plan := b.decide(sevenAM, future)
+
+	checkPlan(t, b, plan, wantPlan{create: sevenAM, next: eightAM, reason: v1alpha1.ReasonScheduled})
+}
+
+// The manager's clock may be a little ahead of the API server's.
+func TestRunCreatedSlightlyEarlyIsTheLastRun(t *testing.T) {
+	b := hourly(t)
+	early := b.run(sevenAM, v1alpha1.PhaseWorking)
 	early.CreationTimestamp = metav1.NewTime(at(t, "2026-03-02T06:56Z"))
-	want{last: h7, next: h8, reason: v1alpha1.ReasonScheduled}.require(t, b, b.decide(h7, early))
+
+	plan := b.decide(sevenAM, early)
+
+	checkPlan(t, b, plan, wantPlan{last: sevenAM, next: eightAM, reason: v1alpha1.ReasonScheduled})
 }
 
 // Without the admission policy, a user can give the label and the owner to a Delegation long before the run is due.
 func TestRunThatWasCreatedInAdvanceCountsAsMissed(t *testing.T) {
-	const h7 = "2026-03-02T07:00Z"
 	b := hourly(t)
-	forged := b.run(h7, v1alpha1.PhaseCanceled)
+	forged := b.run(sevenAM, v1alpha1.PhaseCanceled)
 	forged.CreationTimestamp = metav1.NewTime(at(t, "2026-03-02T06:40Z"))
-	in := Input{Now: at(t, h7), Schedule: b.s, Runs: summarize(forged), Taken: forged}
-	want{missed: h7, next: "2026-03-02T08:00Z", event: EventRunMissed, reason: v1alpha1.ReasonScheduled}.require(t, b, Decide(in))
+
+	plan := Decide(Input{Now: at(t, sevenAM), Schedule: b.s, Runs: summarize(forged), Taken: forged})
+
+	checkPlan(t, b, plan, wantPlan{missed: sevenAM, next: eightAM, event: EventRunMissed, reason: v1alpha1.ReasonScheduled})
 }
 
 func TestRunWhoseMessageIDWasTakenIsReportedOnce(t *testing.T) {
-	const h7, h8 = "2026-03-02T07:00Z", "2026-03-02T08:00Z"
 	b := hourly(t).policy(forbid)
-	run := b.run(h7, v1alpha1.PhaseRejected)
+	run := b.run(sevenAM, v1alpha1.PhaseRejected)
 	run.Status.Delivery.WaitsFor = v1alpha1.WaitsForForce
-	p := b.decide("2026-03-02T07:01Z", run)
-	want{last: h7, missed: h7, next: h8, event: EventRunMissed, reason: v1alpha1.ReasonScheduled}.require(t, b, p)
-	b.s.Status = p.Status
-	want{create: h8, last: h7, missed: h7, next: "2026-03-02T09:00Z", reason: v1alpha1.ReasonScheduled}.require(t, b, b.decide(h8, run))
+
+	first := b.decide("2026-03-02T07:01Z", run)
+	b.s.Status = first.Status
+	second := b.decide(eightAM, run)
+
+	checkPlan(t, b, first, wantPlan{last: sevenAM, missed: sevenAM, next: eightAM, event: EventRunMissed, reason: v1alpha1.ReasonScheduled})
+	checkPlan(t, b, second, wantPlan{create: eightAM, last: sevenAM, missed: sevenAM, next: nineAM, reason: v1alpha1.ReasonScheduled})
 }

@@ -7,46 +7,70 @@ import (
 	"strings"
 	"testing"
 
-	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// The same firing is the same message, whatever cluster it is in, and no two firings share one.
-func TestMessageID(t *testing.T) {
-	b := hourly(t)
+func TestMessageIDNamesTheScheduleAndTheTimeInUTC(t *testing.T) {
+	run := newRun(hourly(t).s, at(t, "2026-10-25T02:30+02:00"))
+
+	if want := "books/month/2026-10-25T00:30Z"; run.Spec.MessageID != want {
+		t.Errorf("the messageId is %q, want %q", run.Spec.MessageID, want)
+	}
+}
+
+func TestRebuiltClusterCreatesTheSameRun(t *testing.T) {
 	when := at(t, "2026-10-25T02:30+02:00")
-	first := newRun(b.s, when)
-	if got, want := first.Spec.MessageID, "books/month/2026-10-25T00:30Z"; got != want {
-		t.Errorf("messageId %q; want %q", got, want)
+	rebuilt := hourly(t).created("2030-01-01T00:00Z").s
+	rebuilt.UID = "u-2"
+
+	want := newRun(hourly(t).s, when)
+	got := newRun(rebuilt, when)
+
+	if got.Name != want.Name {
+		t.Errorf("the name is %q, want %q", got.Name, want.Name)
 	}
-	rebuilt := hourly(t).created("2030-01-01T00:00Z").with(func(s *v1alpha1.DelegationSchedule) { s.UID = "u-2" })
-	if again := newRun(rebuilt.s, when); again.Spec.MessageID != first.Spec.MessageID || again.Name != first.Name {
-		t.Errorf("the rebuilt cluster has %s, %s", again.Name, again.Spec.MessageID)
+	if got.Spec.MessageID != want.Spec.MessageID {
+		t.Errorf("the messageId is %q, want %q", got.Spec.MessageID, want.Spec.MessageID)
 	}
-	ids := map[string]bool{}
-	for _, s := range []*v1alpha1.DelegationSchedule{
-		b.s,
-		hourly(t).with(func(s *v1alpha1.DelegationSchedule) { s.Namespace = "tax" }).s,
-		hourly(t).with(func(s *v1alpha1.DelegationSchedule) { s.Name = "month-2" }).s,
-		hourly(t).with(func(s *v1alpha1.DelegationSchedule) { s.Spec.MessageIDQualifier = "east" }).s,
-		hourly(t).with(func(s *v1alpha1.DelegationSchedule) { s.Name, s.Spec.MessageIDQualifier = "east", "month" }).s,
-	} {
-		for _, when := range []string{"2026-10-25T02:30+02:00", "2026-10-25T02:30+01:00"} {
-			ids[MessageID(s, at(t, when))] = true
-		}
+}
+
+func TestNoTwoRunsShareAMessageID(t *testing.T) {
+	schedules := []*builder{
+		hourly(t),
+		hourly(t).with(func(s *v1alpha1.DelegationSchedule) { s.Namespace = "tax" }),
+		hourly(t).with(func(s *v1alpha1.DelegationSchedule) { s.Name = "month-2" }),
+		hourly(t).with(func(s *v1alpha1.DelegationSchedule) { s.Spec.MessageIDQualifier = "east" }),
+		hourly(t).with(func(s *v1alpha1.DelegationSchedule) {
+			s.Name = "east"
+			s.Spec.MessageIDQualifier = "month"
+		}),
 	}
-	if len(ids) != 10 {
-		t.Errorf("%d ids of 10 firings: %v", len(ids), ids)
+
+	ids := sets.New[string]()
+	for _, b := range schedules {
+		ids.Insert(MessageID(b.s, at(t, "2026-10-25T02:30+02:00")))
+		ids.Insert(MessageID(b.s, at(t, "2026-10-25T02:30+01:00")))
 	}
-	long := hourly(t).with(func(s *v1alpha1.DelegationSchedule) {
-		s.Namespace, s.Name, s.Spec.MessageIDQualifier = strings.Repeat("n", 63), strings.Repeat("s", 52), strings.Repeat("q", 48)
-	})
-	if n := len(MessageID(long.s, when)); n > 200 {
-		t.Errorf("the longest id has %d characters", n)
+
+	if want := 2 * len(schedules); ids.Len() != want {
+		t.Errorf("the messageIds are %q, want %d different ones", sets.List(ids), want)
+	}
+}
+
+func TestLongestMessageIDFitsTheAPI(t *testing.T) {
+	s := hourly(t).s
+	s.Namespace = strings.Repeat("n", 63)
+	s.Name = strings.Repeat("s", 52)
+	s.Spec.MessageIDQualifier = strings.Repeat("q", 48)
+
+	if got := len(MessageID(s, at(t, "2026-10-25T02:30+02:00"))); got > 200 {
+		t.Errorf("the messageId has %d characters, want at most 200", got)
 	}
 }
 
@@ -57,8 +81,11 @@ func TestSentMessageIDHasTheNamespaceOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := hourly(t)
 			b.s.Spec.Template.Spec.AgentRef.Namespace = owner
-			run := b.decide("2026-03-02T07:00Z").Create
-			if got, want := record.Read(run).SentMessageID(), "books/month/2026-03-02T07:00Z"; got != want {
+
+			run := b.decide(sevenAM).Create
+
+			const want = "books/month/2026-03-02T07:00Z"
+			if got := record.Read(run).SentMessageID(); got != want {
 				t.Errorf("the run is sent as %q, want %q", got, want)
 			}
 			if plan := Decide(Input{Now: at(t, "2026-03-02T07:20Z"), Schedule: b.s, Taken: run}); len(plan.Events) > 0 {
@@ -68,149 +95,137 @@ func TestSentMessageIDHasTheNamespaceOnce(t *testing.T) {
 	}
 }
 
-func TestNewRun(t *testing.T) {
+func TestNewRunHasTheMetadataOfTheTemplateAndTheSchedule(t *testing.T) {
 	b := hourly(t).with(func(s *v1alpha1.DelegationSchedule) {
 		s.Spec.Template.Metadata = v1alpha1.RunMetadata{
 			Labels:      map[string]string{"team": "books"},
 			Annotations: map[string]string{"why": "close"},
 		}
 	})
-	d := newRun(b.s, at(t, "2026-03-02T07:00Z"))
-	if d.Name != "month-20260302-0700z" || d.Labels["team"] != "books" || d.Labels[v1alpha1.ScheduleLabel] != "month" ||
-		d.Annotations["why"] != "close" || d.Annotations[v1alpha1.ScheduledTimeAnnotation] != "2026-03-02T07:00:00Z" ||
-		!metav1.IsControlledBy(d, b.s) {
-		t.Errorf("%+v", d.ObjectMeta)
+
+	run := newRun(b.s, at(t, sevenAM))
+
+	if want := "month-20260302-0700z"; run.Name != want {
+		t.Errorf("the name is %q, want %q", run.Name, want)
+	}
+	if diff := cmp.Diff(map[string]string{"team": "books", v1alpha1.ScheduleLabel: "month"}, run.Labels); diff != "" {
+		t.Errorf("labels (-want +got):\n%s", diff)
+	}
+	for key, want := range map[string]string{"why": "close", v1alpha1.ScheduledTimeAnnotation: "2026-03-02T07:00:00Z"} {
+		if got := run.Annotations[key]; got != want {
+			t.Errorf("the annotation %s is %q, want %q", key, got, want)
+		}
+	}
+	if !metav1.IsControlledBy(run, b.s) {
+		t.Errorf("the owners are %+v, want the schedule as the controller", run.OwnerReferences)
 	}
 	if _, shared := b.s.Spec.Template.Metadata.Labels[v1alpha1.ScheduleLabel]; shared {
 		t.Error("the template was changed")
 	}
 }
 
-// Only finished runs beyond the limits are deleted.
 func TestHistoryLimitsPruneRuns(t *testing.T) {
-	const h3, h4, h5, h6, h7 = "2026-03-02T03:00Z", "2026-03-02T04:00Z", "2026-03-02T05:00Z", "2026-03-02T06:00Z", "2026-03-02T07:00Z"
-	const done, failed = v1alpha1.PhaseCompleted, v1alpha1.PhaseFailed
+	const (
+		done   = v1alpha1.PhaseCompleted
+		failed = v1alpha1.PhaseFailed
+	)
 	type runs map[string]v1alpha1.Phase
-	for _, c := range []struct {
-		name               string
-		successful, failed int32
-		last               string
-		runs               runs
-		change             func(*v1alpha1.Delegation)
-		want               []string
+
+	cases := map[string]struct {
+		keepSuccessful int32
+		keepFailed     int32
+		last           string
+		runs           runs
+		// given changes every run.
+		given       func(*v1alpha1.Delegation)
+		wantDeleted []string
 	}{
-		{
-			name:       "few",
-			successful: 3,
-			failed:     1,
-			last:       h7,
-			runs:       runs{h5: done, h6: done, h7: done},
+		"keeps runs within the limits": {
+			keepSuccessful: 3,
+			keepFailed:     1,
+			last:           sevenAM,
+			runs:           runs{fiveAM: done, sixAM: done, sevenAM: done},
 		},
-		{
-			name:       "too many, the oldest goes",
-			successful: 2,
-			failed:     1,
-			last:       h7,
-			runs:       runs{h4: done, h5: done, h6: done, h7: failed},
-			want:       []string{h4},
+		"deletes the oldest run beyond the limit": {
+			keepSuccessful: 2,
+			keepFailed:     1,
+			last:           sevenAM,
+			runs:           runs{fourAM: done, fiveAM: done, sixAM: done, sevenAM: failed},
+			wantDeleted:    []string{fourAM},
 		},
-		{
-			name:       "failures have their own limit",
-			successful: 0,
-			failed:     1,
-			last:       h7,
-			runs:       runs{h3: failed, h4: v1alpha1.PhaseRejected, h5: v1alpha1.PhaseUndelivered, h7: done},
-			want:       []string{h3, h4},
+		"counts failures against their own limit": {
+			keepFailed:  1,
+			last:        sevenAM,
+			runs:        runs{threeAM: failed, fourAM: v1alpha1.PhaseRejected, fiveAM: v1alpha1.PhaseUndelivered, sevenAM: done},
+			wantDeleted: []string{threeAM, fourAM},
 		},
-		{
-			name:       "none kept: the latest stays",
-			successful: 0,
-			failed:     0,
-			last:       h7,
-			runs:       runs{h5: done, h6: failed, h7: done},
-			want:       []string{h5, h6},
+		"keeps the latest run even if the limits are zero": {
+			last:        sevenAM,
+			runs:        runs{fiveAM: done, sixAM: failed, sevenAM: done},
+			wantDeleted: []string{fiveAM, sixAM},
 		},
-		{
-			name:       "the latest that is on record counts",
-			successful: 0,
-			failed:     0,
-			last:       h6,
-			runs:       runs{h5: done, h6: done, h7: done},
-			want:       []string{h5},
+		"keeps the last recorded run and later ones": {
+			last:        sixAM,
+			runs:        runs{fiveAM: done, sixAM: done, sevenAM: done},
+			wantDeleted: []string{fiveAM},
 		},
-		{
-			name:       "nothing on record: nothing goes",
-			successful: 0,
-			failed:     0,
-			runs:       runs{h5: done, h6: done},
+		"deletes nothing until a run is recorded": {runs: runs{fiveAM: done, sixAM: done}},
+		"keeps a run with an unknown outcome": {
+			last: sevenAM,
+			runs: runs{fourAM: v1alpha1.PhaseUnknown, fiveAM: v1alpha1.PhaseUnknown, sevenAM: done},
 		},
-		{
-			name:       "unknown is never removed",
-			successful: 0,
-			failed:     0,
-			last:       h7,
-			runs:       runs{h4: v1alpha1.PhaseUnknown, h5: v1alpha1.PhaseUnknown, h7: done},
-		},
-		{
-			name:       "unknown and given up is",
-			successful: 0,
-			failed:     0,
-			last:       h7,
-			runs:       runs{h4: v1alpha1.PhaseUnknown, h7: done},
-			change: func(d *v1alpha1.Delegation) {
+		"deletes an abandoned run": {
+			last: sevenAM,
+			runs: runs{fourAM: v1alpha1.PhaseUnknown, sevenAM: done},
+			given: func(d *v1alpha1.Delegation) {
 				if d.Status.Phase == v1alpha1.PhaseUnknown {
 					abandoned(d)
 				}
 			},
-			want: []string{h4},
+			wantDeleted: []string{fourAM},
 		},
-		{
-			name:       "at work is not",
-			successful: 0,
-			failed:     0,
-			last:       h7,
-			runs:       runs{h4: v1alpha1.PhaseWorking, h5: v1alpha1.PhaseInputRequired, h6: v1alpha1.PhasePending, h7: done},
+		"keeps unfinished runs": {
+			last: sevenAM,
+			runs: runs{fourAM: v1alpha1.PhaseWorking, fiveAM: v1alpha1.PhaseInputRequired, sixAM: v1alpha1.PhasePending, sevenAM: done},
 		},
-		{
-			name:       "with a duplicate to cancel it is not",
-			successful: 0,
-			failed:     0,
-			last:       h7,
-			runs:       runs{h4: done, h7: done},
-			change: func(d *v1alpha1.Delegation) {
+		"keeps a run that has a duplicate task to cancel": {
+			last: sevenAM,
+			runs: runs{fourAM: done, sevenAM: done},
+			given: func(d *v1alpha1.Delegation) {
 				d.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-2"}}
 			},
 		},
-		{
-			name:       "deleted already",
-			successful: 0,
-			failed:     0,
-			last:       h7,
-			runs:       runs{h4: done, h7: done},
-			change: func(d *v1alpha1.Delegation) {
+		"doesn't delete a run twice": {
+			last: sevenAM,
+			runs: runs{fourAM: done, sevenAM: done},
+			given: func(d *v1alpha1.Delegation) {
 				d.DeletionTimestamp = &metav1.Time{Time: d.CreationTimestamp.Time}
 			},
 		},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			b := hourly(t).history(c.successful, c.failed)
-			if c.last != "" {
-				b.last(c.last)
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			b := hourly(t).history(tc.keepSuccessful, tc.keepFailed)
+			if tc.last != "" {
+				b.last(tc.last)
 			}
+
 			var all, want []*v1alpha1.Delegation
-			for when, phase := range c.runs {
-				d := b.run(when, phase)
-				if c.change != nil {
-					c.change(d)
+			for when, phase := range tc.runs {
+				run := b.run(when, phase)
+				if tc.given != nil {
+					tc.given(run)
 				}
-				all = append(all, d)
+				all = append(all, run)
 			}
-			for _, when := range c.want {
+			for _, when := range tc.wantDeleted {
 				want = append(want, b.run(when, done))
 			}
-			if got := b.decide("2026-03-02T07:30Z", all...); names(sortedRuns(b.s, got.Delete)) != names(summarize(want...)) {
-				t.Errorf("removes %s; want %s", names(got.Delete), names(summarize(want...)))
-			}
+
+			plan := b.decide("2026-03-02T07:30Z", all...)
+
+			checkDeletes(t, plan, want...)
 		})
 	}
 }
@@ -222,119 +237,135 @@ func TestRunsArePrunedInTheOrderInWhichTheyFinished(t *testing.T) {
 	first := b.run("2026-03-02T08:00Z", v1alpha1.PhaseCompleted)
 
 	plan := b.decide("2026-03-02T09:30Z", late, first, b.run("2026-03-02T09:00Z", v1alpha1.PhaseCompleted))
-	if len(plan.Delete) != 1 || plan.Delete[0].Name != first.Name {
-		t.Errorf("deletes %s; want only %s", names(plan.Delete), first.Name)
-	}
-}
 
-func TestScheduledTimeInText(t *testing.T) {
-	const invalid = string(v1alpha1.ReasonInvalidSpec)
-	const others = `{"a":{"b":1}} {{ .Values.x }} ${{ github.sha }} {{range 9999999999}}x{{end}} {{ .ScheduledTimeout }} {{`
-	for text, want := range map[string]string{
-		`at {{ .ScheduledTime }}`: "at 2026-03-02T08:00:00+01:00",
-		`{{.ScheduledTime.Format "January 2006"}}, {{ .ScheduledTime.Format "15:04" }}`: "March 2026, 08:00",
-		others:                               others,
-		`{{ .ScheduledTime | date "2006" }}`: invalid,
-		`{{ (.ScheduledTime.AddDate 0 -1 0).Format "2006" }}`:       invalid,
-		`{{ (.ScheduledTime.AddDate 0 0 -2).Format "2006-01-02" }}`: "2026-02-28",
-		`{{ .scheduledTime }}`: invalid,
-	} {
-		b := hourly(t).cron("@hourly", "Europe/Berlin")
-		template := b.s.Spec.Template.Spec.Message.Parts[0].Text
-		*template = text
-		plan := b.decide("2026-03-02T07:20Z")
-		got := plan.Status.Conditions[0].Reason
-		if plan.Create != nil {
-			got = *plan.Create.Spec.Message.Parts[0].Text
-		}
-		if got != want || *template != text {
-			t.Errorf("%s: got %s; want %s; the template is now %s", text, got, want, *template)
-		}
-	}
-}
-
-func TestScheduledTimeInData(t *testing.T) {
-	b := hourly(t)
-	data := `{"id":9007199254740993,"in":["\\","\"{{ .ScheduledTime.Format \"2006-01\" }}\""]}`
-	b.s.Spec.Template.Spec.Message.Parts = []v1alpha1.Part{{Data: &apiextensionsv1.JSON{Raw: []byte(data)}}}
-	run := b.decide("2026-03-02T07:00Z").Create
-	if got := string(run.Spec.Message.Parts[0].Data.Raw); got != `{"id":9007199254740993,"in":["\\","\"2026-03\""]}` {
-		t.Error(got)
-	}
-	if plan := Decide(Input{Now: at(t, "2026-03-02T07:20Z"), Schedule: b.s, Taken: run}); len(plan.Events) > 0 {
-		t.Errorf("the same run counts as another message: %v", plan.Events)
-	}
+	checkDeletes(t, plan, first)
 }
 
 func TestManualRunDelaysButDoesNotReplaceScheduledRun(t *testing.T) {
-	b := hourly(t).policy(v1alpha1.ConcurrencyForbid).history(0, 0)
-	run := b.run("2026-03-02T07:00Z", v1alpha1.PhaseWorking)
-	run.Name = "month-99999999"
-	if plan := b.decide("2026-03-02T07:01Z", run); plan.Create != nil || plan.Status.LastScheduleTime != nil {
-		t.Errorf("while it works: %+v", plan)
+	b := hourly(t).policy(forbid).history(0, 0)
+	manualRun := func(phase v1alpha1.Phase) *v1alpha1.Delegation {
+		run := b.run(sevenAM, phase)
+		run.Name = "month-99999999"
+		return run
 	}
-	run.Status.Phase = v1alpha1.PhaseCompleted
-	if plan := b.decide("2026-03-02T07:02Z", run); plan.Create == nil || len(plan.Delete) > 0 {
-		t.Errorf("after its end: %+v", plan)
-	}
-	if plan := b.decide("2026-03-02T08:01Z", run, b.run("2026-03-02T08:00Z", v1alpha1.PhaseWorking)); len(plan.Delete) != 1 {
-		t.Errorf("after the next run began: %+v", plan)
-	}
+
+	t.Run("the scheduled run waits while it works", func(t *testing.T) {
+		plan := b.decide("2026-03-02T07:01Z", manualRun(v1alpha1.PhaseWorking))
+
+		checkCreates(t, plan, false)
+		if got := plan.Status.LastScheduleTime; got != nil {
+			t.Errorf("lastScheduleTime is %s, want none", got)
+		}
+	})
+
+	t.Run("the scheduled run starts after it", func(t *testing.T) {
+		plan := b.decide("2026-03-02T07:02Z", manualRun(v1alpha1.PhaseCompleted))
+
+		checkCreates(t, plan, true)
+		checkDeletes(t, plan)
+	})
+
+	t.Run("it is pruned once the next run has begun", func(t *testing.T) {
+		manual := manualRun(v1alpha1.PhaseCompleted)
+
+		plan := b.decide("2026-03-02T08:01Z", manual, b.run(eightAM, v1alpha1.PhaseWorking))
+
+		checkDeletes(t, plan, manual)
+	})
 }
 
 func TestRunIsActiveUntilItsRetriesHaveEnded(t *testing.T) {
-	b := hourly(t).policy(v1alpha1.ConcurrencyReplace).history(0, 0).last("2026-03-02T08:00Z")
-	between, requested := b.run("2026-03-02T07:00Z", v1alpha1.PhasePending), b.run("2026-03-02T07:00Z", v1alpha1.PhaseFailed)
-	between.Status.TaskID, between.Status.State = "t-1", v1alpha1.TaskStateFailed
-	requested.Spec.RetryRequest = new(record.Read(requested).NextRetryRequest())
-	for name, run := range map[string]*v1alpha1.Delegation{"between two retries": between, "after a request for a retry": requested} {
-		p := b.decide("2026-03-02T09:00Z", run)
-		if p.Create != nil || len(p.Delete) > 0 || len(p.Cancel) != 1 || len(p.Status.Active) != 1 {
-			t.Errorf("%s: %+v", name, p)
-		}
-	}
-	requested.Spec.Cancel = true
-	if p := b.decide("2026-03-02T09:00Z", requested); p.Create == nil || len(p.Delete) != 1 {
-		t.Errorf("after the requested retry was canceled: %+v", p)
+	for name, given := range map[string]func(*v1alpha1.Delegation){
+		"between two retries": func(run *v1alpha1.Delegation) {
+			run.Status = v1alpha1.DelegationStatus{Phase: v1alpha1.PhasePending, TaskID: "t-1", State: v1alpha1.TaskStateFailed}
+		},
+		"after a request for a retry": func(run *v1alpha1.Delegation) {
+			run.Spec.RetryRequest = new(record.Read(run).NextRetryRequest())
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := hourly(t).policy(replace).history(0, 0).last(eightAM)
+			run := b.run(sevenAM, v1alpha1.PhaseFailed)
+			given(run)
+
+			plan := b.decide(nineAM, run)
+
+			checkCreates(t, plan, false)
+			checkDeletes(t, plan)
+			if len(plan.Cancel) != 1 {
+				t.Errorf("the plan cancels %q, want %s", names(plan.Cancel), run.Name)
+			}
+			if len(plan.Status.Active) != 1 {
+				t.Errorf("the active runs are %v, want %s", plan.Status.Active, run.Name)
+			}
+		})
 	}
 }
 
+func TestRunWhoseRequestedRetryIsCanceledHasEnded(t *testing.T) {
+	b := hourly(t).policy(replace).history(0, 0).last(eightAM)
+	run := b.run(sevenAM, v1alpha1.PhaseFailed)
+	run.Spec.RetryRequest = new(record.Read(run).NextRetryRequest())
+	run.Spec.Cancel = true
+
+	plan := b.decide(nineAM, run)
+
+	checkCreates(t, plan, true)
+	checkDeletes(t, plan, run)
+}
+
 func TestHistoryLimitSparesANeededRun(t *testing.T) {
-	b := hourly(t).history(0, 0).last("2026-03-02T07:00Z")
-	needed, other := b.run("2026-03-02T05:00Z", v1alpha1.PhaseCompleted), b.run("2026-03-02T06:00Z", v1alpha1.PhaseCompleted)
-	p := Decide(Input{
-		Now: at(t, "2026-03-02T07:30Z"), Schedule: b.s, Needed: map[types.UID]bool{needed.UID: true},
-		Runs: summarize(needed, other, b.run("2026-03-02T07:00Z", v1alpha1.PhaseCompleted)),
+	b := hourly(t).history(0, 0).last(sevenAM)
+	needed := b.run(fiveAM, v1alpha1.PhaseCompleted)
+	other := b.run(sixAM, v1alpha1.PhaseCompleted)
+
+	plan := Decide(Input{
+		Now:      at(t, "2026-03-02T07:30Z"),
+		Schedule: b.s,
+		Needed:   map[types.UID]bool{needed.UID: true},
+		Runs:     summarize(needed, other, b.run(sevenAM, v1alpha1.PhaseCompleted)),
 	})
-	if len(p.Delete) != 1 || p.Delete[0].Name != other.Name {
-		t.Errorf("deletes %s, want only %s", names(p.Delete), other.Name)
-	}
+
+	checkDeletes(t, plan, other)
 }
 
 func TestScheduleAdoptsOnlyItsOwnerlessRuns(t *testing.T) {
 	now := metav1.NewTime(at(t, "2026-03-02T07:30Z"))
 	type run = *v1alpha1.Delegation
-	for _, c := range []struct {
-		name   string
-		change func(*builder, run)
-		want   bool
+
+	cases := map[string]struct {
+		given func(*builder, run)
+		want  bool
 	}{
-		{"a restored run", func(*builder, run) {}, true},
-		{"a run of another schedule", func(_ *builder, d run) { d.Labels[v1alpha1.ScheduleLabel] = "other" }, false},
-		{"a Delegation without the label", func(_ *builder, d run) { d.Labels = nil }, false},
-		{"a Delegation with another controller", func(_ *builder, d run) {
-			d.OwnerReferences = []metav1.OwnerReference{{Kind: "Workflow", Name: "month", Controller: new(true)}}
-		}, false},
-		{"a deleted run", func(_ *builder, d run) { d.DeletionTimestamp = &now }, false},
-		{"a run of a deleted schedule", func(b *builder, _ run) { b.s.DeletionTimestamp = &now }, false},
-		{"a run that was created under a wrong clock", func(_ *builder, d run) { d.CreationTimestamp.Time = now.AddDate(1, 0, 0) }, false},
-	} {
-		b := hourly(t)
-		d := b.run("2026-03-02T07:00Z", v1alpha1.PhaseWorking)
-		d.OwnerReferences = nil
-		c.change(b, d)
-		if got := CanAdopt(b.s, d, now.Time); got != c.want {
-			t.Errorf("%s is adopted: %t, want %t", c.name, got, c.want)
-		}
+		"adopts a restored run": {given: func(*builder, run) {}, want: true},
+		"ignores a run of another schedule": {
+			given: func(_ *builder, d run) { d.Labels[v1alpha1.ScheduleLabel] = "other" },
+		},
+		"ignores a Delegation without the label": {given: func(_ *builder, d run) { d.Labels = nil }},
+		"ignores a Delegation with another controller": {
+			given: func(_ *builder, d run) {
+				d.OwnerReferences = []metav1.OwnerReference{{Kind: "Workflow", Name: "month", Controller: new(true)}}
+			},
+		},
+		"ignores a deleted run": {given: func(_ *builder, d run) { d.DeletionTimestamp = &now }},
+		"adopts nothing while it is being deleted": {
+			given: func(b *builder, _ run) { b.s.DeletionTimestamp = &now },
+		},
+		"ignores a run that was created under a wrong clock": {
+			given: func(_ *builder, d run) { d.CreationTimestamp.Time = now.AddDate(1, 0, 0) },
+		},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			b := hourly(t)
+			d := b.run(sevenAM, v1alpha1.PhaseWorking)
+			d.OwnerReferences = nil
+			tc.given(b, d)
+
+			if got := CanAdopt(b.s, d, now.Time); got != tc.want {
+				t.Errorf("CanAdopt = %t, want %t", got, tc.want)
+			}
+		})
 	}
 }

@@ -27,6 +27,7 @@ func TestSimulation(t *testing.T) {
 		s.play()
 		created += len(s.messageIDs)
 	}
+
 	if created < 2000 {
 		t.Errorf("only %d runs were created, so the simulation shows little", created)
 	}
@@ -41,7 +42,8 @@ type cluster struct {
 }
 
 func (c cluster) clone() cluster {
-	c.schedule, c.runs = c.schedule.DeepCopy(), slices.Clone(c.runs)
+	c.schedule = c.schedule.DeepCopy()
+	c.runs = slices.Clone(c.runs)
 	for i, run := range c.runs {
 		c.runs[i] = run.DeepCopy()
 	}
@@ -67,6 +69,7 @@ func (s *sim) play() {
 	s.now = s.schedule.CreationTimestamp.Time
 	s.settled = s.now
 	s.backup = s.clone()
+
 	for range 40 {
 		s.now = s.now.Add(pick(s, time.Second, 20*time.Minute, time.Hour, 9*time.Hour, 72*time.Hour))
 		pick(s, s.endRun, s.endRun, s.endRun, s.edit, s.suspend, s.takeBackup, s.restoreSnapshot, s.recreate)()
@@ -84,10 +87,14 @@ func (s *sim) endRun() {
 }
 
 func (s *sim) edit() {
-	spec, was := &s.schedule.Spec, s.schedule.Spec
-	spec.Schedule, spec.TimeZone = pick(s, "0 * * * *", "30 6 * * *", "0 9 * * *"), new(pick(s, "UTC", "Europe/Berlin"))
+	was := s.schedule.Spec
+	spec := &s.schedule.Spec
+	spec.Schedule = pick(s, "0 * * * *", "30 6 * * *", "0 9 * * *")
+	spec.TimeZone = new(pick(s, "UTC", "Europe/Berlin"))
+
+	hasChanged := spec.Schedule != was.Schedule || *spec.TimeZone != *was.TimeZone
 	hasManagerSeenIt := s.schedule.Status.ObservedGeneration > 0
-	if hasManagerSeenIt && (spec.Schedule != was.Schedule || *spec.TimeZone != *was.TimeZone) {
+	if hasManagerSeenIt && hasChanged {
 		s.settled = s.now
 		s.reconcile() // two edits that cancel out between two passes would be none
 	}
@@ -100,11 +107,15 @@ func (s *sim) restoreSnapshot() { s.cluster = s.backup.clone() }
 // recreate creates the objects of the backup again, without their status. A rebuild from Git has no runs.
 func (s *sim) recreate() {
 	s.cluster = s.backup.clone()
-	s.schedule.UID, s.schedule.CreationTimestamp = types.UID(fmt.Sprint(s.Uint64())), metav1.NewTime(s.now)
-	s.schedule.Status, s.settled = v1alpha1.DelegationScheduleStatus{}, s.now
+	s.schedule.UID = types.UID(fmt.Sprint(s.Uint64()))
+	s.schedule.CreationTimestamp = metav1.NewTime(s.now)
+	s.schedule.Status = v1alpha1.DelegationScheduleStatus{}
+	s.settled = s.now
+
 	s.runs = pick(s, s.runs, nil)
 	for _, run := range s.runs {
-		run.CreationTimestamp, run.Status = metav1.NewTime(s.now), v1alpha1.DelegationStatus{}
+		run.CreationTimestamp = metav1.NewTime(s.now)
+		run.Status = v1alpha1.DelegationStatus{}
 	}
 }
 
@@ -116,12 +127,14 @@ func (s *sim) reconcile() {
 		if s.IntN(8) == 0 {
 			return
 		}
+
 		for _, run := range plan.Cancel {
 			run.Record.Spec.Cancel = true
 		}
 		s.runs = slices.DeleteFunc(s.runs, func(run *v1alpha1.Delegation) bool {
 			return slices.ContainsFunc(plan.Delete, func(deleted *record.Summary) bool { return deleted.Name == run.Name })
 		})
+
 		if plan.Create == nil {
 			return
 		}
@@ -133,7 +146,9 @@ func (s *sim) create(run *v1alpha1.Delegation) {
 	run.CreationTimestamp = metav1.NewTime(s.now)
 	due, _ := timeOf(s.schedule, record.Summarize(run))
 	isActive := func(other *v1alpha1.Delegation) bool { return !other.Status.Phase.Finished() }
-	switch id, isRepeated := s.messageIDs[due]; {
+	id, isRepeated := s.messageIDs[due]
+
+	switch {
 	case isRepeated && id != run.Spec.MessageID:
 		s.Fatalf("seed %d: %s has the messageId %s, and had %s before a restore", s.seed, run.Name, run.Spec.MessageID, id)
 	case !due.After(s.settled):
@@ -143,5 +158,8 @@ func (s *sim) create(run *v1alpha1.Delegation) {
 	case IsSerial(s.schedule) && slices.ContainsFunc(s.runs, isActive):
 		s.Fatalf("seed %d: %s is created, although another run is active", s.seed, run.Name)
 	}
-	s.runs, s.settled, s.messageIDs[due] = append(s.runs, run), due, run.Spec.MessageID
+
+	s.runs = append(s.runs, run)
+	s.settled = due
+	s.messageIDs[due] = run.Spec.MessageID
 }

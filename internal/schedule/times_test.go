@@ -4,45 +4,123 @@
 package schedule
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 )
 
 func TestNext(t *testing.T) {
-	for _, c := range []struct{ name, cron, zone, after, want string }{
-		{"the next hour", "0 * * * *", "", "2026-03-02T06:30Z", "2026-03-02T07:00Z"},
-		{"not the time itself", "0 * * * *", "", "2026-03-02T07:00Z", "2026-03-02T08:00Z"},
-		{"a second before", "0 * * * *", "", "2026-03-02T06:59:59Z", "2026-03-02T07:00Z"},
-		{"@hourly", "@hourly", "", "2026-03-02T06:30Z", "2026-03-02T07:00Z"},
-		{"@monthly, at midnight of the zone", "@monthly", "Europe/Berlin", "2026-03-02T06:30Z", "2026-03-31T22:00Z"},
-		{"@weekly", "@weekly", "", "2026-03-02T06:30Z", "2026-03-08T00:00Z"},
-		{"names", "30 6 * * MON-fri", "", "2026-03-06T06:30Z", "2026-03-09T06:30Z"},
-		{"a day of month or a day of week", "0 0 13 * 5", "", "2026-03-02T06:30Z", "2026-03-06T00:00Z"},
-		{"a leap day", "0 0 29 2 *", "", "2026-03-02T06:30Z", "2028-02-29T00:00Z"},
-		{"winter", "30 6 * * *", "Europe/Berlin", "2026-03-28T00:00Z", "2026-03-28T05:30Z"},
-		{"summer", "30 6 * * *", "Europe/Berlin", "2026-03-29T00:00Z", "2026-03-29T04:30Z"},
-		{"each hour across the skip", "0 * * * *", "Europe/Berlin", "2026-03-29T00:00Z", "2026-03-29T01:00Z"},
-		{"a time that comes twice: first", "30 2 * * *", "Europe/Berlin", "2026-10-24T12:00Z", "2026-10-25T00:30Z"},
-		{"a time that comes twice: and again", "30 2 * * *", "Europe/Berlin", "2026-10-25T00:30Z", "2026-10-25T01:30Z"},
-		{"a time that comes twice: over", "30 2 * * *", "Europe/Berlin", "2026-10-25T01:30Z", "2026-10-26T01:30Z"},
-		{"a zone of half hours", "0 9 * * *", "Asia/Kolkata", "2026-03-02T00:00Z", "2026-03-02T03:30Z"},
-		{"across the last day of a leap year", "@monthly", "Europe/Berlin", "2040-12-02T00:00Z", "2040-12-31T23:00Z"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			zone := time.UTC
-			if c.zone != "" {
-				var err error
-				if zone, err = time.LoadLocation(c.zone); err != nil {
-					t.Fatal(err)
-				}
-			}
-			ts, err := parse(c.cron, zone)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if got := ts.next(at(t, c.after)); !got.Equal(at(t, c.want)) {
-				t.Errorf("got %s; want %s", formatTime(got), c.want)
+	cases := map[string]struct {
+		cron  string
+		zone  string
+		after string
+		want  string
+	}{
+		"finds the next hour": {
+			cron:  "0 * * * *",
+			after: "2026-03-02T06:30Z",
+			want:  "2026-03-02T07:00Z",
+		},
+		"excludes the given time": {
+			cron:  "0 * * * *",
+			after: "2026-03-02T07:00Z",
+			want:  "2026-03-02T08:00Z",
+		},
+		"finds a time that is a second away": {
+			cron:  "0 * * * *",
+			after: "2026-03-02T06:59:59Z",
+			want:  "2026-03-02T07:00Z",
+		},
+		"understands @hourly": {
+			cron:  "@hourly",
+			after: "2026-03-02T06:30Z",
+			want:  "2026-03-02T07:00Z",
+		},
+		"starts @monthly at midnight in the zone": {
+			cron:  "@monthly",
+			zone:  "Europe/Berlin",
+			after: "2026-03-02T06:30Z",
+			want:  "2026-03-31T22:00Z",
+		},
+		"understands @weekly": {
+			cron:  "@weekly",
+			after: "2026-03-02T06:30Z",
+			want:  "2026-03-08T00:00Z",
+		},
+		"understands the names of days": {
+			cron:  "30 6 * * MON-fri",
+			after: "2026-03-06T06:30Z",
+			want:  "2026-03-09T06:30Z",
+		},
+		"matches the day of the month or the day of the week": {
+			cron:  "0 0 13 * 5",
+			after: "2026-03-02T06:30Z",
+			want:  "2026-03-06T00:00Z",
+		},
+		"finds a leap day": {
+			cron:  "0 0 29 2 *",
+			after: "2026-03-02T06:30Z",
+			want:  "2028-02-29T00:00Z",
+		},
+		"follows standard time": {
+			cron:  "30 6 * * *",
+			zone:  "Europe/Berlin",
+			after: "2026-03-28T00:00Z",
+			want:  "2026-03-28T05:30Z",
+		},
+		"follows daylight saving time": {
+			cron:  "30 6 * * *",
+			zone:  "Europe/Berlin",
+			after: "2026-03-29T00:00Z",
+			want:  "2026-03-29T04:30Z",
+		},
+		"continues hourly across a skipped hour": {
+			cron:  "0 * * * *",
+			zone:  "Europe/Berlin",
+			after: "2026-03-29T00:00Z",
+			want:  "2026-03-29T01:00Z",
+		},
+		"finds the first occurrence of a repeated time": {
+			cron:  "30 2 * * *",
+			zone:  "Europe/Berlin",
+			after: "2026-10-24T12:00Z",
+			want:  "2026-10-25T00:30Z",
+		},
+		"finds the second occurrence of a repeated time": {
+			cron:  "30 2 * * *",
+			zone:  "Europe/Berlin",
+			after: "2026-10-25T00:30Z",
+			want:  "2026-10-25T01:30Z",
+		},
+		"continues on the day after a repeated time": {
+			cron:  "30 2 * * *",
+			zone:  "Europe/Berlin",
+			after: "2026-10-25T01:30Z",
+			want:  "2026-10-26T01:30Z",
+		},
+		"supports a zone with a half-hour offset": {
+			cron:  "0 9 * * *",
+			zone:  "Asia/Kolkata",
+			after: "2026-03-02T00:00Z",
+			want:  "2026-03-02T03:30Z",
+		},
+		"crosses the last day of a leap year": {
+			cron:  "@monthly",
+			zone:  "Europe/Berlin",
+			after: "2040-12-02T00:00Z",
+			want:  "2040-12-31T23:00Z",
+		},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			times := mustParse(t, tc.cron, loadZone(t, tc.zone))
+
+			got := times.next(at(t, tc.after))
+
+			if !got.Equal(at(t, tc.want)) {
+				t.Errorf("the next time is %s, want %s", formatTime(got), tc.want)
 			}
 		})
 	}
@@ -52,46 +130,134 @@ func TestNext(t *testing.T) {
 // the other zones.
 func TestTimesAcrossSkippedHours(t *testing.T) {
 	const days = 24 * time.Hour
-	for _, c := range []struct {
-		name, cron, zone, after string
-		within                  time.Duration
-		want                    string
+
+	cases := map[string]struct {
+		cron   string
+		zone   string
+		after  string
+		within time.Duration
+		want   string
 	}{
-		{"day of the week without a midnight", "15 7 * * 5", "Africa/Cairo", "2026-04-18T00:00Z", 14 * days, "Fri 24 07:15, Fri 01 07:15"},
-		{"day before it", "15 7 * * 4", "Africa/Cairo", "2026-04-18T00:00Z", 14 * days, "Thu 23 07:15, Thu 30 07:15"},
-		{"day of the month without a midnight", "15 7 24 * *", "Africa/Cairo", "2026-04-18T00:00Z", 40 * days,
-			"Fri 24 07:15, Sun 24 07:15"},
-		{"the same in Beirut", "0 12 * * 0", "Asia/Beirut", "2026-03-23T00:00Z", 14 * days, "Sun 29 12:00, Sun 05 12:00"},
-		{"the same in Havana", "0 12 * * 6,0", "America/Havana", "2026-03-05T12:00Z", 5 * days, "Sat 07 12:00, Sun 08 12:00"},
-		{"the same in Santiago", "0 12 6 9 *", "America/Santiago", "2026-09-01T12:00Z", 30 * days, "Sun 06 12:00"},
-		{"skipped midnight", "0 0 * * *", "Africa/Cairo", "2026-04-22T12:00Z", 3 * days, "Thu 23 00:00, Fri 24 01:00, Sat 25 00:00"},
-		{"skipped time", "30 2 * * *", "Europe/Berlin", "2026-03-27T12:00Z", 3 * days, "Sat 28 02:30, Sun 29 03:00, Mon 30 02:30"},
-		{"several skipped times", "*/20 2 29 * *", "Europe/Berlin", "2026-03-27T12:00Z", 3 * days, "Sun 29 03:00"},
-		{"skipped time of every second hour", "0 */2 29 * *", "Europe/Berlin", "2026-03-28T22:00Z", 5 * time.Hour,
-			"Sun 29 00:00, Sun 29 03:00, Sun 29 04:00"},
-		{"skipped time and one at the end of the gap", "0 2,3 * * *", "Europe/Berlin", "2026-03-28T12:00Z", days, "Sun 29 03:00"},
-		{"skipped time and one within the next hour", "45 2,3 * * *", "Europe/Berlin", "2026-03-28T12:00Z", days, "Sun 29 03:45"},
-		{"every hour", "30 * * * *", "Europe/Berlin", "2026-03-29T00:00Z", 3 * time.Hour, "Sun 29 01:30, Sun 29 03:30, Sun 29 04:30"},
-		{"skipped time, from the last second before the gap", "30 2 * * *", "Europe/Berlin", "2026-03-29T00:59:59Z", days,
-			"Sun 29 03:00, Mon 30 02:30"},
-		{"gap of half an hour", "10 2 * * *", "Australia/Lord_Howe", "2026-10-03T00:00Z", days, "Sun 04 02:30"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			zone, err := time.LoadLocation(c.zone)
-			if err != nil {
-				t.Fatal(err)
+		"a day of the week without a midnight has its run": {
+			cron:   "15 7 * * 5",
+			zone:   "Africa/Cairo",
+			after:  "2026-04-18T00:00Z",
+			within: 14 * days,
+			want:   "Fri 24 07:15, Fri 01 07:15",
+		},
+		"the day before a skipped midnight has its run": {
+			cron:   "15 7 * * 4",
+			zone:   "Africa/Cairo",
+			after:  "2026-04-18T00:00Z",
+			within: 14 * days,
+			want:   "Thu 23 07:15, Thu 30 07:15",
+		},
+		"a day of the month without a midnight has its run": {
+			cron:   "15 7 24 * *",
+			zone:   "Africa/Cairo",
+			after:  "2026-04-18T00:00Z",
+			within: 40 * days,
+			want:   "Fri 24 07:15, Sun 24 07:15",
+		},
+		"a day without a midnight has its run in Beirut": {
+			cron:   "0 12 * * 0",
+			zone:   "Asia/Beirut",
+			after:  "2026-03-23T00:00Z",
+			within: 14 * days,
+			want:   "Sun 29 12:00, Sun 05 12:00",
+		},
+		"a day without a midnight has its run in Havana": {
+			cron:   "0 12 * * 6,0",
+			zone:   "America/Havana",
+			after:  "2026-03-05T12:00Z",
+			within: 5 * days,
+			want:   "Sat 07 12:00, Sun 08 12:00",
+		},
+		"a day without a midnight has its run in Santiago": {
+			cron:   "0 12 6 9 *",
+			zone:   "America/Santiago",
+			after:  "2026-09-01T12:00Z",
+			within: 30 * days,
+			want:   "Sun 06 12:00",
+		},
+		"a skipped midnight runs at the end of the gap": {
+			cron:   "0 0 * * *",
+			zone:   "Africa/Cairo",
+			after:  "2026-04-22T12:00Z",
+			within: 3 * days,
+			want:   "Thu 23 00:00, Fri 24 01:00, Sat 25 00:00",
+		},
+		"a skipped time runs at the end of the gap": {
+			cron:   "30 2 * * *",
+			zone:   "Europe/Berlin",
+			after:  "2026-03-27T12:00Z",
+			within: 3 * days,
+			want:   "Sat 28 02:30, Sun 29 03:00, Mon 30 02:30",
+		},
+		"several skipped times run once": {
+			cron:   "*/20 2 29 * *",
+			zone:   "Europe/Berlin",
+			after:  "2026-03-27T12:00Z",
+			within: 3 * days,
+			want:   "Sun 29 03:00",
+		},
+		"a skipped time of every second hour runs at the end of the gap": {
+			cron:   "0 */2 29 * *",
+			zone:   "Europe/Berlin",
+			after:  "2026-03-28T22:00Z",
+			within: 5 * time.Hour,
+			want:   "Sun 29 00:00, Sun 29 03:00, Sun 29 04:00",
+		},
+		"a skipped time merges with a run at the end of the gap": {
+			cron:   "0 2,3 * * *",
+			zone:   "Europe/Berlin",
+			after:  "2026-03-28T12:00Z",
+			within: days,
+			want:   "Sun 29 03:00",
+		},
+		"a skipped time merges with a run within the next hour": {
+			cron:   "45 2,3 * * *",
+			zone:   "Europe/Berlin",
+			after:  "2026-03-28T12:00Z",
+			within: days,
+			want:   "Sun 29 03:45",
+		},
+		"an hourly schedule gets no extra run": {
+			cron:   "30 * * * *",
+			zone:   "Europe/Berlin",
+			after:  "2026-03-29T00:00Z",
+			within: 3 * time.Hour,
+			want:   "Sun 29 01:30, Sun 29 03:30, Sun 29 04:30",
+		},
+		"a skipped time is found from the last second before the gap": {
+			cron:   "30 2 * * *",
+			zone:   "Europe/Berlin",
+			after:  "2026-03-29T00:59:59Z",
+			within: days,
+			want:   "Sun 29 03:00, Mon 30 02:30",
+		},
+		"a time in a half-hour gap runs at its end": {
+			cron:   "10 2 * * *",
+			zone:   "Australia/Lord_Howe",
+			after:  "2026-10-03T00:00Z",
+			within: days,
+			want:   "Sun 04 02:30",
+		},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			zone := loadZone(t, tc.zone)
+			times := mustParse(t, tc.cron, zone)
+			start := at(t, tc.after)
+
+			var runs []string
+			for run := times.next(start); run.Sub(start) <= tc.within; run = times.next(run) {
+				runs = append(runs, run.In(zone).Format("Mon 02 15:04"))
 			}
-			ts, err := parse(c.cron, zone)
-			if err != nil {
-				t.Fatal(err)
-			}
-			var got []string
-			start := at(t, c.after)
-			for run := ts.next(start); run.Sub(start) <= c.within; run = ts.next(run) {
-				got = append(got, run.In(zone).Format("Mon 02 15:04"))
-			}
-			if list := strings.Join(got, ", "); list != c.want {
-				t.Errorf("got %s; want %s", list, c.want)
+
+			if got := strings.Join(runs, ", "); got != tc.want {
+				t.Errorf("the runs are at %s, want %s", got, tc.want)
 			}
 		})
 	}
@@ -103,89 +269,127 @@ func TestUnreadableSchedules(t *testing.T) {
 		"@every 5m", "@fortnightly", "0 0 * * mo", "5-1 * * * *", "*/0 * * * *",
 	} {
 		if _, err := parse(s, time.UTC); err == nil {
-			t.Errorf("%q was read", s)
+			t.Errorf("%q is accepted, want an error", s)
 		}
 	}
 }
 
-// last finds the latest time in few steps, however many have passed.
+func TestIntervalIsRefusedBecauseItHasNoFixedTimes(t *testing.T) {
+	_, err := parse("@every 5m", time.UTC)
+
+	if want := "has no fixed times"; !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("the error is %v, want it to contain %q", err, want)
+	}
+}
+
+// last has to find the latest time in few steps, however many have passed.
 func TestLastDueTime(t *testing.T) {
-	for _, c := range []struct {
-		name, cron, after, now, latest, previous string
+	cases := map[string]struct {
+		cron         string
+		after        string
+		now          string
+		wantLatest   string
+		wantPrevious string
 	}{
-		{
-			name:  "none",
+		"finds nothing before the first time": {
 			cron:  "0 * * * *",
 			after: "2026-03-02T06:30Z",
 			now:   "2026-03-02T06:59Z",
 		},
-		{
-			name:   "one, at the second",
-			cron:   "0 * * * *",
-			after:  "2026-03-02T06:30Z",
-			now:    "2026-03-02T07:00Z",
-			latest: "2026-03-02T07:00Z",
+		"finds a time in the second in which it is due": {
+			cron:       "0 * * * *",
+			after:      "2026-03-02T06:30Z",
+			now:        "2026-03-02T07:00Z",
+			wantLatest: "2026-03-02T07:00Z",
 		},
-		{
-			name:     "three",
-			cron:     "0 * * * *",
-			after:    "2026-03-02T06:30Z",
-			now:      "2026-03-02T09:10Z",
-			latest:   "2026-03-02T09:00Z",
-			previous: "2026-03-02T08:00Z",
+		"finds the latest of 3 times": {
+			cron:         "0 * * * *",
+			after:        "2026-03-02T06:30Z",
+			now:          "2026-03-02T09:10Z",
+			wantLatest:   "2026-03-02T09:00Z",
+			wantPrevious: "2026-03-02T08:00Z",
 		},
-		{
-			name:     "100",
-			cron:     "0 * * * *",
-			after:    "2026-03-02T06:30Z",
-			now:      "2026-03-06T10:10Z",
-			latest:   "2026-03-06T10:00Z",
-			previous: "2026-03-06T09:00Z",
+		"finds the latest of 100 times": {
+			cron:         "0 * * * *",
+			after:        "2026-03-02T06:30Z",
+			now:          "2026-03-06T10:10Z",
+			wantLatest:   "2026-03-06T10:00Z",
+			wantPrevious: "2026-03-06T09:00Z",
 		},
-		{
-			name:     "101",
-			cron:     "0 * * * *",
-			after:    "2026-03-02T06:30Z",
-			now:      "2026-03-06T11:10Z",
-			latest:   "2026-03-06T11:00Z",
-			previous: "2026-03-06T10:00Z",
+		"finds the latest of 101 times": {
+			cron:         "0 * * * *",
+			after:        "2026-03-02T06:30Z",
+			now:          "2026-03-06T11:10Z",
+			wantLatest:   "2026-03-06T11:00Z",
+			wantPrevious: "2026-03-06T10:00Z",
 		},
-		{
-			name:     "26 million",
-			cron:     "* * * * *",
-			after:    "1976-01-01T00:00Z",
-			now:      "2026-03-02T06:30:59Z",
-			latest:   "2026-03-02T06:30Z",
-			previous: "2026-03-02T06:29Z",
+		"finds the latest of 26 million times": {
+			cron:         "* * * * *",
+			after:        "1976-01-01T00:00Z",
+			now:          "2026-03-02T06:30:59Z",
+			wantLatest:   "2026-03-02T06:30Z",
+			wantPrevious: "2026-03-02T06:29Z",
 		},
-		{
-			name:     "in bursts, with a long gap at the end",
-			cron:     "* 6-8 1 * *",
-			after:    "2025-01-01T00:00Z",
-			now:      "2026-03-30T09:10Z",
-			latest:   "2026-03-01T08:59Z",
-			previous: "2026-03-01T08:58Z",
+		"finds the end of a burst before a long gap": {
+			cron:         "* 6-8 1 * *",
+			after:        "2025-01-01T00:00Z",
+			now:          "2026-03-30T09:10Z",
+			wantLatest:   "2026-03-01T08:59Z",
+			wantPrevious: "2026-03-01T08:58Z",
 		},
-		{
-			name:  "the clock is behind",
+		"finds nothing if the clock is behind": {
 			cron:  "0 * * * *",
 			after: "2026-03-02T07:00Z",
 			now:   "2026-03-02T06:59Z",
 		},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			ts, err := parse(c.cron, time.UTC)
-			if err != nil {
-				t.Fatal(err)
-			}
-			format := func(at time.Time) string {
-				return strings.TrimPrefix(at.Format(messageIDTimeLayout), "0001-01-01T00:00Z")
-			}
-			latest := ts.last(at(t, c.after), at(t, c.now))
-			previous := ts.last(at(t, c.after), latest.Add(-time.Second))
-			if format(latest) != c.latest || format(previous) != c.previous || latest.Second() != 0 {
-				t.Errorf("got %v and %v; want %q and %q", latest, previous, c.latest, c.previous)
-			}
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			times := mustParse(t, tc.cron, time.UTC)
+
+			latest := times.last(at(t, tc.after), at(t, tc.now))
+			previous := times.last(at(t, tc.after), latest.Add(-time.Second))
+
+			checkTime(t, "latest", latest, tc.wantLatest)
+			checkTime(t, "previous", previous, tc.wantPrevious)
 		})
 	}
+}
+
+// checkTime expects the zero time if want is empty.
+func checkTime(t *testing.T, what string, got time.Time, want string) {
+	t.Helper()
+
+	var wantTime time.Time
+	if want != "" {
+		wantTime = at(t, want)
+	}
+
+	if !got.Equal(wantTime) {
+		t.Errorf("the %s time is %s, want %s", what, got, wantTime)
+	}
+}
+
+// loadZone returns UTC for an empty name.
+func loadZone(t *testing.T, name string) *time.Location {
+	t.Helper()
+
+	zone, err := time.LoadLocation(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	return zone
+}
+
+func mustParse(t *testing.T, cron string, zone *time.Location) cronSchedule {
+	t.Helper()
+
+	parsed, err := parse(cron, zone)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	return parsed
 }
