@@ -10,40 +10,67 @@ import (
 	"time"
 )
 
-func TestNamespaceWhoseConfigMapsFailIsProbedOnceASecond(t *testing.T) {
+var errWebhookDown = errors.New("the webhook is down")
+
+func TestBreakerHoldsBackOnlyTheFailingNamespace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, down := &Breaker{}, errors.New("the webhook is down")
-		try := func(namespace string, create func() error) error {
-			canSend, err := b.begin(namespace)
-			if canSend {
-				err = create()
-				b.end(namespace, err, err != nil)
-			}
-			return err
+		breaker := &Breaker{}
+
+		if got := countRequests(t, breaker, "books", errWebhookDown); got != 1 {
+			t.Errorf("the failing namespace makes %d requests, want 1", got)
 		}
-		// requests returns how many of 10 creations reach the API server.
-		requests := func(namespace string, result error) (n int) {
-			for range 10 {
-				if err := try(namespace, func() error { n++; return result }); !errors.Is(err, result) {
-					t.Errorf("a creation in %s: %v, want %v", namespace, err, result)
-				}
-			}
-			return n
-		}
-		if failing, other := requests("books", down), requests("travel", nil); failing != 1 || other != 10 {
-			t.Errorf("%d requests of the failing namespace and %d of another one, want 1 and 10", failing, other)
-		}
-		time.Sleep(probeInterval)
-		_ = try("books", func() error {
-			time.Sleep(time.Minute)
-			if n := requests("books", down); n != 0 {
-				t.Errorf("%d requests beside one that hangs", n)
-			}
-			return down
-		})
-		time.Sleep(probeInterval)
-		if n := requests("books", nil); n != 10 {
-			t.Errorf("%d requests after the repair, want 10", n)
+		if got := countRequests(t, breaker, "travel", nil); got != 10 {
+			t.Errorf("another namespace makes %d requests, want 10", got)
 		}
 	})
+}
+
+func TestBreakerAllowsOneProbeAtATimeUntilOneSucceeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		breaker := &Breaker{}
+		countRequests(t, breaker, "books", errWebhookDown)
+		time.Sleep(probeInterval)
+
+		_ = createThrough(breaker, "books", func() error {
+			time.Sleep(time.Minute)
+			if got := countRequests(t, breaker, "books", errWebhookDown); got != 0 {
+				t.Errorf("%d requests are made while the probe hangs, want none", got)
+			}
+			return errWebhookDown
+		})
+
+		time.Sleep(probeInterval)
+		if got := countRequests(t, breaker, "books", nil); got != 10 {
+			t.Errorf("%d requests are made after the repair, want 10", got)
+		}
+	})
+}
+
+// countRequests returns how many of 10 creations reach an API server that responds with result.
+func countRequests(t *testing.T, breaker *Breaker, namespace string, result error) int {
+	t.Helper()
+
+	requests := 0
+	for range 10 {
+		err := createThrough(breaker, namespace, func() error {
+			requests++
+			return result
+		})
+		if !errors.Is(err, result) {
+			t.Errorf("a creation in %s returns %v, want %v", namespace, err, result)
+		}
+	}
+
+	return requests
+}
+
+func createThrough(breaker *Breaker, namespace string, create func() error) error {
+	canSend, err := breaker.begin(namespace)
+	if !canSend {
+		return err
+	}
+
+	err = create()
+	breaker.end(namespace, err, err != nil)
+	return err
 }

@@ -14,46 +14,88 @@ import (
 )
 
 func TestBucketAddressingStyle(t *testing.T) {
-	configFile := filepath.Join(t.TempDir(), "config")
-	t.Setenv("AWS_CONFIG_FILE", configFile)
-	t.Setenv("AWS_PROFILE", "")
-	t.Setenv("AWS_ACCESS_KEY_ID", "id")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "key")
-	t.Setenv("AWS_ENDPOINT_URL_S3", "https://cos.example.com")
-
 	for style, want := range map[string]string{
 		"auto":    "cos.example.com/reports/may",
 		"path":    "cos.example.com/reports/may",
 		"virtual": "reports.cos.example.com/may",
 	} {
-		var config BucketConfig
-		flags := flag.NewFlagSet("manager", flag.PanicOnError)
-		config.Bind(flags)
-		_ = flags.Parse([]string{ // it panics on an error
-			"--bucket-name=reports", "--bucket-endpoint=https://cos.example.com", "--bucket-region=local", "--bucket-addressing=" + style,
+		t.Run(style, func(t *testing.T) {
+			configFile := filepath.Join(t.TempDir(), "config")
+			writeFile(t, configFile, "[default]\nregion = local\ns3 =\n  addressing_style = "+style+"\n")
+			t.Setenv("AWS_CONFIG_FILE", configFile)
+			t.Setenv("AWS_PROFILE", "")
+			t.Setenv("AWS_ACCESS_KEY_ID", "id")
+			t.Setenv("AWS_SECRET_ACCESS_KEY", "key")
+			t.Setenv("AWS_ENDPOINT_URL_S3", "https://cos.example.com")
+
+			t.Run("the manager follows its flag", func(t *testing.T) {
+				bucket := openBucket(t,
+					"--bucket-name=reports",
+					"--bucket-endpoint=https://cos.example.com",
+					"--bucket-region=local",
+					"--bucket-addressing="+style,
+				)
+
+				checkObjectURL(t, bucket, want)
+			})
+
+			t.Run("the plugin follows the user's profile", func(t *testing.T) {
+				bucket, err := OpenUserBucket(nil).sourceOf(v1alpha1.ArtifactStatus{})
+				if err != nil {
+					t.Fatal(err)
+				}
+
+				checkObjectURL(t, bucket, want)
+			})
 		})
+	}
+}
 
-		profile := "[default]\nregion = local\ns3 =\n  addressing_style = " + style + "\n"
-		if err := os.WriteFile(configFile, []byte(profile), 0o600); err != nil {
-			t.Fatal(err)
-		}
+func TestUnknownAddressingStyleIsAnError(t *testing.T) {
+	config := BucketConfig{Name: "reports", Addressing: "dns"}
 
-		openUserBucket := func() (*Bucket, error) { return OpenUserBucket(nil).sourceOf(v1alpha1.ArtifactStatus{}) }
-		for program, open := range map[string]func() (*Bucket, error){"manager": config.Open, "plugin": openUserBucket} {
-			bucket, err := open()
-			if err != nil {
-				t.Fatal(err)
-			}
+	if _, err := config.Open(); err == nil {
+		t.Error("the style dns is accepted, want an error")
+	}
+}
 
-			// Presigning shows the URL of an object without a request.
-			link, err := bucket.client.PresignedGetObject(t.Context(), "reports", "may", time.Minute, nil)
-			if err != nil || link.Host+link.Path != want {
-				t.Errorf("the %s with the style %s requests %v (%v); want %s", program, style, link, err, want)
-			}
-		}
+// checkObjectURL checks the host and path of the object reports/may. Presigning shows them without a request.
+func checkObjectURL(t *testing.T, bucket *Bucket, want string) {
+	t.Helper()
+
+	link, err := bucket.client.PresignedGetObject(t.Context(), "reports", "may", time.Minute, nil)
+	if err != nil {
+		t.Fatal(err)
 	}
 
-	if _, err := (BucketConfig{Name: "reports", Addressing: "dns"}).Open(); err == nil {
-		t.Error("an unknown style was accepted")
+	if got := link.Host + link.Path; got != want {
+		t.Errorf("the object is at %s, want %s", got, want)
+	}
+}
+
+// openBucket opens the bucket that the manager's flags describe.
+func openBucket(t *testing.T, args ...string) *Bucket {
+	t.Helper()
+
+	config := &BucketConfig{}
+	flags := flag.NewFlagSet("manager", flag.ContinueOnError)
+	config.Bind(flags)
+	if err := flags.Parse(args); err != nil {
+		t.Fatal(err)
+	}
+
+	bucket, err := config.Open()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	return bucket
+}
+
+func writeFile(t *testing.T, path, content string) {
+	t.Helper()
+
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
 	}
 }

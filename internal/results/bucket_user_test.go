@@ -6,6 +6,7 @@ package results
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -17,31 +18,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
-
-// entryAt returns the entry of the result "paid" in the namespace books.
-func entryAt(server v1alpha1.BucketServer) v1alpha1.ArtifactStatus {
-	entry := v1alpha1.ArtifactStatus{Size: 4, Digest: digest([]byte("paid"))}
-	Space{BucketPrefix: "s3://results/books/job/", BucketServer: server}.assignToBucket(&entry)
-	return entry
-}
-
-// logIn gives the user keys, and a profile with an unrelated region.
-func logIn(t *testing.T) {
-	for _, variable := range os.Environ() {
-		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
-			t.Setenv(name, "")
-		}
-	}
-
-	dir := t.TempDir()
-	t.Setenv("AWS_ACCESS_KEY_ID", "id")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "key")
-	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", filepath.Join(dir, "credentials"))
-	t.Setenv("AWS_CONFIG_FILE", filepath.Join(dir, "config"))
-	if err := os.WriteFile(filepath.Join(dir, "config"), []byte("[default]\nregion = home\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
 
 func TestUserBucket(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -105,7 +81,10 @@ func TestUserBucket(t *testing.T) {
 			if request != c.wantRequest {
 				t.Errorf("the request is %q; want %q", request, c.wantRequest)
 			}
-			if (err != nil) != (c.wantErr != "") || (err != nil && !strings.Contains(err.Error(), c.wantErr)) {
+			if c.wantErr == "" && err != nil {
+				t.Errorf("the error is %v; want none", err)
+			}
+			if !strings.Contains(fmt.Sprint(err), c.wantErr) {
 				t.Errorf("the error is %v; want %q", err, c.wantErr)
 			}
 		})
@@ -121,4 +100,29 @@ func TestConfiguredBucketIgnoresTheServerOfAnEntry(t *testing.T) {
 	if _, err := NewReader(nil, bucket, "books").Read(t.Context(), entry); err != nil {
 		t.Errorf("the error is %v; want the content from the configured server", err)
 	}
+}
+
+// entryAt returns the entry of the result "paid" in the namespace books.
+func entryAt(server v1alpha1.BucketServer) v1alpha1.ArtifactStatus {
+	entry := v1alpha1.ArtifactStatus{Size: 4, Digest: digest([]byte("paid"))}
+	Space{BucketPrefix: "s3://results/books/job/", BucketServer: server}.assignToBucket(&entry)
+	return entry
+}
+
+// logIn gives the user keys, and a profile with an unrelated region.
+func logIn(t *testing.T) {
+	t.Helper()
+
+	for _, variable := range os.Environ() {
+		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
+			t.Setenv(name, "")
+		}
+	}
+
+	dir := t.TempDir()
+	t.Setenv("AWS_ACCESS_KEY_ID", "id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "key")
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", filepath.Join(dir, "credentials"))
+	t.Setenv("AWS_CONFIG_FILE", filepath.Join(dir, "config"))
+	writeFile(t, filepath.Join(dir, "config"), "[default]\nregion = home\n")
 }

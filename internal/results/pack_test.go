@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"reflect"
 	"slices"
 	"strings"
@@ -18,16 +17,363 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/google/uuid"
+	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
+
+func TestPack(t *testing.T) {
+	cases := map[string]struct {
+		parts []Part
+		// configMaps is how many ConfigMaps are available.
+		configMaps int
+		// The parts in the zip file count as complete.
+		wantComplete   int
+		wantTruncated  int
+		wantUnlisted   int
+		wantConfigMaps int
+	}{
+		"no parts need no ConfigMap": {configMaps: maxConfigMaps},
+		"a small text stays in the status": {
+			parts:        repeat(1, textOfSize(1000)),
+			configMaps:   maxConfigMaps,
+			wantComplete: 1,
+		},
+		"a text of 3 KiB goes into a ConfigMap": {
+			parts:          repeat(1, textOfSize(3<<10)),
+			configMaps:     maxConfigMaps,
+			wantComplete:   1,
+			wantConfigMaps: 1,
+		},
+		"1,000 small texts share a ConfigMap": {
+			parts:          repeat(1000, textOfSize(100)),
+			configMaps:     maxConfigMaps,
+			wantComplete:   1000,
+			wantConfigMaps: 1,
+		},
+		"1,000 texts of 1 MiB together fit": {
+			parts:          repeat(1000, textOfSize(1<<10)),
+			configMaps:     maxConfigMaps,
+			wantComplete:   1000,
+			wantConfigMaps: 2,
+		},
+		"1,000 small files fit": {
+			parts:          repeat(1000, binaryOfSize(1<<10)),
+			configMaps:     maxConfigMaps,
+			wantComplete:   1000,
+			wantConfigMaps: 2,
+		},
+		"10,000 short texts fit": {
+			parts:          repeat(10_000, textOfSize(40)),
+			configMaps:     maxConfigMaps,
+			wantComplete:   10_000,
+			wantConfigMaps: 2,
+		},
+		"10,000 texts of 1 MiB together fit": {
+			parts: repeat(10_000, func(i int) wire.ArtifactPart {
+				return data(fmt.Sprintf(`"%0102d"`, i))
+			}),
+			configMaps:     maxConfigMaps,
+			wantComplete:   10_000,
+			wantConfigMaps: 3,
+		},
+		"10,000 images of 1 MB together fit": {
+			parts:          images(10_000, "scan-%05d.png"),
+			configMaps:     maxConfigMaps,
+			wantComplete:   10_000,
+			wantConfigMaps: 3,
+		},
+		"5,000 images with long names fit": {
+			parts:          images(5000, strings.Repeat("x", 190)+"%05d.png"),
+			configMaps:     maxConfigMaps,
+			wantComplete:   5000,
+			wantConfigMaps: 4,
+		},
+		"30,000 tiny files from a response of 1 MiB fit": {
+			parts:          namedFiles(30_000, 3, "%d"),
+			configMaps:     maxConfigMaps,
+			wantComplete:   30_000,
+			wantConfigMaps: 4,
+		},
+		"10,000 files with long names from a response of 1 MiB fit": {
+			parts:          namedFiles(10_000, 9, strings.Repeat("x", 60)+"%d"),
+			configMaps:     maxConfigMaps,
+			wantComplete:   10_000,
+			wantConfigMaps: 3,
+		},
+		"tiny files are unlisted once their headers fill the ConfigMaps": {
+			parts:          repeat(50_000, binaryOfSize(3)),
+			configMaps:     maxConfigMaps,
+			wantComplete:   36_405,
+			wantUnlisted:   13_595,
+			wantConfigMaps: 4,
+		},
+		"two large files fit after 10,000 tiny ones": {
+			parts:          append(namedFiles(10_000, 3, "%d"), repeat(2, binaryOfSize(1<<20))...),
+			configMaps:     maxConfigMaps,
+			wantComplete:   10_002,
+			wantConfigMaps: 4,
+		},
+		"files are unlisted once the only ConfigMap is full": {
+			parts:          namedFiles(3000, 1000, "%d"),
+			configMaps:     1,
+			wantComplete:   875,
+			wantUnlisted:   2125,
+			wantConfigMaps: 1,
+		},
+		"5,000 copies of a file with a long name share a ConfigMap": {
+			parts: slices.Concat(
+				repeat(1, identical(wire.ArtifactPart{Filename: strings.Repeat("x", 190), Content: []byte("same")})),
+				repeat(4999, identical(wire.ArtifactPart{Content: []byte("same")})),
+			),
+			configMaps:     maxConfigMaps,
+			wantComplete:   5000,
+			wantConfigMaps: 1,
+		},
+		"1 MiB of text is split across ConfigMaps": {
+			parts:          repeat(1, textOfSize(1<<20)),
+			configMaps:     maxConfigMaps,
+			wantComplete:   1,
+			wantConfigMaps: 2,
+		},
+		"3 MiB of files fit": {
+			parts:          repeat(3, binaryOfSize(1<<20)),
+			configMaps:     maxConfigMaps,
+			wantComplete:   3,
+			wantConfigMaps: 4,
+		},
+		"a small file fits after a large one": {
+			parts:          append(repeat(1, binaryOfSize(3<<20)), repeat(1, binaryOfSize(3<<10))...),
+			configMaps:     maxConfigMaps,
+			wantComplete:   2,
+			wantConfigMaps: 4,
+		},
+		"a file of 4 MiB is truncated, and the next one is kept": {
+			parts:          append(repeat(1, binaryOfSize(4<<20)), repeat(1, binaryOfSize(3<<10))...),
+			configMaps:     maxConfigMaps,
+			wantComplete:   1,
+			wantTruncated:  1,
+			wantConfigMaps: 1,
+		},
+		"equal contents are stored once": {
+			parts:          repeat(10, identical(wire.ArtifactPart{Content: randomBytes(0, 3<<20)})),
+			configMaps:     maxConfigMaps,
+			wantComplete:   10,
+			wantConfigMaps: 4,
+		},
+		"without ConfigMaps a text of 100 KiB stays in the status": {
+			parts:        repeat(1, identical(text(strings.Repeat("x", 100<<10)))),
+			wantComplete: 1,
+		},
+		"without ConfigMaps 1 MiB of text is truncated": {
+			parts:         repeat(1, textOfSize(1<<20)),
+			wantTruncated: 1,
+		},
+		"without ConfigMaps a binary file is truncated": {parts: repeat(1, binaryOfSize(10)), wantTruncated: 1},
+		"without ConfigMaps texts are unlisted once the status is full": {
+			parts:        repeat(1000, identical(text(strings.Repeat("x", 828)))),
+			wantComplete: 129,
+			wantUnlisted: 871,
+		},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			var names []string
+			if tc.configMaps > 0 {
+				names = configMapNames("month-end-close", "artifacts")[:tc.configMaps]
+			}
+
+			got := pack(tc.parts, Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: names})
+
+			checkPacked(t, got)
+			complete, truncated := checkContents(t, got, tc.parts)
+			omitted := ptr.Deref(got.OmittedArtifacts, v1alpha1.OmittedArtifacts{})
+			checkCount(t, "complete parts", complete, tc.wantComplete)
+			checkCount(t, "truncated parts", truncated, tc.wantTruncated)
+			checkCount(t, "parts reported as truncated", int(omitted.Truncated), tc.wantTruncated)
+			checkCount(t, "parts reported as unlisted", int(omitted.Unlisted), tc.wantUnlisted)
+			checkCount(t, "parts that are accounted for", complete+truncated+int(omitted.Unlisted), len(tc.parts))
+			checkCount(t, "ConfigMaps", len(got.ConfigMaps), tc.wantConfigMaps)
+		})
+	}
+}
+
+func TestPack_archivesTheRest(t *testing.T) {
+	named := func(title string, part wire.ArtifactPart) Part {
+		return Part{ArtifactPart: part, ArtifactID: "a", Title: title}
+	}
+	first := named("a", text("one"))
+	second := named("b", text("two"))
+	long := "https://example.com/" + strings.Repeat("x", 2000)
+
+	cases := map[string]struct {
+		parts       []Part
+		statusBytes int
+		entries     int
+		// wantListed are the names in the status.
+		wantListed []string
+		// wantArchived are the name, comment and content of each file in the zip file.
+		wantArchived []string
+	}{
+		"as many parts as entries need no zip file": {
+			parts:       []Part{first, second},
+			statusBytes: maxStatus,
+			entries:     2,
+			wantListed:  []string{"a.txt", "b.txt"},
+		},
+		"the zip file counts as an entry": {
+			parts:        []Part{first, second, named("c", data("{}"))},
+			statusBytes:  maxStatus,
+			entries:      2,
+			wantListed:   []string{"a.txt", "more.zip"},
+			wantArchived: []string{"b.txt text/plain two", "c.json application/json {}"},
+		},
+		"a link that exceeds the bytes becomes a file": {
+			parts:        []Part{first, named("minutes", link(long)), second},
+			statusBytes:  1000,
+			entries:      maxEntries,
+			wantListed:   []string{"a.txt", "more.zip"},
+			wantArchived: []string{"minutes.pdf.url application/pdf " + long, "b.txt text/plain two"},
+		},
+		"names are safe and differ from the listed names": {
+			parts:        []Part{first, named("../A", text("up")), named(`C:\nul`, text(""))},
+			statusBytes:  maxStatus,
+			entries:      2,
+			wantListed:   []string{"a.txt", "more.zip"},
+			wantArchived: []string{"A-2.txt text/plain\n../A up", "artifact-nul.txt text/plain\nC:\\nul "},
+		},
+		"a part keeps the name more.zip": {
+			parts:        []Part{named("more.zip", text("mine")), first, second},
+			statusBytes:  maxStatus,
+			entries:      2,
+			wantListed:   []string{"more.zip", "more-2.zip"},
+			wantArchived: []string{"a.txt text/plain one", "b.txt text/plain two"},
+		},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			got := pack(tc.parts, Space{Status: tc.statusBytes, Entries: tc.entries, ConfigMaps: []string{"results"}})
+
+			_, files := splitArchive(t, got)
+			var archived []string
+			for _, file := range files {
+				archived = append(archived, file.Name+" "+file.Comment+" "+readFile(t, file))
+			}
+
+			if diff := cmp.Diff(tc.wantListed, listNames(got.Results)); diff != "" {
+				t.Errorf("entries (-want +got):\n%s", diff)
+			}
+			if diff := cmp.Diff(tc.wantArchived, archived); diff != "" {
+				t.Errorf("zip file (-want +got):\n%s", diff)
+			}
+			checkNothingOmitted(t, got.Results)
+		})
+	}
+}
+
+func TestPack_countsWhatHasNoEntry(t *testing.T) {
+	cases := map[string]struct {
+		space      Space
+		wantListed int
+	}{
+		"without ConfigMaps no entry gives way to a zip file": {
+			space:      Space{Status: maxStatus, Entries: 2},
+			wantListed: 2,
+		},
+		"the status has no room for the zip file's entry": {
+			space: Space{Status: 10, Entries: maxEntries, ConfigMaps: []string{"results"}},
+		},
+		"earlier responses have taken all entries": {
+			space: Space{Status: maxStatus, ConfigMaps: []string{"results"}},
+		},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			parts := repeat(3, func(i int) wire.ArtifactPart { return data(fmt.Sprint(i)) })
+
+			got := pack(parts, tc.space)
+
+			checkCount(t, "entries", len(got.Artifacts), tc.wantListed)
+			checkCount(t, "unlisted parts", int(omittedOf(t, got.Results).Unlisted), len(parts)-tc.wantListed)
+			checkCount(t, "ConfigMaps", len(got.ConfigMaps), 0)
+		})
+	}
+}
+
+// A manager that takes over after a crash finds its own ConfigMaps again.
+func TestPack_isDeterministic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		parts := repeat(2000, binaryOfSize(500))
+		space := Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: []string{"a", "b"}}
+
+		first := pack(parts, space)
+		time.Sleep(time.Hour) // a zip file can record the time
+		second := pack(parts, space)
+
+		if !reflect.DeepEqual(first, second) {
+			t.Error("the same parts are packed differently an hour later")
+		}
+	})
+}
+
+// A text that is split stays readable: no piece begins or ends within a character.
+func TestPack_splitsBetweenCharacters(t *testing.T) {
+	available := Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: []string{"a", "b"}}
+
+	p := pack(repeat(1, identical(text("x"+strings.Repeat("€", 1<<19)))), available)
+
+	for _, cm := range p.ConfigMaps {
+		for key, piece := range cm.Data {
+			if strings.ToValidUTF8(piece, "") != piece {
+				t.Errorf("ConfigMap %s: key %s is cut within a character", cm.Name, key)
+			}
+		}
+	}
+	if len(p.Artifacts[0].Chunks) != 2 {
+		t.Errorf("%d chunks, want 2", len(p.Artifacts[0].Chunks))
+	}
+}
+
+// The cluster must hold no content that spec.output.store keeps out.
+func TestPack_omitsContent(t *testing.T) {
+	available := Space{Status: maxStatus, Entries: maxEntries, OmitContent: true}
+
+	p := pack(repeat(3, identical(text("secret"))), available)
+
+	for _, entry := range p.Artifacts {
+		if entry.Text != "" || !entry.Truncated {
+			t.Errorf("the entry is %+v, want it truncated and without text", entry)
+		}
+		checkCount(t, "bytes in "+entry.Name, int(entry.Size), len("secret"))
+	}
+}
+
+func TestConfigMapNamesAreValid(t *testing.T) {
+	names := []string{
+		"d",
+		strings.Repeat("a", 253),
+		strings.Repeat("a", 199) + "." + strings.Repeat("b", 53),
+		strings.Repeat("a", 199) + "-" + strings.Repeat("b", 53),
+	}
+
+	for _, name := range names {
+		for _, got := range configMapNames(name, "question-2147483647") {
+			if problems := validation.IsDNS1123Subdomain(got); problems != nil {
+				t.Errorf("%s: %q", got, problems)
+			}
+		}
+	}
+}
 
 // packed is what Pack returns.
 type packed struct {
@@ -56,129 +402,68 @@ func (p packedMaps) Get(_ context.Context, key client.ObjectKey, into client.Obj
 	return apierrors.NewNotFound(schema.GroupResource{Resource: "configmaps"}, key.Name)
 }
 
-// randomBytes returns content that nothing else has.
-func randomBytes(seed uint64, n int) []byte {
-	source := rand.New(rand.NewPCG(seed, 0))
-	out := make([]byte, n)
-	for i := range out {
-		out[i] = byte(source.Uint32())
+// checkPacked checks that the API server takes what was packed.
+func checkPacked(t *testing.T, p packed) {
+	t.Helper()
+	if size := encodedLen(p.Artifacts); size > maxStatus+2 || len(p.Artifacts) > maxEntries {
+		t.Errorf("%d entries take %d bytes of the status, want at most %d and %d", len(p.Artifacts), size, maxEntries, maxStatus+2)
 	}
-	return out
+
+	for _, cm := range p.ConfigMaps {
+		size := 0
+		for key, text := range cm.Data {
+			size += len(key) + len(text)
+		}
+		for key, content := range cm.BinaryData {
+			size += len(key) + len(content)
+		}
+
+		if size > 1<<20 {
+			t.Errorf("ConfigMap %s has %d bytes, want at most 1 MiB", cm.Name, size)
+		}
+	}
 }
 
-func repeat(n int, part func(i int) wire.ArtifactPart) []Part {
-	var out []Part
-	for i := range n {
-		out = append(out, Part{ArtifactPart: part(i), ArtifactID: fmt.Sprint("artifact-", i), Title: "result"})
+// checkContents compares each entry, and each file in the zip file, with its part.
+func checkContents(t *testing.T, p packed, parts []Part) (complete, truncated int) {
+	t.Helper()
+
+	entries, files := splitArchive(t, p)
+	reader := NewReader(packedMaps{maps: p.ConfigMaps}, nil, "")
+
+	for i, entry := range entries {
+		want := parts[i].Content
+		if entry.Truncated {
+			checkTruncatedEntry(t, entry, want)
+			truncated++
+			continue
+		}
+
+		if got, err := reader.Read(t.Context(), entry); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("%s: got %d bytes, want %d: %v", entry.Name, len(got), len(want), err)
+		}
+		complete++
 	}
-	return out
+
+	for i, file := range files {
+		if got := readFile(t, file); got != string(parts[len(entries)+i].Content) {
+			t.Fatalf("%s in the zip file isn't part %d", file.Name, len(entries)+i)
+		}
+		complete++
+	}
+
+	return complete, truncated
 }
 
-func TestPack(t *testing.T) {
-	all := configMapNames("month-end-close", "artifacts")[:maxConfigMaps]
-	lines := func(n int) func(int) wire.ArtifactPart {
-		return func(i int) wire.ArtifactPart { return data(fmt.Sprintf(`"%d %s"`, i, strings.Repeat("<é>", n/4))) }
+func checkTruncatedEntry(t *testing.T, entry v1alpha1.ArtifactStatus, content []byte) {
+	t.Helper()
+
+	if !strings.HasPrefix(string(content), entry.Text) {
+		t.Errorf("the text of %s isn't the beginning of the content", entry.Name)
 	}
-	binary := func(n int) func(int) wire.ArtifactPart {
-		return func(i int) wire.ArtifactPart { return wire.ArtifactPart{Content: randomBytes(uint64(i), n)} }
-	}
-	// files have a name each. A response with so many tiny ones has 1 MiB.
-	files := func(n, size int, name string) []Part {
-		parts := repeat(n, func(i int) wire.ArtifactPart {
-			return wire.ArtifactPart{Filename: fmt.Sprintf(name, i), MediaType: "image/png", Content: randomBytes(uint64(i), size)}
-		})
-		for i := range parts {
-			parts[i].ArtifactID, parts[i].Title = "scans", parts[i].Filename
-		}
-		return parts
-	}
-	images := func(n int, name string) []Part {
-		parts := repeat(n, binary(100))
-		for i := range parts {
-			parts[i].ArtifactID, parts[i].MediaType = uuid.NewSHA1(uuid.Nil, []byte{byte(i >> 8), byte(i)}).String(), "image/png"
-			parts[i].Title = fmt.Sprintf(name, i)
-		}
-		return parts
-	}
-	for _, c := range []struct {
-		name  string
-		parts []Part
-		names []string
-		// complete, truncated and unlisted are how many parts are so, in the status or in the zip file.
-		// maps is how many ConfigMaps are needed.
-		complete, truncated, unlisted, maps int
-	}{
-		{"nothing", nil, all, 0, 0, 0, 0},
-		{"a small text", repeat(1, lines(1000)), all, 1, 0, 0, 0},
-		{"a text of 3 KiB", repeat(1, lines(3<<10)), all, 1, 0, 0, 1},
-		{"1,000 small texts", repeat(1000, lines(100)), all, 1000, 0, 0, 1},
-		{"1,000 texts, 1 MiB together", repeat(1000, lines(1<<10)), all, 1000, 0, 0, 2},
-		{"1,000 small files", repeat(1000, binary(1<<10)), all, 1000, 0, 0, 2},
-		{"10,000 short texts", repeat(10_000, lines(40)), all, 10_000, 0, 0, 2},
-		{"10,000 texts, 1 MiB together", repeat(10_000, func(i int) wire.ArtifactPart {
-			return data(fmt.Sprintf(`"%0102d"`, i))
-		}), all, 10_000, 0, 0, 3},
-		{"10,000 images, 1 MB together", images(10_000, "scan-%05d.png"), all, 10_000, 0, 0, 3},
-		{"5,000 images with long names", images(5000, strings.Repeat("x", 190)+"%05d.png"), all, 5000, 0, 0, 4},
-		{"30,000 files, 1 MiB in the response", files(30_000, 3, "%d"), all, 30_000, 0, 0, 4},
-		{"10,000 files with long names, 1 MiB in the response", files(10_000, 9, strings.Repeat("x", 60)+"%d"), all, 10_000, 0, 0, 3},
-		{"50,000 tiny files, whose headers fill the ConfigMaps", repeat(50_000, binary(3)), all, 36_405, 0, 13_595, 4},
-		{"2 MiB in 2 of 10,002 files", append(files(10_000, 3, "%d"), repeat(2, binary(1<<20))...), all, 10_002, 0, 0, 4},
-		{"3,000 files and one ConfigMap", files(3000, 1000, "%d"), all[:1], 875, 0, 2125, 1},
-		{"one file with a long name 5,000 times", append(repeat(1, func(int) wire.ArtifactPart {
-			return wire.ArtifactPart{Filename: strings.Repeat("x", 190), Content: []byte("same")}
-		}), repeat(4999, func(int) wire.ArtifactPart { return wire.ArtifactPart{Content: []byte("same")} })...), all, 5000, 0, 0, 1},
-		{"1 MiB of text", repeat(1, lines(1<<20)), all, 1, 0, 0, 2},
-		{"3 MiB of files", repeat(3, binary(1<<20)), all, 3, 0, 0, 4},
-		{"a small file after a large one", append(repeat(1, binary(3<<20)), repeat(1, binary(3<<10))...), all, 2, 0, 0, 4},
-		{"4 MiB in one file", append(repeat(1, binary(4<<20)), repeat(1, binary(3<<10))...), all, 1, 1, 0, 1},
-		{"the same 3 MiB ten times", repeat(10, func(int) wire.ArtifactPart { return binary(3 << 20)(0) }), all, 10, 0, 0, 4},
-		{"a text of 100 KiB without ConfigMaps", repeat(1, func(int) wire.ArtifactPart {
-			return text(strings.Repeat("x", 100<<10))
-		}), nil, 1, 0, 0, 0},
-		{"1 MiB of text without ConfigMaps", repeat(1, lines(1<<20)), nil, 0, 1, 0, 0},
-		{"a file without ConfigMaps", repeat(1, binary(10)), nil, 0, 1, 0, 0},
-		{"1,000 texts without ConfigMaps", repeat(1000, func(int) wire.ArtifactPart {
-			return text(strings.Repeat("x", 828))
-		}), nil, 129, 0, 871, 0},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			packed := pack(c.parts, Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: c.names})
-			checkPacked(t, packed)
-			entries, files := splitArchive(t, packed)
-			reader := NewReader(packedMaps{maps: packed.ConfigMaps}, nil, "")
-			complete, truncated := len(files), 0
-			for i, e := range entries {
-				content := c.parts[i].Content
-				if e.Truncated {
-					truncated++
-					if !strings.HasPrefix(string(content), e.Text) || e.Size != int64(len(content)) || e.Digest != digest(content) {
-						t.Errorf("%s: the text isn't the beginning of the content, or size and digest aren't the content's", e.Name)
-					}
-					continue
-				}
-				if got, err := reader.Read(t.Context(), e); err != nil || !bytes.Equal(got, content) {
-					t.Fatalf("%s: got %d bytes, want %d: %v", e.Name, len(got), len(content), err)
-				}
-				complete++
-			}
-			for i, file := range files {
-				if got := readFile(t, file); got != string(c.parts[len(entries)+i].Content) {
-					t.Fatalf("%s in the zip file isn't part %d", file.Name, len(entries)+i)
-				}
-			}
-			if complete+truncated+c.unlisted != len(c.parts) {
-				t.Errorf("%d of %d parts are neither kept nor marked", len(c.parts)-complete-truncated-c.unlisted, len(c.parts))
-			}
-			omitted := v1alpha1.OmittedArtifacts{}
-			if packed.OmittedArtifacts != nil {
-				omitted = *packed.OmittedArtifacts
-			}
-			if complete != c.complete || truncated != c.truncated || int(omitted.Truncated) != truncated ||
-				int(omitted.Unlisted) != c.unlisted || len(packed.ConfigMaps) != c.maps {
-				t.Errorf("%d complete, %d truncated, omitted %+v, %d ConfigMaps", complete, truncated, omitted, len(packed.ConfigMaps))
-			}
-		})
+	checkCount(t, "bytes in "+entry.Name, int(entry.Size), len(content))
+	if want := digest(content); entry.Digest != want {
+		t.Errorf("the digest of %s is %s, want %s", entry.Name, entry.Digest, want)
 	}
 }
 
@@ -190,6 +475,7 @@ func splitArchive(t *testing.T, p packed) ([]v1alpha1.ArtifactStatus, []*zip.Fil
 	if last < 0 || entries[last].MediaType != "application/zip" {
 		return entries, nil
 	}
+
 	content, err := NewReader(packedMaps{maps: p.ConfigMaps}, nil, "").Read(t.Context(), entries[last])
 	if err != nil {
 		t.Fatal(err)
@@ -198,6 +484,7 @@ func splitArchive(t *testing.T, p packed) ([]v1alpha1.ArtifactStatus, []*zip.Fil
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return entries[:last], archive.File
 }
 
@@ -208,143 +495,11 @@ func readFile(t *testing.T, file *zip.File) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	content, err := io.ReadAll(reader)
 	if err := errors.Join(err, reader.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	return string(content)
-}
-
-func TestPack_archivesTheRest(t *testing.T) {
-	named := func(title string, part wire.ArtifactPart) Part {
-		return Part{ArtifactPart: part, ArtifactID: "a", Title: title}
-	}
-	first, second, long := named("a", text("one")), named("b", text("two")), "https://example.com/"+strings.Repeat("x", 2000)
-	for _, c := range []struct {
-		name            string
-		parts           []Part
-		status, entries int
-		// listed are the names in the status, and archived the name, comment and content of each file in the zip file.
-		listed, archived []string
-	}{
-		{"as many parts as entries need no zip file", []Part{first, second}, maxStatus, 2, []string{"a.txt", "b.txt"}, nil},
-		{"the zip file counts as an entry", []Part{first, second, named("c", data("{}"))}, maxStatus, 2,
-			[]string{"a.txt", "more.zip"}, []string{"b.txt text/plain two", "c.json application/json {}"}},
-		{"a link that exceeds the bytes becomes a file", []Part{first, named("minutes", link(long)), second}, 1000, maxEntries,
-			[]string{"a.txt", "more.zip"}, []string{"minutes.pdf.url application/pdf " + long, "b.txt text/plain two"}},
-		{"names are safe and differ from the listed names",
-			[]Part{first, named("../A", text("up")), named(`C:\nul`, text(""))}, maxStatus, 2,
-			[]string{"a.txt", "more.zip"}, []string{"A-2.txt text/plain\n../A up", "artifact-nul.txt text/plain\nC:\\nul "}},
-		{"a part keeps the name more.zip", []Part{named("more.zip", text("mine")), first, second}, maxStatus, 2,
-			[]string{"more.zip", "more-2.zip"}, []string{"a.txt text/plain one", "b.txt text/plain two"}},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			p := pack(c.parts, Space{Status: c.status, Entries: c.entries, ConfigMaps: []string{"results"}})
-			_, files := splitArchive(t, p)
-			var archived []string
-			for _, file := range files {
-				archived = append(archived, file.Name+" "+file.Comment+" "+readFile(t, file))
-			}
-			listed := listNames(p.Results)
-			if !slices.Equal(listed, c.listed) || !slices.Equal(archived, c.archived) || p.OmittedArtifacts != nil {
-				t.Errorf("listed %q, archived %q, omitted %+v", listed, archived, p.OmittedArtifacts)
-			}
-		})
-	}
-}
-
-func TestPack_countsWhatHasNoEntry(t *testing.T) {
-	parts := repeat(3, func(i int) wire.ArtifactPart { return data(fmt.Sprint(i)) })
-	for _, c := range []struct {
-		name   string
-		space  Space
-		listed int
-	}{
-		{"without ConfigMaps no entry gives way to a zip file", Space{Status: maxStatus, Entries: 2}, 2},
-		{"the status has no room for the zip file's entry", Space{Status: 10, Entries: maxEntries, ConfigMaps: []string{"results"}}, 0},
-		{"earlier responses have taken all entries", Space{Status: maxStatus, ConfigMaps: []string{"results"}}, 0},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			p := pack(parts, c.space)
-			if len(p.Artifacts) != c.listed || int(p.OmittedArtifacts.Unlisted) != len(parts)-c.listed || p.ConfigMaps != nil {
-				t.Errorf("listed %q, omitted %+v, %d ConfigMaps", listNames(p.Results), p.OmittedArtifacts, len(p.ConfigMaps))
-			}
-		})
-	}
-}
-
-// A manager that takes over after a crash finds its own ConfigMaps again.
-func TestPack_isDeterministic(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		parts := repeat(2000, func(i int) wire.ArtifactPart { return wire.ArtifactPart{Content: randomBytes(uint64(i), 500)} })
-		space := Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: []string{"a", "b"}}
-		first := pack(parts, space)
-		time.Sleep(time.Hour) // a zip file can record the time
-		if !reflect.DeepEqual(first, pack(parts, space)) {
-			t.Error("the same parts are packed differently an hour later")
-		}
-	})
-}
-
-// checkPacked checks that the API server takes what was packed.
-func checkPacked(t *testing.T, p packed) {
-	t.Helper()
-	if size := encodedLen(p.Artifacts); size > maxStatus+2 || len(p.Artifacts) > maxEntries {
-		t.Errorf("%d entries take %d bytes of the status", len(p.Artifacts), size)
-	}
-	for _, cm := range p.ConfigMaps {
-		size := 0
-		for key, text := range cm.Data {
-			size += len(key) + len(text)
-		}
-		for key, content := range cm.BinaryData {
-			size += len(key) + len(content)
-		}
-		if size > 1<<20 {
-			t.Errorf("ConfigMap %s has %d bytes", cm.Name, size)
-		}
-	}
-}
-
-// A text that is split stays readable: no piece begins or ends within a character.
-func TestPack_splitsBetweenCharacters(t *testing.T) {
-	available := Space{Status: maxStatus, Entries: maxEntries, ConfigMaps: []string{"a", "b"}}
-	p := pack(repeat(1, func(int) wire.ArtifactPart { return text("x" + strings.Repeat("€", 1<<19)) }), available)
-	for _, cm := range p.ConfigMaps {
-		for key, piece := range cm.Data {
-			if strings.ToValidUTF8(piece, "") != piece {
-				t.Errorf("ConfigMap %s: key %s is cut within a character", cm.Name, key)
-			}
-		}
-	}
-	if len(p.Artifacts[0].Chunks) != 2 {
-		t.Errorf("%d chunks, want 2", len(p.Artifacts[0].Chunks))
-	}
-}
-
-// The cluster must hold no content that spec.output.store keeps out.
-func TestPack_omitsContent(t *testing.T) {
-	available := Space{Status: maxStatus, Entries: maxEntries, OmitContent: true}
-	p := pack(repeat(3, func(int) wire.ArtifactPart { return text("secret") }), available)
-	for _, e := range p.Artifacts {
-		if e.Text != "" || !e.Truncated || e.Size != 6 {
-			t.Errorf("got %+v", e)
-		}
-	}
-}
-
-func TestConfigMapNames(t *testing.T) {
-	names := []string{
-		"d",
-		strings.Repeat("a", 253),
-		strings.Repeat("a", 199) + "." + strings.Repeat("b", 53),
-		strings.Repeat("a", 199) + "-" + strings.Repeat("b", 53),
-	}
-	for _, name := range names {
-		for _, got := range configMapNames(name, "question-2147483647") {
-			if problems := validation.IsDNS1123Subdomain(got); problems != nil {
-				t.Errorf("%s: %q", got, problems)
-			}
-		}
-	}
 }

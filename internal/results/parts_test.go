@@ -4,8 +4,6 @@
 package results
 
 import (
-	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -16,69 +14,34 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-func text(content string) wire.ArtifactPart {
-	return wire.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte(content)}
-}
-
-func data(content string) wire.ArtifactPart {
-	return wire.ArtifactPart{MediaType: "application/json", Text: true, Content: []byte(content)}
-}
-
-func file(name, mediaType, content string) wire.ArtifactPart {
-	return wire.ArtifactPart{Filename: name, MediaType: mediaType, Text: wire.IsText(mediaType, name, nil), Content: []byte(content)}
-}
-
-func link(url string) wire.ArtifactPart {
-	return wire.ArtifactPart{MediaType: "application/pdf", URL: url}
-}
-
-func artifact(id, name string, parts ...wire.ArtifactPart) wire.Artifact {
-	return wire.Artifact{ID: id, Name: name, Parts: parts}
-}
-
-func messageOf(parts ...wire.ArtifactPart) []wire.ArtifactPart { return parts }
-
-// summarize returns "name: content" for each entry.
-func summarize(entries []v1alpha1.ArtifactStatus) []string {
-	var out []string
-	for _, e := range entries {
-		out = append(out, e.Name+": "+e.Text+e.URL)
-	}
-	return out
-}
-
 func TestCollect(t *testing.T) {
 	const uuid = "7f1a3b52-64c1-4d52-9c38-0c8b4a8f6c11"
 	longURL := "https://files.example.com/minutes.pdf?signature=" + strings.Repeat("9f", 2000) + "&last=1"
-	for _, c := range []struct {
-		name      string
+
+	cases := map[string]struct {
 		state     v1alpha1.TaskState
 		artifacts []wire.Artifact
 		message   []wire.ArtifactPart
 		want      []string
 	}{
-		{
-			name:    "the final message is a result",
+		"the final message is a result": {
 			state:   v1alpha1.TaskStateCompleted,
 			message: messageOf(text("Five invoices are overdue.")),
 			want:    []string{"message.txt: Five invoices are overdue."},
 		},
-		{
-			name:      "a message that repeats an artifact is left out",
+		"a message that repeats an artifact is left out": {
 			state:     v1alpha1.TaskStateCompleted,
 			artifacts: []wire.Artifact{artifact("a", "summary", text("All paid."))},
 			message:   messageOf(text("All paid.\n")),
 			want:      []string{"summary.txt: All paid."},
 		},
-		{
-			name:      "an empty message is left out",
+		"an empty message is left out": {
 			state:     v1alpha1.TaskStateCompleted,
 			artifacts: []wire.Artifact{artifact("a", "summary", text("All paid."))},
 			message:   messageOf(text("")),
 			want:      []string{"summary.txt: All paid."},
 		},
-		{
-			name:  "text and data stay apart",
+		"text and data stay apart": {
 			state: v1alpha1.TaskStateCompleted,
 			artifacts: []wire.Artifact{
 				artifact("a", "flights", text("Three flights"), data(`{"flights":3}`), data(`{"seats":2}`)),
@@ -89,22 +52,19 @@ func TestCollect(t *testing.T) {
 				`flights-2.json: {"seats":2}`,
 			},
 		},
-		{
-			name:  "files keep their names",
+		"files keep their names": {
 			state: v1alpha1.TaskStateCompleted,
 			artifacts: []wire.Artifact{
 				artifact("a", "export", file("debtors.csv", "text/csv", "x"), file("creditors.csv", "text/csv", "y")),
 			},
 			want: []string{"debtors.csv: x", "creditors.csv: y"},
 		},
-		{
-			name:      "one part per word",
+		"the parts of a streamed text are joined": {
 			state:     v1alpha1.TaskStateCompleted,
 			artifacts: []wire.Artifact{artifact("a", "letter", text("Dear"), text(" Ms"), text(" Lee"))},
 			want:      []string{"letter.txt: Dear Ms Lee"},
 		},
-		{
-			name:  "one unnamed artifact per word",
+		"unnamed artifacts of one word each are joined": {
 			state: v1alpha1.TaskStateCompleted,
 			artifacts: []wire.Artifact{
 				artifact(uuid, "", text("Dear")),
@@ -113,14 +73,12 @@ func TestCollect(t *testing.T) {
 			},
 			want: []string{"artifact.txt: Dear Ms Lee"},
 		},
-		{
-			name:      "one named artifact per word",
+		"artifacts with the same name are joined": {
 			state:     v1alpha1.TaskStateCompleted,
 			artifacts: []wire.Artifact{artifact("a", "letter", text("Dear")), artifact("b", "letter", text(" Sir"))},
 			want:      []string{"letter.txt: Dear Sir"},
 		},
-		{
-			name:  "parts with different metadata stay apart",
+		"parts with different metadata stay apart": {
 			state: v1alpha1.TaskStateCompleted,
 			artifacts: []wire.Artifact{
 				artifact("a", "letter", text("Dear"),
@@ -128,8 +86,7 @@ func TestCollect(t *testing.T) {
 			},
 			want: []string{"letter.txt: Dear", "letter-2.txt: Sir"},
 		},
-		{
-			name:  "tables of unnamed artifacts stay apart",
+		"tables of unnamed artifacts stay apart": {
 			state: v1alpha1.TaskStateCompleted,
 			artifacts: []wire.Artifact{
 				artifact("open", "", file("", "text/csv", "no,due\n7,3")),
@@ -137,26 +94,22 @@ func TestCollect(t *testing.T) {
 			},
 			want: []string{"open.csv: no,due\n7,3", "paid.csv: no,day\n5,1"},
 		},
-		{
-			name:      "artifacts with one id and two names stay apart",
+		"artifacts with one id and two names stay apart": {
 			state:     v1alpha1.TaskStateCompleted,
 			artifacts: []wire.Artifact{artifact("a", "draft", text("Dear")), artifact("a", "final", text("Sir"))},
 			want:      []string{"draft.txt: Dear", "final.txt: Sir"},
 		},
-		{
-			name:      "links are complete",
+		"links are complete": {
 			state:     v1alpha1.TaskStateCompleted,
 			artifacts: []wire.Artifact{artifact("a", "minutes.pdf", link(longURL))},
 			want:      []string{"minutes.pdf: " + longURL},
 		},
-		{
-			name:      "a link that is too long for an entry",
+		"a link that is too long for an entry is kept as content": {
 			state:     v1alpha1.TaskStateCompleted,
 			artifacts: []wire.Artifact{artifact("a", "minutes", link(longURL+longURL+longURL))},
 			want:      []string{"minutes: " + longURL + longURL + longURL},
 		},
-		{
-			name:  "a data URL is content",
+		"a data URL is content": {
 			state: v1alpha1.TaskStateCompleted,
 			artifacts: []wire.Artifact{
 				artifact("a", "chart", wire.ArtifactPart{URL: "data:image/svg+xml;base64,PGcvPg=="}),
@@ -164,8 +117,7 @@ func TestCollect(t *testing.T) {
 			},
 			want: []string{"chart.svg: <g/>", "note.txt: 50% off"},
 		},
-		{
-			name:      "a question comes before the artifacts",
+		"a question comes before the artifacts": {
 			state:     v1alpha1.TaskStateInputRequired,
 			artifacts: []wire.Artifact{artifact("a", "draft", text("Dear Ms Lee"))},
 			message:   messageOf(text("Send it?"), data(`{"callId":"c-81","choices":["yes","no"]}`)),
@@ -175,22 +127,21 @@ func TestCollect(t *testing.T) {
 				"draft.txt: Dear Ms Lee",
 			},
 		},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			ex := &wire.Result{Task: &wire.Task{State: c.state, Artifacts: c.artifacts, MessageParts: c.message}}
-			packed := pack(Collect(ex), Space{Status: 1 << 20, Entries: maxEntries})
-			if diff := cmp.Diff(c.want, summarize(packed.Artifacts)); diff != "" {
-				t.Error(diff)
-			}
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			result := &wire.Result{Task: &wire.Task{State: tc.state, Artifacts: tc.artifacts, MessageParts: tc.message}}
+
+			checkParts(t, Collect(result), tc.want...)
 		})
 	}
-	t.Run("a direct response", func(t *testing.T) {
-		parts := Collect(&wire.Result{DirectMessageParts: messageOf(text("It is"), text(" open."))})
-		packed := pack(parts, Space{Status: 1 << 20, Entries: maxEntries})
-		if got := summarize(packed.Artifacts); !slices.Equal(got, []string{"response.txt: It is open."}) {
-			t.Errorf("got %q", got)
-		}
-	})
+}
+
+func TestCollect_joinsADirectResponse(t *testing.T) {
+	parts := Collect(&wire.Result{DirectMessageParts: messageOf(text("It is"), text(" open."))})
+
+	checkParts(t, parts, "response.txt: It is open.")
 }
 
 func TestCollect_keepsAStreamedTextOnce(t *testing.T) {
@@ -200,12 +151,18 @@ func TestCollect_keepsAStreamedTextOnce(t *testing.T) {
 		message   string
 		want      string
 	}{
-		"an answer of one piece is repeated":           {artifacts: [][]string{{"Yes"}, {"Yes"}}, want: "Yes"},
-		"the message repeats the answer too":           {artifacts: [][]string{{"17"}, {"17"}}, message: "17", want: "17"},
-		"the repetition is trimmed":                    {artifacts: [][]string{{"\nAll", " paid", "\n"}, {"All paid"}}, want: "\nAll paid\n"},
-		"the repetition adds a newline":                {artifacts: [][]string{{"All", " paid"}, {"All paid\n"}}, want: "All paid"},
-		"the repetition has pieces of its own":         {artifacts: [][]string{{"All"}, {" paid"}, {"All p", "aid", ""}}, want: "All paid"},
-		"each of two answers is repeated":              {artifacts: [][]string{{"O", "K."}, {"OK."}, {"Pa", "id"}, {"Paid"}}, want: "OK.Paid"},
+		"an answer of one piece is repeated": {artifacts: [][]string{{"Yes"}, {"Yes"}}, want: "Yes"},
+		"the message repeats the answer too": {artifacts: [][]string{{"17"}, {"17"}}, message: "17", want: "17"},
+		"the repetition is trimmed": {
+			artifacts: [][]string{{"\nAll", " paid", "\n"}, {"All paid"}},
+			want:      "\nAll paid\n",
+		},
+		"the repetition adds a newline":        {artifacts: [][]string{{"All", " paid"}, {"All paid\n"}}, want: "All paid"},
+		"the repetition has pieces of its own": {artifacts: [][]string{{"All"}, {" paid"}, {"All p", "aid", ""}}, want: "All paid"},
+		"each of two answers is repeated": {
+			artifacts: [][]string{{"O", "K."}, {"OK."}, {"Pa", "id"}, {"Paid"}},
+			want:      "OK.Paid",
+		},
 		"equal pieces of one artifact are text":        {artifacts: [][]string{{"7", "7"}}, want: "77"},
 		"equal pieces at the start are text":           {artifacts: [][]string{{"7"}, {"7"}, {" rows"}}, want: "77 rows"},
 		"equal pieces that form the message are text":  {artifacts: [][]string{{"7"}, {"7"}}, message: "77", want: "77"},
@@ -221,11 +178,9 @@ func TestCollect_keepsAStreamedTextOnce(t *testing.T) {
 				task.Artifacts = append(task.Artifacts, streamed)
 			}
 
-			packed := pack(Collect(&wire.Result{Task: task}), Space{Status: 1 << 20, Entries: maxEntries})
+			parts := Collect(&wire.Result{Task: task})
 
-			if diff := cmp.Diff([]string{"answer.txt: " + c.want}, summarize(packed.Artifacts)); diff != "" {
-				t.Error(diff)
-			}
+			checkParts(t, parts, "answer.txt: "+c.want)
 		})
 	}
 }
@@ -237,66 +192,41 @@ func TestJoin_leavesItsInput(t *testing.T) {
 		{ArtifactPart: wire.ArtifactPart{Text: true, Content: buffer[:3]}},
 		{ArtifactPart: wire.ArtifactPart{Text: true, Content: []byte("!!")}},
 	}
-	if joined := Join(parts, nil); string(joined[0].Content) != "one!!" || string(buffer) != "one two" {
-		t.Errorf("joined %q, and the input is %q", joined[0].Content, buffer)
-	}
-}
 
-func TestName(t *testing.T) {
-	for _, c := range []struct{ title, mediaType, name, kept string }{
-		{"report.md", "text/markdown", "report.md", ""},
-		{"report", "text/markdown; charset=utf-8", "report.md", ""},
-		{"Offer v1.2", "application/pdf", "Offer-v1.2.pdf", "Offer v1.2"},
-		{"result", "application/vnd.acme+json", "result.json", ""},
-		{"scan", "application/x-unknown", "scan", ""},
-		{"../../etc/passwd", "text/plain", "passwd.txt", "../../etc/passwd"},
-		{`C:\temp\a.csv`, "text/csv", "a.csv", `C:\temp\a.csv`},
-		{"報告書.md", "text/markdown", "artifact.md", "報告書.md"},
-		{".env", "text/plain", "artifact.env", ""},
-		{"-rf", "text/plain", "rf.txt", "-rf"},
-		{"..", "text/plain", "artifact.txt", ".."},
-		{"nul.txt", "text/plain", "artifact-nul.txt", ""},
-		{strings.Repeat("x", 300) + ".md", "text/markdown", strings.Repeat("x", 200) + ".md", ""},
-	} {
-		t.Run(c.title, func(t *testing.T) {
-			part := Part{Title: c.title, ArtifactPart: wire.ArtifactPart{MediaType: c.mediaType}}
-			if name, kept := (namer{}).name(part); name != c.name || kept != c.kept {
-				t.Errorf("got %q and the title %q, want %q and %q", name, kept, c.name, c.kept)
-			}
-		})
+	joined := Join(parts, nil)
+
+	if got := string(joined[0].Content); got != "one!!" {
+		t.Errorf("the joined text is %q, want %q", got, "one!!")
+	}
+	if string(buffer) != "one two" {
+		t.Errorf("the input is now %q, want it unchanged", buffer)
 	}
 }
 
 func TestEntriesStayWithinTheBoundsOfTheAPI(t *testing.T) {
 	part := link("data:text/" + strings.Repeat("x", 1000) + ",content")
 	part.Filename = "a." + strings.Repeat("1", 253) + "b"
-	e := newEntries(newParts("id", "", []wire.ArtifactPart{part}), Space{})[0]
-	if len(e.Name) > 253 || len(e.MediaType) > 256 {
-		t.Errorf("the name has %d bytes, and the media type %d", len(e.Name), len(e.MediaType))
+
+	entry := newEntries(newParts("id", "", []wire.ArtifactPart{part}), Space{})[0]
+
+	if got := len(entry.Name); got > 253 {
+		t.Errorf("the name has %d bytes, want at most 253", got)
+	}
+	if got := len(entry.MediaType); got > 256 {
+		t.Errorf("the media type has %d bytes, want at most 256", got)
 	}
 }
 
-func TestName_isUnique(t *testing.T) {
-	names, seen := namer{}, map[string]bool{}
-	for i := range 3000 {
-		title := []string{"a.md", "A.md", fmt.Sprintf("a-%d.md", i%50)}[i%3]
-		name, _ := names.name(Part{Title: title})
-		if seen[strings.ToLower(name)] {
-			t.Fatalf("%s comes twice", name)
-		}
-		seen[strings.ToLower(name)] = true
-	}
-}
+// checkParts packs the parts, and compares "name: content" of each entry.
+func checkParts(t *testing.T, parts []Part, want ...string) {
+	t.Helper()
 
-// Whatever an agent calls a part, its name is a file in the directory and a ConfigMap's key.
-func FuzzName(f *testing.F) {
-	for _, seed := range []string{"report.md", "../x", "a/b", "\x00", "con", strings.Repeat(".", 300), "é.é"} {
-		f.Add(seed)
+	var got []string
+	for _, entry := range pack(parts, Space{Status: 1 << 20, Entries: maxEntries}).Artifacts {
+		got = append(got, entry.Name+": "+entry.Text+entry.URL)
 	}
-	f.Fuzz(func(t *testing.T, title string) {
-		name, _ := namer{}.name(Part{Title: title})
-		if name == "" || strings.HasPrefix(name, ".") || len(name) > 240 || invalidKeyChars.MatchString(name) {
-			t.Errorf("%q is called %q", title, name)
-		}
-	})
+
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("entries (-want +got):\n%s", diff)
+	}
 }
