@@ -18,7 +18,8 @@ type builder struct{ d v1alpha1.Delegation }
 
 func delegation(name, text string) *builder {
 	b := &builder{}
-	b.d.Namespace, b.d.Name = "books", name
+	b.d.Namespace = "books"
+	b.d.Name = name
 	b.d.CreationTimestamp = metav1.Time{Time: noon}
 	b.d.Spec.AgentRef.Name = "finance"
 	b.d.Spec.Message.Parts = []v1alpha1.Part{{Text: &text}}

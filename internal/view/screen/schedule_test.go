@@ -13,22 +13,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-func nightly() *v1alpha1.DelegationSchedule {
-	s := &v1alpha1.DelegationSchedule{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "nightly"}}
-	s.Spec.Schedule = "0 2 * * *"
-	s.Spec.TimeZone = new("Europe/Berlin")
-	s.Spec.Template.Spec.AgentRef.Name = "finance"
-	s.Status.NextLocalTime = "2026-10-02T02:00:00+02:00"
-	s.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: string(v1alpha1.ReasonScheduled)}}
-	return s
-}
-
-func nightlyRun(name string, daysAgo time.Duration, phase v1alpha1.Phase) *builder {
-	b := delegation(name, "").later(-daysAgo*24*time.Hour).phase(phase, string(phase), "")
-	b.d.Labels = map[string]string{v1alpha1.ScheduleLabel: "nightly"}
-	return b
-}
-
 func TestScheduleShowsItsNextTimeAndItsRuns(t *testing.T) {
 	list := all(
 		nightlyRun("monday", 3, v1alpha1.PhaseCompleted),
@@ -75,4 +59,20 @@ func TestNextStepOfASchedule(t *testing.T) {
 			}
 		})
 	}
+}
+
+func nightly() *v1alpha1.DelegationSchedule {
+	s := &v1alpha1.DelegationSchedule{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: "nightly"}}
+	s.Spec.Schedule = "0 2 * * *"
+	s.Spec.TimeZone = new("Europe/Berlin")
+	s.Spec.Template.Spec.AgentRef.Name = "finance"
+	s.Status.NextLocalTime = "2026-10-02T02:00:00+02:00"
+	s.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: string(v1alpha1.ReasonScheduled)}}
+	return s
+}
+
+func nightlyRun(name string, daysAgo time.Duration, phase v1alpha1.Phase) *builder {
+	b := delegation(name, "").later(-daysAgo*24*time.Hour).phase(phase, string(phase), "")
+	b.d.Labels = map[string]string{v1alpha1.ScheduleLabel: "nightly"}
+	return b
 }

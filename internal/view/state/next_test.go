@@ -7,25 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/results"
 )
-
-type option = func(*v1alpha1.Delegation)
-
-func newDelegation(name string, phase v1alpha1.Phase, reason v1alpha1.Reason, options ...option) *v1alpha1.Delegation {
-	d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: "books", Name: name}}
-	d.Spec.AgentRef.Name = "finance"
-	d.Status.Phase = phase
-	d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: string(reason)}}
-
-	for _, apply := range options {
-		apply(d)
-	}
-	return d
-}
 
 func TestNextStepIgnoresTheMessage(t *testing.T) {
 	for _, reason := range []v1alpha1.Reason{"AgentError", "AuthenticationFailed", "Canceling", "ObjectNotFound", "WrongEndpoint"} {
@@ -64,75 +47,122 @@ func TestNextStepWaitsForAJobThatMayHoldTheContext(t *testing.T) {
 	}
 }
 
+// All Delegations of a case lead to the same step.
 func TestNextStep(t *testing.T) {
-	task := func(d *v1alpha1.Delegation) {
-		d.Status.TaskID = "t-1"
-		d.Status.Delivery.State = v1alpha1.DeliveryAccepted
-	}
-	question := func(d *v1alpha1.Delegation) { d.Status.Questions = []v1alpha1.Question{{Number: 1, Digest: "11"}} }
-	history := func(d *v1alpha1.Delegation) { d.Status.Questions[0].Fingerprint.History = "22" }
-	canceled := func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }
-	agentGone := func(d *v1alpha1.Delegation) { d.Status.Delivery.Cancellation = v1alpha1.CancellationRequested }
-	sendHangs := func(d *v1alpha1.Delegation) { d.Status.Delivery.WaitsFor = v1alpha1.WaitsForResponse }
-	unread := func(d *v1alpha1.Delegation) {
-		d.Status.OmittedArtifacts = &v1alpha1.OmittedArtifacts{Unlisted: 1, Message: results.CauseUnread}
-	}
-	shared := func(d *v1alpha1.Delegation) { d.Spec.AgentRef.Namespace = "platform" }
-	noAgent := func(d *v1alpha1.Delegation) { d.Status.Delivery.WaitsFor = v1alpha1.WaitsForAgent }
-	artifact := func(d *v1alpha1.Delegation) { d.Status.Artifacts = []v1alpha1.ArtifactStatus{{Name: "a.md"}} }
-	mainResult := func(d *v1alpha1.Delegation) { d.Status.Result.Artifact = "a.md" }
-	refinesX := func(d *v1alpha1.Delegation) { d.Spec.Refines = []v1alpha1.DelegationReference{{Name: "x"}} }
-
-	job := func(phase v1alpha1.Phase, reason v1alpha1.Reason, options ...option) *v1alpha1.Delegation {
-		return newDelegation("x", phase, reason, options...)
-	}
-	reply := func(phase v1alpha1.Phase, reason v1alpha1.Reason) *v1alpha1.Delegation {
-		d := newDelegation("r", phase, reason)
-		d.Spec.Continues = &v1alpha1.QuestionReference{Name: "x", Digest: "11"}
-		return d
-	}
-	asking := job("InputRequired", "InputRequired", task, question)
-	lost := job("InputRequired", "AgentError", task, question)
-
-	// All Delegations of a case lead to the same step.
 	type list = []*v1alpha1.Delegation
-	for name, c := range map[string]struct {
+
+	cases := map[string]struct {
 		all  list
 		want string
 	}{
-		"running":             {list{job("Working", "Working", task)}, "watch x"},
-		"no progress":         {list{job("Working", "NoProgress", task)}, "cancel x"},
-		"completed":           {list{job("Completed", "Completed", artifact, mainResult), reply("Completed", "Completed")}, "result x"},
-		"no main result":      {list{job("Completed", "Completed", artifact)}, "artifacts x"},
-		"result missing":      {list{job("Completed", "ResultMissing", task)}, "artifacts x --from-agent --save x"},
-		"response too large":  {list{job("Completed", "ResultMissing", task, unread)}, ""},
-		"history question":    {list{job("InputRequired", "InputRequired", task, question, history)}, "reply x --digest 11"},
-		"rejected reply":      {list{asking, reply("Rejected", "Rejected")}, "reply x --digest 11"},
-		"unsent reply":        {list{asking, reply("Pending", "AgentUnreachable")}, "agent describe finance"},
-		"unknown reply":       {list{asking, reply("Unknown", "OutcomeUnknown")}, "resolve r (--done | --abandon)"},
-		"waiting reply":       {list{asking, reply("Pending", "WaitingForDelegation")}, "watch r"},
-		"lost task":           {list{lost, reply("Pending", "AgentUnreachable")}, "resolve x --abandon"},
-		"task just lost":      {list{job("InputRequired", "AgentFailing", task, question)}, "resolve x --abandon"},
-		"abandoned":           {list{job("Failed", "Abandoned", task)}, "retry x --force"},
-		"failed dependency":   {list{job("Failed", "Failed"), newDelegation("y", "Pending", "DependencyFailed", refinesX)}, "retry x"},
-		"cycle":               {list{job("Pending", "WaitingForDelegation", refinesX)}, "watch x"},
-		"messageId in use":    {list{job("Rejected", "MessageIDInUse")}, "create NEW-NAME --from x"},
-		"rejected spec":       {list{job("Rejected", "Rejected")}, ""},
-		"context is blocked":  {list{job("Pending", "WaitingForContext")}, "cancel x"},
-		"canceling":           {list{job("Working", "Canceling", task, canceled)}, "watch x"},
-		"cancel is stuck":     {list{job("Working", "Canceling", task, canceled, agentGone)}, "resolve x --abandon"},
-		"canceled send hangs": {list{job("Sending", "Canceling", canceled, sendHangs)}, "resolve x --abandon"},
-		"canceled":            {list{job("Canceled", "Canceled", canceled)}, ""},
-		"misspelled agent":    {list{job("Pending", "ObjectNotFound", noAgent)}, "agent list"},
-		"access denied":       {list{job("Pending", "AccessDenied", noAgent)}, "watch x"},
-		"suspended agent":     {list{job("Pending", "Suspended")}, "agent set --suspend=false finance"},
-		"shared agent":        {list{job("Pending", "AuthenticationFailed", shared)}, ""},
-	} {
-		for _, d := range c.all {
-			step := NextStep(Prompt{Namespace: "books"}, d, c.all)
-			if got := strings.TrimPrefix(step.Command, "kubectl delegation "); got != c.want {
-				t.Errorf("%s: the step of %s is %q, want %q", name, d.Name, got, c.want)
+		"a running job is watched": {all: list{newJob("Working", "Working", withTask)}, want: "watch x"},
+		"a job without progress is canceled": {
+			all:  list{newJob("Working", "NoProgress", withTask)},
+			want: "cancel x",
+		},
+		"a completed job leads to its result": {
+			all:  list{newJob("Completed", "Completed", withArtifact, withMainResult), newReply("Completed", "Completed")},
+			want: "result x",
+		},
+		"a job without a main result leads to its artifacts": {
+			all:  list{newJob("Completed", "Completed", withArtifact)},
+			want: "artifacts x",
+		},
+		"a missing result is fetched from the agent": {
+			all:  list{newJob("Completed", "ResultMissing", withTask)},
+			want: "artifacts x --from-agent --save x",
+		},
+		"a response that was too large has no remedy": {
+			all: list{newJob("Completed", "ResultMissing", withTask, withUnreadResponse)},
+		},
+		"a question from the history gets a reply": {
+			all:  list{newJob("InputRequired", "InputRequired", withTask, withQuestion, fromHistory)},
+			want: "reply x --digest 11",
+		},
+		"a rejected reply is written again": {
+			all:  list{newJob("InputRequired", "InputRequired", withTask, withQuestion), newReply("Rejected", "Rejected")},
+			want: "reply x --digest 11",
+		},
+		"an unsent reply leads to the unreachable agent": {
+			all:  list{newJob("InputRequired", "InputRequired", withTask, withQuestion), newReply("Pending", "AgentUnreachable")},
+			want: "agent describe finance",
+		},
+		"a reply with an unknown outcome is resolved": {
+			all:  list{newJob("InputRequired", "InputRequired", withTask, withQuestion), newReply("Unknown", "OutcomeUnknown")},
+			want: "resolve r (--done | --abandon)",
+		},
+		"a waiting reply is watched": {
+			all:  list{newJob("InputRequired", "InputRequired", withTask, withQuestion), newReply("Pending", "WaitingForDelegation")},
+			want: "watch r",
+		},
+		"a lost task is abandoned, even if a reply is pending": {
+			all:  list{newJob("InputRequired", "AgentError", withTask, withQuestion), newReply("Pending", "AgentUnreachable")},
+			want: "resolve x --abandon",
+		},
+		"a task that was just lost is abandoned": {
+			all:  list{newJob("InputRequired", "AgentFailing", withTask, withQuestion)},
+			want: "resolve x --abandon",
+		},
+		"an abandoned job is retried with force": {
+			all:  list{newJob("Failed", "Abandoned", withTask)},
+			want: "retry x --force",
+		},
+		"a failed dependency is retried": {
+			all:  list{newJob("Failed", "Failed"), newDelegation("y", "Pending", "DependencyFailed", refiningX)},
+			want: "retry x",
+		},
+		"a job that waits for itself is watched": {
+			all:  list{newJob("Pending", "WaitingForDelegation", refiningX)},
+			want: "watch x",
+		},
+		"a job whose messageId is in use is copied": {
+			all:  list{newJob("Rejected", "MessageIDInUse")},
+			want: "create NEW-NAME --from x",
+		},
+		"a rejected job has no next step": {all: list{newJob("Rejected", "Rejected")}},
+		"a job whose context no other job holds is canceled": {
+			all:  list{newJob("Pending", "WaitingForContext")},
+			want: "cancel x",
+		},
+		"a cancellation is watched": {
+			all:  list{newJob("Working", "Canceling", withTask, canceled)},
+			want: "watch x",
+		},
+		"a stuck cancellation is abandoned": {
+			all:  list{newJob("Working", "Canceling", withTask, canceled, cancellationPending)},
+			want: "resolve x --abandon",
+		},
+		"a canceled job whose send hangs is abandoned": {
+			all:  list{newJob("Sending", "Canceling", canceled, waitingForResponse)},
+			want: "resolve x --abandon",
+		},
+		"a canceled job has no next step": {all: list{newJob("Canceled", "Canceled", canceled)}},
+		"a missing agent leads to the list of agents": {
+			all:  list{newJob("Pending", "ObjectNotFound", waitingForAgent)},
+			want: "agent list",
+		},
+		"a job that is denied access is watched": {
+			all:  list{newJob("Pending", "AccessDenied", waitingForAgent)},
+			want: "watch x",
+		},
+		"a suspended agent is resumed": {
+			all:  list{newJob("Pending", "Suspended")},
+			want: "agent set --suspend=false finance",
+		},
+		"a shared agent's credentials are left to its owner": {
+			all: list{newJob("Pending", "AuthenticationFailed", withSharedAgent)},
+		},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			for _, d := range tc.all {
+				step := NextStep(Prompt{Namespace: "books"}, d, tc.all)
+
+				if got := strings.TrimPrefix(step.Command, "kubectl delegation "); got != tc.want {
+					t.Errorf("the step of %s is %q, want %q", d.Name, got, tc.want)
+				}
 			}
-		}
+		})
 	}
 }

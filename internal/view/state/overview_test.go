@@ -6,55 +6,82 @@ package state
 import (
 	"testing"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 func TestUrgencyPutsUsersFirstAndFailuresBeforeSuccesses(t *testing.T) {
-	for _, c := range []struct {
-		phase  v1alpha1.Phase
-		reason v1alpha1.Reason
-		want   int
-		// isRoutine is true if a reply in this state has no row of its own.
-		isRoutine bool
+	cases := map[string]struct {
+		phase       v1alpha1.Phase
+		reason      v1alpha1.Reason
+		wantUrgency int
+		// wantRoutine is true if a reply in this state has no row of its own.
+		wantRoutine bool
 	}{
-		{v1alpha1.PhaseUnknown, v1alpha1.ReasonOutcomeUnknown, 0, false},
-		{v1alpha1.PhasePending, v1alpha1.ReasonAuthenticationFailed, 0, false},
-		{v1alpha1.PhaseRejected, v1alpha1.ReasonQuestionClosed, 1, false},
-		{v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceledByAgent, 1, false},
-		{v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceledByDeletion, 1, false},
-		{v1alpha1.PhaseCompleted, v1alpha1.ReasonResultMissing, 1, false},
-		{v1alpha1.PhaseSending, v1alpha1.ReasonRecovering, 2, true},
-		{v1alpha1.PhaseCanceled, v1alpha1.ReasonCanceled, 3, true},
-		{v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, 3, true},
-		{v1alpha1.PhaseCompleted, v1alpha1.ReasonOtherTaskStarted, 3, false},
-	} {
-		d := &v1alpha1.Delegation{}
-		d.Spec.Continues, d.Status.Phase = &v1alpha1.QuestionReference{Name: "job"}, c.phase
-		d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: string(c.reason)}}
-		if got, isRoutine := Urgency(d), IsRoutineReply(d); got != c.want || isRoutine != c.isRoutine {
-			t.Errorf("%s has the urgency %d and is routine: %t; want %d and %t", c.reason, got, isRoutine, c.want, c.isRoutine)
-		}
+		"an unknown outcome needs a user": {
+			phase:       v1alpha1.PhaseUnknown,
+			reason:      v1alpha1.ReasonOutcomeUnknown,
+			wantUrgency: 0,
+		},
+		"refused credentials need a user": {
+			phase:       v1alpha1.PhasePending,
+			reason:      v1alpha1.ReasonAuthenticationFailed,
+			wantUrgency: 0,
+		},
+		"a closed question is a failure": {
+			phase:       v1alpha1.PhaseRejected,
+			reason:      v1alpha1.ReasonQuestionClosed,
+			wantUrgency: 1,
+		},
+		"a cancellation by the agent is a failure": {
+			phase:       v1alpha1.PhaseCanceled,
+			reason:      v1alpha1.ReasonCanceledByAgent,
+			wantUrgency: 1,
+		},
+		"a cancellation by deletion is a failure": {
+			phase:       v1alpha1.PhaseCanceled,
+			reason:      v1alpha1.ReasonCanceledByDeletion,
+			wantUrgency: 1,
+		},
+		"a missing result is a failure": {
+			phase:       v1alpha1.PhaseCompleted,
+			reason:      v1alpha1.ReasonResultMissing,
+			wantUrgency: 1,
+		},
+		"a recovery is routine work in progress": {
+			phase:       v1alpha1.PhaseSending,
+			reason:      v1alpha1.ReasonRecovering,
+			wantUrgency: 2,
+			wantRoutine: true,
+		},
+		"a requested cancellation is a routine end": {
+			phase:       v1alpha1.PhaseCanceled,
+			reason:      v1alpha1.ReasonCanceled,
+			wantUrgency: 3,
+			wantRoutine: true,
+		},
+		"a completion is a routine end": {
+			phase:       v1alpha1.PhaseCompleted,
+			reason:      v1alpha1.ReasonCompleted,
+			wantUrgency: 3,
+			wantRoutine: true,
+		},
+		"a reply that started another task has ended, but isn't routine": {
+			phase:       v1alpha1.PhaseCompleted,
+			reason:      v1alpha1.ReasonOtherTaskStarted,
+			wantUrgency: 3,
+		},
 	}
-}
 
-func TestAgentIsReadyOnlyIfItTakesWork(t *testing.T) {
-	for want, c := range map[string]struct {
-		falseCondition string
-		isSuspended    bool
-	}{
-		"Ready":        {},
-		"Suspended":    {isSuspended: true},
-		"NotReady":     {falseCondition: v1alpha1.ConditionReady},
-		"Unreachable":  {falseCondition: v1alpha1.ConditionReachable, isSuspended: true},
-		"Unauthorized": {falseCondition: v1alpha1.ConditionAuthenticated},
-	} {
-		ra := &v1alpha1.RemoteAgent{}
-		ra.Spec.Suspend = c.isSuspended
-		ra.Status.Conditions = []metav1.Condition{{Type: c.falseCondition, Status: metav1.ConditionFalse}}
-		if got := AgentHealth(ra); got.Label != want || got.Healthy != (want == "Ready") {
-			t.Errorf("the health is %+v, want %s", got, want)
-		}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			reply := newReply(tc.phase, tc.reason)
+
+			if got := Urgency(reply); got != tc.wantUrgency {
+				t.Errorf("Urgency = %d, want %d", got, tc.wantUrgency)
+			}
+			if got := IsRoutineReply(reply); got != tc.wantRoutine {
+				t.Errorf("IsRoutineReply = %t, want %t", got, tc.wantRoutine)
+			}
+		})
 	}
 }
