@@ -28,47 +28,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 )
 
-// serviceWorld is a Service whose port 80 leads to the named port 8080 of a ready pod.
-type serviceWorld struct {
-	url     string
-	service corev1.Service
-	pod     corev1.Pod
-	denied  bool
-}
-
-func newServiceWorld() *serviceWorld {
-	w := &serviceWorld{url: "http://finance.shop.svc/rpc"}
-	w.service.Namespace = "shop"
-	w.service.Name = "finance"
-	w.service.Spec.Selector = map[string]string{"app": "finance"}
-	w.service.Spec.Ports = []corev1.ServicePort{{Protocol: corev1.ProtocolTCP, Port: 80, TargetPort: intstr.FromString("a2a")}}
-	w.pod.Namespace = "shop"
-	w.pod.Name = "finance-0"
-	w.pod.Labels = w.service.Spec.Selector
-	w.pod.Spec.Containers = []corev1.Container{{Ports: []corev1.ContainerPort{{Name: "a2a", ContainerPort: 8080}}}}
-	w.pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
-	return w
-}
-
-func (w *serviceWorld) plan(t *testing.T) (portForwards, error) {
-	resolver := net.DefaultResolver
-	t.Cleanup(func() { net.DefaultResolver = resolver })
-	net.DefaultResolver = &net.Resolver{
-		PreferGo: true,
-		Dial:     func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed },
-	}
-
-	review := func(_ context.Context, _ client.WithWatch, object client.Object, _ ...client.CreateOption) error {
-		object.(*authorizationv1.SelfSubjectAccessReview).Status.Allowed = !w.denied
-		return nil
-	}
-	cluster := fake.NewClientBuilder().WithObjects(&w.service, &w.pod).WithInterceptorFuncs(interceptor.Funcs{Create: review})
-	p := &plugin{client: cluster.Build(), flags: genericclioptions.NewConfigFlags(false)}
-
-	ra := &v1alpha1.RemoteAgent{Status: v1alpha1.RemoteAgentStatus{Endpoint: &v1alpha1.AgentInterface{URL: w.url}}}
-	return p.planPortForwards(t.Context(), agentURLs(ra)...)
-}
-
 func TestPlanPortForwards(t *testing.T) {
 	for name, c := range map[string]struct {
 		given     func(w *serviceWorld)
@@ -112,6 +71,7 @@ func TestPlanPortForwards(t *testing.T) {
 			if (err != nil) != (c.wantError != "") || !strings.Contains(fmt.Sprint(err), c.wantError) {
 				t.Fatalf("the error is %v, want %q", err, c.wantError)
 			}
+
 			var port int32
 			if len(forwards) > 0 {
 				port = forwards[0].port
@@ -126,11 +86,13 @@ func TestPlanPortForwards(t *testing.T) {
 func TestPortForwardKeepsTheHostOfTheURL(t *testing.T) {
 	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Host) }))
 	defer agent.Close()
+
 	w := newServiceWorld()
 	forwards, err := w.plan(t)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	forwards[0].flags.APIServer = new(startPortForwardServer(t, agent.Listener.Addr().String()))
 	transport := egress.Network{DialContext: forwards.dial}.NewTransport()
 	defer transport.CloseIdleConnections()
@@ -148,6 +110,8 @@ func TestPortForwardKeepsTheHostOfTheURL(t *testing.T) {
 
 // startPortForwardServer starts an API server that speaks only SPDY, and connects port 8080 of finance-0 to backend.
 func startPortForwardServer(t *testing.T, backend string) string {
+	t.Helper()
+
 	relay := func(stream httpstream.Stream, replySent <-chan struct{}) {
 		<-replySent
 		conn, err := net.Dial("tcp", backend)
@@ -182,4 +146,49 @@ func startPortForwardServer(t *testing.T, backend string) string {
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
 	return server.URL
+}
+
+// serviceWorld is a Service whose port 80 leads to the named port 8080 of a ready pod.
+type serviceWorld struct {
+	url     string
+	service corev1.Service
+	pod     corev1.Pod
+	denied  bool
+}
+
+func newServiceWorld() *serviceWorld {
+	w := &serviceWorld{url: "http://finance.shop.svc/rpc"}
+	w.service.Namespace = "shop"
+	w.service.Name = "finance"
+	w.service.Spec.Selector = map[string]string{"app": "finance"}
+	w.service.Spec.Ports = []corev1.ServicePort{{Protocol: corev1.ProtocolTCP, Port: 80, TargetPort: intstr.FromString("a2a")}}
+
+	w.pod.Namespace = "shop"
+	w.pod.Name = "finance-0"
+	w.pod.Labels = w.service.Spec.Selector
+	w.pod.Spec.Containers = []corev1.Container{{Ports: []corev1.ContainerPort{{Name: "a2a", ContainerPort: 8080}}}}
+	w.pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
+
+	return w
+}
+
+func (w *serviceWorld) plan(t *testing.T) (portForwards, error) {
+	t.Helper()
+
+	resolver := net.DefaultResolver
+	t.Cleanup(func() { net.DefaultResolver = resolver })
+	net.DefaultResolver = &net.Resolver{
+		PreferGo: true,
+		Dial:     func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed },
+	}
+
+	review := func(_ context.Context, _ client.WithWatch, object client.Object, _ ...client.CreateOption) error {
+		object.(*authorizationv1.SelfSubjectAccessReview).Status.Allowed = !w.denied
+		return nil
+	}
+	cluster := fake.NewClientBuilder().WithObjects(&w.service, &w.pod).WithInterceptorFuncs(interceptor.Funcs{Create: review})
+	p := &plugin{client: cluster.Build(), flags: genericclioptions.NewConfigFlags(false)}
+
+	ra := &v1alpha1.RemoteAgent{Status: v1alpha1.RemoteAgentStatus{Endpoint: &v1alpha1.AgentInterface{URL: w.url}}}
+	return p.planPortForwards(t.Context(), agentURLs(ra)...)
 }

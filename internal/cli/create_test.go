@@ -15,77 +15,201 @@ import (
 func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("KUBECONFIG", "empty.txt")
+	writeInputFiles(t)
+
+	cases := map[string]struct {
+		flags    string
+		wantCode int
+		// want is a substring of the printed spec or of a message.
+		want string
+	}{
+		"keeps the order of the parts": {
+			flags: `--text one --data {"a":1} --text two`,
+			want:  `[{"text":"one"},{"data":{"a":1}},{"text":"two"}]`,
+		},
+		"announces a text file by its name": {
+			flags: "--file ./ledger.csv",
+			want:  `[{"text":"File ledger.csv:"},{"filename":"ledger.csv","mediaType":"text/csv","text":"1,2"}]`,
+		},
+		"announces an artifact by its name": {
+			flags: "--from-artifact first/report.md",
+			want:  `[{"text":"File report.md:"},{"valueFrom":`,
+		},
+		"takes a part as it is": {
+			flags: `--part {"text":"1,2","filename":"a.csv","metadata":{"k":1}}`,
+			want:  `[{"filename":"a.csv","metadata":{"k":1},"text":"1,2"}]`,
+		},
+		"rejects a part with an unknown field": {
+			flags:    `--part {"txet":"a"}`,
+			wantCode: 1,
+			want:     "spec.message.parts",
+		},
+		"sends a binary file as raw bytes": {
+			flags: "--file raw.pdf",
+			want:  `[{"filename":"raw.pdf","mediaType":"application/pdf","raw":"//4="}]`,
+		},
+		"converts little-endian UTF-16": {
+			flags: "--file little.csv",
+			want:  `"mediaType":"text/csv","text":"5€"`,
+		},
+		"converts big-endian UTF-16": {flags: "--file big", want: `"text":"5€"`},
+		"warns about Latin-1":        {flags: "--file latin", want: "warning: latin isn't UTF-8"},
+		"warns about UTF-32":         {flags: "--file utf32.txt", want: "warning: utf32.txt isn't UTF-8"},
+		"rejects a file that is too large after conversion": {
+			flags:    "--file grows.txt",
+			wantCode: 1,
+			want:     "1 MiB as UTF-8",
+		},
+		"sends a PDF as raw bytes even if it is valid text": {
+			flags: "--file plain.pdf",
+			want:  `"raw":"JVBERi0xLjc="`,
+		},
+		"refers to a ConfigMap's key as a file": {
+			flags: "--from-configmap c/bank.json",
+			want: `[{"text":"File bank.json:"},{"filename":"bank.json","mediaType":"application/json",` +
+				`"valueFrom":{"configMapKeyRef":{"key":"bank.json","name":"c"}}}`,
+		},
+		"refers to a Secret's key": {
+			flags: "--from-secret s/token",
+			want:  `[{"valueFrom":{"secretKeyRef":{"key":"token","name":"s"}}}]`,
+		},
+		"sets metadata and extensions": {
+			flags: `--text a --metadata {"k":1} --extension u`,
+			want:  `"extensions":["u"],"metadata":{"k":1}`,
+		},
+		"accepts the largest 64-bit integer": {
+			flags: `--data {"n":9223372036854775807}`,
+			want:  `"data":{"n":9`,
+		},
+		"omits the job's own namespace from the agent": {
+			flags: "--text a --agent books/finance",
+			want:  `"agentRef":{"name":"finance"}`,
+		},
+		"keeps another namespace of the agent": {
+			flags: "--text a --agent shared/finance",
+			want:  `"agentRef":{"name":"finance","namespace":"shared"}`,
+		},
+		"rejects text that isn't UTF-8": {
+			flags:    "--text \xff",
+			wantCode: 1,
+			want:     "UTF-8",
+		},
+		"rejects data that isn't UTF-8": {
+			flags:    "--data {\"a\":\"\xff\"}",
+			wantCode: 1,
+			want:     "UTF-8",
+		},
+		"rejects metadata that isn't an object": {
+			flags:    "--text a --metadata null",
+			wantCode: 1,
+			want:     "JSON object",
+		},
+		"moves a large text file into a ConfigMap": {
+			flags: "--file large.txt",
+			want: `[{"text":"File large.txt:"},` +
+				`{"filename":"large.txt","mediaType":"text/plain","valueFrom":{"configMapKeyRef":{"key":"content","name":"x-file-`,
+		},
+		"accepts a binary file of 1 MiB": {
+			flags: "--file large.bin",
+			want:  `"parts":[{"filename":"large.bin",`,
+		},
+		"moves a file into a ConfigMap if the escaped files are too large together": {
+			flags: "--file tags.txt --file tags.txt",
+			want:  `"},{"text":"File tags.txt:"},{"filename":"tags.txt","mediaType":"text/plain","valueFrom":`,
+		},
+		"rejects a file above 1 MiB": {
+			flags:    "--file huge.txt",
+			wantCode: 1,
+			want:     "object storage, and use --url",
+		},
+		"rejects files that are too large together": {
+			flags:    "--text a" + strings.Repeat(" --file large.bin", 8),
+			wantCode: 1,
+			want:     "send a url part",
+		},
+		"takes the name and the media type from a URL's path": {
+			flags: "--url https://example.com/a/q%203.csv?signature=b.pdf",
+			want: `[{"text":"File q 3.csv:"},` +
+				`{"filename":"q 3.csv","mediaType":"text/csv","url":"https://example.com/a/q%203.csv?signature=b.pdf"}]`,
+		},
+		"doesn't announce the URL of a binary file": {
+			flags: "--url s3://books/scan.pdf",
+			want:  `[{"filename":"scan.pdf","mediaType":"application/pdf","url":"s3://books/scan.pdf"}]`,
+		},
+		"accepts a URL without a path": {
+			flags: "--url https://example.com",
+			want:  `[{"url":"https://example.com"}]`,
+		},
+		"rejects a local path as a URL": {
+			flags:    "--url ledger.csv",
+			wantCode: 1,
+			want:     "local file with --file",
+		},
+		"rejects an empty file": {
+			flags:    "--file empty.txt",
+			wantCode: 1,
+			want:     "is empty",
+		},
+		"rejects a missing file": {
+			flags:    "--file missing",
+			wantCode: 1,
+			want:     "no such file",
+		},
+		"rejects a Secret without a key": {
+			flags:    "--from-secret s",
+			wantCode: 1,
+			want:     "NAME/KEY",
+		},
+		"rejects an integer that the API server would round": {
+			flags:    `--data {"a":[{"wei":98765432109876543210}]}`,
+			wantCode: 1,
+			want:     "data.a[0].wei is 98765432109876543210, and the API server rounds",
+		},
+		"rejects a fraction that the API server would round": {
+			flags:    `--text a --metadata {"rate":1.0012345678901234567}`,
+			wantCode: 1,
+			want:     "metadata.rate is 1.0012345678901234567",
+		},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			var out strings.Builder
+			args := strings.Fields("create x -n books --agent finance --dry-run=client -o jsonpath={.spec} " + tc.flags)
+
+			code := Run(t.Context(), args, genericclioptions.NewConfigFlags(true), genericiooptions.IOStreams{Out: &out, ErrOut: &out})
+
+			if code != tc.wantCode {
+				t.Errorf("the exit code is %d, want %d", code, tc.wantCode)
+			}
+			if !strings.Contains(out.String(), tc.want) {
+				t.Errorf("the output lacks %s:\n%.2000s", tc.want, &out)
+			}
+		})
+	}
+}
+
+// writeInputFiles fills the working directory.
+func writeInputFiles(t *testing.T) {
+	t.Helper()
+
 	for name, content := range map[string]string{
-		"ledger.csv": "1,2", "raw.pdf": "\xff\xfe", "plain.pdf": "%PDF-1.7", "empty.txt": "", "large.txt": strings.Repeat("x", 256<<10+1),
-		"large.bin": strings.Repeat("\xff", 1<<20), "huge.txt": strings.Repeat("x", 1<<20+1), "tags.txt": strings.Repeat("<", 50<<10),
-		"little.csv": "\xff\xfe5\x00\xac\x20", "big": "\xfe\xff\x005\x20\xac", "latin": "Stra\xdfe",
-		"utf32.txt": "\xff\xfe\x00\x005\x00\x00\x00",
-		"grows.txt": "\xff\xfe" + strings.Repeat("\xac\x20", 400<<10),
+		"ledger.csv": "1,2",
+		"raw.pdf":    "\xff\xfe",
+		"plain.pdf":  "%PDF-1.7",
+		"empty.txt":  "",
+		"large.txt":  strings.Repeat("x", 256<<10+1),
+		"large.bin":  strings.Repeat("\xff", 1<<20),
+		"huge.txt":   strings.Repeat("x", 1<<20+1),
+		"tags.txt":   strings.Repeat("<", 50<<10),
+		"little.csv": "\xff\xfe5\x00\xac\x20",
+		"big":        "\xfe\xff\x005\x20\xac",
+		"latin":      "Stra\xdfe",
+		"utf32.txt":  "\xff\xfe\x00\x005\x00\x00\x00",
+		"grows.txt":  "\xff\xfe" + strings.Repeat("\xac\x20", 400<<10),
 	} {
 		if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
-		}
-	}
-	for _, c := range []struct {
-		flags string
-		code  int
-		want  string
-	}{
-		{`--text one --data {"a":1} --text two`, 0, `[{"text":"one"},{"data":{"a":1}},{"text":"two"}]`},
-		{"--file ./ledger.csv", 0, `[{"text":"File ledger.csv:"},{"filename":"ledger.csv","mediaType":"text/csv","text":"1,2"}]`},
-		{"--from-artifact first/report.md", 0, `[{"text":"File report.md:"},{"valueFrom":`},
-		{`--part {"text":"1,2","filename":"a.csv","metadata":{"k":1}}`, 0, `[{"filename":"a.csv","metadata":{"k":1},"text":"1,2"}]`},
-		{`--part {"txet":"a"}`, 1, "spec.message.parts"},
-		{"--file raw.pdf", 0, `[{"filename":"raw.pdf","mediaType":"application/pdf","raw":"//4="}]`},
-		{"--file little.csv", 0, `"mediaType":"text/csv","text":"5€"`},
-		{"--file big", 0, `"text":"5€"`},
-		{"--file latin", 0, "warning: latin isn't UTF-8"},
-		{"--file utf32.txt", 0, "warning: utf32.txt isn't UTF-8"},
-		{"--file grows.txt", 1, "1 MiB as UTF-8"},
-		{"--file plain.pdf", 0, `"raw":"JVBERi0xLjc="`},
-		{
-			"--from-configmap c/bank.json",
-			0,
-			`[{"text":"File bank.json:"},{"filename":"bank.json","mediaType":"application/json",` +
-				`"valueFrom":{"configMapKeyRef":{"key":"bank.json","name":"c"}}}`,
-		},
-		{"--from-secret s/token", 0, `[{"valueFrom":{"secretKeyRef":{"key":"token","name":"s"}}}]`},
-		{`--text a --metadata {"k":1} --extension u`, 0, `"extensions":["u"],"metadata":{"k":1}`},
-		{`--data {"n":9223372036854775807}`, 0, `"data":{"n":9`},
-		{"--text a --agent books/finance", 0, `"agentRef":{"name":"finance"}`},
-		{"--text a --agent shared/finance", 0, `"agentRef":{"name":"finance","namespace":"shared"}`},
-		{"--text \xff", 1, "UTF-8"},
-		{"--data {\"a\":\"\xff\"}", 1, "UTF-8"},
-		{"--text a --metadata null", 1, "JSON object"},
-		{
-			"--file large.txt",
-			0,
-			`[{"text":"File large.txt:"},` +
-				`{"filename":"large.txt","mediaType":"text/plain","valueFrom":{"configMapKeyRef":{"key":"content","name":"x-file-`,
-		},
-		{"--file large.bin", 0, `"parts":[{"filename":"large.bin",`},
-		{"--file tags.txt --file tags.txt", 0, `"},{"text":"File tags.txt:"},{"filename":"tags.txt","mediaType":"text/plain","valueFrom":`},
-		{"--file huge.txt", 1, "object storage, and use --url"},
-		{"--text a" + strings.Repeat(" --file large.bin", 8), 1, "send a url part"},
-		{
-			"--url https://example.com/a/q%203.csv?signature=b.pdf",
-			0,
-			`[{"text":"File q 3.csv:"},{"filename":"q 3.csv","mediaType":"text/csv","url":"https://example.com/a/q%203.csv?signature=b.pdf"}]`,
-		},
-		{"--url s3://books/scan.pdf", 0, `[{"filename":"scan.pdf","mediaType":"application/pdf","url":"s3://books/scan.pdf"}]`},
-		{"--url https://example.com", 0, `[{"url":"https://example.com"}]`},
-		{"--url ledger.csv", 1, "local file with --file"},
-		{"--file empty.txt", 1, "is empty"},
-		{"--file missing", 1, "no such file"},
-		{"--from-secret s", 1, "NAME/KEY"},
-		{`--data {"a":[{"wei":98765432109876543210}]}`, 1, "data.a[0].wei is 98765432109876543210, and the API server rounds"},
-		{`--text a --metadata {"rate":1.0012345678901234567}`, 1, "metadata.rate is 1.0012345678901234567"},
-	} {
-		var out strings.Builder
-		args := strings.Fields("create x -n books --agent finance --dry-run=client -o jsonpath={.spec} " + c.flags)
-		code := Run(t.Context(), args, genericclioptions.NewConfigFlags(true), genericiooptions.IOStreams{Out: &out, ErrOut: &out})
-		if code != c.code || !strings.Contains(out.String(), c.want) {
-			t.Errorf("%s: exit code %d and %.2000s; want %d and %s", c.flags, code, &out, c.code, c.want)
 		}
 	}
 }

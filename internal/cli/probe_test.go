@@ -5,7 +5,6 @@ package cli
 
 import (
 	"encoding/json"
-	"slices"
 	"testing"
 	"time"
 
@@ -13,161 +12,262 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-func answered(id, contextID string, history ...string) wire.Result {
-	return wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: id, ContextID: contextID, History: history}}
-}
-
+// The probe sends the message "m" twice in the context "c".
 func TestProbeDerivesFindingsAndContract(t *testing.T) {
-	reply := "42"
-	replied, lost := wire.Result{Outcome: wire.Accepted, DirectMessage: &reply}, wire.Result{Outcome: wire.Ambiguous, Code: "ResponseLost"}
-	several := answered("t", "c", "m")
-	several.OtherTaskIDs = []string{"u"}
-	refused := wire.Result{Outcome: wire.Refused, Code: "InvalidParams"}
-	for _, c := range []struct {
-		name                            string
-		e                               evidence
-		dedup, history, context, lookup string
-		contract                        string
+	cases := map[string]struct {
+		evidence          evidence
+		wantDeduplication string
+		wantHistory       string
+		wantContext       string
+		wantLookup        string
+		wantContract      string
 	}{
-		{
-			"all is well",
-			evidence{
+		"an agent that passes every trial gets the full contract": {
+			evidence: evidence{
 				first:   answered("t", "c"),
 				second:  answered("t", "c"),
 				poll:    answered("t", "c", "m"),
 				lookup:  answered("t", "c"),
 				canList: true,
 			},
-			yes,
-			yes,
-			yes,
-			yes,
-			`{"deduplication":{"mode":"MessageID","retention":"1h0m0s"},"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`,
+			wantDeduplication: yes,
+			wantHistory:       yes,
+			wantContext:       yes,
+			wantLookup:        yes,
+			wantContract: `{"deduplication":{"mode":"MessageID","retention":"1h0m0s"},` +
+				`"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`,
 		},
-		{"two tasks", evidence{first: answered("t", "c"), second: answered("u", "c"), poll: answered("t", "c"), lookup: several, canList: true},
-			no, no, yes, yes, `{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`},
-		{
-			"a second task is listed only",
-			evidence{
+		"a second task rules out deduplication": {
+			evidence: evidence{
+				first:   answered("t", "c"),
+				second:  answered("u", "c"),
+				poll:    answered("t", "c"),
+				lookup:  twoTasks(),
+				canList: true,
+			},
+			wantDeduplication: no,
+			wantHistory:       no,
+			wantContext:       yes,
+			wantLookup:        yes,
+			wantContract:      `{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`,
+		},
+		"a second task that only the lookup shows rules out deduplication": {
+			evidence: evidence{
 				first:   answered("t", "c"),
 				second:  answered("t", "c"),
 				poll:    answered("t", "c", "m"),
-				lookup:  several,
+				lookup:  twoTasks(),
 				canList: true,
 			},
-			no,
-			yes,
-			yes,
-			yes,
-			`{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`,
+			wantDeduplication: no,
+			wantHistory:       yes,
+			wantContext:       yes,
+			wantLookup:        yes,
+			wantContract:      `{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`,
 		},
-		{"twice in one task", evidence{first: answered("t", "c"), second: answered("t", "c"), poll: answered("t", "c", "m", "m")},
-			no, yes, yes, no, `{"contextId":"Client"}`},
-		{
-			"one copy is stored twice",
-			evidence{first: answered("t", "c"), shownOnce: 2, second: answered("t", "c"), poll: answered("t", "c", "m", "m")},
-			yes,
-			yes,
-			yes,
-			no,
-			`{"deduplication":{"mode":"MessageID","retention":"1h0m0s"},"contextId":"Client"}`,
+		"a message that is twice in one task rules out deduplication": {
+			evidence: evidence{
+				first:  answered("t", "c"),
+				second: answered("t", "c"),
+				poll:   answered("t", "c", "m", "m"),
+			},
+			wantDeduplication: no,
+			wantHistory:       yes,
+			wantContext:       yes,
+			wantLookup:        no,
+			wantContract:      `{"contextId":"Client"}`,
 		},
-		{
-			"the agent names contexts",
-			evidence{
+		"an agent that stores every message twice can still deduplicate": {
+			evidence: evidence{
+				first:     answered("t", "c"),
+				shownOnce: 2,
+				second:    answered("t", "c"),
+				poll:      answered("t", "c", "m", "m"),
+			},
+			wantDeduplication: yes,
+			wantHistory:       yes,
+			wantContext:       yes,
+			wantLookup:        no,
+			wantContract:      `{"deduplication":{"mode":"MessageID","retention":"1h0m0s"},"contextId":"Client"}`,
+		},
+		"an agent that replaces the contextId chooses contexts": {
+			evidence: evidence{
 				first:   answered("t", "its"),
 				second:  answered("t", "its"),
 				poll:    answered("t", "its", "m"),
-				lookup:  refused,
+				lookup:  refusal(),
 				canList: true,
 			},
-			yes,
-			yes,
-			no,
-			no,
-			`{"deduplication":{"mode":"MessageID","retention":"1h0m0s"},"taskLookup":{"mode":"None"},"contextId":"Server"}`,
+			wantDeduplication: yes,
+			wantHistory:       yes,
+			wantContext:       no,
+			wantLookup:        no,
+			wantContract: `{"deduplication":{"mode":"MessageID","retention":"1h0m0s"},` +
+				`"taskLookup":{"mode":"None"},"contextId":"Server"}`,
 		},
-		{"contextIds are refused", evidence{
-			contextRefusal: &refused,
-			first:          answered("t", "its"),
-			second:         answered("t", "its"),
-			poll:           answered("t", "its"),
-			lookup:         lost,
-			canList:        true,
+		"an agent that refuses the contextId chooses contexts": {
+			evidence: evidence{
+				contextRefusal: new(refusal()),
+				first:          answered("t", "its"),
+				second:         answered("t", "its"),
+				poll:           answered("t", "its"),
+				lookup:         lostResponse(),
+				canList:        true,
+			},
+			wantDeduplication: unclear,
+			wantHistory:       no,
+			wantContext:       no,
+			wantLookup:        unclear,
+			wantContract:      `{"contextId":"Server"}`,
 		},
-			unclear, no, no, unclear, `{"contextId":"Server"}`},
-		{
-			"one task for a context, which shows no history",
-			evidence{
+		"one task without a history doesn't prove deduplication": {
+			evidence: evidence{
 				first:   answered("t", "c"),
 				second:  answered("t", "c"),
 				poll:    answered("t", "c"),
 				lookup:  answered("t", "c"),
 				canList: true,
 			},
-			unclear,
-			no,
-			yes,
-			yes,
-			`{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`,
+			wantDeduplication: unclear,
+			wantHistory:       no,
+			wantContext:       yes,
+			wantLookup:        yes,
+			wantContract:      `{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`,
 		},
-		{
-			"one task, which can't be read",
-			evidence{first: answered("t", "c"), second: answered("t", "c"), poll: lost, lookup: lost, canList: true},
-			unclear, unclear, yes, unclear, `{"contextId":"Client"}`,
+		"one task that can't be read doesn't prove deduplication": {
+			evidence: evidence{
+				first:   answered("t", "c"),
+				second:  answered("t", "c"),
+				poll:    lostResponse(),
+				lookup:  lostResponse(),
+				canList: true,
+			},
+			wantDeduplication: unclear,
+			wantHistory:       unclear,
+			wantContext:       yes,
+			wantLookup:        unclear,
+			wantContract:      `{"contextId":"Client"}`,
 		},
-		{"replies", evidence{first: replied, second: replied, canList: true}, unclear, unclear, unclear, unclear, `{}`},
-		{
-			"the first answer is lost",
-			evidence{
-				first:   lost,
+		"direct responses prove nothing": {
+			evidence: evidence{
+				first:   directResponse(),
+				second:  directResponse(),
+				canList: true,
+			},
+			wantDeduplication: unclear,
+			wantHistory:       unclear,
+			wantContext:       unclear,
+			wantLookup:        unclear,
+			wantContract:      `{}`,
+		},
+		"a lost first response doesn't prove deduplication": {
+			evidence: evidence{
+				first:   lostResponse(),
 				second:  answered("t", "c"),
 				poll:    answered("t", "c", "m"),
 				lookup:  answered("t", "c"),
 				canList: true,
 			},
-			unclear,
-			yes,
-			yes,
-			yes,
-			`{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`,
+			wantDeduplication: unclear,
+			wantHistory:       yes,
+			wantContext:       yes,
+			wantLookup:        yes,
+			wantContract:      `{"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`,
 		},
-		{"the second is refused", evidence{
-			first:   answered("t", "c"),
-			second:  refused,
-			poll:    answered("t", "c", "m"),
-			lookup:  wire.Result{Outcome: wire.Absent},
-			canList: true,
+		"a refused second message doesn't prove deduplication": {
+			evidence: evidence{
+				first:   answered("t", "c"),
+				second:  refusal(),
+				poll:    answered("t", "c", "m"),
+				lookup:  wire.Result{Outcome: wire.Absent},
+				canList: true,
+			},
+			wantDeduplication: unclear,
+			wantHistory:       yes,
+			wantContext:       yes,
+			wantLookup:        no,
+			wantContract:      `{"contextId":"Client"}`,
 		},
-			unclear, yes, yes, no, `{"contextId":"Client"}`},
-	} {
-		c.e.messageID, c.e.contextID, c.e.replies.answer = "m", "c", yes
-		got := []string{assessDeduplication(c.e).answer, assessHistory(c.e).answer, assessContext(c.e).answer, assessLookup(c.e).answer}
-		if want := []string{c.dedup, c.history, c.context, c.lookup}; !slices.Equal(got, want) {
-			t.Errorf("%s: findings %q, want %q", c.name, got, want)
-		}
-		contract := deriveContract(c.e, v1alpha1.Contract{}, false, time.Hour)
-		if text, err := json.Marshal(contract); err != nil || string(text) != c.contract {
-			t.Errorf("%s: contract %s (%v), want %s", c.name, text, err, c.contract)
-		}
 	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			e := tc.evidence
+			e.messageID = "m"
+			e.contextID = "c"
+			e.replies.answer = yes
+
+			checkAnswer(t, "deduplication", assessDeduplication(e), tc.wantDeduplication)
+			checkAnswer(t, "history", assessHistory(e), tc.wantHistory)
+			checkAnswer(t, "context", assessContext(e), tc.wantContext)
+			checkAnswer(t, "lookup", assessLookup(e), tc.wantLookup)
+
+			contract, err := json.Marshal(deriveContract(e, v1alpha1.Contract{}, false, time.Hour))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if string(contract) != tc.wantContract {
+				t.Errorf("the contract is %s, want %s", contract, tc.wantContract)
+			}
+		})
+	}
+}
+
+func TestProbeKeepsTheOwnersPromiseOfAnAuthoritativeLookup(t *testing.T) {
 	promised := v1alpha1.Contract{TaskLookup: v1alpha1.TaskLookup{Mode: v1alpha1.LookupAuthoritative}}
-	if contract := deriveContract(evidence{canList: true, lookup: several}, promised, false, time.Hour); contract.TaskLookup.Mode != "" {
-		t.Errorf("the owner's promise is taken back: %v", contract)
+
+	contract := deriveContract(evidence{canList: true, lookup: twoTasks()}, promised, false, time.Hour)
+
+	if got := contract.TaskLookup.Mode; got != "" {
+		t.Errorf("the lookup mode is changed to %s, want no change", got)
 	}
 }
 
 func TestProbeSeesAResponseThatWaitsForAnotherTask(t *testing.T) {
-	inState := func(id string, state v1alpha1.TaskState) wire.Result {
-		return wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: id, State: state}}
-	}
-	e := evidence{
-		first: inState("t", v1alpha1.TaskStateSubmitted), second: inState("u", v1alpha1.TaskStateSubmitted),
-		poll: inState("t", v1alpha1.TaskStateCompleted),
-	}
 	for took, want := range map[time.Duration]string{time.Millisecond: yes, 5 * time.Second: no} {
-		if e.secondTook = took; assessResponse(e).answer != want {
-			t.Errorf("a second response after %s: %+v, want %s", took, assessResponse(e), want)
-		}
+		t.Run("the second response takes "+took.String(), func(t *testing.T) {
+			e := evidence{
+				first:      taskInState("t", v1alpha1.TaskStateSubmitted),
+				second:     taskInState("u", v1alpha1.TaskStateSubmitted),
+				secondTook: took,
+				poll:       taskInState("t", v1alpha1.TaskStateCompleted),
+			}
+
+			checkAnswer(t, "response", assessResponse(e), want)
+		})
 	}
+}
+
+func checkAnswer(t *testing.T, topic string, got finding, want string) {
+	t.Helper()
+
+	if got.answer != want {
+		t.Errorf("the %s finding is %q (%s), want %q", topic, got.answer, got.why, want)
+	}
+}
+
+func taskInState(id string, state v1alpha1.TaskState) wire.Result {
+	return wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: id, State: state}}
+}
+
+func twoTasks() wire.Result {
+	result := answered("t", "c", "m")
+	result.OtherTaskIDs = []string{"u"}
+	return result
+}
+
+func directResponse() wire.Result {
+	return wire.Result{Outcome: wire.Accepted, DirectMessage: new("42")}
+}
+
+func lostResponse() wire.Result {
+	return wire.Result{Outcome: wire.Ambiguous, Code: "ResponseLost"}
+}
+
+func refusal() wire.Result {
+	return wire.Result{Outcome: wire.Refused, Code: "InvalidParams"}
+}
+
+func answered(id, contextID string, history ...string) wire.Result {
+	return wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: id, ContextID: contextID, History: history}}
 }
