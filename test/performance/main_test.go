@@ -14,27 +14,44 @@ import (
 )
 
 func TestBenchmarksReportResultsAtTinySize(t *testing.T) {
-	for name, rows := range map[string]int{"throughput": 13, "agents": 9, "crowd": 10, "scale": 6, "steady": 6, "proxy": 6} {
+	tests := map[string]struct {
+		program string
+		// wantRows is a minimum, because an approval during the handover adds a row.
+		wantRows int
+		// wantWrites is the number of writes per Delegation, if the benchmark counts them.
+		wantWrites []float64
+	}{
+		"throughput": {program: "manager", wantRows: 13, wantWrites: []float64{3}}, // journal, bind, finish
+		"agents":     {program: "manager", wantRows: 9},
+		"crowd":      {program: "manager", wantRows: 10},
+		"scale":      {program: "manager", wantRows: 6},
+		"steady":     {program: "manager", wantRows: 6},
+		"proxy":      {program: "dedup-proxy", wantRows: 6},
+	}
+	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			program := "manager"
-			if name == "proxy" {
-				program = "dedup-proxy"
+			lab := newLab(t, options{size: 0.003, rounds: 1, against: testenv.Binary(t, tc.program)})
+
+			benchmarks[name](lab)
+
+			if rows := lab.results.rows; len(rows) < tc.wantRows {
+				t.Errorf("rows = %q, want at least %d", rows, tc.wantRows)
 			}
-			l := newLab(t, options{size: 0.003, rounds: 1, against: testenv.Binary(t, program)})
-			benchmarks[name](l)
-			results := l.results
-			if len(results.rows) < rows { // an approval during the handover adds one
-				t.Errorf("rows = %q, want at least %d", results.rows, rows)
-			}
-			for c, values := range results.values {
-				if v := values[0]; v < 0 || math.IsNaN(v) || math.IsInf(v, 0) {
-					t.Errorf("%v = %v, want a finite number that isn't negative", c, v)
+			for position, values := range lab.results.values {
+				if !isMeasurement(values[0]) {
+					t.Errorf("%v = %v, want a finite number that isn't negative", position, values[0])
 				}
 			}
-			writes := results.values[cell{"writes per Delegation", "bin/manager"}]
-			if name == "throughput" && !slices.Equal(writes, []float64{3}) {
-				t.Errorf("writes per Delegation = %v, want 3: journal, bind, finish", writes)
+
+			writes := lab.results.values[cell{"writes per Delegation", "bin/manager"}]
+			if tc.wantWrites != nil && !slices.Equal(writes, tc.wantWrites) {
+				t.Errorf("writes per Delegation = %v, want %v", writes, tc.wantWrites)
 			}
 		})
 	}
+}
+
+// isMeasurement reports whether a value is finite and not negative. NaN fails the comparison.
+func isMeasurement(value float64) bool {
+	return value >= 0 && !math.IsInf(value, 0)
 }
