@@ -24,79 +24,76 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
-const deployment = "delegation-operator-controller-manager"
-
 // Delegations survive an upgrade, a downgrade and an uninstall, and nothing is sent again. The CRDs only move forward.
 func TestLifecycleOfARelease(t *testing.T) {
 	t.Parallel()
-	p := start(t)
-	s := p.Space(t)
+	cluster := startControlPlane(t)
+	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
 	previous := previousChart(t)
-	p.helm("install", release, previous, "--create-namespace", "-f", "testdata/values-previous.yaml")
+
+	// The previous version completes one Delegation, and leaves another unsent.
+	cluster.helm("install", release, previous, "--create-namespace", "-f", "testdata/values-previous.yaml")
 	manager := s.StartDeployment(harness.OperatorNamespace, deployment)
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("before").MessageID("m-before").Build())
 	before := s.AwaitPhase("before", v1alpha1.PhaseCompleted)
-	held := func(spec *v1alpha1.DelegationSpec) { spec.Suspend = true }
-	err := s.Client.Create(
-		t.Context(),
-		s.Reconciliation("held").With(held).Build(),
-		client.FieldValidation(metav1.FieldValidationStrict),
-	)
-	if err == nil {
-		t.Fatal("the CRD of the previous chart knows spec.suspend, so that its upgrade shows nothing")
+	if err := createSuspended(t.Context(), s, "held"); err == nil {
+		t.Fatal("the CRD of the previous chart knows spec.suspend, so its upgrade shows nothing")
 	}
 	manager.Stop()
 	s.Create(s.Reconciliation("between").MessageID("m-between").Build())
 
-	p.helm("upgrade", release, chart(t), "-f", "testdata/values-previous.yaml")
+	// The upgrade adds the field, and the new manager continues the work.
+	cluster.helm("upgrade", release, chart(t), "-f", "testdata/values-previous.yaml")
 	harness.Eventually(t, harness.Patience, "the upgraded CRD to be in force", func(ctx context.Context) (bool, string) {
-		err := s.Client.Create(ctx, s.Reconciliation("held").With(held).Build(), client.FieldValidation(metav1.FieldValidationStrict))
+		err := createSuspended(ctx, s, "held")
 		return err == nil, fmt.Sprint(err)
 	})
 	manager = s.StartDeployment(harness.OperatorNamespace, deployment)
 	s.AwaitPhase("between", v1alpha1.PhaseCompleted)
 	s.AwaitReason("held", v1alpha1.ReasonSuspended)
-	after := s.Get("before")
-	if after.UID != before.UID || after.Status.TaskID != before.Status.TaskID ||
-		after.Status.Phase != v1alpha1.PhaseCompleted {
-		t.Errorf("after the upgrade it is %s; before, %s", harness.Describe(after), harness.Describe(before))
-	}
+	expectSameOutcome(t, before, s.Get("before"))
 	agent.Require("m-before", 1, 1)
 	agent.Require("m-between", 1, 1)
 	manager.Stop()
 
-	for range 2 { // the second run reads the version label that the first one wrote
-		p.helm("upgrade", release, previous, "--reset-then-reuse-values")
-		const suspend = "jsonpath={.spec.versions[0].schema.openAPIV3Schema.properties.spec.properties.suspend.type}"
-		if !strings.Contains(s.Kubectl("get", "crd", "delegations.a2a.delegation.dev", "-o", suspend), "boolean") {
-			t.Error("the downgrade removed spec.suspend from the CRD")
-		}
-	}
-	p.uninstall(s, true)
-	if s.Get("before").UID != before.UID {
-		t.Error("the Delegation is another one after helm uninstall")
+	// A downgrade keeps the field. The second run reads the version label that the first one wrote.
+	for range 2 {
+		cluster.helm("upgrade", release, previous, "--reset-then-reuse-values")
+
+		const suspendType = "jsonpath={.spec.versions[0].schema.openAPIV3Schema.properties.spec.properties.suspend.type}"
+		expectContains(t, s.Kubectl("get", "crd", "delegations.a2a.delegation.dev", "-o", suspendType), "boolean")
 	}
 
-	// Installed again, the release takes the CRDs back, and then takes them along.
-	p.helm("install", release, chart(t), "-f", "testdata/values-previous.yaml", "--set=crds.keep=false")
+	// An uninstall keeps the CRDs and their objects.
+	cluster.uninstall(s, crdsStay)
+	if got := s.Get("before").UID; got != before.UID {
+		t.Errorf("after helm uninstall the Delegation has the UID %s, want %s", got, before.UID)
+	}
+
+	// A new release adopts the CRDs, and can remove them.
+	cluster.helm("install", release, chart(t), "-f", "testdata/values-previous.yaml", "--set=crds.keep=false")
 	s.StartDeployment(harness.OperatorNamespace, deployment)
 	s.Kubectl("delete", "delegationschedules", "--all")
 	s.Kubectl("delete", "delegations,remoteagents", "--all")
-	p.uninstall(s, false)
+	cluster.uninstall(s, crdsAreDeleted)
 }
 
 // Without a manager, a namespace with Delegations stays Terminating. The notes of the chart have the command that ends it.
 func TestNamespaceIsDeletedWithoutManager(t *testing.T) {
 	t.Parallel()
-	p := start(t)
-	s := p.Space(t)
-	notes := p.helm("install", release, chart(t), "--create-namespace")
-	agent, delegation := s.RemoteAgent("https://agent.example.com").Build(), s.Reconciliation("sent").Build()
-	agent.Finalizers, delegation.Finalizers = []string{v1alpha1.InUseFinalizer}, []string{v1alpha1.DeliveryFinalizer}
+	cluster := startControlPlane(t)
+	s := cluster.Space(t)
+	notes := cluster.helm("install", release, chart(t), "--create-namespace")
+
+	agent := s.RemoteAgent("https://agent.example.com").Build()
+	agent.Finalizers = []string{v1alpha1.InUseFinalizer}
+	delegation := s.Reconciliation("sent").Build()
+	delegation.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 	s.Create(agent, delegation)
 	s.Kubectl("patch", "delegation", "sent", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Completed"}}`)
-	p.helm("uninstall", release, "--wait")
+
+	cluster.helm("uninstall", release, "--wait")
 	s.Kubectl("delete", "namespace", s.Namespace, "--wait=false")
 	harness.Eventually(t, harness.Patience, "the namespace to wait for finalizers", func(context.Context) (bool, string) {
 		status := s.Kubectl("get", "namespace", s.Namespace, "-o", "jsonpath={.status.conditions}")
@@ -105,73 +102,112 @@ func TestNamespaceIsDeletedWithoutManager(t *testing.T) {
 
 	command := regexp.MustCompile(`kubectl delegation remove-finalizers .*`).FindString(notes)
 	if !strings.Contains(string(readChartFile(t, "../../docs/install.md")), command) {
-		t.Errorf("docs/install.md has another command than the notes: %s", command)
+		t.Errorf("docs/install.md lacks the command of the notes: %s", command)
 	}
-	shell := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", strings.ReplaceAll(command, "NAMESPACE", s.Namespace))
-	shell.Stdin = strings.NewReader("y\n")
-	plugins := filepath.Dir(testenv.Binary(t, "kubectl-delegation"))
-	shell.Env = append(os.Environ(), "PATH="+plugins+":"+testenv.Assets(t)+":"+os.Getenv("PATH"), "KUBECONFIG="+p.kubeconfig)
-	if out, err := shell.CombinedOutput(); err != nil {
-		t.Fatalf("%s\n%v\n%s", command, err, out)
-	}
+	cluster.runAndConfirm(strings.ReplaceAll(command, "NAMESPACE", s.Namespace))
+
 	s.AwaitGone(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: s.Namespace}})
 }
 
-// previousChart is the chart with a version before this one, and a CRD that lacks a field.
+// runAndConfirm runs a shell command with kubectl and the plugin in its PATH, and answers its prompt with yes.
+func (p *controlPlane) runAndConfirm(command string) {
+	t := p.t
+	t.Helper()
+
+	plugins := filepath.Dir(testenv.Binary(t, "kubectl-delegation"))
+	shell := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", command)
+	shell.Stdin = strings.NewReader("y\n")
+	shell.Env = append(os.Environ(), "PATH="+plugins+":"+testenv.Assets(t)+":"+os.Getenv("PATH"), "KUBECONFIG="+p.kubeconfig)
+
+	out, err := shell.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s\n%v\n%s", command, err, out)
+	}
+}
+
+// createSuspended fails if the CRD lacks spec.suspend.
+func createSuspended(ctx context.Context, s *harness.Space, name string) error {
+	d := s.Reconciliation(name).Build()
+	d.Spec.Suspend = true
+	return s.Client.Create(ctx, d, client.FieldValidation(metav1.FieldValidationStrict))
+}
+
+func expectSameOutcome(t *testing.T, before, after *v1alpha1.Delegation) {
+	t.Helper()
+
+	if after.UID != before.UID {
+		t.Errorf("the UID is %s, want %s", after.UID, before.UID)
+	}
+	if after.Status.TaskID != before.Status.TaskID {
+		t.Errorf("the task is %s, want %s", after.Status.TaskID, before.Status.TaskID)
+	}
+	if after.Status.Phase != before.Status.Phase {
+		t.Errorf("the phase is %s, want %s", after.Status.Phase, before.Status.Phase)
+	}
+}
+
+// previousChart returns a copy of the chart with an earlier version, and with a CRD that lacks spec.suspend.
 func previousChart(t *testing.T) string {
 	t.Helper()
+
 	dir := filepath.Join(t.TempDir(), "delegation-operator")
-	if err := os.CopyFS(dir, os.DirFS(chart(t))); err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(dir, "files", "crds", "a2a.delegation.dev_delegations.yaml")
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	crd := &unstructured.Unstructured{}
-	if err := yaml.Unmarshal(text, &crd.Object); err != nil {
-		t.Fatal(err)
-	}
-	versions, _, _ := unstructured.NestedSlice(crd.Object, "spec", "versions")
-	for _, v := range versions {
-		unstructured.RemoveNestedField(v.(map[string]any), "schema", "openAPIV3Schema", "properties", "spec", "properties", "suspend")
-	}
-	if err := unstructured.SetNestedSlice(crd.Object, versions, "spec", "versions"); err != nil {
-		t.Fatal(err)
-	}
-	if text, err = yaml.Marshal(crd.Object); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(file, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	about := regexp.MustCompile(`(?m)^(version|appVersion): .*`).ReplaceAllString(string(readChartFile(t, "Chart.yaml")), "$1: 0.0.1")
-	if err := os.WriteFile(filepath.Join(dir, "Chart.yaml"), []byte(about), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.CopyFS(dir, os.DirFS(chart(t))))
+	removeSuspendField(t, filepath.Join(dir, "files", "crds", "a2a.delegation.dev_delegations.yaml"))
+
+	metadata := regexp.MustCompile(`(?m)^(version|appVersion): .*`).ReplaceAllString(string(readChartFile(t, "Chart.yaml")), "$1: 0.0.1")
+	must(t, os.WriteFile(filepath.Join(dir, "Chart.yaml"), []byte(metadata), 0o600))
 	return dir
 }
 
-// uninstall requires helm to leave nothing of the release but its CRDs, where they are to stay.
-func (p *plane) uninstall(s *harness.Space, keep bool) {
+func removeSuspendField(t *testing.T, crdFile string) {
+	t.Helper()
+
+	text, err := os.ReadFile(crdFile)
+	must(t, err)
+	crd := &unstructured.Unstructured{}
+	must(t, yaml.Unmarshal(text, &crd.Object))
+
+	versions, _, _ := unstructured.NestedSlice(crd.Object, "spec", "versions")
+	for _, version := range versions {
+		unstructured.RemoveNestedField(version.(map[string]any), "schema", "openAPIV3Schema", "properties", "spec", "properties", "suspend")
+	}
+	must(t, unstructured.SetNestedSlice(crd.Object, versions, "spec", "versions"))
+
+	text, err = yaml.Marshal(crd.Object)
+	must(t, err)
+	must(t, os.WriteFile(crdFile, text, 0o600))
+}
+
+// What uninstall expects of the CRDs.
+const (
+	crdsStay       = true
+	crdsAreDeleted = false
+)
+
+// uninstall removes the release, and requires that nothing of it is left, except the CRDs if they should stay.
+func (p *controlPlane) uninstall(s *harness.Space, wantCRDs bool) {
 	p.t.Helper()
+
 	objects := decode(p.t, p.helm("get", "manifest", release))
 	p.helm("uninstall", release, "--wait")
-	for _, u := range objects {
-		if u.GetKind() == "CustomResourceDefinition" && keep {
-			if err := s.Client.Get(p.t.Context(), client.ObjectKeyFromObject(u), u); err != nil {
-				p.t.Errorf("%s is to stay: %v", key(u), err)
-			}
+
+	for _, object := range objects {
+		shouldStay := wantCRDs && object.GetKind() == "CustomResourceDefinition"
+		if !shouldStay {
+			s.AwaitGone(object)
 			continue
 		}
-		s.AwaitGone(u)
+
+		if err := s.Client.Get(p.t.Context(), client.ObjectKeyFromObject(object), object); err != nil {
+			p.t.Errorf("reading the CRD %s: %v; want it to stay", object.GetName(), err)
+		}
 	}
-	// By any hand: the kinds that a chart can have made, wherever they are. What belongs to a Deployment goes after it.
+
+	// The label also finds what isn't in the manifest, such as the dependents of a Deployment, which are deleted later.
+	const kinds = "all,serviceaccounts,roles,rolebindings,clusterroles,clusterrolebindings,secrets,configmaps," +
+		"networkpolicies,poddisruptionbudgets"
 	harness.Eventually(p.t, harness.Patience, "nothing to be left", func(context.Context) (bool, string) {
-		left := s.Kubectl("get",
-			"all,serviceaccounts,roles,rolebindings,clusterroles,clusterrolebindings,secrets,configmaps,networkpolicies,poddisruptionbudgets",
-			"--all-namespaces", "-l", "app.kubernetes.io/instance="+release, "-o", "name")
+		left := s.Kubectl("get", kinds, "--all-namespaces", "-l", "app.kubernetes.io/instance="+release, "-o", "name")
 		return !strings.Contains(left, "/"), left
 	})
 }

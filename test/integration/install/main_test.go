@@ -6,7 +6,6 @@
 package install
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -28,24 +28,27 @@ import (
 )
 
 const (
-	// release is what docs/install.md calls it, which gives the names of config/default.
+	// release is the name that docs/install.md uses. It gives the objects the same names as config/default.
 	release = "delegation-operator"
-	// commandTimeout bounds one command of helm or of a shell.
+	// deployment is the name of the manager's Deployment and ServiceAccount.
+	deployment = "delegation-operator-controller-manager"
+	// commandTimeout limits one Helm command.
 	commandTimeout = 2 * time.Minute
 )
 
-// plane is a control plane of a test's own: names of the chart's are the cluster's, so that two can't be in one.
-type plane struct {
+// controlPlane belongs to one test, because the chart has cluster-scoped objects with fixed names.
+type controlPlane struct {
 	*harness.Cluster
 	kubeconfig string
 	t          *testing.T
 }
 
-// start starts one without the CRDs.
-func start(t *testing.T) *plane {
+// startControlPlane starts a control plane without the CRDs.
+func startControlPlane(t *testing.T) *controlPlane {
 	t.Helper()
+
 	dir := t.TempDir()
-	o := controlplane.Options{
+	options := controlplane.Options{
 		StateDir:       dir,
 		Assets:         testenv.AssetsWithControllers(t),
 		Kubeconfig:     filepath.Join(dir, "kubeconfig"),
@@ -53,20 +56,18 @@ func start(t *testing.T) *plane {
 		UnsafeNoFsync:  true,
 		Out:            t.Output(),
 	}
-	t.Cleanup(func() { _ = controlplane.Down(context.WithoutCancel(t.Context()), o) })
-	if err := controlplane.Up(t.Context(), o); err != nil {
-		t.Fatal(err)
-	}
-	config, err := clientcmd.BuildConfigFromFlags("", o.Kubeconfig)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &plane{Cluster: harness.NewClusterWith(config, harness.Nothing), kubeconfig: o.Kubeconfig, t: t}
+	t.Cleanup(func() { _ = controlplane.Down(context.WithoutCancel(t.Context()), options) })
+	must(t, controlplane.Up(t.Context(), options))
+
+	config, err := clientcmd.BuildConfigFromFlags("", options.Kubeconfig)
+	must(t, err)
+	return &controlPlane{Cluster: harness.NewClusterWith(config, harness.Nothing), kubeconfig: options.Kubeconfig, t: t}
 }
 
-// helm runs helm for the release as an administrator.
-func (p *plane) helm(args ...string) string {
+// helm runs Helm in the operator's namespace as an administrator.
+func (p *controlPlane) helm(args ...string) string {
 	p.t.Helper()
+
 	out, err := runHelm(p.t, append(args, "--kubeconfig", p.kubeconfig, "--namespace", harness.OperatorNamespace)...)
 	if err != nil {
 		p.t.Fatalf("helm %q: %v\n%s", args, err, out)
@@ -74,20 +75,23 @@ func (p *plane) helm(args ...string) string {
 	return out
 }
 
-// runHelm returns what helm printed, its complaints included, and an error where it failed.
+// runHelm returns Helm's standard output and standard error.
 func runHelm(t *testing.T, args ...string) (string, error) {
 	t.Helper()
+
 	ctx, cancel := context.WithTimeout(t.Context(), commandTimeout)
 	defer cancel()
+
 	cmd := exec.CommandContext(ctx, helmBinary(t), args...)
 	cmd.Env = append(os.Environ(), helmHome(t)...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
 
-// helmHome keeps helm from the settings of who runs the tests.
+// helmHome returns variables that isolate Helm from the user's settings.
 func helmHome(t *testing.T) []string {
 	t.Helper()
+
 	dir := t.TempDir()
 	return []string{"HELM_CACHE_HOME=" + dir, "HELM_CONFIG_HOME=" + dir, "HELM_DATA_HOME=" + dir}
 }
@@ -107,15 +111,16 @@ func chart(t *testing.T) string {
 	return filepath.Join(harness.Root(t), "charts", "delegation-operator")
 }
 
-// render returns what the chart makes of values.
+// render returns the output of helm template.
 func render(t *testing.T, args ...string) string {
 	t.Helper()
 	return renderAs(t, release, args...)
 }
 
-// renderAs does so for a release of another name.
+// renderAs is render for a release with another name.
 func renderAs(t *testing.T, name string, args ...string) string {
 	t.Helper()
+
 	out, err := runHelm(t, append([]string{"template", name, chart(t), "--namespace", harness.OperatorNamespace}, args...)...)
 	if err != nil {
 		t.Fatalf("helm template %q: %v\n%s", args, err, out)
@@ -123,36 +128,65 @@ func renderAs(t *testing.T, name string, args ...string) string {
 	return out
 }
 
-// key identifies an object in a test's messages.
-func key(u *unstructured.Unstructured) string {
-	return u.GetKind() + " " + u.GetNamespace() + "/" + u.GetName()
-}
-
-// decode reads objects.
+// decode returns the objects in a stream of YAML documents.
 func decode(t *testing.T, text string) []*unstructured.Unstructured {
 	t.Helper()
-	decoder := utilyaml.NewYAMLOrJSONDecoder(bytes.NewReader([]byte(text)), 4096)
-	var list []*unstructured.Unstructured
+
+	decoder := utilyaml.NewYAMLOrJSONDecoder(strings.NewReader(text), 4096)
+	var objects []*unstructured.Unstructured
 	for {
-		u := &unstructured.Unstructured{}
-		err := decoder.Decode(&u.Object)
-		switch {
-		case errors.Is(err, io.EOF):
-			return list
-		case err != nil:
-			t.Fatal(err)
-		case len(u.Object) > 0:
-			list = append(list, u)
+		object := &unstructured.Unstructured{}
+		err := decoder.Decode(&object.Object)
+		if errors.Is(err, io.EOF) {
+			return objects
+		}
+		must(t, err)
+
+		if len(object.Object) > 0 {
+			objects = append(objects, object)
 		}
 	}
 }
 
-// write makes a file of a test's own.
-func write(t *testing.T, name, text string) string {
+// writeFile creates a file in a new temporary directory, and returns its path.
+func writeFile(t *testing.T, name, text string) string {
 	t.Helper()
+
 	path := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+	must(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+// readChartFile reads a file whose name is relative to the chart.
+func readChartFile(t *testing.T, name string) []byte {
+	t.Helper()
+
+	text, err := os.ReadFile(filepath.Join(chart(t), name))
+	must(t, err)
+	return text
+}
+
+func expectContains(t *testing.T, text string, wanted ...string) {
+	t.Helper()
+
+	for _, want := range wanted {
+		if !strings.Contains(text, want) {
+			t.Errorf("want %q in:\n%s", want, text)
+		}
+	}
+}
+
+func expectLacks(t *testing.T, text, unwanted string) {
+	t.Helper()
+
+	if strings.Contains(text, unwanted) {
+		t.Errorf("want no %q in:\n%s", unwanted, text)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
 		t.Fatal(err)
 	}
-	return path
 }

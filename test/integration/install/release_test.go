@@ -43,8 +43,10 @@ var releaseGo = flag.String("release", "", "the Go version of TestRelease, which
 
 // rehearsal is a release to a local registry, signed with a local key.
 type rehearsal struct {
-	t                      *testing.T
-	dir, registry, version string
+	t        *testing.T
+	dir      string
+	registry string
+	version  string
 }
 
 // TestRelease runs make release, installs the result as the release notes say, and completes a Delegation with the image.
@@ -53,6 +55,7 @@ func TestRelease(t *testing.T) {
 	if *releaseGo == "" {
 		t.Skip("run make test-release")
 	}
+
 	t.Setenv("ARCHITECTURES", cmp.Or(os.Getenv("ARCHITECTURES"), runtime.GOARCH))
 	t.Setenv("ROOT", harness.Root(t))
 	r := &rehearsal{t: t, dir: t.TempDir(), registry: startRegistry(t)}
@@ -65,21 +68,25 @@ func TestRelease(t *testing.T) {
 	for architecture := range strings.FieldsSeq(os.Getenv("ARCHITECTURES")) {
 		r.checkImage(architecture)
 	}
+
 	r.createKrewIndex()
-	p := start(t)
-	s, agent := p.Space(t), harness.StartAgent(t)
-	t.Setenv("KUBECONFIG", p.kubeconfig)
+	cluster := startControlPlane(t)
+	s := cluster.Space(t)
+	agent := harness.StartAgent(t)
+	t.Setenv("KUBECONFIG", cluster.kubeconfig)
 
 	began := time.Now()
 	r.run(readCommands(t, "dist/notes.md", "Install")[0])
-	r.startPod(s, p.kubeconfig)
+	r.startPod(s, cluster.kubeconfig)
 	s.Create(s.RemoteAgent(agent.URL).Build(), s.Reconciliation("first").MessageID("m-1").Build())
 	s.AwaitPhase("first", v1alpha1.PhaseCompleted)
+
 	elapsed := time.Since(began).Round(time.Second)
 	t.Logf("from helm install to a completed Delegation: %s", elapsed)
 	if elapsed >= 2*time.Minute {
-		t.Error("the installation took 2 minutes or more")
+		t.Errorf("the installation took %s; want less than 2 minutes", elapsed)
 	}
+
 	agent.Require("m-1", 1, 1)
 	r.expect(`PATH=$KREW_ROOT/bin:$PATH kubectl delegation --version`, "v"+r.version)
 	r.expect(`go version "$KREW_ROOT/bin/kubectl-delegation" | cut -d ' ' -f 2`, *releaseGo)
@@ -100,8 +107,10 @@ func (r *rehearsal) expect(script, want string) {
 
 // startRegistry serves an OCI registry and the files of dist/release over HTTPS, and returns the address.
 func startRegistry(t *testing.T) string {
+	t.Helper()
+
 	backend := &url.URL{Scheme: "http", Host: harness.FreeAddress(t)}
-	harness.StartProcess(t, "docker-registry", "serve", write(t, "registry.yaml", fmt.Sprintf(`version: 0.1
+	harness.StartProcess(t, "docker-registry", "serve", writeFile(t, "registry.yaml", fmt.Sprintf(`version: 0.1
 log: {level: error, accesslog: {disabled: true}}
 storage: {filesystem: {rootdirectory: %q}}
 http: {addr: %q, relativeurls: true}`, t.TempDir(), backend.Host)))
@@ -112,18 +121,21 @@ http: {addr: %q, relativeurls: true}`, t.TempDir(), backend.Host)))
 		}
 		return response.Body.Close() == nil, ""
 	})
+
 	mux := http.NewServeMux()
 	mux.Handle("/v2/", httputil.NewSingleHostReverseProxy(backend))
 	mux.Handle("/", http.FileServer(http.Dir(filepath.Join(harness.Root(t), "dist", "release"))))
 	server := httptest.NewTLSServer(mux)
 	t.Cleanup(server.Close)
-	t.Setenv("SSL_CERT_FILE", write(t, "ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))))
+
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	t.Setenv("SSL_CERT_FILE", writeFile(t, "ca.pem", string(certificate)))
 	return server.Listener.Addr().String()
 }
 
 // publish pulls no base image. The builder image is empty, and mounts this machine's shell, caches and releaseGo.
 func (r *rehearsal) publish() {
-	r.t.Setenv("CONTAINERS_STORAGE_CONF", write(r.t, "storage.conf",
+	r.t.Setenv("CONTAINERS_STORAGE_CONF", writeFile(r.t, "storage.conf",
 		fmt.Sprintf("[storage]\ndriver = 'vfs'\ngraphroot = %q\nrunroot = %q\n", r.t.TempDir(), r.t.TempDir())))
 	r.run(`
 		goroot=$(GOTOOLCHAIN=` + *releaseGo + ` go env GOROOT) modules=$(go env GOMODCACHE)
@@ -148,14 +160,22 @@ func (r *rehearsal) publish() {
 func (r *rehearsal) checkFiles() {
 	r.run(`SIGNER=(--key cosign.pub --insecure-ignore-tlog) IMAGE=$REGISTRY/delegation-operator/manager:$VERSION
 		` + readCommands(r.t, "SECURITY.md", "Verify a release")[1])
+
 	r.expect(`yq -oy .properties.spec.properties.messageId.type delegation_v1alpha1.json`, "string")
 	r.expect(`yq 'select(.kind == "Deployment").spec.template.spec.containers[0].image' install.yaml`,
 		publicRegistry+"/delegation-operator/manager:"+r.version)
 }
 
 func (r *rehearsal) checkImage(architecture string) {
-	t := r.t
 	container := r.run("buildah from --pull-always --arch " + architecture + " $REGISTRY/delegation-operator/manager:$VERSION")
+
+	r.checkImageConfig(container)
+	r.checkPrograms(container, architecture)
+	r.run("grep -q pkg:golang/stdlib manager_linux_" + architecture + ".spdx.json")
+}
+
+func (r *rehearsal) checkImageConfig(container string) {
+	t := r.t
 	var image struct {
 		OCIv1 struct {
 			Config struct {
@@ -165,34 +185,42 @@ func (r *rehearsal) checkImage(architecture string) {
 			}
 		}
 	}
-	if err := json.Unmarshal([]byte(r.run("buildah inspect "+container)), &image); err != nil {
-		t.Fatal(err)
+	must(t, json.Unmarshal([]byte(r.run("buildah inspect "+container)), &image))
+	config := image.OCIv1.Config
+
+	if config.User != imageUser {
+		t.Errorf("the image has the user %q; want %q", config.User, imageUser)
+	}
+	if !slices.Equal(config.Entrypoint, []string{"/manager"}) {
+		t.Errorf("the image has the entrypoint %q; want /manager", config.Entrypoint)
 	}
 
-	config := image.OCIv1.Config
-	if config.User != imageUser || !slices.Equal(config.Entrypoint, []string{"/manager"}) {
-		t.Errorf("the image runs %q as user %q", config.Entrypoint, config.User)
+	wantLabels := map[string]string{
+		"source":   repository,
+		"licenses": "Apache-2.0",
+		"version":  "v" + r.version,
+		"revision": r.run(`git -C "$ROOT" rev-parse HEAD`),
 	}
-	for label, want := range map[string]string{
-		"source": repository, "licenses": "Apache-2.0", "version": "v" + r.version, "revision": r.run(`git -C "$ROOT" rev-parse HEAD`),
-	} {
+	for label, want := range wantLabels {
 		if got := config.Labels["org.opencontainers.image."+label]; got != want {
 			t.Errorf("the image has the label %s=%q; want %q", label, got, want)
 		}
 	}
+}
 
+func (r *rehearsal) checkPrograms(container, architecture string) {
 	root := r.run("buildah mount " + container)
+
 	for _, program := range []string{"/manager", "/kubectl-delegation", "/notifier", "/dedup-proxy", "/finance-agent"} {
 		info, err := buildinfo.ReadFile(root + program)
 		if err != nil || !slices.Contains(info.Settings, debug.BuildSetting{Key: "GOARCH", Value: architecture}) {
-			t.Errorf("%s isn't built for %s: %v\n%v", program, architecture, err, info)
+			r.t.Errorf("%s isn't built for %s: %v\n%v", program, architecture, err, info)
 		}
+
 		if architecture == runtime.GOARCH {
 			r.expect("chroot --userspec "+imageUser+" "+root+" "+program+" --version", "v"+r.version)
 		}
 	}
-
-	r.run("grep -q pkg:golang/stdlib manager_linux_" + architecture + ".spdx.json")
 }
 
 // createKrewIndex gives krew an index with the release's manifest.
@@ -210,17 +238,13 @@ func (r *rehearsal) createKrewIndex() {
 func (r *rehearsal) startPod(s *harness.Space, kubeconfig string) {
 	t := r.t
 	d := &appsv1.Deployment{}
-	if err := s.Client.Get(t.Context(), client.ObjectKey{Namespace: harness.OperatorNamespace, Name: deployment}, d); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Client.Get(t.Context(), client.ObjectKey{Namespace: harness.OperatorNamespace, Name: deployment}, d))
+
 	cluster, err := clientcmd.BuildConfigFromFlags("", kubeconfig)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	server, err := url.Parse(cluster.Host)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+
 	container := d.Spec.Template.Spec.Containers[0]
 	root := r.run(`buildah mount "$(buildah from --pull-always ` + container.Image + `)"`)
 	runShell(t, root, `
@@ -231,6 +255,7 @@ func (r *rehearsal) startPod(s *harness.Space, kubeconfig string) {
 		printf %s "$CA" >ca.crt
 		kubectl create token -n "$NAMESPACE" "$ACCOUNT" >token`,
 		"NAMESPACE="+d.Namespace, "ACCOUNT="+d.Spec.Template.Spec.ServiceAccountName, "CA="+string(cluster.CAData))
+
 	harness.StartProcess(t, "env", slices.Concat(
 		[]string{"-u", "KUBECONFIG", "KUBERNETES_SERVICE_HOST=" + server.Hostname(), "KUBERNETES_SERVICE_PORT=" + server.Port()},
 		[]string{"chroot", "--userspec", imageUser, root}, container.Command, container.Args,

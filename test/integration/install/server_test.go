@@ -5,6 +5,7 @@ package install
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,28 +15,71 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// A server that knows every field takes what the chart makes, whatever the values.
-func TestAServerTakesIt(t *testing.T) {
+func TestManifestsPassStrictServerValidation(t *testing.T) {
 	t.Parallel()
-	s := start(t).Space(t)
+	s := startControlPlane(t).Space(t)
 	s.Kubectl("create", "namespace", harness.OperatorNamespace)
 	s.Kubectl("create", "namespace", "books")
-	for _, c := range []struct {
-		name, release string
-		args          []string
+
+	tests := map[string]struct {
+		release string
+		args    []string
 	}{
-		{"no values", release, nil},
-		{"two replicas", release, []string{"-f", filepath.Join(chart(t), "values-ha.yaml")}},
-		{"production", release, []string{"-f", filepath.Join(chart(t), "values-production.yaml")}},
-		{"all values", release, []string{"-f", "testdata/values-all.yaml"}},
-		{"all values for a namespace", release, []string{"-f", "testdata/values-all.yaml", "--set=namespaces={books}"}},
-		{"another name", "finance", nil},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			text := withoutPrometheusKinds(renderAs(t, c.release, c.args...))
-			s.In(t).Kubectl("apply", "--server-side", "--dry-run=server", "--validate=strict", "-f", write(t, "manifests.yaml", text))
+		"no values":                  {release: release},
+		"two replicas":               {release: release, args: []string{"-f", filepath.Join(chart(t), "values-ha.yaml")}},
+		"production":                 {release: release, args: []string{"-f", filepath.Join(chart(t), "values-production.yaml")}},
+		"all values":                 {release: release, args: []string{"-f", "testdata/values-all.yaml"}},
+		"all values for a namespace": {release: release, args: []string{"-f", "testdata/values-all.yaml", "--set=namespaces={books}"}},
+		"another name":               {release: "finance"},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			manifests := writeFile(t, "manifests.yaml", withoutPrometheusKinds(renderAs(t, tc.release, tc.args...)))
+
+			s.In(t).Kubectl("apply", "--server-side", "--dry-run=server", "--validate=strict", "-f", manifests)
 		})
 	}
+}
+
+func TestServiceMonitorScrapesTheMetricsServiceWithAToken(t *testing.T) {
+	objects := decode(t, render(t, "--set=metrics.enabled=true,serviceMonitor.enabled=true"))
+	monitor := findObject(t, objects, "ServiceMonitor", "delegation-operator-metrics")
+	service := findObject(t, objects, "Service", "delegation-operator-metrics")
+
+	selector, _, _ := unstructured.NestedStringMap(monitor.Object, "spec", "selector", "matchLabels")
+	for name, value := range selector {
+		if service.GetLabels()[name] != value {
+			t.Errorf("the Service has the labels %v; the ServiceMonitor wants %v", service.GetLabels(), selector)
+		}
+	}
+
+	endpoints, _, _ := unstructured.NestedSlice(monitor.Object, "spec", "endpoints")
+	want := []any{map[string]any{
+		"port":            "metrics",
+		"path":            "/metrics",
+		"scheme":          "https",
+		"honorLabels":     true,
+		"bearerTokenFile": "/var/run/secrets/kubernetes.io/serviceaccount/token",
+		"tlsConfig":       map[string]any{"insecureSkipVerify": true},
+	}}
+	if diff := cmp.Diff(want, endpoints); diff != "" {
+		t.Errorf("endpoints (-want, +got):\n%s", diff)
+	}
+
+	ports, _, _ := unstructured.NestedSlice(service.Object, "spec", "ports")
+	if len(ports) != 1 || ports[0].(map[string]any)["name"] != "metrics" {
+		t.Errorf("the Service has the ports %v, want one that is named metrics", ports)
+	}
+}
+
+func findObject(t *testing.T, objects []*unstructured.Unstructured, kind, name string) *unstructured.Unstructured {
+	t.Helper()
+
+	i := slices.IndexFunc(objects, func(u *unstructured.Unstructured) bool { return u.GetKind() == kind && u.GetName() == name })
+	if i < 0 {
+		t.Fatalf("the manifests lack the %s %s", kind, name)
+	}
+	return objects[i]
 }
 
 // withoutPrometheusKinds leaves out the kinds that the server does not know.
@@ -47,34 +91,4 @@ func withoutPrometheusKinds(text string) string {
 		}
 	}
 	return strings.Join(kept, "\n---\n")
-}
-
-// The ServiceMonitor finds the Service of the metrics, and Prometheus shows who it is.
-func TestTheServiceMonitor(t *testing.T) {
-	objects := map[string]*unstructured.Unstructured{}
-	for _, u := range decode(t, render(t, "--set=metrics.enabled=true,serviceMonitor.enabled=true")) {
-		objects[u.GetKind()+" "+u.GetName()] = u
-	}
-	monitor, service := objects["ServiceMonitor delegation-operator-metrics"], objects["Service delegation-operator-metrics"]
-	if monitor == nil || service == nil {
-		t.Fatal("not made")
-	}
-	wanted, _, _ := unstructured.NestedStringMap(monitor.Object, "spec", "selector", "matchLabels")
-	for name, value := range wanted {
-		if service.GetLabels()[name] != value {
-			t.Errorf("the Service has the labels %v; the ServiceMonitor wants %v", service.GetLabels(), wanted)
-		}
-	}
-	endpoints, _, _ := unstructured.NestedSlice(monitor.Object, "spec", "endpoints")
-	want := []any{map[string]any{
-		"port": "metrics", "path": "/metrics", "scheme": "https", "honorLabels": true,
-		"bearerTokenFile": "/var/run/secrets/kubernetes.io/serviceaccount/token", "tlsConfig": map[string]any{"insecureSkipVerify": true},
-	}}
-	if diff := cmp.Diff(want, endpoints); diff != "" {
-		t.Errorf("endpoints (-want, +got):\n%s", diff)
-	}
-	ports, _, _ := unstructured.NestedSlice(service.Object, "spec", "ports")
-	if len(ports) != 1 || ports[0].(map[string]any)["name"] != "metrics" {
-		t.Errorf("the Service has the ports %v", ports)
-	}
 }
