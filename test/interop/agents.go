@@ -39,13 +39,22 @@ type Agent struct {
 // Start runs an agent until the test ends, and waits until it listens.
 func Start(t testing.TB, kind Kind) *Agent {
 	t.Helper()
+
 	program := filepath.Join(harness.Root(t), string(kind))
-	if kind == Go {
-		if _, err := os.Stat(program); err != nil {
-			t.Fatalf("%v: run `make interop-deps`", err)
-		}
-		return &Agent{harness.StartAgentProgram(t, program), t}
+	if kind != Go {
+		return &Agent{Agent: harness.StartAgentProgram(t, findNode(t, program), program), t: t}
 	}
+
+	if _, err := os.Stat(program); err != nil {
+		t.Fatalf("%v: run `make interop-deps`", err)
+	}
+	return &Agent{Agent: harness.StartAgentProgram(t, program), t: t}
+}
+
+// findNode returns the path of Node.js, and requires that the program's packages are installed.
+func findNode(t testing.TB, program string) string {
+	t.Helper()
+
 	node, err := exec.LookPath("node")
 	if err == nil {
 		_, err = os.Stat(filepath.Join(filepath.Dir(program), "node_modules", ".package-lock.json"))
@@ -53,7 +62,7 @@ func Start(t testing.TB, kind Kind) *Agent {
 	if err != nil {
 		need.Installed(t, fmt.Errorf("install Node.js 20 or newer with npm, and run `make interop-deps` (%w)", err))
 	}
-	return &Agent{harness.StartAgentProgram(t, node, program), t}
+	return node
 }
 
 // StartProxy runs a deduplicating proxy with a SQLite table in front of an agent, and returns the proxy's base URL.
@@ -66,17 +75,20 @@ func StartProxy(t testing.TB, agentURL string) string {
 // Interface returns the interface with a protocol binding from the agent's card.
 func (a *Agent) Interface(binding string) v1alpha1.AgentInterface {
 	a.t.Helper()
+
 	ra := &v1alpha1.RemoteAgent{Spec: v1alpha1.RemoteAgentSpec{CardURL: a.URL}}
 	var options agentclient.CardOptions
 	card, err := agentclient.FetchCard(a.t.Context(), agentclient.Network{}, ra, auth.Credentials{}, options)
 	if err != nil {
 		a.t.Fatal(err)
 	}
+
 	for _, i := range card.Interfaces {
 		if i.ProtocolBinding == binding {
 			return i
 		}
 	}
+
 	a.t.Fatalf("the card of the agent %s has no interface %s: %+v", a.URL, binding, card.Interfaces)
 	return v1alpha1.AgentInterface{}
 }

@@ -4,6 +4,7 @@
 package interop
 
 import (
+	"fmt"
 	"net/url"
 	"strings"
 	"testing"
@@ -42,23 +43,24 @@ func (c *column) id() string {
 	return strings.NewReplacer(" ", "-", "+", "-", ".", "-").Replace(strings.ToLower(c.name))
 }
 
-// Suffixes of each column's RemoteAgents: plain; behind a relay that loses responses; with short timeouts; and three
-// that rarely poll, with streams, with pushes, and with neither.
+// The suffixes of each column's RemoteAgents.
 const (
-	direct   = ""
-	lossy    = "-lossy"
-	hasty    = "-hasty"
-	streamed = "-streamed"
-	pushed   = "-pushed"
-	silent   = "-silent"
+	direct    = ""
+	lossy     = "-lossy"     // behind a relay that loses responses
+	impatient = "-impatient" // with short timeouts
+	streamed  = "-streamed"  // polls rarely, and subscribes to tasks
+	pushed    = "-pushed"    // polls rarely, and receives push notifications
+	silent    = "-silent"    // polls rarely, and gets no hints
 )
 
-// seldom is a poll interval that is longer than any test waits.
-const seldom = 10 * time.Minute
+// rarePoll is a poll interval that is longer than any test waits.
+const rarePoll = 10 * time.Minute
 
 // modes are the update modes of the RemoteAgents that rarely poll.
 var modes = map[string]v1alpha1.UpdateMode{
-	streamed: v1alpha1.UpdatesSubscribe, pushed: v1alpha1.UpdatesPush, silent: v1alpha1.UpdatesPoll,
+	streamed: v1alpha1.UpdatesSubscribe,
+	pushed:   v1alpha1.UpdatesPush,
+	silent:   v1alpha1.UpdatesPoll,
 }
 
 // bench is one column with its agent and its RemoteAgents.
@@ -68,72 +70,69 @@ type bench struct {
 	agent *Agent
 }
 
-// newBench starts the column's agent and describes it to the operator.
+// newBench starts the column's agent and creates its RemoteAgents.
 func newBench(t *testing.T, s *harness.Space, c *column) *bench {
 	t.Helper()
+
 	b := &bench{column: c, space: s.In(t), agent: Start(t, c.kind)}
 	base := b.agent.URL
 	if c.proxied {
 		base = StartProxy(t, base)
 	}
-	b.create(b.described(direct, base))
-	soon := b.described(hasty, base)
-	soon.AttemptTimeout(6*time.Second).Lookup(v1alpha1.LookupBestEffort, time.Second)
-	b.create(soon)
+
+	b.createAgent(direct, b.agentAt(base))
+	b.createAgent(impatient, b.agentAt(base).AttemptTimeout(6*time.Second).Lookup(v1alpha1.LookupBestEffort, time.Second))
 	for suffix, mode := range modes {
-		n := b.described(suffix, base)
-		n.Mode(mode).Poll(seldom, seldom)
-		b.create(n)
+		b.createAgent(suffix, b.agentAt(base).Mode(mode).Poll(rarePoll, rarePoll))
 	}
+
 	if c.binding == "GRPC" {
-		b.create(b.given(lossy, startGRPCRelay(t, b.agent.Interface(c.binding).URL, loseFirst())))
+		b.createAgent(lossy, b.agentWithInterface(startGRPCRelay(t, b.agent.Interface(c.binding).URL, loseFirst())))
 	} else {
-		b.create(b.described(lossy, harness.StartRelay(t, base, nil, loseFirst()).URL))
+		b.createAgent(lossy, b.agentAt(loseResponses(t, base)))
 	}
 	return b
 }
 
-// described returns a RemoteAgent that reads the card at base. If the card would select another binding or bypass a
+// agentAt returns a RemoteAgent that reads the card at base. If the card would select another binding or bypass a
 // relay, it gets an explicit interface instead.
-func (b *bench) described(suffix, base string) *namedAgent {
-	if b.binding == "JSONRPC" && (b.proxied || base == b.agent.URL) {
-		return &namedAgent{b.space.RemoteAgent(base), b.id() + suffix}
+func (b *bench) agentAt(base string) *harness.RemoteAgentBuilder {
+	cardLeadsToBase := b.proxied || base == b.agent.URL
+	if b.binding == "JSONRPC" && cardLeadsToBase {
+		return b.space.RemoteAgent(base)
 	}
-	return b.given(suffix, base)
+	return b.agentWithInterface(base)
 }
 
-// given returns a RemoteAgent with the column's interface at base. Direct gRPC keeps the port from the card.
-func (b *bench) given(suffix, base string) *namedAgent {
-	i := b.agent.Interface(b.binding)
-	if b.binding != "GRPC" || base != b.agent.URL {
-		u, err := url.Parse(i.URL)
-		if err != nil {
-			b.agent.t.Fatal(err)
-		}
-		i.URL = base + u.Path
+// agentWithInterface returns a RemoteAgent with the column's interface at base. Direct gRPC keeps the port from the card.
+func (b *bench) agentWithInterface(base string) *harness.RemoteAgentBuilder {
+	endpoint := b.agent.Interface(b.binding)
+	isDirectGRPC := b.binding == "GRPC" && base == b.agent.URL
+	if !isDirectGRPC {
+		cardURL, err := url.Parse(endpoint.URL)
+		must(b.agent.t, err)
+		endpoint.URL = base + cardURL.Path
 	}
-	return &namedAgent{b.space.RemoteAgent("").With(func(spec *v1alpha1.RemoteAgentSpec) {
-		spec.CardURL, spec.Interfaces = "", []v1alpha1.AgentInterface{i}
-	}), b.id() + suffix}
+
+	return b.space.RemoteAgent("").With(func(spec *v1alpha1.RemoteAgentSpec) {
+		spec.CardURL = ""
+		spec.Interfaces = []v1alpha1.AgentInterface{endpoint}
+	})
 }
 
-// namedAgent is a RemoteAgent with a name of its own.
-type namedAgent struct {
-	*harness.RemoteAgentBuilder
-	name string
-}
+// createAgent creates one of the column's RemoteAgents. Only a proxied one deduplicates.
+func (b *bench) createAgent(suffix string, builder *harness.RemoteAgentBuilder) {
+	agent := builder.Build()
+	agent.Name = b.id() + suffix
 
-func (b *bench) create(n *namedAgent) {
-	ra := n.Build()
-	ra.Name = n.name
 	switch {
 	case !b.proxied:
-		ra.Spec.Contract.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationNone}
-	case ra.Spec.CardURL == "": // the operator doesn't read the proxy's card
-		n.Deduplicates()
-		ra.Spec.Contract = n.Build().Spec.Contract
+		agent.Spec.Contract.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationNone}
+	case agent.Spec.CardURL == "": // the operator doesn't read the proxy's card
+		agent.Spec.Contract = builder.Deduplicates().Build().Spec.Contract
 	}
-	b.space.Create(ra)
+
+	b.space.Create(agent)
 }
 
 // in returns the bench as a subtest uses it.
@@ -141,5 +140,35 @@ func (b *bench) in(t *testing.T) *bench {
 	return &bench{column: b.column, space: b.space.In(t), agent: b.agent}
 }
 
-// name makes the name of a flow's object, which is its messageId too.
+// name returns the name of a flow's Delegation, which is also its messageId.
 func (b *bench) name(what string) string { return b.id() + "-" + what }
+
+// message returns a Delegation to one of the column's RemoteAgents.
+func (b *bench) message(what, suffix, text string) *harness.DelegationBuilder {
+	return b.address(b.space.Message(b.name(what), text), what, suffix)
+}
+
+// address sets a Delegation's RemoteAgent and messageId.
+func (b *bench) address(d *harness.DelegationBuilder, what, suffix string) *harness.DelegationBuilder {
+	return d.Agent(b.id() + suffix).MessageID(b.name(what))
+}
+
+// awaitEnd waits until a Delegation is finished or Unknown.
+func (b *bench) awaitEnd(what string) *v1alpha1.Delegation {
+	return b.space.Await(b.name(what), "to end", hasEnded)
+}
+
+// outcome describes how a message ended, and notes if the agent didn't receive and execute it exactly once.
+func (b *bench) outcome(d *v1alpha1.Delegation) string {
+	text := string(d.Status.Phase)
+	if d.Status.RecoveredBy != "" {
+		text += " by " + string(d.Status.RecoveredBy)
+	}
+
+	record := b.agent.Record(d.Spec.MessageID)
+	exactlyOnce := record.Received == 1 && record.Executed == 1 && record.Bodies == 1
+	if !exactlyOnce {
+		text += fmt.Sprintf(", received %d times, executed %d times, %d bodies", record.Received, record.Executed, record.Bodies)
+	}
+	return text
+}

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -38,26 +39,34 @@ type example struct {
 	deployment
 	modelURL string
 	// url is the address at which the operator reaches the agent.
-	url   string
-	agent *harness.Process
-	// startAgent runs the agent until the test ends, always at the same address.
-	startAgent func(*testing.T)
+	url          string
+	agentAddress string
+	agent        *harness.Process
 }
 
 func startExample(t *testing.T, s *harness.Space, d deployment) *example {
 	t.Helper()
-	modelAddress, agentAddress := harness.FreeAddress(t), harness.FreeAddress(t)
-	e := &example{deployment: d, modelURL: "http://" + modelAddress}
+
+	modelAddress := harness.FreeAddress(t)
+	e := &example{deployment: d, modelURL: "http://" + modelAddress, agentAddress: harness.FreeAddress(t)}
 	startNode(t, "scripted-model.mjs", modelAddress).AwaitOutput("OPENAI_BASE_URL")
 
-	agentURL := "http://" + agentAddress
-	upstream := agentURL
+	upstream := "http://" + e.agentAddress
 	if d.proxied {
-		upstream = harness.StartDedupProxy(t, agentURL, "--store=memory").URL
+		upstream = harness.StartDedupProxy(t, upstream, "--store=memory").URL
 	}
 	relay := harness.StartRelay(t, upstream, nil, loseFirst())
 	relay.ForwardDisconnects() // after a late 502, the operator would wait for all of attemptTimeout
-	front := relay.URL
+	e.url = relay.URL
+
+	e.startAgent(t)
+	applyRemoteAgent(t, s, d, e.url)
+	return e
+}
+
+// startAgent runs the agent until the test ends, always at the same address.
+func (e *example) startAgent(t *testing.T) {
+	t.Helper()
 
 	env := []string{
 		"OPENAI_BASE_URL=" + e.modelURL + "/v1",
@@ -66,32 +75,27 @@ func startExample(t *testing.T, s *harness.Space, d deployment) *example {
 		"MASTRA_TELEMETRY_DISABLED=1",
 		"NODE_ENV=production", // otherwise @voltagent/core 2.10.0 downloads a model list
 	}
-	if !d.proxied { // a proxied agent names itself in its card, so the proxy has to rewrite the card
-		env = append(env, "PUBLIC_URL="+front)
+	if !e.proxied { // a proxied agent names itself in its card, so the proxy has to rewrite the card
+		env = append(env, "PUBLIC_URL="+e.url)
 	}
-	e.startAgent = func(t *testing.T) {
-		e.agent = startNode(t, filepath.Join(d.framework.directory, "agent.mjs"), agentAddress, env...)
-		// Eight frameworks load their modules concurrently, which can take longer than Patience on a busy machine.
-		harness.Eventually(t, 4*harness.Patience, d.name()+" to listen", func(context.Context) (bool, string) {
-			if !e.agent.Running() {
-				t.Fatalf("%s ended before it listened", d.name())
-			}
-			return strings.Contains(e.agent.Output(), "cardURL: "), "other lines"
-		})
-	}
-	e.startAgent(t)
-	e.url = front
-	applyRemoteAgent(t, s, d, front)
-	return e
+	e.agent = startNode(t, filepath.Join(e.framework.directory, "agent.mjs"), e.agentAddress, env...)
+
+	// Eight frameworks load their modules concurrently, which can take longer than Patience on a busy machine.
+	harness.Eventually(t, 4*harness.Patience, e.name()+" to listen", func(context.Context) (bool, string) {
+		if !e.agent.Running() {
+			t.Fatalf("%s ended before it listened", e.name())
+		}
+		return strings.Contains(e.agent.Output(), "cardURL: "), "other lines"
+	})
 }
 
 // startNode runs a program of examples/ that listens on address.
 func startNode(t *testing.T, program, address string, env ...string) *harness.Process {
 	t.Helper()
+
 	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+
 	path := filepath.Join(harness.Root(t), "examples", program)
 	return harness.StartProcess(t, "env", append(env, "HOST="+host, "PORT="+port, "node", path)...)
 }
@@ -99,39 +103,40 @@ func startNode(t *testing.T, program, address string, env ...string) *harness.Pr
 // applyRemoteAgent applies the example's manifest, which sets only cardURL, with another name and address.
 func applyRemoteAgent(t *testing.T, s *harness.Space, d deployment, url string) {
 	t.Helper()
+
 	manifest, err := os.ReadFile(filepath.Join(harness.Root(t), "examples", d.framework.directory, "remoteagent.yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+
 	replacer := strings.NewReplacer("name: "+d.framework.directory, "name: "+d.name(), "http://127.0.0.1:8000", url)
 	path := filepath.Join(t.TempDir(), "remoteagent.yaml")
-	if err := os.WriteFile(path, []byte(replacer.Replace(string(manifest))), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(path, []byte(replacer.Replace(string(manifest))), 0o600))
+
 	s.Kubectl("apply", "-f", path)
 	s.AwaitAgentReady(d.name())
 }
 
 // orderEvents is the scripted model's ledger for one order.
-type orderEvents struct{ Asked, Responded, Throttled, Shipped, Refunded int }
+type orderEvents struct {
+	Asked     int
+	Responded int
+	Throttled int
+	Shipped   int
+	Refunded  int
+}
 
 func (o orderEvents) toolRuns() int { return o.Shipped + o.Refunded }
 
 // callShop calls /orders/PATH at the scripted model.
 func (e *example) callShop(t *testing.T, method, path string) (events orderEvents) {
 	t.Helper()
+
 	request, err := http.NewRequestWithContext(t.Context(), method, e.modelURL+"/orders/"+path, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer func() { _ = response.Body.Close() }()
-	if err := json.NewDecoder(response.Body).Decode(&events); err != nil {
-		t.Fatal(err)
-	}
+
+	must(t, json.NewDecoder(response.Body).Decode(&events))
 	return events
 }
 
@@ -140,7 +145,8 @@ type trial struct {
 	*example
 	t           *testing.T
 	space       *harness.Space
-	job, order  string
+	job         string
+	order       string
 	wantOutcome string
 }
 
@@ -150,8 +156,10 @@ const quietPeriod = 20 * time.Second
 // plugin runs a command of the plugin and requires success.
 func (r *trial) plugin(args ...string) {
 	r.t.Helper()
-	if ran := r.space.Plugin("", args...); ran.Code != 0 {
-		r.t.Fatalf("kubectl delegation %q: exit code %d: %s", args, ran.Code, ran.Output)
+
+	result := r.space.Plugin("", args...)
+	if result.Code != 0 {
+		r.t.Fatalf("kubectl delegation %q: exit code %d: %s", args, result.Code, result.Output)
 	}
 }
 
@@ -167,6 +175,7 @@ func (r *trial) events() orderEvents { return r.callShop(r.t, http.MethodGet, r.
 // createHeld creates a job whose model waits for release before it calls the tool, and waits until the model has it.
 func (r *trial) createHeld() {
 	r.t.Helper()
+
 	r.create("Ship order ID when released")
 	harness.Eventually(r.t, harness.Patience, "the model to be asked", func(context.Context) (bool, string) {
 		return r.events().Asked > 0, harness.Describe(r.space.Get(r.job))
@@ -193,38 +202,47 @@ func (r *trial) awaitEnd() *v1alpha1.Delegation {
 	if hasEnded(d) {
 		return d
 	}
+
 	return r.observe(quietPeriod, hasEnded)
 }
 
 // phaseAndReason returns a job's phase, and its reason if that adds anything.
 func phaseAndReason(d *v1alpha1.Delegation) string {
-	phase, reason := string(d.Status.Phase), harness.Ready(d).Reason
-	if reason == phase || reason == "Working" || reason == "InputRequired" || d.Status.Phase == v1alpha1.PhaseUnknown {
+	phase := string(d.Status.Phase)
+	reason := harness.Ready(d).Reason
+
+	isObvious := slices.Contains([]string{phase, "Working", "InputRequired"}, reason)
+	if isObvious || d.Status.Phase == v1alpha1.PhaseUnknown {
 		return phase
 	}
 	return phase + " (" + reason + ")"
 }
 
 // describe returns a job's phase, and how its main result and the number of tool runs differ from what is right.
-func (r *trial) describe(d *v1alpha1.Delegation, result string, toolRuns int) string {
+func (r *trial) describe(d *v1alpha1.Delegation, wantResult string, wantToolRuns int) string {
 	r.t.Logf("%s; result %q; message %q", harness.Describe(d), d.Status.Result.Preview, d.Status.StateMessage)
+
 	outcome := phaseAndReason(d)
 	if d.Status.RecoveredBy != "" {
 		outcome += " by " + string(d.Status.RecoveredBy)
 	}
-	if d.Status.Phase == v1alpha1.PhaseCompleted && result != "" {
-		outcome += compareResult(d.Status.Result.Preview, strings.ReplaceAll(result, "ID", r.order))
+	if d.Status.Phase == v1alpha1.PhaseCompleted && wantResult != "" {
+		outcome += compareResult(d.Status.Result.Preview, strings.ReplaceAll(wantResult, "ID", r.order))
 	}
-	switch runs := r.events().toolRuns(); runs {
-	case toolRuns:
+	return outcome + compareToolRuns(r.events().toolRuns(), wantToolRuns)
+}
+
+func compareToolRuns(got, want int) string {
+	switch got {
+	case want:
+		return ""
 	case 0:
-		outcome += ", tool didn't run"
+		return ", tool didn't run"
 	case 1:
-		outcome += ", tool ran"
+		return ", tool ran"
 	default:
-		outcome += fmt.Sprintf(", tool ran %d times", runs)
+		return fmt.Sprintf(", tool ran %d times", got)
 	}
-	return outcome
 }
 
 func compareResult(got, want string) string {

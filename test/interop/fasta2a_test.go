@@ -18,38 +18,55 @@ func TestFastA2A(t *testing.T) {
 	if !*withFrameworks {
 		t.Skip("fasta2a comes from conda-forge: use make interop")
 	}
-	for name, c := range map[string]struct {
+
+	tests := map[string]struct {
 		// inFront returns the URL that leads to the agent.
 		inFront func(t *testing.T, agentURL string) string
-		lost    v1alpha1.Phase
+		// wantLost is the phase of the Delegation whose response is lost.
+		wantLost v1alpha1.Phase
 	}{
-		"without the proxy": {loseResponses, v1alpha1.PhaseUnknown},
-		"lost before the proxy": {func(t *testing.T, url string) string {
-			return loseResponses(t, harness.StartDedupProxy(t, url, "--store=memory").URL)
-		}, v1alpha1.PhaseCompleted},
-		"lost behind the proxy": {func(t *testing.T, url string) string {
-			return harness.StartDedupProxy(t, loseResponses(t, url), "--store=memory").URL
-		}, v1alpha1.PhaseUnknown},
-	} {
+		"without the proxy": {
+			inFront:  loseResponses,
+			wantLost: v1alpha1.PhaseUnknown,
+		},
+		"lost before the proxy": {
+			inFront: func(t *testing.T, url string) string {
+				return loseResponses(t, harness.StartDedupProxy(t, url, "--store=memory").URL)
+			},
+			wantLost: v1alpha1.PhaseCompleted,
+		},
+		"lost behind the proxy": {
+			inFront: func(t *testing.T, url string) string {
+				return harness.StartDedupProxy(t, loseResponses(t, url), "--store=memory").URL
+			},
+			wantLost: v1alpha1.PhaseUnknown,
+		},
+	}
+	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s, address := cluster.Space(t), harness.FreeAddress(t)
-			url := c.inFront(t, "http://"+address)
-			agent := harness.StartProcess(t, filepath.Join(harness.Root(t), "bin/conda-forge-python/bin/python3"),
-				"testdata/fasta2a_agent.py", address, url)
+			s := cluster.Space(t)
+			address := harness.FreeAddress(t)
+			url := tc.inFront(t, "http://"+address)
+			python := filepath.Join(harness.Root(t), "bin/conda-forge-python/bin/python3")
+			agent := harness.StartProcess(t, python, "testdata/fasta2a_agent.py", address, url)
 			agent.AwaitOutput("Uvicorn running")
 			s.StartManager()
-			s.Create(s.RemoteAgent(url).AttemptTimeout(5*time.Second).Lookup(v1alpha1.LookupBestEffort, time.Second).Build(),
+
+			s.Create(
+				s.RemoteAgent(url).AttemptTimeout(5*time.Second).Lookup(v1alpha1.LookupBestEffort, time.Second).Build(),
 				s.Message("file", "Count").File("stock.csv", "plums,7").Build(),
 				s.Message("throttled", "Ship, then throttle").Build(),
-				s.Message("lost", "Pay").MessageID("m-lost-response").Build())
+				s.Message("lost", "Pay").MessageID("m-lost-response").Build(),
+			)
 
-			if got := s.AwaitPhase("file", v1alpha1.PhaseCompleted).Status.Result.Preview; got != "COUNT\n\nPLUMS,7" {
-				t.Errorf("the result is %q; want the text with the content of the file", got)
+			result := s.AwaitPhase("file", v1alpha1.PhaseCompleted).Status.Result.Preview
+			if result != "COUNT\n\nPLUMS,7" {
+				t.Errorf("the result is %q; want the text with the content of the file", result)
 			}
 
 			s.AwaitPhase("throttled", v1alpha1.PhaseFailed)
-			s.AwaitPhase("lost", c.lost)
+			s.AwaitPhase("lost", tc.wantLost)
 			for _, work := range []string{"Ship", "Pay"} {
 				if runs := strings.Count(agent.Output(), "ran: "+work); runs != 1 {
 					t.Errorf("%q ran %d times; want once", work, runs)
@@ -57,8 +74,4 @@ func TestFastA2A(t *testing.T) {
 			}
 		})
 	}
-}
-
-func loseResponses(t *testing.T, url string) string {
-	return harness.StartRelay(t, url, nil, loseFirst()).URL
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -17,13 +16,16 @@ import (
 var withFrameworks = flag.Bool("frameworks", false, "run the agents of examples/, which make examples installs")
 
 // framework is the framework of an agent in examples/.
-type framework struct{ title, directory string }
+type framework struct {
+	title     string
+	directory string
+}
 
 var (
-	adk       = framework{"ADK JS", "adk"}
-	mastra    = framework{"Mastra", "mastra"}
-	strands   = framework{"Strands", "strands"}
-	voltAgent = framework{"VoltAgent", "voltagent"}
+	adk       = framework{title: "ADK JS", directory: "adk"}
+	mastra    = framework{title: "Mastra", directory: "mastra"}
+	strands   = framework{title: "Strands", directory: "strands"}
+	voltAgent = framework{title: "VoltAgent", directory: "voltagent"}
 
 	frameworks = []framework{adk, mastra, strands, voltAgent}
 )
@@ -31,12 +33,15 @@ var (
 // scenario is a row of the table.
 type scenario struct {
 	// id is a part of the names of the Delegation and of the order.
-	id, title string
-	play      func(*trial) string
+	id    string
+	title string
+	play  func(*trial) string
 	// right has the outcomes that a user may expect. The first is expected unless the fields below say otherwise.
 	right []string
-	// faults has what a framework does instead. proxied replaces these entries behind the proxy.
-	faults, proxied map[framework]exception
+	// faults has what a framework does instead.
+	faults map[framework]exception
+	// proxied replaces entries of faults behind the proxy.
+	proxied map[framework]exception
 	// runsLast is for a scenario that would disturb the others.
 	runsLast bool
 }
@@ -90,56 +95,92 @@ const (
 
 // scenarios returns the rows. next is the agent that receives a result.
 func scenarios(next *harness.ScriptedAgent) []*scenario {
-	type by = map[framework]exception
-	completed := []string{"Completed"}
-	joined := exception{"Completed, with earlier text", joinsTexts}
-	noQuestion := by{strands: {"Completed, no question", strandsSkipsQuestion}, voltAgent: {"Completed, no question", voltSkipsQuestion}}
-	noFailedTask := by{strands: {"Working", strandsHidesFailure}, voltAgent: {"Unknown", voltFailsCall}}
-	refused := exception{"CancelRefused, then Completed, tool ran", refusesCancel}
-	unknown, replayed := exception{"Unknown", listsNoTasks}, exception{want: "Completed by Replay"}
 	return []*scenario{
-		{id: "simple", title: "simple result", play: askFor("Hello", "Hello from the shop."), right: completed},
-		{id: "thoughts", title: "result with thoughts", play: askFor("Think", "It is 42."), right: completed},
-		{id: "tool", title: "result after a tool call", play: shipAndPassOn(next), right: completed, faults: by{mastra: joined, strands: joined}},
-		{id: "slow", title: "model takes 35 s", play: shipSlowly, right: completed},
-		{id: "approve", title: "`--approve`", play: approveRefund, right: completed, faults: noQuestion},
-		{id: "reject", title: "`--reject` with a reason", play: rejectRefund, right: completed, faults: noQuestion},
-		{id: "fail", title: "model fails", play: failModel, right: []string{"Failed"}, faults: noFailedTask},
+		{id: "simple", title: "simple result", play: askFor("Hello", "Hello from the shop."), right: []string{"Completed"}},
+		{id: "thoughts", title: "result with thoughts", play: askFor("Think", "It is 42."), right: []string{"Completed"}},
+		{
+			id:    "tool",
+			title: "result after a tool call",
+			play:  shipAndPassOn(next),
+			right: []string{"Completed"},
+			faults: map[framework]exception{
+				mastra:  {want: "Completed, with earlier text", why: joinsTexts},
+				strands: {want: "Completed, with earlier text", why: joinsTexts},
+			},
+		},
+		{id: "slow", title: "model takes 35 s", play: shipSlowly, right: []string{"Completed"}},
+		{id: "approve", title: "`--approve`", play: approveRefund, right: []string{"Completed"}, faults: skippedQuestions},
+		{id: "reject", title: "`--reject` with a reason", play: rejectRefund, right: []string{"Completed"}, faults: skippedQuestions},
+		{id: "fail", title: "model fails", play: failModel, right: []string{"Failed"}, faults: hiddenFailures},
 		{
 			id:    "throttled-once",
 			title: "model fails once after the tool has run",
 			play:  failModelAfterTool("Ship order ID, then throttle once"),
-			right: completed,
+			right: []string{"Completed"},
 		},
 		{
 			id:     "throttled",
 			title:  "model keeps failing after the tool has run",
 			play:   failModelAfterTool("Ship order ID, then throttle"),
 			right:  []string{"Failed"},
-			faults: noFailedTask,
+			faults: hiddenFailures,
 		},
 		{
-			id: "cancel", title: "cancel", play: cancelBeforeTool, right: []string{"Canceled"},
-			faults: by{
-				adk:       refused,
-				strands:   refused,
-				mastra:    {"Canceled, tool ran", mastraIgnoresCancel},
-				voltAgent: {"Completed, tool ran", voltHidesTask},
+			id:    "cancel",
+			title: "cancel",
+			play:  cancelBeforeTool,
+			right: []string{"Canceled"},
+			faults: map[framework]exception{
+				adk:       {want: "CancelRefused, then Completed, tool ran", why: refusesCancel},
+				strands:   {want: "CancelRefused, then Completed, tool ran", why: refusesCancel},
+				mastra:    {want: "Canceled, tool ran", why: mastraIgnoresCancel},
+				voltAgent: {want: "Completed, tool ran", why: voltHidesTask},
 			},
 		},
 		{
-			id: lostResponseID, title: "lost response", play: loseResponse, right: recovered,
-			faults:  by{adk: unknown, strands: unknown, voltAgent: unknown},
-			proxied: by{adk: replayed, mastra: replayed, strands: replayed, voltAgent: replayed},
+			id:    lostResponseID,
+			title: "lost response",
+			play:  loseResponse,
+			right: recovered,
+			faults: map[framework]exception{
+				adk:       {want: "Unknown", why: listsNoTasks},
+				strands:   {want: "Unknown", why: listsNoTasks},
+				voltAgent: {want: "Unknown", why: listsNoTasks},
+			},
+			proxied: map[framework]exception{
+				adk:       {want: "Completed by Replay"},
+				mastra:    {want: "Completed by Replay"},
+				strands:   {want: "Completed by Replay"},
+				voltAgent: {want: "Completed by Replay"},
+			},
 		},
 		{
-			id: "restart", title: "agent restarts", play: restartAgent, right: []string{"Failed (TaskNotFound)"}, runsLast: true,
-			faults: by{adk: {"Working (AgentFailing)", adkHidesLostTask}, voltAgent: {"Unknown", voltLosesCall}},
+			id:       "restart",
+			title:    "agent restarts",
+			play:     restartAgent,
+			right:    []string{"Failed (TaskNotFound)"},
+			runsLast: true,
+			faults: map[framework]exception{
+				adk:       {want: "Working (AgentFailing)", why: adkHidesLostTask},
+				voltAgent: {want: "Unknown", why: voltLosesCall},
+			},
 		},
-		{id: "file", title: "name of an attached file", play: attachFile, right: completed},
-		{id: "refine", title: "follow-up", play: followUp, right: completed},
+		{id: "file", title: "name of an attached file", play: attachFile, right: []string{"Completed"}},
+		{id: "refine", title: "follow-up", play: followUp, right: []string{"Completed"}},
 	}
 }
+
+// The faults that show in several scenarios.
+var (
+	skippedQuestions = map[framework]exception{
+		strands:   {want: "Completed, no question", why: strandsSkipsQuestion},
+		voltAgent: {want: "Completed, no question", why: voltSkipsQuestion},
+	}
+	hiddenFailures = map[framework]exception{
+		strands:   {want: "Working", why: strandsHidesFailure},
+		voltAgent: {want: "Unknown", why: voltFailsCall},
+	}
+)
 
 // TestFrameworks plays each scenario with each agent of examples/, directly and behind the proxy, and compares the
 // outcomes with the table of docs/contributing/frameworks.md.
@@ -147,37 +188,32 @@ func TestFrameworks(t *testing.T) {
 	if !*withFrameworks {
 		t.Skip("the frameworks take minutes to install and run: use make interop")
 	}
+
 	s := cluster.Space(t)
 	s.StartManager()
 	next := harness.StartScriptedAgent(t, harness.Switches{})
 	s.Create(s.RemoteAgent(next.URL).Build())
 	s.AwaitManagerStart()
 
-	rows, outcomes := scenarios(next), &matrix{cells: map[[2]string]string{}}
+	rows := scenarios(next)
+	outcomes := newMatrix()
 	var deployments []deployment
 	for _, f := range frameworks {
-		deployments = append(deployments, deployment{f, false}, deployment{f, true})
+		deployments = append(deployments, deployment{framework: f}, deployment{framework: f, proxied: true})
 	}
+
 	t.Run("agent", func(t *testing.T) {
 		for _, d := range deployments {
 			t.Run(d.name(), func(t *testing.T) {
 				t.Parallel()
-				e := startExample(t, s.In(t), d)
-				if d == (deployment{adk, false}) {
-					t.Run("readme", func(t *testing.T) { runReadmeCommands(t, s.In(t), e.url) })
-				}
-				t.Run("first", func(t *testing.T) { e.playAll(t, s, rows, false, outcomes) })
-				t.Run("last", func(t *testing.T) { e.playAll(t, s, rows, true, outcomes) })
-				for _, row := range rows {
-					if runs := e.callShop(t, http.MethodGet, row.order()).toolRuns(); runs > 1 {
-						t.Errorf("%s: the tool ran %d times", row.title, runs)
-					}
-				}
+				testDeployment(t, s, d, rows, outcomes)
 			})
 		}
 	})
+
 	for _, f := range frameworks {
-		outcome, ran := outcomes.cells[[2]string{lostResponseID, deployment{f, true}.name()}]
+		behindProxy := deployment{framework: f, proxied: true}
+		outcome, ran := outcomes.cells[cell{lostResponseID, behindProxy.name()}]
 		if ran && !slices.Contains(recovered, outcome) {
 			t.Errorf("a lost response of %s behind the proxy ends as %q; want it recovered with one tool run", f.title, outcome)
 		}
@@ -187,21 +223,48 @@ func TestFrameworks(t *testing.T) {
 	})
 }
 
+// testDeployment starts one agent and plays all scenarios with it.
+func testDeployment(t *testing.T, s *harness.Space, d deployment, rows []*scenario, outcomes *matrix) {
+	e := startExample(t, s.In(t), d)
+
+	if d.framework == adk && !d.proxied {
+		t.Run("readme", func(t *testing.T) { runReadmeCommands(t, s.In(t), e.url) })
+	}
+	t.Run("first", func(t *testing.T) { e.playAll(t, s, rows, false, outcomes) })
+	t.Run("last", func(t *testing.T) { e.playAll(t, s, rows, true, outcomes) })
+
+	for _, row := range rows {
+		if runs := e.callShop(t, http.MethodGet, row.order()).toolRuns(); runs > 1 {
+			t.Errorf("%s: the tool ran %d times; want at most once", row.title, runs)
+		}
+	}
+}
+
 // order is the id of the scenario's order. The scripted model needs a digit in it.
 func (s *scenario) order() string { return "1-" + s.id }
 
+// playAll plays either the scenarios that run last or all others, in parallel.
 func (e *example) playAll(t *testing.T, s *harness.Space, rows []*scenario, last bool, outcomes *matrix) {
 	for _, row := range rows {
 		if row.runsLast != last {
 			continue
 		}
+
 		t.Run(row.id, func(t *testing.T) {
 			t.Parallel()
-			outcome, want := "broken", row.expected(e.deployment).want
+			want := row.expected(e.deployment).want
+			outcome := "broken" // if the scenario stops the test
 			defer func() { outcomes.add(row.id, e.name(), outcome) }()
+
 			outcome = row.play(&trial{
-				example: e, t: t, space: s.In(t), job: e.name() + "-" + row.id, order: row.order(), wantOutcome: want,
+				example:     e,
+				t:           t,
+				space:       s.In(t),
+				job:         e.name() + "-" + row.id,
+				order:       row.order(),
+				wantOutcome: want,
 			})
+
 			if outcome != want {
 				t.Errorf("outcome %q; want %q", outcome, want)
 			}
@@ -211,30 +274,25 @@ func (e *example) playAll(t *testing.T, s *harness.Space, rows []*scenario, last
 
 // frameworkTable returns the outcomes in Markdown. An outcome that isn't right is bold and has a footnote.
 func frameworkTable(rows []*scenario, deployments []deployment, outcomes *matrix) string {
-	var out strings.Builder
-	out.WriteString("| |")
+	var table markdownTable
 	for _, d := range deployments {
 		title := d.framework.title
 		if d.proxied {
 			title += " + proxy"
 		}
-		out.WriteString(" " + title + " |")
+		table.titles = append(table.titles, title)
 	}
-	out.WriteString("\n|---|" + strings.Repeat("---|", len(deployments)) + "\n")
-	var footnotes []string
+
 	for _, row := range rows {
-		out.WriteString("| " + row.title + " |")
+		texts := []string{row.title}
 		for _, d := range deployments {
-			cell := outcomes.cells[[2]string{row.id, d.name()}]
-			if !slices.Contains(row.right, cell) {
-				cell = fmt.Sprintf("**%s** (%d)", cell, number(&footnotes, row.expected(d).why))
+			text := outcomes.cells[cell{row.id, d.name()}]
+			if !slices.Contains(row.right, text) {
+				text = fmt.Sprintf("**%s** (%d)", text, table.footnote(row.expected(d).why))
 			}
-			out.WriteString(" " + cell + " |")
+			texts = append(texts, text)
 		}
-		out.WriteString("\n")
+		table.rows = append(table.rows, texts)
 	}
-	for i, why := range footnotes {
-		fmt.Fprintf(&out, "\n%d. %s", i+1, why)
-	}
-	return out.String() + "\n"
+	return table.String()
 }

@@ -4,11 +4,7 @@
 package interop
 
 import (
-	"fmt"
 	"testing"
-
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
 // flow is one thing that a user does. play returns the outcome.
@@ -18,12 +14,16 @@ type flow struct {
 	want string
 	// behindProxy is the expected outcome behind the proxy, if it differs.
 	behindProxy string
-	// but has the expected outcomes for SDKs that differ.
-	but map[Kind]exception
+	// exceptions has the expected outcomes for SDKs that differ.
+	exceptions map[Kind]exception
 }
 
-// exception is what can't be as at other agents, and why, in a sentence of docs/contributing/sdks.md.
-type exception struct{ want, why string }
+// exception is an outcome that differs from that of other agents.
+type exception struct {
+	want string
+	// why becomes a footnote of the table in the docs.
+	why string
+}
 
 var flows = []*flow{
 	{name: "send", play: send("complete", "42"), want: "Completed"},
@@ -35,10 +35,13 @@ var flows = []*flow{
 	{name: "refine", play: refine, want: "Completed; Completed"},
 	{name: "cancel", play: cancelTask, want: "Canceled"},
 	{
-		name: "lost response", play: lostResponse, want: "Completed by Lookup", behindProxy: "Completed by Replay",
-		but: map[Kind]exception{JSv0: {
-			"Unknown",
-			"A2A 0.3 has no ListTasks over JSON-RPC, so the operator can't look the task up. It doesn't resend.",
+		name:        "lost response",
+		play:        lostResponse,
+		want:        "Completed by Lookup",
+		behindProxy: "Completed by Replay",
+		exceptions: map[Kind]exception{JSv0: {
+			want: "Unknown",
+			why:  "A2A 0.3 has no ListTasks over JSON-RPC, so the operator can't look the task up. It doesn't resend.",
 		}},
 	},
 	{name: "lost answer", play: lostAnswer, want: "Completed; Completed by Lookup"},
@@ -46,17 +49,59 @@ var flows = []*flow{
 	{name: "push", play: byPush, want: "Completed"},
 	{name: "neither", play: withoutHints, want: "not seen"},
 	{
-		name: "throw", play: throw, want: "Failed",
-		but: map[Kind]exception{Go: {
-			"Unknown",
-			"The Go SDK answers with an internal error, behind which there may be a task. There is none, and nothing shows that.",
+		name: "throw",
+		play: throw,
+		want: "Failed",
+		exceptions: map[Kind]exception{Go: {
+			want: "Unknown",
+			why:  "The Go SDK answers with an internal error, behind which there may be a task. There is none, and nothing shows that.",
 		}},
 	},
 }
 
+// TestFlowsWithAgentsOfOtherSDKs plays each flow with each agent, and compares the outcomes with the table of
+// docs/contributing/sdks.md. The agents don't deduplicate, so each message must reach them only once, whatever is lost.
+// Behind a proxy, whose card declares deduplication, the operator resends a message whose response was lost.
+func TestFlowsWithAgentsOfOtherSDKs(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager(pushFlags(t)...)
+	outcomes := newMatrix()
+
+	// The groups "agent" and "flow" return when their parallel subtests have finished.
+	t.Run("agent", func(t *testing.T) {
+		for _, c := range columns {
+			t.Run(c.id(), func(t *testing.T) {
+				t.Parallel()
+				b := newBench(t, s, c)
+
+				t.Run("flow", func(t *testing.T) { b.playAll(t, outcomes) })
+			})
+		}
+	})
+
+	outcomes.compare(t, "contributing/sdks.md", len(flows)*len(columns), outcomes.sdkTable)
+}
+
+func (b *bench) playAll(t *testing.T, outcomes *matrix) {
+	for _, f := range flows {
+		t.Run(f.name, func(t *testing.T) {
+			t.Parallel()
+			outcome := "broken" // if the flow stops the test
+			defer func() { outcomes.add(f.name, b.column.name, outcome) }()
+
+			outcome = f.play(t, b.in(t))
+
+			if want := f.wanted(b.column); outcome != want {
+				t.Errorf("outcome %q; want %q", outcome, want)
+			}
+		})
+	}
+}
+
 // findException returns how a column's SDK differs. An outcome behind the proxy is the same for all SDKs.
 func (f *flow) findException(c *column) (exception, bool) {
-	e, differs := f.but[c.kind]
+	e, differs := f.exceptions[c.kind]
 	return e, differs && (!c.proxied || f.behindProxy == "")
 }
 
@@ -69,66 +114,4 @@ func (f *flow) wanted(c *column) string {
 		return f.behindProxy
 	}
 	return f.want
-}
-
-// TestFlowsWithAgentsOfOtherSDKs plays each flow with each agent through the operator. The agents don't deduplicate:
-// each message may come to them and be executed once, whatever is lost. Where a proxy is in front of one the operator
-// repeats what was lost, and learns from the proxy's card that it may. What came of it is held against the table of
-// docs/contributing/sdks.md.
-func TestFlowsWithAgentsOfOtherSDKs(t *testing.T) {
-	t.Parallel()
-	s := cluster.Space(t)
-	s.StartManager(takingPushes(t)...)
-	t.Run("agent", func(t *testing.T) {
-		for _, c := range columns {
-			t.Run(c.id(), func(t *testing.T) {
-				t.Parallel()
-				b := newBench(t, s, c)
-				t.Run("flow", func(t *testing.T) { b.playAll(t) })
-			})
-		}
-	})
-	results.compare(t, "contributing/sdks.md", len(flows)*len(columns), results.table)
-}
-
-func (b *bench) playAll(t *testing.T) {
-	for _, f := range flows {
-		t.Run(f.name, func(t *testing.T) {
-			t.Parallel()
-			outcome := "broken"
-			defer func() { results.add(f.name, b.column.name, outcome) }()
-			outcome = f.play(t, b.in(t))
-			if want := f.wanted(b.column); outcome != want {
-				t.Errorf("outcome %q; want %q", outcome, want)
-			}
-		})
-	}
-}
-
-// message begins a Delegation to one of the column's RemoteAgents.
-func (b *bench) message(what, suffix, text string) *harness.DelegationBuilder {
-	return b.to(b.space.Message(b.name(what), text), what, suffix)
-}
-
-func (b *bench) to(d *harness.DelegationBuilder, what, suffix string) *harness.DelegationBuilder {
-	return d.Agent(b.id() + suffix).MessageID(b.name(what))
-}
-
-// ended waits until a Delegation is finished or Unknown.
-func (b *bench) ended(what string) *v1alpha1.Delegation {
-	return b.space.Await(b.name(what), "to come to an end", func(d *v1alpha1.Delegation) bool {
-		return d.Status.Phase.Finished() || d.Status.Phase == v1alpha1.PhaseUnknown
-	})
-}
-
-// outcome describes how a message ended, and notes if the agent didn't receive and execute it exactly once.
-func (b *bench) outcome(d *v1alpha1.Delegation) string {
-	text := string(d.Status.Phase)
-	if d.Status.RecoveredBy != "" {
-		text += " by " + string(d.Status.RecoveredBy)
-	}
-	if r := b.agent.Record(d.Spec.MessageID); r.Received != 1 || r.Executed != 1 || r.Bodies != 1 {
-		text += fmt.Sprintf(", received %d times, executed %d times, %d bodies", r.Received, r.Executed, r.Bodies)
-	}
-	return text
 }

@@ -22,7 +22,17 @@ var lostMark = regexp.MustCompile(`[a-z0-9-]+-lost-[a-z]+`)
 
 // loseFirst forwards each marked message, and closes the connection instead of passing on the first response.
 func loseFirst() harness.Around {
-	var lost sync.Map
+	var seen sync.Map
+	shouldLose := func(body []byte) bool {
+		mark := lostMark.Find(body)
+		if mark == nil {
+			return false
+		}
+
+		_, seenBefore := seen.LoadOrStore(string(mark), true)
+		return !seenBefore
+	}
+
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body, err := io.ReadAll(r.Body)
@@ -30,24 +40,29 @@ func loseFirst() harness.Around {
 				return // the operator gave up
 			}
 			r.Body = io.NopCloser(bytes.NewReader(body))
-			if marked := lostMark.Find(body); marked != nil {
-				if _, before := lost.LoadOrStore(string(marked), true); !before {
-					next.ServeHTTP(httptest.NewRecorder(), r)
-					panic(http.ErrAbortHandler)
-				}
+
+			if shouldLose(body) {
+				next.ServeHTTP(httptest.NewRecorder(), r)
+				panic(http.ErrAbortHandler)
 			}
 			next.ServeHTTP(w, r)
 		})
 	}
 }
 
+// loseResponses starts a relay with loseFirst in front of a server, and returns the relay's URL.
+func loseResponses(t *testing.T, upstream string) string {
+	t.Helper()
+	return harness.StartRelay(t, upstream, nil, loseFirst()).URL
+}
+
 // startGRPCRelay is harness.StartRelay for gRPC over HTTP/2 without TLS. It returns the URL.
 func startGRPCRelay(t *testing.T, agentURL string, around harness.Around) string {
 	t.Helper()
+
 	agent, err := url.Parse(agentURL)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+
 	protocols := &http.Protocols{}
 	protocols.SetUnencryptedHTTP2(true)
 	server := httptest.NewUnstartedServer(around(&httputil.ReverseProxy{
@@ -56,6 +71,7 @@ func startGRPCRelay(t *testing.T, agentURL string, around harness.Around) string
 		FlushInterval: -1,
 	}))
 	server.Config.Protocols = protocols
+
 	server.Start()
 	t.Cleanup(func() {
 		server.CloseClientConnections()

@@ -26,6 +26,7 @@ func TestMain(m *testing.M) {
 	} else {
 		testenv.RaiseParallelism(16)
 	}
+
 	os.Exit(testenv.Run(m, func(config *rest.Config) { cluster = harness.NewCluster(config) }))
 }
 
@@ -36,4 +37,11 @@ func requireIsolation(t *testing.T) {
 		t.Skip("this test needs a network namespace, and takes minutes: use make interop-isolated")
 	}
 	need.OnlyLoopback(t)
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

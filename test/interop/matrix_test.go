@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -21,84 +23,114 @@ var update = flag.Bool("update", false, "write the tables in docs/contributing f
 // matrix collects the outcome of each flow for each column.
 type matrix struct {
 	mu    sync.Mutex
-	cells map[[2]string]string
+	cells map[cell]string
 }
 
-var results = &matrix{cells: map[[2]string]string{}}
+// cell is a position in a matrix.
+type cell struct {
+	row    string
+	column string
+}
 
-func (m *matrix) add(flow, column, outcome string) {
+func newMatrix() *matrix {
+	return &matrix{cells: map[cell]string{}}
+}
+
+func (m *matrix) add(row, column, outcome string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.cells[[2]string{flow, column}] = outcome
+
+	m.cells[cell{row, column}] = outcome
 }
+
+// The markers around a generated table.
+const (
+	tableBegin = "<!-- begin: written by make interop -->\n"
+	tableEnd   = "<!-- end -->\n"
+)
 
 // compare checks a table in a page of docs/ against the outcomes, or with -update writes the table if the test has passed.
 // The table has size cells. If some didn't run, because -run excludes them or an agent is missing, it compares nothing.
 func (m *matrix) compare(t *testing.T, page string, size int, render func() string) {
 	t.Helper()
+
 	if ran := len(m.cells); ran < size {
 		if *update {
 			t.Errorf("%d of %d cells ran: the table is not written", ran, size)
 		}
 		t.Skipf("%d of %d cells ran: the table of docs/%s is not compared", ran, size, page)
 	}
-	tableBegin, tableEnd := "<!-- begin: written by make interop -->\n", "<!-- end -->\n"
+
 	path := filepath.Join(harness.Root(t), "docs", page)
 	doc, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, found := strings.Cut(string(doc), tableBegin)
-	written, after, ended := strings.Cut(rest, tableEnd)
-	table := render()
-	switch {
-	case !found || !ended:
+	must(t, err)
+	before, rest, hasBegin := strings.Cut(string(doc), tableBegin)
+	documented, after, hasEnd := strings.Cut(rest, tableEnd)
+	if !hasBegin || !hasEnd {
 		t.Fatalf("%s has no place for the table", path)
-	case *update && t.Failed():
-		t.Error("the table is not written")
-	case *update:
-		if err := os.WriteFile(path, []byte(before+tableBegin+table+tableEnd+after), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	case written != table:
-		t.Errorf("the table of docs/%s is not what was seen; write it with -update. Seen:\n%s", page, table)
 	}
+
+	observed := render()
+	if !*update {
+		if diff := cmp.Diff(documented, observed); diff != "" {
+			t.Errorf("the table of docs/%s is out of date; write it with -update (-documented, +observed):\n%s", page, diff)
+		}
+		return
+	}
+
+	if t.Failed() {
+		t.Error("the table is not written, because the test has failed")
+		return
+	}
+	must(t, os.WriteFile(path, []byte(before+tableBegin+observed+tableEnd+after), 0o600))
 }
 
-// table is what came of the flows in Markdown, in the order in which they are declared. What can't be as elsewhere has the
-// number of its reason, which is listed below.
-func (m *matrix) table() string {
-	var out strings.Builder
-	out.WriteString("| |")
+// sdkTable returns the outcomes of the flows in Markdown. Each exception has a footnote.
+func (m *matrix) sdkTable() string {
+	var table markdownTable
 	for _, c := range columns {
-		out.WriteString(" " + c.name + " |")
+		table.titles = append(table.titles, c.name)
 	}
-	out.WriteString("\n|---|" + strings.Repeat("---|", len(columns)) + "\n")
-	var reasons []string
+
 	for _, f := range flows {
-		out.WriteString("| " + f.name + " |")
+		row := []string{f.name}
 		for _, c := range columns {
-			cell := m.cells[[2]string{f.name, c.name}]
+			text := m.cells[cell{f.name, c.name}]
 			if e, differs := f.findException(c); differs {
-				cell += fmt.Sprintf(" (%d)", number(&reasons, e.why))
+				text += fmt.Sprintf(" (%d)", table.footnote(e.why))
 			}
-			out.WriteString(" " + cell + " |")
+			row = append(row, text)
 		}
-		out.WriteString("\n")
+		table.rows = append(table.rows, row)
 	}
-	for i, why := range reasons {
-		fmt.Fprintf(&out, "\n%d. %s", i+1, why)
-	}
-	out.WriteString("\n")
-	return out.String()
+	return table.String()
 }
 
-// number returns the number of a footnote, and adds the footnote if it is new.
-func number(reasons *[]string, why string) int {
-	i := slices.Index(*reasons, why)
-	if i < 0 {
-		i = len(*reasons)
-		*reasons = append(*reasons, why)
+// markdownTable is a table with numbered footnotes. The first column has no title, and names the rows.
+type markdownTable struct {
+	titles    []string
+	rows      [][]string
+	footnotes []string
+}
+
+// footnote returns the number of a footnote, and adds the footnote if it is new.
+func (m *markdownTable) footnote(text string) int {
+	if !slices.Contains(m.footnotes, text) {
+		m.footnotes = append(m.footnotes, text)
 	}
-	return i + 1
+	return slices.Index(m.footnotes, text) + 1
+}
+
+func (m *markdownTable) String() string {
+	var out strings.Builder
+	fmt.Fprintf(&out, "| | %s |\n", strings.Join(m.titles, " | "))
+	fmt.Fprintf(&out, "|---|%s\n", strings.Repeat("---|", len(m.titles)))
+	for _, row := range m.rows {
+		fmt.Fprintf(&out, "| %s |\n", strings.Join(row, " | "))
+	}
+
+	for i, text := range m.footnotes {
+		fmt.Fprintf(&out, "\n%d. %s", i+1, text)
+	}
+	return out.String() + "\n"
 }

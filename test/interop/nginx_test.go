@@ -21,7 +21,10 @@ import (
 func TestNginxRateLimit(t *testing.T) {
 	requireIsolation(t)
 
-	const jobs, requestsPerMinute = 40, 60
+	const (
+		jobs              = 40
+		requestsPerMinute = 60
+	)
 	agent := Start(t, JS)
 	gatewayURL := startNginx(t, agent.URL, requestsPerMinute)
 
@@ -31,7 +34,9 @@ func TestNginxRateLimit(t *testing.T) {
 		*spec = v1alpha1.RemoteAgentSpec{CardURL: gatewayURL, Delivery: v1alpha1.Delivery{RequestsPerMinute: requestsPerMinute}}
 	}).Build())
 	s.AwaitAgentReady(harness.AgentName)
-	if status := s.Kubectl("get", "remoteagent", harness.AgentName, "-o", "jsonpath={.status}"); strings.Contains(status, agent.URL) {
+
+	status := s.Kubectl("get", "remoteagent", harness.AgentName, "-o", "jsonpath={.status}")
+	if strings.Contains(status, agent.URL) {
 		t.Fatalf("the operator bypasses the gateway: %s", status)
 	}
 
@@ -41,11 +46,12 @@ func TestNginxRateLimit(t *testing.T) {
 	}
 
 	for _, job := range s.Delegations() {
-		if ended := s.AwaitWithin(6*time.Minute, job.Name, "to end", hasEnded); ended.Status.Phase != v1alpha1.PhaseCompleted {
+		ended := s.AwaitWithin(6*time.Minute, job.Name, "to end", hasEnded)
+		if ended.Status.Phase != v1alpha1.PhaseCompleted {
 			t.Errorf("%s; want Completed", harness.Describe(ended))
 		}
 		if runs := agent.Record(job.Name).Executed; runs != 1 {
-			t.Errorf("%s ran %d times", job.Name, runs)
+			t.Errorf("%s ran %d times; want once", job.Name, runs)
 		}
 	}
 }
@@ -54,16 +60,12 @@ func TestNginxRateLimit(t *testing.T) {
 func startNginx(t *testing.T, agentURL string, requestsPerMinute int) string {
 	t.Helper()
 	template, err := os.ReadFile("testdata/nginx.conf")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 
 	dir := t.TempDir()
 	address := harness.FreeAddress(t)
 	values := strings.NewReplacer("{address}", address, "{agent}", agentURL, "{rate}", strconv.Itoa(requestsPerMinute))
-	if err := os.WriteFile(filepath.Join(dir, "nginx.conf"), []byte(values.Replace(string(template))), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(filepath.Join(dir, "nginx.conf"), []byte(values.Replace(string(template))), 0o600))
 
 	nginx := harness.StartProcess(t, "nginx", "-e", "stderr", "-p", dir, "-c", "nginx.conf")
 	t.Cleanup(func() { t.Logf("nginx refused %d requests", strings.Count(nginx.Output(), "limiting requests")) })

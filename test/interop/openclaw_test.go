@@ -44,9 +44,11 @@ func TestOpenClaw(t *testing.T) {
 	for _, job := range s.Delegations() {
 		order := strings.TrimPrefix(job.Name, "ship-")
 		if runs := shop.runs("ship", order); runs != 1 {
-			t.Errorf("order %s was shipped %d times", order, runs)
+			t.Errorf("order %s was shipped %d times; want once", order, runs)
 		}
-		if got, want := job.Status.Result.Preview, "Order "+order+" is done."; got != want {
+
+		want := "Order " + order + " is done."
+		if got := job.Status.Result.Preview; got != want {
 			t.Errorf("the result of %s is %q; want %q", job.Name, got, want)
 		}
 	}
@@ -54,7 +56,7 @@ func TestOpenClaw(t *testing.T) {
 	s.Create(s.Message("refund", "Refund order 1").Agent("openclaw").Build())
 	result := s.AwaitPhase("refund", v1alpha1.PhaseCompleted).Status.Result.Preview
 	if runs := shop.runs("refund", "1"); runs != 0 || !strings.Contains(result, "denied") {
-		t.Errorf("a program that the guide doesn't allow ran %d times, with the result %q", runs, result)
+		t.Errorf("a program that the guide doesn't allow ran %d times, with the result %q; want it denied", runs, result)
 	}
 }
 
@@ -89,9 +91,7 @@ func openClawEnv(t *testing.T, modelURL string) []string {
 	t.Helper()
 	home := t.TempDir()
 	state := filepath.Join(home, ".openclaw")
-	if err := os.CopyFS(state, os.DirFS("testdata/openclaw")); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.CopyFS(state, os.DirFS("testdata/openclaw")))
 
 	return []string{
 		"HOME=" + home,
@@ -114,9 +114,7 @@ func newShellShop(t *testing.T) *shellShop {
 	const script = "#!/bin/sh\necho run >>\"$0-$1.runs\"\necho \"Order $1 is done.\"\n"
 	shop := &shellShop{t: t, dir: t.TempDir()}
 	for _, name := range []string{"ship", "refund"} {
-		if err := os.WriteFile(shop.program(name), []byte(script), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(shop.program(name), []byte(script), 0o700))
 	}
 	return shop
 }

@@ -17,14 +17,15 @@ import (
 // the result shows that the diff has reached the model.
 func runReadmeCommands(t *testing.T, s *harness.Space, cardURL string) {
 	readme, err := os.ReadFile(filepath.Join(harness.Root(t), "README.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	commands := regexp.MustCompile(`kubectl delegation agent add .*\ngit diff .*\n`).Find(readme)
 	s.Create(s.Secret("reviewer", map[string]string{"token": "s3cret-token"}))
-	review := s.Shell("set -e; git init -q; touch notes; git add notes; echo 'think of the tests' >notes\n{\n" +
-		strings.Replace(string(commands), "https://reviewer.example.com", cardURL, 1) + "} &>log || cat log; cat review.md")
-	if review != "It is 42." {
-		t.Errorf("review.md has %q", review)
+
+	const makeDiff = "set -e; git init -q; touch notes; git add notes; echo 'think of the tests' >notes\n"
+	localCommands := strings.Replace(string(commands), "https://reviewer.example.com", cardURL, 1)
+	review := s.Shell(makeDiff + "{\n" + localCommands + "} &>log || cat log; cat review.md")
+
+	if want := "It is 42."; review != want {
+		t.Errorf("review.md has %q; want %q", review, want)
 	}
 }

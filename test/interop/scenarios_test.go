@@ -32,9 +32,11 @@ func shipAndPassOn(next *harness.ScriptedAgent) func(*trial) string {
 	return func(r *trial) string {
 		r.create("Ship order ID")
 		d := r.awaitEnd()
+
 		receiver := r.job + "-next"
 		reference := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ArtifactRef: &v1alpha1.ArtifactReference{Delegation: r.job}}}
 		r.space.Create(r.space.Script(receiver, "now").Part(reference).Build())
+
 		r.space.AwaitPhase(receiver, v1alpha1.PhaseCompleted)
 		if got := next.Tasks(receiver)[0].Parts[1:]; !slices.Equal(got, []string{d.Status.Result.Preview}) {
 			r.t.Errorf("the next agent received %q; want the main result %q", got, d.Status.Result.Preview)
@@ -54,12 +56,14 @@ func replyToRefund(r *trial, flags ...string) (d *v1alpha1.Delegation, hasAsked 
 	d = r.observe(harness.Patience, func(d *v1alpha1.Delegation) bool {
 		return hasEnded(d) || d.Status.Phase == v1alpha1.PhaseInputRequired
 	})
+
 	if runs := r.events().toolRuns(); runs > 0 {
-		r.t.Errorf("the tool ran %d times before the approval", runs)
+		r.t.Errorf("the tool ran %d times before the approval; want no run", runs)
 	}
 	if hasEnded(d) {
 		return d, false
 	}
+
 	r.plugin(append([]string{"reply", r.job}, flags...)...)
 	return r.observe(harness.Patience, func(d *v1alpha1.Delegation) bool {
 		return hasEnded(d) || len(d.Status.Questions) > 1
@@ -79,6 +83,7 @@ func rejectRefund(r *trial) string {
 	if !hasAsked {
 		return r.describe(d, "", 0) + ", no question"
 	}
+
 	if result := d.Status.Result.Preview; hasEnded(d) && !strings.HasPrefix(result, "The tool didn't run") {
 		r.t.Errorf("result %q; want the model to know of the rejection", result)
 	}
@@ -89,6 +94,7 @@ func failModel(r *trial) string {
 	r.create("Fail with order ID")
 	d := r.awaitEnd()
 	outcome := r.describe(d, "", 0)
+
 	if r.events().Responded == 0 {
 		r.t.Error("the model wasn't asked")
 	}
@@ -114,44 +120,52 @@ func failModelAfterTool(text string) func(*trial) string {
 // cancelBeforeTool cancels while the model works, and then lets the model call the tool.
 func cancelBeforeTool(r *trial) string {
 	r.createHeld()
-	r.observe(quietPeriod, func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
+	r.observe(quietPeriod, hasTask)
+
 	r.plugin("cancel", r.job)
 	isRefused := func(d *v1alpha1.Delegation) bool { return harness.HasReason(d, v1alpha1.ReasonCancelRefused) }
-	prefix := ""
-	if isRefused(r.observe(quietPeriod, func(d *v1alpha1.Delegation) bool { return hasEnded(d) || isRefused(d) })) {
-		prefix = "CancelRefused, then "
-	}
+	afterCancel := r.observe(quietPeriod, func(d *v1alpha1.Delegation) bool { return hasEnded(d) || isRefused(d) })
+
 	r.release()
-	r.observe(quietPeriod, func(*v1alpha1.Delegation) bool { return r.events().toolRuns() > 0 })
-	return prefix + r.describe(r.awaitEnd(), "", 0)
+	r.observeToolRun()
+
+	outcome := r.describe(r.awaitEnd(), "", 0)
+	if isRefused(afterCancel) {
+		return "CancelRefused, then " + outcome
+	}
+	return outcome
 }
 
 // loseResponse relies on the order's id, which matches lostMark.
 func loseResponse(r *trial) string {
 	r.create("Ship order ID")
+
 	d := r.awaitEnd()
-	if result := d.Status.Result.Preview; d.Status.Phase == v1alpha1.PhaseCompleted && !strings.HasSuffix(result, r.order+" is shipped.") {
+	result := d.Status.Result.Preview
+	if d.Status.Phase == v1alpha1.PhaseCompleted && !strings.HasSuffix(result, r.order+" is shipped.") {
 		r.t.Errorf("the recovered result is %q; want the model's last text", result)
 	}
-	r.observe(quietPeriod, func(*v1alpha1.Delegation) bool { return r.events().toolRuns() > 0 })
+
+	r.observeToolRun()
 	return r.describe(d, "", 1)
 }
 
 // restartAgent kills the agent while the model works. The examples keep their tasks in memory, so the task is lost.
 func restartAgent(r *trial) string {
 	r.createHeld()
-	r.observe(quietPeriod, func(d *v1alpha1.Delegation) bool { return d.Status.TaskID != "" })
+	r.observe(quietPeriod, hasTask)
+
 	r.agent.Kill()
 	r.startAgent(r.t)
 	r.release()
+
 	return r.describe(r.awaitEnd(), "", 0)
 }
 
 func attachFile(r *trial) string {
 	path := filepath.Join(r.t.TempDir(), "returns.csv")
-	if err := os.WriteFile(path, []byte("item,count\nlamp,2\n"), 0o600); err != nil {
-		r.t.Fatal(err)
-	}
+	must(r.t, os.WriteFile(path, []byte("item,count\nlamp,2\n"), 0o600))
+
 	r.create("Which file is this?", "--file", path)
 	return r.describe(r.awaitEnd(), "The file is returns.csv.", 0)
 }
@@ -159,7 +173,18 @@ func attachFile(r *trial) string {
 func followUp(r *trial) string {
 	r.create("Remember order ID")
 	first := r.awaitEnd().Name
+
 	r.job += "-refined"
 	r.plugin("refine", first, "Which order was it?", "--name", r.job)
+
 	return r.describe(r.awaitEnd(), "It was order ID.", 0)
+}
+
+// observeToolRun returns when the tool has run, or after quietPeriod.
+func (r *trial) observeToolRun() {
+	r.observe(quietPeriod, func(*v1alpha1.Delegation) bool { return r.events().toolRuns() > 0 })
+}
+
+func hasTask(d *v1alpha1.Delegation) bool {
+	return d.Status.TaskID != ""
 }

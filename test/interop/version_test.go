@@ -19,21 +19,28 @@ func TestLimitationsOfAnOlderVersion(t *testing.T) {
 	s := cluster.Space(t)
 	agent := Start(t, JSv0)
 	s.StartManager()
-	ra := s.RemoteAgent(agent.URL+"/.well-known/agent-card.json").Lookup(v1alpha1.LookupAuthoritative, 0).Build()
-	s.Create(ra, s.Delegation("d").MessageID("m-1").Build())
+
+	remote := s.RemoteAgent(agent.URL+"/.well-known/agent-card.json").Lookup(v1alpha1.LookupAuthoritative, 0).Build()
+	s.Create(remote, s.Delegation("d").MessageID("m-1").Build())
 	s.AwaitAgentReady(harness.AgentName)
-	if err := s.Client.Get(t.Context(), client.ObjectKeyFromObject(ra), ra); err != nil {
-		t.Fatal(err)
+
+	must(t, s.Client.Get(t.Context(), client.ObjectKeyFromObject(remote), remote))
+	endpoint := remote.Status.Endpoint
+	if endpoint == nil {
+		t.Fatal("the RemoteAgent has no endpoint")
 	}
-	if e := ra.Status.Endpoint; e == nil || e.ProtocolVersion != "0.3" || e.ProtocolBinding != "JSONRPC" {
-		t.Errorf("the endpoint is %+v", e)
+	if endpoint.ProtocolVersion != "0.3" || endpoint.ProtocolBinding != "JSONRPC" {
+		t.Errorf("the endpoint is %+v; want A2A 0.3 over JSONRPC", endpoint)
 	}
-	if !slices.ContainsFunc(ra.Status.Limitations, func(l v1alpha1.Limitation) bool { return l.Reason == v1alpha1.LimitationNoTaskListing }) {
-		t.Errorf("the limitations are %+v", ra.Status.Limitations)
+
+	isNoTaskListing := func(l v1alpha1.Limitation) bool { return l.Reason == v1alpha1.LimitationNoTaskListing }
+	if !slices.ContainsFunc(remote.Status.Limitations, isNoTaskListing) {
+		t.Errorf("the limitations are %+v; want %s among them", remote.Status.Limitations, v1alpha1.LimitationNoTaskListing)
 	}
+
 	// The operator sends without a lookup, although the manifest sets the messageId. The agent fails the unknown command.
 	s.AwaitPhase("d", v1alpha1.PhaseFailed)
-	if r := agent.Record("m-1"); r.Received != 1 || r.Executed != 1 {
-		t.Errorf("the agent received it: %s", r)
+	if record := agent.Record("m-1"); record.Received != 1 || record.Executed != 1 {
+		t.Errorf("the agent's record is %s; want the message received and executed once", record)
 	}
 }

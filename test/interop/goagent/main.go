@@ -34,6 +34,7 @@ import (
 func main() {
 	addressFile := flag.String("address-file", "", "file that receives the base URL")
 	flag.Parse()
+
 	webListener, url := listen()
 	grpcListener, grpcURL := listen()
 
@@ -50,6 +51,7 @@ func main() {
 	http.Handle(a2asrv.WellKnownAgentCardPath, a2asrv.NewStaticAgentCardHandler(card(url, grpcURL)))
 	http.HandleFunc("GET /admin/ledger", a.serveLedger)
 	http.HandleFunc("POST /admin/release/{task}", a.releaseTask)
+
 	grpcServer := grpc.NewServer()
 	a2agrpc.NewHandler(handler).RegisterWith(grpcServer)
 
@@ -70,15 +72,20 @@ func listen() (net.Listener, string) {
 
 func card(url, grpcURL string) *a2a.AgentCard {
 	return &a2a.AgentCard{
-		Name: "Interop agent (Go)", Description: "Does what its messages say.", Version: "1.0.0",
+		Name:        "Interop agent (Go)",
+		Description: "Does what its messages say.",
+		Version:     "1.0.0",
 		SupportedInterfaces: []*a2a.AgentInterface{
 			a2a.NewAgentInterface(url+"/a2a", a2a.TransportProtocolJSONRPC),
 			a2a.NewAgentInterface(url+"/rest", a2a.TransportProtocolHTTPJSON),
 			a2a.NewAgentInterface(grpcURL, a2a.TransportProtocolGRPC),
 		},
-		Capabilities:      a2a.AgentCapabilities{Streaming: true, PushNotifications: true},
-		DefaultInputModes: []string{"text/plain"}, DefaultOutputModes: []string{"text/plain"},
-		Skills: []a2a.AgentSkill{{ID: "do", Name: "Do", Description: "Does as told.", Tags: []string{"test"}}},
+		Capabilities:       a2a.AgentCapabilities{Streaming: true, PushNotifications: true},
+		DefaultInputModes:  []string{"text/plain"},
+		DefaultOutputModes: []string{"text/plain"},
+		Skills: []a2a.AgentSkill{
+			{ID: "do", Name: "Do", Description: "Does as told.", Tags: []string{"test"}},
+		},
 	}
 }
 
@@ -92,10 +99,13 @@ type agent struct {
 
 // record is one entry of the ledger. harness.Record describes the fields.
 type record struct {
-	MessageID                              string
-	Received, Bodies, Executed, Subscribed int
-	TaskIDs                                []a2a.TaskID
-	bodies                                 map[string]bool
+	MessageID  string
+	Received   int
+	Bodies     int
+	Executed   int
+	Subscribed int
+	TaskIDs    []a2a.TaskID
+	bodies     map[string]bool
 }
 
 // Execute implements a2asrv.AgentExecutor.
@@ -107,8 +117,11 @@ func (a *agent) Execute(ctx context.Context, call *a2asrv.ExecutorContext) iter.
 				isOpen = isOpen && ctx.Err() == nil && yield(event, nil)
 			}
 		}
+
 		a.updateRecord(call.Message.ID, func(r *record) { r.Executed++ })
-		switch text := call.Message.Parts[0].Text(); {
+
+		text := call.Message.Parts[0].Text()
+		switch {
 		case call.StoredTask != nil:
 			publish(artifact(call, "The answer is: "+text, false, true), state(call, a2a.TaskStateCompleted, ""))
 		case text == "reply":
@@ -126,6 +139,7 @@ func (a *agent) Execute(ctx context.Context, call *a2asrv.ExecutorContext) iter.
 func (a *agent) runTask(ctx context.Context, call *a2asrv.ExecutorContext, text string, publish func(...a2a.Event)) {
 	command, argument, _ := strings.Cut(text, " ")
 	number, _ := strconv.Atoi(argument)
+
 	switch command {
 	case "complete":
 		publish(artifact(call, "42", false, true), state(call, a2a.TaskStateCompleted, ""))
@@ -137,6 +151,7 @@ func (a *agent) runTask(ctx context.Context, call *a2asrv.ExecutorContext, text 
 			time.AfterFunc(time.Duration(number)*time.Millisecond, func() { close(released) })
 		}
 		publish(state(call, a2a.TaskStateWorking, ""))
+
 		select {
 		case <-released:
 			a.runTask(ctx, call, "complete", publish)
@@ -164,9 +179,11 @@ func (*agent) Cancel(_ context.Context, call *a2asrv.ExecutorContext) iter.Seq2[
 }
 
 func artifact(task a2a.TaskInfoProvider, text string, appended, last bool) *a2a.TaskArtifactUpdateEvent {
-	e := a2a.NewArtifactUpdateEvent(task, "answer", a2a.NewTextPart(text))
-	e.Artifact.Name, e.Append, e.LastChunk = "answer.txt", appended, last
-	return e
+	event := a2a.NewArtifactUpdateEvent(task, "answer", a2a.NewTextPart(text))
+	event.Artifact.Name = "answer.txt"
+	event.Append = appended
+	event.LastChunk = last
+	return event
 }
 
 func state(task a2a.TaskInfoProvider, s a2a.TaskState, text string) *a2a.TaskStatusUpdateEvent {
@@ -177,11 +194,13 @@ func state(task a2a.TaskInfoProvider, s a2a.TaskState, text string) *a2a.TaskSta
 }
 
 func (a *agent) releaseTask(w http.ResponseWriter, r *http.Request) {
-	if released, ok := a.waiting.LoadAndDelete(r.PathValue("task")); ok {
-		close(released.(chan struct{}))
-	} else {
+	released, ok := a.waiting.LoadAndDelete(r.PathValue("task"))
+	if !ok {
 		http.NotFound(w, r)
+		return
 	}
+
+	close(released.(chan struct{}))
 }
 
 // Before implements a2asrv.CallInterceptor: it counts the requests.
@@ -210,6 +229,7 @@ func (a *agent) Before(ctx context.Context, _ *a2asrv.CallContext, req *a2asrv.R
 func (a *agent) updateRecord(messageID string, update func(*record)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	if a.records[messageID] == nil {
 		a.records[messageID] = &record{MessageID: messageID, bodies: map[string]bool{}}
 	}
