@@ -23,7 +23,8 @@ import (
 func TestChartInPods(t *testing.T) {
 	in := connect(t)
 	in.install()
-	for _, step := range []struct {
+
+	steps := []struct {
 		name string
 		run  func(*installation)
 	}{
@@ -36,11 +37,14 @@ func TestChartInPods(t *testing.T) {
 		{"hostile tenant and agent stop no other tenant", testHostileInputs},
 		{"deleted namespace of the list stops no other", testDeletedNamespace},
 		{"uninstall leaves nothing", testUninstall},
-	} {
+	}
+	for _, step := range steps {
 		t.Run(step.name, func(t *testing.T) {
 			in := in.during(t)
 			defer in.logPodsIfFailed()
+
 			step.run(in)
+
 			in.requireNoRestarts()
 		})
 	}
@@ -52,18 +56,14 @@ func testWebUIAndNotifier(in *installation) {
 
 	in.kubectl("create", "serviceaccount", "viewer", "--namespace", books)
 	in.kubectl("create", "rolebinding", "viewer", "--namespace", books, "--clusterrole", release+"-view", "--serviceaccount", books+":viewer")
-	readPage := func(account string) (string, error) {
-		page, err := in.callService("GET", in.agents, "honest", "fetch").
-			Param("url", fmt.Sprintf("http://%s-ui.%s.svc:8080/conversation/%s/question", release, in.system, books)).
-			Param("token", in.kubectl("create", "token", account, "--namespace", books)).DoRaw(in.t.Context())
-		return string(page), err
-	}
 	in.await("the web UI to show the question", func() (bool, string) {
-		page, err := readPage("viewer")
+		page, err := in.readConversation("question", "viewer")
 		return strings.Contains(page, "ADJ-1"), fmt.Sprint(err, page)
 	})
-	if page, err := readPage("default"); err == nil || strings.Contains(page, "ADJ-1") {
-		in.t.Errorf("a user without a role got the page: %s", page)
+
+	page, err := in.readConversation("question", "default")
+	if err == nil || strings.Contains(page, "ADJ-1") {
+		in.t.Errorf("a user without a role got the page, want a refusal: %s", page)
 	}
 }
 
@@ -73,8 +73,10 @@ func testRollingUpgrade(in *installation) {
 	stopSending := in.keepSending(time.Second, func(i int) *v1alpha1.Delegation {
 		return in.books.Reconciliation(fmt.Sprint("upgrade-", i)).Build()
 	})
+
 	in.helm("upgrade", release, chart, "--reuse-values", "--set-string", "podAnnotations.upgraded=true")
 	in.awaitRollouts(in.system)
+
 	if in.findLeader().UID == oldLeader.UID {
 		in.t.Error("the upgrade didn't replace the leader")
 	}
@@ -92,6 +94,7 @@ func testKilledLeader(in *installation) {
 	for _, name := range inFlight {
 		in.awaitTask(in.agents, name)
 	}
+
 	in.killPod(leader)
 	in.books.Create(in.books.Reconciliation("without-leader").Build())
 
@@ -106,7 +109,9 @@ func testSidecarWithKilledLeader(in *installation) {
 	leader := in.findLeader()
 	in.books.Create(in.books.Reconciliation("renewed-token").Agent("sidecar").Build())
 	in.awaitTask(in.books.Namespace, "renewed-token")
+
 	in.killPod(leader)
+
 	in.requireRecovered(in.requireOneTask(in.books.Namespace, "renewed-token"))
 }
 
@@ -116,6 +121,7 @@ func testSidecarRollout(in *installation) {
 	in.books.Create(in.books.Reconciliation("rollout").Agent("sidecar").Build())
 	task := in.awaitTask(books, "rollout")
 	pod := &in.listPods(books)[0]
+
 	in.kubectl("rollout", "restart", "deployment/finance", "--namespace", books)
 	in.awaitTerminating(pod)
 	harness.Throughout(in.t, 2*time.Second, "the proxy serves while its agent shuts down", func(ctx context.Context) (bool, string) {
@@ -125,9 +131,12 @@ func testSidecarRollout(in *installation) {
 	in.awaitRollouts(books)
 
 	d := in.books.AwaitPhase("rollout", v1alpha1.PhaseCompleted)
+	if d.Status.TaskID != task {
+		in.t.Errorf("the Delegation has the task %s, want %s, which the old pod started", d.Status.TaskID, task)
+	}
 	// The ledger is in memory, so it has only the tasks of the new pod.
-	if repeated := in.listTasks(books, d); d.Status.TaskID != task || len(repeated) > 0 {
-		in.t.Errorf("the Delegation has task %s; the old pod started %s, and the new pod %q", d.Status.TaskID, task, repeated)
+	if repeated := in.listTasks(books, d); len(repeated) > 0 {
+		in.t.Errorf("the new pod started the tasks %q, want none", repeated)
 	}
 }
 
@@ -135,9 +144,11 @@ func testDeletedNamespace(in *installation) {
 	deleted := in.createNamespace().Namespace
 	in.helm("upgrade", release, chart, "--reuse-values", "--set", fmt.Sprintf("namespaces={%s,%s}", in.books.Namespace, deleted))
 	in.awaitRollouts(in.system)
+
 	in.kubectl("delete", "namespace", deleted)
 	in.kubectl("rollout", "restart", "deployment", "--namespace", in.system)
 	in.awaitRollouts(in.system)
+
 	in.requireNotifiedQuestion("after-deletion")
 }
 
@@ -145,32 +156,50 @@ func testDeletedNamespace(in *installation) {
 func testUninstall(in *installation) {
 	// kubectl would take minutes for the hundreds of messages of the other steps.
 	must(in.t, in.books.Client.DeleteAllOf(in.t.Context(), &v1alpha1.Delegation{}, client.InNamespace(in.books.Namespace)))
+
 	in.kubectl("delete", "delegations,remoteagents", "--all", "--all-namespaces", "--timeout="+patience.String())
 	in.helm("uninstall", release)
 	in.kubectl(append([]string{"delete", "crd"}, crds...)...)
+
+	const kinds = "pods,deployments,services,serviceaccounts,configmaps,poddisruptionbudgets,roles,rolebindings,clusterroles," +
+		"clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings"
 	in.await("the release's objects to be gone", func() (bool, string) {
-		left := in.kubectl("get", "--all-namespaces", "--output=name", "--selector=app.kubernetes.io/instance="+release,
-			"pods,deployments,services,serviceaccounts,configmaps,poddisruptionbudgets,roles,rolebindings,clusterroles,"+
-				"clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings")
+		left := in.kubectl("get", "--all-namespaces", "--output=name", "--selector=app.kubernetes.io/instance="+release, kinds)
 		return left == "", left
 	})
+}
+
+// readConversation reads a Delegation's page in the web UI, as a ServiceAccount of the honest tenant.
+func (in *installation) readConversation(name, account string) (string, error) {
+	in.t.Helper()
+
+	books := in.books.Namespace
+	page, err := in.callService("GET", in.agents, "honest", "fetch").
+		Param("url", fmt.Sprintf("http://%s-ui.%s.svc:8080/conversation/%s/%s", release, in.system, books, name)).
+		Param("token", in.kubectl("create", "token", account, "--namespace", books)).
+		DoRaw(in.t.Context())
+	return string(page), err
 }
 
 // requireNotifiedQuestion creates a Delegation whose task asks a question, and waits for the notification.
 func (in *installation) requireNotifiedQuestion(name string) {
 	in.t.Helper()
+
 	in.books.Create(in.books.Question(name).Build())
 	in.books.AwaitQuestion(name, 1)
+
 	in.await("the notification", func() (bool, string) {
 		got := in.readLedger("honest").Notifications
 		return slices.Contains(got, ledger.Notification{Trigger: "on-question", Name: name}), fmt.Sprint(got)
 	})
 }
 
-// keepSending creates Delegations at an interval, until stop is called. stop returns when the API server stored each.
+// keepSending creates Delegations at an interval, until stop is called. stop returns the creation time of each.
 func (in *installation) keepSending(interval time.Duration, build func(int) *v1alpha1.Delegation) (stop func() map[string]time.Time) {
 	ctx, cancel := context.WithCancel(in.t.Context())
-	created, done := map[string]time.Time{}, make(chan struct{})
+	created := map[string]time.Time{}
+	done := make(chan struct{})
+
 	go func() {
 		defer close(done)
 		for i := 0; ctx.Err() == nil; i++ {
@@ -179,10 +208,12 @@ func (in *installation) keepSending(interval time.Duration, build func(int) *v1a
 				in.t.Errorf("creating %s: %v", d.Name, err)
 				return
 			}
+
 			created[d.Name] = time.Now()
 			time.Sleep(interval)
 		}
 	}()
+
 	stop = func() map[string]time.Time {
 		cancel()
 		<-done
@@ -195,11 +226,13 @@ func (in *installation) keepSending(interval time.Duration, build func(int) *v1a
 // listTasks returns the tasks that the finance agent of a namespace has started for a Delegation.
 func (in *installation) listTasks(namespace string, d *v1alpha1.Delegation) []string {
 	in.t.Helper()
+
 	var records []struct {
 		MessageID string
 		TaskIDs   []string
 	}
 	in.readJSON(in.callService("GET", namespace, "finance", "admin/ledger"), &records)
+
 	for _, record := range records {
 		if record.MessageID == string(d.UID) {
 			return record.TaskIDs

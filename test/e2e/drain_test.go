@@ -44,8 +44,11 @@ func testDrain(in *installation) {
 	books.Create(in.buildHonestMessage("during-drain"))
 	arrived := in.requireOneArrival("during-drain")
 	in.t.Logf("the new job was sent after %s, and %s before the first response", arrived.Sub(drainBegan), earliestResponse.Sub(arrived))
-	if arrived.Sub(drainBegan) > maxHandover || arrived.After(earliestResponse) {
-		in.t.Errorf("want the new job to be sent within %s, and while the old leader drains", maxHandover)
+	if waited := arrived.Sub(drainBegan); waited > maxHandover {
+		in.t.Errorf("the new job was sent after %s, want at most %s", waited, maxHandover)
+	}
+	if arrived.After(earliestResponse) {
+		in.t.Errorf("the new job was sent at %s, want it before %s, while the old leader drains", arrived, earliestResponse)
 	}
 
 	in.awaitRollouts(in.system)
@@ -58,11 +61,13 @@ func testDrain(in *installation) {
 // requireOneArrival waits until the honest agent has received a Delegation's message, and returns when it did.
 func (in *installation) requireOneArrival(name string) time.Time {
 	in.t.Helper()
+
 	var arrivals []time.Time
 	in.await("the arrival of "+name, func() (bool, string) {
 		arrivals = in.readLedger("honest").Arrivals[name]
 		return len(arrivals) > 0, fmt.Sprint(in.books.Get(name).Status.Conditions)
 	})
+
 	if len(arrivals) > 1 {
 		in.t.Errorf("%s arrived at %v; want one arrival", name, arrivals)
 	}

@@ -59,24 +59,33 @@ type installation struct {
 	t       *testing.T
 	cluster *harness.Cluster
 	api     kubernetes.Interface
-	// system has the release. agents has the Services finance, honest and hostile. books has the honest tenant's
-	// Delegations, and the sidecar sample.
-	system, agents string
-	books          *harness.Space
+
+	// system is the namespace of the release.
+	system string
+	// agents is the namespace of the Services finance, honest and hostile.
+	agents string
+	// books has the honest tenant's Delegations, and the sidecar sample.
+	books *harness.Space
 }
 
 // connect refuses a cluster with the operator's CRDs, because the cleanup deletes them with all Delegations.
 func connect(t *testing.T) *installation {
+	t.Helper()
 	if *repository == "" {
 		t.Skip("needs a cluster with nodes: run make test-cluster")
 	}
 	if os.Getenv("KUBECONFIG") == "" {
 		t.Fatal("KUBECONFIG is empty: set it to a cluster that the tests may overload")
 	}
+
 	restConfig, err := config.GetConfig()
 	must(t, err)
-	in := &installation{t: t, cluster: harness.NewClusterWith(restConfig, harness.Nothing), api: kubernetes.NewForConfigOrDie(restConfig)}
-	if found := in.kubectl(append([]string{"get", "crd", "--ignore-not-found", "--output=name"}, crds...)...); found != "" {
+	api, err := kubernetes.NewForConfig(restConfig)
+	must(t, err)
+	in := &installation{t: t, cluster: harness.NewClusterWith(restConfig, harness.Nothing), api: api}
+
+	found := in.kubectl(append([]string{"get", "crd", "--ignore-not-found", "--output=name"}, crds...)...)
+	if found != "" {
 		t.Fatalf("the cluster already has the operator's CRDs, so use another cluster:\n%s", found)
 	}
 	return in
@@ -85,7 +94,8 @@ func connect(t *testing.T) *installation {
 // during returns the same installation for a subtest.
 func (in *installation) during(t *testing.T) *installation {
 	out := *in
-	out.t, out.books = t, in.books.In(t)
+	out.t = t
+	out.books = in.books.In(t)
 	return &out
 }
 
@@ -100,30 +110,47 @@ func (in *installation) createNamespace() *harness.Space {
 }
 
 func (in *installation) install() {
-	in.system, in.agents, in.books = in.createNamespace().Namespace, in.createNamespace().Namespace, in.createNamespace()
+	in.system = in.createNamespace().Namespace
+	in.agents = in.createNamespace().Namespace
+	in.books = in.createNamespace()
 	in.t.Cleanup(in.removeOperator)
+
 	in.deployAgent("finance", "manager", "/finance-agent", "--listen=:8090, --dedup=false, --delay-response="+responseDelay.String())
 	in.deployAgent("honest", "test-agent", "/test-agent", "")
 	in.deploySidecarSample()
 	in.helm("install", release, chart, "--values", chart+"/values-ha.yaml", "--values", in.render("values.yaml", nil))
 	in.awaitRollouts(in.system, in.agents, in.books.Namespace)
 
-	books, sidecarURL := in.books, "http://finance."+in.books.Namespace+".svc"
+	in.createRemoteAgents()
+}
+
+// createRemoteAgents registers the honest tenant's agents, and waits until they are ready.
+func (in *installation) createRemoteAgents() {
+	books := in.books
 	in.kubectl("create", "serviceaccount", "sender", "--namespace", books.Namespace)
 	in.kubectl("create", "rolebinding", "tokens", "--namespace", books.Namespace,
 		"--clusterrole", release+"-serviceaccount-token-role", "--serviceaccount", in.system+":"+manager)
+
+	sidecarURL := "http://finance." + books.Namespace + ".svc"
 	books.Create(
 		books.RemoteAgent(in.agentURL("finance")).AttemptTimeout(2*responseDelay).Build(),
 		books.RemoteAgent(sidecarURL).Named("sidecar").AttemptTimeout(2*responseDelay).ServiceAccountToken("sender", sidecarURL).Build(),
-		books.RemoteAgent("").Named("honest").Endpoint(in.agentURL("honest")+"/honest").Build())
+		books.RemoteAgent("").Named("honest").Endpoint(in.agentURL("honest")+"/honest").Build(),
+	)
+
 	for _, name := range []string{"finance", "sidecar", "honest"} {
 		books.AwaitAgentReady(name)
 	}
 }
 
 func (in *installation) deployAgent(name, image, command, args string) {
-	variables := map[string]string{"NAME": name, "IMAGE": *repository + "/" + image + ":" + *tag, "COMMAND": command, "ARGS": args}
-	in.kubectl("apply", "--namespace", in.agents, "--filename", in.render("agent.yaml", variables))
+	manifest := in.render("agent.yaml", map[string]string{
+		"NAME":    name,
+		"IMAGE":   *repository + "/" + image + ":" + *tag,
+		"COMMAND": command,
+		"ARGS":    args,
+	})
+	in.kubectl("apply", "--namespace", in.agents, "--filename", manifest)
 }
 
 func (in *installation) agentURL(name string) string {
@@ -133,8 +160,10 @@ func (in *installation) agentURL(name string) string {
 func (in *installation) deploySidecarSample() {
 	dir := in.t.TempDir()
 	must(in.t, os.CopyFS(filepath.Join(dir, "samples"), os.DirFS("../../examples/dedup-proxy")))
+
 	overlay := in.render("sidecar.yaml", map[string]string{"SAMPLE": "samples/example", "DELAY": responseDelay.String()})
 	must(in.t, os.Rename(overlay, filepath.Join(dir, "kustomization.yaml")))
+
 	in.kubectl("apply", "--namespace", in.books.Namespace, "--kustomize", dir)
 }
 
@@ -142,25 +171,33 @@ func (in *installation) deploySidecarSample() {
 func (in *installation) removeOperator() {
 	in.cleanUp("helm", "uninstall", release, "--namespace", in.system, "--ignore-not-found")
 	in.cleanUp("kubectl", append([]string{"delete", "crd", "--ignore-not-found", "--wait=false"}, crds...)...)
+
+	removeFinalizers := client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"finalizers":null}}`))
 	for _, kind := range []string{"Delegation", "RemoteAgent"} {
 		list := &metav1.PartialObjectMetadataList{}
 		list.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind(kind + "List"))
 		_ = in.books.Client.List(context.Background(), list) // the CRD may be gone
-		for _, o := range list.Items {
+
+		for _, object := range list.Items {
 			// If this fails, the deletion of the namespace reports it.
-			_ = in.books.Client.Patch(context.Background(), &o, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"finalizers":null}}`)))
+			_ = in.books.Client.Patch(context.Background(), &object, removeFinalizers)
 		}
 	}
 }
 
 // render replaces the variables in a file of testdata, and returns the path of the result.
 func (in *installation) render(name string, more map[string]string) string {
+	in.t.Helper()
+
 	variables := map[string]string{"REPOSITORY": *repository, "TAG": *tag, "SYSTEM": in.system, "AGENTS": in.agents}
 	maps.Copy(variables, more)
-	text, err := os.ReadFile(filepath.Join("testdata", name))
+
+	template, err := os.ReadFile(filepath.Join("testdata", name))
 	must(in.t, err)
+	text := os.Expand(string(template), func(key string) string { return variables[key] })
+
 	path := filepath.Join(in.t.TempDir(), name)
-	must(in.t, os.WriteFile(path, []byte(os.Expand(string(text), func(key string) string { return variables[key] })), 0o600))
+	must(in.t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
@@ -198,22 +235,30 @@ func run(program string, args ...string) (string, error) {
 // await is harness.Eventually for checks that are too expensive to repeat more than once a second.
 func (in *installation) await(what string, check func() (ok bool, saw string)) {
 	in.t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(time.Second) {
-		if ok, saw := check(); ok {
+
+	deadline := time.Now().Add(patience)
+	for {
+		ok, saw := check()
+		if ok {
 			return
-		} else if time.Now().After(end) {
+		}
+		if time.Now().After(deadline) {
 			in.t.Fatalf("waited %s for %s; last seen: %s", patience, what, saw)
 		}
+
+		time.Sleep(time.Second)
 	}
 }
 
 // awaitRollouts waits until the Deployments in the namespaces are ready and their old pods are gone.
 func (in *installation) awaitRollouts(namespaces ...string) {
 	in.t.Helper()
+
+	isTerminating := func(pod corev1.Pod) bool { return pod.DeletionTimestamp != nil }
 	for _, namespace := range namespaces {
 		in.kubectl("rollout", "status", "deployment", "--namespace", namespace, "--timeout="+patience.String())
 		in.await("the old pods to stop", func() (bool, string) {
-			return !slices.ContainsFunc(in.listPods(namespace), func(p corev1.Pod) bool { return p.DeletionTimestamp != nil }), "a terminating pod"
+			return !slices.ContainsFunc(in.listPods(namespace), isTerminating), "a terminating pod"
 		})
 	}
 }
@@ -274,11 +319,13 @@ func (in *installation) logPodsIfFailed() {
 	if !in.t.Failed() {
 		return
 	}
+
 	for _, namespace := range []string{in.system, in.books.Namespace} {
 		pods, _ := run("kubectl", "get", "pods", "--namespace", namespace)
 		warnings, _ := run("kubectl", "events", "--namespace", namespace, "--types=Warning")
 		logs, _ := run("kubectl", "logs", "--namespace", namespace,
 			"--selector=app.kubernetes.io/name", "--all-containers", "--prefix", "--tail=20")
+
 		in.t.Logf("%s\n%.5000s\n%.20000s", pods, warnings, logs)
 	}
 }
@@ -298,10 +345,12 @@ func (in *installation) readJSON(request *rest.Request, into any) {
 }
 
 // readLedger returns the ledger of the agent honest or hostile.
-func (in *installation) readLedger(agent string) (l ledger.Ledger) {
+func (in *installation) readLedger(agent string) ledger.Ledger {
 	in.t.Helper()
-	in.readJSON(in.callService("GET", in.agents, agent, "ledger"), &l)
-	return l
+
+	var result ledger.Ledger
+	in.readJSON(in.callService("GET", in.agents, agent, "ledger"), &result)
+	return result
 }
 
 func must(t *testing.T, err error) {

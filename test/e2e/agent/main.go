@@ -51,7 +51,10 @@ type agent struct {
 	pushes []pushConfig
 }
 
-type pushConfig struct{ ID, Token string }
+type pushConfig struct {
+	ID    string
+	Token string
+}
 
 type call struct {
 	ID     json.RawMessage
@@ -65,6 +68,7 @@ type call struct {
 
 func main() {
 	a := &agent{ledger: ledger.Ledger{Arrivals: map[string][]time.Time{}, FloodRequests: map[string]int{}}}
+
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /honest", a.serveRPC)
 	mux.HandleFunc("POST /result/{bytes}", a.serveRPC)
@@ -74,6 +78,7 @@ func main() {
 	mux.HandleFunc("POST /flood/{target}", a.startFlood)
 	mux.HandleFunc("GET /fetch", fetchPage)
 	mux.HandleFunc("GET /ledger", a.writeLedger)
+
 	server := &http.Server{Addr: ":8090", Handler: mux, ReadHeaderTimeout: time.Minute}
 	log.Fatal(server.ListenAndServe())
 }
@@ -85,15 +90,19 @@ func (a *agent) serveRPC(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
+
 	if c.Method == "SendMessage" {
 		a.recordMessage(&c)
 		delay, _ := time.ParseDuration(r.PathValue("delay")) // 0 for the other paths
 		time.Sleep(delay)
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	head := fmt.Sprintf(`{"jsonrpc":"2.0","id":%s,`, c.ID)
 	size, _ := strconv.Atoi(r.PathValue("bytes")) // 0 for the other paths
-	switch bomb := bombs[r.PathValue("field")]; {
+	bomb := bombs[r.PathValue("field")]
+
+	switch {
 	case c.Method == "SendMessage" && bomb != nil:
 		w.Header().Set("Content-Encoding", "gzip")
 		_, _ = w.Write(append(compress(head), bomb...)) // gzip members can be concatenated
@@ -131,6 +140,7 @@ func compress(text string) []byte {
 func (a *agent) recordMessage(c *call) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	text := c.Params.Message.Parts[0].Text
 	a.ledger.Arrivals[text] = append(a.ledger.Arrivals[text], time.Now())
 	if push := c.Params.Configuration.TaskPushNotificationConfig; push != nil {
@@ -146,6 +156,7 @@ func (a *agent) recordNotification(w http.ResponseWriter, r *http.Request) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	a.ledger.Notifications = append(a.ledger.Notifications, n)
 }
 
@@ -164,12 +175,14 @@ func fetchPage(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	request.Header.Set("Authorization", "Bearer "+r.FormValue("token"))
+
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadGateway)
 		return
 	}
 	defer func() { _ = response.Body.Close() }()
+
 	w.WriteHeader(response.StatusCode)
 	_, _ = io.Copy(w, response.Body)
 }
