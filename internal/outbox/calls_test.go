@@ -12,10 +12,10 @@ import (
 
 func TestDropSnapshotsKeepsOnlyTheResponseToTheMessage(t *testing.T) {
 	send := CallKey{Operation: wire.SendMessage}
-	poll := CallKey{Operation: wire.GetTask, TaskID: "t-5a"}
+	poll := CallKey{Operation: wire.GetTask, TaskID: defaultTaskID}
 	calls := Calls{}
 	for _, key := range []CallKey{send, poll} {
-		calls.Add(key, &CallResult{Result: wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-5a"}}}, start)
+		calls.Add(key, &CallResult{Result: wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: defaultTaskID}}}, start)
 	}
 
 	calls.DropSnapshots()
@@ -48,7 +48,7 @@ func TestResponseBeyondTheBudgetKeepsItsTask(t *testing.T) {
 
 			result.DropContent(test.reply)
 
-			expectEqual(t, "the task's id", result.Task.ID, "t-5a")
+			expectEqual(t, "the task's id", result.Task.ID, defaultTaskID)
 			expectEqual(t, "the task's state", result.Task.State, test.wantState)
 			expectEqual(t, "ContentLost", result.ContentLost, true)
 			if size := result.Size(); size > 4096 {

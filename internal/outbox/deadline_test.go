@@ -17,7 +17,7 @@ func TestATaskPastItsActiveDeadline(t *testing.T) {
 		"is canceled": {
 			given: func(w *world) {
 				reachActiveDeadline(w)
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateWorking)
 			},
 			wantWrites: new(0),
 			wantCall:   wire.CancelTask,
@@ -27,7 +27,7 @@ func TestATaskPastItsActiveDeadline(t *testing.T) {
 		"fails once it is canceled, and needs force for a retry": {
 			given: func(w *world) {
 				reachActiveDeadline(w)
-				w.RespondWithTask(wire.CancelTask, "t-5a", v1alpha1.TaskStateCanceled)
+				w.RespondWithTask(wire.CancelTask, defaultTaskID, v1alpha1.TaskStateCanceled)
 				w.Result.Task.Timestamp = w.Now
 			},
 			wantWrites:  new(1),
@@ -162,7 +162,7 @@ func TestAtTheDeliveryDeadline(t *testing.T) {
 				w.Delegation.Spec.MessageID = "m-72"
 				reachDeliveryDeadline(w)
 				w.Respond(wire.SearchTask, wire.Absent)
-				w.SetCallTask("t-5a")
+				w.SetCallTask(defaultTaskID)
 			},
 			wantWrites:  new(1),
 			wantPhase:   v1alpha1.PhaseUndelivered,
@@ -459,8 +459,8 @@ func stallOverdueTask(w *world) {
 func cancelAndPoll(w *world, cancelOutcome wire.Outcome, state v1alpha1.TaskState) {
 	w.t.Helper()
 
-	w.AddTaskCall(wire.CancelTask, "t-5a", wire.Result{Outcome: cancelOutcome})
-	w.AddTaskCall(wire.GetTask, "t-5a", wire.Result{Outcome: wire.Accepted, Task: taskIn(state)})
+	w.AddTaskCall(wire.CancelTask, defaultTaskID, wire.Result{Outcome: cancelOutcome})
+	w.AddTaskCall(wire.GetTask, defaultTaskID, wire.Result{Outcome: wire.Accepted, Task: taskIn(state)})
 	w.Settle()
 }
 
@@ -468,8 +468,8 @@ func cancelAndPoll(w *world, cancelOutcome wire.Outcome, state v1alpha1.TaskStat
 func failCancelAndPoll(w *world, cancelOutcome wire.Outcome) {
 	w.t.Helper()
 
-	w.AddTaskCall(wire.CancelTask, "t-5a", wire.Result{Outcome: cancelOutcome})
-	w.AddTaskCall(wire.GetTask, "t-5a", wire.Result{Outcome: wire.NotSent})
+	w.AddTaskCall(wire.CancelTask, defaultTaskID, wire.Result{Outcome: cancelOutcome})
+	w.AddTaskCall(wire.GetTask, defaultTaskID, wire.Result{Outcome: wire.NotSent})
 	w.Settle()
 }
 

@@ -98,7 +98,7 @@ func TestResultsAreKept(t *testing.T) {
 func TestExpiredMessageIsNotLeftInACondition(t *testing.T) {
 	w := newWorld(t)
 	w.JournalAttempt(1)
-	w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted)
+	w.RespondWithTask(wire.SendMessage, defaultTaskID, v1alpha1.TaskStateCompleted)
 	w.Result.Task.Message = "The salaries are attached."
 	w.WriteOnce()
 

@@ -26,8 +26,8 @@ func TestJournalAheadOfStatus(t *testing.T) {
 		"the status forgets the earlier task, its questions and its results": {
 			given: func(w *world) {
 				w.AllowRetries(2)
-				w.RunTask("t-5a", v1alpha1.TaskStateInputRequired)
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed)
+				w.RunTask(defaultTaskID, v1alpha1.TaskStateInputRequired)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateFailed)
 				w.Settle()
 				w.Delegation.Status.Artifacts = []v1alpha1.ArtifactStatus{{Name: "log"}}
 
@@ -89,7 +89,7 @@ func TestJournalAheadOfStatus(t *testing.T) {
 			given: func(w *world) {
 				backup := w.Another()
 				backup.AllowRetries(0)
-				backup.RunTask("t-5a", v1alpha1.TaskStateCompleted)
+				backup.RunTask(defaultTaskID, v1alpha1.TaskStateCompleted)
 
 				runRetryAndRestore(w, backup.Delegation.Status)
 				w.SetClock(time.Hour)
@@ -109,7 +109,7 @@ func TestRetryWithALostJournal(t *testing.T) {
 	runRequestedRetry := func(w *world) {
 		w.EndUndelivered()
 		w.ForceRetry()
-		w.RunTask("t-5a", v1alpha1.TaskStateRejected)
+		w.RunTask(defaultTaskID, v1alpha1.TaskStateRejected)
 	}
 
 	runCases(t, map[string]testCase{

@@ -51,7 +51,7 @@ func TestRequestedRetry(t *testing.T) {
 				w.EndUndelivered()
 				w.ForceRetry()
 				w.Delegation.Spec.RetryRequest.Author = "anna"
-				w.RunTask("t-5a", v1alpha1.TaskStateFailed)
+				w.RunTask(defaultTaskID, v1alpha1.TaskStateFailed)
 				w.SetClock(2 * time.Hour)
 			},
 			wantWrites:  new(0),
@@ -102,7 +102,7 @@ func TestMessageOfARequestedRetry(t *testing.T) {
 		"a rejected task is followed by a new messageId": {
 			given: func(w *world) {
 				w.AllowRetries(0)
-				w.RunTask("t-5a", v1alpha1.TaskStateRejected)
+				w.RunTask(defaultTaskID, v1alpha1.TaskStateRejected)
 				w.RequestRetry()
 			},
 			wantMessageID: "m-71-retry-1",
@@ -148,7 +148,7 @@ func TestMessageOfARequestedRetry(t *testing.T) {
 			given: func(w *world) {
 				w.EndUndelivered()
 				w.ForceRetry()
-				w.RunTask("t-5a", v1alpha1.TaskStateRejected)
+				w.RunTask(defaultTaskID, v1alpha1.TaskStateRejected)
 				w.RequestRetry()
 			},
 			wantMessageID: "m-71-retry-1",
@@ -262,7 +262,7 @@ func TestRefusedRetryRequest(t *testing.T) {
 		"a completed job isn't retried": {
 			given: func(w *world) {
 				w.AllowRetries(0)
-				w.RunTask("t-5a", v1alpha1.TaskStateCompleted)
+				w.RunTask(defaultTaskID, v1alpha1.TaskStateCompleted)
 				w.ForceRetry()
 			},
 			wantInEvent: "Completed",

@@ -21,8 +21,8 @@ func TestAutomaticRetry(t *testing.T) {
 		"the write that sees a failed task makes the job Pending, not Failed": {
 			given: func(w *world) {
 				w.AllowRetries(2)
-				w.RunTask("t-5a", v1alpha1.TaskStateWorking)
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed)
+				w.RunTask(defaultTaskID, v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateFailed)
 			},
 			wantWrites:     new(1),
 			wantWaitUntil:  retryDue,
@@ -125,8 +125,8 @@ func TestOnlyAFailedTaskIsRetriedAutomatically(t *testing.T) {
 		"a rejected task isn't retried": {
 			given: func(w *world) {
 				w.AllowRetries(2)
-				w.RunTask("t-5a", v1alpha1.TaskStateWorking)
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateRejected)
+				w.RunTask(defaultTaskID, v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateRejected)
 			},
 			wantWrites: new(1),
 			wantPhase:  v1alpha1.PhaseRejected,
@@ -135,8 +135,8 @@ func TestOnlyAFailedTaskIsRetriedAutomatically(t *testing.T) {
 		"a task that the agent canceled isn't retried": {
 			given: func(w *world) {
 				w.AllowRetries(2)
-				w.RunTask("t-5a", v1alpha1.TaskStateWorking)
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateCanceled)
+				w.RunTask(defaultTaskID, v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateCanceled)
 			},
 			wantWrites: new(1),
 			wantPhase:  v1alpha1.PhaseCanceled,
@@ -178,7 +178,7 @@ func TestRetryLimit(t *testing.T) {
 		"the job is Failed when the task of its last retry fails": {
 			given: func(w *world) {
 				w.AllowRetries(1)
-				w.RunTask("t-5a", v1alpha1.TaskStateFailed)
+				w.RunTask(defaultTaskID, v1alpha1.TaskStateFailed)
 				w.SetClock(retryDue)
 				w.RunTask("t-5b", v1alpha1.TaskStateFailed)
 			},
@@ -265,7 +265,7 @@ func TestRetryHistoryKeepsTheBeginningOfTheFailure(t *testing.T) {
 	w.Delegation.Status.StateMessage = beginning + strings.Repeat("ä", 256)
 
 	w.RequestRetry()
-	w.RunTask("t-5a", v1alpha1.TaskStateCompleted)
+	w.RunTask(defaultTaskID, v1alpha1.TaskStateCompleted)
 
 	got := w.Delegation.Status.RetryHistory[0].Message
 	if !strings.HasPrefix(got, beginning) {
@@ -285,7 +285,7 @@ func TestRetryHistoryKeepsTheLatestEntries(t *testing.T) {
 
 	for range maxRetryHistory + 1 {
 		w.RequestRetry()
-		w.RunTask("t-5a", v1alpha1.TaskStateFailed)
+		w.RunTask(defaultTaskID, v1alpha1.TaskStateFailed)
 	}
 
 	history := w.Delegation.Status.RetryHistory
@@ -335,9 +335,9 @@ func TestCancelStopsRetries(t *testing.T) {
 		"a task that fails after a cancel isn't retried": {
 			given: func(w *world) {
 				w.AllowRetries(2)
-				w.RunTask("t-5a", v1alpha1.TaskStateWorking)
+				w.RunTask(defaultTaskID, v1alpha1.TaskStateWorking)
 				w.Cancel()
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateFailed)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateFailed)
 			},
 			wantWrites:  new(2),
 			wantPhase:   v1alpha1.PhaseCanceled,
@@ -354,7 +354,7 @@ func TestCancelStopsRetries(t *testing.T) {
 			},
 			wantPhase:  v1alpha1.PhaseCanceled,
 			wantReason: v1alpha1.ReasonCanceled,
-			wantTaskID: new("t-5a"),
+			wantTaskID: new(defaultTaskID),
 		},
 	})
 }
@@ -424,7 +424,7 @@ func TestNotAfterStopsAutomaticRetries(t *testing.T) {
 			given: func(w *world) {
 				w.AllowRetries(2)
 				w.SetNotAfter(10 * time.Second)
-				w.RunTask("t-5a", v1alpha1.TaskStateFailed)
+				w.RunTask(defaultTaskID, v1alpha1.TaskStateFailed)
 			},
 			wantWrites: new(0),
 			wantPhase:  v1alpha1.PhaseFailed,

@@ -116,7 +116,7 @@ func TestNoPauseForAnUnreachableAgentExceeds30Seconds(t *testing.T) {
 		"polls that verify a question": func(w *world) { w.ReplyToQuestion() },
 		"polls of a task to adopt": func(w *world) {
 			w.StayUnknownFor(0)
-			w.ResolveTask(v1alpha1.ResolutionAdopt, "t-5a")
+			w.ResolveTask(v1alpha1.ResolutionAdopt, defaultTaskID)
 		},
 		"requests to cancel a task": func(w *world) {
 			w.BindTask(v1alpha1.TaskStateWorking)
@@ -151,7 +151,7 @@ func TestTwoManagersDontCorrectEachOther(t *testing.T) {
 	}{
 		"if only one can poll the task": {
 			given:  func(w *world) { w.BindTask(v1alpha1.TaskStateWorking) },
-			call:   CallKey{Operation: wire.GetTask, TaskID: "t-5a"},
+			call:   CallKey{Operation: wire.GetTask, TaskID: defaultTaskID},
 			result: wire.Result{Outcome: wire.Accepted},
 		},
 		"if their requests to cancel fail in different ways": {
@@ -159,7 +159,7 @@ func TestTwoManagersDontCorrectEachOther(t *testing.T) {
 				w.BindTask(v1alpha1.TaskStateWorking)
 				w.Cancel()
 			},
-			call:   CallKey{Operation: wire.CancelTask, TaskID: "t-5a"},
+			call:   CallKey{Operation: wire.CancelTask, TaskID: defaultTaskID},
 			result: wire.Result{Outcome: wire.Unauthorized, Code: "HTTP401"},
 		},
 		"if only one sees that a task can't be adopted": {
@@ -252,7 +252,7 @@ func TestNoCallIsMadeWhileTheRemoteAgentHasAProblem(t *testing.T) {
 		"no lookup of an Unknown message": func(w *world) { w.StayUnknownFor(time.Hour) },
 		"no poll of a task to adopt": func(w *world) {
 			w.StayUnknownFor(0)
-			w.ResolveTask(v1alpha1.ResolutionAdopt, "t-5a")
+			w.ResolveTask(v1alpha1.ResolutionAdopt, defaultTaskID)
 		},
 		"no cancel after a deletion": func(w *world) {
 			w.BindTask(v1alpha1.TaskStateWorking)

@@ -154,9 +154,9 @@ func TestAJobThatHasResumedFromAReceipt(t *testing.T) {
 	}{
 		"follows the earlier task": {
 			earlierState: v1alpha1.TaskStateWorking,
-			poll:         func(w *world) { w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking) },
+			poll:         func(w *world) { w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateWorking) },
 			wantReason:   v1alpha1.ReasonWorking,
-			wantTask:     "t-5a",
+			wantTask:     defaultTaskID,
 		},
 		"ends with the recorded outcome if the agent has lost the task": {
 			earlierState: v1alpha1.TaskStateCompleted,
@@ -176,7 +176,7 @@ func TestAJobThatHasResumedFromAReceipt(t *testing.T) {
 		"doesn't bind a task that shows another message": {
 			earlierState: v1alpha1.TaskStateWorking,
 			poll: func(w *world) {
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateWorking)
 				w.Result.Task.History = []string{"travel/m-71"}
 			},
 			wantReason: v1alpha1.ReasonTaskNotFound,
@@ -187,7 +187,7 @@ func TestAJobThatHasResumedFromAReceipt(t *testing.T) {
 				w.EditAttempt(func(a *record.Attempt) { a.Body = "" }) // a lookup had found the task
 				w.Body.Content.Inputs = "pay Bob"
 
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateCompleted)
 				w.Result.Task.Timestamp = start.AddDate(0, 0, -1)
 				w.Result.Task.History = []string{"m-71"}
 				w.Result.Task.UserMessages = []wire.UserMessage{{ID: "m-71", Content: wire.Content{Inputs: "pay Alice"}}}
@@ -198,7 +198,7 @@ func TestAJobThatHasResumedFromAReceipt(t *testing.T) {
 			earlierState: v1alpha1.TaskStateWorking,
 			poll: func(w *world) {
 				w.Agent.Shared = true
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateWorking)
 			},
 			wantReason: v1alpha1.ReasonTaskNotFound,
 		},

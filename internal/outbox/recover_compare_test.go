@@ -191,7 +191,7 @@ func TestATaskToAdoptIsCompared(t *testing.T) {
 		w.FindNothing()
 		w.Settle()
 
-		w.ResolveTask(v1alpha1.ResolutionAdopt, "t-5a")
+		w.ResolveTask(v1alpha1.ResolutionAdopt, defaultTaskID)
 		showOldTaskWith(w, wire.GetTask, content)
 	}
 
@@ -280,7 +280,7 @@ func runPaymentCases(t *testing.T, cases map[string]testCase) {
 
 // showOldTaskWith makes a call that returns a task which completed a day ago. Its message has the job's id, and the content.
 func showOldTaskWith(w *world, operation wire.Operation, content wire.Content) {
-	w.RespondWithTask(operation, "t-5a", v1alpha1.TaskStateCompleted)
+	w.RespondWithTask(operation, defaultTaskID, v1alpha1.TaskStateCompleted)
 
 	task := w.Result.Task
 	task.Timestamp = start.AddDate(0, 0, -1)

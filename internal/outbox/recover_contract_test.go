@@ -155,12 +155,12 @@ func TestACallSaysNothingAboutAnotherEndpoint(t *testing.T) {
 			given: func(w *world) {
 				w.BindTask(v1alpha1.TaskStateWorking)
 				w.MoveAgent("endpoint-2")
-				w.AddTaskCall(wire.GetTask, "t-5a", wire.Result{Outcome: wire.Absent})
+				w.AddTaskCall(wire.GetTask, defaultTaskID, wire.Result{Outcome: wire.Absent})
 				w.Settle()
 
 				w.SetClock(time.Hour)
 				w.MoveAgent("endpoint-1")
-				w.AddTaskCall(wire.GetTask, "t-5a", wire.Result{Outcome: wire.Absent})
+				w.AddTaskCall(wire.GetTask, defaultTaskID, wire.Result{Outcome: wire.Absent})
 			},
 			wantPhase:  v1alpha1.PhaseWorking,
 			wantReason: v1alpha1.ReasonWrongEndpoint,
@@ -169,7 +169,7 @@ func TestACallSaysNothingAboutAnotherEndpoint(t *testing.T) {
 			given: func(w *world) {
 				w.ReplyToQuestion()
 				w.Restart()
-				w.AddTaskCall(wire.SearchTask, "t-5a", wire.Result{Outcome: wire.Absent})
+				w.AddTaskCall(wire.SearchTask, defaultTaskID, wire.Result{Outcome: wire.Absent})
 
 				w.MoveAgent("endpoint-2")
 				w.VerifyQuestion()
@@ -206,7 +206,7 @@ func TestTaskThatAnotherEndpointDoesNotKnow(t *testing.T) {
 		},
 		"a task that a lookup has found is Stalled": {
 			given: func(w *world) {
-				w.FindTask("t-5a", v1alpha1.TaskStateWorking)
+				w.FindTask(defaultTaskID, v1alpha1.TaskStateWorking)
 				w.Settle()
 				denyAtNewEndpoint(w)
 			},
@@ -218,7 +218,7 @@ func TestTaskThatAnotherEndpointDoesNotKnow(t *testing.T) {
 			given: func(w *world) {
 				w.RecordAttempt(1, wire.NotSent)
 				w.EditAttempt(func(a *record.Attempt) { a.Endpoint = "endpoint-2" })
-				w.FindTask("t-5a", v1alpha1.TaskStateWorking)
+				w.FindTask(defaultTaskID, v1alpha1.TaskStateWorking)
 				w.Settle()
 
 				denyAtNewEndpoint(w)
@@ -269,7 +269,7 @@ func TestTheBodyIsFixedOnceAnAttemptMayHaveArrived(t *testing.T) {
 		"an attempt in doubt that is found completes": {
 			given: func(w *world) {
 				changeInputAfter(w, wire.Ambiguous)
-				w.FindTask("t-5a", v1alpha1.TaskStateCompleted)
+				w.FindTask(defaultTaskID, v1alpha1.TaskStateCompleted)
 			},
 			wantPhase:  v1alpha1.PhaseCompleted,
 			wantReason: v1alpha1.ReasonCompleted,

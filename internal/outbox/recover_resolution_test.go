@@ -21,7 +21,7 @@ func TestTheAdoptResolution(t *testing.T) {
 		"polls the task first": {
 			given: func(w *world) {
 				w.StayUnknownFor(time.Second)
-				w.ResolveTask(v1alpha1.ResolutionAdopt, "t-5a")
+				w.ResolveTask(v1alpha1.ResolutionAdopt, defaultTaskID)
 			},
 			wantWrites: new(0),
 			wantCall:   wire.GetTask,
@@ -186,7 +186,7 @@ func TestUserCanEndEveryDelegationThatTheAgentMayHave(t *testing.T) {
 		"a task that asks": func(w *world) { w.AskQuestion() },
 		"a task whose results can't be stored": func(w *world) {
 			w.BindTask(v1alpha1.TaskStateWorking)
-			w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted)
+			w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateCompleted)
 			w.Result.StoreError = "the bucket is down"
 			w.Settle()
 		},
@@ -360,7 +360,7 @@ func TestAnUnresolvedMessageIDIsLookedUpBeforeItIsReplaced(t *testing.T) {
 			wantMessageID: "m-71-retry-1",
 		},
 		"a forced retry keeps the id of a task that has turned up": {
-			lookup:        func(w *world) { w.FindTask("t-5a", v1alpha1.TaskStateWorking) },
+			lookup:        func(w *world) { w.FindTask(defaultTaskID, v1alpha1.TaskStateWorking) },
 			wantMessageID: "m-71",
 		},
 	}
@@ -389,10 +389,10 @@ func pollTaskToAdopt(w *world) {
 	w.t.Helper()
 
 	w.StayUnknownFor(time.Second)
-	w.ResolveTask(v1alpha1.ResolutionAdopt, "t-5a")
+	w.ResolveTask(v1alpha1.ResolutionAdopt, defaultTaskID)
 
-	w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking)
-	w.SetCallTask("t-5a")
+	w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateWorking)
+	w.SetCallTask(defaultTaskID)
 }
 
 // becomeUnknownAgainAfterResend carries out a Resend of attempt 1, and leaves attempt 2 Unknown too.

@@ -53,7 +53,7 @@ func TestNextStepOfAnAttemptInDoubtAtADeduplicatingAgent(t *testing.T) {
 				w.RecordAttempt(1, wire.Ambiguous)
 
 				w.JournalAttempt(2)
-				w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.SendMessage, defaultTaskID, v1alpha1.TaskStateWorking)
 				w.Result.Attempt.Number = 2
 			},
 			wantWrites:      new(1),
@@ -140,7 +140,7 @@ func TestNextStepOfAnAttemptInDoubtWithABestEffortLookup(t *testing.T) {
 		"binds the task that the lookup finds": {
 			given: func(w *world) {
 				w.RecordAttempt(1, wire.Ambiguous)
-				w.FindTask("t-5a", v1alpha1.TaskStateWorking)
+				w.FindTask(defaultTaskID, v1alpha1.TaskStateWorking)
 			},
 			wantWrites:      new(1),
 			wantPhase:       v1alpha1.PhaseWorking,

@@ -52,7 +52,7 @@ func TestClaimHasAPreviewOfTheReply(t *testing.T) {
 			expectEqual(t, "the preview of the claim", requireLatestClaim(w).Preview, test.want)
 
 			w.JournalAttempt(1)
-			w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking)
+			w.RespondWithTask(wire.SendMessage, defaultTaskID, v1alpha1.TaskStateWorking)
 			w.Result.Task.Timestamp = start.Add(time.Second)
 			w.Settle()
 

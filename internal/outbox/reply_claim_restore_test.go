@@ -19,7 +19,7 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 		wantWait   bool
 	}{
 		"waits for a reply with a journal": {
-			givenOther: func(other *world) { journalReplyAttempt(other, "t-5a") },
+			givenOther: func(other *world) { journalReplyAttempt(other, defaultTaskID) },
 			wantWait:   true,
 		},
 		"waits for a younger reply with spec.attempted": {
@@ -31,7 +31,7 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 		},
 		"waits for a reply whose response was lost": {
 			givenOther: func(other *world) {
-				journalReplyAttempt(other, "t-5a")
+				journalReplyAttempt(other, defaultTaskID)
 				other.Delegation.Status.Attempts = 1
 				other.Delegation.Status.Delivery.State = v1alpha1.DeliveryInDoubt
 			},
@@ -39,7 +39,7 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 		},
 		"waits for a reply with a reattempt after a failed one": {
 			givenOther: func(other *world) {
-				journalReplyAttempt(other, "t-5a")
+				journalReplyAttempt(other, defaultTaskID)
 				other.EditAttempt(func(attempt *record.Attempt) { attempt.Number = 2 })
 				other.Delegation.Status.Attempts = 1
 				other.Delegation.Status.Delivery.State = v1alpha1.DeliveryNotAccepted
@@ -48,7 +48,7 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 		},
 		"waits for a deleted reply that is still being recovered": {
 			givenOther: func(other *world) {
-				journalReplyAttempt(other, "t-5a")
+				journalReplyAttempt(other, defaultTaskID)
 				other.Delegation.DeletionTimestamp = stampTime(start)
 				other.Delegation.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 			},
@@ -56,20 +56,20 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 		},
 		"doesn't wait for a reply that has completed": {
 			givenOther: func(other *world) {
-				journalReplyAttempt(other, "t-5a")
+				journalReplyAttempt(other, defaultTaskID)
 				other.Delegation.Status.Phase = v1alpha1.PhaseCompleted
 			},
 		},
 		"doesn't wait for a reply that the agent certainly didn't accept": {
 			givenOther: func(other *world) {
-				journalReplyAttempt(other, "t-5a")
+				journalReplyAttempt(other, defaultTaskID)
 				other.Delegation.Status.Attempts = 1
 				other.Delegation.Status.Delivery.State = v1alpha1.DeliveryNotAccepted
 			},
 		},
 		"doesn't wait for an abandoned reply": {
 			givenOther: func(other *world) {
-				journalReplyAttempt(other, "t-5a")
+				journalReplyAttempt(other, defaultTaskID)
 				other.Delegation.Status.Phase = v1alpha1.PhaseFailed
 			},
 		},
@@ -84,7 +84,7 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 		},
 		"doesn't wait for a deleted reply that only another finalizer keeps": {
 			givenOther: func(other *world) {
-				journalReplyAttempt(other, "t-5a")
+				journalReplyAttempt(other, defaultTaskID)
 				other.Delegation.DeletionTimestamp = stampTime(start)
 				other.Delegation.Finalizers = []string{"example.com/audit"}
 			},

@@ -32,10 +32,10 @@ func TestAReplyIsSentOnlyWithTheClaimOnItsQuestion(t *testing.T) {
 			},
 			wantWrites:     new(0),
 			wantCall:       wire.SendMessage,
-			wantCallTaskID: "t-5a",
+			wantCallTaskID: defaultTaskID,
 			wantContextID:  "c-recon-09",
 			check: func(t *testing.T, got observed) {
-				expectEqual(t, "the attempt's task", got.Call.Attempt.Task, "t-5a")
+				expectEqual(t, "the attempt's task", got.Call.Attempt.Task, defaultTaskID)
 				if got.Call.Attempt.QuestionTime == nil {
 					t.Error("the attempt has no question time, want the question's timestamp")
 				}

@@ -79,9 +79,9 @@ func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 			reply := replyWrite.Status
 			expectEqual(t, "the reply's phase", reply.Phase, v1alpha1.PhaseCompleted)
 			expectEqual(t, "the reply's reason", reply.Reason(), v1alpha1.ReasonCompleted)
-			expectEqual(t, "the reply's task", reply.TaskID, "t-5a")
+			expectEqual(t, "the reply's task", reply.TaskID, defaultTaskID)
 			expectEqual(t, "the reply's state", reply.State, test.response.State)
-			expectEqual(t, "repliesTo", reply.Delivery.RepliesTo, v1alpha1.QuestionPosition{Number: 1, TaskID: "t-5a"})
+			expectEqual(t, "repliesTo", reply.Delivery.RepliesTo, v1alpha1.QuestionPosition{Number: 1, TaskID: defaultTaskID})
 			expectEqual(t, "the number of the reply's questions", len(reply.Questions), 0)
 			expectEqual(t, "the result that the reply stores", replyWrite.ResultToStore, nil)
 		})
@@ -214,7 +214,7 @@ func TestReplyCompletesFromTheStatusOfItsJob(t *testing.T) {
 
 func TestPollWhileAnotherProcessSendsTheReply(t *testing.T) {
 	pollCompletedTaskWithReply := func(w *world) {
-		w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted)
+		w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateCompleted)
 		w.Result.Task.History = []string{record.MessageID(w.Delegation)}
 	}
 

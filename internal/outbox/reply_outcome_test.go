@@ -24,7 +24,7 @@ func TestAReplyInDoubtIsRecoveredFromItsTask(t *testing.T) {
 		"completes if the task's history shows the reply": {
 			given: func(w *world) {
 				loseResponseToReply(w)
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateWorking)
 				w.Result.Task.Timestamp = start.Add(time.Second)
 				w.Result.Task.History = []string{"m-71", "uid-1"}
 			},
@@ -37,7 +37,7 @@ func TestAReplyInDoubtIsRecoveredFromItsTask(t *testing.T) {
 			given: func(w *world) {
 				loseResponseToReply(w)
 				w.SetClock(time.Second)
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateInputRequired)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateInputRequired)
 			},
 			wantWrites: new(0),
 			wantPhase:  v1alpha1.PhaseSending,
@@ -47,7 +47,7 @@ func TestAReplyInDoubtIsRecoveredFromItsTask(t *testing.T) {
 			given: func(w *world) {
 				loseResponseToReply(w)
 				w.SetClock(timeout + consistencyDelay)
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateWorking)
 				w.Result.Task.Timestamp = start.Add(time.Minute)
 			},
 			wantWrites: new(1),
@@ -143,7 +143,7 @@ func TestAReplyThatTheAgentRefuses(t *testing.T) {
 			given: func(w *world) {
 				journalClaimedReply(w)
 				w.Respond(wire.SendMessage, wire.Refused)
-				w.Result.Task = &wire.Task{ID: "t-5a", State: v1alpha1.TaskStateCompleted}
+				w.Result.Task = &wire.Task{ID: defaultTaskID, State: v1alpha1.TaskStateCompleted}
 			},
 			wantWrites:  new(1),
 			wantPhase:   v1alpha1.PhaseRejected,
@@ -154,7 +154,7 @@ func TestAReplyThatTheAgentRefuses(t *testing.T) {
 			given: func(w *world) {
 				journalClaimedReply(w)
 				w.Respond(wire.SendMessage, wire.Refused)
-				w.Result.Task = &wire.Task{ID: "t-5a", State: v1alpha1.TaskStateWorking}
+				w.Result.Task = &wire.Task{ID: defaultTaskID, State: v1alpha1.TaskStateWorking}
 			},
 			wantWrites:  new(1),
 			wantPhase:   v1alpha1.PhasePending,
@@ -189,6 +189,6 @@ func loseResponseToReply(w *world) {
 // pollSameQuestionAfterDelay finds the question unchanged once the consistency delay has passed.
 func pollSameQuestionAfterDelay(w *world, history ...string) {
 	w.SetClock(timeout + consistencyDelay)
-	w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateInputRequired)
+	w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateInputRequired)
 	w.Result.Task.History = history
 }

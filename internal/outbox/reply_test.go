@@ -151,7 +151,7 @@ func TestRepliesAndRetries(t *testing.T) {
 			},
 			wantWrites:     new(0),
 			wantCall:       wire.SendMessage,
-			wantCallTaskID: "t-5a",
+			wantCallTaskID: defaultTaskID,
 			wantPhase:      v1alpha1.PhaseSending,
 			wantReason:     v1alpha1.ReasonRecovering,
 		},
@@ -231,7 +231,7 @@ func TestRefusedReply(t *testing.T) {
 		w.JournalAttempt(number)
 		w.Respond(wire.SendMessage, wire.Refused)
 		w.Result.Attempt.Number = number
-		w.Result.Task = &wire.Task{ID: "t-5a", State: v1alpha1.TaskStateInputRequired}
+		w.Result.Task = &wire.Task{ID: defaultTaskID, State: v1alpha1.TaskStateInputRequired}
 	}
 
 	runCases(t, map[string]testCase{
@@ -244,7 +244,7 @@ func TestRefusedReply(t *testing.T) {
 				w.JournalAttempt(2)
 				w.Respond(wire.SendMessage, wire.Refused)
 				w.Result.Attempt.Number = 2
-				w.Result.Task = &wire.Task{ID: "t-5a", State: v1alpha1.TaskStateWorking}
+				w.Result.Task = &wire.Task{ID: defaultTaskID, State: v1alpha1.TaskStateWorking}
 				w.Agent.Retention = time.Hour
 			},
 			wantWrites:    new(2),

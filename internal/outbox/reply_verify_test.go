@@ -25,7 +25,7 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 		"a reply claims the unchanged question": {
 			given: func(w *world) {
 				w.ReplyToTaskIn(v1alpha1.TaskStateInputRequired)
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateInputRequired)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateInputRequired)
 			},
 			wantWrites: new(0),
 			wantStep:   UpdateJob{},
@@ -51,7 +51,7 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 		"a changed file closes the question": {
 			given: func(w *world) {
 				w.ReplyToTaskIn(v1alpha1.TaskStateInputRequired)
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateInputRequired)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateInputRequired)
 				w.Result.Task.Artifacts = []wire.Artifact{{Parts: []wire.ArtifactPart{{Content: []byte("pay 9000")}}}}
 			},
 			wantWrites: new(1),
@@ -61,7 +61,7 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 		"a task that has continued closes the question": {
 			given: func(w *world) {
 				w.ReplyToTaskIn(v1alpha1.TaskStateInputRequired)
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateWorking)
 			},
 			wantWrites: new(1),
 			wantPhase:  v1alpha1.PhaseRejected,
@@ -215,7 +215,7 @@ func TestReplyAfterARestoreOrRebuild(t *testing.T) {
 
 func TestReplayOfAReplyIsWithheld(t *testing.T) {
 	pollWithoutTheReply := func(w *world, state v1alpha1.TaskState) {
-		w.RespondWithTask(wire.GetTask, "t-5a", state)
+		w.RespondWithTask(wire.GetTask, defaultTaskID, state)
 		w.Result.Task.History = []string{"m-71"}
 	}
 
@@ -323,7 +323,7 @@ func TestNoReplayOfAReplyIsSentWhileTheJobShowsAnotherQuestion(t *testing.T) {
 func TestEachAttemptOfAReplyNeedsItsOwnPoll(t *testing.T) {
 	w := newWorld(t)
 	w.ReplyToQuestion()
-	key := CallKey{wire.GetTask, "t-5a"}
+	key := CallKey{wire.GetTask, defaultTaskID}
 	firstPoll := &CallResult{Started: w.Now, Result: wire.Result{Outcome: wire.Accepted, Task: askingTask(firstQuestion)}}
 	w.Calls = Calls{}
 	w.Calls.Add(key, firstPoll, w.Now)

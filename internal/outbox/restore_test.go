@@ -43,11 +43,11 @@ func TestEndThatTheAgentCannotShowOutlivesTheStatus(t *testing.T) {
 		},
 		"an abandoned task": func(w *world) {
 			w.BindTask(v1alpha1.TaskStateWorking)
-			w.ResolveTask(v1alpha1.ResolutionAbandon, "t-5a")
+			w.ResolveTask(v1alpha1.ResolutionAbandon, defaultTaskID)
 		},
 		"a task that is marked as done": func(w *world) {
 			w.BindTask(v1alpha1.TaskStateWorking)
-			w.ResolveTask(v1alpha1.ResolutionDone, "t-5a")
+			w.ResolveTask(v1alpha1.ResolutionDone, defaultTaskID)
 		},
 		"a lost task": func(w *world) {
 			w.LoseTask()
@@ -103,11 +103,11 @@ func TestRestoredReplyNamesTheTaskThatHasIt(t *testing.T) {
 	w.Delegation.Spec.Attempted = false
 	w.Delegation.Finalizers = nil
 
-	job.Delegation.Status.RetryHistory = []v1alpha1.RetryRecord{{TaskID: "t-5a"}}
+	job.Delegation.Status.RetryHistory = []v1alpha1.RetryRecord{{TaskID: defaultTaskID}}
 	job.Delegation.Status.TaskID = "t-retry"
 	w.RestoreWithoutStatus()
 
-	expectEqual(t, "the reply's task", w.Decide().Status.TaskID, "t-5a")
+	expectEqual(t, "the reply's task", w.Decide().Status.TaskID, defaultTaskID)
 }
 
 func TestEndWithoutATaskHoldsNoMessageID(t *testing.T) {
@@ -139,10 +139,10 @@ func TestRestoreWithoutTheStatus(t *testing.T) {
 		w.SetClock(time.Hour)
 		w.RestoreWithoutStatus()
 
-		w.FindTask("t-5a", v1alpha1.TaskStateWorking)
+		w.FindTask(defaultTaskID, v1alpha1.TaskStateWorking)
 		w.Result.Task.UserMessages = history
 		w.Settle()
-		w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateWorking)
+		w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateWorking)
 	}
 
 	runCases(t, map[string]testCase{
@@ -166,7 +166,7 @@ func TestRestoreWithoutTheStatus(t *testing.T) {
 				loseResponse(w)
 				w.Settle()
 
-				w.ResolveTask(v1alpha1.ResolutionAdopt, "t-5a")
+				w.ResolveTask(v1alpha1.ResolutionAdopt, defaultTaskID)
 				w.Poll(taskIn(v1alpha1.TaskStateWorking))
 				w.Settle()
 
@@ -204,7 +204,7 @@ func TestRestoreWithoutTheStatus(t *testing.T) {
 		},
 		"a task that a lookup found isn't sent again if the agent has forgotten it": {
 			given: func(w *world) {
-				w.FindTask("t-5a", v1alpha1.TaskStateCompleted)
+				w.FindTask(defaultTaskID, v1alpha1.TaskStateCompleted)
 				w.Settle()
 
 				w.RestoreWithoutStatus()
@@ -259,7 +259,7 @@ func TestTimeToLiveWaitsForDependents(t *testing.T) {
 
 func TestFoundTaskCountsAsNoAttempt(t *testing.T) {
 	findTaskFromTheFuture := func(w *world, state v1alpha1.TaskState) {
-		w.FindTask("t-5a", state)
+		w.FindTask(defaultTaskID, state)
 		w.Result.Task.Timestamp = start.Add(time.Second)
 		w.Settle()
 	}
@@ -277,7 +277,7 @@ func TestFoundTaskCountsAsNoAttempt(t *testing.T) {
 		"a resolution without an attempt applies": {
 			given: func(w *world) {
 				findTaskFromTheFuture(w, v1alpha1.TaskStateWorking)
-				w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAbandon, TaskID: "t-5a"}
+				w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAbandon, TaskID: defaultTaskID}
 			},
 			wantPhase:  v1alpha1.PhaseFailed,
 			wantReason: v1alpha1.ReasonAbandoned,
@@ -286,12 +286,12 @@ func TestFoundTaskCountsAsNoAttempt(t *testing.T) {
 			given: func(w *world) {
 				findTaskFromTheFuture(w, v1alpha1.TaskStateWorking)
 				w.RestoreWithoutStatus()
-				w.FindTask("t-5a", v1alpha1.TaskStateWorking)
+				w.FindTask(defaultTaskID, v1alpha1.TaskStateWorking)
 				w.Settle()
 
 				w.Delegation.Spec.Resolution = &v1alpha1.Resolution{
 					Action:  v1alpha1.ResolutionAbandon,
-					TaskID:  "t-5a",
+					TaskID:  defaultTaskID,
 					Attempt: w.Delegation.Status.Attempts,
 				}
 			},
@@ -338,7 +338,7 @@ func TestRecoveryAfterARestore(t *testing.T) {
 				journal := w.Journal()
 				journal.Resolution = &v1alpha1.ResolutionStatus{
 					Action:  v1alpha1.ResolutionAdopt,
-					TaskID:  "t-5a",
+					TaskID:  defaultTaskID,
 					Attempt: 1,
 					Time:    *stampTime(start),
 				}
@@ -396,7 +396,7 @@ func TestRecoveryAfterAChangeOfEndpoint(t *testing.T) {
 		"the task of a response stays with the endpoint of the attempt": {
 			given: func(w *world) {
 				w.JournalAttempt(1)
-				w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.SendMessage, defaultTaskID, v1alpha1.TaskStateWorking)
 				w.MoveAgent("endpoint-2")
 			},
 			wantWrites: new(1),
@@ -413,7 +413,7 @@ func TestRecoveryAfterAChangeOfEndpoint(t *testing.T) {
 				w.BindTask(v1alpha1.TaskStateWorking)
 				w.Cancel()
 				w.Respond(wire.CancelTask, wire.Ambiguous)
-				w.Calls.Add(CallKey{wire.GetTask, "t-5a"}, &CallResult{Result: wire.Result{Outcome: wire.Absent}}, start)
+				w.Calls.Add(CallKey{wire.GetTask, defaultTaskID}, &CallResult{Result: wire.Result{Outcome: wire.Absent}}, start)
 				w.MoveAgent("endpoint-2")
 			},
 			wantWrites: new(1),

@@ -312,7 +312,7 @@ func TestMessageWaitsForAnyUnfinishedTaskInItsContext(t *testing.T) {
 			given: func(w *world) {
 				w.UseGeneratedMessageID()
 				other := w.Another()
-				other.FindTask("t-5a", v1alpha1.TaskStateWorking)
+				other.FindTask(defaultTaskID, v1alpha1.TaskStateWorking)
 				other.Settle()
 				addToContext(w, other, "younger", time.Minute)
 			},

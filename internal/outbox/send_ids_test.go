@@ -338,7 +338,7 @@ func TestMessageIDStaysWithTheDelegationThatHasUsedIt(t *testing.T) {
 		"a younger Delegation keeps it after finding its task": {
 			given: func(w *world) {
 				other := w.ShareMessageID(time.Hour)
-				other.Status.TaskID = "t-5a"
+				other.Status.TaskID = defaultTaskID
 			},
 			wantPhase:  v1alpha1.PhaseRejected,
 			wantReason: v1alpha1.ReasonMessageIDInUse,
@@ -577,7 +577,7 @@ func TestJournalThatIsEditedDuringACallPutsNoCrossNamespaceIDIntoTheStatus(t *te
 func TestJournalWithCrossNamespaceIDsStopsAllCalls(t *testing.T) {
 	runCases(t, map[string]testCase{
 		"looks up a refinement of its target's task": {
-			given:    func(w *world) { journalRefinementOf(w, "t-5a") },
+			given:    func(w *world) { journalRefinementOf(w, defaultTaskID) },
 			wantCall: wire.ListTasks,
 		},
 		"stops a refinement of another task": {
@@ -588,7 +588,7 @@ func TestJournalWithCrossNamespaceIDsStopsAllCalls(t *testing.T) {
 		},
 		"stops a refinement of another agent's task": {
 			given: func(w *world) {
-				journalRefinementOf(w, "t-5a")
+				journalRefinementOf(w, defaultTaskID)
 				w.Related.Refined[0].Spec.AgentRef.Name = "decoy"
 			},
 			wantPhase:  v1alpha1.PhaseSending,
@@ -597,7 +597,7 @@ func TestJournalWithCrossNamespaceIDsStopsAllCalls(t *testing.T) {
 		},
 		"stops a refinement of a reply": {
 			given: func(w *world) {
-				journalRefinementOf(w, "t-5a")
+				journalRefinementOf(w, defaultTaskID)
 				w.Related.Refined[0].Spec.Continues = &v1alpha1.QuestionReference{Name: "another"}
 			},
 			wantPhase:  v1alpha1.PhaseSending,
@@ -694,7 +694,7 @@ func tenantJobInMappedContext(t *testing.T, state v1alpha1.TaskState) *v1alpha1.
 	job.Rename("job")
 
 	job.JournalAttempt(1)
-	job.RespondWithTask(wire.SendMessage, "t-5a", state)
+	job.RespondWithTask(wire.SendMessage, defaultTaskID, state)
 	job.Result.Task.ContextID = mappedContextID("tenant", "c-1")
 	job.Settle()
 
@@ -739,7 +739,7 @@ func adoptTaskWithHistory(w *world, history ...string) {
 	w.Result.Task = &wire.Task{ID: "t-1", State: v1alpha1.TaskStateWorking, Message: "the secret", History: history}
 }
 
-// journalRefinementOf journals an attempt that refers to a task. The spec refines a job with the task t-5a.
+// journalRefinementOf journals an attempt that refers to a task. The spec refines a job with the default task.
 func journalRefinementOf(w *world, taskID string) {
 	w.t.Helper()
 

@@ -17,7 +17,7 @@ func TestNextWhileSending(t *testing.T) {
 	cancelAndFindTask := func(w *world, state v1alpha1.TaskState) {
 		w.JournalAttempt(1)
 		w.Cancel()
-		w.AddCall(wire.ListTasks, wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-5a", State: state}})
+		w.AddCall(wire.ListTasks, wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: defaultTaskID, State: state}})
 		w.Calls.DropListedContent()
 	}
 

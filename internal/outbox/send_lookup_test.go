@@ -78,7 +78,7 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 			given: func(w *world) {
 				restartAfterFailedAttempt(w)
 				w.SetClock(time.Hour)
-				w.FindTask("t-5a", v1alpha1.TaskStateCompleted)
+				w.FindTask(defaultTaskID, v1alpha1.TaskStateCompleted)
 			},
 			wantPhase:  v1alpha1.PhaseCompleted,
 			wantReason: v1alpha1.ReasonCompleted,
@@ -196,14 +196,14 @@ func TestATaskThatIsFoundBeforeTheFirstAttemptGetsAFinalizer(t *testing.T) {
 
 	runCases(t, map[string]testCase{
 		"a working task gets one": {
-			given:      func(w *world) { w.FindTask("t-5a", v1alpha1.TaskStateWorking) },
+			given:      func(w *world) { w.FindTask(defaultTaskID, v1alpha1.TaskStateWorking) },
 			wantWrites: new(1),
 			wantPhase:  v1alpha1.PhaseWorking,
 			wantReason: v1alpha1.ReasonWorking,
 			check:      addsFinalizer,
 		},
 		"a completed task gets one, for its receipt": {
-			given:      func(w *world) { w.FindTask("t-5a", v1alpha1.TaskStateCompleted) },
+			given:      func(w *world) { w.FindTask(defaultTaskID, v1alpha1.TaskStateCompleted) },
 			wantWrites: new(1),
 			wantPhase:  v1alpha1.PhaseCompleted,
 			wantReason: v1alpha1.ReasonCompleted,
@@ -290,7 +290,7 @@ func TestLookupOfTheNextRetry(t *testing.T) {
 	runCases(t, map[string]testCase{
 		"follows a failed task whose results couldn't be stored at first": {
 			given: func(w *world) {
-				w.FindTask("t-5a", v1alpha1.TaskStateFailed)
+				w.FindTask(defaultTaskID, v1alpha1.TaskStateFailed)
 				w.Result.StoreError = "the webhook is down"
 				w.Settle()
 				w.Poll(taskIn(v1alpha1.TaskStateFailed))
@@ -299,31 +299,31 @@ func TestLookupOfTheNextRetry(t *testing.T) {
 			wantMessageID: "m-71-retry-1",
 		},
 		"follows a failed task, even without spec.retry": {
-			given:          func(w *world) { w.FindTask("t-5a", v1alpha1.TaskStateFailed) },
+			given:          func(w *world) { w.FindTask(defaultTaskID, v1alpha1.TaskStateFailed) },
 			wantCall:       wire.ListTasks,
 			wantMessageID:  "m-71-retry-1",
 			wantUnfinished: true,
 		},
 		"follows a rejected task": {
-			given:         func(w *world) { w.FindTask("t-5a", v1alpha1.TaskStateRejected) },
+			given:         func(w *world) { w.FindTask(defaultTaskID, v1alpha1.TaskStateRejected) },
 			wantCall:      wire.ListTasks,
 			wantMessageID: "m-71-retry-1",
 		},
 		"fails the job if the agent has no further task": {
 			given: func(w *world) {
-				w.FindTask("t-5a", v1alpha1.TaskStateFailed)
+				w.FindTask(defaultTaskID, v1alpha1.TaskStateFailed)
 				w.Settle()
-				w.AddTaskCall(wire.ListTasks, "t-5a", wire.Result{Outcome: wire.Absent})
+				w.AddTaskCall(wire.ListTasks, defaultTaskID, wire.Result{Outcome: wire.Absent})
 			},
 			wantPhase:  v1alpha1.PhaseFailed,
 			wantReason: v1alpha1.ReasonFailed,
 		},
 		"binds the task of the retry": {
 			given: func(w *world) {
-				w.FindTask("t-5a", v1alpha1.TaskStateFailed)
+				w.FindTask(defaultTaskID, v1alpha1.TaskStateFailed)
 				w.Settle()
 				retry := &wire.Task{ID: "t-5b", State: v1alpha1.TaskStateCompleted}
-				w.AddTaskCall(wire.ListTasks, "t-5a", wire.Result{Outcome: wire.Accepted, Task: retry})
+				w.AddTaskCall(wire.ListTasks, defaultTaskID, wire.Result{Outcome: wire.Accepted, Task: retry})
 				w.Settle()
 				w.FindTask("t-5b", v1alpha1.TaskStateCompleted)
 			},
@@ -347,7 +347,7 @@ func TestLookupOfAReply(t *testing.T) {
 		"searches the job's latest task": {
 			given: func(w *world) {
 				rebuildReplyToSecondTask(w)
-				w.AddTaskCall(wire.SearchTask, "t-5a", wire.Result{Outcome: wire.Absent})
+				w.AddTaskCall(wire.SearchTask, defaultTaskID, wire.Result{Outcome: wire.Absent})
 			},
 			wantCall: wire.SearchTask,
 		},
@@ -362,11 +362,11 @@ func TestLookupOfAReply(t *testing.T) {
 			given: func(w *world) {
 				rebuildReplyToSecondTask(w)
 				w.Delegation.Spec.Continues.Digest = "cccccccccccccccc"
-				w.AddTaskCall(wire.SearchTask, "t-5a", wire.Result{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateFailed)})
+				w.AddTaskCall(wire.SearchTask, defaultTaskID, wire.Result{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateFailed)})
 			},
 			wantPhase:  v1alpha1.PhaseCompleted,
 			wantReason: v1alpha1.ReasonCompleted,
-			wantTaskID: new("t-5a"),
+			wantTaskID: new(defaultTaskID),
 		},
 		"doesn't search the tasks of another agent's job": {
 			given: func(w *world) {
@@ -480,7 +480,7 @@ func TestALookupIsBounded(t *testing.T) {
 		"the Delivered condition says that there were more tasks": {
 			given: func(w *world) {
 				w.JournalAttempt(1)
-				w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.SendMessage, defaultTaskID, v1alpha1.TaskStateWorking)
 				listTooManyTasks(w)
 			},
 			wantPhase:            v1alpha1.PhaseWorking,
@@ -529,7 +529,7 @@ func TestRetryOfARejectedMessageLooksItUp(t *testing.T) {
 		"binds a task that is found": {
 			given: func(w *world) {
 				retryRejectedMessage(w)
-				w.FindTask("t-5a", v1alpha1.TaskStateWorking)
+				w.FindTask(defaultTaskID, v1alpha1.TaskStateWorking)
 			},
 			wantPhase:  v1alpha1.PhaseWorking,
 			wantReason: v1alpha1.ReasonWorking,
@@ -675,7 +675,7 @@ func missDeadlineWhileAgentIsDown(w *world) {
 	w.Settle()
 }
 
-// rebuildReplyToSecondTask makes w a reply that is older than the process. Its job's task t-5a has failed, and t-5b asks.
+// rebuildReplyToSecondTask makes w a reply that is older than the process. Its job's first task has failed, and t-5b asks.
 func rebuildReplyToSecondTask(w *world) {
 	job := w.Another()
 	job.RunRetry(v1alpha1.TaskStateInputRequired)

@@ -18,7 +18,7 @@ func TestNextStepAfterAnAcceptedAttempt(t *testing.T) {
 		"binds the task in the response": {
 			given: func(w *world) {
 				endFirstAttempt(w, wire.Accepted)
-				w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateSubmitted)
+				w.RespondWithTask(wire.SendMessage, defaultTaskID, v1alpha1.TaskStateSubmitted)
 			},
 			wantWrites:      new(1),
 			wantPhase:       v1alpha1.PhaseSubmitted,
@@ -28,7 +28,7 @@ func TestNextStepAfterAnAcceptedAttempt(t *testing.T) {
 		"finishes in one write if the task has finished": {
 			given: func(w *world) {
 				endFirstAttempt(w, wire.Accepted)
-				w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted)
+				w.RespondWithTask(wire.SendMessage, defaultTaskID, v1alpha1.TaskStateCompleted)
 			},
 			wantWrites:    new(1),
 			wantPhase:     v1alpha1.PhaseCompleted,
@@ -50,7 +50,7 @@ func TestNextStepAfterAnAcceptedAttempt(t *testing.T) {
 			given: func(w *world) {
 				w.EnableDeduplication()
 				w.JournalAttempt(2)
-				w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.SendMessage, defaultTaskID, v1alpha1.TaskStateWorking)
 			},
 			wantWrites: new(1),
 			wantPhase:  v1alpha1.PhaseWorking,
@@ -481,7 +481,7 @@ func TestOutcomeOnAStaleDelegation(t *testing.T) {
 func TestConditionSaysWhatTheAgentReturned(t *testing.T) {
 	completeWith := func(w *world, parts ...wire.ArtifactPart) {
 		w.BindTask(v1alpha1.TaskStateWorking)
-		w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted)
+		w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateCompleted)
 		w.Result.Task.Artifacts = []wire.Artifact{{Parts: parts}}
 	}
 	refuseWith := func(w *world, detail string) {

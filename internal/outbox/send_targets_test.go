@@ -21,7 +21,7 @@ func TestARefinementNeedsFinishedTasks(t *testing.T) {
 			wantContextID: "c-recon-09",
 			check: func(t *testing.T, got observed) {
 				expectEqual(t, "the message's taskId", got.Call.Envelope.TaskID, "")
-				if diff := cmp.Diff([]string{"t-5a", "t-5a"}, got.Call.Attempt.References); diff != "" {
+				if diff := cmp.Diff([]string{defaultTaskID, defaultTaskID}, got.Call.Attempt.References); diff != "" {
 					t.Errorf("unexpected references (-want +got):\n%s", diff)
 				}
 			},

@@ -114,7 +114,7 @@ func TestNextStepOfAMessageIDFromTheManifest(t *testing.T) {
 			wantNotInMessage: []string{"taskLookup"},
 		},
 		"binds the task that the lookup finds, and sends nothing": {
-			given:           func(w *world) { w.FindTask("t-5a", v1alpha1.TaskStateWorking) },
+			given:           func(w *world) { w.FindTask(defaultTaskID, v1alpha1.TaskStateWorking) },
 			wantWrites:      new(1),
 			wantPhase:       v1alpha1.PhaseWorking,
 			wantReason:      v1alpha1.ReasonWorking,
@@ -170,7 +170,7 @@ func TestMessageIsBuiltOnlyWhenNothingElseHoldsItBack(t *testing.T) {
 			wantBuild: true,
 		},
 		"builds a message whose task has been found": {
-			given:     func(w *world) { w.FindTask("t-5a", v1alpha1.TaskStateWorking) },
+			given:     func(w *world) { w.FindTask(defaultTaskID, v1alpha1.TaskStateWorking) },
 			wantBuild: true,
 		},
 		"doesn't build a message whose task is being polled": {

@@ -63,7 +63,7 @@ func TestSummaryOfATask(t *testing.T) {
 			w.BindTask(v1alpha1.TaskStateSubmitted)
 			w.Delegation.Spec.Output.Store = test.store
 			task := &wire.Task{
-				ID:           "t-5a",
+				ID:           defaultTaskID,
 				State:        test.state,
 				Message:      test.message,
 				MessageParts: []wire.ArtifactPart{{Text: true, Content: []byte(test.message)}},

@@ -108,7 +108,7 @@ func TestCancelOfAWorkingTask(t *testing.T) {
 		"isn't Stalled if the task is canceled on request": {
 			given: func(w *world) {
 				cancelWorkingJob(w)
-				w.RespondWithTask(wire.CancelTask, "t-5a", v1alpha1.TaskStateCanceled)
+				w.RespondWithTask(wire.CancelTask, defaultTaskID, v1alpha1.TaskStateCanceled)
 				w.Result.Task.Timestamp = start.Add(time.Second)
 			},
 			wantWrites:  new(1),
@@ -119,7 +119,7 @@ func TestCancelOfAWorkingTask(t *testing.T) {
 		"is Stalled if the agent cancels the task without a request": {
 			given: func(w *world) {
 				w.BindTask(v1alpha1.TaskStateWorking)
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateCanceled)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateCanceled)
 				w.Result.Task.Timestamp = start.Add(time.Second)
 			},
 			wantWrites:  new(1),
@@ -165,7 +165,7 @@ func TestACancelRequestThatTimesOut(t *testing.T) {
 			given: func(w *world) {
 				timeOutCancelRequest(w)
 				w.WriteOnce()
-				w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateCompleted)
 				w.Result.Task.Timestamp = start.Add(time.Second)
 			},
 			wantWrites: new(1),
@@ -217,7 +217,7 @@ func TestNothingIsSentAfterACancelOrDeletion(t *testing.T) {
 			given: func(w *world) {
 				makeReplayDue(w)
 				w.Cancel()
-				w.FindTask("t-5a", v1alpha1.TaskStateWorking)
+				w.FindTask(defaultTaskID, v1alpha1.TaskStateWorking)
 			},
 			wantCall: wire.CancelTask,
 		},
@@ -422,7 +422,7 @@ func timeOutCancelRequest(w *world) {
 }
 
 func failCancelRequest(w *world) {
-	w.AddTaskCall(wire.CancelTask, "t-5a", agentError("not cancelable"))
+	w.AddTaskCall(wire.CancelTask, defaultTaskID, agentError("not cancelable"))
 }
 
 // failCancelRequestTwice has the agent respond with errors to two requests, and to the poll that follows them.
@@ -434,7 +434,7 @@ func failCancelRequestTwice(w *world) {
 
 	w.SetClock(cancelInterval)
 	failCancelRequest(w)
-	w.AddTaskCall(wire.GetTask, "t-5a", agentError("lost"))
+	w.AddTaskCall(wire.GetTask, defaultTaskID, agentError("lost"))
 }
 
 // makeReplayDue leaves an attempt in doubt at an agent that deduplicates, so that a replay would follow.

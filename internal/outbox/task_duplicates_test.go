@@ -17,16 +17,16 @@ func TestASecondTaskOfTheMessage(t *testing.T) {
 			given: func(w *world) {
 				w.EnableDeduplication()
 				w.JournalAttempt(2)
-				w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateWorking)
+				w.RespondWithTask(wire.SendMessage, defaultTaskID, v1alpha1.TaskStateWorking)
 				w.Result.Attempt.Number = 2
-				w.Result.OtherTaskIDs = []string{"t-5b", "t-5a"}
+				w.Result.OtherTaskIDs = []string{"t-5b", defaultTaskID}
 			},
 			wantWrites:     new(1),
 			wantCall:       wire.CancelTask,
 			wantPhase:      v1alpha1.PhaseWorking,
 			wantReason:     v1alpha1.ReasonWorking,
 			wantCallTaskID: "t-5b",
-			wantTaskID:     new("t-5a"),
+			wantTaskID:     new(defaultTaskID),
 		},
 		"is canceled if it arrives in a late response": {
 			given: func(w *world) {
@@ -38,7 +38,7 @@ func TestASecondTaskOfTheMessage(t *testing.T) {
 			wantPhase:      v1alpha1.PhaseWorking,
 			wantReason:     v1alpha1.ReasonWorking,
 			wantCallTaskID: "t-5b",
-			wantTaskID:     new("t-5a"),
+			wantTaskID:     new(defaultTaskID),
 		},
 		"doesn't delay the polls of the first if it can't be canceled": {
 			given: func(w *world) {

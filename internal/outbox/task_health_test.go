@@ -185,7 +185,7 @@ func TestTaskWithoutNewsForAnHourGetsAWarning(t *testing.T) {
 	w.ExpectReason(v1alpha1.ReasonWorking)
 
 	w.SetClock(2 * time.Hour)
-	w.AddTaskCall(wire.GetTask, "t-5a", draftAt(2*time.Hour, 2))
+	w.AddTaskCall(wire.GetTask, defaultTaskID, draftAt(2*time.Hour, 2))
 	if event := nextStep[Update](w).Event; event == nil || !event.Warning {
 		t.Errorf("the event is %+v, want a warning", event)
 	}

@@ -83,7 +83,7 @@ func TestDigestOfAQuestionIsNeverANumberInYAML(t *testing.T) {
 	pattern := regexp.MustCompile(`^[a-f][0-9a-f]{15}$`)
 
 	for number := range int32(100) {
-		got := digestQuestion("t-5a", &v1alpha1.Question{Number: number})
+		got := digestQuestion(defaultTaskID, &v1alpha1.Question{Number: number})
 		if !pattern.MatchString(got) {
 			t.Errorf("the digest is %s, want 16 hexadecimal digits that begin with a letter", got)
 		}

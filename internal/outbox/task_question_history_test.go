@@ -22,7 +22,7 @@ func TestQuestionFromHistoryWaitsForAPoll(t *testing.T) {
 
 			w.AskQuestion(response)
 
-			expectEqual(t, "status.taskId", w.Delegation.Status.TaskID, "t-5a")
+			expectEqual(t, "status.taskId", w.Delegation.Status.TaskID, defaultTaskID)
 			expectEqual(t, "the number of questions", len(w.Delegation.Status.Questions), 0)
 		})
 	}

@@ -381,7 +381,7 @@ func TestAQuestionHasAPosition(t *testing.T) {
 			given: func(w *world) {
 				w.AskQuestion()
 				w.RestoreWithoutStatus()
-				w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateInputRequired)
+				w.RespondWithTask(wire.SendMessage, defaultTaskID, v1alpha1.TaskStateInputRequired)
 				w.Settle()
 			},
 			wantWrites: new(0),
@@ -405,7 +405,7 @@ func TestAQuestionHasAPosition(t *testing.T) {
 
 func TestQuestionsWithoutTimestamps(t *testing.T) {
 	poll := func(w *world, state v1alpha1.TaskState, messageID, text string) {
-		w.RespondWithTask(wire.GetTask, "t-5a", state)
+		w.RespondWithTask(wire.GetTask, defaultTaskID, state)
 		w.Result.Task.Timestamp = time.Time{}
 		w.Result.Task.MessageID = messageID
 		w.Result.Task.Message = text
@@ -449,7 +449,7 @@ func TestQuestionsWithoutTimestamps(t *testing.T) {
 		"other words are the next question if a reply may have arrived": {
 			given: func(w *world) {
 				reply := claim(w)
-				journalReplyAttempt(reply, "t-5a")
+				journalReplyAttempt(reply, defaultTaskID)
 				w.SetClock(time.Minute)
 				poll(w, v1alpha1.TaskStateInputRequired, "q1", "ship?")
 			},

@@ -154,9 +154,9 @@ func TestJobWaitsForTheResponseToAReply(t *testing.T) {
 func TestTaskIsNotLostWhileTheResponseToAReplyMayCome(t *testing.T) {
 	w := newWorld(t)
 	w.AskQuestion()
-	w.AddTaskCall(wire.GetTask, "t-5a", wire.Result{Outcome: wire.Absent})
+	w.AddTaskCall(wire.GetTask, defaultTaskID, wire.Result{Outcome: wire.Absent})
 	w.SetClock(taskLostAfter)
-	w.AddTaskCall(wire.GetTask, "t-5a", wire.Result{Outcome: wire.Absent})
+	w.AddTaskCall(wire.GetTask, defaultTaskID, wire.Result{Outcome: wire.Absent})
 
 	w.Related.ReplySending = true
 	w.Settle()

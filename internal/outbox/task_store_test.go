@@ -79,7 +79,7 @@ func TestResultsThatCannotBeStored(t *testing.T) {
 func TestUnstoredResultsWaitForAnUnusableAgentWithoutATimer(t *testing.T) {
 	w := newWorld(t)
 	w.BindTask(v1alpha1.TaskStateWorking)
-	w.RespondWithTask(wire.GetTask, "t-5a", v1alpha1.TaskStateCompleted)
+	w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateCompleted)
 	w.Result.StoreError = "the bucket is down"
 	w.Settle()
 

@@ -60,7 +60,7 @@ func TestFoundTaskOfAnotherDelegationIsNoDuplicate(t *testing.T) {
 	w := newWorld(t)
 	w.Related.InContext = []*v1alpha1.Delegation{{Status: v1alpha1.DelegationStatus{TaskID: "t-follow-up"}}}
 
-	w.FindTask("t-5a", v1alpha1.TaskStateCompleted)
+	w.FindTask(defaultTaskID, v1alpha1.TaskStateCompleted)
 	w.Result.OtherTaskIDs = []string{"t-follow-up", "t-copy"}
 	w.Settle()
 
@@ -97,8 +97,8 @@ func TestWhichTaskOfAJobIsCanceled(t *testing.T) {
 		},
 		"a task that a lookup lists twice isn't canceled as its own duplicate": {
 			given: func(w *world) {
-				w.FindTask("t-5a", v1alpha1.TaskStateWorking)
-				w.Result.OtherTaskIDs = []string{"t-5a"}
+				w.FindTask(defaultTaskID, v1alpha1.TaskStateWorking)
+				w.Result.OtherTaskIDs = []string{defaultTaskID}
 			},
 			wantPhase:  v1alpha1.PhaseWorking,
 			wantReason: v1alpha1.ReasonWorking,
@@ -108,7 +108,7 @@ func TestWhichTaskOfAJobIsCanceled(t *testing.T) {
 				w.BindTask(v1alpha1.TaskStateWorking)
 				w.Delegation.Status.RecoveredBy = v1alpha1.RecoveredByLookup
 
-				w.RespondWithTask(wire.SendMessage, "t-5a", v1alpha1.TaskStateCompleted)
+				w.RespondWithTask(wire.SendMessage, defaultTaskID, v1alpha1.TaskStateCompleted)
 				w.Result.OtherTaskIDs = []string{"t-5b"}
 			},
 			wantCall: wire.CancelTask,
@@ -160,7 +160,7 @@ func TestAgentThatRespondsToACancelWithAnErrorIsQuoted(t *testing.T) {
 				expectEqual(t, "the next call", nextStep[Call](w).Operation, wire.CancelTask)
 
 				text := fmt.Sprintf("Cancellation is not supported (request %d)", request)
-				w.AddTaskCall(wire.CancelTask, "t-5a", agentError(text))
+				w.AddTaskCall(wire.CancelTask, defaultTaskID, agentError(text))
 				w.Settle()
 
 				w.ExpectReason(v1alpha1.ReasonCancelRefused, "Cancellation is not supported (request 0)")

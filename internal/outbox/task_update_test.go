@@ -243,7 +243,7 @@ func workForAnHour(w *world) {
 
 // pollState makes a poll that shows the task in a state, with the agent's timestamp.
 func pollState(w *world, state v1alpha1.TaskState, timestamp time.Time) {
-	w.RespondWithTask(wire.GetTask, "t-5a", state)
+	w.RespondWithTask(wire.GetTask, defaultTaskID, state)
 	w.Result.Task.Timestamp = timestamp
 }
 
@@ -264,7 +264,7 @@ func pollAndSettle(w *world, after time.Duration, result wire.Result) {
 
 	w.EndReconcile()
 	w.SetClock(after)
-	w.AddTaskCall(wire.GetTask, "t-5a", result)
+	w.AddTaskCall(wire.GetTask, defaultTaskID, result)
 	w.Settle()
 }
 

@@ -29,6 +29,9 @@ const (
 	retention        = 72 * time.Hour
 	digest           = "sha256:body"
 
+	// defaultTaskID is the task that the builders of a world bind, poll and return, unless they are given another.
+	defaultTaskID = "t-5a"
+
 	// defaultAttemptTimeout is the default of the API. The agent of a world has the shorter timeout.
 	defaultAttemptTimeout = 5 * time.Minute
 )
@@ -36,7 +39,7 @@ const (
 // world is the situation of one Delegation: the input of a decision. A test builds it step by step with the methods
 // below, and sets any other field directly. Steps that run the decision fail the test if it takes an unexpected turn.
 //
-// Unless a step says otherwise, a duration is an offset from start, and the task is t-5a.
+// Unless a step says otherwise, a duration is an offset from start, and the task is defaultTaskID.
 type world struct {
 	ownState
 	Related relatedObjects
@@ -349,7 +352,7 @@ func (w *world) BindTask(state v1alpha1.TaskState) {
 	w.t.Helper()
 
 	w.JournalAttempt(1)
-	w.RespondWithTask(wire.SendMessage, "t-5a", state)
+	w.RespondWithTask(wire.SendMessage, defaultTaskID, state)
 	w.WriteOnce()
 	w.ForgetCalls()
 }
@@ -439,7 +442,7 @@ func (w *world) Respond(operation wire.Operation, outcome wire.Outcome) {
 	case wire.SendMessage:
 		result.Attempt = record.Attempt{Number: 1, Started: start}
 	case wire.GetTask, wire.CancelTask:
-		key.TaskID = "t-5a"
+		key.TaskID = defaultTaskID
 	}
 
 	w.ForgetCalls()
@@ -598,7 +601,7 @@ func (w *world) FailForGood() {
 	w.t.Helper()
 
 	w.AllowRetries(0)
-	w.RunTask("t-5a", v1alpha1.TaskStateFailed)
+	w.RunTask(defaultTaskID, v1alpha1.TaskStateFailed)
 }
 
 // FailWithRetriesLeft runs a task that fails. The first of two retries begins at retryDue.
@@ -606,7 +609,7 @@ func (w *world) FailWithRetriesLeft() {
 	w.t.Helper()
 
 	w.AllowRetries(2)
-	w.RunTask("t-5a", v1alpha1.TaskStateFailed)
+	w.RunTask(defaultTaskID, v1alpha1.TaskStateFailed)
 }
 
 // RunRetry runs a task that fails, and then its retry t-5b, which gets to a state.
@@ -623,7 +626,7 @@ func (w *world) LoseTask() {
 	w.t.Helper()
 
 	w.AllowRetries(2)
-	w.RunTask("t-5a", v1alpha1.TaskStateWorking)
+	w.RunTask(defaultTaskID, v1alpha1.TaskStateWorking)
 
 	w.SetClock(time.Minute)
 	w.Respond(wire.GetTask, wire.Absent)
@@ -920,10 +923,10 @@ const (
 	nextQuestion  = "Which month?"
 )
 
-// askingTask returns task t-5a with a question, and without a timestamp.
+// askingTask returns the default task with a question, and without a timestamp.
 func askingTask(text string, changes ...func(*wire.Task)) *wire.Task {
 	task := &wire.Task{
-		ID:           "t-5a",
+		ID:           defaultTaskID,
 		State:        v1alpha1.TaskStateInputRequired,
 		Message:      text,
 		MessageID:    "q-1",
@@ -936,7 +939,7 @@ func askingTask(text string, changes ...func(*wire.Task)) *wire.Task {
 	return task
 }
 
-// taskIn returns task t-5a in a state, without a message or a timestamp.
+// taskIn returns the default task in a state, without a message or a timestamp.
 func taskIn(state v1alpha1.TaskState, changes ...func(*wire.Task)) *wire.Task {
 	task := askingTask("", changes...)
 	withoutMessage(task)
