@@ -57,3 +57,13 @@ func TestResponseBeyondTheBudgetKeepsItsTask(t *testing.T) {
 		})
 	}
 }
+
+func TestCallsHaveAPayloadUntilItIsDropped(t *testing.T) {
+	w := newWorld(t)
+
+	w.Poll(taskIn(v1alpha1.TaskStateWorking))
+	expectEqual(t, "HasPayload after a poll", w.Calls.HasPayload(), true)
+
+	w.Calls.DropPayload()
+	expectEqual(t, "HasPayload after DropPayload", w.Calls.HasPayload(), false)
+}

@@ -421,6 +421,19 @@ func TestRetryOfARefinedJobDoesNotPauseTheDeadlineOfAnAttemptedRefinement(t *tes
 	}
 }
 
+func TestABlockedMessageWaitsOnlyUntilNotAfter(t *testing.T) {
+	w := newWorld(t)
+	w.SetDeliveryDeadline(time.Hour)
+	w.SetNotAfter(time.Minute)
+	w.Admission = QueuedForTask
+
+	w.Expect(testCase{
+		wantPhase:     v1alpha1.PhasePending,
+		wantReason:    v1alpha1.ReasonQueued,
+		wantWaitUntil: time.Minute,
+	})
+}
+
 func reachDeliveryDeadline(w *world) {
 	w.SetDeliveryDeadline(time.Hour)
 	w.SetClock(time.Hour)

@@ -233,6 +233,17 @@ func TestARecordedOutcomeDoesNotExpireTheNewJobAtOnce(t *testing.T) {
 	}
 }
 
+func TestTheMessageIsBuiltBeforeItIsComparedWithTheTaskOfAReceipt(t *testing.T) {
+	deleted := newWorld(t)
+	deleted.BindTask(v1alpha1.TaskStateWorking)
+	w := resumeAfterDeletion(deleted)
+
+	w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateWorking)
+	w.Body = Body{NotBuilt: true}
+
+	expectEqual(t, "the next step", describeStep(Next(w.state())), "BuildMessage")
+}
+
 const receiptMessageDigest = "sha256:pay-100"
 
 // deleteForReceipt deletes the job, and returns the receipt that it leaves, or nil.

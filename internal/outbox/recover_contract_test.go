@@ -402,6 +402,28 @@ func TestAbsenceIsProofOnlyIfNothingSuggestsAnArrival(t *testing.T) {
 	})
 }
 
+func TestNoMessageIsBuiltForAReplayThatCannotFollow(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"a message that didn't reach the agent only backs off": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.RecordAttempt(1, wire.NotSent)
+				w.Body = Body{NotBuilt: true}
+			},
+			wantPhase:  v1alpha1.PhaseSending,
+			wantReason: v1alpha1.ReasonAgentUnreachable,
+		},
+		"a canceled message is only looked up": {
+			given: func(w *world) {
+				makeReplayDue(w)
+				w.Cancel()
+				w.Body = Body{NotBuilt: true}
+			},
+			wantCall: wire.ListTasks,
+		},
+	})
+}
+
 // changeRetentions sets how long the agent promises to deduplicate messages, and to list their tasks.
 func changeRetentions(w *world, duration time.Duration) {
 	w.Agent.Retention = duration

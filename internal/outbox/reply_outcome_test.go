@@ -164,6 +164,20 @@ func TestAReplyThatTheAgentRefuses(t *testing.T) {
 	})
 }
 
+func TestAReplyInDoubtStaysSendingIfTheBusyTaskRefusesItsReplay(t *testing.T) {
+	w := newWorld(t)
+	w.ReplyToQuestion()
+	attemptReplayableReply(w, wire.Ambiguous)
+	w.SetClock(time.Minute)
+
+	w.Send(wire.Refused)
+	w.Result.Task = taskIn(v1alpha1.TaskStateWorking)
+	w.WriteOnce()
+
+	w.ExpectReason(v1alpha1.ReasonAgentBusy)
+	expectEqual(t, "the phase", w.Delegation.Status.Phase, v1alpha1.PhaseSending)
+}
+
 // journalClaimedReply begins the first attempt of a reply, at an agent with an Authoritative lookup.
 func journalClaimedReply(w *world) {
 	w.t.Helper()

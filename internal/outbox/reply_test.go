@@ -386,6 +386,47 @@ func TestResolutionOfAnUnknownReply(t *testing.T) {
 	})
 }
 
+func TestTheResendOfAnUnknownReply(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"is sent if the task has ended, since no other question can get it": {
+			given: func(w *world) {
+				job := resolveUnknownReplyWithResend(w)
+				job.Poll(taskIn(v1alpha1.TaskStateCompleted))
+				job.Settle()
+				w.Poll(taskIn(v1alpha1.TaskStateCompleted))
+			},
+			wantCall: wire.SendMessage,
+		},
+		"is given up for good if the task asks the next question": {
+			given: func(w *world) {
+				resolveUnknownReplyWithResend(w)
+				w.AddNextQuestion()
+				w.Poll(askingTask(nextQuestion))
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
+	})
+}
+
+// resolveUnknownReplyWithResend makes w an Unknown reply for which a user has just asked for a Resend. It returns the job.
+func resolveUnknownReplyWithResend(w *world) *world {
+	w.t.Helper()
+
+	job := w.ReplyToQuestion()
+	w.Send(wire.Ambiguous)
+	w.Settle()
+
+	w.SetClock(timeout + consistencyDelay)
+	w.Poll(askingTask(firstQuestion))
+	w.Settle()
+	w.ExpectReason(v1alpha1.ReasonOutcomeUnknown)
+
+	w.Resolve(v1alpha1.ResolutionResend)
+
+	return job
+}
+
 // replyWithClaim makes the Delegation a reply that has the claim on its job's question.
 func replyWithClaim(w *world) {
 	w.t.Helper()

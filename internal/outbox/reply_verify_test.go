@@ -349,6 +349,20 @@ func TestAttemptFromAClockThatIsAheadCausesNoEndlessPolls(t *testing.T) {
 	w.Expect(testCase{wantCall: wire.SendMessage})
 }
 
+func TestAReplyInDoubtStaysSendingIfThePollBeforeItsReplayFails(t *testing.T) {
+	w := newWorld(t)
+	w.ReplyToQuestion()
+	attemptReplayableReply(w, wire.Ambiguous)
+
+	w.SetClock(time.Minute)
+	w.Respond(wire.GetTask, wire.NotSent)
+
+	w.Expect(testCase{
+		wantPhase:  v1alpha1.PhaseSending,
+		wantReason: v1alpha1.ReasonRecovering,
+	})
+}
+
 // replaceJobWithOneAsking gives the reply a job as after a restore: its first question has the text, and no claim.
 func replaceJobWithOneAsking(w *world, text string) {
 	w.t.Helper()

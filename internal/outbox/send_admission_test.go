@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"net/http"
 	"testing"
 	"time"
 
@@ -192,4 +193,70 @@ func TestJobThatWaitsForItsContextAtTheAgentIsNotQueued(t *testing.T) {
 		wantPhase:  v1alpha1.PhasePending,
 		wantReason: v1alpha1.ReasonWaitingForContext,
 	})
+}
+
+func TestAJobWithoutAdmission(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"reports the unfinished job that it refines instead of the queue": {
+			given: func(w *world) {
+				queueJob(w)
+				w.Refine(w.JobWithTask(v1alpha1.TaskStateWorking))
+			},
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonWaitingForDelegation,
+		},
+		"reports the job that holds its context instead of the queue": {
+			given: func(w *world) {
+				queueJob(w)
+				w.Related.InContext = []*v1alpha1.Delegation{w.JobWithTask(v1alpha1.TaskStateWorking)}
+			},
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonWaitingForContext,
+		},
+		"reports a missing input instead of the queue": {
+			given: func(w *world) {
+				queueJobWithInput(w)
+				w.RemoveInput()
+			},
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonWaitingForObjects,
+		},
+		"reads its inputs before it reports the queue": {
+			given: func(w *world) {
+				queueJobWithInput(w)
+				w.Body = Body{NotBuilt: true}
+			},
+			wantStep: BuildMessage{},
+		},
+		"doesn't read its inputs again while it is queued": {
+			given: func(w *world) {
+				queueJobWithInput(w)
+				w.Settle()
+				w.Body = Body{NotBuilt: true}
+			},
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonQueued,
+		},
+		"reports the error of the ping that keeps the breaker open": {
+			given: func(w *world) {
+				w.Admission = QueuedForBreaker
+				w.AddCall(wire.Ping, agentError("no database"))
+				w.Result.HTTPStatus = http.StatusInternalServerError
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonAgentFailing,
+			wantMessage: []string{"no database"},
+		},
+	})
+}
+
+// queueJob makes a job that needs no lookup wait for maxActiveTasks.
+func queueJob(w *world) {
+	w.UseGeneratedMessageID()
+	w.Admission = QueuedForTask
+}
+
+func queueJobWithInput(w *world) {
+	queueJob(w)
+	w.Delegation.Spec.Message.Parts = []v1alpha1.Part{{ValueFrom: &v1alpha1.ValueSource{}}}
 }

@@ -357,6 +357,17 @@ func TestOnlyTheNextMessagesOfAQueueAreWoken(t *testing.T) {
 	}
 }
 
+func TestAJobDoesNotWaitForAnOutdatedCopyOfItself(t *testing.T) {
+	w := newWorld(t)
+	w.FindNothing()
+
+	cached := w.Another()
+	cached.JournalAttempt(1)
+	w.Related.InContext = []*v1alpha1.Delegation{cached.Delegation}
+
+	w.Expect(testCase{wantCall: wire.SendMessage})
+}
+
 // addToContext puts another Delegation into the context of w. It was created so much later than the default job.
 func addToContext(w, other *world, name string, later time.Duration) {
 	other.Rename(name)

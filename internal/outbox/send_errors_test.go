@@ -43,6 +43,27 @@ func TestARefusedReplayOfAnAttemptInDoubt(t *testing.T) {
 	})
 }
 
+func TestTheReportOfAFailedLookup(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"omits the text of a network error, which varies between calls": {
+			given: func(w *world) {
+				w.AddCall(wire.ListTasks, wire.Result{Outcome: wire.NotSent, Code: wire.CodeConnectionFailed, Detail: "port 50123"})
+			},
+			wantPhase:        v1alpha1.PhasePending,
+			wantReason:       v1alpha1.ReasonAgentUnreachable,
+			wantNotInMessage: []string{"port 50123"},
+		},
+		"doesn't repeat a code that the agent's text includes": {
+			given: func(w *world) {
+				w.AddCall(wire.ListTasks, agentError("InternalError in the store"))
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonAgentFailing,
+			wantMessage: []string{"(HTTP 200, JSON-RPC error -32603: InternalError in the store)"},
+		},
+	})
+}
+
 // refuseReplayWith has a deduplicating agent refuse the second attempt, although it may have accepted the first.
 func refuseReplayWith(w *world, code wire.Code) {
 	w.t.Helper()

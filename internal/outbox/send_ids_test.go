@@ -638,6 +638,20 @@ func TestJournalWithCrossNamespaceIDsStopsAllCalls(t *testing.T) {
 	})
 }
 
+func TestARefinementWithAGeneratedContextIDWaitsForItsMissingTarget(t *testing.T) {
+	w := newWorld(t)
+	w.UseGeneratedMessageID()
+	w.Delegation.Spec.ContextID = "0a1b2c3d-0000-8000-8000-000000000000" // a UUIDv8, as the operator generates them
+
+	w.Delegation.Spec.Refines = []v1alpha1.DelegationReference{{Name: "job"}}
+	w.Related.Refined = []*v1alpha1.Delegation{nil}
+
+	w.Expect(testCase{
+		wantPhase:  v1alpha1.PhasePending,
+		wantReason: v1alpha1.ReasonWaitingForObjects,
+	})
+}
+
 // sendAsOwner puts the Delegation into the namespace of its RemoteAgent, books/finance, which other namespaces may use
 // too. Its lookup has found nothing.
 func sendAsOwner(w *world, messageID, contextID string) {

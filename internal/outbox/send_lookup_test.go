@@ -625,6 +625,18 @@ func TestAnUnknownJobNamesTheTasksInItsContext(t *testing.T) {
 	})
 }
 
+func TestALookupWithRejectedCredentialsBacksOffFurtherThanOtherCalls(t *testing.T) {
+	w := newWorld(t)
+	w.Respond(wire.ListTasks, wire.Unauthorized)
+	w.RepeatOutcomeFor(time.Hour)
+
+	got := w.Decide()
+
+	if delay := got.Wait.Until.Sub(w.Now); delay < authBackoff.Max {
+		t.Errorf("the next lookup follows after %s, want at least %s", delay, authBackoff.Max)
+	}
+}
+
 // restartAfterFailedAttempt restarts the manager a minute after an attempt that didn't reach the agent. The messageId is
 // the UID, and the deliveryDeadline is an hour.
 func restartAfterFailedAttempt(w *world) {

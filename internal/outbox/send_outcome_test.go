@@ -549,6 +549,46 @@ func TestConditionSaysWhatTheAgentReturned(t *testing.T) {
 	}
 }
 
+// Otherwise the two replicas would keep replacing each other's condition.
+func TestAnUnstoredResponseIsNotReportedAgainAfterAnotherReplicaHasWritten(t *testing.T) {
+	w := newWorld(t)
+	w.JournalAttempt(1)
+	w.Respond(wire.SendMessage, wire.Accepted)
+	w.Result.DirectMessage = new("paid")
+	w.Result.StoreError = "the webhook is down"
+	w.Settle()
+	w.SetClock(timeout)
+
+	replica := w.Another()
+	replica.Delegation = w.Delegation
+	replica.SetClock(timeout)
+	replica.Restart()
+	replica.Settle()
+
+	w.Expect(testCase{
+		wantWrites: new(0),
+		wantPhase:  v1alpha1.PhaseSending,
+		wantReason: v1alpha1.ReasonRecovering,
+	})
+}
+
+func TestAReplayWaitsForTheRetryAfterOfAnAmbiguousResponse(t *testing.T) {
+	const retryAfter = 20 * time.Second
+
+	w := newWorld(t)
+	w.EnableDeduplication()
+	w.JournalAttempt(1)
+	w.Respond(wire.SendMessage, wire.Ambiguous)
+	w.Result.RetryAfter = retryAfter
+
+	w.WriteOnce()
+
+	want := stampTimeRoundedUp(start.Add(retryAfter))
+	if got := w.Delegation.Status.Delivery.NextAttemptTime; !want.Equal(got) {
+		t.Errorf("the time of the next attempt is %v, want %v", got, want)
+	}
+}
+
 // endFirstAttempt makes the first attempt of a message with a generated id. The outcome isn't written yet.
 func endFirstAttempt(w *world, outcome wire.Outcome) {
 	w.t.Helper()

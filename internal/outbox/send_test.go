@@ -258,6 +258,25 @@ func TestJournalNamesInputsOnlyIfEveryAttemptInDoubtHadThem(t *testing.T) {
 	}
 }
 
+func TestAJobLooksForItsTaskAtASuspendedAgent(t *testing.T) {
+	w := newWorld(t)
+	w.Agent.Suspended = true
+
+	w.Expect(testCase{wantCall: wire.ListTasks})
+}
+
+// A cluster that no longer exists may have sent the manifest.
+func TestAManifestPastNotAfterIsNotUndeliveredWhileItsLookupFails(t *testing.T) {
+	w := newWorld(t)
+	w.SetNotAfter(-time.Minute)
+	w.Respond(wire.ListTasks, wire.NotSent)
+
+	w.Expect(testCase{
+		wantPhase:  v1alpha1.PhasePending,
+		wantReason: v1alpha1.ReasonAgentUnreachable,
+	})
+}
+
 // failJournalWrite ends the first attempt before it is sent, because writing its journal returns an error.
 func failJournalWrite(w *world) {
 	w.Respond(wire.SendMessage, wire.NotSent)

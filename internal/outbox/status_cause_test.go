@@ -39,6 +39,13 @@ func TestSummaryBeginsWithTheCause(t *testing.T) {
 			given: func(w *world) { failAttempt(w, wire.Ambiguous, wire.CodeResponseLost, "EOF") },
 			want:  "response lost, ",
 		},
+		"a message in doubt names the error that the agent returned": {
+			given: func(w *world) {
+				failAttempt(w, wire.Ambiguous, "InternalError", "no database")
+				w.Result.ErrorReturned = true
+			},
+			want: "InternalError, ",
+		},
 		"an Unknown job names what happened to the response": {
 			given: func(w *world) {
 				failAttempt(w, wire.Ambiguous, wire.CodeResponseLost, "EOF")

@@ -345,6 +345,25 @@ func TestRecoveryFollowsTheJournal(t *testing.T) {
 	})
 }
 
+func TestARestoredJobSaysThatItsDirectResponseIsLost(t *testing.T) {
+	w := newWorld(t)
+	w.JournalAttempt(1)
+	w.Respond(wire.SendMessage, wire.Accepted)
+	w.Result.DirectMessage = new("paid")
+	w.Settle()
+
+	w.SetClock(time.Hour)
+	w.RestoreWithoutStatus()
+	w.FindNothing()
+	w.Settle()
+
+	omitted := w.Delegation.Status.OmittedArtifacts
+	if omitted == nil {
+		t.Fatal("status.omittedArtifacts is empty, want it to explain the missing results")
+	}
+	expectContains(t, "the explanation", omitted.Message, "can't return them again")
+}
+
 // downgradeAfterAttempt records an attempt of a newer manager, whose encoding this one doesn't know, and lets an hour pass.
 func downgradeAfterAttempt(w *world, outcome wire.Outcome) {
 	w.t.Helper()

@@ -402,6 +402,17 @@ func TestACancelEndsAJobThatOnlyWaitsForAReply(t *testing.T) {
 			wantPhase:  v1alpha1.PhaseWorking,
 			wantReason: v1alpha1.ReasonCancelRefused,
 		},
+		"counts the agent's time from its first refusal, however old the question is": {
+			given: func(w *world) {
+				w.AskQuestion()
+				w.SetClock(time.Hour)
+				w.Cancel()
+				failCancelRequest(w)
+				w.AddTaskCall(wire.GetTask, defaultTaskID, agentError("lost"))
+			},
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonCancelRefused,
+		},
 	})
 }
 

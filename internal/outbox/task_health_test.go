@@ -212,6 +212,19 @@ func TestQuestionThatWaitsForTheUserGetsNoWarning(t *testing.T) {
 	w.ExpectReason(v1alpha1.ReasonInputRequired)
 }
 
+func TestRejectedCredentialsReplaceTheReportOfPollErrors(t *testing.T) {
+	w := newPolledWorld(t)
+	pollAndSettle(w, time.Minute, agentError("no database"))
+	pollAndSettle(w, time.Minute+pollErrorsAfter, agentError("no database"))
+	w.ExpectReason(v1alpha1.ReasonAgentError)
+
+	rejected := wire.Result{Outcome: wire.Unauthorized, Code: wire.CodeUnauthorized}
+	pollAndSettle(w, time.Hour, rejected)
+	pollAndSettle(w, time.Hour+pollFailureGrace, rejected)
+
+	w.ExpectReason(v1alpha1.ReasonAuthenticationFailed)
+}
+
 // failPollsFor makes a working task whose polls have had the same outcome for a duration.
 func failPollsFor(w *world, outcome wire.Outcome, duration time.Duration) {
 	w.t.Helper()

@@ -77,6 +77,19 @@ func TestNewTaskIdentity(t *testing.T) {
 			given:          func(w *world) { w.ReplyToTaskIn(v1alpha1.TaskStateInputRequired) },
 			wantMessageIDs: []string{"uid-1", "m-71"},
 		},
+		"has the messageId of the reply that has claimed the job's question": {
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateInputRequired)
+
+				reply := w.Another()
+				reply.ReplyTo(w)
+				reply.Rename("reply")
+				reply.Send(wire.Ambiguous)
+				reply.Settle()
+				w.Related.Replier = reply.Delegation
+			},
+			wantMessageIDs: []string{"m-71", "uid-reply"},
+		},
 	}
 
 	for name, test := range tests {

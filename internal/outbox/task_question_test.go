@@ -473,6 +473,36 @@ func TestQuestionsWithoutTimestamps(t *testing.T) {
 	}
 }
 
+func TestTheStoredFilesOfAQuestion(t *testing.T) {
+	tests := map[string]struct {
+		repetition *wire.Task
+		wantFiles  int
+	}{
+		"are inherited by a repetition with the same message": {
+			repetition: askingTask(firstQuestion, withHistory("r-1")),
+			wantFiles:  1,
+		},
+		"aren't inherited without a message, since the task may be asking something else": {
+			repetition: askingTask(firstQuestion, withHistory("r-1"), withoutMessage),
+		},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.AskQuestion()
+			w.Delegation.Status.LatestQuestion().Artifacts = make([]v1alpha1.ArtifactStatus, 1)
+
+			w.Poll(test.repetition)
+			w.Settle()
+
+			question := w.Delegation.Status.LatestQuestion()
+			expectEqual(t, "the question's number", question.Number, 2)
+			expectEqual(t, "the number of its files", len(question.Artifacts), test.wantFiles)
+		})
+	}
+}
+
 // askAndReceiveReply has the agent accept a reply at start. Its response still shows the question.
 func askAndReceiveReply(job *world, changes ...func(*wire.Task)) {
 	job.t.Helper()
