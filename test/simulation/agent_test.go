@@ -56,8 +56,9 @@ const invalidReply = "invalid"
 
 // traits say what kind of agent it is.
 type traits struct {
-	// blocks makes the agent respond to a job or a reply only when the task asks, ends or is canceled.
-	blocks bool
+	// holdsResponse makes the agent respond to a job or a reply only when the task asks, ends or is canceled.
+	// Such an agent, and a send to it, are called blocking.
+	holdsResponse bool
 	// concurrency is how many jobs a blocking agent takes at a time. It refuses another with 503. Zero means any number.
 	concurrency int
 	// worksSerially makes the agent accept every job, but work on only one at a time.
@@ -92,7 +93,7 @@ type traits struct {
 func (t traits) String() string {
 	return fmt.Sprintf("blocks=%t storesLate=%t rateLimit=%+v deduplicates=%t lookup=%s cantCancel=%t reportsLostAsInternal=%t "+
 		"hasSessions=%t maxActiveTasks=%d maxInFlight=%d requestsPerMinute=%d",
-		t.blocks, t.storesLate, t.rateLimit, t.deduplicates, t.lookup, t.cantCancel, t.reportsLostAsInternal, t.hasSessions,
+		t.holdsResponse, t.storesLate, t.rateLimit, t.deduplicates, t.lookup, t.cantCancel, t.reportsLostAsInternal, t.hasSessions,
 		t.limits.MaxActiveTasks, t.limits.MaxInFlight, t.limits.RequestsPerMinute)
 }
 

@@ -3,7 +3,8 @@
 
 // Package simulation runs the real manager and the real plugin in virtual time, against an API server and agents in
 // memory. It finds the faults that lie between the parts: lost wake-ups, unfair queues, and jobs that never end. The
-// simulation in internal/outbox is much faster, and searches only the decision.
+// simulation in internal/outbox is much faster, and searches only the decision. The identifiers books, travel and
+// platform, which the scenarios use, are Kubernetes namespaces.
 //
 // A schedule is one run in a bubble of testing/synctest. Its seed decides the delays and faults of the world, and the
 // manager's random numbers, but not the order of its goroutines. So a seed usually repeats a failure, perhaps with
@@ -23,6 +24,7 @@
 //	liveness_test.go      the oracle for what must happen in time
 //	scenarios_test.go     the test of short schedules that are written by hand
 //	expectations_test.go  the checks that these scenarios share
+//	defaults_test.go      the durations of the product that these scenarios depend on
 //	lifecycle_test.go     scenarios that follow jobs from their creation to their deletion
 //	ending_test.go        scenarios in which a job could get stuck
 //	fairness_test.go      scenarios in which jobs compete for the limits of an agent

@@ -13,6 +13,8 @@ import (
 
 // endingScenarios show that every job ends, and that a stop starts nothing. Many of them only set a situation up, and
 // leave the check to the oracle.
+//
+// Time is virtual. When a scenario returns, an on-call user runs the commands that the jobs suggest.
 var endingScenarios = map[string]func(*world){
 	"adoption of a lost task names a way out": func(w *world) {
 		a := w.setUp(traits{lookup: v1alpha1.LookupNone, reportsLostAsInternal: true})
@@ -21,18 +23,24 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
 
 		a.forgetTasks()
+
+		// The oracle checks that the on-call user can end the job by following its advice.
 	},
 	"canceled job that asks ends at an agent that can't cancel": func(w *world) {
 		a := w.setUp(traits{cantCancel: true})
 		a.awaitQuestion()
 
 		w.run("kubectl delegation cancel -n books pay")
+
+		// The oracle checks that the job ends.
 	},
 	"Replace schedule continues after a question at an agent that can't cancel": func(w *world) {
 		a := w.setUp(traits{cantCancel: true})
 
 		a.schedule(books, script{Name: "nightly", Work: time.Second, Questions: 1}, v1alpha1.ConcurrencyReplace)
-		time.Sleep(5 * time.Minute)
+		time.Sleep(5 * time.Minute) // two runs are due, and the second has to replace the first
+
+		// The oracle checks that the schedule keeps creating runs, and that they all end.
 	},
 	"user can end a job whose task the agent has lost": func(w *world) {
 		a := w.setUp(traits{reportsLostAsInternal: true, limits: limitTo(1)})
@@ -41,6 +49,8 @@ var endingScenarios = map[string]func(*world){
 
 		a.forgetTasks()
 		a.submit(books, script{Name: "second", Work: time.Second})
+
+		// The oracle checks that both jobs end with the help of the on-call user.
 	},
 	"reply ends if the agent has lost its task": func(w *world) {
 		a := w.setUp(traits{reportsLostAsInternal: true})
@@ -48,6 +58,8 @@ var endingScenarios = map[string]func(*world){
 		a.forgetTasks()
 
 		w.answerQuestionOf("pay")
+
+		// The oracle checks that the job and its reply end.
 	},
 	"reply reaches the retry of a job whose task the agent has lost": func(w *world) {
 		a := w.setUp(traits{reportsLostAsInternal: true})
@@ -71,6 +83,8 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay-reply-1", v1alpha1.ReasonRecovering)
 
 		w.run("kubectl delete delegation -n books pay")
+
+		// The oracle checks that the reply ends.
 	},
 	"job doesn't count against the task limit while its results can't be stored": func(w *world) {
 		a := w.setUp(traits{limits: limitTo(1)})
@@ -79,6 +93,8 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "secret", v1alpha1.ReasonResultsNotStored)
 
 		a.submit(books, script{Name: "plain", Work: time.Second})
+
+		// The oracle checks that "plain" doesn't stay queued while "secret" waits for the store.
 	},
 	"end that was seen survives an outage of the store and a restart of the agent": func(w *world) {
 		a := w.setUp(traits{})
@@ -87,6 +103,8 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "secret", v1alpha1.ReasonResultsNotStored)
 
 		a.forgetTasks()
+
+		// The oracle checks that the job ends as its task did.
 	},
 	"canceling a batch starts none of it": func(w *world) {
 		a := w.setUp(traits{limits: limitTo(2)})
@@ -94,6 +112,8 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay-19", v1alpha1.ReasonQueued)
 
 		w.run("kubectl delegation cancel -n books -l batch=pay")
+
+		// The oracle checks that no queued job takes the capacity that the first cancels free.
 	},
 	"deleting a batch starts none of it": func(w *world) {
 		a := w.setUp(traits{limits: limitTo(2)})
@@ -101,6 +121,8 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay-19", v1alpha1.ReasonQueued)
 
 		w.run("kubectl delete delegation -n books -l batch=pay")
+
+		// The oracle checks that no queued job takes the capacity that the first deletions free.
 	},
 	"canceling a draft doesn't send its refinement": func(w *world) {
 		a := w.setUp(traits{})
@@ -109,6 +131,8 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "draft", v1alpha1.ReasonWorking)
 
 		w.run("kubectl delegation cancel -n books draft")
+
+		// The oracle checks that "publish" gets no attempt.
 	},
 	"suspended job gets no reattempt": func(w *world) {
 		a := w.setUp(traits{})
@@ -117,27 +141,35 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
 
 		w.setSuspend("delegation", books, "pay", true)
+
+		// The oracle checks that no attempt begins while the job is suspended.
 	},
 	"suspended RemoteAgent gets no replay": func(w *world) {
 		a := w.setUp(traits{deduplicates: true})
 		a.refuseMessages(http.StatusServiceUnavailable, time.Minute)
 		a.submit(books, script{Name: "pay", Work: time.Second})
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // the first attempt fails, and is in doubt
 
 		w.setSuspend("remoteagent", platform, "shared", true)
+
+		// The oracle checks that no attempt begins while the RemoteAgent is suspended.
 	},
 	"short outage of a gateway needs no user": func(w *world) {
 		a := w.setUp(traits{})
-		time.Sleep(5 * time.Second)
+		time.Sleep(discoveryTime)
 		a.stopGateway(http.StatusServiceUnavailable, 10*time.Second)
 
 		a.submit(books, script{Name: "pay", Work: time.Second})
+
+		// The oracle checks that the message isn't sent into the outage, where it would be in doubt, and that the job ends.
 	},
 	"job reports the second task of a repeated message": func(w *world) {
 		a := w.setUp(traits{})
 		a.changeGateway(func(g *gateway) { g.repeats = 1 })
 
 		a.submit(books, script{Name: "pay", Work: 8 * time.Second})
+
+		// The oracle checks that the status reports the duplicate task.
 	},
 	"job that waits for its retry keeps its position in the context": func(w *world) {
 		a := w.setUp(traits{})
@@ -148,14 +180,14 @@ var endingScenarios = map[string]func(*world){
 
 		w.mustAwait(books, "open", v1alpha1.ReasonCompleted)
 		w.mustAwait(books, "close", v1alpha1.ReasonCompleted)
-		a.expectStartOrder("open", "open", "close")
+		a.expectStartOrder("open", "open", "close") // the failed task, its retry, and only then the next job
 	},
 	"refused reply makes way for its correction": func(w *world) {
 		a := w.setUp(traits{})
 		a.awaitQuestion()
 		question := w.get(books, "pay").Status.Question
 		w.run("kubectl delegation reply -n books pay %s", invalidReply)
-		time.Sleep(30 * time.Second)
+		time.Sleep(30 * time.Second) // the agent refuses the reply
 
 		w.run("kubectl delegation reply -n books pay '%s'", replyTo(question))
 
@@ -167,7 +199,7 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "slow", v1alpha1.ReasonDeadlineExceeded)
 
 		w.run("kubectl delegation retry -n books slow --force")
-		time.Sleep(30 * time.Second)
+		time.Sleep(30 * time.Second) // the retry is sent
 
 		a.expectStartedTasks(2)
 	},
@@ -204,6 +236,8 @@ var endingScenarios = map[string]func(*world){
 			w.setSuspend("delegation", books, name+"-01", false)
 			w.setSuspend("delegation", books, name+"-00", false)
 		}
+
+		// The oracle checks that the messages of each context are serialized.
 	},
 	"message isn't taken for the reply to the question of a canceled job": func(w *world) {
 		a := w.setUp(traits{cantCancel: true, lookup: v1alpha1.LookupNone})
@@ -212,7 +246,7 @@ var endingScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 
 		w.run("kubectl delegation cancel -n books pay")
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the job ends, but its task keeps asking
 
 		w.expectMessage(books, "report", "a different context")
 		a.expectTasks("report")
@@ -273,7 +307,7 @@ var endingScenarios = map[string]func(*world){
 		a := w.setUp(traits{})
 		a.refuseMessages(http.StatusPermanentRedirect, 10*time.Second)
 		a.submit(books, script{Name: "pay", Work: time.Second})
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the redirects end
 
 		w.endByAdvice(books, "pay", v1alpha1.ReasonWrongEndpoint)
 

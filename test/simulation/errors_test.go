@@ -11,39 +11,43 @@ import (
 )
 
 // errorScenarios answer a message with an error. They use the default timeouts.
+//
+// Time is virtual. An error within ten seconds is quick, and ends the attempt. The operator then waits for the
+// consistencyDelay of one minute before it asks a user. An automatic resend waits for the attemptTimeout of five
+// minutes.
 var errorScenarios = map[string]func(*world){
 	"quick error lets a user resend after a minute, even across a crash": func(w *world) {
 		manager := w.startManager()
-		a := w.startSharedAgent(traits{blocks: true})
+		a := w.startSharedAgent(traits{holdsResponse: true})
 		a.refuseMessages(http.StatusInternalServerError, 30*time.Second)
 		a.submit(books, script{Name: "pay", Work: 2 * time.Minute})
 		w.mustAwait(books, "pay", v1alpha1.ReasonRecovering)
 
 		manager.crash()
 		w.startManager()
-		w.expectPhaseAfter(70*time.Second, "pay", v1alpha1.PhaseUnknown)
+		w.expectPhaseAfter(defaultConsistencyDelay+10*time.Second, "pay", v1alpha1.PhaseUnknown)
 
 		w.run("kubectl delegation resolve -n books pay --resend")
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 		a.expectTasks("pay", completed)
 	},
 	"quick error of a gateway doesn't hide a task that appears later": func(w *world) {
-		a := w.setUp(traits{blocks: true, storesLate: true})
+		a := w.setUp(traits{holdsResponse: true, storesLate: true})
 		a.submitBehindError(http.StatusBadGateway, v1alpha1.ReasonRecovering)
 
-		w.expectPhaseAfter(90*time.Second, "pay", v1alpha1.PhaseUnknown)
-		w.expectPhaseAfter(2*time.Minute, "pay", v1alpha1.PhaseCompleted)
+		w.expectPhaseAfter(defaultConsistencyDelay+30*time.Second, "pay", v1alpha1.PhaseUnknown)
+		w.expectPhaseAfter(2*time.Minute, "pay", v1alpha1.PhaseCompleted) // the task appears when it ends, after three minutes
 	},
 	"quick error doesn't hasten an automatic resend": func(w *world) {
-		a := w.setUp(traits{blocks: true, storesLate: true, lookup: v1alpha1.LookupAuthoritative})
+		a := w.setUp(traits{holdsResponse: true, storesLate: true, lookup: v1alpha1.LookupAuthoritative})
 		a.submitBehindError(http.StatusBadGateway, v1alpha1.ReasonRecovering)
 
-		w.expectPhaseAfter(90*time.Second, "pay", v1alpha1.PhaseSending)
-		w.expectPhaseAfter(2*time.Minute, "pay", v1alpha1.PhaseCompleted)
+		w.expectPhaseAfter(defaultConsistencyDelay+30*time.Second, "pay", v1alpha1.PhaseSending)
+		w.expectPhaseAfter(2*time.Minute, "pay", v1alpha1.PhaseCompleted) // the task appears when it ends, after three minutes
 		a.expectTasks("pay", completed)
 	},
 	"retry of a message that a gateway has rejected finds its task": func(w *world) {
-		a := w.setUp(traits{blocks: true})
+		a := w.setUp(traits{holdsResponse: true})
 		time.Sleep(time.Minute) // a job from before the manager's start would be looked up anyway
 		a.submitBehindError(http.StatusBadRequest, v1alpha1.ReasonRejected)
 

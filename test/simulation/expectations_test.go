@@ -15,14 +15,21 @@ import (
 
 // This file has the expectations that scenarios share. Those without a namespace look in books.
 
+const (
+	// noPhase is the phase of a Delegation that doesn't exist, or that no manager has seen.
+	noPhase v1alpha1.Phase = ""
+	// noReason is the reason of such a Delegation.
+	noReason v1alpha1.Reason = ""
+)
+
 // mustAwait is await for a step without which a scenario can't continue.
 func (w *world) mustAwait(namespace, name string, reason v1alpha1.Reason) {
 	isReached := w.await(namespace, name, reason)
 	w.expect(isReached, "%s/%s is %s, and never became %s", namespace, name, describe(w.get(namespace, name)), reason)
 }
 
-// mustAwaitDeletion waits for the reason of a Delegation that doesn't exist, which is empty.
-func (w *world) mustAwaitDeletion(namespace, name string) { w.mustAwait(namespace, name, "") }
+// mustAwaitDeletion waits until a Delegation is gone.
+func (w *world) mustAwaitDeletion(namespace, name string) { w.mustAwait(namespace, name, noReason) }
 
 // expectWithinSeconds expects a job to get a reason within ten seconds.
 func (w *world) expectWithinSeconds(job string, reason v1alpha1.Reason) {
@@ -71,7 +78,8 @@ func (w *world) expectSuggestion(namespace, name, want string) {
 	w.expect(got == want, "describe suggests %q for %s; want %q", got, name, want)
 }
 
-// expectTasks expects the ledger to have one task of a job for each state, in that order.
+// expectTasks expects the ledger to have one task of a job for each state, in that order. Without a state, it
+// expects no task.
 func (a *agent) expectTasks(name string, want ...v1alpha1.TaskState) {
 	var got []v1alpha1.TaskState
 	for _, t := range a.listTasksOf(name) {

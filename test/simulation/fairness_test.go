@@ -10,6 +10,8 @@ import (
 )
 
 // fairnessScenarios let jobs compete for the limits of an agent.
+//
+// Time is virtual.
 var fairnessScenarios = map[string]func(*world){
 	"waiting questions delay no result of another namespace": func(w *world) {
 		a := w.setUpWaitingQuestions()
@@ -35,9 +37,11 @@ var fairnessScenarios = map[string]func(*world){
 		})
 		w.disturbFor(time.Minute)
 		a := w.setUp(traits{limits: limitTo(1)})
-		time.Sleep(30 * time.Second)
+		time.Sleep(30 * time.Second) // the manager's lagging cache gets the RemoteAgent
 
 		a.submitBatch(books, 3, script{Name: "pay", Work: time.Minute})
+
+		// The oracle checks that the agent never works on two tasks at once.
 	},
 }
 
@@ -45,7 +49,7 @@ var fairnessScenarios = map[string]func(*world){
 func (w *world) setUpWaitingQuestions() *agent {
 	a := w.setUp(traits{limits: v1alpha1.Delivery{RequestsPerMinute: 60}})
 	a.submitBatch(books, 100, script{Name: "approve", Work: time.Millisecond, Questions: 1})
-	time.Sleep(10 * time.Minute)
+	time.Sleep(10 * time.Minute) // all jobs get through the rate limit, and ask
 
 	return a
 }

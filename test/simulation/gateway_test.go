@@ -171,7 +171,7 @@ func (a *agent) exchange(ctx context.Context, c call, lost loss) gatewayResponse
 
 	taskID := response.field("result.task.id").Str
 	deliversTask := taskID != "" && response.lost == noLoss
-	if a.blocks && deliversTask {
+	if a.holdsResponse && deliversTask {
 		response.member, response.lost = a.awaitTask(ctx, taskID)
 	}
 

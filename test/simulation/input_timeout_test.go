@@ -20,6 +20,8 @@ const (
 )
 
 // inputTimeoutScenarios let a question get its reply late, or never.
+//
+// Time is virtual.
 var inputTimeoutScenarios = map[string]func(*world){
 	"input timeout cancels the task and fails the job": func(w *world) {
 		a := w.setUp(traits{})
@@ -38,7 +40,7 @@ var inputTimeoutScenarios = map[string]func(*world){
 
 		for range 2 {
 			w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
-			time.Sleep(50 * time.Second)
+			time.Sleep(50 * time.Second) // each wait is within the timeout, but their sum isn't
 			w.answerQuestionOf("pay")
 			w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
 		}
@@ -58,7 +60,7 @@ var inputTimeoutScenarios = map[string]func(*world){
 
 		w.expectWithinSeconds(firstReply, v1alpha1.ReasonQuestionClosed)
 		w.mustAwait(books, "pay", v1alpha1.ReasonDeadlineExceeded)
-		a.expectArrivals(1)
+		a.expectArrivals(1) // only the job
 	},
 	"input timeout ends a claiming reply that is backing off": func(w *world) {
 		a := w.setUp(traits{})
@@ -94,7 +96,7 @@ var inputTimeoutScenarios = map[string]func(*world){
 		w.run("kubectl delegation resolve -n books %s --resend", firstReply)
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonDeadlineExceeded)
-		a.expectArrivals(2)
+		a.expectArrivals(2) // the job, and the first attempt of the reply
 	},
 	"input timeout keeps the context blocked while the task still asks": func(w *world) {
 		a := w.setUp(traits{cantCancel: true, lookup: v1alpha1.LookupNone})
@@ -106,12 +108,13 @@ var inputTimeoutScenarios = map[string]func(*world){
 		a.submit(books, script{Name: "next"}, inContext("c-1"))
 
 		w.mustAwait(books, "next", v1alpha1.ReasonWaitingForContext)
-		a.expectArrivals(1)
+		a.expectArrivals(1) // only "pay"
 	},
 	"input timeout races with replies": func(w *world) {
-		a := w.setUp(traits{blocks: true})
+		a := w.setUp(traits{holdsResponse: true})
 		a.submitBatch(books, 16, script{Name: "pay", Work: 5 * time.Second, Questions: 1}, withInputTimeout(time.Minute))
 
+		// The replies come between 0 seconds (pay-00) and 1.5 seconds (pay-15) before the timeout.
 		for i := range 16 {
 			name := fmt.Sprintf("pay-%02d", i)
 			lead := time.Duration(i) * 100 * time.Millisecond

@@ -14,6 +14,10 @@ import (
 )
 
 // lifecycleScenarios follow jobs from their creation to their deletion.
+//
+// Time is virtual. By default, a missing RemoteAgent stalls a job after a minute, and a failed task is retried after 30
+// seconds. The arguments of withActiveDeadline and of the TTLs are in seconds. A long sleep before a check gives the
+// manager time for a send that must not happen.
 var lifecycleScenarios = map[string]func(*world){
 	// The parts of the manager work together.
 	"lookup finds the task after a lost response": func(w *world) {
@@ -44,7 +48,9 @@ var lifecycleScenarios = map[string]func(*world){
 
 		a.submit(books, script{Name: "pay", Work: 5 * time.Second})
 
-		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown) // the on-call user adopts the task
+		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
+
+		// The on-call user adopts the task, and the oracle checks that the job ends as that task does.
 	},
 	"job is sent when its RemoteAgent is created": func(w *world) {
 		w.startManager()
@@ -53,12 +59,16 @@ var lifecycleScenarios = map[string]func(*world){
 		w.mustAwait(platform, "pay", v1alpha1.ReasonObjectNotFound)
 
 		a.register()
+
+		// The oracle checks that the job ends.
 	},
 	"conversation, retry and refinement stay in one session": func(w *world) {
 		a := w.setUp(traits{hasSessions: true})
 
 		a.submit(books, script{Name: "draft", Work: time.Second, Questions: 2, Failures: 1}, withRetries(1))
 		a.submit(books, script{Name: "final", Work: time.Second}, refining("draft"))
+
+		// The agent shows a task only to its own session. The oracle checks that both jobs end as their tasks do.
 	},
 	"namespaces are served round-robin at a limit": func(w *world) {
 		a := w.setUp(traits{limits: limitTo(1)})
@@ -74,7 +84,7 @@ var lifecycleScenarios = map[string]func(*world){
 		a := w.setUp(traits{})
 		a.submit(books, script{Name: "audit", Work: time.Second}, withResultOf("books"), withResultsTimeToLive(5), suspended)
 		a.submit(books, script{Name: "books", Work: time.Second, HasLargeResult: true}, withTTL(5))
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // far beyond the TTL of five seconds
 
 		w.setSuspend("delegation", books, "audit", false)
 
@@ -97,14 +107,15 @@ var lifecycleScenarios = map[string]func(*world){
 		unregistered := w.startAgent(platform, "shared", traits{})
 		unregistered.submit(platform, script{Name: "pay"})
 
-		time.Sleep(55 * time.Second)
+		time.Sleep(missingObjectGrace - 5*time.Second)
 		w.mustAwait(platform, "pay", v1alpha1.ReasonWaitingForObjects)
 
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // five seconds beyond the grace period
 		d := w.get(platform, "pay")
 		isStalled := meta.IsStatusConditionTrue(d.Status.Conditions, v1alpha1.ConditionStalled)
 		w.expect(isStalled, "after a minute the job is %s; want it Stalled", describe(d))
 
+		// Cleanup: the agent is never registered.
 		w.run("kubectl delete delegation -n platform pay")
 		w.mustAwaitDeletion(platform, "pay")
 	},
@@ -130,8 +141,8 @@ var lifecycleScenarios = map[string]func(*world){
 		a := w.startAgent(platform, "shared", traits{})
 		a.submitBatch(platform, 10, script{Name: "pay", Work: time.Second})
 
-		a.register() // wakes both managers at the same time
-		time.Sleep(time.Minute)
+		a.register()            // wakes both managers at the same time
+		time.Sleep(time.Minute) // all jobs end
 
 		a.expectArrivals(10)
 	},
@@ -242,11 +253,11 @@ var lifecycleScenarios = map[string]func(*world){
 		a := w.startSharedAgent(traits{})
 		a.submit(books, script{Name: "quick", Work: 30 * time.Second}, withActiveDeadline(60))
 		a.submit(books, script{Name: "runaway", Work: time.Hour}, withActiveDeadline(60))
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // both tasks begin
 
 		first.crash()
 		w.disturbFor(5 * time.Minute)
-		time.Sleep(5 * time.Minute)
+		time.Sleep(5 * time.Minute) // "quick" ends, and then both deadlines pass
 		w.startManager()
 
 		w.mustAwait(books, "quick", v1alpha1.ReasonCompleted)
@@ -300,7 +311,7 @@ var lifecycleScenarios = map[string]func(*world){
 		a.awaitRetryOfBid()
 
 		first.crash()
-		time.Sleep(5 * time.Minute)
+		time.Sleep(5 * time.Minute) // notAfter passes
 		w.startManager()
 
 		a.expectBidFailsWithoutRetry()
@@ -310,7 +321,7 @@ var lifecycleScenarios = map[string]func(*world){
 		a.awaitRetryOfBid()
 
 		w.setSuspend("delegation", books, "bid", true)
-		time.Sleep(5 * time.Minute)
+		time.Sleep(5 * time.Minute) // notAfter passes
 		w.setSuspend("delegation", books, "bid", false)
 
 		a.expectBidFailsWithoutRetry()
@@ -320,7 +331,7 @@ var lifecycleScenarios = map[string]func(*world){
 		a.awaitRetryOfBid()
 
 		a.stopGateway(http.StatusTooManyRequests, 5*time.Minute)
-		time.Sleep(5 * time.Minute)
+		time.Sleep(5 * time.Minute) // notAfter passes
 
 		a.expectBidFailsWithoutRetry()
 	},
@@ -381,7 +392,7 @@ var lifecycleScenarios = map[string]func(*world){
 		a.schedule(books, script{Name: "allow", Work: time.Second}, v1alpha1.ConcurrencyAllow)
 		a.schedule(books, script{Name: "forbid", Work: time.Second}, v1alpha1.ConcurrencyForbid)
 		a.schedule(books, script{Name: "replace", Work: time.Second}, v1alpha1.ConcurrencyReplace)
-		time.Sleep(5 * time.Minute)
+		time.Sleep(5 * time.Minute) // each schedule is due at 00:02 and 00:04
 
 		a.expectTasks("allow", completed, completed)
 		a.expectTasks("forbid", completed, completed)
@@ -394,6 +405,7 @@ var lifecycleScenarios = map[string]func(*world){
 		a.schedule(books, script{Name: "report", Work: time.Second}, v1alpha1.ConcurrencyForbid)
 		w.run(`kubectl patch delegationschedule -n books report -p '{"spec":{"template":{"spec":{"deliveryDeadline":"30s"}}}}'`)
 
+		// The run of 00:02 falls into the outage, and the run of 00:04 comes after it.
 		w.expectPhaseAfter(3*time.Minute, "report-20000101-0002z", v1alpha1.PhaseUndelivered)
 		w.mustAwait(books, "report-20000101-0004z", v1alpha1.ReasonCompleted)
 	},

@@ -12,6 +12,9 @@ import (
 )
 
 // pollScenarios follow running tasks at an agent that neither streams nor pushes.
+//
+// Time is virtual. By default, a running task is polled about every five seconds. After an error response the intervals
+// may grow to a minute, for ten minutes.
 var pollScenarios = map[string]func(*world){
 	"the results of tasks of two to three minutes show within seconds": func(w *world) {
 		a := w.setUp(traits{})
@@ -19,7 +22,7 @@ var pollScenarios = map[string]func(*world){
 		for i := range 12 {
 			a.submit(books, script{Name: fmt.Sprint("pay-", i), Work: 2*time.Minute + time.Duration(i)*5*time.Second})
 		}
-		time.Sleep(5 * time.Minute)
+		time.Sleep(5 * time.Minute) // all tasks end
 
 		delays := w.readHistory().resultDelays()
 		if len(delays) != 12 {
@@ -32,11 +35,11 @@ var pollScenarios = map[string]func(*world){
 	"polls back off at a rate limit that isn't declared, and leave room for a message": func(w *world) {
 		a := w.setUp(traits{rateLimit: rateLimit{perMinute: 60}})
 		a.submitBatch(books, 12, script{Name: "pay", Work: 9 * time.Minute})
-		time.Sleep(4 * time.Minute)
+		time.Sleep(4 * time.Minute) // the polls reach the limit, and back off
 
 		_, before := a.listRequests()
 		a.submit(books, script{Name: "late", Work: time.Minute})
-		time.Sleep(4 * time.Minute)
+		time.Sleep(4 * time.Minute) // the batch is still working, and the backoff still lasts
 
 		_, after := a.listRequests()
 		w.expect(len(before) > 0, "the polls have never reached the rate limit")

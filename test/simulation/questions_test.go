@@ -13,6 +13,8 @@ import (
 )
 
 // questionScenarios have an agent that asks without a status message.
+//
+// Time is virtual.
 var questionScenarios = map[string]func(*world){
 	"questions in the history get immediate replies": func(w *world) {
 		w.answerQuestionsInHistory(func() {})
@@ -20,19 +22,19 @@ var questionScenarios = map[string]func(*world){
 	"questions in the history survive a restart": func(w *world) {
 		w.answerQuestionsInHistory(func() {
 			w.restartManager()
-			time.Sleep(10 * time.Minute)
+			time.Sleep(10 * time.Minute) // the successor polls the waiting task several times
 		})
 	},
 }
 
 func (w *world) answerQuestionsInHistory(beforeReply func()) {
-	w.setUp(traits{blocks: true, asksInHistory: true}).submit(books, script{Name: "pay", Work: 2 * time.Minute, Questions: 2})
+	w.setUp(traits{holdsResponse: true, asksInHistory: true}).submit(books, script{Name: "pay", Work: 2 * time.Minute, Questions: 2})
 
 	for range 2 {
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 		beforeReply()
 		w.answerQuestionOf("pay")
-		time.Sleep(2*time.Minute + time.Second)
+		time.Sleep(2*time.Minute + time.Second) // the task works on the reply
 	}
 
 	w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)

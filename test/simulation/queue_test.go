@@ -12,19 +12,25 @@ import (
 )
 
 // queueScenarios send batches to ordinary agents. Unless a scenario declares a limit, the settings are the defaults.
+//
+// Time is virtual. By default, four sends to an agent may be open at a time. Three failed messages in a row open the
+// circuit breaker for a minute, and its first trial is the newest job. A job in doubt counts against the task limit for
+// a minute.
 var queueScenarios = map[string]func(*world){
 	"model outage costs a few jobs, and a rollout costs none": func(w *world) {
 		_, a := w.setUpLeader(onlyResponds)
-		time.Sleep(5 * time.Second)
+		time.Sleep(discoveryTime)
 		a.refuseMessages(http.StatusInternalServerError, 50*time.Second)
 
 		a.submitBatch(books, 20, script{Name: "pay", Work: time.Second})
 		w.mustAwait(books, "pay-19", v1alpha1.ReasonAgentFailing)
+
+		// The limit is the four sends that begin together, and one more after each of the first two failures.
 		sent := len(a.listArrivals())
 		w.expect(sent <= 6, "%d jobs were sent before the breaker opened; want at most 6", sent)
 
 		w.restartManager()
-		time.Sleep(40 * time.Second)
+		time.Sleep(40 * time.Second) // less than firstBreakerPause
 		a.expectArrivals(sent)
 	},
 	"good job is the first trial behind a batch of bad ones": func(w *world) {
@@ -36,7 +42,9 @@ var queueScenarios = map[string]func(*world){
 
 		a.submit(books, script{Name: "good", Work: time.Second})
 
-		w.expectPhaseAfter(70*time.Second, "good", v1alpha1.PhaseCompleted)
+		w.expectPhaseAfter(firstBreakerPause+10*time.Second, "good", v1alpha1.PhaseCompleted)
+
+		// Cleanup: the bad jobs have to be able to end.
 		a.failCalls(nil)
 	},
 	"rollout doesn't overload an agent that takes four jobs at a time": func(w *world) {
@@ -44,11 +52,11 @@ var queueScenarios = map[string]func(*world){
 		limited.concurrency = 4
 		_, a := w.setUpLeader(limited)
 		a.submitBatch(books, 12, script{Name: "pay", Work: time.Minute})
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // the first four sends begin
 
 		w.restartManager()
 
-		w.expectPhaseAfter(3*time.Minute, "pay-11", v1alpha1.PhaseCompleted)
+		w.expectPhaseAfter(3*time.Minute, "pay-11", v1alpha1.PhaseCompleted) // three rounds of a minute
 	},
 	"agent that works on one message at a time makes no job Unknown": func(w *world) {
 		serial := onlyResponds
@@ -56,18 +64,18 @@ var queueScenarios = map[string]func(*world){
 
 		w.setUp(serial).submitBatch(books, 16, script{Name: "pay", Work: 90 * time.Second})
 
-		w.expectPhaseAfter(25*time.Minute, "pay-15", v1alpha1.PhaseCompleted)
+		w.expectPhaseAfter(25*time.Minute, "pay-15", v1alpha1.PhaseCompleted) // the 16 jobs take 24 minutes
 	},
 	"hanging sends of one namespace block no other": func(w *world) {
-		a := w.setUp(traits{blocks: true})
+		a := w.setUp(traits{holdsResponse: true})
 		a.submitBatch(books, 6, script{Name: "slow", Work: 4 * time.Minute})
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // the sends begin
 
 		a.expectPromptStart(travel, "trip")
 	},
 	"jobs start in order after an outage": func(w *world) {
-		a := w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
-		time.Sleep(5 * time.Second) // jobs that wait for the agent's discovery race for the first place
+		a := w.setUp(traits{holdsResponse: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		time.Sleep(discoveryTime) // jobs that wait for the agent's discovery race for the first place
 		a.stopGateway(http.StatusServiceUnavailable, 2*time.Minute)
 
 		a.submitBatch(books, 6, script{Name: "pay", Work: time.Minute})
@@ -77,17 +85,17 @@ var queueScenarios = map[string]func(*world){
 		a.expectStartsInOrder("pay-05")
 	},
 	"only the jobs at the head of the queue try an agent that is down": func(w *world) {
-		a := w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		a := w.setUp(traits{holdsResponse: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
 		a.stopGateway(http.StatusServiceUnavailable, 2*time.Minute)
 
 		a.submitBatch(books, 6, script{Name: "pay"})
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // half of the outage
 
 		last := w.get(books, "pay-05").Status
 		w.expect(last.Delivery.WaitsFor == v1alpha1.WaitsForAdmission, "pay-05 has left the queue: %s", last.Message())
 	},
 	"jobs start in order when their agent is resumed": func(w *world) {
-		a := w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		a := w.setUp(traits{holdsResponse: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
 		w.setSuspend("remoteagent", platform, "shared", true)
 		a.submitBatch(books, 8, script{Name: "pay", Work: time.Second})
 		w.mustAwait(books, "pay-07", v1alpha1.ReasonSuspended)
@@ -97,26 +105,26 @@ var queueScenarios = map[string]func(*world){
 		a.expectStartsInOrder("pay-07")
 	},
 	"jobs whose calls an agent's restart has cut stop counting after a minute": func(w *world) {
-		a := w.setUp(traits{blocks: true, limits: limitTo(2)})
+		a := w.setUp(traits{holdsResponse: true, limits: limitTo(2)})
 		a.submitBatch(books, 3, script{Name: "pay", Work: time.Minute})
-		time.Sleep(20 * time.Second)
+		time.Sleep(20 * time.Second) // two sends are open, and pay-02 is queued
 
 		w.disturbFor(5 * time.Minute)
 		a.forgetTasks()
 
-		time.Sleep(65 * time.Second)
+		time.Sleep(doubtCountsFor + 5*time.Second)
 		a.expectTasks("pay-02", working)
 	},
 	"task without a change needs attention only while jobs are queued behind it": func(w *world) {
 		a := w.setUp(traits{limits: limitTo(1)})
 		a.submit(books, script{Name: "zombie", Work: 24 * time.Hour})
-		time.Sleep(time.Hour)
+		time.Sleep(noProgressAfter)
 		w.mustAwait(books, "zombie", v1alpha1.ReasonNoProgress)
 
 		a.submit(books, script{Name: "next", Work: time.Second})
 
 		w.expectWithinSeconds("zombie", v1alpha1.ReasonQueueBlocked)
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the task keeps its place until a user acts
 		a.expectTasks("next")
 		w.endByAdvice(books, "zombie", v1alpha1.ReasonQueueBlocked)
 	},

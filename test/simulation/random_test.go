@@ -115,7 +115,7 @@ func (w *world) after(delay time.Duration, act func()) {
 
 func inventTraits(d dice) traits {
 	t := traits{
-		blocks:                d.chance(50),
+		holdsResponse:         d.chance(50),
 		deduplicates:          d.chance(30),
 		cantCancel:            d.chance(30),
 		reportsLostAsInternal: d.chance(20),
@@ -126,10 +126,10 @@ func inventTraits(d dice) traits {
 			MaxInFlight:    pick[int32](d, 0, 0, 1),
 		},
 	}
-	t.storesLate = t.blocks && d.chance(40)
+	t.storesLate = t.holdsResponse && d.chance(40)
 
 	// A replay, or a task that a successor finds, would let a send exceed the declared limit.
-	if t.blocks && !t.deduplicates && t.lookup == v1alpha1.LookupNone {
+	if t.holdsResponse && !t.deduplicates && t.lookup == v1alpha1.LookupNone {
 		t.concurrency = int(t.limits.MaxInFlight)
 	}
 
@@ -261,7 +261,7 @@ var habits = []func(team){
 
 func (t team) inventScript(name string) script {
 	longest := pick(t.dice, time.Second, 10*time.Second, time.Minute)
-	if t.agent.blocks && t.chance(40) {
+	if t.agent.holdsResponse && t.chance(40) {
 		longest = defaultAttemptTimeout - 10*time.Second
 	}
 	if t.agent.mayOutlastAnAttempt() && t.chance(10) {
@@ -281,7 +281,7 @@ func (t team) inventScript(name string) script {
 // Authoritative promises that the task is listed soon after that deadline.
 func (t traits) mayOutlastAnAttempt() bool {
 	listsTooLate := t.storesLate && t.lookup == v1alpha1.LookupAuthoritative
-	return t.blocks && !t.deduplicates && !listsTooLate
+	return t.holdsResponse && !t.deduplicates && !listsTooLate
 }
 
 // submit creates a job with random settings in addition to the options.

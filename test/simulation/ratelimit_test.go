@@ -11,34 +11,37 @@ import (
 )
 
 // rateLimitScenarios put an agent behind a gateway that limits its requests.
+//
+// Time is virtual. The first argument of withDeclaredRate is in requests per minute. A 429 pauses the new jobs of a
+// namespace for at most a minute.
 var rateLimitScenarios = map[string]func(*world){
 	"a batch stays within a declared rate limit, and an approval overtakes it": func(w *world) {
-		limited := withDeclaredRate(30, traits{blocks: true, lookup: v1alpha1.LookupNone})
+		limited := withDeclaredRate(30, traits{holdsResponse: true, lookup: v1alpha1.LookupNone})
 		limited.limits.MaxInFlight = 16
 		a := w.setUp(limited)
 		a.submit(books, script{Name: "approve", Work: 50 * time.Second, Questions: 1})
 		w.mustAwait(books, "approve", v1alpha1.ReasonInputRequired)
 		a.submitBatch(books, 30, script{Name: "pay", Work: 40 * time.Second})
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // most of the batch waits for the rate limit
 
 		w.answerQuestionOf("approve")
-		time.Sleep(15 * time.Second)
+		time.Sleep(15 * time.Second) // far less than the batch needs
 		approved := a.listTasks(func(t *task) bool { return len(t.replies) > 0 })
 		w.expect(len(approved) == 1, "%d tasks have a reply; want the approval to overtake the batch", len(approved))
 
-		time.Sleep(4 * time.Minute)
-		a.expectStartedTasks(31)
+		time.Sleep(4 * time.Minute) // the batch ends
+		a.expectStartedTasks(31)    // the batch and "approve"
 		allowed, throttled := a.listRequests()
 		w.expect(len(throttled) == 0, "%d requests were refused; want none", len(throttled))
 		w.expect(len(allowed) <= 72, "32 messages took %d requests; want about two each", len(allowed))
 	},
 	"a task is polled rarely while its reply awaits the response": func(w *world) {
-		a := w.setUp(traits{blocks: true})
+		a := w.setUp(traits{holdsResponse: true})
 		a.submit(books, script{Name: "approve", Work: 50 * time.Second, Questions: 1})
 		w.mustAwait(books, "approve", v1alpha1.ReasonInputRequired)
 
 		w.answerQuestionOf("approve")
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // the reply is sent, and its response takes 50 seconds
 
 		requests := a.countRequestsDuring(40 * time.Second)
 		w.expect(requests <= 1, "the agent got %d requests while it worked on the reply; want at most 1", requests)
@@ -48,7 +51,7 @@ var rateLimitScenarios = map[string]func(*world){
 		limited.limits.MaxInFlight = 2
 		a := w.setUp(limited)
 		a.submitBatch(books, 20, script{Name: "pay", Work: 10 * time.Minute})
-		time.Sleep(4 * time.Minute)
+		time.Sleep(4 * time.Minute) // all tasks begin, and only polls remain
 
 		w.run("kubectl delegation cancel -n books pay-19")
 
@@ -59,7 +62,7 @@ var rateLimitScenarios = map[string]func(*world){
 	},
 	"waiting for the rate limit counts against no timeout": func(w *world) {
 		a := w.setUp(withDeclaredRate(1, traits{}))
-		time.Sleep(5 * time.Second) // only a job without a status reports the wait, so the RemoteAgent has to be ready
+		time.Sleep(discoveryTime) // only a job without a status reports the wait, so the RemoteAgent has to be ready
 		a.changeGateway(func(g *gateway) { g.repeats = 1 })
 
 		a.submit(books, script{Name: "pay", Work: 15 * time.Minute}, withMessageID("pay"))
@@ -76,10 +79,10 @@ var rateLimitScenarios = map[string]func(*world){
 		limited.limits.MaxInFlight = 2
 		a := w.setUp(limited)
 		a.submitBatch(books, 15, script{Name: "pay", Work: time.Hour})
-		time.Sleep(15 * time.Minute)
+		time.Sleep(15 * time.Minute) // all tasks begin
 
 		w.run("kubectl delete delegation -n books -l batch=pay")
-		time.Sleep(10 * time.Minute)
+		time.Sleep(10 * time.Minute) // twice the deletionTimeout
 
 		a.expectStartedTasks(15)
 		a.expectOpenTasks(0)
@@ -87,26 +90,28 @@ var rateLimitScenarios = map[string]func(*world){
 	"a bulk delete at a low rate limit ends although the agent is down": func(w *world) {
 		a := w.setUp(withDeclaredRate(30, traits{}))
 		a.submitBatch(books, 10, script{Name: "pay", Work: time.Hour})
-		time.Sleep(3 * time.Minute)
+		time.Sleep(3 * time.Minute) // all tasks begin
 
 		a.stopGateway(http.StatusServiceUnavailable, 15*time.Minute)
 		w.run("kubectl delete delegation -n books -l batch=pay")
-		time.Sleep(10 * time.Minute)
+		time.Sleep(10 * time.Minute) // twice the deletionTimeout, and still within the outage
 
 		left, _ := w.api.list(objectKey{resource: delegations}, "")
 		w.expect(len(left) == 0, "%d jobs still exist; want none", len(left))
 	},
 	"a draining manager and its successor stay within the rate limit together": func(w *world) {
-		_, a := w.setUpLeader(withDeclaredRate(30, traits{blocks: true, storesLate: true}))
+		_, a := w.setUpLeader(withDeclaredRate(30, traits{holdsResponse: true, storesLate: true}))
 		a.submitBatch(books, 10, script{Name: "pay", Work: time.Minute})
-		time.Sleep(25 * time.Second)
+		time.Sleep(25 * time.Second) // the first sends are open, and the rest are queued
 
 		w.run("kubectl delegation cancel -n books pay-01")
 		w.restartManager()
+
+		// The oracle checks that the gateway refuses no request.
 	},
 	"no message is sent if its time ends between the ping and its turn": func(w *world) {
 		a := w.setUp(withDeclaredRate(1, traits{}))
-		time.Sleep(3 * time.Minute)
+		time.Sleep(3 * time.Minute) // the rate limit recovers from the agent's discovery
 
 		a.submit(books, script{Name: "bid", Work: time.Minute}, notAfter(30*time.Second))
 
@@ -114,8 +119,8 @@ var rateLimitScenarios = map[string]func(*world){
 		a.expectStartedTasks(0)
 	},
 	"a job gets through a rate limit that isn't declared": func(w *world) {
-		a := w.setUp(traits{blocks: true, rateLimit: rateLimit{perMinute: 6, evenlySpaced: true}})
-		time.Sleep(time.Minute)
+		a := w.setUp(traits{holdsResponse: true, rateLimit: rateLimit{perMinute: 6, evenlySpaced: true}})
+		time.Sleep(time.Minute) // the rate limit recovers from the agent's discovery
 
 		a.submit(books, script{Name: "pay", Work: time.Minute})
 
@@ -127,12 +132,12 @@ var rateLimitScenarios = map[string]func(*world){
 		a := w.setUp(traits{limits: v1alpha1.Delivery{MaxInFlight: 1}})
 		a.submit(books, script{Name: "running", Work: 10 * time.Minute})
 		a.submit(books, script{Name: "asking", Work: time.Second, Questions: 1})
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // one task works, and the other asks
 
 		a.changeGateway(func(g *gateway) { g.retryAfter = "300" })
 		a.refuseMessages(http.StatusTooManyRequests, 5*time.Second)
 		a.submit(books, script{Name: "refused", Work: time.Minute})
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // the job gets its 429, and the pause of a minute begins
 
 		// A new job waits, but a reply doesn't.
 		a.submit(books, script{Name: "paused", Work: time.Minute})

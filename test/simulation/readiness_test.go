@@ -19,6 +19,8 @@ import (
 const readyFollowsWithin = 45 * time.Second
 
 // readinessScenarios check what Ready on a RemoteAgent says.
+//
+// Time is virtual. The manager pings an agent that fails, so Ready follows a recovery within readyFollowsWithin.
 var readinessScenarios = map[string]func(*world){
 	"agent is Reconciling during an outage, and Ready again without any job":      failsAfterFirstPing(http.StatusServiceUnavailable),
 	"agent whose pings start to get HTTP 500 is Reconciling until they succeed":   failsAfterFirstPing(http.StatusInternalServerError),
@@ -33,13 +35,13 @@ var readinessScenarios = map[string]func(*world){
 		time.Sleep(time.Second)
 		a.expectCondition(v1alpha1.ConditionReconciling)
 
-		time.Sleep(time.Minute + readyFollowsWithin)
+		time.Sleep(time.Minute + readyFollowsWithin) // the outage ends
 		a.expectCondition(v1alpha1.ConditionReady)
 	},
 	"agent that is never pinged starts as Ready": func(w *world) {
 		a := w.setUp(traits{hasSessions: true})
 
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // the manager reconciles the RemoteAgent
 
 		a.expectCondition(v1alpha1.ConditionReady)
 	},
@@ -66,16 +68,16 @@ func failsAfterFirstPing(status int) func(*world) {
 
 	return func(w *world) {
 		a := w.setUp(traits{})
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the first ping succeeds
 		a.expectCondition(v1alpha1.ConditionReady)
 
 		a.stopGateway(status, 3*time.Minute)
 		a.submitPayment()
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the job's calls fail
 		a.expectCondition(want)
 
 		w.run(`kubectl patch delegation pay -n books --type=merge -p '{"spec":{"cancel":true}}'`)
-		time.Sleep(2*time.Minute + readyFollowsWithin)
+		time.Sleep(2*time.Minute + readyFollowsWithin) // the remaining two minutes of the outage pass
 		a.expectCondition(v1alpha1.ConditionReady)
 	}
 }

@@ -19,6 +19,8 @@ import (
 var ordinary = traits{lookup: v1alpha1.LookupNone}
 
 // receiptScenarios delete a job that has a messageId, and apply it again. The oracle checks that no second task begins.
+//
+// Time is virtual. A deletion gives up on its receipt after five minutes (deletionTimeout).
 var receiptScenarios = map[string]func(*world){
 	"reapplied job gets the result of the earlier task, and says who sent the message": func(w *world) {
 		a := w.setUp(ordinary)
@@ -65,7 +67,7 @@ var receiptScenarios = map[string]func(*world){
 		w.run("kubectl delegation resolve -n books pay --resend")
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
-		w.expectSummary("pay", "")
+		w.expectSummary("pay", "") // it no longer mentions the deleted job
 	},
 	"job whose finished task a lookup has found leaves a receipt too": func(w *world) {
 		a := w.setUp(traits{})
@@ -105,7 +107,7 @@ var receiptScenarios = map[string]func(*world){
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 	},
-	"deletion gives up on a receipt that keeps failing": deletionEndsDespite(errWebhookDown, 6*time.Minute),
+	"deletion gives up on a receipt that keeps failing": deletionEndsDespite(errWebhookDown, deletionTimeout+time.Minute),
 	"deletion doesn't wait for a receipt that a quota refuses": deletionEndsDespite(
 		apierrors.NewForbidden(objectKey{resource: receipts}.groupResource(), "", errors.New("exceeded quota")), time.Second),
 }
@@ -118,7 +120,7 @@ func deletionEndsDespite(receiptError error, limit time.Duration) func(*world) {
 
 		w.run("kubectl delete delegation -n books pay")
 
-		w.expectPhaseAfter(limit, "pay", "")
+		w.expectPhaseAfter(limit, "pay", noPhase) // the job is gone
 	}
 }
 

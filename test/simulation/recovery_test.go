@@ -12,6 +12,8 @@ import (
 )
 
 // recoveryScenarios leave an attempt in doubt at an agent that shows little about it.
+//
+// Time is virtual. With onUnknown: Resend, the operator repeats a message at most five times.
 var recoveryScenarios = map[string]func(*world){
 	"only task in the job's context is bound although it shows no message": func(w *world) {
 		a := w.setUp(traits{hidesHistory: true})
@@ -47,7 +49,9 @@ var recoveryScenarios = map[string]func(*world){
 		a.submitPayment(resendingIfUnknown)
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
-		a.expectArrivals(1 + 5)
+		a.expectArrivals(1 + 5) // the first attempt, and the resends
+
+		// Cleanup: the on-call user has to be able to end the job.
 		a.changeGateway(func(g *gateway) { g.losesTrack = nil })
 	},
 	"user is told to abandon a reply whose messageId the proxy can't resolve": func(w *world) {
@@ -66,7 +70,7 @@ var recoveryScenarios = map[string]func(*world){
 	},
 	"message is sent although two journal writes in a row are unconfirmed": func(w *world) {
 		a := w.setUp(ordinary)
-		time.Sleep(5 * time.Second)
+		time.Sleep(discoveryTime)
 		w.restartAPIServerAfterNextJournalWrite(25 * time.Second)
 
 		a.submit(books, script{Name: "pay", Work: time.Second})
@@ -81,7 +85,7 @@ var recoveryScenarios = map[string]func(*world){
 
 		w.run("kubectl delete delegation -n books pay")
 
-		w.expectPhaseAfter(time.Second, "pay", "")
+		w.expectPhaseAfter(time.Second, "pay", noPhase) // the job is gone
 	},
 }
 

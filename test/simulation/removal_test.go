@@ -14,9 +14,12 @@ import (
 
 const helmRelease = "meta.helm.sh/release-name"
 
+// removalScenarios remove jobs by a TTL or by the prune command.
+//
+// Time is virtual. The argument of withTTL is in seconds, and each expectRemaining first lets cleanUpTime pass.
 var removalScenarios = map[string]func(*world){
 	"removal of a job takes its replies along, except for Helm's": func(w *world) {
-		w.setUp(traits{blocks: true}).submit(books, script{Name: "pay", Work: 2 * time.Minute, Questions: 2}, withTTL(0))
+		w.setUp(traits{holdsResponse: true}).submit(books, script{Name: "pay", Work: 2 * time.Minute, Questions: 2}, withTTL(0))
 		w.approveSlowTask("pay")
 		w.markAsHelms("pay-reply-1")
 		w.approveSlowTask("pay")
@@ -27,7 +30,7 @@ var removalScenarios = map[string]func(*world){
 		w.expectRemaining()
 	},
 	"removal waits while an open question holds a job back": func(w *world) {
-		a := w.setUp(traits{blocks: true, cantCancel: true, lookup: v1alpha1.LookupNone})
+		a := w.setUp(traits{holdsResponse: true, cantCancel: true, lookup: v1alpha1.LookupNone})
 		a.submit(books, script{Name: "pay", Work: 2 * time.Minute, Questions: 1}, inContext("month"), withTTL(5))
 		a.submit(books, script{Name: "report"}, inContext("month"), suspended)
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
@@ -44,7 +47,7 @@ var removalScenarios = map[string]func(*world){
 		w.expectRemaining("report")
 	},
 	"removal by prune spares a needed result and Helm's job": func(w *world) {
-		a := w.setUp(traits{blocks: true})
+		a := w.setUp(traits{holdsResponse: true})
 		a.submit(books, script{Name: "audit", Work: 2 * time.Minute}, withResultOf("old-source"), suspended)
 		a.submit(books, script{Name: "old-source", Work: 2 * time.Minute})
 		a.submit(books, script{Name: "old-helm", Work: 2 * time.Minute})

@@ -11,6 +11,8 @@ import (
 
 // renameScenarios rename a manifest while its task runs. A GitOps tool makes a creation and a deletion of that, in either
 // order.
+//
+// Time is virtual. A job waits 20 seconds for the deletion of another job with its messageId before it is rejected.
 var renameScenarios = map[string]func(*world){
 	"rename that creates first cancels nothing, and its advice finds the task": func(w *world) {
 		a := w.startJobToRename(v1alpha1.DeletionCancel)
@@ -21,7 +23,7 @@ var renameScenarios = map[string]func(*world){
 		w.expectMessage(books, "pay-2026", "with the same messageId")
 
 		w.run("kubectl delete delegation -n books pay-2026")
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // the deletion ends
 		a.submitRenamed()
 
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCompleted)
@@ -31,7 +33,7 @@ var renameScenarios = map[string]func(*world){
 		a := w.startJobToRename(v1alpha1.DeletionCancel)
 
 		w.run("kubectl delete delegation -n books pay")
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // the deletion cancels the task, and ends
 		a.submitRenamed()
 
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCanceledByDeletion)
@@ -50,7 +52,7 @@ var renameScenarios = map[string]func(*world){
 		a := w.startJobToRename(v1alpha1.DeletionOrphan)
 
 		a.submitRenamed()
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // half of the time that the new job waits
 		w.run("kubectl delete delegation -n books pay")
 
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCompleted)

@@ -12,6 +12,8 @@ import (
 )
 
 // rollbackScenarios show the manager a journal of a newer release.
+//
+// Time is virtual. rollbackDuration is longer than the five minutes after which a deletion otherwise gives up.
 var rollbackScenarios = map[string]func(*world){
 	"job with a newer journal continues after the upgrade": func(w *world) {
 		a := w.setUp(traits{})

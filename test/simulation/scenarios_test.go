@@ -98,4 +98,5 @@ func (w *world) startSharedAgent(traits traits) *agent {
 	return w.startAgent(platform, "shared", traits).register()
 }
 
+// limitTo sets the maxActiveTasks of a RemoteAgent.
 func limitTo(tasks int32) v1alpha1.Delivery { return v1alpha1.Delivery{MaxActiveTasks: tasks} }

@@ -16,6 +16,9 @@ import (
 )
 
 // scheduleScenarios check when a DelegationSchedule is Stalled. The simulated clock starts on January 1 at midnight.
+//
+// Time is virtual. A missing or forbidden RemoteAgent stalls a schedule after a minute, and a blocked run after an
+// hour. A schedule keeps its 30 most recent results by default.
 var scheduleScenarios = map[string]func(*world){
 	"schedule is stalled while its agent is missing": func(w *world) {
 		w.startManager()
@@ -41,6 +44,8 @@ var scheduleScenarios = map[string]func(*world){
 		w.setSuspend("remoteagent", platform, "shared", false)
 
 		sleepUntilJanuary(1, 15*time.Minute)
+
+		// Runs are due every two minutes, so the run of 00:04 is the first that replaces another.
 		w.expectStalls("report", "Jan 1 00:04 RunReplaced", "Jan 1 00:09 ends")
 	},
 	"schedule is stalled when an outage has blocked a due run for an hour": func(w *world) {
@@ -49,6 +54,8 @@ var scheduleScenarios = map[string]func(*world){
 		a.schedule(books, script{Name: "report", Work: time.Minute}, v1alpha1.ConcurrencyForbid)
 
 		sleepUntilJanuary(1, 69*time.Minute)
+
+		// The run of 00:02 can't be sent, and blocks the one that is due at 00:04.
 		w.expectStalls("report", "Jan 1 01:04 RunBlocked")
 	},
 }
@@ -84,7 +91,7 @@ func TestFortyNights(t *testing.T) {
 			}
 		}
 		a.register()
-		a.scheduleNightly("default", "")
+		a.scheduleNightly("default", "") // no concurrencyPolicy
 		a.scheduleNightly("serial", v1alpha1.ConcurrencyForbid)
 
 		for today := 1; today <= 40; today++ {
@@ -109,7 +116,7 @@ func TestFortyNights(t *testing.T) {
 		w.expect(w.get(books, nightlyRun("default", 7)).Name == "", "the 31st most recent result is kept")
 		w.expect(w.get(books, nightlyRun("default", 8)).Name != "", "the 30th most recent result is gone")
 
-		// The oracle expects a recent run when the on-call user suspends a schedule.
+		// Cleanup: the oracle expects a recent run when the on-call user suspends a schedule.
 		sleepUntilJanuary(41, nightlyTime)
 		w.startManager()
 	}).failIfBroken(t, *seedFlag)
@@ -148,7 +155,7 @@ func nightlyPhase(schedule string, night, today int) v1alpha1.Phase {
 	case night == questionDay && today < replyDay:
 		return v1alpha1.PhaseInputRequired
 	case behindQuestion && schedule == "serial":
-		return ""
+		return noPhase
 	default:
 		return v1alpha1.PhaseCompleted
 	}

@@ -11,30 +11,35 @@ import (
 )
 
 // sendScenarios show that a send that awaits its response delays nothing else, and that its task can be stopped.
+//
+// Time is virtual. By default, four sends to an agent may be open at a time, and a deletion gives up after five
+// minutes. startBlockingSend returns five seconds into a send of three minutes. The argument of withActiveDeadline is
+// in seconds.
 var sendScenarios = map[string]func(*world){
 	"approval and cancels overtake a batch of blocking sends": func(w *world) {
-		a := w.setUp(traits{blocks: true})
+		a := w.setUp(traits{holdsResponse: true})
 		a.submitBatch(books, 2, script{Name: "ask", Work: time.Second, Questions: 1})
 		w.mustAwait(books, "ask-01", v1alpha1.ReasonInputRequired)
 		a.submitBatch(books, 20, script{Name: "report", Work: 2 * time.Minute})
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // the first reports take all places for sends
 		a.expectStartedTasks(2 + defaultMaxInFlight)
 
 		w.answerQuestionOf("ask-00")
 		w.expectWithinSeconds("ask-00", v1alpha1.ReasonCompleted)
 
+		// These jobs are asking, queued and being sent.
 		for _, name := range []string{"ask-01", "report-19", "report-00"} {
 			w.run("kubectl delegation cancel -n books %s", name)
 			w.expectWithinSeconds(name, v1alpha1.ReasonCanceled)
 		}
 	},
 	"job that queues behind blocking sends makes one check before its own": func(w *world) {
-		a := w.setUp(traits{blocks: true, lookup: v1alpha1.LookupNone, limits: v1alpha1.Delivery{MaxInFlight: 1}})
-		time.Sleep(5 * time.Second)
+		a := w.setUp(traits{holdsResponse: true, lookup: v1alpha1.LookupNone, limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		time.Sleep(discoveryTime)
 		before, _ := a.listRequests()
 
 		a.submitBatch(books, 4, script{Name: "report", Work: 40 * time.Second})
-		time.Sleep(3 * time.Minute)
+		time.Sleep(3 * time.Minute) // the four jobs run one after the other
 
 		a.expectArrivals(4)
 		after, _ := a.listRequests()
@@ -42,22 +47,22 @@ var sendScenarios = map[string]func(*world){
 		w.expect(requests == 2*4, "4 jobs took %d requests; want two each", requests)
 	},
 	"blocking replies to large tasks don't wait for each other": func(w *world) {
-		a := w.setUp(traits{blocks: true})
+		a := w.setUp(traits{holdsResponse: true})
 		a.submitBatch(books, 2, script{Name: "review", Work: time.Minute, Questions: 1}, withLargeDocuments)
 
 		for _, name := range []string{"review-00", "review-01"} {
 			w.mustAwait(books, name, v1alpha1.ReasonInputRequired)
 			w.answerQuestionOf(name)
 		}
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // far less than the first reply's response takes
 
-		a.expectArrivals(4)
+		a.expectArrivals(4) // two jobs and two replies
 	},
 	"deletion stops the task of a blocking send": func(w *world) {
 		a := w.startBlockingSend(traits{})
 
 		w.run("kubectl delete delegation -n books pay")
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // a lookup finds the task
 
 		a.expectTasks("pay", canceled)
 	},
@@ -78,16 +83,16 @@ var sendScenarios = map[string]func(*world){
 		w.run("kubectl delete delegation -n books pay")
 		w.expectWithinSeconds("pay", v1alpha1.ReasonCanceling)
 
-		time.Sleep(5 * time.Minute)
-		w.expectWithinSeconds("pay", "") // the job is gone
+		time.Sleep(deletionTimeout)
+		w.expectWithinSeconds("pay", noReason) // the job is gone
 	},
 	"active deadline runs during a blocking send": func(w *world) {
 		a := w.startBlockingSend(traits{deduplicates: true}, withActiveDeadline(60))
 
-		time.Sleep(50 * time.Second)
+		time.Sleep(50 * time.Second) // five seconds before the deadline
 		a.expectTasks("pay", working)
 
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // the deadline
 		w.expectWithinSeconds("pay", v1alpha1.ReasonDeadlineExceeded)
 		a.expectTasks("pay", canceled)
 	},
@@ -112,11 +117,11 @@ var sendScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 	},
 	"cancel stops a task whose reply is blocking": func(w *world) {
-		a := w.setUp(traits{blocks: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		a := w.setUp(traits{holdsResponse: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
 		a.submit(books, script{Name: "pay", Work: 2 * time.Minute, Questions: 1})
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 		w.answerQuestionOf("pay")
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // the reply is sent
 
 		w.run("kubectl delegation cancel -n books pay")
 
@@ -125,7 +130,7 @@ var sendScenarios = map[string]func(*world){
 	"cancel stops a task whose send a draining manager holds": func(w *world) {
 		w.startBlockingSend(traits{deduplicates: true})
 		w.restartManager()
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // the successor takes over
 
 		w.run("kubectl delegation cancel -n books pay")
 
@@ -136,7 +141,7 @@ var sendScenarios = map[string]func(*world){
 		time.Sleep(30 * time.Second)
 
 		w.restartManager()
-		time.Sleep(25 * time.Second)
+		time.Sleep(25 * time.Second) // the deadline, 60 seconds after the first attempt
 
 		attempt := readAttempt(w.get(books, "pay"))
 		w.expect(attempt == 2, "the journal has attempt %d; want 2, the successor's replay", attempt)
@@ -159,7 +164,7 @@ var sendScenarios = map[string]func(*world){
 		time.Sleep(30 * time.Second)
 
 		w.restartManager()
-		time.Sleep(25 * time.Second)
+		time.Sleep(25 * time.Second) // the deadline, 60 seconds after the send began
 
 		w.expectWithinSeconds("pay", v1alpha1.ReasonDeadlineExceeded)
 	},
@@ -172,7 +177,7 @@ func withLargeDocuments(s *v1alpha1.DelegationSpec) {
 
 // startBlockingSend submits the job "pay", which takes three minutes at a blocking agent, and waits for five seconds.
 func (w *world) startBlockingSend(kind traits, options ...option) *agent {
-	kind.blocks = true
+	kind.holdsResponse = true
 	a := w.setUp(kind)
 	a.submit(books, script{Name: "pay", Work: 3 * time.Minute}, options...)
 	time.Sleep(5 * time.Second)

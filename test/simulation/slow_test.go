@@ -10,11 +10,15 @@ import (
 )
 
 // slowScenarios have agents that don't deduplicate, and respond later than the default attemptTimeout.
+//
+// Time is virtual. By default, the journal gives an attempt five minutes. The sender extends that by five minutes at a
+// time, a minute before it ends, for up to an hour. Meanwhile it looks the task up every 30 seconds, and gives the
+// response to a task that has stopped working 30 more seconds.
 var slowScenarios = map[string]func(*world){
 	"slow response is awaited at an agent that lists no tasks":  awaitSlowResponse(onlyResponds),
-	"slow response is awaited at an agent that lists its tasks": awaitSlowResponse(traits{blocks: true}),
+	"slow response is awaited at an agent that lists its tasks": awaitSlowResponse(traits{holdsResponse: true}),
 	"slow response is awaited at an agent that stores its tasks late": awaitSlowResponse(
-		traits{blocks: true, storesLate: true, lookup: v1alpha1.LookupAuthoritative}),
+		traits{holdsResponse: true, storesLate: true, lookup: v1alpha1.LookupAuthoritative}),
 
 	"slow response is awaited although another manager sees the attempt": func(w *world) {
 		w.changeFaults(func(f *faults) { f.hasRivalManagers = true })
@@ -25,11 +29,11 @@ var slowScenarios = map[string]func(*world){
 
 	"slow response is awaited although the deadline can't be extended in time": func(w *world) {
 		w.setUp(onlyResponds).submit(books, script{Name: "pay", Work: 10 * time.Minute})
-		time.Sleep(3 * time.Minute)
+		time.Sleep(3 * time.Minute) // the outage then covers both the extension and the first deadline
 
 		w.disturbFor(4 * time.Minute)
 		w.changeFaults(func(f *faults) { f.apiDownUntil = time.Now().Add(4 * time.Minute) })
-		time.Sleep(7 * time.Minute)
+		time.Sleep(7 * time.Minute) // the rest of the work
 
 		w.expectWithinSeconds("pay", v1alpha1.ReasonCompleted)
 	},
@@ -39,7 +43,7 @@ var slowScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 
 		w.answerQuestionOf("pay")
-		time.Sleep(8 * time.Minute)
+		time.Sleep(8 * time.Minute) // the task works on the reply
 
 		w.expectWithinSeconds("pay", v1alpha1.ReasonCompleted)
 		for _, j := range w.readHistory().jobs {
@@ -50,29 +54,29 @@ var slowScenarios = map[string]func(*world){
 	"slow send survives a rollout if it ends within the drain": func(w *world) {
 		old, a := w.setUpLeader(onlyResponds)
 		a.submit(books, script{Name: "pay", Work: 11 * time.Minute})
-		time.Sleep(7 * time.Minute)
+		time.Sleep(7 * time.Minute) // beyond the first deadline
 
 		w.restartManager()
 
-		old.expectExitWithin(4*time.Minute + 5*time.Second)
+		old.expectExitWithin(4*time.Minute + 5*time.Second) // the rest of the work
 		w.expectPhase("pay", v1alpha1.PhaseCompleted)
 	},
 
 	"slow send doesn't prolong a drain": func(w *world) {
-		old, a := w.setUpLeader(traits{blocks: true})
+		old, a := w.setUpLeader(traits{holdsResponse: true})
 		a.submit(books, script{Name: "pay", Work: 14 * time.Minute})
-		time.Sleep(7 * time.Minute)
+		time.Sleep(7 * time.Minute) // the remaining seven minutes are more than a drain may take
 
 		w.restartManager()
 
-		old.expectExitWithin(defaultAttemptTimeout + 21*time.Second)
+		old.expectExitWithin(defaultAttemptTimeout + drainTimeout + time.Second)
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 	},
 
 	"slow send is Unknown within five minutes of a crash": func(w *world) {
 		sender := w.startManager()
 		w.startSharedAgent(onlyResponds).submit(books, script{Name: "pay", Work: 20 * time.Minute})
-		time.Sleep(7 * time.Minute)
+		time.Sleep(7 * time.Minute) // beyond the first deadline
 		w.expectPhase("pay", v1alpha1.PhaseSending)
 
 		sender.crash()
@@ -85,10 +89,10 @@ var slowScenarios = map[string]func(*world){
 	"slow send on a dead connection ends soon after its task": func(w *world) {
 		w.setUp(traits{neverResponds: true}).submit(books, script{Name: "pay", Work: 8 * time.Minute})
 
-		time.Sleep(8*time.Minute + 25*time.Second)
+		time.Sleep(8*time.Minute + 25*time.Second) // the task has ended, and its response may still come
 		w.expectPhase("pay", v1alpha1.PhaseSending)
 
-		time.Sleep(45 * time.Second)
+		time.Sleep(45 * time.Second) // the lookup interval and the wait for the response are over
 		w.expectPhase("pay", v1alpha1.PhaseCompleted)
 	},
 
@@ -97,7 +101,7 @@ var slowScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 
 		w.answerQuestionOf("pay")
-		time.Sleep(9*time.Minute + 15*time.Second)
+		time.Sleep(9*time.Minute + 15*time.Second) // the work, the lookup interval, the wait for the response, and a margin
 
 		questions := w.get(books, "pay").Status.Questions
 		w.expect(len(questions) == 2, "the job shows %d questions; want 2", len(questions))
@@ -116,7 +120,7 @@ var slowScenarios = map[string]func(*world){
 	"slow send ends after an hour": func(w *world) {
 		w.setUp(onlyResponds).submit(books, script{Name: "pay", Work: 70 * time.Minute})
 
-		time.Sleep(time.Hour - 5*time.Second)
+		time.Sleep(defaultResponseTimeout - 5*time.Second)
 		w.expectPhase("pay", v1alpha1.PhaseSending)
 
 		w.expectWithinSeconds("pay", v1alpha1.ReasonOutcomeUnknown)

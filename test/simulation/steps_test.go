@@ -87,7 +87,7 @@ var stalls = map[v1alpha1.Reason]stall{
 		want:        v1alpha1.ReasonAbandoned,
 	},
 	v1alpha1.ReasonJournalInvalid: {
-		agent: traits{blocks: true, storesLate: true},
+		agent: traits{holdsResponse: true, storesLate: true},
 		given: func(a *agent) {
 			a.loseNextResponse()
 			a.submit(platform, script{Name: "pay", Work: 10 * time.Second})

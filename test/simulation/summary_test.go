@@ -11,9 +11,11 @@ import (
 )
 
 // summaryScenarios check what a job tells the user while its question is being answered.
+//
+// Time is virtual.
 var summaryScenarios = map[string]func(*world){
 	"job doesn't ask for a reply while one is in flight": func(w *world) {
-		w.setUp(traits{blocks: true}).submit(books, script{Name: "pay", Work: time.Minute, Questions: 1})
+		w.setUp(traits{holdsResponse: true}).submit(books, script{Name: "pay", Work: time.Minute, Questions: 1})
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 		question := w.get(books, "pay").Status.Question
 		w.expectSummary("pay", question)

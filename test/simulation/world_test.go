@@ -89,7 +89,8 @@ func mustGet[T any](value T, err error) T {
 	return value
 }
 
-// The namespaces of a world. The shared agent belongs to platform.
+// The Kubernetes namespaces of a world. The manager's Lease and the shared agent are in platform. books and travel
+// belong to two teams that use that agent. Most scenarios need only books.
 const (
 	platform = "platform"
 	books    = "books"
