@@ -16,7 +16,8 @@ import (
 )
 
 var (
-	repository = os.DirFS("..")
+	repository         = os.DirFS("..")
+	skippedDirectories = []string{".git", ".local", "bin", "dist", "node_modules"}
 
 	codeBlock    = regexp.MustCompile("(?ms)^ *```.*?^ *```")
 	relativeLink = regexp.MustCompile(`(?:\]\(|(?:href|src)=")([\w./#-]+)[)"]`)
@@ -29,18 +30,27 @@ var (
 	declaredTest = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(`)
 )
 
-func TestLinksAndPageMentionsHaveTargets(t *testing.T) {
+func TestMentionedPagesExist(t *testing.T) {
 	files := readTextFiles(t)
 
 	for name, text := range files {
 		for _, m := range pageMention.FindAllStringSubmatch(text, -1) {
 			expectTarget(t, files, name, ".", m[1])
 		}
+	}
+}
 
-		if path.Ext(name) == ".md" {
-			for _, m := range relativeLink.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
-				expectTarget(t, files, name, path.Dir(name), m[1])
-			}
+func TestRelativeLinksHaveTargets(t *testing.T) {
+	files := readTextFiles(t)
+
+	for name, text := range files {
+		if path.Ext(name) != ".md" {
+			continue
+		}
+
+		prose := codeBlock.ReplaceAllString(text, "")
+		for _, m := range relativeLink.FindAllStringSubmatch(prose, -1) {
+			expectTarget(t, files, name, path.Dir(name), m[1])
 		}
 	}
 }
@@ -71,7 +81,8 @@ func TestOnlyPagesWithPromisesNameTests(t *testing.T) {
 	allowed := []string{"docs/contributing/promises.md", "docs/contributing/development.md", "test/integration/security/README.md"}
 
 	for name, text := range readTextFiles(t) {
-		if path.Ext(name) != ".md" || slices.Contains(allowed, name) || strings.Contains(name, "/testdata/") {
+		isPage := path.Ext(name) == ".md" && !strings.Contains(name, "/testdata/")
+		if !isPage || slices.Contains(allowed, name) {
 			continue
 		}
 		for _, test := range citedTest.FindAllString(text, -1) {
@@ -103,7 +114,8 @@ func expectTarget(t *testing.T, files map[string]string, source, dir, link strin
 func hasAnchor(page, anchor string) bool {
 	headings := heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(page, ""), -1)
 	return slices.ContainsFunc(headings, func(m []string) bool {
-		return anchor == strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")
+		words := punctuation.ReplaceAllString(strings.ToLower(m[1]), "")
+		return anchor == strings.ReplaceAll(words, " ", "-")
 	})
 }
 
@@ -116,7 +128,7 @@ func readTextFiles(t *testing.T) map[string]string {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && slices.Contains([]string{".git", ".local", "bin", "dist", "node_modules"}, entry.Name()):
+		case entry.IsDir() && slices.Contains(skippedDirectories, entry.Name()):
 			return fs.SkipDir
 		case !entry.Type().IsRegular():
 			return nil

@@ -46,8 +46,11 @@ func TestUndecodableFieldsAreLeftOutOfAList(t *testing.T) {
 	}
 
 	broken := list.Items[0]
-	if broken.Name != "broken" || broken.Status.TaskID != "t" {
-		t.Errorf("got the name %q and the task %q, want broken and t", broken.Name, broken.Status.TaskID)
+	if broken.Name != "broken" {
+		t.Errorf("the name is %q, want broken", broken.Name)
+	}
+	if broken.Status.TaskID != "t" {
+		t.Errorf("the task is %q, want t", broken.Status.TaskID)
 	}
 	const wantData = `{"n":9007199254740993}`
 	if got := string(broken.Spec.Message.Parts[0].Data.Raw); got != wantData {
@@ -78,8 +81,7 @@ func FuzzSchemas(f *testing.F) {
 
 	f.Fuzz(func(t *testing.T, text string) {
 		values := []any{text}
-		var number any
-		if _, err := strconv.ParseFloat(text, 64); err == nil && kubejson.Unmarshal([]byte(text), &number) == nil {
+		if number, ok := parseJSONNumber(text); ok {
 			values = append(values, number)
 		}
 
@@ -91,6 +93,15 @@ func FuzzSchemas(f *testing.F) {
 			}
 		}
 	})
+}
+
+func parseJSONNumber(text string) (number any, ok bool) {
+	if _, err := strconv.ParseFloat(text, 64); err != nil {
+		return nil, false
+	}
+
+	err := kubejson.Unmarshal([]byte(text), &number)
+	return number, err == nil
 }
 
 // scalarField is a field of a CRD that Go can't fill with just any string.
@@ -111,12 +122,13 @@ func listScalarFields(t testing.TB) (fields []scalarField) {
 			}
 		}
 
+		isStringOrNumber := s.Type != "object" && s.Type != "boolean"
 		switch {
 		case s.Items != nil:
 			walk(path+"[]", *s.Items.Schema, func(v any) string { return decode([]any{v}) })
 		case s.AdditionalProperties != nil:
 			walk(path+"{}", *s.AdditionalProperties.Schema, func(v any) string { return decode(map[string]any{"key": v}) })
-		case s.Type != "object" && s.Type != "boolean" && decode("?") != "":
+		case isStringOrNumber && decode("?") != "":
 			fields = append(fields, scalarField{path: path, isAccepted: newValidator(t, &s), decode: decode})
 		}
 	}
@@ -153,7 +165,8 @@ func newValidator(t testing.TB, s *apiextensions.JSONSchemaProps) func(any) bool
 
 	shape, err := structural.NewStructural(s)
 	check(t, err)
-	rules := cel.NewValidator(shape, false, costLimit)
+	const isResourceRoot = false
+	rules := cel.NewValidator(shape, isResourceRoot, costLimit)
 
 	return func(value any) bool {
 		if !openAPI.Validate(value).IsValid() {

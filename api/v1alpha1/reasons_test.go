@@ -75,7 +75,8 @@ func TestTroubleshootingListsEachReasonThatNeedsUserAction(t *testing.T) {
 	}
 
 	for reason, class := range reasonClasses {
-		if !isListed[reason] && class != ClassInProgress && class != ClassReady {
+		needsUserAction := class != ClassInProgress && class != ClassReady
+		if needsUserAction && !isListed[reason] {
 			t.Errorf("%s doesn't say what to do about %s: add a row to one of its tables", file, reason)
 		}
 	}
@@ -133,10 +134,13 @@ func (c *reasonChecker) checkConstants() {
 	}
 
 	for _, name := range api.Scope().Names() {
-		if value, ok := api.Scope().Lookup(name).(*types.Const); ok && isReason(value.Type()) {
-			if Reason(constant.StringVal(value.Val())).Class() == "" {
-				c.t.Errorf("the constant %s has no class: add it to the table", name)
-			}
+		value, isConstant := api.Scope().Lookup(name).(*types.Const)
+		if !isConstant || !isReason(value.Type()) {
+			continue
+		}
+
+		if Reason(constant.StringVal(value.Val())).Class() == "" {
+			c.t.Errorf("the constant %s has no class: add it to the table", name)
 		}
 	}
 }
@@ -180,7 +184,9 @@ func (c *reasonChecker) checkValue(e ast.Expr, parent ast.Node) {
 		return
 	}
 
-	if named, ok := c.findObject(e).(*types.Const); ok && isReason(named.Type()) && named.Pkg().Path() == apiPath {
+	named, isConstant := c.findObject(e).(*types.Const)
+	isConstantOfTheTable := isConstant && isReason(named.Type()) && named.Pkg().Path() == apiPath
+	if isConstantOfTheTable {
 		switch parent.(type) {
 		case *ast.BinaryExpr, *ast.CaseClause:
 		default:

@@ -11,7 +11,20 @@ import (
 	"testing"
 )
 
-func TestSendUsesCustomTemplateAndCurrentSecret(t *testing.T) {
+func TestSendUsesTheCustomTemplate(t *testing.T) {
+	webhook := startWebhook(t, nil)
+	configFile := writeFile(t, `
+services: {webhook.w: {url: '`+webhook.url+`'}}
+templates: {webhook.w: {webhook: {w: {method: PUT, body: '{"name": "custom", "id": {{ toJson .id }}}'}}}}`)
+	c, err := readConfig(configFile, t.TempDir())
+	must(t, err)
+
+	must(t, c.send("w", map[string]any{"id": "1"}))
+
+	webhook.require(t, "custom/1")
+}
+
+func TestSendUsesTheCurrentSecret(t *testing.T) {
 	var tokens inbox
 	webhook := startWebhook(t, func(r *http.Request, _ string) int {
 		tokens.add(r.Header.Get("Token"))

@@ -182,17 +182,21 @@ func TestPostingsCloseTheGapAfterRejection(t *testing.T) {
 	}
 }
 
-func TestReportEscapesFormulasAndMarkup(t *testing.T) {
+func TestCSVReportEscapesFormulas(t *testing.T) {
 	report := mustReconcile(t, makeTable("01,=SUM(1),-2+3,-1.00,a|[b](c)<img>"), makeTable(""))
 
-	const wantCSV = ",'=SUM(1),'-2+3,-1.00,"
-	if got := report.CSV(); !strings.Contains(got, wantCSV) {
-		t.Errorf("the CSV lacks %s:\n%s", wantCSV, got)
+	const want = ",'=SUM(1),'-2+3,-1.00,"
+	if got := report.CSV(); !strings.Contains(got, want) {
+		t.Errorf("the CSV lacks %s:\n%s", want, got)
 	}
+}
 
-	const wantMarkdown = `a\|\[b\](c)\<img>`
-	if got := report.Markdown(); !strings.Contains(got, wantMarkdown) {
-		t.Errorf("the Markdown lacks %s:\n%s", wantMarkdown, got)
+func TestMarkdownReportEscapesMarkup(t *testing.T) {
+	report := mustReconcile(t, makeTable("01,=SUM(1),-2+3,-1.00,a|[b](c)<img>"), makeTable(""))
+
+	const want = `a\|\[b\](c)\<img>`
+	if got := report.Markdown(); !strings.Contains(got, want) {
+		t.Errorf("the Markdown lacks %s:\n%s", want, got)
 	}
 }
 

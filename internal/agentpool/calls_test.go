@@ -27,6 +27,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/pipe"
 )
 
+// Whether the agent of newServedAgent supports push notifications.
+const (
+	supportsPush = true
+	lacksPush    = false
+)
+
 func TestWrittenMessageIsCollectedWhileTheAgentHangs(t *testing.T) {
 	const size = 8 << 20
 
@@ -90,7 +96,7 @@ func TestOnlyRetainedMessageIsResentWithoutPushOffer(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			var requests atomic.Int32
-			agent := newServedAgent(t, true, func(w http.ResponseWriter, _ *http.Request) {
+			agent := newServedAgent(t, supportsPush, func(w http.ResponseWriter, _ *http.Request) {
 				requests.Add(1)
 				_, _ = io.WriteString(w, `{"jsonrpc":"2.0","error":{"code":-32003,"message":"no push notifications"}}`)
 			})
@@ -170,7 +176,7 @@ func TestCallersShareOnlyPingsThatBeginAfterTheyAsk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		// The agent takes a second to respond. It is up for the first ping, and down afterward.
 		var pings atomic.Int32
-		agent := newServedAgent(t, false, func(w http.ResponseWriter, _ *http.Request) {
+		agent := newServedAgent(t, lacksPush, func(w http.ResponseWriter, _ *http.Request) {
 			time.Sleep(time.Second)
 			number := pings.Add(1)
 			if number > 1 {

@@ -12,6 +12,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
+// withoutPromise tells deriveContract that the agent's owner hasn't promised deduplication.
+const withoutPromise = false
+
 // The probe sends the message "m" twice in the context "c".
 func TestProbeDerivesFindingsAndContract(t *testing.T) {
 	cases := map[string]struct {
@@ -202,7 +205,7 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 			checkAnswer(t, "context", assessContext(e), tc.wantContext)
 			checkAnswer(t, "lookup", assessLookup(e), tc.wantLookup)
 
-			contract, err := json.Marshal(deriveContract(e, v1alpha1.Contract{}, false, time.Hour))
+			contract, err := json.Marshal(deriveContract(e, v1alpha1.Contract{}, withoutPromise, time.Hour))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -216,7 +219,7 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 func TestProbeKeepsTheOwnersPromiseOfAnAuthoritativeLookup(t *testing.T) {
 	promised := v1alpha1.Contract{TaskLookup: v1alpha1.TaskLookup{Mode: v1alpha1.LookupAuthoritative}}
 
-	contract := deriveContract(evidence{canList: true, lookup: twoTasks()}, promised, false, time.Hour)
+	contract := deriveContract(evidence{canList: true, lookup: twoTasks()}, promised, withoutPromise, time.Hour)
 
 	if got := contract.TaskLookup.Mode; got != "" {
 		t.Errorf("the lookup mode is changed to %s, want no change", got)

@@ -15,6 +15,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 )
 
+// Whether the responses of fillUnwritten can be fetched again.
+const (
+	fetchableResponses   = true
+	unfetchableResponses = false
+)
+
 const responseBytes = 1 << 20
 
 func TestBudgetOfUnwrittenResponses(t *testing.T) {
@@ -29,13 +35,13 @@ func TestBudgetOfUnwrittenResponses(t *testing.T) {
 			wantBytes: maxUnwrittenPerNamespace / 2,
 		},
 		"other responses get the rest of the share": {
-			given:     func(b *Budgets) { fillUnwritten(b, "books", "earlier", true) },
+			given:     func(b *Budgets) { fillUnwritten(b, "books", "earlier", fetchableResponses) },
 			wantBytes: maxUnwrittenPerNamespace / 2,
 		},
 		"a release frees its bytes": {
 			given: func(b *Budgets) {
 				for _, namespace := range []string{"travel", "sales", "legal", "hr", "books"} {
-					fillUnwritten(b, namespace, "earlier", false)
+					fillUnwritten(b, namespace, "earlier", unfetchableResponses)
 				}
 				b.ReleaseUnwritten(types.NamespacedName{Namespace: "travel", Name: "earlier-0"})
 			},
@@ -58,11 +64,11 @@ func TestBudgetOfUnwrittenResponses(t *testing.T) {
 
 func TestOtherNamespacesGetTheRestOfTheBudgetOfUnwrittenResponses(t *testing.T) {
 	var budgets Budgets
-	fillUnwritten(&budgets, "books", "job", false)
+	fillUnwritten(&budgets, "books", "job", unfetchableResponses)
 
 	var got int
 	for _, namespace := range []string{"travel", "sales", "legal"} {
-		got += fillUnwritten(&budgets, namespace, "job", false)
+		got += fillUnwritten(&budgets, namespace, "job", unfetchableResponses)
 	}
 
 	if want := maxUnwritten - maxUnwrittenPerNamespace; got != want {

@@ -5,14 +5,17 @@ package httpserver_test
 
 import (
 	"bufio"
+	"context"
 	"crypto/rand"
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/delegation-dev/delegation-operator/internal/httpserver"
 )
@@ -23,43 +26,108 @@ const (
 	get         = "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
 )
 
-// startServer returns the address of a limited server whose idle connections never time out during a test.
-func startServer(t *testing.T) string {
-	t.Helper()
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
-		switch r.URL.Path {
-		case "/endless":
-			_, _ = io.Copy(w, rand.Reader)
-		case "/stream":
-			_ = http.NewResponseController(w).Flush()
-			select {
-			case <-time.After(2 * timeout):
-				_, _ = io.WriteString(w, "done")
-			case <-r.Context().Done():
-			}
-		}
-	}))
-	server.Config.ReadTimeout = timeout
-	server.Config.IdleTimeout = time.Hour
+func TestServiceResumesWhenSlowClientsTimeOut(t *testing.T) {
+	for name, request := range map[string]string{
+		"unfinished header": "GET / HTTP/1.1\r\n",
+		"unfinished body":   "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n",
+		"unread response":   "GET /endless HTTP/1.1\r\nHost: a\r\n\r\n",
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := startServer(t)
+				start := time.Now()
+				for range connections {
+					send(t, server, request)
+				}
 
+				requireResponse(t, send(t, server, get), http.StatusOK)
+
+				if waited := time.Since(start); waited < timeout {
+					t.Errorf("a connection above the limit was served after %s, want at least %s", waited, timeout)
+				}
+			})
+		})
+	}
+}
+
+func TestIdleConnectionsDoNotStarveTheListener(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := startServer(t)
+
+		for range 3 * connections {
+			requireResponse(t, send(t, server, get), http.StatusOK)
+		}
+	})
+}
+
+func TestStreamOutlastsTheTimeouts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		conn := send(t, startServer(t), "POST /stream HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}")
+
+		if body := requireResponse(t, conn, http.StatusOK); body != "done" {
+			t.Errorf("the stream was interrupted after %q", body)
+		}
+	})
+}
+
+func TestOversizedHeadersAreRejected(t *testing.T) {
+	for name, fields := range map[string]string{
+		"too many bytes":  "A: " + strings.Repeat("x", 16<<10) + "\r\n",
+		"too many fields": strings.Repeat("A: x\r\n", 201),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				conn := send(t, startServer(t), "GET / HTTP/1.1\r\nHost: a\r\n"+fields+"\r\n")
+
+				requireResponse(t, conn, http.StatusRequestHeaderFieldsTooLarge)
+			})
+		})
+	}
+}
+
+// startServer starts a limited server whose idle connections never time out during a test. It listens in memory, so
+// that its timeouts run on virtual time.
+func startServer(t *testing.T) *bufconn.Listener {
+	t.Helper()
+	server := &http.Server{Handler: http.HandlerFunc(respond), ReadTimeout: timeout, IdleTimeout: time.Hour}
 	limits := httpserver.Limits{Connections: connections, HeaderBytes: 8 << 10}
-	server.Listener = httpserver.WithWriteTimeout(httpserver.Limit(server.Config, server.Listener, limits), timeout)
-	server.Start()
-	t.Cleanup(server.Close)
-	return server.Listener.Addr().String()
+
+	listener := bufconn.Listen(1 << 16)
+	limited := httpserver.WithWriteTimeout(httpserver.Limit(server, listener, limits), timeout)
+	go func() { _ = server.Serve(limited) }()
+	t.Cleanup(func() { _ = server.Shutdown(context.Background()) })
+	return listener
+}
+
+func respond(w http.ResponseWriter, r *http.Request) {
+	_, _ = io.Copy(io.Discard, r.Body)
+	switch r.URL.Path {
+	case "/endless":
+		_, _ = io.Copy(w, rand.Reader)
+	case "/stream":
+		_ = http.NewResponseController(w).Flush()
+		select {
+		case <-time.After(2 * timeout):
+			_, _ = io.WriteString(w, "done")
+		case <-r.Context().Done():
+		}
+	}
 }
 
 // send writes a request to a new connection, which stays open until the test ends.
-func send(t *testing.T, address, request string) net.Conn {
+func send(t *testing.T, server *bufconn.Listener, request string) net.Conn {
 	t.Helper()
-	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", address)
+	const patience = 30 * time.Second
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+
+	conn, err := server.DialContext(ctx)
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("connecting: %v", err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
 
-	_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
+	_ = conn.SetDeadline(time.Now().Add(patience))
 	if _, err := io.WriteString(conn, request); err != nil {
 		t.Fatal(err)
 	}
@@ -78,54 +146,6 @@ func requireResponse(t *testing.T, conn net.Conn, status int) string {
 	if resp.StatusCode != status {
 		t.Fatalf("status %d, want %d", resp.StatusCode, status)
 	}
-	body, _ := io.ReadAll(resp.Body) // A rejection may end with a connection reset.
+	body, _ := io.ReadAll(resp.Body) // The caller checks the body if it matters.
 	return string(body)
-}
-
-func TestServiceResumesWhenSlowClientsTimeOut(t *testing.T) {
-	for name, request := range map[string]string{
-		"unfinished header": "GET / HTTP/1.1\r\n",
-		"unfinished body":   "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n",
-		"unread response":   "GET /endless HTTP/1.1\r\nHost: a\r\n\r\n",
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			address := startServer(t)
-			start := time.Now()
-			for range connections {
-				send(t, address, request)
-			}
-
-			requireResponse(t, send(t, address, get), http.StatusOK)
-			if waited := time.Since(start); waited < timeout {
-				t.Errorf("a connection above the limit was served after only %s", waited)
-			}
-		})
-	}
-}
-
-func TestIdleConnectionsDoNotStarveTheListener(t *testing.T) {
-	address := startServer(t)
-	for range 3 * connections {
-		requireResponse(t, send(t, address, get), http.StatusOK)
-	}
-}
-
-func TestStreamOutlastsTheTimeouts(t *testing.T) {
-	conn := send(t, startServer(t), "POST /stream HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}")
-	if body := requireResponse(t, conn, http.StatusOK); body != "done" {
-		t.Errorf("the stream was interrupted after %q", body)
-	}
-}
-
-func TestOversizedHeadersAreRejected(t *testing.T) {
-	for name, fields := range map[string]string{
-		"too many bytes":  "A: " + strings.Repeat("x", 16<<10) + "\r\n",
-		"too many fields": strings.Repeat("A: x\r\n", 201),
-	} {
-		t.Run(name, func(t *testing.T) {
-			conn := send(t, startServer(t), "GET / HTTP/1.1\r\nHost: a\r\n"+fields+"\r\n")
-			requireResponse(t, conn, http.StatusRequestHeaderFieldsTooLarge)
-		})
-	}
 }

@@ -63,7 +63,8 @@ func TestEnvelope(t *testing.T) {
 			r := Read(newJob())
 			r.Attempt = tc.attempt
 
-			got := r.Envelope(tc.targets, false)
+			const agentChoosesContextIDs = false
+			got := r.Envelope(tc.targets, agentChoosesContextIDs)
 
 			if diff := cmp.Diff(tc.want, got); diff != "" {
 				t.Errorf("envelope (-want +got):\n%s", diff)

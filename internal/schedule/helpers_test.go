@@ -90,11 +90,19 @@ func formatMinute(m *metav1.Time) string {
 	return m.UTC().Format(messageIDTimeLayout)
 }
 
-func checkCreates(t *testing.T, plan Plan, want bool) {
+func checkCreatesRun(t *testing.T, plan Plan) {
 	t.Helper()
 
-	if got := plan.Create != nil; got != want {
-		t.Errorf("the plan creates a run: %t, want %t; the status is %+v", got, want, plan.Status)
+	if plan.Create == nil {
+		t.Errorf("the plan creates no run, want one; the status is %+v", plan.Status)
+	}
+}
+
+func checkCreatesNoRun(t *testing.T, plan Plan) {
+	t.Helper()
+
+	if plan.Create != nil {
+		t.Errorf("the plan creates a run, want none; the status is %+v", plan.Status)
 	}
 }
 

@@ -397,7 +397,7 @@ func TestDeletedScheduleCreatesAndDeletesNothing(t *testing.T) {
 
 	plan := b.decide(justAfterEight, b.run(fiveAM, v1alpha1.PhaseCompleted))
 
-	checkCreates(t, plan, false)
+	checkCreatesNoRun(t, plan)
 	checkDeletes(t, plan)
 	if !plan.Until.IsZero() {
 		t.Errorf("the plan holds until %s, want no time", plan.Until)
@@ -471,7 +471,7 @@ func TestFinalRefusalOfARunStallsTheSchedule(t *testing.T) {
 func TestTemporaryRefusalOfARunLeavesTheScheduleReconciling(t *testing.T) {
 	plan := Decide(Input{Now: at(t, justAfterSeven), Schedule: hourly(t).s, Refused: &Refusal{Message: "label"}})
 
-	checkCreates(t, plan, false)
+	checkCreatesNoRun(t, plan)
 	if !meta.IsStatusConditionTrue(plan.Status.Conditions, v1alpha1.ConditionReconciling) {
 		t.Errorf("the conditions are %+v, want Reconciling=True", plan.Status.Conditions)
 	}
@@ -506,7 +506,7 @@ func TestEditOfTheTimesCountsFromTheEdit(t *testing.T) {
 			}
 
 			plan := b.decide(tc.wantNext)
-			checkCreates(t, plan, true)
+			checkCreatesRun(t, plan)
 			if got := formatMinute(plan.Status.LastEditTime); got != edited {
 				t.Errorf("lastEditTime is %s, want %s", got, edited)
 			}
@@ -521,7 +521,7 @@ func TestOtherEditsSkipNoRun(t *testing.T) {
 	b.s.Generation++
 	plan := b.cron("0 * * * *", "UTC").policy(forbid).decide("2026-03-02T07:10Z")
 
-	checkCreates(t, plan, true)
+	checkCreatesRun(t, plan)
 }
 
 func TestRunDatedLongAfterItsCreationIsNotTheLastRun(t *testing.T) {

@@ -252,7 +252,7 @@ func TestManualRunDelaysButDoesNotReplaceScheduledRun(t *testing.T) {
 	t.Run("the scheduled run waits while it works", func(t *testing.T) {
 		plan := b.decide("2026-03-02T07:01Z", manualRun(v1alpha1.PhaseWorking))
 
-		checkCreates(t, plan, false)
+		checkCreatesNoRun(t, plan)
 		if got := plan.Status.LastScheduleTime; got != nil {
 			t.Errorf("lastScheduleTime is %s, want none", got)
 		}
@@ -261,7 +261,7 @@ func TestManualRunDelaysButDoesNotReplaceScheduledRun(t *testing.T) {
 	t.Run("the scheduled run starts after it", func(t *testing.T) {
 		plan := b.decide("2026-03-02T07:02Z", manualRun(v1alpha1.PhaseCompleted))
 
-		checkCreates(t, plan, true)
+		checkCreatesRun(t, plan)
 		checkDeletes(t, plan)
 	})
 
@@ -290,7 +290,7 @@ func TestRunIsActiveUntilItsRetriesHaveEnded(t *testing.T) {
 
 			plan := b.decide(nineAM, run)
 
-			checkCreates(t, plan, false)
+			checkCreatesNoRun(t, plan)
 			checkDeletes(t, plan)
 			if len(plan.Cancel) != 1 {
 				t.Errorf("the plan cancels %q, want %s", names(plan.Cancel), run.Name)
@@ -310,7 +310,7 @@ func TestRunWhoseRequestedRetryIsCanceledHasEnded(t *testing.T) {
 
 	plan := b.decide(nineAM, run)
 
-	checkCreates(t, plan, true)
+	checkCreatesRun(t, plan)
 	checkDeletes(t, plan, run)
 }
 

@@ -74,7 +74,10 @@ func TestDocumentedMetrics(t *testing.T) {
 	got := map[string]string{}
 	tableRow := regexp.MustCompile("(?m)^\\| `(a2a_delegation_[a-z0-9_]+)` \\| ([a-z]+) \\| ([a-z_, ]*) \\|")
 	for _, m := range tableRow.FindAllStringSubmatch(string(text), -1) {
-		got[m[1]] = m[2] + " | " + m[3]
+		name := m[1]
+		metricType := m[2]
+		labels := m[3]
+		got[name] = metricType + " | " + labels
 	}
 
 	if diff := cmp.Diff(want, got); diff != "" {

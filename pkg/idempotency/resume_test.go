@@ -45,7 +45,7 @@ func TestNewResumesATaskAsItsOwnerAndLaterDeletesIt(t *testing.T) {
 	}
 
 	// The third process starts after the retention period.
-	execSQL(t, config.DB, "UPDATE a2a_tasks SET finished_at = 0; UPDATE a2a_dedup_messages SET expiry = 0")
+	expireTasksAndMessages(t, config)
 	startAgent(t, config)
 	waitFor(t, "empty tables", func() bool {
 		const query = "SELECT count(*) FROM (SELECT 1 FROM a2a_tasks UNION SELECT 1 FROM a2a_steps UNION SELECT 1 FROM a2a_dedup_messages)"
@@ -78,7 +78,7 @@ func TestNewResumesATaskWhoseExecutorStoppedForAShutdown(t *testing.T) {
 func TestNewSkipsATaskThatItCannotDecode(t *testing.T) {
 	config := newConfig(t)
 	interruptTasks(t, config, "ann", "bob")
-	execSQL(t, config.DB, "UPDATE a2a_tasks SET task = 'damaged' WHERE principal = 'ann'")
+	corruptTasksOf(t, config, "ann")
 
 	restarted := startAgent(t, config)
 
@@ -183,4 +183,16 @@ func wantReplyToWorkingTask(t *testing.T, call *a2asrv.ExecutorContext) {
 	if call.Message.TaskID != call.TaskID {
 		t.Errorf("the message names task %q, want %q", call.Message.TaskID, call.TaskID)
 	}
+}
+
+// expireTasksAndMessages makes all rows older than the retention period.
+func expireTasksAndMessages(t *testing.T, config idempotency.Config) {
+	t.Helper()
+	execSQL(t, config.DB, "UPDATE a2a_tasks SET finished_at = 0; UPDATE a2a_dedup_messages SET expiry = 0")
+}
+
+// corruptTasksOf makes the stored tasks of a user undecodable.
+func corruptTasksOf(t *testing.T, config idempotency.Config, user string) {
+	t.Helper()
+	execSQL(t, config.DB, "UPDATE a2a_tasks SET task = 'damaged' WHERE principal = '"+user+"'")
 }

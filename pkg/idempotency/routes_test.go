@@ -40,7 +40,7 @@ func TestAgentServesTheInterfacesOfItsCard(t *testing.T) {
 		config := newConfigWithInterfaces(t)
 		agent := startAgent(t, config)
 		serve(agent, http.MethodPost, "/", rpcRequest)
-		execSQL(t, config.DB, "UPDATE a2a_dedup_messages SET task_id = NULL, is_open = TRUE, lease_end = expiry")
+		markMessagesInProgress(t, config)
 
 		resp := serve(agent, http.MethodPost, "/rest/message:send", params)
 
@@ -78,4 +78,10 @@ func wantResponse(t *testing.T, resp *httptest.ResponseRecorder, status int, tex
 	if resp.Code != status || !strings.Contains(resp.Body.String(), text) {
 		t.Errorf("got %d %s, want %d with %s", resp.Code, resp.Body, status, text)
 	}
+}
+
+// markMessagesInProgress makes each message look as if another replica were still handling it.
+func markMessagesInProgress(t *testing.T, config idempotency.Config) {
+	t.Helper()
+	execSQL(t, config.DB, "UPDATE a2a_dedup_messages SET task_id = NULL, is_open = TRUE, lease_end = expiry")
 }

@@ -30,38 +30,39 @@ var (
 	frameworks = []framework{adk, mastra, strands, voltAgent}
 )
 
-// scenario is a row of the table.
+// scenario is a row of the table in docs/contributing/frameworks.md.
 type scenario struct {
 	// id is a part of the names of the Delegation and of the order.
 	id    string
 	title string
-	play  func(*trial) string
-	// right has the outcomes that a user may expect. The first is expected unless the fields below say otherwise.
-	right []string
-	// faults has what a framework does instead.
-	faults map[framework]exception
-	// proxied replaces entries of faults behind the proxy.
-	proxied map[framework]exception
-	// runsLast is for a scenario that would disturb the others.
-	runsLast bool
+	// run performs the scenario and returns its outcome.
+	run func(*trial) string
+	// correctOutcomes has the outcomes that a user may expect. The test expects the first, unless a deviation applies.
+	correctOutcomes []string
+	// knownDeviations has the outcome of each framework that behaves incorrectly, and the explanation.
+	knownDeviations map[framework]exception
+	// behindProxy overrides the expected outcome if the proxy is in front of the agent.
+	behindProxy map[framework]exception
+	// disruptive is true if the scenario would disturb the others, so it runs after them.
+	disruptive bool
 }
 
-// expected returns the outcome that a deployment must have. A right outcome has no explanation.
+// expected returns the outcome that a deployment must have. A correct outcome has no explanation.
 func (s *scenario) expected(d deployment) exception {
-	if e, found := s.proxied[d.framework]; found && d.proxied {
+	if e, found := s.behindProxy[d.framework]; found && d.proxied {
 		return e
 	}
-	if e, found := s.faults[d.framework]; found {
+	if e, found := s.knownDeviations[d.framework]; found {
 		return e
 	}
-	return exception{want: s.right[0]}
+	return exception{want: s.correctOutcomes[0]}
 }
 
 // lostResponseID makes the order's id match lostMark.
 const lostResponseID = "lost-response"
 
-// recovered has the outcomes of a lost response with one tool run.
-var recovered = []string{"Completed by Lookup", "Completed by Replay"}
+// recoveredOutcomes has the outcomes of a lost response with one tool run.
+var recoveredOutcomes = []string{"Completed by Lookup", "Completed by Replay"}
 
 // The footnotes of the table. Each names the framework's fault, and what the user can do.
 const (
@@ -96,41 +97,74 @@ const (
 // scenarios returns the rows. next is the agent that receives a result.
 func scenarios(next *harness.ScriptedAgent) []*scenario {
 	return []*scenario{
-		{id: "simple", title: "simple result", play: askFor("Hello", "Hello from the shop."), right: []string{"Completed"}},
-		{id: "thoughts", title: "result with thoughts", play: askFor("Think", "It is 42."), right: []string{"Completed"}},
 		{
-			id:    "tool",
-			title: "result after a tool call",
-			play:  shipAndPassOn(next),
-			right: []string{"Completed"},
-			faults: map[framework]exception{
+			id:              "simple",
+			title:           "simple result",
+			run:             askFor("Hello", "Hello from the shop."),
+			correctOutcomes: []string{"Completed"},
+		},
+		{
+			id:              "thoughts",
+			title:           "result with thoughts",
+			run:             askFor("Think", "It is 42."),
+			correctOutcomes: []string{"Completed"},
+		},
+		{
+			id:              "tool",
+			title:           "result after a tool call",
+			run:             shipAndPassOn(next),
+			correctOutcomes: []string{"Completed"},
+			knownDeviations: map[framework]exception{
 				mastra:  {want: "Completed, with earlier text", why: joinsTexts},
 				strands: {want: "Completed, with earlier text", why: joinsTexts},
 			},
 		},
-		{id: "slow", title: "model takes 35 s", play: shipSlowly, right: []string{"Completed"}},
-		{id: "approve", title: "`--approve`", play: approveRefund, right: []string{"Completed"}, faults: skippedQuestions},
-		{id: "reject", title: "`--reject` with a reason", play: rejectRefund, right: []string{"Completed"}, faults: skippedQuestions},
-		{id: "fail", title: "model fails", play: failModel, right: []string{"Failed"}, faults: hiddenFailures},
 		{
-			id:    "throttled-once",
-			title: "model fails once after the tool has run",
-			play:  failModelAfterTool("Ship order ID, then throttle once"),
-			right: []string{"Completed"},
+			id:              "slow",
+			title:           "model takes 35 s",
+			run:             shipSlowly,
+			correctOutcomes: []string{"Completed"},
 		},
 		{
-			id:     "throttled",
-			title:  "model keeps failing after the tool has run",
-			play:   failModelAfterTool("Ship order ID, then throttle"),
-			right:  []string{"Failed"},
-			faults: hiddenFailures,
+			id:              "approve",
+			title:           "`--approve`",
+			run:             approveRefund,
+			correctOutcomes: []string{"Completed"},
+			knownDeviations: skippedQuestions,
 		},
 		{
-			id:    "cancel",
-			title: "cancel",
-			play:  cancelBeforeTool,
-			right: []string{"Canceled"},
-			faults: map[framework]exception{
+			id:              "reject",
+			title:           "`--reject` with a reason",
+			run:             rejectRefund,
+			correctOutcomes: []string{"Completed"},
+			knownDeviations: skippedQuestions,
+		},
+		{
+			id:              "fail",
+			title:           "model fails",
+			run:             failModel,
+			correctOutcomes: []string{"Failed"},
+			knownDeviations: hiddenFailures,
+		},
+		{
+			id:              "throttled-once",
+			title:           "model fails once after the tool has run",
+			run:             failModelAfterTool("Ship order ID, then throttle once"),
+			correctOutcomes: []string{"Completed"},
+		},
+		{
+			id:              "throttled",
+			title:           "model keeps failing after the tool has run",
+			run:             failModelAfterTool("Ship order ID, then throttle"),
+			correctOutcomes: []string{"Failed"},
+			knownDeviations: hiddenFailures,
+		},
+		{
+			id:              "cancel",
+			title:           "cancel",
+			run:             cancelBeforeTool,
+			correctOutcomes: []string{"Canceled"},
+			knownDeviations: map[framework]exception{
 				adk:       {want: "CancelRefused, then Completed, tool ran", why: refusesCancel},
 				strands:   {want: "CancelRefused, then Completed, tool ran", why: refusesCancel},
 				mastra:    {want: "Canceled, tool ran", why: mastraIgnoresCancel},
@@ -138,16 +172,16 @@ func scenarios(next *harness.ScriptedAgent) []*scenario {
 			},
 		},
 		{
-			id:    lostResponseID,
-			title: "lost response",
-			play:  loseResponse,
-			right: recovered,
-			faults: map[framework]exception{
+			id:              lostResponseID,
+			title:           "lost response",
+			run:             loseResponse,
+			correctOutcomes: recoveredOutcomes,
+			knownDeviations: map[framework]exception{
 				adk:       {want: "Unknown", why: listsNoTasks},
 				strands:   {want: "Unknown", why: listsNoTasks},
 				voltAgent: {want: "Unknown", why: listsNoTasks},
 			},
-			proxied: map[framework]exception{
+			behindProxy: map[framework]exception{
 				adk:       {want: "Completed by Replay"},
 				mastra:    {want: "Completed by Replay"},
 				strands:   {want: "Completed by Replay"},
@@ -155,22 +189,32 @@ func scenarios(next *harness.ScriptedAgent) []*scenario {
 			},
 		},
 		{
-			id:       "restart",
-			title:    "agent restarts",
-			play:     restartAgent,
-			right:    []string{"Failed (TaskNotFound)"},
-			runsLast: true,
-			faults: map[framework]exception{
+			id:              "restart",
+			title:           "agent restarts",
+			run:             restartAgent,
+			correctOutcomes: []string{"Failed (TaskNotFound)"},
+			disruptive:      true,
+			knownDeviations: map[framework]exception{
 				adk:       {want: "Working (AgentFailing)", why: adkHidesLostTask},
 				voltAgent: {want: "Unknown", why: voltLosesCall},
 			},
 		},
-		{id: "file", title: "name of an attached file", play: attachFile, right: []string{"Completed"}},
-		{id: "refine", title: "follow-up", play: followUp, right: []string{"Completed"}},
+		{
+			id:              "file",
+			title:           "name of an attached file",
+			run:             attachFile,
+			correctOutcomes: []string{"Completed"},
+		},
+		{
+			id:              "refine",
+			title:           "follow-up",
+			run:             followUp,
+			correctOutcomes: []string{"Completed"},
+		},
 	}
 }
 
-// The faults that show in several scenarios.
+// The deviations that show in several scenarios.
 var (
 	skippedQuestions = map[framework]exception{
 		strands:   {want: "Completed, no question", why: strandsSkipsQuestion},
@@ -182,7 +226,7 @@ var (
 	}
 )
 
-// TestFrameworks plays each scenario with each agent of examples/, directly and behind the proxy, and compares the
+// TestFrameworks runs each scenario with each agent of examples/, directly and behind the proxy, and compares the
 // outcomes with the table of docs/contributing/frameworks.md.
 func TestFrameworks(t *testing.T) {
 	if !*withFrameworks {
@@ -214,7 +258,7 @@ func TestFrameworks(t *testing.T) {
 	for _, f := range frameworks {
 		behindProxy := deployment{framework: f, proxied: true}
 		outcome, ran := outcomes.cells[cell{lostResponseID, behindProxy.name()}]
-		if ran && !slices.Contains(recovered, outcome) {
+		if ran && !slices.Contains(recoveredOutcomes, outcome) {
 			t.Errorf("a lost response of %s behind the proxy ends as %q; want it recovered with one tool run", f.title, outcome)
 		}
 	}
@@ -223,15 +267,17 @@ func TestFrameworks(t *testing.T) {
 	})
 }
 
-// testDeployment starts one agent and plays all scenarios with it.
+// testDeployment starts one agent and runs all scenarios with it.
 func testDeployment(t *testing.T, s *harness.Space, d deployment, rows []*scenario, outcomes *matrix) {
 	e := startExample(t, s.In(t), d)
 
 	if d.framework == adk && !d.proxied {
 		t.Run("readme", func(t *testing.T) { runReadmeCommands(t, s.In(t), e.url) })
 	}
-	t.Run("first", func(t *testing.T) { e.playAll(t, s, rows, false, outcomes) })
-	t.Run("last", func(t *testing.T) { e.playAll(t, s, rows, true, outcomes) })
+
+	harmless, disruptive := splitByDisruption(rows)
+	t.Run("first", func(t *testing.T) { e.runInParallel(t, s, harmless, outcomes) })
+	t.Run("last", func(t *testing.T) { e.runInParallel(t, s, disruptive, outcomes) })
 
 	for _, row := range rows {
 		if runs := e.callShop(t, http.MethodGet, row.order()).toolRuns(); runs > 1 {
@@ -243,20 +289,27 @@ func testDeployment(t *testing.T, s *harness.Space, d deployment, rows []*scenar
 // order is the id of the scenario's order. The scripted model needs a digit in it.
 func (s *scenario) order() string { return "1-" + s.id }
 
-// playAll plays either the scenarios that run last or all others, in parallel.
-func (e *example) playAll(t *testing.T, s *harness.Space, rows []*scenario, last bool, outcomes *matrix) {
+func splitByDisruption(rows []*scenario) (harmless, disruptive []*scenario) {
 	for _, row := range rows {
-		if row.runsLast != last {
-			continue
+		if row.disruptive {
+			disruptive = append(disruptive, row)
+		} else {
+			harmless = append(harmless, row)
 		}
+	}
+	return harmless, disruptive
+}
 
+// runInParallel runs each scenario in a subtest, and records its outcome.
+func (e *example) runInParallel(t *testing.T, s *harness.Space, rows []*scenario, outcomes *matrix) {
+	for _, row := range rows {
 		t.Run(row.id, func(t *testing.T) {
 			t.Parallel()
 			want := row.expected(e.deployment).want
 			outcome := "broken" // if the scenario stops the test
 			defer func() { outcomes.add(row.id, e.name(), outcome) }()
 
-			outcome = row.play(&trial{
+			outcome = row.run(&trial{
 				example:     e,
 				t:           t,
 				space:       s.In(t),
@@ -272,7 +325,7 @@ func (e *example) playAll(t *testing.T, s *harness.Space, rows []*scenario, last
 	}
 }
 
-// frameworkTable returns the outcomes in Markdown. An outcome that isn't right is bold and has a footnote.
+// frameworkTable returns the outcomes in Markdown. An outcome that isn't correct is bold and has a footnote.
 func frameworkTable(rows []*scenario, deployments []deployment, outcomes *matrix) string {
 	var table markdownTable
 	for _, d := range deployments {
@@ -287,7 +340,7 @@ func frameworkTable(rows []*scenario, deployments []deployment, outcomes *matrix
 		texts := []string{row.title}
 		for _, d := range deployments {
 			text := outcomes.cells[cell{row.id, d.name()}]
-			if !slices.Contains(row.right, text) {
+			if !slices.Contains(row.correctOutcomes, text) {
 				text = fmt.Sprintf("**%s** (%d)", text, table.footnote(row.expected(d).why))
 			}
 			texts = append(texts, text)

@@ -111,26 +111,27 @@ func TestRejectedTokenIsReplacedOnceForAllCallers(t *testing.T) {
 	issuer := newIssuer(t)
 	provider, fakeClock := newOAuth2Provider(clientSecret)
 	creds := readCredentials(t, provider, issuer.remoteAgent())
-	expectRenewal := func(rejectedToken string, want bool) {
-		t.Helper()
-
-		got := creds.Renew(http.Header{"Authorization": {"Bearer " + rejectedToken}})
-		if got != want {
-			t.Errorf("Renew(%s) = %t, want %t", rejectedToken, got, want)
-		}
+	renew := func(rejectedToken string) bool {
+		return creds.Renew(http.Header{"Authorization": {"Bearer " + rejectedToken}})
 	}
 	requireToken(t, creds, "t-1")
 
 	for range 2 { // two callers had the same token
-		expectRenewal("t-1", true)
+		if !renew("t-1") {
+			t.Error("Renew(t-1) = false, want true")
+		}
 		requireToken(t, creds, "t-2")
 	}
 
 	// The replacement isn't replaced immediately.
-	expectRenewal("t-2", false)
+	if renew("t-2") {
+		t.Error("Renew(t-2) = true, want false")
+	}
 
 	fakeClock.Step(time.Minute)
-	expectRenewal("t-2", true)
+	if !renew("t-2") {
+		t.Error("Renew(t-2) = false, want true")
+	}
 	requireToken(t, creds, "t-3")
 
 	renewed := creds.Renew(http.Header{})

@@ -73,23 +73,44 @@ func TestRulesHoldBehindAProxy(t *testing.T) {
 	}
 }
 
-func TestProxyIsUsedExceptForItsExceptionsAndLoopback(t *testing.T) {
+func TestWhichHostsUseTheProxy(t *testing.T) {
 	p, err := newProxy(ProxyConfig{URL: "http://proxy", Exceptions: []string{".svc,10.0.0.0/8", "example.com:443"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	direct := []string{"a.b.svc", "A.B.SVC.", "10.0.0.7", "example.com", "a.example.com", "LOCALHOST.", "a.localhost", "127.0.0.2", "::1"}
-	for _, host := range direct {
-		if p.isUsedFor(host, "443") {
-			t.Errorf("isUsedFor(%s, 443) = true, want false", host)
-		}
+	tests := map[string]struct {
+		hosts     []string
+		port      string
+		wantProxy bool
+	}{
+		"exceptions bypass the proxy": {
+			hosts: []string{"a.b.svc", "A.B.SVC.", "10.0.0.7", "example.com", "a.example.com"},
+			port:  "443",
+		},
+		"loopback bypasses the proxy": {
+			hosts: []string{"LOCALHOST.", "a.localhost", "127.0.0.2", "::1"},
+			port:  "443",
+		},
+		"other hosts use the proxy": {
+			hosts:     []string{"a.b", "a.svc.example.org", "11.0.0.7"},
+			port:      "80",
+			wantProxy: true,
+		},
+		"another port of an exception uses the proxy": {
+			hosts:     []string{"example.com"},
+			port:      "80",
+			wantProxy: true,
+		},
 	}
-
-	for _, host := range []string{"a.b", "a.svc.example.org", "11.0.0.7", "example.com"} {
-		if !p.isUsedFor(host, "80") {
-			t.Errorf("isUsedFor(%s, 80) = false, want true", host)
-		}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			for _, host := range tc.hosts {
+				if got := p.isUsedFor(host, tc.port); got != tc.wantProxy {
+					t.Errorf("isUsedFor(%s, %s) = %t, want %t", host, tc.port, got, tc.wantProxy)
+				}
+			}
+		})
 	}
 }
 

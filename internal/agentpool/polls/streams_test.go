@@ -73,7 +73,7 @@ func TestTaskThatWaitsForInputHasNoStream(t *testing.T) {
 	})
 }
 
-func TestStreamMovesToANewClientAndEndsWithItsTask(t *testing.T) {
+func TestStreamMovesToANewClient(t *testing.T) {
 	inPollLoop(t, func(t *testing.T, loop *pollLoop) {
 		task := loop.start(streamedTask(0))
 		loop.wait(time.Second)
@@ -86,6 +86,17 @@ func TestStreamMovesToANewClientAndEndsWithItsTask(t *testing.T) {
 		if got := loop.agent.takeCalls()["SubscribeToTask"]; got != 2 {
 			t.Errorf("%d streams were opened, want 2", got)
 		}
+	})
+}
+
+func TestMovedStreamEndsWithItsTask(t *testing.T) {
+	inPollLoop(t, func(t *testing.T, loop *pollLoop) {
+		task := loop.start(streamedTask(0))
+		loop.wait(time.Second)
+		loop.connect(t)
+		loop.follow(task)
+		loop.wait(time.Second)
+		loop.agent.expectStreams(t, 1)
 
 		loop.Forget(task.UID)
 		synctest.Wait()

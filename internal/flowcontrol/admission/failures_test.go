@@ -8,6 +8,18 @@ import (
 	"time"
 )
 
+// Whether RecordFailure sees the first failure of a message.
+const (
+	firstFailure    = true
+	repeatedFailure = false
+)
+
+// The outcomes for RecordPing.
+const (
+	pingPassed = true
+	pingFailed = false
+)
+
 func TestThreeFailedMessagesHoldBackOnlyTheirNamespace(t *testing.T) {
 	inBubble(t, Limits{Sends: 4}, func(f *fixture) {
 		f.fail("a1", "a2", "a3")
@@ -19,9 +31,9 @@ func TestThreeFailedMessagesHoldBackOnlyTheirNamespace(t *testing.T) {
 
 func TestOneMessageThatKeepsFailingOpensNoBreaker(t *testing.T) {
 	inBubble(t, Limits{Sends: 4}, func(f *fixture) {
-		f.RecordFailure(f.job("a1"), true)
-		f.RecordFailure(f.job("a1"), false)
-		f.RecordFailure(f.job("a1"), false)
+		f.RecordFailure(f.job("a1"), firstFailure)
+		f.RecordFailure(f.job("a1"), repeatedFailure)
+		f.RecordFailure(f.job("a1"), repeatedFailure)
 
 		f.expectVerdict("a2", Admitted)
 	})
@@ -86,7 +98,7 @@ func TestAPassedPing(t *testing.T) {
 		want Verdict
 	}{
 		"closes a breaker that a failed ping has opened": {
-			open: func(f *fixture) { f.RecordPing(f.job("a1"), false) },
+			open: func(f *fixture) { f.RecordPing(f.job("a1"), pingFailed) },
 			want: Admitted,
 		},
 		"doesn't close one that failed messages have opened": {
@@ -105,7 +117,7 @@ func TestAPassedPing(t *testing.T) {
 				test.open(f)
 				f.expectVerdict("a4", BreakerOpen)
 
-				f.RecordPing(f.job("a1"), true)
+				f.RecordPing(f.job("a1"), pingPassed)
 
 				f.expectVerdict("a4", test.want)
 			})

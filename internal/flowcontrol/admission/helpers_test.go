@@ -58,7 +58,7 @@ func (f *fixture) fail(names ...string) {
 
 	for _, name := range names {
 		f.expectVerdict(name, Admitted)
-		f.RecordFailure(f.job(name), true)
+		f.RecordFailure(f.job(name), firstFailure)
 		f.release(name)
 	}
 }

@@ -42,7 +42,8 @@ func TestProgressIsOneLinePerState(t *testing.T) {
 
 	var lines []string
 	for _, b := range states {
-		lines = append(lines, Progress(&b.d, false))
+		const withoutNamespace = false
+		lines = append(lines, Progress(&b.d, withoutNamespace))
 	}
 
 	golden(t, "progress", strings.Join(lines, "\n")+"\n")

@@ -55,19 +55,39 @@ func TestLine(t *testing.T) {
 	}
 }
 
-func TestTableAlignsWideCharactersAndDropsControlCharacters(t *testing.T) {
-	got := Table([][]string{{"A", "B"}, {"日本", "x\x1b"}, {"z"}})
-
-	if want := "A     B\n日本  x\nz\n"; got != want {
-		t.Errorf("the table is %q, want %q", got, want)
+func TestTable(t *testing.T) {
+	tests := map[string]struct {
+		rows [][]string
+		want string
+	}{
+		"aligns wide characters":   {rows: [][]string{{"A", "B"}, {"日本", "x"}}, want: "A     B\n日本  x\n"},
+		"drops control characters": {rows: [][]string{{"A", "B"}, {"a", "x\x1b"}}, want: "A  B\na  x\n"},
+		"doesn't pad a short row":  {rows: [][]string{{"日本", "x"}, {"z"}}, want: "日本  x\nz\n"},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			if got := Table(tc.rows); got != tc.want {
+				t.Errorf("the table is %q, want %q", got, tc.want)
+			}
+		})
 	}
 }
 
-func TestTimeHasTheZoneAndOmitsTodaysDate(t *testing.T) {
+func TestTimeIsShownInTheLocalZone(t *testing.T) {
 	now := time.Date(2026, 10, 2, 0, 30, 0, 0, time.FixedZone("CEST", 2*60*60))
-	for ago, want := range map[time.Duration]string{time.Minute: "00:29:00 CEST", time.Hour: "2026-10-01 23:30:00 CEST"} {
-		if got := Time(now.Add(-ago).UTC(), now); got != want {
-			t.Errorf("%s ago is %q, want %q", ago, got, want)
-		}
+
+	tests := map[string]struct {
+		ago  time.Duration
+		want string
+	}{
+		"omits today's date":     {ago: time.Minute, want: "00:29:00 CEST"},
+		"shows yesterday's date": {ago: time.Hour, want: "2026-10-01 23:30:00 CEST"},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			if got := Time(now.Add(-tc.ago).UTC(), now); got != tc.want {
+				t.Errorf("%s ago is %q, want %q", tc.ago, got, tc.want)
+			}
+		})
 	}
 }

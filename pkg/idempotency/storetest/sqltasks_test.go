@@ -163,7 +163,7 @@ func testTasksOfOtherCallers(t *testing.T, db *sql.DB) {
 func testTaskExpiry(t *testing.T, db *sql.DB) {
 	// Task 4 finished just over an hour ago.
 	resetTasks(t, db)
-	execSQL(t, db, "UPDATE a2a_tasks SET finished_at = finished_at - 3600001")
+	ageFinishedTasksByOverAnHour(t, db)
 
 	// This task finishes now, whatever its own timestamp says.
 	tasks := newTaskStore(t, db, "bob")
@@ -259,4 +259,10 @@ func wantTrimmed(t *testing.T, task *a2a.Task) {
 	if task.Artifacts != nil {
 		t.Errorf("task %s has the artifacts %+v, want none", task.ID, task.Artifacts)
 	}
+}
+
+// ageFinishedTasksByOverAnHour moves their end back by an hour and a millisecond.
+func ageFinishedTasksByOverAnHour(t *testing.T, db *sql.DB) {
+	t.Helper()
+	execSQL(t, db, "UPDATE a2a_tasks SET finished_at = finished_at - 3600001")
 }

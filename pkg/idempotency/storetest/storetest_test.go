@@ -157,13 +157,9 @@ func startReplicaAndClaim(ctx context.Context, open openFunc, name string) (stri
 }
 
 func testSchemaUpgrade(t *testing.T, db *sql.DB) {
-	// Version 1 had no finished_at. Only task 0 has ended.
 	resetTasks(t, db)
-	execSQL(t, db, `DELETE FROM a2a_tasks WHERE id = '4';
-		UPDATE a2a_tasks SET state = 'TASK_STATE_FAILED' WHERE id = '0';
-		DROP INDEX a2a_tasks_finished;
-		ALTER TABLE a2a_tasks DROP COLUMN finished_at;
-		UPDATE a2a_schema_versions SET version = 1`)
+	leaveOneFinishedTask(t, db)
+	downgradeToSchemaVersion1(t, db)
 
 	_, err := sqltasks.New(t.Context(), db, dedup.SingleCaller)
 	noError(t, err)
@@ -172,7 +168,7 @@ func testSchemaUpgrade(t *testing.T, db *sql.DB) {
 }
 
 func testNewerSchema(t *testing.T, db *sql.DB) {
-	execSQL(t, db, "UPDATE a2a_schema_versions SET version = 99")
+	markSchemaAsNewer(t, db)
 
 	errs := map[string]error{
 		"dedup":    errorOf(dedup.NewSQL(t.Context(), db)),
@@ -232,4 +228,25 @@ func wantRows(t *testing.T, db *sql.DB, from string, want int) {
 	if got := countRows(t, db, from); got != want {
 		t.Errorf("%s: got %d rows, want %d", from, got, want)
 	}
+}
+
+// leaveOneFinishedTask deletes the task that resetTasks has finished, and fails task 0 without setting finished_at.
+func leaveOneFinishedTask(t *testing.T, db *sql.DB) {
+	t.Helper()
+	execSQL(t, db, `DELETE FROM a2a_tasks WHERE id = '4';
+		UPDATE a2a_tasks SET state = 'TASK_STATE_FAILED' WHERE id = '0'`)
+}
+
+// downgradeToSchemaVersion1 removes finished_at, which version 1 lacked.
+func downgradeToSchemaVersion1(t *testing.T, db *sql.DB) {
+	t.Helper()
+	execSQL(t, db, `DROP INDEX a2a_tasks_finished;
+		ALTER TABLE a2a_tasks DROP COLUMN finished_at;
+		UPDATE a2a_schema_versions SET version = 1`)
+}
+
+// markSchemaAsNewer makes the tables look as if a later release had migrated them.
+func markSchemaAsNewer(t *testing.T, db *sql.DB) {
+	t.Helper()
+	execSQL(t, db, "UPDATE a2a_schema_versions SET version = 99")
 }

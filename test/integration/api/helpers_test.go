@@ -33,20 +33,12 @@ func checkManifests(t *testing.T, rows []row) {
 
 	s := cluster.Space(t)
 	for _, r := range rows {
-		t.Run(caseName(r.name, r.invalid), func(t *testing.T) {
+		t.Run(r.name, func(t *testing.T) {
 			err := tryCreate(t, s, r.manifest)
 
 			requireVerdict(t, err, r.invalid)
 		})
 	}
-}
-
-// caseName prefixes a subtest's name with the expected verdict.
-func caseName(name, invalidField string) string {
-	if invalidField == "" {
-		return "accepts " + name
-	}
-	return "refuses " + name
 }
 
 // tryCreate creates an object in a dry run, with strict field validation.

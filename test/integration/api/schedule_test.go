@@ -24,37 +24,37 @@ func TestScheduleTimes(t *testing.T) {
 	)
 
 	checkManifests(t, []row{
-		{name: "five fields", manifest: scheduled()},
-		{name: "steps, lists, ranges and names", manifest: cron("*/5,7 6-8 1,15 JAN-mar ?")},
-		{name: "the lowest values", manifest: cron("00 0 01 1 0")},
-		{name: "the highest values", manifest: cron("59  23 31 12 6")},
-		{name: "a step beyond the range", manifest: cron("*/90 0-23/48 * * MON-fri")},
-		{name: "minute 60", manifest: cron("60 * * * *"), invalid: schedule},
-		{name: "hour 24", manifest: cron("0 24 * * *"), invalid: schedule},
-		{name: "day 0", manifest: cron("0 0 0 * *"), invalid: schedule},
-		{name: "day 32 in a list", manifest: cron("0 0 1,32,2 * *"), invalid: schedule},
-		{name: "month 13", manifest: cron("0 0 1 13 *"), invalid: schedule},
-		{name: "a weekday as the month", manifest: cron("0 0 * MON *"), invalid: schedule},
-		{name: "a range that ends at weekday 7", manifest: cron("0 0 * * 1-7"), invalid: schedule},
-		{name: "@hourly", manifest: cron("@hourly")},
-		{name: "@every", manifest: cron("@every 5m"), invalid: schedule},
-		{name: "an unknown descriptor", manifest: cron("@fortnightly"), invalid: schedule},
-		{name: "four fields", manifest: cron("6 1 * *"), invalid: schedule},
-		{name: "six fields", manifest: cron("0 30 6 1 * *"), invalid: schedule},
-		{name: "a zone in the schedule", manifest: cron("TZ=Europe/Berlin 30 6 1 * *"), invalid: schedule},
-		{name: "CRON_TZ without fields", manifest: cron("CRON_TZ=0"), invalid: schedule},
-		{name: "a line break", manifest: cron("30 6 1 *\n*"), invalid: schedule},
-		{name: "an empty schedule", manifest: cron(""), invalid: schedule},
-		{name: "a missing schedule", manifest: scheduled(unset("spec", "schedule")), invalid: schedule},
-		{name: "an overlong schedule", manifest: cron(strings.Repeat("1,", 130) + "1 * * * *"), invalid: schedule},
-		{name: "a zone", manifest: zone("Europe/Berlin")},
-		{name: "a long zone", manifest: zone("America/Argentina/ComodRivadavia")},
-		{name: "a zone with an offset", manifest: zone("Etc/GMT+5")},
-		{name: "an unknown zone", manifest: zone("CEST"), invalid: timeZone},
-		{name: "the machine's zone", manifest: zone("Local"), invalid: timeZone},
-		{name: "a relative path as zone", manifest: zone("../../etc/passwd"), invalid: timeZone},
-		{name: "an absolute path as zone", manifest: zone("/etc/localtime"), invalid: timeZone},
-		{name: "an empty zone", manifest: zone(""), invalid: timeZone},
+		{name: "accepts five fields", manifest: scheduled()},
+		{name: "accepts steps, lists, ranges and names", manifest: cron("*/5,7 6-8 1,15 JAN-mar ?")},
+		{name: "accepts the lowest values", manifest: cron("00 0 01 1 0")},
+		{name: "accepts the highest values", manifest: cron("59  23 31 12 6")},
+		{name: "accepts a step beyond the range", manifest: cron("*/90 0-23/48 * * MON-fri")},
+		{name: "refuses minute 60", manifest: cron("60 * * * *"), invalid: schedule},
+		{name: "refuses hour 24", manifest: cron("0 24 * * *"), invalid: schedule},
+		{name: "refuses day 0", manifest: cron("0 0 0 * *"), invalid: schedule},
+		{name: "refuses day 32 in a list", manifest: cron("0 0 1,32,2 * *"), invalid: schedule},
+		{name: "refuses month 13", manifest: cron("0 0 1 13 *"), invalid: schedule},
+		{name: "refuses a weekday as the month", manifest: cron("0 0 * MON *"), invalid: schedule},
+		{name: "refuses a range that ends at weekday 7", manifest: cron("0 0 * * 1-7"), invalid: schedule},
+		{name: "accepts @hourly", manifest: cron("@hourly")},
+		{name: "refuses @every", manifest: cron("@every 5m"), invalid: schedule},
+		{name: "refuses an unknown descriptor", manifest: cron("@fortnightly"), invalid: schedule},
+		{name: "refuses four fields", manifest: cron("6 1 * *"), invalid: schedule},
+		{name: "refuses six fields", manifest: cron("0 30 6 1 * *"), invalid: schedule},
+		{name: "refuses a zone in the schedule", manifest: cron("TZ=Europe/Berlin 30 6 1 * *"), invalid: schedule},
+		{name: "refuses CRON_TZ without fields", manifest: cron("CRON_TZ=0"), invalid: schedule},
+		{name: "refuses a line break", manifest: cron("30 6 1 *\n*"), invalid: schedule},
+		{name: "refuses an empty schedule", manifest: cron(""), invalid: schedule},
+		{name: "refuses a missing schedule", manifest: scheduled(unset("spec", "schedule")), invalid: schedule},
+		{name: "refuses an overlong schedule", manifest: cron(strings.Repeat("1,", 130) + "1 * * * *"), invalid: schedule},
+		{name: "accepts a zone", manifest: zone("Europe/Berlin")},
+		{name: "accepts a long zone", manifest: zone("America/Argentina/ComodRivadavia")},
+		{name: "accepts a zone with an offset", manifest: zone("Etc/GMT+5")},
+		{name: "refuses an unknown zone", manifest: zone("CEST"), invalid: timeZone},
+		{name: "refuses the machine's zone", manifest: zone("Local"), invalid: timeZone},
+		{name: "refuses a relative path as zone", manifest: zone("../../etc/passwd"), invalid: timeZone},
+		{name: "refuses an absolute path as zone", manifest: zone("/etc/localtime"), invalid: timeZone},
+		{name: "refuses an empty zone", manifest: zone(""), invalid: timeZone},
 	})
 }
 
@@ -62,16 +62,24 @@ func TestScheduleLimitsSchema(t *testing.T) {
 	spec := func(v any, field string) *unstructured.Unstructured { return scheduled(set(v, "spec", field)) }
 
 	checkManifests(t, []row{
-		{name: "Replace", manifest: spec("Replace", "concurrencyPolicy")},
-		{name: "unknown concurrencyPolicy", manifest: spec("Queue", "concurrencyPolicy"), invalid: "spec.concurrencyPolicy"},
-		{name: "startingDeadlineSeconds 0", manifest: spec(int64(0), "startingDeadlineSeconds"), invalid: "spec.startingDeadlineSeconds"},
-		{name: "startingDeadlineSeconds 1", manifest: spec(int64(1), "startingDeadlineSeconds")},
-		{name: "history limit 0", manifest: spec(int64(0), "successfulRunsHistoryLimit")},
-		{name: "negative history limit", manifest: spec(int64(-1), "failedRunsHistoryLimit"), invalid: "spec.failedRunsHistoryLimit"},
-		{name: "a qualifier", manifest: spec("east-1", "messageIdQualifier")},
-		{name: "a qualifier with a slash", manifest: spec("a/b", "messageIdQualifier"), invalid: "spec.messageIdQualifier"},
-		{name: "the longest name", manifest: scheduled(set(strings.Repeat("s", 52), "metadata", "name"))},
-		{name: "a name of 53 characters", manifest: scheduled(set(strings.Repeat("s", 53), "metadata", "name")), invalid: "<nil>"},
+		{name: "accepts the concurrencyPolicy Replace", manifest: spec("Replace", "concurrencyPolicy")},
+		{name: "refuses an unknown concurrencyPolicy", manifest: spec("Queue", "concurrencyPolicy"), invalid: "spec.concurrencyPolicy"},
+		{
+			name:     "refuses startingDeadlineSeconds 0",
+			manifest: spec(int64(0), "startingDeadlineSeconds"),
+			invalid:  "spec.startingDeadlineSeconds",
+		},
+		{name: "accepts startingDeadlineSeconds 1", manifest: spec(int64(1), "startingDeadlineSeconds")},
+		{name: "accepts history limit 0", manifest: spec(int64(0), "successfulRunsHistoryLimit")},
+		{
+			name:     "refuses a negative history limit",
+			manifest: spec(int64(-1), "failedRunsHistoryLimit"),
+			invalid:  "spec.failedRunsHistoryLimit",
+		},
+		{name: "accepts a qualifier", manifest: spec("east-1", "messageIdQualifier")},
+		{name: "refuses a qualifier with a slash", manifest: spec("a/b", "messageIdQualifier"), invalid: "spec.messageIdQualifier"},
+		{name: "accepts the longest name", manifest: scheduled(set(strings.Repeat("s", 52), "metadata", "name"))},
+		{name: "refuses a name of 53 characters", manifest: scheduled(set(strings.Repeat("s", 53), "metadata", "name")), invalid: "<nil>"},
 	})
 }
 
@@ -85,35 +93,39 @@ func TestScheduleTemplate(t *testing.T) {
 	const template = "spec.template.spec."
 
 	checkManifests(t, []row{
-		{name: "retry", manifest: spec(object("limit", int64(2)), "retry")},
-		{name: "a TTL of 59 seconds", manifest: spec(int64(59), "ttlSecondsAfterFinished"), invalid: template + "ttlSecondsAfterFinished"},
-		{name: "a TTL of 60 seconds", manifest: spec(int64(60), "ttlSecondsAfterFinished")},
-		{name: "refines", manifest: spec([]any{object("name", "d")}, "refines")},
-		{name: "suspend", manifest: spec(true, "suspend")},
-		{name: "a message without parts", manifest: spec(object("parts", []any{}), "message"), invalid: template + "message.parts"},
-		{name: "labels", manifest: metadata(object("team", "books"), "labels")},
+		{name: "accepts a retry policy", manifest: spec(object("limit", int64(2)), "retry")},
 		{
-			name:     "the operator's label",
+			name:     "refuses a TTL of 59 seconds",
+			manifest: spec(int64(59), "ttlSecondsAfterFinished"),
+			invalid:  template + "ttlSecondsAfterFinished",
+		},
+		{name: "accepts a TTL of 60 seconds", manifest: spec(int64(60), "ttlSecondsAfterFinished")},
+		{name: "accepts a reference in refines", manifest: spec([]any{object("name", "d")}, "refines")},
+		{name: "accepts suspend set to true", manifest: spec(true, "suspend")},
+		{name: "refuses a message without parts", manifest: spec(object("parts", []any{}), "message"), invalid: template + "message.parts"},
+		{name: "accepts labels", manifest: metadata(object("team", "books"), "labels")},
+		{
+			name:     "refuses the operator's label",
 			manifest: metadata(object(v1alpha1.ScheduleLabel, "other"), "labels"),
 			invalid:  "spec.template.metadata.labels",
 		},
 		{
-			name:     "a label of 64 characters",
+			name:     "refuses a label of 64 characters",
 			manifest: metadata(object("team", strings.Repeat("b", 64)), "labels"),
 			invalid:  "spec.template.metadata.labels",
 		},
 		{
-			name:     "an annotation above 256 KiB",
+			name:     "refuses an annotation above 256 KiB",
 			manifest: metadata(object("why", strings.Repeat("c", 262145)), "annotations"),
 			invalid:  "spec.template.metadata.annotations",
 		},
-		{name: "annotations", manifest: metadata(object("why", "close"), "annotations")},
+		{name: "accepts annotations", manifest: metadata(object("why", "close"), "annotations")},
 		{
-			name:     "a forged journal",
+			name:     "refuses a forged journal",
 			manifest: metadata(object(v1alpha1.JournalAnnotation, "{}"), "annotations"),
 			invalid:  "spec.template.metadata.annotations",
 		},
-		{name: "no template", manifest: scheduled(unset("spec", "template")), invalid: "spec.template"},
+		{name: "refuses no template", manifest: scheduled(unset("spec", "template")), invalid: "spec.template"},
 	})
 }
 
@@ -144,14 +156,14 @@ func TestScheduleUpdates(t *testing.T) {
 		update  change
 		invalid string
 	}{
-		"another schedule":    {update: set("0 7 * * *", "spec", "schedule")},
-		"another message":     {update: templateText("Reconcile it all")},
-		"another agentRef":    {update: set("other", "spec", "template", "spec", "agentRef", "name")},
-		"another qualifier":   {update: set("west", "spec", "messageIdQualifier"), invalid: "spec.messageIdQualifier"},
-		"a removed qualifier": {update: unset("spec", "messageIdQualifier"), invalid: "spec.messageIdQualifier"},
+		"accepts another schedule":    {update: set("0 7 * * *", "spec", "schedule")},
+		"accepts another message":     {update: templateText("Reconcile it all")},
+		"accepts another agentRef":    {update: set("other", "spec", "template", "spec", "agentRef", "name")},
+		"refuses another qualifier":   {update: set("west", "spec", "messageIdQualifier"), invalid: "spec.messageIdQualifier"},
+		"refuses a removed qualifier": {update: unset("spec", "messageIdQualifier"), invalid: "spec.messageIdQualifier"},
 	}
 	for name, tt := range tests {
-		t.Run(caseName(name, tt.invalid), func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			u := scheduled(set("east", "spec", "messageIdQualifier"))
 
 			err := createAndUpdate(t, s, u, tt.update)

@@ -17,12 +17,12 @@ func TestAgentNamespace(t *testing.T) {
 	}
 
 	checkManifests(t, []row{
-		{name: "another namespace", manifest: in("shared")},
-		{name: "63 characters", manifest: in(strings.Repeat("n", 63))},
-		{name: "64 characters", manifest: in(strings.Repeat("n", 64)), invalid: "spec.agentRef.namespace"},
-		{name: "an empty name", manifest: in(""), invalid: "spec.agentRef.namespace"},
-		{name: "uppercase letters", manifest: in("Shared"), invalid: "spec.agentRef.namespace"},
-		{name: "a slash", manifest: in("shared/a"), invalid: "spec.agentRef.namespace"},
+		{name: "accepts another namespace", manifest: in("shared")},
+		{name: "accepts a namespace of 63 characters", manifest: in(strings.Repeat("n", 63))},
+		{name: "refuses a namespace of 64 characters", manifest: in(strings.Repeat("n", 64)), invalid: "spec.agentRef.namespace"},
+		{name: "refuses an empty name", manifest: in(""), invalid: "spec.agentRef.namespace"},
+		{name: "refuses uppercase letters", manifest: in("Shared"), invalid: "spec.agentRef.namespace"},
+		{name: "refuses a slash", manifest: in("shared/a"), invalid: "spec.agentRef.namespace"},
 	})
 }
 
@@ -56,15 +56,15 @@ func TestAllowedNamespaces(t *testing.T) {
 	selector := object("matchLabels", object("team", "books"))
 
 	checkManifests(t, []row{
-		{name: "from Same", manifest: allow(object("from", "Same"))},
-		{name: "from All", manifest: allow(object("from", "All"))},
-		{name: "from Selector", manifest: allow(object("from", "Selector", "selector", selector))},
-		{name: "an empty selector", manifest: allow(object("from", "Selector", "selector", object()))},
-		{name: "an empty object", manifest: allow(object())},
-		{name: "unknown from", manifest: allow(object("from", "Some")), invalid: field + ".from"},
-		{name: "from Selector without a selector", manifest: allow(object("from", "Selector")), invalid: field},
-		{name: "from All with a selector", manifest: allow(object("from", "All", "selector", selector)), invalid: field},
-		{name: "a selector without from", manifest: allow(object("selector", selector)), invalid: field},
+		{name: "accepts from Same", manifest: allow(object("from", "Same"))},
+		{name: "accepts from All", manifest: allow(object("from", "All"))},
+		{name: "accepts from Selector", manifest: allow(object("from", "Selector", "selector", selector))},
+		{name: "accepts an empty selector", manifest: allow(object("from", "Selector", "selector", object()))},
+		{name: "accepts an empty object", manifest: allow(object())},
+		{name: "refuses an unknown value of from", manifest: allow(object("from", "Some")), invalid: field + ".from"},
+		{name: "refuses from Selector without a selector", manifest: allow(object("from", "Selector")), invalid: field},
+		{name: "refuses from All with a selector", manifest: allow(object("from", "All", "selector", selector)), invalid: field},
+		{name: "refuses a selector without from", manifest: allow(object("selector", selector)), invalid: field},
 	})
 }
 

@@ -14,126 +14,272 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// Immutable fields can't change even before the message is sent. The refusal names the remedy.
-func TestDelegationUpdates(t *testing.T) {
-	allFields := []change{
-		set("m-71", "spec", "messageId"),
-		set("c-09", "spec", "contextId"),
-		set([]any{"text/plain"}, "spec", "acceptedOutputModes"),
-		parts(object("text", "a"), object("data", object("period", "2026-09"))),
-		set(object("priority", "high"), "spec", "message", "metadata"),
-	}
-	const (
-		message   = "spec.message"
-		reapply   = "nothing was sent yet, so delete this Delegation and apply it again"
-		mayRepeat = "a new Delegation may repeat the work"
-	)
-	usualAdvice := map[string]string{message: reapply, "spec.agentRef": reapply}
-
+func TestIDsCanBeSetOnce(t *testing.T) {
 	s := cluster.Space(t)
-	reply := []change{set(question("a"), "spec", "continues")}
-	attempted := []change{set("m-71", "spec", "messageId"), set(true, "spec", "attempted")}
-	tagged := []change{set(object("tier", "gold"), "spec", "requestMetadata")}
-	confidential := []change{set("Bucket", "spec", "output", "store")}
-	signed := []change{set(s.Kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}"), "spec", "author")}
 
-	tests := []struct {
-		name    string
-		given   []change
-		update  change
-		invalid string
-		// advice is a part of the refusal, if it isn't the usual one for the field.
-		advice string
-	}{
-		{name: "labels", given: allFields, update: set("b", "metadata", "labels", "a")},
-		{name: "messageId set", update: set("m-71", "spec", "messageId")},
-		{name: "contextId set", update: set("c-09", "spec", "contextId")},
-		{name: "messageId changed", given: allFields, update: set("m-72", "spec", "messageId"), invalid: "spec.messageId"},
-		{name: "messageId removed", given: allFields, update: unset("spec", "messageId"), invalid: "spec.messageId"},
-		{name: "contextId changed", given: allFields, update: set("c-10", "spec", "contextId"), invalid: "spec.contextId"},
-		{name: "contextId removed", given: allFields, update: unset("spec", "contextId"), invalid: "spec.contextId"},
-		{name: "agentRef changed", update: set("other", "spec", "agentRef", "name"), invalid: "spec.agentRef"},
-		{name: "text changed", update: parts(object("text", "b")), invalid: message},
-		{name: "text changed after an attempt", given: attempted, update: parts(object("text", "b")), invalid: message, advice: mayRepeat},
+	checkUpdates(t, s, []updateCase{
 		{
-			name:    "agentRef changed after an attempt",
-			given:   attempted,
+			name:   "accepts setting messageId",
+			update: set("m-71", "spec", "messageId"),
+		},
+		{
+			name:   "accepts setting contextId",
+			update: set("c-09", "spec", "contextId"),
+		},
+		{
+			name:    "refuses changing messageId",
+			given:   withOptionalFields(),
+			update:  set("m-72", "spec", "messageId"),
+			invalid: "spec.messageId",
+		},
+		{
+			name:    "refuses removing messageId",
+			given:   withOptionalFields(),
+			update:  unset("spec", "messageId"),
+			invalid: "spec.messageId",
+		},
+		{
+			name:    "refuses changing contextId",
+			given:   withOptionalFields(),
+			update:  set("c-10", "spec", "contextId"),
+			invalid: "spec.contextId",
+		},
+		{
+			name:    "refuses removing contextId",
+			given:   withOptionalFields(),
+			update:  unset("spec", "contextId"),
+			invalid: "spec.contextId",
+		},
+	})
+}
+
+func TestAgentRefIsImmutable(t *testing.T) {
+	s := cluster.Space(t)
+
+	checkUpdates(t, s, []updateCase{
+		{
+			name:    "refuses another agent",
 			update:  set("other", "spec", "agentRef", "name"),
 			invalid: "spec.agentRef",
-			advice:  mayRepeat,
 		},
-		{name: "part added", update: parts(object("text", "Reconcile September 2026"), object("text", "b")), invalid: message},
-		{name: "part gets a name", update: parts(object("text", "Reconcile September 2026", "filename", "a")), invalid: message},
 		{
-			name:    "data changed",
-			given:   allFields,
+			name:    "refuses another agent after an attempt, and warns of repeated work",
+			given:   afterAnAttempt(),
+			update:  set("other", "spec", "agentRef", "name"),
+			invalid: "spec.agentRef",
+			advice:  adviceAfterAnAttempt,
+		},
+	})
+}
+
+func TestMessageIsImmutable(t *testing.T) {
+	s := cluster.Space(t)
+
+	checkUpdates(t, s, []updateCase{
+		{
+			name:    "refuses another text",
+			update:  parts(object("text", "b")),
+			invalid: "spec.message",
+		},
+		{
+			name:    "refuses another text after an attempt, and warns of repeated work",
+			given:   afterAnAttempt(),
+			update:  parts(object("text", "b")),
+			invalid: "spec.message",
+			advice:  adviceAfterAnAttempt,
+		},
+		{
+			name:    "refuses adding a part",
+			update:  parts(object("text", "Reconcile September 2026"), object("text", "b")),
+			invalid: "spec.message",
+		},
+		{
+			name:    "refuses naming a part",
+			update:  parts(object("text", "Reconcile September 2026", "filename", "a")),
+			invalid: "spec.message",
+		},
+		{
+			name:    "refuses changing data",
+			given:   withOptionalFields(),
 			update:  parts(object("text", "a"), object("data", object("period", "2026-10"))),
-			invalid: message,
+			invalid: "spec.message",
 		},
 		{
-			name:    "data gets a member",
-			given:   allFields,
+			name:    "refuses adding a member to data",
+			given:   withOptionalFields(),
 			update:  parts(object("text", "a"), object("data", object("period", "2026-09", "final", true))),
-			invalid: message,
+			invalid: "spec.message",
 		},
-		{name: "metadata changed", given: allFields, update: set(object("priority", "low"), "spec", "message", "metadata"), invalid: message},
-		{name: "metadata removed", given: allFields, update: unset("spec", "message", "metadata"), invalid: message},
-		{name: "requestMetadata kept", given: tagged, update: set(true, "spec", "suspend")},
-		{name: "requestMetadata set", update: all(tagged...), invalid: "spec.requestMetadata"},
 		{
-			name:    "requestMetadata changed",
-			given:   tagged,
+			name:    "refuses changing the metadata",
+			given:   withOptionalFields(),
+			update:  set(object("priority", "low"), "spec", "message", "metadata"),
+			invalid: "spec.message",
+		},
+		{
+			name:    "refuses removing the metadata",
+			given:   withOptionalFields(),
+			update:  unset("spec", "message", "metadata"),
+			invalid: "spec.message",
+		},
+	})
+}
+
+func TestRequestOptionsAreImmutable(t *testing.T) {
+	s := cluster.Space(t)
+
+	checkUpdates(t, s, []updateCase{
+		{
+			name:   "accepts an update that keeps requestMetadata",
+			given:  withRequestMetadata(),
+			update: set(true, "spec", "suspend"),
+		},
+		{
+			name:    "refuses setting requestMetadata",
+			update:  withRequestMetadata(),
+			invalid: "spec.requestMetadata",
+		},
+		{
+			name:    "refuses changing requestMetadata",
+			given:   withRequestMetadata(),
 			update:  set("free", "spec", "requestMetadata", "tier"),
 			invalid: "spec.requestMetadata",
 		},
-		{name: "requestMetadata removed", given: tagged, update: unset("spec", "requestMetadata"), invalid: "spec.requestMetadata"},
-		{name: "output modes set", update: set([]any{"text/plain"}, "spec", "acceptedOutputModes"), invalid: "spec.acceptedOutputModes"},
 		{
-			name:    "output modes changed",
-			given:   allFields,
+			name:    "refuses removing requestMetadata",
+			given:   withRequestMetadata(),
+			update:  unset("spec", "requestMetadata"),
+			invalid: "spec.requestMetadata",
+		},
+		{
+			name:    "refuses setting the output modes",
+			update:  set([]any{"text/plain"}, "spec", "acceptedOutputModes"),
+			invalid: "spec.acceptedOutputModes",
+		},
+		{
+			name:    "refuses changing the output modes",
+			given:   withOptionalFields(),
 			update:  set([]any{"text/csv"}, "spec", "acceptedOutputModes"),
 			invalid: "spec.acceptedOutputModes",
 		},
-		{name: "continues set", update: all(reply...), invalid: "spec.continues"},
-		{name: "continues changed", given: reply, update: set(question("b"), "spec", "continues"), invalid: "spec.continues"},
-		{name: "continues removed", given: reply, update: unset("spec", "continues"), invalid: "spec.continues"},
-		{name: "digest changed", given: reply, update: set(strings.Repeat("b", 16), "spec", "continues", "digest"), invalid: "spec.continues"},
-		{name: "author kept", given: signed, update: set(true, "spec", "cancel")},
-		{name: "author added", update: all(signed...), invalid: "spec.author"},
-		{name: "author changed", given: signed, update: set("ben", "spec", "author"), invalid: "spec.author"},
-		{name: "author removed", given: signed, update: unset("spec", "author"), invalid: "spec.author"},
-		{name: "refines set", update: set([]any{object("name", "a")}, "spec", "refines"), invalid: "spec.refines"},
 		{
-			name:    "refines extended",
-			given:   []change{set([]any{object("name", "a")}, "spec", "refines")},
+			name:    "refuses removing the output modes",
+			given:   withOptionalFields(),
+			update:  unset("spec", "acceptedOutputModes"),
+			invalid: "spec.acceptedOutputModes",
+		},
+	})
+}
+
+func TestReferencesToOtherDelegationsAreImmutable(t *testing.T) {
+	s := cluster.Space(t)
+
+	checkUpdates(t, s, []updateCase{
+		{
+			name:    "refuses setting continues",
+			update:  asReply(),
+			invalid: "spec.continues",
+		},
+		{
+			name:    "refuses changing continues",
+			given:   asReply(),
+			update:  set(question("b"), "spec", "continues"),
+			invalid: "spec.continues",
+		},
+		{
+			name:    "refuses removing continues",
+			given:   asReply(),
+			update:  unset("spec", "continues"),
+			invalid: "spec.continues",
+		},
+		{
+			name:    "refuses changing the digest",
+			given:   asReply(),
+			update:  set(strings.Repeat("b", 16), "spec", "continues", "digest"),
+			invalid: "spec.continues",
+		},
+		{
+			name:    "refuses setting refines",
+			update:  set([]any{object("name", "a")}, "spec", "refines"),
+			invalid: "spec.refines",
+		},
+		{
+			name:    "refuses extending refines",
+			given:   set([]any{object("name", "a")}, "spec", "refines"),
 			update:  set([]any{object("name", "a"), object("name", "b")}, "spec", "refines"),
 			invalid: "spec.refines",
 		},
 		{
-			name:    "refines removed",
-			given:   []change{set([]any{object("name", "a")}, "spec", "refines")},
+			name:    "refuses removing refines",
+			given:   set([]any{object("name", "a")}, "spec", "refines"),
 			update:  unset("spec", "refines"),
 			invalid: "spec.refines",
 		},
-		{name: "retry requested", update: set(retryRequest(1), "spec", "retryRequest")},
+	})
+}
+
+func TestAuthorIsImmutable(t *testing.T) {
+	s := cluster.Space(t)
+
+	checkUpdates(t, s, []updateCase{
 		{
-			name:   "retry requested again",
-			given:  []change{set(retryRequest(1), "spec", "retryRequest")},
+			name:   "accepts an update that keeps the author",
+			given:  authoredByCurrentUser(s),
+			update: set(true, "spec", "cancel"),
+		},
+		{
+			name:    "refuses adding an author",
+			update:  authoredByCurrentUser(s),
+			invalid: "spec.author",
+		},
+		{
+			name:    "refuses changing the author",
+			given:   authoredByCurrentUser(s),
+			update:  set("ben", "spec", "author"),
+			invalid: "spec.author",
+		},
+		{
+			name:    "refuses removing the author",
+			given:   authoredByCurrentUser(s),
+			update:  unset("spec", "author"),
+			invalid: "spec.author",
+		},
+	})
+}
+
+func TestMutableFields(t *testing.T) {
+	s := cluster.Space(t)
+
+	checkUpdates(t, s, []updateCase{
+		{
+			name:   "accepts a new label",
+			given:  withOptionalFields(),
+			update: set("b", "metadata", "labels", "a"),
+		},
+		{
+			name:   "accepts a retry request",
+			update: set(retryRequest(1), "spec", "retryRequest"),
+		},
+		{
+			name:   "accepts a second retry request",
+			given:  set(retryRequest(1), "spec", "retryRequest"),
 			update: set(retryRequest(2), "spec", "retryRequest"),
 		},
-		{name: "suspend set", update: set(true, "spec", "suspend")},
-		{name: "suspend taken back", given: []change{set(true, "spec", "suspend")}, update: set(false, "spec", "suspend")},
-		{name: "cancel set", update: set(true, "spec", "cancel")},
-		{name: "cancel taken back", given: []change{set(true, "spec", "cancel")}, update: set(false, "spec", "cancel"), invalid: "spec.cancel"},
-		{name: "cancel removed", given: []change{set(true, "spec", "cancel")}, update: unset("spec", "cancel"), invalid: "spec.cancel"},
-		{name: "attempted set with the messageId", update: all(attempted...)},
-		{name: "attempted taken back", given: attempted, update: set(false, "spec", "attempted"), invalid: "spec.attempted"},
-		{name: "attempted removed, as by kubectl replace", given: attempted, update: unset("spec", "attempted"), invalid: "spec.attempted"},
 		{
-			name:  "deadlines and policies changed",
-			given: allFields,
+			name:   "accepts suspending",
+			update: set(true, "spec", "suspend"),
+		},
+		{
+			name:   "accepts resuming",
+			given:  set(true, "spec", "suspend"),
+			update: set(false, "spec", "suspend"),
+		},
+		{
+			name:  "accepts changing deadlines and policies",
+			given: withOptionalFields(),
 			update: all(
 				set("1h", "spec", "deliveryDeadline"),
 				set(int64(60), "spec", "activeDeadlineSeconds"),
@@ -141,28 +287,67 @@ func TestDelegationUpdates(t *testing.T) {
 				set("Resend", "spec", "onUnknown"),
 			),
 		},
-		{name: "store changed to Bucket", update: all(confidential...)},
-		{name: "store stays Bucket", given: confidential, update: set(int64(60), "spec", "output", "ttlSecondsAfterFinished")},
+	})
+}
+
+func TestIrreversibleFields(t *testing.T) {
+	s := cluster.Space(t)
+
+	checkUpdates(t, s, []updateCase{
 		{
-			name:    "store changed from Bucket",
-			given:   confidential,
+			name:   "accepts setting cancel",
+			update: set(true, "spec", "cancel"),
+		},
+		{
+			name:    "refuses resetting cancel",
+			given:   set(true, "spec", "cancel"),
+			update:  set(false, "spec", "cancel"),
+			invalid: "spec.cancel",
+		},
+		{
+			name:    "refuses removing cancel",
+			given:   set(true, "spec", "cancel"),
+			update:  unset("spec", "cancel"),
+			invalid: "spec.cancel",
+		},
+		{
+			name:   "accepts setting attempted with the messageId",
+			update: afterAnAttempt(),
+		},
+		{
+			name:    "refuses resetting attempted",
+			given:   afterAnAttempt(),
+			update:  set(false, "spec", "attempted"),
+			invalid: "spec.attempted",
+		},
+		{
+			name:    "refuses removing attempted, as kubectl replace does",
+			given:   afterAnAttempt(),
+			update:  unset("spec", "attempted"),
+			invalid: "spec.attempted",
+		},
+		{
+			name:   "accepts changing the store to Bucket",
+			update: storedInBucket(),
+		},
+		{
+			name:   "accepts an update that keeps the store Bucket",
+			given:  storedInBucket(),
+			update: set(int64(60), "spec", "output", "ttlSecondsAfterFinished"),
+		},
+		{
+			name:    "refuses changing the store from Bucket",
+			given:   storedInBucket(),
 			update:  set("ConfigMap", "spec", "output", "store"),
 			invalid: "spec.output.store",
 		},
-		{name: "store Bucket removed with its output", given: confidential, update: unset("spec", "output"), invalid: "spec.output.store"},
-		{name: "output modes removed", given: allFields, update: unset("spec", "acceptedOutputModes"), invalid: "spec.acceptedOutputModes"},
-	}
-	for _, tt := range tests {
-		t.Run(caseName(tt.name, tt.invalid), func(t *testing.T) {
-			err := createAndUpdate(t, s, delegation(tt.given...), tt.update)
-
-			requireVerdict(t, err, tt.invalid)
-			if tt.invalid != "" {
-				wantAdvice := cmp.Or(tt.advice, usualAdvice[tt.invalid], "create a new Delegation")
-				checkContains(t, "the refusal", requireRefused(t, err, tt.invalid).Message, wantAdvice)
-			}
-		})
-	}
+		{
+			name:    "refuses removing an output with the store Bucket",
+			given:   storedInBucket(),
+			update:  unset("spec", "output"),
+			invalid: "spec.output.store",
+		},
+	})
 }
 
 // In a rebuilt cluster, the operator finds a job's task without making an attempt.
@@ -242,4 +427,68 @@ func TestStatusSubresource(t *testing.T) {
 		// Kubernetes 1.30 calls the field phase, newer versions status.phase.
 		checkContains(t, "the error", fmt.Sprint(err), "phase: Unsupported value")
 	})
+}
+
+const (
+	adviceBeforeAnAttempt = "nothing was sent yet, so delete this Delegation and apply it again"
+	adviceAfterAnAttempt  = "a new Delegation may repeat the work"
+)
+
+// updateCase is an update of a Delegation and its invalid field. Without a field the update is valid.
+type updateCase struct {
+	name string
+	// given changes the default Delegation before it is created. It is optional.
+	given   change
+	update  change
+	invalid string
+	// advice is a part of the refusal, if it isn't the usual one for the field.
+	advice string
+}
+
+// checkUpdates creates and updates a Delegation for each case. A refusal must name the remedy.
+func checkUpdates(t *testing.T, s *harness.Space, cases []updateCase) {
+	t.Helper()
+	usualAdvice := map[string]string{"spec.message": adviceBeforeAnAttempt, "spec.agentRef": adviceBeforeAnAttempt}
+
+	for _, tc := range cases {
+		t.Run(tc.name, func(t *testing.T) {
+			d := delegation()
+			if tc.given != nil {
+				tc.given(d)
+			}
+
+			err := createAndUpdate(t, s, d, tc.update)
+
+			requireVerdict(t, err, tc.invalid)
+			if tc.invalid != "" {
+				wantAdvice := cmp.Or(tc.advice, usualAdvice[tc.invalid], "create a new Delegation")
+				checkContains(t, "the refusal", requireRefused(t, err, tc.invalid).Message, wantAdvice)
+			}
+		})
+	}
+}
+
+func withOptionalFields() change {
+	return all(
+		set("m-71", "spec", "messageId"),
+		set("c-09", "spec", "contextId"),
+		set([]any{"text/plain"}, "spec", "acceptedOutputModes"),
+		parts(object("text", "a"), object("data", object("period", "2026-09"))),
+		set(object("priority", "high"), "spec", "message", "metadata"),
+	)
+}
+
+func asReply() change { return set(question("a"), "spec", "continues") }
+
+func afterAnAttempt() change {
+	return all(set("m-71", "spec", "messageId"), set(true, "spec", "attempted"))
+}
+
+func withRequestMetadata() change { return set(object("tier", "gold"), "spec", "requestMetadata") }
+
+func storedInBucket() change { return set("Bucket", "spec", "output", "store") }
+
+func authoredByCurrentUser(s *harness.Space) change {
+	user := s.Kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}")
+	return set(user, "spec", "author")
 }

@@ -21,23 +21,31 @@ func TestVerificationSchema(t *testing.T) {
 	verification := set(object("secretRef", ref), "spec", "verification")
 
 	checkManifests(t, []row{
-		{name: "keys in a Secret", manifest: with("secretRef", ref)},
-		{name: "published keys", manifest: published("https://finance.example.com/.well-known/jwks.json")},
-		{name: "a card by http", manifest: remoteAgent(verification, set("http://finance.example.com", "spec", "cardURL"))},
-		{name: "no key source", manifest: with(), invalid: of},
-		{name: "two key sources", manifest: with("secretRef", ref, "jwksURL", "https://finance.example.com/jwks.json"), invalid: of},
-		{name: "no key of the Secret", manifest: with("secretRef", object("name", "finance-keys")), invalid: of + ".secretRef.key"},
-		{name: "keys by http", manifest: published("http://finance.example.com/jwks.json"), invalid: of + ".jwksURL"},
-		{name: "a relative jwksURL", manifest: published("/jwks.json"), invalid: of + ".jwksURL"},
-		{name: "a jwksURL with credentials", manifest: published("https://a:b@finance.example.com/jwks.json"), invalid: of + ".jwksURL"},
+		{name: "accepts keys in a Secret", manifest: with("secretRef", ref)},
+		{name: "accepts published keys", manifest: published("https://finance.example.com/.well-known/jwks.json")},
+		{name: "accepts a card by http", manifest: remoteAgent(verification, set("http://finance.example.com", "spec", "cardURL"))},
+		{name: "refuses no key source", manifest: with(), invalid: of},
 		{
-			name:     "a jwksURL that is too long",
+			name:     "refuses two key sources",
+			manifest: with("secretRef", ref, "jwksURL", "https://finance.example.com/jwks.json"),
+			invalid:  of,
+		},
+		{name: "refuses no key of the Secret", manifest: with("secretRef", object("name", "finance-keys")), invalid: of + ".secretRef.key"},
+		{name: "refuses keys by http", manifest: published("http://finance.example.com/jwks.json"), invalid: of + ".jwksURL"},
+		{name: "refuses a relative jwksURL", manifest: published("/jwks.json"), invalid: of + ".jwksURL"},
+		{
+			name:     "refuses a jwksURL with credentials",
+			manifest: published("https://a:b@finance.example.com/jwks.json"),
+			invalid:  of + ".jwksURL",
+		},
+		{
+			name:     "refuses a jwksURL that is too long",
 			manifest: published("https://finance.example.com/" + strings.Repeat("a", 2048)),
 			invalid:  of + ".jwksURL",
 		},
-		{name: "explicit interfaces with a card", manifest: remoteAgent(verification, interfaces), invalid: "spec"},
+		{name: "refuses explicit interfaces with a card", manifest: remoteAgent(verification, interfaces), invalid: "spec"},
 		{
-			name:     "explicit interfaces without a card",
+			name:     "refuses explicit interfaces without a card",
 			manifest: remoteAgent(verification, interfaces, unset("spec", "cardURL")),
 			invalid:  "spec",
 		},

@@ -43,7 +43,8 @@ func TestMoveToAnotherCluster(t *testing.T) {
 
 	// In the new cluster.
 	for _, name := range names {
-		restore(t, s, saved[name], true)
+		const withStatus = true
+		restore(t, s, saved[name], withStatus)
 	}
 	s.StartManager()
 	for _, name := range names {

@@ -213,7 +213,8 @@ func TestRestoreWithoutStatusSendsNothingToAnAgentThatHasForgotten(t *testing.T)
 	busy.Set(harness.Switches{})
 	sentBefore := countMessagesAt(agent, lossy, busy)
 
-	s.Restore(backup, false)
+	const withoutStatus = false
+	s.Restore(backup, withoutStatus)
 	s.StartManager()
 
 	for _, name := range []string{"paid", "eager", "resent"} {

@@ -166,7 +166,8 @@ func TestRetryOfAllFailedJobsRepeatsNoWorkAfterARestore(t *testing.T) {
 	manager.Stop()
 	backup := s.Delegations()
 	s.Wipe()
-	s.Restore(backup, true)
+	const withStatus = true
+	s.Restore(backup, withStatus)
 	s.StartManager()
 	s.Create(s.Script("later", "").Build())
 	s.AwaitPhase("later", v1alpha1.PhaseCompleted) // the new manager has seen the restored jobs by now

@@ -71,7 +71,8 @@ func TestEditorWithoutApproveReleasesNothing(t *testing.T) {
 		b := shared.in(t)
 		b.create(b.mallory, plainMessage("predicted").MessageID("m-1").Suspended())
 		predicted := b.AwaitReason("predicted", v1alpha1.ReasonSuspended)
-		generated := record.Read(predicted).Envelope(record.Targets{}, false).ContextID
+		const agentChoosesContextIDs = false
+		generated := record.Read(predicted).Envelope(record.Targets{}, agentChoosesContextIDs).ContextID
 
 		b.create(b.mallory, b.payment("planted", "mallory").ContextID(generated).With(orphaning))
 		b.AwaitReason("planted", v1alpha1.ReasonWaitingForContext, "Delegation predicted")

@@ -73,21 +73,48 @@ func TestHugeManifests(t *testing.T) {
 // An older schema has accepted values that Go can't decode. The first manager receives them in a watch, the second one
 // in a list.
 func TestUndecodableObjectsStopNothingElse(t *testing.T) {
-	undecodable := map[string]struct {
-		field string
-		value string
-	}{
-		"time":     {field: "notAfter", value: `"2130-01-01t00:00:00z"`},
-		"large":    {field: "ttlSecondsAfterFinished", value: "3000000000"},
-		"fraction": {field: "activeDeadlineSeconds", value: "100.00000001"},
-	}
-
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
 	slowAgent := harness.StartAgent(t, "--delay=10m")
 	manager := s.StartManager()
-	patch := func(object, spec string) { s.Kubectl("patch", object, "--type=merge", "-p", `{"spec":{`+spec+`}}`) }
+	createObjectsToDamage(s, agent, slowAgent)
 
+	t.Log("The running manager names each field that it can't decode")
+	s.WithLooseSchemas(func() {
+		makeObjectsUndecodable(s)
+		awaitReportsOfUndecodableFields(s)
+
+		manager.Stop()
+		patchSpec(s, "delegation/large", `"ttlSecondsAfterFinished":4000000000`)
+	})
+
+	t.Log("A new manager starts, and does other work")
+	s.StartManager()
+	s.Create(s.Reconciliation("other").Build())
+	s.AwaitPhase("other", v1alpha1.PhaseCompleted)
+	s.AwaitReason("large", v1alpha1.ReasonInvalidSpec, "4000000000")
+	checkPluginHandlesUndecodable(t, s)
+
+	t.Log("Nothing was sent or lost")
+	checkNothingWasSentOrLost(t, s, agent)
+
+	t.Log("Corrected objects continue, and the others can be deleted")
+	correctObjectsAndAwaitProgress(s)
+	s.Kubectl("delete", "delegation/done", "delegation/unwanted", "remoteagent/broken")
+}
+
+// undecodableFields has, by the name of a Delegation, a spec field and a value for it that Go can't decode.
+var undecodableFields = map[string]struct {
+	field string
+	value string
+}{
+	"time":     {field: "notAfter", value: `"2130-01-01t00:00:00z"`},
+	"large":    {field: "ttlSecondsAfterFinished", value: "3000000000"},
+	"fraction": {field: "activeDeadlineSeconds", value: "100.00000001"},
+}
+
+// createObjectsToDamage creates valid objects of each kind, and Delegations that are finished, running and suspended.
+func createObjectsToDamage(s *harness.Space, agent, slowAgent *harness.Agent) {
 	s.Create(
 		s.RemoteAgent(agent.URL).Build(),
 		s.RemoteAgent(agent.URL).Named("broken").Build(),
@@ -97,71 +124,70 @@ func TestUndecodableObjectsStopNothingElse(t *testing.T) {
 		s.Reconciliation("running").Agent("slow").Build(),
 		s.Reconciliation("unwanted").Agent("slow").Build(),
 	)
-	for name := range undecodable {
+	for name := range undecodableFields {
 		s.Create(s.Reconciliation(name).MessageID(name).Suspended().Build())
 	}
+
 	s.AwaitPhase("done", v1alpha1.PhaseCompleted)
 	s.AwaitReason("running", v1alpha1.ReasonWorking, "hasn't begun")
 	s.AwaitReason("unwanted", v1alpha1.ReasonWorking, "hasn't begun")
+}
 
-	// The running manager names the field that it can't decode.
-	s.WithLooseSchemas(func() {
-		for name, u := range undecodable {
-			patch("delegation/"+name, fmt.Sprintf(`"suspend":false,%q:%s`, u.field, u.value))
-		}
-		patch("delegation/done", `"ttlSecondsAfterFinished":3000000000`)
-		patch("delegation/running", `"ttlSecondsAfterFinished":3000000000`)
-		patch("delegation/unwanted", `"ttlSecondsAfterFinished":3000000000`)
-		patch("remoteagent/broken", `"delivery":{"attemptTimeout":"3d"}`)
-		patch("delegationschedule/broken", `"template":{"spec":{"ttlSecondsAfterFinished":3000000000}}`)
+func makeObjectsUndecodable(s *harness.Space) {
+	for name, u := range undecodableFields {
+		patchSpec(s, "delegation/"+name, fmt.Sprintf(`"suspend":false,%q:%s`, u.field, u.value))
+	}
+	patchSpec(s, "delegation/done", `"ttlSecondsAfterFinished":3000000000`)
+	patchSpec(s, "delegation/running", `"ttlSecondsAfterFinished":3000000000`)
+	patchSpec(s, "delegation/unwanted", `"ttlSecondsAfterFinished":3000000000`)
+	patchSpec(s, "remoteagent/broken", `"delivery":{"attemptTimeout":"3d"}`)
+	patchSpec(s, "delegationschedule/broken", `"template":{"spec":{"ttlSecondsAfterFinished":3000000000}}`)
+}
 
-		s.AwaitReason("running", v1alpha1.ReasonInvalidSpec)
-		s.AwaitAgentReason("broken", v1alpha1.ConditionStalled, v1alpha1.ReasonInvalidSpec, "spec.delivery.attemptTimeout")
-		for name, u := range undecodable {
-			s.AwaitReason(name, v1alpha1.ReasonInvalidSpec, "spec."+u.field, u.value)
-		}
-		s.AwaitSchedule("broken", "to name its field", func(schedule *v1alpha1.DelegationSchedule) bool {
-			stalled := meta.FindStatusCondition(schedule.Status.Conditions, v1alpha1.ConditionStalled)
-			return stalled != nil && strings.Contains(stalled.Message, "spec.template.spec.ttlSecondsAfterFinished")
-		})
-
-		manager.Stop()
-		patch("delegation/large", `"ttlSecondsAfterFinished":4000000000`)
+func awaitReportsOfUndecodableFields(s *harness.Space) {
+	s.AwaitReason("running", v1alpha1.ReasonInvalidSpec)
+	s.AwaitAgentReason("broken", v1alpha1.ConditionStalled, v1alpha1.ReasonInvalidSpec, "spec.delivery.attemptTimeout")
+	for name, u := range undecodableFields {
+		s.AwaitReason(name, v1alpha1.ReasonInvalidSpec, "spec."+u.field, u.value)
+	}
+	s.AwaitSchedule("broken", "to name its field", func(schedule *v1alpha1.DelegationSchedule) bool {
+		stalled := meta.FindStatusCondition(schedule.Status.Conditions, v1alpha1.ConditionStalled)
+		return stalled != nil && strings.Contains(stalled.Message, "spec.template.spec.ttlSecondsAfterFinished")
 	})
+}
 
-	// A new manager starts, and does other work.
-	s.StartManager()
-	s.Create(s.Reconciliation("other").Build())
-	s.AwaitPhase("other", v1alpha1.PhaseCompleted)
-	s.AwaitReason("large", v1alpha1.ReasonInvalidSpec, "4000000000")
-	checkPluginHandlesUndecodable(t, s)
+func checkNothingWasSentOrLost(t *testing.T, s *harness.Space, agent *harness.Agent) {
+	t.Helper()
 
-	// Nothing was sent or lost.
 	if d := s.Get("done"); !harness.HasReason(d, v1alpha1.ReasonCompleted) {
 		t.Errorf("a finished Delegation has lost its outcome: %s", harness.Describe(d))
 	}
-	for name := range undecodable {
+	for name := range undecodableFields {
 		agent.Require(name, 0, 0)
 		if s.Get(name).DecodeError == "" {
 			t.Errorf("a write has erased the field of %s", name)
 		}
 	}
+}
 
-	// Corrected objects continue, and the others can be deleted.
-	for name, u := range undecodable {
-		patch("delegation/"+name, fmt.Sprintf(`%q:null`, u.field))
+func correctObjectsAndAwaitProgress(s *harness.Space) {
+	for name, u := range undecodableFields {
+		patchSpec(s, "delegation/"+name, fmt.Sprintf(`%q:null`, u.field))
 		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
 	}
 
-	patch("delegationschedule/broken", `"template":{"spec":{"ttlSecondsAfterFinished":null}}`)
+	patchSpec(s, "delegationschedule/broken", `"template":{"spec":{"ttlSecondsAfterFinished":null}}`)
 	s.AwaitSchedule("broken", "to continue", func(schedule *v1alpha1.DelegationSchedule) bool {
 		return v1alpha1.ReadyReason(schedule.Status.Conditions) == v1alpha1.ReasonScheduled
 	})
 
-	patch("delegation/running", `"ttlSecondsAfterFinished":null`)
+	patchSpec(s, "delegation/running", `"ttlSecondsAfterFinished":null`)
 	s.AwaitReason("running", v1alpha1.ReasonWorking, "hasn't begun")
+}
 
-	s.Kubectl("delete", "delegation/done", "delegation/unwanted", "remoteagent/broken")
+// patchSpec merges JSON members into the spec of an object.
+func patchSpec(s *harness.Space, object, members string) {
+	s.Kubectl("patch", object, "--type=merge", "-p", `{"spec":{`+members+`}}`)
 }
 
 // manifest is a Delegation with these parts, in JSON; every JSON is YAML too.

@@ -101,7 +101,8 @@ func TestTrustedUsersRestoreABackup(t *testing.T) {
 		restorer := b.In(t)
 		restorer.Client = as(t, b.Space, user)
 
-		restorer.Restore(backup, true)
+		const withStatus = true
+		restorer.Restore(backup, withStatus)
 
 		if got := b.Get("job").Status.TaskID; got != task {
 			t.Errorf("%s restored the job with the task %q; want %q", user, got, task)

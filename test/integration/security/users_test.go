@@ -29,49 +29,97 @@ var roleOfUser = map[string]string{
 	"arno": "edit", // and an approver
 }
 
+var (
+	allUsers = slices.Sorted(maps.Keys(roleOfUser))
+	editors  = []string{"edda", "adam", "arno"}
+)
+
+// permission is a request, and the users who may make it. It is forbidden to all others.
+type permission struct {
+	request     func(client.Client) error
+	wantAllowed []string
+}
+
 // Each impersonated user tries each action.
 func TestPermissionsOfUserRoles(t *testing.T) {
 	s := newSpaceWithUsers(t)
-	allUsers := slices.Sorted(maps.Keys(roleOfUser))
-	editors := []string{"edda", "adam", "arno"}
 
-	type request = func(client.Client) error
-	list := func(objects client.ObjectList) request {
-		return func(c client.Client) error { return c.List(t.Context(), objects, client.InNamespace(s.Namespace)) }
-	}
-	create := func(o client.Object) request {
-		return func(c client.Client) error { return tryCreate(t, c, o) }
-	}
-	remove := func(o client.Object) request {
-		return func(c client.Client) error { return c.Delete(t.Context(), o, client.DryRunAll) }
-	}
-	change := func(name string, edit func(*v1alpha1.Delegation)) request {
-		return func(c client.Client) error {
-			d := s.Get(name)
-			edit(d)
-			return c.Update(t.Context(), d, client.DryRunAll)
-		}
-	}
+	checkPermissions(t, s, permissionsToRead(t, s))
+	checkPermissions(t, s, permissionsToWrite(t, s))
+	checkPermissions(t, s, permissionsToReply(t, s))
+	checkPermissions(t, s, permissionsOnOperatorState(t, s))
+}
 
-	tests := map[string]struct {
-		request     request
-		wantAllowed []string
-	}{
-		"everyone reads Delegations":         {request: list(&v1alpha1.DelegationList{}), wantAllowed: allUsers},
-		"everyone reads RemoteAgents":        {request: list(&v1alpha1.RemoteAgentList{}), wantAllowed: allUsers},
-		"editors create a Delegation":        {request: create(s.Reconciliation("new").Build()), wantAllowed: editors},
-		"editors create a refinement":        {request: create(s.Refinement("more", "asks", "summarize").Build()), wantAllowed: editors},
-		"editors create a schedule":          {request: create(s.Schedule("@daily", s.Reconciliation("daily").Build())), wantAllowed: editors},
-		"editors delete a Delegation":        {request: remove(s.Delegation("asks").Build()), wantAllowed: editors},
-		"an administrator deletes a receipt": {request: remove(s.Receipt("used", "m-70")), wantAllowed: []string{"adam"}},
-		"nobody creates a receipt":           {request: create(s.Receipt("new", "m-71"))},
-		"nobody grants the approver role":    {request: create(roleBinding(s, "mallory", "delegation-operator-approver"))},
+func permissionsToRead(t *testing.T, s *harness.Space) map[string]permission {
+	return map[string]permission{
+		"everyone reads Delegations": {
+			request:     listRequest(t, s, &v1alpha1.DelegationList{}),
+			wantAllowed: allUsers,
+		},
+		"everyone reads RemoteAgents": {
+			request:     listRequest(t, s, &v1alpha1.RemoteAgentList{}),
+			wantAllowed: allUsers,
+		},
 		"everyone reads the ConfigMap of a question": {
 			request: func(c client.Client) error {
 				return client.IgnoreNotFound(c.Get(t.Context(), client.ObjectKey{Namespace: s.Namespace, Name: "question"}, &corev1.ConfigMap{}))
 			},
 			wantAllowed: allUsers,
 		},
+		"viewers and editors read receipts": {
+			request:     listRequest(t, s, &v1alpha1.DelegationReceiptList{}),
+			wantAllowed: []string{"vera", "edda", "adam", "arno"},
+		},
+	}
+}
+
+func permissionsToWrite(t *testing.T, s *harness.Space) map[string]permission {
+	return map[string]permission{
+		"editors create a Delegation": {
+			request:     createRequest(t, s.Reconciliation("new").Build()),
+			wantAllowed: editors,
+		},
+		"editors create a refinement": {
+			request:     createRequest(t, s.Refinement("more", "asks", "summarize").Build()),
+			wantAllowed: editors,
+		},
+		"editors create a schedule": {
+			request:     createRequest(t, s.Schedule("@daily", s.Reconciliation("daily").Build())),
+			wantAllowed: editors,
+		},
+		"editors delete a Delegation": {
+			request:     deleteRequest(t, s.Delegation("asks").Build()),
+			wantAllowed: editors,
+		},
+		"an administrator deletes a receipt": {
+			request:     deleteRequest(t, s.Receipt("used", "m-70")),
+			wantAllowed: []string{"adam"},
+		},
+		"nobody grants the approver role": {
+			request: createRequest(t, roleBinding(s, "mallory", "delegation-operator-approver")),
+		},
+		"editors cancel a Delegation": {
+			request: updateRequest(t, s, "asks", func(d *v1alpha1.Delegation) {
+				d.Spec.Cancel = true
+			}),
+			wantAllowed: editors,
+		},
+		"an administrator creates a RemoteAgent": {
+			request:     createRequest(t, s.RemoteAgent("https://other.example.com").Named("other").Build()),
+			wantAllowed: []string{"adam"},
+		},
+		"nobody creates a Delegation in another namespace": {
+			request: func(c client.Client) error {
+				d := s.Reconciliation("new").Build()
+				d.Namespace = corev1.NamespaceDefault
+				return tryCreate(t, c, d)
+			},
+		},
+	}
+}
+
+func permissionsToReply(t *testing.T, s *harness.Space) map[string]permission {
+	return map[string]permission{
 		"approvers reply": {
 			request: func(c client.Client) error {
 				return compose.Create(t.Context(), client.NewDryRunClient(c), s.ReplyTo("answer", "asks", harness.AnyDigest, "approve").Build())
@@ -92,34 +140,40 @@ func TestPermissionsOfUserRoles(t *testing.T) {
 			wantAllowed: []string{"arno"},
 		},
 		"an approving editor sets onUnknown Resend on a reply": {
-			request:     change("waiting", func(d *v1alpha1.Delegation) { d.Spec.OnUnknown = v1alpha1.UnknownResend }),
+			request: updateRequest(t, s, "waiting", func(d *v1alpha1.Delegation) {
+				d.Spec.OnUnknown = v1alpha1.UnknownResend
+			}),
 			wantAllowed: []string{"arno"},
 		},
 		"an approving editor resumes a suspended reply": {
-			request:     change("waiting", func(d *v1alpha1.Delegation) { d.Spec.Suspend = false }),
+			request: updateRequest(t, s, "waiting", func(d *v1alpha1.Delegation) {
+				d.Spec.Suspend = false
+			}),
 			wantAllowed: []string{"arno"},
 		},
+		"editors label a reply": {
+			request: updateRequest(t, s, "waiting", func(d *v1alpha1.Delegation) {
+				d.Labels = map[string]string{"seen": "yes"}
+			}),
+			wantAllowed: editors,
+		},
+	}
+}
+
+func permissionsOnOperatorState(t *testing.T, s *harness.Space) map[string]permission {
+	return map[string]permission{
+		"nobody creates a receipt": {
+			request: createRequest(t, s.Receipt("new", "m-71")),
+		},
 		"nobody forges a reply's journal": {
-			request: change("waiting", func(d *v1alpha1.Delegation) { d.Annotations = map[string]string{v1alpha1.JournalAnnotation: "forged"} }),
+			request: updateRequest(t, s, "waiting", func(d *v1alpha1.Delegation) {
+				d.Annotations = map[string]string{v1alpha1.JournalAnnotation: "forged"}
+			}),
 		},
 		"nobody forges a reply's finalizer": {
-			request: change("waiting", func(d *v1alpha1.Delegation) { d.Finalizers = append(d.Finalizers, v1alpha1.DeliveryFinalizer) }),
-		},
-		"editors label a reply": {
-			request:     change("waiting", func(d *v1alpha1.Delegation) { d.Labels = map[string]string{"seen": "yes"} }),
-			wantAllowed: editors,
-		},
-		"editors cancel a Delegation": {
-			request:     change("asks", func(d *v1alpha1.Delegation) { d.Spec.Cancel = true }),
-			wantAllowed: editors,
-		},
-		"an administrator creates a RemoteAgent": {
-			request:     create(s.RemoteAgent("https://other.example.com").Named("other").Build()),
-			wantAllowed: []string{"adam"},
-		},
-		"viewers and editors read receipts": {
-			request:     list(&v1alpha1.DelegationReceiptList{}),
-			wantAllowed: []string{"vera", "edda", "adam", "arno"},
+			request: updateRequest(t, s, "waiting", func(d *v1alpha1.Delegation) {
+				d.Finalizers = append(d.Finalizers, v1alpha1.DeliveryFinalizer)
+			}),
 		},
 		"nobody changes a receipt": {
 			request: func(c client.Client) error {
@@ -142,26 +196,6 @@ func TestPermissionsOfUserRoles(t *testing.T) {
 				return c.Status().Update(t.Context(), agent, client.DryRunAll)
 			},
 		},
-		"nobody creates a Delegation in another namespace": {
-			request: func(c client.Client) error {
-				d := s.Reconciliation("new").Build()
-				d.Namespace = corev1.NamespaceDefault
-				return tryCreate(t, c, d)
-			},
-		},
-	}
-	for name, tt := range tests {
-		for user, role := range roleOfUser {
-			t.Run(name+"/as "+user+" with role "+role, func(t *testing.T) {
-				err := tt.request(as(t, s, user))
-
-				if slices.Contains(tt.wantAllowed, user) {
-					allowed(err).check(t)
-				} else if !apierrors.IsForbidden(err) {
-					t.Errorf("got %s; want Forbidden", verdict(err))
-				}
-			})
-		}
 	}
 }
 
@@ -268,4 +302,42 @@ func newSpaceWithUsers(t *testing.T) *harness.Space {
 
 	awaitRight(t, s, "arno", "approve", "delegations")
 	return s
+}
+
+func checkPermissions(t *testing.T, s *harness.Space, permissions map[string]permission) {
+	t.Helper()
+
+	for name, tt := range permissions {
+		for user, role := range roleOfUser {
+			t.Run(name+"/as "+user+" with role "+role, func(t *testing.T) {
+				err := tt.request(as(t, s, user))
+
+				if slices.Contains(tt.wantAllowed, user) {
+					allowed(err).check(t)
+				} else if !apierrors.IsForbidden(err) {
+					t.Errorf("got %s; want Forbidden", verdict(err))
+				}
+			})
+		}
+	}
+}
+
+func listRequest(t *testing.T, s *harness.Space, objects client.ObjectList) func(client.Client) error {
+	return func(c client.Client) error { return c.List(t.Context(), objects, client.InNamespace(s.Namespace)) }
+}
+
+func createRequest(t *testing.T, o client.Object) func(client.Client) error {
+	return func(c client.Client) error { return tryCreate(t, c, o) }
+}
+
+func deleteRequest(t *testing.T, o client.Object) func(client.Client) error {
+	return func(c client.Client) error { return c.Delete(t.Context(), o, client.DryRunAll) }
+}
+
+func updateRequest(t *testing.T, s *harness.Space, name string, edit func(*v1alpha1.Delegation)) func(client.Client) error {
+	return func(c client.Client) error {
+		d := s.Get(name)
+		edit(d)
+		return c.Update(t.Context(), d, client.DryRunAll)
+	}
 }

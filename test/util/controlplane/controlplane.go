@@ -104,9 +104,9 @@ func (o Options) startAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	etcdPort := ports[0]
-	peerPort := ports[1]
-	apiPort := ports[2]
+	etcdPort := ports[etcdPortIndex]
+	peerPort := ports[peerPortIndex]
+	apiPort := ports[apiServerPortIndex]
 
 	api, err := o.writeKubeconfig("https://localhost:" + apiPort)
 	if err != nil {
@@ -201,11 +201,19 @@ func (o Options) ensureRunning(name string, args ...string) error {
 	return nil
 }
 
+// The positions of the ports that ensurePorts returns.
+const (
+	etcdPortIndex = iota
+	peerPortIndex
+	apiServerPortIndex
+	portCount
+)
+
 // ensurePorts returns three ports. It keeps them in a file, so that clients find the API server after a restart.
 func (o Options) ensurePorts(ctx context.Context) ([]string, error) {
 	saved, _ := os.ReadFile(o.path("ports")) // missing at the first start
 	ports := strings.Fields(string(saved))
-	for len(ports) < 3 {
+	for len(ports) < portCount {
 		address, err := child.FreeAddress(ctx)
 		if err != nil {
 			return nil, err

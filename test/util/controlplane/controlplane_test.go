@@ -72,32 +72,49 @@ func TestFailedUpExplainsWhyAndLeavesNoProcess(t *testing.T) {
 	}
 }
 
-func TestUpKeepsDataAfterACrashAndDownRemovesEverything(t *testing.T) {
+// The subtests share a control plane, because it is slow to start. The last one removes it.
+func TestRunningControlPlane(t *testing.T) {
 	o := testOptions(t)
 	o.UnsafeNoFsync = false
 	must(t, Up(t.Context(), o))
-	kubectl(t, o, "create", "namespace", "kept")
 
-	t.Log("A second Up leaves the API server running")
-	before := o.PID(apiServer)
-	must(t, Up(t.Context(), o))
-	if after := o.PID(apiServer); after != before {
-		t.Errorf("the API server has the pid %d, want %d", after, before)
-	}
+	t.Run("a second Up leaves the API server running", func(t *testing.T) {
+		before := o.PID(apiServer)
 
-	t.Log("Up keeps the data, even if another process has taken the port of the crashed API server")
-	must(t, o.Stop(t.Context(), apiServer))
-	occupyAPIServerPort(t, o)
-	must(t, Up(t.Context(), o))
-	kubectl(t, o, "get", "namespace", "kept")
+		must(t, Up(t.Context(), o))
 
-	t.Log("Down ends the API server and removes all files")
-	pid := o.PID(apiServer)
-	must(t, Down(t.Context(), o))
+		if after := o.PID(apiServer); after != before {
+			t.Errorf("the API server has the pid %d, want %d", after, before)
+		}
+	})
+
+	t.Run("Up keeps the data after a crash, even if another process has taken the port", func(t *testing.T) {
+		kubectl(t, o, "create", "namespace", "kept")
+		must(t, o.Stop(t.Context(), apiServer))
+		occupyAPIServerPort(t, o)
+
+		must(t, Up(t.Context(), o))
+
+		kubectl(t, o, "get", "namespace", "kept")
+	})
+
+	t.Run("Down ends the API server and removes all files", func(t *testing.T) {
+		pid := o.PID(apiServer)
+
+		must(t, Down(t.Context(), o))
+
+		waitForExit(t, pid)
+		if left, _ := os.ReadDir(filepath.Dir(o.StateDir)); len(left) > 0 {
+			t.Errorf("Down left %v, want no files", left)
+		}
+	})
+}
+
+func waitForExit(t *testing.T, pid int) {
+	t.Helper()
 	hasEnded := func(context.Context) (bool, error) { return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH), nil }
-	must(t, wait.PollUntilContextTimeout(t.Context(), pollInterval, time.Minute, true, hasEnded))
-	if left, _ := os.ReadDir(filepath.Dir(o.StateDir)); len(left) > 0 {
-		t.Errorf("Down left %v, want no files", left)
+	if err := wait.PollUntilContextTimeout(t.Context(), pollInterval, time.Minute, true, hasEnded); err != nil {
+		t.Fatalf("process %d is still running: %v", pid, err)
 	}
 }
 
@@ -122,7 +139,7 @@ func occupyAPIServerPort(t *testing.T, o Options) {
 	ports, err := o.ensurePorts(t.Context())
 	must(t, err)
 
-	listener, err := net.Listen("tcp", "127.0.0.1:"+ports[2])
+	listener, err := net.Listen("tcp", "127.0.0.1:"+ports[apiServerPortIndex])
 	must(t, err)
 	t.Cleanup(func() { _ = listener.Close() })
 	go func() { _ = http.Serve(listener, http.NotFoundHandler()) }()
