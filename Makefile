@@ -171,21 +171,22 @@ test-release: control-plane build $(RELEASE_TOOLS) $(TOOLS)/kubectl-krew ## Rele
 test-browser: control-plane build $(BROWSER_MODULES) ## Run all checks of the web UI in Chromium, and write the screenshots of the docs.
 	CI=true go -C test/integration/web test -vet=off -count=1 -timeout=20m -v -full $(TEST_FLAGS)
 
-# Both simulations begin at SIMULATION_SEED. The manager simulation plays each scenario with 10 seeds, and then random
+# Both simulations begin at SIMULATION_SEED. The manager simulation plays each scenario with 10 seeds, and random
 # schedules for SIMULATION_TIME.
 SIMULATION_SEED ?= 1
 SIMULATION_TIME ?= 20m
 
 .PHONY: test-simulation
 test-simulation: ## Run the simulations of the decision and of the manager side by side, for about 30 minutes.
-	@$(MAKE) --no-print-directory --jobs=2 --keep-going simulate-decision simulate-manager
+	@$(MAKE) --no-print-directory --jobs=2 --keep-going simulate-schedules simulate-scenarios simulate-decision
 
-.PHONY: simulate-decision simulate-manager
+.PHONY: simulate-schedules simulate-scenarios simulate-decision
+simulate-schedules:
+	go test -vet=off -count=1 -timeout=90m -v -run 'TestRandomSchedules$$' ./test/simulation -seed=$(SIMULATION_SEED) -duration=$(SIMULATION_TIME)
+simulate-scenarios:
+	go test -vet=off -count=1 -timeout=90m -run 'TestScenarios$$' ./test/simulation -seed=$(SIMULATION_SEED) -seeds=10
 simulate-decision:
 	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=90m -cpu=1 -run 'TestSimulation$$' ./internal/outbox -seed=$(SIMULATION_SEED) -schedules=60000
-simulate-manager:
-	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=90m -run 'TestScenarios$$' ./test/simulation -seed=$(SIMULATION_SEED) -seeds=10
-	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=90m -v -run 'TestRandomSchedules$$' ./test/simulation -seed=$(SIMULATION_SEED) -duration=$(SIMULATION_TIME)
 
 .PHONY: test-defects
 test-defects: ## Plant one defect after the other in the source, and require a simulation to find it.

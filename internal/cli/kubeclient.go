@@ -25,7 +25,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// NewConfigFlags returns kubectl's global flags. Unlike in kubectl, they work together with the ServiceAccount of a pod.
+// NewConfigFlags returns kubectl's global flags. Unlike in kubectl, they work with a pod's ServiceAccount.
 func NewConfigFlags() *genericclioptions.ConfigFlags {
 	flags := genericclioptions.NewConfigFlags(true)
 

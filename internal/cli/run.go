@@ -76,7 +76,9 @@ func Run(
 	return int(state.Error)
 }
 
-func command(commandLine []string, flags *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams) *cobra.Command {
+func command(
+	commandLine []string, flags *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams,
+) *cobra.Command {
 	p := &plugin{IOStreams: streams, flags: flags, output: genericclioptions.NewPrintFlags("").WithTypeSetter(getScheme())}
 	root := &cobra.Command{
 		Use:               "delegation",
