@@ -423,8 +423,8 @@ func simTakesAnyQuestion(state State) Step {
 		return Next(state)
 	}
 
-	reference := &v1alpha1.QuestionReference{Name: job.Record.Delegation.Name, Digest: "cccccccccccccccc"}
-	if question := job.Record.Delegation.Status.LatestQuestion(); question != nil {
+	reference := &v1alpha1.QuestionReference{Name: job.Record.Name, Digest: "cccccccccccccccc"}
+	if question := job.Record.Status.LatestQuestion(); question != nil {
 		reference.Digest = question.Digest
 	}
 

@@ -154,7 +154,7 @@ func TestPollsThatFailInSeveralWaysAlsoStallTheTask(t *testing.T) {
 
 func TestOutageOfAnAgentNeedsNoUserAction(t *testing.T) {
 	for _, code := range []wire.Code{wire.CodeTimeout, "BadGateway", "ServiceUnavailable"} {
-		t.Run(string(code), func(t *testing.T) {
+		t.Run(code, func(t *testing.T) {
 			w := newPolledWorld(t)
 			outage := wire.Result{Outcome: wire.Ambiguous, Code: code}
 

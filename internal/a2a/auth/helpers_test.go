@@ -186,7 +186,7 @@ func runHeaderCases(t *testing.T, ra *v1alpha1.RemoteAgent, header string, cases
 
 			requireError(t, err, tc.wantErr)
 			if tc.wantErr != nil {
-				requireExplanation(t, err)
+				_ = requireExplanation(t, err)
 				expectNoSecret(t, err.Error())
 				if creds.Authorize != nil {
 					t.Error("got credentials with the error, want none")

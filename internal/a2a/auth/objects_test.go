@@ -161,7 +161,7 @@ func TestValuesHaveASizeLimit(t *testing.T) {
 			errAboveLimit := readPaddedTo(tc.limitKiB<<10 + 1)
 
 			requireError(t, errAtLimit, nil)
-			requireExplanation(t, errAboveLimit)
+			_ = requireExplanation(t, errAboveLimit)
 			expectContains(t, errAboveLimit.Error(), tc.kind+` "finance-token"`, fmt.Sprintf("limit of %d KiB", tc.limitKiB))
 		})
 	}

@@ -29,38 +29,38 @@ func TestRestoreFromABackup(t *testing.T) {
 		wantReplays  int
 		wantDegraded bool
 	}{
-		"without status, replays the message to an agent that deduplicates": {
+		"without status: replays the message to an agent that deduplicates": {
 			want:        outcome{Phase: v1alpha1.PhaseCompleted, Reason: "Completed", RecoveredBy: v1alpha1.RecoveredByReplay},
 			wantReplays: 1,
 		},
-		"without status, finds the task at an agent that only keeps the history": {
+		"without status: finds the task at an agent that only keeps the history": {
 			agentFlags: []string{"--dedup=false"},
 			want:       found,
 		},
-		"without status, finds the task in a generated context at an agent that keeps nothing": {
+		"without status: finds the task in a generated context at an agent that keeps nothing": {
 			agentFlags: []string{"--dedup=false", "--history=false"},
 			want:       found,
 		},
-		"without status, ends Unknown in the user's context at an agent that keeps nothing": {
+		"without status: ends Unknown in the user's context at an agent that keeps nothing": {
 			agentFlags:   []string{"--dedup=false", "--history=false"},
 			contextID:    "september",
 			want:         outcome{Phase: v1alpha1.PhaseUnknown, Reason: "OutcomeUnknown"},
 			wantDegraded: true,
 		},
-		"without status, finds the task at an agent that has forgotten the messageId": {
+		"without status: finds the task at an agent that has forgotten the messageId": {
 			agentFlags: []string{"--retention=1s"},
 			want:       found,
 		},
-		"with status, stays completed at an agent that deduplicates": {
+		"with status: stays completed at an agent that deduplicates": {
 			withStatus: true,
 			want:       completed,
 		},
-		"with status, stays completed at an agent that only keeps the history": {
+		"with status: stays completed at an agent that only keeps the history": {
 			agentFlags: []string{"--dedup=false"},
 			withStatus: true,
 			want:       completed,
 		},
-		"with status, stays completed at an agent that keeps nothing": {
+		"with status: stays completed at an agent that keeps nothing": {
 			agentFlags: []string{"--dedup=false", "--history=false"},
 			withStatus: true,
 			want:       completed,

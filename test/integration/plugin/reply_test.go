@@ -58,7 +58,7 @@ func TestReplyWorksAgainAfterTheFirstReplyIsDeleted(t *testing.T) {
 	createWithStatus(t, s, s.Delegation("asks").Build(), claimedBy("first", first.UID))
 
 	refused := expectOutput(t, s, "reply asks Yes", exitError)
-	expectContains(t, refused.Stderr, "describe asks")
+	expectContains(t, refused.Stderr, "cancel first")
 
 	s.Kubectl("delete", "delegation", "first")
 

@@ -30,7 +30,7 @@ func (s *Space) installApproverPolicy() {
 
 	path := filepath.Join(s.t.TempDir(), "policy.yaml")
 	must(s.t, os.WriteFile(path, []byte(manifests), 0o600))
-	s.Kubectl("apply", "-f", path)
+	s.Kubectl("apply", "-f", `"`+path+`"`) // the path has the test's name, and -f splits at unquoted commas
 }
 
 // EnforceApproverPolicy turns the approver policy on for this namespace only, since other tests share the cluster. It
