@@ -33,7 +33,7 @@ func (s stepsSuite) testFirstWriteWins(t *testing.T) {
 	wantEqual(t, "unfinished step has a result", begun.Result != nil, false)
 
 	finished := callConcurrently(t, func() (steps.Step, error) {
-		return s.store.Record(t.Context(), task, newFinishedStep(10))
+		return s.store.Record(t.Context(), task, newFinishedStep())
 	})
 	wantEqual(t, "finished step has a result", finished.Result != nil, true)
 
@@ -43,7 +43,7 @@ func (s stepsSuite) testFirstWriteWins(t *testing.T) {
 }
 
 func (s stepsSuite) testIdentity(t *testing.T) {
-	s.record(t, "task", newFinishedStep(10))
+	s.record(t, "task", newFinishedStep())
 
 	sameNumber := newStep(10)
 	wantEqual(t, "step of another task", s.record(t, "other", sameNumber), sameNumber)
@@ -53,8 +53,8 @@ func (s stepsSuite) testIdentity(t *testing.T) {
 }
 
 func (s stepsSuite) testDelete(t *testing.T) {
-	kept := s.record(t, "kept", newFinishedStep(10))
-	s.record(t, "deleted", newFinishedStep(10))
+	kept := s.record(t, "kept", newFinishedStep())
+	s.record(t, "deleted", newFinishedStep())
 
 	wantError(t, "Delete", s.store.Delete(t.Context(), "deleted"), nil)
 
@@ -74,8 +74,8 @@ func newStep(number int) steps.Step {
 	return steps.Step{Number: number, Name: rand.Text(), Input: randomJSON()}
 }
 
-func newFinishedStep(number int) steps.Step {
-	step := newStep(number)
+func newFinishedStep() steps.Step {
+	step := newStep(10)
 	step.Result = randomJSON()
 	return step
 }
