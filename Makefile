@@ -177,7 +177,7 @@ SIMULATION_SEED ?= 1
 SIMULATION_TIME ?= 20m
 
 .PHONY: test-simulation
-test-simulation: ## Run the simulations of the decision and of the manager side by side, for 30 to 60 minutes.
+test-simulation: ## Run the simulations of the decision and of the manager side by side, for more than 20 minutes.
 	@$(MAKE) --no-print-directory --jobs=2 --keep-going simulate-schedules simulate-scenarios simulate-decision
 
 .PHONY: simulate-schedules simulate-scenarios simulate-decision

@@ -74,9 +74,6 @@ func (p *plugin) checkFlag(c *cobra.Command, flag *pflag.Flag, values []string) 
 	if slices.ContainsFunc(values, isBlank) && !strings.Contains(flag.Usage, emptyMeansNone) {
 		return fmt.Errorf("--%s is empty; specify a value, or omit the flag", flag.Name)
 	}
-	if flag.Value.Type() == "duration" && strings.HasPrefix(flag.Value.String(), "-") {
-		return fmt.Errorf("--%s is negative; specify a duration such as 90s", flag.Name)
-	}
 
 	for _, required := range flag.Annotations[requiresAnnotation] {
 		if !isInEffect(c.Flags().Lookup(required)) {

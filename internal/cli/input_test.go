@@ -51,14 +51,6 @@ func TestTimeoutWithoutWaitIsAnError(t *testing.T) {
 	}
 }
 
-func TestNegativeTimeoutIsAnError(t *testing.T) {
-	for _, name := range commandsWith(t, "timeout") {
-		t.Run(name, func(t *testing.T) {
-			runInEmptyCluster(t, nil, name+" --timeout=-5s").expectError(t, "--timeout is negative")
-		})
-	}
-}
-
 func TestWaitInADryRunCausesAWarning(t *testing.T) {
 	for _, name := range commandsWith(t, "wait", "dry-run") {
 		t.Run(name, func(t *testing.T) {

@@ -111,19 +111,14 @@ func parseAge(text string) (time.Duration, error) {
 	return age, nil
 }
 
-// selectTargets is selectJobs for a command that changes or saves something, and so doesn't default to all jobs.
+// selectTargets returns the Delegations for a command that changes or saves something. Unlike get and watch, it doesn't
+// default to all jobs.
 func (p *plugin) selectTargets(ctx context.Context, names []string) ([]*v1alpha1.Delegation, error) {
 	isSpecified := len(names) > 0 || p.selection.all || p.selection.isRestricted()
 	if !isSpecified {
 		return nil, errors.New("no jobs are selected; specify NAME or -l SELECTOR, a filter such as --older-than, or --all")
 	}
 
-	return p.selectJobs(ctx, names)
-}
-
-// selectJobs returns the Delegations that have one of the names, if there are any, and match the flags. It warns if
-// there are none.
-func (p *plugin) selectJobs(ctx context.Context, names []string) ([]*v1alpha1.Delegation, error) {
 	list, err := p.findGroup(ctx, names)
 	if err != nil {
 		return nil, err

@@ -302,7 +302,7 @@ type paymentAgent struct {
 type paymentReplyFault struct {
 	// status is the HTTP status that takes the place of the response.
 	status int
-	// accepted is true if the agent accepts the reply nevertheless. Otherwise it goes on to ask for nextAmount.
+	// accepted is true if the agent accepts the reply despite the error. Otherwise it asks for nextAmount.
 	accepted   bool
 	nextAmount int
 }

@@ -374,7 +374,7 @@ func TestDuplicateTaskIsCanceledAndReported(t *testing.T) {
 	})
 	requireCanceledAtAgent(t, agent, d.Status.Delivery.Duplicates[0].TaskID)
 	if state := agent.TaskState(d.Status.TaskID); v1alpha1.TaskState(state).Terminal() {
-		t.Errorf("the task that was bound is in state %s; want it to go on", state)
+		t.Errorf("the task that was bound is in state %s; want it to continue", state)
 	}
 
 	s.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionContractHonored, v1alpha1.ReasonDuplicateTasks)
