@@ -213,8 +213,13 @@ func (t terminal) runKubectl(args []string) error {
 
 // runPlugin returns what the plugin has written to stderr, if it has failed with a message.
 func (t terminal) runPlugin(args []string) error {
+	// Cobra keeps each flag's completion function in a global map, and with it the plugin and its transport. That must
+	// not keep the world of every schedule in memory.
+	transport := &t
+	t.w.t.Cleanup(func() { transport.w = nil })
+
 	args = append(args, "--server=http://kubernetes", "--kubeconfig="+os.DevNull)
-	flags := genericclioptions.NewConfigFlags(false).WithWrapConfigFn(func(*rest.Config) *rest.Config { return newRESTConfig(t) })
+	flags := genericclioptions.NewConfigFlags(false).WithWrapConfigFn(func(*rest.Config) *rest.Config { return newRESTConfig(transport) })
 	streams, _, _, stderr := genericiooptions.NewTestIOStreams()
 
 	exitCode := cli.Run(t.w.t.Context(), args, flags, streams)

@@ -15,6 +15,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	runtimemetrics "runtime/metrics"
 	"strings"
 	"sync"
 	"testing"
@@ -184,11 +185,15 @@ func play(t *testing.T, seed uint64, scenario func(*world)) outcome {
 	return outcome{trace: w.trace, violations: w.violations}
 }
 
-// collectGarbageIfNeeded runs between schedules, because a collection during one would reorder its goroutines.
+// collectGarbageIfNeeded runs between schedules, because a collection during one would reorder its goroutines. The
+// threshold grows with the live heap, or a long run would end up collecting before every schedule.
 func collectGarbageIfNeeded() {
-	var memory runtime.MemStats
-	runtime.ReadMemStats(&memory)
-	if memory.HeapAlloc > 128<<20 {
+	samples := []runtimemetrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/live:bytes"}}
+	runtimemetrics.Read(samples)
+
+	allocated := samples[0].Value.Uint64()
+	live := samples[1].Value.Uint64()
+	if allocated > 2*live+128<<20 {
 		runtime.GC()
 	}
 }
