@@ -4,6 +4,9 @@
 package simulation
 
 import (
+	"maps"
+	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/test/util/defects"
@@ -75,165 +78,166 @@ func TestRandomSchedulesFindEachDefect(t *testing.T) {
 	}
 }
 
-// removedRules take out the rules by which every job ends. The table tests of internal/outbox need the other ones.
-var removedRules = []defects.Defect{
-	{
+// removedRules maps a scenario to the removal of a rule that it needs. These are the rules by which every job ends. The
+// table tests of internal/outbox need the other ones.
+var removedRules = map[string]defects.Defect{
+	"user can end a job whose task the agent has lost": {
 		Name:      "a user can end every job",
 		File:      "../../internal/outbox/recover_resolution.go",
 		Function:  "applicableResolution",
 		Statement: "if dec.record.Delivery != record.Unknown { return nil }",
 	},
-	{
+	"deletion stops the task of a blocking send": {
 		Name:      "a send is supervised",
 		File:      "../../controllers/delegation/supervisor.go",
 		Function:  "stepWhileSending",
 		Statement: "return nil",
 	},
-	{
+	"a draining manager and its successor stay within the rate limit together": {
 		Name:      "a drain leaves a low rate limit to the successor",
 		File:      "../../controllers/delegation/drain.go",
 		Function:  "yieldToSuccessor",
 		Statement: "return ctx, func() {}",
 	},
-	{
+	"a bulk delete at a low rate limit orphans no task": {
 		Name:      "a deletion outlasts the rate limit",
 		File:      "../../controllers/delegation/ratelimit.go",
 		Function:  "extendDeletionTimeout",
 		Statement: "return",
 	},
-	{
+	"replay doesn't restart the active deadline": {
 		Name:      "a replay keeps the start time",
 		File:      "../../internal/outbox/send_outcome.go",
 		Function:  "mayBeReplay",
 		Statement: "return false",
 	},
-	{
+	"canceled job that asks ends at an agent that can't cancel": {
 		Name:      "a cancel ends a job that asks",
 		File:      "../../internal/outbox/task_cancel.go",
 		Function:  "planQuestionLeftOpen",
 		Statement: "return nil",
 	},
-	{
+	"message isn't taken for the reply to the question of a canceled job": {
 		Name:      "an open question blocks its context",
 		File:      "../../internal/record/record.go",
 		Function:  "HasLeftQuestionOpen",
 		Statement: "return false",
 	},
-	{
+	"job that has run into its deadline can be retried": {
 		Name:      "a timeout is a failure",
 		File:      "../../internal/outbox/task_report.go",
 		Function:  "explainEnd",
 		Statement: "if dec.isOverdue() { return explainState(draft) }",
 	},
-	{
+	"end that was seen survives an outage of the store and a restart of the agent": {
 		Name:      "an end that was seen is recorded",
 		File:      "../../internal/outbox/task_store.go",
 		Function:  "planUnstoredTask",
 		Statement: "draft.applyReport(dec.explainUnstored(result)); return dec.planUpdate(draft, ifUnchanged)",
 	},
-	{
+	"namespace that may no longer use the agent doesn't count against the task limit": {
 		Name:      "an excluded namespace doesn't count as active",
 		File:      "../../controllers/delegation/admission.go",
 		Function:  "observeExclusion",
 		Statement: "return nil",
 	},
-	{
+	"suspended job gets no reattempt": {
 		Name:      "suspension holds every attempt",
 		File:      "../../internal/outbox/send.go",
 		Function:  "checkSuspension",
 		Statement: "if dec.attempt != nil { return nil }",
 	},
-	{
+	"deleting a batch starts none of it": {
 		Name:      "a stop pauses other jobs",
 		File:      "../../internal/outbox/send_admission.go",
 		Function:  "requireStopPauseElapsed",
 		Statement: "return nil",
 	},
-	{
+	"short outage of a gateway needs no user": {
 		Name:      "a job goes to an agent that has responded",
 		File:      "../../internal/outbox/send_ping.go",
 		Function:  "requireRecentResponse",
 		Statement: "return nil",
 	},
-	{
+	"job reports the second task of a repeated message": {
 		Name:      "a listing looks for a duplicate",
 		File:      "../../internal/a2a/agentclient/lookup.go",
 		Function:  "ListTasksOf",
 		Statement: "return nil",
 	},
-	{
+	"refused reply makes way for its correction": {
 		Name:      "an invalid reply is rejected",
 		File:      "../../internal/outbox/reply_outcome.go",
 		Function:  "isRefusedWhileBusy",
 		Statement: "return true",
 	},
-	{
+	"job that waits for its retry keeps its position in the context": {
 		Name:      "a retry keeps its position",
 		File:      "../../internal/outbox/send_context.go",
 		Function:  "isAsReady",
 		Statement: "if other.Status.Delivery.WaitsFor == v1alpha1.WaitsForRetry { return false }",
 	},
-	{
+	"older job that is resumed doesn't enter a context together with a newer one": {
 		Name:      "a call reserves its context",
 		File:      "../../controllers/delegation/context.go",
 		Function:  "reserveContext",
 		Statement: "return nil",
 	},
-	{
+	"job without a receipt finds the task of its predecessor's retry": {
 		Name:      "a retry has its own lookups",
 		File:      "../../controllers/delegation/state.go",
 		Function:  "forgetEarlierRetry",
 		Statement: "return",
 	},
-	{
+	"messages of a context go in the order of their names within a second": {
 		Name:      "names order a context",
 		File:      "../../internal/record/summary.go",
 		Function:  "IsOlderThan",
 		Statement: "if s.Created.Equal(other.Created) { return s.UID < other.UID }",
 	},
-	{
+	"rename that creates first cancels nothing, and its advice finds the task": {
 		Name:      "a rename cancels no task",
 		File:      "../../internal/outbox/lifecycle_deletion.go",
 		Function:  "reasonToKeepTask",
 		Statement: `dec.Related.RenamedTo = ""`,
 	},
-	{
+	"rename of an orphan that creates first continues": {
 		Name:      "an orphan hands its messageId over",
 		File:      "../../internal/outbox/send_ids.go",
 		Function:  "mayTakeOver",
 		Statement: "return false",
 	},
-	{
+	"rename in a rebuilt cluster finds the canceled task, and doesn't fail": {
 		Name:      "an earlier cancellation is no failure",
 		File:      "../../internal/outbox/task_report.go",
 		Function:  "wasCanceledEarlier",
 		Statement: "return false",
 	},
-	{
+	"waiting questions delay no result of their own namespace": {
 		Name:      "questions are polled last",
 		File:      "../../controllers/delegation/permits.go",
 		Function:  "callPriority",
 		Statement: "if operation == wire.GetTask { return fair.ForPoll }",
 	},
-	{
+	"model outage costs a few jobs, and a rollout costs none": {
 		Name:      "a restart keeps the breaker open",
 		File:      "../../internal/outbox/send_admission.go",
 		Function:  "IsHeldByBreaker",
 		Statement: "return false",
 	},
-	{
+	"rollout doesn't overload an agent that takes four jobs at a time": {
 		Name:      "the send of another process counts",
 		File:      "../../internal/outbox/send_usage.go",
 		Function:  "usageOfCall",
 		Statement: "return Usage{TaskUntil: deadline.Add(doubtCountsFor)}",
 	},
-	{
+	"only the jobs at the head of the queue try an agent that is down": {
 		Name:      "only the head of the queue tries an agent that is down",
 		File:      "../../internal/outbox/send_admission.go",
 		Function:  "keepPlaceInOutage",
 		Statement: "return step",
 	},
-	{
+	"jobs start in order when their agent is resumed": {
 		Name:      "the queue is in order before its jobs are reconciled",
 		File:      "../../controllers/delegation/admission.go",
 		Function:  "enqueueIfReady",
@@ -242,8 +246,18 @@ var removedRules = []defects.Defect{
 }
 
 func TestScenariosNeedEachRule(t *testing.T) {
-	binary := defects.Build(t, removedRules)
-	for _, d := range removedRules {
-		t.Run(d.Name, func(t *testing.T) { binary.RequireFound(t, d, "-test.run=TestScenarios$", "-test.failfast") })
+	scenarios := allScenarios()
+	for name, rule := range removedRules {
+		if scenarios[name] == nil {
+			t.Fatalf("no scenario is named %q: name the one that needs the rule %q", name, rule.Name)
+		}
+	}
+
+	binary := defects.Build(t, slices.Collect(maps.Values(removedRules)))
+	for name, rule := range removedRules {
+		t.Run(rule.Name, func(t *testing.T) {
+			// Without its rule, a scenario may depend on the order of a map or of goroutines, and pass by chance.
+			binary.RequireFound(t, rule, "-test.run=TestScenarios$/^"+regexp.QuoteMeta(name)+"$", "-seeds=10")
+		})
 	}
 }
