@@ -31,7 +31,7 @@ type DelegationStatus struct {
 	// +optional
 	Phase Phase `json:"phase,omitempty"`
 	// summary is one short line for lists: the cause of a failure, the question, or what the Delegation is waiting for.
-	// The Ready condition has the full message and the next step.
+	// The Ready condition has the full message.
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	Summary string `json:"summary,omitempty"`

@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -41,6 +42,10 @@ func summaryText(status *v1alpha1.DelegationStatus) string {
 	if status.Phase == v1alpha1.PhaseCompleted {
 		// The final message is a result, which doesn't belong in a list and may have to expire.
 		return ""
+	}
+	if status.Phase == v1alpha1.PhaseFailed || status.Phase == v1alpha1.PhaseRejected {
+		// These phases have other causes too, so the cause is worth showing even if the agent is silent.
+		return cmp.Or(status.StateMessage, cause)
 	}
 	return status.StateMessage
 }

@@ -50,10 +50,19 @@ func TestSummaryOfATask(t *testing.T) {
 			message: strings.Repeat("ü", 99),
 			want:    strings.Repeat("ü", 58) + "…",
 		},
-		"is empty if results go to a bucket": {
+		"names the task as the cause of a failure without a message": {
+			state: v1alpha1.TaskStateFailed,
+			want:  "the task has failed",
+		},
+		"names the task as the cause of a rejection without a message": {
+			state: v1alpha1.TaskStateRejected,
+			want:  "the task was rejected",
+		},
+		"omits the agent's words if results go to a bucket": {
 			state:   v1alpha1.TaskStateFailed,
 			store:   v1alpha1.OutputBucket,
 			message: "The total is 42",
+			want:    "the task has failed",
 		},
 	}
 

@@ -1602,7 +1602,7 @@ spec:
               summary:
                 description: |-
                   summary is one short line for lists: the cause of a failure, the question, or what the Delegation is waiting for.
-                  The Ready condition has the full message and the next step.
+                  The Ready condition has the full message.
                 maxLength: 1024
                 type: string
               taskId:
