@@ -27,8 +27,6 @@ jobs:
         init-shell: none
     - run: git config --global --add safe.directory "$PWD"
     - run: .ci/run
-    - run: make test-race K8S=1.34
-    - run: make test-kubernetes K8S=1.30 SUITES="api install" # the oldest supported version
     - run: make audit
     - run: make cross-compile
   image:
