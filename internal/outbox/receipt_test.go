@@ -38,8 +38,17 @@ func TestWhichDeletedDelegationsLeaveAReceipt(t *testing.T) {
 				w.BindTask(v1alpha1.TaskStateCompleted)
 			},
 		},
-		"a run of a schedule leaves none": {
+		"a manual run of a schedule leaves its outcome": {
 			given: func(w *world) {
+				w.Rename("nightly-trial")
+				w.Delegation.Labels = map[string]string{v1alpha1.ScheduleLabel: "nightly"}
+				w.BindTask(v1alpha1.TaskStateCompleted)
+			},
+			wantPhase: v1alpha1.PhaseCompleted,
+		},
+		"a scheduled run leaves none": {
+			given: func(w *world) {
+				w.Rename("nightly-20260930-0330z")
 				w.Delegation.Labels = map[string]string{v1alpha1.ScheduleLabel: "nightly"}
 				w.BindTask(v1alpha1.TaskStateCompleted)
 			},

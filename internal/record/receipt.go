@@ -40,9 +40,10 @@ func (r *Record) Predecessor() Predecessor {
 }
 
 // UsesReceipts reports whether another Delegation could repeat the work of d by reusing its messageId. That isn't so
-// for a UID, for a reply, whose question is answered only once, or for a run, whose schedule remembers its time.
+// for a UID, for a reply, whose question is answered only once, or for a scheduled run, whose schedule remembers its
+// time. A schedule remembers nothing about a manual run.
 func UsesReceipts(d *v1alpha1.Delegation) bool {
-	return d.Spec.Continues == nil && !HasIDFromUID(d) && d.Labels[v1alpha1.ScheduleLabel] == ""
+	return d.Spec.Continues == nil && !HasIDFromUID(d) && !isScheduledRun(d)
 }
 
 // ReceiptName returns the name of the DelegationReceipt for the agent and the messageId of d.

@@ -16,11 +16,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// Layouts of the time in a run's name and messageId. Both use UTC, because a local time can occur twice.
-const (
-	nameTimeLayout      = "20060102-1504z"
-	messageIDTimeLayout = "2006-01-02T15:04Z"
-)
+// messageIDTimeLayout is the time in a run's messageId. It is in UTC, because a local time can occur twice.
+const messageIDTimeLayout = "2006-01-02T15:04Z"
 
 const ownerKind = "DelegationSchedule"
 
@@ -75,7 +72,7 @@ func NewManualRun(
 
 // RunName returns the name of the run for a scheduled time, such as nightly-20261224-0130z.
 func RunName(schedule *v1alpha1.DelegationSchedule, at time.Time) string {
-	return schedule.Name + "-" + at.UTC().Format(nameTimeLayout)
+	return record.RunName(schedule.Name, at)
 }
 
 // MessageID returns the messageId of the run for a scheduled time, in the format [namespace/][qualifier/]name/time. It
@@ -99,8 +96,8 @@ func MessageID(schedule *v1alpha1.DelegationSchedule, at time.Time) string {
 
 // timeOf returns the scheduled time encoded in a run's name. For a manual run, it returns the creation time and false.
 func timeOf(schedule *v1alpha1.DelegationSchedule, run *record.Summary) (time.Time, bool) {
-	scheduledAt, err := time.Parse(nameTimeLayout, strings.TrimPrefix(run.Name, schedule.Name+"-"))
-	if err != nil || run.Name != RunName(schedule, scheduledAt) {
+	scheduledAt, scheduled := record.ParseRunName(schedule.Name, run.Name)
+	if !scheduled {
 		return run.Created, false
 	}
 

@@ -1,0 +1,35 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package record
+
+import (
+	"strings"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// runTimeLayout is the time in the name of a scheduled run. It is in UTC, because a local time can occur twice.
+const runTimeLayout = "20060102-1504z"
+
+// RunName returns the name of a schedule's run for a scheduled time, such as nightly-20261224-0130z.
+func RunName(schedule string, at time.Time) string {
+	return schedule + "-" + at.UTC().Format(runTimeLayout)
+}
+
+// ParseRunName is the inverse of [RunName]. scheduled is false for any other name, such as that of a manual run.
+func ParseRunName(schedule, name string) (at time.Time, scheduled bool) {
+	at, err := time.Parse(runTimeLayout, strings.TrimPrefix(name, schedule+"-"))
+	return at, err == nil && name == RunName(schedule, at)
+}
+
+func isScheduledRun(d *v1alpha1.Delegation) bool {
+	schedule := d.Labels[v1alpha1.ScheduleLabel]
+	if schedule == "" {
+		return false
+	}
+
+	_, scheduled := ParseRunName(schedule, d.Name)
+	return scheduled
+}
