@@ -228,11 +228,9 @@ func (dec *decision) planRecoveryEnd() Step {
 // planResendOrUnknown concludes a recovery that can't learn anything more. The message becomes Unknown, unless its
 // owner has accepted the risk of a second task by setting onUnknown: Resend.
 func (dec *decision) planResendOrUnknown() Step {
-	stillWanted := !dec.kind.isWithdrawn() && !dec.hasPassed(dec.deliveryDeadline())
-
 	// For as long as the agent deduplicates the message, the user can still unblock a replay.
 	stillDeduplicated := dec.usedCurrentEndpoint() && dec.Now.Before(dec.lastReplayTime())
-	if stillWanted && stillDeduplicated {
+	if dec.isStillWanted() && stillDeduplicated {
 		if problem := dec.checkReplay(); problem != nil {
 			return limitWait(dec.planHoldOrEnd(problem), dec.lastReplayTime())
 		}
@@ -241,11 +239,20 @@ func (dec *decision) planResendOrUnknown() Step {
 	if dec.record.End != nil {
 		return dec.planEndRestore()
 	}
-	if stillWanted && dec.resendsUnknown() && dec.hasResendsLeft() {
+	if dec.willResendUnknown() {
 		return dec.planAutomaticResend()
 	}
 
 	return dec.planUnknown(textUnknown)
+}
+
+func (dec *decision) isStillWanted() bool {
+	return !dec.kind.isWithdrawn() && !dec.hasPassed(dec.deliveryDeadline())
+}
+
+// willResendUnknown reports whether an inconclusive recovery ends with another attempt, and not as Unknown.
+func (dec *decision) willResendUnknown() bool {
+	return dec.isStillWanted() && dec.resendsUnknown() && dec.hasResendsLeft()
 }
 
 // resendsUnknown reports whether onUnknown: Resend applies. It doesn't apply to an attempt that was restored from a
@@ -388,12 +395,14 @@ func (dec *decision) recoveryMethod() string {
 		return "the operator polls the task that the message continues"
 	case !dec.canLookUp() && !dec.canEncode():
 		return "the agent can't be asked, and only a newer manager can send the message again"
-	case !dec.canLookUp() || dec.wasLookupUnsupported():
-		return "the agent can't be asked, and the message is never sent again automatically. It becomes Unknown by " +
-			dec.attemptEnd().UTC().Format(time.RFC3339) + " unless the response arrives"
-	default:
+	case dec.canLookUp() && !dec.wasLookupUnsupported():
 		return "the operator looks the message up among the agent's tasks. The message may still arrive until " +
 			dec.consistencyTime().UTC().Format(time.RFC3339)
+	case dec.willResendUnknown():
+		return "the agent can't be asked, and the message will be sent again, as spec.onUnknown allows"
+	default:
+		return "the agent can't be asked, and the message is never sent again automatically. It becomes Unknown by " +
+			dec.attemptEnd().UTC().Format(time.RFC3339) + " unless the response arrives"
 	}
 }
 

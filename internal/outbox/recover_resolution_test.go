@@ -129,6 +129,16 @@ func TestTheResendResolution(t *testing.T) {
 
 func TestTheOnUnknownResendPolicy(t *testing.T) {
 	runCases(t, map[string]testCase{
+		"is announced while the attempt is in doubt": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupNone)
+				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.RecordAttempt(1, wire.Ambiguous)
+			},
+			wantPhase:   v1alpha1.PhaseSending,
+			wantReason:  v1alpha1.ReasonRecovering,
+			wantMessage: []string{"the message will be sent again", "spec.onUnknown"},
+		},
 		"waits for a backoff": {
 			given: func(w *world) {
 				w.RecordAttempt(1, wire.Ambiguous)
