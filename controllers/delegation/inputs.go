@@ -95,7 +95,7 @@ func (in *inputReader) readKey(ctx context.Context, kind string, ref *v1alpha1.K
 	content, ok := object.Values[ref.Key]
 	if !ok {
 		return message.Value{}, newInputError(v1alpha1.ReasonObjectNotFound,
-			"key %q not found in %s %q of namespace %s. Add it so that the message can be sent",
+			"key not found: %q is not in %s %q of namespace %s. Add it so that the message can be sent",
 			ref.Key, kind, ref.Name, namespace)
 	}
 
@@ -218,7 +218,7 @@ func (in *inputReader) checkCompleted(source *v1alpha1.Delegation, name string) 
 	switch {
 	case source == nil, source.DeletionTimestamp != nil:
 		return newInputError(v1alpha1.ReasonObjectNotFound,
-			"Delegation %q not found in namespace %s. Create it; the message is sent when it completes",
+			"Delegation not found: %q is not in namespace %s. Create it; the message is sent when it completes",
 			name, in.delegation.Namespace)
 	case source.UID == in.delegation.UID:
 		return newInputError(v1alpha1.ReasonRejected, "the job refers to its own result: specify another Delegation")
@@ -245,7 +245,7 @@ func (in *inputReader) explainObjectError(source auth.Reference, err error) erro
 			source.Kind, source.Name, namespace, in.credentials.DescribeGrant(auth.SecretReaderRole))
 	case errors.Is(err, auth.ErrNotFound):
 		return newInputError(v1alpha1.ReasonObjectNotFound,
-			"%s %q not found in namespace %s. Create it so that the message can be sent",
+			"%s not found: %q is not in namespace %s. Create it so that the message can be sent",
 			source.Kind, source.Name, namespace)
 	default:
 		return err

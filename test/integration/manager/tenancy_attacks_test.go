@@ -238,7 +238,7 @@ func attacksWithReferences(s tenants, target attackTarget) map[string]attack {
 		},
 		"a Secret of another namespace": {
 			object: s.atSharedAgent(s.b.Reconciliation("secret")).Part(v1alpha1.Part{ValueFrom: secret}).Build(),
-			want:   waitingWith(`"credentials" not found`),
+			want:   waitingWith(`not found: "credentials"`),
 		},
 	}
 }
