@@ -68,7 +68,7 @@ func (t *probeCommand) explainLostResponse(ra *v1alpha1.RemoteAgent, e evidence,
 		recovery = "After a lost response the operator tries to look the task up, and asks you if that fails."
 	}
 
-	remedy := "put dedup-proxy in front of the agent and probe again. See " + docsURL + "dedup-proxy.md"
+	remedy := "put dedup-proxy in front of the agent, if you host it, and probe again. See " + docsURL + "dedup-proxy.md"
 	if ra.Status.Endpoint.ProtocolBinding == string(a2a.TransportProtocolGRPC) {
 		remedy = "add the pkg/idempotency library to the agent. dedup-proxy doesn't speak gRPC."
 	}
