@@ -56,8 +56,7 @@ func (r *Reconciler) sendMessage(
 		r.auditReply(rc, rc.unfinishedJob(), "Sent")
 	}
 
-	response := r.transmit(ctx, rc, call, token, options)
-	result.Result = rc.verifyResponse(ctx, call, options, response)
+	result.Result = r.transmit(ctx, rc, call, token, options)
 	telemetry.CountAttempt(rc.delegation.AgentKey(), result.Outcome)
 
 	return result, nil
@@ -95,7 +94,7 @@ func (r *Reconciler) writeJournal(
 }
 
 // transmit puts the message on the wire, and blocks until the agent responds, the wait times out or the
-// supervisor aborts the send.
+// supervisor aborts the send. It returns the verified response.
 func (r *Reconciler) transmit(
 	ctx context.Context, rc *reconciliation, call outbox.Call, token record.Token, options agentclient.CallOptions,
 ) wire.Result {
@@ -126,7 +125,8 @@ func (r *Reconciler) transmit(
 	response := rc.agent.SendMessage(sendCtx, d, token, request, options, sendOptions)
 	endSpan(response)
 
-	return response
+	// The verification may wait for the rate limit. Without the supervisor, a running job would look idle meanwhile.
+	return rc.verifyResponse(ctx, call, options, response)
 }
 
 // verifyResponse completes a response that isn't enough to decide on, with further calls. A crash during these calls is

@@ -35,9 +35,9 @@ var (
 	errSendTimedOut = fmt.Errorf("%w: %w", errSendAborted, context.DeadlineExceeded)
 )
 
-// superviseSend starts the supervisor, and returns the context for the send. The caller must call end when the send has
-// returned. Aborting only cancels that context, so a response that arrives at the same moment still counts. wait may
-// be nil.
+// superviseSend starts the supervisor, and returns the context for the send. The caller must call end before it
+// acts on the response. Aborting only cancels that context, so a response that has already arrived still counts. wait
+// may be nil.
 func (r *Reconciler) superviseSend(
 	ctx context.Context, rc *reconciliation, wait *agentclient.ResponseWait,
 ) (_ context.Context, end func()) {

@@ -35,6 +35,13 @@ var rateLimitScenarios = map[string]func(*world){
 		w.expect(len(throttled) == 0, "%d requests were refused; want none", len(throttled))
 		w.expect(len(allowed) <= 72, "32 messages took %d requests; want about two each", len(allowed))
 	},
+	"a job is Sending while the search for a duplicate task waits for the rate limit": func(w *world) {
+		a := w.setUp(traits{limits: v1alpha1.Delivery{RequestsPerMinute: 6}})
+
+		a.submit(books, script{Name: "pay", Work: time.Minute})
+
+		// The oracle checks that the job doesn't look idle once its task has begun.
+	},
 	"a task is polled rarely while its reply awaits the response": func(w *world) {
 		a := w.setUp(traits{holdsResponse: true})
 		a.submit(books, script{Name: "approve", Work: 50 * time.Second, Questions: 1})
