@@ -383,19 +383,21 @@ func (h *history) usageAt(a *agent, at time.Time) agentUsage {
 	return usage
 }
 
-// isBusyAtRateLimit reports whether an agent with a rate limit has begun a task or refused a request during an interval.
-// Such an agent may never reach its task limit, because its tasks can end faster than the next ones may be sent.
+// isBusyAtRateLimit reports whether an agent with a rate limit has begun a task, received a reply or refused a request
+// during an interval. Such an agent may never reach its task limit, because its tasks can end faster than the next ones
+// may be sent, and replies go first.
 func (h *history) isBusyAtRateLimit(a *agent, from, to time.Time) bool {
 	if a.limits.RequestsPerMinute == 0 {
 		return false
 	}
 
 	isDuring := func(at time.Time) bool { return at.After(from) && !at.After(to) }
-	_, throttled := a.listRequests()
+	allowed, throttled := a.listRequests()
 
 	hasBegunTask := slices.ContainsFunc(h.tasks, func(t *task) bool { return t.agent == a && isDuring(t.began()) })
+	hasReply := slices.ContainsFunc(allowed, func(r request) bool { return r.isReply() && isDuring(r.at) })
 	hasThrottled := slices.ContainsFunc(throttled, func(r request) bool { return isDuring(r.at) })
-	return hasBegunTask || hasThrottled
+	return hasBegunTask || hasReply || hasThrottled
 }
 
 // countsAgainstLimit reports whether an unfinished job may have a task that works, as far as the operator knows, and
