@@ -100,7 +100,7 @@ func (h *history) checkUnknown(j *job) {
 	d := unknown.delegation
 	deadline := d.Spec.DeliveryDeadline.Duration
 	hasReachedDeadline := deadline > 0 && unknown.at.Sub(j.created()) > deadline-time.Second
-	if hasInheritedAttempt(d) || hasReachedDeadline {
+	if hasInheritedAttempt(d) || hasReachedDeadline || h.isCanceledAfterRivalReplay(j, unknown) {
 		return
 	}
 
@@ -114,6 +114,17 @@ func (h *history) checkUnknown(j *job) {
 	if !wasHarmed && !hasLostSender {
 		h.violate(promiseHarmless, "%s is %s at %s", j, describe(d), h.when(unknown.at))
 	}
+}
+
+// isCanceledAfterRivalReplay reports whether a job was canceled after a manager without leader election had replayed a
+// message whose response its rival still awaited. If that replay is refused, the cancellation forbids another one.
+func (h *history) isCanceledAfterRivalReplay(j *job, v *version) bool {
+	if !h.hasRivalManagers || !v.delegation.Spec.Cancel {
+		return false
+	}
+
+	attempts := j.listAttempts()
+	return slices.ContainsFunc(attempts, func(attempt *version) bool { return attempt.by != attempts[0].by })
 }
 
 // checkRate checks that a gateway has refused no request if the RemoteAgent declares its limit. Each manager counts only
