@@ -204,7 +204,13 @@ func (h *history) isExpectedToReport(d *v1alpha1.Delegation, t *task, at time.Ti
 	if !isFollowing(d, t) || d.DeletionTimestamp != nil {
 		return false
 	}
-	return d.Status.TaskID != "" || !h.isWrittenOff(t, at)
+	if d.Status.TaskID != "" {
+		return true
+	}
+
+	// Only a user can find the task of a lost response at an agent that neither deduplicates nor lists.
+	isUnrecoverable := !t.agent.deduplicates && t.agent.lookup == v1alpha1.LookupNone && h.wasHarmed(t.messageID, at)
+	return !isUnrecoverable && !h.isWrittenOff(t, at)
 }
 
 // lastRolloutBetween returns when a manager was last terminated during an interval, or its start if none was.

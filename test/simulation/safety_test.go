@@ -104,16 +104,18 @@ func (h *history) checkUnknown(j *job) {
 		return
 	}
 
-	wasHarmed := slices.ContainsFunc(h.harmed, func(r request) bool {
-		return r.subject() == d.Status.Delivery.MessageID && r.at.Before(unknown.at)
-	})
 	hasLostSender := slices.ContainsFunc(j.listAttempts(), func(attempt *version) bool {
 		crashed := h.lifetimes[attempt.by.name].crashed
 		return !crashed.IsZero() && crashed.Before(unknown.at)
 	})
-	if !wasHarmed && !hasLostSender {
+	if !h.wasHarmed(d.Status.Delivery.MessageID, unknown.at) && !hasLostSender {
 		h.violate(promiseHarmless, "%s is %s at %s", j, describe(d), h.when(unknown.at))
 	}
+}
+
+// wasHarmed reports whether the response to a message that was sent before a time was lost, late or inconclusive.
+func (h *history) wasHarmed(messageID string, before time.Time) bool {
+	return slices.ContainsFunc(h.harmed, func(r request) bool { return r.subject() == messageID && r.at.Before(before) })
 }
 
 // isCanceledAfterRivalReplay reports whether a job was canceled after a manager without leader election had replayed a
