@@ -23,7 +23,8 @@ func runReadmeCommands(t *testing.T, s *harness.Space, cardURL string) {
 
 	const makeDiff = "set -e; git init -q; touch notes; git add notes; echo 'think of the tests' >notes\n"
 	localCommands := strings.Replace(string(commands), "https://reviewer.example.com", cardURL, 1)
-	review := s.Shell(makeDiff + "{\n" + localCommands + "} &>log || cat log; cat review.md")
+	const writeToken = "echo any >token.txt\n" // this agent requires none
+	review := s.Shell(makeDiff + writeToken + "{\n" + localCommands + "} &>log || cat log; cat review.md")
 
 	if want := "It is 42."; review != want {
 		t.Errorf("review.md has %q; want %q", review, want)
