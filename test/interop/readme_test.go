@@ -19,7 +19,6 @@ func runReadmeCommands(t *testing.T, s *harness.Space, cardURL string) {
 	readme, err := os.ReadFile(filepath.Join(harness.Root(t), "README.md"))
 	must(t, err)
 	commands := regexp.MustCompile(`kubectl delegation agent add .*\ngit diff .*\n`).Find(readme)
-	s.Create(s.Secret("reviewer", map[string]string{"token": "s3cret-token"}))
 
 	const makeDiff = "set -e; git init -q; touch notes; git add notes; echo 'think of the tests' >notes\n"
 	localCommands := strings.Replace(string(commands), "https://reviewer.example.com", cardURL, 1)
