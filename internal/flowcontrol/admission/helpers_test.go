@@ -21,7 +21,8 @@ type fixture struct {
 	limits Limits
 	// attempts holds the earlier attempts of the jobs that have any.
 	attempts map[string]int32
-	woken    []string
+	// woken is guarded by the Pool's mutex, under which its timers call Wake.
+	woken []string
 }
 
 // inBubble runs a test in virtual time.
@@ -76,14 +77,24 @@ func (f *fixture) expectVerdict(name string, want Verdict) {
 	}
 }
 
+// takeWoken returns the jobs that were woken since its last call.
+func (f *fixture) takeWoken() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	woken := f.woken
+	f.woken = nil
+	return woken
+}
+
 // expectWoken checks which jobs were woken since the last check.
 func (f *fixture) expectWoken(want ...string) {
 	f.t.Helper()
 
-	if !slices.Equal(f.woken, want) {
-		f.t.Errorf("the jobs %q were woken, want %q", f.woken, want)
+	woken := f.takeWoken()
+	if !slices.Equal(woken, want) {
+		f.t.Errorf("the jobs %q were woken, want %q", woken, want)
 	}
-	f.woken = nil
 }
 
 // expectOrder releases the admitted job, and then each job that is woken, and checks their order.
