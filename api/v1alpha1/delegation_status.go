@@ -30,7 +30,12 @@ type DelegationStatus struct {
 	// Unknown means that the agent may have the message, and the operator has no way to find out.
 	// +optional
 	Phase Phase `json:"phase,omitempty"`
-	// summary is one short line for lists: the cause of a failure, the question, or what the Delegation is waiting for.
+	// cause says in a few words why the Delegation is waiting or has ended, such as "connection refused". It is empty if
+	// there is nothing to explain. Its wording may change, so scripts should read the reason of the Ready condition.
+	// +optional
+	// +kubebuilder:validation:MaxLength=1024
+	Cause string `json:"cause,omitempty"`
+	// summary is one short line for lists: the details of a failure, the question, or what the Delegation is waiting for.
 	// The Ready condition has the full message.
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024

@@ -62,7 +62,7 @@ func (r *Reconciler) supplementFromCard(
 
 	card, err := r.fetchCard(ctx, agent, creds)
 	if err != nil {
-		return checkResult{needsRetry: true, warning: ". Jobs are sent although " + textutil.CleanLine(err.Error())}
+		return checkResult{needsRetry: true, warning: ". Jobs are sent despite this error: " + textutil.CleanLine(err.Error())}
 	}
 
 	retention := card.RetentionAt(*status.Endpoint)

@@ -54,7 +54,7 @@ func TestInvalidSignatures(t *testing.T) {
 		},
 		"rejects a document that is too large": {
 			card:          []byte(strings.Repeat("x", 1<<20+1)),
-			wantInMessage: "is not valid",
+			wantInMessage: "invalid card",
 		},
 	}
 	for name, tc := range cases {
@@ -232,7 +232,7 @@ func TestCardSupplementsInterfaces(t *testing.T) {
 			card:        "<html>",
 			newEndpoint: server.URL + "/payroll/rpc",
 			want:        supplement{Deduplication: v1alpha1.DeduplicationNone, Refresh: initialBackoff},
-			wantWarning: "is not valid",
+			wantWarning: "invalid card",
 		},
 		{
 			name: "a valid card adds its capabilities",
@@ -242,13 +242,13 @@ func TestCardSupplementsInterfaces(t *testing.T) {
 		{
 			name:        "the capabilities outlast an outage of the card",
 			want:        supplement{Deduplication: v1alpha1.DeduplicationMessageID, Streaming: true, Refresh: initialBackoff},
-			wantWarning: "is not available",
+			wantWarning: "card unavailable",
 		},
 		{
 			name:        "an endpoint that moves during the outage loses them",
 			newEndpoint: server.URL + "/direct",
 			want:        supplement{Deduplication: v1alpha1.DeduplicationNone, Refresh: 2 * initialBackoff},
-			wantWarning: "is not available",
+			wantWarning: "card unavailable",
 		},
 		{
 			name:        "a card for another path promises no deduplication",

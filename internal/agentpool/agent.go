@@ -139,7 +139,7 @@ func checkDeletion(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) *record.Rep
 
 	return &record.Report{
 		Reason:  v1alpha1.ReasonObjectNotFound,
-		Message: fmt.Sprintf("RemoteAgent %q in namespace %s is being deleted", ra.Name, ra.Namespace),
+		Message: fmt.Sprintf("agent terminating: RemoteAgent %q in namespace %s is being deleted", ra.Name, ra.Namespace),
 	}
 }
 
@@ -154,7 +154,7 @@ func checkExtensions(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) *record.R
 		if !slices.Contains(d.Spec.Message.Extensions, uri) {
 			return &record.Report{
 				Reason: v1alpha1.ReasonInvalidSpec,
-				Message: fmt.Sprintf("the agent requires the protocol extension %s, and spec.message.extensions "+
+				Message: fmt.Sprintf("extension missing: the agent requires %s, and spec.message.extensions "+
 					"doesn't list it. Create a new Delegation with the extension", uri),
 			}
 		}

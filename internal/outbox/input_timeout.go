@@ -57,9 +57,9 @@ func (dec jobDecision) hasQuestionTimedOut() bool {
 
 // explainOverdue builds a report about an overdue task, whose {cause} names the limit that has passed.
 func (dec jobDecision) explainOverdue(template reportTemplate, keysAndValues ...string) *record.Report {
-	cause := "the job has passed its deadline"
+	cause := "timed out: the job has passed its deadline"
 	if dec.hasQuestionTimedOut() {
-		cause = "no reply came within spec.inputTimeout"
+		cause = "question timed out: no reply came within spec.inputTimeout"
 	}
 	return dec.explain(template, append(keysAndValues, "cause", cause)...)
 }

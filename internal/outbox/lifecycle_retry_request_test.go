@@ -44,7 +44,7 @@ func TestRequestedRetry(t *testing.T) {
 			wantWrites:  new(0),
 			wantPhase:   v1alpha1.PhaseRejected,
 			wantReason:  v1alpha1.ReasonRejected,
-			wantMessage: []string{"the agent refused the message"},
+			wantMessage: []string{"the agent refused it"},
 		},
 		"an automatic retry doesn't forget the last request": {
 			given: func(w *world) {

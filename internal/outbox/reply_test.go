@@ -270,7 +270,7 @@ func TestRefusedReply(t *testing.T) {
 			wantWrites:  new(1),
 			wantPhase:   v1alpha1.PhaseRejected,
 			wantReason:  v1alpha1.ReasonRejected,
-			wantMessage: []string{"the agent refused the reply"},
+			wantMessage: []string{"the agent refused it"},
 		},
 		"a reply whose content an asking task refuses is rejected immediately": {
 			given: func(w *world) {

@@ -100,7 +100,7 @@ func TestNextStepAfterAFailedAttempt(t *testing.T) {
 			wantWrites:    new(1),
 			wantPhase:     v1alpha1.PhaseRejected,
 			wantReason:    v1alpha1.ReasonRejected,
-			wantMessage:   []string{"the agent refused the message"},
+			wantMessage:   []string{"the agent refused it"},
 			wantDelivered: metav1.ConditionFalse,
 		},
 		"Unauthorized waits for new credentials": {
@@ -357,7 +357,7 @@ func TestOutcomeOfAnAttempt(t *testing.T) {
 			wantWrites:  new(1),
 			wantPhase:   v1alpha1.PhaseRejected,
 			wantReason:  v1alpha1.ReasonRejected,
-			wantMessage: []string{"the agent refused the message"},
+			wantMessage: []string{"the agent refused it"},
 		},
 		"an attempt in doubt isn't shown as undelivered if its RemoteAgent doesn't exist": {
 			given: func(w *world) {

@@ -9,9 +9,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// This file is the catalog of condition messages. The first sentence of each becomes status.summary, of which a narrow
-// terminal shows about 30 characters, so it begins with the cause. A message may name a field to change, but contains
-// no command: it can quote the agent, whose commands would look like the operator's. Package state derives commands.
+// This file is the catalog of condition messages. The first sentence of each becomes status.summary, and its opening
+// phrase becomes status.cause; see conditions.Cause. A message may name a field to change, but contains no command: it
+// can quote the agent, whose commands would look like the operator's. Package state derives commands.
 
 // Phrases that several messages share.
 const (
@@ -34,7 +34,7 @@ const (
 	credentialsAdvice = "Take the credentials from a Secret, with valueFrom.secretKeyRef"
 
 	// recordedOutcome is the message for an outcome that comes from a receipt.
-	recordedOutcome = "the messageId's receipt records the outcome {phase}"
+	recordedOutcome = "already sent: the messageId's receipt records the outcome {phase}"
 
 	// inOtherContext is the advice for a message whose context may never become free.
 	inOtherContext = "A new Delegation can use a different context"
@@ -53,10 +53,10 @@ var (
 		"canceled before the retry of its failed task")
 
 	textDeadline = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
-		"the agent did not accept the message within {deadline}")
+		"delivery timed out: the agent did not accept the message within {deadline}")
 
 	textExpired = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
-		"spec.notAfter passed before the agent accepted the message")
+		"expired: spec.notAfter passed before the agent accepted the message")
 
 	textUndeliveredUnasked = newText(v1alpha1.ReasonUndelivered, v1alpha1.PhaseUndelivered,
 		"{why}. The agent may have received it from an earlier Delegation, so a retry looks it up first")
@@ -65,7 +65,7 @@ var (
 		"{why}. An earlier Delegation with this messageId may have sent it, and the agent can't confirm that")
 
 	textRetryScheduled = newText(v1alpha1.ReasonRetrying, v1alpha1.PhasePending,
-		"retry {number} of {limit} begins at {time}, because {failure}")
+		"waiting to retry: retry {number} of {limit} begins at {time}, because {failure}")
 
 	textRetrying = newText(v1alpha1.ReasonRetrying, v1alpha1.PhasePending,
 		"retry {number} has begun, with messageId {message}")
@@ -96,7 +96,8 @@ var (
 			withNewID)
 
 	textContextIDInUse = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"another namespace uses contextId {id}. Recreate this Delegation without a contextId, or with a different one")
+		"contextId in use: another namespace uses contextId {id}. "+
+			"Recreate this Delegation without a contextId, or with a different one")
 
 	textOtherBody = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"messageId in use: the agent knows messageId {message} with different content. "+withNewID)
@@ -110,7 +111,7 @@ var (
 			"from. Recreate this Delegation with a different contextId, or without one")
 
 	textSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
-		"spec.suspend is holding the message back")
+		"suspended: spec.suspend is holding the message back")
 
 	textNoResponse = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
 		"{cause}: the agent isn't responding ({error}). The message will be sent when it responds. "+
@@ -121,26 +122,27 @@ var (
 			"context. The operator keeps trying")
 
 	textCanNeverAsk = newText(v1alpha1.ReasonAgentError, v1alpha1.PhasePending,
-		"looking up the message's task has failed for five minutes: {error}. The operator keeps trying")
+		"lookups keep failing: the message's task couldn't be read for five minutes ({error}). "+
+			"The operator keeps trying")
 
 	textCanNeverList = newText(v1alpha1.ReasonAgentError, v1alpha1.PhasePending,
-		"the agent has failed to list its tasks for five minutes: {error}. The operator keeps trying. With "+
-			"spec.contract.taskLookup.mode: None, RemoteAgent {agent} sends messages without a lookup, which repeats "+
-			"the work of any that the agent already has")
+		"lookups keep failing: the agent has failed to list its tasks for five minutes: {error}. "+
+			"The operator keeps trying. With spec.contract.taskLookup.mode: None, RemoteAgent {agent} sends messages "+
+			"without a lookup, which repeats the work of any that the agent already has")
 
 	textRateLimited = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
-		"the agent is limiting requests ({error}). The operator will retry. "+
+		"rate limited: the agent is limiting requests ({error}). The operator will retry. "+
 			"If this recurs, set spec.delivery.requestsPerMinute of RemoteAgent {agent} to the agent's limit")
 
 	textCallLimit = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
-		"waiting for capacity to send the message. RemoteAgent {agent} is at its spec.delivery.maxInFlight or its rate "+
-			"limit, or this namespace has too many or too large messages in flight",
+		"waiting for capacity. RemoteAgent {agent} is at its spec.delivery.maxInFlight or its rate limit, or this "+
+			"namespace has too many or too large messages in flight",
 	).waitingFor(v1alpha1.WaitsForCallSlot)
 
 	textSendLimit = textCallLimit.waitingFor(v1alpha1.WaitsForAdmission)
 
 	textQueuedInOutage = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
-		"the agent isn't responding. The job is queued, and will be sent when it responds. "+checkAgentAdvice,
+		"agent not responding: the job is queued, and will be sent when it responds. "+checkAgentAdvice,
 	).waitingFor(v1alpha1.WaitsForAdmission)
 
 	textQueued = newText(v1alpha1.ReasonQueued, v1alpha1.PhasePending,
@@ -153,33 +155,33 @@ var (
 	).waitingFor(v1alpha1.WaitsForAdmission)
 
 	textAgentSuspended = newText(v1alpha1.ReasonSuspended, v1alpha1.PhasePending,
-		"spec.suspend of RemoteAgent {agent} is holding all jobs back")
+		"agent suspended: spec.suspend of RemoteAgent {agent} is holding all jobs back")
 
 	textJournalFailed = newText(v1alpha1.ReasonWriteRefused, v1alpha1.PhasePending,
 		"the journal can't be written, so nothing is sent: {detail}")
 
 	textAnnotationsFull = newText(v1alpha1.ReasonInvalidSpec, v1alpha1.PhasePending,
-		"the annotations leave no room for the journal, and nothing is sent without it. Remove the annotation "+
-			"kubectl.kubernetes.io/last-applied-configuration, which is a copy of the manifest. Large manifests need "+
-			"server-side apply, or their text in a ConfigMap")
+		"annotations too large: the annotations leave no room for the journal, and nothing is sent without it. "+
+			"Remove the annotation kubectl.kubernetes.io/last-applied-configuration, which is a copy of the "+
+			"manifest. Large manifests need server-side apply, or their text in a ConfigMap")
 
 	textWrongEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
-		"wrong URL or protocol version: the agent did not act on the message ({detail}). To have it resent, correct "+
-			"the url or protocolVersion in the RemoteAgent's spec.interfaces")
+		"wrong URL or protocol: the agent did not act on the message ({detail}). "+
+			"To have it resent, correct the url or protocolVersion in the RemoteAgent's spec.interfaces")
 
 	textWrongCrossNamespaceEndpoint = newText(v1alpha1.ReasonWrongEndpoint, v1alpha1.PhasePending,
-		"wrong URL or protocol version in RemoteAgent {agent}: the agent did not act on the message. The message "+
-			"will be resent once its owner in namespace {agentNamespace} corrects that")
+		"wrong URL or protocol: the agent did not act on the message. "+
+			"It will be resent once the owner of RemoteAgent {agent} in namespace {agentNamespace} corrects that")
 )
 
 // Templates for messages that depend on other Delegations.
 var (
 	textTargetIsReply = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"spec.continues: Delegation {target} is a reply, and only a job asks questions. "+
+		"not a job: Delegation {target} in spec.continues is a reply, and only a job asks questions. "+
 			"Recreate this Delegation with continues: {name: {job}}")
 
 	textRefinesReply = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"spec.refines: Delegation {target} is a reply, and only a job has results. "+
+		"not a job: Delegation {target} in spec.refines is a reply, and only a job has results. "+
 			"Recreate this Delegation with refines: [{name: {job}}]")
 
 	textDependencyFailed = newText(v1alpha1.ReasonDependencyFailed, v1alpha1.PhasePending,
@@ -195,13 +197,13 @@ var (
 			"operator will then look the message up, and if it is new, send it when {target} {event}")
 
 	textRefinesCanceled = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"spec.refines: Delegation {target} was canceled, so it can't be refined")
+		"dependency canceled: Delegation {target} in spec.refines can't be refined")
 
 	textNoTask = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"Delegation {target} ended without a task")
+		"dependency has no task: Delegation {target} ended without a task")
 
 	textLostTask = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"Delegation {target} ended, and the result of its task {task} isn't known")
+		"dependency lost: Delegation {target} ended, and the result of its task {task} isn't known")
 
 	textNotBound = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
 		"waiting for Delegation {target} to find its task")
@@ -224,14 +226,15 @@ var (
 			"mistake this message for the reply. "+inOtherContext)
 
 	textOtherAgent = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"spec.agentRef differs from that of Delegation {target}. Recreate this Delegation with agentRef: {{agentRef}}")
+		"different agent: spec.agentRef differs from that of Delegation {target}. "+
+			"Recreate this Delegation with agentRef: {{agentRef}}")
 
 	textOtherContext = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"spec.contextId is {given}, and the task of Delegation {target} is in {context}. "+
+		"different context: spec.contextId is {given}, and the task of Delegation {target} is in {context}. "+
 			"Recreate this Delegation without contextId")
 
 	textTaskEnded = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
-		"the task {state}, and accepts no more messages. "+
+		"question closed: the task {state}, and accepts no more messages. "+
 			"Create a Delegation with refines: [{name: {target}}] instead of continues")
 
 	textOlderReply = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
@@ -244,14 +247,14 @@ var (
 		"already answered: Delegation {other} has replied to the question, so nothing was sent")
 
 	textTaskGone = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
-		"the task of Delegation {target} has ended, so nothing was sent")
+		"question closed: the task of Delegation {target} has ended, so nothing was sent")
 
 	textReplyAccepted = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted,
 		"the agent has accepted the reply. Delegation {target} shows the job's progress")
 
 	textReplyStartedTask = newText(v1alpha1.ReasonOtherTaskStarted, v1alpha1.PhaseCompleted,
-		"the agent has started another task for the reply, {task}, which the operator doesn't track. This "+
-			"Delegation has the response as its result, and {target} may keep showing its question")
+		"second task started: the agent has started another task for the reply, {task}, which the operator doesn't "+
+			"track. This Delegation has the response as its result, and {target} may keep showing its question")
 
 	textOtherQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
 		"the question has changed, so nothing was sent. The agent is now asking something else: {question}")
@@ -263,10 +266,11 @@ var (
 		"the question timed out (spec.inputTimeout of Delegation {target}), so nothing was sent")
 
 	textNoQuestion = newText(v1alpha1.ReasonQuestionClosed, v1alpha1.PhaseRejected,
-		"the task {state}, and is no longer asking the question, so nothing was sent")
+		"question closed: the task {state}, and is no longer asking the question, so nothing was sent")
 
 	textTaskNotShown = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
-		"the agent can't find the task of Delegation {target}. The reply will be sent if the task and its question reappear")
+		"task not found: the agent can't find the task of Delegation {target}. "+
+			"The reply will be sent if the task and its question reappear")
 
 	textCantVerify = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
 		"{cause}: the task can't be read ({error}). The reply will be sent once the agent confirms that the "+
@@ -294,41 +298,43 @@ var (
 		"{cause}: the message did not reach the agent ({error}). The operator will resend it. "+checkAgentAdvice)
 
 	textWrongSecret = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"credentials refused by the agent ({code}). Correct Secret {secret}, which the RemoteAgent references")
+		"credentials refused: the agent responds with {code}. Correct Secret {secret}, which the RemoteAgent "+
+			"references")
 
 	textWrongToken = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"credentials refused by the agent ({code}). Configure it to accept tokens of ServiceAccount {account} for "+
-			"audience {audience}, or specify a different ServiceAccount or audience")
+		"credentials refused: the agent responds with {code}. Configure it to accept tokens of ServiceAccount "+
+			"{account} for audience {audience}, or specify a different ServiceAccount or audience")
 
 	textWrongAccessToken = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"credentials refused by the agent ({code}). It doesn't accept the token from the token endpoint, or needs "+
-			"more in spec.headers. Give the client access to the agent, or correct the scopes and parameters of "+
-			"spec.authentication.oauth2")
+		"credentials refused: the agent responds with {code}. It doesn't accept the token from the token endpoint, "+
+			"or needs more in spec.headers. Give the client access to the agent, or correct the scopes and "+
+			"parameters of spec.authentication.oauth2")
 
 	textNoCredentials = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"the agent requires credentials ({code}), and the RemoteAgent specifies none. Set spec.authentication")
+		"credentials missing: the agent requires them ({code}), and the RemoteAgent specifies none. "+
+			"Set spec.authentication")
 
 	textCrossNamespaceCredentials = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"credentials refused by the agent ({code}). The owner of RemoteAgent {agent} in namespace {agentNamespace} "+
-			"has to correct them")
+		"credentials refused: the agent responds with {code}. The owner of RemoteAgent {agent} in namespace "+
+			"{agentNamespace} has to correct them")
 
 	textTokenRefused = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"credentials refused: the token endpoint doesn't accept the operator's client. Correct "+
 			"spec.authentication.oauth2 or its Secret")
 
 	textEgressDenied = newText(v1alpha1.ReasonEgressDenied, v1alpha1.PhasePending,
-		"the manager's egress policy forbids the connection to the agent. The condition of RemoteAgent {agent} "+
-			"explains how to allow it")
+		"egress denied: the manager's egress policy forbids the connection to the agent. "+
+			"The condition of RemoteAgent {agent} explains how to allow it")
 
 	textRefused = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"the agent refused the message: {detail}. If the message is wrong, create a new Delegation")
+		"the agent refused it: {detail}. If the message is wrong, create a new Delegation")
 
 	textReplyRefused = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"the agent refused the reply: {detail}")
+		"the agent refused it: {detail}")
 
 	textRefusedInContext = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
-		"the agent refused the message: {detail}. If the message is wrong, create a new Delegation. If the agent accepts "+
-			"only its own contextIds, set spec.contract.contextId: Server in RemoteAgent {agent}")
+		"the agent refused it: {detail}. If the message is wrong, create a new Delegation. "+
+			"If the agent accepts only its own contextIds, set spec.contract.contextId: Server in RemoteAgent {agent}")
 
 	textInProgress = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhaseSending,
 		"the agent is still processing an earlier attempt. The operator will resend the message")
@@ -366,7 +372,7 @@ var (
 			"The operator will look it up if possible, and won't resend it")
 
 	textReplayRefused = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
-		"the agent refused the resent message ({error}), but may have accepted an earlier attempt. "+
+		"replay refused: the agent refused the resent message ({error}), but may have accepted an earlier attempt. "+
 			"The operator will look it up if possible")
 
 	textNeverArrived = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
@@ -376,7 +382,7 @@ var (
 		"lookup failed, so the outcome of attempt {attempt} isn't known: {how}. The error: {error}")
 
 	textSourceChange = newText(v1alpha1.ReasonInputChanged, v1alpha1.PhaseSending,
-		"the content of a part changed after an attempt that may have arrived. "+
+		"input changed: the content of a part changed after an attempt that may have arrived. "+
 			"Restore the content with digest {digest}. A recreated Secret always counts as changed")
 
 	textNewerEncoding = newText(v1alpha1.ReasonJournalInvalid, v1alpha1.PhaseSending,
@@ -425,12 +431,13 @@ var (
 		"the agent responded without a task")
 
 	textNoResult = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted,
-		"the agent reports success, but returned no result. Check that the work was done: "+
-			"some agents end a task in this way when a tool needs an approval")
+		"no result: the agent reports success, but returned no result. "+
+			"Check that the work was done: some agents end a task in this way when a tool needs an approval")
 
 	textTaskLost = newText(v1alpha1.ReasonTaskNotFound, v1alpha1.PhaseFailed,
-		"the agent no longer has task {task}{detail}. It may have restarted without a persistent task store. "+
-			"If the agent's platform routes calls by session, the RemoteAgent needs spec.sessionHeader")
+		"task lost: the agent no longer has task {task}{detail}. "+
+			"It may have restarted without a persistent task store. If the agent's platform routes calls by session, "+
+			"the RemoteAgent needs spec.sessionHeader")
 
 	textCantPoll = newText(v1alpha1.ReasonAgentUnreachable, "", "{cause}: the task can't be polled ({error})")
 
@@ -439,10 +446,10 @@ var (
 			"The operator keeps polling. Ask the agent's owner what happened to task {task}")
 
 	textNoProgress = newText(v1alpha1.ReasonNoProgress, "",
-		"the agent has shown no change for an hour, and {state}")
+		"no progress: the agent has shown no change for an hour, and {state}")
 
 	textQueueBlocked = newText(v1alpha1.ReasonQueueBlocked, "",
-		"the task has shown no change for an hour, and other jobs are queued behind it")
+		"no progress: the task has shown no change for an hour, and other jobs are queued behind it")
 
 	textCancelFailed = newText(v1alpha1.ReasonCancelRefused, "",
 		"the cancellation failed for task {task}: {error}. The task may still be running, and the operator will "+
@@ -492,8 +499,8 @@ var (
 		"waiting for the outcome of reply {reply}")
 
 	textRepeatedQuestion = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
-		"the agent still shows a question to which it has accepted a reply. It may be slow, or have started another "+
-			"task, so another reply may repeat the work")
+		"question repeated: the agent still shows a question to which it has accepted a reply. "+
+			"It may be slow, or have started another task, so another reply may repeat the work")
 )
 
 // stateWords has a phrase for each known task state.

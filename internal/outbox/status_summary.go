@@ -12,42 +12,54 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 )
 
-// setSummary updates status.summary, and must follow every change to the Ready condition. The summary only quotes other
-// status fields, so it never needs a write of its own and reveals nothing that they don't.
+// setSummary updates status.cause and status.summary, and must follow every change to the Ready condition. Both derive
+// from other status fields, so they never need a write of their own and reveal nothing that those don't.
 func setSummary(status *v1alpha1.DelegationStatus) {
-	text := summaryText(status)
+	cause, summary := causeAndSummary(status)
 	if status.RecoveredBy == v1alpha1.RecoveredByReceipt {
 		sent := status.Delivery.FirstAttemptTime.UTC().Format(time.RFC3339)
-		text = strings.TrimSuffix("sent by a deleted job at "+sent+": "+text, ": ")
+		summary = strings.TrimSuffix("sent by a deleted job at "+sent+": "+summary, ": ")
 	}
 
-	status.Summary = conditions.Shorten(text)
+	status.Cause = conditions.Shorten(cause, conditions.MaxCauseBytes)
+	status.Summary = conditions.Shorten(summary, conditions.MaxSummaryBytes)
 }
 
-// summaryText returns the cause, which is the first sentence of the Ready message. If that only announces a question or
-// repeats the phase, it returns the agent's own words instead, which may be empty.
-func summaryText(status *v1alpha1.DelegationStatus) string {
-	cause := conditions.Cause(status.Message())
+// causeAndSummary quotes the Ready message. If that only announces a question or repeats the phase, it quotes the
+// agent instead.
+func causeAndSummary(status *v1alpha1.DelegationStatus) (cause, summary string) {
+	sentence := conditions.FirstSentence(status.Message())
 
-	if strings.HasPrefix(cause, questionPrefix) && status.Question != "" {
-		return questionSummary(status.Question)
+	if strings.HasPrefix(sentence, questionPrefix) {
+		return questionCause(status.State), cmp.Or(questionSummary(status.Question), sentence)
 	}
 
 	phrase, known := stateWords[status.State]
-	repeatsPhase := known && strings.HasPrefix(cause+":", "the task "+phrase+":")
+	repeatsPhase := known && strings.HasPrefix(sentence+":", "the task "+phrase+":")
 	if !repeatsPhase {
-		return cause
+		return conditions.Cause(status.Conditions), sentence
 	}
 
-	if status.Phase == v1alpha1.PhaseCompleted {
+	switch {
+	case status.Phase == v1alpha1.PhaseCompleted:
 		// The final message is a result, which doesn't belong in a list and may have to expire.
-		return ""
+		return "", ""
+	case status.Phase == v1alpha1.PhaseFailed, status.Phase == v1alpha1.PhaseRejected:
+		// These phases have other causes too, so the task is worth naming even if the agent is silent.
+		failure := cmp.Or(status.StateMessage, sentence)
+		return failure, failure
+	case status.Reason() == v1alpha1.ReasonCanceledByAgent:
+		return "canceled by the agent", status.StateMessage
+	default:
+		return "", status.StateMessage
 	}
-	if status.Phase == v1alpha1.PhaseFailed || status.Phase == v1alpha1.PhaseRejected {
-		// These phases have other causes too, so the cause is worth showing even if the agent is silent.
-		return cmp.Or(status.StateMessage, cause)
+}
+
+func questionCause(state v1alpha1.TaskState) string {
+	if state == v1alpha1.TaskStateAuthRequired {
+		return "needs credentials"
 	}
-	return status.StateMessage
+	return "needs a reply"
 }
 
 // questionSummary returns the last line of a long question if that line is what the agent asks, and otherwise the whole

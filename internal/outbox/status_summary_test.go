@@ -71,18 +71,77 @@ func TestSummaryOfATask(t *testing.T) {
 			w := newWorld(t)
 			w.BindTask(v1alpha1.TaskStateSubmitted)
 			w.Delegation.Spec.Output.Store = test.store
-			task := &wire.Task{
-				ID:           defaultTaskID,
-				State:        test.state,
-				Message:      test.message,
-				MessageParts: []wire.ArtifactPart{{Text: true, Content: []byte(test.message)}},
-			}
 
-			dec := jobDecision{newDecision(w.state())}
-			draft := dec.newDraft()
-			dec.setTask(draft, &CallResult{Operation: wire.GetTask, At: start, Result: wire.Result{Task: task}}, "")
+			status := statusWithTask(w, test.state, test.message)
 
-			expectEqual(t, "the summary", draft.Summary, test.want)
+			expectEqual(t, "the summary", status.Summary, test.want)
 		})
 	}
+}
+
+func TestCauseOfATask(t *testing.T) {
+	tests := map[string]struct {
+		state   v1alpha1.TaskState
+		message string
+		want    string
+	}{
+		"is empty while the task is working": {
+			state:   v1alpha1.TaskStateWorking,
+			message: "Reading the ledger",
+		},
+		"doesn't show a result": {
+			state:   v1alpha1.TaskStateCompleted,
+			message: "The total is 42",
+		},
+		"asks for a reply": {
+			state:   v1alpha1.TaskStateInputRequired,
+			message: "Post row 7?",
+			want:    "needs a reply",
+		},
+		"asks for credentials": {
+			state:   v1alpha1.TaskStateAuthRequired,
+			message: "Sign in, please",
+			want:    "needs credentials",
+		},
+		"shows as much of a failure as fits": {
+			state:   v1alpha1.TaskStateFailed,
+			message: "Error: quota exhausted until tomorrow",
+			want:    "Error: quota exhausted…",
+		},
+		"names the task if a failure has no message": {
+			state: v1alpha1.TaskStateFailed,
+			want:  "the task has failed",
+		},
+		"says that the agent has canceled the task": {
+			state: v1alpha1.TaskStateCanceled,
+			want:  "canceled by the agent",
+		},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.BindTask(v1alpha1.TaskStateSubmitted)
+
+			status := statusWithTask(w, test.state, test.message)
+
+			expectEqual(t, "the cause", status.Cause, test.want)
+		})
+	}
+}
+
+// statusWithTask returns the status after a poll has shown the task in a state, with the agent's message.
+func statusWithTask(w *world, state v1alpha1.TaskState, message string) v1alpha1.DelegationStatus {
+	task := &wire.Task{
+		ID:           defaultTaskID,
+		State:        state,
+		Message:      message,
+		MessageParts: []wire.ArtifactPart{{Text: true, Content: []byte(message)}},
+	}
+
+	dec := jobDecision{newDecision(w.state())}
+	draft := dec.newDraft()
+	dec.setTask(draft, &CallResult{Operation: wire.GetTask, At: start, Result: wire.Result{Task: task}}, "")
+
+	return draft.DelegationStatus
 }

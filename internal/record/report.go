@@ -17,7 +17,7 @@ const UncomparedTask = "the task is from an earlier Delegation with this message
 type Report struct {
 	// Reason is the condition reason.
 	Reason v1alpha1.Reason
-	// Message gives the cause in its first sentence, which becomes status.summary, and then what the user can do.
+	// Message gives the cause, and then what the user can do. status.cause and status.summary quote its beginning.
 	Message string
 	// Phase is the phase to set. If empty, it is chosen when the status is built.
 	Phase v1alpha1.Phase

@@ -28,8 +28,7 @@ func (p *planner) reportHealth(cron cronSchedule, message string) {
 	for _, run := range p.blockingRuns(cron) {
 		idleLimit := p.nextDueAfter(cron, run).Add(maxIdleBlock)
 		if p.isStuck(run, idleLimit) {
-			p.setConditions(v1alpha1.ReasonRunBlocked, "%s: a due run can't start until %s ends",
-				cmp.Or(string(run.Record.Status.Reason()), "no status"), run.Name)
+			p.setConditions(v1alpha1.ReasonRunBlocked, "%s: a due run can't start until %s ends", causeOf(run), run.Name)
 			return
 		}
 		p.requeueBy(idleLimit)
@@ -44,11 +43,17 @@ func (p *planner) reportHealth(cron cronSchedule, message string) {
 
 	if run := p.unresolvedRun(); run != nil {
 		p.setConditions(v1alpha1.ReasonRunBlocked, "%s: run %s needs a user, and no later run has completed",
-			run.Record.Status.Reason(), run.Name)
+			causeOf(run), run.Name)
 		return
 	}
 
 	p.setScheduledConditions(message)
+}
+
+// causeOf returns the few words that explain why an unfinished run is stuck.
+func causeOf(run *record.Summary) string {
+	status := run.Record.Status
+	return cmp.Or(status.Cause, string(status.Reason()), "no status")
 }
 
 // reportMissingAgent doesn't distinguish a missing RemoteAgent from one that isn't shared with the namespace, so that a

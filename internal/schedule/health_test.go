@@ -180,3 +180,38 @@ func TestLastRunPhaseAfterTheRunIsDeleted(t *testing.T) {
 		}
 	}
 }
+
+func TestCauseOfASchedule(t *testing.T) {
+	tests := map[string]struct {
+		runPhase v1alpha1.Phase
+		runCause string
+		want     string
+	}{
+		"is empty after a completed run": {
+			runPhase: v1alpha1.PhaseCompleted,
+		},
+		"says that the last run failed": {
+			runPhase: v1alpha1.PhaseFailed,
+			want:     "last run failed",
+		},
+		"is that of the run that stalls it": {
+			runPhase: v1alpha1.PhaseUnknown,
+			runCause: "response lost",
+			want:     "response lost",
+		},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			b := hourly(t)
+			run := b.run(sevenAM, test.runPhase)
+			run.Status.Cause = test.runCause
+
+			plan := b.decide("2026-03-02T07:30Z", run)
+
+			if got := plan.Status.Cause; got != test.want {
+				t.Errorf("the cause is %q; want %q", got, test.want)
+			}
+		})
+	}
+}

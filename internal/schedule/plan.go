@@ -237,13 +237,13 @@ func (p *planner) planNextRun() {
 	}
 
 	if p.spec.Suspend {
-		p.setConditions(v1alpha1.ReasonScheduleSuspended, "spec.suspend is true, so no new runs start")
+		p.setConditions(v1alpha1.ReasonScheduleSuspended, "suspended: spec.suspend is true, so no new runs start")
 		return
 	}
 
 	next := cron.next(p.Now)
 	if next.IsZero() {
-		p.setConditions(v1alpha1.ReasonInvalidSpec, "the schedule matches no date in the next five years")
+		p.setConditions(v1alpha1.ReasonInvalidSpec, "never due: the schedule matches no date in the next five years")
 		return
 	}
 

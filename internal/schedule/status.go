@@ -6,6 +6,7 @@ package schedule
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -28,6 +29,11 @@ func (p *planner) setScheduledConditions(message string) {
 	if len(asking) > 0 {
 		p.setRunAsksConditions(asking)
 		return
+	}
+
+	switch phase := p.Status.LastRunPhase; phase {
+	case v1alpha1.PhaseFailed, v1alpha1.PhaseRejected, v1alpha1.PhaseUndelivered:
+		message = fmt.Sprintf("last run %s; %s", strings.ToLower(string(phase)), message)
 	}
 
 	p.setConditions(v1alpha1.ReasonScheduled, "%s", message)
@@ -58,7 +64,7 @@ func (p *planner) setRunAsksConditions(asking []*record.Summary) {
 // setRefusedConditions reports that the API server rejected the due run.
 func (p *planner) setRefusedConditions(due time.Time) {
 	if p.Refused.Final {
-		p.setConditions(v1alpha1.ReasonInvalidSpec, "the API server refuses %s: %s; correct spec.template",
+		p.setConditions(v1alpha1.ReasonInvalidSpec, "invalid run: the API server refuses %s: %s; correct spec.template",
 			runLabel(due), p.Refused.Message)
 		return
 	}
@@ -81,6 +87,7 @@ func (p *planner) hasFailureCondition() bool {
 func (p *planner) setConditions(reason v1alpha1.Reason, format string, args ...any) {
 	writer := conditions.Writer{Conditions: &p.Status.Conditions, Generation: p.Schedule.Generation, Now: p.Now}
 	writer.Report(reason, fmt.Sprintf(format, args...))
+	p.Status.Cause = conditions.Cause(p.Status.Conditions)
 }
 
 func (p *planner) setNextTime(next time.Time, zone *time.Location) {

@@ -50,7 +50,7 @@ func renderMessage(schedule *v1alpha1.DelegationSchedule, at time.Time) (v1alpha
 		}
 
 		if badPlaceholder.MatchString(rendered) {
-			return message, fmt.Errorf("spec.template.spec.message.parts[%d] has an unsupported placeholder: "+
+			return message, fmt.Errorf("unsupported placeholder: in spec.template.spec.message.parts[%d], "+
 				`write {{ .ScheduledTime }}, {{ .ScheduledTime.Format "2006-01-02" }}, `+
 				`or for the day before {{ (.ScheduledTime.AddDate 0 0 -1).Format "2006-01-02" }}`, i)
 		}

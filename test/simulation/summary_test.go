@@ -43,8 +43,8 @@ func (h *history) checkSummary(j *job, d *v1alpha1.Delegation) {
 	summary := d.Status.Summary
 	needsCause := d.Status.Phase == v1alpha1.PhasePending || d.Status.Phase == v1alpha1.PhaseUnknown
 
-	if needsCause && summary == "" {
-		h.violate(promiseTruth, "%s is %s, and has no summary", j, describe(d))
+	if needsCause && (d.Status.Cause == "" || summary == "") {
+		h.violate(promiseTruth, "%s is %s, and lacks a cause or a summary", j, describe(d))
 	}
 	if strings.Contains(summary, "kubectl") {
 		h.violate(promiseTruth, "the summary of %s has a command: %s", j, summary)

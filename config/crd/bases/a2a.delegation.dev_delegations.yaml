@@ -19,11 +19,14 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - jsonPath: .spec.agentRef.name
-      name: Agent
+    - jsonPath: .status.cause
+      name: Cause
       type: string
     - jsonPath: .status.phase
       name: Phase
+      type: string
+    - jsonPath: .spec.agentRef.name
+      name: Agent
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
@@ -871,6 +874,12 @@ spec:
                 maximum: 2147483647
                 minimum: 0
                 type: integer
+              cause:
+                description: |-
+                  cause says in a few words why the Delegation is waiting or has ended, such as "connection refused". It is empty if
+                  there is nothing to explain. Its wording may change, so scripts should read the reason of the Ready condition.
+                maxLength: 1024
+                type: string
               completionTime:
                 description: completionTime is when the Delegation finished.
                 format: date-time
@@ -1601,7 +1610,7 @@ spec:
                 type: integer
               summary:
                 description: |-
-                  summary is one short line for lists: the cause of a failure, the question, or what the Delegation is waiting for.
+                  summary is one short line for lists: the details of a failure, the question, or what the Delegation is waiting for.
                   The Ready condition has the full message.
                 maxLength: 1024
                 type: string

@@ -19,6 +19,9 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
+    - jsonPath: .status.cause
+      name: Cause
+      type: string
     - jsonPath: .spec.schedule
       name: Schedule
       type: string
@@ -671,6 +674,12 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              cause:
+                description: |-
+                  cause says in a few words why runs don't start or succeed, such as "last run failed". It is empty if there is
+                  nothing to explain. Its wording may change, so scripts should read the reason of the Ready condition.
+                maxLength: 1024
+                type: string
               conditions:
                 description: |-
                   conditions are Ready, Reconciling and Stalled, following the kstatus conventions of GitOps tools.

@@ -76,13 +76,17 @@ func MarkStalled(
 	*observedGeneration = original.GetGeneration()
 	*conds = slices.DeleteFunc(*conds, func(cond metav1.Condition) bool { return cond.LastTransitionTime.IsZero() })
 	writer := conditions.Writer{Conditions: conds, Generation: original.GetGeneration(), Now: now}
-	if _, ok := stalled.(*v1alpha1.RemoteAgent); ok {
-		writer.ReportNotConfigured(reason, message)
-	} else {
+
+	switch obj := stalled.(type) {
+	case *v1alpha1.Delegation:
 		writer.Report(reason, message)
-	}
-	if d, ok := stalled.(*v1alpha1.Delegation); ok {
-		d.Status.Summary = conditions.Shorten(conditions.Cause(message))
+		obj.Status.Cause = conditions.Cause(*conds)
+		obj.Status.Summary = conditions.Shorten(conditions.FirstSentence(message), conditions.MaxSummaryBytes)
+	case *v1alpha1.DelegationSchedule:
+		writer.Report(reason, message)
+		obj.Status.Cause = conditions.Cause(*conds)
+	case *v1alpha1.RemoteAgent:
+		writer.ReportNotConfigured(reason, message)
 	}
 
 	if equality.Semantic.DeepEqual(original, stalled) {

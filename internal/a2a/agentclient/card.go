@@ -37,12 +37,12 @@ const (
 
 var (
 	// ErrCardUnavailable indicates that no card could be fetched. The returned error also wraps the cause.
-	ErrCardUnavailable = errors.New("the agent card is not available")
+	ErrCardUnavailable = errors.New("card unavailable")
 	// ErrCardRefused is an ErrCardUnavailable that persists until the credentials change. The returned error's
 	// message ends with the suggested fix.
-	ErrCardRefused = fmt.Errorf("%w without valid credentials", ErrCardUnavailable)
+	ErrCardRefused = fmt.Errorf("credentials refused: %w", ErrCardUnavailable)
 	// ErrCardInvalid indicates that the URL serves something other than an agent card.
-	ErrCardInvalid = errors.New("the agent card is not valid")
+	ErrCardInvalid = errors.New("invalid card")
 )
 
 // Card is the subset of an agent card (A2A 1.0, section 4.4.1) that the operator uses.

@@ -171,9 +171,9 @@ func protocolRank(iface v1alpha1.AgentInterface) int {
 }
 
 func noUsableInterfaceError(problems []string) error {
-	reasons := cmp.Or(strings.Join(problems, "; "), "it lists none")
+	reasons := cmp.Or(strings.Join(problems, "; "), "the card lists none")
 
-	return fmt.Errorf("the agent card offers no usable interface: %s; correct the card, "+
+	return fmt.Errorf("no usable interface: %s; correct the agent card, "+
 		"or set spec.interfaces to the agent's url, protocolBinding and protocolVersion",
 		textutil.Truncate(reasons, textutil.MaxLineBytes/2))
 }

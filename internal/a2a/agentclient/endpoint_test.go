@@ -495,7 +495,7 @@ func checkSelects(t *testing.T, card *Card, agent *v1alpha1.RemoteAgent, want v1
 // checkSelectsNothing checks that SelectInterface fails with the reason and a remedy, and shows no password.
 func checkSelectsNothing(t *testing.T, card *Card, agent *v1alpha1.RemoteAgent, wantReason string) {
 	t.Helper()
-	const wantPrefix = "the agent card offers no usable interface"
+	const wantPrefix = "no usable interface"
 
 	got, err := SelectInterface(card, agent)
 	if err == nil {

@@ -75,8 +75,8 @@ func explainUntrustedCard(ra *v1alpha1.RemoteAgent, cause error) error {
 	return &Error{
 		Reason: v1alpha1.ReasonCardUntrusted,
 		Cause:  cause,
-		Message: fmt.Sprintf("%.512v. Ask the agent's owner %s. Nothing is sent meanwhile, and the card is read again",
-			cause, remedy),
+		Message: fmt.Sprintf("untrusted card: %.512v. Ask the agent's owner %s. "+
+			"Nothing is sent meanwhile, and the card is read again", cause, remedy),
 	}
 }
 

@@ -95,21 +95,21 @@ func (r Reference) newError(ra *v1alpha1.RemoteAgent, reason v1alpha1.Reason, ca
 		Name:   r.Name,
 		Cause:  cause,
 		Message: fmt.Sprintf("%s: %s %q of RemoteAgent %q in namespace %s: %v. To fix this, %s",
-			summarize(reason, cause), r.Kind, r.Name, ra.Name, ra.Namespace, cause, remedy),
+			r.summarize(reason, cause), r.Kind, r.Name, ra.Name, ra.Namespace, cause, remedy),
 	}
 }
 
 // summarize returns the words with which a message begins, so that a narrow table shows the cause.
-func summarize(reason v1alpha1.Reason, cause error) string {
+func (r Reference) summarize(reason v1alpha1.Reason, cause error) string {
 	switch {
 	case reason == v1alpha1.ReasonAccessDenied:
 		return "access denied"
 	case errors.Is(cause, ErrNotFound):
-		return "not found"
+		return r.Kind + " not found"
 	case errors.Is(cause, ErrKeyNotFound):
 		return "key not found"
 	default:
-		return "unusable"
+		return "unusable " + r.Kind
 	}
 }
 

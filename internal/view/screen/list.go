@@ -85,7 +85,7 @@ func (o ListOptions) summary(d *v1alpha1.Delegation) string {
 		return "no manager has responded"
 	}
 
-	return cmp.Or(activity(d), conditions.Cause(d.Status.Message()), distinctReason(d), "-")
+	return cmp.Or(activity(d), conditions.FirstSentence(d.Status.Message()), distinctReason(d), "-")
 }
 
 // isIgnored reports whether a manager should have processed a new Delegation by now.
