@@ -194,6 +194,11 @@ func TestCauseOfASchedule(t *testing.T) {
 			runPhase: v1alpha1.PhaseFailed,
 			want:     "last run failed",
 		},
+		"is that of a run that waits for the agent": {
+			runPhase: v1alpha1.PhasePending,
+			runCause: "connection refused",
+			want:     "connection refused",
+		},
 		"is that of the run that stalls it": {
 			runPhase: v1alpha1.PhaseUnknown,
 			runCause: "response lost",
@@ -213,5 +218,27 @@ func TestCauseOfASchedule(t *testing.T) {
 				t.Errorf("the cause is %q; want %q", got, test.want)
 			}
 		})
+	}
+}
+
+func TestCauseOfAScheduleWhoseRunTakesTooLong(t *testing.T) {
+	b := hourly(t).policy(forbid)
+
+	plan := b.decide(eightAM, b.run(sevenAM, v1alpha1.PhaseWorking))
+
+	if got, want := plan.Status.Cause, "run delayed"; got != want {
+		t.Errorf("the cause is %q; want %q", got, want)
+	}
+}
+
+func TestCauseOfAScheduleClearsWhenALaterRunCompletes(t *testing.T) {
+	b := hourly(t).policy(v1alpha1.ConcurrencyAllow)
+	stuck := b.run(sevenAM, v1alpha1.PhaseUnknown)
+	stuck.Status.Cause = "response lost"
+
+	plan := b.decide("2026-03-02T08:30Z", stuck, b.run(eightAM, v1alpha1.PhaseCompleted))
+
+	if got := plan.Status.Cause; got != "" {
+		t.Errorf("the cause is %q; want none", got)
 	}
 }

@@ -315,7 +315,7 @@ func (p *planner) planDueRun(cron cronSchedule, watermark time.Time) {
 
 	if IsSerial(p.Schedule) && len(p.active) > 0 {
 		p.planBlockedRun(due)
-		p.reportHealth(cron, runLabel(due)+" is waiting for "+p.active[0].Name)
+		p.reportHealth(cron, "run delayed: "+runLabel(due)+" is waiting for "+p.active[0].Name)
 		return
 	}
 

@@ -31,12 +31,25 @@ func (p *planner) setScheduledConditions(message string) {
 		return
 	}
 
-	switch phase := p.Status.LastRunPhase; phase {
-	case v1alpha1.PhaseFailed, v1alpha1.PhaseRejected, v1alpha1.PhaseUndelivered:
-		message = fmt.Sprintf("last run %s; %s", strings.ToLower(string(phase)), message)
+	if warning := p.runWarning(); warning != "" {
+		message = warning + "; " + message
+	}
+	p.setConditions(v1alpha1.ReasonScheduled, "%s", message)
+}
+
+// runWarning returns what holds up the last run, or how it has failed. It returns "" if all is well.
+func (p *planner) runWarning() string {
+	last := p.lastRun()
+	if slices.Contains(p.active, last) && last.Record.Status.Cause != "" {
+		return fmt.Sprintf("%s (run %s)", last.Record.Status.Cause, last.Name)
 	}
 
-	p.setConditions(v1alpha1.ReasonScheduled, "%s", message)
+	switch p.Status.LastRunPhase {
+	case v1alpha1.PhaseFailed, v1alpha1.PhaseRejected, v1alpha1.PhaseUndelivered:
+		return "last run " + strings.ToLower(string(p.Status.LastRunPhase))
+	default:
+		return ""
+	}
 }
 
 // setRunAsksConditions reports the run that has waited longest for a reply.
