@@ -5,6 +5,7 @@ package remoteagent
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -15,6 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
@@ -62,7 +64,8 @@ func (r *Reconciler) supplementFromCard(
 
 	card, err := r.fetchCard(ctx, agent, creds)
 	if err != nil {
-		return checkResult{needsRetry: true, warning: ". Jobs are sent despite this error: " + textutil.CleanLine(err.Error())}
+		warning := ". Jobs are sent despite this error: " + textutil.CleanLine(err.Error())
+		return checkResult{needsRetry: true, warning: warning}
 	}
 
 	retention := card.RetentionAt(*status.Endpoint)
@@ -191,12 +194,27 @@ func cardProblem(agent *v1alpha1.RemoteAgent, err error) *record.Report {
 		problem.Reason = v1alpha1.ReasonWrongEndpoint
 	}
 
-	if _, ok := errors.AsType[*net.OpError](err); ok {
-		problem.Message = wire.Cause(wire.CodeConnectionFailed, err.Error()) + ": " + problem.Message
+	if cause := fetchCause(err); cause != "" {
+		problem.Message = cause + ": " + problem.Message
 	}
 	if dnsErr, ok := errors.AsType[*net.DNSError](err); ok && !strings.Contains(dnsErr.Name, ".") {
 		problem.Message += fmt.Sprintf(". The manager resolves %s in its own namespace: for a Service of this namespace, "+
 			"write %[1]s.%s.svc", dnsErr.Name, agent.Namespace)
 	}
 	return problem
+}
+
+// fetchCause returns why a document couldn't be fetched in a few words, or "" if the failure isn't a common one.
+func fetchCause(err error) string {
+	if status, ok := errors.AsType[egress.StatusError](err); ok {
+		return status.Error()
+	}
+	if errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(tls.RecordHeaderError)) {
+		return wire.Cause(wire.CodeTLSFailed, "")
+	}
+	if errors.As(err, new(*net.OpError)) {
+		return wire.Cause(wire.CodeConnectionFailed, err.Error())
+	}
+
+	return ""
 }

@@ -294,16 +294,38 @@ func TestCardSupplementsInterfaces(t *testing.T) {
 }
 
 func TestMessageForAnUnreachableCardBeginsWithTheCause(t *testing.T) {
-	server := newCardServer(t)
-	d := newDiscoverer(t, server, "")
-	d.agent.Spec.Verification = nil
-	server.Close()
+	tests := map[string]struct {
+		given func(*cardServer, *v1alpha1.RemoteAgent)
+		want  string
+	}{
+		"names the dial error": {
+			given: func(server *cardServer, _ *v1alpha1.RemoteAgent) { server.Close() },
+			want:  "connection refused: ",
+		},
+		"names the handshake if the certificate isn't trusted": {
+			given: func(_ *cardServer, agent *v1alpha1.RemoteAgent) { agent.Spec.TLS = nil },
+			want:  "TLS handshake failed: ",
+		},
+		"names the HTTP status": {
+			given: func(server *cardServer, _ *v1alpha1.RemoteAgent) { server.serveCard(nil) },
+			want:  "HTTP 503: ",
+		},
+	}
 
-	d.discoverAfter(0)
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			server := newCardServer(t)
+			d := newDiscoverer(t, server, "")
+			d.agent.Spec.Verification = nil
+			test.given(server, d.agent)
 
-	message := configuredCondition(t, &d.agent.Status).Message
-	if want := "connection refused: "; !strings.HasPrefix(message, want) {
-		t.Errorf("the message is %q, want it to begin with %q", message, want)
+			d.discoverAfter(0)
+
+			message := configuredCondition(t, &d.agent.Status).Message
+			if !strings.HasPrefix(message, test.want) {
+				t.Errorf("the message is %q, want it to begin with %q", message, test.want)
+			}
+		})
 	}
 }
 

@@ -139,7 +139,7 @@ func checkDeletion(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) *record.Rep
 
 	return &record.Report{
 		Reason:  v1alpha1.ReasonObjectNotFound,
-		Message: fmt.Sprintf("agent terminating: RemoteAgent %q in namespace %s is being deleted", ra.Name, ra.Namespace),
+		Message: fmt.Sprintf("agent deleted: RemoteAgent %q in namespace %s is being deleted", ra.Name, ra.Namespace),
 	}
 }
 

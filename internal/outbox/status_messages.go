@@ -161,7 +161,7 @@ var (
 		"the journal can't be written, so nothing is sent: {detail}")
 
 	textAnnotationsFull = newText(v1alpha1.ReasonInvalidSpec, v1alpha1.PhasePending,
-		"annotations too large: the annotations leave no room for the journal, and nothing is sent without it. "+
+		"annotations too large: they leave no room for the journal, and nothing is sent without it. "+
 			"Remove the annotation kubectl.kubernetes.io/last-applied-configuration, which is a copy of the "+
 			"manifest. Large manifests need server-side apply, or their text in a ConfigMap")
 
@@ -298,8 +298,8 @@ var (
 		"{cause}: the message did not reach the agent ({error}). The operator will resend it. "+checkAgentAdvice)
 
 	textWrongSecret = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
-		"credentials refused: the agent responds with {code}. Correct Secret {secret}, which the RemoteAgent "+
-			"references")
+		"credentials refused: the agent responds with {code}. "+
+			"Correct Secret {secret}, which the RemoteAgent references")
 
 	textWrongToken = newText(v1alpha1.ReasonAuthenticationFailed, v1alpha1.PhasePending,
 		"credentials refused: the agent responds with {code}. Configure it to accept tokens of ServiceAccount "+
@@ -452,11 +452,10 @@ var (
 		"no progress: the task has shown no change for an hour, and other jobs are queued behind it")
 
 	textCancelFailed = newText(v1alpha1.ReasonCancelRefused, "",
-		"the cancellation failed for task {task}: {error}. The task may still be running, and the operator will "+
-			"retry")
+		"cancellation failed (task {task}): {error}. The task may still be running, and the operator will retry")
 
 	textCanceling = newText(v1alpha1.ReasonCanceling, "",
-		"the agent hasn't responded to the cancellation. The operator will retry until it does")
+		"cancellation pending: the agent hasn't responded to it. The operator will retry until it does")
 
 	textCancelAccepted = newText(v1alpha1.ReasonCanceling, "", "the agent was asked to cancel the task")
 
@@ -486,7 +485,7 @@ var (
 			"{task}. Restore the earlier endpoint")
 
 	textCantCancel = newText(v1alpha1.ReasonAgentUnreachable, "",
-		"the cancellation failed for task {task}: {error}. The operator will retry until {until}, and then leave "+
+		"cancellation failed (task {task}): {error}. The operator will retry until {until}, and then leave "+
 			"the task running")
 
 	textUnstored = newText(v1alpha1.ReasonResultsNotStored, v1alpha1.PhaseWorking,
