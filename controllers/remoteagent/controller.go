@@ -90,8 +90,7 @@ func (r *Reconciler) syncStatus(
 		return ctrl.Result{}, err
 	}
 	if len(blocking) > 0 {
-		r.conditionWriter(status).Set(v1alpha1.ConditionReconciling, metav1.ConditionTrue,
-			v1alpha1.ReasonWaitingForDelegation, blockedDeletionMessage(blocking))
+		r.conditionWriter(status).Report(v1alpha1.ReasonWaitingForDelegation, blockedDeletionMessage(blocking))
 	}
 
 	if err := r.setContractCondition(ctx, agent, status); err != nil {
@@ -134,7 +133,7 @@ func (r *Reconciler) updateWithHealth(
 	setHealth(status, health, agentpool.CanPing(agent))
 	setListingLimitation(status, &agent.Status, health.ListsTasks)
 
-	// During a deletion, Reconciling names the Delegations that block it.
+	// During a deletion, Ready names the Delegations that block it.
 	if isConfigured(status) && agent.DeletionTimestamp == nil {
 		r.conditionWriter(status).Report(summarize(agent, status))
 	}

@@ -45,12 +45,14 @@ func (r *Reconciler) pingIfDue(ctx context.Context, agent *v1alpha1.RemoteAgent)
 	return schedule.next, nil
 }
 
-// needsPing reports whether a configured agent isn't ready, or has had a failure that a ping can confirm.
+// needsPing reports whether a configured agent may become ready, or has had a failure that a ping can confirm.
 func (r *Reconciler) needsPing(agent *v1alpha1.RemoteAgent) bool {
 	if !isConfigured(&agent.Status) || !agentpool.CanPing(agent) {
 		return false
 	}
 
 	ready := v1alpha1.ReadyReason(agent.Status.Conditions) == v1alpha1.ReasonAsExpected
-	return !ready || r.Agents.Health(agent).Suspect
+	mayBecomeReady := !ready && agent.DeletionTimestamp == nil
+
+	return mayBecomeReady || r.Agents.Health(agent).Suspect
 }

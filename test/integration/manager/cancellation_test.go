@@ -288,6 +288,7 @@ func deleteAgentInUse(t *testing.T, s *harness.Space, remoteAgent *v1alpha1.Remo
 	t.Helper()
 	s.Delete(remoteAgent)
 	s.AwaitAgentReason(remoteAgent.Name, v1alpha1.ConditionReconciling, v1alpha1.ReasonWaitingForDelegation)
+	s.AwaitAgentReason(remoteAgent.Name, v1alpha1.ConditionReady, v1alpha1.ReasonWaitingForDelegation)
 }
 
 func requireCanceledAtAgent(t *testing.T, agent *harness.Agent, taskID string) {
