@@ -91,9 +91,13 @@ func (h *history) checkAllHaveEnded() {
 }
 
 // isStarvedByRivals reports whether a job still waits because managers without leader election each use the whole rate
-// limit, so that the agent keeps refusing one of them. Such a job ends at its deliveryDeadline.
+// limit, so that the agent keeps refusing one of them. Such a job ends at its deliveryDeadline, or becomes Unknown if
+// it is in doubt.
 func (h *history) isStarvedByRivals(j *job) bool {
-	if !h.hasRivalManagers || j.last().Status.Reason() != v1alpha1.ReasonAgentBusy {
+	status := j.last().Status
+	isLookupRefused := status.Reason() == v1alpha1.ReasonAgentFailing && status.Delivery.State == v1alpha1.DeliveryInDoubt
+	isRefused := status.Reason() == v1alpha1.ReasonAgentBusy || isLookupRefused
+	if !h.hasRivalManagers || !isRefused {
 		return false
 	}
 
