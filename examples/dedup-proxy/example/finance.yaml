@@ -4,7 +4,6 @@ metadata:
   name: finance
   labels:
     app.kubernetes.io/name: finance
-    a2a.delegation.dev/dedup-proxy: sidecar
 spec:
   selector:
     matchLabels:
@@ -39,5 +38,4 @@ spec:
   selector:
     app.kubernetes.io/name: finance
   ports:
-  # A number, because older versions of Kubernetes don't find a native sidecar's port by its name.
   - {name: http, port: 80, targetPort: 8080}

@@ -4,6 +4,7 @@ kind: PersistentVolumeClaim
 metadata:
   name: dedup-proxy-data
 spec:
-  accessModes: [ReadWriteOnce]
+  # The successor of an evicted pod has to wait, or it would get the polls for the tasks that are draining.
+  accessModes: [ReadWriteOncePod]
   resources:
     requests: {storage: 1Gi}

@@ -1,18 +1,35 @@
-# A component that puts the proxy next to the agent, in the pod of each Deployment
-# with the label a2a.delegation.dev/dedup-proxy=sidecar. The agent is expected at
-# 127.0.0.1:8090 of its pod; the proxy serves port 8080, to which the Service has
-# to lead. SQLite is on a volume for one node, so that a pod is stopped before the
-# next is started. It is for one replica of one Deployment in a namespace; for
-# more use PostgreSQL, as the sample deployment does.
+# A component that adds the proxy to an agent's pod. See docs/guides/deploy-an-agent.md.
 #
-#   components:
-#   - examples/dedup-proxy/sidecar
+# It expects one Deployment with one replica, whose first container is the agent and listens on 127.0.0.1:8090,
+# and one Service with targetPort 8080.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
 - claim.yaml
 patches:
-- path: sidecar.yaml
-  target:
+- path: pod.yaml
+  target: {kind: Deployment}
+- path: containers.yaml
+  target: {kind: Deployment}
+# Without this, a mesh or an ingress sends no polls to a pod that is draining.
+- patch: |
+    - {op: add, path: /spec/publishNotReadyAddresses, value: true}
+  target: {kind: Service}
+
+# A patch accepts any number of targets, even none, but a replacement needs exactly one source. So these fail the
+# build unless there is one Deployment, and one Service that leads to the proxy.
+replacements:
+- source:
     kind: Deployment
-    labelSelector: a2a.delegation.dev/dedup-proxy=sidecar
+    fieldPath: spec.template.spec.containers.[name=dedup-proxy].ports.[name=health].containerPort
+  targets:
+  - select: {kind: Deployment}
+    fieldPaths:
+    - spec.template.spec.containers.0.lifecycle.preStop.httpGet.port
+- source:
+    kind: Service
+    fieldPath: spec.ports.[targetPort=8080].targetPort
+  targets:
+  - select: {kind: Deployment}
+    fieldPaths:
+    - spec.template.spec.containers.[name=dedup-proxy].ports.[name=a2a].containerPort
