@@ -7,6 +7,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 const { env } = process;
 
+// PID 1 of a container ignores SIGTERM unless it has a handler, so the pod would use its whole grace period.
+process.on('SIGTERM', () => process.exit(0));
+
 export const host = env.HOST ?? '127.0.0.1';
 export const port = Number(env.PORT ?? 8000);
 /** The address that the card names. Callers send their messages there. */

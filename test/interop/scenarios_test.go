@@ -157,6 +157,7 @@ func restartAgent(r *trial) string {
 
 	r.agent.Kill()
 	r.startAgent(r.t)
+	defer r.agent.Stop() // exit code 0 shows that the agent handles SIGTERM, as PID 1 of a container must
 	r.release()
 
 	return r.describe(r.awaitEnd(), "", 0)
