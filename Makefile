@@ -292,7 +292,7 @@ interop: interop-frameworks interop-isolated $(INTEROP_MODULES) interop-deps ## 
 
 .PHONY: interop-frameworks
 interop-frameworks: examples control-plane build $(HELM) $(PYTHON_DIR)/bin/python3 ## Run only the frameworks of make interop, and the docs that use them.
-	go -C test/interop test -vet=off -count=1 -timeout=20m -run 'TestFrameworks|TestFirstAgent|TestFastA2A' -frameworks $(INTEROP_FLAGS) $(TEST_FLAGS)
+	go -C test/interop test -vet=off -count=1 -timeout=20m -run 'TestFrameworks|TestDurableAgent|TestFirstAgent|TestFastA2A' -frameworks $(INTEROP_FLAGS) $(TEST_FLAGS)
 
 # OpenClaw runs shell commands and calls its maker's servers, so it gets no network. Debian installs nginx in /usr/sbin.
 .PHONY: interop-isolated

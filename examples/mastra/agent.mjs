@@ -1,51 +1,13 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-import { Mastra } from '@mastra/core';
-import { Agent } from '@mastra/core/agent';
-import { createTool } from '@mastra/core/tools';
-import { MastraServer } from '@mastra/express';
+// Runs the agent with its state in memory. durable.mjs keeps it across a restart.
+
 import { LibSQLStore } from '@mastra/libsql';
-import { Memory } from '@mastra/memory';
 import { InMemoryTaskStore } from '@mastra/server/a2a/store';
-import express from 'express';
-import { z } from 'zod';
-import * as shop from '../shop.mjs';
+import { serve } from './server.mjs';
 
-const inputSchema = z.object({ order: z.string() });
-
-const agent = new Agent({
-  id: 'shop',
-  name: 'shop',
-  description: shop.description,
-  instructions: shop.instructions,
-  model: { id: `custom/${shop.model.name}`, url: shop.model.baseURL, apiKey: shop.model.apiKey },
-  memory: new Memory(), // lets a follow-up see the earlier messages of its context
-  tools: {
-    ship: createTool({ id: 'ship', description: 'Ships an order.', inputSchema, execute: shop.ship }),
-    refund: createTool({
-      id: 'refund',
-      description: 'Refunds an order.',
-      inputSchema,
-      execute: shop.refund,
-      requireApproval: true,
-    }),
-  },
-});
-
-// A run that waits for an approval is kept in the storage.
-const mastra = new Mastra({ agents: { shop: agent }, storage: new LibSQLStore({ id: 'shop', url: ':memory:' }) });
-
-const app = express();
-app.use(express.json());
-// Mastra takes the card's address from these headers of the request.
-app.use((request, _response, next) => {
-  request.headers.host = shop.publicURL.host;
-  request.headers['x-forwarded-proto'] = shop.publicURL.protocol.replace(':', '');
-  next();
-});
-await new MastraServer({ app, mastra, taskStore: new InMemoryTaskStore() }).init();
-app.listen(shop.port, shop.host, (error) => {
-  if (error) throw error;
-  console.log(`cardURL: ${shop.publicURL.origin}/api/.well-known/shop/agent-card.json`);
+await serve({
+  storage: new LibSQLStore({ id: 'shop', url: ':memory:' }),
+  taskStore: new InMemoryTaskStore(),
 });

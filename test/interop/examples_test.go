@@ -24,6 +24,8 @@ import (
 type deployment struct {
 	framework framework
 	proxied   bool
+	// dataDirectory, if set, selects the durable variant of the agent, which keeps its state there.
+	dataDirectory string
 }
 
 // name is the name of the RemoteAgent.
@@ -78,7 +80,13 @@ func (e *example) startAgent(t *testing.T) {
 	if !e.proxied { // a proxied agent names itself in its card, so the proxy has to rewrite the card
 		env = append(env, "PUBLIC_URL="+e.url)
 	}
-	e.agent = startNode(t, filepath.Join(e.framework.directory, "agent.mjs"), e.agentAddress, env...)
+
+	program := "agent.mjs"
+	if e.dataDirectory != "" {
+		program = "durable.mjs"
+		env = append(env, "DATA="+e.dataDirectory)
+	}
+	e.agent = startNode(t, filepath.Join(e.framework.directory, program), e.agentAddress, env...)
 
 	// Eight frameworks load their modules concurrently, which can take longer than Patience on a busy machine.
 	harness.Eventually(t, 4*harness.Patience, e.name()+" to listen", func(context.Context) (bool, string) {
