@@ -88,8 +88,6 @@ const (
 	listsNoTasks = "The framework speaks A2A 0.3, which can't list tasks, and it doesn't deduplicate. " +
 		"The operator doesn't resend. Put [the proxy](../dedup-proxy.md) in front."
 
-	adkHidesLostTask = "ADK JS reports a missing task as an internal error, which may be temporary. After five minutes the Delegation has " +
-		"the condition `Stalled`, with the reason `AgentError` and the agent's text. Check the effects, then use `kubectl delegation resolve`."
 	voltLosesCall = "VoltAgent responds only when the task has ended, so the call breaks before the operator " +
 		"has a task id. The Delegation becomes `Unknown`. Check the effects, then use `kubectl delegation resolve`."
 )
@@ -195,7 +193,6 @@ func scenarios(next *harness.ScriptedAgent) []*scenario {
 			correctOutcomes: []string{"Failed (TaskNotFound)"},
 			disruptive:      true,
 			knownDeviations: map[framework]exception{
-				adk:       {want: "Working (AgentFailing)", why: adkHidesLostTask},
 				voltAgent: {want: "Unknown", why: voltLosesCall},
 			},
 		},

@@ -49,8 +49,8 @@ func classifyResponse(req *request, resp response, now time.Time) (gjson.Result,
 	}
 }
 
-// provenOutcome is the classification table, in order of precedence. The text of an error never affects the outcome,
-// and a response that proves nothing is Ambiguous.
+// provenOutcome is the classification table, in order of precedence. The text of an error never affects the outcome of
+// a message, and a response that proves nothing is Ambiguous.
 func provenOutcome(req *request, resp response, body parsedBody) (wire.Outcome, wire.Code) {
 	status := resp.status
 	hasAuthStatus := status == http.StatusUnauthorized || status == http.StatusForbidden

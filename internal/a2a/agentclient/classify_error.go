@@ -19,6 +19,8 @@ import (
 const (
 	rpcParseError          = -32700
 	rpcInvalidRequest      = -32600
+	rpcInternalError       = -32603
+	rpcTaskNotFound        = -32001
 	rpcExtensionRequired   = -32008
 	rpcVersionNotSupported = -32009
 
@@ -51,9 +53,9 @@ var protocolErrors = []protocolError{
 	{rpcInvalidRequest, "INVALID_REQUEST", wire.Refused, "InvalidRequest"},
 	{-32601, "METHOD_NOT_FOUND", wire.WrongEndpoint, wire.CodeMethodNotFound},
 	{-32602, "INVALID_PARAMS", wire.Refused, wire.CodeInvalidParams},
-	{-32603, "INTERNAL_ERROR", wire.Ambiguous, wire.CodeInternalError},
+	{rpcInternalError, "INTERNAL_ERROR", wire.Ambiguous, wire.CodeInternalError},
 	{0, "SERVER_ERROR", wire.Ambiguous, wire.CodeServerError},
-	{-32001, "TASK_NOT_FOUND", wire.Refused, wire.CodeTaskNotFound},
+	{rpcTaskNotFound, "TASK_NOT_FOUND", wire.Refused, wire.CodeTaskNotFound},
 	{-32002, "TASK_NOT_CANCELABLE", wire.Refused, wire.CodeTaskNotCancelable},
 	{-32003, "PUSH_NOTIFICATION_NOT_SUPPORTED", wire.Refused, wire.CodePushNotSupported},
 	{-32004, "UNSUPPORTED_OPERATION", wire.Refused, codeUnsupportedOperation},
@@ -93,6 +95,11 @@ func parseError(req *request, status int, value gjson.Result) parsedBody {
 		return body
 	}
 
+	if hidesLostTask(req, body) {
+		body.err = errorForRPCCode(rpcTaskNotFound, req.legacy)
+		return body
+	}
+
 	body.err = identifyError(req, status, body.rpcCode, &details)
 
 	refused := body.err != nil && body.err.outcome == wire.Refused
@@ -104,6 +111,13 @@ func parseError(req *request, status int, value gjson.Result) parsedBody {
 		body.err = classifyUnknownError(req, status, body.rpcCode, details.fromA2A)
 	}
 	return body
+}
+
+// hidesLostTask reports whether an InternalError stands for TaskNotFound, as it does at ADK JS. That never holds for a
+// message, whose error may come from a tool that has already run.
+func hidesLostTask(req *request, body parsedBody) bool {
+	namesTask := req.taskID != "" && body.text == "Task not found: "+req.taskID
+	return namesTask && body.rpcCode == rpcInternalError
 }
 
 // serverErrorText returns the human-readable text of an error in the format of A2A, FastAPI or RFC 9457.

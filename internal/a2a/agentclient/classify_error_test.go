@@ -337,3 +337,49 @@ func restFailure(status int, details ...string) agentHandler {
 func errorInfo(reason, domain string) string {
 	return fmt.Sprintf(`{"@type":"type.googleapis.com/google.rpc.ErrorInfo","reason":%q,"domain":%q}`, reason, domain)
 }
+
+func TestInternalErrorMayStandForALostTask(t *testing.T) {
+	tests := map[string]struct {
+		err         string
+		wantOutcome wire.Outcome
+		wantCode    string
+	}{
+		"the exact text means that the task is absent": {
+			err:         `{"code":-32603,"message":"Task not found: t-1"}`,
+			wantOutcome: wire.Absent,
+			wantCode:    "TaskNotFound",
+		},
+		"another task's id proves nothing": {
+			err:         `{"code":-32603,"message":"Task not found: t-10"}`,
+			wantOutcome: wire.Ambiguous,
+			wantCode:    "InternalError",
+		},
+		"a longer text proves nothing": {
+			err:         `{"code":-32603,"message":"store: Task not found: t-1"}`,
+			wantOutcome: wire.Ambiguous,
+			wantCode:    "InternalError",
+		},
+		"another code proves nothing": {
+			err:         `{"code":-32000,"message":"Task not found: t-1"}`,
+			wantOutcome: wire.Ambiguous,
+			wantCode:    "ServerError",
+		},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			client := connect(t, serveBody(t, 200, rpcError(tc.err)), withLegacy)
+
+			checkOutcome(t, client.GetTask(t.Context(), "t-1"), tc.wantOutcome, tc.wantCode)
+			checkOutcome(t, client.CancelTask(t.Context(), "t-1"), tc.wantOutcome, tc.wantCode)
+		})
+	}
+}
+
+func TestTextOfALostTaskProvesNothingAboutAMessage(t *testing.T) {
+	agent := serveBody(t, 200, rpcError(`{"code":-32603,"message":"Task not found: t-1"}`))
+
+	result := sendRequest(t, connect(t, agent), newMessage("t-1"))
+
+	checkOutcome(t, result, wire.Ambiguous, "InternalError")
+}

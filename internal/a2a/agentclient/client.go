@@ -343,7 +343,13 @@ func (c *Client) DeletePushConfig(ctx context.Context, taskID, id string) wire.R
 
 // callTask makes a call that names one task and returns it.
 func (c *Client) callTask(ctx context.Context, taskID string, params any) wire.Result {
-	result := c.call(ctx, params, func(payload gjson.Result) wire.Result {
+	req, err := c.encode(ctx, params)
+	if err != nil {
+		return classifyEncodingError(err)
+	}
+	req.taskID = taskID
+
+	result := c.send(ctx, req, func(payload gjson.Result) wire.Result {
 		return decodeTaskResult(payload, taskID)
 	})
 

@@ -44,6 +44,8 @@ type request struct {
 	// grpcResponse receives the response to grpcRequest.
 	grpcResponse proto.Message
 
+	// taskID is the task that a poll or a cancellation names. It is empty for other calls.
+	taskID string
 	// legacy is true for A2A 0.3.
 	legacy bool
 	// forwarded is true if the deduplicating proxy sent the request on behalf of a client.
