@@ -60,7 +60,8 @@ func (r *Reconciler) informQueue(rc *reconciliation, result *outbox.CallResult) 
 	queue := &r.Budgets.Admission
 	job := admissionJob(rc.delegation)
 
-	if result.Operation == wire.SendMessage && result.Code == wire.CodeTooManyRequests {
+	refusesAllJobs := result.Code == wire.CodeTooManyRequests || result.Code == wire.CodeAgentRestarting
+	if result.Operation == wire.SendMessage && refusesAllJobs {
 		queue.Pause(job, ratelimit.PauseLength(result.RetryAfter))
 	}
 	if rc.delegation.Spec.Continues != nil {

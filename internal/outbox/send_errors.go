@@ -111,7 +111,7 @@ func (dec *decision) explainNotReached(result *CallResult) *record.Report {
 	switch result.Code {
 	case wire.CodeTooManyRequests:
 		return inPhase(dec.explain(textRateLimited, "error", dec.quoteCodeAndError(result)), report.Phase)
-	case wire.CodeNotAcceptedYet:
+	case wire.CodeNotAcceptedYet, wire.CodeAgentRestarting:
 		report.Reason = v1alpha1.ReasonAgentBusy
 	case wire.CodeJournalWriteFailed:
 		report.Reason = v1alpha1.ReasonWriteRefused

@@ -64,7 +64,7 @@ func provenOutcome(req *request, resp response, body parsedBody) (wire.Outcome, 
 		return wire.Ambiguous, wire.CodeInvalidResponse
 
 	// Whatever the status, the agent may be relaying its model's error after a tool has run.
-	case req.isMessage() && body.isInternalError():
+	case req.isMessage() && body.hasError(wire.CodeInternalError):
 		return wire.Ambiguous, wire.CodeInternalError
 
 	// A proxy returns these without calling the agent. If they come from the agent, its error is more specific.
@@ -72,7 +72,7 @@ func provenOutcome(req *request, resp response, body parsedBody) (wire.Outcome, 
 		return wire.Unauthorized, body.err.code
 	case hasAuthStatus:
 		return wire.Unauthorized, statusName(status)
-	case status == http.StatusTooManyRequests:
+	case status == http.StatusTooManyRequests && !body.hasError(wire.CodeAgentRestarting):
 		return wire.NotSent, wire.CodeTooManyRequests
 
 	// A conclusive protocol error takes precedence over the status.

@@ -40,9 +40,9 @@ func (b parsedBody) contradicts(status int) bool {
 	return b.payload.Exists() && !isSuccessStatus(status)
 }
 
-// isInternalError reports whether the body explicitly names the protocol's InternalError.
-func (b parsedBody) isInternalError() bool {
-	return b.err != nil && b.err.code == wire.CodeInternalError
+// hasError reports whether the body explicitly names the protocol error with the given code.
+func (b parsedBody) hasError(code wire.Code) bool {
+	return b.err != nil && b.err.code == code
 }
 
 // parseBody parses the response of any binding, regardless of its content type.

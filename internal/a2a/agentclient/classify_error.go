@@ -72,6 +72,8 @@ var protocolErrors = []protocolError{
 	{0, "MESSAGE_IN_PROGRESS", wire.InProgress, wire.CodeInProgress},
 	{0, "MESSAGE_ID_MISMATCH", wire.Refused, wire.CodeDigestMismatch},
 	{0, "MESSAGE_OUTCOME_UNKNOWN", wire.Unresolved, wire.CodeReplayUnresolved},
+	// A draining proxy returns this for a message that it hasn't accepted before.
+	{0, "MESSAGE_AGENT_RESTARTING", wire.NotSent, wire.CodeAgentRestarting},
 }
 
 // parseError parses an error in JSON-RPC or AIP-193 format. If it isn't a protocol error, the err field of the result

@@ -383,3 +383,22 @@ func TestTextOfALostTaskProvesNothingAboutAMessage(t *testing.T) {
 
 	checkOutcome(t, result, wire.Ambiguous, "InternalError")
 }
+
+func TestRefusalOfADrainingProxyIsNoRateLimit(t *testing.T) {
+	const details = `[{"reason":"MESSAGE_AGENT_RESTARTING","domain":"` + deduplicatorDomain + `"}]`
+
+	runErrorCases(t, withJSONRPC, map[string]errorCase{
+		"JSON-RPC has the reason in the data": {
+			agent:       respondWith(429, rpcError(`{"code":-32000,"data":`+details+`}`)),
+			wantOutcome: wire.NotSent,
+			wantCode:    "AgentRestarting",
+		},
+	})
+	runErrorCases(t, withREST, map[string]errorCase{
+		"HTTP+JSON has the reason in the details": {
+			agent:       respondWith(429, `{"error":{"code":429,"status":"RESOURCE_EXHAUSTED","details":`+details+`}}`),
+			wantOutcome: wire.NotSent,
+			wantCode:    "AgentRestarting",
+		},
+	})
+}

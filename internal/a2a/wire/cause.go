@@ -19,6 +19,7 @@ var connectionCauses = map[Code]string{
 	CodeTLSFailed:          "TLS handshake failed",
 	CodeProxyFailed:        "proxy connection failed",
 	CodeEndpointNotFound:   "endpoint not found",
+	CodeAgentRestarting:    "agent restarting",
 }
 
 // responseCauses describes the failures that leave the outcome of a request in doubt.

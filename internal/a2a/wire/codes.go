@@ -22,6 +22,7 @@ const (
 	CodeEndpointNotFound       Code = "EndpointNotFound"
 	CodeNotAcceptedYet         Code = "NotAcceptedYet" // the agent has refused the message, and asks for it again later
 	CodeTooManyRequests        Code = "TooManyRequests"
+	CodeAgentRestarting        Code = "AgentRestarting" // a draining proxy has refused the message
 )
 
 // Codes for a request that the agent refused.

@@ -55,6 +55,7 @@ var healthByCode = map[Code]Health{
 
 	CodeTooManyRequests: Busy,
 	CodeNotAcceptedYet:  Busy,
+	CodeAgentRestarting: Busy,
 
 	CodeCredentialsRefused: Unauthenticated,
 	CodeUnauthorized:       Unauthenticated,
