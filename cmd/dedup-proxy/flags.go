@@ -78,9 +78,11 @@ func (o *options) addServerFlags(f *flag.FlagSet) {
 	f.StringVar(&o.metricsAddress, "metrics-bind-address", disabledAddress,
 		"address of /metrics, such as :9090; 0 for none")
 	f.StringVar(&o.probeAddress, "health-probe-bind-address", disabledAddress,
-		"address of /healthz and /readyz, such as :8081; 0 for none")
+		"address of /healthz, /readyz and /drained, such as :8081; 0 for none")
 	f.TextVar(&o.logLevel, "log-level", slog.LevelInfo, "lowest level logged: debug, info, warn or error")
 	f.DurationVar(&o.drainTimeout, "drain-timeout", 25*time.Second, "how long a shutdown waits for forwarded messages")
+	f.DurationVar(&o.DrainTasks, "drain-tasks", 0,
+		"for a sidecar: how long a shutdown first waits for the agent's tasks, while /drained blocks; 0 for no wait")
 	f.Int64Var(&o.MaxRequest, "max-request-bytes", 12<<20, "maximum size of a request body")
 	f.Int64Var(&o.MaxResponse, "max-response-bytes", 32<<20, "maximum size of a message's response or first event")
 	f.Func("public-url", "the proxy's base URL in cards and redirects (default: the request's host)",
@@ -137,8 +139,8 @@ func (o *options) validate() error {
 		return errors.New("--retention, --lease, --send-timeout, --connect-timeout and --drain-timeout must be positive")
 	case o.Table.Retention < o.Table.Lease:
 		return errors.New("--retention must not be shorter than --lease")
-	case o.ConsistencyDelay < 0:
-		return errors.New("--consistency-delay must not be negative")
+	case min(o.ConsistencyDelay, o.DrainTasks) < 0:
+		return errors.New("--consistency-delay and --drain-tasks must not be negative")
 	case min(o.MaxRequest, o.MaxResponse) <= 0:
 		return errors.New("--max-request-bytes and --max-response-bytes must be positive")
 	case !slices.Contains(lookups, o.Lookup):

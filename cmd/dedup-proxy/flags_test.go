@@ -135,6 +135,7 @@ func TestFlagErrorsNameTheFlag(t *testing.T) {
 		"the retention outlasts the lease": {args: validFlags + "--retention=1s", wantMention: "--lease"},
 		"a timeout is positive":            {args: validFlags + "--send-timeout=0s", wantMention: "--send-timeout"},
 		"the delay isn't negative":         {args: validFlags + "--consistency-delay=-1s", wantMention: "--consistency-delay"},
+		"the drain isn't negative":         {args: validFlags + "--drain-tasks=-1s", wantMention: "--drain-tasks"},
 		"a size limit is positive":         {args: validFlags + "--max-request-bytes=0", wantMention: "--max-request-bytes"},
 		"the lookup mode is known":         {args: validFlags + "--lookup=maybe", wantMention: "authoritative"},
 		"trusted proxies are CIDRs":        {args: validFlags + "--trusted-proxies=10.0.0.1", wantMention: "CIDR"},

@@ -77,7 +77,7 @@ func run(ctx context.Context, args []string, stderr io.Writer) error {
 	registry := prometheus.NewRegistry()
 	o.Registry = registry
 
-	return o.serve(ctx, o.adminHandlers(registry), stderr)
+	return o.serve(ctx, registry, stderr)
 }
 
 // newTransport returns the transport to the agent. It ignores HTTP_PROXY and leaves compression to client and agent.

@@ -41,14 +41,19 @@ const (
 var clientLimits = httpserver.Limits{Connections: 512, HeaderBytes: 16 << 10}
 
 // serve runs the proxy and the admin endpoints until ctx is canceled or a server fails.
-func (o *options) serve(ctx context.Context, admin map[string]*http.ServeMux, stderr io.Writer) error {
+func (o *options) serve(ctx context.Context, registry prometheus.Gatherer, stderr io.Writer) error {
+	// The proxy outlives ctx while the agent's tasks drain.
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+
+	admin := o.adminHandlers(registry, preStopHook{terminating: ctx.Done(), drained: running.Done()})
 	failed := make(chan error, len(admin)+1)
 	for address, mux := range admin {
 		server, _, err := startServer(ctx, address, mux, nil, httpserver.ProbeLimits, failed)
 		if err != nil {
 			return fmt.Errorf("--metrics-bind-address, --health-probe-bind-address: %w", err)
 		}
-		defer func() { _ = server.Close() }()
+		defer stopAdminServer(ctx, server)
 	}
 
 	tlsConfig, err := o.newServerTLS()
@@ -56,7 +61,7 @@ func (o *options) serve(ctx context.Context, admin map[string]*http.ServeMux, st
 		return err
 	}
 
-	proxy := dedupproxy.New(ctx, o.Config)
+	proxy := dedupproxy.New(running, o.Config)
 	server, url, err := startServer(ctx, o.listenAddress, proxy, tlsConfig, clientLimits, failed)
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
@@ -71,20 +76,11 @@ func (o *options) serve(ctx context.Context, admin map[string]*http.ServeMux, st
 	case err := <-failed:
 		return err
 	case <-ctx.Done():
-		o.drain(context.WithoutCancel(ctx), server, proxy)
+		o.drainTasks(proxy)
+		stop()
+		o.drainCalls(ctx, server, proxy)
 		return nil
 	}
-}
-
-// drain waits for in-flight messages, so that their outcomes are recorded.
-func (o *options) drain(ctx context.Context, server *http.Server, proxy *dedupproxy.Proxy) {
-	ctx, cancel := context.WithTimeout(ctx, o.drainTimeout)
-	defer cancel()
-
-	if err := server.Shutdown(ctx); err != nil {
-		slog.Warn("Shutting down with messages in flight; retries will cause lookups", "error", err)
-	}
-	proxy.Wait()
 }
 
 // startServer returns a running server and its URL. When the server stops, it sends the error to failed.
@@ -118,13 +114,14 @@ func startServer(
 }
 
 // adminHandlers returns the metrics and probe handlers by bind address. The two may share an address.
-func (o *options) adminHandlers(registry prometheus.Gatherer) map[string]*http.ServeMux {
+func (o *options) adminHandlers(registry prometheus.Gatherer, hook preStopHook) map[string]*http.ServeMux {
 	muxes := map[string]*http.ServeMux{o.metricsAddress: {}, o.probeAddress: {}}
 
 	gatherers := prometheus.Gatherers{registry, prometheus.DefaultGatherer}
 	muxes[o.metricsAddress].Handle("GET /metrics", promhttp.HandlerFor(gatherers, promhttp.HandlerOpts{}))
 	muxes[o.probeAddress].HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
 	muxes[o.probeAddress].HandleFunc("GET /readyz", o.serveReadiness)
+	muxes[o.probeAddress].Handle("GET /drained", hook)
 
 	delete(muxes, disabledAddress)
 	return muxes

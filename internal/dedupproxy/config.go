@@ -51,6 +51,9 @@ type Config struct {
 	ConsistencyDelay time.Duration
 	// SendTimeout limits the wait for a message's response or first event, and how long a stream outlives its client.
 	SendTimeout time.Duration
+	// DrainTasks limits Proxy.Drain, and how long a task delays it while nobody polls the task or answers its question.
+	// If it is 0, the proxy tracks no tasks.
+	DrainTasks time.Duration
 
 	// MaxRequest is the maximum size of a request body, in bytes.
 	MaxRequest int64

@@ -36,8 +36,11 @@ type proxyError struct {
 // Error implements error.
 func (e *proxyError) Error() string { return e.text }
 
-func (e *proxyError) isTemporary() bool {
-	return e.reason == dedup.ReasonInProgress || e.reason == reasonUnavailable
+// retrySeconds maps the reasons of temporary errors to how long the client should wait.
+var retrySeconds = map[string]string{
+	dedup.ReasonInProgress:      "1",
+	dedup.ReasonAgentRestarting: "10",
+	reasonUnavailable:           "1",
 }
 
 // Errors in the request.
@@ -92,6 +95,13 @@ var (
 		reason: dedup.ReasonOutcomeUnknown,
 		text:   dedup.ErrOutcomeUnknown.Error(),
 	}
+	// Unlike a 503, a 429 proves that the message wasn't accepted even if a gateway replaces the body.
+	errAgentRestarting = &proxyError{
+		status: http.StatusTooManyRequests,
+		class:  a2a.ErrServerError,
+		reason: dedup.ReasonAgentRestarting,
+		text:   "the agent is finishing its tasks before a restart: send the same message again later",
+	}
 )
 
 // Failures of the proxy or its dependencies.
@@ -130,6 +140,7 @@ var rpcCodes = map[error]int{
 var statusNames = map[int]string{
 	http.StatusUnauthorized:       "UNAUTHENTICATED",
 	http.StatusConflict:           "ABORTED",
+	http.StatusTooManyRequests:    "RESOURCE_EXHAUSTED",
 	http.StatusBadGateway:         "UNAVAILABLE",
 	http.StatusServiceUnavailable: "UNAVAILABLE",
 }
@@ -159,8 +170,8 @@ func (c *call) writeError(w http.ResponseWriter, r *http.Request, err error) {
 	}
 
 	maps.Copy(w.Header(), resp.header)
-	if cause.isTemporary() {
-		w.Header().Set("Retry-After", "1")
+	if seconds, temporary := retrySeconds[cause.reason]; temporary {
+		w.Header().Set("Retry-After", seconds)
 	}
 	if cause.status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", "Bearer")
@@ -213,8 +224,8 @@ func (e *proxyError) details(messageID string) []object {
 		})
 	}
 
-	if e.isTemporary() {
-		details = append(details, object{"@type": "type.googleapis.com/google.rpc.RetryInfo", "retryDelay": "1s"})
+	if seconds, temporary := retrySeconds[e.reason]; temporary {
+		details = append(details, object{"@type": "type.googleapis.com/google.rpc.RetryInfo", "retryDelay": seconds + "s"})
 	}
 
 	return append(details, object{

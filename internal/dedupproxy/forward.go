@@ -42,6 +42,13 @@ func (c *call) forward(ctx context.Context) (*response, error) {
 	}
 	c.inDoubtSince.Remove(c.key)
 
+	// The refusal has to follow the claim, because it would be false for a copy of an accepted message.
+	c.sendOpen = c.drain.beginSend(c.taskID != "")
+	if !c.sendOpen {
+		c.forgetMessage(ctx)
+		return nil, errAgentRestarting
+	}
+
 	resp, v, err := c.exchange(ctx)
 	if v.Code == "UnsupportedOperation" {
 		c.metrics.countUnsupported(c.key.Principal)
@@ -53,16 +60,28 @@ func (c *call) forward(ctx context.Context) (*response, error) {
 		return resp, c.bind(ctx, v.binding)
 
 	case wire.NotSent, wire.WrongEndpoint, wire.Refused, wire.Unauthorized:
-		c.result = resultReleased
-		if err := c.ticket.ForgetMessage(ctx); err != nil {
-			c.log().Warn("Can't forget a refused message; a retry will cause a lookup", "error", err)
-		}
+		c.forgetMessage(ctx)
 		return resp, err
 
 	default:
 		c.result = resultInDoubt
 		c.log().Warn("A message is in doubt", "reason", v.Code, "error", err)
 		return c.recoverForwarded(ctx, resp, v.failure)
+	}
+}
+
+// forgetMessage removes a message that has had no effect from the table, so that a retry is forwarded.
+func (c *call) forgetMessage(ctx context.Context) {
+	c.result = resultReleased
+	if err := c.ticket.ForgetMessage(ctx); err != nil {
+		c.log().Warn("Can't forget a refused message; a retry will cause a lookup", "error", err)
+	}
+}
+
+// endSend tells the drain that the response to a forwarded message, or its stream, is over.
+func (c *call) endSend() {
+	if c.sendOpen {
+		c.drain.endSend()
 	}
 }
 

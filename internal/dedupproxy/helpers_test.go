@@ -32,6 +32,7 @@ const (
 
 // The reasons in the proxy's errors. They are spelled out because clients depend on them.
 const (
+	reasonAgentRestarting   = "MESSAGE_AGENT_RESTARTING"
 	reasonInProgress        = "MESSAGE_IN_PROGRESS"
 	reasonMismatch          = "MESSAGE_ID_MISMATCH"
 	reasonOutcomeUnknown    = "MESSAGE_OUTCOME_UNKNOWN"
@@ -81,6 +82,12 @@ func startProxy(t *testing.T, upstream string, options ...option) string {
 func startProxyUntil(ctx context.Context, t *testing.T, upstream string, options ...option) string {
 	t.Helper()
 
+	return serve(t, newProxy(ctx, t, upstream, options...).ServeHTTP)
+}
+
+func newProxy(ctx context.Context, t *testing.T, upstream string, options ...option) *dedupproxy.Proxy {
+	t.Helper()
+
 	config := dedupproxy.Config{
 		Transport:        &http.Transport{DisableCompression: true},
 		Table:            &dedup.Table{Store: dedup.NewMemory(), Retention: dedup.DefaultRetention, Lease: dedup.DefaultLease},
@@ -99,7 +106,7 @@ func startProxyUntil(ctx context.Context, t *testing.T, upstream string, options
 
 	proxy := dedupproxy.New(ctx, config)
 	t.Cleanup(proxy.Wait)
-	return serve(t, proxy.ServeHTTP)
+	return proxy
 }
 
 // serve runs a handler until the test ends, and returns its URL.

@@ -8,6 +8,8 @@
 // new message (forward.go), replays the outcome of a known one (replay.go), and looks up one that is in doubt
 // (recover.go). It also points agent cards (card.go) and redirects (urls.go) at itself. Everything else passes through
 // unchanged. The proxy works on raw JSON, which preserves unknown members.
+//
+// As a sidecar, the proxy also keeps a terminating agent running until clients have fetched its results (drain.go).
 package dedupproxy
 
 import (
@@ -46,6 +48,8 @@ type Proxy struct {
 	pendingBinds sync.WaitGroup
 	// inDoubtSince maps a dedup.Key to the time when its message was first in doubt. Eviction only prolongs a wait.
 	inDoubtSince *lru.Cache
+	// drain determines when the agent can stop.
+	drain taskDrain
 	// cardPaths caches the interface paths from the agent card.
 	cardPaths atomic.Pointer[interfacePaths]
 	// loggedOmissions holds what was last omitted from a card, to avoid repeating the warning.
@@ -61,6 +65,7 @@ func New(ctx context.Context, config Config) *Proxy {
 		messageTransport: withoutKeepAlive(config.Transport),
 		running:          ctx,
 		inDoubtSince:     lru.New(maxInDoubtEntries),
+		drain:            taskDrain{limit: config.DrainTasks, holds: map[string]*hold{}},
 	}
 }
 
@@ -72,6 +77,7 @@ func (p *Proxy) Wait() { p.pendingBinds.Wait() }
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := p.newCall(r)
 	defer c.releaseMemory()
+	defer c.endSend()
 
 	if err := c.read(w); err != nil {
 		c.writeError(w, r, err)
@@ -95,6 +101,9 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		ErrorLog:       slog.NewLogLogger(slog.Default().Handler(), slog.LevelDebug),
 	}
 	reverse.ServeHTTP(w, r.WithContext(ctx))
+
+	// The reverse proxy panics if it can't write the response, so a broken transfer is no fetch.
+	p.drain.observe(c.fetched)
 }
 
 func (p *Proxy) rewriteRequest(r *httputil.ProxyRequest) {
@@ -144,6 +153,11 @@ type call struct {
 	// responseBytes is the size of the largest response that the call has buffered.
 	responseBytes int64
 
+	// sendOpen is true if the drain counts this call as an open send.
+	sendOpen bool
+	// fetched is the task that the response delivers, if any.
+	fetched fetchedTask
+
 	// result is how the message was handled.
 	result sendResult
 	// upstreamTime is the time spent waiting for the agent.
@@ -170,8 +184,13 @@ func (c *call) route(out *http.Request) (*http.Response, error) {
 	case c.isSend():
 		// A client that disconnects must not interrupt the send, because its retry needs the outcome.
 		resp, err = c.send(context.WithoutCancel(out.Context()))
+		if err == nil && c.DrainTasks > 0 && c.countsAsFetch(resp.status, resp.header) {
+			c.fetched = c.parseTask(resp.body)
+		}
 	case c.isCard():
 		resp, err = c.serveCard(out.Context())
+	case c.drain.isTracked(c.requestedTask()):
+		return c.fetchTrackedTask(out)
 	case out.Method == http.MethodGet:
 		return c.fetchPossibleCard(out)
 	default:

@@ -4,10 +4,13 @@
 package dedupproxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
@@ -106,6 +109,9 @@ func (c *call) releaseTicket() {
 // client still gets its response.
 func (c *call) bind(ctx context.Context, outcome dedup.Outcome) error {
 	c.inDoubtSince.Remove(c.key)
+
+	// A direct message can name a task that is still running.
+	c.drain.track(cmp.Or(string(outcome.TaskID), gjson.GetBytes(outcome.Message, "taskId").Str))
 
 	err := c.ticket.Bind(ctx, outcome)
 	switch {

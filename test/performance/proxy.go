@@ -20,7 +20,7 @@ func (l *lab) measureProxy() {
 	for range l.rounds {
 		for _, clients := range []int{1, writers} {
 			l.measureRoute("direct", "", clients)
-			l.measureRoute("proxy", testenv.Binary(l.t, "dedup-proxy"), clients)
+			l.measureRoute("proxy", testenv.Binary(l.t, "dedup-proxy"), clients, "--drain-tasks=4m")
 			if l.against != "" {
 				l.measureRoute("against "+l.against, l.against, clients)
 			}
@@ -30,13 +30,13 @@ func (l *lab) measureProxy() {
 
 // measureRoute starts new processes: the agent works on after it has responded, which would slow down the next trial.
 // If proxyBinary is empty, the clients call the agent directly.
-func (l *lab) measureRoute(route, proxyBinary string, clients int) {
+func (l *lab) measureRoute(route, proxyBinary string, clients int, proxyFlags ...string) {
 	agent := harness.StartAgent(l.t, "--dedup=false", "--approval=false", "--log-level=error", "--data-dir", l.t.TempDir())
 	defer agent.Kill()
 	url := agent.URL
 	if proxyBinary != "" {
 		store := "--store=sqlite:" + l.t.TempDir() + "/messages.db"
-		proxy := harness.StartDedupProxyBinary(l.t, proxyBinary, url, "--log-level=error", store)
+		proxy := harness.StartDedupProxyBinary(l.t, proxyBinary, url, append(proxyFlags, "--log-level=error", store)...)
 		defer proxy.Kill()
 		url = proxy.URL
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -51,6 +52,13 @@ func ClassifyForwarded(rpcID gjson.Result, legacy bool, status int, body string)
 	}
 
 	return result, ""
+}
+
+// ForwardedTask returns the id and the state of the task in a response, as far as body contains them. body may be
+// truncated.
+func ForwardedTask(body string) (string, v1alpha1.TaskState) {
+	task := findObject(gjson.Parse(body), isTask)
+	return task.text("id"), decodeState(task.object("status").get("state"))
 }
 
 // decodeForwarded extracts the task id or the direct message from a payload.

@@ -42,6 +42,10 @@ const (
 	ReasonOutcomeUnknown = "MESSAGE_OUTCOME_UNKNOWN"
 )
 
+// ReasonAgentRestarting is the reason with which a server refuses a new message while it finishes its tasks before a
+// restart. The message has had no effect. The deduplicating proxy returns this reason; [Handler] doesn't.
+const ReasonAgentRestarting = "MESSAGE_AGENT_RESTARTING"
+
 // RetryAfter is how long a client should wait before it retries after [ErrInProgress].
 const RetryAfter = time.Second
 
