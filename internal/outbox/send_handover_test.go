@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func TestResponseCountsAfterAHandover(t *testing.T) {
@@ -25,6 +26,21 @@ func TestResponseCountsAfterAHandover(t *testing.T) {
 		"a result completes a task that was found": {
 			found:     taskIn(v1alpha1.TaskStateWorking),
 			response:  wire.Result{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateCompleted, withDraft("report"))},
+			wantPhase: v1alpha1.PhaseCompleted,
+		},
+		"a result completes a task that was found completed without one": {
+			found:     taskIn(v1alpha1.TaskStateCompleted),
+			response:  wire.Result{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateCompleted, withDraft("report"))},
+			wantPhase: v1alpha1.PhaseCompleted,
+		},
+		"a response without a result ends the wait for one": {
+			found:     taskIn(v1alpha1.TaskStateCompleted),
+			response:  wire.Result{Outcome: wire.Accepted, Task: taskIn(v1alpha1.TaskStateCompleted)},
+			wantPhase: v1alpha1.PhaseCompleted,
+		},
+		"a direct message ends the wait for a result": {
+			found:     taskIn(v1alpha1.TaskStateCompleted),
+			response:  wire.Result{Outcome: wire.Accepted, DirectMessage: new("paid")},
 			wantPhase: v1alpha1.PhaseCompleted,
 		},
 		"a question is shown": {
@@ -80,6 +96,66 @@ func TestResponseCountsAfterAHandover(t *testing.T) {
 			if test.response.Outcome == wire.Accepted {
 				expectEqual(t, "the result to store", update.ResultToStore, w.Result)
 			}
+		})
+	}
+}
+
+func TestSuccessorWaitsOnlyForAResponseThatMayHoldTheResult(t *testing.T) {
+	tests := map[string]struct {
+		given     func(w *world, polled *wire.Task)
+		wantPhase v1alpha1.Phase
+	}{
+		"a task without a result waits": {
+			given:     func(*world, *wire.Task) {},
+			wantPhase: v1alpha1.PhaseWorking,
+		},
+		"a task with a result doesn't wait": {
+			given:     func(_ *world, polled *wire.Task) { withDraft("report")(polled) },
+			wantPhase: v1alpha1.PhaseCompleted,
+		},
+		"a failed task doesn't wait": {
+			given:     func(_ *world, polled *wire.Task) { polled.State = v1alpha1.TaskStateFailed },
+			wantPhase: v1alpha1.PhaseFailed,
+		},
+		"a task that has asked a question doesn't wait": {
+			given: func(w *world, _ *wire.Task) {
+				w.Poll(askingTask("Pay?"))
+				w.Settle()
+			},
+			wantPhase: v1alpha1.PhaseCompleted,
+		},
+		"a task that the response has named doesn't wait": {
+			given:     func(w *world, _ *wire.Task) { w.Delegation.Status.RecoveredBy = "" },
+			wantPhase: v1alpha1.PhaseCompleted,
+		},
+		"a restored job doesn't wait": {
+			given: func(w *world, _ *wire.Task) {
+				w.EditAttempt(func(attempt *record.Attempt) { attempt.DelegationUID = "before-the-backup" })
+			},
+			wantPhase: v1alpha1.PhaseCompleted,
+		},
+		"the sender doesn't wait for itself": {
+			given:     func(w *world, _ *wire.Task) { w.Self = self },
+			wantPhase: v1alpha1.PhaseCompleted,
+		},
+		"nobody waits beyond the attempt's deadline": {
+			given:     func(w *world, _ *wire.Task) { w.Now = w.Journal().Attempt.Deadline },
+			wantPhase: v1alpha1.PhaseCompleted,
+		},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			handOverDuringSend(w, taskIn(v1alpha1.TaskStateWorking))
+			w.Restart()
+			polled := taskIn(v1alpha1.TaskStateCompleted)
+			test.given(w, polled)
+
+			w.Poll(polled)
+			w.Settle()
+
+			expectEqual(t, "the phase", w.Delegation.Status.Phase, test.wantPhase)
 		})
 	}
 }

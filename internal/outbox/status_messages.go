@@ -430,6 +430,11 @@ var (
 	textRespondedWithoutTask = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted,
 		"the agent responded without a task")
 
+	textOtherResponse = newText(v1alpha1.ReasonWorking, v1alpha1.PhaseWorking,
+		"awaiting the result: the task has completed without one, but another manager may still receive it. "+
+			"The operator waits until {time} at the latest",
+	).waitingFor(v1alpha1.WaitsForResponse)
+
 	textNoResult = newText(v1alpha1.ReasonCompleted, v1alpha1.PhaseCompleted,
 		"no result: the agent reports success, but returned no result. "+
 			"Check that the work was done: some agents end a task in this way when a tool needs an approval")

@@ -167,15 +167,16 @@ func (dec jobDecision) wasCanceledEarlier(draft *statusDraft) bool {
 // returned anything. VoltAgent 2.10 completes a task that way when a tool needs approval; see
 // docs/contributing/frameworks.md.
 func (dec jobDecision) explainIfNoResult(draft *statusDraft, result *CallResult, final *record.Report) *record.Report {
-	if final.Phase != v1alpha1.PhaseCompleted {
-		return final
-	}
-
-	hasEarlierResults := len(draft.Artifacts) > 0 || draft.OmittedArtifacts != nil
-	if hasEarlierResults || result.ContentLost || !result.IsEmpty() {
+	if final.Phase != v1alpha1.PhaseCompleted || !draft.lacksResult(result) {
 		return final
 	}
 	return dec.explain(textNoResult)
+}
+
+// lacksResult reports whether the agent has returned nothing, either in this response or earlier.
+func (s *statusDraft) lacksResult(result *CallResult) bool {
+	hasEarlierResults := len(s.Artifacts) > 0 || s.OmittedArtifacts != nil
+	return !hasEarlierResults && !result.ContentLost && result.IsEmpty()
 }
 
 // explainState builds the report that only restates the task's state and the agent's message about it.

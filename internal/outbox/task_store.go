@@ -12,6 +12,7 @@ import (
 // This file handles a task whose results can't be stored. Normally a single status update records both the end of a
 // task and its results. If storing fails, status.state records the end first, so that it isn't forgotten if the agent
 // loses the task. The job stays Working until a later poll returns the results again and they are stored.
+// task_handover.go uses the same state for results that another manager may still receive.
 
 // planUnstoredTask returns the update for a response whose content couldn't be stored. If the task has ended, the
 // update records its final state.
@@ -36,6 +37,15 @@ func (dec jobDecision) planStorage() Step {
 		return dec.planTaskUpdate(dec.newDraft(), update)
 	}
 
+	if step := dec.planLateDirectMessage(); step != nil {
+		return step
+	}
+
+	awaitsResponse := dec.waitsFor(v1alpha1.WaitsForResponse)
+	if awaitsResponse && dec.mayOtherSendBeOpen(dec.status) {
+		return dec.waitForOtherResponse()
+	}
+
 	if dec.Agent.Problem != nil {
 		// Set no timer, because NextPoll may be in the past. A change of the RemoteAgent triggers a reconcile.
 		return dec.planUnusableAgent(Wait{})
@@ -48,6 +58,9 @@ func (dec jobDecision) planStorage() Step {
 	}
 
 	report := dec.checkPolls()
+	if report == nil && awaitsResponse {
+		return wait
+	}
 	if report == nil {
 		report = dec.explainUnstored(&CallResult{StoreError: "the agent hasn't returned them again"})
 	}

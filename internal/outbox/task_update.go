@@ -141,6 +141,10 @@ func (dec jobDecision) keepsAskingNewQuestion(result *CallResult) bool {
 
 // planTaskUpdate returns the Update that brings the status in line with the task in a response.
 func (dec jobDecision) planTaskUpdate(draft *statusDraft, result *CallResult) Step {
+	if dec.needsOtherResponse(draft, result) {
+		return dec.planOtherResponseWait(draft, result)
+	}
+
 	dec.setTask(draft, result, dec.envelope.MessageID)
 
 	if hasEndOrQuestion(result.Task) {

@@ -69,7 +69,7 @@ const (
 	Resending Delivery = "Resending"
 	// Accepted means that the agent has the message. For a job, the status shows no terminal task state yet.
 	Accepted Delivery = "Accepted"
-	// Storing means that the task has ended, but its results could not be stored yet.
+	// Storing means that the task has ended, but its results are not stored yet.
 	Storing Delivery = "Storing"
 	// TaskEnded means that the task is in a terminal state. A retry may follow.
 	TaskEnded Delivery = "TaskEnded"

@@ -51,6 +51,9 @@ const (
 	deduplicatingMaxInFlight = 16
 )
 
+// responseLag is long enough for a poll to see the end of a task before the response does.
+const responseLag = time.Minute
+
 // invalidReply is a text that the agent refuses as a reply.
 const invalidReply = "invalid"
 
@@ -65,6 +68,8 @@ type traits struct {
 	worksSerially bool
 	// storesLate makes a blocking agent show a task only from its first question or its end.
 	storesLate bool
+	// hidesResults makes a blocking agent return a result only in its response, which comes responseLag after the task's end.
+	hidesResults bool
 	// asksInHistory makes the agent put a question into the history, word by word, instead of the status message.
 	asksInHistory bool
 	// hidesHistory makes the agent return its tasks without a history.
@@ -439,5 +444,11 @@ func (a *agent) awaitTask(ctx context.Context, id string) (member string, _ loss
 	if t.isForgottenAt(time.Now()) {
 		return "", responseLost
 	}
-	return fmt.Sprintf(`"result":{"task":%s}`, mustGet(json.Marshal(t.encode()))), noLoss
+
+	encoded := t.encode()
+	if a.hidesResults && t.lastStep().state == completed {
+		time.Sleep(responseLag)
+		encoded["artifacts"] = t.artifacts()
+	}
+	return fmt.Sprintf(`"result":{"task":%s}`, mustGet(json.Marshal(encoded))), noLoss
 }

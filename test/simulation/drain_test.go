@@ -23,6 +23,46 @@ var drainScenarios = map[string]func(*world){
 	"a rollout keeps the responses of an agent that stores its tasks late": rollOutDuringSends(
 		traits{holdsResponse: true, storesLate: true, lookup: v1alpha1.LookupAuthoritative}),
 
+	"a successor waits for the only result": func(w *world) {
+		old, a := w.setUpLeader(traits{holdsResponse: true, hidesResults: true})
+		a.submit(books, script{Name: "ended", Work: 5 * time.Second})
+		a.submit(books, script{Name: "running", Work: 20 * time.Second})
+		time.Sleep(10 * time.Second) // both sends begin, and one task ends
+
+		w.restartManager()
+
+		// The oracle checks the results.
+		old.expectExitWithin(responseLag + 15*time.Second)
+		w.expectPhase("ended", v1alpha1.PhaseCompleted)
+		w.expectPhase("running", v1alpha1.PhaseCompleted)
+	},
+
+	"a successor waits for the only result while it can't be stored": func(w *world) {
+		old, a := w.setUpLeader(traits{holdsResponse: true, hidesResults: true})
+		w.stopStore(responseLag + 25*time.Second) // ends five seconds after the response
+		a.submit(books, script{Name: "pay", Work: 20 * time.Second, HasLargeResult: true})
+		time.Sleep(10 * time.Second) // the send begins
+
+		w.restartManager()
+
+		old.expectExitWithin(responseLag + 30*time.Second)
+		w.expectPhase("pay", v1alpha1.PhaseCompleted)
+	},
+
+	"a successor waits for the result of a crashed manager until the attempt's deadline": func(w *world) {
+		sender := w.startManager()
+		a := w.startSharedAgent(traits{holdsResponse: true, hidesResults: true})
+		a.submit(books, script{Name: "pay", Work: 20 * time.Second})
+		time.Sleep(10 * time.Second) // the send begins
+
+		sender.crash()
+		w.startManager()
+
+		w.expectPhaseAfter(defaultAttemptTimeout-15*time.Second, "pay", v1alpha1.PhaseWorking)
+		w.expectWithinSeconds("pay", v1alpha1.ReasonCompleted)
+		w.expectMessage(books, "pay", "no result")
+	},
+
 	"a drain lasts as long as a raised attemptTimeout": func(w *world) {
 		patient := onlyResponds
 		patient.limits.AttemptTimeout.Duration = 15 * time.Minute

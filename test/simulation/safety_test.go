@@ -104,13 +104,17 @@ func (h *history) checkUnknown(j *job) {
 		return
 	}
 
-	hasLostSender := slices.ContainsFunc(j.listAttempts(), func(attempt *version) bool {
-		crashed := h.lifetimes[attempt.by.name].crashed
-		return !crashed.IsZero() && crashed.Before(unknown.at)
-	})
-	if !h.wasHarmed(d.Status.Delivery.MessageID, unknown.at) && !hasLostSender {
+	if !h.wasHarmed(d.Status.Delivery.MessageID, unknown.at) && !h.hasLostSender(j, unknown.at) {
 		h.violate(promiseHarmless, "%s is %s at %s", j, describe(d), h.when(unknown.at))
 	}
+}
+
+// hasLostSender reports whether a manager that had made one of a job's attempts crashed before a time.
+func (h *history) hasLostSender(j *job, before time.Time) bool {
+	return slices.ContainsFunc(j.listAttempts(), func(attempt *version) bool {
+		crashed := h.lifetimes[attempt.by.name].crashed
+		return !crashed.IsZero() && crashed.Before(before)
+	})
 }
 
 // wasHarmed reports whether the response to a message that was sent before a time was lost, late or inconclusive.
@@ -371,6 +375,9 @@ func (h *history) checkResult(j *job, t *task) {
 
 	mayOmitResult := !t.forgottenAt.IsZero() || completion.delegation.DeletionTimestamp != nil
 	if mayOmitResult && status.OmittedArtifacts != nil {
+		return
+	}
+	if t.agent.hidesResults && h.hasLostSender(j, completion.at) {
 		return
 	}
 

@@ -151,11 +151,15 @@ func (t *task) encode() map[string]any {
 		encoded["history"] = slices.Concat(t.history, oneMessagePerWord(t.question()))
 	case asks:
 		status["message"] = map[string]any{"messageId": t.question(), "role": "ROLE_AGENT", "parts": textParts(t.question())}
-	case current.state == completed:
-		encoded["artifacts"] = []any{map[string]any{"artifactId": "result", "parts": textParts(t.result())}}
+	case current.state == completed && !t.agent.hidesResults:
+		encoded["artifacts"] = t.artifacts()
 	}
 
 	return encoded
+}
+
+func (t *task) artifacts() []any {
+	return []any{map[string]any{"artifactId": "result", "parts": textParts(t.result())}}
 }
 
 func textParts(text string) []any { return []any{map[string]any{"text": text}} }

@@ -1,0 +1,54 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file keeps a job from completing without a result while another manager's send may still be open, as during a
+// rollout. Some agents return the result only in that response, and a finished job can no longer take it.
+
+// needsOtherResponse reports whether the task has completed without a result that another manager may still receive.
+func (dec jobDecision) needsOtherResponse(draft *statusDraft, result *CallResult) bool {
+	if result.Operation == wire.SendMessage || result.Task.State != v1alpha1.TaskStateCompleted {
+		return false
+	}
+	return draft.lacksResult(result) && dec.mayOtherSendBeOpen(&draft.DelegationStatus)
+}
+
+// mayOtherSendBeOpen reports whether another manager may still be waiting for the response to the job's message.
+func (dec jobDecision) mayOtherSendBeOpen(status *v1alpha1.DelegationStatus) bool {
+	if status.RecoveredBy != v1alpha1.RecoveredByLookup || dec.record.HasMissedTaskStart() {
+		return false
+	}
+	if len(status.Questions) > 0 {
+		return false // a send returns at the first question
+	}
+	return dec.attempt.Holder != dec.Self && dec.Now.Before(dec.attempt.Deadline)
+}
+
+// planOtherResponseWait records that the task has completed, so that neither a deadline nor the loss of the task can
+// fail the job while it waits. planStorage continues from there.
+func (dec jobDecision) planOtherResponseWait(draft *statusDraft, result *CallResult) Step {
+	// The other manager may have reported that it can't store the response. The two must not overwrite each other.
+	if dec.record.Delivery == record.Storing {
+		return dec.waitForOtherResponse()
+	}
+
+	draft.State = result.Task.State
+	draft.StateMessage = dec.stateMessage(result.Task)
+	draft.applyReport(dec.explain(textOtherResponse, "time", dec.attempt.Deadline.UTC().Format(time.RFC3339)))
+
+	return dec.planUpdate(draft, dec.waitForOtherResponse())
+}
+
+// waitForOtherResponse returns the wait for the attempt's deadline, at which a last poll completes the job.
+func (dec jobDecision) waitForOtherResponse() Step {
+	return limitWait(Wait{Until: dec.attempt.Deadline, Poll: true}, dec.nextDuplicateCancel())
+}
