@@ -33,7 +33,10 @@ func TestChartInPods(t *testing.T) {
 		{"rollout during blocking sends loses no response", testDrain},
 		{"killed leader loses and repeats no work", testKilledLeader},
 		{"sidecar recognizes the token of the next leader", testSidecarWithKilledLeader},
-		{"rollout of an agent with its sidecar repeats no work", testSidecarRollout},
+		{"rollout of an agent with its sidecar loses and repeats no work", testSidecarRollout},
+		{"eviction of an agent with its sidecar loses and repeats no work", testSidecarEviction},
+		{"idle agent with its sidecar stops promptly", testIdleSidecar},
+		{"guide deploys an agent with its sidecar", testSidecarGuide},
 		{"hostile tenant and agent stop no other tenant", testHostileInputs},
 		{"deleted namespace of the list stops no other", testDeletedNamespace},
 		{"uninstall leaves nothing", testUninstall},
@@ -113,31 +116,6 @@ func testSidecarWithKilledLeader(in *installation) {
 	in.killPod(leader)
 
 	in.requireRecovered(in.requireOneTask(in.books.Namespace, "renewed-token"))
-}
-
-// The agent stops before it has responded, so the next pod has to find the task.
-func testSidecarRollout(in *installation) {
-	books := in.books.Namespace
-	in.books.Create(in.books.Reconciliation("rollout").Agent("sidecar").Build())
-	task := in.awaitTask(books, "rollout")
-	pod := &in.listPods(books)[0]
-
-	in.kubectl("rollout", "restart", "deployment/finance", "--namespace", books)
-	in.awaitTerminating(pod)
-	harness.Throughout(in.t, 2*time.Second, "the proxy serves while its agent shuts down", func(ctx context.Context) (bool, string) {
-		_, err := in.api.CoreV1().Pods(books).ProxyGet("http", pod.Name, "8080", "healthz", nil).DoRaw(ctx)
-		return err == nil, fmt.Sprint(err)
-	})
-	in.awaitRollouts(books)
-
-	d := in.books.AwaitPhase("rollout", v1alpha1.PhaseCompleted)
-	if d.Status.TaskID != task {
-		in.t.Errorf("the Delegation has the task %s, want %s, which the old pod started", d.Status.TaskID, task)
-	}
-	// The ledger is in memory, so it has only the tasks of the new pod.
-	if repeated := in.listTasks(books, d); len(repeated) > 0 {
-		in.t.Errorf("the new pod started the tasks %q, want none", repeated)
-	}
 }
 
 func testDeletedNamespace(in *installation) {

@@ -161,7 +161,11 @@ func (in *installation) deploySidecarSample() {
 	dir := in.t.TempDir()
 	must(in.t, os.CopyFS(filepath.Join(dir, "samples"), os.DirFS("../../examples/dedup-proxy")))
 
-	overlay := in.render("sidecar.yaml", map[string]string{"SAMPLE": "samples/example", "DELAY": responseDelay.String()})
+	overlay := in.render("sidecar.yaml", map[string]string{
+		"SAMPLE":        "samples/example",
+		"DELAY":         responseDelay.String(),
+		"TASK_DURATION": (2 * responseDelay).String(),
+	})
 	must(in.t, os.Rename(overlay, filepath.Join(dir, "kustomization.yaml")))
 
 	in.kubectl("apply", "--namespace", in.books.Namespace, "--kustomize", dir)

@@ -1,4 +1,4 @@
-# A kustomization of the sidecar sample. Its agent responds and stops slowly, and keeps its tasks on the proxy's volume.
+# The sidecar sample as it is, except that its agent responds and works slowly.
 resources:
 - ${SAMPLE}
 images:
@@ -6,19 +6,7 @@ images:
   newName: ${REPOSITORY}/manager
   newTag: "${TAG}"
 patches:
-- patch: |
-    apiVersion: apps/v1
-    kind: Deployment
-    metadata:
-      name: finance
-    spec:
-      template:
-        spec:
-          containers:
-          - name: agent
-            args: [--listen=127.0.0.1:8090, --dedup=false, --delay-response=${DELAY}, --data-dir=/data/agent]
-            lifecycle:
-              preStop:
-                sleep: {seconds: 7}
-            volumeMounts:
-            - {name: dedup-proxy-data, mountPath: /data}
+- target: {kind: Deployment}
+  patch: |
+    - {op: add, path: /spec/template/spec/containers/0/args/-, value: --delay-response=${DELAY}}
+    - {op: add, path: /spec/template/spec/containers/0/args/-, value: --delay=${TASK_DURATION}}

@@ -45,7 +45,7 @@ func TestGuides(t *testing.T) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	slots := make(chan struct{}, 6)
-	skipped := []string{uninstallGuide, harness.LargeResultGuide, harness.ConfidentialGuide, harness.ChannelGuide}
+	skipped := []string{uninstallGuide, harness.LargeResultGuide, harness.ConfidentialGuide, harness.ChannelGuide, harness.SidecarGuide}
 	for _, section := range sections {
 		if slices.Contains(skipped, section.Title) {
 			continue
@@ -213,6 +213,19 @@ spec:
 			exits 1 kubectl delegation cancel bonus -n sales --as bob
 			exits 1 kubectl delegation reply bonus -n sales --as ann --approve
 			kubectl delegation reply bonus -n sales --as lea --approve --wait`,
+	},
+	"Deploy without a sidecar": {
+		setup: `finance-agent --listen 127.0.0.1:8102 --approval=false --delay 15s &>slow.log &
+			kubectl delete remoteagent finance
+			kubectl delegation agent add finance http://127.0.0.1:8102
+			reconcile running --agent finance
+			kubectl wait delegation/running --for jsonpath='{.status.taskId}' --timeout 2m`,
+		beforeLast: `kubectl delegation get running --exit-code
+			kill $!; wait $!
+			reconcile arriving --agent finance
+			finance-agent --listen 127.0.0.1:8102 --approval=false &>next.log &`,
+		verify:     `kubectl wait delegation/arriving --for jsonpath='{.status.phase}'=Completed --timeout 2m`,
+		mostlyIdle: true,
 	},
 	"Remove old jobs": {
 		setup:  `reconcile recent --agent finance --wait`,

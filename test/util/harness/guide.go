@@ -11,11 +11,12 @@ import (
 	"testing"
 )
 
-// These sections of the how-to guides need a bucket or the notifier, whose suites run them.
+// These sections of the how-to guides need a bucket, the notifier or real pods, whose suites run them.
 const (
 	LargeResultGuide  = "Send a large document and get a large result"
 	ConfidentialGuide = "Keep a prompt and its result confidential"
 	ChannelGuide      = "Post the nightly report to a channel"
+	SidecarGuide      = "Add the sidecar"
 )
 
 // guideNamespace is the namespace that the guides use in their examples.
