@@ -228,6 +228,7 @@ func (r *Reconciler) decisionInput(rc *reconciliation) outbox.State {
 		Admission:      rc.admission,
 		Outage:         rc.agent.HasOutage(),
 		Unreachable:    rc.agent.IsUnreachable(),
+		Restarting:     rc.agent.IsRestarting(),
 		Failures:       rc.state.failures,
 		LastTaskUpdate: rc.state.lastTaskUpdate,
 		DeletionSeen:   rc.state.deletionSeen,

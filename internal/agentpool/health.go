@@ -24,6 +24,9 @@ const healthUpdateDelay = 2 * time.Second
 // healthCheckTimeout limits the ping of CheckHealth.
 const healthCheckTimeout = 10 * time.Second
 
+// restartShowsFor is how long a draining proxy's refusal counts. It outlasts the backoff of the refused job.
+const restartShowsFor = 30 * time.Second
+
 // Health is what this process's calls have shown about one generation of a RemoteAgent.
 type Health struct {
 	// Conditions holds Reachable and Authenticated, once a call has determined them.
@@ -42,6 +45,8 @@ type Health struct {
 	generation int64
 	// unreachable is true if the latest call got no response.
 	unreachable bool
+	// restartingUntil is when the latest refusal of a draining proxy stops counting.
+	restartingUntil time.Time
 }
 
 // Health returns the health of a RemoteAgent's current generation, or the zero value if there was no call yet.
@@ -103,6 +108,18 @@ func (a *Agent) IsUnreachable() bool {
 	return a.state.health.unreachable
 }
 
+// IsRestarting reports whether a draining proxy has just refused a message.
+func (a *Agent) IsRestarting() bool {
+	if a.state == nil {
+		return false
+	}
+
+	a.state.mu.Lock()
+	defer a.state.mu.Unlock()
+
+	return a.pool.Clock.Now().Before(a.state.health.restartingUntil)
+}
+
 // RecordHealth records whether a call reached the agent and was authenticated, and enqueues the RemoteAgent.
 func (a *Agent) RecordHealth(operation wire.Operation, result wire.Result) {
 	defer a.pool.EnqueueAgent(a.state.name, healthUpdateDelay)
@@ -141,6 +158,9 @@ func (h *Health) observe(operation wire.Operation, result wire.Result, outage bo
 
 	case wire.Busy:
 		h.markReachable(writer)
+		if result.Code == wire.CodeAgentRestarting {
+			h.restartingUntil = now.Add(restartShowsFor)
+		}
 
 	case wire.Up:
 		h.observeResponse(writer, operation, result, outage)

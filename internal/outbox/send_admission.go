@@ -58,11 +58,17 @@ func (dec jobDecision) planWaitForSend(wait Wait) Step {
 		return limitWait(wait, reportTime)
 	}
 
-	if dec.Unreachable {
-		// The jobs ahead keep their places during an outage. Nothing wakes this one when the outage ends.
-		return dec.planHold(dec.explain(textQueuedInOutage), limitWait(wait, dec.Now.Add(ReportWaitAfter)))
+	// Nothing wakes a queued job when an outage or a restart ends.
+	recheck := limitWait(wait, dec.Now.Add(ReportWaitAfter))
+
+	switch {
+	case dec.Unreachable: // the jobs ahead keep their places
+		return dec.planHold(dec.explain(textQueuedInOutage), recheck)
+	case dec.Restarting:
+		return dec.planHold(dec.explain(textQueuedInRestart), recheck)
+	default:
+		return dec.planHold(dec.explain(textSendLimit), wait)
 	}
-	return dec.planHold(dec.explain(textSendLimit), wait)
 }
 
 // explainOpenBreaker doesn't name the breaker's pause, so that the job's status is written only once.

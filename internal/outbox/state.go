@@ -58,6 +58,8 @@ type State struct {
 	JobsQueued bool
 	// Unreachable is true if this process's latest call to the agent got no response.
 	Unreachable bool
+	// Restarting is true if a draining proxy has just refused a message to the agent.
+	Restarting bool
 	// Outage is true if the agent has begun to respond to pings with server errors.
 	Outage bool
 	// Failures summarizes the failed attempts of the message.

@@ -141,6 +141,10 @@ var (
 
 	textSendLimit = textCallLimit.waitingFor(v1alpha1.WaitsForAdmission)
 
+	textQueuedInRestart = newText(v1alpha1.ReasonAgentBusy, v1alpha1.PhasePending,
+		"agent restarting: it takes no new jobs while it finishes its tasks. The job stays queued",
+	).waitingFor(v1alpha1.WaitsForAdmission)
+
 	textQueuedInOutage = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
 		"agent not responding: the job is queued, and will be sent when it responds. "+checkAgentAdvice,
 	).waitingFor(v1alpha1.WaitsForAdmission)
