@@ -82,6 +82,8 @@ type traits struct {
 	cantCancel bool
 	// reportsLostAsInternal makes the agent respond with an internal error instead of "task not found".
 	reportsLostAsInternal bool
+	// namesLostTask is like reportsLostAsInternal, but the error has the text "Task not found: ID", as at ADK JS.
+	namesLostTask bool
 	// failsPolls makes the agent respond to each GetTask with an internal error.
 	failsPolls bool
 	// hangsInPolls makes the agent keep the connection of each GetTask for a task open, without a response.

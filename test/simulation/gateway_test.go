@@ -4,6 +4,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -44,6 +45,8 @@ type gateway struct {
 	losesTrack func(messageID string) bool
 	// replacesResponse is the status with which the gateway responds to the next message, after it has forwarded it.
 	replacesResponse int
+	// drainsUntil is until when the gateway refuses new jobs, as a proxy does before its agent restarts.
+	drainsUntil time.Time
 }
 
 func (g *gateway) isDownFor(c call) bool {
@@ -69,7 +72,9 @@ type gatewayResponse struct {
 	status int
 	// member is the result or the error of the JSON-RPC response, with its name.
 	member string
-	lost   loss
+	// retryAfter overrides the gateway's Retry-After header.
+	retryAfter string
+	lost       loss
 }
 
 // field returns the value at a path in the JSON-RPC response.
@@ -200,12 +205,15 @@ func (a *agent) respond(out http.ResponseWriter, c call, rpcID string, response 
 	a.recordContact(c, response.status)
 	if response.status != http.StatusOK {
 		a.w.log(a.key.name, "%s %s gets %d", c.method, c.subject(), response.status)
-		a.changeGateway(func(g *gateway) { out.Header().Set("Retry-After", g.retryAfter) })
+		a.changeGateway(func(g *gateway) { out.Header().Set("Retry-After", cmp.Or(response.retryAfter, g.retryAfter)) })
+	}
+	if response.member == "" {
 		out.WriteHeader(response.status)
 		return
 	}
 
 	out.Header().Set("Content-Type", "application/json")
+	out.WriteHeader(response.status)
 	_, _ = fmt.Fprintf(out, `{"jsonrpc":"2.0","id":%s,%s}`, rpcID, response.member)
 }
 
@@ -249,15 +257,23 @@ func (a *agent) forward(c call, lost loss) gatewayResponse {
 
 	g := &a.gateway
 	switch {
+	case g.refusesConnections():
+		return gatewayResponse{lost: requestLost} // the connection was already open
 	case g.isDownFor(c) || lost == requestLost:
 		return gatewayResponse{status: g.status, lost: lost}
 	case g.fails != nil && g.fails(c):
 		return gatewayResponse{status: http.StatusInternalServerError, lost: lost}
 	case g.hasLostTrackOf(c):
 		return gatewayResponse{status: http.StatusOK, member: outcomeUnknown, lost: lost}
+	case a.isRefusedByDrain(c):
+		return gatewayResponse{status: http.StatusTooManyRequests, member: agentRestarting, retryAfter: "10", lost: lost}
 	}
 
-	member := encodeMember(a.deliver(c))
+	result, code := a.deliver(c)
+	member := encodeMember(result, code)
+	if code == codeTaskNotFound && a.namesLostTask {
+		member = fmt.Sprintf(`"error":{"code":%d,"message":"Task not found: %s"}`, codeInternal, c.taskID())
+	}
 
 	if c.isMessage() && g.losesResponses > 0 {
 		g.losesResponses--

@@ -350,7 +350,7 @@ func writesJournal(r apiRequest) bool {
 func (p *process) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	for _, a := range p.w.listAgents() {
 		if a.address == address {
-			return p.connect(ctx, a.dial, network, address)
+			return p.connect(ctx, a.dialGateway, network, address)
 		}
 	}
 	return nil, errors.New("no agent has the address " + address)

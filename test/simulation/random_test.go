@@ -62,6 +62,7 @@ func inventSchedule(w *world) {
 		w.after(pick(d, 0, 0, d.between(0, time.Minute)), func() { a.register() })
 		if !isOrdinaryDay {
 			w.planIncidents(w.newDice("incidents", a.key), a)
+			w.planDeploy(w.newDice("deploy", a.key), a)
 		}
 	}
 
@@ -179,6 +180,23 @@ func (w *world) planIncidents(d dice, a *agent) {
 		delay := d.between(time.Minute+time.Second, stormTime)
 		w.after(delay, func() { w.setSuspend("remoteagent", a.key.namespace, a.key.name, true) })
 	}
+}
+
+// planDeploy may plan a deploy of an agent that deduplicates, as one behind the proxy does.
+func (w *world) planDeploy(d dice, a *agent) {
+	if !a.deduplicates || !d.chance(60) {
+		return
+	}
+
+	drainTime := d.between(time.Second, longestDrain)
+	status := pick(d, connectionRefused, http.StatusServiceUnavailable)
+	downtime := d.between(time.Second, time.Minute)
+
+	w.after(d.between(0, time.Minute), func() {
+		a.drain(drainTime)
+		time.Sleep(drainTime)
+		a.stopGateway(status, downtime)
+	})
 }
 
 // planStorm plans lost requests and responses, outages of gateways, and crashes.

@@ -48,6 +48,7 @@ func allScenarios() map[string]func(*world) {
 		backfillScenarios,
 		breakerScenarios,
 		deadlineScenarios,
+		deployScenarios,
 		drainScenarios,
 		endingScenarios,
 		errorScenarios,
