@@ -16,6 +16,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/test/util/pipe"
 )
 
@@ -238,6 +239,8 @@ func (c call) taskID() string {
 }
 
 func (c call) isMessage() bool { return c.method == methodSendMessage }
+
+func (c call) isPing() bool { return c.subject() == agentclient.PingTaskID }
 
 func (c call) isReply() bool { return c.params.Get("message.taskId").Exists() }
 

@@ -146,7 +146,7 @@ func (a *agent) dialGateway(ctx context.Context, network, address string) (net.C
 	a.mu.Unlock()
 
 	if refused {
-		a.recordContact(call{}, connectionRefused)
+		a.recordContact(call{}, gatewayResponse{status: connectionRefused})
 		return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
 	}
 	return a.dial(ctx, network, address)

@@ -40,6 +40,17 @@ func (w *world) expectWithinSeconds(job string, reason v1alpha1.Reason) {
 	w.expect(took <= 10*time.Second, "%s took %s to become %q; want at most 10s", job, took, reason)
 }
 
+// expectEnd waits for a Delegation to end, and expects it to do so in a phase and within a limit.
+func (w *world) expectEnd(namespace, name string, limit time.Duration, want v1alpha1.Phase) {
+	deadline := time.Now().Add(limit)
+	for time.Now().Before(deadline) && !w.get(namespace, name).Status.Phase.Finished() {
+		time.Sleep(time.Second)
+	}
+
+	d := w.get(namespace, name)
+	w.expect(d.Status.Phase == want, "%s/%s is %s; want %s within %s", namespace, name, describe(d), want, limit)
+}
+
 // expectReason expects a job to have a reason now.
 func (w *world) expectReason(name string, want v1alpha1.Reason) {
 	got := w.get(books, name).Status.Reason()

@@ -36,6 +36,8 @@ type gateway struct {
 	refusesOnlyMessages bool
 	// fails selects the calls that get a 500 instead of reaching the agent. It may be nil.
 	fails func(call) bool
+	// page is what some calls get instead of reaching the agent.
+	page page
 	// repeats is how many of the next jobs the gateway forwards twice.
 	repeats int
 	// losesResponses is how many of the next responses to messages the gateway drops.
@@ -48,6 +50,16 @@ type gateway struct {
 	// drainsUntil is until when the gateway refuses new jobs, as a proxy does before its agent restarts.
 	drainsUntil time.Time
 }
+
+// page is a page of HTML, as from a login proxy or during maintenance. The zero value intercepts nothing.
+type page struct {
+	status  int
+	matches func(call) bool
+}
+
+func (p page) intercepts(c call) bool { return p.status != 0 && p.matches(c) }
+
+func anyCall(call) bool { return true }
 
 func (g *gateway) isDownFor(c call) bool {
 	isAffected := c.isMessage() || !g.refusesOnlyMessages
@@ -75,23 +87,31 @@ type gatewayResponse struct {
 	// retryAfter overrides the gateway's Retry-After header.
 	retryAfter string
 	lost       loss
+	// isPage is true if the body is HTML.
+	isPage bool
 }
 
 // field returns the value at a path in the JSON-RPC response.
 func (r gatewayResponse) field(path string) gjson.Result { return gjson.Get("{"+r.member+"}", path) }
 
 func (r gatewayResponse) isError() bool {
-	return r.status != http.StatusOK || strings.HasPrefix(r.member, `"error"`)
+	return r.status != http.StatusOK || r.isPage || strings.HasPrefix(r.member, `"error"`)
 }
 
 // isInconclusive reports whether the response leaves open what the agent has done.
 func (r gatewayResponse) isInconclusive() bool {
-	if r.status >= http.StatusInternalServerError {
+	if r.status >= http.StatusInternalServerError || r.isLoginPage() {
 		return true
 	}
 
 	code := r.field("error.code").Int()
 	return code == codeInternal || code == codeOutcomeUnknown
+}
+
+// isLoginPage reports whether the response is a page whose status neither refuses the call nor blames the agent.
+func (r gatewayResponse) isLoginPage() bool {
+	isRefusal := r.status >= http.StatusBadRequest && r.status != http.StatusPaymentRequired
+	return r.isPage && (!isRefusal || r.status > http.StatusGatewayTimeout)
 }
 
 func (a *agent) changeGateway(change func(*gateway)) {
@@ -103,6 +123,13 @@ func (a *agent) changeGateway(change func(*gateway)) {
 // loseNextResponse makes the gateway forward the next message, and drop its response.
 func (a *agent) loseNextResponse() {
 	a.changeGateway(func(g *gateway) { g.losesResponses = 1 })
+}
+
+// setPage makes the gateway respond to the calls that match with a page of HTML. The status zero removes the page.
+func (a *agent) setPage(status int, matches func(call) bool) {
+	a.w.log(a.key.name, "sets the status of its page to %d", status)
+	a.w.disturbFor(0)
+	a.changeGateway(func(g *gateway) { g.page = page{status: status, matches: matches} })
 }
 
 // stopGateway makes the gateway respond to every request with an HTTP status for a duration.
@@ -163,7 +190,7 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 
 	if a.hangsIn(c) {
 		<-r.Context().Done()
-		a.recordContact(c, 0)
+		a.recordContact(c, gatewayResponse{})
 		return
 	}
 	a.respond(out, c, rpc.Get("id").Raw, response)
@@ -197,15 +224,21 @@ func (a *agent) hangsIn(c call) bool {
 
 func (a *agent) respond(out http.ResponseWriter, c call, rpcID string, response gatewayResponse) {
 	if response.lost != noLoss {
-		a.recordContact(c, 0)
+		a.recordContact(c, gatewayResponse{})
 		a.w.log(a.key.name, "%s %s: %s", c.method, c.subject(), response.lost)
 		panic(http.ErrAbortHandler)
 	}
 
-	a.recordContact(c, response.status)
-	if response.status != http.StatusOK {
+	a.recordContact(c, response)
+	if response.status != http.StatusOK || response.isPage {
 		a.w.log(a.key.name, "%s %s gets %d", c.method, c.subject(), response.status)
 		a.changeGateway(func(g *gateway) { out.Header().Set("Retry-After", cmp.Or(response.retryAfter, g.retryAfter)) })
+	}
+	if response.isPage {
+		out.Header().Set("Content-Type", "text/html")
+		out.WriteHeader(response.status)
+		_, _ = fmt.Fprint(out, "<html>Please sign in.</html>")
+		return
 	}
 	if response.member == "" {
 		out.WriteHeader(response.status)
@@ -220,7 +253,7 @@ func (a *agent) respond(out http.ResponseWriter, c call, rpcID string, response 
 func (a *agent) refuseThrottled(out http.ResponseWriter, c call, retryAfter time.Duration) {
 	a.w.log(a.key.name, "%s %s exceeds the rate limit", c.method, c.subject())
 	a.recordFailedPoll(c)
-	a.recordContact(c, http.StatusTooManyRequests)
+	a.recordContact(c, gatewayResponse{status: http.StatusTooManyRequests})
 
 	out.Header().Set("Retry-After", strconv.Itoa(int(retryAfter/time.Second)+1))
 	out.WriteHeader(http.StatusTooManyRequests)
@@ -234,7 +267,7 @@ func (a *agent) refuseOverload(out http.ResponseWriter, c call) {
 		a.recordHarm(request{call: c, at: time.Now()}, gatewayResponse{status: http.StatusServiceUnavailable})
 	}
 
-	a.recordContact(c, http.StatusServiceUnavailable)
+	a.recordContact(c, gatewayResponse{status: http.StatusServiceUnavailable})
 	out.WriteHeader(http.StatusServiceUnavailable)
 }
 
@@ -261,14 +294,22 @@ func (a *agent) forward(c call, lost loss) gatewayResponse {
 		return gatewayResponse{lost: requestLost} // the connection was already open
 	case g.isDownFor(c) || lost == requestLost:
 		return gatewayResponse{status: g.status, lost: lost}
+	case g.page.intercepts(c):
+		return gatewayResponse{status: g.page.status, isPage: true, lost: lost}
 	case g.fails != nil && g.fails(c):
 		return gatewayResponse{status: http.StatusInternalServerError, lost: lost}
 	case g.hasLostTrackOf(c):
 		return gatewayResponse{status: http.StatusOK, member: outcomeUnknown, lost: lost}
 	case a.isRefusedByDrain(c):
 		return gatewayResponse{status: http.StatusTooManyRequests, member: agentRestarting, retryAfter: "10", lost: lost}
+	default:
+		return a.relay(c, lost)
 	}
+}
 
+// relay passes a call to the agent, and applies the gateway's faults to the response. The caller holds the mutex.
+func (a *agent) relay(c call, lost loss) gatewayResponse {
+	g := &a.gateway
 	result, code := a.deliver(c)
 	member := encodeMember(result, code)
 	if code == codeTaskNotFound && a.namesLostTask {

@@ -63,6 +63,17 @@ func (h *history) recovered() time.Time {
 	return h.calm.Add(recoversWithin)
 }
 
+// recoveredAt is recovered for the work at one agent. A rate limit that isn't declared delays that work as a fault does.
+func (h *history) recoveredAt(a *agent) time.Time {
+	_, throttled := a.listRequests()
+	if a.limits.RequestsPerMinute != 0 || len(throttled) == 0 {
+		return h.recovered()
+	}
+
+	lastRefusal := throttled[len(throttled)-1].at
+	return slices.MaxFunc([]time.Time{h.recovered(), lastRefusal.Add(recoversWithin)}, time.Time.Compare)
+}
+
 // checkAllHaveEnded reports the Delegations that the on-call user couldn't bring to an end. It leaves out those that
 // only wait behind such a Delegation.
 func (h *history) checkAllHaveEnded() {
@@ -158,7 +169,7 @@ func (h *history) checkDelays(t *task) {
 	}
 
 	for i, s := range t.steps {
-		if s.state != working && !t.steps[i-1].at.Before(h.recovered()) {
+		if s.state != working && !t.steps[i-1].at.Before(h.recoveredAt(t.agent)) {
 			h.checkStepShows(t, i)
 		}
 	}
@@ -311,7 +322,7 @@ func (h *history) checkDuplicateIsReported(t *task) {
 	}
 
 	isListed := t.agent.lookup != v1alpha1.LookupNone && t.forgottenAt.IsZero()
-	if !isListed || t.began().Before(h.recovered()) {
+	if !isListed || t.began().Before(h.recoveredAt(t.agent)) {
 		return
 	}
 
@@ -341,7 +352,7 @@ func (h *history) checkCapacityIsUsed(a *agent) {
 	}
 
 	var freeSince time.Time
-	for at := h.recovered(); at.Before(h.end); at = at.Add(2 * time.Second) {
+	for at := h.recoveredAt(a); at.Before(h.end); at = at.Add(2 * time.Second) {
 		usage := h.usageAt(a, at)
 		isFull := usage.active >= a.limits.MaxActiveTasks || usage.sending >= a.maxInFlight()
 

@@ -12,7 +12,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 )
 
 // readyFollowsWithin is how long Ready may lag behind the calls: the longest backoff of the pings, and a status update.
@@ -101,19 +100,19 @@ func isAgentReady(v *version) bool {
 
 // contact is how a call to an agent has ended. The status is zero if the caller got no response.
 type contact struct {
+	gatewayResponse
 	at     time.Time
-	status int
 	isPing bool
 }
 
-func (a *agent) recordContact(c call, status int) {
+func (a *agent) recordContact(c call, response gatewayResponse) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.contacts = append(a.contacts, contact{at: time.Now(), status: status, isPing: c.subject() == agentclient.PingTaskID})
+	a.contacts = append(a.contacts, contact{gatewayResponse: response, at: time.Now(), isPing: c.isPing()})
 }
 
 func (c contact) hasFailed() bool {
-	return c.status != http.StatusOK && c.status != http.StatusTooManyRequests
+	return (c.status != http.StatusOK || c.isPage) && c.status != http.StatusTooManyRequests
 }
 
 func (c contact) refusesCredentials() bool {
@@ -121,8 +120,11 @@ func (c contact) refusesCredentials() bool {
 	return c.status == http.StatusUnauthorized || forbidsPing
 }
 
-// showsProblem is false for HTTP 500, which some healthy agents return.
+// showsProblem is false for HTTP 500, which some healthy agents return. Only a ping shows that a page is an outage.
 func (c contact) showsProblem() bool {
+	if c.isLoginPage() {
+		return c.isPing
+	}
 	return c.refusesCredentials() || c.status == 0 || c.status > http.StatusNotImplemented
 }
 

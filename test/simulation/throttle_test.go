@@ -16,6 +16,20 @@ type rateLimit struct {
 	// evenlySpaced refuses a request that follows the previous one too closely, as nginx does without a burst.
 	// Otherwise the gateway counts the requests in each minute of the clock.
 	evenlySpaced bool
+	// burst makes the limit a token bucket of that size instead.
+	burst int
+}
+
+// evenly returns a limit that allows no bursts.
+func evenly(perMinute int32) rateLimit { return rateLimit{perMinute: perMinute, evenlySpaced: true} }
+
+// setLimit changes what the gateway enforces, but not what the RemoteAgent declares.
+func (a *agent) setLimit(limit rateLimit) {
+	a.w.log(a.key.name, "sets its rate limit to %+v", limit)
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.rateLimit = limit
 }
 
 // request is a call that has reached the gateway.
@@ -31,6 +45,9 @@ func (l rateLimit) nextAllowed(allowed []request) time.Time {
 		return time.Time{}
 	}
 
+	if l.burst > 0 {
+		return l.nextToken(allowed)
+	}
 	if l.evenlySpaced {
 		return allowed[count-1].at.Add(time.Minute / time.Duration(l.perMinute))
 	}
@@ -40,6 +57,21 @@ func (l rateLimit) nextAllowed(allowed []request) time.Time {
 
 	oldestCounted := allowed[count-int(l.perMinute)]
 	return oldestCounted.at.Truncate(time.Minute).Add(time.Minute)
+}
+
+// nextToken returns from when the bucket has a token again.
+func (l rateLimit) nextToken(allowed []request) time.Time {
+	refill := time.Minute / time.Duration(l.perMinute)
+
+	var full time.Time
+	for _, r := range allowed {
+		if r.at.After(full) {
+			full = r.at
+		}
+		full = full.Add(refill)
+	}
+
+	return full.Add(-time.Duration(l.burst-1) * refill)
 }
 
 // throttle counts a call against the rate limit. It returns how long the caller has to wait; zero if the call passes.
