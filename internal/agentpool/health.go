@@ -222,6 +222,9 @@ func unreachableMessage(operation wire.Operation, result wire.Result) string {
 	if result.Code == wire.CodeProxyFailed {
 		return failure + ": " + result.Detail
 	}
+	if result.Code == wire.CodeLoginRedirect {
+		return failure + ". Check the credentials in spec.authentication or its Secret"
+	}
 
 	return failure + ". Check that the agent is running and its URL is correct"
 }

@@ -133,6 +133,11 @@ func (dec *decision) explainFailedCall(result *CallResult, report *record.Report
 		report.Message += ". The cause: " + failure.Message
 	}
 
+	// The reason stays that of an outage, because a maintenance page may redirect too.
+	if failure.Code == wire.CodeLoginRedirect {
+		report.Message = dec.explain(textLoginRedirect).Message
+	}
+
 	return dec.explainError(failure.Code, report)
 }
 

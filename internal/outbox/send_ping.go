@@ -32,8 +32,9 @@ func (dec *decision) hasAgentJustResponded() bool {
 			continue
 		}
 
-		// Whether a server error means an outage is up to the circuit breaker, which only judges pings.
-		if key.Operation == wire.Ping || !result.IsServerError() {
+		// Only a ping can tell whether such a response means an outage.
+		mayBeOutage := result.IsServerError() || result.Outcome == wire.Ambiguous
+		if key.Operation == wire.Ping || !mayBeOutage {
 			return true
 		}
 	}

@@ -36,6 +36,22 @@ func TestAJobGoesOnlyToAnAgentThatHasJustResponded(t *testing.T) {
 			given:    func(w *world) { w.FindNothing() },
 			wantCall: wire.SendMessage,
 		},
+		"pings the agent after an ambiguous lookup": {
+			given: func(w *world) {
+				needPing(w)
+				w.AddCall(wire.ListTasks, wire.Result{Outcome: wire.Ambiguous, Code: wire.CodeInvalidResponse})
+			},
+			wantCall: wire.Ping,
+		},
+		"points at the credentials if the ping is redirected to a login page": {
+			given: func(w *world) {
+				needPing(w)
+				w.AddCall(wire.Ping, wire.Result{Outcome: wire.Ambiguous, Code: wire.CodeLoginRedirect})
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonAgentUnreachable,
+			wantMessage: []string{"Check the credentials"},
+		},
 		"waits without an attempt while the agent is down": {
 			given: func(w *world) {
 				needPing(w)

@@ -117,6 +117,10 @@ var (
 		"{cause}: the agent isn't responding ({error}). The message will be sent when it responds. "+
 			checkAgentAdvice)
 
+	textLoginRedirect = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
+		"login redirect: calls to the agent are redirected, probably to a login page. The operator keeps trying. "+
+			"Check the credentials of RemoteAgent {agent}")
+
 	textCantAsk = newText(v1alpha1.ReasonAgentUnreachable, v1alpha1.PhasePending,
 		"{cause}: the agent's tasks can't be read ({error}). One of them may already have the message or hold its "+
 			"context. The operator keeps trying")

@@ -37,6 +37,10 @@ var readinessScenarios = map[string]func(*world){
 		time.Sleep(time.Minute + readyFollowsWithin) // the outage ends
 		a.expectCondition(v1alpha1.ConditionReady)
 	},
+	"job waits out a maintenance page":                                 waitsOutPage(http.StatusOK),
+	"job waits out a login redirect":                                   waitsOutPage(http.StatusFound),
+	"job reaches a healthy agent whose pings get a page with HTTP 404": passesDespitePingPage(http.StatusNotFound),
+	"job reaches a healthy agent whose pings get a page with HTTP 500": passesDespitePingPage(http.StatusInternalServerError),
 	"agent that is never pinged starts as Ready": func(w *world) {
 		a := w.setUp(traits{hasSessions: true})
 
@@ -78,6 +82,39 @@ func failsAfterFirstPing(status int) func(*world) {
 		w.run(`kubectl patch delegation pay -n books --type=merge -p '{"spec":{"cancel":true}}'`)
 		time.Sleep(2*time.Minute + readyFollowsWithin) // the remaining two minutes of the outage pass
 		a.expectCondition(v1alpha1.ConditionReady)
+	}
+}
+
+// waitsOutPage puts a page before the agent for five minutes, during which the manager is rolled out.
+func waitsOutPage(status int) func(*world) {
+	return func(w *world) {
+		a := w.setUp(traits{})
+		time.Sleep(time.Minute) // the first ping succeeds
+
+		a.setPage(status, anyCall)
+		a.submit(books, script{Name: "pay", Work: time.Second})
+		time.Sleep(time.Minute)
+		a.expectCondition(v1alpha1.ConditionReconciling)
+
+		w.restartManager()
+		time.Sleep(4 * time.Minute) // the new manager gives up on its lookups
+		w.expect(!w.get(books, "pay").Spec.Attempted, "the message was sent to the page")
+
+		a.setPage(0, anyCall)
+		w.expectEnd(books, "pay", 2*time.Minute, v1alpha1.PhaseCompleted)
+	}
+}
+
+func passesDespitePingPage(status int) func(*world) {
+	return func(w *world) {
+		a := w.setUp(traits{})
+		time.Sleep(time.Minute) // the first ping succeeds
+
+		a.setPage(status, call.isPing)
+		a.submit(books, script{Name: "pay", Work: time.Second})
+
+		w.expectEnd(books, "pay", 5*time.Minute, v1alpha1.PhaseCompleted)
+		a.setPage(0, anyCall)
 	}
 }
 

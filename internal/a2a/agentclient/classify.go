@@ -31,6 +31,10 @@ func classifyResponse(req *request, resp response, now time.Time) (gjson.Result,
 		outcome = wire.NotSent
 	}
 
+	if outcome == wire.Ambiguous && !req.isMessage() {
+		code = cmp.Or(interceptionCode(req, resp, body), code)
+	}
+
 	// Only a message waits for the endpoint to be corrected.
 	if outcome == wire.WrongEndpoint && !req.isMessage() {
 		outcome = wire.Ambiguous
@@ -111,6 +115,28 @@ func provenOutcome(req *request, resp response, body parsedBody) (wire.Outcome, 
 	}
 }
 
+// interceptionCode returns the code for an ambiguous response that comes from a login proxy or a maintenance page, and
+// "" for any other. A message would get the same response, and be left in doubt.
+func interceptionCode(req *request, resp response, body parsedBody) wire.Code {
+	if isLoginRedirectStatus(resp.status) {
+		return wire.CodeLoginRedirect
+	}
+
+	// A healthy agent may crash on an unknown task, and a gateway's outage has its own codes.
+	isServerError := resp.status >= http.StatusInternalServerError && resp.status <= http.StatusGatewayTimeout
+	if !req.ping || isServerError {
+		return ""
+	}
+
+	// Only with JSON-RPC does a ping have the URL of a message. Elsewhere, a page may just mean "not found".
+	isPage := body.wrongContentType && strings.HasPrefix(strings.ToLower(resp.header.Get("Content-Type")), "text/html")
+	if isRedirectStatus(resp.status) || (isPage && req.id != "") {
+		return wire.CodeIntercepted
+	}
+
+	return ""
+}
+
 // classifyEncodingError classifies a call that can't be encoded. ListTasks over A2A 0.3 is Refused, as it would be by
 // an agent that doesn't implement it.
 func classifyEncodingError(err error) wire.Result {
@@ -136,6 +162,11 @@ func isSuccessStatus(status int) bool {
 
 func isRedirectStatus(status int) bool {
 	return status >= http.StatusMultipleChoices && status < http.StatusBadRequest
+}
+
+// isLoginRedirectStatus reports whether a status is one with which login proxies respond to stale credentials.
+func isLoginRedirectStatus(status int) bool {
+	return status == http.StatusFound || status == http.StatusSeeOther
 }
 
 // isRefusalStatus reports whether an HTTP status alone proves that the request wasn't acted on.

@@ -55,8 +55,11 @@ func causeClause(req *request, resp response, body parsedBody) string {
 	}
 }
 
-// adviceClause names the RemoteAgent field to change, if the endpoint is wrong.
+// adviceClause names the RemoteAgent field to change, if the credentials or the endpoint may be wrong.
 func adviceClause(req *request, resp response, outcome wire.Outcome) string {
+	if isLoginRedirectStatus(resp.status) {
+		return "; check the credentials in spec.authentication"
+	}
 	if isRedirectStatus(resp.status) {
 		endpoint := req.redirectedEndpoint(resp.header.Get("Location"))
 		return "; set spec.interfaces[].url to " + removeSecrets(endpoint, resp.secrets)

@@ -114,12 +114,6 @@ func TestRedirectNamesTheURLToSet(t *testing.T) {
 			wantOutcome: wire.Ambiguous,
 			wantAdvice:  "to https://new.example.com/agent",
 		},
-		"302 proves nothing": {
-			status:      302,
-			location:    "https://login.example.com",
-			wantOutcome: wire.Ambiguous,
-			wantAdvice:  "to https://login.example.com",
-		},
 	}
 
 	for name, tc := range tests {
@@ -136,6 +130,17 @@ func TestRedirectNamesTheURLToSet(t *testing.T) {
 			checkOutcome(t, read, wire.Ambiguous, "Redirected")
 		})
 	}
+}
+
+func TestLoginRedirectPointsAtTheCredentialsAndAdvisesNoURL(t *testing.T) {
+	client := connect(t, serveBody(t, http.StatusFound, "", "Location", "https://login.example.com"))
+
+	sent := send(t, client)
+	read := client.GetTask(t.Context(), "t-1")
+
+	checkOutcome(t, sent, wire.Ambiguous, "Redirected")
+	checkSuffix(t, "detail", sent.Detail, "not followed; check the credentials in spec.authentication")
+	checkOutcome(t, read, wire.Ambiguous, "LoginRedirect")
 }
 
 func TestParseRetryAfter(t *testing.T) {

@@ -288,7 +288,13 @@ func (c *Client) GetTask(ctx context.Context, taskID string) wire.Result {
 // Ping checks whether the agent is up; see [wire.Result.ServerResponded]. It asks for a task that doesn't exist. That
 // is cheap and has no side effects, every agent implements GetTask, and no gateway can answer on the agent's behalf.
 func (c *Client) Ping(ctx context.Context) wire.Result {
-	return markAbsent(c.call(ctx, &a2a.GetTaskRequest{ID: PingTaskID}, acceptAnyResult))
+	req, err := c.encode(ctx, &a2a.GetTaskRequest{ID: PingTaskID})
+	if err != nil {
+		return classifyEncodingError(err)
+	}
+	req.ping = true
+
+	return markAbsent(c.send(ctx, req, acceptAnyResult))
 }
 
 // CancelTask asks the agent to cancel a task (A2A 1.0, section 3.1.5). Notable outcomes are:

@@ -552,6 +552,36 @@ func TestPingHasAResponseUnlessTheAgentIsDown(t *testing.T) {
 	}
 }
 
+func TestPageIsAnOutageIfItWouldLeaveAMessageInDoubt(t *testing.T) {
+	cases := map[string]struct {
+		status     int
+		wantCode   wire.Code
+		wantOutage bool
+	}{
+		"200 is an outage":           {status: 200, wantCode: wire.CodeIntercepted, wantOutage: true},
+		"301 is an outage":           {status: 301, wantCode: wire.CodeIntercepted, wantOutage: true},
+		"302 asks for a login":       {status: 302, wantCode: wire.CodeLoginRedirect, wantOutage: true},
+		"303 asks for a login":       {status: 303, wantCode: wire.CodeLoginRedirect, wantOutage: true},
+		"307 leaves no doubt":        {status: 307, wantCode: wire.CodeRedirected},
+		"402 is an outage":           {status: 402, wantCode: wire.CodeIntercepted, wantOutage: true},
+		"404 leaves no doubt":        {status: 404, wantCode: wire.CodeEndpointNotFound},
+		"500 is left to the breaker": {status: 500, wantCode: "InternalServerError"},
+		"503 keeps its code":         {status: 503, wantCode: wire.CodeServiceUnavailable, wantOutage: true},
+		"530 is an outage":           {status: 530, wantCode: wire.CodeIntercepted, wantOutage: true},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			agent := serveBody(t, tc.status, "<html>", "Content-Type", "text/html")
+
+			result := connect(t, agent).Ping(t.Context())
+
+			checkEqual(t, "code", result.Code, tc.wantCode)
+			checkEqual(t, "outage", !result.ServerResponded(), tc.wantOutage)
+		})
+	}
+}
+
 // checkTaskInState checks that the result has the task t-1 in the context c-1.
 func checkTaskInState(t *testing.T, result wire.Result, state v1alpha1.TaskState) {
 	t.Helper()

@@ -46,6 +46,8 @@ type request struct {
 
 	// taskID is the task that a poll or a cancellation names. It is empty for other calls.
 	taskID string
+	// ping is true for the request of Client.Ping.
+	ping bool
 	// legacy is true for A2A 0.3.
 	legacy bool
 	// forwarded is true if the deduplicating proxy sent the request on behalf of a client.

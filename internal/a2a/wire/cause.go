@@ -19,6 +19,8 @@ var connectionCauses = map[Code]string{
 	CodeTLSFailed:          "TLS handshake failed",
 	CodeProxyFailed:        "proxy connection failed",
 	CodeEndpointNotFound:   "endpoint not found",
+	CodeLoginRedirect:      "login redirect",
+	CodeIntercepted:        "request intercepted",
 	CodeAgentRestarting:    "agent restarting",
 }
 

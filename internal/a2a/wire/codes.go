@@ -50,6 +50,8 @@ const (
 	CodeResponseTruncated  Code = "ResponseTruncated"
 	CodeResponseTooLarge   Code = "ResponseTooLarge"
 	CodeRedirected         Code = "Redirected"
+	CodeLoginRedirect      Code = "LoginRedirect"   // a call other than a message got a 302 or a 303
+	CodeIntercepted        Code = "Intercepted"     // a ping got another redirect, or a web page
 	CodeInvalidResponse    Code = "InvalidResponse" // it isn't an A2A response to this request
 	CodeTaskMismatch       Code = "ForeignTask"     // it holds a different task than was requested
 	CodeInternalError      Code = "InternalError"

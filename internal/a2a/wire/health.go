@@ -46,6 +46,8 @@ var healthByCode = map[Code]Health{
 	CodeHTTP2Unavailable:   Down,
 	CodeTimeout:            Down,
 	CodeResponseLost:       Down,
+	CodeLoginRedirect:      Down,
+	CodeIntercepted:        Down,
 	CodeBadGateway:         Down,
 	CodeServiceUnavailable: Down,
 	CodeGatewayTimeout:     Down,
