@@ -202,6 +202,12 @@ type DeliveryStatus struct {
 	// nextAttemptTime is the earliest time of the next attempt or retry, if one is scheduled.
 	// +optional
 	NextAttemptTime *metav1.Time `json:"nextAttemptTime,omitempty"`
+	// refusedResend is the number of the latest attempt that carried out a user's Resend and certainly wasn't accepted.
+	// This field is internal to the operator and may change in any release.
+	// +optional
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=2147483647
+	RefusedResend int32 `json:"refusedResend,omitempty"`
 	// deadlinePaused is true while spec.deliveryDeadline doesn't run, because the unsent job is suspended or is waiting
 	// for an unfinished job.
 	// +optional

@@ -16,7 +16,7 @@ import (
 
 // This file carries out spec.resolution, the user's verdict on a message that the agent may have. Done and Abandon end
 // the Delegation. For an Unknown message, Adopt binds a task that the user has found, and Resend allows one more
-// attempt.
+// attempt that may arrive.
 
 // unknownLookupInterval is the time between lookups of an Unknown message, whose task may still turn up.
 const unknownLookupInterval = 10 * time.Minute
@@ -29,7 +29,7 @@ func (dec *decision) applicableResolution() *v1alpha1.Resolution {
 	}
 
 	// A Resend is carried out only once, even if the message becomes Unknown again without another attempt.
-	if resolution.Action == v1alpha1.ResolutionResend && dec.record.IsResendWanted() {
+	if resolution.Action == v1alpha1.ResolutionResend && dec.record.IsApplied(*resolution) {
 		return nil
 	}
 	return resolution
@@ -115,7 +115,7 @@ func (dec *decision) nextUnknownLookup(last *CallResult) time.Time {
 }
 
 // planResendStatus returns the update that acknowledges a Resend. The resulting attempt gets the next number, so any
-// attempt after it needs a new resolution.
+// attempt after it needs a new resolution, except as in applyRefusedResend.
 func (dec *decision) planResendStatus(resolution *v1alpha1.Resolution) Step {
 	draft := dec.newDraft()
 	dec.setResolution(draft, resolution)
@@ -130,6 +130,25 @@ func (dec *decision) planResend() Step {
 		return dec.planRecovery()
 	}
 	return dec.planSend(resendAttempt)
+}
+
+// isRefusedResend reports whether the attempt for a user's Resend certainly wasn't accepted, although a later one may
+// be. The attempt that the user has resolved is still in doubt.
+func (dec *decision) isRefusedResend(result *CallResult) bool {
+	refusedForNow := result.Outcome == wire.NotSent || result.Outcome == wire.Unauthorized
+	return refusedForNow && dec.followsAttemptInDoubt(result) && dec.record.IsResendWantedAfter(result.Attempt.Number-1)
+}
+
+// applyRefusedResend keeps the Resend in force, and schedules its next attempt.
+func (dec *decision) applyRefusedResend(draft *statusDraft, result *CallResult) {
+	policy := attemptBackoff
+	if result.Outcome == wire.Unauthorized {
+		policy = authBackoff
+	}
+
+	draft.Delivery.RefusedResend = result.Attempt.Number
+	dec.setNextAttemptTime(draft, result, policy)
+	draft.applyReport(dec.explainNotReached(result))
 }
 
 // planResolutionRestore returns the update that copies the journal's resolution to the status, after a restore or a

@@ -100,6 +100,28 @@ func TestTheResendResolution(t *testing.T) {
 			wantReason:  v1alpha1.ReasonRecovering,
 			wantMessage: []string{"resending the message"},
 		},
+		"outlives an attempt that didn't reach the agent": {
+			given: func(w *world) {
+				failResend(w, wire.NotSent)
+				w.SetClock(time.Hour)
+				w.FindNothing()
+			},
+			wantCall:    wire.SendMessage,
+			wantPhase:   v1alpha1.PhaseSending,
+			wantReason:  v1alpha1.ReasonAgentUnreachable,
+			wantAttempt: 3,
+		},
+		"outlives an attempt whose credentials were refused": {
+			given: func(w *world) {
+				failResend(w, wire.Unauthorized)
+				w.SetClock(time.Hour)
+				w.FindNothing()
+			},
+			wantCall:    wire.SendMessage,
+			wantPhase:   v1alpha1.PhaseSending,
+			wantReason:  v1alpha1.ReasonAuthenticationFailed,
+			wantAttempt: 3,
+		},
 		"sends attempt 3 if it names attempt 2": {
 			given: func(w *world) {
 				becomeUnknownAgainAfterResend(w)
@@ -443,4 +465,12 @@ func reasonsThatNeedAttention(t *testing.T) []v1alpha1.Reason {
 	}
 
 	return reasons
+}
+
+// failResend resolves an Unknown message with Resend, and records the outcome of the resulting attempt.
+func failResend(w *world, outcome wire.Outcome) {
+	w.StayUnknownFor(time.Second)
+	w.Resolve(v1alpha1.ResolutionResend)
+	w.Settle()
+	w.RecordAttempt(2, outcome)
 }

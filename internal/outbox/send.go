@@ -291,7 +291,8 @@ func (dec *decision) requireBackoffElapsed() Step {
 	}
 
 	wait := Wait{Until: dec.capAtDeadline(due)}
-	if dec.record.IsUnsent() || dec.hasLastError(wire.CodeInProgress) {
+	refused := dec.record.IsUnsent() || dec.record.IsRefusedResend(dec.attempt.Number)
+	if refused || dec.hasLastError(wire.CodeInProgress) {
 		// The status already explains why the message will be sent again.
 		return wait
 	}

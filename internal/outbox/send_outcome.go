@@ -220,6 +220,9 @@ func (dec *decision) applyFailure(draft *statusDraft, result *CallResult) {
 		draft.Delivery.State = v1alpha1.DeliveryNotAccepted
 		draft.applyReport(dec.explainCorrection(result.Detail))
 
+	case dec.isRefusedResend(result):
+		dec.applyRefusedResend(draft, result)
+
 	case result.Outcome == wire.Refused:
 		if earlierAttemptsFailed {
 			draft.Delivery.State = v1alpha1.DeliveryNotAccepted

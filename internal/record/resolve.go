@@ -82,7 +82,23 @@ func (r *Record) IsApplied(resolution v1alpha1.Resolution) bool {
 		applied.TaskID == resolution.TaskID
 }
 
-// IsResendWanted reports whether the user has resolved the latest attempt with Resend.
+// IsResendWanted reports whether a user's Resend allows another attempt.
 func (r *Record) IsResendWanted() bool {
-	return r.Attempt != nil && r.IsApplied(r.NextResolution(v1alpha1.ResolutionResend))
+	return r.Attempt != nil && r.IsResendWantedAfter(r.Attempt.Number)
+}
+
+// IsResendWantedAfter reports whether the user has resolved the given attempt with Resend, or an earlier one that only
+// refused attempts have followed.
+func (r *Record) IsResendWantedAfter(attempt int32) bool {
+	resend := r.NextResolution(v1alpha1.ResolutionResend)
+	resend.Attempt = attempt
+
+	return r.IsApplied(resend) || r.IsRefusedResend(attempt)
+}
+
+// IsRefusedResend reports whether an attempt carried out a user's Resend, and certainly wasn't accepted. The status
+// records its number, because lastError may belong to an earlier attempt after a crash.
+func (r *Record) IsRefusedResend(attempt int32) bool {
+	delivery := &r.Status.Delivery
+	return delivery.Resolution != nil && attempt > r.Retry.EarlierAttempts && delivery.RefusedResend == attempt
 }

@@ -32,6 +32,24 @@ var recoveryScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 		a.expectTasks("pay", completed)
 	},
+	"user's resend outlives attempts that get a 429": func(w *world) {
+		a := w.resendIntoRateLimit()
+
+		w.expectEnd(books, "pay", 2*time.Minute, v1alpha1.PhaseCompleted)
+		a.expectStartedTasks(1)
+	},
+	"user's resend is spent by an attempt that follows a 429 and ends in a crash": func(w *world) {
+		a := w.resendIntoRateLimit()
+		for i := 0; i < 100 && !a.hasStarted("pay"); i++ {
+			time.Sleep(time.Second)
+		}
+
+		w.processes[0].crash()
+		w.startManager()
+
+		w.expectPhaseAfter(10*time.Minute, "pay", v1alpha1.PhaseUnknown)
+		a.expectStartedTasks(1)
+	},
 	"forced retry of a messageId that the proxy can't resolve uses the next id": func(w *world) {
 		a := w.setUpUnresolvedPayment()
 		w.run("kubectl delegation resolve -n books pay --abandon")
@@ -87,6 +105,18 @@ var recoveryScenarios = map[string]func(*world){
 
 		w.expectPhaseAfter(time.Second, "pay", noPhase) // the job is gone
 	},
+}
+
+// resendIntoRateLimit resends the Unknown job "pay" while the gateway refuses messages for 15 seconds.
+func (w *world) resendIntoRateLimit() *agent {
+	a := w.setUp(onlyResponds)
+	a.refuseMessages(http.StatusBadGateway, 20*time.Second)
+	a.submit(books, script{Name: "pay", Work: 20 * time.Second})
+	w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
+
+	a.refuseMessages(http.StatusTooManyRequests, 15*time.Second)
+	w.run("kubectl delegation resolve -n books pay --resend")
+	return a
 }
 
 // setUpUnresolvedPayment returns when the job "pay" is Unknown, because a proxy has lost track of its first messageId.

@@ -1055,6 +1055,14 @@ spec:
                       attempt or retry, if one is scheduled.
                     format: date-time
                     type: string
+                  refusedResend:
+                    description: |-
+                      refusedResend is the number of the latest attempt that carried out a user's Resend and certainly wasn't accepted.
+                      This field is internal to the operator and may change in any release.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
                   repliesTo:
                     description: |-
                       repliesTo is the question that this reply is for. It is absent if the job's status hasn't shown a question with
