@@ -85,6 +85,7 @@ func (rc *reconciliation) rateLimit() *ratelimit.Caller {
 	if state.rateLimit == nil || state.rateLimitAgent != rc.agent.UID {
 		state.releaseRateToken()
 		state.rateLimit = rc.agent.NewCaller(rc.name.Namespace)
+		state.rateLimit.Gap = state.requestGap
 		state.rateLimitAgent = rc.agent.UID
 	}
 
@@ -93,6 +94,11 @@ func (rc *reconciliation) rateLimit() *ratelimit.Caller {
 
 // releaseRateToken returns an unspent token, or leaves the queue for one.
 func (s *delegationState) releaseRateToken() {
+	if s.rateLimit == nil {
+		return
+	}
+
+	s.requestGap = s.rateLimit.Gap
 	s.rateLimit.Release()
 	s.rateLimit = nil
 }

@@ -45,6 +45,8 @@ type delegationState struct {
 	rateLimit *ratelimit.Caller
 	// rateLimitAgent is the RemoteAgent that rateLimit belongs to.
 	rateLimitAgent types.UID
+	// requestGap carries the Gap of rateLimit from one reconcile to the next.
+	requestGap time.Duration
 	// deletionSeen is when this process first saw the deletion timestamp, plus what extendDeletionTimeout has added.
 	deletionSeen time.Time
 	// deletionQueued is when the previous reconcile queued the deleted Delegation for a call, or zero if it didn't.

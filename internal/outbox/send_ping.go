@@ -5,7 +5,6 @@ package outbox
 
 import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file ensures that a job is only sent to an agent that has just responded. When an agent behind a gateway is
@@ -15,11 +14,6 @@ import (
 // requireRecentResponse asks for a ping, unless the agent has responded to a ping or a lookup in this reconcile.
 func (dec jobDecision) requireRecentResponse() Step {
 	if dec.hasAgentJustResponded() {
-		return nil
-	}
-
-	// At a rate limit that the RemoteAgent doesn't declare, the ping would use up the request that the message needs.
-	if dec.record.Delivery == record.NotAccepted && dec.hasLastError(wire.CodeTooManyRequests) {
 		return nil
 	}
 

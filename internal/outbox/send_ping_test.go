@@ -81,7 +81,7 @@ func TestAJobGoesOnlyToAnAgentThatHasJustResponded(t *testing.T) {
 			},
 			wantCall: wire.Ping,
 		},
-		"needs no ping for a reattempt after a 429": {
+		"pings the agent before a reattempt after a 429": {
 			given: func(w *world) {
 				needPing(w)
 				w.RecordAttempt(1, wire.NotSent)
@@ -89,7 +89,7 @@ func TestAJobGoesOnlyToAnAgentThatHasJustResponded(t *testing.T) {
 				w.Restart()
 				w.SetClock(time.Minute)
 			},
-			wantCall: wire.SendMessage,
+			wantCall: wire.Ping,
 		},
 		"waits if the ping gets a 429": {
 			given: func(w *world) {

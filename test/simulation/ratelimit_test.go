@@ -133,7 +133,48 @@ var rateLimitScenarios = map[string]func(*world){
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 		attempts := w.get(books, "pay").Status.Attempts
-		w.expect(attempts == 2, "it took %d attempts; want one after the ping and one after Retry-After", attempts)
+		w.expect(attempts == 5, "it took %d attempts; want 5, with gaps of 0, 2, 4, 8 and 16 seconds", attempts)
+	},
+	"a reply gets through an undeclared limit of one request a second":  repliesAt(evenly(60), 0),
+	"a reply gets through an undeclared limit of six requests a minute": repliesAt(evenly(6), 0),
+	"a reply gets through an undeclared limit beside other jobs' polls": repliesAt(evenly(60), 20),
+	"a reply gets through an undeclared token bucket that polls drain":  repliesAt(rateLimit{perMinute: 30, burst: 30}, 40),
+	"a job that checks its context gets through an undeclared limit": func(w *world) {
+		a := w.setUp(traits{rateLimit: evenly(60)})
+
+		a.submit(books, script{Name: "pay", Work: time.Second}, inContext("c"))
+
+		w.expectEnd(books, "pay", 3*time.Minute, v1alpha1.PhaseCompleted)
+	},
+	"a cancel gets through an undeclared limit": func(w *world) {
+		a := w.setUp(traits{})
+		a.submit(books, script{Name: "pay", Work: 10 * time.Minute})
+		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
+		a.setLimit(evenly(6))
+
+		w.run("kubectl delegation cancel -n books pay")
+
+		w.expectEnd(books, "pay", 3*time.Minute, v1alpha1.PhaseCanceled)
+	},
+	"a deletion cancels its task at an undeclared limit": func(w *world) {
+		a := w.setUp(traits{rateLimit: evenly(60)})
+		a.submit(books, script{Name: "pay", Work: 10 * time.Minute})
+		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
+
+		w.deleteAndWait(books, "pay")
+
+		a.expectTasks("pay", canceled)
+	},
+	"one job's gap doesn't slow another tenant's batch": func(w *world) {
+		a := w.setUp(traits{})
+		time.Sleep(discoveryTime)
+		a.refuseMessages(http.StatusTooManyRequests, time.Second)
+		a.submit(books, script{Name: "refused", Work: time.Second})
+		time.Sleep(2 * time.Second) // the job gets its 429
+
+		a.submitBatch(travel, 30, script{Name: "trip", Work: time.Second})
+
+		w.expectEnd(travel, "trip-29", 20*time.Second, v1alpha1.PhaseCompleted)
 	},
 	"a message that gets a 429 delays only the new jobs of its namespace, for a minute": func(w *world) {
 		a := w.setUp(traits{limits: v1alpha1.Delivery{MaxInFlight: 1}})
@@ -164,6 +205,22 @@ var rateLimitScenarios = map[string]func(*world){
 		w.expect(a.hasStarted("paused"), "the new job hasn't begun after the pause")
 		w.expect(!a.hasStarted("refused"), "the refused job has begun before its Retry-After")
 	},
+}
+
+// repliesAt answers a question at a rate limit that isn't declared, while the tasks of other jobs are polled.
+func repliesAt(limit rateLimit, otherJobs int) func(*world) {
+	return func(w *world) {
+		a := w.setUp(traits{})
+		a.awaitQuestion()
+		a.submitBatch(books, otherJobs, script{Name: "other", Work: 12 * time.Minute})
+		a.setLimit(limit)
+		time.Sleep(3 * time.Minute) // the other jobs use up the limit
+
+		w.answerQuestionOf("pay")
+
+		w.expectEnd(books, firstReply, 4*time.Minute, v1alpha1.PhaseCompleted)
+		a.setLimit(rateLimit{})
+	}
 }
 
 // withDeclaredRate adds a gateway that allows no bursts, and declares its limit in the RemoteAgent.

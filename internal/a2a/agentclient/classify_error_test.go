@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 )
 
 // The domains of error reasons.
@@ -401,4 +402,15 @@ func TestRefusalOfADrainingProxyIsNoRateLimit(t *testing.T) {
 			wantCode:    "AgentRestarting",
 		},
 	})
+}
+
+func TestRefusalOfADrainingProxyCausesNoGap(t *testing.T) {
+	const refusal = `{"code":-32000,"data":[{"reason":"MESSAGE_AGENT_RESTARTING","domain":"` + deduplicatorDomain + `"}]}`
+	caller := ratelimit.NewLimiter(12_000).NewCaller("books")
+	client := connect(t, serveBody(t, 429, rpcError(refusal))).With(CallOptions{RateLimit: caller})
+	caller.RecordPassed() // the ping
+
+	send(t, client)
+
+	checkEqual(t, "gap", caller.Gap, 0)
 }

@@ -84,10 +84,7 @@ func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (res
 		payload, result = classifyResponse(req, resp, c.config.Now())
 	}
 
-	// A refused message may only exceed a quota of tokens, which polls don't use. Its sender delays the next messages.
-	if resp.status == http.StatusTooManyRequests && !req.isMessage() {
-		c.options.RateLimit.Pause(result.RetryAfter)
-	}
+	c.informRateLimit(req, resp, result)
 	if result.Outcome != wire.Accepted {
 		return result
 	}
@@ -101,6 +98,25 @@ func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (res
 		maskAcrossParts(&result, secrets)
 	}
 	return result
+}
+
+// informRateLimit records what a response shows about the agent's rate limit.
+func (c *Client) informRateLimit(req *request, resp response, result wire.Result) {
+	caller := c.options.RateLimit
+
+	// A refused message may only exceed a quota of tokens, which polls don't use. Its sender delays the next messages.
+	if resp.status == http.StatusTooManyRequests && !req.isMessage() {
+		caller.Pause(result.RetryAfter)
+	}
+
+	switch {
+	case result.Code == wire.CodeTooManyRequests: // a draining proxy's 429 has another code
+		caller.RecordThrottled()
+	case req.isMessage():
+		caller.ResetGap() // the calls that verify the response must not delay its write
+	case resp.err == nil:
+		caller.RecordPassed()
+	}
 }
 
 // exchange makes one authenticated round trip, and redacts the credentials from the response body.

@@ -14,14 +14,20 @@ import (
 // Caller makes a series of requests for one namespace, and holds at most one token at a time. It acquires the token for
 // its first request with the priority of its work. Further requests go first, so that started work ends soon.
 //
-// A Caller isn't safe for concurrent use. Spend, Pause, Release and WithTimeout treat a nil Caller as unlimited.
+// A Caller isn't safe for concurrent use. Spend, Release, WithTimeout and the methods that record a response treat a
+// nil Caller as unlimited.
 type Caller struct {
+	// Gap is how long a request waits after the previous one has passed. The owner carries it over to its next series.
+	Gap time.Duration
+	// lastPassed is when the latest request of the series passed the agent's rate limit, or zero if none has.
+	lastPassed time.Time
+
 	limiter   *Limiter
 	namespace string
 
 	// next is the token for the next request, or nil if the Caller hasn't asked for it yet.
 	next *token
-	// timeouts are stopped while the Caller waits for a token.
+	// timeouts are stopped while the Caller waits for a token or for the gap.
 	timeouts []*timeout
 }
 
@@ -40,9 +46,13 @@ func (c *Caller) TryAcquire(priority fair.Priority, wake func()) bool {
 	return c.limiter.request(c.next, c.namespace, priority, wake)
 }
 
-// Acquire blocks until the Caller has been granted the token for its next request. It returns the cause of ctx if that
-// ends first.
+// Acquire blocks until the gap has elapsed, and the Caller has been granted the token for its next request. It returns
+// the cause of ctx if that ends first.
 func (c *Caller) Acquire(ctx context.Context, priority fair.Priority) error {
+	if err := c.awaitGap(ctx); err != nil {
+		return err
+	}
+
 	granted := make(chan struct{})
 	acquired := c.TryAcquire(priority, func() { close(granted) })
 	if acquired {
