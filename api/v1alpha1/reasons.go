@@ -15,7 +15,8 @@ const (
 	ConditionStalled     = "Stalled"
 	// ConditionSucceeded is True for a Completed Delegation, False in any other terminal phase, and Unknown until then.
 	ConditionSucceeded = "Succeeded"
-	// ConditionDelivered indicates whether the agent has the message. It is Unknown while an attempt is in doubt.
+	// ConditionDelivered indicates whether the agent has the message. It is Unknown while an attempt is in doubt,
+	// and while a job waits to continue from an earlier job with its messageId.
 	ConditionDelivered = "Delivered"
 	// ConditionInputRequired is True while the agent is waiting for a reply.
 	ConditionInputRequired = "InputRequired"
@@ -150,10 +151,13 @@ const (
 	// ReasonOtherTaskStarted means that the agent has accepted the reply, and has started another task for it.
 	ReasonOtherTaskStarted Reason = "OtherTaskStarted"
 	// ReasonCanceled means that spec.cancel has stopped the unsent message, the task, or the wait for a reply. It also
-	// applies to the task of an earlier Delegation that was already canceled when the operator found it.
+	// applies to the task of an earlier Delegation that was already canceled when a lookup found it.
 	ReasonCanceled Reason = "Canceled"
 	// ReasonAccepted means that the agent has the message.
 	ReasonAccepted Reason = "Accepted"
+	// ReasonUncompared means that the agent has an earlier Delegation's message with this messageId, whose content may
+	// have been different. Only the Delivered condition has this reason.
+	ReasonUncompared Reason = "Uncompared"
 	// ReasonAsExpected means that a RemoteAgent's configuration or its latest calls show no problem.
 	ReasonAsExpected Reason = "AsExpected"
 	// ReasonScheduled means that a schedule's runs begin when they are due, or when the active run has ended.
@@ -175,6 +179,9 @@ const (
 	ReasonCanceledByAgent Reason = "CanceledByAgent"
 	// ReasonCanceledByDeletion means that the task was canceled because an earlier job with this messageId was deleted.
 	ReasonCanceledByDeletion Reason = "CanceledByDeletion"
+	// ReasonCancellationInherited means that a deleted job with this messageId was canceled, so this job doesn't run
+	// although its spec.cancel is not set.
+	ReasonCancellationInherited Reason = "CancellationInherited"
 	// ReasonTaskNotFound means that the agent no longer has the task.
 	ReasonTaskNotFound Reason = "TaskNotFound"
 	// ReasonDeadlineExceeded means that the task took longer than spec.activeDeadlineSeconds, or waited for input
@@ -240,6 +247,7 @@ var reasonClasses = map[Reason]Class{
 	ReasonOtherTaskStarted:  ClassReady,
 	ReasonCanceled:          ClassReady,
 	ReasonAccepted:          ClassReady,
+	ReasonUncompared:        ClassReady,
 	ReasonAsExpected:        ClassReady,
 	ReasonScheduled:         ClassReady,
 	ReasonScheduleSuspended: ClassReady,
@@ -249,6 +257,7 @@ var reasonClasses = map[Reason]Class{
 	ReasonRejected:               ClassFailed,
 	ReasonCanceledByAgent:        ClassFailed,
 	ReasonCanceledByDeletion:     ClassFailed,
+	ReasonCancellationInherited:  ClassFailed,
 	ReasonTaskNotFound:           ClassFailed,
 	ReasonDeadlineExceeded:       ClassFailed,
 	ReasonUndelivered:            ClassFailed,

@@ -183,7 +183,7 @@ func (r *Reconciler) loadForSend(ctx context.Context, rc *reconciliation) error 
 
 	endpoint := rc.agent.Endpoint
 	if endpoint == "" {
-		return nil
+		return r.loadReceiptWithoutEndpoint(ctx, rc)
 	}
 
 	rc.related.SameMessage, err = r.listSameMessage(ctx, d, endpoint)

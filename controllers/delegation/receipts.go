@@ -6,6 +6,7 @@ package delegation
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -40,6 +41,27 @@ func (r *Reconciler) getReceipt(ctx context.Context, d *v1alpha1.Delegation) (*v
 	}
 
 	return receipt, nil
+}
+
+// loadReceiptWithoutEndpoint loads the receipt of a job whose RemoteAgent is missing or unresolved, and the jobs that
+// compete for that receipt. Otherwise a job whose work was done could end as unsent.
+func (r *Reconciler) loadReceiptWithoutEndpoint(ctx context.Context, rc *reconciliation) error {
+	d := rc.delegation
+	if !outbox.NeedsReceipt(d) {
+		return nil
+	}
+
+	id := record.MessageID(d)
+	candidates, err := cache.ListSummaries(ctx, r.Client, d.Namespace, cache.ByMessageID, id)
+	if err != nil {
+		return err
+	}
+	rc.related.SameMessage = slices.DeleteFunc(candidates, func(other *record.Summary) bool {
+		return other.UID == d.UID || other.MessageID != id || other.Agent != d.AgentKey()
+	})
+
+	rc.related.Receipt, err = r.getReceipt(ctx, d)
+	return err
 }
 
 // resumeFromReceipt performs a ResumeFromReceipt step. The patch conflicts if the job has changed since the decision.

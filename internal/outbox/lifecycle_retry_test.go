@@ -530,6 +530,7 @@ func TestRetryAndAnotherDelegationWithItsMessageID(t *testing.T) {
 
 				createAMinuteLater(w)
 				addJobWithSameMessageID(w, other)
+				w.SetClock(time.Minute + handoverWait)
 			},
 			wantPhase:  v1alpha1.PhaseRejected,
 			wantReason: v1alpha1.ReasonMessageIDInUse,

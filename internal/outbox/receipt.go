@@ -6,6 +6,7 @@ package outbox
 import (
 	"cmp"
 	"maps"
+	"slices"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
@@ -79,43 +80,107 @@ func NeedsReceipt(d *v1alpha1.Delegation) bool {
 	return rec.Delivery == record.Fresh && rec.Retry.EarlierTasks == 0
 }
 
-// requireNoReceipt keeps a job from sending a messageId that a deleted job has used. The job resumes from the receipt
-// if its message is the same, and is rejected otherwise.
+// isIDAlreadySent reports whether the job has yet to continue from a receipt, which may still have to be written.
+func (dec *decision) isIDAlreadySent() bool {
+	return !dec.isForced() && (dec.Related.Receipt != nil || dec.holderWithReceipt() != nil)
+}
+
+// requireNoReceipt keeps a job from sending a messageId that a deleted job has used. The job is rejected if its message
+// is known to differ, and otherwise resumes from the receipt. It never reaches the gates that would end it as unsent.
 func (dec jobDecision) requireNoReceipt() Step {
 	receipt := dec.Related.Receipt
 	if receipt == nil || dec.isForced() {
 		return nil
 	}
+	if dec.Agent.Endpoint == "" && dec.waitsToResume(dec.Agent.Problem) {
+		return dec.planWaitToResume(*dec.Agent.Problem)
+	}
 	if dec.Body.NotBuilt {
 		return dec.planBuildMessage()
 	}
-
-	reject := func(template reportTemplate) Step {
-		return dec.planHoldOrEnd(dec.explain(template, "holder", receipt.Spec.Delegation, "id", dec.spec.MessageID))
-	}
 	if receipt.Spec.MessageDigest != dec.Body.Content.Message {
-		return reject(textReceiptDiffers)
+		return dec.planReceiptMismatch()
 	}
 
 	// A job that has been retried has a journal of its own, which the receipt's can't replace.
 	journal, err := record.JournalFromReceipt(receipt, dec.Delegation, dec.Now)
 	if err != nil || dec.retry.Number > 0 {
-		return reject(textReceiptUnusable)
+		return dec.planHoldOrEnd(dec.explainReceipt(textReceiptUnusable))
 	}
 
-	if attempt := journal.Attempt; attempt != nil && len(attempt.Inputs) > 0 {
-		if dec.Body.Problem != nil {
-			return dec.planHoldOrEnd(dec.Body.Problem) // an input that is missing now may turn out to differ
-		}
-		if !maps.Equal(attempt.Inputs, dec.Body.Inputs) {
-			return reject(textReceiptDiffers)
-		}
+	if step := dec.requireSameInputs(journal.Attempt); step != nil {
+		return step
+	}
+	return dec.planResume(journal)
+}
+
+// requireSameInputs compares the inputs with those of a receipt's attempt, which may be nil.
+func (dec jobDecision) requireSameInputs(sent *record.Attempt) Step {
+	if sent == nil || len(sent.Inputs) == 0 {
+		return nil
 	}
 
-	if journal.End != nil {
-		journal.End.Message = dec.fill(recordedOutcome, "phase", string(journal.End.Phase))
+	if dec.waitsToResume(dec.Body.Problem) {
+		return dec.planWaitToResume(*dec.Body.Problem) // an input that is missing now may turn out to differ
 	}
+	if dec.Body.Problem == nil && !maps.Equal(sent.Inputs, dec.Body.Inputs) {
+		return dec.planReceiptMismatch()
+	}
+	return nil
+}
+
+// waitsToResume reports whether a job with a receipt waits for a problem to go away. The problem may be nil.
+func (dec jobDecision) waitsToResume(problem *record.Report) bool {
+	mayGoAway := problem != nil && !problem.Phase.Finished()
+	return mayGoAway && dec.isStillWanted()
+}
+
+func (dec jobDecision) planWaitToResume(problem record.Report) Step {
+	problem.Message = dec.fill(alreadySent, "problem", problem.Message)
+	return dec.planHoldOrEnd(&problem)
+}
+
+// planReceiptMismatch rejects a job whose message differs from the one that the receipt records.
+func (dec jobDecision) planReceiptMismatch() Step {
+	draft := dec.newDraft()
+	draft.Delivery.LastError = v1alpha1.DeliveryError{Code: wire.CodeDigestMismatch}
+	draft.applyReport(dec.explainReceipt(textReceiptDiffers))
+
+	return dec.planUpdate(draft, Wait{})
+}
+
+func (dec jobDecision) explainReceipt(template reportTemplate) *record.Report {
+	return dec.explain(template, "holder", dec.Related.Receipt.Spec.Delegation, "id", dec.spec.MessageID)
+}
+
+// planResume adapts a receipt's journal to this job, and returns the step that writes it.
+func (dec jobDecision) planResume(journal record.Journal) Step {
+	if sent := journal.Attempt; sent != nil {
+		sent.Predecessor.Uncompared = dec.mayHaveOtherInputs(sent)
+	}
+
+	if end := journal.End; end != nil {
+		report := dec.explainRecordedOutcome(record.Predecessor{Phase: end.Phase, Reason: end.Reason})
+		end.Reason = report.Reason
+		end.Message = report.Message
+	}
+
 	return ResumeFromReceipt{Journal: journal}
+}
+
+// mayHaveOtherInputs reports whether inputs that have passed requireSameInputs may still differ from an attempt's.
+func (dec jobDecision) mayHaveOtherInputs(sent *record.Attempt) bool {
+	switch {
+	case !dec.hasInputs():
+		return false
+	case dec.Body.Problem != nil:
+		return true
+	case slices.ContainsFunc(dec.spec.Message.Parts, isFromSecret):
+		// Only the body's digest covers a Secret. It also changes if the Secret is recreated with the same value.
+		return sent.Body != dec.Body.Digest
+	default:
+		return len(sent.Inputs) == 0
+	}
 }
 
 // planInheritedTask recovers a job whose receipt names a task. It binds that task, or ends the job if the agent doesn't
@@ -178,15 +243,29 @@ func (dec jobDecision) planRecordedOutcome(inherited record.Predecessor) Step {
 	return dec.planUpdate(draft, Wait{})
 }
 
+// explainRecordedOutcome returns the report for a receipt's outcome. A cancellation is Ready only if this job asks for
+// it too, because a job that never runs would otherwise look healthy.
 func (dec jobDecision) explainRecordedOutcome(inherited record.Predecessor) *record.Report {
-	if inherited.Reason == v1alpha1.ReasonCanceledByDeletion {
-		return dec.explain(textCanceledByDeletion)
-	}
-
-	return &record.Report{
+	report := &record.Report{
 		Phase:   inherited.Phase,
 		Reason:  inherited.Reason,
 		Message: dec.fill(recordedOutcome, "phase", string(inherited.Phase)),
+	}
+	if inherited.Phase != v1alpha1.PhaseCanceled {
+		return report
+	}
+	if dec.spec.Cancel {
+		report.Reason = v1alpha1.ReasonCanceled
+		return report
+	}
+
+	switch inherited.Reason {
+	case v1alpha1.ReasonCanceledByAgent:
+		return report
+	case v1alpha1.ReasonCanceledByDeletion:
+		return dec.explain(textCanceledByDeletion)
+	default:
+		return dec.explain(textCancellationInherited)
 	}
 }
 
@@ -194,7 +273,10 @@ func (dec jobDecision) explainRecordedOutcome(inherited record.Predecessor) *rec
 func (dec *decision) applyPredecessor(draft *statusDraft) {
 	if dec.attempt.Predecessor != nil {
 		draft.RecoveredBy = v1alpha1.RecoveredByReceipt
-		draft.origin = "a deleted job had already sent the same message"
+		draft.origin = textSameReceipt.report()
+		if dec.attempt.Predecessor.Uncompared {
+			draft.origin = textUncompared.report()
+		}
 	} else if draft.RecoveredBy == v1alpha1.RecoveredByReceipt {
 		draft.RecoveredBy = ""
 	}

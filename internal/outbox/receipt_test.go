@@ -114,6 +114,15 @@ func TestAJobWithTheMessageIDOfAReceipt(t *testing.T) {
 			wantStep:   Update{},
 			wantReason: v1alpha1.ReasonInvalidSpec,
 		},
+		"resumes from it although another controller's finalizer keeps the deleted job": {
+			given: func(w *world) {
+				holder := w.ShareMessageID(-time.Hour)
+				holder.Status.TaskID = defaultTaskID
+				holder.DeletionTimestamp = stampTime(start)
+				holder.Finalizers = []string{"example.com/backup"}
+			},
+			wantStep: ResumeFromReceipt{},
+		},
 		"is rejected if the receipt is unreadable": {
 			given:      func(w *world) { w.Related.Receipt.Spec.Journal = `{"format":2}` },
 			wantStep:   Update{},
@@ -228,6 +237,35 @@ func TestAJobThatHasResumedFromAReceipt(t *testing.T) {
 	}
 }
 
+func TestASecretIsComparedByTheDigestOfTheBody(t *testing.T) {
+	tests := map[string]struct {
+		digest string
+		want   v1alpha1.Reason
+	}{
+		"the same digest proves the same message":      {digest: "sha256:sent", want: v1alpha1.ReasonAccepted},
+		"another digest leaves the message uncompared": {digest: "sha256:other", want: v1alpha1.ReasonUncompared},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			deleted := newWorld(t)
+			deleted.BindTask(v1alpha1.TaskStateCompleted)
+			deleted.EditAttempt(func(a *record.Attempt) { a.Body = "sha256:sent" })
+
+			w := reapplyAfterDeletion(deleted)
+			w.Delegation.Spec.Message.Parts = []v1alpha1.Part{{ValueFrom: &v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{}}}}
+			w.Body.Digest = test.digest
+
+			resumeFromReceipt(w)
+			w.Respond(wire.GetTask, wire.Absent)
+			w.Settle()
+
+			delivered := requireCondition(t, &w.Delegation.Status, v1alpha1.ConditionDelivered)
+			expectEqual(t, "the reason of Delivered", delivered.Reason, string(test.want))
+		})
+	}
+}
+
 func TestARecordedOutcomeDoesNotExpireTheNewJobAtOnce(t *testing.T) {
 	deleted := newWorld(t)
 	deleted.RecordAttempt(1, wire.Ambiguous)
@@ -291,9 +329,15 @@ func resumeAfterDeletion(earlier *world) *world {
 	earlier.t.Helper()
 
 	w := reapplyAfterDeletion(earlier)
+	resumeFromReceipt(w)
+
+	return w
+}
+
+func resumeFromReceipt(w *world) {
+	w.t.Helper()
+
 	w.SetJournal(nextStep[ResumeFromReceipt](w).Journal)
 	w.Related.Receipt = nil
 	w.ForgetCalls()
-
-	return w
 }

@@ -123,22 +123,22 @@ func (dec *decision) mayGetEarlierTask() bool {
 	return dec.isPredecessorNotRuledOut() || (dec.Agent.Deduplicates && dec.kind.mayHavePredecessor())
 }
 
-// originMessage returns the message for the Delivered condition if the task comes from an earlier Delegation, or if the
-// lookup may have missed such a task. Otherwise it returns "". The task may be nil.
-func (dec *decision) originMessage(task *wire.Task) string {
+// explainOrigin returns the report for the Delivered condition if the task comes from an earlier Delegation, or if the
+// lookup may have missed such a task. Otherwise it returns nil. The task may be nil.
+func (dec *decision) explainOrigin(task *wire.Task) *record.Report {
 	if task != nil && dec.isEarlierTask(task) {
 		if dec.showsSameMessage(task) {
-			return "the agent already had the same message, so this Delegation follows the existing task"
+			return textSameTask.report()
 		}
-		return record.UncomparedTask
+		return textUncompared.report()
 	}
 
 	lookup := dec.lookupResult()
 	if lookup != nil && lookup.Outcome == wire.Absent && lookup.Code == wire.CodeListingIncomplete {
-		return "the agent has the message. It may also have an earlier task with this messageId: " + lookup.Detail
+		return textPerhapsEarlierTask.report("detail", lookup.Detail)
 	}
 
-	return ""
+	return nil
 }
 
 // isEarlierTask reports whether the task certainly predates every attempt of this Delegation that may have arrived.

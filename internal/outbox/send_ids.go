@@ -27,9 +27,8 @@ const (
 
 // requireOwnIDs rejects a message whose messageId or contextId belongs to someone else.
 func (dec *decision) requireOwnIDs() Step {
-	handoverEnd := dec.Delegation.CreationTimestamp.Add(handoverWait)
-	if dec.Now.Before(handoverEnd) && dec.mayTakeOver() {
-		return Wait{Until: handoverEnd}
+	if step := dec.planHandover(); step != nil {
+		return step
 	}
 
 	if problem := firstProblem(dec.checkNamespace, dec.checkMessageID); problem != nil {
@@ -44,13 +43,48 @@ func (dec *decision) requireOwnIDs() Step {
 	return dec.planHoldOrEnd(dec.checkContextID())
 }
 
-// mayTakeOver reports whether the messageId belongs to a Delegation in the same namespace that is being deleted, or
-// that will orphan its task when it is deleted.
-func (dec *decision) mayTakeOver() bool {
-	return slices.ContainsFunc(dec.messageIDRivals(), func(other *record.Summary) bool {
-		handsOver := other.Deleted || other.DeletionPolicy == v1alpha1.DeletionOrphan
-		return handsOver && other.Namespace == dec.Delegation.Namespace
-	})
+// planHandover waits for the holder of the messageId to disappear: for handoverWait until its deletion begins, and then
+// until it has left its receipt. It returns nil if there is nothing to wait for.
+func (dec *decision) planHandover() Step {
+	end := dec.Delegation.CreationTimestamp.Add(handoverWait)
+
+	holder := dec.holderWithReceipt()
+	if holder == nil || dec.spec.Cancel {
+		if dec.Now.Before(end) && slices.ContainsFunc(dec.messageIDRivals(), dec.isAboutToLeave) {
+			return Wait{Until: end}
+		}
+		return nil
+	}
+
+	if holder.Deleted && holder.HasFinalizer {
+		end = dec.Now.Add(handoverWait) // no event announces the end of the deletion
+	}
+	if dec.hasPassed(end) {
+		return nil
+	}
+
+	return dec.planHold(dec.explain(textHandover, "holder", holder.Name), Wait{Until: end})
+}
+
+// holderWithReceipt returns a holder of the messageId whose receipt this job would find, or nil. Outwaiting any other
+// holder that has sent the message could repeat its work.
+func (dec *decision) holderWithReceipt() *record.Summary {
+	for _, other := range dec.messageIDRivals() {
+		if other.LeavesReceipt && dec.hasSameAgentRef(other) && NeedsReceipt(dec.Delegation) {
+			return other
+		}
+	}
+	return nil
+}
+
+// isAboutToLeave reports whether a holder of the messageId, such as an unsent job, shows the signs of a rename.
+func (dec *decision) isAboutToLeave(other *record.Summary) bool {
+	return dec.hasSameAgentRef(other) && (other.Deleted || other.DeletionPolicy == v1alpha1.DeletionOrphan)
+}
+
+// hasSameAgentRef reports whether another Delegation has the same namespace and RemoteAgent.
+func (dec *decision) hasSameAgentRef(other *record.Summary) bool {
+	return other.Namespace == dec.Delegation.Namespace && !dec.hasOtherAgent(other)
 }
 
 // checkMessageID rejects a messageId that another Delegation uses at the same endpoint.
@@ -64,7 +98,7 @@ func (dec *decision) checkMessageID() *record.Report {
 		mustYield := dec.mustYieldTo(other)
 
 		if sameNamespace && (mustYield || isRetry) {
-			return dec.explain(textMessageIDInUse, "holder", other.Name, "id", dec.envelope.MessageID)
+			return dec.explainMessageIDInUse(other)
 		}
 		if mustYield {
 			return dec.explain(textMessageIDInUseElsewhere, "id", dec.envelope.MessageID)
@@ -72,6 +106,17 @@ func (dec *decision) checkMessageID() *record.Report {
 	}
 
 	return nil
+}
+
+// explainMessageIDInUse advises recreating the Delegation only if that doesn't repeat the holder's work.
+func (dec *decision) explainMessageIDInUse(holder *record.Summary) *record.Report {
+	sentWithoutReceipt := isJob(holder) && holder.IDUse == record.IDDelivered && !holder.LeavesReceipt
+
+	template := textMessageIDInUse
+	if sentWithoutReceipt || dec.hasOtherAgent(holder) {
+		template = textHolderLeavesNoReceipt
+	}
+	return dec.explain(template, "holder", holder.Name, "id", dec.envelope.MessageID)
 }
 
 // checkContextID rejects a contextId that another namespace uses. Namespaces that share the operator's identity at the
@@ -90,7 +135,13 @@ func (dec *decision) messageIDRivals() []*record.Summary {
 	if dec.retry.EarlierTasks > 0 {
 		return nil
 	}
-	return dec.rivals(dec.Related.SameMessage, dec.envelope.MessageID)
+	return slices.DeleteFunc(dec.rivals(dec.Related.SameMessage, dec.envelope.MessageID), dec.hasHandedOver)
+}
+
+// hasHandedOver reports whether a deleted job has left its receipt, and only other controllers' finalizers keep it.
+func (dec *decision) hasHandedOver(other *record.Summary) bool {
+	finalized := other.Deleted && !other.HasFinalizer
+	return finalized && dec.hasSameAgentRef(other) && dec.Related.Receipt != nil
 }
 
 // rivals returns the candidates that have delivered a message with the given id, or still might.

@@ -321,6 +321,7 @@ func TestMessageIDStaysWithTheDelegationThatHasUsedIt(t *testing.T) {
 			given: func(w *world) {
 				other := w.ShareMessageID(time.Hour)
 				other.Status.Attempts = 1
+				w.SetClock(handoverWait)
 			},
 			wantWrites:  new(1),
 			wantPhase:   v1alpha1.PhaseRejected,
@@ -331,6 +332,7 @@ func TestMessageIDStaysWithTheDelegationThatHasUsedIt(t *testing.T) {
 			given: func(w *world) {
 				other := w.ShareMessageID(time.Hour)
 				other.Status = w.JobWithTask(v1alpha1.TaskStateCompleted).Status
+				w.SetClock(handoverWait)
 			},
 			wantPhase:  v1alpha1.PhaseRejected,
 			wantReason: v1alpha1.ReasonMessageIDInUse,
@@ -339,6 +341,7 @@ func TestMessageIDStaysWithTheDelegationThatHasUsedIt(t *testing.T) {
 			given: func(w *world) {
 				other := w.ShareMessageID(time.Hour)
 				other.Status.TaskID = defaultTaskID
+				w.SetClock(handoverWait)
 			},
 			wantPhase:  v1alpha1.PhaseRejected,
 			wantReason: v1alpha1.ReasonMessageIDInUse,
@@ -361,6 +364,42 @@ func TestMessageIDStaysWithTheDelegationThatHasUsedIt(t *testing.T) {
 			},
 			wantPhase:  v1alpha1.PhaseRejected,
 			wantReason: v1alpha1.ReasonMessageIDInUse,
+		},
+	})
+}
+
+func TestHandoverOfAMessageID(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"waits for the deletion of a holder that has sent the message": {
+			given:         func(w *world) { w.ShareMessageID(-time.Hour).Status.TaskID = defaultTaskID },
+			wantPhase:     v1alpha1.PhasePending,
+			wantReason:    v1alpha1.ReasonWaitingForDelegation,
+			wantMessage:   []string{"deletion of Delegation other"},
+			wantDelivered: metav1.ConditionUnknown,
+		},
+		"waits for an unsent holder that was prepared for a rename": {
+			given:      func(w *world) { w.ShareMessageID(-time.Hour).Spec.DeletionPolicy = v1alpha1.DeletionOrphan },
+			wantWrites: new(0),
+		},
+		"stops waiting when it is canceled": {
+			given: func(w *world) {
+				w.ShareMessageID(-time.Hour).Status.TaskID = defaultTaskID
+				w.Delegation.Spec.Cancel = true
+			},
+			wantPhase:        v1alpha1.PhaseRejected,
+			wantReason:       v1alpha1.ReasonMessageIDInUse,
+			wantNotInMessage: []string{withNewID},
+		},
+		"doesn't wait for a holder with another agentRef, whose receipt it wouldn't find": {
+			given: func(w *world) {
+				other := w.ShareMessageID(-time.Hour)
+				other.Spec.AgentRef.Name = "alias"
+				other.Spec.DeletionPolicy = v1alpha1.DeletionOrphan
+				other.Status.TaskID = defaultTaskID
+			},
+			wantPhase:   v1alpha1.PhaseRejected,
+			wantReason:  v1alpha1.ReasonMessageIDInUse,
+			wantMessage: []string{repeatWarning},
 		},
 	})
 }

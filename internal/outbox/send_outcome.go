@@ -78,7 +78,7 @@ func (dec *decision) acceptedOrListed() *CallResult {
 // newAcceptanceDraft returns a new draft that shows how the operator learned that the agent has the message.
 func (dec *decision) newAcceptanceDraft(result *CallResult) *statusDraft {
 	draft := dec.newDraft()
-	draft.origin = dec.originMessage(result.Task)
+	draft.origin = dec.explainOrigin(result.Task)
 
 	resolution := dec.status.Delivery.Resolution
 	switch {

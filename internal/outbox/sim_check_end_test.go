@@ -61,9 +61,7 @@ func (s *sim) problemOf(id int, d *v1alpha1.Delegation) string {
 
 // isOverdue reports whether a Delegation should have ended at its deliveryDeadline.
 func (s *sim) isOverdue(d *v1alpha1.Delegation) bool {
-	// A deleted job has sent the message, so it can't become Undelivered while the job waits for an input to compare.
-	wasSentBefore := s.server.receiptFor(d).object != nil
-	if d.Status.TaskID != "" || simIsResending(d) || wasSentBefore {
+	if d.Status.TaskID != "" || simIsResending(d) {
 		return false
 	}
 	return s.deliveryTimeLeft(d) < -time.Minute

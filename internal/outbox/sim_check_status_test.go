@@ -157,6 +157,12 @@ func (s *sim) checkNotAccepted(facts *simFacts, d *v1alpha1.Delegation, claim st
 	if facts.mayArrive(messageID, nil) {
 		s.violate(simPromiseTruth, "%s of %s, and an attempt is in progress", claim, d.Name)
 	}
+
+	// A job that waits to continue from an earlier one is Pending, but doesn't claim that the agent lacks the message.
+	mayHavePredecessor := facts.sharesMessageID || (facts.restored && record.UsesReceipts(d))
+	if mayHavePredecessor && d.Status.Phase == v1alpha1.PhasePending {
+		return
+	}
 	if meta.IsStatusConditionPresentAndEqual(d.Status.Conditions, v1alpha1.ConditionDelivered, metav1.ConditionUnknown) {
 		s.violate(simPromiseTruth, "%s of %s, and Delivered is Unknown", claim, d.Name)
 	}

@@ -32,8 +32,8 @@ type statusDraft struct {
 	// endedLocally is true if the operator or the user ends the Delegation, rather than the state of its task.
 	endedLocally bool
 
-	// origin is the message for the Delivered condition if an earlier Delegation has, or may have, sent the messageId.
-	origin string
+	// origin explains the Delivered condition if an earlier Delegation has, or may have, sent the messageId.
+	origin *record.Report
 }
 
 // newDraft returns a copy of the status. Unless the Delegation is finished, the copy gets the current messageId,

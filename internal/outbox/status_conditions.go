@@ -135,26 +135,36 @@ func (s *statusDraft) setSucceeded(writer conditions.Writer, reason v1alpha1.Rea
 	}
 }
 
-// setDelivered sets the Delivered condition, which is Unknown while an attempt is in doubt.
+// setDelivered sets the Delivered condition. It is Unknown while an attempt is in doubt, and while the job has yet to
+// continue from an earlier job's message.
 func (s *statusDraft) setDelivered(writer conditions.Writer, reason v1alpha1.Reason) {
-	switch s.Delivery.State {
-	case v1alpha1.DeliveryAccepted:
-		writer.Set(v1alpha1.ConditionDelivered, metav1.ConditionTrue, v1alpha1.ReasonAccepted, s.deliveredMessage())
-	case v1alpha1.DeliveryInDoubt:
+	switch {
+	case s.Delivery.State == v1alpha1.DeliveryAccepted:
+		report := s.explainDelivered()
+		writer.Set(v1alpha1.ConditionDelivered, metav1.ConditionTrue, report.Reason, report.Message)
+	case s.Delivery.State == v1alpha1.DeliveryInDoubt:
 		writer.Set(v1alpha1.ConditionDelivered, metav1.ConditionUnknown, reason, "the agent may have the message")
+	case !s.Phase.Finished() && s.decision.isIDAlreadySent():
+		writer.Set(v1alpha1.ConditionDelivered, metav1.ConditionUnknown, reason,
+			"an earlier job has already sent this messageId")
 	default:
 		writer.Set(v1alpha1.ConditionDelivered, metav1.ConditionFalse, reason, "the agent has not accepted the message")
 	}
 }
 
-// deliveredMessage returns the message for a true Delivered condition. It never changes once it is set, because the
+// explainDelivered returns the report for a true Delivered condition. It never changes once it is set, because the
 // origin of a task is known only when the task is bound.
-func (s *statusDraft) deliveredMessage() string {
+func (s *statusDraft) explainDelivered() *record.Report {
 	delivered := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionDelivered)
-	if delivered != nil && delivered.Status == metav1.ConditionTrue {
-		return delivered.Message
+	if delivered == nil || delivered.Status != metav1.ConditionTrue {
+		return cmp.Or(s.origin, textDelivered.report())
 	}
-	return cmp.Or(s.origin, "the agent has the message")
+
+	report := &record.Report{Reason: v1alpha1.ReasonAccepted, Message: delivered.Message}
+	if delivered.Reason == string(v1alpha1.ReasonUncompared) {
+		report.Reason = v1alpha1.ReasonUncompared
+	}
+	return report
 }
 
 // setInputRequired sets status.question and the InputRequired condition according to the open question, if any.

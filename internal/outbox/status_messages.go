@@ -27,8 +27,15 @@ const (
 	// checkAgentAdvice follows a call that didn't reach the agent.
 	checkAgentAdvice = "Check that the agent is running and its URL is correct"
 
-	// withNewID is the advice for a messageId that the agent or another Delegation already has.
+	// withNewID is the advice for a messageId whose message was different, or whose task was canceled.
 	withNewID = "To send this message as new work, recreate this Delegation with a different messageId"
+
+	// repeatWarning replaces withNewID if the messageId may have been used for the same message.
+	repeatWarning = "If the message is the same, sending it again repeats the work. " +
+		"A different message needs a different messageId"
+
+	// alreadySent wraps the message of a problem that keeps a job from continuing from a receipt.
+	alreadySent = "already sent by a deleted job, and waiting to continue: {problem}"
 
 	// credentialsAdvice follows a request for credentials, since anyone who can read a Delegation can read its text.
 	credentialsAdvice = "Take the credentials from a Secret, with valueFrom.secretKeyRef"
@@ -81,7 +88,15 @@ var (
 	textMessageIDInUse = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"messageId in use: Delegation {holder} uses messageId {id}. If its message is the same too, deleting it "+
 			"cancels nothing. If this Delegation replaces it, as after a rename, recreate this one with the same "+
-			"messageId when the other is gone, which doesn't repeat the work. "+withNewID)
+			"messageId when the other is gone, which doesn't repeat the work. A different message needs a different "+
+			"messageId")
+
+	textHolderLeavesNoReceipt = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
+		"messageId in use: Delegation {holder} uses messageId {id}, and leaves no receipt for this agentRef. "+
+			repeatWarning)
+
+	textHandover = newText(v1alpha1.ReasonWaitingForDelegation, v1alpha1.PhasePending,
+		"waiting for the deletion of Delegation {holder}, which has already sent this messageId")
 
 	textReceiptDiffers = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"messageId in use: the deleted job {holder} used messageId {id} for a different message. "+
@@ -89,11 +104,11 @@ var (
 
 	textReceiptUnusable = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"messageId in use: the deleted job {holder} used messageId {id}, and this job can't continue from its "+
-			"receipt. "+withNewID)
+			"receipt. The message is the same, so sending it again repeats the work")
 
 	textMessageIDInUseElsewhere = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"messageId in use: a Delegation in another namespace uses messageId {id} at the same endpoint. "+
-			withNewID)
+			repeatWarning)
 
 	textContextIDInUse = newText(v1alpha1.ReasonRejected, v1alpha1.PhaseRejected,
 		"contextId in use: another namespace uses contextId {id}. "+
@@ -483,6 +498,9 @@ var (
 	textCanceledByDeletion = newText(v1alpha1.ReasonCanceledByDeletion, v1alpha1.PhaseCanceled,
 		"the task was canceled when its job was deleted. "+withNewID)
 
+	textCancellationInherited = newText(v1alpha1.ReasonCancellationInherited, v1alpha1.PhaseCanceled,
+		"canceled earlier: a deleted job with this messageId was canceled, which is final. "+withNewID)
+
 	textCanceledAtDeadline = newText(v1alpha1.ReasonDeadlineExceeded, v1alpha1.PhaseFailed,
 		"{cause}, and {state}")
 
@@ -513,6 +531,23 @@ var (
 	textRepeatedQuestion = newText(v1alpha1.ReasonInputRequired, v1alpha1.PhaseInputRequired,
 		"question repeated: the agent still shows a question to which it has accepted a reply. "+
 			"It may be slow, or have started another task, so another reply may repeat the work")
+)
+
+// Templates for a true Delivered condition.
+var (
+	textDelivered = newText(v1alpha1.ReasonAccepted, "", "the agent has the message")
+
+	textSameTask = newText(v1alpha1.ReasonAccepted, "",
+		"the agent already had the same message, so this Delegation follows the existing task")
+
+	textSameReceipt = newText(v1alpha1.ReasonAccepted, "", "a deleted job had already sent the same message")
+
+	textPerhapsEarlierTask = newText(v1alpha1.ReasonAccepted, "",
+		"the agent has the message. It may also have an earlier task with this messageId: {detail}")
+
+	textUncompared = newText(v1alpha1.ReasonUncompared, "",
+		"the task is from an earlier Delegation with this messageId. "+
+			"The operator couldn't compare all of that message, so it may have had different content")
 )
 
 // stateWords has a phrase for each known task state.

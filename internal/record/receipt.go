@@ -24,6 +24,8 @@ type Predecessor struct {
 	Phase v1alpha1.Phase `json:"phase"`
 	// Reason is the reason for a terminal Phase, and otherwise empty.
 	Reason v1alpha1.Reason `json:"reason,omitempty"`
+	// Uncompared is true if the later job's inputs may differ from those that were sent.
+	Uncompared bool `json:"uncompared,omitempty"`
 }
 
 func (p *Predecessor) isValid() bool {

@@ -8,10 +8,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// UncomparedTask is the message of the Delivered condition for an earlier task whose message couldn't be compared.
-const UncomparedTask = "the task is from an earlier Delegation with this messageId. " +
-	"The operator couldn't compare all of that message, so it may have had different content"
-
 // Report is the input for a status update. It explains why a Delegation is waiting, how its task is progressing, or
 // how it ended.
 type Report struct {

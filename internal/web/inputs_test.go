@@ -19,7 +19,7 @@ func TestInputWithoutARecordedDigestIsNotRead(t *testing.T) {
 		"the job has no journal": func(*testing.T, *v1alpha1.Delegation) {},
 		"the task belongs to an earlier Delegation": func(t *testing.T, d *v1alpha1.Delegation) {
 			recordInputDigest(t, d)
-			d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Message: record.UncomparedTask}}
+			d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Reason: string(v1alpha1.ReasonUncompared)}}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

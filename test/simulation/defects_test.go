@@ -195,7 +195,7 @@ var removedRules = map[string]defects.Defect{
 		Function:  "IsOlderThan",
 		Statement: "if s.Created.Equal(other.Created) { return s.UID < other.UID }",
 	},
-	"rename that creates first cancels nothing, and its advice finds the task": {
+	"rename that deletes too late cancels nothing, and its advice finds the task": {
 		Name:      "a rename cancels no task",
 		File:      "../../internal/outbox/lifecycle_deletion.go",
 		Function:  "reasonToKeepTask",
@@ -204,8 +204,8 @@ var removedRules = map[string]defects.Defect{
 	"rename of an orphan that creates first continues": {
 		Name:      "an orphan hands its messageId over",
 		File:      "../../internal/outbox/send_ids.go",
-		Function:  "mayTakeOver",
-		Statement: "return false",
+		Function:  "planHandover",
+		Statement: "return nil",
 	},
 	"rename in a rebuilt cluster finds the canceled task, and doesn't fail": {
 		Name:      "an earlier cancellation is no failure",

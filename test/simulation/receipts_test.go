@@ -13,6 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 // ordinary is an agent that neither deduplicates nor lists, so that only a receipt can prevent a second task.
@@ -68,6 +69,70 @@ var receiptScenarios = map[string]func(*world){
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 		w.expectSummary("pay", "") // it no longer mentions the deleted job
+	},
+	"reapplied job whose input is lost continues uncompared": func(w *world) {
+		a := w.setUp(ordinary)
+		a.submit(books, script{Name: "extract"}, withMessageID("m-0"))
+		a.submitPayment(withResultOf("extract"))
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		w.deleteAndWait(books, "extract")
+		a.forgetTasks()
+
+		a.submit(books, script{Name: "extract"}, withMessageID("m-0"))
+		a.reapplyPayment(withResultOf("extract"))
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonResultMissing)
+		w.expectUncompared("pay")
+	},
+	"reapplied job that is canceled while it waits for an input cancels the earlier task": func(w *world) {
+		a := w.reapplyWithoutInput()
+
+		w.run("kubectl delegation cancel -n books pay")
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonCanceled)
+		a.expectTasks("pay", canceled)
+	},
+	"reapplied job waits for an input only until its delivery deadline": func(w *world) {
+		w.reapplyWithoutInput(withDeliveryDeadline(2 * time.Minute))
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		w.expectUncompared("pay")
+	},
+	"reapplied job doesn't become Undelivered while its RemoteAgent is missing": func(w *world) {
+		a := w.setUp(ordinary)
+		a.submitPayment()
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		w.run("kubectl delete remoteagent -n %s shared", platform)
+		time.Sleep(10 * time.Second) // the deletion ends
+
+		a.reapplyPayment(withDeliveryDeadline(time.Minute))
+		w.mustAwait(books, "pay", v1alpha1.ReasonWaitingForObjects)
+		w.expectMessage(books, "pay", "already sent")
+		w.expectPhaseAfter(2*time.Minute, "pay", v1alpha1.PhaseSending)
+
+		a.register()
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+	},
+	"inherited cancellation is Stalled": func(w *world) {
+		a := w.cancelPayment()
+
+		a.reapplyPayment()
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonCancellationInherited)
+	},
+	"inherited cancellation of a forgotten task is Ready only with spec.cancel": func(w *world) {
+		a := w.cancelPayment()
+		a.forgetTasks()
+
+		a.reapplyPayment()
+		w.mustAwait(books, "pay", v1alpha1.ReasonCancellationInherited)
+
+		a.reapplyPayment(func(s *v1alpha1.DelegationSpec) { s.Cancel = true })
+		w.mustAwait(books, "pay", v1alpha1.ReasonCanceled)
+
+		a.reapplyPayment()
+		w.mustAwait(books, "pay", v1alpha1.ReasonCancellationInherited)
 	},
 	"job whose finished task a lookup has found leaves a receipt too": func(w *world) {
 		a := w.setUp(traits{})
@@ -134,6 +199,40 @@ func (a *agent) reapplyPayment(options ...option) {
 	a.w.expect(isGone, "the deletion of the job doesn't end")
 
 	a.submitPayment(options...)
+}
+
+// cancelPayment starts the job "pay", and cancels its task.
+func (w *world) cancelPayment() *agent {
+	a := w.setUp(ordinary)
+	a.submitPayment()
+	w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
+
+	w.run("kubectl delegation cancel -n books pay")
+	w.mustAwait(books, "pay", v1alpha1.ReasonCanceled)
+	return a
+}
+
+// reapplyWithoutInput recreates the running job "pay" after the job that provided its input was deleted.
+func (w *world) reapplyWithoutInput(options ...option) *agent {
+	a := w.setUp(ordinary)
+	pay := script{Name: "pay", Work: 5 * time.Minute}
+	options = append(options, withMessageID("m-1"), withResultOf("extract"), orphaning)
+
+	a.submit(books, script{Name: "extract"})
+	a.submit(books, pay, options...)
+	w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
+	w.deleteAndWait(books, "pay")
+	w.deleteAndWait(books, "extract")
+
+	a.submit(books, pay, options...)
+	w.mustAwait(books, "pay", v1alpha1.ReasonWaitingForObjects)
+	w.expectMessage(books, "pay", "already sent")
+	return a
+}
+
+func (w *world) expectUncompared(name string) {
+	d := w.get(books, name)
+	w.expect(state.HasUncomparedTask(d), "%s has the conditions %v; want Delivered to be Uncompared", name, d.Status.Conditions)
 }
 
 // deleteAndWait deletes a Delegation, and reports whether it is gone within ten minutes.

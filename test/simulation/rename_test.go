@@ -14,12 +14,50 @@ import (
 //
 // Time is virtual. A job waits 20 seconds for the deletion of another job with its messageId before it is rejected.
 var renameScenarios = map[string]func(*world){
-	"rename that creates first cancels nothing, and its advice finds the task": func(w *world) {
+	"rename that creates first takes over": func(w *world) {
+		a := w.setUp(ordinary)
+		a.submitPayment()
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+
+		a.submitRenamed()
+		w.mustAwait(books, "pay-2026", v1alpha1.ReasonWaitingForDelegation)
+		w.run("kubectl delete delegation -n books pay")
+
+		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCompleted)
+		a.expectTasks("pay", completed)
+	},
+	"rename during a send waits until the deletion ends": func(w *world) {
+		a := w.setUp(onlyResponds)
+		a.submitPayment(orphaning)
+		time.Sleep(10 * time.Second) // the send is open
+
+		w.run("kubectl delete delegation -n books pay")
+		a.submitRenamed()
+
+		w.mustAwait(books, "pay-2026", v1alpha1.ReasonCompleted)
+		a.expectTasks("pay", completed)
+	},
+	"rename of a job and its RemoteAgent is rejected, because it would find no receipt": func(w *world) {
+		a := w.setUp(onlyResponds)
+		alias := &agent{traits: a.traits, w: w, key: a.key, address: a.address}
+		alias.key.name = "alias"
+		alias.register()
+		a.submitPayment(orphaning)
+		time.Sleep(10 * time.Second) // the send is open
+
+		w.run("kubectl delete delegation -n books pay")
+		alias.submitRenamed()
+
+		w.mustAwait(books, "pay-2026", v1alpha1.ReasonMessageIDInUse)
+		a.expectStartedTasks(1)
+	},
+	"rename that deletes too late cancels nothing, and its advice finds the task": func(w *world) {
 		a := w.startJobToRename(v1alpha1.DeletionCancel)
 
 		a.submitRenamed()
-		w.run("kubectl delete delegation -n books pay")
 		w.mustAwait(books, "pay-2026", v1alpha1.ReasonMessageIDInUse)
+		w.deleteAndWait(books, "pay")
+		w.expectSuggestion(books, "pay-2026", "")
 		w.expectMessage(books, "pay-2026", "with the same messageId")
 
 		w.run("kubectl delete delegation -n books pay-2026")

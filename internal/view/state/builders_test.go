@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
@@ -71,6 +72,10 @@ func waitingForAgent(d *v1alpha1.Delegation) {
 
 func withUnreadResponse(d *v1alpha1.Delegation) {
 	d.Status.OmittedArtifacts = &v1alpha1.OmittedArtifacts{Unlisted: 1, Message: results.CauseUnread}
+}
+
+func withDigestMismatch(d *v1alpha1.Delegation) {
+	d.Status.Delivery.LastError.Code = wire.CodeDigestMismatch
 }
 
 func withSharedAgent(d *v1alpha1.Delegation) {

@@ -5,6 +5,7 @@ package state
 
 import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -57,9 +58,11 @@ func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
 		return Step{}
 	}
 
-	// Without a task, a retry would reuse the messageId.
-	if job.Status.Reason() == v1alpha1.ReasonMessageIDInUse || !record.CanRetry(job) {
-		return Step{"If the work is still needed, run it as a new job", p.rerunCommand(job)}
+	if job.Status.Reason() == v1alpha1.ReasonMessageIDInUse {
+		return p.messageIDStep(job)
+	}
+	if !record.CanRetry(job) {
+		return Step{"If the work is still needed, run it as a new job, which repeats what was done", p.rerunCommand(job)}
 	}
 
 	retry := p.Command("retry", job)
@@ -75,6 +78,17 @@ func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
 		return Step{Advice: "Create a new job with a corrected spec"}
 	}
 	return Step{"Once the agent accepts such a message, retry the job", retry}
+}
+
+// messageIDStep suggests a new job only if the messageId is known to belong to a different message. A retry would reuse
+// that id.
+func (p Prompt) messageIDStep(job *v1alpha1.Delegation) Step {
+	if job.Status.Delivery.LastError.Code != wire.CodeDigestMismatch {
+		return Step{Advice: "Check the job that has used this messageId. Sending its message again would repeat the work"}
+	}
+
+	const advice = "If the changed message is needed too, run it as a new job, which may repeat the earlier work"
+	return Step{advice, p.rerunCommand(job)}
 }
 
 // finishedReplyStep returns the step of a reply's job, which is where the work continues.

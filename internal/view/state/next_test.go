@@ -115,8 +115,9 @@ func TestNextStep(t *testing.T) {
 			all:  list{newJob("Pending", "WaitingForDelegation", refiningX)},
 			want: "watch x",
 		},
-		"a job whose messageId is in use is copied": {
-			all:  list{newJob("Rejected", "MessageIDInUse")},
+		"a job whose message another job may have sent isn't copied": {all: list{newJob("Rejected", "MessageIDInUse")}},
+		"a job whose messageId belongs to a different message is copied": {
+			all:  list{newJob("Rejected", "MessageIDInUse", withDigestMismatch)},
 			want: "create NEW-NAME --from x",
 		},
 		"a rejected job has no next step": {all: list{newJob("Rejected", "Rejected")}},

@@ -45,7 +45,7 @@ func NeedsCorrection(d *v1alpha1.Delegation) bool {
 
 // HasUncomparedTask reports whether the task comes from an earlier Delegation whose message may have been different.
 func HasUncomparedTask(d *v1alpha1.Delegation) bool {
-	return condition(d.Status.Conditions, v1alpha1.ConditionDelivered).Message == record.UncomparedTask
+	return condition(d.Status.Conditions, v1alpha1.ConditionDelivered).Reason == string(v1alpha1.ReasonUncompared)
 }
 
 // currentClass returns the class of a Delegation's reason, or an empty class if the status is stale.

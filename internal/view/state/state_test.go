@@ -9,18 +9,17 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func TestOnlyAnUncomparedTaskGetsAWarning(t *testing.T) {
-	for message, want := range map[string]bool{record.UncomparedTask: true, "the agent already had the same message": false} {
+	for reason, want := range map[string]bool{"Uncompared": true, "Accepted": false} {
 		d := &v1alpha1.Delegation{Status: v1alpha1.DelegationStatus{
 			RecoveredBy: v1alpha1.RecoveredByLookup,
-			Conditions:  []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Message: message}},
+			Conditions:  []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Reason: reason}},
 		}}
 
 		if got := HasUncomparedTask(d); got != want {
-			t.Errorf("%q: %t, want %t", message, got, want)
+			t.Errorf("%q: %t, want %t", reason, got, want)
 		}
 	}
 }
