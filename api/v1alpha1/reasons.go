@@ -126,6 +126,9 @@ const (
 	// ReasonOverdue means that a task has passed spec.activeDeadlineSeconds or spec.inputTimeout, and the agent can't be
 	// reached to cancel it.
 	ReasonOverdue Reason = "Overdue"
+	// ReasonCancelBlocked means that the task of a canceled or overdue job can't be canceled, because the agent hasn't
+	// responded with its id for five minutes, and no lookup finds it.
+	ReasonCancelBlocked Reason = "CancelBlocked"
 	// ReasonAgentError means that the agent has responded to a message, polls or lookups with errors for five minutes.
 	ReasonAgentError Reason = "AgentError"
 	// ReasonQueueBlocked means that a running task hasn't changed for an hour, and that other jobs are queued behind it.
@@ -235,6 +238,7 @@ var reasonClasses = map[Reason]Class{
 	ReasonDependencyFailed:     ClassNeedsAttention,
 	ReasonOutcomeUnknown:       ClassNeedsAttention,
 	ReasonOverdue:              ClassNeedsAttention,
+	ReasonCancelBlocked:        ClassNeedsAttention,
 	ReasonAgentError:           ClassNeedsAttention,
 	ReasonQueueBlocked:         ClassNeedsAttention,
 	ReasonClockSkew:            ClassNeedsAttention,

@@ -23,6 +23,9 @@ const (
 
 	// responseGrace is how long a response may take after a lookup has shown that the agent's turn is over.
 	responseGrace = 30 * time.Second
+
+	// cancelBlockedAfter is how long a send may be open before a cancellation that waits for it needs a user.
+	cancelBlockedAfter = 5 * time.Minute
 )
 
 // NextWhileSending replaces [Next] while the caller's own SendMessage call is in flight. The caller asks periodically,
@@ -96,11 +99,24 @@ func (dec jobDecision) planStopWhileSending() Step {
 	previous := dec.lookupResult()
 	refused := previous != nil && previous.Outcome == wire.Refused
 	if refused || !dec.canLookUp() {
-		return dec.planAwaitedResponse(textStopAwaitsResponse, Wait{})
+		return dec.planStopWithoutTask(textStopAwaitsResponse, Wait{})
 	}
 
 	_, step := dec.planCall(dec.lookupCall(), afterFailure)
-	return dec.planAwaitedResponse(textStopAwaitsLookup, cmp.Or[Step](step, Wait{}))
+	if previous == nil {
+		return dec.planAwaitedResponse(textStopAwaitsLookup, step)
+	}
+	return dec.planStopWithoutTask(textStopAwaitsLookup, cmp.Or[Step](step, Wait{}))
+}
+
+// planStopWithoutTask reports that the task to stop can't be found, and asks for a user after cancelBlockedAfter. The
+// send stays open: hanging up wouldn't stop the work, and onUnknown: Resend would then repeat it.
+func (dec jobDecision) planStopWithoutTask(template reportTemplate, ifUnchanged Step) Step {
+	endsSoon := dec.Delegation.DeletionTimestamp != nil || dec.hasPassed(dec.sendEnd())
+	if !endsSoon && dec.hasPassed(dec.attempt.Started.Add(cancelBlockedAfter)) {
+		template = textCancelBlocked
+	}
+	return dec.planAwaitedResponse(template, ifUnchanged)
 }
 
 // planAbort ends the send of a task that a lookup has found. If the task is no longer running, the response is on its

@@ -142,6 +142,71 @@ func TestSlowSendExtendsItsDeadline(t *testing.T) {
 	}
 }
 
+func TestCanceledJobWithAnOpenSend(t *testing.T) {
+	tests := map[string]struct {
+		given func(w *world)
+		want  v1alpha1.Reason
+	}{
+		"needs a user after five minutes if no tasks are listed": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupNone)
+				w.SetClock(5 * time.Minute)
+			},
+			want: v1alpha1.ReasonCancelBlocked,
+		},
+		"needs a user after five minutes if a lookup finds nothing": {
+			given: func(w *world) {
+				w.SetClock(5 * time.Minute)
+				w.FindNothing()
+			},
+			want: v1alpha1.ReasonCancelBlocked,
+		},
+		"needs no user earlier": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupNone)
+				w.SetClock(5*time.Minute - time.Second)
+			},
+			want: v1alpha1.ReasonCanceling,
+		},
+		"needs no user before the first lookup": {
+			given: func(w *world) {
+				w.SetClock(5 * time.Minute)
+			},
+			want: v1alpha1.ReasonCanceling,
+		},
+		"needs no user if the send is timing out": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupNone)
+				w.SetAttemptDeadline(5 * time.Minute)
+				w.SetClock(5 * time.Minute)
+			},
+			want: v1alpha1.ReasonCanceling,
+		},
+		"needs no user if it is deleted, because the deletion times out": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupNone)
+				w.SetClock(5 * time.Minute)
+				w.DeleteAt(5 * time.Minute)
+			},
+			want: v1alpha1.ReasonCanceling,
+		},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.JournalAttempt(1)
+			w.SetAttemptDeadline(time.Hour)
+			w.Cancel()
+			test.given(w)
+
+			update := updateWhileSending(w)
+
+			expectEqual(t, "the reason", update.Status.Reason(), test.want)
+		})
+	}
+}
+
 func TestHeldResponseIsReportedAndItsTimeoutNamesTheField(t *testing.T) {
 	w := newWorld(t)
 	w.SetLookup(v1alpha1.LookupNone)

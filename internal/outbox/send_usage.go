@@ -79,10 +79,11 @@ func usageOfCall(deadline time.Time) Usage {
 
 // isStalledOnItsOwn reports whether a job needs a user's action for errors that the agent's other jobs don't have.
 // During a problem of the whole agent, the tasks keep running, and the queue would exceed the limit once it is fixed.
-// A task that is overdue or shows no progress may be running too.
+// A task that is overdue, shows no progress or is behind an open send may be running too.
 func isStalledOnItsOwn(status *v1alpha1.DelegationStatus) bool {
 	switch status.Delivery.WaitsFor {
-	case v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings, v1alpha1.WaitsForOverdueTask, v1alpha1.WaitsForProgress:
+	case v1alpha1.WaitsForAgent, v1alpha1.WaitsForAgentSettings,
+		v1alpha1.WaitsForOverdueTask, v1alpha1.WaitsForProgress, v1alpha1.WaitsForResponse:
 		return false
 	default:
 		return status.Reason().Class() == v1alpha1.ClassNeedsAttention

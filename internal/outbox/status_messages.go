@@ -382,6 +382,11 @@ var (
 			"The operator waits for the response until {time}. To stop the work sooner, stop it at the agent",
 	).waitingFor(v1alpha1.WaitsForResponse)
 
+	textCancelBlocked = newText(v1alpha1.ReasonCancelBlocked, v1alpha1.PhaseSending,
+		"no response: the task can't be canceled without its id. "+
+			"It may be running, so the job counts against the agent's limits while it waits, until {time} at the latest",
+	).waitingFor(v1alpha1.WaitsForResponse)
+
 	textRecovering = newText(v1alpha1.ReasonRecovering, v1alpha1.PhaseSending,
 		"{cause}, so the outcome of attempt {attempt} isn't known: {how}")
 

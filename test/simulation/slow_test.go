@@ -107,6 +107,49 @@ var slowScenarios = map[string]func(*world){
 		w.expect(len(questions) == 2, "the job shows %d questions; want 2", len(questions))
 	},
 
+	"slow send of an overdue job keeps its place until a user abandons it": func(w *world) {
+		a := w.setUp(onlyResponds)
+		a.submitBatch(books, 4, script{Name: "hang", Work: 15 * time.Minute}, withActiveDeadline(60))
+		time.Sleep(10 * time.Second) // the sends begin
+		a.submit(books, script{Name: "good"})
+
+		time.Sleep(6 * time.Minute)
+		w.expectReason("hang-00", v1alpha1.ReasonCancelBlocked)
+		a.expectTasks("good")
+
+		w.followAdvice(books, "hang-00")
+
+		w.expectWithinSeconds("good", v1alpha1.ReasonCompleted)
+	},
+
+	"slow send of an overdue job is not repeated": func(w *world) {
+		a := w.setUp(onlyResponds)
+
+		a.submit(books, script{Name: "pay", Work: 8 * time.Minute}, withActiveDeadline(120), resendingIfUnknown)
+
+		w.expectPhaseAfter(9*time.Minute, "pay", v1alpha1.PhaseCompleted)
+		a.expectStartedTasks(1)
+	},
+
+	"slow send of a canceled job still gets its result": func(w *world) {
+		w.setUp(onlyResponds).submit(books, script{Name: "pay", Work: 8 * time.Minute})
+		time.Sleep(time.Minute)
+
+		w.run("kubectl delegation cancel -n books pay")
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonCancelBlocked)
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+	},
+
+	"slow send of a replaced run holds the next run back": func(w *world) {
+		a := w.setUp(onlyResponds)
+
+		a.schedule(books, script{Name: "report", Work: 7 * time.Minute}, v1alpha1.ConcurrencyReplace)
+		time.Sleep(28 * time.Minute)
+
+		a.expectStartedTasks(4)
+	},
+
 	"slow send ends at the deliveryDeadline": func(w *world) {
 		w.setUp(onlyResponds).submit(books, script{Name: "pay", Work: 20 * time.Minute}, withDeliveryDeadline(12*time.Minute))
 

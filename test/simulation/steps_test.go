@@ -122,6 +122,14 @@ var stalls = map[v1alpha1.Reason]stall{
 		wantCommand: "--abandon",
 		want:        v1alpha1.ReasonAbandoned,
 	},
+	v1alpha1.ReasonCancelBlocked: {
+		agent: onlyResponds,
+		given: func(a *agent) {
+			a.submit(platform, script{Name: "pay", Work: 15 * time.Minute}, withActiveDeadline(60))
+		},
+		wantCommand: "--abandon",
+		want:        v1alpha1.ReasonAbandoned,
+	},
 	v1alpha1.ReasonAgentError: {
 		agent:       traits{failsPolls: true},
 		given:       func(a *agent) { a.submit(platform, script{Name: "pay", Work: time.Hour}) },

@@ -44,7 +44,7 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 		return p.resumeStep(d)
 	case v1alpha1.ReasonNoProgress, v1alpha1.ReasonQueueBlocked:
 		return Step{"If the task is stuck, cancel it", p.Command("cancel", d)}
-	case v1alpha1.ReasonCanceling:
+	case v1alpha1.ReasonCanceling, v1alpha1.ReasonCancelBlocked:
 		return p.cancelingStep(d)
 	case v1alpha1.ReasonObjectNotFound, v1alpha1.ReasonWaitingForObjects:
 		return p.missingObjectStep(d)
