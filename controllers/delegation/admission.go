@@ -34,7 +34,7 @@ var admissions = map[admission.Verdict]outbox.Admission{
 
 // requestAdmission performs a RequestAdmission step.
 func (r *Reconciler) requestAdmission(rc *reconciliation) {
-	verdict := r.Budgets.Admission.Admit(admissionJob(rc.delegation), rc.agent.Limits)
+	verdict := r.Budgets.Admission.Admit(admission.JobOf(rc.delegation), rc.agent.Limits)
 	rc.admission = admissions[verdict]
 	rc.permits.admitted = verdict == admission.Admitted
 
@@ -46,19 +46,10 @@ func (r *Reconciler) requestAdmission(rc *reconciliation) {
 	rc.state.wasQueued = true
 }
 
-func admissionJob(d *v1alpha1.Delegation) admission.Job {
-	return admission.Job{
-		Name:     client.ObjectKeyFromObject(d),
-		Agent:    d.AgentKey(),
-		Created:  d.CreationTimestamp.Time,
-		Attempts: record.Read(d).AttemptsInRetry(),
-	}
-}
-
 // informQueue passes the result of a call to the agent's queue, which may hold the namespace's jobs back as a result.
 func (r *Reconciler) informQueue(rc *reconciliation, result *outbox.CallResult) {
 	queue := &r.Budgets.Admission
-	job := admissionJob(rc.delegation)
+	job := admission.JobOf(rc.delegation)
 
 	refusesAllJobs := result.Code == wire.CodeTooManyRequests || result.Code == wire.CodeAgentRestarting
 	if result.Operation == wire.SendMessage && refusesAllJobs {
@@ -111,7 +102,7 @@ func (r *Reconciler) trackUsage() handler.Funcs {
 
 			r.observeStop(d)
 			// Observe, unlike Forget, compares versions. A new Delegation with the same name may already have started.
-			r.Budgets.Admission.Observe(admissionJob(d), admission.Usage{ResourceVersion: d.ResourceVersion})
+			r.Budgets.Admission.Observe(admission.JobOf(d), admission.Usage{ResourceVersion: d.ResourceVersion})
 		},
 	}
 }
@@ -119,7 +110,7 @@ func (r *Reconciler) trackUsage() handler.Funcs {
 // restoreQueue puts a job of the initial list back where an earlier process had it.
 func (r *Reconciler) restoreQueue(d *v1alpha1.Delegation) {
 	if outbox.IsHeldByBreaker(&d.Status) {
-		r.Budgets.Admission.RestoreOpenBreaker(admissionJob(d))
+		r.Budgets.Admission.RestoreOpenBreaker(admission.JobOf(d))
 	}
 	r.enqueueIfReady(d)
 }
@@ -132,10 +123,10 @@ func (r *Reconciler) enqueueIfReady(d *v1alpha1.Delegation) {
 
 	switch d.Status.Delivery.WaitsFor {
 	case v1alpha1.WaitsForAdmission:
-		r.Budgets.Admission.Enqueue(admissionJob(d))
+		r.Budgets.Admission.Enqueue(admission.JobOf(d))
 	case "", v1alpha1.WaitsForCallSlot, v1alpha1.WaitsForAgent, v1alpha1.WaitsForResumption:
 		if !d.Status.Phase.Finished() && record.Read(d).Delivery == record.Fresh {
-			r.Budgets.Admission.Enqueue(admissionJob(d))
+			r.Budgets.Admission.Enqueue(admission.JobOf(d))
 		}
 	}
 }
@@ -169,7 +160,7 @@ func (r *Reconciler) observeUsage(d *v1alpha1.Delegation) {
 		usage.Send = until.SendUntil.Sub(now)
 	}
 
-	r.Budgets.Admission.Observe(admissionJob(d), usage)
+	r.Budgets.Admission.Observe(admission.JobOf(d), usage)
 }
 
 // observeExclusion stops counting a job whose namespace may no longer use the agent. Otherwise the agent's owner

@@ -227,7 +227,7 @@ func (c *cluster) newCompetitor(namespace string) *competitor {
 
 	return &competitor{
 		Agent:   agent,
-		job:     admissionJob(d),
+		job:     admission.JobOf(d),
 		permits: permits{budgets: c.Budgets, holder: client.ObjectKeyFromObject(d)},
 	}
 }

@@ -4,6 +4,7 @@
 package simulation
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -72,6 +73,34 @@ var queueScenarios = map[string]func(*world){
 		time.Sleep(5 * time.Second) // the sends begin
 
 		a.expectPromptStart(travel, "trip")
+	},
+	"refused job doesn't stay behind all later jobs": func(w *world) {
+		a := w.setUp(onlyResponds)
+		time.Sleep(discoveryTime)
+		a.changeGateway(func(g *gateway) { g.retryAfter = "20" })
+		a.refuseMessages(http.StatusTooManyRequests, time.Second)
+		a.submit(books, script{Name: "refused"})
+
+		for i := range 24 { // twice as fast as the agent completes them
+			time.Sleep(4 * time.Second)
+			a.submit(books, script{Name: fmt.Sprint("pay-", i), Work: 32 * time.Second})
+		}
+
+		w.expectPhase("refused", v1alpha1.PhaseCompleted)
+	},
+	"good job overtakes jobs that are always refused": func(w *world) {
+		a := w.setUp(traits{})
+		a.changeGateway(func(g *gateway) { g.retryAfter = "60" })
+		a.setPage(http.StatusTooManyRequests, isPoison)
+		a.submitBatch(books, 24, script{Name: "poison"})
+		time.Sleep(30 * time.Minute)
+
+		a.submit(books, script{Name: "good"})
+
+		w.expectPhaseAfter(90*time.Second, "good", v1alpha1.PhaseCompleted)
+
+		// Cleanup: the refused jobs have to be able to end.
+		a.setPage(0, isPoison)
 	},
 	"jobs start in order after an outage": func(w *world) {
 		a := w.setUp(traits{holdsResponse: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})

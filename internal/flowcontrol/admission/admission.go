@@ -11,26 +11,17 @@
 // pause after a 429 closes a lane for a while.
 //
 //	admission.go  admitting and releasing jobs; start here
-//	queue.go      the order of the jobs, and the limits
+//	job.go        the order of the jobs in a lane
+//	queue.go      the lanes and the limits
 //	usage.go      counting the jobs that have started
 //	failures.go   the circuit breakers and the pauses
 package admission
 
 import (
 	"sync"
-	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 )
-
-// Job is a Delegation that starts tasks at an agent.
-type Job struct {
-	Name    types.NamespacedName
-	Agent   types.NamespacedName
-	Created time.Time
-	// Attempts is the number of earlier attempts of the job's message.
-	Attempts int32
-}
 
 // Limits are the limits of an agent.
 type Limits struct {

@@ -42,8 +42,9 @@ func TestOneMessageThatKeepsFailingOpensNoBreaker(t *testing.T) {
 func TestTrialsAlternateBetweenTheNewestAndTheOldestUntriedJob(t *testing.T) {
 	inBubble(t, Limits{Sends: 4}, func(f *fixture) {
 		f.fail("a1", "a2", "a3")
-		f.attempts["a9"] = 1
-		f.request("a4", "a5", "a6", "a7", "a9")
+		f.attempts["a1"] = []int64{1}
+		f.attempts["a9"] = []int64{9}
+		f.request("a1", "a4", "a5", "a6", "a7", "a9")
 
 		f.sleep(time.Minute)
 		f.expectWoken("a7")

@@ -19,8 +19,8 @@ type fixture struct {
 	Pool
 	t      *testing.T
 	limits Limits
-	// attempts holds the earlier attempts of the jobs that have any.
-	attempts map[string]int32
+	// attempts holds the times of each job's earlier attempts, in seconds. Job a1 was created at second 1.
+	attempts map[string][]int64
 	// woken is guarded by the Pool's mutex, under which its timers call Wake.
 	woken []string
 }
@@ -30,19 +30,24 @@ func inBubble(t *testing.T, limits Limits, test func(*fixture)) {
 	t.Helper()
 
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{t: t, limits: limits, attempts: map[string]int32{}}
+		f := &fixture{t: t, limits: limits, attempts: map[string][]int64{}}
 		f.Wake = func(name types.NamespacedName) { f.woken = append(f.woken, name.Name) }
 		test(f)
 	})
 }
 
 func (f *fixture) job(name string) Job {
-	return Job{
-		Name:     types.NamespacedName{Namespace: name[:1], Name: name},
-		Agent:    finance,
-		Created:  time.Unix(int64(name[1]), 0),
-		Attempts: f.attempts[name],
+	job := Job{
+		Name:    types.NamespacedName{Namespace: name[:1], Name: name},
+		Agent:   finance,
+		Created: time.Unix(int64(name[1]-'0'), 0),
 	}
+
+	if attempts := f.attempts[name]; len(attempts) > 0 {
+		job.FirstAttempt = time.Unix(slices.Min(attempts), 0)
+		job.LastAttempt = time.Unix(slices.Max(attempts), 0)
+	}
+	return job
 }
 
 func (f *fixture) request(names ...string) {

@@ -4,9 +4,7 @@
 package admission
 
 import (
-	"cmp"
 	"slices"
-	"sort"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -49,14 +47,8 @@ type lane struct {
 	pauseEnd time.Time
 }
 
-// compareJobs is the order within a lane: the oldest job goes first, but a message that was refused or has failed goes
-// behind the untried ones. It could otherwise hold them back forever.
 func compareJobs(a, b *entry) int {
-	return cmp.Or(
-		cmp.Compare(a.Attempts, b.Attempts),
-		a.Created.Compare(b.Created),
-		cmp.Compare(a.Name.Name, b.Name.Name),
-	)
+	return a.Compare(b.Job)
 }
 
 // dispatch admits queued jobs while there is room, and wakes them. The job of the caller needs no waking.
@@ -121,9 +113,23 @@ func (p *Pool) verdict(e *entry) Verdict {
 
 // next returns the job whose turn it is. The lane must not be empty.
 func (l *lane) next() *entry {
-	untried := sort.Search(len(l.queued), func(i int) bool { return l.queued[i].Attempts > 0 })
-	if l.breaker.PrefersNewest() && untried > 0 {
-		return l.queued[untried-1]
+	if l.breaker.State(time.Now()) == breaker.Closed {
+		return l.queued[0]
+	}
+	return l.nextTrial()
+}
+
+// nextTrial prefers an untried job, because a message that has already failed shows little about the agent.
+func (l *lane) nextTrial() *entry {
+	candidates := slices.All(l.queued)
+	if l.breaker.PrefersNewest() {
+		candidates = slices.Backward(l.queued)
+	}
+
+	for _, e := range candidates {
+		if e.isUntried() {
+			return e
+		}
 	}
 	return l.queued[0]
 }

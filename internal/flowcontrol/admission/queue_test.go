@@ -19,12 +19,21 @@ func TestNamespacesAreServedRoundRobinAndTheOldestJobGoesFirst(t *testing.T) {
 	})
 }
 
-func TestATriedMessageGoesBehindUntriedOnes(t *testing.T) {
+func TestARefusedJobQueuesAsIfCreatedAtItsAttempt(t *testing.T) {
 	inBubble(t, Limits{Sends: 1}, func(f *fixture) {
-		f.attempts["a1"] = 1
-		f.request("a0", "a1", "a2")
+		f.attempts["a1"] = []int64{3}
+		f.request("a0", "a1", "a2", "a4")
 
-		f.expectOrder("a0", "a2", "a1")
+		f.expectOrder("a0", "a2", "a1", "a4")
+	})
+}
+
+func TestAJobFallsBackByTheTimeBetweenItsFirstAndLastAttempts(t *testing.T) {
+	inBubble(t, Limits{Sends: 1}, func(f *fixture) {
+		f.attempts["a1"] = []int64{1, 4}
+		f.request("a0", "a1", "a6", "a8")
+
+		f.expectOrder("a0", "a6", "a1", "a8")
 	})
 }
 

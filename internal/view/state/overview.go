@@ -5,6 +5,7 @@ package state
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/admission"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -104,24 +106,23 @@ func JobsAhead(all []*v1alpha1.Delegation) map[*v1alpha1.Delegation]int {
 		agent     types.NamespacedName
 	}
 
+	jobs := map[*v1alpha1.Delegation]admission.Job{}
+	for _, d := range all {
+		if d.Status.Reason() == v1alpha1.ReasonQueued {
+			jobs[d] = admission.JobOf(d)
+		}
+	}
+	queueOrder := func(a, b *v1alpha1.Delegation) int { return jobs[a].Compare(jobs[b]) }
+
 	ahead := map[*v1alpha1.Delegation]int{}
 	lengths := map[queue]int{}
 
-	for _, d := range slices.SortedFunc(slices.Values(all), compareQueueOrder) {
-		if d.Status.Reason() != v1alpha1.ReasonQueued {
-			continue
-		}
-
+	for _, d := range slices.SortedFunc(maps.Keys(jobs), queueOrder) {
 		key := queue{namespace: d.Namespace, agent: d.AgentKey()}
 		ahead[d] = lengths[key]
 		lengths[key]++
 	}
 	return ahead
-}
-
-// compareQueueOrder matches the order in which the operator admits jobs.
-func compareQueueOrder(a, b *v1alpha1.Delegation) int {
-	return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
 }
 
 // Duration returns the time from a Delegation's creation until it finished, or until now if it is unfinished.

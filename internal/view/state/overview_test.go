@@ -5,8 +5,10 @@ package state
 
 import (
 	"testing"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func TestUrgencyPutsUsersFirstAndFailuresBeforeSuccesses(t *testing.T) {
@@ -83,5 +85,25 @@ func TestUrgencyPutsUsersFirstAndFailuresBeforeSuccesses(t *testing.T) {
 				t.Errorf("IsRoutineReply = %t, want %t", got, tc.wantRoutine)
 			}
 		})
+	}
+}
+
+func TestJobsAheadOfARefusedJobIncludeThoseCreatedBeforeItsAttempt(t *testing.T) {
+	refusal := time.Date(2026, time.March, 1, 12, 0, 0, 0, time.UTC)
+	queued := func(name string, created time.Time) *v1alpha1.Delegation {
+		d := newDelegation(name, v1alpha1.PhasePending, v1alpha1.ReasonQueued)
+		d.CreationTimestamp.Time = created
+		return d
+	}
+
+	refused := queued("refused", refusal.Add(-time.Hour))
+	attempt := &record.Attempt{Number: 1, First: refusal, Started: refusal, Deadline: refusal.Add(time.Minute)}
+	if err := record.SetJournal(refused, record.Journal{Attempt: attempt}); err != nil {
+		t.Fatal(err)
+	}
+	all := []*v1alpha1.Delegation{refused, queued("before", refusal.Add(-time.Second)), queued("after", refusal.Add(time.Second))}
+
+	if got := JobsAhead(all)[refused]; got != 1 {
+		t.Errorf("%d jobs are ahead, want 1", got)
 	}
 }
