@@ -91,6 +91,20 @@ func TestMessageKeepsItsSlotOnceTheWaitIsOver(t *testing.T) {
 	c.expectPhase(d, v1alpha1.PhaseCompleted)
 }
 
+func TestPostponedJobReleasesItsAdmission(t *testing.T) {
+	r := &Reconciler{Budgets: &flowcontrol.Budgets{}}
+	limits := admission.Limits{Sends: 1}
+	postponed := admission.Job{Name: client.ObjectKey{Namespace: "travel", Name: "trip"}}
+	next := admission.Job{Name: client.ObjectKey{Namespace: "books", Name: "pay"}}
+	r.Budgets.Admission.Admit(postponed, limits)
+
+	r.ReleaseWhilePostponed(postponed.Name)
+
+	if got := r.Budgets.Admission.Admit(next, limits); got != admission.Admitted {
+		t.Errorf("the verdict for the next job is %d, want Admitted", got)
+	}
+}
+
 // A message may wait long for its slot, and its RemoteAgent may change meanwhile.
 func TestQueuedMessageUsesTheCurrentAgent(t *testing.T) {
 	shared := newCluster(t)

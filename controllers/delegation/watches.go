@@ -118,10 +118,11 @@ func (r *Reconciler) EstimateReconcileBytes(name types.NamespacedName) int {
 	}
 }
 
-// ReleaseWhilePostponed implements workers.BudgetedReconciler. It releases the Delegation's call slot, which other
-// namespaces may be waiting for.
+// ReleaseWhilePostponed implements workers.BudgetedReconciler. It releases the Delegation's call slot and its
+// admission, which other namespaces may be waiting for.
 func (r *Reconciler) ReleaseWhilePostponed(name types.NamespacedName) {
 	r.Budgets.ReleaseSlot(name)
+	r.Budgets.Admission.Release(name)
 }
 
 // ignoreFinished filters out the events of Delegations that need no reconcile: the many finished ones in the initial
