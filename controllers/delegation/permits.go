@@ -92,6 +92,15 @@ func (*queuedError) Error() string { return "the call is throttled by the agent'
 // acquireSlot takes a call slot, together with the memory for a message. If none is free, it queues the Delegation and
 // returns a *queuedError.
 func (rc *reconciliation) acquireSlot(slot flowcontrol.Slot, until time.Time) error {
+	urgentFrom := outbox.UrgentFrom(rc.delegation, rc.related)
+	slot.Urgent = !urgentFrom.IsZero() && !rc.loadedAt.Before(urgentFrom)
+
+	// Nothing else wakes a queued reply when it becomes urgent.
+	urgentFirst := until.IsZero() || urgentFrom.Before(until)
+	if urgentFirst && urgentFrom.After(rc.loadedAt) {
+		until = urgentFrom
+	}
+
 	if !rc.permits.trySlot(&rc.agent, slot) {
 		rc.permits.waitsFor = slotPermit
 		return &queuedError{until: until}

@@ -192,9 +192,9 @@ func limitsOf(ra *v1alpha1.RemoteAgent) admission.Limits {
 	delivery := ra.EffectiveDelivery()
 
 	return admission.Limits{
-		Tasks:               int(delivery.MaxActiveTasks),
-		Sends:               int(delivery.MaxInFlight),
-		OneSendPerNamespace: ra.Spec.Delivery.MaxInFlight == 0,
+		Tasks:        int(delivery.MaxActiveTasks),
+		Sends:        int(delivery.MaxInFlight),
+		DefaultSends: ra.Spec.Delivery.MaxInFlight == 0,
 	}
 }
 

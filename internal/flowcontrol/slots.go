@@ -68,6 +68,8 @@ type Slot struct {
 	Limits admission.Limits
 	// Admitted is true if the admission queue has already given the job a place for its send.
 	Admitted bool
+	// Urgent is true for a reply whose question is about to time out. It may exceed the default of maxInFlight.
+	Urgent   bool
 	Class    SlotClass
 	Priority fair.Priority
 	// MessageBytes is the memory to reserve for a message, or zero for a call without one.
@@ -127,7 +129,7 @@ func (s Slot) limits(namespace string) []fair.Limit {
 		fair.Limit{Scope: inNamespace, Permits: sends.perNamespace, Bytes: maxSendBytesPerNamespace},
 		fair.Limit{Scope: classScope{class: s.Class}, Permits: sends.total, Bytes: fair.Unlimited},
 	)
-	if s.Admitted {
+	if s.Admitted || (s.Urgent && s.Limits.DefaultSends) {
 		return limits
 	}
 
@@ -146,7 +148,7 @@ func (s Slot) maxInFlight(namespace string) []fair.Limit {
 		Permits: fair.Unlimited,
 		Bytes:   fair.Unlimited,
 	}
-	if s.Limits.OneSendPerNamespace {
+	if s.Limits.DefaultSends {
 		atAgent.UnlessUnused = ofNamespace.Scope
 	}
 

@@ -64,9 +64,28 @@ func TestLargeWaitingSendsLeaveMemoryForOtherReconciles(t *testing.T) {
 	}
 }
 
+func TestUrgentReplies(t *testing.T) {
+	tests := map[string]struct {
+		limits admission.Limits
+		want   int
+	}{
+		"exceed the default, up to their namespace's share": {limits: admission.Limits{Sends: 4, DefaultSends: true}, want: 40},
+		"stay within a declared limit":                      {limits: admission.Limits{Sends: 4}, want: 4},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			reply := Slot{Agent: "finance", Class: ReplySend, Limits: tc.limits, Urgent: true}
+
+			if got := fillSlots(&Budgets{}, "books", reply); got != tc.want {
+				t.Errorf("%d replies got a slot, want %d", got, tc.want)
+			}
+		})
+	}
+}
+
 func TestHangingRepliesOfOneNamespaceBlockNoOtherUnderTheDefault(t *testing.T) {
 	var budgets Budgets
-	reply := Slot{Agent: "finance", Class: ReplySend, Limits: admission.Limits{Sends: 4, OneSendPerNamespace: true}}
+	reply := Slot{Agent: "finance", Class: ReplySend, Limits: admission.Limits{Sends: 4, DefaultSends: true}}
 	fillSlots(&budgets, "books", reply)
 
 	started := fillSlots(&budgets, "travel", reply)

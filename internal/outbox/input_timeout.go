@@ -14,6 +14,9 @@ import (
 // half: a reply starts no attempt after it, and the job's task becomes overdue (task_deadline.go) unless a reply has
 // claimed the question in time.
 
+// urgentReplyWindow is how long before its question times out a reply becomes urgent.
+const urgentReplyWindow = time.Minute
+
 // questionDeadline returns when the wait for a reply to one of a job's questions times out. It returns the zero time if
 // the question is nil or has been answered, or if the job has no timeout.
 func questionDeadline(job *v1alpha1.Delegation, question *v1alpha1.Question) time.Time {
@@ -67,16 +70,29 @@ func (dec jobDecision) explainOverdue(template reportTemplate, keysAndValues ...
 // answerDeadline returns when the question that a reply answers times out. It returns the zero time for a job, and if
 // that question isn't open.
 func (dec *decision) answerDeadline() time.Time {
-	job := dec.Related.Job
+	return answerDeadline(dec.Delegation, dec.Related.Job)
+}
+
+func answerDeadline(reply *v1alpha1.Delegation, job *record.Summary) time.Time {
 	if job == nil || job.OpenQuestion() == nil {
 		return time.Time{}
 	}
 
-	question := record.QuestionOf(dec.Delegation, job.Record.Delegation)
+	question := record.QuestionOf(reply, job.Record.Delegation)
 	if question != job.OpenQuestion() {
 		return time.Time{}
 	}
 	return questionDeadline(job.Record.Delegation, question)
+}
+
+// UrgentFrom returns from when a reply risks missing its question's timeout if it keeps waiting for other replies. It
+// returns the zero time for a job, and if no timeout is running.
+func UrgentFrom(d *v1alpha1.Delegation, related Related) time.Time {
+	deadline := answerDeadline(d, related.Job)
+	if deadline.IsZero() {
+		return time.Time{}
+	}
+	return deadline.Add(-urgentReplyWindow)
 }
 
 // requireInputTimeLeft rejects an unsent reply to a question that has timed out, and refuses to resend one. It doesn't

@@ -110,6 +110,26 @@ var inputTimeoutScenarios = map[string]func(*world){
 		w.mustAwait(books, "next", v1alpha1.ReasonWaitingForContext)
 		a.expectArrivals(1) // only "pay"
 	},
+	"input timeout lets a reply exceed the default limit in its last minute": func(w *world) {
+		a := w.setUp(onlyResponds)
+		a.submit(books, script{Name: "last", Questions: 1, Work: 4 * time.Minute}, withInputTimeout(inputTimeout))
+		a.submitBatch(books, 4, script{Name: "pay", Work: 4 * time.Minute, Questions: 1})
+		time.Sleep(9 * time.Minute) // two rounds of work
+		deadline := w.get(books, "last").AskedAt().Add(inputTimeout)
+		time.Sleep(time.Until(deadline) - 2*time.Minute)
+
+		for i := range 4 {
+			w.answerQuestionOf(fmt.Sprintf("pay-%02d", i))
+		}
+		time.Sleep(5 * time.Second) // those four replies take all slots
+		w.answerQuestionOf("last")
+
+		time.Sleep(time.Until(deadline) - 65*time.Second)
+		a.expectTasks("last", v1alpha1.TaskStateInputRequired)
+		time.Sleep(10 * time.Second)
+		a.expectTasks("last", working)
+		w.mustAwait(books, "last", v1alpha1.ReasonCompleted)
+	},
 	"input timeout races with replies": func(w *world) {
 		a := w.setUp(traits{holdsResponse: true})
 		a.submitBatch(books, 16, script{Name: "pay", Work: 5 * time.Second, Questions: 1}, withInputTimeout(time.Minute))

@@ -29,8 +29,8 @@ type Limits struct {
 	Tasks int
 	// Sends is the number of places for open sends.
 	Sends int
-	// OneSendPerNamespace lets a namespace without an open send exceed Sends.
-	OneSendPerNamespace bool
+	// DefaultSends is true if the RemoteAgent doesn't declare Sends. A namespace without an open send may then exceed it.
+	DefaultSends bool
 }
 
 // Verdict is the result of a request for admission.

@@ -85,7 +85,7 @@ func (p *Pool) obstacle(l *lane) Verdict {
 		return TaskLimit
 	}
 
-	hasOwnPlace := a.limits.OneSendPerNamespace && l.sends == 0
+	hasOwnPlace := a.limits.DefaultSends && l.sends == 0
 	agentIsFull := a.sends >= a.limits.Sends && !hasOwnPlace
 	namespaceIsFull := p.namespaceSends[l.namespace] >= MaxSendsPerNamespace
 	if agentIsFull || namespaceIsFull || now.Before(l.pauseEnd) {

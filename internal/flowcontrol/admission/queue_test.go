@@ -42,9 +42,9 @@ func TestANamespaceWithoutAnOpenSendMayStartOneOnlyUnderTheDefault(t *testing.T)
 		limits Limits
 		want   Verdict
 	}{
-		"under the default":         {limits: Limits{Sends: 1, OneSendPerNamespace: true}, want: Admitted},
+		"under the default":         {limits: Limits{Sends: 1, DefaultSends: true}, want: Admitted},
 		"not with a declared limit": {limits: Limits{Sends: 1}, want: SendLimit},
-		"not beyond the task limit": {limits: Limits{Sends: 1, Tasks: 1, OneSendPerNamespace: true}, want: TaskLimit},
+		"not beyond the task limit": {limits: Limits{Sends: 1, Tasks: 1, DefaultSends: true}, want: TaskLimit},
 	}
 
 	for name, test := range tests {
