@@ -212,7 +212,7 @@ func (h *history) checkReadyHasEvidence(a *agent, previous, v *version) {
 
 // checkProblemsShow checks that an agent isn't Ready if its latest calls have all failed.
 func (h *history) checkProblemsShow(a *agent) {
-	contacts := a.contactsDuring(h.start, h.end)
+	contacts := slices.DeleteFunc(a.contactsDuring(h.start, h.end), func(c contact) bool { return h.isAbandonedSend(a, c) })
 	for i := 1; i < len(contacts); i++ {
 		from := contacts[i-1].at
 		due := contacts[i].at.Add(readyFollowsWithin)
@@ -226,6 +226,23 @@ func (h *history) checkProblemsShow(a *agent) {
 			return
 		}
 	}
+}
+
+// isAbandonedSend reports whether a call ended without a response just after a user had resolved one of the agent's open
+// sends. The operator hangs up then, which shows nothing about the agent.
+func (h *history) isAbandonedSend(a *agent, c contact) bool {
+	endsSend := func(d *v1alpha1.Delegation) bool {
+		resolution := d.Spec.Resolution
+		return resolution != nil && resolution.Action.Ends() && d.Status.Delivery.WaitsFor == v1alpha1.WaitsForResponse
+	}
+
+	return c.status == 0 && slices.ContainsFunc(h.jobs, func(j *job) bool {
+		resolved := j.findFirst(endsSend)
+		if resolved == nil || j.agentKey() != a.key {
+			return false
+		}
+		return c.at.After(resolved.at) && c.at.Sub(resolved.at) < showsWithin+h.maxWatchLag
+	})
 }
 
 // checkRecoveryShows checks that an agent whose calls no longer fail is Ready at the end, even without further jobs.
