@@ -308,7 +308,7 @@ func TestMessageForAnUnreachableCardBeginsWithTheCause(t *testing.T) {
 		},
 		"names the HTTP status": {
 			given: func(server *cardServer, _ *v1alpha1.RemoteAgent) { server.serveCard(nil) },
-			want:  "HTTP 503: ",
+			want:  "HTTP 503 Service Unavailable: ",
 		},
 	}
 

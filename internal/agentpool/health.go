@@ -173,7 +173,7 @@ func (h *Health) observeResponse(writer conditions.Writer, operation wire.Operat
 	if outage && result.IsServerError() {
 		h.unreachable = false
 		h.markFailed(writer, operation, v1alpha1.ReasonAgentFailing,
-			fmt.Sprintf("server error: the agent responds with HTTP %d", result.HTTPStatus))
+			"server error: the agent responds with "+wire.DescribeHTTPStatus(result.HTTPStatus))
 		return
 	}
 

@@ -48,6 +48,24 @@ func TestRefusalQuotesTheServer(t *testing.T) {
 	}
 }
 
+func TestDetailExplainsTheHTTPStatus(t *testing.T) {
+	tests := map[string]struct {
+		status int
+		want   string
+	}{
+		"a standard status has its text":     {status: 413, want: "HTTP 413 Request Entity Too Large"},
+		"another status has only its number": {status: 499, want: "HTTP 499"},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			result := send(t, connect(t, serveBody(t, tc.status, "")))
+
+			checkEqual(t, "detail", result.Detail, tc.want)
+		})
+	}
+}
+
 func TestDetailShowsOnlyTheAgentsOwnWords(t *testing.T) {
 	tests := map[string]struct {
 		message string

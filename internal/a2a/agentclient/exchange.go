@@ -33,7 +33,7 @@ type response struct {
 
 	// status is the HTTP status. A gRPC status is mapped through httpStatuses.
 	status int
-	// label names the original status for users, for example "HTTP 502".
+	// label names the original status for users, for example "HTTP 502 Bad Gateway".
 	label  string
 	header http.Header
 

@@ -9,7 +9,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -87,7 +86,7 @@ func readHTTPResponse(ctx context.Context, req *request, httpResp *http.Response
 	resp := response{
 		sent:   true,
 		status: httpResp.StatusCode,
-		label:  fmt.Sprintf("HTTP %d", httpResp.StatusCode),
+		label:  wire.DescribeHTTPStatus(httpResp.StatusCode),
 		header: httpResp.Header,
 	}
 

@@ -29,6 +29,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // ErrClientRefused indicates that the token endpoint won't issue tokens until the user fixes the client or its secret.
@@ -277,7 +278,7 @@ var entraCode = regexp.MustCompile(`^AADSTS\d{5,7}\b`)
 
 func explainTokenStatus(err *oauth2.RetrieveError, spec *v1alpha1.OAuth2Authentication) error {
 	status := err.Response.StatusCode
-	summary := fmt.Sprintf("HTTP %d", status)
+	summary := wire.DescribeHTTPStatus(status)
 	if slices.Contains(tokenErrorCodes, err.ErrorCode) {
 		summary += ", " + err.ErrorCode
 	}

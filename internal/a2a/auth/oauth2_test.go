@@ -212,7 +212,7 @@ func TestRefusalNamesEntrasCodeAndNothingElseOfTheDescription(t *testing.T) {
 
 	err := readCredentials(t, provider, issuer.remoteAgent()).Authorize(newRequest(t))
 
-	requireTokenEndpointError(t, err, "HTTP 401, invalid_client, AADSTS700213: ")
+	requireTokenEndpointError(t, err, "HTTP 401 Unauthorized, invalid_client, AADSTS700213: ")
 }
 
 func TestFailedTokenRequestIsReportedWithoutSecretsAndRetriedAfterABackoff(t *testing.T) {
@@ -227,15 +227,15 @@ func TestFailedTokenRequestIsReportedWithoutSecretsAndRetriedAfterABackoff(t *te
 	}{
 		"a wrong secret": {
 			handler:  refuseWith(http.StatusUnauthorized, "invalid_client"),
-			wantText: []string{"HTTP 401, invalid_client", "key token of Secret finance-token"},
+			wantText: []string{"HTTP 401 Unauthorized, invalid_client", "key token of Secret finance-token"},
 		},
 		"a wrong scope": {
 			handler:  refuseWith(http.StatusBadRequest, "invalid_scope"),
-			wantText: []string{"HTTP 400, invalid_scope"},
+			wantText: []string{"HTTP 400 Bad Request, invalid_scope"},
 		},
 		"a nonstandard error code": {
 			handler:  refuseWith(http.StatusBadRequest, clientSecret),
-			wantText: []string{"HTTP 400: "},
+			wantText: []string{"HTTP 400 Bad Request: "},
 		},
 		"an error with status 200": {
 			handler:  refuseWith(http.StatusOK, "invalid_client"),

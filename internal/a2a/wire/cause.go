@@ -5,6 +5,8 @@ package wire
 
 import (
 	"cmp"
+	"fmt"
+	"net/http"
 	"strings"
 )
 
@@ -54,4 +56,15 @@ func Cause(code Code, detail string) string {
 func ResponseCause(code Code) (string, bool) {
 	cause, ok := responseCauses[code]
 	return cause, ok
+}
+
+// DescribeHTTPStatus returns a label such as "HTTP 502 Bad Gateway". A success gets no text, because "OK" would be
+// misleading in an error.
+func DescribeHTTPStatus(status int) string {
+	text := http.StatusText(status)
+	if text == "" || status < http.StatusMultipleChoices {
+		return fmt.Sprintf("HTTP %d", status)
+	}
+
+	return fmt.Sprintf("HTTP %d %s", status, text)
 }
