@@ -14,6 +14,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/events"
+	"k8s.io/client-go/util/workqueue"
 	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
@@ -117,8 +118,9 @@ func (r *Reconciler) syncRuns(ctx context.Context, sched *v1alpha1.DelegationSch
 			continue
 		}
 
-		if input.Refused != nil && !input.Refused.Final {
-			// Return an error so that the work queue retries with backoff.
+		if input.Refused != nil {
+			// Return an error so that the work queue retries with backoff. Even an invalid run may be accepted later,
+			// because Invalid is also the default reason of an admission policy.
 			return ctrl.Result{}, fmt.Errorf("creating a run: %s", input.Refused.Message)
 		}
 		if plan.Until.IsZero() {
@@ -174,6 +176,11 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager) error {
 		return err
 	}
 
+	// The default backoff grows to 16 minutes, in which a schedule could miss its next runs.
+	options := workers.FairOptions(workerCount, nil)
+	options.RateLimiter = workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](
+		backoff.Reconciles.Min, backoff.Reconciles.Max)
+
 	return ctrl.NewControllerManagedBy(mgr).
 		Named("delegationschedule").
 		For(&v1alpha1.DelegationSchedule{},
@@ -182,7 +189,7 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager) error {
 			builder.WithPredicates(watches.IgnoreInitialList, watches.IgnoreNotifier)).
 		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent),
 			builder.WithPredicates(watches.IgnoreInitialList, predicate.GenerationChangedPredicate{})).
-		WithOptions(workers.FairOptions(workerCount, nil)).
+		WithOptions(options).
 		Complete(r)
 }
 

@@ -7,7 +7,6 @@ import (
 	"context"
 	"slices"
 
-	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -133,13 +132,10 @@ func (r *Reconciler) handleCreateError(
 	switch {
 	case apierrors.IsAlreadyExists(err):
 		return r.addExistingRun(ctx, input, run)
-	case apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause):
-		input.Refused = &schedule.Refusal{Message: "the namespace is being deleted", Final: true}
-		return nil
 	case apierrors.IsConflict(err):
 		return err
 	default:
-		input.Refused = &schedule.Refusal{Message: textutil.CleanLine(err.Error()), Final: apierrors.IsInvalid(err)}
+		input.Refused = &schedule.Refusal{Message: textutil.CleanLine(err.Error()), Invalid: apierrors.IsInvalid(err)}
 		return nil
 	}
 }

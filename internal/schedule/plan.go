@@ -75,8 +75,8 @@ type Input struct {
 type Refusal struct {
 	// Message is the API server's error message.
 	Message string
-	// Final is true if retrying the same run would fail again.
-	Final bool
+	// Invalid is true if the run fails validation, so that a user has to change the template or an admission policy.
+	Invalid bool
 }
 
 // Plan lists the actions that the controller performs, in field order.

@@ -460,10 +460,10 @@ func TestEventNamesTheMissedRuns(t *testing.T) {
 	}
 }
 
-func TestFinalRefusalOfARunStallsTheSchedule(t *testing.T) {
+func TestInvalidRunStallsTheSchedule(t *testing.T) {
 	b := hourly(t)
 
-	plan := Decide(Input{Now: at(t, justAfterSeven), Schedule: b.s, Refused: &Refusal{Message: "label", Final: true}})
+	plan := Decide(Input{Now: at(t, justAfterSeven), Schedule: b.s, Refused: &Refusal{Message: "label", Invalid: true}})
 
 	checkPlan(t, b, plan, wantPlan{next: eightAM, reason: v1alpha1.ReasonInvalidSpec, message: "the API server refuses", stalled: true})
 }

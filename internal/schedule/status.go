@@ -76,8 +76,10 @@ func (p *planner) setRunAsksConditions(asking []*record.Summary) {
 
 // setRefusedConditions reports that the API server rejected the due run.
 func (p *planner) setRefusedConditions(due time.Time) {
-	if p.Refused.Final {
-		p.setConditions(v1alpha1.ReasonInvalidSpec, "invalid run: the API server refuses %s: %s; correct spec.template",
+	if p.Refused.Invalid {
+		p.setConditions(v1alpha1.ReasonInvalidSpec,
+			"invalid run: the API server refuses %s, and the operator keeps trying: %s; "+
+				"correct spec.template, unless the cause is a temporary policy",
 			runLabel(due), p.Refused.Message)
 		return
 	}

@@ -309,6 +309,11 @@ func (p *process) callAPIServer(r apiRequest, faults faults, d dice) *http.Respo
 		return r.refuse(faults.receiptError)
 	}
 
+	createsRun := r.Method == http.MethodPost && r.key.resource == delegations
+	if createsRun && faults.runError != nil {
+		return r.refuse(faults.runError)
+	}
+
 	drawLag := func() time.Duration {
 		downtime := time.Until(p.w.readFaults().apiDownUntil)
 		return max(downtime, d.between(faults.maxWatchLag/2, faults.maxWatchLag))

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -34,6 +35,18 @@ var scheduleScenarios = map[string]func(*world){
 
 		sleepUntilJanuary(1, nightlyTime)
 		w.expectStalls("report", "Jan 1 00:01 ObjectNotFound", "Jan 1 00:10 ends", "Jan 1 00:21 ObjectNotFound", "Jan 1 00:30 ends")
+	},
+	"run that a policy has refused as invalid starts when the policy is lifted": func(w *world) {
+		a := w.setUp(traits{})
+		refusal := apierrors.NewInvalid(v1alpha1.GroupVersion.WithKind("Delegation").GroupKind(), "report", nil)
+		w.changeFaults(func(f *faults) { f.runError = refusal })
+		a.scheduleNightly("report", v1alpha1.ConcurrencyAllow)
+		sleepUntilJanuary(1, nightlyTime+time.Hour)
+
+		w.changeFaults(func(f *faults) { f.runError = nil })
+
+		w.expectPhaseAfter(time.Minute, nightlyRun("report", 1), v1alpha1.PhaseWorking)
+		w.expectStalls("report", "Jan 1 02:00 InvalidSpec", "Jan 1 03:00 ends")
 	},
 	"schedule is stalled from replacing an unsent run until a run is sent": func(w *world) {
 		a := w.setUp(traits{})

@@ -141,6 +141,8 @@ type faults struct {
 	storeDownUntil time.Time
 	// receiptError is the API server's response to each write of a receipt, if it isn't nil.
 	receiptError error
+	// runError is the API server's response when a manager creates a Delegation, if it isn't nil.
+	runError error
 	// Before apiPausedUntil the API server responds to no request of a manager.
 	apiPausedUntil time.Time
 	// calm is when the last fault of a manager, the API server or an agent's connection ends.

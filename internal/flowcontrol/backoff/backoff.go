@@ -21,7 +21,7 @@ const AfterConflict = 2 * time.Second
 // after an outage of the API server.
 var Writes = Policy{Min: 200 * time.Millisecond, Max: 30 * time.Second}
 
-// Reconciles paces the requeues of a Delegation whose reconcile has failed.
+// Reconciles paces the requeues of a Delegation or a schedule whose reconcile has failed.
 var Reconciles = Policy{Min: 5 * time.Millisecond, Max: Writes.Max}
 
 // Policy describes delays that grow from Min to Max.
