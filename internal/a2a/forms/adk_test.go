@@ -67,6 +67,53 @@ func TestADKForm(t *testing.T) {
 	})
 }
 
+func TestADKFormAnswersAnyPausedCall(t *testing.T) {
+	const (
+		question = `{"data":{"id":"q","name":"ask","args":{"message":"Which month?"}},"metadata":{"adk_type":"function_call"}}`
+		response = `{"data":{"id":"q","name":"ask","response":{"result":"May"}},"metadata":{"adk_type":"function_response"}}`
+	)
+
+	runReplyCases(t, map[string]replyCase{
+		"words become the call's result": {
+			question:    askWith(question),
+			wantPreview: "Which month?",
+			answer:      forms.Answer{Text: "May"},
+			wantParts:   response,
+		},
+		"arguments other than a message are shown": {
+			question:    askWith(`{"data":{"id":"q","name":"ask","args":{"year":2026}},"metadata":{"adk_type":"function_call"}}`),
+			wantPreview: "Input for ask {\"year\":2026}:\nAnswer to ask (call q)",
+			answer:      forms.Answer{Text: "May"},
+			wantParts:   response,
+		},
+		"a decision is no result": {
+			question:    askWith(question),
+			wantPreview: "Which month?",
+			answer:      reject,
+			wantErr:     "doesn't ask for approval",
+		},
+		"a confirmation and a question each get their response": {
+			question:    askWith(adkConfirmation("a", "refund", `{"order":7}`, ""), question),
+			wantPreview: refundPreview + "\nWhich month?",
+			answer:      forms.Answer{Decision: forms.Approve, Values: map[string][]string{"2": {"May"}}},
+			wantParts:   adkApproval("a") + "," + response,
+		},
+	})
+}
+
+func TestADKFormIgnoresCallsThatWordsDoNotAnswer(t *testing.T) {
+	for name, part := range map[string]string{
+		"a request for a credential": `{"data":{"id":"a","name":"adk_request_credential"},"metadata":{"adk_type":"function_call"}}`,
+		"a call that isn't paused":   `{"data":{"id":"a","name":"find"},"metadata":{"adk_type":"function_call","adk_is_long_running":false}}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			if got := readTask(t, askWith(part)).MessageParts[0].Filename; got != "" {
+				t.Errorf("got the form %s, want none", got)
+			}
+		})
+	}
+}
+
 // adkConfirmation returns the part with which ADK asks to confirm a tool call.
 func adkConfirmation(id, tool, arguments, hint string) string {
 	return fmt.Sprintf(`{"kind":"data","metadata":{"adk_type":"function_call"},"data":{"id":%q,"name":"adk_request_confirmation","args":{
