@@ -30,7 +30,7 @@ func (a *artifactsCommand) saveFromAgent(ctx context.Context, d *v1alpha1.Delega
 		a.note("warning: the task is in %s, so these aren't the results of completed work.", taskState)
 	}
 
-	parts := results.Collect(&result)
+	parts := results.Collect(&result, results.EarlierTurns(&d.Status))
 	err = a.save(results.Describe(parts), func(i int) ([]byte, error) {
 		if parts[i].URL != "" {
 			return nil, results.ErrLink

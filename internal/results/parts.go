@@ -50,7 +50,7 @@ type Part struct {
 //
 // The model's output is ordered before its intermediate steps, so that it gets the unnumbered names and takes priority
 // when space is short.
-func Collect(result *wire.Result) []Part {
+func Collect(result *wire.Result, earlier Turns) []Part {
 	task := result.Task
 	if task == nil {
 		return collectDirectMessage(result.DirectMessageParts)
@@ -61,7 +61,7 @@ func Collect(result *wire.Result) []Part {
 		artifacts = append(artifacts, newParts(artifact.ID, artifact.Name, artifact.Parts)...)
 	}
 	message := Join(newParts("", "message", task.MessageParts), nil)
-	output, steps := separateSteps(artifacts, trimEnd(concatenate(message)))
+	output, steps := separateSteps(artifacts, trimEnd(concatenate(message)), earlier)
 
 	message = dropRepeated(message, slices.Concat(output, steps))
 	metadata := newParts("", "", task.ResultMetadata)
@@ -74,7 +74,7 @@ func Collect(result *wire.Result) []Part {
 		return slices.Concat(message, output, steps, metadata)
 	}
 
-	messageOutput, messageSteps := separateSteps(message, nil)
+	messageOutput, messageSteps := separateSteps(message, nil, nil)
 	marked := markMain(output)
 	if !marked {
 		markMain(messageOutput)
@@ -84,7 +84,7 @@ func Collect(result *wire.Result) []Part {
 }
 
 func collectDirectMessage(parts []wire.ArtifactPart) []Part {
-	output, steps := separateSteps(newParts("", "response", parts), nil)
+	output, steps := separateSteps(newParts("", "response", parts), nil, nil)
 	markMain(output)
 	return slices.Concat(output, steps)
 }
@@ -121,8 +121,8 @@ func dropRepeated(message, artifacts []Part) []Part {
 }
 
 // separateSteps splits parts into the model's final output and its intermediate steps, which are thoughts, tool calls
-// and anything that precedes a tool call. Text fragments are joined within each group; see Join for message.
-func separateSteps(parts []Part, message []byte) (output, steps []Part) {
+// and anything that precedes a tool call. Text fragments are joined by group and turn; see Join for message.
+func separateSteps(parts []Part, message []byte, earlier Turns) (output, steps []Part) {
 	lastCall := -1
 	for i, part := range parts {
 		if part.Kind == wire.PartToolCall || part.Kind == wire.PartToolResult {
@@ -138,7 +138,7 @@ func separateSteps(parts []Part, message []byte) (output, steps []Part) {
 		}
 	}
 
-	return Join(output, message), Join(steps, nil)
+	return earlier.join(output, message), earlier.join(steps, nil)
 }
 
 // markMain marks the last prose part as the main result, falling back to the last text of another type, such as JSON or

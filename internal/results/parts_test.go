@@ -133,13 +133,13 @@ func TestCollect(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			result := &wire.Result{Task: &wire.Task{State: tc.state, Artifacts: tc.artifacts, MessageParts: tc.message}}
 
-			checkParts(t, Collect(result), tc.want...)
+			checkParts(t, Collect(result, nil), tc.want...)
 		})
 	}
 }
 
 func TestCollect_joinsADirectResponse(t *testing.T) {
-	parts := Collect(&wire.Result{DirectMessageParts: messageOf(text("It is"), text(" open."))})
+	parts := Collect(&wire.Result{DirectMessageParts: messageOf(text("It is"), text(" open."))}, nil)
 
 	checkParts(t, parts, "response.txt: It is open.")
 }
@@ -178,7 +178,7 @@ func TestCollect_keepsAStreamedTextOnce(t *testing.T) {
 				task.Artifacts = append(task.Artifacts, streamed)
 			}
 
-			parts := Collect(&wire.Result{Task: task})
+			parts := Collect(&wire.Result{Task: task}, nil)
 
 			checkParts(t, parts, "answer.txt: "+c.want)
 		})

@@ -190,7 +190,7 @@ func (s *Store) write(
 		dest.space.Confidential = returned.Confidential
 	}
 
-	parts := Collect(returned.Result)
+	parts := Collect(returned.Result, EarlierTurns(&d.Status))
 	if returned.Confidential {
 		concealLinks(parts)
 	}
@@ -248,7 +248,7 @@ func mainResult(d *v1alpha1.Delegation, returned Returned, addedCount int) v1alp
 	earlier := d.Status.Artifacts[:firstAdded]
 	added := d.Status.Artifacts[firstAdded:]
 
-	parts := Collect(returned.Result)
+	parts := Collect(returned.Result, EarlierTurns(&d.Status))
 	main := mainIndex(parts)
 
 	// Keep a retained main result, unless it was only a message and this response has a new one.

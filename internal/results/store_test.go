@@ -554,7 +554,7 @@ func TestSaveMakesNoRequestWhileAnotherProbesTheNamespace(t *testing.T) {
 }
 
 func TestConfidentialQuestionFromHistoryNeedsTheBucket(t *testing.T) {
-	parts := Collect(returnedInHistory(v1alpha1.TaskStateInputRequired).Result)
+	parts := Collect(returnedInHistory(v1alpha1.TaskStateInputRequired).Result, nil)
 
 	if len(parts) != 1 || !(Space{Confidential: true}).needsBucket(parts[0]) {
 		t.Errorf("got %+v; want one text that stays out of the cluster", parts)
