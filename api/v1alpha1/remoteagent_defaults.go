@@ -30,6 +30,7 @@ func (r *RemoteAgent) EffectiveDelivery() Delivery {
 	delivery.AttemptTimeout.Duration = cmp.Or(delivery.AttemptTimeout.Duration, defaultAttemptTimeout)
 	delivery.MaxInFlight = cmp.Or(delivery.MaxInFlight, r.defaultMaxInFlight())
 	delivery.RequestsPerMinute = cmp.Or(delivery.RequestsPerMinute, defaultRequestsPerMinute)
+	delivery.ReturnImmediately = cmp.Or(delivery.ReturnImmediately, new(true))
 	return delivery
 }
 

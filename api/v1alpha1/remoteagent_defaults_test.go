@@ -4,6 +4,7 @@
 package v1alpha1
 
 import (
+	"reflect"
 	"testing"
 	"time"
 
@@ -13,11 +14,11 @@ import (
 func TestEffectiveSettings(t *testing.T) {
 	seconds := func(n time.Duration) metav1.Duration { return metav1.Duration{Duration: n * time.Second} }
 	defaults := RemoteAgentSpec{
-		Delivery: Delivery{AttemptTimeout: seconds(300), MaxInFlight: 4, RequestsPerMinute: 12_000},
+		Delivery: Delivery{AttemptTimeout: seconds(300), MaxInFlight: 4, RequestsPerMinute: 12_000, ReturnImmediately: new(true)},
 		Updates:  Updates{Mode: UpdatesAuto, PollInterval: seconds(2), MaxPollInterval: seconds(60)},
 	}
 	custom := RemoteAgentSpec{
-		Delivery: Delivery{AttemptTimeout: seconds(1), MaxActiveTasks: 2, MaxInFlight: 3, RequestsPerMinute: 4},
+		Delivery: Delivery{AttemptTimeout: seconds(1), MaxActiveTasks: 2, MaxInFlight: 3, RequestsPerMinute: 4, ReturnImmediately: new(false)},
 		Updates:  Updates{Mode: UpdatesPoll, PollInterval: seconds(5), MaxPollInterval: seconds(6)},
 	}
 
@@ -31,7 +32,7 @@ func TestEffectiveSettings(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ra := &RemoteAgent{Spec: c.spec}
 
-			if got := ra.EffectiveDelivery(); got != c.want.Delivery {
+			if got := ra.EffectiveDelivery(); !reflect.DeepEqual(got, c.want.Delivery) {
 				t.Errorf("EffectiveDelivery() = %+v, want %+v", got, c.want.Delivery)
 			}
 			if got := ra.EffectiveUpdates(); got != c.want.Updates {

@@ -44,6 +44,7 @@ type RemoteAgent struct {
 // RemoteAgentSpec describes an agent.
 //
 // +kubebuilder:validation:XValidation:rule="has(self.cardURL) || (has(self.interfaces) && self.interfaces.size() > 0)",message="set cardURL to the address of the agent's card, or interfaces to the agent's endpoint"
+// +kubebuilder:validation:XValidation:rule="self.?delivery.?returnImmediately.orValue(true) || self.?contract.?taskLookup.?mode.orValue('BestEffort') != 'Authoritative'",message="delivery.returnImmediately: false is for replicas that share no tasks, where a lookup can miss a task: set contract.taskLookup.mode to BestEffort or None, or remove returnImmediately"
 // +kubebuilder:validation:XValidation:rule="!has(self.tls) || ((!has(self.cardURL) || self.cardURL.startsWith('https:')) && (!has(self.interfaces) || self.interfaces.all(i, i.url.startsWith('https:'))))",message="tls has no effect on http: use https URLs in cardURL and interfaces, or remove tls"
 // +kubebuilder:validation:XValidation:rule="!has(self.verification) || (has(self.cardURL) && (!has(self.interfaces) || self.interfaces.size() == 0))",message="verification checks the agent's card, but interfaces overrides the endpoint in the card: set cardURL and remove interfaces, or remove verification"
 // +kubebuilder:validation:XValidation:rule="!has(self.headers) || !has(self.authentication) || !self.headers.exists(h, (has(self.authentication.apiKey) ? self.authentication.apiKey.header.lowerAscii().replace('_', '-') == h.name.lowerAscii().replace('_', '-') : h.name.lowerAscii() == 'authorization'))",message="headers contains the header that authentication sets, which is apiKey.header or else Authorization: remove it from headers"
@@ -313,6 +314,12 @@ type Delivery struct {
 	// +kubebuilder:validation:Maximum=6000000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	RequestsPerMinute int32 `json:"requestsPerMinute,omitempty"`
+	// returnImmediately specifies whether the agent is asked to respond to a message as soon as it has a task.
+	// If false, it is asked to hold its response until the task ends or asks a question, so the result needs no poll.
+	// Use false if the agent's replicas share no tasks. contract.taskLookup.mode then can't be Authoritative.
+	// A change applies from the next attempt. The default is true.
+	// +optional
+	ReturnImmediately *bool `json:"returnImmediately,omitempty"`
 }
 
 // UpdateMode specifies how the operator learns that a task may have changed. It then polls the task.

@@ -82,6 +82,7 @@ func (a *Agent) newClient(ctx context.Context, ra *v1alpha1.RemoteAgent) (*agent
 		Secrets:       creds.Secrets,
 		History:       &a.state.secrets,
 		Deduplicates:  a.Deduplicates,
+		Blocking:      !*ra.EffectiveDelivery().ReturnImmediately,
 		SessionHeader: string(ra.Spec.SessionHeader),
 		Extensions:    activeExtensions(ra),
 		Now:           a.pool.Clock.Now,

@@ -50,6 +50,7 @@ func (p *plugin) connectToAgent(
 		Secrets:       creds.Secrets,
 		Extensions:    ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{}).ActiveExtensions,
 		Header:        creds.Header,
+		Blocking:      !*ra.EffectiveDelivery().ReturnImmediately,
 		SessionHeader: string(ra.Spec.SessionHeader),
 		Deduplicates:  true, // sends the idempotency key, for a proxy in front of the agent
 	})

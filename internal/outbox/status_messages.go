@@ -470,7 +470,8 @@ var (
 	textTaskLost = newText(v1alpha1.ReasonTaskNotFound, v1alpha1.PhaseFailed,
 		"task lost: the agent no longer has task {task}{detail}. "+
 			"It may have restarted without a persistent task store. If the agent's platform routes calls by session, "+
-			"the RemoteAgent needs spec.sessionHeader")
+			"the RemoteAgent needs spec.sessionHeader; if its replicas share no tasks, "+
+			"spec.delivery.returnImmediately: false")
 
 	textCantPoll = newText(v1alpha1.ReasonAgentUnreachable, "", "{cause}: the task can't be polled ({error})")
 

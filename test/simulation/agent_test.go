@@ -67,6 +67,8 @@ type traits struct {
 	concurrency int
 	// worksSerially makes the agent accept every job, but work on only one at a time.
 	worksSerially bool
+	// sharesNoTasks makes each request reach a new replica, so that only the response to a message shows its task.
+	sharesNoTasks bool
 	// storesLate makes a blocking agent show a task only from its first question or its end.
 	storesLate bool
 	// hidesResults makes a blocking agent return a result only in its response, which comes responseLag after the task's end.
@@ -243,6 +245,9 @@ func (c call) isMessage() bool { return c.method == methodSendMessage }
 func (c call) isPing() bool { return c.subject() == agentclient.PingTaskID }
 
 func (c call) isReply() bool { return c.params.Get("message.taskId").Exists() }
+
+// isBlocking reports whether a message asks the agent to hold its response.
+func (c call) isBlocking() bool { return !c.params.Get("configuration.returnImmediately").Bool() }
 
 // isJob reports whether the call is a message that asks for a new task.
 func (c call) isJob() bool { return c.isMessage() && !c.isReply() }

@@ -203,7 +203,7 @@ func (a *agent) exchange(ctx context.Context, c call, lost loss) gatewayResponse
 
 	taskID := response.field("result.task.id").Str
 	deliversTask := taskID != "" && response.lost == noLoss
-	if a.holdsResponse && deliversTask {
+	if deliversTask && (a.holdsResponse || c.isBlocking()) {
 		response.member, response.lost = a.awaitTask(ctx, taskID)
 	}
 

@@ -64,6 +64,7 @@ func allScenarios() map[string]func(*world) {
 		recoveryScenarios,
 		removalScenarios,
 		renameScenarios,
+		replicaScenarios,
 		rollbackScenarios,
 		scheduleScenarios,
 		sendScenarios,

@@ -95,7 +95,7 @@ func (t *task) isOpenAt(at time.Time) bool {
 // isVisibleAt reports whether polls and lookups show the task.
 func (t *task) isVisibleAt(at time.Time) bool {
 	isStored := !t.agent.storesLate || t.stepAt(at) != t.steps[0]
-	return isStored && !t.isForgottenAt(at)
+	return isStored && !t.agent.sharesNoTasks && !t.isForgottenAt(at)
 }
 
 func (t *task) hasMessage(id string) bool {

@@ -607,6 +607,13 @@ spec:
                     x-kubernetes-validations:
                     - message: must be a whole number
                       rule: self >= 1
+                  returnImmediately:
+                    description: |-
+                      returnImmediately specifies whether the agent is asked to respond to a message as soon as it has a task.
+                      If false, it is asked to hold its response until the task ends or asks a question, so the result needs no poll.
+                      Use false if the agent's replicas share no tasks. contract.taskLookup.mode then can't be Authoritative.
+                      A change applies from the next attempt. The default is true.
+                    type: boolean
                 type: object
               headers:
                 description: |-
@@ -915,6 +922,11 @@ spec:
                 to the agent's endpoint
               rule: has(self.cardURL) || (has(self.interfaces) && self.interfaces.size()
                 > 0)
+            - message: 'delivery.returnImmediately: false is for replicas that share
+                no tasks, where a lookup can miss a task: set contract.taskLookup.mode
+                to BestEffort or None, or remove returnImmediately'
+              rule: self.?delivery.?returnImmediately.orValue(true) || self.?contract.?taskLookup.?mode.orValue('BestEffort')
+                != 'Authoritative'
             - message: 'tls has no effect on http: use https URLs in cardURL and interfaces,
                 or remove tls'
               rule: '!has(self.tls) || ((!has(self.cardURL) || self.cardURL.startsWith(''https:''))

@@ -66,6 +66,10 @@ type Config struct {
 	// header, for proxies.
 	Deduplicates bool
 
+	// Blocking asks the agent to hold its response to a message until the task ends or asks. It is part of the request's
+	// configuration and not of the message, so it may differ in a replay.
+	Blocking bool
+
 	// SessionHeader, if set, is the header that carries CallOptions.Session.
 	SessionHeader string
 
@@ -180,8 +184,8 @@ func (c *Client) Close() {
 	c.calls.CloseIdleConnections()
 }
 
-// SendMessage sends the message of a journaled attempt (A2A 1.0, section 3.1.1), and asks the agent to respond
-// immediately. It doesn't modify req. An Accepted result has either a Task or a DirectMessage.
+// SendMessage sends the message of a journaled attempt (A2A 1.0, section 3.1.1). It doesn't modify req.
+// An Accepted result has either a Task or a DirectMessage.
 //
 // No byte of the message is sent after the attempt's deadline. The call ends then too, unless options.Wait applies or
 // the response waits for a Reservation.
@@ -208,7 +212,7 @@ func (c *Client) sendMessage(
 	}
 
 	config := ptr.Deref(req.Config, a2a.SendMessageConfig{})
-	config.ReturnImmediately = true
+	config.ReturnImmediately = !c.config.Blocking
 	params := *req
 	params.Config = &config
 

@@ -141,6 +141,17 @@ func TestLegacyRequests(t *testing.T) {
 	})
 }
 
+func TestBlockingLegacyRequests(t *testing.T) {
+	blocking := func(c *Config) {
+		withLegacy(c)
+		c.Blocking = true
+	}
+
+	runRequestCases(t, blocking, map[string]requestCase{
+		"a message blocks": {path: "/a2a", call: sendCall, wantLine: "POST /a2a", wantInBody: `"blocking":true`},
+	})
+}
+
 func TestRESTRequests(t *testing.T) {
 	runRequestCases(t, withREST, map[string]requestCase{
 		"the tenant is in the path": {

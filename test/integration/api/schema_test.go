@@ -279,6 +279,15 @@ func TestRemoteAgentLimitsSchema(t *testing.T) {
 			manifest: value(int64(0), "delivery", "requestsPerMinute"),
 			invalid:  "spec.delivery.requestsPerMinute",
 		},
+		{name: "accepts returnImmediately false", manifest: value(false, "delivery", "returnImmediately")},
+		{
+			name: "refuses returnImmediately false with an Authoritative lookup",
+			manifest: remoteAgent(
+				set(false, "spec", "delivery", "returnImmediately"),
+				set("Authoritative", "spec", "contract", "taskLookup", "mode"),
+			),
+			invalid: "spec",
+		},
 		{name: "refuses pollInterval 99ms", manifest: value("99ms", "updates", "pollInterval"), invalid: "spec.updates.pollInterval"},
 		{
 			name:     "refuses maxPollInterval 99ms",
