@@ -228,6 +228,8 @@ type call struct {
 	method  string
 	session string
 	params  gjson.Result
+	// hangs is true if the call never gets a response.
+	hangs bool
 }
 
 // subject returns the id that the call is about.

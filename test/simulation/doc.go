@@ -22,6 +22,8 @@
 //	history_test.go       what the oracle sees: the API server's history and the agents' ledgers
 //	safety_test.go        the oracle for what must never happen
 //	liveness_test.go      the oracle for what must happen in time
+//	done_test.go          the oracle for work that was done, and must not look undone
+//	progress_test.go      the oracle for messages and cancellations that starve
 //	scenarios_test.go     the test of short schedules that are written by hand
 //	expectations_test.go  the checks that these scenarios share
 //	defaults_test.go      the durations of the product that these scenarios depend on
@@ -39,9 +41,10 @@
 //	receipts_test.go      scenarios in which a deleted job is applied again
 //	recovery_test.go      scenarios in which little shows what became of a message
 //	random_test.go        schedules that the seed invents
+//	habits_test.go        what the teams do in those schedules
 //	defects_test.go       defects that the simulation has to find
 //
-// The world has no push notifications, streams, agent cards or restores, and the limits of an agent never change.
+// The world has no push notifications, streams, agent cards or restores, and the limits of a RemoteAgent never change.
 //
 // # Rules of the bubble
 //

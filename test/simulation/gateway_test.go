@@ -55,6 +55,8 @@ type gateway struct {
 type page struct {
 	status  int
 	matches func(call) bool
+	// downSince is since when the page has been an outage for all calls; zero if it isn't one.
+	downSince time.Time
 }
 
 func (p page) intercepts(c call) bool { return p.status != 0 && p.matches(c) }
@@ -75,7 +77,7 @@ type arrival struct {
 	messageID string
 	at        time.Time
 	isReply   bool
-	// downSince is since when the gateway had responded to everything with 503; zero if it was up.
+	// downSince is since when the gateway had responded to everything with 503 or a login page; zero if it was up.
 	downSince time.Time
 }
 
@@ -132,6 +134,15 @@ func (a *agent) setPage(status int, matches func(call) bool) {
 	a.changeGateway(func(g *gateway) { g.page = page{status: status, matches: matches} })
 }
 
+// requireLogin puts a login page before the agent, and returns when it is gone.
+func (a *agent) requireLogin(status int, duration time.Duration) {
+	a.setPage(status, anyCall)
+	a.changeGateway(func(g *gateway) { g.page.downSince = time.Now() })
+
+	time.Sleep(duration)
+	a.setPage(0, nil)
+}
+
 // stopGateway makes the gateway respond to every request with an HTTP status for a duration.
 func (a *agent) stopGateway(status int, duration time.Duration) {
 	a.beginOutage(status, duration, false)
@@ -185,12 +196,13 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 		}
 	}
 
+	c.hangs = a.beginHang(c)
 	response := a.exchange(r.Context(), c, faults.drawLoss(dice, faults.agentPercent))
 	time.Sleep(dice.between(time.Millisecond, 100*time.Millisecond))
 
-	if a.hangsIn(c) {
+	if c.hangs {
 		<-r.Context().Done()
-		a.recordContact(c, gatewayResponse{})
+		a.recordContact(c, gatewayResponse{lost: callerHungUp})
 		return
 	}
 	a.respond(out, c, rpc.Get("id").Raw, response)
@@ -214,17 +226,26 @@ func (a *agent) exchange(ctx context.Context, c call, lost loss) gatewayResponse
 	return response
 }
 
-// hangsIn reports whether the agent keeps the connection of a call open without a response.
-func (a *agent) hangsIn(c call) bool {
-	if c.isMessage() {
+// beginHang reports whether the connection of a call stays open without a response. A hang that a script asks for counts
+// as a fault until the operator may suspect it.
+func (a *agent) beginHang(c call) bool {
+	if !c.isMessage() {
+		return a.hangsInPolls && a.isPoll(c)
+	}
+
+	isScripted := gjson.Get(c.params.Get("message.parts.0.text").Str, "hangs").Bool()
+	if !isScripted || slices.ContainsFunc(a.listArrivals(), func(earlier arrival) bool { return earlier.messageID == c.subject() }) {
 		return a.neverResponds
 	}
-	return a.hangsInPolls && a.isPoll(c)
+
+	a.w.log(a.key.name, "%s %s hangs", c.method, c.subject())
+	a.w.disturbFor(defaultAttemptTimeout)
+	return true
 }
 
 func (a *agent) respond(out http.ResponseWriter, c call, rpcID string, response gatewayResponse) {
 	if response.lost != noLoss {
-		a.recordContact(c, gatewayResponse{})
+		a.recordContact(c, gatewayResponse{lost: response.lost})
 		a.w.log(a.key.name, "%s %s: %s", c.method, c.subject(), response.lost)
 		panic(http.ErrAbortHandler)
 	}
@@ -357,7 +378,7 @@ func encodeMember(result any, code int) string {
 
 // recordArrival notes a message. The caller holds the mutex.
 func (a *agent) recordArrival(c call) {
-	arrived := arrival{messageID: c.subject(), at: time.Now(), isReply: c.isReply()}
+	arrived := arrival{messageID: c.subject(), at: time.Now(), isReply: c.isReply(), downSince: a.gateway.page.downSince}
 
 	g := &a.gateway
 	isDownForAll := g.isDownFor(c) && !g.refusesOnlyMessages
@@ -394,7 +415,7 @@ func (a *agent) recordHarm(r request, response gatewayResponse) {
 	}
 
 	hasTimedOut := time.Since(r.at) > a.responseTimeout()-time.Second
-	isLate := a.neverResponds || hasTimedOut || a.w.hasOutlastedDrain(r)
+	isLate := r.hangs || hasTimedOut || a.w.hasOutlastedDrain(r)
 	isLost := response.lost == requestLost || response.lost == responseLost
 	isHarmed := isLate || isLost || response.isInconclusive()
 	if !isHarmed {

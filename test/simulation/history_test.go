@@ -33,6 +33,8 @@ const (
 	promiseResults  promise = "P8, results are kept for their TTL"
 	promiseQuestion promise = "P9, a reply reaches only its question"
 	promiseStop     promise = "P12, nothing begins that a user has stopped"
+	promiseDone     promise = "work that was done never looks undone"
+	promiseThrough  promise = "a message or a cancellation reaches a healthy agent, or the job that blocks it is Stalled"
 	promiseContext  promise = "the messages of a context are serialized"
 	promiseDeadline promise = "deadlines don't count the wait for a user"
 	promiseTimeout  promise = "a question gets either a reply in time or its inputTimeout"

@@ -49,6 +49,7 @@ func (h *history) checkLiveness() {
 
 	for _, a := range h.agents {
 		h.checkCapacityIsUsed(a)
+		h.checkNothingStarves(a)
 		h.checkReadiness(a)
 	}
 
@@ -71,7 +72,7 @@ func (h *history) recoveredAt(a *agent) time.Time {
 	}
 
 	lastRefusal := throttled[len(throttled)-1].at
-	return slices.MaxFunc([]time.Time{h.recovered(), lastRefusal.Add(recoversWithin)}, time.Time.Compare)
+	return latest(h.recovered(), lastRefusal.Add(recoversWithin))
 }
 
 // checkAllHaveEnded reports the Delegations that the on-call user couldn't bring to an end. It leaves out those that
@@ -96,25 +97,9 @@ func (h *history) checkAllHaveEnded() {
 		stuck = waiting
 	}
 
-	for _, j := range slices.DeleteFunc(stuck, h.isStarvedByRivals) {
+	for _, j := range stuck {
 		h.violate(promiseEnds, "%s is still %s, and suggests %q", j, describe(j.last()), state.NextStep(state.Prompt{}, j.last(), nil))
 	}
-}
-
-// isStarvedByRivals reports whether a job still waits because managers without leader election each use the whole rate
-// limit, so that the agent keeps refusing one of them. Such a job ends at its deliveryDeadline, or becomes Unknown if
-// it is in doubt.
-func (h *history) isStarvedByRivals(j *job) bool {
-	status := j.last().Status
-	isLookupRefused := status.Reason() == v1alpha1.ReasonAgentFailing && status.Delivery.State == v1alpha1.DeliveryInDoubt
-	isRefused := status.Reason() == v1alpha1.ReasonAgentBusy || isLookupRefused
-	if !h.hasRivalManagers || !isRefused {
-		return false
-	}
-
-	return slices.ContainsFunc(h.agents, func(a *agent) bool {
-		return a.key == j.agentKey() && h.isBusyAtRateLimit(a, h.end.Add(-time.Minute), h.end)
-	})
 }
 
 // checkExpiry checks that both TTLs have taken effect. They wait for other jobs, so all of those must have ended.
@@ -429,8 +414,7 @@ func countsAgainstLimit(d *v1alpha1.Delegation) bool {
 		return true // the status predates the attempt
 	}
 
-	isHeldByBreaker := status.Reason() == v1alpha1.ReasonAgentFailing && status.Delivery.WaitsFor == v1alpha1.WaitsForAdmission
-	if needsAttention(d) || isHeldByBreaker {
+	if needsAttention(d) || isHeldByBreaker(d) {
 		return false
 	}
 
@@ -440,6 +424,10 @@ func countsAgainstLimit(d *v1alpha1.Delegation) bool {
 
 	hasTaskEnded := status.State.Terminal() || isUnstored(d)
 	return !hasTaskEnded && status.OpenQuestion() == nil
+}
+
+func isHeldByBreaker(d *v1alpha1.Delegation) bool {
+	return d.Status.Reason() == v1alpha1.ReasonAgentFailing && d.Status.Delivery.WaitsFor == v1alpha1.WaitsForAdmission
 }
 
 // needsAttention reports whether a job is stalled by a problem of its own, rather than of its agent.

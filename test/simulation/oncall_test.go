@@ -45,7 +45,7 @@ func (w *world) beOnCall() {
 	var idle time.Duration
 
 	for idle < endsWithin && time.Since(began) < longestShift {
-		if !w.hasWorkingTask() {
+		if !w.hasWorkingTask() && !time.Now().Before(w.readFaults().calm) {
 			idle += roundInterval
 		}
 

@@ -5,8 +5,8 @@ package simulation
 
 import (
 	"flag"
-	"fmt"
 	"net/http"
+	"slices"
 	"testing"
 	"time"
 
@@ -60,7 +60,9 @@ func inventSchedule(w *world) {
 	}
 	for _, a := range agents {
 		w.after(pick(d, 0, 0, d.between(0, time.Minute)), func() { a.register() })
+		a.mayEnforceUndeclaredLimit(w.newDice("limit", a.key))
 		if !isOrdinaryDay {
+			w.planLoginPage(w.newDice("login", a.key), a)
 			w.planIncidents(w.newDice("incidents", a.key), a)
 			w.planDeploy(w.newDice("deploy", a.key), a)
 		}
@@ -141,6 +143,13 @@ func inventTraits(d dice) traits {
 	return t
 }
 
+// mayEnforceUndeclaredLimit may give an agent a rate limit, if its RemoteAgent declares none.
+func (a *agent) mayEnforceUndeclaredLimit(d dice) {
+	if a.limits.RequestsPerMinute == 0 && d.chance(20) {
+		a.setLimit(pick(d, evenly(60), evenly(30), rateLimit{perMinute: 30}, rateLimit{perMinute: 60, burst: 5}))
+	}
+}
+
 // planRestarts starts a manager, and plans its upgrades. With leader election, a pause of the API server may then keep
 // the leader from renewing its Lease.
 func (w *world) planRestarts(d dice) {
@@ -161,9 +170,7 @@ func (w *world) planRestarts(d dice) {
 
 // planIncidents plans the trouble that must delay no other work.
 func (w *world) planIncidents(d dice, a *agent) {
-	// An agent that forgets its tasks would break a contract to deduplicate or to list them all.
-	mayForget := !a.deduplicates && a.lookup != v1alpha1.LookupAuthoritative
-	if d.chance(25) && mayForget {
+	if d.chance(25) && a.mayForget() {
 		w.after(d.between(0, stormTime), a.forgetTasks)
 	}
 
@@ -180,6 +187,20 @@ func (w *world) planIncidents(d dice, a *agent) {
 		delay := d.between(time.Minute+time.Second, stormTime)
 		w.after(delay, func() { w.setSuspend("remoteagent", a.key.namespace, a.key.name, true) })
 	}
+}
+
+// mayForget is false if an agent that forgot its tasks would break a contract to deduplicate or to list them all.
+func (t traits) mayForget() bool { return !t.deduplicates && t.lookup != v1alpha1.LookupAuthoritative }
+
+// planLoginPage may let a login proxy refuse the operator's token for a while.
+func (w *world) planLoginPage(d dice, a *agent) {
+	if !d.chance(15) {
+		return
+	}
+
+	status := pick(d, http.StatusOK, http.StatusFound)
+	duration := d.between(5*time.Second, 2*time.Minute)
+	w.after(d.between(0, time.Minute), func() { a.requireLogin(status, duration) })
 }
 
 // planDeploy may plan a deploy of an agent that deduplicates, as one behind the proxy does.
@@ -217,7 +238,7 @@ func (w *world) planStorm(d dice, agents []*agent) {
 	}
 
 	if hasRival {
-		w.startManager()
+		w.startRival(agents)
 	}
 	w.users.Go(func() {
 		for range d.IntN(3) {
@@ -229,6 +250,19 @@ func (w *world) planStorm(d dice, agents []*agent) {
 		w.disturbFor(0)
 		w.startManager()
 	})
+}
+
+// startRival starts a second manager without leader election. At a rate limit, that is a fault which has to end: the
+// manager whose read is refused keeps postponing the attempt that the other has just prepared.
+func (w *world) startRival(agents []*agent) {
+	const rivalryTime = stormTime + recoversWithin
+	isLimited := slices.ContainsFunc(agents, func(a *agent) bool { return a.rateLimit.perMinute > 0 })
+
+	rival := w.startManager()
+	if isLimited {
+		w.disturbFor(rivalryTime)
+		w.after(rivalryTime, rival.terminate)
+	}
 }
 
 func (w *world) planOutage(d dice, a *agent) {
@@ -248,238 +282,5 @@ func (w *world) runManagerUntilCrash(d dice) {
 	case <-p.alive.Done():
 	case <-time.After(d.between(time.Minute, 2*time.Minute)):
 		p.crash()
-	}
-}
-
-// team is some users of one namespace. The names of their objects begin with the team's name.
-type team struct {
-	dice
-	w         *world
-	agent     *agent
-	namespace string
-	name      string
-}
-
-// habits are the ways in which teams use the operator. One that is listed twice is twice as likely.
-var habits = []func(team){
-	team.runJobs,
-	team.runJobs,
-	team.converse,
-	team.converse,
-	team.runBatch,
-	team.stopBatch,
-	team.shareContext,
-	team.chainJobs,
-	team.runSchedule,
-	team.leaveQuestions,
-	team.reapplyJob,
-	team.reapplyJob,
-	team.replyAtTheLastMoment,
-}
-
-func (t team) inventScript(name string) script {
-	longest := pick(t.dice, time.Second, 10*time.Second, time.Minute)
-	if t.agent.holdsResponse && t.chance(40) {
-		longest = defaultAttemptTimeout - 10*time.Second
-	}
-	if t.agent.mayOutlastAnAttempt() && t.chance(10) {
-		longest = 20 * time.Minute
-	}
-
-	return script{
-		Name:           t.name + name,
-		Work:           t.between(time.Millisecond, longest),
-		Questions:      pick(t.dice, 0, 0, 0, 1),
-		Failures:       pick(t.dice, 0, 0, 0, 1),
-		HasLargeResult: t.chance(30),
-	}
-}
-
-// mayOutlastAnAttempt reports whether the agent may block beyond an attempt's deadline, and still keep its contract.
-// Authoritative promises that the task is listed soon after that deadline.
-func (t traits) mayOutlastAnAttempt() bool {
-	listsTooLate := t.storesLate && t.lookup == v1alpha1.LookupAuthoritative
-	return t.holdsResponse && !t.deduplicates && !listsTooLate
-}
-
-// submit creates a job with random settings in addition to the options.
-func (t team) submit(s script, options ...option) {
-	extras := []struct {
-		percent int
-		option  option
-	}{
-		{percent: 40, option: withMessageID("m-" + s.Name)},
-		{percent: 30, option: withRetries(1)},
-		{percent: 10, option: withActiveDeadline(30)},
-		{percent: 5, option: suspended},
-		{percent: 15, option: withTTL(t.Int32N(60))},
-		{percent: 15, option: withResultsTimeToLive(t.Int32N(60))},
-		{percent: 10, option: withInputTimeout(20 * time.Second)},
-	}
-	for _, extra := range extras {
-		if t.chance(extra.percent) {
-			options = append(options, extra.option)
-		}
-	}
-
-	t.agent.submit(t.namespace, s, options...)
-}
-
-// mayInterfere perhaps cancels, deletes, abandons or suspends a job a little later.
-func (t team) mayInterfere(name string) {
-	command := pick(t.dice,
-		"kubectl delegation cancel -n %s %s",
-		"kubectl delete delegation -n %s %s",
-		"kubectl delegation resolve -n %s %s --abandon",
-		`kubectl patch delegation -n %s %s -p '{"spec":{"suspend":true}}'`,
-	)
-	delay := t.between(0, pick(t.dice, 3*time.Second, time.Minute))
-
-	if t.chance(45) {
-		t.w.after(delay, func() { t.w.run(command, t.namespace, name) })
-	}
-}
-
-func (t team) runJobs() {
-	for i := range 1 + t.IntN(3) {
-		s := t.inventScript(fmt.Sprint(i))
-		if t.chance(30) {
-			t.submit(s, inBucket)
-		} else {
-			t.submit(s)
-		}
-		t.mayInterfere(s.Name)
-		time.Sleep(t.between(0, 20*time.Second))
-	}
-}
-
-// converse replies to the questions of a job. Sometimes two users reply, and one of them late.
-func (t team) converse() {
-	s := t.inventScript("")
-	s.Questions = 1 + t.IntN(2)
-	t.submit(s)
-	t.mayInterfere(s.Name)
-
-	for range s.Questions {
-		hasPaused := t.w.await(t.namespace, s.Name, v1alpha1.ReasonInputRequired, v1alpha1.ReasonCanceled, v1alpha1.ReasonOutcomeUnknown)
-		if !hasPaused {
-			return
-		}
-
-		if question := t.w.get(t.namespace, s.Name).Status.OpenQuestion(); question != nil {
-			t.planReplies(s.Name, question)
-		}
-		time.Sleep(30 * time.Second)
-	}
-}
-
-// planReplies lets one or two users reply to a question.
-func (t team) planReplies(name string, question *v1alpha1.Question) {
-	for i := 0; i < pick(t.dice, 1, 1, 2); i++ {
-		delay := t.between(0, pick(t.dice, time.Second, 30*time.Second))
-		t.w.after(delay, func() { t.reply(name, question) })
-	}
-}
-
-func (t team) reply(name string, question *v1alpha1.Question) {
-	t.w.run("kubectl delegation reply -n %s %s '%s' --digest %s", t.namespace, name, replyTo(question.Preview), question.Digest)
-}
-
-// replyAtTheLastMoment lets a reply race with the job's inputTimeout.
-func (t team) replyAtTheLastMoment() {
-	const timeout = 30 * time.Second
-	s := t.inventScript("")
-	s.Questions = 1
-	t.agent.submit(t.namespace, s, withInputTimeout(timeout))
-	t.w.await(t.namespace, s.Name, v1alpha1.ReasonInputRequired, v1alpha1.ReasonOutcomeUnknown)
-
-	question := t.w.get(t.namespace, s.Name).Status.OpenQuestion()
-	if question == nil {
-		return
-	}
-
-	lead := t.between(-100*time.Millisecond, pick(t.dice, 500*time.Millisecond, 5*time.Second))
-	time.Sleep(time.Until(question.Time.Add(timeout - lead)))
-	t.reply(s.Name, question)
-}
-
-// runBatch runs several jobs, and retries those that have failed.
-func (t team) runBatch() {
-	count := 3 + t.IntN(3)
-	s := t.inventScript("")
-	options := pick(t.dice, nil, []option{inBucket})
-	t.agent.submitBatch(t.namespace, count, s, options...)
-
-	time.Sleep(t.between(10*time.Second, time.Minute))
-	t.w.run("kubectl delegation retry -n %s -l batch=%s --failed", t.namespace, t.name)
-}
-
-func (t team) stopBatch() {
-	count := 4 + t.IntN(4)
-	t.agent.submitBatch(t.namespace, count, script{Name: t.name, Work: t.between(30*time.Second, time.Minute)})
-
-	time.Sleep(t.between(time.Second, 20*time.Second))
-	command := pick(t.dice, "kubectl delegation cancel -n %s -l batch=%s", "kubectl delete delegation -n %s -l batch=%s")
-	t.w.run(command, t.namespace, t.name)
-}
-
-func (t team) shareContext() {
-	for i := range 2 + t.IntN(2) {
-		s := t.inventScript(fmt.Sprint(i))
-		t.submit(s, inContext("c-"+t.name))
-		t.mayInterfere(s.Name)
-	}
-}
-
-// chainJobs creates a job, and another one that refines it or takes its result. Sometimes the second job is
-// held back for longer than the first one's TTL.
-func (t team) chainJobs() {
-	first := t.inventScript("0")
-
-	var firstOptions, secondOptions []option
-	if t.chance(40) {
-		firstOptions = []option{withTTL(5)}
-		secondOptions = []option{suspended}
-	}
-
-	second := t.inventScript("1")
-	dependingOn := pick(t.dice, refining, withResultOf)
-	secondOptions = append(secondOptions, dependingOn(first.Name))
-
-	t.submit(second, secondOptions...)
-	t.submit(first, firstOptions...)
-	t.mayInterfere(first.Name)
-}
-
-func (t team) runSchedule() {
-	s := t.inventScript("")
-	t.agent.schedule(t.namespace, s, pick(t.dice, v1alpha1.ConcurrencyAllow, v1alpha1.ConcurrencyForbid, v1alpha1.ConcurrencyReplace))
-}
-
-// leaveQuestions creates many jobs whose questions wait for the on-call user.
-func (t team) leaveQuestions() {
-	t.agent.submitBatch(t.namespace, 5+t.IntN(8), script{Name: t.name, Work: time.Millisecond, Questions: 1})
-}
-
-// reapplyJob deletes a job with a messageId at any point of its life, and applies the same manifest again.
-func (t team) reapplyJob() {
-	s := t.inventScript("")
-	options := []option{withMessageID("m-" + s.Name)}
-	if t.chance(50) {
-		options = append(options, orphaning)
-	}
-	if t.chance(30) {
-		options = append(options, withRetries(1))
-	}
-
-	t.agent.submit(t.namespace, s, options...)
-	for range 1 + t.IntN(2) {
-		time.Sleep(t.between(0, pick(t.dice, time.Second, 2*s.Work+time.Second)))
-		isGone := t.w.deleteAndWait(t.namespace, s.Name)
-		if !isGone {
-			return
-		}
-
-		t.agent.submit(t.namespace, s, options...)
 	}
 }

@@ -138,14 +138,14 @@ func isAgentReady(v *version) bool {
 // contact is how a call to an agent has ended. The status is zero if the caller got no response.
 type contact struct {
 	gatewayResponse
-	at     time.Time
-	isPing bool
+	at   time.Time
+	call call
 }
 
 func (a *agent) recordContact(c call, response gatewayResponse) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.contacts = append(a.contacts, contact{gatewayResponse: response, at: time.Now(), isPing: c.isPing()})
+	a.contacts = append(a.contacts, contact{gatewayResponse: response, at: time.Now(), call: c})
 }
 
 func (c contact) hasFailed() bool {
@@ -153,14 +153,14 @@ func (c contact) hasFailed() bool {
 }
 
 func (c contact) refusesCredentials() bool {
-	forbidsPing := c.status == http.StatusForbidden && c.isPing
+	forbidsPing := c.status == http.StatusForbidden && c.call.isPing()
 	return c.status == http.StatusUnauthorized || forbidsPing
 }
 
 // showsProblem is false for HTTP 500, which some healthy agents return. Only a ping shows that a page is an outage.
 func (c contact) showsProblem() bool {
 	if c.isLoginPage() {
-		return c.isPing
+		return c.call.isPing()
 	}
 	return c.refusesCredentials() || c.status == 0 || c.status > http.StatusNotImplemented
 }
@@ -169,6 +169,13 @@ func (a *agent) contactsDuring(from, to time.Time) []contact {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(a.contacts), func(c contact) bool { return c.at.Before(from) || c.at.After(to) })
+}
+
+// hasRefused reports whether a message has got an HTTP status before a time.
+func (a *agent) hasRefused(messageID string, status int, before time.Time) bool {
+	return slices.ContainsFunc(a.contactsDuring(a.w.start, before), func(c contact) bool {
+		return c.status == status && c.call.subject() == messageID
+	})
 }
 
 // checkReadiness compares the Ready condition of a RemoteAgent with the calls that its agent got.
@@ -210,9 +217,13 @@ func (h *history) checkReadyHasEvidence(a *agent, previous, v *version) {
 	}
 }
 
-// checkProblemsShow checks that an agent isn't Ready if its latest calls have all failed.
+// checkProblemsShow checks that an agent isn't Ready if its latest calls have all failed. A send that the operator
+// has ended itself says nothing about the agent.
 func (h *history) checkProblemsShow(a *agent) {
-	contacts := slices.DeleteFunc(a.contactsDuring(h.start, h.end), func(c contact) bool { return h.isAbandonedSend(a, c) })
+	contacts := slices.DeleteFunc(a.contactsDuring(h.start, h.end), func(c contact) bool {
+		return c.call.isMessage() && c.lost == callerHungUp
+	})
+
 	for i := 1; i < len(contacts); i++ {
 		from := contacts[i-1].at
 		due := contacts[i].at.Add(readyFollowsWithin)
@@ -226,23 +237,6 @@ func (h *history) checkProblemsShow(a *agent) {
 			return
 		}
 	}
-}
-
-// isAbandonedSend reports whether a call ended without a response just after a user had resolved one of the agent's open
-// sends. The operator hangs up then, which shows nothing about the agent.
-func (h *history) isAbandonedSend(a *agent, c contact) bool {
-	endsSend := func(d *v1alpha1.Delegation) bool {
-		resolution := d.Spec.Resolution
-		return resolution != nil && resolution.Action.Ends() && d.Status.Delivery.WaitsFor == v1alpha1.WaitsForResponse
-	}
-
-	return c.status == 0 && slices.ContainsFunc(h.jobs, func(j *job) bool {
-		resolved := j.findFirst(endsSend)
-		if resolved == nil || j.agentKey() != a.key {
-			return false
-		}
-		return c.at.After(resolved.at) && c.at.Sub(resolved.at) < showsWithin+h.maxWatchLag
-	})
 }
 
 // checkRecoveryShows checks that an agent whose calls no longer fail is Ready at the end, even without further jobs.

@@ -6,6 +6,7 @@ package simulation
 import (
 	"crypto/sha256"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -49,6 +50,7 @@ func (h *history) checkJob(j *job) {
 	h.checkUnknown(j)
 	h.checkBatch(j)
 	h.checkEnd(j)
+	h.checkWorkShows(j)
 	h.checkRun(j)
 
 	for i, v := range j.versions[1:] {
@@ -68,7 +70,7 @@ func (h *history) noticedBy(at time.Time) time.Time {
 }
 
 // checkArrivals checks that no message was sent more often than the journal says, and none to a gateway that was down
-// before the job existed. The gateway's 503 makes such a message ambiguous.
+// before the job existed. The gateway's 503 or login page makes such a message ambiguous.
 func (h *history) checkArrivals() {
 	sent := map[*job]int{}
 	for _, a := range h.arrivals {
@@ -80,10 +82,10 @@ func (h *history) checkArrivals() {
 			h.violate(promiseJournal, "%s is sent %d times by %s, with %d attempts", j, sent[j], h.when(a.at), len(journaled))
 		}
 
-		isFirstSendOfJob := sent[j] == 1 && !a.isReply
+		isFirstSendOfJob := sent[j] == 1 && !a.isReply && j.findFirst(hasInheritedAttempt) == nil
 		outagePredatesJob := !a.downSince.IsZero() && a.downSince.Before(j.created())
 		if isFirstSendOfJob && outagePredatesJob {
-			h.violate(promiseUnknown, "%s is sent at %s to a gateway that has responded with 503 since %s", j, h.when(a.at), h.when(a.downSince))
+			h.violate(promiseUnknown, "%s is sent at %s to a gateway that has been down since %s", j, h.when(a.at), h.when(a.downSince))
 		}
 	}
 }
@@ -100,7 +102,7 @@ func (h *history) checkUnknown(j *job) {
 	d := unknown.delegation
 	deadline := d.Spec.DeliveryDeadline.Duration
 	hasReachedDeadline := deadline > 0 && unknown.at.Sub(j.created()) > deadline-time.Second
-	if hasInheritedAttempt(d) || hasReachedDeadline || h.isCanceledAfterRivalReplay(j, unknown) {
+	if hasInheritedAttempt(d) || hasReachedDeadline || h.isCanceledAfterRefusedReplay(j, unknown) {
 		return
 	}
 
@@ -122,10 +124,13 @@ func (h *history) wasHarmed(messageID string, before time.Time) bool {
 	return slices.ContainsFunc(h.harmed, func(r request) bool { return r.subject() == messageID && r.at.Before(before) })
 }
 
-// isCanceledAfterRivalReplay reports whether a job was canceled after a manager without leader election had replayed a
-// message whose response its rival still awaited. If that replay is refused, the cancellation forbids another one.
-func (h *history) isCanceledAfterRivalReplay(j *job, v *version) bool {
-	if !h.hasRivalManagers || !v.delegation.Spec.Cancel {
+// isCanceledAfterRefusedReplay reports whether a job was canceled after a manager had got a 429 for the replay of a
+// message whose response another manager still awaited, as during a rollout. The cancellation forbids another replay.
+func (h *history) isCanceledAfterRefusedReplay(j *job, v *version) bool {
+	wasRefused := slices.ContainsFunc(h.agents, func(a *agent) bool {
+		return a.deduplicates && a.hasRefused(v.delegation.Status.Delivery.MessageID, http.StatusTooManyRequests, v.at)
+	})
+	if !wasRefused || !v.delegation.Spec.Cancel {
 		return false
 	}
 
@@ -334,7 +339,11 @@ func (h *history) checkEndWithoutTask(j *job) {
 		return
 	}
 
-	isAccepted := slices.ContainsFunc(h.tasks, func(t *task) bool { return t.hasMessage(status.Delivery.MessageID) })
+	id := status.Delivery.MessageID
+	isAccepted := slices.ContainsFunc(h.tasks, func(t *task) bool {
+		isOfSuccessor := t.messageID == id && t.began().After(j.created()) && j.unfinishedAt(t.began()) == nil && h.senderOf(t) != j
+		return t.hasMessage(id) && !isOfSuccessor
+	})
 	if isAccepted || status.Phase == v1alpha1.PhaseCompleted {
 		h.contradictEnd(j, "it has no task, and the agent has accepted the message: %t", isAccepted)
 	}

@@ -32,6 +32,8 @@ type script struct {
 	Failures int `json:"failures,omitempty"`
 	// HasLargeResult makes the result too large for the status, so that it needs a store.
 	HasLargeResult bool `json:"large,omitempty"`
+	// Hangs makes the gateway forward the first message of the job, and then keep the connection open without a response.
+	Hangs bool `json:"hangs,omitempty"`
 }
 
 type task struct {

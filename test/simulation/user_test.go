@@ -128,6 +128,11 @@ func resendingIfUnknown(s *v1alpha1.DelegationSpec) { s.OnUnknown = v1alpha1.Unk
 
 // submit creates a job with the name of its script. The label batch has that name up to its last hyphen.
 func (a *agent) submit(namespace string, s script, options ...option) {
+	a.submitAs(namespace, s.Name, s, options...)
+}
+
+// submitAs is submit for a job that has been renamed.
+func (a *agent) submitAs(namespace, name string, s script, options ...option) {
 	spec := v1alpha1.DelegationSpec{JobSpec: a.newJob(s)}
 	for _, change := range options {
 		change(&spec)
@@ -138,7 +143,7 @@ func (a *agent) submit(namespace string, s script, options ...option) {
 		labels["batch"] = s.Name[:i]
 	}
 
-	a.w.create(delegations, namespace, s.Name, labels, spec)
+	a.w.create(delegations, namespace, name, labels, spec)
 }
 
 // submitBatch creates the jobs NAME-00, NAME-01 and so on.

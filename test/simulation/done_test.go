@@ -1,0 +1,149 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"net/http"
+	"regexp"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/view/screen"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
+)
+
+// This file is the oracle for work that the agent has received: it never looks undone.
+
+var (
+	// startsWork matches a suggested step that sends a job's message under a new id.
+	startsWork = regexp.MustCompile(`new job|delegation (create|retry)`)
+	// admitsRepetition matches advice that tells the user that the work would be done twice.
+	admitsRepetition = regexp.MustCompile(`again|repeat`)
+)
+
+// checkWorkShows compares each status of a job with the task that the agent had for its message at that time.
+func (h *history) checkWorkShows(j *job) {
+	if j.isReply() {
+		return
+	}
+
+	for i, v := range j.versions[1:] {
+		d := v.delegation
+		ends := d.Status.Phase.Finished() && !j.versions[i].delegation.Status.Phase.Finished()
+		if !ends && d.Status.Delivery.State != v1alpha1.DeliveryNotAccepted {
+			continue
+		}
+
+		// The operator has to believe a gateway that rejects a message after forwarding it.
+		t := h.findWork(j, v.at)
+		if t == nil || t.agent.hasRefused(t.messageID, http.StatusBadRequest, v.at) {
+			continue
+		}
+
+		if looksUnsent(d) && h.hasSameContent(t, d, v.at) && h.isOnRecord(t, j, v) {
+			h.violate(promiseDone, "%s is %s and unsent at %s, although task %s has its message", j, describe(d), h.when(v.at), t.id)
+		}
+		if ends {
+			h.checkAdviceAdmitsRepetition(v, t)
+		}
+	}
+}
+
+// findWork returns the latest task before a time that has the id of a job's current message, whichever Delegation has
+// sent it. It returns nil if there is none.
+func (h *history) findWork(j *job, at time.Time) *task {
+	d := j.at(at)
+	if d == nil {
+		return nil
+	}
+
+	for _, t := range slices.Backward(h.tasks) {
+		isSameID := t.agent.key == j.agentKey() && t.messageID == d.Status.Delivery.MessageID
+		if isSameID && t.began().Before(at) {
+			return t
+		}
+	}
+	return nil
+}
+
+// hasSameContent reports whether a task was started with a job's spec.message and inputs. A missing input is no difference.
+func (h *history) hasSameContent(t *task, d *v1alpha1.Delegation, at time.Time) bool {
+	sender := h.senderOf(t).last()
+	if !equality.Semantic.DeepEqual(sender.Spec.Message, d.Spec.Message) {
+		return false
+	}
+
+	input := h.findInputTask(d, at)
+	return input == "" || input == h.findInputTask(sender, t.began())
+}
+
+// findInputTask returns the task whose result a job would send at a time, or empty if there is none.
+func (h *history) findInputTask(d *v1alpha1.Delegation, at time.Time) string {
+	for _, source := range h.listDelegations(d.Namespace, at) {
+		if takesResultOf(d, source.Name) && source.Status.Phase == v1alpha1.PhaseCompleted {
+			return source.Status.TaskID
+		}
+	}
+	return ""
+}
+
+// listDelegations returns the Delegations of a namespace as they were at a time.
+func (h *history) listDelegations(namespace string, at time.Time) []*v1alpha1.Delegation {
+	var all []*v1alpha1.Delegation
+	for _, j := range h.jobs {
+		if d := j.at(at); d != nil && d.Namespace == namespace {
+			all = append(all, d)
+		}
+	}
+	return all
+}
+
+// looksUnsent reports whether a status that is up to date with the journal says that the agent doesn't have the message.
+func looksUnsent(d *v1alpha1.Delegation) bool {
+	delivery := d.Status.Delivery.State
+	isCurrent := int64(d.Status.Attempts) >= readAttempt(d)
+	return isCurrent && (delivery == "" || delivery == v1alpha1.DeliveryNotAccepted)
+}
+
+// isOnRecord reports whether a version of a job can tell from its journal or from a receipt that a task's message was
+// sent. A retry that a user requests begins a new journal.
+func (h *history) isOnRecord(t *task, j *job, v *version) bool {
+	d := v.delegation
+	if d.Spec.RetryRequest != nil {
+		return false
+	}
+	if h.senderOf(t) == j || hasInheritedAttempt(d) {
+		return readAttempt(d) > 0
+	}
+
+	// A job waits for the receipt of a holder that is being deleted, unless it is canceled. Of any other, it is a copy.
+	for _, other := range h.listJobsWithID(t.messageID) {
+		holder := other.at(h.noticedBy(v.at))
+		if other != j && holder != nil && d.Status.Reason() == v1alpha1.ReasonMessageIDInUse {
+			return holder.DeletionTimestamp != nil && !d.Spec.Cancel
+		}
+	}
+
+	return slices.ContainsFunc(h.versions, func(receipt *version) bool {
+		isInNamespace := receipt.key.resource == receipts && receipt.key.namespace == d.Namespace
+		return isInNamespace && receipt.field("spec.messageId").Str == d.Spec.MessageID && h.findVersion(receipt.key, v.at) != nil
+	})
+}
+
+// checkAdviceAdmitsRepetition checks the step that describe suggests for a job that has just ended, if its task has
+// completed or still may.
+func (h *history) checkAdviceAdmitsRepetition(v *version, t *task) {
+	isUnsuccessful := !t.isOpenAt(v.at) && t.stepAt(v.at).state != completed
+	if isUnsuccessful || t.isRepeated || !isFollowing(v.delegation, t) {
+		return
+	}
+
+	next := screen.NextStep(state.Prompt{}, v.delegation, h.listDelegations(v.key.namespace, v.at))
+	if startsWork.MatchString(next.Advice+next.Command) && !admitsRepetition.MatchString(next.Advice) {
+		h.violate(promiseDone, "%s is %s at %s, and suggests %q despite task %s", v.key, describe(v.delegation), h.when(v.at), next, t.id)
+	}
+}
