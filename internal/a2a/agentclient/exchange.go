@@ -204,19 +204,22 @@ func (c *Client) credentialHeaders(ctx context.Context) (http.Header, error) {
 	return scratch.Header, nil
 }
 
-// renewCredentials asks for new credentials after a 401, and reports whether it got any. They wouldn't fix a 403.
+// renewCredentials asks for new credentials if a result may be due to stale ones, and reports whether it got any.
 func (c *Client) renewCredentials(result wire.Result, rejected http.Header) bool {
-	if result.Outcome != wire.Unauthorized {
-		return false
-	}
-	if result.Code != statusName(http.StatusUnauthorized) && result.Code != wire.CodeUnauthenticated {
-		return false
-	}
-	if rejected == nil || c.config.Renew == nil {
+	if !asksForLogin(result) || rejected == nil || c.config.Renew == nil {
 		return false
 	}
 
 	return c.config.Renew(rejected)
+}
+
+// asksForLogin is false for a 403, which new credentials wouldn't fix. A message never gets CodeLoginRedirect, so none
+// is repeated after an ambiguous response.
+func asksForLogin(result wire.Result) bool {
+	if result.Outcome != wire.Unauthorized {
+		return result.Code == wire.CodeLoginRedirect
+	}
+	return result.Code == statusName(http.StatusUnauthorized) || result.Code == wire.CodeUnauthenticated
 }
 
 // credentialErrorCode returns the code for a failure to obtain credentials.

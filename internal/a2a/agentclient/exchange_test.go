@@ -250,6 +250,11 @@ func TestMessageIsRepeatedWithNewCredentialsOnlyAfterAPlain401(t *testing.T) {
 			wantOutcome:  wire.Ambiguous,
 			wantRequests: 1,
 		},
+		"a login redirect leaves the message in doubt": {
+			agent:        respondWith(302, ""),
+			wantOutcome:  wire.Ambiguous,
+			wantRequests: 1,
+		},
 		"401 with a task contradicts itself": {
 			agent:        respondWith(401, rpcResult(workingTask)),
 			wantOutcome:  wire.Ambiguous,
@@ -267,6 +272,21 @@ func TestMessageIsRepeatedWithNewCredentialsOnlyAfterAPlain401(t *testing.T) {
 			checkRequestCount(t, agent, tc.wantRequests)
 		})
 	}
+}
+
+func TestLoginRedirectRenewsTheTokenOfAPoll(t *testing.T) {
+	agent := serve(t, func(w http.ResponseWriter, r received) {
+		if r.Header.Get("Authorization") == "Bearer old" {
+			w.WriteHeader(http.StatusFound)
+			return
+		}
+		w.WriteHeader(http.StatusForbidden)
+	})
+
+	result := connect(t, agent, withExpiredToken).GetTask(t.Context(), "t-1")
+
+	checkEqual(t, "status of the request with the new token", result.HTTPStatus, http.StatusForbidden)
+	checkRequestCount(t, agent, 2)
 }
 
 func TestMessageIsNotSentWithoutUsableCredentials(t *testing.T) {
