@@ -218,12 +218,12 @@ func (in *inputReader) checkCompleted(source *v1alpha1.Delegation, name string) 
 	switch {
 	case source == nil, source.DeletionTimestamp != nil:
 		return newInputError(v1alpha1.ReasonObjectNotFound,
-			"Delegation not found: %q is not in namespace %s. Create it; the message is sent when it completes",
+			"Delegation not found: %q is not in namespace %s. This one waits for its result",
 			name, in.delegation.Namespace)
 	case source.UID == in.delegation.UID:
 		return newInputError(v1alpha1.ReasonRejected, "the job refers to its own result: specify another Delegation")
 	case !record.IsFinished(source):
-		return newInputError(v1alpha1.ReasonWaitingForDelegation, "the message is sent when Delegation %s completes", name)
+		return newInputError(v1alpha1.ReasonWaitingForDelegation, "the job continues when Delegation %s completes", name)
 	case record.CanRetry(source):
 		return (*inputError)(outbox.ExplainFailedDependency(record.Summarize(source)))
 	case source.Status.Phase != v1alpha1.PhaseCompleted:

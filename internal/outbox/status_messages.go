@@ -99,8 +99,8 @@ var (
 		"waiting for the deletion of Delegation {holder}, which has already sent this messageId")
 
 	textReceiptDiffers = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
-		"messageId in use: the deleted job {holder} used messageId {id} for a different message. "+
-			withNewID)
+		"messageId in use: the deleted job {holder} used messageId {id} for a different message, or for inputs with "+
+			"other names. "+withNewID+", which may repeat the earlier work")
 
 	textReceiptUnusable = newText(v1alpha1.ReasonMessageIDInUse, v1alpha1.PhaseRejected,
 		"messageId in use: the deleted job {holder} used messageId {id}, and this job can't continue from its "+
