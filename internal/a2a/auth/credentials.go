@@ -37,8 +37,8 @@ type Credentials struct {
 	// Authorize adds the credentials to a request. It may block for a token until the request's context is done.
 	// It is nil if there is nothing to add.
 	Authorize func(*http.Request) error
-	// Renew takes the headers of a request that was rejected with HTTP 401, and reports whether Authorize would now
-	// use different credentials. It is nil for static credentials.
+	// Renew takes the headers of a request that was rejected as unauthenticated, and reports whether Authorize would
+	// now use different credentials. It is nil for static credentials.
 	Renew func(rejected http.Header) bool
 	// Header holds the non-confidential values of spec.headers, if any. Authorize sets the confidential ones.
 	Header http.Header

@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 )
 
@@ -41,7 +42,10 @@ var (
 // StatusError is an unexpected HTTP status other than a redirect. It wraps ErrStatus.
 type StatusError int
 
-func (e StatusError) Error() string { return fmt.Sprintf("%v %d", ErrStatus, int(e)) }
+func (e StatusError) Error() string {
+	return strings.TrimSpace(fmt.Sprintf("%v %d %s", ErrStatus, int(e), http.StatusText(int(e))))
+}
+
 func (e StatusError) Unwrap() error { return ErrStatus }
 
 // DialFunc opens a connection. Policy.DialContext is the usual implementation.
