@@ -14,7 +14,8 @@ import (
 )
 
 func TestRawToolCallIsHiddenOnlyIfTheRequestShowsIt(t *testing.T) {
-	const request = `[{"id":"a","args":{"originalFunctionCall":{"name":"refund","args":{"order":31,"all":true}}}}]`
+	const request = `[{"id":"a","name":"adk_request_confirmation",
+		"args":{"originalFunctionCall":{"name":"refund","args":{"order":31,"all":true}}}}]`
 
 	files := dropRepeatedCalls([]file{
 		{Name: "adk-confirmation.json", Internal: true, content: []byte(request)},

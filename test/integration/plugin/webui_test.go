@@ -171,7 +171,7 @@ func TestRecordOfAReplyOutlivesItsDelegation(t *testing.T) {
 func TestReplyInTheFormOfADKIsShownInWords(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	const request = `[{"id":"a","args":{"originalFunctionCall":{"name":"refund"}}}]`
+	const request = `[{"id":"a","name":"adk_request_confirmation","args":{"originalFunctionCall":{"name":"refund"}}}]`
 	createWithStatus(t, s, s.Delegation("x").Build(), asking(textArtifact("adk-confirmation.json", request)))
 
 	requireOutput(t, s, "reply x late --reject", exitSuccess, "x-reply-1 created")
