@@ -171,7 +171,7 @@ type usage struct{ reconciles, cpuSeconds, peakMiB float64 }
 func (l *lab) readUsage() usage {
 	peak, read := l.manager.PeakMemory(), l.readMetrics()
 	return usage{
-		reconciles: read(`controller_runtime_reconcile_time_seconds_count{controller="delegation"}`),
+		reconciles: read(`controller_runtime_reconcile_total{controller="delegation",`),
 		cpuSeconds: read("process_cpu_seconds_total"),
 		peakMiB:    float64(peak) / (1 << 20),
 	}
