@@ -218,9 +218,16 @@ func (s *sim) excuseForForeignTask(write *simWrite, d *v1alpha1.Delegation, task
 	ignoresInputs := simHasNoResult(d, task) && len(d.Spec.Message.Parts) > 1
 	needsDigests := wasSent || write.content.Text == "" || ignoresInputs
 
+	// The only task in the job's context has to be its own, unless a restore has erased the forced retry that started it.
+	tookOnlyTask := !plan.showsHistory && d.Status.RecoveredBy == v1alpha1.RecoveredByLookup
+	sender := s.facts[task.firstMessage.sentBy.id]
+	lostForcedRetry := slices.Contains(sender.forcedIDs, task.firstMessage.id) && sender.restored && len(sender.retries) == 0
+
 	switch {
-	case !plan.showsHistory && d.Status.RecoveredBy == v1alpha1.RecoveredByLookup:
-		return "" // the only task in the job's context has to be the job's own
+	case tookOnlyTask && lostForcedRetry:
+		return simExceptLaterRetry
+	case tookOnlyTask:
+		return ""
 	case !plan.showsHistory || s.facts[write.id].missedHistory:
 		return simExceptNoHistory
 	case isUnexpectedReplay && !s.firstAcceptance(task.firstMessage.id).isListed():
