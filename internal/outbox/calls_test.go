@@ -8,6 +8,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestDropSnapshotsKeepsOnlyTheResponseToTheMessage(t *testing.T) {
@@ -23,7 +24,7 @@ func TestDropSnapshotsKeepsOnlyTheResponseToTheMessage(t *testing.T) {
 	if calls[send].Task == nil {
 		t.Error("the response to the message has no task, want it kept")
 	}
-	expectEqual(t, "the poll's task", calls[poll].Task, nil)
+	assert.Equal(t, "the poll's task", calls[poll].Task, nil)
 }
 
 func TestResponseBeyondTheBudgetKeepsItsTask(t *testing.T) {
@@ -48,9 +49,9 @@ func TestResponseBeyondTheBudgetKeepsItsTask(t *testing.T) {
 
 			result.DropContent(test.reply)
 
-			expectEqual(t, "the task's id", result.Task.ID, defaultTaskID)
-			expectEqual(t, "the task's state", result.Task.State, test.wantState)
-			expectEqual(t, "ContentLost", result.ContentLost, true)
+			assert.Equal(t, "the task's id", result.Task.ID, defaultTaskID)
+			assert.Equal(t, "the task's state", result.Task.State, test.wantState)
+			assert.Equal(t, "ContentLost", result.ContentLost, true)
 			if size := result.Size(); size > 4096 {
 				t.Errorf("the result has %d bytes, want at most 4096", size)
 			}
@@ -62,8 +63,8 @@ func TestCallsHaveAPayloadUntilItIsDropped(t *testing.T) {
 	w := newWorld(t)
 
 	w.Poll(taskIn(v1alpha1.TaskStateWorking))
-	expectEqual(t, "HasPayload after a poll", w.Calls.HasPayload(), true)
+	assert.Equal(t, "HasPayload after a poll", w.Calls.HasPayload(), true)
 
 	w.Calls.DropPayload()
-	expectEqual(t, "HasPayload after DropPayload", w.Calls.HasPayload(), false)
+	assert.Equal(t, "HasPayload after DropPayload", w.Calls.HasPayload(), false)
 }

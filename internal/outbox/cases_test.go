@@ -18,6 +18,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // testCase is one rule of the decision: a situation, and what follows from it.
@@ -129,7 +130,7 @@ func (w *world) Expect(c testCase) {
 
 	got := w.Decide()
 
-	expectEqual(w.t, "the number of writes", len(got.Updates), wantWrites)
+	assert.Equal(w.t, "the number of writes", len(got.Updates), wantWrites)
 	c.checkStep(w.t, got, w.Now)
 	c.checkCall(w.t, got.Call)
 	c.checkStatus(w.t, &got.Status)
@@ -184,7 +185,7 @@ func (w *world) ExpectReason(want v1alpha1.Reason, texts ...string) {
 		w.t.Fatalf("at start+%s the reason is %s (%s), want %s", w.Now.Sub(start), got, status.Message(), want)
 	}
 
-	expectContains(w.t, "the message", status.Message(), texts...)
+	assert.Contains(w.t, "the message", status.Message(), texts...)
 }
 
 func (c testCase) checkStep(t *testing.T, got observed, now time.Time) {
@@ -206,7 +207,7 @@ func (c testCase) checkStep(t *testing.T, got observed, now time.Time) {
 	}
 
 	if c.wantWaitUntil != 0 {
-		expectEqual(t, "the time from start to the end of the wait", got.Wait.Until.Sub(start), c.wantWaitUntil)
+		assert.Same(t, "the time from start to the end of the wait", got.Wait.Until.Sub(start), c.wantWaitUntil)
 	}
 
 	if removal, _ := got.Step.(RemoveFinalizer); c.wantFinalEvent && removal.Event == nil {
@@ -236,22 +237,22 @@ func (c testCase) checkStatus(t *testing.T, status *v1alpha1.DelegationStatus) {
 	namesStatus := c.wantPhase != "" || c.wantReason != ""
 	wantsOnlyCall := c.wantCall != "" && c.wantWrites == nil && !namesStatus
 	if !c.anyStatus && !wantsOnlyCall {
-		expectEqual(t, "the phase", status.Phase, c.wantPhase)
-		expectEqual(t, "the reason", status.Reason(), c.wantReason)
+		assert.Equal(t, "the phase", status.Phase, c.wantPhase)
+		assert.Equal(t, "the reason", status.Reason(), c.wantReason)
 	}
 
 	expectIfSet(t, "status.delivery.messageId", status.Delivery.MessageID, c.wantStatusMessageID)
 	if c.wantTaskID != nil {
-		expectEqual(t, "status.taskId", status.TaskID, *c.wantTaskID)
+		assert.Equal(t, "status.taskId", status.TaskID, *c.wantTaskID)
 	}
 	if c.wantRecoveredBy != nil {
-		expectEqual(t, "status.recoveredBy", status.RecoveredBy, *c.wantRecoveredBy)
+		assert.Equal(t, "status.recoveredBy", status.RecoveredBy, *c.wantRecoveredBy)
 	}
 
 	if c.wantCommand != "" {
 		job := newWorld(t).Delegation
 		job.Status = *status
-		expectEqual(t, "the suggested command", nextCommand(job), c.wantCommand)
+		assert.Equal(t, "the suggested command", nextCommand(job), c.wantCommand)
 	}
 }
 
@@ -260,62 +261,34 @@ func (c testCase) checkConditions(t *testing.T, status *v1alpha1.DelegationStatu
 
 	if c.wantMessage != nil || c.wantNotInMessage != nil {
 		ready := requireCondition(t, status, v1alpha1.ConditionReady)
-		expectContains(t, "the message", ready.Message, c.wantMessage...)
-		expectOmits(t, "the message", ready.Message, c.wantNotInMessage...)
+		assert.Contains(t, "the message", ready.Message, c.wantMessage...)
+		assert.Omits(t, "the message", ready.Message, c.wantNotInMessage...)
 	}
 
 	if c.wantDelivered != "" || c.wantDeliveredMessage != "" {
 		condition := requireCondition(t, status, v1alpha1.ConditionDelivered)
 		expectIfSet(t, "Delivered", condition.Status, c.wantDelivered)
-		expectContains(t, "the message of Delivered", condition.Message, c.wantDeliveredMessage)
+		assert.Contains(t, "the message of Delivered", condition.Message, c.wantDeliveredMessage)
 	}
 
 	if c.wantStalled != nil {
-		expectEqual(t, "Stalled", meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionStalled), *c.wantStalled)
+		assert.Equal(t, "Stalled", meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionStalled), *c.wantStalled)
 	}
 
 	if c.wantUnfinished {
-		expectEqual(t, "the completion time", status.CompletionTime, nil)
-		expectEqual(t, "Succeeded", requireCondition(t, status, v1alpha1.ConditionSucceeded).Status, metav1.ConditionUnknown)
-		expectEqual(t, "Reconciling", requireCondition(t, status, v1alpha1.ConditionReconciling).Status, metav1.ConditionTrue)
+		assert.Equal(t, "the completion time", status.CompletionTime, nil)
+		assert.Equal(t, "Succeeded", requireCondition(t, status, v1alpha1.ConditionSucceeded).Status, metav1.ConditionUnknown)
+		assert.Equal(t, "Reconciling", requireCondition(t, status, v1alpha1.ConditionReconciling).Status, metav1.ConditionTrue)
 	}
 }
 
-func expectEqual[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-
-	if got != want {
-		t.Errorf("%s is '%+v', want '%+v'", what, got, want)
-	}
-}
-
-// expectIfSet is like expectEqual, but checks nothing if want is zero.
+// expectIfSet is like assert.Same, but checks nothing if want is zero.
 func expectIfSet[T comparable](t *testing.T, what string, got, want T) {
 	t.Helper()
 
 	var unset T
 	if want != unset {
-		expectEqual(t, what, got, want)
-	}
-}
-
-func expectContains(t *testing.T, what, got string, texts ...string) {
-	t.Helper()
-
-	for _, text := range texts {
-		if !strings.Contains(got, text) {
-			t.Errorf("%s is %q, want it to contain %q", what, got, text)
-		}
-	}
-}
-
-func expectOmits(t *testing.T, what, got string, texts ...string) {
-	t.Helper()
-
-	for _, text := range texts {
-		if strings.Contains(got, text) {
-			t.Errorf("%s is %q, want it not to contain %q", what, got, text)
-		}
+		assert.Same(t, what, got, want)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestATaskPastItsActiveDeadline(t *testing.T) {
@@ -489,6 +490,6 @@ func failCancelAndPoll(w *world, cancelOutcome wire.Outcome) {
 func callMayBeginUntil(want time.Duration) func(*testing.T, observed) {
 	return func(t *testing.T, got observed) {
 		t.Helper()
-		expectEqual(t, "the time from start until which the call may begin", got.Call.Until.Sub(start), want)
+		assert.Same(t, "the time from start until which the call may begin", got.Call.Until.Sub(start), want)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestResultsAreMarkedBeforeTheirConfigMapsAreForgotten(t *testing.T) {
@@ -51,8 +52,8 @@ func TestResultsAreMarkedBeforeTheirConfigMapsAreForgotten(t *testing.T) {
 	if diff := cmp.Diff(want, &w.Delegation.Status); diff != "" {
 		t.Errorf("unexpected status after the second write (-want +got):\n%s", diff)
 	}
-	expectEqual(t, "the next step", nextStep[Wait](w), Wait{})
-	expectEqual(t, "HasTTL", HasTTL(record.Summarize(w.Delegation)), false)
+	assert.Same(t, "the next step", nextStep[Wait](w), Wait{})
+	assert.Equal(t, "HasTTL", HasTTL(record.Summarize(w.Delegation)), false)
 }
 
 func TestExpiryThatHasBegunIsCompletedWithoutTheTimeToLive(t *testing.T) {
@@ -64,7 +65,7 @@ func TestExpiryThatHasBegunIsCompletedWithoutTheTimeToLive(t *testing.T) {
 	w.Delegation.Generation++
 	writeExpiry(w)
 
-	expectEqual(t, "status.storedBytes", w.Delegation.Status.StoredBytes, 0)
+	assert.Equal(t, "status.storedBytes", w.Delegation.Status.StoredBytes, 0)
 }
 
 func TestResultsAreKept(t *testing.T) {
@@ -83,7 +84,7 @@ func TestResultsAreKept(t *testing.T) {
 		completeWithExpiringResults(w, time.Hour)
 		w.Related.HasDependents = true
 
-		expectEqual(t, "the next step", nextStep[Wait](w), Wait{})
+		assert.Same(t, "the next step", nextStep[Wait](w), Wait{})
 	})
 
 	t.Run("forever without a TTL", func(t *testing.T) {
@@ -91,7 +92,7 @@ func TestResultsAreKept(t *testing.T) {
 		completeWithExpiringResults(w, time.Hour)
 		w.Delegation.Spec.Output.TTLSecondsAfterFinished = nil
 
-		expectEqual(t, "the next step", nextStep[Wait](w), Wait{})
+		assert.Same(t, "the next step", nextStep[Wait](w), Wait{})
 	})
 }
 
@@ -105,7 +106,7 @@ func TestExpiredMessageIsNotLeftInACondition(t *testing.T) {
 	dropPreviews(&w.Delegation.Status)
 
 	for _, condition := range w.Delegation.Status.Conditions {
-		expectOmits(t, "the message of "+condition.Type, condition.Message, "salaries")
+		assert.Omits(t, "the message of "+condition.Type, condition.Message, "salaries")
 	}
 }
 
@@ -119,7 +120,7 @@ func TestResultsExpireWhileTheAgentFailsToCancelADuplicate(t *testing.T) {
 	writeExpiry(w)
 	writeExpiry(w)
 
-	expectEqual(t, "the wait for the next cancel request", nextStep[Wait](w), Wait{Until: w.Now.Add(maxBackoff)})
+	assert.Same(t, "the wait for the next cancel request", nextStep[Wait](w), Wait{Until: w.Now.Add(maxBackoff)})
 }
 
 // completeWithExpiringResults completes a job with every kind of result and a TTL of a minute, and lets time pass.

@@ -10,6 +10,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // A crash or a restore leaves a status that is older than the journal, or none.
@@ -41,12 +42,12 @@ func TestJournalAheadOfStatus(t *testing.T) {
 			wantReason: v1alpha1.ReasonRetrying,
 			wantTaskID: new(""),
 			check: func(t *testing.T, got observed) {
-				expectEqual(t, "status.state", got.Status.State, "")
-				expectEqual(t, "status.startTime", got.Status.StartTime, nil)
-				expectEqual(t, "status.delivery.state", got.Status.Delivery.State, "")
-				expectEqual(t, "status.delivery.retry", got.Status.Delivery.Retry, 1)
-				expectEqual(t, "the number of questions", len(got.Status.Questions), 0)
-				expectEqual(t, "the number of artifacts", len(got.Status.Artifacts), 0)
+				assert.Equal(t, "status.state", got.Status.State, "")
+				assert.Equal(t, "status.startTime", got.Status.StartTime, nil)
+				assert.Equal(t, "status.delivery.state", got.Status.Delivery.State, "")
+				assert.Equal(t, "status.delivery.retry", got.Status.Delivery.Retry, 1)
+				assert.Equal(t, "the number of questions", len(got.Status.Questions), 0)
+				assert.Equal(t, "the number of artifacts", len(got.Status.Artifacts), 0)
 			},
 		},
 		"a job without a status recovers the message of its latest retry": {

@@ -11,6 +11,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestRequestedRetry(t *testing.T) {
@@ -284,19 +285,19 @@ func TestRefusedRetryRequest(t *testing.T) {
 
 			update := nextStep[Update](w)
 
-			expectEqual(t, "IsRetryPending", record.IsRetryPending(w.Delegation), false)
-			expectEqual(t, "IsFinished", record.IsFinished(w.Delegation), true)
-			expectEqual(t, "the phase", update.Status.Phase, w.Delegation.Status.Phase)
+			assert.Equal(t, "IsRetryPending", record.IsRetryPending(w.Delegation), false)
+			assert.Equal(t, "IsFinished", record.IsFinished(w.Delegation), true)
+			assert.Equal(t, "the phase", update.Status.Phase, w.Delegation.Status.Phase)
 			if update.Event == nil {
 				t.Fatal("the write has no Event, want RetryRefused")
 			}
-			expectEqual(t, "the Event's reason", update.Event.Reason, "RetryRefused")
-			expectEqual(t, "whether the Event is a warning", update.Event.Warning, true)
-			expectContains(t, "the Event's message", update.Event.Message, test.wantInEvent)
+			assert.Equal(t, "the Event's reason", update.Event.Reason, "RetryRefused")
+			assert.Equal(t, "whether the Event is a warning", update.Event.Warning, true)
+			assert.Contains(t, "the Event's message", update.Event.Message, test.wantInEvent)
 
 			w.Settle()
 
-			expectEqual(t, "the step after the Event", nextStep[Wait](w), Wait{})
+			assert.Same(t, "the step after the Event", nextStep[Wait](w), Wait{})
 		})
 	}
 }
@@ -309,7 +310,7 @@ func TestRequestAfterARefusedOneHasTheNextNumber(t *testing.T) {
 
 	got := record.Read(w.Delegation).NextRetryRequest()
 
-	expectEqual(t, "the next request", got, v1alpha1.RetryRequest{Number: 2, MessageID: "m-71"})
+	assert.Same(t, "the next request", got, v1alpha1.RetryRequest{Number: 2, MessageID: "m-71"})
 }
 
 func TestJobIsUnfinishedWhileItsRetryIsPending(t *testing.T) {
@@ -330,10 +331,10 @@ func TestJobIsUnfinishedWhileItsRetryIsPending(t *testing.T) {
 			w.RequestRetry()
 			proceed(w)
 
-			expectEqual(t, "the phase", w.Delegation.Status.Phase, v1alpha1.PhaseFailed)
-			expectEqual(t, "IsRetryPending", record.IsRetryPending(w.Delegation), true)
-			expectEqual(t, "IsFinished", record.IsFinished(w.Delegation), false)
-			expectEqual(t, "IsDone", record.IsDone(w.Delegation), false)
+			assert.Equal(t, "the phase", w.Delegation.Status.Phase, v1alpha1.PhaseFailed)
+			assert.Equal(t, "IsRetryPending", record.IsRetryPending(w.Delegation), true)
+			assert.Equal(t, "IsFinished", record.IsFinished(w.Delegation), false)
+			assert.Equal(t, "IsDone", record.IsDone(w.Delegation), false)
 		})
 	}
 }
@@ -344,7 +345,7 @@ func TestRetryNeedsForceIfADuplicateHasCompleted(t *testing.T) {
 
 	addCompletedDuplicate(w)
 
-	expectEqual(t, "NeedsForce", record.NeedsForce(w.Delegation), true)
+	assert.Equal(t, "NeedsForce", record.NeedsForce(w.Delegation), true)
 }
 
 func TestRequestAppliesToOneRetry(t *testing.T) {

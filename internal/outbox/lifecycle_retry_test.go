@@ -14,6 +14,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestAutomaticRetry(t *testing.T) {
@@ -241,13 +242,13 @@ func TestJobThatFailsTwiceAndCompletes(t *testing.T) {
 	w.RunTask("t-3", v1alpha1.TaskStateCompleted)
 
 	status := w.Delegation.Status
-	expectEqual(t, "the phase", status.Phase, v1alpha1.PhaseCompleted)
-	expectEqual(t, "status.taskId", status.TaskID, "t-3")
-	expectEqual(t, "status.contextId", status.ContextID, record.GenerateContextID("books", "m-71-retry-2"))
-	expectEqual(t, "status.delivery.messageId", status.Delivery.MessageID, "m-71-retry-2")
-	expectEqual(t, "status.delivery.retry", status.Delivery.Retry, 2)
-	expectEqual(t, "status.attempts", status.Attempts, 3)
-	expectEqual(t, "status.recoveredBy", status.RecoveredBy, "")
+	assert.Equal(t, "the phase", status.Phase, v1alpha1.PhaseCompleted)
+	assert.Equal(t, "status.taskId", status.TaskID, "t-3")
+	assert.Equal(t, "status.contextId", status.ContextID, record.GenerateContextID("books", "m-71-retry-2"))
+	assert.Equal(t, "status.delivery.messageId", status.Delivery.MessageID, "m-71-retry-2")
+	assert.Equal(t, "status.delivery.retry", status.Delivery.Retry, 2)
+	assert.Equal(t, "status.attempts", status.Attempts, 3)
+	assert.Equal(t, "status.recoveredBy", status.RecoveredBy, "")
 
 	wantHistory := []v1alpha1.RetryRecord{
 		{MessageID: "m-71", TaskID: "t-1", Reason: "Failed", Time: *stampTime(start.Add(time.Minute))},
@@ -292,7 +293,7 @@ func TestRetryHistoryKeepsTheLatestEntries(t *testing.T) {
 	if len(history) != maxRetryHistory {
 		t.Fatalf("the history has %d entries, want %d", len(history), maxRetryHistory)
 	}
-	expectEqual(t, "the oldest messageId", history[0].MessageID, "m-71-retry-1")
+	assert.Equal(t, "the oldest messageId", history[0].MessageID, "m-71-retry-1")
 }
 
 func TestCancelStopsRetries(t *testing.T) {
@@ -662,6 +663,6 @@ func beginsRetry(want record.Retry) func(*testing.T, observed) {
 		retry := begin.Journal.Retry
 		retry.Started = time.Time{}
 
-		expectEqual(t, "the retry", retry, want)
+		assert.Same(t, "the retry", retry, want)
 	}
 }

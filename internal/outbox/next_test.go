@@ -11,6 +11,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // This file tests rules that hold across the whole decision. Any other rule is tested beside the file that has it.
@@ -199,15 +200,15 @@ func TestFoundTaskIsNeverForgotten(t *testing.T) {
 			w := newWorld(t)
 			w.Delegation.Spec.Cancel = canceled
 			w.SetClock(time.Second)
-			expectEqual(t, "the first call", nextStep[Call](w).Operation, wire.ListTasks)
+			assert.Equal(t, "the first call", nextStep[Call](w).Operation, wire.ListTasks)
 
 			w.FindTask("t-old", v1alpha1.TaskStateWorking)
-			expectEqual(t, "the task of the write", nextStep[Update](w).Status.TaskID, "t-old")
+			assert.Equal(t, "the task of the write", nextStep[Update](w).Status.TaskID, "t-old")
 
 			// The write conflicts, so it isn't applied.
 			w.EndReconcile()
 			w.SetClock(2 * time.Second)
-			expectEqual(t, "the call after the conflict", nextStep[Call](w).Operation, wire.ListTasks)
+			assert.Equal(t, "the call after the conflict", nextStep[Call](w).Operation, wire.ListTasks)
 		})
 	}
 }

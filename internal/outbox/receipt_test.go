@@ -10,6 +10,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestWhichDeletedDelegationsLeaveAReceipt(t *testing.T) {
@@ -66,7 +67,7 @@ func TestWhichDeletedDelegationsLeaveAReceipt(t *testing.T) {
 			if receipt != nil {
 				phase = receipt.Spec.Phase
 			}
-			expectEqual(t, "the receipt's phase", phase, test.wantPhase)
+			assert.Equal(t, "the receipt's phase", phase, test.wantPhase)
 		})
 	}
 }
@@ -84,7 +85,7 @@ func TestAReceiptHasNoWordsOfAUser(t *testing.T) {
 
 	receipt := deleteForReceipt(w)
 
-	expectOmits(t, "the receipt's journal", receipt.Spec.Journal, "alice")
+	assert.Omits(t, "the receipt's journal", receipt.Spec.Journal, "alice")
 }
 
 func TestAJobWithTheMessageIDOfAReceipt(t *testing.T) {
@@ -157,7 +158,7 @@ func TestAJobWithTheMessageIDOfAReceipt(t *testing.T) {
 				t.Fatalf("the next step is %s, want %s", got, want)
 			}
 			if update, ok := step.(Update); ok {
-				expectEqual(t, "the reason", update.Status.Reason(), test.wantReason)
+				assert.Equal(t, "the reason", update.Status.Reason(), test.wantReason)
 			}
 		})
 	}
@@ -231,8 +232,8 @@ func TestAJobThatHasResumedFromAReceipt(t *testing.T) {
 			test.poll(w)
 			w.Settle()
 
-			expectEqual(t, "the reason", w.Delegation.Status.Reason(), test.wantReason)
-			expectEqual(t, "status.taskId", w.Delegation.Status.TaskID, test.wantTask)
+			assert.Equal(t, "the reason", w.Delegation.Status.Reason(), test.wantReason)
+			assert.Equal(t, "status.taskId", w.Delegation.Status.TaskID, test.wantTask)
 		})
 	}
 }
@@ -261,7 +262,7 @@ func TestASecretIsComparedByTheDigestOfTheBody(t *testing.T) {
 			w.Settle()
 
 			delivered := requireCondition(t, &w.Delegation.Status, v1alpha1.ConditionDelivered)
-			expectEqual(t, "the reason of Delivered", delivered.Reason, string(test.want))
+			assert.Equal(t, "the reason of Delivered", delivered.Reason, string(test.want))
 		})
 	}
 }
@@ -288,7 +289,7 @@ func TestTheMessageIsBuiltBeforeItIsComparedWithTheTaskOfAReceipt(t *testing.T) 
 	w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateWorking)
 	w.Body = Body{NotBuilt: true}
 
-	expectEqual(t, "the next step", describeStep(Next(w.state())), "BuildMessage")
+	assert.Equal(t, "the next step", describeStep(Next(w.state())), "BuildMessage")
 }
 
 const receiptMessageDigest = "sha256:pay-100"

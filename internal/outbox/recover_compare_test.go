@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestAFoundTaskIsCompared(t *testing.T) {
@@ -256,8 +257,8 @@ func TestResponseNeedsAHistoryIfItMayBeAnEarlierTask(t *testing.T) {
 
 			call := nextStep[Call](w)
 
-			expectEqual(t, "the call", call.Operation, wire.SendMessage)
-			expectEqual(t, "NeedsHistory", call.NeedsHistory, test.want)
+			assert.Equal(t, "the call", call.Operation, wire.SendMessage)
+			assert.Equal(t, "NeedsHistory", call.NeedsHistory, test.want)
 		})
 	}
 }

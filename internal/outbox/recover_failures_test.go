@@ -8,6 +8,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestTheCountOfFailedAttempts(t *testing.T) {
@@ -30,7 +31,7 @@ func TestTheCountOfFailedAttempts(t *testing.T) {
 
 			failures.Observe(&CallResult{Operation: test.taskReturnedBy, Result: result})
 
-			expectEqual(t, "the count", failures.Count, test.wantCount)
+			assert.Equal(t, "the count", failures.Count, test.wantCount)
 		})
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestTheAdoptResolution(t *testing.T) {
@@ -327,7 +328,7 @@ func TestDoneMarksTheQuestionOfAReplyAsReplied(t *testing.T) {
 			w.Resolve(test.action)
 			w.Settle()
 
-			expectEqual(t, "whether the question is replied", w.Related.Job.Status.LatestQuestion().IsReplied(), test.wantReplied)
+			assert.Equal(t, "whether the question is replied", w.Related.Job.Status.LatestQuestion().IsReplied(), test.wantReplied)
 			if phase := w.Delegation.Status.Phase; !phase.Finished() {
 				t.Errorf("the reply is %s, want it finished", phase)
 			}
@@ -378,8 +379,8 @@ func TestCanceledMessageIsNotAdvisedToBeSentAgain(t *testing.T) {
 
 	command := nextCommand(w.Delegation)
 
-	expectContains(t, "the suggested command", command, "--abandon")
-	expectOmits(t, "the suggested command", command, "--resend")
+	assert.Contains(t, "the suggested command", command, "--abandon")
+	assert.Omits(t, "the suggested command", command, "--resend")
 }
 
 func TestAnUnresolvedMessageIDIsLookedUpBeforeItIsReplaced(t *testing.T) {
@@ -406,12 +407,12 @@ func TestAnUnresolvedMessageIDIsLookedUpBeforeItIsReplaced(t *testing.T) {
 			w.Settle()
 
 			w.Delegation.Spec.RetryRequest = &v1alpha1.RetryRequest{Number: 1, MessageID: "m-71", Force: true}
-			expectEqual(t, "the first call", nextStep[Call](w).Operation, wire.ListTasks)
+			assert.Equal(t, "the first call", nextStep[Call](w).Operation, wire.ListTasks)
 
 			test.lookup(w)
 			w.Settle()
 
-			expectEqual(t, "the retry's messageId", w.Delegation.Status.Delivery.MessageID, test.wantMessageID)
+			assert.Equal(t, "the retry's messageId", w.Delegation.Status.Delivery.MessageID, test.wantMessageID)
 		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestClaimHasAPreviewOfTheReply(t *testing.T) {
@@ -49,15 +50,15 @@ func TestClaimHasAPreviewOfTheReply(t *testing.T) {
 
 			w.Settle()
 
-			expectEqual(t, "the preview of the claim", requireLatestClaim(w).Preview, test.want)
+			assert.Equal(t, "the preview of the claim", requireLatestClaim(w).Preview, test.want)
 
 			w.JournalAttempt(1)
 			w.RespondWithTask(wire.SendMessage, defaultTaskID, v1alpha1.TaskStateWorking)
 			w.Result.Task.Timestamp = start.Add(time.Second)
 			w.Settle()
 
-			expectEqual(t, "IsReplied", w.Related.Job.Status.LatestQuestion().IsReplied(), true)
-			expectEqual(t, "the preview of the accepted reply", requireLatestClaim(w).Preview, test.want)
+			assert.Equal(t, "IsReplied", w.Related.Job.Status.LatestQuestion().IsReplied(), true)
+			assert.Equal(t, "the preview of the accepted reply", requireLatestClaim(w).Preview, test.want)
 		})
 	}
 }
@@ -95,7 +96,7 @@ func TestClaimReportsWhetherThePreviewOmitsAPartOfTheReply(t *testing.T) {
 
 			w.Settle()
 
-			expectEqual(t, "hasMore", record.Summarize(w.Related.Job).LatestClaim().HasMore, test.wantHasMore)
+			assert.Equal(t, "hasMore", record.Summarize(w.Related.Job).LatestClaim().HasMore, test.wantHasMore)
 		})
 	}
 }

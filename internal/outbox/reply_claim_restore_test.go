@@ -10,6 +10,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // A backup leaves the status behind, and with it the claim of a reply that may have been sent.
@@ -134,7 +135,7 @@ func TestRepliesDoNotWaitForEachOther(t *testing.T) {
 		}
 	}
 
-	expectEqual(t, "the number of replies that claim the question", claims, 1)
+	assert.Equal(t, "the number of replies that claim the question", claims, 1)
 }
 
 // A restore without the status drops the claim of a reply, which then recovers by a replay.
@@ -158,8 +159,8 @@ func TestReplyThatLostItsClaim(t *testing.T) {
 			replaceJobWithOneAsking(w, test.question)
 			w.Settle()
 
-			expectEqual(t, "the reply's phase", w.Delegation.Status.Phase, v1alpha1.PhaseCompleted)
-			expectEqual(t, "IsReplied", w.Related.Job.Status.LatestQuestion().IsReplied(), test.wantReplied)
+			assert.Equal(t, "the reply's phase", w.Delegation.Status.Phase, v1alpha1.PhaseCompleted)
+			assert.Equal(t, "IsReplied", w.Related.Job.Status.LatestQuestion().IsReplied(), test.wantReplied)
 		})
 	}
 }

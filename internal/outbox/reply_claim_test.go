@@ -11,6 +11,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestAReplyIsSentOnlyWithTheClaimOnItsQuestion(t *testing.T) {
@@ -35,7 +36,7 @@ func TestAReplyIsSentOnlyWithTheClaimOnItsQuestion(t *testing.T) {
 			wantCallTaskID: defaultTaskID,
 			wantContextID:  "c-recon-09",
 			check: func(t *testing.T, got observed) {
-				expectEqual(t, "the attempt's task", got.Call.Attempt.Task, defaultTaskID)
+				assert.Equal(t, "the attempt's task", got.Call.Attempt.Task, defaultTaskID)
 				if got.Call.Attempt.QuestionTime == nil {
 					t.Error("the attempt has no question time, want the question's timestamp")
 				}
@@ -50,7 +51,7 @@ func TestAReplyIsSentOnlyWithTheClaimOnItsQuestion(t *testing.T) {
 			wantWrites: new(0),
 			wantCall:   wire.SendMessage,
 			check: func(t *testing.T, got observed) {
-				expectEqual(t, "the attempt's question time", got.Call.Attempt.QuestionTime, nil)
+				assert.Equal(t, "the attempt's question time", got.Call.Attempt.QuestionTime, nil)
 			},
 		},
 	})

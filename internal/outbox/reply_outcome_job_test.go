@@ -9,6 +9,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
@@ -63,27 +64,27 @@ func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 			w.SendAndReceive(test.response)
 
 			claim := requireLatestClaim(w)
-			expectEqual(t, "the name in the claim", claim.Name, "reply")
-			expectEqual(t, "the time in the claim", claim.Time, nil)
+			assert.Equal(t, "the name in the claim", claim.Name, "reply")
+			assert.Equal(t, "the time in the claim", claim.Time, nil)
 
 			jobWrite := nextStep[UpdateJob](w).Update
 
-			expectEqual(t, "the job's phase", jobWrite.Status.Phase, test.wantJobPhase)
-			expectEqual(t, "the number of questions", questionCount(&jobWrite.Status), test.wantQuestions)
-			expectEqual(t, "IsReplied of the first question", jobWrite.Status.Questions[0].IsReplied(), true)
-			expectEqual(t, "whether the job stores the response", jobWrite.ResultToStore != nil, test.wantStored)
+			assert.Equal(t, "the job's phase", jobWrite.Status.Phase, test.wantJobPhase)
+			assert.Equal(t, "the number of questions", questionCount(&jobWrite.Status), test.wantQuestions)
+			assert.Equal(t, "IsReplied of the first question", jobWrite.Status.Questions[0].IsReplied(), true)
+			assert.Equal(t, "whether the job stores the response", jobWrite.ResultToStore != nil, test.wantStored)
 
 			w.Related.Job.Status = jobWrite.Status
 			replyWrite := nextStep[Update](w)
 
 			reply := replyWrite.Status
-			expectEqual(t, "the reply's phase", reply.Phase, v1alpha1.PhaseCompleted)
-			expectEqual(t, "the reply's reason", reply.Reason(), v1alpha1.ReasonCompleted)
-			expectEqual(t, "the reply's task", reply.TaskID, defaultTaskID)
-			expectEqual(t, "the reply's state", reply.State, test.response.State)
-			expectEqual(t, "repliesTo", reply.Delivery.RepliesTo, v1alpha1.QuestionPosition{Number: 1, TaskID: defaultTaskID})
-			expectEqual(t, "the number of the reply's questions", len(reply.Questions), 0)
-			expectEqual(t, "the result that the reply stores", replyWrite.ResultToStore, nil)
+			assert.Equal(t, "the reply's phase", reply.Phase, v1alpha1.PhaseCompleted)
+			assert.Equal(t, "the reply's reason", reply.Reason(), v1alpha1.ReasonCompleted)
+			assert.Equal(t, "the reply's task", reply.TaskID, defaultTaskID)
+			assert.Equal(t, "the reply's state", reply.State, test.response.State)
+			assert.Same(t, "repliesTo", reply.Delivery.RepliesTo, v1alpha1.QuestionPosition{Number: 1, TaskID: defaultTaskID})
+			assert.Equal(t, "the number of the reply's questions", len(reply.Questions), 0)
+			assert.Equal(t, "the result that the reply stores", replyWrite.ResultToStore, nil)
 		})
 	}
 }
@@ -126,7 +127,7 @@ func TestResponseThatTheJobCannotTake(t *testing.T) {
 
 			update := nextStep[Update](reply)
 
-			expectEqual(t, "the reply's phase", update.Status.Phase, v1alpha1.PhaseCompleted)
+			assert.Equal(t, "the reply's phase", update.Status.Phase, v1alpha1.PhaseCompleted)
 			if update.ResultToStore == nil {
 				t.Error("the reply's write stores nothing, want the response")
 			}
@@ -146,9 +147,9 @@ func TestLateResponseDoesNotReplaceTheNextQuestion(t *testing.T) {
 	if len(status.Questions) != 2 {
 		t.Fatalf("the questions are %+v, want two", status.Questions)
 	}
-	expectEqual(t, "the open question", status.Question, nextQuestion)
-	expectEqual(t, "IsReplied of the first question", status.Questions[0].IsReplied(), true)
-	expectEqual(t, "the reply to the next question", status.Questions[1].Reply, nil)
+	assert.Equal(t, "the open question", status.Question, nextQuestion)
+	assert.Equal(t, "IsReplied of the first question", status.Questions[0].IsReplied(), true)
+	assert.Equal(t, "the reply to the next question", status.Questions[1].Reply, nil)
 }
 
 func TestResponseDoesNotReplaceTheClaimOfAnotherReply(t *testing.T) {
@@ -159,7 +160,7 @@ func TestResponseDoesNotReplaceTheClaimOfAnotherReply(t *testing.T) {
 
 	w.Settle()
 
-	expectEqual(t, "the name in the claim", requireLatestClaim(w).Name, "other")
+	assert.Equal(t, "the name in the claim", requireLatestClaim(w).Name, "other")
 }
 
 func TestReplyCompletesFromTheStatusOfItsJob(t *testing.T) {

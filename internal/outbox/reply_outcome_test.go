@@ -10,6 +10,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestAReplyInDoubtIsRecoveredFromItsTask(t *testing.T) {
@@ -175,7 +176,7 @@ func TestAReplyInDoubtStaysSendingIfTheBusyTaskRefusesItsReplay(t *testing.T) {
 	w.WriteOnce()
 
 	w.ExpectReason(v1alpha1.ReasonAgentBusy)
-	expectEqual(t, "the phase", w.Delegation.Status.Phase, v1alpha1.PhaseSending)
+	assert.Equal(t, "the phase", w.Delegation.Status.Phase, v1alpha1.PhaseSending)
 }
 
 // journalClaimedReply begins the first attempt of a reply, at an agent with an Authoritative lookup.

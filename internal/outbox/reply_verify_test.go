@@ -10,6 +10,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestReplyBelongsToItsQuestion(t *testing.T) {
@@ -333,7 +334,7 @@ func TestEachAttemptOfAReplyNeedsItsOwnPoll(t *testing.T) {
 	w.SetClock(time.Minute)
 	w.Calls = Calls{key: firstPoll}
 
-	expectEqual(t, "the next call", nextStep[Call](w).Operation, wire.GetTask)
+	assert.Equal(t, "the next call", nextStep[Call](w).Operation, wire.GetTask)
 }
 
 func TestAttemptFromAClockThatIsAheadCausesNoEndlessPolls(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // A terminal outcome that only the journal records is restored from it, without a call.
@@ -78,11 +79,11 @@ func TestEndThatTheAgentCannotShowOutlivesTheStatus(t *testing.T) {
 			w.RestoreWithoutStatus()
 			got := w.Decide()
 
-			expectEqual[Step](t, "the next step", got.Step, Wait{})
-			expectEqual(t, "whether the phase is terminal", got.Status.Phase.Finished(), true)
-			expectEqual(t, "the phase", got.Status.Phase, before.Phase)
-			expectEqual(t, "the reason", got.Status.Reason(), before.Reason())
-			expectEqual(t, "status.delivery.state", got.Status.Delivery.State, before.Delivery.State)
+			assert.Same[Step](t, "the next step", got.Step, Wait{})
+			assert.Equal(t, "whether the phase is terminal", got.Status.Phase.Finished(), true)
+			assert.Equal(t, "the phase", got.Status.Phase, before.Phase)
+			assert.Equal(t, "the reason", got.Status.Reason(), before.Reason())
+			assert.Equal(t, "status.delivery.state", got.Status.Delivery.State, before.Delivery.State)
 			if !got.Status.CompletionTime.Equal(before.CompletionTime) {
 				t.Errorf("the completion time is %v, want %v", got.Status.CompletionTime, before.CompletionTime)
 			}
@@ -107,7 +108,7 @@ func TestRestoredReplyNamesTheTaskThatHasIt(t *testing.T) {
 	job.Delegation.Status.TaskID = "t-retry"
 	w.RestoreWithoutStatus()
 
-	expectEqual(t, "the reply's task", w.Decide().Status.TaskID, defaultTaskID)
+	assert.Equal(t, "the reply's task", w.Decide().Status.TaskID, defaultTaskID)
 }
 
 func TestEndWithoutATaskHoldsNoMessageID(t *testing.T) {
@@ -241,7 +242,7 @@ func TestEditedJournalDoesNotBlockADeletion(t *testing.T) {
 			w.Settle()
 			w.DeleteAt(0)
 
-			expectEqual(t, "the next step", describeStep(w.Decide().Step), "RemoveFinalizer")
+			assert.Equal(t, "the next step", describeStep(w.Decide().Step), "RemoveFinalizer")
 		})
 	}
 }
@@ -316,7 +317,7 @@ func TestRecoveryAfterARestore(t *testing.T) {
 		}
 
 		condition := requireCondition(t, &got.Updates[0].Status, v1alpha1.ConditionDelivered)
-		expectEqual(t, "Delivered in the first write", condition.Status, metav1.ConditionUnknown)
+		assert.Equal(t, "Delivered in the first write", condition.Status, metav1.ConditionUnknown)
 	}
 
 	runCases(t, map[string]testCase{
@@ -377,7 +378,7 @@ func TestRecoveryAfterARestore(t *testing.T) {
 			wantWrites: new(0),
 			wantCall:   wire.SendMessage,
 			check: func(t *testing.T, got observed) {
-				expectEqual(t, "NeedsHistory", got.Call.NeedsHistory, true)
+				assert.Equal(t, "NeedsHistory", got.Call.NeedsHistory, true)
 			},
 		},
 	})
@@ -404,7 +405,7 @@ func TestRecoveryAfterAChangeOfEndpoint(t *testing.T) {
 			wantReason: v1alpha1.ReasonWorking,
 			check: func(t *testing.T, got observed) {
 				for _, update := range got.Updates {
-					expectEqual(t, "the journal of the write", update.Journal, nil)
+					assert.Equal(t, "the journal of the write", update.Journal, nil)
 				}
 			},
 		},

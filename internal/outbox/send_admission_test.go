@@ -11,6 +11,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestAQueuedJob(t *testing.T) {
@@ -54,7 +55,7 @@ func TestAQueuedJob(t *testing.T) {
 			if !got.Wait.KeepsPlace {
 				t.Errorf("the next step is %+v, want a Wait that keeps the job's place", got.Step)
 			}
-			expectEqual(t, "the reason", got.Status.Reason(), test.wantReason)
+			assert.Equal(t, "the reason", got.Status.Reason(), test.wantReason)
 		})
 	}
 }
@@ -86,8 +87,8 @@ func TestWhichWaitingJobKeepsItsAdmission(t *testing.T) {
 
 			got := w.Decide()
 
-			expectEqual(t, "the next step", describeStep(got.Step), "Wait")
-			expectEqual(t, "KeepsPlace", got.Wait.KeepsPlace, test.wantKeepsPlace)
+			assert.Equal(t, "the next step", describeStep(got.Step), "Wait")
+			assert.Equal(t, "KeepsPlace", got.Wait.KeepsPlace, test.wantKeepsPlace)
 		})
 	}
 }
@@ -98,7 +99,7 @@ func TestAQueuedJobIsNotLookedUp(t *testing.T) {
 
 	_, gate := NextWithGate(w.state())
 
-	expectEqual(t, "the gate that stops the job", gate, "AdmissionBeforeLookup")
+	assert.Equal(t, "the gate that stops the job", gate, "AdmissionBeforeLookup")
 }
 
 func TestNoTaskIsStartedAtASuspendedAgent(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestMessagesOfAContextAreSerialized(t *testing.T) {
@@ -167,7 +168,7 @@ func TestContextIsListedAtTheAgent(t *testing.T) {
 			wantCall:      wire.ListContext,
 			wantContextID: "c-recon-09",
 			check: func(t *testing.T, got observed) {
-				expectEqual(t, "NeedsFreeContext", got.Call.NeedsFreeContext, true)
+				assert.Equal(t, "NeedsFreeContext", got.Call.NeedsFreeContext, true)
 			},
 		},
 		"lists a generated context if the lookup is from an earlier reconcile": {

@@ -10,6 +10,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestResponseCountsAfterAHandover(t *testing.T) {
@@ -85,8 +86,8 @@ func TestResponseCountsAfterAHandover(t *testing.T) {
 
 			update := nextStep[Update](w)
 
-			expectEqual(t, "WritesOutcome", update.WritesOutcome, true)
-			expectEqual(t, "the phase", update.Status.Phase, test.wantPhase)
+			assert.Equal(t, "WritesOutcome", update.WritesOutcome, true)
+			assert.Equal(t, "the phase", update.Status.Phase, test.wantPhase)
 			if questions := update.Status.Questions; len(questions) > 1 {
 				t.Errorf("the questions are %+v, want at most one", questions)
 			}
@@ -94,7 +95,7 @@ func TestResponseCountsAfterAHandover(t *testing.T) {
 				t.Error("the attempt is still in doubt, want the response to decide it")
 			}
 			if test.response.Outcome == wire.Accepted {
-				expectEqual(t, "the result to store", update.ResultToStore, w.Result)
+				assert.Same(t, "the result to store", update.ResultToStore, w.Result)
 			}
 		})
 	}
@@ -155,7 +156,7 @@ func TestSuccessorWaitsOnlyForAResponseThatMayHoldTheResult(t *testing.T) {
 			w.Poll(polled)
 			w.Settle()
 
-			expectEqual(t, "the phase", w.Delegation.Status.Phase, test.wantPhase)
+			assert.Equal(t, "the phase", w.Delegation.Status.Phase, test.wantPhase)
 		})
 	}
 }
@@ -175,7 +176,7 @@ func TestLateResponseDoesNotReplaceANewerQuestion(t *testing.T) {
 			w.Result.Task = late
 			w.Settle()
 
-			expectEqual(t, "the question", w.Delegation.Status.Question, "Ship?")
+			assert.Equal(t, "the question", w.Delegation.Status.Question, "Ship?")
 		})
 	}
 }
@@ -191,11 +192,11 @@ func TestCancelAfterAReplayWaitsForTheFirstResponse(t *testing.T) {
 
 	w.SetClock(4 * time.Minute)
 	w.Settle()
-	expectEqual(t, "the phase before the attempt's deadline", w.Delegation.Status.Phase, v1alpha1.PhaseSending)
+	assert.Equal(t, "the phase before the attempt's deadline", w.Delegation.Status.Phase, v1alpha1.PhaseSending)
 
 	w.SetClock(6 * time.Minute)
 	w.Settle()
-	expectEqual(t, "the phase after the attempt's deadline", w.Delegation.Status.Phase, v1alpha1.PhaseUnknown)
+	assert.Equal(t, "the phase after the attempt's deadline", w.Delegation.Status.Phase, v1alpha1.PhaseUnknown)
 }
 
 // handOverDuringSend makes a job whose send is still open in this process, while a successor has begun the recovery.

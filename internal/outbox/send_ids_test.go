@@ -14,6 +14,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestTenantIDs(t *testing.T) {
@@ -123,8 +124,8 @@ func TestTenantSeesTheMessageIDThatIsSent(t *testing.T) {
 
 	w.BindTask(v1alpha1.TaskStateWorking)
 
-	expectEqual(t, "the messageId of the spec", record.SpecMessageID(w.Delegation), "m-1")
-	expectEqual(t, "the messageId of the status", w.Delegation.Status.Delivery.MessageID, "tenant/m-1")
+	assert.Equal(t, "the messageId of the spec", record.SpecMessageID(w.Delegation), "m-1")
+	assert.Equal(t, "the messageId of the status", w.Delegation.Status.Delivery.MessageID, "tenant/m-1")
 }
 
 // A rebuilt cluster looks for its old tasks under the contextId that it computes.
@@ -144,7 +145,7 @@ func TestGeneratedContextIDNeverChanges(t *testing.T) {
 
 			envelope := address(w.Delegation, relatedObjects{}, false)
 
-			expectEqual(t, "the contextId", envelope.ContextID, test.want)
+			assert.Equal(t, "the contextId", envelope.ContextID, test.want)
 		})
 	}
 }
@@ -517,9 +518,9 @@ func TestRivalsOfOtherNamespacesAreNotNamed(t *testing.T) {
 
 	status := nextStep[Update](w).Status
 
-	expectEqual(t, "the phase", status.Phase, v1alpha1.PhaseRejected)
+	assert.Equal(t, "the phase", status.Phase, v1alpha1.PhaseRejected)
 	for _, condition := range status.Conditions {
-		expectOmits(t, "the message of "+condition.Type, condition.Message, "secret-")
+		assert.Omits(t, "the message of "+condition.Type, condition.Message, "secret-")
 	}
 }
 
@@ -609,8 +610,8 @@ func TestJournalThatIsEditedDuringACallPutsNoCrossNamespaceIDIntoTheStatus(t *te
 	w.EditAttempt(func(a *record.Attempt) { a.Context = new(mappedContextID("victim", "c-1")) })
 	status := w.Decide().Status
 
-	expectEqual(t, "the phase", status.Phase, v1alpha1.PhaseCompleted)
-	expectEqual(t, "status.contextId", status.ContextID, sentContextID)
+	assert.Equal(t, "the phase", status.Phase, v1alpha1.PhaseCompleted)
+	assert.Equal(t, "status.contextId", status.ContextID, sentContextID)
 }
 
 func TestJournalWithCrossNamespaceIDsStopsAllCalls(t *testing.T) {

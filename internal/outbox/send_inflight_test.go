@@ -10,6 +10,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // The manager simulation plays the ordinary stops. These are the races that it can't arrange.
@@ -137,7 +138,7 @@ func TestSlowSendExtendsItsDeadline(t *testing.T) {
 			if extension, ok := step.(ExtendDeadline); ok {
 				got = extension.Journal.Attempt.Deadline.Sub(start)
 			}
-			expectEqual(t, "the time from start to the new deadline", got, test.wantDeadline)
+			assert.Equal(t, "the time from start to the new deadline", got, test.wantDeadline)
 		})
 	}
 }
@@ -202,7 +203,7 @@ func TestCanceledJobWithAnOpenSend(t *testing.T) {
 
 			update := updateWhileSending(w)
 
-			expectEqual(t, "the reason", update.Status.Reason(), test.want)
+			assert.Equal(t, "the reason", update.Status.Reason(), test.want)
 		})
 	}
 }
@@ -231,7 +232,7 @@ func TestDeletedJobReportsWhenItStopsWaitingForItsResponse(t *testing.T) {
 	update := updateWhileSending(w)
 
 	endOfWait := w.Now.Add(deletionTimeout).UTC().Format(time.RFC3339)
-	expectContains(t, "the message", update.Status.Message(), endOfWait)
+	assert.Contains(t, "the message", update.Status.Message(), endOfWait)
 }
 
 // dedup-proxy responds to a replay with InProgress immediately, so no send is open when the deadline passes.

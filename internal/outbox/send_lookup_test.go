@@ -12,6 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
@@ -222,7 +223,7 @@ func TestTheLookupBeforeTheFirstAttemptHasNoTimeLimit(t *testing.T) {
 		wantWrites: new(0),
 		wantCall:   wire.ListTasks,
 		check: func(t *testing.T, got observed) {
-			expectEqual(t, "the lookup's earliest time", got.Call.Query.After, time.Time{})
+			assert.Same(t, "the lookup's earliest time", got.Call.Query.After, time.Time{})
 		},
 	})
 }
@@ -600,7 +601,7 @@ func TestWhenTheOnlyTaskInTheContextIsTheJobs(t *testing.T) {
 
 			query := dec.lookupCall().Query
 
-			expectEqual(t, "AcceptsOnlyTask", query.AcceptsOnlyTask, test.want)
+			assert.Equal(t, "AcceptsOnlyTask", query.AcceptsOnlyTask, test.want)
 		})
 	}
 }
@@ -730,7 +731,7 @@ func searchesWithin(want wire.Query) func(*testing.T, observed) {
 		t.Helper()
 
 		query := got.Call.Query
-		expectEqual(t, "the lookup's context", query.ContextID, want.ContextID)
+		assert.Equal(t, "the lookup's context", query.ContextID, want.ContextID)
 		if !slices.Equal(query.OtherContextIDs, want.OtherContextIDs) {
 			t.Errorf("the lookup's other contexts are %q, want %q", query.OtherContextIDs, want.OtherContextIDs)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestNextStepAfterAnAcceptedAttempt(t *testing.T) {
@@ -543,8 +544,8 @@ func TestConditionSaysWhatTheAgentReturned(t *testing.T) {
 			status := w.Decide().Status
 
 			ready := requireCondition(t, &status, v1alpha1.ConditionReady)
-			expectContains(t, "the message", ready.Message, test.wantMessage...)
-			expectOmits(t, "the message", ready.Message, test.wantNotInMessage...)
+			assert.Contains(t, "the message", ready.Message, test.wantMessage...)
+			assert.Omits(t, "the message", ready.Message, test.wantNotInMessage...)
 		})
 	}
 }

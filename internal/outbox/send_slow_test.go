@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestASlowSendLooksForItsMessage(t *testing.T) {
@@ -37,7 +38,7 @@ func TestASlowSendLooksForItsMessage(t *testing.T) {
 
 			step := NextWhileSending(w.state())
 
-			expectEqual(t, "the next step", describeStep(step), string(test.wantCall))
+			assert.Equal(t, "the next step", describeStep(step), string(test.wantCall))
 		})
 	}
 }

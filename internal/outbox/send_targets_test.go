@@ -10,6 +10,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestARefinementNeedsFinishedTasks(t *testing.T) {
@@ -20,7 +21,7 @@ func TestARefinementNeedsFinishedTasks(t *testing.T) {
 			wantCall:      wire.SendMessage,
 			wantContextID: "c-recon-09",
 			check: func(t *testing.T, got observed) {
-				expectEqual(t, "the message's taskId", got.Call.Envelope.TaskID, "")
+				assert.Equal(t, "the message's taskId", got.Call.Envelope.TaskID, "")
 				if diff := cmp.Diff([]string{defaultTaskID, defaultTaskID}, got.Call.Attempt.References); diff != "" {
 					t.Errorf("unexpected references (-want +got):\n%s", diff)
 				}

@@ -13,6 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestNextStepOfAnUnsentMessage(t *testing.T) {
@@ -205,7 +206,7 @@ func TestReleasedMessageIsRebuiltAfterAllGates(t *testing.T) {
 			wantStep:   BuildMessage{},
 			check: func(t *testing.T, got observed) {
 				build, _ := got.Step.(BuildMessage)
-				expectEqual(t, "the time from start to Until", build.Until.Sub(start), time.Hour)
+				assert.Equal(t, "the time from start to Until", build.Until.Sub(start), time.Hour)
 			},
 		},
 		"passes the last gate first": {
@@ -250,7 +251,7 @@ func TestJournalNamesInputsOnlyIfEveryAttemptInDoubtHadThem(t *testing.T) {
 
 			got := w.Decide()
 
-			expectEqual(t, "the next step", describeStep(got.Step), string(wire.SendMessage))
+			assert.Equal(t, "the next step", describeStep(got.Step), string(wire.SendMessage))
 			if !maps.Equal(got.Call.Attempt.Inputs, test.wantInputs) {
 				t.Errorf("the attempt's inputs are %v, want %v", got.Call.Attempt.Inputs, test.wantInputs)
 			}

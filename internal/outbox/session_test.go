@@ -11,6 +11,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestConversationHasOneSession(t *testing.T) {
@@ -50,7 +51,7 @@ func TestConversationHasOneSession(t *testing.T) {
 
 			given(w, job)
 
-			expectEqual(t, "the session", sessionOf(w), job.Status.Delivery.Session)
+			assert.Equal(t, "the session", sessionOf(w), job.Status.Delivery.Session)
 		})
 	}
 }

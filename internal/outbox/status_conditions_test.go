@@ -12,6 +12,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestSucceeded(t *testing.T) {
@@ -109,8 +110,8 @@ func TestSucceeded(t *testing.T) {
 
 			status := &w.Delegation.Status
 			succeeded := requireCondition(t, status, v1alpha1.ConditionSucceeded)
-			expectEqual(t, "Succeeded", succeeded.Status, test.want)
-			expectEqual(t, "the reason of Succeeded", succeeded.Reason, string(status.Reason()))
+			assert.Equal(t, "Succeeded", succeeded.Status, test.want)
+			assert.Equal(t, "the reason of Succeeded", succeeded.Reason, string(status.Reason()))
 		})
 	}
 }
@@ -132,7 +133,7 @@ func TestConditionsFollowAnEditOfAFinishedDelegation(t *testing.T) {
 			w.Delegation.Generation = 2
 			got := w.Decide()
 
-			expectEqual(t, "the number of writes", len(got.Updates), 1)
+			assert.Equal(t, "the number of writes", len(got.Updates), 1)
 			if diff := cmp.Diff(want, got.Status); diff != "" {
 				t.Errorf("unexpected status (-want +got):\n%s", diff)
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestTheEventForAQuestionIsAWarningThatQuotesIt(t *testing.T) {
@@ -20,6 +21,6 @@ func TestTheEventForAQuestionIsAWarningThatQuotesIt(t *testing.T) {
 	if event == nil {
 		t.Fatal("the update has no Event, want one for the question")
 	}
-	expectEqual(t, "Warning", event.Warning, true)
-	expectContains(t, "the Event's message", event.Message, firstQuestion)
+	assert.Equal(t, "Warning", event.Warning, true)
+	assert.Contains(t, "the Event's message", event.Message, firstQuestion)
 }

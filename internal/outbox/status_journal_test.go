@@ -13,6 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestNextStepWithAnUnreadableJournal(t *testing.T) {
@@ -257,10 +258,10 @@ func TestJournalAloneSendsNoReply(t *testing.T) {
 
 func TestRecoveryFollowsTheJournal(t *testing.T) {
 	searchesAllContexts := func(t *testing.T, got observed) {
-		expectEqual(t, "the lookup's contextId", got.Call.Query.ContextID, "")
+		assert.Equal(t, "the lookup's contextId", got.Call.Query.ContextID, "")
 	}
 	marksAttemptElsewhere := func(t *testing.T, got observed) {
-		expectEqual(t, "the attempt's Elsewhere", got.Call.Attempt.Elsewhere, true)
+		assert.Equal(t, "the attempt's Elsewhere", got.Call.Attempt.Elsewhere, true)
 	}
 
 	runCases(t, map[string]testCase{
@@ -361,7 +362,7 @@ func TestARestoredJobSaysThatItsDirectResponseIsLost(t *testing.T) {
 	if omitted == nil {
 		t.Fatal("status.omittedArtifacts is empty, want it to explain the missing results")
 	}
-	expectContains(t, "the explanation", omitted.Message, "can't return them again")
+	assert.Contains(t, "the explanation", omitted.Message, "can't return them again")
 }
 
 // downgradeAfterAttempt records an attempt of a newer manager, whose encoding this one doesn't know, and lets an hour pass.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestSummaryOfATask(t *testing.T) {
@@ -74,7 +75,7 @@ func TestSummaryOfATask(t *testing.T) {
 
 			status := statusWithTask(w, test.state, test.message)
 
-			expectEqual(t, "the summary", status.Summary, test.want)
+			assert.Equal(t, "the summary", status.Summary, test.want)
 		})
 	}
 }
@@ -125,7 +126,7 @@ func TestCauseOfATask(t *testing.T) {
 
 			status := statusWithTask(w, test.state, test.message)
 
-			expectEqual(t, "the cause", status.Cause, test.want)
+			assert.Equal(t, "the cause", status.Cause, test.want)
 		})
 	}
 }

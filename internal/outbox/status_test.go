@@ -16,6 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestMessageAboutRejectedCredentials(t *testing.T) {
@@ -56,8 +57,8 @@ func TestMessageAboutRejectedCredentials(t *testing.T) {
 			dec := newDecision(w.state())
 			got := dec.explainCredentials(wire.CodeUnauthorized).Message
 
-			expectContains(t, "the message", got, test.want)
-			expectOmits(t, "the message", got, test.wantOmitted...)
+			assert.Contains(t, "the message", got, test.want)
+			assert.Omits(t, "the message", got, test.wantOmitted...)
 		})
 	}
 }
@@ -117,9 +118,9 @@ func TestLastErrorHidesDetailsOfAnotherNamespace(t *testing.T) {
 
 			status := w.Decide().Status
 
-			expectEqual(t, "lastError", status.Delivery.LastError, v1alpha1.DeliveryError{Code: test.code, Message: test.wantMessage})
+			assert.Same(t, "lastError", status.Delivery.LastError, v1alpha1.DeliveryError{Code: test.code, Message: test.wantMessage})
 			if test.wantMessage == "" {
-				expectOmits(t, "the status", fmt.Sprint(status), detail)
+				assert.Omits(t, "the status", fmt.Sprint(status), detail)
 			}
 		})
 	}
@@ -225,7 +226,7 @@ func TestMessageIsSentWhenItsMissingObjectAppears(t *testing.T) {
 
 			w.Agent.Problem = nil
 
-			expectEqual(t, "the next call", nextStep[Call](w).Operation, wire.SendMessage)
+			assert.Equal(t, "the next call", nextStep[Call](w).Operation, wire.SendMessage)
 		})
 	}
 }
@@ -334,9 +335,9 @@ func TestWrongTokenNeedsUserAction(t *testing.T) {
 			rejectCallsUntil(w, time.Minute)
 
 			status := w.Delegation.Status
-			expectEqual(t, "the phase", status.Phase, test.wantPhase)
+			assert.Equal(t, "the phase", status.Phase, test.wantPhase)
 			w.ExpectReason(v1alpha1.ReasonAuthenticationFailed, "spec.authentication")
-			expectEqual(t, "Stalled", requireCondition(t, &status, v1alpha1.ConditionStalled).Status, metav1.ConditionTrue)
+			assert.Equal(t, "Stalled", requireCondition(t, &status, v1alpha1.ConditionStalled).Status, metav1.ConditionTrue)
 
 			calls, writes := rejectCallsUntil(w, 2*time.Minute)
 			w.Calls = Calls{}
@@ -349,7 +350,7 @@ func TestWrongTokenNeedsUserAction(t *testing.T) {
 				t.Errorf("the further calls are %v, want a %s", calls, test.wantCall)
 			}
 			if !test.mayWrite {
-				expectEqual(t, "the number of further writes", len(writes), 0)
+				assert.Equal(t, "the number of further writes", len(writes), 0)
 			}
 			for _, written := range writes {
 				if diff := cmp.Diff(status.Conditions, written.Conditions); diff != "" {

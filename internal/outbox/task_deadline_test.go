@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // The write conflicts if a reply has claimed the question at the last moment.
@@ -21,6 +22,6 @@ func TestTheCancellationOfATimedOutQuestionIsWrittenBeforeItIsRequested(t *testi
 
 	got := w.Decide()
 
-	expectEqual(t, "the cancellation", got.Status.Delivery.Cancellation, v1alpha1.CancellationRequested)
-	expectEqual(t, "the next call", got.Call.Operation, wire.CancelTask)
+	assert.Equal(t, "the cancellation", got.Status.Delivery.Cancellation, v1alpha1.CancellationRequested)
+	assert.Equal(t, "the next call", got.Call.Operation, wire.CancelTask)
 }

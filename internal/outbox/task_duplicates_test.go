@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestASecondTaskOfTheMessage(t *testing.T) {
@@ -72,5 +73,5 @@ func TestDuplicatesStayWithinTheBoundOfTheAPI(t *testing.T) {
 		status.addDuplicate(fmt.Sprint("t-", i))
 	}
 
-	expectEqual(t, "the number of duplicates", len(status.Delivery.Duplicates), 100)
+	assert.Equal(t, "the number of duplicates", len(status.Delivery.Duplicates), 100)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestNextStepWhilePollsFail(t *testing.T) {
@@ -127,7 +128,7 @@ func TestTaskWhosePollsGetErrorsForFiveMinutesIsStalledWithTheAgentsText(t *test
 
 	pollAndSettle(w, 6*time.Minute, agentError("Task not found"))
 	w.ExpectReason(v1alpha1.ReasonAgentError, "Task not found")
-	expectEqual(t, "Stalled", requireCondition(t, &w.Delegation.Status, v1alpha1.ConditionStalled).Status, metav1.ConditionTrue)
+	assert.Equal(t, "Stalled", requireCondition(t, &w.Delegation.Status, v1alpha1.ConditionStalled).Status, metav1.ConditionTrue)
 
 	// Another error text, an outage and a restart cause no write.
 	pollAndSettle(w, 7*time.Minute, agentError("request 81 has failed"))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestTaskIdentityAcceptsATaskThatMayBeItsOwn(t *testing.T) {
@@ -45,10 +46,10 @@ func TestTaskIdentityHidesATaskWithAnotherContextAndOnlyOtherMessages(t *testing
 
 	got := identity.Check(wire.Result{Outcome: wire.Accepted, Task: task})
 
-	expectEqual(t, "the outcome", got.Outcome, wire.Absent)
-	expectEqual(t, "the code", got.Code, wire.CodeTaskMismatch)
-	expectEqual(t, "the task", got.Task, nil)
-	expectOmits(t, "the detail", got.Detail, "payroll")
+	assert.Equal(t, "the outcome", got.Outcome, wire.Absent)
+	assert.Equal(t, "the code", got.Code, wire.CodeTaskMismatch)
+	assert.Equal(t, "the task", got.Task, nil)
+	assert.Omits(t, "the detail", got.Detail, "payroll")
 }
 
 func TestTaskIdentityLeavesAResultWithoutATaskAlone(t *testing.T) {
@@ -56,7 +57,7 @@ func TestTaskIdentityLeavesAResultWithoutATaskAlone(t *testing.T) {
 
 	got := identity.Check(wire.Result{Outcome: wire.Ambiguous, Code: wire.CodeTimeout})
 
-	expectEqual(t, "the code", got.Code, wire.CodeTimeout)
+	assert.Equal(t, "the code", got.Code, wire.CodeTimeout)
 }
 
 // Agents may replace the contextId that was sent.
@@ -99,7 +100,7 @@ func TestNewTaskIdentity(t *testing.T) {
 
 			got := NewTaskIdentity(w.Delegation, w.Related.summarize())
 
-			expectEqual(t, "the contextId", got.ContextID, "c-recon-09")
+			assert.Equal(t, "the contextId", got.ContextID, "c-recon-09")
 			if !slices.Equal(got.MessageIDs, test.wantMessageIDs) {
 				t.Errorf("the messageIds are %q, want %q", got.MessageIDs, test.wantMessageIDs)
 			}
@@ -118,7 +119,7 @@ func TestReplyUsesTheContextOfTheFirstMessageIfTheAgentReturnedNone(t *testing.T
 
 	envelope := address(reply.Delegation, relatedObjects{Job: job.Delegation}, false)
 
-	expectEqual(t, "the reply's contextId", envelope.ContextID, "c-recon-09")
+	assert.Equal(t, "the reply's contextId", envelope.ContextID, "c-recon-09")
 }
 
 // expectIdentityAccepts checks that a result with the task passes the identity's check unchanged.
@@ -130,8 +131,8 @@ func expectIdentityAccepts(t *testing.T, identity TaskIdentity, task wire.Task) 
 
 	got := identity.Check(wire.Result{Outcome: wire.Accepted, Task: &task})
 
-	expectEqual(t, "the outcome", got.Outcome, wire.Accepted)
-	expectEqual(t, "the task", got.Task, &task)
+	assert.Equal(t, "the outcome", got.Outcome, wire.Accepted)
+	assert.Same(t, "the task", got.Task, &task)
 }
 
 func bindTaskWithoutContextID(w *world) {

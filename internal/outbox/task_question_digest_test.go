@@ -10,6 +10,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestRepeatedQuestionHasAnotherDigest(t *testing.T) {
@@ -76,7 +77,7 @@ func TestConditionSuggestsAReplyWithTheQuestionsDigest(t *testing.T) {
 
 	status := &w.Delegation.Status
 	ready := requireCondition(t, status, v1alpha1.ConditionReady)
-	expectContains(t, "the message", ready.Message, "digest: "+status.OpenQuestion().Digest+"}")
+	assert.Contains(t, "the message", ready.Message, "digest: "+status.OpenQuestion().Digest+"}")
 }
 
 func TestDigestOfAQuestionIsNeverANumberInYAML(t *testing.T) {

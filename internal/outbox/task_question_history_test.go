@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestQuestionFromHistoryWaitsForAPoll(t *testing.T) {
@@ -22,8 +23,8 @@ func TestQuestionFromHistoryWaitsForAPoll(t *testing.T) {
 
 			w.AskQuestion(response)
 
-			expectEqual(t, "status.taskId", w.Delegation.Status.TaskID, defaultTaskID)
-			expectEqual(t, "the number of questions", len(w.Delegation.Status.Questions), 0)
+			assert.Equal(t, "status.taskId", w.Delegation.Status.TaskID, defaultTaskID)
+			assert.Equal(t, "the number of questions", len(w.Delegation.Status.Questions), 0)
 		})
 	}
 
@@ -34,8 +35,8 @@ func TestQuestionFromHistoryWaitsForAPoll(t *testing.T) {
 		w.ReceiveReply(taskSaying(nextQuestion, "r-1"))
 
 		question := w.Delegation.Status.LatestQuestion()
-		expectEqual(t, "the number of the latest question", question.Number, 1)
-		expectEqual(t, "IsReplied", question.IsReplied(), true)
+		assert.Equal(t, "the number of the latest question", question.Number, 1)
+		assert.Equal(t, "IsReplied", question.IsReplied(), true)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestQuestionWithoutAReply(t *testing.T) {
@@ -217,7 +218,7 @@ func TestQuestionThatOutlastsItsReplyIsRepeated(t *testing.T) {
 			wantReason:    v1alpha1.ReasonWorking,
 			check: func(t *testing.T, got observed) {
 				showsLatestQuestion(shownQuestion{number: 1})(t, got)
-				expectEqual(t, "whether the wait ends in a poll", got.Wait.Poll, true)
+				assert.Equal(t, "whether the wait ends in a poll", got.Wait.Poll, true)
 			},
 		},
 		"the same question is repeated after 30 seconds": {
@@ -300,13 +301,13 @@ func TestStatusKeepsTheLatestQuestions(t *testing.T) {
 	if len(questions) != maxQuestions {
 		t.Fatalf("the status has %d questions, want %d", len(questions), maxQuestions)
 	}
-	expectEqual(t, "the number of the oldest question", questions[0].Number, 4)
+	assert.Equal(t, "the number of the oldest question", questions[0].Number, 4)
 }
 
 func TestAQuestionHasAPosition(t *testing.T) {
 	numberIsUncertain := func(want bool) func(*testing.T, observed) {
 		return func(t *testing.T, got observed) {
-			expectEqual(t, "numberUncertain", got.Status.LatestQuestion().NumberUncertain, want)
+			assert.Same(t, "numberUncertain", got.Status.LatestQuestion().NumberUncertain, want)
 		}
 	}
 
@@ -467,8 +468,8 @@ func TestQuestionsWithoutTimestamps(t *testing.T) {
 			test.given(w)
 
 			question := w.Delegation.Status.LatestQuestion()
-			expectEqual(t, "the number of the latest question", question.Number, test.wantNumber)
-			expectEqual(t, "whether it is repeated", question.Repeated, false)
+			assert.Equal(t, "the number of the latest question", question.Number, test.wantNumber)
+			assert.Equal(t, "whether it is repeated", question.Repeated, false)
 		})
 	}
 }
@@ -497,8 +498,8 @@ func TestTheStoredFilesOfAQuestion(t *testing.T) {
 			w.Settle()
 
 			question := w.Delegation.Status.LatestQuestion()
-			expectEqual(t, "the question's number", question.Number, 2)
-			expectEqual(t, "the number of its files", len(question.Artifacts), test.wantFiles)
+			assert.Equal(t, "the question's number", question.Number, 2)
+			assert.Equal(t, "the number of its files", len(question.Artifacts), test.wantFiles)
 		})
 	}
 }
@@ -546,14 +547,14 @@ func showsLatestQuestion(want shownQuestion) func(*testing.T, observed) {
 		}
 
 		shown := shownQuestion{number: question.Number, preview: got.Status.Question, repeated: question.Repeated}
-		expectEqual(t, "the latest question", shown, want)
+		assert.Same(t, "the latest question", shown, want)
 
 		const warning = "may repeat the work"
 		message := requireCondition(t, &got.Status, v1alpha1.ConditionReady).Message
 		if want.repeated {
-			expectContains(t, "the message", message, warning)
+			assert.Contains(t, "the message", message, warning)
 		} else {
-			expectOmits(t, "the message", message, warning)
+			assert.Omits(t, "the message", message, warning)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // Some agents show the result or the next question only in the response to the reply.
@@ -168,5 +169,5 @@ func TestTaskIsNotLostWhileTheResponseToAReplyMayCome(t *testing.T) {
 	w.Related.ReplySending = false
 	w.Settle()
 
-	expectEqual(t, "the phase after the reply", w.Delegation.Status.Phase, v1alpha1.PhaseFailed)
+	assert.Equal(t, "the phase after the reply", w.Delegation.Status.Phase, v1alpha1.PhaseFailed)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestDuplicateTaskIsReportedWithItsState(t *testing.T) {
@@ -51,7 +52,7 @@ func TestDuplicateTaskIsReportedWithItsState(t *testing.T) {
 			w.Settle()
 
 			want := v1alpha1.DuplicateTask{TaskID: "t-5b", State: test.state, Cancellation: test.wantCancellation}
-			expectEqual(t, "the duplicate", w.Delegation.Status.Delivery.Duplicates[0], want)
+			assert.Same(t, "the duplicate", w.Delegation.Status.Delivery.Duplicates[0], want)
 		})
 	}
 }
@@ -137,10 +138,10 @@ func TestDeletionWaitsForDuplicateTasks(t *testing.T) {
 
 	w.SetClock(time.Second)
 	w.AddTaskCall(wire.CancelTask, "t-duplicate", wire.Result{Outcome: wire.Ambiguous, Code: wire.CodeTimeout})
-	expectEqual(t, "the step while the duplicate may still run", describeStep(Next(w.state())), "Wait")
+	assert.Equal(t, "the step while the duplicate may still run", describeStep(Next(w.state())), "Wait")
 
 	w.SetClock(deletionTimeout)
-	expectEqual(t, "the step after the deletion timeout", describeStep(Next(w.state())), "RemoveFinalizer")
+	assert.Equal(t, "the step after the deletion timeout", describeStep(Next(w.state())), "RemoveFinalizer")
 }
 
 func TestAgentThatRespondsToACancelWithAnErrorIsQuoted(t *testing.T) {
@@ -157,7 +158,7 @@ func TestAgentThatRespondsToACancelWithAnErrorIsQuoted(t *testing.T) {
 
 			for request := range 3 {
 				w.SetClock(time.Duration(1+request) * time.Minute)
-				expectEqual(t, "the next call", nextStep[Call](w).Operation, wire.CancelTask)
+				assert.Equal(t, "the next call", nextStep[Call](w).Operation, wire.CancelTask)
 
 				text := fmt.Sprintf("Cancellation is not supported (request %d)", request)
 				w.AddTaskCall(wire.CancelTask, defaultTaskID, agentError(text))

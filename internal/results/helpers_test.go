@@ -24,6 +24,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
@@ -164,7 +165,7 @@ func (f *fixture) checkTruncated(r v1alpha1.Results, want int) {
 		}
 	}
 
-	checkCount(f.T, "truncated entries", truncated, want)
+	assert.Equal(f.T, "the number of truncated entries", truncated, want)
 }
 
 func listNames(r v1alpha1.Results) []string {
@@ -195,14 +196,6 @@ func (f *fixture) checkConfigMaps(want ...string) {
 
 	if diff := cmp.Diff(want, f.listConfigMaps(), cmpopts.EquateEmpty()); diff != "" {
 		f.Errorf("ConfigMaps (-want +got):\n%s", diff)
-	}
-}
-
-func checkCount(t *testing.T, what string, got, want int) {
-	t.Helper()
-
-	if got != want {
-		t.Errorf("got %d %s, want %d", got, what, want)
 	}
 }
 

@@ -27,6 +27,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestPack(t *testing.T) {
@@ -196,12 +197,12 @@ func TestPack(t *testing.T) {
 			checkPacked(t, got)
 			complete, truncated := checkContents(t, got, tc.parts)
 			omitted := ptr.Deref(got.OmittedArtifacts, v1alpha1.OmittedArtifacts{})
-			checkCount(t, "complete parts", complete, tc.wantComplete)
-			checkCount(t, "truncated parts", truncated, tc.wantTruncated)
-			checkCount(t, "parts reported as truncated", int(omitted.Truncated), tc.wantTruncated)
-			checkCount(t, "parts reported as unlisted", int(omitted.Unlisted), tc.wantUnlisted)
-			checkCount(t, "parts that are accounted for", complete+truncated+int(omitted.Unlisted), len(tc.parts))
-			checkCount(t, "ConfigMaps", len(got.ConfigMaps), tc.wantConfigMaps)
+			assert.Equal(t, "the number of complete parts", complete, tc.wantComplete)
+			assert.Equal(t, "the number of truncated parts", truncated, tc.wantTruncated)
+			assert.Equal(t, "the number of parts reported as truncated", int(omitted.Truncated), tc.wantTruncated)
+			assert.Equal(t, "the number of parts reported as unlisted", int(omitted.Unlisted), tc.wantUnlisted)
+			assert.Equal(t, "the number of parts that are accounted for", complete+truncated+int(omitted.Unlisted), len(tc.parts))
+			assert.Equal(t, "the number of ConfigMaps", len(got.ConfigMaps), tc.wantConfigMaps)
 		})
 	}
 }
@@ -303,9 +304,9 @@ func TestPack_countsWhatHasNoEntry(t *testing.T) {
 
 			got := pack(parts, tc.space)
 
-			checkCount(t, "entries", len(got.Artifacts), tc.wantListed)
-			checkCount(t, "unlisted parts", int(omittedOf(t, got.Results).Unlisted), len(parts)-tc.wantListed)
-			checkCount(t, "ConfigMaps", len(got.ConfigMaps), 0)
+			assert.Equal(t, "the number of entries", len(got.Artifacts), tc.wantListed)
+			assert.Equal(t, "the number of unlisted parts", int(omittedOf(t, got.Results).Unlisted), len(parts)-tc.wantListed)
+			assert.Equal(t, "the number of ConfigMaps", len(got.ConfigMaps), 0)
 		})
 	}
 }
@@ -354,7 +355,7 @@ func TestPack_omitsContent(t *testing.T) {
 		if entry.Text != "" || !entry.Truncated {
 			t.Errorf("the entry is %+v, want it truncated and without text", entry)
 		}
-		checkCount(t, "bytes in "+entry.Name, int(entry.Size), len("secret"))
+		assert.Equal(t, "the number of bytes in "+entry.Name, int(entry.Size), len("secret"))
 	}
 }
 
@@ -461,7 +462,7 @@ func checkTruncatedEntry(t *testing.T, entry v1alpha1.ArtifactStatus, content []
 	if !strings.HasPrefix(string(content), entry.Text) {
 		t.Errorf("the text of %s isn't the beginning of the content", entry.Name)
 	}
-	checkCount(t, "bytes in "+entry.Name, int(entry.Size), len(content))
+	assert.Equal(t, "the number of bytes in "+entry.Name, int(entry.Size), len(content))
 	if want := digest(content); entry.Digest != want {
 		t.Errorf("the digest of %s is %s, want %s", entry.Name, entry.Digest, want)
 	}

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestPrune_retryDeletesOnlyTheJobsConfigMaps(t *testing.T) {
@@ -18,7 +19,7 @@ func TestPrune_retryDeletesOnlyTheJobsConfigMaps(t *testing.T) {
 	f.ask(d, 1, "a", 20)
 	f.write(d, new(returned(v1alpha1.TaskStateFailed, "b", 1200)), setPhase(v1alpha1.PhasePending))
 	f.checkTruncated(d.Status.Results, 0)
-	checkCount(t, "ConfigMaps before the retry", len(f.listConfigMaps()), 3)
+	assert.Equal(t, "the number of ConfigMaps before the retry", len(f.listConfigMaps()), 3)
 
 	unowned := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: f.namespace, Name: "d-artifacts-3"}}
 	f.must(f.Create(t.Context(), unowned))
@@ -45,8 +46,8 @@ func TestLatePruneKeepsWhatAnotherManagerHasStored(t *testing.T) {
 			f.write(d, new(returned(v1alpha1.TaskStateCompleted, letter, 200)), setPhase(v1alpha1.PhaseCompleted))
 			f.store().Prune(t.Context(), unused)
 
-			checkCount(t, "unused ConfigMaps", len(unused), 1)
-			checkCount(t, "remaining ConfigMaps", len(f.listConfigMaps()), 1)
+			assert.Equal(t, "the number of unused ConfigMaps", len(unused), 1)
+			assert.Equal(t, "the number of remaining ConfigMaps", len(f.listConfigMaps()), 1)
 			f.checkTruncated(d.Status.Results, 0)
 		})
 	}

@@ -26,6 +26,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestSave_afterCrash(t *testing.T) {
@@ -80,7 +81,7 @@ func TestSave_returnsATemporaryErrorAndRecordsNothing(t *testing.T) {
 			if !errors.Is(err, want) {
 				t.Errorf("the error is %v, want %v", err, want)
 			}
-			checkCount(t, "entries", len(d.Status.Artifacts), 0)
+			assert.Equal(t, "the number of entries", len(d.Status.Artifacts), 0)
 		})
 	}
 }
@@ -179,8 +180,8 @@ func TestSave_storeNoneWritesNoArchive(t *testing.T) {
 	f.write(d, new(withFiles(returned(v1alpha1.TaskStateCompleted, "a", 1), 2000)), setPhase(v1alpha1.PhaseCompleted))
 
 	omitted := omittedOf(t, d.Status.Results)
-	checkCount(t, "truncated parts", int(omitted.Truncated), len(d.Status.Artifacts))
-	checkCount(t, "omitted parts", int(omitted.Truncated)+int(omitted.Unlisted), 2001)
+	assert.Equal(t, "the number of truncated parts", int(omitted.Truncated), len(d.Status.Artifacts))
+	assert.Equal(t, "the number of omitted parts", int(omitted.Truncated)+int(omitted.Unlisted), 2001)
 	checkOmissionCause(t, d.Status.Results, "store is None")
 	f.checkConfigMaps()
 	checkMainResult(t, d, v1alpha1.Result{Artifact: "a0.txt"})
@@ -238,8 +239,8 @@ func TestSave_manyResponsesStayWithinTheLimits(t *testing.T) {
 			}
 
 			omitted := omittedOf(t, d.Status.Results)
-			checkCount(t, "unlisted parts", int(omitted.Unlisted), responses*parts-len(entries))
-			checkCount(t, "truncated parts", int(omitted.Truncated), int(truncatedCount(entries)))
+			assert.Equal(t, "the number of unlisted parts", int(omitted.Unlisted), responses*parts-len(entries))
+			assert.Equal(t, "the number of truncated parts", int(omitted.Truncated), int(truncatedCount(entries)))
 		})
 	}
 }
@@ -363,7 +364,7 @@ func TestSave_storesTheResultsOfAJobWithALongName(t *testing.T) {
 	f.updateStatus(d)
 
 	f.checkTruncated(d.Status.Results, 0)
-	checkCount(t, "entries", len(d.Status.Artifacts), 1)
+	assert.Equal(t, "the number of entries", len(d.Status.Artifacts), 1)
 }
 
 // No refusal holds back the status. Only those that may be the operator's mistake are errors in the log.
@@ -412,7 +413,7 @@ func TestSave_refusedConfigMap(t *testing.T) {
 
 			f.checkTruncated(d.Status.Results, 1)
 			checkOmissionCause(t, d.Status.Results, tc.wantCause)
-			checkCount(t, "logged errors", logged, tc.wantLoggedErrors)
+			assert.Equal(t, "the number of logged errors", logged, tc.wantLoggedErrors)
 		})
 	}
 }
@@ -427,10 +428,10 @@ func TestSave_keepsTheConfigMapsOfTheLast20Questions(t *testing.T) {
 
 	for _, question := range d.Status.Questions {
 		f.checkTruncated(question.Results, 0)
-		checkCount(t, "entries", len(question.Artifacts), 3)
+		assert.Equal(t, "the number of entries", len(question.Artifacts), 3)
 		checkText(t, question.Artifacts[1], `{"callId":"c-81"}`)
 	}
-	checkCount(t, "ConfigMaps", len(f.listConfigMaps()), 20)
+	assert.Equal(t, "the number of ConfigMaps", len(f.listConfigMaps()), 20)
 }
 
 // A question with a countdown changes each time.
@@ -443,8 +444,8 @@ func TestSave_changingQuestionKeepsOneConfigMap(t *testing.T) {
 	}
 
 	f.checkTruncated(d.Status.Questions[0].Results, 0)
-	checkCount(t, "questions", len(d.Status.Questions), 1)
-	checkCount(t, "ConfigMaps", len(f.listConfigMaps()), 1)
+	assert.Equal(t, "the number of questions", len(d.Status.Questions), 1)
+	assert.Equal(t, "the number of ConfigMaps", len(f.listConfigMaps()), 1)
 }
 
 func TestSave_resultsOverwriteTheOldestQuestionIfTheQuotaIsExhausted(t *testing.T) {
@@ -503,7 +504,7 @@ func TestSave_afterEarlierArtifacts(t *testing.T) {
 			if diff := cmp.Diff(tc.wantNames, listNames(d.Status.Results)); diff != "" {
 				t.Errorf("entries (-want +got):\n%s", diff)
 			}
-			checkCount(t, "ConfigMaps", len(f.listConfigMaps()), tc.wantConfigMaps)
+			assert.Equal(t, "the number of ConfigMaps", len(f.listConfigMaps()), tc.wantConfigMaps)
 		})
 	}
 }
@@ -550,7 +551,7 @@ func TestSaveMakesNoRequestWhileAnotherProbesTheNamespace(t *testing.T) {
 
 	save()
 
-	checkCount(t, "requests", broken.requests, 0)
+	assert.Equal(t, "the number of requests", broken.requests, 0)
 }
 
 func TestConfidentialQuestionFromHistoryNeedsTheBucket(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestFetchCardSendsCredentialsOnlyAfterARefusal(t *testing.T) {
@@ -79,7 +80,7 @@ func TestFetchCardSendsCredentialsOnlyAfterARefusal(t *testing.T) {
 				requests = append(requests, request.Header.Get("Authorization")+"/"+request.Header.Get("X-Tenant"))
 			}
 			checkErrorIs(t, err, tc.wantErr)
-			checkEqual(t, "requests", requests, tc.wantRequests)
+			assert.Equal(t, "requests", requests, tc.wantRequests)
 		})
 	}
 }
@@ -118,7 +119,7 @@ func TestFetchCardKeepsTheQueryAndTheSessionThatAPlatformNeeds(t *testing.T) {
 				if err != nil {
 					t.Fatalf("FetchCard failed: %v", err)
 				}
-				checkEqual(t, "card URL", card.Status.URL, origin+tc.wantPath)
+				assert.Equal(t, "card URL", card.Status.URL, origin+tc.wantPath)
 			}
 
 			checkAuthorizedRequestsShareASession(t, host)
@@ -132,7 +133,7 @@ func TestFetchCardReportsARefusalRatherThanAMissingPath(t *testing.T) {
 	_, err := fetchPublicCard(t, remoteAgent(origin+"/agentCard/v1.0"), CardOptions{})
 
 	checkErrorIs(t, err, ErrCardRefused)
-	checkContains(t, "error", fmt.Sprint(err), "Set spec.authentication")
+	assert.Contains(t, "error", fmt.Sprint(err), "Set spec.authentication")
 }
 
 func TestCardHostGetsCredentialsOnlyAtTheOriginOfAPinnedEndpoint(t *testing.T) {
@@ -155,7 +156,7 @@ func TestCardHostGetsCredentialsOnlyAtTheOriginOfAPinnedEndpoint(t *testing.T) {
 			_, err := FetchCard(t.Context(), Network{}, agent, rotatingToken(secret), CardOptions{})
 
 			checkErrorIs(t, err, ErrCardRefused)
-			checkEqual(t, "presence of the token", slices.ContainsFunc(host.recorded(), isAuthorized), tc.wantToken)
+			assert.Equal(t, "presence of the token", slices.ContainsFunc(host.recorded(), isAuthorized), tc.wantToken)
 		})
 	}
 }
@@ -200,8 +201,8 @@ func TestFetchCardShowsAndForwardsNoCredential(t *testing.T) {
 				t.Error("the card is usable, want an error")
 			}
 			shown := fmt.Sprintf("%+v %v %v", card, err, auth.AsError(err))
-			checkOmits(t, "the card with its error", shown, secret)
-			checkContains(t, "the card with its error", shown, redacted)
+			assert.Omits(t, "the card with its error", shown, secret)
+			assert.Contains(t, "the card with its error", shown, redacted)
 			checkRequestCount(t, otherHost, 0)
 		})
 	}
@@ -218,7 +219,7 @@ func TestCardShowsNoEarlierCredential(t *testing.T) {
 		t.Fatalf("FetchCard failed: %v", err)
 	}
 
-	checkOmits(t, "name", card.Status.Name, earlier)
+	assert.Omits(t, "name", card.Status.Name, earlier)
 }
 
 // rotatingToken returns credentials that use each token until it is rejected.

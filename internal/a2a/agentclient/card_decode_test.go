@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestDecodeCardKeepsWhatUsersSee(t *testing.T) {
@@ -24,26 +25,26 @@ func TestDecodeCardKeepsWhatUsersSee(t *testing.T) {
 			 "examples": ["Close May"], "inputModes": ["text/csv"], "outputModes": []}]
 	}`)
 
-	checkEqual(t, "name", card.Status.Name, "Bookkeeper")
-	checkEqual(t, "version", card.Status.Version, "7")
-	checkEqual(t, "streaming", card.Status.Streaming, true)
-	checkEqual(t, "push notifications", card.Status.PushNotifications, true)
-	checkEqual(t, "required extensions", card.Status.RequiredExtensions, []string{"https://example.com/signed-orders"})
-	checkEqual(t, "retention", card.Retention, 48*time.Hour)
+	assert.Equal(t, "name", card.Status.Name, "Bookkeeper")
+	assert.Equal(t, "version", card.Status.Version, "7")
+	assert.Equal(t, "streaming", card.Status.Streaming, true)
+	assert.Equal(t, "push notifications", card.Status.PushNotifications, true)
+	assert.Equal(t, "required extensions", card.Status.RequiredExtensions, []string{"https://example.com/signed-orders"})
+	assert.Equal(t, "retention", card.Retention, 48*time.Hour)
 	if len(card.Status.Skills) != 2 {
 		t.Fatalf("got the skills %+v, want two", card.Status.Skills)
 	}
 
 	minimal := card.Status.Skills[0]
-	checkEqual(t, "id of a skill that has only a name", minimal.ID, "Count")
-	checkEqual(t, "default input modes", minimal.InputModes, []string{"text/plain"})
+	assert.Equal(t, "id of a skill that has only a name", minimal.ID, "Count")
+	assert.Equal(t, "default input modes", minimal.InputModes, []string{"text/plain"})
 
 	complete := card.Status.Skills[1]
-	checkEqual(t, "description", complete.Description, "Closes the books.")
-	checkEqual(t, "examples", complete.Examples, []string{"Close May"})
-	checkEqual(t, "tags", complete.Tags, []string{"accounting", "7"})
-	checkEqual(t, "input modes", complete.InputModes, []string{"text/csv"})
-	checkEqual(t, "default output modes", complete.OutputModes, []string{"application/json"})
+	assert.Equal(t, "description", complete.Description, "Closes the books.")
+	assert.Equal(t, "examples", complete.Examples, []string{"Close May"})
+	assert.Equal(t, "tags", complete.Tags, []string{"accounting", "7"})
+	assert.Equal(t, "input modes", complete.InputModes, []string{"text/csv"})
+	assert.Equal(t, "default output modes", complete.OutputModes, []string{"application/json"})
 }
 
 func TestDecodeCardLimitsSkills(t *testing.T) {
@@ -67,7 +68,7 @@ func TestDecodeCardLimitsSkills(t *testing.T) {
 
 			card := mustDecodeCard(t, `{"skills":[`+strings.Join(skills, ",")+`]}`)
 
-			checkEqual(t, "number of skills", len(card.Status.Skills), tc.wantSkills)
+			assert.Equal(t, "number of skills", len(card.Status.Skills), tc.wantSkills)
 		})
 	}
 }
@@ -91,7 +92,7 @@ func TestDecodeCardReadsRetention(t *testing.T) {
 
 			card := mustDecodeCard(t, `{"skills":[],"capabilities":{"extensions":[`+extension+`]}}`)
 
-			checkEqual(t, "retention", card.Retention, tc.want)
+			assert.Equal(t, "retention", card.Retention, tc.want)
 		})
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/pipe"
 )
 
@@ -81,7 +82,7 @@ func TestFetchCardFindsTheCard(t *testing.T) {
 				t.Fatalf("FetchCard failed: %v", err)
 			}
 
-			checkEqual(t, "card URL", got.Status.URL, origin+tc.wantPath)
+			assert.Equal(t, "card URL", got.Status.URL, origin+tc.wantPath)
 		})
 	}
 }
@@ -120,7 +121,7 @@ func TestFetchCardNamesTheLocationThatFailed(t *testing.T) {
 			_, err := fetchPublicCard(t, agent, CardOptions{})
 
 			checkErrorIs(t, err, ErrCardUnavailable)
-			checkContains(t, "error", fmt.Sprint(err), origin+tc.wantText)
+			assert.Contains(t, "error", fmt.Sprint(err), origin+tc.wantText)
 		})
 	}
 }
@@ -129,7 +130,7 @@ func TestFetchCardDecodesWhatVerifyMakesOfTheServedDocument(t *testing.T) {
 	const served = "\n" + simpleCard + "\n"
 	origin, _ := serveSite(t, site{wellKnown: respondWith(200, served), oldWellKnown: respondWith(200, simpleCard)})
 	verify := func(document []byte) ([]byte, error) {
-		checkEqual(t, "document to verify", string(document), served)
+		assert.Equal(t, "document to verify", string(document), served)
 		return []byte(`{"name":"Signed","skills":[]}`), nil
 	}
 
@@ -138,8 +139,8 @@ func TestFetchCardDecodesWhatVerifyMakesOfTheServedDocument(t *testing.T) {
 		t.Fatalf("FetchCard failed: %v", err)
 	}
 
-	checkEqual(t, "name", card.Status.Name, "Signed")
-	checkEqual(t, "interfaces", card.Interfaces, nil)
+	assert.Equal(t, "name", card.Status.Name, "Signed")
+	assert.Equal(t, "interfaces", card.Interfaces, nil)
 }
 
 func TestFetchCardTriesNoOtherLocationIfVerificationFails(t *testing.T) {
@@ -151,7 +152,7 @@ func TestFetchCardTriesNoOtherLocationIfVerificationFails(t *testing.T) {
 
 	checkErrorIs(t, err, errForged)
 	checkRequestCount(t, host, 1)
-	checkEqual(t, "path", host.firstRequest(t).URL.Path, wellKnown)
+	assert.Equal(t, "path", host.firstRequest(t).URL.Path, wellKnown)
 }
 
 func TestFetchCardRefusesAnUnusableURL(t *testing.T) {
@@ -189,8 +190,8 @@ func TestFetchCardRefusesAnUnusableURL(t *testing.T) {
 			_, err := FetchCard(t.Context(), tc.network, remoteAgent(tc.url), auth.Credentials{}, CardOptions{})
 
 			checkErrorIs(t, err, tc.wantErr)
-			checkContains(t, "error", fmt.Sprint(err), tc.wantText)
-			checkOmits(t, "error", fmt.Sprint(err), "s3cr3t")
+			assert.Contains(t, "error", fmt.Sprint(err), tc.wantText)
+			assert.Omits(t, "error", fmt.Sprint(err), "s3cr3t")
 		})
 	}
 }
@@ -229,8 +230,8 @@ func TestFetchCardRefusesAnUnusableResponse(t *testing.T) {
 			_, err := fetchPublicCard(t, remoteAgent(serveURL(t, tc.host)), CardOptions{})
 
 			checkErrorIs(t, err, tc.wantErr)
-			checkContains(t, "error", fmt.Sprint(err), tc.wantText)
-			checkOmits(t, "error", fmt.Sprint(err), "s3cr3t")
+			assert.Contains(t, "error", fmt.Sprint(err), tc.wantText)
+			assert.Omits(t, "error", fmt.Sprint(err), "s3cr3t")
 		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestRefusalQuotesTheServer(t *testing.T) {
@@ -61,7 +62,7 @@ func TestDetailExplainsTheHTTPStatus(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			result := send(t, connect(t, serveBody(t, tc.status, "")))
 
-			checkEqual(t, "detail", result.Detail, tc.want)
+			assert.Equal(t, "detail", result.Detail, tc.want)
 		})
 	}
 }
@@ -96,7 +97,7 @@ func TestDetailShowsOnlyTheAgentsOwnWords(t *testing.T) {
 
 			result := sendRequest(t, client, request)
 
-			checkEqual(t, "detail", result.Detail, "HTTP 200, JSON-RPC error -32602 (InvalidParams): "+tc.want)
+			assert.Equal(t, "detail", result.Detail, "HTTP 200, JSON-RPC error -32602 (InvalidParams): "+tc.want)
 		})
 	}
 }
@@ -112,7 +113,7 @@ func TestDetailHidesABasicPasswordInBothForms(t *testing.T) {
 
 	result := send(t, client)
 
-	checkOmits(t, "detail", result.Detail, "horse", "bWU6")
+	assert.Omits(t, "detail", result.Detail, "horse", "bWU6")
 }
 
 func TestErrorIsCutAtItsFirstBracketOnlyForConfidentialMessages(t *testing.T) {
@@ -147,8 +148,8 @@ func TestErrorIsCutAtItsFirstBracketOnlyForConfidentialMessages(t *testing.T) {
 			ordinary := send(t, client)
 			confidential := send(t, client.With(CallOptions{Confidential: true}))
 
-			checkEqual(t, "ordinary detail", ordinary.Detail, prefix+": "+tc.message)
-			checkEqual(t, "confidential detail", confidential.Detail, tc.wantConfidential)
+			assert.Equal(t, "ordinary detail", ordinary.Detail, prefix+": "+tc.message)
+			assert.Equal(t, "confidential detail", confidential.Detail, tc.wantConfidential)
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // The domains of error reasons.
@@ -77,7 +78,7 @@ func TestJSONRPCErrorIsIdentifiedByItsCode(t *testing.T) {
 
 				checkOutcome(t, result, tc.wantOutcome, tc.wantCode)
 				if tc.wantOutcome == wire.WrongEndpoint {
-					checkContains(t, "detail", result.Detail, "set spec.interfaces[].protocolVersion to")
+					assert.Contains(t, "detail", result.Detail, "set spec.interfaces[].protocolVersion to")
 				}
 			})
 		}
@@ -319,7 +320,7 @@ func runErrorCases(t *testing.T, binding func(*Config), tests map[string]errorCa
 			result := send(t, connect(t, serve(t, tc.agent), binding))
 
 			checkOutcome(t, result, tc.wantOutcome, tc.wantCode)
-			checkEqual(t, "RetryAfter", result.RetryAfter, tc.wantRetryAfter)
+			assert.Equal(t, "RetryAfter", result.RetryAfter, tc.wantRetryAfter)
 		})
 	}
 }
@@ -412,5 +413,5 @@ func TestRefusalOfADrainingProxyCausesNoGap(t *testing.T) {
 
 	send(t, client)
 
-	checkEqual(t, "gap", caller.Gap, 0)
+	assert.Equal(t, "gap", caller.Gap, 0)
 }

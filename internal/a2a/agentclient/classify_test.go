@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestHTTPStatusDecidesIfTheBodyHasNoProtocolError(t *testing.T) {
@@ -47,7 +48,7 @@ func TestHTTPStatusDecidesIfTheBodyHasNoProtocolError(t *testing.T) {
 				result := send(t, connect(t, agent, allBindings[binding]))
 
 				checkOutcome(t, result, tc.wantOutcome, tc.wantCode)
-				checkEqual(t, "RetryAfter", result.RetryAfter, 7*time.Second)
+				assert.Equal(t, "RetryAfter", result.RetryAfter, 7*time.Second)
 				checkRequestCount(t, agent, 1)
 			})
 		}
@@ -69,7 +70,7 @@ func TestErrorReturnedIsSetForErrorResponsesOnly(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			result := send(t, connect(t, serve(t, tc.agent)))
 
-			checkEqual(t, "ErrorReturned", result.ErrorReturned, tc.want)
+			assert.Equal(t, "ErrorReturned", result.ErrorReturned, tc.want)
 		})
 	}
 }
@@ -163,7 +164,7 @@ func TestParseRetryAfter(t *testing.T) {
 
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			checkEqual(t, "delay", parseRetryAfter(http.Header{"Retry-After": {tc.header}}, now), tc.want)
+			assert.Equal(t, "delay", parseRetryAfter(http.Header{"Retry-After": {tc.header}}, now), tc.want)
 		})
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestNewRefusesAnUnusableInterface(t *testing.T) {
@@ -33,7 +34,7 @@ func TestNewRefusesAnUnusableInterface(t *testing.T) {
 			if err == nil {
 				t.Fatal("New succeeded, want an error")
 			}
-			checkOmits(t, "error", err.Error(), "pw")
+			assert.Omits(t, "error", err.Error(), "pw")
 		})
 	}
 }
@@ -157,7 +158,7 @@ func TestSendMessage_eventStream(t *testing.T) {
 			result := send(t, connect(t, serveBody(t, 200, tc.stream, header...)))
 
 			checkOutcome(t, result, tc.wantOutcome, tc.wantCode)
-			checkEqual(t, "presence of a task", result.Task != nil, tc.wantTask)
+			assert.Equal(t, "presence of a task", result.Task != nil, tc.wantTask)
 		})
 	}
 }
@@ -197,7 +198,7 @@ func TestSendMessageAcceptsADirectMessage(t *testing.T) {
 			result := send(t, connect(t, serveBody(t, 200, rpcResult(tc.result))))
 
 			checkOutcome(t, result, wire.Accepted, "")
-			checkEqual(t, "direct message", result.DirectMessage, &tc.wantText)
+			assert.Equal(t, "direct message", result.DirectMessage, &tc.wantText)
 		})
 	}
 }
@@ -262,9 +263,9 @@ func TestSendMessage_replyNamesTask(t *testing.T) {
 			result := send(t, connect(t, agent))
 
 			checkOutcome(t, result, wire.Accepted, "")
-			checkEqual(t, "presence of a direct message", result.DirectMessage != nil, tc.wantState == "")
+			assert.Equal(t, "presence of a direct message", result.DirectMessage != nil, tc.wantState == "")
 			if tc.wantState == "" {
-				checkEqual(t, "task", result.Task, nil)
+				assert.Equal(t, "task", result.Task, nil)
 			} else {
 				checkTaskInState(t, result, tc.wantState)
 			}
@@ -305,7 +306,7 @@ func TestSendMessageExplainsAnInvalidResponse(t *testing.T) {
 			result := send(t, connect(t, serve(t, tc.agent)))
 
 			checkOutcome(t, result, wire.Ambiguous, wire.CodeInvalidResponse)
-			checkContains(t, "detail", result.Detail, tc.wantDetail)
+			assert.Contains(t, "detail", result.Detail, tc.wantDetail)
 		})
 	}
 }
@@ -366,13 +367,13 @@ func TestNewTaskOfAReplyIsItsResponse(t *testing.T) {
 
 			result := sendRequest(t, client, newMessage("t-1"))
 
-			checkEqual(t, "outcome", result.Outcome, wire.Accepted)
-			checkEqual(t, "task", result.Task, nil)
-			checkEqual(t, "other tasks", result.OtherTaskIDs, []string{"t-2"})
+			assert.Equal(t, "outcome", result.Outcome, wire.Accepted)
+			assert.Equal(t, "task", result.Task, nil)
+			assert.Equal(t, "other tasks", result.OtherTaskIDs, []string{"t-2"})
 			if len(result.DirectMessageParts) == 0 {
 				t.Fatal("the response has no parts, want the new task's result")
 			}
-			checkEqual(t, "response", string(result.DirectMessageParts[0].Content), "Booked on 4711")
+			assert.Equal(t, "response", string(result.DirectMessageParts[0].Content), "Booked on 4711")
 		})
 	}
 }
@@ -494,7 +495,7 @@ func TestCancelTask_notCancelable(t *testing.T) {
 			result := connect(t, agent).CancelTask(t.Context(), "t-1")
 
 			checkOutcome(t, result, tc.wantOutcome, tc.wantCode)
-			checkEqual(t, "presence of a task", result.Task != nil, tc.wantTask)
+			assert.Equal(t, "presence of a task", result.Task != nil, tc.wantTask)
 		})
 	}
 }
@@ -525,8 +526,8 @@ func TestPingTellsAServerErrorFromAnOutage(t *testing.T) {
 
 			result := connect(t, serveBody(t, tc.status, body)).Ping(t.Context())
 
-			checkEqual(t, "ServerResponded", result.ServerResponded(), tc.wantResponded)
-			checkEqual(t, "IsServerError", result.IsServerError(), tc.wantServerError)
+			assert.Equal(t, "ServerResponded", result.ServerResponded(), tc.wantResponded)
+			assert.Equal(t, "IsServerError", result.IsServerError(), tc.wantServerError)
 		})
 	}
 }
@@ -547,7 +548,7 @@ func TestPingHasAResponseUnlessTheAgentIsDown(t *testing.T) {
 		t.Run(http.StatusText(status), func(t *testing.T) {
 			result := connect(t, serveBody(t, status, "text")).Ping(t.Context())
 
-			checkEqual(t, "ServerResponded", result.ServerResponded(), want)
+			assert.Equal(t, "ServerResponded", result.ServerResponded(), want)
 		})
 	}
 }
@@ -576,8 +577,8 @@ func TestPageIsAnOutageIfItWouldLeaveAMessageInDoubt(t *testing.T) {
 
 			result := connect(t, agent).Ping(t.Context())
 
-			checkEqual(t, "code", result.Code, tc.wantCode)
-			checkEqual(t, "outage", !result.ServerResponded(), tc.wantOutage)
+			assert.Equal(t, "code", result.Code, tc.wantCode)
+			assert.Equal(t, "outage", !result.ServerResponded(), tc.wantOutage)
 		})
 	}
 }
@@ -587,7 +588,7 @@ func checkTaskInState(t *testing.T, result wire.Result, state v1alpha1.TaskState
 	t.Helper()
 
 	task := requireTask(t, result)
-	checkEqual(t, "task id", task.ID, "t-1")
-	checkEqual(t, "context id", task.ContextID, "c-1")
-	checkEqual(t, "state", task.State, state)
+	assert.Equal(t, "task id", task.ID, "t-1")
+	assert.Equal(t, "context id", task.ContextID, "c-1")
+	assert.Equal(t, "state", task.State, state)
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 const (
@@ -49,8 +50,8 @@ func TestAgentsLastTurnStandsInForAMissingStatusMessage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			task := decodeMembers(t, tc.members, history)
 
-			checkEqual(t, "message", task.Message, tc.wantMessage)
-			checkEqual(t, "MessageFromHistory", task.MessageFromHistory, tc.wantMessage == lastTurn)
+			assert.Equal(t, "message", task.Message, tc.wantMessage)
+			assert.Equal(t, "MessageFromHistory", task.MessageFromHistory, tc.wantMessage == lastTurn)
 		})
 	}
 }
@@ -66,8 +67,8 @@ func TestArtifactIsTheQuestionIfTheLastTurnAddsNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			task := decodeMembers(t, inputRequired, `"artifacts":[{"parts":["Refill?"]}]`, historyOf(agentMessage("a", part)))
 
-			checkEqual(t, "message", task.Message, "Refill?")
-			checkEqual(t, "MessageFromHistory", task.MessageFromHistory, false)
+			assert.Equal(t, "message", task.Message, "Refill?")
+			assert.Equal(t, "MessageFromHistory", task.MessageFromHistory, false)
 		})
 	}
 }
@@ -76,8 +77,8 @@ func TestQuestionFromHistoryIgnoresIDsMetadataAndMemberOrder(t *testing.T) {
 	first := decodeMembers(t, inputRequired, historyOf(agentMessage("a", `{"data":{"tool":"order","count":2},"metadata":{"trace":"x"}}`)))
 	second := decodeMembers(t, inputRequired, historyOf(agentMessage("b", `{"data":{"count":2,"tool":"order"},"metadata":{"trace":"y"}}`)))
 
-	checkEqual(t, "MessageFromHistory", first.MessageFromHistory, true)
-	checkEqual(t, "parts of the second question", second.MessageParts, first.MessageParts)
+	assert.Equal(t, "MessageFromHistory", first.MessageFromHistory, true)
+	assert.Equal(t, "parts of the second question", second.MessageParts, first.MessageParts)
 }
 
 func TestJoinedPreviewMasksASecretThatSpansFragments(t *testing.T) {
@@ -92,7 +93,7 @@ func TestJoinedPreviewMasksASecretThatSpansFragments(t *testing.T) {
 
 			maskAcrossParts(&result, []string{"open-sesame"})
 
-			checkEqual(t, "preview", result.Task.Message, "Use ***********?")
+			assert.Equal(t, "preview", result.Task.Message, "Use ***********?")
 		})
 	}
 }

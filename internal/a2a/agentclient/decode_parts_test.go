@@ -11,6 +11,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestDecodeParts(t *testing.T) {
@@ -82,7 +83,7 @@ func TestDecodeParts(t *testing.T) {
 
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			checkEqual(t, "parts", decodePart(gjson.Parse(tc.part)), []wire.ArtifactPart{tc.want})
+			assert.Equal(t, "parts", decodePart(gjson.Parse(tc.part)), []wire.ArtifactPart{tc.want})
 		})
 	}
 }
@@ -116,7 +117,7 @@ func TestDecodePart_severalContents(t *testing.T) {
 
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			checkEqual(t, "parts", decodePart(gjson.Parse(tc.part)), tc.want)
+			assert.Equal(t, "parts", decodePart(gjson.Parse(tc.part)), tc.want)
 		})
 	}
 }

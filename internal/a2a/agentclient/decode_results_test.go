@@ -14,6 +14,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestGetTaskKeepsResultsWholeAndCutsOnlyThePreview(t *testing.T) {
@@ -32,7 +33,7 @@ func TestGetTaskKeepsResultsWholeAndCutsOnlyThePreview(t *testing.T) {
 			{"artifactId":"r","parts":[{"text":"c"}]},
 			{"artifactId":"r","name":"invoice","parts":[{"text":"d"}]}]}`)
 
-	checkEqual(t, "task", task, &wire.Task{
+	assert.Equal(t, "task", task, &wire.Task{
 		ID:                "t-1",
 		ContextID:         "c-1",
 		State:             v1alpha1.TaskStateCompleted,
@@ -86,7 +87,7 @@ func TestResultMetadataIsCollectedInOneFile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			result := decodeSendResult(gjson.Parse(tc.result), newMessage("").Message)
 
-			checkEqual(t, "metadata file", metadataFile(result), tc.wantFile)
+			assert.Equal(t, "metadata file", metadataFile(result), tc.wantFile)
 		})
 	}
 }
@@ -149,7 +150,7 @@ func TestGetTask_unusualResults(t *testing.T) {
 			task.History = nil
 			task.OtherTasksHistory = nil
 			task.UserMessages = nil
-			checkEqual(t, "task", task, &want)
+			assert.Equal(t, "task", task, &want)
 		})
 	}
 }
@@ -174,7 +175,7 @@ func TestManySmallElementsTakeLittleMemory(t *testing.T) {
 			task := requireTask(t, client.GetTask(t.Context(), "t-1"))
 
 			checkAtMost(t, "more bytes on the heap", liveHeapBytes()-before, 100<<20)
-			checkEqual(t, "presence of unread artifacts", task.UnreadArtifactCount() > 0, tc.wantUnreadArtifacts)
+			assert.Equal(t, "presence of unread artifacts", task.UnreadArtifactCount() > 0, tc.wantUnreadArtifacts)
 		})
 	}
 }
@@ -216,9 +217,9 @@ func TestStateOfAnOversizedTask(t *testing.T) {
 
 			checkOutcome(t, result, tc.wantOutcome, tc.wantCode)
 			if task := result.Task; task != nil {
-				checkEqual(t, "state", task.State, v1alpha1.TaskStateCompleted)
-				checkEqual(t, "artifacts", task.Artifacts, nil)
-				checkEqual(t, "presence of unread artifacts", task.MoreArtifacts > 0, true)
+				assert.Equal(t, "state", task.State, v1alpha1.TaskStateCompleted)
+				assert.Equal(t, "artifacts", task.Artifacts, nil)
+				assert.Equal(t, "presence of unread artifacts", task.MoreArtifacts > 0, true)
 			}
 		})
 	}

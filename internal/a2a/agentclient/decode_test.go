@@ -15,6 +15,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestDecodeStateAcceptsEachSpelling(t *testing.T) {
@@ -49,7 +50,7 @@ func TestDecodeStateAcceptsEachSpelling(t *testing.T) {
 
 	for spelling, want := range states {
 		t.Run(spelling, func(t *testing.T) {
-			checkEqual(t, "state", decodeState(gjson.Parse(spelling)), want)
+			assert.Equal(t, "state", decodeState(gjson.Parse(spelling)), want)
 		})
 	}
 }
@@ -81,7 +82,7 @@ func TestDecodeTime(t *testing.T) {
 
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			checkEqual(t, "time", decodeTime(tc.text), tc.want)
+			assert.Equal(t, "time", decodeTime(tc.text), tc.want)
 		})
 	}
 }
@@ -89,7 +90,7 @@ func TestDecodeTime(t *testing.T) {
 func TestGetTaskReadsANumericTimestamp(t *testing.T) {
 	task := getTask(t, `{"id":"t-1","status":{"state":"working","timestamp":1793714706000}}`)
 
-	checkEqual(t, "timestamp", task.Timestamp, time.Date(2026, 11, 3, 14, 5, 6, 0, time.UTC))
+	assert.Equal(t, "timestamp", task.Timestamp, time.Date(2026, 11, 3, 14, 5, 6, 0, time.UTC))
 }
 
 func TestDecodeUserMessages(t *testing.T) {
@@ -106,7 +107,7 @@ func TestDecodeUserMessages(t *testing.T) {
 
 	task := decodeTask(asObject(gjson.Parse(document)))
 
-	checkEqual(t, "user messages", task.UserMessages, []wire.UserMessage{
+	assert.Equal(t, "user messages", task.UserMessages, []wire.UserMessage{
 		{ID: "m-1", Content: wire.Content{Message: "sha256:a", Inputs: "sha256:b", Text: wire.DigestText([]string{"pay 100"})}},
 		{ID: "m-2"},
 	})
@@ -124,7 +125,7 @@ func TestUsersCannotImitateOrHideTheOperatorsMetadata(t *testing.T) {
 
 	decoded := decodeUserMessage(entry, "m-1")
 
-	checkEqual(t, "digest", decoded.Content.Message, "own")
+	assert.Equal(t, "digest", decoded.Content.Message, "own")
 }
 
 // FuzzDecode checks that no response causes a panic, and that no task is accepted without an id.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/nameserver"
 )
 
@@ -33,10 +34,10 @@ func TestDeniedCallIsNotSentAndHidesTheAddress(t *testing.T) {
 				results := makeEachCall(t, client)
 
 				for call, result := range results {
-					checkEqual(t, "outcome of "+call, result.Outcome, wire.NotSent)
-					checkEqual(t, "code of "+call, result.Code, "EgressDenied")
-					checkContains(t, "detail of "+call, result.Detail, "--egress-allow=127.0.0.0/8")
-					checkOmits(t, "detail of "+call, result.Detail, "127.0.0.2")
+					assert.Equal(t, "outcome of "+call, result.Outcome, wire.NotSent)
+					assert.Equal(t, "code of "+call, result.Code, "EgressDenied")
+					assert.Contains(t, "detail of "+call, result.Detail, "--egress-allow=127.0.0.0/8")
+					assert.Omits(t, "detail of "+call, result.Detail, "127.0.0.2")
 				}
 				checkRequestCount(t, agent, 0)
 			})
@@ -88,7 +89,7 @@ func TestNoSpellingOfAMetadataAddressIsReached(t *testing.T) {
 
 				result := send(t, client)
 
-				checkEqual(t, "outcome", result.Outcome, wire.NotSent)
+				assert.Equal(t, "outcome", result.Outcome, wire.NotSent)
 				unresolved := result.Code == "ConnectionFailed" && strings.Contains(result.Detail, "no such host")
 				if result.Code != "EgressDenied" && !unresolved {
 					t.Errorf("got %s (%s), want EgressDenied or an unknown host", result.Code, result.Detail)
@@ -171,7 +172,7 @@ func rerunWithProxyVariables(t *testing.T) {
 	if err != nil {
 		t.Fatalf("the subprocess failed: %v\n%s", err, output)
 	}
-	checkContains(t, "output of the subprocess", string(output), "--- PASS: "+t.Name())
+	assert.Contains(t, "output of the subprocess", string(output), "--- PASS: "+t.Name())
 }
 
 // allowOnlyLocalhost applies an egress policy that allows 127.0.0.1, and no other private address.

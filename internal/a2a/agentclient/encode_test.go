@@ -18,6 +18,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // Agents compare a replay with the original, and an upgrade may come between the two. If a change here or in the SDK
@@ -47,7 +48,7 @@ func TestEncodingsNeverChange(t *testing.T) {
 				got += encodeMessage(t, binding, built.Request) + "\n"
 			}
 
-			checkEqual(t, "digest and bodies", got, string(want))
+			assert.Equal(t, "digest and bodies", got, string(want))
 		})
 	}
 }
@@ -71,7 +72,7 @@ func TestEveryBindingSendsRequestMetadata(t *testing.T) {
 		t.Run(binding, func(t *testing.T) {
 			body := encodeMessage(t, allBindings[binding], built.Request)
 
-			checkEqual(t, path, gjson.Get(body, path).Raw, metadata)
+			assert.Equal(t, path, gjson.Get(body, path).Raw, metadata)
 		})
 	}
 }
@@ -100,7 +101,7 @@ func TestTextFileJoinsItsNeighborsInA2A03(t *testing.T) {
 
 			body := encodeMessage(t, withLegacy, request)
 
-			checkEqual(t, "texts", gjson.Get(body, "params.message.parts.#.text").Raw, tc.wantTexts)
+			assert.Equal(t, "texts", gjson.Get(body, "params.message.parts.#.text").Raw, tc.wantTexts)
 		})
 	}
 }
@@ -238,7 +239,7 @@ func TestMessageHeaders(t *testing.T) {
 
 			checkOutcome(t, result, wire.Accepted, "")
 			for header, want := range tc.want {
-				checkEqual(t, header, agent.firstRequest(t).Header[header], want)
+				assert.Equal(t, header, agent.firstRequest(t).Header[header], want)
 			}
 		})
 	}
@@ -253,8 +254,8 @@ func TestConfiguredHeadersAreSentOverEachBinding(t *testing.T) {
 			send(t, client)
 
 			header := agent.firstRequest(t).Header
-			checkEqual(t, "Accept-Language", header.Get("Accept-Language"), "de")
-			checkEqual(t, "Authorization", header.Get("Authorization"), "Bearer "+secret)
+			assert.Equal(t, "Accept-Language", header.Get("Accept-Language"), "de")
+			assert.Equal(t, "Authorization", header.Get("Authorization"), "Bearer "+secret)
 		})
 	}
 }
@@ -281,8 +282,8 @@ func runRequestCases(t *testing.T, binding func(*Config), tests map[string]reque
 			tc.call(t, client)
 
 			request := agent.firstRequest(t)
-			checkEqual(t, "request line", request.Method+" "+request.RequestURI, tc.wantLine)
-			checkContains(t, "body", request.body, tc.wantInBody)
+			assert.Equal(t, "request line", request.Method+" "+request.RequestURI, tc.wantLine)
+			assert.Contains(t, "body", request.body, tc.wantInBody)
 		})
 	}
 }

@@ -21,6 +21,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // Card URLs.
@@ -343,11 +344,11 @@ func TestSelectInterfaceKeepsCredentialsAtTheCardsOrigin(t *testing.T) {
 				selected, err := SelectInterface(card, &v1alpha1.RemoteAgent{Spec: agent.spec})
 
 				if agent.hasCredentials && !endpoint.sameOrigin {
-					checkContains(t, "error", fmt.Sprint(err), "set spec.interfaces")
+					assert.Contains(t, "error", fmt.Sprint(err), "set spec.interfaces")
 					return
 				}
 				checkErrorIs(t, err, nil)
-				checkEqual(t, "binding", selected.ProtocolBinding, "JSONRPC")
+				assert.Equal(t, "binding", selected.ProtocolBinding, "JSONRPC")
 			})
 		}
 	}
@@ -424,8 +425,8 @@ func FuzzCard(f *testing.F) {
 		if err != nil {
 			t.Fatalf("parsing the selected URL: %v", err)
 		}
-		checkEqual(t, "scheme", endpoint.Scheme, "https")
-		checkEqual(t, "host", strings.ToLower(endpoint.Hostname()), "agent.example.com")
+		assert.Equal(t, "scheme", endpoint.Scheme, "https")
+		assert.Equal(t, "host", strings.ToLower(endpoint.Hostname()), "agent.example.com")
 	})
 }
 
@@ -489,7 +490,7 @@ func checkSelects(t *testing.T, card *Card, agent *v1alpha1.RemoteAgent, want v1
 		t.Fatalf("SelectInterface failed: %v", err)
 	}
 
-	checkEqual(t, "interface", got, want)
+	assert.Equal(t, "interface", got, want)
 }
 
 // checkSelectsNothing checks that SelectInterface fails with the reason and a remedy, and shows no password.
@@ -505,10 +506,10 @@ func checkSelectsNothing(t *testing.T, card *Card, agent *v1alpha1.RemoteAgent, 
 	if !strings.HasPrefix(err.Error(), wantPrefix) {
 		t.Errorf("error is %q, want it to start with %q", err, wantPrefix)
 	}
-	checkContains(t, "error", err.Error(), wantReason)
-	checkContains(t, "error", err.Error(), "set spec.interfaces")
-	checkOmits(t, "error", err.Error(), "s3cr3t")
-	checkEqual(t, "URL", got.URL, "")
+	assert.Contains(t, "error", err.Error(), wantReason)
+	assert.Contains(t, "error", err.Error(), "set spec.interfaces")
+	assert.Omits(t, "error", err.Error(), "s3cr3t")
+	assert.Equal(t, "URL", got.URL, "")
 }
 
 // statusTexts returns the texts that the agent chose in a card's status.

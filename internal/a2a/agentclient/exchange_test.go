@@ -20,6 +20,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/pki"
 )
 
@@ -159,12 +160,12 @@ func TestConnectionsAreReusedForReadsOnly(t *testing.T) {
 	for range 3 {
 		checkOutcome(t, send(t, client), wire.Accepted, "")
 	}
-	checkEqual(t, "connections after three messages", connections.Load(), 3)
+	assert.Equal(t, "connections after three messages", connections.Load(), 3)
 
 	for range 3 {
 		checkOutcome(t, client.GetTask(t.Context(), "t-1"), wire.Accepted, "")
 	}
-	checkEqual(t, "connections after three more reads", connections.Load(), 4)
+	assert.Equal(t, "connections after three more reads", connections.Load(), 4)
 
 	// A read survives a connection that the server has closed.
 	server.CloseClientConnections()
@@ -268,7 +269,7 @@ func TestMessageIsRepeatedWithNewCredentialsOnlyAfterAPlain401(t *testing.T) {
 
 			result := send(t, connect(t, agent, withExpiredToken))
 
-			checkEqual(t, "outcome", result.Outcome, tc.wantOutcome)
+			assert.Equal(t, "outcome", result.Outcome, tc.wantOutcome)
 			checkRequestCount(t, agent, tc.wantRequests)
 		})
 	}
@@ -285,7 +286,7 @@ func TestLoginRedirectRenewsTheTokenOfAPoll(t *testing.T) {
 
 	result := connect(t, agent, withExpiredToken).GetTask(t.Context(), "t-1")
 
-	checkEqual(t, "status of the request with the new token", result.HTTPStatus, http.StatusForbidden)
+	assert.Equal(t, "status of the request with the new token", result.HTTPStatus, http.StatusForbidden)
 	checkRequestCount(t, agent, 2)
 }
 
@@ -329,8 +330,8 @@ func TestAuthorizeCannotChangeWhereOrHowAMessageIsSent(t *testing.T) {
 	checkOutcome(t, send(t, client), wire.Accepted, "")
 
 	request := agent.firstRequest(t)
-	checkEqual(t, "method", request.Method, http.MethodPost)
-	checkEqual(t, "content type", request.Header.Get("Content-Type"), "application/json")
+	assert.Equal(t, "method", request.Method, http.MethodPost)
+	assert.Equal(t, "content type", request.Header.Get("Content-Type"), "application/json")
 }
 
 func withDialError(err error) func(*Config) {

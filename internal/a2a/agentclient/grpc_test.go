@@ -32,6 +32,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/pki"
 )
 
@@ -70,8 +71,8 @@ func TestGRPCStatusProvesWhatTheEquivalentHTTPStatusProves(t *testing.T) {
 			result := send(t, connect(t, agent.serve(t)))
 
 			checkOutcome(t, result, tc.wantOutcome, tc.wantCode)
-			checkEqual(t, "RetryAfter", result.RetryAfter, tc.retryAfter)
-			checkEqual(t, "number of messages", agent.messages.Load(), 1)
+			assert.Equal(t, "RetryAfter", result.RetryAfter, tc.retryAfter)
+			assert.Equal(t, "number of messages", agent.messages.Load(), 1)
 		})
 	}
 }
@@ -143,8 +144,8 @@ func TestPrecedenceOfGRPCStatusAndReason(t *testing.T) {
 			result := send(t, connect(t, agent.serve(t)))
 
 			checkOutcome(t, result, tc.wantOutcome, tc.wantCode)
-			checkEqual(t, "RetryAfter", result.RetryAfter, 0)
-			checkEqual(t, "number of messages", agent.messages.Load(), 1)
+			assert.Equal(t, "RetryAfter", result.RetryAfter, 0)
+			assert.Equal(t, "number of messages", agent.messages.Load(), 1)
 		})
 	}
 }
@@ -221,10 +222,10 @@ func TestGRPCTaskIsDecodedEvenIfJSONCannotExpressItsValues(t *testing.T) {
 	task := requireTask(t, client.GetTask(t.Context(), "t-1"))
 
 	wantParts := []string{`{"max":"+Inf","mean":1.5,"none":null,"sigma":"NaN"}`, "\x00\xff", "done"}
-	checkEqual(t, "parts", firstArtifactContents(t, task), wantParts)
-	checkEqual(t, "timestamp", task.Timestamp, time.Time{})
-	checkEqual(t, "history", task.History, []string{"m-1"})
-	checkEqual(t, "state", task.State, v1alpha1.TaskStateWorking)
+	assert.Equal(t, "parts", firstArtifactContents(t, task), wantParts)
+	assert.Equal(t, "timestamp", task.Timestamp, time.Time{})
+	assert.Equal(t, "history", task.History, []string{"m-1"})
+	assert.Equal(t, "state", task.State, v1alpha1.TaskStateWorking)
 }
 
 func TestGRPCTaskWithoutAStateIsInvalid(t *testing.T) {

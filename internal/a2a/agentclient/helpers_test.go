@@ -19,13 +19,13 @@ import (
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
-	"github.com/google/go-cmp/cmp"
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/pipe"
 )
 
@@ -411,7 +411,7 @@ func checkOutcome(t testing.TB, result wire.Result, outcome wire.Outcome, code s
 		t.Errorf("got %s %q (%s), want %s %q", result.Outcome, result.Code, result.Detail, outcome, code)
 	}
 
-	checkOmits(t, "detail", result.Detail, secret, "invoice", "\n", "\x1b")
+	assert.Omits(t, "detail", result.Detail, secret, "invoice", "\n", "\x1b")
 	checkAtMost(t, "bytes in the detail", len(result.Detail), textutil.MaxLineBytes)
 	if outcome != wire.Accepted && result.Detail == "" {
 		t.Error("the detail is empty, want an explanation")
@@ -430,14 +430,6 @@ func requireTask(t testing.TB, result wire.Result) *wire.Task {
 	return result.Task
 }
 
-func checkEqual[T any](t testing.TB, what string, got, want T) {
-	t.Helper()
-
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("unexpected %s (-want +got):\n%s", what, diff)
-	}
-}
-
 func checkAtMost(t testing.TB, what string, got, limit int) {
 	t.Helper()
 
@@ -446,29 +438,11 @@ func checkAtMost(t testing.TB, what string, got, limit int) {
 	}
 }
 
-func checkContains(t testing.TB, what, got, want string) {
-	t.Helper()
-
-	if !strings.Contains(got, want) {
-		t.Errorf("%s is %q, want it to contain %q", what, got, want)
-	}
-}
-
 func checkSuffix(t testing.TB, what, got, want string) {
 	t.Helper()
 
 	if !strings.HasSuffix(got, want) {
 		t.Errorf("%s is %q, want it to end with %q", what, got, want)
-	}
-}
-
-func checkOmits(t testing.TB, what, got string, forbidden ...string) {
-	t.Helper()
-
-	for _, text := range forbidden {
-		if strings.Contains(got, text) {
-			t.Errorf("%s is %q, want it without %q", what, got, text)
-		}
 	}
 }
 

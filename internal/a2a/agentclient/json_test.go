@@ -6,6 +6,8 @@ package agentclient
 import (
 	"strings"
 	"testing"
+
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // A stack overflow can't be recovered: it ends the process, and with it the calls to all agents.
@@ -34,8 +36,8 @@ func TestValuesAreCountedWithoutParsing(t *testing.T) {
 
 			kept, count := cutAfterValues(tc.text, limit)
 
-			checkEqual(t, "number of values", count, tc.want)
-			checkEqual(t, "kept text", kept, tc.text)
+			assert.Equal(t, "number of values", count, tc.want)
+			assert.Equal(t, "kept text", kept, tc.text)
 		})
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // Whatever an agent sends, a call ends and takes no more than its share of memory.
@@ -117,7 +118,7 @@ func TestResponseWithMillionsOfValuesTakesLittleMemory(t *testing.T) {
 			var result wire.Result
 			allocated := allocatedBy(func() { result = send(t, connect(t, agent)) })
 
-			checkEqual(t, "outcome", result.Outcome, tc.wantOutcome)
+			assert.Equal(t, "outcome", result.Outcome, tc.wantOutcome)
 			checkAtMost(t, "bytes in the result", result.Size(), 4096)
 			checkAtMost(t, "allocated bytes", allocated, 4*maxResponseBytes)
 		})

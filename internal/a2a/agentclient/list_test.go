@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // An agent that caps historyLength is asked for less, and the client remembers that for the next lookup.
@@ -53,7 +54,7 @@ func TestHistoryLength(t *testing.T) {
 				checkOutcome(t, client.FindTask(t.Context(), messageQuery), wire.Absent, tc.wantCode)
 			}
 
-			checkEqual(t, "requested lengths", agent.historyLengths, tc.wantLengths)
+			assert.Equal(t, "requested lengths", agent.historyLengths, tc.wantLengths)
 		})
 	}
 }

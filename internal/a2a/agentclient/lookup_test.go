@@ -11,6 +11,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // Variants of messageQuery.
@@ -74,10 +75,10 @@ func TestFindTaskFindsTheMessage(t *testing.T) {
 			result := tc.agent.connect(t).FindTask(t.Context(), tc.query)
 
 			task := requireTask(t, result)
-			checkEqual(t, "task", task.ID, "t-1")
-			checkEqual(t, "number of artifacts", len(task.Artifacts), 1)
-			checkEqual(t, "duplicates", result.OtherTaskIDs, nil)
-			checkEqual(t, "calls", tc.agent.calls, tc.wantCalls)
+			assert.Equal(t, "task", task.ID, "t-1")
+			assert.Equal(t, "number of artifacts", len(task.Artifacts), 1)
+			assert.Equal(t, "duplicates", result.OtherTaskIDs, nil)
+			assert.Equal(t, "calls", tc.agent.calls, tc.wantCalls)
 		})
 	}
 }
@@ -141,7 +142,7 @@ func TestFindTaskProvesThatTheMessageIsAbsent(t *testing.T) {
 			result := tc.agent.connect(t).FindTask(t.Context(), tc.query)
 
 			checkOutcome(t, result, wire.Absent, "MessageNotFound")
-			checkEqual(t, "calls", tc.agent.calls, tc.wantCalls)
+			assert.Equal(t, "calls", tc.agent.calls, tc.wantCalls)
 		})
 	}
 }
@@ -196,7 +197,7 @@ func TestFindTaskReportsAPartialSearch(t *testing.T) {
 			result := tc.agent.connect(t).FindTask(t.Context(), tc.query)
 
 			checkOutcome(t, result, wire.Absent, tc.wantCode)
-			checkEqual(t, "calls", tc.agent.calls, tc.wantCalls)
+			assert.Equal(t, "calls", tc.agent.calls, tc.wantCalls)
 		})
 	}
 }
@@ -215,7 +216,7 @@ func TestFindTaskIsUnsupportedIfTheListingIsRefused(t *testing.T) {
 			result := agent.connect(t).FindTask(t.Context(), messageQuery)
 
 			checkOutcome(t, result, wire.Refused, "LookupUnsupported")
-			checkEqual(t, "calls", agent.calls, callCounts{Lists: 1})
+			assert.Equal(t, "calls", agent.calls, callCounts{Lists: 1})
 		})
 	}
 }
@@ -258,7 +259,7 @@ func TestFindTaskIsAmbiguousIfTheListingFails(t *testing.T) {
 			result := tc.agent.connect(t).FindTask(t.Context(), messageQuery)
 
 			checkOutcome(t, result, wire.Ambiguous, tc.wantCode)
-			checkEqual(t, "calls", tc.agent.calls, callCounts{Lists: tc.wantLists})
+			assert.Equal(t, "calls", tc.agent.calls, callCounts{Lists: tc.wantLists})
 		})
 	}
 }
@@ -288,7 +289,7 @@ func TestFindTaskWhileTheListingChanges(t *testing.T) {
 		result := agent.connect(t).FindTask(t.Context(), messageQuery)
 
 		checkOutcome(t, result, wire.Absent, "MessageNotFound")
-		checkEqual(t, "pages in three scans", agent.calls.Lists, 6)
+		assert.Equal(t, "pages in three scans", agent.calls.Lists, 6)
 	})
 
 	t.Run("a task that moves to the front is found by the next scan", func(t *testing.T) {
@@ -343,9 +344,9 @@ func TestFindTaskReturnsTheOldestTaskAndNamesItsDuplicates(t *testing.T) {
 
 			result := agent.connect(t).FindTask(t.Context(), messageQuery)
 
-			checkEqual(t, "task", requireTask(t, result).ID, "t-a")
-			checkEqual(t, "duplicates", result.OtherTaskIDs, tc.wantDuplicates)
-			checkEqual(t, "presence of a detail", result.Detail != "", tc.wantDuplicates != nil)
+			assert.Equal(t, "task", requireTask(t, result).ID, "t-a")
+			assert.Equal(t, "duplicates", result.OtherTaskIDs, tc.wantDuplicates)
+			assert.Equal(t, "presence of a detail", result.Detail != "", tc.wantDuplicates != nil)
 		})
 	}
 }
@@ -372,7 +373,7 @@ func TestFindTaskWhenGetTaskFails(t *testing.T) {
 
 			result := agent.connect(t).FindTask(t.Context(), messageQuery)
 
-			checkEqual(t, "outcome", result.Outcome, tc.wantOutcome)
+			assert.Equal(t, "outcome", result.Outcome, tc.wantOutcome)
 		})
 	}
 }
@@ -427,8 +428,8 @@ func TestFindTaskInTheMessagesOwnContext(t *testing.T) {
 
 			result := agent.connect(t).FindTask(t.Context(), query)
 
-			checkEqual(t, "outcome", result.Outcome, tc.wantOutcome)
-			checkEqual(t, "candidates", result.CandidateTaskIDs, tc.wantCandidates)
+			assert.Equal(t, "outcome", result.Outcome, tc.wantOutcome)
+			assert.Equal(t, "candidates", result.CandidateTaskIDs, tc.wantCandidates)
 		})
 	}
 }
@@ -468,9 +469,9 @@ func TestFindOpenTask(t *testing.T) {
 
 			result := agent.connect(t).FindOpenTask(t.Context(), messageQuery)
 
-			checkEqual(t, "outcome", result.Outcome, tc.wantOutcome)
-			checkEqual(t, "code", result.Code, tc.wantCode)
-			checkEqual(t, "open tasks", result.OtherTaskIDs, tc.wantTasks)
+			assert.Equal(t, "outcome", result.Outcome, tc.wantOutcome)
+			assert.Equal(t, "code", result.Code, tc.wantCode)
+			assert.Equal(t, "open tasks", result.OtherTaskIDs, tc.wantTasks)
 		})
 	}
 }
@@ -478,8 +479,8 @@ func TestFindOpenTask(t *testing.T) {
 func TestFindTaskPrefersACompletedDuplicate(t *testing.T) {
 	result := newAgentWithCompletedDuplicate().connect(t).FindTask(t.Context(), messageQuery)
 
-	checkEqual(t, "task", requireTask(t, result).ID, "t-2")
-	checkEqual(t, "duplicates", result.OtherTaskIDs, []string{"t-1"})
+	assert.Equal(t, "task", requireTask(t, result).ID, "t-2")
+	assert.Equal(t, "duplicates", result.OtherTaskIDs, []string{"t-1"})
 }
 
 func TestFindDuplicatesPrefersACompletedDuplicate(t *testing.T) {
@@ -509,8 +510,8 @@ func TestFindDuplicatesPrefersACompletedDuplicate(t *testing.T) {
 
 			result := agent.connect(t).FindDuplicates(t.Context(), messageQuery, sent)
 
-			checkEqual(t, "task", requireTask(t, result).ID, tc.wantTask)
-			checkEqual(t, "duplicates", result.OtherTaskIDs, []string{tc.wantDuplicate})
+			assert.Equal(t, "task", requireTask(t, result).ID, tc.wantTask)
+			assert.Equal(t, "duplicates", result.OtherTaskIDs, []string{tc.wantDuplicate})
 		})
 	}
 }
@@ -530,8 +531,8 @@ func TestListTasksOfLeavesOutTasksThatOnlyRepeatTheMessage(t *testing.T) {
 
 	ids := taskIDsExcept(tasks, "")
 	slices.Sort(ids)
-	checkEqual(t, "tasks", ids, []string{"t-1", "t-2"})
-	checkEqual(t, "calls", agent.calls, callCounts{Lists: 1})
+	assert.Equal(t, "tasks", ids, []string{"t-1", "t-2"})
+	assert.Equal(t, "calls", agent.calls, callCounts{Lists: 1})
 }
 
 func TestRefusedListingSuspendsOnlyTheDuplicateSearch(t *testing.T) {
@@ -541,18 +542,18 @@ func TestRefusedListingSuspendsOnlyTheDuplicateSearch(t *testing.T) {
 	searchDuplicates := func() { client.With(CallOptions{}).ListTasksOf(t.Context(), messageQuery) }
 
 	searchDuplicates()
-	checkEqual(t, "listings after the first search", agent.calls.Lists, 1)
+	assert.Equal(t, "listings after the first search", agent.calls.Lists, 1)
 
 	now = now.Add(9 * time.Minute)
 	searchDuplicates()
-	checkEqual(t, "listings after a search nine minutes later", agent.calls.Lists, 1)
+	assert.Equal(t, "listings after a search nine minutes later", agent.calls.Lists, 1)
 
 	now = now.Add(time.Minute)
 	searchDuplicates()
-	checkEqual(t, "listings after a search ten minutes later", agent.calls.Lists, 2)
+	assert.Equal(t, "listings after a search ten minutes later", agent.calls.Lists, 2)
 
 	client.FindTask(t.Context(), messageQuery)
-	checkEqual(t, "listings after a lookup", agent.calls.Lists, 3)
+	assert.Equal(t, "listings after a lookup", agent.calls.Lists, 3)
 }
 
 // newAgentWithCompletedDuplicate returns an agent with two tasks for the message: t-1 is working, and t-2 has completed.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // The ids of tasks that differ in the size of their metadata.
@@ -74,8 +75,8 @@ func TestLargeResponsesNeedAReservation(t *testing.T) {
 
 				fixture.releaseAll()
 				held, waiting := fixture.memory.queue.Count(nil)
-				checkEqual(t, "reservations left", held, 0)
-				checkEqual(t, "reservations waiting", waiting, 0)
+				assert.Equal(t, "reservations left", held, 0)
+				assert.Equal(t, "reservations waiting", waiting, 0)
 			})
 		})
 	}
@@ -128,7 +129,7 @@ func (m *memoryFixture) checkBlocked(taskID, holder, source string) {
 	defer reservation.Release()
 
 	result := m.getTask(taskID, reservation)
-	checkEqual(m.t, "code for the "+taskID+" task of "+holder, result.Code, wire.CodeTimeout)
+	assert.Equal(m.t, "code for the "+taskID+" task of "+holder, result.Code, wire.CodeTimeout)
 }
 
 // startReading acquires a reservation, as a call does whose response hasn't ended yet.

@@ -7,13 +7,15 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // The id distinguishes a question from the next one with the same words.
 func TestQuestionHasTheIDOfItsMessage(t *testing.T) {
 	task := decodeMembers(t, `"status":{"state":"input-required","message":{"messageId":"q-2","parts":[{"text":"Allow?"}]}}`)
 
-	checkEqual(t, "message id", task.MessageID, "q-2")
+	assert.Equal(t, "message id", task.MessageID, "q-2")
 }
 
 func TestQuestionWithoutAMessageIsItsLastArtifact(t *testing.T) {
@@ -21,7 +23,7 @@ func TestQuestionWithoutAMessageIsItsLastArtifact(t *testing.T) {
 		{"artifactId":"0","name":"notes","parts":[{"text":"Earlier"}]},
 		{"artifactId":"1","name":"draft","parts":[{"text":"Hm.","metadata":{"adk_thought":true}},{"text":"Which "},{"text":"account?"}]}]`)
 
-	checkEqual(t, "preview", task.Message, "Which account?")
+	assert.Equal(t, "preview", task.Message, "Which account?")
 }
 
 func TestPreviewOfLongCallsHasTheirNumberAndMarksTheGap(t *testing.T) {
@@ -39,6 +41,6 @@ func TestPreviewOfLongCallsHasTheirNumberAndMarksTheGap(t *testing.T) {
 	if want := "Approve 3 calls: run "; !strings.HasPrefix(task.Message, want) {
 		t.Errorf("preview is %q, want it to start with %q", task.Message, want)
 	}
-	checkContains(t, "preview", task.Message, "bytes left out")
+	assert.Contains(t, "preview", task.Message, "bytes left out")
 	checkAtMost(t, "bytes in the preview", len(task.Message), maxPreview)
 }

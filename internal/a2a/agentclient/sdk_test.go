@@ -21,6 +21,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // TestSDKAgents makes each call against a server from the Go SDK, over each binding.
@@ -38,7 +39,7 @@ func TestSDKAgents(t *testing.T) {
 				started := requireTask(t, sendRequest(t, client, request))
 				completed := waitForState(t, client, started.ID, v1alpha1.TaskStateCompleted)
 
-				checkEqual(t, "parts", firstArtifactContents(t, completed), []string{content, `{"sum":1.5}`, "\x00\xff"})
+				assert.Equal(t, "parts", firstArtifactContents(t, completed), []string{content, `{"sum":1.5}`, "\x00\xff"})
 			})
 
 			t.Run("an unknown task is absent", func(t *testing.T) {
@@ -56,7 +57,7 @@ func TestSDKAgents(t *testing.T) {
 					checkOutcome(t, found, wire.Refused, "LookupUnsupported")
 					return
 				}
-				checkEqual(t, "task", requireTask(t, found).ID, taskID)
+				assert.Equal(t, "task", requireTask(t, found).ID, taskID)
 				checkOutcome(t, missing, wire.Absent, "MessageNotFound")
 			})
 
@@ -68,7 +69,7 @@ func TestSDKAgents(t *testing.T) {
 					func() wire.Result { return client.CancelTask(t.Context(), taskID) },
 					func(result wire.Result) bool { return result.Outcome != wire.Ambiguous })
 
-				checkEqual(t, "state", requireTask(t, result).State, v1alpha1.TaskStateCanceled)
+				assert.Equal(t, "state", requireTask(t, result).State, v1alpha1.TaskStateCanceled)
 			})
 		})
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestRedactJSON(t *testing.T) {
@@ -55,7 +56,7 @@ func TestRedactJSON(t *testing.T) {
 
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			checkEqual(t, "text", redactJSON(tc.text, secrets, protocolMembers), tc.want)
+			assert.Equal(t, "text", redactJSON(tc.text, secrets, protocolMembers), tc.want)
 		})
 	}
 
@@ -135,7 +136,7 @@ func TestCredentialIsRedactedOverGRPC(t *testing.T) {
 
 	task := requireTask(t, send(t, connect(t, agent.serve(t))))
 
-	checkEqual(t, "message", task.Message, redacted)
+	assert.Equal(t, "message", task.Message, redacted)
 }
 
 func TestTokenIsRedactedEvenAfterItWasReplaced(t *testing.T) {
@@ -159,8 +160,8 @@ func TestEvenAShortKeyIsRedactedFromErrors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			result := send(t, connect(t, serve(t, agent), withCredential("X-Key", "hunter2")))
 
-			checkOmits(t, "detail", result.Detail, "hunter2")
-			checkContains(t, "detail", result.Detail, "redacted")
+			assert.Omits(t, "detail", result.Detail, "hunter2")
+			assert.Contains(t, "detail", result.Detail, "redacted")
 		})
 	}
 }
@@ -179,7 +180,7 @@ func TestArtifactCannotSmuggleACredential(t *testing.T) {
 			task := requireTask(t, connect(t, agent, withSecret(key)).GetTask(t.Context(), "t-1"))
 
 			joined := strings.Join(firstArtifactContents(t, task), "")
-			checkOmits(t, "artifact", textutil.Clean(joined), "012345678")
+			assert.Omits(t, "artifact", textutil.Clean(joined), "012345678")
 		})
 	}
 }
@@ -199,7 +200,7 @@ func TestRedactCardKeepsURLsThatTheSpecShows(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got := redactCard(fmt.Appendf(nil, card, secret, secret), []string{secret}, tc.cardURL)
 
-			checkEqual(t, "card", string(got), fmt.Sprintf(card, redacted, tc.wantInURL))
+			assert.Equal(t, "card", string(got), fmt.Sprintf(card, redacted, tc.wantInURL))
 		})
 	}
 }
@@ -225,8 +226,8 @@ func TestSecretHistoryIsBoundedAndKeepsTheSecretInUse(t *testing.T) {
 			}
 
 			secrets := history.list(minSecret)
-			checkEqual(t, "number of secrets", len(secrets), tc.wantSecrets)
-			checkEqual(t, "presence of the secret in use", slices.Contains(secrets, secretInUse), true)
+			assert.Equal(t, "number of secrets", len(secrets), tc.wantSecrets)
+			assert.Equal(t, "presence of the secret in use", slices.Contains(secrets, secretInUse), true)
 		})
 	}
 }
@@ -255,8 +256,8 @@ func checkTaskQuotes(t *testing.T, result wire.Result, want string) {
 	task := requireTask(t, result)
 	wantJSON := fmt.Sprintf(`{"said":%q}`, want)
 
-	checkEqual(t, "id", task.ID, "task-1")
-	checkEqual(t, "message", task.Message, want)
-	checkEqual(t, "artifact", firstArtifactContents(t, task), []string{wantJSON})
-	checkEqual(t, "metadata", string(task.Metadata), wantJSON)
+	assert.Equal(t, "id", task.ID, "task-1")
+	assert.Equal(t, "message", task.Message, want)
+	assert.Equal(t, "artifact", firstArtifactContents(t, task), []string{wantJSON})
+	assert.Equal(t, "metadata", string(task.Metadata), wantJSON)
 }

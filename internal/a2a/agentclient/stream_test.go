@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 const (
@@ -80,7 +81,7 @@ func TestSubscribeNotifiesOfTheOpeningAndOfEachStatus(t *testing.T) {
 			result, notifications := subscribe(t, connect(t, serve(t, respondWithEvents(tc.events...))))
 
 			checkOutcome(t, result, tc.wantOutcome, tc.wantCode)
-			checkEqual(t, "notifications", notifications, tc.wantNotifications)
+			assert.Equal(t, "notifications", notifications, tc.wantNotifications)
 		})
 	}
 }
@@ -91,7 +92,7 @@ func TestSubscribeReportsALostConnectionAsATruncatedStream(t *testing.T) {
 	result, notifications := subscribe(t, connect(t, serveRaw(t, writeRaw(cutOff))))
 
 	checkOutcome(t, result, wire.Accepted, "ResponseTruncated")
-	checkEqual(t, "notifications", notifications, 1)
+	assert.Equal(t, "notifications", notifications, 1)
 }
 
 func TestSubscribeDoesNotNotifyIfNoStreamOpens(t *testing.T) {
@@ -139,7 +140,7 @@ func TestSubscribeDoesNotNotifyIfNoStreamOpens(t *testing.T) {
 			result, notifications := subscribe(t, connect(t, tc.agent, tc.option))
 
 			checkOutcome(t, result, tc.wantOutcome, tc.wantCode)
-			checkEqual(t, "notifications", notifications, 0)
+			assert.Equal(t, "notifications", notifications, 0)
 		})
 	}
 }
@@ -158,7 +159,7 @@ func TestSubscribeOverRESTWorksWithEitherMethod(t *testing.T) {
 			result, notifications := subscribe(t, connect(t, agent, withREST))
 
 			checkOutcome(t, result, wire.Accepted, "")
-			checkEqual(t, "notifications", notifications, 1)
+			assert.Equal(t, "notifications", notifications, 1)
 		})
 	}
 }
@@ -173,7 +174,7 @@ func TestSilenceEndsAStream(t *testing.T) {
 		result, notifications := subscribe(t, connect(t, agent))
 
 		checkOutcome(t, result, wire.Accepted, "Timeout")
-		checkEqual(t, "notifications", notifications, 2)
+		assert.Equal(t, "notifications", notifications, 2)
 	})
 }
 
@@ -189,7 +190,7 @@ func TestCommentsKeepAStreamOpen(t *testing.T) {
 		result, notifications := subscribe(t, connect(t, agent))
 
 		checkOutcome(t, result, wire.Accepted, "")
-		checkEqual(t, "notifications", notifications, 1)
+		assert.Equal(t, "notifications", notifications, 1)
 	})
 }
 
@@ -233,7 +234,7 @@ func TestSubscribeRenewsCredentials(t *testing.T) {
 		result, notifications := subscribe(t, connect(t, agent, withExpiredToken))
 
 		checkOutcome(t, result, wire.Accepted, "")
-		checkEqual(t, "notifications of the opening and the task", notifications, 2)
+		assert.Equal(t, "notifications of the opening and the task", notifications, 2)
 	})
 }
 

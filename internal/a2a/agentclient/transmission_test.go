@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestResponseWaitOutlastsTheAttemptOnceTheMessageIsWritten(t *testing.T) {
@@ -77,10 +78,10 @@ func TestResponseWaitOutlastsTheAttemptOnceTheMessageIsWritten(t *testing.T) {
 
 					result := connect(t, agent).SendMessage(t.Context(), token, newLargeMessage(), SendOptions{Wait: wait})
 
-					checkEqual(t, "duration", time.Since(start).Truncate(time.Minute), tc.wantDuration)
-					checkEqual(t, "outcome", result.Outcome, tc.wantOutcome)
-					checkEqual(t, "start of the wait", !wait.Until().IsZero(), tc.wantWritten)
-					checkEqual(t, "number of requests", requests.Load(), 1)
+					assert.Equal(t, "duration", time.Since(start).Truncate(time.Minute), tc.wantDuration)
+					assert.Equal(t, "outcome", result.Outcome, tc.wantOutcome)
+					assert.Equal(t, "start of the wait", !wait.Until().IsZero(), tc.wantWritten)
+					assert.Equal(t, "number of requests", requests.Load(), 1)
 
 					time.Sleep(stall) // a bubble can't end while the handler sleeps
 				})

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/pki"
 )
 
@@ -61,7 +62,7 @@ func TestUnreadablePartsOfABundleAreSkippedAndNamed(t *testing.T) {
 			if !strings.HasPrefix(string(creds.Authorities), ca.Certificate) {
 				t.Errorf("Authorities = %s, want %s first", creds.Authorities, ca.Certificate)
 			}
-			expectContains(t, creds.Warning, tc.wantWarning)
+			assert.Contains(t, "the warning", creds.Warning, tc.wantWarning)
 			if tc.wantWarning == "" && creds.Warning != "" {
 				t.Errorf("Warning = %q, want none", creds.Warning)
 			}

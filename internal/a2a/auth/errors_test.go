@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestExplanationNamesTheObjectAndTheRemedy(t *testing.T) {
@@ -85,8 +86,8 @@ func TestExplanationNamesTheObjectAndTheRemedy(t *testing.T) {
 			if got.Kind != tc.kind {
 				t.Errorf("Kind = %s, want %s", got.Kind, tc.kind)
 			}
-			expectContains(t, got.Message, tc.wantText...)
-			expectContains(t, got.Message, `RemoteAgent "finance"`)
+			assert.Contains(t, "the message", got.Message, tc.wantText...)
+			assert.Contains(t, "the message", got.Message, `RemoteAgent "finance"`)
 			if !strings.Contains(got.Message, "namespace books") && !strings.Contains(got.Message, "-n books") {
 				t.Errorf("Message = %q, want it to name the namespace books", got.Message)
 			}

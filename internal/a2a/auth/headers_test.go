@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestOnlySecretHeadersAreCredentials(t *testing.T) {
@@ -63,7 +64,7 @@ func TestReservedHeaderIsRefusedWithoutTheSchema(t *testing.T) {
 	if got.Reason != v1alpha1.ReasonInvalidSpec {
 		t.Errorf("Reason = %s, want %s", got.Reason, v1alpha1.ReasonInvalidSpec)
 	}
-	expectContains(t, got.Message, "Transfer_Encoding")
+	assert.Contains(t, "the message", got.Message, "Transfer_Encoding")
 }
 
 func TestHeadersGoNeitherToTheTokenEndpointNorToTheKeySet(t *testing.T) {

@@ -149,16 +149,6 @@ func requireExplanation(t *testing.T, err error) *Error {
 	return explanation
 }
 
-func expectContains(t *testing.T, text string, parts ...string) {
-	t.Helper()
-
-	for _, part := range parts {
-		if !strings.Contains(text, part) {
-			t.Errorf("got %q, want it to contain %q", text, part)
-		}
-	}
-}
-
 // expectNoSecret checks that a text has no part of the tests' secrets, which all begin with "s3c".
 func expectNoSecret(t *testing.T, text string) {
 	t.Helper()

@@ -16,6 +16,7 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 const (
@@ -119,7 +120,7 @@ func requireTokenEndpointError(t *testing.T, err error, wantText ...string) {
 	t.Helper()
 
 	requireError(t, err, errTokenEndpoint)
-	expectContains(t, err.Error(), wantText...)
+	assert.Contains(t, "the error", err.Error(), wantText...)
 	for _, format := range []string{"%v", "%+v", "%#v"} {
 		expectNoSecret(t, fmt.Sprintf(format, err))
 	}

@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/pki"
 )
 
@@ -67,7 +68,7 @@ func TestServiceAccountTokensAreNoCredentials(t *testing.T) {
 				return
 			}
 			requireError(t, requireExplanation(t, err), ErrServiceAccountToken)
-			expectContains(t, err.Error(), tc.wantRefusedField)
+			assert.Contains(t, "the error", err.Error(), tc.wantRefusedField)
 			if creds.Authorize != nil {
 				t.Error("got credentials with the error, want none")
 			}
@@ -162,7 +163,7 @@ func TestValuesHaveASizeLimit(t *testing.T) {
 
 			requireError(t, errAtLimit, nil)
 			_ = requireExplanation(t, errAboveLimit)
-			expectContains(t, errAboveLimit.Error(), tc.kind+` "finance-token"`, fmt.Sprintf("limit of %d KiB", tc.limitKiB))
+			assert.Contains(t, "the error", errAboveLimit.Error(), tc.kind+` "finance-token"`, fmt.Sprintf("limit of %d KiB", tc.limitKiB))
 		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -242,7 +243,7 @@ func TestAuthenticationRemedy(t *testing.T) {
 	err := tryCreate(t, s, authentication())
 
 	cause := requireRefused(t, err, "spec.authentication")
-	checkContains(t, "the refusal", cause.Message, "exactly one", "bearer", "basic", "apiKey", "oauth2", "serviceAccountToken", "remove")
+	assert.Contains(t, "the refusal", cause.Message, "exactly one", "bearer", "basic", "apiKey", "oauth2", "serviceAccountToken", "remove")
 }
 
 // The samples of authentication are accepted, with no field that the schema does not know.

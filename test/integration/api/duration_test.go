@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // An invalid duration is refused with an example of a valid one.
@@ -32,7 +34,7 @@ func TestDurationRemedy(t *testing.T) {
 
 				err := tryCreate(t, s, u)
 
-				checkContains(t, "the refusal", requireRefused(t, err, field).Message, "such as 1h30m")
+				assert.Contains(t, "the refusal", requireRefused(t, err, field).Message, "such as 1h30m")
 			})
 		}
 	}
@@ -55,7 +57,7 @@ func TestValuesThatGoCannotDecodeAreRefused(t *testing.T) {
 			err := tryCreate(t, s, delegation(set(tt.value, "spec", tt.field)))
 
 			requireRefused(t, err, "spec."+tt.field)
-			checkContains(t, "the refusal", err.Error(), tt.wantMessage)
+			assert.Contains(t, "the refusal", err.Error(), tt.wantMessage)
 		})
 	}
 }

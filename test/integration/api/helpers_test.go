@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -88,16 +87,6 @@ func requireRefused(t *testing.T, err error, field string) metav1.StatusCause {
 		t.Fatalf("refused for other reasons than %s: %v", field, err)
 	}
 	return causes[index]
-}
-
-func checkContains(t *testing.T, what, text string, wants ...string) {
-	t.Helper()
-
-	for _, want := range wants {
-		if !strings.Contains(text, want) {
-			t.Errorf("%s lacks %q:\n%s", what, want, text)
-		}
-	}
 }
 
 // delegation builds the manifest of a small, valid Delegation, and changes it.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -129,7 +130,7 @@ func TestKubectlExplain(t *testing.T) {
 
 	out := collapseSpace(s.Kubectl("explain", "delegation.spec.messageId"))
 
-	checkContains(t, "the explanation", out, "FIELD: messageId <string>", "messageId identifies the message at the agent", "is immutable")
+	assert.Contains(t, "the explanation", out, "FIELD: messageId <string>", "messageId identifies the message at the agent", "is immutable")
 }
 
 // The samples apply unchanged, client-side and server-side, also repeatedly.

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -117,7 +118,7 @@ func TestAttemptedWithoutMessageIDIsRefusedWithTheRemedy(t *testing.T) {
 
 	err := tryCreate(t, s, delegation(set(true, "spec", "attempted")))
 
-	checkContains(t, "the refusal", requireRefused(t, err, "spec.attempted").Message, "remove attempted")
+	assert.Contains(t, "the refusal", requireRefused(t, err, "spec.attempted").Message, "remove attempted")
 }
 
 func TestReplyWithoutAValidDigestIsRefusedWithTheRemedy(t *testing.T) {
@@ -138,7 +139,7 @@ func TestReplyWithoutAValidDigestIsRefusedWithTheRemedy(t *testing.T) {
 			if !apierrors.IsInvalid(err) {
 				t.Fatalf("got %v; want Invalid", err)
 			}
-			checkContains(t, "the refusal", err.Error(), "digest", "status.questions", "kubectl delegation reply")
+			assert.Contains(t, "the refusal", err.Error(), "digest", "status.questions", "kubectl delegation reply")
 		})
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -144,7 +145,7 @@ func TestScheduleTemplateHasNoFieldsOfOneMessage(t *testing.T) {
 		t.Run("refuses "+field, func(t *testing.T) {
 			err := tryCreate(t, s, scheduled(set(value, "spec", "template", "spec", field)))
 
-			checkContains(t, "the error", fmt.Sprint(err), `unknown field "spec.template.spec.`+field+`"`)
+			assert.Contains(t, "the error", fmt.Sprint(err), `unknown field "spec.template.spec.`+field+`"`)
 		})
 	}
 }
@@ -190,7 +191,7 @@ func TestScheduleDefaults(t *testing.T) {
 		t.Errorf("unexpected defaults (-want +got):\n%s", diff)
 	}
 
-	checkContains(t, "the table", s.Kubectl("get", "dls"), "NAME", "SCHEDULE", "LAST-PHASE", "READY", "MESSAGE", "morning", "0 7 * * *")
+	assert.Contains(t, "the table", s.Kubectl("get", "dls"), "NAME", "SCHEDULE", "LAST-PHASE", "READY", "MESSAGE", "morning", "0 7 * * *")
 }
 
 func TestScheduleSampleAppliesAsItIs(t *testing.T) {

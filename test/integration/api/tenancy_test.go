@@ -9,6 +9,8 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestAgentNamespace(t *testing.T) {
@@ -79,5 +81,5 @@ func TestQuota(t *testing.T) {
 	if !apierrors.IsForbidden(err) {
 		t.Fatalf("got %v; want Forbidden", err)
 	}
-	checkContains(t, "the refusal", err.Error(), "exceeded quota")
+	assert.Contains(t, "the refusal", err.Error(), "exceeded quota")
 }

@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -378,7 +379,7 @@ func TestUnknownFieldsAreNamed(t *testing.T) {
 			if !apierrors.IsBadRequest(err) {
 				t.Fatalf("got %v; want BadRequest", err)
 			}
-			checkContains(t, "the refusal", err.Error(), "unknown field")
+			assert.Contains(t, "the refusal", err.Error(), "unknown field")
 		})
 	}
 }
@@ -425,7 +426,7 @@ func TestStatusSubresource(t *testing.T) {
 		err := s.Client.Status().Update(t.Context(), d, client.DryRunAll)
 
 		// Kubernetes 1.30 calls the field phase, newer versions status.phase.
-		checkContains(t, "the error", fmt.Sprint(err), "phase: Unsupported value")
+		assert.Contains(t, "the error", fmt.Sprint(err), "phase: Unsupported value")
 	})
 }
 
@@ -462,7 +463,7 @@ func checkUpdates(t *testing.T, s *harness.Space, cases []updateCase) {
 			requireVerdict(t, err, tc.invalid)
 			if tc.invalid != "" {
 				wantAdvice := cmp.Or(tc.advice, usualAdvice[tc.invalid], "create a new Delegation")
-				checkContains(t, "the refusal", requireRefused(t, err, tc.invalid).Message, wantAdvice)
+				assert.Contains(t, "the refusal", requireRefused(t, err, tc.invalid).Message, wantAdvice)
 			}
 		})
 	}

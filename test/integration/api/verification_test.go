@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestVerificationSchema(t *testing.T) {
@@ -59,7 +61,7 @@ func TestVerificationRemedy(t *testing.T) {
 	t.Run("names the key sources", func(t *testing.T) {
 		err := tryCreate(t, s, remoteAgent(set(object(), "spec", "verification")))
 
-		checkContains(t, "the refusal", requireRefused(t, err, "spec.verification").Message, "exactly one", "secretRef", "jwksURL")
+		assert.Contains(t, "the refusal", requireRefused(t, err, "spec.verification").Message, "exactly one", "secretRef", "jwksURL")
 	})
 
 	t.Run("names both ways out of a conflict with interfaces", func(t *testing.T) {
@@ -68,6 +70,6 @@ func TestVerificationRemedy(t *testing.T) {
 			set([]any{object("url", "https://finance.example.com/a2a")}, "spec", "interfaces"),
 		))
 
-		checkContains(t, "the refusal", requireRefused(t, err, "spec").Message, "remove interfaces", "remove verification", "cardURL")
+		assert.Contains(t, "the refusal", requireRefused(t, err, "spec").Message, "remove interfaces", "remove verification", "cardURL")
 	})
 }

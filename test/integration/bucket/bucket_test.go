@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -47,7 +48,7 @@ func testEtcdStaysSmall(t *testing.T, s3 *s3Server) {
 	if growth <= 0 || growth >= maxGrowth {
 		t.Errorf("etcd grew by %.0f bytes, want more than 0 and less than %d", growth, maxGrowth)
 	}
-	expectEqual(t, "number of objects", len(s3.list(t, f.Namespace+"/")), jobs)
+	assert.Equal(t, "number of objects", len(s3.list(t, f.Namespace+"/")), jobs)
 }
 
 func testLargeResults(t *testing.T, s3 *s3Server) {
@@ -66,11 +67,11 @@ func testLargeResults(t *testing.T, s3 *s3Server) {
 	// The summary stays in the status, and the rest goes to the bucket.
 	status := f.AwaitPhase("huge", v1alpha1.PhaseCompleted).Status
 	sum := fmt.Sprintf("%x", sha256.Sum256([]byte(huge)))
-	expectEqual(t, "summary", status.Artifacts[0].Text, "A summary.")
-	expectEqual(t, "digest", status.Artifacts[1].Digest, "sha256:"+sum)
-	expectEqual(t, "size", status.Artifacts[1].Size, 20*mib)
-	expectEqual(t, "location", status.Artifacts[1].Location, "s3://results/"+f.Namespace+"/huge/"+sum)
-	expectEqual(t, "omitted artifacts", status.OmittedArtifacts, nil)
+	assert.Equal(t, "summary", status.Artifacts[0].Text, "A summary.")
+	assert.Equal(t, "digest", status.Artifacts[1].Digest, "sha256:"+sum)
+	assert.Equal(t, "size", status.Artifacts[1].Size, 20*mib)
+	assert.Equal(t, "location", status.Artifacts[1].Location, "s3://results/"+f.Namespace+"/huge/"+sum)
+	assert.Equal(t, "omitted artifacts", status.OmittedArtifacts, nil)
 	f.requireSaved("huge", "A summary.", huge)
 
 	// A result is passed on if it fits into a message.
@@ -130,7 +131,7 @@ func testSharedWebUI(t *testing.T, s3 *s3Server) {
 	t.Run("a reader gets the file", func(t *testing.T) {
 		_, body := download(t, ourReport, ourToken)
 
-		expectEqual(t, "file", body, "Our report.")
+		assert.Equal(t, "file", body, "Our report.")
 	})
 
 	t.Run("a reader of another namespace is refused", func(t *testing.T) {

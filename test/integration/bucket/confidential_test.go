@@ -17,6 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -46,7 +47,7 @@ func testConfidentialResults(t *testing.T, s3 *s3Server) {
 	// The text of a question stays readable.
 	f.AwaitQuestion("asks", 1)
 	f.AwaitQuestion("asks-without-words", 1)
-	expectEqual(t, "question", f.Get("asks").Status.Question, "May I send the draft?")
+	assert.Equal(t, "question", f.Get("asks").Status.Question, "May I send the draft?")
 	seen := f.Kubectl("get", "configmaps", "-o", "yaml")
 
 	ran := f.Plugin("", "reply", "asks", "Yes.")
@@ -82,7 +83,7 @@ func testConfidentialResults(t *testing.T, s3 *s3Server) {
 	manager.Stop()
 	seen += notifications() + notifier.Output() + manager.Output() + f.dumpCluster()
 
-	expectEqual(t, "number of recorded retries", len(f.Get("fails").Status.RetryHistory), 1)
+	assert.Equal(t, "number of recorded retries", len(f.Get("fails").Status.RetryHistory), 1)
 	if !strings.Contains(seen, "sled") {
 		t.Error("the search doesn't find the result that isn't confidential")
 	}

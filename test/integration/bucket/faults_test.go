@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -67,7 +68,7 @@ func testCrashes(t *testing.T, s3 *s3Server) {
 			}
 			slices.Sort(want)
 			f.requireSaved("report", texts...)
-			expectEqual(t, "objects in the bucket", s3.list(t, f.Namespace+"/"), want)
+			assert.Equal(t, "objects in the bucket", s3.list(t, f.Namespace+"/"), want)
 		})
 	}
 }
@@ -128,5 +129,5 @@ func testOutages(t *testing.T, s3 *s3Server) {
 	// A result outlives its Delegation.
 	f.Delete(f.Get("source"))
 	f.AwaitGone(f.Delegation("source").Build())
-	expectEqual(t, "number of objects of the deleted job", len(s3.list(t, f.Namespace+"/source/")), 1)
+	assert.Equal(t, "number of objects of the deleted job", len(s3.list(t, f.Namespace+"/source/")), 1)
 }

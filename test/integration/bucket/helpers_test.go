@@ -15,8 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
@@ -174,14 +172,6 @@ func completed(texts ...string) func() object {
 // fill returns a text of a size that repeats a word.
 func fill(word string, size int) string {
 	return strings.Repeat(word+"-", size/len(word)+1)[:size]
-}
-
-func expectEqual[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("unexpected %s (-want +got):\n%s", what, diff)
-	}
 }
 
 func writeFile(t *testing.T, path, content string) {

@@ -20,6 +20,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
@@ -62,7 +63,7 @@ func TestLifecycleOfARelease(t *testing.T) {
 		cluster.helm("upgrade", release, previous, "--reset-then-reuse-values")
 
 		const suspendType = "jsonpath={.spec.versions[0].schema.openAPIV3Schema.properties.spec.properties.suspend.type}"
-		expectContains(t, s.Kubectl("get", "crd", "delegations.a2a.delegation.dev", "-o", suspendType), "boolean")
+		assert.Contains(t, "the output", s.Kubectl("get", "crd", "delegations.a2a.delegation.dev", "-o", suspendType), "boolean")
 	}
 
 	// An uninstall keeps the CRDs and their objects.

@@ -166,24 +166,6 @@ func readChartFile(t *testing.T, name string) []byte {
 	return text
 }
 
-func expectContains(t *testing.T, text string, wanted ...string) {
-	t.Helper()
-
-	for _, want := range wanted {
-		if !strings.Contains(text, want) {
-			t.Errorf("want %q in:\n%s", want, text)
-		}
-	}
-}
-
-func expectLacks(t *testing.T, text, unwanted string) {
-	t.Helper()
-
-	if strings.Contains(text, unwanted) {
-		t.Errorf("want no %q in:\n%s", unwanted, text)
-	}
-}
-
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

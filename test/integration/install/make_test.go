@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
@@ -33,7 +34,7 @@ func TestUndeployCancelsOpenTasksAndLeavesNothing(t *testing.T) {
 	if len(tasks) != 1 || string(tasks[0].State) != string(v1alpha1.TaskStateCanceled) {
 		t.Errorf("the agent has the tasks %+v; want one that is canceled", tasks)
 	}
-	expectLacks(t, s.Kubectl("get", "crd,clusterroles,validatingadmissionpolicies,namespaces", "-o", "name"), "delegation")
+	assert.Omits(t, "the output", s.Kubectl("get", "crd,clusterroles,validatingadmissionpolicies,namespaces", "-o", "name"), "delegation")
 }
 
 func (p *controlPlane) runMake(args ...string) {

@@ -13,6 +13,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
@@ -29,7 +30,7 @@ func TestSidecarLeavesTheAgentAsTheDefaultContainer(t *testing.T) {
 	if first := agent.Spec.Template.Spec.Containers[0].Name; first != "agent" {
 		t.Errorf("the first container is %s, want agent", first)
 	}
-	expectLacks(t, out, "default-container")
+	assert.Omits(t, "the output", out, "default-container")
 }
 
 func TestSidecarKeepsADrainingPodInTheService(t *testing.T) {
@@ -38,7 +39,7 @@ func TestSidecarKeepsADrainingPodInTheService(t *testing.T) {
 	out, err := renderSidecarSample(t)
 	must(t, err)
 
-	expectContains(t, out, "publishNotReadyAddresses: true")
+	assert.Contains(t, "the output", out, "publishNotReadyAddresses: true")
 }
 
 func TestSidecarRefusesManifestsThatItDoesNotFit(t *testing.T) {
@@ -84,7 +85,7 @@ func TestSidecarRefusesManifestsThatItDoesNotFit(t *testing.T) {
 			if err == nil {
 				t.Error("the kustomization builds, want an error")
 			}
-			expectContains(t, out, tt.wantError)
+			assert.Contains(t, "the output", out, tt.wantError)
 		})
 	}
 }

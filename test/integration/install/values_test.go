@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -89,12 +90,12 @@ func TestInvalidValueIsRefusedByName(t *testing.T) {
 }
 
 func TestTheWebUIIsOffByDefaultAndHasNoServiceAccountToken(t *testing.T) {
-	expectLacks(t, render(t), "delegation-ui")
+	assert.Omits(t, "the output", render(t), "delegation-ui")
 
 	out := render(t, "--set=ui.enabled=true,namespaces={books}", "--show-only=templates/ui.yaml")
 
-	expectContains(t, out, "automountServiceAccountToken: false", "--namespaces=books")
-	expectLacks(t, out, "serviceAccount")
+	assert.Contains(t, "the output", out, "automountServiceAccountToken: false", "--namespaces=books")
+	assert.Omits(t, "the output", out, "serviceAccount")
 }
 
 func TestPodSettingsReachEachDeployment(t *testing.T) {
@@ -110,7 +111,7 @@ func TestPodSettingsReachEachDeployment(t *testing.T) {
 		t.Run(template, func(t *testing.T) {
 			out := render(t, shared, programs, env, "--show-only=templates/"+template+".yaml")
 
-			expectContains(t, out,
+			assert.Contains(t, "the output", out,
 				"team: books",
 				`mesh: "off"`,
 				"priorityClassName: high",
@@ -221,11 +222,11 @@ func TestRenamedServiceAccountKeepsItsPermissionsAndLimits(t *testing.T) {
 }
 
 func TestProxyValuesBecomeFlagsAndAVolume(t *testing.T) {
-	expectLacks(t, render(t), "--egress-proxy")
+	assert.Omits(t, "the output", render(t), "--egress-proxy")
 
 	out := render(t, "--set=egress.proxy.url=http://proxy:3128,egress.proxy.credentialsSecret=login", "--show-only=templates/deployment.yaml")
 
-	expectContains(t, out,
+	assert.Contains(t, "the output", out,
 		"--egress-proxy=http://proxy:3128",
 		"--egress-proxy-exceptions=.svc,.cluster.local",
 		"--egress-proxy-credentials-dir=/credentials/proxy\n",
@@ -235,7 +236,7 @@ func TestProxyValuesBecomeFlagsAndAVolume(t *testing.T) {
 }
 
 func TestBucketValuesReachTheManagerAndTheWebUI(t *testing.T) {
-	expectLacks(t, render(t, "--set=ui.enabled=true"), "- --bucket")
+	assert.Omits(t, "the output", render(t, "--set=ui.enabled=true"), "- --bucket")
 
 	const values = "--set=ui.enabled=true,ui.bucketCredentialsSecret=reader," +
 		"bucket.name=results,bucket.endpoint=http://s3:8333,bucket.addressing=virtual,bucket.credentialsSecret=writer"
@@ -243,7 +244,7 @@ func TestBucketValuesReachTheManagerAndTheWebUI(t *testing.T) {
 		t.Run(template, func(t *testing.T) {
 			out := render(t, values, "--show-only=templates/"+template+".yaml")
 
-			expectContains(t, out,
+			assert.Contains(t, "the output", out,
 				"- --bucket-name=results\n",
 				"- --bucket-endpoint=http://s3:8333\n",
 				"- --bucket-credentials-dir=/credentials/bucket\n",
@@ -258,17 +259,17 @@ func TestBucketValuesReachTheManagerAndTheWebUI(t *testing.T) {
 func TestWebUIDoesNotGetTheManagersKeysForTheBucket(t *testing.T) {
 	out := render(t, "--set=ui.enabled=true,bucket.name=results,bucket.credentialsSecret=writer", "--show-only=templates/ui.yaml")
 
-	expectLacks(t, out, "writer")
+	assert.Omits(t, "the output", out, "writer")
 }
 
 // Without quotes, YAML would take this name for a number.
 func TestPriorityClassNameIsQuoted(t *testing.T) {
 	out := render(t, "--set-string=priorityClassName=1000")
 
-	expectContains(t, out, `priorityClassName: "1000"`)
+	assert.Contains(t, "the output", out, `priorityClassName: "1000"`)
 }
 
 func TestSelectableFieldsAreOmittedBeforeKubernetes131(t *testing.T) {
-	expectLacks(t, render(t, "--kube-version", "1.30.3"), "selectableFields")
-	expectContains(t, render(t, "--kube-version", "1.31.0-gke.1"), "selectableFields")
+	assert.Omits(t, "the output", render(t, "--kube-version", "1.30.3"), "selectableFields")
+	assert.Contains(t, "the output", render(t, "--kube-version", "1.31.0-gke.1"), "selectableFields")
 }

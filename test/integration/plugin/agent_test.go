@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -58,7 +59,7 @@ func TestAgentAddNeverChangesARemoteAgent(t *testing.T) {
 
 			expectOutput(t, s, "agent add "+ra.Name+" "+tc.args, exitError, "exists with another URL or other credentials", "agent set")
 
-			expectEqual(t, "generation", s.Kubectl("get", "ra", ra.Name, "-o", "jsonpath={.metadata.generation}"), "1")
+			assert.Equal(t, "generation", s.Kubectl("get", "ra", ra.Name, "-o", "jsonpath={.metadata.generation}"), "1")
 		})
 	}
 }
@@ -90,7 +91,7 @@ func TestAgentAddPrintsAManifestForGit(t *testing.T) {
 
 	ran := expectOutput(t, s, add+" --dry-run=client -o yaml", exitSuccess, "kind: RemoteAgent", "key: token")
 
-	expectLacks(t, ran.Stdout, "status", "namespace")
+	assert.Omits(t, "stdout", ran.Stdout, "status", "namespace")
 }
 
 func TestAgentAddSaysWhyAnAgentIsNotReady(t *testing.T) {
@@ -221,7 +222,7 @@ func TestAgentDescribeNeedsOnlyTheStatus(t *testing.T) {
 		s := s.In(t)
 
 		expectOutput(t, s, "agent describe down", exitSuccess, "Status: Unreachable", "ConnectionFailed", "look the task up")
-		expectContains(t, collapseSpaces(s.Kubectl("get", "ra", "down")), "down False", "ConnectionFailed")
+		assert.Contains(t, "the output", collapseSpaces(s.Kubectl("get", "ra", "down")), "down False", "ConnectionFailed")
 	})
 
 	t.Run("an outage needs no user", func(t *testing.T) {
@@ -242,7 +243,7 @@ func TestAgentDescribeNeedsOnlyTheStatus(t *testing.T) {
 		ran := expectOutput(t, s, "agent describe finance", exitSuccess)
 
 		_, example, _ := strings.Cut(ran.Stdout, "--text ")
-		expectEqual(t, "argument", strings.TrimSpace(s.Shell("printf %s "+example)), "it's $(false)'; false")
+		assert.Equal(t, "argument", strings.TrimSpace(s.Shell("printf %s "+example)), "it's $(false)'; false")
 	})
 }
 

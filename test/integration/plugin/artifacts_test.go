@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -32,8 +33,8 @@ func TestSavedArtifactsAreCompleteAndStayInTheDirectory(t *testing.T) {
 
 	ran := requireOutput(t, s, "artifacts job --save "+dir, exitError)
 
-	expectContains(t, ran.Stderr, "link is not saved")
-	expectContains(t, ran.Stdout, "elsewhere  not fetched: https://example.com/file")
+	assert.Contains(t, "stderr", ran.Stderr, "link is not saved")
+	assert.Contains(t, "stdout", ran.Stdout, "elsewhere  not fetched: https://example.com/file")
 	wantFiles := map[string]string{
 		"escape.txt":       "a",
 		"passwd":           "b",
@@ -47,28 +48,28 @@ func TestSavedArtifactsAreCompleteAndStayInTheDirectory(t *testing.T) {
 		"3":                "another's name is its id",
 	}
 	for name, want := range wantFiles {
-		expectEqual(t, "content of "+name, readFile(t, filepath.Join(dir, name)), want)
+		assert.Equal(t, "content of "+name, readFile(t, filepath.Join(dir, name)), want)
 	}
-	expectEqual(t, "number of files besides the link", len(fileNames(t, dir))-1, len(wantFiles))
-	expectEqual(t, "content of the parent directory", fileNames(t, parent), []string{"results"})
+	assert.Equal(t, "number of files besides the link", len(fileNames(t, dir))-1, len(wantFiles))
+	assert.Equal(t, "content of the parent directory", fileNames(t, parent), []string{"results"})
 
 	t.Run("existing files need --overwrite", func(t *testing.T) {
 		ran := expectOutput(t, s.In(t), "artifacts job --save "+dir, exitError)
 
-		expectContains(t, ran.Stderr, "--overwrite")
+		assert.Contains(t, "stderr", ran.Stderr, "--overwrite")
 	})
 
 	t.Run("--overwrite doesn't write through a link", func(t *testing.T) {
 		expectOutput(t, s.In(t), "artifacts job --overwrite --save "+dir, exitSuccess)
 
-		expectEqual(t, "content of the parent directory", fileNames(t, parent), []string{"results"})
+		assert.Equal(t, "content of the parent directory", fileNames(t, parent), []string{"results"})
 	})
 
 	t.Run("--show takes the name of the saved file", func(t *testing.T) {
 		for _, name := range []string{"report.md", "3", "chunks.csv"} {
 			ran := s.In(t).Plugin("", "artifacts", "job", "--show", name)
 
-			expectEqual(t, "content of "+name, ran.Stdout, wantFiles[name])
+			assert.Equal(t, "content of "+name, ran.Stdout, wantFiles[name])
 		}
 	})
 }
@@ -94,9 +95,9 @@ func TestArtifactsThatDifferFromTheStatusAreNotSaved(t *testing.T) {
 
 	ran := expectOutput(t, s, "artifacts job --save "+dir, exitError)
 
-	expectContains(t, ran.Stderr, "4 of 5 artifacts not saved")
+	assert.Contains(t, "stderr", ran.Stderr, "4 of 5 artifacts not saved")
 	expectCount(t, ran.Stderr, "doesn't match the status", 2)
-	expectEqual(t, "saved files", fileNames(t, dir), []string{"fine.txt"})
+	assert.Equal(t, "saved files", fileNames(t, dir), []string{"fine.txt"})
 }
 
 func TestArtifactsOfABatchAreSavedInADirectoryPerJob(t *testing.T) {
@@ -115,8 +116,8 @@ func TestArtifactsOfABatchAreSavedInADirectoryPerJob(t *testing.T) {
 	expectOutput(t, s, "artifacts -l batch=7 -o name", exitSuccess, "job-1/a.txt job-2/a.txt job-4/a.txt")
 	expectOutput(t, s, "artifacts -l batch=7 --save "+dir, exitError, "job-2/a.txt is not saved", "job-3 has no artifacts")
 
-	expectEqual(t, "file of job-1", readFile(t, filepath.Join(dir, "job-1", "a.txt")), "one")
-	expectEqual(t, "file of job-4", readFile(t, filepath.Join(dir, "job-4", "a.txt")), "four")
+	assert.Equal(t, "file of job-1", readFile(t, filepath.Join(dir, "job-1", "a.txt")), "one")
+	assert.Equal(t, "file of job-4", readFile(t, filepath.Join(dir, "job-4", "a.txt")), "four")
 }
 
 func TestFromAgentChecksTheTask(t *testing.T) {
@@ -168,7 +169,7 @@ func TestFromAgentChecksTheTask(t *testing.T) {
 
 			expectOutput(t, s, "artifacts job-1 --from-agent --yes --save "+dir, tc.wantCode, tc.wantOutput)
 
-			expectEqual(t, "number of saved files", len(fileNames(t, dir)), tc.wantFiles)
+			assert.Equal(t, "number of saved files", len(fileNames(t, dir)), tc.wantFiles)
 		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestCancelingABatchLeavesItsFailuresRetryable(t *testing.T) {
@@ -16,7 +17,7 @@ func TestCancelingABatchLeavesItsFailuresRetryable(t *testing.T) {
 
 	ran := expectOutput(t, s, "cancel --all -o name", exitSuccess)
 
-	expectEqual(t, "canceled jobs", ran.Stdout, namePrefix+"job-2\n")
+	assert.Equal(t, "canceled jobs", ran.Stdout, namePrefix+"job-2\n")
 }
 
 func TestCancelWaitsForTheEnd(t *testing.T) {

@@ -5,6 +5,8 @@ package plugin
 
 import (
 	"testing"
+
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestCheckAndWaitNoticeAMissingManager(t *testing.T) {
@@ -21,7 +23,7 @@ func TestCheckAndWaitNoticeAMissingManager(t *testing.T) {
 
 	expectOutput(t, s, "check --timeout 1m", exitSuccess, "Manager yes", "approver policy")
 	expectOutput(t, s, "check --as stranger", exitSuccess, "CRDs yes", "Admission policies unclear", "Manager unclear")
-	expectEqual(t, "schedules that check has left", s.Kubectl("get", "delegationschedules", "-o", "name"), "")
+	assert.Equal(t, "schedules that check has left", s.Kubectl("get", "delegationschedules", "-o", "name"), "")
 }
 
 // The author policy exempts a trusted user, so that user's dry run shows nothing about the policy.

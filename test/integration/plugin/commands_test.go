@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -77,8 +78,8 @@ func TestSuggestedCommandNamesTheNamespaceOnlyIfTheContextHasAnother(t *testing.
 			inSameNamespace := s.In(t).Plugin("", args...)
 			inOtherNamespace := other.In(t).Plugin("", args...)
 
-			expectContains(t, inSameNamespace.Output, "kubectl delegation reply asks")
-			expectContains(t, inOtherNamespace.Output, "kubectl delegation reply -n "+s.Namespace+" asks")
+			assert.Contains(t, "the output", inSameNamespace.Output, "kubectl delegation reply asks")
+			assert.Contains(t, "the output", inOtherNamespace.Output, "kubectl delegation reply -n "+s.Namespace+" asks")
 		})
 	}
 }
@@ -155,12 +156,12 @@ func TestMistakesNameTheFlagAndWriteNothing(t *testing.T) {
 		t.Run(command, func(t *testing.T) {
 			ran := expectOutput(t, s.In(t), command, exitError)
 
-			expectContains(t, ran.Stderr, wantError...)
-			expectEqual(t, "standard output", ran.Stdout, "")
+			assert.Contains(t, "stderr", ran.Stderr, wantError...)
+			assert.Equal(t, "standard output", ran.Stdout, "")
 		})
 	}
 
-	expectEqual(t, "resource versions", s.Kubectl("get", "dlg", "-o", versions), before)
+	assert.Equal(t, "resource versions", s.Kubectl("get", "dlg", "-o", versions), before)
 }
 
 func TestCompletionOffersTheObjectsThatFitTheCommand(t *testing.T) {
@@ -195,7 +196,7 @@ func TestCompletionOffersTheObjectsThatFitTheCommand(t *testing.T) {
 			requireExitCode(t, ran, exitSuccess)
 			lines := strings.Split(strings.TrimSpace(ran.Stdout), "\n")
 			completions := lines[:len(lines)-1] // the last line is a directive for the shell
-			expectEqual(t, "completions", strings.Join(completions, " "), want)
+			assert.Equal(t, "completions", strings.Join(completions, " "), want)
 		})
 	}
 }
@@ -253,7 +254,7 @@ func TestHelpListsGlobalFlagsOnlyOnRequest(t *testing.T) {
 
 	for _, command := range []string{"--help", "resolve --help", "agent add --help"} {
 		ran := expectOutput(t, s, command, exitSuccess, "options")
-		expectLacks(t, ran.Output, "--kubeconfig")
+		assert.Omits(t, "the output", ran.Output, "--kubeconfig")
 	}
 
 	expectOutput(t, s, "options", exitSuccess, "--kubeconfig", "--as ")

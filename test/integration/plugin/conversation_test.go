@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -29,7 +30,7 @@ func TestPluginAloneLeadsFromTheFirstMessageToARevision(t *testing.T) {
 	screens.run("reply", exitSuccess, "reply", "reconcile-2026-09", "Approved by the controller", "--wait")
 
 	job := s.AwaitPhase("reconcile-2026-09", v1alpha1.PhaseCompleted)
-	expectEqual(t, "recovery of the lost response", job.Status.RecoveredBy, v1alpha1.RecoveredByReplay)
+	assert.Equal(t, "recovery of the lost response", job.Status.RecoveredBy, v1alpha1.RecoveredByReplay)
 
 	// The completed job takes no second reply, but it can be refined.
 	screens.run("refused", exitError, "reply", "reconcile-2026-09", "Approve")
@@ -38,7 +39,7 @@ func TestPluginAloneLeadsFromTheFirstMessageToARevision(t *testing.T) {
 	screens.run("describe-job", exitSuccess, "describe", "revise-2026-09")
 
 	listed := screens.run("artifacts", exitSuccess, "artifacts", "reconcile-2026-09")
-	expectContains(t, listed.Stdout, "report.md")
+	assert.Contains(t, "stdout", listed.Stdout, "report.md")
 
 	dir := filepath.Join(t.TempDir(), "results")
 	expectOutput(t, s, "artifacts reconcile-2026-09 --save "+dir, exitSuccess)
@@ -80,7 +81,7 @@ func TestTwoCommandsLeadFromNothingToAResult(t *testing.T) {
 		t.Fatalf("standard error doesn't match %s:\n%s", progress, ran.Stderr)
 	}
 	result := expectOutput(t, s, "result "+created[1], exitSuccess)
-	expectEqual(t, "standard output of create --wait", ran.Stdout, result.Stdout)
+	assert.Equal(t, "standard output of create --wait", ran.Stdout, result.Stdout)
 
 	t.Run("a mistyped agent gets a suggestion and no job", func(t *testing.T) {
 		s := s.In(t)
@@ -88,6 +89,6 @@ func TestTwoCommandsLeadFromNothingToAResult(t *testing.T) {
 		expectOutput(t, s, "create --agent finanse --text Hello", exitError, "did you mean finance?")
 		expectOutput(t, s, "agent describe fniance", exitError, "did you mean finance?")
 
-		expectEqual(t, "number of Delegations", len(s.Delegations()), 1)
+		assert.Equal(t, "number of Delegations", len(s.Delegations()), 1)
 	})
 }

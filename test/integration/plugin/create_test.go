@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -26,33 +27,33 @@ func TestManifestForGitHoldsItsMessageIDAndCanBeAppliedTwice(t *testing.T) {
 	ran := s.Plugin("", append(args, "--dry-run=client")...)
 
 	requireExitCode(t, ran, exitSuccess)
-	expectLacks(t, ran.Stdout, "status", "namespace", "author")
-	expectEqual(t, "standard error", ran.Stderr, "")
-	expectEqual(t, "Delegations after a dry run", s.Kubectl("get", "dlg", "-o", "name"), "")
+	assert.Omits(t, "stdout", ran.Stdout, "status", "namespace", "author")
+	assert.Equal(t, "standard error", ran.Stderr, "")
+	assert.Equal(t, "Delegations after a dry run", s.Kubectl("get", "dlg", "-o", "name"), "")
 
 	manifest := &v1alpha1.Delegation{}
 	if err := yaml.UnmarshalStrict([]byte(ran.Stdout), manifest); err != nil {
 		t.Fatalf("parsing the manifest: %v\n%s", err, ran.Stdout)
 	}
-	expectEqual(t, "length of the messageId", len(manifest.Spec.MessageID), 36)
+	assert.Equal(t, "length of the messageId", len(manifest.Spec.MessageID), 36)
 
 	path := writeInput(t, "x.yaml", ran.Stdout)
 	s.Kubectl("apply", "-f", path)
 	s.Kubectl("apply", "-f", path)
 
 	job := s.Get("x")
-	expectEqual(t, "messageId", job.Spec.MessageID, manifest.Spec.MessageID)
-	expectEqual(t, "TTL", *job.Spec.TTLSecondsAfterFinished, 30*24*3600)
-	expectEqual(t, "deadline", *job.Spec.ActiveDeadlineSeconds, 15*60)
-	expectEqual(t, "retry limit", job.Spec.Retry.Limit, 3)
-	expectEqual(t, "input timeout", job.Spec.InputTimeout.Duration, 48*time.Hour)
-	expectEqual(t, "label", job.Labels["month"], "2026-09")
-	expectContains(t, string(job.Spec.Message.Parts[1].Data.Raw), "9007199254740993")
+	assert.Equal(t, "messageId", job.Spec.MessageID, manifest.Spec.MessageID)
+	assert.Equal(t, "TTL", *job.Spec.TTLSecondsAfterFinished, 30*24*3600)
+	assert.Equal(t, "deadline", *job.Spec.ActiveDeadlineSeconds, 15*60)
+	assert.Equal(t, "retry limit", job.Spec.Retry.Limit, 3)
+	assert.Equal(t, "input timeout", job.Spec.InputTimeout.Duration, 48*time.Hour)
+	assert.Equal(t, "label", job.Labels["month"], "2026-09")
+	assert.Contains(t, "the data", string(job.Spec.Message.Parts[1].Data.Raw), "9007199254740993")
 
 	again := s.Plugin("", append(args, "--dry-run=server", "-n", s.Namespace)...)
 
 	requireExitCode(t, again, exitError)
-	expectContains(t, again.Stderr, "already exists")
+	assert.Contains(t, "stderr", again.Stderr, "already exists")
 }
 
 func TestCreateTakesAnAgentOfAnotherNamespace(t *testing.T) {
@@ -65,10 +66,10 @@ func TestCreateTakesAnAgentOfAnotherNamespace(t *testing.T) {
 
 		ran := requireOutput(t, s, "create y --text Hello -o name --agent "+owner.Namespace+"/finance", exitSuccess)
 
-		expectEqual(t, "standard output", ran.Stdout, namePrefix+"y\n")
+		assert.Equal(t, "standard output", ran.Stdout, namePrefix+"y\n")
 		spec := s.Get("y").Spec
-		expectEqual(t, "namespace of the agent", spec.AgentRef.Namespace, owner.Namespace)
-		expectEqual(t, "messageId", spec.MessageID, "")
+		assert.Equal(t, "namespace of the agent", spec.AgentRef.Namespace, owner.Namespace)
+		assert.Equal(t, "messageId", spec.MessageID, "")
 	})
 
 	t.Run("a manifest doesn't need the agent to exist", func(t *testing.T) {
@@ -87,14 +88,14 @@ func TestStandardInputBecomesAPart(t *testing.T) {
 	t.Run("text becomes a text part without a file name", func(t *testing.T) {
 		part := createFromStandardInput(t, s.In(t), "text", "+ line\n")
 
-		expectEqual(t, "text", part.Text, new("+ line\n"))
-		expectEqual(t, "file name", part.Filename, "")
+		assert.Equal(t, "text", part.Text, new("+ line\n"))
+		assert.Equal(t, "file name", part.Filename, "")
 	})
 
 	t.Run("binary input becomes a raw part", func(t *testing.T) {
 		part := createFromStandardInput(t, s.In(t), "binary", "\xff\x00")
 
-		expectEqual(t, "content", string(part.Raw), "\xff\x00")
+		assert.Equal(t, "content", string(part.Raw), "\xff\x00")
 	})
 
 	t.Run("large input is stored outside the job", func(t *testing.T) {
@@ -112,7 +113,7 @@ func TestStandardInputBecomesAPart(t *testing.T) {
 	t.Run("only one flag can read it", func(t *testing.T) {
 		ran := s.In(t).Plugin("Hello", "create", "--agent", "finance", "--text", "-", "--file", "-")
 
-		expectContains(t, ran.Stderr, "only once")
+		assert.Contains(t, "stderr", ran.Stderr, "only once")
 	})
 }
 
@@ -138,7 +139,7 @@ func TestRepeatedCreateFollowsOnlyTheSameMessage(t *testing.T) {
 	requireOutput(t, s, create, exitSuccess, "created")
 
 	source := s.Get("x").Spec.Message.Parts[2].ValueFrom.ArtifactRef
-	expectEqual(t, "artifactRef", source, &v1alpha1.ArtifactReference{Delegation: "extract", Name: "invoices.csv"})
+	assert.Equal(t, "artifactRef", source, &v1alpha1.ArtifactReference{Delegation: "extract", Name: "invoices.csv"})
 
 	s.Kubectl("patch", "dlg", "x", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Failed"}}`)
 
@@ -204,16 +205,16 @@ func TestCreateFromCopiesMessageAndSettingsButNoOneTimeFields(t *testing.T) {
 		expectOutput(t, s, "create again --from x --label copy=true --as anna --as-group system:masters", exitSuccess, "again created")
 
 		again := s.Get("again")
-		expectEqual(t, "spec", again.Spec, want)
-		expectEqual(t, "labels", again.Labels, map[string]string{"copy": "true"})
-		expectEqual(t, "annotations", again.Annotations, nil)
-		expectEqual(t, "owners", again.OwnerReferences, nil)
+		assert.Equal(t, "spec", again.Spec, want)
+		assert.Equal(t, "labels", again.Labels, map[string]string{"copy": "true"})
+		assert.Equal(t, "annotations", again.Annotations, nil)
+		assert.Equal(t, "owners", again.OwnerReferences, nil)
 	})
 
 	t.Run("a manifest has no author", func(t *testing.T) {
 		ran := expectOutput(t, s.In(t), "create draft --from x --dry-run=client -o yaml", exitSuccess)
 
-		expectLacks(t, ran.Output, "author")
+		assert.Omits(t, "the output", ran.Output, "author")
 	})
 
 	t.Run("a reply can't be copied", func(t *testing.T) {
@@ -244,7 +245,7 @@ func TestRefinementOfAConfidentialJobIsConfidential(t *testing.T) {
 
 	requireOutput(t, s, "refine x Again", exitSuccess, "created")
 
-	expectEqual(t, "store of the refinement", s.Get("x-refine-1").Spec.Output.Store, v1alpha1.OutputBucket)
+	assert.Equal(t, "store of the refinement", s.Get("x-refine-1").Spec.Output.Store, v1alpha1.OutputBucket)
 }
 
 // createFromStandardInput creates a job with --file -, and returns the only part of its message.

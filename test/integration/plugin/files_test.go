@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -47,12 +48,12 @@ func TestAgentGetsLargeFilesAndLinksAfterAnInterruptedCreate(t *testing.T) {
 	if len(parts) != 4 {
 		t.Fatalf("the message has %d parts, want 4", len(parts))
 	}
-	expectEqual(t, "link", parts[0].URL(), "https://example.com/scans.pdf")
-	expectEqual(t, "digest of the binary file", digest(string(parts[1].Raw())), digest(binary))
-	expectEqual(t, "name of the binary file", parts[1].Filename, "größe.bin")
-	expectEqual(t, "heading of the text file", parts[2].Text(), "File ledger.csv:")
-	expectEqual(t, "digest of the text file", digest(parts[3].Text()), digest(largeText))
-	expectEqual(t, "media type of the text file", parts[3].MediaType, "text/csv")
+	assert.Equal(t, "link", parts[0].URL(), "https://example.com/scans.pdf")
+	assert.Equal(t, "digest of the binary file", digest(string(parts[1].Raw())), digest(binary))
+	assert.Equal(t, "name of the binary file", parts[1].Filename, "größe.bin")
+	assert.Equal(t, "heading of the text file", parts[2].Text(), "File ledger.csv:")
+	assert.Equal(t, "digest of the text file", digest(parts[3].Text()), digest(largeText))
+	assert.Equal(t, "media type of the text file", parts[3].MediaType, "text/csv")
 }
 
 func TestEachDelegationOwnsItsLargeFile(t *testing.T) {
@@ -65,12 +66,12 @@ func TestEachDelegationOwnsItsLargeFile(t *testing.T) {
 	requireOutput(t, s, create+file, exitSuccess, "x created")
 
 	first := expectOwnedFile(t, s, "x")
-	expectEqual(t, "labels of the ConfigMap", first.Labels, map[string]string{"team": "books"})
+	assert.Equal(t, "labels of the ConfigMap", first.Labels, map[string]string{"team": "books"})
 
 	// A repeated create writes no ConfigMap.
 	expectOutput(t, s, create+file, exitSuccess, "x unchanged")
 	expectOutput(t, s, create+" --file "+writeInput(t, "ledger.csv", largeText+"1"), exitError, "different spec.message")
-	expectEqual(t, "ConfigMaps", s.Kubectl("get", "configmaps", "-o", "jsonpath={.items[*].metadata.uid}"), string(first.UID))
+	assert.Equal(t, "ConfigMaps", s.Kubectl("get", "configmaps", "-o", "jsonpath={.items[*].metadata.uid}"), string(first.UID))
 
 	// A copy, a refinement, a reply and a later job of the same name each get their own.
 	requireOutput(t, s, "create copy --from x", exitSuccess, "created")
@@ -97,8 +98,8 @@ func TestManifestWithALargeFileCanBeApplied(t *testing.T) {
 	expectOutput(t, s, create, exitSuccess, "x unchanged")
 
 	configMap := fileConfigMap(t, s, "x")
-	expectEqual(t, "digest of the file", digest(string(configMap.BinaryData["content"])), digest(largeText))
-	expectEqual(t, "owners of the ConfigMap", configMap.OwnerReferences, nil)
+	assert.Equal(t, "digest of the file", digest(string(configMap.BinaryData["content"])), digest(largeText))
+	assert.Equal(t, "owners of the ConfigMap", configMap.OwnerReferences, nil)
 
 	t.Run("a planted ConfigMap of that name is never sent", func(t *testing.T) {
 		s := s.In(t)
@@ -108,7 +109,7 @@ func TestManifestWithALargeFileCanBeApplied(t *testing.T) {
 
 		expectOutput(t, s, create, exitError, "nothing was created", "exists with other content")
 
-		expectEqual(t, "number of Delegations", len(s.Delegations()), 0)
+		assert.Equal(t, "number of Delegations", len(s.Delegations()), 0)
 	})
 }
 
@@ -125,7 +126,7 @@ func TestLargeFileLeavesNothingIfTheUserMayNotCreateConfigMaps(t *testing.T) {
 	}
 	expectOutput(t, s, "reply x Here --as anna --url https://example.com/ledger.csv", exitSuccess, "x-reply-1 created")
 
-	expectEqual(t, "Delegations", s.Kubectl("get", "dlg", "-o", "jsonpath={.items[*].metadata.name}"), "x x-reply-1")
+	assert.Equal(t, "Delegations", s.Kubectl("get", "dlg", "-o", "jsonpath={.items[*].metadata.name}"), "x x-reply-1")
 }
 
 func TestCreateWarnsOfFilesThatTheAgentDoesNotAccept(t *testing.T) {
@@ -184,9 +185,9 @@ func expectOwnedFile(t *testing.T, s *harness.Space, delegation string) *corev1.
 		owners = append(owners, owner.UID)
 	}
 
-	expectEqual(t, "owners of "+configMap.Name, owners, []types.UID{s.Get(delegation).UID})
-	expectEqual(t, "immutability of "+configMap.Name, configMap.Immutable, new(true))
-	expectEqual(t, "digest of "+configMap.Name, digest(string(configMap.BinaryData["content"])), digest(largeText))
+	assert.Equal(t, "owners of "+configMap.Name, owners, []types.UID{s.Get(delegation).UID})
+	assert.Equal(t, "immutability of "+configMap.Name, configMap.Immutable, new(true))
+	assert.Equal(t, "digest of "+configMap.Name, digest(string(configMap.BinaryData["content"])), digest(largeText))
 
 	return configMap
 }

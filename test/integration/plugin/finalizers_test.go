@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -78,8 +79,8 @@ func TestRemoveFinalizersSparesOpenWorkUnlessForced(t *testing.T) {
 	s.AwaitGone(open)
 	s.Kubectl("get", "delegation/twice", "remoteagent/idle", "remoteagent/busy", "remoteagent/shared")
 	done = s.Get("done")
-	expectEqual(t, "deletion timestamp", done.DeletionTimestamp, nil)
-	expectEqual(t, "finalizers", done.Finalizers, []string{"example.com/backup"})
+	assert.Equal(t, "deletion timestamp", done.DeletionTimestamp, nil)
+	assert.Equal(t, "finalizers", done.Finalizers, []string{"example.com/backup"})
 }
 
 // expectFinalizersOn checks which Delegations and RemoteAgents have one of the operator's finalizers.
@@ -94,5 +95,5 @@ func expectFinalizersOn(t *testing.T, s *harness.Space, want ...string) {
 		}
 	}
 
-	expectEqual(t, "objects with finalizers", got, want)
+	assert.Equal(t, "objects with finalizers", got, want)
 }

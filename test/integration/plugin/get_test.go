@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -40,7 +41,7 @@ func TestFailuresOfABatchAreSummarizedAndSelectable(t *testing.T) {
 	t.Run("--phase also filters named jobs", func(t *testing.T) {
 		ran := expectOutput(t, s.In(t), "get job-1 --phase failed -o name", exitSuccess)
 
-		expectEqual(t, "standard output", ran.Stdout, "")
+		assert.Equal(t, "standard output", ran.Stdout, "")
 	})
 
 	t.Run("kubectl selects by phase and by agent", func(t *testing.T) {
@@ -48,8 +49,8 @@ func TestFailuresOfABatchAreSummarizedAndSelectable(t *testing.T) {
 			return s.In(t).Kubectl("get", "dlg", "--field-selector", selector, "-o", "jsonpath={.items[*].metadata.name}")
 		}
 
-		expectEqual(t, "failed jobs", selected("status.phase=Failed"), "job-2")
-		expectEqual(t, "jobs of the agent audit", selected("spec.agentRef.name=audit"), "job-1")
+		assert.Equal(t, "failed jobs", selected("status.phase=Failed"), "job-2")
+		assert.Equal(t, "jobs of the agent audit", selected("spec.agentRef.name=audit"), "job-1")
 	})
 }
 
@@ -89,7 +90,7 @@ func TestListBeginsWithWhatNeedsAttention(t *testing.T) {
 	for line := range strings.Lines(ran.Stdout) {
 		firstColumn = append(firstColumn, strings.Fields(line)[0])
 	}
-	expectEqual(t, "rows", firstColumn, []string{"NAME", "job-5", "job-4", "job-2", "job-3", "job-1"})
+	assert.Equal(t, "rows", firstColumn, []string{"NAME", "job-5", "job-4", "job-2", "job-3", "job-1"})
 
 	t.Run("a reply is listed if it is named", func(t *testing.T) {
 		expectOutput(t, s.In(t), "get reply", exitSuccess, "reply finance Completed")
@@ -127,7 +128,7 @@ func TestGetSelectsWhatKubectlDeletes(t *testing.T) {
 		t.Run(flags, func(t *testing.T) {
 			ran := expectOutput(t, s.In(t), "list -o name "+flags, exitSuccess)
 
-			expectEqual(t, "selected jobs", printedNames(ran), want)
+			assert.Equal(t, "selected jobs", printedNames(ran), want)
 		})
 	}
 
@@ -140,6 +141,6 @@ func TestGetSelectsWhatKubectlDeletes(t *testing.T) {
 	t.Run("the names can be piped to kubectl delete", func(t *testing.T) {
 		left := s.In(t).Shell("kubectl delegation get --agent audit -o name | xargs kubectl delete >/dev/null; kubectl get dlg -o name")
 
-		expectEqual(t, "remaining jobs", left, namePrefix+"a\n")
+		assert.Equal(t, "remaining jobs", left, namePrefix+"a\n")
 	})
 }

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -83,34 +81,6 @@ func expectProcessExit(t *testing.T, process *harness.Process, want int) {
 
 	if got := process.ExitCode(); got != want {
 		t.Errorf("exit code %d, want %d\n%s", got, want, process.Output())
-	}
-}
-
-func expectEqual[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("unexpected %s (-want +got):\n%s", what, diff)
-	}
-}
-
-func expectContains(t *testing.T, got string, texts ...string) {
-	t.Helper()
-
-	for _, text := range texts {
-		if !strings.Contains(got, text) {
-			t.Errorf("want %q in:\n%s", text, got)
-		}
-	}
-}
-
-func expectLacks(t *testing.T, got string, texts ...string) {
-	t.Helper()
-
-	for _, text := range texts {
-		if strings.Contains(got, text) {
-			t.Errorf("want no %q in:\n%s", text, got)
-		}
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/examples/finance/server"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -103,11 +104,11 @@ func TestProbeTellsHowAgentsDifferAndLeavesNothingRunning(t *testing.T) {
 			ran := s.Plugin("", "agent", "probe", tc.agent, "--yes")
 
 			expectReport(t, ran, tc.wantReport...)
-			expectContains(t, ran.Stdout, tc.wantPatch...)
+			assert.Contains(t, "stdout", ran.Stdout, tc.wantPatch...)
 
 			tasks := probedTasks(t, agent)
-			expectEqual(t, "number of tasks", len(tasks), tc.wantTasks)
-			expectContains(t, ran.Stderr, tasks...)
+			assert.Equal(t, "number of tasks", len(tasks), tc.wantTasks)
+			assert.Contains(t, "stderr", ran.Stderr, tasks...)
 			for _, task := range tasks {
 				if state := v1alpha1.TaskState(agent.TaskState(task)); !state.Terminal() {
 					t.Errorf("task %s is left in %s, want a terminal state", task, state)
@@ -228,7 +229,7 @@ func TestProbeRecordsOnlyWhatItSaw(t *testing.T) {
 			expectReport(t, ran, tc.wantReport...)
 			contract := s.Kubectl("get", "ra", agentName, "-o",
 				"jsonpath={.spec.contract.deduplication.mode}/{.spec.contract.taskLookup.mode}/{.spec.contract.contextId}")
-			expectEqual(t, "contract", contract, tc.wantContract)
+			assert.Equal(t, "contract", contract, tc.wantContract)
 
 			agent.RequireReplies(tc.wantReplies...)
 			for _, task := range agent.Ledger().Tasks {
@@ -298,10 +299,10 @@ func TestProbeSendsAndAppliesNothingWithoutConsent(t *testing.T) {
 			ran := s.In(t).Plugin(input, "agent", "probe", "finance")
 
 			requireExitCode(t, ran, exitError)
-			expectContains(t, ran.Stderr, "nothing was sent")
+			assert.Contains(t, "stderr", ran.Stderr, "nothing was sent")
 		}
 
-		expectEqual(t, "number of messages", len(agent.Ledger()), 0)
+		assert.Equal(t, "number of messages", len(agent.Ledger()), 0)
 	})
 
 	t.Run("-o yaml prints a valid patch and doesn't apply it", func(t *testing.T) {
@@ -310,10 +311,10 @@ func TestProbeSendsAndAppliesNothingWithoutConsent(t *testing.T) {
 		ran := s.Plugin("y\n", "agent", "probe", "finance", "-o", "yaml")
 
 		requireExitCode(t, ran, exitSuccess)
-		expectContains(t, ran.Stderr, "deduplicates")
-		expectLacks(t, ran.Stdout, "deduplicates")
+		assert.Contains(t, "stderr", ran.Stderr, "deduplicates")
+		assert.Omits(t, "stdout", ran.Stdout, "deduplicates")
 		s.Kubectl("patch", "ra", "finance", "--type=merge", "--patch-file", writeInput(t, "patch.yaml", ran.Stdout), "--dry-run=server")
-		expectEqual(t, "deduplication", recordedDeduplication(s), "")
+		assert.Equal(t, "deduplication", recordedDeduplication(s), "")
 	})
 
 	t.Run("--apply records a contract that agent set can adjust", func(t *testing.T) {
@@ -325,7 +326,7 @@ func TestProbeSendsAndAppliesNothingWithoutConsent(t *testing.T) {
 		contract := s.Kubectl("get", "ra", "finance",
 			"-o", "jsonpath={.spec.contract.deduplication.mode} {.spec.contract.deduplication.retention} "+
 				"{.spec.contract.taskLookup.consistencyDelay}")
-		expectEqual(t, "contract", contract, "MessageID 24h0m0s 1m0s")
+		assert.Equal(t, "contract", contract, "MessageID 24h0m0s 1m0s")
 	})
 }
 
@@ -392,7 +393,7 @@ func TestProbeUsesTheEndpointInTheStatus(t *testing.T) {
 	expectRefusal := func() {
 		t.Helper()
 		ran := expectOutput(t, s, probe, exitError)
-		expectContains(t, ran.Stderr, "isn't ready")
+		assert.Contains(t, "stderr", ran.Stderr, "isn't ready")
 	}
 
 	expectRefusal() // there is no status yet
@@ -402,13 +403,13 @@ func TestProbeUsesTheEndpointInTheStatus(t *testing.T) {
 
 	setAgentStatus(t, s, ra, agent.URL+"/a2a", metav1.ConditionTrue)
 	ran := expectOutput(t, s, probe, exitSuccess)
-	expectContains(t, ran.Stderr, agent.URL)
+	assert.Contains(t, "stderr", ran.Stderr, agent.URL)
 
 	s.Kubectl("patch", "ra", ra.Name, "--type=merge", `-p={"spec":{"cardURL":"http://127.0.0.1:1"}}`)
 	expectRefusal() // the status is that of an earlier spec
 
-	expectEqual(t, "messages at the status's endpoint", len(agent.Ledger()), 1)
-	expectEqual(t, "messages at the card's endpoint", len(other.Ledger()), 0)
+	assert.Equal(t, "messages at the status's endpoint", len(agent.Ledger()), 1)
+	assert.Equal(t, "messages at the card's endpoint", len(other.Ledger()), 0)
 }
 
 func TestProbeRecordsNothingIfTheAgentMovesMeanwhile(t *testing.T) {
@@ -423,9 +424,9 @@ func TestProbeRecordsNothingIfTheAgentMovesMeanwhile(t *testing.T) {
 
 	ran := expectOutput(t, s, "agent probe finance --yes --apply", exitError)
 
-	expectContains(t, ran.Stderr, "was modified during the probe")
-	expectLacks(t, ran.Stdout, "resourceVersion")
-	expectEqual(t, "deduplication", recordedDeduplication(s), "")
+	assert.Contains(t, "stderr", ran.Stderr, "was modified during the probe")
+	assert.Omits(t, "stdout", ran.Stdout, "resourceVersion")
+	assert.Equal(t, "deduplication", recordedDeduplication(s), "")
 }
 
 func TestProbeSendsTheHeaders(t *testing.T) {
@@ -455,7 +456,7 @@ func expectReport(t *testing.T, ran harness.Ran, texts ...string) {
 	t.Helper()
 
 	requireExitCode(t, ran, exitSuccess)
-	expectContains(t, collapseSpaces(ran.Stdout), texts...)
+	assert.Contains(t, "stdout", collapseSpaces(ran.Stdout), texts...)
 }
 
 func recordedDeduplication(s *harness.Space) string {
@@ -471,8 +472,8 @@ func probedTasks(t *testing.T, agent *harness.Agent) []string {
 		if err := uuid.Validate(id); err != nil {
 			t.Errorf("the messageId %q is no UUID: %v", id, err)
 		}
-		expectEqual(t, "number of copies of "+id, record.Received, 2)
-		expectEqual(t, "number of distinct bodies of "+id, record.Bodies, 1)
+		assert.Equal(t, "number of copies of "+id, record.Received, 2)
+		assert.Equal(t, "number of distinct bodies of "+id, record.Bodies, 1)
 
 		tasks = append(tasks, record.TaskIDs...)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -34,7 +35,7 @@ func TestReplyWaitsForTheJobsNextQuestionAndItsEnd(t *testing.T) {
 	requireOutput(t, s, "reply x c --wait", exitQuestion, "x-reply-1-2 created")
 	requireOutput(t, s, "reply x d --wait", exitSuccess, "result of ")
 
-	expectEqual(t, "number of accepted replies", len(agent.Ledger().Replies), 4)
+	assert.Equal(t, "number of accepted replies", len(agent.Ledger().Replies), 4)
 }
 
 func TestRepeatedQuestionGetsAReply(t *testing.T) {
@@ -47,7 +48,7 @@ func TestRepeatedQuestionGetsAReply(t *testing.T) {
 	requireOutput(t, s, "reply x yes --wait", exitQuestion, "kubectl delegation describe x")
 	requireOutput(t, s, "reply x really --wait", exitSuccess, "may repeat the work")
 
-	expectEqual(t, "number of accepted replies", len(agent.Ledger().Replies), 2)
+	assert.Equal(t, "number of accepted replies", len(agent.Ledger().Replies), 2)
 }
 
 func TestReplyWorksAgainAfterTheFirstReplyIsDeleted(t *testing.T) {
@@ -58,7 +59,7 @@ func TestReplyWorksAgainAfterTheFirstReplyIsDeleted(t *testing.T) {
 	createWithStatus(t, s, s.Delegation("asks").Build(), claimedBy("first", first.UID))
 
 	refused := expectOutput(t, s, "reply asks Yes", exitError)
-	expectContains(t, refused.Stderr, "cancel first")
+	assert.Contains(t, "stderr", refused.Stderr, "cancel first")
 
 	s.Kubectl("delete", "delegation", "first")
 
@@ -69,12 +70,12 @@ func TestReplyWorksAgainAfterTheFirstReplyIsDeleted(t *testing.T) {
 	}
 	for command, want := range wantOutput {
 		ran := s.Plugin("", strings.Fields(command)...)
-		expectContains(t, ran.Output, want)
-		expectLacks(t, ran.Output, "first")
+		assert.Contains(t, "the output", ran.Output, want)
+		assert.Omits(t, "the output", ran.Output, "first")
 	}
 
 	accepted := expectOutput(t, s, "reply asks Yes --yes", exitSuccess)
-	expectContains(t, accepted.Stdout, "asks-reply-1")
+	assert.Contains(t, "stdout", accepted.Stdout, "asks-reply-1")
 }
 
 // The command is that of docs/gitops.md. The account applies the manifest twice, as a GitOps tool does.
@@ -96,13 +97,13 @@ func TestApproverAppliesTheManifestOfAReply(t *testing.T) {
 	if err != nil {
 		t.Fatalf("writing the manifest: %v\n%s", err, out)
 	}
-	expectContains(t, string(out), "asks: Pay?")
+	assert.Contains(t, "the output", string(out), "asks: Pay?")
 
 	apply := []string{"apply", "--as=" + account, "-f", filepath.Join(shell.Dir, "approval.yaml")}
 	s.Kubectl(apply...)
 
 	job := s.AwaitPhase("reconcile-2026-09", v1alpha1.PhaseCompleted)
-	expectEqual(t, "author of the reply", job.Status.Questions[0].Reply.Author, account)
+	assert.Equal(t, "author of the reply", job.Status.Questions[0].Reply.Author, account)
 
 	s.Kubectl(apply...)
 }
@@ -132,9 +133,9 @@ func TestConcurrentRepliesMakeOneDelegation(t *testing.T) {
 	if !errors.Is(err, compose.ErrReplied) {
 		t.Fatalf("creating the second reply: got %v, want %v", err, compose.ErrReplied)
 	}
-	expectEqual(t, "author of the winning reply", slow.Reply.Spec.Author, "anna")
+	assert.Equal(t, "author of the winning reply", slow.Reply.Spec.Author, "anna")
 	requireOutput(t, s, "reply pay --reject", exitError, "has a reply: pay-reply-1-2 by anna", "cancel pay-reply-1-2")
-	expectEqual(t, "number of Delegations", len(s.Delegations()), 3)
+	assert.Equal(t, "number of Delegations", len(s.Delegations()), 3)
 }
 
 func TestReplyToDamagedQuestionNeedsConfirmation(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -32,21 +33,21 @@ func TestEachResolutionAppliesToTheLatestAttempt(t *testing.T) {
 	requireOutput(t, s, "resolve x --adopt "+task, exitSuccess)
 
 	status := s.AwaitPhase("x", v1alpha1.PhaseInputRequired).Status
-	expectEqual(t, "task", status.TaskID, task)
+	assert.Equal(t, "task", status.TaskID, task)
 	resolution := status.Delivery.Resolution
 	if resolution == nil {
 		t.Fatal("the status has no resolution, want the adoption")
 	}
-	expectEqual(t, "resolved attempt", resolution.Attempt, 2)
+	assert.Equal(t, "resolved attempt", resolution.Attempt, 2)
 	if resolution.Author == "" {
 		t.Error("the resolution has no author, want one")
 	}
 	agent.Require("m-1", 2, 2)
 
 	// The adopted task can be canceled, once.
-	expectEqual(t, "canceled jobs", expectOutput(t, s, "cancel x -o name", exitSuccess).Stdout, namePrefix+"x\n")
-	expectContains(t, expectOutput(t, s, "watch x", exitFailed).Stdout, "Canceled")
-	expectContains(t, expectOutput(t, s, "cancel x", exitSuccess).Stderr, "nothing to cancel")
+	assert.Equal(t, "canceled jobs", expectOutput(t, s, "cancel x -o name", exitSuccess).Stdout, namePrefix+"x\n")
+	assert.Contains(t, "stdout", expectOutput(t, s, "watch x", exitFailed).Stdout, "Canceled")
+	assert.Contains(t, "stderr", expectOutput(t, s, "cancel x", exitSuccess).Stderr, "nothing to cancel")
 
 	screens.compare()
 }
@@ -62,7 +63,7 @@ func TestResolveResendsAfterWrongEndpoint(t *testing.T) {
 	agent.Set(harness.Switches{Script: "now", NoList: true})
 
 	refused := expectOutput(t, s, "resolve x --abandon", exitError)
-	expectContains(t, refused.Stderr, "kubectl delegation cancel x")
+	assert.Contains(t, "stderr", refused.Stderr, "kubectl delegation cancel x")
 
 	requireOutput(t, s, "resolve x --resend", exitSuccess)
 	s.AwaitPhase("x", v1alpha1.PhaseCompleted)

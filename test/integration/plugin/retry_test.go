@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -30,7 +31,7 @@ func TestJobThatFailsTwiceAndThenCompletesIsOneSuccess(t *testing.T) {
 	expectOutput(t, s, "get --exit-code", exitSuccess, "x finance Completed", "(retry 2)")
 	expectOutput(t, s, "result x", exitSuccess, "result of x-retry-2")
 	agent.RequireTasks("x", "x", "x-retry-1", "x-retry-2")
-	expectEqual(t, "number of Delegations", len(s.Delegations()), 1)
+	assert.Equal(t, "number of Delegations", len(s.Delegations()), 1)
 
 	described := expectOutput(t, s, "describe x", exitSuccess, "ended Completed after")
 	expectCount(t, described.Stdout, "after Failed", 2)
@@ -40,7 +41,7 @@ func TestJobThatFailsTwiceAndThenCompletesIsOneSuccess(t *testing.T) {
 
 		requireOutput(t, s.In(t), "refine x revision --wait", exitSuccess)
 
-		expectEqual(t, "referenced tasks", agent.Tasks("revision")[0].References, []string{lastTask.ID})
+		assert.Equal(t, "referenced tasks", agent.Tasks("revision")[0].References, []string{lastTask.ID})
 	})
 }
 
@@ -77,7 +78,7 @@ func TestConcurrentCommandsRetryEachFailedJobOnce(t *testing.T) {
 	for _, job := range []string{"once", "always", "twice"} {
 		agent.RequireTasks(job, job, job+"-retry-1")
 		want := &v1alpha1.RetryRequest{Number: 1, MessageID: job, Author: "admin"}
-		expectEqual(t, "retry request of "+job, s.Get(job).Spec.RetryRequest, want)
+		assert.Equal(t, "retry request of "+job, s.Get(job).Spec.RetryRequest, want)
 	}
 
 	// A command that has read the second failure retries again.
@@ -120,7 +121,7 @@ func TestChainContinuesAfterItsSourceIsRetried(t *testing.T) {
 	if len(tasks) != 1 {
 		t.Fatalf("middle has the tasks %+v, want one", tasks)
 	}
-	expectEqual(t, "input of middle", tasks[0].Parts[2], "result of source-retry-1")
+	assert.Equal(t, "input of middle", tasks[0].Parts[2], "result of source-retry-1")
 }
 
 func TestRetryWaitsForTheNewResult(t *testing.T) {
@@ -159,7 +160,7 @@ func TestRetryOfAllFailedJobsRepeatsNoWorkAfterARestore(t *testing.T) {
 		t.Helper()
 		expectOutput(t, s, "retry -l batch=7 --failed", exitError, "MessageIDInUse", "kubectl delegation retry duplicate --force")
 		expectOutput(t, s, "watch", exitFailed, "1 of 3 did not complete")
-		expectEqual(t, "retry requests", s.Kubectl("get", "dlg", "-o", "jsonpath={.items[*].spec.retryRequest}"), "")
+		assert.Equal(t, "retry requests", s.Kubectl("get", "dlg", "-o", "jsonpath={.items[*].spec.retryRequest}"), "")
 	}
 	expectNoRetries()
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -54,6 +55,6 @@ func TestManualRunCountsAsARunOfItsSchedule(t *testing.T) {
 			return o.Status.ObservedGeneration == o.Generation
 		})
 
-		expectContains(t, s.Kubectl("get", "dls", "-o", "wide"), "-02-29T00:00:00+05:30")
+		assert.Contains(t, "the output", s.Kubectl("get", "dls", "-o", "wide"), "-02-29T00:00:00+05:30")
 	})
 }

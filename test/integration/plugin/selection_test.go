@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -34,7 +35,7 @@ func TestCommandsShareSelectionFlags(t *testing.T) {
 			t.Run(command+" "+flags, func(t *testing.T) {
 				ran := expectOutput(t, s.In(t), command+" --dry-run=client -o name "+flags, exitSuccess)
 
-				expectEqual(t, "selected jobs", printedNames(ran), want)
+				assert.Equal(t, "selected jobs", printedNames(ran), want)
 			})
 		}
 	}
@@ -65,7 +66,7 @@ func TestResolveAndCancelSkipTheSelectedJobsThatTheyDoNotFit(t *testing.T) {
 		"job-5,,,true",
 		"other,,,",
 	}
-	expectEqual(t, "resolutions and cancellations", strings.Fields(s.Kubectl("get", "dlg", "-o", columns)), want)
+	assert.Equal(t, "resolutions and cancellations", strings.Fields(s.Kubectl("get", "dlg", "-o", columns)), want)
 }
 
 func TestPruneDeletesOnlyOldJobsThatAreNotFromGit(t *testing.T) {
@@ -78,7 +79,7 @@ func TestPruneDeletesOnlyOldJobsThatAreNotFromGit(t *testing.T) {
 	expectOutput(t, s, "prune --older-than 1d --dry-run=server", exitSuccess, "job-1 deleted")
 	expectOutput(t, s, "prune --older-than 1d", exitSuccess, "job-1 deleted", "job-4 is kept")
 
-	expectEqual(t, "remaining jobs", s.Kubectl("get", "dlg", "-o", "jsonpath={.items[*].metadata.name}"), "job-2 job-3 job-4")
+	assert.Equal(t, "remaining jobs", s.Kubectl("get", "dlg", "-o", "jsonpath={.items[*].metadata.name}"), "job-2 job-3 job-4")
 }
 
 func failedAgo(age time.Duration) v1alpha1.DelegationStatus {

@@ -17,6 +17,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -70,7 +71,7 @@ func (a *strictAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	active := strings.Split(r.Header.Get("A2A-Extensions"), ",")
 	slices.Sort(active)
-	expectEqual(a.t, "active extensions", active, []string{structuredInput, hitl})
+	assert.Equal(a.t, "active extensions", active, []string{structuredInput, hitl})
 
 	body, _ := io.ReadAll(r.Body)
 	params := gjson.GetBytes(body, "params")
@@ -105,7 +106,7 @@ func (a *strictAgent) takeReply(task, message string) {
 
 	delete(got.Metadata, v1alpha1.MessageDigestMetadataKey)
 	delete(got.Metadata, v1alpha1.InputsDigestMetadataKey)
-	expectEqual(a.t, "reply to "+task, got, want)
+	assert.Equal(a.t, "reply to "+task, got, want)
 
 	_, isSecond := a.replied.Swap(task, true)
 	if isSecond {

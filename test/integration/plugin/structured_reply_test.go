@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // These fragments make up the questions and replies below.
@@ -209,7 +210,7 @@ func TestReplyIsPinnedToToolArguments(t *testing.T) {
 	// A new reply does, even if it names the refused one.
 	requireOutput(t, s, "reply upgrade-reply-1 --approve", exitSuccess, "production-1")
 	question := s.AwaitPhase("upgrade-reply-1-2", v1alpha1.PhaseCompleted).Spec.Continues
-	expectEqual(t, "job of the reply", question.Name, "upgrade")
+	assert.Equal(t, "job of the reply", question.Name, "upgrade")
 	if question.Digest == firstDigest {
 		t.Errorf("the reply has the digest %s of the first question, want that of the second", firstDigest)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/creack/pty"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -154,7 +155,7 @@ func TestReplyWithOnlyANamePrompts(t *testing.T) {
 		late.await("wasn't sent")
 		late.requireExit(exitError)
 
-		expectEqual(t, "reply", *s.Get("x-reply-1").Spec.Message.Parts[0].Text, "only half")
+		assert.Equal(t, "reply", *s.Get("x-reply-1").Spec.Message.Parts[0].Text, "only half")
 	})
 }
 
@@ -199,7 +200,7 @@ func TestReplyWithoutADigestAsksOnceAtTheTerminal(t *testing.T) {
 
 			expectCount(t, shown, "Pay?", 1)
 			isCreated := s.Kubectl("get", "dlg", "x-reply-1", "--ignore-not-found") != ""
-			expectEqual(t, "existence of the reply", isCreated, tc.wantCode == exitSuccess)
+			assert.Equal(t, "existence of the reply", isCreated, tc.wantCode == exitSuccess)
 		})
 	}
 }
@@ -255,7 +256,7 @@ func TestTerminalGetsNoControlCharactersInAnyFormat(t *testing.T) {
 	t.Run("a pipe gets the content unchanged", func(t *testing.T) {
 		ran := expectOutput(t, s.In(t), "artifacts evil --show a.txt", exitSuccess)
 
-		expectEqual(t, "standard output", ran.Stdout, evil)
+		assert.Equal(t, "standard output", ran.Stdout, evil)
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -99,7 +100,7 @@ func TestWaitTellsAMissingResultFromAFailure(t *testing.T) {
 
 	ran := expectOutput(t, s, "create x --agent finance --text Hello --wait", exitResultMissing, "x completed, but its result")
 
-	expectEqual(t, "standard output", ran.Stdout, "")
+	assert.Equal(t, "standard output", ran.Stdout, "")
 }
 
 func TestWaitPrintsTheOnlyResultIfNoneIsTheMainOne(t *testing.T) {
@@ -116,7 +117,7 @@ func TestWaitPrintsTheOnlyResultIfNoneIsTheMainOne(t *testing.T) {
 	createCompleted("two", chart, table)
 
 	ran := expectOutput(t, s, "create one --agent finance --text Draw --wait", exitSuccess)
-	expectEqual(t, "standard output", ran.Stdout, chart.URL+"\n")
+	assert.Equal(t, "standard output", ran.Stdout, chart.URL+"\n")
 
 	expectOutput(t, s, "create two --agent finance --text Draw --wait", exitResultMissing, "kubectl delegation artifacts two")
 }
@@ -161,7 +162,7 @@ func TestWatchFailsIfOpenWorkIsDeleted(t *testing.T) {
 	s.Delete(s.Get("x"))
 
 	expectProcessExit(t, watch, exitError)
-	expectContains(t, watch.Output(), "x was deleted")
+	assert.Contains(t, "the output", watch.Output(), "x was deleted")
 }
 
 func TestWatchOfABatchFailsIfOneOfItsJobsIsDeleted(t *testing.T) {
@@ -175,7 +176,7 @@ func TestWatchOfABatchFailsIfOneOfItsJobsIsDeleted(t *testing.T) {
 	s.Delete(s.Get("x"))
 
 	expectProcessExit(t, watch, exitError)
-	expectContains(t, watch.Output(), "x  deleted")
+	assert.Contains(t, "the output", watch.Output(), "x  deleted")
 }
 
 // endGracePeriod pretends that a Delegation has waited for a missing object for long.

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
@@ -116,7 +117,7 @@ func TestWebUISendsADecisionOnAPlainQuestionAsTheCommandDoes(t *testing.T) {
 	ui.read("inbox/page", url.Values{"digest": {status.Questions[0].Digest}, "choice": {"reject"}, "text": {"late"}})
 	requireOutput(t, s, "reply command late --reject", exitSuccess, "created")
 
-	expectEqual(t, "message of the web UI", s.Get("page-reply-1").Spec.Message, s.Get("command-reply-1").Spec.Message)
+	assert.Equal(t, "message of the web UI", s.Get("page-reply-1").Spec.Message, s.Get("command-reply-1").Spec.Message)
 }
 
 func TestWebUINeitherShowsAChangedQuestionNorTakesAnUnconfirmedReply(t *testing.T) {
@@ -140,11 +141,11 @@ func TestWebUINeitherShowsAChangedQuestionNorTakesAnUnconfirmedReply(t *testing.
 	}
 
 	form := url.Values{"digest": {status.Questions[0].Digest}, "text": {"yes"}}
-	expectContains(t, ui.read("inbox/x", form), "Nothing was sent", "invoice.txt was changed")
+	assert.Contains(t, "the page", ui.read("inbox/x", form), "Nothing was sent", "invoice.txt was changed")
 
 	form.Set("confirm", "on")
 	ui.read("inbox/x", form)
-	expectEqual(t, "digest of the reply", s.Get("x-reply-1").Spec.Continues.Digest, status.Questions[0].Digest)
+	assert.Equal(t, "digest of the reply", s.Get("x-reply-1").Spec.Continues.Digest, status.Questions[0].Digest)
 }
 
 func TestRecordOfAReplyOutlivesItsDelegation(t *testing.T) {
@@ -245,7 +246,7 @@ func TestQuestionWithoutAMessageCannotBeApproved(t *testing.T) {
 			ui.expect("inbox/"+tc.job, tc.wantShown, "Send reply", "--data JSON")
 			ui.expectNot("inbox/"+tc.job, "the word “approve”")
 			approval := url.Values{"digest": {harness.AnyDigest}, "choice": {"approve"}}
-			expectContains(t, ui.read("inbox/"+tc.job, approval), "Nothing was sent")
+			assert.Contains(t, "the page", ui.read("inbox/"+tc.job, approval), "Nothing was sent")
 
 			requireOutput(t, s, "reply "+tc.job+` --data {"callId":"call-9"}`, exitSuccess, tc.job+"-reply-1 created")
 		})

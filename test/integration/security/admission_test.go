@@ -16,6 +16,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -92,7 +93,7 @@ func TestCopiedManifestGetsOneErrorThatListsAllToRemove(t *testing.T) {
 
 	out := s.Shell("kubectl get delegation nightly-20260901-0000z -o yaml | sed s/0901/0902/ | kubectl create --as=edda -f - || true")
 
-	checkContains(t, "the error", out,
+	assert.Contains(t, "the error", out,
 		v1alpha1.JournalAnnotation, v1alpha1.ScheduledTimeAnnotation, "label "+v1alpha1.ScheduleLabel, v1alpha1.DeliveryFinalizer,
 		"ownerReference", "spec.attempted", "remove that from the manifest", "spec.messageId", "spec.author has to be", `"edda"`)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -65,7 +66,7 @@ func TestATokenNeverOverwritesAnUnrelatedSecret(t *testing.T) {
 
 	ran := sendToken(t, s, "s3cret", add, 1)
 
-	checkContains(t, "the error", ran.Stderr, "doesn't belong")
+	assert.Contains(t, "the error", ran.Stderr, "doesn't belong")
 	if agents := s.Kubectl("get", "ra", "-o", "name"); agents != "" {
 		t.Errorf("got the RemoteAgents %q; want none", agents)
 	}
@@ -80,6 +81,6 @@ func sendToken(t *testing.T, s *harness.Space, token, command string, wantCode i
 	if ran.Code != wantCode {
 		t.Fatalf("%s: exit code %d; want %d:\n%s", command, ran.Code, wantCode, ran.Output)
 	}
-	checkOmits(t, "the output of "+command, ran.Output, token)
+	assert.Omits(t, "the output of "+command, ran.Output, token)
 	return ran
 }

@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -84,7 +85,7 @@ func TestAuthorIsTheRequestingUser(t *testing.T) {
 				if !isPolicyRefusal(err) {
 					t.Fatalf("got %s; want a refusal by the policy", verdict(err))
 				}
-				checkContains(t, "the refusal", err.Error(), `set it to "`+account.user+`"`)
+				assert.Contains(t, "the refusal", err.Error(), `set it to "`+account.user+`"`)
 			})
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 	"github.com/delegation-dev/delegation-operator/test/util/need"
 )
@@ -82,8 +83,8 @@ func TestDecisionsOutliveTheirObjects(t *testing.T) {
 
 		out := b.In(t).Shell(strings.NewReplacer("2026-09", month, "manager.log", log).Replace(command))
 
-		checkContains(t, "the output", out, `"author": "anna"`, `"question": "Pay?"`)
-		checkOmits(t, "the output", out, "mallory")
+		assert.Contains(t, "the output", out, `"author": "anna"`, `"question": "Pay?"`)
+		assert.Omits(t, "the output", out, "mallory")
 	})
 }
 
@@ -103,7 +104,7 @@ func TestDecisionsAreLoggedBeforeTheyTakeEffectAtAnyLogLevel(t *testing.T) {
 		harness.AwaitClosed(t, hangs, "the manager to carry out the "+decision)
 		manager.Kill()
 
-		checkContains(t, "the log", manager.Output(), `"decision":"`+decision+`"`)
+		assert.Contains(t, "the log", manager.Output(), `"decision":"`+decision+`"`)
 		manager = s.StartManagerBehind(api, "--log-level=error")
 	}
 

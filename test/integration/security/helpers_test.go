@@ -192,26 +192,6 @@ func by(author string) func(*v1alpha1.DelegationSpec) {
 	return func(spec *v1alpha1.DelegationSpec) { spec.Author = author }
 }
 
-func checkContains(t *testing.T, what, text string, wants ...string) {
-	t.Helper()
-
-	for _, want := range wants {
-		if !strings.Contains(text, want) {
-			t.Errorf("%s lacks %q:\n%s", what, want, text)
-		}
-	}
-}
-
-func checkOmits(t *testing.T, what, text string, unwanted ...string) {
-	t.Helper()
-
-	for _, part := range unwanted {
-		if strings.Contains(text, part) {
-			t.Errorf("%s must not contain %q:\n%s", what, part, text)
-		}
-	}
-}
-
 func toJSON(t *testing.T, value any) string {
 	t.Helper()
 

@@ -22,6 +22,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -62,11 +63,11 @@ func TestSecretsStayOutOfLogsStatusAndEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	secrets := []string{credential, pushToken(), key}
-	checkOmits(t, "the status", toJSON(t, d.Status), secrets...)
-	checkOmits(t, "the list of Events", toJSON(t, events), secrets...)
-	checkOmits(t, "the log", manager.Output(), secrets...)
+	assert.Omits(t, "the status", toJSON(t, d.Status), secrets...)
+	assert.Omits(t, "the list of Events", toJSON(t, events), secrets...)
+	assert.Omits(t, "the log", manager.Output(), secrets...)
 
-	checkContains(t, "the status", toJSON(t, d.Status), "refused")
+	assert.Contains(t, "the status", toJSON(t, d.Status), "refused")
 	for _, condition := range d.Status.Conditions {
 		if len(condition.Message) > maxMessageBytes {
 			t.Errorf("condition %s has %d bytes; want at most %d", condition.Type, len(condition.Message), maxMessageBytes)
@@ -95,8 +96,8 @@ func TestErrorIsCutForAMessageWithValueFrom(t *testing.T) {
 	inline := rejectionOf("inline", v1alpha1.Part{Text: new("4100")})
 	referenced := rejectionOf("referenced", v1alpha1.Part{ValueFrom: wages})
 
-	checkContains(t, "the rejection of an inline part", inline, "[in brackets]")
-	checkOmits(t, "the rejection of a part with valueFrom", referenced, "[in brackets]")
+	assert.Contains(t, "the rejection of an inline part", inline, "[in brackets]")
+	assert.Omits(t, "the rejection of a part with valueFrom", referenced, "[in brackets]")
 }
 
 // A ServiceAccount's token, the access token for it and a secret header appear nowhere. A plain header stays.

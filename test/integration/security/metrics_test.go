@@ -17,6 +17,7 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -61,7 +62,7 @@ func TestWhoReadsMetrics(t *testing.T) {
 			if tt.wantStatus != 0 && status != tt.wantStatus {
 				t.Errorf("got status %d, %.200s; want %d", status, text, tt.wantStatus)
 			}
-			checkOmits(t, "the response", text, metricPrefix)
+			assert.Omits(t, "the response", text, metricPrefix)
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -54,7 +55,7 @@ func TestForbiddenNamespaceStopsNoOtherAndIsPickedUpLater(t *testing.T) {
 	if got := strings.Count(log, "A namespace can't be listed"); got != 2 {
 		t.Errorf("the manager has reported a lost namespace %d times; want once for each of the 2", got)
 	}
-	checkOmits(t, "the log", log, "Failed to watch", "Secrets are not watched")
+	assert.Omits(t, "the log", log, "Failed to watch", "Secrets are not watched")
 }
 
 func TestReplicaIsReadyOnceItCanListANamespace(t *testing.T) {

@@ -22,6 +22,7 @@ import (
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -115,7 +116,7 @@ func TestPodSecurityIsInForce(t *testing.T) {
 
 			warnings.drain()
 			allowed(tryCreate(t, c, deployment)).check(t)
-			checkContains(t, "the warning", strings.Join(warnings.drain(), "; "), tt.wantCause)
+			assert.Contains(t, "the warning", strings.Join(warnings.drain(), "; "), tt.wantCause)
 		})
 	}
 }

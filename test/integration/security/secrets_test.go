@@ -24,6 +24,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -311,8 +312,8 @@ func checkHidden(t *testing.T, s *harness.Space, manager *harness.Process, text 
 		t.Error("the log has the API server's responses, with the Secrets in them")
 	}
 
-	checkOmits(t, "the list of objects", s.Kubectl("get", "delegations,remoteagents,configmaps,events", "-o", "json"), text)
-	checkOmits(t, "the log", manager.Output(), text)
+	assert.Omits(t, "the list of objects", s.Kubectl("get", "delegations,remoteagents,configmaps,events", "-o", "json"), text)
+	assert.Omits(t, "the log", manager.Output(), text)
 }
 
 // endGracePeriod backdates the Reconciling condition, as if a Delegation had waited for a missing object for long.

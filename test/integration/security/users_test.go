@@ -17,6 +17,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -242,7 +243,7 @@ func TestApproverPolicyNamesTheRemedy(t *testing.T) {
 	if !isPolicyRefusal(err) {
 		t.Fatalf("got %s; want a refusal by the policy", verdict(err))
 	}
-	checkContains(t, "the refusal", err.Error(), "edda")
+	assert.Contains(t, "the refusal", err.Error(), "edda")
 	_, command, found := strings.Cut(err.Error(), "kubectl ")
 	if !found {
 		t.Fatalf("the refusal names no command: %v", err)

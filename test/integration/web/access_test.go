@@ -20,6 +20,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -76,7 +77,7 @@ func TestLocalWebUIRefusesStrangersBeforeCallingTheCluster(t *testing.T) {
 		})
 	}
 
-	expectEqual(t, "number of calls to the cluster", calls.Load(), callsBefore)
+	assert.Equal(t, "number of calls to the cluster", calls.Load(), callsBefore)
 }
 
 func TestWebUIShowsNoSecretAndNoCredential(t *testing.T) {
@@ -150,7 +151,7 @@ func TestSharedWebUIUsesOnlyTheTokenOfEachRequest(t *testing.T) {
 
 			for _, got := range responses {
 				expectResponse(t, got, tc.wantStatus)
-				expectLacks(t, got, "finance", "(1)") // neither the agent nor the number of questions
+				assert.Omits(t, got.url, got.body, "finance", "(1)") // neither the agent nor the number of questions
 			}
 		})
 	}
@@ -161,7 +162,7 @@ func TestSharedWebUIUsesOnlyTheTokenOfEachRequest(t *testing.T) {
 		if !strings.Contains(got.body, other.Namespace) {
 			t.Errorf("want the namespace %s in:\n%s", other.Namespace, got.body)
 		}
-		expectLacks(t, got, s.Namespace)
+		assert.Omits(t, got.url, got.body, s.Namespace)
 	})
 
 	t.Run("another site's form is refused despite the session", func(t *testing.T) {

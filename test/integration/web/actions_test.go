@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -29,8 +30,8 @@ func TestUserCancelsAndRetriesInTheBrowserOnlyWithTheRoleEdit(t *testing.T) {
 	s.browse("cancelAndRetry", s.webUIOf("anna"), s.webUIOf("ben"))
 
 	retry := s.Get("failed").Spec.RetryRequest
-	expectEqual(t, "author of the retry", retry.Author, "anna")
-	expectEqual(t, "force of the retry", retry.Force, false)
+	assert.Equal(t, "author of the retry", retry.Author, "anna")
+	assert.Equal(t, "force of the retry", retry.Force, false)
 }
 
 func TestRetryThatMayRepeatWorkNeedsAConfirmationInTheBrowser(t *testing.T) {
@@ -58,7 +59,7 @@ func TestRetryFormRetriesOnlyTheFailureThatItShowed(t *testing.T) {
 	})
 	expectResponse(t, request(t, page, form), http.StatusConflict, "was retried or replaced meanwhile")
 
-	expectEqual(t, "number of the retry", s.Get("mine").Spec.RetryRequest.Number, 1)
+	assert.Equal(t, "number of the retry", s.Get("mine").Spec.RetryRequest.Number, 1)
 }
 
 func TestCancelIsOfferedToAnEditorUntilTheJobIsCanceled(t *testing.T) {
@@ -69,13 +70,13 @@ func TestCancelIsOfferedToAnEditorUntilTheJobIsCanceled(t *testing.T) {
 
 	approversPage := request(t, s.linkOf("ben")("conversation/mine"), "")
 	expectResponse(t, approversPage, http.StatusOK)
-	expectLacks(t, approversPage, offer)
+	assert.Omits(t, approversPage.url, approversPage.body, offer)
 
 	page := s.linkOf("anna")("conversation/mine")
 	afterCancel := request(t, page, readActionForm(t, page))
 
-	expectEqual(t, "spec.cancel", s.Get("mine").Spec.Cancel, true)
-	expectLacks(t, afterCancel, offer)
+	assert.Equal(t, "spec.cancel", s.Get("mine").Spec.Cancel, true)
+	assert.Omits(t, afterCancel.url, afterCancel.body, offer)
 }
 
 func TestRefusedActionChangesNothing(t *testing.T) {
@@ -92,14 +93,14 @@ func TestRefusedActionChangesNothing(t *testing.T) {
 	expectResponse(t, request(t, ben("conversation/lost"), retry+"&force=on"), http.StatusForbidden, "you may not do this")
 	expectResponse(t, request(t, ben("conversation/mine"), cancel), http.StatusForbidden, "the edit role")
 	expectResponse(t, request(t, anna("conversation/mine"), cancel, "Sec-Fetch-Site: cross-site"), http.StatusForbidden, "cross-origin")
-	expectEqual(t, "retry request", s.Get("lost").Spec.RetryRequest, nil)
-	expectEqual(t, "spec.cancel", s.Get("mine").Spec.Cancel, false)
+	assert.Equal(t, "retry request", s.Get("lost").Spec.RetryRequest, nil)
+	assert.Equal(t, "spec.cancel", s.Get("mine").Spec.Cancel, false)
 
 	// A form doesn't apply to a later job with the same name.
 	s.Kubectl("delete", "delegation", "mine")
 	s.Create(s.Delegation("mine").Build())
 	expectResponse(t, request(t, anna("conversation/mine"), cancel), http.StatusConflict, "another job has taken the name")
-	expectEqual(t, "spec.cancel of the later job", s.Get("mine").Spec.Cancel, false)
+	assert.Equal(t, "spec.cancel of the later job", s.Get("mine").Spec.Cancel, false)
 }
 
 func TestOnlyThePageOfSchedulesNeedsTheRightToListThem(t *testing.T) {
@@ -112,7 +113,7 @@ func TestOnlyThePageOfSchedulesNeedsTheRightToListThem(t *testing.T) {
 
 	schedules := request(t, s.linkOf("anna")("schedules"), "")
 	expectResponse(t, schedules, http.StatusOK, "30 6 * * *", ">nightly-1<")
-	expectLacks(t, schedules, ">other<")
+	assert.Omits(t, schedules.url, schedules.body, ">other<")
 
 	dora := s.linkOf("dora")
 	expectResponse(t, request(t, dora("schedules"), ""), http.StatusForbidden, "You may not read this")

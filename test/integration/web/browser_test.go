@@ -19,6 +19,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -57,9 +58,9 @@ func TestUserWithOnlyAnOIDCTokenApprovesInTheBrowser(t *testing.T) {
 	s.browse("approve", proxy.URL+"/agents/")
 
 	reply := s.Get("mine-reply-1").Spec
-	expectEqual(t, "author", reply.Author, "ben")
-	expectEqual(t, "text", *reply.Message.Parts[0].Text, "approve")
-	expectEqual(t, "digest", reply.Continues.Digest, s.Get("mine").Status.Questions[0].Digest)
+	assert.Equal(t, "author", reply.Author, "ben")
+	assert.Equal(t, "text", *reply.Message.Parts[0].Text, "approve")
+	assert.Equal(t, "digest", reply.Continues.Digest, s.Get("mine").Status.Questions[0].Digest)
 }
 
 func TestConcurrentAndStalePagesSendOneReplyPerQuestion(t *testing.T) {
@@ -73,7 +74,7 @@ func TestConcurrentAndStalePagesSendOneReplyPerQuestion(t *testing.T) {
 	s.browse("replyTwice", s.webUIOf("anna"), s.webUIOf("ben"))
 
 	names := s.Kubectl("get", "delegations", "-o", "jsonpath={.items[*].metadata.name}")
-	expectEqual(t, "Delegations", names, "mine mine-reply-1 pay pay-reply-1")
+	assert.Equal(t, "Delegations", names, "mine mine-reply-1 pay pay-reply-1")
 }
 
 func TestUpdatesKeepTextFocusAndScrollPosition(t *testing.T) {

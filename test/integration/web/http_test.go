@@ -13,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -76,16 +74,6 @@ func expectResponse(t *testing.T, got response, status int, texts ...string) {
 	}
 }
 
-func expectLacks(t *testing.T, got response, texts ...string) {
-	t.Helper()
-
-	for _, text := range texts {
-		if strings.Contains(got.body, text) {
-			t.Errorf("%s: want no %q in:\n%.3000s", got.url, text, got.body)
-		}
-	}
-}
-
 // expectPageText checks that the visible text of a page has the texts in this order.
 func expectPageText(t *testing.T, address string, texts ...string) {
 	t.Helper()
@@ -105,14 +93,6 @@ func expectInOrder(t *testing.T, page string, texts ...string) {
 			return
 		}
 		rest = after
-	}
-}
-
-func expectEqual[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("unexpected %s (-want +got):\n%s", what, diff)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -45,8 +46,8 @@ func TestWorkIsFilteredAndSplitIntoPages(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got := request(t, work+"?"+tc.query, "")
 
-			expectEqual(t, "number of rows", countRows(got), tc.wantRows)
-			expectEqual(t, "presence of a next page", strings.Contains(got.body, "Next page"), tc.wantNextPage)
+			assert.Equal(t, "number of rows", countRows(got), tc.wantRows)
+			assert.Equal(t, "presence of a next page", strings.Contains(got.body, "Next page"), tc.wantNextPage)
 		})
 	}
 }

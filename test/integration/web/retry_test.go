@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -28,13 +29,13 @@ func TestWebUIShowsARetriedJobAsOneSuccess(t *testing.T) {
 
 	for query, want := range map[string]int{"": 1, "show=Completed": 1, "show=Failed": 0} {
 		list := request(t, link("work")+"?"+query, "")
-		expectEqual(t, "number of rows of "+list.url, countRows(list), want)
+		assert.Equal(t, "number of rows of "+list.url, countRows(list), want)
 	}
 
 	conversation := request(t, link("conversation/mine"), "")
 	expectResponse(t, conversation, http.StatusOK, "-retry-2")
-	expectEqual(t, "number of earlier failures", strings.Count(conversation.body, "Retried</span> after Failed"), 2)
-	expectLacks(t, conversation, "icon Failed")
+	assert.Equal(t, "number of earlier failures", strings.Count(conversation.body, "Retried</span> after Failed"), 2)
+	assert.Omits(t, conversation.url, conversation.body, "icon Failed")
 }
 
 func TestWebUITakesAReplyToTheFirstQuestionOfEachTask(t *testing.T) {
