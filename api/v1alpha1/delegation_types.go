@@ -63,7 +63,8 @@ type Delegation struct {
 	// +kubebuilder:default:={"observedGeneration":-1}
 	Status DelegationStatus `json:"status,omitzero"`
 
-	// DecodeError describes the first field that UnmarshalJSON had to drop, if any.
+	// DecodeError describes the first field that UnmarshalJSON had to drop from a stored object, if any.
+	// Don't update such an object, because that would erase the field.
 	DecodeError string `json:"-"`
 }
 

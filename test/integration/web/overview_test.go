@@ -52,6 +52,21 @@ func TestWorkIsFilteredAndSplitIntoPages(t *testing.T) {
 	}
 }
 
+// This test isn't parallel, because it loosens the schemas of the whole cluster.
+func TestUndecodableJobHidesNoOther(t *testing.T) {
+	s := newScene(t)
+	s.Create(s.Delegation("undecodable").Build(), s.Delegation("intact").Build())
+	s.WithLooseSchemas(func() {
+		s.Kubectl("patch", "dlg", "undecodable", "--type=merge", "-p", `{"spec":{"notAfter":"2130-01-01t00:00:00z"}}`)
+	})
+
+	list := request(t, s.linkOf("anna")("work"), "")
+
+	if got := countRows(list); got != 2 {
+		t.Errorf("the list has %d rows, want 2:\n%s", got, list.body)
+	}
+}
+
 func TestListLeadsToWhatNeedsAttention(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
