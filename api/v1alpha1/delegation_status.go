@@ -210,10 +210,12 @@ type DeliveryStatus struct {
 	RefusedResend int32 `json:"refusedResend,omitempty"`
 	// deadlinePaused is true while spec.deliveryDeadline doesn't run, because the unsent job is suspended or is waiting
 	// for an unfinished job.
+	// This field is internal to the operator and may change in any release.
 	// +optional
 	DeadlinePaused bool `json:"deadlinePaused,omitempty"`
 	// resumeTime is when the job last stopped waiting for a user or another job. If it is set, spec.deliveryDeadline and
 	// spec.activeDeadlineSeconds don't count the time before it.
+	// This field is internal to the operator and may change in any release.
 	// +optional
 	ResumeTime *metav1.Time `json:"resumeTime,omitempty"`
 	// lastError describes why the latest attempt or lookup failed. It is absent once the agent has the message.

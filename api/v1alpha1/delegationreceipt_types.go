@@ -65,6 +65,7 @@ type DelegationReceiptSpec struct {
 	Reason Reason `json:"reason,omitempty"`
 
 	// journal is the journal from which a later job continues, as JSON.
+	// This field is internal to the operator and may change in any release.
 	// +required
 	// +kubebuilder:validation:MaxLength=65536
 	Journal string `json:"journal"`

@@ -60,7 +60,7 @@ func (s *DelegationSchedule) AgentKey() types.NamespacedName {
 type DelegationScheduleSpec struct {
 	// schedule is a five-field cron expression, or @hourly, @daily, @weekly, @monthly or @yearly.
 	// The fields are the minute (0-59), the hour (0-23), the day of the month (1-31), the month (1-12 or JAN-DEC) and
-	// the day of the week (0-6 or SUN-SAT).
+	// the day of the week (0-6 or SUN-SAT). After a change of schedule or timeZone, no run starts for an earlier time.
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=256
@@ -200,11 +200,13 @@ type DelegationScheduleStatus struct {
 	// +kubebuilder:validation:MaxItems=256
 	MissedTimes []metav1.Time `json:"missedTimes,omitempty"`
 	// observedSchedule is spec.schedule and the time zone, as last observed by the operator.
+	// This field is internal to the operator and may change in any release.
 	// +optional
 	// +kubebuilder:validation:MaxLength=512
 	ObservedSchedule string `json:"observedSchedule,omitempty"`
 	// lastEditTime is when the operator saw a change of the schedule or the time zone. No run starts for an earlier
 	// time.
+	// This field is internal to the operator and may change in any release.
 	// +optional
 	LastEditTime *metav1.Time `json:"lastEditTime,omitempty"`
 	// lastSuccessfulTime is when a run last completed.

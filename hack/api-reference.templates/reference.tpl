@@ -9,6 +9,7 @@
 The API version is `{{ $group.GroupVersionString }}`. It has four kinds: [Delegation](#delegation), [RemoteAgent](#remoteagent),
 [DelegationSchedule](#delegationschedule) and [DelegationReceipt](#delegationreceipt).
 [Concepts](concepts.md) explains the terms, and `kubectl explain` shows the same descriptions.
+This page leaves out the operator's internal fields, which aren't part of the [stable API](install.md#api-stability).
 
 A field is optional unless it is marked as required. A *duration* is a string such as `90s` or `1h30m`, and a *time* is a string such as
 `2027-01-01T00:00:00Z`. The API server also checks formats and combinations of fields, and its error says what to change.
@@ -18,25 +19,29 @@ A field is optional unless it is marked as required. A *duration* is a string su
 {{- end }}
 {{- end -}}
 
-{{- /* "object" writes the table of a type, and then those of its fields' types that have no table yet. */ -}}
+{{- /* "object" writes the table of a type, and then those of its fields' types that have no table yet. It skips internal fields. */ -}}
 {{- define "object" -}}
 {{- $type := .type }}{{ $seen := .seen }}{{ $isStatus := .isStatus }}
 {{- if $type.UnderlyingType }}
 {{- template "object" dict "type" $type.UnderlyingType "seen" $seen "isStatus" $isStatus }}
 {{- else if and $type.Fields (hasSuffix "/api/v1alpha1" $type.Package) (not (hasKey $seen $type.Name)) }}
 {{- $_ := set $seen $type.Name true }}
+{{- $fields := list }}
+{{- range $type.Fields }}
+{{- if not (contains "This field is internal" .Doc) }}{{ $fields = append $fields . }}{{ end }}
+{{- end }}
 {{ if $type.GVK }}##{{ else }}###{{ end }} {{ $type.Name }}
 
 {{ $type.Doc | trim }}
 
 | field | type | description |
 |---|---|---|
-{{- range $type.Fields }}
+{{- range $fields }}
 {{- if not (and $type.GVK (eq .Name "metadata")) }}
 | `{{ .Name }}` | {{ template "typeName" .Type }} | {{ template "description" . }}{{ template "limits" dict "field" . "isStatus" $isStatus }} |
 {{- end }}
 {{- end }}
-{{ range $type.Fields }}
+{{ range $fields }}
 {{- template "object" dict "type" .Type "seen" $seen "isStatus" (or $isStatus (eq .Name "status")) }}
 {{- end }}
 {{- end }}
