@@ -17,6 +17,9 @@ import (
 
 // DelegationStatus is the observed state of the message and its task. After a retry, it describes the latest
 // message and task.
+//
+// For an overview, read phase and summary. Programs should wait for the Succeeded condition, and read the reason of the
+// Ready condition to learn why a Delegation is waiting or has ended.
 type DelegationStatus struct {
 	// observedGeneration is the generation that this status describes. It is -1 until the operator writes the status.
 	// +optional
@@ -40,8 +43,9 @@ type DelegationStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	Summary string `json:"summary,omitempty"`
-	// conditions explain the phase. If user action is required, their messages describe it.
-	// Succeeded is True only for completed work, so scripts should wait for that condition.
+	// conditions explain the phase. Their reasons are stable, but the wording of their messages may change.
+	// Succeeded is True if the work was done, even if its result is missing, which the reason ResultMissing reports.
+	// It is False if the Delegation has ended in another way, and Unknown until it ends.
 	// Delivered indicates whether the agent has the message, and InputRequired whether it is waiting for a reply.
 	// Ready, Reconciling and Stalled are for GitOps tools (kstatus).
 	// Ready is True if the spec is fulfilled, so it is also True after spec.cancel has stopped the work.
@@ -54,7 +58,7 @@ type DelegationStatus struct {
 	// have started it. Replays don't move it. It is set once the agent is known to have the message.
 	// +optional
 	StartTime *metav1.Time `json:"startTime,omitempty"`
-	// completionTime is when the Delegation finished.
+	// completionTime is when the Delegation finished, whether or not it succeeded.
 	// +optional
 	CompletionTime *metav1.Time `json:"completionTime,omitempty"`
 
@@ -66,8 +70,9 @@ type DelegationStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	ContextID string `json:"contextId,omitempty"`
-	// state is the task's A2A state, such as TASK_STATE_WORKING. For a reply, it is the state at the time the agent
-	// accepted the reply. If the results can't be stored, state becomes terminal before phase does.
+	// state is the task's A2A state as the agent last reported it, such as TASK_STATE_WORKING. For the outcome of the
+	// Delegation, read phase instead. For a reply, it is the state at the time the agent accepted the reply.
+	// If the results can't be stored, state becomes terminal before phase does.
 	// +optional
 	State TaskState `json:"state,omitempty"`
 	// stateTime is the agent's timestamp for the state, if it provides one.
@@ -135,7 +140,7 @@ type DelegationStatus struct {
 func (s *DelegationStatus) Reason() Reason { return ReadyReason(s.Conditions) }
 
 // Message returns the message of the Ready condition, or an empty string if the condition isn't set yet. Unlike the
-// Summary field, it includes the details and the next step.
+// Summary field, it includes the details. Its wording may change, so use Reason for decisions.
 func (s *DelegationStatus) Message() string {
 	if ready := meta.FindStatusCondition(s.Conditions, ConditionReady); ready != nil {
 		return ready.Message
@@ -226,7 +231,7 @@ type DeliveryStatus struct {
 	// This field is internal to the operator and may change in any release.
 	// +optional
 	RepliesTo QuestionPosition `json:"repliesTo,omitzero"`
-	// cancellation is the agent's response to the request to cancel the task.
+	// cancellation is the agent's response to the request to cancel the task. It is Requested until the agent responds.
 	// +optional
 	Cancellation Cancellation `json:"cancellation,omitempty"`
 	// duplicates are extra tasks that the agent created for this message. The operator cancels them.
@@ -640,7 +645,7 @@ const (
 	// PhasePending means that the agent hasn't accepted the message, or the job is waiting for a retry. The conditions
 	// give the reason.
 	PhasePending Phase = "Pending"
-	// PhaseSending means that an attempt is queued, in progress or being recovered.
+	// PhaseSending means that an attempt is in progress, is being recovered, or is going to be repeated.
 	PhaseSending Phase = "Sending"
 	// PhaseSubmitted means that the agent has created a task but hasn't started it.
 	PhaseSubmitted Phase = "Submitted"

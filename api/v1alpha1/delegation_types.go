@@ -98,7 +98,7 @@ type DelegationSpec struct {
 	// messageId identifies the message at the agent. If it is empty, the operator sets it to the object's UID before the
 	// first attempt. It is immutable once set.
 	// Set it in manifests that are kept in Git. The operator then looks for an existing task before the first attempt,
-	// so a rebuilt cluster can find the task again. An ID that you set stays used after the job is deleted, because
+	// so a rebuilt cluster can find the task again. An id that you set stays used after the job is deleted, because
 	// the operator keeps a DelegationReceipt.
 	// A retry that follows an earlier task is sent as `<messageId>-retry-<n>`, where n is the number of earlier tasks.
 	// If the RemoteAgent is in another namespace, the operator sends `<namespace>/<messageId>`.
@@ -116,6 +116,7 @@ type DelegationSpec struct {
 	// continues makes this Delegation a reply to the open question of another Delegation, the job. If a question has
 	// several replies, the operator sends only the oldest.
 	// A reply is Completed as soon as the agent has accepted it. Further questions and the results appear in the job.
+	// The field is immutable.
 	// +optional
 	Continues *QuestionReference `json:"continues,omitempty"`
 	// cancel stops an unsent message and all further retries, and asks the agent to cancel the task.
@@ -141,7 +142,7 @@ type DelegationSpec struct {
 }
 
 // JobSpec describes a job. It has the fields that a Delegation and the template of a DelegationSchedule have in
-// common.
+// common. Fields that are described as immutable are so only in a Delegation.
 type JobSpec struct {
 	// agentRef names the RemoteAgent that receives the message. It is immutable.
 	// +required
@@ -185,7 +186,7 @@ type JobSpec struct {
 	AcceptedOutputModes []string `json:"acceptedOutputModes,omitempty"`
 	// refines names earlier jobs that this job follows up. The message waits until they have finished, whether or not
 	// they succeeded. It then starts a new task in the context of the first job in the list, and refers to the tasks of
-	// all of them in referenceTaskIds. If one of them is canceled, this job is Rejected.
+	// all of them in referenceTaskIds. If one of them is canceled, this job is Rejected. The list is immutable.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MinItems=1

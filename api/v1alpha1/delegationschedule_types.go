@@ -222,7 +222,7 @@ type DelegationScheduleStatus struct {
 	// conditions are Ready, Reconciling and Stalled, following the kstatus conventions of GitOps tools.
 	// Ready means that runs start, not that they succeed. Stalled means that the spec is invalid, the agent is missing,
 	// a run needs a user and no later run has completed, a due run is blocked by one that waits for a reply or makes no
-	// progress, or a run was replaced before it was sent.
+	// progress, a run was replaced before it was sent, or a recorded time is ahead of the manager's clock.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

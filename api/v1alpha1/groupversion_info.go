@@ -35,7 +35,7 @@ var schemeBuilder = runtime.NewSchemeBuilder(func(s *runtime.Scheme) error {
 // Names that other programs rely on.
 const (
 	// JournalAnnotation holds the journal, a JSON record of the operator's actions that survives the loss of the
-	// status. It must not be edited.
+	// status. It must not be edited, and its format may change in any release.
 	JournalAnnotation = "a2a.delegation.dev/journal"
 	// HintAnnotation relays a push notification from a replica to the leader. Each new value triggers one poll.
 	HintAnnotation = "a2a.delegation.dev/hint"

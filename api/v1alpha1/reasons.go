@@ -14,6 +14,7 @@ const (
 	ConditionReconciling = "Reconciling"
 	ConditionStalled     = "Stalled"
 	// ConditionSucceeded is True for a Completed Delegation, False in any other terminal phase, and Unknown until then.
+	// True means that the work was done, even if its result is missing.
 	ConditionSucceeded = "Succeeded"
 	// ConditionDelivered indicates whether the agent has the message. It is Unknown while an attempt is in doubt,
 	// and while a job waits to continue from an earlier job with its messageId.
@@ -30,8 +31,8 @@ const (
 	ConditionAuthenticated = "Authenticated"
 )
 
-// Reason is a condition reason, shared by all kinds in this group. The condition's message provides the details and any
-// suggested command.
+// Reason is a condition reason, shared by all kinds in this group. The condition's message provides the details.
+// A release may add reasons, but existing ones keep their meanings.
 type Reason string
 
 // Class groups reasons by what they mean for a user, so that clients needn't know each reason.
@@ -47,7 +48,7 @@ const (
 	ClassNeedsAttention Class = "NeedsAttention"
 	// ClassReady means that the object matches its spec. For a Delegation this is final. Ready is True.
 	ClassReady Class = "Ready"
-	// ClassFailed means that a Delegation ended without its result. This is final unless it is retried.
+	// ClassFailed means that a Delegation ended without succeeding. This is final unless it is retried.
 	// Stalled is True.
 	ClassFailed Class = "Failed"
 )

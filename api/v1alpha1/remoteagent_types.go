@@ -107,7 +107,7 @@ type RemoteAgentSpec struct {
 	// +optional
 	// +kubebuilder:default={}
 	Contract Contract `json:"contract,omitzero"`
-	// delivery limits the calls to the agent, and the number of tasks that run there.
+	// delivery configures how messages are sent, and limits the calls to the agent and the tasks that run there.
 	// Its defaults aren't stored in the object, so an unset field follows the installed version of the operator.
 	// +optional
 	Delivery Delivery `json:"delivery,omitzero"`
@@ -274,9 +274,9 @@ type TaskLookup struct {
 	Retention metav1.Duration `json:"retention,omitzero"`
 }
 
-// Delivery limits the calls to an agent, and the number of tasks that run there.
+// Delivery configures how messages are sent, and limits the calls to an agent and the tasks that run there.
 type Delivery struct {
-	// attemptTimeout limits one attempt, including the response.
+	// attemptTimeout limits one attempt, including the response. It must be from 100ms to 1h.
 	// If it is unset, an attempt has 5m. But if the agent doesn't deduplicate, a message that was sent completely in that
 	// time waits up to 1h for its response, or until the Delegation's deliveryDeadline.
 	// If you set it and the agent responds only when the work is done, it has to cover the longest task.
@@ -286,20 +286,21 @@ type Delivery struct {
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('100ms') && duration(self) <= duration('1h')",message="attemptTimeout must be from 100ms to 1h, in hours, minutes and seconds such as 1h30m"
 	AttemptTimeout metav1.Duration `json:"attemptTimeout,omitzero"`
 	// maxActiveTasks limits the number of running tasks, counted across all namespaces. By default there is no limit.
-	// Additional jobs are Queued. Namespaces are served round-robin, and within a namespace the oldest job goes first.
-	// A message counts as a running task while it is sent, and for a minute after a call that left it in doubt.
-	// A job that needs a user's action doesn't count: one that asks for input, is Unknown, or is Stalled by errors of
-	// its own rather than of the whole agent. Neither replies nor jobs that recover are queued, so their tasks can
-	// exceed the limit. The limit holds across a rollout of the manager.
+	// Additional jobs are Queued. Namespaces are served round-robin, and within a namespace the oldest job normally goes
+	// first. A message counts as a running task while it awaits the agent's response, even if its job is Stalled, and for
+	// a minute after a call that left it in doubt. A job doesn't count while it asks for input, is Unknown, or is Stalled
+	// by errors of its own rather than of the whole agent. Neither replies nor jobs that recover are queued, so their
+	// tasks can exceed the limit. The limit holds across a rollout of the manager.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=100000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	MaxActiveTasks int32 `json:"maxActiveTasks,omitempty"`
-	// maxInFlight limits the jobs that await the agent's response to their message. Additional jobs wait in the same
-	// queue as for maxActiveTasks. Replies have a separate limit of the same size.
+	// maxInFlight limits the jobs that await the agent's response to their message. Additional jobs are Queued, as for
+	// maxActiveTasks. A canceled or overdue job still counts while it awaits that response, unless a user abandons it.
+	// Replies have a separate limit of the same size.
 	// The default is 4, or 16 if the agent deduplicates. Under the default, a namespace without an open message may
-	// always send one.
+	// always send one, and a reply may exceed the limit in the last minute before its job's inputTimeout.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1000
@@ -518,7 +519,7 @@ type ServiceAccountTokenAuthentication struct {
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=1024
 	Audience string `json:"audience"`
-	// expiration is the requested lifetime of a token. The API server may shorten it.
+	// expiration is the requested lifetime of a token, from 10m to 24h. The API server may shorten it.
 	// +optional
 	// +kubebuilder:default="1h"
 	// +kubebuilder:validation:Type=string
@@ -766,7 +767,7 @@ const (
 
 // Limitation is a feature that an agent lacks.
 type Limitation struct {
-	// reason names the limitation.
+	// reason names the limitation. New values may be added.
 	// +required
 	Reason LimitationReason `json:"reason"`
 	// message gives the cause, the consequence and any remedy.
