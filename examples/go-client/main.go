@@ -1,0 +1,123 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Command go-client creates a job, waits until it ends, and prints its main result.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/kubernetes/scheme"
+	"k8s.io/client-go/tools/clientcmd"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+func main() {
+	if len(os.Args) != 4 {
+		log.Fatal("usage: go-client NAME AGENT TEXT")
+	}
+	if err := run(context.Background(), os.Args[1], os.Args[2], os.Args[3]); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(ctx context.Context, name, agent, text string) error {
+	c, err := newClient()
+	if err != nil {
+		return err
+	}
+
+	job := &v1alpha1.Delegation{
+		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Spec: v1alpha1.DelegationSpec{
+			// The messageId keeps the work from being repeated, even if the job is deleted and created again.
+			MessageID: name,
+			JobSpec: v1alpha1.JobSpec{
+				AgentRef: v1alpha1.AgentReference{Name: agent},
+				Message:  v1alpha1.MessageTemplate{Parts: []v1alpha1.Part{{Text: &text}}},
+			},
+		},
+	}
+	// An earlier run may have created the job already.
+	if err := c.Create(ctx, job); client.IgnoreAlreadyExists(err) != nil {
+		return err
+	}
+
+	if err := waitForSuccess(ctx, c, job); err != nil {
+		return fmt.Errorf("waiting for %s: %w", name, err)
+	}
+	return printResult(ctx, c, job)
+}
+
+// waitForSuccess refreshes job until it has ended. A timeout doesn't stop the job.
+func waitForSuccess(ctx context.Context, c client.Client, job *v1alpha1.Delegation) error {
+	return wait.PollUntilContextTimeout(ctx, time.Second, 10*time.Minute, true, func(ctx context.Context) (bool, error) {
+		if err := c.Get(ctx, client.ObjectKeyFromObject(job), job); err != nil {
+			return false, err
+		}
+
+		if meta.IsStatusConditionFalse(job.Status.Conditions, v1alpha1.ConditionSucceeded) {
+			return false, fmt.Errorf("the job has ended with the reason %s: %s", job.Status.Reason(), job.Status.Message())
+		}
+		return meta.IsStatusConditionTrue(job.Status.Conditions, v1alpha1.ConditionSucceeded), nil
+	})
+}
+
+// printResult prints the main result. A short one is in the status, and a longer one in one or more ConfigMaps.
+func printResult(ctx context.Context, c client.Client, job *v1alpha1.Delegation) error {
+	result := job.Status.FindArtifact(job.Status.Result.Artifact)
+	inCluster := result != nil && !result.Truncated && !result.Expired && result.Location == ""
+	if !inCluster {
+		return errors.New("the work was done, but the cluster has no complete text result")
+	}
+
+	chunks := result.Chunks
+	if result.ConfigMapRef != nil {
+		chunks = []v1alpha1.ArtifactChunk{{ConfigMapRef: *result.ConfigMapRef}}
+	}
+
+	text := result.Text
+	for _, chunk := range chunks {
+		var cm corev1.ConfigMap
+		if err := c.Get(ctx, client.ObjectKey{Name: chunk.ConfigMapRef.Name}, &cm); err != nil {
+			return err
+		}
+		text += cm.Data[chunk.ConfigMapRef.Key] + string(cm.BinaryData[chunk.ConfigMapRef.Key])
+	}
+
+	fmt.Println(text)
+	return nil
+}
+
+// newClient returns a client for the namespace of the kubeconfig, or else for that of the pod.
+func newClient() (client.Client, error) {
+	loader := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(clientcmd.NewDefaultClientConfigLoadingRules(), nil)
+	config, err := loader.ClientConfig()
+	if err != nil {
+		return nil, err
+	}
+	namespace, _, err := loader.Namespace()
+	if err != nil {
+		return nil, err
+	}
+
+	if err := v1alpha1.AddToScheme(scheme.Scheme); err != nil {
+		return nil, err
+	}
+	c, err := client.New(config, client.Options{})
+	if err != nil {
+		return nil, err
+	}
+	return client.NewNamespacedClient(c, namespace), nil
+}

@@ -1,0 +1,63 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package manager
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+)
+
+func TestGoClientExample(t *testing.T) {
+	t.Parallel()
+	program := filepath.Join(t.TempDir(), "go-client")
+	build := exec.CommandContext(t.Context(), "go", "-C", harness.Root(t), "build", "-buildvcs=false", "-o", program, "./examples/go-client")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("building the example: %v\n%s", err, out)
+	}
+
+	s := cluster.Space(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{})
+	s.Create(s.RemoteAgent(agent.URL).Build())
+	s.StartManager()
+	submit := func(t *testing.T, name, script string) (string, error) {
+		out, err := s.In(t).Command(program, name, harness.AgentName, name+" "+script).CombinedOutput()
+		return string(out), err
+	}
+
+	t.Run("prints the result on each run, and starts one task", func(t *testing.T) {
+		const want = "result of ship-18\n"
+		for range 2 {
+			if got, err := submit(t, "ship-18", ""); err != nil || got != want {
+				t.Errorf("got %q and the error %v; want %q", got, err, want)
+			}
+		}
+
+		if got := len(agent.Tasks("ship-18")); got != 1 {
+			t.Errorf("the agent has %d tasks; want 1", got)
+		}
+	})
+
+	for name, size := range map[string]int{"long": 10_000, "chunked": 1_500_000} {
+		t.Run("prints all of a "+name+" result", func(t *testing.T) {
+			got, err := submit(t, name, fmt.Sprint("size=", size))
+
+			if want := len("result of "+name+"\n") + size; err != nil || len(got) != want {
+				t.Errorf("got %d bytes and the error %v; want %d bytes: %.200s", len(got), err, want, got)
+			}
+		})
+	}
+
+	t.Run("reports why a job has failed", func(t *testing.T) {
+		got, err := submit(t, "broken", "fail=1")
+
+		if err == nil || !strings.Contains(got, "the reason Failed") {
+			t.Errorf("got %q and the error %v; want a failure with its reason", got, err)
+		}
+	})
+}
