@@ -92,8 +92,9 @@ spec:
                 maxLength: 253
                 type: string
               journal:
-                description: journal is the journal from which a later job continues,
-                  as JSON.
+                description: |-
+                  journal is the journal from which a later job continues, as JSON.
+                  This field is internal to the operator and may change in any release.
                 maxLength: 65536
                 type: string
               messageDigest:

@@ -163,6 +163,7 @@ spec:
                   continues makes this Delegation a reply to the open question of another Delegation, the job. If a question has
                   several replies, the operator sends only the oldest.
                   A reply is Completed as soon as the agent has accepted it. Further questions and the results appear in the job.
+                  The field is immutable.
                 properties:
                   digest:
                     description: |-
@@ -378,7 +379,7 @@ spec:
                   messageId identifies the message at the agent. If it is empty, the operator sets it to the object's UID before the
                   first attempt. It is immutable once set.
                   Set it in manifests that are kept in Git. The operator then looks for an existing task before the first attempt,
-                  so a rebuilt cluster can find the task again. An ID that you set stays used after the job is deleted, because
+                  so a rebuilt cluster can find the task again. An id that you set stays used after the job is deleted, because
                   the operator keeps a DelegationReceipt.
                   A retry that follows an earlier task is sent as `<messageId>-retry-<n>`, where n is the number of earlier tasks.
                   If the RemoteAgent is in another namespace, the operator sends `<namespace>/<messageId>`.
@@ -444,7 +445,7 @@ spec:
                 description: |-
                   refines names earlier jobs that this job follows up. The message waits until they have finished, whether or not
                   they succeeded. It then starts a new task in the context of the first job in the list, and refers to the tasks of
-                  all of them in referenceTaskIds. If one of them is canceled, this job is Rejected.
+                  all of them in referenceTaskIds. If one of them is canceled, this job is Rejected. The list is immutable.
                 items:
                   description: DelegationReference names a Delegation in the same
                     namespace.
@@ -881,13 +882,15 @@ spec:
                 maxLength: 1024
                 type: string
               completionTime:
-                description: completionTime is when the Delegation finished.
+                description: completionTime is when the Delegation finished, whether
+                  or not it succeeded.
                 format: date-time
                 type: string
               conditions:
                 description: |-
-                  conditions explain the phase. If user action is required, their messages describe it.
-                  Succeeded is True only for completed work, so scripts should wait for that condition.
+                  conditions explain the phase. Their reasons are stable, but the wording of their messages may change.
+                  Succeeded is True if the work was done, even if its result is missing, which the reason ResultMissing reports.
+                  It is False if the Delegation has ended in another way, and Unknown until it ends.
                   Delivered indicates whether the agent has the message, and InputRequired whether it is waiting for a reply.
                   Ready, Reconciling and Stalled are for GitOps tools (kstatus).
                   Ready is True if the spec is fulfilled, so it is also True after spec.cancel has stopped the work.
@@ -960,7 +963,7 @@ spec:
                 properties:
                   cancellation:
                     description: cancellation is the agent's response to the request
-                      to cancel the task.
+                      to cancel the task. It is Requested until the agent responds.
                     enum:
                     - Requested
                     - Accepted
@@ -970,6 +973,7 @@ spec:
                     description: |-
                       deadlinePaused is true while spec.deliveryDeadline doesn't run, because the unsent job is suspended or is waiting
                       for an unfinished job.
+                      This field is internal to the operator and may change in any release.
                     type: boolean
                   duplicates:
                     description: |-
@@ -1129,6 +1133,7 @@ spec:
                     description: |-
                       resumeTime is when the job last stopped waiting for a user or another job. If it is set, spec.deliveryDeadline and
                       spec.activeDeadlineSeconds don't count the time before it.
+                      This field is internal to the operator and may change in any release.
                     format: date-time
                     type: string
                   retry:
@@ -1594,8 +1599,9 @@ spec:
                 type: string
               state:
                 description: |-
-                  state is the task's A2A state, such as TASK_STATE_WORKING. For a reply, it is the state at the time the agent
-                  accepted the reply. If the results can't be stored, state becomes terminal before phase does.
+                  state is the task's A2A state as the agent last reported it, such as TASK_STATE_WORKING. For the outcome of the
+                  Delegation, read phase instead. For a reply, it is the state at the time the agent accepted the reply.
+                  If the results can't be stored, state becomes terminal before phase does.
                 maxLength: 256
                 type: string
               stateMessage:

@@ -128,7 +128,7 @@ spec:
                 description: |-
                   schedule is a five-field cron expression, or @hourly, @daily, @weekly, @monthly or @yearly.
                   The fields are the minute (0-59), the hour (0-23), the day of the month (1-31), the month (1-12 or JAN-DEC) and
-                  the day of the week (0-6 or SUN-SAT).
+                  the day of the week (0-6 or SUN-SAT). After a change of schedule or timeZone, no run starts for an earlier time.
                 maxLength: 256
                 minLength: 1
                 type: string
@@ -533,7 +533,7 @@ spec:
                         description: |-
                           refines names earlier jobs that this job follows up. The message waits until they have finished, whether or not
                           they succeeded. It then starts a new task in the context of the first job in the list, and refers to the tasks of
-                          all of them in referenceTaskIds. If one of them is canceled, this job is Rejected.
+                          all of them in referenceTaskIds. If one of them is canceled, this job is Rejected. The list is immutable.
                         items:
                           description: DelegationReference names a Delegation in the
                             same namespace.
@@ -685,7 +685,7 @@ spec:
                   conditions are Ready, Reconciling and Stalled, following the kstatus conventions of GitOps tools.
                   Ready means that runs start, not that they succeed. Stalled means that the spec is invalid, the agent is missing,
                   a run needs a user and no later run has completed, a due run is blocked by one that waits for a reply or makes no
-                  progress, or a run was replaced before it was sent.
+                  progress, a run was replaced before it was sent, or a recorded time is ahead of the manager's clock.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -749,6 +749,7 @@ spec:
                 description: |-
                   lastEditTime is when the operator saw a change of the schedule or the time zone. No run starts for an earlier
                   time.
+                  This field is internal to the operator and may change in any release.
                 format: date-time
                 type: string
               lastMissedTime:
@@ -809,8 +810,9 @@ spec:
                 minimum: -1
                 type: integer
               observedSchedule:
-                description: observedSchedule is spec.schedule and the time zone,
-                  as last observed by the operator.
+                description: |-
+                  observedSchedule is spec.schedule and the time zone, as last observed by the operator.
+                  This field is internal to the operator and may change in any release.
                 maxLength: 512
                 type: string
             type: object

@@ -247,7 +247,7 @@ spec:
                           expiration:
                             default: 1h
                             description: expiration is the requested lifetime of a
-                              token. The API server may shorten it.
+                              token, from 10m to 24h. The API server may shorten it.
                             maxLength: 64
                             type: string
                             x-kubernetes-validations:
@@ -356,7 +356,7 @@ spec:
                           expiration:
                             default: 1h
                             description: expiration is the requested lifetime of a
-                              token. The API server may shorten it.
+                              token, from 10m to 24h. The API server may shorten it.
                             maxLength: 64
                             type: string
                             x-kubernetes-validations:
@@ -414,8 +414,8 @@ spec:
                         type: string
                       expiration:
                         default: 1h
-                        description: expiration is the requested lifetime of a token.
-                          The API server may shorten it.
+                        description: expiration is the requested lifetime of a token,
+                          from 10m to 24h. The API server may shorten it.
                         maxLength: 64
                         type: string
                         x-kubernetes-validations:
@@ -548,12 +548,12 @@ spec:
                 type: object
               delivery:
                 description: |-
-                  delivery limits the calls to the agent, and the number of tasks that run there.
+                  delivery configures how messages are sent, and limits the calls to the agent and the tasks that run there.
                   Its defaults aren't stored in the object, so an unset field follows the installed version of the operator.
                 properties:
                   attemptTimeout:
                     description: |-
-                      attemptTimeout limits one attempt, including the response.
+                      attemptTimeout limits one attempt, including the response. It must be from 100ms to 1h.
                       If it is unset, an attempt has 5m. But if the agent doesn't deduplicate, a message that was sent completely in that
                       time waits up to 1h for its response, or until the Delegation's deliveryDeadline.
                       If you set it and the agent responds only when the work is done, it has to cover the longest task.
@@ -568,11 +568,11 @@ spec:
                   maxActiveTasks:
                     description: |-
                       maxActiveTasks limits the number of running tasks, counted across all namespaces. By default there is no limit.
-                      Additional jobs are Queued. Namespaces are served round-robin, and within a namespace the oldest job goes first.
-                      A message counts as a running task while it is sent, and for a minute after a call that left it in doubt.
-                      A job that needs a user's action doesn't count: one that asks for input, is Unknown, or is Stalled by errors of
-                      its own rather than of the whole agent. Neither replies nor jobs that recover are queued, so their tasks can
-                      exceed the limit. The limit holds across a rollout of the manager.
+                      Additional jobs are Queued. Namespaces are served round-robin, and within a namespace the oldest job normally goes
+                      first. A message counts as a running task while it awaits the agent's response, even if its job is Stalled, and for
+                      a minute after a call that left it in doubt. A job doesn't count while it asks for input, is Unknown, or is Stalled
+                      by errors of its own rather than of the whole agent. Neither replies nor jobs that recover are queued, so their
+                      tasks can exceed the limit. The limit holds across a rollout of the manager.
                     format: int32
                     maximum: 100000
                     minimum: 1
@@ -582,10 +582,11 @@ spec:
                       rule: self >= 1
                   maxInFlight:
                     description: |-
-                      maxInFlight limits the jobs that await the agent's response to their message. Additional jobs wait in the same
-                      queue as for maxActiveTasks. Replies have a separate limit of the same size.
+                      maxInFlight limits the jobs that await the agent's response to their message. Additional jobs are Queued, as for
+                      maxActiveTasks. A canceled or overdue job still counts while it awaits that response, unless a user abandons it.
+                      Replies have a separate limit of the same size.
                       The default is 4, or 16 if the agent deduplicates. Under the default, a namespace without an open message may
-                      always send one.
+                      always send one, and a reply may exceed the limit in the last minute before its job's inputTimeout.
                     format: int32
                     maximum: 1000
                     minimum: 1
@@ -1271,7 +1272,8 @@ spec:
                       maxLength: 32768
                       type: string
                     reason:
-                      description: reason names the limitation.
+                      description: reason names the limitation. New values may be
+                        added.
                       enum:
                       - ExtensionRequired
                       - NoTaskListing
