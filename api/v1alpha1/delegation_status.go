@@ -33,13 +33,9 @@ type DelegationStatus struct {
 	// Unknown means that the agent may have the message, and the operator has no way to find out.
 	// +optional
 	Phase Phase `json:"phase,omitempty"`
-	// cause says in a few words why the Delegation is waiting or has ended, such as "connection refused". It is empty if
-	// there is nothing to explain. Its wording may change, so scripts should read the reason of the Ready condition.
-	// +optional
-	// +kubebuilder:validation:MaxLength=1024
-	Cause string `json:"cause,omitempty"`
-	// summary is one short line for lists: the details of a failure, the question, or what the Delegation is waiting for.
-	// The Ready condition has the full message.
+	// summary explains the phase in one short line: a phrase such as "connection refused", the open question, or the
+	// agent's words about its progress or failure. It is absent if there is nothing to add. The Ready condition has the
+	// details. The wording may change, so scripts should read that condition's reason.
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	Summary string `json:"summary,omitempty"`
@@ -540,6 +536,9 @@ type OmittedArtifacts struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9007199254740991
 	Unlisted int64 `json:"unlisted,omitempty"`
+	// unreadable is true if the operator couldn't read the unlisted parts, so fetching the task again won't help.
+	// +optional
+	Unreadable bool `json:"unreadable,omitempty"`
 	// message explains the cause.
 	// +optional
 	// +kubebuilder:validation:MaxLength=8192

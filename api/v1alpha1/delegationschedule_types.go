@@ -16,17 +16,17 @@ import (
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
 // +kubebuilder:resource:shortName=dls,categories=a2a
-// +kubebuilder:printcolumn:name="Cause",type=string,JSONPath=`.status.cause`
 // +kubebuilder:printcolumn:name="Schedule",type=string,JSONPath=`.spec.schedule`
-// +kubebuilder:printcolumn:name="Time-Zone",type=string,priority=1,JSONPath=`.spec.timeZone`
-// +kubebuilder:printcolumn:name="Suspend",type=boolean,priority=1,JSONPath=`.spec.suspend`
+// +kubebuilder:printcolumn:name="Timezone",type=string,JSONPath=`.spec.timeZone`
+// +kubebuilder:printcolumn:name="Suspend",type=boolean,JSONPath=`.spec.suspend`
+// +kubebuilder:printcolumn:name="Last Schedule",type=date,JSONPath=`.status.lastScheduleTime`
+// +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
+// +kubebuilder:printcolumn:name="Ready",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`
+// +kubebuilder:printcolumn:name="Message",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].message`
 // +kubebuilder:printcolumn:name="Agent",type=string,priority=1,JSONPath=`.spec.template.spec.agentRef.name`
 // +kubebuilder:printcolumn:name="Active",type=string,priority=1,JSONPath=`.status.active[*].name`
 // +kubebuilder:printcolumn:name="Next",type=string,priority=1,JSONPath=`.status.nextLocalTime`
-// +kubebuilder:printcolumn:name="Age",type=date,priority=1,JSONPath=`.metadata.creationTimestamp`
-// +kubebuilder:printcolumn:name="Last",type=date,priority=1,JSONPath=`.status.lastScheduleTime`
-// +kubebuilder:printcolumn:name="Last-Phase",type=string,JSONPath=`.status.lastRunPhase`
-// +kubebuilder:printcolumn:name="Ready",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`
+// +kubebuilder:printcolumn:name="Last Phase",type=string,priority=1,JSONPath=`.status.lastRunPhase`
 // +kubebuilder:printcolumn:name="Reason",type=string,priority=1,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`
 // +kubebuilder:printcolumn:name="Message",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].message`
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.size() <= 52",message="the name must have at most 52 characters: the time is added to it for the name of each run"
@@ -87,6 +87,7 @@ type DelegationScheduleSpec struct {
 	ConcurrencyPolicy ConcurrencyPolicy `json:"concurrencyPolicy,omitempty"`
 	// suspend stops new runs. After it is unset, the latest due run starts, subject to startingDeadlineSeconds.
 	// +optional
+	// +kubebuilder:default=false
 	Suspend bool `json:"suspend,omitempty"`
 	// startingDeadlineSeconds is how long after its scheduled time a run may still start. By default there is no limit.
 	// If several runs are late, only the latest starts. No run starts for a time before the schedule was created.
@@ -173,11 +174,6 @@ type DelegationScheduleStatus struct {
 	// +kubebuilder:validation:Minimum=-1
 	// +kubebuilder:validation:Maximum=9007199254740991
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
-	// cause says in a few words why runs don't start or succeed, such as "last run failed". It is empty if there is
-	// nothing to explain. Its wording may change, so scripts should read the reason of the Ready condition.
-	// +optional
-	// +kubebuilder:validation:MaxLength=1024
-	Cause string `json:"cause,omitempty"`
 	// active lists up to 100 unfinished runs, oldest first.
 	// +optional
 	// +listType=map

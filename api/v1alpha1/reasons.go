@@ -65,7 +65,11 @@ const (
 	ReasonAgentUnreachable Reason = "AgentUnreachable"
 	// ReasonConnecting means that a RemoteAgent is configured, and that its first ping hasn't returned yet.
 	ReasonConnecting Reason = "Connecting"
-	// ReasonAgentBusy means that the agent is slow to respond, or has asked the operator to retry later.
+	// ReasonAwaitingResponse means that the message was sent, and that its response is still to come. Some agents
+	// respond only when the work is done.
+	ReasonAwaitingResponse Reason = "AwaitingResponse"
+	// ReasonAgentBusy means that a request has to wait, because the agent has asked for that or because of a limit on
+	// requests.
 	ReasonAgentBusy Reason = "AgentBusy"
 	// ReasonAgentFailing means that the agent responds with errors. The operator repeats the call, or the circuit
 	// breaker holds the job back until the agent accepts messages again.
@@ -76,7 +80,7 @@ const (
 	ReasonWaitingForDelegation Reason = "WaitingForDelegation"
 	// ReasonWaitingForContext means that another task or message of the same context goes first.
 	ReasonWaitingForContext Reason = "WaitingForContext"
-	// ReasonQueued means that the job is waiting until the agent has fewer than maxActiveTasks running tasks.
+	// ReasonQueued means that the job waits for its turn at the agent, because of maxActiveTasks or maxInFlight.
 	ReasonQueued Reason = "Queued"
 	// ReasonRetrying means that the task has failed and a retry is scheduled or has just started.
 	ReasonRetrying Reason = "Retrying"
@@ -212,6 +216,7 @@ var reasonClasses = map[Reason]Class{
 	ReasonRecovering:           ClassInProgress,
 	ReasonAgentUnreachable:     ClassInProgress,
 	ReasonConnecting:           ClassInProgress,
+	ReasonAwaitingResponse:     ClassInProgress,
 	ReasonAgentBusy:            ClassInProgress,
 	ReasonAgentFailing:         ClassInProgress,
 	ReasonWaitingForObjects:    ClassInProgress,

@@ -592,6 +592,11 @@ type RemoteAgentStatus struct {
 	// missingAccess is set while the manager isn't allowed to read a Secret that the RemoteAgent references.
 	// +optional
 	MissingAccess MissingAccess `json:"missingAccess,omitzero"`
+	// problemSummary says in a few words why Configured is False. It becomes the summary of the jobs that wait.
+	// This field is internal to the operator and may change in any release.
+	// +optional
+	// +kubebuilder:validation:MaxLength=1024
+	ProblemSummary string `json:"problemSummary,omitempty"`
 	// lastContactTime is when the agent last responded to a call. It may be a minute behind.
 	// +optional
 	LastContactTime metav1.Time `json:"lastContactTime,omitzero"`

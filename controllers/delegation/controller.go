@@ -302,7 +302,7 @@ func (r *Reconciler) requeueForCall(rc *reconciliation, until time.Time) ctrl.Re
 	now := r.Clock.Now()
 	rc.state.queuedSince = cmp.Or(rc.state.queuedSince, now)
 
-	reportAt := rc.state.queuedSince.Add(outbox.ReportWaitAfter)
+	reportAt := rc.state.queuedSince.Add(record.ReportWaitAfter)
 	reportsFirst := until.IsZero() || reportAt.Before(until)
 	if reportsFirst && reportAt.After(now) {
 		return r.requeueAt(reportAt)

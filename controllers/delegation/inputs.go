@@ -44,8 +44,8 @@ type inputError record.Report
 
 func (e *inputError) Error() string { return e.Message }
 
-func newInputError(reason v1alpha1.Reason, format string, args ...any) error {
-	err := &inputError{Reason: reason, Message: fmt.Sprintf(format, args...)}
+func newInputError(reason v1alpha1.Reason, summary, format string, args ...any) error {
+	err := &inputError{Reason: reason, Summary: summary, Message: fmt.Sprintf(format, args...)}
 	if reason.Class() == v1alpha1.ClassFailed {
 		err.Phase = v1alpha1.PhaseRejected
 	}
@@ -87,14 +87,14 @@ func (in *inputReader) readKey(ctx context.Context, kind string, ref *v1alpha1.K
 	}
 
 	if kind == auth.KindSecret && object.HasServiceAccountToken(ref.Key) {
-		return message.Value{}, newInputError(v1alpha1.ReasonRejected,
+		return message.Value{}, newInputError(v1alpha1.ReasonRejected, "forbidden Secret",
 			"Secret %q in namespace %s: %v. Recreate the Delegation with a different Secret in valueFrom.secretKeyRef",
 			ref.Name, namespace, auth.ErrServiceAccountToken)
 	}
 
 	content, ok := object.Values[ref.Key]
 	if !ok {
-		return message.Value{}, newInputError(v1alpha1.ReasonObjectNotFound,
+		return message.Value{}, newInputError(v1alpha1.ReasonObjectNotFound, "key "+ref.Key+" not found",
 			"key not found: %q is not in %s %q of namespace %s. Add it so that the message can be sent",
 			ref.Key, kind, ref.Name, namespace)
 	}
@@ -177,11 +177,11 @@ func (in *inputReader) findArtifact(
 	case artifact == nil && allOmitted:
 		return nil, explainLostResult(ref, source.OmittedArtifacts.Message)
 	case artifact == nil:
-		return nil, newInputError(v1alpha1.ReasonRejected,
+		return nil, newInputError(v1alpha1.ReasonRejected, "result not found",
 			"result not found: Delegation %s has no %s. Recreate this one with the name of one of its results",
 			ref.Delegation, resultName(ref))
 	case artifact.Truncated: // repeating the work wouldn't help, because the next result would be as large
-		return nil, newInputError(v1alpha1.ReasonRejected,
+		return nil, newInputError(v1alpha1.ReasonRejected, "input truncated",
 			"input truncated: %s of Delegation %s: %v. "+
 				"Upload it to object storage, and recreate this Delegation with a url part",
 			resultName(ref), ref.Delegation, results.ErrTruncated)
@@ -217,17 +217,19 @@ func (in *inputReader) readSource(ctx context.Context, name string) (*v1alpha1.D
 func (in *inputReader) checkCompleted(source *v1alpha1.Delegation, name string) error {
 	switch {
 	case source == nil, source.DeletionTimestamp != nil:
-		return newInputError(v1alpha1.ReasonObjectNotFound,
+		return newInputError(v1alpha1.ReasonObjectNotFound, "Delegation "+name+" not found",
 			"Delegation not found: %q is not in namespace %s. This one waits for its result",
 			name, in.delegation.Namespace)
 	case source.UID == in.delegation.UID:
-		return newInputError(v1alpha1.ReasonRejected, "the job refers to its own result: specify another Delegation")
+		return newInputError(v1alpha1.ReasonRejected, "circular input",
+			"the job refers to its own result: specify another Delegation")
 	case !record.IsFinished(source):
-		return newInputError(v1alpha1.ReasonWaitingForDelegation, "the job continues when Delegation %s completes", name)
+		return newInputError(v1alpha1.ReasonWaitingForDelegation, "waiting for "+name,
+			"the job continues when Delegation %s completes", name)
 	case record.CanRetry(source):
 		return (*inputError)(outbox.ExplainFailedDependency(record.Summarize(source)))
 	case source.Status.Phase != v1alpha1.PhaseCompleted:
-		return newInputError(v1alpha1.ReasonRejected,
+		return newInputError(v1alpha1.ReasonRejected, "dependency "+name+" has no results",
 			"Delegation %s ended as %s and can't be retried, so it has no results", name, source.Status.Phase)
 	default:
 		return nil
@@ -240,11 +242,11 @@ func (in *inputReader) explainObjectError(source auth.Reference, err error) erro
 
 	switch {
 	case errors.Is(err, auth.ErrUnreadable):
-		return newInputError(v1alpha1.ReasonAccessDenied,
+		return newInputError(v1alpha1.ReasonAccessDenied, "access denied",
 			"access denied: %s %q in namespace %s: the operator is not allowed to read it. To fix this, %s",
 			source.Kind, source.Name, namespace, in.credentials.DescribeGrant(auth.SecretReaderRole))
 	case errors.Is(err, auth.ErrNotFound):
-		return newInputError(v1alpha1.ReasonObjectNotFound,
+		return newInputError(v1alpha1.ReasonObjectNotFound, source.Kind+" "+source.Name+" not found",
 			"%s not found: %q is not in namespace %s. Create it so that the message can be sent",
 			source.Kind, source.Name, namespace)
 	default:
@@ -256,11 +258,11 @@ func (in *inputReader) explainObjectError(source auth.Reference, err error) erro
 func explainResultError(ref *v1alpha1.ArtifactReference, err error) error {
 	switch {
 	case errors.Is(err, results.ErrBucket), errors.Is(err, results.ErrNoBucket):
-		return newInputError(v1alpha1.ReasonResultsNotStored,
+		return newInputError(v1alpha1.ReasonResultsNotStored, "input unreadable",
 			"%s of Delegation %s can't be read: %v. The message is sent once that is fixed",
 			resultName(ref), ref.Delegation, err)
 	case apierrors.IsNotFound(err): // a restore may still bring the ConfigMap
-		return newInputError(v1alpha1.ReasonObjectNotFound,
+		return newInputError(v1alpha1.ReasonObjectNotFound, "input not found",
 			"%s of Delegation %s: %v. The message is sent once you restore it", resultName(ref), ref.Delegation, err)
 	case errors.Is(err, results.ErrChanged), errors.Is(err, results.ErrExpired):
 		return explainLostResult(ref, err.Error())
@@ -271,7 +273,7 @@ func explainResultError(ref *v1alpha1.ArtifactReference, err error) error {
 
 // explainLostResult rejects a message whose input is gone for good.
 func explainLostResult(ref *v1alpha1.ArtifactReference, cause string) error {
-	return newInputError(v1alpha1.ReasonRejected,
+	return newInputError(v1alpha1.ReasonRejected, "input lost",
 		"input lost: %s of Delegation %s: %s. Only a new job can produce it again",
 		resultName(ref), ref.Delegation, cause)
 }

@@ -91,7 +91,7 @@ func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMe
 		return nil, err
 	}
 	if rc.isConfidential() && r.Bucket == nil {
-		return nil, newInputError(v1alpha1.ReasonInvalidSpec,
+		return nil, newInputError(v1alpha1.ReasonInvalidSpec, "no bucket configured",
 			"spec.output.store is Bucket, but %v. Then the message is sent", results.ErrNoBucket)
 	}
 
@@ -107,16 +107,18 @@ func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMe
 // explainBuildError returns the report for an error that the user must see, and nil for a temporary error.
 func explainBuildError(err error) *record.Report {
 	if input, ok := errors.AsType[*inputError](err); ok {
-		report := &record.Report{Reason: input.Reason, Phase: input.Phase, Message: input.Message}
-
-		// The field goes last, so that a narrow table shows the cause.
+		report := &record.Report{Reason: input.Reason, Phase: input.Phase, Summary: input.Summary, Message: input.Message}
 		if part, ok := errors.AsType[*message.PartError](err); ok {
 			report.Message += " (" + part.Field + ")"
 		}
 		return report
 	}
-	if errors.Is(err, message.ErrTooLarge) || errors.Is(err, message.ErrInvalid) {
-		return &record.Report{Reason: v1alpha1.ReasonInvalidSpec, Message: err.Error()}
+
+	if errors.Is(err, message.ErrTooLarge) {
+		return &record.Report{Reason: v1alpha1.ReasonInvalidSpec, Summary: "message too large", Message: err.Error()}
+	}
+	if errors.Is(err, message.ErrInvalid) {
+		return &record.Report{Reason: v1alpha1.ReasonInvalidSpec, Summary: "invalid message", Message: err.Error()}
 	}
 
 	return nil

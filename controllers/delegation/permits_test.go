@@ -21,7 +21,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/admission"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/util/controllertest"
 	"github.com/delegation-dev/delegation-operator/test/util/fixtures"
 )
@@ -69,7 +69,7 @@ func TestMessageKeepsItsSlotOnceTheWaitIsOver(t *testing.T) {
 			return completedTaskResponse
 		}
 
-		fakeClock.SetTime(fakeClock.Now().Add(outbox.ReportWaitAfter))
+		fakeClock.SetTime(fakeClock.Now().Add(record.ReportWaitAfter))
 		return `{"tasks":[]}`
 	})
 	ns := c.NewNamespace()

@@ -31,7 +31,8 @@ func (r *Reconciler) rejectNewerJournal(
 
 	// The conditions of a finished Delegation hold its outcome, which must not change.
 	if !d.Status.Phase.Finished() {
-		err := undecodable.MarkStalled(ctx, r.Client, d, v1alpha1.ReasonJournalInvalid, message, r.Clock.Now())
+		problem := record.Report{Reason: v1alpha1.ReasonJournalInvalid, Summary: "needs a newer manager", Message: message}
+		err := undecodable.MarkStalled(ctx, r.Client, d, problem, r.Clock.Now())
 		if client.IgnoreNotFound(err) != nil {
 			return err
 		}

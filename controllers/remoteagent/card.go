@@ -39,7 +39,7 @@ func (r *Reconciler) resolveFromCard(
 	if err != nil {
 		status.Endpoint = nil
 		status.Limitations = nil
-		problem := &record.Report{Reason: v1alpha1.ReasonWrongEndpoint, Message: err.Error()}
+		problem := &record.Report{Reason: v1alpha1.ReasonWrongEndpoint, Summary: "no usable endpoint", Message: err.Error()}
 		return checkResult{problem: problem, needsRetry: true}, nil //nolint:nilerr // the status reports it
 	}
 	status.Endpoint = &endpoint
@@ -161,6 +161,7 @@ func (r *Reconciler) classifyCardError(agent *v1alpha1.RemoteAgent, err error) (
 			"the path of its URL. If the agent has no card, specify its endpoint in spec.interfaces instead"
 	case cardInvalid, errors.Is(err, errKeyWithdrawn):
 		problem.Reason = v1alpha1.ReasonCardUntrusted
+		problem.Summary = "untrusted card"
 		untrusted = true
 	}
 
@@ -178,23 +179,26 @@ func wasConfigured(agent *v1alpha1.RemoteAgent) bool {
 		meta.IsStatusConditionTrue(agent.Status.Conditions, v1alpha1.ConditionConfigured)
 }
 
-// cardProblem converts an error from fetchCard into the reason and message of a condition.
+// cardProblem converts an error from fetchCard into a report.
 func cardProblem(agent *v1alpha1.RemoteAgent, err error) *record.Report {
 	if errors.Is(err, agentclient.ErrCardRefused) {
 		// The text of this error ends with the remedy, which should stay last.
 		message := strings.TrimSuffix(err.Error(), "; "+errKeyWithdrawn.Error())
-		return &record.Report{Reason: v1alpha1.ReasonAuthenticationFailed, Message: message}
+		return &record.Report{Reason: v1alpha1.ReasonAuthenticationFailed, Summary: "credentials refused", Message: message}
 	}
 
 	problem := &record.Report{
 		Reason:  v1alpha1.ReasonAgentUnreachable,
+		Summary: "card unavailable",
 		Message: textutil.CleanLine(err.Error()) + "; retrying",
 	}
 	if errors.Is(err, agentclient.ErrCardInvalid) {
 		problem.Reason = v1alpha1.ReasonWrongEndpoint
+		problem.Summary = "invalid card"
 	}
 
 	if cause := fetchCause(err); cause != "" {
+		problem.Summary = cause
 		problem.Message = cause + ": " + problem.Message
 	}
 	if dnsErr, ok := errors.AsType[*net.DNSError](err); ok && !strings.Contains(dnsErr.Name, ".") {

@@ -120,6 +120,7 @@ func (r *Reconciler) discover(
 
 	switch {
 	case result.problem == nil:
+		status.ProblemSummary = ""
 		r.conditionWriter(status).Set(v1alpha1.ConditionConfigured, metav1.ConditionTrue, v1alpha1.ReasonAsExpected,
 			"configured for "+status.Endpoint.URL+result.warning)
 	case agent.DeletionTimestamp != nil:
@@ -127,6 +128,7 @@ func (r *Reconciler) discover(
 		status = agent.Status.DeepCopy()
 		status.ObservedGeneration = agent.Generation
 	default:
+		status.ProblemSummary = result.problem.Summary
 		r.conditionWriter(status).ReportNotConfigured(result.problem.Reason, result.problem.Message+result.warning)
 	}
 
@@ -271,7 +273,8 @@ func (r *Reconciler) classifyAuthError(err error) checkResult {
 
 	if authErr.Kind == "" {
 		// Egress was denied or a signature is invalid. The message may quote the card, so sanitize it.
-		problem := &record.Report{Reason: authErr.Reason, Message: textutil.CleanLine(authErr.Message)}
+		problem := agentpool.ExplainAuth(authErr)
+		problem.Message = textutil.CleanLine(problem.Message)
 		return checkResult{problem: problem, needsRetry: true}
 	}
 

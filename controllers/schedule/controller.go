@@ -237,6 +237,5 @@ func withoutConditions(obj client.Object) *v1alpha1.DelegationSchedule {
 	sched.ResourceVersion = ""
 	sched.ManagedFields = nil
 	sched.Status.Conditions = nil
-	sched.Status.Cause = "" // it quotes the Ready condition
 	return sched
 }

@@ -157,7 +157,11 @@ func isShared(ra *v1alpha1.RemoteAgent) bool {
 // look the same, so that a tenant can't find out which RemoteAgents exist.
 func (p *Pool) missingAgent(d *v1alpha1.Delegation) Agent {
 	key := d.AgentKey()
-	agent := Agent{Problem: &record.Report{Reason: v1alpha1.ReasonObjectNotFound, WaitsFor: v1alpha1.WaitsForAgent}}
+	agent := Agent{Problem: &record.Report{
+		Reason:   v1alpha1.ReasonObjectNotFound,
+		WaitsFor: v1alpha1.WaitsForAgent,
+		Summary:  "RemoteAgent not found",
+	}}
 
 	if !d.UsesCrossNamespaceAgent() {
 		agent.Problem.Message = fmt.Sprintf(

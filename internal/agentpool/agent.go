@@ -26,6 +26,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
+// notReadySummary is the summary of a job whose RemoteAgent gives it no details.
+const notReadySummary = "RemoteAgent not ready"
+
 // Agent is a RemoteAgent as one Delegation sees it in one reconcile.
 type Agent struct {
 	wire.Profile
@@ -75,7 +78,8 @@ func (p *Pool) Connect(ctx context.Context, d *v1alpha1.Delegation) (Agent, erro
 	// All messages to the agent have this problem, so they keep their order.
 	agent.Problem.WaitsFor = v1alpha1.WaitsForAgent
 	if d.UsesCrossNamespaceAgent() {
-		// The original message may name objects in the owner's namespace.
+		// The original texts may name objects in the owner's namespace.
+		agent.Problem.Summary = notReadySummary
 		agent.Problem.Message = fmt.Sprintf(
 			"%s: RemoteAgent %q in namespace %s can't be used now; ask its owner to check its conditions",
 			agent.Problem.Reason, ra.Name, ra.Namespace)
@@ -97,6 +101,7 @@ func (p *Pool) connectTo(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alp
 	if configured == nil || ra.Status.ObservedGeneration != ra.Generation {
 		agent.Problem = &record.Report{
 			Reason:    v1alpha1.ReasonWaitingForObjects,
+			Summary:   notReadySummary,
 			Message:   fmt.Sprintf("RemoteAgent %q is being refreshed", ra.Name),
 			Transient: true,
 		}
@@ -111,6 +116,7 @@ func (p *Pool) connectTo(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alp
 
 		agent.Problem = &record.Report{
 			Reason:  v1alpha1.ConditionReason(ra.Status.Conditions, v1alpha1.ConditionConfigured),
+			Summary: cmp.Or(ra.Status.ProblemSummary, notReadySummary),
 			Message: fmt.Sprintf("%s (reported by RemoteAgent %q)", configured.Message, ra.Name),
 		}
 		return agent, nil
@@ -139,6 +145,7 @@ func checkDeletion(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) *record.Rep
 
 	return &record.Report{
 		Reason:  v1alpha1.ReasonObjectNotFound,
+		Summary: "agent deleted",
 		Message: fmt.Sprintf("agent deleted: RemoteAgent %q in namespace %s is being deleted", ra.Name, ra.Namespace),
 	}
 }
@@ -153,7 +160,8 @@ func checkExtensions(ra *v1alpha1.RemoteAgent, d *v1alpha1.Delegation) *record.R
 	for _, uri := range ra.Status.Card.RequiredExtensions {
 		if !slices.Contains(d.Spec.Message.Extensions, uri) {
 			return &record.Report{
-				Reason: v1alpha1.ReasonInvalidSpec,
+				Reason:  v1alpha1.ReasonInvalidSpec,
+				Summary: "extension missing",
 				Message: fmt.Sprintf("extension missing: the agent requires %s, and spec.message.extensions "+
 					"doesn't list it. Create a new Delegation with the extension", uri),
 			}

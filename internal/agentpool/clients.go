@@ -88,7 +88,11 @@ func (a *Agent) newClient(ctx context.Context, ra *v1alpha1.RemoteAgent) (*agent
 		Now:           a.pool.Clock.Now,
 	})
 	if err != nil {
-		return nil, &auth.Error{Reason: v1alpha1.ReasonWrongEndpoint, Message: textutil.CleanLine(err.Error())}
+		return nil, &auth.Error{
+			Reason:  v1alpha1.ReasonWrongEndpoint,
+			Summary: "wrong URL or protocol",
+			Message: textutil.CleanLine(err.Error()),
+		}
 	}
 
 	return created, nil
@@ -208,5 +212,5 @@ func ExplainAuth(err error) *record.Report {
 		return nil
 	}
 
-	return &record.Report{Reason: authErr.Reason, Message: authErr.Message}
+	return &record.Report{Reason: authErr.Reason, Summary: authErr.Summary, Message: authErr.Message}
 }

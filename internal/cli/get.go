@@ -150,7 +150,7 @@ func (g *getCommand) printByUrgency(ctx context.Context, list []*v1alpha1.Delega
 
 // countJobsAhead also counts the jobs that the user hasn't selected. It returns nil if the user may not list them.
 func (p *plugin) countJobsAhead(ctx context.Context, rows []*v1alpha1.Delegation) map[*v1alpha1.Delegation]int {
-	if len(state.JobsAhead(rows)) == 0 {
+	if !slices.ContainsFunc(rows, state.IsQueued) {
 		return nil
 	}
 
@@ -165,7 +165,7 @@ func (p *plugin) countJobsAhead(ctx context.Context, rows []*v1alpha1.Delegation
 	}
 
 	others := slices.DeleteFunc(all, func(d *v1alpha1.Delegation) bool { return isRow[d.UID] })
-	return state.JobsAhead(slices.Concat(rows, others))
+	return state.JobsAhead(slices.Concat(rows, others), time.Now())
 }
 
 // exitWithOutcome returns the most severe exit code of the Delegations.

@@ -227,6 +227,9 @@ func (s *selection) matchesState(d *v1alpha1.Delegation) bool {
 	if s.failed && !d.Status.Phase.Retryable() {
 		return false
 	}
+	if slices.Contains(s.phases, string(v1alpha1.ReasonQueued)) && state.IsQueued(d) {
+		return true
+	}
 
 	return len(s.phases) == 0 || slices.Contains(s.phases, state.Phase(d)) || slices.Contains(s.phases, state.Label(d))
 }

@@ -47,8 +47,8 @@ type watcher struct {
 	rows map[client.ObjectKey]watchRow
 	// blockedSince is when all had settled with at least one blocked, and zero otherwise.
 	blockedSince time.Time
-	// changedAt is when a selected Delegation last changed.
-	changedAt time.Time
+	// lastActivity is when a selected Delegation last changed, or its agent was seen to be busy.
+	lastActivity time.Time
 
 	// printedCounts is the last line of counts, if any.
 	printedCounts   string
@@ -180,7 +180,7 @@ func (p *plugin) reportTimeout() error {
 
 // follow shows the progress of the selected Delegations until all have settled.
 func (w *watcher) follow(ctx context.Context, targets ...*v1alpha1.Delegation) error {
-	w.changedAt = time.Now()
+	w.lastActivity = time.Now()
 	defer w.endCountsLine()
 
 	for _, d := range targets {
@@ -201,7 +201,7 @@ func (w *watcher) listAndWatch(ctx context.Context) (bool, error) {
 	}
 
 	w.replace(list)
-	w.printChanges()
+	w.printChanges(ctx)
 	if w.hasSettled() {
 		return true, nil
 	}
@@ -224,7 +224,7 @@ func (w *watcher) listAndWatch(ctx context.Context) (bool, error) {
 			w.updateBlockedSince()
 		}
 
-		w.printChanges()
+		w.printChanges(ctx)
 	}
 
 	return true, nil
@@ -269,7 +269,7 @@ func (w *watcher) record(d *v1alpha1.Delegation, deleted bool) {
 
 	w.rows[key] = watchRow{deleted: deleted, printed: w.rows[key].printed}
 	if previous == nil || previous.ResourceVersion != d.ResourceVersion {
-		w.changedAt = time.Now()
+		w.lastActivity = time.Now()
 	}
 }
 

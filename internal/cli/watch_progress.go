@@ -4,6 +4,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -20,9 +21,9 @@ import (
 const maxLines = 5
 
 // printChanges prints a line for each Delegation that has changed, or the counts if there are many Delegations.
-func (w *watcher) printChanges() {
+func (w *watcher) printChanges(ctx context.Context) {
 	list := w.oldestFirst()
-	w.warnOfSilentManager(list)
+	w.warnOfSilentManager(ctx, list)
 	if w.isForProgram() {
 		return
 	}
@@ -85,20 +86,27 @@ func (w *watcher) endCountsLine() {
 }
 
 // warnOfSilentManager warns once if the operator has left a new or edited Delegation unprocessed for too long.
-func (w *watcher) warnOfSilentManager(list []*v1alpha1.Delegation) {
-	isUnprocessed := func(d *v1alpha1.Delegation) bool {
-		return d.Status.ObservedGeneration != d.Generation && !record.IsFinished(d) && !w.isDeleted(d)
+func (w *watcher) warnOfSilentManager(ctx context.Context, list []*v1alpha1.Delegation) {
+	isOverdue := func(d *v1alpha1.Delegation) bool {
+		unprocessed := d.Status.ObservedGeneration != d.Generation && !record.IsFinished(d) && !w.isDeleted(d)
+		return unprocessed && time.Since(w.lastActivity) >= screen.ManagerGrace(d)
 	}
 
-	isRecent := time.Since(w.changedAt) < screen.SilentManagerGrace
-	if w.warnedOfManager || isRecent || !slices.ContainsFunc(list, isUnprocessed) {
+	overdue := slices.IndexFunc(list, isOverdue)
+	if w.warnedOfManager || overdue < 0 {
+		return
+	}
+
+	all, _, _ := w.listDelegations(ctx, "") // if that fails, the watched Delegations have to do
+	if state.BusyAgents(slices.Concat(list, all), time.Now()).Has(list[overdue].AgentKey()) {
+		w.lastActivity = time.Now()
 		return
 	}
 
 	w.warnedOfManager = true
 	w.endCountsLine()
 	w.note("warning: no manager has responded for %s. The work is stored, and continues when a manager runs. "+
-		"To find the cause: %s", screen.SilentManagerGrace, w.suggestCheck())
+		"To find the cause: %s", screen.ManagerGrace(list[overdue]), w.suggestCheck())
 }
 
 // printSummary prints what didn't complete, and the commands to run next. It also does so with -o, since nothing else

@@ -58,13 +58,16 @@ func (dec jobDecision) hasQuestionTimedOut() bool {
 	return dec.status.OpenQuestion() != nil && dec.hasPassed(dec.inputDeadline())
 }
 
-// explainOverdue builds a report about an overdue task, whose {cause} names the limit that has passed.
+// explainOverdue builds a report about an overdue task, whose {cause} and {limit} name the limit that has passed.
 func (dec jobDecision) explainOverdue(template reportTemplate, keysAndValues ...string) *record.Report {
-	cause := "timed out: the job has passed its deadline"
+	cause := "timed out"
+	limit := "the job has passed its deadline"
 	if dec.hasQuestionTimedOut() {
-		cause = "question timed out: no reply came within spec.inputTimeout"
+		cause = "question timed out"
+		limit = "no reply came within spec.inputTimeout"
 	}
-	return dec.explain(template, append(keysAndValues, "cause", cause)...)
+
+	return dec.explain(template, append(keysAndValues, "cause", cause, "limit", limit)...)
 }
 
 // answerDeadline returns when the question that a reply answers times out. It returns the zero time for a job, and if

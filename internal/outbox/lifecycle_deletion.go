@@ -85,7 +85,11 @@ func (dec jobDecision) planCancelForDeletion(deadline time.Time) Step {
 			return Wait{Until: deadline}
 		}
 
-		report := &record.Report{Reason: problem.Reason, Message: "the task can't be canceled: " + problem.Message}
+		report := &record.Report{
+			Reason:  problem.Reason,
+			Summary: "can't cancel: " + problem.Summary,
+			Message: "the task can't be canceled: " + problem.Message,
+		}
 		return dec.planTaskReport(report, Wait{Until: deadline})
 	}
 

@@ -5,7 +5,6 @@ package outbox
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -145,16 +144,8 @@ func (dec *decision) hasExpiryBegun() bool {
 func dropPreviews(status *v1alpha1.DelegationStatus) {
 	status.Result.Preview = ""
 
-	if status.Phase == v1alpha1.PhaseCompleted && status.StateMessage != "" {
+	if status.Phase == v1alpha1.PhaseCompleted {
 		status.StateMessage = ""
-
-		// Conditions quote the state message after this sentence.
-		sentence := "the task " + statePhrase(status.State)
-		for i := range status.Conditions {
-			if strings.HasPrefix(status.Conditions[i].Message, sentence) {
-				status.Conditions[i].Message = sentence
-			}
-		}
 	}
 
 	for i := range status.Questions {

@@ -66,9 +66,11 @@ func (dec jobDecision) canRetryAutomatically(state v1alpha1.TaskState, at time.T
 // explainScheduledRetry builds the report for a job that is waiting for its next automatic retry.
 func (dec jobDecision) explainScheduledRetry(draft *statusDraft) *record.Report {
 	due := cmp.Or(draft.Delivery.NextAttemptTime, stampTime(dec.Now))
+	failure := dec.explainEnd(draft)
 
 	return dec.explain(textRetryScheduled,
-		"failure", dec.explainEnd(draft).Message,
+		"cause", failure.Summary,
+		"failure", failure.Message,
 		"time", due.UTC().Format(time.RFC3339),
 		"number", fmt.Sprint(dec.retry.EarlierTasks+1),
 		"limit", fmt.Sprint(dec.spec.Retry.Limit),

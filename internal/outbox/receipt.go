@@ -136,7 +136,8 @@ func (dec jobDecision) waitsToResume(problem *record.Report) bool {
 }
 
 func (dec jobDecision) planWaitToResume(problem record.Report) Step {
-	problem.Message = dec.fill(alreadySent, "problem", problem.Message)
+	problem.Summary = "already sent; " + problem.Summary
+	problem.Message = "already sent by a deleted job, and waiting to continue: " + problem.Message
 	return dec.planHoldOrEnd(&problem)
 }
 
@@ -162,6 +163,7 @@ func (dec jobDecision) planResume(journal record.Journal) Step {
 	if end := journal.End; end != nil {
 		report := dec.explainRecordedOutcome(record.Predecessor{Phase: end.Phase, Reason: end.Reason})
 		end.Reason = report.Reason
+		end.Summary = report.Summary
 		end.Message = report.Message
 	}
 
@@ -246,11 +248,10 @@ func (dec jobDecision) planRecordedOutcome(inherited record.Predecessor) Step {
 // explainRecordedOutcome returns the report for a receipt's outcome. A cancellation is Ready only if this job asks for
 // it too, because a job that never runs would otherwise look healthy.
 func (dec jobDecision) explainRecordedOutcome(inherited record.Predecessor) *record.Report {
-	report := &record.Report{
-		Phase:   inherited.Phase,
-		Reason:  inherited.Reason,
-		Message: dec.fill(recordedOutcome, "phase", string(inherited.Phase)),
-	}
+	report := dec.explain(textRecordedOutcome, "phase", string(inherited.Phase))
+	report.Phase = inherited.Phase
+	report.Reason = inherited.Reason
+
 	if inherited.Phase != v1alpha1.PhaseCanceled {
 		return report
 	}

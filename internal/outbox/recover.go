@@ -358,7 +358,7 @@ func (dec *decision) explainRecovery(lastError v1alpha1.DeliveryError) *record.R
 		report.Message = appendSentence(report.Message, "The last attempt ended with: "+cause)
 	}
 	if dec.isMessageFailing() {
-		report = dec.keepFirstMessage(dec.explain(textSendErrors, "cause", code, "error", cause))
+		report = dec.explain(textSendErrors, "cause", code, "error", cause)
 	}
 	if !dec.canReplay() {
 		return report

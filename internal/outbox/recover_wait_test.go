@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 const (
@@ -199,7 +200,7 @@ func TestLostResponseDoesNotWaitForALongAttemptTimeout(t *testing.T) {
 	w.Result.Code = wire.CodeResponseLost
 	w.Settle()
 
-	w.SetClock(ReportWaitAfter)
+	w.SetClock(record.ReportWaitAfter)
 	w.Settle()
 
 	w.ExpectReason(v1alpha1.ReasonOutcomeUnknown)

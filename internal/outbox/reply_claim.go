@@ -27,10 +27,10 @@ func (dec replyDecision) requireClaim() Step {
 	status.LatestQuestion().Reply = dec.newClaim()
 
 	if status.Reason() == v1alpha1.ReasonInputRequired {
-		// The job would make the same change in replyPrompt, at the cost of another write.
-		ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady)
-		ready.Message = dec.fill(textReplyPending.message, "reply", dec.Delegation.Name)
-		setSummary(status)
+		// The job would make the same change in explainQuestion, at the cost of another write.
+		report := dec.explain(textReplyPending, "reply", dec.Delegation.Name)
+		meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady).Message = report.Message
+		setSummary(status, report.Summary)
 	}
 
 	return UpdateJob{Job: job, Update: Update{Status: *status}, ForSend: true}

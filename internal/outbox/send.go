@@ -202,13 +202,13 @@ func (dec *decision) explainUndelivered(report *record.Report) *record.Report {
 	switch {
 	case fresh && dec.isReappliedManifest():
 		// The agent may have done the work long ago, and forgotten the task since.
-		return dec.explain(textEarlierDeliveryUnknown, "why", report.Message)
+		return dec.explain(textEarlierDeliveryUnknown, "cause", report.Summary, "why", report.Message)
 	case !dec.isPredecessorNotRuledOut():
 		return report
 	case !dec.mayLearnFromLookup():
-		return dec.explain(textEarlierDeliveryUnknown, "why", report.Message)
+		return dec.explain(textEarlierDeliveryUnknown, "cause", report.Summary, "why", report.Message)
 	case fresh:
-		return dec.explain(textUndeliveredUnasked, "why", report.Message)
+		return dec.explain(textUndeliveredUnasked, "cause", report.Summary, "why", report.Message)
 	default:
 		// The lookup before the first attempt has already ruled out a predecessor.
 		return report

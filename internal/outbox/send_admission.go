@@ -53,13 +53,13 @@ func (dec jobDecision) requireAdmission() Step {
 
 // planWaitForSend reports a wait for maxInFlight only once it is long, so that a fast batch costs no further writes.
 func (dec jobDecision) planWaitForSend(wait Wait) Step {
-	reportTime := dec.SendLimitSince.Add(ReportWaitAfter)
+	reportTime := dec.SendLimitSince.Add(record.ReportWaitAfter)
 	if dec.Now.Before(reportTime) {
 		return limitWait(wait, reportTime)
 	}
 
 	// Nothing wakes a queued job when an outage or a restart ends.
-	recheck := limitWait(wait, dec.Now.Add(ReportWaitAfter))
+	recheck := limitWait(wait, dec.Now.Add(record.ReportWaitAfter))
 
 	switch {
 	case dec.Unreachable: // the jobs ahead keep their places

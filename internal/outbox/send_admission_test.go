@@ -28,15 +28,15 @@ func TestAQueuedJob(t *testing.T) {
 			wantReason: v1alpha1.ReasonAgentFailing,
 		},
 		"doesn't report a short wait for a send": {
-			given: func(w *world) { w.SetClock(ReportWaitAfter - time.Second) },
+			given: func(w *world) { w.SetClock(record.ReportWaitAfter - time.Second) },
 		},
 		"reports a long wait for a send": {
-			given:      func(w *world) { w.SetClock(ReportWaitAfter) },
-			wantReason: v1alpha1.ReasonAgentBusy,
+			given:      func(w *world) { w.SetClock(record.ReportWaitAfter) },
+			wantReason: v1alpha1.ReasonQueued,
 		},
 		"reports the outage that holds up the jobs ahead of it": {
 			given: func(w *world) {
-				w.SetClock(ReportWaitAfter)
+				w.SetClock(record.ReportWaitAfter)
 				w.Unreachable = true
 			},
 			wantReason: v1alpha1.ReasonAgentUnreachable,

@@ -135,7 +135,9 @@ func (dec *decision) explainFailedCall(result *CallResult, report *record.Report
 
 	// The reason stays that of an outage, because a maintenance page may redirect too.
 	if failure.Code == wire.CodeLoginRedirect {
-		report.Message = dec.explain(textLoginRedirect).Message
+		redirect := dec.explain(textLoginRedirect)
+		report.Summary = redirect.Summary
+		report.Message = redirect.Message
 	}
 
 	return dec.explainError(failure.Code, report)

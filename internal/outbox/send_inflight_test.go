@@ -10,6 +10,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
@@ -213,9 +214,9 @@ func TestHeldResponseIsReportedAndItsTimeoutNamesTheField(t *testing.T) {
 	w.SetLookup(v1alpha1.LookupNone)
 	journalLongAttempt(w, 1)
 
-	w.SetClock(ReportWaitAfter)
+	w.SetClock(record.ReportWaitAfter)
 	w.Apply(updateWhileSending(w))
-	w.ExpectReason(v1alpha1.ReasonAgentBusy, "12:05:00", "spec.delivery.attemptTimeout")
+	w.ExpectReason(v1alpha1.ReasonAwaitingResponse, "12:05:00", "spec.delivery.attemptTimeout")
 
 	timeOutLongAttempt(w)
 	w.ExpectReason(v1alpha1.ReasonOutcomeUnknown, "spec.delivery.attemptTimeout")

@@ -37,7 +37,7 @@ func (dec *decision) requireLookups() Step {
 		if dec.isBlockedByUnreadableTask(call, result) {
 			const why = "the agent lists a task in the context derived from this messageId, " +
 				"but doesn't show its message"
-			return dec.planHoldOrEnd(dec.explain(textEarlierDeliveryUnknown, "why", why))
+			return dec.planHoldOrEnd(dec.explain(textEarlierDeliveryUnknown, "cause", "context in use", "why", why))
 		}
 	}
 
@@ -356,5 +356,5 @@ func (dec *decision) explainFailedLookup(result *CallResult) *record.Report {
 }
 
 func (dec *decision) explainLastingFailure(template reportTemplate, result *CallResult) *record.Report {
-	return dec.keepFirstMessage(dec.explain(template, "error", dec.quoteError(result)))
+	return dec.explain(template, "error", dec.quoteError(result))
 }

@@ -126,7 +126,7 @@ func TestNextStepAfterAFailedAttempt(t *testing.T) {
 			given:         func(w *world) { endFirstAttempt(w, wire.InProgress) },
 			wantWrites:    new(1),
 			wantPhase:     v1alpha1.PhaseSending,
-			wantReason:    v1alpha1.ReasonAgentBusy,
+			wantReason:    v1alpha1.ReasonAwaitingResponse,
 			wantMessage:   []string{"earlier attempt"},
 			wantDelivered: metav1.ConditionUnknown,
 		},
@@ -140,7 +140,7 @@ func TestNextStepAfterAFailedAttempt(t *testing.T) {
 			wantCall:    wire.SendMessage,
 			wantAttempt: 2,
 			wantPhase:   v1alpha1.PhaseSending,
-			wantReason:  v1alpha1.ReasonAgentBusy,
+			wantReason:  v1alpha1.ReasonAwaitingResponse,
 			wantMessage: []string{"earlier attempt"},
 		},
 		"InProgress is looked up and not sent to another URL": {

@@ -8,7 +8,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// failureCause returns the few words with which the message about a failed call begins.
+// failureCause returns the few words that summarize a failed call.
 func (dec *decision) failureCause(result *CallResult) string {
 	return wire.Cause(result.Code, dec.errorMessage(result))
 }

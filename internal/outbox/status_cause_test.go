@@ -4,14 +4,14 @@
 package outbox
 
 import (
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
-func TestSummaryBeginsWithTheCause(t *testing.T) {
+func TestSummaryNamesTheCause(t *testing.T) {
 	fail := func(w *world, operation wire.Operation, outcome wire.Outcome, code wire.Code, detail string) {
 		w.Respond(operation, outcome)
 		w.Result.Code = code
@@ -33,18 +33,18 @@ func TestSummaryBeginsWithTheCause(t *testing.T) {
 			given: func(w *world) {
 				failAttempt(w, wire.NotSent, wire.CodeConnectionFailed, "dial tcp: connect: connection refused")
 			},
-			want: "connection refused: ",
+			want: "connection refused",
 		},
 		"a message in doubt names what happened to the response": {
 			given: func(w *world) { failAttempt(w, wire.Ambiguous, wire.CodeResponseLost, "EOF") },
-			want:  "response lost, ",
+			want:  "response lost; recovering",
 		},
 		"a message in doubt names the error that the agent returned": {
 			given: func(w *world) {
 				failAttempt(w, wire.Ambiguous, "InternalError", "no database")
 				w.Result.ErrorReturned = true
 			},
-			want: "InternalError, ",
+			want: "InternalError; recovering",
 		},
 		"an Unknown job names what happened to the response": {
 			given: func(w *world) {
@@ -53,11 +53,11 @@ func TestSummaryBeginsWithTheCause(t *testing.T) {
 				w.SetClock(time.Hour)
 				w.FindNothing()
 			},
-			want: "response lost: the agent may have the message",
+			want: "response lost; the agent may have the message",
 		},
 		"a failed lookup names the failure": {
 			given: func(w *world) { fail(w, wire.ListTasks, wire.NotSent, wire.CodeTLSFailed, "bad certificate") },
-			want:  "TLS handshake failed: ",
+			want:  "TLS handshake failed",
 		},
 	}
 
@@ -68,10 +68,7 @@ func TestSummaryBeginsWithTheCause(t *testing.T) {
 
 			w.Settle()
 
-			got := w.Delegation.Status.Summary
-			if !strings.HasPrefix(got, test.want) {
-				t.Errorf("the summary is %q, want it to begin with %q", got, test.want)
-			}
+			assert.Same(t, "the summary", w.Delegation.Status.Summary, test.want)
 		})
 	}
 }

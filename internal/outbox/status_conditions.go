@@ -46,7 +46,7 @@ func (dec *decision) waitsFor(what v1alpha1.WaitsFor) bool {
 	return dec.status.Delivery.WaitsFor == what
 }
 
-// applyReport sets the draft's phase and all of its conditions. They also depend on the delivery state and the
+// applyReport sets the draft's phase, summary and conditions. They also depend on the delivery state and the
 // questions, so set those first.
 func (s *statusDraft) applyReport(report *record.Report) {
 	s.lastReport = *report
@@ -57,6 +57,13 @@ func (s *statusDraft) applyReport(report *record.Report) {
 	s.Delivery.WaitsFor = effective.WaitsFor
 	s.setDeliveryPause()
 
+	if old := s.decision.status; effective.Sticky && effective.Reason == old.Reason() {
+		s.Summary = old.Summary
+		effective.Message = old.Message()
+	} else {
+		setSummary(&s.DelegationStatus, effective.Summary)
+	}
+
 	writer := conditions.Writer{
 		Conditions: &s.Conditions,
 		Generation: s.ObservedGeneration,
@@ -66,7 +73,6 @@ func (s *statusDraft) applyReport(report *record.Report) {
 	s.setSucceeded(writer, reason, effective.Message)
 	s.setDelivered(writer, reason)
 	s.setInputRequired(writer)
-	setSummary(&s.DelegationStatus)
 
 	if s.Phase.Finished() {
 		s.Delivery.NextAttemptTime = nil
@@ -81,16 +87,14 @@ func (s *statusDraft) markEndedLocally(report *record.Report) {
 	s.applyReport(report)
 }
 
-// effectiveReport returns the report with the reason, message and waitsFor value that the status should get.
+// effectiveReport returns the report with the reason and the waitsFor value that the status should get.
 func (s *statusDraft) effectiveReport(report record.Report) record.Report {
 	report.WaitsFor = cmp.Or(report.WaitsFor, usualWaits[report.Reason])
 
 	if s.isSameFailure(report) {
-		// Keep the first message. The text of an error varies between calls and between replicas, and each change
-		// would cost a status update.
 		old := s.decision.status
 		report.Reason = old.Reason()
-		report.Message = old.Message()
+		report.Sticky = true
 		report.WaitsFor = old.Delivery.WaitsFor
 		return report
 	}
@@ -201,7 +205,7 @@ func MarkMissingResults(delegation *v1alpha1.Delegation) {
 			condition.Message = "result incomplete: " + status.OmittedArtifacts.Message
 		}
 	}
-	setSummary(status)
+	setSummary(status, "result incomplete")
 }
 
 // inPhase returns a copy of the report with the given phase.
@@ -209,13 +213,4 @@ func inPhase(report *record.Report, phase v1alpha1.Phase) *record.Report {
 	changed := *report
 	changed.Phase = phase
 	return &changed
-}
-
-// keepFirstMessage replaces the report's message with the one in the status if both have the same reason. An error text
-// may be different each time, and each change would cost a status update.
-func (dec *decision) keepFirstMessage(report *record.Report) *record.Report {
-	if dec.status.Reason() == report.Reason {
-		report.Message = dec.status.Message()
-	}
-	return report
 }

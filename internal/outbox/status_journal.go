@@ -54,6 +54,7 @@ func (s *statusDraft) journalEnd() *record.End {
 		Phase:    s.Phase,
 		Time:     s.CompletionTime.UTC(),
 		Reason:   s.lastReport.Reason,
+		Summary:  shortenSummary(s.lastReport.Summary),
 		Message:  s.lastReport.Message,
 		WaitsFor: s.Delivery.WaitsFor,
 		Delivery: s.Delivery.State,
@@ -117,6 +118,7 @@ func (dec *decision) planEndRestore() Step {
 	draft.applyReport(&record.Report{
 		Phase:    end.Phase,
 		Reason:   end.Reason,
+		Summary:  end.Summary,
 		Message:  end.Message,
 		WaitsFor: end.WaitsFor,
 	})

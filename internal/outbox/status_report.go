@@ -5,17 +5,12 @@ package outbox
 
 import (
 	"cmp"
-	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file plans the status of a message that has no task yet, because it is either unsent or in doubt.
-
-// ReportWaitAfter is how long a message may wait for a call slot or for maxInFlight before the status reports the
-// wait. Reporting shorter waits would add a status update to every Delegation in a batch.
-const ReportWaitAfter = 30 * time.Second
 
 // planNotSent returns the update that explains why a message that the agent certainly doesn't have isn't being sent.
 // The phase defaults to Pending. A report with a terminal phase ends the Delegation.
@@ -75,7 +70,7 @@ func (dec *decision) planLongWait(step Step) Step {
 		return step
 	}
 
-	due := dec.QueuedSince.Add(ReportWaitAfter)
+	due := dec.QueuedSince.Add(record.ReportWaitAfter)
 	if dec.Now.Before(due) {
 		return limitWait(step, due)
 	}

@@ -59,6 +59,14 @@ func TestSummaryOfATask(t *testing.T) {
 			state: v1alpha1.TaskStateRejected,
 			want:  "the task was rejected",
 		},
+		"says that the agent has canceled the task": {
+			state: v1alpha1.TaskStateCanceled,
+			want:  "canceled by the agent",
+		},
+		"asks for credentials if the agent doesn't say why it waits": {
+			state: v1alpha1.TaskStateAuthRequired,
+			want:  "the task is waiting for credentials",
+		},
 		"omits the agent's words if results go to a bucket": {
 			state:   v1alpha1.TaskStateFailed,
 			store:   v1alpha1.OutputBucket,
@@ -80,54 +88,14 @@ func TestSummaryOfATask(t *testing.T) {
 	}
 }
 
-func TestCauseOfATask(t *testing.T) {
-	tests := map[string]struct {
-		state   v1alpha1.TaskState
-		message string
-		want    string
-	}{
-		"is empty while the task is working": {
-			state:   v1alpha1.TaskStateWorking,
-			message: "Reading the ledger",
-		},
-		"doesn't show a result": {
-			state:   v1alpha1.TaskStateCompleted,
-			message: "The total is 42",
-		},
-		"asks for a reply": {
-			state:   v1alpha1.TaskStateInputRequired,
-			message: "Post row 7?",
-			want:    "needs a reply",
-		},
-		"asks for credentials": {
-			state:   v1alpha1.TaskStateAuthRequired,
-			message: "Sign in, please",
-			want:    "needs credentials",
-		},
-		"shows as much of a failure as fits": {
-			state:   v1alpha1.TaskStateFailed,
-			message: "Error: quota exhausted until tomorrow",
-			want:    "Error: quota exhausted…",
-		},
-		"names the task if a failure has no message": {
-			state: v1alpha1.TaskStateFailed,
-			want:  "the task has failed",
-		},
-		"says that the agent has canceled the task": {
-			state: v1alpha1.TaskStateCanceled,
-			want:  "canceled by the agent",
-		},
-	}
+func TestConditionsDoNotQuoteAResult(t *testing.T) {
+	w := newWorld(t)
+	w.BindTask(v1alpha1.TaskStateSubmitted)
 
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			w.BindTask(v1alpha1.TaskStateSubmitted)
+	status := statusWithTask(w, v1alpha1.TaskStateCompleted, "The total is 42")
 
-			status := statusWithTask(w, test.state, test.message)
-
-			assert.Equal(t, "the cause", status.Cause, test.want)
-		})
+	for _, condition := range status.Conditions {
+		assert.Omits(t, "the condition "+condition.Type, condition.Message, "42")
 	}
 }
 

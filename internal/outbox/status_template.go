@@ -11,7 +11,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file turns the templates in status_messages.go into reports.
+// This file turns the templates of the status_messages files into reports.
 
 // reportTemplate is the template for a report.
 type reportTemplate struct {
@@ -21,21 +21,17 @@ type reportTemplate struct {
 	// phase is the phase of the Delegation. It is empty if the phase follows the state of the task.
 	phase v1alpha1.Phase
 
-	// message is the message of the conditions, with {placeholders} in braces.
-	message string
-
 	// waitsFor, if set, overrides the reason's entry in usualWaits.
 	waitsFor v1alpha1.WaitsFor
-}
 
-func newText(reason v1alpha1.Reason, phase v1alpha1.Phase, message string) reportTemplate {
-	return reportTemplate{reason: reason, phase: phase, message: message}
-}
+	// sticky is true for a text that quotes a recurring error; see record.Report.
+	sticky bool
 
-// waitingFor returns a copy of the template with an explicit value for status.delivery.waitsFor.
-func (t reportTemplate) waitingFor(what v1alpha1.WaitsFor) reportTemplate {
-	t.waitsFor = what
-	return t
+	// summary is the phrase for status.summary, with {placeholders} in braces.
+	summary string
+
+	// message is the message of the conditions, with the same placeholders.
+	message string
 }
 
 // report builds a report from the template, using only the given placeholder names and values.
@@ -44,6 +40,8 @@ func (t reportTemplate) report(keysAndValues ...string) *record.Report {
 		Reason:   t.reason,
 		Phase:    t.phase,
 		WaitsFor: t.waitsFor,
+		Sticky:   t.sticky,
+		Summary:  fill(t.summary, keysAndValues),
 		Message:  fill(t.message, keysAndValues),
 	}
 }
@@ -52,11 +50,6 @@ func (t reportTemplate) report(keysAndValues ...string) *record.Report {
 // comes in addition to commonPlaceholders.
 func (dec *decision) explain(template reportTemplate, keysAndValues ...string) *record.Report {
 	return template.report(append(dec.commonPlaceholders(), keysAndValues...)...)
-}
-
-// fill is like explain, but for a plain message.
-func (dec *decision) fill(message string, keysAndValues ...string) string {
-	return fill(message, append(dec.commonPlaceholders(), keysAndValues...))
 }
 
 // commonPlaceholders returns the placeholders that identify the Delegation and its RemoteAgent in every message.

@@ -190,5 +190,5 @@ func (dec jobDecision) hasCancelFailed(last *CallResult) bool {
 // explainFailedCancel quotes the agent's error response to a cancel request. last may be nil.
 func (dec jobDecision) explainFailedCancel(last *CallResult) *record.Report {
 	agentError := dec.quoteError(cmp.Or(last, &CallResult{}))
-	return dec.keepFirstMessage(dec.explain(textCancelFailed, "task", dec.status.TaskID, "error", agentError))
+	return dec.explain(textCancelFailed, "task", dec.status.TaskID, "error", agentError)
 }

@@ -104,7 +104,7 @@ func (dec jobDecision) checkPolls() *record.Report {
 
 	if dec.hasPollErrors() {
 		poll := cmp.Or(dec.lastPoll(), &CallResult{})
-		return dec.keepFirstMessage(dec.explain(textPollErrors, "task", taskID, "error", dec.quoteError(poll)))
+		return dec.explain(textPollErrors, "task", taskID, "error", dec.quoteError(poll))
 	}
 	return nil
 }

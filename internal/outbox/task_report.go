@@ -44,16 +44,16 @@ func (dec jobDecision) explainTask(draft *statusDraft) *record.Report {
 		if question != nil && question.IsReplied() {
 			report.Phase = v1alpha1.PhaseWorking
 			report.Reason = v1alpha1.ReasonWorking
+			report.Summary = "reply accepted"
 			report.Message = "the agent has accepted the reply " + question.Reply.Name
 		} else if !dec.record.IsStopped() {
 			// Don't invite a reply to a canceled job, because it would be rejected.
-			report.Message = dec.replyPrompt(draft)
+			report = inPhase(dec.explainQuestion(draft), report.Phase)
 		}
 	}
 
 	if problem := dec.checkTask(draft, report.Message); problem != nil {
-		report.Reason = problem.Reason
-		report.Message = problem.Message
+		return inPhase(problem, report.Phase)
 	}
 	return report
 }
@@ -100,16 +100,15 @@ func (dec jobDecision) planReplyPrompt(ifUnchanged Step) Step {
 	}
 
 	draft := dec.newDraft()
-	draft.applyTaskReport(&record.Report{Reason: v1alpha1.ReasonInputRequired, Message: dec.replyPrompt(draft)})
+	draft.applyTaskReport(dec.explainQuestion(draft))
 	return dec.planUpdate(draft, ifUnchanged)
 }
 
-// replyPrompt returns the message that tells the user how to reply to the latest question, unless a reply is
-// already pending.
-func (dec jobDecision) replyPrompt(draft *statusDraft) string {
+// explainQuestion tells the user how to reply to the latest question, unless a reply is already pending.
+func (dec jobDecision) explainQuestion(draft *statusDraft) *record.Report {
 	question := cmp.Or(draft.LatestQuestion(), &v1alpha1.Question{})
 	if dec.hasPendingReply(question) {
-		return dec.fill(textReplyPending.message, "reply", question.Reply.Name)
+		return dec.explain(textReplyPending, "reply", question.Reply.Name)
 	}
 
 	template := textQuestion
@@ -117,11 +116,15 @@ func (dec jobDecision) replyPrompt(draft *statusDraft) string {
 		template = textRepeatedQuestion
 	}
 
-	prompt := dec.fill(template.message, "number", fmt.Sprint(question.Number), "digest", question.Digest)
+	report := dec.explain(template,
+		"question", cmp.Or(questionSummary(question.Preview), "the task "+statePhrase(draft.State)),
+		"number", fmt.Sprint(question.Number),
+		"digest", question.Digest,
+	)
 	if draft.State == v1alpha1.TaskStateAuthRequired {
-		return appendSentence(prompt, credentialsAdvice)
+		report.Message = appendSentence(report.Message, credentialsAdvice)
 	}
-	return prompt
+	return report
 }
 
 // explainEnd builds the final report for a job whose task has ended.
@@ -145,6 +148,7 @@ func (dec jobDecision) explainEnd(draft *statusDraft) *record.Report {
 	case dec.wasCanceledEarlier(draft):
 		return dec.explain(textCanceledEarlier, "task", draft.TaskID)
 	default:
+		report.Summary = withDetail("canceled by the agent", draft.StateMessage)
 		return report
 	}
 }
@@ -182,11 +186,18 @@ func (s *statusDraft) lacksResult(result *CallResult) bool {
 // explainState builds the report that only restates the task's state and the agent's message about it.
 func explainState(draft *statusDraft) *record.Report {
 	report := classifyState(draft.State)
-
 	report.Message = "the task " + statePhrase(draft.State)
-	if draft.StateMessage != "" {
-		report.Message += ": " + draft.StateMessage
+	if report.Phase == v1alpha1.PhaseCompleted {
+		return report // the final message is a result, which may have to expire
 	}
+
+	report.Summary = draft.StateMessage
+	if report.Phase.Retryable() {
+		// These phases have other causes too, so the task is worth naming if the agent is silent.
+		report.Summary = cmp.Or(draft.StateMessage, report.Message)
+	}
+
+	report.Message = withDetail(report.Message, draft.StateMessage)
 	return report
 }
 

@@ -85,5 +85,5 @@ func (dec jobDecision) planEndWithoutResults() Step {
 
 // explainUnstored builds the report for a response that isn't in the status yet because its content couldn't be stored.
 func (dec *decision) explainUnstored(result *CallResult) *record.Report {
-	return dec.keepFirstMessage(dec.explain(textUnstored, "detail", result.StoreError))
+	return dec.explain(textUnstored, "detail", result.StoreError)
 }

@@ -170,7 +170,9 @@ type End struct {
 	Time time.Time `json:"time"`
 	// Reason is the reason of the Ready condition.
 	Reason v1alpha1.Reason `json:"reason"`
-	// Message is the message of the Ready condition, without the suggested remedy.
+	// Summary is the phrase for status.summary.
+	Summary string `json:"summary,omitempty"`
+	// Message is the message of the Ready condition.
 	Message string `json:"message,omitempty"`
 	// WaitsFor is status.delivery.waitsFor.
 	WaitsFor v1alpha1.WaitsFor `json:"waitsFor,omitempty"`

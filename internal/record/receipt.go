@@ -88,6 +88,7 @@ func (r *Record) journalForReceipt(outcome Predecessor) Journal {
 
 	if r.End != nil {
 		journal.End = new(*r.End)
+		journal.End.Summary = ""
 		journal.End.Message = ""
 	}
 	return journal

@@ -4,16 +4,24 @@
 package record
 
 import (
+	"time"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
+
+// ReportWaitAfter is how long a message may wait for a call slot or for maxInFlight before the status reports the
+// wait. Reporting shorter waits would add a status update to every Delegation in a batch.
+const ReportWaitAfter = 30 * time.Second
 
 // Report is the input for a status update. It explains why a Delegation is waiting, how its task is progressing, or
 // how it ended.
 type Report struct {
 	// Reason is the condition reason.
 	Reason v1alpha1.Reason
-	// Message gives the cause, and then what the user can do. status.cause and status.summary quote its beginning.
+	// Summary is a phrase for lists, such as "connection refused". It is empty if the phase says it all.
+	Summary string
+	// Message gives the cause, and then what the user can do.
 	Message string
 	// Phase is the phase to set. If empty, it is chosen when the status is built.
 	Phase v1alpha1.Phase
@@ -21,6 +29,9 @@ type Report struct {
 	WaitsFor v1alpha1.WaitsFor
 	// Transient is true for a short-lived state. A transient report doesn't overwrite an earlier report.
 	Transient bool
+	// Sticky is true if a status with the same reason keeps its summary and message. The text of an error varies
+	// between calls and between replicas, and each change would cost a status update.
+	Sticky bool
 }
 
 // Event is a Kubernetes Event to be recorded.

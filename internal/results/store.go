@@ -288,9 +288,6 @@ func mainEntry(entries []v1alpha1.ArtifactStatus, parts []Part, main int) *v1alp
 	return nil
 }
 
-// CauseUnread explains the omission of results that the A2A client couldn't read from the agent.
-const CauseUnread = "the agent's response is too large to be read completely, or the agent only lists the task"
-
 // explainOmissions returns the results with an explanation of any missing content.
 func explainOmissions(
 	results v1alpha1.Results, d *v1alpha1.Delegation, returned Returned, refusal error,
@@ -306,6 +303,9 @@ func explainOmissions(
 		return results
 	}
 
+	omitted := ptr.Deref(results.OmittedArtifacts, v1alpha1.OmittedArtifacts{})
+	omitted.Unlisted += int64(unread)
+
 	var cause string
 	switch {
 	case returned.ContentLost:
@@ -315,13 +315,12 @@ func explainOmissions(
 	case d.Spec.Output.Store == v1alpha1.OutputNone:
 		cause = "spec.output.store is None"
 	case unread > 0:
-		cause = CauseUnread
+		cause = "the agent's response is too large to be read completely, or the agent only lists the task"
+		omitted.Unreadable = true
 	default:
 		cause = "it is too large to be kept in the cluster; configure a bucket for results of this size"
 	}
 
-	omitted := ptr.Deref(results.OmittedArtifacts, v1alpha1.OmittedArtifacts{})
-	omitted.Unlisted += int64(unread)
 	omitted.Message = textutil.Truncate(cause, maxOmissionCause)
 	if returned.Task == nil {
 		omitted.Message += "; there is no task to fetch the rest from, since the agent responded without one"

@@ -53,7 +53,11 @@ func (p *planner) reportHealth(cron cronSchedule, message string) {
 // causeOf returns the few words that explain why an unfinished run is stuck.
 func causeOf(run *record.Summary) string {
 	status := run.Record.Status
-	return cmp.Or(status.Cause, string(status.Reason()), "no status")
+	if status.Reason() == v1alpha1.ReasonInputRequired {
+		return "needs a reply" // the summary is the question
+	}
+
+	return cmp.Or(status.Summary, string(status.Reason()), "no status")
 }
 
 // reportMissingAgent doesn't distinguish a missing RemoteAgent from one that isn't shared with the namespace, so that a

@@ -4,9 +4,11 @@
 package schedule
 
 import (
+	"strings"
 	"testing"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -181,28 +183,45 @@ func TestLastRunPhaseAfterTheRunIsDeleted(t *testing.T) {
 	}
 }
 
-func TestCauseOfASchedule(t *testing.T) {
+func TestMessageOfASchedule(t *testing.T) {
 	tests := map[string]struct {
-		runPhase v1alpha1.Phase
-		runCause string
-		want     string
+		runPhase   v1alpha1.Phase
+		runReason  v1alpha1.Reason
+		runSummary string
+		// want is the beginning of the message.
+		want string
 	}{
-		"is empty after a completed run": {
+		"doesn't quote a completed run": {
 			runPhase: v1alpha1.PhaseCompleted,
+			want:     onScheduleMessage,
+		},
+		"doesn't quote the progress of a run": {
+			runPhase:   v1alpha1.PhaseWorking,
+			runReason:  v1alpha1.ReasonWorking,
+			runSummary: "Reading the ledger",
+			want:       onScheduleMessage,
+		},
+		"doesn't quote a run at a blocking agent": {
+			runPhase:   v1alpha1.PhaseSending,
+			runReason:  v1alpha1.ReasonAwaitingResponse,
+			runSummary: "awaiting the response",
+			want:       onScheduleMessage,
 		},
 		"says that the last run failed": {
 			runPhase: v1alpha1.PhaseFailed,
 			want:     "last run failed",
 		},
-		"is that of a run that waits for the agent": {
-			runPhase: v1alpha1.PhasePending,
-			runCause: "connection refused",
-			want:     "connection refused",
+		"quotes a run that can't reach the agent": {
+			runPhase:   v1alpha1.PhasePending,
+			runReason:  v1alpha1.ReasonAgentUnreachable,
+			runSummary: "connection refused",
+			want:       "connection refused",
 		},
-		"is that of the run that stalls it": {
-			runPhase: v1alpha1.PhaseUnknown,
-			runCause: "response lost",
-			want:     "response lost",
+		"quotes the run that stalls it": {
+			runPhase:   v1alpha1.PhaseUnknown,
+			runReason:  v1alpha1.ReasonOutcomeUnknown,
+			runSummary: "response lost",
+			want:       "response lost",
 		},
 	}
 
@@ -210,35 +229,39 @@ func TestCauseOfASchedule(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := hourly(t)
 			run := b.run(sevenAM, test.runPhase)
-			run.Status.Cause = test.runCause
+			run.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: string(test.runReason)}}
+			run.Status.Summary = test.runSummary
 
 			plan := b.decide("2026-03-02T07:30Z", run)
 
-			if got := plan.Status.Cause; got != test.want {
-				t.Errorf("the cause is %q; want %q", got, test.want)
-			}
+			expectMessageToBegin(t, plan, test.want)
 		})
 	}
 }
 
-func TestCauseOfAScheduleWhoseRunTakesTooLong(t *testing.T) {
+func TestMessageOfAScheduleWhoseRunTakesTooLong(t *testing.T) {
 	b := hourly(t).policy(forbid)
 
 	plan := b.decide(eightAM, b.run(sevenAM, v1alpha1.PhaseWorking))
 
-	if got, want := plan.Status.Cause, "run delayed"; got != want {
-		t.Errorf("the cause is %q; want %q", got, want)
-	}
+	expectMessageToBegin(t, plan, "run delayed")
 }
 
-func TestCauseOfAScheduleClearsWhenALaterRunCompletes(t *testing.T) {
+func TestScheduleStopsQuotingAProblemWhenALaterRunCompletes(t *testing.T) {
 	b := hourly(t).policy(v1alpha1.ConcurrencyAllow)
 	stuck := b.run(sevenAM, v1alpha1.PhaseUnknown)
-	stuck.Status.Cause = "response lost"
+	stuck.Status.Summary = "response lost"
 
 	plan := b.decide("2026-03-02T08:30Z", stuck, b.run(eightAM, v1alpha1.PhaseCompleted))
 
-	if got := plan.Status.Cause; got != "" {
-		t.Errorf("the cause is %q; want none", got)
+	expectMessageToBegin(t, plan, onScheduleMessage)
+}
+
+func expectMessageToBegin(t *testing.T, plan Plan, want string) {
+	t.Helper()
+
+	got := meta.FindStatusCondition(plan.Status.Conditions, v1alpha1.ConditionReady).Message
+	if !strings.HasPrefix(got, want) {
+		t.Errorf("the message is %q; want it to begin with %q", got, want)
 	}
 }

@@ -40,8 +40,8 @@ func (p *planner) setScheduledConditions(message string) {
 // runWarning returns what holds up the last run, or how it has failed. It returns "" if all is well.
 func (p *planner) runWarning() string {
 	last := p.lastRun()
-	if slices.Contains(p.active, last) && last.Record.Status.Cause != "" {
-		return fmt.Sprintf("%s (run %s)", last.Record.Status.Cause, last.Name)
+	if slices.Contains(p.active, last) && hasProblem(last) {
+		return fmt.Sprintf("%s (run %s)", causeOf(last), last.Name)
 	}
 
 	switch p.Status.LastRunPhase {
@@ -49,6 +49,17 @@ func (p *planner) runWarning() string {
 		return "last run " + strings.ToLower(string(p.Status.LastRunPhase))
 	default:
 		return ""
+	}
+}
+
+// hasProblem reports whether an unfinished run is held up by more than a routine wait.
+func hasProblem(run *record.Summary) bool {
+	switch run.Record.Status.Reason() {
+	case "", v1alpha1.ReasonWorking, v1alpha1.ReasonAwaitingResponse, v1alpha1.ReasonQueued, v1alpha1.ReasonCanceling,
+		v1alpha1.ReasonWaitingForDelegation, v1alpha1.ReasonWaitingForContext:
+		return false
+	default:
+		return true
 	}
 }
 
@@ -102,7 +113,6 @@ func (p *planner) hasFailureCondition() bool {
 func (p *planner) setConditions(reason v1alpha1.Reason, format string, args ...any) {
 	writer := conditions.Writer{Conditions: &p.Status.Conditions, Generation: p.Schedule.Generation, Now: p.Now}
 	writer.Report(reason, fmt.Sprintf(format, args...))
-	p.Status.Cause = conditions.Cause(p.Status.Conditions)
 }
 
 func (p *planner) setNextTime(next time.Time, zone *time.Location) {

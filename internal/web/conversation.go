@@ -6,6 +6,7 @@ package web
 import (
 	"context"
 	"slices"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -52,7 +53,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 	page := conversation{
 		First:     summaries[0],
 		Job:       jobOf(named, members),
-		Queue:     describeQueue(named, state.JobsAhead(all)),
+		Queue:     describeQueue(named, state.JobsAhead(all, time.Now())),
 		Action:    v.permittedAction(ctx, named),
 		Turns:     timeline(members, state.MapByName(listWaiting(all))),
 		Omitted:   omitted,

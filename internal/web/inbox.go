@@ -79,17 +79,14 @@ func firstName(queues []queue, namespace string) string {
 func openQueues(delegations []*v1alpha1.Delegation) []queue {
 	var questions, unknown, stalled []queueEntry
 	for _, d := range delegations {
-		entry := queueEntry{Delegation: d, Since: waitingSince(d)}
+		entry := queueEntry{Delegation: d, Since: waitingSince(d), Text: describeLatest(d)}
 
 		switch {
 		case state.NeedsDecision(d):
-			entry.Text = "“" + jobTitle(d) + "” may or may not have arrived."
 			unknown = append(unknown, entry)
 		case state.NeedsCorrection(d):
-			entry.Text = explainPhase(d)
 			stalled = append(stalled, entry)
 		default:
-			entry.Text = screen.Line(d.Status.Question, previewWidth)
 			questions = append(questions, entry)
 		}
 	}

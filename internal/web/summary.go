@@ -51,10 +51,10 @@ func summarizeMetadata(d *v1alpha1.Delegation) {
 		d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 	}
 
-	// The journal shows whether a failed job is waiting for a retry.
+	// The journal shows whether a failed job is waiting for a retry, and whether a job is being sent.
 	journal, hasJournal := d.Annotations[v1alpha1.JournalAnnotation]
 	d.Annotations = nil
-	if hasJournal && d.Status.Phase.Retryable() {
+	if hasJournal && (d.Status.Phase.Retryable() || d.Status.StartTime == nil) {
 		d.Annotations = map[string]string{v1alpha1.JournalAnnotation: journal}
 	}
 }

@@ -5,6 +5,7 @@ package web
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"strings"
 	"time"
@@ -99,7 +100,7 @@ func describeQueue(d *v1alpha1.Delegation, ahead map[*v1alpha1.Delegation]int) s
 	if count == 0 {
 		return "First in this namespace's queue."
 	}
-	return "Queued behind " + screen.Count(count, "job") + " in this namespace."
+	return fmt.Sprintf("Number %d in this namespace's queue.", count+1)
 }
 
 var wordStart = regexp.MustCompile(`[A-Z][a-z]+`)
@@ -113,20 +114,32 @@ func spellReason(reason string) string {
 	return reason[:1] + strings.Join(strings.Fields(spaced), " ")[1:]
 }
 
-// stateOnly matches a condition message that contains only the task's state and the agent's status message.
-var stateOnly = regexp.MustCompile(`^the task (is running|hasn't begun|has completed|has failed|was \w+)($|[:.] )`)
-
 // explainPhase returns the operator's message about a Delegation, or "" if it only repeats the phase and the agent.
 func explainPhase(d *v1alpha1.Delegation) string {
 	if record.IsRetryPending(d) {
 		return "A retry is requested."
 	}
-
-	text := state.Ready(d).Message
-	if stateOnly.MatchString(text) {
+	if mirrorsTask(d) {
 		return ""
 	}
-	return text
+
+	return d.Status.Message()
+}
+
+// mirrorsTask reports whether a job has its reason only because of its task's state.
+func mirrorsTask(d *v1alpha1.Delegation) bool {
+	taskEnded := d.Status.State.Terminal() && d.Spec.Continues == nil
+
+	switch d.Status.Reason() {
+	case v1alpha1.ReasonWorking:
+		return !d.Status.State.Interrupted()
+	case v1alpha1.ReasonCompleted, v1alpha1.ReasonFailed, v1alpha1.ReasonRejected:
+		return taskEnded
+	case v1alpha1.ReasonCanceled:
+		return taskEnded && d.Spec.Cancel
+	default:
+		return false
+	}
 }
 
 // nextStep returns the step that describe suggests for a Delegation on its own. Its command names the namespace.
@@ -134,23 +147,17 @@ func nextStep(d *v1alpha1.Delegation) state.Step {
 	return state.NextStep(state.Prompt{}, d, nil)
 }
 
-// describeLatest quotes the agent's latest text. It falls back to the operator's message.
+// describeLatest returns status.summary, followed by the beginning of the result if there is one.
 func describeLatest(d *v1alpha1.Delegation) string {
-	// The agent's text would hide a problem that only the operator knows about.
-	hasProblem := state.Label(d) != state.Phase(d) || state.HasStartedTask(d)
-	if hasProblem || state.IsMarkedDone(d) {
-		return explainPhase(d)
+	summary := screen.Line(state.Summary(d), previewWidth)
+
+	result := cmp.Or(stripMarkup(d.Status.Result.Preview), d.Status.StateMessage)
+	completed := d.Status.Reason() == v1alpha1.ReasonCompleted && !state.IsMarkedDone(d)
+	if !completed || result == "" {
+		return summary
 	}
 
-	text := cmp.Or(d.Status.Question, stripMarkup(d.Status.Result.Preview), d.Status.StateMessage)
-	if text != "" && !record.IsRetryPending(d) {
-		return "“" + screen.Line(text, previewWidth) + "”"
-	}
-
-	if state.NeedsDecision(d) {
-		return "The message may or may not have arrived."
-	}
-	return explainPhase(d)
+	return strings.TrimSpace(summary + " “" + screen.Line(result, previewWidth) + "”")
 }
 
 var commonMarkup = regexp.MustCompile("(?m)^#+ |\\*\\*(\\w[^*]*)\\*\\*|`([^`]+)`")

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"k8s.io/apimachinery/pkg/labels"
 
@@ -44,7 +45,7 @@ func (v *visit) showWork(context.Context) error {
 	}
 
 	all := v.index.list()
-	page := work{Ahead: state.JobsAhead(all)}
+	page := work{Ahead: state.JobsAhead(all, time.Now())}
 	page.Groups = groupByStage(all, func(d *v1alpha1.Delegation) bool {
 		return matchesSearch(d, query) && selector.Matches(labels.Set(d.Labels))
 	})

@@ -341,7 +341,7 @@ var endingScenarios = map[string]func(*world){
 		silent.limits.AttemptTimeout.Duration = time.Hour
 		a := w.setUp(silent)
 		a.submit(books, script{Name: "pay", Work: time.Hour})
-		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
+		w.mustAwait(books, "pay", v1alpha1.ReasonAwaitingResponse)
 
 		w.run("kubectl delegation resolve -n books pay --abandon")
 

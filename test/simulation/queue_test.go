@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -33,6 +34,39 @@ var queueScenarios = map[string]func(*world){
 		w.restartManager()
 		time.Sleep(40 * time.Second) // less than firstBreakerPause
 		a.expectArrivals(sent)
+	},
+	"cancel --phase Queued includes jobs whose wait isn't reported yet": func(w *world) {
+		a := w.submitTenBlockingJobs()
+		time.Sleep(10 * time.Second)
+
+		w.run("kubectl delegation cancel -n books --phase Queued")
+
+		a.expectOnlyFirstJobsToRun(4)
+	},
+	"cancel --phase Queued includes jobs that maxInFlight holds": func(w *world) {
+		a := w.submitTenBlockingJobs()
+		w.mustAwait(books, "pay-09", v1alpha1.ReasonQueued)
+		w.expectReason("pay-00", v1alpha1.ReasonAwaitingResponse)
+
+		w.run("kubectl delegation cancel -n books --phase Queued")
+
+		a.expectOnlyFirstJobsToRun(4)
+	},
+	"cancel --phase Queued spares jobs that have just left the queue": func(w *world) {
+		a := w.submitTenBlockingJobs()
+		time.Sleep(time.Minute + 10*time.Second) // the second round has begun
+
+		w.run("kubectl delegation cancel -n books --phase Queued")
+
+		a.expectOnlyFirstJobsToRun(8)
+	},
+	"watch blames no manager for a job behind open sends": func(w *world) {
+		w.submitTenBlockingJobs()
+
+		err := w.newTerminal("watch").runPlugin([]string{"watch", "-n", books, "pay-09", "--timeout=25s"})
+
+		output := fmt.Sprint(err)
+		w.expect(strings.Contains(output, "25s") && !strings.Contains(output, "no manager"), "watch says %q; want only a timeout", output)
 	},
 	"good job is the first trial behind a batch of bad ones": func(w *world) {
 		a := w.setUp(onlyResponds)
@@ -110,7 +144,7 @@ var queueScenarios = map[string]func(*world){
 		a.submitBatch(books, 6, script{Name: "pay", Work: time.Minute})
 		w.mustAwait(books, "pay-05", v1alpha1.ReasonAgentUnreachable)
 
-		w.mustAwait(books, "pay-05", v1alpha1.ReasonAgentBusy)
+		w.mustAwait(books, "pay-05", v1alpha1.ReasonQueued)
 		a.expectStartsInOrder("pay-05")
 	},
 	"only the jobs at the head of the queue try an agent that is down": func(w *world) {
@@ -165,4 +199,23 @@ func (a *agent) expectStartsInOrder(last string) {
 
 	started := a.listStarted()
 	a.w.expect(slices.IsSorted(started), "the tasks began in the order %q; want that of their names", started)
+}
+
+// submitTenBlockingJobs submits pay-00 to pay-09 to an agent that responds to each after a minute of work.
+func (w *world) submitTenBlockingJobs() *agent {
+	a := w.setUp(traits{holdsResponse: true})
+	time.Sleep(discoveryTime)
+
+	a.submitBatch(books, 10, script{Name: "pay", Work: time.Minute})
+	return a
+}
+
+// expectOnlyFirstJobsToRun checks that so many jobs of submitTenBlockingJobs complete, and that no other is sent.
+func (a *agent) expectOnlyFirstJobsToRun(count int) {
+	time.Sleep(3 * time.Minute)
+
+	for i := range count {
+		a.w.expectReason(fmt.Sprintf("pay-%02d", i), v1alpha1.ReasonCompleted)
+	}
+	a.expectArrivals(count)
 }

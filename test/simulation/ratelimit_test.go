@@ -191,7 +191,7 @@ var rateLimitScenarios = map[string]func(*world){
 		a.submit(books, script{Name: "paused", Work: time.Minute})
 		w.answerQuestionOf("asking")
 		w.expectPhaseAfter(35*time.Second, "asking", v1alpha1.PhaseCompleted)
-		w.expectReason("paused", v1alpha1.ReasonAgentBusy)
+		w.expectReason("paused", v1alpha1.ReasonQueued)
 
 		// Neither does another namespace, or a cancel.
 		a.submit(travel, script{Name: "other", Work: time.Minute})

@@ -71,7 +71,7 @@ var sendScenarios = map[string]func(*world){
 
 		w.run("kubectl delete delegation -n books pay")
 
-		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
+		w.mustAwait(books, "pay", v1alpha1.ReasonAwaitingResponse)
 		w.mustAwaitDeletion(books, "pay")
 		a.expectTasks("pay", completed)
 	},

@@ -4,6 +4,7 @@
 package simulation
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -38,13 +39,13 @@ var summaryScenarios = map[string]func(*world){
 	},
 }
 
-// checkSummary checks that the status has no command, and that it explains every Pending or Unknown Delegation.
+// checkSummary checks that the status has no command, and that it explains every wait and every problem.
 func (h *history) checkSummary(j *job, d *v1alpha1.Delegation) {
 	summary := d.Status.Summary
-	needsCause := d.Status.Phase == v1alpha1.PhasePending || d.Status.Phase == v1alpha1.PhaseUnknown
+	selfEvident := []v1alpha1.Reason{"", v1alpha1.ReasonWorking, v1alpha1.ReasonCompleted, v1alpha1.ReasonCanceled}
 
-	if needsCause && (d.Status.Cause == "" || summary == "") {
-		h.violate(promiseTruth, "%s is %s, and lacks a cause or a summary", j, describe(d))
+	if summary == "" && !slices.Contains(selfEvident, d.Status.Reason()) && !isStopped(d) {
+		h.violate(promiseTruth, "%s is %s, and lacks a summary", j, describe(d))
 	}
 	if strings.Contains(summary, "kubectl") {
 		h.violate(promiseTruth, "the summary of %s has a command: %s", j, summary)

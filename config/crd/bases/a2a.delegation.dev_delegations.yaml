@@ -19,14 +19,11 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - jsonPath: .status.cause
-      name: Cause
+    - jsonPath: .spec.agentRef.name
+      name: Agent
       type: string
     - jsonPath: .status.phase
       name: Phase
-      type: string
-    - jsonPath: .spec.agentRef.name
-      name: Agent
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
@@ -875,12 +872,6 @@ spec:
                 maximum: 2147483647
                 minimum: 0
                 type: integer
-              cause:
-                description: |-
-                  cause says in a few words why the Delegation is waiting or has ended, such as "connection refused". It is empty if
-                  there is nothing to explain. Its wording may change, so scripts should read the reason of the Ready condition.
-                maxLength: 1024
-                type: string
               completionTime:
                 description: completionTime is when the Delegation finished, whether
                   or not it succeeded.
@@ -1194,6 +1185,10 @@ spec:
                     maximum: 9007199254740991
                     minimum: 0
                     type: integer
+                  unreadable:
+                    description: unreadable is true if the operator couldn't read
+                      the unlisted parts, so fetching the task again won't help.
+                    type: boolean
                 type: object
               phase:
                 description: |-
@@ -1465,6 +1460,11 @@ spec:
                           maximum: 9007199254740991
                           minimum: 0
                           type: integer
+                        unreadable:
+                          description: unreadable is true if the operator couldn't
+                            read the unlisted parts, so fetching the task again won't
+                            help.
+                          type: boolean
                       type: object
                     preview:
                       description: preview is the question's text, shortened in the
@@ -1624,8 +1624,9 @@ spec:
                 type: integer
               summary:
                 description: |-
-                  summary is one short line for lists: the details of a failure, the question, or what the Delegation is waiting for.
-                  The Ready condition has the full message.
+                  summary explains the phase in one short line: a phrase such as "connection refused", the open question, or the
+                  agent's words about its progress or failure. It is absent if there is nothing to add. The Ready condition has the
+                  details. The wording may change, so scripts should read that condition's reason.
                 maxLength: 1024
                 type: string
               taskId:

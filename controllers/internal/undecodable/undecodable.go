@@ -9,7 +9,6 @@ package undecodable
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -23,6 +22,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/optimistic"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // Reject returns nil if an object was decoded completely. Otherwise it reports the field in the object's conditions and
@@ -57,18 +57,21 @@ func patch(ctx context.Context, c client.Client, obj client.Object, now time.Tim
 	}
 
 	decodeError, _, _ := commonFields(obj)
-	message := fmt.Sprintf("%s, so the operator ignores this object. "+
-		"Correct the field, or delete the object", decodeError)
+	problem := record.Report{
+		Reason:  v1alpha1.ReasonInvalidSpec,
+		Summary: "a field has an invalid value",
+		Message: decodeError + ", so the operator ignores this object. Correct the field, or delete the object",
+	}
 	if _, ok := obj.(*v1alpha1.Delegation); ok {
-		message += ", which doesn't cancel its task"
+		problem.Message += ", which doesn't cancel its task"
 	}
 
-	return MarkStalled(ctx, c, obj, v1alpha1.ReasonInvalidSpec, message, now)
+	return MarkStalled(ctx, c, obj, problem, now)
 }
 
-// MarkStalled reports a problem in an object's conditions. It preserves the fields that this manager can't decode.
+// MarkStalled reports a problem in an object's status. It preserves the fields that this manager can't decode.
 func MarkStalled(
-	ctx context.Context, c client.Client, original client.Object, reason v1alpha1.Reason, message string, now time.Time,
+	ctx context.Context, c client.Client, original client.Object, problem record.Report, now time.Time,
 ) error {
 	stalled := original.DeepCopyObject().(client.Object)
 	_, conds, observedGeneration := commonFields(stalled)
@@ -79,14 +82,13 @@ func MarkStalled(
 
 	switch obj := stalled.(type) {
 	case *v1alpha1.Delegation:
-		writer.Report(reason, message)
-		obj.Status.Cause = conditions.Cause(*conds)
-		obj.Status.Summary = conditions.Shorten(conditions.FirstSentence(message), conditions.MaxSummaryBytes)
+		writer.Report(problem.Reason, problem.Message)
+		obj.Status.Summary = problem.Summary
 	case *v1alpha1.DelegationSchedule:
-		writer.Report(reason, message)
-		obj.Status.Cause = conditions.Cause(*conds)
+		writer.Report(problem.Reason, problem.Message)
 	case *v1alpha1.RemoteAgent:
-		writer.ReportNotConfigured(reason, message)
+		writer.ReportNotConfigured(problem.Reason, problem.Message)
+		obj.Status.ProblemSummary = "invalid RemoteAgent"
 	}
 
 	if equality.Semantic.DeepEqual(original, stalled) {

@@ -73,8 +73,9 @@ func explainUntrustedCard(ra *v1alpha1.RemoteAgent, cause error) error {
 	}
 
 	return &Error{
-		Reason: v1alpha1.ReasonCardUntrusted,
-		Cause:  cause,
+		Reason:  v1alpha1.ReasonCardUntrusted,
+		Cause:   cause,
+		Summary: "untrusted card",
 		Message: fmt.Sprintf("untrusted card: %.512v. Ask the agent's owner %s. "+
 			"Nothing is sent meanwhile, and the card is read again", cause, remedy),
 	}

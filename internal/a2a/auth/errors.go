@@ -38,6 +38,8 @@ var (
 type Error struct {
 	// Reason is the reason to report in a condition.
 	Reason v1alpha1.Reason
+	// Summary is the problem in a few words.
+	Summary string
 	// Message is the condition's message. It ends with the remedy.
 	Message string
 	// Kind is the kind of the unusable object. It is empty if the problem doesn't concern an object.
@@ -58,7 +60,12 @@ func AsError(err error) *Error {
 		return authErr
 	}
 	if denial, ok := errors.AsType[*egress.Denial](err); ok {
-		return &Error{Reason: v1alpha1.ReasonEgressDenied, Message: "egress denied: " + denial.Error(), Cause: denial}
+		return &Error{
+			Reason:  v1alpha1.ReasonEgressDenied,
+			Summary: "egress denied",
+			Message: "egress denied: " + denial.Error(),
+			Cause:   denial,
+		}
 	}
 	return nil
 }
@@ -89,17 +96,20 @@ func (p *Provider) Explain(ra *v1alpha1.RemoteAgent, ref *Reference, cause error
 }
 
 func (r Reference) newError(ra *v1alpha1.RemoteAgent, reason v1alpha1.Reason, cause error, remedy string) error {
+	summary := r.summarize(reason, cause)
+
 	return &Error{
-		Reason: reason,
-		Kind:   r.Kind,
-		Name:   r.Name,
-		Cause:  cause,
+		Reason:  reason,
+		Kind:    r.Kind,
+		Name:    r.Name,
+		Cause:   cause,
+		Summary: summary,
 		Message: fmt.Sprintf("%s: %s %q of RemoteAgent %q in namespace %s: %v. To fix this, %s",
-			r.summarize(reason, cause), r.Kind, r.Name, ra.Name, ra.Namespace, cause, remedy),
+			summary, r.Kind, r.Name, ra.Name, ra.Namespace, cause, remedy),
 	}
 }
 
-// summarize returns the words with which a message begins, so that a narrow table shows the cause.
+// summarize returns the problem with an object in a few words.
 func (r Reference) summarize(reason v1alpha1.Reason, cause error) string {
 	switch {
 	case reason == v1alpha1.ReasonAccessDenied:

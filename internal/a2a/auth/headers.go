@@ -87,6 +87,7 @@ func checkHeaderNames(ra *v1alpha1.RemoteAgent) error {
 		if name.IsReserved() {
 			return &Error{
 				Reason:  v1alpha1.ReasonInvalidSpec,
+				Summary: "reserved header",
 				Message: fmt.Sprintf("the protocol sets the header %q: remove it from RemoteAgent %q", name, ra.Name),
 			}
 		}

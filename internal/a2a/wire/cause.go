@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// This file has the few words with which a condition about a failed call begins.
+// This file has the few words that summarize a failed call.
 
 // connectionCauses describes the failures on the way to the agent.
 var connectionCauses = map[Code]string{

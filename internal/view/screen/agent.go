@@ -148,7 +148,7 @@ func describeLoad(ra *v1alpha1.RemoteAgent, jobs []*v1alpha1.Delegation, namespa
 		switch {
 		case phase == v1alpha1.PhaseSending, phase == v1alpha1.PhaseSubmitted, phase == v1alpha1.PhaseWorking:
 			running++
-		case d.Status.Reason() == v1alpha1.ReasonQueued:
+		case state.IsQueued(d):
 			queued++
 		}
 	}

@@ -45,6 +45,7 @@ func (b *builder) later(d time.Duration) *builder {
 
 func (b *builder) phase(p v1alpha1.Phase, reason, message string) *builder {
 	b.d.Status.Phase = p
+	b.d.Status.Summary = message
 	b.d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: reason, Message: message}}
 	return b
 }

@@ -28,7 +28,7 @@ func Describe(
 	prompt state.Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation, width int, now time.Time,
 ) string {
 	step := NextStep(prompt, d, all)
-	if isIgnored(d, now) {
+	if isIgnored(d, now) && !state.BusyAgents(all, now).Has(d.AgentKey()) {
 		step = state.Step{
 			Advice:  "Find out why no manager has responded",
 			Command: prompt.Command("check", &metav1.ObjectMeta{Namespace: d.Namespace}),

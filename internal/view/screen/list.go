@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
@@ -69,7 +69,7 @@ func (o ListOptions) row(d *v1alpha1.Delegation) []string {
 		cells = append(cells, elapsed, cmp.Or(d.Spec.Author, "-"), cmp.Or(d.Status.TaskID, "-"))
 	}
 
-	summary := o.summary(d)
+	summary := cmp.Or(o.summary(d), "-")
 	if retry := d.Status.Delivery.Retry; retry > 0 {
 		summary = fmt.Sprintf("(retry %d) %s", retry, summary)
 	}
@@ -77,20 +77,38 @@ func (o ListOptions) row(d *v1alpha1.Delegation) []string {
 	return append(cells, summary)
 }
 
+// summary returns status.summary, and adds a job's result or its position in the queue.
 func (o ListOptions) summary(d *v1alpha1.Delegation) string {
-	if ahead, queued := o.JobsAhead[d]; queued {
-		return Count(ahead, "job") + " of this namespace before it"
-	}
-	if isIgnored(d, o.Now) {
-		return "no manager has responded"
-	}
+	summary := state.Summary(d)
+	ahead, queued := o.JobsAhead[d]
 
-	return cmp.Or(activity(d), conditions.FirstSentence(d.Status.Message()), distinctReason(d), "-")
+	switch {
+	case queued:
+		return join("; ", summary, Count(ahead, "job")+" of this namespace before it")
+	case isIgnored(d, o.Now):
+		return "no manager has responded"
+	case state.HasPendingReply(d) && d.Status.Reason() == v1alpha1.ReasonInputRequired:
+		return "waiting for the outcome of reply " + state.Claim(d).Name // the operator may not have recorded it yet
+	case d.Status.Reason() != v1alpha1.ReasonCompleted || state.IsMarkedDone(d):
+		return summary
+	case d.Spec.Continues != nil:
+		return describeCompletion(d)
+	default:
+		return join("; ", summary, describeCompletion(d))
+	}
 }
 
-// isIgnored reports whether a manager should have processed a new Delegation by now.
+// isIgnored reports whether a manager should have processed a new Delegation by now, unless its agent is busy.
 func isIgnored(d *v1alpha1.Delegation, now time.Time) bool {
-	return d.Status.Phase == "" && !d.Spec.Attempted && now.Sub(d.CreationTimestamp.Time) > SilentManagerGrace
+	return state.IsNew(d) && now.Sub(d.CreationTimestamp.Time) > ManagerGrace(d)
+}
+
+// ManagerGrace returns how long a Delegation may go without a current status before the plugin warns.
+func ManagerGrace(d *v1alpha1.Delegation) time.Duration {
+	if d.UsesCrossNamespaceAgent() {
+		return record.ReportWaitAfter + SilentManagerGrace // the user can't see whether other namespaces keep it busy
+	}
+	return SilentManagerGrace
 }
 
 // AgentName returns the name of the RemoteAgent, qualified if it is in another namespace.

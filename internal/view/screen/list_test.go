@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestListHasNoGoodWordForABadState(t *testing.T) {
 	queued := func(name string) *builder {
-		return delegation(name, "").phase(v1alpha1.PhasePending, "Queued", "the job is queued")
+		return delegation(name, "").phase(v1alpha1.PhasePending, "Queued", "queued")
 	}
 	list := all(
 		delegation("big", "").phase(v1alpha1.PhaseCompleted, "ResultMissing", "result incomplete: it is too large").
@@ -27,12 +29,62 @@ func TestListHasNoGoodWordForABadState(t *testing.T) {
 		delegation("unseen", ""),
 	)
 
-	golden(t, "list", List(list, ListOptions{JobsAhead: state.JobsAhead(list), Now: noon.Add(time.Minute)}))
+	now := noon.Add(time.Minute)
+	golden(t, "list", List(list, ListOptions{JobsAhead: state.JobsAhead(list, now), Now: now}))
+}
+
+func TestManagerIsBlamedOnlyIfNothingExplainsTheWait(t *testing.T) {
+	tests := map[string]struct {
+		agentNamespace string
+		// sendLasts is how long the attempt of another job at the agent stays open.
+		sendLasts time.Duration
+		after     time.Duration
+		wantBlame bool
+	}{
+		"an open send explains the wait": {
+			sendLasts: time.Minute,
+			after:     20 * time.Second,
+		},
+		"a send past its deadline doesn't": {
+			sendLasts: time.Second,
+			after:     20 * time.Second,
+			wantBlame: true,
+		},
+		"another namespace's agent explains a short wait": {
+			agentNamespace: "platform",
+			after:          20 * time.Second,
+		},
+		"another namespace's agent doesn't explain a long wait": {
+			agentNamespace: "platform",
+			after:          time.Minute,
+			wantBlame:      true,
+		},
+	}
+
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			list := all(delegation("waiting", ""), delegation("sending", ""))
+			waiting, sending := list[0], list[1]
+			waiting.Spec.AgentRef.Namespace = test.agentNamespace
+			sending.Spec.Attempted = true
+			attempt := &record.Attempt{Number: 1, First: noon, Started: noon, Deadline: noon.Add(test.sendLasts)}
+			if err := record.SetJournal(sending, record.Journal{Attempt: attempt}); err != nil {
+				t.Fatal(err)
+			}
+			now := noon.Add(test.after)
+
+			table := List(list, ListOptions{JobsAhead: state.JobsAhead(list, now), Now: now})
+			description := Describe(state.Prompt{}, waiting, list, 0, now)
+
+			assert.Same(t, "the blame in the table", strings.Contains(table, "no manager"), test.wantBlame)
+			assert.Same(t, "the blame in the description", strings.Contains(description, "no manager"), test.wantBlame)
+		})
+	}
 }
 
 func TestTextFitsTheTerminal(t *testing.T) {
 	text := strings.Repeat("a few words ", 5) + strings.Repeat("語", 40) + " end"
-	list := all(delegation("quarterly-report", text).phase(v1alpha1.PhaseFailed, "Failed", "").
+	list := all(delegation("quarterly-report", text).phase(v1alpha1.PhaseFailed, "Failed", text).
 		with(func(s *v1alpha1.DelegationStatus) { s.StateMessage = text }))
 
 	for width := 40; width <= 100; width++ {

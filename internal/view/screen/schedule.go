@@ -42,7 +42,8 @@ func Schedule(
 		{"Runs", countRuns(s, runs)},
 	})
 	if len(runs) > 0 {
-		text += "\n" + List(runs[:min(len(runs), recentRuns)], ListOptions{Width: width, Now: now})
+		options := ListOptions{Width: width, JobsAhead: state.JobsAhead(all, now), Now: now}
+		text += "\n" + List(runs[:min(len(runs), recentRuns)], options)
 	}
 
 	return text + formatStep(state.NextScheduleStep(prompt, s, runs, all), width)

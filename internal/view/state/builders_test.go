@@ -8,7 +8,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
 type option = func(*v1alpha1.Delegation)
@@ -71,7 +70,7 @@ func waitingForAgent(d *v1alpha1.Delegation) {
 }
 
 func withUnreadResponse(d *v1alpha1.Delegation) {
-	d.Status.OmittedArtifacts = &v1alpha1.OmittedArtifacts{Unlisted: 1, Message: results.CauseUnread}
+	d.Status.OmittedArtifacts = &v1alpha1.OmittedArtifacts{Unlisted: 1, Unreadable: true, Message: "the response is too large"}
 }
 
 func withDigestMismatch(d *v1alpha1.Delegation) {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
 // maxMissingNames limits how many incomplete results a warning names.
@@ -31,7 +30,7 @@ func DescribeMissingJobResults(d *v1alpha1.Delegation) string {
 // why.
 func ExplainMissingJobResults(d *v1alpha1.Delegation) string {
 	if IsMarkedDone(d) && d.Spec.Continues == nil {
-		return "there are no results, because the job was " + Ready(d).Message
+		return "there are no results: " + d.Status.Message()
 	}
 	return DescribeMissingResults(d.Status.Results)
 }
@@ -40,7 +39,7 @@ func ExplainMissingJobResults(d *v1alpha1.Delegation) string {
 // A2A client, so it can't read a response that the operator couldn't.
 func canDownload(d *v1alpha1.Delegation) bool {
 	omitted := d.Status.OmittedArtifacts
-	onlyUnread := omitted != nil && omitted.Message == results.CauseUnread && omitted.Truncated == 0
+	onlyUnread := omitted != nil && omitted.Unreadable && omitted.Truncated == 0
 	return d.Status.TaskID != "" && !onlyUnread
 }
 

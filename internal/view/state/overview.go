@@ -5,15 +5,11 @@ package state
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"k8s.io/apimachinery/pkg/types"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/admission"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -33,6 +29,9 @@ func Label(d *v1alpha1.Delegation) string {
 	if record.IsRetryPending(d) {
 		return Phase(d)
 	}
+	if hasLeftQueue(d) {
+		return string(v1alpha1.PhaseSending)
+	}
 
 	if reason := d.Status.Reason(); slices.Contains(labelReasons, reason) {
 		return string(reason)
@@ -41,6 +40,18 @@ func Label(d *v1alpha1.Delegation) string {
 		return v1alpha1.ConditionStalled
 	}
 	return Phase(d)
+}
+
+// Summary returns status.summary, unless the user or the operator has acted since it was written.
+func Summary(d *v1alpha1.Delegation) string {
+	switch {
+	case record.IsRetryPending(d):
+		return "a retry is requested"
+	case hasLeftQueue(d):
+		return ""
+	default:
+		return d.Status.Summary
+	}
 }
 
 // Labels returns the values of Label that aren't phases.
@@ -97,32 +108,6 @@ func CompareAge(a, b *v1alpha1.Delegation) int {
 		cmp.Compare(len(a.Name), len(b.Name)),
 		cmp.Compare(a.Name, b.Name),
 	)
-}
-
-// JobsAhead returns, for each queued job, how many jobs of its namespace are ahead of it in the agent's queue.
-func JobsAhead(all []*v1alpha1.Delegation) map[*v1alpha1.Delegation]int {
-	type queue struct {
-		namespace string
-		agent     types.NamespacedName
-	}
-
-	jobs := map[*v1alpha1.Delegation]admission.Job{}
-	for _, d := range all {
-		if d.Status.Reason() == v1alpha1.ReasonQueued {
-			jobs[d] = admission.JobOf(d)
-		}
-	}
-	queueOrder := func(a, b *v1alpha1.Delegation) int { return jobs[a].Compare(jobs[b]) }
-
-	ahead := map[*v1alpha1.Delegation]int{}
-	lengths := map[queue]int{}
-
-	for _, d := range slices.SortedFunc(maps.Keys(jobs), queueOrder) {
-		key := queue{namespace: d.Namespace, agent: d.AgentKey()}
-		ahead[d] = lengths[key]
-		lengths[key]++
-	}
-	return ahead
 }
 
 // Duration returns the time from a Delegation's creation until it finished, or until now if it is unfinished.

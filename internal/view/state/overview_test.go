@@ -97,13 +97,15 @@ func TestJobsAheadOfARefusedJobIncludeThoseCreatedBeforeItsAttempt(t *testing.T)
 	}
 
 	refused := queued("refused", refusal.Add(-time.Hour))
+	refused.Status.Attempts = 1
+	refused.Status.Delivery.State = v1alpha1.DeliveryNotAccepted
 	attempt := &record.Attempt{Number: 1, First: refusal, Started: refusal, Deadline: refusal.Add(time.Minute)}
 	if err := record.SetJournal(refused, record.Journal{Attempt: attempt}); err != nil {
 		t.Fatal(err)
 	}
 	all := []*v1alpha1.Delegation{refused, queued("before", refusal.Add(-time.Second)), queued("after", refusal.Add(time.Second))}
 
-	if got := JobsAhead(all)[refused]; got != 1 {
+	if got := JobsAhead(all, time.Time{})[refused]; got != 1 {
 		t.Errorf("%d jobs are ahead, want 1", got)
 	}
 }

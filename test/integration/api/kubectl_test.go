@@ -5,7 +5,6 @@ package api
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,7 +14,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
@@ -42,16 +40,16 @@ func TestPrinterColumns(t *testing.T) {
 		wantRow string
 	}{
 		"get delegations": {
-			wantHeader: "NAME CAUSE PHASE AGENT AGE SUMMARY",
-			wantRow:    "reconcile Working finance * Reading the ledger",
+			wantHeader: "NAME AGENT PHASE AGE SUMMARY",
+			wantRow:    "reconcile finance Working * Reading the ledger",
 		},
 		"get dlg": {
-			wantHeader: "NAME CAUSE PHASE AGENT AGE SUMMARY",
-			wantRow:    "reconcile Working finance * Reading the ledger",
+			wantHeader: "NAME AGENT PHASE AGE SUMMARY",
+			wantRow:    "reconcile finance Working * Reading the ledger",
 		},
 		"get dlg --output=wide": {
-			wantHeader: "NAME CAUSE PHASE AGENT AGE SUMMARY REASON TASK MESSAGE-ID CONTEXT ATTEMPTS",
-			wantRow:    "reconcile Working finance * Reading the ledger AtWork t-1 m-71-retry-1 c-09 2",
+			wantHeader: "NAME AGENT PHASE AGE SUMMARY REASON TASK MESSAGE-ID CONTEXT ATTEMPTS",
+			wantRow:    "reconcile finance Working * Reading the ledger AtWork t-1 m-71-retry-1 c-09 2",
 		},
 		"get ra": {
 			wantHeader: "NAME READY AGE MESSAGE",
@@ -91,33 +89,6 @@ func TestPrinterColumns(t *testing.T) {
 			t.Errorf("the category shows %q; want only the Delegation and the RemoteAgent", out)
 		}
 	})
-}
-
-// If kubectl lists several kinds, it prefixes each name with the kind and its group.
-func TestListOfSeveralKindsShowsCausesWithin80Columns(t *testing.T) {
-	s := cluster.Space(t)
-	run := s.Delegation("nightly-20260302-0700z").Build()
-	schedule := s.Schedule("0 7 * * *", s.Delegation("nightly").Build())
-	s.Create(run, schedule)
-
-	longestCause := strings.Repeat("x", conditions.MaxCauseBytes)
-	run.Status.Cause = longestCause
-	schedule.Status.Cause = longestCause
-	for _, obj := range []client.Object{run, schedule} {
-		if err := s.Client.Status().Update(t.Context(), obj); err != nil {
-			t.Fatal(err)
-		}
-	}
-
-	out := s.Kubectl("get", "delegations,remoteagents,delegationschedules")
-
-	var visible strings.Builder
-	for line := range strings.SplitSeq(out, "\n") {
-		fmt.Fprintf(&visible, "%.80s\n", line)
-	}
-	if strings.Count(visible.String(), longestCause) != 2 {
-		t.Errorf("80 columns show\n%s\nwant the cause %s in both rows", &visible, longestCause)
-	}
 }
 
 func TestKubectlExplain(t *testing.T) {

@@ -191,7 +191,7 @@ func TestScheduleDefaults(t *testing.T) {
 		t.Errorf("unexpected defaults (-want +got):\n%s", diff)
 	}
 
-	assert.Contains(t, "the table", s.Kubectl("get", "dls"), "NAME", "SCHEDULE", "LAST-PHASE", "READY", "MESSAGE", "morning", "0 7 * * *")
+	assert.Contains(t, "the table", s.Kubectl("get", "dls"), "NAME", "SCHEDULE", "SUSPEND", "READY", "MESSAGE", "morning", "0 7 * * *")
 }
 
 func TestScheduleSampleAppliesAsItIs(t *testing.T) {

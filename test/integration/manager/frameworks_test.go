@@ -230,8 +230,8 @@ func TestAgentThatHoldsItsResponseNeedsNoSetting(t *testing.T) {
 	s.AwaitJournal("d")
 	s.Kubectl("label", "delegation", "d", "edited=meanwhile")
 
-	s.AwaitWithin(reportedAsBusyAfter+harness.Patience, "d", "to report a busy agent", func(d *v1alpha1.Delegation) bool {
-		return d.Status.Phase == v1alpha1.PhaseSending && d.Status.Reason() == v1alpha1.ReasonAgentBusy
+	s.AwaitWithin(reportedAsBusyAfter+harness.Patience, "d", "to report the open send", func(d *v1alpha1.Delegation) bool {
+		return d.Status.Phase == v1alpha1.PhaseSending && d.Status.Reason() == v1alpha1.ReasonAwaitingResponse
 	})
 
 	finishWork()

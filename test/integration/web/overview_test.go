@@ -70,7 +70,8 @@ func TestUndecodableJobHidesNoOther(t *testing.T) {
 func TestListLeadsToWhatNeedsAttention(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
-	s.createWithStatus(s.Delegation("late"), v1alpha1.PhaseCanceled, v1alpha1.ReasonDeadlineExceeded, `"stateMessage":"Stopped",`)
+	s.createWithStatus(s.Delegation("late"), v1alpha1.PhaseCanceled, v1alpha1.ReasonDeadlineExceeded,
+		`"stateMessage":"Stopped","summary":"timed out",`)
 	s.createWithStatus(s.Delegation("lost"), v1alpha1.PhaseCompleted, v1alpha1.ReasonResultMissing, "")
 	s.createWithStatus(s.Delegation("held"), v1alpha1.PhasePending, v1alpha1.ReasonSuspended, "")
 	s.createWithStatus(s.Delegation("queued-1"), v1alpha1.PhasePending, v1alpha1.ReasonQueued, "")
@@ -80,9 +81,9 @@ func TestListLeadsToWhatNeedsAttention(t *testing.T) {
 
 	expectPageText(t, s.linkOf("ben")("work"),
 		"All&ensp;6", "State",
-		"Failed &ensp;2", "Result missing", "Deadline exceeded", "because of DeadlineExceeded",
+		"Failed &ensp;2", "Result missing", "Deadline exceeded", "timed out",
 		"Suspended &ensp;1",
-		"In progress &ensp;2", "queued-2", "Queued behind 1 job",
+		"In progress &ensp;2", "queued-2", "Number 2 in this namespace",
 		"Completed &ensp;1")
 }
 
@@ -90,9 +91,9 @@ func TestListsShowUserAuthorDurationAndLiteralQuestion(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
 	job := s.Delegation("mine").With(func(spec *v1alpha1.DelegationSpec) { spec.Author = "admin" })
-	s.createWithStatus(job, v1alpha1.PhaseInputRequired, v1alpha1.ReasonInputRequired, `"question":"Delete **old**?",`)
+	s.createWithStatus(job, v1alpha1.PhaseInputRequired, v1alpha1.ReasonInputRequired, `"summary":"Delete **old**?",`)
 
-	expectPageText(t, s.linkOf("ben")("work"), "Signed in as ben", "State Job Agent Latest Duration Created",
+	expectPageText(t, s.linkOf("ben")("work"), "Signed in as ben", "State Job Agent Summary Duration Created",
 		"Delete **old**?", "so far", "by admin")
 }
 

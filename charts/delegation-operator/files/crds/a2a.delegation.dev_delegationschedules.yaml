@@ -19,20 +19,27 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - jsonPath: .status.cause
-      name: Cause
-      type: string
     - jsonPath: .spec.schedule
       name: Schedule
       type: string
     - jsonPath: .spec.timeZone
-      name: Time-Zone
-      priority: 1
+      name: Timezone
       type: string
     - jsonPath: .spec.suspend
       name: Suspend
-      priority: 1
       type: boolean
+    - jsonPath: .status.lastScheduleTime
+      name: Last Schedule
+      type: date
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+      name: Message
+      type: string
     - jsonPath: .spec.template.spec.agentRef.name
       name: Agent
       priority: 1
@@ -45,19 +52,9 @@ spec:
       name: Next
       priority: 1
       type: string
-    - jsonPath: .metadata.creationTimestamp
-      name: Age
-      priority: 1
-      type: date
-    - jsonPath: .status.lastScheduleTime
-      name: Last
-      priority: 1
-      type: date
     - jsonPath: .status.lastRunPhase
-      name: Last-Phase
-      type: string
-    - jsonPath: .status.conditions[?(@.type=="Ready")].status
-      name: Ready
+      name: Last Phase
+      priority: 1
       type: string
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
@@ -183,6 +180,7 @@ spec:
                 - message: must be a whole number
                   rule: self >= 0
               suspend:
+                default: false
                 description: suspend stops new runs. After it is unset, the latest
                   due run starts, subject to startingDeadlineSeconds.
                 type: boolean
@@ -674,12 +672,6 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
-              cause:
-                description: |-
-                  cause says in a few words why runs don't start or succeed, such as "last run failed". It is empty if there is
-                  nothing to explain. Its wording may change, so scripts should read the reason of the Ready condition.
-                maxLength: 1024
-                type: string
               conditions:
                 description: |-
                   conditions are Ready, Reconciling and Stalled, following the kstatus conventions of GitOps tools.

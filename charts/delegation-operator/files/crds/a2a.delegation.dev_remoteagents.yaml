@@ -1312,6 +1312,12 @@ spec:
                 maximum: 9007199254740991
                 minimum: -1
                 type: integer
+              problemSummary:
+                description: |-
+                  problemSummary says in a few words why Configured is False. It becomes the summary of the jobs that wait.
+                  This field is internal to the operator and may change in any release.
+                maxLength: 1024
+                type: string
             type: object
         required:
         - spec

@@ -1,0 +1,191 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import "github.com/delegation-dev/delegation-operator/api/v1alpha1"
+
+// Templates for accepted messages. The phase follows from the task's state.
+var (
+	textRespondedWithoutTask = reportTemplate{
+		reason:  v1alpha1.ReasonCompleted,
+		phase:   v1alpha1.PhaseCompleted,
+		message: "the agent responded without a task",
+	}
+
+	textOtherResponse = reportTemplate{
+		reason:   v1alpha1.ReasonAwaitingResponse,
+		phase:    v1alpha1.PhaseWorking,
+		waitsFor: v1alpha1.WaitsForResponse,
+		summary:  "awaiting the result",
+		message: "awaiting the result: the task has completed without one, but another manager may still receive it. " +
+			"The operator waits until {time} at the latest",
+	}
+
+	textNoResult = reportTemplate{
+		reason:  v1alpha1.ReasonCompleted,
+		phase:   v1alpha1.PhaseCompleted,
+		summary: "no result",
+		message: "no result: the agent reports success, but returned no result. " +
+			"Check that the work was done: some agents end a task in this way when a tool needs an approval",
+	}
+
+	textTaskLost = reportTemplate{
+		reason:  v1alpha1.ReasonTaskNotFound,
+		phase:   v1alpha1.PhaseFailed,
+		summary: "task lost by the agent",
+		message: "task lost: the agent no longer has task {task}{detail}. " +
+			"It may have restarted without a persistent task store. " +
+			"If the agent's platform routes calls by session, the RemoteAgent needs spec.sessionHeader; if its " +
+			"replicas share no tasks, spec.delivery.returnImmediately: false",
+	}
+
+	textCantPoll = reportTemplate{
+		reason:  v1alpha1.ReasonAgentUnreachable,
+		summary: "{cause}",
+		message: "{cause}: the task can't be polled ({error})",
+	}
+
+	textPollErrors = reportTemplate{
+		reason:  v1alpha1.ReasonAgentError,
+		sticky:  true,
+		summary: "polls keep failing",
+		message: "polls have returned errors for five minutes: {error}. The operator keeps polling. " +
+			"Ask the agent's owner what happened to task {task}",
+	}
+
+	textNoProgress = reportTemplate{
+		reason:  v1alpha1.ReasonNoProgress,
+		summary: "no progress for an hour",
+		message: "no progress: the agent has shown no change for an hour, and {state}",
+	}
+
+	textQueueBlocked = reportTemplate{
+		reason:  v1alpha1.ReasonQueueBlocked,
+		summary: "no progress for an hour; blocking the queue",
+		message: "no progress: the task has shown no change for an hour, and other jobs are queued behind it",
+	}
+
+	textCancelFailed = reportTemplate{
+		reason:  v1alpha1.ReasonCancelRefused,
+		sticky:  true,
+		summary: "cancellation failed",
+		message: "cancellation failed (task {task}): {error}. The task may still be running, and the operator will " +
+			"retry",
+	}
+
+	textCanceling = reportTemplate{
+		reason:  v1alpha1.ReasonCanceling,
+		summary: "cancellation pending",
+		message: "cancellation pending: the agent hasn't responded to it. The operator will retry until it does",
+	}
+
+	textCancelAccepted = reportTemplate{
+		reason:  v1alpha1.ReasonCanceling,
+		summary: "cancellation pending",
+		message: "the agent was asked to cancel the task",
+	}
+
+	textCancelRefused = reportTemplate{
+		reason:  v1alpha1.ReasonCancelRefused,
+		summary: "cancellation refused",
+		message: "the agent will not cancel the task",
+	}
+
+	textQuestionLeftOpen = reportTemplate{
+		reason:  v1alpha1.ReasonCanceled,
+		phase:   v1alpha1.PhaseCanceled,
+		summary: "its question stays open at the agent",
+		message: "canceled while the task waited for a reply. The agent didn't cancel it, so its question stays open " +
+			"there",
+	}
+
+	textCanceledEarlier = reportTemplate{
+		reason:  v1alpha1.ReasonCanceled,
+		phase:   v1alpha1.PhaseCanceled,
+		summary: "canceled earlier",
+		message: "canceled earlier: task {task} was canceled before this Delegation found it. " + withNewID,
+	}
+
+	textRecordedOutcome = reportTemplate{
+		summary: "outcome from the receipt",
+		message: "already sent: the messageId's receipt records the outcome {phase}",
+	}
+
+	textCanceledByDeletion = reportTemplate{
+		reason:  v1alpha1.ReasonCanceledByDeletion,
+		phase:   v1alpha1.PhaseCanceled,
+		summary: "canceled by its deletion",
+		message: "the task was canceled when its job was deleted. " + withNewID,
+	}
+
+	textCancellationInherited = reportTemplate{
+		reason:  v1alpha1.ReasonCancellationInherited,
+		phase:   v1alpha1.PhaseCanceled,
+		summary: "canceled earlier",
+		message: "canceled earlier: a deleted job with this messageId was canceled, which is final. " + withNewID,
+	}
+
+	textCanceledAtDeadline = reportTemplate{
+		reason:  v1alpha1.ReasonDeadlineExceeded,
+		phase:   v1alpha1.PhaseFailed,
+		summary: "{cause}",
+		message: "{cause}: {limit}, and {state}",
+	}
+
+	textTooLong = reportTemplate{
+		reason:  v1alpha1.ReasonDeadlineExceeded,
+		phase:   v1alpha1.PhaseFailed,
+		summary: "{cause}; the task didn't stop",
+		message: "{cause}: {limit}, and its task didn't stop",
+	}
+
+	textOverdue = reportTemplate{
+		reason:  v1alpha1.ReasonOverdue,
+		summary: "{cause}; the agent can't be reached",
+		message: "{cause}: {limit}, and the agent can't be reached to cancel its task. " +
+			"The task may still be running, and the operator will retry",
+	}
+
+	textTaskElsewhere = reportTemplate{
+		reason:  v1alpha1.ReasonWrongEndpoint,
+		summary: "the endpoint has changed",
+		message: "the endpoint has changed: RemoteAgent {agent} now points to another endpoint, which doesn't know " +
+			"task {task}. Restore the earlier endpoint",
+	}
+
+	textCantCancel = reportTemplate{
+		reason:  v1alpha1.ReasonAgentUnreachable,
+		summary: "cancellation failed",
+		message: "cancellation failed (task {task}): {error}. The operator will retry until {until}, and then leave " +
+			"the task running",
+	}
+
+	textUnstored = reportTemplate{
+		reason:  v1alpha1.ReasonResultsNotStored,
+		phase:   v1alpha1.PhaseWorking,
+		sticky:  true,
+		summary: "the results can't be stored",
+		message: "the results can't be stored: {detail}. The Delegation will continue once that is fixed",
+	}
+
+	textQuestion = reportTemplate{
+		reason:  v1alpha1.ReasonInputRequired,
+		summary: "{question}",
+		message: "the agent asks question {number}. To reply, create a Delegation with continues: {name: {name}, " +
+			"digest: {digest}}",
+	}
+
+	textReplyPending = reportTemplate{
+		reason:  v1alpha1.ReasonInputRequired,
+		summary: "waiting for the outcome of reply {reply}",
+		message: "waiting for the outcome of reply {reply}",
+	}
+
+	textRepeatedQuestion = reportTemplate{
+		reason:  v1alpha1.ReasonInputRequired,
+		summary: "still asks after a reply, so another may repeat the work: {question}",
+		message: "question repeated: the agent still shows a question to which it has accepted a reply. " +
+			"It may be slow, or have started another task, so another reply may repeat the work",
+	}
+)
