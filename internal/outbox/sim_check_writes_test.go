@@ -240,6 +240,14 @@ func (s *sim) checkNothingInDoubt(id int, d *v1alpha1.Delegation) {
 		return
 	}
 
+	// Only the journal records a receipt's task, and the attempts of a retry that the job has yet to find again.
+	endedFromReceipt := d.Status.Phase.Finished() && d.Status.RecoveredBy == v1alpha1.RecoveredByReceipt
+	seeksRetry := rec.Retry.Number > 0 && rec.Delivery == record.Fresh
+	if facts.lostJournal && (endedFromReceipt || seeksRetry) {
+		s.traceException(simExceptLostJournal)
+		return
+	}
+
 	messageID := rec.SentMessageID()
 	if facts.acceptance(messageID) != nil || facts.mayArrive(messageID, nil) {
 		s.violate(simPromiseFinalizer, "%s loses its finalizer as %s %s without an Event, and its message may have been accepted",
