@@ -39,7 +39,7 @@ var breakerScenarios = map[string]func(*world){
 		w.expectMessage(books, "pay-00", "InternalServerError")
 
 		time.Sleep(2 * time.Minute) // the outage and the pause end, and one job takes the only place
-		w.expectMessage(books, "pay-01", "waiting for capacity")
+		w.expectReason("pay-01", v1alpha1.ReasonQueued)
 	},
 	"failing agent costs one job for each pause, and the rest keep their order": func(w *world) {
 		a := w.setUp(traits{holdsResponse: true, lookup: v1alpha1.LookupNone, limits: limitTo(1)})

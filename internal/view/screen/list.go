@@ -87,8 +87,8 @@ func (o ListOptions) summary(d *v1alpha1.Delegation) string {
 		return join("; ", summary, Count(ahead, "job")+" of this namespace before it")
 	case isIgnored(d, o.Now):
 		return "no manager has responded"
-	case state.HasPendingReply(d) && d.Status.Reason() == v1alpha1.ReasonInputRequired:
-		return "waiting for the outcome of reply " + state.Claim(d).Name // the operator may not have recorded it yet
+	case state.HasPendingReply(d) && distinctReason(d) == "":
+		return activity(d) // the operator may not have recorded the reply yet
 	case d.Status.Reason() != v1alpha1.ReasonCompleted || state.IsMarkedDone(d):
 		return summary
 	case d.Spec.Continues != nil:

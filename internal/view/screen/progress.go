@@ -73,7 +73,7 @@ func activity(d *v1alpha1.Delegation) string {
 	case record.IsRetryPending(d):
 		return "a retry is requested"
 	case state.HasPendingReply(d):
-		return "reply pending: " + state.Claim(d).Name
+		return "waiting for the outcome of reply " + state.Claim(d).Name
 	case state.Claim(d) != nil:
 		return "has the reply " + state.Claim(d).Name
 	case state.HasRepeatedQuestion(d):

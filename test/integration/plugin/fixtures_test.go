@@ -55,6 +55,7 @@ func asking(parts ...v1alpha1.ArtifactStatus) v1alpha1.DelegationStatus {
 	return v1alpha1.DelegationStatus{
 		Phase:    v1alpha1.PhaseInputRequired,
 		TaskID:   "t-1",
+		Summary:  "Pay?",
 		Question: "Pay?",
 		Questions: []v1alpha1.Question{{
 			Number:  1,

@@ -23,17 +23,17 @@ func TestJobShowsAReplyThatHasNotClaimedItsQuestion(t *testing.T) {
 		"an unsent reply keeps the job in progress": {
 			replyPhase: v1alpha1.PhasePending,
 			wantCode:   exitInProgress,
-			wantOutput: "reply pending: answer",
+			wantOutput: "waiting for the outcome of reply answer",
 		},
 		"an Unknown reply needs the user": {
 			replyPhase: v1alpha1.PhaseUnknown,
 			wantCode:   exitUnknown,
-			wantOutput: "reply pending: answer",
+			wantOutput: "waiting for the outcome of reply answer",
 		},
 		"a rejected reply leaves the question open": {
 			replyPhase:     v1alpha1.PhaseRejected,
 			wantCode:       exitQuestion,
-			wantOutput:     "asks: Pay?",
+			wantOutput:     "Pay?",
 			wantSuggestion: true,
 		},
 	}

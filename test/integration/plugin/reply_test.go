@@ -64,7 +64,7 @@ func TestReplyWorksAgainAfterTheFirstReplyIsDeleted(t *testing.T) {
 	s.Kubectl("delete", "delegation", "first")
 
 	wantOutput := map[string]string{
-		"get asks":      "asks: Pay?",
+		"get asks":      "Pay?",
 		"describe asks": "reply asks",
 		"watch asks":    "asks: Pay?",
 	}
@@ -115,7 +115,7 @@ func TestConcurrentRepliesMakeOneDelegation(t *testing.T) {
 	canceled := s.ReplyTo("pay-reply-1", "pay", harness.AnyDigest, "No").Build()
 	createWithStatus(t, s, canceled, inPhase(v1alpha1.PhaseCanceled))
 	createWithStatus(t, s, s.Delegation("pay").Build(), claimedBy(canceled.Name, canceled.UID))
-	requireOutput(t, s, "get pay --exit-code", exitQuestion, "asks:")
+	requireOutput(t, s, "get pay --exit-code", exitQuestion, "Pay?")
 	requireOutput(t, s, "describe pay", exitSuccess, "reply pay --digest "+harness.AnyDigest)
 
 	slow, err := compose.ReadQuestion(t.Context(), s.Client, nil, s.Namespace, "pay")

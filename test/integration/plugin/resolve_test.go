@@ -80,7 +80,7 @@ func TestJobMarkedAsDoneHasAnAuthorAndANoteInsteadOfResults(t *testing.T) {
 
 	expectOutput(t, s, "resolve x --done --note paid", exitSuccess, "x resolved", "doesn't cancel task")
 
-	const missing = "there are no results, because the job was marked as done by admin: paid"
+	const missing = "there are no results: marked as done by admin: paid"
 	for _, command := range []string{"watch x", "artifacts x", "describe x"} {
 		expectOutput(t, s, command, exitSuccess, missing)
 	}
