@@ -28,7 +28,6 @@ import (
 // +kubebuilder:printcolumn:name="Next",type=string,priority=1,JSONPath=`.status.nextLocalTime`
 // +kubebuilder:printcolumn:name="Last Phase",type=string,priority=1,JSONPath=`.status.lastRunPhase`
 // +kubebuilder:printcolumn:name="Reason",type=string,priority=1,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`
-// +kubebuilder:printcolumn:name="Message",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].message`
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.size() <= 52",message="the name must have at most 52 characters: the time is added to it for the name of each run"
 type DelegationSchedule struct {
 	metav1.TypeMeta `json:",inline"`

@@ -13,7 +13,7 @@ import (
 func TestProblemWithAnInputBeginsWithTheCauseAndEndsWithThePart(t *testing.T) {
 	err := &message.PartError{
 		Field: "spec.message.parts[1]",
-		Err:   newInputError(v1alpha1.ReasonObjectNotFound, `ConfigMap "ledger" not found`),
+		Err:   newInputError(v1alpha1.ReasonObjectNotFound, "not found", `ConfigMap "ledger" not found`),
 	}
 
 	report := explainBuildError(err)

@@ -293,22 +293,22 @@ func TestCardSupplementsInterfaces(t *testing.T) {
 	}
 }
 
-func TestMessageForAnUnreachableCardBeginsWithTheCause(t *testing.T) {
+func TestSummaryOfAnUnreachableCard(t *testing.T) {
 	tests := map[string]struct {
 		given func(*cardServer, *v1alpha1.RemoteAgent)
 		want  string
 	}{
 		"names the dial error": {
 			given: func(server *cardServer, _ *v1alpha1.RemoteAgent) { server.Close() },
-			want:  "connection refused: ",
+			want:  "connection refused",
 		},
 		"names the handshake if the certificate isn't trusted": {
 			given: func(_ *cardServer, agent *v1alpha1.RemoteAgent) { agent.Spec.TLS = nil },
-			want:  "TLS handshake failed: ",
+			want:  "TLS handshake failed",
 		},
 		"names the HTTP status": {
 			given: func(server *cardServer, _ *v1alpha1.RemoteAgent) { server.serveCard(nil) },
-			want:  "HTTP 503 Service Unavailable: ",
+			want:  "HTTP 503 Service Unavailable",
 		},
 	}
 
@@ -321,9 +321,8 @@ func TestMessageForAnUnreachableCardBeginsWithTheCause(t *testing.T) {
 
 			d.discoverAfter(0)
 
-			message := configuredCondition(t, &d.agent.Status).Message
-			if !strings.HasPrefix(message, test.want) {
-				t.Errorf("the message is %q, want it to begin with %q", message, test.want)
+			if got := d.agent.Status.ProblemSummary; got != test.want {
+				t.Errorf("the summary is %q, want %q", got, test.want)
 			}
 		})
 	}

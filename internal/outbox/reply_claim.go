@@ -6,9 +6,8 @@ package outbox
 import (
 	"strings"
 
-	"k8s.io/apimachinery/pkg/api/meta"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -29,7 +28,8 @@ func (dec replyDecision) requireClaim() Step {
 	if status.Reason() == v1alpha1.ReasonInputRequired {
 		// The job would make the same change in explainQuestion, at the cost of another write.
 		report := dec.explain(textReplyPending, "reply", dec.Delegation.Name)
-		meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady).Message = report.Message
+		writer := conditions.Writer{Conditions: &status.Conditions, Generation: status.ObservedGeneration, Now: dec.Now}
+		writer.Report(report.Reason, report.Message)
 		setSummary(status, report.Summary)
 	}
 

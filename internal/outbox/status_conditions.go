@@ -199,12 +199,11 @@ func MarkMissingResults(delegation *v1alpha1.Delegation) {
 		return
 	}
 
-	for _, conditionType := range []string{v1alpha1.ConditionReady, v1alpha1.ConditionSucceeded} {
-		if condition := meta.FindStatusCondition(status.Conditions, conditionType); condition != nil {
-			condition.Reason = string(v1alpha1.ReasonResultMissing)
-			condition.Message = "result incomplete: " + status.OmittedArtifacts.Message
-		}
-	}
+	// Both conditions stay True, so the writer needs no time.
+	writer := conditions.Writer{Conditions: &status.Conditions, Generation: status.ObservedGeneration}
+	message := "result incomplete: " + status.OmittedArtifacts.Message
+	writer.Report(v1alpha1.ReasonResultMissing, message)
+	writer.Set(v1alpha1.ConditionSucceeded, metav1.ConditionTrue, v1alpha1.ReasonResultMissing, message)
 	setSummary(status, "result incomplete")
 }
 

@@ -79,7 +79,7 @@ func firstName(queues []queue, namespace string) string {
 func openQueues(delegations []*v1alpha1.Delegation) []queue {
 	var questions, unknown, stalled []queueEntry
 	for _, d := range delegations {
-		entry := queueEntry{Delegation: d, Since: waitingSince(d), Text: describeLatest(d)}
+		entry := queueEntry{Delegation: d, Since: waitingSince(d), Text: summaryLine(d)}
 
 		switch {
 		case state.NeedsDecision(d):

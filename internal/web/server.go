@@ -235,6 +235,7 @@ var templateFuncs = template.FuncMap{
 	"needsCorrection": state.NeedsCorrection,
 	"nextStep":        nextStep,
 	"queue":           describeQueue,
+	"summary":         summaryLine,
 	"quoteReply":      screen.QuoteReply,
 	"repeatWarning":   func() string { return state.RepeatedQuestionWarning },
 	"size":            screen.Size,

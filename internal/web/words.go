@@ -5,7 +5,6 @@ package web
 
 import (
 	"cmp"
-	"fmt"
 	"regexp"
 	"strings"
 	"time"
@@ -96,11 +95,7 @@ func describeQueue(d *v1alpha1.Delegation, ahead map[*v1alpha1.Delegation]int) s
 	if !queued {
 		return ""
 	}
-
-	if count == 0 {
-		return "First in this namespace's queue."
-	}
-	return fmt.Sprintf("Number %d in this namespace's queue.", count+1)
+	return screen.QueuePosition(count)
 }
 
 var wordStart = regexp.MustCompile(`[A-Z][a-z]+`)
@@ -147,9 +142,13 @@ func nextStep(d *v1alpha1.Delegation) state.Step {
 	return state.NextStep(state.Prompt{}, d, nil)
 }
 
+func summaryLine(d *v1alpha1.Delegation) string {
+	return screen.Line(state.Summary(d), previewWidth)
+}
+
 // describeLatest returns status.summary, followed by the beginning of the result if there is one.
 func describeLatest(d *v1alpha1.Delegation) string {
-	summary := screen.Line(state.Summary(d), previewWidth)
+	summary := summaryLine(d)
 
 	result := cmp.Or(stripMarkup(d.Status.Result.Preview), d.Status.StateMessage)
 	completed := d.Status.Reason() == v1alpha1.ReasonCompleted && !state.IsMarkedDone(d)

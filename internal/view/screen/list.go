@@ -84,7 +84,7 @@ func (o ListOptions) summary(d *v1alpha1.Delegation) string {
 
 	switch {
 	case queued:
-		return join("; ", summary, Count(ahead, "job")+" of this namespace before it")
+		return join("; ", summary, QueuePosition(ahead))
 	case isIgnored(d, o.Now):
 		return "no manager has responded"
 	case state.HasPendingReply(d) && distinctReason(d) == "":
@@ -96,6 +96,11 @@ func (o ListOptions) summary(d *v1alpha1.Delegation) string {
 	default:
 		return join("; ", summary, describeCompletion(d))
 	}
+}
+
+// QueuePosition describes the place of a job that has so many jobs of its namespace ahead of it.
+func QueuePosition(ahead int) string {
+	return fmt.Sprintf("number %d in this namespace's queue", ahead+1)
 }
 
 // isIgnored reports whether a manager should have processed a new Delegation by now, unless its agent is busy.

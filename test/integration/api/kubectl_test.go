@@ -22,6 +22,7 @@ func TestPrinterColumns(t *testing.T) {
 	s := cluster.Space(t)
 	d := s.Delegation("reconcile").MessageID("m-71").Build()
 	s.Create(d, s.RemoteAgent("https://finance.example.com").Build(), s.Receipt("receipt", "m-70"))
+	s.Create(s.Schedule("0 7 * * *", s.Delegation("morning").Build()))
 
 	d.Status.Phase = v1alpha1.PhaseWorking
 	d.Status.TaskID = "t-1"
@@ -59,6 +60,10 @@ func TestPrinterColumns(t *testing.T) {
 			wantHeader: "NAME READY AGE MESSAGE SUSPEND LAST-CONTACT DEDUPLICATION URL",
 			wantRow:    "finance",
 		},
+		"get dls": {
+			wantHeader: "NAME SCHEDULE TIMEZONE SUSPEND LAST SCHEDULE AGE READY MESSAGE",
+			wantRow:    "morning 0 7 * * * false",
+		},
 		"get delegationreceipts": {
 			wantHeader: "NAME MESSAGE-ID AGENT OUTCOME AGE",
 			wantRow:    "receipt m-70 finance Completed *",
@@ -85,8 +90,8 @@ func TestPrinterColumns(t *testing.T) {
 	t.Run("the a2a category omits receipts", func(t *testing.T) {
 		out := s.In(t).Kubectl("get", "a2a", "--output=name")
 
-		if len(strings.Fields(out)) != 2 {
-			t.Errorf("the category shows %q; want only the Delegation and the RemoteAgent", out)
+		if len(strings.Fields(out)) != 3 {
+			t.Errorf("the category shows %q; want only the Delegation, the RemoteAgent and the schedule", out)
 		}
 	})
 }

@@ -102,7 +102,7 @@ func TestListBeginsWithWhatNeedsAttention(t *testing.T) {
 	})
 
 	t.Run("the wide format has the task and the place in the queue", func(t *testing.T) {
-		expectOutput(t, s.In(t), "get job-3 -o wide", exitSuccess, "DURATION", "t-1", "1 job of this namespace before it")
+		expectOutput(t, s.In(t), "get job-3 -o wide", exitSuccess, "DURATION", "t-1", "number 2 in this namespace's queue")
 	})
 
 	t.Run("-w ends at a question", func(t *testing.T) {

@@ -83,7 +83,7 @@ func TestListLeadsToWhatNeedsAttention(t *testing.T) {
 		"All&ensp;6", "State",
 		"Failed &ensp;2", "Result missing", "Deadline exceeded", "timed out",
 		"Suspended &ensp;1",
-		"In progress &ensp;2", "queued-2", "Number 2 in this namespace",
+		"In progress &ensp;2", "queued-2", "number 2 in this namespace",
 		"Completed &ensp;1")
 }
 

@@ -60,9 +60,6 @@ spec:
       name: Reason
       priority: 1
       type: string
-    - jsonPath: .status.conditions[?(@.type=="Ready")].message
-      name: Message
-      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
