@@ -95,6 +95,7 @@ func TestProblemBeginsWithTheCauseThatTheRemoteAgentReports(t *testing.T) {
 		Reason:  string(v1alpha1.ReasonCardUntrusted),
 		Message: "the agent card is not signed",
 	})
+	ra.Status.ProblemSummary = "untrusted card"
 
 	agent, err := New(Config{}).connectTo(t.Context(), ra, &v1alpha1.Delegation{})
 	if err != nil {
@@ -102,8 +103,8 @@ func TestProblemBeginsWithTheCauseThatTheRemoteAgentReports(t *testing.T) {
 	}
 
 	const want = `the agent card is not signed (reported by RemoteAgent "finance")`
-	if agent.Problem == nil || agent.Problem.Message != want {
-		t.Errorf("got the problem %+v, want the message %q", agent.Problem, want)
+	if agent.Problem == nil || agent.Problem.Message != want || agent.Problem.Summary != "untrusted card" {
+		t.Errorf("got the problem %+v, want the RemoteAgent's summary and the message %q", agent.Problem, want)
 	}
 }
 

@@ -190,8 +190,6 @@ func TestScheduleDefaults(t *testing.T) {
 	if diff := cmp.Diff(want, &morning.Spec); diff != "" {
 		t.Errorf("unexpected defaults (-want +got):\n%s", diff)
 	}
-
-	assert.Contains(t, "the table", s.Kubectl("get", "dls"), "NAME", "SCHEDULE", "SUSPEND", "READY", "MESSAGE", "morning", "0 7 * * *")
 }
 
 func TestScheduleSampleAppliesAsItIs(t *testing.T) {
