@@ -644,3 +644,11 @@ func (c *brokenWebhook) Create(context.Context, client.Object, ...client.CreateO
 	c.requests++
 	return apierrors.NewInternalError(errors.New("failed calling webhook"))
 }
+
+func TestResultsThatTheClientCouldNotReadAreMarkedAsUnreadable(t *testing.T) {
+	returned := Returned{Result: &wire.Result{Task: &wire.Task{MoreArtifacts: 2}}}
+
+	got := explainOmissions(v1alpha1.Results{}, &v1alpha1.Delegation{}, returned, nil)
+
+	assert.Same(t, "unreadable", got.OmittedArtifacts.Unreadable, true)
+}

@@ -349,7 +349,7 @@ const checks = {
     await enter('button', 'Send reply');
     await see(page.locator('#receipt'), 'anna replied “reject”');
 
-    await enter('link', 'may not have arrived');
+    await enter('link', 'may have the message');
     await type('radio', 'adopt', ' ');
     await page.keyboard.press('ArrowUp');
     await enter('button', 'Decide');
