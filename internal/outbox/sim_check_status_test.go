@@ -251,7 +251,7 @@ func (s *sim) checkTaskEnd(write *simWrite, old, next *v1alpha1.Delegation) {
 	switch {
 	case next.Status.Reason() == v1alpha1.ReasonTaskNotFound:
 		if !task.gone {
-			s.violateUnless(simExceptIf(facts.lostJournal, simExceptLostJournal), simPromiseFound,
+			s.violateUnless(s.excuseForLostTask(facts, next, task), simPromiseFound,
 				"%s has lost task %s, which its agent has", next.Name, task.id)
 		}
 	case !next.Status.State.Terminal():
@@ -263,6 +263,20 @@ func (s *sim) checkTaskEnd(write *simWrite, old, next *v1alpha1.Delegation) {
 	case facts.restored:
 		s.checkNoRetryMissed(facts, next, task)
 	}
+}
+
+// excuseForLostTask returns why a job may look for its task at the wrong endpoint. The journal has only the latest attempt's, and a rival
+// may have resent the message elsewhere before the response with the task was recorded.
+func (s *sim) excuseForLostTask(facts *simFacts, d *v1alpha1.Delegation, task *simTask) simException {
+	if facts.lostJournal {
+		return simExceptLostJournal
+	}
+
+	started := task.firstMessage.sentBy
+	resentElsewhere := slices.ContainsFunc(facts.attempts, func(later *simAttempt) bool {
+		return later.Number > started.Number && later.Holder != started.Holder && later.Endpoint != started.Endpoint
+	})
+	return simExceptIf(resentElsewhere && d.Status.RecoveredBy != v1alpha1.RecoveredByLookup, simExceptOtherEndpoint)
 }
 
 // checkNoRetryMissed runs when a restored job ends with a task. If the agent shows a retry of that task, the job has to follow it.
