@@ -19,18 +19,20 @@ var pollScenarios = map[string]func(*world){
 	"the results of tasks of two to three minutes show within seconds": func(w *world) {
 		a := w.setUp(traits{})
 
-		for i := range 12 {
-			a.submit(books, script{Name: fmt.Sprint("pay-", i), Work: 2*time.Minute + time.Duration(i)*5*time.Second})
+		// The tasks end at all points of a poll interval, so the median depends little on the seed.
+		const tasks = 40
+		for i := range tasks {
+			a.submit(books, script{Name: fmt.Sprint("pay-", i), Work: 2*time.Minute + time.Duration(i)*1500*time.Millisecond})
 		}
 		time.Sleep(5 * time.Minute) // all tasks end
 
 		delays := w.readHistory().resultDelays()
-		if len(delays) != 12 {
-			w.expect(false, "%d results have shown, want 12", len(delays))
+		if len(delays) != tasks {
+			w.expect(false, "%d results have shown, want %d", len(delays), tasks)
 			return
 		}
-		w.expect(delays[6] <= 4*time.Second, "the results are late by %s, want a median of at most 4s", delays)
-		w.expect(delays[11] <= 6*time.Second, "the results are late by %s, want at most 6s", delays)
+		w.expect(delays[tasks/2] <= 4*time.Second, "the results are late by %s, want a median of at most 4s", delays)
+		w.expect(delays[tasks-1] <= 6*time.Second, "the results are late by %s, want at most 6s", delays)
 	},
 	"polls back off at a rate limit that isn't declared, and leave room for a message": func(w *world) {
 		a := w.setUp(traits{rateLimit: rateLimit{perMinute: 60}})
