@@ -168,6 +168,11 @@ func (s *sim) findableTask(id int, d *v1alpha1.Delegation) *simTask {
 		return nil
 	}
 
+	// Without the journal, nothing shows that a task with other inputs is the job's own.
+	if facts := s.facts[id]; facts.lostJournal && facts.inputVersion != 1 {
+		return nil
+	}
+
 	// A lookup returns the task of the oldest message. If that has another content, a user decides.
 	messageID := d.Status.Delivery.MessageID
 	oldest := s.firstAcceptance(messageID)
