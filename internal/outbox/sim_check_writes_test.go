@@ -234,16 +234,17 @@ func (s *sim) checkNothingInDoubt(id int, d *v1alpha1.Delegation) {
 	if rec.Predecessor().Task != "" && d.Status.Phase.Finished() {
 		return // checkRecordedOutcome has checked that the job has no task to follow
 	}
+	if d.Status.Phase.Finished() && d.Status.Delivery.State == v1alpha1.DeliveryAccepted {
+		return // nothing is in doubt; the taskId is only missing because the outcome was restored from a journal
+	}
 
 	facts := s.facts[id]
 	if d.Status.Phase == v1alpha1.PhaseCompleted || s.plan.agent.breaksContract || facts.isForcedRetry(d) {
 		return
 	}
 
-	// Only the journal records a receipt's task, and the attempts of a retry that the job has yet to find again.
-	endedFromReceipt := d.Status.Phase.Finished() && d.Status.RecoveredBy == v1alpha1.RecoveredByReceipt
-	seeksRetry := rec.Retry.Number > 0 && rec.Delivery == record.Fresh
-	if facts.lostJournal && (endedFromReceipt || seeksRetry) {
+	// Without its journal, a job finds its retries one by one, and may be deleted before it has found the latest.
+	if facts.lostJournal && rec.Retry.Number > 0 && rec.Delivery == record.Fresh {
 		s.traceException(simExceptLostJournal)
 		return
 	}
