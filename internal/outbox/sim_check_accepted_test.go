@@ -62,10 +62,14 @@ func (s *sim) excuseForSecondTask(first, second *simAcceptance) simException {
 	isOnRecord := slices.Contains(facts.attempts, firstAttempt) || s.isRemembered(firstAttempt)
 	hasGeneratedID := facts.manifest.MessageID == ""
 
+	// A user who forces another message under a used messageId also takes over the ids of its retries.
+	isOtherMessage := first.message.content.Message != second.message.content.Message
+	tookOverID := isOtherMessage && slices.Contains(facts.forcedIDs, facts.manifest.MessageID)
+
 	switch {
 	case s.plan.agent.breaksContract:
 		return simExceptBrokenContract
-	case isAutomaticResend || facts.allowsDuplicate(second.message.id):
+	case isAutomaticResend || tookOverID || facts.allowsDuplicate(second.message.id):
 		return simExceptResend
 	case isOnRecord:
 		return ""
