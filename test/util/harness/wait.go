@@ -6,6 +6,7 @@ package harness
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -28,7 +29,9 @@ const (
 	// FiringPatience limits the wait for a run of a schedule from OnceSoon.
 	FiringPatience = 75*time.Second + Patience
 
-	pollInterval = 25 * time.Millisecond
+	// A wait polls less often as it lasts, because the polls of parallel tests would keep the API server busy.
+	pollInterval    = 25 * time.Millisecond
+	maxPollInterval = 200 * time.Millisecond
 )
 
 // Check tests a condition once. It also describes what it saw, for the failure message.
@@ -37,8 +40,12 @@ type Check func(ctx context.Context) (ok bool, saw string)
 // Eventually waits until a check succeeds and fails the test if that takes longer than limit.
 func Eventually(t testing.TB, limit time.Duration, what string, check Check) {
 	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	defer cancel()
+
 	saw := "nothing"
-	err := wait.PollUntilContextTimeout(t.Context(), pollInterval, limit, true, func(ctx context.Context) (bool, error) {
+	backoff := wait.Backoff{Duration: pollInterval, Factor: 1.1, Cap: maxPollInterval, Steps: math.MaxInt}
+	err := backoff.DelayFunc().Until(ctx, true, false, func(ctx context.Context) (bool, error) {
 		ok, now := check(ctx)
 		// After the deadline a check sees only the timeout.
 		if ctx.Err() == nil {
