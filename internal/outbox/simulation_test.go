@@ -34,7 +34,7 @@ var (
 func TestSimulation(t *testing.T) {
 	count := *simSchedulesFlag
 	if testing.Short() {
-		count = min(count, 1_000)
+		count = min(count, 300)
 	}
 
 	var hooks simHooks

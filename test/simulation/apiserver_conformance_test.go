@@ -146,6 +146,10 @@ var imitatedRequests = []imitatedRequest{
 }
 
 func TestAPIServerRespondsLikeARealOne(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts an API server")
+	}
+
 	realServer := startRealAPIServer(t)
 	imitation := &conformanceClient{
 		host:      "http://kubernetes",

@@ -47,18 +47,11 @@ func allScenarios() map[string]func(*world) {
 	groups := []map[string]func(*world){
 		backfillScenarios,
 		breakerScenarios,
-		deadlineScenarios,
-		deployScenarios,
-		drainScenarios,
 		endingScenarios,
 		errorScenarios,
-		fairnessScenarios,
-		inputTimeoutScenarios,
 		lifecycleScenarios,
 		pollScenarios,
 		questionScenarios,
-		queueScenarios,
-		rateLimitScenarios,
 		readinessScenarios,
 		receiptScenarios,
 		recoveryScenarios,
@@ -66,10 +59,23 @@ func allScenarios() map[string]func(*world) {
 		renameScenarios,
 		replicaScenarios,
 		rollbackScenarios,
-		scheduleScenarios,
 		sendScenarios,
-		slowScenarios,
 		summaryScenarios,
+	}
+
+	// These groups have large batches or last for hours, and take three quarters of the time.
+	if !testing.Short() {
+		groups = append(groups,
+			deadlineScenarios,
+			deployScenarios,
+			drainScenarios,
+			fairnessScenarios,
+			inputTimeoutScenarios,
+			queueScenarios,
+			rateLimitScenarios,
+			scheduleScenarios,
+			slowScenarios,
+		)
 	}
 
 	scenarios := map[string]func(*world){}

@@ -26,7 +26,6 @@ import (
 // TestDemo plays the demo twice on its own control plane, and stops it. The demo checks its own statements.
 // The subtests run in order.
 func TestDemo(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	var output bytes.Buffer
 	demo := demoOptions(t, io.MultiWriter(&output, t.Output()))

@@ -20,6 +20,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -67,9 +68,13 @@ type guaranteeRow struct {
 	killManager bool
 }
 
+const promisesPath = "docs/contributing/promises.md"
+
+var lostResponseRow = guaranteeRow{name: "lost response", agentFlags: []string{"--lose-responses=1"}}
+
 var guaranteeRows = []guaranteeRow{
 	{name: "nothing"},
-	{name: "lost response", agentFlags: []string{"--lose-responses=1"}},
+	lostResponseRow,
 	{name: "503 after acceptance", agentFlags: []string{"--fail-after-accept=1"}},
 	{name: "503 before acceptance", agentFlags: []string{"--reject-first-with=503:1"}},
 	{name: "429", agentFlags: []string{"--reject-first-with=429:1:1"}},
@@ -79,12 +84,17 @@ var guaranteeRows = []guaranteeRow{
 }
 
 // TestGuarantees runs each contract against each fault, and compares the outcomes with docs/contributing/promises.md.
+// With -short, the only fault is a lost response.
 func TestGuarantees(t *testing.T) {
 	t.Parallel()
-	cells := make([][]string, len(guaranteeRows))
+	rows := guaranteeRows
+	if testing.Short() {
+		rows = []guaranteeRow{lostResponseRow}
+	}
+	cells := make([][]string, len(rows))
 
 	t.Run("run", func(t *testing.T) {
-		for i, row := range guaranteeRows {
+		for i, row := range rows {
 			cells[i] = make([]string, len(guaranteeColumns))
 			for j, column := range guaranteeColumns {
 				t.Run(column.name+"/"+row.name, func(t *testing.T) {
@@ -95,6 +105,10 @@ func TestGuarantees(t *testing.T) {
 		}
 	})
 
+	if testing.Short() {
+		assert.Contains(t, promisesPath, readRepositoryFile(t, promisesPath), formatGuaranteeRow(rows[0], cells[0]))
+		return
+	}
 	requireDocumentedGuarantees(t, formatGuarantees(cells))
 }
 
@@ -200,31 +214,34 @@ func formatGuarantees(cells [][]string) string {
 	table.WriteString("\n|---|" + strings.Repeat("---|", len(guaranteeColumns)) + "\n")
 
 	for i, row := range guaranteeRows {
-		table.WriteString("| " + row.name + " | " + strings.Join(cells[i], " | ") + " |\n")
+		table.WriteString(formatGuaranteeRow(row, cells[i]))
 	}
 	return table.String()
+}
+
+func formatGuaranteeRow(row guaranteeRow, cells []string) string {
+	return "| " + row.name + " | " + strings.Join(cells, " | ") + " |\n"
 }
 
 // requireDocumentedGuarantees compares the table with the documented one, or replaces that if -update is set.
 func requireDocumentedGuarantees(t *testing.T, table string) {
 	t.Helper()
 	const (
-		path        = "docs/contributing/promises.md"
 		beginMarker = "<!-- begin: written by TestGuarantees -->\n"
 		endMarker   = "<!-- end -->\n"
 	)
-	before, rest, foundBegin := strings.Cut(readRepositoryFile(t, path), beginMarker)
+	before, rest, foundBegin := strings.Cut(readRepositoryFile(t, promisesPath), beginMarker)
 	documented, after, foundEnd := strings.Cut(rest, endMarker)
 	if !foundBegin || !foundEnd {
-		t.Fatalf("%s lacks the markers of the table", path)
+		t.Fatalf("%s lacks the markers of the table", promisesPath)
 	}
 
 	if *update {
-		writeFile(t, filepath.Join(harness.Root(t), path), before+beginMarker+table+endMarker+after)
+		writeFile(t, filepath.Join(harness.Root(t), promisesPath), before+beginMarker+table+endMarker+after)
 		return
 	}
 
 	if diff := cmp.Diff(documented, table); diff != "" {
-		t.Errorf("the table of %s differs from the outcomes; -update rewrites it (-documented +seen):\n%s", path, diff)
+		t.Errorf("the table of %s differs from the outcomes; -update rewrites it (-documented +seen):\n%s", promisesPath, diff)
 	}
 }

@@ -16,7 +16,6 @@ import (
 
 // TestGuides runs each section of the how-to guides and the plugin reference in its own shell and namespace.
 func TestGuides(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 
 	sections := slices.Concat(harness.ReadGuides(t), harness.ReadSections(t, "docs/plugin.md"))

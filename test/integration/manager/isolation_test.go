@@ -90,7 +90,6 @@ func TestResponsesWithMillionsOfValuesStopNobody(t *testing.T) {
 }
 
 func TestBacklogOfLargeMessagesStopsNobody(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	const jobsPerKind = 15
 	s, startManager, requireUnharmed := startNeighbors(t)

@@ -18,13 +18,16 @@ import (
 var cluster *harness.Cluster
 
 func TestMain(m *testing.M) {
-	os.Exit(testenv.Run(m, func(config *rest.Config) { cluster = harness.NewCluster(config) }))
-}
+	testenv.SelectShortTests(
+		TestGuarantees,
+		TestTheMessageIDIsStoredBeforeTheFirstByte,
+		TestCrashBeforeTheMessageArrives,
+		TestRecreatedDelegationFindsItsTask,
+		TestOneOfTwoRepliesIsSentAndTheOtherRejected,
+		TestDeletionFindsAndCancelsATaskWhoseResponseWasLost,
+		TestTenantCannotReachAnotherTenantsTask,
+		TestEqualIDsOfDifferentNamespacesStayApart,
+	)
 
-// skipIfShort leaves out a test that needs much CPU time. make test passes -short; make test-all and CI don't.
-func skipIfShort(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("this test is slow: use make test-all")
-	}
+	os.Exit(testenv.Run(m, func(config *rest.Config) { cluster = harness.NewCluster(config) }))
 }

@@ -17,7 +17,6 @@ import (
 
 // Each manager is killed with two messages in flight: one arrives afterwards, and one is lost.
 func TestUpgradeAndRollbackWithMessagesInFlight(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	const currentRelease = "" // the harness's default
 	nextRelease := buildNextRelease(t)

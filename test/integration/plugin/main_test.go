@@ -26,6 +26,12 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	testenv.SelectShortTests(
+		TestPluginAloneLeadsFromTheFirstMessageToARevision,
+		TestTwoCommandsLeadFromNothingToAResult,
+		TestManifestForGitHoldsItsMessageIDAndCanBeAppliedTwice,
+	)
+
 	os.Exit(testenv.Run(m, func(c *rest.Config) {
 		config = c
 		cluster = harness.NewCluster(c)

@@ -22,6 +22,14 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	testenv.SelectShortTests(
+		TestOnlyTrustedUsersWriteTheOperatorsRecord,
+		TestOnlyTrustedUsersWriteReceipts,
+		TestValueFromNeedsTheRightToGetTheSource,
+		TestApproverPolicy,
+		TestEveryFieldIsClassified,
+	)
+
 	os.Exit(testenv.Run(m, func(config *rest.Config) {
 		admin = config
 		cluster = harness.NewClusterWith(config, "config/default")

@@ -37,9 +37,6 @@ type rpcCall struct {
 
 // The test corrects the Secret only after the grace period, whose end would also make the manager read it again.
 func TestCorrectedSecretIsNoticedWithoutAWatch(t *testing.T) {
-	if testing.Short() {
-		t.Skip("this test waits for two minutes: use make test-all")
-	}
 	t.Parallel()
 
 	s, manager := startWithSecrets(t)

@@ -16,6 +16,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -54,12 +56,33 @@ func Run(m *testing.M, setup func(*rest.Config), flags ...string) int {
 // RaiseParallelism lets n tests run concurrently, unless -parallel is set already. The default is the number of CPUs,
 // but tests that involve other processes wait much more than they compute.
 func RaiseParallelism(n int) {
+	setDefault("test.parallel", strconv.Itoa(n))
+}
+
+// SelectShortTests limits a run with -short to the given tests, unless -run is set. Call it from TestMain.
+// make test passes -short; make test-all and CI don't.
+func SelectShortTests(tests ...func(*testing.T)) {
+	flag.Parse()
+	if !testing.Short() {
+		return
+	}
+
+	var names []string
+	for _, test := range tests {
+		qualified := runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name()
+		names = append(names, qualified[strings.LastIndex(qualified, ".")+1:])
+	}
+	setDefault("test.run", "^("+strings.Join(names, "|")+")$")
+}
+
+// setDefault sets a flag of the testing package, unless the command line has set it.
+func setDefault(name, value string) {
 	flag.Parse()
 
 	isSet := false
-	flag.Visit(func(f *flag.Flag) { isSet = isSet || f.Name == "test.parallel" })
+	flag.Visit(func(f *flag.Flag) { isSet = isSet || f.Name == name })
 	if !isSet {
-		_ = flag.Set("test.parallel", strconv.Itoa(n)) // the flag exists and takes a number
+		_ = flag.Set(name, value) // the callers pass valid names and values
 	}
 }
 
