@@ -34,7 +34,7 @@ the text "File NAME:" in front of the file.
 Files are limited to 1 MiB. Above 256 KiB each, or 512 KiB in total, they are stored in ConfigMaps that are deleted
 with the Delegation. Upload a larger file to object storage, and send a link with --url.
 
-With --message-id, or with NAME and --wait, you can repeat the command. It then finds the existing job and sends
+With NAME or --message-id, you can repeat the command. It then finds the existing job, keeps its settings, and sends
 nothing. That also holds if a ConfigMap that the message refers to has changed.
 
 --from-schedule starts an extra run of a schedule. With --at, it backfills a run that the schedule has missed.

@@ -141,12 +141,6 @@ func (d *draft) followExisting(ctx context.Context, wanted *v1alpha1.Delegation)
 			existing.Name, field, d.prompt.Command("describe", existing))
 	}
 
-	idempotent := d.wait || d.Spec.MessageID != ""
-	if !idempotent {
-		return fmt.Errorf("%s already exists with this message: add --wait to follow it, or use another name to send "+
-			"the message again", existing.Name)
-	}
-
 	return d.finish(ctx, existing, "unchanged")
 }
 

@@ -52,8 +52,8 @@ func TestManifestForGitHoldsItsMessageIDAndCanBeAppliedTwice(t *testing.T) {
 
 	again := s.Plugin("", append(args, "--dry-run=server", "-n", s.Namespace)...)
 
-	requireExitCode(t, again, exitError)
-	assert.Contains(t, "stderr", again.Stderr, "already exists")
+	requireExitCode(t, again, exitSuccess)
+	assert.Contains(t, "stdout", again.Stdout, "messageId: "+manifest.Spec.MessageID)
 }
 
 func TestCreateTakesAnAgentOfAnotherNamespace(t *testing.T) {
@@ -143,8 +143,8 @@ func TestRepeatedCreateFollowsOnlyTheSameMessage(t *testing.T) {
 
 	s.Kubectl("patch", "dlg", "x", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Failed"}}`)
 
-	t.Run("the same message follows the job only with --wait", func(t *testing.T) {
-		expectOutput(t, s.In(t), create, exitError, "add --wait")
+	t.Run("the same message succeeds, and --wait reports the outcome", func(t *testing.T) {
+		expectOutput(t, s.In(t), create, exitSuccess, "x unchanged")
 		expectOutput(t, s.In(t), create+" --wait", exitFailed, "x unchanged")
 	})
 
@@ -161,7 +161,7 @@ func TestRepeatedCreateFollowsOnlyTheSameMessage(t *testing.T) {
 		})
 	}
 
-	t.Run("the same messageId needs no --wait", func(t *testing.T) {
+	t.Run("the same messageId finds the job", func(t *testing.T) {
 		const createEvent = "create event-1 --message-id event-1 --agent finance --text Hello"
 
 		expectOutput(t, s.In(t), createEvent, exitSuccess, "event-1 created")
