@@ -16,6 +16,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/client-go/tools/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -60,13 +61,13 @@ const createExample = `  # Pipe a diff in, and the result out
   # Backfill a run that a schedule has missed
   kubectl delegation create --from-schedule nightly --at 2026-09-14
 
-  # Print a manifest for Git, with a fixed messageId
+  # Print a manifest for Git, with a fixed messageId, that starts no work after a week
   kubectl delegation create reconcile-2026-09 --agent finance --text 'Reconcile September 2026' \
-    --dry-run=client -o yaml`
+    --not-after 7d --dry-run=client -o yaml`
 
 // flagsBesideSpec are the flags of create that still have an effect with --from or --from-schedule.
 var flagsBesideSpec = []string{
-	"from", "from-schedule", "at", "message-id", "label", "wait", "timeout", "dry-run",
+	"from", "from-schedule", "at", "message-id", "not-after", "label", "wait", "timeout", "dry-run",
 	"output", "template", "allow-missing-template-keys", "show-managed-fields",
 }
 
@@ -90,6 +91,7 @@ func (p *plugin) create() *cobra.Command {
 	f.StringVar(&d.schedule, "from-schedule", "", "DelegationSchedule to run now, even if it is suspended or busy")
 	f.StringVar(&d.missedTime, "at", "", "backfill the run that --from-schedule missed at `TIME`, a date or RFC 3339")
 	f.StringVar(&d.from, "from", "", "Delegation to rerun, by copying its message and settings")
+	f.Func("not-after", "start no work after `TIME`: RFC 3339, or a duration from now, such as 7d", d.setNotAfter)
 	bindChoice(c, (*string)(&d.Spec.Output.Store), "store", "",
 		"where to keep the results; Bucket keeps them out of the cluster", "ConfigMap", "Bucket", "None")
 	d.bind(c)
@@ -103,6 +105,7 @@ func (p *plugin) create() *cobra.Command {
 		}
 	})
 	c.MarkFlagsMutuallyExclusive("from-schedule", "label")
+	c.MarkFlagsMutuallyExclusive("from-schedule", "not-after")
 	c.MarkFlagsMutuallyExclusive("from-schedule", "from")
 	c.MarkFlagsMutuallyExclusive("at", "message-id")
 	markFlagRequires(c, "at", "from-schedule")
@@ -123,10 +126,31 @@ func (d *draft) submitJob(ctx context.Context, args []string) error {
 		d.Name = trimKind(args[0])
 	}
 
+	// This isn't an error, because the command may be a repetition that finds its job.
+	if notAfter := d.Spec.NotAfter; notAfter != nil && notAfter.Time.Before(time.Now()) {
+		d.note("warning: --not-after has passed, so a new job won't be sent")
+	}
+
 	if err := d.checkAgentName(ctx); err != nil {
 		return err
 	}
 	return d.submit(ctx)
+}
+
+// setNotAfter turns a duration into a fixed time, which doesn't move when the manifest is applied again.
+func (d *draft) setNotAfter(text string) error {
+	if delay, err := parseAge(text); err == nil {
+		d.Spec.NotAfter = &metav1.Time{Time: time.Now().Add(delay)}
+		return nil
+	}
+
+	at, err := time.Parse(time.RFC3339, text)
+	if err != nil || at.IsZero() { // the zero time would be encoded as no limit
+		return errors.New("specify a positive duration, such as 12h or 7d, or a time as YYYY-MM-DDThh:mm:ssZ")
+	}
+
+	d.Spec.NotAfter = &metav1.Time{Time: at}
+	return nil
 }
 
 // generateName returns a name such as reviewer-5f3a9c1e02b7. If the user has given a messageId, the name derives
@@ -200,7 +224,7 @@ func (d *draft) buildCopy(ctx context.Context) (*v1alpha1.Delegation, error) {
 	job.Spec.Attempted = false
 	job.Spec.Suspend = false
 	job.Spec.Cancel = false
-	job.Spec.NotAfter = nil
+	job.Spec.NotAfter = d.Spec.NotAfter
 	job.Spec.Resolution = nil
 	job.Spec.RetryRequest = nil
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
@@ -88,6 +89,19 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 		"keeps another namespace of the agent": {
 			flags: "--text a --agent shared/finance",
 			want:  `"agentRef":{"name":"finance","namespace":"shared"}`,
+		},
+		"sets notAfter in UTC": {
+			flags: "--text a --not-after 2130-01-01T02:00:00+02:00",
+			want:  `"notAfter":"2130-01-01T00:00:00Z"`,
+		},
+		"warns about a notAfter that has passed": {
+			flags: "--text a --not-after 2020-01-01T00:00:00Z",
+			want:  "warning: --not-after has passed",
+		},
+		"rejects a notAfter without a time zone": {
+			flags:    "--text a --not-after 2130-01-01",
+			wantCode: 1,
+			want:     "such as 12h or 7d",
 		},
 		"rejects text that isn't UTF-8": {
 			flags:    "--text \xff",
@@ -187,6 +201,24 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestNotAfterCountsADurationFromNow(t *testing.T) {
+	const week = 7 * 24 * time.Hour
+	earliest := time.Now().Add(week).Truncate(time.Second)
+
+	got := runInEmptyCluster(t, nil, "create x --agent finance --text a --not-after 7d --dry-run=client -o jsonpath={.spec.notAfter}")
+
+	at, err := time.Parse(time.RFC3339, got.stdout)
+	if err != nil || at.Before(earliest) || at.After(time.Now().Add(week)) {
+		t.Errorf("got %+v, want the time in a week", got)
+	}
+}
+
+func TestRunOfAScheduleTakesNoNotAfter(t *testing.T) {
+	got := runInEmptyCluster(t, nil, "create --from-schedule nightly --not-after 7d")
+
+	got.expectError(t, "[from-schedule not-after]")
 }
 
 // writeInputFiles fills the working directory.

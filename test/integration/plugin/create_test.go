@@ -168,6 +168,17 @@ func TestRepeatedCreateFollowsOnlyTheSameMessage(t *testing.T) {
 		expectOutput(t, s.In(t), createEvent, exitSuccess, "event-1 unchanged")
 	})
 
+	t.Run("a repetition doesn't move notAfter", func(t *testing.T) {
+		s := s.In(t)
+		const createDated = "create dated --agent finance --text Hello --not-after "
+		requireOutput(t, s, createDated+"1h", exitSuccess, "dated created")
+		want := s.Get("dated").Spec.NotAfter.Unix()
+
+		expectOutput(t, s, createDated+"7d", exitSuccess, "dated unchanged")
+
+		assert.Equal(t, "notAfter", s.Get("dated").Spec.NotAfter.Unix(), want)
+	})
+
 	t.Run("a reply with the same text is another message", func(t *testing.T) {
 		s := s.In(t)
 		s.Create(s.ReplyTo("reply", "x", harness.AnyDigest, "Yes").Build())
@@ -209,6 +220,10 @@ func TestCreateFromCopiesMessageAndSettingsButNoOneTimeFields(t *testing.T) {
 		assert.Equal(t, "labels", again.Labels, map[string]string{"copy": "true"})
 		assert.Equal(t, "annotations", again.Annotations, nil)
 		assert.Equal(t, "owners", again.OwnerReferences, nil)
+	})
+
+	t.Run("the copy can have its own notAfter", func(t *testing.T) {
+		expectOutput(t, s.In(t), "create dated --from x --not-after 2130-01-01T00:00:00Z -o yaml", exitSuccess, "2130-01-01T00:00:00Z")
 	})
 
 	t.Run("a manifest has no author", func(t *testing.T) {

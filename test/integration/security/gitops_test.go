@@ -63,6 +63,7 @@ func TestManifestsThatRepeatOrLoseWorkAreRefused(t *testing.T) {
 			"refuses a job of Flux":                      refused(create(job, flux, nil), setID),
 			"refuses a job of a HelmRelease":             refused(create(job, fluxHelm, nil), setID),
 			"refuses a job of Helm":                      refused(create(job, nil, helm), setID),
+			"names notAfter in the refusal":              refused(create(job, flux, nil), "spec.notAfter"),
 			"allows a job with a messageId":              allowed(create(withID, flux, nil)),
 			"allows a hook of Argo CD":                   allowed(create(job, nil, argoHook)),
 			"allows a hook of a HelmRelease":             allowed(create(job, fluxHelm, helmHook)),

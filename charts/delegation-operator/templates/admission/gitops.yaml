@@ -74,7 +74,8 @@ spec:
       || has(variables.spec.messageId) || has(variables.spec.continues)
     message: >-
       without a messageId, the agent would repeat the work whenever Argo CD, Flux or Helm creates this job again:
-      set spec.messageId to a fixed, unique value, such as the output of uuidgen
+      set spec.messageId to a fixed, unique value, such as the output of uuidgen,
+      and spec.notAfter to the latest time at which the job may start
   - expression: >-
       !variables.isNewManifest
       || !string(variables.annotations[?'argocd.argoproj.io/sync-options'].orValue('')).contains('Force=true')
