@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
@@ -79,7 +80,7 @@ func (g *getCommand) run(ctx context.Context, names []string) error {
 		return err
 	}
 	if g.replies {
-		return g.printReplies(group)
+		return g.printReplies(ctx, group)
 	}
 	if g.exitCode && len(group) == 0 { // otherwise a mistyped label would report success
 		return errNoDelegations
@@ -99,23 +100,56 @@ func (g *getCommand) run(ctx context.Context, names []string) error {
 }
 
 // printReplies lists the replies to a group of jobs. The flags for age apply to the time of each reply.
-func (g *getCommand) printReplies(group []*v1alpha1.Delegation) error {
-	jobs := slices.DeleteFunc(group, func(d *v1alpha1.Delegation) bool { return !g.selection.matchesState(d) })
-	replies := slices.DeleteFunc(screen.AcceptedReplies(jobs), func(r screen.AcceptedReply) bool {
-		return !g.selection.matchesTime(r.Time.Time)
+func (g *getCommand) printReplies(ctx context.Context, group []*v1alpha1.Delegation) error {
+	// The flags for state select jobs, so a reply's own phase doesn't count.
+	selected := slices.DeleteFunc(group, func(d *v1alpha1.Delegation) bool {
+		if d.Spec.Continues != nil {
+			return g.selection.selectsByState()
+		}
+		return !g.selection.matchesState(d)
 	})
-	if len(jobs) == 0 {
+	if len(selected) == 0 {
 		g.warnOfNoMatch()
 	}
 
+	all, _, err := g.listDelegations(ctx, "")
+	if err != nil {
+		return err
+	}
+
+	replies := slices.DeleteFunc(screen.ListReplies(withReplies(selected, all)), func(r screen.ListedReply) bool {
+		return !g.selection.matchesTime(r.Time.Time)
+	})
+
 	if g.isForProgram() {
-		return printList(g.plugin, replies, func(r screen.AcceptedReply) string {
+		return printList(g.plugin, replies, func(r screen.ListedReply) string {
 			return qualifiedName("Delegation", r.Name)
 		})
 	}
 
 	g.printTable(screen.Replies(replies, g.allNamespaces))
 	return nil
+}
+
+// withReplies adds the replies that the selected jobs have among all Delegations.
+func withReplies(selected, all []*v1alpha1.Delegation) []*v1alpha1.Delegation {
+	byKey := map[client.ObjectKey]*v1alpha1.Delegation{}
+	for _, d := range selected {
+		byKey[client.ObjectKeyFromObject(d)] = d
+	}
+
+	for _, d := range all {
+		if d.Spec.Continues == nil || byKey[client.ObjectKeyFromObject(d)] != nil {
+			continue
+		}
+
+		job := byKey[client.ObjectKey{Namespace: d.Namespace, Name: d.Spec.Continues.Name}]
+		if job != nil && !state.IsForOtherJob(d, job) {
+			selected = append(selected, d)
+		}
+	}
+
+	return selected
 }
 
 // printByUrgency prints a table with the most urgent Delegations first.

@@ -4,8 +4,6 @@
 package outbox
 
 import (
-	"strings"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -23,7 +21,7 @@ func (dec replyDecision) requireClaim() Step {
 
 	job := dec.Related.Job.Record.Delegation
 	status := job.Status.DeepCopy()
-	status.LatestQuestion().Reply = dec.newClaim()
+	status.LatestQuestion().Reply = record.NewReply(dec.Delegation)
 
 	if status.Reason() == v1alpha1.ReasonInputRequired {
 		// The job would make the same change in explainQuestion, at the cost of another write.
@@ -34,36 +32,6 @@ func (dec replyDecision) requireClaim() Step {
 	}
 
 	return UpdateJob{Job: job, Update: Update{Status: *status}, ForSend: true}
-}
-
-// newClaim returns the reply's entry for the job's status.questions. HasMore is set if the preview omits metadata or
-// parts, since an agent may read an approval from those.
-func (dec replyDecision) newClaim() *v1alpha1.Reply {
-	var previews []string
-	hasMore := dec.hasMetadata()
-
-	for _, part := range dec.spec.Message.Parts {
-		switch {
-		case part.Text != nil:
-			previews = append(previews, shorten(*part.Text))
-		case part.Data != nil:
-			previews = append(previews, shorten(string(part.Data.Raw)))
-		default:
-			hasMore = true
-		}
-
-		if part.Metadata != nil {
-			hasMore = true
-		}
-	}
-
-	return &v1alpha1.Reply{
-		Name:    dec.Delegation.Name,
-		UID:     dec.Delegation.UID,
-		Author:  dec.spec.Author,
-		Preview: shorten(strings.Join(previews, " ")),
-		HasMore: hasMore,
-	}
 }
 
 // ownClaim returns this reply's claim on any of the job's questions, or nil if it has none.

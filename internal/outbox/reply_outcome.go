@@ -179,7 +179,7 @@ func (dec replyDecision) planJobUpdate(result *CallResult) Step {
 		if !canReclaim {
 			return nil
 		}
-		question.Reply = dec.newClaim()
+		question.Reply = record.NewReply(dec.Delegation)
 	}
 	dec.markReplied(marked, question)
 

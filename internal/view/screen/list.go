@@ -137,49 +137,6 @@ func formatName(d *v1alpha1.Delegation, namespaces bool) string {
 	return d.Name
 }
 
-// AcceptedReply is a reply that an agent has accepted, with the question that it answers.
-type AcceptedReply struct {
-	*v1alpha1.Reply `json:",inline"`
-	Namespace       string `json:"namespace"`
-	// Job is the name of the Delegation that asked.
-	Job string `json:"job"`
-	// Question is the beginning of the question's text.
-	Question string `json:"question"`
-}
-
-// AcceptedReplies returns the replies that agents have accepted for some jobs, oldest first.
-func AcceptedReplies(jobs []*v1alpha1.Delegation) []AcceptedReply {
-	var replies []AcceptedReply
-	for _, job := range jobs {
-		for _, q := range job.Status.Questions {
-			if q.IsReplied() {
-				replies = append(replies, AcceptedReply{q.Reply, job.Namespace, job.Name, q.Preview})
-			}
-		}
-	}
-
-	slices.SortStableFunc(replies, func(a, b AcceptedReply) int { return a.Time.Compare(b.Time.Time) })
-	return replies
-}
-
-// Replies returns the table of accepted replies.
-func Replies(replies []AcceptedReply, namespaces bool) string {
-	rows := [][]string{{"TIME", "JOB", "AUTHOR", "REPLY", "QUESTION"}}
-	for _, r := range replies {
-		job := r.Job
-		if namespaces {
-			job = r.Namespace + "/" + job
-		}
-
-		rows = append(rows, []string{
-			r.Time.UTC().Format(time.RFC3339), job, userName(r.Author),
-			Line(QuoteReply(r.Reply), resultColumns), cmp.Or(Line(r.Question, maxQuoted), "-"),
-		})
-	}
-
-	return Table(rows)
-}
-
 // Artifacts returns the table of a Delegation's results.
 func Artifacts(entries []v1alpha1.ArtifactStatus) string {
 	rows := [][]string{{"NAME", "SIZE", "MEDIA TYPE", "WHERE", "ID"}}

@@ -67,6 +67,64 @@ func TestRejectedReplyDoesNotFailACompletedBatch(t *testing.T) {
 	expectOutput(t, s, "watch -l batch=7", exitSuccess)
 }
 
+func TestRepliesAreListedAfterARetry(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager()
+	s.Create(
+		s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build(),
+		s.Script("job", "ask=Sure? failLate=2").Build(),
+	)
+	replyAndFail := func(name, text string) {
+		s.AwaitPhase("job", v1alpha1.PhaseInputRequired)
+		s.Create(s.Reply(name, "job", text).Build())
+		s.AwaitPhase(name, v1alpha1.PhaseCompleted)
+		s.AwaitPhase("job", v1alpha1.PhaseFailed)
+	}
+
+	replyAndFail("first", "yes")
+	requireOutput(t, s, "retry job --wait", exitQuestion)
+	replyAndFail("second", "again")
+
+	for _, command := range []string{"get --replies", "get --replies job", "get --replies --failed"} {
+		t.Run(command+" lists each reply once", func(t *testing.T) {
+			ran := expectOutput(t, s.In(t), command, exitSuccess, "Completed “yes” -", "Completed “again” Sure?")
+
+			expectCount(t, ran.Stdout, "Completed", 2)
+		})
+	}
+
+	t.Run("--phase applies to the job", func(t *testing.T) {
+		ran := expectOutput(t, s.In(t), "get --replies --phase Completed -o name", exitSuccess)
+
+		assert.Equal(t, "replies", printedNames(ran), "")
+	})
+}
+
+func TestRepliesAreListedWithoutTheirJobsRecord(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	accepted := v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, TaskID: "earlier-task"}
+	createWithStatus(t, s, s.Delegation("job").Build(), asking())
+	createWithStatus(t, s, s.ReplyTo("refused", "job", harness.AnyDigest, "late").Build(), inPhase(v1alpha1.PhaseRejected))
+	createWithStatus(t, s, s.ReplyTo("orphan", "deleted", harness.AnyDigest, "yes").Build(), accepted)
+	createWithStatus(t, s, s.ReplyTo("earlier", "job", harness.AnyDigest, "approve").Build(), accepted)
+
+	t.Run("a reply outlives its job", func(t *testing.T) {
+		expectOutput(t, s.In(t), "get --replies", exitSuccess, "Completed “yes”")
+	})
+
+	t.Run("a reply that wasn't accepted shows its phase", func(t *testing.T) {
+		expectOutput(t, s.In(t), "get --replies", exitSuccess, "Rejected “late”")
+	})
+
+	t.Run("a job doesn't get the replies to an earlier job of its name", func(t *testing.T) {
+		ran := expectOutput(t, s.In(t), "get --replies job -o name", exitSuccess)
+
+		assert.Equal(t, "replies", printedNames(ran), "refused")
+	})
+}
+
 func TestListBeginsWithWhatNeedsAttention(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
