@@ -35,16 +35,17 @@ func (p *plugin) probeAgent() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "probe REMOTEAGENT",
 		Short: "Test whether an agent deduplicates, by sending a harmless message twice",
-		Long: `Send one harmless message twice with the same messageId, and report whether the agent deduplicates, keeps
-a history, accepts contextIds, lists its tasks and holds its response. If the agent deduplicates and asks a
-question in plain text, the probe replies no, twice. It cancels its tasks afterwards.
+		Long: `Send one harmless message twice with the same messageId, and report what happens after a lost response,
+and what to do next. If the agent deduplicates and asks a question in plain text, the probe replies no, twice.
+It cancels its tasks afterwards.
 One trial isn't a guarantee: confirm the findings with the agent's owner.
 
 The RemoteAgent must be ready. The probe reads its credentials with your permissions, and connects from this machine
 to the endpoint in its status. The manager's egress policy doesn't apply here, so the probe names every address and
 asks before the first request. It reaches a Service of the cluster through a port-forward.
 
-With -o, the command prints only the patch for the RemoteAgent, and its report goes to standard error.`,
+-o wide adds the findings: whether the agent deduplicates, keeps a history, accepts contextIds, lists its tasks and
+holds its response. -o yaml prints the patch that --apply would make, and the verdict goes to standard error.`,
 		RunE:              p.action(1, 1, t.run),
 		ValidArgsFunction: p.completeAgents(1),
 	}
@@ -85,8 +86,12 @@ func (t *probeCommand) run(ctx context.Context, args []string) error {
 	return t.report(ctx, ra, trial.evidence)
 }
 
-// plan describes what the probe will send.
+// plan describes what the probe will send, for a user who has yet to agree or wants the details.
 func (t *probeCommand) plan(trial *trial) []string {
+	if t.yes && !t.wide {
+		return nil
+	}
+
 	lines := []string{
 		"It sends one message twice:",
 		"  message    " + probeText,
@@ -103,14 +108,16 @@ func (t *probeCommand) plan(trial *trial) []string {
 	)
 }
 
-// cancelTasks cancels the tasks of a trial, and prints each outcome.
+// cancelTasks cancels the tasks of a trial, and names those that may still run. With -o wide, it names all.
 func (t *probeCommand) cancelTasks(ctx context.Context, trial *trial) {
 	if trial.tasks.Len() == 0 {
 		t.note("The agent reported no task for message %s.", trial.messageID)
 	}
 
 	for _, id := range sets.List(trial.tasks) {
-		outcome := trial.cancelTask(ctx, id)
-		t.note("Task %s was created; %s.", screen.Line(id, 200), outcome)
+		outcome, ended := trial.cancelTask(ctx, id)
+		if !ended || t.wide {
+			t.note("Task %s was created; %s.", screen.Line(id, 200), outcome)
+		}
 	}
 }

@@ -12,10 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/yaml"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
@@ -27,9 +25,8 @@ func deriveContract(
 	e evidence, current v1alpha1.Contract, isPromised bool, retention time.Duration,
 ) (c v1alpha1.Contract) {
 	first := assessDeduplication(e).answer
-	repeatsWork := first == no || e.replies.answer == no
 	switch {
-	case repeatsWork && isPromised: // otherwise None is the default, and would override the card of a proxy added later
+	case e.repeatsWork() && isPromised: // otherwise None is the default, and would override a later proxy's card
 		c.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationNone}
 	case first == yes && (e.replies.answer == yes || isPromised):
 		c.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationMessageID}
@@ -53,47 +50,17 @@ func deriveContract(
 	return c
 }
 
-// proposeContract prints the contract's patch, and applies it if the user asked for that.
-func (t *probeCommand) proposeContract(ctx context.Context, ra *v1alpha1.RemoteAgent, c v1alpha1.Contract) error {
-	if c == (v1alpha1.Contract{}) {
-		t.note("No finding is certain enough for spec.contract.")
-		return nil
-	}
-
-	if err := t.printPatch(ra, c); err != nil || !t.apply {
-		return err
-	}
-
-	err := retry.RetryOnConflict(retry.DefaultRetry, func() error { return t.applyContract(ctx, ra, c) })
-	if err != nil {
-		return err
-	}
-
-	t.note("remoteagent.%s/%s patched", v1alpha1.GroupVersion.Group, ra.Name)
-	return nil
-}
-
 // printPatch prints the merge patch that records a contract. The printers of -o require it to name its object.
 func (t *probeCommand) printPatch(ra *v1alpha1.RemoteAgent, c v1alpha1.Contract) error {
 	contract, err := runtime.DefaultUnstructuredConverter.ToUnstructured(&c)
 	if err != nil {
 		return err
 	}
+
 	patch := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{"contract": contract}}}
-
-	if t.isForProgram() {
-		patch.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("RemoteAgent"))
-		patch.SetName(ra.Name)
-		return t.printObject(patch)
-	}
-
-	if !t.apply {
-		t.printf("# Seen in one trial. Review it, then: kubectl patch remoteagent -n %s %s --type=merge --patch-file FILE\n",
-			ra.Namespace, ra.Name)
-	}
-	text, err := yaml.Marshal(patch.Object)
-	t.printf("%s", text)
-	return err
+	patch.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("RemoteAgent"))
+	patch.SetName(ra.Name)
+	return t.printObject(patch)
 }
 
 // applyContract merges c into spec.contract. The findings hold only for the spec and the endpoint that were probed, but

@@ -46,6 +46,11 @@ func (e evidence) isListingRefused() bool {
 	return e.lookup.Outcome == wire.Refused || e.lookup.Outcome == wire.Unauthorized
 }
 
+// repeatsWork reports whether the agent has failed to deduplicate a first message or a reply.
+func (e evidence) repeatsWork() bool {
+	return assessDeduplication(e).answer == no || e.replies.answer == no
+}
+
 // finding is the answer to one question of agent probe or check, with its reason.
 type finding struct{ answer, why string }
 

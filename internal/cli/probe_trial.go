@@ -152,7 +152,7 @@ func (t *trial) lookUp(ctx context.Context) {
 }
 
 // cancelTask cancels a task, and describes the outcome.
-func (t *trial) cancelTask(ctx context.Context, id string) string {
+func (t *trial) cancelTask(ctx context.Context, id string) (outcome string, ended bool) {
 	ctx, cancel := context.WithTimeout(ctx, t.timeout)
 	defer cancel()
 
@@ -169,11 +169,11 @@ func (t *trial) cancelTask(ctx context.Context, id string) string {
 
 	switch {
 	case hasEnded():
-		return "ended as " + string(result.Task.State)
+		return "ended as " + string(result.Task.State), true
 	case result.Outcome == wire.Absent:
-		return "the agent no longer has it"
+		return "the agent no longer has it", true
 	case result.Outcome == wire.Accepted:
-		return "the agent is canceling it"
+		return "the agent is canceling it", false
 	}
-	return "the agent didn't cancel it (" + describeExchange(result) + "), so it may still run"
+	return "the agent didn't cancel it (" + describeExchange(result) + "), so it may still run", false
 }

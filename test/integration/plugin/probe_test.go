@@ -42,6 +42,7 @@ func TestProbeTellsHowAgentsDifferAndLeavesNothingRunning(t *testing.T) {
 			token: "t0ken",
 			wantReport: []string{
 				"deduplicates by messageId yes",
+				"The contract needs no change",
 				"keeps the history yes",
 				"takes the client's contextId yes",
 				"lists the message yes",
@@ -53,14 +54,14 @@ func TestProbeTellsHowAgentsDifferAndLeavesNothingRunning(t *testing.T) {
 			agent: "forgetful",
 			flags: []string{"--dedup=false"},
 			wantReport: []string{
-				"The agent doesn't deduplicate", "agent probe forgetful --apply", "dedup-proxy", "deduplicates by messageId no",
+				"The agent doesn't deduplicate", "tries to look the task up", "dedup-proxy", "deduplicates by messageId no",
 			},
 			wantTasks: 2,
 		},
 		"a false claim to deduplicate gets the mode None": {
 			agent:      "lying",
 			flags:      []string{"--duplicate-tasks"},
-			wantReport: []string{"deduplicates by messageId no"},
+			wantReport: []string{"may repeat the work", "agent probe lying --apply", "deduplicates by messageId no"},
 			wantPatch:  []string{"mode: None"},
 			wantTasks:  2,
 		},
@@ -101,10 +102,11 @@ func TestProbeTellsHowAgentsDifferAndLeavesNothingRunning(t *testing.T) {
 			}
 			createConfiguredAgent(s, ra.Build())
 
-			ran := s.Plugin("", "agent", "probe", tc.agent, "--yes")
+			ran := s.Plugin("", "agent", "probe", tc.agent, "--yes", "-o", "wide")
 
 			expectReport(t, ran, tc.wantReport...)
-			assert.Contains(t, "stdout", ran.Stdout, tc.wantPatch...)
+			expectPrefix(t, ran.Stdout, "After a lost response")
+			expectCount(t, ran.Stdout, "Next:", 1)
 
 			tasks := probedTasks(t, agent)
 			assert.Equal(t, "number of tasks", len(tasks), tc.wantTasks)
@@ -113,6 +115,11 @@ func TestProbeTellsHowAgentsDifferAndLeavesNothingRunning(t *testing.T) {
 				if state := v1alpha1.TaskState(agent.TaskState(task)); !state.Terminal() {
 					t.Errorf("task %s is left in %s, want a terminal state", task, state)
 				}
+			}
+
+			if tc.wantPatch != nil {
+				patch := s.Plugin("", "agent", "probe", tc.agent, "--yes", "-o", "yaml")
+				assert.Contains(t, "the patch", patch.Stdout, tc.wantPatch...)
 			}
 		})
 	}
@@ -127,6 +134,7 @@ func TestProbeReportsOnAnAgentWithTheDefaultsOfTheSDK(t *testing.T) {
 	createConfiguredAgent(s, s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Build())
 
 	screens.run("probe", exitSuccess, "agent", "probe", harness.AgentName, "--yes")
+	screens.run("probe", exitSuccess, "agent", "probe", harness.AgentName, "--yes", "--apply", "-o", "wide")
 
 	screens.compare()
 }
@@ -159,7 +167,7 @@ func TestProbeRecordsOnlyWhatItSaw(t *testing.T) {
 			switches:     harness.Switches{Deduplicate: true},
 			text:         "job ask=Color?|Size?",
 			wantContract: "MessageID/BestEffort/Client",
-			wantReport:   []string{"deduplicates replies yes", "The agent deduplicated in this trial"},
+			wantReport:   []string{"deduplicates replies yes", "the operator resends", "The agent deduplicated in this trial"},
 			wantReplies:  []string{"Color?" + refusal},
 		},
 		"deduplication of the last reply counts": {
@@ -219,7 +227,7 @@ func TestProbeRecordsOnlyWhatItSaw(t *testing.T) {
 			agent := harness.StartScriptedAgent(t, tc.switches)
 			agentName := "agent-" + uuid.NewString()[:8] // the rows share a namespace and its manager
 			createConfiguredAgent(s, s.RemoteAgent(agent.URL).Named(agentName).Build())
-			args := []string{"agent", "probe", agentName, "--yes", "--apply"}
+			args := []string{"agent", "probe", agentName, "--yes", "--apply", "-o", "wide"}
 			if tc.text != "" {
 				args = append(args, "--text", tc.text)
 			}
@@ -267,9 +275,9 @@ func TestProbeNeverRepliesToARequestForApproval(t *testing.T) {
 	})
 	createConfiguredAgent(s, s.RemoteAgent("").Endpoint(url).Build())
 
-	ran := s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--text", "pay")
+	ran := s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--text", "pay", "-o", "wide")
 
-	expectReport(t, ran, "deduplicates by messageId yes", "a reply could approve something", "doesn't propose MessageID")
+	expectReport(t, ran, "deduplicates by messageId yes", "a reply could approve something", "doesn't show that for replies")
 }
 
 func TestProbeNamesAttemptTimeoutIfNoResponseComes(t *testing.T) {
@@ -282,7 +290,7 @@ func TestProbeNamesAttemptTimeoutIfNoResponseComes(t *testing.T) {
 	})
 	createConfiguredAgent(s, s.RemoteAgent("").Endpoint(url).Build())
 
-	ran := s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--timeout=2s")
+	ran := s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--timeout=2s", "-o", "wide")
 
 	expectReport(t, ran, "responds before it is done no a response didn't come", "spec.delivery.attemptTimeout")
 }
@@ -311,8 +319,8 @@ func TestProbeSendsAndAppliesNothingWithoutConsent(t *testing.T) {
 		ran := s.Plugin("y\n", "agent", "probe", "finance", "-o", "yaml")
 
 		requireExitCode(t, ran, exitSuccess)
-		assert.Contains(t, "stderr", ran.Stderr, "deduplicates")
-		assert.Omits(t, "stdout", ran.Stdout, "deduplicates")
+		assert.Contains(t, "stderr", ran.Stderr, "It sends one message twice", "After a lost response")
+		assert.Omits(t, "stdout", ran.Stdout, "After a lost response")
 		s.Kubectl("patch", "ra", "finance", "--type=merge", "--patch-file", writeInput(t, "patch.yaml", ran.Stdout), "--dry-run=server")
 		assert.Equal(t, "deduplication", recordedDeduplication(s), "")
 	})
@@ -376,7 +384,7 @@ func TestProbeUnderstandsAgentsOnTheSDK(t *testing.T) {
 			s := s.In(t)
 			createConfiguredAgent(s, s.RemoteAgent(tc.start(t, tc.answer)).Named(tc.agent).Build())
 
-			expectOutput(t, s, "agent probe --yes "+tc.agent, exitSuccess, tc.wantOutput)
+			expectOutput(t, s, "agent probe --yes --apply -o wide "+tc.agent, exitSuccess, tc.wantOutput)
 		})
 	}
 }
@@ -441,7 +449,7 @@ func TestProbeSendsTheHeaders(t *testing.T) {
 	s.Create(s.Secret("gateway", map[string]string{"key": "t0ken"}))
 	createConfiguredAgent(s, ra)
 
-	ran := s.Plugin("", "agent", "probe", ra.Name, "--yes")
+	ran := s.Plugin("", "agent", "probe", ra.Name, "--yes", "-o", "wide")
 
 	expectReport(t, ran, "deduplicates by messageId yes")
 }
