@@ -1,7 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package docs_test checks that the pages, sections and tests that the repository refers to exist.
+// Package docs_test checks that the pages, sections and tests that the repository refers to exist,
+// and that its samples are safe to copy.
 package docs_test
 
 import (

@@ -7,7 +7,7 @@ metadata:
 spec:
   agentRef:
     name: finance
-  # With a fixed messageId, a cluster rebuilt from Git finds the existing task.
+  # With a fixed messageId, the work isn't repeated if the job is deleted and applied again.
   messageId: m-71
   contextId: c-recon-09
   message:

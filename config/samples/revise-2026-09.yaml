@@ -7,10 +7,10 @@ metadata:
 spec:
   agentRef:
     name: finance
+  messageId: m-73
   # A revision is a new task in the same conversation. It waits until the first has finished.
   refines:
   - name: reconcile-2026-09
-  # Without a messageId, the operator generates one before the first attempt.
   message:
     parts:
     - text: Leave out bank fees

@@ -125,9 +125,6 @@ func TestSamplesApplyAsTheyAre(t *testing.T) {
 	if got := len(reconcile.Message.Parts); got != 3 {
 		t.Errorf("reconcile-2026-09 has %d parts; want the text and two tables", got)
 	}
-	if got := s.Get("revise-2026-09").Spec.MessageID; got != "" {
-		t.Errorf("revise-2026-09 has messageId %q; want it left to the operator", got)
-	}
 }
 
 func TestKustomizeComponentRewritesReferences(t *testing.T) {

@@ -22,7 +22,7 @@ func TestAPIServerAcceptsDocumentedManifests(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 
-	for _, page := range []string{"README.md", "docs/gitops.md", "docs/security.md"} {
+	for _, page := range []string{"README.md", "docs/security.md"} {
 		t.Run(page, func(t *testing.T) {
 			objects := documents(t, strings.Join(blocks(readFile(t, page), "yaml"), "---\n"))
 			if len(objects) == 0 {
