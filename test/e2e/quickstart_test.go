@@ -4,6 +4,7 @@
 package e2e
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -24,11 +25,16 @@ func TestQuickStart(t *testing.T) {
 
 	t.Cleanup(func() {
 		in.removeOperator()
-		in.cleanUp("kubectl", "delete", "namespace", namespace, "--ignore-not-found", "--timeout=10m")
-		in.cleanUp("kubectl", "delete", "--kustomize", "../../config/default", "--ignore-not-found", "--timeout=10m")
+		in.cleanUp("kubectl", "delete", "namespace", namespace, in.system, "--ignore-not-found", "--timeout=10m")
 	})
 
-	term := in.books.OpenTerminal("registry.example.com/delegation-operator:dev", *repository+"/manager:"+*tag)
+	term := in.books.OpenTerminal(
+		"registry.example.com/delegation-operator", *repository+"/manager",
+		"image.tag=dev", "image.tag="+*tag,
+		"$IMAGE:dev", "$IMAGE:"+*tag,
+	)
+	term.Paste(fmt.Sprintf("ln -s %q/charts .", harness.Root(t)))
+
 	for _, step := range harness.ReadSections(t, "docs/quick-start.md") {
 		term.Run(step.Blocks...)
 	}
