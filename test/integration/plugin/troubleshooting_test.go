@@ -35,7 +35,6 @@ func TestTroubleshootingCommandsWork(t *testing.T) {
 				"NAMESPACE", s.Namespace,
 				"NAME", job,
 				"AGENT", "finance",
-				"TASK", "t-1",
 				"SECRET/KEY", "login/token",
 			)
 
