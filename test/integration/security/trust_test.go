@@ -56,12 +56,14 @@ func TestOnlyTrustedUsersWriteReceipts(t *testing.T) {
 		refusal         = "only the operator writes a receipt"
 		changeTask      = `{"spec":{"taskId":"t-of-another"}}`
 		addFinalizer    = `{"metadata":{"finalizers":["example.com/keep"]}}`
+		addOwner        = `{"metadata":{"ownerReferences":[{"apiVersion":"v1","kind":"ConfigMap","name":"x","uid":"u"}]}}`
 		removeFinalizer = `{"metadata":{"finalizers":null}}`
 	)
 
 	s := cluster.Space(t)
 	tenant := newNamespaceAdmin(t, s, "mallory")
 	manager := as(t, s, managerUser)
+	collector := as(t, s, "system:serviceaccount:kube-system:generic-garbage-collector")
 
 	fresh := s.Receipt("fresh", "m-1")
 	stored := s.Receipt("stored", "m-2")
@@ -71,13 +73,15 @@ func TestOnlyTrustedUsersWriteReceipts(t *testing.T) {
 	s.AwaitRefusal(tenant, fresh, refusal)
 
 	checkOutcomes(t, map[string]outcome{
-		"a tenant can't change the task":             refused(tryPatch(t, tenant, stored, changeTask), refusal),
-		"a tenant can't add a finalizer":             refused(tryPatch(t, tenant, stored, addFinalizer), refusal),
-		"a tenant can't change a deleted receipt":    refused(tryPatch(t, tenant, deleted, changeTask), refusal),
-		"an untrusted user completes a deletion":     allowed(tryPatch(t, tenant, deleted, removeFinalizer)),
-		"the manager creates a receipt":              allowed(tryCreate(t, manager, fresh)),
-		"the manager replaces a receipt":             allowed(manager.Update(t.Context(), stored.DeepCopy(), client.DryRunAll)),
-		"a cluster administrator restores a receipt": allowed(tryCreate(t, s.Client, fresh)),
+		"a tenant can't change the task":              refused(tryPatch(t, tenant, stored, changeTask), refusal),
+		"a tenant can't add a finalizer":              refused(tryPatch(t, tenant, stored, addFinalizer), refusal),
+		"a tenant can't change a deleted receipt":     refused(tryPatch(t, tenant, deleted, changeTask), refusal),
+		"a tenant can't enlarge a deleted receipt":    refused(tryPatch(t, tenant, deleted, addOwner), refusal),
+		"the garbage collector can't change the task": refused(tryPatch(t, collector, deleted, changeTask), refusal),
+		"the garbage collector completes a deletion":  allowed(tryPatch(t, collector, deleted, removeFinalizer)),
+		"the manager creates a receipt":               allowed(tryCreate(t, manager, fresh)),
+		"the manager replaces a receipt":              allowed(manager.Update(t.Context(), stored.DeepCopy(), client.DryRunAll)),
+		"a cluster administrator restores a receipt":  allowed(tryCreate(t, s.Client, fresh)),
 	})
 }
 

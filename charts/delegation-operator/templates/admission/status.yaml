@@ -32,9 +32,11 @@ spec:
   - name: isReceipt
     expression: request.resource.resource == 'delegationreceipts'
   # After a deletion with --cascade=foreground or orphan, the garbage collector has to remove its finalizer.
+  # Its cluster-wide permission sets it apart from a tenant, who could fill the metadata that the manager lists.
   - name: isFinalizing
     expression: >-
       oldObject != null && has(dyn(oldObject.metadata).deletionTimestamp) && dyn(object.spec) == dyn(oldObject.spec)
+      && authorizer.group('a2a.delegation.dev').resource('delegationreceipts').check('patch').allowed()
   validations:
   - expression: "!variables.isReceipt || variables.isFinalizing || variables.isTrusted"
     reason: Forbidden
