@@ -95,6 +95,10 @@ func (s *setAgentCommand) run(ctx context.Context, args []string) error {
 	if err := s.applyBearer(ctx, ra); err != nil {
 		return err
 	}
+	if s.hasBearer() {
+		// Another user may have changed the URL since this one last saw it.
+		s.note("The operator will send the new token to %s.", credentialOrigin(ra))
+	}
 	if err := s.confirmNewOrigin(ctx, before, ra); err != nil {
 		return err
 	}

@@ -129,6 +129,11 @@ func TestAgentSetAsksBeforeCredentialsGoToAnotherHost(t *testing.T) {
 			wantCode:   exitInProgress,
 			wantOutput: "configured",
 		},
+		"the host that gets a new token is named": {
+			flags:      "--bearer-from-secret b/token",
+			wantCode:   exitInProgress,
+			wantOutput: "the new token to https://a.example.com:443",
+		},
 		"a new token needs no consent": {
 			flags:      "--url https://b.example.com --bearer-from-secret b/token",
 			wantCode:   exitInProgress,
