@@ -11,15 +11,12 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	authorizationv1 "k8s.io/api/authorization/v1"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/portforward"
@@ -29,12 +26,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 )
-
-// resolveTimeout limits the lookup of a Service's host name. Multicast DNS may take long to give up on .local.
-const resolveTimeout = 2 * time.Second
-
-// serviceHost matches the host name of a Service, and captures its name and namespace.
-var serviceHost = regexp.MustCompile(`^([a-z0-9-]+)\.([a-z0-9-]+)\.svc(\.cluster\.local)?\.?$`)
 
 // portForward leads to one pod of a Service. All connections use that pod, because a task may exist only there.
 type portForward struct {
@@ -47,18 +38,13 @@ type portForward struct {
 
 type portForwards []portForward
 
-// dialService connects to the address of a Service, through a port-forward if this machine needs one.
-func (p *plugin) dialService(ctx context.Context, network, address string) (net.Conn, error) {
-	forwards, err := p.planPortForwards(ctx, "//"+address)
-	if err != nil {
-		return nil, err
-	}
-	return forwards.dial(ctx, network, address)
-}
-
-// planPortForwards returns a port-forward for each URL that names a Service whose host name this machine can't resolve.
-// It contacts only the API server and DNS.
+// planPortForwards returns a port-forward for each URL that names a Service, unless the plugin runs in the cluster.
+// It contacts only the API server.
 func (p *plugin) planPortForwards(ctx context.Context, urls ...string) (portForwards, error) {
+	if p.inCluster {
+		return nil, nil
+	}
+
 	var forwards portForwards
 	for _, text := range urls {
 		u, err := url.Parse(text)
@@ -66,53 +52,39 @@ func (p *plugin) planPortForwards(ctx context.Context, urls ...string) (portForw
 			return nil, err
 		}
 
-		match := serviceHost.FindStringSubmatch(strings.ToLower(u.Hostname()))
-		if match == nil || isResolvable(ctx, u.Hostname()) {
-			continue
-		}
-
-		forward, err := p.planPortForward(ctx, client.ObjectKey{Namespace: match[2], Name: match[1]}, u)
+		forward, err := p.planPortForward(ctx, u)
 		if err != nil {
 			return nil, fmt.Errorf("this machine reaches %s only through a port-forward: %w", u.Hostname(), err)
 		}
-		forwards = append(forwards, forward)
+		if forward != nil {
+			forwards = append(forwards, *forward)
+		}
 	}
 	return forwards, nil
 }
 
-func isResolvable(ctx context.Context, host string) bool {
-	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
-	defer cancel()
-
-	_, err := net.DefaultResolver.LookupHost(ctx, host)
-	return err == nil
-}
-
-func (p *plugin) planPortForward(ctx context.Context, key client.ObjectKey, u *url.URL) (portForward, error) {
-	service := &corev1.Service{}
-	err := p.client.Get(ctx, key, service)
-	if apierrors.IsNotFound(err) {
-		return portForward{}, fmt.Errorf("namespace %s has no Service %s", key.Namespace, key.Name)
-	}
-	if err != nil {
-		return portForward{}, err
+// planPortForward returns nil if the URL's host is outside the cluster.
+func (p *plugin) planPortForward(ctx context.Context, u *url.URL) (*portForward, error) {
+	service, err := p.findService(ctx, u)
+	if err != nil || service == nil {
+		return nil, err
 	}
 	if len(service.Spec.Selector) == 0 {
-		return portForward{}, errors.New("its Service selects no pods")
+		return nil, errors.New("its Service selects no pods")
 	}
 
 	pods := &corev1.PodList{}
-	err = p.client.List(ctx, pods, client.InNamespace(key.Namespace), client.MatchingLabels(service.Spec.Selector))
+	err = p.client.List(ctx, pods, client.InNamespace(service.Namespace), client.MatchingLabels(service.Spec.Selector))
 	if err != nil {
-		return portForward{}, err
+		return nil, err
 	}
 
 	pod, port, err := selectBackend(service, egress.Port(u), pods.Items)
 	if err != nil {
-		return portForward{}, err
+		return nil, err
 	}
 
-	forward := portForward{plugin: p, address: net.JoinHostPort(u.Hostname(), egress.Port(u)), pod: pod, port: port}
+	forward := &portForward{plugin: p, address: net.JoinHostPort(u.Hostname(), egress.Port(u)), pod: pod, port: port}
 	return forward, forward.requirePermission(ctx)
 }
 

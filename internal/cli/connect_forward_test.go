@@ -5,16 +5,19 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"testing"
 
 	authorizationv1 "k8s.io/api/authorization/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/client-go/tools/portforward"
@@ -26,6 +29,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestPlanPortForwards(t *testing.T) {
@@ -38,6 +42,68 @@ func TestPlanPortForwards(t *testing.T) {
 			given:    func(w *serviceWorld) { w.url = "http://finance.shop.svc.cluster.local" },
 			wantPort: 8080,
 		},
+		"accepts another cluster domain": {
+			given:    func(w *serviceWorld) { w.url = "http://finance.shop.svc.example.com" },
+			wantPort: 8080,
+		},
+		"accepts a name without svc": {
+			given:    func(w *serviceWorld) { w.url = "http://finance.shop" },
+			wantPort: 8080,
+		},
+		"ignores case and a trailing dot": {
+			given:    func(w *serviceWorld) { w.url = "http://Finance.Shop.SVC.cluster.local." },
+			wantPort: 8080,
+		},
+		"refuses a name without a namespace": {
+			given:     func(w *serviceWorld) { w.url = "http://finance" },
+			wantError: "SERVICE.NAMESPACE.svc",
+		},
+		"refuses the name of a pod": {
+			given:     func(w *serviceWorld) { w.url = "http://finance-0.finance.shop.svc" },
+			wantError: "SERVICE.NAMESPACE.svc",
+		},
+		"refuses a missing Service": {
+			given:     func(w *serviceWorld) { w.url = "http://billing.shop.svc" },
+			wantError: "no Service billing",
+		},
+		"refuses an unreadable Service": {
+			given: func(w *serviceWorld) {
+				w.url = "https://finance.shop.svc"
+				w.unreadable = true
+			},
+			wantError: "forbidden",
+		},
+		"refuses http to a name that may be a Service": {
+			given: func(w *serviceWorld) {
+				w.url = "http://finance.shop"
+				w.unreadable = true
+			},
+			wantError: "forbidden",
+		},
+		"connects directly with https to a name that may be public": {
+			given: func(w *serviceWorld) {
+				w.url = "https://example.com"
+				w.unreadable = true
+			},
+		},
+		"connects directly if no Service has a name that may be public": {
+			given: func(w *serviceWorld) { w.url = "http://example.com" },
+		},
+		"connects directly to an absolute short name": {
+			given: func(w *serviceWorld) { w.url = "http://finance.shop." },
+		},
+		"connects directly to other hosts": {
+			given: func(w *serviceWorld) {
+				w.url = "http://finance.example.com"
+				w.unreadable = true
+			},
+		},
+		"connects directly to localhost": {
+			given: func(w *serviceWorld) { w.url = "http://localhost:8080" },
+		},
+		"connects directly from inside the cluster": {
+			given: func(w *serviceWorld) { w.inCluster = true },
+		},
 		"uses a numeric target port": {
 			given:    func(w *serviceWorld) { w.service.Spec.Ports[0].TargetPort = intstr.FromInt32(9000) },
 			wantPort: 9000,
@@ -45,9 +111,6 @@ func TestPlanPortForwards(t *testing.T) {
 		"keeps the port of a headless Service": {
 			given:    func(w *serviceWorld) { w.service.Spec.ClusterIP = corev1.ClusterIPNone },
 			wantPort: 80,
-		},
-		"connects directly to other hosts": {
-			given: func(w *serviceWorld) { w.url = "http://finance.shop.svc.example.com" },
 		},
 		"needs a port of the Service": {
 			given:     func(w *serviceWorld) { w.url = "https://finance.shop.svc" },
@@ -108,6 +171,29 @@ func TestPortForwardKeepsTheHostOfTheURL(t *testing.T) {
 	}
 }
 
+func TestServiceTransport(t *testing.T) {
+	for name, c := range map[string]struct{ url, wantError string }{
+		"a Service needs a port-forward":     {url: "http://finance.shop.SVC", wantError: "pods/portforward"},
+		"a short name needs a port-forward":  {url: "http://finance.shop", wantError: "pods/portforward"},
+		"a missing Service isn't looked for": {url: "http://billing.shop.svc", wantError: "no Service billing"},
+		"another host goes to the proxy":     {url: "http://example.com", wantError: "asked the proxy"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newServiceWorld()
+			w.denied = true
+			proxy := func(*http.Request) (*url.URL, error) { return nil, errors.New("asked the proxy") }
+			transport := w.newPlugin(t).newServiceTransport(&http.Transport{Proxy: proxy})
+
+			response, err := (&http.Client{Transport: transport}).Get(c.url)
+			if err == nil {
+				_ = response.Body.Close()
+			}
+
+			assert.Contains(t, "the error", fmt.Sprint(err), c.wantError)
+		})
+	}
+}
+
 // startPortForwardServer starts an API server that speaks only SPDY, and connects port 8080 of finance-0 to backend.
 func startPortForwardServer(t *testing.T, backend string) string {
 	t.Helper()
@@ -154,6 +240,9 @@ type serviceWorld struct {
 	service corev1.Service
 	pod     corev1.Pod
 	denied  bool
+	// unreadable is true if the user may not read Services.
+	unreadable bool
+	inCluster  bool
 }
 
 func newServiceWorld() *serviceWorld {
@@ -175,20 +264,35 @@ func newServiceWorld() *serviceWorld {
 func (w *serviceWorld) plan(t *testing.T) (portForwards, error) {
 	t.Helper()
 
+	ra := &v1alpha1.RemoteAgent{Status: v1alpha1.RemoteAgentStatus{Endpoint: &v1alpha1.AgentInterface{URL: w.url}}}
+	return w.newPlugin(t).planPortForwards(t.Context(), agentURLs(ra)...)
+}
+
+// newPlugin also makes any DNS query fail the test.
+func (w *serviceWorld) newPlugin(t *testing.T) *plugin {
+	t.Helper()
+
 	resolver := net.DefaultResolver
 	t.Cleanup(func() { net.DefaultResolver = resolver })
 	net.DefaultResolver = &net.Resolver{
 		PreferGo: true,
-		Dial:     func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed },
+		Dial: func(context.Context, string, string) (net.Conn, error) {
+			t.Error("the plugin asked the local resolver")
+			return nil, net.ErrClosed
+		},
 	}
 
-	review := func(_ context.Context, _ client.WithWatch, object client.Object, _ ...client.CreateOption) error {
+	var funcs interceptor.Funcs
+	funcs.Create = func(_ context.Context, _ client.WithWatch, object client.Object, _ ...client.CreateOption) error {
 		object.(*authorizationv1.SelfSubjectAccessReview).Status.Allowed = !w.denied
 		return nil
 	}
-	cluster := fake.NewClientBuilder().WithObjects(&w.service, &w.pod).WithInterceptorFuncs(interceptor.Funcs{Create: review})
-	p := &plugin{client: cluster.Build(), flags: genericclioptions.NewConfigFlags(false)}
+	if w.unreadable {
+		funcs.Get = func(_ context.Context, _ client.WithWatch, key client.ObjectKey, _ client.Object, _ ...client.GetOption) error {
+			return apierrors.NewForbidden(corev1.Resource("services"), key.Name, nil)
+		}
+	}
 
-	ra := &v1alpha1.RemoteAgent{Status: v1alpha1.RemoteAgentStatus{Endpoint: &v1alpha1.AgentInterface{URL: w.url}}}
-	return p.planPortForwards(t.Context(), agentURLs(ra)...)
+	cluster := fake.NewClientBuilder().WithObjects(&w.service, &w.pod).WithInterceptorFuncs(funcs)
+	return &plugin{client: cluster.Build(), flags: genericclioptions.NewConfigFlags(false), inCluster: w.inCluster}
 }

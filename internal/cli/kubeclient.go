@@ -64,6 +64,9 @@ func (p *plugin) connect() error {
 		p.writer = client.NewDryRunClient(p.client)
 	}
 
+	pod, err := rest.InClusterConfig()
+	p.inCluster = err == nil && pod.Host == config.Host
+
 	// Suggested commands run without the -n and --context of this one. After an error they all name their namespace.
 	plain := genericclioptions.ConfigFlags{KubeConfig: p.flags.KubeConfig}
 	p.prompt.Namespace, _, _ = plain.ToRawKubeConfigLoader().Namespace()

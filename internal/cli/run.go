@@ -51,6 +51,8 @@ type plugin struct {
 	writer           client.Client
 	namespace        string
 	hasNamespaceFlag bool
+	// inCluster is true if the plugin runs in a pod of the cluster that it talks to.
+	inCluster bool
 }
 
 // Run executes a command line without the program's name, and returns the exit code. flags receives kubectl's global

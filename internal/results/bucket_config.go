@@ -53,6 +53,9 @@ type BucketConfig struct {
 	UploadHeaders http.Header
 	// Dial opens connections. If nil, the default dialer is used and HTTPS_PROXY is honored.
 	Dial DialFunc
+
+	// wrapTransport is the argument of OpenUserBucket.
+	wrapTransport func(*http.Transport) http.RoundTripper
 }
 
 // DialFunc opens a connection, like [net.Dialer.DialContext].
@@ -179,7 +182,7 @@ func isValidEndpoint(endpoint *url.URL) bool {
 	return isHTTP && !hasPath && endpoint.User == nil
 }
 
-func (c BucketConfig) newTransport(caBundle []byte) (*http.Transport, error) {
+func (c BucketConfig) newTransport(caBundle []byte) (http.RoundTripper, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.DisableCompression = true
 	transport.ResponseHeaderTimeout = bucketTimeout
@@ -197,6 +200,9 @@ func (c BucketConfig) newTransport(caBundle []byte) (*http.Transport, error) {
 		transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}
 
+	if c.wrapTransport != nil {
+		return c.wrapTransport(transport), nil
+	}
 	return transport, nil
 }
 

@@ -7,7 +7,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/url"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,17 +26,17 @@ var errNoCredentials = errors.New("it is in a bucket, and no credentials were fo
 // The user's AWS_* environment variables and AWS profile override that server. Configuration errors are deferred until
 // content is read, since most results aren't in a bucket.
 //
-// dialService opens the connections to an endpoint that is an in-cluster Service. If nil, the default dialer does.
-func OpenUserBucket(dialService DialFunc) *Bucket {
+// wrapTransport may reroute requests, such as those for an in-cluster Service. It is optional.
+func OpenUserBucket(wrapTransport func(*http.Transport) http.RoundTripper) *Bucket {
 	return &Bucket{user: &userBuckets{
-		dialService: dialService,
-		byServer:    map[v1alpha1.BucketServer]*Bucket{},
+		wrapTransport: wrapTransport,
+		byServer:      map[v1alpha1.BucketServer]*Bucket{},
 	}}
 }
 
 // userBuckets holds one Bucket for each server that the user reads from.
 type userBuckets struct {
-	dialService DialFunc
+	wrapTransport func(*http.Transport) http.RoundTripper
 
 	mu       sync.Mutex
 	byServer map[v1alpha1.BucketServer]*Bucket
@@ -67,9 +67,8 @@ func (u *userBuckets) newBucket(server v1alpha1.BucketServer) (*Bucket, error) {
 		// Most profiles have a region, which is only a default and says nothing about this bucket.
 		Region:     cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), server.Region, profile["region"]),
 		Addressing: cmp.Or(profile["s3.addressing_style"], server.Addressing),
-	}
-	if isService(config.Endpoint) {
-		config.Dial = u.dialService
+
+		wrapTransport: u.wrapTransport,
 	}
 
 	caBundle, err := readCABundle(profile)
@@ -103,12 +102,6 @@ func (u *userBuckets) newBucket(server v1alpha1.BucketServer) (*Bucket, error) {
 	bucket.outageRemedy = "; set AWS_ENDPOINT_URL to an address at which this machine can reach " + endpoint
 	bucket.refusalRemedy = "; check that AWS_ACCESS_KEY_ID or AWS_PROFILE, and any AWS_REGION, are right for " + endpoint
 	return bucket, nil
-}
-
-// isService reports whether an endpoint has a host such as s3.storage.svc or s3.storage.svc.cluster.local.
-func isService(endpoint string) bool {
-	parsed, err := url.Parse(endpoint)
-	return err == nil && strings.Contains(parsed.Hostname()+".", ".svc.")
 }
 
 // readCABundle returns the user's CA bundle, or nil if there is none.

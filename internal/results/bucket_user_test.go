@@ -67,12 +67,13 @@ func TestUserBucket(t *testing.T) {
 				request = r.Host + " " + scope[2]
 				http.ServeContent(w, r, "", time.Now(), strings.NewReader("paid"))
 			}))
-			bucket := OpenUserBucket(func(ctx context.Context, network, _ string) (net.Conn, error) {
+			dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
 				if c.unreachable {
 					return nil, errors.New("no such host")
 				}
 				return new(net.Dialer).DialContext(ctx, network, server.Listener.Addr().String())
-			})
+			}
+			bucket := OpenUserBucket(func(*http.Transport) http.RoundTripper { return &http.Transport{DialContext: dial} })
 			entry := entryAt(v1alpha1.BucketServer{Endpoint: "http://s3.storage.svc:8333", Region: "local", Addressing: "virtual"})
 
 			_, err := NewReader(nil, bucket, "books").Read(t.Context(), entry)

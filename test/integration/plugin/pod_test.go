@@ -11,6 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 	"github.com/delegation-dev/delegation-operator/test/util/need"
 )
@@ -33,6 +36,24 @@ func TestRequestTimeoutKeepsTheServiceAccountOfAPod(t *testing.T) {
 	if err != nil || !strings.Contains(string(out), "report") {
 		t.Errorf("got %v and %q, want the job report", err, out)
 	}
+}
+
+func TestPodNeedsNoPortForward(t *testing.T) {
+	t.Parallel()
+	need.Installed(t, exec.Command("unshare", "--map-root-user", "--mount", "true").Run())
+	s := cluster.Space(t)
+	s.Kubectl("create", "serviceaccount", "runner")
+	s.Kubectl("create", "role", "runner", "--verb=get", "--resource=remoteagents")
+	s.Kubectl("create", "rolebinding", "runner", "--role=runner", "--serviceaccount="+s.Namespace+":runner")
+	ra := s.RemoteAgent("http://finance.shop.svc").Build()
+	s.Create(ra)
+	setAgentStatus(t, s, ra, ra.Spec.CardURL, metav1.ConditionTrue)
+
+	// Without --yes, the command fails after it has shown its plan.
+	out, _ := commandInPod(t, s, "runner", "kubectl-delegation", "agent", "probe", ra.Name).CombinedOutput()
+
+	assert.Contains(t, "the output", string(out), "nothing was sent")
+	assert.Omits(t, "the output", string(out), "port-forward")
 }
 
 // commandInPod returns a command that has a pod's files and variables, and no kubeconfig.
