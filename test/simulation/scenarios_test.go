@@ -20,6 +20,10 @@ import (
 // only for what the oracle can't know.
 func TestScenarios(t *testing.T) {
 	scenarios := allScenarios()
+	if testing.Short() {
+		scenarios = shortScenarios()
+	}
+
 	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
 		t.Run(name, func(t *testing.T) {
 			for i := range *seedsFlag {
@@ -43,8 +47,8 @@ func TestCrashDuringTheStartDoesNotStopTheClock(t *testing.T) {
 	}).failIfBroken(t, *seedFlag)
 }
 
-func allScenarios() map[string]func(*world) {
-	groups := []map[string]func(*world){
+func shortScenarios() map[string]func(*world) {
+	return mergeScenarios(
 		backfillScenarios,
 		breakerScenarios,
 		endingScenarios,
@@ -61,23 +65,26 @@ func allScenarios() map[string]func(*world) {
 		rollbackScenarios,
 		sendScenarios,
 		summaryScenarios,
-	}
+	)
+}
 
-	// These groups have large batches or last for hours, and take three quarters of the time.
-	if !testing.Short() {
-		groups = append(groups,
-			deadlineScenarios,
-			deployScenarios,
-			drainScenarios,
-			fairnessScenarios,
-			inputTimeoutScenarios,
-			queueScenarios,
-			rateLimitScenarios,
-			scheduleScenarios,
-			slowScenarios,
-		)
-	}
+// allScenarios adds the groups that have large batches or last for hours. They take three quarters of the time.
+func allScenarios() map[string]func(*world) {
+	return mergeScenarios(
+		shortScenarios(),
+		deadlineScenarios,
+		deployScenarios,
+		drainScenarios,
+		fairnessScenarios,
+		inputTimeoutScenarios,
+		queueScenarios,
+		rateLimitScenarios,
+		scheduleScenarios,
+		slowScenarios,
+	)
+}
 
+func mergeScenarios(groups ...map[string]func(*world)) map[string]func(*world) {
 	scenarios := map[string]func(*world){}
 	for _, group := range groups {
 		maps.Copy(scenarios, group)
