@@ -70,8 +70,8 @@ var (
 		reason:  v1alpha1.ReasonCancelRefused,
 		sticky:  true,
 		summary: "cancellation failed",
-		message: "cancellation failed (task {task}): {error}. The task may still be running, and the operator will " +
-			"retry",
+		message: "cancellation failed (task {task}): {error}. The task may still be running, " +
+			"and the operator will retry",
 	}
 
 	textCanceling = reportTemplate{
@@ -96,8 +96,8 @@ var (
 		reason:  v1alpha1.ReasonCanceled,
 		phase:   v1alpha1.PhaseCanceled,
 		summary: "its question stays open at the agent",
-		message: "canceled while the task waited for a reply. The agent didn't cancel it, so its question stays open " +
-			"there",
+		message: "canceled while the task waited for a reply. The agent didn't cancel it, " +
+			"so its question stays open there",
 	}
 
 	textCanceledEarlier = reportTemplate{
@@ -157,8 +157,8 @@ var (
 	textCantCancel = reportTemplate{
 		reason:  v1alpha1.ReasonAgentUnreachable,
 		summary: "cancellation failed",
-		message: "cancellation failed (task {task}): {error}. The operator will retry until {until}, and then leave " +
-			"the task running",
+		message: "cancellation failed (task {task}): {error}. The operator will retry until {until}, " +
+			"and then leave the task running",
 	}
 
 	textUnstored = reportTemplate{

@@ -44,8 +44,8 @@ var (
 		summary: "Delegation {target} not found",
 		message: "Delegation not found: {target} in spec.{field} doesn't exist, or is being deleted. " +
 			"If an earlier Delegation had this messageId, as before a rebuild, the work may have been done. " +
-			"Create {target}. The operator will then look the message up, and if it is new, send it when {target} " +
-			"{event}",
+			"Create {target}. The operator will then look the message up, and if it is new, " +
+			"send it when {target} {event}",
 	}
 
 	textRefinesCanceled = reportTemplate{
@@ -88,8 +88,8 @@ var (
 		phase:   v1alpha1.PhasePending,
 		summary: "context busy with {other}",
 		message: "context busy: Delegation {other} is ahead in the same context. " +
-			"The message will be sent when the other tasks there have finished, because an agent could mistake it " +
-			"for a reply",
+			"The message will be sent when the other tasks there have finished, " +
+			"because an agent could mistake it for a reply",
 	}
 
 	textContextBusy = reportTemplate{
@@ -173,8 +173,8 @@ var (
 		phase:   v1alpha1.PhaseCompleted,
 		summary: "the reply started a second task",
 		message: "second task started: the agent has started another task for the reply, {task}, which the operator " +
-			"doesn't track. This Delegation has the response as its result, and {target} may keep showing its " +
-			"question",
+			"doesn't track. This Delegation has the response as its result, " +
+			"and {target} may keep showing its question",
 	}
 
 	textOtherQuestion = reportTemplate{
@@ -234,8 +234,8 @@ var (
 		phase:   v1alpha1.PhaseRejected,
 		summary: "the job has no author",
 		message: "the job has no author, so nothing was sent. RemoteAgent {agent} has spec.preventSelfApproval, and " +
-			"Delegation {target} has no spec.author. Create a new job with an author, which repeats the work done so " +
-			"far",
+			"Delegation {target} has no spec.author. Create a new job with an author, " +
+			"which repeats the work done so far",
 	}
 
 	textTaskBusy = reportTemplate{

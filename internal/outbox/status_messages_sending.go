@@ -153,8 +153,8 @@ var (
 		waitsFor: v1alpha1.WaitsForResponse,
 		summary:  "no response, so the task can't be canceled",
 		message: "no response: the task can't be canceled without its id. " +
-			"It may be running, so the job counts against the agent's limits while it waits, until {time} at the " +
-			"latest",
+			"It may be running, so the job counts against the agent's limits while it waits, " +
+			"until {time} at the latest",
 	}
 
 	textRecovering = reportTemplate{
@@ -231,8 +231,8 @@ var (
 		reason:  v1alpha1.ReasonOutcomeUnknown,
 		phase:   v1alpha1.PhaseUnknown,
 		summary: "{cause}; the agent may have the message",
-		message: "{cause}: the agent may have the message. The operator can't find out what became of {message}: " +
-			"{evidence}",
+		message: "{cause}: the agent may have the message. " +
+			"The operator can't find out what became of {message}: {evidence}",
 	}
 
 	textUnknownReply = reportTemplate{

@@ -19,8 +19,8 @@ var (
 		phase:   v1alpha1.PhaseCanceled,
 		summary: "canceled, but an earlier job may have sent it",
 		message: "canceled before this Delegation sent the message. " +
-			"The agent may have received it from an earlier Delegation, so check the agent before you recreate this " +
-			"one",
+			"The agent may have received it from an earlier Delegation, " +
+			"so check the agent before you recreate this one",
 	}
 
 	textCanceledRetry = reportTemplate{
