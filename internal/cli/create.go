@@ -36,7 +36,8 @@ Files are limited to 1 MiB. Above 256 KiB each, or 512 KiB in total, they are st
 with the Delegation. Upload a larger file to object storage, and send a link with --url.
 
 With NAME or --message-id, you can repeat the command. It then finds the existing job, keeps its settings, and sends
-nothing. That also holds if a ConfigMap that the message refers to has changed.
+nothing. That also holds if a ConfigMap that the message refers to has changed. Only --message-id also keeps
+the work from being repeated after the job is deleted.
 
 --from-schedule starts an extra run of a schedule. With --at, it backfills a run that the schedule has missed.
 
@@ -61,9 +62,9 @@ const createExample = `  # Pipe a diff in, and the result out
   # Backfill a run that a schedule has missed
   kubectl delegation create --from-schedule nightly --at 2026-09-14
 
-  # Print a manifest for Git, with a fixed messageId, that starts no work after a week
+  # Print a manifest for Git, with a fixed messageId, that starts no work after two days
   kubectl delegation create reconcile-2026-09 --agent finance --text 'Reconcile September 2026' \
-    --not-after 7d --dry-run=client -o yaml`
+    --message-id reconcile-2026-09 --not-after 2d --dry-run=client -o yaml`
 
 // flagsBesideSpec are the flags of create that still have an effect with --from or --from-schedule.
 var flagsBesideSpec = []string{
