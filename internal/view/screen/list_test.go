@@ -64,7 +64,8 @@ func TestManagerIsBlamedOnlyIfNothingExplainsTheWait(t *testing.T) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			list := all(delegation("waiting", ""), delegation("sending", ""))
-			waiting, sending := list[0], list[1]
+			waiting := list[0]
+			sending := list[1]
 			waiting.Spec.AgentRef.Namespace = test.agentNamespace
 			sending.Spec.Attempted = true
 			attempt := &record.Attempt{Number: 1, First: noon, Started: noon, Deadline: noon.Add(test.sendLasts)}
