@@ -50,7 +50,7 @@ func (l *lab) measureSteady() {
 			read := l.readMetrics()
 			l.results.add("live heap, MiB", column, read("go_gc_heap_live_bytes")/(1<<20))
 			l.results.add("goroutines", column, read("go_goroutines"))
-			l.results.add("Delegations in the cache", column, read("a2a_delegation_delegations"))
+			l.results.add("jobs in the cache", column, read("a2a_delegation_delegations"))
 		}
 	}
 	l.must(jobs.Wait())
