@@ -135,7 +135,7 @@ type DelegationSpec struct {
 	// +optional
 	Resolution *Resolution `json:"resolution,omitempty"`
 	// retryRequest is a user's request to run a Failed, Rejected or Undelivered job again.
-	// It is set by kubectl delegation retry.
+	// It is set by kubectl delegation retry. A failed task may have done part of its work.
 	// +optional
 	RetryRequest *RetryRequest `json:"retryRequest,omitempty"`
 }
@@ -240,10 +240,12 @@ type JobSpec struct {
 	DeletionPolicy DeletionPolicy `json:"deletionPolicy,omitempty"`
 	// onUnknown specifies what happens if the operator can't determine whether the agent has the message. Escalate
 	// waits for the user. Resend sends the message again, up to five times, and each resend may create another task.
+	// Together with retry, Resend also covers a task that the agent has lost.
 	// +optional
 	// +kubebuilder:default=Escalate
 	OnUnknown UnknownPolicy `json:"onUnknown,omitempty"`
-	// retry runs the job again if the agent reports its task as failed.
+	// retry runs the job again if the agent reports its task as failed. A failed task may have done part of its work.
+	// With onUnknown: Resend, it also runs the job again if the agent loses the task, which may have done all of it.
 	// The Delegation is Pending in between, and Failed only after the last retry.
 	// Changing it doesn't restart a Delegation that has finished.
 	// +optional
@@ -503,7 +505,7 @@ type Resolution struct {
 	Author string `json:"author,omitempty"`
 }
 
-// RetryPolicy specifies how often the operator reruns a job after the agent has reported its task as failed.
+// RetryPolicy specifies how often the operator reruns a job after its task has failed or was lost.
 type RetryPolicy struct {
 	// limit is the maximum number of tasks after the first one, including those of user-requested retries.
 	// +required
@@ -511,7 +513,7 @@ type RetryPolicy struct {
 	// +kubebuilder:validation:Maximum=100
 	// +kubebuilder:validation:XValidation:rule="self >= 0",message="must be a whole number"
 	Limit int32 `json:"limit"`
-	// backoff is the delay before each retry, such as 30s or 1h30m.
+	// backoff is the delay before the retry of a failed task, such as 30s or 1h30m.
 	// +optional
 	// +kubebuilder:default="30s"
 	// +kubebuilder:validation:Type=string

@@ -27,10 +27,10 @@ func (dec jobDecision) applyRetryPolicy(draft *statusDraft) bool {
 		return false
 	}
 
-	if policy := dec.spec.Retry; policy != nil {
+	if policy := dec.spec.Retry; policy != nil && draft.State == v1alpha1.TaskStateFailed {
 		// Round up, because the status stores whole seconds.
 		due := stampTime(dec.Now.Add(policy.Backoff.Duration + time.Second - time.Nanosecond))
-		if dec.canRetryAutomatically(draft.State, due.Time) {
+		if dec.canRetryAutomatically(due.Time) {
 			draft.Delivery.NextAttemptTime = due
 			draft.applyReport(dec.explainScheduledRetry(draft))
 			return true
@@ -47,11 +47,10 @@ func (dec jobDecision) applyRetryPolicy(draft *statusDraft) bool {
 	return true
 }
 
-// canRetryAutomatically reports whether spec.retry allows another task to start at the given time, after one that ended
-// in the given state.
-func (dec jobDecision) canRetryAutomatically(state v1alpha1.TaskState, at time.Time) bool {
+// canRetryAutomatically reports whether spec.retry allows another task to start at the given time.
+func (dec jobDecision) canRetryAutomatically(at time.Time) bool {
 	policy := dec.spec.Retry
-	if policy == nil || state != v1alpha1.TaskStateFailed {
+	if policy == nil {
 		return false
 	}
 
@@ -61,6 +60,21 @@ func (dec jobDecision) canRetryAutomatically(state v1alpha1.TaskState, at time.T
 	}
 
 	return dec.spec.NotAfter == nil || at.Before(dec.spec.NotAfter.Time)
+}
+
+// canRetryLostTask reports whether spec.retry covers a task that the agent has lost. That task may have done all of its
+// work, so the job must also have declared, with onUnknown: Resend, that it may run twice.
+func (dec jobDecision) canRetryLostTask() bool {
+	if !dec.resendsUnknown() || !dec.canRetryAutomatically(dec.Now) {
+		return false
+	}
+	if dec.record.IsStopped() || dec.isOverdue() {
+		return false
+	}
+
+	// A task from before a restore or a rebuild has most likely completed. A refinement would reach an agent that has
+	// also lost the tasks that it refers to.
+	return !dec.record.HasMissedTaskStart() && !dec.record.HasTargets()
 }
 
 // explainScheduledRetry builds the report for a job that is waiting for its next automatic retry.
@@ -91,7 +105,7 @@ func (dec jobDecision) planRetry() Step {
 	}
 
 	// Check the policy again, because spec.notAfter may have passed in the meantime.
-	allowed := scheduled != nil && dec.canRetryAutomatically(dec.status.State, due)
+	allowed := scheduled != nil && dec.status.State == v1alpha1.TaskStateFailed && dec.canRetryAutomatically(due)
 
 	draft := dec.newDraft()
 	switch {
@@ -215,22 +229,28 @@ func (dec jobDecision) planStatusReset() Step {
 // retryHistoryEntry summarizes the failure in the current status for status.retryHistory.
 func (dec jobDecision) retryHistoryEntry() v1alpha1.RetryRecord {
 	status := dec.status
-
-	// The reason of an unfinished job describes a wait, not the failure.
-	reason := status.Reason()
-	if status.Phase == v1alpha1.PhasePending && status.State.Terminal() {
-		reason = classifyState(status.State).Reason
-	} else if status.Phase == v1alpha1.PhaseSending {
-		reason = v1alpha1.ReasonOutcomeUnknown
-	}
-
 	lastError := status.Delivery.LastError
+
 	return v1alpha1.RetryRecord{
 		MessageID: status.Delivery.MessageID,
 		TaskID:    status.TaskID,
-		Reason:    reason,
+		Reason:    reasonForRetry(status),
 		Message:   shorten(cmp.Or(status.StateMessage, lastError.Message, lastError.Code)),
 		Time:      *stampTime(cmp.Or(dec.retry.Started, dec.Now)),
+	}
+}
+
+// reasonForRetry returns the failure that a retry follows. The reason of an unfinished job only describes its wait.
+func reasonForRetry(status *v1alpha1.DelegationStatus) v1alpha1.Reason {
+	switch {
+	case status.Phase.Finished():
+		return status.Reason()
+	case status.State.Terminal():
+		return classifyState(status.State).Reason
+	case status.TaskID != "":
+		return v1alpha1.ReasonTaskNotFound
+	default:
+		return v1alpha1.ReasonOutcomeUnknown
 	}
 }
 

@@ -121,7 +121,7 @@ func TestAutomaticRetry(t *testing.T) {
 	})
 }
 
-func TestOnlyAFailedTaskIsRetriedAutomatically(t *testing.T) {
+func TestOtherEndsAreNotRetriedAutomatically(t *testing.T) {
 	runCases(t, map[string]testCase{
 		"a rejected task isn't retried": {
 			given: func(w *world) {
@@ -143,15 +143,6 @@ func TestOnlyAFailedTaskIsRetriedAutomatically(t *testing.T) {
 			wantPhase:  v1alpha1.PhaseCanceled,
 			wantReason: v1alpha1.ReasonCanceledByAgent,
 		},
-		"a task that the agent lost isn't retried": {
-			given: func(w *world) {
-				w.LoseTask()
-				w.SetClock(time.Hour)
-			},
-			wantWrites: new(0),
-			wantPhase:  v1alpha1.PhaseFailed,
-			wantReason: v1alpha1.ReasonTaskNotFound,
-		},
 		"an undelivered message isn't retried": {
 			given: func(w *world) {
 				w.EndUndelivered()
@@ -172,6 +163,53 @@ func TestOnlyAFailedTaskIsRetriedAutomatically(t *testing.T) {
 			wantReason: v1alpha1.ReasonFailed,
 		},
 	})
+}
+
+func TestLostTaskIsRetriedIfTheJobMayRunTwice(t *testing.T) {
+	w := newWorld(t)
+	runJobThatMayRunTwice(w)
+
+	denyTaskForAMinute(w)
+	w.JournalRetry()
+	w.Settle()
+
+	status := &w.Delegation.Status
+	assert.Equal(t, "the messageId", status.Delivery.MessageID, "m-71-retry-1")
+	assert.Equal(t, "the task in the history", status.RetryHistory[0].TaskID, defaultTaskID)
+	assert.Equal(t, "the reason in the history", status.RetryHistory[0].Reason, v1alpha1.ReasonTaskNotFound)
+}
+
+func TestLostTaskIsNotRetried(t *testing.T) {
+	tests := map[string]func(w *world){
+		"without spec.retry":        func(w *world) { w.Delegation.Spec.Retry = nil },
+		"without onUnknown: Resend": func(w *world) { w.Delegation.Spec.OnUnknown = v1alpha1.UnknownEscalate },
+		"beyond the limit":          func(w *world) { w.AllowRetries(0) },
+		"after notAfter":            func(w *world) { w.SetNotAfter(time.Second) },
+		"after a restore":           func(w *world) { w.Delegation.UID = "uid-restored" },
+		"without the journal":       (*world).RemoveJournal,
+		"after a cancellation": func(w *world) {
+			w.Cancel()
+			w.Delegation.Status.Delivery.Cancellation = v1alpha1.CancellationRefused
+		},
+		"after the active deadline": func(w *world) {
+			w.Delegation.Spec.ActiveDeadlineSeconds = new(int64(30))
+			w.Delegation.Status.Delivery.Cancellation = v1alpha1.CancellationRefused
+		},
+		"for a refinement": func(w *world) { w.Refine(w.JobWithTask(v1alpha1.TaskStateCompleted)) },
+	}
+
+	for name, given := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			runJobThatMayRunTwice(w)
+			given(w)
+
+			denyTaskForAMinute(w)
+			w.Settle()
+
+			w.ExpectReason(v1alpha1.ReasonTaskNotFound)
+		})
+	}
 }
 
 func TestRetryLimit(t *testing.T) {
@@ -665,4 +703,19 @@ func beginsRetry(want record.Retry) func(*testing.T, observed) {
 
 		assert.Same(t, "the retry", retry, want)
 	}
+}
+
+// runJobThatMayRunTwice starts the task of a job with spec.retry and onUnknown: Resend.
+func runJobThatMayRunTwice(w *world) {
+	w.t.Helper()
+
+	w.AllowRetries(2)
+	w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+	w.RunTask(defaultTaskID, v1alpha1.TaskStateWorking)
+}
+
+func denyTaskForAMinute(w *world) {
+	w.SetClock(time.Minute)
+	w.Respond(wire.GetTask, wire.Absent)
+	w.RepeatOutcomeFor(time.Minute)
 }

@@ -222,7 +222,7 @@ func (s *sim) checkRetryCount(attempt *simAttempt) {
 	}
 }
 
-// checkNewID checks at the agents that the task before a retry has ended.
+// checkNewID checks at the agents that the task before a retry has ended, or was lost and written off.
 func (s *sim) checkNewID(attempt *simAttempt, d *v1alpha1.Delegation) {
 	previousID, earlierTasks := record.SplitMessageID(attempt.message.id)
 	if earlierTasks == 0 {
@@ -237,7 +237,9 @@ func (s *sim) checkNewID(attempt *simAttempt, d *v1alpha1.Delegation) {
 		return
 	}
 
-	hasEnded := func(task *simTask) bool { return task.firstMessage.id == previousID && task.current().state.Terminal() }
+	hasEnded := func(task *simTask) bool {
+		return task.firstMessage.id == previousID && (task.current().state.Terminal() || task.writtenOff)
+	}
 	for _, agent := range s.agents {
 		if slices.ContainsFunc(agent.tasks, hasEnded) {
 			return

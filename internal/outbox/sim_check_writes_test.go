@@ -124,7 +124,7 @@ func (s *sim) excuseForMissedTask(facts *simFacts, acceptance *simAcceptance) si
 	return s.excuseForHiddenMessage(facts, acceptance)
 }
 
-// checkRetry runs when a retry is written to the journal. A finished job needs a request, and any other needs a failed task and spec.retry.
+// checkRetry runs when a retry is written to the journal. A finished job needs a request, and any other needs spec.retry.
 func (s *sim) checkRetry(id int, d *v1alpha1.Delegation, retry record.Retry) {
 	task := s.taskOf(d)
 	isFinished := d.Status.Phase.Finished()
@@ -148,9 +148,16 @@ func (s *sim) checkAutomaticRetry(d *v1alpha1.Delegation, task *simTask) {
 	hasFailed := task != nil && task.current().state == v1alpha1.TaskStateFailed
 	isWithinLimit := d.Spec.Retry != nil && earlierTasks < d.Spec.Retry.Limit
 
-	if !hasFailed || !isWithinLimit {
+	isCovered := hasFailed || simMayRepeatLostTask(d, task)
+	if !isCovered || !isWithinLimit {
 		s.violate(simPromiseRetries, "%s is retried with spec.retry %v; it is %s", d.Name, d.Spec.Retry, simFormatStatus(d))
 	}
+}
+
+// simMayRepeatLostTask reports whether the agent has lost a task, and the job that follows it has accepted to run twice.
+func simMayRepeatLostTask(d *v1alpha1.Delegation, task *simTask) bool {
+	isLost := task != nil && task.gone
+	return isLost && d.Spec.OnUnknown == v1alpha1.UnknownResend && len(d.Spec.Refines) == 0
 }
 
 func (s *sim) checkRequestedRetry(id int, d *v1alpha1.Delegation, retry record.Retry) {
@@ -205,6 +212,10 @@ func (s *sim) noteRetry(id int, d *v1alpha1.Delegation, retry record.Retry) {
 	messageID := d.Status.Delivery.MessageID
 	if s.wasUnresolved(messageID) && d.Status.TaskID == "" {
 		facts.replacedIDs = append(facts.replacedIDs, messageID)
+	}
+
+	if task := s.taskOf(d); simMayRepeatLostTask(d, task) {
+		task.writtenOff = true
 	}
 
 	// A retry begins again if its journal is removed before the status shows it.

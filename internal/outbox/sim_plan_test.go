@@ -32,6 +32,7 @@ type simPlan struct {
 	lagPercent       int // of the watch events are late
 	noSlotPercent    int // of the calls find no free call slot
 	failurePercent   int // of the tasks fail, in addition to the rare ones of every schedule
+	lossPercent      int // of the tasks are lost at a random time, in addition to those whose script ends that way
 	editPercent      int // of the Delegations are changed by a user before they finish
 	replyPercent     int // of the users who read a question reply to it
 	renamePercent    int // of the successors of a deleted job get another name

@@ -27,7 +27,7 @@ const (
 	simPromiseQuestion     = "P9: a reply reaches only its question"
 	simPromiseResult       = "P8: a result in the response to a reply is kept"
 	simPromiseOnePoller    = "only the job follows its task"
-	simPromiseNewID        = "a new messageId follows only a task that has ended, an outcome that the agent has lost, or force"
+	simPromiseNewID        = "a new messageId follows only a task that has ended, or a user's consent"
 	simPromiseRetries      = "every retry is allowed by the spec or by one request"
 	simPromiseStopped      = "P12: nothing begins after a cancel or a deletion"
 	simPromiseClass        = "every reason has a class, which is final exactly if the Delegation is finished"

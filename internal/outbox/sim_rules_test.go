@@ -160,6 +160,16 @@ var simRules = []struct {
 	},
 	{
 		removal: defects.Defect{
+			Name:      "a lost task is retried only if the job may run twice",
+			File:      "lifecycle_retry.go",
+			Function:  "canRetryLostTask",
+			Statement: "return dec.canRetryAutomatically(dec.Now)",
+		},
+		firstSeed:  1,
+		wantBroken: simPromiseRetries,
+	},
+	{
+		removal: defects.Defect{
 			Name:      "a question has a position",
 			File:      "task_question.go",
 			Function:  "numberQuestion",

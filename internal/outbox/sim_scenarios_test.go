@@ -29,8 +29,10 @@ func (s *sim) startScenario() {
 		s.keepCachesFresh()
 		s.plan.renamePercent = 50
 		s.reapply()
-	case percentile < 65:
+	case percentile < 55:
 		s.converse()
+	case percentile < 65:
+		s.loseTasks()
 	case percentile < 80:
 		s.refine()
 	case percentile < 90:
@@ -86,6 +88,19 @@ func (s *sim) converse() {
 	s.plan.replyPercent = simPick(s, 50, 90, 90)
 }
 
+// loseTasks creates a job that may run twice, at an agent that often loses its tasks. Users reply to its questions.
+func (s *sim) loseTasks() {
+	s.plan.replyPercent = 90
+	if !s.plan.agent.keepsTasks {
+		s.plan.lossPercent = 70
+	}
+
+	s.submit("a", func(d *v1alpha1.Delegation) {
+		d.Spec.OnUnknown = v1alpha1.UnknownResend
+		d.Spec.Retry = &v1alpha1.RetryPolicy{Limit: 2, Backoff: metav1.Duration{Duration: 30 * time.Second}}
+	})
+}
+
 // refine creates two jobs, and later a third that refines both.
 func (s *sim) refine() {
 	s.submit("a", nil)
@@ -135,6 +150,8 @@ func (s *sim) submit(name string, customize func(*v1alpha1.Delegation)) int {
 	facts := &simFacts{createdAt: s.elapsed, inputVersion: 1, alwaysRefused: s.chance(5)}
 	if !simIsReply(d) && s.chance(20+s.plan.failurePercent/2) {
 		s.drawRetryPolicy(&d.Spec)
+	}
+	if d.Spec.Retry != nil {
 		facts.highestRetryLimit = d.Spec.Retry.Limit
 	}
 	facts.manifest = d.Spec

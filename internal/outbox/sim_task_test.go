@@ -32,6 +32,8 @@ type simTask struct {
 	// listedAt is from when on ListTasks shows it.
 	listedAt time.Duration
 	gone     bool
+	// writtenOff is true if a job that may run twice has begun a retry after the task was gone.
+	writtenOff bool
 
 	// states are those that it has had, and script those that are still to come.
 	states []simTaskStatus
@@ -91,6 +93,9 @@ func (a *simAgent) startTask(message simMessage) *simTask {
 
 	task.moveTo(v1alpha1.TaskStateSubmitted)
 	task.scheduleStep()
+	if s.chance(s.plan.lossPercent) {
+		s.after(s.between(time.Second, time.Minute), func() { task.moveTo(simTaskVanishes) })
+	}
 	return task
 }
 
@@ -134,6 +139,7 @@ func (t *simTask) moveTo(state v1alpha1.TaskState) {
 	s.extend()
 	if state == simTaskVanishes {
 		t.gone = true
+		s.trace("agent", "", "task %s is lost", t.id)
 		s.wakeDormantPolls()
 		return
 	}

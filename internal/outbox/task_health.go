@@ -56,7 +56,7 @@ func (dec jobDecision) planFailedPoll(poll *CallResult, ifUnchanged Wait) Step {
 		return dec.planTaskConditions(ifUnchanged)
 	}
 	if dec.isTaskLost(poll) && !dec.isReplyInFlight() {
-		return dec.planTaskReport(dec.explainLostTask(poll), ifUnchanged)
+		return dec.planLostTask(poll, ifUnchanged)
 	}
 	if dec.hasPollErrors() {
 		return dec.planTaskConditions(ifUnchanged)
@@ -69,6 +69,14 @@ func (dec jobDecision) planFailedPoll(poll *CallResult, ifUnchanged Wait) Step {
 
 	report := dec.explain(textCantPoll, "cause", dec.failureCause(poll), "error", dec.describeFailure(poll))
 	return dec.planTaskReport(dec.explainFailedCall(poll, report), ifUnchanged)
+}
+
+// planLostTask retries or fails a job whose task is lost. The retry needs no backoff, because taskLostAfter has passed.
+func (dec jobDecision) planLostTask(poll *CallResult, ifUnchanged Wait) Step {
+	if dec.canRetryLostTask() {
+		return dec.planBeginRetry(dec.nextRetry())
+	}
+	return dec.planTaskReport(dec.explainLostTask(poll), ifUnchanged)
 }
 
 // planOutageCheck asks for a ping while polls keep getting server errors, to tell a broken task from an outage.

@@ -628,9 +628,7 @@ func (w *world) LoseTask() {
 	w.AllowRetries(2)
 	w.RunTask(defaultTaskID, v1alpha1.TaskStateWorking)
 
-	w.SetClock(time.Minute)
-	w.Respond(wire.GetTask, wire.Absent)
-	w.RepeatOutcomeFor(time.Minute)
+	denyTaskForAMinute(w)
 	w.Settle()
 }
 

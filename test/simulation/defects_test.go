@@ -87,6 +87,12 @@ var removedRules = map[string]defects.Defect{
 		Function:  "applicableResolution",
 		Statement: "if dec.record.Delivery != record.Unknown { return nil }",
 	},
+	"lost task is retried without a user": {
+		Name:      "a job that may run twice retries a lost task",
+		File:      "../../internal/outbox/lifecycle_retry.go",
+		Function:  "canRetryLostTask",
+		Statement: "return false",
+	},
 	"deletion stops the task of a blocking send": {
 		Name:      "a send is supervised",
 		File:      "../../controllers/delegation/supervisor.go",

@@ -34,6 +34,7 @@
 //	sends_test.go         scenarios in which a send blocks for minutes
 //	drain_test.go         scenarios in which a manager stops or loses its Lease during such sends
 //	deploy_test.go        scenarios in which an agent restarts, usually behind a draining proxy
+//	crash_test.go         scenarios in which an agent forgets the task of a job that may run twice
 //	ratelimit_test.go     scenarios in which a gateway limits the requests
 //	breaker_test.go       scenarios in which an agent or a job keeps failing
 //	errors_test.go        scenarios in which a message gets an error response

@@ -353,3 +353,22 @@ func (t team) stopLongJob() {
 	time.Sleep(t.between(time.Second, 30*time.Second))
 	t.w.run(pick(t.dice, "kubectl delegation cancel -n %s %s", "kubectl delete delegation -n %s %s"), t.namespace, t.name)
 }
+
+// surviveCrashes runs jobs that may run twice, while the agent keeps forgetting its tasks. It isn't among the habits,
+// because only some agents may forget.
+func (t team) surviveCrashes() {
+	for i := range 1 + t.IntN(3) {
+		s := t.inventScript(fmt.Sprint(i))
+		s.Work = max(s.Work, t.between(10*time.Second, time.Minute))
+		t.submit(s, withRetries(2), resendingIfUnknown)
+		t.mayInterfere(s.Name)
+	}
+
+	time.Sleep(t.between(time.Second, 30*time.Second))
+	t.agent.forgetTasks()
+
+	if t.chance(40) {
+		time.Sleep(t.between(time.Minute, 2*time.Minute))
+		t.agent.forgetTasks()
+	}
+}

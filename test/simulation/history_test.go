@@ -326,6 +326,8 @@ func (h *history) isWrittenOff(t *task, at time.Time) bool {
 	})
 }
 
+func mayRunTwice(d *v1alpha1.Delegation) bool { return d.Spec.OnUnknown == v1alpha1.UnknownResend }
+
 func isStopped(d *v1alpha1.Delegation) bool { return d.Spec.Cancel || d.DeletionTimestamp != nil }
 
 // hasEnded reports whether a Delegation is finished, and has nothing left to do about a deletion or a request.

@@ -103,6 +103,9 @@ func (w *world) planTeams(d dice, agents []*agent, hasStorm bool) {
 
 		w.after(delay, func() {
 			habit := pick(t.dice, habits...)
+			if t.agent.mayForget() && w.newDice("crash", i).chance(15) {
+				habit = team.surviveCrashes
+			}
 			habit(t)
 		})
 	}

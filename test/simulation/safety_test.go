@@ -56,6 +56,7 @@ func (h *history) checkJob(j *job) {
 	for i, v := range j.versions[1:] {
 		old := j.versions[i].delegation
 		h.checkEndIsFinal(j, old, v)
+		h.checkRetry(j, old, v)
 		h.checkNothingExpiresEarly(j, old, v)
 		h.checkDeadlineSparesQuestion(j, old, v)
 		h.checkDeadlineSparesSuspendedJob(j, old, v)
@@ -187,10 +188,17 @@ func (h *history) checkNewTask(t *task, earlier []*task) {
 	}
 }
 
-// checkSecondTaskIsRepeat checks that a message has two tasks only if the gateway has forwarded it twice.
+// checkSecondTaskIsRepeat checks that a message has two tasks only if the gateway has forwarded it twice, or if a fault
+// has obscured the outcome for a job that may run twice.
 func (h *history) checkSecondTaskIsRepeat(first, second *task) {
+	sender := h.senderOf(second)
+	wasInDoubt := h.wasHarmed(first.messageID, second.began()) || h.hasLostSender(sender, second.began())
+	if wasInDoubt && mayRunTwice(sender.last()) {
+		return
+	}
+
 	if !first.isRepeated || !second.isRepeated {
-		h.violate(promiseOneTask, "%s has the tasks %s and %s", h.senderOf(second), first.id, second.id)
+		h.violate(promiseOneTask, "%s has the tasks %s and %s", sender, first.id, second.id)
 	}
 }
 
@@ -408,6 +416,23 @@ func (h *history) checkEndIsFinal(j *job, old *v1alpha1.Delegation, v *version) 
 	changesEnd := old.Status.Phase.Finished() && d.Status.Phase != old.Status.Phase
 	if changesEnd && d.Spec.RetryRequest == nil {
 		h.violate(promiseFinal, "%s was %s, and is %s at %s", j, describe(old), describe(d), h.when(v.at))
+	}
+}
+
+// checkRetry checks that a job replaces its task automatically only if that has ended, or if it is lost and the job may
+// run twice.
+func (h *history) checkRetry(j *job, old *v1alpha1.Delegation, v *version) {
+	beginsRetry := v.delegation.Status.Delivery.Retry > old.Status.Delivery.Retry
+	t := h.findTask(old.Status.TaskID)
+	if !beginsRetry || t == nil {
+		return
+	}
+	if old.Status.Phase.Finished() || old.Status.State.Terminal() {
+		return
+	}
+
+	if !t.isForgottenAt(v.at) || !mayRunTwice(old) {
+		h.violate(promiseOneTask, "%s is %s, and replaces task %s at %s", j, describe(old), t.id, h.when(v.at))
 	}
 }
 
