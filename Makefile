@@ -295,6 +295,13 @@ interop: interop-frameworks interop-isolated $(INTEROP_MODULES) interop-deps ## 
 interop-frameworks: examples control-plane build $(HELM) $(PYTHON_DIR)/bin/python3 ## Run only the frameworks of make interop, and the docs that use them.
 	go -C test/interop test -vet=off -count=1 -timeout=20m -run 'TestFrameworks|TestDurableAgent|TestFirstAgent|TestFastA2A' -frameworks $(INTEROP_FLAGS) $(TEST_FLAGS)
 
+# AGENT_PYTHON is a program in PATH, or an absolute path.
+AGENT_PYTHON ?= python3
+
+.PHONY: interop-python
+interop-python: control-plane build ## Test examples/python. AGENT_PYTHON names an interpreter that has its requirements.txt.
+	go -C test/interop test -vet=off -count=1 -run TestPythonExample -python $(AGENT_PYTHON) $(TEST_FLAGS)
+
 # OpenClaw runs shell commands and calls its maker's servers, so it gets no network. Debian installs nginx in /usr/sbin.
 .PHONY: interop-isolated
 interop-isolated: $(OPENCLAW_MODULES) $(INTEROP_MODULES) control-plane build ## Run only OpenClaw and nginx of make interop, in a network namespace. Needs Linux and nginx.

@@ -21,6 +21,7 @@ jobs:
         - fuzz
         - interop-frameworks INTEROP_FLAGS=
         - interop-isolated
+        - interop-python
         - test-kubernetes K8S=1.30 SUITES=manager
         - test-kubernetes K8S=1.37 # built from hack/localcluster, with a current etcd
     runs-on: ubuntu-24.04
@@ -47,6 +48,11 @@ jobs:
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends jq prometheus-alertmanager webhook
     - if: matrix.target == 'interop-isolated'
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends iproute2 nginx
+    - if: matrix.target == 'interop-python'
+      run: |
+        micromamba create --yes --quiet --prefix "$PWD/bin/agent-python" --override-channels --channel conda-forge python=3.13 pip
+        bin/agent-python/bin/python -m pip install -r examples/python/requirements.txt
+        echo "AGENT_PYTHON=$PWD/bin/agent-python/bin/python" >> "$GITHUB_ENV"
     - if: startsWith(matrix.target, 'test-kubernetes')
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends jq tinyproxy-bin
     - run: make ${{ matrix.target }}

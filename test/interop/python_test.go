@@ -1,0 +1,283 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package interop
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+)
+
+var agentPython = flag.String("python", "", "run examples/python with this interpreter, which must have its requirements.txt")
+
+const (
+	refundPath = "/orders/17/refunded"
+	notifyPath = "/orders/17/notified"
+)
+
+// TestPythonExample checks what examples/python/README.md says about the agent behind the proxy.
+func TestPythonExample(t *testing.T) {
+	if *agentPython == "" {
+		t.Skip("the example needs the Python SDK: use make interop-python")
+	}
+
+	t.Run("an approval books once", func(t *testing.T) {
+		t.Parallel()
+		e := startPythonExample(t)
+		e.Create(e.job().Build())
+
+		e.approve("approval")
+
+		e.awaitRefund()
+		assert.Same(t, "refund calls", e.shop.callsTo(refundPath), 1)
+	})
+
+	t.Run("responses that are lost behind the proxy repeat no call", func(t *testing.T) {
+		t.Parallel()
+		e := startPythonExample(t)
+
+		e.Create(e.job().MessageID("m-lost-request").Build())
+		e.approve("m-lost-approval")
+
+		e.awaitRefund()
+		e.AwaitPhase("m-lost-approval", v1alpha1.PhaseCompleted)
+		assert.Same(t, "messages to the agent", e.relay.Calls()["SendMessage"], 2)
+		assert.Same(t, "refund calls", e.shop.callsTo(refundPath), 1)
+	})
+
+	t.Run("an open question survives a kill", func(t *testing.T) {
+		t.Parallel()
+		e := startPythonExample(t)
+		e.Create(e.job().Build())
+		e.AwaitPhase("refund", v1alpha1.PhaseInputRequired)
+
+		e.killAndRestart()
+		e.awaitListening()
+		e.approve("approval")
+
+		assert.Same(t, "questions", len(e.awaitRefund().Status.Questions), 1)
+	})
+
+	t.Run("a task that is killed after the refund resumes and books once", func(t *testing.T) {
+		t.Parallel()
+		e := startPythonExample(t)
+		e.shop.disrupt(refundPath, 1, neverRespond)
+		e.Create(e.job().Build())
+		e.approve("approval")
+
+		e.awaitRefundCalls(1)
+		e.killAndRestart()
+
+		e.awaitRefund()
+		assert.Same(t, "refund calls", e.shop.callsTo(refundPath), 2)
+	})
+
+	t.Run("a retry after an error books once", func(t *testing.T) {
+		t.Parallel()
+		e := startPythonExample(t)
+		e.shop.disrupt(notifyPath, 1, respondUnavailable)
+		e.Create(e.job().Retry(1, time.Second).Build())
+
+		e.approve("approval")
+		e.Await("refund", "to be retried", func(d *v1alpha1.Delegation) bool { return len(d.Status.RetryHistory) == 1 })
+		e.approve("second-approval")
+
+		e.awaitRefund()
+		assert.Same(t, "refund calls", e.shop.callsTo(refundPath), 2)
+	})
+
+	t.Run("a task that keeps killing the agent fails", func(t *testing.T) {
+		t.Parallel()
+		const maxRuns = 5
+		e := startPythonExample(t)
+		e.shop.disrupt(refundPath, maxRuns, neverRespond)
+		e.Create(e.job().Build())
+		e.approve("approval")
+
+		for run := 1; run <= maxRuns; run++ {
+			e.awaitRefundCalls(run)
+			e.killAndRestart()
+		}
+
+		d := e.AwaitPhase("refund", v1alpha1.PhaseFailed)
+		assert.Contains(t, "message", harness.Ready(d).Message, "interrupted 5 times")
+		assert.Same(t, "refund calls", e.shop.callsTo(refundPath), maxRuns)
+		assert.Equal(t, "bookings", e.shop.bookings(), map[string]int{refundPath: 1})
+	})
+}
+
+// pythonExample is examples/python behind the proxy. A relay between the two loses marked responses.
+type pythonExample struct {
+	*harness.Space
+	t        *testing.T
+	shop     *keyedShop
+	address  string
+	database string
+	agent    *harness.Process
+	relay    *harness.Relay
+}
+
+func startPythonExample(t *testing.T) *pythonExample {
+	t.Helper()
+
+	e := &pythonExample{
+		Space:    cluster.Space(t),
+		t:        t,
+		shop:     startKeyedShop(t),
+		address:  harness.FreeAddress(t),
+		database: filepath.Join(t.TempDir(), "tasks.db"),
+	}
+	e.relay = harness.StartRelay(t, "http://"+e.address, nil, loseFirst())
+	e.startAgent()
+	e.awaitListening()
+
+	proxy := harness.StartDedupProxy(t, e.relay.URL, "--store=memory", "--lookup=authoritative")
+	e.StartManager()
+	e.Create(e.RemoteAgent(proxy.URL).Build())
+	return e
+}
+
+func (e *pythonExample) startAgent() {
+	e.t.Helper()
+
+	host, port, err := net.SplitHostPort(e.address)
+	must(e.t, err)
+
+	e.agent = harness.StartProcess(e.t, "env",
+		"HOST="+host, "PORT="+port, "PUBLIC_URL="+e.relay.URL, "DATABASE="+e.database, "SHOP_URL="+e.shop.url,
+		*agentPython, filepath.Join(harness.Root(e.t), "examples/python/agent.py"))
+}
+
+func (e *pythonExample) awaitListening() {
+	e.t.Helper()
+	harness.Eventually(e.t, harness.Patience, "the agent to listen", func(context.Context) (bool, string) {
+		if !e.agent.Running() {
+			e.t.Fatalf("the agent ended before it listened: check that %s has examples/python/requirements.txt", *agentPython)
+		}
+		return strings.Contains(e.agent.Output(), "Uvicorn running"), "other lines"
+	})
+}
+
+func (e *pythonExample) killAndRestart() {
+	e.t.Helper()
+	e.agent.Kill()
+	e.startAgent()
+}
+
+func (e *pythonExample) job() *harness.DelegationBuilder {
+	return e.Message("refund", "Refund order 17")
+}
+
+// approve waits for the job's question, and creates a reply with id as its name and messageId.
+func (e *pythonExample) approve(id string) {
+	e.t.Helper()
+	e.AwaitPhase("refund", v1alpha1.PhaseInputRequired)
+	e.Create(e.Reply(id, "refund", "approve").MessageID(id).Build())
+}
+
+func (e *pythonExample) awaitRefundCalls(want int) {
+	e.t.Helper()
+	harness.Eventually(e.t, harness.Patience, fmt.Sprintf("refund call %d", want), func(context.Context) (bool, string) {
+		got := e.shop.callsTo(refundPath)
+		return got >= want, fmt.Sprintf("%d calls", got)
+	})
+}
+
+// awaitRefund returns the job when it has completed, and requires one refund and one notification.
+func (e *pythonExample) awaitRefund() *v1alpha1.Delegation {
+	e.t.Helper()
+
+	d := e.AwaitPhase("refund", v1alpha1.PhaseCompleted)
+	assert.Same(e.t, "result", d.Status.Result.Preview, "Order 17 is refunded.")
+	assert.Equal(e.t, "bookings", e.shop.bookings(), map[string]int{refundPath: 1, notifyPath: 1})
+	return d
+}
+
+// keyedShop is an API that books each call on arrival, unless it has seen the call's Idempotency-Key.
+type keyedShop struct {
+	url string
+
+	mu     sync.Mutex
+	keys   map[string]bool
+	calls  map[string]int
+	booked map[string]int
+	faults map[string][]http.HandlerFunc
+}
+
+func startKeyedShop(t *testing.T) *keyedShop {
+	s := &keyedShop{
+		keys:   map[string]bool{},
+		calls:  map[string]int{},
+		booked: map[string]int{},
+		faults: map[string][]http.HandlerFunc{},
+	}
+
+	server := httptest.NewServer(s)
+	t.Cleanup(server.Close)
+	s.url = server.URL
+	return s
+}
+
+func (s *keyedShop) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	fault := s.book(r.URL.Path, r.Header.Get("Idempotency-Key"))
+	if fault != nil {
+		fault(w, r)
+	}
+}
+
+// book records a call, and returns the fault that responds to it, if any.
+func (s *keyedShop) book(path, key string) http.HandlerFunc {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	s.calls[path]++
+	if key == "" || !s.keys[key] {
+		s.booked[path]++
+	}
+	s.keys[key] = true
+
+	if s.calls[path] > len(s.faults[path]) {
+		return nil
+	}
+	return s.faults[path][s.calls[path]-1]
+}
+
+// disrupt lets a fault respond to the first calls to a path.
+func (s *keyedShop) disrupt(path string, calls int, fault http.HandlerFunc) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.faults[path] = slices.Repeat([]http.HandlerFunc{fault}, calls)
+}
+
+func (s *keyedShop) callsTo(path string) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.calls[path]
+}
+
+func (s *keyedShop) bookings() map[string]int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.booked)
+}
+
+func neverRespond(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
+
+func respondUnavailable(w http.ResponseWriter, _ *http.Request) {
+	w.WriteHeader(http.StatusServiceUnavailable)
+}
