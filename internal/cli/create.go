@@ -39,6 +39,9 @@ With NAME or --message-id, you can repeat the command. It then finds the existin
 nothing. That also holds if a ConfigMap that the message refers to has changed. Only --message-id also keeps
 the work from being repeated after the job is deleted.
 
+A failed or lost task may have done part of its work, which a retry repeats. --retries covers a failed task, and
+together with --on-unknown Resend also a task that the agent has lost.
+
 --from-schedule starts an extra run of a schedule. With --at, it backfills a run that the schedule has missed.
 
 For other fields of the spec, edit the output of --dry-run=client -o yaml.`
@@ -95,6 +98,8 @@ func (p *plugin) create() *cobra.Command {
 	f.Func("not-after", "start no work after `TIME`: RFC 3339, or a duration from now, such as 7d", d.setNotAfter)
 	bindChoice(c, (*string)(&d.Spec.Output.Store), "store", "",
 		"where to keep the results; Bucket keeps them out of the cluster", "ConfigMap", "Bucket", "None")
+	bindChoice(c, (*string)(&d.Spec.OnUnknown), "on-unknown", "",
+		"what to do if a message is in doubt; Resend may repeat work", "Escalate", "Resend")
 	d.bind(c)
 	d.bindLimits(c)
 
